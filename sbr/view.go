@@ -151,6 +151,7 @@ func prepareWith(v View, role string, order func(a, b Member) int) *preparedView
 	}
 	pv := &preparedView{self: v.Self, role: role, unreachable: make(map[member.NodeID]bool), seen: make(map[member.NodeID]bool)}
 	known := make(map[member.NodeID]bool, len(v.Members))
+	pv.byAddress = slices.Grow(pv.byAddress, len(v.Members))
 	for _, m := range v.Members {
 		if m.Center == center && m.Status != member.Removed && !known[m.ID] {
 			known[m.ID] = true
@@ -158,7 +159,8 @@ func prepareWith(v View, role string, order func(a, b Member) int) *preparedView
 		}
 	}
 	slices.SortFunc(pv.byAddress, compareAddress)
-	pv.members = slices.SortedStableFunc(slices.Values(pv.byAddress), order)
+	pv.members = slices.Clone(pv.byAddress)
+	slices.SortStableFunc(pv.members, order)
 	for _, id := range v.Unreachable {
 		if known[id] {
 			pv.unreachable[id] = true
@@ -214,7 +216,7 @@ func (c counting) includes(m Member) bool {
 
 // counted returns the members that c includes and that have the view's role.
 func (pv *preparedView) counted(c counting) []Member {
-	var out []Member
+	out := make([]Member, 0, len(pv.members))
 	for _, m := range pv.members {
 		if c.includes(m) && m.HasRole(pv.role) {
 			out = append(out, m)

@@ -170,18 +170,17 @@ func Decide(s Situation) Step {
 		return step
 	}
 	here := s.here()
-	isHere, isDead := set(IDs(nodesOf(here))), set(s.Dead)
-	for id := range isHere {
-		delete(isDead, id)
-	}
-	out := func(id member.NodeID) bool { return isHere[id] || isDead[id] }
-	elsewhere := func(id member.NodeID) bool { return !out(id) }
+	ids := idsOf(here)
+	// These are asked about the few voters only.
+	isHere := func(id member.NodeID) bool { return slices.Contains(ids, id) }
+	isDead := func(id member.NodeID) bool { return !isHere(id) && slices.Contains(s.Dead, id) }
+	elsewhere := func(n member.Node) bool { return !isHere(n.ID) && !isDead(n.ID) }
 
 	quorumHere := true
 	for _, voters := range s.Row.Sets() {
 		n := 0
 		for _, v := range voters {
-			if isHere[v.ID] {
+			if isHere(v.ID) {
 				n++
 			}
 		}
@@ -195,7 +194,7 @@ func Decide(s Situation) Step {
 		}
 		return step
 	}
-	if contested := slices.ContainsFunc(IDs(s.Row.Registered()), elsewhere); contested && !promised {
+	if contested := slices.ContainsFunc(s.Row.Registered(), elsewhere); contested && !promised {
 		for _, a := range here {
 			if a.Served {
 				return s.giveUpAfter(s.Patience.Lost, fmt.Sprintf("%s still holds a session, so there may be a leader", a.Node), false)
@@ -203,7 +202,7 @@ func Decide(s Situation) Step {
 		}
 	}
 
-	j := sbr.Judge(s.Strategy, s.side(here))
+	j := sbr.Judge(s.Strategy, s.side(ids))
 	why := j.String()
 	switch j.Verdict {
 	case sbr.MayForce:
@@ -217,7 +216,7 @@ func Decide(s Situation) Step {
 		}
 	}
 	// Are so many dead that waiting for the others is useless?
-	if s.Row.Over(func(id member.NodeID) bool { return isDead[id] }) && !s.Row.Empty() {
+	if s.Row.Over(isDead) && !s.Row.Empty() {
 		return s.giveUpAfter(s.Patience.Hopeless, why, true)
 	}
 	return s.giveUpAfter(s.Patience.Lost, why, false)
@@ -258,7 +257,7 @@ func (s Situation) newer() (Step, bool) {
 
 // here returns the answers from this generation, this node's own first.
 func (s Situation) here() []Answer {
-	here := []Answer{s.Own}
+	here := append(make([]Answer, 0, 1+len(s.Answers)), s.Own)
 	for _, a := range s.Answers {
 		if a.Generation == s.Own.Generation && a.Node.ID != s.Own.Node.ID {
 			here = append(here, a)
@@ -270,14 +269,15 @@ func (s Situation) here() []Answer {
 // allowsLossy reports whether fewer than half of the voters may continue.
 func (s Situation) allowsLossy() bool { return s.AllowLossy || s.Row.Lossy }
 
-func (s Situation) side(here []Answer) sbr.Side {
+func (s Situation) side(here []member.NodeID) sbr.Side {
 	side := sbr.Side{
-		Voters: IDs(s.Row.Voters), Here: IDs(nodesOf(here)), Dead: s.Dead, Store: s.Store, AllowLossy: s.allowsLossy(),
+		Voters: IDs(s.Row.Voters), Here: here, Dead: s.Dead, Store: s.Store, AllowLossy: s.allowsLossy(),
 		Abdicated: s.Row.Abdicated, Lapsed: s.Lapsed && s.allowsLossy(),
 	}
 	if s.Row.Changing {
 		side.NextVoters = IDs(s.Row.Next)
 	}
+	side.Members = make([]sbr.Member, 0, len(s.Members))
 	for _, m := range s.Members {
 		if m.Status != member.Down { // the resolver has decided about them
 			side.Members = append(side.Members, sbr.Member{Member: m})
@@ -328,13 +328,13 @@ func (s Situation) force(here []Answer, lossy bool, why string) Step {
 // shouldStand reports whether this node should stand for election: no node here has a
 // session, and of the voters here it has the most up-to-date log.
 func (s Situation) shouldStand(here []Answer) bool {
-	voters := set(IDs(s.Row.Registered()))
+	voters := IDs(s.Row.Registered())
 	var votes []Answer
 	for _, a := range here {
 		if a.Served {
 			return false
 		}
-		if voters[a.Node.ID] {
+		if slices.Contains(voters, a.Node.ID) {
 			votes = append(votes, a)
 		}
 	}
@@ -372,18 +372,10 @@ func (s Situation) giveUpAfter(patience time.Duration, why string, hopeless bool
 	return step
 }
 
-func nodesOf(answers []Answer) []member.Node {
-	out := make([]member.Node, 0, len(answers))
-	for _, a := range answers {
-		out = append(out, a.Node)
-	}
-	return out
-}
-
-func set(ids []member.NodeID) map[member.NodeID]bool {
-	out := make(map[member.NodeID]bool, len(ids))
-	for _, id := range ids {
-		out[id] = true
+func idsOf(answers []Answer) []member.NodeID {
+	out := make([]member.NodeID, len(answers))
+	for i := range answers {
+		out[i] = answers[i].Node.ID
 	}
 	return out
 }

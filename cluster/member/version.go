@@ -85,6 +85,9 @@ func (v Version) Compare(w Version) int {
 // [ParseVersion] rejects come before all valid versions, and are ordered by their bytes
 // among themselves; that order does not mean "newer".
 func CompareVersions(a, b string) int {
+	if a == b {
+		return 0
+	}
 	va, ea := ParseVersion(a)
 	vb, eb := ParseVersion(b)
 	switch {

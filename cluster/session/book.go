@@ -101,6 +101,9 @@ func (b *Book) Causes(id member.NodeID) Cause { return b.ending[id] }
 
 // Revoked returns the members whose sessions are being revoked for a cause, in order.
 func (b *Book) Revoked(why Cause) []member.NodeID {
+	if len(b.ending) == 0 {
+		return nil
+	}
 	var out []member.NodeID
 	for id, had := range b.ending {
 		if had&why != 0 {
@@ -187,7 +190,13 @@ func (b *Book) Heard(id member.NodeID) bool { return !b.last[id].IsZero() }
 // may have sent a renewal that was confirmed, by this leader or an earlier one. A pause of
 // this leader ends the silence of all members.
 func (b *Book) Silence(id member.NodeID, now time.Time) time.Duration {
-	return min(now.Sub(b.floor), now.Sub(b.last[id]), now.Sub(b.awake))
+	since := b.last[id]
+	for _, t := range [...]time.Time{b.floor, b.awake} {
+		if t.After(since) {
+			since = t
+		}
+	}
+	return now.Sub(since)
 }
 
 // Held is a member and the number of shards that it owns. (A held generation is
@@ -244,15 +253,16 @@ func (b *Book) Judge(now time.Time, members []Held, late time.Duration) Judgemen
 		return j
 	}
 	early := now.Sub(b.since) < b.t.Grace()
+	expire := b.t.ExpireAfter()
 	silent := 0
-	for _, m := range members {
-		if m.Status != member.Down && b.ending[m.ID] == 0 && (!early || b.absent[m.ID]) && b.Silence(m.ID, now) > b.t.ExpireAfter() {
-			silent++
+	if doubt := !b.lateAt.IsZero() && now.Sub(b.lateAt) < expire+b.t.StableAfter; doubt {
+		for _, m := range members {
+			if m.Status != member.Down && b.ending[m.ID] == 0 && (!early || b.absent[m.ID]) && b.Silence(m.ID, now) > expire {
+				silent++
+			}
 		}
 	}
-	expire := b.t.ExpireAfter()
-	doubt := !b.lateAt.IsZero() && now.Sub(b.lateAt) < b.t.ExpireAfter()+b.t.StableAfter
-	if doubt && 2*silent > len(members) {
+	if 2*silent > len(members) {
 		if !b.guarded {
 			j.Note = fmt.Sprintf("%d of %d members seem silent, but this node was delayed itself and may be the one that receives nothing: their sessions expire %v later",
 				silent, len(members), b.t.StableAfter)
@@ -262,23 +272,22 @@ func (b *Book) Judge(now time.Time, members []Held, late time.Duration) Judgemen
 	} else {
 		b.guarded = false
 	}
-	for _, m := range members {
+	for i := range members {
+		m := &members[i]
 		if m.Status == member.Down || b.expiring[m.ID] || b.ending[m.ID] != 0 || early && !b.absent[m.ID] {
 			continue
 		}
-		if b.seen[m.ID].IsZero() {
-			b.seen[m.ID] = now
+		seen := b.seen[m.ID]
+		if seen.IsZero() {
+			seen, b.seen[m.ID] = now, now
 		}
 		d := b.Silence(m.ID, now)
-		v := Verdict{Member: m.Member, Silent: d, Owned: m.Owned}
-		switch {
-		case min(d, now.Sub(b.seen[m.ID])) > expire+b.t.StableAfter:
-			v.Down = true
-		case d > expire && m.Owned > 0:
-		default:
+		if d <= expire {
 			continue
 		}
-		j.Verdicts = append(j.Verdicts, v)
+		if down := min(d, now.Sub(seen)) > expire+b.t.StableAfter; down || m.Owned > 0 {
+			j.Verdicts = append(j.Verdicts, Verdict{Member: m.Member, Silent: d, Owned: m.Owned, Down: down})
+		}
 	}
 	return j
 }

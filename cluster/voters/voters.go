@@ -23,42 +23,50 @@ func Count(n, zones int) int {
 // the other, present voters first and then the oldest. When no member is Up, leaving
 // members keep their votes so that the last steps can be committed.
 func Choose(members []member.Member, voting func(member.NodeID) bool) []member.NodeID {
-	var pool []member.Member
-	for _, want := range []member.Status{member.Up, member.Leaving, member.Exiting} {
-		for _, m := range members {
-			if m.Status == want {
-				pool = append(pool, m)
+	type candidate struct {
+		*member.Member
+		votes bool
+		zone  int // its index in chosen
+	}
+	pool := make([]candidate, 0, 8)
+	for _, want := range [...]member.Status{member.Up, member.Leaving, member.Exiting} {
+		for i := range members {
+			if m := &members[i]; m.Status == want {
+				pool = append(pool, candidate{Member: m, votes: voting(m.ID)})
 			}
 		}
 		if len(pool) > 0 {
 			break
 		}
 	}
-	slices.SortFunc(pool, func(a, b member.Member) int {
-		if va, vb := voting(a.ID), voting(b.ID); va != vb {
-			if va {
-				return -1
-			}
-			return 1
+	slices.SortFunc(pool, func(a, b candidate) int {
+		switch {
+		case a.votes == b.votes:
+			return member.CompareAge(*a.Member, *b.Member)
+		case a.votes:
+			return -1
 		}
-		return member.CompareAge(a, b)
+		return 1
 	})
-	zones := map[string]int{}
-	for _, m := range pool {
-		zones[m.Zone] = 0
+	zones := make([]string, 0, 8)
+	for i := range pool {
+		c := &pool[i]
+		if c.zone = slices.Index(zones, c.Zone); c.zone < 0 {
+			c.zone, zones = len(zones), append(zones, c.Zone)
+		}
 	}
-	n := Count(len(pool), len(zones))
+	chosen := make([]int, len(zones)) // voters by zone
 	var out []member.NodeID
-	for len(out) < n {
+	for n := Count(len(pool), len(zones)); n > 0; n-- {
 		// The first of the pool in the zone with the fewest voters so far.
-		best := -1
-		for i, m := range pool {
-			if best < 0 || zones[m.Zone] < zones[pool[best].Zone] {
+		best := 0
+		for i, c := range pool {
+			if chosen[c.zone] < chosen[pool[best].zone] {
 				best = i
 			}
 		}
-		out = append(out, pool[best].ID)
-		zones[pool[best].Zone]++
+		out = append(slices.Grow(out, n), pool[best].ID)
+		chosen[pool[best].zone]++
 		pool = slices.Delete(pool, best, best+1)
 	}
 	return out
@@ -100,31 +108,39 @@ const (
 // Next returns the next single change, as seen by the leader self. caughtUp reports
 // whether a non-voter's log is up to date.
 func Next(members []member.Member, servers []Server, self member.NodeID, caughtUp func(member.NodeID) bool) Step {
-	byID := map[member.NodeID]member.Member{}
-	for _, m := range members {
-		byID[m.ID] = m
+	// memberOf returns the zero values for a node that is no member.
+	memberOf := func(id member.NodeID) (member.Node, member.Status) {
+		for i := range members {
+			if m := &members[i]; m.ID == id {
+				return m.Node, m.Status
+			}
+		}
+		return member.Node{}, 0
 	}
-	votes := map[member.NodeID]bool{}
-	for _, s := range servers {
-		votes[s.ID] = s.Voter
+	votes := func(id member.NodeID) (voter, server bool) {
+		i := slices.IndexFunc(servers, func(s Server) bool { return s.ID == id })
+		return i >= 0 && servers[i].Voter, i >= 0
 	}
-	want := Choose(members, func(id member.NodeID) bool { return votes[id] })
 	// Dead servers first: they count against the quorum and never answer.
 	for _, s := range servers {
-		if m, ok := byID[s.ID]; s.ID != self && (!ok || m.Status == member.Down) {
+		if n, status := memberOf(s.ID); s.ID != self && (n.ID == "" || status == member.Down) {
 			return Step{Remove, s.Node}
 		}
 	}
+	want := Choose(members, func(id member.NodeID) bool { voter, _ := votes(id); return voter })
 	complete := true
 	for _, id := range want {
-		voter, ok := votes[id]
-		switch {
-		case !voter && byID[id].Status == member.Exiting: // it has nothing left to do but to go
-		case !ok:
-			return Step{Add, byID[id].Node}
-		case !voter && caughtUp(id):
-			return Step{Promote, byID[id].Node}
-		case !voter:
+		voter, server := votes(id)
+		if voter {
+			continue
+		}
+		switch n, status := memberOf(id); {
+		case status == member.Exiting: // it has nothing left to do but to go
+		case !server:
+			return Step{Add, n}
+		case caughtUp(id):
+			return Step{Promote, n}
+		default:
 			complete = false
 		}
 	}
@@ -142,7 +158,7 @@ func Next(members []member.Member, servers []Server, self member.NodeID, caughtU
 	}
 	// All members are leaving: those that are done lose their vote.
 	for _, s := range servers {
-		if byID[s.ID].Status == member.Exiting && s.ID != self {
+		if _, status := memberOf(s.ID); status == member.Exiting && s.ID != self {
 			return Step{Remove, s.Node}
 		}
 	}

@@ -166,7 +166,14 @@ func (t *Table) Role(name string) string {
 }
 
 // Types returns the registered types, sorted.
-func (t *Table) Types() []string { return slices.Sorted(maps.Keys(t.types)) }
+func (t *Table) Types() []string {
+	names := slices.Grow([]string(nil), len(t.types))
+	for name := range t.types {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return names
+}
 
 // Shards returns the rows of a type, nil when it is not registered. The caller
 // must not change or keep the slice.

@@ -109,7 +109,7 @@ func (c *Cluster) onSuspect(m remote.Message) {
 
 // unreachable returns the members that this node cannot reach, for its renewals.
 func (c *Cluster) unreachable() (out []member.NodeID) {
-	c.doubts.read(func(f protocol.Facts) { out = c.doubts.m.Unreachable(f.Leader.ID) })
+	c.doubts.read(func(f *protocol.Facts) { out = c.doubts.m.Unreachable(f.Leader.ID) })
 	return out
 }
 
@@ -122,6 +122,6 @@ func (c *Cluster) markDead(ids ...member.NodeID) {
 
 // knownDead returns all members known to be dead.
 func (c *Cluster) knownDead() (out []member.NodeID) {
-	c.doubts.read(func(protocol.Facts) { out = c.doubts.m.AllDead() })
+	c.doubts.read(func(*protocol.Facts) { out = c.doubts.m.AllDead() })
 	return out
 }

@@ -125,7 +125,7 @@ func (p *planner) applyLoadReports(now time.Time) {
 		return
 	}
 	var reports map[member.NodeID]placement.LoadReport
-	p.read(func(protocol.Facts) { reports, p.reports = p.reports, map[member.NodeID]placement.LoadReport{} })
+	p.read(func(*protocol.Facts) { reports, p.reports = p.reports, map[member.NodeID]placement.LoadReport{} })
 	if len(reports) == 0 {
 		return
 	}

@@ -45,9 +45,9 @@ func newPart[M protocol.Machine](c *Cluster, m M) *part[M] {
 }
 
 // facts returns what the state machines may know. The caller holds the replica's lock.
-func (c *Cluster) facts(t *table.Table) protocol.Facts {
+func (c *Cluster) facts(t *table.Table) *protocol.Facts {
 	h := c.replica.leader.Load()
-	f := protocol.Facts{
+	f := &protocol.Facts{
 		Now: time.Now(), Table: t, Leader: h.node, Leads: c.Leads(), Last: h.last, Members: c.View().Members, Applied: c.replica.applied,
 		Awake: c.awake.Now(), Woke: c.awake.Woke(), Left: c.session.left(),
 	}
@@ -65,7 +65,7 @@ func (c *Cluster) facts(t *table.Table) protocol.Facts {
 }
 
 // read calls f while the state machine and the table are locked.
-func (p *part[M]) read(f func(protocol.Facts)) {
+func (p *part[M]) read(f func(*protocol.Facts)) {
 	p.c.replica.read(func(t *table.Table) {
 		facts := p.c.facts(t)
 		if p.in != nil {
@@ -86,7 +86,7 @@ func (p *part[M]) step(e protocol.Event) {
 // than it knows.
 func (p *part[M]) advance(e protocol.Event) (wakes bool) {
 	var then func()
-	p.read(func(f protocol.Facts) {
+	p.read(func(f *protocol.Facts) {
 		var out []protocol.Effect
 		out, p.due = protocol.Step(p.m, f, e)
 		p.pending = append(p.pending, out...)

@@ -106,7 +106,7 @@ func (c *Cluster) onRoll(m remote.Message) {
 		return b, err
 	}
 	promises := false
-	c.alone.read(func(f protocol.Facts) {
+	c.alone.read(func(f *protocol.Facts) {
 		promises = req.Promise && req.Generation == c.generation.Load() && f.Raft != nil && protocol.Promises(f.Own, f.Left > 0)
 	})
 	if !promises {

@@ -47,7 +47,7 @@ type Alone struct {
 	forcing   time.Time // since when the strategy allows this side to claim, by Facts.Awake
 	hopeless  time.Time // since when there is no way left to continue, by Facts.Awake
 	leased    time.Time // when it last waited for the lease although its patience was over, by Facts.Awake
-	said      string    // the last decision that was reported
+	said      decision  // the last decision that was reported
 
 	roll     map[member.NodeID]*rolled
 	row      *ClaimRead // for the next decision
@@ -63,7 +63,8 @@ type Alone struct {
 	busy     Ref       // a change of this node's generation
 	over     bool
 
-	tick time.Time
+	tick  time.Time
+	nodes []member.Node // for reuse by members
 	output
 }
 
@@ -104,6 +105,12 @@ type rolled struct {
 	asked  bool
 	at     time.Time         // of the last result
 	answer generation.Answer // the zero value when there was none
+}
+
+// decision is what Judged reports.
+type decision struct {
+	action generation.Action
+	reason string
 }
 
 // promises are collected from the other nodes before a claim.
@@ -216,8 +223,9 @@ func (a *Alone) Silent(g uint64, now time.Time) (out []member.NodeID) {
 func (a *Alone) Next() time.Time { return a.tick }
 
 // Step implements Machine.
-func (a *Alone) Step(f Facts, e Event) []Effect {
-	a.out, a.tick = nil, f.Now.Add(aloneEvery)
+func (a *Alone) Step(f *Facts, e Event) []Effect {
+	a.begin()
+	a.tick = f.Now.Add(aloneEvery)
 	switch e := e.(type) {
 	case RollAnswered:
 		a.answered(f, e)
@@ -248,7 +256,7 @@ func (a *Alone) end(why Ending, reason string) {
 }
 
 // troubled reports whether this node has to look for a way to continue.
-func (a *Alone) troubled(f Facts) bool {
+func (a *Alone) troubled(f *Facts) bool {
 	g, leaving := f.Own.Joined()
 	if a.leaving = leaving; g == 0 {
 		a.calm(f, calmEvery)
@@ -272,7 +280,7 @@ func (a *Alone) troubled(f Facts) bool {
 		a.calm(f, a.Session-f.Awake.Sub(a.began))
 		return false
 	case f.Left > a.Session/2:
-		a.trouble, a.forcing, a.hopeless, a.said, a.row, a.reading = time.Time{}, time.Time{}, time.Time{}, "", nil, 0
+		a.trouble, a.forcing, a.hopeless, a.said, a.row, a.reading = time.Time{}, time.Time{}, time.Time{}, decision{}, nil, 0
 		a.leased, a.watch = time.Time{}, generation.Watch{}
 		a.calm(f, f.Left-a.Session/2)
 		return false
@@ -282,12 +290,12 @@ func (a *Alone) troubled(f Facts) bool {
 }
 
 // calm delays the next look, because there can be no trouble for d unless an event says so.
-func (a *Alone) calm(f Facts, d time.Duration) {
+func (a *Alone) calm(f *Facts, d time.Duration) {
 	a.tick = f.Now.Add(min(max(d, aloneEvery), calmEvery))
 }
 
 // unserved returns for how long this node has had no session.
-func (a *Alone) unserved(f Facts) time.Duration { return max(0, f.Awake.Sub(a.served)) }
+func (a *Alone) unserved(f *Facts) time.Duration { return max(0, f.Awake.Sub(a.served)) }
 
 // mark returns the time since when cond has held.
 func mark(since time.Time, cond bool, now time.Time) time.Time {
@@ -308,7 +316,7 @@ func since(t, now time.Time) time.Duration {
 }
 
 // look takes the next step towards a decision.
-func (a *Alone) look(f Facts) {
+func (a *Alone) look(f *Facts) {
 	if a.claim != nil {
 		a.claimAgain(f)
 		return
@@ -321,14 +329,15 @@ func (a *Alone) look(f Facts) {
 		return
 	}
 	// The claim is read only when it may be needed, so not before every member has answered.
-	if members, _ := a.others(f, generation.Row{}); !a.call(f, members) {
+	members := a.members(f)
+	if !a.call(f, members) {
 		return
 	}
 	if a.row == nil {
 		a.readClaim(f)
 		return
 	}
-	if _, registered := a.others(f, a.row.Row); a.call(f, registered) {
+	if a.call(f, a.withVoters(members, a.row.Row)[len(members):]) {
 		row := a.row
 		a.row = nil
 		a.decide(f, row, false)
@@ -337,7 +346,7 @@ func (a *Alone) look(f Facts) {
 
 // call queries the nodes that have no query in progress. It returns false until each node
 // has answered, or failed to, since the trouble began.
-func (a *Alone) call(f Facts, nodes []member.Node) (complete bool) {
+func (a *Alone) call(f *Facts, nodes []member.Node) (complete bool) {
 	complete = true
 	pause := questionPause(len(nodes), f.Now.Sub(a.trouble))
 	for _, n := range nodes {
@@ -368,7 +377,7 @@ func questionPause(n int, trouble time.Duration) time.Duration {
 	return min(max(aloneEvery, time.Duration(n)*5*time.Millisecond, trouble/8), RollTimeout)
 }
 
-func (a *Alone) answered(f Facts, e RollAnswered) {
+func (a *Alone) answered(f *Facts, e RollAnswered) {
 	if p := a.promises; p != nil && p.refs[e.Ref] {
 		delete(p.refs, e.Ref)
 		if x := a.roll[e.Answer.Node.ID]; x != nil { // without an answer the last one counts
@@ -385,7 +394,7 @@ func (a *Alone) answered(f Facts, e RollAnswered) {
 }
 
 // readClaim reads the claim. Without a store, this node's own configuration takes its place.
-func (a *Alone) readClaim(f Facts) {
+func (a *Alone) readClaim(f *Facts) {
 	switch {
 	case a.read.After(f.Now):
 		if a.read.Before(a.tick) {
@@ -403,7 +412,7 @@ func (a *Alone) readClaim(f Facts) {
 // decide does what generation.Decide says, from the last answers and the claim. While the
 // store is out of reach the claim is empty: nothing can be claimed, but a leader may still
 // be found. Another decision follows the promises at once.
-func (a *Alone) decide(f Facts, read *ClaimRead, promised bool) {
+func (a *Alone) decide(f *Facts, read *ClaimRead, promised bool) {
 	row := read.Row
 	if !read.OK {
 		row = generation.Row{Generation: a.joined}
@@ -421,7 +430,9 @@ func (a *Alone) decide(f Facts, read *ClaimRead, promised bool) {
 		Idle: a.watch.Idle(row), Lapsed: a.watch.Over(row, f.Now),
 		Alone: min(a.unserved(f), f.Awake.Sub(a.leased)), Forcing: since(a.forcing, f.Awake), Hopeless: since(a.hopeless, f.Awake),
 	}
-	for _, n := range slices.Concat(a.others(f, row)) {
+	others := a.withVoters(a.members(f), row)
+	s.Answers = make([]generation.Answer, 0, len(others))
+	for _, n := range others {
 		if x := a.roll[n.ID]; x != nil && x.answer.Node.ID != "" {
 			s.Answers = append(s.Answers, x.answer)
 		}
@@ -437,7 +448,7 @@ func (a *Alone) decide(f Facts, read *ClaimRead, promised bool) {
 	}
 	if !promised {
 		a.forcing, a.hopeless = mark(a.forcing, step.Forcing, f.Awake), mark(a.hopeless, step.Hopeless, f.Awake)
-		if said := step.Action.String() + step.Reason; said != a.said && (step.Action != generation.Wait || f.Left <= 0) {
+		if said := (decision{step.Action, step.Reason}); said != a.said && (step.Action != generation.Wait || f.Left <= 0) {
 			a.said = said
 			a.do(Judged{step, s.Alone})
 		}
@@ -447,23 +458,30 @@ func (a *Alone) decide(f Facts, read *ClaimRead, promised bool) {
 	a.act(f, s, step, read)
 }
 
-// others returns the nodes whose answers count: the other members, and the voters that a row
-// of the claim names besides.
-func (a *Alone) others(f Facts, row generation.Row) (members, registered []member.Node) {
-	for _, m := range f.Members {
-		if m.Status != member.Down && m.ID != a.Self.ID {
-			members = append(members, m.Node)
+// members returns the other members, whose answers count, in a slice that the next call overwrites.
+func (a *Alone) members(f *Facts) []member.Node {
+	a.nodes = a.nodes[:0]
+	for i := range f.Members {
+		if m := &f.Members[i]; m.Status != member.Down && m.ID != a.Self.ID {
+			a.nodes = append(a.nodes, m.Node)
 		}
 	}
-	for _, n := range row.Registered() {
-		if n.ID != a.Self.ID && !slices.Contains(members, n) {
-			registered = append(registered, n)
-		}
-	}
-	return members, registered
+	return a.nodes
 }
 
-func (a *Alone) act(f Facts, s generation.Situation, step generation.Step, read *ClaimRead) {
+// withVoters appends the other voters that a row of the claim names. Their answers count, too.
+func (a *Alone) withVoters(nodes []member.Node, row generation.Row) []member.Node {
+	for _, set := range [...][]member.Node{row.Voters, row.Next} {
+		for _, n := range set {
+			if n.ID != a.Self.ID && !slices.Contains(nodes, n) {
+				nodes = append(nodes, n)
+			}
+		}
+	}
+	return nodes
+}
+
+func (a *Alone) act(f *Facts, s generation.Situation, step generation.Step, read *ClaimRead) {
 	switch step.Action {
 	case generation.Wait:
 		for _, x := range s.Answers {
@@ -507,7 +525,7 @@ func (a *Alone) askPromises() {
 }
 
 // stand stands for election unless an election is in progress.
-func (a *Alone) stand(f Facts) {
+func (a *Alone) stand(f *Facts) {
 	if f.Raft == nil || f.Now.Sub(a.stood) < a.Election {
 		return
 	}
@@ -523,7 +541,7 @@ func (a *Alone) stand(f Facts) {
 }
 
 // succeed claims the next generation.
-func (a *Alone) succeed(f Facts, s generation.Situation, step generation.Step) {
+func (a *Alone) succeed(f *Facts, s generation.Situation, step generation.Step) {
 	c := &Form{Old: s.Row.Version, Next: s.Row.SuccessorAt(a.Self, f.Now), First: f.Now, Lossy: step.Lossy, Reason: step.Reason}
 	c.Next.Lease = a.Lease
 	if step.Confirmed >= 0 {
@@ -545,7 +563,7 @@ func (a *Alone) form() {
 	a.do(*a.claim)
 }
 
-func (a *Alone) formed(f Facts, e Formed) {
+func (a *Alone) formed(f *Facts, e Formed) {
 	if e.Ref != a.busy {
 		return
 	}
@@ -557,7 +575,7 @@ func (a *Alone) formed(f Facts, e Formed) {
 
 // claimAgain makes the same claim again, at least once, until its outcome is known. If this
 // node gave up earlier, it could be the only voter of a generation that never starts.
-func (a *Alone) claimAgain(f Facts) {
+func (a *Alone) claimAgain(f *Facts) {
 	switch {
 	case a.repeated && a.unserved(f) >= a.Patience.Lost:
 		a.end(LostQuorum, fmt.Sprintf("whether this node has claimed generation %d is not known: %s", a.claim.Next.Generation, a.doubt))

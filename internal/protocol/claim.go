@@ -127,7 +127,7 @@ func (c *claim) wants() (wish uint64) {
 }
 
 // keepClaim writes the claim when it should say something else or its lease is due.
-func (l *Leader) keepClaim(f Facts) {
+func (l *Leader) keepClaim(f *Facts) {
 	c := &l.claim
 	if !l.Store || c.write != nil || f.Now.Before(c.again) || c.shown == c.wish && !l.leaseDue(f) {
 		return
@@ -141,12 +141,12 @@ func (l *Leader) keepClaim(f Facts) {
 
 // leaseDue reports whether the claim must be written although it says what it should: by
 // a new leader at once, and then several times per lease.
-func (l *Leader) leaseDue(f Facts) bool {
+func (l *Leader) leaseDue(f *Facts) bool {
 	lasts := l.Generation.Lasts
 	return lasts > 0 && f.Now.Sub(l.claim.written) >= lasts/renewLease && !l.closed && f.Table.Dissolved == ""
 }
 
-func (l *Leader) claimRead(f Facts, e ClaimRead) {
+func (l *Leader) claimRead(f *Facts, e ClaimRead) {
 	w := l.claim.write
 	switch {
 	case w == nil || w.ref != e.Ref:
@@ -184,7 +184,7 @@ func (l *Leader) claimRead(f Facts, e ClaimRead) {
 }
 
 // says returns what the claim should say in place of row.
-func (l *Leader) says(f Facts, row generation.Row) generation.Row {
+func (l *Leader) says(f *Facts, row generation.Row) generation.Row {
 	now := Voting(f.Raft.Servers())
 	next := row.Changed(now, now)
 	switch c := l.change; {
@@ -208,7 +208,7 @@ func same(a, b generation.Row) bool {
 
 // lossy reports whether all members agree to generation.Row.Lossy. For members that have not
 // renewed yet, the present claim counts, as in promises.
-func (l *Leader) lossy(f Facts, says bool) bool {
+func (l *Leader) lossy(f *Facts, says bool) bool {
 	for _, m := range f.Table.Members() {
 		agrees := says
 		if last, known := l.last[m.ID]; known {
@@ -242,7 +242,7 @@ func (l *Leader) promises(row, next generation.Row) time.Duration {
 }
 
 // replace replaces the claim that was read in this term.
-func (l *Leader) replace(f Facts, o Outcome) {
+func (l *Leader) replace(f *Facts, o Outcome) {
 	w := l.claim.write
 	if o != Applied {
 		l.notWritten(f)
@@ -258,7 +258,7 @@ func (l *Leader) replace(f Facts, o Outcome) {
 	l.do(SwapClaim{w.ref, w.old, w.next})
 }
 
-func (l *Leader) replaced(f Facts, ok bool) {
+func (l *Leader) replaced(f *Facts, ok bool) {
 	w := l.claim.write
 	if !ok {
 		l.notWritten(f)
@@ -270,7 +270,7 @@ func (l *Leader) replaced(f Facts, ok bool) {
 }
 
 // shows ends a write: the claim says what it should have said then.
-func (l *Leader) shows(f Facts, w *write) {
+func (l *Leader) shows(f *Facts, w *write) {
 	l.claim.write, l.claim.shown, l.claim.lossy = nil, w.wish, w.next.Lossy
 	l.Generation.unlocked = w.next.Lock == "" && l.Generation.shared
 	l.written(func(x writer) bool { return x.wish <= w.wish }, Applied)
@@ -280,7 +280,7 @@ func (l *Leader) shows(f Facts, w *write) {
 }
 
 // notWritten ends a write that has failed or whose outcome is unknown.
-func (l *Leader) notWritten(f Facts) {
+func (l *Leader) notWritten(f *Facts) {
 	l.claim.write, l.claim.again = nil, f.Now.Add(againAfter)
 	l.written(func(x writer) bool { return !x.closes }, Unknown)
 	if l.change != nil && l.change.ref == 0 {
@@ -313,7 +313,7 @@ func (l *Leader) Yields() bool {
 
 // leaveStore transfers the leadership when this leader has not reached the store for half
 // of its lease, because other nodes may reach it.
-func (l *Leader) leaveStore(f Facts) {
+func (l *Leader) leaveStore(f *Facts) {
 	lasts := l.Generation.Lasts
 	if lasts == 0 || l.claim.free || l.change != nil || l.Generation.Lease.Left(f.Now) >= lasts/2 || f.Now.Sub(l.claim.deserted) < lasts/4 {
 		return

@@ -2,7 +2,6 @@ package protocol
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -40,12 +39,12 @@ const (
 //	    └─ it answers, or is not a member any more               └─ the table shows it as down
 type Doubts struct {
 	DoubtRules
-	dead     map[member.NodeID]bool
-	doubts   map[member.NodeID]*doubt
-	looked   member.Node // the last one that was probed without a reason
-	look     time.Time   // for the next one
-	asking   Ref         // the query of the platform in progress
-	ask      time.Time   // when the platform may be asked again
+	dead     []member.NodeID // in order; it is replaced and never changed
+	doubts   []*doubt        // in the order of their ids
+	looked   member.Node     // the last one that was probed without a reason
+	look     time.Time       // for the next one
+	asking   Ref             // the query of the platform in progress
+	ask      time.Time       // when the platform may be asked again
 	election *election
 	hopeless bool // the quorum is lost
 	output
@@ -170,26 +169,30 @@ const (
 
 // NewDoubts returns the doubts of a process that starts now.
 func NewDoubts(r DoubtRules, now time.Time) *Doubts {
-	return &Doubts{DoubtRules: r, dead: map[member.NodeID]bool{}, doubts: map[member.NodeID]*doubt{}, look: now.Add(r.Session)}
+	return &Doubts{DoubtRules: r, look: now.Add(r.Session)}
 }
 
 // IsDead reports whether a member is known to be dead.
-func (d *Doubts) IsDead(id member.NodeID) bool { return d.dead[id] }
+func (d *Doubts) IsDead(id member.NodeID) bool {
+	_, dead := slices.BinarySearch(d.dead, id)
+	return dead
+}
 
-// AllDead returns all members that are known to be dead, in order.
-func (d *Doubts) AllDead() []member.NodeID { return slices.Sorted(maps.Keys(d.dead)) }
+// AllDead returns all members that are known to be dead, in order. The slice is shared
+// and never changes; do not modify it.
+func (d *Doubts) AllDead() []member.NodeID { return d.dead }
 
 // QuorumLost reports whether too few voters are left to elect a leader. Dead voters never
 // come back, because a restarted process is a new node. A member that does not vote does
 // not know the voters. It presumes that all dead members were among them.
-func (d *Doubts) QuorumLost(f Facts) bool {
+func (d *Doubts) QuorumLost(f *Facts) bool {
 	if len(d.dead) == 0 {
 		return false
 	}
 	n, dead := 0, 0
 	for _, s := range servers(f) {
 		if s.Voter {
-			if n++; d.dead[s.ID] {
+			if n++; d.IsDead(s.ID) {
 				dead++
 			}
 		}
@@ -199,7 +202,7 @@ func (d *Doubts) QuorumLost(f Facts) bool {
 			if m.Status == member.Down {
 				continue
 			}
-			if n++; d.dead[m.ID] {
+			if n++; d.IsDead(m.ID) {
 				dead++
 			}
 		}
@@ -212,12 +215,11 @@ func (d *Doubts) QuorumLost(f Facts) bool {
 // out the leader, which receives them.
 func (d *Doubts) Unreachable(leader member.NodeID) []member.NodeID {
 	var out []member.NodeID
-	for id, x := range d.doubts {
-		if x.unreachable && id != leader {
-			out = append(out, id)
+	for _, x := range d.doubts {
+		if x.unreachable && x.node.ID != leader {
+			out = append(out, x.node.ID)
 		}
 	}
-	slices.Sort(out)
 	return out[:min(len(out), maxUnreachable)]
 }
 
@@ -236,8 +238,8 @@ func (d *Doubts) Next() time.Time {
 }
 
 // Step implements Machine.
-func (d *Doubts) Step(f Facts, e Event) []Effect {
-	d.out = nil
+func (d *Doubts) Step(f *Facts, e Event) []Effect {
+	d.begin()
 	switch e := e.(type) {
 	case Suspect:
 		if x := d.suspect(f, e.Node); x != nil && e.Mute && !x.mute {
@@ -266,11 +268,7 @@ func (d *Doubts) Step(f Facts, e Event) []Effect {
 		d.look, d.looked = f.Now.Add(d.Session), d.following(f)
 		d.suspect(f, d.looked)
 	}
-	if len(d.doubts) > 0 {
-		for _, id := range slices.Sorted(maps.Keys(d.doubts)) {
-			d.settle(f, d.doubts[id])
-		}
-	}
+	d.doubts = slices.DeleteFunc(d.doubts, func(x *doubt) bool { return d.settle(f, x) })
 	d.askPlatform(f)
 	d.elect(f)
 	if lost := d.QuorumLost(f); lost != d.hopeless {
@@ -282,33 +280,41 @@ func (d *Doubts) Step(f Facts, e Event) []Effect {
 }
 
 func (d *Doubts) know(ids ...member.NodeID) {
+	var news []member.NodeID
 	for _, id := range ids {
-		if id != d.Self && len(d.dead) < maxDead {
-			d.dead[id] = true
+		if id != d.Self && !d.IsDead(id) && len(d.dead)+len(news) < maxDead {
+			news = append(news, id)
 		}
+	}
+	if len(news) > 0 {
+		all := append(news, d.dead...)
+		slices.Sort(all)
+		d.dead = slices.Clip(slices.Compact(all))
 	}
 }
 
 // suspect has a member probed until it answers or is proved dead. It returns nil for a node
 // that is no member.
-func (d *Doubts) suspect(f Facts, n member.Node) *doubt {
-	x := d.doubts[n.ID]
-	if x == nil && n.ID != d.Self && Knows(f.Members, n.ID) && len(d.doubts) < maxDoubts {
-		x = &doubt{node: n, next: f.Now}
-		d.doubts[n.ID] = x
+func (d *Doubts) suspect(f *Facts, n member.Node) *doubt {
+	i, found := slices.BinarySearchFunc(d.doubts, n.ID, func(x *doubt, id member.NodeID) int { return cmp.Compare(x.node.ID, id) })
+	if !found {
+		if n.ID == d.Self || !Knows(f.Members, n.ID) || len(d.doubts) >= maxDoubts {
+			return nil
+		}
+		d.doubts = slices.Insert(d.doubts, i, &doubt{node: n, next: f.Now})
 	}
-	return x
+	return d.doubts[i]
 }
 
-// settle takes the next step about a member. Silence proves nothing; then its session has
-// to expire.
-func (d *Doubts) settle(f Facts, x *doubt) {
+// settle takes the next step about a member, and reports whether the doubt is over. Silence
+// proves nothing; then its session has to expire.
+func (d *Doubts) settle(f *Facts, x *doubt) (over bool) {
 	switch {
 	case !Knows(f.Members, x.node.ID):
 		if x.proof != "" {
 			d.do(Buried{x.node.ID})
 		}
-		delete(d.doubts, x.node.ID)
+		return true
 	case x.ref != 0 || f.Now.Before(x.next):
 	case x.proof != "":
 		d.report(f, x)
@@ -321,10 +327,11 @@ func (d *Doubts) settle(f Facts, x *doubt) {
 		x.ref, x.began = d.ref(), f.Awake
 		d.do(ProbeNode{x.ref, x.node, within})
 	}
+	return false
 }
 
-func (d *Doubts) probed(f Facts, e Probed) {
-	for _, x := range d.doubts {
+func (d *Doubts) probed(f *Facts, e Probed) {
+	for i, x := range d.doubts {
 		if x.ref != e.Ref {
 			continue
 		}
@@ -334,7 +341,7 @@ func (d *Doubts) probed(f Facts, e Probed) {
 			if x.unreachable {
 				d.do(Noticed{Node: x.node, News: Reachable})
 			}
-			delete(d.doubts, x.node.ID)
+			d.doubts = slices.Delete(d.doubts, i, i+1)
 		case ProvedDead:
 			d.proved(f, x, e.Proof)
 		case Silent:
@@ -351,7 +358,7 @@ func (d *Doubts) probed(f Facts, e Probed) {
 }
 
 // proved takes up that a member is dead.
-func (d *Doubts) proved(f Facts, x *doubt, proof string) {
+func (d *Doubts) proved(f *Facts, x *doubt, proof string) {
 	if x == nil || x.proof != "" {
 		return
 	}
@@ -362,7 +369,7 @@ func (d *Doubts) proved(f Facts, x *doubt, proof string) {
 
 // report tells the leader about a dead member, again and again until the table shows it as
 // down. When the dead member was the leader, this node stands for election instead.
-func (d *Doubts) report(f Facts, x *doubt) {
+func (d *Doubts) report(f *Facts, x *doubt) {
 	x.next = f.Now.Add(reportEvery)
 	switch leader := f.Leader.ID; {
 	case leader == d.Self:
@@ -379,7 +386,7 @@ func (d *Doubts) report(f Facts, x *doubt) {
 
 // standFor plans to stand for election in place of a dead leader. The survivors wait by
 // rank, so that two rarely stand at the same time.
-func (d *Doubts) standFor(f Facts, dead member.Node) {
+func (d *Doubts) standFor(f *Facts, dead member.Node) {
 	rank, votes := 0, false
 	for _, s := range servers(f) {
 		votes = votes || s.Voter && s.ID == d.Self
@@ -398,7 +405,7 @@ func (d *Doubts) standFor(f Facts, dead member.Node) {
 }
 
 // elect stands for election when it is time to.
-func (d *Doubts) elect(f Facts) {
+func (d *Doubts) elect(f *Facts) {
 	e := d.election
 	switch {
 	case e == nil:
@@ -418,7 +425,7 @@ func (d *Doubts) elect(f Facts) {
 }
 
 // askPlatform asks which of the silent members have stopped, all in one query.
-func (d *Doubts) askPlatform(f Facts) {
+func (d *Doubts) askPlatform(f *Facts) {
 	if !d.Platform || d.asking != 0 || f.Now.Before(d.ask) {
 		return
 	}
@@ -426,15 +433,14 @@ func (d *Doubts) askPlatform(f Facts) {
 	// others to the leader, so that the platform is not queried by every node.
 	all := f.Leader.ID == d.Self || f.Left <= d.Session/2
 	var silent []member.Node
-	for id, x := range d.doubts {
-		if x.proof == "" && (x.mute || !x.silent.IsZero()) && (all || id == f.Leader.ID || f.Leader.ID == "" && id == f.Last.ID) {
+	for _, x := range d.doubts {
+		if id := x.node.ID; x.proof == "" && (x.mute || !x.silent.IsZero()) && (all || id == f.Leader.ID || f.Leader.ID == "" && id == f.Last.ID) {
 			silent = append(silent, x.node)
 		}
 	}
 	if len(silent) == 0 {
 		return
 	}
-	slices.SortFunc(silent, func(a, b member.Node) int { return cmp.Compare(a.ID, b.ID) })
 	d.asking, d.ask = d.ref(), f.Now.Add(platformEvery)
 	d.do(AskPlatform{d.asking, silent})
 }
@@ -442,7 +448,7 @@ func (d *Doubts) askPlatform(f Facts) {
 // following returns the member after the last one that was probed without a reason, in
 // address order. Two members that have never communicated do not know that they cannot.
 // It skips the leader, which this node's renewals reach anyway.
-func (d *Doubts) following(f Facts) (first member.Node) {
+func (d *Doubts) following(f *Facts) (first member.Node) {
 	for _, m := range f.Members {
 		if m.ID == d.Self || m.ID == f.Leader.ID || m.Status == member.Down {
 			continue

@@ -126,7 +126,7 @@ func Leaves(t *table.Table, self member.NodeID) Leaving {
 // Abandoned reports whether a member waits in vain for a leader to remove it, or for being the leader
 // itself: it has promised to leave its generation, or too few voters are left. If its session has ended
 // for good, nothing else is left to do.
-func Abandoned(f Facts) bool {
+func Abandoned(f *Facts) bool {
 	if f.Raft == nil || f.Own.QuorumLost() {
 		return true
 	}

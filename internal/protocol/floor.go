@@ -36,7 +36,7 @@ type FloorHeard struct {
 	Age   time.Duration // since it did, on its clock
 }
 
-func (l *Leader) findFloor(f Facts) {
+func (l *Leader) findFloor(f *Facts) {
 	all := Voting(f.Raft.Servers())
 	l.floor = &floor{*session.NewFloor(len(all)), len(all)}
 	for _, v := range all {
@@ -47,7 +47,7 @@ func (l *Leader) findFloor(f Facts) {
 	}
 }
 
-func (l *Leader) floorHeard(f Facts, e FloorHeard) {
+func (l *Leader) floorHeard(f *Facts, e FloorHeard) {
 	if l.floor.missing == 0 {
 		return // the floor is known
 	}

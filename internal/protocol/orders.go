@@ -11,7 +11,7 @@ import (
 // OrderDown revokes the session of a member that an operator wants down, or returns why it
 // must not. The member is downed when its session has expired. One call is one order,
 // because two may each leave a quorum but together none.
-func (l *Leader) OrderDown(f Facts, m member.Member) (why string) {
+func (l *Leader) OrderDown(f *Facts, m member.Member) (why string) {
 	if why = l.WhyNotDown(f, m); why == "" {
 		l.book.Revoke(m.ID, session.Ordered)
 	}
@@ -20,7 +20,7 @@ func (l *Leader) OrderDown(f Facts, m member.Member) (why string) {
 
 // WhyNotDown returns why a member must not be downed by order now, or "" if it may: the
 // others must be able to continue.
-func (l *Leader) WhyNotDown(f Facts, m member.Member) string {
+func (l *Leader) WhyNotDown(f *Facts, m member.Member) string {
 	going := map[member.NodeID]bool{m.ID: true}
 	for _, id := range l.book.Revoked(session.Ordered) {
 		going[id] = true
@@ -51,7 +51,7 @@ func (l *Leader) WhyNotDown(f Facts, m member.Member) string {
 }
 
 // downOrdered downs the members that were ordered down and whose sessions have expired.
-func (l *Leader) downOrdered(f Facts) {
+func (l *Leader) downOrdered(f *Facts) {
 	for _, id := range l.book.Revoked(session.Ordered) {
 		if m, ok := f.Table.Member(id); ok && m.Status != member.Down && l.book.Ended(id, f.Now) {
 			l.down(m, "an operator ordered it")

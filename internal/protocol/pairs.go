@@ -24,6 +24,8 @@ type brokenPairs struct {
 	since  map[pair]time.Time       // since when each pair has been broken without interruption
 	ending map[member.NodeID]string // why their sessions are being revoked
 	held   string                   // why no member is downed, as last logged
+	// reported is false if no member's last renewal names another one as unreachable.
+	reported bool
 }
 
 // see records the current reports and returns the broken pairs, once they are stable:
@@ -86,7 +88,7 @@ func (p *brokenPairs) repaired() []member.NodeID {
 // downDisconnected downs members until all the others reach each other. A member with a session
 // is downed in two steps, so that its shards have one owner: its session is revoked
 // first, and it is downed when that has expired.
-func (l *Leader) downDisconnected(f Facts, held []session.Held) {
+func (l *Leader) downDisconnected(f *Facts, held []session.Held) {
 	p := &l.pairs
 	if len(p.since) == 0 && len(p.ending) == 0 && !l.disconnected() {
 		return
@@ -115,11 +117,15 @@ func (l *Leader) downDisconnected(f Facts, held []session.Held) {
 
 // disconnected reports whether a member says that it cannot reach another.
 func (l *Leader) disconnected() bool {
+	if !l.pairs.reported {
+		return false
+	}
 	for _, r := range l.last {
 		if len(r.Unreachable) > 0 {
 			return true
 		}
 	}
+	l.pairs.reported = false
 	return false
 }
 
@@ -142,7 +148,7 @@ func (l *Leader) observations(among []member.NodeID) []sbr.Observation {
 }
 
 // cover decides which members to down: a vertex cover of the broken pairs.
-func (l *Leader) cover(f Facts, ripe []sbr.Observation, held []session.Held, members map[member.NodeID]member.Member, hearing []member.NodeID) {
+func (l *Leader) cover(f *Facts, ripe []sbr.Observation, held []session.Held, members map[member.NodeID]member.Member, hearing []member.NodeID) {
 	view := sbr.View{Self: l.Self, Observations: ripe}
 	for _, m := range held {
 		if m.Status == member.Down {

@@ -18,7 +18,7 @@ var timing = session.Timing{TTL: 3 * time.Second, Renew: 500 * time.Millisecond,
 type bench struct {
 	t     *testing.T
 	m     Machine
-	facts Facts
+	facts *Facts
 	next  time.Time
 }
 
@@ -44,7 +44,7 @@ func newBench(t *testing.T, ids ...member.NodeID) *bench {
 		apply(table.Place{Ops: []placement.Op{{Kind: placement.Assign, Key: placement.Key{Type: "account", Shard: i}, Node: id}}})
 		servers = append(servers, voters.Server{Node: m.Node, Voter: true})
 	}
-	return &bench{t: t, facts: Facts{
+	return &bench{t: t, facts: &Facts{
 		Now: time.Unix(1000, 0), Table: tb, Leader: member.Node{ID: "a"}, Raft: &fakeRaft{servers, 9},
 		Applied: func(uint64) time.Time { return time.Time{} },
 	}}
@@ -92,7 +92,7 @@ func (b *bench) step(e Event) []Effect {
 			b.t.Fatal(f.Text)
 		}
 	}
-	return out
+	return slices.Clone(out)
 }
 
 // pass ticks the machine until d has passed, and returns all effects.
@@ -155,7 +155,7 @@ func ends(all []Effect, id member.NodeID) (ref Ref, cmd table.Command) {
 
 func TestMachineThatWantsTicksAllTheTimeIsSlowedDown(t *testing.T) {
 	now := time.Unix(1000, 0)
-	out, next := Step(busyMachine{now}, Facts{Now: now}, Tick{})
+	out, next := Step(busyMachine{now}, &Facts{Now: now}, Tick{})
 	if len(of[Fault](out)) != 1 || !next.Equal(now.Add(faultPause)) {
 		t.Errorf("got %v and a tick after %v, want a fault and a tick after %v", out, next.Sub(now), faultPause)
 	}
@@ -164,8 +164,8 @@ func TestMachineThatWantsTicksAllTheTimeIsSlowedDown(t *testing.T) {
 // busyMachine wants its next tick immediately.
 type busyMachine struct{ now time.Time }
 
-func (busyMachine) Step(Facts, Event) []Effect { return nil }
-func (b busyMachine) Next() time.Time          { return b.now }
+func (busyMachine) Step(*Facts, Event) []Effect { return nil }
+func (b busyMachine) Next() time.Time           { return b.now }
 
 func TestSessionCountsFromRequest(t *testing.T) {
 	b := newBench(t, "a", "b")

@@ -24,7 +24,7 @@ type Advanced struct {
 }
 
 // advance moves members on to their next status, all that are ready at a time.
-func (l *Leader) advance(f Facts, servers []voters.Server) {
+func (l *Leader) advance(f *Facts, servers []voters.Server) {
 	advancing := map[member.NodeID]bool{}
 	for _, p := range l.proposed {
 		if p.kind == transition {
@@ -33,13 +33,13 @@ func (l *Leader) advance(f Facts, servers []voters.Server) {
 	}
 	for _, m := range f.Table.Members() {
 		if to := l.nextStatus(f, servers, m); to != 0 && !advancing[m.ID] {
-			l.commit(table.SetStatus{ID: m.ID, Status: to}, proposal{kind: transition, next: Advanced{m, to}})
+			l.commit(table.SetStatus{ID: m.ID, Status: to}, proposal{kind: transition, next: &Advanced{m, to}})
 		}
 	}
 }
 
 // nextStatus returns the status that a member is ready for, or 0.
-func (l *Leader) nextStatus(f Facts, servers []voters.Server, m member.Member) member.Status {
+func (l *Leader) nextStatus(f *Facts, servers []voters.Server, m member.Member) member.Status {
 	switch m.Status {
 	case member.Joining:
 		// After a recovery JoinedAt counts from Base.
@@ -71,7 +71,7 @@ func (l *Leader) advanced(a Advanced) {
 
 // announce calls the members that have not renewed with the leader of a recovered
 // generation, so that they look for it.
-func (l *Leader) announce(f Facts) {
+func (l *Leader) announce(f *Facts) {
 	if _, recovered := l.Generation.First.(table.Recover); !recovered || f.Now.Sub(l.began) >= l.LostAfter {
 		return
 	}

@@ -21,13 +21,16 @@ const stuckEvery = 500 * time.Millisecond
 // has two owners; afterwards it may get a session again. When many owners seem stuck,
 // at most half of the members are revoked at a time, because then it is more likely
 // that this leader does not receive their releases.
-func (l *Leader) endStuckMoves(f Facts) {
+func (l *Leader) endStuckMoves(f *Facts) {
 	ending := l.book.Revoked(session.StuckMove)
 	if len(ending) == 0 && f.Now.Sub(l.unstuck) < stuckEvery {
 		return
 	}
 	l.unstuck = f.Now
 	overdue := l.overdue(f)
+	if len(ending) == 0 && len(overdue) == 0 {
+		return
+	}
 	for _, id := range ending {
 		if overdue[id] == 0 {
 			l.book.Restore(id, session.StuckMove, f.Now)
@@ -57,8 +60,8 @@ func (l *Leader) endStuckMoves(f Facts) {
 }
 
 // overdue counts the shards that each owner should have released by now.
-func (l *Leader) overdue(f Facts) map[member.NodeID]int {
-	by := map[member.NodeID]int{}
+func (l *Leader) overdue(f *Facts) map[member.NodeID]int {
+	var by map[member.NodeID]int
 	for _, name := range f.Table.Shards.Types() {
 		if f.Table.Shards.Count(name, placement.Moving) == 0 {
 			continue
@@ -71,6 +74,9 @@ func (l *Leader) overdue(f Facts) map[member.NodeID]int {
 			at := f.Applied(row.Since)
 			m, ok := f.Table.Member(row.Owner)
 			if ok && m.Status != member.Down && !at.IsZero() && min(f.Now.Sub(at), f.Now.Sub(f.Woke)) > l.MoveTimeout {
+				if by == nil {
+					by = map[member.NodeID]int{}
+				}
 				by[row.Owner]++
 			}
 		}

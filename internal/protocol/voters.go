@@ -44,7 +44,7 @@ func Voting(servers []voters.Server) []member.Node {
 	var out []member.Node
 	for _, s := range servers {
 		if s.Voter {
-			out = append(out, s.Node)
+			out = append(slices.Grow(out, len(servers)-len(out)), s.Node)
 		}
 	}
 	return out
@@ -52,7 +52,7 @@ func Voting(servers []voters.Server) []member.Node {
 
 // keepMembers looks after the statuses of members and their votes when something has
 // changed, and now and then.
-func (l *Leader) keepMembers(f Facts) {
+func (l *Leader) keepMembers(f *Facts) {
 	all := f.Table.Members() // another slice as soon as a member changes
 	if f.Now.Before(l.look) && len(all) > 0 && len(all) == len(l.looked) && &all[0] == &l.looked[0] {
 		return
@@ -68,7 +68,7 @@ func (l *Leader) keepMembers(f Facts) {
 }
 
 // keepVoters adapts raft's configuration to the members, one change at a time.
-func (l *Leader) keepVoters(f Facts, servers []voters.Server) {
+func (l *Leader) keepVoters(f *Facts, servers []voters.Server) {
 	if l.change != nil || l.closed || f.Table.Dissolved != "" {
 		return
 	}
@@ -78,14 +78,19 @@ func (l *Leader) keepVoters(f Facts, servers []voters.Server) {
 		return ok && last.RaftIndex+caughtUp >= target
 	})
 	l.catching = step.Kind == voters.Wait
-	c := &change{Step: step}
 	switch step.Kind {
 	case voters.None, voters.Wait:
-		return
 	case voters.Transfer:
 		l.transfer(f, "this leader loses its vote")
-		return
-	case voters.Promote, voters.Remove:
+	case voters.Add, voters.Promote, voters.Remove:
+		l.beginChange(f, servers, step)
+	}
+}
+
+// beginChange begins a change of raft's configuration. The claim has to show a change of the voters first.
+func (l *Leader) beginChange(f *Facts, servers []voters.Server, step voters.Step) {
+	c := &change{Step: step}
+	if step.Kind != voters.Add {
 		c.from = Voting(servers)
 		c.to = slices.DeleteFunc(slices.Clone(c.from), func(n member.Node) bool { return n.ID == step.Node.ID })
 		if step.Kind == voters.Promote {
@@ -100,7 +105,6 @@ func (l *Leader) keepVoters(f Facts, servers []voters.Server) {
 			}
 			c.wish = l.claim.wants()
 		}
-	case voters.Add:
 	}
 	if l.change = c; c.wish == 0 {
 		l.makeChange(f)
@@ -108,7 +112,7 @@ func (l *Leader) keepVoters(f Facts, servers []voters.Server) {
 }
 
 // makeChange makes a change of raft's configuration that the claim shows.
-func (l *Leader) makeChange(f Facts) {
+func (l *Leader) makeChange(f *Facts) {
 	if !l.keepsQuorum(f, l.change) {
 		l.abandon()
 		return
@@ -143,7 +147,7 @@ func (l *Leader) deadFirst(servers []voters.Server) []voters.Server {
 
 // keepsQuorum reports whether enough voters answer after a change. So dead voters have to be removed
 // before others, also if the table does not show them as down yet.
-func (l *Leader) keepsQuorum(f Facts, c *change) bool {
+func (l *Leader) keepsQuorum(f *Facts, c *change) bool {
 	if c.Kind != voters.Remove || l.dead[c.Node.ID] {
 		return true
 	}
@@ -160,7 +164,7 @@ func (l *Leader) keepsQuorum(f Facts, c *change) bool {
 }
 
 // made continues after a change or a transfer was tried.
-func (l *Leader) made(f Facts, ok bool) {
+func (l *Leader) made(f *Facts, ok bool) {
 	if ok && l.change.Kind == voters.Promote {
 		// A leader that was the only voter commits this change alone. The new voter learns of
 		// it, and can continue without the leader, only after another commit.
@@ -171,7 +175,7 @@ func (l *Leader) made(f Facts, ok bool) {
 }
 
 // changed ends a change or a transfer.
-func (l *Leader) changed(f Facts, ok bool) {
+func (l *Leader) changed(f *Facts, ok bool) {
 	c := l.change
 	l.change = nil
 	if c.wish > 0 {
@@ -188,15 +192,20 @@ func (l *Leader) changed(f Facts, ok bool) {
 
 // candidates returns the members without silent non-voters, because waiting for those to
 // catch up is pointless.
-func (l *Leader) candidates(f Facts, servers []voters.Server) []member.Member {
-	return slices.DeleteFunc(slices.Clone(f.Table.Members()), func(m member.Member) bool {
+func (l *Leader) candidates(f *Facts, servers []voters.Server) []member.Member {
+	silent := func(m member.Member) bool {
 		votes := slices.ContainsFunc(servers, func(s voters.Server) bool { return s.ID == m.ID && s.Voter })
 		return !votes && l.book.Suspended(m.ID, f.Now)
-	})
+	}
+	all := f.Table.Members()
+	if !slices.ContainsFunc(all, silent) {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), silent)
 }
 
 // transfer hands the leadership over, if another voter is fit to lead.
-func (l *Leader) transfer(f Facts, why string) {
+func (l *Leader) transfer(f *Facts, why string) {
 	to, ok := l.Successor(f)
 	if !ok {
 		return
@@ -207,7 +216,7 @@ func (l *Leader) transfer(f Facts, why string) {
 
 // Successor returns the voter that is best fit to lead: it renews its session, is not
 // leaving if possible, and has the longest log.
-func (l *Leader) Successor(f Facts) (best member.Node, ok bool) {
+func (l *Leader) Successor(f *Facts) (best member.Node, ok bool) {
 	rank := func(s member.Status) int {
 		return slices.Index([]member.Status{member.Exiting, member.Leaving, member.Up}, s)
 	}

@@ -19,8 +19,8 @@ func (o *oracle) registered(l *leadership, servers []voters.Server) {
 	if o.life(l.p.gen).term > l.term {
 		return // a later leader may have changed the row since
 	}
-	row, err := generation.Parse(o.w.store.claim)
-	if err != nil || row.Generation != l.p.gen || row.Empty() { // the generation is over or being closed
+	row := o.w.store.row
+	if row.Generation != l.p.gen || row.Empty() { // the generation is over or being closed
 		return
 	}
 	now := machine.Voting(servers)
@@ -57,7 +57,7 @@ func (o *oracle) succeedsAfter(p *proc, floor time.Time) {
 		if q.gen != p.gen || !q.valid() {
 			continue
 		}
-		if sent := q.asked[q.until.Add(-o.w.timing.TTL)]; sent > latest {
+		if sent := q.sentAt(q.until.Add(-o.w.timing.TTL)); sent > latest {
 			o.violate("I6", "%s takes the last session of generation %d for granted at %v, and %s has one since %v", p.self.ID, p.gen, latest, q.self.ID, sent)
 			return
 		}

@@ -22,6 +22,10 @@ type call struct {
 	ok         bool
 	mayHaveRun bool
 	seq        uint64
+
+	w    *world
+	via  *proc // nil for any
+	done func()
 }
 
 // startClients starts callers that are outside of the network that breaks: they
@@ -30,13 +34,14 @@ func (w *world) startClients() {
 	for i := range nClients {
 		n := 0
 		var loop func()
+		again := func() { w.at(w.between(20*ms, 300*ms), loop) }
 		loop = func() {
 			if w.live {
 				return
 			}
 			n++
 			c := &call{id: commandID{i + 1, n}, shard: w.rng.IntN(w.shards), read: w.rng.IntN(3) == 0, once: n%4 == 0}
-			w.call(c, nil, func() { w.at(w.between(20*ms, 300*ms), loop) })
+			w.call(c, nil, again)
 		}
 		w.at(w.between(0, time.Second), loop)
 	}
@@ -48,52 +53,77 @@ func (w *world) call(c *call, via *proc, done func()) {
 	c.began, c.acked = w.now, o.perShard[c.shard].acked
 	o.calls = append(o.calls, c)
 	w.stats.Calls++
-	end := func() {
-		c.ended = true
-		o.returned(c)
-		done()
+	c.w, c.via, c.done = w, via, done
+	c.run()
+}
+
+// run makes an attempt.
+func (c *call) run() {
+	w, a := c.w, &attempt{c: c, p: c.via}
+	if a.p == nil && len(w.procs) > 0 {
+		a.p = w.procs[w.rng.IntN(len(w.procs))]
 	}
-	var try func()
-	try = func() {
-		p := via
-		if p == nil && len(w.procs) > 0 {
-			p = w.procs[w.rng.IntN(len(w.procs))]
-		}
-		heard := false
-		hear := func(a answer) {
-			if heard {
-				return
-			}
-			heard = true
-			c.mayHaveRun = c.mayHaveRun || a.mayHaveRun
-			switch {
-			case !a.failed:
-				c.ok, c.seq = true, a.seq
-				end()
-			case c.once, w.now-c.began > callFor:
-				end()
-			default:
-				w.at(w.between(50*ms, 200*ms), try)
-			}
-		}
-		if p == nil || p.isDead {
-			w.at(10*ms, func() { hear(answer{failed: true}) })
-			return
-		}
-		w.at(w.between(100*us, ms), func() {
-			if p.isDead {
-				hear(answer{failed: true})
-				return
-			}
-			p.exec(func() {
-				p.serve(c.shard, command{id: c.id, read: c.read, reply: func(a answer) {
-					w.at(w.between(100*us, ms), func() { hear(a) })
-				}}, false)
-			})
-		})
-		w.at(3*time.Second, func() { hear(answer{failed: true, mayHaveRun: true}) })
+	if a.p == nil || a.p.isDead {
+		w.at(10*ms, func() { a.end(answer{failed: true}) })
+		return
 	}
-	try()
+	w.schedule(w.between(100*us, ms), nil, a)
+	a.timeout = w.schedule(3*time.Second, nil, (*attemptTimesOut)(a))
+}
+
+// attempt is one attempt of a call. It is the task that happens when it arrives at a process.
+type attempt struct {
+	c       *call
+	p       *proc
+	answer  answer // on its way
+	timeout ticket
+	ended   bool
+}
+
+// What follows when an attempt has arrived: the process serves it, and the answer arrives. Or the
+// client does not wait any more.
+type (
+	attemptServed   attempt
+	attemptAnswered attempt
+	attemptTimesOut attempt
+)
+
+func (a *attempt) run() {
+	if a.p.isDead {
+		a.end(answer{failed: true})
+		return
+	}
+	a.p.do((*attemptServed)(a))
+}
+
+func (a *attemptServed) run() { a.p.serve(a.c.shard, command{a.c.id, a.c.read, (*attempt)(a)}, false) }
+
+func (a *attempt) hear(x answer) {
+	a.answer = x
+	a.c.w.schedule(a.c.w.between(100*us, ms), nil, (*attemptAnswered)(a))
+}
+
+func (a *attemptAnswered) run() { (*attempt)(a).end(a.answer) }
+func (a *attemptTimesOut) run() { (*attempt)(a).end(answer{failed: true, mayHaveRun: true}) }
+
+// end ends the attempt, and the call unless it is repeated.
+func (a *attempt) end(x answer) {
+	if a.ended {
+		return
+	}
+	a.ended = true
+	c, w := a.c, a.c.w
+	w.cancel(a.timeout, (*attemptTimesOut)(a))
+	c.mayHaveRun = c.mayHaveRun || x.mayHaveRun
+	if !x.failed {
+		c.ok, c.seq = true, x.seq
+	} else if !c.once && w.now-c.began <= callFor {
+		w.schedule(w.between(50*ms, 200*ms), nil, c)
+		return
+	}
+	c.ended = true
+	w.oracle.returned(c)
+	c.done()
 }
 
 // returned checks an answer at the moment it arrives.
@@ -109,7 +139,7 @@ func (o *oracle) returned(c *call) {
 			o.violate("I3", "a read of shard %d shows %d events, after %d were acknowledged before it began", c.shard, c.seq, c.acked)
 		}
 		return
-	case c.seq == 0 || c.seq > uint64(len(st.events)) || st.events[c.seq-1].id != c.id:
+	case c.seq == 0 || c.seq > uint64(len(st.events)) || st.events[c.seq-1] != c.id:
 		o.violate("I3", "command %v was acknowledged at place %d of shard %d, and is not there", c.id, c.seq, c.shard)
 	}
 	s.acked = max(s.acked, c.seq)
@@ -118,26 +148,28 @@ func (o *oracle) returned(c *call) {
 // verify compares the journal with what the clients heard.
 func (o *oracle) verify() {
 	w := o.w
-	at := map[commandID]uint64{}
+	at := make(map[commandID]uint64, len(o.calls))
 	abandoned := map[commandID]bool{} // without an answer: it may come at any time
 	for _, c := range o.calls {
-		abandoned[c.id] = !c.ok
+		if !c.ok {
+			abandoned[c.id] = true
+		}
 	}
 	var last [maxShards][nClients + 1]int
 	for s := range w.shards {
-		for i, e := range w.store.streams[s].events {
-			if e.id == (commandID{}) {
+		for i, id := range w.store.streams[s].events {
+			if id == (commandID{}) {
 				continue
 			}
-			if had, ok := at[e.id]; ok {
-				o.violate("I9", "command %v is in the journal at %d and %d", e.id, had, i+1)
+			if had, ok := at[id]; ok {
+				o.violate("I9", "command %v is in the journal at %d and %d", id, had, i+1)
 			}
-			at[e.id] = uint64(i) + 1
-			if e.id.client <= nClients && !abandoned[e.id] {
-				if e.id.n < last[s][e.id.client] {
-					o.violate("I5", "command %v of shard %d comes after %d of the same client", e.id, s, last[s][e.id.client])
+			at[id] = uint64(i) + 1
+			if id.client <= nClients && !abandoned[id] {
+				if id.n < last[s][id.client] {
+					o.violate("I5", "command %v of shard %d comes after %d of the same client", id, s, last[s][id.client])
 				}
-				last[s][e.id.client] = e.id.n
+				last[s][id.client] = id.n
 			}
 		}
 	}

@@ -18,4 +18,6 @@ func (p *proc) hint(n member.Node, err error) {
 func (p *proc) suspect(n member.Node) { p.doubts.step(machine.Suspect{Node: n}) }
 
 // deathHint reports whether err says that the process meant is not there any more.
-func deathHint(err error) bool { return errors.Is(err, errRefused) || errors.Is(err, errAnother) }
+func deathHint(err error) bool {
+	return err != nil && (errors.Is(err, errRefused) || errors.Is(err, errAnother))
+}

@@ -22,171 +22,106 @@ func (f does) run() { f() }
 // event is something that happens at a moment of true time; events at one
 // moment happen in the order in which they were scheduled.
 type event struct {
-	at  time.Duration
-	seq uint64
-	t   task
-	p   *proc // that does it, unless it is dead by then; nil for the world
+	at time.Duration
+	t  task
+	p  *proc // that does it, unless it is dead by then; nil for the world
 	// A message that travels between two hosts is lost if the path is cut when it arrives.
 	from, to uint8
+	waits    bool   // it is in a list of a window
+	next     ticket // in its list
 }
 
-func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }
+// ticket is the place of a scheduled event. 0 is none.
+type ticket int32
 
+// Time is cut into windows, and the events of each are in one of nWindows ordered lists. A list
+// also has the events of later rounds, at its end. Most lists have one event or none.
 const (
-	// window is the time for which events are kept in order. Later ones wait in one of
-	// nWindows lists: most are timeouts, of which nothing comes.
-	window   = 16 * ms
-	nWindows = 1024
+	windowBits = 22 // a window has 4 ms
+	nWindows   = 1024
 )
-
-// waiting is an event of a later window, in a list.
-type waiting struct {
-	event
-	next int32 // 0 ends the list
-}
 
 // kernel is virtual time: a queue of events and the randomness, both of which
 // one seed decides. It is single-threaded.
 type kernel struct {
-	now     time.Duration
-	events  []event // of the present window, a binary heap
-	present int64   // the number of the present window
-	later   [nWindows]int32
-	waiting []waiting // the first one is not used
-	free    int32     // list of unused places in waiting
-	pending int       // events in waiting
-	seq     uint64
-	ended   bool
+	now    time.Duration
+	lists  [nWindows]ticket
+	events []event // by ticket
+	free   ticket  // list of unused places in events
+	ended  bool
 
 	rng    *rand.Rand
 	digest uint64
-	// tell receives every line of the trace; nil drops them.
-	tell     func(line string)
-	timeline []string
-	steps    int
+	// tell receives every line of the trace, and tellNote those of the timeline; nil drops them.
+	tell, tellNote func(line string)
+	steps          int
 }
 
 func newKernel(seed uint64) kernel {
-	return kernel{rng: rand.New(rand.NewPCG(seed, 1)), digest: 14695981039346656037, waiting: make([]waiting, 1, 1024)}
+	return kernel{rng: rand.New(rand.NewPCG(seed, 1)), digest: 14695981039346656037, events: make([]event, 1, 256)}
 }
 
 // at schedules f after d of true time.
-func (k *kernel) at(d time.Duration, f func()) { k.schedule(d, event{t: does(f)}) }
+func (k *kernel) at(d time.Duration, f func()) { k.schedule(d, nil, does(f)) }
 
-// schedule schedules an event after d of true time.
-func (k *kernel) schedule(d time.Duration, e event) {
-	k.seq++
-	e.at, e.seq = k.now+max(d, 0), k.seq
-	n := int64(e.at / window)
-	if n <= k.present {
-		k.push(e)
-		return
-	}
+// schedule schedules a task of p, or of the world if that is nil, after d of true time.
+func (k *kernel) schedule(d time.Duration, p *proc, t task) ticket {
 	i := k.free
 	if i != 0 {
-		k.free = k.waiting[i].next
+		k.free = k.events[i].next
 	} else {
-		i = int32(len(k.waiting)) //nolint:gosec // far fewer
-		k.waiting = append(k.waiting, waiting{})
+		i = ticket(len(k.events)) //nolint:gosec // far fewer
+		k.events = append(k.events, event{})
 	}
-	list := &k.later[n%nWindows]
-	k.waiting[i] = waiting{e, *list}
-	*list = i
-	k.pending++
+	at := k.now + max(d, 0)
+	link := k.list(at)
+	for *link != 0 && k.events[*link].at <= at {
+		link = &k.events[*link].next
+	}
+	e := &k.events[i]
+	e.at, e.t, e.p, e.from, e.to, e.waits, e.next = at, t, p, 0, 0, true, *link
+	*link = i
+	return i
 }
 
-// push adds an event to the present window.
-func (k *kernel) push(e event) {
-	k.events = append(k.events, e)
-	i := len(k.events) - 1
-	for i > 0 {
-		up := (i - 1) / 2
-		if !e.before(&k.events[up]) {
-			break
-		}
-		k.events[i] = k.events[up]
-		i = up
+func (k *kernel) list(at time.Duration) *ticket { return &k.lists[at>>windowBits&(nWindows-1)] }
+
+// cancel takes back the event that schedule has made of t. It returns false if that has happened.
+func (k *kernel) cancel(i ticket, t task) bool {
+	if e := &k.events[i]; !e.waits || e.t != t {
+		return false
 	}
-	k.events[i] = e
+	link := k.list(k.events[i].at)
+	for *link != i {
+		link = &k.events[*link].next
+	}
+	k.remove(link)
+	return true
 }
 
-func (k *kernel) pop() event {
-	top := k.events[0]
-	n := len(k.events) - 1
-	last := k.events[n]
-	k.events[n] = event{}
-	k.events = k.events[:n]
-	if n == 0 {
-		return top
-	}
-	i := 0
-	for {
-		least := 2*i + 1
-		if least >= n {
-			break
-		}
-		if right := least + 1; right < n && k.events[right].before(&k.events[least]) {
-			least = right
-		}
-		if !k.events[least].before(&last) {
-			break
-		}
-		k.events[i] = k.events[least]
-		i = least
-	}
-	k.events[i] = last
-	return top
+// remove removes the event that link leads to.
+func (k *kernel) remove(link *ticket) {
+	i := *link
+	e := &k.events[i]
+	*link, e.waits, e.next, k.free = e.next, false, k.free, i
 }
 
-// over reports whether a task is a timeout of something that has ended.
-func over(t task) bool {
-	switch t := t.(type) {
-	case *timeouts:
-		return t.finished
-	case *storeTimesOut:
-		return t.finished
-	}
-	return false
-}
-
-// advance goes on to the next window that has events, if there is one.
-func (k *kernel) advance() {
-	for len(k.events) == 0 && k.pending > 0 {
-		k.present++
-		list := &k.later[k.present%nWindows]
-		i := *list
-		*list = 0
-		for i != 0 {
-			w := &k.waiting[i]
-			next := w.next
-			if int64(w.at/window) > k.present { // a later round
-				w.next, *list = *list, i
-			} else {
-				if !over(w.t) {
-					k.push(w.event)
-				}
-				*w = waiting{next: k.free}
-				k.free = i
-				k.pending--
-			}
-			i = next
+// next removes the next event until a time, and returns nil when there is none. The next call of
+// schedule overwrites it.
+func (k *kernel) next(until time.Duration) *event {
+	for n := k.now >> windowBits; !k.ended && n <= until>>windowBits; n++ {
+		link := &k.lists[n&(nWindows-1)]
+		if *link == 0 {
+			continue
+		}
+		if e := &k.events[*link]; e.at>>windowBits == n && e.at <= until {
+			k.remove(link)
+			k.now = e.at
+			k.steps++
+			return e
 		}
 	}
-}
-
-// next returns the next event until a time, and false when there is none.
-func (k *kernel) next(until time.Duration) (event, bool) {
-	k.advance()
-	if len(k.events) == 0 {
-		return event{}, false
-	}
-	if k.ended || k.events[0].at > until {
-		return event{}, false
-	}
-	e := k.pop()
-	k.now = e.at
-	k.steps++
-	return e, true
+	return nil
 }
 
 func (k *kernel) end() { k.ended = true }
@@ -222,10 +157,8 @@ func (k *kernel) happens(kind, who string, a, b uint64) {
 
 // note adds a line to the timeline of the history.
 func (k *kernel) note(format string, args ...any) {
-	line := fmt.Sprintf("%12.3fms  ", float64(k.now)/1e6) + fmt.Sprintf(format, args...)
-	k.fold(line, 0, 0)
-	k.timeline = append(k.timeline, line)
-	if k.tell != nil {
-		k.tell(line)
+	k.fold("note", uint64(len(format)), 0)
+	if k.tellNote != nil {
+		k.tellNote(fmt.Sprintf("%12.3fms  ", float64(k.now)/1e6) + fmt.Sprintf(format, args...))
 	}
 }

@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/generation"
@@ -34,32 +35,34 @@ func newPart[M machine.Machine](p *proc, m M) *part[M] {
 	return x
 }
 
-// facts returns what the machines may know.
-func (p *proc) facts() machine.Facts {
-	now := p.clock()
-	f := machine.Facts{
-		Now: now, Leader: p.known.node, Leads: p.lead != nil, Last: p.last, Awake: now.Add(-p.asleep), Woke: p.woke, Left: max(0, p.until.Sub(now)), Own: own{p},
+// facts returns what the machines may know, in memory that the next call overwrites.
+func (p *proc) facts() *machine.Facts {
+	f := &p.told
+	f.Now = p.clock()
+	f.Leader, f.Leads, f.Yields, f.Last = p.known.node, p.lead != nil, false, p.last
+	f.Awake, f.Woke, f.Left, f.Own = f.Now, p.woke, 0, own{p}
+	if p.asleep > 0 && !p.w.bug.FrozenCounts {
+		f.Awake = p.awake()
+	}
+	if f.Now.Before(p.until) {
+		f.Left = p.until.Sub(f.Now)
 	}
 	if p.rep != nil {
 		f.Table, f.Applied = p.rep.t, p.rep.applied
-		if all := p.rep.members(); len(all) > 0 {
-			p.members = all
+		if all := p.rep.members(); len(all) > 0 { // else those of the last generation stay
+			f.Members = all
 		}
 	}
-	f.Members = p.members
 	if f.Leads {
 		f.Leader, f.Yields = p.self, p.lead.m.Yields()
 	}
-	if p.raft != nil && !p.raft.stopped && !p.promised {
+	if f.Raft = nil; p.raft != nil && !p.raft.stopped && !p.promised {
 		f.Raft = p.raft
-	}
-	if p.w.bug.FrozenCounts {
-		f.Awake = now
 	}
 	return f
 }
 
-func (x *part[M]) facts() machine.Facts {
+func (x *part[M]) facts() *machine.Facts {
 	f := x.p.facts()
 	if x.raft != nil {
 		f.Raft = x.raft
@@ -168,7 +171,7 @@ func (p *proc) carryOut(l *leadership, e machine.Effect, answer func(machine.Eve
 	case machine.ProbeNode:
 		p.probe(e.Node, e.Within, func(x machine.Evidence) { answer(machine.Probed{Ref: e.Ref, Evidence: x, Proof: "refused"}) })
 	case machine.Tell:
-		p.ask(e.To, p.gen, "suspect", probeTimeout, func(q *proc, reply func(any)) {
+		p.ask(e.To, p.gen, kindSuspect, probeTimeout, func(q *proc, reply func(any)) {
 			q.suspect(e.Dead)
 			reply(nil)
 		}, func(_ any, err error) { answer(machine.Done{Ref: e.Ref, OK: err == nil}) })
@@ -294,7 +297,7 @@ func (p *proc) beginAlone() {
 
 // beginSession starts the session of a life.
 func (p *proc) beginSession() {
-	p.until, p.asked = time.Time{}, map[time.Time]time.Duration{}
+	p.until, p.asked = time.Time{}, nil
 	life, before := p.life, time.Time{}
 	x := newPart(p, machine.NewSession(p.self.ID, p.own, p.w.timing.Timing, p.clock()))
 	x.raft = p.raft
@@ -318,7 +321,7 @@ func (p *proc) extend(until time.Time) {
 		return
 	}
 	held := p.hasSession()
-	p.w.oracle.extended(p, p.asked[until.Add(-p.w.timing.TTL)])
+	p.w.oracle.extended(p, p.sentAt(until.Add(-p.w.timing.TTL)))
 	if p.w.bug.LeaseFromAnswer {
 		until = p.clock().Add(p.w.timing.TTL)
 	}
@@ -329,48 +332,87 @@ func (p *proc) extend(until time.Time) {
 	}
 }
 
+// sending is when a renewal was sent: on the node's clock, and by true time.
+type sending struct {
+	at       time.Time
+	trueTime time.Duration
+}
+
+// sentAt returns the true time of the renewal that was sent at a time of the node's clock, 0 for none.
+func (p *proc) sentAt(t time.Time) time.Duration {
+	for _, s := range slices.Backward(p.asked) {
+		if s.at.Equal(t) {
+			return s.trueTime
+		}
+	}
+	return 0
+}
+
+// renewing is the question of a member that renews its session.
+type renewing struct {
+	request
+	machine.Ask
+	session *part[*machine.Session]
+	renewal machine.Renewal
+	sent    sending
+	back    renewed
+}
+
 func (p *proc) askRenewal(e machine.Ask) {
-	session, sent, sentTrue := p.session, p.clock(), p.w.now
-	p.asked[sent] = sentTrue
+	r := p.w.stock.renewings.get()
+	r.Ask, r.session, r.sent = e, p.session, sending{p.clock(), p.w.now}
+	p.asked = append(p.asked, r.sent)
 	if e.To.ID != p.self.ID {
 		p.w.moment("renews", p, "")
 	}
-	req := renewal{Renewal: machine.Renewal{ID: p.self.ID, Generation: p.gen, Applied: p.rep.t.Index, RaftIndex: p.raft.last(), Lease: p.lasts, Lossy: !p.third, Unreachable: p.doubts.m.Unreachable(e.To.ID)}, sent: sentTrue}
+	r.renewal = machine.Renewal{
+		ID: p.self.ID, Generation: p.gen, Applied: p.rep.t.Index, RaftIndex: p.raft.last(), Lease: p.lasts, Lossy: !p.third,
+		Unreachable: p.doubts.m.Unreachable(e.To.ID),
+	}
 	within := p.w.timing.TTL
 	if p.w.bug.LateIsLost {
-		within = session.m.Patience()
+		within = r.session.m.Patience()
 	}
-	p.ask(e.To, p.gen, "renew", within, func(q *proc, reply func(any)) {
-		if q.lead == nil {
-			reply(renewed{Reply: machine.Reply{NotLeader: true}, leader: q.known})
-			return
+	p.send(&r.request, r, e.To, p.gen, kindRenew, within)
+}
+
+func (r *renewing) serve(q *proc) {
+	if q.lead == nil {
+		replyIn(&r.request, &r.back, renewed{Reply: machine.Reply{NotLeader: true}, leader: q.known})
+		return
+	}
+	e := machine.Requested{Renewal: r.renewal, From: r}
+	if q.w.bug.OldVoter {
+		e.Lease = q.lasts
+	}
+	q.lead.step(e)
+}
+
+func (r *renewing) done(reply any, err error) {
+	p, session := r.p, r.session
+	if session.over() {
+		return
+	}
+	v, ok := reply.(*renewed)
+	switch {
+	case err != nil || !ok:
+		p.hint(r.To, err)
+		if p.known.node == r.To {
+			p.known.node, p.last = member.Node{}, r.To
 		}
-		q.lead.renew(req, reply)
-	}, func(a any, err error) {
-		if session.over() {
-			return
-		}
-		v, ok := a.(renewed)
-		switch {
-		case err != nil || !ok:
-			p.hint(e.To, err)
-			if p.known.node == e.To {
-				p.known.node, p.last = member.Node{}, e.To
-			}
-			session.step(machine.Answered{Ref: e.Ref, Lost: true})
-			return
-		case v.NotLeader && v.leader.node.ID != "" && v.leader.node.ID != p.self.ID:
-			p.learn(v.leader)
-		case v.OK && p.w.bug.LongHeir:
-			p.own.Lease.Heard(sent, v.Lease)
-		}
-		if p.w.bug.ExpireUnseen {
-			v.Expired = 0
-		}
-		before := session.m.Until()
-		session.step(machine.Answered{Ref: e.Ref, Reply: v.Reply})
-		p.w.oracle.counted(p, sent, before, session.m.Until())
-	})
+		session.step(machine.Answered{Ref: r.Ref, Lost: true})
+		return
+	case v.NotLeader && v.leader.node.ID != "" && v.leader.node.ID != p.self.ID:
+		p.learn(v.leader)
+	case v.OK && p.w.bug.LongHeir:
+		p.own.Lease.Heard(r.sent.at, v.Lease)
+	}
+	if p.w.bug.ExpireUnseen {
+		v.Expired = 0
+	}
+	before := session.m.Until()
+	session.step(machine.Answered{Ref: r.Ref, Reply: v.Reply})
+	p.w.oracle.counted(p, r.sent.at, before, session.m.Until())
 }
 
 // learn records who leads, and reports whether that is new.
@@ -382,37 +424,18 @@ func (p *proc) learn(h leaderHint) bool {
 	return true
 }
 
-// renewal is a request to renew a session.
-type renewal struct {
-	machine.Renewal
-	sent time.Duration // true time, for the oracle
-}
-
-// renewed is the answer.
+// renewed is the answer to a renewal.
 type renewed struct {
 	machine.Reply
 	leader leaderHint
 }
 
-// asker waits for the answer to a renewal.
-type asker struct {
-	reply func(any)
-	sent  time.Duration
-}
-
-func (l *leadership) renew(r renewal, reply func(any)) {
-	if l.p.w.bug.OldVoter {
-		r.Lease = l.p.lasts
-	}
-	l.step(machine.Requested{Renewal: r.Renewal, From: asker{reply, r.sent}})
-}
-
 func (l *leadership) answer(a machine.Answer, confirms bool) {
-	to := a.From.(asker) //nolint:errcheck,forcetypeassert // renew sets it
+	to := a.From.(*renewing) //nolint:errcheck,forcetypeassert // serve sets it
 	if confirms && a.OK {
-		l.p.w.oracle.confirmed(l.p, to.sent)
+		l.p.w.oracle.confirmed(l.p, to.sent.trueTime)
 	}
-	to.reply(renewed{Reply: a.Reply, leader: leaderHint{l.p.known.node, l.p.known.term}})
+	replyIn(&to.request, &to.back, renewed{Reply: a.Reply, leader: leaderHint{l.p.known.node, l.p.known.term}})
 }
 
 func (l *leadership) commit(e machine.Commit) {
@@ -422,30 +445,31 @@ func (l *leadership) commit(e machine.Commit) {
 	}
 	ends := endsSession(e.Cmd)
 	l.p.w.oracle.ends(l, ends)
-	propose := func(answer func(machine.Committed)) {
-		l.r.propose(e.Cmd, nil, func(x *entry, err error) {
-			outcome := machine.Applied
-			switch {
-			case errors.Is(err, errTransfer):
-				outcome = machine.Failed
-			case err != nil:
-				outcome = machine.Unknown
-			case x.result != nil:
-				outcome = machine.Failed
-			}
-			if ends != "" && err == nil {
-				l.p.w.moment("expired", l.p, ends)
-			}
-			answer(machine.Committed{Ref: e.Ref, Outcome: outcome})
-			if e.Cmd != nil {
-				l.poke()
-			}
-		})
-	}
 	if ends != "" && l.p.w.bug.HeardTooLate { // the machine is told that the command failed
-		l.p.after(l.p.w.between(0, time.Second), func() { propose(func(machine.Committed) {}) })
+		l.p.after(l.p.w.between(0, time.Second), func() { l.submit(e, func(machine.Event) {}) })
 		l.step(machine.Committed{Ref: e.Ref, Outcome: machine.Failed})
 		return
 	}
-	propose(func(c machine.Committed) { l.step(c) })
+	l.submit(e, l.feed)
+}
+
+// submit proposes a command, and answers with its outcome.
+func (l *leadership) submit(e machine.Commit, answer func(machine.Event)) {
+	l.r.propose(e.Cmd, nil, func(x *entry, err error) {
+		outcome := machine.Applied
+		switch {
+		case err == nil && x.result == nil:
+		case err == nil, errors.Is(err, errTransfer):
+			outcome = machine.Failed
+		default:
+			outcome = machine.Unknown
+		}
+		if ends := endsSession(e.Cmd); ends != "" && err == nil {
+			l.p.w.moment("expired", l.p, ends)
+		}
+		answer(machine.Committed{Ref: e.Ref, Outcome: outcome})
+		if e.Cmd != nil {
+			l.poke()
+		}
+	})
 }

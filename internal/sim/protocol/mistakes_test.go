@@ -56,8 +56,8 @@ var mistakes = []mistake{
 	}, ""},
 	{"a commit confirms renewals that arrived after it began", []mutant.Patch{
 		{
-			"internal/protocol/leader.go", "p := l.proposed[e.Ref]\n",
-			"p := l.proposed[e.Ref]\n\tif p.kind == confirmation {\n\t\tp.batch, l.waiting = append(p.batch, l.waiting...), nil\n\t}\n",
+			"internal/protocol/leader.go", "p := l.proposed[i]\n",
+			"p := l.proposed[i]\n\tif p.kind == confirmation {\n\t\tp.batch, l.waiting = append(p.batch, l.waiting...), nil\n\t}\n",
 		},
 	}, protocol.Replaced},
 	{"the last leader does not wait for others that leave", []mutant.Patch{

@@ -94,7 +94,7 @@ func (o *oracle) elected(r *raft) {
 // committed checks that a place of the log is committed once, and that what a
 // lossless successor went on from has it.
 func (o *oracle) committed(r *raft, index uint64, e *entry) {
-	l := o.life(r.g)
+	l := r.seen
 	switch n := uint64(len(l.log)); {
 	case index <= n:
 		if l.log[index-1].uid != e.uid {
@@ -217,10 +217,10 @@ func (o *oracle) succeeds(p *proc, lossy bool) {
 func (o *oracle) step(a *activation) {
 	w, p := o.w, a.p
 	w.stats.Steps++
-	w.fold("step", uint64(a.shard), a.epoch)
+	w.fold("", uint64(a.shard), a.epoch)
 	s := &o.perShard[a.shard]
 	now := journal.Token{Generation: a.gen, Epoch: a.epoch}
-	if now.Compare(s.top) < 0 {
+	if now != s.top && now.Compare(s.top) < 0 {
 		o.violate("I1", "%s executes shard %d under generation %d epoch %d after %s executed it under %d/%d", p.self.ID, a.shard, a.gen, a.epoch, s.topBy, s.top.Generation, s.top.Epoch)
 		return
 	}

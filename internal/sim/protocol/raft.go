@@ -13,9 +13,6 @@ import (
 )
 
 const (
-	kindAppend  = "append"
-	kindVote    = "vote"
-	kindCommand = "command"
 	// rpcTimeout bounds one raft RPC.
 	rpcTimeout = time.Second
 	// maxAppend bounds the entries of one RPC.
@@ -31,8 +28,9 @@ type entry struct {
 
 	// The proposer's own:
 	by      *raft
-	settled func(error)
-	delta   table.Delta
+	settled func(*entry, error)
+	placed  member.NodeID // the owner of the first shard that it has changed
+	places  bool          // it has changed one
 	result  error
 }
 
@@ -59,7 +57,8 @@ var (
 type raft struct {
 	p       *proc
 	g       uint64
-	boot    bool // it began as the only voter
+	seen    *lifeSeen // of g, by the oracle
+	boot    bool      // it began as the only voter
 	stopped bool
 
 	term     uint64
@@ -101,7 +100,7 @@ const bootTerm = 1
 
 // newRaft starts a server; boot makes it the only voter.
 func newRaft(p *proc, g uint64, boot bool) *raft {
-	r := &raft{p: p, g: g, boot: boot}
+	r := &raft{p: p, g: g, seen: p.w.oracle.life(g), boot: boot}
 	if boot {
 		r.log = []*entry{{term: bootTerm, uid: p.w.uid(), cfg: []voters.Server{{Node: p.self, Voter: true}}}}
 		r.term = bootTerm
@@ -231,7 +230,7 @@ func (r *raft) stepDown() {
 		if e := r.log[i]; e.by == r && e.settled != nil {
 			f := e.settled
 			e.settled = nil
-			f(errLost)
+			f(e, errLost)
 		}
 	}
 	r.arm()
@@ -267,8 +266,7 @@ func (r *raft) propose(cmd table.Command, cfg []voters.Server, settled func(*ent
 		r.p.after(us, func() { settled(nil, errTransfer) })
 		return
 	}
-	e := &entry{term: r.term, uid: r.p.w.uid(), cmd: cmd, cfg: cfg, by: r}
-	e.settled = func(err error) { settled(e, err) }
+	e := &entry{term: r.term, uid: r.p.w.uid(), cmd: cmd, cfg: cfg, by: r, settled: settled}
 	r.log = append(r.log, e)
 	if cfg != nil {
 		r.cfg, r.cfgIndex = cfg, r.last()
@@ -282,7 +280,7 @@ func (r *raft) propose(cmd table.Command, cfg []voters.Server, settled func(*ent
 
 type appendRequest struct {
 	term, prev, prevTerm, commit uint64
-	leader                       member.Node
+	leader                       *member.Node
 	entries                      []*entry
 }
 
@@ -302,46 +300,62 @@ func (r *raft) send(q *peer, beat bool) {
 	}
 	q.busy, q.sent = true, now
 	end := min(r.last(), q.next-1+maxAppend)
-	req := appendRequest{term: r.term, prev: q.next - 1, prevTerm: r.termAt(q.next - 1), commit: r.commit, leader: r.p.self, entries: r.log[q.next-1 : end : end]}
-	r.p.ask(q.node, r.g, kindAppend, rpcTimeout, func(to *proc, reply func(any)) {
-		if s := to.serverFor(r.g); s != nil {
-			reply(s.onAppend(req))
-		}
-	}, func(a any, err error) {
-		v, ok := a.(appendReply)
-		switch {
-		case r.stopped || r.role != leading || r.term != req.term || r.p.raft != r:
-		case err != nil || !ok:
-			q.busy = false
-			r.p.hint(q.node, err)
-		case v.term > r.term:
-			r.follow(v.term)
-		default:
-			q.busy, q.answered = false, r.p.clock()
-			if v.ok {
-				q.match = max(q.match, req.prev+uint64(len(req.entries)))
-				q.next = max(q.next, q.match+1)
-				r.advance()
-			} else {
-				q.next = max(1, min(req.prev, v.last+1))
-			}
-			if r.role == leading && q.next <= r.last() {
-				r.send(q, false)
-			}
-		}
-	})
+	a := r.p.w.stock.appendings.get()
+	a.r, a.q = r, q
+	a.sent = appendRequest{term: r.term, prev: q.next - 1, prevTerm: r.termAt(q.next - 1), commit: r.commit, leader: &r.p.self, entries: r.log[q.next-1 : end : end]}
+	r.p.send(&a.request, a, q.node, r.g, kindAppend, rpcTimeout)
 }
 
-func (r *raft) onAppend(q appendRequest) appendReply {
+// appending is the question of a leader that sends entries to a peer.
+type appending struct {
+	request
+	r    *raft
+	q    *peer
+	sent appendRequest
+	back appendReply
+}
+
+func (a *appending) serve(to *proc) {
+	if s := to.serverFor(a.r.g); s != nil {
+		replyIn(&a.request, &a.back, s.onAppend(&a.sent))
+	}
+}
+
+func (a *appending) done(reply any, err error) {
+	r, q, req := a.r, a.q, &a.sent
+	v, ok := reply.(*appendReply)
+	switch {
+	case r.stopped || r.role != leading || r.term != req.term || r.p.raft != r:
+	case err != nil || !ok:
+		q.busy = false
+		r.p.hint(q.node, err)
+	case v.term > r.term:
+		r.follow(v.term)
+	default:
+		q.busy, q.answered = false, r.p.clock()
+		if v.ok {
+			q.match = max(q.match, req.prev+uint64(len(req.entries)))
+			q.next = max(q.next, q.match+1)
+			r.advance()
+		} else {
+			q.next = max(1, min(req.prev, v.last+1))
+		}
+		if r.role == leading && q.next <= r.last() {
+			r.send(q, false)
+		}
+	}
+}
+
+func (r *raft) onAppend(q *appendRequest) appendReply {
 	if q.term < r.term {
 		return appendReply{term: r.term, last: r.last()}
 	}
 	if q.term > r.term || r.role != follower {
 		r.follow(q.term)
 	}
-	if r.leader != q.leader {
-		r.leader = q.leader
-		r.p.heardOfLeader(q.leader, q.term)
+	if r.leader != *q.leader {
+		r.leader = *q.leader
+		r.p.heardOfLeader(r.leader, q.term)
 	}
 	r.record(q.term)
 	r.contact = r.p.clock()
@@ -405,14 +419,16 @@ func (r *raft) commitTo(n uint64) {
 		if e.cmd != nil {
 			delta, err := r.p.rep.apply(i, e)
 			if e.by == r {
-				e.delta, e.result = delta, err
+				if e.result, e.places = err, len(delta.Shards) > 0; e.places {
+					e.placed = delta.Shards[0].Row.Owner
+				}
 				r.p.w.moment("committed", r.p, "")
 			}
 		}
 		if e.settled != nil && e.by == r {
 			f := e.settled
 			e.settled = nil
-			f(nil)
+			f(e, nil)
 		}
 		if r.stopped || r.p.raft != r {
 			return
@@ -449,7 +465,7 @@ func (r *raft) transferTo(id member.NodeID, done func(ok bool)) {
 		case r.peers[i].match < r.last():
 			r.p.after(5*ms, look)
 		default:
-			r.p.ask(r.peers[i].node, r.g, "timeoutnow", rpcTimeout, func(q *proc, _ func(any)) {
+			r.p.ask(r.peers[i].node, r.g, kindTimeoutNow, rpcTimeout, func(q *proc, _ func(any)) {
 				if q.raft != nil && !q.raft.stopped {
 					q.raft.stand(true)
 				}

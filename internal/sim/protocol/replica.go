@@ -3,9 +3,11 @@ package protocol
 import (
 	"time"
 
+	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/cluster/table"
 	machine "github.com/holdfast-go/holdfast/internal/protocol"
+	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // replica is a node's copy of the table. Commands reach it through raft and
@@ -14,8 +16,11 @@ type replica struct {
 	p        *proc
 	g        uint64 // generation
 	t        *table.Table
-	all      []member.Member // of t
-	tail     []tailEntry     // commands applied, for members that lag behind
+	all      []member.Member  // of t
+	named    []bootstrap.Seed // of all, nil until they are needed
+	rows     rows             // of t
+	owns     uint16           // has a bit for each shard that t gives to this node
+	tail     []tailEntry      // commands applied, for members that lag behind
 	tailPrev uint64
 	waiting  []waiter
 	at       map[uint64]time.Time // when a command was applied
@@ -42,6 +47,14 @@ func newReplica(p *proc, g uint64) *replica {
 // members returns the members in address order; not to be changed.
 func (r *replica) members() []member.Member { return r.all }
 
+// seeds returns the members that the management server names.
+func (r *replica) seeds() []bootstrap.Seed {
+	if r.named == nil {
+		r.named = bootstrap.SeedsOf(member.View{Members: r.all})
+	}
+	return r.named
+}
+
 // apply applies a committed command; one that was applied already is skipped.
 func (r *replica) apply(index uint64, e *entry) (table.Delta, error) {
 	if index <= r.t.Index {
@@ -54,7 +67,7 @@ func (r *replica) apply(index uint64, e *entry) (table.Delta, error) {
 	d, err := r.t.Apply(index, e.cmd)
 	r.tail = append(r.tail, tailEntry{index, e})
 	if len(d.Members) > 0 {
-		r.all = r.t.Members()
+		r.all, r.named = r.t.Members(), nil
 	}
 	r.p.w.oracle.applied(r.p, index, e, d)
 	r.changed()
@@ -71,13 +84,19 @@ func (r *replica) restore(s table.Snapshot) {
 		r.p.w.oracle.violate("table", "%s cannot load generation %d index %d: %v", r.p.self.ID, s.Generation, s.Index, err)
 		return
 	}
-	r.t, r.tail, r.tailPrev, r.all = t, nil, t.Index, t.Members()
+	r.t, r.tail, r.tailPrev, r.all, r.named = t, nil, t.Index, t.Members(), nil
 	r.changed()
 }
 
 // changed lets the node act on what is new.
 func (r *replica) changed() {
 	p := r.p
+	r.rows, r.owns = p.w.rows(r.t), 0
+	for s := range p.w.shards {
+		if row, _ := r.rows.at(s); row.State != placement.Unassigned && row.Owner == p.self.ID {
+			r.owns |= 1 << s
+		}
+	}
 	if r.t.Dissolved != "" && !p.dissolved {
 		p.dissolved = true
 		p.w.note("%s sees generation %d dissolved: %s", p.self.ID, p.gen, r.t.Dissolved)

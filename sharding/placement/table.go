@@ -271,6 +271,7 @@ func add(counts map[member.NodeID]int, id member.NodeID, d int) {
 func (t *Table) Rows() []Change {
 	var out []Change
 	for _, name := range t.Types() {
+		out = slices.Grow(out, len(t.types[name].rows))
 		for i, row := range t.types[name].rows {
 			out = append(out, Change{Key: Key{Type: name, Shard: i}, Row: row})
 		}

@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"fmt"
+	"math/bits"
 	"math/rand/v2"
 	"time"
 )
@@ -50,7 +51,8 @@ type kernel struct {
 	free   ticket  // list of unused places in events
 	ended  bool
 
-	rng    *rand.Rand
+	source *rand.PCG
+	rng    *rand.Rand // of source
 	digest uint64
 	// tell receives every line of the trace, and tellNote those of the timeline; nil drops them.
 	tell, tellNote func(line string)
@@ -58,7 +60,8 @@ type kernel struct {
 }
 
 func newKernel(seed uint64) kernel {
-	return kernel{rng: rand.New(rand.NewPCG(seed, 1)), digest: 14695981039346656037, events: make([]event, 1, 256)}
+	source := rand.NewPCG(seed, 1)
+	return kernel{source: source, rng: rand.New(source), digest: 14695981039346656037, events: make([]event, 1, 256)}
 }
 
 // at schedules f after d of true time.
@@ -128,7 +131,17 @@ func (k *kernel) end() { k.ended = true }
 
 // between draws a duration.
 func (k *kernel) between(a, b time.Duration) time.Duration {
-	return a + time.Duration(k.rng.Int64N(int64(b-a)+1))
+	return a + time.Duration(k.below(uint64(b-a)+1)) //nolint:gosec // not negative, and below b-a+1
+}
+
+// oneIn draws true once in n times.
+func (k *kernel) oneIn(n uint64) bool { return k.below(n) == 0 }
+
+// below draws a number below n. It is rng.Uint64N, a third faster, without the correction of a bias
+// that is far too small to matter.
+func (k *kernel) below(n uint64) uint64 {
+	hi, _ := bits.Mul64(k.source.Uint64(), n)
+	return hi
 }
 
 // chance draws true with probability p.

@@ -108,7 +108,7 @@ func (x *part[M]) run() {
 func (x *part[M]) drain() {
 	x.busy = true
 	for x.done < len(x.todo) {
-		if x.p.w.rng.IntN(1000) == 0 {
+		if x.p.w.oneIn(1000) {
 			x.p.after(x.p.w.between(0, time.Second), x.drain)
 			return
 		}

@@ -3,6 +3,7 @@ package bootstrap_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -279,5 +280,24 @@ func TestSeedsOf(t *testing.T) {
 	}
 	if seeds := bootstrap.SeedsOf(member.View{}); seeds == nil || len(seeds) != 0 {
 		t.Errorf("seeds of an empty view got %v, want an empty list", seeds)
+	}
+}
+
+// Nodes must agree on the order, whether or not their discovery tells IP addresses.
+func TestContactPointsHaveOneOrderWithAndWithoutTheirIP(t *testing.T) {
+	var all []bootstrap.ContactPoint
+	for _, host := range []string{"10.0.0.9", "10.0.0.10", "200.0.0.1", "::1", "fe80::1%eth0", "fe80::1%eth1"} {
+		all = append(all, bootstrap.ContactPoint{Host: host, Port: 9002}, bootstrap.ContactPoint{Host: host, Port: 10002})
+	}
+	resolved := func(p bootstrap.ContactPoint) bootstrap.ContactPoint {
+		p.IP = netip.MustParseAddr(p.Host)
+		return p
+	}
+	for _, a := range all {
+		for _, b := range all {
+			if got, want := bootstrap.CompareContactPoints(resolved(a), resolved(b)), bootstrap.CompareContactPoints(a, b); got != want {
+				t.Errorf("%s and %s: got %d with their IP, want %d", a.Addr(), b.Addr(), got, want)
+			}
+		}
 	}
 }

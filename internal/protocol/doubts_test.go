@@ -171,3 +171,18 @@ func TestPlatformIsAskedOnceASecond(t *testing.T) {
 		t.Errorf("got %d queries about a silent member in 10 s, want one a second", asked)
 	}
 }
+
+// Answers to a roll call keep the list, and are encoded without the lock of the machine.
+func TestListOfTheDeadIsInOrderAndNeverChanges(t *testing.T) {
+	b := newBench(t, "a", "b")
+	d := b.doubts("b")
+	b.step(KnownDead{IDs: []member.NodeID{"z", "b", "x", "z"}})
+	before := d.AllDead()
+	b.step(KnownDead{IDs: []member.NodeID{"y", "x", "c"}})
+	if want := []member.NodeID{"x", "z"}; !slices.Equal(before, want) {
+		t.Errorf("got %v before more deaths were known, want %v", before, want)
+	}
+	if got, want := d.AllDead(), []member.NodeID{"c", "x", "y", "z"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}

@@ -137,8 +137,8 @@ func (k *kernel) between(a, b time.Duration) time.Duration {
 // oneIn draws true once in n times.
 func (k *kernel) oneIn(n uint64) bool { return k.below(n) == 0 }
 
-// below draws a number below n. It is rng.Uint64N, a third faster, without the correction of a bias
-// that is far too small to matter.
+// below draws a number below n. It is faster than rng.Uint64N, and has a bias that is far too
+// small to matter.
 func (k *kernel) below(n uint64) uint64 {
 	hi, _ := bits.Mul64(k.source.Uint64(), n)
 	return hi

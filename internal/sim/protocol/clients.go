@@ -34,7 +34,7 @@ func (w *world) startClients() {
 	for i := range nClients {
 		n := 0
 		var loop func()
-		again := func() { w.at(w.between(20*ms, 300*ms), loop) }
+		again := func() { w.at(w.between(20*ms, 500*ms), loop) }
 		loop = func() {
 			if w.live {
 				return

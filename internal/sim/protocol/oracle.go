@@ -213,7 +213,8 @@ func (o *oracle) succeeds(p *proc, lossy bool) {
 	}
 }
 
-// step is an entity that executes.
+// step is an entity that executes, or may from now on: it has become ready, or its node has got a
+// session. So two that may at the same time are found, however short that time is.
 func (o *oracle) step(a *activation) {
 	w, p := o.w, a.p
 	w.stats.Steps++

@@ -97,6 +97,7 @@ func (r *replica) changed() {
 			r.owns |= 1 << s
 		}
 	}
+	p.workSoon()
 	if r.t.Dissolved != "" && !p.dissolved {
 		p.dissolved = true
 		p.w.note("%s sees generation %d dissolved: %s", p.self.ID, p.gen, r.t.Dissolved)

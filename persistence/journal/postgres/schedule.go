@@ -11,7 +11,7 @@ import (
 const (
 	// writers is the number of groups that can be written at once, each on its own connection.
 	writers = 4
-	// A group begins at least stagger after the one before, plus perAppend for each append of that one, which
+	// A small group begins at least stagger after the one before, plus perAppend for each append of that one, which
 	// is the computing time of a server. Few large groups cost the server much less than many small ones,
 	// because the commit is half of the work of a small one. If a commit waits for a slow disk or a standby,
 	// new appends need not wait for all of it.
@@ -42,6 +42,8 @@ type schedule struct {
 	// last is the number of jobs in the latest group, and took how long the latest one to end was written.
 	last int
 	took time.Duration
+	// added is the number of jobs that were queued since the latest group began.
+	added int
 	// serialUntil is when groups may overlap again.
 	serialUntil time.Time
 	// wake wakes an idle writer, and so does timer.
@@ -65,7 +67,8 @@ func (s *schedule) add(j *job) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.queue = append(s.queue, j)
-	if n := len(s.queue); n != 1 && n != min(s.last, enough) {
+	s.added++
+	if n := len(s.queue); n != 1 && n != min(s.last, enough) && s.added != max(s.last, enough) {
 		return // a writer or the timer already looks after the queue
 	}
 	if rest := s.rest(); rest > 0 {
@@ -77,13 +80,16 @@ func (s *schedule) add(j *job) {
 
 // rest returns how long the queued jobs still have to wait for others. While nothing is being written, they do
 // not wait if they are as many as the latest group had, because probably all present callers have come back by
-// then. So a single caller never waits.
+// then. So a single caller never waits. Otherwise they do not wait if they make a large group, and none smaller
+// than the latest. So the server computes while the callers of other groups do.
 func (s *schedule) rest() time.Duration {
 	switch {
 	case len(s.busy) == 0 && len(s.queue) >= min(s.last, enough):
 		return 0
 	case len(s.busy) > 0 && s.nextAt.Before(s.serialUntil):
 		return time.Until(s.serialUntil)
+	case s.added >= max(s.last, enough):
+		return 0
 	}
 	return time.Until(s.nextAt)
 }
@@ -153,7 +159,7 @@ func (s *schedule) begin(group []*job) []*job {
 		j.started = now
 		j.addShards(s.busy)
 	}
-	s.last = len(group)
+	s.last, s.added = len(group), 0
 	s.nextAt = now.Add(max(stagger+time.Duration(count)*perAppend, min(s.took/2, maxStagger)))
 	if len(left) > 0 {
 		s.timer.Reset(s.rest())

@@ -21,6 +21,14 @@ func (s *schedule) in(shards ...int) *job {
 	return j
 }
 
+// many queues a job for each of count shards, from first on.
+func (s *schedule) many(first, count int) (jobs []*job) {
+	for n := range count {
+		jobs = append(jobs, s.in(first+n))
+	}
+	return jobs
+}
+
 // mustNext ends the last group of a writer and gets its next one, which must have these jobs after this wait.
 func (s *schedule) mustNext(t *testing.T, last []*job, wait time.Duration, want ...*job) []*job {
 	t.Helper()
@@ -75,14 +83,33 @@ func TestAGroupWaitsForTheCallersOfTheLastOne(t *testing.T) {
 func TestALargeGroupDoesNotWaitForMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()
-		add := func(count int) (jobs []*job) {
-			for n := range count {
-				jobs = append(jobs, s.in(n))
-			}
-			return jobs
+		group := s.mustNext(t, nil, 0, s.many(0, 2*enough)...)
+		s.mustNext(t, group, 0, s.many(0, enough)...)
+	})
+}
+
+func TestALargeGroupBeginsBesideOthersUnlessItIsSmaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSchedule()
+		s.mustNext(t, nil, 0, s.in(0))
+		s.mustNext(t, nil, 0, s.many(100, 2*enough)...)
+		s.mustNext(t, nil, beside(2*enough), s.many(200, enough)...)
+		time.AfterFunc(time.Millisecond, func() { s.many(300, enough) })
+		start := time.Now()
+		if group := s.next(nil); len(group) != enough || time.Since(start) != time.Millisecond {
+			t.Errorf("got %d jobs after %v, want %d as soon as they came", len(group), time.Since(start), enough)
 		}
-		group := s.mustNext(t, nil, 0, add(2*enough)...)
-		s.mustNext(t, group, 0, add(enough)...)
+	})
+}
+
+// TestJobsThatWaitForTheirShardsMakeNoLargeGroup: otherwise the writer would try again without a pause.
+func TestJobsThatWaitForTheirShardsMakeNoLargeGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSchedule()
+		s.mustNext(t, nil, 0, s.many(0, enough)...)
+		s.many(0, enough)
+		s.mustNext(t, nil, 0, s.in(100))
+		s.mustNext(t, nil, beside(1), s.in(101))
 	})
 }
 

@@ -70,6 +70,9 @@ type committer struct {
 	logger  *slog.Logger
 	groups  journal.GroupCounter
 	history *history
+	// watchdog is that of the pool's connections.
+	watchdog pgx.QueryTracer
+	fasts    sync.Pool // of *fast
 	// unresolved counts the writes whose result is unknown, or that a standby may not have.
 	unresolved atomic.Int64
 	// resolving makes one writer confirm a commit for all that wait.
@@ -84,7 +87,7 @@ func newCommitter(pool *pgxpool.Pool, s *Store) *committer {
 	cfg := s.cfg
 	return &committer{
 		pool: pool, sql: s.sql, hints: s.hints, clock: &s.clock, history: &s.history, timeout: cfg.Timeout + answerMargin, logger: cfg.Logger,
-		schedule: newSchedule(), done: make(chan struct{}),
+		watchdog: pool.Config().ConnConfig.Tracer, schedule: newSchedule(), done: make(chan struct{}),
 	}
 }
 
@@ -159,10 +162,15 @@ func (c *committer) commit(ctx context.Context, group []*job) {
 		}
 		return
 	}
-	var pending []*item
+	count := 0
+	for _, j := range group {
+		count += len(j.batch)
+	}
+	items, pending := make([]item, count), make([]*item, 0, count)
 	for _, j := range group {
 		for n := range j.batch {
-			i := &item{a: &j.batch[n], now: j.now, result: &j.results[n]}
+			i := &items[len(pending)]
+			*i = item{a: &j.batch[n], now: j.now, result: &j.results[n]}
 			i.recorded = c.clock.stamp(i.time(), j.now)
 			if err := check(i.a); err != nil {
 				i.done(0, err)

@@ -1,7 +1,9 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
+	"errors"
 
 	"github.com/jackc/pgx/v5"
 
@@ -14,10 +16,13 @@ import (
 //
 // held locks the fences as in appendSQL. A recorded command id, or an event at an occupied position, is a
 // unique violation.
+//
+// The arrays are unnested in select lists. In FROM the server would first copy each into a table.
 const fastSQL = `
 WITH held AS MATERIALIZED (
 	SELECT
-	FROM unnest($1::text[], $2::int4[], $3::int8[], $4::int8[], $5::int8[]) AS w(type, shard, generation, epoch, activation),
+	FROM (SELECT unnest($1::text[]), unnest($2::int4[]), unnest($3::int8[]), unnest($4::int8[]), unnest($5::int8[]))
+		AS w(type, shard, generation, epoch, activation),
 	LATERAL (
 		SELECT FROM holdfast.fence f
 		WHERE f.type = w.type AND f.shard = w.shard
@@ -26,13 +31,14 @@ WITH held AS MATERIALIZED (
 	) f
 ), verdict AS MATERIALIZED (
 	SELECT (SELECT count(*) FROM held) = cardinality($1::text[]) AND NOT EXISTS (
-		SELECT FROM unnest($6::text[], $7::text[], $8::int8[]) AS d(type, pid, expected)
+		SELECT FROM (SELECT unnest($6::text[]), unnest($7::text[]), unnest($8::int8[])) AS d(type, pid, expected)
 		WHERE d.expected <> coalesce((SELECT max(e.seq) FROM holdfast.events e WHERE e.type = d.type AND e.pid = d.pid), 0)
 	) AS good
 ), added AS (
 	INSERT INTO holdfast.events (type, pid, seq, generation, epoch, activation, ord, ts, shard, version, slice, event, payload)
-	SELECT * FROM unnest($9::text[], $10::text[], $11::int8[], $12::int8[], $13::int8[], $14::int8[], $15::int8[], $16::int8[],
-		$17::int4[], $18::int4[], $19::int2[], $20::text[], $21::bytea[])
+	SELECT unnest($9::text[]), unnest($10::text[]), unnest($11::int8[]), unnest($12::int8[]), unnest($13::int8[]), unnest($14::int8[]),
+		unnest($15::int8[]), unnest($16::int8[]), unnest($17::int4[]), unnest($18::int4[]), unnest($19::int2[]), unnest($20::text[]),
+		unnest($21::bytea[])
 	WHERE (SELECT good FROM verdict)
 )`
 
@@ -40,13 +46,14 @@ WITH held AS MATERIALIZED (
 // fastSnapshotSQL after it if there are snapshots.
 const fastCommandSQL = `, recorded AS (
 	INSERT INTO holdfast.command (type, pid, id, hash, reply, seq, ts)
-	SELECT * FROM unnest($22::text[], $23::text[], $24::text[], $25::bytea[], $26::bytea[], $27::int8[], $28::int8[])
+	SELECT unnest($22::text[]), unnest($23::text[]), unnest($24::text[]), unnest($25::bytea[]), unnest($26::bytea[]), unnest($27::int8[]),
+		unnest($28::int8[])
 	WHERE (SELECT good FROM verdict)
 )`
 
 const fastSnapshotSQL = `, pictured AS (
 	INSERT INTO holdfast.snapshot (type, pid, seq, payload)
-	SELECT * FROM unnest($29::text[], $30::text[], $31::int8[], $32::bytea[])
+	SELECT unnest($29::text[]), unnest($30::text[]), unnest($31::int8[]), unnest($32::bytea[])
 	WHERE (SELECT good FROM verdict)
 	ON CONFLICT (type, pid) DO UPDATE SET seq = excluded.seq, payload = excluded.payload
 )`
@@ -54,122 +61,175 @@ const fastSnapshotSQL = `, pictured AS (
 const verdictSQL = `
 SELECT good FROM verdict`
 
-// fast has the columns of the lists in fastSQL.
+// fast has the parameters of fastSQL. It is used for one group after the other.
 type fast struct {
 	fence struct {
-		typ                           []string
-		shard                         []int32
-		generation, epoch, activation []int64
+		typ                           texts
+		shard                         int4s
+		generation, epoch, activation int8s
 	}
 	ends struct {
-		typ, pid []string
-		expected []int64
+		typ, pid texts
+		expected int8s
 	}
 	event struct {
-		typ, pid                                    []string
-		seq, generation, epoch, activation, ord, ts []int64
-		shard, version                              []int32
-		slice                                       []int16
-		name                                        []string
-		payload                                     [][]byte
+		typ, pid, name                              texts
+		seq, generation, epoch, activation, ord, ts int8s
+		shard, version                              int4s
+		slice                                       int2s
+		payload                                     byteas
 	}
 	command struct {
-		typ, pid, id []string
-		hash, reply  [][]byte
-		seq, ts      []int64
+		typ, pid, id texts
+		hash, reply  byteas
+		seq, ts      int8s
 	}
 	snapshot struct {
-		typ, pid []string
-		seq      []int64
-		payload  [][]byte
+		typ, pid texts
+		seq      int8s
+		payload  byteas
 	}
+	// params are these arrays in numeric order.
+	params []param
+	tokens map[journal.Shard]journal.Token
 }
 
-// newFast returns the lists, or false if the units need appendSQL. They do if one deletes something, or if a
-// shard has two tokens, one of which is stale.
-func newFast(units []unit, known func(*journal.Append) bool) (*fast, bool) {
-	f := &fast{}
-	tokens := make(map[journal.Shard]journal.Token, len(units))
+// The numbers of parameters that the statements have.
+const fastParams, fastCommandParams = 21, 28
+
+func newFast() *fast {
+	f := &fast{tokens: map[journal.Shard]journal.Token{}}
+	w, d, e, c, s := &f.fence, &f.ends, &f.event, &f.command, &f.snapshot
+	f.params = []param{
+		&w.typ, &w.shard, &w.generation, &w.epoch, &w.activation, // 1
+		&d.typ, &d.pid, &d.expected, // 6
+		&e.typ, &e.pid, &e.seq, &e.generation, &e.epoch, &e.activation, &e.ord, &e.ts, &e.shard, &e.version, &e.slice, &e.name, &e.payload, // 9
+		&c.typ, &c.pid, &c.id, &c.hash, &c.reply, &c.seq, &c.ts, // 22
+		&s.typ, &s.pid, &s.seq, &s.payload, // 29
+	}
+	return f
+}
+
+// set sets the parameters, or returns false if the units need appendSQL. They do if one deletes something, or
+// if a shard has two tokens, one of which is stale.
+func (f *fast) set(units []unit, known func(*journal.Append) bool) bool {
+	for _, p := range f.params {
+		p.reset()
+	}
+	clear(f.tokens)
 	for _, u := range units {
 		a := u.first()
-		switch held, seen := tokens[a.Stream.Shard]; {
+		switch held, seen := f.tokens[a.Stream.Shard]; {
 		case !a.Token.Granted(), deletes(a), seen && held != a.Token:
-			return nil, false
+			return false
 		case !seen:
-			tokens[a.Stream.Shard] = a.Token
+			f.tokens[a.Stream.Shard] = a.Token
 			f.addFence(a)
 		}
 		if !known(a) {
-			f.ends.typ, f.ends.pid = append(f.ends.typ, a.Stream.Type), append(f.ends.pid, a.Stream.ID)
-			f.ends.expected = append(f.ends.expected, int64(a.Expected))
+			f.ends.typ.add(a.Stream.Type)
+			f.ends.pid.add(a.Stream.ID)
+			f.ends.expected.add(a.Expected)
 		}
-		slice := int16(a.Stream.Slice().Index)
+		slice := a.Stream.Slice().Index
 		for _, i := range u {
 			f.addItem(i, slice)
 		}
 	}
-	return f, true
+	return true
 }
 
 func (f *fast) addFence(a *journal.Append) {
 	x := &f.fence
-	x.typ, x.shard = append(x.typ, a.Stream.Type), append(x.shard, int32(a.Stream.Index))
-	x.generation, x.epoch = append(x.generation, int64(a.Token.Generation)), append(x.epoch, int64(a.Token.Epoch))
-	x.activation = append(x.activation, int64(a.Token.Activation))
+	x.typ.add(a.Stream.Type)
+	x.shard.add(a.Stream.Index)
+	x.generation.add(a.Token.Generation)
+	x.epoch.add(a.Token.Epoch)
+	x.activation.add(a.Token.Activation)
 }
 
-func (f *fast) addItem(i *item, slice int16) {
-	a, ts := i.a, i.time().UnixNano()
+func (f *fast) addItem(i *item, slice int) {
+	a, ts := i.a, uint64(i.time().UnixNano())
 	for k := range a.Events {
 		e, x := &a.Events[k], &f.event
-		x.typ, x.pid = append(x.typ, a.Stream.Type), append(x.pid, a.Stream.ID)
-		x.seq, x.ord = append(x.seq, int64(a.Expected)+int64(k)+1), append(x.ord, int64(len(x.ord))+1)
-		x.generation, x.epoch = append(x.generation, int64(a.Token.Generation)), append(x.epoch, int64(a.Token.Epoch))
-		x.activation, x.ts = append(x.activation, int64(a.Token.Activation)), append(x.ts, ts)
-		x.shard, x.version, x.slice = append(x.shard, int32(a.Stream.Index)), append(x.version, int32(e.Version)), append(x.slice, slice)
-		x.name, x.payload = append(x.name, e.Type), append(x.payload, blob(e.Payload))
+		x.typ.add(a.Stream.Type)
+		x.pid.add(a.Stream.ID)
+		x.seq.add(a.Expected + uint64(k) + 1)
+		x.generation.add(a.Token.Generation)
+		x.epoch.add(a.Token.Epoch)
+		x.activation.add(a.Token.Activation)
+		x.ord.add(uint64(x.ord.count) + 1)
+		x.ts.add(ts)
+		x.shard.add(a.Stream.Index)
+		x.version.add(int(e.Version))
+		x.slice.add(slice)
+		x.name.add(e.Type)
+		x.payload.add(e.Payload)
 	}
 	if c := a.Command; c != nil {
 		x := &f.command
-		x.typ, x.pid, x.id = append(x.typ, a.Stream.Type), append(x.pid, a.Stream.ID), append(x.id, c.ID)
-		x.hash, x.reply = append(x.hash, c.Hash[:]), append(x.reply, blob(c.Reply))
-		x.seq, x.ts = append(x.seq, int64(lastSeq(a))), append(x.ts, i.recorded.UnixNano())
+		x.typ.add(a.Stream.Type)
+		x.pid.add(a.Stream.ID)
+		x.id.add(c.ID)
+		x.hash.add(c.Hash[:])
+		x.reply.add(c.Reply)
+		x.seq.add(lastSeq(a))
+		x.ts.add(uint64(i.recorded.UnixNano()))
 	}
 	if s := a.Snapshot; s != nil {
 		x := &f.snapshot
-		x.typ, x.pid = append(x.typ, a.Stream.Type), append(x.pid, a.Stream.ID)
-		x.seq, x.payload = append(x.seq, int64(s.Seq)), append(x.payload, blob(s.Payload))
+		x.typ.add(a.Stream.Type)
+		x.pid.add(a.Stream.ID)
+		x.seq.add(s.Seq)
+		x.payload.add(s.Payload)
 	}
 }
 
-// statement returns the name of the statement, and its parameters in numeric order.
-func (f *fast) statement() (name string, args []any) {
-	w, d, e, c, s := &f.fence, &f.ends, &f.event, &f.command, &f.snapshot
-	args = []any{
-		w.typ, w.shard, w.generation, w.epoch, w.activation, // 1
-		d.typ, d.pid, d.expected, // 6
-		e.typ, e.pid, e.seq, e.generation, e.epoch, e.activation, e.ord, e.ts, e.shard, e.version, e.slice, e.name, e.payload, // 9
+// statement returns the name of the statement, its parameters and their size.
+func (f *fast) statement() (name string, values [][]byte, size int) {
+	name, params := stmtFastSnapshot, f.params
+	switch {
+	case f.snapshot.pid.count > 0:
+	case f.command.id.count > 0:
+		name, params = stmtFastCommand, params[:fastCommandParams]
+	default:
+		name, params = stmtFast, params[:fastParams]
 	}
-	if len(c.id) == 0 && len(s.pid) == 0 {
-		return stmtFast, args
+	values = make([][]byte, len(params))
+	for i, p := range params {
+		values[i] = p.encoded()
+		size += len(values[i])
 	}
-	args = append(args, c.typ, c.pid, c.id, c.hash, c.reply, c.seq, c.ts) // 22
-	if len(s.pid) == 0 {
-		return stmtFastCommand, args
-	}
-	return stmtFastSnapshot, append(args, s.typ, s.pid, s.seq, s.payload) // 29
+	return name, values, size
 }
+
+// keepFast is the size of the largest parameters whose memory is used again.
+const keepFast = 256 << 10
 
 // writeFast writes all units together. done is false if not all fit, and then none was written.
 func (c *committer) writeFast(ctx context.Context, conn *pgx.Conn, units []unit) (done bool, err error) {
-	f, ok := newFast(units, c.hints.knows)
+	f, ok := c.fasts.Get().(*fast)
 	if !ok {
+		f = newFast()
+	}
+	if !f.set(units, c.hints.knows) {
 		return false, nil
 	}
-	name, args := f.statement()
-	err = conn.QueryRow(ctx, name, args...).Scan(&done)
-	if err != nil && retryable(err) {
-		return false, nil
+	name, values, size := f.statement()
+	binary := []int16{pgx.BinaryFormatCode} // for all
+	ctx = c.watchdog.TraceQueryStart(ctx, conn, pgx.TraceQueryStartData{})
+	result := conn.PgConn().ExecPrepared(ctx, name, values, binary, binary).Read()
+	c.watchdog.TraceQueryEnd(ctx, conn, pgx.TraceQueryEndData{})
+	if size <= keepFast {
+		c.fasts.Put(f)
 	}
-	return done, err
+	switch {
+	case retryable(result.Err):
+		return false, nil
+	case result.Err != nil:
+		return false, result.Err
+	case len(result.Rows) != 1:
+		return false, errors.New("the statement has returned no verdict")
+	}
+	return bytes.Equal(result.Rows[0][0], []byte{1}), nil
 }

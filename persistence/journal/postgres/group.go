@@ -61,15 +61,16 @@ type streamKey struct{ typ, id string }
 // plan puts the first pending appends of each stream into a unit. rest must wait for the results of these
 // units.
 func plan(pending []*item) (units []unit, rest []*item) {
-	open := map[streamKey]int{} // index of the stream's unit, or closed
+	units = make([]unit, 0, len(pending))
+	open := make(map[streamKey]int, len(pending)) // index of the stream's unit, or closed
 	const closed = -1
-	for _, i := range pending {
+	for at, i := range pending {
 		k := streamKey{i.a.Stream.Type, i.a.Stream.ID}
 		n, seen := open[k]
 		switch {
 		case !seen:
 			open[k] = len(units)
-			units = append(units, unit{i})
+			units = append(units, pending[at:at+1:at+1])
 		case n != closed && units[n].accepts(i):
 			units[n] = append(units[n], i)
 		default:

@@ -74,6 +74,7 @@ func TestHintsAreBoundedAndKeepWhatIsUsed(t *testing.T) {
 
 func TestAGroupGoesAsAWholeUnlessItCannot(t *testing.T) {
 	stranger := func(*journal.Append) bool { return false }
+	f := newFast()
 	for _, tt := range []struct {
 		name string
 		item *item
@@ -85,12 +86,12 @@ func TestAGroupGoesAsAWholeUnlessItCannot(t *testing.T) {
 		{"one without a token", an("b", 0, 1, func(a *journal.Append) { a.Token = journal.Token{} }), false},
 	} {
 		units, _ := plan([]*item{an("a", 0, 1), tt.item})
-		f, got := newFast(units, stranger)
+		got := f.set(units, stranger)
 		if got != tt.want {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
 		}
-		if got && (len(f.event.pid) != 2 || len(f.ends.pid) != 2 || len(f.fence.typ) != 1) {
-			t.Errorf("%s: got %d events, %d streams to look up and %d fences, want 2, 2 and 1", tt.name, len(f.event.pid), len(f.ends.pid), len(f.fence.typ))
+		if got && (f.event.pid.count != 2 || f.ends.pid.count != 2 || f.fence.typ.count != 1) {
+			t.Errorf("%s: got %d events, %d streams to look up and %d fences, want 2, 2 and 1", tt.name, f.event.pid.count, f.ends.pid.count, f.fence.typ.count)
 		}
 	}
 }

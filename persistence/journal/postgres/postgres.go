@@ -143,7 +143,7 @@ func (s *Store) setUp(ctx context.Context) error {
 
 // Append implements journal.Journal.
 func (s *Store) Append(ctx context.Context, batch []journal.Append) []journal.Result {
-	out := make([]journal.Result, len(batch))
+	out := []journal.Result{}
 	for start := 0; start < len(batch); {
 		end, size := start, 0
 		for end < len(batch) && end-start < maxGroup && size < maxGroupBytes {
@@ -152,11 +152,12 @@ func (s *Store) Append(ctx context.Context, batch []journal.Append) []journal.Re
 		}
 		results, err := s.committer.submit(ctx, batch[start:end], size)
 		if err != nil {
-			for i := start; i < end; i++ {
-				out[i].Err = err
-			}
+			results = slices.Repeat([]journal.Result{{Err: err}}, end-start)
+		}
+		if start == 0 {
+			out = results
 		} else {
-			copy(out[start:end], results)
+			out = append(out, results...)
 		}
 		start = end
 	}

@@ -20,8 +20,7 @@ func (e *entity) retain(ctx context.Context, a *journal.Append) {
 	if e.b.events.writesOlder || ctx.Err() != nil || !e.a.Valid() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), e.b.appendTimeout)
-	defer cancel()
+	ctx = e.b.appendTimeout.Detached(ctx)
 	page, err := e.b.store.Read(ctx, e.stream(), 0, retainPage)
 	if err != nil {
 		e.b.log.DebugContext(ctx, "old events cannot be read, so they are kept", slog.String("entity_type", e.b.name), slog.String("entity_id", e.a.ID), slog.Any("error", err))

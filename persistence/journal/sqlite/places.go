@@ -92,16 +92,15 @@ func (s *Store) readPlaces(ctx context.Context, st *stretch) error {
 		return err
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
+	var ord, slice integer
 	for rows.Next() {
-		var ord int64
-		var slice int
 		if err := rows.Scan(&ord, &slice); err != nil {
 			return err
 		}
 		if slice < 0 || slice >= journal.Slices {
 			return errRow
 		}
-		st.places[slice] = append(st.places[slice], uint16(ord-first-1)) //nolint:gosec // less than size
+		st.places[slice] = append(st.places[slice], uint16(int64(ord)-first-1)) //nolint:gosec // less than size
 	}
 	return rows.Err()
 }

@@ -106,13 +106,14 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 	var page journal.Page
 	size := 0
 	next := after + 1 // number of the event that is being read
+	var row eventRow
+	targets := row.targets()
 	for rows.Next() {
 		if len(page.Events) == limit || size > journal.MaxPageBytes {
 			page.More = true
 			break
 		}
-		var row eventRow
-		if err := rows.Scan(row.targets()...); err != nil {
+		if err := rows.Scan(targets...); err != nil {
 			return journal.Page{}, s.damaged(ctx, st, next, "event", err)
 		}
 		r, err := row.recorded()
@@ -138,14 +139,26 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 
 // eventRow has the columns of an event, as scanned.
 type eventRow struct {
-	seq, generation, epoch, activation, ts int64
-	event                                  string
-	version                                uint16
-	payload                                []byte
+	seq, generation, epoch, activation, ts, version integer
+	event                                           string
+	payload                                         []byte
 }
 
 func (r *eventRow) targets() []any {
 	return []any{&r.seq, &r.generation, &r.epoch, &r.activation, &r.ts, &r.event, &r.version, &r.payload}
+}
+
+// integer is a number that is scanned often. database/sql would convert it by reflection, or by way of a text.
+type integer int64
+
+// Scan implements [sql.Scanner].
+func (i *integer) Scan(column any) error {
+	v, ok := column.(int64)
+	if !ok {
+		return fmt.Errorf("it is a %T, not an integer", column)
+	}
+	*i = integer(v)
+	return nil
 }
 
 var errToken = errors.New("it has no token")
@@ -154,11 +167,14 @@ func (r *eventRow) recorded() (journal.Recorded, error) {
 	if r.generation < 0 || r.epoch < 0 || r.activation < 1 {
 		return journal.Recorded{}, errToken
 	}
+	if r.version < 0 || r.version > math.MaxUint16 {
+		return journal.Recorded{}, fmt.Errorf("it has version %d", r.version)
+	}
 	return journal.Recorded{
-		Event: journal.Event{Type: r.event, Version: r.version, Payload: r.payload},
+		Event: journal.Event{Type: r.event, Version: uint16(r.version), Payload: r.payload},
 		Seq:   uint64(r.seq),
 		Token: journal.Token{Generation: uint64(r.generation), Epoch: uint64(r.epoch), Activation: uint64(r.activation)},
-		Time:  time.Unix(0, r.ts),
+		Time:  time.Unix(0, int64(r.ts)),
 	}, nil
 }
 

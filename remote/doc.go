@@ -55,9 +55,9 @@
 // # Concurrency
 //
 // All methods may be called from any goroutine. [Endpoint.Run] owns every goroutine and returns after the last has
-// ended. Each lane has a goroutine that sends. When only one ask is on its way, the goroutines of its caller and of its
-// handler send instead ([Flusher]), because to wake another one costs more than to send. They never wait for the
-// connection. A handler runs on the goroutine that reads its lane. That of a lone ask may do short work there ([Here]); if
+// ended. Each lane has a goroutine that sends. When only one ask is on its way, or many messages wait, the goroutines of
+// callers and handlers send instead ([Flusher]), because to wake another one costs more than to send. They never wait for the
+// connection. A handler runs on the goroutine that reads its lane. That of an ask may do short work there ([Here]); if
 // that blocks, another goroutine reads on (TestLaneGoesOnWhileWorkTakesLong). Done runs on the lane's reader, or on the goroutine that
 // watches deadlines. Neither may block. OnLost has a goroutine of its own.
 //

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Here lets the handler of an ask that came alone do short work in the goroutine that reads the lane, which saves the
+// Here lets the handler of an ask do short work in the goroutine that reads the lane, which saves the
 // change to another one. The work may block all the same: then another goroutine goes on reading after 1 to 2 ms, and
 // this one belongs to the handler until the work is done. Use it before the handler returns.
 //
@@ -19,6 +19,33 @@ type Here struct {
 	// lost: another goroutine reads.
 	lost bool
 	runs uint32
+	// alone: the present packet has one message.
+	alone bool
+	// holds: replies may wait for flush.
+	holds bool
+	// wary is the number of messages in larger packets that get no Here, because work has blocked. It may block
+	// again, and would hold up the others each time.
+	wary int
+}
+
+// Alone reports whether the ask came alone. Otherwise the work holds up other messages.
+func (h *Here) Alone() bool { return h.alone }
+
+// offered returns the Here for the next message, nil for none.
+func (h *Here) offered() *Here {
+	if h.alone || h.wary == 0 {
+		return h
+	}
+	h.wary--
+	return nil
+}
+
+// flush sends the replies that have waited for the work.
+func (h *Here) flush() {
+	if s := h.r.s; h.holds && !s.sendNow() {
+		s.replies.wake.Ring()
+	}
+	h.holds = false
 }
 
 // Work is what Here runs.
@@ -29,6 +56,8 @@ const (
 	hereTick = time.Millisecond
 	// hereSample is the number of runs of which one is timed.
 	hereSample = 16
+	// waryFor is Here.wary of a goroutine that takes over.
+	waryFor = 256
 )
 
 // Run does the work. It returns how long this took, or 0 if that was not measured.
@@ -38,6 +67,7 @@ func (h *Here) Run(w Work) (took time.Duration) {
 		began = time.Now()
 	}
 	r := h.r
+	h.holds = true
 	turn := r.turn.Load() + 1
 	r.turn.Store(turn)
 	r.watch()
@@ -47,7 +77,7 @@ func (h *Here) Run(w Work) (took time.Duration) {
 			took = max(took, hereTick)
 		} else if !returned { // runtime.Goexit ends this goroutine
 			h.lost = true
-			go r.run()
+			go r.goOn()
 		}
 	}()
 	w.RunHere()
@@ -63,7 +93,10 @@ type reading struct {
 	s *laneStream
 	// turn is odd while the goroutine works for a handler.
 	turn atomic.Uint64
-	in   packetIn
+	// in is the present packet, with a replier for each message. next is the first that no handler has got.
+	in       packetIn
+	repliers []replier
+	next     int
 
 	watched bool // there is a watcher
 	asleep  atomic.Bool
@@ -78,14 +111,19 @@ func newReading(s *laneStream) *reading {
 }
 
 // run reads until the connection ends or another goroutine reads.
-func (r *reading) run() {
-	h := &Here{r: r}
-	if err := r.s.read(&r.in, h); !h.lost {
+func (r *reading) run(h *Here) {
+	if err := r.s.read(r, h); !h.lost {
 		r.err = err
 		r.finish(err)
 		close(r.ended)
 	}
 }
+
+// goOn is run in place of a goroutine that work has kept.
+func (r *reading) goOn() { r.run(&Here{r: r, holds: true, wary: waryFor}) }
+
+// works reports whether the goroutine works for a handler.
+func (r *reading) works() bool { return r.turn.Load()%2 == 1 }
 
 // watch makes sure that the watcher is awake.
 func (r *reading) watch() {
@@ -120,7 +158,7 @@ func (r *reading) takeOver() {
 			last = turn
 		case turn%2 == 1:
 			if r.turn.CompareAndSwap(turn, turn+1) {
-				go r.run()
+				go r.goOn()
 			}
 		default:
 			r.asleep.Store(true)

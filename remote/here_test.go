@@ -59,7 +59,52 @@ func TestLaneGoesOnWhileWorkTakesLong(t *testing.T) {
 	}
 }
 
-func TestOnlyTheHandlerOfALoneAskWorksHere(t *testing.T) {
+// TestAPacketGoesOnWhileItsWorkBlocks: the asks wait for the connection, so they come in one packet.
+func TestAPacketGoesOnWhileItsWorkBlocks(t *testing.T) {
+	const asks = 200
+	for name, bounds := range map[string]remote.Bounds{"replies have room": {}, "replies have little room": {QueueLen: 4}} {
+		t.Run(name, func(t *testing.T) {
+			release, handled := make(chan struct{}), make(chan byte, asks)
+			defer close(release)
+			server := start(t, remote.Config{Self: member.Node{ID: "server"}, Bounds: bounds}, func(e *remote.Endpoint) {
+				e.Handle("work", func(m remote.Message) {
+					handled <- m.Payload[0]
+					do := work(func() {
+						if m.Payload[0]%10 == 9 { // also the last one
+							<-release
+						}
+						m.Reply(m.Payload, nil)
+					})
+					if m.Here == nil {
+						go do()
+						return
+					}
+					m.Here.Run(do)
+				})
+			})
+			client := start(t, remote.Config{Self: member.Node{ID: "client"}}, nil)
+			lane, replies := client.Lane(server.Self(), remote.Data), make(chan error, asks)
+			for i := range byte(asks) {
+				done := func(_ []byte, err error) { replies <- err }
+				if err := lane.Post(remote.Post{Service: "work", Payload: []byte{i}, Deadline: time.Now().Add(patience), Done: done}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for i := range byte(asks) {
+				if got := receive(t, handled, "an ask"); got != i {
+					t.Fatalf("got ask %d, want %d", got, i)
+				}
+			}
+			for range asks - asks/10 {
+				if err := receive(t, replies, "a reply"); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+	}
+}
+
+func TestOnlyTheHandlerOfAnAskWorksHere(t *testing.T) {
 	got := make(chan bool, 3)
 	server := start(t, remote.Config{Self: member.Node{ID: "server"}}, func(e *remote.Endpoint) {
 		e.Handle("look", func(m remote.Message) {

@@ -80,7 +80,7 @@ type Outbox struct {
 	// answering: callers are getting their replies, and are about to ask again. Their
 	// messages go out together.
 	answering bool
-	// held: the only message waits for Flush.
+	// held: the messages wait for Flush.
 	held atomic.Bool
 
 	entries []askEntry
@@ -126,7 +126,8 @@ func NewOutbox(b Bounds, d *Deadlines) *Outbox {
 }
 
 // sendAtOnce is the number of queued messages that are sent at once although more may follow soon.
-const sendAtOnce = 64
+// So the other node handles them while this one makes the next.
+const sendAtOnce = 32
 
 // Wake receives a value when Take has something to return again.
 func (o *Outbox) Wake() <-chan struct{} { return o.wake }
@@ -163,10 +164,9 @@ func (o *Outbox) Post(p Post) (ask uint64, err error) {
 	}
 	o.queue = append(o.queue, q)
 	o.count(len(p.Payload), 1)
-	wake := o.live == 1
-	if o.answering {
-		wake = o.live == sendAtOnce
-	} else if wake && p.Flushes && o.asks == 1 && q.ask != 0 {
+	many := o.live == sendAtOnce
+	wake := many || o.live == 1 && !o.answering
+	if wake && p.Flushes && q.ask != 0 && (many || o.asks == 1) {
 		wake = false
 		o.held.Store(true)
 	}
@@ -204,12 +204,12 @@ func (o *Outbox) waiting() int {
 	return o.live
 }
 
-// crowded reports whether more messages may follow soon. They do not if a single caller waits for the only
+// crowded reports whether to wait for more messages. None follows if a single caller waits for the only
 // ask, and to yield may wake a thread.
 func (o *Outbox) crowded() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.asks > 1 || o.live > o.asks
+	return o.live < sendAtOnce && (o.asks > 1 || o.live > o.asks)
 }
 
 // WaitRoom is [Lane.WaitRoom].

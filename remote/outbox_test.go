@@ -184,16 +184,16 @@ func TestThoseWhoAskAgainAfterAReplyAreSentTogether(t *testing.T) {
 	o.Take(nil, 1<<20, time.Now())
 	<-o.Wake()
 	o.Complete(replies)
-	if taken != 64 {
-		t.Errorf("got %d messages sent while replies were handed out, want 64, which are enough for a packet", taken)
+	if taken != 96 {
+		t.Errorf("got %d messages sent while replies were handed out, want 96, in packets of 32", taken)
 	}
 	select {
 	case <-o.Wake():
 	default:
 		t.Error("got no sign that the others can be sent")
 	}
-	if got := len(o.Take(nil, 1<<20, time.Now())); got != 36 {
-		t.Errorf("got %d messages afterwards, want 36", got)
+	if got := len(o.Take(nil, 1<<20, time.Now())); got != 4 {
+		t.Errorf("got %d messages afterwards, want 4", got)
 	}
 }
 

@@ -41,8 +41,8 @@ type Message struct {
 	Reply func(payload []byte, err error)
 	// ReplyCopies: the payload of a reply is the handler's again when Reply returns.
 	ReplyCopies bool
-	// Here runs short work in the goroutine that reads the lane. It is nil if the message is a tell or others
-	// came with it.
+	// Here runs short work in the goroutine that reads the lane. It is nil for a tell, and may be nil for an
+	// ask that came with others.
 	Here *Here
 }
 
@@ -97,7 +97,7 @@ type Lane interface {
 // Flusher is a [Lane] that can send in the goroutine of a caller. That saves the way through another one.
 type Flusher interface {
 	// Flush sends what was posted with Post.Flushes. The calling goroutine does that itself if it is the
-	// only one that waits for a reply. It never waits.
+	// only one that waits for a reply, or if many messages wait. It never waits.
 	Flush()
 }
 

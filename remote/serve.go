@@ -171,8 +171,8 @@ func (s *laneStream) serve(generation uint64) error {
 	link := s.e.connected(s.from, generation, func() { _ = s.conn.Close() })
 	s.ack = time.NewTimer(time.Hour)
 	s.ack.Stop()
-	s.replies.sendNow = s.sendNow
 	r := newReading(s)
+	s.replies.sendNow, s.replies.held = s.sendNow, r.works
 	var late *time.Timer
 	r.finish = func(err error) {
 		s.e.disconnected(link, err != nil)
@@ -181,7 +181,7 @@ func (s *laneStream) serve(generation uint64) error {
 		// The writer may be stuck behind a dialer that does not read.
 		late = time.AfterFunc(closeTimeout, func() { _ = s.conn.Close() })
 	}
-	go r.run() // not this goroutine, because a handler may keep it
+	go r.run(&Here{r: r}) // not this goroutine, because a handler may keep it
 	s.write()
 	<-r.ended
 	s.watcher.Wait()
@@ -190,9 +190,12 @@ func (s *laneStream) serve(generation uint64) error {
 }
 
 // read reads until the connection ends, and returns nil when the dialer closed the lane regularly. It also returns
-// when h is lost.
-func (s *laneStream) read(in *packetIn, h *Here) error {
-	for {
+// when h is lost. It begins with the rest of the packet that the previous goroutine has left.
+func (s *laneStream) read(r *reading, h *Here) error {
+	for in := &r.in; ; {
+		if s.handlePacket(r, h); h.lost {
+			return nil
+		}
 		switch err := in.receive(s.packets); {
 		case errors.Is(err, io.EOF):
 			return nil
@@ -202,23 +205,30 @@ func (s *laneStream) read(in *packetIn, h *Here) error {
 			s.e.log.Warn("lane closed, a packet was malformed", slog.String("node", s.from.String()), slog.Any("error", in.malformed))
 			return status.Error(codes.InvalidArgument, in.malformed.Error())
 		}
-		handlers := *s.e.handlers.Load()
 		s.replies.expect(in.asks)
-		if len(in.frames) == 1 && in.asks == 1 {
-			s.acknowledge() // before it may be lost; the dialer wants to know that of tells only
-			if s.receive(handlers, &in.frames[0], in.at, new(replier), h); h.lost {
-				return nil
-			}
-			continue
+		r.next, r.repliers = 0, make([]replier, len(in.frames)) // one allocation for the packet
+	}
+}
+
+// handlePacket passes the remaining messages of the present packet to their handlers, unless h is lost meanwhile.
+// Replies of work that ran here are sent in several packets, so that their callers go on while the next ones run.
+func (s *laneStream) handlePacket(r *reading, h *Here) {
+	handlers, count := *s.e.handlers.Load(), len(r.repliers)
+	h.alone = count == 1
+	for r.next < count {
+		f, replier := &r.in.frames[r.next], &r.repliers[r.next]
+		r.next++
+		if s.receive(handlers, f, r.in.at, replier, h.offered()); h.lost {
+			return
 		}
-		repliers := make([]replier, len(in.frames)) // one allocation for the packet
-		for i := range in.frames {
-			s.receive(handlers, &in.frames[i], in.at, &repliers[i], nil)
-		}
-		if len(in.frames) > 0 {
-			s.acknowledge()
+		if r.next%sendAtOnce == 0 && count-r.next > sendAtOnce/2 {
+			h.flush()
 		}
 	}
+	if count > 0 {
+		s.acknowledge()
+	}
+	h.flush()
 }
 
 // acknowledge tells the dialer soon that one more packet was handled.
@@ -229,13 +239,13 @@ func (s *laneStream) acknowledge() {
 
 // receive passes one message to its handler. r answers it when it is an ask.
 func (s *laneStream) receive(handlers map[Service]Handler, f *receivedFrame, now time.Time, r *replier, h *Here) {
-	m := Message{From: s.from, Class: s.class, Payload: f.payload, ReplyCopies: true, Here: h}
+	m := Message{From: s.from, Class: s.class, Payload: f.payload, ReplyCopies: true}
 	if f.ask != 0 {
 		left := time.Duration(min(f.remaining, maxRemaining)) * time.Microsecond
 		m.Deadline = now.Add(left)
 		r.ask, r.expires = f.ask, now.Sub(s.replies.start)+left
 		r.s.Store(s)
-		m.Reply = r.reply
+		m.Reply, m.Here = r.reply, h
 	}
 	switch h := handlers[Service(f.service)]; {
 	case f.malformed != nil:

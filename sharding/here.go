@@ -1,6 +1,7 @@
 package sharding
 
 import (
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,24 +15,22 @@ import (
 // of the actors.
 
 const (
-	// shortCall is how long a call may take on the average to run in the goroutine that receives calls.
+	// shortCall is how long a call that came alone may take to run in the goroutine that receives calls.
 	shortCall = 20 * time.Microsecond
-	// longInRow is the number of measured calls in a row that have to take longer, because a busy machine
-	// may interrupt any.
-	longInRow = 3
-	// After such calls, this many of its method run elsewhere: minElsewhere at first, and
-	// four times as many each time.
-	minElsewhere, maxElsewhere = 8, 2048
+	// shortInCrowd, divided by the number of processors, is that for calls that came together. Elsewhere they would run
+	// in parallel.
+	shortInCrowd = 12 * time.Microsecond
+	// After a measured call that took n times as long, n*elsewhereEach calls of its method run elsewhere, but at most
+	// maxElsewhere. So calls that take long only now and then count, too.
+	elsewhereEach, maxElsewhere = 32, 1024
 )
 
 // runsHere says whether calls of a method run in the goroutine that receives them.
 type runsHere struct {
 	// short: the method's function waits for nothing, as far as one can tell.
 	short bool
-	// long counts measured calls that took long, one after the other.
-	long atomic.Int32
-	// elsewhere is the number of calls that still have to run elsewhere, and latest what it began with.
-	elsewhere, latest atomic.Int32
+	// elsewhere is the number of calls that still have to run elsewhere.
+	elsewhere atomic.Int32
 }
 
 func (m *runsHere) allowed() bool {
@@ -46,16 +45,13 @@ func (m *runsHere) allowed() bool {
 }
 
 // measured takes how long a call has taken.
-func (m *runsHere) measured(took time.Duration) {
-	switch {
-	case took < shortCall:
-		m.long.Store(0)
-		m.latest.Store(m.latest.Load() / 2)
-	case m.long.Add(1) >= longInRow:
-		n := min(max(4*m.latest.Load(), minElsewhere), maxElsewhere)
-		m.long.Store(0)
-		m.latest.Store(n)
-		m.elsewhere.Store(n)
+func (m *runsHere) measured(took time.Duration, alone bool) {
+	limit := shortCall
+	if !alone {
+		limit = shortInCrowd / time.Duration(runtime.GOMAXPROCS(0))
+	}
+	if took > limit {
+		m.elsewhere.Store(int32(min(elsewhereEach*took/limit, maxElsewhere))) //nolint:gosec // bounded
 	}
 }
 
@@ -70,7 +66,7 @@ func (r *Regions) runHere(here *remote.Here, e *entity, m *MethodDef) {
 	took := here.Run(e.ref)
 	run.Store(nil)
 	if took > 0 {
-		m.here.measured(took)
+		m.here.measured(took, here.Alone())
 	}
 }
 

@@ -167,3 +167,16 @@ func (w *world) replaceLeader() {
 		w.back(liveWithin)
 	})
 }
+
+// Outwaited is the script in which a member that reaches only the store sees no renewal of the lease for a
+// while, because the others reach all but the store.
+const Outwaited = "a lone member waits for the lease of the others"
+
+// outwait cuts a member off the others, and these off the store for about as long as the lease lasts.
+func (w *world) outwait() {
+	l := w.leader()
+	p := w.procs[slices.IndexFunc(w.procs, func(p *proc) bool { return p != l })]
+	w.isolate(p, 4*w.lease, 3, false)
+	w.at(w.draw(0, 2*w.lease), func() { w.cutStore(p, w.draw(w.lease/2, 3*w.lease/2)) })
+	w.at(4*w.lease, func() { w.back(liveWithin) })
+}

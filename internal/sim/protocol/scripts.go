@@ -41,6 +41,7 @@ func Scripts() []Script {
 			return 3 + w.plan.IntN(3)
 		}, false, (*world).yield},
 		{Replaced, Bugs{}, some(5, 5), false, (*world).replaceLeader},
+		{Outwaited, Bugs{}, func(w *world) int { w.lease = 8 * time.Second; return 3 + w.plan.IntN(3) }, false, (*world).outwait},
 		{Starved, Bugs{}, nil, true, (*world).starveOften},
 	}
 }

@@ -33,10 +33,11 @@ func main() {
 	nodes := flag.String("nodes", "", "management addresses of all nodes, this one's first; without it the bank uses transactions")
 	connections := flag.Int("connections", 16, "to the database, when the bank uses transactions")
 	rules := flag.Bool("rules", false, "a transaction reads the account and decides in Go, and is not a single statement")
+	pipeline := flag.Bool("pipeline", false, "with -rules: a transaction takes two round trips instead of four")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	open := func() (bank, error) { return openTransactions(ctx, *database, *connections, *rules) }
+	open := func() (bank, error) { return openTransactions(ctx, *database, *connections, *rules, *pipeline) }
 	if *nodes != "" {
 		open = func() (bank, error) { return openEntities(ctx, *database, strings.Split(*nodes, ",")) }
 	}

@@ -43,8 +43,8 @@ INSERT INTO entry (account, key, amount, balance) SELECT $1, $2, $3, balance FRO
 )
 
 // openTransactions connects. With rules a deposit is made by code that reads the account,
-// decides and writes; without, it is a single statement.
-func openTransactions(ctx context.Context, url string, connections int, rules bool) (*transactions, error) {
+// decides and writes; without, it is a single statement. With pipeline that code needs fewer round trips.
+func openTransactions(ctx context.Context, url string, connections int, rules, pipeline bool) (*transactions, error) {
 	cfg, err := pgxpool.ParseConfig(url)
 	if err != nil {
 		return nil, err
@@ -59,9 +59,13 @@ func openTransactions(ctx context.Context, url string, connections int, rules bo
 		return nil, err
 	}
 	t := &transactions{pool: pool}
-	t.put = t.putAtOnce
-	if rules {
+	switch {
+	case rules && pipeline:
+		t.put = t.putInPipeline
+	case rules:
 		t.put = t.putByRules
+	default:
+		t.put = t.putAtOnce
 	}
 	return t, nil
 }
@@ -89,21 +93,54 @@ func (t *transactions) putByRules(ctx context.Context, account, key string, amou
 	err = pgx.BeginFunc(ctx, t.pool, func(tx pgx.Tx) error {
 		err := tx.QueryRow(ctx, lockSQL, account).Scan(&balance)
 		if errors.Is(err, pgx.ErrNoRows) {
-			if _, err := tx.Exec(ctx, openSQL, account); err != nil {
-				return err
-			}
-			err = tx.QueryRow(ctx, lockSQL, account).Scan(&balance)
+			balance, err = openAccount(ctx, tx.Conn(), account)
 		}
 		if err != nil {
 			return err
 		}
 		balance += amount
-		writes := &pgx.Batch{}
-		writes.Queue(changeSQL, account, balance)
-		writes.Queue(entrySQL, account, key, amount, balance)
-		return tx.SendBatch(ctx, writes).Close()
+		return tx.SendBatch(ctx, writes(account, key, amount, balance)).Close()
 	})
 	return balance, err
+}
+
+// putInPipeline is putByRules in two round trips: BEGIN is sent with the read, and COMMIT with the writes.
+func (t *transactions) putInPipeline(ctx context.Context, account, key string, amount int64) (balance int64, err error) {
+	conn, err := t.pool.Acquire(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Release() // closes it if the transaction is still open
+	read := &pgx.Batch{}
+	read.Queue("BEGIN")
+	read.Queue(lockSQL, account).QueryRow(func(row pgx.Row) error { return row.Scan(&balance) })
+	if err = conn.SendBatch(ctx, read).Close(); errors.Is(err, pgx.ErrNoRows) {
+		balance, err = openAccount(ctx, conn.Conn(), account)
+	}
+	if err != nil {
+		return 0, err
+	}
+	balance += amount
+	write := writes(account, key, amount, balance)
+	write.Queue("COMMIT")
+	return balance, conn.SendBatch(ctx, write).Close()
+}
+
+// openAccount creates an account unless another transaction has, and locks it.
+func openAccount(ctx context.Context, conn *pgx.Conn, account string) (balance int64, err error) {
+	if _, err := conn.Exec(ctx, openSQL, account); err != nil {
+		return 0, err
+	}
+	err = conn.QueryRow(ctx, lockSQL, account).Scan(&balance)
+	return balance, err
+}
+
+// writes returns the statements that store a deposit.
+func writes(account, key string, amount, balance int64) *pgx.Batch {
+	b := &pgx.Batch{}
+	b.Queue(changeSQL, account, balance)
+	b.Queue(entrySQL, account, key, amount, balance)
+	return b
 }
 
 func (t *transactions) Balance(ctx context.Context, account string) (balance int64, err error) {

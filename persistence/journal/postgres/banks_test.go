@@ -19,8 +19,9 @@ import (
 
 // BenchmarkBanks compares a small bank on Holdfast with the same bank that does everything in
 // transactions, see bench/banks: three processes each, and one PostgreSQL for all. A transaction
-// is a single statement, or reads the account and decides in Go as an entity does. The benchmark
-// also says how much of the server's processor time a request takes.
+// is a single statement, or reads the account and decides in Go as an entity does, in four round
+// trips or two. The benchmark also says how much of the server's processor time a request takes, and
+// how much space a deposit.
 func BenchmarkBanks(b *testing.B) {
 	const (
 		clients   = 64
@@ -33,11 +34,12 @@ func BenchmarkBanks(b *testing.B) {
 	binary := buildtest.Program(b, "bench/banks")
 	database := turns.Processor(int(session(b).PgConn().PID()))
 	url := fmt.Sprintf("postgres://holdfast@%s/banks?sslmode=disable", server.addr())
-	names := []string{"Holdfast", "one statement", "Go decides"}
+	names := []string{"Holdfast", "one statement", "Go decides", "Go decides in a pipeline"}
 	banks := [][]string{
 		startBanks(b, binary, processes, holdfastBank(b, url, processes)),
 		startBanks(b, binary, processes, func(int) []string { return []string{"-database", url} }),
 		startBanks(b, binary, processes, func(int) []string { return []string{"-database", url, "-rules"} }),
+		startBanks(b, binary, processes, func(int) []string { return []string{"-database", url, "-rules", "-pipeline"} }),
 	}
 	var sides []turns.Side
 	var key atomic.Int64
@@ -85,7 +87,21 @@ func BenchmarkBanks(b *testing.B) {
 		compare("-with-slow-commits", sides[:2*len(banks)])
 		execSQL(b, "ALTER SYSTEM RESET commit_delay", "ALTER SYSTEM RESET commit_siblings", "SELECT pg_reload_conf()")
 	}
+	b.ReportMetric(bytesPerRow(b, url, "holdfast.events", "holdfast.command", "holdfast.snapshot"), "bytes-of-Holdfast")
+	b.ReportMetric(bytesPerRow(b, url, "entry", "account"), "bytes-of-transactions")
 	b.ReportMetric(0, "ns/op") // of no use: an iteration is a comparison
+}
+
+// bytesPerRow returns the size of tables with their indexes, for each row of the first.
+func bytesPerRow(tb testing.TB, url string, tables ...string) (size float64) {
+	tb.Helper()
+	conn := connect(tb, url)
+	defer conn.Close(tb.Context()) //nolint:errcheck // it was only read
+	query := "SELECT sum(pg_total_relation_size(t::regclass))::float8 / (SELECT count(*) FROM " + tables[0] + ") FROM unnest($1::text[]) t"
+	if err := conn.QueryRow(tb.Context(), query, tables).Scan(&size); err != nil {
+		tb.Fatal(err)
+	}
+	return size
 }
 
 // openAccounts makes a deposit into each account.

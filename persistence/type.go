@@ -46,7 +46,7 @@ type Settings struct {
 	// to 0, which keeps all events.
 	KeepEvents time.Duration
 	// AppendTimeout bounds one write to the journal, whatever deadline the
-	// caller has. Defaults to 5 seconds.
+	// caller has. A write may get up to 1 % less. Defaults to 5 seconds.
 	AppendTimeout time.Duration
 }
 

@@ -192,7 +192,8 @@ func (s *laneStream) serve(generation uint64) error {
 // read reads until the connection ends, and returns nil when the dialer closed the lane regularly. It also returns
 // when h is lost. It begins with the rest of the packet that the previous goroutine has left.
 func (s *laneStream) read(r *reading, h *Here) error {
-	for in := &r.in; ; {
+	in := &r.in
+	for {
 		if s.handlePacket(r, h); h.lost {
 			return nil
 		}

@@ -185,8 +185,8 @@ func (f *fast) addItem(i *item, slice int) {
 	}
 }
 
-// statement returns the name of the statement, its parameters and their size.
-func (f *fast) statement() (name string, values [][]byte, size int) {
+// statement returns the name of the statement, and its parameters.
+func (f *fast) statement() (name string, values [][]byte) {
 	name, params := stmtFastSnapshot, f.params
 	switch {
 	case f.snapshot.pid.count > 0:
@@ -198,13 +198,23 @@ func (f *fast) statement() (name string, values [][]byte, size int) {
 	values = make([][]byte, len(params))
 	for i, p := range params {
 		values[i] = p.encoded()
-		size += len(values[i])
 	}
-	return name, values, size
+	return name, values
 }
 
 // keepFast is the size of the largest parameters whose memory is used again.
 const keepFast = 256 << 10
+
+// recycle keeps f for a later group, unless it is large.
+func (c *committer) recycle(f *fast) {
+	size := 0
+	for _, p := range f.params {
+		size += len(p.encoded())
+	}
+	if size <= keepFast {
+		c.fasts.Put(f)
+	}
+}
 
 // writeFast writes all units together. done is false if not all fit, and then none was written.
 func (c *committer) writeFast(ctx context.Context, conn *pgx.Conn, units []unit) (done bool, err error) {
@@ -212,17 +222,15 @@ func (c *committer) writeFast(ctx context.Context, conn *pgx.Conn, units []unit)
 	if !ok {
 		f = newFast()
 	}
+	defer c.recycle(f)
 	if !f.set(units, c.hints.knows) {
 		return false, nil
 	}
-	name, values, size := f.statement()
+	name, values := f.statement()
 	binary := []int16{pgx.BinaryFormatCode} // for all
 	ctx = c.watchdog.TraceQueryStart(ctx, conn, pgx.TraceQueryStartData{})
 	result := conn.PgConn().ExecPrepared(ctx, name, values, binary, binary).Read()
 	c.watchdog.TraceQueryEnd(ctx, conn, pgx.TraceQueryEndData{})
-	if size <= keepFast {
-		c.fasts.Put(f)
-	}
 	switch {
 	case retryable(result.Err):
 		return false, nil

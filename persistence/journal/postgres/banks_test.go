@@ -132,7 +132,7 @@ func holdfastBank(tb testing.TB, database string, count int) func(n int) []strin
 }
 
 // startBanks runs processes for the life of tb and returns the addresses of their APIs.
-func startBanks(tb testing.TB, binary string, count int, flags func(n int) []string) []string {
+func startBanks(tb testing.TB, binary string, count int, flags func(n int) []string) []string { //nolint:unparam // holdfastBank gets the same count
 	tb.Helper()
 	apis := porttest.Addrs(tb, count)
 	startAll(tb, binary, count, func(n int) []string { return append(flags(n), "-listen", apis[n]) })

@@ -101,7 +101,9 @@ func (d *deaths) follow(now time.Time, members []member.Member, shards []placeme
 			delete(d.since, m.ID)
 		case m.Status == before.Status:
 		case m.Status == member.Up:
-			d.since[m.ID] = now
+			if _, joined := d.members[d.self]; joined { // what came before is read from the log, at one time
+				d.since[m.ID] = now
+			}
 			d.replace(now, m)
 		case m.Status == member.Down && m.ID != d.self && !d.hasLeft(before):
 			d.dies(now, m)
@@ -136,6 +138,11 @@ func (d *deaths) dies(now time.Time, m member.Member) {
 	}
 	for _, other := range d.members {
 		if other.Status == member.Up {
+			f.up++
+		}
+	}
+	for _, other := range d.dead {
+		if other.replaced == "" {
 			f.up++
 		}
 	}
@@ -197,6 +204,9 @@ func (d *deaths) shard(now time.Time, k placement.Key, row placement.Shard) {
 		return
 	}
 	owners[k.Shard] = row.Owner
+	if l := d.losses[row.Owner]; l != nil && l.open == 0 {
+		delete(d.losses, row.Owner) // it has come back
+	}
 	from, ok := d.moving[k]
 	if !ok {
 		return

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
@@ -64,4 +65,60 @@ func TestADeadNodeHasNotLostWhatItReleasedBefore(t *testing.T) {
 	if len(got) != 1 || !strings.Contains(got[0].What, "took over its 4 shards") || !woken {
 		t.Errorf("got %+v, want the death of b with 4 shards", got)
 	}
+}
+
+// history is the table of a cluster as node a follows it.
+type history struct{ *deaths }
+
+func (h history) status(s member.Status, ids ...member.NodeID) {
+	for _, id := range ids {
+		h.TableChanged(table.Delta{Members: []member.Member{{Node: member.Node{ID: id}, Status: s}}})
+	}
+}
+
+// owner gives the first shards to a node, or to none.
+func (h history) owner(id member.NodeID, shards int) {
+	row := placement.Shard{State: placement.Running, Owner: id}
+	if id == "" {
+		row.State = placement.Unassigned
+	}
+	for n := range shards {
+		h.TableChanged(table.Delta{Shards: []placement.Change{{Key: placement.Key{Type: "cart", Shard: n}, Row: row}}})
+	}
+}
+
+func TestADeadNodeHasNotLostWhatItLostBeforeItCameBack(t *testing.T) {
+	h := history{newDeaths("a", func() {})}
+	h.status(member.Up, "a", "b", "c")
+	h.owner("b", 10)
+	h.owner("", 10) // it is cut off for a while
+	h.owner("c", 10)
+	h.owner("b", 4)
+	h.status(member.Down, "b")
+	h.owner("", 4)
+	h.owner("a", 4)
+	if got := h.look(time.Now(), 2); len(got) != 1 || !strings.Contains(got[0].What, "; a took over its 4 shards") {
+		t.Errorf("got %+v, want that a took over 4 shards", got)
+	}
+}
+
+// A node that joins reads in a moment what happened in the days before.
+func TestANodeDoesNotKnowHowLongOlderOnesHaveRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := history{newDeaths("a", func() {})}
+		h.status(member.Up, "old")
+		h.status(member.Joining, "a")
+		h.status(member.Up, "a", "young")
+		<-time.After(5 * time.Second)
+		h.status(member.Down, "old", "young")
+		got := h.look(time.Now(), 1)
+		if len(got) != 2 || !strings.HasPrefix(got[0].What, "old died;") || !strings.HasPrefix(got[1].What, "young died 5.0 s after its start") {
+			t.Fatalf("got %+v, want the age of the young node only", got)
+		}
+		for _, p := range got {
+			if !strings.HasSuffix(p.Callers, "by 1 node instead of 3") {
+				t.Errorf("%s: got %q, want both deaths counted", p.About, p.Callers)
+			}
+		}
+	})
 }

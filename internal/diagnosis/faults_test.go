@@ -168,6 +168,20 @@ func TestMostNodesThatDieAreNamed(t *testing.T) {
 	}
 }
 
+// New nodes come within 0 to 3 s, while the survivors wait for the sessions of the dead. They do not
+// make up for them.
+func TestSurvivorsThatWaitSayWhyAlsoWhenNewNodesCome(t *testing.T) {
+	t.Parallel()
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 12, Nodes: 4, Entities: []sharding.Entity{accounts}}, func(c *holdfasttest.Cluster) {
+		for i := range 3 {
+			c.Kill(i)
+		}
+		if p := over(c, 3, problems.NoMajority, time.Minute); !strings.Contains(p.What, "of 4 nodes died") {
+			c.Errorf("got %q, want that three of four died", p.What)
+		}
+	})
+}
+
 func TestAStoreThatIsAwayIsNamed(t *testing.T) {
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {

@@ -16,42 +16,55 @@ import (
 
 // WithoutSession returns for how long this node has had no session, 0 if it has one or never had.
 func (w *Watch) WithoutSession() time.Duration {
+	since, _ := w.lastSession()
+	return since
+}
+
+// lastSession returns how long ago this node was seen with a session, and the members of that moment.
+func (w *Watch) lastSession() (time.Duration, *member.View) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if now := time.Now(); w.cfg.Cluster.SessionValid() {
-		w.valid = now
+	now, view := time.Now(), w.cfg.Cluster.View()
+	if w.cfg.Cluster.SessionValid() {
+		w.valid, w.validIn = now, view
 	}
 	if w.valid.IsZero() {
-		return 0
+		return 0, view
 	}
-	return time.Since(w.valid)
+	return now.Sub(w.valid), w.validIn
 }
 
 // membership finds out whether this node reaches a majority. A node that starts, stops or has
-// just lost its leader is given time.
+// just lost its leader is given time. Nodes that have joined since it lost its session do not count.
 func (w *Watch) membership(ctx context.Context, _ time.Time) []problems.Problem {
-	view, ended, without := w.cfg.Cluster.View(), w.cfg.Ended(), w.WithoutSession() > often
+	since, before := w.lastSession()
+	generation, ended := w.cfg.Cluster.View().Generation, w.cfg.Ended()
 	switch {
-	case view.Generation == 0, w.cfg.Stopping() && ended == nil, !errors.Is(ended, cluster.ErrLostQuorum) && (ended != nil || !without):
+	case generation == 0, w.cfg.Stopping() && ended == nil, !errors.Is(ended, cluster.ErrLostQuorum) && (ended != nil || since <= often):
 		return nil
 	}
-	dead, all := w.deadMembers(ctx, view)
-	if 2*len(dead) >= all {
+	dead, all := w.deadMembers(ctx, before), len(before.Members)
+	// In a new generation the survivors wait for the sessions of the last one, whose voters had no majority.
+	if 2*len(dead) >= all || len(dead) > 0 && generation != before.Generation {
 		return []problems.Problem{problems.New(problems.NoMajority, w.cfg.Name, "%s of %d nodes died: the others have no majority", names(dead), all)}
 	}
-	if w.cfg.Cluster.Leads() { // it waits for sessions of the last generation
+	if w.cfg.Cluster.Leads() {
 		return nil
 	}
 	return []problems.Problem{problems.New(problems.NodeCutOff, w.self, "%s reaches no leader with a majority", w.self)}
 }
 
 // deadMembers are those of the view that this node has found dead, or whose host refuses connections.
-// No leader may be left to say so in the table. If this node has formed the next generation since it
-// lost its session, the dead are not in the view any more. all counts them and the members.
-func (w *Watch) deadMembers(ctx context.Context, view *member.View) (dead []string, all int) {
-	lost := time.Now().Add(-w.WithoutSession() - time.Second)
+// No leader may be left to say so in the table.
+func (w *Watch) deadMembers(ctx context.Context, view *member.View) (dead []string) {
 	ctx, cancel := context.WithTimeout(ctx, lastWords)
 	defer cancel()
+	decided := map[member.NodeID]bool{}
+	for _, d := range w.cfg.Cluster.Decisions() {
+		for _, m := range d.About {
+			decided[m.ID] = decided[m.ID] || d.What == "dead" || d.What == "down"
+		}
+	}
 	var mu sync.Mutex
 	var probes sync.WaitGroup
 	for _, m := range view.Members {
@@ -59,7 +72,7 @@ func (w *Watch) deadMembers(ctx context.Context, view *member.View) (dead []stri
 			continue
 		}
 		probes.Go(func() {
-			if w.cfg.Transport.Probe(ctx, m.Node).Dead() {
+			if decided[m.ID] || w.cfg.Transport.Probe(ctx, m.Node).Dead() {
 				mu.Lock()
 				defer mu.Unlock()
 				dead = append(dead, m.Name())
@@ -67,21 +80,8 @@ func (w *Watch) deadMembers(ctx context.Context, view *member.View) (dead []stri
 		})
 	}
 	probes.Wait()
-	gone := map[member.NodeID]bool{}
-	for _, d := range w.cfg.Cluster.Decisions() {
-		for _, m := range d.About {
-			_, here := view.Find(m.ID)
-			if d.What != "dead" && d.What != "down" || !here && d.At.Before(lost) {
-				continue
-			}
-			dead = append(dead, m.Name())
-			if !here {
-				gone[m.ID] = true
-			}
-		}
-	}
 	slices.Sort(dead)
-	return slices.Compact(dead), len(view.Members) + len(gone)
+	return dead
 }
 
 // silent finds members that do not renew their sessions. Only the leader knows.

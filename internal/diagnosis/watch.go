@@ -81,11 +81,12 @@ type Watch struct {
 
 	mu   sync.Mutex
 	past []problems.Problem // what the store has
-	// valid is when this node was last seen with a session.
-	valid  time.Time
-	off    map[string]time.Duration // clocks, from the leader's
-	heldBy map[member.NodeID]time.Time
-	told   map[member.NodeID][]problems.Problem // by nodes about themselves
+	// valid is when this node was last seen with a session, and validIn with which members.
+	valid   time.Time
+	validIn *member.View
+	off     map[string]time.Duration // clocks, from the leader's
+	heldBy  map[member.NodeID]time.Time
+	told    map[member.NodeID][]problems.Problem // by nodes about themselves
 }
 
 // source finds problems of a few kinds.

@@ -159,7 +159,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Next:    "another node takes its place, if the platform starts one",
 		Do:      "see why it ended: last log lines, exit code",
 		Over:    "another node has taken its place",
-		Then:    "If nodes of a new release die soon after their start, roll it back.",
+		Then:    "If nodes of a new release die soon after their start, roll it back. Without a replacement, this lasts ten minutes.",
 		Avoid:   "Memory is the most frequent reason: set `GOMEMLIMIT` to nine tenths of the container's.",
 	},
 	{

@@ -162,6 +162,28 @@ func (t *Target) tryRelease(ctx context.Context, f chaos.Flaw) func(context.Cont
 		for _, n := range t.Tried() {
 			err = errors.Join(err, t.Stop(ctx, n.Name))
 		}
+		if err != nil || f != chaos.CrashingRelease {
+			return err
+		}
+		return t.tryRepaired(ctx)
+	}
+}
+
+// tryRepaired has a task that works take the place of the last one that crashed, and stops it. A
+// service does not know how many tasks are wanted, so without one it would name that death for
+// ten minutes.
+func (t *Target) tryRepaired(ctx context.Context) error {
+	n, err := t.Try(ctx, vpc.Zone(1), t.Config.Bin)
+	if err != nil {
 		return err
 	}
+	starting, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for !t.Ready(starting, n) {
+		if !wait.Sleep(starting, pause) {
+			err = fmt.Errorf("onvpc: %s, which has no flaw, is not ready: %w", n.Name, starting.Err())
+			break
+		}
+	}
+	return errors.Join(err, t.Stop(ctx, n.Name))
 }

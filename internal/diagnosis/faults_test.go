@@ -209,6 +209,26 @@ func TestAnOrderlyUpdateIsNoProblem(t *testing.T) {
 	})
 }
 
+// A leader that started after a problem began does not say that the cluster had stopped.
+func TestAProblemThatEndsWithAnUpdateHasNotFormedTheClusterAgain(t *testing.T) {
+	t.Parallel()
+	for last := range 3 { // one of them leads
+		run(t, func(c *holdfasttest.Cluster) {
+			if err := c.Node(last).CheckHealth(httpapi.Ready, "warm-up", func(context.Context) error { return errors.New("the cache is empty") }); err != nil {
+				c.Fatal(err)
+			}
+			named(c, last, problems.NodeNotReady)
+			pause(time.Second)
+			for i := range 3 {
+				c.Replace((last+1+i)%3, accounts)
+			}
+			if p := over(c, last, problems.NodeNotReady, time.Minute); strings.Contains(p.Outcome, "formed again") {
+				c.Errorf("got %q, want that no node sees it any more", p.Outcome)
+			}
+		})
+	}
+}
+
 func TestAReleaseThatIsNeverReadyIsNamed(t *testing.T) {
 	t.Parallel()
 	var bad atomic.Bool

@@ -124,7 +124,7 @@ func (w *Watch) merge(kept past, seen []problems.Problem, leads, complete bool) 
 		case !p.Ended.IsZero() || open || !complete:
 		case p.Kind == problems.NoMajority:
 			p.Ended, p.Outcome = now, problems.New(p.Kind, p.About, "").Over // or this node would not lead
-		case p.Since.Before(w.began):
+		case generation != kept.Generation && p.Since.Before(w.began):
 			p.Ended, p.Outcome = now, "the cluster formed again"
 		default:
 			p.Ended, p.Outcome = now, "no node sees it any more"

@@ -5,6 +5,7 @@ package projection_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -17,8 +18,11 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/projection"
 )
 
+const addToTotal = `INSERT INTO total (entity, balance) VALUES (?, ?) ON CONFLICT (entity) DO UPDATE SET balance = balance + excluded.balance`
+
 // BenchmarkNewView builds a view of 200,000 events of 4,000 accounts, with one row for each account, from a journal in
-// SQLite. The events of all accounts are mixed. The target is 8 µs an event on two cores.
+// SQLite. The events of all accounts are mixed. The target is 8 µs an event on two cores. Three sides take turns: Handle
+// with a statement for each event, HandleAll with one for each account, and the statements of Handle without a projection.
 //
 //	go test -run '^$' -bench NewView -benchtime 3x ./persistence/projection
 func BenchmarkNewView(b *testing.B) {
@@ -41,44 +45,94 @@ func BenchmarkNewView(b *testing.B) {
 			}
 		}
 	}
-	version := 0
 	db, err := sqlite.OpenView(b.Context(), filepath.Join(dir, "view.db"))
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer db.Close() //nolint:errcheck // nothing is asked of it any more
-	var processor time.Duration
-	for b.Loop() {
+	version := 0
+	build := func(c projection.Config[Deposited, *sql.Tx]) {
 		version++
-		bound := bind(b, projection.Config[Deposited, *sql.Tx]{
-			Name: "totals", Version: version, Source: newAccounts(), View: projection.SQLite(db),
-			Schema: []string{"DROP TABLE IF EXISTS total", "CREATE TABLE total (entity TEXT PRIMARY KEY, balance INTEGER) WITHOUT ROWID"},
-			Handle: func(ctx context.Context, tx *sql.Tx, e projection.Envelope[Deposited]) error {
-				_, err := tx.ExecContext(ctx, `INSERT INTO total (entity, balance) VALUES (?, ?) ON CONFLICT (entity) DO UPDATE SET balance = balance + excluded.balance`, e.Entity, e.Event.Amount)
-				return err
-			},
-		}, store, persistence.BindOptions{})
-		before := processorTime(b)
-		var processes []running
+		c.Name, c.Version, c.Source, c.View = "totals", version, newAccounts(), projection.SQLite(db)
+		bound := bind(b, c, store, persistence.BindOptions{})
 		for i := range projection.DefaultProcesses {
-			processes = append(processes, start(b, bound, process(i, projection.DefaultProcesses, 1)))
+			defer start(b, bound, process(i, projection.DefaultProcesses, 1)).end(b)
 		}
 		waittest.Until(b, "the view", func() bool {
 			var n int
 			return db.QueryRowContext(b.Context(), `SELECT coalesce(sum(events), 0) FROM holdfast_projection WHERE version=?`, version).Scan(&n) == nil && n == events
 		})
-		processor += processorTime(b) - before
-		for _, r := range processes {
-			r.end(b)
-		}
-		var sum int
-		if err := db.QueryRowContext(b.Context(), `SELECT sum(balance) FROM total`).Scan(&sum); err != nil || sum != events {
-			b.Fatalf("got a sum of %d, %v, want %d", sum, err, events)
+	}
+	sides := []struct {
+		name             string
+		run              func()
+		clock, processor time.Duration
+	}{
+		{name: "handle", run: func() { build(projection.Config[Deposited, *sql.Tx]{Handle: addEach}) }},
+		{name: "all", run: func() { build(projection.Config[Deposited, *sql.Tx]{HandleAll: addSums}) }},
+		{name: "bare", run: func() { addBare(b, db, events, accounts) }},
+	}
+	for b.Loop() {
+		for i := range sides {
+			side := &sides[i]
+			if _, err := db.ExecContext(b.Context(), "DROP TABLE IF EXISTS total; CREATE TABLE total (entity TEXT PRIMARY KEY, balance INTEGER) WITHOUT ROWID"); err != nil {
+				b.Fatal(err)
+			}
+			began, before := time.Now(), processorTime(b)
+			side.run()
+			side.clock += time.Since(began)
+			side.processor += processorTime(b) - before
+			var sum int
+			if err := db.QueryRowContext(b.Context(), `SELECT sum(balance) FROM total`).Scan(&sum); err != nil || sum != events {
+				b.Fatalf("%s: got a sum of %d, %v, want %d", side.name, sum, err, events)
+			}
 		}
 	}
-	b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N*events), "µs/event")
-	b.ReportMetric(float64(processor.Microseconds())/float64(b.N*events), "cpu-µs/event")
+	for _, side := range sides {
+		b.ReportMetric(float64(side.clock.Microseconds())/float64(b.N*events), side.name+"-µs/event")
+		b.ReportMetric(float64(side.processor.Microseconds())/float64(b.N*events), side.name+"-cpu-µs/event")
+	}
 	b.ReportMetric(0, "ns/op")
+}
+
+func addEach(ctx context.Context, tx *sql.Tx, e projection.Envelope[Deposited]) error {
+	_, err := tx.ExecContext(ctx, addToTotal, e.Entity, e.Event.Amount)
+	return err
+}
+
+func addSums(ctx context.Context, tx *sql.Tx, events []projection.Envelope[Deposited]) error {
+	sums := map[string]int{}
+	for _, e := range events {
+		sums[e.Entity] += e.Event.Amount
+	}
+	for entity, sum := range sums {
+		if _, err := tx.ExecContext(ctx, addToTotal, entity, sum); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addBare executes the statements of addEach, with a thousand in a transaction. It reads nothing.
+func addBare(tb testing.TB, db *sql.DB, events, accounts int) {
+	tb.Helper()
+	const together = 1_000
+	ids := make([]string, accounts)
+	for n := range ids {
+		ids[n] = account(n)
+	}
+	for from := 0; from < events; from += together {
+		tx, err := db.BeginTx(tb.Context(), nil)
+		if err != nil {
+			tb.Fatal(err)
+		}
+		for n := from; n < from+together && err == nil; n++ {
+			_, err = tx.ExecContext(tb.Context(), addToTotal, ids[n%accounts], 1)
+		}
+		if err := errors.Join(err, tx.Commit()); err != nil {
+			tb.Fatal(err)
+		}
+	}
 }
 
 // processorTime returns the processor time of this process.

@@ -179,11 +179,11 @@ func (t *Target) tryRepaired(ctx context.Context) error {
 	}
 	starting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	for !t.Ready(starting, n) {
-		if !wait.Sleep(starting, pause) {
-			err = fmt.Errorf("onvpc: %s, which has no flaw, is not ready: %w", n.Name, starting.Err())
-			break
+	err = wait.Until(starting, pause, func(ctx context.Context) error {
+		if !t.Ready(ctx, n) {
+			return fmt.Errorf("onvpc: %s, which has no flaw, is not ready", n.Name)
 		}
-	}
+		return nil
+	})
 	return errors.Join(err, t.Stop(ctx, n.Name))
 }

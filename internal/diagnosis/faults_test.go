@@ -1,6 +1,7 @@
 package diagnosis_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -178,6 +179,26 @@ func TestSurvivorsThatWaitSayWhyAlsoWhenNewNodesCome(t *testing.T) {
 		}
 		if p := over(c, 3, problems.NoMajority, time.Minute); !strings.Contains(p.What, "of 4 nodes died") {
 			c.Errorf("got %q, want that three of four died", p.What)
+		}
+	})
+}
+
+// Five of seven nodes vote. Three of them are most voters, but not most nodes.
+func TestMostVotersThatDieAreNamed(t *testing.T) {
+	t.Parallel()
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 7, Entities: []sharding.Entity{accounts}}, func(c *holdfasttest.Cluster) {
+		pause(soon) // the leader chooses the voters
+		joined := func(i int) uint64 {
+			m, _ := c.Node(0).View().Find(c.Node(i).Self().ID)
+			return m.JoinedAt
+		}
+		byAge := []int{0, 1, 2, 3, 4, 5, 6}
+		slices.SortFunc(byAge, func(a, b int) int { return cmp.Compare(joined(a), joined(b)) })
+		for _, i := range byAge[:3] {
+			c.Kill(i)
+		}
+		if p := named(c, byAge[3], problems.NoMajority); !strings.Contains(p.What, "of 7 nodes died") {
+			c.Errorf("got %q, want that three of seven died", p.What)
 		}
 	})
 }

@@ -37,6 +37,16 @@ func (t *Type) inspectValue(c Codec, v any) (in inspection, ok bool) {
 	if t.fixed {
 		return inspection{size: t.size}, true
 	}
+	if t.onlyStrings { // the most common kind of message
+		in.size = t.size + scalarSize*len(t.fields)
+		for _, f := range t.fields {
+			s := reflect.ValueOf(v).Field(f.index).String()
+			if in.size += len(s); !utf8.ValidString(s) {
+				return in, false
+			}
+		}
+		return in, true
+	}
 	ok = in.inspect(t, reflect.ValueOf(v), 0)
 	return in, ok
 }

@@ -4,6 +4,7 @@ import (
 	"encoding"
 	"encoding/json"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -23,6 +24,8 @@ type Type struct {
 	// fixed is set if all values are valid, and occupy at most size bytes in JSON.
 	fixed bool
 	size  int
+	// onlyStrings is set for a struct in which all fields that need to be inspected are strings.
+	onlyStrings bool
 
 	key, elem *Type
 	fields    []field
@@ -119,6 +122,7 @@ func (t *Type) compileFields(open map[reflect.Type]*Type) {
 		t.fields = append(t.fields, field{f.Index[0], ft, strings.Contains(options, "omitempty")})
 	}
 	t.fixed = len(t.fields) == 0
+	t.onlyStrings = !slices.ContainsFunc(t.fields, func(f field) bool { return f.typ.typ.Kind() != reflect.String })
 }
 
 // isPlain reports whether encoding/json handles typ without calling user code and

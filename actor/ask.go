@@ -49,9 +49,12 @@ func (a *ask[R]) reply(r R, err error) {
 	}
 }
 
-// Ask calls build to create a message that contains reply, sends it, and waits for the
-// reply until ctx is done. Reply may be called from any goroutine at any time. Only the
-// first call has an effect, and calls after Ask has returned are ignored.
+// Ask sends a message to an actor and waits for the reply, or until ctx is done.
+//
+// To create the message, Ask calls build with a reply function. build must put that
+// function into the message, so that the actor can call it. Any goroutine may call reply
+// at any time. Only the first call has an effect, and calls after Ask has returned are
+// ignored.
 //
 // Ask returns one of the following errors:
 //

@@ -24,19 +24,21 @@
 //	                                                                     ▼
 //	               children end ▶ Stopped ▶ dead letters ▶ Done ◀────── stop
 //
-// Actors created by [Spawn] and [SpawnChild] use Proto.Actor for their identity, process table
-// entry and context. Actors of a [Kind], such as entities, have none of these. This package
-// implements the mailbox, supervision, the tree, stopping and Ask itself, because of the
-// following differences from Proto.Actor:
+// Actors created by [Spawn] and [SpawnChild] are registered with Proto.Actor, which
+// provides their identity and context. Actors of a [Kind], such as entities, are not
+// registered. For all actors, this package provides its own mailbox, supervision, actor
+// tree, stopping and Ask. They differ from Proto.Actor's as follows:
 //
-//   - a nil message makes protoactor's mailbox spin; here it is rejected
-//   - messages queued behind its Stop vanish; here they are returned and counted
-//   - its ActorSystem.Shutdown stops nothing; here all actors stop, children first
-//   - its Future wakes only one of several waiters; Done is a channel that is closed
-//   - its Future costs 12 allocations and a timer; Ask costs two small allocations
-//   - its Stash reverses the order and its ReceiveTimeout has a race; we offer neither
-//   - its default logger writes to stderr at info level, and its metrics open an HTTP
-//     port; here its records from warn level up go to Config.Logger, and metrics are off
+//   - A nil message is rejected. In Proto.Actor, it causes the mailbox to spin.
+//   - Messages still queued when an actor stops are returned and counted. In Proto.Actor,
+//     they vanish.
+//   - Shutdown stops all actors, children first. Proto.Actor's Shutdown stops none.
+//   - Done wakes all waiters. A Proto.Actor Future wakes only one.
+//   - Ask costs two small allocations. A Future costs 12 allocations and a timer.
+//   - There is no Stash or ReceiveTimeout. Proto.Actor's Stash reverses the order of
+//     messages, and its ReceiveTimeout has a race.
+//   - Warnings and errors go to Config.Logger, and metrics are disabled. Proto.Actor logs
+//     to stderr at info level by default, and its metrics open an HTTP port.
 //
 // A message that caused a failure is not redelivered. If a behavior keeps running without
 // replying, Ask blocks until ctx is done, so always set a deadline. Siblings stop in no
@@ -44,17 +46,27 @@
 //
 // # Cost
 //
-// Measured on two cores (go test -bench . -run '^$' ./actor): an idle actor keeps 520 bytes, one of a [Kind] 144, and
-// one of protoactor 690; Tell including the handling takes 80 to 110 ns, protoactor's Send 70 to 120 ns; Ask takes
-// 2.4 µs, its RequestFuture 4.5 µs. An idle actor has no goroutine, no channel and no timer. A queue that has grown is
+// These results were measured on two cores with go test -bench . -run '^$' ./actor:
+//
+//	                      this package                  Proto.Actor
+//	idle actor            520 bytes (144 for a Kind)    690 bytes
+//	send and handle       80 to 110 ns (Tell)           70 to 120 ns (Send)
+//	request and reply     2.4 µs (Ask)                  4.5 µs (RequestFuture)
+//
+// An idle actor has no goroutine, no channel and no timer. A queue that has grown is
 // freed when the actor becomes idle.
 //
 // # Concurrency
 //
-// System and Ref are safe for concurrent use. A [Context] is valid only during the call that received it.
-// Behaviors may block: an actor with a message gets a goroutine immediately, whatever other actors do. A
-// goroutine that has finished takes the next actor or waits for one; up to 256 of them wait until Shutdown. Hooks
-// of [Events] and Props run in the goroutine of the event that they report; their panics are logged.
+// System and Ref are safe for concurrent use. A [Context] is valid only during the call
+// that received it.
+//
+// Behaviors may block, because every actor that has a message gets a goroutine
+// immediately. Goroutines are reused, and the system keeps up to 256 idle ones until
+// Shutdown.
+//
+// The callbacks in [Events] and [Props] run on the goroutine where the event occurs. A
+// panic in a callback is logged.
 //
 // # Guarantees
 //

@@ -5,14 +5,17 @@ import (
 	"fmt"
 )
 
-// Kind creates many actors with the same Props. Each uses a third of the memory of an actor
-// created by Spawn, because they share their settings and are not registered by name in
-// Proto.Actor's process table.
+// A Kind is a factory for many actors with the same Props. An actor of a Kind uses a
+// third of the memory of an actor created by [Spawn], because it shares its settings with
+// the other actors and is not registered with Proto.Actor.
 type Kind[M any] struct{ k *kind[M] }
 
-// NewKind validates p once for all actors of the kind and reports all problems
-// together. Each call to Spawn supplies its own behavior, so Props.New must be nil and
-// Props.MaxRestarts must be 0. Props.Name must be empty because names are generated.
+// NewKind returns a Kind whose actors use p. If p is invalid, the error lists all
+// problems. Three fields of p must be left unset:
+//
+//   - New, because each call to [Kind.Spawn] supplies the behavior.
+//   - MaxRestarts, because actors of a Kind do not restart.
+//   - Name, because names are generated.
 func NewKind[M any](s *System, p Props[M]) (*Kind[M], error) {
 	var errs []error
 	if p.New != nil || p.MaxRestarts != 0 || p.Name != "" {

@@ -25,40 +25,45 @@ type Behavior[M any] interface {
 	Receive(ctx *Context[M], m M) error
 }
 
-// Starter is a Behavior with a hook that runs before its first message. The hook runs
-// in the actor's own goroutine, so it may wait. An error is a failure.
+// Starter is an optional interface for a [Behavior]. Started is called before the first
+// message. It runs on the actor's goroutine, so it may block. If it returns an error, the
+// actor restarts or stops, as it does after an error from Receive.
 type Starter[M any] interface {
 	Started(ctx *Context[M]) error
 }
 
-// Stopper is a Behavior with a hook that runs after its last message, when the actor
-// stops or restarts. Its children have already stopped by then. The hook runs once, and
-// only if Started (if present) returned nil.
+// Stopper is an optional interface for a [Behavior]. Stopped is called once, after the
+// behavior's last message, when the actor stops or restarts. The actor's children have
+// already stopped by then.
+//
+// If the behavior is also a [Starter] and Started failed, Stopped is not called.
 type Stopper[M any] interface {
 	Stopped(ctx *Context[M])
 }
 
 // Props describe how to create an actor and how to handle its failures.
 type Props[M any] struct {
-	// Name of the actor in logs and events, unique among the live actors of its system.
-	// The name of a child follows its parent's name and a slash. Defaults to a short
-	// generated name.
+	// Name identifies the actor in logs and events. It must be unique among the system's
+	// live actors. A child's name is prefixed with its parent's name, as in
+	// "parent/child". Defaults to a short generated name.
 	Name string
 	// New creates the actor's behavior. Spawn calls it on the caller's goroutine, and each restart
 	// calls it again on the actor's goroutine. It must not block. Required.
 	New func() Behavior[M]
 	// Mailbox is the maximum number of queued messages. Defaults to DefaultMailbox.
 	Mailbox int
-	// MaxRestarts is the number of restarts allowed in any period of length Within. One more failure
-	// stops the actor. Defaults to 0, so the first failure stops it.
+	// MaxRestarts is how many times the actor may restart during any period of length
+	// Within. If the actor fails once more in that period, it stops. Defaults to 0, so the
+	// first failure stops the actor.
 	MaxRestarts int
 	// Within is the time over which failures are counted. Defaults to DefaultWithin.
 	Within time.Duration
-	// Stopped is called once, after the actor has stopped. reason is nil after a requested
-	// stop, and otherwise the failure (*RestartLimitError). Optional.
+	// Stopped is called once, after the actor has stopped. If the actor stopped because of
+	// a failure, reason is a *RestartLimitError. If it was asked to stop, reason is nil.
+	// Optional.
 	Stopped func(reason error)
-	// Undelivered is called, in order and before Stopped, with each message that was still
-	// queued when the actor stopped. Optional.
+	// Undelivered is called for each message that was still queued when the actor stopped.
+	// The calls are made in queue order, before Stopped is called. Optional.
 	Undelivered func(m M)
 }
 

@@ -8,14 +8,19 @@ import (
 )
 
 // Ref is a reference to an actor. It is one word in size, comparable and safe for
-// concurrent use. The zero Ref behaves like a stopped actor. After the actor stops, a
-// Ref retains a small amount of its memory, but not its behavior.
+// concurrent use. The zero Ref behaves like a stopped actor.
+//
+// A Ref to a stopped actor keeps a small amount of memory alive, but does not prevent the
+// actor's behavior from being garbage collected.
 type Ref[M any] struct{ c *cell[M] }
 
-// Tell queues m and never blocks. Messages of one sender are handled in order. Errors:
-// ErrMailboxFull, ErrStopped, ErrNilMessage (a nil interface, pointer, map, func or
-// channel). Without an error, the message is either handled or counted in
-// System.DeadLetters.
+// Tell queues m for the actor and never blocks. Messages from one sender are handled in
+// order. If Tell returns nil, the message will either be handled or be counted in
+// [System.DeadLetters].
+//
+// Tell returns ErrMailboxFull if the queue is full, and ErrStopped if the actor no longer
+// accepts messages. It returns ErrNilMessage if m is a nil interface, pointer, map, func
+// or channel.
 func (r Ref[M]) Tell(m M) error {
 	if r.c == nil {
 		return ErrStopped
@@ -23,8 +28,11 @@ func (r Ref[M]) Tell(m M) error {
 	return r.c.put(m, nil)
 }
 
-// Offer is like Tell, but lets the caller run the actor on its own goroutine. If idle is true, the
-// caller must call RunHere or Wake; the actor does nothing until then.
+// Offer is like Tell, but does not schedule an idle actor. This lets the caller handle
+// the message on the calling goroutine.
+//
+// If idle is true, the caller must call either [Ref.RunHere] or [Ref.Wake]. The actor
+// handles no messages until then.
 func (r Ref[M]) Offer(m M) (idle bool, err error) {
 	if r.c == nil {
 		return false, ErrStopped
@@ -32,9 +40,9 @@ func (r Ref[M]) Offer(m M) (idle bool, err error) {
 	return r.c.offer(m, nil)
 }
 
-// RunHere handles one message on the calling goroutine. Call it after Offer has
-// returned true. System.Busy does not list the actor during that time. Any remaining
-// work runs on the system's goroutines.
+// RunHere handles one message on the calling goroutine. Call it only after [Ref.Offer]
+// has reported that the actor is idle. Any further messages are handled on the system's
+// goroutines. [System.Busy] does not list the actor while RunHere is running.
 func (r Ref[M]) RunHere() { r.c.processOne() }
 
 // Wake schedules the actor on the system's goroutines. Call it instead of RunHere after Offer has
@@ -49,9 +57,11 @@ func (r Ref[M]) Stop() {
 	}
 }
 
-// Recall removes and returns the queued messages, in order, so that they can be sent elsewhere if
-// the behavior is stuck. It does not return messages sent by Ask, or the few that the actor has
-// already dequeued along with its current message.
+// Recall removes the queued messages and returns them in order. Use it to send the
+// messages elsewhere if the behavior is stuck.
+//
+// Messages sent by Ask are not returned. The actor also dequeues a few messages at a
+// time, and Recall cannot return messages that have already been dequeued.
 func (r Ref[M]) Recall() []M {
 	if r.c == nil {
 		return nil

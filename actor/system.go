@@ -89,9 +89,9 @@ func (s *System) Busy() []any {
 	return out
 }
 
-// Backlog returns the number of actors that are waiting for a CPU to handle a message, and
-// estimates how long a newly scheduled actor would wait. Both results are zero if few actors are
-// waiting.
+// Backlog reports how far the system is behind. ready is the number of actors that have a
+// message and are waiting for a CPU. wait estimates how long one more actor would have to
+// wait. Both results are zero if only a few actors are waiting.
 func (s *System) Backlog() (ready int, wait time.Duration) {
 	n := s.pool.ready.Load()
 	if n == 0 {
@@ -155,9 +155,11 @@ func newMaker() *maker {
 	return mk
 }
 
-// Spawn creates an actor. It returns ErrNameTaken, ErrShutdown, the panic of Props.New
-// as an error, or the problems that Props.Validate finds. Started may run before or
-// after Spawn returns.
+// Spawn creates a top-level actor. If the behavior is a [Starter], its Started method may
+// run before or after Spawn returns.
+//
+// Spawn returns an error if p is invalid, if the name is in use (ErrNameTaken), if the
+// system is shutting down (ErrShutdown), or if Props.New panics.
 func Spawn[M any](s *System, p Props[M]) (Ref[M], error) { return spawn(s, &s.root, p.Name, p) }
 
 // SpawnChild creates an actor that is stopped before its parent stops or restarts. It

@@ -33,8 +33,9 @@
 // Ordering is per publishing goroutine. Two subscribers may see messages from
 // different publishers interleaved differently.
 //
-// Messages are not fenced. A node that has lost its session keeps publishing and
-// receiving for as long as it can reach its peers.
+// Unlike entities, topics do not depend on the node's session (its permission to run
+// entities). A node that has lost its session keeps publishing and receiving for as long
+// as it can reach its peers.
 //
 // # Implementation
 //

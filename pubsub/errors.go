@@ -6,10 +6,11 @@ var (
 	// ErrStopped is returned by Publish, Subscribe and Settle after the node has
 	// shut down.
 	ErrStopped = errors.New("pubsub: stopped")
-	// ErrTooLarge is returned by Publish if the encoded message exceeds MaxMessage.
-	// The message is not delivered, even locally. Messages are encoded, and so
-	// checked, only while a peer has subscribers. Store large data elsewhere and
-	// publish a reference to it.
+	// ErrTooLarge is returned by Publish if the encoded message exceeds MaxMessage. The
+	// message is not delivered, even locally. Store large data elsewhere and publish a
+	// reference to it.
+	//
+	// Publish checks the size only if another node has subscribers to the topic.
 	ErrTooLarge = errors.New("pubsub: message too large")
 	// ErrTooMany is returned by Subscribe if the node is already subscribed to
 	// Config.MaxTopics topics.

@@ -266,10 +266,11 @@ func (ps *PubSub) wakeSettled() {
 	ps.settled = make(chan struct{})
 }
 
-// Settle blocks until every peer has acknowledged this node's subscriptions, after
-// which they forward newly published messages to this node. It returns an error if
-// ctx is done first, for example because a peer is unreachable, and [ErrStopped] if
-// the node has shut down.
+// Settle blocks until every peer has acknowledged this node's subscriptions. From then
+// on, the peers forward newly published messages to this node.
+//
+// Settle returns an error if ctx is done first, for example because a peer is
+// unreachable. It returns [ErrStopped] if the node has shut down.
 func (ps *PubSub) Settle(ctx context.Context) error {
 	for {
 		ps.mu.RLock()

@@ -132,9 +132,9 @@ type Stats struct {
 	Unwanted, Malformed uint64
 }
 
-// New validates cfg and returns a PubSub that is registered with the transport as
-// the "pubsub" service and tracks cluster membership. Subscriptions are not
-// announced to peers until [PubSub.Run] is called.
+// New validates cfg and returns a PubSub. It registers the "pubsub" service with the
+// transport and starts tracking the cluster's members. Subscriptions are not announced to
+// peers until [PubSub.Run] is called.
 func New(cfg Config) (*PubSub, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err

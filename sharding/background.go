@@ -8,8 +8,8 @@ const (
 	KindReminder = "reminder"
 )
 
-// BackgroundFailure describes an entity whose recent attempts at background work have
-// failed. Such work has no caller that could receive the error.
+// BackgroundFailure describes a daemon process or a reminder that keeps failing. These
+// failures are reported here because background work has no caller to return an error to.
 type BackgroundFailure struct {
 	// Kind is KindDaemon or KindReminder.
 	Kind string
@@ -23,8 +23,9 @@ type BackgroundFailure struct {
 	Cause string
 }
 
-// BackgroundFailures returns the failing daemon processes and reminders on this node, by entity
-// type. A type that runs such work has an empty entry if none of it is failing.
+// BackgroundFailures returns the daemon processes and reminders that are failing on this
+// node, keyed by entity type. Every type that runs background work has an entry, which is
+// empty if nothing is failing.
 func (r *Regions) BackgroundFailures() map[string][]BackgroundFailure {
 	all := map[string][]BackgroundFailure{}
 	for name, region := range r.regions {

@@ -10,25 +10,27 @@ import (
 // maxBatch bounds the calls of a batch, and so how long the first one waits for the others.
 const maxBatch = 64
 
-// Batcher is implemented by behaviors that can store the results of multiple calls with
-// one write. The queued calls of such an entity run sequentially, and then WriteBatch
-// stores their results. Callers receive their replies only after that.
+// Batcher is implemented by a [Behavior] that can store the results of multiple calls
+// with one write. The entity first runs its queued calls one after another. WriteBatch
+// then stores all of their results. Replies are sent only after WriteBatch returns.
 type Batcher interface {
 	// Batches reports whether calls of m may be part of a batch. Such calls must not block,
 	// because they would delay the rest of the batch.
 	Batches(m *MethodDef) bool
-	// WriteBatch stores the results of the calls for which Handle set [Call.Unwritten]. It
-	// returns a slice with one element for each of those calls, in call order; the element is
-	// nil on success. Any error evicts the entity from memory. A call whose error indicates
-	// that it did not run is then retried outside a batch.
+	// WriteBatch stores the results of the current batch, which consists of the calls for
+	// which Handle set [Call.Unwritten]. It returns one error per call, in call order,
+	// with nil for each success.
+	//
+	// If any error is not nil, the entity is evicted from memory. If a call's error
+	// indicates that the call did not run, the call is retried on its own.
 	WriteBatch(ctx context.Context) []error
 }
 
 // Finisher is a [Batcher] with work to do after the calls of a batch are stored.
 type Finisher interface {
 	Batcher
-	// Finish is called after WriteBatch, once for each call whose result WriteBatch has stored, in call
-	// order. It receives the call's context and runs before the reply is sent.
+	// Finish is called once for each call that WriteBatch stored successfully, in call
+	// order. ctx is the context of that call. The reply is sent after Finish returns.
 	Finish(ctx context.Context)
 }
 

@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// Later returns an error that a handler can return to defer its reply, so that the
-// entity can process other calls in the meantime. Use it for read-only methods.
+// Later lets a handler reply asynchronously, so that the entity can process other calls
+// in the meantime. The handler returns the result of Later as its error. Use Later for
+// read-only methods.
 //
-// After the handler returns, begin is called on the entity's goroutine. Its argument is a
-// completion function that sends the reply. Any goroutine may call the completion
-// function. Only its first call has an effect, and replies after the caller's deadline
-// are discarded.
+// After the handler returns, begin is called on the entity's goroutine. begin must
+// arrange for answer to be called with the reply. Any goroutine may call answer, but only
+// the first call has an effect. A reply after the caller's deadline is discarded.
 //
-// An idle entity is not passivated while it has deferred replies. If it is evicted
-// after a failure or because its shard moves, the call is lost, and Ask retries it on
-// the entity's current owner.
+// An entity is not passivated for being idle while a reply is pending. It can still be
+// evicted after a failure or because its shard moves. The pending call is then lost, and
+// Ask retries it on the entity's current owner.
 func Later(begin func(answer func(reply any, err error))) error { return &laterError{begin} }
 
 // laterError signals a deferred reply. It is not a failure.
@@ -120,9 +120,9 @@ func (e *entity) failAnswers() {
 	}
 }
 
-// Busy is implemented by behaviors that may have work in progress between calls. A busy
-// entity is never passivated, even if its type exceeds its limits. It is still stopped
-// when its shard moves.
+// Busy is implemented by a [Behavior] that does work between calls. While the behavior
+// reports that it is busy, the entity is never passivated, even if its type exceeds the
+// [Passivation] limits. A busy entity is still stopped when its shard moves.
 type Busy interface {
 	// Busy reports whether work is in progress. It is called on the entity's goroutine.
 	Busy() bool

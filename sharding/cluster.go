@@ -11,17 +11,19 @@ import (
 type Cluster interface {
 	// Self returns this node.
 	Self() member.Node
-	// SessionValid reports whether this node's session, its time-limited permission to run
-	// entities, is currently valid according to the node's monotonic clock. It takes tens of
-	// nanoseconds.
+	// SessionValid reports whether this node currently has a valid session. A session is a
+	// time-limited permission to run entities. The check uses the node's monotonic clock
+	// and takes tens of nanoseconds.
 	SessionValid() bool
-	// Observe registers o and calls o.TableReset with the current table before returning.
-	// Later changes are delivered in order, one at a time, by the goroutine that applies
-	// them, so o must not block or call the cluster. An observer cannot be unregistered.
+	// Observe subscribes o to changes of the shard table. Before returning, it calls
+	// o.TableReset with the current table. An observer cannot be unregistered.
+	//
+	// Later changes are delivered in order, one at a time. They are delivered on the
+	// goroutine that updates the table, so o must not block or call the cluster.
 	Observe(o TableObserver)
-	// Released notifies the leader that this node has stopped shards that it owned. It
-	// blocks until the leader has committed the change or ctx is done. The caller retries
-	// until the change appears in the table.
+	// Released notifies the leader that this node has stopped the shards listed in ops. It
+	// blocks until the leader has committed the change or ctx is done. The caller keeps
+	// retrying until the change appears in the shard table.
 	Released(ctx context.Context, ops []placement.Op) error
 }
 
@@ -30,8 +32,8 @@ type TableObserver interface {
 	// TableReset replaces the whole table. The observer must copy the rows and members that it
 	// needs.
 	TableReset(t TableView)
-	// TableChanged applies the changes that one command made to the table. d.Index increases
-	// with every call.
+	// TableChanged is called after each update of the table, with the rows and members
+	// that changed. d.Index increases with every call.
 	TableChanged(d TableDelta)
 }
 
@@ -46,8 +48,8 @@ type TableView struct {
 // TableDelta contains the changes made by one command.
 type TableDelta struct {
 	Index uint64
-	// Members lists the members that joined or changed, with their new status. A removed
-	// member is listed once, with the status of its removal.
+	// Members lists the members that joined or changed, with their new status. A member
+	// that was removed from the cluster appears here one last time.
 	Members []member.Member
 	// Shards lists the shards that changed.
 	Shards []placement.Change

@@ -5,9 +5,11 @@ import (
 	"github.com/holdfast-go/holdfast/internal/wire"
 )
 
-// A Codec encodes and decodes requests and replies. It must be safe for concurrent
-// use, and every node must use the same one for a type. Holdfast decodes each value
-// that it has encoded, and rejects the call if the result differs from the original.
+// A Codec encodes and decodes requests and replies. It must be safe for concurrent use,
+// and all nodes must use the same codec for an entity type.
+//
+// To detect data loss, Holdfast decodes each value again after encoding it. The call
+// fails if the decoded value differs from the original.
 type Codec interface {
 	Marshal(v any) ([]byte, error)
 	// Unmarshal decodes b into the value that into points to. It must not retain b.
@@ -23,8 +25,9 @@ func (DefaultCodec) Marshal(v any) ([]byte, error) { return wire.MarshalValue(v)
 // Unmarshal implements Codec.
 func (DefaultCodec) Unmarshal(b []byte, into any) error { return wire.UnmarshalValue(b, into) }
 
-// CodecOf returns a codec for [MakeMethod] that delegates to s.Codec on every use. This
-// allows s.Codec to be set after the methods have been declared.
+// CodecOf returns a codec that forwards to s.Codec, for use with [MakeMethod]. It reads
+// s.Codec on every use, so a program can declare its methods first and set s.Codec
+// afterwards.
 func CodecOf(s *Settings) Codec { return settingsCodec{s} }
 
 // isDefault reports whether a codec is the default one now.

@@ -34,11 +34,20 @@
 //
 // # Model
 //
-// An entity type has a fixed number of shards. An entity's shard is a hash of its ID ([ShardOf]). A
-// replicated table records each shard's owner, which is the node that runs its entities, and its
-// epoch, a number that increases with every new assignment. A node may run entities only while it
-// has a session, a time-limited permission that it must keep renewing. On every node, [Regions] has
-// one slot per shard, which routes calls and, on the owner, hosts the entities.
+// An entity type has a fixed number of shards. An entity's shard is a hash of its ID
+// ([ShardOf]). The following terms are used throughout the package:
+//
+//   - The owner of a shard is the node that runs the shard's entities.
+//   - An epoch identifies one assignment of a shard to an owner. It increases with every
+//     new assignment.
+//   - The shard table records each shard's owner and epoch. It is replicated to all
+//     nodes, and its index increases with every change.
+//   - A generation is one lifetime of the cluster, with its own shard table.
+//   - A session is a node's time-limited permission to run entities. The node must keep
+//     renewing it.
+//
+// On every node, [Regions] has one slot per shard. The slot routes the shard's calls. On
+// the owner, it also hosts the entities.
 //
 //	caller ── Method.Ask ──> slot ──┬── own shard ──────> entity (an actor)
 //	                                ├── another's ─lane─> slot ──> entity
@@ -54,28 +63,35 @@
 //	Unassigned     calls that A returned are back at their old place in the buffers
 //	Running{B}     every node sends its buffer to B, in order
 //
-// Each call carries the generation and epoch known to its sender, and the owner runs it only if
-// both match its own. If the sender is behind, the owner returns the call with the table index
-// that the sender must reach. If the sender is ahead, the owner holds the call until its own
-// table catches up. A sender uses a new owner only after all calls to the previous one have
-// returned, failed or timed out.
+// Each call carries the generation and epoch from its sender's table. The owner runs the
+// call only if both match its own table. If the sender's table is older, the owner sends
+// the call back, along with the table index that the sender must reach. If the sender's
+// table is newer, the owner holds the call until its own table catches up. A sender
+// switches to a new owner only after all its calls to the previous owner have returned,
+// failed or timed out.
 //
-// An owner that has no session also returns calls without running them. To preserve their order,
-// the owner then accepts no more calls from that sender until the sender has sent it a probe
-// message.
+// An owner without a session also sends calls back without running them. Later calls must
+// not overtake those calls. The owner therefore accepts nothing more from that sender
+// until the sender has sent a probe message.
 //
 // # Failures
 //
-// An entity that panics or fails loses its in-memory state, without affecting other entities. If a
-// node loses its session, senders buffer calls until it has a new one, the shard has a new owner,
-// or the call's context is done. If an owner disappears, the calls in flight to it fail with Lost
-// as soon as the table no longer lists it as the owner. If that owner had replied shortly before,
-// they fail 250 ms later. Calls with a [CommandID] are resent to the new owner.
+// An entity that panics or fails loses its in-memory state, without affecting other
+// entities.
 //
-// Delivery of a Tell is not guaranteed. A Tell that is lost, rejected or returned too late is
-// counted and reported to Events.TellLost. If a call overruns the deadlines of a move, the few
-// calls that the entity dequeued together with it may also be reported as Lost, even though they
-// never started.
+// If an owner loses its session, senders buffer their calls. A call stays buffered until
+// the owner has a new session, the shard has a new owner, or the call's context is done.
+//
+// If an owner disappears, the calls in flight to it fail with Lost as soon as the table
+// stops listing it as the owner. The failure is delayed by 250 ms if the owner had
+// replied shortly before. Calls with a [CommandID] are resent to the new owner.
+//
+// Delivery of a Tell is not guaranteed. A Tell that is lost, rejected or sent back too
+// late is counted and reported to Events.TellLost.
+//
+// An entity takes a few calls from its queue at a time. If one of them overruns the
+// deadlines of a move, the rest may also be reported as Lost, even though they never
+// started.
 //
 // # Concurrency
 //

@@ -6,17 +6,19 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-// Handoff selects how calls and state are handled during a graceful shard move. After a
-// crash, all policies behave alike: calls wait for the next owner, and entities
-// restart.
+// Handoff selects what happens to calls and to in-memory state while a shard moves
+// gracefully to another node:
 //
 //	          calls during the move          state in memory
 //	buffer    wait, and run in order         lost; durable entities reload it
 //	drop      fail as Dropped, not run       lost; durable entities reload it
 //	transfer  wait, and run in order         sent to the next owner
 //
+// The policy makes no difference after a crash. Calls then wait for the next owner, and
+// entities restart.
+//
 // Nodes may use different policies, for example during an update. Each node applies its
-// own.
+// own policy.
 type Handoff string
 
 // Handoff policies.
@@ -25,21 +27,27 @@ const (
 	// BufferCalls calls are waiting for a shard, further calls fail with Overloaded and do
 	// not run.
 	HandoffBuffer Handoff = "buffer"
-	// HandoffDrop never makes a call wait for a move. Calls run at most once, and during a
-	// move they fail with Dropped and do not run. Tells that the old owner accepted and
-	// then returned are lost; they are counted and reported to Events.TellLost. Ask retries
+	// HandoffDrop makes calls fail during a move instead of waiting. They fail with
+	// Dropped and do not run, so every call runs at most once. Ask still retries
 	// automatically if the call has a [CommandID] or the method is read-only.
+	//
+	// A Tell that has already been sent is lost if the old owner returns it without
+	// running it. Such losses are counted and reported to Events.TellLost.
 	HandoffDrop Handoff = "drop"
 	// HandoffTransfer is like HandoffBuffer, but the old owner also sends the state of its
-	// entities to the new one. The new owner loads a durable entity from the journal only
-	// if the received state does not match the last stored event.
+	// entities to the new owner.
 	//
-	// An in-memory entity keeps its state and command outcomes across the move. It loses
-	// them after a crash, or if the transfer runs out of time or space
-	// (TypeStats.Untransferred). The type's codec must be able to encode the state.
+	// A durable entity uses the received state instead of loading from the journal,
+	// provided that the state matches the last stored event.
 	//
-	// The new owner keeps a received state for PassivateAfter, subject to
-	// Config.TransferBytes. Entities larger than 1 MiB are not sent.
+	// An in-memory entity keeps its state and its recorded command outcomes across the
+	// move. The type's codec must be able to encode the state. The entity still loses both
+	// after a crash, or if the transfer runs out of time or memory; see
+	// TypeStats.Untransferred.
+	//
+	// Entities larger than 1 MiB are not sent. The new owner discards a received state if
+	// the entity is not started within PassivateAfter. Config.TransferBytes limits the
+	// memory for such states.
 	HandoffTransfer Handoff = "transfer"
 )
 

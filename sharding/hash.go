@@ -2,8 +2,9 @@ package sharding
 
 import "github.com/holdfast-go/holdfast/remote"
 
-// ShardOf returns which of n shards contains the entity id. It is the unsigned 64-bit
-// FNV-1a hash of id modulo n, and is part of the wire protocol.
+// ShardOf returns the shard that contains the entity id, for a type with n shards. The
+// result is the unsigned 64-bit FNV-1a hash of id, modulo n. This formula is part of the
+// wire protocol.
 func ShardOf(id string, n int) int {
 	return int(hashOf(id) % uint64(n))
 }

@@ -28,9 +28,9 @@ type HotEntity struct {
 	Shard int
 	// PerSecond estimates its calls per second over the last 10 to 20 seconds.
 	PerSecond float64
-	// Share is the fraction of this node's calls that went to the entity. In a list for one
-	// type, it is relative to the calls to that type. In the overall list, it is relative to
-	// all calls.
+	// Share is the fraction of this node's calls that went to the entity. In
+	// HotEntities.Types, it is a fraction of the calls to the entity's type. In
+	// HotEntities.All, it is a fraction of the calls to all types.
 	Share float64
 }
 
@@ -99,10 +99,12 @@ func (h *hot) counts(now time.Duration) (byID map[string]uint64, total uint64, o
 	return byID, total, max(now-h.first, time.Second)
 }
 
-// Hot returns the n most frequently called entities on this node, per type and overall.
-// The results are estimates, based on a sample of one call in 64 and 256 counters per
-// type. An entity may be missing if it received less than 1/256 of its type's calls, or
-// fewer than about 100 calls.
+// Hot returns the n most frequently called entities on this node, both per type and
+// overall.
+//
+// The results are estimates, because the node samples one call in 64 and tracks at most
+// 256 entities per type. An entity may be missing if it received less than 1/256 of its
+// type's calls, or fewer than about 100 calls.
 func (r *Regions) Hot(n int) HotEntities {
 	out := HotEntities{Types: make(map[string][]HotEntity, len(r.regions))}
 	if n <= 0 {

@@ -4,8 +4,8 @@ import "github.com/holdfast-go/holdfast/sharding/placement"
 
 // ShardLoad describes the load that a shard puts on its node.
 type ShardLoad struct {
-	// Calls is the number of calls queued for the shard's entities. It starts at zero with
-	// each assignment. Compare two readings to get a rate.
+	// Calls is the total number of calls that the shard's entities have received since the
+	// shard was assigned to this node. Subtract two readings to get a rate.
 	Calls uint64
 	// Entities is the number of entities in memory.
 	Entities int

@@ -36,9 +36,9 @@ func (l Local) Hosted() iter.Seq[LocalShard] {
 	}
 }
 
-// Served returns a counter that increases each time this node starts serving a shard. As
-// long as the counter is unchanged, [Local.Hosted] returns no new shards, so callers can
-// skip that more expensive method.
+// Served returns a counter that increases each time this node starts serving a shard. It
+// is a cheap way to poll for new shards: call the more expensive [Local.Hosted] only when
+// the counter has changed.
 func (l Local) Served() uint64 { return l.region.stats.served.Load() }
 
 // Valid reports whether this node may execute the shard's entities now.
@@ -47,5 +47,6 @@ func (s LocalShard) Valid() bool { return s.host.Valid() }
 // Node returns the name of this node.
 func (s LocalShard) Node() string { return string(s.host.slot.region.set.self.ID) }
 
-// Stop stops the shard because the store has fenced it, like [Activation].StopShard.
+// Stop stops the shard's entities on this node. Call it when the store rejects a write
+// because this assignment is out of date. It is equivalent to [Assignment.StopShard].
 func (s LocalShard) Stop(cause error) { s.host.fence(cause) }

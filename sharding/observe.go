@@ -12,11 +12,12 @@ import (
 // A Tracer traces the calls whose context belongs to a trace. Package observe provides an
 // implementation for OpenTelemetry.
 type Tracer interface {
-	// Call starts tracing a call made on this node. It returns nil if ctx is not traced.
-	// That is the common case and must be very cheap.
+	// Call starts tracing a call made on this node. If ctx is not part of a trace, Call
+	// returns nil. Most calls are not traced, so that path must be very cheap.
 	Call(ctx context.Context, c TracedCall) CallTrace
-	// Execute starts the owner's part of a trace. It returns the context for the entity and
-	// a function to call with the outcome, which is an *Error or nil.
+	// Execute starts a span on the node that runs the call. It returns the context to pass
+	// to the entity, and a function that ends the span. That function is called with the
+	// call's outcome, which is an *Error or nil.
 	Execute(ctx context.Context, from TraceContext, e TracedExecution) (inner context.Context, end func(err error))
 }
 
@@ -43,10 +44,11 @@ type TracedExecution struct {
 type CallTrace interface {
 	// Waits is called when the call has to wait on this node.
 	Waits(reason string)
-	// Sent is called when the call is sent to the owner. The returned context is sent with
-	// it.
+	// Sent is called when the call is sent to the entity's node. It returns the trace
+	// context to send along with the call.
 	Sent(to member.NodeID, generation, epoch uint64) TraceContext
-	// Here is called if this node is the owner, so that the execution is part of this span.
+	// Here is called instead of Sent if the entity runs on this node. It returns the trace
+	// context under which the call is executed.
 	Here() TraceContext
 	// Refused is called when the owner returns the call without running it.
 	Refused()
@@ -163,16 +165,17 @@ func (a *askStats) fail(code Code) {
 }
 
 // AskStats describes the outcomes of the Ask calls made on this node. Succeeded and
-// Failed are exact. Latency is exact up to 10,000 calls per second; above that rate,
-// one call in eight is sampled.
+// Failed are exact counts. Latency includes every call at rates of up to 10,000 calls per
+// second. At higher rates, it samples one call in eight.
 type AskStats struct {
 	Succeeded uint64
 	// Failed counts failed calls by code.
 	Failed map[Code]uint64
-	// Latency counts calls of all outcomes in the buckets of LatencyBounds. Sum is their
-	// total duration.
+	// Latency is a histogram of call durations, for both successful and failed calls.
+	// [LatencyBounds] returns its buckets.
 	Latency []uint64
-	Sum     time.Duration
+	// Sum is the total duration of the calls counted in Latency.
+	Sum time.Duration
 }
 
 // Timed returns the total number of calls counted in Latency.
@@ -197,16 +200,17 @@ func (a *askStats) snapshot() AskStats {
 
 // MailboxStats describes the calls waiting for the entities of one type on this node.
 type MailboxStats struct {
-	// Queued is the number of queued and running calls. Longest is the largest such number
-	// for a single entity.
+	// Queued is the number of queued and running calls across all entities. Longest is the
+	// number of queued and running calls of the entity that has the most.
 	Queued, Longest int
-	// Parked is the number of calls from other nodes that are waiting for this node's table
-	// to catch up.
+	// Parked is the number of incoming calls that are waiting because this node's shard
+	// table is older than their sender's; see Config.ParkTimeout.
 	Parked int
 }
 
-// Mailboxes counts the queued calls of all entities of this node. It holds each shard's lock while
-// it counts, so call it every few seconds and not for every request.
+// Mailboxes returns statistics about the calls queued on this node, keyed by entity type.
+// It locks each shard while counting, so call it every few seconds rather than for every
+// request.
 func (r *Regions) Mailboxes() map[string]MailboxStats {
 	out := make(map[string]MailboxStats, len(r.regions))
 	for name, region := range r.regions {

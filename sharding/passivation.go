@@ -16,9 +16,11 @@ import (
 // Limits apply in addition to PassivateAfter. To use only the limits, set
 // PassivateAfter to a negative value.
 //
-// A limit may be exceeded briefly. Passivation takes time, at most 64 entities are
-// evicted concurrently, entities with queued calls are never evicted, and the limit
-// never prevents an entity from starting.
+// The limits are not strict. A node may exceed them briefly, for these reasons:
+//
+//   - An entity is always allowed to start, even if the limit has been reached.
+//   - Eviction takes time, and at most 64 entities are evicted concurrently.
+//   - Entities with queued calls are never evicted.
 type Passivation struct {
 	// None disables automatic passivation. An entity is then evicted only on request
 	// ([Passivate], [ErrStop]), after a failure, or when its shard moves. All other fields
@@ -28,13 +30,14 @@ type Passivation struct {
 	MaxEntities int
 	// MaxBytes limits the total size of the entities. Zero means no limit.
 	//
-	// An entity's size is 500 bytes plus its ID plus its state. The state's size is
-	// reported by its Size method (see [Sized]), or else is the size of its Go type. This
-	// is only an estimate of heap use, so set MaxBytes well below the node's memory.
+	// An entity's size is estimated as 500 bytes, plus the length of its ID, plus the size
+	// of its state's Go type. If the state implements [Sized], the result of its Size
+	// method is added. Actual heap use may be higher, so set MaxBytes well below the
+	// node's memory.
 	MaxBytes int64
 	// Order selects which entities are evicted first when a limit is exceeded. The default
-	// is passivation.LRU. SegmentedLRU tolerates scans over many entities, and WTinyLFU
-	// also considers how often entities are used.
+	// is passivation.LRU. Use SegmentedLRU to keep a scan over many entities from evicting
+	// the frequently used ones. WTinyLFU also considers how often each entity is used.
 	Order passivation.Order
 }
 
@@ -59,9 +62,11 @@ func (p Passivation) validate(idle time.Duration) []error {
 	return errs
 }
 
-// Passivate requests that the calling entity be evicted from memory as soon as its
-// mailbox is empty. Unlike with [ErrStop], queued calls still see the current state. It
-// returns an error if ctx does not belong to a running call.
+// Passivate asks for the current entity to be evicted from memory as soon as it has no
+// queued calls. A handler calls it with its own ctx. Calls that are already queued still
+// see the current state, whereas [ErrStop] evicts the entity before they run.
+//
+// Passivate returns an error if ctx does not belong to a running call.
 func Passivate(ctx context.Context) error {
 	return running(ctx, func(e *entity) error {
 		e.leaves = true

@@ -27,11 +27,12 @@ type Peeked struct {
 	Note string
 }
 
-// PeekEntity returns the state of an entity of an in-memory [Type], from whichever node runs the
-// entity. It is used by the management API. It neither starts the entity nor delays its passivation,
-// and it waits behind the entity's queued calls.
+// PeekEntity returns the state of an entity of an in-memory [Type], for the management
+// API. The entity may be on any node. The request waits behind the entity's queued calls.
+// It does not start the entity or reset its idle time.
 //
-// Errors are *Error. UnknownMethod means that the owner runs a release without this function.
+// Errors are of type *Error. The code UnknownMethod means that the entity's node runs an
+// older Holdfast release that does not support PeekEntity.
 func (r *Regions) PeekEntity(ctx context.Context, entityType, id string) (Peeked, error) {
 	s, failure := r.slotOf(entityType, id)
 	if failure != nil {

@@ -2,22 +2,23 @@ package sharding
 
 import "context"
 
-// Caller is implemented by an Entity that needs a different definition on nodes that call its
-// entities but never host them. For example, that definition may omit the store. [Proxy] uses it
-// if it is available.
+// Caller is an optional interface for an [Entity]. It provides a separate definition for
+// nodes that call the entities but never host them. For example, that definition may omit
+// the store. [Proxy] uses CallDefinition instead of Definition if the Entity implements
+// Caller.
 type Caller interface {
 	// CallDefinition returns the definition for nodes that only call the entities.
 	CallDefinition() *Definition
 }
 
 // Proxy returns a variant of e for a node that calls the entities but never hosts them,
-// such as a front end. A proxy needs no behavior and no store. The node still takes
-// part in shard moves, because it sends calls.
+// such as a front end. A proxy needs no behavior and no store. Shard moves still wait for
+// the node to pause its calls, as they do for any other node.
 //
-// The type should require a role that the node lacks, so that no shards are assigned to
-// the node. Nodes create proxies for such types automatically. If a shard is assigned
-// to a proxy anyway, it is not served, and its calls fail with an error that explains
-// why.
+// Set Settings.Role to a role that the node lacks, so that it is not assigned any shards
+// of the type. A node automatically uses a proxy for every type whose role it lacks. If a
+// shard is assigned to a proxy anyway, calls to that shard fail with an error that
+// explains the problem.
 func Proxy(e Entity) Entity {
 	if e == nil {
 		return nil

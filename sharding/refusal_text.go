@@ -37,10 +37,13 @@ func refusalText(err error) string {
 	return strings.Join(append([]string{text}, others...), "\n")
 }
 
-// Detail returns the part of Text that may be shown to a client. This is the first line
-// that contains the code, or the first line if none does. If the line starts with the
-// code and a colon, that prefix is removed. The other lines come from errors that were
-// joined with the rejection.
+// Detail returns the part of Text that may be shown to a client. Text can have multiple
+// lines, because it includes any errors that were joined with the rejection. Detail
+// leaves those errors out.
+//
+// It selects the first line that contains Code, or the first line of Text if no line
+// does. It then removes Code from the start of the line, so that "no-funds: 5 missing"
+// becomes "5 missing".
 func (r *Refusal) Detail() string {
 	detail, _, _ := strings.Cut(r.Text, "\n")
 	for line := range strings.SplitSeq(r.Text, "\n") {

@@ -12,27 +12,31 @@ import (
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 
-// Memory records which entities of a type are active, that is, started and not yet
-// passivated. Package persistence implements it with a journal.
+// Memory records which entities of a type are running, so that they can be restarted
+// after a move or a crash; see Settings.Remember. An entity counts as running from its
+// start until it is passivated. Package persistence implements Memory with a journal.
 type Memory interface {
-	// Open is called when a shard is assigned to this node. It takes over the shard's record
-	// of active entities and returns the IDs in that record. Writes from earlier assignments
-	// must fail from then on. Open is retried with backoff after an error.
+	// Open is called when a shard is assigned to this node. It returns the IDs of the
+	// entities that were recorded as running, and a ShardMemory for recording further
+	// changes. After Open, writes by the shard's previous owners must fail. If Open
+	// returns an error, it is retried with backoff.
 	//
-	// If the number of shards has changed, some of the entities may now belong to another
-	// shard. They are started in that shard, and then recorded as stopped in this shard's
-	// record.
+	// If the number of shards has changed, some of the returned IDs may now belong to
+	// other shards. Those entities are started in their new shards, and are then recorded
+	// as stopped in this shard.
 	Open(ctx context.Context, s LocalShard) (ids []string, m ShardMemory, err error)
 }
 
 // ShardMemory is the record for one assignment of a shard. It is used by one goroutine at a time.
 type ShardMemory interface {
-	// Record durably stores entity starts and stops. No ID appears in both lists. After an
-	// error the changes may or may not be stored, and Record is called with them again,
-	// possibly along with newer ones.
+	// Record durably stores which entities have started and which have stopped. No ID
+	// appears in both lists.
 	//
-	// An *Error with code Overloaded means that the record is full. Nothing was stored, and
-	// the starts are rejected permanently.
+	// If Record returns an error, the changes may or may not have been stored. Record is
+	// then called again with the same changes, and possibly with newer ones.
+	//
+	// If there is no room for more entities, Record must store nothing and return an
+	// *Error with the code Overloaded. The starts are then rejected instead of retried.
 	Record(ctx context.Context, starts, stops []string) error
 }
 

@@ -7,15 +7,16 @@ import (
 
 type routerKey struct{}
 
-// RouterOf returns the Router of the node on which the calling code runs. ctx must be
-// the context passed to a handler, a reminder, an effect or a process of package
-// daemon. This lets an entity call others without holding a reference to a node:
+// RouterOf returns the Router of the current node, so that an entity can call other
+// entities without holding a reference to the node. ctx must be the context passed to a
+// handler, a reminder, an effect or a daemon process:
 //
 //	persistence.Effect(orders, func(ctx context.Context, r persistence.Result[Order], events []Event) {
 //		_ = reserve.Tell(ctx, sharding.RouterOf(ctx), r.State.Item, Reserve{r.ID})
 //	})
 //
-// With any other context, calls fail with Unavailable and do not run.
+// For any other context, RouterOf returns a Router whose calls fail with Unavailable and
+// do not run.
 func RouterOf(ctx context.Context) Router {
 	if r, ok := ctx.Value(routerKey{}).(Router); ok {
 		return r

@@ -20,10 +20,14 @@ const (
 	releaseGrace = time.Second
 )
 
-// Run serves calls until ctx is done. It then stops accepting calls, lets entities
-// finish their queued calls within DrainTimeout and StopTimeout, reports the stopped
-// shards to the leader, and fails the remaining calls with Stopped. It returns after
-// all of its goroutines have exited:
+// Run serves calls until ctx is done, and then shuts down in these steps:
+//
+//  1. It stops accepting calls.
+//  2. It lets entities finish their queued calls, within DrainTimeout and StopTimeout.
+//  3. It reports the stopped shards to the leader.
+//  4. It fails the remaining calls with Stopped.
+//
+// Run starts the following goroutines, and returns after all of them have exited:
 //
 //	steer       advances slots after table changes, replies and deadlines
 //	release     reports stopped shards to the leader
@@ -32,8 +36,8 @@ const (
 //	stuck       reports stuck entities
 //	background  runs a type's Definition.Background
 //
-// Entities must not run without these goroutines. If one panics, Run shuts down in the
-// same way and returns an error.
+// Entities depend on these goroutines. If one of them panics, Run shuts down as described
+// above and returns an error.
 func (r *Regions) Run(ctx context.Context) error {
 	if r.ran.Swap(true) {
 		return errors.New("sharding: Run was called twice: create new Regions")

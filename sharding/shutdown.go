@@ -11,17 +11,18 @@ var (
 	errNotMember   = errors.New("this node is no longer a member of its cluster and is stopping")
 )
 
-// FailUnowned fails the calls that are buffered for shards without an owner, and returns
-// the number of those calls. They fail with the code Stopped. Call it when all members
-// are leaving, so that no node can become the owner. Otherwise callers would wait until
-// their deadlines.
+// FailUnowned fails all calls that are waiting for a shard to get an owner, and returns
+// how many calls it failed. The calls fail with the code Stopped.
+//
+// Call it when the whole cluster is shutting down. No node can take over the shards then,
+// so the callers would otherwise wait until their deadlines.
 func (r *Regions) FailUnowned() int {
 	return r.failBuffered(errNoOwnerLeft, func(s *slot) bool { return s.row.State == placement.Unassigned })
 }
 
-// FailWaiting fails all buffered calls with Stopped, and returns their number. Call it
-// when this node is no longer a member, because it can then neither discover owners nor
-// have its calls accepted.
+// FailWaiting fails all buffered calls with the code Stopped, and returns how many calls
+// it failed. Call it after this node has been removed from the cluster, because the calls
+// can no longer be delivered.
 func (r *Regions) FailWaiting() int {
 	return r.failBuffered(errNotMember, func(*slot) bool { return true })
 }

@@ -14,9 +14,11 @@ type starter struct {
 	def      *MethodDef
 }
 
-// CallerDeadline returns the deadline of the call that is starting the entity, so that
-// a slow [Behavior].Start can return [ErrStarting] in time. ok is false if ctx was not
-// passed to Start or no caller is waiting.
+// CallerDeadline returns the deadline of the call that caused the entity to start. ctx
+// must be the context passed to [Behavior].Start. A slow Start can use the deadline to
+// return [ErrStarting] before the caller times out.
+//
+// ok is false if no caller is waiting, or if ctx is any other context.
 func CallerDeadline(ctx context.Context) (deadline time.Time, ok bool) {
 	if s, _ := ctx.Value(callerKey{}).(*starter); s != nil {
 		deadline = s.deadline
@@ -24,9 +26,9 @@ func CallerDeadline(ctx context.Context) (deadline time.Time, ok bool) {
 	return deadline, !deadline.IsZero()
 }
 
-// StartedBy returns the method of the call that is starting the entity, which is
-// usually the next call passed to Handle. It returns nil if ctx was not passed to
-// [Behavior].Start.
+// StartedBy returns the method of the call that caused the entity to start. That call is
+// usually the first one passed to Handle. ctx must be the context passed to
+// [Behavior].Start; for any other context, StartedBy returns nil.
 func StartedBy(ctx context.Context) *MethodDef {
 	if s, _ := ctx.Value(callerKey{}).(*starter); s != nil {
 		return s.def

@@ -29,9 +29,12 @@ type TypeStats struct {
 	Entities int
 	// Buffered is the number of calls waiting on this node for an owner.
 	Buffered int
-	// Started counts activations. Passivated counts entities that were removed from memory
-	// because they were idle, exceeded a limit or requested it. Evicted counts only those
-	// that exceeded a limit.
+	// Started, Passivated and Evicted count entities entering and leaving memory:
+	//
+	//   - Started counts the times that an entity was loaded into memory.
+	//   - Passivated counts entities that were removed because they were idle, called
+	//     [Passivate], or exceeded a [Passivation] limit.
+	//   - Evicted is the part of Passivated that was caused by a limit.
 	Started, Passivated, Evicted uint64
 	// Bytes is the total size of the entities, excluding those being evicted. It is tracked
 	// only if the type has a size limit.
@@ -46,10 +49,13 @@ type TypeStats struct {
 	Overloads uint64
 	// Dropped counts calls that failed during a move because of HandoffDrop.
 	Dropped uint64
-	// Transferred counts entities whose state the next owner has acknowledged. Untransferred
-	// counts entities whose state was not transferred because there was no space, no time or
-	// no node to send it to. Adopted counts entities started here with a state received from
-	// another node.
+	// Transferred, Untransferred and Adopted count entities under [HandoffTransfer]:
+	//
+	//   - Transferred counts entities whose state this node sent and the next owner
+	//     acknowledged.
+	//   - Untransferred counts entities whose state this node could not transfer, for lack
+	//     of memory, time or a destination.
+	//   - Adopted counts entities that started on this node with a received state.
 	Transferred, Untransferred, Adopted uint64
 	// Asks describes the Ask calls made on this node. It requires Config.Measure.
 	Asks AskStats
@@ -87,11 +93,13 @@ func (r *Regions) Running() int {
 	return n
 }
 
-// Turns returns the number of iterations of the loop that advances shards. If it does
-// not increase shortly after Poke, the loop is stuck.
+// Turns returns how many iterations the internal loop that processes shard changes has
+// made. A liveness check can call [Regions.Poke] and then watch Turns. If the number does
+// not increase shortly afterwards, the loop is stuck.
 func (r *Regions) Turns() uint64 { return r.turns.Load() }
 
-// Poke wakes the loop that advances shards. It does not block.
+// Poke wakes the internal loop that processes shard changes; see [Regions.Turns]. It does
+// not block.
 func (r *Regions) Poke() { r.steerList.wake() }
 
 // ShardInfo describes a shard from this node's point of view, including why calls may
@@ -100,8 +108,12 @@ type ShardInfo struct {
 	Row placement.Shard
 	// Route is "open", or a description of what calls are waiting for.
 	Route string
-	// Buffered counts calls waiting on this node, and InFlight calls sent to the owner.
-	// Parked counts calls from other nodes that are waiting for this node's table.
+	// Buffered, InFlight and Parked count the shard's calls:
+	//
+	//   - Buffered calls are waiting on this node to be sent to the owner.
+	//   - InFlight calls have been sent to the owner.
+	//   - Parked calls came from other nodes, and are waiting for this node's shard table
+	//     to catch up.
 	Buffered, InFlight, Parked int
 	// Host is the state of the shard on this node, "" if the node does not host it.
 	Host string

@@ -74,9 +74,9 @@ func (c *callContext) stuck(d time.Duration) StuckEntity {
 	}
 }
 
-// StuckEntities returns the entities of this node that are stuck, starting with the one
-// that has been stuck the longest. Each has been reported once, in the log and to
-// Events.EntityStuck. Use [Regions.FreeEntity] to free one.
+// StuckEntities returns the stuck entities on this node, starting with the entity that
+// has been stuck the longest. Each of them has already been logged and reported to
+// Events.EntityStuck once. Use [Regions.FreeEntity] to recover a stuck entity.
 func (r *Regions) StuckEntities() []StuckEntity {
 	l := &r.stuckWatch
 	l.mu.Lock()

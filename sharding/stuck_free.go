@@ -15,19 +15,25 @@ const (
 	freeGrace = 100 * time.Millisecond
 )
 
-// FreeEntity frees a stuck entity on any node; see [Regions.StuckEntities]. If dryRun
-// is set, it only reports what it would free.
+// FreeEntity recovers an entity that is stuck in a call; see [Regions.StuckEntities]. The
+// entity may be on any node. If dryRun is set, FreeEntity only describes the stuck call
+// and changes nothing.
 //
-// It first cancels the stuck call's context. If the call still does not return, the
-// shard is stopped and reassigned, possibly to the same node. The shard's other
-// entities finish their queued calls, and new calls wait for about 0.1 s. The stuck
-// call fails with Lost because it may have run, and the calls queued behind it are
-// resent. Its goroutine cannot be killed. If it eventually returns, the store rejects
-// its events and its reply is discarded.
+// FreeEntity first cancels the context of the stuck call. If the call still does not
+// return, the entity's shard is stopped and reassigned, possibly to the same node. This
+// has the following effects:
 //
-// Errors are of type *Error. Rejected means that the entity is not stuck, and
-// UnknownMethod that the owner's version lacks this feature. After Timeout or Lost the
-// entity may have been freed; it is safe to call FreeEntity again.
+//   - The stuck call fails with Lost, because it may have run. The calls queued behind it
+//     are resent.
+//   - The shard's other entities finish their queued calls. New calls wait for about 0.1
+//     s.
+//   - The stuck goroutine keeps running, because it cannot be killed. If it eventually
+//     returns, the store rejects its events and its reply is discarded.
+//
+// Errors are of type *Error. Rejected means that the entity is not stuck. UnknownMethod
+// means that the entity's node runs an older Holdfast release without this feature. After
+// Timeout or Lost, the entity may have been freed, and it is safe to call FreeEntity
+// again.
 func (r *Regions) FreeEntity(ctx context.Context, entityType, id string, dryRun bool) (StuckEntity, error) {
 	s, failure := r.slotOf(entityType, id)
 	if failure != nil {

@@ -5,13 +5,16 @@ import (
 	"errors"
 )
 
-// Through returns a context that forces calls to go through r. [RouterOf] returns r for
-// this context. If a call with this context is sent directly to a node's own Router, it
-// fails with Malformed, and the why argument becomes the error text. r must therefore use
-// a different context for the calls that it forwards. If why is empty, no calls are
-// rejected, and the restriction set by an outer Through is lifted.
+// Through returns a context whose calls must be sent through r. Package workflow uses it
+// to ensure that every call is recorded in the workflow's history.
 //
-// Package workflow uses Through to ensure that no call bypasses a workflow's history.
+// [RouterOf] returns r for the new context. A call that bypasses r, by passing the
+// context directly to the node's Router, fails with Malformed. The why argument is the
+// text of that error. When r forwards a call to the node, it must therefore use a
+// different context.
+//
+// If why is empty, calls may bypass r, even if ctx came from an earlier Through that
+// prohibited this.
 func Through(ctx context.Context, r Router, why string) context.Context {
 	c := &throughContext{Context: ctx, router: r}
 	if why != "" {
@@ -27,8 +30,8 @@ type throughContext struct {
 	why    error
 }
 
-// Value returns the ctx itself for the keys of a run and of a command id, because each call looks
-// for those.
+// Value implements context.Context. It returns c itself for runKey and commandKey. Every
+// call looks up these keys, so it finds c without an additional lookup.
 func (c *throughContext) Value(key any) any {
 	switch key.(type) {
 	case routerKey:
@@ -39,8 +42,8 @@ func (c *throughContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// InCall reports whether ctx belongs to a running call of an entity. If so, a call made
-// with ctx would block that entity.
+// InCall reports whether ctx belongs to a handler that is currently running in an entity.
+// If so, waiting for another call with ctx blocks that entity.
 func InCall(ctx context.Context) bool {
 	from, _ := originOf(ctx)
 	return from.callers() != nil

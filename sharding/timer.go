@@ -38,10 +38,13 @@ type timer struct {
 
 // StartTimer starts a timer for the entity whose handler received ctx.
 //
-// When the timer fires, its method is queued like a call without a command ID. It runs
-// on the entity's goroutine, and only while the node owns the shard. If the node has no
-// session, the timer is delayed. As with Tell, the result is discarded, and calls that
-// are lost, are rejected or fail are counted and reported to Events.TellLost.
+// When the timer fires, a call to t.Method is queued for the entity. The call has no
+// command ID. It runs on the entity's goroutine, and only while the node owns the shard.
+// If the node has temporarily lost its session (its permission to run entities), the call
+// is delayed.
+//
+// As with Tell, the reply is discarded. A call that fails, is rejected or is lost is
+// counted and reported to Events.TellLost.
 //
 // Timers are not durable. They are canceled when the entity is passivated, is evicted
 // after a failure, or moves. They do not keep an entity in memory, and their calls do

@@ -41,15 +41,17 @@ func (s *Step) copyRequest() {
 	}
 }
 
-// A Transaction describes a call that involves multiple entities; see [MethodDef.Transaction].
+// A Transaction describes a call that involves multiple entities; see
+// [MethodDef.Transaction].
 //
-// Routers see it as a single call to the entity that records its command ID. A Router that restricts
-// or tracks the entities that are called must also inspect Steps.
+// A [Router] receives the whole transaction as one call, addressed to the entity that
+// records the transaction's command ID. The other entities appear only in Steps. A Router
+// that checks or tracks which entities are called must therefore inspect Steps too.
 type Transaction struct {
 	// Steps are the calls that the transaction consists of. They must not be modified.
 	Steps []Step
-	// Start returns the call that runs the transaction. That call may be addressed to any of
-	// the transaction's entities.
+	// Start returns the call that a node sends to execute the transaction. The target of
+	// that call can be any entity in Steps.
 	Start func() (Step, error)
 }
 

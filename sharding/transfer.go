@@ -14,16 +14,19 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-// Carrier is a [Behavior] whose state can be sent to another node with
-// [HandoffTransfer]. Like those of Behavior, its methods are never called concurrently.
+// Carrier is a [Behavior] whose state can be sent to another node with [HandoffTransfer].
+// Its methods are never called concurrently.
 type Carrier interface {
 	Behavior
-	// Export returns the state for Resume, at most 1 MiB, or nil to send nothing. It is called
-	// after the entity's last call, before Stop.
+	// Export encodes the entity's state, which the next owner passes to Resume. The result
+	// must not exceed 1 MiB. If it is nil, nothing is sent. Export is called after the
+	// entity's last call and before Stop.
 	Export(ctx context.Context) ([]byte, error)
-	// Resume is called instead of Start, with the state exported by the previous owner. If
-	// it cannot use the state, it returns false; the Behavior is then discarded without a
-	// call to Stop, and a new one is started. Errors are handled like those of Start.
+	// Resume is called instead of Start if the previous owner has exported a state. An
+	// error from Resume is handled like an error from Start.
+	//
+	// If Resume cannot use the state, it returns false. The Behavior is then discarded
+	// without a call to Stop, and the entity starts normally with a new Behavior.
 	Resume(ctx context.Context, a *Activation, state []byte) (used bool, err error)
 }
 

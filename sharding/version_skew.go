@@ -10,11 +10,12 @@ import (
 	"github.com/holdfast-go/holdfast/internal/wire"
 )
 
-// Elsewhere wraps an error that a [Behavior] returns. The result indicates that the call
-// did not run, but that another version of the program could run it. For example, the
-// entity may have an event that this version does not know. The sender then holds the
-// call until the shard has a new owner or the call's context is done. The error text is
-// unchanged.
+// Elsewhere marks err to indicate that the call did not run, but that a different version
+// of the program could run it. For example, a [Behavior] returns such an error if the
+// entity's history contains an event that this version does not know.
+//
+// Instead of failing the call, the calling node holds it until the shard has a new owner
+// or the call's context is done. The returned error has the same text as err.
 func Elsewhere(err error) error {
 	if err == nil {
 		return nil

@@ -11,13 +11,16 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// Balanced is the default strategy. It balances weight evenly across nodes, so each
-// zone's share is proportional to its number of nodes. During a rolling update it
-// prefers nodes with the newest app version.
+// Balanced is the default strategy. It gives every node about the same weight, which
+// reflects both the number of its shards and their measured load. A zone with more nodes
+// therefore gets proportionally more weight. During a rolling update, Balanced prefers
+// nodes with the newest app version.
 type Balanced struct {
-	// Tolerance is the load difference between two nodes, as a fraction of a node's load,
-	// above which shards are moved. Shard counts alone are balanced to within one. Defaults
-	// to 0.25.
+	// Tolerance is how much the loads of two nodes may differ before shards are moved. It
+	// is a fraction of the average load per node, and defaults to 0.25.
+	//
+	// Tolerance applies only to measured load. Without measurements, shards are moved
+	// until the nodes differ by at most one shard.
 	Tolerance float64
 }
 
@@ -42,10 +45,12 @@ func (s Balanced) Validate() error {
 	return nil
 }
 
-// Pick implements Strategy. It returns the node with the least weight, then the one whose zone has
-// the least. A node with the newest version is preferred as long as it has less than twice the
-// average. So a shard moves only once in a rolling update, yet the first new node does not get them
-// all.
+// Pick implements Strategy. It returns the node with the least weight. Ties go to the
+// node whose zone has the least weight per node.
+//
+// During a rolling update, Pick prefers a node with the newest app version, so that the
+// shard does not have to move again. To avoid overloading the first updated node, this
+// preference ends once that node has twice the average number of shards.
 func (s Balanced) Pick(b *Board, _ int, _ float64) (id member.NodeID, ok bool) {
 	newest, least := -1, -1
 	for i := range b.nodes {
@@ -116,10 +121,12 @@ func (s Balanced) Even(b *Board) bool {
 	return len(b.zones) < 2 || b.mixed || over < 0 || under < 0
 }
 
-// Rebalance implements Strategy. It moves shards from the heaviest node to the lightest
-// if they differ by more than an average shard and, for weight caused by load, by more
-// than the tolerance. It then continues down to half that difference, so that the next
-// measurement does not trigger further moves.
+// Rebalance implements Strategy. It moves shards from the heaviest node to the lightest.
+//
+// Moves start when the two nodes differ by more than the weight of an average shard plus
+// a margin. The margin is based on Tolerance, and is zero if no load was measured. Moves
+// continue until the difference is within one shard plus half of the margin, so that a
+// small change in load does not trigger more moves.
 func (s Balanced) Rebalance(b *Board, r Request) []Move {
 	if len(b.nodes) < 2 {
 		return nil
@@ -335,8 +342,9 @@ func (e *rebalancer) zones() (over, under int) {
 	return over, under
 }
 
-// External leaves shards where operators or programs pin them. A shard without a pin goes to the
-// node with the least weight, and stays there.
+// External is a strategy that leaves placement to operators or programs, which pin each
+// shard to a node. A shard that is not pinned is assigned to the node with the least
+// weight, and is never rebalanced.
 type External struct{}
 
 // Name implements Strategy.
@@ -356,8 +364,8 @@ func (External) Pick(b *Board, shard int, weight float64) (member.NodeID, bool) 
 // Even implements Strategy.
 func (External) Even(*Board) bool { return true }
 
-// Rebalance implements Strategy. The coordinator moves pinned shards for every strategy; nothing
-// else moves.
+// Rebalance implements Strategy. It proposes no moves. Pinned shards still reach their
+// nodes, because package placement moves them regardless of the strategy.
 func (External) Rebalance(*Board, Request) []Move { return nil }
 
 // problems joins the errors.

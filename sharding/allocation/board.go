@@ -7,8 +7,8 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// Node describes a node that is eligible for shards of the entity type, and its current
-// share.
+// Node describes a node that may receive shards of an entity type, and the shards that it
+// already has.
 type Node struct {
 	ID   member.NodeID
 	Addr string
@@ -18,17 +18,18 @@ type Node struct {
 	Status member.Status
 	// Version of the application that the node runs, see member.CompareVersions.
 	Version string
-	// Shards is the number of the type's shards on the node, counting moves in progress as
-	// complete.
+	// Shards is the number of this entity type's shards on the node. A shard that is
+	// moving is counted for its destination.
 	Shards int
 	// Total is like Shards, but for all types.
 	Total int
-	// Weight of those shards, see Board.Weigh.
+	// Weight is the total weight of this entity type's shards on the node; see
+	// [Board.Weigh].
 	Weight float64
 }
 
-// A Board lists the nodes that are currently eligible for shards of one entity type,
-// with their weights.
+// A Board is the view of the cluster that a [Strategy] works on. It lists the nodes that
+// may currently receive shards of one entity type, and the weight of each node.
 type Board struct {
 	nodes  []Node // in address order
 	byID   map[member.NodeID]int
@@ -49,8 +50,8 @@ type zone struct {
 	weight float64
 }
 
-// NewBoard returns the board of nodes, in any order. shards is the number of shards of the type,
-// assigned or not.
+// NewBoard returns a Board for the given nodes, which may be in any order. shards is the
+// entity type's total number of shards, including unassigned ones.
 func NewBoard(shards int, nodes []Node) *Board {
 	nodes = slices.Clone(nodes)
 	slices.SortFunc(nodes, func(a, b Node) int {
@@ -59,8 +60,8 @@ func NewBoard(shards int, nodes []Node) *Board {
 	return InOrder(shards, nodes)
 }
 
-// InOrder is NewBoard for nodes that are already in the order of their addresses. The board keeps
-// the slice.
+// InOrder is like [NewBoard], but requires nodes to be sorted by address. The Board
+// retains and modifies the slice instead of copying it.
 func InOrder(shards int, nodes []Node) *Board {
 	b := &Board{nodes: nodes, byID: make(map[member.NodeID]int, len(nodes)), shards: shards, unit: 1}
 	if len(nodes) == 0 {
@@ -95,8 +96,12 @@ func InOrder(shards int, nodes []Node) *Board {
 	return b
 }
 
-// Weigh sets, if loads were measured, the average weight of a shard, and the part of all weight
-// that comes from load. Otherwise each shard weighs 1.
+// Weigh describes how the weights on the board were calculated. A shard's weight is a
+// fixed amount plus an amount for its measured load. unit is the average weight of a
+// shard. load is the fraction of the total weight that is due to measured load, from 0 to
+// 1.
+//
+// If Weigh is not called, the board assumes that each shard weighs 1.
 func (b *Board) Weigh(unit, load float64) { b.unit, b.load = unit, load }
 
 // Len is the number of nodes.
@@ -105,13 +110,15 @@ func (b *Board) Len() int { return len(b.nodes) }
 // Mixed reports whether the nodes run several app versions, as in a rolling update.
 func (b *Board) Mixed() bool { return b.mixed }
 
-// Has reports whether the board has a node.
+// Has reports whether the node is on the board.
 func (b *Board) Has(id member.NodeID) bool { _, ok := b.byID[id]; return ok }
 
-// Give adds a shard to a node. It returns false if the board does not have the node.
+// Give adds a shard of the given weight to a node. It returns false if the node is not on
+// the board.
 func (b *Board) Give(id member.NodeID, weight float64) bool { return b.count(id, 1, weight) }
 
-// Take removes a shard from a node. It returns false if the board does not have the node.
+// Take removes a shard of the given weight from a node. It returns false if the node is
+// not on the board.
 func (b *Board) Take(id member.NodeID, weight float64) bool { return b.count(id, -1, -weight) }
 
 func (b *Board) count(id member.NodeID, shards int, weight float64) bool {
@@ -126,7 +133,8 @@ func (b *Board) count(id member.NodeID, shards int, weight float64) bool {
 	return true
 }
 
-// Spread is the difference between the most and the fewest shards of a node.
+// Spread returns the difference between the highest and the lowest shard count on the
+// board.
 func (b *Board) Spread() int {
 	if len(b.nodes) == 0 {
 		return 0

@@ -9,15 +9,17 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// ConsistentHash places nodes and shards on a ring by hashing their addresses and
-// numbers. A shard belongs to the next node on the ring, so when a node joins or
-// leaves, only its own shards move. The distribution is less even than with the other
-// strategies. The ring is identical to Akka's and Pekko's.
+// ConsistentHash is a strategy that uses consistent hashing. It hashes node addresses and
+// shard numbers onto a ring, and assigns each shard to the next node on the ring. The
+// ring is identical to the one in Akka and Pekko.
+//
+// When a node joins or leaves, shards move only to or from that node. However, the
+// distribution is less even than with the other strategies.
 type ConsistentHash struct {
-	// VirtualNodes of each node on the ring. Defaults to 10.
+	// VirtualNodes is the number of points that each node has on the ring. Defaults to 10.
 	VirtualNodes int
-	// Limit of the shards that move at a time after a change of the ring. Defaults to 0: only the
-	// coordinator's limit.
+	// Limit is the maximum number of shards that move concurrently after a node joins or
+	// leaves. If it is 0, only the cluster-wide limit on moves applies.
 	Limit int
 }
 
@@ -45,11 +47,12 @@ func (s ConsistentHash) Pick(b *Board, shard int, _ float64) (member.NodeID, boo
 	return s.ring(b).owner(shard), true
 }
 
-// Even implements Strategy. The board alone cannot tell.
+// Even implements Strategy. It always returns false, because the board does not show
+// whether each shard is on the right node.
 func (ConsistentHash) Even(*Board) bool { return false }
 
-// Rebalance implements Strategy. It moves shards whose owner is not their node on the ring, in
-// order of the owners' addresses.
+// Rebalance implements Strategy. It moves each misplaced shard to the node that the ring
+// assigns it to. Shards are considered in the order of their current owners' addresses.
 func (s ConsistentHash) Rebalance(b *Board, r Request) []Move {
 	if len(b.nodes) == 0 {
 		return nil

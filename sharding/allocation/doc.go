@@ -1,14 +1,17 @@
 // Package allocation decides which node should hold a shard, and which shards should move. Each
 // entity type has a [Strategy]:
 //
-//	Balanced (default)  by weight, which is number and measured load; by zone; newest version first
-//	LeastShard          by number, as in Akka
-//	ConsistentHash      by a ring of addresses, as in Akka
-//	External            only where operators pin shards
+//	Balanced (default)  balances shard counts and measured load across nodes and zones
+//	LeastShard          balances shard counts, as in Akka
+//	ConsistentHash      hashes shards onto a ring of node addresses, as in Akka
+//	External            lets operators pin shards to nodes
 //
-// A strategy works on a [Board] with the nodes that may get shards of one entity type now. The
-// caller, package sharding/placement, applies its decisions to the shard table. Applications
-// only select a strategy, in sharding.Settings.
+// Applications only select a strategy, in sharding.Settings. Package sharding/placement
+// calls the strategy and applies its decisions to the shard table.
+//
+// A strategy works on a [Board], which lists the nodes that may currently receive shards
+// of one entity type. A node's weight reflects the number of its shards and their
+// measured load.
 //
 //	                  Board (one entity type)
 //	node   version  zone  shards  weight        Pick      -> c (has the least)
@@ -16,23 +19,28 @@
 //	b      v2       x     2       3.9
 //	c      v2       y     0       0
 //
-// The package is pure: it starts no goroutine and reads no clock. A Board is not safe for
-// concurrent use. Balanced does not find the best distribution: it moves one shard at a time, so a
-// few very heavy shards may stay together where an exchange would separate them.
+// The package starts no goroutines and reads no clock. A Board is not safe for concurrent
+// use.
+//
+// Balanced does not always find the best distribution. It moves one shard at a time and
+// never swaps two shards, so a few very heavy shards may stay on the same node.
 //
 // # Guarantees
 //
-//  1. Balanced picks the node with the least weight, then the one whose zone has the least, then the lowest
-//     total over all types, then the lowest address (TestPickTakesTheNodeThatHoldsTheLeast).
-//  2. While there are several app versions, it picks a node with the newest one, until these have twice the
-//     average (TestPickPrefersTheNewestVersion).
-//  3. Without measured loads, nodes finally differ by at most one shard, and no zone is a shard above its share
-//     (TestZonesHoldNoMoreThanTheirShare).
-//  4. Loads are evened out to within the tolerance. Noise within it moves nothing, and a shard that has just
-//     arrived does not move again because of its load (TestLoadIsEvenedOutAndNoiseIsNot,
-//     TestAHotShardKeepsItsNodeAlmostForItself).
+//  1. Balanced picks the node with the least weight. Ties are broken by the weight of the
+//     node's zone, then by its shard count across all types, then by its address
+//     (TestPickTakesTheNodeThatHoldsTheLeast).
+//  2. While nodes run different app versions, Balanced picks a node with the newest
+//     version, until those nodes have twice the average number of shards
+//     (TestPickPrefersTheNewestVersion).
+//  3. Without measured loads, the nodes eventually differ by at most one shard, and no
+//     zone exceeds its share by a whole shard (TestZonesHoldNoMoreThanTheirShare).
+//  4. Loads are balanced to within the tolerance. Smaller fluctuations cause no moves. A
+//     shard that has just moved is not moved again because of its load
+//     (TestLoadIsEvenedOutAndNoiseIsNot, TestAHotShardKeepsItsNodeAlmostForItself).
 //  5. LeastShard and External decide like Akka's strategies (TestLeastShardDecidesAsTheRowsSay,
 //     TestExternalDecidesAsTheRowsSay). ConsistentHash has the same ring (TestTheRingIsThatOfTheRows), so only
 //     the shards of a node that joins or leaves move (TestTheRingMovesOnlyWhatItMust).
-//  6. The answer does not depend on the order of the input (TestAnswersDoNotDependOnTheOrderOfNodes).
+//  6. Decisions do not depend on the order of the input
+//     (TestAnswersDoNotDependOnTheOrderOfNodes).
 package allocation

@@ -13,15 +13,18 @@ import (
 // LeastShard balances shard counts, like the strategy of the same name in Akka and
 // Pekko. Nodes with the newest app version are always preferred.
 //
-// If Threshold is 0, each round moves the shards that exceed an even share, subject to
-// AbsoluteLimit and RelativeLimit. The next round starts when they have all arrived. A
-// positive Threshold selects Akka's older algorithm, which moves shards from the
-// fullest node if it exceeds the emptiest by more than Threshold.
+// By default, LeastShard rebalances in rounds. Each round moves shards away from the
+// nodes that have more than an even share, up to AbsoluteLimit and RelativeLimit. The
+// next round starts when all of those moves have finished.
+//
+// A positive Threshold selects Akka's older algorithm instead. That algorithm moves
+// shards when the shard counts of the fullest and the emptiest node differ by more than
+// Threshold.
 type LeastShard struct {
 	// AbsoluteLimit is the maximum number of shards moved per round. Defaults to 100.
 	AbsoluteLimit int
-	// RelativeLimit is the maximum fraction of all assigned shards moved per round. At
-	// least one shard is always allowed. Defaults to 0.1.
+	// RelativeLimit is the maximum number of shards moved per round, as a fraction of all
+	// assigned shards. A round may always move at least one shard. Defaults to 0.1.
 	RelativeLimit float64
 	// Threshold above 0 selects the older algorithm.
 	Threshold int
@@ -72,8 +75,9 @@ func (s LeastShard) Validate() error {
 	)
 }
 
-// Suitability compares nodes as candidates for another shard. It prefers nodes that are
-// not leaving, then the newest app version, then the fewest shards.
+// Suitability compares two nodes as candidates to receive a shard. The result is negative
+// if x is the better candidate. It prefers a node that is not leaving, then the newer app
+// version, then the node with fewer shards.
 func Suitability(x, y Node) int {
 	if x.Status != y.Status {
 		return cmp.Compare(onItsWayOut(x.Status), onItsWayOut(y.Status))
@@ -90,8 +94,8 @@ func onItsWayOut(s member.Status) int {
 	return 0
 }
 
-// Pick implements Strategy. It returns the most suitable node, and among equals the one with the
-// lowest total over all types.
+// Pick implements Strategy. It returns the best node according to [Suitability]. Ties go
+// to the node with the fewest shards across all entity types.
 func (s LeastShard) Pick(b *Board, _ int, _ float64) (id member.NodeID, ok bool) {
 	best := -1
 	for i := range b.nodes {

@@ -5,9 +5,11 @@ import (
 	"strings"
 )
 
-// Parse returns the strategy that [Describe] has described. Members use it to place the shards of
-// types that they do not have. It returns false if the strategy is not one of this package, or has
-// parameters that this version does not know.
+// Parse is the inverse of [Describe]: it converts text back into a strategy. This lets a
+// node place the shards of entity types that its own program does not declare.
+//
+// Parse returns false if the strategy is unknown, or if it has unknown or invalid
+// parameters.
 func Parse(text string) (Strategy, bool) {
 	name, rest, _ := strings.Cut(text, " ")
 	p := map[string]string{}

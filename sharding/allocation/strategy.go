@@ -9,9 +9,9 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// Strategy decides which node should own a shard, and which shards should move. Implementations are
-// plain comparable structs. All members of a cluster must use the same strategy, with the same
-// parameters, for a type.
+// Strategy decides which node should own a shard, and which shards should move.
+// Implementations are plain comparable structs. For each entity type, all nodes must use
+// the same strategy with the same parameters.
 type Strategy interface {
 	// Name of the strategy, as settings and logs show it.
 	Name() string
@@ -19,22 +19,23 @@ type Strategy interface {
 	Parameters() map[string]string
 	// Validate returns an error that lists all problems with the parameters, or nil.
 	Validate() error
-	// Pick returns the node for a shard that has no owner or must leave its owner. ok is
-	// false if no node is eligible. Pick does not modify the board; the caller calls
-	// Board.Give if it uses the result.
+	// Pick chooses a new owner for a shard. ok is false if the board has no nodes. Pick
+	// does not add the shard to the chosen node, so a caller that accepts the choice must
+	// call [Board.Give].
 	Pick(b *Board, shard int, weight float64) (id member.NodeID, ok bool)
-	// Even reports whether the board alone shows that Rebalance has nothing to propose.
+	// Even reports whether the board is known to be balanced, so that the caller can skip
+	// Rebalance.
 	Even(b *Board) bool
-	// Rebalance proposes at most r.Limit moves that improve the distribution, and counts them as
-	// done on the board.
+	// Rebalance proposes at most r.Limit moves that improve the distribution. It updates b
+	// as if the moves had completed.
 	Rebalance(b *Board, r Request) []Move
 }
 
 // Request is the input of Rebalance besides the board.
 type Request struct {
-	// Shards of the type that have an owner, by number.
+	// Shards lists the entity type's assigned shards, sorted by shard number.
 	Shards []Shard
-	// Limit of the moves to propose.
+	// Limit is the maximum number of moves to propose.
 	Limit int
 	// Eager also evens out small differences.
 	Eager bool
@@ -52,8 +53,8 @@ type Shard struct {
 	Moving bool
 	// Stays is set if Rebalance must not move the shard.
 	Stays bool
-	// Young is set if the shard moved recently and must not be moved again because of its
-	// load.
+	// Young is set if the shard moved recently. Rebalance must not move such a shard again
+	// to balance the measured load.
 	Young bool
 	// Moves is the number of times the shard moved in the current or most recent rolling
 	// update.

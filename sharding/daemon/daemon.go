@@ -23,16 +23,21 @@ const (
 	DefaultStopTimeout = 5 * time.Second
 )
 
-// Process is one of the processes of a daemon, during one assignment to a node.
+// Process describes one running process of a daemon. A process gets a new Process value
+// each time it is assigned to a node.
 type Process struct {
 	// Name of the daemon.
 	Name string
-	// Index identifies the process and ranges from 0 to Count-1. Count is the current number
-	// of processes. If a rolling update changes the count, the old count applies until the
-	// last old node leaves.
+	// Index identifies the process and ranges from 0 to Count-1. Count is the number of
+	// processes in the daemon.
+	//
+	// During a rolling update that changes Config.Count, Count keeps its old value until
+	// the last old node has left.
 	Index, Count int
-	// Generation and Epoch identify the assignment. Each new assignment has a higher pair
-	// than the previous one, so the pair can be used as a fencing token for external writes.
+	// Generation and Epoch identify this assignment of the process to a node. Every later
+	// assignment has a higher Generation, or the same Generation and a higher Epoch. Send
+	// both with external writes as a fencing token, so that the receiver can reject writes
+	// from an earlier assignment.
 	Generation, Epoch uint64
 	// Node is the id of the node that runs the process.
 	Node string
@@ -50,18 +55,23 @@ type Config struct {
 	// Count is the number of processes, from 1 to MaxCount. A rolling update may
 	// change it; see the package comment. It is optional for a singleton.
 	Count int
-	// Run does the work of one process. It must return promptly when ctx is
-	// canceled; context.Cause reports the reason. If it returns earlier or panics,
-	// it is restarted after a backoff. It may be nil if the processes only handle
-	// calls.
+	// Run does the work of one process. It must return promptly when ctx is canceled;
+	// context.Cause reports the reason. If Run panics, or returns before ctx is canceled,
+	// it is restarted after a backoff.
+	//
+	// Run may be nil if the processes only handle calls; see [Handle].
 	Run func(ctx context.Context, p Process) error
-	// MinBackoff is the initial delay before Run is restarted. The delay doubles up
-	// to MaxBackoff, and resets after a run that lasted at least MaxBackoff. Half of
-	// each delay is random. The defaults are 1 s and 1 min.
+	// MinBackoff and MaxBackoff are the initial and the maximum delay before Run is
+	// restarted. They default to 1 s and 1 min.
+	//
+	// The delay doubles with each restart, and up to half of it is random jitter. It
+	// returns to MinBackoff once Run has kept running for MaxBackoff.
 	MinBackoff, MaxBackoff time.Duration
-	// StopTimeout is how long Run may take to return after ctx is canceled. After
-	// that, the process is reported as abandoned and may start on another node.
-	// DrainTimeout and StopTimeout in sharding.Config also apply. Defaults to 5 s.
+	// StopTimeout is how long Run may take to return after ctx is canceled. After that,
+	// the process is reported as abandoned and may start on another node. Defaults to 5 s.
+	//
+	// The node's own limits for stopping a shard also apply; see DrainTimeout and
+	// StopTimeout in sharding.Config.
 	StopTimeout time.Duration
 	// Mailbox is the maximum number of queued calls per process. Defaults to 1000.
 	Mailbox int
@@ -89,11 +99,12 @@ type Events struct {
 
 // Values of context.Cause for the context passed to Run.
 var (
-	// ErrMoved means that the process is moving, the node is shutting down, or a
-	// call caused the process to restart.
+	// ErrMoved means that the process must stop for one of three reasons: it is moving to
+	// another node, its node is shutting down, or a failed call has triggered a restart.
 	ErrMoved = errors.New("daemon: the process stops on this node")
-	// ErrNotValid means that the node lost its session or its ownership of the
-	// process, which may already be running elsewhere.
+	// ErrNotValid means that this node may no longer run the process, because the node's
+	// session has expired or the process was reassigned. The process may already be
+	// running on another node.
 	ErrNotValid = errors.New("daemon: the node lost the right to run the process")
 )
 
@@ -145,9 +156,11 @@ func (c Config) problems() []error {
 	return errs
 }
 
-// Handle adds a method that callers invoke with the ID of a process. Each process
-// handles one call at a time, but f runs concurrently with Run, so synchronize
-// access to shared state. A panic in f restarts the process.
+// Handle adds a method to the daemon. To call the method, use [Daemon.ID] to get the
+// entity ID of a process.
+//
+// Each process handles one call at a time. However, f runs concurrently with Config.Run,
+// so any state that they share needs synchronization. A panic in f restarts the process.
 func Handle[Q, R any](d *Daemon, name string, f func(ctx context.Context, p Process, q Q) (R, error)) sharding.Method[Q, R] {
 	invoke := func(ctx context.Context, p Process, q any) (any, error) {
 		request, ok := q.(Q)

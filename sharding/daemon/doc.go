@@ -15,10 +15,9 @@
 //
 // # Model
 //
-// A daemon with n processes is an entity type with n shards, and process i is
-// entity "i" in shard i. It is placed, fenced and moved like any other entity.
-// Unlike other entities, it starts as soon as a node receives its shard and is
-// never passivated.
+// A daemon with n processes is an entity type with n shards, and process i is entity "i"
+// in shard i. A process is assigned to a node and moved like any other entity. Unlike
+// other entities, it starts as soon as a node receives its shard and is never passivated.
 //
 //	shard runs here ──> Start ──> Run(ctx, p) ──returns, panics──> backoff ──┐
 //	                                ▲  │                                     │
@@ -31,26 +30,37 @@
 //
 // # Failures
 //
-// If the node loses its session, ctx is canceled with ErrNotValid. If the node regains a
-// session and still owns the process, Run is restarted immediately. If Run was abandoned
-// because it exceeded StopTimeout, it is not started again within the same assignment while
-// it is still running.
+// A node may run processes only while it has a session, a time-limited permission that it
+// keeps renewing. If the node loses its session, ctx is canceled with ErrNotValid. If the
+// node regains a session and still owns the process, Run is restarted immediately.
 //
-// A goroutine cannot be killed, so a Run that ignores ctx, or whose node is
-// paused, may still be running when its successor starts. Call Process.Valid just
-// before any action that must not happen twice. Also send Process.Generation and
-// Process.Epoch with the action, and have the receiver reject a pair lower than
-// the highest it has seen. Entity writes are already fenced.
+// A Run that exceeds StopTimeout is reported as abandoned. Within the same assignment,
+// the node does not start Run again until the abandoned Run has returned.
+//
+// A goroutine cannot be killed. If Run ignores ctx or its node is paused, Run may
+// therefore still be running when the process starts on another node. To protect an
+// action that must not happen twice:
+//
+//   - Call Process.Valid just before the action.
+//   - Send Process.Generation and Process.Epoch with the action. The receiver should
+//     reject a pair that is lower than the highest pair it has seen.
+//
+// Writes to entities already have this protection.
 //
 // # Changing the number of processes
 //
-// A rolling update may change Count. The old count applies until all remaining nodes have
-// the new one. In the meantime, updated nodes also run processes, using the old count. The
-// exception is a decrease: if the new count is smaller, updated nodes run no processes
-// until the change takes effect. When the last old node leaves, all processes stop and the
-// new set starts with newer epochs. The two sets never overlap, so Process.Count is valid
-// until ctx is canceled. A node running a Holdfast release that only supports fixed counts
-// prevents the change, and cannot join with a different count.
+// A rolling update may change Count. The old count stays in effect until the last old
+// node leaves. Until then, updated nodes behave as follows:
+//
+//   - If the new count is larger, they run processes under the old count.
+//   - If the new count is smaller, they run no processes.
+//
+// When the last old node leaves, all processes stop. The new set of processes then starts
+// with newer epochs. The two sets never overlap, so Process.Count is valid until ctx is
+// canceled.
+//
+// Older Holdfast releases support only a fixed count. A node with such a release blocks
+// the change, and cannot join a cluster that has a different count.
 //
 // # Guarantees
 //

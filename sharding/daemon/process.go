@@ -62,8 +62,9 @@ func (b *process) Handle(ctx context.Context, c *sharding.Call) (any, error) {
 	return invoke(ctx, b.p, c.Request)
 }
 
-// Stop implements sharding.Behavior. It ignores ctx and waits for up to the
-// daemon's StopTimeout, because the region enforces its own deadlines.
+// Stop implements sharding.Behavior. It cancels Run and waits up to Config.StopTimeout
+// for Run to return. It ignores its context, because package sharding enforces its own
+// deadlines.
 func (b *process) Stop(context.Context) {
 	if b.cancel == nil {
 		return

@@ -1,19 +1,24 @@
-// Package frequent finds the most frequent names of a stream in bounded memory:
+// Package frequent finds the most frequent names in a stream, using a fixed amount of
+// memory:
 //
-//	s := frequent.New(256) // counters
-//	s.Add("anna")          // for each name of the stream
-//	top := s.All()         // the largest count first
+//	s := frequent.New(256) // number of counters
+//	s.Add("anna")          // for each name in the stream
+//	top := s.All()         // highest count first
 //
-// It is pure and not safe for concurrent use.
+// A [Summary] has a fixed number of counters. When all of them are in use, a new name
+// takes over the counter with the lowest count. The name inherits that count, so its
+// total may be too high by the inherited amount, which is reported as Error.
 //
-// A [Summary] is the Stream-Summary of Metwally, Agrawal, El Abbadi, "Efficient Computation of Frequent and
-// Top-k Elements in Data Streams", ICDT 2005, with a heap for its order. A name without a counter takes over
-// the smallest one, whose count becomes its error.
+// The algorithm is the Stream-Summary of Metwally, Agrawal and El Abbadi, "Efficient
+// Computation of Frequent and Top-k Elements in Data Streams", ICDT 2005. This
+// implementation keeps the counters in a heap. It has no side effects and is not safe for
+// concurrent use.
 //
-// Guarantees for m counters after n names, which TestASummaryKeepsItsBounds checks against an exact count:
+// After n calls to Add, a Summary with m counters guarantees the following
+// (TestASummaryKeepsItsBounds):
 //
-//  1. Every name that came more than n/m times has a counter.
-//  2. A name came at most Count and at least Count - Error times.
+//  1. Every name that was added more than n/m times has a counter.
+//  2. The true count of a name is between Count - Error and Count.
 package frequent
 
 import (
@@ -24,7 +29,8 @@ import (
 // Count of one name.
 type Count struct {
 	Name string
-	// Count is the most that the name can have come, and Error by how much that may be too high.
+	// Count is an upper bound on the number of times that Name was added. Error is the
+	// largest possible overestimate, so the true number is at least Count - Error.
 	Count, Error uint64
 }
 

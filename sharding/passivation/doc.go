@@ -8,26 +8,31 @@
 //	victim, why := p.Next(now) // repeat until why is Rest
 //	p.Keep(victim, now)       // if it is busy and cannot leave
 //
-// The package is pure: time is a number. One goroutine may use a Policy at a time. Only an item's
-// last use may change at any time.
+// The package reads no clock; the caller passes the time as a [Tick]. A Policy is not
+// safe for concurrent use. However, other goroutines may update the value that an item's
+// LastUsed method returns.
 //
 // # Order
 //
-// If there are more than MaxItems, or their sizes exceed MaxBytes, the order decides which item
-// leaves:
+// When Rules.MaxItems or Rules.MaxBytes is exceeded, the [Order] decides which item to
+// evict:
 //
-//	LRU           the least recently used item leaves first
-//	SegmentedLRU  new items are on probation; a second use moves them to the protected segment (80 %).
-//	              Items on probation leave first, so a scan of many ids that are used once does not
-//	              displace the others
-//	WTinyLFU      a small window for new items comes before a segmented LRU. An item that would leave the
-//	              window is compared with the one that would leave the main part, and the one that was
-//	              used less often lately leaves. A small sketch counts the uses. The size of the window
-//	              adapts to the hit rate
+//   - LRU evicts the least recently used item.
+//   - SegmentedLRU puts new items in a probation segment. A second use promotes an item
+//     to a protected segment, which takes up to 80% of the capacity. Items on probation
+//     are evicted first, so a scan that uses many items once does not displace the
+//     protected items.
+//   - WTinyLFU puts new items in a small window in front of a segmented LRU. It compares
+//     the next item to leave the window with the next item to leave the segmented LRU,
+//     and evicts whichever was used less often recently. A small sketch counts the uses.
+//     The size of the window adapts to the hit rate.
 //
-// Unlike in a cache, a new item cannot be refused, because an entity that is called has to be in
-// memory. It is only the first to leave. Without bounds there is no order: a timing wheel finds
-// idle items without looking at the others.
+// A cache can decline to admit a new item. A Policy cannot, because an entity must be in
+// memory to handle a call. Instead, such an item becomes the first candidate for
+// eviction.
+//
+// If neither limit is set, the order is not used. A timing wheel then finds the idle
+// items without scanning all items.
 //
 // # Sources
 //
@@ -40,12 +45,13 @@
 //
 // # Guarantees
 //
-//  1. No item leaves as idle before it has been unused for more than Idle ticks.
+//  1. An item is evicted as idle only after it has been unused for more than Idle ticks.
 //     TestNothingLeavesBeforeItIsIdle
-//  2. Without bounds, the first Next after an item becomes idle finds it. With bounds, where lists are in the
-//     order of the reported uses, it is found after at most twice that time. TestIdleItemsAreFoundAtTheirTime,
+//  2. Without limits, an idle item is found by the next call to Next. With limits, items
+//     are ordered by their reported uses, and finding an idle item may take up to twice
+//     the idle time. TestIdleItemsAreFoundAtTheirTime,
 //     TestWithABoundIdleItemsLeaveWithinTwiceTheTime
-//  3. Next returns items because of a bound exactly as long as it is exceeded.
+//  3. Next reports TooMany or TooLarge for exactly as long as that limit is exceeded.
 //     TestWhateverHappensTheBoundsHoldAndTheBooksAreRight
 //  4. A call does a bounded amount of work, apart from halving the sketch once for every ten uses per counter.
 //     TestACallLooksAtABoundedNumberOfItems

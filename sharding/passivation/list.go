@@ -1,7 +1,8 @@
 package passivation
 
-// Links stores an item's position in a policy. It is embedded in the item to avoid
-// extra allocations. The zero value belongs to no policy.
+// Links holds the data that a [Policy] keeps for one item. Each item contains its own
+// Links, so that the policy does not need to allocate. The zero value means that the item
+// is not in any policy.
 type Links[T any] struct {
 	next, prev T
 	size       uint32
@@ -9,14 +10,15 @@ type Links[T any] struct {
 	list uint8
 }
 
-// Item is an entry of a policy: a pointer, nil for none.
+// Item is the constraint for the entries of a [Policy]. It must be a pointer type,
+// because the policy uses nil to mean "no item".
 type Item[T any] interface {
 	comparable
 	// Links must return the same pointer on every call.
 	Links() *Links[T]
-	// LastUsed is when it was last used.
+	// LastUsed returns the time at which the item was last used.
 	LastUsed() Tick
-	// Hash of its name, for WTinyLFU.
+	// Hash returns a hash of the item's name. WTinyLFU uses it to count uses.
 	Hash() uint64
 }
 

@@ -82,7 +82,7 @@ func (p *Policy[T]) Add(x T, size uint32, now Tick) {
 	}
 }
 
-// Used reports a use of an item. Some uses may be left out.
+// Used records a use of x. The caller does not have to report every use.
 func (p *Policy[T]) Used(x T) {
 	at := x.Links().list
 	if at == 0 || !p.rules.Bounded() {
@@ -99,7 +99,8 @@ func (p *Policy[T]) Used(x T) {
 	p.demote()
 }
 
-// Keep returns an item that Next has chosen and that cannot leave now.
+// Keep puts x back into the policy. Call it if Next returned x but x cannot be evicted
+// now.
 func (p *Policy[T]) Keep(x T, now Tick) {
 	if p.lists == nil || x.Links().list != 0 {
 		return
@@ -133,7 +134,8 @@ func (p *Policy[T]) Remove(x T) {
 	}
 }
 
-// Next chooses an item that has to leave memory, and removes it from the policy.
+// Next returns an item to evict, and removes that item from the policy. If why is Rest or
+// Again, there is no item.
 func (p *Policy[T]) Next(now Tick) (x T, why Verdict) {
 	if p.lists == nil {
 		return x, Rest

@@ -18,11 +18,12 @@ type Order uint8
 const (
 	// LRU evicts the least recently used item. It is the default.
 	LRU Order = iota
-	// SegmentedLRU evicts items that were used only once before all others, each group in
-	// LRU order.
+	// SegmentedLRU first evicts the items that were used only once, and then the items
+	// that were used repeatedly. Within each group, it evicts the least recently used
+	// item.
 	SegmentedLRU
-	// WTinyLFU combines an admission window, a frequency sketch and a segmented LRU. It
-	// uses 8 to 16 bytes per item in addition to the lists.
+	// WTinyLFU considers how often an item is used as well as how recently; see the
+	// package comment. It needs an additional 8 to 16 bytes per item.
 	WTinyLFU
 )
 
@@ -51,7 +52,7 @@ type Rules struct {
 	Order Order
 }
 
-// Bounded reports whether there is a bound.
+// Bounded reports whether MaxItems or MaxBytes is set.
 func (r Rules) Bounded() bool { return r.MaxItems > 0 || r.MaxBytes > 0 }
 
 // Validate returns an error that lists all problems with the rules, or nil.

@@ -2,34 +2,39 @@ package placement
 
 import "github.com/holdfast-go/holdfast/cluster/member"
 
-// Op is one change of the table, proposed by the coordinator, an owner or an operator. If its row has changed
-// since, so that it no longer fits, it does nothing.
+// An Op is a proposed change to one shard's row in the table. Ops come from [Plan], from
+// a shard's owner, or from an operator. An Op is ignored if the row has changed in the
+// meantime and the Op no longer applies.
 type Op struct {
 	Kind OpKind
 	Key  Key
-	// Node is the new owner (Assign), the planned one (BeginMove, OrderMove) or
-	// the wanted one (Pin).
+	// Node is the target node. It is the new owner for Assign, the destination for
+	// BeginMove and OrderMove, and the preferred owner for Pin.
 	Node member.NodeID
-	// Epoch that the proposer has seen (BeginMove, OrderMove, Recall, Release).
+	// Epoch is the shard's epoch when the Op was proposed. BeginMove, OrderMove, Recall
+	// and Release are ignored if the epoch has changed since then.
 	Epoch uint64
 }
 
-// OpKind says what an Op changes. The numbers are sent to other nodes: add only at the end.
+// OpKind identifies the change that an Op makes. The numeric values are sent to other
+// nodes, so new kinds must be added at the end.
 type OpKind uint8
 
 // Kinds of Op.
 const (
 	// Assign gives an Unassigned shard to Node.
 	Assign OpKind = 1 + iota
-	// BeginMove turns Running at Epoch into Moving towards Node.
+	// BeginMove starts moving a Running shard to Node. The shard becomes Moving.
 	BeginMove
-	// Release says that the owner at Epoch has stopped: Moving or Running becomes Unassigned, and To stays.
+	// Release records that the owner has stopped the shard. The shard becomes Unassigned,
+	// but keeps its planned next owner (Shard.To).
 	Release
-	// OrderMove is BeginMove by an operator. Plans then leave the shard at its new owner.
+	// OrderMove is like BeginMove, but is requested by an operator. Rebalancing then
+	// leaves the shard at its new owner.
 	OrderMove
-	// Settle lets plans move a shard again after OrderMove.
+	// Settle allows a shard to be rebalanced again after OrderMove.
 	Settle
-	// CordonShard keeps a shard at its owner as long as that stays.
+	// CordonShard keeps a shard at its current owner for as long as that node can own it.
 	CordonShard
 	// UncordonShard cancels CordonShard.
 	UncordonShard
@@ -37,8 +42,8 @@ const (
 	Pin
 	// Unpin cancels Pin.
 	Unpin
-	// Recall turns Running at Epoch into Moving without a next owner, because the number of shards is about
-	// to change.
+	// Recall asks the owner to stop a Running shard, because the type's number of shards
+	// is about to change. The shard becomes Moving, but has no next owner.
 	Recall
 )
 
@@ -54,8 +59,12 @@ func (k OpKind) String() string {
 	return names[k]
 }
 
-// Apply applies ops at a table index and returns the rows that changed. eligible reports whether a node may
-// get shards now. Ops that no longer fit are skipped; the coordinator plans again from the table.
+// Apply applies ops to the table and returns the rows that changed. index is the table
+// index of this update, and becomes the epoch of any newly assigned shard. eligible
+// reports whether a node may currently receive shards.
+//
+// Apply skips ops that are out of date. The next call to [Plan] proposes new ones if
+// needed.
 func (t *Table) Apply(index uint64, ops []Op, eligible func(member.NodeID) bool) []Change {
 	var out []Change
 	for _, op := range ops {
@@ -134,9 +143,11 @@ func (t *Table) unassign(tr *typeRows, row *Shard, index uint64) {
 	row.Ordered = row.Ordered && row.To != ""
 }
 
-// Drop takes all shards from a node whose session has ended (expired, downed or removed), and returns the
-// rows that changed. Moves to the node lose their next owner but go on, because the present owner is already
-// draining.
+// Drop unassigns all shards that the node owns, and returns the rows that changed. Call
+// it when the node's session has expired, or the node was marked down or removed.
+//
+// Shards that were moving to the node lose their destination. They remain Moving, because
+// their current owner is already stopping them.
 func (t *Table) Drop(index uint64, id member.NodeID) []Change {
 	return t.each(id, func(tr *typeRows, row *Shard) bool {
 		switch {
@@ -183,8 +194,9 @@ func (t *Table) each(id member.NodeID, change func(tr *typeRows, row *Shard) boo
 	return out
 }
 
-// Restamp gives every assigned shard a new epoch and cancels moves. It is for a table that continues in
-// another generation, where messages with old epochs must not count.
+// Restamp gives every assigned shard a new epoch and cancels all moves. Call it when the
+// table is carried over into a new generation of the cluster. The new epochs ensure that
+// messages from the previous generation are not accepted.
 func (t *Table) Restamp(index uint64) {
 	for _, tr := range t.types {
 		for i, row := range tr.rows {

@@ -7,7 +7,8 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// Check returns all errors in single rows of a table: an owner without an assignment, or the reverse.
+// Check validates each row of t and returns all errors that it finds. For example, an
+// Unassigned shard must not have an owner, and an assigned shard must have one.
 func Check(t *Table) error {
 	var errs []error
 	for _, c := range t.Rows() {
@@ -45,16 +46,23 @@ func checkRow(c Change) error {
 	return nil
 }
 
-// History checks the changes of a table against I1: a shard has one owner at an epoch, gets another one only
-// after the previous one has released it or lost its session, and epochs only grow. It is for tests and
-// simulations. The zero value is ready to use.
+// History checks that a sequence of table changes never gives a shard two owners
+// (invariant I1 in docs/invariants.md). It verifies that:
+//
+//   - a shard has only one owner in each epoch;
+//   - a shard gets a new owner only after the previous owner has released the shard or
+//     lost its session; and
+//   - epochs never decrease.
+//
+// History is intended for tests and simulations. The zero value is ready to use.
 type History struct {
 	rows   map[Key]Shard
 	owners map[Key]map[uint64]member.NodeID
 }
 
-// Observe adds the present row of a shard, and returns all violations. Rows may be observed again; those of a
-// shard must come in table order.
+// Observe records the current row of a shard and returns all violations that it finds.
+// The rows of each shard must be passed in the order in which they appeared in the table.
+// Passing the same row twice is harmless.
 func (h *History) Observe(c Change) error {
 	if h.rows == nil {
 		h.rows = map[Key]Shard{}

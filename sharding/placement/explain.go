@@ -8,20 +8,24 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// Facts are the input of [Explain] besides the table.
+// Facts is the input of [Explain].
 type Facts struct {
 	Input
 	Policy Policy
-	// Now, and when this node saw the row change. AtLeast: the change is older, because the node joined
-	// later.
+	// Now is the current time. ChangedAt is the time at which this node saw the shard's
+	// row change.
 	Now, ChangedAt time.Time
-	AtLeast        bool
-	// MoveTimeout is how long an owner may take to release a shard. After it the leader ends the owner's
-	// session, which takes at most SessionEnd.
+	// AtLeast is set if the row may have changed before ChangedAt, for example because
+	// this node joined after the change.
+	AtLeast bool
+	// MoveTimeout is how long an owner may take to release a moving shard before the
+	// leader revokes the owner's session. SessionEnd is the maximum time that revoking a
+	// session takes.
 	MoveTimeout, SessionEnd time.Duration
 	// Leader of the cluster, "" if none is known.
 	Leader member.NodeID
-	// Stale says why the table may be out of date, "" if it is not.
+	// Stale is the reason why this node's table may be out of date. It is empty if the
+	// table is current.
 	Stale string
 }
 
@@ -29,19 +33,21 @@ type Facts struct {
 type Explanation struct {
 	Key Key
 	Row Shard
-	// Serving: an owner takes calls for the shard now.
+	// Serving reports whether an owner currently accepts calls for the shard.
 	Serving bool
-	// Why in words.
+	// Why is a human-readable reason for the shard's state.
 	Why string
-	// Since when the shard has been in this state, zero if that is not known. AtLeast: it may have been
-	// longer.
-	Since   time.Time
+	// Since is the time at which the shard entered its current state. It is zero if the
+	// time is unknown.
+	Since time.Time
+	// AtLeast is set if the shard may have entered its current state before Since.
 	AtLeast bool
-	// Next says what happens next, and on which condition.
+	// Next describes what will happen to the shard next, and under which condition.
 	Next string
-	// Deadline is the latest end of the present state, zero if it may last.
+	// Deadline is the latest time by which the shard will leave its current state. It is
+	// zero if there is no such limit.
 	Deadline time.Time
-	// Notes have further facts: pins, cordons, moves so far.
+	// Notes lists additional facts, such as pins, cordons and the number of moves so far.
 	Notes []string
 }
 
@@ -53,8 +59,11 @@ func (e *UnknownShardError) Error() string {
 	return fmt.Sprintf("placement: there is no shard %s: look at the types and their numbers of shards", e.Key)
 }
 
-// Explain describes why a shard is or is not being served, since when, and what happens next. It plans like
-// the leader, but with the facts of this node: only the leader knows which members are suspended.
+// Explain describes why a shard is or is not being served, since when, and what will
+// happen next.
+//
+// To predict the next step, Explain runs [Plan] on f. On a node other than the leader,
+// the prediction can be wrong, because only the leader knows which members are suspended.
 func Explain(f Facts, key Key) (Explanation, error) {
 	row, ok := f.Table.Get(key)
 	if !ok {

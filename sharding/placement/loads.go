@@ -6,8 +6,8 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// ShardLoad is the measured load of a shard: calls per second, plus a part for its entities in memory,
-// averaged over about a minute.
+// ShardLoad is the measured load of a shard, averaged over about a minute. The load is
+// the number of calls per second, plus an amount for each entity in memory.
 type ShardLoad struct {
 	Key
 	Load float64
@@ -18,12 +18,16 @@ type LoadReport struct {
 	Node member.NodeID
 	// Shards with the highest loads.
 	Shards []ShardLoad
-	// Rest is, by type, the average load of the node's other shards.
+	// Rest is the average load of the node's shards that are not listed in Shards, keyed
+	// by entity type.
 	Rest map[string]float64
 }
 
-// Loads are the loads that the nodes have reported to this leader. They are not part of the table: a new
-// leader gets new reports. The zero value and nil have no loads. Loads are not safe for concurrent use.
+// Loads holds the shard loads that nodes have reported to the leader. Loads are not
+// replicated, so a new leader starts without any and waits for new reports.
+//
+// The zero value is empty, and a nil *Loads is treated as empty. Loads is not safe for
+// concurrent use.
 type Loads struct {
 	types map[string]*typeLoads
 	last  map[member.NodeID][]Key // that the node named in its last report
@@ -61,7 +65,7 @@ func (l *Loads) Report(t *Table, r LoadReport) {
 	}
 }
 
-// Forget removes a node's average for the shards that it did not name.
+// Forget discards the average loads that a node reported in LoadReport.Rest.
 func (l *Loads) Forget(id member.NodeID) {
 	delete(l.last, id)
 	for _, tl := range l.types {

@@ -9,17 +9,21 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/allocation"
 )
 
-// Policy bounds what [Plan] proposes. The zero value is the default policy.
+// Policy limits the changes that [Plan] proposes. The zero value is the default policy.
 type Policy struct {
-	// MaxMoves bounds the shards of all types that are Moving, for moves that only even out the load. If the
-	// shards are fresh (see Input), ten times as many may move. Moves away from a node that leaves are not
-	// bounded, because its time is. Defaults to 50.
+	// MaxMoves limits how many shards may be moving concurrently, across all entity types.
+	// Defaults to 50.
+	//
+	// The limit is ten times as high for shards that were just assigned for the first
+	// time; see Input.Fresh. It does not apply to the shards of a leaving node, because
+	// that node has only a limited time to hand them over.
 	MaxMoves int
-	// MaxOps bounds the ops of one decision, so that one command of the table stays small. The rest follows
-	// in the next plan. Defaults to 4096.
+	// MaxOps limits the number of ops in one Decision, which keeps each update of the
+	// table small. Any remaining ops are proposed by the next call to Plan. Defaults to
+	// 4096.
 	MaxOps int
-	// Eager also evens out small differences. By default they stay, so that shards do not follow every change
-	// of the load.
+	// Eager makes Plan correct even small differences in load. By default, small
+	// differences are tolerated so that shards do not move whenever the load fluctuates.
 	Eager bool
 }
 
@@ -52,22 +56,23 @@ func (p Policy) Validate() error {
 type Input struct {
 	Table   *Table
 	Members []member.Member
-	// Suspended reports whether a member is silent and must not get shards now. nil means that no member is
-	// suspended.
+	// Suspended reports whether a member has stopped responding. Such a member receives no
+	// shards. If Suspended is nil, no member is suspended.
 	Suspended func(member.NodeID) bool
-	// Cordoned returns whether an operator keeps a member from getting shards, or from having any. nil means
-	// that no member is cordoned.
+	// Cordoned returns the restriction that an operator has placed on a member. If
+	// Cordoned is nil, all members are Open.
 	Cordoned func(member.NodeID) Cordon
 	// Strategy returns the strategy of a type. A nil function or result means allocation.Balanced{}.
 	Strategy func(entityType string) allocation.Strategy
 	// Loads that were measured. nil means none.
 	Loads *Loads
-	// Young reports whether a shard that was assigned at an index must not move again yet because of its
-	// load. nil means that no shard is young.
+	// Young reports whether a shard with the given epoch was assigned too recently to be
+	// moved again because of its load. If Young is nil, no shard is young.
 	Young func(epoch uint64) bool
-	// Fresh reports whether a shard that was assigned at an index came to its owner a moment ago. While a
-	// cluster forms, its first members own many such shards, and hardly anything runs in them yet. nil means
-	// that no shard is fresh.
+	// Fresh reports whether a shard with the given epoch was assigned only moments ago.
+	// Such shards are cheap to move, because few of their entities have started. They are
+	// common while a cluster forms, when the first members own all shards. If Fresh is
+	// nil, no shard is fresh.
 	Fresh func(epoch uint64) bool
 	// Progress is the state of the rolling update while members run different app versions.
 	Progress Progress
@@ -79,15 +84,16 @@ type Progress uint8
 const (
 	// Progressing means that members are being replaced, so rebalancing waits.
 	Progressing Progress = iota
-	// Stalled means that no member has been replaced for a while, so rebalancing resumes. If the
-	// newest version has enough members to take over all shards, it keeps them.
+	// Stalled means that no member has been replaced for a while, so rebalancing resumes.
+	// If there are enough updated members to take over all shards, rebalancing uses only
+	// those members.
 	Stalled
 	// Abandoned means that the mix of versions is permanent, so versions are ignored.
 	Abandoned
 )
 
-// Cordon says how an operator keeps a member from shards. The numbers are sent to other nodes: add only at
-// the end.
+// A Cordon is a restriction that an operator places on a member's shards. The numeric
+// values are sent to other nodes, so new values must be added at the end.
 type Cordon uint8
 
 // Cordons of a member.
@@ -131,8 +137,8 @@ const (
 	Rebalance Action = "rebalance"
 	// Renumber takes the shards of a type from their owners because their number is about to change.
 	Renumber Action = "renumber"
-	// Wait means that something should be done and is not possible yet. It has no ops, and comes again with
-	// every plan until it is possible.
+	// Wait means that a change is needed but is not yet possible. It has no ops. Every
+	// plan reports it again until the change becomes possible.
 	Wait Action = "wait"
 )
 
@@ -140,19 +146,20 @@ const (
 type Reason struct {
 	Type   string
 	Action Action
-	// Shards counts the ops; for Wait, the shards that wait, 0 when they cannot
-	// be told.
+	// Shards is the number of ops. For the action Wait, it is the number of waiting
+	// shards, or 0 if that number is unknown.
 	Shards int
-	// Text says why, with the values that led to it.
+	// Text is a human-readable explanation, including the values behind the decision.
 	Text string
 }
 
 // Decision has the changes that Plan proposes.
 type Decision struct {
-	// Ops for [Table.Apply], in order of type: places first, then moves.
+	// Ops are the changes to pass to [Table.Apply]. They are grouped by entity type.
+	// Within a type, assignments come before moves.
 	Ops []Op
 	// Reasons has one entry for each type and action.
 	Reasons []Reason
-	// More: the decision has reached MaxOps. Apply it and plan again.
+	// More is set if Ops was cut off at Policy.MaxOps. Apply the ops and call Plan again.
 	More bool
 }

@@ -6,12 +6,15 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// Wanted returns the new number of shards for a type that has have of them, or 0 to keep that. A type is
-// resized only if it allows that (member.Type), and if all members that stay and know it have the same other
-// number. So in a rolling update the old number holds until the last old member leaves.
+// Wanted returns the number of shards that the named entity type should be resized to, or
+// 0 if it should not be resized. have is the type's current number of shards.
 //
-// First all shards are taken from their owners. So no shard of the old number runs beside one of the new
-// number.
+// A type is resized only if it allows resizing (see member.Type) and all members that
+// declare it agree on the new number. Members that are leaving are ignored. In a rolling
+// update, the old number therefore applies until the last old member leaves.
+//
+// Before a type is resized, all of its shards are released. Old and new shards therefore
+// never run at the same time.
 func Wanted(members []member.Member, name string, have int) int {
 	want := 0
 	for _, m := range members {

@@ -10,7 +10,8 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// State of a shard. The numbers are sent to other nodes: add only at the end.
+// State is the state of a shard. The numeric values are sent to other nodes, so new
+// states must be added at the end.
 type State uint8
 
 // States of a shard.
@@ -43,8 +44,9 @@ type Shard struct {
 	Owner member.NodeID
 	// Epoch is the table index of the command that made Owner the owner.
 	Epoch uint64
-	// To is the planned next owner while Moving, or while Unassigned after a release. It may have left by the
-	// time of the assignment.
+	// To is the planned next owner. It is set when a move starts, and remains set after
+	// the old owner has released the shard. The shard may still be assigned elsewhere, for
+	// example if that node leaves in the meantime.
 	To member.NodeID
 	// Since is the table index of the last change of the fields above.
 	Since uint64
@@ -53,18 +55,21 @@ type Shard struct {
 	Pinned member.NodeID
 	// Cordoned shards move only if their owner leaves or crashes.
 	Cordoned bool
-	// Ordered: an operator has moved the shard. No plan moves it only to even out the load.
+	// Ordered is set if an operator has moved the shard. Such a shard is excluded from
+	// rebalancing.
 	Ordered bool
 	// Moves counts how often the shard was taken from an owner.
 	Moves Moves
 }
 
-// Moves counts how often a shard was taken from an owner: by a move, by a release without one, or by the end
-// of the owner's session.
+// Moves counts how often a shard has been taken from its owner. This happens when the
+// shard moves, when the owner releases it without being asked, and when the owner's
+// session ends.
 type Moves struct {
 	// Total since the type was registered.
 	Total uint32
-	// During the rolling update with number Update, see [Update].
+	// During is the number of moves in one rolling update. Update is the number of that
+	// update; see [Update].
 	During, Update uint32
 }
 
@@ -95,10 +100,11 @@ type Change struct {
 	Row Shard
 }
 
-// Table has the shards of every registered entity type. It is not safe for concurrent use; the replica that
-// owns it has a lock.
+// Table records the owner and state of every shard of every registered entity type. It is
+// not safe for concurrent use, so the caller must provide locking.
 //
-// It keeps counts of its rows, so that a plan without work does not look at all of them.
+// Table maintains running totals of its rows. This lets [Plan] detect that there is
+// nothing to do without scanning all shards.
 type Table struct {
 	types   map[string]*typeRows
 	owned   map[member.NodeID]int // shards that a member owns
@@ -124,8 +130,8 @@ func NewTable() *Table {
 	}
 }
 
-// ErrShardCount reports a registration with another number of shards than the
-// table already has for that type.
+// ErrShardCount is returned by [Table.Register] if the entity type is already registered
+// with a different number of shards.
 var ErrShardCount = errors.New("placement: entity type is registered with another number of shards")
 
 // MaxShards bounds the number of shards of a type.
@@ -149,8 +155,8 @@ func (t *Table) Register(name string, n int) error {
 	return nil
 }
 
-// SetRole sets the role that a member needs to own shards of a type, "" for none. It does nothing for a type
-// that is not registered.
+// SetRole sets the role that a member needs in order to own shards of the named type. An
+// empty role allows all members. SetRole does nothing if the type is not registered.
 func (t *Table) SetRole(name, role string) {
 	if tr := t.types[name]; tr != nil {
 		tr.role = role
@@ -214,7 +220,7 @@ func (t *Table) Settled() bool {
 // Owned counts the shards that a node owns, over all types.
 func (t *Table) Owned(id member.NodeID) int { return t.owned[id] }
 
-// OwnedByAll returns what Owned returns for every member that owns a shard.
+// OwnedByAll returns the number of shards that each member owns, across all types.
 func (t *Table) OwnedByAll() map[member.NodeID]int { return maps.Clone(t.owned) }
 
 // heldBy returns the member that a shard counts for: its next owner, or else its owner.

@@ -6,15 +6,17 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// Update is the present rolling update of the members with a role, or the last one.
+// Update describes the current rolling update, or the most recent one if none is in
+// progress. The table tracks updates separately for each role.
 type Update struct {
-	// Number counts the updates. It grows when app versions begin to differ, so the counts of an update stay
-	// readable after its end.
+	// Number identifies the update. It is incremented when members start to run different
+	// app versions. It does not change when the update finishes, so the update's move
+	// counts remain available until the next one starts.
 	Number uint32
-	// Had is the number of members that could own shards when the update began. When there are as many new
-	// members, they can take over all shards.
+	// Had is the number of members that could own shards when the update started. Once
+	// that many members run the new version, they can take over all shards.
 	Had int
-	// Mixed: the members run different app versions now.
+	// Mixed reports whether the members currently run different app versions.
 	Mixed bool
 }
 
@@ -57,7 +59,8 @@ func hadBefore(members []member.Member, role string) int {
 	return n
 }
 
-// Watch updates the rolling updates after a change of the members.
+// Watch detects the start and the end of rolling updates. Call it whenever the members
+// change.
 func (t *Table) Watch(members []member.Member) {
 	seen := map[string]bool{}
 	for _, tr := range t.types {

@@ -21,14 +21,17 @@
 //
 //  1. At most one actor of an entity handles messages at a time. If a node loses its session, its
 //     actors and their children handle no further messages and are stopped (TestPartition).
-//  2. When a shard moves or an entity is passivated, the actor first handles its queued messages
-//     and gets time to send outstanding replies. It and its children have stopped before the next
-//     actor starts (TestRollingUpdate). Like any entity, an actor that does not stop is reported as
-//     stuck, and its shard moves without it after sharding.Config.DrainTimeout.
+//  2. When a shard moves or an entity is passivated, the actor first handles its queued
+//     messages and gets time to send outstanding replies. The actor and its children stop
+//     before the entity's next actor starts (TestRollingUpdate). An actor that fails to
+//     stop is reported as stuck, like any other entity. Its shard then moves anyway after
+//     sharding.Config.DrainTimeout.
 //  3. Messages from one goroutine or actor to one entity arrive in order (TestOrderBetweenActors).
-//  4. Messages from other nodes wait in a mailbox that is limited by Settings.Mailbox. The same
-//     limit applies to requests that the actor has received but not replied to (TestReplyLimit).
+//  4. Settings.Mailbox limits the number of queued messages from other nodes. It also
+//     limits the number of requests that the actor has received but not yet replied to
+//     (TestReplyLimit).
 //
-// State is not durable: an actor starts anew after a move, a crash or passivation. Only messages
-// sent to the entity prevent passivation; those from its children and timers do not.
+// State is not durable: after a move, a crash or passivation, the entity gets a new
+// actor. Only messages addressed to the entity reset its idle time. Messages from the
+// actor's own children and timers do not prevent passivation.
 package protoactor

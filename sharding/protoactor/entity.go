@@ -137,9 +137,10 @@ func (e *entity) revive(ctx context.Context) error {
 	return sharding.Stay(ctx)
 }
 
-// Stop implements sharding.Behavior. The actor has half of the time to send outstanding replies,
-// and another quarter to handle its queued messages. Stop then waits for as long as the actor
-// runs; it is up to the shard to abandon the entity.
+// Stop implements sharding.Behavior. The actor gets the first half of the time until
+// ctx's deadline to send outstanding replies. It gets another quarter to handle its
+// queued messages. Stop then waits until the actor has stopped, however long that takes.
+// If it takes too long, package sharding abandons the entity.
 func (e *entity) Stop(ctx context.Context) {
 	t := e.tree
 	if t == nil {

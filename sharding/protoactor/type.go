@@ -79,14 +79,19 @@ func (t *Type) validate() error {
 	return errors.Join(append(errs, checkProps(t.props))...)
 }
 
-// Request sends message to the entity with the given ID and waits for the first reply. The actor
-// usually replies with Context.Respond, but any message to the sender counts, even if it is sent
-// later or by a child.
+// Request sends message to the entity with the given ID and waits for the first reply.
+// The actor usually replies with Context.Respond. However, any message addressed to the
+// sender counts as the reply, even if the actor sends it later or one of its children
+// sends it.
 //
-// Deadlines, retries and errors work as in [sharding.Method.Ask]. The error code is Failed if the
-// actor panics while handling the message, is stopped after a panic during startup, or replies with
-// an error or any other value that is not a protobuf message. It is Lost if the actor stops without
-// replying. While an entity is in memory, it remembers the outcomes of its last 128 messages that
+// Deadlines, retries and errors work as in [sharding.Method.Ask]. The error code is Lost
+// if the actor stops without replying. The code is Failed if the actor:
+//
+//   - panics while handling the message;
+//   - is stopped after a panic during startup; or
+//   - replies with a value that is not a protobuf message, such as an error.
+//
+// While an entity is in memory, it remembers the outcomes of its last 128 messages that
 // had a [sharding.CommandID].
 func (t *Type) Request(ctx context.Context, r sharding.Router, id string, message proto.Message) (proto.Message, error) {
 	envelope, err := pack(message)
@@ -122,10 +127,13 @@ func (t *Type) Send(ctx context.Context, r sharding.Router, id string, message p
 // entities, or from their children. The address is valid on every node, even after the entity
 // moves, so it can be sent in messages.
 //
-// It works with Send, Request, RequestFuture, Forward, Poison and Stop, but not with Watch. If the
-// sender is an entity, it can receive any number of replies at any time. A child or a future
-// receives only the first reply, and only within [sharding.DefaultTimeout]. An undeliverable
-// message is logged, and its sender receives an actor.DeadLetterResponse.
+// The address works with Send, Request, RequestFuture, Forward, Poison and Stop, but not
+// with Watch.
+//
+// If the sender is an entity, it can receive any number of replies at any time. If the
+// sender is a child actor or a future, it receives only the first reply, which must
+// arrive within [sharding.DefaultTimeout]. If a message cannot be delivered, it is logged
+// and its sender receives an actor.DeadLetterResponse.
 func (t *Type) PID(id string) *actor.PID {
 	return actor.NewPID(clusterAddress, address{t.wireName(), id}.String())
 }
@@ -139,8 +147,9 @@ func ID(ctx actor.Context) string {
 	return a.id
 }
 
-// Router returns the Router of the node on which the actor of ctx runs, for calls to other kinds of
-// entities. It returns nil unless the actor is an entity or a descendant of one.
+// Router returns the current node's Router, which an actor can use to call other kinds of
+// Holdfast entities. The actor must be an entity or a descendant of one. For any other
+// actor, Router returns nil.
 func Router(ctx actor.Context) sharding.Router {
 	a, _, ok := parseAddress(ctx.Self().GetId())
 	if !ok {

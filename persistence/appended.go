@@ -14,15 +14,16 @@ type Appended struct {
 	First uint64 `json:"first"`
 	// Events are the encoded events; see [Type.Decoder]. They must not be modified.
 	Events []journal.Event `json:"events,omitempty"`
-	// Anew is set if the events start a new history and replace the previous one; see
-	// [Erase] and [Renew].
+	// Anew reports whether the write deleted the entity's earlier events, as [Erase] and
+	// [Renew] do. Events then holds the first events of the new history.
 	Anew bool `json:"anew,omitempty"`
 }
 
-// Followers looks up the subscribers of an entity. It returns a function to call with
-// each of the entity's writes, or nil if the entity has no subscribers. entityType is the
-// type's name in the journal. Followers is called after every write, so it must be fast,
-// and the returned function must not block.
+// Followers is a function that looks up the subscribers of an entity. An entity calls it
+// after every write, so it must be fast. entityType is the type's name in the journal.
+//
+// If the entity has subscribers, Followers returns a function that delivers the write to
+// them. That function must not block. If there are no subscribers, Followers returns nil.
 type Followers func(entityType, id string) func(Appended)
 
 // appended notifies followers, projections and failing reminders that events have been stored.
@@ -56,10 +57,13 @@ func (e *entity) appended(batch []journal.Append) {
 	tell(what)
 }
 
-// Since is like [Type.History], for readers that already know the entity's state as of
-// the event with sequence number after. It yields [ErrForgotten] if the history up to
-// that event has been deleted. A new history may exist in that case; call [Type.Load] to
-// get the current state.
+// Since yields an entity's events, starting at sequence number after+1. It is like
+// [Type.History], but is meant for a reader that keeps its own copy of the state and needs
+// the events to update that copy.
+//
+// Since yields [ErrForgotten] if the events that the reader already knows have been
+// deleted. The entity may have started a new history, so the reader should call [Type.Load]
+// to get the current state.
 func (t *Type[S, E]) Since(ctx context.Context, store journal.Streams, id string, after uint64) iter.Seq2[Recorded[E], error] {
 	return t.History(ctx, continued{store}, id, after)
 }

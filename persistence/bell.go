@@ -9,9 +9,16 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// Bell notifies the projections of a node that an entity has stored events, so that they need not wait for
-// their next poll. Writes on other nodes reach the Bell only through a [Relay], which may lose notifications. A
-// Bell also makes entities keep the events that projections still need. A nil Bell does neither.
+// A Bell connects the entities of a node to its projections, which build views from their
+// events. It has two jobs:
+//
+//   - It wakes the projections when an entity stores events, so that they need not wait for
+//     their next poll. Writes on other nodes are reported through a [Relay], which may lose
+//     notifications.
+//   - It prevents entities from deleting events that a projection still needs. See
+//     [Bell.Need].
+//
+// A nil Bell does nothing.
 type Bell struct {
 	// waiting counts the listeners, so that writes take no lock if there are none.
 	waiting atomic.Int64
@@ -34,14 +41,16 @@ type Relay interface {
 // Connect sets the Relay. It must be called before any entity or projection runs.
 func (b *Bell) Connect(r Relay) { b.relay = r }
 
-// Unhandled returns the time of the first event that a projection has not yet handled in
-// the given slice (see [journal.Slice]). It returns the current time if the projection is
-// up to date.
+// Unhandled is a function that reports a projection's progress in one slice, which is a
+// fixed subset of a type's entities (see [journal.Slice]). It returns the time of the first
+// event that the projection has not handled yet. If the projection has handled all events,
+// it returns the current time.
 type Unhandled func(ctx context.Context, slice int) (time.Time, error)
 
-// Need prevents entities of a type from deleting events that a projection has not yet handled,
-// even if [Settings.KeepEvents] would allow it. f reports how far the projection has come.
-// Call it before the node starts.
+// Need registers a projection that reads the events of an entity type. Entities of that
+// type then keep each event until the projection has handled it, even if
+// [Settings.KeepEvents] has expired. The function f reports the projection's progress. Call
+// Need before the node starts.
 func (b *Bell) Need(entityType string, f Unhandled) {
 	if b == nil {
 		return
@@ -66,8 +75,9 @@ func NewBell() *Bell {
 	return &Bell{slots: map[journal.Slice]map[chan<- struct{}]struct{}{}, needs: map[string][]Unhandled{}}
 }
 
-// Listen sends a value to ch after events are written to the journal slice s, until stop is called.
-// ch must have a buffer of one element.
+// Listen subscribes ch to the writes in one slice of the journal (see [journal.Slice]).
+// After events are written to s, the Bell sends a value on ch without blocking, so ch must
+// have a buffer of one element. Call stop to unsubscribe.
 func (b *Bell) Listen(s journal.Slice, ch chan<- struct{}) (stop func()) {
 	if b == nil {
 		return func() {}

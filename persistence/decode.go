@@ -10,14 +10,18 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// Name returns the type's name in messages and in the journal. For a renamed type that is its original
-// name; see Settings.Formerly.
+// Name returns the name that identifies the type in messages between nodes and in the
+// journal. If the type has been renamed, Name returns the original name; see
+// Settings.Formerly.
 func (t *Type[S, E]) Name() string { return t.storedName(&t.Settings) }
 
-// Decoder returns a function that decodes the type's events, including older versions. Use it
-// in programs that read a journal directly. The function returns an error if the event is
-// unknown, has a newer version or cannot be decoded, or if an upcast panics. It may be called
-// concurrently.
+// Decoder returns a function that decodes the type's stored events, including events in
+// older versions. Use it in programs that read a journal directly. The function is safe for
+// concurrent use.
+//
+// The function returns an error if an event has an unknown name, has a newer version than
+// this program supports, or cannot be decoded. It also returns an error if the upcast
+// function passed to [EventVersion] panics.
 //
 // If a field was renamed after an event was stored, the function leaves that field at its
 // zero value. Use [Type.CheckedDecoder] to get an error instead.
@@ -29,9 +33,10 @@ func (t *Type[S, E]) Decoder() func(journal.Recorded) (E, error) {
 	}
 }
 
-// CheckedDecoder is like [Type.Decoder], but the returned function also checks for renamed fields, in the
-// same way as loading an entity does. It returns an error if an event from the last 7 days has a field that
-// was probably renamed. For this check, it may read other events from store.
+// CheckedDecoder is like [Type.Decoder], but also detects renamed fields, which would
+// otherwise silently decode as zero. The returned function fails if an event from the last
+// 7 days has a field that appears to have been renamed in the Go type. It may read other
+// events from store to find out. A node performs the same check when it loads an entity.
 func (t *Type[S, E]) CheckedDecoder(store journal.Streams) func(context.Context, journal.Recorded) (E, error) {
 	r := t.newReader(&t.Settings, store)
 	return func(ctx context.Context, rec journal.Recorded) (E, error) {

@@ -38,10 +38,11 @@
 //	             v                     | conflict, or result unknown: loaded again
 //	          append (outcome), only with an id
 //
-// Queued commands declared with [Handle] are stored in a single write, after which all their callers receive
-// replies. An entity's throughput can therefore exceed the store's rate of sequential writes. There are two
-// exceptions, in which each command is stored separately: types created by [NewState], which are called
-// durable states, and types whose [Effect] takes longer than 2 ms.
+// If multiple commands declared with [Handle] are queued, the entity stores them in a
+// single write and then replies to all their callers. An entity's throughput can therefore
+// exceed the store's rate of sequential writes. Two kinds of types store each command
+// separately: durable states, which are the types created by [NewState], and types whose
+// [Effect] takes longer than 2 ms.
 //
 // The command function (decide) and Apply must depend only on their arguments. Package persistencetest detects
 // most violations of this rule. Apply may change maps and slices of the state in place, because the entity is
@@ -54,10 +55,11 @@
 //
 // # Reminders
 //
-// Reminders are derived from the state. Each shard has an index that records when each of its entities must
-// next be called. The index is stored in its own stream. If a command moves that time earlier, the index is
-// updated before the events are stored. If it moves the time later, the index is updated up to a second
-// afterwards. An index entry is therefore never too late, and one that is too early costs only an activation.
+// Reminders are derived from the state. Each shard has an index, stored in the journal as a
+// separate stream, that records the time of each entity's next reminder. If a command moves
+// that time earlier, the index is updated before the events are stored. If a command moves
+// the time later, the index is updated up to a second afterwards. The time in the index is
+// therefore never too late. If it is too early, the entity is just loaded unnecessarily.
 // See [Remind] for how late a reminder may fire.
 //
 //	command --> update the index, if the time becomes earlier --> append
@@ -65,14 +67,21 @@
 //
 // # Failures
 //
-// A write is fenced if the store rejects it because the shard has been claimed again. The command then fails
-// as Unavailable, and the shard stops. A command also fails as Unavailable if the store is unavailable, or
-// after a conflict, in which case the entity is reloaded. If the result of a write is unknown, the caller
-// receives Lost, and Ask retries automatically if the command has an ID. The shard is claimed again before the
-// next activation, which fences the uncertain write. A panic in user code evicts the entity from memory, and
-// sharding.Regions returns the panic as an error (TestARegionTurnsAPanicIntoAnErrorAndGoesOn). Service resumes
-// automatically when the store recovers (TestServiceResumesByItselfWhenTheStoreIsBack). An effect is lost if
-// the node crashes before running it.
+// A node claims a shard in the store before it writes to the shard. The store then rejects
+// writes made under earlier claims, which is called fencing. Failures are handled as
+// follows:
+//
+//   - If a write is fenced, the command fails as Unavailable, and the node stops the shard.
+//   - If the store is unavailable, the command fails as Unavailable. Service resumes
+//     automatically when the store recovers (TestServiceResumesByItselfWhenTheStoreIsBack).
+//   - If a write conflicts with events in the store, the command fails as Unavailable, and
+//     the entity is reloaded.
+//   - If the result of a write is unknown, the caller receives Lost, and Ask retries
+//     automatically if the command has an ID. The node claims the shard again before it
+//     reloads the entity, so the uncertain write cannot take effect after that.
+//   - If user code panics, the entity is evicted from memory, and sharding.Regions returns
+//     the panic as an error (TestARegionTurnsAPanicIntoAnErrorAndGoesOn).
+//   - If the node crashes before it runs an effect, the effect is lost.
 //
 // # Concurrency
 //

@@ -17,10 +17,10 @@ type Done[S, E, Q any] struct {
 	Events []E
 }
 
-// HandleDone is like [HandleResult], but the reply function also receives the request
-// and the events. Use it to report what a command did, such as which seats were booked
-// or how much of an order was delivered. If the command has an ID, a retry receives the
-// original reply even if the entity has changed since.
+// HandleDone is like [HandleResult], but the reply function also receives the request and
+// the events. Use it when the reply must describe what the command did, such as which seats
+// it booked. If the command has an ID, a retry receives the original reply even if the
+// entity has changed since.
 //
 //	book := persistence.HandleDone(shows, "book", Show.Book,
 //		func(d persistence.Done[Show, Event, Book]) Booking {

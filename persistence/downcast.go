@@ -13,20 +13,22 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// WriteVersion stores new events in an older version, so that the previous release of
-// the program can read them during a rolling update or after a rollback. Call it after
-// [EventVersion], whose upcast function must be able to read the output of downcast.
-// Remove the call once you no longer need to roll back to a release that reads only the
-// older version.
+// WriteVersion configures the type to store the named event in an older version. The
+// previous release of your program can then read the event during a rolling update or after
+// a rollback. Remove the call once you no longer need to roll back to that release.
 //
-// If downcast returns an error or would lose data, the event is stored in the current
-// version instead. This is logged once per entity type, and package persistencetest
-// reports the loss. The older version may contain additional fields, which the previous
-// release ignores.
+// downcast encodes an event in the older version. Call WriteVersion after [EventVersion].
+// The upcast function passed to EventVersion must be able to decode the output of downcast.
+// To avoid losing data, downcast may add fields that the older version did not have. The
+// previous release ignores them.
 //
-// For a type created by [NewState], name is "state". When the previous release updates a
-// state, it leaves those additional fields unchanged. They must therefore not duplicate
-// data in other fields, or they would become stale.
+// If downcast returns an error or loses data, the event is stored in the current version
+// instead. The node logs this once per entity type, and package persistencetest reports the
+// loss.
+//
+// For a type created by [NewState], pass "state" as the name. The fields that downcast adds
+// to a state must not duplicate data in other fields. The previous release leaves the added
+// fields unchanged when it updates the state, so a duplicate would become stale.
 func WriteVersion[V, S, E any](t *Type[S, E], name string, version uint16, downcast func(V) ([]byte, error)) {
 	et := t.events.byName[name]
 	switch {

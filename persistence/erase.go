@@ -10,20 +10,23 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Erase adds a command that permanently deletes an entity while the cluster is running.
-// It removes the entity's events, snapshot, reminders and recorded replies, and its
-// entry among the remembered entities. The entity's ID, its event count, and the IDs
-// and hashes of its commands are kept, so that a retried command fails with
-// [sharding.Failed] instead of running again.
+// Erase adds a command that permanently deletes an entity's data while the cluster is
+// running. The command deletes the entity's events, snapshot and reminders, and the replies
+// that were recorded for retries. If the type uses Settings.Remember, the entity is also
+// removed from the list of entities to restart.
 //
-// decide receives the old state and returns the first events of a new history, which
-// starts from the zero S. A typical choice is a single "erased" event. For a durable
-// state, the new history is a single state, by default the zero S. Neither the events
-// nor the reply may contain the data being deleted.
+// The journal keeps the entity's ID, its event count, and the IDs and hashes of its
+// commands. A retry of an earlier command therefore fails with [sharding.Failed] instead of
+// running again.
+//
+// decide receives the old state and returns the first events of a new history, typically a
+// single "erased" event. These events are applied to the zero S. For a type created by
+// [NewState], the new history is a single state, by default the zero S. The new events and
+// the reply must not contain the data being deleted.
 //
 // Projections receive the new events and can use them to delete their own data. If decide
-// returns no events, projections are not notified of the erasure. A projection never
-// receives the deleted events, even if it had not handled them yet.
+// returns no events, projections are not notified of the erasure. A projection that is
+// behind never receives the deleted events.
 //
 // The journal must implement [journal.Eraser], as all journals in this module do.
 // Otherwise the node does not start. See docs/how-to/erase-an-entity.md for the data
@@ -42,9 +45,10 @@ func Erase[S, E, Q, R any](t *Type[S, E], name string, decide func(S, Q) ([]E, e
 	return made
 }
 
-// Erasable reports whether the entity type of m has a command declared with [Erase].
-// Programs should delete their copies of such entities' replies as soon as possible.
-// Package workflow does so when a workflow finishes.
+// Erasable reports whether m belongs to an entity type that has an [Erase] command. The
+// replies of such a method may contain data that must be erased later, so a program that
+// stores them should delete them as soon as possible. For example, package workflow deletes
+// them when a workflow finishes.
 func Erasable(m *sharding.MethodDef) bool {
 	if m.Transaction != nil {
 		return slices.ContainsFunc(m.Transaction.Steps, func(s sharding.Step) bool { return Erasable(s.Method) })
@@ -53,12 +57,14 @@ func Erasable(m *sharding.MethodDef) bool {
 	return ok && *made.erases
 }
 
-// Renew adds a command that replaces an entity's history with a new one. Use it for
-// entities that live indefinitely. decide returns the first events of the new history.
-// They are applied to the zero S, so they must contain all the data to keep.
+// Renew adds a command that replaces an entity's history with a new one. Use it to limit
+// the history of an entity that lives indefinitely. decide returns the first events of the
+// new history. These events are applied to the zero S, so they must contain all the data
+// that you want to keep.
 //
-// The journal deletes the earlier events but keeps the recorded replies. Lagging
-// projections miss the deleted events.
+// The journal deletes the earlier events, and a projection that has not handled them yet
+// never receives them. Unlike [Erase], Renew keeps the replies that were recorded for
+// retries.
 func Renew[S, E, Q, R any](t *Type[S, E], name string, decide func(S, Q) ([]E, error), reply func(S) R) sharding.Method[Q, R] {
 	made := Handle(t, name, decide, reply)
 	if def := t.methods[name]; def != nil {
@@ -102,8 +108,9 @@ func (e *entity) erasure(a *journal.Append, next Result[any], replies bool) {
 	}
 }
 
-// Erased reports whether all events, snapshots and recorded replies from before the last
-// erasure of an entity are gone from the journal. It reads the store and does not need a node.
+// Erased reports whether an entity has been erased and its old data is gone from the
+// journal. The old data consists of the events, snapshots and recorded replies from before
+// the latest [Erase] command. Erased reads the store directly and does not need a node.
 func (t *Type[S, E]) Erased(ctx context.Context, store journal.Journal, id string) (bool, error) {
 	return t.erased(ctx, &t.Settings, store, id)
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// KeepsHistory reports whether the type stores events, as opposed to being a durable state created by
-// [NewState]. Package projection uses it.
+// KeepsHistory reports whether the type stores a history of events. It returns false for a
+// type created by [NewState], which stores only the current state. Package projection uses
+// it.
 func (t *Type[S, E]) KeepsHistory() bool { return !t.replaces }
 
 // Retention returns [Settings.KeepEvents], or 0 for a durable state. Package projection uses it.
@@ -19,9 +20,13 @@ func (t *Type[S, E]) Retention() time.Duration {
 	return t.KeepEvents
 }
 
-// Expired reports whether event seq of a stream was deleted because of [Settings.KeepEvents]. It returns false
-// for events deleted by [Erase] or [Renew], and for a type created by [NewState]. In those cases the remaining
-// events still describe the entity completely. Package projection uses it to detect incomplete views.
+// Expired reports whether the event with sequence number seq in stream s was deleted
+// because it was older than [Settings.KeepEvents]. Package projection uses it to detect
+// that a view has missed events.
+//
+// Expired returns false if the event was deleted by [Erase] or [Renew], or if the type was
+// created by [NewState]. In those cases a view misses nothing, because the remaining events
+// still describe the entity completely.
 func (t *Type[S, E]) Expired(ctx context.Context, store journal.Streams, s journal.Stream, seq uint64) (bool, error) {
 	if t.replaces || seq == 0 {
 		return false, nil

@@ -9,9 +9,10 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// An Inspector reads the entities of one type from the store, without starting them and without
-// knowing their Go types. It is used by the management API; programs use [Type.Load] and
-// [Type.History] instead. It is safe for concurrent use.
+// An Inspector reads the stored entities of one type for the management API. It does not
+// start the entities, and its caller does not need to know their Go types. Applications
+// should use [Type.Load] and [Type.History] instead. An Inspector is safe for concurrent
+// use.
 type Inspector struct {
 	kind     *kind
 	settings *Settings
@@ -29,8 +30,9 @@ type Inspected struct {
 	Err error
 }
 
-// NewInspector returns an Inspector for a type of this package, including one that is wrapped by a
-// proxy or a workflow. It returns nil for other types.
+// NewInspector returns an Inspector for the entity type that d defines. The type must come
+// from this package, although it may be wrapped by a proxy or a workflow. For any other
+// type, NewInspector returns nil.
 func NewInspector(d *sharding.Definition, store journal.Streams) *Inspector {
 	for _, def := range d.Methods {
 		m, _ := def.Invoke.(method)
@@ -52,9 +54,10 @@ func (t *Type[S, E]) inspector(store journal.Streams) *Inspector {
 // KeepsHistory reports whether the type is event-sourced, as opposed to a durable state.
 func (in *Inspector) KeepsHistory() bool { return !in.kind.replaces }
 
-// Exists reports whether an entity has stored data. An entity does not exist if all of its
-// commands were rejected, or if it was erased without a new event. erased is true only in the
-// second case.
+// Exists reports whether an entity has a stored state. If the entity was erased and has
+// stored no event since, exists is false and erased is true. Both results are false for an
+// entity that has never stored an event, for example because all its commands were
+// rejected.
 func (in *Inspector) Exists(ctx context.Context, id string) (exists, erased bool, err error) {
 	st := in.kind.stream(in.settings, id)
 	page, err := in.store.Read(ctx, st, 0, 1)
@@ -66,8 +69,9 @@ func (in *Inspector) Exists(ctx context.Context, id string) (exists, erased bool
 	return exists, !exists, err
 }
 
-// Load returns the state of an entity, which includes every acknowledged command. It returns an error
-// only if the store fails.
+// Load returns the stored state of an entity, which reflects every acknowledged command. It
+// returns an error only if the store fails. If the stored data cannot be decoded or
+// applied, Load reports that in [Inspected.Err].
 func (in *Inspector) Load(ctx context.Context, id string) (Inspected, error) {
 	out, err := in.load(ctx, id)
 	if err == nil || !isUnreadable(err) {

@@ -10,9 +10,10 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// Refused yields the entities in store that typ cannot load, each with the reason. Use
-// it in tests and tools to check whether a release can be deployed or rolled back. It
-// reads every entity of the type and does not need a node.
+// Refused tries to load every stored entity of type typ, and yields the ID and the error
+// for each entity that fails to load. Use it in tests and tools to check that a release can
+// read the existing data before you deploy it or roll back to it. Refused does not need a
+// node.
 //
 // The store must implement [journal.Lister]. If listing fails, the error is yielded
 // last, with an empty ID.

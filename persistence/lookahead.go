@@ -6,13 +6,13 @@ import (
 	"github.com/holdfast-go/holdfast/internal/roundtrip"
 )
 
-// LookAhead returns the state that events would produce, without modifying the given
-// state or the events. Use it in a command that needs the result of its events before
-// it accepts the request. Calling Apply directly is safe only if Apply modifies nothing
-// in place.
+// LookAhead returns the state that would result from applying events to state. Use it in a
+// command that must inspect that result before it accepts the request.
 //
-// LookAhead works on copies. It returns an error if the state or an event would not
-// survive the type's codec.
+// LookAhead works on copies, so it does not modify its arguments. Calling Apply directly
+// would change the entity's real state if Apply modifies maps or slices in place. LookAhead
+// returns an error if the type's codec cannot encode and decode the state or an event
+// without loss.
 func (t *Type[S, E]) LookAhead(state S, events ...E) (S, error) {
 	var none S
 	codec := codecOf(&t.Settings)

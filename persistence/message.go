@@ -12,20 +12,23 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// WriteMessage keeps a method's requests or replies of type V compatible with the
-// previous release during an update. These values are then sent in the previous release's
-// format, and are also recorded in that format for retries. downcast encodes a value in
-// that format, and upcast decodes it. Call WriteMessage before declaring the method with
-// [Handle] or a similar function.
+// WriteMessage configures a method to encode its request or reply of type V in an older
+// format. Nodes that run the previous release of your program can then still decode it
+// during a rolling update. The older format is used both for calls between nodes and for
+// the records that the journal keeps for retries. Call WriteMessage before declaring the
+// method with [Handle] or a similar function.
 //
-// If downcast returns an error or would lose data, the value is written in the current
-// format instead. The previous release rejects such a message, and package
-// persistencetest reports the loss. The older format may contain additional fields,
-// which the previous release ignores.
+// downcast encodes a value in the older format, and upcast decodes it. To avoid losing
+// data, downcast may add fields that the older format did not have. The previous release
+// ignores them.
 //
-// Do not remove the call to WriteMessage as long as the method has the same name. Retries
-// of earlier commands, including those from workflows, are recognized by their encoded
-// request, so the encoding must not change.
+// If downcast returns an error or loses data, the value is written in the current format
+// instead. The previous release rejects such a message, and package persistencetest reports
+// the loss.
+//
+// Keep the call to WriteMessage for as long as the method keeps its name. An entity
+// recognizes a retried command, including one from a workflow, by its encoded request.
+// Removing the call would change that encoding.
 func WriteMessage[V, S, E any](t *Type[S, E], method string, downcast func(V) ([]byte, error), upcast func(payload []byte) (V, error)) {
 	of := messageOf{method, reflect.TypeFor[V]()}
 	switch {

@@ -32,10 +32,12 @@ const (
 
 var errMemory = errors.New("the record of remembered entities is malformed: restore it from a backup")
 
-// BindMemory binds an in-memory type to a journal if the type uses Settings.Remember. The
-// journal then records which of the type's entities are active. Nodes call it with their
-// own journal. Other types are returned unchanged, since event-sourced types keep this
-// record themselves.
+// BindMemory connects an in-memory entity type to a journal, so that the journal can record
+// which of its entities are active. Settings.Remember needs this record to restart the
+// entities after their shard moves. A node calls BindMemory at startup.
+//
+// BindMemory returns e unchanged if the type does not set Remember. It also returns
+// event-sourced types unchanged, because they keep this record themselves.
 func BindMemory(e sharding.Entity, store journal.Journal, o BindOptions) sharding.Entity {
 	d := e.Definition()
 	if store == nil || !d.Remember || d.Memory != nil {

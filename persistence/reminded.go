@@ -7,10 +7,12 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Reminded yields the entities in a node's shards that have reminders, each with its
-// earliest due time. bound must be the result of [Bindable].BindStore for that node.
-// Entities of a newly acquired shard may be missing, because the shard's reminder index
-// is read in the background.
+// Reminded lists the entities that have reminders in one node's shards. It yields each
+// entity's ID and the time of its earliest reminder. bound must be the value that
+// [Bindable].BindStore returned for that node.
+//
+// A node reads the reminders of a newly acquired shard in the background, so that shard's
+// entities may be missing at first.
 func Reminded(bound sharding.Entity) iter.Seq2[string, time.Time] {
 	b, _ := bound.(boundEntity)
 	return func(yield func(string, time.Time) bool) {

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// MaxReminders is the limit on an entity's reminders that all releases support.
+// MaxReminders is the maximum number of reminders per entity before release 4 of Holdfast.
 //
 // Deprecated: Once all nodes run release 4 or later, an entity may have 10,000 reminders.
 const MaxReminders = 1000
@@ -42,8 +42,8 @@ type Reminder struct {
 	// Due is when the reminder fires, with millisecond precision, according to the clock of
 	// the entity's node. A time in the past fires immediately.
 	Due time.Time
-	// Key distinguishes reminders with the same name and time, for example by seat or by
-	// guest. Optional.
+	// Key distinguishes reminders that have the same Name and Due. For example, it can hold
+	// the number of the seat whose reservation expires. Optional.
 	Key string
 }
 
@@ -57,9 +57,10 @@ func (r Reminder) before(other Reminder) bool {
 	return cmp.Or(cmp.Compare(r.Name, other.Name), cmp.Compare(r.Key, other.Key)) < 0
 }
 
-// CommandID returns an ID for a command that the reminder sends to another entity, so that the
-// command runs only once even if the reminder is retried. If the reminder sends multiple
-// commands, pass a different step argument for each.
+// CommandID returns an ID for a command that the reminder sends to another entity. The ID
+// is the same each time the reminder is retried, so the command runs only once. If the
+// reminder sends multiple commands, pass a different step string for each, such as "debit"
+// and "credit".
 func (r Reminder) CommandID(entityType, id, step string) string {
 	what := fmt.Appendf(nil, "%q %q %q %d %q", entityType, id, r.Name, r.Due.UnixMilli(), step)
 	if r.Key != "" { // without a key the id is that of earlier releases
@@ -78,30 +79,35 @@ type remind struct {
 	settings *Settings
 }
 
-// ErrReminderKept is only needed by a [sharding.Behavior] that wraps an entity of this package and
-// handles [RemindMethod] itself. The Behavior returns it to report that the reminder's work is
-// still in progress. The reminder remains set until the events from that work are stored.
+// ErrReminderKept reports that a reminder's work has started but is still in progress. Most
+// programs do not need it. It is returned by a custom [sharding.Behavior] that wraps an
+// entity of this package and handles [RemindMethod] itself.
 //
-// The node calls RemindMethod again in a few seconds, which reloads the entity if it has been
+// The reminder stays set until the work finishes and its events are stored. Until then, the
+// node calls RemindMethod again every few seconds, and reloads the entity if it has been
 // evicted. If the shard moves, the new owner calls RemindMethod immediately.
 var ErrReminderKept = sharding.Reject("reminder-kept")
 
 // remindCall is the Invoke of RemindMethod.
 type remindCall struct{}
 
-// Remind adds reminders to a type. pending returns an entity's reminders. It is called
-// after every command and must depend only on the state. Reminders are therefore set
-// and canceled by events, in the same write, and are just as durable.
+// Remind adds reminders to a type. A reminder is a durable timer: it fires even if the
+// entity is not in memory or its node has crashed.
 //
-// When a reminder is due, the shard's owner loads the entity if necessary and calls fire,
-// which returns events like a command. The events must change the state so that pending
-// no longer returns the reminder. As a result, the reminder takes effect exactly once.
-// Until such events are stored, the reminder is retried, first after 1 second and then
-// with a backoff of up to a minute.
+// pending returns the reminders that an entity has in a given state. It is called after
+// every command and must depend only on the state. To set or cancel a reminder, a command
+// therefore returns an event that changes the result of pending. Reminders are thus as
+// durable as the events themselves.
 //
-// Because it is retried, fire may call other services and entities. Such calls happen
-// at least once, or exactly once with [Reminder.CommandID]. fire must return within 10
-// seconds. The entity handles no calls during that time, so fire must not call its own
+// When a reminder is due, the shard's owner loads the entity if necessary and calls fire.
+// Like a command, fire returns events. The events must change the state so that pending no
+// longer returns the reminder. The reminder therefore takes effect exactly once. The node
+// retries the reminder until such events are stored. The backoff starts at 1 second and
+// grows to a minute.
+//
+// fire may call other services and entities. A retry repeats those calls, so use
+// [Reminder.CommandID] to make a command run exactly once. fire must return within 10
+// seconds. The entity handles no calls while fire runs, so fire must not call its own
 // entity.
 //
 // Reminders typically fire a few milliseconds late, and are delayed while the shard has
@@ -109,16 +115,16 @@ type remindCall struct{}
 // stored under the type's name with the suffix "#reminders". Up to 10,000 entities per
 // shard can have reminders; a command that would exceed this fails with Overloaded.
 //
-// A node runs up to 64 reminders of a type concurrently, not counting those that have
-// taken longer than 250 ms and are probably blocked. If more are due, the most overdue
-// run first. An entity's reminders run in order of due time, except that a failing one
-// does not delay the others.
+// A node runs up to 64 reminders of a type concurrently. A reminder that runs for longer
+// than 250 ms is probably blocked, and stops counting toward this limit. If more reminders
+// are due, the most overdue run first. The reminders of one entity run in order of due
+// time, but a failing reminder does not delay later ones.
 //
-// A new release of the program may change pending so that existing entities get new or
+// A new release of your program may change pending so that stored entities get new or
 // earlier reminders. To find those reminders, a node scans the stored entities of each
-// shard once, starting 30 seconds after it acquires the shard. For each type, it lists at
-// most 1,000 streams and reads at most 100 entities per second. See
-// [Settings].SkipReminderScan.
+// shard once, starting 30 seconds after it acquires the shard. For each type, the scan
+// lists at most 1,000 journal streams per second and reads at most 100 entities per second.
+// See [Settings].SkipReminderScan.
 func Remind[S, E any](t *Type[S, E], pending func(S) []Reminder, fire func(ctx context.Context, r Result[S], rem Reminder) ([]E, error)) {
 	switch {
 	case pending == nil || fire == nil:

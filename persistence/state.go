@@ -3,16 +3,20 @@ package persistence
 import "github.com/holdfast-go/holdfast/sharding"
 
 // NewState returns a durable entity type that stores only its current state, without a
-// history. Each accepted command replaces the state and increments its revision,
-// Result.Seq. The encoded state is limited to journal.MaxEvent bytes. Fencing, command
-// IDs, queries, effects and reminders work as for [NewType]. There are no snapshots.
+// history. Such a type is called a durable state. Each accepted command replaces the state
+// and increments its revision number, Result.Seq. The encoded state is limited to
+// journal.MaxEvent bytes.
+//
+// Command IDs, queries, effects and reminders work as they do for [NewType], and so does
+// the protection against writes from a shard's previous owner. A durable state has no
+// snapshots.
 //
 // Every command rewrites the whole state, so prefer events for large states. With a state
 // of 100 kB, events are several times faster.
 //
-// The journal stores the state as an event named "state" and deletes the earlier ones,
-// so projections see only the states that still exist when they read them. To read
-// states with an older schema, use EventVersion[S](t, "state", 2, upcast).
+// The journal stores each state as an event named "state" and deletes the previous one. A
+// projection can therefore miss intermediate states. If you change the schema of S, call
+// EventVersion[S](t, "state", 2, upcast) to convert the stored states.
 func NewState[S any](name string) *Type[S, S] {
 	t := NewType(name, func(_, next S) S { return next })
 	t.replaces = true
@@ -22,9 +26,12 @@ func NewState[S any](name string) *Type[S, S] {
 	return t
 }
 
-// Update adds a command to a type made by [NewState]. update returns the next state. It may modify the maps and
-// slices of the state in place; those changes are reverted if it rejects the command. Once the new state has
-// been stored, the reply function computes the caller's reply. Errors are as for [Handle].
+// Update adds a command to a type created by [NewState]. The update function receives the
+// current state and the request, and returns the next state. After that state has been
+// stored, the reply function computes the caller's reply from it.
+//
+// The update function may modify the state's maps and slices in place. If it rejects the
+// command, those changes are reverted. Errors are handled as described for [Handle].
 func Update[S, Q, R any](t *Type[S, S], name string, update func(S, Q) (S, error), reply func(S) R) sharding.Method[Q, R] {
 	if update == nil || reply == nil {
 		return Handle[S, S, Q, R](t, name, nil, nil)

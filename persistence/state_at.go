@@ -15,15 +15,16 @@ import (
 // point have been deleted.
 var ErrForgotten = errors.New("persistence: the history before that time is forgotten")
 
-// StateAt returns an entity's state at the given time, by applying its events up to the
-// first one recorded after that time. An entity without events has the zero state.
-// StateAt reads the whole history from the store and does not need a node.
+// StateAt returns the state that an entity had at the given time. It applies the entity's
+// events in order, and stops before the first event that was recorded after that time. An
+// entity without events has the zero state. StateAt reads the whole history from the store
+// and does not need a node.
 //
-// Event times come from the owners' clocks, so around a shard move their accuracy
-// depends on the clock skew between nodes.
+// Each event's time comes from the clock of the node that stored it. Around the time of a
+// shard move, the result is therefore only as accurate as the nodes' clocks.
 //
-// It returns [ErrForgotten] if the required events have been deleted. It also fails if
-// the store does, or if an event is unknown to this program.
+// StateAt returns [ErrForgotten] if the required events have been deleted. It also returns
+// an error if the store fails or if this program does not know one of the events.
 func StateAt[S, E any](ctx context.Context, t *Type[S, E], store journal.Streams, id string, at time.Time) (Result[S], error) {
 	r, err := t.stateAt(ctx, &t.Settings, store, id, at)
 	return typedResult[S](r), err
@@ -121,8 +122,9 @@ func (k *kind) snapshotAfter(ctx context.Context, s *Settings, store journal.Str
 	return r, nil
 }
 
-// DecodeOutcome decodes a command's recorded outcome into either the encoded reply or
-// the rejection. It is intended for tools.
+// DecodeOutcome decodes the record that the journal keeps for a command with an ID. It
+// returns the encoded reply if the command succeeded, or the rejection if the command was
+// rejected. It is intended for tools.
 func DecodeOutcome(record []byte) (reply []byte, refusal *sharding.Refusal, err error) {
 	reply, refusal, err = decodeRecord(record)
 	if err != nil {

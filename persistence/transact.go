@@ -25,14 +25,15 @@ import (
 // transaction that contains only queries reads a consistent snapshot. The reply variables that were
 // passed to On are set only if Transact returns nil.
 //
-// In other respects, Transact behaves like [sharding.Method.Ask]. It blocks until the transaction has
-// finished or ctx is done, [sharding.MayHaveRun] reports whether it may have committed despite an
-// error, and with a [sharding.CommandID] it runs only once. The command ID is recorded by one of the
-// transaction's entities: the first when they are sorted by type name and entity ID.
+// Like [sharding.Method.Ask], Transact blocks until the transaction has finished or ctx is
+// done. After an error, [sharding.MayHaveRun] reports whether the transaction may still
+// have committed. If ctx carries a [sharding.CommandID], the transaction runs only once.
+// The command ID is recorded by the entity that sorts first by type name and entity ID.
 //
-// Each step must be a query, or a command created by [Handle], [HandlePure] or [Update]. Steps for one
-// entity run in the given order, but entities are visited in sorted order; see [Busy]. The entities
-// handle no other calls until the transaction has finished.
+// Each step must be a query, or a command created by [Handle], [HandlePure] or [Update].
+// Steps for the same entity run in the order given. Different entities are visited in
+// sorted order, which [Busy] can change. The entities handle no other calls until the
+// transaction has finished.
 //
 // A transaction is limited to 100 entities, 256 KiB of requests, and 256 KiB of events and replies.
 // The store must implement [journal.Transactor].
@@ -68,15 +69,17 @@ func Transact(ctx context.Context, r sharding.Router, steps ...sharding.Step) er
 	return nil
 }
 
-// Busy declares which entities of a type take part in many concurrent transactions, such as an account
-// that collects fees. [Transact] visits them last. This improves throughput, because the last entity
-// of a transaction can commit all transactions that are waiting for it with a single write. An entity
-// in any other position is blocked for one write per transaction. Durable states always need one write
-// per transaction.
+// Busy improves the throughput of entities that take part in many concurrent transactions,
+// such as an account that collects fees. The busy function selects those entities by ID.
 //
-// busy must depend only on id, and all nodes should agree on it. While a rolling update changes the
-// function, two transactions can block each other for Settings.AppendTimeout and then fail as
-// [sharding.Lost]. They remain atomic, and are retried if they have a command ID.
+// [Transact] visits busy entities last. The last entity in a transaction can commit all of
+// its waiting transactions with a single write, whereas the other entities need one write
+// per transaction. Types created by [NewState] always need one write per transaction.
+//
+// The busy function must depend only on id, and should return the same result on all nodes.
+// If a rolling update changes it, two transactions can block each other until
+// Settings.AppendTimeout expires. They then fail with [sharding.Lost]. Such transactions
+// are still atomic, and are retried if they have a command ID.
 func Busy[S, E any](t *Type[S, E], busy func(id string) bool) {
 	switch {
 	case busy == nil:

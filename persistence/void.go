@@ -24,11 +24,13 @@ type voidCall struct{}
 //nolint:gochecknoglobals // nodes know a method by its address, and all types have this one
 var _, voidMethod = sharding.MakeMethod[voided, []byte]("", voidName, sharding.DefaultCodec{}, voidCall{})
 
-// Void cancels a command that has not run yet, so that it can never run. m and request
-// identify the command, and ctx must carry its ID (see [sharding.CommandID]).
+// Void cancels a command that was sent but may not have run, for example after a timeout. m
+// and request must be the command's method and request, and ctx must carry the command's ID
+// (see [sharding.CommandID]).
 //
-// If the command has already run, Void returns its recorded outcome. Otherwise it
-// returns [ErrVoid], and any attempt still in flight also fails with ErrVoid.
+// If the command has already run, Void returns its recorded reply or rejection. Otherwise
+// Void returns [ErrVoid], and the command will never run. Any attempt that is still in
+// flight also fails with ErrVoid.
 func Void(ctx context.Context, r sharding.Router, entityType, id string, m *sharding.MethodDef, request any) (any, error) {
 	raw, err := m.EncodeRequest(request)
 	if err != nil {

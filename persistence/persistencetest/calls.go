@@ -8,9 +8,9 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// CallThrough sets the router that the kit's entities use to call other entities. sharding.RouterOf
-// returns this router inside a command or a reminder. r may be another [Kit] or, if the entities call
-// multiple types, a kit from package workflowtest.
+// CallThrough lets the kit's entities call other entities through r. Inside a command or a
+// reminder, sharding.RouterOf then returns r. To call entities of one other type, pass the
+// [Kit] for that type. To call multiple types, pass a kit from package workflowtest.
 func (k *Kit[S, E]) CallThrough(r sharding.Router) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -18,8 +18,10 @@
 //
 // # Automatic checks
 //
-// The kit encodes and decodes all values. After each command, it loads the entity in multiple
-// ways and checks that the states match. This detects an Apply that reads the clock, a state or
-// event that its codec does not preserve, and a decide, query or reply function that modifies
-// the state.
+// The kit encodes and decodes all values. After each command, it loads the entity in
+// multiple ways and checks that the states match. These checks detect:
+//
+//   - an Apply function that reads the clock
+//   - a state or event that changes when it is encoded and decoded
+//   - a decide, query or reply function that modifies the state
 package persistencetest

@@ -13,8 +13,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// Find returns the locations that contain text, such as the address of an erased
-// person. Use it to test what data a program leaves behind:
+// Find searches the given places for text and returns a description of each location that
+// contains it. Use it to test that erasing a person leaves none of their data behind:
 //
 //	if left := persistencetest.Find(t, "eve@example.com", store, views, "data/*"); len(left) > 0 {
 //		t.Errorf("after Eve was erased, these have her address: %q", left)

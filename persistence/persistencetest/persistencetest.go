@@ -28,8 +28,9 @@ const (
 // maxRounds ends Advance for an entity whose reminders always set new ones.
 const maxRounds = 10_000
 
-// Kit runs the entities of one type, one call at a time. It implements sharding.Router.
-// Each call uses a new activation, as if the entity had just been passivated.
+// Kit runs the entities of one type in a test, one call at a time. It implements
+// sharding.Router. The kit loads the entity from its store for every call, as if the entity
+// had just been evicted from memory.
 type Kit[S, E any] struct {
 	t     testing.TB
 	typ   *persistence.Type[S, E]

@@ -11,22 +11,30 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Managed is a [Hosted] projection that supports the operations of the command "holdfast views". The projections
-// of this package are Managed on every node.
+// Managed extends [Hosted] with the operations that the "holdfast views" command needs. On
+// every node, the projections created by this package implement Managed.
 type Managed interface {
 	Hosted
 	// Health returns the state of the slices on this node.
 	Health() Health
 	// Progress estimates how far a version that is being built has come.
 	Progress(ctx context.Context) (Progress, error)
-	// Activate makes this version the active one, even if a higher one is active or this one has a [Defect]. It
-	// clears the defect. If it replaces a higher version, that version is not activated again automatically.
-	// Activate returns [ErrRejected] if the version is still being built.
+	// Activate makes this version of the projection the active version, which is the one
+	// that readers use. It returns [ErrRejected] if this version is still being built.
+	//
+	// Activate overrides the automatic choice. If this version has a [Defect], Activate
+	// clears the defect. If a higher version is active, Activate replaces it, and the
+	// higher version is not activated again automatically.
 	Activate(ctx context.Context, o AdminOptions) error
-	// Rebuild calls Config.Reset and moves all slices back to the first event, in one transaction. If this
-	// version is active, readers see an incomplete view until it has caught up. Rebuild returns [ErrRejected] if
-	// Config.Reset is nil. It also does so if the source type sets KeepEvents and Config.AllowGaps is false. A
-	// reaction cannot be rebuilt.
+	// Rebuild empties the view and handles all events again. It calls Config.Reset and
+	// moves the projection back to the first event, both in one transaction. If readers are
+	// using this version, they see an incomplete view until it has caught up.
+	//
+	// Rebuild returns [ErrRejected] in these cases:
+	//
+	//   - Config.Reset is nil.
+	//   - The source type sets KeepEvents, and Config.AllowGaps is false.
+	//   - The projection was created by [React].
 	Rebuild(ctx context.Context, o AdminOptions) error
 }
 

@@ -21,9 +21,11 @@
 //
 // # Model
 //
-// The entities of a type are divided into 64 slices. A projection distributes the slices among its processes,
-// which form a daemon: each process runs on one node at a time, and moves to another if that node stops. A process
-// follows each of its slices:
+// The entities of a type are divided into 64 fixed groups, called slices. A projection
+// distributes the slices among its workers, which are called processes (see package
+// daemon). Each process runs on one node at a time, and moves to another node if that node
+// stops. A process follows each of its slices, which means that it reads the slice's new
+// events and passes them to the handler:
 //
 //	journal          slice 17: e1 e2 e3 e4 e5 ...
 //	                               |  tail from the position, at most Batch events
@@ -49,10 +51,13 @@
 //
 // # Failures
 //
-// If the journal or the view is unavailable, the projection logs a warning, waits, and claims the slice again. The
-// claim also resolves a transaction whose result is unknown. If another process has claimed the slice, Run returns
-// a *[SupersededError]. A journal row that the store cannot read stops its slice like a failed event, but cannot be
-// skipped and must be restored.
+// If the journal or the view is unavailable, the process logs a warning and waits. It then
+// claims the slice again (see [View.Claim]) and continues from the stored position, which
+// shows whether its last transaction committed. If another process has claimed the slice in
+// the meantime, Run returns a *[SupersededError].
+//
+// If the store cannot read a row of the journal, the row's slice stops, as it does when an
+// event fails. Such a row cannot be skipped and must be restored.
 //
 // # Limits
 //

@@ -26,16 +26,17 @@ type Hosted interface {
 
 var _ persistence.Bindable = (*Projection[int, NoTx])(nil)
 
-// Definition implements sharding.Entity. A node with a journal uses the result of
-// [Projection.BindStore] instead. On a node without a journal, this definition makes startup fail
-// with an error saying that a journal is required.
+// Definition implements sharding.Entity. A projection cannot run without a journal, so this
+// definition contains an error that prevents a node without a journal from starting. A node
+// that has a journal calls [Projection.BindStore] and uses the result instead.
 func (p *Projection[E, Tx]) Definition() *sharding.Definition {
 	return p.failed(errors.Join(errors.New("a projection requires a node with a journal"), p.err)).Definition()
 }
 
-// BindStore implements persistence.Bindable. It returns a daemon named
-// "projection/NAME/vVERSION" that has Config.Processes processes. The result also implements
-// [Hosted].
+// BindStore implements persistence.Bindable. A node calls it at startup. It returns the
+// entity type that runs the projection in the background: a daemon (see package daemon)
+// named "projection/NAME/vVERSION", with Config.Processes processes. The result also
+// implements [Hosted].
 func (p *Projection[E, Tx]) BindStore(store journal.Journal, o persistence.BindOptions) sharding.Entity {
 	if store == nil {
 		return p

@@ -11,25 +11,27 @@ import (
 // ErrNotStuck is returned by Skip if the slice is not stuck at the given event. Check the status again.
 var ErrNotStuck = errors.New("projection: the slice is not stuck at that event")
 
-// ErrRejected is returned by the operations of [Managed] if their preconditions do not hold. Nothing was changed.
+// ErrRejected is returned by [Managed.Activate] and [Managed.Rebuild] if the operation is
+// not allowed. The projection is left unchanged.
 var ErrRejected = errors.New("projection: operation rejected")
 
 // ErrImported reported a position from before an import.
 //
-// Deprecated: Projections now find their position in an imported journal, so this error is no longer returned.
-// See [Uncertain].
+// Deprecated: This error is no longer returned, because a projection now finds where to
+// continue after its journal has been imported into another store. See [Uncertain].
 var ErrImported = errors.New("projection: the position belongs to the store from which the journal was imported")
 
 var errNoRouter = errors.New("projection: AdminOptions.Router is required")
 
-// SupersededError is returned if another process has claimed the slice. The write was rejected, and the old
-// process must stop.
+// SupersededError is returned when a process tries to update a slice that another process
+// has taken over. The update has no effect, and the process that receives the error must
+// stop.
 type SupersededError struct {
 	Key Key
-	// Held is the token of the rejected process.
+	// Held is the ownership token of the process whose update was rejected.
 	Held journal.Token
-	// Current is the token that now holds the slice. It is set only if the view reported that
-	// token.
+	// Current is the ownership token of the slice's new owner. It is zero if the view did
+	// not report that token.
 	Current journal.Token
 }
 

@@ -18,23 +18,26 @@ type Failure struct {
 
 // Health summarizes the slices of a projection that this node follows.
 type Health struct {
-	// Slices is the number of slices that this node follows. Building is the number of those
-	// slices that have not caught up yet.
+	// Slices is the number of slices that this node handles. Building counts how many of
+	// them have not yet caught up with the journal for the first time.
 	Slices, Building int
-	// Lag is the age of the oldest unhandled event, or the duration of a failure if that is longer. Slices that
-	// are being built do not count. The age is computed from the clocks of two nodes, so clock skew affects it.
+	// Lag is how far the view is behind the journal: the age of the oldest unhandled event.
+	// If a slice has been failing for longer than that, Lag is the duration of the failure.
+	// Lag ignores the slices counted in Building. Clock skew between nodes affects the age
+	// of an event.
 	Lag time.Duration
 	// Defect is the defect of the first slice that has one.
 	Defect Defect
-	// Abandoned is normally 0. If no node runs the active version and this version cannot replace it,
-	// Abandoned is the number of the active version. It is set only on the node that runs the projection's
-	// first process.
+	// Abandoned is normally 0. It is set if readers use a version that is no longer
+	// deployed on any node, for example after a rollback, and this version cannot replace
+	// it. Abandoned is then the number of the version that readers use. Only the node that
+	// runs the projection's first process sets this field.
 	Abandoned int
-	// IndexError is the error of a statement in Config.Indexes. It is set only on the node that runs the
-	// projection's first process.
+	// IndexError is set if a statement in Config.Indexes has failed. Only the node that
+	// runs the projection's first process sets this field.
 	IndexError error
-	// Reaction reports whether the projection was created by [React]. Rejected is the number of events for which its
-	// function has returned a rejection since the node started.
+	// Reaction reports whether the projection was created by [React]. If so, Rejected
+	// counts the events that the reaction's function has rejected since the node started.
 	Reaction bool
 	Rejected uint64
 }
@@ -56,8 +59,8 @@ type health struct {
 	indexError error
 }
 
-// Failures returns the slices on this node that are not making progress, in order. It reads neither the view nor
-// the journal.
+// Failures returns the slices on this node that are not making progress, sorted by slice
+// number. It uses only data in memory, so it does not access the view or the journal.
 func (b *Bound[E, Tx]) Failures() []Failure {
 	var out []Failure
 	b.health.locked(func() {

@@ -18,12 +18,15 @@ import (
 // transactions.
 type NoTx struct{}
 
-// Idempotent returns a view for a handler that writes to another store or calls a service, and that tolerates
-// repeated events. Each event is delivered at least once. The projection's positions are stored in a journal
-// after the handler has returned. Once another process has claimed a slice, the previous one can no longer
-// update its position. If store is nil, the node's journal is used.
+// Idempotent returns a view for a handler that cannot use a SQL transaction, for example
+// because it calls another service. Each event is delivered at least once, so the handler
+// must tolerate repeated events.
 //
-// In DynamoDB, each batch adds an item of about 100 bytes to the journal's table.
+// The view records the projection's progress in store after the handler has returned. If
+// store is nil, it uses the node's journal. A process cannot record progress for a slice
+// that another process has taken over.
+//
+// In DynamoDB, each batch of events adds an item of about 100 bytes to the journal's table.
 func Idempotent(store journal.Streams) *InJournal {
 	return &InJournal{store: store, rows: streamRows, held: map[Key]*heldRow{}}
 }
@@ -318,9 +321,11 @@ func (v *InJournal) order(ctx context.Context, st journal.Stream, typ string, va
 	return v.replace(ctx, st, token, seq, typ, value)
 }
 
-// Active returns the version of a projection that readers should use. It is 0 until the first version has
-// caught up. The view must know its journal: either pass a non-nil store to [Idempotent], or get the view from
-// [Bound.View].
+// Active returns the version of the named projection that readers should use. It returns 0
+// until the first version has caught up with the journal.
+//
+// Active needs access to a journal. If you passed nil to [Idempotent], call Active on the
+// view that [Bound.View] returns.
 func (v *InJournal) Active(ctx context.Context, name string) (int, error) {
 	return v.Switch(ctx, name, 0)
 }

@@ -11,9 +11,10 @@ import (
 
 // Progress is an estimate of how far a version that is being built has come.
 type Progress struct {
-	// Handled is the number of events that were handled or skipped, and Total the estimated number at the end.
-	// PostgreSQL and SQLite journals count the remaining events. For others, Total assumes that events were
-	// written at a constant rate.
+	// Handled is the number of events that have been handled or skipped so far. Total
+	// estimates what Handled will be when the version has caught up. With a PostgreSQL or
+	// SQLite journal, the estimate counts the remaining events. With other journals, it
+	// assumes that events were written at a constant rate.
 	Handled, Total uint64
 	// PerSecond is the recent rate of handled events.
 	PerSecond float64
@@ -36,8 +37,9 @@ type estimate struct {
 	handled, total uint64
 }
 
-// Progress estimates how far the version has been built. A call may take a few seconds, but calls within the
-// following minute reuse its measurements.
+// Progress estimates how much of this version of the view has been built. The first call
+// may take a few seconds to measure the remaining work. Calls during the following minute
+// reuse that measurement.
 func (b *Bound[E, Tx]) Progress(ctx context.Context) (Progress, error) {
 	e := &b.estimate
 	if err := e.lock.acquire(ctx); err != nil {

@@ -33,18 +33,19 @@ type Start struct {
 	fixed bool
 }
 
-// FromNow starts a reaction with the events stored after its first deployment. The first node that
-// runs the reaction records the current time in the journal, so no events are missed during later
-// restarts and updates.
+// FromNow tells a reaction to handle only the events that are stored after its first
+// deployment. The first node to run the reaction records this starting time in the journal.
+// Later restarts and updates use the recorded time, so they miss no events.
 func FromNow() Start { return Start{} }
 
-// From starts a reaction with the events at or after t. The zero time selects all events. Changing
-// t later affects only events that the reaction has not reached yet.
+// From tells a reaction to handle the events that were stored at or after t. The zero time
+// selects all events. If a later release changes t, the reaction does not go back to events
+// that it has already passed.
 func From(t time.Time) Start { return Start{t, true} }
 
-// React returns a reaction, which is a projection that calls f for each event of source. Add it to
-// the entities of every node. The name must have 1 to 64 bytes and identifies the reaction's
-// positions in the journal, so a renamed reaction is a new one.
+// React returns a reaction, which is a projection that calls f for each event of source.
+// Add it to the entities of every node. The name must have 1 to 64 bytes. The reaction's
+// progress is stored under this name, so renaming a reaction creates a new one.
 //
 // Each command, transaction or workflow start that f sends through r takes effect exactly once. A
 // Tell through r blocks until the call has run, just as Ask does. f itself runs at least once, and
@@ -54,16 +55,23 @@ func From(t time.Time) Start { return Start{t, true} }
 // The events of one entity are handled in order, and those of different entities concurrently. ctx
 // expires after at most 30 seconds; start a workflow for anything that takes longer.
 //
-// If f returns a rejection ([sharding.Reject]), the event is finished, and the rejection is logged
-// and counted. After any other error or a panic, the event is retried, and stops its slice until it
-// succeeds or an operator skips it. The event is also retried if one of the commands that f sends
-// fails for a reason other than a rejection or an invalid request, regardless of f's return value.
-// ctx is then canceled and r sends no more commands.
+// The result of f determines what happens to the event:
 //
-// The entities that receive the commands remember their IDs for 30 days, so an older event could
-// take effect twice. An event that is still unhandled after 29 days therefore fails without calling
-// f. If the store is not a [journal.Keeper], this limit is 23 hours. The source must not be a
-// durable state (persistence.NewState), which does not keep its earlier states.
+//   - If f returns a rejection ([sharding.Reject]), the rejection is logged and counted,
+//     and the event is not retried.
+//   - If f returns any other error or panics, the event is retried until it succeeds or an
+//     operator skips it. Later events in the same slice of entities wait.
+//   - If a command that f sends fails, ctx is canceled, r sends no more commands, and the
+//     event is retried even if f returns nil or a rejection. A command that is rejected or
+//     has an invalid request does not count as failed.
+//
+// Entities remember the IDs of a reaction's commands for only 30 days, so retrying an older
+// event could run its commands twice. To prevent this, an event that is still unhandled
+// after 29 days fails without a call to f. If the store is not a [journal.Keeper], the
+// limit is 23 hours instead.
+//
+// The source must not be a type created by persistence.NewState, because such a type does
+// not keep its earlier states.
 func React[E any](name string, source Source[E], start Start, f func(ctx context.Context, r sharding.Router, e Envelope[E]) error) *Projection[E, NoTx] {
 	p := New(Config[E, NoTx]{
 		Name: name, Source: source, View: Idempotent(nil), Parallel: journal.Slices,

@@ -15,9 +15,13 @@ import (
 // errRestart cancels the followers of a process after an admin operation has changed their positions.
 var errRestart = errors.New("projection: the positions were changed by an admin operation")
 
-// Run follows the slices of one process. It returns nil when ctx is done, and a *[SupersededError] if another
-// process has claimed one of the slices. All its goroutines have exited by then. Failed events and unavailable
-// stores do not make it return. A node calls Run automatically.
+// Run handles the events of the slices that are assigned to process p. A node calls Run
+// automatically.
+//
+// Run blocks until ctx is done, and then returns nil. It returns a *[SupersededError]
+// earlier if another process takes over one of the slices. If an event fails or a store is
+// unavailable, Run keeps retrying. All goroutines that Run starts have exited when it
+// returns.
 func (b *Bound[E, Tx]) Run(ctx context.Context, p daemon.Process) error {
 	if p.Count < 1 || p.Count > journal.Slices || p.Index < 0 || p.Index >= p.Count {
 		return fmt.Errorf("projection %q: there must be 1 to %d processes; got process %d of %d", b.cfg.Name, journal.Slices, p.Index, p.Count)

@@ -16,12 +16,13 @@ import (
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 
-// SchemaError is returned by Prepare if the tables of a version do not match Config.Schema. Nothing was changed.
+// SchemaError is returned by [Bound.Prepare] if a statement in Config.Schema fails, or if
+// Config.Schema has changed since the tables were created. The database is left unchanged.
 type SchemaError struct {
 	Name    string
 	Version int
-	// Err is the database's error for a statement. It is nil if the problem is that the tables were created with
-	// statements that differ from the current Config.Schema.
+	// Err is the database's error if a statement failed. It is nil if Config.Schema has
+	// changed since the tables were created.
 	Err error
 }
 
@@ -48,9 +49,12 @@ type schema struct {
 	made bool
 }
 
-// Prepare creates the tables of Config.Schema if they do not exist. A node calls it at startup, and fails to start
-// on a *[SchemaError]. If the view's database is unavailable, the projection retries before it handles any event.
-// For a reaction, Prepare records the time of its first deployment.
+// Prepare creates the tables of Config.Schema if they do not exist. For a projection
+// created by [React], it records the time of the first deployment instead.
+//
+// A node calls Prepare at startup. If Prepare returns a *[SchemaError], the node does not
+// start. If the view's database is only unavailable, the node starts, and the projection
+// retries Prepare before it handles any event.
 func (b *Bound[E, Tx]) Prepare(ctx context.Context) error {
 	if b.reaction != nil {
 		return b.reaction.prepare(ctx)

@@ -14,31 +14,35 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// SQLite returns a view in a SQLite database, and creates its tables on first use. Use a separate file from the
-// journal's, on the machine where all nodes of the projection run. The database must be opened in WAL mode and
-// with a busy timeout, as OpenView in persistence/journal/sqlite does.
+// SQLite returns a view that is stored in a SQLite database. It creates its tables on first
+// use. Do not use the journal's database file for the view. All nodes that run the
+// projection must be on the machine that has the file.
 //
-// With synchronous(NORMAL), which OpenView uses, a power failure may lose the last transactions. Those
-// transactions contain both the view's data and its positions, so the projection simply handles their events
-// again.
+// Open db in WAL mode and with a busy timeout. OpenView in package
+// persistence/journal/sqlite does both. OpenView also sets synchronous(NORMAL), so a power
+// failure may lose the last transactions. This is safe: the projection's progress is lost
+// together with the data, so the projection handles those events again.
 func SQLite(db *sql.DB) *SQL {
 	v := &SQL{db: db, writing: make(chan struct{}, 1)}
 	v.log.dirty.Store(true) // a crashed process may have left deleted data
 	return v
 }
 
-// PostgreSQL returns a view in a PostgreSQL database, which may also contain the journal. Missing tables are
-// created on first use, in the first schema of the search path. open.View and postgres.OpenView in
-// persistence/journal open a database with a journal's settings, but any other driver also works. Transactions are
-// READ COMMITTED.
+// PostgreSQL returns a view that is stored in a PostgreSQL database. The journal may use
+// the same database. The view creates missing tables on first use, in the first schema of
+// the search path. Its transactions use the READ COMMITTED isolation level.
+//
+// db may use any PostgreSQL driver. To open it with the same settings as a journal, use
+// open.View or postgres.OpenView from the packages under persistence/journal.
 func PostgreSQL(db *sql.DB) *SQL { return &SQL{db: db, postgres: true} }
 
-// SQL is a view in a database/sql database. The position is updated in the handler's transaction, so each event
-// takes effect exactly once.
+// SQL is a [View] that is stored in a database/sql database. It records the projection's
+// progress in the same transaction as the handler's writes, so each event takes effect
+// exactly once.
 //
-// Each transaction starts by updating the position, provided that the process still owns the slice. The
-// transactions of an old and a new owner therefore cannot overlap, and the old owner learns that it has been
-// superseded.
+// Each transaction first updates the [Position] of the slice that it handles. This update
+// fails if another process has taken over the slice. The transactions of the old and the
+// new owner therefore cannot overlap, and the old owner learns that it must stop.
 type SQL struct {
 	db       *sql.DB
 	postgres bool

@@ -28,12 +28,12 @@ type Status struct {
 // SliceStatus is a slice with its number of unhandled events.
 type SliceStatus struct {
 	Row
-	// Behind is the number of unhandled events, counted up to 100. More is set if there are more events than
-	// were counted.
+	// Behind is the number of events that the slice has not handled yet. Counting stops at
+	// 100, and More reports whether further events remain.
 	Behind int
 	More   bool
-	// Lag is the age of the oldest unhandled event, or 0. The age is computed from the clocks
-	// of two nodes, so clock skew affects it.
+	// Lag is the age of the oldest unhandled event, or 0 if there is none. It is affected
+	// by clock skew between this node and the node that stored the event.
 	Lag time.Duration
 }
 
@@ -60,8 +60,9 @@ func (s Status) Building() bool {
 	return len(s.Slices) < journal.Slices || slices.ContainsFunc(s.Slices, func(r SliceStatus) bool { return !r.CaughtUp })
 }
 
-// Behind returns the number of unhandled events and the age of the oldest. more reports that the count is
-// incomplete.
+// Behind reports how far the projection is behind the journal. It returns the number of
+// unhandled events and the age of the oldest one. If more is true, counting stopped early
+// and the real number is higher.
 func (s Status) Behind() (events int, more bool, lag time.Duration) {
 	for i := range s.Slices {
 		events += s.Slices[i].Behind
@@ -71,8 +72,9 @@ func (s Status) Behind() (events int, more bool, lag time.Duration) {
 	return events, more, lag
 }
 
-// Status reads the positions from the view, and one page of the journal per slice to count unhandled events. It
-// covers all nodes, and may be called on any of them.
+// Status returns the progress of the projection across the whole cluster, and may be called
+// on any node. It reads each slice's position from the view. It also reads one page of the
+// journal per slice to count the unhandled events.
 func (b *Bound[E, Tx]) Status(ctx context.Context) (Status, error) {
 	s := Status{Name: b.cfg.Name, Version: b.cfg.Version, EntityType: b.cfg.Source.Name()}
 	fail := func(err error) (Status, error) {
@@ -158,9 +160,10 @@ func (b *Bound[E, Tx]) firstAfter(ctx context.Context, slice int, at journal.Off
 	return now, nil
 }
 
-// Skip asks the projection to skip the event at which a slice is stuck. The slice's process, which may be on
-// any node, skips the event within about two seconds. This version of the projection then never handles the
-// event, unless the version is rebuilt. Skip returns ErrNotStuck if the slice is not stuck at that event.
+// Skip asks the projection to skip an event that keeps failing and is blocking its slice.
+// Skip may be called on any node, and takes effect within about two seconds. This version
+// of the view will not contain the event unless you rebuild it. Skip returns ErrNotStuck if
+// the given event is not blocking the slice.
 func (b *Bound[E, Tx]) Skip(ctx context.Context, slice int, id EventID) error {
 	return b.cfg.View.Skip(ctx, Key{b.cfg.Name, b.cfg.Version, slice}, id)
 }

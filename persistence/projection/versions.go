@@ -10,7 +10,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// Activator is implemented by a View whose active version can also be lowered, as [SQL] and [InJournal] are.
+// Activator is an optional interface for a [View] that can switch readers back to an older
+// version. [SQL] and [InJournal] implement it.
 type Activator interface {
 	// SetActive activates a version, even if a higher one is active.
 	SetActive(ctx context.Context, name string, version int) error

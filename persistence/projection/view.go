@@ -30,12 +30,14 @@ type Position struct {
 	EventTime time.Time
 	// CaughtUp reports whether the slice has reached its end at least once.
 	CaughtUp bool
-	// Last identifies the last handled or skipped event, and is zero if it is unknown. It is used
-	// to detect that the journal was restored or moved.
+	// Last identifies the last event that was handled or skipped. It is zero if that event
+	// is unknown. The projection compares it with the journal to detect that the journal
+	// was restored from a backup or moved to another store.
 	Last Handled `json:",omitzero"`
-	// Restored is the last time that the slice's position was found to be ahead of the journal, which happens
-	// when the journal is restored from a backup. It is zero if that has never happened. Until the view is
-	// rebuilt, it still contains the effects of the events that the journal lost.
+	// Restored is when the projection last detected that it had handled events that the
+	// journal no longer has. This happens when the journal is restored from a backup. The
+	// view keeps the effects of the lost events until it is rebuilt. Restored is zero if no
+	// such loss was detected.
 	Restored time.Time `json:",omitzero"`
 	// Defect is the reason why the slice may be incomplete. It is empty if none is known.
 	Defect Defect `json:",omitzero"`
@@ -62,9 +64,9 @@ func (p Position) atEnd() Position {
 	return p
 }
 
-// Defect is a reason why a view may differ from its journal even after it has caught up. The
-// cluster reports it as a problem until the view is rebuilt or the defect is accepted with
-// [Managed.Activate].
+// A Defect is a reason why a view may not match its journal, even though the view has
+// caught up. The cluster reports a defect as a problem. To clear the defect, rebuild the
+// view, or accept the view as it is with [Managed.Activate].
 type Defect string
 
 const (
@@ -72,10 +74,12 @@ const (
 	Gaps Defect = "gaps"
 	// Uncertain means that the view may have missed or repeated a few events when its journal was moved.
 	Uncertain Defect = "uncertain"
-	// AheadOfBackup means that the view contains events that were lost when its journal was restored. It is stored
-	// as Position.Restored.
+	// AheadOfBackup means that the journal was restored from a backup, and the view
+	// contains events that the backup lacks. This defect is recorded in Position.Restored
+	// instead of Position.Defect.
 	AheadOfBackup Defect = "ahead-of-backup"
-	// Rebuilding means that the active version is being rebuilt. It is cleared when the slice has caught up.
+	// Rebuilding means that readers are using a version that is being rebuilt and is still
+	// incomplete. The defect is cleared for each slice when it catches up.
 	Rebuilding Defect = "rebuilding"
 )
 
@@ -142,32 +146,46 @@ type Row struct {
 	Skip *EventID
 }
 
-// View stores the positions of a projection and the results of its handler. If its store has transactions, both
-// are written in one transaction of type Tx. Its methods must be safe for concurrent use.
+// A View is the storage of a projection. It stores the handler's results and the [Position]
+// of each slice, which records how far the slice's events have been handled. If the storage
+// has transactions, the View writes both in one transaction of type Tx. Its methods must be
+// safe for concurrent use.
 //
-// Any error other than those documented means that the store is unavailable. The process then claims the slice
-// again, and continues from the stored position.
+// If a method returns an error that is not documented below, the projection assumes that
+// the storage is unavailable. It then calls Claim again and continues from the stored
+// position.
 type View[Tx any] interface {
-	// Claim assigns a slice to a process, and creates its row if necessary. Afterwards, Update and Report reject
-	// earlier tokens. Tokens are ordered by generation and epoch. Repeating a claim with the same generation and
-	// epoch succeeds. If there is a newer claim, Claim returns a *SupersededError.
+	// Claim assigns a slice to the calling process and returns the slice's row, creating
+	// the row if necessary. The row contains a new ownership token. From then on, Update
+	// and Report reject the tokens of earlier claims.
+	//
+	// Claims are ordered by generation and then by epoch. If the slice already has a newer
+	// claim, Claim returns a *SupersededError. Repeating a claim with the same generation
+	// and epoch succeeds.
 	Claim(ctx context.Context, k Key, generation, epoch uint64, owner string) (Row, error)
-	// Update atomically moves the slice from one position to the next and calls f, which may be nil. It clears Stuck
-	// and Skip, and returns an error from f unchanged. If held is not the slice's token, it returns a
-	// *SupersededError.
+	// Update calls f and advances the slice's position. If the storage has transactions,
+	// both happen in one transaction. f may be nil. Update also clears the Stuck and Skip
+	// fields of the slice's row. If f returns an error, Update returns that error
+	// unchanged.
+	//
+	// held is the token that the caller got from Claim. If the slice has been claimed again
+	// since, Update returns a *SupersededError.
 	Update(ctx context.Context, k Key, held journal.Token, from, to Position, f func(ctx context.Context, tx Tx) error) error
-	// Report stores the event at which the slice is stuck, and returns the row. If held is not the slice's
-	// token, it returns a *SupersededError.
+	// Report records that a failing event is blocking the slice, and returns the updated
+	// row. held is the token that the caller got from Claim. If the slice has been claimed
+	// again since, Report returns a *SupersededError.
 	Report(ctx context.Context, k Key, held journal.Token, s Stuck) (Row, error)
 	// Rows returns the rows of one version of a projection, ordered by slice. It omits slices that were never claimed.
 	Rows(ctx context.Context, name string, version int) ([]Row, error)
-	// Skip asks the slice's process, which may be on any node, to skip the event at which the slice is stuck. It
-	// returns ErrNotStuck if the slice is not stuck at that event.
+	// Skip records a request to skip the failing event that is blocking the slice. The
+	// slice's owner, which may be on another node, then skips the event. Skip returns
+	// ErrNotStuck if the given event is not blocking the slice.
 	Skip(ctx context.Context, k Key, id EventID) error
-	// Switch activates the given version, unless a higher version is active. It returns the
-	// version that is active afterwards, or 0 if there is none.
+	// Switch activates the given version, which tells readers to use it. It does nothing if
+	// a higher version is already active. It returns the version that is active after the
+	// call, or 0 if there is none.
 	//
-	// Passing version 0 only looks up the active version. Readers can use [SQL.Active] or
-	// [InJournal.Active] for that instead.
+	// With version 0, Switch only looks up the active version. [SQL.Active] and
+	// [InJournal.Active] are shorthands for that.
 	Switch(ctx context.Context, name string, version int) (active int, err error)
 }

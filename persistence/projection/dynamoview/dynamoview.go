@@ -9,15 +9,18 @@
 //		},
 //	})
 //
-// It is for projections with projection.Idempotent, which deliver each event at least once and those of one
-// entity in order, because the table has no transaction with their position.
+// Use it with projection.Idempotent. Such a projection cannot write to your table and
+// record its own progress in one transaction, so it may deliver an event more than once. It
+// always delivers the events of one entity in order.
 //
-// Use [Items.Put] and [Items.Update] for an item that belongs to one entity. They write it only if its last
-// event is older. Use [Items.Once] for items that combine several entities, such as sums. It writes them in
-// one transaction with a record of the event.
+// Use [Items.Put] and [Items.Update] for an item that belongs to one entity. They skip the
+// write if the item already reflects the event. Use [Items.Once] for an item that combines
+// multiple entities, such as a sum. Once stores a record of the event in the same
+// transaction, and uses that record to detect a repeat.
 //
-// The view of a journal in DynamoDB can use the journal's own table: see ViewKey and Store.Client in
-// persistence/journal/dynamodb. The statements of cmd/demo-bank are such a view.
+// If the journal is in DynamoDB too, the view can share the journal's table. See ViewKey
+// and Store.Client in package persistence/journal/dynamodb. The account statements in
+// cmd/demo-bank are an example.
 package dynamoview
 
 import (
@@ -48,17 +51,20 @@ type Items struct {
 	Client API
 	// Table of the view. Required.
 	Table string
-	// Seen is the attribute with the number of the last event that was applied to an item. Defaults to
-	// "holdfast_seq".
+	// Seen is the name of the attribute in which Put and Update store the sequence number
+	// of the last event applied to an item. Defaults to "holdfast_seq".
 	Seen string
 
-	// Key is the partition key of the table, of type string, for the records of Once. Once requires it, and
-	// does not work with a table that has a sort key.
+	// Key is the name of the table's partition key, which must have type string. Only
+	// [Items.Once] requires it, to store its records of handled events. Once does not work
+	// with a table that has a sort key.
 	Key string
-	// Keep is how long the records of Once are kept. Their expiry is stored as an epoch
-	// time in the attribute "holdfast_expires", for use as the table's TTL. Keep must
-	// exceed the longest delay before an event may be redelivered, for example after all
+	// Keep is how long [Items.Once] remembers that an event was handled. It must exceed the
+	// longest delay after which an event can be delivered again, for example after all
 	// nodes restart. Defaults to 30 days.
+	//
+	// Each record stores its expiry time, in Unix seconds, in the attribute
+	// "holdfast_expires". Use that attribute as the table's TTL.
 	Keep time.Duration
 }
 
@@ -66,8 +72,8 @@ type Items struct {
 const (
 	DefaultSeen = "holdfast_seq"
 	Expires     = "holdfast_expires"
-	// MaxWrites is the largest number of writes of Once. DynamoDB accepts 100 in a transaction, one of which
-	// is the record.
+	// MaxWrites is the maximum number of writes in one call to [Items.Once]. DynamoDB
+	// allows 100 writes per transaction, and Once needs one to record the event.
 	MaxWrites = 99
 )
 
@@ -95,9 +101,12 @@ func (v Items) check() error {
 	return errors.Join(errs...)
 }
 
-// Put writes an item that belongs to one entity. If the item already has event seq of that entity, or a later
-// one, Put changes nothing and returns nil. The item must have the table's keys, and must not have the
-// attribute Seen.
+// Put writes an item that belongs to one entity. seq is the sequence number of the event
+// being handled. If the stored item was written for the same event or a later one, Put
+// changes nothing and returns nil.
+//
+// item must contain the table's key attributes. It must not contain the attribute named by
+// Items.Seen, which Put adds.
 func (v Items) Put(ctx context.Context, seq uint64, item map[string]types.AttributeValue) error {
 	if err := v.check(); err != nil {
 		return err
@@ -125,8 +134,11 @@ func writeError(what string, err error) error {
 	return fmt.Errorf("dynamoview: %s: %w", what, err)
 }
 
-// Update sets attributes of an item that Put has written. If the item already has event seq of its entity, or
-// a later one, or does not exist, Update changes nothing and returns nil. key has the table's keys.
+// Update sets attributes of an item that Put has written. key contains the item's key
+// attributes, and seq is the sequence number of the event being handled.
+//
+// Update changes nothing and returns nil if the item does not exist, or if it was last
+// written for the same event or a later one.
 func (v Items) Update(ctx context.Context, seq uint64, key, attributes map[string]types.AttributeValue) error {
 	if err := v.check(); err != nil {
 		return err
@@ -147,9 +159,13 @@ func (v Items) Update(ctx context.Context, seq uint64, key, attributes map[strin
 	return writeError("update", err)
 }
 
-// Once executes writes in one transaction with a record of the event. If that record exists, the event was
-// already applied, and Once changes nothing and returns nil. entity and seq identify the event. If a view has
-// several sources, entity must differ between them. There may be at most MaxWrites writes, to any tables.
+// Once applies the writes for an event only once, even if the event is delivered again. It
+// executes them in one transaction that also stores a record of the event. If the record
+// already exists, Once changes nothing and returns nil. It accepts up to MaxWrites writes,
+// to any tables.
+//
+// entity and seq identify the event. If the view reads multiple entity types, make entity
+// unique across them, for example by prefixing the type's name.
 func (v Items) Once(ctx context.Context, entity string, seq uint64, writes ...types.TransactWriteItem) error {
 	if err := v.check(); err != nil {
 		return err

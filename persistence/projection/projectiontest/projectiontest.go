@@ -20,8 +20,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/projection"
 )
 
-// Run runs the tests. open must return a view whose store has no data under names
-// starting with "suite". All calls within one test must use the same store.
+// Run runs the conformance tests against the views that open returns. The tests use
+// projection names that start with "suite", so the view's store must not contain data under
+// such names. If open is called more than once in a test, the views must share one store.
 func Run[Tx any](t *testing.T, open func(t *testing.T) projection.View[Tx]) {
 	t.Helper()
 	for _, tt := range []struct {

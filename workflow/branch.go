@@ -34,14 +34,18 @@ type branchWaiter struct {
 	wake  chan struct{}
 }
 
-// Go starts a branch, which runs f concurrently with the rest of the workflow. f must use only the
-// context and the Run that it is given. The workflow finishes after all of its branches.
+// Go runs f concurrently with the rest of the workflow, like a go statement. Such a
+// concurrent part is called a branch. f must use only the context and the Run that are
+// passed to it. The workflow does not finish until all its branches have returned. To act
+// on the branch that finishes first, use [First].
 //
-// When the workflow is replayed, the steps of all branches return in their original order. There are
-// two exceptions. First, if a branch spends more than 250 ms between two steps, for example blocked on
-// a channel, other branches overtake it. Second, if branches acquire a shared lock in a different order
-// than they did originally, they continue out of order after 2 seconds, with a warning. To act on the
-// branch that finishes first, use [First].
+// When the workflow is replayed, for example after a crash, the steps of all branches
+// return in the same order as they did originally. There are two exceptions:
+//
+//   - If a branch spends more than 250 ms between two steps, for example waiting on a
+//     channel, the other branches continue without it.
+//   - If branches acquire a shared lock in a different order than they did originally, they
+//     stall for 2 seconds. They then continue out of order, and a warning is logged.
 func Go[T any](ctx context.Context, w *Run, name string, f func(context.Context, *Run) (T, error)) *Future[T] {
 	x := w.x
 	r, ok := w.lookUp(branchPrefix + name)
@@ -117,8 +121,9 @@ func (x *execution) exited() {
 	x.end()
 }
 
-// Get blocks until the branch has finished and returns its result. It keeps waiting if ctx is done,
-// but the steps of the branch may then return early.
+// Get blocks until the branch has finished and returns its result. Get does not return
+// early when ctx is done. However, the branch may finish sooner if its own steps use that
+// context.
 func (f *Future[T]) Get(ctx context.Context) (T, error) {
 	w := f.parent
 	if own, ok := sharding.RouterOf(ctx).(*Run); ok && own.x == w.x {
@@ -140,9 +145,9 @@ func (f *Future[T]) result(w *Run) (T, error) {
 // result. The choice is recorded, so it is the same whenever the workflow is replayed. Calling First
 // with no futures puts the workflow in the [Blocked] stage.
 //
-// The other branches keep running, and the workflow does not finish before they do. To stop them,
-// start them with a context that you cancel after First has returned. Canceling does not interrupt
-// their calls to entities.
+// The other branches keep running, and the workflow waits for them before it finishes. To
+// stop them, start them with a cancelable context and cancel it after First returns.
+// Canceling the context does not interrupt calls to entities.
 func First[T any](w *Run, futures ...*Future[T]) (index int, result T, err error) {
 	branches := make([]*branch, len(futures))
 	for i, f := range futures {

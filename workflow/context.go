@@ -21,10 +21,12 @@ type (
 	shieldedKey struct{}
 )
 
-// Always returns a context for compensation, that is, for steps that reverse the effects of earlier
-// ones. Steps that use this context still run after the workflow has been canceled. They also ignore
-// the deadline of ctx if it has already passed when they start. If such a step is rejected, it is
-// reported in [Status].NotUndone.
+// Always returns a context for steps that must run even after the workflow has been
+// canceled. Use it for compensation, that is, for steps that reverse earlier ones, such as
+// a refund.
+//
+// If the deadline of ctx has already passed when such a step starts, the step ignores the
+// deadline. If the step is rejected, [Status].NotUndone lists it.
 func (w *Run) Always(ctx context.Context) context.Context {
 	return context.WithValue(ctx, alwaysKey{}, ctx)
 }

@@ -53,11 +53,14 @@
 // a call to an entity. A call is not interrupted when its context is done. After Cancel, a call returns
 // ErrCancelled only if it has not run and never will (TestCancelPreventsACallThatHasNotRun).
 //
-// When a shard leaves its node, the function's goroutine exits at its next call to this package, as
-// if by runtime.Goexit: deferred functions run, and recover returns nil. If [Run.Changed] has returned
-// true, the function first gets one second to return, because the next node may run an older program.
-// After a panic, the function is replayed. Write compensation as ordinary code rather than with defer.
-// A deferred function also runs when there is nothing to compensate, and its steps then have no effect.
+// When a shard leaves its node, the function's goroutine exits at its next call to this
+// package, as if by runtime.Goexit: deferred functions run, and recover returns nil. If
+// [Run.Changed] has returned true, the function first gets one second to return, because
+// the next node may run an older program. After a panic, the function is replayed.
+//
+// Write compensation as ordinary code rather than with defer. A deferred function also runs
+// when the shard moves, although there is nothing to compensate. Any steps that it starts
+// at that point have no effect.
 //
 // Calls to entities that are not durable (sharding.NewType) are deduplicated only while the entity
 // stays in memory.

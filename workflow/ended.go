@@ -133,10 +133,12 @@ func decideErase(h history, _ struct{}) ([]event, error) {
 	return nil, nil
 }
 
-// Erase deletes all stored data of a finished workflow, which otherwise happens automatically after
-// Settings.KeepEnded. An unfinished workflow is canceled, and deleted once its function has returned.
-// Callers that are already waiting still receive the outcome. Erase returns ErrNotFound if the
-// workflow does not exist or has already been deleted.
+// Erase deletes all stored data of a workflow without waiting for Settings.KeepEnded to
+// expire. If the workflow has not finished, Erase cancels it, and the data is deleted once
+// the workflow's function has returned. Callers that are already waiting for the workflow
+// still receive its outcome.
+//
+// Erase returns ErrNotFound if the workflow does not exist or has already been deleted.
 func (t *Type[I, O]) Erase(ctx context.Context, r sharding.Router, id, reason string) error {
 	for {
 		err := askUntilDone(ctx, t.def.erase, r, id, struct{}{})

@@ -8,8 +8,9 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Rejections returned by this package. errors.Is also finds them in errors from other nodes and in
-// recorded outcomes.
+// Errors returned by this package. They are rejections (see [sharding.Reject]), so
+// errors.Is matches them even if they come from another node or from a workflow's recorded
+// history.
 var (
 	// ErrReused is returned by Start if a workflow with the same ID was started with a different
 	// input.
@@ -28,8 +29,8 @@ var (
 	// ErrSignals is returned by Send if the workflow already has [MaxSignals] signals that it
 	// has not received yet.
 	ErrSignals = sharding.Reject("workflow-signals-full")
-	// ErrFailed is returned by Wait if the function has returned an error other than a rejection. It
-	// carries the text of that error.
+	// ErrFailed is returned by Wait if the workflow's function returned an ordinary error
+	// rather than a rejection. The message includes the text of the function's error.
 	ErrFailed = sharding.Reject("workflow-failed")
 	// ErrTooLarge is returned if an input, result or signal exceeds [MaxValue] bytes.
 	ErrTooLarge = sharding.Reject("workflow-value-too-large")
@@ -50,8 +51,10 @@ const (
 // maxText bounds the text of a recorded error, in bytes.
 const maxText = 4 << 10
 
-// Permanent wraps an error so that it becomes the outcome of a Step instead of causing a retry.
-// Rejections (sharding.Reject) are always permanent. See [Step] for how to inspect the error.
+// Permanent marks err as not worth retrying. If the function of a [Step] returns such an
+// error, Step records the error and returns it to the workflow. Rejections
+// (sharding.Reject) are never retried, so they do not need Permanent. See [Step] for how to
+// inspect the returned error.
 func Permanent(err error) error {
 	if err == nil {
 		return nil
@@ -64,13 +67,17 @@ type permanentError struct{ error }
 // Unwrap returns the cause.
 func (e *permanentError) Unwrap() error { return e.error }
 
-// Again returns an error that a workflow's function can return to restart the workflow with a new
-// input and an empty history. Each such run of the workflow is called a round. Use it for workflows
-// that run indefinitely, such as subscriptions. Signals that have not been received are kept. in must
-// have the function's input type.
+// Again restarts a workflow with a new input and an empty history. To use it, return its
+// result as the error of the workflow's function. The argument must have the function's
+// input type.
 //
-// The new input, the first input and those signals must fit into one write of the store, which is
-// about 390 KB on DynamoDB. Otherwise the workflow is blocked.
+// Use Again in workflows that run indefinitely, such as subscriptions, to keep their
+// history short. Each pass through the function is called a round. Signals that the
+// workflow has not received yet carry over to the next round.
+//
+// The restart stores the new input, the workflow's original input and the carried-over
+// signals in one write. If they exceed the store's limit, which is about 390 KB on
+// DynamoDB, the workflow enters the [Blocked] stage.
 func Again(in any) error { return &againError{in} }
 
 type againError struct{ in any }

@@ -8,8 +8,9 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Input returns the input of a workflow's current round (see [Again]). It returns ErrNotFound if the
-// workflow does not exist.
+// Input returns a workflow's input. If the workflow has restarted with [Again], Input
+// returns the input of the latest restart. It returns ErrNotFound if the workflow does not
+// exist.
 func (t *Type[I, O]) Input(ctx context.Context, r sharding.Router, id string) (I, error) {
 	var in I
 	s, err := t.Status(ctx, r, id)

@@ -24,8 +24,9 @@ const (
 type Query struct {
 	// Stage selects workflows in this stage. By default, all stages match.
 	Stage Stage `json:"stage,omitempty"`
-	// Unchanged selects workflows for which [Run.Changed] has not returned true for this name. They
-	// either run the old code or have not reached that point yet.
+	// Unchanged is the name of a code change, as passed to [Run.Changed]. If it is set, the
+	// query selects only workflows that have not taken the new code path. Such workflows
+	// either took the old path or have not reached the call to Changed yet.
 	Unchanged string `json:"unchanged,omitempty"`
 	// BegunBefore excludes workflows that started later. The zero time excludes none.
 	BegunBefore time.Time `json:"begun_before,omitzero"`
@@ -42,8 +43,9 @@ type Page struct {
 	Open map[Stage]int
 	// Workflows is sorted by ID. Steps, inputs and results are omitted.
 	Workflows []Status
-	// Next is the value of Query.After for the next page, or empty on the last page. A page may
-	// have fewer workflows than the limit, or empty even if more pages follow.
+	// Next is the value to pass as Query.After to get the next page. It is empty on the
+	// last page. Use Next to detect the end, because an earlier page may also be short or
+	// empty.
 	Next string
 	// Silent is the number of nodes that did not respond. Their workflows are missing.
 	Silent int
@@ -58,9 +60,11 @@ type share struct {
 	More bool     `json:"more,omitempty"`
 }
 
-// List returns a page of unfinished workflows. To select the nodes to query, pass in at one workflow
-// ID per node, chosen so that the node owns the ID's shard. Each node reports its own workflows. See
-// [Hosted].
+// List returns a page of the unfinished workflows that match q.
+//
+// Each node reports only its own workflows, and List reaches a node by calling a workflow
+// ID that the node owns. The argument named at must therefore contain one ID for each node,
+// chosen so that the ID belongs to one of that node's shards. See also [Hosted].
 func (t *Type[I, O]) List(ctx context.Context, r sharding.Router, at []string, q Query) (Page, error) {
 	q.Limit = min(max(cmp.Or(q.Limit, DefaultPage), 0), MaxPage)
 	shares := make([]share, len(at))
@@ -170,8 +174,9 @@ type Stats struct {
 	NotUndone uint64
 }
 
-// StatsOf returns a function that reports a node's statistics. bound must be the result of BindStore
-// for that node. ok is false if it is not a workflow type.
+// StatsOf returns a function that reports the statistics of a workflow type on one node.
+// bound must be the value that [Type.BindStore] returned for that node. ok is false if
+// bound is not a workflow type.
 func StatsOf(bound sharding.Entity) (stats func() Stats, ok bool) {
 	t, ok := bound.(boundType)
 	if !ok || t.b == nil {

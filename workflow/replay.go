@@ -29,22 +29,29 @@ func export(typ, id string, h history) (json.RawMessage, error) {
 	return json.Marshal(exported{typ, id, h})
 }
 
-// Export returns the history of a workflow's current round (see [Again]), for use with [Type.Replay].
-// The history of a finished workflow omits the replies of entities that can be erased (see
-// persistence.Erase).
+// Export returns a workflow's recorded history, for use with [Type.Replay]. If the workflow
+// has restarted with [Again], the history starts at the latest restart.
+//
+// When a workflow finishes, it deletes the replies that it got from erasable entities (see
+// persistence.Erase). Those replies are then missing from the history.
 func (t *Type[I, O]) Export(ctx context.Context, r sharding.Router, id string) ([]byte, error) {
 	return t.def.export.Ask(ctx, r, id, struct{}{})
 }
 
-// Replay checks the function against a history returned by Export, without calling any entity or step.
-// The function matches if the replay reaches the end of the history, or the first reply that was
-// deleted from the history because its entity can be erased. Otherwise the error identifies the step
-// that differs.
+// Replay checks that the current code can resume a workflow whose history was returned by
+// [Type.Export]. It runs the workflow's function with the recorded results, and does not
+// call any entity or run any Step. If the function does not perform the recorded steps,
+// Replay returns an error that identifies the first difference.
+//
+// The history of a finished workflow lacks the replies of erasable entities. Replay checks
+// such a history only up to the first missing reply.
 func (t *Type[I, O]) Replay(history []byte) error { return t.replay(history, nil) }
 
-// ReplayShuffled is like [Type.Replay], but lets the steps of concurrent branches return in a random
-// order derived from seed. It returns an error if the function's requests or its result depend on
-// that order. Choices made by [First] are kept. Package workflowtest calls it for you.
+// ReplayShuffled is like [Type.Replay], but checks that the workflow does not depend on the
+// timing of its branches (see [Go]). In this replay, the steps of concurrent branches
+// return in a random order derived from seed. ReplayShuffled returns an error if that order
+// changes the function's requests or its result. [First] still selects the same branch as
+// in the history. Package workflowtest calls ReplayShuffled for you.
 func (t *Type[I, O]) ReplayShuffled(history []byte, seed uint64) error {
 	return t.replay(history, rand.New(rand.NewPCG(seed, 0))) //nolint:gosec // must be reproducible
 }

@@ -38,18 +38,28 @@ func Attempts(n int) Option { return Option{attempts: n} }
 // Timeout overrides Settings.StepTimeout for one Step.
 func Timeout(d time.Duration) Option { return Option{timeout: d} }
 
-// Step runs f, which may have side effects, and records its result. f runs at least once. It is
-// retried if its node crashes, and after any error that is neither a rejection nor [Permanent]. Pass
+// Step runs f as part of a workflow and records its result. Use it for side effects, such
+// as an HTTP request. When the workflow is replayed, Step returns the recorded result
+// without calling f.
+//
+// f runs at least once. It is retried if its node crashes or if it returns an error. To
+// fail without a retry, return a rejection or wrap the error with [Permanent]. Pass
 // [Run.Key] to external services so that they can detect retries.
 //
-// The context passed to f is canceled when the attempt times out, when the workflow is canceled, and
-// when the workflow must leave the node. f must then return.
+// The context passed to f is canceled when the attempt times out, when the workflow is
+// canceled, and when the workflow must leave the node. f must then return.
 //
-// The returned error is rebuilt from the history, so it is the same in every replay. errors.Is reports
-// a match if the target has the same type and text as an error in the chain that f returned. errors.As
-// can restore a concrete error type from that chain if the value survives a JSON round trip and is at
-// most 1 KiB. Calling errors.As for any other concrete type in the chain blocks the workflow (see
-// [Blocked]). errors.As never matches an interface type.
+// Step does not return f's original error. It returns a copy that is rebuilt from the
+// history, so that every replay sees the same error. This affects how you can inspect the
+// error:
+//
+//   - errors.Is matches a target that has the same type and text as an error in the
+//     original chain.
+//   - errors.As matches a concrete type in the original chain if the value can be converted
+//     to JSON and back without loss, and takes at most 1 KiB. If the value does not meet
+//     these conditions, calling errors.As for its type puts the workflow in the [Blocked]
+//     stage.
+//   - errors.As never matches an interface type.
 func Step[T any](ctx context.Context, w *Run, name string, f func(context.Context) (T, error), options ...Option) (T, error) {
 	var v T
 	x := w.x

@@ -16,9 +16,12 @@ const century = 100 * 365 * 24 * time.Hour
 // never is the time of a wait that only another branch ends.
 const never = math.MaxInt64
 
-// Sleep blocks for d, across crashes and moves. A workflow that does nothing but sleep for more than a
-// few seconds is evicted from memory. Sleep returns ErrCancelled after Cancel, or the context's error
-// if ctx is done first.
+// Sleep pauses the workflow for d. The timer survives crashes and shard moves. During a
+// sleep of more than a few seconds, the workflow is evicted from memory if it has no other
+// work.
+//
+// Sleep returns early with ErrCancelled if the workflow is canceled, and with the context's
+// error if ctx is done.
 func (w *Run) Sleep(ctx context.Context, d time.Duration) error {
 	r, ok := w.enter("sleep")
 	defer w.leave(&r)
@@ -39,11 +42,12 @@ type SignalName[T any] string
 // Signal declares a kind of signal.
 func Signal[T any](name string) SignalName[T] { return SignalName[T](name) }
 
-// Send sends v to a workflow. Up to [MaxSignals] signals are kept in order until they are received. A
-// signal with a command ID (sharding.CommandID) is delivered once, however often it is sent.
+// Send sends v as a signal to the workflow with the given type and ID. The workflow queues
+// up to [MaxSignals] signals, in order, until it receives them. If ctx carries a command ID
+// (see sharding.CommandID), the signal is delivered only once even if you send it again.
 //
-// Send returns ErrNotFound if the workflow does not exist, and ErrOver if it has finished. It fails
-// with sharding.Malformed if v would not survive encoding.
+// Send returns ErrNotFound if the workflow does not exist, and ErrOver if it has finished.
+// It fails with sharding.Malformed if v cannot be encoded and decoded without loss.
 func (n SignalName[T]) Send(ctx context.Context, r sharding.Router, typ sharding.Entity, id string, v T) error {
 	t, ok := typ.(teller)
 	if !ok {

@@ -44,30 +44,36 @@ type Settings struct {
 	// Settings holds the options that all entity types have. Its Codec encodes inputs, results and
 	// signals. Its StopTimeout is how long a Step may keep running when its shard leaves the node.
 	sharding.Settings
-	// Attempts is the number of times a step or call is tried before the workflow is blocked. By
-	// default, only Deadline applies.
+	// Attempts is the maximum number of times that a Step or a call to an entity is tried.
+	// The workflow then enters the [Blocked] stage and waits for an operator. By default
+	// there is no maximum, and only Deadline limits the retries.
 	Attempts int
-	// Deadline is how long a step or call is retried before the workflow is blocked. Defaults to 24
-	// hours. A negative value means no limit.
+	// Deadline is how long a failing Step or call to an entity is retried. The workflow
+	// then enters the [Blocked] stage and waits for an operator. Defaults to 24 hours. A
+	// negative value means no limit.
 	Deadline time.Duration
 	// Backoff is the maximum delay between two attempts. Defaults to 1 minute for a Step and 10
 	// seconds for a call.
 	Backoff time.Duration
-	// StepTimeout limits one attempt of a Step or call. The first attempt of a call gets at most 5
-	// seconds, and the time doubles after each attempt that times out. Defaults to 5 minutes.
+	// StepTimeout is the maximum duration of one attempt of a Step or of a call to an
+	// entity. Defaults to 5 minutes. A call starts with a shorter timeout of at most 5
+	// seconds, which doubles after each attempt that times out, up to StepTimeout.
 	StepTimeout time.Duration
-	// AtOnce limits how many functions of this type compute or run a Step concurrently on one node.
-	// Functions that wait for calls, signals or timers do not count. Defaults to 100. If AtOnce is
-	// left unset, steps that take longer than 250 ms do not count either, because they are probably
+	// AtOnce limits how many workflows of this type run concurrently on one node. Defaults
+	// to 100. A workflow counts toward the limit while it runs its own code or a Step. It
+	// does not count while it waits for an entity, a signal or a timer.
+	//
+	// If AtOnce is left unset, a Step stops counting after 250 ms, because it is probably
 	// waiting for I/O.
 	AtOnce int
-	// KeepEnded is how long the status of a finished workflow remains available. Its history is then
-	// deleted within a day or two, and its ID can be reused. Defaults to 30 days. A negative value
-	// keeps it forever.
+	// KeepEnded is how long the status of a finished workflow remains available. The
+	// workflow's history is deleted within a day or two after that, and its ID can then be
+	// reused. Defaults to 30 days. A negative value keeps finished workflows forever.
 	//
-	// A parent workflow can get the result of its child at any time during the same round, even
-	// after the child's history has been deleted. This does not hold if the parent was blocked for
-	// longer than KeepEnded, or if it has more than 4 MiB of child results.
+	// A workflow that has started a child workflow can still get the child's result after
+	// the child has been deleted. The result stays available until the parent restarts with
+	// [Again]. However, it may be lost if the parent was blocked for longer than KeepEnded,
+	// or if the results of its children exceed 4 MiB in total.
 	KeepEnded time.Duration
 }
 
@@ -76,13 +82,14 @@ type Settings struct {
 type Events struct {
 	// Failed is called when an attempt of a step or call has failed and will be retried.
 	Failed func(id, step string, err error)
-	// Blocked is called when a workflow starts waiting for an operator or for another version of the
-	// program. step is empty if the function itself is the cause.
+	// Blocked is called when a workflow cannot continue until an operator intervenes or
+	// another version of the program is deployed. step is the name of the step that caused
+	// this. It is empty if the cause is in the workflow's own code.
 	Blocked func(id, step, why string)
 }
 
-// Type is a workflow type with input I and result O. It is also an entity type, and must be listed in
-// the configuration of each node. Starting a node does not modify it.
+// Type is a workflow type with input I and result O. Add it to Config.Entities on every
+// node, like an entity type. Starting a node does not modify the Type.
 type Type[I, O any] struct {
 	Settings
 	Events Events
@@ -270,10 +277,12 @@ func same[T any](c sharding.Codec, a, b []byte) bool {
 	return errA == nil && errB == nil && string(a) == string(b)
 }
 
-// Start starts a workflow. When it returns, the workflow has been stored, and some node will run it to
-// completion. If a workflow with the same ID and input exists, Start does nothing. If the input
-// differs, it returns ErrReused. It fails with sharding.Malformed if the input would not survive
-// encoding.
+// Start starts a workflow with the given ID and does not wait for its result. Once Start
+// has returned nil, the workflow is stored, and some node will run it to completion.
+//
+// If a workflow with this ID already exists and has the same input, Start does nothing. If
+// the existing workflow has a different input, Start returns ErrReused. Start fails with
+// sharding.Malformed if the input cannot be encoded and decoded without loss.
 func (t *Type[I, O]) Start(ctx context.Context, r sharding.Router, id string, in I) error {
 	input, err := encodeMessage(r, t.Codec, "the input", in)
 	if err != nil {
@@ -341,15 +350,18 @@ const (
 // silent. Package workflowtest has one, where a virtual month would otherwise take 130,000 calls.
 type patient interface{ Patience() time.Duration }
 
-// Wait blocks until a workflow has finished and returns its result. A rejection keeps its code. Any
-// other error of the function is returned as ErrFailed. If ctx is done first, the workflow keeps
-// running, and the error describes its current state.
+// Wait blocks until a workflow has finished and returns its result. If the workflow's
+// function returned a rejection, Wait returns a rejection with the same code. If the
+// function returned any other error, Wait returns ErrFailed. If ctx is done first, Wait
+// returns an error that describes the workflow's current state, and the workflow keeps
+// running.
 //
-// If r is the [Run] of the workflow's parent and the parent is canceled, Wait cancels the child and
-// waits for it to finish. A child that succeeds anyway returns its result.
+// A parent workflow waits for a child by passing its own [Run] as r. If the parent is
+// canceled, Wait cancels the child and waits for it to finish. If the child succeeds
+// anyway, Wait returns its result.
 //
-// An entity's handler must not wait for a workflow, because the workflow may need to call that entity.
-// It may call Start.
+// An entity's method must not call Wait, because the workflow may need to call that entity,
+// which would deadlock. The method may call Start.
 func (t *Type[I, O]) Wait(ctx context.Context, r sharding.Router, id string) (O, error) {
 	return t.result(ctx, r, id, false)
 }
@@ -423,8 +435,11 @@ func (t *Type[I, O]) await(ctx context.Context, r sharding.Router, id string) (p
 	}
 }
 
-// Run calls Start and then Wait. If r is the [Run] of another workflow, the child is also canceled
-// when ctx is done, and Run waits for it to finish.
+// Run starts a workflow and waits for its result, by calling [Type.Start] and then
+// [Type.Wait].
+//
+// To run a child workflow, pass the parent's *[Run] as r. In that case, if ctx is done
+// before the child finishes, this method cancels the child and waits for it to stop.
 func (t *Type[I, O]) Run(ctx context.Context, r sharding.Router, id string, in I) (O, error) {
 	if sharding.InCall(ctx) {
 		return t.Wait(ctx, r, id) // it returns the reason why that is not allowed
@@ -482,11 +497,16 @@ func (h *history) hasRoom(s *signal) bool {
 	return len(waiting) < MaxSignals && size <= maxWaiting
 }
 
-// Cancel asks a workflow to stop. Steps and waits that are in progress, or that start later, return
-// ErrCancelled. Those whose context comes from [Run.Always] or context.WithoutCancel are not affected,
-// so the function can still compensate. A call that has not run also returns ErrCancelled and never
-// runs. A call that has run returns its outcome. A child that the workflow is waiting for is canceled
-// too.
+// Cancel asks a workflow to stop. The workflow's function keeps running so that it can
+// compensate for its earlier steps. Cancel has these effects:
+//
+//   - Current and future steps and waits return ErrCancelled.
+//   - A call to an entity that has not run yet returns ErrCancelled and never runs. A call
+//     that has already run returns its normal outcome.
+//   - If the workflow is waiting for a child workflow, the child is canceled too.
+//
+// Cancel does not affect steps whose context comes from [Run.Always] or
+// context.WithoutCancel. Use such a context for compensation.
 //
 // The function may still succeed if Cancel comes too late. Cancel returns ErrOver if the workflow has
 // already finished.
@@ -527,9 +547,12 @@ func decideTerminate(r persistence.Result[history], q termination) ([]event, err
 	return []event{{End: &end{At: r.Now.UnixMilli(), outcome: refused(why)}, Note: text(q.Reason)}}, nil
 }
 
-// Terminate stops a workflow without running its function again, so there is no compensation. A call
-// or Step in progress may still take effect. Wait then returns ErrTerminated. Terminate returns
-// ErrOver if the workflow has already finished in another way.
+// Terminate stops a workflow immediately. Unlike [Type.Cancel], it does not let the
+// workflow's function compensate for earlier steps. A call or Step that is in progress may
+// still take effect.
+//
+// After Terminate, Wait returns ErrTerminated. Terminate returns ErrOver if the workflow
+// had already finished for another reason.
 func (t *Type[I, O]) Terminate(ctx context.Context, r sharding.Router, id, reason string) error {
 	return askUntilDone(ctx, t.def.terminate, r, id, termination{reason})
 }

@@ -14,9 +14,12 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// Replay checks a workflow type against histories returned by Type.Export. file is a file name or a
-// glob pattern. The test fails and identifies the step if the code does not match a history, in which
-// case deploying it would block that workflow.
+// Replay tests that the current code of a workflow type can resume recorded workflows. file
+// is a file name or a glob pattern, and each file must contain a history returned by
+// Type.Export.
+//
+// If the code does not match a history, the test fails and identifies the step. Deploying
+// such code would block the recorded workflow.
 func Replay(tb testing.TB, typ interface{ Replay(history []byte) error }, file string) {
 	tb.Helper()
 	files, err := filepath.Glob(file)

@@ -31,8 +31,9 @@
 // 2 * * *" runs at 3:00 that day. If the period contains several matching times, they result in
 // one occurrence. When the clocks go back, a time that occurs twice runs only the first time.
 //
-// An expression that matches every hour, such as "*/15 * * * *", follows elapsed time instead. It
-// also runs during the repeated hour, and gets no extra occurrence for the skipped hour.
+// These rules do not apply to an expression that matches every hour, such as "*/15 * * *
+// *". Such a schedule keeps its regular interval: it runs during the repeated hour too, and
+// does not make up for the skipped hour.
 //
 // # Changing a schedule
 //

@@ -24,17 +24,20 @@ const (
 
 // Settings configures a schedule. Set the fields before the node starts.
 type Settings struct {
-	// SkipMissed runs only the latest occurrence if several are due, and logs how many were
-	// skipped. With this setting, an occurrence that has failed or was interrupted is no longer
-	// retried once the next one is due. By default, every occurrence runs.
+	// SkipMissed applies when a schedule has fallen behind and multiple runs are due. If it
+	// is set, only the latest run takes place. The number of skipped runs is logged. A run
+	// that has failed or was interrupted is also skipped as soon as the next run is due. By
+	// default, the schedule makes up for every missed run.
 	SkipMissed bool
-	// Timeout limits one call of the function. Its ctx then expires, and the call is retried if it
-	// returns an error. Defaults to 1 hour.
+	// Timeout limits each call of the schedule's function. When the time is up, the
+	// function's context is canceled. If the function then returns an error, it is retried.
+	// Defaults to 1 hour.
 	Timeout time.Duration
 }
 
-// Schedule is a function that runs at fixed times. It is also an entity type, which must be in the
-// configuration of every node. Starting a node does not modify it.
+// Schedule is a function that runs at fixed times, once for the whole cluster. Add it to
+// Config.Entities on every node, like an entity type. Starting a node does not modify the
+// Schedule.
 type Schedule struct {
 	Settings
 
@@ -46,8 +49,9 @@ type Schedule struct {
 
 var _ persistence.Bindable = (*Schedule)(nil)
 
-// New returns a schedule that calls f for each occurrence of a cron expression. If an argument is
-// invalid, [Schedule.Validate] returns the error and a node with the schedule does not start.
+// New returns a schedule that calls f at each time that matches a cron expression. Each
+// such time is called an occurrence. If an argument is invalid, [Schedule.Validate] returns
+// the error, and a node that lists the schedule does not start.
 //
 // The name identifies the schedule in the journal. zone is "UTC" or an IANA name such as
 // "Europe/Berlin".
@@ -63,8 +67,8 @@ var _ persistence.Bindable = (*Schedule)(nil)
 // Tell through r waits for the result, as Ask does. For other side effects, [sharding.Key](ctx)
 // returns an idempotency key that is unique to the occurrence.
 //
-// If a command fails for a reason other than a rejection or an invalid request, ctx is canceled
-// and f is retried.
+// If a command that f sends fails, ctx is canceled and f is retried. A command that is
+// rejected or has an invalid request does not count as failed.
 //
 // If ctx is done before f has finished its work, f must return an error.
 func New(name, expression, zone string, f func(ctx context.Context, r sharding.Router, due time.Time) error) *Schedule {
@@ -110,8 +114,9 @@ func (s *Schedule) stream() journal.Stream {
 	return journal.Stream{Shard: journal.Shard{Type: s.name + "#schedule"}, ID: "progress"}
 }
 
-// Definition implements sharding.Entity. The definition reports an error, because a node must first
-// bind the schedule to its journal.
+// Definition implements sharding.Entity. A schedule cannot run without a journal, so the
+// returned definition always has its Err field set. A node calls [Schedule.BindStore] first
+// and uses the definition of the result.
 func (s *Schedule) Definition() *sharding.Definition {
 	d := s.define(func(context.Context, daemon.Process) error { return nil }, nil)
 	d.Err = errors.Join(d.Err, errors.New("a schedule requires a node with a journal"))

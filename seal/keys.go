@@ -30,9 +30,9 @@ type Store interface {
 	// Load returns the keys of a person, oldest first. A person without keys has an empty list. After Erase
 	// it returns ErrErased.
 	Load(ctx context.Context, of string) (keys [][]byte, err error)
-	// Add stores key as the person's key number n, counted from 0. If the person already has a key
-	// with that number, Add leaves it unchanged. In both cases it returns all of the person's
-	// keys, like Load.
+	// Add stores key at index n in the person's list of keys, counting from 0. If the list
+	// already has a key at that index, Add keeps the existing key. In both cases, Add
+	// returns all of the person's keys, like Load.
 	Add(ctx context.Context, of string, n int, key []byte) (keys [][]byte, err error)
 	// Erase deletes all keys of a person. From then on, Load and Add return ErrErased.
 	Erase(ctx context.Context, of string) error
@@ -40,9 +40,9 @@ type Store interface {
 
 // Config configures [Keys]. A field left at its zero value uses the default.
 type Config struct {
-	// CacheFor is how long a key is cached. After Erase, other nodes can therefore still open the
-	// person's values for up to this long. Defaults to 1 minute. A negative value disables the
-	// cache.
+	// CacheFor is how long a node caches a person's keys. [Keys.Erase] clears only the
+	// calling node's cache, so other nodes can still open the person's values for up to
+	// this long. Defaults to 1 minute. A negative value disables the cache.
 	CacheFor time.Duration
 	// MaxCached is the largest number of persons whose keys are cached. Defaults to 10,000.
 	MaxCached int
@@ -72,9 +72,10 @@ func New(store Store, cfg Config) *Keys {
 	return &Keys{store: store, cfg: cfg, cached: map[string]entry{}}
 }
 
-// Erase permanently deletes a person's keys. Afterwards, existing values for that
-// person cannot be opened, wherever they are stored, and new ones cannot be
-// sealed. If the person returns, use a new id.
+// Erase permanently deletes the keys of the person with the given ID. Afterwards, the
+// person's sealed values cannot be opened, wherever they are stored. No new values can be
+// sealed for that ID, so a person who signs up again needs a new ID. Other nodes may keep
+// using cached keys for up to Config.CacheFor.
 func (k *Keys) Erase(ctx context.Context, of string) error {
 	err := k.store.Erase(ctx, of)
 	k.mu.Lock()
@@ -87,10 +88,12 @@ func (k *Keys) Erase(ctx context.Context, of string) error {
 	return nil
 }
 
-// Rotate creates a new key for sealing a person's future values. Older values can
-// still be opened. Other nodes may keep using the old key for up to
-// Config.CacheFor. If a retried command seals its value again with the new key, it
-// counts as a different command.
+// Rotate creates a new key for sealing a person's future values. Older values can still be
+// opened. Other nodes may keep using the old key for up to Config.CacheFor.
+//
+// The same value seals to different bytes after a rotation. When you retry a command, reuse
+// its sealed values. If you seal them again, the entity may not recognize the request as a
+// retry.
 func (k *Keys) Rotate(ctx context.Context, of string) error {
 	keys, err := k.load(ctx, of)
 	if err == nil {

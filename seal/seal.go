@@ -15,8 +15,9 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Errors returned by Seal and Open. They are rejections, so a workflow records
-// them as the result of a Step instead of retrying it.
+// Errors returned by Seal and Open. Both are rejections (see [sharding.Reject]). If a
+// workflow Step returns one of them, the workflow records the error and does not retry the
+// Step.
 var (
 	// ErrErased is returned if the person's keys have been erased.
 	ErrErased = sharding.Reject("sealed-value-erased")
@@ -25,8 +26,8 @@ var (
 	ErrUnreadable = sharding.Reject("sealed-value-unreadable")
 )
 
-// Sealed is a value that was encrypted with the key of a person. The zero Sealed has no value, and opens as
-// the zero value of any type.
+// Sealed is a value that [Seal] has encrypted with a person's key. The zero Sealed is
+// empty: [Open] returns the zero value of the requested type for it.
 type Sealed struct {
 	// Of is the person's id. It is not encrypted, so do not use a name or address.
 	Of string `json:"of,omitempty"`

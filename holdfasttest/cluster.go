@@ -32,9 +32,10 @@ const (
 	apiPort = "8080"
 )
 
-// Cluster is the simulated cluster of one run. It implements [sharding.Router] by
-// sending each call through a random node. It also implements [testing.TB]: a
-// failure reported to it fails the run and prints the run's history.
+// Cluster is the simulated cluster that [Run] passes to a test function. It implements
+// [sharding.Router] by sending each call through a random node. It also implements
+// [testing.TB]. Reporting a failure through the Cluster fails the test and prints a history
+// of the faults and calls.
 type Cluster struct {
 	testing.TB
 
@@ -121,8 +122,9 @@ func (c *Cluster) draw(n int) int {
 	return c.rnd.IntN(n)
 }
 
-// Go runs f in a new goroutine as a concurrent caller. The run waits for all
-// callers to return, and cancels ctx afterwards.
+// Go runs f in a new goroutine, to simulate a client that calls the cluster concurrently
+// with the rest of the test. [Run] waits for all such goroutines to return before it
+// cancels ctx.
 func (c *Cluster) Go(f func(ctx context.Context)) { c.goIn(&c.callers, f) }
 
 func (c *Cluster) goIn(group *sync.WaitGroup, f func(ctx context.Context)) {
@@ -143,8 +145,9 @@ func (c *Cluster) guard(who string, f func()) {
 	f()
 }
 
-// Node returns the current process of node i, or nil if it is not ready. Use it
-// for node-local features such as subscriptions.
+// Node returns node i of the cluster, or nil if that node is down or not ready. After a
+// restart, it returns the new instance. Use it for features that belong to a single node,
+// such as subscriptions.
 func (c *Cluster) Node(i int) *holdfast.Node {
 	c.Helper()
 	if p := c.place(i).Now(); p != nil && !p.Dead() {
@@ -179,10 +182,12 @@ func (c *Cluster) place(i int) *rig.Place {
 	return places[i]
 }
 
-// Hurt injects random faults and blocks for d. The seed determines the faults,
-// which include crashes of one or more nodes, pauses, partitions, slow and lossy
-// links, graceful restarts, and a store that is unavailable, is slow or fails to
-// acknowledge writes.
+// Hurt injects random faults for the duration d, and blocks until d has passed. The run's
+// seed determines the faults, which include:
+//
+//   - crashes of one or more nodes, pauses and graceful restarts
+//   - network partitions, and slow or lossy links
+//   - a store that is unavailable, is slow or fails to acknowledge writes
 func (c *Cluster) Hurt(d time.Duration) { c.rig.Hurt(c.ctx, d) }
 
 // Heal removes all faults and waits until every node is ready and every shard is
@@ -232,9 +237,10 @@ func (c *Cluster) Pause(i int, d time.Duration) {
 // immediately.
 func (c *Cluster) StoreDown(d time.Duration) { c.rig.For(rig.StoreDown(nil), d) }
 
-// Overload limits the store to perSecond entity reads and writes per second, for the duration d.
-// This lets a test exceed the cluster's capacity with few calls. Loading an entity takes one or
-// two reads. Excess calls fail with [sharding.Overloaded]. Overload returns immediately.
+// Overload slows down the store for the duration d, so that a test can overload the cluster
+// with only a few calls. The store then allows perSecond reads and writes of entities per
+// second. Loading an entity takes one or two reads. Calls that exceed this capacity fail
+// with [sharding.Overloaded]. Overload returns immediately.
 func (c *Cluster) Overload(perSecond int, d time.Duration) {
 	c.Helper()
 	if perSecond < 1 {
@@ -243,9 +249,10 @@ func (c *Cluster) Overload(perSecond int, d time.Duration) {
 	c.rig.For(rig.StoreOverloaded(perSecond), d)
 }
 
-// Replace performs one step of a rolling update: it shuts down node i gracefully,
-// starts a replacement and waits until that is ready. If entities are passed, the
-// replacement runs them instead of the previous types.
+// Replace performs one step of a rolling update. It shuts down node i gracefully, starts a
+// replacement, and waits until the replacement is ready. To simulate a new release, pass
+// the entity types that the replacement should run. By default, it runs the same types as
+// before.
 func (c *Cluster) Replace(i int, entities ...sharding.Entity) {
 	c.Helper()
 	at := c.place(i)

@@ -18,12 +18,12 @@ import (
 type Config struct {
 	// Nodes is the number of nodes, at most 20. Defaults to 3.
 	Nodes int
-	// Runs is the number of runs, which use consecutive seeds. Defaults to 10. The
-	// environment variable HOLDFAST_TEST_RUNS overrides it.
+	// Runs is how many times [Run] calls the test function, each time with the next random
+	// seed. Defaults to 10. The environment variable HOLDFAST_TEST_RUNS overrides it.
 	Runs int
-	// Seed is the seed of the first run. Defaults to 1. The environment variable
-	// HOLDFAST_TEST_SEED overrides it, and selects a single run unless
-	// HOLDFAST_TEST_RUNS is also set.
+	// Seed is the random seed of the first run. Defaults to 1. To reproduce a failed run,
+	// set the environment variable HOLDFAST_TEST_SEED, which overrides Seed. The test then
+	// performs only that run, unless HOLDFAST_TEST_RUNS is also set.
 	Seed uint64
 	// Entities lists the types that every node hosts and calls. To speed up runs,
 	// types that do not set Shards get 30 shards.
@@ -31,9 +31,10 @@ type Config struct {
 	// Handler returns the application's HTTP handler for a node. See
 	// [Cluster.Client]. Optional.
 	Handler func(n *holdfast.Node) http.Handler
-	// Configure is called before every start of a node and can change its
-	// configuration, such as its roles. The test cluster overrides the address,
-	// discovery, store and application port. Optional.
+	// Configure is an optional function that adjusts a node's configuration, for example to
+	// set its roles. It is called each time a node starts. Changes to the address,
+	// discovery, store and application port are ignored, because the test cluster sets
+	// them.
 	Configure func(node int, c *holdfast.Config)
 	// Logger receives the nodes' logs. By default they are discarded.
 	Logger *slog.Logger

@@ -36,13 +36,13 @@ type Follower struct {
 	more   chan struct{}
 }
 
-// Follow reads server-sent events from a path of the application (see
-// Config.Handler). Like a browser, it reconnects after a delay when the stream
-// closes, through any node, and sends Last-Event-ID.
+// Follow subscribes to the server-sent events at a path of the application (see
+// Config.Handler). If the stream closes, the Follower behaves like a browser: it waits,
+// reconnects to any node, and sends the Last-Event-ID header.
 //
-// The run fails if events with numeric ids, such as those from api.Follow, are
-// duplicated, reordered or missing. An event named "state" may skip ahead to a
-// later id.
+// If the events have numeric IDs, as those from api.Follow do, the Follower checks that the
+// IDs are consecutive. A duplicated, reordered or missing event fails the test. An event
+// named "state" carries the complete state, so it may skip IDs.
 func (c *Cluster) Follow(path string) *Follower {
 	f := &Follower{c: c, path: path, more: make(chan struct{})}
 	opened := make(chan struct{})
@@ -63,8 +63,8 @@ func (c *Cluster) Follow(path string) *Follower {
 	return f
 }
 
-// Close stops the follower. Otherwise it stops when the test function and all
-// callers have returned.
+// Close stops the follower. Calling Close is optional. A follower stops automatically when
+// the test function and all goroutines started by [Cluster.Go] have returned.
 func (f *Follower) Close() { f.stop() }
 
 // Events returns the events received so far.

@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// Run calls f once per seed, each time with a new cluster whose nodes are ready.
-// It stops at the first run that fails. Write f like an ordinary test, using c as
-// its testing.TB.
+// Run calls the test function f repeatedly, each time with a new simulated cluster and a
+// different random seed. The cluster's nodes are ready when f is called. Run stops at the
+// first failure. Write f like an ordinary test, but report failures through c instead of t.
 func Run(t *testing.T, cfg Config, f func(c *Cluster)) {
 	t.Helper()
 	err := cfg.Validate()

@@ -8,16 +8,22 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// TakeBack tests that a release can be rolled back. The old release has the entity types in
-// Config.Entities, and the new release has those in next. Replacing one node at a time, TakeBack
-// first updates half of the nodes and rolls them back. It then updates all nodes and rolls them
-// back, and finally updates all nodes again.
+// TakeBack tests that a new release can be deployed and rolled back. Config.Entities holds
+// the entity types of the old release, and next holds the types of the new release.
+// TakeBack replaces one node at a time, in three phases:
 //
-// Before the first step and after each one, TakeBack calls the function use for every node. The
-// argument updated reports whether that node runs the new release. The function should call
-// entities through [Cluster.Node], using the methods of the release that the node runs. Both
-// releases must then be able to load every stored entity. Otherwise the test fails with the names
-// and versions of the rejected events.
+//  1. It updates half of the nodes and rolls them back.
+//  2. It updates all nodes and rolls them back.
+//  3. It updates all nodes again.
+//
+// At the start and after each replacement, TakeBack calls the use function once for every
+// node. The updated argument reports whether that node runs the new release. The function
+// should call entities through [Cluster.Node], with the methods of the release that the
+// node runs.
+//
+// After each round of calls, TakeBack checks that both releases can load every stored
+// entity. If a release cannot, the test fails and lists the names and versions of the
+// unreadable events.
 func (c *Cluster) TakeBack(next []sharding.Entity, use func(node int, updated bool)) {
 	c.Helper()
 	if err := checkEntities(next); err != nil || len(next) == 0 || use == nil {

@@ -39,10 +39,10 @@
 //	  ──> bootstrap: join or form (12, 13) ──> up, session held
 //	  ──> application port (14) ──> ready
 //
-// [Start] returns after the last step, or with a [*StartError] that identifies the
-// failed step. The numbers in parentheses are the exit codes for a failure of each
-// step. Start waits up to Config.StoreTimeout for the store, and until ctx is done
-// for everything else.
+// Each number in parentheses is the exit code of the process if that step fails. [Start]
+// returns after the last step, or returns a [*StartError] that identifies the failed step.
+// Start waits up to Config.StoreTimeout for the store. The other steps may wait until ctx
+// is done.
 //
 // # Shutdown
 //

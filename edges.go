@@ -36,10 +36,11 @@ func production(e edge.Edges) edge.Edges {
 	return e
 }
 
-// NodeOf returns the node that is running an entity, reminder, effect or daemon,
-// given the context passed to it. It returns nil for any other context. Use it to
-// publish to a topic, for example. To call other entities, use
-// [sharding.RouterOf].
+// NodeOf returns the current node. ctx must be the context that Holdfast passed to an
+// entity, reminder, effect or daemon; for any other context, NodeOf returns nil.
+//
+// Use NodeOf when such code needs the node, for example to publish to a topic. To call
+// other entities, use [sharding.RouterOf].
 func NodeOf(ctx context.Context) *Node {
 	n, _ := sharding.RouterOf(ctx).(*Node)
 	return n

@@ -28,8 +28,9 @@ func (n *Node) View() *member.View { return n.cluster.View() }
 // histories without calling entities.
 func (n *Node) Journal() journal.Journal { return n.cfg.Journal }
 
-// Projections returns the projections in Config.Entities, in order. Each reports
-// its status for the whole cluster and can be controlled from any node.
+// Projections returns the projections that are listed in Config.Entities, in the same
+// order. Use them to read a projection's cluster-wide status or to control it. This works
+// from any node.
 func (n *Node) Projections() []projection.Hosted { return slices.Clone(n.entities.projections) }
 
 // PubSub returns the handle to pass to Topic.Publish and Topic.Subscribe.
@@ -41,8 +42,9 @@ func (n *Node) PubSub() *pubsub.PubSub { return n.pubsub }
 // to another node.
 func (n *Node) Sockets() *httpapi.Sockets { return n.app.sockets }
 
-// MeterProvider returns the provider for the program's own metrics. They appear at /metrics and
-// in Observe.Reader. With Observe.NoMetrics they are not recorded.
+// MeterProvider returns the OpenTelemetry provider with which the program can create its
+// own metrics. These metrics are served at /metrics and sent to Observe.Reader. If
+// Observe.NoMetrics is set, they are discarded.
 func (n *Node) MeterProvider() observe.MeterProvider { return n.metrics.MeterProvider() }
 
 // Problems queries all nodes and returns the cluster's current and past problems.
@@ -82,9 +84,12 @@ func (n *Node) CoordinatedShutdown() *cs.Shutdown { return n.shutdown }
 // skipped.
 func (n *Node) Shutdown(ctx context.Context) error { return n.stop(ctx, cs.Requested) }
 
-// ShutdownOnSignals stops the node on SIGTERM or SIGINT. A second SIGINT calls exit immediately.
-// ShutdownOnSignals blocks until the node has stopped, but returns early if ctx is done before a
-// shutdown starts.
+// ShutdownOnSignals waits for SIGTERM or SIGINT, shuts the node down, and returns when the
+// node has stopped. If ctx is done before a shutdown starts, it returns and leaves the node
+// running.
+//
+// A second SIGINT calls exit immediately, without waiting for the shutdown. Programs
+// normally pass os.Exit.
 func (n *Node) ShutdownOnSignals(ctx context.Context, exit func(code int)) error {
 	err := n.shutdown.Signals(ctx, exit)
 	if n.stopping() { // otherwise ctx was done first

@@ -9,15 +9,16 @@ import (
 	"github.com/holdfast-go/holdfast/pubsub"
 )
 
-// Follow subscribes to an entity's future events, whichever node it runs on.
-// Package api uses it to stream events to browsers. To follow a projection, pass
-// its name and an empty id.
+// Follow subscribes to the events that an entity stores from now on. The entity may run on
+// any node. Package api uses Follow to stream events to browsers. To follow a projection,
+// pass its name as entityType and an empty id.
 //
-// Messages may be lost. The subscriber can detect a gap from the First field of the next message,
-// and read the missing events from the journal.
+// Messages may be lost. The First field of a message is the sequence number of its first
+// event, so the subscriber can detect a gap and read the missing events from the journal.
 //
-// A message without events only signals that something has changed. Such messages are sent for
-// entities without a journal, for appends that are too large for a message, and for projections.
+// Some messages contain no events, and only signal that something has changed. The node
+// sends them for projections, for entities without a journal, and when the new events are
+// too large for a message.
 func (n *Node) Follow(entityType, id string, o pubsub.Options) (*pubsub.Subscription[persistence.Appended], error) {
 	return followed(n.TypeName(entityType), id).Subscribe(n.pubsub, o)
 }

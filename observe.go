@@ -14,13 +14,14 @@ import (
 type Observe struct {
 	// NoMetrics disables /metrics and stops the node from measuring Ask calls.
 	NoMetrics bool
-	// Reader receives the same metrics as /metrics. To push them, use
-	// metric.NewPeriodicReader(exporter) from the OpenTelemetry SDK. Each node needs
-	// its own reader and shuts it down when it stops. Optional.
+	// Reader is an OpenTelemetry reader that receives the same metrics as /metrics. To push
+	// metrics to a collector, use metric.NewPeriodicReader(exporter). Do not share a reader
+	// between nodes, because a node shuts its reader down when it stops. Optional.
 	Reader observe.Reader
 	// Registerer is the program's own Prometheus registry, such as
-	// prometheus.DefaultRegisterer. While the node runs, it receives the same metrics
-	// as /metrics, without the Go runtime and process metrics. Optional.
+	// prometheus.DefaultRegisterer. The node adds its metrics to this registry for as long
+	// as it runs. They are the same as at /metrics, except that the Go runtime and process
+	// metrics are left out. Optional.
 	Registerer observe.Registerer
 	// Tracing creates spans for traced calls and adds trace ids to log records.
 	// Create it with [observe.NewTracing]. Optional.

@@ -30,9 +30,9 @@ import (
 // returns a [*StartError] if startup failed, and a [*StopError] if the node was
 // forced to stop or a shutdown phase failed.
 //
-// Use Config.HTTP for a server that needs the node, and Config.OpenJournal for a
-// store that must be closed after the node. If other code needs the node, call
-// [Start] instead.
+// Run does not return the node. An HTTP server that needs the node gets it through
+// Config.HTTP. A store that must be closed after the node can be opened through
+// Config.OpenJournal. If other code needs the node, call [Start] instead of Run.
 func Run(ctx context.Context, cfg Config) error {
 	got := make(chan os.Signal, 4)
 	signal.Notify(got, syscall.SIGTERM, syscall.SIGINT)
@@ -101,8 +101,9 @@ func runUntil(ctx context.Context, cfg Config, got <-chan os.Signal, exit func(c
 // StopError is returned by [Run] if the node was forced to stop or a requested
 // shutdown failed.
 type StopError struct {
-	// Code is the process exit code. It is the code of the shutdown reason (see
-	// package coordinatedshutdown), or 1 if a requested shutdown failed.
+	// Code is the exit code for the process. If the node was forced to stop, Code
+	// identifies the reason; package coordinatedshutdown lists the codes. If a requested
+	// shutdown failed, Code is 1.
 	Code int
 	Err  error
 }

@@ -13,24 +13,35 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Caller identifies the sender of a request. It is returned by [Mux.Caller], and at least one field must
-// be set.
+// Caller identifies the sender of a request. Your [Mux.Caller] function returns it, and
+// must set at least one field.
 //
-// A string field of a request type that is tagged `caller:"tenant"` or `caller:"user"` is set from the
-// Caller, and a client cannot set it. If the Caller lacks the value, the response has status 401.
+// To pass the caller's identity to an entity, add a string field with the tag
+// `caller:"tenant"` or `caller:"user"` to the request type. The server fills in that field
+// from the Caller, and clients cannot set it. If the corresponding field of the Caller is
+// empty, the response has status 401.
 type Caller struct {
-	// Tenant separates the data of customers. Entity and workflow IDs are prefixed with it (see
-	// [Caller.Scope]), so tenants share neither entities nor streams. If a route has the wildcard
-	// {tenant}, its value must equal Tenant. Leave Tenant empty in a service without tenants.
+	// Tenant identifies the customer that the caller belongs to. Leave it empty in a
+	// service without tenants.
+	//
+	// The Mux prefixes entity and workflow IDs with Tenant (see [Caller.Scope]), so one
+	// tenant cannot reach another tenant's entities or event streams. If a route has the
+	// wildcard {tenant}, its value must equal Tenant.
 	Tenant string
-	// User identifies a user within the tenant, and must be stable. Each user has separate idempotency
-	// keys. The users of a tenant share its entities, which can check a tagged field to authorize them.
+	// User identifies a user within the tenant. It must not change over time, because each
+	// user's idempotency keys are stored under it.
+	//
+	// All users of a tenant can reach the same entities. To authorize individual users,
+	// have the entity check a request field that is tagged `caller:"user"`.
 	User string
 }
 
-// Scope returns the full ID of the tenant's entity or workflow: the tenant, a slash and id. The
-// characters "/" and "%" in the tenant are percent-encoded. Without a tenant, Scope returns id.
-// An empty id remains invalid: the Router of [HandleFunc] rejects it.
+// Scope returns the full ID of an entity or workflow that belongs to the caller's tenant.
+// For example, for the tenant "acme", Scope("42") returns "acme/42". Any "/" or "%" in the
+// tenant is percent-encoded. If the caller has no tenant, Scope returns id unchanged.
+//
+// Scope does not make an empty id valid: the Router that [HandleFunc] provides rejects the
+// result.
 func (c Caller) Scope(id string) string {
 	if c.Tenant == "" {
 		return id
@@ -41,9 +52,12 @@ func (c Caller) Scope(id string) string {
 // callerKey is the context key of a func() (Caller, error).
 type callerKey struct{}
 
-// CallerOf returns the caller of the request that ctx belongs to. It can be used in handlers, in
-// functions of [HandleFunc] and in middleware of [Mux.With]. It returns the zero Caller for a route
-// without [Mux.Caller], and in middleware if authentication fails.
+// CallerOf returns the authenticated caller, given the context of a request. Use it in an
+// HTTP handler, in a function passed to [HandleFunc], or in a middleware passed to
+// [Mux.With].
+//
+// CallerOf returns the zero Caller if [Mux.Caller] does not guard the route. A middleware
+// also gets the zero Caller if authentication fails.
 func CallerOf(ctx context.Context) Caller {
 	if identify, ok := ctx.Value(callerKey{}).(func() (Caller, error)); ok {
 		if c, err := identify(); err == nil {
@@ -55,9 +69,10 @@ func CallerOf(ctx context.Context) Caller {
 
 type anyTenantKey struct{}
 
-// AnyTenant returns a context with which a function of [HandleFunc] may call entities outside its
-// caller's tenant, such as a catalog that all tenants share. Never use it with an ID that the client
-// has chosen.
+// AnyTenant returns a context that turns off the tenant check for calls to entities. A
+// function passed to [HandleFunc] can normally call only the entities of its caller's
+// tenant. With this context it can call any entity, such as a catalog that all tenants
+// share. Never use the context with an ID that the client has chosen.
 func AnyTenant(ctx context.Context) context.Context {
 	return context.WithValue(ctx, anyTenantKey{}, true)
 }

@@ -39,29 +39,34 @@ type Options struct {
 	// Location makes the routes of [Handle] and [HandleFunc] respond with 201 Created and a
 	// Location header. It has no effect on GET routes.
 	//
-	// The value is a path such as "/orders/{id}". Each wildcard is replaced by the reply's field
-	// with that JSON name. If there is no such field, the route's wildcard of the same name is
-	// used. If there is neither, the reply itself is used, and must be a string or an integer.
+	// The value is a path such as "/orders/{id}". Each wildcard in the path is replaced by
+	// the first of these values that exists:
+	//
+	//   - the field of the reply that has the wildcard's name in JSON;
+	//   - the route's own wildcard of the same name;
+	//   - the whole reply, which must then be a string or an integer.
 	Location string
 	// NoStream prevents clients from requesting a GET route as a stream of updates. A request that
 	// accepts only text/event-stream gets status 406.
 	NoStream bool
-	// History limits how many past events a client of [Follow] can request with Last-Event-ID. A
-	// client that is further behind receives the current state instead. Zero means no limit, and a
-	// negative value allows no past events.
+	// History limits how many missed events are replayed to a client that reconnects to a
+	// [Follow] route with Last-Event-ID. A client that has missed more events receives the
+	// current state instead. Zero means no limit. A negative value disables replay.
 	History int
 }
 
-// With returns a Mux whose routes are wrapped in a middleware, such as an authorization check. The
-// routes are served by m, and m's own middleware runs first.
+// With returns a derived Mux that wraps its routes in a middleware, such as an
+// authorization check. Routes that you add to the derived Mux are served by m. If m has
+// middleware of its own, that middleware runs first.
 func (m *Mux) With(wrap func(http.Handler) http.Handler) *Mux {
 	n := m.derive()
 	n.wrap = append(slices.Clip(m.wrap), wrap)
 	return n
 }
 
-// WithOptions returns a Mux whose routes have the given options and are served by m. Options with a
-// zero value are inherited from m.
+// WithOptions returns a derived Mux that applies o to its routes. Routes that you add to
+// the derived Mux are served by m. If a field of o is zero, m's value for that option
+// applies.
 func (m *Mux) WithOptions(o Options) *Mux {
 	n, old := m.derive(), m.options
 	n.options = Options{
@@ -71,9 +76,12 @@ func (m *Mux) WithOptions(o Options) *Mux {
 	return n
 }
 
-// Public returns a Mux whose routes do not require a [Mux.Caller], for example a login page. The routes
-// are served by m, and m's middleware still applies. They have no tenant, so their {id} must not
-// contain a slash.
+// Public returns a derived Mux for routes that need no authentication, such as a login
+// page. [Mux.Caller] is not called for these routes, but m still serves them and m's
+// middleware still runs.
+//
+// A public route rejects an {id} that contains a slash, because such an ID could refer to a
+// tenant's entity. [Webhook] routes and routes with a custom Mux.ID skip this check.
 func (m *Mux) Public() *Mux {
 	n := m.derive()
 	n.Caller, n.Security, n.dropsCaller, n.public = nil, Security{}, true, true

@@ -21,8 +21,9 @@
 //   - [Workflow] and [Webhook] serve workflows and their signals.
 //   - [Follow] streams the events of an entity.
 //
-// A client can also follow any GET route by sending "Accept: text/event-stream", as a browser's
-// EventSource does. It then receives the response again whenever that changes.
+// A client can also subscribe to any GET route by sending "Accept: text/event-stream", as a
+// browser's EventSource does. The server then sends the response again each time it
+// changes.
 //
 // To preserve the paths and formats of an existing API, set the fields ID, Read, Write and Error of [Mux].
 //
@@ -72,23 +73,24 @@
 //     (TestWhatPeopleTypeWorksOrIsNamed, TestValuesArriveUnchangedOrAreRejected, FuzzRequests). Only
 //     webhooks ignore unknown fields.
 //  4. An entity ID is the text in the path, and has no invisible characters (TestTheIDIsWhatThePathSays).
-//  5. A request with an Idempotency-Key runs once, however often it is sent (TestAKeyMakesARequestRunOnce,
-//     TestConcurrentRetriesGetOneResponse). The same holds for each command of a function, including across
-//     crashes and rolling updates (TestKeysOnFailingCluster, TestRetryAcrossRollingUpdate).
+//  5. A request with an Idempotency-Key runs once, however often it is sent
+//     (TestAKeyMakesARequestRunOnce, TestConcurrentRetriesGetOneResponse). Each command
+//     that a [HandleFunc] function sends also runs once, even across crashes and rolling
+//     updates (TestKeysOnFailingCluster, TestRetryAcrossRollingUpdate).
 //  6. A GET changes nothing (TestAGetChangesNothing).
 //  7. An error reports whether something may have changed. This includes the case where a
 //     function's first command succeeds and its second is rejected
 //     (TestAFunctionThatFailsHalfwayMayHaveRun).
-//  8. A page of another site cannot send requests (TestAPageOfAnotherSiteCannotSend). It cannot read
-//     responses either, because they have no CORS headers.
+//  8. A web page on another site cannot send requests (TestAPageOfAnotherSiteCannotSend).
+//     It cannot read responses either, because they have no CORS headers.
 //  9. Responses conform to the OpenAPI document (TestTheDocumentDescribesEachKindOfValue).
 //  10. A follower receives each event of an entity once and in order, even if nodes are killed
 //     (TestEachFollowerGetsEachEventOnceWhateverHappensToTheNodes). A new follower never receives erased
 //     data from [Follow] (TestErasedDataIsNotStreamed).
 //  11. A stream closes within 25 s when Mux.Caller starts rejecting its client
-//     (TestStreamClosesWhenCallerIsRevoked). The client must pass through the middleware again
-//     after at most 15 minutes (TestAStreamEndsWithTheRightsOfItsUser). A client that stops
-//     reading is disconnected (TestAClientThatTakesNothingIsCut).
+//     (TestStreamClosesWhenCallerIsRevoked). The client has to reconnect at least every 15
+//     minutes, so the middleware checks it again (TestAStreamEndsWithTheRightsOfItsUser). A
+//     client that stops reading is disconnected (TestAClientThatTakesNothingIsCut).
 //
 // # Concurrency
 //

@@ -12,9 +12,11 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// WriteError responds with the problem that corresponds to err. It logs server errors, because
-// their text is hidden from clients. If Mux.Error is set, WriteError only calls that function,
-// and neither responds nor logs.
+// WriteError writes the HTTP response for err, as application/problem+json. It also logs
+// server errors (status 500 and above), because clients do not see their text.
+//
+// If [Mux.Error] is set, WriteError calls that function instead of writing the response and
+// logging.
 func (m *Mux) WriteError(w http.ResponseWriter, r *http.Request, err error) {
 	m = m.current()
 	p := m.problem(r, err)

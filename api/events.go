@@ -23,33 +23,38 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Stream defines what clients see of the events of an entity type. Create it with [Events].
+// Stream defines how the state and events of an entity type are presented to HTTP clients.
+// Create it with [Events] and serve it with [Follow].
 type Stream[S, E any] struct {
 	t     *persistence.Type[S, E]
 	state func(S) any
 	each  func(persistence.Recorded[E]) any
 }
 
-// Events returns a Stream for the entities of type t. The function state converts an entity's
-// state to the value that a client receives first. The function each converts every later event,
-// and the client receives the results exactly once and in order.
+// Events returns a Stream for the entities of type t. The two functions decide what a
+// client receives:
 //
-// If the function each returns nil, the event is omitted. If it panics or its result cannot be
-// encoded, the error is logged and clients receive a "problem" event instead.
+//   - state converts the entity's current state to the first message.
+//   - each converts every later event to a message, or returns nil to skip the event.
+//
+// A client receives the messages exactly once and in order. If the event converter panics
+// or returns a value that cannot be encoded, the error is logged and clients receive a
+// "problem" event instead.
 func Events[S, E any](t *persistence.Type[S, E], state func(S) any, each func(persistence.Recorded[E]) any) *Stream[S, E] {
 	return &Stream[S, E]{t, state, each}
 }
 
-// Follow serves a stream of the entity {id} as server-sent events. The first event has the type
-// "state", and the others have the default type.
+// Follow adds a route that streams an entity's changes as server-sent events. The wildcard
+// {id} in the pattern selects the entity. The first event has the type "state" and carries
+// the entity's state. Later events have the default type. All clients that follow an entity
+// see the same data.
 //
-// Event IDs are the sequence numbers in the entity's history, so a client can resume on any node
-// with the header Last-Event-ID or the query parameter lastEventId. If the events that the client
-// missed have been deleted, or if there are more than [Options.History], the client receives the
-// state again instead.
+// The ID of each event is its sequence number in the entity's history. A client can
+// therefore resume on any node, by sending the header Last-Event-ID or the query parameter
+// lastEventId. The client receives the state again instead of the missed events if those
+// events have been deleted, or if their number exceeds [Options.History].
 //
-// All followers of an entity see the same data. Follow panics if the pattern has a wildcard that would be
-// ignored.
+// Follow panics if the pattern has a wildcard that the route does not use.
 func Follow[S, E any](m *Mux, pattern string, s *Stream[S, E]) {
 	rt := newRoute[struct{}, struct{}](m, pattern, s.t.Name(), "events")
 	if rt.verb != http.MethodGet || !rt.hasID {

@@ -32,14 +32,17 @@ type call struct {
 
 // Handle serves a method of an entity. The wildcard {id} in the pattern selects the entity.
 //
-// If the request type Q is a struct or a pointer to one, each wildcard other than {id} sets the
-// field with the same JSON name. For GET and DELETE, the remaining fields come from the query.
+// The request type Q determines how the HTTP request is decoded.
+//
+// If Q is a struct or a pointer to a struct, each wildcard other than {id} sets the field
+// with the same JSON name. For GET and DELETE, the remaining fields come from the query.
 // For other HTTP methods they come from the body, which is JSON or a form.
 //
-// If Q is any other type, the pattern may have one wildcard besides {id}, and the request is read
-// from that wildcard. Without such a wildcard, it is read from the body.
+// If Q is any other type, such as int, its value comes from the body. Alternatively, the
+// pattern may have one wildcard besides {id}, which then provides the value.
 //
-// Like http.ServeMux, Handle panics if the pattern is invalid or does not fit Q.
+// Like http.ServeMux, Handle panics if the pattern is invalid. It also panics if the
+// pattern does not fit Q.
 func Handle[Q, R any](m *Mux, pattern string, method Method[Q, R]) {
 	rt := newRoute[Q, R](m, pattern, method.Type(), method.Name())
 	switch {
@@ -53,25 +56,29 @@ func Handle[Q, R any](m *Mux, pattern string, method Method[Q, R]) {
 	serve(m, rt, method.Ask)
 }
 
-// HandleFunc serves a function, which may call any number of entities through its Router. The request
-// is decoded as for [Handle]. The function of a GET route must not send commands.
+// HandleFunc adds a route that calls f. Unlike the method of a [Handle] route, f may call
+// any number of entities, through the Router that it receives. The request is decoded as
+// for Handle. On a GET route, f must not send commands.
 //
-// The function receives the full entity ID, including the caller's tenant, or "" if the pattern has no
-// {id}. If the caller has a tenant, the Router rejects IDs outside it: see [Caller.Scope] and
-// [AnyTenant].
+// The id argument of f is the full entity ID, including the caller's tenant. It is "" if
+// the pattern has no {id}. If the caller has a tenant, the Router rejects calls to entities
+// outside that tenant; see [Caller.Scope] and [AnyTenant].
 //
-// An Idempotency-Key is bound to the caller, the route and the request. If an earlier attempt
-// with the same key is still in progress, a retry waits for it. If that attempt succeeded, the
-// retry gets its recorded response. Responses are recorded only if the node has a journal and the
-// body is at most 128 KiB.
+// A client can retry safely by sending an Idempotency-Key. The key is bound to the caller,
+// the route and the request. What a retry does depends on the earlier attempt:
 //
-// If the earlier attempt failed, the function runs again, but each command that it sends through
-// the Router runs only once. The new attempt must send its commands to the same entities. If it
-// would not, for example because the function generates a random ID, the response is 409 with the
-// code "request-interrupted".
+//   - If the earlier attempt is still in progress, the retry waits for it.
+//   - If it succeeded, the retry gets the recorded response. A response is recorded only if
+//     the node has a journal and the body is at most 128 KiB.
+//   - If it failed, f runs again, but commands that already ran through the Router do not
+//     run a second time.
 //
-// Commands that the function sends through another Router, such as the node, use the client's key
-// unchanged, without scoping it to the caller.
+// When f runs again, it must send its commands to the same entities as before. Otherwise
+// the response is 409 with the code "request-interrupted". This can happen if f generates a
+// random ID, for example.
+//
+// If f sends a command through another Router, such as the node, the command uses the
+// client's key unchanged. The key is then not scoped to the caller.
 func HandleFunc[Q, R any](m *Mux, pattern string, f Func[Q, R]) {
 	serve(m, newRoute[Q, R](m, pattern, "", ""), f)
 }

@@ -17,9 +17,11 @@ import (
 
 // Mux is an http.ServeMux whose routes can call entities. Create it with [New].
 //
-// Set the fields before adding routes, and add all routes before serving requests. A Mux that is
-// derived with [Mux.With], [Mux.WithOptions], [Mux.Public] or [Mux.Signed] uses the fields of its
-// parent, including later changes, except for the fields that are set on the derived Mux.
+// Set the fields before adding routes, and add all routes before serving requests.
+//
+// [Mux.With], [Mux.WithOptions], [Mux.Public] and [Mux.Signed] return a derived Mux. A
+// derived Mux inherits its parent's fields, and sees later changes to them. Setting a field
+// on the derived Mux overrides the inherited value.
 type Mux struct {
 	*http.ServeMux
 
@@ -39,28 +41,31 @@ type Mux struct {
 	// Caller authenticates a request. If it is set, it guards every route except GET /openapi.json
 	// and the routes of [Mux.Public] and [Mux.Signed]. See [Caller] for the effects of its result.
 	//
-	// It runs after the middleware of [Mux.With], so it can use values that the middleware has added
-	// to the context. It may be called more than once for a request, and is called again every 25 s
-	// for a stream. It must not read the body.
+	// Caller runs after the middleware of [Mux.With], so it can use values that the
+	// middleware has added to the context. It may be called more than once for a request.
+	// While a client is streaming, it is called again every 25 s. It must not read the
+	// request body.
 	//
-	// If Caller returns an *httpapi.Problem or an error from a call to an entity, that error
-	// determines the response as usual. If it returns any other error or a zero Caller, the
-	// response has status 401.
+	// If Caller returns an error or a zero Caller, the response has status 401. There are
+	// two exceptions, which keep their usual status: an *httpapi.Problem, and an error from
+	// a call to an entity.
 	Caller func(r *http.Request) (Caller, error)
 	// Security describes in the OpenAPI document how clients authenticate. It does not check
 	// anything. Optional.
 	Security Security
 
-	// ID returns the ID of the entity that a request addresses, within the caller's tenant. By
-	// default, the entity's ID is the wildcard {id}. A custom function must handle every wildcard
-	// that does not set a field of the route's request:
+	// ID returns the ID of the entity that a request addresses, without the tenant prefix.
+	// If ID is nil, the wildcard {id} is used. Each wildcard in a pattern must either set a
+	// field of the request type or be handled by this function. For example:
 	//
 	//	m.ID = func(r *http.Request) (string, error) {
 	//		return r.PathValue("building") + "/" + r.PathValue("room"), nil
 	//	}
 	ID func(r *http.Request) (string, error)
-	// User returns the name under which a client of [Follow] is shown to the other followers, on all
-	// nodes. If Caller does not identify a user, the name also scopes idempotency keys. Optional.
+	// User returns a display name for the sender of a request. Clients that [Follow] the
+	// same entity see each other's names, whichever nodes they are connected to. If Caller
+	// does not identify a user, the name is also used to keep the idempotency keys of
+	// different users apart. Optional.
 	User func(r *http.Request) string
 
 	// Read replaces the decoding of requests, to preserve the format of an existing API. q points to

@@ -45,9 +45,12 @@ func (m *Mux) openAPI(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// Document returns an OpenAPI 3.1 document that describes the routes, based on their Go types. It does
-// not reflect the formats of Mux.Read, Mux.Write and Mux.Error. GET /openapi.json serves the same
-// document, and adds the prefix under which the Mux is mounted.
+// Document returns an OpenAPI 3.1 document that describes the routes. It is generated from
+// the routes' Go types, so it does not reflect custom formats set with Mux.Read, Mux.Write
+// or Mux.Error.
+//
+// GET /openapi.json serves the same document, but also includes the path prefix under which
+// the Mux is mounted.
 func (m *Mux) Document() ([]byte, error) { return m.current().document("") }
 
 func (m *Mux) document(prefix string) ([]byte, error) {

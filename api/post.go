@@ -15,14 +15,17 @@ import (
 // maxAnswer limits the size of a response that Post reads, in bytes.
 const maxAnswer = 1 << 20
 
-// Post sends a JSON request to another service and decodes the response. It is intended for the steps of
-// workflows. A non-empty key is sent as Idempotency-Key, so that a service which supports that header
-// acts only once when the step is retried. The prepare functions can modify the request, for example to
-// set Authorization. No body is sent if in is nil, and the response is not decoded if R is struct{}. Post
-// does not follow redirects, and reads at most 1 MiB.
+// Post sends a JSON request to another service, and decodes the response into an R. It is
+// intended for the steps of workflows. The argument in is encoded as the request body, or
+// is nil for no body. If R is struct{}, the response is not decoded. Post does not follow
+// redirects, and reads at most 1 MiB of the response.
 //
-// A status other than 2xx results in a [*ServiceError]. If a retry cannot succeed, the error is marked
-// with [workflow.Permanent], so the step is not retried.
+// If key is not empty, Post sends it in the Idempotency-Key header. A service that supports
+// this header then acts only once, even if the step is retried. The prepare functions can
+// modify the request, for example to set Authorization.
+//
+// If the status is not 2xx, Post returns a [*ServiceError]. Post marks an error with
+// [workflow.Permanent] if a retry cannot succeed, so that the step is not retried.
 func Post[R any](ctx context.Context, url, key string, in any, prepare ...func(*http.Request)) (R, error) {
 	var out R
 	var body []byte

@@ -15,18 +15,22 @@ import (
 	"github.com/holdfast-go/holdfast/internal/jsontype"
 )
 
-// Versioned is implemented by replies that have an entity tag. The tag is sent in the ETag header, and a
-// GET with a matching If-None-Match header gets status 304.
+// Versioned is implemented by replies that have an HTTP entity tag. The Mux sends the tag
+// in the ETag header, and responds with status 304 to a GET whose If-None-Match header
+// matches the tag.
 //
-// To support conditional writes, add a string field with the tag `header:"If-Match"` to the command.
-// It receives the tag that the client expects, or "" for an unconditional request, and the entity must
-// compare it with its own.
+// To support conditional writes, add a string field with the struct tag `header:"If-Match"`
+// to the command. The field receives the ETag that the client expects, or "" for an
+// unconditional request. The entity must compare that value with its current ETag.
 //
-// A route without such a field rejects conditional writes with status 412, unless your own code
-// may have checked the condition. If [Mux.Caller] is not set, and a middleware, an outer router
-// or [Mux.ID] sees the request first, the route assumes that this code is responsible for the
-// condition. If Mux.Caller is set, the route makes no such assumption, so a middleware that
-// evaluates the header must delete it.
+// If the command has no such field, the route rejects a conditional write with status 412.
+// Your own code can check the condition instead:
+//
+//   - If [Mux.Caller] is set, a middleware that checks the header must also delete it, so
+//     that the route accepts the request.
+//   - If Mux.Caller is not set, the route accepts any conditional write that has passed
+//     through a middleware, an outer router or [Mux.ID]. It assumes that your code has
+//     checked the condition.
 type Versioned interface {
 	// ETag returns the tag without quotes, for example a version number, or "" for no tag.
 	ETag() string

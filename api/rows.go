@@ -13,8 +13,9 @@ import (
 	"github.com/holdfast-go/holdfast/internal/typed"
 )
 
-// Rows scans the result of an SQL query, such as a query of a view, and closes it. Each column is stored
-// in the field with the same JSON name, ignoring case. If T is not a struct, the query must have one column.
+// Rows reads all rows of an SQL query into a slice, and closes rows. Use it to query a
+// view, for example. If T is a struct, each column is stored in the field with the same
+// JSON name, ignoring case. Otherwise the query must return exactly one column.
 //
 //	return api.Rows[Show](db.QueryContext(ctx, `SELECT name, free FROM show`))
 func Rows[T any](rows *sql.Rows, err error) ([]T, error) {

@@ -19,12 +19,15 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// Signed returns a Mux whose routes accept only requests with a valid signature as specified by Standard
-// Webhooks (https://www.standardwebhooks.com), and a timestamp within five minutes. The signature takes
-// the place of [Mux.Caller]. It covers the body, but not the path. The routes are served by m.
+// Signed returns a derived Mux for routes that receive signed webhooks. Routes that you add
+// to it are served by m. They accept a request only if it has a valid Standard Webhooks
+// signature (https://www.standardwebhooks.com), and a timestamp within five minutes of the
+// current time. This check replaces [Mux.Caller]. The signature covers the body, but not
+// the path.
 //
-// A secret has the form "whsec_BASE64". Pass several while rotating them. Signed panics if there is no
-// secret or one is invalid, so a missing environment variable stops the program at startup.
+// A secret has the form "whsec_BASE64". To rotate a secret, pass both the old and the new
+// one. Signed panics if it gets no secret or an invalid secret, so a missing environment
+// variable stops the program at startup.
 func (m *Mux) Signed(secrets ...string) *Mux {
 	if len(secrets) == 0 {
 		misuse("Signed: a secret is required")
@@ -66,16 +69,23 @@ func verify(verifiers []*standardwebhooks.Webhook, body []byte, header http.Head
 }
 
 // Webhook adds a route that delivers each incoming message to a workflow as a signal. It is
-// intended for providers that resend a message until it is acknowledged. Webhook does not
-// authenticate the sender, so add it to a Mux from [Mux.Signed] or behind another guard. On a Mux
-// without a caller, {id} is the workflow's full ID, including its tenant.
+// intended for providers that resend a message until it is acknowledged. The wildcard {id}
+// selects the workflow. If [Mux.Caller] does not guard the route, {id} must be the
+// workflow's full ID, including its tenant.
 //
-// Each message is delivered only once. Duplicates are recognized by the Idempotency-Key header,
-// except on signed routes, which ignore that header. Without a key they are recognized by the
-// Webhook-Id header, and without either header by their content.
+// Webhook does not authenticate the sender. Use a Mux from [Mux.Signed], or protect the
+// route in another way.
 //
-// Fields that T does not have are ignored. A workflow that has finished acknowledges messages and
-// ignores them.
+// Each message is delivered only once. The route recognizes a duplicate by the first of
+// these that the request has:
+//
+//   - the Idempotency-Key header, which signed routes ignore because the signature does not
+//     cover it;
+//   - the Webhook-Id header;
+//   - the content of the message.
+//
+// The message is decoded into a T, and unknown fields are ignored. If the workflow has
+// already finished, the message is acknowledged and discarded.
 func Webhook[I, O, T any](m *Mux, pattern string, t *workflow.Type[I, O], signal workflow.SignalName[T]) {
 	rt := newRoute[T, struct{}](m, pattern, "", "")
 	rt.webhook = true

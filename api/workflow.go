@@ -18,21 +18,25 @@ type Progress struct {
 	Stage workflow.Stage `json:"stage"`
 }
 
-// Workflow serves workflows at a path with the wildcard {id}. PUT starts a workflow and waits for its
-// result, and GET only waits. If the workflow takes longer than the request, the response is 202 with
-// its [Progress], and the client polls with GET. A client that does not want to wait sends
+// Workflow adds a PUT and a GET route for the workflows of type t. The wildcard {id} in
+// path selects the workflow. PUT starts the workflow and waits for its result. GET only
+// waits for the result.
+//
+// If the wait times out while the workflow is still running, the response is 202 with a
+// [Progress] body, and the client polls with GET. A client that does not want to wait sends
 // "Prefer: wait=0".
 //
-// A PUT can be repeated safely, because the ID identifies the workflow. An error from the workflow's
-// function is reported with mayHaveRun, because the function may have changed something before it failed.
+// A client can safely repeat a PUT, because each ID starts only one workflow. If the
+// workflow's function returns an error, the response has "mayHaveRun" set, because the
+// function may have changed something before it failed.
 //
-// Fields of the workflow's input are also set from wildcards other than {id}, and from the struct
-// tags described at [Caller]. A GET finds a workflow only if those fields have the same values in
-// the GET request. For example, if a field is tagged `caller:"user"`, only the user who started
-// the workflow can read its result.
+// Wildcards other than {id} set the matching fields of the workflow's input. So do the
+// struct tags described at [Caller]. A GET finds a workflow only if it supplies the same
+// values for those fields as the PUT did. For example, if a field is tagged
+// `caller:"user"`, only the user who started the workflow can read its result.
 //
-// The calls that the workflow's function makes are not confined to a tenant, so the function must
-// apply [Caller.Scope] to the IDs in its input.
+// The workflow's function can call the entities of any tenant. To stay within the caller's
+// tenant, it must apply [Caller.Scope] to the IDs in its input.
 func Workflow[I, O any](m *Mux, path string, t *workflow.Type[I, O]) {
 	put, get := newRoute[I, O](m, "PUT "+path, t.Name(), "run"), newRoute[I, O](m, "GET "+path, t.Name(), "result")
 	if !put.hasID {

@@ -35,8 +35,8 @@ type devFlags struct {
 	failoverFlags
 }
 
-// Dev describes a run of the dev command. Program.Dev reads Data and URLs, and may set the other
-// fields.
+// Dev holds the settings of the dev command, and is passed to the Program.Dev hook. Data
+// and URLs are already filled in for the hook to read. The hook may set the other fields.
 type Dev struct {
 	// Data is the data directory. It exists, and no other dev command is using it.
 	Data string

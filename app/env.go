@@ -16,8 +16,9 @@ import (
 
 // Env gives Program.Setup access to the configuration and the store. It must not be used after Setup has returned.
 type Env struct {
-	// Config is the configuration with which the node will start. The flags have been applied,
-	// and Journal, Logger and HTTP are set. Setup may modify it.
+	// Config is the configuration with which the node will start. Setup may modify it. It
+	// already reflects the command-line flags, and its Journal, Logger and HTTP fields are
+	// set.
 	Config *holdfast.Config
 	// Store is the URL of the journal. It is empty if the journal is in memory or was provided by
 	// the program. It may contain a password, so do not log it.
@@ -27,10 +28,12 @@ type Env struct {
 	deferred   []func() error
 }
 
-// Defer registers a function that is called after the node has stopped or has failed to start.
-// The functions are called in reverse order of registration, before the journal is closed. If one
-// returns an error, the program fails. The functions are not called if the node hangs or a second
-// signal arrives.
+// Defer registers a cleanup function, which is called after the node has stopped or has
+// failed to start. Cleanup functions run in reverse order of registration, before the
+// journal is closed. If one returns an error, the program exits with a failure.
+//
+// Cleanup is skipped if the program exits because the node hangs, or because a second
+// signal interrupts the shutdown.
 func (e *Env) Defer(f func() error) { e.deferred = append(e.deferred, f) }
 
 // close calls the deferred functions.
@@ -42,13 +45,16 @@ func (e *Env) close() error {
 	return errors.Join(errs...)
 }
 
-// OpenView opens the SQL database for the program's views, and closes it after the node has
-// stopped. Use db for queries, and pass view to projection.New. Each call opens a new connection
-// pool.
+// OpenView opens the SQL database for the program's views. Use db for queries, and pass
+// view to projection.New. Each call opens a new connection pool, which is closed
+// automatically after the node has stopped.
 //
-// The database depends on the store. With PostgreSQL, views use the journal's database. With
-// SQLite, they use a separate file, whose path is the journal's with ".views" appended. With an
-// in-memory journal, they use a temporary file.
+// The database depends on the store:
+//
+//   - With PostgreSQL, views use the journal's database.
+//   - With SQLite, views use a separate file, named like the journal's file with ".views"
+//     appended.
+//   - With an in-memory journal, views use a temporary file.
 //
 // For other stores, OpenView returns an error. For DynamoDB, use package
 // persistence/projection/dynamoview with the URL in Env.Store.

@@ -23,38 +23,47 @@ func Main(cfg holdfast.Config, flags any) { Program{Config: cfg, Flags: flags}.M
 
 // Program describes a service. Only Config.Cluster is required.
 type Program struct {
-	// Config is the configuration of each node. If a field has a command-line flag, as HTTP.Addr
-	// and Zone do, the value set here is the flag's default. Leave Journal, Discovery, Host and
-	// Logger unset to let the deployment's settings determine them. If HTTP is nil, the
-	// application port responds with 404.
+	// Config is the configuration of each node. Some of its fields, such as HTTP.Addr and
+	// Zone, have a command-line flag. For those fields, the value set here becomes the
+	// flag's default.
+	//
+	// Leave Journal, Discovery, Host and Logger unset, so that flags and environment
+	// variables can determine them. If HTTP is nil, the application port responds to every
+	// request with 404.
 	Config holdfast.Config
 
-	// Flags is a pointer to a struct with the program's own flags, which serve and dev accept
-	// alongside the standard ones. The struct is filled in before any hook is called. It is parsed
-	// by github.com/alexflint/go-arg, which documents the tags:
+	// Flags is a pointer to a struct that declares the program's own flags. The serve and
+	// dev commands accept these flags alongside the standard ones, and fill in the struct
+	// before calling any hook. See github.com/alexflint/go-arg for the struct tags. For
+	// example:
 	//
 	//	Queue string `arg:"--queue,env:SHOP_QUEUE" default:"localhost:4222" help:"Address of the queue."`
 	Flags any
 
-	// Check validates Flags before the store is opened. It may also change the configuration,
-	// which already reflects the standard flags. Its error is reported together with all other
-	// invalid settings, and the exit code is 2.
+	// Check validates the program's own Flags. It is called before the store is opened. cfg
+	// already reflects the standard flags, and Check may modify it. If Check returns an
+	// error, the program prints that error along with any other invalid settings, and exits
+	// with code 2.
 	Check func(cfg *holdfast.Config) error
 
 	// Setup is called after the store has been opened and before the node starts. It opens the
 	// program's resources and completes env.Config, for example with a projection. If it returns
 	// an error, the node does not start.
 	//
-	// ctx is canceled when the program is asked to stop, but has no deadline. The watchdog that
-	// detects a hung node is not running yet either, so Setup must apply its own timeouts.
+	// Setup must apply its own timeouts, because nothing else detects that it hangs. ctx
+	// has no deadline, and is canceled only when the program is asked to stop. The watchdog
+	// that detects a hung node starts after Setup.
 	Setup func(ctx context.Context, env *Env) error
 
 	// Background runs in its own goroutine on every node, once the node has joined the cluster.
 	// For work that must run on only one node at a time, use package sharding/daemon instead.
 	//
-	// ctx is canceled when the node starts to shut down. Before leaving the cluster, the node
-	// waits for Background to return, up to the timeout of the service-stop phase. If Background
-	// fails before the shutdown has started, the node shuts down and the exit code is 1.
+	// ctx is canceled when the node starts to shut down. The node then waits for Background
+	// to return before it leaves the cluster. The timeout of the shutdown phase
+	// service-stop limits this wait.
+	//
+	// If Background returns an error before the shutdown has started, the node shuts down
+	// and the program exits with code 1.
 	Background func(ctx context.Context, node *holdfast.Node) error
 
 	// Name is the name of the program in help, traces and deployment files. It consists of ASCII
@@ -62,8 +71,9 @@ type Program struct {
 	Name string
 	// Description is the first line of the help.
 	Description string
-	// JournalFile is the name of the SQLite journal in the data directory, which is used unless
-	// --store is set. Defaults to Name followed by ".sqlite".
+	// JournalFile is the file name of the default SQLite journal, which is created in the
+	// data directory. It is ignored if --store is set. Defaults to Name followed by
+	// ".sqlite".
 	JournalFile string
 
 	// DevNodes is the default number of nodes that dev runs. Defaults to 3.
@@ -105,8 +115,9 @@ func (e *exitError) Error() string { return e.err.Error() }
 
 func (e *exitError) Unwrap() error { return e.err }
 
-// Usagef returns an error that makes the program exit with code 2. Return it from a hook or a
-// command if a setting is invalid, so that dev does not restart the node.
+// Usagef returns an error that reports an invalid setting. If a hook or a command returns
+// this error, the program exits with code 2. The dev command does not restart a node that
+// exits with this code.
 func Usagef(format string, args ...any) error {
 	return &exitError{exitUsage, fmt.Errorf(format, args...)}
 }
@@ -116,9 +127,10 @@ func (p Program) Main() {
 	os.Exit(p.Run(context.Background(), os.Args[1:], os.Stdout, os.Stderr)) //nolint:forbidigo // this is the program's main function
 }
 
-// Run runs the command in args, which exclude the program's name, and returns the exit code. It
-// blocks until the command has finished. Canceling ctx stops the command, as SIGINT and SIGTERM
-// do. Logs are written to stdout, and an error to stderr.
+// Run runs the program with the command-line arguments args, and returns the exit code.
+// args must not include the program's name. Run blocks until the command has finished.
+// Canceling ctx stops the command, as SIGINT and SIGTERM do. Run writes logs to stdout. If
+// the command fails, Run writes the error to stderr.
 func (p Program) Run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	ctx, kill, release := interrupt.Notify(ctx)
 	defer release()

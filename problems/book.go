@@ -20,8 +20,9 @@ type Book struct {
 // NewBook returns an empty book.
 func NewBook(log *slog.Logger) *Book { return &Book{log: log} }
 
-// Update replaces the node's current problems with found. A problem is resolved if it is missing
-// from found or has its Ended time set. Update reports whether any problem started or was resolved.
+// Update sets the node's current problems to found, and reports whether any problem started
+// or was resolved. A problem counts as resolved if found no longer contains it, or contains
+// it with Ended set.
 func (b *Book) Update(now time.Time, found []Problem) (news bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

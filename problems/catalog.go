@@ -47,8 +47,9 @@ const (
 	NotUndone       Kind = "steps-not-undone"
 )
 
-// Entry describes a kind of problem. In its texts, {about} is a placeholder for [Problem.About],
-// and {type} and {id} are placeholders for an entity's type and ID.
+// Entry holds the standard messages for one kind of problem. The messages may contain
+// placeholders: {about} stands for [Problem.About], and {type} and {id} stand for an
+// entity's type and ID.
 type Entry struct {
 	Kind  Kind
 	Scope Scope
@@ -67,8 +68,8 @@ type Entry struct {
 // Catalog returns an entry for every kind, most severe first.
 func Catalog() []Entry { return slices.Clone(catalog) }
 
-// New returns a problem with the catalog's texts for kind, which must be in the catalog. Its What
-// field is built from format and args.
+// New returns a problem of the given kind, filled in with the messages from the [Catalog].
+// It sets What to fmt.Sprintf(format, args...). New panics if kind is not in the catalog.
 func New(kind Kind, about, format string, args ...any) Problem {
 	i := slices.IndexFunc(catalog, func(e Entry) bool { return e.Kind == kind })
 	e := &catalog[i]

@@ -45,26 +45,29 @@ func (s Scope) rank() int {
 	return 3
 }
 
-// Problem is a fault that lasts for some time. Problems with the same Kind and About are the same
-// problem, however many nodes see it.
+// Problem is a fault that lasts for some time, such as an unreachable store. Kind and About
+// together identify a problem. If several nodes report the same Kind and About, their
+// reports count as one problem.
 type Problem struct {
 	Kind  Kind  `json:"kind"`
 	Scope Scope `json:"scope"`
 	// About identifies the affected component, such as a node, a view, or an entity as type/id.
 	About string `json:"about"`
 	Level Level  `json:"level"`
-	// Since is when the problem started. Ended is when it was resolved, and is zero until then.
+	// Since is when the problem started.
 	Since time.Time `json:"since"`
+	// Ended is when the problem was resolved. It is zero while the problem lasts.
 	Ended time.Time `json:"ended,omitzero"`
-	// What describes the problem in one sentence. Cause is the underlying error. Cause may contain
-	// user data, so it is neither logged nor stored, and only operators see it.
-	What  string `json:"what"`
+	// What describes the problem in one sentence.
+	What string `json:"what"`
+	// Cause is the text of the underlying error. It may contain user data, so it is shown
+	// only to operators and is never logged or stored.
 	Cause string `json:"cause,omitempty"`
 	// Callers describes the effect on callers.
 	Callers string `json:"callers"`
-	// Next describes what will happen without intervention. Until is the latest time for that, if
-	// known.
-	Next  string    `json:"next"`
+	// Next describes what will happen without intervention.
+	Next string `json:"next"`
+	// Until is the time by which Next will have happened, or zero if that is unknown.
 	Until time.Time `json:"until,omitzero"`
 	// Do is the remedy: a command to copy, or an instruction.
 	Do string `json:"do"`
@@ -73,9 +76,10 @@ type Problem struct {
 	// SeenBy lists the nodes that see the problem.
 	SeenBy []string `json:"seenBy,omitempty"`
 
-	// Over becomes the Outcome when the problem is no longer detected.
+	// Over is the text that [Book.Update] copies to Outcome when the problem is no longer
+	// detected.
 	Over string `json:"-"`
-	// Quiet means that another node logs the problem.
+	// Quiet keeps this node from logging the problem, because another node logs it.
 	Quiet bool `json:"-"`
 }
 
@@ -149,8 +153,8 @@ func (l *List) sort() {
 	l.Past = l.Past[:min(len(l.Past), maxPast)]
 }
 
-// Merge combines the lists of two nodes. A problem that either node still sees is not listed as
-// past.
+// Merge combines the lists of two nodes. If a problem is past on one node but still current
+// on the other, the result lists it only as current.
 func (l List) Merge(other List) List {
 	out := List{Problems: slices.Clone(l.Problems), Past: slices.Clone(l.Past)}
 	for _, p := range other.Problems {

@@ -1,7 +1,8 @@
 package journal
 
-// As returns store as the optional interface T, such as [Bounded]. If store does not
-// implement T, As tries the store returned by its Unwrap method.
+// As finds the optional interface T, such as [Bounded], in a store that may be wrapped.
+// Like errors.As, it checks store first and then follows the chain of Unwrap methods. It
+// returns false if no store in the chain implements T.
 func As[T any](store any) (T, bool) {
 	for {
 		if t, ok := store.(T); ok {

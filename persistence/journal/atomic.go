@@ -9,21 +9,24 @@ import (
 // MaxAtomic is the maximum number of appends in one atomic write. It is the limit of DynamoDB.
 const MaxAtomic = 100
 
-// Transactor is implemented by a store that can write to multiple streams atomically, as all stores of
-// this module can.
+// Transactor is implemented by a store that can write to multiple streams atomically. All
+// built-in stores implement it.
 //
-// Do not use [As] to find it, because the write would bypass any wrappers, such as one that encrypts
-// events. A wrapper implements Transactor itself, by calling [AppendAtomic] on the store that it wraps.
+// Do not use [As] to find a Transactor. As would skip wrappers around the store, so the
+// write could bypass encryption, for example. Instead, each wrapper must implement
+// Transactor by calling [AppendAtomic] on the store that it wraps.
 type Transactor interface {
-	// AppendAtomic writes either all appends or none. If one is rejected, it returns the error that
-	// Append would have returned for it. The tokens may have been claimed through other instances of
-	// the store.
+	// AppendAtomic writes either all appends of the batch or none. If an append is
+	// rejected, AppendAtomic returns the error that [Streams.Append] would have returned
+	// for it. The appends may carry tokens that other nodes obtained through their own
+	// connections to the store.
 	//
-	// An [Append.Empty] append acts as a precondition: its Token and Expected are checked, but nothing
-	// is written.
+	// An append that changes nothing (see [Append.Empty]) acts as a precondition: the store
+	// checks its Token and Expected, but writes nothing for it.
 	//
-	// Multiple appends to one stream are allowed if they are adjacent and have the same Token and
-	// Expected. All but the last must contain only a Command.
+	// A batch may contain multiple appends to one stream. They must be adjacent and have
+	// the same Token and Expected. Only the last of them may contain anything other than a
+	// Command.
 	AppendAtomic(ctx context.Context, batch []Append) error
 }
 
@@ -44,7 +47,8 @@ func (a *Append) keepsHistory() bool {
 	return len(a.Events) == 0 && a.Snapshot == nil && !a.Forget && !a.EraseReplies
 }
 
-// CheckAtomic is [Append.Check] for the appends of an atomic write. Every [Transactor] calls it first.
+// CheckAtomic validates the batch of an atomic write, as [Append.Check] validates a single
+// append. Every [Transactor] calls it before writing.
 func CheckAtomic(batch []Append) error {
 	if len(batch) > MaxAtomic {
 		return &TooLargeError{What: "atomic write, counted in appends,", Size: len(batch), Limit: MaxAtomic}

@@ -14,14 +14,17 @@
 // to a shard. Before a node appends to any stream of a shard, it claims the shard and gets a
 // [Token].
 //
-// A claim carries a (generation, epoch) pair. The generation increases when the cluster is formed
-// again, and the epoch when the shard gets a new owner. A claim succeeds if its pair is newer
-// than that of the last claim, or if it is the same, which happens when the owner activates the
-// shard a second time. A successful claim makes all earlier tokens of the shard stale.
+// The node passes two numbers with its claim. The generation increases each time the
+// cluster is formed again. The epoch increases each time the shard gets a new owner. A
+// claim succeeds unless the shard was already claimed with a newer (generation, epoch)
+// pair. An equal pair is allowed, so that an owner can activate its shard a second time.
 //
-// The store accepts an append only if its token is the shard's current token and its expected
-// sequence number is that of the stream's last event. The store checks both conditions in its own
-// transaction.
+// A successful claim invalidates all earlier tokens of the shard, so a previous owner can
+// no longer write. This is called fencing.
+//
+// The store accepts an append under two conditions: its token must be the shard's current
+// token, and its Expected field must be the sequence number of the stream's last event. The
+// store checks both conditions in the transaction that writes the append.
 //
 // A token proves only that its holder was the last to claim the shard, not that it is the
 // current owner. The cluster decides which node may claim a shard.
@@ -39,8 +42,9 @@
 //
 // # Guarantees
 //
-// Every store provides these guarantees. The quoted names are the tests in package journaltest
-// that check them. Labels such as I2 refer to the invariants in docs/invariants.md.
+// Every store provides these guarantees. The quoted names are the tests in package
+// journaltest that check them. Labels such as I2 refer to the invariants in
+// docs/invariants.md.
 //
 //  1. A stream has no gap and no fork, I2 ("an append at the wrong place conflicts", "concurrent appends to
 //     one place have one winner").
@@ -48,15 +52,17 @@
 //     and wins for good", "overlapping owners with growing epochs violate nothing").
 //  3. An append that returned no error is durable, I3 (Crash, and "closing while appending loses nothing
 //     acknowledged").
-//  4. A command id is recorded at most once per stream, for as long as the store keeps it. An append with a
-//     recorded id changes nothing and returns the record, I9 ("a duplicate command returns the record").
-//  5. Each Append is atomic, and independent of the others of its batch ("a refused append leaves its group
-//     alone").
+//  4. A command id is recorded at most once per stream, for as long as the store keeps the
+//     record. An append that repeats a recorded id changes nothing and returns the record,
+//     I9 ("a duplicate command returns the record").
+//  5. Each Append is atomic, and succeeds or fails independently of the other appends in
+//     its batch ("a refused append leaves its group alone").
 //  6. The arbiter row records which generation of the cluster may run. Only one of several
 //     concurrent swaps of that row succeeds, I6 ("concurrent swaps of the arbiter row have one
 //     winner").
-//  7. A reader that follows a slice from offset to offset gets every event once, in the order of its stream,
-//     whatever is written meanwhile ("a tail follows concurrent writers and misses nothing").
+//  7. A reader that follows a slice with Tail gets every event once, and gets each stream's
+//     events in order. Concurrent writes do not affect this ("a tail follows concurrent
+//     writers and misses nothing").
 //  8. When the events of a stream are erased with Forget, their sequence numbers are not reused,
 //     so no number is ever acknowledged for two events ("a stream goes on after it was
 //     forgotten").

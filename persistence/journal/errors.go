@@ -31,14 +31,16 @@ const (
 // and the caller may retry.
 var ErrUnavailable = errors.New("journal: store unavailable")
 
-// ErrRefused means that the store is reachable but denies access, because of a wrong
-// password, a missing permission, or a read-only server or file. It is wrapped in an
-// ErrUnavailable that describes the remedy. A node that receives it reports that it is
-// not ready.
+// ErrRefused means that the store is reachable but denies access. The cause is a wrong
+// password, a missing permission, or a read-only server or file. The returned error also
+// matches [ErrUnavailable], and its text describes the remedy. A node that gets this error
+// reports that it is not ready.
 var ErrRefused = errors.New("journal: store refuses this process")
 
-// ErrSlow is wrapped in an ErrUnavailable if the store responded, but throttled the request or canceled it at its
-// own time limit. A node does not count this time towards Config.StoreLostAfter.
+// ErrSlow means that the store is reachable but overloaded: it throttled the request, or
+// canceled it at the store's own time limit. The returned error also matches
+// [ErrUnavailable]. A node does not consider a slow store lost, so these errors do not
+// count towards holdfast.Config.StoreLostAfter.
 var ErrSlow = errors.New("journal: store is slow")
 
 // ErrUnknown is returned if a write may or may not have succeeded. The caller must read
@@ -82,8 +84,8 @@ func (e *CorruptError) Error() string {
 // Unwrap returns ErrCorrupt and the cause.
 func (e *CorruptError) Unwrap() []error { return []error{ErrCorrupt, e.Err} }
 
-// FencedError is returned if the shard has a newer token. The writer is no longer the
-// owner and must stop the shard.
+// FencedError is returned if a newer claim of the shard has replaced the writer's [Token].
+// The writer no longer owns the shard, and must stop the shard's entities.
 type FencedError struct {
 	Shard   Shard
 	Held    Token

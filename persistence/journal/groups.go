@@ -8,8 +8,9 @@ type Grouping interface {
 	Groups() Groups
 }
 
-// Groups counts commits and the appends in them, including rejected appends. Dividing appends by
-// commits yields the mean group size.
+// Groups holds the statistics of a store that commits appends in groups. Commits is the
+// number of groups. Appends is the number of appends in those groups, including rejected
+// appends. The mean group size is Appends divided by Commits.
 type Groups struct{ Commits, Appends uint64 }
 
 // GroupCounter counts groups for a store. The zero value is ready to use.

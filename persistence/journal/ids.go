@@ -8,9 +8,13 @@ import (
 
 // IDLister is implemented by a store that has an ordered index of its streams.
 type IDLister interface {
-	// ListIDs returns the IDs of a type's streams that are at least from, in byte order. It includes
-	// every stream that has or had events, and may include others. It returns fewer than limit IDs only
-	// if there are no more. Its cost must depend on limit, not on the number of streams or events.
+	// ListIDs returns up to limit stream IDs of an entity type, sorted by their bytes. The
+	// listing starts at the ID from, inclusive. A result shorter than limit means that
+	// there are no more IDs.
+	//
+	// The listing must include every stream that has or had events. It may also include
+	// streams that never had any. The cost of a call must depend on limit, not on the
+	// number of streams or events in the store.
 	ListIDs(ctx context.Context, entityType, from string, limit int) ([]string, error)
 }
 
@@ -19,17 +23,21 @@ type IDPage struct {
 	IDs []string
 	// Next is the cursor of the next page, or empty on the last page.
 	Next Cursor
-	// Scanned is set if the store has no index. The IDs are then unordered, and a page may be short
-	// or empty although Next is set.
+	// Scanned reports that the store has no index of IDs, so ListIDs had to scan its
+	// streams. In that case the IDs are not sorted, and a page may be short or empty even
+	// if more pages follow.
 	Scanned bool
 }
 
 // maxScans is the number of ListStreams calls for one IDPage.
 const maxScans = 10
 
-// ListIDs returns up to limit IDs of a type's streams that start with prefix. It uses the store's
-// [IDLister] if there is one. Otherwise it scans at most ten times limit entries of a [Lister]. If the
-// store is neither, it returns [errors.ErrUnsupported].
+// ListIDs returns one page of the entity IDs of a type. The page has up to limit IDs, each
+// of which starts with prefix. Pass an empty cursor for the first page.
+//
+// If the store is an [IDLister], ListIDs uses its index. Otherwise, if the store is a
+// [Lister], ListIDs scans its streams and examines at most 10*limit of them per call. For
+// any other store, it returns [errors.ErrUnsupported].
 func ListIDs(ctx context.Context, store Streams, entityType, prefix string, after Cursor, limit int) (IDPage, error) {
 	if limit <= 0 || limit > MaxPage {
 		limit = MaxPage

@@ -6,10 +6,10 @@ import (
 )
 
 const (
-	// KeepPrefix marks the IDs of commands that may be retried after a long time, such as
-	// those of package workflow. Their records are kept for at least KeepFor, even if the
-	// store's retention is shorter. Because the marker is part of the ID, every node and
-	// store that handles the command sees it.
+	// KeepPrefix is a prefix for the IDs of commands that may be retried after a long time,
+	// such as the commands that workflows send. A store keeps the record of such a command
+	// for at least KeepFor, even if its normal retention period is shorter. The prefix is
+	// part of the ID so that it reaches every node and store that handles the command.
 	KeepPrefix = "keep30d-"
 	// KeepFor is the minimum retention for commands with KeepPrefix.
 	KeepFor = 30 * 24 * time.Hour

@@ -11,11 +11,12 @@ type Cursor string
 
 // StreamPage is a part of a listing of streams.
 type StreamPage struct {
-	// Streams with their type and id. The shard's index is 0, because a store does not keep the shard of a
-	// stream.
+	// Streams lists the streams of this page. Only Type and ID are set. Index is always 0,
+	// because a store does not record which shard a stream belongs to.
 	Streams []Stream
-	// Next is the cursor for the next page while More is true. A page may be empty with More set.
+	// Next is the cursor for the next page. It is valid only if More is true.
 	Next Cursor
+	// More reports whether another page follows. It may be true even if this page is empty.
 	More bool
 }
 
@@ -23,29 +24,34 @@ type StreamPage struct {
 type CommandPage struct {
 	// Commands in the order of their Seq.
 	Commands []Command
-	// Next is the cursor for the next page while More is true. A page may be empty with More set.
+	// Next is the cursor for the next page. It is valid only if More is true.
 	Next Cursor
+	// More reports whether another page follows. It may be true even if this page is empty.
 	More bool
 }
 
-// Lister is implemented by a store that can list its contents, for tools that verify or
-// copy it. A listing may read the whole store. It may miss concurrent writes, but
-// returns everything else exactly once.
+// Lister is implemented by a store that can list its contents. Tools use it to verify or
+// copy a store. A listing can be expensive, because it may read the whole store. Data that
+// is written during a listing may be missing from it. All other data is listed exactly
+// once.
 type Lister interface {
-	// ListStreams returns up to limit streams that have events, records or a snapshot, or
-	// whose events were forgotten. The order depends on the store. A limit of 0 means
-	// MaxPage, which is also the maximum.
+	// ListStreams returns up to limit streams, in a store-specific order. It lists every
+	// stream that has events, recorded commands or a snapshot. It also lists streams whose
+	// events were deleted with Append.Forget. A limit of 0 means MaxPage, which is also the
+	// maximum.
 	ListStreams(ctx context.Context, after Cursor, limit int) (StreamPage, error)
 	// ListCommands returns up to limit recorded commands of a stream. A limit of 0 means
 	// MaxPage, which is also the maximum. A large page may be cut short.
 	ListCommands(ctx context.Context, s Stream, after Cursor, limit int) (CommandPage, error)
-	// ListClaims returns the sorted names of the clusters that have an arbiter row. To find the new
-	// name of a renamed cluster, call [Claim.RenamedTo] on its row.
+	// ListClaims returns the sorted names of the clusters that have a row in the [Arbiter].
+	// The result includes the old names of renamed clusters. To find the new name, read the
+	// row and call [Claim.RenamedTo].
 	ListClaims(ctx context.Context) ([]string, error)
 }
 
-// RowLister is implemented by a Lister that also lists the arbiter rows with [Reserved] names. All stores of
-// this project implement it.
+// RowLister is implemented by a store that can list all of its [Arbiter] rows. Unlike
+// [Lister.ListClaims], it includes the internal rows, whose names start with [Reserved].
+// All built-in stores implement it.
 type RowLister interface {
 	// ListRows returns the names of all arbiter rows, sorted.
 	ListRows(ctx context.Context) ([]string, error)
@@ -57,8 +63,9 @@ type ViewLister interface {
 	ListViews(ctx context.Context) ([]string, error)
 }
 
-// ListRows returns the names of the arbiter rows of a store, sorted. These are its clusters and, if it is a
-// RowLister, the Reserved names.
+// ListRows returns the sorted names of a store's [Arbiter] rows. If the store is a
+// [RowLister], the result includes the internal rows, whose names start with [Reserved].
+// Otherwise it contains only the names of clusters.
 func ListRows(ctx context.Context, l Lister) ([]string, error) {
 	if r, ok := As[RowLister](l); ok {
 		return r.ListRows(ctx)

@@ -13,8 +13,10 @@ import (
 // Reserved is the prefix of arbiter rows that do not belong to clusters.
 const Reserved = "holdfast."
 
-// ImportRow is the name of the arbiter row that records the last import into the store. The row
-// holds the generation of the imported events. It lists a voter only while the import is running.
+// ImportRow is the name of the [Arbiter] row that records the last import into the store.
+// The row's Generation is the one with which the imported events were written. Its Voters
+// field is empty once the import has finished, so a voter there indicates an unfinished
+// import.
 const ImportRow = Reserved + "import"
 
 // typeRow is the prefix of the row of an entity type. Every store can keep such rows, because it keeps one
@@ -43,9 +45,10 @@ func ReadOwnership(ctx context.Context, a Arbiter, entityType string) (Ownership
 	return ParseOwnership(row), nil
 }
 
-// ParseOwnership parses the arbiter row of a type. It returns the zero Ownership if the
-// row was overwritten by a tool of the first release, which mistook it for a cluster's
-// row.
+// ParseOwnership decodes the [Arbiter] row that records the owner of an entity type. If the
+// row cannot be decoded, the result has no Cluster or Shards, and only Version is set. This
+// happens when a tool from Holdfast's first release has mistaken the row for a cluster's
+// row and overwritten it.
 func ParseOwnership(row Claim) Ownership {
 	o := Ownership{}
 	if json.Unmarshal([]byte(row.Owner), &o) != nil {
@@ -61,7 +64,9 @@ func (o Ownership) Claim() Claim {
 	return Claim{Owner: string(text), Version: o.Version}
 }
 
-// Write replaces the row if it still has the Version. written is false if another node has changed it.
+// Write stores o as the ownership of an entity type, provided that the stored row is still
+// at o.Version. If another node has changed the row, Write stores nothing and returns
+// false.
 func (o Ownership) Write(ctx context.Context, a Arbiter, entityType string) (written bool, err error) {
 	_, written, err = a.SwapClaim(ctx, typeRow+entityType, o.Version, o.Claim())
 	if err != nil {
@@ -73,8 +78,8 @@ func (o Ownership) Write(ctx context.Context, a Arbiter, entityType string) (wri
 // TypeRow returns the name of the arbiter row that records the owner of an entity type.
 func TypeRow(entityType string) string { return typeRow + entityType }
 
-// OwnedType returns the entity type whose owner is recorded in the given arbiter row. It returns
-// false for a cluster's row.
+// OwnedType is the inverse of [TypeRow]: it returns the entity type that a row name refers
+// to. ok is false for other rows, such as a cluster's row.
 func OwnedType(row string) (entityType string, ok bool) { return strings.CutPrefix(row, typeRow) }
 
 // RenamedTo returns the current name of a renamed cluster.
@@ -89,11 +94,12 @@ func (c Claim) Renamed(cluster string) Claim {
 // The store was not changed.
 type ForeignError struct {
 	Type string
-	// Cluster is the cluster that may not use the type. Owners holds the cluster that owns the type or,
-	// if the store has no record of the owner, the other clusters in the store. In that case, Owners is
-	// empty if the node lacks permission to list clusters.
+	// Cluster is the cluster that tried to use the type.
 	Cluster string
-	Owners  []string
+	// Owners normally has one element, the cluster that owns the type. If the store has not
+	// recorded an owner, Owners lists all other clusters in the store instead. That list is
+	// empty if the node lacks permission to list clusters.
+	Owners []string
 }
 
 // Error implements error.
@@ -112,12 +118,14 @@ func (e *ForeignError) Error() string {
 // maxSwaps limits the attempts to write a row that other nodes write, too.
 const maxSwaps = 10
 
-// Own records cluster as the owner of the given entity types, along with their numbers
-// of shards. If any belong to another cluster, it writes nothing and returns a
-// *ForeignError for each. Other errors come from the store.
+// Own records cluster as the owner of some entity types. shards maps the name of each type
+// to its number of shards. If any of the types belongs to another cluster, Own writes
+// nothing and returns a *ForeignError for each such type. Any other error comes from the
+// store.
 //
-// Stores of the first release do not record owners. A cluster that has already formed
-// on such a store gets its types. Any other cluster can own only types without events.
+// Holdfast's first release did not record owners, so a type can have events but no owner. A
+// cluster that has already run on the store may take such a type. A new cluster may not,
+// because the events may belong to another cluster in the store.
 func Own(ctx context.Context, s Journal, cluster string, shards map[string]int) error {
 	var foreign []error
 	change := map[string]Ownership{}
@@ -258,10 +266,12 @@ func holds(ctx context.Context, s Journal, entityType string, shards int) (bool,
 	return false, nil
 }
 
-// Holder is implemented by a store that can quickly list its clusters and types, and
-// check whether a type has events. Other stores are scanned until an event is found.
+// Holder is implemented by a store that can quickly list its clusters and entity types, and
+// quickly check whether a type has events. Without Holder or [Prober], [Own] has to search
+// the type's slices for an event.
 type Holder interface {
 	Lister
+	// Holds reports whether the store has any event of the entity type.
 	Holds(ctx context.Context, entityType string) (bool, error)
 }
 
@@ -272,10 +282,16 @@ type Prober interface {
 	Probe(ctx context.Context, entityType string, shards int) (bool, error)
 }
 
-// Renamed looks for entity types that may have been renamed without Settings.Formerly. It returns
-// the candidates for the new and old names: fresh lists the given types that have no events, and
-// left lists the cluster's other types that do. Both lists are empty unless there are candidates
-// of both kinds and the store is a [Holder].
+// Renamed helps to detect an entity type that was renamed in the code without setting
+// Settings.Formerly, which would make its stored data appear lost. The map argument lists
+// the program's current entity types by name.
+//
+// fresh lists the possible new names: the current types that have no events. left lists the
+// possible old names: the cluster's types that have events but are no longer in the
+// program.
+//
+// If either list would be empty, Renamed returns nil for both. It also returns nil for both
+// if the store is not a [Holder].
 func Renamed(ctx context.Context, s Journal, cluster string, types map[string]int) (fresh, left []string, err error) {
 	h, ok := As[Holder](s)
 	if !ok {

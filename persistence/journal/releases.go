@@ -20,19 +20,22 @@ const (
 	maxReleasesRow = 100 << 10
 )
 
-// Release records which events one release of a program can read. Nodes write it to the
-// store and use it to determine whether a rollback to that release is possible.
+// Release describes one deployed version of your program and the events that it can read.
+// Each node records its release in the store. Nodes use these records to determine whether
+// the program can be rolled back to an earlier release.
 type Release struct {
 	// Version of the deployment; "" if the program has none.
 	Version string `json:"version"`
 	// Since is when the first node of the release started.
 	Since time.Time `json:"since"`
-	// Events has the latest readable version of each event, by entity type.
+	// Events maps an entity type and an event name to the newest version of that event that
+	// the release can read.
 	Events map[string]map[string]uint16 `json:"events"`
 }
 
-// Reads reports whether the release can read an event of an entity type. It also returns true if
-// the release does not have that type, because it would never load such an event.
+// Reads reports whether the release can read the given version of an event. If the release
+// does not have the entity type at all, Reads returns true, because the release would never
+// load the event.
 func (r *Release) Reads(entityType, event string, version uint16) bool {
 	events, has := r.Events[entityType]
 	return !has || events[event] >= version
@@ -57,8 +60,9 @@ func (r *Release) isOf(other Release) bool {
 	return r.Version == other.Version
 }
 
-// Releases returns the most recent releases of a cluster's program, starting with the
-// current one. Programs built with older versions of Holdfast are not recorded.
+// Releases returns the recorded releases of the program that a cluster runs, newest first.
+// Only the most recent releases are kept. A release is missing if it was built with a
+// version of Holdfast that did not record releases yet.
 func Releases(ctx context.Context, a Arbiter, cluster string) ([]Release, error) {
 	releases, _, err := readReleases(ctx, a, cluster)
 	return releases, err

@@ -6,15 +6,16 @@ import (
 )
 
 const (
-	// Slices is the number of slices of an entity type. It never changes, so that the stored offsets of
-	// projections stay valid.
+	// Slices is the number of slices into which each entity type is divided (see [Slice]).
+	// It never changes, because projections store one offset per slice.
 	Slices = 64
 	// MaxOffset is the longest Offset in bytes.
 	MaxOffset = 128
 )
 
-// Slice is a fixed part of the streams of an entity type. Projections read events by slice. A stream stays in
-// its slice forever, whatever its shard is.
+// Slice identifies one of the [Slices] groups into which the streams of an entity type are
+// divided. Projections read events one slice at a time. A hash of the entity's ID
+// determines the slice, so a stream never changes its slice, even if its shard changes.
 type Slice struct {
 	Type string
 	// Index is 0 to Slices-1.
@@ -41,10 +42,11 @@ func (s Slice) Check() error {
 	return Shard{Type: s.Type}.Check()
 }
 
-// Offset is an opaque position in a slice. A reader stores it together with the results of
-// processing the events up to that position. An Offset is valid text without NUL bytes, and can be
-// used only with the slice and store that it came from. The empty Offset is the start of the
-// slice.
+// Offset is an opaque position in a [Slice]. The empty Offset is the start of the slice. A
+// reader saves its offset together with its results, so that it can resume from there.
+//
+// An Offset is valid only for the slice and store that it came from. It is valid UTF-8
+// without NUL bytes, so it can be stored as text.
 type Offset string
 
 // Tailed is an event with the id of its entity.
@@ -65,23 +67,28 @@ type TailPage struct {
 	More bool
 }
 
-// Rewinder is implemented by a store that reuses positions after being restored from an older
-// backup. A reader's saved offset may then be past the end of its slice, which would make the
-// reader skip new events.
+// Rewinder is implemented by a store that issues the same offsets again after it is
+// restored from an older backup. After such a restore, a reader's saved offset can be ahead
+// of the store, and the reader would skip new events. Rewind moves the offset back.
 type Rewinder interface {
-	// Rewind returns the offset at which a reader should resume if the store may have been restored.
-	// The reader passes its saved offset as at, and identifies the last event that it handled by
-	// stream (last) and sequence number (seq, or 0 if there is none). The result is after that event
-	// and no later than at.
+	// Rewind returns the offset at which a reader should resume, in case the store has been
+	// restored. at is the reader's saved offset. last and seq are the stream and sequence
+	// number of the last event that the reader handled; seq is 0 if it has handled none.
+	//
+	// The returned offset is after that event, and no later than the saved offset.
 	Rewind(ctx context.Context, last Stream, seq uint64, at Offset) (Offset, error)
 }
 
-// Relocator is implemented by a store whose events can be renumbered without changing their order, as in PostgreSQL
-// after a dump was restored.
+// Relocator is implemented by a store in which the offsets of events can change, although
+// their order stays the same. For example, this happens in PostgreSQL when a dump is
+// restored.
 type Relocator interface {
-	// Relocate translates a reader's saved offset, at, to the current numbering. id and seq identify
-	// the last event that the reader handled; seq is 0 if it is unknown. found is false if at is no
-	// longer valid and that event is unknown or has been deleted.
+	// Relocate converts a reader's saved offset, at, to the store's current numbering. id
+	// and seq are the entity ID and sequence number of the last event that the reader
+	// handled; seq is 0 if that event is unknown.
+	//
+	// found is false if Relocate cannot determine where to resume. This happens when the
+	// saved offset has become invalid and the event is unknown or deleted.
 	Relocate(ctx context.Context, s Slice, id string, seq uint64, at Offset) (now Offset, found bool, err error)
 }
 
@@ -96,10 +103,10 @@ type Tailer interface {
 	// Tail returns up to limit events of a slice that follow an offset. A limit of 0 means
 	// MaxPage, which is also the maximum. A page may be short or empty with More set.
 	//
-	// Only committed events are returned, and each stream's events are in order. No event
-	// ever appears before an offset that Tail has already returned, so a reader that
-	// continues from Next receives every event exactly once, including late commits. An
-	// acknowledged event may be delayed while older writes are still in progress.
+	// Tail returns only committed events, and returns each stream's events in order. A
+	// reader that always continues from TailPage.Next receives every event exactly once,
+	// because no event is ever inserted before an offset that Tail has returned. To ensure
+	// this, Tail may hold back a committed event until older writes have finished.
 	//
 	// Tail returns an *InvalidError if the offset does not come from this store.
 	Tail(ctx context.Context, s Slice, after Offset, limit int) (TailPage, error)
@@ -107,13 +114,14 @@ type Tailer interface {
 
 // Backlogger is implemented by a store whose tails may delay committed events.
 type Backlogger interface {
-	// Backlog is like Tail, but includes the delayed events. Use it only to count events: other events
-	// may still be inserted before the ones that it returns.
+	// Backlog is like [Tailer.Tail], but also returns the committed events that Tail is
+	// still holding back. Use it only to count events. A reader that continued from its
+	// result could miss events, because others may still be inserted earlier in the slice.
 	Backlog(ctx context.Context, s Slice, after Offset, limit int) (TailPage, error)
 }
 
-// Backlog calls the Backlog method of store, or of the store that it wraps. If neither
-// is a [Backlogger], it calls Tail.
+// Backlog calls [Backlogger.Backlog] if store, or a store that it wraps, implements
+// [Backlogger]. Otherwise it calls store.Tail.
 func Backlog(ctx context.Context, store Journal, s Slice, after Offset, limit int) (TailPage, error) {
 	if b, ok := As[Backlogger](store); ok {
 		return b.Backlog(ctx, s, after, limit)
@@ -123,13 +131,15 @@ func Backlog(ctx context.Context, store Journal, s Slice, after Offset, limit in
 
 // SlicesTailer is implemented by a store that can read many slices of a type at little more cost than one.
 type SlicesTailer interface {
-	// TailSlices is like calling Tail for multiple slices. after maps the index of each slice to its
-	// offset. limit applies to the total number of events in all pages.
+	// TailSlices reads multiple slices of an entity type, as if by calling [Tailer.Tail]
+	// for each. The map after holds the offset for each slice to read, keyed by slice
+	// index. The result has the same keys. limit applies to the total number of events in
+	// all pages.
 	TailSlices(ctx context.Context, entityType string, after map[int]Offset, limit int) (map[int]TailPage, error)
 }
 
-// TailSlices calls the TailSlices method of store, or of the store that it wraps. If
-// neither is a [SlicesTailer], it returns errors.ErrUnsupported, even if after is
+// TailSlices calls [SlicesTailer.TailSlices] if store, or a store that it wraps, implements
+// [SlicesTailer]. Otherwise it returns errors.ErrUnsupported, even if the map of offsets is
 // empty.
 func TailSlices(ctx context.Context, store any, entityType string, after map[int]Offset, limit int) (map[int]TailPage, error) {
 	s, ok := As[SlicesTailer](store)

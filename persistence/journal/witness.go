@@ -1,12 +1,15 @@
 package journal
 
-// Witness is implemented by a store that can prove that processes have exited. It uses
-// a lock that the kernel releases exactly when its holder exits.
+// Witness is implemented by a store that can prove that a node's process has exited. With
+// this proof, a new node can take over without waiting for a timeout. Each process holds a
+// lock that the kernel releases only when the process exits.
 type Witness interface {
-	// Attest acquires the lock for the lifetime of this process. It returns the lock's
-	// name, or "" if the store would be unable to prove that this process has exited.
+	// Attest acquires the lock and holds it until this process exits. It returns the lock's
+	// name, which another process can later pass to Ended. It returns "" if the store
+	// cannot provide proof for this process.
 	Attest() (lock string)
-	// Ended reports whether every process that has held the named lock has exited. A false
-	// result proves nothing, because a lock that cannot be checked counts as held.
+	// Ended reports whether every process that held the named lock has exited. It also
+	// returns false if it cannot check the lock, so false does not prove that a process is
+	// still running.
 	Ended(lock string) bool
 }

@@ -12,49 +12,66 @@
 //	  +--- Sum ---> streams, events, records <-----+   Copy does all three
 //	                and a hash for each slice
 //
-// An archive is text. It has a header line, a line for each batch of a stream, and a footer with counts and
-// the SHA-256 of all earlier lines. The lines of a stream are together and in order.
+// An archive is a text file with one JSON value per line. The first line is a header. Each
+// following line holds a batch of data from one stream, and a stream's lines are adjacent
+// and in order. The last line is a footer with counts and the SHA-256 of all earlier lines.
 //
-// An archive contains events with their numbers, names, versions, payloads and times, command records with
-// replies and times, snapshots, the numbers of forgotten events, and the arbiter rows. It also has the tokens
-// of events, but a store issues its own, so imported events have the token of the importer. It omits
-// the data that views keep in the store, and the positions of those views ([RebuiltViews]).
+// An archive contains:
+//
+//   - events, with their sequence numbers, names, versions, payloads and times;
+//   - recorded commands, with their replies and times;
+//   - snapshots;
+//   - the sequence numbers of events that were deleted with Append.Forget;
+//   - the arbiter rows, which record the generation of each cluster (see
+//     [journal.Arbiter]).
+//
+// The archive also contains the token with which each event was written. Import does not
+// restore these tokens, because a store issues its own. Imported events carry the
+// importer's token instead.
+//
+// An archive omits the data that views keep in the store, and the offsets that those views
+// have reached. See [RebuiltViews].
 //
 // # Fencing
 //
-// Import claims the next generation of every cluster in the archive, and writes with it. During
-// the import, the arbiter rows list a voter that never responds. This prevents a cluster from
-// forming on a partly imported store, unless its Timing.Patience removes silent voters.
-// Afterwards the rows have no voters, as after a graceful shutdown. Writes from nodes of an
-// earlier generation to the new store are refused.
+// Import starts a new generation of every cluster in the archive, and writes the events
+// under that generation. The target store therefore rejects writes from nodes of an earlier
+// generation.
 //
-// Entity types stay with their cluster. RenameCluster assigns them to another one, for example after a copy
-// for a test environment.
+// During the import, each arbiter row lists a placeholder voter that never responds. New
+// nodes wait for that voter, so no cluster forms on a partly imported store. The exception
+// is a cluster that sets Timing.Patience, which gives up on silent voters. After the
+// import, the rows list no voters, as after a graceful shutdown.
 //
-// A copy is consistent only if no node writes while it is made. If a row of the source lists
-// voters, its cluster is running or was killed, and Export returns [ErrAlive] unless it is
-// forced.
+// In the copy, each entity type still belongs to its original cluster. Use [RenameCluster]
+// to assign the types to another cluster, for example in a test environment.
+//
+// A copy is consistent only if no node writes while it is made. If an arbiter row of the
+// source lists voters, its cluster is running or was killed. Export then returns
+// [ErrAlive], unless Options.Force is set.
 //
 // # Failures
 //
-// Export and Import can be started again from the beginning. After an unfinished import the
-// target must be emptied first. Errors identify the stream.
+// Export and Import cannot resume, but can be started again from the beginning. After an
+// unfinished import, empty the target first. Errors identify the affected stream.
 //
 // # Memory and concurrency
 //
-// Verify and Sums need about 150 bytes for each stream, Export and Import a few batches.
-// Functions run in the caller's goroutine. Copy has one more, which exits before Copy returns.
+// Verify and Sums need about 150 bytes of memory per stream. Export and Import hold only a
+// few batches in memory. All functions run in the caller's goroutine. Copy also starts one
+// goroutine, which exits before Copy returns.
 //
 // # Guarantees
 //
-//  1. The imported data is the exported data, or Import fails. It detects lines that are missing, changed or
-//     of another version (TestAnArchiveThatWasChangedIsRefused).
+//  1. Import either stores exactly the exported data or fails. It detects missing lines,
+//     changed lines and unsupported format versions (TestAnArchiveThatWasChangedIsRefused).
 //  2. Import accepts only a store without streams (TestOnlyAnEmptyStoreIsImportedInto). An
 //     unfinished import is detected, and no cluster forms on that store
 //     (TestAnUnfinishedImportSaysSo).
-//  3. A copy has the same sums (TestACopyIsTheSame), and a difference is found (TestADifferenceIsFound).
-//  4. The next generation is newer than all earlier ones, also those of the target
-//     (TestOldWritersAreFencedAfterACopy).
+//  3. A copy has the same [Sums] as its source (TestACopyIsTheSame), and comparing the sums
+//     detects a difference (TestADifferenceIsFound).
+//  4. After an import, a cluster's generation is newer than every earlier generation in
+//     the source or the target (TestOldWritersAreFencedAfterACopy).
 //  5. Verify identifies data that violates an invariant of package journal
 //     (TestVerifyNamesTheDamage in cmd/holdfast, which damages a store with SQL).
 package archive

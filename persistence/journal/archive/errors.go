@@ -7,9 +7,10 @@ import (
 )
 
 var (
-	// ErrAlive is returned if an arbiter row lists voters, which means that a cluster may
-	// be writing. Shut down all its nodes gracefully, or set Force if you are certain that
-	// they are gone.
+	// ErrAlive is returned if a cluster may still be writing to the store. The store shows
+	// this by listing voters in the cluster's arbiter row, which a graceful shutdown
+	// clears. Shut down all nodes gracefully, or set Options.Force if you are certain that
+	// none is running.
 	ErrAlive = errors.New("archive: a cluster may be alive")
 	// ErrNotEmpty is returned if the target already has streams. Empty it or choose
 	// another.

@@ -15,16 +15,16 @@ const batchBytes = 1 << 20
 
 // Options of Export, Import and Copy.
 type Options struct {
-	// Force proceeds even if an arbiter row lists voters. The copy may then contain only
-	// some of their writes.
+	// Force lets the operation proceed even if a cluster appears to be running (see
+	// [ErrAlive]). If the cluster really is running, the copy may miss some of its writes.
 	Force bool
 	// Owner is the name of the importer in the arbiter rows. Defaults to "import".
 	Owner string
 }
 
-// Export writes the contents of the store to w. The archive is complete only if the
-// error is nil. Export returns ErrAlive, ErrUnfinished, ErrDamaged, or an error from
-// the store or w.
+// Export writes the contents of the store to w as an archive. If Export returns an error,
+// the archive is incomplete. The error is [ErrAlive], [ErrUnfinished], [ErrDamaged], or an
+// error from the store or from w.
 func Export(ctx context.Context, s Store, w io.Writer, o Options) (Footer, error) {
 	if err := unfinished(ctx, s); err != nil {
 		return Footer{}, err

@@ -21,8 +21,12 @@ const (
 // placeholder is the type of events that are written in place of forgotten ones, and then forgotten.
 const placeholder = "forgotten"
 
-// Import writes an archive into an empty store. ErrNotEmpty, ErrUnfinished and ErrAlive are returned before
-// anything is written. After ErrMalformed or an error of the store, the store has an unfinished import.
+// Import reads an archive from r and writes its contents to an empty store.
+//
+// Import checks the store before writing anything, and returns [ErrNotEmpty],
+// [ErrUnfinished] or [ErrAlive] if the store is unsuitable. If Import fails after that,
+// with [ErrMalformed] or an error from the store, the store holds a partial import. Empty
+// the store before trying again.
 func Import(ctx context.Context, r io.Reader, s Store, o Options) (Footer, error) {
 	in := newReader(r)
 	h, err := in.header()

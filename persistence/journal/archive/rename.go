@@ -9,10 +9,12 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// RenameCluster reassigns a cluster's entity types to a new cluster name and returns
-// those types. It is safe to repeat after an interruption. Once the new cluster has
-// formed, writes from nodes with the old name are rejected. It returns ErrNoCluster,
-// ErrAlive, ErrUnfinished, or an error from the store.
+// RenameCluster transfers all entity types of a cluster to a new cluster name, and returns
+// the names of those types. from is the old name and to is the new one. Once the new
+// cluster has formed, the store rejects writes from nodes that use the old name. If
+// RenameCluster is interrupted, it is safe to call it again.
+//
+// The error is [ErrNoCluster], [ErrAlive], [ErrUnfinished], or an error from the store.
 func RenameCluster(ctx context.Context, s Store, from, to string, o Options) (types []string, err error) {
 	if err := unfinished(ctx, s); err != nil {
 		return nil, err

@@ -6,9 +6,11 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// Restored prepares a store for use after it has been restored from a backup, and
-// returns the clusters that it changed. This is necessary because a backup of a running
-// cluster lists voters that new nodes would wait for. All nodes must be stopped.
+// Restored prepares a store for use after it has been restored from a backup. Stop all
+// nodes before calling it.
+//
+// A backup of a running cluster lists that cluster's voting nodes, and new nodes would wait
+// for them. Restored clears these lists, and returns the clusters whose list it cleared.
 func Restored(ctx context.Context, s Store) ([]Cluster, error) {
 	if err := unfinished(ctx, s); err != nil {
 		return nil, err

@@ -38,8 +38,9 @@ func (s *Sum) add(c Counts, hash []byte) {
 	}
 }
 
-// Sums returns the sum of each slice of a store. It includes only command records that are newer than since,
-// and omits the positions of [RebuiltViews].
+// Sums computes the counts and the hash of each slice of a store, so that two stores can be
+// compared. It ignores commands that were recorded before since. It also ignores the saved
+// offsets of the views that [RebuiltViews] returns, because a copy omits them.
 func Sums(ctx context.Context, s Store, since time.Time) (map[journal.Slice]Sum, error) {
 	out := map[journal.Slice]Sum{}
 	for st, err := range copiedStreams(ctx, s) {
@@ -156,9 +157,12 @@ func Compare(got, want map[journal.Slice]Sum) []Difference {
 	return out
 }
 
-// Copy exports one store, imports it into another, and verifies that every slice has
-// the same counts and hash in both. Command records older than 23 hours are copied but
-// not compared. It returns the errors of Export and Import, or a *DifferentError.
+// Copy exports one store and imports the result into another. It then verifies that every
+// slice has the same counts and hash in both stores. It returns an error from [Export] or
+// [Import], or a [*DifferentError] if the stores differ.
+//
+// Recorded commands older than 23 hours are copied but not compared, because either store
+// may delete them at any moment once they are a day old.
 func Copy(ctx context.Context, from, to Store, o Options) (Footer, error) {
 	since := time.Now().Add(-recordsKept)
 	r, w := io.Pipe()

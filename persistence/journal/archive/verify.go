@@ -74,13 +74,15 @@ type span struct {
 
 // Verify reads the whole store and checks the following:
 //
-//   - every row can be read;
-//   - no stream has a gap after its first event that was not forgotten, and its tokens never decrease;
-//   - no snapshot or command record belongs to an event after the last one;
-//   - the tail of every slice has exactly the events of the streams, in order.
+//   - Every row can be read.
+//   - No stream has a gap, apart from events that were deleted with Append.Forget.
+//   - Within a stream, the tokens of the events never decrease.
+//   - No snapshot or recorded command refers to an event beyond the end of its stream.
+//   - Tailing each slice returns exactly the events of its streams, in order.
 //
-// It can run while a cluster uses the store, and then ignores data that is written meanwhile. An error means
-// that the store could not be read. The report has the problems of its contents.
+// Verify lists any violations in the report. It returns an error only if it cannot read the
+// store. It can run while a cluster is using the store, and ignores data that is written
+// during the check.
 func Verify(ctx context.Context, s Store) (Report, error) {
 	v := &verifier{s: s, kept: map[journal.Slice]map[string]span{}, deadline: time.Now().Add(tailPatience)}
 	v.report.Types = map[string]Counts{}

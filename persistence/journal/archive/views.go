@@ -16,14 +16,16 @@ import (
 // of a view. The first group is the view's name, and the second is present for positions.
 var viewType = regexp.MustCompile(`(?s)^(.+?)(?:#held)?#projection(-v\d+)?$`)
 
-// RebuiltViews returns the sorted names of the views that must be rebuilt in a copy of
-// the store. These views keep their data in the store (see [journal.ViewLister]).
-// Archives do not contain that data, so they also omit the views' positions and active
-// versions.
+// RebuiltViews returns the sorted names of the views that must be rebuilt after the store
+// is copied. These are the views that keep their data in the store itself (see
+// [journal.ViewLister]). An archive does not contain that data. It also omits each such
+// view's saved offsets and active version, so that the view starts again from the first
+// event.
 //
-// Data is matched to views by name. If some data matches no view, RebuiltViews returns
-// all views that keep their positions in the store. It never returns a reaction
-// (projection.React), because reactions must not handle events twice.
+// RebuiltViews matches stored data to views by name. If some data matches no view, it
+// cannot tell which view is affected, so it returns every view that saves its offsets in
+// the store. It never returns a reaction (projection.React), because a reaction must not
+// handle an event twice.
 func RebuiltViews(ctx context.Context, s Store) ([]string, error) {
 	lister, ok := journal.As[journal.ViewLister](s)
 	if !ok {

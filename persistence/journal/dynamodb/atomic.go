@@ -23,9 +23,10 @@ type part struct {
 	last, next *head
 }
 
-// AppendAtomic implements journal.Transactor. It writes the same items as Append, in a single
-// TransactWriteItems request. If a newer owner has claimed any of the streams, the whole request
-// is canceled. For an empty append, it only checks that the stream's next position is free.
+// AppendAtomic implements journal.Transactor. It writes the same items as Append, in a
+// single TransactWriteItems request. DynamoDB cancels the whole request if a newer owner
+// has taken over any of the streams. An empty append writes no item, and only checks that
+// nothing has been added to its stream.
 func (s *Store) AppendAtomic(ctx context.Context, batch []journal.Append) error {
 	leave, err := s.enter(ctx)
 	if err != nil {

@@ -51,9 +51,11 @@ func (s *Store) readFence(ctx context.Context, sh journal.Shard) (journal.Token,
 	return t, nil
 }
 
-// Claim implements journal.Journal with one conditional update of the shard's fence. If
-// a lost response causes the update to run twice, the second token fences the first,
-// which no caller has received.
+// Claim implements journal.Journal. It makes one conditional update to the item that holds
+// the shard's current token.
+//
+// If a response is lost, the update is retried and may run twice. That is harmless: the
+// second token replaces the first, and no caller has seen the first.
 func (s *Store) Claim(ctx context.Context, sh journal.Shard, generation, epoch uint64, owner string) (journal.Token, error) {
 	leave, err := s.enter(ctx)
 	if err != nil {

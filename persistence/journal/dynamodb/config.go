@@ -22,8 +22,8 @@ const (
 
 // Config configures a Store. Only Table is required.
 type Config struct {
-	// Table is the name of the table, which can be created with [CreateTable]. Multiple clusters may
-	// share a table, but they then also share one namespace for entity types.
+	// Table is the name of the table, which can be created with [CreateTable]. Multiple
+	// clusters may share a table if their entity types have different names.
 	Table string
 	// Region is the table's AWS region. Defaults to AWS_REGION or the profile's region.
 	Region string
@@ -35,26 +35,31 @@ type Config struct {
 	// retries instead of the SDK's.
 	AWS *aws.Config
 
-	// FenceAtActivation skips reading the shard's fence before each append. Appends by a
-	// previous owner are then rejected only once the new owner has read the stream, rather
-	// than as soon as it has claimed the shard. The package documentation explains why this
-	// is safe for entities.
+	// FenceAtActivation saves one read per append, by not checking the shard's current
+	// token before each write.
+	//
+	// By default, a shard's previous owner is rejected as soon as the new owner has claimed
+	// the shard. With this option, the previous owner can still append to a stream until
+	// the new owner first reads that stream. This is safe for entities, because an entity
+	// reads its stream before it runs. See "Fencing" in the package documentation.
 	FenceAtActivation bool
-	// NoTail omits new events from the index that Tail needs. This saves one write unit per append,
-	// but rules out projections because Tail returns an error. Events written with NoTail never appear
-	// in a tail, even if the option is turned off later.
+	// NoTail saves one write unit per append, by leaving new events out of the index that
+	// Tail reads. Tail then returns an error, so projections cannot be used. Even if you
+	// turn the option off later, Tail never returns the events that were written while it
+	// was on.
 	NoTail bool
 
-	// Concurrency is the largest number of concurrent requests. Defaults to 256. Eight more are reserved for
-	// the cluster's lease and health check.
+	// Concurrency limits the number of concurrent requests to DynamoDB. Defaults to 256.
+	// The store allows eight additional requests for the cluster's lease and health check.
 	Concurrency int
 	// AttemptTimeout limits one attempt of a request, before a retry. Defaults to 2 s.
 	AttemptTimeout time.Duration
 	// Patience limits the total time for a request, including retries. The caller's ctx
 	// also applies. Defaults to 10 s.
 	Patience time.Duration
-	// Hints is the number of streams whose last item is cached, at about 200 bytes each. An
-	// append to any other stream reads that item first. Defaults to 65536.
+	// Hints is the size of a cache that holds the last item of recently used streams. Each
+	// entry takes about 200 bytes. An append to a stream that is not in the cache needs an
+	// additional read. Defaults to 65536 streams.
 	Hints int
 	// Logger receives log records. By default they are discarded.
 	Logger *slog.Logger

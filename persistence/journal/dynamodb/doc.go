@@ -35,10 +35,13 @@
 //
 // # Fencing
 //
-// Each item has the token with which it was written. No writer adds an item after one with a newer token.
+// Fencing keeps a shard's previous owner from writing after a new owner has taken over.
+// Each item holds the token with which it was written, and a writer never adds an item
+// after an item with a newer token. Three rules ensure this:
 //
-//  1. A writer uses the position after an item that it has written or read. If the put succeeds, that item
-//     was the last. So the tokens along a stream never decrease.
+//  1. A writer always puts its item directly after an item that it has written or read. The
+//     put succeeds only if that item is still the last one. The tokens along a stream
+//     therefore never decrease.
 //  2. Before the owner of a shard reads a stream for the first time with its token, the store
 //     puts a claim item, which has no events, at the end of the stream. If an older owner's put
 //     arrives before the claim item, the new owner reads that put's events. If it arrives
@@ -50,12 +53,12 @@
 //     Every append that starts after a newer Claim has returned is therefore rejected, even if
 //     the stream has not been read since.
 //
-// Thus an older owner cannot write to a stream after the new owner has read it, and cannot start
-// an append after the claim. One case remains: the older owner read the fence before the claim,
-// and writes to a stream that the new owner has not read yet. That append is acknowledged, and
-// the new owner reads it later. This is safe, because an entity executes nothing until its stream
-// has been read. No history forks, and no acknowledged event is lost (I2 and I3 in
-// docs/invariants.md).
+// Thus an older owner cannot write to a stream after the new owner has read it, and cannot
+// start an append after the claim. One case remains. The older owner may read the fence
+// just before the claim, and then write to a stream that the new owner has not read yet.
+// That append is acknowledged, and the new owner reads it later. This is safe, because an
+// entity executes nothing until its stream has been read. No history forks, and no
+// acknowledged event is lost (I2 and I3 in docs/invariants.md).
 //
 // A transaction that covered both the fence and the event would reject that append too. However,
 // it would cost four times as much, and all appends of a shard would compete for one fence item.
@@ -75,8 +78,9 @@
 // comment on the unexported function arrange explains why each item appears only once despite the
 // delayed index. There is no background work, so items that no projection reads stay pending.
 //
-// The local index allows 10 GB under one key, so an order continues under another key before it
-// reaches that size (TestAnOrderGoesOnUnderAnotherKey).
+// DynamoDB limits a partition key to 10 GB in a table with a local index. A slice's order
+// therefore moves to a new key before it reaches that size
+// (TestAnOrderGoesOnUnderAnotherKey).
 //
 // # Views
 //
@@ -88,11 +92,13 @@
 //
 // # Failures
 //
-// Requests that are throttled or conflict with a transaction are retried with randomized
-// exponential backoff. They fail with journal.ErrUnavailable when ctx is done or
-// Config.Patience expires. A request that gets no response, or an internal server error, may
-// have run. Its condition makes it safe to retry as well, and it fails with journal.ErrUnknown
-// if the result remains unknown.
+// The store retries a request that is throttled or conflicts with a transaction, with
+// randomized exponential backoff. When ctx is done or Config.Patience expires, the call
+// fails with journal.ErrUnavailable.
+//
+// A request that gets no response, or an internal server error, may have run. The store
+// retries it too, which is safe because every write is conditional. If the result remains
+// unknown, the call fails with journal.ErrUnknown.
 //
 // A missing table, a missing permission or invalid credentials cause an immediate
 // journal.ErrUnavailable. It wraps journal.ErrRefused and either [ErrNoTable] or [ErrDenied],
@@ -123,8 +129,9 @@
 //
 // # Concurrency
 //
-// A Store has no goroutines of its own, and at most Config.Concurrency concurrent requests. Appends of a
-// batch to one stream run one after the other, all others in parallel.
+// A Store has no goroutines of its own. It sends at most Config.Concurrency requests at a
+// time. Within a batch, appends to the same stream run sequentially, and appends to
+// different streams run in parallel.
 //
 // # Guarantees
 //
@@ -138,12 +145,12 @@
 //     results as from the memory journal (TestTheStoreDoesWhatTheModelDoes).
 //  2. A write whose response was lost is recognized by its batch id, and its true result is
 //     returned (TestALostAnswerIsRecognised).
-//  3. An old owner's append that is being sent while the stream is claimed is either read by the new owner or
-//     refused (TestAnAppendOnItsWayIsReadOrRefused).
+//  3. If an old owner's append is in flight while a new owner claims the stream, the append
+//     is either rejected or read by the new owner (TestAnAppendOnItsWayIsReadOrRefused).
 //  4. Every error correctly reports whether something was written
 //     (TestErrorsSayWhetherSomethingWasWritten).
-//  5. A tail misses and repeats nothing, although its index is delayed and several readers follow one slice
-//     (conformance with a late index, TestATailGoesOnWhereAnotherStopped).
+//  5. Tail never skips or repeats an event, even if the index is delayed or several readers
+//     follow one slice (conformance with a late index, TestATailGoesOnWhereAnotherStopped).
 //  6. Acknowledged appends survive kill -9 of any process (TestAcknowledgedAppendsSurviveKill, on the
 //     service).
 //  7. A node needs no Scan to start or to serve calls, even if the table was created by an

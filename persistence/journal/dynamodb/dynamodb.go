@@ -44,10 +44,11 @@ type Store struct {
 
 var _ journal.Journal = (*Store)(nil)
 
-// Open connects to the table and checks that it is a journal. It may return
-// [ErrNoTable], [ErrForeign] or [ErrDenied], each wrapped in journal.ErrUnavailable. A
-// plain journal.ErrUnavailable means that the service is unreachable, and can be
-// retried.
+// Open connects to the table and checks that it is a journal.
+//
+// If the table cannot be used, the error matches [ErrNoTable], [ErrForeign] or [ErrDenied],
+// as well as journal.ErrUnavailable. An error that matches only journal.ErrUnavailable
+// means that DynamoDB is unreachable, and the caller can retry.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
 	s, err := newStore(ctx, cfg)
 	if err != nil {

@@ -21,9 +21,10 @@ var (
 	_ journal.Prober     = (*Store)(nil)
 )
 
-// ListStreams implements journal.Lister. It scans the table, which costs one read unit per 4 KB
-// scanned, regardless of how many streams are returned. It relies on the items of a stream being
-// adjacent in the scan. Streams that were claimed but never written are listed too.
+// ListStreams implements journal.Lister. It scans the table, which costs one read unit per
+// 4 KB scanned, regardless of how many streams are returned. To list each stream only once,
+// it relies on DynamoDB returning a stream's items together. The result includes streams
+// that have no events because their owner only read them.
 func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int) (journal.StreamPage, error) {
 	leave, err := s.enter(ctx)
 	if err != nil {
@@ -188,9 +189,12 @@ func (s *Store) listNames(ctx context.Context, prefix string, nameOf func(rest s
 	}
 }
 
-// Probe implements journal.Prober without scanning the table. It looks for an event in the slices'
-// ordered logs and in the index of pending items. With NoTail, events are in neither, so it
-// instead looks for a claimed shard, without which no event can be written.
+// Probe implements journal.Prober without scanning the table. It looks for an event in the
+// two places that Tail reads: the log of each slice, and the index of items that are not in
+// a log yet.
+//
+// With Config.NoTail, events are in neither place. Probe then reports whether any shard of
+// the type was ever claimed, because a node must claim a shard before writing events.
 func (s *Store) Probe(ctx context.Context, entityType string, shards int) (bool, error) {
 	leave, err := s.enter(ctx)
 	if err != nil {

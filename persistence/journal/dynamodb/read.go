@@ -11,8 +11,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// Read implements journal.Journal. If this store has claimed the stream's shard, Read also claims
-// the stream, so that a previous owner can no longer append to it.
+// Read implements journal.Journal. Read may also write: if this store has claimed the
+// stream's shard, the first Read adds a marker item to the stream. The marker keeps the
+// shard's previous owner from appending to the stream.
 func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit int) (journal.Page, error) {
 	leave, err := s.enter(ctx)
 	if err != nil {

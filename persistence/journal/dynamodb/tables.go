@@ -18,8 +18,9 @@ import (
 type Capacity struct {
 	// Read and Write units of the table.
 	Read, Write int64
-	// IndexRead and IndexWrite are the units of the index of pending items. They default to those of the
-	// table, because a slow index throttles the table.
+	// IndexRead and IndexWrite are the capacity units of the global index that Tail reads.
+	// They default to Read and Write, because DynamoDB throttles writes to the table if the
+	// index cannot keep up.
 	IndexRead, IndexWrite int64
 }
 
@@ -41,9 +42,10 @@ func (c Capacity) Validate() error {
 // tablePause is the time between two checks of a table that is being created.
 const tablePause = 200 * time.Millisecond
 
-// CreateTable creates a store's table and indexes, and waits until the table is ready
-// or ctx is done. If the table already exists, it is only checked, its capacity is
-// unchanged, and created is false.
+// CreateTable creates the table and indexes for a journal, and waits until the table is
+// ready or ctx is done. If the table already exists, CreateTable checks that it is a
+// journal and returns false for created. It does not change the capacity of an existing
+// table.
 func CreateTable(ctx context.Context, cfg Config, capacity Capacity) (created bool, err error) {
 	if err := capacity.Validate(); err != nil {
 		return false, err

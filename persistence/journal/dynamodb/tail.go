@@ -42,8 +42,9 @@ func parseOffset(o journal.Offset) (tailPosition, error) {
 	return tailPosition{p, e}, nil
 }
 
-// Tail implements journal.Tailer. When it reaches the end of the slice's ordered log, it adds the
-// pending items to the log and returns their events too.
+// Tail implements journal.Tailer. It reads a per-slice log that fixes the order of events.
+// Appends do not write this log. Instead, when Tail reaches the end of the log, it adds the
+// newly appended events to the log and returns them too.
 func (s *Store) Tail(ctx context.Context, slice journal.Slice, after journal.Offset, limit int) (journal.TailPage, error) {
 	leave, err := s.enter(ctx)
 	if err != nil {

@@ -9,19 +9,20 @@ import (
 // viewPrefix starts every ViewKey.
 const viewPrefix = "%view/"
 
-// ViewKey returns a partition key ("pk") under which a view can store an entity's data
-// in the journal's table. The store never uses such keys and skips them when listing
-// streams. The sort key ("sk") must be a natural number, and items must not have the
-// attribute "o". Items with a string attribute "c" can be looked up through the local
-// index "command".
+// ViewKey returns a partition key ("pk") under which a view can store an entity's data in
+// the journal's table. The store never uses such keys, and skips them when listing streams.
 //
-// Pass the projection's Name as view. A copy of the journal omits these items, and uses
-// the name to find the projection that must be rebuilt.
+// Pass the projection's Name as view. A copy of the journal omits the view's items, so the
+// copy tool uses this name to find the projection that must be rebuilt.
+//
+// Each item's sort key ("sk") must be a natural number. An item must not have the attribute
+// "o", which the journal reserves. If an item has a string attribute "c", the view can look
+// it up through the local index "command".
 func ViewKey(view, entity string) string { return viewPrefix + escapeType(view) + "/" + entity }
 
-// Client sends a view's requests with the store's endpoint and limits, and retries
-// while the service is unreachable or throttling. A request may therefore run twice;
-// package dynamoview handles that.
+// Client lets a view send its own requests to DynamoDB, using the store's endpoint and
+// limits. It retries a request while the service is unreachable or throttling, so a request
+// may run twice. Package dynamoview is written to tolerate this.
 type Client struct{ s *Store }
 
 // Client returns a client for the store's service. It can be used until the store is closed.

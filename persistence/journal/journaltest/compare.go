@@ -18,9 +18,10 @@ const (
 	compareIDs    = 4
 )
 
-// Compare applies the same random claims and batches to two empty journals, and fails the test
-// unless their results and data match. Many of the batches are deliberately invalid. One journal
-// serves as the model, for example the memory journal.
+// Compare checks that store behaves like model, which is a reference implementation such as
+// the memory journal. Both journals must be empty. Compare sends the same random claims and
+// appends to both, including many that are deliberately invalid. It fails the test if their
+// results or data differ.
 func Compare(t *testing.T, store, model journal.Journal, seed uint64) {
 	t.Helper()
 	t.Logf("seed %d", seed)

@@ -36,13 +36,18 @@ const (
 	turnPause = 50 * time.Millisecond
 )
 
-// Crash tests durability by running the calling test in multiple child processes and killing them
-// with SIGKILL at random times. The processes append to one store and claim shards from each
-// other. Crash then checks that every acknowledged event is stored at its position with its
-// command record, that no stream has a gap, and that a stream's tokens never decrease.
+// Crash tests that a store survives crashes. It runs the calling test in multiple child
+// processes, and kills them with SIGKILL at random times. The processes append to one store
+// and take shards from each other. Afterwards, Crash checks that:
 //
-// The calling test must do nothing else. Crash creates a directory and passes it to open as the
-// store's location. A store that uses a server can derive the name of a new schema from it.
+//   - every acknowledged event is stored with the right sequence number, along with its
+//     recorded command;
+//   - no stream has a gap;
+//   - the tokens within a stream never decrease.
+//
+// The calling test must do nothing but call Crash, because each child process runs it
+// again. Crash creates a directory and passes its path to open as the store's location. A
+// store that uses a server can derive the name of a new schema from the path.
 func Crash(t *testing.T, open func(location string) (journal.Journal, error)) {
 	t.Helper()
 	if location := os.Getenv(crashEnv); location != "" {

@@ -3,7 +3,7 @@
 //	store := memory.New()
 //	node, err := holdfast.Start(ctx, holdfast.Config{Journal: store, …})
 //
-// All data is lost when the process ends. Several nodes of one process can share a Store, so a test can run a
-// whole cluster with it. A mutex protects it, and it passes the same tests as every other store
-// (journaltest).
+// All data is lost when the process exits. A Store is safe for concurrent use, and multiple
+// nodes in one process can share it, so a test can run a whole cluster. It passes the same
+// conformance tests as every other store (see package journaltest).
 package memory

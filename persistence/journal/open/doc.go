@@ -22,6 +22,7 @@
 //
 // # Build tags
 //
-// The package imports all stores and their dependencies. The build tags holdfast_nosqlite, holdfast_nopostgres
-// and holdfast_noaws (DynamoDB and auth=iam) each remove one, whose URLs are then rejected.
+// By default, this package imports all stores and their dependencies. To leave a store out,
+// use the build tag holdfast_nosqlite, holdfast_nopostgres or holdfast_noaws (which removes
+// DynamoDB and auth=iam). URLs for a removed store are rejected.
 package open

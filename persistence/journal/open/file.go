@@ -19,10 +19,12 @@ func FileURL(path string) string {
 	return schemeSQLite + strings.NewReplacer("%", "%25", "?", "%3F").Replace(filepath.ToSlash(path))
 }
 
-// File returns the path of the SQLite file in a URL. ok is false for URLs of other
-// stores. For example, sqlite:///a%20b.db refers to "/a b.db". Special characters may
-// also be left unescaped. Files created by early releases, which did not decode paths,
-// are still found under the same URL.
+// File returns the path of the file that a sqlite:// URL refers to. For example, it returns
+// "/a b.db" for sqlite:///a%20b.db. ok is false for the URLs of other stores.
+//
+// Escaping special characters in the URL is optional. If a file exists at the path exactly
+// as written, File returns that path without decoding it. Early releases did not decode
+// paths, so this keeps their URLs working.
 func File(text string) (path string, ok bool) {
 	if literal, ok := strings.CutPrefix(text, schemeSQLite); ok && exists(literal) {
 		return filepath.FromSlash(literal), true

@@ -22,13 +22,15 @@ type Store interface {
 
 // Config contains the options for Open and Wait.
 type Config struct {
-	// Create allows a missing SQLite file to be created. Otherwise a missing file is an
-	// error, so that read-only tools do not leave an empty one behind. PostgreSQL tables
-	// are always created, and DynamoDB tables never are.
+	// Create allows Open to create a missing SQLite file. Leave it false in read-only
+	// tools, so that a wrong path causes an error instead of leaving an empty file behind.
+	//
+	// Create does not affect other stores. Open always creates missing PostgreSQL tables,
+	// and never creates a DynamoDB table.
 	Create bool
-	// Retention is how long command records are kept, in stores that delete them. Defaults
-	// to the store's default. Tools that must not delete records should set a long
-	// duration.
+	// Retention is how long the store keeps a command's record in order to recognize
+	// retries. Zero selects the store's default. DynamoDB ignores it and never deletes
+	// records. A tool that must not delete records should set a long duration.
 	Retention time.Duration
 	// Logger receives log records. By default they are discarded.
 	Logger *slog.Logger
@@ -102,8 +104,8 @@ func Open(ctx context.Context, text string, c Config) (Store, error) {
 // waitPause is the time between two attempts of Wait.
 const waitPause = time.Second
 
-// Wait is like Open, but retries until ctx is done while the store is locked or
-// unreachable. Permanent errors are returned immediately.
+// Wait is like [Open], but retries if the store is locked or unreachable. It keeps trying
+// until ctx is done. Errors that a retry cannot fix are returned immediately.
 func Wait(ctx context.Context, text string, c Config) (Store, error) {
 	open, err := parse(text)
 	if err != nil {

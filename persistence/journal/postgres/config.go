@@ -35,34 +35,40 @@ type Config struct {
 	// and from the password file. If multiple hosts are listed, the store uses the one that
 	// accepts writes.
 	//
-	// The user, password and certificates are reread for each connection. If
-	// PGPASSWORD_FILE is set, it is the path of a file containing only the password, and
-	// takes priority over all other sources.
+	// The store rereads the user, password and certificates for each new connection, so
+	// they can be rotated while it runs. The variable PGPASSWORD_FILE can hold the path of
+	// a file that contains only the password. That file takes priority over all other
+	// sources of the password.
 	URL string
 	// Login can change the settings of each new connection, such as the password. Package rdsiam
 	// provides a Login for IAM authentication.
 	Login Login
-	// TLS overrides the TLS settings in URL. Use it for certificates that are not stored in files. If
-	// ServerName is empty, the server's host name is used; the value itself is not modified.
+	// TLS overrides the TLS settings in URL. Use it for certificates that are not stored in
+	// files. If its ServerName is empty, the store uses the server's host name. The store
+	// does not modify the tls.Config.
 	TLS *tls.Config
 	// Schema of the tables. It is created if it does not exist. Defaults to "holdfast". Independent clusters
 	// can share a database if each has its own schema.
 	Schema string
 	// Connections is the maximum number of connections for reads and shard claims. Defaults to 4.
 	//
-	// A store opens up to six additional connections. Appends use one, or up to four if commits take
-	// longer than 3 ms. Up to two are reserved for the cluster's lease and health check.
+	// The store opens up to six more connections beyond this limit. It uses one for
+	// appends, or up to four if commits take longer than 3 ms. It reserves up to two for
+	// the cluster's lease and health check.
 	Connections int
-	// IdleTimeout is how long an unused connection stays open. Defaults to pool_max_conn_idle_time of the URL, or
-	// to 10 s. Raise it if calls are rare and must not wait for a new connection.
+	// IdleTimeout is how long an unused connection stays open. Raise it if calls are rare
+	// and must not wait for a new connection. Defaults to the URL's pool_max_conn_idle_time
+	// parameter if there is one, and to 10 s otherwise.
 	IdleTimeout time.Duration
 	// ConnectTimeout limits the opening of one connection. Defaults to 5 s.
 	ConnectTimeout time.Duration
-	// Timeout is the server-side time limit for each statement. Defaults to 10 s. The store
-	// waits another 2 s for a response before reporting the result as unknown.
+	// Timeout is the time limit that the server applies to each statement. If the server
+	// has not responded 2 s after this limit, the store gives up, and a write fails with
+	// journal.ErrUnknown. Defaults to 10 s.
 	Timeout time.Duration
-	// Retention is how long command records are kept. It must be longer than the period
-	// over which callers retry a command. Defaults to 24 hours.
+	// Retention is how long the store keeps a command's record in order to recognize
+	// retries. It must be longer than the period during which callers retry a command.
+	// Defaults to 24 hours.
 	Retention time.Duration
 	// Logger receives log records. By default they are discarded.
 	Logger *slog.Logger

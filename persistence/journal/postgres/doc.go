@@ -18,21 +18,24 @@
 //	Claim ------------------------------+--> fence   (waits for running appends)
 //	Read, Tail, … --> connections --------> (committed data)
 //
-// Appends are written in groups. A single statement with array parameters writes either the whole
-// group or nothing. Each shard has a fence row that holds its current token. The statement locks
-// those rows FOR SHARE and checks the tokens. It also checks the last sequence number of each
-// stream, unless this store has cached the number under its own claim of the shard. A sequence
-// number that is already in use, or a command ID that is already recorded, causes a key
-// violation.
+// Appends are written in groups. A single statement with array parameters writes either the
+// whole group or nothing. Each shard has a fence row that holds its current token. The
+// statement locks those rows FOR SHARE and checks the tokens.
+//
+// The statement also checks the last sequence number of each stream. It skips this check if
+// the store has cached the number since it claimed the shard. In any case, a sequence
+// number that is already in use causes a key violation, as does a command ID that is
+// already recorded.
 //
 // If any append in a group conflicts, a second statement checks each stream's sequence number
 // and each command ID, and writes only the valid appends. Another query determines why the
 // others failed. If two holders of one token write to the same position, the slower statement
 // fails and is sent again. Each append is atomic, although it is part of a larger statement.
 //
-// Read and Snapshot may use only some of the connections. Calls that arrive while those
-// connections are busy are combined into one statement for up to 32 streams. A large or damaged
-// stream is then read again separately (TestGroupedLoadsMatchSingleOnes).
+// Read and Snapshot are limited to some of the store's connections. While those connections
+// are busy, the store combines waiting calls into one statement for up to 32 streams. If a
+// stream turns out to be large or damaged, the store reads it again separately
+// (TestGroupedLoadsMatchSingleOnes).
 //
 // Tail returns events ordered by transaction number, and then by their position within the
 // transaction. It stops before the oldest transaction that is still open, but does not wait for
@@ -58,8 +61,9 @@
 //
 // # Concurrency
 //
-// Open starts a few goroutines that write appends, one that deletes old command records, and
-// those of the connection pools. Grouped reads have goroutines, too. Close stops them all.
+// Open starts a few goroutines that write appends, and one that deletes old command
+// records. The connection pools and combined reads use goroutines, too. Close stops them
+// all.
 //
 // If several callers are appending, an append may wait up to 3 ms so that others can join its
 // group, or up to 50 ms while the server is slow. This reduces the load on the server. A single
@@ -72,8 +76,8 @@
 //
 //  1. Acknowledged appends survive kill -9 of any node at any moment (TestAcknowledgedAppendsSurviveKill),
 //     and of the server (TestAServerThatCrashesLosesNothingAcknowledged).
-//  2. A claim waits for running appends. An append that commits late was written before the claim
-//     (TestAClaimWaitsForAppendsInFlight).
+//  2. A claim waits for appends that are in progress, so an append with an older token
+//     never commits after the claim (TestAClaimWaitsForAppendsInFlight).
 //  3. A frozen node holds no lock, because each append is one statement that the server finishes alone
 //     (TestANodeThatStopsInTheMiddleHoldsNoLock).
 //  4. Tails miss no event if transactions commit out of order (TestATailWaitsForTransactionsThatCommitLate).

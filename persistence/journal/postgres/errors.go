@@ -19,12 +19,16 @@ var ErrForeign = errors.New("journal/postgres: schema is not a journal")
 // Update the program.
 var ErrNewerSchema = errors.New("journal/postgres: tables have a newer version")
 
-// ErrMoved means that the tables were copied row by row from another server. Open
-// returns it if that server had higher transaction numbers, because tails would then
-// miss events. See docs/how-to/use-postgresql.md for how to renumber them.
+// ErrMoved means that the journal's tables were copied from another server, for example
+// with a dump and restore. This matters because the store orders events by the server's
+// transaction numbers.
 //
-// A running store returns it, wrapped in journal.ErrUnavailable, if its connections
-// reach a database with a different history. Restart all nodes in that case.
+// [Open] returns ErrMoved if the old server had reached higher transaction numbers than the
+// new one, because projections would then miss events. See docs/how-to/use-postgresql.md
+// for how to renumber the events.
+//
+// A store that is already open returns ErrMoved, wrapped in journal.ErrUnavailable, if it
+// reconnects to a database with a different history. In that case, restart all nodes.
 var ErrMoved = errors.New("journal/postgres: tables come from another server")
 
 // Error codes of PostgreSQL, Appendix A of its manual.

@@ -40,8 +40,11 @@ func versions() ([]string, error) {
 	return out, nil
 }
 
-// Migrate creates the tables, or updates them to the version of this program. Open does the same. Use Migrate
-// if the program's own user may not change tables. It returns the same errors as Open.
+// Migrate creates the journal's tables, or updates them to the version that this program
+// needs. It returns the same errors as [Open].
+//
+// Open also migrates the tables, so most programs do not need Migrate. If the program's
+// database user may not change tables, call Migrate beforehand as a user who may.
 func Migrate(ctx context.Context, cfg Config) error {
 	cfg = cfg.WithDefaults()
 	if err := cfg.Validate(); err != nil {

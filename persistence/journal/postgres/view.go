@@ -23,18 +23,22 @@ const (
 	viewTrust = time.Second
 )
 
-// OpenView returns a database handle for your own tables, such as those of a view. It
-// connects like a store: it uses the same URL, Login and TLS settings, rereads
-// passwords, and selects the server that accepts writes. Connections are opened lazily,
-// so an unreachable server is detected by the first query.
+// OpenView returns a database handle for your own tables, such as the tables of a view.
+// Multiple views can share one handle. Close it after the node has stopped.
 //
-// Tables are in Schema, which must exist. If Schema is empty, the user's search_path
-// applies. ConnectTimeout and IdleTimeout apply as usual. Connections limits the open
-// connections and defaults to 8. Multiple views can share one handle. If the server
-// allows no more connections, a statement waits for one to become free. Each statement
-// is limited by the caller's ctx.
+// The handle connects in the same way as a [Store]: it uses the URL, Login and TLS
+// settings, rereads passwords, and selects the server that accepts writes. OpenView itself
+// does not connect, so the first query reports an unreachable server.
 //
-// Close the database after the node has stopped.
+// The other fields of cfg apply as follows:
+//
+//   - Schema is the schema of your tables, and must exist. If it is empty, the user's
+//     search_path applies.
+//   - Connections limits the open connections, and defaults to 8. If the server allows no
+//     more connections, a statement waits for one to become free.
+//   - ConnectTimeout and IdleTimeout have their usual meaning.
+//
+// To limit the duration of a statement, use its context.
 func OpenView(cfg Config) (*sql.DB, error) {
 	schema, conns := cfg.Schema, cfg.Connections
 	cfg = cfg.WithDefaults()

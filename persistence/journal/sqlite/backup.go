@@ -10,10 +10,12 @@ import (
 	"path/filepath"
 )
 
-// Backup copies the journal to a new file, which can itself be opened as a journal.
-// Nodes and other processes keep running, but the write-ahead log grows until the
-// backup finishes. If ctx is done or the disk is full, no file is left at the
+// Backup copies the journal to a new file, which can itself be opened as a journal. If the
+// backup fails, for example because ctx is done or the disk is full, no file is left at the
 // destination.
+//
+// Nodes and other processes can keep using the journal during the backup. SQLite's
+// write-ahead log grows until the backup finishes.
 func (s *Store) Backup(ctx context.Context, to string) (err error) {
 	if err := s.usable(); err != nil {
 		return err

@@ -17,16 +17,20 @@ const (
 
 // Config configures a Store. Only Path is required.
 type Config struct {
-	// Path of the database file. It is created if it does not exist; its directory must exist. SQLite adds
-	// the files Path-wal and Path-shm, and the store adds Path.gate. The file must be on a local disk, not on
-	// NFS or EFS, because SQLite's write-ahead log needs shared memory.
+	// Path is the path of the database file. Open creates the file if necessary, but its
+	// directory must exist. Three more files appear next to it, with the suffixes "-wal",
+	// "-shm" and ".gate".
+	//
+	// The file must be on a local disk, not on NFS or EFS, because SQLite's write-ahead log
+	// needs shared memory.
 	Path string
-	// Retention is how long command records are kept. Only time during which the file is
-	// open counts. It must be longer than the period over which callers retry a command.
-	// Defaults to 24 hours.
+	// Retention is how long the store keeps a command's record in order to recognize
+	// retries. It must be longer than the period during which callers retry a command.
+	// Records do not age while no process has the file open. Defaults to 24 hours.
 	Retention time.Duration
-	// BusyTimeout limits the wait for other processes that are writing to the file. It applies
-	// separately to the lock on Path.gate and to SQLite's own lock. Defaults to 15 seconds.
+	// BusyTimeout limits how long a write waits for another process that is writing to the
+	// file. A write takes two locks, the store's ".gate" file and SQLite's own lock, and
+	// may wait this long for each. Defaults to 15 seconds.
 	BusyTimeout time.Duration
 	// Readers is the number of connections used to load entities. Defaults to 4. The store opens two
 	// more for views, and one for the cluster's lease and health check.

@@ -19,11 +19,13 @@
 //	callers --> read-only connections ------------------------------'
 //	views   --> two more of them -----------------------------------'
 //
-// Queued appends are written in groups, with one transaction per group. The gate is a lock file
-// that writers in different processes use to take turns. Every transaction is synced (write-ahead
-// log, synchronous=FULL) before its callers get their results. The shard's fence, which holds its
-// current token, is read in the same IMMEDIATE transaction, which excludes every other writer of
-// the file.
+// Queued appends are written in groups, with one transaction per group. Writers in
+// different processes take turns by locking a file called the gate. Every transaction is
+// synced to disk (write-ahead log, synchronous=FULL) before its callers get their results.
+//
+// Each transaction is IMMEDIATE, so it excludes every other writer of the file. It reads
+// the shard's current token before appending, so a previous owner cannot write after a new
+// claim.
 //
 // Timestamps are stored, but no decision depends on them. The age of a command record is measured
 // only while the file is open, and the record is deleted when that age reaches the retention
@@ -32,14 +34,17 @@
 //
 // # Proof of death
 //
-// A killed node can be replaced immediately, without waiting for its session to expire, if its
-// process is known to have exited. Before its first session, every node process locks a byte of
-// the gate file and holds the lock until it exits ([Store.Attest]). A free lock therefore proves
-// that all its holders have exited ([Store.Ended]).
+// A node may run entities only while it holds a session, which is a lease. The replacement
+// for a killed node normally waits for that session to expire. It can start immediately if
+// it has proof that the old process has exited.
 //
-// The cluster's claim in the journal records three facts for the next node: the name of the lock,
-// that the previous node held it, and that no other node had a session. The check is
-// conservative:
+// To provide this proof, every node process locks a byte of the gate file before its first
+// session, and holds the lock until it exits ([Store.Attest]). If the lock is free, all its
+// holders have exited ([Store.Ended]).
+//
+// A node records the lock's name in the cluster's row in the journal. This tells the next
+// node that the previous node held the lock, and that no other node had a session. The
+// check is conservative:
 //
 //   - A suspended process still holds the lock, and so does a child process with a copy of the
 //     file descriptor.
@@ -56,10 +61,11 @@
 //
 // # Failures
 //
-// After a full disk, a lock that is held longer than BusyTimeout, or a failed statement, the
-// transaction is rolled back and the error is journal.ErrUnavailable. If COMMIT fails with an
-// I/O error, the whole group gets journal.ErrUnknown, and the connection is replaced. If a
-// group encounters a damaged row, each of its appends is retried separately.
+// If the disk is full, a lock is held longer than BusyTimeout, or a statement fails, the
+// store rolls the transaction back and returns journal.ErrUnavailable. If COMMIT fails with
+// an I/O error, every append in the group gets journal.ErrUnknown, and the store replaces
+// the connection. If a group encounters a damaged row, the store retries each of its
+// appends separately.
 //
 // A process that is frozen (SIGSTOP) while it writes holds the lock of the file. Other writers
 // get journal.ErrUnavailable after BusyTimeout, until that process resumes or exits

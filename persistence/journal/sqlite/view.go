@@ -17,14 +17,16 @@ import (
 // viewConns is more than a view needs, because only one connection writes at a time.
 const viewConns = 8
 
-// OpenView opens or creates a SQLite file for a view. Keep it next to the journal, but
-// never use the journal's own file. Multiple processes on one machine can open it
-// concurrently. Close it after the node has stopped.
+// OpenView opens or creates a SQLite file for the tables of a view. Put the file next to
+// the journal, but never use the journal's own file. Multiple processes on one machine can
+// open the file concurrently. Close the database after the node has stopped.
 //
-// The file uses a write-ahead log with synchronous=NORMAL. A power failure may roll
-// back the last transactions, which the projection then repeats. Deleted data is
-// overwritten in the file, and an idle projection empties the log. A transaction waits
-// up to 15 s for other transactions.
+// The file uses a write-ahead log with synchronous=NORMAL, so a power failure may roll back
+// the last transactions. The projection then processes those events again. A transaction
+// waits up to 15 s for other transactions.
+//
+// To keep deleted data from lingering, SQLite overwrites it in the file, and the projection
+// empties the write-ahead log when it is idle.
 func OpenView(ctx context.Context, path string) (*sql.DB, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {

@@ -4,16 +4,20 @@
 //		yeartest.Run(t, yeartest.Store{Open: func(t *testing.T) journal.Journal { … }})
 //	}
 //
-// The random events are days without calls, bursts of calls, processes that are stopped or killed, and clocks
-// that are wrong by days. Accounts get deposits, which callers repeat within the allowed time, and interest
-// by reminders. Workflows move money and sleep for days between two calls. A view follows the accounts. A
-// simple model gives the expected results:
+// In the bank, accounts receive deposits, which callers retry within [Retention]. Reminders
+// pay interest. Workflows transfer money, and sleep for days between two calls. A view
+// follows the accounts.
 //
-//   - a repeated command gets its first reply, and does not run again, within the retention;
-//   - interest is paid once for each month, and never early;
-//   - a transfer moves its money once, even if it is started again;
-//   - the view has the same sums as the accounts.
+// The simulation randomly adds idle days, bursts of calls, stopped or killed processes, and
+// clocks that are wrong by days. It checks the results against a simple model:
 //
-// The time is that of a testing/synctest bubble, so the store's own timers run, too. The seed is logged.
-// HOLDFAST_TEST_YEARS_SEED repeats a run.
+//   - A command that is retried within Retention gets its first reply and does not run
+//     again.
+//   - Interest is paid once for each month, and never early.
+//   - A transfer moves its money once, even if it is started again.
+//   - The view has the same sums as the accounts.
+//
+// The simulation runs in a testing/synctest bubble, so the store's own timers also follow
+// the simulated time. Run logs its random seed. To repeat a run, set
+// HOLDFAST_TEST_YEARS_SEED to that seed.
 package yeartest

@@ -13,14 +13,16 @@ import (
 
 // Store is the store under test.
 type Store struct {
-	// Open opens the store like another process, always with the same data. It is called in a synctest
-	// bubble.
+	// Open opens the store, as a newly started process would. Every call must give access
+	// to the same data. Open is called in a synctest bubble.
 	Open func(t *testing.T) journal.Journal
-	// SetClock sets the clock of the store's server, if that clock decides the age of records. Without it,
-	// the clocks of some nodes are wrong by some days.
+	// SetClock sets the clock of the database server to the simulated time. Provide it if
+	// the store uses the server's clock to expire recorded commands. If SetClock is nil,
+	// the simulation instead sets the clocks of some nodes wrong by a few days.
 	SetClock func(t *testing.T, now time.Time)
-	// Move, if set, is called once halfway through, while the store is closed. It moves the data elsewhere, for
-	// example by a dump and restore. The view must then continue without missing or replaying events.
+	// Move moves the store's data to another place, for example with a dump and restore. It
+	// is called once, halfway through the simulation, while the store is closed. The test
+	// then checks that the bank's view neither misses nor repeats events. Optional.
 	Move func(t *testing.T)
 	// Days to simulate. Defaults to two years.
 	Days int

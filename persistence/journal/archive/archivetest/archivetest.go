@@ -1,4 +1,4 @@
-// Package archivetest proves that a store can be copied, from and to.
+// Package archivetest tests that a store works as the source and as the target of a copy.
 package archivetest
 
 import (
@@ -14,9 +14,12 @@ import (
 // start is read once, so that all stores filled by one process hold the same times.
 var start = time.Now().Add(-time.Hour) //nolint:gochecknoglobals // a constant of the process
 
-// Fill gives an empty store histories with all that journals know, of a cluster
-// that was stopped in order. They begin an hour before the process did, and are
-// the same in every store that the process fills.
+// Fill writes sample data to an empty store. The data covers events, recorded commands,
+// snapshots and deleted events. Fill leaves the store as if the named cluster had shut down
+// gracefully.
+//
+// Timestamps start one hour before the test process started. Every call in the same process
+// writes the same data.
 func Fill(t *testing.T, s journal.Journal, cluster string) {
 	t.Helper()
 	now := start
@@ -88,8 +91,10 @@ func Fill(t *testing.T, s journal.Journal, cluster string) {
 	}
 }
 
-// Copies copies from one store, in which a cluster was stopped in order, into
-// another, which is empty, and wants both to be the same and the target sound.
+// Copies tests archive.Copy with from as the source and to as the target. It fails the test
+// if the two stores then differ, or if archive.Verify finds a problem in either. The source
+// must hold the data of a cluster that shut down gracefully, as [Fill] leaves it. The
+// target must be empty.
 func Copies(t *testing.T, from, to archive.Store, cluster string) {
 	t.Helper()
 	before, err := from.ReadClaim(t.Context(), cluster)

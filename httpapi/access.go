@@ -17,8 +17,9 @@ import (
 	"github.com/holdfast-go/holdfast/internal/saved"
 )
 
-// Limits on the length of a bearer token. Anyone who guesses a token can take the cluster down, and
-// attempts are not rate limited, so length is the only protection.
+// Limits on the length of a bearer token. The minimum makes tokens hard to guess. That
+// matters because the server does not limit the rate of attempts, and anyone who has a
+// token can take the cluster down.
 const (
 	MinToken = 16
 	MaxToken = 512
@@ -26,16 +27,23 @@ const (
 	maxTokens = 16
 )
 
-// Access controls who may make changes through the management server, and who may read profiles and
-// the contents of entities. Other reads need no credentials. If there are no tokens and
-// TLS.ClientCAFile is not set, all requests that need credentials are rejected.
+// Access controls which clients may send protected requests to the management server. A
+// request is protected if it changes something, reads a profile, or reads the contents of
+// an entity. All other requests need no credentials.
+//
+// A client authenticates with a token or a client certificate. If neither tokens nor
+// TLS.ClientCAFile are configured, the server rejects every protected request.
 type Access struct {
-	// Tokens are accepted as "Authorization: Bearer <token>". Up to 16 are allowed, so that they
-	// can be rotated. Each must have 16 to 512 printable ASCII characters.
+	// Tokens lists the tokens that clients may send as "Authorization: Bearer <token>".
+	// Each token must have 16 to 512 printable ASCII characters. The list may have up to
+	// 16 tokens, so that an old and a new one can both be valid during a rotation.
 	Tokens []string
-	// TokenFile holds up to 16 more tokens, one per line. Empty lines and lines that start with #
-	// are ignored. The file is checked for changes when a request arrives, at most once a second.
-	// If it is unreadable or invalid, the previous tokens stay valid. Emptying it revokes them.
+	// TokenFile is the path of a file with up to 16 more tokens, one per line. Empty
+	// lines and lines that start with # are ignored.
+	//
+	// When a request arrives, the server checks the file for changes, at most once a
+	// second. If the file is unreadable or invalid, the tokens that were last read from
+	// it stay valid. To revoke those tokens, empty the file.
 	TokenFile string
 	// TLS configures encryption and client certificates.
 	TLS TLS

@@ -20,9 +20,12 @@ import (
 // DefaultMaxBody is the default size limit of a request body, in bytes.
 const DefaultMaxBody = 64 << 10
 
-// ReadBody reads a request body of at most limit bytes, or DefaultMaxBody if limit is 0. The error
-// is a [*Problem] with status 413 if the body is too long, or 400 if it cannot be read. After a 413
-// response, the connection is closed.
+// ReadBody reads and returns the body of a request. limit is the maximum size in bytes,
+// and 0 means [DefaultMaxBody].
+//
+// If the body is too long, ReadBody returns a [*Problem] with status 413, and the server
+// closes the connection after the response. If the body cannot be read, ReadBody returns
+// a *Problem with status 400.
 func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
 	if limit <= 0 {
 		limit = DefaultMaxBody
@@ -51,16 +54,25 @@ func innermost(w http.ResponseWriter) http.ResponseWriter {
 	}
 }
 
-// DecodeJSON decodes a request body, which must be exactly one JSON value other than null, into a T.
-// A struct field that is null is treated as absent.
+// DecodeJSON decodes the body of a request into a T. The body must be exactly one JSON
+// value, and that value must not be null. A struct field that is null is treated as
+// absent. limit is the maximum size of the body, as for [ReadBody].
 //
-// It rejects input that would be silently dropped or changed: unknown or duplicate fields (in any
-// letter case), duplicate map keys, a list whose length differs from that of its array type, null
-// elements that the type cannot represent, and integers that an interface value would round.
+// DecodeJSON rejects input that encoding/json would silently drop or change:
 //
-// The error is a [*Problem]. If the body is too long or cannot be read, the status is 413 or 400,
-// as for [ReadBody]. It is 415 if the content type is not JSON or the body is compressed, and 400
-// if the JSON is invalid. In all other cases it is 422, and the Problem identifies the field.
+//   - an unknown field;
+//   - a field that appears twice, even in different letter case;
+//   - a map key that appears twice;
+//   - a list with the wrong length for its Go array type;
+//   - a null element where the Go type cannot represent null;
+//   - an integer that would be rounded when stored in an interface value.
+//
+// The error is a [*Problem] with one of these statuses:
+//
+//   - 400 if the body cannot be read or is not valid JSON;
+//   - 413 if the body is too long;
+//   - 415 if the content type is not JSON, or the body is compressed;
+//   - 422 in all other cases. The Problem then identifies the invalid field.
 func DecodeJSON[T any](w http.ResponseWriter, r *http.Request, limit int64) (T, error) {
 	if coding := r.Header.Get("Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") {
 		var zero T

@@ -17,10 +17,12 @@ import (
 	"github.com/holdfast-go/holdfast/internal/jsontype"
 )
 
-// Entities provides the contents of entities to the management server, which serves them only to
-// authorized clients. Errors of type *Problem are shown to the client.
+// Entities lets the management server list, inspect and call entities. The server offers
+// these operations only to authorized clients. If a method returns a [*Problem], the
+// server sends that Problem to the client.
 type Entities interface {
-	// List returns up to limit IDs of stored entities. after is the previous page's Next.
+	// List returns the IDs of up to limit stored entities. To get the next page, pass the
+	// previous page's [EntityPage.Next] as after.
 	List(ctx context.Context, entityType, prefix, after string, limit int) (EntityPage, error)
 	// Show returns an entity's state, without starting the entity.
 	Show(ctx context.Context, entityType, id string) (Entity, error)
@@ -35,8 +37,9 @@ type EntityPage struct {
 	IDs []string `json:"ids"`
 	// Next is the value of "after" for the next page, or "" on the last page.
 	Next string `json:"next"`
-	// Scanned is set if the store has no index of IDs and had to be scanned. The IDs are then
-	// unordered, and a page may be empty even though Next is set.
+	// Scanned is true if the store has no index of IDs, so that the page was built by
+	// scanning the store. In that case the IDs are not sorted, and an empty page may be
+	// followed by more pages.
 	Scanned bool `json:"scanned"`
 }
 
@@ -62,9 +65,10 @@ type Entity struct {
 	// Revision is the number of the last event. It is 0 for an in-memory entity.
 	Revision uint64      `json:"revision"`
 	State    EntityValue `json:"state"`
-	// Reminders lists the next 100 pending reminders, and ReminderCount counts all of them.
-	Reminders     []EntityReminder `json:"reminders"`
-	ReminderCount int              `json:"reminderCount"`
+	// Reminders lists the entity's pending reminders, up to the next 100.
+	Reminders []EntityReminder `json:"reminders"`
+	// ReminderCount is the total number of pending reminders.
+	ReminderCount int `json:"reminderCount"`
 }
 
 // EntityReminder is a pending reminder.
@@ -78,7 +82,8 @@ type EntityReminder struct {
 // EntityHistory is one page of an entity's events, oldest first.
 type EntityHistory struct {
 	Events []EntityEvent `json:"events"`
-	// Deleted is the number of the last deleted event in the requested range, or 0 if there is none.
+	// Deleted is the sequence number of the last event in the requested range that has
+	// been deleted. It is 0 if no event in the range has been deleted.
 	Deleted uint64 `json:"deleted"`
 	// More reports whether later events exist.
 	More bool `json:"more"`

@@ -25,10 +25,15 @@
 //     own.
 //   - [Sockets] closes WebSockets and streams gradually during shutdown.
 //
-// Most other names belong to the management server, which the node sets up for you. They use
-// these terms: the table is the cluster's replicated record of its members and shard owners,
-// voters are the members that vote in Raft, and a session is a node's lease to run entities. A
-// generation is one incarnation of the cluster. A gate is a condition for readiness (see [Gate]).
+// Most other names belong to the management server, which the node sets up for you. Their
+// documentation uses these terms:
+//
+//   - The table is the cluster's replicated record of its members and shard owners.
+//   - A voter is a member that votes in Raft.
+//   - A session is a node's time-limited permission to run entities.
+//   - A generation is the lifetime of one Raft group. After losing its quorum, the
+//     cluster can continue as a new generation.
+//   - A gate is a condition for readiness (see [Gate]).
 //
 // # Errors
 //
@@ -77,11 +82,13 @@
 //	Drain.Start ──> no new connection for a while ──> Server.Unbind ──> Drain.WaitRequests ──> cancel Run's ctx
 //	 (unready)          (Drain.WaitQuiet)              (listener closed)   (none in flight)
 //
-// Every response that starts during the drain has Connection: close, even if its request arrived
-// earlier. Idle connections stay open, because a request may be in transit on any of them. As the
-// last step, [Server] closes each one after 250 ms without data, and serves any request that
-// arrives before then. A connection counts as new when its first byte arrives, so a load balancer's
-// TCP health checks do not delay the shutdown.
+// Every response that starts during the drain has Connection: close, even if its request
+// arrived earlier. A connection counts as new only when its first byte arrives, so a load
+// balancer's TCP health checks do not delay the shutdown.
+//
+// Idle connections stay open during the drain, because a request may be in transit on any
+// of them. As the last step, [Server] closes each idle connection after 250 ms without
+// data. It serves any request that arrives before then.
 //
 // A request can still be in transit when its connection closes. As HTTP/1.1 specifies, the client
 // must then resend it. Go's client does so automatically if the request has an Idempotency-Key and

@@ -12,10 +12,13 @@ import (
 	"time"
 )
 
-// Drain lets a server stop without failing requests. It counts the requests in flight, records when
-// the last connection arrived, and asks clients to disconnect while draining. The zero value is
-// ready to use. Set it as [ServerConfig.Drain], or use Middleware and ConnState with another
-// server.
+// Drain lets an HTTP server stop without failing requests. After [Drain.Start], it asks
+// clients to disconnect. It also tracks requests and connections, so that the caller can
+// wait until the traffic has stopped.
+//
+// The zero value is ready to use. To use a Drain with a [Server], set
+// [ServerConfig.Drain]. For any other server, install both [Drain.Middleware] and
+// [Drain.ConnState].
 type Drain struct {
 	draining atomic.Bool
 
@@ -82,9 +85,10 @@ func (d *Drain) ConnState(c net.Conn, s http.ConnState) {
 	}
 }
 
-// Middleware counts requests. While draining, it adds Connection: close to responses, so that
-// keep-alive clients reconnect elsewhere. The header is added when the response starts, so it also
-// applies to requests that were in flight when draining started.
+// Middleware wraps next to count the requests in flight. After [Drain.Start], it also
+// adds "Connection: close" to every response, so that keep-alive clients reconnect to
+// another node. Requests that were already in flight get the header too, if their
+// response has not started.
 func (d *Drain) Middleware(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		d.mu.Lock()
@@ -163,12 +167,13 @@ func (d *Drain) ended() {
 	}
 }
 
-// WaitQuiet starts draining and blocks until no new connection has arrived for the duration
-// quiet, which indicates that the load balancer has stopped sending. Time before draining started
-// does not count toward that duration. WaitQuiet returns an error if ctx is done first.
+// WaitQuiet waits for the load balancer to stop sending new connections. It calls
+// [Drain.Start], and then blocks until the duration quiet has passed without a new
+// connection. Time before draining started does not count. WaitQuiet returns an error if
+// ctx is done first.
 //
-// If a load balancer sends HTTP health checks to this port, its connections keep counting as new,
-// and only ctx limits the wait.
+// The HTTP health checks of a load balancer count as new connections. If such checks keep
+// arriving on this port, WaitQuiet may block until ctx is done.
 func (d *Drain) WaitQuiet(ctx context.Context, quiet time.Duration) error {
 	d.Start()
 	for {
@@ -192,8 +197,9 @@ func (d *Drain) WaitQuiet(ctx context.Context, quiet time.Duration) error {
 	}
 }
 
-// WaitRequests blocks until no request is in flight, and returns an error if ctx is done first.
-// Once the number of requests has reached zero, it does not wait for new ones.
+// WaitRequests blocks until the number of requests in flight first drops to zero. It does
+// not wait for requests that arrive after that moment. It returns an error if ctx is done
+// first.
 func (d *Drain) WaitRequests(ctx context.Context) error {
 	d.mu.Lock()
 	if d.inFlight == 0 {

@@ -28,8 +28,9 @@ const (
 	LeaderChanged EventType = "LeaderChanged"
 	// ShardsChanged reports the rows of the shard table that were changed by one update.
 	ShardsChanged EventType = "ShardsChanged"
-	// TableReset means that the node has loaded the complete table of the generation that it now
-	// belongs to. Discard any shard state read earlier.
+	// TableReset means that the node has reloaded the cluster's whole table of members
+	// and shard owners. A reader should discard any shard state that it read before this
+	// event.
 	TableReset EventType = "TableReset"
 )
 
@@ -87,8 +88,9 @@ func parseEventTypes(values []string) (map[EventType]bool, error) {
 // Event is a change in the cluster, as observed by this node.
 type Event struct {
 	Type EventType `json:"type"`
-	// Generation and Index identify the table version that contains the change. For LeaderChanged,
-	// they are the latest known values.
+	// Generation and Index identify the version of the cluster's table that contains the
+	// change. A LeaderChanged event does not change the table, so it carries the latest
+	// version that this node knows.
 	Generation uint64 `json:"generation"`
 	Index      uint64 `json:"index"`
 	// At is when this node observed the change.
@@ -134,8 +136,9 @@ type EventsConfig struct {
 	WriteTimeout time.Duration
 }
 
-// Events broadcasts cluster changes to readers. Reset and Changed must be called in the order of
-// the table's updates. No method blocks on a reader.
+// Events broadcasts cluster changes to the readers of GET /cluster/domain-events. The
+// node reports each update of the cluster's table by calling Reset or Changed, and must
+// report the updates in order. A slow reader never blocks any method.
 type Events struct {
 	conf EventsConfig
 

@@ -49,8 +49,8 @@ type Reason struct {
 // ErrNotHealthy can be returned by a failing check that has no details to report.
 var ErrNotHealthy = errors.New("not healthy")
 
-// Note returns an error that lets a check pass with a message. The report stays ok and includes
-// text in its notes.
+// Note returns a special error that a health check can return to pass with a message. The
+// check does not count as failed, and text appears in [Report.Notes].
 func Note(text string) error { return note(text) }
 
 type note string
@@ -78,8 +78,9 @@ type HealthConfig struct {
 	Logger *slog.Logger
 }
 
-// Health reports whether a node has started, is alive and is ready. It combines gates, which
-// components open and close, with checks, which run on each probe.
+// Health reports whether a node has started, is alive and is ready. The result depends on
+// two kinds of conditions. A gate is a flag that a component opens and closes (see
+// [Health.Gate]). A check is a function that runs on each probe (see [Health.AddCheck]).
 type Health struct {
 	timeout time.Duration
 	failure int
@@ -178,11 +179,12 @@ type result struct {
 	err     error
 }
 
-// AddCheck adds a health check to the probe of the given kind. The function run returns nil if
-// the check passes. It is called on each probe, but never concurrently with itself. It must
-// return when its context expires, which happens after CheckTimeout.
+// AddCheck adds a health check to the probe of the given kind. Each probe calls run,
+// which returns nil if the check passes. Calls to run never overlap. The context passed
+// to run expires after [HealthConfig.CheckTimeout], and run must then return.
 //
-// AddCheck returns an error if the name is already in use or the kind already has 64 checks.
+// AddCheck returns an error if the probe already has a check with that name, or already
+// has 64 checks.
 func (h *Health) AddCheck(kind Kind, name string, run func(ctx context.Context) error) error {
 	if kind != Startup && kind != Alive && kind != Ready {
 		return fmt.Errorf("httpapi: check %q has kind %q: use startup, alive or ready", name, kind)
@@ -341,8 +343,10 @@ func (h *Health) wait(ctx context.Context) {
 	}
 }
 
-// Line formats the report as one line, like Akka Management. It lists the error messages of the
-// failed checks. If all of them returned [ErrNotHealthy], it lists their names instead.
+// Line formats the report as one line, in the format of Akka Management. For a healthy
+// node, the line is "OK". Otherwise it lists the error messages of the failed checks. If
+// every failed check returned [ErrNotHealthy], the line lists the names of those checks
+// instead.
 func (r Report) Line() string {
 	if r.Status == "ok" {
 		return "OK"
@@ -392,8 +396,9 @@ func (h *Health) handler(kind Kind) http.HandlerFunc {
 	}
 }
 
-// StatusCheck returns a [Ready] check that passes if the node is a member with one of the given
-// statuses. The default is Up.
+// StatusCheck returns a check for the [Ready] probe. The check passes if this node is a
+// cluster member and its status is one of states. If states is empty, the status must be
+// Up.
 func StatusCheck(c ClusterSource, states ...member.Status) func(ctx context.Context) error {
 	if len(states) == 0 {
 		states = []member.Status{member.Up}

@@ -15,13 +15,14 @@ const (
 // MaxIdempotencyKey is the maximum length of an idempotency key, in bytes.
 const MaxIdempotencyKey = 256
 
-// IdempotencyKey returns the key that makes a request safe to retry, or "" if the client sent none.
-// It reads the Idempotency-Key header, with or without double quotes, and the transactionId query
+// IdempotencyKey returns the idempotency key of a request, or "" if the client sent none.
+// The key makes the request safe to retry. A client can send the key in the
+// Idempotency-Key header, with or without double quotes, or in the transactionId query
 // parameter.
 //
-// The key must have 1 to 256 printable ASCII characters and no leading or trailing space. If it is
-// sent more than once, all values must be equal. Otherwise the error is a [*Problem] with status
-// 400.
+// A valid key has 1 to 256 printable ASCII characters and no leading or trailing space.
+// If the key is invalid, or the request has two different keys, IdempotencyKey returns a
+// [*Problem] with status 400.
 func IdempotencyKey(r *http.Request) (string, error) {
 	key, from := "", ""
 	take := func(source, value string) error {

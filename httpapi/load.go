@@ -9,10 +9,12 @@ type HotEntity struct {
 	Type  string `json:"type"`
 	ID    string `json:"id"`
 	Shard int    `json:"shard"`
-	// PerSecond is the entity's estimated recent call rate. Share is its fraction of all calls to
-	// this node's entities.
+	// PerSecond is an estimate of how many calls per second the entity has recently
+	// received.
 	PerSecond float64 `json:"perSecond"`
-	Share     float64 `json:"share"`
+	// Share is the fraction of all calls to this node's entities that went to this
+	// entity.
+	Share float64 `json:"share"`
 }
 
 const (

@@ -27,15 +27,16 @@ const (
 // MemberList is the response to GET /cluster/members. It can be saved to a file and used to
 // simulate a partition (see [DecodeMemberList]).
 type MemberList struct {
-	// Generation is the cluster's generation, or 0 while the node is not in a cluster. Index is the
-	// version of the table.
+	// Generation is the cluster's generation, or 0 while the node is not in a cluster.
 	Generation uint64 `json:"generation"`
-	Index      uint64 `json:"index"`
+	// Index is the version of the cluster's table from which the list was taken.
+	Index uint64 `json:"index"`
 	// Leader is the leader known to this node, or "" if unknown. Self is the responding node.
 	Leader member.NodeID `json:"leader"`
 	Self   member.NodeID `json:"self"`
-	// VotersDerived is set if the node does not vote and has inferred the voters from the members.
-	// Query a voter to be certain.
+	// VotersDerived is true if the responding node is not a Raft voter. Such a node does
+	// not receive the list of voters, so it infers which members vote. For an exact list,
+	// send the request to a voter.
 	VotersDerived bool `json:"votersDerived"`
 	// Oldest is the member that has been Up the longest. OldestPerRole is the same for each role.
 	Oldest        member.NodeID            `json:"oldest,omitempty"`
@@ -62,14 +63,17 @@ type MemberEntry struct {
 type SplitBrain struct {
 	// Strategy decides which side survives. Defaults to keep-majority.
 	Strategy sbr.Strategy
-	// Store is set if the cluster has a store with an arbiter row. That row records the current
-	// generation, and a side of a partition updates it to claim the next one.
+	// Store reports whether the nodes share a store, such as a database, that can
+	// arbitrate between the sides of a partition. One row in that store, the arbiter row,
+	// records the cluster's current generation. A side that has lost the quorum can keep
+	// running by writing the next generation to that row.
 	Store bool
-	// AllowLossy lets a side with fewer than half of the voters claim a generation.
+	// AllowLossy lets a side keep running even if it has fewer than half of the voters.
+	// Such a side may lose the latest changes to members and shard owners.
 	AllowLossy bool
-	// Timing holds the cluster's timeouts. The partition simulator uses them to predict when each step,
-	// such as an election or a shard move, would happen. If the timeout for such a step is 0, the step
-	// is left out of the predicted timeline.
+	// Timing holds the cluster's timeouts. The partition simulator uses them to predict
+	// when each step, such as an election or a shard move, would happen. The predicted
+	// timeline omits any step whose timeout is 0.
 	Timing partition.Timing
 }
 
@@ -254,10 +258,13 @@ func findMember(members []member.Member, name string) (member.Member, error) {
 	return member.Member{}, memberUnknown(name)
 }
 
-// DecodeMemberList parses a member list in the format of GET /cluster/members. It is strict, so
-// that a mistyped field cannot silently change a simulation. Only each member's id, addr and status
-// are required. If splitBrain is missing, the caller must supply defaults. The error lists every
-// invalid value.
+// DecodeMemberList parses a member list in the JSON format of GET /cluster/members. It
+// rejects unknown fields, so that a typo cannot silently change a simulation. The error
+// lists every invalid value.
+//
+// The only required fields are the id, addr and status of each member. If the input has
+// no splitBrain field, [MemberList.SplitBrain] is nil, and the caller must supply its own
+// defaults.
 func DecodeMemberList(data []byte) (MemberList, error) {
 	if len(data) > MaxMemberList {
 		return MemberList{}, fmt.Errorf("the list of members is %d bytes long: the limit is %d", len(data), MaxMemberList)
@@ -333,8 +340,8 @@ func ParseStatus(text string) (member.Status, error) {
 	return 0, fmt.Errorf("there is no status %.100q: use joining, up, leaving, exiting, down or removed", text)
 }
 
-// View returns the members of a list that [DecodeMemberList] accepted, and which
-// of them vote.
+// View converts the list to a [member.View], and also returns the IDs of the voting
+// members. The list must be one that [DecodeMemberList] has accepted.
 func (l MemberList) View() (view member.View, voters []member.NodeID) {
 	view = member.View{Generation: l.Generation, Index: l.Index, Leader: l.Leader}
 	for _, m := range l.Members {

@@ -24,34 +24,39 @@ const (
 	waitCounts = time.Minute
 )
 
-// Move is the transfer of a shard from one owner to the next, as observed by one node. Times are
-// from that node's clock, taken when its table changed.
+// Move describes the transfer of a shard from one owner to the next, as observed by one
+// node. The timestamps come from the clock of that node, and record when it learned of
+// each step.
 type Move struct {
 	Type  string `json:"type"`
 	Shard int    `json:"shard"`
-	// From is the old owner. To is the new owner, or the planned one until the shard is assigned.
-	// It is nil if none is planned.
-	From nodeJSON  `json:"from"`
-	To   *nodeJSON `json:"to"`
+	// From is the shard's old owner.
+	From nodeJSON `json:"from"`
+	// To is the shard's new owner. Until the shard is assigned, To is the planned owner,
+	// or nil if no owner is planned.
+	To *nodeJSON `json:"to"`
 	// Reason describes why the old owner lost the shard.
 	Reason string `json:"reason"`
 	// Phase is "draining", "unassigned" or, finally, "assigned".
 	Phase string `json:"phase"`
-	// Asked is when the old owner was asked to release the shard. It is nil if the owner was not
-	// asked, because its session had expired or it was gone.
+	// Asked is when the old owner was asked to release the shard. It is nil if the shard
+	// was taken without asking, which happens when the old owner is gone or its session
+	// has expired.
 	Asked *time.Time `json:"asked,omitempty"`
 	// Stopped is when the shard ceased to have an owner.
 	Stopped *time.Time `json:"stopped,omitempty"`
-	// Assigned is when the new owner received the shard. Started is when it started accepting
-	// calls, which only the new owner reports.
+	// Assigned is when the shard was assigned to the new owner.
 	Assigned *time.Time `json:"assigned,omitempty"`
-	Started  *time.Time `json:"started,omitempty"`
-	// DrainMs is the time from Asked to Stopped, in milliseconds. GapMs is the time from Stopped
-	// to Assigned, and StartMs the time from Assigned to Started. TotalMs is the time from the
-	// first of these timestamps to the last.
+	// Started is when the new owner started accepting calls. It is set only in the new
+	// owner's own report.
+	Started *time.Time `json:"started,omitempty"`
+	// DrainMs is the time from Asked to Stopped, in milliseconds.
 	DrainMs int64 `json:"drainMs"`
-	GapMs   int64 `json:"gapMs"`
+	// GapMs is the time from Stopped to Assigned, in milliseconds.
+	GapMs int64 `json:"gapMs"`
+	// StartMs is the time from Assigned to Started, in milliseconds.
 	StartMs int64 `json:"startMs"`
+	// TotalMs is the time from the move's first timestamp to its last, in milliseconds.
 	TotalMs int64 `json:"totalMs"`
 	// Left has details of the handoff. Only the old owner reports it.
 	Left *MoveLeft `json:"left"`
@@ -67,16 +72,17 @@ type Move struct {
 
 // MoveLeft describes how a shard left its old owner.
 type MoveLeft struct {
-	// BarrierMs is the time until every other node confirmed that it had stopped sending. StopMs is
-	// the time from then until the last entity stopped.
+	// BarrierMs is how long the old owner waited for all other nodes to confirm that they
+	// had stopped sending calls to the shard.
 	BarrierMs int64 `json:"barrierMs"`
-	StopMs    int64 `json:"stopMs"`
-	// Entities is the number of entities that were in memory. Cut is set if they were stopped
-	// while calls were still queued. Abandoned is the number of entities that had not stopped by
-	// the deadline.
-	Entities  int  `json:"entities"`
-	Cut       bool `json:"cut"`
-	Abandoned int  `json:"abandoned"`
+	// StopMs is how long the shard's entities took to stop after that wait.
+	StopMs int64 `json:"stopMs"`
+	// Entities is the number of the shard's entities that were in memory.
+	Entities int `json:"entities"`
+	// Cut is true if the entities were stopped while calls were still queued.
+	Cut bool `json:"cut"`
+	// Abandoned is the number of entities that had not stopped by the deadline.
+	Abandoned int `json:"abandoned"`
 	// MissingBarriers is the number of nodes that did not confirm in time that they had stopped
 	// sending calls to the shard.
 	MissingBarriers int `json:"missingBarriers"`
@@ -95,8 +101,10 @@ type MovesConfig struct {
 	Keep int
 }
 
-// Moves records recent shard moves. Reset and Changed must be called in the order of the table's
-// updates. Started, Left and Waited may be called before the corresponding update.
+// Moves records recent shard moves for GET /cluster/moves. The node reports each update
+// of the cluster's table by calling Reset or Changed, and must report the updates in
+// order. It adds details of a move by calling Started, Left and Waited. Those three
+// methods may be called before the table update for that move has been reported.
 type Moves struct {
 	keep int
 
@@ -151,8 +159,9 @@ func (m *Moves) Changed(members []member.Member, shards []placement.Change) {
 	m.change(shards)
 }
 
-// Cordons records the members' cordon levels. It also finalizes the reasons of moves that started
-// since the previous call, because the levels show whether an operator is draining the old owner.
+// Cordons records which members an operator has cordoned or is draining. Cordons also
+// corrects the moves that started since the previous call: if the old owner is being
+// drained, the drain becomes the move's Reason.
 func (m *Moves) Cordons(levels map[member.NodeID]placement.Cordon) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -195,8 +204,9 @@ func (m *Moves) Left(key placement.Key, epoch uint64, left MoveLeft) {
 	m.early[key] = e
 }
 
-// Waited records that calls buffered on this node for a shard have been sent. waited is how long
-// the first of them was buffered.
+// Waited records that this node has sent the calls that it buffered while a shard was
+// moving. calls is the number of those calls, and waited is how long the first one spent
+// in the buffer.
 func (m *Moves) Waited(key placement.Key, calls int, waited time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -21,9 +21,9 @@ import (
 
 // Operator executes admin operations and provides the cluster's placement data.
 type Operator interface {
-	// Order executes an admin operation on the leader. It can be called on any node. An error of
-	// type *Problem is shown to the client, and its MayHaveRun field reports whether the operation
-	// may have taken effect.
+	// Order has the cluster's leader execute an admin operation. It can be called on any
+	// node. If it returns a [*Problem], the server sends that Problem to the client. The
+	// Problem's MayHaveRun field reports whether the operation may have taken effect.
 	Order(ctx context.Context, o Order) (OrderReport, error)
 	// Explain reports why a shard is or is not being served. It returns false if the shard does not
 	// exist.
@@ -63,13 +63,14 @@ type OrderAnswer struct {
 	// Order is the kind of operation. DryRun is set if nothing was applied.
 	Order  string `json:"order"`
 	DryRun bool   `json:"dryRun"`
-	// Index is the table version that includes the operation or, in a dry run, the version it was
-	// planned on.
+	// Index is the version of the cluster's table that includes the operation. In a dry
+	// run, it is the version on which the plan is based.
 	Index uint64 `json:"index"`
 	// Changes describes each change. It is empty if the cluster was already in the requested state.
 	Changes []string `json:"changes"`
-	// Steps lists the shard changes that the operation makes directly, and those that are planned
-	// as a result. The leader applies the planned changes in its next commits.
+	// Steps lists the changes to shards. It includes both the direct changes and the
+	// planned consequences, such as the shard moves that follow a drain. The leader
+	// applies the planned steps afterwards.
 	Steps []OrderStep `json:"steps"`
 	// Reasons explains the plan.
 	Reasons []OrderReason `json:"reasons"`
@@ -122,9 +123,12 @@ func answerOf(o Order, r OrderReport, members []member.Member) OrderAnswer {
 
 // OrderRequest is the request body of an admin operation, sent as JSON or as a form.
 type OrderRequest struct {
-	// Operation is the name of the operation, in any letter case. A member accepts "leave",
-	// "down", "cordon", "uncordon" and "drain". A shard accepts "move", "pin", "unpin", "cordon"
-	// and "uncordon". An entity accepts "free".
+	// Operation is the name of the operation, in any letter case. The valid names depend
+	// on the target:
+	//
+	//   - for a member: "leave", "down", "cordon", "uncordon" or "drain";
+	//   - for a shard: "move", "pin", "unpin", "cordon" or "uncordon";
+	//   - for an entity: "free".
 	Operation string `json:"operation"`
 	// Node is the ID, ID prefix or address of the member to move or pin a shard to.
 	Node string `json:"node,omitempty"`

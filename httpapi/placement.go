@@ -26,11 +26,12 @@ type PlacementNode struct {
 
 	Cordon placement.Cordon
 	Shards int
-	// Silent is set if the member has missed session renewals. Load is the load of the member's
-	// shards: their calls per second, plus one for every 100 entities in memory. Both fields are
-	// set only on the leader.
+	// Silent is true if the member has missed renewals of its session. It is set only on
+	// the leader.
 	Silent bool
-	Load   float64
+	// Load is the number of calls per second to the member's shards, plus one for every
+	// 100 entities in memory. It is set only on the leader.
+	Load float64
 }
 
 // PlacementType is the placement of one entity type.
@@ -45,12 +46,15 @@ type PlacementType struct {
 type ShardHere struct {
 	// Route is "open", or describes why calls on this node are waiting.
 	Route string `json:"route"`
-	// Buffered is the number of calls waiting on this node, and InFlight the number sent to the
-	// owner. Parked is the number of calls from other nodes that are waiting for this node's table
-	// to catch up.
+	// Buffered is the number of calls that are waiting on this node to be sent to the
+	// shard's owner.
 	Buffered int `json:"buffered"`
+	// InFlight is the number of calls that this node has sent to the owner and that have
+	// not completed.
 	InFlight int `json:"inFlight"`
-	Parked   int `json:"parked"`
+	// Parked is the number of calls from other nodes that are waiting until this node's
+	// copy of the shard table is as recent as the sender's.
+	Parked int `json:"parked"`
 	// Host describes this node's state as the owner. It is "" if the node is not the owner.
 	Host string `json:"host"`
 	// Entities is the number of the shard's entities in memory on this node.
@@ -207,23 +211,26 @@ type WhyAnswer struct {
 	// Serving is set if the responding node believes that an owner is accepting calls.
 	Serving bool   `json:"serving"`
 	Why     string `json:"why"`
-	// Since is when the shard entered this state, or nil if unknown. ForMs is the time since then.
-	// If AtLeast is set, the actual time may be longer.
-	Since   *time.Time `json:"since,omitempty"`
-	ForMs   int64      `json:"forMs"`
-	AtLeast bool       `json:"atLeast"`
+	// Since is when the shard entered its current state, or nil if that is unknown.
+	Since *time.Time `json:"since,omitempty"`
+	// ForMs is how long the shard has been in that state, in milliseconds.
+	ForMs int64 `json:"forMs"`
+	// AtLeast is true if ForMs is only a lower bound.
+	AtLeast bool `json:"atLeast"`
 	// Next describes the next step. Deadline is the latest time at which the shard leaves its
 	// current state.
 	Next     string     `json:"next"`
 	Deadline *time.Time `json:"deadline,omitempty"`
 	// Notes lists other facts about the shard.
 	Notes []string `json:"notes"`
-	// Node is the responding node. Local describes in sentences what that node is doing with the
-	// shard, and Here holds the corresponding data, such as the number of buffered calls. If Node
-	// is not the shard's owner, send the same request to the owner for a more accurate response.
-	Node  nodeJSON   `json:"node"`
-	Local []string   `json:"local"`
-	Here  *ShardHere `json:"here"`
+	// Node is the node that produced this response. The shard's owner has the most
+	// accurate information, so if Node is not the owner, send the same request to the
+	// owner.
+	Node nodeJSON `json:"node"`
+	// Local describes in sentences what Node is doing with the shard.
+	Local []string `json:"local"`
+	// Here holds the data behind Local, such as the number of buffered calls.
+	Here *ShardHere `json:"here"`
 	// Text is the whole explanation in human-readable form.
 	Text string `json:"text"`
 }

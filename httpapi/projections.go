@@ -16,10 +16,11 @@ type ProjectionStatus struct {
 	Version    int    `json:"version"`
 	Active     int    `json:"active"` // the version that readers should use, or 0 if none yet
 	EntityType string `json:"entityType"`
-	// Behind is the number of unhandled events, or a lower bound if More is set. LagMs is the age
-	// of the oldest one.
-	Behind int               `json:"behind"`
-	More   bool              `json:"more"`
+	// Behind is the number of events that the projection has not handled yet.
+	Behind int `json:"behind"`
+	// More is true if Behind is only a lower bound.
+	More bool `json:"more"`
+	// LagMs is the age of the oldest unhandled event, in milliseconds.
 	LagMs  int64             `json:"lagMs"`
 	Slices []ProjectionSlice `json:"slices"`
 	// Defect is the reason why the view may be incomplete (see projection.Defect). It is empty if
@@ -27,8 +28,8 @@ type ProjectionStatus struct {
 	Defect string `json:"defect,omitempty"`
 	// Skipped is the number of events that operators have skipped.
 	Skipped uint64 `json:"skipped,omitempty"`
-	// Building is the progress of a version that is still being built. It is nil once all slices
-	// have caught up with the journal.
+	// Building reports the progress of a version that is still processing old events. It
+	// is nil once the version has caught up with the journal on all of its slices.
 	Building *ProjectionProgress `json:"building,omitempty"`
 }
 
@@ -78,7 +79,8 @@ type ProjectionProgress struct {
 	RemainingMs int64 `json:"remainingMs"`
 }
 
-// ProjectionOrder is an admin operation on one version of a projection, and the body of its request.
+// ProjectionOrder describes an admin operation on one version of a projection. It is also
+// the body of the HTTP request for that operation.
 type ProjectionOrder struct {
 	// Operation is skip, rebuild or activate.
 	Operation string `json:"operation"`

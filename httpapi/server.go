@@ -27,8 +27,9 @@ type ServerConfig struct {
 	Ports Ports
 	// Handler serves requests. Required.
 	Handler http.Handler
-	// TLS encrypts the port. Its NextProtos, or those of the configuration returned by
-	// GetConfigForClient, should be h2 and http/1.1. Defaults to no encryption.
+	// TLS is the configuration for serving HTTPS. If it is nil, the server uses plain
+	// HTTP. Set its NextProtos to "h2" and "http/1.1". If it has a GetConfigForClient
+	// function, set NextProtos in the configuration that the function returns.
 	TLS *tls.Config
 	// Drain counts requests and connections. Defaults to a new Drain.
 	Drain *Drain
@@ -40,9 +41,11 @@ type ServerConfig struct {
 	// WriteTimeout limits the time from the end of the request header to the end of the response. A
 	// negative value disables it, for streaming responses. Defaults to 60 s.
 	WriteTimeout time.Duration
-	// IdleTimeout closes idle connections, including those that have not sent a request yet. It
-	// should exceed the load balancer's idle timeout, or requests may be sent on a closing
-	// connection. Defaults to 6 min, which exceeds the 350 s of an NLB.
+	// IdleTimeout is how long the server keeps an idle connection open. It also applies
+	// to connections that have not sent a request yet. Set it higher than the load
+	// balancer's idle timeout. Otherwise the load balancer may send a request on a
+	// connection that the server is closing. Defaults to 6 min, which exceeds the 350 s
+	// of an AWS Network Load Balancer.
 	IdleTimeout time.Duration
 	// MaxHeaderBytes limits the size of a request header. Defaults to 64 KiB.
 	MaxHeaderBytes int
@@ -115,8 +118,9 @@ type Server struct {
 	unbound atomic.Bool
 }
 
-// Listen validates the configuration and binds the port. Binding early means that a port conflict
-// stops a node before it joins a cluster. The caller must call either Run or Unbind.
+// Listen validates the configuration and binds the port, but does not serve requests yet.
+// A node can therefore detect a port conflict before it joins a cluster. The caller must
+// then call [Server.Run] to serve requests, or [Server.Unbind] to release the port.
 func Listen(ctx context.Context, c ServerConfig) (*Server, error) {
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {

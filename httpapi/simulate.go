@@ -33,14 +33,17 @@ type SimulateRequest struct {
 	Partition string `json:"partition"`
 	// Strategy is the strategy to simulate. Defaults to the node's.
 	Strategy string `json:"strategy,omitempty"`
-	// Parameters configures the strategy, for example with "quorum-size". If Strategy is empty,
-	// they override the parameters of the node's strategy.
+	// Parameters holds the strategy's parameters by name, such as "quorum-size". If
+	// Strategy is empty, the simulation uses the node's own strategy, and these values
+	// override that strategy's parameters.
 	Parameters map[string]string `json:"parameters,omitempty"`
 	// Voters selects the voters by zone, ID or address. Defaults to the cluster's.
 	Voters []string `json:"voters,omitempty"`
-	// Store and AllowLossy override the fields of the same names in [SplitBrain]. Store defaults
-	// to the node's setting, and AllowLossy to the cluster's.
-	Store      *bool `json:"store,omitempty"`
+	// Store overrides [SplitBrain.Store] for this simulation. If it is nil, the node's
+	// setting applies.
+	Store *bool `json:"store,omitempty"`
+	// AllowLossy overrides [SplitBrain.AllowLossy] for this simulation. If it is nil, the
+	// cluster's setting applies.
 	AllowLossy *bool `json:"allowLossy,omitempty"`
 }
 
@@ -56,15 +59,17 @@ type SimulateAnswer struct {
 	AllowLossy bool   `json:"allowLossy"`
 	// Sides lists the live sides, in the order of the request.
 	Sides []SideAnswer `json:"sides"`
-	// Dead, Gone and Down list the members that are on no side. Dead members have provably crashed,
-	// Gone members have vanished without proof, and Down members were already down.
+	// Dead lists the members that are known to have crashed. Like the members in Gone and
+	// Down, they are on no side of the partition.
 	Dead []SideMember `json:"dead"`
+	// Gone lists the members that have vanished, with no proof that they crashed.
 	Gone []SideMember `json:"gone"`
+	// Down lists the members that were already down before the partition.
 	Down []SideMember `json:"down"`
-	// Survivors is the number of sides that keep running, 0 or 1. Survivor is the name of the
-	// surviving side. It is "" if no side survives, or if several sides compete to claim the next
-	// generation.
-	Survivors  int    `json:"survivors"`
+	// Survivors is the number of sides that keep running, which is 0 or 1.
+	Survivors int `json:"survivors"`
+	// Survivor is the name of the side that keeps running. It is "" if no side survives.
+	// It is also "" if several sides compete, because the winner cannot be predicted.
 	Survivor   string `json:"survivor"`
 	Conclusion string `json:"conclusion"`
 }
@@ -79,15 +84,15 @@ type SideAnswer struct {
 	Verdict string `json:"verdict"`
 	// Fate is the outcome for the side: "goes-on", "contends" or "stops".
 	Fate string `json:"fate"`
-	// AfterMs is how long the side waits before claiming a generation, because another side has
-	// priority.
+	// AfterMs is how long the side waits before it tries to take over the cluster by
+	// starting a new generation. The delay lets a preferred side go first.
 	AfterMs int64 `json:"afterMs"`
 	// Lossy is set if the claim may lose the most recent commits.
 	Lossy bool `json:"lossy"`
-	// Abdicate is set if the side has the quorum, but records in the store that it yields to
-	// another side. AfterAbdication is set if this side's verdict assumes that another side has
-	// already yielded.
-	Abdicate        bool `json:"abdicate"`
+	// Abdicate is true if the side has the quorum but yields to another side. The side
+	// records that decision in the store.
+	Abdicate bool `json:"abdicate"`
+	// AfterAbdication is true if Verdict assumes that another side has already yielded.
 	AfterAbdication bool `json:"afterAbdication"`
 	// Downs lists the members that the side downs.
 	Downs []SideMember `json:"downs"`
@@ -149,9 +154,14 @@ func (s *service) simulate(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// Run simulates a partition. The error is a [*Problem]. Its status is 422 if a field of the request
-// is invalid, or 503 if the node is not in a cluster or its voters and its table are temporarily
-// inconsistent.
+// Run simulates the network partition that req describes. The error is a [*Problem] with
+// one of these statuses:
+//
+//   - 422 if a field of req is invalid;
+//   - 503 if the node is not in a cluster;
+//   - 503 if s.Voters lists a node that is no longer a member, which happens briefly
+//     while the voters change;
+//   - 500 if the simulation itself fails.
 func (s Simulation) Run(req SimulateRequest) (SimulateAnswer, error) {
 	if len(s.View.Members) == 0 {
 		return SimulateAnswer{}, &Problem{Status: http.StatusServiceUnavailable, Code: "no-cluster", Retryable: true, Detail: "this node is not in a cluster yet: query another node, or retry later"}

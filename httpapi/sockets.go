@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// ErrSocketsClosed is returned by [Sockets.Add] once the node is draining. Respond with 503 and
-// Connection: close, so that the client connects to another node.
+// ErrSocketsClosed is returned by [Sockets.Add] once the node has started to shut down.
+// The handler should respond with status 503 and "Connection: close", so that the client
+// connects to another node.
 var ErrSocketsClosed = errors.New("httpapi: the node is shutting down and accepts no more long-lived connections: reconnect to another node")
 
 // Defaults of [SocketsConfig].
@@ -27,8 +28,9 @@ type SocketsConfig struct {
 	// Spread is the period over which sockets are asked to close, so that their clients do not all
 	// reconnect together. Defaults to 10 s.
 	Spread time.Duration
-	// Batch is the mean delay between two batches. Each delay is random, between 0.5 and 1.5 times
-	// Batch. Defaults to 500 ms.
+	// Batch is the average delay between one batch of sockets being asked to close and
+	// the next. Each actual delay is random, between 0.5 and 1.5 times Batch. Defaults to
+	// 500 ms.
 	Batch time.Duration
 	// Grace is how long a socket may take to close after it was asked to. It is then closed by
 	// force. Defaults to 5 s.
@@ -37,9 +39,10 @@ type SocketsConfig struct {
 	Max int
 }
 
-// Sockets tracks long-lived connections, such as WebSockets, event streams and other hijacked
-// connections. [Drain] does not cover them, and a load balancer does not move them. A stopping node
-// therefore asks them to close, in batches.
+// Sockets tracks long-lived connections, such as WebSockets, event streams and other
+// hijacked connections, so that a stopping node can ask their clients to disconnect in
+// batches. Such connections need separate handling, because [Drain] does not close them
+// and a load balancer does not move them to another node.
 type Sockets struct {
 	conf SocketsConfig
 
@@ -69,12 +72,19 @@ func NewSockets(c SocketsConfig) (*Sockets, error) {
 	return &Sockets{conf: c, open: map[*Socket]struct{}{}, empty: make(chan struct{})}, nil
 }
 
-// Add registers a socket. leave must ask the client to disconnect, which for a WebSocket means a
-// close frame with code 1012 (service restart). cut must close the connection. Each is called at
-// most once, from another goroutine, and must not block. The caller must call [Socket.Done] when
-// the socket has closed.
+// Add registers a long-lived connection. The caller must call [Socket.Done] when the
+// connection has closed.
 //
-// Add returns ErrSocketsClosed while draining, and another error if Max is reached.
+// [Sockets.Drain] uses the two functions to close the connection:
+//
+//   - leave must ask the client to disconnect. For a WebSocket, it should send a close
+//     frame with code 1012 (service restart).
+//   - cut must close the connection by force.
+//
+// Each function is called at most once, from another goroutine, and must not block.
+//
+// Add returns [ErrSocketsClosed] once Drain has been called. It returns a different error
+// if [SocketsConfig.Max] connections are already registered.
 func (s *Sockets) Add(leave, cut func()) (*Socket, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,13 +119,16 @@ func (s *Sockets) Len() int {
 	return len(s.open)
 }
 
-// Drain rejects new sockets and asks the open ones to close. It asks them in batches of equal
-// size, separated by random delays, over the period [SocketsConfig.Spread]. A socket that does
-// not close within [SocketsConfig.Grace] is closed by force. Drain returns when all sockets are
-// closed.
+// Drain closes all sockets gradually, and returns when they are closed. It must be called
+// only once. From then on, [Sockets.Add] rejects new sockets.
 //
-// Spread is shortened to fit the deadline of ctx. If ctx is done first, the remaining sockets are
-// closed by force and the error reports how many. Drain must be called only once.
+// Drain asks the open sockets to close in batches of equal size, with a random delay
+// between batches. The batches are spread over [SocketsConfig.Spread], or over a shorter
+// period if the deadline of ctx requires it. A socket that is still open
+// [SocketsConfig.Grace] after being asked is closed by force.
+//
+// If ctx is done first, Drain closes the remaining sockets by force and returns an error
+// that reports their number.
 func (s *Sockets) Drain(ctx context.Context) error {
 	s.mu.Lock()
 	if s.closed {

@@ -9,13 +9,16 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// Decision is a node's decision about unreachable members, or about itself when it has no session.
+// Decision records how a node reacted to a failure. A node makes a decision when other
+// members are unreachable, or when it has lost its own session (its permission to run
+// entities).
 type Decision struct {
-	// At is when the node last made this decision, and First is when it first made it. Count is
-	// how many times in a row it has made the decision.
-	At    time.Time `json:"at"`
+	// At is when the node most recently made this decision.
+	At time.Time `json:"at"`
+	// First is when the node first made this decision.
 	First time.Time `json:"first"`
-	Count int       `json:"count"`
+	// Count is how many times in a row the node has made this decision.
+	Count int `json:"count"`
 	// What is the decision. Reason explains it and includes its inputs.
 	What   string `json:"what"`
 	Reason string `json:"reason"`
@@ -41,19 +44,21 @@ type NodeStatus struct {
 	Types    []TypeStatus    `json:"types"`
 	// Journal is nil if the journal is not measured.
 	Journal *JournalStatus `json:"journal"`
-	// Requests is the number of requests in flight on the application's server. Sockets is the
-	// number of long-lived connections.
+	// Requests is the number of requests in flight on the application's HTTP server.
 	Requests int `json:"requests"`
-	Sockets  int `json:"sockets"`
+	// Sockets is the number of long-lived connections, such as WebSockets.
+	Sockets int `json:"sockets"`
 }
 
 // SessionStatus is the session of a node.
 type SessionStatus struct {
 	Held bool `json:"held"`
-	// LeftMs is how long the node may keep running entities without renewing its session. It is
-	// negative if the session has expired. TTLMs is its value right after a renewal.
+	// LeftMs is how much longer the node may run entities if it cannot renew its session.
+	// It is negative if the session has expired.
 	LeftMs int64 `json:"leftMs"`
-	TTLMs  int64 `json:"ttlMs"`
+	// TTLMs is the full duration of a session, which is what LeftMs starts from after a
+	// renewal.
+	TTLMs int64 `json:"ttlMs"`
 }
 
 // SilenceStatus is the time since a member last renewed its session.
@@ -80,16 +85,20 @@ type TypeStatus struct {
 	// Shards is the number of hosted shards, and Entities the number of entities in memory.
 	Shards   int `json:"shards"`
 	Entities int `json:"entities"`
-	// Buffered is the number of calls waiting for an owner. Parked is the number of calls from
-	// other nodes waiting for this node's table. Queued is the number of calls in all mailboxes,
-	// and Longest the number in the fullest one.
+	// Buffered is the number of calls that are waiting for their shard to have an owner.
 	Buffered int `json:"buffered"`
-	Parked   int `json:"parked"`
-	Queued   int `json:"queued"`
-	Longest  int `json:"longest"`
-	// Asks is the number of Ask calls made on this node since it started. Failed is the number of
-	// those calls that failed. Both are 0 if calls are not measured.
-	Asks   uint64 `json:"asks"`
+	// Parked is the number of calls from other nodes that are waiting until this node's
+	// copy of the shard table is as recent as the sender's.
+	Parked int `json:"parked"`
+	// Queued is the total number of calls in the mailboxes of all entities.
+	Queued int `json:"queued"`
+	// Longest is the number of calls in the fullest mailbox.
+	Longest int `json:"longest"`
+	// Asks is the number of Ask calls made on this node since it started. It is 0 if
+	// calls are not measured.
+	Asks uint64 `json:"asks"`
+	// Failed is the number of those Ask calls that failed. It is 0 if calls are not
+	// measured.
 	Failed uint64 `json:"failed"`
 	// Rejected is the number of failed calls that the entities themselves rejected. They are
 	// included in Failed.
@@ -97,17 +106,20 @@ type TypeStatus struct {
 	// Latency is a histogram of the asks' durations since the node started. It is zero if asks are
 	// not measured.
 	Latency LatencyHistogram `json:"latency,omitzero"`
-	// Overloaded is the number of calls rejected because a mailbox or buffer was full. Dropped is
-	// the number rejected because their shard was moving.
+	// Overloaded is the number of calls that were rejected because a mailbox or buffer
+	// was full.
 	Overloaded uint64 `json:"overloaded"`
-	Dropped    uint64 `json:"dropped"`
+	// Dropped is the number of calls that were rejected because their shard was moving.
+	Dropped uint64 `json:"dropped"`
 }
 
-// LatencyHistogram is an array rather than a slice, so that [TypeStatus] is comparable.
+// LatencyHistogram counts Ask calls by duration. It is an array rather than a slice, so
+// that [TypeStatus] values can be compared with ==.
 type LatencyHistogram [17]LatencyBucket
 
-// LatencyBucket counts the asks that took at most UpToMs, and longer than the previous bucket's limit.
-// The last bucket has no limit, and its UpToMs is 0.
+// LatencyBucket is one bucket of a [LatencyHistogram]. It counts the calls whose duration
+// was above the previous bucket's UpToMs and at most its own UpToMs. The last bucket has
+// no upper limit, and its UpToMs is 0.
 type LatencyBucket struct {
 	UpToMs float64 `json:"upToMs"`
 	Count  uint64  `json:"count"`
@@ -118,13 +130,17 @@ type JournalStatus struct {
 	// Writing is the number of pending appends, and LagMs the age of the oldest.
 	Writing int   `json:"writing"`
 	LagMs   int64 `json:"lagMs"`
-	// The following fields cover the last WindowMs: the number of completed appends, the number
-	// that failed, and their mean and maximum duration.
-	WindowMs int64   `json:"windowMs"`
-	Appends  uint64  `json:"appends"`
-	Failed   uint64  `json:"failed"`
-	MeanMs   float64 `json:"meanMs"`
-	MaxMs    float64 `json:"maxMs"`
+	// WindowMs is the length of the recent period that Appends, Failed, MeanMs and MaxMs
+	// describe.
+	WindowMs int64 `json:"windowMs"`
+	// Appends is the number of appends that completed in that period.
+	Appends uint64 `json:"appends"`
+	// Failed is the number of those appends that failed.
+	Failed uint64 `json:"failed"`
+	// MeanMs is the mean duration of those appends.
+	MeanMs float64 `json:"meanMs"`
+	// MaxMs is the duration of the slowest of those appends.
+	MaxMs float64 `json:"maxMs"`
 	// PerCommit is the mean number of appends per commit, or 0 if the store does not report it.
 	PerCommit float64 `json:"perCommit"`
 }

@@ -16,19 +16,22 @@ import (
 	"github.com/holdfast-go/holdfast/internal/reload"
 )
 
-// TLS configures encryption for a port. The files are in PEM format. They are checked for changes
-// when a connection arrives, at most once a second. If the new files are invalid, the previous ones
-// stay in use.
+// TLS configures encryption for a port. All files are in PEM format, and can be replaced
+// while the server runs. When a connection arrives, the server checks the files for
+// changes, at most once a second. If the new contents are invalid, the server keeps using
+// the previous ones.
 type TLS struct {
 	// CertFile and KeyFile hold the port's certificate and key. Without them the
 	// port is not encrypted.
 	CertFile, KeyFile string
-	// ClientCAFile holds the CA certificates used to verify client certificates. A client with a
-	// verified certificate may write. Reads need no certificate.
+	// ClientCAFile is the path of the CA certificates that verify client certificates. A
+	// client with a verified certificate may send protected requests, such as admin
+	// operations (see [Access]). Other requests need no certificate.
 	ClientCAFile string
-	// ClientNames restricts which certificates may write. A certificate's common name or one of its
-	// DNS names, URIs or email addresses must be listed. By default, any certificate signed by a CA
-	// in ClientCAFile may write.
+	// ClientNames restricts which client certificates authorize protected requests. A
+	// certificate qualifies if ClientNames contains its common name or one of its DNS
+	// names, URIs or email addresses. If ClientNames is empty, every certificate signed
+	// by a CA in ClientCAFile qualifies.
 	ClientNames []string
 }
 
@@ -96,9 +99,14 @@ func (t TLS) callerOf(cert *x509.Certificate) (string, *Problem) {
 	return "", &Problem{Status: http.StatusForbidden, Code: "certificate-not-allowed", Detail: fmt.Sprintf("the certificate of %.200q has none of the names that are allowed to write (Management.TLS.ClientNames)", cert.Subject.String())}
 }
 
-// NewTransport returns an HTTPS transport for the management ports of nodes. It trusts the
-// certificates in caFile, which is reloaded when it changes, or the system's if caFile is "". The
-// server's certificate must contain serverName, or the dialed host if serverName is "".
+// NewTransport returns an HTTPS transport for sending requests to the management ports of
+// nodes.
+//
+// The transport trusts the CA certificates in caFile, and reloads the file when it
+// changes. If caFile is "", the transport trusts the system's CA certificates.
+//
+// Each server's certificate must be valid for serverName. If serverName is "", the
+// certificate must be valid for the host that was dialed.
 func NewTransport(caFile, serverName string, log *slog.Logger) (*http.Transport, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)

@@ -18,16 +18,19 @@ const (
 
 // WatchdogConfig configures a [Watchdog].
 type WatchdogConfig struct {
-	// Bound is the time limit for one iteration of a loop. It is measured in the watchdog's own
-	// ticks, so time during which the process was suspended or starved of CPU does not count. It
-	// must be a whole number of seconds, at least 5 s. Defaults to 1 min. A stuck node loses its
-	// session and its shards long before that.
+	// Bound is how long a loop may go without an iteration before the watchdog reports it
+	// as stuck. Time during which the whole process was suspended or starved of CPU does
+	// not count. Bound must be a whole number of seconds, and at least 5 s. Defaults to
+	// 1 min.
+	//
+	// The cluster does not wait for the watchdog: a stuck node loses its session and its
+	// shards long before the default Bound has passed.
 	Bound time.Duration
 }
 
-// Watchdog detects loops that have stopped making progress, for example because of a deadlock or a
-// call that never returns. It fails the liveness probe of such a process, so that the platform
-// replaces it.
+// Watchdog detects loops that have stopped making progress, for example because of a
+// deadlock or a call that never returns. When a loop is stuck, [Watchdog.Check] fails the
+// liveness probe, so that the platform replaces the process.
 type Watchdog struct {
 	bound int // ticks
 
@@ -53,8 +56,10 @@ func NewWatchdog(c WatchdogConfig) (*Watchdog, error) {
 	return &Watchdog{bound: int(bound / watchdogTick)}, nil
 }
 
-// Watch adds a loop. poke must trigger an iteration without blocking. turns returns the number of
-// iterations so far, and may be called at any time. At most 64 loops can be watched.
+// Watch adds a loop to the watchdog. The watchdog calls poke to make the loop run an
+// iteration, and turns to read how many iterations have run so far. poke must not block,
+// and turns must be safe to call at any time. Watch returns an error if 64 loops are
+// already being watched.
 func (w *Watchdog) Watch(name string, poke func(), turns func() uint64) error {
 	if name == "" || poke == nil || turns == nil {
 		return fmt.Errorf("httpapi: the watched loop %q needs a name and both functions", name)

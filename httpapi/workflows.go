@@ -32,8 +32,8 @@ type Workflows interface {
 // WorkflowQuery selects unfinished workflows. A zero field matches all of them.
 type WorkflowQuery struct {
 	Type, Stage string
-	// Before selects workflows that predate the code change with this name (see
-	// workflow.Run.Changed).
+	// Before is the name of a change to a workflow's code, as passed to
+	// workflow.Run.Changed. It selects the workflows that predate that change.
 	Before string
 	// Older selects workflows that started at least this long ago.
 	Older time.Duration
@@ -79,12 +79,13 @@ type Workflow struct {
 	Reason    string `json:"reason,omitempty"`
 	// NotUndone lists the compensating steps that were rejected.
 	NotUndone []string `json:"notUndone,omitempty"`
-	// Changes lists the code changes that the workflow uses (see workflow.Run.Changed). Signals
-	// lists the signals that were sent to the workflow, but that its function has not received
-	// yet.
+	// Changes lists the names of the code changes that apply to this workflow (see
+	// workflow.Run.Changed).
 	Changes []string `json:"changes,omitempty"`
+	// Signals lists the signals that were sent to the workflow but that its code has not
+	// received yet.
 	Signals []string `json:"signals,omitempty"`
-	// Count is the total number of steps. Steps holds the last 1,000.
+	// Count is the total number of steps. Steps holds only the last 1,000 steps.
 	Count int            `json:"count"`
 	Steps []WorkflowStep `json:"steps,omitempty"`
 }

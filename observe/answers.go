@@ -33,9 +33,10 @@ func (a *answers) add(now time.Time, status int) {
 	}
 }
 
-// Answers counts the responses that [HTTP] has seen in the last ten seconds. all is the total.
-// failed is the number with status 400, 404, 405, 415, 422, 500 or 501. These statuses count as
-// failures because a faulty release would return them to all clients.
+// Answers returns the number of HTTP responses that the [HTTP] middleware has seen in the
+// last ten seconds, and how many of them were failures. A failure is a response with
+// status 400, 404, 405, 415, 422, 500 or 501. These are the statuses that a faulty
+// release of the program would return to every client.
 func (m *Metrics) Answers() (all, failed int) {
 	if m == nil {
 		return 0, 0

@@ -62,8 +62,9 @@ func (m *Metrics) phase(entityType, phase string, d time.Duration) {
 	m.handoff.Record(context.Background(), d.Seconds(), metric.WithAttributes(attribute.String(attrType, entityType), attribute.String(attrPhase, phase)))
 }
 
-// Remote returns hooks that count the events of lanes, which are the connections that carry calls
-// between nodes. The hooks then call next.
+// Remote returns hooks that update the metrics for connections between nodes, for example
+// when a connection breaks. Each hook then calls the corresponding hook in next, if that
+// is set.
 func (m *Metrics) Remote(next remote.Events) remote.Events {
 	if m == nil {
 		return next

@@ -15,13 +15,15 @@ import (
 	"github.com/holdfast-go/holdfast/internal/answer"
 )
 
-// HTTP measures and traces a server's requests. A request with a traceparent header continues the
-// client's trace. For other requests, the provider's sampler decides whether to start one. Either
-// of m and t may be nil.
+// HTTP is middleware that records metrics in m and traces in t for the requests that next
+// serves. m, t or both may be nil.
 //
-// HTTP records only the attributes that OpenTelemetry's conventions require. For more, wrap your
-// handler with package otelhttp. Holdfast does not use it, because it would add two modules to
-// every program.
+// If a request has a traceparent header, its span continues the client's trace. For any
+// other request, the sampler of the tracer provider decides whether to start a trace.
+//
+// HTTP records only the attributes that OpenTelemetry's conventions require. To record
+// more, wrap your handler with package otelhttp. Holdfast does not use otelhttp itself,
+// because that would add two modules to every program.
 func HTTP(next http.Handler, m *Metrics, t *Tracing) http.Handler {
 	if m == nil && t == nil {
 		return next

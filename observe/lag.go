@@ -16,15 +16,17 @@ type JournalLag struct {
 	// Writing is the number of pending appends. Oldest is the age of the oldest one.
 	Writing int
 	Oldest  time.Duration
-	// Window is the period that the following fields cover: the number of completed appends, the
-	// number that failed, and their mean and maximum duration.
-	Window          time.Duration
+	// Window is the length of the recent period that the following fields describe.
+	Window time.Duration
+	// Appends is the number of appends that completed in that period, and Failed is the
+	// number of those appends that failed.
 	Appends, Failed uint64
-	Mean, Max       time.Duration
+	// Mean and Max are the mean and maximum duration of those appends.
+	Mean, Max time.Duration
 	// SinceSuccess is the time since the last successful append. It is 0 if the window has none.
 	SinceSuccess time.Duration
-	// Err is set if the last append in the window failed because the store was unreachable. It is
-	// that append's error.
+	// Err is the error of the most recent append, if that append failed within Window
+	// because the store was unreachable. Otherwise Err is nil.
 	Err error
 }
 

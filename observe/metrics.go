@@ -36,15 +36,17 @@ type MetricsConfig struct {
 	// Reader receives every metric in /metrics, for example to push them with OTLP.
 	// [Metrics.Shutdown] shuts it down. Optional.
 	Reader Reader
-	// Registerer receives the metrics in /metrics, without the Go runtime and process metrics,
-	// until [Metrics.Shutdown] is called. Optional.
+	// Registerer is an optional Prometheus registry to which the node's metrics are
+	// added. It gets everything that /metrics serves, except the Go runtime and process
+	// metrics. [Metrics.Shutdown] removes the metrics from it.
 	Registerer Registerer
 	// Logger receives log output. By default, nothing is logged.
 	Logger *slog.Logger
 }
 
-// Metrics collects a node's metrics. Most are counters kept by other packages, which are read when
-// /metrics is requested. A nil *Metrics records nothing.
+// Metrics collects a node's metrics. Most of the values are counters that other packages
+// maintain, and Metrics reads them each time /metrics is requested. A nil *Metrics is
+// valid and records nothing.
 type Metrics struct {
 	// registry holds the provider's metrics, and process holds those of Prometheus's own
 	// collectors.
@@ -160,8 +162,9 @@ func buckets() metric.HistogramOption {
 	return metric.WithExplicitBucketBoundaries(.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10)
 }
 
-// MeterProvider returns the provider for the program's own metrics, which appear at /metrics
-// and in the Reader. If m is nil, they are not recorded.
+// MeterProvider returns the provider with which a program can create its own metrics.
+// Those metrics are served at /metrics and sent to [MetricsConfig.Reader], along with the
+// node's. If m is nil, the provider discards all measurements.
 func (m *Metrics) MeterProvider() MeterProvider {
 	if m == nil {
 		return noop.NewMeterProvider()
@@ -203,8 +206,9 @@ func (m *Metrics) Handler() http.Handler {
 	})
 }
 
-// Producer returns a producer of the histogram of Ask durations. Use it to export that histogram
-// through a reader that belongs to another MeterProvider.
+// Producer returns an OpenTelemetry producer for one metric: the histogram of Ask
+// durations. If your program has its own MeterProvider, add the producer to that
+// provider's reader to export the histogram there.
 func (m *Metrics) Producer() sdk.Producer { return asksProducer{m} }
 
 // Shutdown pushes the final metrics and shuts down the readers.

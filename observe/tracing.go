@@ -31,9 +31,12 @@ type Tracing struct {
 	wire   propagation.TraceContext
 }
 
-// NewTracing returns a Tracing that uses p, such as an SDK provider with a batch processor and an
-// OTLP exporter. Traces start in [HTTP] or at one of the program's spans, subject to the provider's
-// sampler. An untraced call does not start a trace.
+// NewTracing returns a Tracing that creates its spans with p. A typical p is a provider
+// from the OpenTelemetry SDK, with a batch processor and an OTLP exporter.
+//
+// A call to an entity never starts a trace. It is traced only if its context already has
+// a sampled span, which comes from the [HTTP] middleware or from your own code. The
+// sampler of p decides which of those spans are sampled.
 func NewTracing(p trace.TracerProvider) (*Tracing, error) {
 	if p == nil {
 		return nil, errors.New("observe: NewTracing needs a TracerProvider")

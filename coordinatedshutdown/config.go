@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// DefaultDeadline is the default time limit for a whole shutdown. Fargate allows
-	// at most 120 s between SIGTERM and SIGKILL. Set the task's stopTimeout at least
-	// 5 s higher than the deadline.
+	// DefaultDeadline is the default time limit for a whole shutdown. It fits within the
+	// 120 s that AWS Fargate allows at most between SIGTERM and SIGKILL. On ECS, set
+	// stopTimeout in the task definition at least 5 s higher than the deadline.
 	DefaultDeadline = 110 * time.Second
 	// MaxTasks is the maximum number of tasks.
 	MaxTasks = 1000
@@ -23,10 +23,12 @@ const (
 type Config struct {
 	// Deadline is the time limit of the whole run. Defaults to DefaultDeadline.
 	Deadline time.Duration
-	// StopTimeout is how long the platform lets the process run after SIGTERM, such as an ECS
-	// task's stopTimeout or a Kubernetes pod's terminationGracePeriodSeconds. See
-	// [LookUpStopTimeout]. Deadline must be shorter than StopTimeout by at least StopMargin. Zero
-	// means unknown and disables this check.
+	// StopTimeout is how long the platform lets the process run after SIGTERM. On ECS
+	// that is the task's stopTimeout, and on Kubernetes it is the pod's
+	// terminationGracePeriodSeconds. See [LookUpStopTimeout].
+	//
+	// If StopTimeout is set, Deadline must be at least [StopMargin] shorter. Zero means
+	// that the timeout is unknown, so Deadline is not checked against it.
 	StopTimeout time.Duration
 	// Phases modifies standard phases or adds new ones; see [Merge]. The sum of all
 	// timeouts must not exceed Deadline.
@@ -34,8 +36,8 @@ type Config struct {
 	// PhaseTimeout is the timeout of added phases without one. Defaults to
 	// DefaultPhaseTimeout.
 	PhaseTimeout time.Duration
-	// Reasons adds the program's own reasons, numbered from CustomReason, and can
-	// change the exit codes of standard ones.
+	// Reasons defines the program's own shutdown reasons, whose numbers start at
+	// [CustomReason]. An entry for a standard reason overrides that reason's exit code.
 	Reasons map[Reason]ReasonFacts
 	// Logger receives failures and the final summary. By default they are discarded.
 	Logger *slog.Logger

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Shutdown runs the shutdown tasks of a process once, phase by phase. This single execution of
-// the phases is called the run.
+// Shutdown holds the shutdown tasks of a process and runs them phase by phase. It does so
+// only once, and this documentation calls that execution "the run".
 type Shutdown struct {
 	deadline time.Duration
 	logger   *slog.Logger
@@ -70,18 +70,18 @@ func newShutdown(cfg Config, plan []Phase) *Shutdown {
 	return s
 }
 
-// AddTask adds a task to a phase. The tasks of a phase run concurrently. Task
-// names need not be unique.
+// AddTask adds a task to a phase. The tasks of a phase run concurrently, and their names
+// need not be unique. A task can be added at any time before its phase starts, even by
+// another task. Calling the returned cancel function removes the task if it has not
+// started.
 //
-// The context passed to run expires after timeout, or at the end of the phase if timeout is 0. To
-// give the task time to return, the context always expires slightly before the phase times out.
-// The margin is 5% of the phase's timeout or 250 ms, whichever is less.
+// The context passed to run expires after timeout. A timeout of 0 means the phase's
+// timeout. In either case, the context expires slightly before the phase times out, so
+// that the task has time to return. That margin is 5% of the phase's timeout, but at most
+// 250 ms.
 //
-// A task can be added at any time before its phase starts, even by another task.
-// Calling cancel removes the task if it has not started.
-//
-// The error wraps ErrUnknownPhase, ErrTaskTooLong, ErrTaskInvalid or
-// ErrPhaseBegun.
+// The error wraps [ErrUnknownPhase], [ErrTaskTooLong], [ErrTaskInvalid] or
+// [ErrPhaseBegun].
 func (s *Shutdown) AddTask(phase, name string, timeout time.Duration, run func(ctx context.Context) error) (cancel func(), err error) {
 	at := s.indexOf(phase)
 	if at < 0 {

@@ -9,22 +9,23 @@ var (
 	// ErrUnknownPhase means that no phase has that name. Correct the name, or add the
 	// phase to Config.Phases.
 	ErrUnknownPhase = errors.New("coordinatedshutdown: unknown phase")
-	// ErrPhaseBegun means that the phase or a later one has started, so the task would
-	// never run. Do its work immediately, or add it to a later phase.
+	// ErrPhaseBegun is returned by [Shutdown.AddTask] if the shutdown has already reached
+	// or passed the task's phase, so the task would never run. Do the task's work
+	// immediately, or add the task to a later phase.
 	ErrPhaseBegun = errors.New("coordinatedshutdown: phase has already started; the task would never run")
-	// ErrTaskTooLong means that a task's timeout is longer than its phase. Shorten it,
-	// or extend the phase in Config.Phases.
+	// ErrTaskTooLong means that a task's timeout is longer than the timeout of its phase.
+	// Shorten the task's timeout, or raise the phase's timeout in Config.Phases.
 	ErrTaskTooLong = errors.New("coordinatedshutdown: task is longer than its phase")
-	// ErrTaskInvalid means that a task has no name or no function or a negative
-	// timeout, or that there are too many tasks.
+	// ErrTaskInvalid means that a task has an empty name, a nil function or a negative
+	// timeout. It is also returned if [MaxTasks] tasks have already been added.
 	ErrTaskInvalid = errors.New("coordinatedshutdown: invalid task")
 	// ErrTimeout means that a task or phase exceeded its timeout.
 	ErrTimeout = errors.New("coordinatedshutdown: timeout")
 	// ErrDeadline means that the whole run exceeded Config.Deadline.
 	ErrDeadline = errors.New("coordinatedshutdown: deadline passed")
-	// ErrContextEnded is returned by Run if its context was already done, in which
-	// case no phase runs. Do not pass the context whose cancellation triggered the
-	// shutdown.
+	// ErrContextEnded is returned by [Shutdown.Run] if its context is already done when
+	// Run is called. No phase runs in that case. A common cause is passing the context
+	// whose cancellation triggered the shutdown. Pass a separate context instead.
 	ErrContextEnded = errors.New("coordinatedshutdown: not run because the context was already done; pass Run a separate context")
 	// ErrTaskPanicked means that a task panicked. The log has the stack.
 	ErrTaskPanicked = errors.New("coordinatedshutdown: task panicked")

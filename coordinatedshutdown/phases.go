@@ -10,9 +10,9 @@ import (
 
 // The standard phases, in their order.
 const (
-	// BeforeServiceUnbind reports the node as not ready and moves its shards to
-	// other nodes. The node keeps serving and forwarding requests until the load
-	// balancer stops sending them.
+	// BeforeServiceUnbind is the phase in which the node reports that it is not ready and
+	// moves its shards to other nodes. The node keeps serving and forwarding requests
+	// until the load balancer stops sending them.
 	BeforeServiceUnbind = "before-service-unbind"
 	// ServiceUnbind stops accepting new connections.
 	ServiceUnbind = "service-unbind"
@@ -51,19 +51,21 @@ type Phase struct {
 	// Timeout limits the phase, even if tasks are still running. Defaults to
 	// DefaultPhaseTimeout.
 	Timeout time.Duration
-	// Abort makes the run return an error and skip all later phases if a task in
-	// this phase fails or times out. By default the failure is reported and the run
-	// continues.
+	// Abort stops the shutdown if a task in this phase fails or times out. All later
+	// phases are then skipped, and Run returns an error. If Abort is false, the failure
+	// is reported and the shutdown continues.
 	Abort bool
-	// Disabled skips the tasks of the phase. Phases that depend on it still run, and
-	// its timeout does not count.
+	// Disabled skips the tasks of this phase. Phases that depend on it still run. The
+	// timeout of a disabled phase is left out of the sum that must fit within
+	// [Config.Deadline].
 	Disabled bool
 }
 
-// Standard returns the twelve standard phases with their default timeouts. They
-// add up to 105 s, which leaves 5 s of DefaultDeadline for custom phases. The
-// first phase gets more than half, because load balancers were measured to keep
-// sending requests for 30 to 40 s after a target became unhealthy.
+// Standard returns the twelve standard phases with their default timeouts. The timeouts
+// add up to 105 s, which leaves 5 s of [DefaultDeadline] for custom phases.
+//
+// The first phase gets 60 s because it waits for the load balancer. In measurements, load
+// balancers kept sending requests to a node for 30 to 40 s after it became unhealthy.
 func Standard() []Phase {
 	chain := []Phase{
 		{Name: BeforeServiceUnbind, Timeout: 60 * time.Second},
@@ -85,13 +87,15 @@ func Standard() []Phase {
 	return chain
 }
 
-// Merge returns base with changes applied. If a change has the name of an existing phase, it
-// modifies that phase: a nonzero Timeout replaces the old one, DependsOn is added to the existing
-// dependencies, and Abort and Disabled are enabled if they are set. Any other change adds a
-// phase.
+// Merge returns a copy of base with changes applied. A change with a new name adds a
+// phase. A change with the name of a phase in base modifies that phase:
 //
-// To insert a new phase between A and B, make the new phase depend on A, and add a second change
-// that makes B depend on the new phase.
+//   - A nonzero Timeout replaces the phase's timeout.
+//   - The names in DependsOn are added to the phase's dependencies.
+//   - Abort and Disabled can be turned on, but not off.
+//
+// Inserting a new phase between A and B takes two changes: one that adds the new phase
+// and makes it depend on A, and one that makes B depend on the new phase.
 func Merge(base, changes []Phase) []Phase {
 	merged := make([]Phase, len(base), len(base)+len(changes))
 	for i, p := range base {
@@ -135,10 +139,13 @@ func (e *CycleError) Error() string {
 	return "coordinatedshutdown: phases depend on each other in a cycle: " + strings.Join(e.Path, " -> ") + "; remove one DependsOn"
 }
 
-// Order sorts phases topologically, so that each comes after its dependencies. It otherwise
-// preserves the input order, so the result is deterministic. A name that occurs only as a
-// dependency is included in the result, although [Plan] rejects such names. The only possible
-// error is a *CycleError.
+// Order returns the names of the phases, sorted so that each phase comes after its
+// dependencies. Apart from that, it keeps the order of the input, so the result is
+// deterministic. If the dependencies form a cycle, Order returns a [*CycleError]. It
+// returns no other errors.
+//
+// A name that appears only in DependsOn is included in the result. [Plan], in contrast,
+// rejects such a name.
 func Order(phases []Phase) ([]string, error) {
 	deps := make(map[string][]string, len(phases))
 	for _, p := range phases {
@@ -197,10 +204,16 @@ func (e *BudgetError) Error() string {
 	return b.String()
 }
 
-// Plan validates phases and returns them in execution order. It returns one joined error for
-// empty or duplicate names, timeouts that are not positive, unknown dependencies and a dependency
-// cycle (a *CycleError). If the phases are otherwise valid but the sum of their timeouts exceeds
-// the deadline, it returns a *BudgetError.
+// Plan validates phases and returns them in execution order. It reports all of the
+// following problems in one joined error:
+//
+//   - an empty or duplicate name;
+//   - a timeout that is zero or negative;
+//   - a dependency on an unknown phase;
+//   - a dependency cycle, as a [*CycleError].
+//
+// If there are no such problems, Plan adds up the timeouts of the enabled phases. It
+// returns a [*BudgetError] if the sum exceeds deadline.
 func Plan(phases []Phase, deadline time.Duration) ([]Phase, error) {
 	var errs []error
 	named := make(map[string]Phase, len(phases))

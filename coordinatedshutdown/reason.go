@@ -32,8 +32,9 @@ const (
 	Internal
 	// Superseded: a newer generation of the cluster runs without this node.
 	Superseded
-	// Dissolved: the split-brain resolver stopped the majority side, because its
-	// strategy prefers another side or none.
+	// Dissolved: after a network partition, the split-brain strategy stopped this node's
+	// side even though it had the majority. The strategy either prefers another side or
+	// stops all sides.
 	Dissolved
 	// ManagementFailed: the node could not listen on the management address.
 	ManagementFailed

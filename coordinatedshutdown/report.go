@@ -25,8 +25,8 @@ const (
 	// Cut: the phase was interrupted because the run's deadline passed or its
 	// context was canceled.
 	Cut
-	// Skipped: the phase is disabled, precedes the one passed to RunFrom, or was not
-	// reached.
+	// Skipped: the phase did not run. It was disabled, [Shutdown.RunFrom] started at a
+	// later phase, or the shutdown stopped before reaching it.
 	Skipped
 )
 
@@ -39,14 +39,16 @@ func (o Outcome) String() string {
 type Report struct {
 	// Started is set once the run has started.
 	Started bool
-	// Ended is set once the run has finished. Reason is the reason for the shutdown, and Err is
-	// the result of the finished run.
-	Ended  bool
+	// Ended is set once the run has finished.
+	Ended bool
+	// Reason is why the shutdown was started.
 	Reason Reason
-	// ReasonName and ExitCode are the name and the exit code of Reason. See Config.Reasons.
+	// ReasonName and ExitCode are the name and the exit code of Reason. See
+	// Config.Reasons.
 	ReasonName string
 	ExitCode   int
-	Err        error
+	// Err is the error that [Shutdown.Run] returns. It is set when the run finishes.
+	Err error
 	// Spent is the time elapsed so far, and Deadline is its limit.
 	Spent, Deadline time.Duration
 	// Phases in their order.

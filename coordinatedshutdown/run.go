@@ -9,23 +9,27 @@ import (
 	"time"
 )
 
-// Run runs all phases. Only the first call starts a run. Later calls block until the run finishes
-// or their own ctx is done. A task that calls Run must therefore pass the context that it
-// received, or it would wait for itself.
+// Run runs all phases in order. Only the first call starts the shutdown. A later call
+// blocks until that shutdown finishes or until its own ctx is done. If a task calls Run,
+// it must pass the context that it received. Otherwise the task would wait for a shutdown
+// that is waiting for the task.
 //
-// If ctx is done or Config.Deadline passes during the run, Run interrupts the
-// current phase and skips the rest. If ctx is already done, Run returns
-// ErrContextEnded and can be called again.
+// If ctx is already done, Run returns [ErrContextEnded] and can be called again. If ctx
+// is done during the shutdown, or [Config.Deadline] passes, Run interrupts the current
+// phase and skips the remaining ones.
 //
-// Run returns a *PhaseError if the run was interrupted or aborted. It returns nil
-// if tasks only failed or hung in phases without Abort; use Report to find those.
-// When Run returns, all its goroutines have exited except those of hung tasks.
+// Run returns a [*PhaseError] if the shutdown was interrupted, or was stopped by a
+// failure in a phase that sets [Phase.Abort]. Tasks that fail or hang in other phases do
+// not cause an error. Use [Shutdown.Report] to find them.
+//
+// When Run returns, all its goroutines have exited, except the goroutines of hung tasks.
 func (s *Shutdown) Run(ctx context.Context, reason Reason) error {
 	return s.runAt(ctx, reason, 0)
 }
 
-// RunFrom is Run without the phases before from. If there is no such phase, it does
-// nothing and returns ErrUnknownPhase.
+// RunFrom is like [Shutdown.Run], but starts at the phase named from and skips all
+// earlier phases. If no phase has that name, RunFrom runs nothing and returns
+// [ErrUnknownPhase].
 func (s *Shutdown) RunFrom(ctx context.Context, reason Reason, from string) error {
 	at := s.indexOf(from)
 	if at < 0 {

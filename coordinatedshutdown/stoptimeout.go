@@ -12,12 +12,13 @@ import (
 )
 
 const (
-	// StopTimeoutEnv is the environment variable that holds the task's stopTimeout,
-	// such as "120s" or "120". ECS does not set it, so set it to the same value as
-	// stopTimeout.
+	// StopTimeoutEnv is the name of the environment variable that tells the process how
+	// long it may run after SIGTERM, such as "120s" or "120". ECS does not set the
+	// variable. Set it yourself, to the stopTimeout of the task definition.
 	StopTimeoutEnv = "HOLDFAST_STOP_TIMEOUT"
-	// StopMargin is how much shorter than Config.StopTimeout the deadline must be, so
-	// that the signal can arrive and the process can end.
+	// StopMargin is the minimum gap between [Config.Deadline] and [Config.StopTimeout].
+	// The gap leaves time for SIGTERM to be delivered before the shutdown, and for the
+	// process to exit after it.
 	StopMargin = 5 * time.Second
 
 	// fargateMost is the maximum stopTimeout on Fargate. ecsDefault is the one of a
@@ -48,11 +49,13 @@ type StopTimeout struct {
 	Warning string
 }
 
-// LookUpStopTimeout determines the platform's stop timeout from the environment.
-// Pass os.Getenv as getenv. On ECS it also reads the task metadata (v4), waiting
-// up to 2 s, to detect Fargate. It returns an error if [StopTimeoutEnv] is
-// invalid. If that variable is unset and the metadata cannot be read, it sets
-// Warning.
+// LookUpStopTimeout finds out how long the platform lets this process run after SIGTERM.
+// Pass os.Getenv as getenv.
+//
+// It reads the timeout from the variable [StopTimeoutEnv], and returns an error if the
+// value is invalid. On ECS it also reads the task metadata (v4) to detect Fargate, which
+// may take up to 2 s. Unreadable metadata is not an error. If the variable is unset on
+// ECS or Kubernetes, the result has a Warning.
 func LookUpStopTimeout(ctx context.Context, getenv func(string) string) (StopTimeout, error) {
 	var t StopTimeout
 	if text := getenv(StopTimeoutEnv); text != "" {
@@ -120,9 +123,9 @@ func launchType(ctx context.Context, uri string) (string, error) {
 	return task.LaunchType, nil
 }
 
-// Apply returns a copy of cfg with StopTimeout filled in. It uses t.Known, capped at the
-// platform's maximum t.Most. If t.Known is 0, it uses t.Most. If cfg.StopTimeout is already set,
-// Apply leaves it unchanged.
+// Apply returns a copy of cfg with its StopTimeout field filled in from t. If that field
+// is already set, Apply leaves it unchanged. Otherwise Apply sets it to the smaller of
+// t.Known and t.Most, ignoring a value that is 0.
 func (t StopTimeout) Apply(cfg Config) Config {
 	if cfg.StopTimeout != 0 {
 		return cfg

@@ -6,13 +6,15 @@ import (
 	"time"
 )
 
-// AddTermination adds a task that stops a component, such as a consumer, a client
-// or an actor (using its Ref's Stop and Done), and waits for done to be closed.
-// stop is called once and must not block. It is not called if it is nil or done is
-// already closed.
+// AddTermination adds a task that stops a component, such as a consumer, a client or an
+// actor. The task calls stop once, and then waits for done to be closed. For an actor,
+// pass the Stop method and the Done channel of its Ref.
 //
-// The timeout works as in AddTask. The errors are also the same, plus
-// ErrTaskInvalid if done is nil.
+// stop must not block, and may be nil. The task does not call stop if done is already
+// closed.
+//
+// The timeout and the errors are the same as for [Shutdown.AddTask]. AddTermination also
+// returns [ErrTaskInvalid] if done is nil.
 func (s *Shutdown) AddTermination(phase, name string, timeout time.Duration, stop func(), done <-chan struct{}) (cancel func(), err error) {
 	if done == nil {
 		return nil, fmt.Errorf("%w: %s in phase %s has a nil done channel", ErrTaskInvalid, name, phase)

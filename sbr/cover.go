@@ -11,15 +11,19 @@ import (
 // cover found so far is used.
 const coverSteps = 1 << 14
 
-// Cover chooses which members to down when all of them can reach the leader but some cannot reach
-// each other. It is meant for clusters in which one node decides for all. It returns the smallest
-// set of members whose removal eliminates every broken link (a vertex cover), preferring members
-// with the most broken links and then the youngest. A link counts as broken even if it fails in
-// only one direction. Observations that involve an unreachable member are ignored, because such
-// members are handled separately.
+// Cover chooses which members to down (remove from the cluster) when all members can
+// reach the leader, but some cannot reach each other. It is meant for clusters in which
+// one node decides for all.
 //
-// keep lists members that must not be downed, such as the leader. A broken link between two such
-// members remains, and is mentioned in the reason.
+// Cover chooses the smallest set of members that includes one end of every broken link.
+// In graph terms, that is a vertex cover. When it has a choice, it downs the members with
+// the most broken links, and among those the youngest.
+//
+// A link counts as broken even if it fails in only one direction. Cover ignores links to
+// and from the members in v.Unreachable, because those members are handled separately.
+//
+// keep lists members that must not be downed, such as the leader. If both ends of a
+// broken link are in keep, the link stays broken, and the decision's Reason mentions it.
 func Cover(v View, keep []member.NodeID) Decision {
 	pv := prepareWith(v, "", compareAddress)
 	g := newPairs(pv, keep)

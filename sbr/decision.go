@@ -23,11 +23,14 @@ const (
 	DownReachable
 	// DownEverybody downs all members, on all sides.
 	DownEverybody
-	// DownIndirect downs the members at both ends of each broken link, in addition to the members that
-	// the strategy downs. It keeps the members that everyone on this side can reach.
+	// DownIndirect handles a partial network failure, in which some members can reach
+	// only part of their side. It downs the members at both ends of each broken link, as
+	// well as any members that the strategy downs. It keeps the members that everyone on
+	// this side can reach.
 	DownIndirect
-	// ReverseDownIndirect is the opposite of DownIndirect. It applies to a side that failed to acquire
-	// the lease.
+	// ReverseDownIndirect replaces DownIndirect when this side fails to acquire the lease
+	// of [LeaseMajority]. It downs this side, as well as the members at both ends of each
+	// broken link.
 	ReverseDownIndirect
 	// DownSelf downs only the deciding node, because another node refuses to talk to
 	// it.
@@ -58,9 +61,11 @@ func (a Action) String() string {
 // Decision is a side's decision about members that it cannot reach.
 type Decision struct {
 	Action Action
-	// Lease means that the decision applies only if the lease is acquired; otherwise
-	// Denied applies. AcquireAfter is how long to wait before trying to acquire it.
-	Lease        bool
+	// Lease is true if the node must acquire the lease of [LeaseMajority] before it
+	// applies this decision. If the node fails to acquire the lease, it applies Denied
+	// instead.
+	Lease bool
+	// AcquireAfter is how long the node waits before trying to acquire the lease.
 	AcquireAfter time.Duration
 	// Down lists the members to down in address order, the deciding node last.
 	Down []member.NodeID
@@ -91,9 +96,11 @@ type Reason struct {
 	Strategy string
 	// Rule that led to the action, one of the constants below.
 	Rule Rule
-	// Here and There are the addresses of the counted members on this side and on
-	// all other sides. Aside lists the members that do not count because of their
-	// status or roles.
+	// Here, There and Aside are lists of member addresses:
+	//
+	//   - Here has the members that the strategy counted on the deciding node's side.
+	//   - There has the members that it counted on all other sides.
+	//   - Aside has the members that it did not count, because of their status or roles.
 	Here, There, Aside []string
 	// Overruled is the original action if a safety check replaced it, and DownNobody otherwise.
 	Overruled Action
@@ -162,9 +169,12 @@ type proposal struct {
 	words     string
 }
 
-// Decide returns the decision of the side with view v under strategy s. It assumes that
-// members have been unreachable for long enough; [Resolver] does the waiting. A nil
-// strategy is KeepMajority.
+// Decide applies the strategy s to the view v, which describes the cluster as seen from
+// one side of a partition. It returns the members that this side should down. A nil
+// strategy means [KeepMajority].
+//
+// Decide does not wait to see whether unreachable members recover. Use a [Resolver] to
+// delay the decision until the view is stable.
 func Decide(s Strategy, v View) Decision {
 	s = orDefault(s)
 	pv := prepare(v, s)

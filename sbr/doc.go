@@ -1,6 +1,9 @@
-// Package sbr is the split-brain resolver, which decides which side of a
-// partitioned cluster keeps running. A node runs it automatically. Most programs
-// keep the default strategy, and the others only select one:
+// Package sbr is the split-brain resolver, which decides which side of a partitioned
+// cluster keeps running. The members on the other sides are downed, which means that they
+// are removed from the cluster and must stop.
+//
+// A node runs the resolver automatically. Most programs keep the default strategy. To use
+// another one, set it in the node's configuration:
 //
 //	holdfast.Config{SplitBrain: holdfast.SplitBrain{Strategy: sbr.StaticQuorum{QuorumSize: 3}}, …}
 //
@@ -32,10 +35,15 @@
 //	   Decision         Judgement              Decision
 //
 // [Decide] is the classic resolver, in which each side knows only its own view.
-// Holdfast clusters use [Judge], because a quorum of voters already makes one side
-// safe. The strategy then only determines which side is preferred, and whether a
-// side without a quorum may claim the next generation. [Cover] handles broken
-// links within the side that keeps running.
+//
+// Holdfast clusters use [Judge] instead. Some of their members are Raft voters, and only
+// one side can have a quorum of those voters, so that side can safely keep running. If no
+// side has a quorum, one side can take over by claiming the next generation of the
+// cluster. To claim it, the side updates the arbiter row, a row in the shared store that
+// records the current generation. The strategy only determines which side is preferred,
+// and whether a side without a quorum may make that claim.
+//
+// [Cover] handles broken links within the side that keeps running.
 //
 // A [Resolver] controls the timing. It receives one node's events and calls
 // [Decide] once the view has been stable for long enough.

@@ -1,7 +1,8 @@
 package sbr
 
-// DownAll stops every side, so that the nodes are restarted from outside. It is safe
-// whatever the network does, but each partition is an outage. It suits clusters that
+// DownAll is a strategy that stops the nodes on every side of a partition. Something
+// outside the cluster, such as Kubernetes, must then restart them. DownAll is safe under
+// any network failure, but every partition causes an outage. It suits clusters that
 // restart quickly and rarely lose connections.
 type DownAll struct{}
 

@@ -43,8 +43,8 @@ type (
 	LeaseLost struct{}
 	// ReleaseResult is the reply to [ReleaseLease].
 	ReleaseResult struct{ Released bool }
-	// Tick reports that time has passed. Send one per second, and one at the time requested by each
-	// [Wait].
+	// Tick tells the resolver that time has passed. The caller must send one every
+	// second, and an extra one at the time that each [Wait] effect specifies.
 	Tick struct{}
 )
 
@@ -69,8 +69,9 @@ type Effect interface{ effect() }
 
 // Effects of a [Resolver].
 type (
-	// Down asks to down the members in Decision.Down, in that order. Repeating it is
-	// harmless; the resolver does so while the members remain.
+	// Down asks the caller to down the members in Decision.Down, in that order. The
+	// resolver repeats the request until those members have been removed. Downing a
+	// member twice is harmless.
 	Down struct{ Decision Decision }
 	// AcquireLease asks to acquire the lease, and to reply with a [LeaseResult].
 	AcquireLease struct{ Attempt uint64 }

@@ -16,8 +16,11 @@ const (
 	Stop Verdict = 1 + iota
 	// Continue means that the side keeps running in this generation.
 	Continue
-	// MayForce means that no side can have a quorum. This side may try to claim the next generation in
-	// the arbiter row, and keeps running if it succeeds.
+	// MayForce means that no side of the partition can have a quorum, so this side may
+	// try to take over the cluster. To do so, it writes the next generation number to a
+	// row in the shared store (the arbiter row). The side keeps running if its write
+	// succeeds. Without a store, a side gets this verdict only if all voters outside it
+	// are proved dead.
 	MayForce
 )
 
@@ -34,8 +37,9 @@ func (v Verdict) String() string {
 	return fmt.Sprintf("verdict(%d)", uint8(v))
 }
 
-// ForceDelay is how long a side waits before claiming the next generation, so that a side
-// preferred by the strategy can claim it first.
+// ForceDelay is a head start for the side of a partition that the strategy prefers. When
+// several sides may take over the cluster (see [MayForce]), the other sides wait this
+// long before trying.
 const ForceDelay = 500 * time.Millisecond
 
 // Side describes one side of a partitioned Raft cluster, as seen from that side. It is the input
@@ -43,40 +47,45 @@ const ForceDelay = 500 * time.Millisecond
 type Side struct {
 	// Members of the table, on all sides.
 	Members []Member
-	// Voters are the registered voters. NextVoters is the set to which they are being
-	// changed, nil when no change is pending.
+	// Voters lists the members that are registered as Raft voters. While the voters are
+	// being changed, NextVoters lists the new set. At other times NextVoters is nil.
 	Voters, NextVoters []member.NodeID
-	// Here lists the members that this side reaches, including the deciding one. Before
-	// the side acts on MayForce, the voters among them must have promised to leave the
-	// generation permanently.
+	// Here lists the members on this side of the partition, including the deciding node.
+	// If the verdict is [MayForce], the side must not act on it until every voter in Here
+	// has promised never to take part in the current generation again.
 	Here []member.NodeID
-	// Dead lists the members that are proved dead: their port refuses connections,
-	// another incarnation runs at their address, or they were reported stopped.
+	// Dead lists the members that are known to have stopped. A member is known to have
+	// stopped if its port refuses connections, a different process responds at its
+	// address, or the platform has reported it as stopped.
 	Dead []member.NodeID
 	// Quorum means that a leader of this generation confirms sessions on this side.
 	Quorum bool
 	// Store means that there is an arbiter row on which a generation can be claimed.
 	Store bool
-	// AllowLossy lets a side with fewer than half of the voters claim the next generation. Such a side
-	// may be missing the latest commits, and waits one session TTL before granting sessions.
+	// AllowLossy lets this side take over the cluster even if it has fewer than half of
+	// the voters. Such a side may be missing the latest Raft commits. It waits for one
+	// session TTL before it lets any node run entities.
 	AllowLossy bool
-	// Abdicated means that the side with the quorum has recorded in the arbiter row that it yields to
-	// another side. See [KeepOldest].
+	// Abdicated is true if another side has the quorum but has given it up, and has
+	// recorded that in the store. This happens under a strict [KeepOldest] strategy when
+	// that side lacks the oldest member.
 	Abdicated bool
-	// Lapsed means that the leader's lease in the arbiter row has expired. No other side can then be
-	// confirming sessions, regardless of how many voters it has.
+	// Lapsed is true if the leader has let its lease in the store expire. A leader needs
+	// that lease to renew sessions, which permit nodes to run entities. Lapsed therefore
+	// proves that no other side is renewing sessions, however many voters it has.
 	Lapsed bool
 }
 
 // Judgement is the result of [Judge]: whether a side may keep running, and why.
 type Judgement struct {
 	Verdict Verdict
-	// After is how long to wait before claiming, because another side has precedence.
+	// After is how long this side must wait before it tries to take over the cluster. The
+	// delay lets a preferred side go first.
 	After time.Duration
 	// Lossy means that the claim may lose the last commits.
 	Lossy bool
-	// Abdicate means that the side has the quorum, but must record in the arbiter row that it yields
-	// to another side.
+	// Abdicate is true if this side has the quorum but must yield to another side. This
+	// side must record that in the store, so that the other side can take over.
 	Abdicate bool
 	// Down lists the members to down if the side continues, in address order.
 	Down   []member.NodeID
@@ -109,11 +118,15 @@ const (
 	RulePreference     Rule = "strategy-prefers-another-side"
 )
 
-// Judge decides whether one side of a partitioned Raft cluster keeps running. It
-// is always safe for the side with the quorum to continue, although a strategy may
-// stop it. A side without a quorum may claim the next generation if the strategy
-// allows it and no other side can still reach a quorum. All claims compete for the
-// same row in the store, so only one succeeds.
+// Judge decides whether one side of a partitioned Raft cluster keeps running.
+//
+// The side with a quorum of the voters can always continue safely, although a strategy
+// may stop it. A side without a quorum may try to take over the cluster, which is called
+// claiming the next generation. It may do so only if the strategy allows it and no other
+// side can still reach a quorum. A claim is a write to one row in the store, so if
+// several sides claim, only one succeeds.
+//
+// The table shows what each strategy does:
 //
 //	strategy         side with quorum                  side without
 //	keep-majority    continues                         claims; a tie of voters: lowest address first

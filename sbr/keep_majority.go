@@ -4,14 +4,16 @@ import (
 	"fmt"
 )
 
-// KeepMajority keeps the side with more counted members. On a tie it keeps the
-// side with the lowest address. Use it for clusters whose size varies.
+// KeepMajority is a strategy that keeps the side of a partition with the most members. On
+// a tie, it keeps the side that has the member with the lowest address. Only Up and
+// Leaving members count. Use this strategy for clusters whose size varies.
 //
-// A side that would survive recounts under the worst assumption: that its own
-// Leaving members have left and the other side's Joining members have come up. If
-// that changes the result, both sides might survive, so all members are downed.
+// The sides may disagree about members that were joining or leaving when the partition
+// happened. The winning side therefore counts again for the worst case: its own Leaving
+// members have left, and the other side's Joining members are Up. If it would lose that
+// count, both sides might consider themselves the winner, so it downs all members.
 //
-// In a Raft cluster it counts voters instead of members; see [Judge].
+// In a Raft cluster, the strategy counts voters instead of members. See [Judge].
 type KeepMajority struct {
 	// Role restricts the count to members with this role; "" counts all.
 	Role string

@@ -5,21 +5,25 @@ import (
 	"strconv"
 )
 
-// KeepOldest keeps the side with the oldest counted member. Use it if that member
-// holds something that is expensive to move. The cluster then depends on that
-// member. If it crashes, DownIfAlone keeps the others running, except in a
-// two-member cluster, where the younger member is downed too.
+// KeepOldest is a strategy that keeps the side of a partition with the oldest counted
+// member (see the package documentation for which members count). Use it if the oldest
+// member holds something that is expensive to move.
+//
+// The drawback is that a crash of the oldest member stops the whole cluster. Set
+// DownIfAlone to keep the other members running in that case. DownIfAlone does not help
+// in a cluster of two members, where the younger member is still downed.
 type KeepOldest struct {
-	// DownIfAlone downs the oldest member if it is the only counted member on its
-	// side and the other side has two or more. The zero value is false, but [Parse]
-	// defaults it to true.
+	// DownIfAlone keeps the cluster running when the oldest member is isolated. The
+	// oldest member is downed instead of the others if it is the only counted member on
+	// its side and the other side has two or more. The zero value is false, but [Parse]
+	// defaults to true.
 	DownIfAlone bool
 	// Role restricts the count, and the search for the oldest, to members with this
 	// role; "" counts all.
 	Role string
-	// Strict makes [Judge] stop any side without the oldest member, even if it has
-	// the quorum. Otherwise Judge uses age only to break ties. [Decide] ignores this
-	// field.
+	// Strict makes [Judge] stop every side that lacks the oldest member, even a side that
+	// has the quorum. If Strict is false, Judge uses the oldest member only to break a
+	// tie between sides. [Decide] ignores this field.
 	Strict bool
 }
 

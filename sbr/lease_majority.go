@@ -14,10 +14,13 @@ const (
 	DefaultAcquireTimeout = 5 * time.Second
 )
 
-// LeaseMajority keeps the side that acquires an external lease. The majority tries immediately and
-// the minority after a delay, so the majority usually wins, but the minority survives if the
-// majority has crashed. The caller must implement the lease; this package only requests it with
-// [AcquireLease].
+// LeaseMajority is a strategy that keeps whichever side of a partition acquires an
+// external lease. The majority side tries to acquire the lease immediately, and the
+// minority side tries after a delay. The majority therefore usually wins, but the
+// minority can still survive if the majority has crashed.
+//
+// This package does not implement the lease. A [Resolver] asks its caller to acquire the
+// lease by returning an [AcquireLease] effect.
 type LeaseMajority struct {
 	// Role restricts the count that determines the minority to members with this role;
 	// "" counts all.
@@ -25,8 +28,8 @@ type LeaseMajority struct {
 	// MinorityDelay is how long the minority waits before it tries. Defaults to
 	// 2 s.
 	MinorityDelay time.Duration
-	// ReleaseAfter is how long the winner keeps the lease after the last member that it
-	// downed was removed. Defaults to 40 s.
+	// ReleaseAfter is how long the winning side keeps the lease. The time starts when all
+	// the members that it downed have been removed. Defaults to 40 s.
 	ReleaseAfter time.Duration
 	// AcquireTimeout is how long an attempt may take before it counts as failed.
 	// Defaults to 5 s.

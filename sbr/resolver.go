@@ -9,9 +9,10 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// Resolver follows one node's view of the membership and decides when to down which
-// members. It is a state machine without a clock or goroutines, for use by one
-// goroutine.
+// Resolver decides when one node should down other members, and which ones. The caller
+// passes membership events and the current time to [Resolver.Step], and executes the
+// effects that Step returns. A Resolver reads no clock and starts no goroutines. It is
+// not safe for concurrent use.
 type Resolver struct {
 	set    Settings
 	self   member.NodeID
@@ -74,8 +75,9 @@ func (r *Resolver) View() View {
 	return v
 }
 
-// Step passes an event that happened at now to the resolver, and returns what to do.
-// now must never decrease.
+// Step passes the event e to the resolver, and returns the effects that the caller must
+// execute. now is the time of the event. It must not be earlier than in the previous
+// call.
 func (r *Resolver) Step(now time.Time, e Event) []Effect {
 	r.effects = nil
 	if r.gone {

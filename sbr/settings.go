@@ -39,13 +39,17 @@ func (r Responsible) String() string {
 type Settings struct {
 	// Strategy that decides. Defaults to KeepMajority{}.
 	Strategy Strategy
-	// StableAfter is how long the view must remain unchanged, while members are unreachable, before
-	// the resolver decides. Defaults to 5 s. With Off, it decides at the next tick, which is useful
-	// only in simulations.
+	// StableAfter is how long the resolver waits before deciding about unreachable
+	// members. The wait restarts whenever its view of the cluster changes. Defaults to
+	// 5 s. With [Off], the resolver decides at the next [Tick], which is useful only in
+	// simulations.
 	StableAfter time.Duration
-	// DownAllWhenUnstable limits how long a decision can be postponed. If reachability keeps changing
-	// for this long beyond StableAfter, all members are downed, because the sides may have seen
-	// different states. Defaults to 3/4 of StableAfter, but at least 4 s. Off disables the limit.
+	// DownAllWhenUnstable limits how long an unstable network can postpone a decision. If
+	// the set of unreachable members is still changing after StableAfter plus
+	// DownAllWhenUnstable, the resolver downs all members. It cannot safely choose a
+	// side, because the sides may have seen different states.
+	//
+	// Defaults to 3/4 of StableAfter, but at least 4 s. [Off] disables the limit.
 	DownAllWhenUnstable time.Duration
 	// Responsible selects the node that acts for a side. Defaults to LeaderActs.
 	Responsible Responsible
@@ -87,8 +91,9 @@ func (s Settings) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Parameters returns all settings by name, including defaults. They are compared when a node
-// joins, because all nodes must reach the same decisions. Every name starts with "sbr.".
+// Parameters returns all settings by name, including those with default values. Every
+// name starts with "sbr.". All nodes must reach the same decisions, so the parameters of
+// a joining node are compared with the cluster's.
 func (s Settings) Parameters() map[string]string {
 	s = s.WithDefaults()
 	out := map[string]string{

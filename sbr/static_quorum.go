@@ -5,9 +5,13 @@ import (
 	"strconv"
 )
 
-// StaticQuorum keeps a side with at least QuorumSize counted members. It suits clusters
-// of a fixed size: with at most 2 x QuorumSize - 1 members, only one side can have a
-// quorum. In a larger cluster two sides could have one, so all members are downed.
+// StaticQuorum is a strategy that keeps a side of a partition if that side has at least
+// QuorumSize members. Only Up and Leaving members count. The strategy suits clusters of a
+// fixed size.
+//
+// The cluster must have at most 2*QuorumSize - 1 members, such as 5 for a QuorumSize of
+// 3. In a larger cluster, two sides could both reach QuorumSize, so the strategy downs
+// all members when a partition happens.
 type StaticQuorum struct {
 	// QuorumSize is the minimum number of counted members for a side to survive, at
 	// least 1. It has no default.

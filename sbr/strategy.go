@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// Strategy decides which side of a partition survives. The five strategies of this
-// package are plain comparable structs, so two nodes agree when their strategies are
-// ==.
+// Strategy decides which side of a partition survives. This package has five
+// implementations. All are comparable structs, so you can use == to check whether two
+// nodes have the same strategy.
 //
 //sumtype:decl
 type Strategy interface {
@@ -69,9 +69,9 @@ func Describe(s Strategy) string {
 	return s.Name() + "(" + strings.Join(parts, " ") + ")"
 }
 
-// Parse returns the strategy with the given name and parameters, in the form that Name
-// and Parameters of [Strategy] return. Missing parameters have their defaults. The
-// error lists every unknown or malformed one.
+// Parse returns the strategy with the given name and parameters. It accepts the values
+// that [Strategy.Name] and [Strategy.Parameters] return. A parameter that is missing from
+// params gets its default value. The error lists every unknown or malformed parameter.
 func Parse(name string, params map[string]string) (Strategy, error) {
 	p := parser{name: name, left: maps.Clone(params)}
 	var s Strategy

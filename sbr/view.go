@@ -10,13 +10,15 @@ import (
 // Member is a cluster member with the additional fields that strategies use.
 type Member struct {
 	member.Member
-	// WeaklyUp means that the member was accepted while others were unreachable. The
-	// strategies treat it like Joining: it does not count, but is downed with its side.
-	// Holdfast itself does not have this status, because its leader can always commit
-	// Up. The field is for views from other systems.
+	// WeaklyUp is true if the member was admitted while other members were unreachable.
+	// Holdfast never sets this field. It exists for views that come from other systems.
+	//
+	// The strategies treat a weakly-up member like a Joining one. They do not count it
+	// when comparing sides, but they down it if its side loses.
 	WeaklyUp bool
-	// Center is the member's data center. Each data center decides independently, so members outside
-	// Self's are neither counted nor downed. In a Holdfast cluster it is always "".
+	// Center is the member's data center. It is always "" in a Holdfast cluster. Each
+	// data center decides independently: the strategies count and down only the members
+	// in the same data center as [View.Self].
 	Center string
 }
 
@@ -28,8 +30,9 @@ type Observation struct {
 // View is one side's knowledge of the cluster at the time of a decision. Functions
 // in this package neither retain nor modify it.
 type View struct {
-	// Self is the deciding node, which is downed last. It must be a member for its
-	// Center to apply.
+	// Self is the node that makes the decision. If the decision downs this node, it comes
+	// last in [Decision.Down]. The node's data center is taken from its entry in Members,
+	// if it has one.
 	Self member.NodeID
 	// Members of all sides, in any order.
 	Members []Member
@@ -38,14 +41,19 @@ type View struct {
 	// Observations are the broken connections. They reveal members that reach only a
 	// part of their side.
 	Observations []Observation
-	// Seen lists the members that are known to have the current view. If one of them is unreachable,
-	// it must have received the view via another node, and is therefore indirectly connected.
+	// Seen lists the members that are known to have received the current view. A member
+	// that is in both Seen and Unreachable must have received the view through another
+	// node. The resolver treats such a member as indirectly connected rather than cut
+	// off.
 	Seen []member.NodeID
 }
 
-// UnreachableOf returns the members that are unreachable according to the observations, in address
-// order. It ignores observations made by downed members, observations about members of another
-// data center, and a member's observations about itself.
+// UnreachableOf returns the members that at least one observation reports as unreachable,
+// in address order. It ignores an observation in these cases:
+//
+//   - The observer has been downed.
+//   - The observer and the subject are in different data centers.
+//   - The observer and the subject are the same member.
 func UnreachableOf(members []Member, observations []Observation) []member.NodeID {
 	byID := make(map[member.NodeID]Member, len(members))
 	for _, m := range members {
@@ -68,9 +76,10 @@ func UnreachableOf(members []Member, observations []Observation) []member.NodeID
 	return out
 }
 
-// Leader returns the member that acts for Self's side if no leader has been elected: the first
-// reachable member in address order. Up and Leaving members are preferred, and Down members are
-// never chosen. Self counts as reachable. Leader returns false if no member qualifies.
+// Leader chooses a member to act for the side of v.Self, for use when no leader has been
+// elected. It returns the reachable member with the lowest address, preferring members
+// that are Up or Leaving. v.Self always counts as reachable. A member that is Down is
+// never chosen. The second result is false if no member qualifies.
 func Leader(v View) (member.NodeID, bool) {
 	pv := prepareWith(v, "", compareLeadership)
 	for _, m := range pv.members {

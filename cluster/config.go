@@ -21,37 +21,50 @@ import (
 type Timing struct {
 	// Heartbeat is raft's heartbeat and election timeout. Defaults to 1 s.
 	Heartbeat time.Duration
-	// LeaderLease is how long raft's leader keeps leading without hearing from a
-	// majority. Defaults to 0.9 x Heartbeat; must not be longer than Heartbeat.
+	// LeaderLease is how long the Raft leader stays leader without hearing from a
+	// majority of the voters. It must not be longer than Heartbeat. Defaults to 0.9 x
+	// Heartbeat.
 	LeaderLease time.Duration
-	// SessionTTL is how long a node may run entities after sending a renewal that
-	// the leader confirms. Defaults to 3 s and must be at least 5 x Renew.
+	// SessionTTL is the duration of a session, which is a node's permission to run
+	// entities. The node regularly asks the leader to renew its session. A confirmed
+	// renewal is valid for SessionTTL from the time the node sent it. SessionTTL must be
+	// at least 5 x Renew. Defaults to 3 s.
 	SessionTTL time.Duration
 	// Renew is the time between renewals. Defaults to 500 ms.
 	Renew time.Duration
-	// StableAfter is how long a member may remain unresponsive after its session has
-	// expired before it is downed. Defaults to 5 s and must be longer than
-	// SessionTTL.
+	// StableAfter is how long the leader waits before it removes an unresponsive member
+	// from the cluster. The wait starts when the member's session expires. StableAfter
+	// must be longer than SessionTTL. Defaults to 5 s.
 	StableAfter time.Duration
-	// LostAfter is how long this node tries to get a session back before it stops with
-	// ErrLostQuorum. Defaults to SessionTTL + StableAfter + 5 s.
+	// LostAfter is how long a node keeps trying to get a new session after losing its
+	// permission to run entities. The node then stops with [ErrLostQuorum]. Defaults to
+	// SessionTTL + StableAfter + 5 s.
 	LostAfter time.Duration
-	// HintBackoff staggers the elections of the survivors after a leader is known to be
-	// dead: each waits rank x HintBackoff. Defaults to 200 ms.
+	// HintBackoff keeps the voters from all starting an election at the same moment when
+	// the leader is known to be dead. The voters are ranked, and each one waits for its
+	// rank multiplied by HintBackoff. Defaults to 200 ms.
 	HintBackoff time.Duration
-	// Lease is how long a leader keeps confirming sessions while it cannot reach the
-	// store. A new node that sees the arbiter row unchanged for that long forms the
-	// next generation without proof that the previous one is dead. This lets a
-	// cluster recover automatically after losing all its hosts. Defaults to 1 min,
-	// or 4 x SessionTTL if that is longer.
+	// Lease is the duration of a lease that the leader holds in the store and renews
+	// regularly. Defaults to 1 min, or 4 x SessionTTL if that is longer. The lease has
+	// two effects:
 	//
-	// A negative value disables the lease. The leader then continues without the
-	// store, and a new generation requires proof that the previous one is dead.
+	//   - If the leader cannot reach the store for this long, it stops renewing sessions,
+	//     so all nodes stop running entities.
+	//   - If a new node sees no renewal of the lease for this long, it may form the
+	//     cluster again without proof that the old nodes are dead. A cluster can
+	//     therefore recover automatically after losing all its hosts.
+	//
+	// A negative value disables the lease. The leader then keeps working while the store
+	// is unreachable, but forming the cluster again requires proof that the old nodes are
+	// dead.
 	Lease time.Duration
-	// Patience lets Form treat the voters of an earlier generation as dead when they
-	// have been silent for that long without proof of death. If they are only behind a
-	// partition, two generations run until it heals. Defaults to 0, which always
-	// requires proof. You need it only when Lease is negative.
+	// Patience is how long [Cluster.Form] waits for the unresponsive voters of a previous
+	// cluster before it assumes that they are dead. You need it only when Lease is
+	// negative. Defaults to 0, which means that Form always requires proof that the
+	// voters are dead.
+	//
+	// Setting Patience is a risk. If the voters are alive behind a network partition, two
+	// clusters run until the partition heals.
 	Patience time.Duration
 }
 
@@ -129,68 +142,78 @@ type Config struct {
 	Self member.Member
 	// Transport carries all messages. The caller runs it.
 	Transport Transport
-	// Arbiter is the row in the store that decides which generation may exist. Without
-	// one (nil) a new cluster uses the time as its generation, and nothing prevents a
-	// second cluster from forming.
+	// Arbiter reads and writes the row in the store that prevents two clusters from
+	// running at the same time. If Arbiter is nil, nothing prevents a second cluster from
+	// forming, and a new cluster uses the current time as its generation number.
 	Arbiter Arbiter
 	// Strategy is the split-brain strategy. Defaults to sbr.KeepMajority{}. All
 	// members must use the same strategy and parameters.
 	Strategy sbr.Strategy
-	// RequireHalf stops the survivors if they include fewer than half of the
-	// registered voters. A new generation then forms from scratch.
+	// RequireHalf controls what happens after a failure that leaves fewer than half of
+	// the Raft voters. If it is true, the surviving nodes stop, and a new cluster forms
+	// from scratch.
 	//
-	// By default, if there is an Arbiter, the survivors claim the next generation
-	// once the other voters are proved dead or the lease on the claim has expired.
-	// The latest changes to members and shard owners may be lost, but journal events
-	// are not, and no entity runs until the old generation's sessions have expired.
-	// The survivors stop if any one of them sets RequireHalf or runs release 3 or
-	// earlier.
+	// If it is false and there is an Arbiter, the survivors keep running as a new
+	// generation of the cluster. They first wait until the other voters are proved dead,
+	// or until the leader's lease in the store has expired (see [Timing.Lease]). They run
+	// no entities until all sessions of the old generation have expired. The latest
+	// changes to members and shard owners may be lost, but journal events are never lost.
+	//
+	// One survivor that sets RequireHalf, or that runs release 3 or earlier, is enough to
+	// make all survivors stop.
 	RequireHalf bool
-	// AllowLossy lets such survivors claim the next generation even if some of them
-	// run release 3. All members must use the same value, including those running
-	// release 3.
+	// AllowLossy is for clusters in which some nodes still run release 3. It lets the
+	// survivors of a failure keep running with fewer than half of the voters, which later
+	// releases do by default (see RequireHalf). All members must use the same value,
+	// including the members on release 3.
 	AllowLossy bool
-	// KnownRoles are the roles used in the cluster. A strategy with a role that is not
-	// among them is refused, because no member would count. Defaults to the roles of
-	// Self.
+	// KnownRoles lists all roles that are used in the cluster. It serves to catch
+	// mistakes in Strategy: a strategy that counts only members with an unknown role is
+	// rejected, because it would count no members. Defaults to the roles of Self.
 	KnownRoles []string
 	// Evidence reports stopped nodes, for example from the platform's list of tasks. Optional.
 	Evidence Evidence
-	// DistrustRefusals treats a refused connection like a missing reply. By default
-	// it counts as a crash, so the member's shards move before its session has
-	// expired. Set it if a firewall or sidecar may refuse connections to a running
-	// node.
+	// DistrustRefusals treats a member that refuses connections as unresponsive rather
+	// than dead. By default, a refused connection counts as proof of a crash, so the
+	// member's shards move without waiting for its session to expire. Set
+	// DistrustRefusals if a firewall or sidecar might refuse connections to a node that
+	// is still running.
 	DistrustRefusals bool
-	// Settings holds named values that must be the same on all members. A joining
-	// node with different values is rejected. The cluster adds the strategy and the
-	// session timeouts.
+	// Settings holds named values that must be the same on all members. The cluster
+	// rejects a joining node whose values differ. The split-brain strategy and the
+	// session timeouts are compared automatically, so they need not be listed here.
 	Settings map[string]string
-	// Types are the entity types that this node hosts or calls, with their number of
-	// shards. Members may have different types, but a type must be the same on all
-	// members that have it.
+	// Types maps each entity type that this node hosts or calls to its number of shards.
+	// Members need not all have the same types. If several members have a type, they must
+	// declare it in the same way.
 	Types map[string]int
 	// Calls lists the types that this node calls but does not host.
 	Calls []string
-	// Resizes lists the types whose number of shards may differ between members. The
-	// new number takes effect when all remaining members have it.
+	// Resizes lists the entity types whose number of shards may change while the cluster
+	// runs. Members may temporarily declare different numbers for such a type. The new
+	// number takes effect when all remaining members declare it.
 	Resizes []string
-	// Roles maps a type to the role that a member needs in order to host it. Types
-	// without an entry can run anywhere. The join check compares it.
+	// Roles maps an entity type to the role that a member needs in order to host that
+	// type. Types without an entry can run on any member. A joining node is rejected if
+	// its role for a type differs from the cluster's.
 	Roles map[string]string
-	// Allocation maps a type to the strategy that places its shards. Types without
-	// an entry use allocation.Balanced{}. The join check compares it.
+	// Allocation maps an entity type to the strategy that places its shards. Types
+	// without an entry use allocation.Balanced{}. A joining node is rejected if its
+	// strategy for a type differs from the cluster's.
 	Allocation map[string]allocation.Strategy
-	// Loads returns the work done so far by each shard on this node, for allocation by
-	// load. It is called every few seconds. Optional.
+	// Loads returns the work that each shard on this node has done so far. The cluster
+	// calls it every few seconds, and uses the result to place shards by load. Optional.
 	Loads func() map[placement.Key]Counted
-	// MoveTimeout is how long an owner may take to release a moving shard before the
-	// leader revokes its session. It must be longer than the owner's own handoff
-	// timeouts and the same on all members. Defaults to 15 s.
+	// MoveTimeout is how long a node may take to release a shard that is moving to
+	// another node. After that time, the leader revokes the node's session, which stops
+	// all its entities. MoveTimeout must be longer than the timeouts that the node
+	// applies to its own handoff, and must be the same on all members. Defaults to 15 s.
 	MoveTimeout time.Duration
 	// Timing of the protocol. Zero fields mean the defaults.
 	Timing Timing
-	// Moves limits how many shards move at a time during a rebalance. Ten times as many move while a
-	// cluster forms. Defaults to 50.
+	// Moves is the maximum number of shards that move at the same time during a
+	// rebalance. While a cluster is forming, the limit is ten times as high. Defaults to
+	// 50.
 	Moves int
 	// Logger receives decisions and failures. Defaults to slog.Default().
 	Logger *slog.Logger
@@ -270,10 +293,12 @@ func (c Config) allocation(name string) allocation.Strategy {
 // claim the next generation, see generation.Row.
 func (c Config) agreesToLossy() bool { return c.Arbiter != nil && !c.RequireHalf }
 
-// ValidateSettings checks the settings that decide which side of a partition
-// survives: Timing, Strategy, AllowLossy, RequireHalf and the roles, including
-// their compatibility with each other and with the store. Validate calls it. Call
-// it directly if there is no transport yet.
+// ValidateSettings checks the fields that decide which side of a network partition
+// survives: Timing, Strategy, AllowLossy, RequireHalf and the roles. It also checks that
+// they are compatible with each other and with Arbiter.
+//
+// [Config.Validate] includes these checks, but requires a Transport. Call
+// ValidateSettings to check a configuration before the transport exists.
 func (c Config) ValidateSettings() error {
 	c = c.withDefaults()
 	var errs []error

@@ -32,10 +32,10 @@
 // the renewal arrived. It never relies on Raft's leader state, which may be stale
 // after a pause.
 //
-// The leader declares a session expired ([table.Expire]) 1.04 x SessionTTL after
-// the last renewal arrived. A new leader also waits for sessions that earlier
-// leaders confirmed. It asks a majority of the voters for the session floor, which
-// is the latest time at which such a confirmation can have happened.
+// The leader declares a session expired ([table.Expire]) 1.04 x SessionTTL after the last
+// renewal arrived. A new leader must also wait for the sessions that earlier leaders
+// confirmed. It therefore asks a majority of the voters for the latest time at which an
+// earlier leader can have confirmed a session. That time is called the session floor.
 //
 // This is safe under any partition, delay or pause, because the node's timer
 // starts before the leader's and is shorter by more than the drift between two
@@ -68,12 +68,14 @@
 //
 // # Generations
 //
-// A generation is the lifetime of one Raft group. The arbiter row in the store
-// lists the group's voters, and every change of voters is registered there first.
-// A voter can promise to leave its generation permanently. A generation is
-// finished when, in every registered voter set, too few voters remain for a quorum
-// after excluding those that are dead or have promised. A compare-and-set on the
-// row then decides which node forms the next generation:
+// A generation is the lifetime of one Raft group. One row in the store, called the
+// arbiter row, lists the group's voters. Every change of voters is registered in that row
+// first, so the row has two sets of voters while a change is in progress.
+//
+// A generation is finished when it can never have a quorum again. Voters that are dead do
+// not count toward a quorum, nor do voters that have promised to leave the generation
+// permanently. When the remaining voters are too few in every registered set, a node can
+// claim the next generation by a compare-and-set on the row. Only one node succeeds:
 //
 //	no session ──> call the roll ──> promise ──> swap the row ──> the freshest log continues
 //	                    │                            │
@@ -81,25 +83,28 @@
 //	                    ▼                            ▼
 //	              wait, ErrLostQuorum          ErrSuperseded, or follow
 //
-// A new node needs the same proof to form a generation, but starts with an empty
-// table. Survivors that include half of every registered set have every commit,
-// and wait only for sessions that one of them may have seen confirmed. If fewer
-// voters survive (see Config.RequireHalf), or a new node forms the generation, no
-// session is granted until all sessions of earlier generations have expired on
-// every clock. The table records this wait so that every leader honors it. Nodes
-// in different generations exchange only roll calls. Package generation defines
-// the rules.
+// A new node can also form the next generation. It needs the same proof that the old
+// generation is finished, but it starts with an empty table.
+//
+// If the survivors include half of every registered set of voters, they have every
+// commit. They wait only for the sessions that one of them may have seen confirmed. If
+// fewer voters survive (see Config.RequireHalf), or a new node forms the generation, the
+// wait is longer: no session is granted until all sessions of earlier generations have
+// expired on every clock. The table records this wait so that every leader honors it.
+//
+// Nodes in different generations exchange only roll calls, which ask each node for its
+// state. Package generation defines the rules.
 //
 // A claim that relies on refused connections waits until the row confirms that the
 // voters are silent; see [generation.Silence]. A leaving node never claims a
 // generation. A node that sees a newer generation immediately stops using and
 // confirming sessions.
 //
-// If the only node of a cluster is killed, its replacement does not wait for the
-// old session, provided that the store proves that the process has exited
-// ([Witness]). The row refers to a lock in the store for as long as no other node
-// can have had a session. The leader removes this reference before accepting a
-// second node.
+// If the only node of a cluster is killed, its replacement need not wait for the old
+// session to expire. This requires a store that can prove that the old process has exited
+// (see [Witness]). The process holds a lock in the store, and the arbiter row refers to
+// that lock for as long as no other node can have had a session. The leader removes the
+// reference before it accepts a second node.
 //
 // If there is no proof of death, a lease applies. The leader renews the lease in
 // the row and confirms sessions only while holding it (Timing.Lease). A new node

@@ -113,9 +113,10 @@ func (c *Cluster) onSuspect(m remote.Message) {
 	m.Reply(nil, nil)
 }
 
-// Unreachable returns up to 64 members, other than the leader, that have not responded to this
-// node's probes for 3 s. They may still have a session, for example if only their inbound
-// connections are refused.
+// Unreachable returns the members that have not responded to this node's probes for 3 s.
+// It returns at most 64 members, and never includes the leader. An unreachable member may
+// still be running entities, for example if it can connect to the leader but cannot
+// accept connections.
 func (c *Cluster) Unreachable() (out []member.NodeID) {
 	c.doubts.read(func(f *protocol.Facts) { out = c.doubts.m.Unreachable(f.Leader.ID) })
 	return out

@@ -11,10 +11,11 @@ import (
 	"github.com/holdfast-go/holdfast/remote"
 )
 
-// ClusterID distinguishes this node's cluster from others with the same name. It is ""
-// before the node is in one. The arbiter row stores it, so it stays the same through
-// all generations for as long as the store lasts. Without a store it lasts as long as
-// the cluster has members.
+// ClusterID returns the ID that distinguishes this node's cluster from other clusters
+// with the same name. It returns "" until the node has joined or formed a cluster.
+//
+// The ID is saved in the store, so it stays the same even if all nodes restart. A cluster
+// without a store keeps its ID only as long as it has members.
 func (c *Cluster) ClusterID() string {
 	if id := c.clusterID.Load(); id != nil {
 		return *id

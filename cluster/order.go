@@ -34,15 +34,17 @@ const (
 	LeaveNode OrderKind = "leave-node"
 	// DownNode revokes the node's session, moves its shards and stops it.
 	DownNode OrderKind = "down-node"
-	// MoveShard moves a shard to a node once. Automatic balancing leaves it there
-	// until its owner leaves or dies, or until a Rebalance.
+	// MoveShard moves a shard to a given node once. Automatic balancing then leaves the
+	// shard on that node, until the node leaves or dies or an operator requests a
+	// Rebalance.
 	MoveShard OrderKind = "move-shard"
 	// PinShard assigns a shard to a node whenever that node is available.
 	PinShard OrderKind = "pin-shard"
 	// UnpinShard reverts PinShard.
 	UnpinShard OrderKind = "unpin-shard"
-	// Rebalance releases shards that MoveShard placed, and evens out the load now, down
-	// to small differences.
+	// Rebalance evens out the load across the members immediately, and corrects even
+	// small imbalances. It also lets automatic balancing move the shards that were placed
+	// with MoveShard.
 	Rebalance OrderKind = "rebalance"
 )
 
@@ -103,14 +105,15 @@ func (o Order) Validate() error {
 // OrderReport describes the effect of an admin operation, or its predicted effect
 // with DryRun.
 type OrderReport struct {
-	// Index is the table's index after the operation. With DryRun it is the index on
-	// which the plan is based.
+	// Index is the version of the cluster's table that includes the operation. In a dry
+	// run, it is the version on which the plan is based.
 	Index uint64
 	// Changes describes the changes in words. It is empty when there was nothing to
 	// change.
 	Changes []string
-	// Ops lists the placement changes of the operation and of the resulting plan.
-	// The leader applies that plan in its next commits.
+	// Ops lists the changes to shard placement. It includes both the direct changes and
+	// the planned consequences, such as the shard moves that follow a drain. The leader
+	// applies the planned changes afterwards.
 	Ops []placement.Op
 	// Reasons explains the plan.
 	Reasons []placement.Reason
@@ -149,12 +152,14 @@ func (e *OrderError) Unwrap() error { return e.Err }
 // deadline.
 const DefaultOrderTimeout = 30 * time.Second
 
-// Order asks the leader to execute an admin operation and returns the committed
-// change to a member's cordon or status, or to a shard's row. Follow-up work, such
-// as the moves of a drain, continues in the background.
+// Order asks the leader to execute an admin operation, such as draining a node. It
+// returns once the leader has committed the operation, and reports what changed.
+// Follow-up work, such as moving the shards of a drained node, continues in the
+// background.
 //
-// Order may be called on any node. It retries until a leader replies, ctx is done
-// or DefaultOrderTimeout has passed. Errors have the type *OrderError.
+// Order may be called on any node. It retries until a leader replies or ctx is done. If
+// ctx has no deadline, Order gives up after [DefaultOrderTimeout]. Every error is an
+// [*OrderError].
 func (c *Cluster) Order(ctx context.Context, o Order) (OrderReport, error) {
 	if err := o.Validate(); err != nil {
 		return OrderReport{}, &OrderError{Order: o, Reason: err.Error()}

@@ -47,8 +47,9 @@ type TypePlacement struct {
 	Update placement.Update
 	// Shards is indexed by shard number.
 	Shards []placement.Shard
-	// Loads holds each shard's load in the unit of NodePlacement.Load, or a negative
-	// value if it was not measured. It is set only on the leader.
+	// Loads holds the load of each shard, indexed by shard number. The unit is the same
+	// as for [NodePlacement.Load]. A negative value means that the shard's load was not
+	// measured. Loads is set only on the leader.
 	Loads []float64
 }
 
@@ -103,10 +104,12 @@ func (c *Cluster) localInput(t *table.Table, now time.Time) placement.Input {
 	return c.input(t)
 }
 
-// Explain reports whether a shard is being served, why, since when, and what
-// happens next, according to this node's table. Call it on the leader for a
-// complete explanation, because only the leader knows which members are
-// unresponsive. It returns a *placement.UnknownShardError for an unknown shard.
+// Explain reports whether a shard is being served. The explanation includes the reason,
+// how long the shard has been in that state, and what happens next. For an unknown shard,
+// Explain returns a [*placement.UnknownShardError].
+//
+// The explanation is based on what this node knows. Only the leader knows which members
+// are unresponsive, so call Explain on the leader for a complete explanation.
 func (c *Cluster) Explain(key placement.Key) (placement.Explanation, error) {
 	now := time.Now()
 	f := placement.Facts{

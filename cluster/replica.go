@@ -17,9 +17,10 @@ import (
 	"github.com/holdfast-go/holdfast/internal/wire"
 )
 
-// Observer is notified of table changes. Its methods are called in table order,
-// one at a time, from the goroutine that applies a command. They must not block or
-// call back into the cluster.
+// Observer is notified of changes to the cluster's table of members and shard owners. Its
+// methods are called one at a time, in the order of the changes. They run on the
+// goroutine that updates the table, so they must not block or call methods of the
+// [Cluster].
 type Observer interface {
 	// TableReset replaces the observer's entire copy of the table.
 	TableReset(s table.Snapshot)

@@ -10,10 +10,12 @@ import (
 	"github.com/holdfast-go/holdfast/sbr/partition"
 )
 
-// Voters returns the voters in this node's latest Raft configuration, sorted by
-// id. It is for display only; do not base decisions on it. ok is false on a
-// non-voter, which receives no configuration; use voters.Choose to estimate the
-// voters there.
+// Voters returns the members that vote in Raft, according to this node's latest Raft
+// configuration, sorted by ID. The result is for display only; do not base decisions on
+// it.
+//
+// Only voters receive the Raft configuration, so ok is false if this node is not a voter.
+// Such a node can estimate the list with voters.Choose.
 func (c *Cluster) Voters() (voters []member.NodeID, ok bool) {
 	in := c.instance()
 	if in == nil {
@@ -28,10 +30,10 @@ func (c *Cluster) Voters() (voters []member.NodeID, ok bool) {
 	return voters, true
 }
 
-// AllowsLossy reports whether survivors with fewer than half of the voters would
-// currently continue. They would if this node sets AllowLossy or the claim in the
-// store records that all members agree. It returns an error if the claim cannot be
-// read.
+// AllowsLossy reports whether the cluster would currently keep running after a failure
+// that leaves fewer than half of its voters. The result is true if this node sets
+// Config.AllowLossy, or if the store records that all members allow it. AllowsLossy
+// returns an error if it cannot read the store.
 func (c *Cluster) AllowsLossy(ctx context.Context) (bool, error) {
 	if c.cfg.AllowLossy || c.cfg.Arbiter == nil {
 		return c.cfg.AllowLossy, nil

@@ -7,8 +7,10 @@ import (
 	"strings"
 )
 
-// Version is a parsed app version that can be compared: up to three dotted numbers, an
-// optional number of commits, then text. The zero value equals version "0".
+// Version is a parsed application version that can be compared with other versions. It
+// consists of up to three numbers separated by dots, an optional number of commits, and
+// an optional text suffix. The zero value equals version "0". These examples show how
+// versions are parsed and ordered:
 //
 //	1.2.3              1 2 3
 //	1.2.3-M1           1 2 3        "M1", before 1.2.3
@@ -20,9 +22,10 @@ type Version struct {
 	rest    string
 }
 
-// ParseVersion parses an app version. Text without a dot that is not a number is
-// ordered as text, before all numbers except zero. A version with dots must have two or
-// three parts that start with numbers.
+// ParseVersion parses an application version. If s contains dots, it must have two or
+// three parts, and each part must start with a number, as in "1.2" or "1.2.3-M1". If s
+// has no dot, it may be a number or any other nonempty text, such as "2020-09-07". Such
+// text is treated as a suffix of version 0, so it sorts before every higher version.
 func ParseVersion(s string) (Version, error) {
 	if s == "" {
 		return Version{}, fmt.Errorf("app version is empty: set one, such as 1.2.3")
@@ -81,9 +84,10 @@ func (v Version) Compare(w Version) int {
 	return cmp.Compare(v.rest, w.rest)
 }
 
-// CompareVersions orders app versions as members report them, oldest first. Texts that
-// [ParseVersion] rejects come before all valid versions, and are ordered by their bytes
-// among themselves; that order does not mean "newer".
+// CompareVersions compares two application version strings for sorting from oldest to
+// newest. A string that [ParseVersion] rejects sorts before every valid version. Two
+// invalid strings are compared byte by byte, so their order does not indicate which is
+// newer.
 func CompareVersions(a, b string) int {
 	if a == b {
 		return 0

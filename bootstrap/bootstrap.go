@@ -19,23 +19,27 @@ import (
 
 // Joiner joins or forms a cluster. Package cluster implements it.
 type Joiner interface {
-	// Join joins a cluster through any of addrs and blocks until this node is a
-	// member. If the error has a Final method that returns true, bootstrap stops
-	// retrying.
+	// Join joins a cluster through any of addrs, and blocks until this node is a member.
+	// [Bootstrap] retries after an error. To prevent retries, return an error with a
+	// Final method that returns true.
 	Join(ctx context.Context, addrs []string) error
-	// Form forms a new cluster, and returns when this node is its first member. The
-	// error wraps ErrClaimed when another node was faster.
+	// Form creates a new cluster, and returns when this node is its first member. If
+	// another node has created the cluster first, Form returns an error that wraps
+	// [ErrClaimed].
 	Form(ctx context.Context) error
 }
 
-// History is an optional interface for a Joiner. It reports the store's record of
-// earlier generations (see [Observations]) and is called in every round.
+// History is an optional interface that a [Joiner] can implement to report whether the
+// cluster has run before, according to the store. [Bootstrap] calls Earlier in every
+// round of probes, and uses the results as [Observations.Earlier] and
+// [Observations.Overdue].
 type History interface {
 	Earlier(ctx context.Context) (earlier, overdue bool)
 }
 
-// FirstFormer is an optional interface of a Joiner that forms a cluster faster when
-// none existed before, see [Decision]. Otherwise Form is called.
+// FirstFormer is an optional interface for a [Joiner] that can form a cluster faster when
+// there was no previous cluster. [Bootstrap] calls FormFirst instead of Form if
+// [Decision.First] is true.
 type FirstFormer interface {
 	FormFirst(ctx context.Context) error
 }
@@ -72,10 +76,12 @@ func New(c Config) (*Bootstrap, error) {
 // cluster yet.
 func (b *Bootstrap) Last() Decision { return *b.reason.Load() }
 
-// Run probes contact points until this node is a member, and then returns nil. It
-// returns an error if the cluster permanently rejects the node or ctx is done. In
-// the latter case the error wraps the context's cause and explains why no cluster
-// was found. Call Run only once.
+// Run probes the discovered nodes until this node has joined or formed a cluster, and
+// then returns nil. It must be called only once.
+//
+// Run returns an error if the cluster permanently rejects this node. It also returns an
+// error if ctx is done. That error wraps the context's cause and explains why no cluster
+// was found.
 func (b *Bootstrap) Run(ctx context.Context, joiner Joiner) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup

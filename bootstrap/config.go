@@ -21,8 +21,8 @@ type Config struct {
 	// Required.
 	Cluster string
 	// Management is the host:port at which other nodes reach this node's management
-	// server. The server must already serve [SeedNodesHandler]. Its port is also used
-	// for contact points whose port is unknown. Required.
+	// server. That server must already be serving [SeedNodesHandler]. If discovery
+	// returns an address without a port, the port of Management is used for it. Required.
 	Management string
 	// Discovery finds the contact points. Required.
 	Discovery discovery.Discovery
@@ -33,18 +33,19 @@ type Config struct {
 	DiscoverInterval time.Duration
 	// DiscoverTimeout limits one discovery. Defaults to 3 s.
 	DiscoverTimeout time.Duration
-	// DiscoverBackoffMax is the maximum time between discoveries while they fail. That
-	// time doubles, starting at DiscoverInterval. Defaults to 15 s.
+	// DiscoverBackoffMax limits the delay between attempts while discovery is failing.
+	// The delay starts at DiscoverInterval and doubles after each failure. Defaults to
+	// 15 s.
 	DiscoverBackoffMax time.Duration
-	// MaxPoints is the maximum number of contact points that are probed, those with the
-	// lowest addresses. Defaults to 128.
+	// MaxPoints is the maximum number of discovered addresses to probe. If discovery
+	// returns more, only the lowest addresses are probed. Defaults to 128.
 	MaxPoints int
 
 	// ProbeInterval is the time between two rounds of probes, each followed by a
 	// decision. Defaults to 1 s.
 	ProbeInterval time.Duration
-	// ProbeJitter is the fraction by which the interval varies randomly, from 0 to
-	// 1. Defaults to 0.2. A negative value disables jitter.
+	// ProbeJitter varies ProbeInterval randomly by the given fraction, which is between 0
+	// and 1. Defaults to 0.2. A negative value disables jitter.
 	ProbeJitter float64
 	// ProbeTimeout limits one probe. Defaults to 1 s.
 	ProbeTimeout time.Duration
@@ -58,8 +59,8 @@ type Config struct {
 
 	// AttemptTimeout limits one attempt to join or to form. Defaults to 15 s.
 	AttemptTimeout time.Duration
-	// RemindInterval is how often an unchanged reason for not being in a cluster
-	// is logged again. Defaults to 30 s.
+	// RemindInterval is how often a waiting node repeats the log message that explains
+	// why it is not in a cluster yet. Defaults to 30 s.
 	RemindInterval time.Duration
 	// Logger defaults to one that discards.
 	Logger *slog.Logger

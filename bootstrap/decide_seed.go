@@ -19,9 +19,9 @@ type Seed struct {
 // MaxSeeds is the maximum number of seeds in a probe response.
 const MaxSeeds = 5
 
-// SeedsOf returns the seeds of a view: at most MaxSeeds members, Up members first and
-// the oldest first, because these probably stay longest. Exiting, down and removed
-// members are left out.
+// SeedsOf chooses up to [MaxSeeds] members of v through which other nodes can join. It
+// prefers members that are Up, and then older members, because those are likely to stay
+// in the cluster longest. It never chooses a member that is Exiting, Down or Removed.
 func SeedsOf(v member.View) []Seed {
 	members := slices.DeleteFunc(slices.Clone(v.Members), func(m member.Member) bool { return seedRank(m.Status) == seedNever })
 	slices.SortFunc(members, func(a, b member.Member) int {

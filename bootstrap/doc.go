@@ -53,9 +53,10 @@
 // node can join a cluster but not form one. A contact point is kept as long as it
 // responds, even if discovery no longer returns it.
 //
-// A stopping node still responds to probes, but other nodes neither count it nor
-// wait for it. Once it is no longer a member it returns no seeds, unless there is
-// no store to prevent a second cluster.
+// A stopping node still responds to probes, but other nodes neither count it nor wait for
+// it. After it has left the cluster, it stops listing members in its responses. The
+// exception is a cluster without a store: there the node keeps listing them, because
+// nothing else would prevent a second cluster from forming.
 //
 // A failed attempt to join or form a cluster is logged and retried after the next
 // round of probes. Run gives up only on a permanent rejection (an error whose

@@ -54,14 +54,14 @@ func (t Task) Addr() (netip.Addr, error) {
 // separator stands between the task's id and the incarnation in a node's id.
 const separator = "."
 
-// NodeID returns the id of this process as a node: the task's id and the incarnation, which
-// must be a new random text for each process.
+// NodeID returns a node ID for this process, made of the task's ID and incarnation.
+// incarnation must be a random string that is different for each process.
 func (t Task) NodeID(incarnation string) member.NodeID {
 	return member.NodeID(t.ID + separator + incarnation)
 }
 
-// TaskID returns the id of the task that a node runs in, if [Task.NodeID] made the
-// node's id.
+// TaskID extracts the ECS task ID from a node ID that was created by [Task.NodeID]. The
+// second result is false if the node ID does not have that form.
 func TaskID(node member.NodeID) (string, bool) {
 	task, incarnation, ok := strings.Cut(string(node), separator)
 	return task, ok && incarnation != "" && isTaskID(task)

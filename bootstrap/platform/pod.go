@@ -12,8 +12,8 @@ import (
 type Pod struct {
 	// Name of the pod, and the namespace that it is in.
 	Name, Namespace string
-	// Revision is the number of the rollout that made the pod, "" when no Deployment or
-	// StatefulSet did.
+	// Revision is the number of the rollout that created the pod. It is "" if the pod
+	// does not belong to a Deployment or StatefulSet.
 	Revision string
 	// IP is the pod's address, or the zero Addr if Kubernetes has not reported it
 	// yet.
@@ -29,14 +29,15 @@ type Pod struct {
 	TerminationLog string
 }
 
-// NodeID returns the id of this process as a node: the pod's name and the incarnation, which
-// must be a new random text for each process.
+// NodeID returns a node ID for this process, made of the pod's name and incarnation.
+// incarnation must be a random string that is different for each process.
 func (p Pod) NodeID(incarnation string) member.NodeID {
 	return member.NodeID(p.Name + separator + incarnation)
 }
 
-// PodName returns the name of the pod that a node runs in, if [Pod.NodeID] made the node's
-// id. The name that a node was given by hand looks the same.
+// PodName extracts the pod name from a node ID that was created by [Pod.NodeID]. The
+// second result is false if the node ID does not have that form. The ID of a node that
+// was named manually has the same form, so the result is not always the name of a pod.
 func PodName(node member.NodeID) (string, bool) {
 	at := strings.LastIndex(string(node), separator) // the name may have dots, too
 	if at <= 0 || at+1 == len(node) {

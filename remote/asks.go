@@ -2,8 +2,9 @@ package remote
 
 import "time"
 
-// Tick is the resolution of ask deadlines: an ask fails at most two ticks after
-// its deadline, never before.
+// Tick is the interval at which the deadlines of requests (asks) are checked. A request
+// that gets no reply fails at most two ticks after its deadline, and never before the
+// deadline.
 const Tick = 10 * time.Millisecond
 
 // wheelSize is the number of buckets of the deadline wheel. An ask that is due beyond

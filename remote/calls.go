@@ -19,9 +19,9 @@ type keptLane struct {
 	idle *time.Timer
 }
 
-// AskAddr sends a request to whichever node is at an address. It omits the
-// caller's generation, so nodes of different generations can use it to find each
-// other.
+// AskAddr sends a request to whichever node is listening at addr, and waits for the
+// reply. Unlike [Endpoint.Ask], it works even if that node belongs to a different
+// generation of the cluster. Nodes of different generations use it to find each other.
 func (e *Endpoint) AskAddr(ctx context.Context, addr string, s Service, payload []byte) ([]byte, error) {
 	if l := e.popKept(addr); l != nil {
 		reply, err := l.out.Ask(ctx, s, payload)

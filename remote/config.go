@@ -13,10 +13,12 @@ import (
 
 // Config configures an [Endpoint].
 type Config struct {
-	// Self is this node. Addr is the host:port that other nodes dial. Use an IP
-	// address: with a name, "connection refused" does not prove a node dead, because
-	// the name may point elsewhere. Port 0 is replaced by the port that was bound.
-	// Required.
+	// Self identifies this node. Self.Addr is the host:port that other nodes dial. If the
+	// port is 0, it is replaced by the port that was bound. Required.
+	//
+	// The host should be an IP address. Other nodes treat "connection refused" as proof
+	// that this node is dead. A host name cannot provide that proof, because it may
+	// resolve to a different machine.
 	Self member.Node
 	// BindAddr is the host:port to listen on. Defaults to Self.Addr.
 	BindAddr string
@@ -33,8 +35,9 @@ type Config struct {
 	// HandshakeTimeout limits dialing and the handshakes of a connection. Defaults to 3
 	// s.
 	HandshakeTimeout time.Duration
-	// MaxHandshakes is the maximum number of connections in their handshake. Further
-	// ones are closed. Defaults to 256.
+	// MaxHandshakes is the maximum number of incoming connections that may be in their
+	// handshake at the same time. Connections beyond the limit are closed. Defaults to
+	// 256.
 	MaxHandshakes int
 	// MaxConnections is the maximum number of accepted connections. Further ones are
 	// closed. Defaults to 4096.
@@ -43,9 +46,10 @@ type Config struct {
 	KeepAlive KeepAlive
 	// TLS encrypts and authenticates all connections when one of its fields is set.
 	TLS TLS
-	// GRPC makes this node open its lanes as gRPC streams instead of framed TCP
-	// connections, which use less CPU. Nodes always accept both, so the setting can
-	// differ within a cluster. Defaults to false.
+	// GRPC makes this node send its messages over gRPC streams. By default, it uses plain
+	// TCP connections with length-prefixed packets, which use less CPU. Every node
+	// accepts both kinds of connection, so the nodes of a cluster need not agree on this
+	// setting.
 	GRPC bool
 	// Logger receives log records. Defaults to none.
 	Logger *slog.Logger
@@ -63,12 +67,14 @@ type KeepAlive struct {
 	Timeout time.Duration
 }
 
-// TLS configures encryption and authentication of connections. If Server and
-// Client are set, the files are not used.
+// TLS configures encryption and authentication of the connections between nodes. Set
+// either the file paths or Server and Client. If Server and Client are set, the files are
+// not used.
 //
-// Changed files are reloaded within a second of the next connection. If a key pair
-// or bundle is incomplete, the previous one stays in use and a warning is logged.
-// Existing connections are not affected.
+// The files can be replaced while the node runs. When a connection is opened, the node
+// checks them for changes, at most once a second. If a new key pair or CA bundle is
+// incomplete, the node logs a warning and keeps using the previous one. Existing
+// connections are not affected.
 //
 // To rotate the CA, complete each step on all nodes before the next:
 //
@@ -79,8 +85,9 @@ type TLS struct {
 	// Server and Client are complete configurations for the accepting and the dialing
 	// side.
 	Server, Client *tls.Config
-	// CertFile and KeyFile are this node's certificate and key in PEM format. Both
-	// sides use it, so it must be valid for servers and for clients.
+	// CertFile and KeyFile are the paths of this node's certificate and key, in PEM
+	// format. The node presents the certificate both when it accepts and when it opens a
+	// connection, so the certificate must be valid for server and client authentication.
 	CertFile, KeyFile string
 	// CAFile is a PEM file with the trusted CA certificates. Every node's
 	// certificate must be signed by one of them. Both sides verify each other
@@ -91,19 +98,21 @@ type TLS struct {
 	ServerName string
 }
 
-// Events are callbacks. Each is called from the goroutine in which the event happens,
-// so it must not block. Any of them may be nil.
+// Events holds callbacks that report changes to connections, for metrics and logs. Any of
+// them may be nil. They are called synchronously by the goroutine that detects the event,
+// so they must not block.
 type Events struct {
 	// LaneUp is called when a connection of one of this node's lanes is established.
 	LaneUp func(to member.Node, c Class)
 	// LaneDown is called when such a connection broke or was closed.
 	LaneDown func(to member.Node, c Class, err error)
-	// LaneClosed is called when a lane is closed because its incarnation is dead or refuses
-	// connections. In the second case the lane reopens if it can connect again.
+	// LaneClosed is called when a [Lane] is closed, either because the process at the
+	// other end is dead or because its address refuses connections. A lane that was
+	// closed by refused connections reopens if it can connect again later.
 	LaneClosed func(to member.Node, c Class, reason string)
-	// TellsLost reports n tells (messages without a reply) that may not have been
-	// handled: they were sent before their connection broke, or queued when the lane
-	// closed.
+	// TellsLost is called when n one-way messages (tells) may have been lost. That
+	// happens when a connection breaks after they were sent, or when a lane is closed
+	// while they are still queued.
 	TellsLost func(to member.Node, c Class, n int)
 	// RepliesLost reports n replies that were dropped because the queue was full.
 	RepliesLost func(from member.Node, c Class, n int)

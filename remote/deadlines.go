@@ -9,8 +9,10 @@ import (
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 
-// Deadlines expires the asks of a transport's outboxes once per tick, and sleeps while
-// no ask is open. Use [NewDeadlines]; the zero value does not work.
+// Deadlines enforces the deadlines of the requests (asks) in each [Outbox] of a
+// transport. Once per [Tick], it fails the requests whose deadline has passed. It sleeps
+// while no request is waiting for a reply. Create one with [NewDeadlines]; the zero value
+// is not usable.
 type Deadlines struct {
 	idle atomic.Bool
 	wake wait.Bell

@@ -121,8 +121,9 @@ func (e *Endpoint) awaitDisconnected(ctx context.Context, id member.NodeID) bool
 	return true
 }
 
-// Identify returns the identity of the node at an address. It fails with a
-// [*RefusedError] when that node belongs to another cluster or protocol version.
+// Identify connects to addr and returns the identity of the node that is listening there.
+// It returns a [*RefusedError] if that node belongs to another cluster or uses another
+// protocol version.
 func (e *Endpoint) Identify(ctx context.Context, addr string) (Identity, error) {
 	c, w, err := e.open(ctx, addr, e.hello("", purposeProbe))
 	if err != nil {

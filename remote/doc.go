@@ -10,11 +10,11 @@
 //
 // # Model
 //
-// A [Lane] is an ordered channel from this node to one incarnation of another
-// node. There is one lane per [Class]. Messages flow from the node that opened the
-// lane, and replies return on the same connection. The peer opens its own lanes
-// for its messages. A message that expects a reply is an ask; one that does not is
-// a tell.
+// A [Lane] is an ordered channel from this node to one incarnation of another node. An
+// incarnation is one run of a node's process, so a restarted node is a new incarnation.
+// There is one lane per [Class]. Messages flow from the node that opened the lane, and
+// replies return on the same connection. The peer opens its own lanes for its messages. A
+// message that expects a reply is an ask, and a one-way message is a tell.
 //
 //	   node a                                      node b
 //	Post ─> Outbox ─> batch ─┐            ┌─> batch ─> Handler

@@ -124,9 +124,10 @@ func (e *Endpoint) Self() member.Node { return e.self }
 // Generation returns the generation that is sent in the hello of new connections.
 func (e *Endpoint) Generation() uint64 { return e.generation.Load() }
 
-// SetGeneration sets the generation of the cluster that this node is in. Lanes and
-// streams connect only nodes of the same generation; 0, for a node in no cluster yet,
-// matches any. Connections with nodes of another generation are closed.
+// SetGeneration sets the generation of the cluster that this node belongs to. It closes
+// existing connections with nodes of other generations, and new lanes and streams to such
+// nodes are refused. Generation 0 is an exception: it means that a node is not in a
+// cluster yet, and such a node can connect to any generation.
 func (e *Endpoint) SetGeneration(g uint64) {
 	e.generation.Store(g)
 	e.mu.Lock()
@@ -147,9 +148,9 @@ func (e *Endpoint) ClusterID() string {
 	return ""
 }
 
-// SetClusterID sets the id of this node's cluster, which distinguishes it from others
-// with the same name. From then on all connections from and to nodes with another id
-// are refused. "" matches any.
+// SetClusterID sets the ID of this node's cluster. The ID distinguishes clusters that
+// have the same name. From then on, the endpoint refuses connections from and to nodes
+// with a different ID. A node whose ID is "" can connect to any cluster of that name.
 func (e *Endpoint) SetClusterID(id string) {
 	e.clusterID.Store(&id)
 	e.closeKept()
@@ -164,9 +165,10 @@ func (e *Endpoint) Handle(s Service, h Handler) {
 	e.handlers.Store(&next)
 }
 
-// OnLost implements [Transport]. Calls to f for the same node never overlap. f
-// should return promptly once Run's context is done, because Run waits for it. f
-// is also called if the peer closes a stream normally.
+// OnLost implements [Transport]. The function f is called when a connection breaks, and
+// also when the peer closes a stream normally. Calls to f for the same peer never
+// overlap. [Endpoint.Run] waits for f to return, so f should return promptly once the
+// context of Run is done.
 func (e *Endpoint) OnLost(f func(peer member.Node)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

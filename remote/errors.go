@@ -9,8 +9,9 @@ import (
 // [Lane.WaitRoom] or drop the message.
 var ErrQueueFull = errors.New("remote: lane queue is full")
 
-// ErrClosed means that the lane is closed, or that its node is gone or refuses connections. The
-// message was not sent. Look up the owner again.
+// ErrClosed means that a message was not sent because its [Lane] is closed, or because
+// the destination node is gone or refuses connections. If the message was meant for the
+// owner of a shard, the caller should look up the owner again.
 var ErrClosed = errors.New("remote: lane is closed")
 
 // ErrNotRunning means that the transport has not started or has stopped. Nothing
@@ -25,8 +26,9 @@ const (
 	// CodeTimeout means that no reply came before the deadline. The message may have
 	// been handled.
 	CodeTimeout Code = "timeout"
-	// CodeLaneLost means that the connection broke after the message was sent, or that
-	// the queue had no room for a large reply. The message may have been handled.
+	// CodeLaneLost means that the message was sent but no reply will arrive. Either the
+	// connection broke, or the receiver's queue had no room for a large reply. The
+	// message may have been handled.
 	CodeLaneLost Code = "lane-lost"
 	// CodeNotSent means that the message never left this node.
 	CodeNotSent Code = "not-sent"
@@ -61,8 +63,9 @@ func (e *Error) Error() string { return fmt.Sprintf("remote: %s: %s", e.Code, e.
 // Unwrap returns the local cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// AsError returns err as the [*Error] that a reply carries over the wire: an *Error
-// inside err keeps its code, any other error gets CodeHandler.
+// AsError converts a handler's error to the [*Error] that is sent back to the calling
+// node. If err is or wraps an *Error, the result has the code and text of that Error.
+// Otherwise the result has the code [CodeHandler].
 func AsError(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return &Error{Code: e.Code, Text: e.Text}

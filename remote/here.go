@@ -5,11 +5,13 @@ import (
 	"time"
 )
 
-// Here lets an ask's handler do brief work on the goroutine that reads the lane,
-// which avoids a goroutine switch. The work is allowed to block. In that case
-// another goroutine takes over reading after 1 to 2 ms, and the original one stays
-// with the handler until the work is done. A Here must be used before the handler
+// Here lets a [Handler] do brief work directly on the goroutine that reads messages from
+// the connection, which avoids a goroutine switch. A Here is valid only until the handler
 // returns.
+//
+// The work is allowed to block. If it takes longer than 1 to 2 ms, a new goroutine takes
+// over reading messages. The original goroutine finishes the work and the handler, and
+// then exits.
 //
 //	reads ──Run──> works ──returns in time──> reads
 //	                 └──a tick has passed──> another goroutine reads, this one exits
@@ -30,8 +32,9 @@ type Here struct {
 	wary int
 }
 
-// Alone reports whether the ask was the only message in its packet. If it was not,
-// the work delays the other messages.
+// Alone reports whether the current message was the only message in its packet.
+// If Alone returns false, any work passed to [Here.Run] delays the other messages in the
+// packet.
 func (h *Here) Alone() bool { return h.alone }
 
 // offered returns the Here for the next message, nil for none.

@@ -16,9 +16,10 @@ type Bounds struct {
 	// QueueLen is the maximum number of messages that wait to be sent. Defaults to
 	// 16384.
 	QueueLen int
-	// QueueBytes limits the total size of queued payloads. The message that crosses
-	// the limit is still accepted. Payloads of 64 KiB or more are counted separately
-	// so that they cannot crowd out small ones. Defaults to 32 MiB.
+	// QueueBytes limits the total size of the queued payloads. A message is accepted as
+	// long as the queue is below the limit, even if that message takes it over the limit.
+	// Payloads of 64 KiB or more have a separate limit of the same size, so that they
+	// cannot crowd out small ones. Defaults to 32 MiB.
 	QueueBytes int
 	// MaxMessage is the maximum payload of one message or reply. Defaults to 16 MiB.
 	MaxMessage int
@@ -46,10 +47,13 @@ const maxAsk = time.Hour
 // frameCost is the size that a message adds to a batch besides its payload.
 const frameCost = 48
 
-// Outbox is the sending half of a lane without its connection: the bounded queue, and
-// the table of asks that wait for a reply. Transports are built on it. It starts no
-// goroutine. Its methods may be called concurrently, except that only one goroutine at
-// a time may call Take.
+// Outbox is a building block for implementations of [Transport]. It holds the outgoing
+// messages of one [Lane] in a bounded queue, and tracks the requests (asks) that are
+// waiting for a reply. It has no connection and starts no goroutines. The transport calls
+// Take to get the messages to send, and Complete to deliver the replies.
+//
+// The methods are safe for concurrent use, except that only one goroutine at a time may
+// call Take.
 //
 //	Post ──> queued ──Take──> sent ──Complete──> done
 //	            │               │
@@ -286,12 +290,17 @@ func (o *Outbox) Cancel(ask uint64, cause error) {
 	r.done(nil, r.Err)
 }
 
-// Take dequeues messages totaling about maxBytes and appends them to into. A
-// larger message is returned alone. Expired asks are skipped. While Complete is
-// running, a small batch is held back so that more messages can join it.
+// Take removes about maxBytes of messages from the queue, appends them to into, and
+// returns the extended slice. A message larger than maxBytes is returned without any
+// other messages. Requests whose deadline has passed are skipped.
 //
-// Small messages overtake large ones as far as their Order allows. If both kinds
-// are queued, Take alternates between small messages and one large message.
+// While [Outbox.Complete] is delivering replies, the callers are likely to post more
+// messages. Take therefore leaves a small batch in the queue during that time, so that
+// the batch can grow.
+//
+// Small messages overtake large ones if their [Order] allows it. If both kinds are
+// queued, calls to Take alternate between a batch of small messages and one large
+// message.
 func (o *Outbox) Take(into []Outgoing, maxBytes int, now time.Time) []Outgoing {
 	return o.takePassing(into, maxBytes, now, Order{})
 }

@@ -8,13 +8,14 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// Service identifies the receiver of a message within a node. It is sent as a
-// string, so different versions of a program can communicate if they use the same
-// names.
+// Service is the name under which a node registers a [Handler]. A sender uses the name to
+// select the handler for a message. Names are sent as strings, so different versions of a
+// program can communicate as long as they use the same names.
 type Service string
 
-// Class selects one of the lanes between two nodes. Messages of one class stay in
-// order, and a bulk transfer in one class does not delay the other.
+// Class selects which [Lane] carries a message to another node. Each class has its own
+// lane, so a bulk transfer in one class does not delay messages in the other. Messages of
+// the same class stay in order.
 type Class uint8
 
 // Classes of lanes.
@@ -34,23 +35,27 @@ type Message struct {
 	Payload []byte
 	// Deadline of an ask on this node's clock, zero for a tell.
 	Deadline time.Time
-	// Reply sends the reply to an ask. It is nil for a tell. It may be called from
-	// any goroutine, and only the first call has an effect. It blocks only briefly:
-	// if the queue stays full, the reply is dropped and the ask times out. The
-	// caller receives err as an *Error, which keeps the code of an *Error in err's
-	// chain and otherwise has CodeHandler.
+	// Reply sends the reply to the sender. It is nil if the message is one-way (a tell).
+	// Reply may be called from any goroutine, and only the first call has an effect.
+	//
+	// If the queue of replies is full, Reply blocks briefly. If the queue stays full, the
+	// reply is dropped and the sender's request times out.
+	//
+	// The sender receives a non-nil err as an [*Error]. See [AsError] for its code.
 	Reply func(payload []byte, err error)
 	// ReplyCopies means that Reply copies the payload, so the handler may reuse it
 	// afterwards.
 	ReplyCopies bool
-	// Here runs short work in the goroutine that reads the lane. It is nil for a tell, and may be nil for an
-	// ask that came with others.
+	// Here lets the handler run brief work on the goroutine that reads the connection. It
+	// is nil for a one-way message (a tell). It may also be nil for a request that
+	// arrived in the same packet as other messages.
 	Here *Here
 }
 
-// Handler receives the messages for a service, one at a time per sender and class, in
-// the order they were posted. It must not block, because it holds up its lane: pass
-// slow work to another goroutine.
+// Handler receives the messages for a [Service]. Messages with the same sender and
+// [Class] are delivered one at a time, in the order in which they were posted. A handler
+// must not block, because that would delay all later messages from that sender and class.
+// Pass slow work to another goroutine.
 type Handler func(m Message)
 
 // Post is one message to send.
@@ -59,51 +64,62 @@ type Post struct {
 	Payload []byte
 	// Deadline of the ask. Required when Done is set.
 	Deadline time.Time
-	// Done makes the message an ask. It is called exactly once, with the reply or an
-	// error, from a goroutine of the lane and in the order in which replies arrived. It
-	// must not block.
+	// Done receives the reply to the message, or an error. If Done is nil, the message is
+	// one-way (a tell).
+	//
+	// Done is called exactly once, from one of the transport's goroutines, and must not
+	// block. The Done functions of a lane are called in the order in which their replies
+	// arrive.
 	Done func(payload []byte, err error)
-	// Order determines which large messages (64 KiB or more) this message may
-	// overtake if it is small. The zero value allows none.
+	// Order lets this message overtake large messages (64 KiB or more) that were posted
+	// before it. Only a small message can overtake, and only if the two messages' [Order]
+	// values allow it. With the zero value, the message never overtakes another.
 	Order Order
-	// Flushes means that the lane is a [Flusher] and that the sender will call Flush
-	// as soon as it has released its locks.
+	// Flushes is the sender's promise to call [Flusher.Flush] as soon as it has released
+	// its locks. Set it only if the lane implements [Flusher].
 	Flushes bool
 }
 
-// Order is an ordering key. A message stays in order with all messages that have
-// the same Group and Key. Key 0 orders it with the whole Group, and Group 0 with
-// the whole lane.
+// Order identifies the messages of a [Lane] that must stay in order relative to each
+// other. Messages with the same Group and Key always stay in order. Zero acts as a
+// wildcard. A message with Key 0 stays in order with every message of its Group, and a
+// message with Group 0 stays in order with every message of the lane.
 type Order struct{ Group, Key uint64 }
 
-// Lane is an ordered channel to one incarnation of a node. It connects on first use,
-// and reconnects after a broken connection for as long as that incarnation may be
-// alive. Asks that were already sent then fail with CodeLaneLost, while queued messages
-// wait for the next connection.
+// Lane is an ordered channel for messages to one process on another node. If that node
+// restarts, the new process needs a new lane.
+//
+// A lane connects on first use. If the connection breaks, the lane reconnects for as long
+// as the process may still be alive. Requests that were sent on the broken connection
+// fail with [CodeLaneLost]. Messages that are still queued wait for the next connection.
 type Lane interface {
 	// To returns the node this lane reaches.
 	To() member.Node
 	// Connect starts to connect before the first Post, without waiting for the
 	// connection.
 	Connect()
-	// Post queues a message and never blocks. It returns ErrQueueFull when the queue is
-	// full (see WaitRoom), and ErrClosed when the lane is closed, the incarnation is
-	// known to be dead, or its address currently refuses connections. When Post returns an error, the message was not sent and Done
-	// is not called.
+	// Post queues a message and never blocks. If Post returns an error, the message was
+	// not sent and p.Done is not called.
+	//
+	// Post returns [ErrQueueFull] if the queue is full (see WaitRoom). It returns
+	// [ErrClosed] if the lane is closed, the destination process is known to be dead, or
+	// its address currently refuses connections.
 	Post(p Post) error
 	// WaitRoom blocks until the queue has room, ctx is done or the lane closes.
 	WaitRoom(ctx context.Context) error
-	// Unanswered returns how long asks have been waiting without a reply to any of
-	// them, or 0 when none waits. Asks that timed out here count until a reply arrives.
+	// Unanswered returns how long the lane has been waiting for replies without receiving
+	// any. It returns 0 if no reply is outstanding. A request that has timed out still
+	// counts as outstanding until the lane receives some reply.
 	Unanswered() time.Duration
 }
 
 // Flusher is a [Lane] that can send on the caller's goroutine, which avoids a
 // goroutine switch.
 type Flusher interface {
-	// Flush sends the messages posted with Post.Flushes. It sends on the calling
-	// goroutine if that is the only one waiting for a reply, or if many messages are
-	// queued. It never blocks.
+	// Flush sends the messages that were posted with [Post.Flushes] set. It never blocks.
+	// Flush writes the messages on the calling goroutine if only one request is waiting
+	// for a reply, or if many messages are queued. Otherwise it leaves them to the lane's
+	// own goroutine.
 	Flush()
 }
 
@@ -143,8 +159,9 @@ func (e Evidence) String() string {
 	return "unknown"
 }
 
-// Transport is a node's side of all lanes. [Endpoint] implements it over TCP; package
-// remotetest has one in memory with simulated network faults.
+// Transport sends messages to other nodes and receives messages from them. [Endpoint]
+// implements it over TCP. Package remotetest has an in-memory implementation that can
+// simulate network faults.
 type Transport interface {
 	// Self returns this node.
 	Self() member.Node
@@ -157,15 +174,16 @@ type Transport interface {
 	Ask(ctx context.Context, to member.Node, s Service, payload []byte) ([]byte, error)
 	// Probe opens a new connection to the node's address and reports the result.
 	Probe(ctx context.Context, to member.Node) Evidence
-	// Forget closes the lanes to an incarnation that is permanently gone. Their
-	// queued messages fail with ErrClosed.
+	// Forget closes the lanes to a process that is permanently gone. Messages that are
+	// still queued on those lanes fail with [ErrClosed].
 	Forget(id member.NodeID)
-	// OnLost sets a function that is called, in its own goroutine, whenever an
-	// established connection with a node breaks, whichever side opened it. Call OnLost
-	// before Run.
+	// OnLost registers f to be called whenever an established connection with another
+	// node breaks. It does not matter which node opened the connection. f runs in its own
+	// goroutine. OnLost must be called before Run.
 	OnLost(f func(peer member.Node))
-	// DialStream opens a raw byte stream to a node for the given purpose. It fails
-	// unless exactly this incarnation responds.
+	// DialStream opens a raw byte stream to a node. The node receives the stream from the
+	// listener that its AcceptStreams returned for the same purpose. DialStream fails if
+	// the process at to.Addr does not have the ID to.ID.
 	DialStream(ctx context.Context, to member.Node, purpose string) (net.Conn, error)
 	// AcceptStreams returns the listener for raw streams of a purpose. Call it before
 	// Run.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/admission"
 	"github.com/holdfast-go/holdfast/internal/requestlog"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
@@ -108,7 +109,7 @@ func New(n *holdfast.Node) *Mux {
 		shared: &shared{node: n, statuses: map[string]int{}},
 	}
 	if n != nil && n.Journal() != nil { // a program that only calls Document needs no node
-		m.requests = requestlog.New(n.Journal(), n.ClusterName())
+		m.requests = requestlog.New(n.Journal(), n.ClusterName(), admission.Of(n))
 	}
 	m.self = m
 	m.direct = sync.OnceValue(m.withDirectRoutes)

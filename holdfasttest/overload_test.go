@@ -114,35 +114,3 @@ func TestOverload(t *testing.T) {
 		})
 	}
 }
-
-// A command to a cold entity passes two gates, whose limits swing against each other. The test
-// therefore only rules out a collapse, and logs the throughput.
-func TestOverloadByCommandsToColdEntities(t *testing.T) {
-	t.Parallel()
-	const capacity = 50
-	counters := persistence.NewState[int]("counter")
-	add := persistence.Update(counters, "add", func(n, d int) (int, error) { return n + d, nil }, func(n int) int { return n })
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{counters}}, func(c *holdfasttest.Cluster) {
-		time.Sleep(20 * time.Second) // the shards are balanced by then
-		nodes := [2]sharding.Router{c.Node(0), c.Node(1)}
-		var next atomic.Int64
-		request := func(ctx context.Context) error {
-			n := next.Add(1)
-			_, err := add.Ask(ctx, nodes[n%2], fmt.Sprint(n), 1)
-			return err
-		}
-		c.Overload(2*capacity, time.Hour)
-		offer(c, 10*capacity, 8*time.Second, request)
-		peak := offer(c, 10*capacity, 10*time.Second, request)
-		offer(c, capacity/2, 5*time.Second, request)
-		calm := offer(c, capacity/2, 3*time.Second, request)
-		time.Sleep(10 * time.Second) // all clients have finished by then
-		if got, want := peak.served.Load(), int64(5*capacity); got < want {
-			c.Errorf("got %d calls served in 10 s of overload, want at least %d", got, want)
-		}
-		if calm.served.Load() != calm.sent.Load() {
-			c.Errorf("after the overload, got %d of %d requests served", calm.served.Load(), calm.sent.Load())
-		}
-		t.Logf("served %d%% of the capacity", peak.served.Load()*10/capacity)
-	})
-}

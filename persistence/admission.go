@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Each entity type limits its concurrent loads and writes with a gate for each.
-// Excess work waits in a gate instead of in the store, where it would delay
+// The loads and the writes of each entity type are two flows through the node's gate.
+// Excess work waits at the gate instead of in the store, where it would delay
 // entities that are already active and could no longer be canceled safely.
 
 // admitLoad waits until an entity may read its history.
@@ -21,7 +21,10 @@ func (b *bound) admitLoad(ctx context.Context) (admission.Ticket, error) {
 		if deadline, ok := sharding.CallerDeadline(ctx); ok {
 			c.Deadline = deadline
 		}
-		if def := sharding.StartedBy(ctx); def != nil && def.Holds {
+		switch def := sharding.StartedBy(ctx); {
+		case def == transactMethod, def == readMethod:
+			c.Upstream = true
+		case def != nil && def.Holds:
 			c.Started, c.Invested = false, true // the earlier steps of a transaction can be rolled back, but their loads are wasted
 		}
 		return c
@@ -37,19 +40,26 @@ func (b *bound) admitLoad(ctx context.Context) (admission.Ticket, error) {
 	return ticket, notAdmitted(err)
 }
 
-// writeSlot is a place among the concurrent writes of a type. The zero value holds none.
+// writeSlot is a place in the gate for a write. The zero value holds none.
 type writeSlot struct {
-	gate   *admission.Gate
+	flow   *admission.Flow
 	ticket admission.Ticket
 }
 
 // release frees the slot, if it is held. completed reports whether the store has
 // processed a write.
 func (s *writeSlot) release(completed bool) {
-	if s.gate != nil {
-		s.gate.Leave(s.ticket, completed)
-		s.gate = nil
+	if s.flow != nil {
+		s.flow.Leave(s.ticket, completed)
+		s.flow = nil
 	}
+}
+
+// caller describes a command for the gate. Rejecting a command that has loaded its entity would waste the load.
+func (e *entity) caller(ctx context.Context) admission.Caller {
+	c := admission.CallerOf(ctx)
+	c.Started = c.Started || c.Activated && !e.unread
+	return c
 }
 
 // admitCommand rejects a command whose write would have to wait for too long.
@@ -61,7 +71,7 @@ func (e *entity) admitCommand(ctx context.Context, m method) (writeSlot, error) 
 	if e.unwritten != nil && len(e.unwritten.appends) > 0 { // it joins a write that has been admitted
 		return writeSlot{}, nil
 	}
-	caller := func() admission.Caller { return admission.CallerOf(ctx) }
+	caller := func() admission.Caller { return e.caller(ctx) }
 	if err := e.b.writes.Check(caller); err != nil || !m.pure || e.unwritten != nil {
 		return writeSlot{}, notAdmitted(err)
 	}
@@ -79,7 +89,7 @@ func (b *bound) enterWrites(patience time.Duration, caller func() admission.Call
 	if err != nil {
 		return writeSlot{}, notAdmitted(err)
 	}
-	return writeSlot{&b.writes, ticket}, nil
+	return writeSlot{b.writes, ticket}, nil
 }
 
 func notAdmitted(err error) error {

@@ -46,7 +46,7 @@ func (n *ending) failure() error {
 // lead runs a transaction at its first entity.
 func (e *entity) lead(ctx context.Context, c *sharding.Call) (reply any, err error) {
 	t := typed[transaction](c.Request)
-	t.ReadOnly, t.Started = c.Method.ReadOnly, admission.CallerOf(ctx).Started
+	t.ReadOnly, t.Started = c.Method.ReadOnly, e.caller(ctx).Started
 	t.Receipt = receipt{Replies: make([][]byte, len(t.Steps))}
 	if !t.ReadOnly {
 		t.CommandID = c.CommandID

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -61,17 +62,23 @@ func TestPaceIgnoresOutlier(t *testing.T) {
 
 // store completes a fixed number of operations at a time.
 type store struct {
-	gates            []Gate // used in turn
+	flows            []*Flow // used in turn
 	slots            chan struct{}
 	latency          time.Duration
 	served, rejected atomic.Int64
 	clients          sync.WaitGroup
 }
 
+func (s *store) work() {
+	s.slots <- struct{}{}
+	time.Sleep(s.latency) //nolint:forbidigo // virtual time
+	<-s.slots
+}
+
 // offer sends operations with a deadline of 10 s. One counts as served if it takes at most patience.
 func (s *store) offer(perSecond int, d, patience time.Duration) (served, rejected int64) {
 	for i := range perSecond * int(d/time.Second) {
-		gate := &s.gates[i%len(s.gates)]
+		gate := s.flows[i%len(s.flows)]
 		s.clients.Go(func() {
 			began := time.Now()
 			caller := func() Caller { return Caller{Deadline: began.Add(10 * time.Second)} }
@@ -84,9 +91,7 @@ func (s *store) offer(perSecond int, d, patience time.Duration) (served, rejecte
 				s.rejected.Add(1)
 				return
 			}
-			s.slots <- struct{}{}
-			time.Sleep(s.latency) //nolint:forbidigo // virtual time
-			<-s.slots
+			s.work()
 			gate.Leave(ticket, true)
 			if time.Since(began) <= patience {
 				s.served.Add(1)
@@ -106,12 +111,16 @@ func TestGateUnderOverload(t *testing.T) {
 	}{
 		{1, 1, 10 * time.Millisecond, 2 * time.Second},
 		{1, 4, 200 * time.Millisecond, 2 * time.Second},
+		{1, 100, 220 * time.Millisecond, 2 * time.Second},
 		{1, 30, 300 * time.Millisecond, 2 * time.Second},
 		{1, 16, time.Second, 4 * time.Second},
 		{6, 1, 20 * time.Millisecond, 2 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &store{gates: make([]Gate, tt.gates), slots: make(chan struct{}, tt.slots), latency: tt.latency}
+			s := &store{slots: make(chan struct{}, tt.slots), latency: tt.latency}
+			for range tt.gates {
+				s.flows = append(s.flows, new(Gate).NewFlow())
+			}
 			defer s.clients.Wait()
 			capacity := tt.slots * int(time.Second) / int(tt.latency)
 			s.offer(10*capacity, 20*time.Second, tt.patience)
@@ -128,7 +137,7 @@ func TestGateUnderOverload(t *testing.T) {
 
 func TestGateDuringOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var g Gate
+		g := new(Gate).NewFlow()
 		caller := func() Caller { return Caller{} }
 		var first Ticket
 		for range initialLimit {
@@ -157,9 +166,10 @@ func TestGateDuringOutage(t *testing.T) {
 // Invested work passes a queue that is too long for new work, but its own queue is limited, too.
 func TestGatePrefersInvestedWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := &Gate{limit: minLimit, active: minLimit, lastSuccess: time.Now()}
+		g := (&Gate{limit: minLimit, active: minLimit, lastSuccess: time.Now()}).NewFlow()
+		g.active = minLimit
 		for range 100 {
-			g.latency.Add(latencyTarget)
+			g.gate.latency.Add(latencyTarget)
 		}
 		var waiters sync.WaitGroup
 		defer waiters.Wait()
@@ -178,7 +188,7 @@ func TestGatePrefersInvestedWork(t *testing.T) {
 			synctest.Wait()
 		}
 
-		enqueue(20, fresh)
+		enqueue(40, fresh)
 		if f, i := g.Check(fresh), g.Check(invested); !errors.Is(f, ErrOverloaded) || i != nil {
 			t.Errorf("behind new work, got %v for new and %v for invested work; want overload and nil", f, i)
 		}
@@ -188,9 +198,75 @@ func TestGatePrefersInvestedWork(t *testing.T) {
 		if admitted.Load() != 1 {
 			t.Error("invested work was not admitted first")
 		}
-		enqueue(20, invested)
+		enqueue(40, invested)
 		if err := g.Check(invested); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("behind invested work, got %v; want overload", err)
+		}
+	})
+}
+
+// Started work of one flow has priority, but it leaves room for the new work of another.
+func TestGateSharedByFlows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &Gate{}
+		s := &store{flows: []*Flow{g.NewFlow()}, slots: make(chan struct{}, 1), latency: 10 * time.Millisecond}
+		defer s.clients.Wait()
+		tells := g.NewFlow()
+		for range 3000 {
+			s.clients.Go(func() {
+				if ticket, err := tells.Enter(time.Hour, func() Caller { return Caller{Started: true} }); err == nil {
+					s.work()
+					tells.Leave(ticket, true)
+				}
+			})
+		}
+		s.offer(25, 5*time.Second, time.Second)
+		if served, rejected := s.offer(25, 10*time.Second, time.Second); served < 240 || rejected > 0 {
+			t.Errorf("got %d of 250 served and %d rejected, want all served", served, rejected)
+		}
+	})
+}
+
+func TestGateWithBlockedFlow(t *testing.T) {
+	g := &Gate{}
+	blocked, other := g.NewFlow(), g.NewFlow()
+	for range initialLimit {
+		if _, err := blocked.Enter(0, func() Caller { return Caller{} }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := other.Enter(0, func() Caller { return Caller{} }); err != nil {
+		t.Errorf("got %v for a flow without operations, want it admitted", err)
+	}
+}
+
+func TestGateOrdersFlows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &Gate{limit: 3}
+		callers := []Caller{{Upstream: true}, {}, {Started: true}}
+		order := make(chan Caller, len(callers))
+		holder := g.NewFlow()
+		held, _ := holder.Enter(0, nil)
+		flows := []*Flow{g.NewFlow(), g.NewFlow(), g.NewFlow()}
+		for _, f := range flows {
+			_, _ = f.Enter(0, nil) // uses up the flow's own place
+		}
+		g.limit = 4
+		for i, c := range callers {
+			go func() {
+				if ticket, err := flows[i].Enter(time.Hour, func() Caller { return c }); err == nil {
+					order <- c
+					flows[i].Leave(ticket, false)
+				}
+			}()
+			synctest.Wait()
+		}
+		flows[1].policy.first, flows[1].policy.last = time.Now().Add(-interval), time.Now()
+		holder.Leave(held, false)
+		for _, want := range slices.Backward(callers) {
+			if got := <-order; got != want {
+				t.Errorf("got %+v next, want %+v", got, want)
+			}
 		}
 	})
 }

@@ -14,6 +14,6 @@
 //     serves clients that give up long before the deadline.
 //  3. After a second without a rejection, the first rule applies again.
 //
-// A [Pace] predicts waits from recent service times. A [Gate] adds a queue and an
-// adaptive concurrency limit to a resource that has neither.
+// A [Pace] predicts waits from recent service times. A [Gate] adds an adaptive
+// concurrency limit to the store, and each [Flow] through the gate has its own queue.
 package admission

@@ -45,6 +45,8 @@ func (w *Watch) overloads(_ context.Context, now time.Time) []problems.Problem {
 	var out []problems.Problem
 	if types := w.rejections.recent(sharding.BottleneckStore, now); types != "" {
 		out = append(out, problems.New(problems.StoreOverloaded, "journal", "the store cannot load and write entities fast enough: calls to %s are rejected", types))
+	} else if g := w.cfg.Gate; g != nil && now.Sub(g.LastRejection()) <= hotFor {
+		out = append(out, problems.New(problems.StoreOverloaded, "journal", "the store cannot keep up: requests with idempotency keys are rejected"))
 	}
 	if types := w.rejections.recent(sharding.BottleneckCPU, now); types != "" {
 		out = append(out, problems.New(problems.NodeOverloaded, w.self, "%s has too little CPU: calls to %s are rejected", w.self, types))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/admission"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -46,7 +47,9 @@ type Config struct {
 	StoreLostAfter time.Duration
 	// Answers counts the recent responses of the application's server. failed counts those that
 	// indicate a faulty request or server.
-	Answers     func() (all, failed int)
+	Answers func() (all, failed int)
+	// Gate limits the node's operations on the store. It may be nil.
+	Gate        *admission.Gate
 	Projections []projection.Hosted
 	Workflows   []func() workflow.Stats
 	// Why returns the reason why a workflow of that type and stage is not making progress.

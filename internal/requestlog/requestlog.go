@@ -29,7 +29,7 @@ type Log struct {
 	store   journal.Streams
 	cluster string
 	tokens  [shards]atomic.Pointer[journal.Token]
-	gate    admission.Gate
+	flow    *admission.Flow
 }
 
 // firstKey is the context key of an *atomic.Bool that is set when a request's first operation has started.
@@ -39,7 +39,7 @@ type firstKey struct{}
 // the first operation for a request, and pass the returned context to that operation, which can fail in the
 // same way. Later operations take priority, so that requests which have started can finish.
 func (l *Log) Admit(ctx context.Context) (context.Context, error) {
-	if err := l.gate.Check(func() admission.Caller { return admission.CallerOf(ctx) }); err != nil {
+	if err := l.flow.Check(func() admission.Caller { return admission.CallerOf(ctx) }); err != nil {
 		return ctx, overloaded(err)
 	}
 	return context.WithValue(ctx, firstKey{}, new(atomic.Bool)), nil
@@ -50,8 +50,8 @@ func overloaded(err error) error {
 }
 
 // New returns the log of the named cluster. Clusters that share a store have separate records.
-func New(store journal.Streams, cluster string) *Log {
-	return &Log{store: store, cluster: cluster, gate: admission.Gate{Upstream: true}}
+func New(store journal.Streams, cluster string, gate *admission.Gate) *Log {
+	return &Log{store: store, cluster: cluster, flow: gate.NewFlow()}
 }
 
 // Name identifies a record.
@@ -187,15 +187,15 @@ func (l *Log) retry(ctx context.Context, f func() error) error {
 
 // attempt calls f when the gate has room. started is false for the first operation of a request.
 func (l *Log) attempt(ctx context.Context, started bool, f func() error) error {
-	ticket, err := l.gate.Enter(sharding.DefaultTimeout, func() admission.Caller {
+	ticket, err := l.flow.Enter(sharding.DefaultTimeout, func() admission.Caller {
 		deadline, _ := ctx.Deadline()
-		return admission.Caller{Deadline: deadline, Started: started, Done: ctx.Done()}
+		return admission.Caller{Deadline: deadline, Started: started, Upstream: true, Done: ctx.Done()}
 	})
 	if err != nil {
 		return err
 	}
 	err = f()
 	_, duplicate := errors.AsType[*journal.DuplicateError](err)
-	l.gate.Leave(ticket, err == nil || duplicate || errors.Is(err, journal.ErrSlow))
+	l.flow.Leave(ticket, err == nil || duplicate || errors.Is(err, journal.ErrSlow))
 	return err
 }

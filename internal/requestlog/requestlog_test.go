@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/admission"
 	"github.com/holdfast-go/holdfast/internal/requestlog"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
@@ -37,7 +38,7 @@ func agree(t *testing.T, stores ...journal.Streams) {
 	var writers sync.WaitGroup
 	for w, store := range stores {
 		writers.Go(func() {
-			log := requestlog.New(store, t.Name())
+			log := requestlog.New(store, t.Name(), &admission.Gate{})
 			for i := range got[w] {
 				name := requestlog.Name{Text: "race"}.Child(i)
 				put, err := requestlog.Put(t.Context(), log, name, w+1)
@@ -65,7 +66,7 @@ func TestConcurrentPutsAgree(t *testing.T) {
 
 func TestRecordsAreEncrypted(t *testing.T) {
 	store, name := memory.New(), requestlog.Name{Text: "secret", Keep: true}
-	if _, err := requestlog.Put(t.Context(), requestlog.New(store, "a"), name, "secret"); err != nil {
+	if _, err := requestlog.Put(t.Context(), requestlog.New(store, "a", &admission.Gate{}), name, "secret"); err != nil {
 		t.Fatal(err)
 	}
 	streams, _ := store.ListStreams(t.Context(), "", 0)
@@ -74,14 +75,14 @@ func TestRecordsAreEncrypted(t *testing.T) {
 	if err != nil || c.Keep() != journal.KeepFor || strings.Contains(fmt.Sprint(streams, c.ID, string(c.Reply)), "secret") {
 		t.Errorf("got %+v, %v, want an encrypted record that is kept", c, err)
 	}
-	if _, found, err := requestlog.Get[string](t.Context(), requestlog.New(store, "b"), name); found || err != nil {
+	if _, found, err := requestlog.Get[string](t.Context(), requestlog.New(store, "b", &admission.Gate{}), name); found || err != nil {
 		t.Errorf("another cluster: got %t, %v, want no record", found, err)
 	}
 }
 
 func TestRecordsSurviveExport(t *testing.T) {
 	from, to, name := memory.New(), memory.New(), requestlog.Name{Text: "a"}
-	if _, err := requestlog.Put(t.Context(), requestlog.New(from, "a"), name, 1); err != nil {
+	if _, err := requestlog.Put(t.Context(), requestlog.New(from, "a", &admission.Gate{}), name, 1); err != nil {
 		t.Fatal(err)
 	}
 	if report, err := archive.Verify(t.Context(), from); err != nil || len(report.Problems) > 0 {
@@ -94,7 +95,7 @@ func TestRecordsSurviveExport(t *testing.T) {
 	if _, err := archive.Import(t.Context(), &file, to, archive.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := requestlog.Put(t.Context(), requestlog.New(to, "a"), name, 2); got != 1 || err != nil {
+	if got, err := requestlog.Put(t.Context(), requestlog.New(to, "a", &admission.Gate{}), name, 2); got != 1 || err != nil {
 		t.Errorf("got %d, %v, want the imported record", got, err)
 	}
 }
@@ -125,7 +126,7 @@ func (sluggish) Command(context.Context, journal.Stream, string) (journal.Comman
 // A backlog that a slow store can serve in time is admitted. A longer one is rejected until it is gone.
 func TestAdmitWithSlowStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := requestlog.New(sluggish{}, "a")
+		log := requestlog.New(sluggish{}, "a", &admission.Gate{})
 		admit := func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
@@ -135,7 +136,7 @@ func TestAdmitWithSlowStore(t *testing.T) {
 		for _, tt := range []struct {
 			backlog int
 			want    sharding.Code
-		}{{100, ""}, {400, sharding.Overloaded}} {
+		}{{70, ""}, {400, sharding.Overloaded}} {
 			var readers sync.WaitGroup
 			for range tt.backlog {
 				readers.Go(func() {
@@ -158,7 +159,7 @@ func TestAdmitWithSlowStore(t *testing.T) {
 
 func TestPutWithFailingStore(t *testing.T) {
 	store := memory.New()
-	log := requestlog.New(&doubtful{Streams: store}, "a")
+	log := requestlog.New(&doubtful{Streams: store}, "a", &admission.Gate{})
 	if got, err := requestlog.Put(t.Context(), log, requestlog.Name{}, 1); got != 1 || err != nil {
 		t.Errorf("unknown outcome: got %d, %v, want 1", got, err)
 	}

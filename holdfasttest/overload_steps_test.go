@@ -1,0 +1,129 @@
+package holdfasttest_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/api"
+	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+func counterType(name string) (*persistence.Type[int, int], sharding.Method[int, int]) {
+	typ := persistence.NewState[int](name)
+	return typ, persistence.Update(typ, "add", func(n, d int) (int, error) { return n + d, nil }, func(n int) int { return n })
+}
+
+// A sender makes a request to entities that have not been used before.
+type sender func(ctx context.Context, id string) error
+
+func asking(m sharding.Method[int, int]) func(*holdfast.Node) sender {
+	return func(n *holdfast.Node) sender {
+		return func(ctx context.Context, id string) error {
+			_, err := m.Ask(ctx, n, id, 1)
+			return err
+		}
+	}
+}
+
+func transacting(methods ...sharding.Method[int, int]) func(*holdfast.Node) sender {
+	return func(n *holdfast.Node) sender {
+		return func(ctx context.Context, id string) error {
+			steps := make([]sharding.Step, len(methods))
+			for i, m := range methods {
+				steps[i] = m.On(fmt.Sprint(id, "-", i), 1, nil)
+			}
+			return persistence.Transact(ctx, n, steps...)
+		}
+	}
+}
+
+func postingWithKey(method sharding.Method[int, int]) func(*holdfast.Node) sender {
+	return func(n *holdfast.Node) sender {
+		m := api.New(n)
+		m.Caller = func(*http.Request) (api.Caller, error) { return api.Caller{Tenant: "acme", User: "anna"}, nil }
+		api.Handle(m, "POST /counters/{id}", method)
+		return func(ctx context.Context, id string) error {
+			r, w := httptest.NewRequestWithContext(ctx, http.MethodPost, "/counters/"+id, strings.NewReader("1")), httptest.NewRecorder()
+			r.Header.Set("Content-Type", "application/json")
+			r.Header.Set("Idempotency-Key", id)
+			switch m.ServeHTTP(w, r); {
+			case w.Code == http.StatusOK:
+				return nil
+			case w.Code == http.StatusTooManyRequests && w.Header().Get("Retry-After") != "":
+				return sharding.Errorf(sharding.Overloaded, "%s", w.Body)
+			}
+			return fmt.Errorf("status %d: %s", w.Code, w.Body)
+		}
+	}
+}
+
+// Requests that need multiple store operations are rejected before the first one, so the store
+// spends its time on requests that complete. Another entity type is served during the overload.
+func TestOverloadByRequestsWithMultipleSteps(t *testing.T) {
+	t.Parallel()
+	const operations = 120 // per second
+	carts, addToCart := counterType("cart")
+	items, addToItem := counterType("item")
+	orders, createOrder := counterType("order")
+	persistence.Creates(orders, createOrder)
+	others, addToOther := counterType("other")
+	for _, tt := range []struct {
+		name       string
+		operations int // per request
+		connect    func(*holdfast.Node) sender
+	}{
+		{"command that creates", 1, asking(createOrder)},
+		{"command to a cold entity", 2, asking(addToCart)},
+		{"transaction over two types", 3, transacting(addToCart, addToItem)},
+		{"idempotency key", 4, postingWithKey(addToCart)},
+		{"transaction over five entities", 6, transacting(addToCart, addToItem, addToItem, addToItem, addToItem)},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{carts, items, orders, others}}, func(c *holdfasttest.Cluster) {
+				time.Sleep(20 * time.Second) // the shards are balanced by then
+				var next, completed atomic.Int64
+				requests := func(connect func(*holdfast.Node) sender) func(context.Context) error {
+					senders := [2]sender{connect(c.Node(0)), connect(c.Node(1))}
+					return func(ctx context.Context) error {
+						n := next.Add(1)
+						err := senders[n%2](ctx, fmt.Sprint(n))
+						if err == nil {
+							completed.Add(1)
+						}
+						return err
+					}
+				}
+				request, unrelated, capacity := requests(tt.connect), requests(asking(addToOther)), operations/tt.operations
+				offer(c, capacity, 2*time.Second, request) // claims the shards
+				c.Overload(operations, time.Hour)
+				offer(c, 10*capacity, 8*time.Second, request)
+				completed.Store(0)
+				offer(c, 10*capacity, 5*time.Second, request)
+				if got, want := completed.Load(), int64(4*capacity); got < want {
+					c.Errorf("got %d requests completed in 5 s of overload, want at least %d", got, want)
+				}
+				other := make(chan *tally, 1)
+				go func() { other <- offer(c, operations/20, 2*time.Second, unrelated) }()
+				offer(c, 10*capacity, 2*time.Second, request)
+				offer(c, capacity/2, 2*time.Second, request)
+				calm := offer(c, capacity/2, 3*time.Second, request)
+				time.Sleep(10 * time.Second) // all clients have finished by then
+				for name, got := range map[string]*tally{"of another type": <-other, "after the overload": calm} {
+					if got.served.Load() != got.sent.Load() || got.attempts.Load() != got.sent.Load() {
+						c.Errorf("requests %s: got %d of %d served in %d attempts", name, got.served.Load(), got.sent.Load(), got.attempts.Load())
+					}
+				}
+			})
+		})
+	}
+}

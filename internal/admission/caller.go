@@ -1,0 +1,41 @@
+package admission
+
+import (
+	"context"
+	"time"
+)
+
+// Caller describes the call on whose behalf an operation runs.
+type Caller struct {
+	// Deadline is when the caller stops waiting. It may be zero.
+	Deadline time.Time
+	// Waited is the time that the call has already spent in its entity's mailbox.
+	Waited time.Duration
+	// Started is set for work that is part of a call that has already had effects,
+	// or has been accepted and cannot be retried.
+	// It runs before other work, and is never dropped to shorten the queue.
+	Started bool
+	// Invested is set for work whose rejection would waste earlier operations of its call.
+	// It runs before new work, but is rejected if too much work of its own priority is waiting.
+	Invested bool
+	// Upstream is set for work that leads to further calls, which the gate cannot tell from new
+	// ones. It runs after other new work, so that the store spends no time on requests that
+	// would be rejected later.
+	Upstream bool
+	// Activated is set if the call has started its entity.
+	Activated bool
+	// Done is closed when the entity can no longer run on this node.
+	Done <-chan struct{}
+}
+
+// CallerKey is the context key of a [Caller].
+type CallerKey struct{}
+
+// CallerOf returns the Caller in ctx, or else one that is derived from ctx itself.
+func CallerOf(ctx context.Context) Caller {
+	if c, ok := ctx.Value(CallerKey{}).(Caller); ok {
+		return c
+	}
+	deadline, _ := ctx.Deadline()
+	return Caller{Deadline: deadline, Done: ctx.Done()}
+}

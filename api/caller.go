@@ -40,8 +40,8 @@ type Caller struct {
 // For example, for the tenant "acme", Scope("42") returns "acme/42". Any "/" or "%" in the
 // tenant is percent-encoded. If the caller has no tenant, Scope returns id unchanged.
 //
-// Scope does not make an empty id valid: the Router that [HandleFunc] provides rejects the
-// result.
+// An empty id produces "acme/", which is not a valid ID. The Router that [HandleFunc]
+// provides rejects calls to it.
 func (c Caller) Scope(id string) string {
 	if c.Tenant == "" {
 		return id

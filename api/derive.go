@@ -39,11 +39,11 @@ type Options struct {
 	// Location makes the routes of [Handle] and [HandleFunc] respond with 201 Created and a
 	// Location header. It has no effect on GET routes.
 	//
-	// The value is a path such as "/orders/{id}". Each wildcard in the path is replaced by
-	// the first of these values that exists:
+	// The value is a path such as "/orders/{id}". The Mux fills in each wildcard. For
+	// {id}, for example, it uses the first of these values that exists:
 	//
-	//   - the field of the reply that has the wildcard's name in JSON;
-	//   - the route's own wildcard of the same name;
+	//   - the reply's JSON field "id";
+	//   - the value of {id} in the request's path;
 	//   - the whole reply, which must then be a string or an integer.
 	Location string
 	// NoStream prevents clients from requesting a GET route as a stream of updates. A request that
@@ -80,8 +80,9 @@ func (m *Mux) WithOptions(o Options) *Mux {
 // page. [Mux.Caller] is not called for these routes, but m still serves them and m's
 // middleware still runs.
 //
-// A public route rejects an {id} that contains a slash, because such an ID could refer to a
-// tenant's entity. [Webhook] routes and routes with a custom Mux.ID skip this check.
+// A tenant's entities have IDs such as "acme/42". To keep anonymous clients away from
+// them, a public route rejects an {id} that contains a slash. [Webhook] routes and
+// routes with a custom Mux.ID skip this check.
 func (m *Mux) Public() *Mux {
 	n := m.derive()
 	n.Caller, n.Security, n.dropsCaller, n.public = nil, Security{}, true, true

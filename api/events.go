@@ -37,9 +37,9 @@ type Stream[S, E any] struct {
 //   - state converts the entity's current state to the first message.
 //   - each converts every later event to a message, or returns nil to skip the event.
 //
-// A client receives the messages exactly once and in order. If the event converter panics
-// or returns a value that cannot be encoded, the error is logged and clients receive a
-// "problem" event instead.
+// A client receives the messages exactly once and in order. If the function passed as
+// each panics, or returns a value that cannot be encoded, the error is logged. Clients
+// then receive a "problem" event instead of that message.
 func Events[S, E any](t *persistence.Type[S, E], state func(S) any, each func(persistence.Recorded[E]) any) *Stream[S, E] {
 	return &Stream[S, E]{t, state, each}
 }
@@ -54,7 +54,8 @@ func Events[S, E any](t *persistence.Type[S, E], state func(S) any, each func(pe
 // lastEventId. The client receives the state again instead of the missed events if those
 // events have been deleted, or if their number exceeds [Options.History].
 //
-// Follow panics if the pattern has a wildcard that the route does not use.
+// Besides {id}, the pattern may contain {tenant} if [Mux.Caller] is set. Any other
+// wildcard would be ignored, so Follow panics unless you set [Mux.ID] to read it.
 func Follow[S, E any](m *Mux, pattern string, s *Stream[S, E]) {
 	rt := newRoute[struct{}, struct{}](m, pattern, s.t.Name(), "events")
 	if rt.verb != http.MethodGet || !rt.hasID {

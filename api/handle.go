@@ -77,8 +77,9 @@ func Handle[Q, R any](m *Mux, pattern string, method Method[Q, R]) {
 // the response is 409 with the code "request-interrupted". This can happen if f generates a
 // random ID, for example.
 //
-// If f sends a command through another Router, such as the node, the command uses the
-// client's key unchanged. The key is then not scoped to the caller.
+// Send commands through the Router that f receives. Any other Router, such as the node,
+// uses the client's key unchanged as the command ID. The commands of two callers that
+// choose the same key could then be mistaken for each other.
 func HandleFunc[Q, R any](m *Mux, pattern string, f Func[Q, R]) {
 	serve(m, newRoute[Q, R](m, pattern, "", ""), f)
 }

@@ -47,26 +47,31 @@ type Mux struct {
 	// While a client is streaming, it is called again every 25 s. It must not read the
 	// request body.
 	//
-	// If Caller returns an error or a zero Caller, the response has status 401. There are
-	// two exceptions, which keep their usual status: an *httpapi.Problem, and an error from
-	// a call to an entity.
+	// If Caller returns an error or a zero Caller, the response has status 401. To
+	// choose another status, return an *httpapi.Problem. If Caller calls an entity and
+	// returns the error of that call, the status is the same as for any other such call.
 	Caller func(r *http.Request) (Caller, error)
 	// Security describes in the OpenAPI document how clients authenticate. It does not check
 	// anything. Optional.
 	Security Security
 
 	// ID returns the ID of the entity that a request addresses, without the tenant prefix.
-	// If ID is nil, the wildcard {id} is used. Each wildcard in a pattern must either set a
-	// field of the request type or be handled by this function. For example:
+	// If ID is nil, the wildcard {id} is used.
+	//
+	// A wildcard that does not set a field of the request type must be read by this
+	// function. For example, for the path /buildings/{building}/rooms/{room}:
 	//
 	//	m.ID = func(r *http.Request) (string, error) {
 	//		return r.PathValue("building") + "/" + r.PathValue("room"), nil
 	//	}
 	ID func(r *http.Request) (string, error)
-	// User returns a display name for the sender of a request. Clients that [Follow] the
-	// same entity see each other's names, whichever nodes they are connected to. If Caller
-	// does not identify a user, the name is also used to keep the idempotency keys of
-	// different users apart. Optional.
+	// User returns a display name for the sender of a request. It is optional, and the
+	// name has two uses:
+	//
+	//   - Clients that [Follow] the same entity see each other's names, whichever nodes
+	//     they are connected to.
+	//   - If Caller does not identify a user, each user's idempotency keys are stored
+	//     under this name, so that different users can send the same key.
 	User func(r *http.Request) string
 
 	// Read replaces the decoding of requests, to preserve the format of an existing API. q points to

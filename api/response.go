@@ -23,14 +23,13 @@ import (
 // to the command. The field receives the ETag that the client expects, or "" for an
 // unconditional request. The entity must compare that value with its current ETag.
 //
-// If the command has no such field, the route rejects a conditional write with status 412.
-// Your own code can check the condition instead:
+// If the command has no such field, the route rejects a conditional write with status
+// 412. To check the condition in a middleware instead, delete the If-Match header after
+// checking it, so that the route accepts the request.
 //
-//   - If [Mux.Caller] is set, a middleware that checks the header must also delete it, so
-//     that the route accepts the request.
-//   - If Mux.Caller is not set, the route accepts any conditional write that has passed
-//     through a middleware, an outer router or [Mux.ID]. It assumes that your code has
-//     checked the condition.
+// If no route uses [Mux.Caller], deleting the header is necessary only on [Mux.Public]
+// routes. The other routes assume that the condition has been checked if the request has
+// passed through a middleware, an outer router or [Mux.ID].
 type Versioned interface {
 	// ETag returns the tag without quotes, for example a version number, or "" for no tag.
 	ETag() string

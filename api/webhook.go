@@ -76,13 +76,10 @@ func verify(verifiers []*standardwebhooks.Webhook, body []byte, header http.Head
 // Webhook does not authenticate the sender. Use a Mux from [Mux.Signed], or protect the
 // route in another way.
 //
-// Each message is delivered only once. The route recognizes a duplicate by the first of
-// these that the request has:
-//
-//   - the Idempotency-Key header, which signed routes ignore because the signature does not
-//     cover it;
-//   - the Webhook-Id header;
-//   - the content of the message.
+// Each message is delivered only once. To recognize a duplicate, the route uses the
+// Idempotency-Key header. If that is missing, it uses the Webhook-Id header, and if both
+// are missing, the content of the message. Signed routes ignore Idempotency-Key, because
+// the signature does not cover it.
 //
 // The message is decoded into a T, and unknown fields are ignored. If the workflow has
 // already finished, the message is acknowledged and discarded.

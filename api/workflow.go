@@ -30,10 +30,11 @@ type Progress struct {
 // workflow's function returns an error, the response has "mayHaveRun" set, because the
 // function may have changed something before it failed.
 //
-// Wildcards other than {id} set the matching fields of the workflow's input. So do the
-// struct tags described at [Caller]. A GET finds a workflow only if it supplies the same
-// values for those fields as the PUT did. For example, if a field is tagged
-// `caller:"user"`, only the user who started the workflow can read its result.
+// Some fields of the workflow's input do not come from the body: those that match a
+// wildcard other than {id}, and those with a `caller` tag (see [Caller]). A GET finds
+// the workflow only if these fields have the same values as in the PUT. For example, if
+// a field is tagged `caller:"user"`, only the user who started the workflow can read its
+// result.
 //
 // The workflow's function can call the entities of any tenant. To stay within the caller's
 // tenant, it must apply [Caller.Scope] to the IDs in its input.

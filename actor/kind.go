@@ -6,8 +6,9 @@ import (
 )
 
 // A Kind is a factory for many actors with the same Props. An actor of a Kind uses a
-// third of the memory of an actor created by [Spawn], because it shares its settings with
-// the other actors and is not registered with Proto.Actor.
+// third of the memory of an actor created by [Spawn]. It shares its settings with the
+// other actors of the Kind, and it skips the registration with the Proto.Actor library
+// that Spawn performs.
 type Kind[M any] struct{ k *kind[M] }
 
 // NewKind returns a Kind whose actors use p. If p is invalid, the error lists all

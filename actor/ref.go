@@ -60,8 +60,8 @@ func (r Ref[M]) Stop() {
 // Recall removes the queued messages and returns them in order. Use it to send the
 // messages elsewhere if the behavior is stuck.
 //
-// Messages sent by Ask are not returned. The actor also dequeues a few messages at a
-// time, and Recall cannot return messages that have already been dequeued.
+// Recall leaves messages sent by Ask in the queue. It may also miss the next few
+// messages, because the actor takes messages from the queue in batches.
 func (r Ref[M]) Recall() []M {
 	if r.c == nil {
 		return nil

@@ -7,12 +7,16 @@ import (
 )
 
 // Later lets a handler reply asynchronously, so that the entity can process other calls
-// in the meantime. The handler returns the result of Later as its error. Use Later for
-// read-only methods.
+// in the meantime. Use it for read-only methods. The handler returns the result of Later
+// as its error:
 //
-// After the handler returns, begin is called on the entity's goroutine. begin must
-// arrange for answer to be called with the reply. Any goroutine may call answer, but only
-// the first call has an effect. A reply after the caller's deadline is discarded.
+//	return nil, sharding.Later(func(answer func(any, error)) {
+//		b.waiters = append(b.waiters, answer) // called once the reply is known
+//	})
+//
+// After the handler returns, begin is called on the entity's goroutine. It receives the
+// function answer, which sends the reply. Any goroutine may call answer, but only the
+// first call has an effect. A reply after the caller's deadline is discarded.
 //
 // An entity is not passivated for being idle while a reply is pending. It can still be
 // evicted after a failure or because its shard moves. The pending call is then lost, and

@@ -21,9 +21,9 @@ type Cluster interface {
 	// Later changes are delivered in order, one at a time. They are delivered on the
 	// goroutine that updates the table, so o must not block or call the cluster.
 	Observe(o TableObserver)
-	// Released notifies the leader that this node has stopped the shards listed in ops. It
-	// blocks until the leader has committed the change or ctx is done. The caller keeps
-	// retrying until the change appears in the shard table.
+	// Released notifies the leader that this node has stopped the shards listed in ops.
+	// It blocks until the leader has committed the change or ctx is done. [Regions]
+	// calls Released repeatedly until the change appears in the shard table.
 	Released(ctx context.Context, ops []placement.Op) error
 }
 

@@ -31,8 +31,9 @@ const (
 	// Dropped and do not run, so every call runs at most once. Ask still retries
 	// automatically if the call has a [CommandID] or the method is read-only.
 	//
-	// A Tell that has already been sent is lost if the old owner returns it without
-	// running it. Such losses are counted and reported to Events.TellLost.
+	// A call sent with Tell is lost if it reaches the old owner too late to run there.
+	// The sender gets no error, because Tell has already returned. Such losses are
+	// counted and reported to Events.TellLost.
 	HandoffDrop Handoff = "drop"
 	// HandoffTransfer is like HandoffBuffer, but the old owner also sends the state of its
 	// entities to the new owner.

@@ -15,10 +15,10 @@ type Caller interface {
 // such as a front end. A proxy needs no behavior and no store. Shard moves still wait for
 // the node to pause its calls, as they do for any other node.
 //
-// Set Settings.Role to a role that the node lacks, so that it is not assigned any shards
-// of the type. A node automatically uses a proxy for every type whose role it lacks. If a
-// shard is assigned to a proxy anyway, calls to that shard fail with an error that
-// explains the problem.
+// You rarely need to call Proxy, because a node automatically uses a proxy for every
+// type whose Settings.Role it lacks. Calling Proxy does not stop shards from being
+// assigned to the node; only the role does. If a shard is assigned to a proxy, calls to
+// that shard fail with an error that explains the problem.
 func Proxy(e Entity) Entity {
 	if e == nil {
 		return nil

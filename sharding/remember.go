@@ -35,8 +35,9 @@ type ShardMemory interface {
 	// If Record returns an error, the changes may or may not have been stored. Record is
 	// then called again with the same changes, and possibly with newer ones.
 	//
-	// If there is no room for more entities, Record must store nothing and return an
-	// *Error with the code Overloaded. The starts are then rejected instead of retried.
+	// If the store has no room for more entities, Record must store nothing and return
+	// an *Error with the code Overloaded. The entities in starts then fail to start, and
+	// Record is not retried for them.
 	Record(ctx context.Context, starts, stops []string) error
 }
 

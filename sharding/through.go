@@ -8,13 +8,12 @@ import (
 // Through returns a context whose calls must be sent through r. Package workflow uses it
 // to ensure that every call is recorded in the workflow's history.
 //
-// [RouterOf] returns r for the new context. A call that bypasses r, by passing the
-// context directly to the node's Router, fails with Malformed. The why argument is the
-// text of that error. When r forwards a call to the node, it must therefore use a
-// different context.
+// [RouterOf] returns r for the new context. If code passes that context directly to the
+// node's Router, the call fails with Malformed, and why is the text of the error. This
+// also applies to r itself, so r must forward calls to the node with a different
+// context.
 //
-// If why is empty, calls may bypass r, even if ctx came from an earlier Through that
-// prohibited this.
+// An empty why turns this check off, even if an earlier Through turned it on for ctx.
 func Through(ctx context.Context, r Router, why string) context.Context {
 	c := &throughContext{Context: ctx, router: r}
 	if why != "" {

@@ -50,8 +50,8 @@ func (s *Step) copyRequest() {
 type Transaction struct {
 	// Steps are the calls that the transaction consists of. They must not be modified.
 	Steps []Step
-	// Start returns the call that a node sends to execute the transaction. The target of
-	// that call can be any entity in Steps.
+	// Start returns the first call of the transaction, which the node sends instead of
+	// the call that the Router received. The first call may go to any entity in Steps.
 	Start func() (Step, error)
 }
 

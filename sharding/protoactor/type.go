@@ -130,10 +130,14 @@ func (t *Type) Send(ctx context.Context, r sharding.Router, id string, message p
 // The address works with Send, Request, RequestFuture, Forward, Poison and Stop, but not
 // with Watch.
 //
-// If the sender is an entity, it can receive any number of replies at any time. If the
-// sender is a child actor or a future, it receives only the first reply, which must
-// arrive within [sharding.DefaultTimeout]. If a message cannot be delivered, it is logged
-// and its sender receives an actor.DeadLetterResponse.
+// How many replies a message can get depends on the actor that sends it:
+//
+//   - An actor that is itself an entity can receive any number of replies at any time.
+//   - A child actor or a future receives only the first reply, which must arrive within
+//     [sharding.DefaultTimeout].
+//
+// If a message cannot be delivered, it is logged and its sender receives an
+// actor.DeadLetterResponse.
 func (t *Type) PID(id string) *actor.PID {
 	return actor.NewPID(clusterAddress, address{t.wireName(), id}.String())
 }

@@ -82,8 +82,8 @@ type EntityReminder struct {
 // EntityHistory is one page of an entity's events, oldest first.
 type EntityHistory struct {
 	Events []EntityEvent `json:"events"`
-	// Deleted is the sequence number of the last event in the requested range that has
-	// been deleted. It is 0 if no event in the range has been deleted.
+	// Deleted is nonzero if some of the requested events have been deleted from the
+	// journal. It is then the sequence number of the last of those events.
 	Deleted uint64 `json:"deleted"`
 	// More reports whether later events exist.
 	More bool `json:"more"`

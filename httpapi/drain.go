@@ -51,9 +51,10 @@ func (d *Drain) InFlight() int {
 	return d.inFlight
 }
 
-// LastConn returns when the most recent connection sent its first byte, or the zero time if none
-// has. Connections that send nothing are ignored, because load balancers keep opening them to check
-// that the port is open.
+// LastConn returns the time at which the newest connection sent its first byte. It
+// returns the zero time if no connection has sent anything. Connections that send
+// nothing are ignored, because load balancers keep opening them to check that the port
+// is open.
 func (d *Drain) LastConn() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -28,10 +28,11 @@ var statuses = map[sharding.Code]int{ //nolint:gochecknoglobals // a constant
 
 // ProblemOf converts an error to the Problem that a client should see:
 //
-//   - the [*Problem] that err is or wraps;
-//   - 409 with the entity's code, if the entity rejected the call (see [sharding.Reject]);
-//   - the status for the error code of a failed entity call (see [sharding.Code]); or
-//   - 500 for any other error.
+//   - If err is or wraps a [*Problem], the result is that Problem.
+//   - If an entity rejected the call, the status is 409 and the code is the one passed
+//     to [sharding.Reject].
+//   - If a call to an entity failed, the status depends on the error's [sharding.Code].
+//   - For any other error, the status is 500.
 //
 // A client may retry if the Problem is Retryable, or if the request has an idempotency key.
 func ProblemOf(err error) Problem {

@@ -63,10 +63,10 @@ type MemberEntry struct {
 type SplitBrain struct {
 	// Strategy decides which side survives. Defaults to keep-majority.
 	Strategy sbr.Strategy
-	// Store reports whether the nodes share a store, such as a database, that can
-	// arbitrate between the sides of a partition. One row in that store, the arbiter row,
-	// records the cluster's current generation. A side that has lost the quorum can keep
-	// running by writing the next generation to that row.
+	// Store reports whether the nodes share a store, such as a database, that can decide
+	// which side of a partition survives. With such a store, a side that has lost the
+	// quorum can keep running by starting a new generation of the cluster. To do so, it
+	// must update the arbiter row, which records the current generation in the store.
 	Store bool
 	// AllowLossy lets a side keep running even if it has fewer than half of the voters.
 	// Such a side may lose the latest changes to members and shard owners.

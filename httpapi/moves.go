@@ -159,9 +159,10 @@ func (m *Moves) Changed(members []member.Member, shards []placement.Change) {
 	m.change(shards)
 }
 
-// Cordons records which members an operator has cordoned or is draining. Cordons also
-// corrects the moves that started since the previous call: if the old owner is being
-// drained, the drain becomes the move's Reason.
+// Cordons records which members an operator has cordoned or is draining. The node polls
+// for this information, so a move may be recorded before the drain that caused it is
+// known. Cordons therefore also updates the Reason of such moves, if they started since
+// the previous call.
 func (m *Moves) Cordons(levels map[member.NodeID]placement.Cordon) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

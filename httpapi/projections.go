@@ -28,8 +28,9 @@ type ProjectionStatus struct {
 	Defect string `json:"defect,omitempty"`
 	// Skipped is the number of events that operators have skipped.
 	Skipped uint64 `json:"skipped,omitempty"`
-	// Building reports the progress of a version that is still processing old events. It
-	// is nil once the version has caught up with the journal on all of its slices.
+	// Building reports how far this version of the projection has got with the events
+	// that were already in the journal. It is nil once every [ProjectionSlice] has
+	// caught up.
 	Building *ProjectionProgress `json:"building,omitempty"`
 }
 

@@ -28,8 +28,10 @@ type ServerConfig struct {
 	// Handler serves requests. Required.
 	Handler http.Handler
 	// TLS is the configuration for serving HTTPS. If it is nil, the server uses plain
-	// HTTP. Set its NextProtos to "h2" and "http/1.1". If it has a GetConfigForClient
-	// function, set NextProtos in the configuration that the function returns.
+	// HTTP.
+	//
+	// To offer HTTP/2, set TLS.NextProtos to "h2" and "http/1.1". If you use
+	// TLS.GetConfigForClient, set NextProtos in the configuration that it returns.
 	TLS *tls.Config
 	// Drain counts requests and connections. Defaults to a new Drain.
 	Drain *Drain

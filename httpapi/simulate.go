@@ -89,8 +89,9 @@ type SideAnswer struct {
 	AfterMs int64 `json:"afterMs"`
 	// Lossy is set if the claim may lose the most recent commits.
 	Lossy bool `json:"lossy"`
-	// Abdicate is true if the side has the quorum but yields to another side. The side
-	// records that decision in the store.
+	// Abdicate is true if this side has the quorum, but the strategy prefers another
+	// side. This side then records in the store that it yields, so that the other side
+	// can take over.
 	Abdicate bool `json:"abdicate"`
 	// AfterAbdication is true if Verdict assumes that another side has already yielded.
 	AfterAbdication bool `json:"afterAbdication"`

@@ -32,8 +32,9 @@ type Workflows interface {
 // WorkflowQuery selects unfinished workflows. A zero field matches all of them.
 type WorkflowQuery struct {
 	Type, Stage string
-	// Before is the name of a change to a workflow's code, as passed to
-	// workflow.Run.Changed. It selects the workflows that predate that change.
+	// Before selects the workflows that predate a change to their code, and so may still
+	// need the old code. The value is the name that the code passes to
+	// workflow.Run.Changed.
 	Before string
 	// Older selects workflows that started at least this long ago.
 	Older time.Duration

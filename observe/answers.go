@@ -34,9 +34,10 @@ func (a *answers) add(now time.Time, status int) {
 }
 
 // Answers returns the number of HTTP responses that the [HTTP] middleware has seen in the
-// last ten seconds, and how many of them were failures. A failure is a response with
-// status 400, 404, 405, 415, 422, 500 or 501. These are the statuses that a faulty
-// release of the program would return to every client.
+// last ten seconds, and how many of them were failures. The node uses these numbers to
+// detect a faulty release of the program. A failure is therefore a response with a
+// status that such a release would typically return: 400, 404, 405, 415, 422, 500 or
+// 501.
 func (m *Metrics) Answers() (all, failed int) {
 	if m == nil {
 		return 0, 0

@@ -75,10 +75,10 @@ func newShutdown(cfg Config, plan []Phase) *Shutdown {
 // another task. Calling the returned cancel function removes the task if it has not
 // started.
 //
-// The context passed to run expires after timeout. A timeout of 0 means the phase's
-// timeout. In either case, the context expires slightly before the phase times out, so
-// that the task has time to return. That margin is 5% of the phase's timeout, but at most
-// 250 ms.
+// The context passed to run expires after timeout, or shortly before the phase times
+// out, whichever comes first. A timeout of 0 leaves only the phase's limit. The margin
+// before the end of the phase gives the task time to return. It is 5% of the phase's
+// timeout, but at most 250 ms.
 //
 // The error wraps [ErrUnknownPhase], [ErrTaskTooLong], [ErrTaskInvalid] or
 // [ErrPhaseBegun].

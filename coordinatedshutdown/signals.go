@@ -8,10 +8,12 @@ import (
 	"syscall"
 )
 
-// Signals waits for SIGTERM or SIGINT, runs the shutdown with the reason
-// Terminated or Interrupted, and returns its result. If the shutdown is started
-// elsewhere, Signals returns that result. It returns nil if ctx is done before a
-// shutdown starts. Canceling ctx does not interrupt a running shutdown.
+// Signals waits for SIGTERM or SIGINT, and then calls [Shutdown.Run] with the reason
+// Terminated or Interrupted. It returns the result of the shutdown, even if other code
+// started the shutdown.
+//
+// If ctx is done before a shutdown starts, Signals returns nil. Canceling ctx does not
+// interrupt a running shutdown.
 //
 // A second SIGINT calls exit(ExitSecondInterrupt) immediately. Pass os.Exit as
 // exit; this package never exits the process in any other way.

@@ -123,9 +123,9 @@ func launchType(ctx context.Context, uri string) (string, error) {
 	return task.LaunchType, nil
 }
 
-// Apply returns a copy of cfg with its StopTimeout field filled in from t. If that field
-// is already set, Apply leaves it unchanged. Otherwise Apply sets it to the smaller of
-// t.Known and t.Most, ignoring a value that is 0.
+// Apply returns a copy of cfg with its StopTimeout field filled in, unless that field is
+// already set. The value is the configured timeout (t.Known) or the platform's maximum
+// (t.Most), whichever is smaller. If one of the two is 0, Apply uses the other.
 func (t StopTimeout) Apply(cfg Config) Config {
 	if cfg.StopTimeout != 0 {
 		return cfg

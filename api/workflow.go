@@ -30,11 +30,10 @@ type Progress struct {
 // workflow's function returns an error, the response has "mayHaveRun" set, because the
 // function may have changed something before it failed.
 //
-// Some fields of the workflow's input do not come from the body: those that match a
-// wildcard other than {id}, and those with a `caller` tag (see [Caller]). A GET finds
-// the workflow only if these fields have the same values as in the PUT. For example, if
-// a field is tagged `caller:"user"`, only the user who started the workflow can read its
-// result.
+// The server sets a field of the workflow's input if the field matches a wildcard other
+// than {id}, or has a `caller` tag (see [Caller]). A GET finds the workflow only if
+// these fields have the same values as in the PUT. For example, if a field is tagged
+// `caller:"user"`, only the user who started the workflow can read its result.
 //
 // The workflow's function can call the entities of any tenant. To stay within the caller's
 // tenant, it must apply [Caller.Scope] to the IDs in its input.

@@ -61,9 +61,9 @@ func (e *entity) appended(batch []journal.Append) {
 // [Type.History], but is meant for a reader that keeps its own copy of the state and needs
 // the events to update that copy.
 //
-// Since yields [ErrForgotten] if the events that the reader already knows have been
-// deleted. The entity may have started a new history, so the reader should call [Type.Load]
-// to get the current state.
+// Since yields [ErrForgotten] if the last event in the reader's copy has been deleted from
+// the journal. The entity may have started a new history, so later events may not apply to
+// that copy. The reader should then call [Type.Load] to get the current state.
 func (t *Type[S, E]) Since(ctx context.Context, store journal.Streams, id string, after uint64) iter.Seq2[Recorded[E], error] {
 	return t.History(ctx, continued{store}, id, after)
 }

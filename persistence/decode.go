@@ -34,9 +34,13 @@ func (t *Type[S, E]) Decoder() func(journal.Recorded) (E, error) {
 }
 
 // CheckedDecoder is like [Type.Decoder], but also detects renamed fields, which would
-// otherwise silently decode as zero. The returned function fails if an event from the last
-// 7 days has a field that appears to have been renamed in the Go type. It may read other
-// events from store to find out. A node performs the same check when it loads an entity.
+// otherwise silently decode as zero. A node performs the same check when it loads an
+// entity.
+//
+// The returned function suspects a rename if a stored event has a field that the Go type
+// lacks, and the Go type has a field that the event lacks. It then returns an error, unless
+// other events in store show that the two fields are unrelated. Only events from the last 7
+// days are checked.
 func (t *Type[S, E]) CheckedDecoder(store journal.Streams) func(context.Context, journal.Recorded) (E, error) {
 	r := t.newReader(&t.Settings, store)
 	return func(ctx context.Context, rec journal.Recorded) (E, error) {

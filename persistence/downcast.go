@@ -26,9 +26,10 @@ import (
 // instead. The node logs this once per entity type, and package persistencetest reports the
 // loss.
 //
-// For a type created by [NewState], pass "state" as the name. The fields that downcast adds
-// to a state must not duplicate data in other fields. The previous release leaves the added
-// fields unchanged when it updates the state, so a duplicate would become stale.
+// For a type created by [NewState], pass "state" as the name. In that case, a field that
+// downcast adds must not duplicate the data in another field. When the previous release
+// updates the state, it copies the added field unchanged, so the duplicate would become
+// stale.
 func WriteVersion[V, S, E any](t *Type[S, E], name string, version uint16, downcast func(V) ([]byte, error)) {
 	et := t.events.byName[name]
 	switch {

@@ -45,10 +45,10 @@ func Erase[S, E, Q, R any](t *Type[S, E], name string, decide func(S, Q) ([]E, e
 	return made
 }
 
-// Erasable reports whether m belongs to an entity type that has an [Erase] command. The
-// replies of such a method may contain data that must be erased later, so a program that
-// stores them should delete them as soon as possible. For example, package workflow deletes
-// them when a workflow finishes.
+// Erasable reports whether m belongs to an entity type that has an [Erase] command. Erasing
+// an entity does not reach copies of its replies that callers have stored. A caller that
+// stores the replies of an erasable method should therefore delete them as soon as
+// possible. For example, package workflow deletes them when a workflow finishes.
 func Erasable(m *sharding.MethodDef) bool {
 	if m.Transaction != nil {
 		return slices.ContainsFunc(m.Transaction.Steps, func(s sharding.Step) bool { return Erasable(s.Method) })

@@ -79,9 +79,10 @@ type remind struct {
 	settings *Settings
 }
 
-// ErrReminderKept reports that a reminder's work has started but is still in progress. Most
-// programs do not need it. It is returned by a custom [sharding.Behavior] that wraps an
-// entity of this package and handles [RemindMethod] itself.
+// ErrReminderKept lets a reminder's work continue in the background. Most programs do not
+// need it. It is for a custom [sharding.Behavior] that wraps an entity of this package, as
+// package workflow does. When the node calls [RemindMethod], the Behavior starts the work
+// and returns ErrReminderKept to report that the work is still in progress.
 //
 // The reminder stays set until the work finishes and its events are stored. Until then, the
 // node calls RemindMethod again every few seconds, and reloads the entity if it has been

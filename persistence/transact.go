@@ -28,12 +28,13 @@ import (
 // Like [sharding.Method.Ask], Transact blocks until the transaction has finished or ctx is
 // done. After an error, [sharding.MayHaveRun] reports whether the transaction may still
 // have committed. If ctx carries a [sharding.CommandID], the transaction runs only once.
-// The command ID is recorded by the entity that sorts first by type name and entity ID.
 //
 // Each step must be a query, or a command created by [Handle], [HandlePure] or [Update].
-// Steps for the same entity run in the order given. Different entities are visited in
-// sorted order, which [Busy] can change. The entities handle no other calls until the
-// transaction has finished.
+// Steps for the same entity run in the order given. The entities handle no other calls
+// until the transaction has finished.
+//
+// To avoid deadlocks, Transact sorts the entities by type name and ID, and visits them in
+// that order ([Busy] can change it). The entity that sorts first records the command ID.
 //
 // A transaction is limited to 100 entities, 256 KiB of requests, and 256 KiB of events and replies.
 // The store must implement [journal.Transactor].
@@ -72,14 +73,16 @@ func Transact(ctx context.Context, r sharding.Router, steps ...sharding.Step) er
 // Busy improves the throughput of entities that take part in many concurrent transactions,
 // such as an account that collects fees. The busy function selects those entities by ID.
 //
-// [Transact] visits busy entities last. The last entity in a transaction can commit all of
-// its waiting transactions with a single write, whereas the other entities need one write
-// per transaction. Types created by [NewState] always need one write per transaction.
+// A transaction visits its entities one after another. The last entity can commit all of
+// its waiting transactions with a single write, whereas the others need one write per
+// transaction. [Transact] therefore visits busy entities last. Types created by [NewState]
+// always need one write per transaction.
 //
 // The busy function must depend only on id, and should return the same result on all nodes.
-// If a rolling update changes it, two transactions can block each other until
-// Settings.AppendTimeout expires. They then fail with [sharding.Lost]. Such transactions
-// are still atomic, and are retried if they have a command ID.
+// If a rolling update changes the function, two transactions can visit entities in
+// different orders and block each other. Both then fail with [sharding.Lost] when
+// Settings.AppendTimeout expires. They are still atomic, and are retried if they have a
+// command ID.
 func Busy[S, E any](t *Type[S, E], busy func(id string) bool) {
 	switch {
 	case busy == nil:

@@ -18,15 +18,15 @@ const MaxAtomic = 100
 type Transactor interface {
 	// AppendAtomic writes either all appends of the batch or none. If an append is
 	// rejected, AppendAtomic returns the error that [Streams.Append] would have returned
-	// for it. The appends may carry tokens that other nodes obtained through their own
-	// connections to the store.
+	// for it. A transaction can span nodes, so the store must accept a valid Token even if
+	// another node claimed that shard.
 	//
 	// An append that changes nothing (see [Append.Empty]) acts as a precondition: the store
 	// checks its Token and Expected, but writes nothing for it.
 	//
 	// A batch may contain multiple appends to one stream. They must be adjacent and have
-	// the same Token and Expected. Only the last of them may contain anything other than a
-	// Command.
+	// the same Token and Expected. All but the last of them must only record a Command,
+	// without events, a snapshot or deletions.
 	AppendAtomic(ctx context.Context, batch []Append) error
 }
 

@@ -22,8 +22,8 @@ const (
 	MaxName = 128
 	// MaxPage is the largest number of events in one Page.
 	MaxPage = 1000
-	// MaxPageBytes limits the size of a Page. The event that exceeds the limit is the last
-	// one in the page.
+	// MaxPageBytes is the approximate size limit of a Page. A store stops adding events
+	// once the page is larger than this, so a page can exceed it by one event.
 	MaxPageBytes = 4 << 20
 )
 

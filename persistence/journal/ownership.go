@@ -14,9 +14,10 @@ import (
 const Reserved = "holdfast."
 
 // ImportRow is the name of the [Arbiter] row that records the last import into the store.
-// The row's Generation is the one with which the imported events were written. Its Voters
-// field is empty once the import has finished, so a voter there indicates an unfinished
-// import.
+// The import uses two fields of the row:
+//
+//   - Generation is the generation with which the imported events were written.
+//   - Voters holds a placeholder until the import has finished, and is empty afterwards.
 const ImportRow = Reserved + "import"
 
 // typeRow is the prefix of the row of an entity type. Every store can keep such rows, because it keeps one
@@ -46,9 +47,10 @@ func ReadOwnership(ctx context.Context, a Arbiter, entityType string) (Ownership
 }
 
 // ParseOwnership decodes the [Arbiter] row that records the owner of an entity type. If the
-// row cannot be decoded, the result has no Cluster or Shards, and only Version is set. This
-// happens when a tool from Holdfast's first release has mistaken the row for a cluster's
-// row and overwritten it.
+// row cannot be decoded, only the Version of the result is set.
+//
+// Tools from Holdfast's first release can cause that. They assume that every row belongs to
+// a cluster, and may overwrite this one.
 func ParseOwnership(row Claim) Ownership {
 	o := Ownership{}
 	if json.Unmarshal([]byte(row.Owner), &o) != nil {
@@ -96,9 +98,10 @@ type ForeignError struct {
 	Type string
 	// Cluster is the cluster that tried to use the type.
 	Cluster string
-	// Owners normally has one element, the cluster that owns the type. If the store has not
-	// recorded an owner, Owners lists all other clusters in the store instead. That list is
-	// empty if the node lacks permission to list clusters.
+	// Owners normally has one element, the cluster that owns the type. If the type has
+	// events but no recorded owner, any other cluster in the store could have written them,
+	// so Owners lists all those clusters. The list is empty if the node lacks permission to
+	// list clusters.
 	Owners []string
 }
 
@@ -267,8 +270,8 @@ func holds(ctx context.Context, s Journal, entityType string, shards int) (bool,
 }
 
 // Holder is implemented by a store that can quickly list its clusters and entity types, and
-// quickly check whether a type has events. Without Holder or [Prober], [Own] has to search
-// the type's slices for an event.
+// quickly check whether a type has events. [Own] needs that check. If the store is neither
+// a Holder nor a [Prober], Own must read the type's slices to look for an event.
 type Holder interface {
 	Lister
 	// Holds reports whether the store has any event of the entity type.

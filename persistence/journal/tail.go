@@ -67,15 +67,17 @@ type TailPage struct {
 	More bool
 }
 
-// Rewinder is implemented by a store that issues the same offsets again after it is
-// restored from an older backup. After such a restore, a reader's saved offset can be ahead
-// of the store, and the reader would skip new events. Rewind moves the offset back.
+// Rewinder is implemented by a store that reuses offsets after it is restored from an older
+// backup. Suppose that a reader has saved offset 100, and the backup ends at 80. New events
+// then get offsets from 81 on, and the reader would skip those up to 100. Rewind moves the
+// reader's offset back.
 type Rewinder interface {
 	// Rewind returns the offset at which a reader should resume, in case the store has been
-	// restored. at is the reader's saved offset. last and seq are the stream and sequence
-	// number of the last event that the reader handled; seq is 0 if it has handled none.
+	// restored. The result is after the last event that the reader handled, and no later
+	// than the reader's saved offset.
 	//
-	// The returned offset is after that event, and no later than the saved offset.
+	// The argument at is the saved offset. last and seq identify the last handled event by
+	// its stream and sequence number. seq is 0 if the reader has handled no event.
 	Rewind(ctx context.Context, last Stream, seq uint64, at Offset) (Offset, error)
 }
 

@@ -22,9 +22,10 @@ type Managed interface {
 	// Activate makes this version of the projection the active version, which is the one
 	// that readers use. It returns [ErrRejected] if this version is still being built.
 	//
-	// Activate overrides the automatic choice. If this version has a [Defect], Activate
-	// clears the defect. If a higher version is active, Activate replaces it, and the
-	// higher version is not activated again automatically.
+	// A new version normally becomes active automatically when it has caught up. Use
+	// Activate to accept a version that has a [Defect], or to return to an older version.
+	// Activate clears the defect. If it replaces a higher version, that version is not
+	// activated again automatically.
 	Activate(ctx context.Context, o AdminOptions) error
 	// Rebuild empties the view and handles all events again. It calls Config.Reset and
 	// moves the projection back to the first event, both in one transaction. If readers are

@@ -84,9 +84,10 @@
 //     (TestAFailedEventStopsItsSliceOnly). The error identifies the position, entity, event and cause. The event
 //     is retried (TestAFailedEventIsTriedAgainUntilItPasses) until an operator skips it, from any node.
 //  5. A new Version is built from the first event while the old one continues. It becomes active when all its
-//     slices have caught up without a Defect (TestANewVersionIsBuiltBesideTheOldOneAndTakesOver). If no node
-//     runs the active version, a fully built version replaces it. If there is no such version, the cluster
-//     reports a problem (TestActiveVersionAfterRollback).
+//     slices have caught up without a Defect (TestANewVersionIsBuiltBesideTheOldOneAndTakesOver). If no version is
+//     active yet, the new one becomes active even if it has a Defect. If no node runs the active version, a fully
+//     built version without a Defect replaces it. If there is no such version, the cluster reports a problem
+//     (TestActiveVersionAfterRollback).
 //  6. If the journal was restored from an older backup, a view may contain events that the journal has lost.
 //     The view reports this and misses no new event (TestAViewThatIsAheadOfARestoredJournalMissesNothing).
 //     After the journal was copied or renumbered, a view continues where it stopped (TestViewAfterJournalCopy,

@@ -18,8 +18,8 @@ type Failure struct {
 
 // Health summarizes the slices of a projection that this node follows.
 type Health struct {
-	// Slices is the number of slices that this node handles. Building counts how many of
-	// them have not yet caught up with the journal for the first time.
+	// Slices is the number of slices (groups of entities) that this node handles. Building
+	// is the number of those slices that have never caught up with the journal.
 	Slices, Building int
 	// Lag is how far the view is behind the journal: the age of the oldest unhandled event.
 	// If a slice has been failing for longer than that, Lag is the duration of the failure.
@@ -28,10 +28,10 @@ type Health struct {
 	Lag time.Duration
 	// Defect is the defect of the first slice that has one.
 	Defect Defect
-	// Abandoned is normally 0. It is set if readers use a version that is no longer
-	// deployed on any node, for example after a rollback, and this version cannot replace
-	// it. Abandoned is then the number of the version that readers use. Only the node that
-	// runs the projection's first process sets this field.
+	// Abandoned is normally 0. Otherwise it is the number of a version that readers still
+	// use although no node runs it, for example after a rollback. It is set only if the
+	// running version cannot replace the abandoned one. Only the node that runs the
+	// projection's first process sets this field.
 	Abandoned int
 	// IndexError is set if a statement in Config.Indexes has failed. Only the node that
 	// runs the projection's first process sets this field.

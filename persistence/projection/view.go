@@ -159,14 +159,15 @@ type View[Tx any] interface {
 	// the row if necessary. The row contains a new ownership token. From then on, Update
 	// and Report reject the tokens of earlier claims.
 	//
-	// Claims are ordered by generation and then by epoch. If the slice already has a newer
-	// claim, Claim returns a *SupersededError. Repeating a claim with the same generation
-	// and epoch succeeds.
+	// generation and epoch come from the caller's daemon.Process, and determine which of
+	// two claims is newer. The higher generation wins, or the higher epoch if the
+	// generations are equal. If the slice already has a newer claim, Claim returns a
+	// *SupersededError. Repeating a claim with the same generation and epoch succeeds.
 	Claim(ctx context.Context, k Key, generation, epoch uint64, owner string) (Row, error)
 	// Update calls f and advances the slice's position. If the storage has transactions,
-	// both happen in one transaction. f may be nil. Update also clears the Stuck and Skip
-	// fields of the slice's row. If f returns an error, Update returns that error
-	// unchanged.
+	// both happen in one transaction. The argument from is the current position, and to is
+	// the new one. f may be nil. Update also clears the Stuck and Skip fields of the
+	// slice's row. If f returns an error, Update returns that error unchanged.
 	//
 	// held is the token that the caller got from Claim. If the slice has been claimed again
 	// since, Update returns a *SupersededError.

@@ -38,10 +38,11 @@ type Config struct {
 	// FenceAtActivation saves one read per append, by not checking the shard's current
 	// token before each write.
 	//
-	// By default, a shard's previous owner is rejected as soon as the new owner has claimed
-	// the shard. With this option, the previous owner can still append to a stream until
-	// the new owner first reads that stream. This is safe for entities, because an entity
-	// reads its stream before it runs. See "Fencing" in the package documentation.
+	// The option affects when a shard's previous owner loses the ability to write. By
+	// default, its appends fail as soon as the new owner has claimed the shard. With this
+	// option, its appends to a stream fail only once the new owner has read that stream.
+	// This is safe for entities, because an entity reads its stream before it runs. See
+	// "Fencing" in the package documentation.
 	FenceAtActivation bool
 	// NoTail saves one write unit per append, by leaving new events out of the index that
 	// Tail reads. Tail then returns an error, so projections cannot be used. Even if you

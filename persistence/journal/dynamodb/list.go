@@ -23,8 +23,10 @@ var (
 
 // ListStreams implements journal.Lister. It scans the table, which costs one read unit per
 // 4 KB scanned, regardless of how many streams are returned. To list each stream only once,
-// it relies on DynamoDB returning a stream's items together. The result includes streams
-// that have no events because their owner only read them.
+// it relies on DynamoDB returning a stream's items together.
+//
+// The result can include streams without events, because [Store.Read] may add a marker item
+// to an empty stream.
 func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int) (journal.StreamPage, error) {
 	leave, err := s.enter(ctx)
 	if err != nil {
@@ -190,8 +192,8 @@ func (s *Store) listNames(ctx context.Context, prefix string, nameOf func(rest s
 }
 
 // Probe implements journal.Prober without scanning the table. It looks for an event in the
-// two places that Tail reads: the log of each slice, and the index of items that are not in
-// a log yet.
+// two places that [Store.Tail] reads. A new event first appears in an index, and Tail later
+// adds it to the log of its slice.
 //
 // With Config.NoTail, events are in neither place. Probe then reports whether any shard of
 // the type was ever claimed, because a node must claim a shard before writing events.

@@ -12,8 +12,9 @@ const viewPrefix = "%view/"
 // ViewKey returns a partition key ("pk") under which a view can store an entity's data in
 // the journal's table. The store never uses such keys, and skips them when listing streams.
 //
-// Pass the projection's Name as view. A copy of the journal omits the view's items, so the
-// copy tool uses this name to find the projection that must be rebuilt.
+// Pass the projection's Name as the view argument. When the journal is copied, the view's
+// items are left out and the view must be rebuilt. The copy tool uses the name in the key
+// to identify that view's projection.
 //
 // Each item's sort key ("sk") must be a natural number. An item must not have the attribute
 // "o", which the journal reserves. If an item has a string attribute "c", the view can look

@@ -52,9 +52,11 @@ type Config struct {
 	Schema string
 	// Connections is the maximum number of connections for reads and shard claims. Defaults to 4.
 	//
-	// The store opens up to six more connections beyond this limit. It uses one for
-	// appends, or up to four if commits take longer than 3 ms. It reserves up to two for
-	// the cluster's lease and health check.
+	// In addition, the store opens up to six connections that do not count toward this
+	// limit:
+	//
+	//   - one for appends, or up to four if commits take longer than 3 ms
+	//   - up to two for the cluster's lease and health check
 	Connections int
 	// IdleTimeout is how long an unused connection stays open. Raise it if calls are rare
 	// and must not wait for a new connection. Defaults to the URL's pool_max_conn_idle_time

@@ -20,8 +20,9 @@ const (
 	maxLoaded = 128
 )
 
-// readsSQL and snapshotsSQL read several streams. They return null for a large payload, which limits the size of
-// the result. Both return the columns of an event, after the index of the stream.
+// readsSQL reads the events of multiple streams, and snapshotsSQL reads their snapshots. In
+// both results, a row has the stream's index in the request, followed by the columns of an
+// event. To keep the result small, a large payload is returned as null.
 const (
 	readsSQL = `
 SELECT w.n, e.* FROM (SELECT generate_subscripts($1::text[], 1), unnest($1::text[]), unnest($2::text[]), unnest($3::int8[])) AS w(n, type, pid, after),

@@ -40,12 +40,14 @@ type branchWaiter struct {
 // on the branch that finishes first, use [First].
 //
 // When the workflow is replayed, for example after a crash, the steps of all branches
-// return in the same order as they did originally. There are two exceptions:
+// return in the same order as they did originally. To achieve this, a branch waits for its
+// turn before a step returns. Two time limits keep branches from waiting forever:
 //
 //   - If a branch spends more than 250 ms between two steps, for example waiting on a
 //     channel, the other branches continue without it.
-//   - If branches acquire a shared lock in a different order than they did originally, they
-//     stall for 2 seconds. They then continue out of order, and a warning is logged.
+//   - If the branch whose turn is next does not reach its step within 2 seconds, the replay
+//     continues out of order and logs a warning. This happens if branches acquire a shared
+//     lock in a different order than they did originally.
 func Go[T any](ctx context.Context, w *Run, name string, f func(context.Context, *Run) (T, error)) *Future[T] {
 	x := w.x
 	r, ok := w.lookUp(branchPrefix + name)

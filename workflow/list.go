@@ -62,9 +62,10 @@ type share struct {
 
 // List returns a page of the unfinished workflows that match q.
 //
-// Each node reports only its own workflows, and List reaches a node by calling a workflow
-// ID that the node owns. The argument named at must therefore contain one ID for each node,
-// chosen so that the ID belongs to one of that node's shards. See also [Hosted].
+// Each node knows only its own workflows, so List must ask every node. However, a Router
+// addresses calls by entity ID, not by node. The argument named at must therefore contain
+// one ID per node, chosen so that calls to that ID are routed to that node. See also
+// [Hosted].
 func (t *Type[I, O]) List(ctx context.Context, r sharding.Router, at []string, q Query) (Page, error) {
 	q.Limit = min(max(cmp.Or(q.Limit, DefaultPage), 0), MaxPage)
 	shares := make([]share, len(at))

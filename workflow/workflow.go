@@ -70,10 +70,12 @@ type Settings struct {
 	// workflow's history is deleted within a day or two after that, and its ID can then be
 	// reused. Defaults to 30 days. A negative value keeps finished workflows forever.
 	//
-	// A workflow that has started a child workflow can still get the child's result after
-	// the child has been deleted. The result stays available until the parent restarts with
-	// [Again]. However, it may be lost if the parent was blocked for longer than KeepEnded,
-	// or if the results of its children exceed 4 MiB in total.
+	// A parent workflow can get a child's result even after the child has been deleted,
+	// because the parent keeps a copy until it restarts with [Again]. The copy may be
+	// missing in two cases:
+	//
+	//   - The parent was blocked for longer than KeepEnded.
+	//   - The results of the parent's children exceed 4 MiB in total.
 	KeepEnded time.Duration
 }
 

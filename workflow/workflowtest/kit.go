@@ -192,9 +192,10 @@ func (k *Kit) Now() (now time.Time) {
 // Advance moves the kit's clock forward by d, and runs everything that becomes due.
 func (k *Kit) Advance(d time.Duration) { k.do(func() { <-time.After(d) }) }
 
-// Patience returns how long each poll of a workflow's Wait method may block. Package
-// workflow calls it; tests do not need to. The kit returns a long duration so that waiting
-// through days of virtual time takes few polls, each of which costs real time.
+// Patience is called by package workflow; tests do not need it. A workflow type's Wait
+// method polls for the result, and Patience returns how long each poll may block. Every
+// poll costs real time, so the kit returns a long duration to keep a wait of many virtual
+// days fast.
 func (k *Kit) Patience() time.Duration { return time.Hour }
 
 // Crash kills the simulated process that runs the workflows and entities, and starts a new one.

@@ -16,10 +16,10 @@ import (
 //  2. It updates all nodes and rolls them back.
 //  3. It updates all nodes again.
 //
-// At the start and after each replacement, TakeBack calls the use function once for every
-// node. The updated argument reports whether that node runs the new release. The function
-// should call entities through [Cluster.Node], with the methods of the release that the
-// node runs.
+// The function passed as use generates the test's calls. TakeBack calls it once for every
+// node, at the start and after each replacement. It should send calls through that node
+// (see [Cluster.Node]). If updated is true, the node runs the new release, and the function
+// should call the new release's methods. Otherwise it should call the old release's methods.
 //
 // After each round of calls, TakeBack checks that both releases can load every stored
 // entity. If a release cannot, the test fails and lists the names and versions of the

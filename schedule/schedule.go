@@ -24,10 +24,10 @@ const (
 
 // Settings configures a schedule. Set the fields before the node starts.
 type Settings struct {
-	// SkipMissed applies when a schedule has fallen behind and multiple runs are due. If it
-	// is set, only the latest run takes place. The number of skipped runs is logged. A run
-	// that has failed or was interrupted is also skipped as soon as the next run is due. By
-	// default, the schedule makes up for every missed run.
+	// SkipMissed controls how a schedule catches up when it has missed multiple runs. By
+	// default, it makes up for all of them. If SkipMissed is set, it performs only the
+	// latest and logs how many it skipped. It also stops retrying a failed or interrupted
+	// run as soon as the next run is due.
 	SkipMissed bool
 	// Timeout limits each call of the schedule's function. When the time is up, the
 	// function's context is canceled. If the function then returns an error, it is retried.

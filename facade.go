@@ -107,8 +107,8 @@ func (n *Node) ExitCode() int { return n.shutdown.ExitCode() }
 // Err returns the error that forced the node to stop, or nil if the node is
 // running or was asked to stop. The error is one of:
 //
-//   - cluster.ErrDowned, ErrLostQuorum, ErrSuperseded or ErrDissolved, wrapped
-//     with the rule that caused it;
+//   - cluster.ErrDowned, ErrLostQuorum, ErrSuperseded or ErrDissolved, if the node
+//     lost its membership (use errors.Is, because the error may add the reason);
 //   - [ErrStoreLost]; or
 //   - the error of a failed component.
 func (n *Node) Err() error {

@@ -30,9 +30,9 @@ import (
 // returns a [*StartError] if startup failed, and a [*StopError] if the node was
 // forced to stop or a shutdown phase failed.
 //
-// Run does not return the node. An HTTP server that needs the node gets it through
-// Config.HTTP. A store that must be closed after the node can be opened through
-// Config.OpenJournal. If other code needs the node, call [Start] instead of Run.
+// Most programs need no reference to the node, so Run does not return one. Config.HTTP
+// passes the node to your HTTP handler, and Config.OpenJournal lets the node open and close
+// the store. If other code needs the node, call [Start] instead of Run.
 func Run(ctx context.Context, cfg Config) error {
 	got := make(chan os.Signal, 4)
 	signal.Notify(got, syscall.SIGTERM, syscall.SIGINT)

@@ -53,8 +53,8 @@ func (a *ask[R]) reply(r R, err error) {
 //
 // To create the message, Ask calls build with a reply function. build must put that
 // function into the message, so that the actor can call it. Any goroutine may call reply
-// at any time. Only the first call has an effect, and calls after Ask has returned are
-// ignored.
+// at any time. Only the first reply counts, and a reply is ignored if Ask has already
+// returned.
 //
 // Ask returns one of the following errors:
 //

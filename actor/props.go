@@ -19,15 +19,16 @@ const (
 	MaxMaxRestarts = 1000
 )
 
-// Behavior handles the messages of one actor, one at a time. If it returns an error or panics, it
-// is discarded, and the actor restarts or stops according to its [Props].
+// Behavior handles the messages of one actor, one at a time. If Receive returns an error
+// or panics, the Behavior is discarded, and the actor restarts or stops according to its
+// [Props].
 type Behavior[M any] interface {
 	Receive(ctx *Context[M], m M) error
 }
 
 // Starter is an optional interface for a [Behavior]. Started is called before the first
-// message. It runs on the actor's goroutine, so it may block. If it returns an error, the
-// actor restarts or stops, as it does after an error from Receive.
+// message. It runs on the actor's goroutine, so it may block. If Started returns an
+// error, the actor restarts or stops, as it does after an error from Receive.
 type Starter[M any] interface {
 	Started(ctx *Context[M]) error
 }
@@ -47,20 +48,21 @@ type Props[M any] struct {
 	// live actors. A child's name is prefixed with its parent's name, as in
 	// "parent/child". Defaults to a short generated name.
 	Name string
-	// New creates the actor's behavior. Spawn calls it on the caller's goroutine, and each restart
-	// calls it again on the actor's goroutine. It must not block. Required.
+	// New creates the actor's behavior. Spawn calls New on the caller's goroutine, and
+	// each restart calls New again on the actor's goroutine. New must not block.
+	// Required.
 	New func() Behavior[M]
 	// Mailbox is the maximum number of queued messages. Defaults to DefaultMailbox.
 	Mailbox int
-	// MaxRestarts is how many times the actor may restart during any period of length
-	// Within. If the actor fails once more in that period, it stops. Defaults to 0, so the
-	// first failure stops the actor.
+	// MaxRestarts limits how often the actor restarts. For example, if MaxRestarts is 3
+	// and Within is one minute, the fourth failure within a minute stops the actor.
+	// Defaults to 0, so the first failure stops the actor.
 	MaxRestarts int
 	// Within is the time over which failures are counted. Defaults to DefaultWithin.
 	Within time.Duration
-	// Stopped is called once, after the actor has stopped. If the actor stopped because of
-	// a failure, reason is a *RestartLimitError. If it was asked to stop, reason is nil.
-	// Optional.
+	// Stopped is called once, after the actor has stopped. If the actor stopped because
+	// of a failure, reason is a *RestartLimitError. If the actor was asked to stop,
+	// reason is nil. Optional.
 	Stopped func(reason error)
 	// Undelivered is called for each message that was still queued when the actor stopped.
 	// The calls are made in queue order, before Stopped is called. Optional.

@@ -28,8 +28,8 @@ func (r Ref[M]) Tell(m M) error {
 	return r.c.put(m, nil)
 }
 
-// Offer is like Tell, but does not schedule an idle actor. This lets the caller handle
-// the message on the calling goroutine.
+// Offer queues m like Tell, but does not wake the actor if the actor is idle. The caller
+// can then run the actor on the caller's own goroutine.
 //
 // If idle is true, the caller must call either [Ref.RunHere] or [Ref.Wake]. The actor
 // handles no messages until then.
@@ -60,8 +60,9 @@ func (r Ref[M]) Stop() {
 // Recall removes the queued messages and returns them in order. Use it to send the
 // messages elsewhere if the behavior is stuck.
 //
-// Recall leaves messages sent by Ask in the queue. It may also miss the next few
-// messages, because the actor takes messages from the queue in batches.
+// Recall leaves messages sent by Ask in the queue. Recall may also miss a few messages
+// that the actor has not handled yet, because the actor takes messages from the queue in
+// batches.
 func (r Ref[M]) Recall() []M {
 	if r.c == nil {
 		return nil
@@ -143,8 +144,8 @@ func closedChan() chan struct{} {
 	return ch
 }
 
-// Context gives a behavior access to its actor while it handles a message. It must not
-// be retained after the call.
+// Context lets a behavior access its own actor. The behavior must not keep the Context
+// after it has handled the current message.
 type Context[M any] struct {
 	_    [0]sync.Mutex // must not be copied
 	cell *cell[M]

@@ -102,8 +102,8 @@ func (s *System) Backlog() (ready int, wait time.Duration) {
 
 // Shutdown stops every actor after its current message and waits for all of them.
 // Children stop before their parents, and siblings stop in parallel. If ctx is done
-// first, the error reports how many actors remain. They keep stopping, and Shutdown can
-// be called again to wait for them.
+// first, the error reports how many actors remain. Those actors still stop, and you can
+// call Shutdown again to wait for them.
 func (s *System) Shutdown(ctx context.Context) error {
 	s.tree.Lock()
 	if !s.closing {

@@ -28,8 +28,8 @@ type Caller struct {
 	// tenant cannot reach another tenant's entities or event streams. If a route has the
 	// wildcard {tenant}, its value must equal Tenant.
 	Tenant string
-	// User identifies a user within the tenant. It must not change over time, because each
-	// user's idempotency keys are stored under it.
+	// User identifies a user within the tenant. A user must always get the same value,
+	// because the user's idempotency keys are stored under that value.
 	//
 	// All users of a tenant can reach the same entities. To authorize individual users,
 	// have the entity check a request field that is tagged `caller:"user"`.
@@ -40,8 +40,8 @@ type Caller struct {
 // For example, for the tenant "acme", Scope("42") returns "acme/42". Any "/" or "%" in the
 // tenant is percent-encoded. If the caller has no tenant, Scope returns id unchanged.
 //
-// An empty id produces "acme/", which is not a valid ID. The Router that [HandleFunc]
-// provides rejects calls to it.
+// An empty id produces "acme/", which is not a valid ID. In a [HandleFunc] route, a call
+// to that ID is rejected.
 func (c Caller) Scope(id string) string {
 	if c.Tenant == "" {
 		return id

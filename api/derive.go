@@ -81,8 +81,8 @@ func (m *Mux) WithOptions(o Options) *Mux {
 // middleware still runs.
 //
 // A tenant's entities have IDs such as "acme/42". To keep anonymous clients away from
-// them, a public route rejects an {id} that contains a slash. [Webhook] routes and
-// routes with a custom Mux.ID skip this check.
+// those entities, a public route rejects an {id} that contains a slash. [Webhook] routes
+// and routes with a custom Mux.ID skip this check.
 func (m *Mux) Public() *Mux {
 	n := m.derive()
 	n.Caller, n.Security, n.dropsCaller, n.public = nil, Security{}, true, true

@@ -34,8 +34,9 @@ type Stream[S, E any] struct {
 // Events returns a Stream for the entities of type t. The two functions decide what a
 // client receives:
 //
-//   - state converts the entity's current state to the first message.
-//   - each converts every later event to a message, or returns nil to skip the event.
+//   - The function state converts the entity's current state to the first message.
+//   - The function each converts a later event to a message, or returns nil to skip the
+//     event.
 //
 // A client receives the messages exactly once and in order. If the function passed as
 // each panics, or returns a value that cannot be encoded, the error is logged. Clients
@@ -54,8 +55,9 @@ func Events[S, E any](t *persistence.Type[S, E], state func(S) any, each func(pe
 // lastEventId. The client receives the state again instead of the missed events if those
 // events have been deleted, or if their number exceeds [Options.History].
 //
-// Besides {id}, the pattern may contain {tenant} if [Mux.Caller] is set. Any other
-// wildcard would be ignored, so Follow panics unless you set [Mux.ID] to read it.
+// Besides {id}, the pattern may contain {tenant} if [Mux.Caller] is set. To use any other
+// wildcard, set [Mux.ID] to a function that reads the wildcard. Without Mux.ID, the
+// wildcard would be ignored, so Follow panics.
 func Follow[S, E any](m *Mux, pattern string, s *Stream[S, E]) {
 	rt := newRoute[struct{}, struct{}](m, pattern, s.t.Name(), "events")
 	if rt.verb != http.MethodGet || !rt.hasID {

@@ -64,14 +64,15 @@ func Handle[Q, R any](m *Mux, pattern string, method Method[Q, R]) {
 // the pattern has no {id}. If the caller has a tenant, the Router rejects calls to entities
 // outside that tenant; see [Caller.Scope] and [AnyTenant].
 //
-// A client can retry safely by sending an Idempotency-Key. The key is bound to the caller,
-// the route and the request. What a retry does depends on the earlier attempt:
+// A client can retry safely by sending an Idempotency-Key. A retry must have the same
+// key, caller, route and request as the earlier attempt. What a retry does depends on the
+// earlier attempt:
 //
-//   - If the earlier attempt is still in progress, the retry waits for it.
-//   - If it succeeded, the retry gets the recorded response. A response is recorded only if
-//     the node has a journal and the body is at most 128 KiB.
-//   - If it failed, f runs again, but commands that already ran through the Router do not
-//     run a second time.
+//   - If the earlier attempt is still in progress, the retry waits for that attempt.
+//   - If the attempt succeeded, the retry gets the recorded response. A response is
+//     recorded only if the node has a journal and the body is at most 128 KiB.
+//   - If the attempt failed, f runs again, but commands that already ran through the
+//     Router do not run a second time.
 //
 // When f runs again, it must send its commands to the same entities as before. Otherwise
 // the response is 409 with the code "request-interrupted". This can happen if f generates a

@@ -42,14 +42,14 @@ type Mux struct {
 	// Caller authenticates a request. If it is set, it guards every route except GET /openapi.json
 	// and the routes of [Mux.Public] and [Mux.Signed]. See [Caller] for the effects of its result.
 	//
-	// Caller runs after the middleware of [Mux.With], so it can use values that the
-	// middleware has added to the context. It may be called more than once for a request.
-	// While a client is streaming, it is called again every 25 s. It must not read the
-	// request body.
+	// The function runs after the middleware of [Mux.With], so it can use values that the
+	// middleware has added to the context. The function must not read the request body.
+	// It may be called more than once for a request, and is called again every 25 s while
+	// a client is streaming.
 	//
-	// If Caller returns an error or a zero Caller, the response has status 401. To
-	// choose another status, return an *httpapi.Problem. If Caller calls an entity and
-	// returns the error of that call, the status is the same as for any other such call.
+	// If the function returns an error or a zero Caller, the response has status 401. To
+	// choose another status, return an *httpapi.Problem. An error from a call to an
+	// entity also keeps its usual status, such as 503 if the entity is unavailable.
 	Caller func(r *http.Request) (Caller, error)
 	// Security describes in the OpenAPI document how clients authenticate. It does not check
 	// anything. Optional.
@@ -58,8 +58,9 @@ type Mux struct {
 	// ID returns the ID of the entity that a request addresses, without the tenant prefix.
 	// If ID is nil, the wildcard {id} is used.
 	//
-	// A wildcard that does not set a field of the request type must be read by this
-	// function. For example, for the path /buildings/{building}/rooms/{room}:
+	// Each wildcard in a pattern must either set a field of the request type or be read
+	// by this function. This example builds the ID from the path
+	// /buildings/{building}/rooms/{room}:
 	//
 	//	m.ID = func(r *http.Request) (string, error) {
 	//		return r.PathValue("building") + "/" + r.PathValue("room"), nil
@@ -70,8 +71,8 @@ type Mux struct {
 	//
 	//   - Clients that [Follow] the same entity see each other's names, whichever nodes
 	//     they are connected to.
-	//   - If Caller does not identify a user, each user's idempotency keys are stored
-	//     under this name, so that different users can send the same key.
+	//   - If [Mux.Caller] does not identify a user, each user's idempotency keys are
+	//     stored under this name, so that different users can send the same key.
 	User func(r *http.Request) string
 
 	// Read replaces the decoding of requests, to preserve the format of an existing API. q points to
@@ -124,9 +125,9 @@ func New(n *holdfast.Node) *Mux {
 	return m
 }
 
-// Status sets the HTTP status for rejections, which are errors created by sharding.Reject. The
-// default is 409 Conflict. Status panics if an error is not a rejection or the status is not an
-// error status.
+// Status sets the HTTP status that clients receive for the given rejections. The default
+// is 409 Conflict. Status panics if one of the errors was not created by sharding.Reject,
+// or if status is outside the range 400 to 599.
 func (m *Mux) Status(status int, refusals ...error) {
 	for _, err := range refusals {
 		refusal, ok := sharding.AsRefusal(err)

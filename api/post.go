@@ -24,8 +24,9 @@ const maxAnswer = 1 << 20
 // this header then acts only once, even if the step is retried. The prepare functions can
 // modify the request, for example to set Authorization.
 //
-// If the status is not 2xx, Post returns a [*ServiceError]. Post marks an error with
-// [workflow.Permanent] if a retry cannot succeed, so that the step is not retried.
+// If the status is not 2xx, Post returns a [*ServiceError]. If a retry cannot succeed, as
+// after status 400, Post wraps the error with [workflow.Permanent]. The workflow then
+// does not retry the step.
 func Post[R any](ctx context.Context, url, key string, in any, prepare ...func(*http.Request)) (R, error) {
 	var out R
 	var body []byte

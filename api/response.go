@@ -24,12 +24,13 @@ import (
 // unconditional request. The entity must compare that value with its current ETag.
 //
 // If the command has no such field, the route rejects a conditional write with status
-// 412. To check the condition in a middleware instead, delete the If-Match header after
-// checking it, so that the route accepts the request.
+// 412. You can check the condition in a middleware instead. The middleware must then
+// delete the If-Match header, so that the route accepts the request.
 //
-// If no route uses [Mux.Caller], deleting the header is necessary only on [Mux.Public]
-// routes. The other routes assume that the condition has been checked if the request has
-// passed through a middleware, an outer router or [Mux.ID].
+// There is an exception for services that never set [Mux.Caller], because older programs
+// may check If-Match without deleting it. In such a service, a route assumes that your
+// code has checked the header if a middleware, an outer router or [Mux.ID] has seen the
+// request. The exception does not apply to [Mux.Public] routes.
 type Versioned interface {
 	// ETag returns the tag without quotes, for example a version number, or "" for no tag.
 	ETag() string

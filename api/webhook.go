@@ -19,11 +19,11 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// Signed returns a derived Mux for routes that receive signed webhooks. Routes that you add
-// to it are served by m. They accept a request only if it has a valid Standard Webhooks
-// signature (https://www.standardwebhooks.com), and a timestamp within five minutes of the
-// current time. This check replaces [Mux.Caller]. The signature covers the body, but not
-// the path.
+// Signed returns a derived Mux for routes that receive signed webhooks. Routes that you
+// add to the derived Mux are served by m. These routes accept a request only if it has a
+// valid Standard Webhooks signature (https://www.standardwebhooks.com), and a timestamp
+// within five minutes of the current time. This check replaces [Mux.Caller]. The
+// signature covers the body, but not the path.
 //
 // A secret has the form "whsec_BASE64". To rotate a secret, pass both the old and the new
 // one. Signed panics if it gets no secret or an invalid secret, so a missing environment
@@ -79,7 +79,7 @@ func verify(verifiers []*standardwebhooks.Webhook, body []byte, header http.Head
 // Each message is delivered only once. To recognize a duplicate, the route uses the
 // Idempotency-Key header. If that is missing, it uses the Webhook-Id header, and if both
 // are missing, the content of the message. Signed routes ignore Idempotency-Key, because
-// the signature does not cover it.
+// the signature does not cover that header.
 //
 // The message is decoded into a T, and unknown fields are ignored. If the workflow has
 // already finished, the message is acknowledged and discarded.

@@ -16,12 +16,12 @@ import (
 
 // Env gives Program.Setup access to the configuration and the store. It must not be used after Setup has returned.
 type Env struct {
-	// Config is the configuration with which the node will start. Setup may modify it. It
-	// already reflects the command-line flags, and its Journal, Logger and HTTP fields are
-	// set.
+	// Config is the configuration with which the node will start. The command-line flags
+	// have already been applied, and the fields Journal, Logger and HTTP are set. Setup
+	// may modify Config.
 	Config *holdfast.Config
-	// Store is the URL of the journal. It is empty if the journal is in memory or was provided by
-	// the program. It may contain a password, so do not log it.
+	// Store is the URL of the journal. It is empty if the journal is in memory or was
+	// provided by the program. The URL may contain a password, so do not log it.
 	Store string
 
 	ownJournal bool

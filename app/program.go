@@ -46,21 +46,21 @@ type Program struct {
 	// with code 2.
 	Check func(cfg *holdfast.Config) error
 
-	// Setup is called after the store has been opened and before the node starts. It opens the
-	// program's resources and completes env.Config, for example with a projection. If it returns
-	// an error, the node does not start.
+	// Setup is called after the store has been opened and before the node starts. It
+	// opens the program's resources and completes env.Config, for example with a
+	// projection. If Setup returns an error, the node does not start.
 	//
-	// Setup must apply its own timeouts, because nothing else detects that it hangs. ctx
-	// has no deadline, and is canceled only when the program is asked to stop. The watchdog
-	// that detects a hung node starts after Setup.
+	// Setup must apply its own timeouts, because nothing else interrupts a Setup that
+	// hangs. ctx has no deadline, and is canceled only when the program is asked to stop.
+	// The watchdog that detects a hung node starts after Setup.
 	Setup func(ctx context.Context, env *Env) error
 
 	// Background runs in its own goroutine on every node, once the node has joined the cluster.
 	// For work that must run on only one node at a time, use package sharding/daemon instead.
 	//
-	// ctx is canceled when the node starts to shut down. The node then waits for Background
-	// to return before it leaves the cluster. The timeout of the shutdown phase
-	// service-stop limits this wait.
+	// ctx is canceled when the node starts to shut down. The node then waits for
+	// Background to return before it leaves the cluster. It waits at most until the
+	// shutdown phase "service-stop" times out.
 	//
 	// If Background returns an error before the shutdown has started, the node shuts down
 	// and the program exits with code 1.

@@ -27,8 +27,9 @@ type Config struct {
 	// that is the task's stopTimeout, and on Kubernetes it is the pod's
 	// terminationGracePeriodSeconds. See [LookUpStopTimeout].
 	//
-	// If StopTimeout is set, Deadline must be at least [StopMargin] shorter. Zero means
-	// that the timeout is unknown, so Deadline is not checked against it.
+	// If StopTimeout is set, Deadline must be shorter by at least [StopMargin]. For
+	// example, a StopTimeout of 120 s allows a Deadline of up to 115 s. Zero means that
+	// the timeout is unknown, so Deadline is not checked against StopTimeout.
 	StopTimeout time.Duration
 	// Phases modifies standard phases or adds new ones; see [Merge]. The sum of all
 	// timeouts must not exceed Deadline.

@@ -75,12 +75,12 @@ func newShutdown(cfg Config, plan []Phase) *Shutdown {
 // another task. Calling the returned cancel function removes the task if it has not
 // started.
 //
-// The context passed to run expires after timeout, or shortly before the phase times
-// out, whichever comes first. A timeout of 0 leaves only the phase's limit. The margin
-// before the end of the phase gives the task time to return. It is 5% of the phase's
-// timeout, but at most 250 ms.
+// The context passed to run expires after timeout, unless timeout is 0. At the latest,
+// the context expires shortly before the phase times out, so that the task has time to
+// return. For example, it expires after 1.9 s in a phase of 2 s. This margin is 5% of the
+// phase's timeout, but at most 250 ms.
 //
-// The error wraps [ErrUnknownPhase], [ErrTaskTooLong], [ErrTaskInvalid] or
+// An error from AddTask wraps [ErrUnknownPhase], [ErrTaskTooLong], [ErrTaskInvalid] or
 // [ErrPhaseBegun].
 func (s *Shutdown) AddTask(phase, name string, timeout time.Duration, run func(ctx context.Context) error) (cancel func(), err error) {
 	at := s.indexOf(phase)

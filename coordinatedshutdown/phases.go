@@ -140,7 +140,7 @@ func (e *CycleError) Error() string {
 }
 
 // Order returns the names of the phases, sorted so that each phase comes after its
-// dependencies. Apart from that, it keeps the order of the input, so the result is
+// dependencies. Otherwise the names keep their order from the input, so the result is
 // deterministic. If the dependencies form a cycle, Order returns a [*CycleError]. It
 // returns no other errors.
 //

@@ -32,9 +32,9 @@ const (
 	Internal
 	// Superseded: a newer generation of the cluster runs without this node.
 	Superseded
-	// Dissolved: after a network partition, the split-brain strategy stopped this node's
-	// side even though it had the majority. The strategy either prefers another side or
-	// stops all sides.
+	// Dissolved: after a network partition, this node was on the side with the majority,
+	// but the split-brain strategy stopped that side. The strategy either prefers another
+	// side or stops all sides.
 	Dissolved
 	// ManagementFailed: the node could not listen on the management address.
 	ManagementFailed

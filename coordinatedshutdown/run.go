@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// Run runs all phases in order. Only the first call starts the shutdown. A later call
-// blocks until that shutdown finishes or until its own ctx is done. If a task calls Run,
-// it must pass the context that it received. Otherwise the task would wait for a shutdown
-// that is waiting for the task.
+// Run runs all phases in order. Only the first call to Run starts the shutdown. Calling
+// Run again blocks until that shutdown finishes or ctx is done. A task that calls Run
+// must pass the task's own context. Otherwise the task would wait for a shutdown that is
+// waiting for the task.
 //
 // If ctx is already done, Run returns [ErrContextEnded] and can be called again. If ctx
 // is done during the shutdown, or [Config.Deadline] passes, Run interrupts the current

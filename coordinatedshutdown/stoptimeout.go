@@ -17,8 +17,8 @@ const (
 	// variable. Set it yourself, to the stopTimeout of the task definition.
 	StopTimeoutEnv = "HOLDFAST_STOP_TIMEOUT"
 	// StopMargin is the minimum gap between [Config.Deadline] and [Config.StopTimeout].
-	// The gap leaves time for SIGTERM to be delivered before the shutdown, and for the
-	// process to exit after it.
+	// The gap leaves time for SIGTERM to be delivered before the shutdown starts, and for
+	// the process to exit afterwards.
 	StopMargin = 5 * time.Second
 
 	// fargateMost is the maximum stopTimeout on Fargate. ecsDefault is the one of a

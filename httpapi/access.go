@@ -42,8 +42,8 @@ type Access struct {
 	// lines and lines that start with # are ignored.
 	//
 	// When a request arrives, the server checks the file for changes, at most once a
-	// second. If the file is unreadable or invalid, the tokens that were last read from
-	// it stay valid. To revoke those tokens, empty the file.
+	// second. If the file is unreadable or invalid, the tokens from the last valid
+	// version stay in effect. To revoke those tokens, empty the file.
 	TokenFile string
 	// TLS configures encryption and client certificates.
 	TLS TLS

@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// Drain lets an HTTP server stop without failing requests. After [Drain.Start], it asks
-// clients to disconnect. It also tracks requests and connections, so that the caller can
-// wait until the traffic has stopped.
+// Drain lets an HTTP server stop without failing requests. After [Drain.Start], the Drain
+// asks clients to disconnect. It also tracks requests and connections, so that the caller
+// can wait until the traffic has stopped.
 //
 // The zero value is ready to use. To use a Drain with a [Server], set
 // [ServerConfig.Drain]. For any other server, install both [Drain.Middleware] and
@@ -86,10 +86,10 @@ func (d *Drain) ConnState(c net.Conn, s http.ConnState) {
 	}
 }
 
-// Middleware wraps next to count the requests in flight. After [Drain.Start], it also
-// adds "Connection: close" to every response, so that keep-alive clients reconnect to
-// another node. Requests that were already in flight get the header too, if their
-// response has not started.
+// Middleware wraps next to count the requests in flight. After [Drain.Start], the
+// middleware also adds "Connection: close" to every response, so that keep-alive clients
+// reconnect to another node. Requests that were already in flight get the header too, if
+// their response has not started.
 func (d *Drain) Middleware(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		d.mu.Lock()
@@ -169,9 +169,9 @@ func (d *Drain) ended() {
 }
 
 // WaitQuiet waits for the load balancer to stop sending new connections. It calls
-// [Drain.Start], and then blocks until the duration quiet has passed without a new
-// connection. Time before draining started does not count. WaitQuiet returns an error if
-// ctx is done first.
+// [Drain.Start], and then blocks until no new connection has arrived for the duration
+// quiet. That period is measured from the start of draining at the earliest. WaitQuiet
+// returns an error if ctx is done first.
 //
 // The HTTP health checks of a load balancer count as new connections. If such checks keep
 // arriving on this port, WaitQuiet may block until ctx is done.

@@ -25,8 +25,8 @@ const (
 )
 
 // Move describes the transfer of a shard from one owner to the next, as observed by one
-// node. The timestamps come from the clock of that node, and record when it learned of
-// each step.
+// node. The timestamps come from the clock of that node, and record when the node learned
+// of each step.
 type Move struct {
 	Type  string `json:"type"`
 	Shard int    `json:"shard"`
@@ -103,7 +103,7 @@ type MovesConfig struct {
 
 // Moves records recent shard moves for GET /cluster/moves. The node reports each update
 // of the cluster's table by calling Reset or Changed, and must report the updates in
-// order. It adds details of a move by calling Started, Left and Waited. Those three
+// order. The node adds details of a move by calling Started, Left and Waited. Those three
 // methods may be called before the table update for that move has been reported.
 type Moves struct {
 	keep int
@@ -161,8 +161,8 @@ func (m *Moves) Changed(members []member.Member, shards []placement.Change) {
 
 // Cordons records which members an operator has cordoned or is draining. The node polls
 // for this information, so a move may be recorded before the drain that caused it is
-// known. Cordons therefore also updates the Reason of such moves, if they started since
-// the previous call.
+// known. Cordons therefore also corrects the Reason of the moves that have started since
+// Cordons was last called.
 func (m *Moves) Cordons(levels map[member.NodeID]placement.Cordon) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -29,8 +29,9 @@ type PlacementNode struct {
 	// Silent is true if the member has missed renewals of its session. It is set only on
 	// the leader.
 	Silent bool
-	// Load is the number of calls per second to the member's shards, plus one for every
-	// 100 entities in memory. It is set only on the leader.
+	// Load combines the calls per second to the member's shards with the number of
+	// entities in memory, where 100 entities count as one call. For example, 50 calls per
+	// second and 1,000 entities make a Load of 60. Load is set only on the leader.
 	Load float64
 }
 

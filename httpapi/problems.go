@@ -12,8 +12,8 @@ import (
 type ProblemReport struct {
 	// At is the responding node's current time.
 	At time.Time `json:"at"`
-	// Level is the level of the most severe problem, or "ok" if there is none. Summary describes it
-	// in one line.
+	// Level is the level of the most severe problem, or "ok" if there is none. Summary
+	// describes that problem in one line.
 	Level   problems.Level `json:"level"`
 	Summary string         `json:"summary"`
 	// Hidden is set if entity IDs and causes were omitted because the request was not

@@ -59,8 +59,8 @@ type SimulateAnswer struct {
 	AllowLossy bool   `json:"allowLossy"`
 	// Sides lists the live sides, in the order of the request.
 	Sides []SideAnswer `json:"sides"`
-	// Dead lists the members that are known to have crashed. Like the members in Gone and
-	// Down, they are on no side of the partition.
+	// Dead lists the members that are known to have crashed. The members in Dead, Gone
+	// and Down do not appear in Sides.
 	Dead []SideMember `json:"dead"`
 	// Gone lists the members that have vanished, with no proof that they crashed.
 	Gone []SideMember `json:"gone"`
@@ -90,8 +90,8 @@ type SideAnswer struct {
 	// Lossy is set if the claim may lose the most recent commits.
 	Lossy bool `json:"lossy"`
 	// Abdicate is true if this side has the quorum, but the strategy prefers another
-	// side. This side then records in the store that it yields, so that the other side
-	// can take over.
+	// side. This side then writes to the store that it is giving up the cluster, so that
+	// the other side can take over.
 	Abdicate bool `json:"abdicate"`
 	// AfterAbdication is true if Verdict assumes that another side has already yielded.
 	AfterAbdication bool `json:"afterAbdication"`

@@ -28,9 +28,9 @@ type SocketsConfig struct {
 	// Spread is the period over which sockets are asked to close, so that their clients do not all
 	// reconnect together. Defaults to 10 s.
 	Spread time.Duration
-	// Batch is the average delay between one batch of sockets being asked to close and
-	// the next. Each actual delay is random, between 0.5 and 1.5 times Batch. Defaults to
-	// 500 ms.
+	// Batch is the average delay between batches, when sockets are asked to close. Each
+	// delay varies randomly by up to 50%. Defaults to 500 ms, which results in delays of
+	// 250 to 750 ms.
 	Batch time.Duration
 	// Grace is how long a socket may take to close after it was asked to. It is then closed by
 	// force. Defaults to 5 s.
@@ -124,8 +124,8 @@ func (s *Sockets) Len() int {
 //
 // Drain asks the open sockets to close in batches of equal size, with a random delay
 // between batches. The batches are spread over [SocketsConfig.Spread], or over a shorter
-// period if the deadline of ctx requires it. A socket that is still open
-// [SocketsConfig.Grace] after being asked is closed by force.
+// period if the deadline of ctx requires it. Each socket then has [SocketsConfig.Grace]
+// to close, after which Drain closes it by force.
 //
 // If ctx is done first, Drain closes the remaining sockets by force and returns an error
 // that reports their number.

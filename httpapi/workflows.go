@@ -32,9 +32,9 @@ type Workflows interface {
 // WorkflowQuery selects unfinished workflows. A zero field matches all of them.
 type WorkflowQuery struct {
 	Type, Stage string
-	// Before selects the workflows that predate a change to their code, and so may still
-	// need the old code. The value is the name that the code passes to
-	// workflow.Run.Changed.
+	// Before is the name of a code change, as passed to workflow.Run.Changed. The query
+	// then selects the workflows that predate the change, and so may still need the old
+	// code.
 	Before string
 	// Older selects workflows that started at least this long ago.
 	Older time.Duration

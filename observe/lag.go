@@ -18,7 +18,7 @@ type JournalLag struct {
 	Oldest  time.Duration
 	// Window is the length of the recent period that the following fields describe.
 	Window time.Duration
-	// Appends is the number of appends that completed in that period, and Failed is the
+	// Appends is the number of appends that completed within Window, and Failed is the
 	// number of those appends that failed.
 	Appends, Failed uint64
 	// Mean and Max are the mean and maximum duration of those appends.

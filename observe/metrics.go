@@ -37,8 +37,8 @@ type MetricsConfig struct {
 	// [Metrics.Shutdown] shuts it down. Optional.
 	Reader Reader
 	// Registerer is an optional Prometheus registry to which the node's metrics are
-	// added. It gets everything that /metrics serves, except the Go runtime and process
-	// metrics. [Metrics.Shutdown] removes the metrics from it.
+	// added. The registry gets everything that /metrics serves, except the Go runtime and
+	// process metrics. [Metrics.Shutdown] removes the node's metrics from the registry.
 	Registerer Registerer
 	// Logger receives log output. By default, nothing is logged.
 	Logger *slog.Logger

@@ -15,7 +15,7 @@ var (
 	// ErrTooMany is returned by Subscribe if the node is already subscribed to
 	// Config.MaxTopics topics.
 	ErrTooMany = errors.New("pubsub: too many topics: raise Config.MaxTopics or close subscriptions")
-	// ErrOtherType is returned by Subscribe if the topic already has subscribers on
-	// this node that use a different Go type.
+	// ErrOtherType is returned by Subscribe if this node already has a subscription to
+	// the topic with a different Go type.
 	ErrOtherType = errors.New("pubsub: topic is already subscribed to with a different type on this node; share a single Topic value")
 )

@@ -170,8 +170,8 @@ type Options struct {
 // Subscribe subscribes to the topic on the local node. The caller must close the
 // subscription when it is no longer needed.
 //
-// Subscribe returns before peers learn about the subscription, which normally
-// takes a few milliseconds. Messages they publish in that window are missed; call
+// Peers normally learn about the subscription a few milliseconds after Subscribe returns.
+// The subscription misses any messages that they publish before then; call
 // [PubSub.Settle] to wait until every peer is up to date.
 func (t Topic[T]) Subscribe(ps *PubSub, o Options) (*Subscription[T], error) {
 	if err := t.check(); err != nil {

@@ -21,8 +21,8 @@ type Batcher interface {
 	// which Handle set [Call.Unwritten]. It returns one error per call, in call order,
 	// with nil for each success.
 	//
-	// If any error is not nil, the entity is evicted from memory. A call for which
-	// [MayHaveRun] of its error is false is then run again, outside a batch.
+	// If any error is not nil, the entity is evicted from memory. Each failed call then
+	// runs again outside a batch, unless [MayHaveRun] returns true for its error.
 	WriteBatch(ctx context.Context) []error
 }
 

@@ -14,11 +14,11 @@ import (
 //		b.waiters = append(b.waiters, answer) // called once the reply is known
 //	})
 //
-// After the handler returns, begin is called on the entity's goroutine. It receives the
-// function answer, which sends the reply. Any goroutine may call answer, but only the
-// first call has an effect. A reply after the caller's deadline is discarded.
+// After the handler returns, begin is called on the entity's goroutine. begin receives
+// the function answer, which sends the reply. Any goroutine may call answer, but only the
+// first reply counts. A reply after the caller's deadline is discarded.
 //
-// An entity is not passivated for being idle while a reply is pending. It can still be
+// While a reply is pending, the entity does not count as idle. The entity can still be
 // evicted after a failure or because its shard moves. The pending call is then lost, and
 // Ask retries it on the entity's current owner.
 func Later(begin func(answer func(reply any, err error))) error { return &laterError{begin} }

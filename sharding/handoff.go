@@ -42,8 +42,8 @@ const (
 	// provided that the state matches the last stored event.
 	//
 	// An in-memory entity keeps its state and its recorded command outcomes across the
-	// move. The type's codec must be able to encode the state. The entity still loses both
-	// after a crash, or if the transfer runs out of time or memory; see
+	// move. The type's codec must be able to encode the state. The state and the outcomes
+	// are still lost after a crash, or if the transfer runs out of time or memory; see
 	// TypeStats.Untransferred.
 	//
 	// Entities larger than 1 MiB are not sent. The new owner discards a received state if

@@ -60,7 +60,7 @@ type CallTrace interface {
 type TraceContext struct{ Parent, State string }
 
 // LatencyBounds returns the upper bounds of the buckets in [AskStats].Latency. An
-// additional bucket counts calls that exceed the last one.
+// additional bucket counts the calls that take longer than the last bound.
 func LatencyBounds() []time.Duration {
 	b := latencyBounds()
 	return b[:]
@@ -166,7 +166,7 @@ func (a *askStats) fail(code Code) {
 
 // AskStats describes the outcomes of the Ask calls made on this node. Succeeded and
 // Failed are exact counts. Latency includes every call at rates of up to 10,000 calls per
-// second. At higher rates, it samples one call in eight.
+// second. At higher rates, Latency samples one call in eight.
 type AskStats struct {
 	Succeeded uint64
 	// Failed counts failed calls by code.

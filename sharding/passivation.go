@@ -63,8 +63,9 @@ func (p Passivation) validate(idle time.Duration) []error {
 }
 
 // Passivate asks for the current entity to be evicted from memory as soon as it has no
-// queued calls. A handler calls it with its own ctx. Calls that are already queued still
-// see the current state, whereas [ErrStop] evicts the entity before they run.
+// queued calls. ctx must be the handler's context. Calls that are already queued still
+// see the current state. To evict the entity before those calls run, return [ErrStop]
+// instead.
 //
 // Passivate returns an error if ctx does not belong to a running call.
 func Passivate(ctx context.Context) error {

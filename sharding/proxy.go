@@ -12,13 +12,14 @@ type Caller interface {
 }
 
 // Proxy returns a variant of e for a node that calls the entities but never hosts them,
-// such as a front end. A proxy needs no behavior and no store. Shard moves still wait for
-// the node to pause its calls, as they do for any other node.
+// such as a front end. A proxy needs no behavior and no store. Before a shard moves, its
+// owner still waits for this node to stop sending calls, just as it waits for every other
+// node.
 //
-// You rarely need to call Proxy, because a node automatically uses a proxy for every
-// type whose Settings.Role it lacks. Calling Proxy does not stop shards from being
-// assigned to the node; only the role does. If a shard is assigned to a proxy, calls to
-// that shard fail with an error that explains the problem.
+// You rarely need to call Proxy, because a node that lacks a type's Settings.Role
+// automatically uses a proxy for that type. Only the role keeps shards off a node;
+// calling Proxy does not. If a shard is assigned to a proxy, calls to that shard fail
+// with an error that explains the problem.
 func Proxy(e Entity) Entity {
 	if e == nil {
 		return nil

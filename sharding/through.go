@@ -5,15 +5,15 @@ import (
 	"errors"
 )
 
-// Through returns a context whose calls must be sent through r. Package workflow uses it
-// to ensure that every call is recorded in the workflow's history.
+// Through returns a context whose calls must be sent through r. Package workflow uses
+// Through to ensure that every call is recorded in the workflow's history.
 //
-// [RouterOf] returns r for the new context. If code passes that context directly to the
-// node's Router, the call fails with Malformed, and why is the text of the error. This
-// also applies to r itself, so r must forward calls to the node with a different
-// context.
+// [RouterOf] returns r for the new context. The node's own Router rejects any call with
+// that context. The error has the code Malformed, and the argument why becomes its text.
+// When r forwards a call to the node, r must therefore use a different context.
 //
-// An empty why turns this check off, even if an earlier Through turned it on for ctx.
+// If why is empty, the node accepts calls with the new context, even if ctx came from an
+// earlier Through that forbade them.
 func Through(ctx context.Context, r Router, why string) context.Context {
 	c := &throughContext{Context: ctx, router: r}
 	if why != "" {

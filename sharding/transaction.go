@@ -50,8 +50,9 @@ func (s *Step) copyRequest() {
 type Transaction struct {
 	// Steps are the calls that the transaction consists of. They must not be modified.
 	Steps []Step
-	// Start returns the first call of the transaction, which the node sends instead of
-	// the call that the Router received. The first call may go to any entity in Steps.
+	// Start returns the call that starts the transaction. The node sends this call, and
+	// not the one that the Router received. The starting call may go to any entity in
+	// Steps.
 	Start func() (Step, error)
 }
 

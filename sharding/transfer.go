@@ -18,9 +18,9 @@ import (
 // Its methods are never called concurrently.
 type Carrier interface {
 	Behavior
-	// Export encodes the entity's state, which the next owner passes to Resume. The result
-	// must not exceed 1 MiB. If it is nil, nothing is sent. Export is called after the
-	// entity's last call and before Stop.
+	// Export encodes the entity's state, which the next owner passes to Resume. The
+	// result must not exceed 1 MiB. If the result is nil, nothing is sent. Export is
+	// called after the entity's last call and before Stop.
 	Export(ctx context.Context) ([]byte, error)
 	// Resume is called instead of Start if the previous owner has exported a state. An
 	// error from Resume is handled like an error from Start.

@@ -64,7 +64,8 @@ type Config struct {
 	// MinBackoff and MaxBackoff are the initial and the maximum delay before Run is
 	// restarted. They default to 1 s and 1 min.
 	//
-	// The delay doubles with each restart, and up to half of it is random jitter. It
+	// The delay doubles with each restart, and is randomly shortened by up to half. With
+	// the defaults, the first delay is 0.5 to 1 s and the second is 1 to 2 s. The delay
 	// returns to MinBackoff once Run has kept running for MaxBackoff.
 	MinBackoff, MaxBackoff time.Duration
 	// StopTimeout is how long Run may take to return after ctx is canceled. After that,

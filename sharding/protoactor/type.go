@@ -41,8 +41,9 @@ const (
 	leaveMethod   = "leave"
 )
 
-// NewType returns an entity type whose entities are spawned from props. It does not modify props.
-// List the type among the entities of every node. Problems are reported when the node starts.
+// NewType returns an entity type whose entities are spawned from props. NewType does not
+// modify props. List the type among the entities of every node. Problems are reported
+// when the node starts.
 func NewType(name string, props *actor.Props) *Type {
 	t := &Type{name: name, props: props, methods: map[string]*sharding.MethodDef{}}
 	t.request, t.methods[requestMethod] = sharding.MakeMethod[*pb.Envelope, *pb.Envelope](name, requestMethod, nil, nil)
@@ -80,9 +81,9 @@ func (t *Type) validate() error {
 }
 
 // Request sends message to the entity with the given ID and waits for the first reply.
-// The actor usually replies with Context.Respond. However, any message addressed to the
-// sender counts as the reply, even if the actor sends it later or one of its children
-// sends it.
+// The actor usually replies with Context.Respond. However, any message to the request's
+// sender counts as the reply. The actor may send that message later, or have a child
+// actor send it.
 //
 // Deadlines, retries and errors work as in [sharding.Method.Ask]. The error code is Lost
 // if the actor stops without replying. The code is Failed if the actor:
@@ -124,8 +125,8 @@ func (t *Type) Send(ctx context.Context, r sharding.Router, id string, message p
 }
 
 // PID returns the address of the entity with the given ID. Use it from actors that run as
-// entities, or from their children. The address is valid on every node, even after the entity
-// moves, so it can be sent in messages.
+// entities, or from their children. The address is valid on every node, even after the
+// entity moves, so you can send the address in messages.
 //
 // The address works with Send, Request, RequestFuture, Forward, Poison and Stop, but not
 // with Watch.

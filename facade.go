@@ -29,8 +29,8 @@ func (n *Node) View() *member.View { return n.cluster.View() }
 func (n *Node) Journal() journal.Journal { return n.cfg.Journal }
 
 // Projections returns the projections that are listed in Config.Entities, in the same
-// order. Use them to read a projection's cluster-wide status or to control it. This works
-// from any node.
+// order. On any node, you can use the result to control a projection or to read its
+// cluster-wide status.
 func (n *Node) Projections() []projection.Hosted { return slices.Clone(n.entities.projections) }
 
 // PubSub returns the handle to pass to Topic.Publish and Topic.Subscribe.
@@ -85,8 +85,8 @@ func (n *Node) CoordinatedShutdown() *cs.Shutdown { return n.shutdown }
 func (n *Node) Shutdown(ctx context.Context) error { return n.stop(ctx, cs.Requested) }
 
 // ShutdownOnSignals waits for SIGTERM or SIGINT, shuts the node down, and returns when the
-// node has stopped. If ctx is done before a shutdown starts, it returns and leaves the node
-// running.
+// node has stopped. If ctx is done before a shutdown starts, ShutdownOnSignals returns and
+// leaves the node running.
 //
 // A second SIGINT calls exit immediately, without waiting for the shutdown. Programs
 // normally pass os.Exit.

@@ -19,9 +19,9 @@ type Observe struct {
 	// between nodes, because a node shuts its reader down when it stops. Optional.
 	Reader observe.Reader
 	// Registerer is the program's own Prometheus registry, such as
-	// prometheus.DefaultRegisterer. The node adds its metrics to this registry for as long
-	// as it runs. They are the same as at /metrics, except that the Go runtime and process
-	// metrics are left out. Optional.
+	// prometheus.DefaultRegisterer. While the node runs, this registry includes the metrics
+	// that the node serves at /metrics, except for the Go runtime and process metrics.
+	// Optional.
 	Registerer observe.Registerer
 	// Tracing creates spans for traced calls and adds trace ids to log records.
 	// Create it with [observe.NewTracing]. Optional.

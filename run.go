@@ -14,9 +14,9 @@ import (
 	cs "github.com/holdfast-go/holdfast/coordinatedshutdown"
 )
 
-// Run runs a node for the lifetime of a program. It starts the node, stops it on
-// SIGTERM or SIGINT or when ctx is done, and returns after it has stopped. A
-// second signal exits the process immediately. Pass the result to [ExitCode]:
+// Run runs a node for the lifetime of a program. Run starts the node and blocks until the
+// node has stopped. The node shuts down on SIGTERM or SIGINT, or when ctx is done. A second
+// signal exits the process immediately. Pass the result to [ExitCode]:
 //
 //	func main() {
 //		err := holdfast.Run(context.Background(), holdfast.Config{ … })

@@ -32,10 +32,10 @@ const (
 	apiPort = "8080"
 )
 
-// Cluster is the simulated cluster that [Run] passes to a test function. It implements
-// [sharding.Router] by sending each call through a random node. It also implements
-// [testing.TB]. Reporting a failure through the Cluster fails the test and prints a history
-// of the faults and calls.
+// Cluster is the simulated cluster that [Run] passes to a test function. The Cluster
+// implements [sharding.Router] by sending each call through a random node. The Cluster also
+// implements [testing.TB]. Reporting a failure through the Cluster fails the test and
+// prints a history of the faults and calls.
 type Cluster struct {
 	testing.TB
 
@@ -145,9 +145,9 @@ func (c *Cluster) guard(who string, f func()) {
 	f()
 }
 
-// Node returns node i of the cluster, or nil if that node is down or not ready. After a
-// restart, it returns the new instance. Use it for features that belong to a single node,
-// such as subscriptions.
+// Node returns node i of the cluster, or nil if that node is down or not ready. If the node
+// has restarted, Node returns the new instance. Use Node for features that belong to a
+// single node, such as subscriptions.
 func (c *Cluster) Node(i int) *holdfast.Node {
 	c.Helper()
 	if p := c.place(i).Now(); p != nil && !p.Dead() {
@@ -238,9 +238,9 @@ func (c *Cluster) Pause(i int, d time.Duration) {
 func (c *Cluster) StoreDown(d time.Duration) { c.rig.For(rig.StoreDown(nil), d) }
 
 // Overload slows down the store for the duration d, so that a test can overload the cluster
-// with only a few calls. The store then allows perSecond reads and writes of entities per
-// second. Loading an entity takes one or two reads. Calls that exceed this capacity fail
-// with [sharding.Overloaded]. Overload returns immediately.
+// with only a few calls. perSecond limits how many entity reads and writes the store
+// performs each second. Loading an entity takes one or two reads. Calls that exceed this
+// capacity fail with [sharding.Overloaded]. Overload returns immediately.
 func (c *Cluster) Overload(perSecond int, d time.Duration) {
 	c.Helper()
 	if perSecond < 1 {
@@ -251,8 +251,8 @@ func (c *Cluster) Overload(perSecond int, d time.Duration) {
 
 // Replace performs one step of a rolling update. It shuts down node i gracefully, starts a
 // replacement, and waits until the replacement is ready. To simulate a new release, pass
-// the entity types that the replacement should run. By default, it runs the same types as
-// before.
+// the entity types that the replacement should run. If you pass none, the replacement runs
+// the same types as the old node.
 func (c *Cluster) Replace(i int, entities ...sharding.Entity) {
 	c.Helper()
 	at := c.place(i)
@@ -300,8 +300,8 @@ func (c *Cluster) Fail() { c.history.fail("") }
 // Failed implements testing.TB.
 func (c *Cluster) Failed() bool { return c.history.hasFailed() }
 
-// FailNow implements testing.TB. It exits the calling goroutine, which may be the
-// test function or a caller started with Go.
+// FailNow implements testing.TB. FailNow exits the calling goroutine. You can call it from
+// the test function or from a function passed to [Cluster.Go].
 func (c *Cluster) FailNow() {
 	c.Fail()
 	runtime.Goexit()

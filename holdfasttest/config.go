@@ -32,9 +32,9 @@ type Config struct {
 	// [Cluster.Client]. Optional.
 	Handler func(n *holdfast.Node) http.Handler
 	// Configure is an optional function that adjusts a node's configuration, for example to
-	// set its roles. It is called each time a node starts. Changes to the address,
-	// discovery, store and application port are ignored, because the test cluster sets
-	// them.
+	// set its roles. Configure is called each time a node starts. The test cluster sets the
+	// address, discovery, store and application port itself, and ignores changes to those
+	// settings.
 	Configure func(node int, c *holdfast.Config)
 	// Logger receives the nodes' logs. By default they are discarded.
 	Logger *slog.Logger

@@ -42,7 +42,7 @@ type Follower struct {
 //
 // If the events have numeric IDs, as those from api.Follow do, the Follower checks that the
 // IDs are consecutive. A duplicated, reordered or missing event fails the test. An event
-// named "state" carries the complete state, so it may skip IDs.
+// named "state" carries the complete state, so IDs may be missing before such an event.
 func (c *Cluster) Follow(path string) *Follower {
 	f := &Follower{c: c, path: path, more: make(chan struct{})}
 	opened := make(chan struct{})

@@ -16,10 +16,10 @@ import (
 //  2. It updates all nodes and rolls them back.
 //  3. It updates all nodes again.
 //
-// The function passed as use generates the test's calls. TakeBack calls it once for every
-// node, at the start and after each replacement. It should send calls through that node
-// (see [Cluster.Node]). If updated is true, the node runs the new release, and the function
-// should call the new release's methods. Otherwise it should call the old release's methods.
+// The callback "use" generates the test's traffic. At the start and after each replacement,
+// TakeBack runs the callback once for every node. The callback should call entities through
+// the given node (see [Cluster.Node]), using the methods of the release that the node runs:
+// the new release if updated is true, and the old release otherwise.
 //
 // After each round of calls, TakeBack checks that both releases can load every stored
 // entity. If a release cannot, the test fails and lists the names and versions of the

@@ -19,8 +19,9 @@ type Appended struct {
 	Anew bool `json:"anew,omitempty"`
 }
 
-// Followers is a function that looks up the subscribers of an entity. An entity calls it
-// after every write, so it must be fast. entityType is the type's name in the journal.
+// Followers is a function that looks up the subscribers of an entity. The function must be
+// fast, because it is called after every write. entityType is the type's name in the
+// journal.
 //
 // If the entity has subscribers, Followers returns a function that delivers the write to
 // them. That function must not block. If there are no subscribers, Followers returns nil.

@@ -9,8 +9,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// A Bell connects the entities of a node to its projections, which build views from their
-// events. It has two jobs:
+// A Bell connects a node's entities to the node's projections, which build views from the
+// entities' events. The Bell has two jobs:
 //
 //   - It wakes the projections when an entity stores events, so that they need not wait for
 //     their next poll. Writes on other nodes are reported through a [Relay], which may lose
@@ -42,9 +42,9 @@ type Relay interface {
 func (b *Bell) Connect(r Relay) { b.relay = r }
 
 // Unhandled is a function that reports a projection's progress in one slice, which is a
-// fixed subset of a type's entities (see [journal.Slice]). It returns the time of the first
-// event that the projection has not handled yet. If the projection has handled all events,
-// it returns the current time.
+// fixed subset of a type's entities (see [journal.Slice]). The function returns the time of
+// the first event that the projection has not handled yet, or the current time if there is
+// no such event.
 type Unhandled func(ctx context.Context, slice int) (time.Time, error)
 
 // Need registers a projection that reads the events of an entity type. Entities of that

@@ -37,10 +37,10 @@ func (t *Type[S, E]) Decoder() func(journal.Recorded) (E, error) {
 // otherwise silently decode as zero. A node performs the same check when it loads an
 // entity.
 //
-// The returned function suspects a rename if a stored event has a field that the Go type
-// lacks, and the Go type has a field that the event lacks. It then returns an error, unless
-// other events in store show that the two fields are unrelated. Only events from the last 7
-// days are checked.
+// For example, suppose that a stored event has the field "amount" but not "cents", and the
+// Go type has "cents" but not "amount". The returned function suspects a rename and returns
+// an error, unless other events in store show that the two fields are unrelated. Only
+// events from the last 7 days are checked.
 func (t *Type[S, E]) CheckedDecoder(store journal.Streams) func(context.Context, journal.Recorded) (E, error) {
 	r := t.newReader(&t.Settings, store)
 	return func(ctx context.Context, rec journal.Recorded) (E, error) {

@@ -15,21 +15,21 @@ import (
 
 // WriteVersion configures the type to store the named event in an older version. The
 // previous release of your program can then read the event during a rolling update or after
-// a rollback. Remove the call once you no longer need to roll back to that release.
+// a rollback. Remove the call to WriteVersion once you no longer need to roll back to that
+// release.
 //
 // downcast encodes an event in the older version. Call WriteVersion after [EventVersion].
 // The upcast function passed to EventVersion must be able to decode the output of downcast.
 // To avoid losing data, downcast may add fields that the older version did not have. The
-// previous release ignores them.
+// previous release ignores the added fields.
 //
 // If downcast returns an error or loses data, the event is stored in the current version
-// instead. The node logs this once per entity type, and package persistencetest reports the
-// loss.
+// instead. The node logs this fallback once per entity type, and package persistencetest
+// reports the loss.
 //
-// For a type created by [NewState], pass "state" as the name. In that case, a field that
-// downcast adds must not duplicate the data in another field. When the previous release
-// updates the state, it copies the added field unchanged, so the duplicate would become
-// stale.
+// For a type created by [NewState], pass "state" as the name. For such a type, downcast
+// must not add a field that duplicates another field. The previous release would update the
+// field that it knows and copy the added field unchanged, so the two would no longer match.
 func WriteVersion[V, S, E any](t *Type[S, E], name string, version uint16, downcast func(V) ([]byte, error)) {
 	et := t.events.byName[name]
 	switch {

@@ -46,9 +46,9 @@ func Erase[S, E, Q, R any](t *Type[S, E], name string, decide func(S, Q) ([]E, e
 }
 
 // Erasable reports whether m belongs to an entity type that has an [Erase] command. Erasing
-// an entity does not reach copies of its replies that callers have stored. A caller that
-// stores the replies of an erasable method should therefore delete them as soon as
-// possible. For example, package workflow deletes them when a workflow finishes.
+// an entity cannot delete replies that its callers have stored. A caller that stores the
+// replies of an erasable method should therefore delete them as soon as possible. For
+// example, package workflow deletes such replies when a workflow finishes.
 func Erasable(m *sharding.MethodDef) bool {
 	if m.Transaction != nil {
 		return slices.ContainsFunc(m.Transaction.Steps, func(s sharding.Step) bool { return Erasable(s.Method) })

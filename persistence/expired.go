@@ -8,8 +8,8 @@ import (
 )
 
 // KeepsHistory reports whether the type stores a history of events. It returns false for a
-// type created by [NewState], which stores only the current state. Package projection uses
-// it.
+// type created by [NewState], which stores only the current state. Package projection calls
+// KeepsHistory.
 func (t *Type[S, E]) KeepsHistory() bool { return !t.replaces }
 
 // Retention returns [Settings.KeepEvents], or 0 for a durable state. Package projection uses it.
@@ -21,8 +21,8 @@ func (t *Type[S, E]) Retention() time.Duration {
 }
 
 // Expired reports whether the event with sequence number seq in stream s was deleted
-// because it was older than [Settings.KeepEvents]. Package projection uses it to detect
-// that a view has missed events.
+// because it was older than [Settings.KeepEvents]. Package projection calls Expired to
+// detect that a view has missed events.
 //
 // Expired returns false if the event was deleted by [Erase] or [Renew], or if the type was
 // created by [NewState]. In those cases a view misses nothing, because the remaining events

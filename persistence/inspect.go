@@ -9,10 +9,10 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// An Inspector reads the stored entities of one type for the management API. It does not
-// start the entities, and its caller does not need to know their Go types. Applications
-// should use [Type.Load] and [Type.History] instead. An Inspector is safe for concurrent
-// use.
+// An Inspector reads the stored entities of one type for the management API. The Inspector
+// does not start the entities, and its caller does not need to know their Go types.
+// Applications should use [Type.Load] and [Type.History] instead. An Inspector is safe for
+// concurrent use.
 type Inspector struct {
 	kind     *kind
 	settings *Settings
@@ -69,9 +69,9 @@ func (in *Inspector) Exists(ctx context.Context, id string) (exists, erased bool
 	return exists, !exists, err
 }
 
-// Load returns the stored state of an entity, which reflects every acknowledged command. It
-// returns an error only if the store fails. If the stored data cannot be decoded or
-// applied, Load reports that in [Inspected.Err].
+// Load returns the stored state of an entity, which reflects every acknowledged command.
+// Load returns an error only if the store fails. If the stored data cannot be decoded or
+// applied, Load reports the problem in [Inspected.Err].
 func (in *Inspector) Load(ctx context.Context, id string) (Inspected, error) {
 	out, err := in.load(ctx, id)
 	if err == nil || !isUnreadable(err) {

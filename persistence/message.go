@@ -13,22 +13,22 @@ import (
 )
 
 // WriteMessage configures a method to encode its request or reply of type V in an older
-// format. Nodes that run the previous release of your program can then still decode it
-// during a rolling update. The older format is used both for calls between nodes and for
-// the records that the journal keeps for retries. Call WriteMessage before declaring the
-// method with [Handle] or a similar function.
+// format. Nodes that run the previous release of your program can then still decode the
+// request or reply during a rolling update. The older format is used both for calls between
+// nodes and for the records that the journal keeps for retries. Call WriteMessage before
+// declaring the method with [Handle] or a similar function.
 //
 // downcast encodes a value in the older format, and upcast decodes it. To avoid losing
 // data, downcast may add fields that the older format did not have. The previous release
-// ignores them.
+// ignores the added fields.
 //
 // If downcast returns an error or loses data, the value is written in the current format
 // instead. The previous release rejects such a message, and package persistencetest reports
 // the loss.
 //
 // Keep the call to WriteMessage for as long as the method keeps its name. An entity
-// recognizes a retried command, including one from a workflow, by its encoded request.
-// Removing the call would change that encoding.
+// recognizes a retry, including a retry from a workflow, by comparing the encoded requests.
+// Without WriteMessage, the same request would be encoded differently.
 func WriteMessage[V, S, E any](t *Type[S, E], method string, downcast func(V) ([]byte, error), upcast func(payload []byte) (V, error)) {
 	of := messageOf{method, reflect.TypeFor[V]()}
 	switch {

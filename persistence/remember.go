@@ -36,8 +36,8 @@ var errMemory = errors.New("the record of remembered entities is malformed: rest
 // which of its entities are active. Settings.Remember needs this record to restart the
 // entities after their shard moves. A node calls BindMemory at startup.
 //
-// BindMemory returns e unchanged if the type does not set Remember. It also returns
-// event-sourced types unchanged, because they keep this record themselves.
+// BindMemory returns e unchanged if the type does not set Remember. Event-sourced types are
+// also returned unchanged, because they already record their active entities.
 func BindMemory(e sharding.Entity, store journal.Journal, o BindOptions) sharding.Entity {
 	d := e.Definition()
 	if store == nil || !d.Remember || d.Memory != nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// MaxReminders is the maximum number of reminders per entity before release 4 of Holdfast.
+// MaxReminders is the number of reminders that an entity could have before release 4 of
+// Holdfast.
 //
 // Deprecated: Once all nodes run release 4 or later, an entity may have 10,000 reminders.
 const MaxReminders = 1000
@@ -95,26 +96,26 @@ type remindCall struct{}
 // Remind adds reminders to a type. A reminder is a durable timer: it fires even if the
 // entity is not in memory or its node has crashed.
 //
-// pending returns the reminders that an entity has in a given state. It is called after
-// every command and must depend only on the state. To set or cancel a reminder, a command
-// therefore returns an event that changes the result of pending. Reminders are thus as
+// pending returns the reminders that an entity has in a given state. pending is called
+// after every command and must depend only on the state. To set or cancel a reminder, a
+// command returns an event that changes the result of pending. Reminders are thus as
 // durable as the events themselves.
 //
 // When a reminder is due, the shard's owner loads the entity if necessary and calls fire.
 // Like a command, fire returns events. The events must change the state so that pending no
-// longer returns the reminder. The reminder therefore takes effect exactly once. The node
-// retries the reminder until such events are stored. The backoff starts at 1 second and
-// grows to a minute.
+// longer returns the reminder. Until such events are stored, the node retries fire, with a
+// backoff that grows from 1 second to a minute. The reminder therefore takes effect exactly
+// once.
 //
 // fire may call other services and entities. A retry repeats those calls, so use
 // [Reminder.CommandID] to make a command run exactly once. fire must return within 10
 // seconds. The entity handles no calls while fire runs, so fire must not call its own
 // entity.
 //
-// Reminders typically fire a few milliseconds late, and are delayed while the shard has
-// no owner. After a failover, the new owner finds them in a per-shard index, which is
+// Reminders typically fire a few milliseconds late, and are delayed while the shard has no
+// owner. After a failover, the new owner finds the reminders in a per-shard index, which is
 // stored under the type's name with the suffix "#reminders". Up to 10,000 entities per
-// shard can have reminders; a command that would exceed this fails with Overloaded.
+// shard can have reminders; a command that would exceed this limit fails with Overloaded.
 //
 // A node runs up to 64 reminders of a type concurrently. A reminder that runs for longer
 // than 250 ms is probably blocked, and stops counting toward this limit. If more reminders

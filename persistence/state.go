@@ -27,11 +27,12 @@ func NewState[S any](name string) *Type[S, S] {
 }
 
 // Update adds a command to a type created by [NewState]. The update function receives the
-// current state and the request, and returns the next state. After that state has been
-// stored, the reply function computes the caller's reply from it.
+// current state and the request, and returns the next state. The reply function computes
+// the caller's reply from the new state, after that state has been stored.
 //
-// The update function may modify the state's maps and slices in place. If it rejects the
-// command, those changes are reverted. Errors are handled as described for [Handle].
+// The update function may modify the state's maps and slices in place. If the function
+// rejects the command, those changes are reverted. Errors are handled as described for
+// [Handle].
 func Update[S, Q, R any](t *Type[S, S], name string, update func(S, Q) (S, error), reply func(S) R) sharding.Method[Q, R] {
 	if update == nil || reply == nil {
 		return Handle[S, S, Q, R](t, name, nil, nil)

@@ -34,7 +34,8 @@ import (
 // until the transaction has finished.
 //
 // To avoid deadlocks, Transact sorts the entities by type name and ID, and visits them in
-// that order ([Busy] can change it). The entity that sorts first records the command ID.
+// that order ([Busy] can change the order of visits). The entity that sorts first records
+// the command ID.
 //
 // A transaction is limited to 100 entities, 256 KiB of requests, and 256 KiB of events and replies.
 // The store must implement [journal.Transactor].
@@ -73,16 +74,16 @@ func Transact(ctx context.Context, r sharding.Router, steps ...sharding.Step) er
 // Busy improves the throughput of entities that take part in many concurrent transactions,
 // such as an account that collects fees. The busy function selects those entities by ID.
 //
-// A transaction visits its entities one after another. The last entity can commit all of
-// its waiting transactions with a single write, whereas the others need one write per
-// transaction. [Transact] therefore visits busy entities last. Types created by [NewState]
-// always need one write per transaction.
+// A transaction visits its entities one after another. An entity that is visited last can
+// commit all the transactions that are waiting for it with a single write. An entity that
+// is visited earlier needs one write per transaction. [Transact] therefore visits busy
+// entities last. Types created by [NewState] always need one write per transaction.
 //
 // The busy function must depend only on id, and should return the same result on all nodes.
 // If a rolling update changes the function, two transactions can visit entities in
-// different orders and block each other. Both then fail with [sharding.Lost] when
-// Settings.AppendTimeout expires. They are still atomic, and are retried if they have a
-// command ID.
+// different orders and block each other. Both transactions then fail with [sharding.Lost]
+// when Settings.AppendTimeout expires. The transactions are still atomic, and are retried
+// if they have a command ID.
 func Busy[S, E any](t *Type[S, E], busy func(id string) bool) {
 	switch {
 	case busy == nil:

@@ -25,19 +25,19 @@ const (
 // Settings configures a schedule. Set the fields before the node starts.
 type Settings struct {
 	// SkipMissed controls how a schedule catches up when it has missed multiple runs. By
-	// default, it makes up for all of them. If SkipMissed is set, it performs only the
-	// latest and logs how many it skipped. It also stops retrying a failed or interrupted
-	// run as soon as the next run is due.
+	// default, the schedule performs every missed run. With SkipMissed, the schedule
+	// performs only the latest run and logs the number of skipped runs. SkipMissed also
+	// stops the retries of a failed or interrupted run as soon as the next run is due.
 	SkipMissed bool
 	// Timeout limits each call of the schedule's function. When the time is up, the
-	// function's context is canceled. If the function then returns an error, it is retried.
-	// Defaults to 1 hour.
+	// function's context is canceled. If the function then returns an error, the schedule
+	// calls the function again. Defaults to 1 hour.
 	Timeout time.Duration
 }
 
-// Schedule is a function that runs at fixed times, once for the whole cluster. Add it to
-// Config.Entities on every node, like an entity type. Starting a node does not modify the
-// Schedule.
+// Schedule is a function that runs at fixed times, once for the whole cluster. Add the
+// Schedule to Config.Entities on every node, like an entity type. Nodes never modify a
+// Schedule, so they can share one.
 type Schedule struct {
 	Settings
 
@@ -57,15 +57,16 @@ var _ persistence.Bindable = (*Schedule)(nil)
 // "Europe/Berlin".
 //
 // The expression has five fields: minute, hour, day of month, month and day of week. Lists,
-// ranges, steps and names work as in crontab. If both day fields are restricted, it is enough for
-// a day to match either of them. "L" is the last day of the month, and "FRI#3" is the third
-// Friday of the month. The expression may also be @hourly, @daily, @weekly, @monthly or @yearly.
+// ranges, steps and names work as in crontab. If both day fields are restricted, a day
+// needs to match only one: "0 0 1 * MON" runs on the 1st and on every Monday. "L" is the
+// last day of the month, and "FRI#3" is the third Friday of the month. The expression may
+// also be @hourly, @daily, @weekly, @monthly or @yearly.
 //
-// f receives the scheduled time in the schedule's time zone, even if it runs late. f may be
-// called more than once for an occurrence, and must send the same commands each time. Each
-// command, transaction or workflow start that it sends through r takes effect exactly once. A
-// Tell through r waits for the result, as Ask does. For other side effects, [sharding.Key](ctx)
-// returns an idempotency key that is unique to the occurrence.
+// f receives the scheduled time in the schedule's time zone, even if the call is late. f
+// may be called more than once for an occurrence, and must send the same commands each
+// time. Each command, transaction or workflow start that f sends through r takes effect
+// exactly once. A Tell through r waits for the result, as Ask does. For other side effects,
+// [sharding.Key](ctx) returns an idempotency key that is unique to the occurrence.
 //
 // If a command that f sends fails, ctx is canceled and f is retried. A command that is
 // rejected or has an invalid request does not count as failed.
@@ -115,8 +116,8 @@ func (s *Schedule) stream() journal.Stream {
 }
 
 // Definition implements sharding.Entity. A schedule cannot run without a journal, so the
-// returned definition always has its Err field set. A node calls [Schedule.BindStore] first
-// and uses the definition of the result.
+// returned definition always has its Err field set. A node does not use this definition. It
+// calls [Schedule.BindStore], and then calls Definition on the result.
 func (s *Schedule) Definition() *sharding.Definition {
 	d := s.define(func(context.Context, daemon.Process) error { return nil }, nil)
 	d.Err = errors.Join(d.Err, errors.New("a schedule requires a node with a journal"))

@@ -27,8 +27,8 @@ const (
 // encrypt the keys with a key management service. Implementations must be safe for concurrent
 // use. In each method, the argument "of" is the person's id.
 type Store interface {
-	// Load returns the keys of a person, oldest first. A person without keys has an empty list. After Erase
-	// it returns ErrErased.
+	// Load returns the keys of a person, oldest first. A person without keys has an empty
+	// list. If the person's keys have been erased, Load returns ErrErased.
 	Load(ctx context.Context, of string) (keys [][]byte, err error)
 	// Add stores key at index n in the person's list of keys, counting from 0. If the list
 	// already has a key at that index, Add keeps the existing key. In both cases, Add
@@ -91,9 +91,9 @@ func (k *Keys) Erase(ctx context.Context, of string) error {
 // Rotate creates a new key for sealing a person's future values. Older values can still be
 // opened. Other nodes may keep using the old key for up to Config.CacheFor.
 //
-// The same value seals to different bytes after a rotation. When you retry a command, reuse
-// its sealed values. If you seal them again, the entity may not recognize the request as a
-// retry.
+// The same value seals to different bytes after a rotation. When you retry a command, send
+// the same sealed values as in the first attempt. If you call Seal again, the entity may
+// not recognize the request as a retry.
 func (k *Keys) Rotate(ctx context.Context, of string) error {
 	keys, err := k.load(ctx, of)
 	if err == nil {

@@ -27,7 +27,7 @@ var (
 )
 
 // Sealed is a value that [Seal] has encrypted with a person's key. The zero Sealed is
-// empty: [Open] returns the zero value of the requested type for it.
+// empty. Passing it to [Open] returns the zero value of the requested type.
 type Sealed struct {
 	// Of is the person's id. It is not encrypted, so do not use a name or address.
 	Of string `json:"of,omitempty"`

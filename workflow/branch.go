@@ -35,19 +35,20 @@ type branchWaiter struct {
 }
 
 // Go runs f concurrently with the rest of the workflow, like a go statement. Such a
-// concurrent part is called a branch. f must use only the context and the Run that are
-// passed to it. The workflow does not finish until all its branches have returned. To act
-// on the branch that finishes first, use [First].
+// concurrent part is called a branch. f must use its own context and Run arguments instead
+// of the outer ctx and w. The workflow does not finish until all its branches have
+// returned. To act on the branch that finishes first, use [First].
 //
 // When the workflow is replayed, for example after a crash, the steps of all branches
-// return in the same order as they did originally. To achieve this, a branch waits for its
-// turn before a step returns. Two time limits keep branches from waiting forever:
+// return in the same order as they did originally. To achieve this, each step waits until
+// the steps before it in the history have returned. Two time limits keep branches from
+// waiting forever:
 //
 //   - If a branch spends more than 250 ms between two steps, for example waiting on a
 //     channel, the other branches continue without it.
-//   - If the branch whose turn is next does not reach its step within 2 seconds, the replay
-//     continues out of order and logs a warning. This happens if branches acquire a shared
-//     lock in a different order than they did originally.
+//   - If no branch reaches the next recorded step within 2 seconds, the replay continues
+//     out of order and logs a warning. This happens if branches acquire a shared lock in a
+//     different order than they did originally.
 func Go[T any](ctx context.Context, w *Run, name string, f func(context.Context, *Run) (T, error)) *Future[T] {
 	x := w.x
 	r, ok := w.lookUp(branchPrefix + name)
@@ -123,9 +124,9 @@ func (x *execution) exited() {
 	x.end()
 }
 
-// Get blocks until the branch has finished and returns its result. Get does not return
-// early when ctx is done. However, the branch may finish sooner if its own steps use that
-// context.
+// Get blocks until the branch has finished and returns its result. Get keeps waiting even
+// if ctx is done. However, if the branch's steps use the same context, canceling the
+// context may make the branch finish sooner.
 func (f *Future[T]) Get(ctx context.Context) (T, error) {
 	w := f.parent
 	if own, ok := sharding.RouterOf(ctx).(*Run); ok && own.x == w.x {
@@ -147,9 +148,9 @@ func (f *Future[T]) result(w *Run) (T, error) {
 // result. The choice is recorded, so it is the same whenever the workflow is replayed. Calling First
 // with no futures puts the workflow in the [Blocked] stage.
 //
-// The other branches keep running, and the workflow waits for them before it finishes. To
-// stop them, start them with a cancelable context and cancel it after First returns.
-// Canceling the context does not interrupt calls to entities.
+// The other branches keep running, and the workflow does not finish until they return. To
+// stop them, start the branches with a cancelable context, and cancel that context after
+// First returns. Canceling the context does not interrupt calls to entities.
 func First[T any](w *Run, futures ...*Future[T]) (index int, result T, err error) {
 	branches := make([]*branch, len(futures))
 	for i, f := range futures {

@@ -67,17 +67,17 @@ type permanentError struct{ error }
 // Unwrap returns the cause.
 func (e *permanentError) Unwrap() error { return e.error }
 
-// Again restarts a workflow with a new input and an empty history. To use it, return its
-// result as the error of the workflow's function. The argument must have the function's
-// input type.
+// Again restarts a workflow with a new input and an empty history. The workflow's function
+// requests the restart by returning Again(newInput) as its error. The argument must have
+// the function's input type.
 //
 // Use Again in workflows that run indefinitely, such as subscriptions, to keep their
 // history short. Each pass through the function is called a round. Signals that the
 // workflow has not received yet carry over to the next round.
 //
 // The restart stores the new input, the workflow's original input and the carried-over
-// signals in one write. If they exceed the store's limit, which is about 390 KB on
-// DynamoDB, the workflow enters the [Blocked] stage.
+// signals in one write. If that write exceeds the store's size limit, which is about 390 KB
+// on DynamoDB, the workflow enters the [Blocked] stage.
 func Again(in any) error { return &againError{in} }
 
 type againError struct{ in any }

@@ -43,9 +43,9 @@ type Page struct {
 	Open map[Stage]int
 	// Workflows is sorted by ID. Steps, inputs and results are omitted.
 	Workflows []Status
-	// Next is the value to pass as Query.After to get the next page. It is empty on the
-	// last page. Use Next to detect the end, because an earlier page may also be short or
-	// empty.
+	// Next is the value to pass as Query.After to get the next page. Next is empty only on
+	// the last page. Do not take a short or empty page as the end, because more pages may
+	// follow.
 	Next string
 	// Silent is the number of nodes that did not respond. Their workflows are missing.
 	Silent int
@@ -63,9 +63,9 @@ type share struct {
 // List returns a page of the unfinished workflows that match q.
 //
 // Each node knows only its own workflows, so List must ask every node. However, a Router
-// addresses calls by entity ID, not by node. The argument named at must therefore contain
-// one ID per node, chosen so that calls to that ID are routed to that node. See also
-// [Hosted].
+// addresses calls by entity ID, not by node. To reach a node, List therefore calls an ID
+// that belongs to one of the node's shards. The argument "at" must contain one such ID for
+// each node. See also [Hosted].
 func (t *Type[I, O]) List(ctx context.Context, r sharding.Router, at []string, q Query) (Page, error) {
 	q.Limit = min(max(cmp.Or(q.Limit, DefaultPage), 0), MaxPage)
 	shares := make([]share, len(at))

@@ -56,8 +56,9 @@ type Settings struct {
 	// seconds for a call.
 	Backoff time.Duration
 	// StepTimeout is the maximum duration of one attempt of a Step or of a call to an
-	// entity. Defaults to 5 minutes. A call starts with a shorter timeout of at most 5
-	// seconds, which doubles after each attempt that times out, up to StepTimeout.
+	// entity. Defaults to 5 minutes. A call to an entity starts with a timeout of at most 5
+	// seconds. The timeout doubles after each attempt that times out (5 s, 10 s, 20 s and
+	// so on), up to StepTimeout.
 	StepTimeout time.Duration
 	// AtOnce limits how many workflows of this type run concurrently on one node. Defaults
 	// to 100. A workflow counts toward the limit while it runs its own code or a Step. It
@@ -66,13 +67,14 @@ type Settings struct {
 	// If AtOnce is left unset, a Step stops counting after 250 ms, because it is probably
 	// waiting for I/O.
 	AtOnce int
-	// KeepEnded is how long the status of a finished workflow remains available. The
-	// workflow's history is deleted within a day or two after that, and its ID can then be
-	// reused. Defaults to 30 days. A negative value keeps finished workflows forever.
+	// KeepEnded is how long the status of a finished workflow remains available. Once
+	// KeepEnded has expired, the history is deleted within a day or two. The workflow's ID
+	// can then be reused. Defaults to 30 days. A negative value keeps finished workflows
+	// forever.
 	//
 	// A parent workflow can get a child's result even after the child has been deleted,
-	// because the parent keeps a copy until it restarts with [Again]. The copy may be
-	// missing in two cases:
+	// because the parent keeps a copy of the result. The copy lasts until the parent
+	// restarts with [Again]. The copy may be missing in two cases:
 	//
 	//   - The parent was blocked for longer than KeepEnded.
 	//   - The results of the parent's children exceed 4 MiB in total.
@@ -85,13 +87,13 @@ type Events struct {
 	// Failed is called when an attempt of a step or call has failed and will be retried.
 	Failed func(id, step string, err error)
 	// Blocked is called when a workflow cannot continue until an operator intervenes or
-	// another version of the program is deployed. step is the name of the step that caused
-	// this. It is empty if the cause is in the workflow's own code.
+	// another version of the program is deployed. step is the name of the step that blocked
+	// the workflow. If the cause is in the workflow's own code, step is empty.
 	Blocked func(id, step, why string)
 }
 
-// Type is a workflow type with input I and result O. Add it to Config.Entities on every
-// node, like an entity type. Starting a node does not modify the Type.
+// Type is a workflow type with input I and result O. Add the Type to Config.Entities on
+// every node, like an entity type. Nodes never modify a Type, so they can share one.
 type Type[I, O any] struct {
 	Settings
 	Events Events
@@ -362,8 +364,8 @@ type patient interface{ Patience() time.Duration }
 // canceled, Wait cancels the child and waits for it to finish. If the child succeeds
 // anyway, Wait returns its result.
 //
-// An entity's method must not call Wait, because the workflow may need to call that entity,
-// which would deadlock. The method may call Start.
+// An entity's method must not call Wait. The entity handles no other calls while it waits,
+// so a workflow that calls the entity would deadlock. The method may call Start.
 func (t *Type[I, O]) Wait(ctx context.Context, r sharding.Router, id string) (O, error) {
 	return t.result(ctx, r, id, false)
 }

@@ -17,16 +17,16 @@ const MaxAtomic = 100
 // Transactor by calling [AppendAtomic] on the store that it wraps.
 type Transactor interface {
 	// AppendAtomic writes either all appends of the batch or none. If an append is
-	// rejected, AppendAtomic returns the error that [Streams.Append] would have returned
-	// for it. A transaction can span nodes, so the store must accept a valid Token even if
-	// another node claimed that shard.
+	// rejected, AppendAtomic returns the same error as [Streams.Append] would. A
+	// transaction can span nodes, so the store must accept a valid Token even if another
+	// node claimed that shard.
 	//
 	// An append that changes nothing (see [Append.Empty]) acts as a precondition: the store
-	// checks its Token and Expected, but writes nothing for it.
+	// checks the append's Token and Expected fields, but writes nothing.
 	//
-	// A batch may contain multiple appends to one stream. They must be adjacent and have
-	// the same Token and Expected. All but the last of them must only record a Command,
-	// without events, a snapshot or deletions.
+	// A batch may contain multiple appends to one stream. These appends must be adjacent
+	// and have the same Token and Expected. Only the last one may contain events, a
+	// snapshot or deletions. Each earlier one only records a Command.
 	AppendAtomic(ctx context.Context, batch []Append) error
 }
 

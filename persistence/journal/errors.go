@@ -23,7 +23,7 @@ const (
 	// MaxPage is the largest number of events in one Page.
 	MaxPage = 1000
 	// MaxPageBytes is the approximate size limit of a Page. A store stops adding events
-	// once the page is larger than this, so a page can exceed it by one event.
+	// once the page has passed the limit, so a page can exceed the limit by one event.
 	MaxPageBytes = 4 << 20
 )
 
@@ -59,8 +59,8 @@ var ErrCorrupt = errors.New("journal: stored row is damaged")
 // ErrCorrupt and the cause.
 type CorruptError struct {
 	Stream Stream
-	// Seq is the number of the damaged or missing event. It is 0 if the row is not an event
-	// or its position is unknown.
+	// Seq is the number of the damaged or missing event. Seq is 0 if the damaged row is not
+	// an event, or if the event's number is unknown.
 	Seq uint64
 	// What identifies the damaged row: "event", "snapshot", "command \"id\"" or "fence".
 	What string

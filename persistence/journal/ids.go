@@ -9,8 +9,8 @@ import (
 // IDLister is implemented by a store that has an ordered index of its streams.
 type IDLister interface {
 	// ListIDs returns up to limit stream IDs of an entity type, sorted by their bytes. The
-	// listing starts at the ID from, inclusive. A result shorter than limit means that
-	// there are no more IDs.
+	// argument "from" is the ID at which the listing starts, inclusive. A result shorter
+	// than limit means that there are no more IDs.
 	//
 	// The listing must include every stream that has or had events. It may also include
 	// streams that never had any. The cost of a call must depend on limit, not on the

@@ -8,8 +8,9 @@ import (
 const (
 	// KeepPrefix is a prefix for the IDs of commands that may be retried after a long time,
 	// such as the commands that workflows send. A store keeps the record of such a command
-	// for at least KeepFor, even if its normal retention period is shorter. The prefix is
-	// part of the ID so that it reaches every node and store that handles the command.
+	// for at least KeepFor, even if its normal retention period is shorter. Because the
+	// prefix is part of the ID, every node and store that handles the command can see the
+	// prefix.
 	KeepPrefix = "keep30d-"
 	// KeepFor is the minimum retention for commands with KeepPrefix.
 	KeepFor = 30 * 24 * time.Hour

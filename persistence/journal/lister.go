@@ -31,8 +31,8 @@ type CommandPage struct {
 }
 
 // Lister is implemented by a store that can list its contents. Tools use it to verify or
-// copy a store. A listing can be expensive, because it may read the whole store. Data that
-// is written during a listing may be missing from it. All other data is listed exactly
+// copy a store. A listing can be expensive, because it may read the whole store. A listing
+// may miss data that is written while the listing runs. All other data is listed exactly
 // once.
 type Lister interface {
 	// ListStreams returns up to limit streams, in a store-specific order. It lists every

@@ -47,10 +47,11 @@ func ReadOwnership(ctx context.Context, a Arbiter, entityType string) (Ownership
 }
 
 // ParseOwnership decodes the [Arbiter] row that records the owner of an entity type. If the
-// row cannot be decoded, only the Version of the result is set.
+// row is not a valid ownership record, the result has the row's Version but no owner: its
+// other fields are zero.
 //
-// Tools from Holdfast's first release can cause that. They assume that every row belongs to
-// a cluster, and may overwrite this one.
+// Such invalid rows can come from the tools of Holdfast's first release. Those tools
+// mistake an ownership row for a cluster's row, and may overwrite it with cluster data.
 func ParseOwnership(row Claim) Ownership {
 	o := Ownership{}
 	if json.Unmarshal([]byte(row.Owner), &o) != nil {
@@ -126,9 +127,9 @@ const maxSwaps = 10
 // nothing and returns a *ForeignError for each such type. Any other error comes from the
 // store.
 //
-// Holdfast's first release did not record owners, so a type can have events but no owner. A
-// cluster that has already run on the store may take such a type. A new cluster may not,
-// because the events may belong to another cluster in the store.
+// Holdfast's first release did not record owners, so a type can have events but no owner.
+// Own assigns such a type only to a cluster that has already run on the store. Own rejects
+// a new cluster, because the events may belong to another cluster in the store.
 func Own(ctx context.Context, s Journal, cluster string, shards map[string]int) error {
 	var foreign []error
 	change := map[string]Ownership{}
@@ -286,8 +287,8 @@ type Prober interface {
 }
 
 // Renamed helps to detect an entity type that was renamed in the code without setting
-// Settings.Formerly, which would make its stored data appear lost. The map argument lists
-// the program's current entity types by name.
+// Settings.Formerly. After such a rename, the type's stored data would appear to be lost.
+// The map argument lists the program's current entity types by name.
 //
 // fresh lists the possible new names: the current types that have no events. left lists the
 // possible old names: the cluster's types that have events but are no longer in the

@@ -28,8 +28,8 @@ type Release struct {
 	Version string `json:"version"`
 	// Since is when the first node of the release started.
 	Since time.Time `json:"since"`
-	// Events maps an entity type and an event name to the newest version of that event that
-	// the release can read.
+	// Events holds the newest version of each event that the release can read. The outer
+	// key is the entity type, and the inner key is the event's name.
 	Events map[string]map[string]uint16 `json:"events"`
 }
 

@@ -7,7 +7,7 @@ import (
 
 const (
 	// Slices is the number of slices into which each entity type is divided (see [Slice]).
-	// It never changes, because projections store one offset per slice.
+	// The number never changes, because projections store one offset per slice.
 	Slices = 64
 	// MaxOffset is the longest Offset in bytes.
 	MaxOffset = 128
@@ -59,8 +59,8 @@ type Tailed struct {
 // TailPage is a part of a slice.
 type TailPage struct {
 	Events []Tailed
-	// Next is the offset to pass to the next call. It may be past the last event of the page, and may
-	// advance even if the page is empty.
+	// Next is the offset to pass to the next call of Tail. This offset may be past the last
+	// event of the page, and may advance even if the page is empty.
 	Next Offset
 	// More reports whether further events may be available immediately. If it is false, the
 	// page reaches the current end of the slice.
@@ -73,11 +73,13 @@ type TailPage struct {
 // reader's offset back.
 type Rewinder interface {
 	// Rewind returns the offset at which a reader should resume, in case the store has been
-	// restored. The result is after the last event that the reader handled, and no later
-	// than the reader's saved offset.
+	// restored. The result lies between the last event that the reader handled and the
+	// reader's saved offset. For example, if that event is at offset 70 and the saved
+	// offset is 100, the reader resumes after an offset from 70 to 100.
 	//
-	// The argument at is the saved offset. last and seq identify the last handled event by
-	// its stream and sequence number. seq is 0 if the reader has handled no event.
+	// The argument "at" is the saved offset. The arguments "last" and "seq" are the stream
+	// and sequence number of the last handled event. seq is 0 if the reader has handled no
+	// event.
 	Rewind(ctx context.Context, last Stream, seq uint64, at Offset) (Offset, error)
 }
 
@@ -117,8 +119,9 @@ type Tailer interface {
 // Backlogger is implemented by a store whose tails may delay committed events.
 type Backlogger interface {
 	// Backlog is like [Tailer.Tail], but also returns the committed events that Tail is
-	// still holding back. Use it only to count events. A reader that continued from its
-	// result could miss events, because others may still be inserted earlier in the slice.
+	// still holding back. Use it only to count events. A reader that continued from
+	// Backlog's offset could miss events, because unfinished writes may still insert events
+	// before that offset.
 	Backlog(ctx context.Context, s Slice, after Offset, limit int) (TailPage, error)
 }
 
@@ -134,15 +137,15 @@ func Backlog(ctx context.Context, store Journal, s Slice, after Offset, limit in
 // SlicesTailer is implemented by a store that can read many slices of a type at little more cost than one.
 type SlicesTailer interface {
 	// TailSlices reads multiple slices of an entity type, as if by calling [Tailer.Tail]
-	// for each. The map after holds the offset for each slice to read, keyed by slice
-	// index. The result has the same keys. limit applies to the total number of events in
-	// all pages.
+	// for each. The argument "after" holds the offset for each slice to read, keyed by
+	// slice index. The result has the same keys. limit applies to the total number of
+	// events in all pages.
 	TailSlices(ctx context.Context, entityType string, after map[int]Offset, limit int) (map[int]TailPage, error)
 }
 
 // TailSlices calls [SlicesTailer.TailSlices] if store, or a store that it wraps, implements
-// [SlicesTailer]. Otherwise it returns errors.ErrUnsupported, even if the map of offsets is
-// empty.
+// [SlicesTailer]. Otherwise TailSlices returns errors.ErrUnsupported. You can pass an empty
+// map of offsets to check for support.
 func TailSlices(ctx context.Context, store any, entityType string, after map[int]Offset, limit int) (map[int]TailPage, error) {
 	s, ok := As[SlicesTailer](store)
 	if !ok {

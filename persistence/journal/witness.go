@@ -8,7 +8,7 @@ type Witness interface {
 	// name, which another process can later pass to Ended. It returns "" if the store
 	// cannot provide proof for this process.
 	Attest() (lock string)
-	// Ended reports whether every process that held the named lock has exited. It also
+	// Ended reports whether every process that held the named lock has exited. Ended
 	// returns false if it cannot check the lock, so false does not prove that a process is
 	// still running.
 	Ended(lock string) bool

@@ -82,8 +82,9 @@ func (k *Kit[S, E]) Now() time.Time {
 	return k.now
 }
 
-// Advance moves the kit's clock forward and fires the reminders that are due by the new time. It covers
-// every entity that has been called or has received events from Given. If a reminder fails, the test fails.
+// Advance moves the kit's clock forward and fires the reminders that are due by the new
+// time. Advance checks the reminders of every entity that has been called or has received
+// events from Given. If a reminder fails, the test fails.
 func (k *Kit[S, E]) Advance(d time.Duration) {
 	k.t.Helper()
 	k.mu.Lock()

@@ -24,12 +24,13 @@ type Managed interface {
 	//
 	// A new version normally becomes active automatically when it has caught up. Use
 	// Activate to accept a version that has a [Defect], or to return to an older version.
-	// Activate clears the defect. If it replaces a higher version, that version is not
-	// activated again automatically.
+	// Activate clears the defect. If you return from version 3 to version 2, for example,
+	// version 3 is not activated again automatically.
 	Activate(ctx context.Context, o AdminOptions) error
 	// Rebuild empties the view and handles all events again. It calls Config.Reset and
-	// moves the projection back to the first event, both in one transaction. If readers are
-	// using this version, they see an incomplete view until it has caught up.
+	// moves the projection back to the first event, both in one transaction. If this
+	// version is the active one, readers see an incomplete view until the projection has
+	// caught up.
 	//
 	// Rebuild returns [ErrRejected] in these cases:
 	//

@@ -33,10 +33,10 @@ func (p *Projection[E, Tx]) Definition() *sharding.Definition {
 	return p.failed(errors.Join(errors.New("a projection requires a node with a journal"), p.err)).Definition()
 }
 
-// BindStore implements persistence.Bindable. A node calls it at startup. It returns the
-// entity type that runs the projection in the background: a daemon (see package daemon)
-// named "projection/NAME/vVERSION", with Config.Processes processes. The result also
-// implements [Hosted].
+// BindStore implements persistence.Bindable. A node calls BindStore at startup to get the
+// entity type that runs the projection in the background. That type is a daemon (see
+// package daemon) named "projection/NAME/vVERSION", and has Config.Processes processes. It
+// also implements [Hosted].
 func (p *Projection[E, Tx]) BindStore(store journal.Journal, o persistence.BindOptions) sharding.Entity {
 	if store == nil {
 		return p

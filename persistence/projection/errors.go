@@ -15,8 +15,8 @@ var ErrNotStuck = errors.New("projection: the slice is not stuck at that event")
 // not allowed. The projection is left unchanged.
 var ErrRejected = errors.New("projection: operation rejected")
 
-// ErrImported was returned by earlier releases if a projection's saved position referred to
-// the store from which the journal had been imported.
+// ErrImported was returned by earlier releases after a journal had been imported into a new
+// store, if a projection's saved position still referred to the old store.
 //
 // Deprecated: This error is no longer returned, because a projection now finds where to
 // continue after its journal has been imported into another store. See [Uncertain].

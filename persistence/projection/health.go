@@ -22,16 +22,18 @@ type Health struct {
 	// is the number of those slices that have never caught up with the journal.
 	Slices, Building int
 	// Lag is how far the view is behind the journal: the age of the oldest unhandled event.
-	// If a slice has been failing for longer than that, Lag is the duration of the failure.
-	// Lag ignores the slices counted in Building. Clock skew between nodes affects the age
-	// of an event.
+	// If a slice is failing, Lag is that age or the duration of the failure, whichever is
+	// longer. Lag ignores the slices counted in Building. Clock skew between nodes affects
+	// the age of an event.
 	Lag time.Duration
 	// Defect is the defect of the first slice that has one.
 	Defect Defect
-	// Abandoned is normally 0. Otherwise it is the number of a version that readers still
-	// use although no node runs it, for example after a rollback. It is set only if the
-	// running version cannot replace the abandoned one. Only the node that runs the
-	// projection's first process sets this field.
+	// Abandoned identifies a version of the view that readers still use but that no node
+	// updates. It is normally 0. For example, readers may be using version 3 when you roll
+	// the program back to version 2. If version 2 cannot become active automatically,
+	// Abandoned is 3.
+	//
+	// Only the node that runs the projection's first process sets this field.
 	Abandoned int
 	// IndexError is set if a statement in Config.Indexes has failed. Only the node that
 	// runs the projection's first process sets this field.

@@ -23,8 +23,8 @@ type NoTx struct{}
 // must tolerate repeated events.
 //
 // The view records the projection's progress in store after the handler has returned. If
-// store is nil, it uses the node's journal. A process cannot record progress for a slice
-// that another process has taken over.
+// store is nil, the view uses the node's journal. A process cannot record progress for a
+// slice that another process has taken over.
 //
 // In DynamoDB, each batch of events adds an item of about 100 bytes to the journal's table.
 func Idempotent(store journal.Streams) *InJournal {

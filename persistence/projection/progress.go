@@ -13,8 +13,8 @@ import (
 type Progress struct {
 	// Handled is the number of events that have been handled or skipped so far. Total
 	// estimates what Handled will be when the version has caught up. With a PostgreSQL or
-	// SQLite journal, the estimate counts the remaining events. With other journals, it
-	// assumes that events were written at a constant rate.
+	// SQLite journal, the estimate counts the remaining events. With other journals, the
+	// estimate assumes that events were written at a constant rate.
 	Handled, Total uint64
 	// PerSecond is the recent rate of handled events.
 	PerSecond float64

@@ -44,13 +44,14 @@ func FromNow() Start { return Start{} }
 func From(t time.Time) Start { return Start{t, true} }
 
 // React returns a reaction, which is a projection that calls f for each event of source.
-// Add it to the entities of every node. The name must have 1 to 64 bytes. The reaction's
-// progress is stored under this name, so renaming a reaction creates a new one.
+// Add the reaction to Config.Entities on every node. The name must have 1 to 64 bytes. The
+// reaction's progress is stored under this name, so renaming a reaction creates a new one.
 //
-// Each command, transaction or workflow start that f sends through r takes effect exactly once. A
-// Tell through r blocks until the call has run, just as Ask does. f itself runs at least once, and
-// must send the same commands each time. For other side effects, such as publishing to a queue,
-// [sharding.Key](ctx) returns an idempotency key that is unique to the reaction and the event.
+// f may be called more than once for an event, and must send the same commands each time.
+// Even so, each command, transaction or workflow start that f sends through r takes effect
+// exactly once. A Tell through r blocks until the call has run, just as Ask does. For other
+// side effects, such as publishing to a queue, [sharding.Key](ctx) returns an idempotency
+// key that is unique to the reaction and the event.
 //
 // The events of one entity are handled in order, and those of different entities concurrently. ctx
 // expires after at most 30 seconds; start a workflow for anything that takes longer.
@@ -66,9 +67,9 @@ func From(t time.Time) Start { return Start{t, true} }
 //     has an invalid request does not count as failed.
 //
 // Entities remember the IDs of a reaction's commands for only 30 days, so retrying an older
-// event could run its commands twice. To prevent this, an event that is still unhandled
-// after 29 days fails without a call to f. If the store is not a [journal.Keeper], the
-// limit is 23 hours instead.
+// event could run its commands twice. To prevent this, f is not called for an event that is
+// still unhandled after 29 days. The event fails instead. If the store is not a
+// [journal.Keeper], the limit is 23 hours instead.
 //
 // The source must not be a type created by persistence.NewState, because such a type does
 // not keep its earlier states.

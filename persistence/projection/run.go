@@ -18,8 +18,8 @@ var errRestart = errors.New("projection: the positions were changed by an admin 
 // Run handles the events of the slices that are assigned to process p. A node calls Run
 // automatically.
 //
-// Run blocks until ctx is done, and then returns nil. It returns a *[SupersededError]
-// earlier if another process takes over one of the slices. If an event fails or a store is
+// Run blocks until ctx is done, and then returns nil. If another process takes over one of
+// the slices, Run returns early with a *[SupersededError]. If an event fails or a store is
 // unavailable, Run keeps retrying. All goroutines that Run starts have exited when it
 // returns.
 func (b *Bound[E, Tx]) Run(ctx context.Context, p daemon.Process) error {

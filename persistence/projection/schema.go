@@ -50,11 +50,11 @@ type schema struct {
 }
 
 // Prepare creates the tables of Config.Schema if they do not exist. For a projection
-// created by [React], it records the time of the first deployment instead.
+// created by [React], Prepare records the time of the first deployment instead.
 //
 // A node calls Prepare at startup. If Prepare returns a *[SchemaError], the node does not
-// start. If the view's database is only unavailable, the node starts, and the projection
-// retries Prepare before it handles any event.
+// start. If Prepare fails because the view's database is unavailable, the node starts
+// anyway, and the projection retries Prepare before it handles any event.
 func (b *Bound[E, Tx]) Prepare(ctx context.Context) error {
 	if b.reaction != nil {
 		return b.reaction.prepare(ctx)

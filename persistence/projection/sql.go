@@ -14,8 +14,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// SQLite returns a view that is stored in a SQLite database. It creates its tables on first
-// use. Do not use the journal's database file for the view. All nodes that run the
+// SQLite returns a view that is stored in a SQLite database. The view creates its tables on
+// first use. Do not use the journal's database file for the view. All nodes that run the
 // projection must be on the machine that has the file.
 //
 // Open db in WAL mode and with a busy timeout. OpenView in package
@@ -30,15 +30,15 @@ func SQLite(db *sql.DB) *SQL {
 
 // PostgreSQL returns a view that is stored in a PostgreSQL database. The journal may use
 // the same database. The view creates missing tables on first use, in the first schema of
-// the search path. Its transactions use the READ COMMITTED isolation level.
+// the search path. The view's transactions use the READ COMMITTED isolation level.
 //
-// db may use any PostgreSQL driver. To open it with the same settings as a journal, use
+// db may use any PostgreSQL driver. To open db with the same settings as a journal, use
 // open.View or postgres.OpenView from the packages under persistence/journal.
 func PostgreSQL(db *sql.DB) *SQL { return &SQL{db: db, postgres: true} }
 
-// SQL is a [View] that is stored in a database/sql database. It records the projection's
-// progress in the same transaction as the handler's writes, so each event takes effect
-// exactly once.
+// SQL is a [View] that is stored in a database/sql database. The view records the
+// projection's progress in the same transaction as the handler's writes, so each event
+// takes effect exactly once.
 //
 // Each transaction first updates the [Position] of the slice that it handles. This update
 // fails if another process has taken over the slice. The transactions of the old and the

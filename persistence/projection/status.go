@@ -73,8 +73,8 @@ func (s Status) Behind() (events int, more bool, lag time.Duration) {
 }
 
 // Status returns the progress of the projection across the whole cluster, and may be called
-// on any node. It reads each slice's position from the view. It also reads one page of the
-// journal per slice to count the unhandled events.
+// on any node. For each slice, Status reads the position from the view, and reads one page
+// of the journal to count the unhandled events.
 func (b *Bound[E, Tx]) Status(ctx context.Context) (Status, error) {
 	s := Status{Name: b.cfg.Name, Version: b.cfg.Version, EntityType: b.cfg.Source.Name()}
 	fail := func(err error) (Status, error) {
@@ -161,9 +161,9 @@ func (b *Bound[E, Tx]) firstAfter(ctx context.Context, slice int, at journal.Off
 }
 
 // Skip asks the projection to skip an event that keeps failing and is blocking its slice.
-// Skip may be called on any node, and takes effect within about two seconds. This version
-// of the view will not contain the event unless you rebuild it. Skip returns ErrNotStuck if
-// the given event is not blocking the slice.
+// Skip may be called on any node, and takes effect within about two seconds. The skipped
+// event is missing from this version of the view until you rebuild the view. Skip returns
+// ErrNotStuck if the given event is not blocking the slice.
 func (b *Bound[E, Tx]) Skip(ctx context.Context, slice int, id EventID) error {
 	return b.cfg.View.Skip(ctx, Key{b.cfg.Name, b.cfg.Version, slice}, id)
 }

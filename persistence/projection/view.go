@@ -30,14 +30,13 @@ type Position struct {
 	EventTime time.Time
 	// CaughtUp reports whether the slice has reached its end at least once.
 	CaughtUp bool
-	// Last identifies the last event that was handled or skipped. It is zero if that event
-	// is unknown. The projection compares it with the journal to detect that the journal
-	// was restored from a backup or moved to another store.
+	// Last identifies the last event that was handled or skipped. Last is zero if that
+	// event is unknown. The projection looks for the event in the journal, to detect
+	// whether the journal was restored from a backup or moved to another store.
 	Last Handled `json:",omitzero"`
-	// Restored is when the projection last detected that it had handled events that the
-	// journal no longer has. This happens when the journal is restored from a backup. The
-	// view keeps the effects of the lost events until it is rebuilt. Restored is zero if no
-	// such loss was detected.
+	// Restored is when the projection last detected lost events, or zero if it never has.
+	// Restoring the journal from a backup can lose events that the projection has already
+	// handled. Their effects remain in the view until the view is rebuilt.
 	Restored time.Time `json:",omitzero"`
 	// Defect is the reason why the slice may be incomplete. It is empty if none is known.
 	Defect Defect `json:",omitzero"`
@@ -79,7 +78,7 @@ const (
 	// instead of Position.Defect.
 	AheadOfBackup Defect = "ahead-of-backup"
 	// Rebuilding means that readers are using a version that is being rebuilt and is still
-	// incomplete. The defect is cleared for each slice when it catches up.
+	// incomplete. When a slice catches up, the defect is cleared for that slice.
 	Rebuilding Defect = "rebuilding"
 )
 
@@ -146,14 +145,14 @@ type Row struct {
 	Skip *EventID
 }
 
-// A View is the storage of a projection. It stores the handler's results and the [Position]
-// of each slice, which records how far the slice's events have been handled. If the storage
-// has transactions, the View writes both in one transaction of type Tx. Its methods must be
-// safe for concurrent use.
+// A View is the storage of a projection. The View stores the handler's results and each
+// slice's [Position], which records how far the slice's events have been handled. If the
+// storage has transactions, the View writes the results and the position in one transaction
+// of type Tx. A View must be safe for concurrent use.
 //
 // If a method returns an error that is not documented below, the projection assumes that
-// the storage is unavailable. It then calls Claim again and continues from the stored
-// position.
+// the storage is unavailable. The projection then calls Claim again and continues from the
+// stored position.
 type View[Tx any] interface {
 	// Claim assigns a slice to the calling process and returns the slice's row, creating
 	// the row if necessary. The row contains a new ownership token. From then on, Update
@@ -165,9 +164,10 @@ type View[Tx any] interface {
 	// *SupersededError. Repeating a claim with the same generation and epoch succeeds.
 	Claim(ctx context.Context, k Key, generation, epoch uint64, owner string) (Row, error)
 	// Update calls f and advances the slice's position. If the storage has transactions,
-	// both happen in one transaction. The argument from is the current position, and to is
-	// the new one. f may be nil. Update also clears the Stuck and Skip fields of the
-	// slice's row. If f returns an error, Update returns that error unchanged.
+	// both happen in one transaction. The arguments "from" and "to" are the current
+	// position and the new position. f may be nil. Update also clears the Stuck and Skip
+	// fields of the slice's row. If f returns an error, Update returns that error
+	// unchanged.
 	//
 	// held is the token that the caller got from Claim. If the slice has been claimed again
 	// since, Update returns a *SupersededError.
@@ -182,11 +182,11 @@ type View[Tx any] interface {
 	// slice's owner, which may be on another node, then skips the event. Skip returns
 	// ErrNotStuck if the given event is not blocking the slice.
 	Skip(ctx context.Context, k Key, id EventID) error
-	// Switch activates the given version, which tells readers to use it. It does nothing if
-	// a higher version is already active. It returns the version that is active after the
-	// call, or 0 if there is none.
+	// Switch activates the given version, which tells readers to use it. Switch does
+	// nothing if a higher version is already active. Switch returns the version that is
+	// active after the call, or 0 if there is none.
 	//
 	// With version 0, Switch only looks up the active version. [SQL.Active] and
-	// [InJournal.Active] are shorthands for that.
+	// [InJournal.Active] are shorthands for this lookup.
 	Switch(ctx context.Context, name string, version int) (active int, err error)
 }

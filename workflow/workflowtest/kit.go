@@ -193,9 +193,9 @@ func (k *Kit) Now() (now time.Time) {
 func (k *Kit) Advance(d time.Duration) { k.do(func() { <-time.After(d) }) }
 
 // Patience is called by package workflow; tests do not need it. A workflow type's Wait
-// method polls for the result, and Patience returns how long each poll may block. Every
-// poll costs real time, so the kit returns a long duration to keep a wait of many virtual
-// days fast.
+// method polls for the result, and Patience returns how long each poll may block. The kit
+// returns a long duration so that waiting for many days of virtual time needs few polls.
+// Each poll costs real time.
 func (k *Kit) Patience() time.Duration { return time.Hour }
 
 // Crash kills the simulated process that runs the workflows and entities, and starts a new one.

@@ -39,15 +39,15 @@ type Config struct {
 	// token before each write.
 	//
 	// The option affects when a shard's previous owner loses the ability to write. By
-	// default, its appends fail as soon as the new owner has claimed the shard. With this
-	// option, its appends to a stream fail only once the new owner has read that stream.
-	// This is safe for entities, because an entity reads its stream before it runs. See
-	// "Fencing" in the package documentation.
+	// default, the previous owner cannot append once the new owner has claimed the shard.
+	// With this option, the previous owner can append to a stream until the new owner has
+	// read that stream. This is safe for entities, because the new owner reads an entity's
+	// stream before running the entity. See "Fencing" in the package documentation.
 	FenceAtActivation bool
 	// NoTail saves one write unit per append, by leaving new events out of the index that
-	// Tail reads. Tail then returns an error, so projections cannot be used. Even if you
-	// turn the option off later, Tail never returns the events that were written while it
-	// was on.
+	// Tail reads. Tail then returns an error, so projections cannot be used. Tail never
+	// returns the events that were written with NoTail set, even if you turn the option off
+	// later.
 	NoTail bool
 
 	// Concurrency limits the number of concurrent requests to DynamoDB. Defaults to 256.

@@ -153,8 +153,8 @@ func (s *Store) enter(ctx context.Context) (leave func(), err error) {
 	return s.calls.Done, nil
 }
 
-// Throttled returns the number of requests that were throttled, and retried, since
-// Open. If it increases, the table needs more capacity.
+// Throttled returns the number of requests that were throttled, and retried, since Open. If
+// the number increases, the table needs more capacity.
 func (s *Store) Throttled() uint64 { return s.throttled.Load() }
 
 // Erases implements journal.Eraser.

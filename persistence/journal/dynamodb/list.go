@@ -22,8 +22,8 @@ var (
 )
 
 // ListStreams implements journal.Lister. It scans the table, which costs one read unit per
-// 4 KB scanned, regardless of how many streams are returned. To list each stream only once,
-// it relies on DynamoDB returning a stream's items together.
+// 4 KB scanned, regardless of how many streams are returned. Each stream is listed only
+// once, provided that DynamoDB returns the stream's items consecutively.
 //
 // The result can include streams without events, because [Store.Read] may add a marker item
 // to an empty stream.
@@ -191,9 +191,9 @@ func (s *Store) listNames(ctx context.Context, prefix string, nameOf func(rest s
 	}
 }
 
-// Probe implements journal.Prober without scanning the table. It looks for an event in the
-// two places that [Store.Tail] reads. A new event first appears in an index, and Tail later
-// adds it to the log of its slice.
+// Probe implements journal.Prober without scanning the table. Probe looks for an event in
+// the two places that [Store.Tail] reads: the index in which new events first appear, and
+// the per-slice logs to which Tail later adds them.
 //
 // With Config.NoTail, events are in neither place. Probe then reports whether any shard of
 // the type was ever claimed, because a node must claim a shard before writing events.

@@ -12,18 +12,18 @@ const viewPrefix = "%view/"
 // ViewKey returns a partition key ("pk") under which a view can store an entity's data in
 // the journal's table. The store never uses such keys, and skips them when listing streams.
 //
-// Pass the projection's Name as the view argument. When the journal is copied, the view's
-// items are left out and the view must be rebuilt. The copy tool uses the name in the key
-// to identify that view's projection.
+// Pass the projection's Name as the view argument. Copying the journal leaves out the
+// view's items, so the view must then be rebuilt. The copy tool reads the name from the key
+// to identify the affected projection.
 //
 // Each item's sort key ("sk") must be a natural number. An item must not have the attribute
-// "o", which the journal reserves. If an item has a string attribute "c", the view can look
-// it up through the local index "command".
+// "o", which the journal reserves. If an item has a string attribute "c", the view can find
+// the item through the local index "command".
 func ViewKey(view, entity string) string { return viewPrefix + escapeType(view) + "/" + entity }
 
 // Client lets a view send its own requests to DynamoDB, using the store's endpoint and
-// limits. It retries a request while the service is unreachable or throttling, so a request
-// may run twice. Package dynamoview is written to tolerate this.
+// limits. The Client retries a request while DynamoDB is unreachable or throttling, so a
+// request may run twice. Package dynamoview tolerates repeated requests.
 type Client struct{ s *Store }
 
 // Client returns a client for the store's service. It can be used until the store is closed.

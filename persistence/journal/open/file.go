@@ -23,8 +23,8 @@ func FileURL(path string) string {
 // "/a b.db" for sqlite:///a%20b.db. ok is false for the URLs of other stores.
 //
 // Escaping special characters in the URL is optional. If a file exists at the path exactly
-// as written, File returns that path without decoding it. Early releases did not decode
-// paths, so this keeps their URLs working.
+// as written, File returns that path without decoding it. This rule keeps URLs from early
+// releases working, because those releases did not decode paths.
 func File(text string) (path string, ok bool) {
 	if literal, ok := strings.CutPrefix(text, schemeSQLite); ok && exists(literal) {
 		return filepath.FromSlash(literal), true

@@ -29,8 +29,8 @@ type Config struct {
 	// and never creates a DynamoDB table.
 	Create bool
 	// Retention is how long the store keeps a command's record in order to recognize
-	// retries. Zero selects the store's default. DynamoDB ignores it and never deletes
-	// records. A tool that must not delete records should set a long duration.
+	// retries. Zero selects the store's default. DynamoDB ignores Retention and never
+	// deletes records. A tool that must not delete records should set a long duration.
 	Retention time.Duration
 	// Logger receives log records. By default they are discarded.
 	Logger *slog.Logger
@@ -74,8 +74,8 @@ func scheme(text string) string {
 }
 
 // View opens the database of a postgres:// URL for your own tables, such as those of a
-// view. It authenticates like a journal with the same URL; see postgres.OpenView. It
-// returns [ErrURL] if the URL is invalid.
+// view. View uses the same authentication as a journal with that URL; see
+// postgres.OpenView. View returns [ErrURL] if the URL is invalid.
 func View(text string) (*sql.DB, error) {
 	text = tidy(text)
 	switch scheme(text) {
@@ -91,8 +91,8 @@ func Check(text string) error {
 	return err
 }
 
-// Open opens the store at the given URL. ctx applies only while opening. It returns
-// [ErrURL] or an error from the store's own Open function.
+// Open opens the store at the given URL. ctx applies only while opening. On failure, Open
+// returns [ErrURL] or an error from the store's own Open function.
 func Open(ctx context.Context, text string, c Config) (Store, error) {
 	open, err := parse(text)
 	if err != nil {

@@ -35,10 +35,10 @@ type Config struct {
 	// and from the password file. If multiple hosts are listed, the store uses the one that
 	// accepts writes.
 	//
-	// The store rereads the user, password and certificates for each new connection, so
-	// they can be rotated while it runs. The variable PGPASSWORD_FILE can hold the path of
-	// a file that contains only the password. That file takes priority over all other
-	// sources of the password.
+	// The store rereads the user, password and certificates for each new connection, so you
+	// can rotate these credentials without a restart. The variable PGPASSWORD_FILE can hold
+	// the path of a file that contains only the password. That file takes priority over all
+	// other sources of the password.
 	URL string
 	// Login can change the settings of each new connection, such as the password. Package rdsiam
 	// provides a Login for IAM authentication.
@@ -47,8 +47,9 @@ type Config struct {
 	// files. If its ServerName is empty, the store uses the server's host name. The store
 	// does not modify the tls.Config.
 	TLS *tls.Config
-	// Schema of the tables. It is created if it does not exist. Defaults to "holdfast". Independent clusters
-	// can share a database if each has its own schema.
+	// Schema is the PostgreSQL schema that holds the tables. The store creates the schema
+	// if necessary. Defaults to "holdfast". Independent clusters can share a database if
+	// each has its own schema.
 	Schema string
 	// Connections is the maximum number of connections for reads and shard claims. Defaults to 4.
 	//
@@ -58,19 +59,19 @@ type Config struct {
 	//   - one for appends, or up to four if commits take longer than 3 ms
 	//   - up to two for the cluster's lease and health check
 	Connections int
-	// IdleTimeout is how long an unused connection stays open. Raise it if calls are rare
-	// and must not wait for a new connection. Defaults to the URL's pool_max_conn_idle_time
-	// parameter if there is one, and to 10 s otherwise.
+	// IdleTimeout is how long an unused connection stays open. Increase IdleTimeout if
+	// calls are rare and must not wait for a new connection. Defaults to the URL's
+	// pool_max_conn_idle_time parameter if there is one, and to 10 s otherwise.
 	IdleTimeout time.Duration
 	// ConnectTimeout limits the opening of one connection. Defaults to 5 s.
 	ConnectTimeout time.Duration
-	// Timeout is the time limit that the server applies to each statement. If the server
-	// has not responded 2 s after this limit, the store gives up, and a write fails with
+	// Timeout is the time limit that the server applies to each statement. The store waits
+	// 2 s longer for the server's response and then gives up. A write then fails with
 	// journal.ErrUnknown. Defaults to 10 s.
 	Timeout time.Duration
 	// Retention is how long the store keeps a command's record in order to recognize
-	// retries. It must be longer than the period during which callers retry a command.
-	// Defaults to 24 hours.
+	// retries. Retention must be longer than the period during which callers retry a
+	// command. Defaults to 24 hours.
 	Retention time.Duration
 	// Logger receives log records. By default they are discarded.
 	Logger *slog.Logger

@@ -24,8 +24,8 @@ var ErrNewerSchema = errors.New("journal/postgres: tables have a newer version")
 // transaction numbers.
 //
 // [Open] returns ErrMoved if the old server had reached higher transaction numbers than the
-// new one, because projections would then miss events. See docs/how-to/use-postgresql.md
-// for how to renumber the events.
+// new server. New events would then sort before the copied events, and projections would
+// miss them. See docs/how-to/use-postgresql.md for how to renumber the events.
 //
 // A store that is already open returns ErrMoved, wrapped in journal.ErrUnavailable, if it
 // reconnects to a database with a different history. In that case, restart all nodes.

@@ -44,7 +44,8 @@ func versions() ([]string, error) {
 // needs. It returns the same errors as [Open].
 //
 // Open also migrates the tables, so most programs do not need Migrate. If the program's
-// database user may not change tables, call Migrate beforehand as a user who may.
+// database user lacks permission to change tables, call Migrate beforehand as a user with
+// that permission.
 func Migrate(ctx context.Context, cfg Config) error {
 	cfg = cfg.WithDefaults()
 	if err := cfg.Validate(); err != nil {

@@ -18,15 +18,16 @@ const (
 // Config configures a Store. Only Path is required.
 type Config struct {
 	// Path is the path of the database file. Open creates the file if necessary, but its
-	// directory must exist. Three more files appear next to it, with the suffixes "-wal",
-	// "-shm" and ".gate".
+	// directory must exist. The store creates three more files in that directory, with the
+	// suffixes "-wal", "-shm" and ".gate".
 	//
 	// The file must be on a local disk, not on NFS or EFS, because SQLite's write-ahead log
 	// needs shared memory.
 	Path string
 	// Retention is how long the store keeps a command's record in order to recognize
-	// retries. It must be longer than the period during which callers retry a command.
-	// Records do not age while no process has the file open. Defaults to 24 hours.
+	// retries. Retention must be longer than the period during which callers retry a
+	// command. Only the time during which some process has the file open counts toward
+	// Retention. Defaults to 24 hours.
 	Retention time.Duration
 	// BusyTimeout limits how long a write waits for another process that is writing to the
 	// file. A write takes two locks, the store's ".gate" file and SQLite's own lock, and

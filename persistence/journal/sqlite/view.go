@@ -25,8 +25,8 @@ const viewConns = 8
 // the last transactions. The projection then processes those events again. A transaction
 // waits up to 15 s for other transactions.
 //
-// To keep deleted data from lingering, SQLite overwrites it in the file, and the projection
-// empties the write-ahead log when it is idle.
+// To remove traces of deleted data, SQLite overwrites that data in the file, and an idle
+// projection empties the write-ahead log.
 func OpenView(ctx context.Context, path string) (*sql.DB, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {

@@ -33,7 +33,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 	},
 	{
 		Kind: StoreRefuses, Scope: Store, Level: Outage, Means: "The store is rejecting writes",
-		Signs:   "It returns an error, such as a wrong password, a missing permission, a full disk or a read-only server.",
+		Signs:   "Writes fail with an error, such as a wrong password, a missing permission, a full disk or a read-only server.",
 		Callers: "writes fail with 503; entities in memory can be read",
 		Next:    "the nodes retry every few seconds, and reload password files",
 		Do:      "fix the cause shown in the error",
@@ -79,13 +79,13 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 	},
 	{
 		Kind: RequestsFail, Scope: Node, Level: Partial, Means: "Most requests to a node are failing",
-		Signs:   "It is ready and receives requests, but responds to most of them with 4xx or 5xx.",
+		Signs:   "The node is ready and receives requests, but responds to most of them with 4xx or 5xx.",
 		Callers: "most requests to {about} fail",
 		Next:    "nothing changes while {about} reports that it is ready",
 		Do:      "if the node runs a new release, roll it back",
 		Over:    "{about} is responding normally",
 		Then:    "`holdfast members` shows the versions. If all nodes have this problem, check the clients' requests.",
-		Avoid:   "Add a health check that acts like a client (`Node.CheckHealth`). A node that fails it receives no requests.",
+		Avoid:   "Add a health check that acts like a client (`Node.CheckHealth`). A node that fails the check receives no requests.",
 	},
 	{
 		Kind: StoreSlow, Scope: Store, Level: Partial, Means: "The store is slow",
@@ -172,7 +172,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Kind: DaemonFailing, Scope: Type, Level: Partial, Means: "A daemon keeps failing",
 		Callers: "the work of {about} is not being done; entities are not affected",
 		Next:    "the process is restarted with increasing backoff",
-		Do:      "fix the error that its Run function returns",
+		Do:      "fix the error that the daemon's Run function returns",
 		Over:    "the process is running without errors",
 		Then:    "The error is in the log of the daemon, and in `holdfast status` with a token.",
 		Avoid:   "Check credentials and other configuration before the node starts.",
@@ -193,7 +193,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Next:    "each step is retried with increasing backoff",
 		Do:      "holdfast workflows list {about} --stage retrying",
 		Over:    "the steps succeed again",
-		Then:    "When the service has recovered, `holdfast workflows retry TYPE` retries all of them immediately.",
+		Then:    "When the service has recovered, `holdfast workflows retry TYPE` retries all the listed workflows immediately.",
 		Avoid:   "Return `workflow.Permanent` errors for failures that a retry cannot fix.",
 	},
 	{
@@ -213,7 +213,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Next:    "another node replaces it, if the platform starts one",
 		Do:      "check the node's last log lines and exit code",
 		Over:    "another node has replaced it",
-		Then:    "If nodes of a new release die soon after starting, roll the release back. Without a replacement, the problem is reported for ten minutes.",
+		Then:    "If nodes of a new release die soon after starting, roll the release back. If no node replaces the dead one, the problem is reported for ten minutes.",
 		Avoid:   "The most common cause is running out of memory. Set `GOMEMLIMIT` to 90% of the container's limit.",
 	},
 	{

@@ -34,12 +34,12 @@ type Stream[S, E any] struct {
 // Events returns a Stream for the entities of type t. The two functions decide what a
 // client receives:
 //
-//   - The function state converts the entity's current state to the first message.
-//   - The function each converts a later event to a message, or returns nil to skip the
-//     event.
+//   - The first function converts the entity's current state to the first message.
+//   - The second function converts each later event to a message, or returns nil to skip
+//     the event.
 //
-// A client receives the messages exactly once and in order. If the function passed as
-// each panics, or returns a value that cannot be encoded, the error is logged. Clients
+// A client receives the messages exactly once and in order. If the second function
+// panics, or returns a value that cannot be encoded, the error is logged. Clients
 // then receive a "problem" event instead of that message.
 func Events[S, E any](t *persistence.Type[S, E], state func(S) any, each func(persistence.Recorded[E]) any) *Stream[S, E] {
 	return &Stream[S, E]{t, state, each}

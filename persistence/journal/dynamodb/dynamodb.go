@@ -42,7 +42,10 @@ type Store struct {
 	calls  sync.WaitGroup
 }
 
-var _ journal.Journal = (*Store)(nil)
+var (
+	_ journal.Journal    = (*Store)(nil)
+	_ journal.Transactor = (*Store)(nil)
+)
 
 // Open connects to the table and checks that it is a journal.
 //

@@ -20,6 +20,8 @@ const (
 	// shift is the time after which a goroutine leaves the queue to the seeker. It reads
 	// the clock after its first actor, and then after every checkShiftEvery actors.
 	shift, checkShiftEvery = time.Millisecond, 8
+	// longTurn is just below the time after which the Go scheduler preempts a goroutine.
+	longTurn = 9 * time.Millisecond
 	// keepReady is the largest capacity that an empty half of the queue keeps.
 	keepReady = 1024
 	// minBacklog is the queue length from which the pool measures its pace.
@@ -54,7 +56,9 @@ type workerPool struct {
 	// yield is set at the end of a shift. The seeker then waits behind all runnable
 	// goroutines. A chain of seekers would otherwise keep the processor's local run queue
 	// from emptying, which starves the scheduler's global queue.
-	yield   bool
+	yield bool
+	// sought is when a seeker last found other goroutines at work.
+	sought  time.Time
 	idle    []chan struct{}
 	closed  bool
 	workers map[*worker]struct{}
@@ -209,8 +213,7 @@ func (p *workerPool) work() {
 			runtime.Gosched()
 		}
 		p.mu.Lock()
-		if seeker && p.yield {
-			p.yield = false
+		if seeker && p.shouldYield() {
 			p.mu.Unlock()
 			runtime.Gosched()
 			p.mu.Lock()
@@ -248,6 +251,21 @@ func (p *workerPool) work() {
 		}
 		began, n = time.Time{}, -1
 	}
+}
+
+// shouldYield reports whether the seeker must wait behind all runnable goroutines. The caller holds the lock.
+//
+// A behavior that computes for long is preempted before its shift can end. If the seeker started another
+// one each time, they would accumulate in the Go scheduler. So it also yields if it has not run for a while.
+func (p *workerPool) shouldYield() bool {
+	yield := p.yield
+	p.yield = false
+	if len(p.workers)-len(p.idle) > 1 {
+		now := time.Now()
+		yield = yield || now.Sub(p.sought) > longTurn
+		p.sought = now
+	}
+	return yield
 }
 
 // close stops the idle goroutines. The others exit when their work is done.

@@ -53,3 +53,28 @@ func TestWorkerIdleAfterShift(t *testing.T) {
 		}
 	})
 }
+
+// A seeker lets other goroutines run first if another behavior may have been preempted.
+func TestSeekerYieldsAfterLongTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, tt := range []struct {
+			others     int
+			since      time.Duration
+			afterShift bool
+			want       bool
+		}{
+			{0, 2 * longTurn, false, false},
+			{1, shift, false, false},
+			{1, 2 * longTurn, false, true},
+			{0, 0, true, true},
+		} {
+			p := &workerPool{yield: tt.afterShift, sought: time.Now().Add(-tt.since)}
+			for range 1 + tt.others {
+				p.enter(&worker{})
+			}
+			if first, second := p.shouldYield(), p.shouldYield(); first != tt.want || second {
+				t.Errorf("%+v: got %t and then %t, want %t and then false", tt, first, second, tt.want)
+			}
+		}
+	})
+}

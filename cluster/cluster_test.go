@@ -177,7 +177,15 @@ func TestConcurrentFormCreatesOneCluster(t *testing.T) {
 func TestNewGenerationWaitsForOldSessions(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		nodes := r.form(3)
+		for _, n := range nodes { // otherwise the last nodes to die may remove the first from the voters
+			r.cutOff(n, without(nodes, n)...)
+		}
 		r.killAll(nodes)
+		for _, n := range nodes {
+			for _, other := range without(nodes, n) {
+				r.net.Mend(n.self, other.self)
+			}
+		}
 		again := r.boot(addr(1))
 		if err := again.Form(r.within(time.Second)); !errors.Is(err, ErrClaimed) {
 			t.Fatalf("got %v, want ErrClaimed until the store has confirmed the refusals", err)

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -116,6 +117,9 @@ func damage(t *testing.T, path, statement string) {
 }
 
 func TestVerifyNamesTheDamage(t *testing.T) {
+	// The runtime sets up signal handling on first use, which must not happen inside a synctest bubble.
+	_, stop := signal.NotifyContext(t.Context(), os.Interrupt)
+	stop()
 	t.Chdir(t.TempDir())
 	for n, tt := range []struct{ name, statement, want string }{
 		{"nothing", "UPDATE events SET payload=payload", ""},

@@ -54,7 +54,7 @@ func (m *Mux) newKey(r *http.Request, text string, scope ...string) *key {
 	if c.User == "" {
 		c.User = m.userOf(r)
 	}
-	return &key{log: m.requests, text: text, owner: digest(append(scope, c.Tenant, c.User)...), anonymous: c == Caller{}}
+	return &key{log: m.requests.ForRoute(r.Pattern), text: text, owner: digest(append(scope, c.Tenant, c.User)...), anonymous: c == Caller{}}
 }
 
 func (k *key) name(parts ...any) requestlog.Name {

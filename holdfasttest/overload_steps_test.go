@@ -46,23 +46,30 @@ func transacting(methods ...sharding.Method[int, int]) func(*holdfast.Node) send
 	}
 }
 
+func newMux(n *holdfast.Node) *api.Mux {
+	m := api.New(n)
+	m.Caller = func(*http.Request) (api.Caller, error) { return api.Caller{Tenant: "acme", User: "anna"}, nil }
+	return m
+}
+
 func postingWithKey(method sharding.Method[int, int]) func(*holdfast.Node) sender {
-	return func(n *holdfast.Node) sender {
-		m := api.New(n)
-		m.Caller = func(*http.Request) (api.Caller, error) { return api.Caller{Tenant: "acme", User: "anna"}, nil }
-		api.Handle(m, "POST /counters/{id}", method)
-		return func(ctx context.Context, id string) error {
-			r, w := httptest.NewRequestWithContext(ctx, http.MethodPost, "/counters/"+id, strings.NewReader("1")), httptest.NewRecorder()
-			r.Header.Set("Content-Type", "application/json")
-			r.Header.Set("Idempotency-Key", id)
-			switch m.ServeHTTP(w, r); {
-			case w.Code == http.StatusOK:
-				return nil
-			case w.Code == http.StatusTooManyRequests && w.Header().Get("Retry-After") != "":
-				return sharding.Errorf(sharding.Overloaded, "%s", w.Body)
-			}
-			return fmt.Errorf("status %d: %s", w.Code, w.Body)
+	return func(n *holdfast.Node) sender { return keyedRoute(newMux(n), "/counters/", method) }
+}
+
+// keyedRoute adds a route to m, and returns a sender that calls it with an idempotency key.
+func keyedRoute(m *api.Mux, path string, method sharding.Method[int, int]) sender {
+	api.Handle(m, "POST "+path+"{id}", method)
+	return func(ctx context.Context, id string) error {
+		r, w := httptest.NewRequestWithContext(ctx, http.MethodPost, path+id, strings.NewReader("1")), httptest.NewRecorder()
+		r.Header.Set("Content-Type", "application/json")
+		r.Header.Set("Idempotency-Key", id)
+		switch m.ServeHTTP(w, r); {
+		case w.Code == http.StatusOK:
+			return nil
+		case w.Code == http.StatusTooManyRequests && w.Header().Get("Retry-After") != "":
+			return sharding.Errorf(sharding.Overloaded, "%s", w.Body)
 		}
+		return fmt.Errorf("status %d: %s", w.Code, w.Body)
 	}
 }
 
@@ -106,7 +113,7 @@ func TestOverloadByRequestsWithMultipleSteps(t *testing.T) {
 				request, unrelated, capacity := requests(tt.connect), requests(asking(addToOther)), operations/tt.operations
 				offer(c, capacity, 2*time.Second, request) // claims the shards
 				c.Overload(operations, time.Hour)
-				offer(c, 10*capacity, 8*time.Second, request)
+				offer(c, 10*capacity, 10*time.Second, request)
 				completed.Store(0)
 				offer(c, 10*capacity, 5*time.Second, request)
 				if got, want := completed.Load(), int64(4*capacity); got < want {
@@ -126,4 +133,58 @@ func TestOverloadByRequestsWithMultipleSteps(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestKeyedFloodDoesNotStarveOtherRoutes(t *testing.T) {
+	t.Parallel()
+	carts, addToCart := counterType("cart")
+	items, addToItem := counterType("item")
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{carts, items}}, func(c *holdfasttest.Cluster) {
+		m := newMux(c.Node(0))
+		var next atomic.Int64
+		requests := func(path string, method sharding.Method[int, int]) func(context.Context) error {
+			post := keyedRoute(m, path, method)
+			return func(ctx context.Context) error { return post(ctx, fmt.Sprint(next.Add(1))) }
+		}
+		flood, trickle := requests("/carts/", addToCart), requests("/items/", addToItem)
+		c.Overload(120, time.Hour)
+		offer(c, 300, 8*time.Second, flood)
+		other := make(chan *tally, 1)
+		go func() { other <- offer(c, 2, 5*time.Second, trickle) }()
+		offer(c, 300, 8*time.Second, flood)
+		if got := <-other; got.served.Load() != got.sent.Load() {
+			c.Errorf("got %d of %d requests served", got.served.Load(), got.sent.Load())
+		}
+	})
+}
+
+// No caller retries an accepted tell, so it waits for the store for longer than an Ask would.
+func TestTellsSurviveStoreBacklog(t *testing.T) {
+	t.Parallel()
+	const tells = 1000
+	counters, add := counterType("counter")
+	var runs atomic.Int64
+	addWithContext := persistence.HandleResult(counters, "add-with-context", func(_ context.Context, r persistence.Result[int], d int) ([]int, error) {
+		runs.Add(1)
+		return []int{r.State + d}, nil
+	}, func(r persistence.Result[int]) int { return r.State })
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{counters}}, func(c *holdfasttest.Cluster) {
+		for round, method := range []sharding.Method[int, int]{add, addWithContext, add} { // cold, then in memory
+			c.Overload(40, time.Minute)
+			for i := range tells {
+				if err := method.Tell(c.Context(), c.Node(0), fmt.Sprint(i), 1); err != nil {
+					c.Fatal(err)
+				}
+			}
+			time.Sleep(70 * time.Second)
+			for i := range tells {
+				if got, err := counters.Load(c.Context(), c.Journal(), fmt.Sprint(i)); err != nil || got.State != round+1 {
+					c.Fatalf("round %d: got %d, %v for counter %d; want %d", round, got.State, err, i, round+1)
+				}
+			}
+		}
+		if runs.Load() != tells {
+			c.Errorf("got %d runs of the function with a context, want %d", runs.Load(), tells)
+		}
+	})
 }

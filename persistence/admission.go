@@ -80,8 +80,12 @@ func (e *entity) admitCommand(ctx context.Context, m method) (writeSlot, error) 
 
 // admitWrite waits until the result of a function that has run may be stored.
 // The wait continues after the caller's deadline and during a move of the shard.
-func (b *bound) admitWrite() (writeSlot, error) {
-	return b.enterWrites(b.appendTimeout.After, func() admission.Caller { return admission.Caller{Started: true} })
+func (b *bound) admitWrite(ctx context.Context) (writeSlot, error) {
+	patience := b.appendTimeout.After
+	if admission.CallerOf(ctx).Patient { // its function must not run a second time
+		patience = max(patience, admission.TellPatience)
+	}
+	return b.enterWrites(patience, func() admission.Caller { return admission.Caller{Started: true} })
 }
 
 func (b *bound) enterWrites(patience time.Duration, caller func() admission.Caller) (writeSlot, error) {

@@ -186,6 +186,15 @@ func (e *entity) shed(c *call) *Error {
 	return nil
 }
 
+// keepsWaiting reports whether a tell should try again, because it has only given up its wait for the store.
+// No caller would retry it.
+func (e *entity) keepsWaiting(c *call, failure *Error) bool {
+	if failure == nil || failure.Code.MayHaveRun() || !errors.Is(failure.Err, admission.ErrStalled) {
+		return false
+	}
+	return e.host.ctx.Err() == nil && e.host.Valid() && time.Now().Before(c.deadline)
+}
+
 // missed records a call whose caller gave up while it was queued.
 func (e *entity) missed(c *call) {
 	if c.reserved.forCPU.Load() {

@@ -170,6 +170,7 @@ func TestGatePrefersInvestedWork(t *testing.T) {
 		g.active = minLimit
 		for range 100 {
 			g.gate.latency.Add(latencyTarget)
+			g.gate.interval.Add(latencyTarget / minLimit)
 		}
 		var waiters sync.WaitGroup
 		defer waiters.Wait()
@@ -269,4 +270,18 @@ func TestGateOrdersFlows(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A store that is slow but far from its capacity causes no rejections.
+func TestGateWithSlowIdleStore(t *testing.T) {
+	for _, latency := range []time.Duration{150 * time.Millisecond, 250 * time.Millisecond, 400 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			g := &Gate{}
+			s := &store{flows: []*Flow{g.NewFlow(), g.NewFlow()}, slots: make(chan struct{}, 10_000), latency: latency}
+			defer s.clients.Wait()
+			if served, rejected := s.offer(500, 5*time.Second, 2*time.Second); served < 2000 || rejected > 0 {
+				t.Errorf("latency %v: got %d of 2500 served and %d rejected, want no rejections", latency, served, rejected)
+			}
+		})
+	}
 }

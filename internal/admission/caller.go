@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// TellPatience is how long an accepted tell may wait.
+const TellPatience = 5 * time.Minute
+
 // Caller describes the call on whose behalf an operation runs.
 type Caller struct {
 	// Deadline is when the caller stops waiting. It may be zero.
@@ -22,6 +25,8 @@ type Caller struct {
 	// ones. It runs after other new work, so that the store spends no time on requests that
 	// would be rejected later.
 	Upstream bool
+	// Patient is set for an accepted tell, which is lost if it gives up. It may wait for [TellPatience].
+	Patient bool
 	// Activated is set if the call has started its entity.
 	Activated bool
 	// Done is closed when the entity can no longer run on this node.

@@ -119,7 +119,7 @@ func (f *Flow) Enter(patience time.Duration, caller func() Caller) (Ticket, erro
 	default:
 	}
 	l.Remove(at)
-	if !expired || !g.lastSuccess.After(now) {
+	if !expired || w.Patient || !g.lastSuccess.After(now) {
 		return Ticket{}, ErrStalled
 	}
 	f.policy.Miss(time.Now())
@@ -151,8 +151,11 @@ func (f *Flow) Leave(t Ticket, completed bool) {
 	defer g.mu.Unlock()
 	if completed {
 		g.lastSuccess = now
-		f.slowness.add(t, now)
-		g.adapt(t, now.Sub(t.began), f.slowness.target())
+		target := g.target(now)
+		if f.slowness.add(t, now, target) {
+			g.slow = f
+		}
+		g.adapt(t, now.Sub(t.began), target)
 	}
 	g.active--
 	f.active--
@@ -172,7 +175,8 @@ func (f *Flow) serve(now time.Time) {
 		w.err = ErrOverloaded
 		return
 	}
-	l.skipped += (float64(g.issued-l.moved) - l.skipped) / 8
+	// Lines can alternate in runs as long as the limit, so the mean must cover that many tickets.
+	l.skipped += (float64(g.issued-l.moved) - l.skipped) / float64(max(g.limit, 8))
 	w.ticket = g.issue(f, now)
 	l.moved = g.issued
 }
@@ -203,13 +207,13 @@ func (f *Flow) startBy(c Caller) time.Time {
 func (f *Flow) queue(now time.Time, c Caller) Queue {
 	g := f.gate
 	latency := g.latency.Estimate()
-	if latency < f.slowness.target()/2 || now.Sub(g.lastSuccess) > 2*latency {
+	if latency < g.target(now)/4*3 || now.Sub(g.lastSuccess) > 2*latency {
 		return Queue{}
 	}
 	n, tickets := f.started.Len(), f.started.tickets()
 	if !c.Invested {
 		n, tickets = f.waiting(), tickets+f.fresh.tickets()
 	}
-	wait := time.Duration(tickets * float64(latency) / float64(max(g.limit, g.active)))
+	wait := time.Duration(tickets * float64(g.interval.Estimate()))
 	return Queue{Len: n, Wait: wait, Turn: latency / 4, Shared: true}
 }

@@ -8,16 +8,19 @@ import (
 
 const (
 	// initialLimit and minLimit are numbers of concurrent operations.
-	initialLimit, minLimit = 64, 2
-	// latencyTarget is the latency up to which a Gate admits more operations. It is short,
-	// because a call can need multiple operations in sequence. It is fixed, because nodes that
-	// derived it from the latency of a shared store would raise each other's targets without end.
-	latencyTarget = 200 * time.Millisecond
+	initialLimit, minLimit = 128, 2
+	// latencyTarget is the latency up to which a Gate admits more operations. It is fixed, because
+	// nodes that derived it from the latency of a shared store would raise each other's targets
+	// without end.
+	latencyTarget = 500 * time.Millisecond
+	// overloadTarget replaces latencyTarget under sustained overload. Every operation then takes
+	// the target latency, and a call can need multiple operations in sequence.
+	overloadTarget = 200 * time.Millisecond
 )
 
 // A Gate limits a node's concurrent operations on its store. The limit grows while
 // operations are fast, and shrinks to the concurrency at which they take
-// latencyTarget. Operations above the limit wait in their [Flow], where they can still
+// the target latency. Operations above the limit wait in their [Flow], where they can still
 // be dropped without an effect.
 //
 // All flows share the limit, so the remaining operations of a call can take priority
@@ -32,11 +35,16 @@ type Gate struct {
 	limit, active int
 	// backlogged has the flows in which operations are waiting.
 	backlogged []*Flow
+	// wasFast is set once an operation has shown that the store can meet overloadTarget.
+	wasFast bool
+	// slow is the flow that was last found to be slow regardless of the load, or nil.
+	slow *Flow
 	// issued counts tickets.
-	issued      uint64
-	latency     Pace
-	lastSuccess time.Time
-	lastReject  time.Time
+	issued uint64
+	// latency is the duration of an operation, and interval the time between two completions.
+	latency, interval Pace
+	lastSuccess       time.Time
+	lastReject        time.Time
 }
 
 // LastRejection returns when [Flow.Check] last rejected an operation, or zero if it never has.
@@ -119,11 +127,21 @@ func (g *Gate) rank(f *Flow, now time.Time) rank {
 	return r
 }
 
+// target returns the latency that the gate aims for.
+func (g *Gate) target(now time.Time) time.Duration {
+	if g.wasFast && g.policy.overloaded(now) && (g.slow == nil || !g.slow.slowness.detected) {
+		return overloadTarget
+	}
+	return latencyTarget
+}
+
 // adapt moves the limit one step toward the concurrency at which, by Little's law,
 // operations would take the target latency. One step per operation lets the limit
 // double in a round trip, and keeps outliers from having much effect.
 func (g *Gate) adapt(t Ticket, took, target time.Duration) {
 	g.latency.Add(took)
+	g.interval.Add(took / time.Duration(max(t.active, 1)))
+	g.wasFast = g.wasFast || took <= overloadTarget/2
 	ideal := float64(t.active) * float64(target) / float64(max(took, 1))
 	switch {
 	case took > target && float64(g.limit) > ideal:

@@ -6,9 +6,7 @@ const (
 	// slowAfter is the number of consecutive slow operations at minLimit that show that
 	// load is not the cause.
 	slowAfter = 4 * minLimit
-	// slowTarget replaces latencyTarget for operations that are slow regardless of the load.
-	slowTarget = 500 * time.Millisecond
-	// If they exceed slowTarget too, their flow gets slowFloor places for slowFor.
+	// A flow whose operations then exceed even latencyTarget gets slowFloor places for slowFor.
 	slowFloor, slowFor = 16, time.Minute
 )
 
@@ -17,35 +15,29 @@ const (
 type slowness struct {
 	// count counts operations toward slowAfter.
 	count int
-	// raised is set while slowTarget applies.
-	raised bool
+	// detected is set from then until an operation is fast again.
+	detected bool
 	// until is when slowFloor expires.
 	until time.Time
 }
 
-// add records a completed operation.
-func (s *slowness) add(t Ticket, now time.Time) {
+// add records a completed operation. It reports whether that has shown the flow to be slow.
+func (s *slowness) add(t Ticket, now time.Time, target time.Duration) bool {
 	switch took := now.Sub(t.began); {
-	case took <= latencyTarget/2:
+	case took <= overloadTarget/2:
 		*s = slowness{}
-	case took <= s.target():
+	case took <= target:
 		s.count, s.until = 0, time.Time{}
 	case t.throttled:
 		if s.count++; s.count < slowAfter {
-			return
+			return false
 		}
-		if s.count, s.raised = 0, true; took > slowTarget {
+		if s.count, s.detected = 0, true; took > latencyTarget {
 			s.until = now.Add(slowFor)
 		}
+		return true
 	}
-}
-
-// target returns the latency up to which the flow's operations raise the limit.
-func (s *slowness) target() time.Duration {
-	if s.raised {
-		return slowTarget
-	}
-	return latencyTarget
+	return false
 }
 
 // floor returns the number of operations that the flow may run even if the gate is full.

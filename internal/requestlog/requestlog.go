@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,10 +27,32 @@ const (
 
 // Log is the set of records of one cluster.
 type Log struct {
+	*shared
+
+	flow *admission.Flow
+}
+
+// shared is the part of a Log that all routes have in common.
+type shared struct {
 	store   journal.Streams
 	cluster string
 	tokens  [shards]atomic.Pointer[journal.Token]
-	flow    *admission.Flow
+	gate    *admission.Gate
+	routes  sync.Map // pattern to *Log
+}
+
+// ForRoute returns the same log with a queue for the store that only one route uses, so that a flood of
+// requests to one route cannot starve the others. It returns nil if l is nil.
+func (l *Log) ForRoute(pattern string) *Log {
+	if l == nil {
+		return nil
+	}
+	known, ok := l.routes.Load(pattern)
+	if !ok {
+		known, _ = l.routes.LoadOrStore(pattern, &Log{l.shared, l.gate.NewFlow()})
+	}
+	route, _ := known.(*Log)
+	return route
 }
 
 // firstKey is the context key of an *atomic.Bool that is set when a request's first operation has started.
@@ -51,7 +74,7 @@ func overloaded(err error) error {
 
 // New returns the log of the named cluster. Clusters that share a store have separate records.
 func New(store journal.Streams, cluster string, gate *admission.Gate) *Log {
-	return &Log{store: store, cluster: cluster, flow: gate.NewFlow()}
+	return &Log{&shared{store: store, cluster: cluster, gate: gate}, gate.NewFlow()}
 }
 
 // Name identifies a record.

@@ -128,9 +128,9 @@ func TestLackOfCPUIsReported(t *testing.T) { //nolint:paralleltest // it saturat
 	lacksCPU := func(p problems.Problem) bool {
 		return p.Kind == problems.NodeOverloaded && strings.Contains(fmt.Sprint(p), "too little CPU: calls to solver")
 	}
-	for !slices.ContainsFunc(node.Problems(ctx).List.Problems, lacksCPU) {
+	for !slices.ContainsFunc(node.Problems(ctx).Problems, lacksCPU) {
 		if pause(100 * time.Millisecond); ctx.Err() != nil {
-			t.Fatalf("got problems %+v, want %s", node.Problems(t.Context()).List.Problems, problems.NodeOverloaded)
+			t.Fatalf("got problems %+v, want %s", node.Problems(t.Context()).Problems, problems.NodeOverloaded)
 		}
 	}
 }

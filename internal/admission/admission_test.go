@@ -285,3 +285,15 @@ func TestGateWithSlowIdleStore(t *testing.T) {
 		})
 	}
 }
+
+// Operations that ran alone say nothing about the rate at which the store can serve a burst.
+func TestGateAdmitsBurstAfterLightLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &store{flows: []*Flow{new(Gate).NewFlow()}, slots: make(chan struct{}, 10_000), latency: 400 * time.Millisecond}
+		defer s.clients.Wait()
+		s.offer(2, 10*time.Second, time.Minute)
+		if _, rejected := s.offer(1000, time.Second, time.Minute); rejected > 0 {
+			t.Errorf("got %d rejections, want none", rejected)
+		}
+	})
+}

@@ -214,6 +214,8 @@ func (f *Flow) queue(now time.Time, c Caller) Queue {
 	if !c.Invested {
 		n, tickets = f.waiting(), tickets+f.fresh.tickets()
 	}
-	wait := time.Duration(tickets * float64(g.interval.Estimate()))
+	// The measured interval is too long while the load rises, and the derived one while the limit falls.
+	perTicket := min(g.interval.Estimate(), latency/time.Duration(g.limit))
+	wait := time.Duration(tickets * float64(perTicket))
 	return Queue{Len: n, Wait: wait, Turn: latency / 4, Shared: true}
 }

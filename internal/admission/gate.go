@@ -19,9 +19,9 @@ const (
 )
 
 // A Gate limits a node's concurrent operations on its store. The limit grows while
-// operations are fast, and shrinks to the concurrency at which they take
-// the target latency. Operations above the limit wait in their [Flow], where they can still
-// be dropped without an effect.
+// operations are fast, and shrinks to the concurrency at which they take the target
+// latency. Operations above the limit wait in their [Flow], where they can still be
+// dropped without an effect.
 //
 // All flows share the limit, so the remaining operations of a call can take priority
 // over new calls, even if they belong to another entity type.

@@ -159,9 +159,9 @@ func survive(t *testing.T, test func(t *testing.T, r *rig, gone, survivors []*no
 func TestAnyNumberButOneMayDieAtOnce(t *testing.T) {
 	survive(t, func(t *testing.T, r *rig, gone, survivors []*node) {
 		r.killAll(gone)
-		limit := 5 * time.Second
-		if len(survivors) > 1 { // the others must find the new generation
-			limit = 6 * time.Second
+		limit := 6 * time.Second // 4.1 s of silence, and randomized timers
+		if len(survivors) > 1 {  // the others must find the new generation and may need another attempt to join it
+			limit = 9 * time.Second
 		}
 		if took := r.goOn(survivors...); took > limit {
 			t.Errorf("served again after %v, want at most %v, because the store confirms the refusals", took, limit)

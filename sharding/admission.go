@@ -186,8 +186,8 @@ func (e *entity) shed(c *call) *Error {
 	return nil
 }
 
-// keepsWaiting reports whether a tell should try again, because it has only given up its wait for the store.
-// No caller would retry it.
+// keepsWaiting reports whether a tell should be retried because it timed out in the queue for the store.
+// Unlike an Ask, it has no caller to retry it.
 func (e *entity) keepsWaiting(c *call, failure *Error) bool {
 	if failure == nil || failure.Code.MayHaveRun() || !errors.Is(failure.Err, admission.ErrStalled) {
 		return false

@@ -286,7 +286,7 @@ func TestGateWithSlowIdleStore(t *testing.T) {
 	}
 }
 
-// Operations that ran alone say nothing about the rate at which the store can serve a burst.
+// The latency of isolated operations must not be used to predict the wait in a burst.
 func TestGateAdmitsBurstAfterLightLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &store{flows: []*Flow{new(Gate).NewFlow()}, slots: make(chan struct{}, 10_000), latency: 400 * time.Millisecond}

@@ -59,8 +59,8 @@ func (e *UnknownShardError) Error() string {
 	return fmt.Sprintf("placement: there is no shard %s: look at the types and their numbers of shards", e.Key)
 }
 
-// Explain describes why a shard is or is not being served, since when, and what will
-// happen next.
+// Explain describes a shard's current status, its cause and start time, and the expected
+// next step.
 //
 // To predict the next step, Explain runs [Plan] on f. On a node other than the leader,
 // the prediction can be wrong, because only the leader knows which members are suspended.

@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
 func TestWhatBelongsToTheNodesPartsDoesNoHarmWhenAProgramCallsIt(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		counters := sharding.NewType[int]("counter")
 		add := sharding.Handle(counters, "add", func(n *int, by int) (int, error) { *n += by; return *n, nil })
 		cfg := alone()

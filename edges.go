@@ -7,16 +7,16 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/edge"
+	"github.com/holdfast-go/holdfast/internal/node/environment"
 	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
 // production fills in the edges that a test has not replaced. Listen and Dial stay
 // nil because their callers have defaults.
-func production(e edge.Edges) edge.Edges {
+func production(e environment.Edges) environment.Edges {
 	if e.Transport == nil {
-		e.Transport = func(c remote.Config) (edge.Transport, error) {
+		e.Transport = func(c remote.Config) (environment.Transport, error) {
 			endpoint, err := remote.New(c)
 			if err != nil {
 				return nil, err // not an endpoint that is nil
@@ -55,7 +55,7 @@ func (l listen) Listen(ctx context.Context, _, addr string) (net.Listener, error
 }
 
 // ports returns the opener of ports for HTTP servers, nil for the default.
-func ports(e edge.Edges) httpapi.Ports {
+func ports(e environment.Edges) httpapi.Ports {
 	if e.Listen == nil {
 		return nil
 	}

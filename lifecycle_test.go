@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/cluster"
 	cs "github.com/holdfast-go/holdfast/coordinatedshutdown"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -98,7 +98,7 @@ func awaitEnd(t *testing.T, n *Node) {
 
 func TestAStoreThatIsOutOfReachAtTheStartIsTriedForABoundedTime(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		s := &store{Journal: memory.New()}
 		s.down.Store(true)
 		cfg := alone()
@@ -129,7 +129,7 @@ func (s textStore) ReadClaim(ctx context.Context, name string) (journal.Claim, e
 
 func TestAClusterNameThatTheStoreCannotKeepIsNamedAtOnce(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		cfg := alone()
 		cfg.Cluster, cfg.Journal = "a\x00b", textStore{memory.New()}
 		began := time.Now()
@@ -143,7 +143,7 @@ func TestAClusterNameThatTheStoreCannotKeepIsNamedAtOnce(t *testing.T) {
 
 func TestAStoreThatCannotBeOpenedIsNotClosed(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		cfg := alone()
 		cfg.StoreTimeout = 300 * time.Millisecond
 		cfg.OpenJournal = func(context.Context) (journal.Journal, error) {
@@ -158,7 +158,7 @@ func TestAStoreThatCannotBeOpenedIsNotClosed(t *testing.T) {
 
 func TestTheNodeOpensAndClosesItsStore(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		s := &store{Journal: memory.New()}
 		attempts := 0
 		cfg := alone()
@@ -185,7 +185,7 @@ func TestTheNodeOpensAndClosesItsStore(t *testing.T) {
 // TestANodeThatItsStoreRefusesIsNotReady: it can read, and not write.
 func TestANodeThatItsStoreRefusesIsNotReady(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		s := &store{Journal: memory.New()}
 		cfg := alone()
 		cfg.Journal, cfg.StoreLostAfter = s, time.Minute
@@ -217,7 +217,7 @@ func TestANodeThatItsStoreRefusesIsNotReady(t *testing.T) {
 
 func TestADownedNodeIsNotReadyFirstAndEndsWithItsCode(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		nodes := startThree(t, l, func(*Config) {})
 		victim := nodes[2]
 		ready := lookedAtFirst(t, victim, httpapi.Ready)
@@ -243,7 +243,7 @@ func TestADownedNodeIsNotReadyFirstAndEndsWithItsCode(t *testing.T) {
 
 func TestANodeWhoseMainLoopIsStuckIsNotAlive(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		cfg := alone()
 		cfg.Management.Wedged = 5 * time.Second
 		n := mustStart(l.On(t.Context()), t, cfg)
@@ -265,7 +265,7 @@ func TestANodeWhoseMainLoopIsStuckIsNotAlive(t *testing.T) {
 
 func TestAPanicInAGuardianStopsTheNodeInOrder(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		fail := make(chan struct{})
 		counters := sharding.NewType[int]("counter")
 		sharding.Handle(counters, "add", func(n *int, by int) (int, error) { *n += by; return *n, nil })
@@ -311,7 +311,7 @@ func (p panicking) Definition() *sharding.Definition {
 
 func TestANodeThatIsToldToLeaveStopsWithThatReason(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		n := mustStart(l.On(t.Context()), t, alone())
 		if err := n.cluster.Leave(t.Context()); err != nil { // as an operator would have it
 			t.Fatal(err)
@@ -325,7 +325,7 @@ func TestANodeThatIsToldToLeaveStopsWithThatReason(t *testing.T) {
 
 func TestAnIdleNodeStopsSoonAfterItsDrain(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		cfg := alone()
 		cfg.DrainIdle = time.Second
 		cfg.HTTP = &HTTP{Addr: "127.0.0.1:0", Handler: func(*Node) http.Handler { return http.NotFoundHandler() }}
@@ -354,7 +354,7 @@ func TestAnIdleNodeStopsSoonAfterItsDrain(t *testing.T) {
 // requests for the shards of those that went first must not hold up the others.
 func TestAWholeClusterStopsWithoutWaitingForTheDead(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		counters := sharding.NewType[int]("counter")
 		add := sharding.Handle(counters, "add", func(n *int, by int) (int, error) { *n += by; return *n, nil })
 		nodes := startThree(t, l, func(c *Config) {

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 )
 
 // TestANodeAloneSaysOneLineAndStopsAtOnce is the first program that a person writes.
 func TestANodeAloneSaysOneLineAndStopsAtOnce(t *testing.T) {
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		var out bytes.Buffer
 		cfg := alone()
 		cfg.Name, cfg.DrainIdle = "node-1", 0

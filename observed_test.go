@@ -23,7 +23,7 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -223,7 +223,7 @@ func metricsOf(t *testing.T, path string) []string {
 
 func TestWithoutMetricsThereAreNone(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		cfg := alone()
 		cfg.Observe.NoMetrics = true
 		n := mustStart(l.On(t.Context()), t, cfg)
@@ -288,7 +288,7 @@ func (s *syncBuffer) String() string {
 // the move, and to be executed and stored where the shard is then.
 func TestATraceFollowsACommandAcrossAHandoff(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		spans := tracetest.NewInMemoryExporter()
 		var log syncBuffer
 		i := 0

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
-	"github.com/holdfast-go/holdfast/internal/taskapi"
+	"github.com/holdfast-go/holdfast/internal/platform/ecslink"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
@@ -66,7 +66,7 @@ func (c Config) evidence(ctx context.Context, self member.NodeID) (cluster.Evide
 	found := c.Evidence
 	if t := c.Task; t != nil {
 		if found == nil {
-			found, err = taskapi.Linked().Evidence(ctx, t.Cluster)
+			found, err = ecslink.Linked().Evidence(ctx, t.Cluster)
 		}
 		c.Logger.InfoContext(ctx, "runs in an ECS task", slog.String("task", t.ID), slog.String("service", t.Service), slog.String("family", t.Family),
 			slog.String("revision", t.Revision), slog.String("container", t.Container), slog.String("host", c.Host), slog.String("zone", c.Zone))
@@ -90,7 +90,7 @@ func (c Config) protection(ctx context.Context, members *cluster.Cluster, types 
 	if c.Task == nil {
 		return nil, nil
 	}
-	return taskapi.Linked().Protection(ctx, func() (bool, string) {
+	return ecslink.Linked().Protection(ctx, func() (bool, string) {
 		if stopping() {
 			return false, "the node stops" // protection would only delay that
 		}

@@ -13,7 +13,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -72,7 +72,7 @@ func (*collector) Shutdown(context.Context) error   { return nil }
 
 func TestTheLastMetricsOfANodeArePushedWhenItStops(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := &collector{}
 		cfg := alone()
 		purses, pay := newPurses()
@@ -124,7 +124,7 @@ func (*deaf) Export(ctx context.Context, _ *metricdata.ResourceMetrics) error {
 
 func TestANodeStopsWhenNobodyTakesItsMetrics(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		cfg := alone()
 		cfg.Observe.Reader = metric.NewPeriodicReader(&deaf{})
 		n := mustStart(l.On(t.Context()), t, cfg)

@@ -12,7 +12,7 @@ import (
 
 	cs "github.com/holdfast-go/holdfast/coordinatedshutdown"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -53,7 +53,7 @@ func TestAProgramRunsUntilItIsToldToStop(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+			memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 				ctx, cancel := context.WithCancel(l.On(t.Context()))
 				defer cancel()
 				s := &store{Journal: memory.New()}
@@ -74,7 +74,7 @@ func TestAProgramRunsUntilItIsToldToStop(t *testing.T) {
 }
 
 func TestASecondSignalEndsTheProgramAtOnce(t *testing.T) {
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		r := run(l.On(t.Context()), alone())
 		if _, err := r.node.CoordinatedShutdown().AddTask(cs.ServiceStop, "slow", 0, func(ctx context.Context) error {
 			<-ctx.Done()
@@ -93,7 +93,7 @@ func TestASecondSignalEndsTheProgramAtOnce(t *testing.T) {
 }
 
 func TestAProgramThatIsToldToStopWhileItStartsHasNotFailed(t *testing.T) {
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		cfg := alone()
 		cfg.Bootstrap.RequiredContactPoints = 2 // the second never comes
 		signals, ended := make(chan os.Signal, 1), make(chan error, 1)
@@ -110,7 +110,7 @@ func TestAProgramEndsWithTheCodeOfWhatFailed(t *testing.T) {
 	if err := Run(t.Context(), Config{}); ExitCode(err) != cs.Incompatible.ExitCode() {
 		t.Errorf("without a configuration: got %v, want exit code %d", err, cs.Incompatible.ExitCode())
 	}
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		s := &store{Journal: memory.New()}
 		cfg := alone()
 		cfg.Journal, cfg.StoreLostAfter = s, 200*time.Millisecond

@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/cluster"
 	cs "github.com/holdfast-go/holdfast/coordinatedshutdown"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sbr"
@@ -49,7 +49,7 @@ func TestEachEndOfAMembershipHasItsOwnExitCode(t *testing.T) {
 
 func TestNoPartOfANodeOutlivesIt(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		node := mustStart(l.On(t.Context()), t, alone())
 		node.running.start("one that no phase knows", func(ctx context.Context) error {
 			<-ctx.Done()
@@ -70,7 +70,7 @@ func TestNoPartOfANodeOutlivesIt(t *testing.T) {
 
 func TestWhoIsToldToStopWhileItsHandlerIsMadeDoesNotStart(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		var server string
 		_, err := Start(l.On(t.Context()), Config{
 			Cluster: "test", Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, Timing: cluster.FastTiming(), Logger: slog.New(slog.DiscardHandler),
@@ -89,7 +89,7 @@ func TestWhoIsToldToStopWhileItsHandlerIsMadeDoesNotStart(t *testing.T) {
 }
 
 // startThree starts three nodes on one store.
-func startThree(t *testing.T, l *edgetest.LAN, change func(*Config)) []*Node {
+func startThree(t *testing.T, l *memnet.LAN, change func(*Config)) []*Node {
 	t.Helper()
 	ports := l.Ports(t, 3)
 	var targets []string
@@ -140,7 +140,7 @@ func (n *Node) crash() {
 
 func TestANodeWhoseMembershipEndedIsNotAliveAndSaysWhy(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		nodes := startThree(t, l, func(c *Config) { c.SplitBrain.RequireHalf = true })
 		last := nodes[2]
 		report := lookedAtFirst(t, last, httpapi.Alive)
@@ -171,7 +171,7 @@ func TestANodeWhoseMembershipEndedIsNotAliveAndSaysWhy(t *testing.T) {
 // would take it for a cluster.
 func TestANodeWhoseMembershipEndedHoldsNobodyUp(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		counters := sharding.NewType[int]("counter")
 		add := sharding.Handle(counters, "add", func(n *int, by int) (int, error) { *n += by; return *n, nil })
 		nodes := startThree(t, l, func(c *Config) {
@@ -233,7 +233,7 @@ func TestANodeWhoseMembershipEndedHoldsNobodyUp(t *testing.T) {
 
 func TestTheLastOfThreeNodesGoesOn(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		nodes := startThree(t, l, func(*Config) {})
 		before := nodes[2].View().Generation
 		for _, n := range nodes[:2] {
@@ -270,7 +270,7 @@ func TestContradictionsAreFoundBeforeAnythingStarts(t *testing.T) {
 
 func TestANodeWithOtherSettingsIsRefused(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		store := memory.New()
 		base := Config{Cluster: "test", Journal: store, Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, Logger: slog.New(slog.DiscardHandler), Zone: "a"}
 		first, err := Start(l.On(t.Context()), base)

@@ -17,7 +17,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -28,7 +28,7 @@ import (
 // TestAWorkflowIsSeenAndSteeredThroughAnyNode has one that blocks, lives on when its node
 // leaves, and goes on by an order; every answer is held against the OpenAPI document.
 func TestAWorkflowIsSeenAndSteeredThroughAnyNode(t *testing.T) {
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		const token = "token-of-the-operators"
 		doc, err := openapicheck.Parse(httpapi.OpenAPI())
 		if err != nil {

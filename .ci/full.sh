@@ -237,7 +237,7 @@ step_repeat() {
 	local seconds=${REPEAT_SECONDS:-30} dir name took failed=() binary=$PWD/.bin/repeat.test log=$PWD/.bin/repeat.log ran=0
 	# shellcheck disable=SC2086 # a list of patterns
 	for dir in $(go list -f '{{.Dir}} {{join .TestImports " "}} {{join .XTestImports " "}} ' ${REPEAT_PACKAGES:-./...} |
-		awk '/(testing\/synctest|\/holdfasttest|\/edgetest|\/shardtest|\/workflowtest) /{print $1}'); do
+		awk '/(testing\/synctest|\/holdfasttest|\/memnet|\/shardtest|\/workflowtest) /{print $1}'); do
 		go test -c -o "$binary" "$dir"
 		(cd "$dir" && "$binary" -test.v -test.timeout 30m) >"$log" 2>&1 || { grep -vE '^ *(=== |--- PASS)' "$log"; failed+=("$dir"); }
 		while read -r name took; do

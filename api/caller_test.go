@@ -12,7 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/answer"
+	"github.com/holdfast-go/holdfast/internal/httpresponse"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
 )
@@ -262,7 +262,7 @@ func TestMountedInChi(t *testing.T) {
 	}))
 	var route string
 	outer := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		measured := answer.NewWriter(w)
+		measured := httpresponse.NewWriter(w)
 		router.ServeHTTP(measured, r)
 		route = measured.Route()
 	})

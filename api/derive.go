@@ -7,7 +7,7 @@ import (
 	"slices"
 	"unsafe"
 
-	"github.com/holdfast-go/holdfast/internal/answer"
+	"github.com/holdfast-go/holdfast/internal/httpresponse"
 )
 
 // derivation holds the differences between a Mux and the one that New has returned.
@@ -159,7 +159,7 @@ func (m *Mux) guard(handler http.Handler) http.Handler {
 		h = m.offerCaller(wrap(h))
 	}
 	return guardedHandler(func(w http.ResponseWriter, r *http.Request) {
-		answer.SetRoute(w, routeOf(r))
+		httpresponse.SetRoute(w, routeOf(r))
 		// ServeHTTP has only applied the Origins of the Mux that it was called on.
 		if m.parent != nil {
 			if own := m.current().Origins; own != m.root().Origins && own.Check(r) != nil {

@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/requestlog"
+	"github.com/holdfast-go/holdfast/internal/call/requestlog"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )

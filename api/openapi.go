@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/jsontype"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

@@ -16,9 +16,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/jsontype"
-	"github.com/holdfast-go/holdfast/internal/saved"
-	"github.com/holdfast-go/holdfast/internal/typed"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
+	"github.com/holdfast-go/holdfast/internal/input/spelling"
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
 // reader returns the function that decodes the requests of a route. It panics if the route does not fit Q.
@@ -55,7 +55,7 @@ func reader[Q any](rt *route) func(m *Mux, w http.ResponseWriter, r *http.Reques
 func (rt *route) checkPattern() {
 	for _, name := range rt.inPath {
 		if _, ok := rt.fields[name]; rt.isStruct && !ok {
-			misuse("%s: %v has no field %q%s", rt, rt.in, name, typed.Suggestion(name, slices.Sorted(maps.Keys(rt.fields))))
+			misuse("%s: %v has no field %q%s", rt, rt.in, name, spelling.Suggestion(name, slices.Sorted(maps.Keys(rt.fields))))
 		}
 	}
 	switch {
@@ -112,7 +112,7 @@ func decodeRequest[Q any](m *Mux, w http.ResponseWriter, r *http.Request, rt *ro
 		}
 	case len(bytes.TrimSpace(body)) == 0 && !rt.needsBody():
 	case rt.isStruct || len(rt.inPath) == 0:
-		if document, err = saved.Text(body); err != nil {
+		if document, err = textfile.Text(body); err != nil {
 			document = body
 		}
 		if q, err = decodeBody[Q](w, r, document, rt.webhook); err != nil {
@@ -216,7 +216,7 @@ func (rt *route) fill(q any, form url.Values, r *http.Request) (map[string]json.
 			continue
 		}
 		if !ok {
-			return nil, badField("field-unknown", name, "field %.200q is not known here%s", name, typed.Suggestion(name, slices.Sorted(maps.Keys(rt.fields))))
+			return nil, badField("field-unknown", name, "field %.200q is not known here%s", name, spelling.Suggestion(name, slices.Sorted(maps.Keys(rt.fields))))
 		}
 		v, err := value(f.Type, name, form[name])
 		if err == nil && v != nil && f.Quoted {
@@ -250,7 +250,7 @@ func checkID(id string) error {
 	if !utf8.ValidString(id) {
 		return malformedID("the ID is not valid UTF-8")
 	}
-	if r, found := typed.Unseen(id); found {
+	if r, found := spelling.Unseen(id); found {
 		return malformedID("the ID contains the invisible character %U", r)
 	}
 	if strings.TrimSpace(id) != id {

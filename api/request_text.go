@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/holdfast-go/holdfast/internal/jsontype"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 )
 
 func isText(t reflect.Type) bool { return jsontype.Implements[encoding.TextUnmarshaler](t) }

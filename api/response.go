@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/answer"
-	"github.com/holdfast-go/holdfast/internal/jsontype"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
+	"github.com/holdfast-go/holdfast/internal/httpresponse"
 )
 
 // Versioned is implemented by replies that have an HTTP entity tag. The Mux sends the tag
@@ -183,7 +183,7 @@ func (m *Mux) programSaw(r *http.Request) bool {
 	if len(m.wrap) > 0 || m.ID != nil {
 		return true
 	}
-	first, served := answer.Outermost(r)
+	first, served := httpresponse.Outermost(r)
 	own, isMux := first.(*Mux)
 	return served && (!isMux || own.shared != m.shared)
 }

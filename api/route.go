@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/holdfast-go/holdfast/internal/jsontype"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 )
 
 // route is a route with typed requests and responses. It appears in the OpenAPI document.

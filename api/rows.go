@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-go/holdfast/internal/jsontype"
-	"github.com/holdfast-go/holdfast/internal/typed"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
+	"github.com/holdfast-go/holdfast/internal/input/spelling"
 )
 
 // Rows reads all rows of an SQL query into a slice, and closes rows. Use it to query a
@@ -36,7 +36,7 @@ func Rows[T any](rows *sql.Rows, err error) ([]T, error) {
 			}
 		}
 		if isStruct && index[i] == nil {
-			return nil, fmt.Errorf("api: rows: %v has no field for column %q%s", reflect.TypeFor[T](), column, typed.Suggestion(column, slices.Sorted(maps.Keys(fields))))
+			return nil, fmt.Errorf("api: rows: %v has no field for column %q%s", reflect.TypeFor[T](), column, spelling.Suggestion(column, slices.Sorted(maps.Keys(fields))))
 		}
 	}
 	all := []T{} // not null in JSON

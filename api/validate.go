@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/jsonschema-go/jsonschema"
 
-	"github.com/holdfast-go/holdfast/internal/jsontype"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 )
 
 // keywords lists the JSON Schema keywords that can be used as struct tags, by the JSON type that they

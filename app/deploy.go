@@ -13,8 +13,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-go/holdfast/internal/deployfiles"
-	"github.com/holdfast-go/holdfast/internal/say"
+	"github.com/holdfast-go/holdfast/app/internal/deployfiles"
+	"github.com/holdfast-go/holdfast/internal/cli"
 )
 
 // deployFlags are the flags of the command that writes deployment files.
@@ -103,7 +103,7 @@ func findModule(dir string) (root, module string) {
 func (f *deployFlags) nextSteps(cfg deployfiles.Config, p Program, written []string) string {
 	var b strings.Builder
 	dir, image := deployfiles.Escape(filepath.ToSlash(shortPath(string(f.Dir)))), cmp.Or(f.Image, cfg.Name+":latest")
-	fmt.Fprintf(&b, "Wrote %s to %s.\n\nKubernetes, with PostgreSQL:\n  %[2]s/ecs/image %[3]s\n", say.Count(len(written), "file"), dir, image)
+	fmt.Fprintf(&b, "Wrote %s to %s.\n\nKubernetes, with PostgreSQL:\n  %[2]s/ecs/image %[3]s\n", cli.Count(len(written), "file"), dir, image)
 	if strings.Contains(image, "/") {
 		fmt.Fprintf(&b, "  %s/ecs/image push %s\n", dir, image)
 	} else {

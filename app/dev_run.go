@@ -17,10 +17,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-go/holdfast/app/internal/devproxy"
+	"github.com/holdfast-go/holdfast/app/internal/supervisor"
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
-	"github.com/holdfast-go/holdfast/internal/frontdoor"
-	"github.com/holdfast-go/holdfast/internal/say"
-	"github.com/holdfast-go/holdfast/internal/supervisor"
+	"github.com/holdfast-go/holdfast/internal/cli"
 )
 
 const (
@@ -118,10 +118,10 @@ func shortTime(groups []string, a slog.Attr) slog.Attr {
 }
 
 func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, listener net.Listener) error {
-	var targets []frontdoor.Target
+	var targets []devproxy.Target
 	var children []supervisor.Node
 	for i, n := range d.nodes {
-		targets = append(targets, frontdoor.Target{Name: n.Name, Addr: n.API, ReadyURL: "http://" + n.Management + "/ready"})
+		targets = append(targets, devproxy.Target{Name: n.Name, Addr: n.API, ReadyURL: "http://" + n.Management + "/ready"})
 		children = append(children, supervisor.Node{Name: n.Name, Path: exe, Args: d.cmd.serveArgs(i, d.nodes, d.options)})
 	}
 	// The load balancer outlives the nodes, which continue to serve while they shut down.
@@ -129,9 +129,9 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 	defer closeDoor()
 	ctx, stop := context.WithCancel(parent)
 	defer stop()
-	door, err := frontdoor.New(frontdoor.Config{
+	door, err := devproxy.New(devproxy.Config{
 		Listener: listener, Targets: targets, Logger: d.logger("front-door"),
-		Changed: func(t frontdoor.Target, ready bool, _ string) { d.changed(parent, t.Name, ready) },
+		Changed: func(t devproxy.Target, ready bool, _ string) { d.changed(parent, t.Name, ready) },
 	})
 	if err != nil {
 		return errors.Join(err, listener.Close())
@@ -148,7 +148,7 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 		return errors.Join(err, listener.Close())
 	}
 
-	d.say("Starting %s …", say.Count(len(d.nodes), "node"))
+	d.say("Starting %s …", cli.Count(len(d.nodes), "node"))
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if err := door.Run(doorCtx); err != nil {
@@ -280,12 +280,12 @@ func (d *dev) describeExit(name string, end exit) string {
 	moved, left, last := d.owners.moved(name, end.at)
 	switch {
 	case left > 0 && moved == 0:
-		return fmt.Sprintf("%s %s; no node has taken over %s yet", name, how, say.Count(left, "shard"))
+		return fmt.Sprintf("%s %s; no node has taken over %s yet", name, how, cli.Count(left, "shard"))
 	case left > 0:
 		return fmt.Sprintf("%s %s; %d of its %d shards moved", name, how, moved, moved+left)
 	case moved > 0 && end.code != 0:
 		took := max(last.Sub(end.at), time.Millisecond).Round(time.Millisecond)
-		return fmt.Sprintf("%s %s; its %s moved in %d ms", name, how, say.Count(moved, "shard"), took.Milliseconds())
+		return fmt.Sprintf("%s %s; its %s moved in %d ms", name, how, cli.Count(moved, "shard"), took.Milliseconds())
 	}
 	return name + " " + how
 }
@@ -314,7 +314,7 @@ func (d *dev) changed(ctx context.Context, name string, ready bool) {
 
 // announce prints the banner once all nodes are ready. Until then it periodically lists the nodes
 // that are not.
-func (d *dev) announce(ctx context.Context, door *frontdoor.Door) {
+func (d *dev) announce(ctx context.Context, door *devproxy.Door) {
 	remind := time.NewTicker(remindEvery)
 	defer remind.Stop()
 	for {

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/reload"
-	"github.com/holdfast-go/holdfast/internal/saved"
+	"github.com/holdfast-go/holdfast/internal/input/reload"
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
 // healthcheck is the command that checks whether a node is alive.
@@ -98,7 +98,7 @@ func (c *healthcheck) transport(ctx context.Context) (t *http.Transport, scheme 
 		conf.RootCAs = bundle.Current(ctx)
 		return &http.Transport{TLSClientConfig: conf}, "https", nil
 	}
-	data, err := saved.File(c.TLSCert, reload.MaxSize)
+	data, err := textfile.File(c.TLSCert, reload.MaxSize)
 	if err != nil {
 		return nil, "", fmt.Errorf("--tls-cert: %w", err)
 	}

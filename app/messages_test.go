@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/deployfiles"
+	"github.com/holdfast-go/holdfast/app/internal/deployfiles"
 )
 
 func TestDevReportsWhyANodeFailed(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/alexflint/go-arg"
 	"github.com/alexflint/go-scalar"
 
-	"github.com/holdfast-go/holdfast/internal/typed"
+	"github.com/holdfast-go/holdfast/internal/input/spelling"
 )
 
 // setting is a field that can be set by a flag, an environment variable or both.
@@ -244,7 +244,7 @@ func tidyArgs(settings []setting, args []string) ([]string, error) {
 			for _, s := range settings {
 				flags = append(flags, s.flag)
 			}
-			errs = append(errs, fmt.Errorf("unknown argument %s%s", name, typed.Suggestion(name, flags)))
+			errs = append(errs, fmt.Errorf("unknown argument %s%s", name, spelling.Suggestion(name, flags)))
 		case !known:
 		case hasValue:
 			value = s.tidy(value)

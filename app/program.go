@@ -13,8 +13,8 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
-	"github.com/holdfast-go/holdfast/internal/interrupt"
-	"github.com/holdfast-go/holdfast/internal/say"
+	"github.com/holdfast-go/holdfast/internal/cli"
+	"github.com/holdfast-go/holdfast/internal/cli/interrupt"
 )
 
 // Main runs the command line of a program and exits the process. It is short for
@@ -240,7 +240,7 @@ func (p Program) execute(ctx context.Context, in *invocation, args []string) err
 		_, err := io.WriteString(in.stdout, p.help(commands))
 		return err
 	case "--version":
-		_, err := fmt.Fprintln(in.stdout, say.Version(p.Name))
+		_, err := fmt.Fprintln(in.stdout, cli.Version(p.Name))
 		return err
 	}
 	i := slices.IndexFunc(commands, func(c command) bool { return c.name == args[0] })

@@ -12,7 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/app"
-	"github.com/holdfast-go/holdfast/internal/interrupt"
+	"github.com/holdfast-go/holdfast/internal/cli/interrupt"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-go/holdfast/internal/typed"
+	"github.com/holdfast-go/holdfast/internal/input/spelling"
 )
 
 // prefix starts the names of Holdfast's environment variables.
@@ -50,14 +50,14 @@ func (p Program) unknownVariables(environ, args []string) (others []string, mist
 			slices.ContainsFunc(links, func(link string) bool { return strings.HasPrefix(name, link) }) {
 			continue
 		}
-		meant := typed.Meant(name, slices.Sorted(maps.Keys(known)))
+		meant := spelling.Meant(name, slices.Sorted(maps.Keys(known)))
 		given := slices.Contains(names, meant) || slices.ContainsFunc(args, func(word string) bool {
 			flag, _, _ := strings.Cut(word, "=")
 			return known[meant] != "" && flag == known[meant]
 		})
 		// A short name may be a different word, such as HOLDFAST_DATE for HOLDFAST_DATA.
 		// A missing letter is measured against the setting, so STOR counts as a typo of STORE.
-		if meant != "" && !given && typed.Distance(name, meant) <= max(len(short), len(meant)-len(prefix))/5 {
+		if meant != "" && !given && spelling.Distance(name, meant) <= max(len(short), len(meant)-len(prefix))/5 {
 			errs = append(errs, fmt.Errorf("there is no setting %s: did you mean %s?", name, meant))
 			continue
 		}

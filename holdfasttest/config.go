@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/roundtrip"
+	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/values"
+	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -121,7 +121,7 @@ func (s seen) String() string {
 }
 
 func short(v any) string {
-	text := values.Text(v)
+	text := valuediff.Text(v)
 	if len(text) > shownValue {
 		text = strings.ToValidUTF8(text[:shownValue], "") + "…"
 	}

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/reload"
-	"github.com/holdfast-go/holdfast/internal/saved"
+	"github.com/holdfast-go/holdfast/internal/input/reload"
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
 // Limits on the length of a bearer token. The minimum makes tokens hard to guess. That
@@ -83,8 +83,8 @@ type hashed [sha256.Size]byte
 func parseTokens(contents [][]byte) ([]hashed, error) {
 	var out []hashed
 	for _, data := range contents {
-		for n, token := range saved.Lines(data) {
-			tokens, err := saved.Items(token, checkToken)
+		for n, token := range textfile.Lines(data) {
+			tokens, err := textfile.Items(token, checkToken)
 			if err != nil {
 				return nil, fmt.Errorf("httpapi: Access.TokenFile: line %d %w", n, err)
 			}

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/holdfast-go/holdfast/internal/jsontype"
-	"github.com/holdfast-go/holdfast/internal/saved"
-	"github.com/holdfast-go/holdfast/internal/typed"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
+	"github.com/holdfast-go/holdfast/internal/input/spelling"
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
 // DefaultMaxBody is the default size limit of a request body, in bytes.
@@ -89,7 +89,7 @@ func DecodeJSON[T any](w http.ResponseWriter, r *http.Request, limit int64) (T, 
 
 func decodeJSON[T any](contentType string, body []byte) (T, error) {
 	var v, zero T
-	if text, err := saved.Text(body); err == nil {
+	if text, err := textfile.Text(body); err == nil {
 		body = text // the client may have sent a saved file unchanged
 	}
 	if err := checkContentType(contentType, body); err != nil {
@@ -147,8 +147,8 @@ func checkJSON(body []byte, t reflect.Type) error {
 		return &Problem{Status: http.StatusBadRequest, Code: "body-empty", Detail: "the body is empty: send a JSON value"}
 	case !utf8.Valid(body): // encoding/json would substitute a replacement character
 		return &Problem{Status: http.StatusBadRequest, Code: "body-not-utf8", Detail: "the body is not valid UTF-8"}
-	case typed.HalfCharacter(body) != "": // the same
-		return &Problem{Status: http.StatusBadRequest, Code: "body-not-utf8", Detail: fmt.Sprintf("the body has half of a character, %s, perhaps of an emoji that was cut in two: send all of it", typed.HalfCharacter(body))}
+	case spelling.HalfCharacter(body) != "": // the same
+		return &Problem{Status: http.StatusBadRequest, Code: "body-not-utf8", Detail: fmt.Sprintf("the body has half of a character, %s, perhaps of an emoji that was cut in two: send all of it", spelling.HalfCharacter(body))}
 	case string(trimmed) == "null":
 		return unprocessable("body-null", "", "the body is null: send a JSON value")
 	case !json.Valid(body):
@@ -180,7 +180,7 @@ func decodeProblem(err error, t reflect.Type) error {
 	}
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 		name = strings.Trim(name, `"`)
-		return unprocessable("field-unknown", name, fmt.Sprintf("field %.200q is not known here%s", name, typed.Suggestion(name, fieldNames(t))))
+		return unprocessable("field-unknown", name, fmt.Sprintf("field %.200q is not known here%s", name, spelling.Suggestion(name, fieldNames(t))))
 	}
 	// A field's own UnmarshalJSON or UnmarshalText method rejected the value.
 	return unprocessable("field-value", "", strings.TrimPrefix(err.Error(), "json: "))

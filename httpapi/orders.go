@@ -15,7 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/typed"
+	"github.com/holdfast-go/holdfast/internal/input/spelling"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
@@ -296,7 +296,7 @@ func parseForm(body string, fields map[string]*string) error {
 		field := fields[name]
 		switch {
 		case field == nil:
-			return unprocessable("field-unknown", name, fmt.Sprintf("field %.200q is not known here%s", name, typed.Suggestion(name, slices.Sorted(maps.Keys(fields)))))
+			return unprocessable("field-unknown", name, fmt.Sprintf("field %.200q is not known here%s", name, spelling.Suggestion(name, slices.Sorted(maps.Keys(fields)))))
 		case len(given) > 1:
 			return unprocessable("field-twice", name, fmt.Sprintf("field %.200q is given twice", name))
 		case !utf8.ValidString(given[0]):

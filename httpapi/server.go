@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/answer"
+	"github.com/holdfast-go/holdfast/internal/httpresponse"
 )
 
 // ServerConfig configures a [Server].
@@ -247,14 +247,14 @@ func bounded(next http.Handler, timeout time.Duration) http.Handler {
 // recovered logs a handler's panic and responds with 500.
 func recovered(next http.Handler, log *slog.Logger) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		wrapped := answer.NewWriter(w)
+		wrapped := httpresponse.NewWriter(w)
 		defer answerPanic(r.Context(), wrapped, r, log)
 		next.ServeHTTP(wrapped, r)
 	})
 }
 
 // answerPanic must be deferred. A panic with ErrAbortHandler makes net/http abort the connection.
-func answerPanic(ctx context.Context, w *answer.Writer, r *http.Request, log *slog.Logger) {
+func answerPanic(ctx context.Context, w *httpresponse.Writer, r *http.Request, log *slog.Logger) {
 	switch p := recover(); p {
 	case nil:
 	case http.ErrAbortHandler:

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/reload"
+	"github.com/holdfast-go/holdfast/internal/input/reload"
 )
 
 // TLS configures encryption for a port. All files are in PEM format, and can be replaced

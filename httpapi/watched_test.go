@@ -17,7 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/reload"
+	"github.com/holdfast-go/holdfast/internal/input/reload"
 	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
 )
 

@@ -12,7 +12,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/holdfast-go/holdfast/internal/answer"
+	"github.com/holdfast-go/holdfast/internal/httpresponse"
 )
 
 // HTTP is middleware that records metrics in m and traces in t for the requests that next
@@ -31,7 +31,7 @@ func HTTP(next http.Handler, m *Metrics, t *Tracing) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		began := time.Now()
 		method := knownMethod(r.Method)
-		sw := answer.NewWriter(w)
+		sw := httpresponse.NewWriter(w)
 		span := trace.Span(nil)
 		if t != nil {
 			var ctx context.Context

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/holdfast-go/holdfast/internal/values"
+	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -53,7 +53,7 @@ func (e *entity) discardChanges(ctx context.Context, method string, outcome erro
 	if !e.updateBaseline(ctx) {
 		return errors.Join(outcome, sharding.ErrStop)
 	}
-	if d := values.Compare(e.rare.baseline.state, e.state); d != nil {
+	if d := valuediff.Compare(e.rare.baseline.state, e.state); d != nil {
 		e.state, e.rare.baseline = e.rare.baseline.state, nil
 		e.b.loggedChange.Do(func() {
 			e.b.log.WarnContext(ctx, "reverted a state that was modified without storing an event",

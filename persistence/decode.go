@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/shape"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -85,7 +85,7 @@ func (r reader) decode(ctx context.Context, rec journal.Recorded) (any, error) {
 		codec.Codec = strict
 	}
 	e, err := r.events.decode(codec, rec)
-	if err != nil || !strict.suspect || time.Since(rec.Time) >= shape.RenamedWithin {
+	if err != nil || !strict.suspect || time.Since(rec.Time) >= jsondiff.RenamedWithin {
 		return e, err
 	}
 	_, d, _ := fits(rec.Payload, e, r.codec.stored)

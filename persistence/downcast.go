@@ -9,7 +9,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/holdfast-go/holdfast/internal/values"
+	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -91,7 +91,7 @@ func (et *eventType) older(c typeCodec, e any, present []byte) ([]byte, error) {
 		return payload, nil // some codecs encode a value in several ways
 	}
 	// This error is logged, so it has no values and no keys of maps, which may be personal data.
-	if d := values.Compare(want, back); err == nil && d != nil {
+	if d := valuediff.Compare(want, back); err == nil && d != nil {
 		if field, _, _ := strings.Cut(d.Path, "["); field != "" {
 			return nil, fmt.Errorf("%w: %s changes when it is read back", errLoses, field)
 		}

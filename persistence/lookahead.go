@@ -3,7 +3,7 @@ package persistence
 import (
 	"fmt"
 
-	"github.com/holdfast-go/holdfast/internal/roundtrip"
+	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 )
 
 // LookAhead returns the state that would result from applying events to state. Use it in a

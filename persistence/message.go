@@ -7,8 +7,8 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/holdfast-go/holdfast/internal/shape"
-	"github.com/holdfast-go/holdfast/internal/values"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
+	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -90,7 +90,7 @@ func (m *olderMessage) older(c sharding.Codec, v any, present []byte) ([]byte, e
 	if b, err := c.Marshal(back); err == nil && bytes.Equal(b, present) {
 		return payload, nil
 	}
-	if d := values.Compare(v, back); d != nil {
+	if d := valuediff.Compare(v, back); d != nil {
 		field, _, _ := strings.Cut(d.Path, "[") // this may be logged, and keys of maps may be personal data
 		return nil, fmt.Errorf("%w: field %q of %T changes when it is read back", errLoses, field, v)
 	}
@@ -116,7 +116,7 @@ func (c olderCodec) Marshal(v any) ([]byte, error) {
 		return payload, nil
 	}
 	// Unless it reads like the older form, as when a field has kept its name and changed its meaning.
-	if back := reflect.New(reflect.TypeOf(v)); c.Unmarshal(present, back.Interface()) == nil && values.Compare(v, back.Elem().Interface()) == nil {
+	if back := reflect.New(reflect.TypeOf(v)); c.Unmarshal(present, back.Interface()) == nil && valuediff.Compare(v, back.Elem().Interface()) == nil {
 		return present, nil
 	}
 	return nil, err
@@ -133,14 +133,14 @@ func (c olderCodec) Unmarshal(b []byte, into any) error {
 	if err == nil {
 		var own []byte
 		if own, err = m.write(v); err == nil {
-			err = shape.CheckTexts(b, own)
+			err = jsondiff.CheckTexts(b, own)
 		}
 	}
 	if err == nil {
 		p.Set(reflect.ValueOf(v))
 		return nil
 	}
-	if c.Codec.Unmarshal(b, into) == nil && shape.Check(b, p.Interface(), c.Codec.Marshal) == nil {
+	if c.Codec.Unmarshal(b, into) == nil && jsondiff.Check(b, p.Interface(), c.Codec.Marshal) == nil {
 		return nil
 	}
 	return err

@@ -8,9 +8,9 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/holdfast-go/holdfast/internal/roundtrip"
-	"github.com/holdfast-go/holdfast/internal/shape"
-	"github.com/holdfast-go/holdfast/internal/wire"
+	"github.com/holdfast-go/holdfast/internal/encoding/codec"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
+	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -34,12 +34,12 @@ func (c typeCodec) complete(v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return shape.Complete(b, reflect.TypeOf(v)), nil
+	return jsondiff.Complete(b, reflect.TypeOf(v)), nil
 }
 
 // fits reports whether write returns a value as it was stored. If not, d is the difference, as far as it can
 // be seen in JSON; compared is false for other codecs.
-func fits(stored []byte, v any, write func(any) ([]byte, error)) (fits bool, d shape.Difference, compared bool) {
+func fits(stored []byte, v any, write func(any) ([]byte, error)) (fits bool, d jsondiff.Difference, compared bool) {
 	back, err := write(v)
 	if err != nil {
 		return false, d, false
@@ -47,7 +47,7 @@ func fits(stored []byte, v any, write func(any) ([]byte, error)) (fits bool, d s
 	if bytes.Equal(stored, back) {
 		return true, d, true
 	}
-	d, compared = shape.Compare(stored, back, reflect.TypeOf(v))
+	d, compared = jsondiff.Compare(stored, back, reflect.TypeOf(v))
 	// Some codecs encode a value in several ways, and this may be another one.
 	again, err := write(v)
 	if err != nil || bytes.Equal(again, back) {
@@ -60,7 +60,7 @@ func fits(stored []byte, v any, write func(any) ([]byte, error)) (fits bool, d s
 }
 
 // fitsSnapshot is fits for states encoded by encodeSnapshot or Export, of any version of this package.
-func (c typeCodec) fitsSnapshot(stored []byte, complete bool, state any) (bool, shape.Difference, bool) {
+func (c typeCodec) fitsSnapshot(stored []byte, complete bool, state any) (bool, jsondiff.Difference, bool) {
 	if complete {
 		return fits(stored, state, c.complete)
 	}
@@ -68,10 +68,10 @@ func (c typeCodec) fitsSnapshot(stored []byte, complete bool, state any) (bool, 
 }
 
 // logShape logs, once for each type, that this program cannot use its snapshots.
-func (b *bound) logShape(ctx context.Context, st journal.Stream, d shape.Difference, err error) {
+func (b *bound) logShape(ctx context.Context, st journal.Stream, d jsondiff.Difference, err error) {
 	b.loggedShape.Do(func() {
 		b.log.InfoContext(ctx, "snapshots do not fit the state type, replaying events instead", slog.String("entity_type", b.name), slog.String("entity_id", st.ID),
-			slog.String("unknown_fields", shape.Names(d.Unknown)), slog.String("new_fields", shape.Names(d.New)), slog.Any("error", err))
+			slog.String("unknown_fields", jsondiff.Names(d.Unknown)), slog.String("new_fields", jsondiff.Names(d.New)), slog.Any("error", err))
 	})
 }
 
@@ -94,7 +94,7 @@ type strictCodec struct {
 func (c *strictCodec) Unmarshal(b []byte, into any) error {
 	c.suspect = false
 	if len(b) > 0 && (b[0] == '{' || b[0] == '[') {
-		if wire.UnmarshalComplete(b, into) {
+		if codec.UnmarshalComplete(b, into) {
 			return nil
 		}
 		c.suspect = true
@@ -132,7 +132,7 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 	if !first && !l.strict.suspect {
 		return nil
 	}
-	recent := l.b.now().Sub(rec.Time) < shape.RenamedWithin
+	recent := l.b.now().Sub(rec.Time) < jsondiff.RenamedWithin
 	if !first && !recent {
 		return nil
 	}
@@ -162,9 +162,9 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 
 // misfitError is the error for a stored value that cannot be read without a loss.
 func misfitError(what string, unknown, fresh []string) error {
-	text := fmt.Sprintf("%s has %s, which this program does not know", what, shape.Names(unknown))
+	text := fmt.Sprintf("%s has %s, which this program does not know", what, jsondiff.Names(unknown))
 	if len(fresh) > 0 {
-		text += fmt.Sprintf(", and lacks %s: if a field was renamed, read the older ones with EventVersion; if it is gone, keep it in the type for another week; else update the program", shape.Names(fresh))
+		text += fmt.Sprintf(", and lacks %s: if a field was renamed, read the older ones with EventVersion; if it is gone, keep it in the type for another week; else update the program", jsondiff.Names(fresh))
 	}
 	return unreadable("%s", text)
 }

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-go/holdfast/internal/shape"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -193,7 +193,7 @@ func (p *plan) encode() (transaction, error) {
 		}
 		size += len(raw) + len(s.ID) + stepOverhead
 		// Recorded commands and workflow histories depend on this format.
-		essence := shape.WithoutEmptyFields(raw, s.Request, s.Method.EncodeRequest)
+		essence := jsondiff.WithoutEmptyFields(raw, s.Request, s.Method.EncodeRequest)
 		_, _ = fmt.Fprintf(digest, "%s\x00%s\x00%s\x00%d\x00%s", name.Type, name.ID, s.Method.Name, len(essence), essence)
 	}
 	if entities > journal.MaxAtomic || size > maxTransactionBytes {
@@ -228,7 +228,7 @@ func (p *plan) start() (sharding.Step, error) {
 	return sharding.Step{Type: t.Steps[0].Type, ID: t.Steps[0].ID, Method: p.startMethod(), Request: t}, nil
 }
 
-// decodeReplies sets p.replies. It also does so if it returns an error for which shape.IsMisfit is true.
+// decodeReplies sets p.replies. It also does so if it returns an error for which jsondiff.IsMisfit is true.
 func (p *plan) decodeReplies(r receipt) (misfit error) {
 	if len(r.Replies) != len(p.steps) {
 		return fmt.Errorf("got %d replies for %d steps", len(r.Replies), len(p.steps))
@@ -240,7 +240,7 @@ func (p *plan) decodeReplies(r receipt) (misfit error) {
 		}
 		var err error
 		if replies[i], err = s.Method.DecodeReply(r.Replies[i]); err != nil {
-			if misfit = fmt.Errorf("reply of method %q: %w", s.Method.Name, err); !shape.IsMisfit(err) {
+			if misfit = fmt.Errorf("reply of method %q: %w", s.Method.Name, err); !jsondiff.IsMisfit(err) {
 				return misfit
 			}
 		}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/holdfast-go/holdfast/internal/admission"
-	"github.com/holdfast-go/holdfast/internal/roundtrip"
-	"github.com/holdfast-go/holdfast/internal/shape"
+	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
+	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -225,7 +225,7 @@ func (e *entity) runStep(ctx context.Context, s step, p *progress) ([]byte, erro
 		return nil, sharding.Errorf(sharding.Unavailable, "this version of the program cannot run method %q in a transaction", s.Method)
 	}
 	request, err := def.DecodeRequest(s.Request)
-	if shape.IsMisfit(err) {
+	if jsondiff.IsMisfit(err) {
 		return nil, sharding.Errorf(sharding.Unavailable, "this version of the program cannot read the request of method %q: %w", s.Method, err)
 	}
 	if err != nil {

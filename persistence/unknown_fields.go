@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/shape"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -16,7 +16,7 @@ import (
 // because a newer one has written them. They are written back with each new state. That is impossible for
 // fields within a list: then only a newer program can change the state.
 type unknownFields struct {
-	known  *shape.Rest
+	known  *jsondiff.Rest
 	inList string
 }
 
@@ -30,7 +30,7 @@ func (b *bound) unknownFieldsOf(ctx context.Context, st journal.Stream, rec jour
 	if d.Rest == nil && len(d.InList) == 0 {
 		return nil, nil
 	}
-	if fresh := slices.Concat(d.New, d.MaybeNew); len(d.Unknown) > 0 && len(fresh) > 0 && b.now().Sub(rec.Time) < shape.RenamedWithin {
+	if fresh := slices.Concat(d.New, d.MaybeNew); len(d.Unknown) > 0 && len(fresh) > 0 && b.now().Sub(rec.Time) < jsondiff.RenamedWithin {
 		renamed, err := b.renames.any(ctx, b.store, st.Type, d.Unknown, fresh)
 		if err != nil {
 			return nil, err
@@ -39,7 +39,7 @@ func (b *bound) unknownFieldsOf(ctx context.Context, st journal.Stream, rec jour
 			return nil, misfitError("the state", d.Unknown, fresh)
 		}
 	}
-	return &unknownFields{known: d.Rest, inList: shape.Names(d.InList)}, nil
+	return &unknownFields{known: d.Rest, inList: jsondiff.Names(d.InList)}, nil
 }
 
 // stateIn returns the durable state in an event, and its unknown fields.
@@ -112,7 +112,7 @@ func (r *renames) any(ctx context.Context, store journal.Streams, entityType str
 		for _, e := range page.Events {
 			n := 0
 			for _, path := range unknown {
-				if shape.Has(e.Payload, path) {
+				if jsondiff.Has(e.Payload, path) {
 					n++
 				}
 			}
@@ -120,7 +120,7 @@ func (r *renames) any(ctx context.Context, store journal.Streams, entityType str
 				earliest(&began, e.Time)
 			}
 			for i, path := range fresh {
-				if shape.Has(e.Payload, path) {
+				if jsondiff.Has(e.Payload, path) {
 					earliest(&first[i], e.Time)
 					beside[i] = beside[i] || n == len(unknown)
 				}

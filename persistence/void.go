@@ -3,7 +3,7 @@ package persistence
 import (
 	"context"
 
-	"github.com/holdfast-go/holdfast/internal/shape"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -52,7 +52,7 @@ func (e *entity) void(ctx context.Context, c *sharding.Call) (any, error) {
 		return nil, sharding.Errorf(sharding.Malformed, "method %q has no command to void: pass the command's method and a ctx with its id", q.Method)
 	}
 	request, err := m.DecodeRequest(q.Request)
-	if err != nil && !shape.IsMisfit(err) { // the command will not run, so an unreadable request does not matter
+	if err != nil && !jsondiff.IsMisfit(err) { // the command will not run, so an unreadable request does not matter
 		return nil, sharding.Errorf(sharding.Malformed, "request of method %q: %w", m.Name, err)
 	}
 	command := *c

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"unicode/utf8"
 
-	"github.com/holdfast-go/holdfast/internal/roundtrip"
-	"github.com/holdfast-go/holdfast/internal/shape"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
+	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -218,7 +218,7 @@ func (t Topic[T]) decode(b []byte) (v any, err error) {
 	if err := t.codec.Unmarshal(b, &m); err != nil {
 		return nil, err
 	}
-	return m, shape.Check(b, m, t.codec.Marshal) // fails if a field was renamed
+	return m, jsondiff.Check(b, m, t.codec.Marshal) // fails if a field was renamed
 }
 
 // A Subscription receives the messages published to one topic. It is safe for

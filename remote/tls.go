@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"net"
 
-	"github.com/holdfast-go/holdfast/internal/reload"
+	"github.com/holdfast-go/holdfast/internal/input/reload"
 )
 
 // secured creates the TLS configurations of connections.

@@ -1,8 +1,8 @@
 package sharding
 
 import (
-	"github.com/holdfast-go/holdfast/internal/roundtrip"
-	"github.com/holdfast-go/holdfast/internal/wire"
+	"github.com/holdfast-go/holdfast/internal/encoding/codec"
+	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 )
 
 // A Codec encodes and decodes requests and replies. It must be safe for concurrent use,
@@ -20,10 +20,10 @@ type Codec interface {
 type DefaultCodec struct{}
 
 // Marshal implements Codec.
-func (DefaultCodec) Marshal(v any) ([]byte, error) { return wire.MarshalValue(v) }
+func (DefaultCodec) Marshal(v any) ([]byte, error) { return codec.MarshalValue(v) }
 
 // Unmarshal implements Codec.
-func (DefaultCodec) Unmarshal(b []byte, into any) error { return wire.UnmarshalValue(b, into) }
+func (DefaultCodec) Unmarshal(b []byte, into any) error { return codec.UnmarshalValue(b, into) }
 
 // CodecOf returns a codec that forwards to s.Codec, for use with [MakeMethod]. It reads
 // s.Codec on every use, so a program can declare its methods first and set s.Codec

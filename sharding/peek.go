@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/holdfast-go/holdfast/internal/wire"
+	"github.com/holdfast-go/holdfast/internal/encoding/codec"
 )
 
 const (
@@ -100,7 +100,7 @@ func (e *entity) peek() Peeked {
 	if !ok {
 		return Peeked{InMemory: true, Note: "entities of this type do not expose their state"}
 	}
-	text, note := wire.Display(b.peekState())
+	text, note := codec.Display(b.peekState())
 	return Peeked{InMemory: true, JSON: text[:min(len(text), maxPeeked)], Size: len(text), Note: note}
 }
 

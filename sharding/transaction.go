@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/holdfast-go/holdfast/internal/roundtrip"
+	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 )
 
 // A Step is a call that is part of a transaction. Create one with [Method.On].

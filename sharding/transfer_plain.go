@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/holdfast-go/holdfast/internal/roundtrip"
-	"github.com/holdfast-go/holdfast/internal/shape"
-	"github.com/holdfast-go/holdfast/internal/wire"
+	"github.com/holdfast-go/holdfast/internal/encoding/codec"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
+	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 )
 
 // A plain entity travels as the format (1), its state, and the outcomes of its
@@ -31,7 +31,7 @@ func (t *Type[S]) transferProblem() error {
 	if t.Handoff != HandoffTransfer || t.Codec != nil {
 		return nil
 	}
-	return wire.LosesFields("state", reflect.TypeFor[S]())
+	return codec.LosesFields("state", reflect.TypeFor[S]())
 }
 
 // Export implements Carrier.
@@ -90,7 +90,7 @@ func (p *plain[S]) Resume(_ context.Context, a *Activation, b []byte) (used bool
 	if err := codec.Unmarshal(state, &p.state); err != nil {
 		return false, nil //nolint:nilerr // the same
 	}
-	if err := shape.Check(state, p.state, codec.Marshal); err != nil {
+	if err := jsondiff.Check(state, p.state, codec.Marshal); err != nil {
 		return false, nil //nolint:nilerr // half of a state is worse than none
 	}
 	for _, o := range outcomes {
@@ -102,7 +102,7 @@ func (p *plain[S]) Resume(_ context.Context, a *Activation, b []byte) (used bool
 				continue // a repeat of it is refused here anyway
 			}
 			out.reply, err = out.method.DecodeReply(o.second)
-			if shape.IsMisfit(err) {
+			if jsondiff.IsMisfit(err) {
 				out.reply, out.unread = nil, o.second
 				out.err, err = Errorf(Failed, "command %q has run, but its recorded reply cannot be read: %w", o.id, err), nil
 			}

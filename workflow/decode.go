@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/shape"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 )
 
 // decode decodes a value that was stored at a time in Unix milliseconds. A renamed field is an error, so that
@@ -13,10 +13,10 @@ func (x *execution) decode(v value, into any, at int64) error {
 	if err := x.b.codec.Unmarshal(v.bytes(), into); err != nil || x.old(at) {
 		return err
 	}
-	return shape.Check(v.bytes(), reflect.ValueOf(into).Elem().Interface(), x.b.codec.Marshal)
+	return jsondiff.Check(v.bytes(), reflect.ValueOf(into).Elem().Interface(), x.b.codec.Marshal)
 }
 
 // old reports whether a value is so old that missing fields are new, and not renamed.
 func (x *execution) old(at int64) bool {
-	return x.b.now().Sub(time.UnixMilli(at)) >= shape.RenamedWithin
+	return x.b.now().Sub(time.UnixMilli(at)) >= jsondiff.RenamedWithin
 }

@@ -10,7 +10,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/values"
+	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -161,7 +161,7 @@ func (t *Type[I, O]) show(o *outcome) string {
 	case t.codec().Unmarshal(o.bytes(), &v) != nil:
 		return fmt.Sprintf("%q, which is not a %T", o.bytes(), v)
 	}
-	return values.Text(v)
+	return valuediff.Text(v)
 }
 
 // nobody is the Router of a replay, which stops at a query that is not in the history.

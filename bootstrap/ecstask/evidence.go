@@ -12,7 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/bootstrap/platform"
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/awsapi"
+	"github.com/holdfast-go/holdfast/internal/platform/awsapi"
 )
 
 // Evidence implements cluster.Evidence by asking ECS about the tasks of

@@ -5,14 +5,14 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/holdfast-go/holdfast/internal/taskapi"
+	"github.com/holdfast-go/holdfast/internal/platform/ecslink"
 )
 
 // A program with a Task in its holdfast.Config imports this package. That links the SDK of
 // AWS, which other programs do not need.
 func init() { //nolint:gochecknoinits // importing is how a program asks for the SDK
-	taskapi.Link(taskapi.ECS{
-		Evidence: func(ctx context.Context, cluster string) (taskapi.Evidence, error) {
+	ecslink.Link(ecslink.ECS{
+		Evidence: func(ctx context.Context, cluster string) (ecslink.Evidence, error) {
 			return NewEvidence(ctx, cluster, nil)
 		},
 		Protection: protect,

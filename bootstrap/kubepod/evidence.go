@@ -11,7 +11,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/bootstrap/platform"
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/kubeapi"
+	"github.com/holdfast-go/holdfast/internal/platform/kubeapi"
 )
 
 const (

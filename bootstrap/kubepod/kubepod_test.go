@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap/platform"
 	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/kubeapi/kubetest"
+	"github.com/holdfast-go/holdfast/internal/testkit/kubetest"
 )
 
 var _ cluster.Evidence = (*Evidence)(nil)

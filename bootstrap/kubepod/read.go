@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/bootstrap/platform"
-	"github.com/holdfast-go/holdfast/internal/kubeapi"
+	"github.com/holdfast-go/holdfast/internal/platform/kubeapi"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

@@ -44,7 +44,7 @@ const (
 func Namings() []Naming {
 	const soon, minute = 10 * time.Second, time.Minute
 	kinds := func(k ...problems.Kind) []problems.Kind { return k }
-	const diagnosis = "internal/diagnosis."
+	const diagnosis = "internal/node/diagnosis."
 	const look, database = `check that .* is running|last log lines and exit code|check the network`, `check that the database is running`
 	const silent = `the store (is not responding|has not responded)`
 	// What follows when nodes are missing, or stop because the store is.

@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-go/holdfast/chaos/check"
 	"github.com/holdfast-go/holdfast/chaos/onecs"
 	"github.com/holdfast-go/holdfast/chaos/scenario"
-	"github.com/holdfast-go/holdfast/internal/awsapi"
+	"github.com/holdfast-go/holdfast/internal/platform/awsapi"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/app"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/reload"
-	"github.com/holdfast-go/holdfast/internal/saved"
+	"github.com/holdfast-go/holdfast/internal/input/reload"
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
 // watchLines follows what the lines of a file name, which may be replaced while the program
@@ -22,8 +22,8 @@ import (
 func watchLines(file string, check func(line string) error, log *slog.Logger) (*reload.Files[[]string], error) {
 	return reload.Watch(log, func(files [][]byte) ([]string, error) {
 		var out []string
-		for n, line := range saved.Lines(files[0]) {
-			items, err := saved.Items(line, check)
+		for n, line := range textfile.Lines(files[0]) {
+			items, err := textfile.Items(line, check)
 			if err != nil {
 				return nil, fmt.Errorf("%s, line %d: %w", file, n, err)
 			}

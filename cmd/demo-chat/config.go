@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/token"
 	"github.com/holdfast-go/holdfast/cmd/internal/peers"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/saved"
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
 type serveFlags struct {
@@ -52,12 +52,12 @@ func (c *serveFlags) secrets() ([]string, error) {
 	case c.TokenSecretFile == "":
 		return nil, app.Usagef("there is no secret for tokens: give --token-secret-file, or HOLDFAST_CHAT_TOKEN_SECRET, the same on all nodes; 'openssl rand -hex 32' makes one")
 	}
-	text, err := saved.File(string(c.TokenSecretFile), maxSecrets)
+	text, err := textfile.File(string(c.TokenSecretFile), maxSecrets)
 	if err != nil {
 		return nil, app.Usagef("--token-secret-file: %v", err)
 	}
 	var secrets []string
-	for _, line := range saved.Lines(text) {
+	for _, line := range textfile.Lines(text) {
 		secrets = append(secrets, listed(line)...)
 	}
 	return secrets, nil

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/reload"
-	"github.com/holdfast-go/holdfast/internal/saved"
+	"github.com/holdfast-go/holdfast/internal/input/reload"
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
 // maxAnswer is the maximum size of a response in bytes.
@@ -56,7 +56,7 @@ func (a access) token(e *environment) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for _, line := range saved.Lines(text) {
+	for _, line := range textfile.Lines(text) {
 		return line, nil
 	}
 	return "", usagef("--token-file %s has no token", a.TokenFile)

@@ -1,6 +1,6 @@
 package main
 
-import "github.com/holdfast-go/holdfast/internal/saved"
+import "github.com/holdfast-go/holdfast/internal/input/textfile"
 
 // maxPEM is the maximum size of a file of certificates in bytes.
 const maxPEM = 1 << 20
@@ -9,9 +9,9 @@ const maxPEM = 1 << 20
 // standard input.
 func readText(e *environment, flag, name string, limit int64) (text []byte, err error) {
 	if name == "-" && e != nil {
-		text, err = saved.Read(e.stdin, limit)
+		text, err = textfile.Read(e.stdin, limit)
 	} else {
-		text, err = saved.File(name, limit)
+		text, err = textfile.File(name, limit)
 	}
 	if err != nil {
 		return nil, usagef("%s: %v", flag, err)

@@ -11,7 +11,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/holdfast-go/holdfast/internal/typed"
+	"github.com/holdfast-go/holdfast/internal/input/spelling"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
@@ -293,7 +293,7 @@ func isText(b []byte) bool {
 
 // quoted puts s in quotes if it has spaces or invisible characters.
 func quoted(s string) string {
-	if _, unseen := typed.Unseen(s); !unseen && !strings.Contains(s, " ") {
+	if _, unseen := spelling.Unseen(s); !unseen && !strings.Contains(s, " ") {
 		return s
 	}
 	return inQuotes(s)

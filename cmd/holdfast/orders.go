@@ -13,7 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/say"
+	"github.com/holdfast-go/holdfast/internal/cli"
 )
 
 // order are the flags of every command that changes something.
@@ -178,13 +178,13 @@ func (c *drainCmd) wait(e *environment) error {
 		case err != nil:
 			return err
 		case m.Shards == 0:
-			_, err := fmt.Fprintf(e.stdout, "%s is drained: %s moved in %s.\n", c.Node, say.Count(before.Shards, "shard"), time.Since(begun).Round(100*time.Millisecond))
+			_, err := fmt.Fprintf(e.stdout, "%s is drained: %s moved in %s.\n", c.Node, cli.Count(before.Shards, "shard"), time.Since(begun).Round(100*time.Millisecond))
 			return err
 		}
 		select {
 		case <-time.After(drainPause):
 		case <-e.ctx.Done():
-			return fmt.Errorf("%s still has %s: the drain continues without this command", c.Node, say.Count(m.Shards, "shard"))
+			return fmt.Errorf("%s still has %s: the drain continues without this command", c.Node, cli.Count(m.Shards, "shard"))
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/say"
+	"github.com/holdfast-go/holdfast/internal/cli"
 )
 
 type workflowsCmd struct {
@@ -111,7 +111,7 @@ func listing(page httpapi.WorkflowPage, now time.Time) string {
 		fmt.Fprintf(&b, "\nThere may be more: add --after '%s'.\n", page.Next)
 	}
 	if page.Silent > 0 {
-		fmt.Fprintf(&b, "\n%s did not respond. Their workflows are not listed.\n", say.Count(page.Silent, "node"))
+		fmt.Fprintf(&b, "\n%s did not respond. Their workflows are not listed.\n", cli.Count(page.Silent, "node"))
 	}
 	return b.String()
 }
@@ -152,7 +152,7 @@ func timeline(w *httpapi.Workflow) string {
 		fmt.Fprintf(&b, ", finished after %s", w.Ended.Sub(w.Began))
 	}
 	if w.Rounds > 0 {
-		fmt.Fprintf(&b, ", restarted %s", say.Count(w.Rounds, "time"))
+		fmt.Fprintf(&b, ", restarted %s", cli.Count(w.Rounds, "time"))
 	}
 	b.WriteString("\n")
 	if w.Cancelled {
@@ -176,13 +176,13 @@ func timeline(w *httpapi.Workflow) string {
 		case w.Stage == "blocked":
 			took = "not done"
 		case s.Attempts > 0:
-			took = "failed " + say.Count(s.Attempts, "time")
+			took = "failed " + cli.Count(s.Attempts, "time")
 		}
 		t = append(t, []string{s.Place, s.Name, "+" + s.Began.Sub(w.Began).String(), took, s.Error})
 	}
 	b.WriteString("\n" + t.withoutEmpty().String())
 	if more := w.Count - len(w.Steps); more > 0 {
-		fmt.Fprintf(&b, "%s before these are not shown.\n", say.Count(more, "step"))
+		fmt.Fprintf(&b, "%s before these are not shown.\n", cli.Count(more, "step"))
 	}
 	return b.String()
 }

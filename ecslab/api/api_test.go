@@ -26,7 +26,7 @@ import (
 	discovery "github.com/holdfast-go/holdfast/bootstrap/discovery/ecs"
 	"github.com/holdfast-go/holdfast/bootstrap/ecstask"
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/awsapi"
+	"github.com/holdfast-go/holdfast/internal/platform/awsapi"
 )
 
 // platform is a backend that remembers.

@@ -5,12 +5,12 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
 func TestANodeWithoutJournalAndNeighboursServesAtOnce(t *testing.T) {
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		visits := sharding.NewType[int]("visits")
 		add := sharding.Handle(visits, "add", func(n *int, by int) (int, error) { *n += by; return *n, nil })
 		began := time.Now()

@@ -15,7 +15,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -28,7 +28,7 @@ import (
 // inspection is a cluster with a client of its management API.
 type inspection struct {
 	t     *testing.T
-	lan   *edgetest.LAN
+	lan   *memnet.LAN
 	store *memory.Store
 	nodes []*holdfast.Node
 	doc   *openapicheck.Document
@@ -36,7 +36,7 @@ type inspection struct {
 
 const inspectionToken = "token-of-the-inspectors"
 
-func inspect(t *testing.T, l *edgetest.LAN, b bank, types ...sharding.Entity) *inspection {
+func inspect(t *testing.T, l *memnet.LAN, b bank, types ...sharding.Entity) *inspection {
 	t.Helper()
 	doc, err := openapicheck.Parse(httpapi.OpenAPI())
 	if err != nil {
@@ -106,7 +106,7 @@ func mustAsk[Q, R any](in *inspection, m sharding.Method[Q, R], id string, q Q) 
 // listed, and looking at them starts nothing.
 func TestInspectMissingEntities(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		b := newBank()
 		erase := persistence.Erase(b.accounts, "erase", func(account, empty) ([]deposited, error) { return nil, nil }, account.Statement)
 		in := inspect(t, l, b)
@@ -137,7 +137,7 @@ func TestInspectMissingEntities(t *testing.T) {
 
 func TestInspectStoredKinds(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		type profile struct{ Mail seal.Sealed }
 		profiles := persistence.NewState[profile]("profile")
 		set := persistence.Update(profiles, "set", func(_, q profile) (profile, error) { return q, nil }, func(profile) bool { return true })
@@ -182,7 +182,7 @@ func TestInspectStoredKinds(t *testing.T) {
 // The revision and the history remain available if the state cannot be rebuilt.
 func TestInspectUnreadableEntity(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		in := inspect(t, l, newBank())
 		shard := journal.Shard{Type: "account", Index: 99}
 		token, err := in.store.Claim(t.Context(), shard, 1, 1, "newer release")
@@ -204,7 +204,7 @@ func TestInspectUnreadableEntity(t *testing.T) {
 // Looking at an in-memory entity neither starts it nor keeps it in memory.
 func TestInspectInMemoryEntities(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		type visit struct {
 			Count  int
 			hidden int

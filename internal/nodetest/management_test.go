@@ -18,7 +18,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
@@ -35,13 +35,13 @@ type console struct {
 	doc    *openapicheck.Document
 }
 
-func newConsole(t *testing.T, l *edgetest.LAN, conf *tls.Config) *console {
+func newConsole(t *testing.T, l *memnet.LAN, conf *tls.Config) *console {
 	t.Helper()
 	doc, err := openapicheck.Parse(httpapi.OpenAPI())
 	if err != nil {
 		t.Fatal(err)
 	}
-	transport := edgetest.Transport(l.Dial)
+	transport := memnet.Transport(l.Dial)
 	transport.TLSClientConfig, transport.ForceAttemptHTTP2 = conf, true
 	t.Cleanup(transport.CloseIdleConnections)
 	return &console{t: t, client: &http.Client{Transport: transport, Timeout: 30 * time.Second}, doc: doc}
@@ -207,7 +207,7 @@ func saw(t *testing.T, events <-chan httpapi.Event, want httpapi.EventType, id m
 
 func TestEachOrderHasItsEffectByTheManagementAPI(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		dir := t.TempDir()
 		in := func(name string) string { return filepath.Join(dir, name) }
 		authority := certtest.New(t, "ca")

@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -77,7 +77,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// network is where the nodes of a test run: an *edgetest.LAN, or loopback.
+// network is where the nodes of a test run: an *memnet.LAN, or loopback.
 type network interface {
 	On(ctx context.Context) context.Context
 	Ports(tb testing.TB, n int) []int
@@ -95,7 +95,7 @@ func (loopback) Ports(tb testing.TB, n int) []int {
 }
 
 // startCluster starts n nodes on one store in this process.
-func startCluster(t *testing.T, l *edgetest.LAN, n int, b bank, store *memory.Store) []*holdfast.Node {
+func startCluster(t *testing.T, l *memnet.LAN, n int, b bank, store *memory.Store) []*holdfast.Node {
 	t.Helper()
 	return startClusterWith(t, l, n, b, store, func(*holdfast.Config) {})
 }
@@ -141,7 +141,7 @@ func startClusterWith(t *testing.T, l network, n int, b bank, store *memory.Stor
 
 func TestThreeNodesServeAnAccountFromAnyOfThem(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		b := newBank()
 		nodes := startCluster(t, l, 3, b, memory.New())
 		for i := range 90 {
@@ -164,7 +164,7 @@ func TestThreeNodesServeAnAccountFromAnyOfThem(t *testing.T) {
 
 func TestATopicSpansTheNodesAndEndsWithThem(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		nodes := startCluster(t, l, 3, newBank(), memory.New())
 		news := pubsub.NewTopic[string]("news")
 		var subs []*pubsub.Subscription[string]
@@ -212,7 +212,7 @@ func TestATopicSpansTheNodesAndEndsWithThem(t *testing.T) {
 
 func TestRollingShutdownLosesNoCommand(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		b := newBank()
 		store := memory.New()
 		nodes := startCluster(t, l, 3, b, store)

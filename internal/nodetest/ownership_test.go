@@ -10,7 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -21,7 +21,7 @@ import (
 // notice.
 func TestAClusterIsRefusedWhereItsTypesBelongToAnother(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		store, b := memory.New(), newBank()
 		production := startCluster(t, l, 1, b, store)[0]
 		if _, err := b.deposit.Ask(within(t, 10*time.Second), production, "a", deposit{1}); err != nil {
@@ -55,7 +55,7 @@ func TestAClusterIsRefusedWhereItsTypesBelongToAnother(t *testing.T) {
 }
 
 func TestATypeThatMayHaveBeenRenamedIsSaid(t *testing.T) {
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		store := memory.New()
 		// start runs a program with some types, has an event in each, and returns its warnings.
 		start := func(names ...string) string {

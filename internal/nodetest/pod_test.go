@@ -13,8 +13,8 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap/ecstask"
 	"github.com/holdfast-go/holdfast/bootstrap/kubepod"
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
-	"github.com/holdfast-go/holdfast/internal/kubeapi/kubetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/kubetest"
 )
 
 func TestANodeOfAPodIsNamedByItAndSignsItsTerminationMessage(t *testing.T) {
@@ -23,7 +23,7 @@ func TestANodeOfAPodIsNamedByItAndSignsItsTerminationMessage(t *testing.T) {
 	if err := os.WriteFile(log, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		pod := kubepod.Pod{
 			Name: "bank-6b9f7c5d8-x2v4q", Namespace: "bank", Revision: "26", IP: netip.MustParseAddr("127.0.0.1"), StopTimeout: 2 * time.Minute,
 			ServiceAccount: account, TerminationLog: log,

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -17,7 +17,7 @@ import (
 )
 
 func TestAReleaseSaysAtItsStartWhatThePreviousOneCannotRead(t *testing.T) {
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		store := memory.New()
 		// start runs a release, and returns its warnings.
 		start := func(release string, change func(*persistence.Type[int, int])) string {
@@ -79,7 +79,7 @@ func (s silentStore) ReadClaim(ctx context.Context, name string) (journal.Claim,
 
 func TestAStartDoesNotWaitLongForTheNoteOfItsRelease(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		began := time.Now()
 		n, err := holdfast.Start(l.On(within(t, time.Hour)), holdfast.Config{
 			Cluster: "bank", Journal: silentStore{memory.New()}, StoreTimeout: time.Second, Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1,

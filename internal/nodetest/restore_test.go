@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
@@ -53,7 +53,7 @@ func newPurses(fired chan<- string) purses {
 // A running store is backed up, goes on, is lost and replaced by the backup.
 func TestARestoredBackupServesItsEntitiesViewsRemindersAndRecords(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		dir := t.TempDir()
 		path, backup := filepath.Join(dir, "journal.db"), filepath.Join(dir, "backup.db")
 		view, err := sqlite.OpenView(t.Context(), filepath.Join(dir, "view.db"))

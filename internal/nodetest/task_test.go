@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
 	"github.com/holdfast-go/holdfast/bootstrap/ecstask"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -49,7 +49,7 @@ func TestANodeOfATaskIsNamedAndPlacedByItAndProtectsItWhileAShardMoves(t *testin
 	defer server.Close()
 	t.Setenv("ECS_AGENT_URI", server.URL)
 	t.Setenv("AWS_REGION", "eu-west-1")
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		told := func(protected string) {
 			t.Helper()
 			waittest.Until(t, "ECS is told protection "+protected, func() bool { return strings.Contains(agent.last(), `"ProtectionEnabled":`+protected) })

@@ -13,14 +13,14 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/valuetest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-func startWithTypes(t *testing.T, l *edgetest.LAN, n int, store *memory.Store, types ...sharding.Entity) []*holdfast.Node {
+func startWithTypes(t *testing.T, l *memnet.LAN, n int, store *memory.Store, types ...sharding.Entity) []*holdfast.Node {
 	t.Helper()
 	return startClusterWith(t, l, n, newBank(), store, func(c *holdfast.Config) { c.Entities = types })
 }
@@ -35,7 +35,7 @@ func (e *limitError) Unwrap() error { return e.cause }
 
 func TestErrorsAndLimitsOnEveryNode(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		errFull, errBroken := sharding.Reject("full"), errors.New("scale is broken")
 		lifts := persistence.NewState[json.RawMessage]("lift")
 		fail := persistence.Query(lifts, "fail", func(_ json.RawMessage, reject bool) (int, error) {
@@ -80,7 +80,7 @@ func TestErrorsAndLimitsOnEveryNode(t *testing.T) {
 // Commands run alone and in batches. Each rejection has modified the state in place.
 func TestRejectionLeavesNoChange(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		type counts = map[string]int
 		shelves := persistence.NewType("shelf", func(s counts, item string) counts {
 			if s == nil {
@@ -126,7 +126,7 @@ func TestRejectionLeavesNoChange(t *testing.T) {
 // journal must all see the event as the command returned it.
 func TestEventSharesMemoryWithState(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		type event struct{ Added, Shipped []string }
 		depots := persistence.NewType("depot", func(s []string, e event) []string {
 			if len(e.Shipped) > 0 {
@@ -157,7 +157,7 @@ func TestEventSharesMemoryWithState(t *testing.T) {
 
 func TestLossySnapshotIsSkipped(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		notes := persistence.NewType("note", func(_ valuetest.Stamped, text string) valuetest.Stamped { return valuetest.Stamped{Note: text} })
 		notes.SnapshotEvery = 1
 		write := persistence.Handle(notes, "write", func(_ valuetest.Stamped, text string) ([]string, error) { return []string{text}, nil },

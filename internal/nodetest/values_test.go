@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb" //nolint:depguard // a user's protobuf message
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/valuetest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -58,7 +58,7 @@ type (
 func TestValuesOnAllPaths(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
-		edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+		memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 			suites := []valueSuite{
 				newValuePaths[flatValue]("flat"), newValuePaths[plainValue]("plain"), newValuePaths[unusualValue]("unusual"),
 				newValuePaths[lossyValue]("lossy"), newValuePaths[map[string]any]("untyped"), newMessagePaths(),

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/internal/sim"
-	"github.com/holdfast-go/holdfast/internal/sim/protocol/mutant"
+	"github.com/holdfast-go/holdfast/internal/testkit/mutant"
 )
 
 var (

@@ -7,8 +7,8 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/edge"
-	"github.com/holdfast-go/holdfast/internal/rig"
+	"github.com/holdfast-go/holdfast/internal/node/environment"
+	"github.com/holdfast-go/holdfast/internal/sim/rig"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -30,7 +30,7 @@ func (p *process) dead() bool { return p.Process != nil && p.Dead() }
 func (p *process) gone() bool { return p.dead() || p.Node() == nil }
 
 // attend connects the membership and the entities of a process to the oracle.
-func (w *world) attend(r *rig.Process, e *edge.Edges) {
+func (w *world) attend(r *rig.Process, e *environment.Edges) {
 	p := &process{Process: r, w: w, self: member.Node{ID: r.ID, Addr: r.Place.Host()}}
 	p.follower = &follower{p: p, members: map[member.NodeID]member.Member{}}
 	keep := e.Cluster

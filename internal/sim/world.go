@@ -13,7 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/cluster"
-	"github.com/holdfast-go/holdfast/internal/rig"
+	"github.com/holdfast-go/holdfast/internal/sim/rig"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
 )

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	shardingv1 "github.com/holdfast-go/holdfast/proto/sharding/v1"
 )
@@ -139,26 +138,6 @@ func TestRequestsOutOfBoundsAreRefusedByField(t *testing.T) {
 	}
 	if _, err := DecodeShardRequest([]byte{1 << 3, 99, 2<<3 | 2, 1, 'x'}); err == nil {
 		t.Error("got an unknown kind accepted, want an error")
-	}
-}
-
-func TestValuesTravelAsProtobufOrJSON(t *testing.T) {
-	b, err := MarshalValue(wrapperspb.String("x"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var m *wrapperspb.StringValue
-	if err := UnmarshalValue(b, &m); err != nil || m.GetValue() != "x" {
-		t.Errorf("got %v, %v, want x as protobuf", m, err)
-	}
-	type plain struct{ A int }
-	b, err = MarshalValue(plain{3})
-	if err != nil || string(b) != `{"A":3}` {
-		t.Fatalf("got %s, %v, want json", b, err)
-	}
-	var p *plain
-	if err := UnmarshalValue(b, &p); err != nil || p.A != 3 {
-		t.Errorf("got %v, %v, want a pointer to {3}", p, err)
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/roundtrip"
-	"github.com/holdfast-go/holdfast/internal/values"
+	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
+	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -156,8 +156,8 @@ func (k *Kit[S, E]) Then(id string, want ...E) {
 		got = append(got, rec.Event)
 		k.seen[id] = rec.Seq
 	}
-	if d := values.Compare(got, want); d != nil {
-		k.t.Errorf("entity %q: got events %s\nwant %s\n%s", id, values.Text(got), values.Text(want), d.Says("is", "should be"))
+	if d := valuediff.Compare(got, want); d != nil {
+		k.t.Errorf("entity %q: got events %s\nwant %s\n%s", id, valuediff.Text(got), valuediff.Text(want), d.Says("is", "should be"))
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/awake"
 	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/internal/wait/awake"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

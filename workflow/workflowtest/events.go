@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/values"
+	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -27,7 +27,7 @@ func (e told) String() string {
 	if m := reflect.ValueOf(e.by).MethodByName("Decoder"); m.IsValid() {
 		decode := m.Call(nil)[0] // func(journal.Recorded) (E, error)
 		if out := decode.Call([]reflect.Value{reflect.ValueOf(e.rec)}); out[1].IsNil() {
-			return values.Text(out[0].Interface())
+			return valuediff.Text(out[0].Interface())
 		}
 	}
 	return fmt.Sprintf("%s %s", e.rec.Type, e.rec.Payload)

@@ -11,7 +11,7 @@ import (
 
 	sdk "github.com/aws/aws-sdk-go-v2/service/ecs"
 
-	"github.com/holdfast-go/holdfast/internal/awsapi"
+	"github.com/holdfast-go/holdfast/internal/platform/awsapi"
 )
 
 // API is the subset of the SDK client that the discovery uses.

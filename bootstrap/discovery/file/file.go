@@ -17,7 +17,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
-	"github.com/holdfast-go/holdfast/internal/saved"
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
 // Limits of a file.
@@ -63,13 +63,13 @@ func parse(raw []byte) ([]discovery.Target, error) {
 	if len(raw) > MaxBytes {
 		return nil, fmt.Errorf("more than %d bytes: list contact points, one a line", MaxBytes)
 	}
-	raw, err := saved.Text(raw)
+	raw, err := textfile.Text(raw)
 	if err != nil {
 		return nil, err
 	}
 	var targets []discovery.Target
 	var errs []error
-	for n, line := range saved.Lines(raw) {
+	for n, line := range textfile.Lines(raw) {
 		text, _, _ := strings.Cut(line, "#")
 		for item := range strings.SplitSeq(strings.Trim(text, ", \t"), ",") {
 			t, err := discovery.ParseTarget(strings.TrimSpace(item))

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
-	"github.com/holdfast-go/holdfast/internal/kubeapi"
+	"github.com/holdfast-go/holdfast/internal/platform/kubeapi"
 )
 
 // Config configures a [Discovery]. Only Selector is required.

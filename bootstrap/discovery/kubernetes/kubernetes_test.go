@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/discoverytest"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/kubernetes"
-	"github.com/holdfast-go/holdfast/internal/kubeapi/kubetest"
+	"github.com/holdfast-go/holdfast/internal/testkit/kubetest"
 )
 
 const selector = "app.kubernetes.io/name=bank"

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/app"
-	"github.com/holdfast-go/holdfast/internal/interrupt"
+	"github.com/holdfast-go/holdfast/internal/cli/interrupt"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )

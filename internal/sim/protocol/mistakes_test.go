@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/sim/protocol"
-	"github.com/holdfast-go/holdfast/internal/sim/protocol/mutant"
+	"github.com/holdfast-go/holdfast/internal/testkit/mutant"
 )
 
 // mistake is a change of the rules that looks right and is wrong. Histories must find it, as

@@ -17,7 +17,7 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/smithy-go/logging"
 
-	"github.com/holdfast-go/holdfast/internal/awsapi"
+	"github.com/holdfast-go/holdfast/internal/platform/awsapi"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/holdfast-go/holdfast/internal/saved"
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
 // passwordFileVar names a file that contains only the password, such as a mounted secret.
@@ -46,7 +46,7 @@ func (c Config) conn() (*pgx.ConnConfig, error) {
 		cc.RuntimeParams["application_name"] = "holdfast"
 	}
 	if path := os.Getenv(passwordFileVar); path != "" {
-		text, err := saved.File(path, maxPassword)
+		text, err := textfile.File(path, maxPassword)
 		if err != nil {
 			return nil, fmt.Errorf("journal/postgres: %s: %w", passwordFileVar, err)
 		}

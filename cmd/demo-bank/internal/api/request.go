@@ -12,7 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/typed"
+	"github.com/holdfast-go/holdfast/internal/input/spelling"
 )
 
 const (
@@ -166,7 +166,7 @@ func values[T any](w http.ResponseWriter, r *http.Request, q *T, all ...value) e
 // are missing, nil if there is none. Others are not looked at: clients may send more.
 func misnamed(r *http.Request, missing ...string) error {
 	for _, name := range slices.Sorted(maps.Keys(r.URL.Query())) {
-		if meant := typed.Meant(name, missing); meant != "" {
+		if meant := spelling.Meant(name, missing); meant != "" {
 			return unprocessable("field-unknown", name, fmt.Sprintf("parameter %.100q is not known here: did you mean %s?", name, meant))
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/typed"
+	"github.com/holdfast-go/holdfast/internal/input/spelling"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -130,7 +130,7 @@ func (q *paging) read(_ http.ResponseWriter, r *http.Request) error {
 		default:
 			bad = errUnknown
 		}
-		if meant := typed.Suggestion(name, []string{"after", "limit", "consistent"}); meant != "" && errors.Is(bad, errUnknown) {
+		if meant := spelling.Suggestion(name, []string{"after", "limit", "consistent"}); meant != "" && errors.Is(bad, errUnknown) {
 			return unprocessable("parameter", name, fmt.Sprintf("parameter %.40q is not known here%s", name, meant))
 		}
 		if bad != nil {

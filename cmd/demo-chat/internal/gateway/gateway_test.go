@@ -5,12 +5,12 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 )
 
 func TestPeopleOnTwoNodesSeeOneChat(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 2, nil)
 		anna, ben := c.enter(t, 0, "anna"), c.enter(t, 1, "ben")
 		for _, k := range []*client{anna, ben} {
@@ -48,7 +48,7 @@ func TestPeopleOnTwoNodesSeeOneChat(t *testing.T) {
 
 func TestALineIsPostedOnceHoweverOftenItIsSent(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 2, nil)
 		anna, again := c.enter(t, 0, "anna"), c.enter(t, 1, "anna")
 		ben := c.enter(t, 1, "ben")
@@ -76,7 +76,7 @@ func TestALineIsPostedOnceHoweverOftenItIsSent(t *testing.T) {
 
 func TestPresenceCountsDevices(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 2, nil)
 		anna, ben, second := c.enter(t, 0, "anna"), c.enter(t, 1, "ben"), c.enter(t, 1, "anna")
 		for _, k := range []*client{anna, ben, second} {
@@ -95,7 +95,7 @@ func TestPresenceCountsDevices(t *testing.T) {
 
 func TestTypingIsTold(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 2, nil)
 		anna, ben := c.enter(t, 0, "anna"), c.enter(t, 1, "ben")
 		anna.join("lobby")
@@ -110,7 +110,7 @@ func TestTypingIsTold(t *testing.T) {
 
 func TestOldLinesComeInPagesAndAHoleIsNamed(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, nil)
 		anna := c.enter(t, 0, "anna")
 		anna.join("lobby")

@@ -22,7 +22,7 @@ import (
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/room"
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/token"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -47,15 +47,15 @@ type chat struct {
 	gateways []*gateway.Gateway
 }
 
-// start has n nodes in a network in memory, see edgetest.Run. Without l it is the real
+// start has n nodes in a network in memory, see memnet.Run. Without l it is the real
 // one, which has subtests and the buffers of sockets.
-func start(t *testing.T, l *edgetest.LAN, n int, change func(*gateway.Config)) *chat {
+func start(t *testing.T, l *memnet.LAN, n int, change func(*gateway.Config)) *chat {
 	t.Helper()
 	return startWith(t, l, n, change, func(*holdfast.Config) {})
 }
 
 // startWith is start with other settings of the nodes, too.
-func startWith(t *testing.T, l *edgetest.LAN, n int, change func(*gateway.Config), node func(*holdfast.Config), prepare ...func(*gateway.Gateway)) *chat {
+func startWith(t *testing.T, l *memnet.LAN, n int, change func(*gateway.Config), node func(*holdfast.Config), prepare ...func(*gateway.Gateway)) *chat {
 	t.Helper()
 	store := memory.New()
 	c := &chat{web: http.DefaultClient, nodes: make([]*holdfast.Node, n), gateways: make([]*gateway.Gateway, n)}

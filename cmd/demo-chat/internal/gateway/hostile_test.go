@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/gateway"
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/room"
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/token"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -140,7 +140,7 @@ func TestWhatMaySucceedAnotherTimeIsAnErrorAndNotTheEnd(t *testing.T) {
 
 func TestAFloodIsRefusedAndThenCut(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, func(cfg *gateway.Config) {
 			cfg.SocketRate, cfg.Flood = gateway.Rate{PerSecond: 0.001, Burst: 5}, 50
 		})
@@ -179,7 +179,7 @@ func TestAFloodIsRefusedAndThenCut(t *testing.T) {
 
 func TestOneNameHasARateOverAllItsSockets(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, func(cfg *gateway.Config) {
 			cfg.NameRate, cfg.SocketsPerName = gateway.Rate{PerSecond: 0.001, Burst: 6}, 3
 		})
@@ -242,7 +242,7 @@ func TestASocketThatNeverReadsIsDisconnectedAndDelaysNobody(t *testing.T) {
 
 func TestWhoDoesNotSayHelloIsDisconnected(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, func(cfg *gateway.Config) { cfg.HelloTimeout = 200 * time.Millisecond })
 		if code, reason := c.dial(t, 0).closes(); code != 4004 || !strings.Contains(reason, "no hello") {
 			t.Errorf("got %d %q, want 4004", code, reason)
@@ -252,7 +252,7 @@ func TestWhoDoesNotSayHelloIsDisconnected(t *testing.T) {
 
 func TestWhoIsSilentIsDisconnected(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, func(cfg *gateway.Config) { cfg.IdleTimeout = 500 * time.Millisecond })
 		k := c.dial(t, 0)
 		if err := k.ws.Write(within(t), websocket.MessageText, []byte(hello(t, "anna", time.Hour))); err != nil {
@@ -266,7 +266,7 @@ func TestWhoIsSilentIsDisconnected(t *testing.T) {
 
 func TestWhoDoesNotAnswerPingsIsCut(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, func(cfg *gateway.Config) {
 			cfg.PingEvery, cfg.PingTimeout = 200*time.Millisecond, 10*time.Second
 		})

@@ -7,12 +7,12 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/gateway"
-	"github.com/holdfast-go/holdfast/internal/edge/edgetest"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 )
 
 func TestAClientThatResumesOnAnotherNodeHasEveryLineOnce(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 2, nil)
 		anna, ben := c.enter(t, 0, "anna"), c.enter(t, 1, "ben")
 		anna.join("lobby")
@@ -52,7 +52,7 @@ func TestAClientThatResumesOnAnotherNodeHasEveryLineOnce(t *testing.T) {
 // TestLinesThatPubsubLostAreFetched hosts rooms that publish nothing.
 func TestLinesThatPubsubLostAreFetched(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := startWith(t, l, 2, nil, func(*holdfast.Config) {}, gateway.Quiet)
 		anna, ben := c.enter(t, 0, "anna"), c.enter(t, 1, "ben")
 		anna.join("lobby")
@@ -75,7 +75,7 @@ func TestLinesThatPubsubLostAreFetched(t *testing.T) {
 
 func TestADrainingNodeTellsItsSocketsToReconnect(t *testing.T) {
 	t.Parallel()
-	edgetest.Run(t, func(t *testing.T, l *edgetest.LAN) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 2, nil)
 		ben := c.enter(t, 1, "ben")
 		ben.join("lobby")

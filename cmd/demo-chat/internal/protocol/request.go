@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
-	"github.com/holdfast-go/holdfast/internal/typed"
+	"github.com/holdfast-go/holdfast/internal/input/spelling"
 )
 
 const (
@@ -127,7 +127,7 @@ func Decode(data []byte) (Request, error) {
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return Request{}, malformed("there is more after the JSON object")
 	}
-	r.Half = typed.HalfCharacter(data)
+	r.Half = spelling.HalfCharacter(data)
 	return r, r.complete(given)
 }
 
@@ -154,7 +154,7 @@ func (r *Request) set(name string, value json.Token) error {
 	}
 	into := numbers[name]
 	if into == nil {
-		return malformed("field %.100q is not known%s", name, typed.Suggestion(name, slices.Concat(slices.Sorted(maps.Keys(texts)), slices.Sorted(maps.Keys(numbers)))))
+		return malformed("field %.100q is not known%s", name, spelling.Suggestion(name, slices.Concat(slices.Sorted(maps.Keys(texts)), slices.Sorted(maps.Keys(numbers)))))
 	}
 	n, ok := value.(json.Number)
 	if !ok {

@@ -7,7 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/holdfast-go/holdfast/internal/typed"
+	"github.com/holdfast-go/holdfast/internal/input/spelling"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -194,7 +194,7 @@ func CheckName(name string) error {
 	if len(name) < 1 || len(name) > MaxName || !utf8.ValidString(name) || strings.TrimSpace(name) != name {
 		return fmt.Errorf("%w: %.80q: a name is 1 to %d bytes of text without spaces at its ends", ErrName, name, MaxName)
 	}
-	if r, found := typed.Unseen(name); found {
+	if r, found := spelling.Unseen(name); found {
 		return fmt.Errorf("%w: %.80q has the character %U, which nobody sees: leave it out", ErrName, name, r)
 	}
 	return nil

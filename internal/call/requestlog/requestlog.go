@@ -1,0 +1,224 @@
+package requestlog
+
+import (
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/persistence/journal"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+// These constants are part of the stored format.
+const (
+	streamType = "holdfast#requests"
+	shards     = 16
+)
+
+// Log is the set of records of one cluster.
+type Log struct {
+	*shared
+
+	flow *admission.Flow
+}
+
+// shared is the part of a Log that all routes have in common.
+type shared struct {
+	store   journal.Streams
+	cluster string
+	tokens  [shards]atomic.Pointer[journal.Token]
+	gate    *admission.Gate
+	routes  sync.Map // pattern to *Log
+}
+
+// ForRoute returns the same log with a queue for the store that only one route uses, so that a flood of
+// requests to one route cannot starve the others. It returns nil if l is nil.
+func (l *Log) ForRoute(pattern string) *Log {
+	if l == nil {
+		return nil
+	}
+	known, ok := l.routes.Load(pattern)
+	if !ok {
+		known, _ = l.routes.LoadOrStore(pattern, &Log{l.shared, l.gate.NewFlow()})
+	}
+	route, _ := known.(*Log)
+	return route
+}
+
+// firstKey is the context key of an *atomic.Bool that is set when a request's first operation has started.
+type firstKey struct{}
+
+// Admit returns an error with the code sharding.Overloaded if the store is falling behind. Call it before
+// the first operation for a request, and pass the returned context to that operation, which can fail in the
+// same way. Later operations take priority, so that requests which have started can finish.
+func (l *Log) Admit(ctx context.Context) (context.Context, error) {
+	if err := l.flow.Check(func() admission.Caller { return admission.CallerOf(ctx) }); err != nil {
+		return ctx, overloaded(err)
+	}
+	return context.WithValue(ctx, firstKey{}, new(atomic.Bool)), nil
+}
+
+func overloaded(err error) error {
+	return sharding.Errorf(sharding.Overloaded, "the idempotency key was not recorded: %w", err)
+}
+
+// New returns the log of the named cluster. Clusters that share a store have separate records.
+func New(store journal.Streams, cluster string, gate *admission.Gate) *Log {
+	return &Log{&shared{store: store, cluster: cluster, gate: gate}, gate.NewFlow()}
+}
+
+// Name identifies a record.
+type Name struct {
+	// Text may have any length and content.
+	Text string
+	// Keep extends the life of the record to journal.KeepFor.
+	Keep bool
+}
+
+// Child returns the name of a record that belongs to n.
+func (n Name) Child(parts ...any) Name {
+	n.Text += fmt.Sprintf("%#v", parts)
+	return n
+}
+
+// place is the location of a record and the cipher for its value.
+type place struct {
+	stream journal.Stream
+	id     string
+	cipher cipher.AEAD
+}
+
+func (l *Log) locate(name Name) (place, error) {
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %q", l.cluster, name.Text))
+	sum := sha256.Sum256(key[:])
+	id := hex.EncodeToString(sum[:20])
+	// 4,096 streams keep contention low in stores that serialize the appends to a stream.
+	p := place{stream: journal.Stream{Shard: journal.Shard{Type: streamType, Index: int(sum[0] % shards)}, ID: id[:3]}, id: id}
+	if name.Keep {
+		p.id = journal.KeepPrefix + id
+	}
+	block, err := aes.NewCipher(key[:])
+	if err == nil {
+		p.cipher, err = cipher.NewGCMWithRandomNonce(block)
+	}
+	return p, err
+}
+
+func (p place) decode(sealed []byte, into any) error {
+	text, err := p.cipher.Open(nil, nil, sealed, nil)
+	if err == nil {
+		err = json.Unmarshal(text, into)
+	}
+	if err != nil {
+		return sharding.Errorf(sharding.Unreadable, "record %s of an idempotency key is damaged: %w", p.id, err)
+	}
+	return nil
+}
+
+// Put stores v as JSON unless a record with that name exists. It returns the value of the record.
+func Put[T any](ctx context.Context, l *Log, name Name, v T) (T, error) {
+	var existing T
+	p, err := l.locate(name)
+	if err != nil {
+		return existing, err
+	}
+	text, err := json.Marshal(v)
+	if err != nil {
+		return existing, err
+	}
+	record := &journal.Command{ID: p.id, Reply: p.cipher.Seal(nil, nil, text, nil)}
+	err = l.retry(ctx, func() error { return l.append(ctx, p.stream, record) })
+	if duplicate, ok := errors.AsType[*journal.DuplicateError](err); ok {
+		err = p.decode(duplicate.Recorded.Reply, &existing)
+		return existing, err
+	}
+	return v, err
+}
+
+// Get returns the value of a record, and reports whether the record exists.
+func Get[T any](ctx context.Context, l *Log, name Name) (v T, found bool, err error) {
+	p, err := l.locate(name)
+	if err != nil {
+		return v, false, err
+	}
+	var record journal.Command
+	err = l.retry(ctx, func() (err error) {
+		record, found, err = l.store.Command(ctx, p.stream, p.id)
+		return err
+	})
+	if err != nil || !found {
+		return v, false, err
+	}
+	err = p.decode(record.Reply, &v)
+	return v, err == nil, err
+}
+
+// append writes a record with the shard's current token.
+func (l *Log) append(ctx context.Context, s journal.Stream, record *journal.Command) (err error) {
+	for range 3 {
+		var token journal.Token
+		if known := l.tokens[s.Index].Load(); known != nil {
+			token = *known
+		}
+		err = l.store.Append(ctx, []journal.Append{{Stream: s, Token: token, Command: record}})[0].Err
+		fenced, ok := errors.AsType[*journal.FencedError](err)
+		if !ok {
+			return err
+		}
+		if token = fenced.Current; !token.Granted() {
+			claimed, err := l.store.Claim(ctx, s.Shard, 1, 1, streamType)
+			if err != nil {
+				return err
+			}
+			token = claimed
+		}
+		l.tokens[s.Index].Store(&token)
+	}
+	return err
+}
+
+// retry calls f until it succeeds, finds a duplicate, fails permanently, or ctx is done.
+func (l *Log) retry(ctx context.Context, f func() error) error {
+	backoff := wait.Backoff{Min: 50 * time.Millisecond, Max: time.Second, Jitter: 0.5}
+	begun, _ := ctx.Value(firstKey{}).(*atomic.Bool)
+	for started := begun == nil || begun.Swap(true); ; started = true {
+		err := l.attempt(ctx, started, f)
+		if !started && errors.Is(err, admission.ErrOverloaded) {
+			return overloaded(err)
+		}
+		if _, duplicate := errors.AsType[*journal.DuplicateError](err); err == nil || duplicate {
+			return err
+		}
+		_, fenced := errors.AsType[*journal.FencedError](err)
+		transient := fenced || errors.Is(err, admission.ErrStalled) || errors.Is(err, admission.ErrOverloaded) ||
+			errors.Is(err, journal.ErrUnknown) || errors.Is(err, journal.ErrUnavailable) && !errors.Is(err, journal.ErrRefused)
+		if !transient || !wait.Sleep(ctx, backoff.Next()) {
+			return sharding.Errorf(sharding.Unavailable, "the idempotency key cannot be recorded: %w", err)
+		}
+	}
+}
+
+// attempt calls f when the gate has room. started is false for the first operation of a request.
+func (l *Log) attempt(ctx context.Context, started bool, f func() error) error {
+	ticket, err := l.flow.Enter(sharding.DefaultTimeout, func() admission.Caller {
+		deadline, _ := ctx.Deadline()
+		return admission.Caller{Deadline: deadline, Started: started, Upstream: true, Done: ctx.Done()}
+	})
+	if err != nil {
+		return err
+	}
+	err = f()
+	_, duplicate := errors.AsType[*journal.DuplicateError](err)
+	l.flow.Leave(ticket, err == nil || duplicate || errors.Is(err, journal.ErrSlow))
+	return err
+}

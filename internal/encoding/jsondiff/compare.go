@@ -1,0 +1,184 @@
+package jsondiff
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// Difference between a stored value and the value that the program writes after it has read it. Fields are
+// named by their paths, such as "address.city".
+type Difference struct {
+	// Unknown has the members that are not empty and that the program does not write.
+	Unknown []string
+	// New has the fields that the program writes and that were not stored. MaybeNew has those that it omits
+	// because they are empty. By its value and position, each of them could be a new name for a field in
+	// Unknown.
+	New, MaybeNew []string
+	// InList has those fields of Unknown that are in items of lists, where [Rest] cannot keep them.
+	InList []string
+	// Rest has the unknown members, to write them back; nil for none.
+	Rest *Rest
+}
+
+// Rest is the part of a value that the program does not know.
+type Rest struct {
+	members []member
+	// inside has the unknown parts of members that the program knows.
+	inside []restOf
+}
+
+type restOf struct {
+	name string
+	rest *Rest
+}
+
+// Compare returns the difference between a stored text and the text that the program writes for the same
+// value of the given type. It compares which fields exist, not their values. ok is false if one of the texts
+// is not JSON.
+func Compare(stored, written []byte, typ reflect.Type) (d Difference, ok bool) {
+	if bytes.Equal(stored, written) {
+		return d, true
+	}
+	s, ok := parse(stored)
+	if !ok {
+		return d, false
+	}
+	w, ok := parse(written)
+	if !ok {
+		return d, false
+	}
+	d.Rest = d.compare(nil, &s, &w, typ, false)
+	for _, list := range []*[]string{&d.Unknown, &d.New, &d.MaybeNew, &d.InList} {
+		slices.Sort(*list)
+		*list = slices.Compact(*list)
+	}
+	return d, true
+}
+
+func (d *Difference) compare(path []string, stored, written *value, typ reflect.Type, inList bool) *Rest {
+	typ = element(typ)
+	if stored.kind == list && written.kind == list {
+		for i := range min(len(stored.items), len(written.items)) {
+			d.compare(path, &stored.items[i], &written.items[i], inside(typ), true)
+		}
+		return nil
+	}
+	if stored.kind != object || written.kind != object {
+		return nil
+	}
+	rest := &Rest{}
+	fields, in := fieldsOf(typ), inside(typ)
+	typeOf := func(name string) reflect.Type { return cmp.Or(in, fields.typeOf(name)) }
+	for _, m := range stored.members {
+		at := append(slices.Clip(path), m.name)
+		if w := written.find(m.name); w != nil {
+			if inner := d.compare(at, &m.value, w, typeOf(m.name), inList); inner != nil {
+				rest.inside = append(rest.inside, restOf{m.name, inner})
+			}
+			continue
+		}
+		if fields.find(m.name) >= 0 {
+			continue // the program knows it, and omits it because it is empty
+		}
+		rest.members = append(rest.members, m)
+		if m.value.nothing(true) {
+			continue
+		}
+		d.Unknown = append(d.Unknown, strings.Join(at, "."))
+		if inList {
+			d.InList = append(d.InList, strings.Join(at, "."))
+		}
+	}
+	if typ == nil || typ.Kind() != reflect.Map {
+		for _, m := range written.members {
+			if stored.find(m.name) == nil {
+				d.New = append(d.New, strings.Join(append(slices.Clip(path), m.name), "."))
+			}
+		}
+	}
+	for i, f := range fields {
+		if stored.find(f.name) == nil && written.find(f.name) == nil && fields.maybe(i, stored) {
+			d.MaybeNew = append(d.MaybeNew, strings.Join(append(slices.Clip(path), f.name), "."))
+		}
+	}
+	if len(rest.members)+len(rest.inside) == 0 {
+		return nil
+	}
+	return rest
+}
+
+// maybe reports whether a field that was not stored may be the new name of an unknown member: it has the same
+// position, and can hold the member's value.
+func (fs fields) maybe(i int, stored *value) bool {
+	after := -1 // index of the last known field before the member
+	for k, m := range stored.members {
+		if at := fs.find(m.name); at >= 0 {
+			after = at
+			continue
+		}
+		next := len(fs)
+		for _, later := range stored.members[k+1:] {
+			if at := fs.find(later.name); at >= 0 {
+				next = at
+				break
+			}
+		}
+		if after < i && i < next && !m.value.nothing(true) && json.Unmarshal(m.value.text, reflect.New(fs[i].typ).Interface()) == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// Has reports whether a text has a member at a path as in [Difference]. The path may lead through any item of
+// a list.
+func Has(text []byte, path string) bool {
+	v, ok := parse(text)
+	return ok && v.has(strings.Split(path, "."))
+}
+
+func (v *value) has(path []string) bool {
+	if len(path) == 0 {
+		return true
+	}
+	for i := range v.items {
+		if v.items[i].has(path) {
+			return true
+		}
+	}
+	m := v.find(path[0])
+	return m != nil && m.has(path[1:])
+}
+
+// Into adds the unknown members to a text that the program has written. Fields that the program has written
+// are not replaced. If an object no longer exists, its unknown members are dropped.
+func (r *Rest) Into(text []byte) []byte {
+	v, ok := parse(text)
+	if !ok || r == nil {
+		return text
+	}
+	r.into(&v)
+	return v.append(make([]byte, 0, len(text)+64), nil)
+}
+
+func (r *Rest) into(v *value) {
+	if v.kind != object {
+		return
+	}
+	r.inside = slices.DeleteFunc(r.inside, func(in restOf) bool {
+		m := v.find(in.name)
+		if m != nil {
+			in.rest.into(m)
+		}
+		return m == nil
+	})
+	for _, m := range r.members {
+		if v.find(m.name) == nil {
+			v.members = append(v.members, m)
+		}
+	}
+}

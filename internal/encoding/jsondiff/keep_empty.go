@@ -1,0 +1,90 @@
+package jsondiff
+
+import (
+	"encoding"
+	"encoding/json"
+	"reflect"
+	"strconv"
+)
+
+// KeepEmpty adds the empty maps and slices of v that omitempty has dropped from
+// text, which is the JSON encoding of v. Without them, they would be decoded as
+// nil, and writing to such a map would panic.
+func KeepEmpty(text []byte, v reflect.Value) []byte {
+	if !v.IsValid() || !omits(v.Type()) {
+		return text
+	}
+	parsed, ok := parse(text)
+	if !ok || !parsed.keepEmpty(v) {
+		return text
+	}
+	return parsed.append(make([]byte, 0, len(text)+64), nil)
+}
+
+// keepEmpty reports whether it has added a member.
+func (v *value) keepEmpty(from reflect.Value) (added bool) {
+	for from.Kind() == reflect.Pointer {
+		from = from.Elem()
+	}
+	if !from.IsValid() || !omits(from.Type()) || encodesItself(from.Type()) {
+		return false
+	}
+	switch from.Kind() {
+	case reflect.Slice, reflect.Array:
+		for i := range min(len(v.items), from.Len()) {
+			added = v.items[i].keepEmpty(from.Index(i)) || added
+		}
+	case reflect.Map:
+		for key, item := range from.Seq2() {
+			if m := v.exactly(keyName(key)); m != nil {
+				added = m.keepEmpty(item) || added
+			}
+		}
+	case reflect.Struct:
+		for _, f := range fieldsOf(from.Type()) {
+			fv, err := from.FieldByIndexErr(f.index)
+			if err != nil || v.kind != object { // behind a nil embedded pointer
+				continue
+			}
+			if m := v.exactly(f.name); m != nil {
+				added = m.keepEmpty(fv) || added
+			} else if text := emptyText(fv); text != "" && !f.itself {
+				v.add(f.name, text)
+				added = true
+			}
+		}
+	}
+	return added
+}
+
+// emptyText returns the JSON text of an empty, non-nil map or slice, and "" for
+// all other values.
+func emptyText(v reflect.Value) string {
+	switch {
+	case v.Kind() != reflect.Map && v.Kind() != reflect.Slice || v.IsNil() || v.Len() > 0:
+		return ""
+	case v.Kind() == reflect.Map:
+		return "{}"
+	}
+	return "[]"
+}
+
+// keyName returns the member name that encoding/json uses for a map key.
+func keyName(key reflect.Value) string {
+	switch m, ok := reflect.TypeAssert[encoding.TextMarshaler](key); {
+	case key.Kind() == reflect.String:
+		return key.String()
+	case ok:
+		text, _ := m.MarshalText() // it succeeded when the map was encoded
+		return string(text)
+	case key.CanInt():
+		return strconv.FormatInt(key.Int(), 10)
+	}
+	return strconv.FormatUint(key.Uint(), 10)
+}
+
+// add appends a member whose value is given as JSON text.
+func (v *value) add(name, text string) {
+	quoted, _ := json.Marshal(name) // cannot fail for a string
+	v.members = append(v.members, member{name: name, quoted: quoted, value: value{text: []byte(text)}})
+}

@@ -1,0 +1,112 @@
+package jsondiff
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+)
+
+// RenamedWithin is the age up to which a stored value is refused if its fields were probably renamed. After a
+// rename such values appear at once. In an older value, one field may have been removed and another one added
+// later. Then the new field is empty, as it always was.
+const RenamedWithin = 7 * 24 * time.Hour
+
+// MisfitError is the error for a text that has unknown fields, and lacks others that the program always
+// writes. Most likely a field was renamed, and the program would read it as zero.
+type MisfitError struct{ Unknown, New []string }
+
+// Error implements error.
+func (m *MisfitError) Error() string {
+	return fmt.Sprintf("it has %s, which this program does not know, and lacks %s: if a field was renamed, keep writing the old name, for methods by persistence.WriteMessage", Names(m.Unknown), Names(m.New))
+}
+
+// IsMisfit reports whether err says that fields were probably renamed.
+func IsMisfit(err error) bool {
+	_, ok := errors.AsType[*MisfitError](err)
+	return ok
+}
+
+// Check returns a *MisfitError if v, which was decoded from text, probably lacks the value of a renamed
+// field. marshal must encode like the writer of text. If there are only unknown or only missing fields,
+// fields were added and not renamed. The same may be true for fields that are omitted if they are empty.
+func Check(text []byte, v any, marshal func(any) ([]byte, error)) error {
+	if start := bytes.TrimLeft(text, space); len(start) == 0 || start[0] != '{' && start[0] != '[' {
+		return nil // it has no fields
+	}
+	if !json.Valid(text) {
+		return nil
+	}
+	if known, _ := knows(reflect.TypeOf(v), text); known {
+		return nil // the usual case, for which the value need not be encoded
+	}
+	own, err := marshal(v)
+	if err != nil || bytes.Equal(own, text) {
+		return nil //nolint:nilerr // a value that cannot be encoded cannot be compared
+	}
+	return check(text, own, reflect.TypeOf(v))
+}
+
+// CheckTexts is [Check] for programs with their own encoding. own is the text that the program writes for the
+// same value.
+func CheckTexts(text, own []byte) error { return check(text, own, nil) }
+
+func check(text, own []byte, typ reflect.Type) error {
+	d, ok := Compare(text, own, typ)
+	if !ok || len(d.Unknown) == 0 || len(d.New) == 0 {
+		return nil
+	}
+	return &MisfitError{d.Unknown, d.New}
+}
+
+// knows reports whether a type has all members of the first value in a valid text, and returns the text after
+// that value. If that is uncertain, it returns false.
+func knows(typ reflect.Type, b []byte) (known bool, rest []byte) {
+	typ = element(typ)
+	whatever := typ == nil || typ.Kind() == reflect.Interface
+	in := inside(typ)
+	b = bytes.TrimLeft(b, space)
+	switch b[0] {
+	case '{':
+		fields := fieldsRead(typ)
+		for b = next(b[1:]); b[0] != '}'; b = next(b) {
+			var name []byte
+			name, b = cutString(b)
+			of := in
+			if in == nil && !whatever {
+				i := slices.IndexFunc(fields, func(f field) bool { return f.name == string(name[1:len(name)-1]) })
+				if i < 0 {
+					return false, nil
+				}
+				of = fields[i].typ
+			}
+			if known, b = knows(of, bytes.TrimLeft(b, space)[1:]); !known { // after the colon
+				return false, nil
+			}
+		}
+		return true, b[1:]
+	case '[':
+		for b = next(b[1:]); b[0] != ']'; b = next(b) {
+			if known, b = knows(in, b); !known {
+				return false, nil
+			}
+		}
+		return true, b[1:]
+	}
+	_, rest = cut(b)
+	return true, rest
+}
+
+// Names lists fields. If there are many, it names the first ones and counts the others.
+func Names(fields []string) string {
+	const shown = 5
+	list := strings.Join(fields[:min(shown, len(fields))], ", ")
+	if more := len(fields) - shown; more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	return list
+}

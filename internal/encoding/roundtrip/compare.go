@@ -1,0 +1,265 @@
+package roundtrip
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"math/big"
+	"reflect"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+	"unsafe"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
+)
+
+// compare returns an error if decoded differs from v by more than use permits.
+func (t *Type) compare(c Codec, v, decoded any, use Use) error {
+	var rules valuediff.Rules
+	if use != Snapshot {
+		rules.Ignore = omitted
+		if c != nil { // the codec's tag key is unknown
+			rules.Ignore = func(f reflect.StructField) bool { return strings.Contains(string(f.Tag), `:"-"`) }
+		}
+		rules.Accept = func(a, b reflect.Value) bool {
+			switch {
+			case a.Kind() == reflect.Interface:
+				return sameData(a, b, use)
+			case a.Kind() == reflect.Map && isTime(a.Type().Key()):
+				return sameByTime(rules, a, b)
+			case a.Type() == reflect.TypeFor[json.Number]():
+				return a.String() == "" && b.String() == "0"
+			case a.Type() == reflect.TypeFor[json.RawMessage]():
+				return a.Len() == 0 && b.Len() == 0
+			}
+			return sameEncoding(a, b)
+		}
+	}
+	if d := rules.Compare(t.holder(v), t.holder(decoded)); d != nil {
+		return &Error{Type: t.typ, Field: d.Field, Problem: describe(d)}
+	}
+	return t.checkAliases(v, use)
+}
+
+func (t *Type) checkAliases(v any, use Use) error {
+	if use == Snapshot && t.shares {
+		if path, found := (aliases{}).find(reflect.ValueOf(v)); found {
+			return &Error{Type: t.typ, Field: strings.TrimPrefix(path, "."), Problem: "refers to the same memory as another field, and would be decoded as a separate copy"}
+		}
+	}
+	return nil
+}
+
+// holder returns an addressable value of the type that contains v.
+func (t *Type) holder(v any) reflect.Value {
+	h := reflect.New(t.typ).Elem()
+	if v != nil {
+		h.Set(reflect.ValueOf(v))
+	}
+	return h
+}
+
+// describe explains a difference without quoting the values.
+func describe(d *valuediff.Difference) string {
+	v := d.Value
+	switch {
+	case !v.IsValid():
+	case d.Unexported:
+		return "is unexported and would be lost; export it, or define the encoding of its type"
+	case v.Kind() == reflect.String && !utf8.ValidString(v.String()):
+		return "is not valid UTF-8; use []byte for binary data"
+	case v.Kind() == reflect.Interface && !v.IsNil():
+		return fmt.Sprintf("contains a value of type %v that would be decoded as a different type or with fewer digits; use a concrete type", v.Elem().Type())
+	case (v.CanInt() || v.CanUint()) && encodesItself(v.Type()):
+		return fmt.Sprintf("would be decoded as a different value; check that the marshaling methods of %v handle all its values", v.Type())
+	case isTime(v.Type()):
+		return "would be decoded as a different time; convert it to UTC, and do not embed time.Time in a struct"
+	}
+	return "would be different after it has been encoded and decoded"
+}
+
+// sameEncoding reports whether a and b are of a type whose own encoding defines its
+// value, and have the same encoding. Such a type may normalize its contents, as a
+// date type does when it drops the time of day.
+func sameEncoding(a, b reflect.Value) bool {
+	typ := a.Type()
+	if isTime(typ) || typ.Kind() == reflect.Pointer || !encodesItself(typ) || !decodesItself(typ) {
+		return false
+	}
+	if typ.Kind() == reflect.Struct && typ.NumField() > 1 {
+		for f := range typ.Fields() {
+			if f.IsExported() || f.Anonymous {
+				return false
+			}
+		}
+	}
+	x, errX := marshalAt(a)
+	y, errY := marshalAt(b)
+	return errX == nil && errY == nil && bytes.Equal(x, y) && !isNamedConstant(a, x)
+}
+
+// isNamedConstant reports whether v is an integer other than zero that is encoded
+// as a name. If such a value changes, its marshaler has not rounded it but lacks a
+// case for it.
+func isNamedConstant(v reflect.Value, text []byte) bool {
+	return (v.CanInt() || v.CanUint()) && !v.IsZero() && text[0] == '"' && !bytes.ContainsAny(text, "0123456789")
+}
+
+// sameByTime compares two maps whose keys are times. A lookup would not find a
+// decoded key that has lost its monotonic reading or the name of its zone.
+func sameByTime(rules valuediff.Rules, a, b reflect.Value) bool {
+	inUTC := func(m reflect.Value) reflect.Value {
+		out := reflect.New(m.Type()).Elem()
+		out.Set(reflect.MakeMapWithSize(m.Type(), m.Len()))
+		for key, elem := range m.Seq2() {
+			at, _ := reflect.TypeAssert[time.Time](key)
+			out.SetMapIndex(reflect.ValueOf(at.Round(0).UTC()), elem)
+		}
+		return out
+	}
+	x, y := inUTC(a), inUTC(b)
+	if x.Len() != a.Len() || y.Len() != a.Len() {
+		return false
+	}
+	for key, elem := range x.Seq2() {
+		other := y.MapIndex(key)
+		if !other.IsValid() {
+			return false
+		}
+		elems := Of(elem.Type())
+		if rules.Compare(elems.holder(elem.Interface()), elems.holder(other.Interface())) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// sameData reports whether b is the generic form, with float64, []any and
+// map[string]any, of the contents of the interface a, and nothing has been lost.
+func sameData(a, b reflect.Value, use Use) bool {
+	if a.IsNil() || a.NumMethod() > 0 {
+		return false
+	}
+	v := a.Elem()
+	if !b.IsNil() && b.Elem().Type() == v.Type() {
+		return false // the difference is further inside
+	}
+	if use != Reply && !isData(v) {
+		return false
+	}
+	text, err := Of(v.Type()).Encode(nil, v.Interface(), use)
+	if err != nil || !fitsFloats(text) {
+		return false
+	}
+	var generic any
+	return json.Unmarshal(text, &generic) == nil && reflect.DeepEqual(generic, b.Interface())
+}
+
+// isData reports whether v consists only of booleans, numbers, strings, lists and
+// maps, which keep their meaning in generic form.
+func isData(v reflect.Value) bool {
+	if v.Type() == reflect.TypeFor[json.RawMessage]() {
+		return true
+	}
+	if encodesItself(v.Type()) {
+		return false
+	}
+	switch v.Kind() {
+	case reflect.Struct:
+		return false
+	case reflect.Pointer, reflect.Interface:
+		return v.IsNil() || isData(v.Elem())
+	case reflect.Slice, reflect.Array, reflect.Map:
+		if v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8 {
+			return false // becomes a base64 string
+		}
+		for _, item := range v.Seq2() {
+			if !isData(item) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// fitsFloats reports whether every number in a JSON text keeps its digits when it
+// is decoded as a float64.
+func fitsFloats(text []byte) bool {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	for {
+		token, err := d.Token()
+		if err != nil {
+			return true // the end: the text is valid
+		}
+		if n, ok := token.(json.Number); ok && !fitsFloat(n) {
+			return false
+		}
+	}
+}
+
+func fitsFloat(n json.Number) bool {
+	f, err := n.Float64()
+	if err != nil {
+		return false
+	}
+	if f == 0 { // big.Rat would expand an exponent of any size
+		mantissa, _, _ := strings.Cut(strings.ToLower(n.String()), "e")
+		return !strings.ContainsAny(mantissa, "123456789")
+	}
+	written, okWritten := new(big.Rat).SetString(n.String())
+	decoded, okDecoded := new(big.Rat).SetString(strconv.FormatFloat(f, 'g', -1, 64))
+	if !okWritten || !okDecoded || written.Cmp(decoded) != 0 {
+		return false
+	}
+	// An integer must also survive the conversion of the float64 back to an integer.
+	return strings.ContainsAny(n.String(), ".eE") || written.Cmp(new(big.Rat).SetFloat64(f)) == 0
+}
+
+// aliases is the set of maps and structs that a walk has visited.
+type aliases map[alias]bool
+
+type alias struct {
+	address unsafe.Pointer
+	typ     reflect.Type
+}
+
+// find returns the path to a map, or to a pointer to a struct, that occurs twice
+// in v. It skips types with their own encoding, which are usually immutable.
+func (seen aliases) find(v reflect.Value) (path string, found bool) {
+	if !v.IsValid() || isNil(v) || !Of(v.Type()).shares || v.Kind() != reflect.Interface && encodesItself(v.Type()) {
+		return "", false
+	}
+	if v.Kind() == reflect.Map || v.Kind() == reflect.Pointer && v.Elem().Kind() == reflect.Struct && v.Type().Elem().Size() > 0 {
+		a := alias{v.UnsafePointer(), v.Type()}
+		if seen[a] {
+			return "", true
+		}
+		seen[a] = true
+	}
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		return seen.find(v.Elem())
+	case reflect.Struct:
+		for f, fv := range v.Fields() {
+			if !f.IsExported() && !f.Anonymous {
+				continue
+			}
+			if path, found = seen.find(fv); found {
+				return "." + f.Name + path, true
+			}
+		}
+	case reflect.Slice, reflect.Array, reflect.Map:
+		if !Of(v.Type().Elem()).shares {
+			break
+		}
+		for _, item := range v.Seq2() {
+			if path, found = seen.find(item); found {
+				return "[]" + path, true
+			}
+		}
+	}
+	return "", false
+}

@@ -1,0 +1,217 @@
+package roundtrip
+
+import (
+	"encoding"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/codec"
+)
+
+// A Type is the result of analyzing a Go type. It is safe for concurrent use.
+type Type struct {
+	typ reflect.Type
+	// message is set for protobuf messages, which their encoding preserves.
+	message bool
+	// plain is set if inspect and clone support the type.
+	plain bool
+	// shares is set if assigning a value leaves memory shared with the original.
+	shares bool
+	// fixed is set if all values are valid, and occupy at most size bytes in JSON.
+	fixed bool
+	size  int
+	// onlyStrings is set for a struct in which all fields that need to be inspected are strings.
+	onlyStrings bool
+
+	key, elem *Type
+	fields    []field
+}
+
+// field is a struct field that needs to be inspected or cloned.
+type field struct {
+	index     int
+	typ       *Type
+	omitEmpty bool
+}
+
+// scalarSize is an upper bound on the JSON size of a number, a time, or the
+// punctuation around a value.
+const scalarSize = 40
+
+//nolint:gochecknoglobals // a cache of properties of types
+var analyzed sync.Map // reflect.Type to *Type
+
+// For returns the analysis of T.
+func For[T any]() *Type { return Of(reflect.TypeFor[T]()) }
+
+// Of returns the analysis of typ.
+func Of(typ reflect.Type) *Type {
+	cached, ok := analyzed.Load(typ)
+	if !ok {
+		t := &Type{typ: typ, shares: shares(typ)}
+		if isPlain(typ, map[reflect.Type]bool{}) {
+			t = compile(typ, map[reflect.Type]*Type{})
+		}
+		t.message = typ.Kind() == reflect.Pointer && codec.IsMessage(typ)
+		cached, _ = analyzed.LoadOrStore(typ, t)
+	}
+	t, _ := cached.(*Type)
+	return t
+}
+
+// Shares reports whether a value of the type can refer to mutable memory, so that
+// assignment does not produce an independent copy.
+func (t *Type) Shares() bool { return t.shares }
+
+func shares(typ reflect.Type) bool {
+	switch typ.Kind() {
+	case reflect.Map, reflect.Slice, reflect.Pointer, reflect.Interface, reflect.Chan, reflect.Func, reflect.UnsafePointer:
+		return true
+	case reflect.Array:
+		return shares(typ.Elem())
+	case reflect.Struct:
+		if isTime(typ) {
+			return false
+		}
+		for f := range typ.Fields() {
+			if shares(f.Type) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// compile analyzes a plain type. open contains the types that are being compiled,
+// which a recursive type refers to again.
+func compile(typ reflect.Type, open map[reflect.Type]*Type) *Type {
+	if t := open[typ]; t != nil {
+		return t
+	}
+	t := &Type{typ: typ, plain: true, shares: shares(typ), size: scalarSize}
+	open[typ] = t
+	switch typ.Kind() {
+	case reflect.String, reflect.Float32, reflect.Float64:
+	case reflect.Map:
+		t.key, t.elem = compile(typ.Key(), open), compile(typ.Elem(), open)
+	case reflect.Pointer, reflect.Slice, reflect.Array:
+		t.elem = compile(typ.Elem(), open)
+	case reflect.Struct:
+		if !isTime(typ) {
+			t.compileFields(open)
+		}
+	default:
+		t.fixed = true
+	}
+	return t
+}
+
+func (t *Type) compileFields(open map[reflect.Type]*Type) {
+	for f := range t.typ.Fields() {
+		name, options := jsonTag(f)
+		ft := compile(f.Type, open)
+		t.size += len(name) + len(`"":,`)
+		if ft.fixed {
+			t.size += ft.size
+			continue
+		}
+		t.fields = append(t.fields, field{f.Index[0], ft, strings.Contains(options, "omitempty")})
+	}
+	t.fixed = len(t.fields) == 0
+	t.onlyStrings = !slices.ContainsFunc(t.fields, func(f field) bool { return f.typ.typ.Kind() != reflect.String })
+}
+
+// isPlain reports whether encoding/json handles typ without calling user code and
+// without dropping a field.
+func isPlain(typ reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[typ] || isTime(typ) {
+		return true
+	}
+	seen[typ] = true
+	if typ.Kind() != reflect.Pointer && (encodesItself(typ) || decodesItself(typ)) || typ == reflect.TypeFor[json.Number]() {
+		return false
+	}
+	switch typ.Kind() {
+	case reflect.Interface, reflect.Chan, reflect.Func, reflect.UnsafePointer, reflect.Complex64, reflect.Complex128:
+		return false
+	case reflect.Pointer, reflect.Slice, reflect.Array:
+		return isPlain(typ.Elem(), seen)
+	case reflect.Map:
+		key := reflect.Zero(typ.Key())
+		return (key.Kind() == reflect.String || key.CanInt() || key.CanUint()) && isPlain(typ.Key(), seen) && isPlain(typ.Elem(), seen)
+	case reflect.Struct:
+		return hasPlainFields(typ, map[string]bool{}, seen)
+	}
+	return true
+}
+
+// hasPlainFields is isPlain for a struct. names collects the JSON names of its
+// fields and those of embedded structs, because JSON drops fields whose names clash.
+func hasPlainFields(typ reflect.Type, names map[string]bool, seen map[reflect.Type]bool) bool {
+	for f := range typ.Fields() {
+		name, options := jsonTag(f)
+		_, ownZero := reflect.PointerTo(element(f.Type)).MethodByName("IsZero")
+		switch {
+		case name == "-", strings.ContainsFunc(name, unusualInName), !isPlain(f.Type, seen):
+			return false
+		case ownZero && !isTime(f.Type) && strings.Contains(options, "omitzero"):
+			return false
+		case f.Anonymous && f.Type.Kind() == reflect.Struct && f.Tag.Get("json") == "" && !isTime(f.Type):
+			if !hasPlainFields(f.Type, names, seen) {
+				return false
+			}
+		case f.Anonymous, !f.IsExported(), names[name]:
+			return false
+		default:
+			names[name] = true
+		}
+	}
+	return true
+}
+
+// unusualInName reports whether r might make encoding/json ignore a tag's name.
+func unusualInName(r rune) bool {
+	return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.$@", r)
+}
+
+// jsonTag returns the JSON name of a field and the options in its tag.
+func jsonTag(f reflect.StructField) (name, options string) {
+	name, options, _ = strings.Cut(f.Tag.Get("json"), ",")
+	if name == "" {
+		name = f.Name
+	}
+	return name, options
+}
+
+// omitted reports whether a tag excludes the field from an encoding on purpose.
+func omitted(f reflect.StructField) bool { return f.Tag.Get("json") == "-" }
+
+func element(typ reflect.Type) reflect.Type {
+	if typ.Kind() == reflect.Pointer {
+		return typ.Elem()
+	}
+	return typ
+}
+
+func isTime(typ reflect.Type) bool { return typ == reflect.TypeFor[time.Time]() }
+
+func isMarshaler(typ reflect.Type) bool {
+	return typ.Implements(reflect.TypeFor[json.Marshaler]()) || typ.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+}
+
+// encodesItself reports whether typ or a pointer to it has a marshaling method.
+func encodesItself(typ reflect.Type) bool {
+	return isMarshaler(typ) || isMarshaler(reflect.PointerTo(typ))
+}
+
+func decodesItself(typ reflect.Type) bool {
+	p := reflect.PointerTo(typ)
+	return p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+}
+
+// Reflect returns the Go type that t describes.
+func (t *Type) Reflect() reflect.Type { return t.typ }

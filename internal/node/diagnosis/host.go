@@ -1,0 +1,180 @@
+package diagnosis
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"math"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"runtime/metrics"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
+	"github.com/holdfast-go/holdfast/problems"
+)
+
+const (
+	// full is the memory usage, in percent of the limit, above which a problem is reported.
+	full = 92
+	// collecting is the percentage of CPU time that garbage collection may use near GOMEMLIMIT.
+	collecting = 25
+	// renewBefore is how long before its expiry a certificate is reported.
+	renewBefore = 14 * 24 * time.Hour
+)
+
+// memory checks whether the process is close to its container's limit, or spends too much CPU time
+// staying below GOMEMLIMIT.
+func (w *Watch) memory(_ context.Context, _ time.Time) []problems.Problem {
+	if used, limit, ok := ownGroup(); ok && used/float64(limit) > full/100. {
+		return []problems.Problem{problems.New(problems.MemoryShort, w.self, "%s uses %.0f %% of its container's memory limit", w.self, 100*used/float64(limit))}
+	}
+	if share := w.collector.share(); share > collecting/100. {
+		return []problems.Problem{problems.New(problems.MemoryShort, w.self, "%s spends %.0f %% of its CPU time on garbage collection, because it is close to GOMEMLIMIT", w.self, 100*share)}
+	}
+	return nil
+}
+
+// groups returns the candidate directories of a container's cgroup, for cgroup v2 and v1. Each may
+// be at its own path or, inside a container, at the root.
+func groups(root, own, controller string) []string {
+	dirs := []string{root, filepath.Join(root, controller)}
+	for line := range strings.Lines(own) {
+		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
+		controllers, path, _ := strings.Cut(rest, ":")
+		switch {
+		case controllers == "":
+			dirs = slices.Insert(dirs, 0, filepath.Join(root, path))
+		case slices.Contains(strings.Split(controllers, ","), controller):
+			dirs = slices.Insert(dirs, 0, filepath.Join(root, controller, path))
+		}
+	}
+	return dirs
+}
+
+// ownGroups returns the candidate cgroup directories of this process.
+func ownGroups(controller string) []string {
+	own, _ := os.ReadFile("/proc/self/cgroup")
+	return groups("/sys/fs/cgroup", string(own), controller)
+}
+
+// ownGroup returns the memory usage and limit of this process's container.
+func ownGroup() (used float64, limit int64, ok bool) {
+	for _, dir := range ownGroups("memory") {
+		if used, limit, ok = controlGroup(dir); ok {
+			return used, limit, ok
+		}
+	}
+	return 0, 0, false
+}
+
+// controlGroup returns a cgroup's memory usage, excluding the inactive file cache, and its limit.
+func controlGroup(dir string) (used float64, limit int64, ok bool) {
+	number := func(names ...string) (int64, bool) {
+		for _, name := range names {
+			if text, err := os.ReadFile(filepath.Join(dir, name)); err == nil { //nolint:gosec // of the kernel
+				n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+				return n, err == nil && n > 0
+			}
+		}
+		return 0, false
+	}
+	limit, ok = number("memory.max", "memory.limit_in_bytes") // without a limit "max", or more than any machine has
+	current, there := number("memory.current", "memory.usage_in_bytes")
+	if !ok || !there {
+		return 0, 0, false
+	}
+	stat, _ := os.ReadFile(filepath.Join(dir, "memory.stat")) //nolint:gosec // of the kernel
+	cache, all := entry(stat, "total_inactive_file")
+	if !all {
+		cache, _ = entry(stat, "inactive_file")
+	}
+	return float64(current - cache), limit, true
+}
+
+// entry returns a number from a file of the kernel that has a name and a number in each line.
+func entry(stat []byte, name string) (n int64, ok bool) {
+	for line := range strings.Lines(string(stat)) {
+		if text, found := strings.CutPrefix(line, name+" "); found {
+			n, _ = strconv.ParseInt(strings.TrimSpace(text), 10, 64)
+			return n, true
+		}
+	}
+	return 0, false
+}
+
+// throttled returns how long the container has been throttled for exceeding its CPU quota, summed
+// over all CPUs. It returns 0 if there is no quota.
+func throttled(dirs []string) time.Duration {
+	for _, dir := range dirs {
+		stat, _ := os.ReadFile(filepath.Join(dir, "cpu.stat")) //nolint:gosec // of the kernel
+		if n, ok := entry(stat, "throttled_usec"); ok {
+			return time.Duration(n) * time.Microsecond
+		}
+		if n, ok := entry(stat, "throttled_time"); ok { // version 1
+			return time.Duration(n)
+		}
+	}
+	return 0
+}
+
+// collector measures garbage collection between two polls.
+type collector struct{ gc, all float64 }
+
+// share returns the fraction of CPU time spent on garbage collection, or 0 if memory is not near
+// the limit.
+func (c *collector) share() float64 {
+	samples := []metrics.Sample{{Name: "/cpu/classes/gc/total:cpu-seconds"}, {Name: "/cpu/classes/total:cpu-seconds"}, {Name: "/cpu/classes/idle:cpu-seconds"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(samples)
+	gc, all := samples[0].Value.Float64(), samples[1].Value.Float64()-samples[2].Value.Float64()
+	share := (gc - c.gc) / max(all-c.all, 0.1)
+	c.gc, c.all = gc, all
+	limit := debug.SetMemoryLimit(-1)
+	if used := samples[3].Value.Uint64() - samples[4].Value.Uint64(); limit == math.MaxInt64 || float64(used) < 0.9*float64(limit) {
+		return 0
+	}
+	return share
+}
+
+// certificates finds certificates that expire soon. Unreadable files are reported by the code that
+// uses them.
+func (w *Watch) certificates(_ context.Context, now time.Time) []problems.Problem {
+	var out []problems.Problem
+	for _, name := range w.cfg.Certificates {
+		text, err := textfile.File(name, 1<<20)
+		if err != nil {
+			continue
+		}
+		ends := expiry(text)
+		if ends.IsZero() || ends.Sub(now) > renewBefore {
+			continue
+		}
+		p := problems.New(problems.CertificateEnd, filepath.Base(name), "the certificate in %s expires at %s", name, ends.UTC().Format("2006-01-02 15:04 MST"))
+		if now.After(ends) {
+			p.Level, p.What = problems.Partial, strings.Replace(p.What, "expires at", "expired at", 1)
+			p.Callers = "new connections with this certificate fail"
+		}
+		p.Until = ends
+		out = append(out, p)
+	}
+	return out
+}
+
+// expiry returns the expiry time of a file's first certificate, which is the node's. The others
+// belong to its CAs.
+func expiry(text []byte) time.Time {
+	for {
+		block, rest := pem.Decode(text)
+		if block == nil {
+			return time.Time{}
+		}
+		if cert, err := x509.ParseCertificate(block.Bytes); block.Type == "CERTIFICATE" && err == nil {
+			return cert.NotAfter
+		}
+		text = rest
+	}
+}

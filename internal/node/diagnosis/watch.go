@@ -1,0 +1,209 @@
+package diagnosis
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/holdfast-go/holdfast/cluster"
+	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/observe"
+	"github.com/holdfast-go/holdfast/persistence/journal"
+	"github.com/holdfast-go/holdfast/persistence/projection"
+	"github.com/holdfast-go/holdfast/problems"
+	"github.com/holdfast-go/holdfast/remote"
+	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow"
+)
+
+const (
+	// often is the polling interval for in-memory state.
+	often = 500 * time.Millisecond
+	// seldom is the polling interval for more expensive checks.
+	seldom = 5 * time.Second
+)
+
+// Config holds the node components that the watch polls.
+type Config struct {
+	// Name of the cluster.
+	Name string
+	// Management returns the host:port of this node's management API.
+	Management func() string
+	// Timing of the cluster, with its defaults.
+	Timing    cluster.Timing
+	Cluster   *cluster.Cluster
+	Transport remote.Transport
+	Regions   *sharding.Regions
+	// Journal is nil on a node without a store. Lag returns its write statistics. StoreSays returns
+	// the result of the latest probe, which is nil on success.
+	Journal   journal.Journal
+	Lag       func() observe.JournalLag
+	StoreSays func() error
+	// StoreLostAfter is how long a node keeps running without the store. A negative value means
+	// forever.
+	StoreLostAfter time.Duration
+	// Answers counts the recent responses of the application's server. failed counts those that
+	// indicate a faulty request or server.
+	Answers func() (all, failed int)
+	// Gate limits the node's operations on the store. It may be nil.
+	Gate        *admission.Gate
+	Projections []projection.Hosted
+	Workflows   []func() workflow.Stats
+	// Why returns the reason why a workflow of that type and stage is not making progress.
+	Why func(ctx context.Context, entityType string, stage workflow.Stage) string
+	// NotReady returns the failure of the program's own health checks, or "" if they pass.
+	NotReady func(ctx context.Context) string
+	// Ended returns why the node is no longer a member. Stopping reports a graceful shutdown.
+	Ended    func() error
+	Stopping func() bool
+	// Certificates are files in PEM form.
+	Certificates []string
+	Logger       *slog.Logger
+}
+
+// Watch detects one node's problems, and queries the other nodes for theirs.
+type Watch struct {
+	cfg        Config
+	self       string // the node's name
+	began      time.Time
+	book       *problems.Book
+	sources    []*source
+	deaths     *deaths
+	damaged    *damaged
+	pace       *pace
+	busy       busy
+	rejections rejections
+	ring       wait.Bell // triggers an immediate poll
+	// The following fields belong to the polling goroutine. leads is when the node became the
+	// leader.
+	leads, unready time.Time
+	collector      collector
+	outage         outage
+	notUndone      []undone
+	said           []byte // to the other members about this node
+
+	mu   sync.Mutex
+	past []problems.Problem // as read from the store
+	// valid is when this node was last seen with a session, and validIn with which members.
+	valid   time.Time
+	validIn *member.View
+	off     map[string]time.Duration // clocks, from the leader's
+	heldBy  map[member.NodeID]time.Time
+	told    map[member.NodeID][]problems.Problem // by nodes about themselves
+}
+
+// source finds problems of a few kinds.
+type source struct {
+	look func(ctx context.Context, now time.Time) []problems.Problem
+	// every is the polling interval. Zero means on every poll of the watch.
+	every time.Duration
+
+	at    time.Time
+	found []problems.Problem
+}
+
+// New returns a watch. Call Run to start it.
+func New(cfg Config) *Watch {
+	self := cfg.Transport.Self()
+	w := &Watch{cfg: cfg, self: self.Name(), began: time.Now(), book: problems.NewBook(cfg.Logger), ring: wait.NewBell()}
+	w.deaths = newDeaths(self.ID, w.ring.Ring)
+	w.damaged = &damaged{wake: w.ring.Ring}
+	w.pace = &pace{self: w.self, left: func() time.Duration { return cfg.Cluster.Stats().SessionLeft }, ttl: cfg.Timing.SessionTTL, throttled: func() time.Duration { return throttled(ownGroups("cpu")) }}
+	w.notUndone = make([]undone, len(cfg.Workflows))
+	cfg.Cluster.Observe(w.deaths)
+	w.sources = []*source{
+		{look: w.membership},
+		{look: w.gone},
+		{look: w.silent},
+		{look: w.unreachable},
+		{look: w.store},
+		{look: w.damaged.look},
+		{look: w.stuck},
+		{look: w.pace.look},
+		{look: (&waiting{regions: cfg.Regions, since: map[string]time.Time{}}).look},
+		{look: w.busy.look},
+		{look: w.overloads},
+		{look: w.views},
+		{look: w.viewHealth},
+		{look: w.workflows, every: seldom},
+		{look: w.background, every: seldom},
+		{look: w.requests},
+		{look: w.readiness, every: seldom / 2},
+		{look: w.memory, every: seldom},
+		{look: w.certificates, every: seldom},
+		{look: w.clocks},
+		{look: w.held, every: seldom},
+	}
+	cfg.Transport.Handle(service, w.receive)
+	return w
+}
+
+// Run polls until ctx is done.
+func (w *Watch) Run(ctx context.Context) error {
+	news := wait.NewBell()
+	var others sync.WaitGroup
+	others.Go(func() { w.remember(ctx, news) }) // in its own goroutine, because the store may hang
+	others.Go(func() { w.compareClocks(ctx) })
+	defer others.Wait()
+	timer := time.NewTimer(often)
+	defer timer.Stop()
+	led, slept := false, time.Now()
+	for {
+		select {
+		case <-timer.C:
+			w.pace.woke(time.Now(), time.Since(slept)-often)
+		case <-w.ring:
+		case <-ctx.Done():
+			return nil
+		}
+		leads := w.cfg.Cluster.Leads()
+		if w.book.Update(time.Now(), w.look(ctx)) || leads && !led { //nolint:contextcheck // it waits for nothing
+			news.Ring()
+			w.tell()
+		}
+		led, slept = leads, time.Now()
+		timer.Reset(often)
+	}
+}
+
+// look returns all that is wrong on this node.
+func (w *Watch) look(ctx context.Context) []problems.Problem {
+	var out []problems.Problem
+	for _, s := range w.sources {
+		if now := time.Now(); s.at.IsZero() || now.Sub(s.at) >= s.every {
+			s.at, s.found = now, s.look(ctx, now)
+		}
+		out = append(out, s.found...)
+	}
+	for i := range out {
+		out[i].SeenBy = []string{w.self}
+	}
+	return out
+}
+
+// Counts returns the number of this node's problems, by kind and level. Resolved ones are reported
+// as zero, because a missing series is ambiguous.
+func (w *Watch) Counts() map[[2]string]int {
+	out := map[[2]string]int{}
+	for _, e := range problems.Catalog() {
+		out[[2]string{string(e.Kind), string(e.Level)}] = 0
+	}
+	list := w.book.List()
+	for _, p := range list.Past {
+		out[[2]string{string(p.Kind), string(p.Level)}] = 0
+	}
+	for _, p := range list.Problems {
+		out[[2]string{string(p.Kind), string(p.Level)}]++
+	}
+	return out
+}
+
+// Own returns this node's problems, and the cluster's past problems as read from the store.
+func (w *Watch) Own() problems.List {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.book.List().Merge(problems.List{Past: w.past})
+}

@@ -1,0 +1,59 @@
+// Package environment has what connects a node with the world outside of its process. A
+// test puts memory in the place of the network, and all else is the node as it runs
+// in production.
+//
+// Edges travel in the ctx of holdfast.Start, so that the configuration of a node
+// need not have them.
+package environment
+
+import (
+	"context"
+	"net"
+
+	"github.com/holdfast-go/holdfast/cluster"
+	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/remote"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+// Edges of one node. The zero value of a field means what production has.
+type Edges struct {
+	// ID names the node instead of a random one.
+	ID member.NodeID
+	// Transport makes the node's end of the network between nodes, and opens its port.
+	Transport func(c remote.Config) (Transport, error)
+	// Listen opens the ports of the HTTP servers.
+	Listen func(ctx context.Context, addr string) (net.Listener, error)
+	// Dial reaches the management ports of other nodes.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// Getenv reads the environment, which tells of the platform.
+	Getenv func(name string) string
+	// Shards of durable types that do not say how many they have.
+	Shards int
+	// Entity replaces an entity type that the node is about to host, once it is bound
+	// to the store.
+	Entity func(e sharding.Entity) sharding.Entity
+	// Check is told of entity types that break their rules, see
+	// persistence.BindOptions.
+	Check func(problem error)
+	// Cluster is given the node's membership before it runs.
+	Cluster func(c *cluster.Cluster)
+}
+
+// Transport is a node's end of the network between nodes.
+type Transport interface {
+	cluster.Transport
+	// Close releases the port when Run will not be called.
+	Close() error
+}
+
+type key struct{}
+
+// With returns a ctx with which holdfast.Start makes a node with these edges.
+func With(ctx context.Context, e Edges) context.Context { return context.WithValue(ctx, key{}, e) }
+
+// From returns the edges that ctx carries.
+func From(ctx context.Context) Edges {
+	e, _ := ctx.Value(key{}).(Edges)
+	return e
+}

@@ -1,4 +1,4 @@
-package holdfasttest_test
+package persistence_test
 
 import (
 	"context"

@@ -46,7 +46,7 @@ type completeCmd struct {
 
 // Run implements the command.
 func (c *completeCmd) Run(e *environment) error {
-	parser, err := newParser(&cli{}, e, func(int) {})
+	parser, err := newParser(&commandTree{}, e, func(int) {})
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 
 // TestTheReferenceListsEveryCommandAndFlag makes the tables of docs/reference/holdfast.md.
 func TestTheReferenceListsEveryCommandAndFlag(t *testing.T) {
-	parser, err := newParser(&cli{}, &environment{ctx: context.Background(), stdout: io.Discard, stderr: io.Discard}, func(int) {})
+	parser, err := newParser(&commandTree{}, &environment{ctx: context.Background(), stdout: io.Discard, stderr: io.Discard}, func(int) {})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -20,7 +21,7 @@ const (
 	// memorySuffix is added to the name of a type for the record of the entities that are to be in memory.
 	// The stream of a shard is named by its number, because names of streams are unique within a type and not
 	// a shard.
-	memorySuffix = "#remembered"
+	memorySuffix = record.RememberedSuffix
 	// memoryEvent is a batch of starts and stops, and memoryFormat the format of it and of the snapshot.
 	memoryEvent       = "changed"
 	memoryFormat byte = 1

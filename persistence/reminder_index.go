@@ -13,13 +13,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
 const (
 	// indexSuffix is added to the name of a type for its indexes.
-	indexSuffix = "#reminders"
+	indexSuffix = record.RemindersSuffix
 	// indexID begins the name of the stream of a shard's index, which ends with the shard's number, because
 	// names of streams are unique within a type.
 	indexID = "index-"

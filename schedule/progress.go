@@ -2,10 +2,10 @@ package schedule
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding/daemon"
 )
@@ -22,8 +22,8 @@ type progress struct {
 	Zone       string `json:"zone"`
 }
 
-// record is a schedule's stream, as claimed by one process. It has one event, which each write replaces.
-type record struct {
+// cursor is a schedule's stream, as claimed by one process. It has one event, which each write replaces.
+type cursor struct {
 	progress
 
 	store  journal.Streams
@@ -34,48 +34,27 @@ type record struct {
 }
 
 // claim fences the previous owner of a stream and reads its progress.
-func claim(ctx context.Context, store journal.Streams, stream journal.Stream, p daemon.Process) (*record, error) {
+func claim(ctx context.Context, store journal.Streams, stream journal.Stream, p daemon.Process) (*cursor, error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	token, err := store.Claim(ctx, stream.Shard, p.Generation, p.Epoch, p.Node)
 	if err != nil {
 		return nil, fmt.Errorf("claim the schedule: %w", err)
 	}
-	r := &record{store: store, stream: stream, token: token}
-	for more := true; more; {
-		page, err := store.Read(ctx, stream, r.seq, 0)
-		if err != nil {
-			return nil, fmt.Errorf("read the schedule's progress: %w", err)
-		}
-		r.seq, more = max(r.seq, page.Forgotten), page.More
-		for i := range page.Events {
-			r.seq = page.Events[i].Seq
-			if err := json.Unmarshal(page.Events[i].Payload, &r.progress); err != nil {
-				return nil, fmt.Errorf("decode the schedule's progress: %w", err)
-			}
-		}
+	r := &cursor{store: store, stream: stream, token: token}
+	if r.seq, _, err = record.Latest(ctx, store, stream, &r.progress); err != nil {
+		return nil, fmt.Errorf("read the schedule's progress: %w", err)
 	}
 	return r, nil
 }
 
 // save stores p. It continues after ctx is canceled, so that an occurrence that finishes during a
 // move is not repeated. After an error, the stream must be claimed again.
-func (r *record) save(ctx context.Context, p progress) error {
+func (r *cursor) save(ctx context.Context, p progress) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 	defer cancel()
 	p.Done = p.Done.UTC()
-	payload, err := json.Marshal(p)
-	if err != nil {
-		return fmt.Errorf("encode the schedule's progress: %w", err)
-	}
-	results := r.store.Append(ctx, []journal.Append{{
-		Stream: r.stream, Token: r.token, Expected: r.seq, Forget: r.seq > 0,
-		Events: []journal.Event{{Type: "progress", Version: 1, Payload: payload}},
-	}})
-	if err = journal.ErrUnknown; len(results) == 1 {
-		err = results[0].Err
-	}
-	if err != nil {
+	if err := record.Replace(ctx, r.store, r.stream, r.token, r.seq, "progress", p); err != nil {
 		return fmt.Errorf("store the schedule's progress: %w", err)
 	}
 	r.progress, r.seq = p, r.seq+1
@@ -83,6 +62,6 @@ func (r *record) save(ctx context.Context, p progress) error {
 }
 
 // advance stores that all occurrences up to t are finished.
-func (r *record) advance(ctx context.Context, t time.Time) error {
+func (r *cursor) advance(ctx context.Context, t time.Time) error {
 	return r.save(ctx, progress{t, r.Expression, r.Zone})
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -99,13 +100,13 @@ func (b *Bound[E, Tx]) setActive(ctx context.Context, previous int) error {
 		return err
 	}
 	if previous > version {
-		if _, err := b.cfg.View.Switch(ctx, name+heldSuffix, previous); err != nil {
+		if _, err := b.cfg.View.Switch(ctx, name+record.HeldSuffix, previous); err != nil {
 			return err
 		}
 	} else if held, err := b.held(ctx); err != nil {
 		return err
 	} else if held > 0 && held <= version {
-		if err := view.SetActive(ctx, name+heldSuffix, 0); err != nil {
+		if err := view.SetActive(ctx, name+record.HeldSuffix, 0); err != nil {
 			return err
 		}
 	}

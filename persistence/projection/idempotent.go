@@ -1,7 +1,6 @@
 package projection
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
@@ -70,10 +70,8 @@ const (
 	rowEvent    = "row"
 	skipEvent   = "skip"
 	activeEvent = "active"
-	// suffixes of the entity types under which it keeps them.
-	rowsSuffix   = "#projection-v"
-	ordersSuffix = "#projection"
-	activeID     = "active"
+	// activeID is the ID of the stream with the active version.
+	activeID = "active"
 )
 
 // errUnbound is the error of a view without a store.
@@ -90,7 +88,7 @@ type storedRow struct {
 // rowStream returns the stream of a slice's rows, which is fenced by slice and version. The stream of orders
 // has a fence of its own, because the sender of an order does not own the slice.
 func rowStream(k Key, part uint64) journal.Stream {
-	st := journal.Stream{Shard: journal.Shard{Type: k.Name + rowsSuffix + strconv.Itoa(k.Version), Index: k.Slice}, ID: strconv.Itoa(k.Slice)}
+	st := journal.Stream{Shard: journal.Shard{Type: k.Name + record.PositionsSuffix + strconv.Itoa(k.Version), Index: k.Slice}, ID: strconv.Itoa(k.Slice)}
 	if part > 0 {
 		st.ID += "/" + strconv.FormatUint(part, 10)
 	}
@@ -98,11 +96,11 @@ func rowStream(k Key, part uint64) journal.Stream {
 }
 
 func orderStream(k Key) journal.Stream {
-	return journal.Stream{Shard: journal.Shard{Type: k.Name + ordersSuffix, Index: k.Slice}, ID: fmt.Sprintf("v%d/%d", k.Version, k.Slice)}
+	return journal.Stream{Shard: journal.Shard{Type: k.Name + record.OperationsSuffix, Index: k.Slice}, ID: fmt.Sprintf("v%d/%d", k.Version, k.Slice)}
 }
 
 func activeStream(name string) journal.Stream {
-	return journal.Stream{Shard: journal.Shard{Type: name + ordersSuffix, Index: journal.Slices}, ID: activeID}
+	return journal.Stream{Shard: journal.Shard{Type: name + record.OperationsSuffix, Index: journal.Slices}, ID: activeID}
 }
 
 // last reads the only event of a stream of this view.
@@ -110,24 +108,7 @@ func (v *InJournal) last(ctx context.Context, st journal.Stream, into any) (seq 
 	if v.store == nil {
 		return 0, token, errUnbound
 	}
-	for {
-		page, err := v.store.Read(ctx, st, seq, 0)
-		if err != nil {
-			return 0, token, err
-		}
-		seq = max(seq, page.Forgotten)
-		for _, e := range page.Events {
-			seq, token = e.Seq, e.Token
-			if !page.More && e.Seq == page.Events[len(page.Events)-1].Seq {
-				if err := json.Unmarshal(e.Payload, into); err != nil {
-					return 0, token, fmt.Errorf("projection: event %d of %s/%s: %w: restore it from a backup", e.Seq, st.Type, st.ID, err)
-				}
-			}
-		}
-		if !page.More || len(page.Events) == 0 {
-			return seq, token, nil
-		}
-	}
+	return record.Latest(ctx, v.store, st, into)
 }
 
 // row reads the last row of a slice, the number of rows written so far, and the token of the last one.
@@ -145,21 +126,6 @@ func (v *InJournal) row(ctx context.Context, k Key) (row storedRow, written uint
 			return row, written, token, nil
 		}
 	}
-}
-
-// replace stores an event that replaces the one of the stream.
-func (v *InJournal) replace(ctx context.Context, st journal.Stream, token journal.Token, seq uint64, typ string, value any) error {
-	var b bytes.Buffer
-	if err := json.NewEncoder(&b).Encode(value); err != nil {
-		return fmt.Errorf("projection: %s/%s: %w", st.Type, st.ID, err)
-	}
-	results := v.store.Append(ctx, []journal.Append{{
-		Stream: st, Token: token, Expected: seq, Forget: seq > 0, Events: []journal.Event{{Type: typ, Version: 1, Payload: b.Bytes()}},
-	}})
-	if len(results) != 1 {
-		return fmt.Errorf("%w: the store returned %d results for one append", journal.ErrUnknown, len(results))
-	}
-	return results[0].Err
 }
 
 // Claim implements View.
@@ -234,7 +200,7 @@ func (v *InJournal) heldBy(k Key, t journal.Token) (heldRow, error) {
 
 func (v *InJournal) write(ctx context.Context, h heldRow, next Row) error {
 	next.Updated = time.Now().Round(0).UTC()
-	err := v.replace(ctx, rowStream(h.Key, h.written/v.rows), h.Token, h.written%v.rows, rowEvent, storedRow{next.Position, next.Owner, next.Updated, next.Stuck})
+	err := record.Replace(ctx, v.store, rowStream(h.Key, h.written/v.rows), h.Token, h.written%v.rows, rowEvent, storedRow{next.Position, next.Owner, next.Updated, next.Stuck})
 	if err != nil {
 		return asSuperseded(h.Key, err)
 	}
@@ -318,7 +284,7 @@ func (v *InJournal) order(ctx context.Context, st journal.Stream, typ string, va
 	if err != nil {
 		return err
 	}
-	return v.replace(ctx, st, token, seq, typ, value)
+	return record.Replace(ctx, v.store, st, token, seq, typ, value)
 }
 
 // Active returns the version of the named projection that readers should use. It returns 0

@@ -4,13 +4,10 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math"
 
+	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
-
-// noShard is not the shard of any node. It is used to read a stream without claiming it.
-const noShard = math.MaxInt32
 
 // lock is a mutex that may be held during I/O. Waiting for it can be canceled, and does not stop virtual time.
 type lock chan struct{}
@@ -185,7 +182,7 @@ func (f *follower[E, Tx]) slice() journal.Slice {
 }
 
 func (f *follower[E, Tx]) stream(entity string) journal.Stream {
-	return journal.Stream{Shard: journal.Shard{Type: f.cfg.Source.Name(), Index: noShard}, ID: entity}
+	return record.ForReading(f.cfg.Source.Name(), entity)
 }
 
 // seek reads the slice from its start, and returns the stored position moved to just before the first event for

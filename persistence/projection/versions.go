@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
@@ -18,9 +19,6 @@ type Activator interface {
 }
 
 const (
-	// heldSuffix is appended to a projection's name to store, like an active version, the highest version that an
-	// operator has deactivated. That version and lower ones are not activated automatically.
-	heldSuffix = "#held"
 	// superviseEvery is how often the first process checks that the active version is still running.
 	superviseEvery = 15 * time.Second
 )
@@ -90,7 +88,7 @@ func (b *Bound[E, Tx]) held(ctx context.Context) (int, error) {
 	if _, ok := b.cfg.View.(Activator); !ok {
 		return 0, nil
 	}
-	return b.cfg.View.Switch(ctx, b.cfg.Name+heldSuffix, 0)
+	return b.cfg.View.Switch(ctx, b.cfg.Name+record.HeldSuffix, 0)
 }
 
 // supervise runs in the first process until ctx is done. If two checks in a row find that no node runs the active

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -21,7 +22,7 @@ import (
 
 // These constants are part of the stored format.
 const (
-	streamType = "holdfast#requests"
+	streamType = record.RequestsType
 	shards     = 16
 )
 
@@ -136,8 +137,8 @@ func Put[T any](ctx context.Context, l *Log, name Name, v T) (T, error) {
 	if err != nil {
 		return existing, err
 	}
-	record := &journal.Command{ID: p.id, Reply: p.cipher.Seal(nil, nil, text, nil)}
-	err = l.retry(ctx, func() error { return l.append(ctx, p.stream, record) })
+	entry := &journal.Command{ID: p.id, Reply: p.cipher.Seal(nil, nil, text, nil)}
+	err = l.retry(ctx, func() error { return l.append(ctx, p.stream, entry) })
 	if duplicate, ok := errors.AsType[*journal.DuplicateError](err); ok {
 		err = p.decode(duplicate.Recorded.Reply, &existing)
 		return existing, err
@@ -151,26 +152,26 @@ func Get[T any](ctx context.Context, l *Log, name Name) (v T, found bool, err er
 	if err != nil {
 		return v, false, err
 	}
-	var record journal.Command
+	var entry journal.Command
 	err = l.retry(ctx, func() (err error) {
-		record, found, err = l.store.Command(ctx, p.stream, p.id)
+		entry, found, err = l.store.Command(ctx, p.stream, p.id)
 		return err
 	})
 	if err != nil || !found {
 		return v, false, err
 	}
-	err = p.decode(record.Reply, &v)
+	err = p.decode(entry.Reply, &v)
 	return v, err == nil, err
 }
 
 // append writes a record with the shard's current token.
-func (l *Log) append(ctx context.Context, s journal.Stream, record *journal.Command) (err error) {
+func (l *Log) append(ctx context.Context, s journal.Stream, entry *journal.Command) (err error) {
 	for range 3 {
 		var token journal.Token
 		if known := l.tokens[s.Index].Load(); known != nil {
 			token = *known
 		}
-		err = l.store.Append(ctx, []journal.Append{{Stream: s, Token: token, Command: record}})[0].Err
+		err = l.store.Append(ctx, []journal.Append{{Stream: s, Token: token, Command: entry}})[0].Err
 		fenced, ok := errors.AsType[*journal.FencedError](err)
 		if !ok {
 			return err

@@ -5,16 +5,11 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
-
-// viewType matches the entity types under which projection.Idempotent stores the positions and the active version
-// of a view. The first group is the view's name, and the second is present for positions.
-var viewType = regexp.MustCompile(`(?s)^(.+?)(?:#held)?#projection(-v\d+)?$`)
 
 // RebuiltViews returns the sorted names of the views that must be rebuilt after the store
 // is copied. These are the views that keep their data in the store itself (see
@@ -43,9 +38,9 @@ func RebuiltViews(ctx context.Context, s Store) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		if m := viewType.FindStringSubmatch(st.Type); m != nil && m[2] != "" {
-			views[m[1]] = true
-		} else if name, ok := strings.CutSuffix(st.Type, "#reaction"); ok {
+		if kind, name := record.Of(st.Type); kind == record.Positions {
+			views[name] = true
+		} else if kind == record.Reaction {
 			reactions[name] = true
 		}
 	}
@@ -65,7 +60,8 @@ func copiedStreams(ctx context.Context, s Store) iter.Seq2[journal.Stream, error
 			return
 		}
 		for st, err := range streams(ctx, s) {
-			if m := viewType.FindStringSubmatch(st.Type); m != nil && slices.Contains(rebuilt, m[1]) {
+			kind, name := record.Of(st.Type)
+			if (kind == record.Positions || kind == record.Operations || kind == record.Held) && slices.Contains(rebuilt, name) {
 				continue
 			}
 			if !yield(st, err) {

@@ -3,36 +3,66 @@ package docs_test
 import (
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
 
-// Each number in the README's performance table appears on a page that the section links to.
+// source locates a measurement on a reference page.
+type source struct {
+	page string
+	// pattern must match the page exactly once. Its group is the number.
+	pattern string
+}
+
+// recovery returns the source of the median or the worst time in a row of the recovery table.
+func recovery(row, column, unit string) source {
+	skip := map[string]string{"median": "1", "worst": "2"}[column]
+	return source{"recovery-times.md", "\\| `" + row + "` \\|(?:[^|]*\\|){" + skip + `} ([\d.]+)` + unit + ` \|`}
+}
+
+// readmeSources lists, for each row of the README's performance table, the sources of its numbers in order.
+var readmeSources = map[string][]source{
+	"Calls to another process, with 256 concurrent callers": {
+		{"benchmarks.md", `With (\d+) callers, Holdfast makes`},
+		{"benchmarks.md", `Holdfast makes ([\d,]+) calls per second`},
+	},
+	"Deposits over HTTP, stored in PostgreSQL, without views": {{"benchmarks.md", `\| Deposits into 10,000 accounts \| ([\d,]+) \| [\d.]+ \(`}},
+	"Memory per idle durable entity":                          {{"benchmarks.md", `\| Durable \| (\d+) \|`}},
+	"Failover after a process crash":                          {recovery("kill", "median", "ms"), recovery("cut", "worst", "s")},
+	"Failover after losing a host":                            {recovery("cut", "worst", "s"), recovery("pair-cut", "worst", "s")},
+}
+
+// Each number in the README's performance table equals the measurement that its row quotes.
 func TestReadmeNumbersHaveSource(t *testing.T) {
 	t.Parallel()
 	contents := func(path string) string {
-		text, err := os.ReadFile("../" + path)
+		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return string(text)
 	}
-	_, section, _ := strings.Cut(contents("README.md"), "\n## Performance\n")
+	_, section, _ := strings.Cut(contents("../README.md"), "\n## Performance\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	number := regexp.MustCompile(`\d+(?:[.,]\d+)*`)
-	var sources []string
-	for _, link := range regexp.MustCompile(`\]\((docs/[^)#]+)`).FindAllStringSubmatch(section, -1) {
-		sources = append(sources, number.FindAllString(contents(link[1]), -1)...)
-	}
-	_, table, _ := strings.Cut(section, "\n|")
-	quoted := number.FindAllString(table, -1)
-	if len(quoted) == 0 {
-		t.Fatal("the README has no performance table")
-	}
-	for _, n := range quoted {
-		if !slices.Contains(sources, n) {
-			t.Errorf("the README quotes %s, which is on none of the linked pages", n)
+	checked := 0
+	for _, row := range regexp.MustCompile(`(?m)^\| (.*?) \|.*`).FindAllStringSubmatch(section, -1) {
+		name := row[1]
+		quoted, sources := regexp.MustCompile(`\d+(?:[.,]\d+)*`).FindAllString(row[0], -1), readmeSources[name]
+		if len(quoted) != len(sources) {
+			t.Errorf("%s: got %d numbers, but readmeSources lists %d sources", name, len(quoted), len(sources))
+			continue
 		}
+		for i, s := range sources {
+			found := regexp.MustCompile(s.pattern).FindAllStringSubmatch(contents("reference/"+s.page), -1)
+			if len(found) != 1 || found[0][1] != quoted[i] {
+				t.Errorf("%s: the README quotes %s, but %s has %q", name, quoted[i], s.page, found)
+			}
+		}
+		if len(sources) > 0 {
+			checked++
+		}
+	}
+	if checked != len(readmeSources) {
+		t.Errorf("checked %d rows, want all %d of readmeSources", checked, len(readmeSources))
 	}
 }

@@ -338,3 +338,18 @@ func TestTermThatIsOverAnswersEachRenewal(t *testing.T) {
 		t.Errorf("got %v after the term", out)
 	}
 }
+
+// A command whose outcome is unknown may still be committed, and then moves the member's shards.
+func TestRenewalRefusedWhileExpiryInDoubt(t *testing.T) {
+	for outcome, want := range map[Outcome]bool{Failed: true, Unknown: false} {
+		b := newBench(t, "a", "b", "c")
+		b.leader()
+		ref, _ := ends(b.step(Died{ID: "b", Proof: "refused"}), "b")
+		b.step(Committed{ref, outcome})
+		barrier := of[Commit](b.step(Requested{Renewal: Renewal{ID: "b", Generation: 1}, From: "b"}))[0]
+		answers := of[Confirm](b.step(Committed{barrier.Ref, Applied}))[0].Answers
+		if got := answers[0].Reply; got.OK != want {
+			t.Errorf("after the outcome %v: got %+v, want OK to be %v", outcome, got, want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package sim_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -23,8 +24,9 @@ var (
 type mutation struct {
 	name    string
 	patches []mutant.Patch
-	// unseen says why histories rarely show the bug, and which test does.
-	unseen string
+	// pkg and test identify the test that must catch a bug that needs rarer timing than random
+	// histories produce. They are empty if the histories must catch it.
+	pkg, test string
 }
 
 var mutations = []mutation{
@@ -46,13 +48,13 @@ var mutations = []mutation{
 	}},
 	{name: "expiry not awaited by the expired", patches: []mutant.Patch{
 		{"cluster/session/timing.go", "return applied >= expired", "return true"},
-	}, unseen: "the table is milliseconds behind the renewal: TestExpiredMemberMustSeeItsShardsMoveBeforeNewSession holds it back"},
+	}, pkg: "./cluster", test: "TestExpiredMemberMustSeeItsShardsMoveBeforeNewSession"},
 	{name: "confirmed while an expiry is in doubt", patches: []mutant.Patch{
 		{"internal/protocol/leader.go", "if e.Outcome != Unknown {", "if true {"},
-	}, unseen: "the leader whose commit is in doubt is deposed and confirms nothing anyway"},
+	}, pkg: "./internal/protocol", test: "TestRenewalRefusedWhileExpiryInDoubt"},
 	{name: "a session is renewed while it is ended", patches: []mutant.Patch{
 		{"cluster/session/book.go", "return !b.expiring[id] && b.ending[id] == 0", "return b.ending[id] == 0"},
-	}, unseen: "a member must be heard in the milliseconds between its verdict and the commit, and be cut off again: internal/sim/protocol sees to that"},
+	}, pkg: "./cluster/session", test: "TestRenewalRefusedWhileExpiryPending"},
 	{name: "a push with a gap is applied", patches: []mutant.Patch{
 		{"cluster/replica.go", "if len(p.Entries) > 0 && p.Prev > r.table.Index {", "if false {"},
 	}},
@@ -76,7 +78,7 @@ var mutations = []mutation{
 	}},
 	{name: "a new generation does not wait for old sessions", patches: []mutant.Patch{
 		{"internal/protocol/newcomer.go", "return n.Row.OwnedBy(n.Self) || !n.vacant()", "return false"},
-	}, unseen: "a new node must form a generation while a node that it cannot reach still has a session of the last one: TestNewGenerationWaitsForOldSessions"},
+	}, pkg: "./cluster", test: "TestNewGenerationWaitsForOldSessions"},
 	{name: "generation claimed without compare-and-set", patches: []mutant.Patch{
 		{"persistence/journal/memory/memory.go", "if row.Version != old {", "if row.Version != old && false {"},
 		{"internal/protocol/newcomer.go", "return ProbeVoters", "return ClaimNext"},
@@ -86,14 +88,14 @@ var mutations = []mutation{
 	}},
 	{name: "no target incarnation on the wire", patches: []mutant.Patch{
 		{"remote/remotetest/node.go", "case h.to != n.self.ID:", "case false:"},
-	}, unseen: "a voter must come back blank, vote and not be removed before the leader dies: remote's and remotetest's conformance tests"},
+	}, pkg: "./remote/remotetest", test: "TestInMemoryTransportSuite"},
 	{name: "calls of any epoch are taken", patches: []mutant.Patch{
 		{"sharding/inbound.go", "h.epoch == q.Epoch && h.generation == q.Generation && !h.cut.Load()", "!h.cut.Load()"},
-	}, unseen: "senders keep the order by themselves in most cases: TestAStaleSenderIsRefusedAndSendsAgainInOrder"},
+	}, pkg: "./sharding", test: "TestAStaleSenderIsRefusedAndSendsAgainInOrder"},
 	{name: "refused calls may be overtaken", patches: []mutant.Patch{
 		{"sharding/host.go", "round := h.round.Load()\n\treturn round != 0 && h.passed[id] != round", "return false"},
 		{"sharding/host.go", "if _, ok := h.slot.suspects[id]; ok {", "if _, ok := h.slot.suspects[id]; ok && false {"},
-	}, unseen: "needs a refusal between two posts of one burst: TestACallThatWasRefusedIsNotOvertakenByOneSentBehindIt"},
+	}, pkg: "./sharding", test: "TestACallThatWasRefusedIsNotOvertakenByOneSentBehindIt"},
 	{name: "a call runs although its entity started too late", patches: []mutant.Patch{
 		{"sharding/entity.go", "may be gone meanwhile.\n\t\tif !e.host.Valid() {", "may be gone meanwhile.\n\t\tif false {"},
 	}},
@@ -102,7 +104,7 @@ var mutations = []mutation{
 	}},
 	{name: "raft streams of any generation are taken", patches: []mutant.Patch{
 		{"cluster/streams.go", "to == nil || to.generation != g {", "to == nil {"},
-	}, unseen: "it takes a stream that was under way while both nodes went on to the next generation"},
+	}, pkg: "./cluster", test: "TestStreamReachesOnlyItsGeneration"},
 	{name: "deaths are believed without proof", patches: []mutant.Patch{
 		{"cluster/failure_detector.go", "case remote.Unknown:", "case remote.Unknown:\n\t\tp.Evidence = protocol.ProvedDead"},
 	}},
@@ -120,7 +122,7 @@ var mutations = []mutation{
 	}},
 	{name: "a command that ended runs its function again", patches: []mutant.Patch{
 		{"persistence/dedup.go", "case ran:", "case ran && false:"},
-	}, unseen: "what the function sends again has the same ids and keys: TestARepeatedCommandDoesNotRunItsFunctionAgain"},
+	}, pkg: "./persistence", test: "TestARepeatedCommandDoesNotRunItsFunctionAgain"},
 	{name: "a result that is not stored has not run", patches: []mutant.Patch{
 		{"persistence/outcome.go", "coded.Code.MayHaveRun() || !sharding.MayHaveActed(ctx) {", "true {"},
 	}},
@@ -135,11 +137,11 @@ var mutations = []mutation{
 	}},
 }
 
-// TestPlantedBugsAreCaught plants each bug and runs histories until one of
-// them finds it.
+// TestPlantedBugsAreCaught plants each bug in a build of its own, and checks that a history or the
+// bug's test fails.
 func TestPlantedBugsAreCaught(t *testing.T) {
 	if *mutate == "" {
-		return // each is a build of its own
+		t.Skip("select bugs with -mutations, or run '.ci/run planted'")
 	}
 	wanted, err := regexp.Compile(*mutate)
 	if err != nil {
@@ -147,27 +149,30 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 	}
 	planted := 0
 	for _, m := range mutations {
-		if !wanted.MatchString(m.name) {
-			continue
+		if wanted.MatchString(m.name) {
+			planted++
+			t.Run(m.name, m.mustBeCaught)
 		}
-		planted++
-		t.Run(m.name, func(t *testing.T) {
-			out := mutant.Run(t, "../..", "./internal/sim", m.patches, "-test.run", "^TestHunt$", "-hunt", fmt.Sprint(*seeds), "-test.timeout", "20m")
-			caught := regexp.MustCompile(`(?m)^caught .*$|^panic: .*$`).FindString(out)
-			if caught == "" && m.unseen != "" {
-				t.Logf("not caught in %d histories: %s", *seeds, m.unseen)
-				return
-			}
-			if caught == "" {
-				t.Errorf("not caught in %d histories: %s", *seeds, lastLine(out))
-				return
-			}
-			t.Log(caught)
-		})
 	}
 	if planted == 0 {
 		t.Errorf("no planted bug has a name like %q", *mutate)
 	}
+}
+
+// caught matches the output of a test that has detected a bug.
+var caught = regexp.MustCompile(`(?m)^(caught|panic:|--- FAIL:) .*$`)
+
+func (m mutation) mustBeCaught(t *testing.T) {
+	pkg, args := m.pkg, []string{"-test.run", "^" + m.test + "$"}
+	if m.test == "" {
+		pkg, args = "./internal/sim", []string{"-test.run", "^TestHunt$", "-hunt", fmt.Sprint(*seeds)}
+	}
+	out := mutant.Run(t, "../..", pkg, m.patches, append(args, "-test.timeout", "1h")...)
+	report := caught.FindString(out)
+	if report == "" || strings.HasPrefix(report, "panic: test timed out") {
+		t.Fatalf("not caught by %v in %s: %s", args, pkg, cmp.Or(report, lastLine(out)))
+	}
+	t.Log(report)
 }
 
 // TestThePlantedBugsFitTheSources fails if a patch no longer fits its file.
@@ -186,6 +191,9 @@ func lastLine(s string) string {
 
 // TestHunt runs in the process that has the bug.
 func TestHunt(t *testing.T) {
+	if *hunt == 0 {
+		t.Skip("TestPlantedBugsAreCaught runs this test")
+	}
 	for s := range uint64(*hunt) {
 		r := sim.Run(t, sim.Options{Seed: s + 1})
 		if len(r.Violations) > 0 {

@@ -17,7 +17,7 @@ var (
 	seed      = flag.Uint64("seed", 0, "run only the history of this seed")
 	histories = flag.Int("histories", envInt("HOLDFAST_SIM_HISTORIES", 0), "number of histories; without it those of a few chosen seeds")
 	slow      = flag.Duration("slow", time.Hour, "show histories that took longer than this to recover")
-	first     = flag.Uint64("first", 1, "seed of the first history, with -histories")
+	first     = flag.Uint64("first", uint64(envInt("HOLDFAST_FIRST_SEED", 1)), "seed of the first history, with -histories")
 )
 
 // chosen seeds are played by default. Of eight planted bugs that were tried, the first twelve

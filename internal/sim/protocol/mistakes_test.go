@@ -121,13 +121,14 @@ func (m mistake) mustBeFound(t *testing.T) {
 		return mutant.Run(t, repository, "./internal/sim/protocol", m.patches, append(args, "-test.run", test, "-test.timeout", "0")...)
 	}
 	if *seed != 0 {
-		if *mutations != quickMutations { // else the history of that seed is wanted as it is
-			t.Log(run("-test.v", "-seed", fmt.Sprint(*seed)))
+		if *mutations == quickMutations {
+			t.Skip("-seed without -mutations selects a history without bugs")
 		}
+		t.Log(run("-test.v", "-seed", fmt.Sprint(*seed)))
 		return
 	}
 	began := time.Now()
-	out := run("-first", fmt.Sprint(*first), "-histories", fmt.Sprint(histories), "-most", "1")
+	out := run("-first", "1", "-histories", fmt.Sprint(histories), "-most", "1")
 	var found uint64
 	var by string
 	for _, v := range violation.FindAllStringSubmatch(out, -1) {

@@ -1,6 +1,8 @@
 # Needs Go; each target says what else is missing.
 .DEFAULT_GOAL := help
-.PHONY: help build fmt lint test race stores dynamodb observability browser picture aws image push deploy bench recovery weight ecslab formation footprint demo generate ci
+# The same flag as in .ci/run, so that both share the build cache.
+export GOFLAGS := $(shell go env GOFLAGS 2>/dev/null) -trimpath
+.PHONY: help build fmt lint quick affected test race stores dynamodb observability browser picture aws image push deploy bench recovery weight ecslab formation footprint demo generate ci
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -17,7 +19,15 @@ fmt: need-lint ## format the sources
 lint: need-lint ## run the linters
 	.bin/golangci-lint run --allow-parallel-runners ./...
 
-test: need-go ## run the tests
+quick: need-go ## run the tests that are fast enough for everyday work
+	go test -short ./...
+
+BASE ?= main
+affected: need-go ## list the long steps that the changes since BASE need; RUN=1 runs them
+	@go run ./internal/testkit/longsteps affected '$(BASE)'
+	@$(if $(filter-out 0,$(RUN)),.ci/run affected '$(BASE)')
+
+test: need-go ## run all tests
 	go test ./...
 
 race: need-go ## run the tests with the race detector

@@ -1,4 +1,4 @@
-# The steps that take long. CONTRIBUTING.md says which change needs which. Sourced by .ci/run.
+# The long steps. long-steps.yaml lists which change needs which. Sourced by .ci/run.
 
 step_build() {
 	mkdir -p .bin
@@ -63,9 +63,11 @@ fuzz_target() {
 	done
 } >"$1.log" 2>&1
 
-# All tests with all histories, planted bugs and kills, which the figures are taken from.
+# All tests, with more histories and kills, and with every bug planted in the protocol. Each SEED has its own range of histories.
 step_histories() {
-	export HOLDFAST_SIM_HISTORIES=50 HOLDFAST_SIM_MUTATIONS='^command ids are forgotten$' HOLDFAST_FORMATION_RUNS=200
+	export HOLDFAST_FIRST_SEED=$(((${SEED:-1} - 1) * 10000 + 1))
+	echo "histories start at seed $HOLDFAST_FIRST_SEED"
+	export HOLDFAST_SIM_HISTORIES=50 HOLDFAST_FORMATION_RUNS=200
 	export HOLDFAST_PROTOCOL_HISTORIES=2000 HOLDFAST_PROTOCOL_MUTATIONS=.
 	export HOLDFAST_TEST_SOUND_RUNS=3
 	export HOLDFAST_CHAOS_KILLS=20 HOLDFAST_CHAOS_REPORT=$PWD/.bin/chaos.txt
@@ -73,6 +75,11 @@ step_histories() {
 	rm -f "$HOLDFAST_CHAOS_REPORT"
 	GOFLAGS="$(go env GOFLAGS) -timeout=60m" go test ./... # the machine may be slow
 	cat "$HOLDFAST_CHAOS_REPORT"
+}
+
+# Plants each bug of the whole-node simulation in a build of its own, and checks that it is caught. BUGS selects bugs by name.
+step_planted() {
+	go test -count=1 -v -timeout 0 ./internal/sim -run '^TestPlantedBugsAreCaught$' -mutations "${BUGS:-.}"
 }
 
 # A thousand members in one simulation: what they cost their leader is printed.

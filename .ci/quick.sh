@@ -44,12 +44,12 @@ step_test() {
 	GOFLAGS="$(go env GOFLAGS) -timeout=30m" go test ./... # the machine may be slow
 }
 
-# The packages of the library that share memory between goroutines: those that import sync. Left to race-all are tests that pass
-# much virtual time, which the race detector makes ten times as long.
+# The race detector on the packages that ship in a node and import sync, including internal ones. Tests that pass a lot of virtual
+# time are left to race-all, because the race detector makes them ten times slower.
 step_race() {
 	local all skip='AreSpreadByMeasuredLoad|DecideWhichSideSurvives|WhileLeaderRenewsLease|AreListedWhereverTheyAre|AFloodOfStarts|OfEndedWorkflowsAreDeleted|OnlyAboutSilentMembers|FlappingLink'
 	mapfile -t all < <(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{join .Imports " "}} {{end}}' ./... |
-		awk '/ sync(\/atomic)? / && $1 !~ /\/(bench|chaos|cmd|ecslab|internal|proto)\// && $1 !~ /test$/ {print $1}')
+		awk '/ sync(\/atomic)? / && $1 !~ /\/(bench|chaos|cmd|ecslab|proto|internal\/(compat|sim|testkit))(\/|$)/ && $1 !~ /test$/ {print $1}')
 	race -skip "$skip" "${all[@]}"
 }
 

@@ -27,6 +27,8 @@
 //  4. A row whose package is gone fails, so that the table stays the truth.
 //  5. A test that a doc.go or a page of docs names as a proof exists
 //     (TestEveryCitedTestExists, TestAMissingProofIsFound).
+//  6. The groups in internal are those on the architecture page, and no import
+//     crosses their boundaries (TestInternalGroups, TestGroupBoundaries).
 //
 // Test files are not checked: a test may need anything. The sources are parsed
 // in this process rather than by "go list", because go test caches by the

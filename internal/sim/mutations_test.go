@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,7 +13,7 @@ import (
 )
 
 var (
-	mutate = flag.String("mutations", os.Getenv("HOLDFAST_SIM_MUTATIONS"),
+	mutate = flag.String("mutations", "",
 		"plant the bugs whose names match this pattern, one by one, and see them caught; '.' takes many minutes; none by default")
 	hunt  = flag.Int("hunt", 0, "run histories until one finds something, at most this many; used by -mutations")
 	seeds = flag.Int("mutation-seeds", 500, "histories within which a planted bug must be caught")

@@ -1,0 +1,30 @@
+name: scheduled
+
+# Runs the long steps of the day, as listed in .ci/long-steps.yaml, with a seed that is derived from the date.
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+    inputs:
+      date:
+        description: The day whose steps and seed to use, such as 2026-12-26. Defaults to today.
+
+permissions:
+  contents: read
+
+jobs:
+  long-steps:
+    runs-on: ubuntu-latest
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init # for network namespaces, mounts and control groups
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0 # some steps build releases from the history
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run scheduled "$DATE"
+        env:
+          DATE: ${{ inputs.date }}

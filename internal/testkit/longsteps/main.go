@@ -1,0 +1,80 @@
+// Longsteps selects long CI steps according to .ci/long-steps.yaml. Run it from the module's root.
+//
+//	longsteps all              prints every step
+//	longsteps on 2026-12-26    prints the steps that are scheduled for that day of the week
+//	longsteps affected BASE    prints the steps that the changes since a commit need
+//
+// It prints one step per line, followed by a description. Changes include uncommitted and untracked files.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+)
+
+func main() {
+	if err := run(context.Background(), ".", os.Args[1:], os.Stdout); err != nil {
+		fmt.Fprintln(os.Stderr, "longsteps:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, root string, args []string, out io.Writer) error {
+	t, err := load(os.DirFS(root))
+	if err != nil {
+		return err
+	}
+	var steps []step
+	switch {
+	case len(args) == 1 && args[0] == "all":
+		steps = t.Steps
+	case len(args) == 2 && args[0] == "on":
+		date, err := time.Parse(time.DateOnly, args[1])
+		if err != nil {
+			return fmt.Errorf("the date must have the form 2026-12-26; got %q", args[1])
+		}
+		steps = t.on(date.Weekday())
+	case len(args) == 2 && args[0] == "affected":
+		files, err := changedFiles(ctx, root, args[1])
+		if err != nil {
+			return err
+		}
+		if steps, err = t.affected(os.DirFS(root), files); err != nil {
+			return err
+		}
+	default:
+		return errors.New("usage: longsteps all | on DATE | affected BASE")
+	}
+	for _, s := range steps {
+		if _, err := fmt.Fprintf(out, "%-14s %s\n", s.Name, s.Covers); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// changedFiles returns the files that differ from the common ancestor of base and HEAD. A moved
+// file appears under both names.
+func changedFiles(ctx context.Context, root, base string) ([]string, error) {
+	var files []string
+	for _, args := range [][]string{
+		{"diff", "-z", "--name-only", "--no-renames", "--merge-base", "--end-of-options", base, "--"},
+		{"ls-files", "-z", "--others", "--exclude-standard"},
+	} {
+		var stderr strings.Builder
+		git := exec.CommandContext(ctx, "git", args...)
+		git.Dir, git.Stderr = root, &stderr
+		out, err := git.Output()
+		if err != nil {
+			return nil, fmt.Errorf("list the changes since %q: %w: %s", base, err, strings.TrimSpace(stderr.String()))
+		}
+		files = append(files, strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 })...)
+	}
+	return files, nil
+}

@@ -52,7 +52,8 @@ func TestRecord(t *testing.T) {
 	r.settle(t, "chat/chat.sqlite")
 
 	r.recordPostgreSQL(t)
-	r.recordEntities(t)
+	r.recordProgram(t, "TestStored", "entities.sqlite")
+	r.recordProgram(t, "TestStoredCoordination", "coordination.sqlite")
 	r.write(t, "offers.txt", lines(offers(t)))
 	r.write(t, "api.txt", lines(exported(exportingPackages(t), nil)))
 	r.recordOrigin(t)
@@ -147,17 +148,17 @@ func (r release) recordPostgreSQL(t *testing.T) {
 	}
 }
 
-// recordEntities has the program of a user make its file.
-func (r release) recordEntities(t *testing.T) {
+// recordProgram runs a test of package program in the mode in which it writes a store.
+func (r release) recordProgram(t *testing.T, test, store string) {
 	t.Helper()
-	file, err := filepath.Abs(r.path("entities.sqlite"))
+	file, err := filepath.Abs(r.path(store))
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-run", "^TestStored$", "./program")
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-run", "^"+test+"$", "./program") //nolint:gosec // a test of this module
 	cmd.Env = append(os.Environ(), "HOLDFAST_COMPAT_MAKE="+file)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	r.settle(t, "entities.sqlite")
+	r.settle(t, store)
 }

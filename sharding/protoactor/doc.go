@@ -29,9 +29,13 @@
 //  3. Messages from one goroutine or actor to one entity arrive in order (TestOrderBetweenActors).
 //  4. Settings.Mailbox limits the number of queued messages from other nodes. It also
 //     limits the number of requests that the actor has received but not yet replied to
-//     (TestReplyLimit).
+//     (TestReplyLimit). Messages from actors wait on their own node until there is room
+//     (TestBurstBetweenActors).
+//  5. An actor observes the same messages as in a plain Proto.Actor system
+//     (TestSameAsPlainSystem). Its PID and those of its named children never change, so
+//     Proto.Actor's persistence plugin finds their events (TestPersistencePlugin).
 //
-// State is not durable: after a move, a crash or passivation, the entity gets a new
+// Holdfast does not store the state: after a move, a crash or passivation, the entity gets a new
 // actor. Only messages addressed to the entity reset its idle time. Messages from the
 // actor's own children and timers do not prevent passivation.
 package protoactor

@@ -1,7 +1,6 @@
 package protoactor
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -100,7 +99,7 @@ func (e *entity) deliver(ctx context.Context, envelope *pb.Envelope, awaitsReply
 		}
 		if awaitsReply {
 			deadline, _ := ctx.Deadline()
-			if err := e.tree.expect(d, cmp.Or(e.typ.Mailbox, sharding.DefaultMailbox), deadline); err != nil {
+			if err := e.tree.expect(d, e.typ.mailboxSize(), deadline); err != nil {
 				return nil, err
 			}
 		}
@@ -140,7 +139,8 @@ func (e *entity) revive(ctx context.Context) error {
 // Stop implements sharding.Behavior. The actor gets the first half of the time until
 // ctx's deadline to send outstanding replies. It gets another quarter to handle its
 // queued messages. Stop then waits until the actor has stopped, however long that takes.
-// If it takes too long, package sharding abandons the entity.
+// If it takes too long, package sharding abandons the entity. The remaining time is for
+// messages that the actor has sent, and that are still in an outbox.
 func (e *entity) Stop(ctx context.Context) {
 	t := e.tree
 	if t == nil {
@@ -156,4 +156,5 @@ func (e *entity) Stop(ctx context.Context) {
 		t.halt()
 	}
 	<-t.stopped
+	t.awaitBacklogs(ctx)
 }

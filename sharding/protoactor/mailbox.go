@@ -1,72 +1,12 @@
 package protoactor
 
 import (
-	"errors"
-	"reflect"
 	"runtime/debug"
 
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/holdfast-go/holdfast/sharding"
 )
-
-// option returns the value of an unexported field of props. Props has no getters, and the only
-// alternative would be to ignore the user's mailbox. checkProps verifies that the fields exist.
-func option[T any](props *actor.Props, name string) (value T, ok bool) {
-	field := reflect.ValueOf(props).Elem().FieldByName(name)
-	if !field.IsValid() {
-		return value, false
-	}
-	return reflect.TypeAssert[T](reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem())
-}
-
-func checkProps(props *actor.Props) error {
-	if props == nil {
-		return errors.New("props must not be nil")
-	}
-	_, hasMailbox := option[actor.MailboxProducer](props, "mailboxProducer")
-	spawner, hasSpawner := option[actor.SpawnFunc](props, "spawner")
-	switch {
-	case !hasMailbox || !hasSpawner:
-		return errors.New("this version of protoactor-go is not supported; use the one in Holdfast's go.mod")
-	case spawner != nil:
-		return errors.New("an entity must be a single actor, not a router or other Props with a spawn function; spawn those as its children")
-	}
-	return nil
-}
-
-// wrap returns a copy of props whose actors, and their descendants, belong to t.
-func (t *tree) wrap(props *actor.Props, top bool) *actor.Props {
-	produce, _ := option[actor.MailboxProducer](props, "mailboxProducer")
-	if produce == nil {
-		produce = actor.Unbounded()
-	}
-	return props.Clone(
-		actor.WithMailbox(func() actor.Mailbox { return &mailbox{Mailbox: produce(), tree: t, top: top} }),
-		actor.WithReceiverMiddleware(t.guardStop),
-		actor.WithSpawnMiddleware(func(next actor.SpawnFunc) actor.SpawnFunc {
-			return func(system *actor.ActorSystem, id string, child *actor.Props, parent actor.SpawnerContext) (*actor.PID, error) {
-				return next(system, id, t.wrap(child, false), parent)
-			}
-		}),
-	)
-}
-
-// guardStop recovers from a panic while an actor stops. Proto.Actor would restart the actor or
-// leave it half stopped, and the shard could not move.
-func (t *tree) guardStop(next actor.ReceiverFunc) actor.ReceiverFunc {
-	return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
-		switch envelope.Message.(type) {
-		case *actor.Stopping, *actor.Stopped:
-			defer func() {
-				if reason := recover(); reason != nil {
-					t.logPanic(reason, debug.Stack())
-				}
-			}()
-		}
-		next(ctx, envelope)
-	}
-}
 
 // mailbox wraps the mailbox of an actor in a tree, and sits between it and the actor. It drops
 // messages once the tree has halted, and reports the progress of deliveries.
@@ -89,7 +29,7 @@ func (m *mailbox) RegisterHandlers(invoker actor.MessageInvoker, dispatcher acto
 	m.Mailbox.RegisterHandlers(m, dispatcher)
 	if t := m.tree; m.top {
 		// A Watch in the mailbox could come too late, if the actor stops itself when it starts.
-		invoker.InvokeSystemMessage(&actor.Watch{Watcher: t.self})
+		invoker.InvokeSystemMessage(&actor.Watch{Watcher: t.replies})
 		t.mailbox = m
 	}
 }

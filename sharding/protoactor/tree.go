@@ -10,6 +10,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"github.com/holdfast-go/holdfast/internal/wait"
 	pb "github.com/holdfast-go/holdfast/proto/protoactor/v1"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -20,8 +21,16 @@ type tree struct {
 	node       *node
 	assignment *sharding.Assignment
 	id         string
-	// self is the PID of this process.
-	self *actor.PID
+	// replies is the PID of this process.
+	replies *actor.PID
+	// pid is Context.Self of the top-level actor; see adopt. name is its key in the process registry.
+	pid, name *actor.PID
+	process   actor.Process
+	// overlaps is set if an abandoned actor of the entity was still running on this node at the start.
+	overlaps bool
+	// backlogs counts the backlogs of outboxes to which the actors have added messages.
+	backlogs       atomic.Int64
+	backlogDrained wait.Bell
 	// mailbox is the mailbox of the top-level actor.
 	mailbox *mailbox
 	// halted is set once the actors may handle nothing but their own stop.
@@ -45,20 +54,43 @@ type tree struct {
 }
 
 func spawn(n *node, a *sharding.Activation) (*tree, error) {
-	t := &tree{node: n, assignment: a.Assignment, id: a.ID, stopped: make(chan struct{}), pending: map[uint32]*delivery{}}
+	t := &tree{node: n, assignment: a.Assignment, id: a.ID, stopped: make(chan struct{}), pending: map[uint32]*delivery{}, backlogDrained: wait.NewBell()}
+	t.overlaps = n.enter(a.ID)
 	registry := n.system.ProcessRegistry
 	serial := registry.NextId()
-	t.self, _ = registry.Add(t, "replies"+serial)
+	t.replies, _ = registry.Add(t, "replies"+serial)
+	t.name = n.system.NewLocalPID(address{a.Type, a.ID}.String() + "#" + serial)
 	defer func() {
 		if t.mailbox == nil { // the producer has panicked
-			registry.Remove(t.self)
+			t.terminated()
 		}
 	}()
-	if _, err := n.system.Root.SpawnNamed(t.wrap(n.typ.props, true), address{a.Type, a.ID}.String()+"#"+serial); err != nil {
-		t.terminated()
+	if _, err := n.system.Root.SpawnNamed(t.wrap(n.typ.props, true), t.name.GetId()); err != nil {
 		return nil, fmt.Errorf("spawning the actor: %w", err)
 	}
 	return t, nil
+}
+
+// adopt gives the top-level actor the entity's PID, which is the same on every node and for every actor
+// of the entity. Proto.Actor cannot spawn an actor with a foreign address, so adopt modifies the PID before
+// the actor starts. The node recognizes this pointer, and passes its messages directly to the actor,
+// including those of supervision and those that are not protobuf. Copies are routed like any entity's PID.
+func (t *tree) adopt(ctx actor.Context) {
+	t.process, _ = t.node.system.ProcessRegistry.GetLocal(t.name.GetId())
+	t.pid = ctx.Self()
+	t.pid.Address, t.pid.Id = clusterAddress, address{t.assignment.Type, t.id}.String()
+	t.node.selves.Store(t.pid, t)
+}
+
+// awaitBacklogs waits until the actors' messages have left the node's outboxes, or ctx is done.
+func (t *tree) awaitBacklogs(ctx context.Context) {
+	for t.backlogs.Load() > 0 {
+		select {
+		case <-t.backlogDrained:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // mayRun reports whether the actors may handle a message now. Once it has returned false, the tree
@@ -87,14 +119,14 @@ func (t *tree) expect(d *delivery, limit int, deadline time.Time) error {
 	t.serial++
 	serial := t.serial
 	t.pending[serial] = d
-	d.envelope.Sender = &actor.PID{Address: t.self.GetAddress(), Id: t.self.GetId(), RequestId: serial}
-	wait := sharding.DefaultTimeout
+	d.envelope.Sender = &actor.PID{Address: t.replies.GetAddress(), Id: t.replies.GetId(), RequestId: serial}
+	timeout := sharding.DefaultTimeout
 	if !deadline.IsZero() {
-		wait = time.Until(deadline)
+		timeout = time.Until(deadline)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.expiry = time.AfterFunc(wait, func() {
+	d.expiry = time.AfterFunc(timeout, func() {
 		t.resolve(serial, nil, sharding.Errorf(sharding.Timeout, "the actor did not reply in time"))
 	})
 	return nil
@@ -181,7 +213,8 @@ func errStopped() error { return sharding.Errorf(sharding.Lost, "the actor stopp
 func (t *tree) terminated() {
 	t.resigned.Store(!t.halted.Swap(true) && !t.dismissed.Load() && t.failure.Load() == nil && t.mailbox != nil)
 	t.node.remove(t)
-	t.node.system.ProcessRegistry.Remove(t.self)
+	t.node.system.ProcessRegistry.Remove(t.replies)
+	t.node.system.ProcessRegistry.Remove(t.name)
 	t.mu.Lock()
 	pending, drained := t.pending, t.drained
 	t.pending, t.drained = map[uint32]*delivery{}, nil

@@ -99,7 +99,21 @@ func (t *Type) Request(ctx context.Context, r sharding.Router, id string, messag
 	if err != nil {
 		return nil, &sharding.Error{Code: sharding.Malformed, Type: t.name, ID: id, Err: err}
 	}
+	if err := t.awaitBacklog(ctx, r, id); err != nil {
+		return nil, err
+	}
 	return t.ask(ctx, r, id, envelope)
+}
+
+// awaitBacklog keeps an actor's call behind the messages that it has sent to the entity's PID.
+func (t *Type) awaitBacklog(ctx context.Context, r sharding.Router, id string) error {
+	if _, ok := r.(*sharding.Regions); !ok { // actors use the result of Router
+		return nil
+	}
+	if n := t.nodeOf(r); n != nil {
+		return n.outbox.await(ctx, id)
+	}
+	return nil
 }
 
 func (t *Type) ask(ctx context.Context, r sharding.Router, id string, envelope *pb.Envelope) (proto.Message, error) {
@@ -121,12 +135,16 @@ func (t *Type) Send(ctx context.Context, r sharding.Router, id string, message p
 	if err != nil {
 		return &sharding.Error{Code: sharding.Malformed, Type: t.name, ID: id, Err: err}
 	}
+	if err := t.awaitBacklog(ctx, r, id); err != nil {
+		return err
+	}
 	return t.send.Tell(ctx, r, id, envelope)
 }
 
 // PID returns the address of the entity with the given ID. Use it from actors that run as
 // entities, or from their children. The address is valid on every node, even after the
-// entity moves, so you can send the address in messages.
+// entity moves, so you can send the address in messages. It equals the Context.Self of the
+// entity's actor.
 //
 // The address works with Send, Request, RequestFuture, Forward, Poison and Stop, but not
 // with Watch.
@@ -137,11 +155,17 @@ func (t *Type) Send(ctx context.Context, r sharding.Router, id string, message p
 //   - A child actor or a future receives only the first reply, which must arrive within
 //     [sharding.DefaultTimeout].
 //
+// Messages to an entity that is slower than its senders wait on the sending node, which
+// keeps up to 64 MiB for each entity type. Beyond that, sending blocks for up to
+// [sharding.DefaultTimeout].
+//
 // If a message cannot be delivered, it is logged and its sender receives an
 // actor.DeadLetterResponse.
 func (t *Type) PID(id string) *actor.PID {
 	return actor.NewPID(clusterAddress, address{t.wireName(), id}.String())
 }
+
+func (t *Type) mailboxSize() int { return cmp.Or(t.Mailbox, sharding.DefaultMailbox) }
 
 func (t *Type) wireName() string { return cmp.Or(t.Formerly, t.name) }
 
@@ -156,15 +180,21 @@ func ID(ctx actor.Context) string {
 // Holdfast entities. The actor must be an entity or a descendant of one. For any other
 // actor, Router returns nil.
 func Router(ctx actor.Context) sharding.Router {
-	a, _, ok := parseAddress(ctx.Self().GetId())
-	if !ok {
-		return nil
-	}
-	process, _ := ctx.ActorSystem().ProcessRegistry.GetLocal(nodePrefix + a.entityType)
-	if n, ok := process.(*node); ok {
+	if n, _ := nodeFor(ctx.ActorSystem(), ctx.Self()); n != nil {
 		return n.router
 	}
 	return nil
+}
+
+// nodeFor returns the node and the ID of the entity that pid belongs to. The node is nil for other PIDs.
+func nodeFor(system *actor.ActorSystem, pid *actor.PID) (n *node, id string) {
+	a, _, ok := parseAddress(pid.GetId())
+	if !ok {
+		return nil, ""
+	}
+	process, _ := system.ProcessRegistry.GetLocal(nodePrefix + a.entityType)
+	n, _ = process.(*node)
+	return n, a.id
 }
 
 const (
@@ -173,8 +203,9 @@ const (
 	entityPrefix   = "entity/"
 )
 
-// address identifies an entity. Its PID.Id is "entity/TYPE/ID". The name of its actor adds "#" and
-// a serial number, and Proto.Actor adds "/NAME" for each level of children.
+// address identifies an entity. Its PID.Id is "entity/TYPE/ID", and Proto.Actor adds "/NAME" for each
+// level of children. Where a name must be unique to one actor of the entity, ID is followed by "#" and
+// a serial number.
 type address struct{ entityType, id string }
 
 func (a address) String() string {

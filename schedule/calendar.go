@@ -3,6 +3,7 @@ package schedule
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	_ "time/tzdata" // container images often have no time zone database
@@ -14,6 +15,10 @@ const (
 	// searchYears is how far ahead an occurrence may be. Leap days can be eight years apart.
 	searchYears = 10
 	allHours    = 1<<24 - 1
+	// starBit is set by the parser in a field that contains a plain "*".
+	starBit = 1 << 63
+	// fieldCount is the number of fields in an expression. dayOfMonth and dayOfWeek are indexes.
+	fieldCount, dayOfMonth, dayOfWeek = 5, 2, 4
 )
 
 // calendar computes the occurrences of an expression. The parser sees only wall clock times,
@@ -39,7 +44,13 @@ func parseExpression(expression string) (*cron.SpecSchedule, error) {
 		return nil, errors.New("the time zone must be passed as a separate argument")
 	}
 	const syntax = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor | cron.Extended
-	parsed, err := cron.MustNewParser(syntax | cron.DowOrDom).Parse(expression)
+	parser, fields := cron.MustNewParser(syntax|cron.DowOrDom), strings.Fields(expression)
+	if len(fields) == fieldCount {
+		for i := range fields {
+			fields[i] = withoutLongSteps(parser, i, fields[i])
+		}
+	}
+	parsed, err := parser.Parse(strings.Join(fields, " "))
 	if err != nil {
 		return nil, fmt.Errorf("%w (the fields are minute, hour, day of month, month and day of week)", err)
 	}
@@ -47,11 +58,33 @@ func parseExpression(expression string) (*cron.SpecSchedule, error) {
 	if !ok {
 		return nil, errors.New(`it must describe fixed times, such as "*/5 * * * *" for every five minutes`)
 	}
+	if fields = strings.Fields(expression); len(fields) == fieldCount {
+		// In crontab, only the first character decides whether a day field is restricted.
+		spec.DowOrDom = !strings.ContainsAny(fields[dayOfMonth][:1]+fields[dayOfWeek][:1], "*?")
+		spec.Dom, spec.Dow = spec.Dom&^starBit, spec.Dow&^starBit
+	}
 	spec.Location, spec.MaxSearchYears = time.UTC, searchYears
 	if spec.Next(time.Now()).IsZero() {
 		return nil, fmt.Errorf("it matches no date in the next %d years", searchYears)
 	}
 	return spec, nil
+}
+
+// withoutLongSteps replaces each item of a field whose step spans its whole range, such as "*/60",
+// with the first value of the range. That is its meaning in crontab, but the parser rejects it.
+func withoutLongSteps(parser cron.Parser, index int, field string) string {
+	items := strings.Split(field, ",")
+	for i, item := range items {
+		alone := slices.Repeat([]string{"*"}, fieldCount)
+		alone[index] = item
+		if _, err := parser.Parse(strings.Join(alone, " ")); err == nil || !strings.Contains(err.Error(), "must be less than range size") {
+			continue
+		}
+		if items[i] = item[:strings.IndexAny(item, "-/")]; items[i] == "*" || items[i] == "?" {
+			items[i] = [fieldCount]string{"0", "0", "1", "1", "0"}[index]
+		}
+	}
+	return strings.Join(items, ",")
 }
 
 // offset returns the zone's offset from UTC at t.

@@ -118,3 +118,23 @@ func TestAProjectionInPostgreSQLHasEachEffectOnce(t *testing.T) {
 		t.Errorf("got %v, want nothing stuck", stuck[0])
 	}
 }
+
+func TestViewIsolationOnSerializableServer(t *testing.T) {
+	db := viewDB(t)
+	db.SetMaxOpenConns(1)
+	if _, err := db.ExecContext(t.Context(), "SET default_transaction_isolation = serializable"); err != nil {
+		t.Fatal(err)
+	}
+	view, key := projection.PostgreSQL(db), projection.Key{Name: "totals", Version: 1}
+	row, err := view.Claim(t.Context(), key, 1, 1, "node")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var level string
+	err = view.Update(t.Context(), key, row.Token, row.Position, projection.Position{Offset: "1"}, func(ctx context.Context, tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, "SHOW transaction_isolation").Scan(&level)
+	})
+	if err != nil || level != "read committed" {
+		t.Errorf("got isolation level %q, %v, want read committed", level, err)
+	}
+}

@@ -1,10 +1,12 @@
 package persistence
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
@@ -161,6 +163,9 @@ func (e *entity) join(ctx context.Context, t transaction) (n ending) {
 	switch {
 	case n.Committed == nil:
 		*e = before
+		if n.doubt && e.b.effect != nil && e.isStored(ctx, own) {
+			e.runEffect(ctx, p.next, p.events)
+		}
 		e.rollBack(ctx, &p, &n)
 	case !t.ReadOnly:
 		if e.unwritten == nil {
@@ -171,6 +176,19 @@ func (e *entity) join(ctx context.Context, t transaction) (n ending) {
 		}
 	}
 	return n
+}
+
+// isStored reports whether the journal has the events of the entity's append. The reply to a transaction that
+// has committed can be late, because the later entities run their effects first.
+func (e *entity) isStored(ctx context.Context, own []journal.Append) bool {
+	if len(own) == 0 || len(own[0].Events) == 0 {
+		return false
+	}
+	a := &own[0]
+	last := a.Expected + uint64(len(a.Events))
+	page, err := e.b.store.Read(e.b.appendTimeout.Detached(ctx), a.Stream, last-1, 1)
+	return err == nil && len(page.Events) > 0 && page.Events[0].Seq == last && page.Events[0].Token == a.Token &&
+		bytes.Equal(page.Events[0].Payload, a.Events[len(a.Events)-1].Payload)
 }
 
 // admitSteps rejects a transaction if the store is overloaded. Only the last entity takes a write slot. The
@@ -288,9 +306,30 @@ func (e *entity) ownError(err error) error {
 	return sharding.Errorf(code, "at %s/%s: %w", e.b.name, e.a.ID, err)
 }
 
-// passOn sends the transaction to another entity. Like a write, it is not interrupted by the caller's deadline.
+// chainContext returns the context for the rest of a transaction. Like a write, the rest always has AppendTimeout,
+// regardless of the caller. Within the caller's deadline it has that time for each remaining entity, because
+// they are loaded one after another.
+func (e *entity) chainContext(ctx context.Context, rest []step) (context.Context, context.CancelFunc) {
+	var limit time.Duration
+	for i := range rest {
+		if i == 0 || rest[i].entityName != rest[i-1].entityName {
+			limit += e.b.appendTimeout.After
+		}
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline))
+	}
+	if limit <= e.b.appendTimeout.After {
+		return e.b.appendTimeout.Detached(ctx), func() {}
+	}
+	return context.WithTimeout(context.WithoutCancel(ctx), limit)
+}
+
+// passOn sends the transaction to another entity.
 func (e *entity) passOn(ctx context.Context, to entityName, def *sharding.MethodDef, t transaction) ending {
-	reply, err := e.a.Router.RouteAsk(e.b.appendTimeout.Detached(ctx), to.Type, to.ID, def, t)
+	ctx, cancel := e.chainContext(ctx, t.Steps)
+	defer cancel()
+	reply, err := e.a.Router.RouteAsk(ctx, to.Type, to.ID, def, t)
 	if err == nil {
 		return ending{verdict: typed[verdict](reply)}
 	}

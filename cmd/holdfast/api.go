@@ -13,6 +13,7 @@ import (
 	"mime"
 	"net/http"
 	"net/url"
+	"os"
 	"strings"
 	"time"
 
@@ -32,34 +33,43 @@ type api struct {
 	ServerName string        `env:"HOLDFAST_SERVER_NAME" placeholder:"NAME" help:"Name that the node's certificate must contain. Default: the host of --url."`
 	Cert       string        `env:"HOLDFAST_CERT" placeholder:"FILE" help:"Client certificate, as a PEM file."`
 	Key        string        `env:"HOLDFAST_KEY" placeholder:"FILE" help:"Private key of the client certificate."`
-}
-
-// access are the flags of a command that needs a token.
-type access struct {
-	API api `embed:""`
 
 	Token     string `env:"HOLDFAST_TOKEN" placeholder:"TOKEN" help:"Management token. Prefer the variable or a file, because other users can see command lines."`
 	TokenFile string `env:"HOLDFAST_TOKEN_FILE" placeholder:"FILE" help:"File that contains the token; - is standard input."`
 }
 
 // token returns the token to send, "" for none.
-func (a access) token(e *environment) (string, error) {
+func (a api) token(e *environment) (string, error) {
 	switch {
-	case a.TokenFile == "" && a.Token == "" && a.API.URL == "":
+	case a.TokenFile == "" && a.Token == "" && a.URL == "":
 		return localToken(), nil
 	case a.TokenFile == "":
 		return strings.TrimSpace(strings.TrimPrefix(a.Token, "\ufeff")), nil // of $(cat FILE)
 	case a.Token != "":
 		return "", usagef("--token (or HOLDFAST_TOKEN) and --token-file cannot be used together")
 	}
+	if e.token != "" {
+		return e.token, nil
+	}
 	text, err := readText(e, "--token-file", a.TokenFile, 1<<20)
 	if err != nil {
 		return "", err
 	}
 	for _, line := range textfile.Lines(text) {
+		e.token = line
 		return line, nil
 	}
 	return "", usagef("--token-file %s has no token", a.TokenFile)
+}
+
+// optionalToken is like token, for a request that also works without one. It ignores unusable
+// variables, which may have been set for other commands.
+func (a api) optionalToken(e *environment) (string, error) {
+	token, err := a.token(e)
+	if err != nil && a.TokenFile == os.Getenv("HOLDFAST_TOKEN_FILE") && a.Token == os.Getenv("HOLDFAST_TOKEN") {
+		return "", nil
+	}
+	return token, err
 }
 
 // request is a request to the management API of a node.
@@ -77,7 +87,11 @@ type request struct {
 // call sends a GET request, or a POST request if body is not nil, and returns the response body. If
 // the node responds with a problem, the error is an *httpapi.Problem.
 func (a api) call(e *environment, path string, body any) ([]byte, error) {
-	q := request{method: http.MethodGet, path: path, body: body}
+	token, err := a.optionalToken(e)
+	if err != nil {
+		return nil, err
+	}
+	q := request{method: http.MethodGet, path: path, body: body, token: token}
 	if body != nil {
 		q.method = http.MethodPost
 	}

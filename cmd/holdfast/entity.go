@@ -34,12 +34,12 @@ type entityArgs struct {
 func (a entityArgs) query() url.Values { return url.Values{"type": {a.Type}, "id": {a.ID}} }
 
 // read sends an authorized GET request, decodes the response into v, and also returns it undecoded.
-func (a access) read(e *environment, path string, query url.Values, v any) ([]byte, error) {
+func (a api) read(e *environment, path string, query url.Values, v any) ([]byte, error) {
 	token, err := a.token(e)
 	if err != nil {
 		return nil, err
 	}
-	raw, err := a.API.ask(e, request{method: http.MethodGet, path: path + "?" + query.Encode(), token: token})
+	raw, err := a.ask(e, request{method: http.MethodGet, path: path + "?" + query.Encode(), token: token})
 	if err != nil {
 		return nil, entityError(err)
 	}
@@ -64,8 +64,8 @@ type entityListCmd struct {
 	Limit  int    `default:"100" help:"Page size, at most 1000."`
 	All    bool   `help:"Read all pages."`
 
-	Access access `embed:""`
-	JSON   bool   `name:"json" help:"Print JSON, one object per page."`
+	API  api  `embed:""`
+	JSON bool `name:"json" help:"Print JSON, one object per page."`
 }
 
 // Help implements kong.HelpProvider.
@@ -75,14 +75,11 @@ func (*entityListCmd) Help() string {
 
 // Run implements the command. Standard output has only IDs, so that it can be piped.
 func (c *entityListCmd) Run(e *environment) error {
-	if err := c.Access.resolveToken(e); err != nil {
-		return err
-	}
 	found := 0
 	for after := c.After; ; {
 		var page httpapi.EntityPage
 		query := url.Values{"type": {c.Type}, "prefix": {c.Prefix}, "after": {after}, "limit": {strconv.Itoa(c.Limit)}}
-		raw, err := c.Access.read(e, "/cluster/entities", query, &page)
+		raw, err := c.API.read(e, "/cluster/entities", query, &page)
 		if err != nil {
 			return err
 		}
@@ -125,19 +122,11 @@ func listingHint(last httpapi.EntityPage, found int) string {
 	return ""
 }
 
-// resolveToken reads the token file once, for commands that send multiple requests. Standard input
-// could not be read again.
-func (a *access) resolveToken(e *environment) (err error) {
-	a.Token, err = a.token(e)
-	a.TokenFile = ""
-	return err
-}
-
 type entityShowCmd struct {
 	entityArgs `embed:""`
 
-	Access access `embed:""`
-	JSON   bool   `name:"json" help:"Print JSON."`
+	API  api  `embed:""`
+	JSON bool `name:"json" help:"Print JSON."`
 }
 
 // Help implements kong.HelpProvider.
@@ -148,7 +137,7 @@ func (*entityShowCmd) Help() string {
 // Run implements the command.
 func (c *entityShowCmd) Run(e *environment) error {
 	var found httpapi.Entity
-	raw, err := c.Access.read(e, "/cluster/entity", c.query(), &found)
+	raw, err := c.API.read(e, "/cluster/entity", c.query(), &found)
 	if err != nil {
 		return err
 	}
@@ -199,8 +188,8 @@ type entityHistoryCmd struct {
 	After uint64 `placeholder:"N" help:"Show the events after this one."`
 	Limit int    `default:"100" help:"Number of events to show, at most 1000."`
 
-	Access access `embed:""`
-	JSON   bool   `name:"json" help:"Print JSON."`
+	API  api  `embed:""`
+	JSON bool `name:"json" help:"Print JSON."`
 }
 
 // Run implements the command.
@@ -209,7 +198,7 @@ func (c *entityHistoryCmd) Run(e *environment) error {
 	query.Set("after", fmt.Sprint(c.After))
 	query.Set("limit", fmt.Sprint(c.Limit))
 	var page httpapi.EntityHistory
-	raw, err := c.Access.read(e, "/cluster/entity/history", query, &page)
+	raw, err := c.API.read(e, "/cluster/entity/history", query, &page)
 	if err != nil {
 		return err
 	}
@@ -240,8 +229,8 @@ type entityCallCmd struct {
 	Reason    string `required:"" placeholder:"TEXT" help:"Why the call is needed. The node logs it."`
 	CommandID string `name:"command-id" placeholder:"ID" help:"Command ID. Reuse it to retry a call safely. Default: a new one."`
 
-	Access access `embed:""`
-	JSON   bool   `name:"json" help:"Print JSON."`
+	API  api  `embed:""`
+	JSON bool `name:"json" help:"Print JSON."`
 }
 
 // Help implements kong.HelpProvider.
@@ -255,18 +244,18 @@ func (c *entityCallCmd) Run(e *environment) error {
 	if err != nil {
 		return err
 	}
-	token, err := c.Access.token(e)
+	token, err := c.API.token(e)
 	if err != nil {
 		return err
 	}
-	if _, err := c.Access.API.base(); err != nil {
+	if _, err := c.API.base(); err != nil {
 		return err
 	}
 	// The ID is printed first, so that the operator has it even if this process is killed.
 	if _, err := fmt.Fprintf(e.stderr, "Command ID: %s\n", call.CommandID); err != nil {
 		return err
 	}
-	raw, err := c.Access.API.ask(e, request{method: http.MethodPost, path: "/cluster/entity/calls", body: call, token: token, waits: true})
+	raw, err := c.API.ask(e, request{method: http.MethodPost, path: "/cluster/entity/calls", body: call, token: token, waits: true})
 	if err != nil {
 		return callError(err, call.CommandID, c.CommandID != "")
 	}
@@ -285,7 +274,7 @@ func (c *entityCallCmd) Run(e *environment) error {
 func (c *entityCallCmd) call(e *environment) (call httpapi.EntityCall, err error) {
 	body := []byte(c.Request)
 	if c.Request == "-" {
-		if c.Access.TokenFile == "-" {
+		if c.API.TokenFile == "-" {
 			return call, usagef("the request and the token cannot both be read from standard input")
 		}
 		if body, err = readText(e, "request", "-", 1<<20); err != nil {

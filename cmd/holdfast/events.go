@@ -36,7 +36,11 @@ func (c *eventsCmd) Run(e *environment) error {
 	if len(c.Type) > 0 {
 		path += "?" + url.Values{"type": c.Type}.Encode()
 	}
-	resp, err := c.first(ctx, cancel, path)
+	token, err := c.API.optionalToken(e)
+	if err != nil {
+		return err
+	}
+	resp, err := c.first(ctx, cancel, request{method: http.MethodGet, path: path, token: token})
 	if err != nil {
 		return asUsage(err)
 	}
@@ -66,11 +70,11 @@ func (c *eventsCmd) Run(e *environment) error {
 }
 
 // first requests the stream and waits for it to start.
-func (c *eventsCmd) first(ctx context.Context, cancel context.CancelFunc, path string) (*http.Response, error) {
+func (c *eventsCmd) first(ctx context.Context, cancel context.CancelFunc, q request) (*http.Response, error) {
 	head, arrived := context.WithTimeout(ctx, c.API.Timeout)
 	defer arrived()
 	stop := context.AfterFunc(head, cancel)
-	resp, base, err := c.API.send(ctx, request{method: http.MethodGet, path: path})
+	resp, base, err := c.API.send(ctx, q)
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ import (
 
 // order are the flags of every command that changes something.
 type order struct {
-	Access access `embed:""`
+	API api `embed:""`
 
 	DryRun bool `help:"Show the planned changes without applying them."`
 	JSON   bool `name:"json" help:"Print JSON."`
@@ -26,14 +26,14 @@ type order struct {
 
 // send sends an admin operation and prints its result.
 func (o order) send(e *environment, method, path string, body any) error {
-	token, err := o.Access.token(e)
+	token, err := o.API.token(e)
 	if err != nil {
 		return err
 	}
 	if o.DryRun {
 		path += "?dry-run=true"
 	}
-	raw, err := o.Access.API.ask(e, request{method: method, path: path, body: body, token: token, order: !o.DryRun})
+	raw, err := o.API.ask(e, request{method: method, path: path, body: body, token: token, order: !o.DryRun})
 	if err != nil {
 		return asUsage(err)
 	}
@@ -190,7 +190,7 @@ func (c *drainCmd) wait(e *environment) error {
 }
 
 func (c *drainCmd) member(e *environment, name string) (m httpapi.MemberEntry, err error) {
-	raw, err := c.Access.API.call(e, memberPath(name), nil)
+	raw, err := c.API.call(e, memberPath(name), nil)
 	if err != nil {
 		return m, asUsage(err)
 	}

@@ -139,7 +139,7 @@ type viewArg struct {
 
 // send finds the version and sends an admin operation for it.
 func (a viewArg) send(e *environment, o order, body httpapi.ProjectionOrder) error {
-	views, _, err := listViews(e, o.Access.API)
+	views, _, err := listViews(e, o.API)
 	if err != nil {
 		return err
 	}

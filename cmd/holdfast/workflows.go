@@ -252,7 +252,7 @@ func (c *workflowsRetryCmd) retry(e *environment, id string) error {
 func (c *workflowsRetryCmd) waiting(e *environment) (ids []string, err error) {
 	for _, stage := range []string{"blocked", "retrying"} {
 		for after, more := "", true; more; {
-			raw, err := c.Access.API.call(e, "/workflows?"+url.Values{"type": {c.Type}, "stage": {stage}, "limit": {"1000"}, "after": {after}}.Encode(), nil)
+			raw, err := c.API.call(e, "/workflows?"+url.Values{"type": {c.Type}, "stage": {stage}, "limit": {"1000"}, "after": {after}}.Encode(), nil)
 			if err != nil {
 				return nil, asUsage(err)
 			}
@@ -315,7 +315,7 @@ func (c *workflowsEraseCmd) Run(e *environment) error {
 type workflowsExportCmd struct {
 	workflowArgs `embed:""`
 
-	Access access `embed:""`
+	API api `embed:""`
 }
 
 // Help implements kong.HelpProvider.
@@ -325,11 +325,11 @@ func (*workflowsExportCmd) Help() string {
 
 // Run implements the command.
 func (c *workflowsExportCmd) Run(e *environment) error {
-	token, err := c.Access.token(e)
+	token, err := c.API.token(e)
 	if err != nil {
 		return err
 	}
-	raw, err := c.Access.API.ask(e, request{method: http.MethodGet, path: c.path() + "/history", token: token})
+	raw, err := c.API.ask(e, request{method: http.MethodGet, path: c.path() + "/history", token: token})
 	if err != nil {
 		return asUsage(err)
 	}

@@ -26,15 +26,17 @@ func NewBook(log *slog.Logger) *Book { return &Book{log: log} }
 func (b *Book) Update(now time.Time, found []Problem) (news bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	before := b.open
-	b.open = make([]Problem, 0, len(found))
+	before, open := newIndex(b.open), newIndex(make([]Problem, 0, len(found)))
+	var ended []Problem
 	for _, p := range found {
-		if slices.ContainsFunc(b.open, func(have Problem) bool { return have.same(&p) }) {
+		if open.find(&p) >= 0 {
 			continue
 		}
-		if i := slices.IndexFunc(before, func(have Problem) bool { return have.same(&p) }); i >= 0 {
-			p.Since = before[i].Since
-			before = slices.Concat(before[:i], before[i+1:])
+		if i := before.find(&p); i >= 0 {
+			p.Since, before.taken[i] = before.list[i].Since, true
+		} else if i := slices.IndexFunc(ended, func(have Problem) bool { return have.same(&p) }); i >= 0 {
+			p.Since = ended[i].Since
+			ended = slices.Delete(ended, i, i+1)
 		} else {
 			if p.Since.IsZero() {
 				p.Since = now
@@ -43,22 +45,73 @@ func (b *Book) Update(now time.Time, found []Problem) (news bool) {
 			b.begins(&p)
 		}
 		if p.Ended.IsZero() {
-			b.open = append(b.open, p)
+			open.add(p)
 		} else {
-			before = append(before, p)
+			ended = append(ended, p)
 		}
 	}
-	for _, p := range before {
+	b.open = open.list
+	for _, p := range append(before.rest(), ended...) {
 		if p.Ended.IsZero() {
 			p.Ended, p.Outcome = now, p.Over
 		}
 		p.Until = time.Time{}
-		b.past = slices.Insert(b.past, 0, p)
+		b.past = slices.Insert(b.past[:min(len(b.past), maxPast-1)], 0, p)
 		b.ends(&p)
 		news = true
 	}
-	b.past = b.past[:min(len(b.past), maxPast)]
 	return news
+}
+
+// index finds a problem in a list without comparing it with all the others.
+type index struct {
+	list     []Problem
+	taken    []bool
+	position map[subject]int
+	// redacted is set if the entity ID of a problem in the list is redacted.
+	redacted bool
+}
+
+type subject struct {
+	kind  Kind
+	about string
+}
+
+// newIndex returns an index that takes over list.
+func newIndex(list []Problem) *index {
+	x := &index{list: list[:0], position: make(map[subject]int, cap(list))}
+	for _, p := range list {
+		x.add(p)
+	}
+	return x
+}
+
+func (x *index) add(p Problem) {
+	x.position[subject{p.Kind, p.About}] = len(x.list)
+	x.list, x.taken, x.redacted = append(x.list, p), append(x.taken, false), x.redacted || p.hides()
+}
+
+// find returns the position of the same problem as p, or -1. It skips those that are taken.
+func (x *index) find(p *Problem) int {
+	if i, ok := x.position[subject{p.Kind, p.About}]; ok && !x.taken[i] {
+		return i
+	}
+	for i := 0; (x.redacted || p.hides()) && i < len(x.list); i++ {
+		if !x.taken[i] && x.list[i].same(p) {
+			return i
+		}
+	}
+	return -1
+}
+
+// rest returns the problems that are not taken.
+func (x *index) rest() (out []Problem) {
+	for i, p := range x.list {
+		if !x.taken[i] {
+			out = append(out, p)
+		}
+	}
+	return out
 }
 
 func (b *Book) begins(p *Problem) {

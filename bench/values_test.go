@@ -38,12 +38,16 @@ func BenchmarkValues(b *testing.B) {
 	flatEvent := persistence.Handle(flat, "vote", func(_, v vote) ([]vote, error) { return []vote{v}, nil }, func(v vote) int { return v.Count })
 	events := persistence.NewType("events", record)
 	events.SnapshotEvery = -1
-	mapEvent := persistence.Handle(events, "vote", func(_ poll, v vote) ([]vote, error) {
+	decide := func(_ poll, v vote) ([]vote, error) {
 		if v.Count < 0 {
 			return nil, errNegative
 		}
 		return []vote{v}, nil
-	}, count)
+	}
+	mapEvent := persistence.Handle(events, "vote", decide, count)
+	clean := persistence.NewType("clean", record)
+	clean.SnapshotEvery, clean.CleanRejections = -1, true
+	cleanEvent := persistence.Handle(clean, "vote", decide, count)
 	states := persistence.NewState[poll]("states")
 	mapState := persistence.Update(states, "vote", func(p poll, v vote) (poll, error) { return record(p, v), nil }, count)
 
@@ -57,13 +61,14 @@ func BenchmarkValues(b *testing.B) {
 		{"map-events", mapEvent, 10, 1},
 		{"map-events", mapEvent, 1000, 1},
 		{"map-rejected", mapEvent, 1000, -1},
+		{"map-rejected-clean", cleanEvent, 1000, -1},
 		{"map-state", mapState, 1000, 1},
 	} {
 		b.Run(fmt.Sprint(tt.name, "/", tt.entries), func(b *testing.B) {
 			ctx, cancel := context.WithTimeout(b.Context(), time.Hour)
 			defer cancel()
 			node, err := holdfast.Start(ctx, holdfast.Config{
-				Cluster: "values", Entities: []sharding.Entity{plain, flat, events, states}, Journal: memory.New(),
+				Cluster: "values", Entities: []sharding.Entity{plain, flat, events, clean, states}, Journal: memory.New(),
 				Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, DrainIdle: time.Millisecond, Logger: slog.New(slog.DiscardHandler),
 			})
 			if err != nil {

@@ -3,6 +3,7 @@ package persistence
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
@@ -14,6 +15,7 @@ import (
 // slices before it rejects the command. Copying the state for every command would
 // make commands slower as the state grows. Instead, the first rejection loads a
 // second copy from the journal, and every rejection compares the state with it.
+// Settings.CleanRejections limits this to tests.
 
 // maxPending is the number of events without a rejection after which an entity
 // releases its baseline.
@@ -50,11 +52,19 @@ func (e *entity) discardChanges(ctx context.Context, method string, outcome erro
 	if !e.b.states.Shares() || e.seq == 0 || errors.Is(outcome, sharding.ErrStop) {
 		return outcome
 	}
+	// A transaction has no outcome here, and may roll back a function that has succeeded.
+	declared := e.b.cleanRejections && outcome != nil
+	if declared && e.b.check == nil {
+		return outcome
+	}
 	if !e.updateBaseline(ctx) {
 		return errors.Join(outcome, sharding.ErrStop)
 	}
 	if d := valuediff.Compare(e.rare.baseline.state, e.state); d != nil {
 		e.state, e.rare.baseline = e.rare.baseline.state, nil
+		if declared {
+			e.b.check(fmt.Errorf("method %q modifies the state before it returns an error, although the type sets CleanRejections: %s", method, d.Says("was", "is")))
+		}
 		e.b.loggedChange.Do(func() {
 			e.b.log.WarnContext(ctx, "reverted a state that was modified without storing an event",
 				slog.String("entity_type", e.b.name), slog.String("method", method), slog.String("field", d.Field))

@@ -31,8 +31,8 @@ func NewState[S any](name string) *Type[S, S] {
 // the caller's reply from the new state, after that state has been stored.
 //
 // The update function may modify the state's maps and slices in place. If the function
-// rejects the command, those changes are reverted. Errors are handled as described for
-// [Handle].
+// rejects the command, those changes are reverted, unless the type sets
+// Settings.CleanRejections. Errors are handled as described for [Handle].
 func Update[S, Q, R any](t *Type[S, S], name string, update func(S, Q) (S, error), reply func(S) R) sharding.Method[Q, R] {
 	if update == nil || reply == nil {
 		return Handle[S, S, Q, R](t, name, nil, nil)

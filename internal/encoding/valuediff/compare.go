@@ -42,10 +42,14 @@ const missing = "missing"
 
 // Compare returns the first difference between two values, nil if they are equal.
 func Compare(a, b any) *Difference {
-	if reflect.DeepEqual(a, b) { // the usual case, and faster
+	x, y := addressable(reflect.ValueOf(a)), addressable(reflect.ValueOf(b))
+	if x.IsValid() && y.IsValid() && x.Type() == y.Type() && identical(x, y, 0) { // the usual case, and faster
 		return nil
 	}
-	return Rules{}.Compare(addressable(reflect.ValueOf(a)), addressable(reflect.ValueOf(b)))
+	if reflect.DeepEqual(a, b) { // unlike Rules.Compare, it can follow cycles of maps and slices
+		return nil
+	}
+	return Rules{}.Compare(x, y)
 }
 
 // Rules relax a comparison. Both fields are optional.

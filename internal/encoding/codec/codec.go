@@ -62,7 +62,7 @@ func UnmarshalValue(b []byte, into any) error {
 			return nil
 		}
 	}
-	if err := json.Unmarshal(b, into); err != nil {
+	if err := UnmarshalJSON(b, into); err != nil {
 		return fmt.Errorf("decode %T from json: %w", into, err)
 	}
 	return nil

@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf8"
 	"unsafe"
 
@@ -18,7 +17,12 @@ import (
 // compare returns an error if decoded differs from v by more than use permits.
 func (t *Type) compare(c Codec, v, decoded any, use Use) error {
 	var rules valuediff.Rules
-	if use != Snapshot {
+	if use == Snapshot {
+		// A marshaler that writes an object may have forgotten a field, which a replay would restore.
+		rules.Accept = func(a, b reflect.Value) bool {
+			return a.Kind() != reflect.Map && sameByOwnEncoding(rules, a, b) && isScalar(a)
+		}
+	} else {
 		rules.Ignore = omitted
 		if c != nil { // the codec's tag key is unknown
 			rules.Ignore = func(f reflect.StructField) bool { return strings.Contains(string(f.Tag), `:"-"`) }
@@ -27,14 +31,12 @@ func (t *Type) compare(c Codec, v, decoded any, use Use) error {
 			switch {
 			case a.Kind() == reflect.Interface:
 				return sameData(a, b, use)
-			case a.Kind() == reflect.Map && isTime(a.Type().Key()):
-				return sameByTime(rules, a, b)
 			case a.Type() == reflect.TypeFor[json.Number]():
 				return a.String() == "" && b.String() == "0"
 			case a.Type() == reflect.TypeFor[json.RawMessage]():
 				return a.Len() == 0 && b.Len() == 0
 			}
-			return sameEncoding(a, b)
+			return sameByOwnEncoding(rules, a, b) || sameWithoutOmitted(rules, a, b)
 		}
 	}
 	if d := rules.Compare(t.holder(v), t.holder(decoded)); d != nil {
@@ -78,62 +80,6 @@ func describe(d *valuediff.Difference) string {
 		return "would be decoded as a different time; convert it to UTC, and do not embed time.Time in a struct"
 	}
 	return "would be different after it has been encoded and decoded"
-}
-
-// sameEncoding reports whether a and b are of a type whose own encoding defines its
-// value, and have the same encoding. Such a type may normalize its contents, as a
-// date type does when it drops the time of day.
-func sameEncoding(a, b reflect.Value) bool {
-	typ := a.Type()
-	if isTime(typ) || typ.Kind() == reflect.Pointer || !encodesItself(typ) || !decodesItself(typ) {
-		return false
-	}
-	if typ.Kind() == reflect.Struct && typ.NumField() > 1 {
-		for f := range typ.Fields() {
-			if f.IsExported() || f.Anonymous {
-				return false
-			}
-		}
-	}
-	x, errX := marshalAt(a)
-	y, errY := marshalAt(b)
-	return errX == nil && errY == nil && bytes.Equal(x, y) && !isNamedConstant(a, x)
-}
-
-// isNamedConstant reports whether v is an integer other than zero that is encoded
-// as a name. If such a value changes, its marshaler has not rounded it but lacks a
-// case for it.
-func isNamedConstant(v reflect.Value, text []byte) bool {
-	return (v.CanInt() || v.CanUint()) && !v.IsZero() && text[0] == '"' && !bytes.ContainsAny(text, "0123456789")
-}
-
-// sameByTime compares two maps whose keys are times. A lookup would not find a
-// decoded key that has lost its monotonic reading or the name of its zone.
-func sameByTime(rules valuediff.Rules, a, b reflect.Value) bool {
-	inUTC := func(m reflect.Value) reflect.Value {
-		out := reflect.New(m.Type()).Elem()
-		out.Set(reflect.MakeMapWithSize(m.Type(), m.Len()))
-		for key, elem := range m.Seq2() {
-			at, _ := reflect.TypeAssert[time.Time](key)
-			out.SetMapIndex(reflect.ValueOf(at.Round(0).UTC()), elem)
-		}
-		return out
-	}
-	x, y := inUTC(a), inUTC(b)
-	if x.Len() != a.Len() || y.Len() != a.Len() {
-		return false
-	}
-	for key, elem := range x.Seq2() {
-		other := y.MapIndex(key)
-		if !other.IsValid() {
-			return false
-		}
-		elems := Of(elem.Type())
-		if rules.Compare(elems.holder(elem.Interface()), elems.holder(other.Interface())) != nil {
-			return false
-		}
-	}
-	return true
 }
 
 // sameData reports whether b is the generic form, with float64, []any and

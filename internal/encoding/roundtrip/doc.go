@@ -13,15 +13,18 @@
 // A decoded value may differ from the original in these ways only:
 //
 //   - A time.Time keeps its instant and offset, but loses its monotonic reading and
-//     the name of its zone.
-//   - An empty slice or map may become nil, except in stored values.
+//     the name of its zone. An offset also loses its seconds.
+//   - An empty slice or map may become nil, except in stored values. A nil slice or
+//     map behind a pointer becomes empty.
+//   - A pointer to any other value that is encoded as null becomes nil.
+//   - A value that the option omitzero omits becomes zero.
 //   - An empty json.Number becomes "0".
 //   - A field whose tag is "-" becomes zero.
 //   - In an interface, a number becomes a float64 if no digit is lost, a list
 //     becomes []any, and a map becomes map[string]any.
-//   - A type that defines its own encoding and has no fields that could be
-//     compared counts as equal if its encoding is equal. This excludes integers
-//     that are encoded as names, unless they are zero.
+//   - A type with its own encoding becomes whatever its methods make of it. This
+//     excludes an integer that is encoded as a name and decoded as another integer,
+//     unless it is zero.
 //
 // [Reply] and [Snapshot] adjust these rules.
 //

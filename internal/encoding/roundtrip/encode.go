@@ -32,8 +32,9 @@ const (
 	// Stored is like Message, but empty maps and slices are preserved.
 	Stored
 	// Snapshot is for a state whose original stays in use. It is like Stored, but
-	// only times may differ. Parts of the value must not refer to the same map or
-	// struct, because they would be decoded as separate copies.
+	// only times and types that encode themselves as a number or string may differ.
+	// Parts of the value must not refer to the same map or struct, because they would
+	// be decoded as separate copies.
 	Snapshot
 )
 
@@ -97,8 +98,18 @@ func (t *Type) marshal(c Codec, v any, use Use) ([]byte, error) {
 	return data, nil
 }
 
-// verify encodes v, decodes the result and compares the two values.
+// verify encodes v, or else its adjusted form, and checks the result.
 func (t *Type) verify(c Codec, v any, use Use) (data []byte, decoded any, err error) {
+	if data, decoded, err = t.verifyExactly(c, v, use); err != nil {
+		if adjusted, changed := adjust(v); changed {
+			return t.verifyExactly(c, adjusted, use)
+		}
+	}
+	return data, decoded, err
+}
+
+// verifyExactly encodes v, decodes the result and compares the two values.
+func (t *Type) verifyExactly(c Codec, v any, use Use) (data []byte, decoded any, err error) {
 	if data, err = t.marshal(c, v, use); err != nil {
 		return nil, nil, err
 	}

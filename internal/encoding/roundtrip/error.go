@@ -1,10 +1,11 @@
 package roundtrip
 
 import (
-	"encoding/json"
 	"fmt"
 	"reflect"
 	"strings"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/codec"
 )
 
 // An Error describes a value that would not survive its encoding. Its text does
@@ -66,7 +67,7 @@ func (t *Type) failure(c Codec, v any, problem string, cause error) *Error {
 // failingPart returns the first direct part of v that cannot be encoded and
 // decoded, and the step of the path that leads to it.
 func failingPart(v reflect.Value) (step string, part reflect.Value, found bool) {
-	if encodesItself(v.Type()) {
+	if encodesItself(v.Type()) || codec.IsMessage(v.Type()) {
 		return "", part, false
 	}
 	switch v.Kind() {
@@ -101,5 +102,5 @@ func fails(v reflect.Value) bool {
 	text, err := marshalAt(v)
 	// A part counts as too deep if it is so together with the levels above it.
 	margin := strings.Repeat("[", maxBlamed)
-	return err != nil || tooDeep(append([]byte(margin), text...)) || json.Unmarshal(text, reflect.New(v.Type()).Interface()) != nil
+	return err != nil || tooDeep(append([]byte(margin), text...)) || codec.UnmarshalJSON(text, reflect.New(v.Type()).Interface()) != nil
 }

@@ -13,9 +13,11 @@ import (
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
 )
 
-// errUntyped is the warning for a field of type any. Such a field
-// works as long as it contains JSON data, so test kits do not fail on it.
-var errUntyped = errors.New("numbers are decoded as float64, and structs and integers that do not fit a float64 are rejected")
+// Test kits do not fail on the following warnings, because many values of such fields work.
+var (
+	errUntyped = errors.New("numbers are decoded as float64, and structs and integers that do not fit a float64 are rejected")
+	errPartial = errors.New("values that would lose data are rejected")
+)
 
 // AppendRisk appends a warning to list if typ has a field whose ordinary values the
 // default codec would damage, so that Encode would reject them. what describes the
@@ -26,7 +28,7 @@ func AppendRisk(list []error, what string, typ reflect.Type) []error {
 	}
 	w := riskWalk{root: typ, seen: map[position]bool{}}
 	w.walk("", typ, false)
-	if found := cmp.Or(w.broken, w.untyped); found != nil {
+	if found := cmp.Or(w.broken, w.partial, w.untyped); found != nil {
 		list = append(list, fmt.Errorf("%s: %w", what, found))
 	}
 	return list
@@ -34,14 +36,16 @@ func AppendRisk(list []error, what string, typ reflect.Type) []error {
 
 // Serious joins the warnings on which a test kit fails. It returns nil if there are none.
 func Serious(warnings []error) error {
-	return errors.Join(slices.DeleteFunc(slices.Clone(warnings), func(w error) bool { return errors.Is(w, errUntyped) })...)
+	return errors.Join(slices.DeleteFunc(slices.Clone(warnings), func(w error) bool {
+		return errors.Is(w, errUntyped) || errors.Is(w, errPartial)
+	})...)
 }
 
 // riskWalk keeps the first finding of each severity.
 type riskWalk struct {
-	root            reflect.Type
-	seen            map[position]bool
-	broken, untyped *Error
+	root                     reflect.Type
+	seen                     map[position]bool
+	broken, partial, untyped *Error
 }
 
 type position struct {
@@ -61,7 +65,11 @@ func (w *riskWalk) walk(path string, typ reflect.Type, addressable bool) {
 		w.broken = report(path, problem)
 		return
 	}
-	if typ.Kind() != reflect.Pointer && (encodesItself(typ) || decodesItself(typ)) || codec.IsMessage(typ) {
+	if problem := partialProblem(typ, addressable); problem != "" && w.partial == nil {
+		w.partial = report(path, problem)
+		w.partial.Err = errPartial
+	}
+	if typ.Kind() != reflect.Pointer && hasOwnEncoding(typ) || codec.IsMessage(typ) {
 		return
 	}
 	switch typ.Kind() {

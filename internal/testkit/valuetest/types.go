@@ -106,4 +106,4 @@ func Type(r *rand.Rand, depth int) reflect.Type {
 	return reflect.StructOf(fields)
 }
 
-func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
+func pick[T any](r interface{ IntN(n int) int }, from ...T) T { return from[r.IntN(len(from))] }

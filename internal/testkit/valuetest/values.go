@@ -14,21 +14,32 @@ import (
 )
 
 // Value returns a random value of typ. Some values do not survive JSON.
-func Value(r *rand.Rand, typ reflect.Type) any {
+func Value(r *rand.Rand, typ reflect.Type) any { return source{r, true}.value(typ) }
+
+// Ordinary is like [Value], but avoids the values that the manual lists as rejected, such as NaN.
+func Ordinary(r *rand.Rand, typ reflect.Type) any { return source{r, false}.value(typ) }
+
+type source struct {
+	*rand.Rand
+
+	odd bool
+}
+
+func (r source) value(typ reflect.Type) any {
 	v := reflect.New(typ).Elem()
 	fill(r, v, 4)
 	return v.Interface()
 }
 
 // rarely returns one of the odd values with a small probability, and otherwise usual.
-func rarely[T any](r *rand.Rand, usual T, odd ...T) T {
-	if r.IntN(16) == 0 {
+func rarely[T any](r source, usual T, odd ...T) T {
+	if r.IntN(16) == 0 && r.odd {
 		return pick(r, odd...)
 	}
 	return usual
 }
 
-func fill(r *rand.Rand, v reflect.Value, depth int) {
+func fill(r source, v reflect.Value, depth int) {
 	if r.IntN(5) == 0 || fillSpecial(r, v) {
 		return
 	}
@@ -73,12 +84,13 @@ func fill(r *rand.Rand, v reflect.Value, depth int) {
 	}
 }
 
-func fillSpecial(r *rand.Rand, v reflect.Value) bool {
+func fillSpecial(r source, v reflect.Value) bool {
 	switch p := v.Addr().Interface().(type) {
 	case *time.Time:
 		at, now := time.Unix(r.Int64N(4e9), r.Int64N(1e9)), time.Now() // now has a monotonic reading
-		usual := pick(r, at, at.UTC(), at.In(time.FixedZone("IST", 19800)), now.Add(at.Sub(now)))
-		*p = rarely(r, usual, at.AddDate(9000, 0, 0), at.In(time.FixedZone("LMT", 1172)))
+		usual := pick(r, at, at.UTC(), at.In(time.FixedZone("IST", 19800)), now.Add(at.Sub(now)),
+			at.In(time.FixedZone("LMT", 1172)), time.Time{}.In(time.FixedZone("LMT", -17762)), time.Time{}.In(time.FixedZone("IST", 19800)))
+		*p = rarely(r, usual, at.AddDate(9000, 0, 0))
 	case *big.Int:
 		p.Lsh(big.NewInt(r.Int64()), 70)
 	case *json.RawMessage:
@@ -113,8 +125,11 @@ func Dump(v any) string { return dump(reflect.ValueOf(&v).Elem()) }
 func dump(v reflect.Value) string {
 	switch x := v.Addr().Interface().(type) {
 	case *time.Time:
+		if x.IsZero() {
+			return "unset"
+		}
 		_, offset := x.Zone()
-		return fmt.Sprint(x.Unix(), ".", x.Nanosecond(), "+", offset)
+		return fmt.Sprint(x.Unix(), ".", x.Nanosecond(), "+", offset/60)
 	case *big.Int:
 		return x.String()
 	case *json.RawMessage:
@@ -127,7 +142,11 @@ func dump(v reflect.Value) string {
 		if v.IsNil() {
 			return "nil"
 		}
-		return "&" + dump(addressable(v.Elem()))
+		text := dump(addressable(v.Elem()))
+		if v.Kind() == reflect.Pointer && (text == "nil" || text == "null") { // JSON has only one null
+			return "nil"
+		}
+		return "&" + text
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
 			parts = append(parts, strings.TrimPrefix(dump(v.Index(i)), boxed(v.Type().Elem())))
@@ -139,7 +158,11 @@ func dump(v reflect.Value) string {
 		slices.Sort(parts)
 	case reflect.Struct:
 		for i := range v.NumField() {
-			parts = append(parts, dump(field(v, i)))
+			text := dump(field(v, i))
+			if text == "&unset" && strings.Contains(string(v.Type().Field(i).Tag), "omitzero") {
+				text = "nil"
+			}
+			parts = append(parts, text)
 		}
 	case reflect.String:
 		return fmt.Sprintf("%q", v.String())

@@ -1,0 +1,107 @@
+package roundtrip
+
+import (
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/codec"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
+)
+
+// partialProblem explains why JSON preserves only some ordinary values of typ, such as
+// those in which a certain field is zero. It returns "" if there is no such problem.
+func partialProblem(typ reflect.Type, addressable bool) string {
+	switch {
+	case typ.Kind() == reflect.Pointer:
+		if codec.IsMessage(typ) && !encodesItself(typ) && isOpaqueMessage(typ.Elem()) {
+			return fmt.Sprintf("has the type %v, a message without exported fields, which works only outside of other values", typ)
+		}
+	case typ.Kind() == reflect.Interface, decodesItself(typ):
+	case encodesItself(typ):
+		if used := addressable || isMarshaler(typ); !decodesByDefault(typ) && (used || hasUnexported(typ)) {
+			return fmt.Sprintf("has the type %v, which has a marshaling method but no unmarshaling method", typ)
+		}
+	case typ.Kind() == reflect.Map:
+		if !isKey(typ.Key()) {
+			return fmt.Sprintf("has keys of type %v, which JSON cannot encode and decode", typ.Key())
+		}
+	case typ.Kind() == reflect.Struct:
+		return lostField(typ, nil, jsontype.Fields(typ), nil)
+	}
+	return ""
+}
+
+// isOpaqueMessage reports whether typ was generated with the opaque API of protobuf.
+func isOpaqueMessage(typ reflect.Type) bool {
+	return typ.Kind() == reflect.Struct && slices.ContainsFunc(slices.Collect(typ.Fields()), func(f reflect.StructField) bool {
+		return strings.HasPrefix(f.Name, "xxx_hidden_")
+	})
+}
+
+func hasUnexported(typ reflect.Type) bool {
+	return typ.Kind() == reflect.Struct && slices.ContainsFunc(slices.Collect(typ.Fields()), func(f reflect.StructField) bool {
+		return !f.IsExported() && !f.Anonymous && !omitted(f)
+	})
+}
+
+// decodesByDefault reports whether encoding/json can read what the marshaling method of
+// typ writes, judging by the zero value. Additional members do no harm, unless a field
+// is missing and so has probably been renamed.
+func decodesByDefault(typ reflect.Type) (ok bool) {
+	defer func() {
+		if recover() != nil { // the method does not accept a zero value
+			ok = true
+		}
+	}()
+	text, err := json.Marshal(reflect.New(typ).Interface())
+	if err != nil {
+		return true
+	}
+	if json.Unmarshal(text, reflect.New(typ).Interface()) != nil {
+		return false
+	}
+	var members map[string]json.RawMessage
+	if typ.Kind() != reflect.Struct || json.Unmarshal(text, &members) != nil {
+		return true
+	}
+	fields, additional := slices.Clone(jsontype.Fields(typ)), false
+	for name := range members {
+		f, found := jsontype.Find(fields, name)
+		additional = additional || !found
+		fields = slices.DeleteFunc(fields, func(other jsontype.Field) bool { return other.Name == f.Name })
+	}
+	missing := hasUnexported(typ) || slices.ContainsFunc(fields, func(f jsontype.Field) bool { return !f.Omitted && !f.Indirect })
+	return !missing || !additional && len(members) > 0
+}
+
+func isKey(typ reflect.Type) bool {
+	zero := reflect.Zero(typ)
+	return typ.Kind() == reflect.String || zero.CanInt() || zero.CanUint() ||
+		typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()) && jsontype.Implements[encoding.TextUnmarshaler](typ)
+}
+
+// lostField describes an exported field of the struct typ that is not among the members
+// of its JSON object. typ is embedded at index in the types outer.
+func lostField(typ reflect.Type, index []int, members []jsontype.Field, outer []reflect.Type) string {
+	for f := range typ.Fields() {
+		at := slices.Concat(index, f.Index)
+		embedded := f.Anonymous && element(f.Type).Kind() == reflect.Struct
+		switch {
+		case omitted(f), !f.IsExported() && !embedded:
+		case !f.IsExported() && f.Type.Kind() == reflect.Pointer:
+			return fmt.Sprintf("embeds a pointer to the unexported type %v, which JSON cannot allocate", f.Type.Elem())
+		case slices.ContainsFunc(members, func(m jsontype.Field) bool { return slices.Equal(m.Index, at) }):
+		case !embedded || slices.Contains(outer, element(f.Type)):
+			return fmt.Sprintf("has a field %s that JSON omits because another field has the same name", f.Name)
+		default:
+			if problem := lostField(element(f.Type), at, members, append(slices.Clip(outer), typ)); problem != "" {
+				return problem
+			}
+		}
+	}
+	return ""
+}

@@ -84,13 +84,13 @@ func (t Topic[T]) Publish(ctx context.Context, ps *PubSub, m T) error {
 	ps.mu.RLock()
 	remotes := len(ps.remote[hash]) > 0
 	ps.mu.RUnlock()
-	copied, err := t.copy(m)
+	copied, encoded, err := t.copyAndEncode(m)
 	if err != nil {
 		return err
 	}
 	var payload []byte
 	if remotes {
-		if payload, err = t.encode(m); err != nil {
+		if payload, err = t.encode(m, encoded); err != nil {
 			return err
 		}
 	}
@@ -118,7 +118,13 @@ func (t Topic[T]) Publish(ctx context.Context, ps *PubSub, m T) error {
 }
 
 // copy returns m as a subscriber on another node would receive it.
-func (t Topic[T]) copy(m any) (copied any, err error) {
+func (t Topic[T]) copy(m any) (any, error) {
+	copied, _, err := t.copyAndEncode(m)
+	return copied, err
+}
+
+// copyAndEncode is like copy, but also returns the encoding of m if it needed that.
+func (t Topic[T]) copyAndEncode(m any) (copied any, encoded []byte, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			copied, err = nil, fmt.Errorf("pubsub: topic %q: codec panicked: %v", t.name, r)
@@ -129,20 +135,23 @@ func (t Topic[T]) copy(m any) (copied any, err error) {
 		custom = t.codec
 	}
 	if copied, _, ok := t.values.Copy(custom, m, MaxMessage); ok {
-		return copied, nil
+		return copied, nil, nil
 	}
 	b, copied, err := t.values.EncodeAndCopy(custom, m, roundtrip.Message)
 	if err != nil {
-		return nil, fmt.Errorf("pubsub: topic %q: %w", t.name, err)
+		return nil, nil, fmt.Errorf("pubsub: topic %q: %w", t.name, err)
 	}
 	if len(b) > MaxMessage {
-		return nil, fmt.Errorf("%w: topic %q: %d bytes exceeds the limit of %d", ErrTooLarge, t.name, len(b), MaxMessage)
+		return nil, nil, fmt.Errorf("%w: topic %q: %d bytes exceeds the limit of %d", ErrTooLarge, t.name, len(b), MaxMessage)
 	}
-	return copied, nil
+	return copied, b, nil
 }
 
-// encode returns the packet for a message that copy has accepted.
-func (t Topic[T]) encode(m T) (payload []byte, err error) {
+// encode returns the packet for a message that copyAndEncode has accepted. encoded may be nil.
+func (t Topic[T]) encode(m T, encoded []byte) (payload []byte, err error) {
+	if encoded != nil {
+		return encodePublish(t.name, encoded), nil
+	}
 	defer func() {
 		if r := recover(); r != nil {
 			payload, err = nil, fmt.Errorf("pubsub: topic %q: codec panicked: %v", t.name, r)

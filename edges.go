@@ -37,12 +37,17 @@ func production(e environment.Edges) environment.Edges {
 }
 
 // NodeOf returns the current node. ctx must be the context that Holdfast passed to an
-// entity, reminder, effect or daemon; for any other context, NodeOf returns nil.
+// entity, reminder, effect, Step, reaction, scheduled job or daemon; for any other context,
+// NodeOf returns nil.
 //
 // Use NodeOf when such code needs the node, for example to publish to a topic. To call
 // other entities, use [sharding.RouterOf].
 func NodeOf(ctx context.Context) *Node {
-	n, _ := sharding.RouterOf(ctx).(*Node)
+	r := sharding.RouterOf(ctx)
+	if wrapper, ok := r.(interface{ Unwrap() sharding.Router }); ok {
+		r = wrapper.Unwrap()
+	}
+	n, _ := r.(*Node)
 	return n
 }
 

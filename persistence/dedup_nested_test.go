@@ -28,13 +28,13 @@ type checkout struct {
 	// run counts the runs of the function, starting at 1.
 	run      atomic.Int32
 	rejected atomic.Bool
-	// skipsFail makes the store reject the next write without events.
+	// skipsFail makes the store reject the next record of a skipped command.
 	skipsFail atomic.Bool
 }
 
 func (c *checkout) Append(ctx context.Context, batch []journal.Append) []journal.Result {
 	if a := &batch[0]; a.Stream.Type == "purchase" {
-		if len(a.Events) > 0 && !c.rejected.Swap(true) || len(a.Events) == 0 && c.skipsFail.Swap(false) {
+		if len(a.Events) > 0 && !c.rejected.Swap(true) || a.Command != nil && strings.Contains(string(a.Command.Reply), `"failure"`) && c.skipsFail.Swap(false) {
 			return []journal.Result{{Err: journal.ErrUnavailable}}
 		}
 	}

@@ -69,7 +69,7 @@ func Renew[S, E, Q, R any](t *Type[S, E], name string, decide func(S, Q) ([]E, e
 	made := Handle(t, name, decide, reply)
 	if def := t.methods[name]; def != nil {
 		if m, ok := def.Invoke.(method); ok {
-			m.begins = renewedHistory
+			m.begins, t.renewed = renewedHistory, true
 			def.Invoke = m
 		}
 	}

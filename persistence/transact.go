@@ -99,6 +99,7 @@ func Busy[S, E any](t *Type[S, E], busy func(id string) bool) {
 type methodOwner interface {
 	nameInStore() string
 	isBusy(id string) bool
+	renews() bool
 }
 
 func (t *Type[S, E]) nameInStore() string   { return t.storedName(&t.Settings) }

@@ -29,8 +29,6 @@ type callers struct {
 // origin is the information about the caller stored in a call's context.
 type origin struct {
 	commandID string
-	// releaseID makes the derived ID of a Tell available again. It is nil for other calls.
-	releaseID func()
 	// run of the entity that makes the call, nil outside of entities.
 	run *callContext
 	// detached is set if ctx outlives the run. Such a call is exempt from cycle detection.

@@ -3,6 +3,8 @@ package sharding
 import (
 	"context"
 	"errors"
+
+	"github.com/holdfast-go/holdfast/internal/call/once"
 )
 
 type routerKey struct{}
@@ -15,13 +17,25 @@ type routerKey struct{}
 //		_ = reserve.Tell(ctx, sharding.RouterOf(ctx), r.State.Item, Reserve{r.ID})
 //	})
 //
+// In a function that may run again, the Router gives each command a derived ID, whatever context the
+// command is sent with; see [CommandID]. Use holdfast.NodeOf rather than a type assertion to get the node.
+//
 // For any other context, RouterOf returns a Router whose calls fail with Unavailable and
 // do not run.
 func RouterOf(ctx context.Context) Router {
-	if r, ok := ctx.Value(routerKey{}).(Router); ok {
+	r, ok := ctx.Value(routerKey{}).(Router)
+	if !ok {
+		return nowhere{}
+	}
+	v := once.From(ctx)
+	if v == nil || v.Place() == once.Workflow {
 		return r
 	}
-	return nowhere{}
+	if c, ok := r.(carrier); ok {
+		r = c.next
+	}
+	run, _ := ctx.Value(runKey{}).(*callContext)
+	return carrier{r, v, run}
 }
 
 // routed adds the Router to the parent of other ctxs, so that calls need not add it.

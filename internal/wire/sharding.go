@@ -74,6 +74,7 @@ const (
 	requestTraceState  = 11<<3 | field.Bytes
 	requestCallers     = 12<<3 | field.Bytes
 	requestTellMillis  = 13<<3 | field.Uint
+	requestOptionalID  = 15<<3 | field.Bytes
 
 	replyStatus     = 1<<3 | field.Uint
 	replyPayload    = 2<<3 | field.Bytes
@@ -122,6 +123,8 @@ type CallHeader struct {
 	Callers []byte
 	// TellMillis is the time limit for running a tell, in milliseconds. It is zero for an ask.
 	TellMillis uint32
+	// OptionalID sends CommandID in a field that release 5 ignores.
+	OptionalID bool
 }
 
 // AppendCall encodes a call.
@@ -129,7 +132,11 @@ func AppendCall(b []byte, h *CallHeader, payload []byte) []byte {
 	b = appendTarget(b, RequestCall, h.Type, h.Shard, h.Generation, h.Epoch)
 	b = field.AppendBytes(b, requestEntity, h.Entity)
 	b = field.AppendBytes(b, requestMethod, h.Method)
-	b = field.AppendBytes(b, requestCommandID, h.CommandID)
+	if h.OptionalID {
+		b = field.AppendBytes(b, requestOptionalID, h.CommandID)
+	} else {
+		b = field.AppendBytes(b, requestCommandID, h.CommandID)
+	}
 	b = field.AppendBytes(b, requestPayload, payload)
 	if h.TraceParent != "" && len(h.TraceParent) <= maxTraceParent {
 		b = field.AppendBytes(b, requestTraceParent, h.TraceParent)
@@ -233,7 +240,7 @@ func (r *ShardRequest) decode(b []byte) error {
 			r.Entity, err = p, bounded(p, "entity", maxEntityID)
 		case requestMethod:
 			r.Method, err = p, bounded(p, "method", maxName)
-		case requestCommandID:
+		case requestCommandID, requestOptionalID:
 			r.CommandID, err = p, bounded(p, "command_id", maxCommand)
 		case requestPayload:
 			r.Payload = p

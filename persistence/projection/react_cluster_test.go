@@ -116,7 +116,8 @@ func TestReactionUnderFaults(t *testing.T) {
 	})
 }
 
-// A function that bypasses its router or changes its commands is reported. No admin operation repeats an event.
+// A function that changes its commands is reported, and one that calls the node instead of its router is
+// protected too. No admin operation repeats an event.
 func TestReactionAdminOperations(t *testing.T) {
 	from, to := newList("from"), newList("to")
 	var good, attempts atomic.Int64
@@ -124,7 +125,7 @@ func TestReactionAdminOperations(t *testing.T) {
 	reaction := projection.React("copying", from.Type, projection.From(time.Time{}), func(ctx context.Context, r sharding.Router, e projection.Envelope[int]) error {
 		switch e.Event {
 		case 1:
-			return to.add.Tell(ctx, node.Load(), "bypassed", 1)
+			return errors.Join(to.add.Tell(ctx, node.Load(), "bypassed", 1), errors.New("not yet"))
 		case 2:
 			_ = to.add.Tell(ctx, r, "changed", int(attempts.Add(1)))
 			return errors.New("try again")
@@ -139,7 +140,7 @@ func TestReactionAdminOperations(t *testing.T) {
 		for n := range 4 {
 			from.mustAdd(c, "anna", n)
 		}
-		for _, cause := range []string{"through the function's router", "must send the same commands"} {
+		for _, cause := range []string{"not yet", "must send the same commands"} {
 			eventually(c, cause, func() bool {
 				s, err := m.Status(c.Context())
 				stuck := s.Stuck()
@@ -155,8 +156,8 @@ func TestReactionAdminOperations(t *testing.T) {
 			c.Error(err)
 		}
 		pass(5 * time.Second)
-		if good.Load() != 2 || len(to.items(c, "bypassed")) != 0 || len(to.items(c, "changed")) != 1 {
-			c.Errorf("got %d calls and commands %v, %v, want 2 calls and one command", good.Load(), to.items(c, "bypassed"), to.items(c, "changed"))
+		if good.Load() != 2 || len(to.items(c, "bypassed")) != 1 || len(to.items(c, "changed")) != 1 {
+			c.Errorf("got %d calls and commands %v, %v, want 2 calls and one command each", good.Load(), to.items(c, "bypassed"), to.items(c, "changed"))
 		}
 	})
 }

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/holdfast-go/holdfast/internal/call/rerun"
 	"github.com/holdfast-go/holdfast/persistence/journal"
-	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/daemon"
 )
 
@@ -29,8 +29,8 @@ func (b *Bound[E, Tx]) Run(ctx context.Context, p daemon.Process) error {
 	if p.Valid == nil {
 		p.Valid = func() bool { return true }
 	}
-	if b.reaction != nil && p.Router != nil {
-		ctx = sharding.Through(ctx, p.Router, "")
+	if b.reaction != nil {
+		ctx = rerun.Routed(ctx, p.Router)
 	}
 	var background sync.WaitGroup
 	defer background.Wait()

@@ -35,7 +35,7 @@ func add() sharding.Method[int, int] {
 // Receivers store the IDs, so a later release must derive the same ones.
 func TestStableIDs(t *testing.T) {
 	next := &recorder{}
-	err := rerun.Run(t.Context(), next, rerun.Key("a", "b"), func(ctx context.Context, r sharding.Router) error {
+	err := new(rerun.Runner).Run(rerun.Routed(t.Context(), next), rerun.Key("a", "b"), func(ctx context.Context, r sharding.Router) error {
 		_ = add().Tell(ctx, r, "ok", 1)
 		_ = add().Tell(sharding.CommandID(ctx, "own"), r, "ok", 1)
 		return add().Tell(ctx, sharding.RouterOf(ctx), "ok", 1)
@@ -53,7 +53,7 @@ func TestFallbackAfterFailure(t *testing.T) {
 		sharding.Timeout: false, sharding.Overloaded: false, sharding.Failed: false, sharding.CommandReused: false,
 	} {
 		next := &recorder{}
-		err := rerun.Run(t.Context(), next, "key", func(ctx context.Context, r sharding.Router) error {
+		err := new(rerun.Runner).Run(rerun.Routed(t.Context(), next), "key", func(ctx context.Context, r sharding.Router) error {
 			if add().Tell(ctx, r, string(code), 1) != nil {
 				_ = add().Tell(context.WithoutCancel(ctx), r, "ok", 1)
 			}

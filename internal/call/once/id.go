@@ -1,0 +1,156 @@
+package once
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strings"
+)
+
+// Receivers store command IDs, and nodes of different releases must derive the same ones. None of the
+// formats in this file may change.
+
+const (
+	// ConditionalPrefix starts the ID of a Retried invocation. It extends journal.KeepPrefix. Idempotency
+	// keys of HTTP clients are ASCII, so they cannot have it.
+	ConditionalPrefix = "keep30d-¶"
+	// signalSuffix ends the conditional ID of a signal.
+	signalSuffix = "/signal"
+	// maxID is the length limit of a command ID, in bytes.
+	maxID = 256
+)
+
+// Lanes number commands that release 5 has sent without a derived ID, so that they do not shift the numbers
+// of the others.
+const (
+	// SignalLane is for workflow signals.
+	SignalLane = "signal"
+	// CarriedLane is for commands that a handler sends through its router with an unrelated context.
+	CarriedLane = "carried"
+)
+
+// Conditional reports whether a receiver must record the ID only if the command changes the receiver.
+func Conditional(id string) bool { return strings.HasPrefix(id, ConditionalPrefix) }
+
+// Optional reports whether an ID must be hidden from nodes of release 5, which would record it
+// unconditionally. They run the command without an ID, so it must not be retried automatically.
+func Optional(id string) bool { return Conditional(id) && !strings.HasSuffix(id, signalSuffix) }
+
+// Target identifies the entity and method that receive a command. Type is the name in the store.
+type Target struct {
+	Type   string `json:"type"`
+	ID     string `json:"id"`
+	Method string `json:"method"`
+	Shard  int    `json:"shard"`
+}
+
+func (t Target) String() string { return t.Method + " on " + t.Type + "/" + t.ID }
+
+func (t Target) sameEntity(o Target) bool { return t.Type == o.Type && t.ID == o.ID }
+
+// Naming adjusts how one command gets its ID.
+type Naming struct {
+	// Replaces is a command ID in the context that applies only outside of an invocation.
+	Replaces string
+	Lane     string
+	// Format returns the ID with the given number, for a place that has its own format. A command with a
+	// manual ID then also uses up a number.
+	Format func(number int) string
+	// Scope returns the ID to send instead of a derived one.
+	Scope func(ctx context.Context, id string) (string, error)
+}
+
+type namingKey struct{}
+
+// WithNaming returns a context for one command.
+func WithNaming(ctx context.Context, n Naming) context.Context {
+	return context.WithValue(ctx, namingKey{}, n)
+}
+
+// NamingOf returns the Naming of ctx, or the zero Naming.
+func NamingOf(ctx context.Context) Naming {
+	n, _ := ctx.Value(namingKey{}).(Naming)
+	return n
+}
+
+// series identifies the commands that share a counter.
+type series struct {
+	to Target
+	// manual is the command ID that the function has set. request is set only for conditional IDs.
+	lane, manual, request string
+}
+
+// counter numbers the commands of a series.
+type counter struct {
+	// turn is held while a command is in flight.
+	turn chan struct{}
+	last int
+	// matched is closed when the next command gets a recorded outcome. It is nil without waiters.
+	matched chan struct{}
+}
+
+func (v *Invocation) counter(s series) *counter {
+	c := v.counters[s]
+	if c == nil {
+		if v.counters == nil {
+			v.counters = map[series]*counter{}
+		}
+		c = &counter{turn: make(chan struct{}, 1)}
+		v.counters[s] = c
+	}
+	return c
+}
+
+// release makes number available again, unless a later one has been taken.
+func (c *counter) release(number int) {
+	if c.last == number {
+		c.last--
+	}
+}
+
+// name returns the ID under which the journal lists a command. It is also the ID that is sent, unless the
+// function has set one, which the journal must not contain.
+func (v *Invocation) name(c *command, number int) string {
+	s := c.series
+	what := fmt.Sprintf("%q %q %q", s.to.Type, s.to.ID, s.to.Method)
+	switch {
+	case s.manual != "":
+		return v.derive(fmt.Sprintf("%s manual %q", what, s.manual), "")
+	case c.Format != nil:
+		return c.Format(number)
+	case c.conditional() && s.lane == SignalLane:
+		return v.derive(fmt.Sprintf("%s %d %s", what, number, s.request), signalSuffix)
+	case c.conditional():
+		return v.derive(fmt.Sprintf("%s %d %s", what, number, s.request), "")
+	case s.lane != "":
+		return v.derive(fmt.Sprintf("%s %d %s", what, number, s.lane), "")
+	}
+	return v.derive(fmt.Sprintf("%s %d", what, number), "")
+}
+
+func (v *Invocation) derive(what, suffix string) string {
+	id := v.cfg.ID
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %s", v.cfg.Caller, id, what))
+	suffix = "/" + hex.EncodeToString(sum[:12]) + suffix
+	return strings.ToValidUTF8(id[:min(len(id), maxID-len(suffix))], "") + suffix
+}
+
+// nextNumber takes a number for a command.
+func (v *Invocation) nextNumber(ctx context.Context, c *command) int {
+	n := c.counter.last + 1
+	if c.conditional() {
+		for v.void[v.name(c, n)] {
+			n++
+		}
+		// An earlier run has polled. The attempt that has changed the receiver may have any of its numbers.
+		for later := n; v.intended(v.name(c, n+1)) && v.intended(v.name(c, later)); later++ {
+			if id := v.name(c, later); !v.void[id] && v.ranEarlier(ctx, c.To, id) {
+				n = later
+				break
+			}
+		}
+	}
+	c.counter.last = n
+	return n
+}

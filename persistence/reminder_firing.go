@@ -1,0 +1,101 @@
+package persistence
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/call/once"
+	"github.com/holdfast-go/holdfast/persistence/journal"
+)
+
+// Equal reminders can fire one after another, so a reminder does not identify an invocation. A firing that
+// needs an ID stores a random one in a numbered start record. It records that ID as a command together with
+// its events. A retry continues the latest firing if that command is missing.
+
+const (
+	// firingPeriod is how long start records share a numbering. The numbers of the current and the previous
+	// period have no gaps, because none of their records has expired.
+	firingPeriod = journal.KeepFor / 2
+	// retriedAfter is how overdue a reminder is at least when it is retried.
+	retriedAfter = 500 * time.Millisecond
+)
+
+// reminderRun is one run of a reminder.
+type reminderRun struct {
+	e   *entity
+	rem Reminder
+	// id is empty until the function needs it.
+	id string
+}
+
+// startID returns the ID of a start record.
+func (f *reminderRun) startID(period int64, number int) string {
+	return journal.KeepPrefix + f.rem.CommandID(f.e.b.name, f.e.a.ID, fmt.Sprintf("holdfast.firing %d %d", period, number))
+}
+
+// latest returns the number of start records in a period and the ID in the last one, with a logarithmic
+// number of reads.
+func (f *reminderRun) latest(ctx context.Context, period int64) (count int, id string, err error) {
+	for step, grows := 1, true; step > 0; {
+		record, found, err := intentStore{f.e}.Load(ctx, f.startID(period, count+step))
+		if err != nil {
+			return 0, "", err
+		}
+		if found {
+			count, id = count+step, string(record)
+		}
+		if grows = grows && found; grows {
+			step *= 2
+		} else {
+			step /= 2
+		}
+	}
+	return count, id, nil
+}
+
+// resume sets f.id if an earlier run has started a firing and not finished it. It returns the ID for the next
+// start record.
+func (f *reminderRun) resume(ctx context.Context) (next string, err error) {
+	period := f.e.b.now().UnixMilli() / firingPeriod.Milliseconds()
+	count, id, err := f.latest(ctx, period)
+	if err == nil && count == 0 {
+		_, id, err = f.latest(ctx, period-1)
+	}
+	if err != nil || id == "" {
+		return f.startID(period, count+1), err
+	}
+	_, finished, err := f.e.lookUp(ctx, id)
+	if err == nil && !finished {
+		f.id = id
+	}
+	return f.startID(period, count+1), err
+}
+
+// identify implements once.Config.Identify.
+func (f *reminderRun) identify(ctx context.Context) (string, error) {
+	next, err := f.resume(ctx)
+	if err != nil || f.id != "" {
+		return f.id, err
+	}
+	id := once.ConditionalPrefix + rand.Text()
+	if err := (intentStore{f.e}).Save(ctx, next, []byte(id)); err != nil {
+		return "", err
+	}
+	f.id = id
+	return id, nil
+}
+
+// record returns the command that finishes the firing, or nil if no run has needed an ID.
+func (f *reminderRun) record(ctx context.Context) (*journal.Command, error) {
+	if f.id == "" && f.e.b.now().Sub(f.rem.Due) >= retriedAfter {
+		if _, err := f.resume(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if f.id == "" {
+		return nil, nil //nolint:nilnil // there is nothing to record
+	}
+	return &journal.Command{ID: f.id, Reply: encodeReply(nil)}, nil
+}

@@ -29,6 +29,7 @@ type Stream[S, E any] struct {
 	t     *persistence.Type[S, E]
 	state func(S) any
 	each  func(persistence.Recorded[E]) any
+	allow func(context.Context, S) bool // nil if everyone may follow
 }
 
 // Events returns a Stream for the entities of type t. The two functions decide what a
@@ -42,13 +43,14 @@ type Stream[S, E any] struct {
 // panics, or returns a value that cannot be encoded, the error is logged. Clients
 // then receive a "problem" event instead of that message.
 func Events[S, E any](t *persistence.Type[S, E], state func(S) any, each func(persistence.Recorded[E]) any) *Stream[S, E] {
-	return &Stream[S, E]{t, state, each}
+	return &Stream[S, E]{t: t, state: state, each: each}
 }
 
 // Follow adds a route that streams an entity's changes as server-sent events. The wildcard
 // {id} in the pattern selects the entity. The first event has the type "state" and carries
 // the entity's state. Later events have the default type. All clients that follow an entity
-// see the same data.
+// see the same data. Every caller of a tenant can follow all its entities, unless s comes from
+// [Stream.Authorize].
 //
 // The ID of each event is its sequence number in the entity's history. A client can
 // therefore resume on any node, by sending the header Last-Event-ID or the query parameter
@@ -93,6 +95,9 @@ func Follow[S, E any](m *Mux, pattern string, s *Stream[S, E]) {
 			go e.run(ctx)
 			return e
 		})
+		if e, ok := f.source.(*events[S, E]); ok && s.allow != nil {
+			f = &feed{source: &authorized[S, E]{events: e, values: retain(r.Context())}, crowd: f.crowd}
+		}
 		return m.stream(w, r, f, name, leave)
 	})
 }
@@ -119,6 +124,8 @@ type events[S, E any] struct {
 	// verifying counts the verifications that have started, and verified is the last one that has succeeded.
 	verifying atomic.Uint64
 	verified  uint64
+	// checked is the state against which followers are authorized. It is protected by loading.
+	checked checkedState[S]
 
 	mu     sync.Mutex
 	last   uint64   // sequence number

@@ -46,11 +46,7 @@ func (m *Mux) follow(w http.ResponseWriter, r *http.Request, c call) error {
 	if err := m.checkStream(w, r); err != nil {
 		return err
 	}
-	if m.Write != nil {
-		c.warnWrite.Do(func() { //nolint:contextcheck // r has the context
-			m.Logger.WarnContext(r.Context(), "stream bypasses Mux.Write: set Options.NoStream if Write hides data", slog.String("route", c.String()))
-		})
-	}
+	m.warnStreamed(r.Context(), c.route)
 	patches, _ := r.Context().Value(patchesKey{}).(bool)
 	key, ask := "", c.ask
 	if c.shared {
@@ -67,6 +63,16 @@ func (m *Mux) follow(w http.ResponseWriter, r *http.Request, c call) error {
 		return a
 	})
 	return m.stream(w, r, f, "", leave)
+}
+
+// warnStreamed logs, once for each route, that a stream would expose what Mux.Write hides.
+func (m *Mux) warnStreamed(ctx context.Context, rt *route) {
+	if m.Write == nil {
+		return
+	}
+	rt.warnWrite.Do(func() {
+		m.Logger.WarnContext(ctx, "stream bypasses Mux.Write: set Options.NoStream if Write hides data", slog.String("route", rt.String()))
+	})
 }
 
 // both is a context with the additional values of another one.

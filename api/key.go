@@ -34,6 +34,8 @@ type key struct {
 	request string
 	// anonymous reports whether owner does not identify a caller.
 	anonymous bool
+	// message is the ID that the sender of a webhook has given its message, or "".
+	message string
 }
 
 // ownership is the record of a command ID.

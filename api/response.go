@@ -10,9 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
-	"github.com/holdfast-go/holdfast/internal/httpresponse"
 )
 
 // Versioned is implemented by replies that have an HTTP entity tag. The Mux sends the tag
@@ -30,7 +28,11 @@ import (
 // There is an exception for services that never set [Mux.Caller], because older programs
 // may check If-Match without deleting it. In such a service, a route assumes that your
 // code has checked the header if a middleware, an outer router or [Mux.ID] has seen the
-// request. The exception does not apply to [Mux.Public] routes.
+// request. The Mux logs a warning for each such route. The exception does not apply to
+// [Mux.Public] routes.
+//
+// A route cannot evaluate If-None-Match for a write. It responds with status 412 if the
+// header could match, which is the case for "*" and for resources that have entity tags.
 type Versioned interface {
 	// ETag returns the tag without quotes, for example a version number, or "" for no tag.
 	ETag() string
@@ -134,62 +136,6 @@ func etagOf(v any) string {
 		return ""
 	}
 	return `"` + url.PathEscape(versioned.ETag()) + `"`
-}
-
-// matches reports whether a conditional header lists the tag. It returns absent if there is no header.
-func matches(r *http.Request, header, tag string, absent bool) bool {
-	list := strings.Join(r.Header.Values(header), ",")
-	for one := range strings.SplitSeq(list, ",") {
-		if one = strings.TrimSpace(one); one == "*" || one == tag || header == "If-None-Match" && one == "W/"+tag {
-			return true
-		}
-	}
-	return list == "" && absent
-}
-
-// ifMatch returns the entity tag that a request expects, or "" if any will do.
-func ifMatch(r *http.Request) (string, error) {
-	value := strings.TrimSpace(strings.Join(r.Header.Values("If-Match"), ","))
-	if value == "" || value == "*" {
-		return "", nil
-	}
-	tag, err := url.PathUnescape(strings.Trim(value, `"`))
-	if err != nil || tag == "" || strings.Count(value, `"`) != 2 || value[0] != '"' || value[len(value)-1] != '"' {
-		return "", preconditionFailed("If-Match", "If-Match must be one strong entity tag in double quotes")
-	}
-	return tag, nil
-}
-
-// checkPreconditions rejects a write whose condition the route does not evaluate (RFC 9110, section 13.1).
-// Every entity exists, if only with its zero state, so "If-Match: *" is always true.
-func (m *Mux) checkPreconditions(r *http.Request, rt *route) error {
-	// Programs without a Caller may predate this check and evaluate the headers themselves.
-	if isSafe(r) || !m.knowsCallers() && m.programSaw(r) {
-		return nil
-	}
-	if tag, err := ifMatch(r); (tag != "" || err != nil) && !rt.takesIfMatch() {
-		return preconditionFailed("If-Match", "this route does not support If-Match")
-	}
-	// A workflow is never overwritten, so it needs no check.
-	if r.Header.Get("If-None-Match") == "*" && !rt.workflow {
-		return preconditionFailed("If-None-Match", "this route does not support If-None-Match")
-	}
-	return nil
-}
-
-// programSaw reports whether a conditional request has passed through code of the program that could
-// have rejected it.
-func (m *Mux) programSaw(r *http.Request) bool {
-	if len(m.wrap) > 0 || m.ID != nil {
-		return true
-	}
-	first, served := httpresponse.Outermost(r)
-	own, isMux := first.(*Mux)
-	return served && (!isMux || own.shared != m.shared)
-}
-
-func preconditionFailed(header, detail string) error {
-	return &httpapi.Problem{Status: http.StatusPreconditionFailed, Code: "precondition-failed", Field: header, Detail: detail}
 }
 
 // setLocation applies Options.Location, and panics if one of its wildcards has no value.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"net/http"
 	"reflect"
 	"regexp"
@@ -38,8 +39,9 @@ type route struct {
 
 	// asks limits the concurrent calls for followers that do not share their replies. Each route has
 	// its own limit, so that a slow route does not delay the others.
-	asks      chan struct{}
-	warnWrite sync.Once
+	asks chan struct{}
+
+	warnWrite, warnCondition sync.Once
 }
 
 var wildcard = regexp.MustCompile(`\{([^{}.$]+)(\.\.\.)?\}`)
@@ -76,6 +78,24 @@ func newRoute[Q, R any](m *Mux, pattern, entity, name string) *route {
 func (m *Mux) add(rt *route, f func(m *Mux, w http.ResponseWriter, r *http.Request) error) {
 	m.handle(rt.String(), f)
 	m.routes = append(m.routes, rt)
+	for _, rt := range m.routes { // the new route may introduce entity tags for an earlier one
+		rt.warnAtStartup()
+	}
+}
+
+// warnAtStartup logs the hazards of a route that cannot be removed without breaking existing programs. A
+// hazard that depends on an outer router, or on a field that is set later, is logged by the first request
+// that it affects.
+func (rt *route) warnAtStartup() {
+	m, ctx := rt.mux.current(), context.Background()
+	switch {
+	case rt.verb == http.MethodGet:
+		if !rt.events && !m.options.NoStream {
+			m.warnStreamed(ctx, rt)
+		}
+	case !m.knowsCallers() && (len(m.wrap) > 0 || m.ID != nil) && m.Read == nil && !rt.takesIfMatch() && rt.hasTags():
+		m.warnUnevaluated(ctx, rt)
+	}
 }
 
 func (rt *route) String() string { return rt.verb + " " + rt.path }

@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -15,6 +16,7 @@ import (
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/call/requestlog"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
 )
@@ -79,7 +81,8 @@ func verify(verifiers []*standardwebhooks.Webhook, body []byte, header http.Head
 // Each message is delivered only once. To recognize a duplicate, the route uses the
 // Idempotency-Key header. If that is missing, it uses the Webhook-Id header, and if both
 // are missing, the content of the message. Signed routes ignore Idempotency-Key, because
-// the signature does not cover that header.
+// the signature does not cover that header. A message with a known Webhook-Id is a duplicate
+// even if its body differs.
 //
 // The message is decoded into a T, and unknown fields are ignored. If the workflow has
 // already finished, the message is acknowledged and discarded.
@@ -100,13 +103,18 @@ func Webhook[I, O, T any](m *Mux, pattern string, t *workflow.Type[I, O], signal
 		if err != nil {
 			return err
 		}
+		ctx, cancel := m.callContext(r)
+		defer cancel()
 		router, commandID, err := deliveryOf(m, r, rt, string(signal), v, body)
+		if err == nil && router.key.message != "" {
+			commandID, err = router.key.pin(ctx, t.Name(), id, string(signal))
+		}
 		if err != nil {
 			return err
 		}
-		ctx, cancel := m.callContext(r)
-		defer cancel()
-		if err := signal.Send(sharding.CommandID(ctx, commandID), router, t, id, v); err != nil && !errors.Is(err, workflow.ErrOver) {
+		err = signal.Send(sharding.CommandID(ctx, commandID), router, t, id, v)
+		delivered := router.key.message != "" && sharding.CodeOf(err) == sharding.CommandReused // with another body
+		if err != nil && !delivered && !errors.Is(err, workflow.ErrOver) {
 			return failedError{error: err, again: true}
 		}
 		return m.write(w, r, rt, http.StatusNoContent, struct{}{})
@@ -132,12 +140,27 @@ func deliveryOf[T any](m *Mux, r *http.Request, rt *route, signal string, v T, b
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %s", signal, value))
 	byValue := hex.EncodeToString(sum[:])
-	if message == "" && hasUnknownFields[T](rt, r, body.text) {
-		message = body.canonical()
+	content := message
+	if content == "" && hasUnknownFields[T](rt, r, body.text) {
+		content = body.canonical()
 	}
-	k := m.newKey(r, byValue, message)
-	k.anonymous = k.anonymous && message == ""
+	k := m.newKey(r, byValue, content)
+	k.anonymous, k.message = k.anonymous && content == "", message
 	return &commands{Router: m.node, key: k}, byValue, nil
+}
+
+// pin sets the key of a message with an ID to that of its first attempt, because the sender may render the
+// body differently when it retries. It returns the key.
+func (k *key) pin(ctx context.Context, workflowType, id, signal string) (string, error) {
+	if k.log == nil {
+		k.text = digest(signal, k.message)
+		return k.text, nil
+	}
+	ctx, err := k.log.Admit(ctx)
+	if err == nil {
+		k.text, err = requestlog.Put(ctx, k.log, k.name("message", workflowType, id, signal, k.owner), k.text)
+	}
+	return k.text, err
 }
 
 // hasUnknownFields reports whether a body has content that is not part of the decoded value.

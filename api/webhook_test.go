@@ -67,3 +67,20 @@ func TestSignedWebhook(t *testing.T) {
 	q.send(t, m, signature(t, next, "b", q.body, time.Now())...)
 	request{"GET", "/loans/1", "", "", 200, "11"}.send(t, m, as("anna@north")...)
 }
+
+func TestWebhookRetryWithAnotherBody(t *testing.T) {
+	m := quietMux(nodeWith(t, nil, loans))
+	api.Workflow(m, "/loans/{id}", loans)
+	api.Webhook(m.Signed(secret), "POST /payments/{id}", loans, payment)
+	send := func(id, body string, status int) {
+		t.Helper()
+		request{"POST", "/payments/1", asJSON, body, status, ""}.send(t, m, signature(t, secret, id, body, time.Now())...)
+	}
+	request{"PUT", "/loans/1", "", "", 202, ""}.send(t, m, "Prefer", "wait=0")
+	send("a", `{"cents":10}`, 204)
+	send("a", `{"cents":20}`, 204)
+	send("b", `{"cents":20}`, 204)
+	send("b", `{"cents":10}`, 204)
+	send("last", `{"cents":1}`, 204)
+	request{"GET", "/loans/1", "", "", 200, "31"}.send(t, m)
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/open"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
 // nodeFlags are the standard flags of serve.
@@ -96,6 +97,9 @@ func (f *nodeFlags) configure(ctx context.Context, in *invocation, logger *slog.
 		return cfg, Usagef("%w", err)
 	}
 	f.apply(&cfg, in.line)
+	if textfile.Unquote(cfg.Cluster) != cfg.Cluster {
+		logger.WarnContext(ctx, "cluster name includes quotes: remove them unless its store already has this name", slog.String("cluster", cfg.Cluster))
+	}
 	errs := []error{f.applyDiscovery(ctx, &cfg), f.failoverFlags.apply(&cfg, in.line, f.nodes())}
 	if check := in.program.Check; check != nil {
 		errs = append(errs, check(&cfg))

@@ -3,6 +3,8 @@ package app
 import (
 	"io"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/cluster"
+	"github.com/holdfast-go/holdfast/coordinatedshutdown"
 	"github.com/holdfast-go/holdfast/sbr"
 )
 
@@ -278,5 +281,32 @@ func TestDevForwardsFlags(t *testing.T) {
 	node, _, err := parsed[nodeFlags](p, "serve", args[1:]...)
 	if want := (own{-5, []string{"a", "b"}, true}); err != nil || !reflect.DeepEqual(*got, want) || !reflect.DeepEqual(node.failoverFlags, dev.failoverFlags) {
 		t.Errorf("%q: got %+v, %+v, %v, want %+v, %+v", args, got, node.failoverFlags, err, want, dev.failoverFlags)
+	}
+}
+
+func TestQuotedVariables(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.Mkdir(`"old"`, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for name, value := range map[string]string{
+		"ZONE": "\"a\"\r", "MANAGEMENT_TOKEN": `'0123456789abcdef'`, "API_ADDR": `"127.0.0.1:80"`, "JOURNAL": `"memory"`, "NAME": `""`,
+		"CLUSTER": `"stored"`, "DATA": `"old"`, // a store may already have these names
+	} {
+		t.Setenv(prefix+name, value)
+	}
+	f, err := parseServe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := []string{f.Zone, f.ManagementToken, f.APIAddr, f.Journal, f.Name, f.Cluster, filepath.Base(string(f.Data))}
+	if want := []string{"a", "0123456789abcdef", "127.0.0.1:80", "memory", "", `"stored"`, `"old"`}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	stop, err := coordinatedshutdown.LookUpStopTimeout(t.Context(), func(name string) string {
+		return map[string]string{coordinatedshutdown.StopTimeoutEnv: "\"120\"\r"}[name]
+	})
+	if err != nil || stop.Known != 2*time.Minute {
+		t.Errorf("got the stop timeout %v, %v; want 2m", stop.Known, err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/alexflint/go-scalar"
 
 	"github.com/holdfast-go/holdfast/internal/input/spelling"
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
 // setting is a field that can be set by a flag, an environment variable or both.
@@ -219,6 +220,9 @@ func tidyVariables(settings []setting) error {
 		}
 		// A value from $(cat FILE) may start with a byte order mark.
 		tidy := s.tidy(strings.TrimSpace(strings.TrimPrefix(text, "\ufeff")))
+		if s.dropsQuotes(tidy) {
+			tidy = textfile.Unquote(tidy)
+		}
 		if tidy == "" {
 			errs = append(errs, os.Unsetenv(s.env))
 			continue
@@ -258,12 +262,25 @@ func tidyArgs(settings []setting, args []string) ([]string, error) {
 	return tidy, errors.Join(errs...)
 }
 
+// dropsQuotes reports whether the quotes around the value of a string variable are removed. They are
+// kept where a store may already have been created with them, and in the program's own variables.
+func (s setting) dropsQuotes(text string) bool {
+	switch s.flag {
+	case "--cluster":
+		return false
+	case "--data", "--journal":
+		if _, err := os.Stat(text); err == nil {
+			return false
+		}
+	}
+	return s.kind.Kind() == reflect.String && slices.ContainsFunc(settingsOf(&nodeFlags{}), func(own setting) bool { return own.env == s.env })
+}
+
 // tidy translates on, off, yes and no for booleans. It also removes the quotes that
-// 'docker run --env-file' leaves around a value, except from strings, because a name may already
-// be stored with its quotes.
+// 'docker run --env-file' leaves around a value. For strings, see dropsQuotes.
 func (s setting) tidy(text string) string {
-	if n := len(text); s.kind.Kind() != reflect.String && n >= 2 && (text[0] == '"' || text[0] == '\'') && text[n-1] == text[0] {
-		text = text[1 : n-1]
+	if s.kind.Kind() != reflect.String {
+		text = textfile.Unquote(text)
 	}
 	if s.kind.Kind() == reflect.Bool {
 		switch strings.ToLower(text) {

@@ -58,7 +58,8 @@ type StopTimeout struct {
 // ECS or Kubernetes, the result has a Warning.
 func LookUpStopTimeout(ctx context.Context, getenv func(string) string) (StopTimeout, error) {
 	var t StopTimeout
-	if text := getenv(StopTimeoutEnv); text != "" {
+	// An env file may leave quotes, a carriage return or a byte order mark around the value.
+	if text := strings.Trim(getenv(StopTimeoutEnv), " \t\r\n\"'\ufeff"); text != "" {
 		d, err := parseSeconds(text)
 		if err != nil {
 			return t, fmt.Errorf("coordinatedshutdown: %s is %q: it must be the task's stopTimeout in seconds, such as 120 or 120s", StopTimeoutEnv, text)

@@ -29,7 +29,7 @@ const (
 
 // Access controls which clients may send protected requests to the management server. A
 // request is protected if it changes something, reads a profile, or reads the contents of
-// an entity. All other requests need no credentials.
+// an entity. All other requests need no credentials, but get no error texts without them.
 //
 // A client authenticates with a token or a client certificate. If neither tokens nor
 // TLS.ClientCAFile are configured, the server rejects every protected request.
@@ -190,10 +190,13 @@ func (g *guard) admit(r *http.Request) (name string, p *Problem) {
 	if !strings.EqualFold(scheme, "Bearer") {
 		return "", &Problem{Status: http.StatusUnauthorized, Code: "token-missing", Detail: `the Authorization header must be "Bearer <token>"`}
 	}
-	given := hashed(sha256.Sum256([]byte(strings.TrimSpace(token))))
+	// A client that reads its token from an env file may send it with the quotes, which the node has removed.
+	token = strings.TrimSpace(token)
+	given, bare := sha256.Sum256([]byte(token)), sha256.Sum256([]byte(textfile.Unquote(token)))
 	found := 0
 	for i, want := range tokens { // compare all of them, to keep the time constant
-		found = subtle.ConstantTimeSelect(subtle.ConstantTimeCompare(given[:], want[:]), i+1, found)
+		equal := subtle.ConstantTimeCompare(given[:], want[:]) | subtle.ConstantTimeCompare(bare[:], want[:])
+		found = subtle.ConstantTimeSelect(equal, i+1, found)
 	}
 	if found == 0 {
 		return "", &Problem{Status: http.StatusUnauthorized, Code: "token-wrong", Detail: "the node does not accept this token: it may have been replaced"}

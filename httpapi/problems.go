@@ -33,8 +33,7 @@ func (s *service) problems(w http.ResponseWriter, r *http.Request) error {
 	if s.Problems == nil {
 		return notOffered("problems")
 	}
-	_, refused := s.guard.admit(r)
-	out := ProblemReport{At: inMilliseconds(time.Now()), Level: allWell, Hidden: refused != nil, Report: s.Problems(r.Context())}
+	out := ProblemReport{At: inMilliseconds(time.Now()), Level: allWell, Hidden: !s.authenticated(r), Report: s.Problems(r.Context())}
 	out.Silent, out.Others = append([]string{}, out.Silent...), append([]problems.Member{}, out.Others...)
 	shown := func(in []problems.Problem) []problems.Problem {
 		list := make([]problems.Problem, 0, len(in))

@@ -42,8 +42,9 @@ type ProjectionSlice struct {
 	More   bool  `json:"more"`
 	LagMs  int64 `json:"lagMs"`
 	// Stuck describes the event that blocks the slice. It is "" if the slice is not blocked.
+	// For a request without credentials, it is a fixed text.
 	Stuck string `json:"stuck"`
-	// StuckEntity and StuckSeq identify that event.
+	// StuckEntity and StuckSeq identify that event. They require credentials.
 	StuckEntity string `json:"stuckEntity,omitempty"`
 	StuckSeq    uint64 `json:"stuckSeq,omitempty"`
 }
@@ -59,10 +60,14 @@ func (s *service) projections(w http.ResponseWriter, r *http.Request) error {
 	if s.Projections != nil {
 		found, err := s.Projections(r.Context())
 		if err != nil {
-			return &Problem{Status: http.StatusServiceUnavailable, Code: "projections-unknown", Detail: fmt.Sprintf("the positions of the projections cannot be read: %v", err), Retryable: true}
+			return s.redactError(r, &Problem{Status: http.StatusServiceUnavailable, Code: "projections-unknown", Detail: fmt.Sprintf("the positions of the projections cannot be read: %v", err), Retryable: true})
 		}
+		hidden := !s.authenticated(r)
 		for _, p := range found {
 			p.Slices = append([]ProjectionSlice{}, p.Slices...)
+			for i := 0; hidden && i < len(p.Slices); i++ {
+				p.Slices[i].redact()
+			}
 			out.Projections = append(out.Projections, p)
 		}
 	}

@@ -64,7 +64,8 @@ type WorkflowType struct {
 	Blocked  int    `json:"blocked"`
 }
 
-// Workflow is the status and progress of a workflow.
+// Workflow is the status and progress of a workflow. For a request without credentials, error texts and
+// Reason are replaced by a fixed text.
 type Workflow struct {
 	Type  string    `json:"type"`
 	ID    string    `json:"id"`
@@ -141,7 +142,13 @@ func (s *service) workflows(w http.ResponseWriter, r *http.Request) error {
 	defer cancel()
 	page, err := s.Workflows.List(ctx, q)
 	if err != nil {
-		return err
+		return s.redactError(r, err)
+	}
+	if !s.authenticated(r) {
+		page.Workflows = slices.Clone(page.Workflows)
+		for i := range page.Workflows {
+			page.Workflows[i].redact()
+		}
 	}
 	WriteJSON(w, http.StatusOK, page)
 	return nil
@@ -158,7 +165,10 @@ func (s *service) workflow(w http.ResponseWriter, r *http.Request) error {
 	}
 	found, err := s.Workflows.Workflow(r.Context(), pathParam(r, "type"), pathParam(r, "id"))
 	if err != nil {
-		return err
+		return s.redactError(r, err)
+	}
+	if !s.authenticated(r) {
+		found.redact()
 	}
 	WriteJSON(w, http.StatusOK, found)
 	return nil

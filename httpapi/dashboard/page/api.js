@@ -14,9 +14,11 @@ export class ApiError extends Error {
 }
 
 async function request(path, options = {}, reviver) {
+  // With the token, responses include error texts.
+  const headers = token() ? { Authorization: "Bearer " + token() } : {}
   let answer
   try {
-    answer = await fetch(path, { cache: "no-store", credentials: "same-origin", signal: AbortSignal.timeout(timeoutMs), ...options })
+    answer = await fetch(path, { cache: "no-store", credentials: "same-origin", headers, signal: AbortSignal.timeout(timeoutMs), ...options })
   } catch (cause) {
     throw new ApiError(0, { code: "no-answer", detail: "the node is not responding" })
   }
@@ -56,8 +58,7 @@ export async function offered(path, options) {
 export const simulate = (body) =>
   request("cluster/sbr/simulate", { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) })
 
-// problems sends the token if there is one, so that the report includes entity IDs and causes.
-export const problems = () => offered("cluster/problems", token() ? { headers: { Authorization: "Bearer " + token() } } : {})
+export const problems = () => offered("cluster/problems")
 
 // order sends an admin operation.
 export function order(path, operation, dryRun) {

@@ -1,0 +1,115 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/httpresponse"
+	"github.com/holdfast-go/holdfast/workflow"
+)
+
+// matches reports whether a conditional header lists the tag. It returns absent if there is no header.
+func matches(r *http.Request, header, tag string, absent bool) bool {
+	list := strings.Join(r.Header.Values(header), ",")
+	for one := range strings.SplitSeq(list, ",") {
+		if one = strings.TrimSpace(one); one == "*" || one == tag || header == "If-None-Match" && one == "W/"+tag {
+			return true
+		}
+	}
+	return list == "" && absent
+}
+
+// ifMatch returns the entity tag that a request expects, or "" if any will do.
+func ifMatch(r *http.Request) (string, error) {
+	value := strings.TrimSpace(strings.Join(r.Header.Values("If-Match"), ","))
+	if value == "" || value == "*" {
+		return "", nil
+	}
+	tag, err := url.PathUnescape(strings.Trim(value, `"`))
+	if err != nil || tag == "" || strings.Count(value, `"`) != 2 || value[0] != '"' || value[len(value)-1] != '"' {
+		return "", preconditionFailed("If-Match", "If-Match must be one strong entity tag in double quotes")
+	}
+	return tag, nil
+}
+
+// checkPreconditions rejects a write whose condition the route does not evaluate (RFC 9110, section 13.1).
+// Every entity exists, if only with its zero state, so "If-Match: *" is always true.
+func (m *Mux) checkPreconditions(r *http.Request, rt *route) error {
+	if isSafe(r) {
+		return nil
+	}
+	err := rt.unevaluated(r)
+	// Programs without a Caller may predate this check and evaluate the headers themselves.
+	if err != nil && !m.knowsCallers() && m.programSaw(r) {
+		m.warnUnevaluated(r.Context(), rt)
+		return nil
+	}
+	return err
+}
+
+// unevaluated returns an error if a write has a condition that may be false, and that the route cannot evaluate.
+func (rt *route) unevaluated(r *http.Request) error {
+	if tag, err := ifMatch(r); (tag != "" || err != nil) && !rt.takesIfMatch() {
+		return preconditionFailed("If-Match", "this route does not support If-Match")
+	}
+	// A workflow is never overwritten, so it needs no check.
+	if rt.workflow || r.Header.Get("If-None-Match") == "" {
+		return nil
+	}
+	if matches(r, "If-None-Match", "*", false) || rt.hasTags() {
+		return preconditionFailed("If-None-Match", "this route does not support If-None-Match")
+	}
+	return nil
+}
+
+// hasTags reports whether a client may have an entity tag for the resource that a route changes. A function
+// may reply with, or change, the state of any entity.
+func (rt *route) hasTags() bool {
+	return rt.takesIfMatch() || slices.ContainsFunc(rt.mux.routes, func(other *route) bool {
+		versioned := other.out.Kind() == reflect.Interface || other.out.Implements(reflect.TypeFor[Versioned]())
+		return versioned && (other.entity == rt.entity || other.isFunction() || rt.isFunction())
+	})
+}
+
+// warnUnevaluated logs, once for each route, that conditions are left to the program.
+func (m *Mux) warnUnevaluated(ctx context.Context, rt *route) {
+	rt.warnCondition.Do(func() {
+		m.Logger.WarnContext(ctx, "route ignores If-Match and If-None-Match: evaluate them in a middleware, or set Mux.Caller to reject them", slog.String("route", rt.String()))
+	})
+}
+
+// checkExists evaluates "If-Match: *" for the PUT of a workflow.
+func checkExists[I, O any](ctx context.Context, m *Mux, r *http.Request, t *workflow.Type[I, O], id string) error {
+	if strings.TrimSpace(r.Header.Get("If-Match")) != "*" {
+		return nil
+	}
+	_, err := t.Status(ctx, m.node, id)
+	if errors.Is(err, workflow.ErrNotFound) {
+		return preconditionFailed("If-Match", "the workflow does not exist")
+	} else if err != nil {
+		return notRun{err}
+	}
+	return nil
+}
+
+// programSaw reports whether a conditional request has passed through code of the program that could
+// have rejected it.
+func (m *Mux) programSaw(r *http.Request) bool {
+	if len(m.wrap) > 0 || m.ID != nil {
+		return true
+	}
+	first, served := httpresponse.Outermost(r)
+	own, isMux := first.(*Mux)
+	return served && (!isMux || own.shared != m.shared)
+}
+
+func preconditionFailed(header, detail string) error {
+	return &httpapi.Problem{Status: http.StatusPreconditionFailed, Code: "precondition-failed", Field: header, Detail: detail}
+}

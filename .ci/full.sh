@@ -112,10 +112,61 @@ step_deploy() {
 	step_templates
 	debian buildah buildah
 	export CONTAINER_ENGINE=buildah STORAGE_DRIVER=vfs
+	base_image localhost/golang:ci
+	export ROOTS_IMAGE=localhost/golang:ci
 	for program in demo-bank demo-chat; do
 		deploy_image "$program" "localhost/$program:ci"
 	done
+	generated_image localhost/golang:ci localhost/visits:ci
+	buildah rmi localhost/golang:ci >/dev/null
 }
+
+# base_image NAME builds a stand-in for the images that a Dockerfile would pull. Its Go toolchain is mounted when it runs.
+base_image() {
+	local container root
+	debian /bin/busybox busybox-static
+	container=$(buildah from scratch)
+	root=$(buildah mount "$container")
+	mkdir -p "$root/bin" "$root/etc/ssl/certs" "$root/tmp"
+	cp /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/"
+	cp /bin/busybox "$root/bin/"
+	chroot "$root" /bin/busybox --install -s /bin
+	buildah config --env PATH=/usr/local/go/bin:/bin --env GOCACHE=/cache --env GOMODCACHE=/modules --env GOPROXY=off --env GOSUMDB=off \
+		--env GOFLAGS=-buildvcs=false "$container"
+	buildah commit --quiet --rm "$container" "$1" >/dev/null
+}
+
+# generated_image BASE NAME builds a new module with its generated Dockerfile alone, and runs the result.
+generated_image() (
+	library=$PWD module=$(mktemp -d)
+	trap 'rm -rf "$module"' EXIT
+	cp ecslab/generated/testdata/main.go "$module/"
+	cd "$module"
+	cat >zone.go <<-'END'
+		package main
+
+		import "time"
+
+		func init() {
+			if _, err := time.LoadLocation("Europe/Berlin"); err != nil {
+				panic(err)
+			}
+		}
+	END
+	go mod init example.com/visits
+	go mod edit -require=github.com/holdfast-go/holdfast@v0.0.0 -replace=github.com/holdfast-go/holdfast="$library"
+	cp "$library/go.sum" .
+	go run -mod=mod . deploy-files
+	openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=own -keyout - 2>/dev/null >deploy/ecs/own.pem
+	buildah build --isolation chroot --build-arg GO_IMAGE="$1" --build-arg ROOTS_IMAGE="$1" -t "$2" -v "$library:$library:ro" \
+		-v "$(go env GOROOT):/usr/local/go:ro" -v "$(go env GOCACHE):/cache" -v "$(go env GOMODCACHE):/modules" .
+	container=$(buildah from "$2")
+	trap 'buildah rm "$container" >/dev/null; buildah rmi "$2" >/dev/null; rm -rf "$module"' EXIT
+	buildah run --isolation chroot "$container" -- /page-visits --help >/dev/null || die "the generated image does not run"
+	buildah run --isolation chroot "$container" -- /holdfast --help >/dev/null || die "the holdfast command does not run in the generated image"
+	own=$(buildah mount "$container")/etc/ssl/certs/own.crt
+	grep -q 'END CERTIFICATE' "$own" && ! grep -q 'PRIVATE KEY' "$own" || die "the generated image must have the certificate without its key"
+)
 
 # deploy_image PROGRAM NAME builds the image of a program, runs it and weighs it.
 deploy_image() {

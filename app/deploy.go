@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"runtime/debug"
@@ -19,10 +21,11 @@ import (
 
 // deployFlags are the flags of the command that writes deployment files.
 type deployFlags struct {
-	Dir   Path   `arg:"positional" default:"deploy" placeholder:"DIR" help:"Directory for the files."`
-	Name  string `arg:"--name" placeholder:"DEPLOYMENT" help:"Name of the image, the Kubernetes namespace and the ECS stack. Default: the name of the program."`
-	Image string `arg:"--image" help:"Image that Kubernetes runs, such as registry.example.com/shop:1. Default: the name with the tag latest."`
-	Force bool   `arg:"--force" help:"Replace files that have different contents. Secrets are never replaced."`
+	Dir      Path   `arg:"positional" default:"deploy" placeholder:"DIR" help:"Directory for the files."`
+	Name     string `arg:"--name" placeholder:"DEPLOYMENT" help:"Name of the image, the Kubernetes namespace and the ECS stack. Default: the name of the program."`
+	Image    string `arg:"--image" help:"Image that Kubernetes runs, such as registry.example.com/shop:1. Default: the name with the tag latest."`
+	Platform string `arg:"--platform" help:"Write only the files for kubernetes or for ecs. Default: both."`
+	Force    bool   `arg:"--force" help:"Replace files that have different contents. Secrets are never replaced."`
 }
 
 func (f *deployFlags) run(_ context.Context, in *invocation) error {
@@ -34,7 +37,7 @@ func (f *deployFlags) run(_ context.Context, in *invocation) error {
 	case f.Dir == "":
 		return Usagef("the directory must not be empty")
 	}
-	cfg := deployfiles.Config{Name: cmp.Or(f.Name, in.program.Name), Image: f.Image}
+	cfg := deployfiles.Config{Name: cmp.Or(f.Name, in.program.Name), Image: f.Image, Platform: strings.ToLower(strings.TrimSpace(f.Platform))}
 	if err := describeBuild(&cfg, string(f.Dir)); err != nil {
 		return Usagef("%w", err)
 	}
@@ -73,6 +76,9 @@ func describeBuild(cfg *deployfiles.Config, dir string) error {
 		return filepath.ToSlash(p)
 	}
 	cfg.Dir, cfg.Module, cfg.Package = relative(root, dir), relative(dir, root), info.Path
+	if text, err := os.ReadFile(filepath.Join(root, "Dockerfile")); !errors.Is(err, fs.ErrNotExist) {
+		cfg.HasDockerfile = !cfg.Owns(text)
+	}
 	if fromFiles {
 		cfg.Package = "./" + relative(root, work)
 	}
@@ -103,17 +109,29 @@ func findModule(dir string) (root, module string) {
 func (f *deployFlags) nextSteps(cfg deployfiles.Config, p Program, written []string) string {
 	var b strings.Builder
 	dir, image := deployfiles.Escape(filepath.ToSlash(shortPath(string(f.Dir)))), cmp.Or(f.Image, cfg.Name+":latest")
-	fmt.Fprintf(&b, "Wrote %s to %s.\n\nKubernetes, with PostgreSQL:\n  %[2]s/ecs/image %[3]s\n", cli.Count(len(written), "file"), dir, image)
-	if strings.Contains(image, "/") {
-		fmt.Fprintf(&b, "  %s/ecs/image push %s\n", dir, image)
-	} else {
-		fmt.Fprintf(&b, "  kind load docker-image %s   # for a registry, run this command again with --image and --force\n", image)
+	fmt.Fprintf(&b, "Wrote %s to %s", cli.Count(len(written), "file"), dir)
+	if slices.Contains(written, path.Join(cfg.Module, "Dockerfile")) {
+		b.WriteString(", and to the module's directory, which now has a Dockerfile")
 	}
-	fmt.Fprintf(&b, "  kubectl apply -k %s/kubernetes\n", dir)
-	if slices.Contains(cfg.Tags, "holdfast_nopostgres") {
-		fmt.Fprintf(&b, "The tag holdfast_nopostgres removes the store that these manifests use. Build without it, or change HOLDFAST_STORE in %s.yaml.\n", cfg.Name)
+	b.WriteString(".\n")
+	if cfg.Includes(deployfiles.Kubernetes) {
+		module := deployfiles.Escape(path.Join(filepath.ToSlash(shortPath(string(f.Dir))), cfg.Module))
+		build, push := "docker build -t "+image+" "+module, "docker push "+image
+		if cfg.HasDockerfile {
+			build += " -f " + dir + "/" + cfg.Name + ".Dockerfile"
+		}
+		if cfg.Platform == "" {
+			build, push = dir+"/ecs/image "+image+"   # or: "+build, dir+"/ecs/image push "+image
+		}
+		if !strings.Contains(image, "/") {
+			push = "kind load docker-image " + image + "   # for a registry, run this command again with --image and --force"
+		}
+		fmt.Fprintf(&b, "\nKubernetes, with PostgreSQL:\n  %s\n  %s\n  kubectl apply -k %s/kubernetes\n", build, push, dir)
+		if slices.Contains(cfg.Tags, "holdfast_nopostgres") {
+			fmt.Fprintf(&b, "The tag holdfast_nopostgres removes the store that these manifests use. Build without it, or change HOLDFAST_STORE in %s.yaml.\n", cfg.Name)
+		}
 	}
-	if !slices.Contains(cfg.Tags, "holdfast_noaws") {
+	if cfg.Includes(deployfiles.ECS) {
 		fmt.Fprintf(&b, "\nECS, with DynamoDB (a program with SQL views needs Store=postgres://… instead):\n  %s/ecs/up %s --dry-run\n", dir, cfg.Name)
 	}
 	if slices.Contains(written, "kubernetes/secrets/password") {

@@ -10,7 +10,7 @@
 //
 //	shop dev           run three nodes on this machine, on SQLite and behind one address
 //	shop serve         run one node, configured by flags or HOLDFAST_* variables
-//	shop deploy-files  write a Containerfile and the files for Kubernetes and ECS
+//	shop deploy-files  write a Dockerfile and the files for Kubernetes and ECS
 //	shop healthcheck   check whether a node is alive
 //	shop create-table  create the DynamoDB table for a journal
 //	shop --version

@@ -188,7 +188,7 @@ func (p Program) commands() []command {
 	all := []command{
 		{"dev", "Run several nodes on this machine, behind one address.", []any{dev, p.DevFlags, p.Flags}, dev.run},
 		{"serve", "Run one node.", []any{node, p.Flags}, node.run},
-		{"deploy-files", "Write a Containerfile and the files for Kubernetes and ECS.", []any{files}, files.run},
+		{"deploy-files", "Write a Dockerfile and the files for Kubernetes and ECS.", []any{files}, files.run},
 		{"healthcheck", "Check whether a node is alive, and exit with 0 or 1.", []any{health}, health.run},
 	}
 	all = append(all, awsCommands()...)

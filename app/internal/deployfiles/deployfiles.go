@@ -37,6 +37,37 @@ type Config struct {
 	Dir string
 	// Module is the module's directory, relative to Dir.
 	Module string
+	// Platform is Kubernetes, ECS, or empty for both.
+	Platform string
+	// HasDockerfile is set if the module has a Dockerfile that belongs to something else; see [Config.Owns].
+	HasDockerfile bool
+}
+
+// The values of Config.Platform, which are also the names of their directories.
+const (
+	Kubernetes = "kubernetes"
+	ECS        = "ecs"
+)
+
+// marker returns the last line of a Dockerfile in the module's directory.
+func (c Config) marker() string {
+	return "# Written by deploy-files for the directory " + c.Dir + ". With this line, --force may replace the file."
+}
+
+// Owns reports whether Render has written a Dockerfile for this deployment. A module can have several.
+func (c Config) Owns(dockerfile []byte) bool { return strings.Contains(string(dockerfile), c.marker()) }
+
+// Dockerfile returns the path of the file that builds the image, relative to the module's directory.
+func (c Config) Dockerfile() string {
+	if c.HasDockerfile {
+		return path.Join(c.Dir, c.Name+".Dockerfile")
+	}
+	return "Dockerfile"
+}
+
+// Includes reports whether Render writes the files of a platform.
+func (c Config) Includes(platform string) bool {
+	return (c.Platform == "" || c.Platform == platform) && (platform != ECS || !slices.Contains(c.Tags, "holdfast_noaws"))
 }
 
 // File is a generated file.
@@ -47,8 +78,8 @@ type File struct {
 	Text string
 	// Mode holds the permissions.
 	Mode fs.FileMode
-	// Secret marks a file that must not be replaced once it exists.
-	Secret bool
+	// Keep marks a file that must not be replaced once it exists, such as a secret.
+	Keep bool
 }
 
 // reserved reports whether a valid DNS label cannot be the name of a deployment.
@@ -101,6 +132,12 @@ func (c Config) validate() error {
 			bad("the build tag %.100q is not supported", tag)
 		}
 	}
+	switch {
+	case c.Platform != "" && c.Platform != Kubernetes && c.Platform != ECS:
+		bad("--platform must be kubernetes or ecs; got %.100q", c.Platform)
+	case c.Platform == ECS && !c.Includes(ECS):
+		bad("a program with the build tag holdfast_noaws cannot run on ECS")
+	}
 	return errors.Join(errs...)
 }
 
@@ -110,11 +147,18 @@ func Escape(name string) string { return strings.ReplaceAll(name, " ", `\ `) }
 // replacer returns the substitutions. It makes a single pass, so that values are never rewritten.
 func (c Config) replacer() *strings.Replacer {
 	repository, tag := splitImage(cmp.Or(c.Image, c.Name))
+	selectFile := ""
+	if c.HasDockerfile {
+		selectFile = "-f " + Escape(c.Dockerfile()) + " "
+	}
 	return strings.NewReplacer(
+		"-f deploy/ecs/Containerfile ", selectFile,
+		"deploy/ecs/Containerfile", Escape(c.Dockerfile()),
+		"./cmd/demo-bank", c.Package,
 		"newName: demo-bank", `newName: "`+repository+`"`,
 		"newTag: latest", `newTag: "`+tag+`"`,
 		"package=./cmd/$program", "package="+c.Package,
-		"tags=grpcnotrace", "tags="+strings.Join(append([]string{"grpcnotrace"}, c.Tags...), ","),
+		"timetzdata,grpcnotrace", strings.Join(append([]string{"timetzdata", "grpcnotrace"}, c.Tags...), ","),
 		`)/../.."`, ")/"+path.Join("..", c.Module)+`"`,
 		"docs/", "https://github.com/holdfast-go/holdfast/blob/main/docs/",
 		"deploy/", Escape(c.Dir)+"/",
@@ -127,26 +171,37 @@ func Render(c Config) ([]File, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	files := []File{
-		{Path: "kubernetes/secrets/password", Text: rand.Text() + "\n", Mode: 0o600, Secret: true},
-		{Path: "kubernetes/secrets/.gitignore", Text: "password\ntoken\n", Mode: 0o644},
+	var files []File
+	if !c.HasDockerfile {
+		ignored := ".git\nholdfast-data\n" + path.Join(c.Dir, "kubernetes") + "\n"
+		files = append(files, File{Path: path.Join(c.Module, ".dockerignore"), Text: ignored, Mode: 0o644, Keep: true})
+	}
+	if c.Includes(Kubernetes) {
+		files = append(files,
+			File{Path: "kubernetes/secrets/password", Text: rand.Text() + "\n", Mode: 0o600, Keep: true},
+			File{Path: "kubernetes/secrets/.gitignore", Text: "password\ntoken\n", Mode: 0o644})
 	}
 	replacer, demoOnly := c.replacer(), regexp.MustCompile(`(?m)^.*# demo only\n`)
 	err := fs.WalkDir(deploy.Files, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
-		if slices.Contains(c.Tags, "holdfast_noaws") && path.Dir(name) == "ecs" && name != "ecs/image" && name != "ecs/Containerfile" {
+		platform, _, _ := strings.Cut(name, "/")
+		if shared := name == "ecs/Containerfile" || name == "ecs/image" && c.Platform == ""; !shared && !c.Includes(platform) {
 			return nil
 		}
 		source, err := deploy.Files.ReadFile(name)
 		text := strings.ReplaceAll(string(source), "\r\n", "\n") // as Git may check them out on Windows
 		f := File{Path: strings.Replace(name, "bank", c.Name, 1), Text: replacer.Replace(demoOnly.ReplaceAllString(text, "")), Mode: 0o644}
 		switch {
+		case name == "ecs/Containerfile" && c.HasDockerfile:
+			f.Path = c.Name + ".Dockerfile"
+		case name == "ecs/Containerfile":
+			f.Path, f.Text = path.Join(c.Module, "Dockerfile"), f.Text+c.marker()+"\n"
 		case strings.HasPrefix(text, "#!"):
 			f.Mode = 0o755
 		case path.Dir(name) == "kubernetes/secrets":
-			f.Mode, f.Secret = 0o600, true
+			f.Mode, f.Keep = 0o600, true
 		}
 		files = append(files, f)
 		return err

@@ -33,7 +33,7 @@ func TestNothingRefersToTheCheckout(t *testing.T) {
 	files, _ := render(t, shop())
 	leftover := regexp.MustCompile(`(?im)^.*(bank|demo|chat|deploy/|accounts|\./cmd/|\.bin|make image|[^/]docs/).*$`)
 	for _, f := range files {
-		if line := leftover.FindString(f.Path + "\n" + f.Text); line != "" && !f.Secret {
+		if line := leftover.FindString(f.Path + "\n" + f.Text); line != "" && !f.Keep {
 			t.Errorf("%s: %s", f.Path, line)
 		}
 	}
@@ -51,7 +51,11 @@ func TestValuesAreInserted(t *testing.T) {
 		{"kubernetes/kustomization.yaml", "- bank-docs.yaml\n"},
 		{"kubernetes/bank-docs.yaml", "image: bank-docs\n"},
 		{"ecs/image", "package=example.com/bank/docs/cmd\n"},
-		{"ecs/image", "tags=grpcnotrace,bank\n"},
+		{"ecs/image", "tags=timetzdata,grpcnotrace,bank\n"},
+		{"ecs/image", "containerfile=Dockerfile\n"},
+		{"../../Dockerfile", "-tags=timetzdata,grpcnotrace,bank "},
+		{"../../Dockerfile", "-o /out/bank-docs example.com/bank/docs/cmd\n"},
+		{"../../Dockerfile", "docker build -t bank-docs:latest .\n"},
 		{"ecs/image", `)/../../.."`},
 		{"ecs/account.sh", `)/../../.."`},
 		{"ecs/account.sh", "template=deploy/bank/ecs/service.yaml"},
@@ -93,8 +97,38 @@ func TestWithoutAWSThereAreNoTemplates(t *testing.T) {
 	}
 }
 
+func TestOnePlatform(t *testing.T) {
+	for _, platform := range []string{deployfiles.Kubernetes, deployfiles.ECS} {
+		c := shop()
+		c.Platform = platform
+		files, text := render(t, c)
+		for _, f := range files {
+			if dir, _, _ := strings.Cut(f.Path, "/"); dir != platform && dir != ".." {
+				t.Errorf("%s: got the file %s", platform, f.Path)
+			}
+		}
+		if text["../../Dockerfile"] == "" || text["kubernetes/shop.yaml"]+text["ecs/service.yaml"] == "" {
+			t.Errorf("%s: want the Dockerfile and the platform's files", platform)
+		}
+	}
+}
+
+// The user's own Dockerfile is never replaced, but a generated one is recognized.
+func TestExistingDockerfile(t *testing.T) {
+	c, other := shop(), shop()
+	other.Dir = "ops"
+	if _, text := render(t, c); !c.Owns([]byte(text["../../Dockerfile"])) || other.Owns([]byte(text["../../Dockerfile"])) || c.Owns([]byte("FROM alpine\n")) {
+		t.Error("a deployment must own only the file that was generated for it")
+	}
+	c.HasDockerfile = true
+	_, text := render(t, c)
+	if text["../../Dockerfile"] != "" || !strings.Contains(text["shop.Dockerfile"], "docker build -f ops/files/shop.Dockerfile ") || !strings.Contains(text["ecs/image"], "containerfile=ops/files/shop.Dockerfile\n") {
+		t.Error("want the Dockerfile among the other files, and the script to use it")
+	}
+}
+
 func TestWriteKeepsEditsAndSecrets(t *testing.T) {
-	dir := t.TempDir()
+	dir := filepath.Join(t.TempDir(), shop().Dir)
 	write := func(force bool) ([]string, error) {
 		files, _ := render(t, shop())
 		return deployfiles.Write(dir, files, force)

@@ -10,7 +10,7 @@ import (
 )
 
 // Write writes files below dir and returns the paths of those that it created or replaced.
-// Existing secrets are always kept. If other files exist with different contents and force is not
+// Existing files with Keep are never replaced. If other files exist with different contents and force is not
 // set, it writes nothing and returns an error.
 func Write(dir string, files []File, force bool) (written []string, err error) {
 	var pending []File
@@ -21,7 +21,7 @@ func Write(dir string, files []File, force bool) (written []string, err error) {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			return nil, err
-		case f.Secret || string(old) == f.Text:
+		case f.Keep || string(old) == f.Text:
 			continue
 		case !force:
 			conflicts = append(conflicts, f.Path)

@@ -31,7 +31,7 @@ rules:
     steps: [formation, histories]
   - paths: [actor, sharding/**, pubsub, internal/call/**]
     steps: [histories, planted, chaos]
-  - paths: [persistence, persistence/projection/**, internal/call/requestlog]
+  - paths: [persistence, persistence/projection/**, internal/record, internal/call/requestlog]
     steps: [histories, planted, stores, chaos]
   - paths: [workflow, schedule, internal/encoding/**, internal/node/wakeup]
     steps: [histories, chaos]
@@ -76,7 +76,7 @@ rules:
     ifPackageHas: '(synctest|holdfasttest|memnet|shardtest|workflowtest)"\n'
     steps: [repeat]
 
-  - paths: [docs, examples/**, internal/archtest, internal/compat/**]
+  - paths: [docs, examples/**, holdfastvet, internal/archtest, internal/compat/**]
     exempt: the required checks run all of their tests
   - paths: [internal/testkit/**, persistence/persistencetest, workflow/workflowtest]
     exempt: only tests use them, and the required checks run those tests

@@ -106,6 +106,30 @@ step_shop() {
 	go test -count=1 -timeout 30m ./... # the machine may be slow
 }
 
+# The analyzer, which is a module of its own. It must report nothing for the demos and examples, in each way of running it.
+step_holdfastvet() (
+	tool=$PWD/.bin/holdfastvet
+	(
+		cd holdfastvet
+		go mod tidy -diff || die "run 'go mod tidy' in holdfastvet"
+		go vet ./...
+		../.bin/golangci-lint run --allow-parallel-runners ./...
+		go test -count=1 ./...
+		go build -o "$tool" .
+	)
+	"$tool" ./cmd/... ./examples/... ./internal/compat/...
+	(cd examples/shop && go vet -vettool="$tool" ./...)
+	temp=$(mktemp -d)
+	trap 'rm -rf "$temp"' EXIT
+	cp go.mod go.sum "$temp/"
+	module=github.com/holdfast-go/holdfast/holdfastvet
+	go mod edit -require=$module@v0.0.0 -replace=$module="$PWD/holdfastvet" -tool=$module "$temp/go.mod"
+	GOFLAGS="$GOFLAGS -mod=mod -modfile=$temp/go.mod" go tool holdfastvet ./examples/seats
+	# go vet must also follow calls into other packages.
+	! found=$(go vet -vettool="$tool" ./internal/testkit/vetcases/testdata/determinism 2>&1) && grep -q 'via helpers.Stamp' <<<"$found" ||
+		die "go vet did not report the planted mistakes: $found"
+)
+
 # Pages in a headless Chromium; what they looked like is in .screenshots afterwards.
 step_browser() {
 	need_chromium

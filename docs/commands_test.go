@@ -53,6 +53,8 @@ func ways() [][2]string {
 		{`.*: (go run .*deploy-files|deploy/ecs/image )`, "TestGeneratedFilesOnKubernetes"},
 		{`tutorial/02-a-bank.md: kubectl `, "TestGeneratedFilesOnKubernetes"},
 		{`(README|reference/holdfast).md: go (get|install|run) github.com/`, "it downloads the latest release"},
+		{`how-to/check-your-code.md: go get `, "it downloads the latest release"},
+		{`how-to/check-your-code.md: go tool `, "step holdfastvet"},
 		{`README.md: go run ./cmd/demo-bank dev$`, "TestTheCommandsOfTheManualRun"},
 		{`README.md: (HOLDFAST_STORE=|go run)`, "TestTheReadmeMovesABankToAnotherStore"},
 		{`README.md: curl`, "TestTheReadmesProgramAnswersAsItSays"},

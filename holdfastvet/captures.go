@@ -1,0 +1,158 @@
+package main
+
+import (
+	"go/ast"
+	"go/types"
+	"slices"
+)
+
+// captured returns the variable that id names, if it is declared outside of lit.
+func (c *checker) captured(id *ast.Ident, lit *ast.FuncLit) *types.Var {
+	if v, ok := c.info.Uses[id].(*types.Var); ok && !v.IsField() && !contains(lit, v.Pos()) {
+		return v
+	}
+	return nil
+}
+
+// checkCaptures reports the uses of an outer context or Run in the function of a Step or a branch.
+func (c *checker) checkCaptures(lit *ast.FuncLit, contextMessage, runMessage string, onlyLibrary bool) {
+	for n := range ast.Preorder(lit.Body) {
+		switch n := n.(type) {
+		case *ast.Ident:
+			if v := c.captured(n, lit); v != nil && isContext(v.Type()) && v.Parent() != v.Pkg().Scope() {
+				c.reportf(n.Pos(), contextMessage, v.Name())
+			}
+		case *ast.CallExpr:
+			if run, ok := c.usesRun(n).(*ast.Ident); ok && c.captured(run, lit) != nil && (!onlyLibrary || libraryName(c.callee(n)) != "") {
+				c.reportf(run.Pos(), runMessage, run.Name)
+			}
+		}
+	}
+}
+
+func (c *checker) checkStep(f ast.Expr) {
+	if lit, ok := ast.Unparen(f).(*ast.FuncLit); ok {
+		// A helper may need the Run only for its Key.
+		c.checkCaptures(lit,
+			"the Step uses the workflow's context %s, which lacks the attempt's timeout and identity; use the function's own context parameter",
+			"the Step uses %s to start another step, which a replay would skip; move that call out of the Step", true)
+	}
+}
+
+// checkBranch checks the function of a call to workflow.Go. stack holds the nodes that enclose the call.
+func (c *checker) checkBranch(call *ast.CallExpr, f ast.Expr, stack []ast.Node) {
+	lit, ok := ast.Unparen(f).(*ast.FuncLit)
+	if !ok {
+		return
+	}
+	c.checkCaptures(lit,
+		"the branch uses its parent's context %s; use the function's own context parameter",
+		"the branch uses its parent's Run %s, which only one goroutine may use; use the function's own Run parameter", false)
+	for n := range ast.Preorder(lit.Body) {
+		var targets []ast.Expr
+		switch n := n.(type) {
+		case *ast.AssignStmt:
+			targets = n.Lhs
+		case *ast.IncDecStmt:
+			targets = []ast.Expr{n.X}
+		}
+		for _, target := range targets {
+			if v := c.captured(c.modified(target), lit); v != nil && c.isShared(v, call, stack) {
+				c.reportf(target.Pos(), "branches share the variable %s, so a replay may differ; return the value from the branch, and get it with Future.Get", v.Name())
+			}
+		}
+	}
+}
+
+// modified returns the variable that an assignment to e changes as a whole. It returns nil for a field
+// or an element of a slice, because each branch may have its own.
+func (c *checker) modified(e ast.Expr) *ast.Ident {
+	e = ast.Unparen(e)
+	if index, ok := e.(*ast.IndexExpr); ok {
+		if _, ok := c.info.TypeOf(index.X).Underlying().(*types.Map); ok {
+			e = index.X
+		}
+	}
+	id, _ := e.(*ast.Ident)
+	return id
+}
+
+// isShared reports whether v is visible to more than one of the branches that its function starts.
+func (c *checker) isShared(v *types.Var, start *ast.CallExpr, stack []ast.Node) bool {
+	inLoop := slices.ContainsFunc(stack, func(n ast.Node) bool {
+		switch n.(type) {
+		case *ast.ForStmt, *ast.RangeStmt:
+			return !contains(n, v.Pos())
+		}
+		return false
+	})
+	if inLoop {
+		return true
+	}
+	for n := range ast.Preorder(stack[1]) { // the top-level declaration
+		other, ok := n.(*ast.CallExpr)
+		if !ok || contains(other, start.Pos()) || libraryName(c.callee(other)) != "workflow.Go" {
+			continue
+		}
+		if lit, ok := other.Args[len(other.Args)-1].(*ast.FuncLit); ok && c.mentions(lit, v) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *checker) mentions(n ast.Node, v *types.Var) bool {
+	for n := range ast.Preorder(n) {
+		if id, ok := n.(*ast.Ident); ok && c.info.Uses[id] == v {
+			return true
+		}
+	}
+	return false
+}
+
+// checkInvocation checks a function that may run again. Its context and its router both identify the
+// invocation, so a call that has neither takes effect again in each run.
+func (c *checker) checkInvocation(e ast.Expr) {
+	f := c.resolve(e)
+	if f.source == nil {
+		return
+	}
+	_, body := parts(f.source)
+	ast.Inspect(body, func(n ast.Node) bool {
+		if _, ok := n.(*ast.GoStmt); ok { // it is meant to outlive the invocation
+			return false
+		}
+		if call, ok := n.(*ast.CallExpr); ok && c.routesThroughNode(call) && c.isUnrelated(call.Args[0]) && !c.isQuery(call) {
+			c.reportf(call.Args[1].Pos(), "the call has neither the function's context nor its router, so it takes effect again if the function is retried; pass the function's context, and its router or sharding.RouterOf(ctx)")
+		}
+		return true
+	})
+}
+
+// isUnrelated reports whether ctx derives from context.Background, and has no command ID.
+func (c *checker) isUnrelated(ctx ast.Expr) bool {
+	call, ok := c.valueOf(ctx).(*ast.CallExpr)
+	if !ok {
+		return false
+	}
+	switch qualifiedName(c.callee(call)) {
+	case "context.Background", "context.TODO":
+		return true
+	case "context.WithCancel", "context.WithDeadline", "context.WithTimeout":
+		return c.isUnrelated(call.Args[0])
+	}
+	return false
+}
+
+// isQuery reports whether a call is known to change nothing.
+func (c *checker) isQuery(call *ast.CallExpr) bool {
+	if slices.Contains([]string{"workflow.Type.Status", "workflow.Type.Wait", "workflow.Type.List", "workflow.Type.Input"}, libraryName(c.callee(call))) {
+		return true
+	}
+	method, ok := call.Fun.(*ast.SelectorExpr)
+	if !ok {
+		return false
+	}
+	made, ok := c.valueOf(method.X).(*ast.CallExpr)
+	return ok && slices.Contains([]string{"persistence.Query", "persistence.QueryResult", "sharding.Query"}, libraryName(c.callee(made)))
+}

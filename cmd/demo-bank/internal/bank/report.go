@@ -90,10 +90,11 @@ func (r *Remittances) reported(ctx context.Context, w *workflow.Run, q transfer)
 	begun := w.Now()
 	r.cfg.Events.Active(1)
 	defer r.cfg.Events.Active(-1)
-	left := r.cfg.Deadline - time.Since(begun)
+	left := r.cfg.Deadline - time.Since(begun) //holdfastvet:ignore it only decides when to log
 	if left <= 0 { // it goes on after a failure, or an operator's order
 		left = r.cfg.Deadline
 	}
+	//holdfastvet:ignore the timer only logs, and starts no step
 	late := time.AfterFunc(left, func() { r.overdue(w.ID()) }) //nolint:contextcheck // nobody calls it
 	defer late.Stop()
 	err = r.transfer(ctx, w, q)
@@ -102,7 +103,7 @@ func (r *Remittances) reported(ctx context.Context, w *workflow.Run, q transfer)
 	if refused {
 		stage = Failed
 	}
-	r.cfg.Events.Ended(stage, reasonOf(refusal.Code), time.Since(begun))
+	r.cfg.Events.Ended(stage, reasonOf(refusal.Code), time.Since(begun)) //holdfastvet:ignore the duration is only a metric
 	return none, err
 }
 

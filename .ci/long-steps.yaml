@@ -61,7 +61,7 @@ rules:
     steps: [deploy, ecs, kubernetes]
   - paths: [go.mod, cmd/demo-bank/**, cmd/demo-chat/**]
     steps: [build, deploy]
-  - paths: [app/internal/supervisor, app/internal/devproxy, cmd/**, internal/nodetest]
+  - paths: [app/internal/supervisor, app/internal/devlog, app/internal/devproxy, cmd/**, internal/nodetest]
     steps: [build, race-all]
   - paths: [bench/**, docs/reference/benchmarks.md, docs/reference/recovery-times.md, docs/explanation/simulation.md, docs/how-to/break-it.md]
     steps: [manual]

@@ -10,8 +10,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
-	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -53,56 +51,19 @@ func (f *deployFlags) run(_ context.Context, in *invocation) error {
 	return err
 }
 
-// describeBuild fills in how the scripts in dir can build the running program again. The working
-// directory must be inside the program's module.
+// describeBuild fills in how the scripts in dir can build the running program again.
 func describeBuild(cfg *deployfiles.Config, dir string) error {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return errors.New("the executable has no build information, so its package is unknown")
-	}
-	work, err := os.Getwd()
+	b, err := currentBuild()
 	if err != nil {
 		return err
 	}
-	root, module := findModule(work)
-	fromFiles := info.Path == "command-line-arguments" // as after 'go run main.go'
-	if root == "" || !fromFiles && module != info.Main.Path {
-		return fmt.Errorf("this command must run inside the source directory of the program's module, %s", cmp.Or(info.Main.Path, "which has go.mod"))
-	}
-	var errs []error
-	relative := func(from, to string) string {
-		p, err := filepath.Rel(from, to)
-		errs = append(errs, err)
-		return filepath.ToSlash(p)
-	}
-	cfg.Dir, cfg.Module, cfg.Package = relative(root, dir), relative(dir, root), info.Path
-	if text, err := os.ReadFile(filepath.Join(root, "Dockerfile")); !errors.Is(err, fs.ErrNotExist) {
+	files, errFiles := filepath.Rel(b.root, dir)
+	module, errModule := filepath.Rel(dir, b.root)
+	cfg.Dir, cfg.Module, cfg.Package, cfg.Tags = filepath.ToSlash(files), filepath.ToSlash(module), b.pkg, b.tags
+	if text, err := os.ReadFile(filepath.Join(b.root, "Dockerfile")); !errors.Is(err, fs.ErrNotExist) {
 		cfg.HasDockerfile = !cfg.Owns(text)
 	}
-	if fromFiles {
-		cfg.Package = "./" + relative(root, work)
-	}
-	for _, s := range info.Settings {
-		if s.Key == "-tags" {
-			cfg.Tags = split([]byte(s.Value), ", ")
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// findModule returns the directory and the path of the module that contains dir, or empty strings.
-func findModule(dir string) (root, module string) {
-	for {
-		text, _ := os.ReadFile(filepath.Join(dir, "go.mod")) // a missing file does not match
-		if m := regexp.MustCompile(`(?m)^\s*module\s+"?([^\s"]+)`).FindSubmatch(text); m != nil {
-			return dir, string(m[1])
-		}
-		parent := filepath.Dir(dir)
-		if parent == dir {
-			return "", ""
-		}
-		dir = parent
-	}
+	return errors.Join(errFiles, errModule)
 }
 
 // nextSteps returns the message that tells the user how to use the files.

@@ -28,6 +28,7 @@ type devFlags struct {
 	BasePort     int           `arg:"--base-port" default:"9000" help:"Port of the load balancer. Node i listens on this port +100i+1 (API), +100i+2 (management) and +100i+20 (cluster)."`
 	NoReplace    bool          `arg:"--no-replace" help:"Do not restart crashed nodes."`
 	ReplaceAfter time.Duration `arg:"--replace-after" default:"2s" help:"Delay before a crashed node is restarted."`
+	Watch        bool          `arg:"--watch" help:"Rebuild the program when its source changes, and replace the nodes one at a time."`
 	Verbose      bool          `arg:"--verbose" help:"Print the logs of all nodes instead of writing them to a file."`
 
 	AllowEntityCalls bool `arg:"--allow-entity-calls" help:"Allow 'holdfast entity call'."`
@@ -72,6 +73,12 @@ func (c *devFlags) run(ctx context.Context, in *invocation) error {
 	if err := c.check(in); err != nil {
 		return Usagef("%w", err)
 	}
+	var source *devSource
+	if c.Watch {
+		if source, err = newDevSource(ctx, string(c.Data)); err != nil {
+			return Usagef("--watch: %w", err)
+		}
+	}
 	unlock, err := c.openData()
 	if err != nil {
 		return err
@@ -96,6 +103,7 @@ func (c *devFlags) run(ctx context.Context, in *invocation) error {
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
+	d.source = source
 	return errors.Join(d.run(ctx, in.kill, exe, listener), d.close())
 }
 
@@ -110,6 +118,9 @@ func (c *devFlags) check(in *invocation) error {
 	}
 	if c.ReplaceAfter < 0 {
 		p.addf("--replace-after is %v: it must not be negative", c.ReplaceAfter)
+	}
+	if c.Watch && c.NoReplace {
+		p.addf("--watch replaces nodes, so it cannot be combined with --no-replace")
 	}
 	cfg := in.program.Config
 	return errors.Join(append(p, c.apply(&cfg, in.line, c.Nodes))...)

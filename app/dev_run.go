@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-go/holdfast/app/internal/devlog"
 	"github.com/holdfast-go/holdfast/app/internal/devproxy"
 	"github.com/holdfast-go/holdfast/app/internal/supervisor"
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
@@ -62,11 +63,16 @@ type dev struct {
 	terminal *supervisor.Output
 	file     *os.File
 	owners   *shardOwners
+	notices  devlog.Filter
+	// source is nil without --watch.
+	source *devSource
 
 	mu   sync.Mutex
 	pids map[string]int
 	// exits holds the last exit of each node that has not been restarted yet.
 	exits map[string]exit
+	// replacing is the node that --watch is replacing, if any.
+	replacing string
 }
 
 // exit describes the exit of a process.
@@ -143,6 +149,13 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 	if d.cmd.NoReplace {
 		cfg.ReplaceAfter = -1
 	}
+	if !d.cmd.Verbose {
+		cfg.Line = func(name, line string) {
+			if notice := d.notices.Notice(line); notice != "" && ctx.Err() == nil {
+				d.say("%s: %s", name, notice)
+			}
+		}
+	}
 	nodes, err := supervisor.New(cfg)
 	if err != nil {
 		return errors.Join(err, listener.Close())
@@ -161,6 +174,9 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 			d.options.Ready(ctx)
 		}
 	})
+	if d.source != nil {
+		wg.Go(func() { d.watch(ctx, door, nodes, exe) })
+	}
 	for _, n := range d.nodes {
 		wg.Go(func() { d.owners.follow(doorCtx, n.Management) })
 	}
@@ -304,7 +320,7 @@ func (d *dev) changed(ctx context.Context, name string, ready bool) {
 	d.owners.silent(name, false)
 	time.AfterFunc(silence, func() {
 		d.mu.Lock()
-		same := pid != 0 && d.pids[name] == pid
+		same := pid != 0 && d.pids[name] == pid && d.replacing != name
 		d.mu.Unlock()
 		if same && ctx.Err() == nil && d.owners.silent(name, true) {
 			d.say("%s is not responding; requests go to the other nodes", name)
@@ -354,6 +370,9 @@ func (d *dev) banner() string {
 	b.WriteByte('\n')
 	for _, l := range lines {
 		fmt.Fprintf(&b, "  %-*s  %s\n", width, l[0], l[1])
+	}
+	if d.source != nil {
+		b.WriteString("\nWhen you save a source file, the nodes are rebuilt and replaced.")
 	}
 	b.WriteString("\nCtrl-C stops all nodes.")
 	if d.file != nil {

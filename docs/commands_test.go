@@ -55,6 +55,7 @@ func ways() [][2]string {
 		{`(README|reference/holdfast).md: go (get|install|run) github.com/`, "it downloads the latest release"},
 		{`how-to/check-your-code.md: go get `, "it downloads the latest release"},
 		{`how-to/check-your-code.md: go tool `, "step holdfastvet"},
+		{`.*: go run . dev --watch`, "TestDevWatchesSource"},
 		{`README.md: go run ./cmd/demo-bank dev$`, "TestTheCommandsOfTheManualRun"},
 		{`README.md: (HOLDFAST_STORE=|go run)`, "TestTheReadmeMovesABankToAnotherStore"},
 		{`README.md: curl`, "TestTheReadmesProgramAnswersAsItSays"},

@@ -79,9 +79,9 @@ func TestTheTutorialBuildsABank(t *testing.T) {
 
 // startDev runs the dev command of a program in dir until the test ends, and returns the file with its
 // output once the nodes are ready.
-func startDev(t *testing.T, dir, program string, base int) string {
+func startDev(t *testing.T, dir, program string, base int, flags ...string) string {
 	t.Helper()
-	cmd := exec.CommandContext(context.Background(), filepath.Join(dir, program), "dev", fmt.Sprint("--base-port=", base))
+	cmd := exec.CommandContext(context.Background(), filepath.Join(dir, program), append([]string{"dev", fmt.Sprint("--base-port=", base)}, flags...)...)
 	log, err := os.Create(filepath.Join(dir, "output"))
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,8 @@ type LineWriter struct {
 	out    *Output
 	prefix string
 	part   []byte
+	// seen, if set, is called with each line.
+	seen func(line string)
 }
 
 // Write implements io.Writer. It returns the error of the underlying writer.
@@ -46,9 +48,13 @@ func (l *LineWriter) flush() {
 }
 
 func (l *LineWriter) line(text []byte) error {
+	text = bytes.TrimSuffix(text, []byte("\r"))
+	if l.seen != nil {
+		l.seen(string(text))
+	}
 	line := make([]byte, 0, len(l.prefix)+len(text)+1)
 	line = append(line, l.prefix...)
-	line = append(line, bytes.TrimSuffix(text, []byte("\r"))...)
+	line = append(line, text...)
 	line = append(line, '\n')
 	l.out.mu.Lock()
 	defer l.out.mu.Unlock()

@@ -57,9 +57,11 @@ type Config struct {
 	// Started, if set, is called after each start of a process, from the
 	// goroutine of that node.
 	Started func(name string, pid int)
-	// Exited, if set, is called in the same way when a process has exited, unless Run stopped it.
+	// Exited, if set, is called in the same way when a process has exited, unless Run or Replace stopped it.
 	// code is -1 if a signal killed it.
 	Exited func(name string, code int)
+	// Line, if set, is called with each line that a node writes.
+	Line func(name, line string)
 }
 
 func (c Config) withDefaults() Config {
@@ -105,6 +107,15 @@ type Supervisor struct {
 	cfg  Config
 	kill chan struct{}
 	once sync.Once
+	// replacements holds a channel for each node, by name.
+	replacements map[string]chan replacement
+}
+
+// replacement asks for a node to run another program.
+type replacement struct {
+	path string
+	// started is closed when the previous process has exited, and exited when the new one has.
+	started, exited chan struct{}
 }
 
 // New returns a Supervisor that does nothing until Run.
@@ -112,7 +123,30 @@ func New(cfg Config) (*Supervisor, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Supervisor{cfg: cfg.withDefaults(), kill: make(chan struct{})}, nil
+	s := &Supervisor{cfg: cfg.withDefaults(), kill: make(chan struct{}), replacements: map[string]chan replacement{}}
+	for _, n := range cfg.Nodes {
+		s.replacements[n.Name] = make(chan replacement)
+	}
+	return s, nil
+}
+
+// Replace stops a node gracefully and starts the program at path in its place, which later restarts
+// also use. It returns when the old process has exited, with a channel that is closed when the new one
+// exits. Run does not end if the new program rejects its configuration, so that the caller can go back
+// to the previous one. Replace fails only if ctx is done, and must not be used with restarts disabled.
+func (s *Supervisor) Replace(ctx context.Context, name, path string) (exited <-chan struct{}, err error) {
+	r := replacement{path, make(chan struct{}), make(chan struct{})}
+	select {
+	case s.replacements[name] <- r:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	select {
+	case <-r.started:
+		return r.exited, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // Kill makes Run kill the remaining processes instead of waiting for them, once its context is
@@ -149,14 +183,28 @@ func (s *Supervisor) keep(ctx context.Context, n Node) error {
 	// On Linux a child is killed when the thread that started it ends.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+	original := n.Path
+	var next *replacement
 	for {
-		code, err := s.runOnce(ctx, n)
+		current := next
+		if current != nil {
+			n.Path = current.path
+			close(current.started)
+		}
+		var code int
+		var err error
+		code, next, err = s.runUntilReplaced(ctx, n)
+		if current != nil {
+			close(current.exited)
+		}
 		switch {
 		case err != nil:
 			return fmt.Errorf("supervisor: starting %s: %w", n.Name, err)
 		case ctx.Err() != nil:
 			return nil
-		case code == exitUsage:
+		case next != nil:
+			continue
+		case code == exitUsage && n.Path == original:
 			return &RefusedError{Name: n.Name}
 		case s.cfg.ReplaceAfter < 0:
 			return nil
@@ -165,6 +213,8 @@ func (s *Supervisor) keep(ctx context.Context, n Node) error {
 		timer := time.NewTimer(s.cfg.ReplaceAfter)
 		select {
 		case <-timer.C:
+		case r := <-s.replacements[n.Name]:
+			next = &r
 		case <-ctx.Done():
 			timer.Stop()
 			return nil
@@ -172,10 +222,31 @@ func (s *Supervisor) keep(ctx context.Context, n Node) error {
 	}
 }
 
+// runUntilReplaced is like runOnce, but also stops the process for a replacement, which it returns.
+func (s *Supervisor) runUntilReplaced(ctx context.Context, n Node) (code int, next *replacement, err error) {
+	ctx, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		select {
+		case r := <-s.replacements[n.Name]:
+			next = &r
+			stop()
+		case <-ctx.Done():
+		}
+	})
+	code, err = s.runOnce(ctx, n)
+	stop()
+	wg.Wait()
+	return code, next, err
+}
+
 // runOnce runs the node's process once and returns its exit code, -1 after a
 // signal. An error means that it did not start.
 func (s *Supervisor) runOnce(ctx context.Context, n Node) (code int, err error) {
 	out := s.cfg.Output.Writer(n.Name)
+	if s.cfg.Line != nil {
+		out.seen = func(line string) { s.cfg.Line(n.Name, line) }
+	}
 	defer out.flush()
 	cmd := exec.CommandContext(ctx, n.Path, n.Args...) //nolint:gosec // the caller's own program
 	cmd.Env = n.Env

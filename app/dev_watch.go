@@ -1,0 +1,217 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/holdfast-go/holdfast/app/internal/devproxy"
+	"github.com/holdfast-go/holdfast/app/internal/supervisor"
+	"github.com/holdfast-go/holdfast/internal/wait"
+)
+
+const (
+	// watchEvery is how often the source files are checked. Polling a few directories is cheap, and also
+	// works on the shared folders of containers, which send no notifications.
+	watchEvery = 300 * time.Millisecond
+	// readyWithin is how long a replaced node may take to become ready.
+	readyWithin = 2 * time.Minute
+)
+
+// devSource is the source code of the running program.
+type devSource struct {
+	build
+
+	// builds is the directory for the executables.
+	builds string
+	// paths are the files and package directories outside the module cache.
+	paths []string
+	// built is the result of stamp when the last build started.
+	built string
+}
+
+func newDevSource(ctx context.Context, data string) (*devSource, error) {
+	b, err := currentBuild()
+	if err != nil {
+		return nil, err
+	}
+	builds, err := filepath.Abs(filepath.Join(data, "builds"))
+	if err != nil {
+		return nil, err
+	}
+	s := &devSource{build: b, builds: builds}
+	return s, s.list(ctx)
+}
+
+// goCommand runs the go command on the main package. Its error is the command's output, if there is any.
+func (s *devSource) goCommand(ctx context.Context, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, "go", append(args, "-tags="+strings.Join(s.tags, ","), s.pkg)...)
+	cmd.Dir = s.root
+	out, err := cmd.Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && len(exit.Stderr) > 0 {
+		err = errors.New(strings.TrimSpace(string(exit.Stderr)))
+	}
+	return string(out), err
+}
+
+// list finds the source files again, because a change may add imports, and marks them as built.
+func (s *devSource) list(ctx context.Context) error {
+	const format = `{{with .Module}}{{if or .Main (and .Replace (not .Replace.Version))}}` +
+		`{{$.Dir}}{{"\n"}}{{range $.EmbedFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}{{end}}{{end}}`
+	out, err := s.goCommand(ctx, "list", "-e", "-deps", "-f", format)
+	if err == nil {
+		s.paths = append(strings.FieldsFunc(out, func(r rune) bool { return r == '\n' }), filepath.Join(s.root, "go.mod"), filepath.Join(s.root, "go.sum"))
+	}
+	s.built = s.stamp()
+	return err
+}
+
+// stamp returns a text that changes whenever a source file is added, modified or removed.
+func (s *devSource) stamp() string {
+	var b strings.Builder
+	add := func(name string) {
+		if info, err := os.Stat(name); err == nil {
+			fmt.Fprintln(&b, name, info.Size(), info.ModTime().UnixNano())
+		}
+	}
+	for _, path := range s.paths {
+		entries, err := os.ReadDir(path)
+		if err != nil { // it is a file
+			add(path)
+		}
+		for _, e := range entries {
+			if name := e.Name(); filepath.Ext(name) == ".go" && !strings.HasSuffix(name, "_test.go") && name[0] != '.' {
+				add(filepath.Join(path, name))
+			}
+		}
+	}
+	return b.String()
+}
+
+// awaitChange returns true once the source has changed and then stayed the same for a moment, because
+// an editor or Git may write multiple files. It returns false if ctx is done.
+func (s *devSource) awaitChange(ctx context.Context) bool {
+	for last := s.built; wait.Sleep(ctx, watchEvery); {
+		now := s.stamp()
+		if now == last && now != s.built {
+			return true
+		}
+		last = now
+	}
+	return false
+}
+
+// compile builds the program into a new file.
+func (s *devSource) compile(ctx context.Context, number int) (exe string, err error) {
+	if err := s.list(ctx); err != nil {
+		return "", err
+	}
+	exe = filepath.Join(s.builds, fmt.Sprintf("build-%d.exe", number)) // Windows needs the extension
+	_, err = s.goCommand(ctx, "build", "-o", exe)
+	return exe, err
+}
+
+// watch rebuilds the program after each change and replaces the nodes, until ctx is done.
+func (d *dev) watch(ctx context.Context, door *devproxy.Door, nodes *supervisor.Supervisor, original string) {
+	defer os.RemoveAll(d.source.builds) //nolint:errcheck // the next run overwrites what remains
+	select {
+	case <-door.AllReady():
+	case <-ctx.Done():
+		return
+	}
+	running := original
+	for number := 1; d.source.awaitChange(ctx); number++ {
+		d.say("The source has changed. Building …")
+		exe, err := d.source.compile(ctx, number)
+		if err != nil {
+			if ctx.Err() == nil {
+				d.say("%v\nThe nodes keep running the previous build.", err)
+			}
+			continue
+		}
+		d.notices.Reset()
+		unused := exe
+		if d.update(ctx, nodes, running, exe) {
+			unused, running = running, exe
+		}
+		if unused != original {
+			_ = os.Remove(unused) // the directory is removed at the end
+		}
+	}
+}
+
+// update replaces the nodes one at a time, and reports whether all of them run the next build. If a node
+// does not become ready, it returns the replaced nodes to the previous build.
+func (d *dev) update(ctx context.Context, nodes *supervisor.Supervisor, previous, next string) bool {
+	for i, n := range d.nodes {
+		before := len(d.output(n.Name))
+		err := d.replace(ctx, nodes, n, next)
+		if ctx.Err() != nil {
+			return false
+		}
+		if err == nil {
+			d.say("%s runs the new build", n.Name)
+			continue
+		}
+		d.say("%s %v; returning to the previous build", n.Name, err)
+		if lines := d.output(n.Name); !d.cmd.Verbose && len(lines) > before {
+			d.say("  %s", strings.Join(lines[before:min(before+10, len(lines))], "\n  "))
+		}
+		for ; i >= 0; i-- {
+			if err := d.replace(ctx, nodes, d.nodes[i], previous); err != nil && ctx.Err() == nil {
+				d.say("%s %v, even with the previous build", d.nodes[i].Name, err)
+			}
+		}
+		d.say("All nodes run the previous build.")
+		return false
+	}
+	d.say("All nodes run the new build.")
+	return true
+}
+
+// replace restarts a node with another executable, and waits until it is ready.
+func (d *dev) replace(ctx context.Context, nodes *supervisor.Supervisor, n devNode, exe string) error {
+	d.setReplacing(n.Name)
+	defer d.setReplacing("")
+	exited, err := nodes.Replace(ctx, n.Name, exe)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, readyWithin)
+	defer cancel()
+	return wait.Until(ctx, watchEvery/3, func(ctx context.Context) error {
+		select {
+		case <-exited:
+			return wait.Final(errors.New("exited during startup"))
+		default:
+		}
+		if !isReady(ctx, n) {
+			return fmt.Errorf("was not ready within %v", readyWithin)
+		}
+		return nil
+	})
+}
+
+// setReplacing suppresses the usual reports about a node that stops and starts.
+func (d *dev) setReplacing(name string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.exits, d.replacing)
+	d.replacing = name
+}
+
+func isReady(ctx context.Context, n devNode) bool {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Management+"/ready", nil)
+	if err != nil {
+		return false
+	}
+	req.Close = true
+	resp, err := http.DefaultClient.Do(req)
+	return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
+}

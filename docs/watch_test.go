@@ -1,0 +1,91 @@
+package docs_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+)
+
+const watchedProgram = `package main
+
+import (
+	"net/http"
+
+	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/api"
+	"github.com/holdfast-go/holdfast/app"
+	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+var (
+	pages = persistence.NewState[int]("page")
+	read  = persistence.Query(pages, "read", func(int, struct{}) (string, error) { %s })
+)
+
+func routes(n *holdfast.Node) http.Handler {
+	m := api.New(n)
+	api.Handle(m, "GET /pages/{id}", read)
+	return m
+}
+
+func main() {
+	%s
+	app.Main(holdfast.Config{Cluster: "bank", Entities: []sharding.Entity{pages}, HTTP: &holdfast.HTTP{Handler: routes}}, nil)
+}
+`
+
+// The program first panics in a handler, then does not compile, then does not start, and is finally correct.
+func TestDevWatchesSource(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds programs")
+	}
+	t.Parallel()
+	dir, base := t.TempDir(), porttest.Row(t, 400)
+	requireThisModule(t, dir)
+	save := func(handler, startup string) {
+		if err := os.WriteFile(filepath.Join(dir, "main.go"), fmt.Appendf(nil, watchedProgram, handler, startup), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := func(status int, body string) {
+		t.Helper()
+		for id := range 6 {
+			resp, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d/pages/%d", base, id)) //nolint:noctx // the node has a timeout
+			if err != nil {
+				t.Fatal(err)
+			}
+			got, err := io.ReadAll(resp.Body)
+			if _ = resp.Body.Close(); err != nil || resp.StatusCode != status || !strings.Contains(string(got), body) {
+				t.Fatalf("got %d %s, %v; want %d and %s", resp.StatusCode, got, err, status, body)
+			}
+			http.DefaultClient.CloseIdleConnections()
+		}
+	}
+	save(`panic("not written yet")`, "")
+	inTutorial(t, dir, "run", "-exec", "cp", ".", "bank")
+	output := startDev(t, dir, "bank", base, "--watch", "--nodes=2")
+	want(http.StatusInternalServerError, "failed")
+	found(t, output, `(?s)(user code panicked: [^\n]*not written yet.*\n  at main\.[^\n]*main\.go:15\))`)
+
+	save(`return 1, nil`, "")
+	found(t, output, `(?s)(main\.go:15:.*The nodes keep running the previous build)`)
+	want(http.StatusInternalServerError, "failed")
+
+	save(`return "unreachable", nil`, `_ = map[int]*holdfast.Config{}[0].Cluster`)
+	found(t, output, `(?s)(node-1 exited during startup.*nil pointer dereference.*All nodes run the previous build)`)
+	if text, err := os.ReadFile(output); err != nil || strings.Count(string(text), "not written yet") != 1 { //nolint:gosec // of this test
+		t.Errorf("got %v, want the panic once in:\n%s", err, text)
+	}
+	want(http.StatusInternalServerError, "failed")
+
+	save(`return "hello", nil`, "")
+	found(t, output, `(All nodes run the new build)`)
+	want(http.StatusOK, "hello")
+}

@@ -72,7 +72,7 @@ func (s *devSource) list(ctx context.Context) error {
 	return err
 }
 
-// stamp returns a text that changes whenever a source file is added, modified or removed.
+// stamp returns a string that changes whenever a source file is added, modified or removed.
 func (s *devSource) stamp() string {
 	var b strings.Builder
 	add := func(name string) {

@@ -112,7 +112,7 @@ func (w *walker) function(v visit) {
 	ast.Inspect(body, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.FuncLit:
-			return false // call visits those that are executed
+			return false // call visits a literal if it is executed
 		case *ast.CallExpr:
 			w.call(n, v)
 		case *ast.GoStmt:

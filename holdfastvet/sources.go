@@ -91,7 +91,7 @@ func (k kind) explain(at place) (what, remedy string) {
 	case channel:
 		what, workflow = "uses a channel", "pass work to branches as arguments, and get their results with Future.Get or workflow.First"
 	case lock:
-		what, workflow = "waits for a lock", "give each branch its own data, and wait with Future.Get"
+		what, workflow = "waits for a lock", "use separate data in each branch, and wait with Future.Get"
 	case mapOrder:
 		what, workflow = "runs steps in the random order of a map", "range over slices.Sorted(maps.Keys(m)) instead"
 	}

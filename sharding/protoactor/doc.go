@@ -32,7 +32,7 @@
 //     (TestReplyLimit). Messages from actors wait on their own node until there is room
 //     (TestBurstBetweenActors).
 //  5. An actor observes the same messages as in a plain Proto.Actor system
-//     (TestSameAsPlainSystem). Its PID and those of its named children never change, so
+//     (TestSameAsPlainSystem). The PIDs of an actor and its named children never change, so
 //     Proto.Actor's persistence plugin finds their events (TestPersistencePlugin).
 //
 // Holdfast does not store the state: after a move, a crash or passivation, the entity gets a new

@@ -23,7 +23,7 @@ type sharedProvider struct{ persistence.ProviderState }
 
 func (p sharedProvider) GetState() persistence.ProviderState { return p.ProviderState }
 
-// diary replies with all texts that it has ever received.
+// diary replies with all strings that it has ever received.
 type diary struct {
 	persistence.Mixin
 
@@ -44,7 +44,7 @@ func diaryProps() *actor.Props {
 		actor.WithReceiverMiddleware(persistence.Using(sharedProvider{persistence.NewInMemoryProvider(100)})))
 }
 
-// parentOf returns Props of an actor that forwards texts to a named child. On "hang" it calls hang instead.
+// parentOf returns Props of an actor that forwards strings to a named child. On "hang" it calls hang instead.
 func parentOf(child *actor.Props, hang func()) *actor.Props {
 	return actor.PropsFromFunc(func(ctx actor.Context) {
 		switch m := ctx.Message().(type) {

@@ -48,7 +48,7 @@ func (l letter) size() int64 {
 //
 // Context.Send cannot fail, and Proto.Actor's mailboxes are unbounded by default, but an entity's mailbox
 // is not. The outbox therefore sends a window of messages, and keeps later ones until the entity has
-// handled the last message of the window. It does not block the sender meanwhile, because two actors that
+// handled the last message of the window. It does not block the sender, because two actors that
 // send to each other would deadlock.
 type outbox struct {
 	node   *node

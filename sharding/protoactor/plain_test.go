@@ -19,7 +19,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/protoactor"
 )
 
-// world is what a program knows about its surroundings. It has two actors, "a" and "b".
+// world is the environment of a program. It has two actors, "a" and "b".
 type world struct {
 	pid func(name string) *actor.PID
 
@@ -27,7 +27,7 @@ type world struct {
 	seen map[string][]string
 }
 
-// see records an observation. Only the observations of one observer have an order.
+// see records an observation. Observations are ordered only within one observer.
 func (w *world) see(observer string, what ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

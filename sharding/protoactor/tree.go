@@ -71,10 +71,10 @@ func spawn(n *node, a *sharding.Activation) (*tree, error) {
 	return t, nil
 }
 
-// adopt gives the top-level actor the entity's PID, which is the same on every node and for every actor
+// adopt assigns the entity's PID to the top-level actor. It is the same on every node and for every actor
 // of the entity. Proto.Actor cannot spawn an actor with a foreign address, so adopt modifies the PID before
 // the actor starts. The node recognizes this pointer, and passes its messages directly to the actor,
-// including those of supervision and those that are not protobuf. Copies are routed like any entity's PID.
+// including system messages and plain Go values. Copies are routed like any entity's PID.
 func (t *tree) adopt(ctx actor.Context) {
 	t.process, _ = t.node.system.ProcessRegistry.GetLocal(t.name.GetId())
 	t.pid = ctx.Self()

@@ -27,7 +27,7 @@ type Filter struct {
 	shown map[string]bool
 }
 
-// Reset makes the Filter show every record again, for example after the program has changed.
+// Reset forgets which records have been shown. Call it after the program has changed.
 func (f *Filter) Reset() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -42,7 +42,7 @@ func (f *Filter) Notice(line string) string {
 		return ""
 	}
 	frames := ownFrames(r.get("stack"))
-	// Texts often contain IDs or durations, so they count only if nothing else identifies the cause.
+	// Error messages often contain IDs or durations, so they count only if nothing else identifies the cause.
 	cause := cmp.Or(r.get("problem"), strings.Join(frames, ""), strings.Join(strings.FieldsFunc(r.cause(), isDigit), ""))
 	if id := r.get("entity_id"); id != "" {
 		cause = strings.ReplaceAll(cause, "/"+strings.Join(strings.FieldsFunc(id, isDigit), "")+":", "")
@@ -132,7 +132,7 @@ func (r record) format(frames []string) string {
 	return strings.Join(lines, "\n  ")
 }
 
-// printable escapes control characters, because texts can come from requests.
+// printable escapes control characters, because messages can contain data from requests.
 func printable(s string) string {
 	var b strings.Builder
 	for _, r := range s {

@@ -4,8 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
+	"time"
 
+	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -127,6 +130,8 @@ func decideErase(h history, _ struct{}) ([]event, error) {
 	switch {
 	case h.Begun == nil:
 		return nil, ErrNotFound
+	case h.End == nil && h.Block != nil && (h.Block.Code || h.erased()): // a cancellation would not resume it
+		return nil, ErrBlocked
 	case h.End == nil:
 		return nil, errNotOver
 	}
@@ -139,14 +144,46 @@ func decideErase(h history, _ struct{}) ([]event, error) {
 // still receive its outcome.
 //
 // Erase returns ErrNotFound if the workflow does not exist or has already been deleted.
+//
+// Erase returns ErrBlocked if the workflow cannot finish, for example because the deployed
+// code does not match its history. It waits up to a second to detect that. The data is then
+// deleted when the workflow can continue, or when you call [Type.Terminate]. The same applies
+// to a workflow that blocks later, which the cluster reports as a problem.
 func (t *Type[I, O]) Erase(ctx context.Context, r sharding.Router, id, reason string) error {
 	for {
-		err := askUntilDone(ctx, t.def.erase, r, id, struct{}{})
-		if !errors.Is(err, errNotOver) {
-			return err
+		unfinished := askUntilDone(ctx, t.def.erase, r, id, struct{}{})
+		if !errors.Is(unfinished, errNotOver) && !errors.Is(unfinished, ErrBlocked) {
+			return unfinished
 		}
-		if err = askUntilDone(ctx, t.tell, r, id, message{Cancel: &cancel{Reason: reason, Erase: true}}); !errors.Is(err, ErrOver) {
+		err := askUntilDone(ctx, t.tell, r, id, message{Cancel: &cancel{Reason: reason, Erase: true}})
+		_, inWorkflow := r.(*Run)
+		switch {
+		case errors.Is(err, ErrOver):
+			continue
+		case err != nil:
 			return err
+		case !inWorkflow && !sharding.InCall(ctx): // the others must neither wait nor add steps
+			return t.checkUnblocked(ctx, r, id)
+		case errors.Is(unfinished, ErrBlocked):
+			return unfinished
+		}
+		return nil
+	}
+}
+
+// blockWithin is how long Erase waits for a canceled workflow to finish, wait or block.
+const blockWithin = time.Second
+
+// checkUnblocked returns ErrBlocked if a workflow that was just canceled is blocked, or soon will be.
+func (t *Type[I, O]) checkUnblocked(ctx context.Context, r sharding.Router, id string) error {
+	until := time.Now().Add(blockWithin)
+	for retry := (wait.Backoff{Min: 2 * time.Millisecond, Max: 100 * time.Millisecond}); ; {
+		s, _ := t.def.stages.Ask(ctx, r, id, detail{}) // an error usually means that it has been deleted
+		if s.Stage == Blocked {
+			return fmt.Errorf("%w: its data is deleted when it can finish or is terminated: %s", ErrBlocked, s.Why)
+		}
+		if s.Stage != Running || time.Now().After(until) || !wait.Sleep(ctx, retry.Next()) {
+			return nil
 		}
 	}
 }

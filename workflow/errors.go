@@ -26,6 +26,8 @@ var (
 	ErrOver = sharding.Reject("workflow-over")
 	// ErrTerminated is returned by Wait after Terminate.
 	ErrTerminated = sharding.Reject("workflow-terminated")
+	// ErrBlocked is returned by Erase if the workflow is blocked, so that its data remains.
+	ErrBlocked = sharding.Reject("workflow-blocked")
 	// ErrSignals is returned by Send if the workflow already has [MaxSignals] signals that it
 	// has not received yet.
 	ErrSignals = sharding.Reject("workflow-signals-full")

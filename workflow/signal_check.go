@@ -1,0 +1,54 @@
+package workflow
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+// CheckSignal tests a signal whose value is written as JSON, without sending it. It is for
+// management tools, which do not know the signal's Go type. To send the signal, use
+// Signal[json.RawMessage](name).
+//
+// CheckSignal reports whether the workflow is waiting for a signal with this name. If so, it
+// replays the workflow with the signal, and fails with sharding.Malformed if that would block
+// the workflow, for example because the value has the wrong type. It also fails with that code
+// if the workflow type has its own Codec. It returns ErrNotFound and ErrOver like Send.
+func (t *Type[I, O]) CheckSignal(ctx context.Context, r sharding.Router, id, name string, v json.RawMessage) (awaited bool, _ error) {
+	if _, isDefault := t.codec().(sharding.DefaultCodec); !isDefault {
+		return false, notSent(t.Name(), id, errors.New("the workflow type has its own Codec, so its signals cannot be written as JSON"))
+	}
+	encoded, err := encodeMessage(r, nil, fmt.Sprintf("signal %q", name), v)
+	if err != nil {
+		return false, notSent(t.Name(), id, err)
+	}
+	stored, err := t.Export(ctx, r, id)
+	if err != nil {
+		return false, err
+	}
+	var e exported
+	if err := json.Unmarshal(stored, &e); err != nil {
+		return false, &sharding.Error{Code: sharding.Unreadable, Type: t.Name(), ID: id, Err: err}
+	}
+	h := &e.History
+	if h.End != nil {
+		return false, ErrOver
+	}
+	for _, step := range h.places() {
+		awaited = awaited || step.Open > 0 && step.Name == "receive "+name
+	}
+	if !awaited {
+		return false, nil
+	}
+	h.Signals = append(h.Signals, signal{Name: text(name), At: h.Begun.At, Value: encoded})
+	if stored, err = json.Marshal(e); err == nil {
+		err = t.Replay(stored)
+	}
+	if err != nil {
+		return true, notSent(t.Name(), id, fmt.Errorf("the workflow could not continue with this signal: %w", err))
+	}
+	return true, nil
+}

@@ -2,6 +2,7 @@ package persistence
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,7 +17,7 @@ import (
 //     their next poll. Writes on other nodes are reported through a [Relay], which may lose
 //     notifications.
 //   - It prevents entities from deleting events that a projection still needs. See
-//     [Bell.Need].
+//     [Bell.Need] and [Bell.BeforeDeletion].
 //
 // A nil Bell does nothing.
 type Bell struct {
@@ -27,6 +28,8 @@ type Bell struct {
 	mu    sync.Mutex
 	slots map[journal.Slice]map[chan<- struct{}]struct{}
 	needs map[string][]Unhandled // by entity type
+	// guards has the functions of BeforeDeletion, by entity type.
+	guards map[string][]func(context.Context, Deletion) error
 }
 
 // Relay connects the Bells of a cluster. holdfast.Start provides one.
@@ -58,6 +61,48 @@ func (b *Bell) Need(entityType string, f Unhandled) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.needs[entityType] = append(b.needs[entityType], f)
+}
+
+// Deletion describes the events that a [Renew] or [Erase] command is about to delete.
+type Deletion struct {
+	// Entity is the entity's ID, and Last is the number of its last event.
+	Entity string
+	Last   uint64
+	// Erase is false for Renew.
+	Erase bool
+}
+
+// BeforeDeletion registers a function that an entity of the given type calls before it runs
+// a [Renew] or [Erase] command. The entity waits for f, and does not run the command if f
+// returns an error. Reactions use it to detect lost events. Call BeforeDeletion before the
+// node starts.
+func (b *Bell) BeforeDeletion(entityType string, f func(context.Context, Deletion) error) {
+	if b == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.guards == nil {
+		b.guards = map[string][]func(context.Context, Deletion) error{}
+	}
+	b.guards[entityType] = append(b.guards[entityType], f)
+}
+
+// announce calls the functions of BeforeDeletion concurrently, so that their waits overlap.
+func (b *Bell) announce(ctx context.Context, entityType string, d Deletion) error {
+	if b == nil || d.Last == 0 {
+		return nil
+	}
+	b.mu.Lock()
+	guards := b.guards[entityType]
+	b.mu.Unlock()
+	errs := make([]error, len(guards))
+	var wg sync.WaitGroup
+	for i, f := range guards {
+		wg.Go(func() { errs[i] = f(ctx, d) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
 }
 
 // needed returns the functions that Need got for a type.

@@ -2,7 +2,12 @@ package persistence
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
+	"hash"
+	"maps"
+	"reflect"
 	"slices"
 	"time"
 
@@ -46,6 +51,57 @@ func (t *Type[S, E]) CheckedDecoder(store journal.Streams) func(context.Context,
 	return func(ctx context.Context, rec journal.Recorded) (E, error) {
 		e, err := recoverDecode(rec, func() (any, error) { return r.decode(ctx, rec) })
 		return typed[E](e), err
+	}
+}
+
+// UnknownFields returns the non-empty fields of a stored event that its Go type lacks. It returns nil if the
+// event has an older version, cannot be decoded, or is not JSON. Package projection calls UnknownFields to
+// detect the events of a newer release.
+func (t *Type[S, E]) UnknownFields(rec journal.Recorded) []string {
+	events, codec, strict := t.events.complete(), codecOf(&t.Settings), &strictCodec{suspect: true}
+	if et := events.byName[rec.Type]; et == nil || et.version != rec.Version {
+		return nil
+	}
+	stored := codec.stored
+	if codec.custom == nil {
+		codec.Codec = strict
+	}
+	e, err := recoverDecode(rec, func() (any, error) { return events.decode(codec, rec) })
+	if err != nil || !strict.suspect {
+		return nil
+	}
+	_, d, _ := fits(rec.Payload, e, stored)
+	return d.Unknown
+}
+
+// EventSchema returns a hash of the names, versions and fields of the type's events. Package projection uses
+// it to tell releases apart. The hash is not stable across releases of Holdfast.
+func (t *Type[S, E]) EventSchema() string {
+	events, h := t.events.complete(), sha256.New()
+	for _, name := range slices.Sorted(maps.Keys(events.byName)) {
+		_, _ = fmt.Fprintf(h, "%q %d", name, events.byName[name].version)
+		writeFields(h, events.byName[name].typ, map[reflect.Type]bool{})
+	}
+	return hex.EncodeToString(h.Sum(nil)[:8])
+}
+
+// writeFields writes the names and JSON tags of the fields that a type contains.
+func writeFields(h hash.Hash, typ reflect.Type, seen map[reflect.Type]bool) {
+	if seen[typ] {
+		return
+	}
+	seen[typ] = true
+	switch typ.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		writeFields(h, typ.Elem(), seen)
+	case reflect.Struct:
+		for f := range typ.Fields() {
+			if f.IsExported() || f.Anonymous {
+				_, _ = fmt.Fprintf(h, "{%s %q", f.Name, f.Tag.Get("json"))
+				writeFields(h, f.Type, seen)
+				_, _ = fmt.Fprint(h, "}")
+			}
+		}
 	}
 }
 

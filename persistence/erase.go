@@ -63,7 +63,8 @@ func Erasable(m *sharding.MethodDef) bool {
 // that you want to keep.
 //
 // The journal deletes the earlier events, and a projection that has not handled them yet
-// never receives them. Unlike [Erase], Renew keeps the replies that were recorded for
+// never receives them. The command therefore waits up to 2 seconds for reactions, and the
+// cluster reports a reaction that has still missed events. Unlike [Erase], Renew keeps the replies that were recorded for
 // retries.
 func Renew[S, E, Q, R any](t *Type[S, E], name string, decide func(S, Q) ([]E, error), reply func(S) R) sharding.Method[Q, R] {
 	made := Handle(t, name, decide, reply)

@@ -12,6 +12,16 @@ import (
 // KeepsHistory.
 func (t *Type[S, E]) KeepsHistory() bool { return !t.replaces }
 
+// Renews reports whether the type has a command created by [Renew]. Package projection calls Renews.
+func (t *Type[S, E]) Renews() bool {
+	for _, def := range t.methods {
+		if m, ok := def.Invoke.(method); ok && m.begins == renewedHistory {
+			return true
+		}
+	}
+	return false
+}
+
 // Retention returns [Settings.KeepEvents], or 0 for a durable state. Package projection uses it.
 func (t *Type[S, E]) Retention() time.Duration {
 	if t.replaces {

@@ -44,17 +44,19 @@
 //
 // However, if you move a daily job from 3:00 to 4:00 and the change takes effect between those
 // times, the job runs twice that day. If you move it from 4:00 to 3:00 in the same period, it
-// does not run that day. Renaming a schedule creates a new schedule.
+// does not run that day. To rename a schedule, set [Settings.Formerly].
 //
 // # Failures
 //
 // If the function returns an error or panics, it is retried with a backoff of 1 second to 1 minute,
-// and later occurrences wait. The failure is logged and reported like a daemon's, by
-// "holdfast status" and the metric holdfast_background_failing. If the function returns a rejection
-// (sharding.Reject), the rejection is logged and the occurrence is finished.
+// and later occurrences wait until it succeeds or an operator runs "holdfast schedules skip". The
+// failure is logged, and reported by "holdfast status" and the metric holdfast_background_failing. If
+// the function returns a rejection (sharding.Reject), the rejection is logged and the occurrence is
+// finished.
 //
-// If the schedule moves or its node fails, ctx is canceled and the next node runs the function
-// again. If the function ignores ctx, it may still be running on the old node at that point.
+// If the schedule moves, the function has 3 seconds to finish. After that, or if the node fails, ctx
+// is canceled and the next node runs the function again. If the function ignores ctx, it may still
+// be running on the old node at that point.
 // After the journal has been restored from a backup, the occurrences since that backup run again,
 // with the same idempotency keys.
 //
@@ -70,4 +72,6 @@
 //  3. Changes of daylight saving time neither lose nor repeat a run (TestDaylightSavingTime).
 //  4. Changing the expression neither loses nor repeats an occurrence that both expressions have
 //     (TestRollingUpdate, TestChangedExpression).
+//  5. A finished occurrence is not repeated after a graceful stop or a copy of the journal
+//     (TestSimulatedOperations).
 package schedule

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/node/scheduled"
 	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding/daemon"
@@ -20,6 +21,13 @@ type progress struct {
 	// Expression and Zone define the occurrences after Done, until a node with others takes over.
 	Expression string `json:"expression"`
 	Zone       string `json:"zone"`
+	// Cluster is the cluster of the last writer. Release 5 removes it, together with the following fields.
+	Cluster string `json:"cluster,omitempty"`
+	// Upgraded is when a node last took over from release 5.
+	Upgraded time.Time `json:"upgraded,omitzero"`
+	// Current is stored before the function is first called for a run. Last is the previous run.
+	Current *scheduled.Run `json:"current,omitempty"`
+	Last    *scheduled.Run `json:"last,omitempty"`
 }
 
 // cursor is a schedule's stream, as claimed by one process. It has one event, which each write replaces.
@@ -61,7 +69,26 @@ func (r *cursor) save(ctx context.Context, p progress) error {
 	return nil
 }
 
-// advance stores that all occurrences up to t are finished.
+// advance stores that all occurrences up to t are finished or dropped.
 func (r *cursor) advance(ctx context.Context, t time.Time) error {
-	return r.save(ctx, progress{t, r.Expression, r.Zone})
+	p := r.progress
+	p.Done, p.Current = t, nil
+	return r.save(ctx, p)
+}
+
+// setCurrent stores the run in progress.
+func (r *cursor) setCurrent(ctx context.Context, run scheduled.Run) error {
+	p := r.progress
+	p.Current = &run
+	return r.save(ctx, p)
+}
+
+// finish stores the outcome of a run.
+func (r *cursor) finish(ctx context.Context, run scheduled.Run, outcome string) error {
+	p := r.progress
+	run.Finished, run.Outcome, run.Cause = time.Now().UTC(), outcome, ""
+	if p.Current, p.Last = nil, &run; !run.Manual {
+		p.Done = run.Due
+	}
+	return r.save(ctx, p)
 }

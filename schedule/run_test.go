@@ -3,13 +3,13 @@ package schedule
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -25,7 +25,8 @@ func pass(d time.Duration) { <-time.After(d) }
 type rig struct {
 	Settings
 
-	store journal.Journal
+	store   journal.Journal
+	cluster string
 	// work, if set, is the body of the function.
 	work  func(ctx context.Context, due time.Time) error
 	calls []string
@@ -48,7 +49,7 @@ func (g *rig) start(expression, zone string) (r *runner, stop func()) {
 		return nil
 	})
 	s.Settings = g.Settings
-	r = s.bind(g.store, slog.New(slog.DiscardHandler))
+	r = s.bind(g.store, persistence.BindOptions{Cluster: g.cluster})
 	g.epoch++
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -160,7 +161,7 @@ func TestMoveDuringOccurrence(t *testing.T) {
 		g.runFor("@hourly", "UTC", 61*time.Minute)
 		g.runFor("@hourly", "UTC", time.Minute)
 		g.runFor("@hourly", "UTC", time.Hour)
-		g.want(t, "1 01:00 UTC, 1 01:00 UTC +1m0s, 1 02:00 UTC")
+		g.want(t, "1 01:00 UTC, 1 01:00 UTC +1m3s, 1 02:00 UTC")
 		if len(keys) != 3 || keys[0] == "" || keys[0] != keys[1] || keys[1] == keys[2] {
 			t.Errorf("got keys %q, want one for each occurrence", keys)
 		}
@@ -195,7 +196,7 @@ func TestFailuresAreCounted(t *testing.T) {
 	}
 }
 
-// flakyStore fails its second append, which records the first occurrence.
+// flakyStore fails its third append, which records that the first occurrence has finished.
 type flakyStore struct {
 	journal.Journal
 
@@ -203,7 +204,7 @@ type flakyStore struct {
 }
 
 func (s *flakyStore) Append(ctx context.Context, batch []journal.Append) []journal.Result {
-	if s.appends++; s.appends == 2 {
+	if s.appends++; s.appends == 3 {
 		return []journal.Result{{Err: journal.ErrUnknown}}
 	}
 	return s.Journal.Append(ctx, batch)

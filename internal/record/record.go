@@ -87,24 +87,24 @@ func (k Kind) Describe() Description {
 			EntityIDs, "an entry is removed when the entity stops",
 		},
 		Positions: {
-			"projection position", "one JSON value per slice, with its position and the error of an event that blocks it",
+			"projection position", "one JSON value per slice, with its position, its finished and rejected events, and the error of an event that blocks it",
 			UserData, "the error is replaced when the slice continues",
 		},
 		Operations: {
-			"projection operation", "one JSON value with the active version, and one per slice with the last skipped event",
-			EntityIDs, "each operation replaces the previous one",
+			"projection operation", "one JSON value with the active version, and per slice the last skipped event and the backlog of an import",
+			EntityIDs, "each operation replaces the previous one, and each import the backlog",
 		},
 		Held: {
 			"deactivated version", "one JSON value with the highest version that an operator has deactivated",
 			Bookkeeping, "each operation replaces the previous one",
 		},
 		Reaction: {
-			"reaction start", "one JSON value with the time of the first deployment",
-			Bookkeeping, "it is kept permanently",
+			"reaction", "JSON values with the time of the first deployment, the releases, the reruns and the renewed entities",
+			EntityIDs, "the time is kept permanently, and the lists have a limited length",
 		},
 		Schedule: {
-			"schedule progress", "one JSON value with the last finished occurrence",
-			Bookkeeping, "each occurrence replaces the previous one",
+			"schedule progress", "one JSON value with the last and the current run, and the error of the current one",
+			UserData, "the error is removed when the run finishes or is skipped",
 		},
 		Requests: {
 			"request log", "encrypted command records in streams without events; see package requestlog",

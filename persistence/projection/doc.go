@@ -102,4 +102,8 @@
 //  8. The commands of a reaction take effect exactly once, in order for each source entity
 //     (TestReactionUnderFaults). A reaction does not handle its history again after a restore, a copy or an admin
 //     operation (TestReactionAfterRestore, TestReactionAfterJournalCopy, TestReactionAdminOperations).
+//  9. An event that a reaction has finished is not handled again after a graceful stop or a copy
+//     (TestReactionInGracefulUpdate, and TestSimulatedOperations in package schedule). If Renew deletes an
+//     unfinished event, the reaction has a Defect (TestReactionWithRenew). An event with a new field waits for the
+//     release that has added it (TestReactionWithUnknownField).
 package projection

@@ -45,8 +45,16 @@ func (p *Projection[E, Tx]) BindStore(store journal.Journal, o persistence.BindO
 	if err != nil {
 		return p.failed(err)
 	}
-	d := daemon.New(p.daemonConfig(b.Run, b.log))
-	return hosted[E, Tx]{b, d, daemon.Handle(d, "restart", b.restartProcess)}
+	cfg := p.daemonConfig(b.Run, b.log)
+	if o.Steady {
+		cfg.CheckEvery = steadyPoll
+	}
+	d := daemon.New(cfg)
+	h := hosted[E, Tx]{b, d, daemon.Handle(d, "restart", b.restartProcess)}
+	if b.reaction != nil {
+		return hostedReaction[E, Tx]{h}
+	}
+	return h
 }
 
 // hosted is a bound projection with the daemon that runs it.
@@ -69,7 +77,7 @@ func (b *Bound[E, Tx]) Version() int { return b.cfg.Version }
 
 func (p *Projection[E, Tx]) daemonConfig(run func(context.Context, daemon.Process) error, log *slog.Logger) daemon.Config {
 	return daemon.Config{
-		Name: daemonName(p.cfg.Name, p.cfg.Version), Count: p.cfg.Processes, Run: run, Logger: log,
+		Name: daemonName(p.Name(), p.cfg.Version), Count: p.cfg.Processes, Run: run, Logger: log,
 		MinBackoff: p.cfg.RetryFrom, MaxBackoff: p.cfg.RetryTo,
 	}
 }

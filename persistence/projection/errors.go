@@ -11,8 +11,8 @@ import (
 // ErrNotStuck is returned by Skip if the slice is not stuck at the given event. Check the status again.
 var ErrNotStuck = errors.New("projection: the slice is not stuck at that event")
 
-// ErrRejected is returned by [Managed.Activate] and [Managed.Rebuild] if the operation is
-// not allowed. The projection is left unchanged.
+// ErrRejected is returned by [Managed.Activate], [Managed.Rebuild] and [ManagedReaction.Rerun]
+// if the operation is not allowed. The projection is left unchanged.
 var ErrRejected = errors.New("projection: operation rejected")
 
 // ErrImported was returned by earlier releases after a journal had been imported into a new
@@ -53,6 +53,21 @@ func (e *StuckError) Error() string {
 	return fmt.Sprintf("projection: %s is stuck at event %d of %q, a %q, after offset %q: %s: correct the handler or skip the event",
 		e.Key, e.Stuck.Seq, e.Stuck.Entity, e.Stuck.Type, string(e.Stuck.After), e.Stuck.Cause)
 }
+
+// RerunError is returned by [ManagedReaction.Rerun] if the function has failed or has rejected the event again.
+// Some of its commands may have taken effect. It is safe to call Rerun again.
+type RerunError struct {
+	// Err is the function's error.
+	Err error
+}
+
+// Error implements error.
+func (e *RerunError) Error() string {
+	return "projection: the function has not succeeded: " + e.Err.Error()
+}
+
+// Unwrap returns Err.
+func (e *RerunError) Unwrap() error { return e.Err }
 
 // panicked is a panic of the handler.
 type panicked struct {

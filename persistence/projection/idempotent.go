@@ -41,6 +41,8 @@ type InJournal struct {
 	store journal.Streams
 	// rows in one stream.
 	rows uint64
+	// source is the entity type of the events, if they are known to be in the same store.
+	source string
 
 	mu   sync.Mutex
 	held map[Key]*heldRow
@@ -49,6 +51,7 @@ type InJournal struct {
 // heldRow is a row as its process knows it, with the number of rows written so far.
 type heldRow struct {
 	Row
+	outcomes
 	written uint64
 }
 
@@ -58,11 +61,13 @@ var _ View[NoTx] = (*InJournal)(nil)
 func (*InJournal) idempotent() {}
 
 // withStore is called by Bind.
-func (v *InJournal) withStore(store journal.Journal) View[NoTx] {
+func (v *InJournal) withStore(store journal.Journal, source string) View[NoTx] {
 	if v.store != nil {
 		return v
 	}
-	return Idempotent(store)
+	bound := Idempotent(store)
+	bound.source = source
+	return bound
 }
 
 const (
@@ -77,12 +82,17 @@ const (
 // errUnbound is the error of a view without a store.
 var errUnbound = errors.New("projection: Idempotent(nil) uses the node's journal: bind the projection first, or pass a store")
 
-// storedRow is a row as JSON in the journal.
+// storeGrace is how long storing the result of a handler may take after the handler's context is done.
+const storeGrace = 5 * time.Second
+
+// storedRow is a row as JSON in the journal. Package carry reads it, too.
 type storedRow struct {
 	Position
 	Owner   string
 	Updated time.Time
 	Stuck   *Stuck `json:",omitempty"`
+	Source  string `json:",omitempty"`
+	outcomes
 }
 
 // rowStream returns the stream of a slice's rows, which is fenced by slice and version. The stream of orders
@@ -141,7 +151,7 @@ func (v *InJournal) Claim(ctx context.Context, k Key, generation, epoch uint64, 
 	if err != nil {
 		return Row{}, err
 	}
-	h := &heldRow{Row{Key: k, Position: stored.Position, Token: token, Owner: owner, Updated: stored.Updated, Stuck: stored.Stuck}, written}
+	h := &heldRow{Row{Key: k, Position: stored.Position, Token: token, Owner: owner, Updated: stored.Updated, Stuck: stored.Stuck}, stored.outcomes, written}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if now := v.held[k]; now == nil || now.Token.Compare(token) < 0 {
@@ -160,6 +170,10 @@ func (v *InJournal) Update(ctx context.Context, k Key, t journal.Token, _, to Po
 		if err := f(ctx, NoTx{}); err != nil {
 			return err
 		}
+		// The handler's effects cannot be rolled back, so they are recorded even if it has used up its time.
+		var cancel context.CancelFunc
+		ctx, cancel = wait.Linger(ctx, storeGrace)
+		defer cancel()
 	}
 	next := h.Row
 	next.Position, next.Stuck = to, nil
@@ -181,6 +195,25 @@ func (v *InJournal) Report(ctx context.Context, k Key, t journal.Token, s Stuck)
 	return next, err
 }
 
+// attach sets the outcomes for the following writes of a row, and returns the previous ones.
+func (v *InJournal) attach(k Key, t journal.Token, o outcomes) (previous outcomes) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if h := v.held[k]; h != nil && h.Token == t {
+		previous, h.outcomes = h.outcomes, o
+	}
+	return previous
+}
+
+// rewrite writes a row again, with the outcomes that were attached since.
+func (v *InJournal) rewrite(ctx context.Context, k Key, t journal.Token) error {
+	h, err := v.heldBy(k, t)
+	if err != nil {
+		return err
+	}
+	return v.write(ctx, h, h.Row)
+}
+
 func (v *InJournal) heldBy(k Key, t journal.Token) (heldRow, error) {
 	if v.store == nil {
 		return heldRow{}, errUnbound
@@ -200,14 +233,14 @@ func (v *InJournal) heldBy(k Key, t journal.Token) (heldRow, error) {
 
 func (v *InJournal) write(ctx context.Context, h heldRow, next Row) error {
 	next.Updated = time.Now().Round(0).UTC()
-	err := record.Replace(ctx, v.store, rowStream(h.Key, h.written/v.rows), h.Token, h.written%v.rows, rowEvent, storedRow{next.Position, next.Owner, next.Updated, next.Stuck})
+	err := record.Replace(ctx, v.store, rowStream(h.Key, h.written/v.rows), h.Token, h.written%v.rows, rowEvent, storedRow{next.Position, next.Owner, next.Updated, next.Stuck, v.source, h.outcomes})
 	if err != nil {
 		return asSuperseded(h.Key, err)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if now := v.held[h.Key]; now != nil && now.Token == h.Token {
-		v.held[h.Key] = &heldRow{next, h.written + 1}
+		v.held[h.Key] = &heldRow{next, h.outcomes, h.written + 1}
 	}
 	return nil
 }
@@ -266,25 +299,47 @@ func (v *InJournal) Skip(ctx context.Context, k Key, id EventID) error {
 
 // order writes to a stream without an owner. The last process that claims it may write.
 func (v *InJournal) order(ctx context.Context, st journal.Stream, typ string, value any) error {
+	token, seq, err := v.claimShared(ctx, st, new(json.RawMessage))
+	if err != nil {
+		return err
+	}
+	return record.Replace(ctx, v.store, st, token, seq, typ, value)
+}
+
+// claimShared claims a stream without an owner, and reads its value.
+func (v *InJournal) claimShared(ctx context.Context, st journal.Stream, into any) (_ journal.Token, seq uint64, _ error) {
 	token, err := v.store.Claim(ctx, st.Shard, 1, 1, "projection")
 	if fenced, ok := errors.AsType[*journal.FencedError](err); ok { // an import has claimed the shard
 		token, err = v.store.Claim(ctx, st.Shard, fenced.Current.Generation, fenced.Current.Epoch, "projection")
 	}
 	if err != nil {
-		return err
+		return token, 0, err
 	}
-	var none json.RawMessage
-	seq, written, err := v.last(ctx, st, &none)
+	seq, written, err := v.last(ctx, st, into)
 	if err == nil && written.Generation > token.Generation { // imported under another shard; tokens must not decrease
 		if _, err := v.store.Claim(ctx, st.Shard, written.Generation, written.Epoch, "projection"); err != nil {
+			return token, 0, err
+		}
+		return v.claimShared(ctx, st, into)
+	}
+	return token, seq, err
+}
+
+// modify changes the value of a stream without an owner. It stores nothing if change returns false. If another
+// writer interferes, it starts again until ctx is done.
+func modify[T any](ctx context.Context, v *InJournal, st journal.Stream, typ string, change func(*T) bool) error {
+	for retry := (wait.Backoff{Min: 10 * time.Millisecond, Max: time.Second, Jitter: 1}); ; {
+		var value T
+		token, seq, err := v.claimShared(ctx, st, &value)
+		if err == nil && change(&value) {
+			err = record.Replace(ctx, v.store, st, token, seq, typ, value)
+		}
+		_, fenced := errors.AsType[*journal.FencedError](err)
+		_, conflict := errors.AsType[*journal.ConflictError](err)
+		if !fenced && !conflict || !wait.Sleep(ctx, retry.Next()) {
 			return err
 		}
-		return v.order(ctx, st, typ, value)
 	}
-	if err != nil {
-		return err
-	}
-	return record.Replace(ctx, v.store, st, token, seq, typ, value)
 }
 
 // Active returns the version of the named projection that readers should use. It returns 0

@@ -5,10 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/carry"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -16,7 +15,8 @@ import (
 // so handled and unhandled ones are mixed afterwards. A renumbered journal keeps the order, but the last handled
 // event may have been deleted.
 //
-// In both cases events count as handled if they are not newer than the last handled one. The number of handled
+// If the position was stored in the journal, the import has the exact list of unhandled events (see package carry).
+// Otherwise events count as handled if they are not newer than the last handled one. The number of handled
 // events confirms that. If it does not, and some events are too close in time to be sure, an Idempotent view
 // gets those again, and any other view is marked Uncertain. A reaction gets them again only if they are recent.
 
@@ -31,9 +31,14 @@ type sieve struct {
 	cutoff int64
 	// end is the position after the last imported event.
 	end Position
+	// backlog replaces last and cutoff unless it is nil.
+	backlog carry.Backlog
 }
 
 func (s *sieve) handled(e *journal.Tailed) bool {
+	if s.backlog != nil {
+		return !s.backlog.Has(e)
+	}
 	if s.last.Seq > 0 && e.ID == s.last.Entity {
 		return e.Seq <= s.last.Seq
 	}
@@ -72,11 +77,16 @@ func (s *survey) add(e *journal.Tailed) {
 
 // verdict reports whether all surveyed events were handled at a position, and whether the sieve is exact.
 func (s *survey) verdict(at Position) (all, exact bool) {
+	if s.backlog != nil {
+		return s.unhandled == 0, true
+	}
 	var total uint64
 	for _, seq := range s.ends {
 		total += seq
 	}
-	if total == at.consumed() && !s.certain {
+	// After an earlier import, the last handled event need not be the newest, but it is the last one again.
+	sameEnd := at.Last.Seq > 0 && s.end.Last.Entity == at.Last.Entity && s.end.Last.Seq == at.Last.Seq
+	if total == at.consumed() && (!s.certain || sameEnd) {
 		return true, true
 	}
 	exact = total-s.unhandled == at.consumed() || at.CaughtUp && !s.near && !s.mixed
@@ -121,6 +131,13 @@ func (f *follower[E, Tx]) resumeByTime(ctx context.Context) error {
 // surveyImport reads all imported events of the slice.
 func (f *follower[E, Tx]) surveyImport(ctx context.Context) (s *survey, err error) {
 	s = f.newSurvey()
+	if v, ok := any(f.cfg.View).(*InJournal); ok && v.source != "" {
+		ctx, cancel := context.WithTimeout(ctx, f.cfg.Timeout)
+		defer cancel()
+		if s.backlog, err = carry.Read(ctx, f.store, carry.Stream(f.key.Name, f.key.Version, f.key.Slice), f.origin.generation); err != nil {
+			return nil, fmt.Errorf("read the backlog of an imported journal: %w", err)
+		}
+	}
 	s.end, err = f.seek(ctx, func(e *journal.Tailed) bool {
 		if e.Token.Generation > f.origin.generation {
 			return true
@@ -149,10 +166,10 @@ func (f *follower[E, Tx]) resumeImported(ctx context.Context, present bool) erro
 	if !exact {
 		to.Defect = f.hedge(ctx, &s.sieve)
 	}
-	if to.Offset = siftingOffset(s.cutoff, ""); all {
+	if to.Offset = carry.SiftingOffset(s.cutoff, ""); all {
 		to = s.end
 	}
-	if !present {
+	if !present && s.backlog == nil {
 		f.markRestored(ctx, &to)
 	}
 	if err := f.update(ctx, to, nil); err != nil {
@@ -170,7 +187,7 @@ func (f *follower[E, Tx]) resumeSifting(ctx context.Context, cutoff int64) error
 	if err != nil {
 		return err
 	}
-	f.sieve = &sieve{last: f.stored.Last, cutoff: cutoff, end: s.end}
+	f.sieve = &sieve{last: f.stored.Last, cutoff: cutoff, end: s.end, backlog: s.backlog}
 	return nil
 }
 
@@ -188,7 +205,7 @@ func (f *follower[E, Tx]) sift(ctx context.Context) (journal.TailPage, error) {
 	}
 	page.Events = slices.DeleteFunc(page.Events, func(e journal.Tailed) bool { return s.handled(&e) })
 	if page.More = true; !finished || len(page.Events) > 0 {
-		page.Next = siftingOffset(s.cutoff, page.Next)
+		page.Next = carry.SiftingOffset(s.cutoff, page.Next)
 		return page, nil
 	}
 	to := f.stored
@@ -200,26 +217,8 @@ func (f *follower[E, Tx]) sift(ctx context.Context) (journal.TailPage, error) {
 	return page, nil
 }
 
-// siftingPrefix starts the offset of a slice that is passing over imported events. The cutoff and the store's
-// offset follow. Earlier releases reject such an offset, so they cannot handle an event twice.
-const siftingPrefix = "sifting:"
-
-func siftingOffset(cutoff int64, at journal.Offset) journal.Offset {
-	return journal.Offset(siftingPrefix+strconv.FormatInt(cutoff, 10)+":") + at
-}
-
-func parseSifting(o journal.Offset) (cutoff int64, at journal.Offset, ok bool) {
-	rest, ok := strings.CutPrefix(string(o), siftingPrefix)
-	number, rest, _ := strings.Cut(rest, ":")
-	cutoff, err := strconv.ParseInt(number, 10, 64)
-	if !ok || err != nil {
-		return 0, o, false
-	}
-	return cutoff, journal.Offset(rest), true
-}
-
 // storeOffset returns the part of a stored offset that the journal understands.
 func storeOffset(o journal.Offset) journal.Offset {
-	_, at, _ := parseSifting(o)
+	_, at, _ := carry.ParseSifting(o)
 	return at
 }

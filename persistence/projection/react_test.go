@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/carry"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -243,8 +244,8 @@ func TestReactionAfterJournalCopy(t *testing.T) {
 	o.want(t, append(slices.Repeat([]int{1}, 150), slices.Repeat([]int{2}, 150)...)...)
 }
 
-// Deleted events make the position in a copy uncertain. A view repeats events to be safe, but a reaction must not
-// repeat old ones.
+// In a copy by release 5, which has no backlogs, deleted events make the position uncertain. A view repeats events to
+// be safe, but a reaction must not repeat old ones.
 func TestReactionWithUncertainPosition(t *testing.T) {
 	l, o := newLedger(t, memory.New()), &outbox{}
 	reaction := projection.React("outbox", newAccounts(), projection.FromNow(), o.publish)
@@ -263,6 +264,14 @@ func TestReactionWithUncertainPosition(t *testing.T) {
 	awaitEvents(t, b, process(0, 1, 1), 2)
 	run.end(t)
 	p := l.moveJournal()
+	backlog := carry.Stream("outbox", 1, journal.SliceOf("account", "anna").Index)
+	token, err := l.store.Claim(t.Context(), backlog.Shard, p.Generation, 1, "test")
+	if err == nil {
+		err = l.store.Append(t.Context(), []journal.Append{{Stream: backlog, Token: token, Expected: 1, Forget: true}})[0].Err
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	l.deposit("anna", 4)
 	b = deploy(2 * time.Hour)
 	start(t, b, p)

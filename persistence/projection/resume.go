@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"github.com/holdfast-go/holdfast/internal/record"
+	"github.com/holdfast-go/holdfast/internal/record/carry"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -68,7 +69,12 @@ func (f *follower[E, Tx]) predatesImport() bool {
 	if f.stored.Last.Seq > 0 {
 		return f.stored.Last.Token.Generation < f.origin.generation
 	}
-	// The row of an Idempotent view is imported, too, and then has the import's generation.
+	return f.firstAfterImport()
+}
+
+// firstAfterImport reports whether no process has run the slice since the journal was copied. The row of an
+// Idempotent view is imported, too, and then has the import's generation.
+func (f *follower[E, Tx]) firstAfterImport() bool {
 	return !f.resumed && f.origin.generation > 0 && f.origin.owners[f.key.Slice] <= f.origin.generation
 }
 
@@ -76,13 +82,14 @@ func (f *follower[E, Tx]) predatesImport() bool {
 // older backup, or renumbered. Without that, new events could get offsets that the slice has already passed.
 func (f *follower[E, Tx]) resume(ctx context.Context) error {
 	f.sieve = nil
-	if cutoff, _, ok := parseSifting(f.stored.Offset); ok {
+	cutoff, _, sifting := carry.ParseSifting(f.stored.Offset)
+	if sifting && !f.firstAfterImport() {
 		return f.resumeSifting(ctx, cutoff)
 	}
 	if f.stored.Offset == "" {
 		return nil
 	}
-	last, imported := f.stored.Last, f.predatesImport()
+	last, imported := f.stored.Last, sifting || f.predatesImport()
 	present := true
 	if last.Seq > 0 {
 		var err error

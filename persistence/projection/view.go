@@ -71,6 +71,8 @@ type Defect string
 const (
 	// Gaps means that KeepEvents deleted events before the view could handle them.
 	Gaps Defect = "gaps"
+	// Renewed means that a persistence.Renew command deleted events before a reaction could handle them.
+	Renewed Defect = "renewed"
 	// Uncertain means that the view may have missed or repeated a few events when its journal was moved.
 	Uncertain Defect = "uncertain"
 	// AheadOfBackup means that the journal was restored from a backup, and the view
@@ -88,6 +90,8 @@ func (d Defect) Explain() string {
 	switch d {
 	case Gaps:
 		return "lacks events that KeepEvents has deleted"
+	case Renewed:
+		return "has missed events that Renew has deleted"
 	case Uncertain:
 		return "may have missed or repeated events when its journal was moved"
 	case AheadOfBackup:

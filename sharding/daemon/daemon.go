@@ -74,6 +74,10 @@ type Config struct {
 	// The node's own limits for stopping a shard also apply; see DrainTimeout and
 	// StopTimeout in sharding.Config.
 	StopTimeout time.Duration
+	// CheckEvery is how often a running process checks that its node may still run it, and so
+	// the longest time for which ctx can outlive that right. Defaults to 25 ms. Increase it only
+	// in tests that simulate days of virtual time.
+	CheckEvery time.Duration
 	// Mailbox is the maximum number of queued calls per process. Defaults to 1000.
 	Mailbox int
 	// Codec for requests and replies. Defaults to sharding.DefaultCodec.
@@ -146,7 +150,7 @@ func (c Config) problems() []error {
 	for _, f := range []struct {
 		name string
 		v    time.Duration
-	}{{"MinBackoff", c.MinBackoff}, {"MaxBackoff", c.MaxBackoff}, {"StopTimeout", c.StopTimeout}} {
+	}{{"MinBackoff", c.MinBackoff}, {"MaxBackoff", c.MaxBackoff}, {"StopTimeout", c.StopTimeout}, {"CheckEvery", c.CheckEvery}} {
 		if f.v < 0 {
 			errs = append(errs, fmt.Errorf("field %s is %s: it must be positive, or 0 for the default", f.name, f.v))
 		}

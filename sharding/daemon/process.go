@@ -14,8 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// checkEvery is the interval between validity checks, and so the longest that ctx
-// can outlive the session.
+// checkEvery is the default of Config.CheckEvery.
 const checkEvery = 25 * time.Millisecond
 
 // process is the behaviour of one process while its node has it.
@@ -145,7 +144,7 @@ func (b *process) watch(parent context.Context) (err, cause error) {
 	}
 	returned := make(chan error, 1)
 	go b.run(ctx, returned)
-	tick := time.NewTicker(checkEvery)
+	tick := time.NewTicker(cmp.Or(max(b.d.cfg.CheckEvery, 0), checkEvery))
 	defer tick.Stop()
 	for {
 		select {

@@ -106,9 +106,10 @@ func (k *Kit) start(tb testing.TB) {
 // bind returns the types as one process has them.
 func (k *Kit) bind(p *process) []sharding.Entity {
 	var out []sharding.Entity
+	bell := persistence.NewBell() // so that projections need not poll
 	for _, e := range k.entities {
 		if b, ok := e.(persistence.Bindable); ok {
-			e = b.BindStore(p, persistence.BindOptions{Logger: slog.New(&misfits{k: k}), Steady: true, Shards: fewShards})
+			e = b.BindStore(p, persistence.BindOptions{Logger: slog.New(&misfits{k: k}), Steady: true, Bell: bell, Shards: fewShards})
 		}
 		d := *e.Definition()
 		if d.Shards == 0 {

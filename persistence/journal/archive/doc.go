@@ -23,7 +23,9 @@
 //   - snapshots;
 //   - the sequence numbers of events that were deleted with Append.Forget;
 //   - the arbiter rows, which record the generation of each cluster (see
-//     [journal.Arbiter]).
+//     [journal.Arbiter]);
+//   - for each reaction or view that stores its position in the journal, the events that
+//     it has not handled yet, so that it continues exactly where it stopped.
 //
 // The archive also contains the token with which each event was written. Import does not
 // restore these tokens, because a store issues its own. Imported events carry the

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/carry"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -46,13 +47,19 @@ func Export(ctx context.Context, s Store, w io.Writer, o Options) (Footer, error
 	if err := out.write(line{Header: &Header{Format: Format, Time: time.Now().UTC(), Clusters: clusters}}); err != nil {
 		return Footer{}, err
 	}
+	positions := carry.Positions{}
 	for st, err := range copiedStreams(ctx, s) {
 		if err != nil {
 			return Footer{}, err
 		}
+		positions.Add(st)
 		if err := exportStream(ctx, s, st, out); err != nil {
 			return Footer{}, err
 		}
+	}
+	// The backlogs come last, so that they cover all exported events even if Options.Force is set.
+	if err := positions.Measure(ctx, s, func(st journal.Stream, b carry.Backlog) error { return exportBacklog(st, b, out) }); err != nil {
+		return Footer{}, fmt.Errorf("archive: %w", err)
 	}
 	if err := out.finish(); err != nil {
 		return Footer{}, err
@@ -111,6 +118,17 @@ func exportStream(ctx context.Context, s Store, st journal.Stream, out *writer) 
 		return fmt.Errorf("%w: stream %s/%s has the record of command %q at %d, behind its last event %d: see verify", ErrDamaged, st.Type, st.ID, c.ID, c.Seq, x.last)
 	}
 	return x.end(ctx, s)
+}
+
+// exportBacklog writes a stream that the source does not have.
+func exportBacklog(st journal.Stream, b carry.Backlog, out *writer) error {
+	x, now := &exporter{out: out, stream: st}, time.Now()
+	for _, e := range b.Events() {
+		if err := x.event(journal.Recorded{Event: e, Seq: x.last + 1, Time: now}); err != nil {
+			return err
+		}
+	}
+	return x.flush()
 }
 
 // event adds an event to the open batch, or starts a new batch.

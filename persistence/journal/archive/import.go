@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/carry"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -238,7 +239,7 @@ func (m *importer) contents(ctx context.Context, b *batch) error {
 			}
 			a, size = journal.Append{Time: b.Time}, 0
 		}
-		a.Events = append(a.Events, journal.Event{Type: e.Type, Version: e.Version, Payload: e.Payload})
+		a.Events = append(a.Events, carry.Stamp(m.stream, journal.Event{Type: e.Type, Version: e.Version, Payload: e.Payload}, m.generation))
 		size += len(e.Payload) + len(e.Type) + 64
 	}
 	m.footer.Events += uint64(len(b.Events))

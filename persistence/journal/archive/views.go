@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-go/holdfast/internal/record"
+	"github.com/holdfast-go/holdfast/internal/record/carry"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -51,7 +52,8 @@ func RebuiltViews(ctx context.Context, s Store) ([]string, error) {
 	return names, nil
 }
 
-// copiedStreams lists the streams that an archive contains. It omits the streams of RebuiltViews.
+// copiedStreams lists the streams that an archive contains. It omits the streams of RebuiltViews, and
+// the backlogs of an earlier import.
 func copiedStreams(ctx context.Context, s Store) iter.Seq2[journal.Stream, error] {
 	return func(yield func(journal.Stream, error) bool) {
 		rebuilt, err := RebuiltViews(ctx, s)
@@ -61,7 +63,7 @@ func copiedStreams(ctx context.Context, s Store) iter.Seq2[journal.Stream, error
 		}
 		for st, err := range streams(ctx, s) {
 			kind, name := record.Of(st.Type)
-			if (kind == record.Positions || kind == record.Operations || kind == record.Held) && slices.Contains(rebuilt, name) {
+			if (kind == record.Positions || kind == record.Operations || kind == record.Held) && slices.Contains(rebuilt, name) || carry.Is(st) {
 				continue
 			}
 			if !yield(st, err) {

@@ -1,0 +1,179 @@
+package projection
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/call/rerun"
+	"github.com/holdfast-go/holdfast/internal/record"
+	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/persistence/journal"
+)
+
+// ManagedReaction extends [Managed] with the operations that the "holdfast reactions" command needs. On every
+// node, the projections created by [React] implement it, and no others do.
+type ManagedReaction interface {
+	Managed
+	// CurrentName returns the name that was passed to React. It differs from Name if [Projection.Formerly]
+	// is set.
+	CurrentName() string
+	// Omissions returns the latest events that the function has rejected or an operator has skipped, oldest
+	// first. It returns up to 8 events per slice, without those for which Rerun has succeeded since.
+	Omissions(ctx context.Context) ([]Omission, error)
+	// Rerun calls the function again for an event that was rejected or skipped, and waits for it to return.
+	// Commands that have taken effect before are not repeated, but rejected ones are tried again.
+	//
+	// Rerun returns false and does nothing if an earlier Rerun of the event has succeeded. It returns
+	// [ErrRejected] if the event is unfinished or deleted. Unless force is set, it also does so if Omissions
+	// does not list the event, or if the event is so old that its commands could run twice. If the function
+	// fails or rejects the event again, the error is a *[RerunError].
+	Rerun(ctx context.Context, id EventID, force bool, o AdminOptions) (ran bool, err error)
+}
+
+// Omission is an event that a reaction's function has rejected, or that an operator has skipped.
+type Omission struct {
+	EventID
+	// Type is the stored name of the event.
+	Type string
+	// Code is the code of the rejection. It is empty if the event was skipped.
+	Code string `json:",omitempty"`
+	// Time is when the event was rejected or skipped.
+	Time time.Time
+}
+
+// hostedReaction is a reaction with the daemon that runs it.
+type hostedReaction[E, Tx any] struct{ hosted[E, Tx] }
+
+var _ ManagedReaction = hostedReaction[int, NoTx]{}
+
+// CurrentName implements ManagedReaction.
+func (h hostedReaction[E, Tx]) CurrentName() string { return h.reaction.currentName }
+
+// rerunState records the reruns of one event.
+type rerunState struct {
+	EventID
+	// Started is the number of reruns, and Done is set once one of them has succeeded.
+	Started int
+	Done    bool `json:",omitempty"`
+}
+
+// maxReruns is the number of events whose reruns are recorded. It exceeds the number of omissions.
+const maxReruns = 2 * maxOmissions * journal.Slices
+
+func (r *reaction[E]) rerunsStream() journal.Stream {
+	return journal.Stream{Shard: journal.Shard{Type: r.name + record.ReactionSuffix}, ID: "reruns"}
+}
+
+func (r *reaction[E]) readReruns(ctx context.Context) (map[EventID]rerunState, error) {
+	var list []rerunState
+	st := r.rerunsStream()
+	_, _, err := record.Latest(ctx, r.view.store, record.ForReading(st.Type, st.ID), &list)
+	byEvent := map[EventID]rerunState{}
+	for _, s := range list {
+		byEvent[s.EventID] = s
+	}
+	return byEvent, wrap("projection: read the reruns of "+r.name, err)
+}
+
+// changeRerun changes the record of an event, and returns the result.
+func (r *reaction[E]) changeRerun(ctx context.Context, id EventID, change func(*rerunState)) (s rerunState, err error) {
+	err = modify(ctx, r.view, r.rerunsStream(), "reruns", func(list *[]rerunState) bool {
+		s = rerunState{EventID: id}
+		if i := slices.IndexFunc(*list, func(s rerunState) bool { return s.EventID == id }); i >= 0 {
+			s = (*list)[i]
+			*list = slices.Delete(*list, i, i+1)
+		}
+		change(&s)
+		*list = append((*list)[max(0, len(*list)+1-maxReruns):], s)
+		return true
+	})
+	return s, wrap("projection: record the rerun of "+r.name, err)
+}
+
+// Omissions implements ManagedReaction.
+func (h hostedReaction[E, Tx]) Omissions(ctx context.Context) (all []Omission, _ error) {
+	reruns, err := h.reaction.readReruns(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for slice := range journal.Slices {
+		row, _, _, err := h.reaction.view.row(ctx, Key{h.cfg.Name, h.cfg.Version, slice})
+		if err != nil {
+			return nil, fmt.Errorf("projection: position of %s: %w", h.cfg.Name, err)
+		}
+		all = append(all, slices.DeleteFunc(row.Omitted, func(o Omission) bool { return reruns[o.EventID].Done })...)
+	}
+	slices.SortStableFunc(all, func(a, b Omission) int { return a.Time.Compare(b.Time) })
+	return all, nil
+}
+
+// Rerun implements ManagedReaction.
+func (h hostedReaction[E, Tx]) Rerun(ctx context.Context, id EventID, force bool, o AdminOptions) (bool, error) {
+	if o.Router == nil {
+		return false, errNoRouter
+	}
+	r := h.reaction
+	if reruns, err := r.readReruns(ctx); err != nil || reruns[id].Done {
+		return false, err
+	}
+	e, err := h.toRerun(ctx, id, force)
+	if err != nil || o.DryRun {
+		return err == nil, err
+	}
+	state, err := r.changeRerun(ctx, id, func(s *rerunState) { s.Started++ })
+	if err != nil {
+		return false, err
+	}
+	limited, cancel := context.WithTimeout(ctx, h.cfg.Timeout)
+	defer cancel()
+	if err := r.call(rerun.Routed(limited, o.Router), &e, state.Started); err != nil {
+		return true, &RerunError{err}
+	}
+	ctx, stop := wait.Linger(ctx, storeGrace)
+	defer stop()
+	_, err = r.changeRerun(ctx, id, func(s *rerunState) { s.Done = true })
+	return true, err
+}
+
+// toRerun returns an event if it may be handled again.
+func (h hostedReaction[E, Tx]) toRerun(ctx context.Context, id EventID, force bool) (e Envelope[E], err error) {
+	reject := func(why string) error {
+		return fmt.Errorf("%w: event %d of %q %s", ErrRejected, id.Seq, id.Entity, why)
+	}
+	st := record.ForReading(h.cfg.Source.Name(), id.Entity)
+	if id.Seq == 0 || st.Check() != nil {
+		return e, reject("does not exist")
+	}
+	page, err := h.store.Read(ctx, st, id.Seq-1, 1)
+	if err != nil {
+		return e, err
+	}
+	if len(page.Events) == 0 || page.Events[0].Seq != id.Seq {
+		return e, reject("does not exist, or has been deleted")
+	}
+	pending, _, err := h.isPending(ctx, id, time.Now().Add(h.cfg.Timeout))
+	if err != nil {
+		return e, err
+	}
+	rec, slice := page.Events[0], st.Slice().Index
+	row, _, _, err := h.reaction.view.row(ctx, Key{h.cfg.Name, h.cfg.Version, slice})
+	if err != nil {
+		return e, err
+	}
+	e = Envelope[E]{Entity: id.Entity, Seq: id.Seq, Type: rec.Type, Version: rec.Version, Time: rec.Time, Slice: slice}
+	switch {
+	case pending:
+		return e, reject("is unfinished, so the reaction still retries it or has not reached it")
+	case force:
+	case !slices.ContainsFunc(row.Omitted, func(o Omission) bool { return o.EventID == id }):
+		return e, reject("is not among the latest rejected or skipped events; force the rerun if the log shows that it was one")
+	case h.reaction.tooOld(rec.Time):
+		return e, reject("is so old that its commands could run twice; force the rerun if none of them has taken effect")
+	}
+	if e.Event, err = h.decode(ctx, rec); err != nil {
+		return e, reject("cannot be decoded: " + err.Error())
+	}
+	return e, nil
+}

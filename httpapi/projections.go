@@ -28,6 +28,8 @@ type ProjectionStatus struct {
 	Defect string `json:"defect,omitempty"`
 	// Skipped is the number of events that operators have skipped.
 	Skipped uint64 `json:"skipped,omitempty"`
+	// Reaction is set if the projection is a reaction. See [ReactionStatus].
+	Reaction bool `json:"reaction,omitempty"`
 	// Building reports how far this version of the projection has got with the events
 	// that were already in the journal. It is nil once every [ProjectionSlice] has
 	// caught up.
@@ -130,6 +132,10 @@ func (s *service) orderProjection(w http.ResponseWriter, r *http.Request) error 
 	return s.carryOut(w, r, logged, func(ctx context.Context, o Order) (OrderReport, error) {
 		req.DryRun = o.DryRun
 		change, err := s.OrderProjection(ctx, req)
-		return OrderReport{Index: s.Cluster.View().Index, Changes: []string{change}}, err
+		report := OrderReport{Index: s.Cluster.View().Index}
+		if change != "" {
+			report.Changes = []string{change}
+		}
+		return report, err
 	})
 }

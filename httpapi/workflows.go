@@ -103,6 +103,8 @@ type WorkflowStep struct {
 	Error string    `json:"error,omitempty"`
 	// Attempts is the number of failed attempts of a step in progress.
 	Attempts int `json:"attempts,omitempty"`
+	// Runs is how many times the function of a workflow.Step has been started.
+	Runs int `json:"runs,omitempty"`
 }
 
 const (

@@ -147,7 +147,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Next:    "the view retries every few seconds, and catches up once it succeeds",
 		Do:      "repair the table or the handler; to skip a failing event instead, run the command that holdfast views list prints",
 		Over:    "the view is making progress again",
-		Then:    "The cause is in the node's log, and in `holdfast status` with a token.",
+		Then:    "The cause is in the node's log, and in `holdfast status` with a token. A failing reaction has this kind, too: see [Operate reactions](coordinate-several-entities.md#operate-reactions).",
 		Avoid:   "Test a new view on a copy of the store.",
 	},
 	{
@@ -156,7 +156,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Next:    "it keeps handling new events, but does not replace an active version; a rebuild finishes automatically",
 		Do:      "holdfast views list",
 		Over:    "the view is complete, or was accepted",
-		Then:    "`holdfast views rebuild` handles all events again, and `holdfast views activate` accepts the view as it is. See [Operate views](build-a-view.md#operate-views).",
+		Then:    "`holdfast views rebuild` handles all events again, and `holdfast views activate` accepts the view as it is. See [Operate views](build-a-view.md#operate-views). For a reaction that has missed events, find them in the log, and then run `holdfast reactions accept`.",
 		Avoid:   "Let views catch up before you move the journal. Set `AllowGaps` if a view does not need the events that `KeepEvents` deletes.",
 	},
 	{
@@ -165,7 +165,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Next:    "if the active version is no longer deployed, a deployed version takes over once it has caught up; if the view is only slow, it catches up when the load drops",
 		Do:      "holdfast views list",
 		Over:    "the view is up to date",
-		Then:    "If no node runs the active version, deploy it again, or choose another with `holdfast views activate`. If the view is more than five minutes behind, handle events in batches (`HandleAll`) or add workers (`Processes`).",
+		Then:    "If no node runs the active version, deploy it again, or choose another with `holdfast views activate`. If the view is more than five minutes behind, handle events in batches (`HandleAll`) or add workers (`Processes`). A reaction that is that far behind has this kind, too.",
 		Avoid:   "Keep the old version deployed until the new one is active.",
 	},
 	{
@@ -174,7 +174,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Next:    "the process is restarted with increasing backoff",
 		Do:      "fix the error that the daemon's Run function returns",
 		Over:    "the process is running without errors",
-		Then:    "The error is in the log of the daemon, and in `holdfast status` with a token.",
+		Then:    "The error is in the log of the daemon, and in `holdfast status` with a token. A failing schedule has this kind, too: see [Operate a schedule](run-on-a-schedule.md#operate-a-schedule).",
 		Avoid:   "Check credentials and other configuration before the node starts.",
 	},
 	{
@@ -203,7 +203,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Next:    "nothing: they stay blocked until you act",
 		Do:      "holdfast workflows list {about} --stage blocked",
 		Over:    "no workflows are blocked",
-		Then:    "The list shows why each workflow is blocked. If the code does not match a workflow's history, deploy code that does, and the workflow resumes automatically. Otherwise, fix the cause and run `holdfast workflows retry TYPE`.",
+		Then:    "The list shows why each workflow is blocked. If the code does not match a workflow's history, deploy code that does, and the workflow resumes automatically. Otherwise, fix the cause and run `holdfast workflows retry TYPE`. As a last resort, `holdfast workflows terminate` stops a workflow without compensation.",
 		Avoid:   "Test new code against recorded histories with `workflowtest.Replay`.",
 	},
 	{

@@ -82,6 +82,8 @@ type request struct {
 	order bool
 	// waits is set if the node should give up before this command times out. order implies it.
 	waits bool
+	// same is a flag without which a repetition of the command would be another operation.
+	same string
 }
 
 // call sends a GET request, or a POST request if body is not nil, and returns the response body. If
@@ -168,6 +170,9 @@ func (a api) send(ctx context.Context, q request) (resp *http.Response, base str
 
 // doubt returns the suffix for an error if the request may have taken effect.
 func (q request) doubt() string {
+	if q.order && q.same != "" {
+		return "; the operation may have taken effect, and is safe to repeat with " + q.same
+	}
 	if q.order {
 		return "; the operation may have taken effect, and is safe to repeat"
 	}

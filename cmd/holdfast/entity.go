@@ -228,6 +228,7 @@ type entityCallCmd struct {
 	Request   string `arg:"" help:"The request as JSON; - reads it from standard input."`
 	Reason    string `required:"" placeholder:"TEXT" help:"Why the call is needed. The node logs it."`
 	CommandID string `name:"command-id" placeholder:"ID" help:"Command ID. Reuse it to retry a call safely. Default: a new one."`
+	Create    bool   `help:"Call the entity even if it does not exist yet."`
 
 	API  api  `embed:""`
 	JSON bool `name:"json" help:"Print JSON."`
@@ -251,6 +252,9 @@ func (c *entityCallCmd) Run(e *environment) error {
 	if _, err := c.API.base(); err != nil {
 		return err
 	}
+	if err := c.checkExists(e); err != nil {
+		return err
+	}
 	// The ID is printed first, so that the operator has it even if this process is killed.
 	if _, err := fmt.Fprintf(e.stderr, "Command ID: %s\n", call.CommandID); err != nil {
 		return err
@@ -268,6 +272,26 @@ func (c *entityCallCmd) Run(e *environment) error {
 	}
 	_, err = io.WriteString(e.stdout, valueText(reply.Reply))
 	return err
+}
+
+// checkExists keeps a mistyped ID from creating an entity.
+func (c *entityCallCmd) checkExists(e *environment) error {
+	if c.Create {
+		return nil
+	}
+	token, err := c.API.token(e)
+	if err == nil {
+		_, err = c.API.ask(e, request{method: http.MethodGet, path: "/cluster/entity?" + c.query().Encode(), token: token})
+	}
+	switch p, responded := errors.AsType[*httpapi.Problem](err); {
+	case err == nil:
+		return nil
+	case responded && p.Code == "entity-unknown":
+		return usagef("%s; to call it anyway, add --create", p.Detail)
+	case responded && p.Status >= http.StatusConflict:
+		return fmt.Errorf("cannot check whether the entity exists: %w\nNo command was sent. To skip the check, add --create", entityError(err))
+	}
+	return fmt.Errorf("%w\nNo command was sent", entityError(err))
 }
 
 // call validates the arguments and returns the request body.

@@ -103,6 +103,8 @@ func TestEntityCommands(t *testing.T) {
 	wantEntity(t, `call|basket|acme/1|add|tea|--reason=r`, exitUsage, "the request must be JSON")
 	wantEntity(t, `call|basket|acme/1|add|{"Name":"x"}|--reason= `, exitUsage, "reason is required")
 	wantEntity(t, "show|basket|acme/1", 0, "Revision  3")
+	wantEntity(t, `call|basket|acme/2|add|{"Name":"x"}|--reason=r`, exitUsage, `basket "acme/2" does not exist; to call it anyway, add --create`)
+	wantEntity(t, `call|basket|acme/2|add|{"Name":"x"}|--reason=r|--create`, 0, "1\n")
 	log, err := os.ReadFile(logFile)
 	if text := string(log); err != nil || !strings.Contains(text, `method=add command_id=fix-1 reason="ticket 812" by="token 1"`) || strings.Contains(text, "secret") {
 		t.Errorf("got log %s, %v; want the reason without the request", log, err)

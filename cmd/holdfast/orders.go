@@ -26,17 +26,26 @@ type order struct {
 
 // send sends an admin operation and prints its result.
 func (o order) send(e *environment, method, path string, body any) error {
-	token, err := o.API.token(e)
-	if err != nil {
-		return err
-	}
-	if o.DryRun {
-		path += "?dry-run=true"
-	}
-	raw, err := o.API.ask(e, request{method: method, path: path, body: body, token: token, order: !o.DryRun})
+	raw, err := o.ask(e, request{method: method, path: path, body: body})
 	if err != nil {
 		return asUsage(err)
 	}
+	return o.print(e, raw)
+}
+
+// ask sends an admin operation and returns the response.
+func (o order) ask(e *environment, q request) (_ []byte, err error) {
+	if q.token, err = o.API.token(e); err != nil {
+		return nil, err
+	}
+	if q.order = !o.DryRun; o.DryRun {
+		q.path += "?dry-run=true"
+	}
+	return o.API.ask(e, q)
+}
+
+// print prints the response to an admin operation.
+func (o order) print(e *environment, raw []byte) error {
 	if o.JSON {
 		return printJSON(e.stdout, raw)
 	}
@@ -44,7 +53,7 @@ func (o order) send(e *environment, method, path string, body any) error {
 	if err := json.Unmarshal(raw, &a); err != nil {
 		return fmt.Errorf("the response cannot be read: %w", err)
 	}
-	_, err = io.WriteString(e.stdout, folded(ordered(a)))
+	_, err := io.WriteString(e.stdout, folded(ordered(a)))
 	return err
 }
 
@@ -52,7 +61,8 @@ func (o order) send(e *environment, method, path string, body any) error {
 var already = map[string]string{ //nolint:gochecknoglobals // a constant
 	"cordon": "cordoned", "uncordon": "uncordoned", "drain": "drained", "leave": "leaving", "down": "down", "move": "there", "pin": "pinned",
 	"unpin": "unpinned", "free": "free", "rebalance": "balanced",
-	"retry": "in progress", "cancel": "cancelled",
+	"retry": "in progress", "cancel": "cancelled", "terminate": "terminated", "activate": "active",
+	"rerun": "handled", "accept": "complete", "run": "run", "skip": "skipped",
 }
 
 // maxSteps is the maximum number of steps that are printed.

@@ -72,6 +72,9 @@ func viewListing(views []httpapi.ProjectionStatus) string {
 		}
 		lag := (time.Duration(v.LagMs) * time.Millisecond).Round(100 * time.Millisecond)
 		t = append(t, []string{viewName(v), v.EntityType, active, behind, lag.String(), fmt.Sprint(v.Skipped), viewState(v)})
+		if v.Reaction {
+			fmt.Fprintf(&notes, "\n%s is a reaction: see 'holdfast reactions list'.\n", v.Name)
+		}
 		notes.WriteString(viewNotes(v))
 	}
 	return t.String() + notes.String()
@@ -103,10 +106,10 @@ func viewState(v *httpapi.ProjectionStatus) string {
 func viewNotes(v *httpapi.ProjectionStatus) string {
 	var b strings.Builder
 	name := shellWord(viewName(v))
-	if v.Defect != "" && v.Building == nil {
+	if v.Defect != "" && v.Building == nil && !v.Reaction {
 		fmt.Fprintf(&b, "\n%s may differ from the journal. Build it again, or accept it as it is:\n  holdfast views rebuild %s\n  holdfast views activate %[2]s\n", viewName(v), name)
 	}
-	if v.Defect != "" && v.Building == nil && slices.ContainsFunc(v.Slices, func(s httpapi.ProjectionSlice) bool { return s.StuckSeq > 0 }) {
+	if v.Defect != "" && v.Building == nil && !v.Reaction && slices.ContainsFunc(v.Slices, func(s httpapi.ProjectionSlice) bool { return s.StuckSeq > 0 }) {
 		b.WriteString("\nThe events below may be valid, and fail only because of that difference. Rebuild the view before you skip any.\n")
 	}
 	for _, s := range v.Slices {

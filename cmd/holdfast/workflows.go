@@ -18,12 +18,14 @@ import (
 )
 
 type workflowsCmd struct {
-	List   workflowsListCmd   `cmd:"" help:"List unfinished workflows."`
-	Show   workflowsShowCmd   `cmd:"" help:"Show the status and steps of a workflow."`
-	Retry  workflowsRetryCmd  `cmd:"" help:"Retry a blocked workflow, or all that are blocked for one reason."`
-	Cancel workflowsCancelCmd `cmd:"" help:"Stop a workflow and run its compensation."`
-	Erase  workflowsEraseCmd  `cmd:"" help:"Delete all stored data of a workflow."`
-	Export workflowsExportCmd `cmd:"" help:"Print the history of a workflow, for workflowtest.Replay."`
+	List      workflowsListCmd      `cmd:"" help:"List unfinished workflows."`
+	Show      workflowsShowCmd      `cmd:"" help:"Show the status and steps of a workflow."`
+	Retry     workflowsRetryCmd     `cmd:"" help:"Retry a blocked workflow, or all that are blocked for one reason."`
+	Cancel    workflowsCancelCmd    `cmd:"" help:"Stop a workflow and run its compensation."`
+	Terminate workflowsTerminateCmd `cmd:"" help:"Stop a workflow immediately, without compensation."`
+	Signal    workflowsSignalCmd    `cmd:"" help:"Send a signal to a workflow."`
+	Erase     workflowsEraseCmd     `cmd:"" help:"Delete all stored data of a workflow."`
+	Export    workflowsExportCmd    `cmd:"" help:"Print the history of a workflow, for workflowtest.Replay."`
 }
 
 // workflowArgs identifies a workflow.
@@ -167,7 +169,7 @@ func timeline(w *httpapi.Workflow) string {
 	if len(w.Steps) == 0 {
 		return b.String()
 	}
-	t := table{{"STEP", "NAME", "AT", "TOOK", "ERROR"}}
+	t := table{{"STEP", "NAME", "AT", "TOOK", "RUNS", "ERROR"}}
 	for _, s := range w.Steps {
 		took := "in progress"
 		switch {
@@ -178,7 +180,11 @@ func timeline(w *httpapi.Workflow) string {
 		case s.Attempts > 0:
 			took = "failed " + cli.Count(s.Attempts, "time")
 		}
-		t = append(t, []string{s.Place, s.Name, "+" + s.Began.Sub(w.Began).String(), took, s.Error})
+		runs := ""
+		if s.Runs > 0 {
+			runs = fmt.Sprint(s.Runs)
+		}
+		t = append(t, []string{s.Place, s.Name, "+" + s.Began.Sub(w.Began).String(), took, runs, s.Error})
 	}
 	b.WriteString("\n" + t.withoutEmpty().String())
 	if more := w.Count - len(w.Steps); more > 0 {

@@ -6,6 +6,7 @@
 // admin operations, the contents of entities and the causes of problems.
 //
 //	index.html ─┬ workflows.js           workflow counts, list and timeline
+//	            ├ background.js          reactions and schedules
 //	            └ main.js ─┬─ api.js       requests, the token and the event stream
 //	                       ├─ model.js     members and shards
 //	                       ├─ problems.js  current and recent problems

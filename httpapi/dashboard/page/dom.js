@@ -45,7 +45,7 @@ export function keyed(el, items, key, make, update) {
 
 // arrived records that a part of the page has loaded or failed to load. The page stays hidden until
 // all parts have, to avoid layout shifts.
-const parts = new Set(["shards", "problems", "node", "around", "workflows"])
+const parts = new Set(["shards", "problems", "node", "around", "workflows", "background"])
 export function arrived(part) {
   parts.delete(part)
   if (!parts.size) appear()

@@ -11,7 +11,7 @@ export function take(node) {
   samples.push(node)
   const span = Math.max(node.upMs - first.upMs, 1)
   text($("traffic-note"), `calls made on this node in the last ${ms(Math.max(span, 1000))}`)
-  const rows = node.types.filter((t) => t.asks || !t.type.startsWith("projection/")).map((t) => figures(t, first.types.find((f) => f.type === t.type), span))
+  const rows = node.types.filter((t) => t.asks || !/^(projection|schedule)\//.test(t.type)).map((t) => figures(t, first.types.find((f) => f.type === t.type), span))
   show($("traffic-table").tBodies[0], rows, () => rows.map(({ type, cells, failing }) =>
     h("tr", {}, h("th", { scope: "row" }, type), cells.map((cell, i) => h("td", { class: i === 1 && failing ? "n bad" : "n" }, cell)))))
 }

@@ -82,7 +82,7 @@ function timeline(w) {
       return h("li", { class: s.error || (!s.ended && w.stage === "blocked") ? "failed" : s.ended ? "" : "open" },
         h("span", { class: "name", style: { "padding-left": 10 * (s.place.split("/").length - 1) + "px" } }, s.name),
         h("span", { class: "track", "aria-hidden": "true" }, h("i", { style: { "margin-left": Math.min((100 * (from - began)) / whole, 99.5) + "%", width: width + "%" } })),
-        h("span", { class: "took" }, took), s.error && h("span", { class: "why" }, s.error))
+        h("span", { class: "took" }, took, s.ended && s.runs > 1 ? `, ${count(s.runs)} runs` : ""), s.error && h("span", { class: "why" }, s.error))
     })),
   ]
 }

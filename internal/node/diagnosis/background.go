@@ -3,8 +3,10 @@ package diagnosis
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/node/scheduled"
 	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -30,6 +32,11 @@ func (w *Watch) background(_ context.Context, now time.Time) []problems.Problem 
 		p := problems.New(problems.ReminderFailing, typ, "reminders of type %s keep failing", typ)
 		if first.Kind == sharding.KindDaemon {
 			p = problems.New(problems.DaemonFailing, typ, "the daemon %s keeps failing", typ)
+		}
+		if name, ok := strings.CutPrefix(typ, scheduled.TypePrefix); ok && first.Kind == sharding.KindDaemon {
+			// The kind stays, because alerts select problems by kind.
+			p.What, p.Callers = "the schedule "+name+" keeps failing", "the work of "+name+" is not being done; calls to entities are not affected"
+			p.Next, p.Do, p.Over = "the run is retried at least once a minute, and later runs wait", "holdfast schedules list", "the run has succeeded or was skipped"
 		}
 		p.Since, p.Cause = first.Since, typ+"/"+first.ID+": "+firstLine(first.Cause)
 		out = append(out, p)

@@ -40,6 +40,9 @@ func (w *Watch) views(_ context.Context, now time.Time) []problems.Problem {
 			continue
 		}
 		p := problems.New(problems.ViewFailing, v.Name(), "the view %s is not making progress", v.Name())
+		if r, ok := v.(projection.ManagedReaction); ok {
+			p = reactionProblem(problems.ViewFailing, v.Name(), r, "is not making progress")
+		}
 		p.Since, p.Cause = first.Since, firstLine(first.Cause)
 		if first.Stuck != nil {
 			p.Cause = fmt.Sprintf("event %d of %s: %s", first.Stuck.Seq, first.Stuck.Entity, p.Cause)

@@ -24,6 +24,10 @@ func (w *Watch) viewHealth(context.Context, time.Time) []problems.Problem {
 			continue
 		}
 		h, about := view.Health(), fmt.Sprintf("%s/v%d", v.Name(), v.Version())
+		if r, ok := v.(projection.ManagedReaction); ok {
+			out = append(out, reactionHealth(r, about, h, len(view.Failures()) > 0)...)
+			continue
+		}
 		if h.Defect != "" {
 			out = append(out, problems.New(problems.ViewIncomplete, about, "the view %s %s", about, h.Defect.Explain()))
 		}
@@ -40,4 +44,30 @@ func (w *Watch) viewHealth(context.Context, time.Time) []problems.Problem {
 		}
 	}
 	return out
+}
+
+func reactionHealth(r projection.ManagedReaction, about string, h projection.Health, failing bool) (out []problems.Problem) {
+	if h.Defect != "" {
+		out = append(out, reactionProblem(problems.ViewIncomplete, about, r, h.Defect.Explain()))
+	}
+	if h.Lag > staleAfter && !failing {
+		out = append(out, reactionProblem(problems.ViewStale, about, r, "is "+seconds(h.Lag)+" behind"))
+	}
+	return out
+}
+
+// reactionProblem describes a problem of a reaction. Reactions share the kinds of views, because alerts select
+// problems by kind.
+func reactionProblem(kind problems.Kind, about string, r projection.ManagedReaction, what string) problems.Problem {
+	p := problems.New(kind, about, "the reaction %s %s", r.CurrentName(), what)
+	p.Callers, p.Do = "the effects of "+r.CurrentName()+" are delayed; calls to entities are not affected", "holdfast reactions list"
+	p.Next, p.Over = "the reaction catches up when its function is faster or the load drops", "the reaction is up to date"
+	if kind == problems.ViewFailing {
+		p.Next, p.Over = "the event is retried until it succeeds or is skipped, and later events in its slice wait", "the reaction is making progress again"
+	}
+	if kind == problems.ViewIncomplete {
+		p.Callers = "some effects of " + r.CurrentName() + " may be missing; calls to entities are not affected"
+		p.Next, p.Over = "the reaction handles new events, but does not return to the missed ones", "an operator has accepted the loss"
+	}
+	return p
 }

@@ -23,6 +23,7 @@ func (s *Server) projections(ctx context.Context) ([]httpapi.ProjectionStatus, e
 		wg.Go(func() {
 			status, err := p.Status(ctx)
 			out[i], errs[i] = projectionStatus(status), err
+			_, out[i].Reaction = p.(projection.ManagedReaction)
 			if m, ok := p.(projection.Managed); ok && err == nil && status.Building() {
 				var progress projection.Progress
 				progress, errs[i] = m.Progress(ctx)
@@ -71,7 +72,10 @@ func (s *Server) orderProjection(ctx context.Context, o httpapi.ProjectionOrder)
 	case "rebuild":
 		change, err = about+" is emptied and built again from the first event", view.Rebuild(ctx, options)
 	default:
-		change, err = about+" is the active version", view.Activate(ctx, options)
+		var status projection.Status
+		if status, err = view.Status(ctx); err != nil || status.Active != o.Version || status.Defect != "" { // Activate may work if Status fails
+			change, err = about+" is the active version", view.Activate(ctx, options)
+		}
 	}
 	switch {
 	case err == nil:

@@ -31,7 +31,8 @@ type Config struct {
 	Timing      cluster.Timing
 	Cluster     *cluster.Cluster
 	Regions     *sharding.Regions
-	Types       []string // of entities, sorted
+	Router      sharding.Router // the node, for code of the program
+	Types       []string        // of entities, sorted
 	Entities    []sharding.Entity
 	Projections []projection.Hosted
 	Workflows   []workflow.Hosted
@@ -100,6 +101,7 @@ func New(ctx context.Context, cfg Config) (*Server, error) {
 	h.Events, h.Moves, h.Decisions, h.Problems, h.Status = s.events, s.moves, s.decisions, cfg.Problems.All, s.status
 	h.Operator, h.Hot, h.Stuck, h.Free = operator{s}, s.hotEntities, s.stuckEntities, s.free
 	h.Workflows, h.Projections, h.OrderProjection = workflows{s}, s.projections, s.orderProjection
+	h.Background = background{s}
 	h.Entities = entities{s, make(chan struct{}, maxReaders)}
 	h.SplitBrain.Timing, h.AllowsLossy = cfg.Timing.Simulated(), cfg.Cluster.AllowsLossy
 	var err error

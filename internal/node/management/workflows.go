@@ -3,6 +3,7 @@ package management
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 	"github.com/holdfast-go/holdfast/workflow"
@@ -51,7 +53,7 @@ func (w workflows) List(ctx context.Context, q httpapi.WorkflowQuery) (httpapi.W
 		if nameOf(t) < from || page.Next != "" {
 			ask.Limit = -1 // only how many there are
 		}
-		found, err := t.List(ctx, w.cfg.Regions, w.idOnEachNode(nameOf(t)), ask)
+		found, err := t.List(ctx, w.cfg.Regions.Unmeasured(), w.idOnEachNode(nameOf(t)), ask)
 		if err != nil {
 			return page, err
 		}
@@ -135,7 +137,7 @@ func (w workflows) Workflow(ctx context.Context, entityType, id string) (httpapi
 	if err != nil {
 		return httpapi.Workflow{}, err
 	}
-	s, err := t.Status(ctx, w.cfg.Regions, id)
+	s, err := t.Status(ctx, w.cfg.Regions.Unmeasured(), id)
 	if err != nil {
 		return httpapi.Workflow{}, workflowProblem(err)
 	}
@@ -169,7 +171,7 @@ func (w workflows) Order(ctx context.Context, o httpapi.Order, reason string) (h
 	if err != nil {
 		return report, err
 	}
-	s, err := t.Status(ctx, w.cfg.Regions, o.Entity)
+	s, err := t.Status(ctx, w.cfg.Regions.Unmeasured(), o.Entity)
 	if err != nil {
 		return report, workflowProblem(err)
 	}
@@ -193,6 +195,8 @@ func (w workflows) Order(ctx context.Context, o httpapi.Order, reason string) (h
 		}
 	case !s.Ended.IsZero():
 		return report, workflowProblem(workflow.ErrOver)
+	case o.Kind == "cancel-workflow" && s.Cancelled && s.Stage == workflow.Blocked:
+		return report, stillBlocked(name+" was already canceled", s.Why)
 	case o.Kind == "cancel-workflow" && s.Cancelled, o.Kind == "retry-workflow" && s.Stage != workflow.Blocked && s.Stage != workflow.Retrying:
 		return report, nil
 	case o.Kind == "cancel-workflow":
@@ -206,10 +210,101 @@ func (w workflows) Order(ctx context.Context, o httpapi.Order, reason string) (h
 			err = t.Retry(ctx, w.cfg.Regions, o.Entity)
 		}
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, workflow.ErrBlocked) {
 		return report, workflowProblem(err)
 	}
+	if o.DryRun || !s.Ended.IsZero() {
+		return report, nil
+	}
+	if why, blocked := w.blocksAgain(ctx, t, o.Entity); blocked || err != nil {
+		did := map[string]string{"cancel-workflow": " is canceled", "retry-workflow": " was retried"}[o.Kind]
+		return report, stillBlocked(name+cmp.Or(did, " is marked for erasure"), cmp.Or(why, s.Why))
+	}
 	return report, nil
+}
+
+// blockWithin is how long an operation waits for a workflow to show whether it can continue.
+const blockWithin = time.Second
+
+// blocksAgain reports whether a workflow that was just resumed is blocked, or soon will be.
+func (w workflows) blocksAgain(ctx context.Context, t workflow.Hosted, id string) (why string, blocked bool) {
+	until := time.Now().Add(blockWithin)
+	for retry := (wait.Backoff{Min: 5 * time.Millisecond, Max: 100 * time.Millisecond}); ; {
+		s, _ := t.Status(ctx, w.cfg.Regions.Unmeasured(), id) // an error usually means that it has been deleted
+		if s.Stage != workflow.Running || time.Now().After(until) || !wait.Sleep(ctx, retry.Next()) {
+			return s.Why, s.Stage == workflow.Blocked
+		}
+	}
+}
+
+func stillBlocked(did, why string) error {
+	return problem(http.StatusConflict, "order-refused", "%s, but it is blocked: %s. Fix the cause, or stop it without compensation with 'holdfast workflows terminate'", did, why)
+}
+
+// remediable is implemented by every workflow.Type.
+type remediable interface {
+	Terminate(ctx context.Context, r sharding.Router, id, reason string) error
+	CheckSignal(ctx context.Context, r sharding.Router, id, name string, v json.RawMessage) (bool, error)
+}
+
+// remedy terminates a workflow or sends it a signal.
+func (w workflows) remedy(ctx context.Context, q httpapi.Remedy) (change string, err error) {
+	t, err := w.find(q.Name)
+	if err != nil {
+		return "", err
+	}
+	typ, ok := t.(remediable)
+	if !ok {
+		return "", problem(http.StatusNotImplemented, "not-offered", "this workflow type does not support %s", q.Operation)
+	}
+	s, err := t.Status(ctx, w.cfg.Regions.Unmeasured(), q.ID)
+	name := s.Type + "/" + s.ID
+	switch {
+	case err != nil:
+		return "", workflowProblem(err)
+	case q.Operation == "terminate" && errors.Is(&sharding.Refusal{Code: s.Code}, workflow.ErrTerminated):
+		return "", nil
+	case !s.Ended.IsZero():
+		return "", workflowProblem(workflow.ErrOver)
+	case q.Operation == "terminate":
+		if !q.DryRun {
+			err = typ.Terminate(ctx, w.cfg.Regions, q.ID, q.Reason)
+		}
+		change = name + " is terminated without compensation"
+	case s.Stage == workflow.Blocked && !q.Force:
+		return "", problem(http.StatusConflict, "order-refused", "%s is blocked, so it cannot receive a signal: %s", name, s.Why)
+	default:
+		change, err = w.signal(ctx, t, typ, q)
+	}
+	if _, isProblem := errors.AsType[*httpapi.Problem](err); err != nil && !isProblem {
+		err = workflowProblem(err)
+	}
+	return change, err
+}
+
+func (w workflows) signal(ctx context.Context, t workflow.Hosted, typ remediable, q httpapi.Remedy) (change string, _ error) {
+	name := q.Name + "/" + q.ID
+	awaited, err := typ.CheckSignal(ctx, w.cfg.Regions, q.ID, q.Signal, q.Value)
+	switch code := sharding.CodeOf(err); {
+	case code == sharding.Malformed || code == sharding.TooLarge:
+		return "", &httpapi.Problem{Status: http.StatusUnprocessableEntity, Code: "field-value", Field: "value", Detail: err.Error()}
+	case err != nil:
+		return "", err
+	case awaited:
+		change = fmt.Sprintf("%s receives the signal %q", name, q.Signal)
+	case q.Force:
+		change = fmt.Sprintf("the signal %q is queued for %s, which is not waiting for it", q.Signal, name)
+	default:
+		return "", problem(http.StatusConflict, "order-refused", "%s is not waiting for a signal %q, so its value cannot be checked; to queue it anyway, use --force", name, q.Signal)
+	}
+	if q.DryRun {
+		return change, nil
+	}
+	err = workflow.Signal[json.RawMessage](q.Signal).Send(sharding.CommandID(ctx, q.CommandID), w.cfg.Regions, t, q.ID, q.Value)
+	if errors.Is(err, workflow.ErrSignals) || sharding.CodeOf(err) == sharding.CommandReused {
+		err = problem(http.StatusConflict, "order-refused", "%v", err)
+	}
+	return change, err
 }
 
 // workflowProblem returns the problem for a workflow that did not answer or refused an order.
@@ -237,7 +332,7 @@ func shownWorkflow(s *workflow.Status) httpapi.Workflow {
 	for i := range s.Steps {
 		step := &s.Steps[i] // without its result, because reading needs no token
 		out.Steps = append(out.Steps, httpapi.WorkflowStep{
-			Place: step.Place, Name: step.Name, Began: step.Began, Ended: step.Ended, Error: step.Error, Attempts: step.Attempts,
+			Place: step.Place, Name: step.Name, Began: step.Began, Ended: step.Ended, Error: step.Error, Attempts: step.Attempts, Runs: step.Runs,
 		})
 	}
 	return out

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/holdfast-go/holdfast/httpapi"
+)
+
+// remedy has the flags of a command that may run the program's code or discard its work.
+type remedy struct {
+	Reason string `placeholder:"TEXT" help:"Why the operation is needed. The node logs it. Required, except with --dry-run."`
+
+	Order order `embed:""`
+}
+
+// apply sends a remedy and prints its result. same is a flag that makes a repetition of the command safe, if it
+// needs one.
+func (r remedy) apply(e *environment, path string, q httpapi.Remedy, same string) error {
+	if q.Reason = strings.TrimSpace(r.Reason); q.Reason == "" && !r.Order.DryRun {
+		return usagef("--reason is required")
+	}
+	raw, err := r.Order.ask(e, request{method: http.MethodPost, path: path, body: q, same: same})
+	switch p, responded := errors.AsType[*httpapi.Problem](err); {
+	case responded && p.Code == "rerun-failed":
+		return errors.New(p.Detail)
+	case responded && p.MayHaveRun:
+		return fmt.Errorf("%w%s", err, request{order: true, same: same}.doubt())
+	case err != nil:
+		return asUsage(err)
+	}
+	return r.Order.print(e, raw)
+}

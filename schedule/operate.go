@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/node/scheduled"
+	"github.com/holdfast-go/holdfast/internal/call/scheduled"
 	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/daemon"

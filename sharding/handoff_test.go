@@ -263,6 +263,35 @@ func TestAStaleSenderIsRefusedAndSendsAgainInOrder(t *testing.T) {
 	})
 }
 
+// The shard has returned to the node that a stale sender knows as its owner. The sender's calls must still
+// be refused, because it has missed the barriers of both moves.
+func TestCallForEarlierEpochIsRefused(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		typ, put := logType()
+		w := newWorld(t, 3, nil, typ)
+		owner, stale := w.Owner(shard0), w.Nodes[2]
+		ctx := within(t, time.Minute)
+		shardtest.MustTell(ctx, t, put, stale, "e", note{Sender: "s", N: 0})
+		synctest.Wait()
+		w.Hold(stale)
+		for _, to := range []*shardtest.Node{w.Nodes[1], owner} {
+			w.Move(shard0, to)
+			elapse(4 * time.Second)
+		}
+		if row := w.Row(shard0); row.Owner != owner.ID || row.State != placement.Running {
+			t.Fatalf("got %+v, want the shard back at its first owner", row)
+		}
+		shardtest.MustTell(ctx, t, put, stale, "e", note{Sender: "s", N: 1})
+		elapse(100 * time.Millisecond)
+		if got := stale.Stats()["log"]; got.Refused == 0 || got.Buffered != 1 {
+			t.Errorf("got %+v, want the call refused and buffered", got)
+		}
+		w.LetSee(stale)
+		elapse(50 * time.Millisecond)
+		typ.wantSequence(t, "e/s", 2)
+	})
+}
+
 func TestACallForANewerAssignmentWaitsForTheOwnersTable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()

@@ -44,7 +44,7 @@ var mutations = []mutation{
 	}},
 	{name: "session counted from the answer", patches: []mutant.Patch{
 		{"internal/protocol/session.go", "session.Extend(s.until, sent, s.t.TTL)", "session.Extend(s.until, f.Now, s.t.TTL)"},
-	}},
+	}, pkg: "./internal/protocol", test: "TestSessionCountsFromRequest"},
 	{name: "expiry not awaited by the expired", patches: []mutant.Patch{
 		{"cluster/session/timing.go", "return applied >= expired", "return true"},
 	}, pkg: "./cluster", test: "TestExpiredMemberMustSeeItsShardsMoveBeforeNewSession"},
@@ -74,7 +74,7 @@ var mutations = []mutation{
 	}},
 	{name: "generation formed without proof", patches: []mutant.Patch{
 		{"internal/protocol/newcomer.go", "return ProbeVoters", "return ClaimNext"},
-	}},
+	}, pkg: "./internal/protocol", test: "TestNewcomerFormsOnlyWhenNoOtherClusterMayContinue"},
 	{name: "a new generation does not wait for old sessions", patches: []mutant.Patch{
 		{"internal/protocol/newcomer.go", "return n.Row.OwnedBy(n.Self) || !n.vacant()", "return false"},
 	}, pkg: "./cluster", test: "TestNewGenerationWaitsForOldSessions"},
@@ -84,13 +84,13 @@ var mutations = []mutation{
 	}},
 	{name: "voter changes are not registered", patches: []mutant.Patch{
 		{"internal/protocol/voters.go", "c.wish = l.claim.wants()", "c.wish = 0"},
-	}},
+	}, pkg: "./internal/protocol", test: "TestVotersAreRegisteredBeforeTheyChange"},
 	{name: "no target incarnation on the wire", patches: []mutant.Patch{
 		{"remote/remotetest/node.go", "case h.to != n.self.ID:", "case false:"},
 	}, pkg: "./remote/remotetest", test: "TestInMemoryTransportSuite"},
 	{name: "calls of any epoch are taken", patches: []mutant.Patch{
 		{"sharding/inbound.go", "h.epoch == q.Epoch && h.generation == q.Generation && !h.cut.Load()", "!h.cut.Load()"},
-	}, pkg: "./sharding", test: "TestAStaleSenderIsRefusedAndSendsAgainInOrder"},
+	}, pkg: "./sharding", test: "TestCallForEarlierEpochIsRefused"},
 	{name: "refused calls may be overtaken", patches: []mutant.Patch{
 		{"sharding/host.go", "round := h.round.Load()\n\treturn round != 0 && h.passed[id] != round", "return false"},
 		{"sharding/host.go", "if _, ok := h.slot.suspects[id]; ok {", "if _, ok := h.slot.suspects[id]; ok && false {"},

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -134,7 +135,7 @@ func (b *bound) checkReminders(ctx context.Context, router sharding.Router, x *i
 	}()
 	reading, cancel := context.WithTimeout(ctx, lastRetry)
 	defer cancel()
-	l, err := b.load(reading, st)
+	l, err := b.load(reading, record.ForReading(st.Type, st.ID))
 	if err != nil || l.Seq == 0 {
 		return err
 	}

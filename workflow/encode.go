@@ -52,10 +52,18 @@ func encodeMessage[T any](r sharding.Router, codec sharding.Codec, what string, 
 	out, err := encode(codec, what, v, roundtrip.Message)
 	damaged, isDamaged := errors.AsType[*damagedError](err)
 	w, inWorkflow := r.(*Run)
-	if !isDamaged || !inWorkflow {
+	if !inWorkflow {
 		return out, err
 	}
-	if _, recorded := w.x.known[w.place()]; !recorded {
+	call, recorded := w.x.known[w.place()]
+	if recorded && roundtrip.NeedsAdjustment(v) { // release 4 encoded it differently
+		call.Sum = ""
+		w.x.known[w.place()] = call
+	}
+	if !isDamaged {
+		return out, err
+	}
+	if !recorded {
 		w.x.block(&block{Place: w.place(), Text: text(err.Error()), Code: true})
 	}
 	return damaged.encoded, nil

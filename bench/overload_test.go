@@ -221,9 +221,9 @@ func (l *loadedNode) checkSession(tb testing.TB) {
 
 // BenchmarkOverload measures completed calls as a share of capacity, under an open-loop load of
 // clients that retry. The target is 0.8 at ten times capacity. Capacity is the mean of a
-// measurement before and one after each load.
+// measurement before and one after each load. The warm-up covers the time until protection starts.
 func BenchmarkOverload(b *testing.B) {
-	const calibration, warmUp, measured = 1500 * time.Millisecond, 3 * time.Second, 4 * time.Second
+	const calibration, warmUp, measured = 1500 * time.Millisecond, 6 * time.Second, 4 * time.Second
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(overloadMemoryLimit))
 	for _, bottleneck := range []string{"hot-entity", "cold-entities", "slow-store", "cpu"} {
 		for _, load := range []float64{0.5, 1, 3, 10} {

@@ -114,3 +114,56 @@ func TestOverload(t *testing.T) {
 		})
 	}
 }
+
+// Protection also starts if calls have long deadlines, or if the load is so close to capacity
+// that most calls are lost while they run rather than while they wait.
+func TestOverloadWithDeadlines(t *testing.T) {
+	if testing.Short() {
+		t.Skip("makes thousands of calls")
+	}
+	t.Parallel()
+	const capacity = 25
+	counters := persistence.NewState[int]("counter")
+	counters.Shards = 4
+	create := persistence.Update(counters, "create", func(n, d int) (int, error) { return n + d, nil }, func(n int) int { return n })
+	persistence.Creates(counters, create)
+	printers := sharding.NewType[struct{}]("printer")
+	printPage := sharding.Handle(printers, "print", func(*struct{}, int) (int, error) {
+		time.Sleep(time.Second / capacity)
+		return 0, nil
+	})
+	for _, tt := range []struct {
+		name            string
+		method          sharding.Method[int, int]
+		entities        int
+		load            float64
+		timeout, warmUp time.Duration
+	}{
+		{"flood of writes", create, 1 << 30, 10, 10 * time.Second, 15 * time.Second},
+		{"slightly too many writes", create, 1 << 30, 1.08, 2 * time.Second, 40 * time.Second},
+		{"slightly too many calls to one entity", printPage, 1, 1.08, 2 * time.Second, 40 * time.Second},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{counters, printers}}, func(c *holdfasttest.Cluster) {
+				time.Sleep(20 * time.Second) // the shards are balanced by then
+				c.Overload(capacity, time.Hour)
+				const measured = 20
+				var served atomic.Int64
+				for i, began := 0, time.Now(); time.Since(began) < tt.warmUp+measured*time.Second; i++ {
+					c.Go(func(ctx context.Context) {
+						ctx, cancel := context.WithTimeout(ctx, tt.timeout)
+						defer cancel()
+						if _, err := tt.method.Ask(ctx, c.Node(i%2), fmt.Sprint(i%tt.entities), 1); err == nil && time.Since(began) > tt.warmUp {
+							served.Add(1)
+						}
+					})
+					time.Sleep(time.Duration(float64(time.Second) / capacity / tt.load))
+				}
+				if got, want := served.Load(), int64(measured*capacity*8/10); got < want {
+					c.Errorf("got %d calls served in %d s, want at least %d", got, measured, want)
+				}
+			})
+		})
+	}
+}

@@ -21,6 +21,8 @@ import (
 //
 // A nil Bell does nothing.
 type Bell struct {
+	gateHolder
+
 	// waiting counts the listeners, so that writes take no lock if there are none.
 	waiting atomic.Int64
 	relay   Relay

@@ -13,50 +13,82 @@ import (
 func TestPolicy(t *testing.T) {
 	var p Policy
 	now := time.Unix(1000, 0)
-	admit := func(wait time.Duration) bool {
-		return p.Admit(now, now.Add(10*time.Second), Queue{Len: 10, Wait: wait})
+	call := func(waited, timeout time.Duration) Call {
+		return Call{Arrived: now.Add(-waited), Deadline: now.Add(timeout - waited)}
 	}
-	serve := func(wait time.Duration) bool {
-		return p.Serve(now, now.Add(10*time.Second), Queue{Len: 10, Wait: wait})
+	admit := func(oldest, timeout time.Duration) bool { return p.Admit(now, call(0, timeout), now.Add(-oldest)) }
+	serve := func(waited time.Duration) bool { return p.Serve(now, call(waited, 10*time.Second), false, false) }
+	lose := func() { p.Lost(now, call(10*time.Second, 10*time.Second)) }
+	if !admit(time.Hour, time.Second) || !serve(9*time.Second) {
+		t.Error("a call was rejected although none has been lost")
 	}
-	if !admit(7*time.Second) || admit(8*time.Second) {
-		t.Error("a call must be admitted if and only if it waits for less than three quarters of its time")
+	for range 1000 {
+		lose()
 	}
-	if !admit(7*time.Second) || !serve(7*time.Second) {
-		t.Error("one rejection has shortened the queue")
+	if now = now.Add(interval); !admit(9*time.Second, time.Second) || !p.Serve(now, call(9*time.Second, 10*time.Second), true, false) {
+		t.Error("a single stall has caused a rejection")
 	}
-	for range 10 {
+	for range 100 {
 		now = now.Add(100 * time.Millisecond)
-		admit(8 * time.Second)
-	}
-	if admit(Target+1) || !admit(Target) || serve(2*Target+1) || !serve(2*Target) {
-		t.Error("after a second of rejections, the queue must be kept at the target")
-	}
-	if now = now.Add(interval + 1); !admit(7 * time.Second) {
-		t.Error("the overload has not ended after a second without a rejection")
-	}
-	if p.Admit(now, time.Time{}, Queue{Len: maxQueued, Wait: time.Second}) {
-		t.Error("a call without a deadline has joined a queue of maximum length")
-	}
-	var burst Policy
-	for i := range 30 {
-		at := now.Add(time.Duration(i) * 100 * time.Millisecond)
-		if !burst.Admit(at, at.Add(time.Hour), Queue{Len: maxQueued, Wait: 20 * time.Second, Shared: true}) {
-			t.Fatal("a caller that can wait for an hour was rejected")
+		lose()
+		for range 2 * failureShare {
+			if !serve(9 * time.Second) {
+				t.Fatal("a few lost calls have caused a rejection")
+			}
 		}
 	}
-	if p.Serve(now, now.Add(time.Second), Queue{Len: 1, Wait: time.Second, Turn: time.Second}) {
-		t.Error("a call that cannot finish in time was served while another one waits")
+	for range 11 {
+		now = now.Add(100 * time.Millisecond)
+		lose()
+	}
+	if admit(maxWait/20+1, 10*time.Second) || !admit(maxWait/20, 10*time.Second) || serve(maxWait+1) || !serve(maxWait) {
+		t.Error("an overloaded resource must keep its queue short")
+	}
+	if !admit(9*time.Second, time.Minute) {
+		t.Error("a call with a much longer timeout than those of the lost calls was rejected")
+	}
+	if now = now.Add(2 * interval); !admit(9*time.Second, 10*time.Second) {
+		t.Error("the overload has not ended after a second without a failure")
 	}
 }
 
-func TestPaceIgnoresOutlier(t *testing.T) {
-	var p Pace
-	for i, d := range []time.Duration{time.Hour, 10, 20, 30} {
-		p.Add(d)
-		if want := []time.Duration{0, 0, 15, 20}[i]; p.Estimate() != want {
-			t.Errorf("sample %d: got %v, want %v", i, p.Estimate(), want)
+func TestKnee(t *testing.T) {
+	var k knee
+	var c concurrency
+	now := time.Unix(1000, 0)
+	// burst starts 100 operations together, and completes them in reverse order.
+	burst := func(took func(position int) time.Duration) {
+		now = now.Add(time.Minute)
+		var samples []sample
+		for active := range 100 {
+			samples = append(samples, c.begin(now, active))
 		}
+		for i := range samples {
+			k.add(c.end(samples[len(samples)-1-i]), took(i+1))
+		}
+	}
+	if burst(func(position int) time.Duration { return time.Duration(position) * 10 * time.Millisecond }); k.active != 1 {
+		t.Errorf("got %d for a store that serves one operation at a time, want 1", k.active)
+	}
+	if burst(func(int) time.Duration { return time.Second }); k.active != 100 {
+		t.Errorf("got %d for a store that has become slow at any load, want 100", k.active)
+	}
+}
+
+// Workers that retry rejected calls do not keep a resource overloaded after its cause has passed.
+func TestOverloadEndsWithoutLosses(t *testing.T) {
+	var p Policy
+	now := time.Unix(1000, 0)
+	for range 2 {
+		now = now.Add(interval)
+		p.Lost(now, Call{Arrived: now.Add(-assumedTimeout)})
+	}
+	began := now
+	for !p.Admit(now, Call{Arrived: now}, now.Add(-time.Second)) && now.Sub(began) < time.Hour {
+		now = now.Add(100 * time.Millisecond)
+	}
+	if got := now.Sub(began); got < maxOverload || got > maxOverload+time.Second || p.Watching() {
+		t.Errorf("got rejections for %v, want %v", got, maxOverload)
 	}
 }
 
@@ -123,7 +155,7 @@ func TestGateUnderOverload(t *testing.T) {
 			}
 			defer s.clients.Wait()
 			capacity := tt.slots * int(time.Second) / int(tt.latency)
-			s.offer(10*capacity, 20*time.Second, tt.patience)
+			s.offer(10*capacity, 40*time.Second, tt.patience) // the first calls are lost after 10 s, and the store has a backlog
 			if served, _ := s.offer(10*capacity, 10*time.Second, tt.patience); served < int64(9*capacity) {
 				t.Errorf("%+v: got %d served in 10 s, want about %d", tt, served, 10*capacity)
 			}
@@ -143,6 +175,11 @@ func TestGateDuringOutage(t *testing.T) {
 		for range initialLimit {
 			first, _ = g.Enter(time.Second, caller)
 		}
+		for range maxUnproven - initialLimit { // it is not known whether the store is slow or unavailable
+			if _, err := g.Enter(time.Second, caller); err != nil {
+				t.Fatal(err)
+			}
+		}
 		if _, err := g.Enter(time.Second, caller); !errors.Is(err, ErrStalled) {
 			t.Errorf("got %v, want ErrStalled", err)
 		}
@@ -156,6 +193,7 @@ func TestGateDuringOutage(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
+		time.Sleep(time.Second) //nolint:forbidigo // virtual time
 		g.Leave(first, false)
 		if !<-order || <-order {
 			t.Error("new work has passed work that had already started")
@@ -163,15 +201,18 @@ func TestGateDuringOutage(t *testing.T) {
 	})
 }
 
+// overload makes p overloaded for a second.
+func overload(p *Policy) {
+	for _, at := range []time.Time{time.Now().Add(-interval), time.Now()} {
+		p.Lost(at, Call{Arrived: at.Add(-assumedTimeout)})
+	}
+}
+
 // Invested work passes a queue that is too long for new work, but its own queue is limited, too.
 func TestGatePrefersInvestedWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := (&Gate{limit: minLimit, active: minLimit, lastSuccess: time.Now()}).NewFlow()
-		g.active = minLimit
-		for range 100 {
-			g.gate.latency.Add(latencyTarget)
-			g.gate.interval.Add(latencyTarget / minLimit)
-		}
+		g.active, g.gate.saturated = minLimit, true
 		var waiters sync.WaitGroup
 		defer waiters.Wait()
 		var admitted atomic.Int64
@@ -189,7 +230,9 @@ func TestGatePrefersInvestedWork(t *testing.T) {
 			synctest.Wait()
 		}
 
+		overload(&g.policy)
 		enqueue(40, fresh)
+		time.Sleep(maxWait / 5) //nolint:forbidigo // virtual time
 		if f, i := g.Check(fresh), g.Check(invested); !errors.Is(f, ErrOverloaded) || i != nil {
 			t.Errorf("behind new work, got %v for new and %v for invested work; want overload and nil", f, i)
 		}
@@ -200,6 +243,7 @@ func TestGatePrefersInvestedWork(t *testing.T) {
 			t.Error("invested work was not admitted first")
 		}
 		enqueue(40, invested)
+		time.Sleep(maxWait / 5) //nolint:forbidigo // virtual time
 		if err := g.Check(invested); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("behind invested work, got %v; want overload", err)
 		}
@@ -215,7 +259,7 @@ func TestGateSharedByFlows(t *testing.T) {
 		tells := g.NewFlow()
 		for range 3000 {
 			s.clients.Go(func() {
-				if ticket, err := tells.Enter(time.Hour, func() Caller { return Caller{Started: true} }); err == nil {
+				if ticket, err := tells.Enter(time.Hour, func() Caller { return Caller{Started: true, Patient: true} }); err == nil {
 					s.work()
 					tells.Leave(ticket, true)
 				}
@@ -262,10 +306,10 @@ func TestGateOrdersFlows(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
-		flows[1].policy.first, flows[1].policy.last = time.Now().Add(-interval), time.Now()
+		overload(&flows[1].policy)
 		holder.Leave(held, false)
 		for _, want := range slices.Backward(callers) {
-			if got := <-order; got != want {
+			if got := <-order; got.Started != want.Started || got.Upstream != want.Upstream {
 				t.Errorf("got %+v next, want %+v", got, want)
 			}
 		}

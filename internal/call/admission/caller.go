@@ -29,6 +29,10 @@ type Caller struct {
 	Patient bool
 	// Activated is set if the call has started its entity.
 	Activated bool
+	// Left reports whether the caller has stopped waiting before its deadline. It may be nil.
+	Left func() bool
+	// Ran is set if the operation stores the result of a function, and so must run even after the deadline.
+	Ran bool
 	// Done is closed when the entity can no longer run on this node.
 	Done <-chan struct{}
 }
@@ -42,5 +46,5 @@ func CallerOf(ctx context.Context) Caller {
 		return c
 	}
 	deadline, _ := ctx.Deadline()
-	return Caller{Deadline: deadline, Done: ctx.Done()}
+	return Caller{Deadline: deadline, Done: ctx.Done(), Left: func() bool { return ctx.Err() != nil }}
 }

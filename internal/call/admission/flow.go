@@ -15,48 +15,72 @@ var (
 	ErrStalled = errors.New("the store has not completed earlier operations")
 )
 
+// maxQueued limits the memory of the operations that wait in a Flow.
+const maxQueued = 50_000
+
+// hurryShare is the inverse of the share of its timeout after which an operation is in a hurry.
+const hurryShare = 20
+
 // A Flow queues one kind of operation at a [Gate], such as the loads of an entity type.
 // It is safe for concurrent use.
 type Flow struct {
 	gate   *Gate
 	policy Policy
+	// forKeys is set if the operations are on idempotency keys.
+	forKeys bool
 
 	// The remaining fields are guarded by the gate's lock.
 
 	active int
 	// started has the waiters with Caller.Started or Caller.Invested, and fresh has the others.
 	started, fresh line
-	slowness       slowness
+	// hurried is the number of waiters that are in a hurry.
+	hurried int
+	// passed is set if the last operation to leave the queue was in the line started.
+	passed bool
+	// queued is set if the last completed operation has waited in the store.
+	queued   bool
+	slowness slowness
+	knee     knee
 }
 
 // NewFlow returns a new flow that passes g.
 func (g *Gate) NewFlow() *Flow { return &Flow{gate: g} }
 
-// line is a queue of *waiter.
-type line struct {
-	list.List
+// NewKeyFlow is like [Gate.NewFlow], but for operations on idempotency keys. No entity reports
+// their rejections, so the gate records them.
+func (g *Gate) NewKeyFlow() *Flow { return &Flow{gate: g, forKeys: true} }
 
-	// moved is the value of Gate.issued when the line last advanced, or became nonempty.
-	moved uint64
-	// skipped is the mean number of tickets that go to other lines before this one advances.
-	skipped float64
-}
+// line is a queue of *waiter.
+type line struct{ list.List }
 
 func (l *line) head() *waiter {
 	w, _ := l.Front().Value.(*waiter)
 	return w
 }
 
-// tickets predicts how many tickets the gate issues until the line is empty.
-func (l *line) tickets() float64 { return float64(l.Len()) * (1 + l.skipped) }
-
 type waiter struct {
 	Caller
 
+	entered time.Time
+	// line and element are its position in the flow. line is nil once it has left.
+	line    *line
+	element *list.Element
+	hurried bool
 	// done is closed after ticket or err has been set.
 	done   chan struct{}
 	ticket Ticket
 	err    error
+}
+
+// call describes an operation of c that has reached the gate at the given time.
+func (c *Caller) call(entered time.Time) Call {
+	return Call{Arrived: entered.Add(-c.Waited), Deadline: c.Deadline}
+}
+
+// lost reports whether the caller has stopped waiting.
+func (c *Caller) lost(now time.Time) bool {
+	return !c.Patient && (!c.Deadline.IsZero() && !now.Before(c.Deadline) || c.Left != nil && c.Left())
 }
 
 // Check returns ErrOverloaded if the flow would reject a new operation. Call it
@@ -68,21 +92,33 @@ func (f *Flow) Check(caller func() Caller) error {
 	if f.waiting() == 0 {
 		return nil
 	}
-	now, c := time.Now(), caller()
-	q := f.queue(now, c)
-	if f.waiting() >= 5*maxQueued {
-		return ErrOverloaded
+	if f.waiting() >= maxQueued {
+		return f.rejected(time.Now())
 	}
-	if c.Started || q.Wait == 0 {
+	if !f.policy.Watching() {
 		return nil
 	}
-	// Without this, entities with a backlog would refill the gate with their oldest calls.
-	if p := f.policyFor(c); c.Waited > q.target(now, c.Deadline) && p.overloaded(now) || !p.Admit(now, f.startBy(c), q) {
-		f.gate.policy.Miss(now)
-		f.gate.lastReject = now
-		return ErrOverloaded
+	now, c := time.Now(), caller()
+	oldest := now
+	if f.started.Len() > 0 {
+		oldest = f.started.head().entered
+	}
+	if f.fresh.Len() > 0 && !c.Invested && f.fresh.head().entered.Before(oldest) {
+		oldest = f.fresh.head().entered
+	}
+	if !c.Started && !f.policy.Admit(now, c.call(now), oldest) {
+		f.gate.failed = f
+		return f.rejected(now)
 	}
 	return nil
+}
+
+// rejected records a rejection, and returns ErrOverloaded.
+func (f *Flow) rejected(now time.Time) error {
+	if f.forKeys {
+		f.gate.lastReject = now
+	}
+	return ErrOverloaded
 }
 
 // Enter waits until an operation may start, for at most patience and not beyond
@@ -92,24 +128,30 @@ func (f *Flow) Check(caller func() Caller) error {
 func (f *Flow) Enter(patience time.Duration, caller func() Caller) (Ticket, error) {
 	g, now := f.gate, time.Now()
 	g.mu.Lock()
-	if g.hasRoom(f, now) {
+	if f.waiting() == 0 && g.hasRoom(f, now) {
 		defer g.mu.Unlock()
+		f.policy.Serve(now, Call{}, true, true)
 		return g.issue(f, now), nil
 	}
-	w := &waiter{Caller: caller(), done: make(chan struct{})}
+	w := &waiter{Caller: caller(), entered: now, done: make(chan struct{})}
 	l := &f.fresh
 	if w.Started || w.Invested {
 		l = &f.started
 	}
-	if l.Len() == 0 {
-		l.moved = g.issued
+	if f.waiting() == 0 {
+		f.policy.Idle(now)
 	}
 	if !slices.Contains(g.backlogged, f) {
 		g.backlogged = append(g.backlogged, f)
 	}
-	at := l.PushBack(w)
+	w.line, w.element = l, l.PushBack(w)
+	g.dispatch(now) // the end of an overload creates room without a call of Leave
 	g.mu.Unlock()
 
+	if !w.Patient {
+		hurry := time.AfterFunc(min(w.call(now).timeout(), patience)/hurryShare, func() { f.hurry(w) })
+		defer hurry.Stop()
+	}
 	expired := w.wait(now, patience)
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -118,17 +160,44 @@ func (f *Flow) Enter(patience time.Duration, caller func() Caller) (Ticket, erro
 		return w.ticket, w.err
 	default:
 	}
-	l.Remove(at)
+	f.remove(w)
+	if end := time.Now(); w.lost(end) && end.Sub(g.lastSuccess) <= interval { // an outage is not overload
+		f.lose(end, w)
+	}
 	if !expired || w.Patient || !g.lastSuccess.After(now) {
 		return Ticket{}, ErrStalled
 	}
-	f.policy.Miss(time.Now())
-	return Ticket{}, ErrOverloaded
+	return Ticket{}, f.rejected(time.Now())
+}
+
+// hurry lets w and the operations before it exceed the limit, if the store may have capacity to spare.
+func (f *Flow) hurry(w *waiter) {
+	f.gate.mu.Lock()
+	defer f.gate.mu.Unlock()
+	if w.line != nil {
+		w.hurried = true
+		f.hurried++
+		f.gate.dispatch(time.Now())
+	}
+}
+
+func (f *Flow) remove(w *waiter) {
+	w.line.Remove(w.element)
+	if w.line = nil; w.hurried {
+		f.hurried--
+	}
+}
+
+// lose records that the caller of w has stopped waiting.
+func (f *Flow) lose(now time.Time, w *waiter) {
+	if f.policy.Lost(now, w.call(w.entered)); f.policy.overloaded(now) {
+		f.gate.failed = f
+	}
 }
 
 // wait blocks until w is served or gives up. It reports whether the caller's deadline has passed.
 func (w *waiter) wait(now time.Time, patience time.Duration) (expired bool) {
-	expires := !w.Deadline.IsZero() && w.Deadline.Sub(now) <= patience
+	expires := !w.Ran && !w.Deadline.IsZero() && w.Deadline.Sub(now) <= patience
 	if expires {
 		patience = w.Deadline.Sub(now)
 	}
@@ -155,67 +224,66 @@ func (f *Flow) Leave(t Ticket, completed bool) {
 		if f.slowness.add(t, now, target) {
 			g.slow = f
 		}
-		g.adapt(t, now.Sub(t.began), target)
+		g.adapt(f, t, now, target)
+		// Just above capacity, most calls pass the gate shortly before their deadline.
+		if w := t.waiter; w != nil && f.waiting() > 0 && w.lost(now) {
+			f.lose(now, w)
+		}
 	}
 	g.active--
 	f.active--
 	g.dispatch(now)
 }
 
-// serve starts or rejects the flow's next operation.
-func (f *Flow) serve(now time.Time) {
-	g, l := f.gate, &f.fresh
-	if f.started.Len() > 0 {
-		l = &f.started
+// next returns the operation whose turn it is. Started work has priority, but until the store is
+// overloaded, it takes turns with new work that is in a hurry.
+func (f *Flow) next(now time.Time) *waiter {
+	if f.started.Len() == 0 {
+		return f.fresh.head()
 	}
-	w := l.head()
-	l.Remove(l.Front())
-	defer close(w.done)
-	if q := f.queue(now, w.Caller); !w.Started && q.Wait > 0 && !f.policyFor(w.Caller).Serve(now, f.startBy(w.Caller), q) {
-		w.err = ErrOverloaded
-		return
+	if f.passed && f.fresh.Len() > 0 {
+		if w := f.fresh.head(); w.hurried && !w.Upstream && !f.gate.overloaded(now) {
+			return w
+		}
 	}
-	// Lines can alternate in runs as long as the limit, so the mean must cover that many tickets.
-	l.skipped += (float64(g.issued-l.moved) - l.skipped) / float64(max(g.limit, 8))
-	w.ticket = g.issue(f, now)
-	l.moved = g.issued
+	return f.started.head()
 }
 
-// policyFor returns the policy that applies to c. Invested work is the result of calls that another flow
-// has admitted, so its queue is kept short while any flow is overloaded.
-func (f *Flow) policyFor(c Caller) *Policy {
-	if c.Invested {
-		return &f.gate.policy
+// serve starts or rejects the flow's next operation.
+func (f *Flow) serve(now time.Time) {
+	g, w := f.gate, f.next(now)
+	f.passed = w.line == &f.started
+	f.remove(w)
+	defer close(w.done)
+	lost := w.lost(now)
+	switch {
+	case lost:
+		if f.lose(now, w); !w.Started {
+			w.err = f.rejected(now)
+			return
+		}
+	case w.Invested && !w.Started && g.overloaded(now) && now.Sub(w.entered) > maxWait && f.waiting() > 0:
+		// Another flow has admitted its call, and only that flow can see whether callers are leaving.
+		w.err = f.rejected(now)
+		return
+	case !f.policy.Serve(now, w.call(w.entered), f.waiting() == 0, w.Started):
+		w.err, g.failed = f.rejected(now), f
+		return
 	}
-	return &f.policy
+	if w.ticket = g.issue(f, now); !lost {
+		w.ticket.waiter = w
+	}
+}
+
+// longestWait returns how long the first operations have waited. A tell does not count,
+// because no caller is waiting for it.
+func (f *Flow) longestWait(now time.Time) (longest time.Duration) {
+	for _, l := range [...]*line{&f.started, &f.fresh} {
+		if l.Len() > 0 && !l.head().Patient {
+			longest = max(longest, now.Sub(l.head().entered))
+		}
+	}
+	return longest
 }
 
 func (f *Flow) waiting() int { return f.started.Len() + f.fresh.Len() }
-
-// startBy returns the latest time at which an operation can start and still meet
-// its deadline, or zero if it has none.
-func (f *Flow) startBy(c Caller) time.Time {
-	if c.Deadline.IsZero() {
-		return c.Deadline
-	}
-	return c.Deadline.Add(-f.gate.latency.Estimate())
-}
-
-// queue predicts the wait behind the operations that run before c. The wait is zero unless
-// the store is known to work at its capacity: it may be faster once the limit has
-// grown, or it may be unavailable, which callers should not see as overload.
-func (f *Flow) queue(now time.Time, c Caller) Queue {
-	g := f.gate
-	latency := g.latency.Estimate()
-	if latency < g.target(now)/4*3 || now.Sub(g.lastSuccess) > 2*latency {
-		return Queue{}
-	}
-	n, tickets := f.started.Len(), f.started.tickets()
-	if !c.Invested {
-		n, tickets = f.waiting(), tickets+f.fresh.tickets()
-	}
-	// The measured interval is too long while the load rises, and the derived one while the limit falls.
-	perTicket := min(g.interval.Estimate(), latency/time.Duration(g.limit))
-	wait := time.Duration(tickets * float64(perTicket))
-	return Queue{Len: n, Wait: wait, Turn: latency / 4, Shared: true}
-}

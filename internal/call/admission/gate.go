@@ -9,11 +9,15 @@ import (
 const (
 	// initialLimit and minLimit are numbers of concurrent operations.
 	initialLimit, minLimit = 128, 2
-	// latencyTarget is the latency up to which a Gate admits more operations. It is fixed, because
-	// nodes that derived it from the latency of a shared store would raise each other's targets
-	// without end.
+	// maxUnproven limits the operations on a store that has not shown its capacity yet.
+	maxUnproven = 4096
+	// baseTarget is the latency up to which a Gate admits more operations if none has to wait. The
+	// targets are fixed, because nodes that derived them from the latency of a shared store would
+	// raise each other's targets without end.
+	baseTarget = 250 * time.Millisecond
+	// latencyTarget applies under overload if the store is too slow for overloadTarget.
 	latencyTarget = 500 * time.Millisecond
-	// overloadTarget replaces latencyTarget under sustained overload. Every operation then takes
+	// overloadTarget applies under overload. Every operation then takes
 	// the target latency, and a call can need multiple operations in sequence.
 	overloadTarget = 200 * time.Millisecond
 )
@@ -23,14 +27,21 @@ const (
 // latency. Operations above the limit wait in their [Flow], where they can still be
 // dropped without an effect.
 //
+// Until the store is overloaded, the gate holds back only operations that would wait in the
+// store anyway, so that it makes no call late:
+//
+//   - Each flow may exceed the limit up to a multiple of its knee, because a store can be slow
+//     without being saturated.
+//   - An operation waits for only a small part of its timeout, unless completed operations have
+//     shown that the store is saturated.
+//   - The target latency rises with the wait at the gate. The nodes that share a store
+//     therefore converge on the same wait, like a single queue.
+//
 // All flows share the limit, so the remaining operations of a call can take priority
 // over new calls, even if they belong to another entity type.
 //
 // The zero value is ready for use, and it is safe for concurrent use.
 type Gate struct {
-	// policy records the rejections of all flows.
-	policy Policy
-
 	mu            sync.Mutex
 	limit, active int
 	// backlogged has the flows in which operations are waiting.
@@ -39,16 +50,20 @@ type Gate struct {
 	wasFast bool
 	// slow is the flow that was last found to be slow regardless of the load, or nil.
 	slow *Flow
-	// issued counts tickets.
-	issued uint64
-	// latency is the duration of an operation, and interval the time between two completions.
-	latency, interval Pace
-	lastSuccess       time.Time
-	lastReject        time.Time
+	// failed is the flow that was last overloaded, or nil.
+	failed *Flow
+	// saturated is set if an operation has waited in the store since the gate last had no backlog.
+	saturated bool
+	// slowdowns counts how often the store has become slower regardless of the load.
+	slowdowns   int
+	concurrency concurrency
+	lastSuccess time.Time
+	lastReject  time.Time
 }
 
-// LastRejection returns when [Flow.Check] last rejected an operation, or zero if it never has.
-func (g *Gate) LastRejection() time.Time {
+// LastKeyRejection returns when a flow from [Gate.NewKeyFlow] last rejected an operation, or zero
+// if none has.
+func (g *Gate) LastKeyRejection() time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.lastReject
@@ -56,8 +71,12 @@ func (g *Gate) LastRejection() time.Time {
 
 // A Ticket represents an operation that has passed a Gate.
 type Ticket struct {
-	began  time.Time
+	began time.Time
+	// active counts the operations of the gate, including this one.
 	active int
+	sample sample
+	// waiter is nil if the operation has not had to wait.
+	waiter *waiter
 	// throttled is set if the limit could not have been lower.
 	throttled bool
 }
@@ -68,14 +87,19 @@ func (g *Gate) hasRoom(f *Flow, now time.Time) bool {
 	if g.limit == 0 {
 		g.limit = initialLimit
 	}
-	return g.active < g.limit || f.active < f.slowness.floor(now)
+	if g.active < g.limit || f.active < f.slowness.floor(now) {
+		return true
+	}
+	// A flow that adds to the queue in the store must not pass others that wait at the gate.
+	belowKnee := g.active < f.knee.floor() &&
+		(!f.queued || !slices.ContainsFunc(g.backlogged, func(other *Flow) bool { return other != f && other.waiting() > 0 }))
+	return (belowKnee || f.hurried > 0 && !g.saturated && g.active < maxUnproven) && !g.overloaded(now)
 }
 
 func (g *Gate) issue(f *Flow, now time.Time) Ticket {
 	g.active++
 	f.active++
-	g.issued++
-	return Ticket{began: now, active: g.active, throttled: g.limit == minLimit}
+	return Ticket{began: now, active: g.active, sample: g.concurrency.begin(now, g.active-1), throttled: g.limit == minLimit}
 }
 
 // dispatch starts or rejects waiting operations until there is no room for another.
@@ -127,9 +151,20 @@ func (g *Gate) rank(f *Flow, now time.Time) rank {
 	return r
 }
 
+func (g *Gate) overloaded(now time.Time) bool {
+	return g.failed != nil && g.failed.policy.overloaded(now)
+}
+
 // target returns the latency that the gate aims for.
 func (g *Gate) target(now time.Time) time.Duration {
-	if g.wasFast && g.policy.overloaded(now) && (g.slow == nil || !g.slow.slowness.detected) {
+	switch {
+	case !g.overloaded(now):
+		var longest time.Duration
+		for _, f := range g.backlogged {
+			longest = max(longest, f.longestWait(now))
+		}
+		return baseTarget + longest/4
+	case g.wasFast && (g.slow == nil || !g.slow.slowness.detected):
 		return overloadTarget
 	}
 	return latencyTarget
@@ -138,14 +173,20 @@ func (g *Gate) target(now time.Time) time.Duration {
 // adapt moves the limit one step toward the concurrency at which, by Little's law,
 // operations would take the target latency. One step per operation lets the limit
 // double in a round trip, and keeps outliers from having much effect.
-func (g *Gate) adapt(t Ticket, took, target time.Duration) {
-	g.latency.Add(took)
-	g.interval.Add(took / time.Duration(max(t.active, 1)))
+func (g *Gate) adapt(f *Flow, t Ticket, now time.Time, target time.Duration) {
+	took, overloaded := now.Sub(t.began), g.overloaded(now)
+	e := g.observe(f, t, took)
+	f.queued = e == hadQueue
 	g.wasFast = g.wasFast || took <= overloadTarget/2
+	g.saturated = e == hadQueue || e == hadRoom && g.saturated && len(g.backlogged) > 0
 	ideal := float64(t.active) * float64(target) / float64(max(took, 1))
 	switch {
-	case took > target && float64(g.limit) > ideal:
+	case !overloaded && (e == slowedDown || e == hadRoom && len(g.backlogged) == 0):
+		g.limit = initialLimit
+	case took > target && float64(g.limit) > ideal && overloaded:
 		g.limit = max(min(g.limit, g.active)-1, minLimit)
+	case took > target && float64(g.limit) > ideal && e == hadQueue:
+		g.limit = max(min(g.limit, g.active)-1, min(g.limit, max(f.knee.floor(), headroom)))
 	case took <= target && len(g.backlogged) > 0 && float64(g.limit) < ideal+1:
 		// Rounding up favors small limits, so the nodes that share a store converge on equal shares.
 		g.limit++

@@ -1,27 +1,25 @@
 package admission
 
-import (
-	"runtime"
-	"sync"
-	"weak"
-)
+// A Holder stores the gate of a node. Public types embed it under an unexported alias, so
+// that other packages can find the gate although it is not part of their API.
+type Holder struct{ gate *Gate }
 
-// gates maps weak pointers to *Gate. It lets public packages find the gate of a node without
-// exposing the gate in their APIs.
-var gates sync.Map //nolint:gochecknoglobals // each entry belongs to one node and is removed with it
+func (h *Holder) holder() *Holder { return h }
 
-// Attach makes g the gate of owner for as long as owner is reachable.
-func Attach[T any](owner *T, g *Gate) {
-	key := weak.Make(owner)
-	gates.Store(key, g)
-	runtime.AddCleanup(owner, func(key weak.Pointer[T]) { gates.Delete(key) }, key)
-}
+// An Owner is a pointer to a struct that embeds a [Holder].
+type Owner interface{ holder() *Holder }
 
-// Of returns the gate that is attached to owner, or a new gate if there is none.
-func Of[T any](owner *T) *Gate {
-	attached, _ := gates.Load(weak.Make(owner))
-	if g, ok := attached.(*Gate); ok {
-		return g
+// Attach makes g the gate of owner. It must be called before owner is shared.
+func Attach(owner Owner, g *Gate) { owner.holder().gate = g }
+
+// Of returns the gate that is attached to owner. An entity type that is bound without a node has
+// no owner or no attached gate, and gets a new one.
+func Of[T any, P interface {
+	*T
+	Owner
+}](owner P) *Gate {
+	if owner == nil || owner.holder().gate == nil {
+		return &Gate{}
 	}
-	return &Gate{}
+	return owner.holder().gate
 }

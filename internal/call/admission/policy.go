@@ -2,93 +2,161 @@ package admission
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
-	// Target is the queueing delay of an overloaded resource.
-	Target = 250 * time.Millisecond
-	// Negligible is the wait below which callers need not consult a Policy.
-	Negligible = time.Millisecond
-	// interval is how long misses must continue to indicate overload, and how long
-	// they must stop to end it.
-	interval = time.Second
-	// maxSharedWait is the wait for a shared resource that counts as a miss even if
-	// the call is admitted.
-	maxSharedWait = 2 * time.Second
-	// maxQueued is the queue length from which a wait above the target is rejected
-	// even without overload. It limits the memory of waiting calls.
-	maxQueued = 10_000
+	// interval is the minimum time over which a Policy counts calls.
+	interval = 500 * time.Millisecond
+	// A resource is overloaded if at least one in failureShare calls fails.
+	failureShare = 10
+	// maxWait is the longest wait for an overloaded resource.
+	maxWait = 500 * time.Millisecond
+	// maxOverload is how long an overload lasts unless calls are lost again. Without this limit,
+	// workers that retry rejected calls would prolong it for as long as they run.
+	maxOverload = time.Minute
+	// assumedTimeout applies to a call without a deadline.
+	assumedTimeout = 10 * time.Second
 )
 
-// Queue describes the work ahead of a call.
-type Queue struct {
-	// Len is the number of waiting calls.
-	Len int
-	// Wait is the predicted time until all of them have been served.
-	Wait time.Duration
-	// Turn is the time that the resource needs for one call or batch.
-	Turn time.Duration
-	// Shared is set for a resource that many entities use. Their mailboxes hide most
-	// of its queue, and its delay affects unrelated callers.
-	Shared bool
+// Call describes a call in a queue.
+type Call struct {
+	// Arrived is when the call began to wait.
+	Arrived time.Time
+	// Deadline is when its caller stops waiting. It may be zero.
+	Deadline time.Time
 }
 
-// target returns the wait that is acceptable under overload. It covers two turns,
-// so that the resource never runs out of work. A distant deadline raises it, because
-// it shows that the caller is prepared to wait.
-func (q Queue) target(now, deadline time.Time) time.Duration {
-	return max(Target, 2*q.Turn, deadline.Sub(now)/40)
+func (c Call) timeout() time.Duration {
+	if c.Deadline.IsZero() {
+		return assumedTimeout
+	}
+	return c.Deadline.Sub(c.Arrived)
 }
+
+// maxWait returns how long c may wait for an overloaded resource.
+func (c Call) maxWait() time.Duration { return min(maxWait, c.timeout()/4) }
 
 // A Policy tracks whether a resource is overloaded. The zero value is ready for
 // use, and it is safe for concurrent use.
 type Policy struct {
+	// watching is set from the first lost call until the queue has recovered.
+	watching atomic.Bool
+
 	mu sync.Mutex
-	// first and last delimit the current series of misses.
-	first, last time.Time
+	// served and failed count the calls since began. failed includes lost and rejected calls.
+	began          time.Time
+	served, failed int
+	// The overload started at since. It ends at until, unless more calls fail.
+	since, until time.Time
+	// timeout is the longest timeout of a lost call.
+	timeout time.Duration
 }
 
-// Admit reports whether a call may join q. A zero deadline means none.
-func (p *Policy) Admit(now, deadline time.Time, q Queue) bool {
-	left := deadline.Sub(now)
-	late := !deadline.IsZero() && q.Wait+q.Turn > left/4*3
-	if late || q.Wait > q.target(now, deadline) && (q.Len >= maxQueued || p.overloaded(now)) {
-		p.Miss(now)
+// Watching reports whether calls have been lost recently. If not, Admit and Serve return true.
+func (p *Policy) Watching() bool { return p.watching.Load() }
+
+// Admit reports whether c may join a queue whose oldest call arrived at the given time.
+func (p *Policy) Admit(now time.Time, c Call, oldest time.Time) bool {
+	if !p.Watching() {
+		return true
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// In a flood, the arrivals of a moment keep the resource busy for all of maxWait.
+	return !p.reject(now, c, now.Sub(oldest) > c.maxWait()/20 || now.Sub(c.Arrived) > c.maxWait())
+}
+
+// Serve reports whether c, which is at the head of the queue, should run. It always
+// should if it is the last call, or if it is required, which means that it cannot be retried.
+func (p *Policy) Serve(now time.Time, c Call, last, required bool) bool {
+	if !p.Watching() {
+		return true
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.reject(now, c, !last && !required && now.Sub(c.Arrived) > c.maxWait()) {
 		return false
 	}
-	if q.Shared && q.Wait > max(maxSharedWait, left/5) {
-		p.Miss(now)
+	p.served++
+	if last && !now.Before(p.until) || now.Sub(p.began) >= interval && !p.failing() {
+		p.reset()
 	}
 	return true
 }
 
-// Serve reports whether the call at the head of the queue should run. q describes
-// the calls behind it. It should not if it cannot finish before its deadline, or if
-// the queue of an overloaded resource is far too long.
-func (p *Policy) Serve(now, deadline time.Time, q Queue) bool {
-	late := q.Len > 0 && !deadline.IsZero() && deadline.Sub(now) <= q.Turn
-	if !late && (q.Wait <= 2*q.target(now, deadline) || !p.overloaded(now)) {
-		return true
+// Lost records that the caller of c stopped waiting while c was in the queue.
+func (p *Policy) Lost(now time.Time, c Call) {
+	if now.Sub(c.Arrived) < c.timeout()/10 { // the queue is not to blame
+		return
 	}
-	p.Miss(now)
-	return false
-}
-
-// Miss records a call that the queue has delayed for too long.
-func (p *Policy) Miss(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if now.Sub(p.last) > interval {
-		p.first = now
+	if !p.watching.Swap(true) {
+		p.began, p.served, p.failed, p.timeout = now, 0, 0, 0
 	}
-	if now.After(p.last) {
-		p.last = now
+	p.timeout = max(p.timeout, c.timeout())
+	p.fail(now)
+}
+
+// Idle records that the queue is empty.
+func (p *Policy) Idle(now time.Time) {
+	if !p.Watching() {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !now.Before(p.until) {
+		p.watching.Store(false)
 	}
 }
+
+// Reset forgets the lost calls, because the queue was not their cause.
+func (p *Policy) Reset() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.reset()
+}
+
+func (p *Policy) reset() {
+	p.until = time.Time{}
+	p.watching.Store(false)
+}
+
+// reject reports whether to reject c, and if so counts it.
+func (p *Policy) reject(now time.Time, c Call, delayed bool) bool {
+	if !delayed || !now.Before(p.until) || c.timeout() > 2*p.timeout {
+		return false
+	}
+	if now.Sub(p.since) > maxOverload {
+		p.reset()
+		return false
+	}
+	p.fail(now)
+	return true
+}
+
+func (p *Policy) fail(now time.Time) {
+	if p.failed++; now.Sub(p.began) < interval {
+		return
+	}
+	if !now.Before(p.until) {
+		p.since = now
+	}
+	if p.until = (time.Time{}); p.failing() {
+		p.until = now.Add(2 * interval)
+	}
+	p.began, p.served, p.failed = now, 0, 0
+}
+
+func (p *Policy) failing() bool { return p.failed*failureShare >= p.served+p.failed }
 
 func (p *Policy) overloaded(now time.Time) bool {
+	if !p.Watching() {
+		return false
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return now.Sub(p.last) <= interval && p.last.Sub(p.first) >= interval
+	return now.Before(p.until)
 }

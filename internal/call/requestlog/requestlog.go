@@ -50,7 +50,7 @@ func (l *Log) ForRoute(pattern string) *Log {
 	}
 	known, ok := l.routes.Load(pattern)
 	if !ok {
-		known, _ = l.routes.LoadOrStore(pattern, &Log{l.shared, l.gate.NewFlow()})
+		known, _ = l.routes.LoadOrStore(pattern, &Log{l.shared, l.gate.NewKeyFlow()})
 	}
 	route, _ := known.(*Log)
 	return route
@@ -75,7 +75,7 @@ func overloaded(err error) error {
 
 // New returns the log of the named cluster. Clusters that share a store have separate records.
 func New(store journal.Streams, cluster string, gate *admission.Gate) *Log {
-	return &Log{&shared{store: store, cluster: cluster, gate: gate}, gate.NewFlow()}
+	return &Log{&shared{store: store, cluster: cluster, gate: gate}, gate.NewKeyFlow()}
 }
 
 // Name identifies a record.
@@ -138,7 +138,7 @@ func Put[T any](ctx context.Context, l *Log, name Name, v T) (T, error) {
 		return existing, err
 	}
 	entry := &journal.Command{ID: p.id, Reply: p.cipher.Seal(nil, nil, text, nil)}
-	err = l.retry(ctx, func() error { return l.append(ctx, p.stream, entry) })
+	err = l.retry(ctx, func(ctx context.Context) error { return l.append(ctx, p.stream, entry) })
 	if duplicate, ok := errors.AsType[*journal.DuplicateError](err); ok {
 		err = p.decode(duplicate.Recorded.Reply, &existing)
 		return existing, err
@@ -153,11 +153,12 @@ func Get[T any](ctx context.Context, l *Log, name Name) (v T, found bool, err er
 		return v, false, err
 	}
 	var entry journal.Command
-	err = l.retry(ctx, func() (err error) {
-		entry, found, err = l.store.Command(ctx, p.stream, p.id)
+	var exists bool // the function must not set a result, because it may outlive this call
+	err = l.retry(ctx, func(ctx context.Context) (err error) {
+		entry, exists, err = l.store.Command(ctx, p.stream, p.id)
 		return err
 	})
-	if err != nil || !found {
+	if err != nil || !exists {
 		return v, false, err
 	}
 	err = p.decode(entry.Reply, &v)
@@ -189,7 +190,7 @@ func (l *Log) append(ctx context.Context, s journal.Stream, entry *journal.Comma
 }
 
 // retry calls f until it succeeds, finds a duplicate, fails permanently, or ctx is done.
-func (l *Log) retry(ctx context.Context, f func() error) error {
+func (l *Log) retry(ctx context.Context, f func(context.Context) error) error {
 	backoff := wait.Backoff{Min: 50 * time.Millisecond, Max: time.Second, Jitter: 0.5}
 	begun, _ := ctx.Value(firstKey{}).(*atomic.Bool)
 	for started := begun == nil || begun.Swap(true); ; started = true {
@@ -210,16 +211,28 @@ func (l *Log) retry(ctx context.Context, f func() error) error {
 }
 
 // attempt calls f when the gate has room. started is false for the first operation of a request.
-func (l *Log) attempt(ctx context.Context, started bool, f func() error) error {
+func (l *Log) attempt(ctx context.Context, started bool, f func(context.Context) error) error {
 	ticket, err := l.flow.Enter(sharding.DefaultTimeout, func() admission.Caller {
 		deadline, _ := ctx.Deadline()
-		return admission.Caller{Deadline: deadline, Started: started, Upstream: true, Done: ctx.Done()}
+		return admission.Caller{Deadline: deadline, Started: started, Upstream: true, Done: ctx.Done(), Left: func() bool { return ctx.Err() != nil }}
 	})
 	if err != nil {
 		return err
 	}
-	err = f()
-	_, duplicate := errors.AsType[*journal.DuplicateError](err)
-	l.flow.Leave(ticket, err == nil || duplicate || errors.Is(err, journal.ErrSlow))
-	return err
+	// The store has the work even if the caller leaves, so the operation keeps its place in the gate.
+	done := make(chan error, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sharding.DefaultTimeout)
+		defer cancel()
+		err := f(ctx)
+		_, duplicate := errors.AsType[*journal.DuplicateError](err)
+		l.flow.Leave(ticket, err == nil || duplicate || errors.Is(err, journal.ErrSlow))
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return errors.Join(journal.ErrUnknown, ctx.Err())
+	}
 }

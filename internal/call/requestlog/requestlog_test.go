@@ -123,7 +123,7 @@ func (sluggish) Command(context.Context, journal.Stream, string) (journal.Comman
 	return journal.Command{}, false, nil
 }
 
-// A backlog that a slow store can serve in time is admitted. A longer one is rejected until it is gone.
+// A backlog causes no rejection while no caller has run out of time.
 func TestAdmitWithSlowStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := requestlog.New(sluggish{}, "a", &admission.Gate{})
@@ -136,7 +136,7 @@ func TestAdmitWithSlowStore(t *testing.T) {
 		for _, tt := range []struct {
 			backlog int
 			want    sharding.Code
-		}{{70, ""}, {400, sharding.Overloaded}} {
+		}{{70, ""}, {400, ""}} {
 			var readers sync.WaitGroup
 			for range tt.backlog {
 				readers.Go(func() {

@@ -43,9 +43,13 @@ func (r *rejections) recent(at sharding.Bottleneck, now time.Time) string {
 
 func (w *Watch) overloads(_ context.Context, now time.Time) []problems.Problem {
 	var out []problems.Problem
-	if types := w.rejections.recent(sharding.BottleneckStore, now); types != "" {
+	keys := w.cfg.Gate != nil && now.Sub(w.cfg.Gate.LastKeyRejection()) <= hotFor
+	switch types := w.rejections.recent(sharding.BottleneckStore, now); {
+	case types != "" && keys:
+		out = append(out, problems.New(problems.StoreOverloaded, "journal", "the store cannot keep up: calls to %s and requests with idempotency keys are rejected", types))
+	case types != "":
 		out = append(out, problems.New(problems.StoreOverloaded, "journal", "the store cannot load and write entities fast enough: calls to %s are rejected", types))
-	} else if g := w.cfg.Gate; g != nil && now.Sub(g.LastRejection()) <= hotFor {
+	case keys:
 		out = append(out, problems.New(problems.StoreOverloaded, "journal", "the store cannot keep up: requests with idempotency keys are rejected"))
 	}
 	if types := w.rejections.recent(sharding.BottleneckCPU, now); types != "" {

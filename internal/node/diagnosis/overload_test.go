@@ -28,7 +28,11 @@ func TestOverloadedStoreIsReported(t *testing.T) {
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{meters}}, func(c *holdfasttest.Cluster) {
 		c.Overload(20, 10*time.Second)
 		for i := range 800 {
-			c.Go(func(ctx context.Context) { _, _ = read.Ask(ctx, c.Node(0), fmt.Sprint(i), struct{}{}) })
+			c.Go(func(ctx context.Context) {
+				ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+				defer cancel()
+				_, _ = read.Ask(ctx, c.Node(0), fmt.Sprint(i), struct{}{})
+			})
 			pause(10 * time.Millisecond)
 		}
 		if p := named(c, 0, problems.StoreOverloaded); !strings.Contains(fmt.Sprint(p), "calls to meter") {
@@ -50,6 +54,8 @@ func TestOverloadByKeyedRequestsIsReported(t *testing.T) {
 		c.Overload(40, 10*time.Second)
 		for i := range 800 {
 			c.Go(func(ctx context.Context) {
+				ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+				defer cancel()
 				r := httptest.NewRequestWithContext(ctx, http.MethodPost, fmt.Sprint("/meters/", i), strings.NewReader("1"))
 				r.Header.Set("Content-Type", "application/json")
 				r.Header.Set("Idempotency-Key", fmt.Sprint(i))

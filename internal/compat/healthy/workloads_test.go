@@ -1,0 +1,183 @@
+package healthy_test
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/persistence/journal"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+// seeds returns the number of cases to generate.
+func seeds(t *testing.T) uint64 {
+	t.Helper()
+	n, err := strconv.ParseUint(cmp.Or(os.Getenv("HOLDFAST_HEALTHY_SEEDS"), "12"), 10, 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// A workload that would complete every call in time without admission control sees no
+// rejection and no timeout.
+func TestGeneratedWorkloads(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a cluster for each workload")
+	}
+	t.Parallel()
+	for seed := range seeds(t) {
+		t.Run(fmt.Sprint(seed+1), func(t *testing.T) {
+			t.Parallel()
+			feasible(t, seed+1).run(t)
+		})
+	}
+}
+
+// In these workloads, the past is a poor guide to how long a call will wait.
+func TestUnpredictableWorkloads(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a cluster for each workload")
+	}
+	t.Parallel()
+	for name, w := range map[string]workload{
+		"reads behind a write": {shards: 1, store: storeSpec{latency: 200 * ms}, clients: []client{
+			{kind: command, entities: 1, calls: 12, workers: 2},
+			{kind: command, entities: 1, calls: 1, start: 5 * time.Second},
+			{kind: query, entities: 1, calls: 500, start: 5010 * ms, timeout: 2 * time.Second},
+		}},
+		"fast calls after slow ones": {shards: 1, clients: []client{
+			{kind: job, entities: 1, calls: 4, takes: 2 * time.Second},
+			{kind: job, entities: 1, calls: 50, takes: 5 * ms, start: time.Minute},
+		}},
+		"slow calls that overlap briefly": {shards: 1, clients: []client{
+			{kind: job, entities: 1, calls: 8, takes: 4 * time.Second, gap: 3900 * ms},
+		}},
+		"store that starts slowly": {shards: 4, store: storeSpec{latency: 5 * ms, changed: 600 * ms, lasts: 3 * time.Second}, clients: []client{
+			{kind: command, calls: 1000, gap: 5 * ms},
+		}},
+		"burst on a slow store": {shards: 1, store: storeSpec{latency: 700 * ms}, clients: []client{
+			{kind: command, calls: 900, timeout: 1850 * ms},
+		}},
+		"import with fixed workers": {nodes: 3, shards: 16, store: storeSpec{slots: 1, latency: 5 * ms}, clients: []client{
+			{kind: command, calls: 2000, workers: 450},
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w.run(t)
+		})
+	}
+}
+
+// run plays w on a cluster, and fails the test if any call fails.
+func (w workload) run(t *testing.T) {
+	t.Helper()
+	store := &store{storeSpec: w.store}
+	counters := persistence.NewState[int]("counter")
+	counters.Shards, counters.PassivateAfter = w.shards, time.Hour
+	add := persistence.Update(counters, "add", func(n int, _ time.Duration) (int, error) { return n + 1, nil }, func(n int) int { return n })
+	read := persistence.Query(counters, "read", func(n int, _ time.Duration) (int, error) { return n, nil })
+	workers := sharding.NewType[struct{}]("worker")
+	workers.Shards, workers.StuckAfter = w.shards, -1
+	work := sharding.Handle(workers, "work", func(_ *struct{}, d time.Duration) (int, error) { time.Sleep(d); return 0, nil })
+	methods := map[kind]sharding.Method[time.Duration, int]{command: add, query: read, job: work}
+	slow := wrapped{counters, func(j journal.Journal) journal.Journal { return delayedStore{j, store} }}
+
+	var failures failures
+	nodes := cmp.Or(w.nodes, 2)
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: nodes, Entities: []sharding.Entity{slow, workers}}, func(c *holdfasttest.Cluster) {
+		time.Sleep(20 * time.Second) // the shards are balanced by then
+		for i := range 24 {          // starts and claims the shards
+			for _, m := range []sharding.Method[time.Duration, int]{add, work} {
+				if _, err := m.Ask(c.Context(), c.Node(0), fmt.Sprint("first-", i), 0); err != nil {
+					c.Fatal(err)
+				}
+			}
+		}
+		store.start()
+		w.play(func(client, n int, id string) {
+			cl, ctx := w.clients[client], context.Background()
+			if cl.timeout > 0 {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, cl.timeout)
+				defer cancel()
+			}
+			_, err := methods[cl.kind].Ask(ctx, c.Node(n%nodes), id, cl.takes)
+			failures.add(err)
+		})
+	})
+	if n := failures.count.Load(); n > 0 {
+		t.Errorf("%d calls failed, the first with %v\n%v", n, failures.first, w)
+	}
+}
+
+type failures struct {
+	count atomic.Int64
+	first error
+}
+
+func (f *failures) add(err error) {
+	if err != nil && f.count.Add(1) == 1 {
+		f.first = err
+	}
+}
+
+// throttledStore retries the writes of hot entities until their time is up, as the DynamoDB
+// store does if one partition is at its limit.
+type throttledStore struct{ journal.Journal }
+
+func (s throttledStore) Unwrap() journal.Journal { return s.Journal }
+
+func (s throttledStore) Append(ctx context.Context, batch []journal.Append) []journal.Result {
+	if !strings.HasPrefix(batch[0].Stream.ID, "hot") {
+		return s.Journal.Append(ctx, batch)
+	}
+	<-ctx.Done()
+	results := make([]journal.Result, len(batch))
+	for i := range results {
+		results[i].Err = fmt.Errorf("%w: %w", journal.ErrUnavailable, journal.ErrSlow)
+	}
+	return results
+}
+
+// A throttled partition of the store does not affect the entities in other partitions.
+func TestThrottledPartition(t *testing.T) {
+	if testing.Short() {
+		t.Skip("makes thousands of calls")
+	}
+	t.Parallel()
+	counters := persistence.NewState[int]("counter")
+	add := persistence.Update(counters, "add", func(n, d int) (int, error) { return n + d, nil }, func(n int) int { return n })
+	throttled := wrapped{counters, func(j journal.Journal) journal.Journal { return throttledStore{j} }}
+	var failures failures
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{throttled}}, func(c *holdfasttest.Cluster) {
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		for i := range 4000 { // the throttled writes alone exceed the initial concurrency limit
+			calls.Go(func() {
+				ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+				defer cancel()
+				if i%4 == 0 {
+					_, _ = add.Ask(ctx, c.Node(0), fmt.Sprint("hot", i%1200), 1)
+					return
+				}
+				_, err := add.Ask(ctx, c.Node(0), fmt.Sprint("calm", i%60), 1)
+				failures.add(err)
+			})
+			time.Sleep(5 * ms)
+		}
+	})
+	if n := failures.count.Load(); n > 0 {
+		t.Errorf("%d calls to other partitions failed, the first with %v", n, failures.first)
+	}
+}

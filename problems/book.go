@@ -91,7 +91,7 @@ func (x *index) add(p Problem) {
 	x.list, x.taken, x.redacted = append(x.list, p), append(x.taken, false), x.redacted || p.hides()
 }
 
-// find returns the position of the same problem as p, or -1. It skips those that are taken.
+// find returns the position of the same problem as p, or -1. It skips taken problems.
 func (x *index) find(p *Problem) int {
 	if i, ok := x.position[subject{p.Kind, p.About}]; ok && !x.taken[i] {
 		return i

@@ -9,7 +9,7 @@
 //     calls that left it were lost.
 //  2. While it is overloaded, an arrival is rejected if the oldest call has waited for
 //     25 ms, and a call that has waited for 500 ms is dropped if another can take its place.
-//     Calls whose timeout is more than twice that of the lost calls are exempt.
+//     Calls with more than twice the timeout of the lost calls are exempt.
 //  3. The overload ends when less than a tenth of the calls are rejected or lost, and
 //     after a minute at the latest. The first rule then applies again.
 //

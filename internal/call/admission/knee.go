@@ -29,7 +29,7 @@ func (c *concurrency) begin(now time.Time, active int) sample {
 	return sample{min(c.earlier, active), c.completed}
 }
 
-// end returns the concurrency of a completed operation, which may have waited for those that
+// end returns the concurrency of a completed operation, which may have waited for operations that
 // started before it or finished before it.
 func (c *concurrency) end(s sample) int {
 	c.completed++
@@ -47,7 +47,7 @@ type knee struct {
 	slowdowns int
 }
 
-// evidence is what the duration of an operation shows about the store.
+// evidence is the state of the store that the duration of an operation indicates.
 type evidence int
 
 const (
@@ -67,7 +67,7 @@ func (k *knee) add(active int, took time.Duration) evidence {
 		k.active = max(k.active, active)
 	case active > k.active:
 		return hadQueue
-	case took > k.latency*5/2: // a slowly growing queue must not pass for this
+	case took > k.latency*5/2: // a smaller factor would also match a slowly growing queue
 		k.latency, k.active = took, active
 		return slowedDown
 	}

@@ -22,7 +22,7 @@ const (
 
 // Call describes a call in a queue.
 type Call struct {
-	// Arrived is when the call began to wait.
+	// Arrived is when the call started to wait.
 	Arrived time.Time
 	// Deadline is when its caller stops waiting. It may be zero.
 	Deadline time.Time
@@ -45,7 +45,7 @@ type Policy struct {
 	watching atomic.Bool
 
 	mu sync.Mutex
-	// served and failed count the calls since began. failed includes lost and rejected calls.
+	// served and failed count the calls of the current interval. failed includes lost and rejected calls.
 	began          time.Time
 	served, failed int
 	// The overload started at since. It ends at until, unless more calls fail.

@@ -17,7 +17,7 @@ import (
 //   - An empty json.RawMessage cannot be encoded. It becomes nil.
 
 // NeedsAdjustment reports whether Encode replaces a part of v with an equivalent
-// value. Its encoding then differs from that of [Marshal].
+// value. Its encoding then differs from the result of [Marshal].
 func NeedsAdjustment(v any) bool {
 	_, changed := adjust(v)
 	return changed

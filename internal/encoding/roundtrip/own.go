@@ -25,7 +25,7 @@ func Difference(v, decoded any) *valuediff.Difference {
 }
 
 // sameByOwnEncoding reports whether the decoded value b differs from a only as the
-// encoding methods of its type, or those of its map keys, have decided.
+// encoding methods of its type, or of its map keys, have decided.
 func sameByOwnEncoding(rules valuediff.Rules, a, b reflect.Value) bool {
 	switch {
 	case a.Kind() == reflect.Pointer:
@@ -58,7 +58,7 @@ func encodesNothing(p reflect.Value) bool {
 		valuediff.Compare(p.Elem().Interface(), reflect.Zero(p.Type().Elem()).Interface()) == nil
 }
 
-// isNormalized reports whether b is what the encoding methods of its type make of a.
+// isNormalized reports whether b is the result of passing a through the encoding methods of its type.
 // They may round the value, as a date type does when it drops the time of day.
 func isNormalized(a, b reflect.Value) bool {
 	typ := a.Type()

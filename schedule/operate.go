@@ -17,7 +17,7 @@ var _ scheduled.Managed = (*runner)(nil)
 // Names implements scheduled.Managed.
 func (r *runner) Names() (name, formerly string) { return r.schedule.name, r.schedule.Formerly }
 
-// Status implements scheduled.Managed. It shows the expression in effect, which may be that of another release.
+// Status implements scheduled.Managed. It shows the expression in effect, which another release may have stored.
 func (r *runner) Status(ctx context.Context) (scheduled.Status, error) {
 	s, st := &r.schedule, r.schedule.stream()
 	p := progress{Done: time.Now(), Expression: s.expression, Zone: s.zone}

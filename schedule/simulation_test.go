@@ -91,7 +91,7 @@ type completion struct {
 	at   time.Time
 }
 
-// model is the part of the expected state that a restore resets. Work is identified by a text.
+// model is the part of the expected state that a restore resets. Work is identified by a string.
 type model struct {
 	// required has the events that were not erased, by entity and in order.
 	required map[string][]string

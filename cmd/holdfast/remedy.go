@@ -16,8 +16,8 @@ type remedy struct {
 	Order order `embed:""`
 }
 
-// apply sends a remedy and prints its result. same is a flag that makes a repetition of the command safe, if it
-// needs one.
+// apply sends a remedy and prints its result. same is the flag that is required to repeat the command safely,
+// if there is one.
 func (r remedy) apply(e *environment, path string, q httpapi.Remedy, same string) error {
 	if q.Reason = strings.TrimSpace(r.Reason); q.Reason == "" && !r.Order.DryRun {
 		return usagef("--reason is required")

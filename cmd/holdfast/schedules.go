@@ -83,7 +83,7 @@ func parseDue(text string) (time.Time, error) {
 
 type schedulesRunCmd struct {
 	Schedule string `arg:"" help:"Name of the schedule."`
-	Due      string `placeholder:"TIME" help:"The time that the function receives, such as that of a skipped run. Default: now."`
+	Due      string `placeholder:"TIME" help:"The time that the function receives, for example to make up for a skipped run. Default: now."`
 
 	remedy `embed:""`
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// verbose is a cluster with every kind of problem, and with the longest names and texts.
+// verbose is a cluster with every kind of problem, and with the longest names and messages.
 type verbose struct {
 	httpapi.Background
 
@@ -57,7 +57,7 @@ func (v verbose) Schedules(context.Context) ([]httpapi.ScheduleStatus, error) {
 	}, nil
 }
 
-func TestLongTextsFitWindow(t *testing.T) {
+func TestLongMessagesFitWindow(t *testing.T) {
 	f, v := newTroubled(), verbose{name: strings.Repeat("W", 64), text: "<b>" + strings.Repeat("x", 1000) + strings.Repeat(" no such column", 60)}
 	events, err := httpapi.NewEvents(httpapi.EventsConfig{})
 	if err != nil {

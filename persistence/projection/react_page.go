@@ -88,7 +88,7 @@ func (s *sliceOutcomes) set(o outcomes) {
 
 func (f *follower[E, Tx]) outcomes() *sliceOutcomes { return &f.reaction.outcomes[f.key.Slice] }
 
-// attachOutcomes makes the next write of the slice's row include its outcomes.
+// attachOutcomes adds the slice's outcomes to the next write of its row.
 func (f *follower[E, Tx]) attachOutcomes() {
 	f.reaction.view.attach(f.key, f.token, f.outcomes().current())
 }

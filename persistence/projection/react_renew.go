@@ -40,7 +40,7 @@ func (r *reaction[E]) renewalsStream(slice int) journal.Stream {
 }
 
 // beforeDeletion is called before an entity deletes its events. An erasure neither waits nor causes a defect,
-// because its purpose is that nobody gets the events.
+// because its purpose is to prevent any further use of the events.
 func (b *Bound[E, Tx]) beforeDeletion(ctx context.Context, d persistence.Deletion) error {
 	id, patience := EventID{d.Entity, d.Last}, renewWait
 	if deadline, ok := ctx.Deadline(); ok {
@@ -104,10 +104,10 @@ func (b *Bound[E, Tx]) isPending(ctx context.Context, id EventID, until time.Tim
 	return true, row.Stuck != nil, nil
 }
 
-// renewals is what a follower needs to check the list of its slice. It is nil if the source has no Renew command.
+// renewals is a follower's state for checking the list of its slice. It is nil if the source has no Renew command.
 type renewals struct {
 	checked time.Time
-	// recent has the events that have finished since the last check, and earlier those of the period before.
+	// recent has the events that have finished since the last check, and earlier has the previous set.
 	recent, earlier map[EventID]bool
 }
 

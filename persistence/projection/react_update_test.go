@@ -200,7 +200,7 @@ func TestReactionWithRenew(t *testing.T) {
 	for name, test := range map[string]struct {
 		// each is how long an event takes, and pause is the time between two events.
 		each, pause time.Duration
-		// itself makes the reaction send the Renew.
+		// itself is set if the reaction sends the Renew.
 		itself, lost bool
 	}{
 		"healthy":          {each: 20 * time.Millisecond, pause: 5 * time.Millisecond},

@@ -100,7 +100,7 @@ var mutations = []mutation{
 	}},
 	{name: "a generation is over without proof", patches: []mutant.Patch{
 		{"cluster/generation/row.go", "left >= len(set)/2+1 {", "left > len(set) {"},
-	}},
+	}, pkg: "./cluster/generation", test: "TestGenerationIsOverWhenNoVoterSetHasQuorum"},
 	{name: "raft streams of any generation are taken", patches: []mutant.Patch{
 		{"cluster/streams.go", "to == nil || to.generation != g {", "to == nil {"},
 	}, pkg: "./cluster", test: "TestStreamReachesOnlyItsGeneration"},

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/call/tenant"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -24,9 +25,15 @@ type Caller struct {
 	// Tenant identifies the customer that the caller belongs to. Leave it empty in a
 	// service without tenants.
 	//
-	// The Mux prefixes entity and workflow IDs with Tenant (see [Caller.Scope]), so one
-	// tenant cannot reach another tenant's entities or event streams. If a route has the
-	// wildcard {tenant}, its value must equal Tenant.
+	// The Mux prefixes entity and workflow IDs with Tenant (see [Caller.Scope]). If a route
+	// has the wildcard {tenant}, its value must equal Tenant.
+	//
+	// The tenant travels with all work that the request causes: nested calls, transactions,
+	// effects, and workflows with their steps and children. A call that leaves the tenant is
+	// rejected with sharding.ErrOtherTenant, unless it uses [AnyTenant]. By default, this
+	// applies to an ID with another prefix, in an entity type that has a route with
+	// [Mux.Caller]. With holdfast.Config.StrictTenants, it applies to every ID without the
+	// tenant's prefix, and also to reminders and reactions.
 	Tenant string
 	// User identifies a user within the tenant. A user must always get the same value,
 	// because the user's idempotency keys are stored under that value.
@@ -46,7 +53,7 @@ func (c Caller) Scope(id string) string {
 	if c.Tenant == "" {
 		return id
 	}
-	return strings.ReplaceAll(strings.ReplaceAll(c.Tenant, "%", "%25"), "/", "%2F") + "/" + id
+	return tenant.Prefix(c.Tenant) + id
 }
 
 // callerKey is the context key of a func() (Caller, error).
@@ -56,6 +63,10 @@ type callerKey struct{}
 // HTTP handler, in a function passed to [HandleFunc], or in a middleware passed to
 // [Mux.With].
 //
+// In an entity or workflow, only Tenant is set. It is the tenant whose request has caused
+// the work, so CallerOf(ctx).Scope(id) works there too. Reminders and reactions have a
+// tenant only with holdfast.Config.StrictTenants.
+//
 // CallerOf returns the zero Caller if [Mux.Caller] does not guard the route. A middleware
 // also gets the zero Caller if authentication fails.
 func CallerOf(ctx context.Context) Caller {
@@ -64,17 +75,7 @@ func CallerOf(ctx context.Context) Caller {
 			return c
 		}
 	}
-	return Caller{}
-}
-
-type anyTenantKey struct{}
-
-// AnyTenant returns a context that turns off the tenant check for calls to entities. A
-// function passed to [HandleFunc] can normally call only the entities of its caller's
-// tenant. With this context it can call any entity, such as a catalog that all tenants
-// share. Never use the context with an ID that the client has chosen.
-func AnyTenant(ctx context.Context) context.Context {
-	return context.WithValue(ctx, anyTenantKey{}, true)
+	return Caller{Tenant: tenant.Of(ctx).Name()}
 }
 
 // tokenParameter is the query parameter for bearer tokens that RFC 6750 defines.
@@ -140,7 +141,8 @@ func (m *Mux) authenticate(next http.Handler) http.Handler {
 			m.WriteError(w, r, err)
 			return
 		}
-		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, func() (Caller, error) { return c, nil })))
+		ctx := tenant.With(r.Context(), m.scopeOf(c))
+		next.ServeHTTP(w, r.WithContext(context.WithValue(ctx, callerKey{}, func() (Caller, error) { return c, nil })))
 	})
 }
 

@@ -54,6 +54,7 @@
 //	no valid credentials                                401
 //	another site, tenant or user                        403
 //	an invalid body, query or path                      400, 413, 415, or 422 with the field
+//	a recorded response that has been erased            410
 //	a failed or unsupported precondition                412
 //	a key that was used for a different request         422
 //	overload                                            429, Retry-After: 1
@@ -68,7 +69,8 @@
 //     (TestEveryRouteBehindEveryGuard). A configuration that would ignore a guard or a wildcard
 //     panics at startup (TestIneffectiveConfigurationPanics).
 //  2. A client cannot forge its identity in a request (TestCallerFieldsCannotBeForged) or address another
-//     tenant's entity (TestIDsStayWithinTenant).
+//     tenant's entity (TestIDsStayWithinTenant), even through an entity or workflow
+//     (TestTenantHoldsInEveryPlace).
 //  3. Input that the request type cannot hold is rejected, and the response identifies it
 //     (TestWhatPeopleTypeWorksOrIsNamed, TestValuesArriveUnchangedOrAreRejected, FuzzRequests). Only
 //     webhooks ignore unknown fields.
@@ -76,7 +78,8 @@
 //  5. A request with an Idempotency-Key runs once, however often it is sent
 //     (TestAKeyMakesARequestRunOnce, TestConcurrentRetriesGetOneResponse). Each command
 //     that a [HandleFunc] function sends also runs once, even across crashes and rolling
-//     updates (TestKeysOnFailingCluster, TestRetryAcrossRollingUpdate).
+//     updates (TestKeysOnFailingCluster, TestRetryAcrossRollingUpdate). A recorded response is
+//     erased with its sources (TestRecordedResponseIsErasedWithItsSource).
 //  6. A GET changes nothing (TestAGetChangesNothing).
 //  7. An error reports whether something may have changed. This includes the case where a
 //     function's first command succeeds and its second is rejected
@@ -86,7 +89,8 @@
 //  9. Responses conform to the OpenAPI document (TestTheDocumentDescribesEachKindOfValue).
 //  10. A follower receives each event of an entity once and in order, even if nodes are killed
 //     (TestEachFollowerGetsEachEventOnceWhateverHappensToTheNodes). A new follower never receives erased
-//     data from [Follow] (TestErasedDataIsNotStreamed).
+//     data from [Follow] (TestErasedDataIsNotStreamed). [Stream.Authorize] checks a follower before
+//     each change (TestFollowerIsAuthorizedByState).
 //  11. A stream closes within 25 s when Mux.Caller starts rejecting its client
 //     (TestStreamClosesWhenCallerIsRevoked). The client has to reconnect at least every 15
 //     minutes, so the middleware checks it again (TestAStreamEndsWithTheRightsOfItsUser). A

@@ -101,6 +101,8 @@ type shared struct {
 	streams  streams
 	// hasCallers and hasRead report whether any route was added with Mux.Caller or Mux.Read.
 	hasCallers, hasRead atomic.Bool
+	scoped              atomic.Pointer[scopedTypes]
+	keyrings            keyrings
 
 	mu      sync.Mutex
 	derived []*Mux // until the first request
@@ -120,6 +122,7 @@ func New(n *holdfast.Node) *Mux {
 	}
 	m.self = m
 	m.direct = sync.OnceValue(m.withDirectRoutes)
+	m.Status(http.StatusForbidden, sharding.ErrOtherTenant)
 	m.Status(http.StatusNotFound, workflow.ErrNotFound)
 	m.Status(http.StatusInternalServerError, workflow.ErrFailed)
 	m.Public().handle("GET /openapi.json", (*Mux).openAPI)

@@ -149,7 +149,7 @@ func deliveryOf[T any](m *Mux, r *http.Request, rt *route, signal string, v T, b
 	return &commands{Router: m.node, key: k}, byValue, nil
 }
 
-// pin sets the key of a message with an ID to that of its first attempt, because the sender may render the
+// pin replaces the key of a message that has an ID with the key of its first attempt, because the sender may render the
 // body differently when it retries. It returns the key.
 func (k *key) pin(ctx context.Context, workflowType, id, signal string) (string, error) {
 	if k.log == nil {

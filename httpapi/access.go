@@ -29,7 +29,7 @@ const (
 
 // Access controls which clients may send protected requests to the management server. A
 // request is protected if it changes something, reads a profile, or reads the contents of
-// an entity. All other requests need no credentials, but get no error texts without them.
+// an entity. All other requests need no credentials, but get no error messages without them.
 //
 // A client authenticates with a token or a client certificate. If neither tokens nor
 // TLS.ClientCAFile are configured, the server rejects every protected request.

@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// Error texts come from the program and may contain personal data. Routes that need no credentials replace
+// Error messages come from the program and may contain personal data. Routes that need no credentials replace
 // them, unless the request has credentials.
 
-// redactedText replaces a text that requires credentials.
+// redactedText replaces a message that requires credentials.
 const redactedText = "(details require a management token)"
 
 // authenticated reports whether a request has valid credentials.
@@ -41,7 +41,7 @@ func (s *ProjectionSlice) redact() {
 	s.Stuck, s.StuckEntity, s.StuckSeq = redact(s.Stuck), "", 0
 }
 
-// redact removes error texts and the reason for a cancellation. A waiting workflow's Why only names its steps.
+// redact removes error messages and the reason for a cancellation. A waiting workflow's Why only lists its steps.
 func (w *Workflow) redact() {
 	if w.Stage != "waiting" {
 		w.Why = redact(w.Why)

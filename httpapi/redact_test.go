@@ -23,7 +23,7 @@ func (failingWorkflows) Workflow(_ context.Context, _, id string) (httpapi.Workf
 	return httpapi.Workflow{Stage: "retrying", Why: "secret", Reason: "secret", Steps: []httpapi.WorkflowStep{{Error: "secret"}}}, nil
 }
 
-func TestErrorTextsRequireToken(t *testing.T) {
+func TestErrorMessagesRequireToken(t *testing.T) {
 	base, _ := management(t, func(c *httpapi.Config) {
 		c.Workflows, c.Access = failingWorkflows{}, httpapi.Access{Tokens: []string{tokenA}}
 		c.Projections = func(context.Context) ([]httpapi.ProjectionStatus, error) {

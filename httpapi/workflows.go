@@ -64,7 +64,7 @@ type WorkflowType struct {
 	Blocked  int    `json:"blocked"`
 }
 
-// Workflow is the status and progress of a workflow. For a request without credentials, error texts and
+// Workflow is the status and progress of a workflow. For a request without credentials, error messages and
 // Reason are replaced by a fixed text.
 type Workflow struct {
 	Type  string    `json:"type"`

@@ -47,6 +47,9 @@ func Void(ctx context.Context, r sharding.Router, entityType, id string, m *shar
 // void records a refusal as the outcome of a command without one.
 func (e *entity) void(ctx context.Context, c *sharding.Call) (any, error) {
 	q, _ := c.Request.(voided)
+	if q.Method == secretName && c.CommandID != "" {
+		return e.keepSecret(ctx, c, q.Request)
+	}
 	m := e.b.methods[q.Method]
 	if m == nil || m == voidMethod || m.ReadOnly || c.CommandID == "" {
 		return nil, sharding.Errorf(sharding.Malformed, "method %q has no command to void: pass the command's method and a ctx with its id", q.Method)

@@ -29,7 +29,8 @@
 //
 // Call Open where the value is needed: in a handler, a workflow Step, or an entity
 // function that takes a context. If that code stores the plaintext, Erase does not
-// affect the copy.
+// affect the copy. A response that package api has recorded is erased with the key, if the
+// route's function has called Seal or Open with its own context.
 //
 // # Limits
 //

@@ -130,6 +130,7 @@ func (k *Keys) opening(ctx context.Context, of string, n int) ([]byte, error) {
 	if n >= len(keys) {
 		return nil, fmt.Errorf("%w: its key is not in the store", ErrUnreadable)
 	}
+	k.used(ctx, of, keys)
 	return keys[n], nil
 }
 

@@ -51,6 +51,7 @@ func Seal[T any](ctx context.Context, k *Keys, of string, v T) (Sealed, error) {
 	if err != nil {
 		return Sealed{}, err
 	}
+	k.used(ctx, of, keys)
 	n := len(keys) - 1
 	data, err := encrypt(keys[n], n, of, plain)
 	return Sealed{Of: of, Data: data}, err

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/call/tenant"
 	"github.com/holdfast-go/holdfast/internal/wire"
 )
 
@@ -35,6 +36,8 @@ type origin struct {
 	detached bool
 	// refused is the reason why the call must use another Router; see Through.
 	refused error
+	// tenant is the scope that the call passes on. Regions.prepare sets it.
+	tenant tenant.Scope
 }
 
 // originOf returns the origin of a call with ctx, and whether ctx has a command id.

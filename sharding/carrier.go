@@ -4,15 +4,18 @@ import (
 	"context"
 
 	"github.com/holdfast-go/holdfast/internal/call/once"
+	"github.com/holdfast-go/holdfast/internal/call/tenant"
 )
 
-// carrier is the Router of a function that may run again. It adds the function's invocation to a call whose
-// context is unrelated, such as context.Background().
+// carrier is the Router of a function that may run again or has a tenant. It adds the function's invocation and tenant to a call
+// whose context is unrelated, such as context.Background().
 type carrier struct {
-	next       Router
+	next Router
+	// invocation is nil if the function runs only once.
 	invocation *once.Invocation
 	// run is nil outside of an entity.
-	run *callContext
+	run    *callContext
+	tenant tenant.Scope
 }
 
 // Unwrap returns the node's Router.
@@ -25,7 +28,8 @@ func (*Regions) tracksInvocations() {}
 
 // carry returns ctx with the invocation, unless ctx belongs to other code or the function has returned.
 func (c carrier) carry(ctx context.Context) context.Context {
-	if from, _ := originOf(ctx); once.From(ctx) != nil || from.run != nil || from.refused != nil || c.invocation.Closed() {
+	ctx = c.tenant.Carry(ctx)
+	if from, _ := originOf(ctx); c.invocation == nil || once.From(ctx) != nil || from.run != nil || from.refused != nil || c.invocation.Closed() {
 		return ctx
 	}
 	if n := once.NamingOf(ctx); c.invocation.Place() == once.Handler && n.Lane == "" {

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/holdfast-go/holdfast/internal/call/once"
+	"github.com/holdfast-go/holdfast/internal/call/tenant"
 )
 
 type routerKey struct{}
@@ -27,19 +28,22 @@ func RouterOf(ctx context.Context) Router {
 	if !ok {
 		return nowhere{}
 	}
-	v := once.From(ctx)
-	if v == nil || v.Place() == once.Workflow {
+	v, scope := once.From(ctx), tenant.Enforced(ctx)
+	if v == nil && scope == "" || v != nil && v.Place() == once.Workflow {
 		return r
 	}
 	if c, ok := r.(carrier); ok {
 		r = c.next
 	}
 	run, _ := ctx.Value(runKey{}).(*callContext)
-	return carrier{r, v, run}
+	return carrier{r, v, run, scope}
 }
 
 // routed adds the Router to the parent of other ctxs, so that calls need not add it.
 func (r *Regions) routed(ctx context.Context) context.Context {
+	if r.cfg.StrictTenants {
+		ctx = tenant.Strict(ctx)
+	}
 	if r.cfg.Router != nil {
 		return context.WithValue(ctx, routerKey{}, r.cfg.Router)
 	}

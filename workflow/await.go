@@ -56,7 +56,9 @@ func (x *execution) awaitOutcome(user context.Context, r *record, d *activeStep,
 	if !shielded(user) {
 		defer context.AfterFunc(x.cancelled, cancel)()
 	}
-	result := func(ctx context.Context) (progress, error) { return other.wait(ctx, x.a.Router, other.id) }
+	result := func(ctx context.Context) (progress, error) {
+		return other.wait(x.scoped(ctx, user), x.a.Router, other.id)
+	}
 	if out, ok := x.poll(ctx, r, d, result); ok {
 		return out
 	}

@@ -38,7 +38,7 @@ type begun struct {
 	At    int64 `json:"t"`
 	Input value `json:"in"`
 	// Key is random. A workflow may have the id of an earlier one, whose history was deleted, and must not
-	// get the outcomes of its calls.
+	// get the outcomes of its calls. The random part may be followed by a tenant scope; see keyWith.
 	Key string `json:"key"`
 	// Round counts the restarts with Again. After a restart, First and Start are the input and time of
 	// the first round.

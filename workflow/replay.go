@@ -35,7 +35,9 @@ func export(typ, id string, h history) (json.RawMessage, error) {
 // When a workflow finishes, it deletes the replies that it got from erasable entities (see
 // persistence.Erase). Those replies are then missing from the history.
 func (t *Type[I, O]) Export(ctx context.Context, r sharding.Router, id string) ([]byte, error) {
-	return t.def.export.Ask(ctx, r, id, struct{}{})
+	history, err := t.def.export.Ask(ctx, r, id, struct{}{})
+	t.reportRead(ctx, id, err)
+	return history, err
 }
 
 // Replay checks that the current code can resume a workflow whose history was returned by

@@ -108,7 +108,7 @@ func (k Kind) Describe() Description {
 		},
 		Requests: {
 			"request log", "encrypted command records in streams without events; see package requestlog",
-			UserData, "the records expire with the store's command records",
+			UserData, "a response becomes unreadable when one of its sources is erased; all records expire with the store's command records",
 		},
 	}[k]
 }

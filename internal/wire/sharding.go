@@ -35,6 +35,8 @@ type ShardRequest struct {
 	Callers []byte
 	// TellMillis is the time limit for running a tell, in milliseconds. It is zero for an ask.
 	TellMillis uint32
+	// Tenant is the scope of the caller; see package tenant.
+	Tenant []byte
 }
 
 // ReplyStatus is the outcome of a request.
@@ -74,6 +76,7 @@ const (
 	requestTraceState  = 11<<3 | field.Bytes
 	requestCallers     = 12<<3 | field.Bytes
 	requestTellMillis  = 13<<3 | field.Uint
+	requestTenant      = 14<<3 | field.Bytes
 	requestOptionalID  = 15<<3 | field.Bytes
 
 	replyStatus     = 1<<3 | field.Uint
@@ -123,6 +126,8 @@ type CallHeader struct {
 	Callers []byte
 	// TellMillis is the time limit for running a tell, in milliseconds. It is zero for an ask.
 	TellMillis uint32
+	// Tenant is the scope of the caller; see package tenant.
+	Tenant string
 	// OptionalID sends CommandID in a field that release 5 ignores.
 	OptionalID bool
 }
@@ -145,12 +150,13 @@ func AppendCall(b []byte, h *CallHeader, payload []byte) []byte {
 		}
 	}
 	b = field.AppendBytes(b, requestCallers, h.Callers)
-	return field.AppendUint(b, requestTellMillis, uint64(h.TellMillis))
+	b = field.AppendUint(b, requestTellMillis, uint64(h.TellMillis))
+	return field.AppendBytes(b, requestTenant, h.Tenant)
 }
 
 // CallSize returns an upper limit for the encoded size of a call.
 func CallSize(h *CallHeader, payload []byte) int {
-	return 72 + len(h.Type) + len(h.Entity) + len(h.Method) + len(h.CommandID) + len(payload) + len(h.TraceParent) + len(h.TraceState) + len(h.Callers)
+	return 76 + len(h.Tenant) + len(h.Type) + len(h.Entity) + len(h.Method) + len(h.CommandID) + len(payload) + len(h.TraceParent) + len(h.TraceState) + len(h.Callers)
 }
 
 // AppendShardRequest encodes a barrier or a probe.
@@ -256,6 +262,8 @@ func (r *ShardRequest) decode(b []byte) error {
 			if len(p) <= maxCallers {
 				r.Callers = p
 			}
+		case requestTenant:
+			r.Tenant = p
 		case requestTellMillis:
 			r.TellMillis = uint32(v)
 		}

@@ -4,12 +4,16 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/call/erasure"
+	"github.com/holdfast-go/holdfast/internal/call/requestlog"
+	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -23,7 +27,8 @@ import (
 // Each place must be one of the following:
 //
 //   - a journal.Journal, to search the events, snapshots, recorded replies and IDs of
-//     all entities, including workflows
+//     all entities and workflows, Holdfast's private streams, and the HTTP responses
+//     that were recorded with data of an erasable entity or a workflow
 //   - a *sql.DB for SQLite or PostgreSQL, such as a view's, to search all its tables
 //   - a string, to search the files that match this pattern
 //   - an io.Reader, such as a log, an export or an HTTP response
@@ -101,6 +106,8 @@ func (f *finder) journal(ctx context.Context, store journal.Journal) error {
 
 func (f *finder) stream(ctx context.Context, store journal.Journal, l journal.Lister, st journal.Stream) error {
 	name := st.Type + "/" + st.ID
+	kind, _ := record.Of(st.Type)
+	st = record.ForReading(st.Type, st.ID)
 	f.check([]byte(st.ID), "%s: its id", name)
 	for after, more := uint64(0), true; more; {
 		page, err := store.Read(ctx, st, after, 0)
@@ -129,6 +136,13 @@ func (f *finder) stream(ctx context.Context, store journal.Journal, l journal.Li
 			c := &page.Commands[i]
 			f.check([]byte(c.ID), "%s: id of command %s", name, c.ID)
 			f.check(c.Reply, "%s: reply of command %s", name, c.ID)
+			if box, ok := requestlog.BoxIn(c.Reply); ok && kind == record.Requests {
+				text, err := box.Open(ctx, store, nil)
+				if err != nil && !errors.Is(err, erasure.ErrErased) && !errors.Is(err, erasure.ErrNoKeyring) {
+					return err
+				}
+				f.check(text, "%s: recorded response %s", name, c.ID)
+			}
 		}
 		next, more = page.Next, page.More
 	}

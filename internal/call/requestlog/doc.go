@@ -12,14 +12,14 @@
 // from the store's FencedError. Only a shard that has never been claimed is claimed.
 //
 // The store sees only a hash of a record's name, and the value is encrypted with a key that is
-// derived from the name. A recorded response can therefore be read only by someone who knows the
-// client's idempotency key.
+// derived from the name. Parts of a name also appear in command IDs, so this does not protect
+// personal data. Such data belongs in a box; see [Log.PutBox].
 //
 // # Guarantees
 //
 //  1. Concurrent calls of Put with one name return the same value on all nodes
 //     (TestConcurrentPutsAgree).
-//  2. The store contains neither names nor values in plain text (TestRecordsAreEncrypted).
+//  2. The store contains neither names nor the values of Put in plain text (TestRecordsAreEncrypted).
 //
 // # Failures
 //

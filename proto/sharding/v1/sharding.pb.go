@@ -159,6 +159,9 @@ type Request struct {
 	// TellMillis is the time limit for running a tell, which starts when the entity
 	// takes it from its mailbox. It is zero for a call whose caller waits.
 	TellMillis uint32 `protobuf:"varint,13,opt,name=tell_millis,json=tellMillis,proto3" json:"tell_millis,omitempty"`
+	// The tenant for which the caller works, in the format of internal/call/tenant. Release 5 ignores
+	// it, and does not pass it on.
+	Tenant []byte `protobuf:"bytes,14,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Replaces command_id for a command of a Step or a reminder. The receiver records it only if the
 	// command changes the entity. Release 5 ignores it, and runs the command without an ID.
 	OptionalCommandId string `protobuf:"bytes,15,opt,name=optional_command_id,json=optionalCommandId,proto3" json:"optional_command_id,omitempty"`
@@ -285,6 +288,13 @@ func (x *Request) GetTellMillis() uint32 {
 		return x.TellMillis
 	}
 	return 0
+}
+
+func (x *Request) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
 }
 
 func (x *Request) GetOptionalCommandId() string {
@@ -620,7 +630,7 @@ var File_proto_sharding_v1_sharding_proto protoreflect.FileDescriptor
 
 const file_proto_sharding_v1_sharding_proto_rawDesc = "" +
 	"\n" +
-	" proto/sharding/v1/sharding.proto\x12\x14holdfast.sharding.v1\"\x90\x04\n" +
+	" proto/sharding/v1/sharding.proto\x12\x14holdfast.sharding.v1\"\xa8\x04\n" +
 	"\aRequest\x126\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\".holdfast.sharding.v1.Request.KindR\x04kind\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +
@@ -640,7 +650,8 @@ const file_proto_sharding_v1_sharding_proto_rawDesc = "" +
 	"traceState\x127\n" +
 	"\acallers\x18\f \x01(\v2\x1d.holdfast.sharding.v1.CallersR\acallers\x12\x1f\n" +
 	"\vtell_millis\x18\r \x01(\rR\n" +
-	"tellMillis\x12.\n" +
+	"tellMillis\x12\x16\n" +
+	"\x06tenant\x18\x0e \x01(\fR\x06tenant\x12.\n" +
 	"\x13optional_command_id\x18\x0f \x01(\tR\x11optionalCommandId\"6\n" +
 	"\x04Kind\x12\b\n" +
 	"\x04CALL\x10\x00\x12\v\n" +

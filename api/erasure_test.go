@@ -1,0 +1,112 @@
+package api_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/holdfast-go/holdfast/api"
+	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/persistence/journal/memory"
+	"github.com/holdfast-go/holdfast/persistence/persistencetest"
+	"github.com/holdfast-go/holdfast/seal"
+	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow"
+)
+
+func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
+	const email = "eve@example.com"
+	people := persistence.NewType("person", func(_, e string) string { return e })
+	register := persistence.Handle(people, "register", func(_, e string) ([]string, error) { return []string{e}, nil }, strings.Clone)
+	lookUp := persistence.Query(people, "read", func(s string, _ struct{}) (string, error) { return s, nil })
+	erase := persistence.Erase(people, "erase", func(string, struct{}) ([]string, error) { return nil, nil }, func(string) bool { return true })
+	echoes := workflow.New("echo", func(_ context.Context, _ *workflow.Run, s string) (string, error) { return s, nil })
+	keys := seal.New(seal.InJournal(memory.New()), seal.Config{})
+	sealed, err := seal.Seal(t.Context(), keys, "sealed", email)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := nodeWith(t, nil, people, echoes)
+	erasePerson := func(id string) error { _, err := erase.Ask(t.Context(), n, id, struct{}{}); return err }
+
+	for _, tt := range []struct {
+		name  string
+		f     func(ctx context.Context, r sharding.Router, id string) (string, error)
+		erase func(id string) error
+	}{
+		{"command", func(ctx context.Context, r sharding.Router, id string) (string, error) {
+			return register.Ask(ctx, r, id, email)
+		}, erasePerson},
+		{"query", func(ctx context.Context, r sharding.Router, id string) (string, error) {
+			_, _ = register.Ask(t.Context(), n, id, email)
+			_, _ = lookUp.Ask(ctx, r, "another", struct{}{})
+			return lookUp.Ask(ctx, r, id, struct{}{})
+		}, erasePerson},
+		{"transaction", func(ctx context.Context, r sharding.Router, id string) (reply string, err error) {
+			err = persistence.Transact(ctx, r, register.On("another", "x", nil), register.On(id, email, &reply))
+			return reply, err
+		}, erasePerson},
+		{"workflow", func(ctx context.Context, r sharding.Router, id string) (string, error) {
+			return echoes.Run(ctx, r, id, email)
+		}, func(id string) error { return echoes.Erase(t.Context(), n, id, "") }},
+		{"sealed", func(ctx context.Context, _ sharding.Router, _ string) (string, error) {
+			return seal.Open[string](ctx, keys, sealed)
+		}, func(id string) error { return keys.Erase(t.Context(), id) }},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			var runs atomic.Int32
+			m := quietMux(n)
+			api.HandleFunc(m, "POST /{id}", func(ctx context.Context, r sharding.Router, id string, _ struct{}) (string, error) {
+				runs.Add(1)
+				return tt.f(ctx, r, id)
+			})
+			for range 2 {
+				request{"POST", "/" + tt.name, "", "", 200, email}.send(t, m, keyHeader, "k")
+			}
+			found := persistencetest.Find(t, email, n.Journal())
+			if got := slices.ContainsFunc(found, func(place string) bool { return strings.Contains(place, "recorded response") }); got != (tt.name != "sealed") {
+				t.Errorf("before the erasure, Find returns %q", found)
+			}
+			if err := tt.erase(tt.name); err != nil {
+				t.Fatal(err)
+			}
+			request{"POST", "/" + tt.name, "", "", 410, `"response-erased"`}.send(t, m, keyHeader, "k")
+			if found := persistencetest.Find(t, email, n.Journal()); len(found) > 0 || runs.Load() != 1 {
+				t.Errorf("got %d runs and the data in %q, want 1 run and no data", runs.Load(), found)
+			}
+		})
+	}
+
+	t.Run("erasing function", func(t *testing.T) {
+		m := quietMux(n)
+		api.HandleFunc(m, "DELETE /erase/{id}", erase.Ask)
+		api.HandleFunc(m, "DELETE /check/{id}", func(ctx context.Context, r sharding.Router, id string, q struct{}) (struct{}, error) {
+			_, _ = lookUp.Ask(ctx, r, id, q)
+			_, err := erase.Ask(ctx, r, id, q)
+			return q, err
+		})
+		for range 2 {
+			request{"DELETE", "/erase/a", "", "", 200, "true"}.send(t, m, keyHeader, "k")
+			request{"DELETE", "/check/b", "", "", 204, ""}.send(t, m, keyHeader, "k")
+		}
+	})
+
+	// A node that has not used the keys yet runs the function again, and does not repeat its commands.
+	t.Run("unknown keys", func(t *testing.T) {
+		for range 2 {
+			m := quietMux(n)
+			api.HandleFunc(m, "POST /unknown/{id}", func(ctx context.Context, r sharding.Router, id string, _ struct{}) (string, error) {
+				if _, err := seal.Seal(ctx, keys, id, "value"); err != nil {
+					return "", err
+				}
+				return register.Ask(ctx, r, id, "value")
+			})
+			request{"POST", "/unknown/c", "", "", 200, "value"}.send(t, m, keyHeader, "k")
+		}
+		if got, err := people.Load(t.Context(), n.Journal(), "c"); err != nil || got.Seq != 1 {
+			t.Errorf("got %d events, %v; want 1", got.Seq, err)
+		}
+	})
+}

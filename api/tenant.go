@@ -1,0 +1,40 @@
+package api
+
+import (
+	"context"
+	"slices"
+
+	"github.com/holdfast-go/holdfast/internal/call/tenant"
+)
+
+// AnyTenant returns a context that turns off the tenant check, for calls to entities and for the
+// work that these calls cause. Use it for an entity that all tenants share, such as a catalog, or
+// for a deliberate transfer between tenants. It works in HTTP handlers, entities, workflows and
+// reactions. Never use the context with an ID that the client has chosen.
+func AnyTenant(ctx context.Context) context.Context { return tenant.Any(ctx) }
+
+// scopedTypes lists the entity types that have a route with a Mux.Caller.
+type scopedTypes struct {
+	routes int // the number of routes that it covers
+	list   string
+}
+
+// scopeOf returns the scope of the work that a caller's request causes.
+func (m *Mux) scopeOf(c Caller) tenant.Scope {
+	if c.Tenant == "" {
+		return ""
+	}
+	known := m.scoped.Load()
+	if known == nil || known.routes != len(m.routes) {
+		var names []string
+		for _, rt := range m.routes {
+			if !rt.isFunction() && m.node != nil && rt.mux.current().Caller != nil {
+				names = append(names, m.node.TypeName(rt.entity))
+			}
+		}
+		slices.Sort(names)
+		known = &scopedTypes{len(m.routes), tenant.Types(slices.Compact(names))}
+		m.scoped.Store(known)
+	}
+	return tenant.New(c.Tenant, known.list)
+}

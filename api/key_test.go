@@ -223,7 +223,7 @@ func TestCostOfKeys(t *testing.T) {
 	}{
 		{anonymous, "/a", `{"by":1}`, 0, 0},
 		{known, "/a", `{"by":1}`, 1, 1},
-		{known, "/pay/a", `{"to":"b"}`, 1, 6},
+		{known, "/pay/a", `{"to":"b"}`, 0, 6},
 	} {
 		request{"POST", tt.path, asJSON, tt.body, 200, ""}.send(t, tt.m, as("anna", keyHeader, fmt.Sprint(i))...)
 		if reads, writes := store.reads.Swap(0), store.writes.Swap(0); reads != tt.reads || writes != tt.writes {

@@ -39,6 +39,8 @@ type effect struct {
 	Result[any]
 	events  batch
 	encoded []journal.Event
+	// commandID is set only for a transaction.
+	commandID string
 }
 
 func (f effect) isDue() bool { return f.events != nil && f.events.count() > 0 }
@@ -99,7 +101,7 @@ func (e *entity) Finish(ctx context.Context) {
 		}
 		next.State, f.begun = f.state, true
 	}
-	e.runEffect(ctx, next.Result, next.events)
+	e.runEffect(e.withEffectKey(ctx, next.commandID), next.Result, next.events)
 }
 
 // replayEvents applies the stored events of f to a copy of the state.

@@ -16,7 +16,7 @@ import (
 // removed from the list of entities to restart.
 //
 // The journal keeps the entity's ID, its event count, and the IDs and hashes of its
-// commands. A retry of an earlier command therefore fails with [sharding.Failed] instead of
+// commands. A retry of an earlier command therefore fails with [ErrReplyErased] instead of
 // running again.
 //
 // decide receives the old state and returns the first events of a new history, typically a

@@ -36,6 +36,15 @@ func (n entityName) compare(o entityName) int {
 // command records and workflow histories. Transact removes it.
 func (n entityName) signature() string { return fmt.Sprintf("\nrejected by %q", n.Type+"/"+n.ID) }
 
+// maxRejection is the length in bytes at which messages and workflow histories cut the text of a rejection.
+const maxRejection = 4096
+
+// sign appends the signature to text, which it shortens so that the signature is never cut off.
+func (n entityName) sign(text string) string {
+	signature, text := n.signature(), strings.ToValidUTF8(text, "\uFFFD")
+	return strings.ToValidUTF8(text[:min(len(text), maxRejection-len(signature))], "") + signature
+}
+
 // step is an encoded command or query.
 type step struct {
 	entityName

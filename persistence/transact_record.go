@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -26,6 +27,41 @@ func (t *transaction) record(r *receipt) *journal.Command {
 		clear(kept.Replies[part.First : part.First+part.Count])
 	}
 	return &journal.Command{ID: t.CommandID, Hash: t.hash(), Reply: kept.encode()}
+}
+
+// addRecord adds the outcome to the recorder's append. The appends of t must be complete.
+func (t *transaction) addRecord() {
+	for i := range t.Appends {
+		if st := t.Appends[i].Stream; t.Recorder == (entityName{st.Type, st.ID}) {
+			t.Appends[i].Command = t.record(&t.Receipt)
+		}
+	}
+}
+
+// dropConditionalID removes a conditional ID from a transaction that changes nothing, unless an earlier run has
+// recorded it. The write then reports that run.
+func (e *entity) dropConditionalID(ctx context.Context, t *transaction, p *progress) error {
+	changes := func(a journal.Append) bool { return len(a.Events) > 0 }
+	if !once.Conditional(t.CommandID) || len(p.encoded) > 0 || slices.ContainsFunc(t.Appends, changes) {
+		return nil
+	}
+	if e.unwritten.has(t.CommandID) {
+		return nil
+	}
+	recorder := e.stream()
+	for _, a := range t.Appends {
+		if t.Recorder == (entityName{a.Stream.Type, a.Stream.ID}) {
+			recorder = a.Stream
+		}
+	}
+	_, found, err := e.b.store.Command(e.b.appendTimeout.Detached(ctx), recorder, t.CommandID)
+	if err != nil {
+		return sharding.Errorf(sharding.Unavailable, "checking for an earlier run: %w", err)
+	}
+	if !found {
+		t.CommandID = ""
+	}
+	return nil
 }
 
 func (r receipt) encode() []byte {
@@ -81,7 +117,7 @@ func isFinal(err error) bool {
 // recorded, so that every retry receives it.
 func (e *entity) settle(ctx context.Context, t transaction, failed ending) ending {
 	abort := transaction{Aborted: true, Digest: t.Digest, Recorder: t.Recorder, CommandID: t.CommandID}
-	if r, ok := sharding.AsRefusal(failed.err); ok && sharding.CodeOf(failed.err) == sharding.Rejected {
+	if r, ok := sharding.AsRefusal(failed.err); ok && sharding.CodeOf(failed.err) == sharding.Rejected && !once.Conditional(t.CommandID) {
 		for _, s := range t.Steps {
 			if s.Erasable && s.entityName != t.Recorder && strings.HasSuffix(r.Text, s.signature()) {
 				r.Text = r.Code + s.signature() // the details could not be erased

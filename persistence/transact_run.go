@@ -164,14 +164,14 @@ func (e *entity) join(ctx context.Context, t transaction) (n ending) {
 	case n.Committed == nil:
 		*e = before
 		if n.doubt && e.b.effect != nil && e.isStored(ctx, own) {
-			e.runEffect(ctx, p.next, p.events)
+			e.runEffect(e.withEffectKey(ctx, t.CommandID), p.next, p.events)
 		}
 		e.rollBack(ctx, &p, &n)
 	case !t.ReadOnly:
 		if e.unwritten == nil {
 			e.committed(ctx, &t, own, before.due, n.Committed)
 		}
-		if n.err = e.written(ctx, p.next, p.events); n.err != nil {
+		if n.err = e.written(e.withEffectKey(ctx, t.CommandID), p.next, p.events); n.err != nil {
 			n.reload = true
 		}
 	}
@@ -295,7 +295,7 @@ func (e *entity) commandStep(ctx context.Context, name string, m method, request
 func (e *entity) ownError(err error) error {
 	coded, isCoded := errors.AsType[*sharding.Error](err)
 	if r, ok := sharding.AsRefusal(err); ok && (!isCoded || coded.Code == sharding.Rejected) {
-		return sharding.Errorf(sharding.Rejected, "%w", &sharding.Refusal{Code: r.Code, Text: r.Text + e.name().signature()})
+		return sharding.Errorf(sharding.Rejected, "%w", &sharding.Refusal{Code: r.Code, Text: e.name().sign(r.Text)})
 	}
 	code := sharding.Failed
 	if isCoded {

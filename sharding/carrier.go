@@ -42,7 +42,7 @@ func (c carrier) carry(ctx context.Context) context.Context {
 	return once.With(ctx, c.invocation)
 }
 
-// carriedContext makes the commands of an unrelated context count as side effects of a run.
+// carriedContext counts the commands of an unrelated context as side effects of a run.
 type carriedContext struct {
 	context.Context //nolint:containedctx // it is a ctx itself; this one is its parent
 

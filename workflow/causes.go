@@ -48,6 +48,21 @@ func errorSum(err error) string {
 
 // encodeCauses returns the description of err and the errors that it wraps.
 func encodeCauses(err error) value {
+	b, _ := json.Marshal(causesOf(err)) // all values are valid JSON
+	return value{Bytes: b}
+}
+
+// encodeIdentities is encodeCauses without the fields of the errors, which is enough for errors.Is.
+func encodeIdentities(err error) value {
+	causes := causesOf(err)
+	for i := range causes {
+		causes[i].Value = nil
+	}
+	b, _ := json.Marshal(causes) // as above
+	return value{Bytes: b}
+}
+
+func causesOf(err error) []cause {
 	var causes []cause
 	// Errors such as syscall.Errno match these through an Is method, without wrapping them.
 	for _, sentinel := range []error{
@@ -59,8 +74,7 @@ func encodeCauses(err error) value {
 		}
 	}
 	causes = appendCauses(causes, err)
-	b, _ := json.Marshal(causes[:min(len(causes), maxCauses)]) // all values are valid JSON
-	return value{Bytes: b}
+	return causes[:min(len(causes), maxCauses)]
 }
 
 func appendCauses(causes []cause, err error) []cause {
@@ -69,6 +83,8 @@ func appendCauses(causes []cause, err error) []cause {
 	}
 	switch e := err.(type) { //nolint:errorlint // one node of the tree
 	case *stepError:
+		causes = append(causes, e.causes...)
+	case *endError:
 		causes = append(causes, e.causes...)
 	case *permanentError, *sharding.Error:
 	case *sharding.Refusal:
@@ -120,9 +136,11 @@ func (x *execution) stepError(r *record) error {
 func (e *stepError) Unwrap() error { return e.error }
 
 // Is reports whether the step's error wrapped an error with the type and text of target.
-func (e *stepError) Is(target error) bool {
+func (e *stepError) Is(target error) bool { return hasCause(e.causes, target) }
+
+func hasCause(causes []cause, target error) bool {
 	name := typeName(target)
-	return slices.ContainsFunc(e.causes, func(c cause) bool { return c.Type == name && c.Sum == errorSum(target) })
+	return slices.ContainsFunc(causes, func(c cause) bool { return c.Type == name && c.Sum == errorSum(target) })
 }
 
 // As restores a wrapped error. If the step's error wrapped one of that type whose fields were not
@@ -146,3 +164,27 @@ func (e *stepError) As(target any) bool {
 	}
 	return false
 }
+
+// endError is the recorded error of a workflow's function.
+type endError struct {
+	error
+
+	causes []cause
+}
+
+// endError returns the error of a finished workflow, or nil if it has a result.
+func (o *outcome) endError(entityType, id string) error {
+	err := o.err(entityType, id)
+	failure, ok := errors.AsType[*sharding.Error](err)
+	var causes []cause
+	if ok && json.Unmarshal(o.Bytes, &causes) == nil { // release 5 did not record causes
+		failure.Err = &endError{failure.Err, causes}
+	}
+	return err
+}
+
+// Unwrap returns the rejection.
+func (e *endError) Unwrap() error { return e.error }
+
+// Is reports whether the function's error wrapped an error with the type and text of target.
+func (e *endError) Is(target error) bool { return hasCause(e.causes, target) }

@@ -42,6 +42,8 @@ type order struct {
 	timer   *time.Timer
 	// skipping is set once a recorded step has not been reached in time.
 	skipping bool
+	// overtaken is set once a recorded step has returned while another branch was still running.
+	overtaken bool
 	// shuffle is set if steps are to return in a random order.
 	shuffle *rand.Rand
 }
@@ -104,6 +106,7 @@ func (o *order) dispatch() {
 		if !o.idleFor(blockedAfter) {
 			return
 		}
+		o.warnOvertaking()
 		for w := range o.running {
 			w.release() // the branch that it waits for may need the permit
 		}
@@ -127,6 +130,16 @@ func (o *order) dispatch() {
 	o.waiting--
 	o.wake(t.w)
 	close(t.granted)
+}
+
+// warnOvertaking logs that a replay stops waiting for a branch. If the branch is slow rather than blocked, the
+// others may take work that it took in the original run.
+func (o *order) warnOvertaking() {
+	if r, recorded := o.x.known[o.queue[0]]; recorded && r.Open == 0 && !o.overtaken {
+		o.overtaken = true
+		o.x.b.log.Warn("replay of a workflow continues without a branch that is slow or blocked; if branches share work, name each step after its work item",
+			slog.String("entity_type", o.x.b.name), slog.String("entity_id", o.x.a.ID), slog.String("step", o.queue[0]))
+	}
 }
 
 // next returns the index in queue of the step that may return now.

@@ -1,4 +1,4 @@
-// Package once makes the commands of a function take effect once, although the function may run again.
+// Package once ensures that the commands of a function take effect once, although the function may run again.
 // It is the only implementation of that guarantee. Handlers, reminders, Steps, reactions, scheduled jobs
 // and function routes differ only in the [Place], the ID and the [Store] that they pass to it.
 //
@@ -18,7 +18,7 @@
 //
 //  1. One counter derives the IDs of commands, so receivers recognize a repeated command (id.go).
 //  2. An intent is stored before its command is sent, with the replies of the preceding queries. A later
-//     run receives those replies, and therefore makes the same choice (query.go).
+//     run receives those replies, and therefore chooses the same commands (query.go).
 //  3. A failure that the function has acted on is replayed, so a command and its fallback do not both take
 //     effect (failure.go).
 //  4. "Not run" is never reported for a command that an earlier run may have executed. The run is aborted
@@ -26,7 +26,7 @@
 //  5. A run that omits a command of an earlier run cannot report that nothing has changed (omitted.go).
 //
 // A Job never acts on a failure, because its first failed command aborts it. The journal prescribes no
-// order and holds neither requests nor the replies of commands. A matrix of tests crosses every
+// order and holds neither requests nor the replies of commands. TestMatrix crosses every
 // place with every operation and fault.
 //
 // # Numbers

@@ -15,7 +15,7 @@ const (
 	// ConditionalPrefix starts the ID of a Retried invocation. It extends journal.KeepPrefix. Idempotency
 	// keys of HTTP clients are ASCII, so they cannot have it.
 	ConditionalPrefix = "keep30d-¶"
-	// signalSuffix ends the conditional ID of a signal.
+	// signalSuffix is appended to the conditional ID of a signal.
 	signalSuffix = "/signal"
 	// maxID is the length limit of a command ID, in bytes.
 	maxID = 256

@@ -28,6 +28,11 @@ func TestHealthyWorkSucceedsAsAtTheRelease(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+			if r == "release4" { // it lacks journal.ErrSlow
+				if err := os.Remove(filepath.Join(checkout, "internal/compat/healthy/throttled_test.go")); err != nil {
+					t.Fatal(err)
+				}
+			}
 			passed := map[string]int{}
 			for name, before := range runHealthy(t, checkout) {
 				if !before.passed {

@@ -114,10 +114,10 @@ var mutations = []mutation{
 		{"sharding/effects.go", "case called.Code == Rejected && !changed:", "case called.Code == Rejected:"},
 	}},
 	{name: "what a function sends gets no id", patches: []mutant.Patch{
-		{"sharding/nested.go", "if o.run == nil || m.ReadOnly {", "if true {"},
+		{"sharding/nested.go", "if m.Holds {\n\t\treturn nil", "if true {\n\t\treturn nil"},
 	}},
 	{name: "a function that runs again has another key", patches: []mutant.Patch{
-		{"sharding/command.go", `sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", run.entity.name(), by.id))`, `sum := sha256.Sum256(fmt.Appendf(nil, "%p", by))`},
+		{"internal/call/once/invocation.go", `fmt.Appendf(nil, "%q %q", v.cfg.Caller, v.cfg.ID)`, `fmt.Appendf(nil, "%p", v)`},
 	}},
 	{name: "a command that ended runs its function again", patches: []mutant.Patch{
 		{"persistence/dedup.go", "case ran:", "case ran && false:"},

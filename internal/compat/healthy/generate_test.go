@@ -120,10 +120,13 @@ func feasible(t *testing.T, seed uint64) workload {
 	r := rand.New(rand.NewPCG(seed, 0))
 	for {
 		w := generate(r, seed%4 != 0, seed%4 <= 1)
-		slowest, longestQueue := w.model(t)
-		ok := longestQueue < 900 // a mailbox holds 1000 calls
+		// A cluster may serve calls that start at the same instant in any order.
+		slowest, queue := w.model(t, false)
+		reversed, reversedQueue := w.model(t, true)
+		ok := max(queue, reversedQueue) < 900 // a mailbox holds 1000 calls
 		for i := range w.clients {
 			c := &w.clients[i]
+			slowest[i] = max(slowest[i], reversed[i])
 			// Loads and writes have time limits of their own.
 			ok = ok && slowest[i] < 30*time.Second && (c.kind == job || slowest[i] < 7500*ms)
 			c.timeout = (time.Duration(float64(slowest[i])*pick(r, 1.25, 1.25, 1.5, 2, 4)) + 100*ms).Round(ms)
@@ -138,8 +141,9 @@ func feasible(t *testing.T, seed uint64) workload {
 }
 
 // model plays w without a cluster. It returns the duration of the slowest call of each client, and the
-// largest number of calls that one entity has had at a time.
-func (w workload) model(t *testing.T) (slowest []time.Duration, longestQueue int) {
+// largest number of calls that one entity has had at a time. If reverse is set, simultaneous calls
+// arrive in descending order of their entities.
+func (w workload) model(t *testing.T, reverse bool) (slowest []time.Duration, longestQueue int) {
 	t.Helper()
 	type entity struct {
 		turn   chan struct{}
@@ -152,8 +156,11 @@ func (w workload) model(t *testing.T) (slowest []time.Duration, longestQueue int
 		entities, store := map[string]*entity{}, &store{storeSpec: w.store}
 		store.start()
 		operation := func() { store.wait(); time.Sleep(2 * ms) } // the simulated cluster adds about this much
-		w.play(func(client, _ int, id string) {
+		w.play(func(client, n int, id string) {
 			c, began := w.clients[client], time.Now()
+			if reverse && c.entities > 0 {
+				time.Sleep(time.Duration(c.entities - n%c.entities))
+			}
 			id = fmt.Sprint(c.kind == job, id)
 			mu.Lock()
 			if entities[id] == nil {

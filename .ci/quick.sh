@@ -77,7 +77,7 @@ race() {
 step_journals() {
 	need_postgresql
 	go test -count=1 -v -tags postgres -timeout 30m -run 'Conforms$|^TestTheBankRunsWithEachLogin' ./persistence/journal/postgres | verdict
-	pg_virtualenv go test -count=1 -tags postgres -run 'OnPostgreSQL$' ./internal/call/requestlog
+	pg_virtualenv go test -count=1 -tags postgres -run 'OnPostgreSQL$' ./internal/call/requestlog ./internal/nodetest/privacy
 	need_dynalite
 	go test -c -o .bin/dynamodb.test -tags dynamodb ./persistence/journal/dynamodb
 	on_dynalite conforms_and_roles
@@ -85,7 +85,7 @@ step_journals() {
 
 conforms_and_roles() {
 	conforms "$1" &&
-		HOLDFAST_DYNAMODB_ENDPOINT=$1 go test -count=1 -tags dynamodb -timeout 30m ./deploy/ecs ./internal/call/requestlog
+		HOLDFAST_DYNAMODB_ENDPOINT=$1 go test -count=1 -tags dynamodb -timeout 30m ./deploy/ecs ./internal/call/requestlog ./internal/nodetest/privacy
 }
 
 conforms() {

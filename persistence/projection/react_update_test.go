@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -240,6 +241,49 @@ func TestReactionWithRenew(t *testing.T) {
 					c.Errorf("got %d of 3 events and problems %+v, want a reported loss: %t", n, open, test.lost)
 				}
 			})
+		})
+	}
+}
+
+// The log must not claim that a failing event was handled if it was erased instead.
+func TestReactionLogsErasureOfFailingEvent(t *testing.T) {
+	const handled, deleted = "has handled the event that it was stuck at", "continues without the event that it was stuck at"
+	for name, test := range map[string]struct {
+		erase bool
+		// first is the history that the erasure starts.
+		first         []int
+		want, notWant string
+	}{
+		"repaired":             {want: handled, notWant: deleted},
+		"erased":               {erase: true, want: deleted, notWant: handled},
+		"erased with an event": {erase: true, first: []int{0}, want: deleted, notWant: handled},
+	} {
+		t.Run(name, func(t *testing.T) {
+			from := newList("from")
+			erase := persistence.Erase(from.Type, "erase", func(int, struct{}) ([]int, error) { return test.first, nil }, func(int) int { return 0 })
+			var repaired atomic.Bool
+			reaction := projection.React("outbox", from.Type, projection.FromNow(), func(_ context.Context, _ sharding.Router, e projection.Envelope[int]) error {
+				if e.Event == 1 && !repaired.Load() {
+					return errors.New("the address is invalid")
+				}
+				return nil
+			})
+			var log strings.Builder // the handler serializes writes
+			cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{from.Type, reaction}, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+			holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+				repaired.Store(false)
+				from.mustAdd(c, "anna", 1)
+				pass(time.Second)
+				if repaired.Store(!test.erase); test.erase {
+					if _, err := erase.Ask(c.Context(), c, "anna", struct{}{}); err != nil {
+						c.Fatal(err)
+					}
+				}
+				pass(10 * time.Second)
+			})
+			if got := log.String(); !strings.Contains(got, test.want) || strings.Contains(got, test.notWant) {
+				t.Errorf("got the log %s, want %q and not %q", got, test.want, test.notWant)
+			}
 		})
 	}
 }

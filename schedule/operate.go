@@ -122,7 +122,11 @@ func (o *owner) decideRun(due time.Time) (*scheduled.Run, error) {
 	case !next.IsZero() && !next.After(later(now, due)):
 		return nil, reject("the run for %s is about to start", o.format(next))
 	case now.Sub(due) > o.window:
-		return nil, reject("the time must be within the last %v, or commands could run twice", o.window)
+		limit := fmt.Sprint(int(o.window.Hours()), " hours")
+		if o.window >= 48*time.Hour {
+			limit = fmt.Sprint(int(o.window.Hours()/24), " days")
+		}
+		return nil, reject("the time must be within the last %s, or commands could run twice", limit)
 	}
 	return &scheduled.Run{Due: due, Manual: true, Cluster: o.cluster}, nil
 }

@@ -62,7 +62,7 @@ var already = map[string]string{ //nolint:gochecknoglobals // a constant
 	"cordon": "cordoned", "uncordon": "uncordoned", "drain": "drained", "leave": "leaving", "down": "down", "move": "there", "pin": "pinned",
 	"unpin": "unpinned", "free": "free", "rebalance": "balanced",
 	"retry": "in progress", "cancel": "cancelled", "terminate": "terminated", "activate": "active",
-	"rerun": "handled", "accept": "complete", "run": "run", "skip": "skipped",
+	"rerun": "handled", "accept": "free of missed events", "run": "started", "skip": "skipped",
 }
 
 // maxSteps is the maximum number of steps that are printed.

@@ -64,6 +64,8 @@ func (o *operated) want(command, want string) {
 	succeeds := strings.HasPrefix(want, "Done") || strings.HasPrefix(want, "Planned") || strings.HasPrefix(want, "Already")
 	if code, got := output(command); !strings.Contains(got, want) || (code == 0) != succeeds {
 		o.t.Errorf("%s: got exit code %d and %q, want %q", command, code, got, want)
+	} else if strings.Contains(got, "may have taken effect") {
+		o.t.Errorf("%s: got %q, want a definite outcome", command, got)
 	}
 }
 
@@ -220,7 +222,7 @@ func TestReactionCommandsInEveryState(t *testing.T) {
 		{"rerun shipping good 2", "does not exist"},
 		{"rerun shipping failing 1 --force", "is unfinished"},
 		{"rerun shipping rejected 1", "has not succeeded"},
-		{"accept shipping", "Already complete"},
+		{"accept shipping", "Already free of missed events"},
 		{"skip sending failing 1", "Done"},
 	} {
 		o.want("reactions "+step[0]+" --reason test", step[1])
@@ -269,7 +271,7 @@ func TestScheduleCommandsInEveryState(t *testing.T) {
 	want("run close-month", "it has: close-year")
 	want("run close-year --due tomorrow", "--due must be a time")
 	want("run close-year --due "+at(time.Hour), "must not be in the future")
-	want("run close-year --due "+at(-1000*time.Hour), "could run twice")
+	want("run close-year --due "+at(-1000*time.Hour), "within the last 29 days, or commands could run twice")
 	want("skip close-year", "no unfinished run; to skip the next one, add --due "+next)
 	want("skip close-year --due "+earlier, "only the first unfinished run")
 
@@ -279,7 +281,7 @@ func TestScheduleCommandsInEveryState(t *testing.T) {
 		want("run close-year --due "+due, "Done")
 		waittest.Until(t, "the call", func() bool { return calls.Load() > before })
 		o.await("schedules list", map[string]string{"fail": "the ledger is locked holdfast schedules skip", "hang": "is in progress"}[state])
-		want("run close-year --due "+due, "Already run")
+		want("run close-year --due "+due, "Already started")
 		want("run close-year", "is unfinished")
 		want("skip close-year", "Done")
 		want("skip close-year --due "+due, "Already skipped")
@@ -289,7 +291,7 @@ func TestScheduleCommandsInEveryState(t *testing.T) {
 	before := calls.Load()
 	want("run close-year --due "+earlier, "Done")
 	o.await("schedules list", earlier+" succeeded "+next)
-	want("run close-year --due "+earlier, "Already run")
+	want("run close-year --due "+earlier, "Already started")
 	want("skip close-year --due "+next, "Done")
 	o.await("schedules list", next+" skipped "+job.Next(job.Next(time.Now())).Format(time.RFC3339))
 	if got := calls.Load() - before; got != 1 {

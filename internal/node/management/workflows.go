@@ -312,9 +312,10 @@ func workflowProblem(err error) error {
 	p := &httpapi.Problem{Status: http.StatusServiceUnavailable, Code: "owner-unreachable", Detail: err.Error(), Retryable: true, MayHaveRun: sharding.MayHaveRun(err)}
 	switch {
 	case errors.Is(err, workflow.ErrNotFound):
+		p.MayHaveRun = false
 		p.Status, p.Code, p.Detail, p.Retryable = http.StatusNotFound, "workflow-unknown", "there is no workflow with this id; those that ended long ago are deleted", false
 	case errors.Is(err, workflow.ErrOver):
-		p.Status, p.Code, p.Detail, p.Retryable = http.StatusConflict, "order-refused", "the workflow has ended", false
+		p.Status, p.Code, p.Detail, p.Retryable, p.MayHaveRun = http.StatusConflict, "order-refused", "the workflow has ended", false, false
 	case errors.Is(err, errNotOver):
 		p.Status, p.Code, p.Retryable, p.MayHaveRun = http.StatusConflict, "order-refused", false, false
 	case sharding.CodeOf(err) == sharding.Malformed:

@@ -55,7 +55,7 @@ func (s *couriers) do(ctx context.Context, r sharding.Router, e errand) {
 	call, id := e.target(ctx)
 	var err error
 	switch e.Place {
-	case "transaction":
+	case "transaction", "transaction with an ID":
 		err = persistence.Transact(call, r, s.charge.On("acme/own", "", nil), s.charge.On(id, e.Name, nil))
 	case "handler with another context", "step with another context":
 		if e.Use != "AnyTenant" {
@@ -102,6 +102,9 @@ func newCouriers() *couriers {
 		case "nested handler":
 			e.Place = "handler"
 			_, err = s.run.Ask(ctx, router, r.ID+"/next", e)
+		case "handler with an ID":
+			e.Place = "transaction with an ID"
+			_, err = s.run.Ask(sharding.CommandID(ctx, e.Name), router, r.ID+"/next", e)
 		case "tell":
 			e.Place = "handler"
 			err = s.run.Tell(ctx, router, r.ID+"/next", e)
@@ -161,7 +164,7 @@ func TestTenantHoldsInEveryPlace(t *testing.T) {
 	places := [][2]string{
 		{"desks", "handler"}, {"desks", "handler with another context"}, {"desks", "nested handler"}, {"desks", "tell"},
 		{"desks", "transaction"}, {"desks", "effect"}, {"desks", "reminder"}, {"desks", "reaction"}, {"desks", "workflow of a handler"},
-		{"queries", "query"}, {"functions", "handler"}, {"plain", "HTTP handler"},
+		{"desks", "handler with an ID"}, {"queries", "query"}, {"functions", "handler"}, {"plain", "HTTP handler"},
 		{"trips", "workflow"}, {"trips", "transaction"}, {"trips", "step"}, {"trips", "step with another context"}, {"trips", "child"}, {"trips", "next round"},
 	}
 	for _, strict := range []bool{false, true} {

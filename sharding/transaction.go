@@ -64,6 +64,10 @@ func (r *Regions) askTransaction(ctx context.Context, t *Transaction, from origi
 		if slots[i], _, failure = r.prepare(ctx, step.Type, step.ID, step.Method); failure != nil {
 			return nil, failure
 		}
+		// ctx has no tenant if it comes from callContext.withTimer.
+		if err := r.checkTenant(from.tenant, slots[i].region.def.Name, step.ID, step.Method); err != nil {
+			return nil, &Error{Code: Rejected, Type: step.Type, ID: step.ID, Err: err}
+		}
 	}
 	first, err := t.Start()
 	if err != nil {

@@ -43,12 +43,10 @@ func production(e environment.Edges) environment.Edges {
 // Use NodeOf when such code needs the node, for example to publish to a topic. To call
 // other entities, use [sharding.RouterOf].
 func NodeOf(ctx context.Context) *Node {
-	r := sharding.RouterOf(ctx)
-	if wrapper, ok := r.(interface{ Unwrap() sharding.Router }); ok {
-		r = wrapper.Unwrap()
+	if n, ok := sharding.RouterOf(ctx).(*Node); ok {
+		return n.self
 	}
-	n, _ := r.(*Node)
-	return n
+	return nil
 }
 
 // listen adapts the function of an edge to httpapi.Ports.

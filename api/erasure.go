@@ -38,14 +38,18 @@ type sources struct {
 
 // RouteAsk implements sharding.Router.
 func (s *sources) RouteAsk(ctx context.Context, entityType, id string, m *sharding.MethodDef, q any) (any, error) {
-	if m.Transaction == nil {
+	return s.node.RouteAsk(erasure.Observe(ctx, s), entityType, id, m, q)
+}
+
+// WillAsk implements erasure.Observer.
+func (s *sources) WillAsk(ctx context.Context, entityType, id string, m *sharding.MethodDef) {
+	if m == nil || m.Transaction == nil {
 		s.deposit(ctx, entityType, id, m)
-	} else {
-		for _, step := range m.Transaction.Steps {
-			s.deposit(ctx, step.Type, step.ID, step.Method)
-		}
+		return
 	}
-	return s.node.RouteAsk(ctx, entityType, id, m, q)
+	for _, step := range m.Transaction.Steps {
+		s.deposit(ctx, step.Type, step.ID, step.Method)
+	}
 }
 
 // RouteTell implements sharding.Router.
@@ -72,7 +76,7 @@ func (s *sources) deposit(ctx context.Context, entityType, id string, m *shardin
 	if s.keep {
 		command = journal.KeepPrefix + command
 	}
-	secret, err := depositor.DepositSecret(sharding.CommandID(once.With(ctx, nil), command), s.node, entityType, id)
+	secret, err := depositor.DepositSecret(sharding.CommandID(once.With(erasure.Observe(ctx, nil), nil), command), s.node, entityType, id)
 	s.add(erasure.Source{Type: entityType, ID: id, Command: command}, secret, err)
 }
 

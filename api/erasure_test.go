@@ -44,6 +44,9 @@ func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
 			_, _ = lookUp.Ask(ctx, r, "another", struct{}{})
 			return lookUp.Ask(ctx, r, id, struct{}{})
 		}, erasePerson},
+		{"node", func(ctx context.Context, _ sharding.Router, id string) (string, error) {
+			return register.Ask(ctx, n, id, email)
+		}, erasePerson},
 		{"transaction", func(ctx context.Context, r sharding.Router, id string) (reply string, err error) {
 			err = persistence.Transact(ctx, r, register.On("another", "x", nil), register.On(id, email, &reply))
 			return reply, err

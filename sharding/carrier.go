@@ -18,18 +18,19 @@ type carrier struct {
 	tenant tenant.Scope
 }
 
-// Unwrap returns the node's Router.
-func (c carrier) Unwrap() Router { return c.next }
-
 // tracker is implemented by Regions, and by the node that embeds it.
 type tracker interface{ tracksInvocations() }
 
 func (*Regions) tracksInvocations() {}
 
-// carry returns ctx with the invocation, unless ctx belongs to other code or the function has returned.
+// carry returns ctx with the tenant and the invocation, unless ctx belongs to other code. The invocation
+// applies only until the function has returned.
 func (c carrier) carry(ctx context.Context) context.Context {
-	ctx = c.tenant.Carry(ctx)
-	if from, _ := originOf(ctx); c.invocation == nil || once.From(ctx) != nil || from.run != nil || from.refused != nil || c.invocation.Closed() {
+	from, _ := originOf(ctx)
+	if from.run != nil || once.From(ctx) != nil {
+		return ctx
+	}
+	if ctx = c.tenant.Carry(ctx); c.invocation == nil || from.refused != nil || c.invocation.Closed() {
 		return ctx
 	}
 	if n := once.NamingOf(ctx); c.invocation.Place() == once.Handler && n.Lane == "" {

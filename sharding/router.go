@@ -19,7 +19,7 @@ type routerKey struct{}
 //	})
 //
 // In a function that may run again, the Router gives each command a derived ID, whatever context the
-// command is sent with; see [CommandID]. Use holdfast.NodeOf rather than a type assertion to get the node.
+// command is sent with; see [CommandID]. To get the node itself, use holdfast.NodeOf.
 //
 // For any other context, RouterOf returns a Router whose calls fail with Unavailable and
 // do not run.
@@ -36,7 +36,11 @@ func RouterOf(ctx context.Context) Router {
 		r = c.next
 	}
 	run, _ := ctx.Value(runKey{}).(*callContext)
-	return carrier{r, v, run, scope}
+	c := carrier{r, v, run, scope}
+	if node, ok := once.Bind(r, c.carry).(Router); ok { // programs assert that it is a *holdfast.Node
+		return node
+	}
+	return c
 }
 
 // routed adds the Router to the parent of other ctxs, so that calls need not add it.

@@ -45,8 +45,10 @@ type Keyring interface {
 	Secret(ctx context.Context, person string) ([]byte, error)
 }
 
-// Observer is notified of sources that a function uses without a Depositor.
+// Observer is notified of the sources that a function uses with its context.
 type Observer interface {
+	// WillAsk is called before the node sends a call.
+	WillAsk(ctx context.Context, entityType, id string, m *sharding.MethodDef)
 	// UsedPerson is called when one of a person's values is sealed or opened.
 	UsedPerson(k Keyring, person string, secret []byte)
 	// UsedWorkflow is called after data of a workflow has been read.

@@ -22,7 +22,8 @@ const (
 )
 
 // Lanes number commands that release 5 has sent without a derived ID, so that they do not shift the numbers
-// of the others.
+// of the others. Their IDs are conditional in every place, because existing programs retry these commands
+// after a rejection, or put the time into their requests.
 const (
 	// SignalLane is for workflow signals.
 	SignalLane = "signal"
@@ -119,18 +120,24 @@ func (v *Invocation) name(c *command, number int) string {
 		return v.derive(fmt.Sprintf("%s manual %q", what, s.manual), "")
 	case c.Format != nil:
 		return c.Format(number)
+	case c.conditional() && v.cfg.Place != Retried:
+		suffix := ""
+		if s.lane == SignalLane {
+			suffix = signalSuffix
+		}
+		return v.deriveWith(ConditionalPrefix, fmt.Sprintf("%s %d %s %s", what, number, s.request, s.lane), suffix)
 	case c.conditional() && s.lane == SignalLane:
 		return v.derive(fmt.Sprintf("%s %d %s", what, number, s.request), signalSuffix)
 	case c.conditional():
 		return v.derive(fmt.Sprintf("%s %d %s", what, number, s.request), "")
-	case s.lane != "":
-		return v.derive(fmt.Sprintf("%s %d %s", what, number, s.lane), "")
 	}
 	return v.derive(fmt.Sprintf("%s %d", what, number), "")
 }
 
-func (v *Invocation) derive(what, suffix string) string {
-	id := v.cfg.ID
+func (v *Invocation) derive(what, suffix string) string { return v.deriveWith("", what, suffix) }
+
+func (v *Invocation) deriveWith(prefix, what, suffix string) string {
+	id := prefix + v.cfg.ID
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %s", v.cfg.Caller, id, what))
 	suffix = "/" + hex.EncodeToString(sum[:12]) + suffix
 	return strings.ToValidUTF8(id[:min(len(id), maxID-len(suffix))], "") + suffix

@@ -21,8 +21,8 @@ func TestGoldenIDs(t *testing.T) {
 		want []string
 	}{
 		{"handler", handler, "", []string{"key/718b72c0a65edbd60e70b4c4", "key/f74d7dfe1236cc6b3cc4dacf"}},
-		{"signal of a handler", handler, once.SignalLane, []string{"key/3ec2c1130ccfdcd3940ac0b7", "key/c2f7f9bf577ade0bd24c5dd8"}},
-		{"unrelated context", handler, once.CarriedLane, []string{"key/eb55c199430f16581b7d6079", "key/4735f61d38eee7e9c4da96e4"}},
+		{"signal of a handler", handler, once.SignalLane, []string{"keep30d-¶key/e22cf9f5ab00db21af7a895b/signal", "keep30d-¶key/0ede9cba47faddc2136383b8/signal"}},
+		{"unrelated context", handler, once.CarriedLane, []string{"keep30d-¶key/b56d9b5661af1eb2d96b1f7d", "keep30d-¶key/c5983d7eb7a61a3a18078f9d"}},
 		{"step or reminder", step, "", []string{"keep30d-¶step/7738d7d267f84fc614d195a6", "keep30d-¶step/c8f35134ec9fd188a5d79079"}},
 		{"signal of a step", step, once.SignalLane, []string{"keep30d-¶step/7738d7d267f84fc614d195a6/signal", "keep30d-¶step/c8f35134ec9fd188a5d79079/signal"}},
 		{"handler of a step's command", once.Config{Caller: "order/7", ID: once.ConditionalPrefix + "step/1"}, "", []string{"keep30d-¶step/1/791689cc01d179bdea62ddcf", "keep30d-¶step/1/165c42ed3dffcd51e91d6890"}},

@@ -16,7 +16,7 @@ import (
 // them and to workflows. If a method returns a [*Problem], the server sends that Problem to
 // the client.
 type Background interface {
-	// Reactions and Schedules return those of this node's program, sorted by name.
+	// Reactions and Schedules return the reactions and schedules of this node, sorted by name.
 	Reactions(ctx context.Context) ([]ReactionStatus, error)
 	Schedules(ctx context.Context) ([]ScheduleStatus, error)
 	// Remedy performs an operation and describes the change. It returns "" if the operation

@@ -28,7 +28,7 @@ type checkout struct {
 	// run counts the runs of the function, starting at 1.
 	run      atomic.Int32
 	rejected atomic.Bool
-	// skipsFail makes the store reject the next record of a skipped command.
+	// skipsFail causes the store to reject the next record of a skipped command.
 	skipsFail atomic.Bool
 }
 

@@ -28,7 +28,7 @@ func (s *readCounter) Read(ctx context.Context, st journal.Stream, after uint64,
 	return s.Store.Read(ctx, st, after, limit)
 }
 
-// On DynamoDB, a read that names a claimed shard writes a marker, so the scan would write to every entity.
+// On DynamoDB, a read from a claimed shard writes a marker, so the scan would write to every entity.
 func TestReminderScanDoesNotClaimEntities(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, store := newOrders(), &readCounter{Store: memory.New(), id: "idle"}

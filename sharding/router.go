@@ -18,7 +18,7 @@ type routerKey struct{}
 //		_ = reserve.Tell(ctx, sharding.RouterOf(ctx), r.State.Item, Reserve{r.ID})
 //	})
 //
-// In a function that may run again, the Router gives each command a derived ID, whatever context the
+// In a function that may run again, the Router assigns each command a derived ID, whatever context the
 // command is sent with; see [CommandID]. To get the node itself, use holdfast.NodeOf.
 //
 // For any other context, RouterOf returns a Router whose calls fail with Unavailable and

@@ -1,4 +1,4 @@
-// Package httpresponse remembers what a handler has answered.
+// Package httpresponse records the response of an HTTP handler.
 package httpresponse
 
 import (

@@ -22,7 +22,7 @@ import (
 )
 
 func main() {
-	port := flag.Int("port", 0, "management `port`; the next two are those of the cluster and the service")
+	port := flag.Int("port", 0, "management `port`; the cluster and the service use the next two")
 	contacts := flag.String("contacts", "", "management `addresses` of nodes that may be there")
 	store := flag.String("store", "", "`URL` of the journal")
 	control := flag.String("control", "", "`directory` that the test shares with all nodes")

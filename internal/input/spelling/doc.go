@@ -1,3 +1,3 @@
-// Package spelling judges what people type: names, texts in JSON, and words that are nearly
-// a known one. All programs judge alike, because they do it here.
+// Package spelling checks user input: names, strings in JSON, and words that resemble a
+// known one. All programs use it, so they accept the same input.
 package spelling

@@ -1,6 +1,6 @@
-// Package environment has what connects a node with the world outside of its process. A
-// test puts memory in the place of the network, and all else is the node as it runs
-// in production.
+// Package environment holds a node's connections to the world outside its process. A
+// test replaces the network with an in-memory one, and the rest of the node runs as it
+// does in production.
 //
 // Edges travel in the ctx of holdfast.Start, so that the configuration of a node
 // need not have them.

@@ -26,6 +26,7 @@ func (*Regions) tracksInvocations() {}
 // carry returns ctx with the tenant and the invocation, unless ctx belongs to other code. The invocation
 // applies only until the function has returned.
 func (c carrier) carry(ctx context.Context) context.Context {
+	ctx = c.invocation.Routed(ctx)
 	from, _ := originOf(ctx)
 	if from.run != nil || once.From(ctx) != nil {
 		return ctx

@@ -25,9 +25,9 @@
 //     instead: it sends nothing more, and its result is discarded.
 //  5. A run that omits a command of an earlier run cannot report that nothing has changed (omitted.go).
 //
-// A Job never acts on a failure, because its first failed command aborts it. The journal prescribes no
-// order and holds neither requests nor the replies of commands. TestMatrix crosses every
-// place with every operation and fault.
+// A failed command through a Job's router aborts the Job, which therefore never acts on that failure. The
+// journal prescribes no order and holds neither requests nor the replies of commands. TestMatrix crosses
+// every place with every operation and fault.
 //
 // # Numbers
 //

@@ -40,7 +40,7 @@ func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
 			return register.Ask(ctx, r, id, email)
 		}, erasePerson},
 		{"query", func(ctx context.Context, r sharding.Router, id string) (string, error) {
-			_, _ = register.Ask(t.Context(), n, id, email)
+			_, _ = register.Ask(t.Context(), n, id, email) //nolint:contextcheck // not part of the request
 			_, _ = lookUp.Ask(ctx, r, "another", struct{}{})
 			return lookUp.Ask(ctx, r, id, struct{}{})
 		}, erasePerson},

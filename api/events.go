@@ -90,7 +90,7 @@ func Follow[S, E any](m *Mux, pattern string, s *Stream[S, E]) {
 			name = m.User(r)
 		}
 		// The key also determines the topic on which nodes exchange their followers.
-		f, leave := m.streams.join(m.node, rt.String()+"\x00"+id, fmt.Sprintf("%p", rt), func(ctx context.Context) source {
+		f, leave := m.streams.join(m.node, rt.String()+"\x00"+id, fmt.Sprintf("%p", rt), func(ctx context.Context) source { //nolint:contextcheck // the feed outlives the request
 			e := &events[S, E]{Stream: s, m: m, id: id, more: make(chan struct{}), ready: make(chan struct{}), loading: make(chan struct{}, 1), nudge: wait.NewBell()}
 			go e.run(ctx)
 			return e

@@ -84,7 +84,7 @@ func (a *authorized[S, E]) check(ctx context.Context, position string, read uint
 	} else if err != nil {
 		return err
 	}
-	allowed, err := guarded(func() (bool, error) { return a.allow(a.values, state), nil }) //nolint:contextcheck // allow must not block
+	allowed, err := guarded(func() (bool, error) { return a.allow(a.values, state), nil })
 	if err == nil && !allowed {
 		return &httpapi.Problem{Status: http.StatusForbidden, Code: "forbidden", Detail: "the caller is not allowed to follow this entity"}
 	}

@@ -52,7 +52,7 @@ func (e errand) target(ctx context.Context) (context.Context, string) {
 }
 
 func (s *couriers) do(ctx context.Context, r sharding.Router, e errand) {
-	call, id := e.target(ctx)
+	call, id := e.target(ctx) //nolint:contextcheck // derived from ctx
 	var err error
 	switch e.Place {
 	case "transaction", "transaction with an ID":
@@ -162,10 +162,25 @@ func (s *couriers) routes(n *holdfast.Node) *api.Mux {
 // Only one of the three nodes has routes, so the others learn of the tenant from the calls.
 func TestTenantHoldsInEveryPlace(t *testing.T) {
 	places := [][2]string{
-		{"desks", "handler"}, {"desks", "handler with another context"}, {"desks", "nested handler"}, {"desks", "tell"},
-		{"desks", "transaction"}, {"desks", "effect"}, {"desks", "reminder"}, {"desks", "reaction"}, {"desks", "workflow of a handler"},
-		{"desks", "handler with an ID"}, {"queries", "query"}, {"functions", "handler"}, {"plain", "HTTP handler"},
-		{"trips", "workflow"}, {"trips", "transaction"}, {"trips", "step"}, {"trips", "step with another context"}, {"trips", "child"}, {"trips", "next round"},
+		{"desks", "handler"},
+		{"desks", "handler with another context"},
+		{"desks", "nested handler"},
+		{"desks", "tell"},
+		{"desks", "transaction"},
+		{"desks", "effect"},
+		{"desks", "reminder"},
+		{"desks", "reaction"},
+		{"desks", "workflow of a handler"},
+		{"desks", "handler with an ID"},
+		{"queries", "query"},
+		{"functions", "handler"},
+		{"plain", "HTTP handler"},
+		{"trips", "workflow"},
+		{"trips", "transaction"},
+		{"trips", "step"},
+		{"trips", "step with another context"},
+		{"trips", "child"},
+		{"trips", "next round"},
 	}
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {

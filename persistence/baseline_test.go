@@ -65,7 +65,7 @@ func TestChecksAcceptNormalizedValues(t *testing.T) {
 		Price pgtype.Numeric
 		Tags  *[]string
 	}
-	items := persistence.NewType("item", func(_ priced, e priced) priced {
+	items := persistence.NewType("item", func(_, e priced) priced {
 		e.Price = pgtype.Numeric{Int: new(big.Int).Mul(e.Price.Int, big.NewInt(100)), Exp: e.Price.Exp, Valid: true}
 		return e
 	})

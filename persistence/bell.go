@@ -21,7 +21,7 @@ import (
 //
 // A nil Bell does nothing.
 type Bell struct {
-	gateHolder
+	gateHolder //nolint:unused // package admission finds it through an interface
 
 	// waiting counts the listeners, so that writes take no lock if there are none.
 	waiting atomic.Int64

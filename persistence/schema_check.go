@@ -105,11 +105,11 @@ func (c *strictCodec) Unmarshal(b []byte, into any) error {
 
 // decode decodes an event, and fails if one of its fields was probably renamed.
 func (l *loading) decode(ctx context.Context, rec journal.Recorded) (any, error) {
-	codec := l.b.codec
-	if codec.custom == nil {
-		codec.Codec = &l.strict
+	c := l.b.codec
+	if c.custom == nil {
+		c.Codec = &l.strict
 	}
-	e, err := l.b.events.decode(codec, rec)
+	e, err := l.b.events.decode(c, rec)
 	if err != nil {
 		return nil, unreadableError{err}
 	}

@@ -86,11 +86,11 @@ func (p *plain[S]) Resume(_ context.Context, a *Activation, b []byte) (used bool
 	if err != nil {
 		return false, nil //nolint:nilerr // then it begins anew
 	}
-	codec := CodecOf(&p.typ.Settings)
-	if err := codec.Unmarshal(state, &p.state); err != nil {
+	c := CodecOf(&p.typ.Settings)
+	if err := c.Unmarshal(state, &p.state); err != nil {
 		return false, nil //nolint:nilerr // the same
 	}
-	if err := jsondiff.Check(state, p.state, codec.Marshal); err != nil {
+	if err := jsondiff.Check(state, p.state, c.Marshal); err != nil {
 		return false, nil //nolint:nilerr // half of a state is worse than none
 	}
 	for _, o := range outcomes {

@@ -172,8 +172,8 @@ func TestWorkflowCommandsInEveryState(t *testing.T) {
 	o.wantLog("operation=terminate-workflow name=trip entity_id=misfit3 force=false reason=ticket-812")
 
 	o.want(`workflows signal trip waiting0 paid "five" --reason test`, "could not continue with this signal")
-	o.want("workflows signal trip waiting0 payed 5 --reason test", "not waiting")
-	o.want("workflows signal trip waiting0 payed 5 --reason test --force", `Done: the signal "payed" is queued`)
+	o.want("workflows signal trip waiting0 paidd 5 --reason test", "not waiting")
+	o.want("workflows signal trip waiting0 paidd 5 --reason test --force", `Done: the signal "paidd" is queued`)
 	reach("waiting0", workflow.Waiting)
 	o.await("workflows show trip exhausted0", "not done 2 no seats")
 }

@@ -78,7 +78,7 @@ func (s payments) killFirst() {
 	if err := s.nodes[0].cmd.Process.Kill(); err != nil {
 		s.t.Fatal(err)
 	}
-	<-s.nodes[0].ended
+	<-s.nodes[0].ended //nolint:errcheck // it has been killed
 	s.nodes = s.nodes[1:]
 }
 

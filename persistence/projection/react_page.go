@@ -140,7 +140,7 @@ func (f *follower[E, Tx]) react(ctx context.Context, page journal.TailPage, even
 		if err := f.moveOver(ctx, page, to); err != nil {
 			return idle, err
 		}
-		return f.passed(ctx, page)
+		return moved, f.passed(ctx, page)
 	}
 	if storeErr == nil && f.unstored {
 		storeErr = f.storeOutcomes(ctx)

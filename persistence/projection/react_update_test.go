@@ -67,12 +67,12 @@ func TestHandlerOutlastsTimeout(t *testing.T) {
 		for _, kind := range []string{"reaction", "view"} {
 			synctest.Test(t, func(t *testing.T) {
 				l, calls := newLedger(t, memory.New()), 0
-				send := func() error { calls++; pass(each); return nil }
-				p := projection.React("mails", l.typ, projection.FromNow(), func(context.Context, sharding.Router, projection.Envelope[Deposited]) error { return send() })
+				send := func() { calls++; pass(each) }
+				p := projection.React("mails", l.typ, projection.FromNow(), func(context.Context, sharding.Router, projection.Envelope[Deposited]) error { send(); return nil })
 				if kind == "view" {
 					p = projection.New(projection.Config[Deposited, projection.NoTx]{
 						Name: "mails", Source: l.typ, View: projection.Idempotent(nil),
-						Handle: func(context.Context, projection.NoTx, projection.Envelope[Deposited]) error { return send() },
+						Handle: func(context.Context, projection.NoTx, projection.Envelope[Deposited]) error { send(); return nil },
 					})
 				}
 				b, err := p.Bind(l.store, persistence.BindOptions{Steady: true, Bell: persistence.NewBell()})

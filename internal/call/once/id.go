@@ -46,6 +46,7 @@ type Target struct {
 	Shard  int    `json:"shard"`
 }
 
+// String implements fmt.Stringer.
 func (t Target) String() string { return t.Method + " on " + t.Type + "/" + t.ID }
 
 func (t Target) sameEntity(o Target) bool { return t.Type == o.Type && t.ID == o.ID }

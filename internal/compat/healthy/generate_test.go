@@ -74,7 +74,7 @@ func generate(r *rand.Rand, usesStore, usesJobs bool) workload {
 		c.start = pick(r, 0, 0, 1000*ms, 3000*ms, 20*time.Second) + time.Duration(r.IntN(100))*ms
 		switch r.IntN(3) {
 		case 0:
-			c.gap = max(pick(r, 2*ms, 5*ms, 20*ms), c.takes*pick[time.Duration](r, 5, 9, 12)/10)
+			c.gap = max(pick(r, 2*ms, 5*ms, 20*ms), pick(r, c.takes*5/10, c.takes*9/10, c.takes*12/10))
 		case 1:
 			c.workers = min(pick(r, 2, 30, 150, 450), c.calls/2)
 		}

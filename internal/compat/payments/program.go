@@ -83,7 +83,7 @@ type invocation struct {
 // operate performs each operation on an entity of its own.
 func (p *program) operate(ctx context.Context, x invocation) error {
 	id := func(op string) string { return x.name + "/" + x.place + "/" + op }
-	with := func(step string) context.Context {
+	with := func(ctx context.Context, step string) context.Context {
 		switch {
 		case x.manual != "":
 			return sharding.CommandID(ctx, x.manual+step)
@@ -94,17 +94,17 @@ func (p *program) operate(ctx context.Context, x invocation) error {
 	}
 	second := func(_ int, err error) error { return err }
 	for _, op := range []func() error{
-		func() error { return second(p.deposit.Ask(with("1"), x.r, id("ask"), 1)) },
-		func() error { return second(p.topUp.Ask(with("2"), x.r, id("ask-state"), 1)) },
-		func() error { return second(p.deposit.Ask(with("3"), x.r, id("ask-twice"), 1)) },
-		func() error { return second(p.deposit.Ask(with("4"), x.r, id("ask-twice"), 1)) },
-		func() error { return p.deposit.Tell(with("5"), x.r, id("tell"), 1) },
+		func() error { return second(p.deposit.Ask(with(ctx, "1"), x.r, id("ask"), 1)) },
+		func() error { return second(p.topUp.Ask(with(ctx, "2"), x.r, id("ask-state"), 1)) },
+		func() error { return second(p.deposit.Ask(with(ctx, "3"), x.r, id("ask-twice"), 1)) },
+		func() error { return second(p.deposit.Ask(with(ctx, "4"), x.r, id("ask-twice"), 1)) },
+		func() error { return p.deposit.Tell(with(ctx, "5"), x.r, id("tell"), 1) },
 		func() error {
-			return persistence.Transact(with("6"), x.r, p.deposit.On(id("transact"), 1, nil), p.topUp.On(id("transact"), 1, nil))
+			return persistence.Transact(with(ctx, "6"), x.r, p.deposit.On(id("transact"), 1, nil), p.topUp.On(id("transact"), 1, nil))
 		},
 		func() error { return p.shipments.Start(ctx, x.r, id("start"), 1) },
 		func() error { return p.invoices.Start(ctx, x.r, id("signal"), 0) },
-		func() error { return installment.Send(with("signal"), x.r, p.invoices, id("signal"), 1) },
+		func() error { return installment.Send(with(ctx, "signal"), x.r, p.invoices, id("signal"), 1) },
 	} {
 		if err := op(); err != nil {
 			return err

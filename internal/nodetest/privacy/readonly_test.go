@@ -96,7 +96,7 @@ func checkReadOnly(t *testing.T, url string, connect func() journal.Journal, dum
 		for _, err := range people.History(ctx, n.Journal(), eve, 0) {
 			must(nil, err)
 		}
-		persistencetest.Find(t, secret, n.Journal())
+		persistencetest.Find(t, secret, n.Journal()) //nolint:contextcheck // uses the context of t
 	})
 	stop()
 

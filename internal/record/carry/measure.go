@@ -118,7 +118,7 @@ func (p *position) backlog(ctx context.Context, store journal.Journal, slice jou
 		from, sifting = "", true
 	}
 	var earlier Backlog
-	known := false
+	var known bool
 	if sifting {
 		earlier, err = Read(ctx, store, st, imported)
 		known = earlier != nil

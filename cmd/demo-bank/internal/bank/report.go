@@ -91,7 +91,8 @@ func (r *Remittances) reported(ctx context.Context, w *workflow.Run, q transfer)
 	r.cfg.Events.Active(1)
 	defer r.cfg.Events.Active(-1)
 	left := r.cfg.Deadline - time.Since(begun) //holdfastvet:ignore it only decides when to log
-	if left <= 0 { // it goes on after a failure, or an operator's order
+	// A workflow that resumes after its deadline gets a new period.
+	if left <= 0 {
 		left = r.cfg.Deadline
 	}
 	//holdfastvet:ignore the timer only logs, and starts no step

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -16,6 +17,7 @@ import (
 
 // A cluster on real sockets switches to gRPC and back, one node at a time, without losing a call.
 func TestRollingUpdateSwitchesTransport(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	const entities = 20
 	type counter struct{ N int }

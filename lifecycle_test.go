@@ -17,6 +17,7 @@ import (
 	cs "github.com/holdfast-go/holdfast/coordinatedshutdown"
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -353,6 +354,7 @@ func TestAnIdleNodeStopsSoonAfterItsDrain(t *testing.T) {
 // TestAWholeClusterStopsWithoutWaitingForTheDead stops all nodes at once under load:
 // requests for the shards of those that went first must not hold up the others.
 func TestAWholeClusterStopsWithoutWaitingForTheDead(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		counters := sharding.NewType[int]("counter")

@@ -24,6 +24,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -102,6 +103,7 @@ func do(t *testing.T, c *http.Client, req *http.Request) (int, string) {
 // TestEveryMetricIsAtARunningNode compares /metrics of a node that has worked with the
 // catalog, the dashboard and the alerts.
 func TestEveryMetricIsAtARunningNode(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	purses, pay := newPurses()
 	store, err := sqlite.Open(t.Context(), sqlite.Config{Path: filepath.Join(t.TempDir(), "journal.sqlite")})
@@ -287,6 +289,7 @@ func (s *syncBuffer) String() string {
 // entities of another, which leaves: one of them must be seen to be sent, to wait for
 // the move, and to be executed and stored where the shard is then.
 func TestATraceFollowsACommandAcrossAHandoff(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		spans := tracetest.NewInMemoryExporter()

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/placement"
@@ -28,6 +29,7 @@ import (
 // TestAWorkflowIsSeenAndSteeredThroughAnyNode has one that blocks, lives on when its node
 // leaves, and goes on by an order; every answer is held against the OpenAPI document.
 func TestAWorkflowIsSeenAndSteeredThroughAnyNode(t *testing.T) {
+	slowtest.Skip(t)
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		const token = "token-of-the-operators"
 		doc, err := openapicheck.Parse(httpapi.OpenAPI())

@@ -15,6 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 	"unsafe"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // fake is a behavior built from functions.
@@ -549,6 +551,7 @@ func TestShutdownReportsRemainingActorsAndCanBeRepeated(t *testing.T) {
 }
 
 func TestConcurrentShutdownAndSpawn(t *testing.T) {
+	slowtest.Skip(t)
 	for range 50 {
 		s := newSystem(t, Config{})
 		var wg sync.WaitGroup

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -65,6 +66,7 @@ func (p *chat) talk(ctx context.Context, c *holdfasttest.Cluster, room string, f
 
 // The followers themselves find what is missed, doubled or late.
 func TestEachFollowerGetsEachEventOnceWhateverHappensToTheNodes(t *testing.T) {
+	slowtest.Skip(t)
 	p := newChat()
 	p.Runs = 2
 	holdfasttest.Run(t, p.Config, func(c *holdfasttest.Cluster) {
@@ -126,6 +128,7 @@ func TestEventsThatANodeWasNotToldOfAreReadAtOnce(t *testing.T) {
 
 // A node that tells nothing, as those of release 3, writes to the journal what follows the first line.
 func TestEventsThatNobodyTellsOfComeSoonAfterTheFirst(t *testing.T) {
+	slowtest.Skip(t)
 	p := newChat()
 	holdfasttest.Run(t, p.Config, func(c *holdfasttest.Cluster) {
 		f := c.Follow("/rooms/a/lines")
@@ -155,6 +158,7 @@ func TestEventsThatNobodyTellsOfComeSoonAfterTheFirst(t *testing.T) {
 }
 
 func TestAStreamEndsWithTheRightsOfItsUser(t *testing.T) {
+	slowtest.Skip(t)
 	p := newChat()
 	p.Nodes = 2
 	holdfasttest.Run(t, p.Config, func(c *holdfasttest.Cluster) {
@@ -174,6 +178,7 @@ func TestAStreamEndsWithTheRightsOfItsUser(t *testing.T) {
 }
 
 func TestAClientThatTakesNothingIsCut(t *testing.T) {
+	slowtest.Skip(t)
 	p := newChat()
 	p.Nodes = 2
 	holdfasttest.Run(t, p.Config, func(c *holdfasttest.Cluster) {

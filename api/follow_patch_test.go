@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // apply applies a JSON Patch as RFC 6902 says.
@@ -88,6 +90,7 @@ func check(t *testing.T, before, after any) (size int) {
 }
 
 func TestAPatchMakesOneAnswerTheNext(t *testing.T) {
+	slowtest.Skip(t)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	var draw func(depth int) any
 	draw = func(depth int) any {
@@ -115,6 +118,7 @@ func TestAPatchMakesOneAnswerTheNext(t *testing.T) {
 }
 
 func TestAPatchOfALargeAnswerIsSmall(t *testing.T) {
+	slowtest.Skip(t)
 	type seat struct {
 		Row, Number int
 		Held        bool

@@ -21,6 +21,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/api"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -241,6 +242,7 @@ func do[Q, R any](s *stage, m sharding.Method[Q, R], id string, requests ...Q) {
 }
 
 func TestAnswersCanBeFollowed(t *testing.T) {
+	slowtest.Skip(t)
 	s := newStage(t)
 	t.Run("of an entity", func(t *testing.T) {
 		f := s.follow("/rooms/a")
@@ -292,6 +294,7 @@ func TestAnswersCanBeFollowed(t *testing.T) {
 }
 
 func TestEventsAreFollowedOnceAndInOrder(t *testing.T) {
+	slowtest.Skip(t)
 	s := newStage(t)
 	do(s, s.say, "a", "one", "two")
 	f := s.follow("/rooms/a/lines")
@@ -382,6 +385,7 @@ func TestWhatCannotBeFollowedIsRefused(t *testing.T) {
 }
 
 func TestNothingIsLeftOfStreams(t *testing.T) {
+	slowtest.Skip(t)
 	s := newStage(t)
 	var all []*follower
 	for i := range 50 {

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -48,6 +49,7 @@ func wantTallies(t *testing.T, r sharding.Router, want map[string]int) {
 }
 
 func TestKeyIsBoundToRequest(t *testing.T) {
+	slowtest.Skip(t)
 	n := startNode(t)
 	m := quietMux(n)
 	api.HandleFunc(m, "POST /pay/{id}", pay)
@@ -235,6 +237,7 @@ func TestCostOfKeys(t *testing.T) {
 // Clients retry with their keys while nodes crash and the store fails. Each payment runs once as a whole,
 // and an order with a generated ID is never created twice.
 func TestKeysOnFailingCluster(t *testing.T) {
+	slowtest.Skip(t)
 	handler := func(n *holdfast.Node) http.Handler {
 		m := quietMux(n)
 		m.Caller = byToken

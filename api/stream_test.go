@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -75,6 +76,7 @@ func TestErrorClosesStream(t *testing.T) {
 }
 
 func TestStreamClosesWhenCallerIsRevoked(t *testing.T) {
+	slowtest.Skip(t)
 	var revoked atomic.Bool
 	handler := func(n *holdfast.Node) http.Handler {
 		m := quietMux(n)
@@ -402,6 +404,7 @@ func TestStreamBehindLateHeader(t *testing.T) {
 }
 
 func TestSlowRouteDoesNotDelayOthers(t *testing.T) {
+	slowtest.Skip(t)
 	m := quietMux(nodeWith(t, nil, notes))
 	m.Timeout = time.Hour
 	entered := make(chan struct{}, 100)

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -161,6 +162,7 @@ func (s *couriers) routes(n *holdfast.Node) *api.Mux {
 
 // Only one of the three nodes has routes, so the others learn of the tenant from the calls.
 func TestTenantHoldsInEveryPlace(t *testing.T) {
+	slowtest.Skip(t)
 	places := [][2]string{
 		{"desks", "handler"},
 		{"desks", "handler with another context"},

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/app"
 	"github.com/holdfast-go/holdfast/internal/cli/interrupt"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -192,6 +193,7 @@ func TestDeployFilesOutsideTheModule(t *testing.T) {
 }
 
 func TestBuildTagsRemoveDependencies(t *testing.T) {
+	slowtest.Skip(t)
 	modules := map[string]string{"holdfast_noaws": "github.com/aws/", "holdfast_nopostgres": "github.com/jackc/", "holdfast_nosqlite": "modernc.org/"}
 	for tag := range modules {
 		out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", "-tags", tag, ".").CombinedOutput()

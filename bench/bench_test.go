@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/bench/turns"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // TestEveryComparisonRuns keeps the benchmarks from rotting. It looks at no
 // figure: a busy machine must not fail it.
 func TestEveryComparisonRuns(t *testing.T) {
+	slowtest.Skip(t)
 	p := turns.Pace{Rounds: 1, Turn: 20 * time.Millisecond}
 	for name, measure := range map[string]func(t *testing.T) []float64{
 		"remote ask":      func(t *testing.T) []float64 { return remoteAsk(t, p, 100, 64).Rate },

@@ -20,11 +20,13 @@ import (
 	"github.com/holdfast-go/holdfast/chaos/nemesis"
 	"github.com/holdfast-go/holdfast/chaos/owners"
 	"github.com/holdfast-go/holdfast/chaos/scenario"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 
 // TestTheBankSurvives breaks a bank as the package comment says.
 func TestTheBankSurvives(t *testing.T) {
+	slowtest.Skip(t)
 	kinds := []nemesis.Kind{nemesis.KillLeader, nemesis.PauseLeader, nemesis.StopOne}
 	if text := os.Getenv("HOLDFAST_CHAOS_KILLS"); text != "" {
 		kills, err := strconv.Atoi(text)

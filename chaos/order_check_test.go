@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -229,6 +230,7 @@ func TestCheckOrderFindsWhatIsWrong(t *testing.T) {
 // entities wrote down. HOLDFAST_CHAOS_ORDER says for how long; without it there
 // are a few of each.
 func TestEverySenderKeepsItsOrder(t *testing.T) {
+	slowtest.Skip(t)
 	leaves, kills := 1, 2
 	var length time.Duration
 	if text := os.Getenv("HOLDFAST_CHAOS_ORDER"); text != "" {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/sim/serial"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
@@ -29,6 +30,7 @@ func newPools() (sharding.Entity, *serial.Bank) {
 
 // Transfers and audits must stay atomic and serializable while processes leave, crash and pause.
 func TestTransactionsStaySerializable(t *testing.T) {
+	slowtest.Skip(t)
 	var length time.Duration
 	if text := os.Getenv("HOLDFAST_CHAOS_TRANSACT"); text != "" {
 		var err error

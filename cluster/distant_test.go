@@ -4,11 +4,14 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // A renewal takes 0.8 s in this test. That is longer than a node waits before it looks for another
 // leader.
 func TestDistantLeaderKeepsAllSessions(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		nodes := r.form(5)
 		far := leader(nodes...)

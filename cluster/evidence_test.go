@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // platform is an Evidence that the test controls.
@@ -101,6 +102,7 @@ func TestEvidenceMovesShardsBeforeSessionExpires(t *testing.T) {
 }
 
 func TestEvidenceIsQueriedOnlyAboutSilentMembers(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		p := newPlatform()
 		r.change = func(c *Config) { c.Evidence = p }
@@ -135,6 +137,7 @@ func TestEvidenceIsQueriedOnlyAboutSilentMembers(t *testing.T) {
 }
 
 func TestFaultyEvidenceIsHarmless(t *testing.T) {
+	slowtest.Skip(t)
 	for name, set := range map[string]func(p *platform, living member.NodeID){
 		"fails":                               func(p *platform, _ member.NodeID) { p.fails = true },
 		"hangs":                               func(p *platform, _ member.NodeID) { p.hangs = true },

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
 	"github.com/holdfast-go/holdfast/internal/testkit/findtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 
@@ -225,6 +226,7 @@ func (f *formation) checkOneCluster(nodes []*node) error {
 // Thirty nodes start together, and discovery gives them different answers for 5 s. They form one
 // cluster all the same.
 func TestInconsistentDiscoveryFormsOneCluster(t *testing.T) {
+	slowtest.Skip(t)
 	var all, after []time.Duration // since the first start; since answers are the same, beyond the margin
 	for seed := range uint64(formationRuns()) {
 		ok := t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {

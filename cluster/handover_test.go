@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // showsRemoved reports whether a node's table shows another node as down or does not contain it.
@@ -42,6 +43,7 @@ func TestDeathDuringLeadershipTransferIsCommittedAfterIt(t *testing.T) {
 }
 
 func TestLeavingLeaderExitsWhenSuccessorIsLost(t *testing.T) {
+	slowtest.Skip(t)
 	for name, lose := range map[string]func(r *rig, l, next *node){
 		"killed":            func(_ *rig, _, next *node) { next.kill() },
 		"frozen":            func(r *rig, _, next *node) { r.net.Hang(next.self) },

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sbr"
 	"github.com/holdfast-go/holdfast/sharding/allocation"
 )
@@ -130,6 +131,7 @@ func TestAdmissionRules(t *testing.T) {
 
 // When many nodes join together, only one gets the last place in a static quorum.
 func TestJoinsCannotOutgrowStaticQuorum(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		r.change = func(c *Config) { c.Strategy = sbr.StaticQuorum{QuorumSize: 2} }
 		nodes := r.form(2)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/generation"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // noLease makes a node behave like one of an earlier release.
@@ -47,6 +48,7 @@ func TestClusterRecoversAfterLeaseWhenAllHostsVanish(t *testing.T) {
 }
 
 func TestNoNewGenerationWhileLeaderRenewsLease(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		nodes := r.form(3)
 		fresh := r.bootCutOff(addr(9), nodes...)
@@ -64,6 +66,7 @@ func TestNoNewGenerationWhileLeaderRenewsLease(t *testing.T) {
 }
 
 func TestSessionsExpireBeforeLeaseDuringStoreOutage(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		var away atomic.Bool
 		r.change = func(c *Config) { c.Arbiter = unavailableArbiter{r.arbiter, &away} }
@@ -119,6 +122,7 @@ func TestLeaseRequiresSupportOfAllVoters(t *testing.T) {
 }
 
 func TestLeaderWithoutStoreTransfersLeadership(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		var away atomic.Bool
 		first := r.boot(addr(1), func(c *Config) { c.Arbiter = unavailableArbiter{r.arbiter, &away} })

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wire"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
@@ -57,6 +58,7 @@ func TestLoadDecaysAndRestartsWithAssignment(t *testing.T) {
 
 // Hot shards are spread over the members by measured load, and then stay with their owners.
 func TestHotShardsAreSpreadByMeasuredLoad(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		var mu sync.Mutex // guards the counts
 		var nodes []*node

@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // leaveWhilePaused forms a cluster of old nodes, lets three more join, a while apart, and pauses these
@@ -51,6 +53,7 @@ func (r *rig) checkMembers(nodes ...*node) {
 }
 
 func TestLeavingLeaderDoesNotDownPausedMembers(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(_ *testing.T, r *rig) {
 		fresh := r.leaveWhilePaused(3, 0, 20*time.Second) // longer than it takes to survive without them and to down them
 		r.await(testTimeout, "the heirs serve all shards", func() bool { return served(fresh...) })
@@ -61,6 +64,7 @@ func TestLeavingLeaderDoesNotDownPausedMembers(t *testing.T) {
 // The paused nodes do not vote yet, so the leader keeps its quorum. It last heard them at different
 // times.
 func TestLeavingLeaderDoesNotDownPausedNonVoters(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(_ *testing.T, r *rig) {
 		fresh := r.leaveWhilePaused(5, 130*time.Millisecond, 14*time.Second) // longer than it takes to down them
 		<-time.After(5 * time.Second)

@@ -6,10 +6,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // Raft may never answer a commit that is pending while it shuts down.
 func TestRunReturnsWhileRaftIsCommitting(t *testing.T) {
+	slowtest.Skip(t)
 	for range 20 {
 		inBubble(t, func(t *testing.T, r *rig) {
 			n := r.form(1)[0]

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 func distrustRefusals(c *Config) { c.DistrustRefusals = true }
@@ -74,6 +76,7 @@ func (r *rig) stillFirstGeneration(nodes ...*node) {
 }
 
 func TestBriefDistrustedRefusalsRemoveNoNode(t *testing.T) {
+	slowtest.Skip(t)
 	eachRefusal(t, distrustRefusals, func(_ *testing.T, r *rig, _ *node, _ []*node) {
 		r.watch(2*time.Second, func() { r.owners.check(r.nodes...) })
 		r.net.Heal()
@@ -83,6 +86,7 @@ func TestBriefDistrustedRefusalsRemoveNoNode(t *testing.T) {
 }
 
 func TestLastingDistrustedRefusalsKeepSingleOwner(t *testing.T) {
+	slowtest.Skip(t)
 	eachRefusal(t, distrustRefusals, func(_ *testing.T, r *rig, _ *node, others []*node) {
 		r.watch(25*time.Second, func() { r.owners.check(r.nodes...) })
 		r.stillFirstGeneration(others...)
@@ -90,6 +94,7 @@ func TestLastingDistrustedRefusalsKeepSingleOwner(t *testing.T) {
 }
 
 func TestTrustedRefusalsDoNotEvictMajority(t *testing.T) {
+	slowtest.Skip(t)
 	eachRefusal(t, nil, func(_ *testing.T, r *rig, victim *node, others []*node) {
 		<-time.After(20 * time.Second)
 		r.net.Heal()
@@ -117,6 +122,7 @@ func TestRefusedNodeSuspendsItself(t *testing.T) {
 }
 
 func TestRefusedNewcomerFormsNoGeneration(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		nodes := r.form(3)
 		fresh := r.boot(addr(4))
@@ -172,6 +178,7 @@ func TestSimultaneousShutdownClosesClaim(t *testing.T) {
 }
 
 func TestSupersededLeaderStopsServing(t *testing.T) {
+	slowtest.Skip(t)
 	for _, lease := range []time.Duration{0, -1} {
 		inBubble(t, func(t *testing.T, r *rig) {
 			r.change = func(c *Config) { c.Timing.Lease = lease }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/cluster/table"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
@@ -207,6 +208,7 @@ func countRuns(svg string) int {
 
 // A canary, or a rollout that was undone, leaves members with different versions permanently.
 func TestLastingVersionMixIsRebalanced(t *testing.T) {
+	slowtest.Skip(t)
 	for added, within := range map[int]time.Duration{1: stallAfter, 2: abandonAfter} {
 		inBubble(t, func(t *testing.T, r *rig) {
 			r.change = func(c *Config) {

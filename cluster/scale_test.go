@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/cluster/table"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/internal/wire"
 	"github.com/holdfast-go/holdfast/remote"
@@ -80,6 +81,7 @@ func (r *rig) bootWithLabel(side, at string, change ...func(*Config)) (n *node) 
 // Voters are raft servers; all other members follow the leader's pushes. The test
 // prints what that costs the leader.
 func TestThousandMembersFollowFiveVoters(t *testing.T) {
+	slowtest.Skip(t)
 	n := scaleMembers()
 	profiler := newProfiler()
 	defer profiler.close()

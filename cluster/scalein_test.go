@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 
@@ -32,6 +33,7 @@ func voterIDs(nodes ...*node) (ids []member.NodeID) {
 }
 
 func TestMostMembersLeaveTogether(t *testing.T) {
+	slowtest.Skip(t)
 	for _, size := range []int{12, 30} {
 		t.Run(fmt.Sprintf("%d to 3", size), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, r *rig) {
@@ -150,6 +152,7 @@ func TestAllNonVotersKilledTogether(t *testing.T) {
 // The host replaces a process by a new one at the same address, and no connection breaks. The only
 // proof of the old one's death is the new incarnation at its address.
 func TestRestartInPlaceReplacesVanishedMember(t *testing.T) {
+	slowtest.Skip(t)
 	for _, who := range []string{"leader", "voter", "non-voter"} {
 		t.Run(who, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, r *rig) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/generation"
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sbr"
 )
@@ -58,6 +59,7 @@ func (r *rig) judge(s sbr.Strategy, members []member.Member, voters []member.Nod
 }
 
 func TestStrategiesDecideWhichSideSurvives(t *testing.T) {
+	slowtest.Skip(t)
 	db := func(nodes ...int) func(int, *Config) {
 		return func(i int, c *Config) {
 			for _, n := range nodes {
@@ -208,6 +210,7 @@ func (p *pausingArbiter) SwapClaim(ctx context.Context, old uint64, next Claim) 
 }
 
 func TestSurvivorPausedDuringClaim(t *testing.T) {
+	slowtest.Skip(t)
 	for _, d := range []time.Duration{10 * time.Second, time.Minute} {
 		for _, when := range []string{"before", "after"} {
 			for _, other := range []string{"lives behind a cut", "is dead"} {
@@ -286,6 +289,7 @@ func (r *rig) restart(at string) *node {
 }
 
 func TestMembersRestartedDuringPartitionFormOneCluster(t *testing.T) {
+	slowtest.Skip(t)
 	for _, size := range []int{2, 3} {
 		for _, after := range []time.Duration{0, 2 * time.Second, 3500 * time.Millisecond, 10 * time.Second} {
 			t.Run(fmt.Sprintf("%d nodes, restarted after %v", size, after), func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/generation"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // end waits until a node's membership ends and returns why and when.
@@ -157,6 +158,7 @@ func survive(t *testing.T, test func(t *testing.T, r *rig, gone, survivors []*no
 }
 
 func TestAnyNumberButOneMayDieAtOnce(t *testing.T) {
+	slowtest.Skip(t)
 	survive(t, func(t *testing.T, r *rig, gone, survivors []*node) {
 		r.killAll(gone)
 		limit := 6 * time.Second // 4.1 s of silence, and randomized timers
@@ -170,6 +172,7 @@ func TestAnyNumberButOneMayDieAtOnce(t *testing.T) {
 }
 
 func TestSurvivorsContinueAfterLeaseWithoutProofOfDeath(t *testing.T) {
+	slowtest.Skip(t)
 	survive(t, func(t *testing.T, r *rig, gone, survivors []*node) {
 		r.killAll(gone)
 		for _, n := range gone {
@@ -201,6 +204,7 @@ func TestMinorityBehindPartitionStops(t *testing.T) {
 
 // While their lease lasts, all nodes wait for the others, and none has to restart.
 func TestNodesThatLostAllOthersContinueWhenTheyReconnect(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		nodes := r.form(5)
 		for i, n := range nodes {
@@ -226,6 +230,7 @@ func TestNodesThatLostAllOthersContinueWhenTheyReconnect(t *testing.T) {
 }
 
 func TestMinorityStopsIfOneMemberRequiresHalf(t *testing.T) {
+	slowtest.Skip(t)
 	for who, kind := range map[string]func(*Config){"requires half": func(c *Config) { c.RequireHalf = true }, "is of release 3": thirdRelease} {
 		for _, last := range []int{0, 4} {
 			t.Run(fmt.Sprintf("node %d %s", last+1, who), func(t *testing.T) {

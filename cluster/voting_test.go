@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/cluster/voters"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sbr"
 	"github.com/holdfast-go/holdfast/sbr/partition"
 )
@@ -108,6 +109,7 @@ func TestAddedVoterKnowsThatItVotes(t *testing.T) {
 // TestPartitionEndsAsSimulated compares the simulation with the behaviour of real
 // nodes. A side lists its nodes by number; dead ones are killed.
 func TestPartitionEndsAsSimulated(t *testing.T) {
+	slowtest.Skip(t)
 	for _, tt := range []struct {
 		nodes     int
 		partition string

@@ -10,11 +10,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // TestRunNeverExceedsDeadline runs random phases among the standard ones, with random
 // tasks: they finish in time or not, obey their ctx or not, fail or panic.
 func TestRunNeverExceedsDeadline(t *testing.T) {
+	slowtest.Skip(t)
 	for seed := range uint64(1000) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { mixture(t, rand.New(rand.NewPCG(seed, 0))) })

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/ecslab/template"
 	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -155,6 +156,7 @@ func way(c command) string {
 // TestEveryCommandOfTheManualIsRunOrSaysWhyNot keeps the table above complete, and what it
 // names there.
 func TestEveryCommandOfTheManualIsRunOrSaysWhyNot(t *testing.T) {
+	slowtest.Skip(t)
 	all := commands(t)
 	if len(all) < 150 {
 		t.Errorf("got %d commands, want all of the manual: %v", len(all), all)
@@ -233,6 +235,7 @@ func deploysAsTemplated(t *testing.T, c command) {
 // pages beside it, each page in one shell, but for addresses, ids and programs, which are built
 // once.
 func TestTheCommandsOfTheManualRun(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	root, err := filepath.Abs("..")
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // fences returns the fenced blocks of a page that are of a language, with what
@@ -34,6 +36,7 @@ func fences(t *testing.T, page, language string) (blocks, rest []string) {
 
 // TestTheSeatOfThePageCanBeTaken calls the entity of how-to/write-an-entity.md on a node.
 func TestTheSeatOfThePageCanBeTaken(t *testing.T) {
+	slowtest.Skip(t)
 	const (
 		calls = `package main
 

@@ -8,11 +8,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // TestEveryLinkLeadsSomewhere follows the links of all pages, to headings too, and looks for the
 // pages that code, templates and scripts name.
 func TestEveryLinkLeadsSomewhere(t *testing.T) {
+	slowtest.Skip(t)
 	all := texts(t, ".")
 	link := regexp.MustCompile(`\]\(([^)\s:]+)\)`)
 	code := regexp.MustCompile("`[^`\n]+`")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
@@ -22,6 +23,7 @@ import (
 // one machine to many" as they stand, but for ports and the time a node of one
 // machine needs, and sees that the money and the replies have moved along.
 func TestTheReadmeMovesABankToAnotherStore(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	blocks, rest := fences(t, "../README.md", "sh")
 	var commands []string

@@ -12,6 +12,8 @@ import (
 	_ "go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetrichttp" // the page's program imports it
 	collector "go.opentelemetry.io/proto/otlp/collector/metrics/v1"
 	"google.golang.org/protobuf/proto" //nolint:depguard // for the messages of OpenTelemetry, not for those of the nodes
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // receiver is a collector that remembers of each metric which cluster pushed it.
@@ -53,6 +55,7 @@ func (c *receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // TestTheProgramOfThePagePushesItsMetrics runs what the page shows, with a receiver on this
 // machine in the place of the page's.
 func TestTheProgramOfThePagePushesItsMetrics(t *testing.T) {
+	slowtest.Skip(t)
 	const page = "how-to/observe.md"
 	text, err := os.ReadFile(page)
 	if err != nil {

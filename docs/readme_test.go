@@ -10,11 +10,13 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // TestTheReadmesProgramAnswersAsItSays builds the README's program in a new module, with only the
 // README's go get command, and sends it the README's requests.
 func TestTheReadmesProgramAnswersAsItSays(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	blocks, rest := fences(t, "../README.md", "go")
 	if len(blocks) != 1 {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -24,6 +25,7 @@ const tutorial = "tutorial/02-a-bank.md"
 // TestTheTutorialBuildsABank follows the page from an empty directory, with this module in place of
 // a release and without a network. Package ecslab/generated tests what follows deploy-files.
 func TestTheTutorialBuildsABank(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	dir := t.TempDir()
 	requireThisModule(t, dir)
@@ -106,6 +108,7 @@ func startDev(t *testing.T, dir, program string, base int, flags ...string) stri
 }
 
 func TestReadmeOfSeats(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	text, err := os.ReadFile("../examples/seats/README.md")
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -130,6 +131,7 @@ func (b *bill) model() (paid map[string]bool, succeeds bool) {
 // TestWhoeverIsCalledByAFunctionPaysOnce compares who has paid for what with a plain model, after
 // purchases by chains of two to four entities under faults.
 func TestWhoeverIsCalledByAFunctionPaysOnce(t *testing.T) {
+	slowtest.Skip(t)
 	p := newPayers()
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 5, Entities: p.entities}, func(c *holdfasttest.Cluster) {
 		var mu sync.Mutex

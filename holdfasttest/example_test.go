@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -37,6 +38,7 @@ func ExampleRun() { //nolint:testableexamples // it needs a *testing.T; TestExam
 var exampleT *testing.T
 
 func TestExampleRun(t *testing.T) {
+	slowtest.Skip(t)
 	exampleT = t
 	ExampleRun()
 }

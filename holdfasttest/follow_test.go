@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // counts sends the numbers from 1 to 40, and ends the stream after each fifth. wrong changes the
@@ -33,6 +34,7 @@ func counts(wrong func(n int) int) func(*holdfast.Node) http.Handler {
 }
 
 func TestAFollowerFindsMissedAndDoubledEvents(t *testing.T) {
+	slowtest.Skip(t)
 	next := func(n int) int { return n + 1 }
 	for _, tt := range []struct {
 		name, want string

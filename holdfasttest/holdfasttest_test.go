@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -21,6 +22,7 @@ func counters() (*persistence.Type[int, int], sharding.Method[int, int]) {
 }
 
 func TestAProgramWithoutMistakesPasses(t *testing.T) {
+	slowtest.Skip(t)
 	typ, add := counters()
 	Run(t, Config{Runs: 3, Entities: []sharding.Entity{typ}}, func(c *Cluster) {
 		for n := range 5 {
@@ -45,6 +47,7 @@ func TestAProgramWithoutMistakesPasses(t *testing.T) {
 }
 
 func TestARunThatCannotGoOnSaysWhy(t *testing.T) {
+	slowtest.Skip(t)
 	outside := make(chan struct{})
 	t.Cleanup(func() { close(outside) })
 	for _, tt := range []struct {

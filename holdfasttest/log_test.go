@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -51,6 +52,7 @@ func (l *lines) WithGroup(string) slog.Handler { return l }
 // and is updated node by node. Nothing is logged just because time passes, so minutes stand for
 // the day.
 func TestTheLogOfAHealthyDayFitsOnOneScreen(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	accounts := persistence.NewState[int]("account")
 	deposit := persistence.Update(accounts, "deposit", func(sum, amount int) (int, error) { return sum + amount, nil }, func(sum int) int { return sum })

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -30,6 +31,7 @@ func soundRuns() uint64 {
 }
 
 func TestTypicalMistakesAreFound(t *testing.T) {
+	slowtest.Skip(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(gcPercent)) // as Run does
 	for _, tt := range []struct {
 		name string

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -76,6 +77,7 @@ func keyedRoute(m *api.Mux, path string, method sharding.Method[int, int]) sende
 // Requests that need multiple store operations are rejected before the first one, so the store
 // spends its time on requests that complete. Another entity type is served during the overload.
 func TestOverloadByRequestsWithMultipleSteps(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	const operations = 120 // per second
 	carts, addToCart := counterType("cart")
@@ -136,6 +138,7 @@ func TestOverloadByRequestsWithMultipleSteps(t *testing.T) {
 }
 
 func TestKeyedFloodDoesNotStarveOtherRoutes(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	carts, addToCart := counterType("cart")
 	items, addToItem := counterType("item")
@@ -160,6 +163,7 @@ func TestKeyedFloodDoesNotStarveOtherRoutes(t *testing.T) {
 
 // No caller retries an accepted tell, so it waits for the store for longer than an Ask would.
 func TestTellsSurviveStoreBacklog(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	const tells = 1000
 	counters, add := counterType("counter")

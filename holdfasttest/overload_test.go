@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -49,6 +50,7 @@ func offer(c *holdfasttest.Cluster, perSecond int, d time.Duration, request func
 // At ten times its capacity, a cluster completes at least 80% of that capacity and
 // rejects the rest quickly. Two seconds after the load drops, every call succeeds.
 func TestOverload(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	counters := persistence.NewState[int]("counter")
 	counters.PassivateAfter = time.Hour

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
@@ -16,6 +17,7 @@ import (
 // Accepted workflows take priority over new ones, so a flood of starts neither slows them down nor
 // leaves a backlog.
 func TestOverloadByWorkflowStarts(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	const (
 		operations = 200

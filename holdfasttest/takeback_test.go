@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -43,6 +44,7 @@ func accountsInCents(written bool) accounts {
 }
 
 func TestAReleaseThatCannotBeTakenBackIsFound(t *testing.T) {
+	slowtest.Skip(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(gcPercent)) // as Run does
 	before := accountsInUnits()
 	play := func(next accounts, rounds *int) string {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/pubsub"
@@ -21,6 +22,7 @@ import (
 // TestAWholeProgramRuns has everything that a node offers in one program, and replaces
 // each node by one with another version of it.
 func TestAWholeProgramRuns(t *testing.T) {
+	slowtest.Skip(t)
 	var mu sync.Mutex
 	seen, beats := map[string]bool{}, 0
 	news := pubsub.NewTopic[string]("news")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 const (
@@ -44,6 +45,7 @@ func call(t *testing.T, c *http.Client, method, url, content string, header ...s
 }
 
 func TestWritesNeedATokenAndReadsDoNot(t *testing.T) {
+	slowtest.Skip(t)
 	file := filepath.Join(t.TempDir(), "tokens")
 	certtest.Write(t, file, []byte("# rotated in May\n\n"+tokenC+"\r\n"))
 	base, _ := management(t, func(c *httpapi.Config) {

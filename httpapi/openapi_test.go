@@ -11,9 +11,11 @@ import (
 
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 func TestTheOpenAPIDocumentIsValid(t *testing.T) {
+	slowtest.Skip(t)
 	if _, err := openapicheck.Parse(httpapi.OpenAPI()); err != nil {
 		t.Error(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -135,6 +136,7 @@ func TestWhatWaitsForAnEntityIsWrittenTogether(t *testing.T) {
 // TestABatchGivesWhatOneAfterTheOtherGives draws calls, with all kinds of outcomes, and
 // whether the store takes what it gets.
 func TestABatchGivesWhatOneAfterTheOtherGives(t *testing.T) {
+	slowtest.Skip(t)
 	for seed := range uint64(100) {
 		synctest.Test(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 0))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -123,6 +124,7 @@ func TestFailingReminderDoesNotDelayOthers(t *testing.T) {
 }
 
 func TestOverloadDelaysAllShardsEqually(t *testing.T) {
+	slowtest.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		a := newAgenda(20, 0, func(context.Context, string) (time.Time, error) {
 			shardtest.Elapse(200 * time.Millisecond)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -291,6 +292,7 @@ func (b *books) verify(c *holdfasttest.Cluster, splits []*split) {
 
 // Unlike package sim, this covers multiple types, durable states and batches.
 func TestTransactUnderFaults(t *testing.T) {
+	slowtest.Skip(t)
 	b := newBooks()
 	persistence.Busy(b.ledgers, func(id string) bool { return id == "0" })
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 3, Entities: b.all}, func(c *holdfasttest.Cluster) {
@@ -409,6 +411,7 @@ func TestTransactFollowsEarlierTells(t *testing.T) {
 }
 
 func TestTransactUnderOverload(t *testing.T) {
+	slowtest.Skip(t)
 	b := newBooks()
 	runOnce(t, b.all, func(c *holdfasttest.Cluster) {
 		c.Overload(200, time.Minute)

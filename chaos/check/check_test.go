@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-go/holdfast/chaos/internal/explain"
 	"github.com/holdfast-go/holdfast/chaos/load"
 	"github.com/holdfast-go/holdfast/chaos/owners"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
@@ -29,6 +30,7 @@ func rulesOf(found []Violation) []Rule {
 }
 
 func TestASoundRunHasNoViolation(t *testing.T) {
+	slowtest.Skip(t)
 	for seed := range uint64(20) {
 		r := sound(seed, 4000, 4)
 		found := Ledger(r.records, r.histories)
@@ -47,6 +49,7 @@ func TestASoundRunHasNoViolation(t *testing.T) {
 
 // One bug each in a sound run.
 func TestTheLedgerFindsEveryBug(t *testing.T) {
+	slowtest.Skip(t)
 	tests := []struct {
 		name string
 		want Rule
@@ -127,6 +130,7 @@ func TestTheLedgerFindsEveryBug(t *testing.T) {
 }
 
 func TestTheSearchFindsWhatIsNotLinear(t *testing.T) {
+	slowtest.Skip(t)
 	for name, bug := range map[string]func(*run){
 		"a stale read": func(r *run) {
 			w := &r.records[r.at(t, 5, acked(load.Read))]

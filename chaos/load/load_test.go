@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/chaos"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // one is a target with some addresses.
@@ -38,6 +39,7 @@ func newLoad(t *testing.T, handler http.HandlerFunc, change func(*Config)) *Load
 }
 
 func TestARequestIsClassedByWhatItsClientKnows(t *testing.T) {
+	slowtest.Skip(t)
 	hang := func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body) // else the server does not see the client go
 		<-r.Context().Done()

@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-go/holdfast/app"
 	"github.com/holdfast-go/holdfast/cmd/internal/demotest"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -206,6 +207,7 @@ func TestTwoDevsDoNotShareData(t *testing.T) {
 
 // TestTheBankSurvives is the tutorial: real nodes, real journal.
 func TestTheBankSurvives(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	data := t.TempDir() + "/data"
 	expect := func(d *devRun, path, key, body, want string) {
@@ -246,6 +248,7 @@ func TestTheBankSurvives(t *testing.T) {
 
 // TestTheTerminalHasOneLineForEachEvent is what a person sees who starts dev.
 func TestTheTerminalHasOneLineForEachEvent(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	data := t.TempDir() + "/data"
 	d := demotest.Start(t, program(), 2, data)
@@ -273,6 +276,7 @@ func TestTheTerminalHasOneLineForEachEvent(t *testing.T) {
 // TestWhoIsGivenUpSaysWhyAndHasAnExitCode freezes a node for longer than the
 // cluster waits, and lets it go on.
 func TestWhoIsGivenUpSaysWhyAndHasAnExitCode(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	for _, tt := range []struct {
 		name  string
@@ -302,6 +306,7 @@ func TestWhoIsGivenUpSaysWhyAndHasAnExitCode(t *testing.T) {
 }
 
 func TestANodeWithOtherSettingsEndsWithItsOwnExitCode(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	d := startDev(t, "node", 1, t.TempDir()+"/data")
 	addrs := porttest.Addrs(t, 3)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/testkit/flagtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/pagetest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 var update = flag.Bool("update", false, "write the tables of the manual")
@@ -16,6 +17,7 @@ func TestTheReferenceListsEveryFlag(t *testing.T) {
 }
 
 func TestNoVariableOfTheProjectIsTakenForAMistake(t *testing.T) {
+	slowtest.Skip(t)
 	flagtest.CheckVariables(t, "../..", func(args ...string) string {
 		var out strings.Builder
 		run(args, &out, &out)

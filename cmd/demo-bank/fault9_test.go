@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cmd/internal/demotest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -58,6 +59,7 @@ func await(t *testing.T, port int, path string, want int) {
 }
 
 func TestFault9TheAPIIsBoundAfterJoiningAndClosesAfterTurningUnready(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	base := demotest.FreeBase(t, 1)
 	alone := node(t, base, fmt.Sprintf("--contact-points=127.0.0.1:%d,127.0.0.1:1", base+102)) // waits for a node that never comes

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-go/holdfast/app"
 	"github.com/holdfast-go/holdfast/cmd/internal/demotest"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -113,6 +114,7 @@ func (o *office) move(what, account, key string, amount int64) reply {
 }
 
 func TestFault1ARetryAfterManyNewerTransactionsDoesNotRunTwice(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
 	o.move("deposit", "1", "first", 100)
@@ -126,6 +128,7 @@ func TestFault1ARetryAfterManyNewerTransactionsDoesNotRunTwice(t *testing.T) {
 }
 
 func TestFault2AReplayIsAnsweredWithTheOriginalResult(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
 	first := o.move("deposit", "1", "first", 100)
@@ -136,6 +139,7 @@ func TestFault2AReplayIsAnsweredWithTheOriginalResult(t *testing.T) {
 }
 
 func TestFault3TheSameIDWithAnotherAmountIsRefused(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
 	o.move("deposit", "1", "k", 100)
@@ -149,6 +153,7 @@ func TestFault3TheSameIDWithAnotherAmountIsRefused(t *testing.T) {
 }
 
 func TestFault4TheSameIDForAnotherCommandIsRefusedAtOnce(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
 	o.move("deposit", "1", "k", 100)
@@ -164,6 +169,7 @@ func TestFault4TheSameIDForAnotherCommandIsRefusedAtOnce(t *testing.T) {
 }
 
 func TestFault5AmountsArePositiveAndDoNotOverflow(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
 	o.move("deposit", "1", "k", 100)
@@ -184,6 +190,7 @@ func TestFault5AmountsArePositiveAndDoNotOverflow(t *testing.T) {
 }
 
 func TestFault6ATransactionIDOfAnotherAccountOverwritesNothing(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
 	for i, no := range []string{"1", "2"} {
@@ -218,6 +225,7 @@ func (o *office) statement(account, consistent string, lines int) reply {
 }
 
 func TestFault7ACommentIsBoundToItsAccountAndNeedsNoView(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
 	for i := range 20 { // at once after the deposit, whatever the view has
@@ -238,6 +246,7 @@ func TestFault7ACommentIsBoundToItsAccountAndNeedsNoView(t *testing.T) {
 }
 
 func TestFault8StatementsHaveOneOrderWhateverComesInBetween(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
 	var ids []string
@@ -270,6 +279,7 @@ func TestFault8StatementsHaveOneOrderWhateverComesInBetween(t *testing.T) {
 }
 
 func TestFault10ARemittanceHasAStatusAndDoesNotSitUnnoticed(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t, "--remittance-deadline=1ns", "--management-token=0123456789abcdef")
 	o.move("deposit", "1", "k", 100)

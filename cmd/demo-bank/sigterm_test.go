@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -44,6 +45,7 @@ func (tl *timeline) note(what, format string, args ...any) {
 // load balancer, here the callers, goes on sending for a while after the node has
 // said that it is not ready. No request fails, and what happens when is printed.
 func TestSIGTERMUnderLoad(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	d := startDev(t, "node", 3, t.TempDir()+"/data", "--no-replace")
 	at := func(node, port int) string { return fmt.Sprintf("127.0.0.1:%d", d.Base+100*node+port) }
@@ -120,6 +122,7 @@ func TestSIGTERMUnderLoad(t *testing.T) {
 
 // TestSIGTERMToAnIdleNode prints how long a node takes to stop that nobody calls.
 func TestSIGTERMToAnIdleNode(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	d := startDev(t, "node", 2, t.TempDir()+"/data", "--no-replace")
 	began := time.Now()

@@ -6,9 +6,12 @@ import (
 	"net/http/httptest"
 	"slices"
 	"testing"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 func TestTrafficRepeatsWhatGotNoAnswerUnderItsID(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

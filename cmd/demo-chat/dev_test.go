@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/room"
 	"github.com/holdfast-go/holdfast/cmd/internal/demotest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -166,6 +167,7 @@ func (k *client) texts() []string {
 // TestUnclusteredPeopleAreInTwoChats is how the story begins: two tasks behind a
 // load balancer.
 func TestUnclusteredPeopleAreInTwoChats(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	d := startDev(t, 2, "--unclustered")
 	d.Out.Find(t, "each node is a chat of its own", 1)
@@ -186,6 +188,7 @@ func TestUnclusteredPeopleAreInTwoChats(t *testing.T) {
 
 // TestClusteredPeopleAreInOneChatThatSurvivesEachNode is how it goes on.
 func TestClusteredPeopleAreInOneChatThatSurvivesEachNode(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	d := startDev(t, 2)
 	anna, ben := d.enter(t, 1, "anna", 0), d.enter(t, 2, "ben", 0)

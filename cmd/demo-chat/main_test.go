@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/app"
 	"github.com/holdfast-go/holdfast/internal/testkit/flagtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 func TestExitCodes(t *testing.T) {
@@ -83,6 +84,7 @@ func TestSecretsAreSeparatedAsPeopleDo(t *testing.T) {
 }
 
 func TestNoVariableOfTheProjectIsTakenForAMistake(t *testing.T) {
+	slowtest.Skip(t)
 	flagtest.CheckVariables(t, "../..", func(args ...string) string {
 		var out strings.Builder
 		run(args, &out, &out)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -81,6 +82,7 @@ func wantEntity(t *testing.T, command string, code int, want ...string) {
 }
 
 func TestEntityCommands(t *testing.T) {
+	slowtest.Skip(t)
 	logFile := startShop(t, holdfast.Management{Tokens: []string{testToken}, AllowEntityCalls: true})
 	wantEntity(t, "list|basket|--all|--limit=1", 0, "..\nacme/1\nacme/zoë & co+\ntwo\\u000alines\n")
 	wantEntity(t, "list|basket|--prefix=acme/|--limit=1", 0, "acme/1\nThere may be more. To continue, add --all or --after=")

@@ -14,6 +14,7 @@ import (
 
 	_ "modernc.org/sqlite" // to plant damage
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
 )
@@ -78,6 +79,7 @@ func fillBank(t *testing.T, path string, voters ...string) {
 
 // TestJournalTranscripts plays the commands of pages on a store of its own.
 func TestJournalTranscripts(t *testing.T) {
+	slowtest.Skip(t)
 	for _, file := range []string{"testdata/journal/journal.txt", "testdata/journal/move.txt", "../../docs/how-to/move-between-stores.md"} {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			path, err := filepath.Abs(file)
@@ -117,6 +119,7 @@ func damage(t *testing.T, path, statement string) {
 }
 
 func TestVerifyNamesTheDamage(t *testing.T) {
+	slowtest.Skip(t)
 	// The runtime sets up signal handling on first use, which must not happen inside a synctest bubble.
 	_, stop := signal.NotifyContext(t.Context(), os.Interrupt)
 	stop()
@@ -168,6 +171,7 @@ func TestVerifyNamesTheDamage(t *testing.T) {
 }
 
 func TestExitCodesOfJournalCommands(t *testing.T) {
+	slowtest.Skip(t)
 	t.Chdir(t.TempDir())
 	fillBank(t, "bank.db")
 	fillBank(t, "live.db", "3f2a@10.0.1.7:25520")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
@@ -99,6 +100,7 @@ func startNode(t *testing.T, change func(*httpapi.MemberList)) string {
 // TestTranscripts plays the commands that testdata shows after "$ ",
 // and compares what follows them. -update writes it.
 func TestTranscripts(t *testing.T) {
+	slowtest.Skip(t)
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no transcripts: %v", err)
@@ -177,6 +179,7 @@ func words(line string) (out []string) {
 }
 
 func TestExitCodes(t *testing.T) {
+	slowtest.Skip(t)
 	live := startNode(t, nil)
 	starting := startNode(t, func(l *httpapi.MemberList) { l.Members = nil })
 	answers := func(h http.HandlerFunc) string {
@@ -252,6 +255,7 @@ func TestExitCodes(t *testing.T) {
 }
 
 func TestANodeAndAFileGiveTheSameAnswer(t *testing.T) {
+	slowtest.Skip(t)
 	t.Setenv("HOLDFAST_URL", startNode(t, nil))
 	for _, args := range []string{
 		"1a|1b,1c", "dead:1a|*", "gone:1a,1b|*", "1a|* --strategy down-all", "1a|* --strategy static-quorum --param quorum-size=3", "1a|* --role r",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
@@ -112,6 +113,7 @@ func play(args ...string) (code int, stdout, stderr string) {
 }
 
 func TestEachCommandGivesItsOrder(t *testing.T) {
+	slowtest.Skip(t)
 	op := &fakeOperator{}
 	t.Setenv("HOLDFAST_URL", startOperated(t, op, nil))
 	t.Setenv("HOLDFAST_TOKEN", testToken)
@@ -157,6 +159,7 @@ func TestEachCommandGivesItsOrder(t *testing.T) {
 }
 
 func TestOrdersThatFailSayWhatToDo(t *testing.T) {
+	slowtest.Skip(t)
 	op := &fakeOperator{}
 	base := startOperated(t, op, nil)
 	file := filepath.Join(t.TempDir(), "token")
@@ -222,6 +225,7 @@ func TestALostAnswerToAnOrderLeavesDoubt(t *testing.T) {
 }
 
 func TestShardsAreShownAndStuckEntitiesFreed(t *testing.T) {
+	slowtest.Skip(t)
 	t.Setenv("HOLDFAST_URL", startOperated(t, &fakeOperator{}, nil))
 	t.Setenv("HOLDFAST_TOKEN", testToken)
 	for command, want := range map[string][]string{

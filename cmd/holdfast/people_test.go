@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
@@ -58,6 +59,7 @@ func TestALineIsNoWiderThanATerminal(t *testing.T) {
 }
 
 func TestCommandsAreCompleted(t *testing.T) {
+	slowtest.Skip(t)
 	for line, want := range map[string]string{
 		"": "completion", "dr": "drain", "journal ve": "verify", "drain node-3 --wa": "--wait", "completion f": "fish", "members --js": "--json",
 	} {

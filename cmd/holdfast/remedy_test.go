@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -249,6 +250,7 @@ func TestReactionCommandsInEveryState(t *testing.T) {
 }
 
 func TestScheduleCommandsInEveryState(t *testing.T) {
+	slowtest.Skip(t)
 	var calls atomic.Int64
 	var behavior atomic.Value
 	job := schedule.New("close-year", "0 0 1 1 *", "UTC", func(ctx context.Context, _ sharding.Router, _ time.Time) error {

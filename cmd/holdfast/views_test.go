@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -26,6 +27,7 @@ import (
 type placed struct{ Amount int }
 
 func TestViewsCommandsOnRunningNode(t *testing.T) {
+	slowtest.Skip(t)
 	db, err := sqlite.OpenView(t.Context(), filepath.Join(t.TempDir(), "view.db"))
 	if err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // fakeWorkflows are one that is blocked, and one that has ended.
@@ -49,6 +50,7 @@ func (f fakeWorkflows) Order(_ context.Context, o httpapi.Order, reason string) 
 }
 
 func TestWorkflowsAreSeenAndSteered(t *testing.T) {
+	slowtest.Skip(t)
 	t.Setenv("HOLDFAST_URL", startOperated(t, &fakeOperator{}, nil))
 	t.Setenv("HOLDFAST_TOKEN", testToken)
 	for _, tt := range []struct{ command, want string }{

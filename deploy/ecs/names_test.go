@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // Patterns of AWS, which its validators of templates do not know: CloudFormation finds out when
@@ -139,6 +141,7 @@ func refused(t *testing.T, template []byte) (problems []string) {
 }
 
 func TestAWSTakesTheNamesAndDescriptionsOfTheTemplates(t *testing.T) {
+	slowtest.Skip(t)
 	files, err := filepath.Glob("*.yaml")
 	if err != nil || len(files) < 4 {
 		t.Fatalf("got %v, %v, want all templates", files, err)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // world runs a controller's actions on tasks that are perfect unless told
@@ -360,6 +362,7 @@ func TestConfigurationsThatCannotWorkAreRefused(t *testing.T) {
 
 // Whatever happens to tasks, a service comes to rest at what is desired.
 func TestAnyHistoryEndsAtWhatIsDesired(t *testing.T) {
+	slowtest.Skip(t)
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		cfg := rolling(1 + r.IntN(6))

@@ -221,6 +221,9 @@ func TestPurchaseOverHTTP(t *testing.T) {
 }
 
 func TestNoSeatIsSoldTwiceOnAClusterThatCrashes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts several clusters")
+	}
 	b := &bank{fails: 7}
 	useBank(t, b)
 	holdfasttest.Run(t, holdfasttest.Config{Entities: []sharding.Entity{shows, customers, purchases}}, func(c *holdfasttest.Cluster) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -90,6 +91,7 @@ func (c changing) refuses(node int, m sharding.Method[int, int], id, why string)
 }
 
 func TestATypeIsRemovedAndBroughtBack(t *testing.T) {
+	slowtest.Skip(t)
 	kept, gone := newPurses("kept"), newPurses("gone")
 	change(t, []sharding.Entity{kept, gone}, func(c changing) {
 		c.want(0, gone.pay, "a", 1, 1)
@@ -106,6 +108,7 @@ func TestATypeIsRemovedAndBroughtBack(t *testing.T) {
 }
 
 func TestAnUpdateIsTakenBackAfterNewEventsWereWritten(t *testing.T) {
+	slowtest.Skip(t)
 	first, second := newPurses("purse"), newPurses("purse").withRefunds()
 	change(t, []sharding.Entity{first}, func(c changing) {
 		c.want(0, first.pay, "a", 5, 5)
@@ -121,6 +124,7 @@ func TestAnUpdateIsTakenBackAfterNewEventsWereWritten(t *testing.T) {
 }
 
 func TestThreeReleasesRunSideBySide(t *testing.T) {
+	slowtest.Skip(t)
 	first, second, third := newPurses("purse"), newPurses("purse").withRefunds(), newPurses("purse").withRefunds()
 	orders := newPurses("order")
 	change(t, []sharding.Entity{first}, func(c changing) {
@@ -139,6 +143,7 @@ func TestThreeReleasesRunSideBySide(t *testing.T) {
 }
 
 func TestAnEventOrItsFieldThatBecameAnotherIsNamed(t *testing.T) {
+	slowtest.Skip(t)
 	type paid struct{ Amount string }
 	first := newPurses("purse")
 	renamed := persistence.NewType("purse", func(p purse, _ paid) purse { return p })
@@ -183,6 +188,7 @@ func (s *seen) view(of purses, processes int) sharding.Entity {
 }
 
 func TestAViewIsDroppedBroughtBackAndDividedAnew(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	p, s := newPurses("purse"), &seen{last: map[string]uint64{}}
 	change(t, []sharding.Entity{p, s.view(p, 4)}, func(c changing) {
@@ -215,6 +221,7 @@ func TestAViewIsDroppedBroughtBackAndDividedAnew(t *testing.T) {
 }
 
 func TestASingletonIsRenamed(t *testing.T) {
+	slowtest.Skip(t)
 	var mu sync.Mutex
 	running, most := map[string]int{}, 0
 	clock := func(name string) sharding.Entity {
@@ -244,6 +251,7 @@ func TestASingletonIsRenamed(t *testing.T) {
 }
 
 func TestLimitsOfATypeChange(t *testing.T) {
+	slowtest.Skip(t)
 	first, second := newPurses("purse"), newPurses("purse")
 	second.PassivateAfter, second.StopTimeout, second.Mailbox, second.SnapshotEvery = time.Second, 3*time.Second, 7, 2
 	second.StuckAfter, second.AppendTimeout, second.Remember = time.Minute, time.Second, true

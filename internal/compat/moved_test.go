@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
@@ -207,6 +208,7 @@ func restoredRenamedAndMoved(t *testing.T, url string, backup func() string) {
 }
 
 func TestAJournalInAFileIsRestoredRenamedAndMoved(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	dir := t.TempDir()
 	url, restored := "sqlite://"+filepath.Join(dir, "journal.db"), "sqlite://"+filepath.Join(dir, "restored.db")

@@ -11,9 +11,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 func TestEverythingThatAReleasesProgramsOfferedIsThere(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	now := offers(t)
 	forEachRelease(t, func(t *testing.T, r release) {

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 const root = "../.."
@@ -48,6 +50,7 @@ func forEachRelease(t *testing.T, test func(t *testing.T, r release)) {
 }
 
 func TestEverythingThatAReleaseExportedIsThere(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	packages := exportingPackages(t)
 	forEachRelease(t, func(t *testing.T, r release) {

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/persistencetest"
 )
@@ -35,6 +36,7 @@ const (
 // states, a new command, a new entity type and a step more in a workflow. No request fails but
 // those that only the second release knows, no seat is sold twice, and no customer pays twice.
 func TestAReleaseIsRolledOutAndTakenBackUnderLoad(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	dependOnSources(t)
 	takeSeatsBack(t, buildtest.Program(t, "internal/compat/seats"), buildtest.Program(t, "internal/compat/seats", "-tags=release2"))

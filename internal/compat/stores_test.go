@@ -5,9 +5,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 func TestABankGoesOnWithItsStore(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, r release) {
 		n := serve(t, built(t, "demo-bank"), "--data="+r.copy(t, "bank"))
@@ -17,6 +20,7 @@ func TestABankGoesOnWithItsStore(t *testing.T) {
 }
 
 func TestABankGoesOnWithItsExport(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, r release) {
 		data := t.TempDir()
@@ -30,6 +34,7 @@ func TestABankGoesOnWithItsExport(t *testing.T) {
 }
 
 func TestAChatGoesOnWithItsStore(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, r release) {
 		n := serve(t, built(t, "demo-chat"), "--data="+r.copy(t, "chat"), "--drain-spread=10ms", chatSecret)

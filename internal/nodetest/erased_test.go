@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
@@ -31,6 +32,7 @@ type (
 // person goes through events, snapshots, replies, workflows that end before and after the person is
 // erased, and the view, between those of others.
 func TestNoFileHasAPersonWhoWasErased(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	const address = "eve.erase.me@example.com"
 	dir := t.TempDir()

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -105,6 +106,7 @@ func mustAsk[Q, R any](in *inspection, m sharding.Method[Q, R], id string, q Q) 
 // Entities that were never written, only rejected a command, or were erased are neither shown nor
 // listed, and looking at them starts nothing.
 func TestInspectMissingEntities(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		b := newBank()
@@ -136,6 +138,7 @@ func TestInspectMissingEntities(t *testing.T) {
 }
 
 func TestInspectStoredKinds(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		type profile struct{ Mail seal.Sealed }
@@ -181,6 +184,7 @@ func TestInspectStoredKinds(t *testing.T) {
 
 // The revision and the history remain available if the state cannot be rebuilt.
 func TestInspectUnreadableEntity(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		in := inspect(t, l, newBank())
@@ -203,6 +207,7 @@ func TestInspectUnreadableEntity(t *testing.T) {
 
 // Looking at an in-memory entity neither starts it nor keeps it in memory.
 func TestInspectInMemoryEntities(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		type visit struct {

@@ -21,6 +21,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 )
@@ -206,6 +207,7 @@ func saw(t *testing.T, events <-chan httpapi.Event, want httpapi.EventType, id m
 }
 
 func TestEachOrderHasItsEffectByTheManagementAPI(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		dir := t.TempDir()

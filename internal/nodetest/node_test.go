@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -140,6 +141,7 @@ func startClusterWith(t *testing.T, l network, n int, b bank, store *memory.Stor
 }
 
 func TestThreeNodesServeAnAccountFromAnyOfThem(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		b := newBank()
@@ -211,6 +213,7 @@ func TestATopicSpansTheNodesAndEndsWithThem(t *testing.T) {
 }
 
 func TestRollingShutdownLosesNoCommand(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		b := newBank()

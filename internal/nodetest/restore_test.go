@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
@@ -52,6 +53,7 @@ func newPurses(fired chan<- string) purses {
 
 // A running store is backed up, goes on, is lost and replaced by the backup.
 func TestARestoredBackupServesItsEntitiesViewsRemindersAndRecords(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		dir := t.TempDir()

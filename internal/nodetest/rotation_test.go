@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/input/reload"
 	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/remote"
@@ -62,6 +63,7 @@ func (id identity) secure(cfg *holdfast.Config) {
 // of three, in the steps that the documentation gives, while calls run. It is not
 // parallel: in real time its nodes need the processor that tests on virtual time use up.
 func TestTheAuthorityIsReplacedUnderLoad(t *testing.T) {
+	slowtest.Skip(t)
 	before, after := certtest.New(t, "before"), certtest.New(t, "after")
 	b, store := newBank(), memory.New()
 	var ids []identity

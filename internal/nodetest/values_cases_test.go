@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/valuetest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -34,6 +35,7 @@ func (e *limitError) Error() string { return fmt.Sprint("over ", e.Limit, ": ", 
 func (e *limitError) Unwrap() error { return e.cause }
 
 func TestErrorsAndLimitsOnEveryNode(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		errFull, errBroken := sharding.Reject("full"), errors.New("scale is broken")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/valuetest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -56,6 +57,7 @@ type (
 // on every path and through every node, even though each party overwrites the value
 // after passing it on. The stored values are also unchanged after a restart.
 func TestValuesOnAllPaths(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		memnet.Run(t, func(t *testing.T, l *memnet.LAN) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/sim/rig"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -222,6 +223,7 @@ func checkPayments(program []statement, paid map[string]int, err error) error {
 // TestIdiomsPayOnce runs generated functions on a cluster with random faults. Set HOLDFAST_TEST_RUNS
 // for more histories.
 func TestIdiomsPayOnce(t *testing.T) {
+	slowtest.Skip(t)
 	s := newShop()
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{s.wallets, s.orders}}, func(c *holdfasttest.Cluster) {
 		rnd := rand.New(rand.NewPCG(c.Seed(), 1))

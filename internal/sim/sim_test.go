@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/sim"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 var (
@@ -39,6 +40,7 @@ func logger() *slog.Logger {
 }
 
 func TestWhateverHappensThePromisesHold(t *testing.T) {
+	slowtest.Skip(t)
 	seeds := chosen
 	if *histories != 0 {
 		seeds = nil

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	shardingv1 "github.com/holdfast-go/holdfast/proto/sharding/v1"
 )
 
@@ -46,6 +47,7 @@ func TestHandWrittenCallsReadLikeGeneratedOnes(t *testing.T) {
 }
 
 func TestCallersTravelWithinABound(t *testing.T) {
+	slowtest.Skip(t)
 	var chain []byte
 	for i := range 20_000 {
 		chain = AppendCaller(chain, uint64(i), strings.Repeat("x", 100))

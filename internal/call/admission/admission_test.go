@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 func TestPolicy(t *testing.T) {
@@ -137,6 +139,7 @@ func (s *store) offer(perSecond int, d, patience time.Duration) (served, rejecte
 // The gate finds the capacity of very different stores, keeps them fully used at ten
 // times that load, and rejects nothing soon after the load has dropped.
 func TestGateUnderOverload(t *testing.T) {
+	slowtest.Skip(t)
 	for _, tt := range []struct {
 		gates, slots      int
 		latency, patience time.Duration

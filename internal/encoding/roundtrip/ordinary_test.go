@@ -19,11 +19,13 @@ import (
 	"google.golang.org/protobuf/types/known/structpb" //nolint:depguard // a user's protobuf message
 
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/valuetest"
 )
 
 // A type that gets no warning at startup accepts all ordinary values.
 func TestOrdinaryValuesAreAccepted(t *testing.T) {
+	slowtest.Skip(t)
 	tried := 0
 	for seed := range uint64(20_000) {
 		r := rand.New(rand.NewPCG(seed, 2))

@@ -14,12 +14,14 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/valuetest"
 )
 
 // A value is either rejected, or decodes to itself. Both shortcuts that copy a value
 // must produce exactly what decoding does, and must not share memory with it.
 func TestGeneratedValues(t *testing.T) {
+	slowtest.Skip(t)
 	accepted, rejected, copied := 0, 0, 0
 	for seed := range uint64(20_000) {
 		r := rand.New(rand.NewPCG(seed, 1))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -17,6 +18,7 @@ import (
 )
 
 func TestFailingBackgroundWork(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	var repaired atomic.Bool
 	errDenied := errors.New("access denied")

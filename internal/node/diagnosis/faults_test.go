@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -175,6 +176,7 @@ func TestANodeThatIsCutOffSaysSo(t *testing.T) {
 
 // In two of the three runs the leader is among the dead, so the table does not say so.
 func TestMostNodesThatDieAreNamed(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	for left := range 3 {
 		run(t, func(c *holdfasttest.Cluster) {
@@ -193,6 +195,7 @@ func TestMostNodesThatDieAreNamed(t *testing.T) {
 // New nodes come within 0 to 3 s, while the survivors wait for the sessions of the dead. They do not
 // make up for them.
 func TestSurvivorsThatWaitSayWhyAlsoWhenNewNodesCome(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 12, Nodes: 4, Entities: []sharding.Entity{accounts}}, func(c *holdfasttest.Cluster) {
 		for i := range 3 {
@@ -206,6 +209,7 @@ func TestSurvivorsThatWaitSayWhyAlsoWhenNewNodesCome(t *testing.T) {
 
 // Five of seven nodes vote. Three of them are most voters, but not most nodes.
 func TestMostVotersThatDieAreNamed(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 7, Entities: []sharding.Entity{accounts}}, func(c *holdfasttest.Cluster) {
 		pause(soon) // the leader chooses the voters
@@ -253,6 +257,7 @@ func TestAnOrderlyUpdateIsNoProblem(t *testing.T) {
 
 // A leader that started after a problem began does not say that the cluster had stopped.
 func TestAProblemThatEndsWithAnUpdateHasNotFormedTheClusterAgain(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	for last := range 3 { // one of them leads
 		run(t, func(c *holdfasttest.Cluster) {
@@ -293,6 +298,7 @@ func TestAReleaseThatIsNeverReadyIsNamed(t *testing.T) {
 }
 
 func TestAReleaseThatIsReadyButWrongIsNamed(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	var bad atomic.Bool
 	handler := func(*holdfast.Node) http.Handler {

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -103,6 +104,7 @@ func TestLackOfMemoryIsReported(t *testing.T) {
 // Virtual time stands still while goroutines compute, so this test uses the real clock. The load
 // continues until the problem is reported.
 func TestLackOfCPUIsReported(t *testing.T) { //nolint:paralleltest // it saturates the processors
+	slowtest.Skip(t)
 	solvers := sharding.NewType[struct{}]("solver")
 	solve := sharding.Handle(solvers, "solve", func(*struct{}, struct{}) (rounds int, _ error) {
 		for began := time.Now(); time.Since(began) < 2*time.Millisecond; {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/problems"
@@ -19,6 +20,7 @@ import (
 type booked struct{ Amount int }
 
 func TestAFailingViewIsNamedUntilItGoesOn(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	var broken atomic.Bool
 	broken.Store(true)
@@ -80,6 +82,7 @@ func machines(mailbox int, work func()) (sharding.Entity, sharding.Method[int, i
 }
 
 func TestAStuckEntityAndItsRemedyAreNamed(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	var hangs func()
 	all, work := machines(0, func() { hangs() })
@@ -104,6 +107,7 @@ func TestAStuckEntityAndItsRemedyAreNamed(t *testing.T) {
 }
 
 func TestAnEntityThatIsCalledTooOftenIsNamed(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	all, work := machines(10, func() { pause(50 * time.Millisecond) })
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{all}}, func(c *holdfasttest.Cluster) {
@@ -125,6 +129,7 @@ func TestAnEntityThatIsCalledTooOftenIsNamed(t *testing.T) {
 
 // A release that was taken back cannot read what the newer one has stored.
 func TestAnEntityThatCannotBeLoadedIsNamed(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	type written struct{ Text string }
 	notes := func(version uint16) (sharding.Entity, sharding.Method[string, string]) {

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -219,6 +220,7 @@ func TestReadingWritesNothingInMemory(t *testing.T) {
 }
 
 func TestReadingWritesNothingOnSQLite(t *testing.T) {
+	slowtest.Skip(t)
 	path := filepath.Join(t.TempDir(), "journal.db")
 	db, err := sql.Open("sqlite", "file:"+path+"?mode=ro&_pragma=busy_timeout(60000)")
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/platform/kubeapi"
 	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/kubetest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -130,6 +131,7 @@ func TestABusyServerIsLeftAlone(t *testing.T) {
 }
 
 func TestARotatedTokenIsUsed(t *testing.T) {
+	slowtest.Skip(t)
 	seen := make(chan string, 1000)
 	var log bytes.Buffer
 	dir := kubetest.InPod(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

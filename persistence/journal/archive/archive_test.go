@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive/archivetest"
@@ -228,6 +229,7 @@ func (l lossy) Append(ctx context.Context, batch []journal.Append) []journal.Res
 }
 
 func TestADifferenceIsFound(t *testing.T) {
+	slowtest.Skip(t)
 	for name, lose := range map[string]func(a *journal.Append){
 		"time": func(a *journal.Append) { a.Time = a.Time.Add(1) },
 		"reply": func(a *journal.Append) {

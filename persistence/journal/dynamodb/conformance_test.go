@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/journaltest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -34,12 +35,16 @@ func conforms(t *testing.T, change func(f *fake)) {
 	})
 }
 
-func TestTheStoreConforms(t *testing.T) { conforms(t, nil) }
+func TestTheStoreConforms(t *testing.T) {
+	slowtest.Skip(t)
+	conforms(t, nil)
+}
 
 // TestTheStoreConformsWhateverTheServiceDoes throttles, reports conflicts with
 // transactions, fails inside and loses answers of what ran, cuts pages short, and
 // has an index that lags behind.
 func TestTheStoreConformsWhateverTheServiceDoes(t *testing.T) {
+	slowtest.Skip(t)
 	conforms(t, func(f *fake) {
 		f.lag, f.pageItems = true, 7
 		f.before = func(context.Context, string, any) error {
@@ -66,6 +71,7 @@ func TestTheStoreConformsWhateverTheServiceDoes(t *testing.T) {
 }
 
 func TestTheStoreDoesWhatTheModelDoes(t *testing.T) {
+	slowtest.Skip(t)
 	for range 3 {
 		f := newFake()
 		f.pageItems = rand.IntN(4)

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -76,6 +77,7 @@ func serveNode(t *testing.T, s *Store) {
 }
 
 func TestAFileThatIsOpenUnderAnotherNameIsRefused(t *testing.T) {
+	slowtest.Skip(t)
 	if path := os.Getenv(nodeEnv); path != "" {
 		serveNode(t, openStore(t, Config{Path: path}))
 		return

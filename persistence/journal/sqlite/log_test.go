@@ -5,12 +5,14 @@ import (
 	"os"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
 // The log of a journal and of a view grows while another program reads, and is small again
 // after the next writes, of which a journal without calls has one a minute.
 func TestTheLogIsSmallAgainAfterALongRead(t *testing.T) {
+	slowtest.Skip(t)
 	text := make([]byte, 1<<20)
 	t.Run("journal", func(t *testing.T) {
 		s, tok := idle(t)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -101,6 +102,7 @@ func records(t *testing.T, s *Store, tok journal.Token, name string, n int, at t
 // A record goes by how long the file was open since, whatever the clocks of those who
 // wrote it said, and however often it was opened anew.
 func TestOldCommandRecordsArePruned(t *testing.T) {
+	slowtest.Skip(t)
 	s, tok := idle(t)
 	w := s.writer
 	hours := int(s.cfg.Retention / time.Hour)

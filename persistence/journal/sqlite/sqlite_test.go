@@ -14,12 +14,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/journaltest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 )
 
 func TestTheSQLiteStoreConforms(t *testing.T) {
+	slowtest.Skip(t)
 	journaltest.Run(t, func(t *testing.T) journaltest.Open {
 		path := filepath.Join(t.TempDir(), "journal #1?.db")
 		return func(t *testing.T) journal.Journal { return openStore(t, Config{Path: path}) }
@@ -27,6 +29,7 @@ func TestTheSQLiteStoreConforms(t *testing.T) {
 }
 
 func TestTheSQLiteStoreAnswersAsTheMemoryStoreDoes(t *testing.T) {
+	slowtest.Skip(t)
 	for seed := range uint64(5) {
 		s := openStore(t, Config{})
 		if seed%2 > 0 {
@@ -38,6 +41,7 @@ func TestTheSQLiteStoreAnswersAsTheMemoryStoreDoes(t *testing.T) {
 }
 
 func TestAcknowledgedAppendsSurviveKill(t *testing.T) {
+	slowtest.Skip(t)
 	journaltest.Crash(t, func(dir string) (journal.Journal, error) {
 		return Open(context.Background(), Config{Path: filepath.Join(dir, "journal.db")})
 	})

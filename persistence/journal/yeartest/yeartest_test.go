@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
@@ -21,6 +22,7 @@ func (lasting) Close() error { return nil }
 const seed = 1
 
 func TestAStoreInMemoryLastsForYears(t *testing.T) {
+	slowtest.Skip(t)
 	s := lasting{memory.New()}
 	yeartest.Run(t, yeartest.Store{Seed: seed, Open: func(*testing.T) journal.Journal { return s }})
 }

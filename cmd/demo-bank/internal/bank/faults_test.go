@@ -10,11 +10,13 @@ import (
 
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow/workflowtest"
 )
 
 func TestARemittanceMovesMoneyOnceWhereverItsNodeCrashes(t *testing.T) {
+	slowtest.Skip(t)
 	accounts := bank.NewAccounts()
 	r, err := bank.NewRemittances(bank.RemitConfig{Deadline: time.Hour, Logger: slog.New(slog.DiscardHandler)}, &bank.Ledger{Client: accounts.Client(nil)})
 	if err != nil {
@@ -51,6 +53,7 @@ func TestARemittanceMovesMoneyOnceWhereverItsNodeCrashes(t *testing.T) {
 
 // The cluster is hurt while the bank is updated and the update taken back, again and again.
 func TestNoMoneyIsLostInAClusterUnderFaults(t *testing.T) {
+	slowtest.Skip(t)
 	const people, n = 6, 60
 	who := func(i int) string { return fmt.Sprint("a", i%people) }
 	accounts := bank.NewAccounts()

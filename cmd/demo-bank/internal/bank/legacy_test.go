@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -39,6 +40,7 @@ func (s *silent) Append(ctx context.Context, batch []journal.Append) []journal.R
 }
 
 func TestARemittanceIsReportedStuckAlthoughTheAnswerOfItsBookWasLost(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	store := &silent{broken: &broken{Journal: memory.New(), down: map[string]bool{}}}
 	var seen alerts
@@ -122,6 +124,7 @@ func (l *late) Append(ctx context.Context, batch []journal.Append) []journal.Res
 // A request that ends with nothing to do lets the remitter go; the order that is queued
 // behind gives it something to do, which takes longer than the order waits.
 func TestAnOrderBehindARequestThatEndedGoesOnWithoutACaller(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	store := &late{broken: &broken{Journal: memory.New(), down: map[string]bool{}}, over: make(chan struct{})}
 	var r *rig
@@ -279,6 +282,7 @@ func (s *slow) RouteAsk(ctx context.Context, typ, id string, m *sharding.MethodD
 // The node of a remitter is cut off, the next remitter finds nothing to do and is
 // forgotten, and then what the first one has sent arrives: nobody would go on with it.
 func TestWhatARemitterAskedForDoesNotHappenAfterTheNextOneIsForgotten(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	for _, tt := range []struct {
 		// method of the remitter, and the one of the book that it calls.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -150,7 +151,10 @@ type alerts struct {
 func (a *alerts) Overdue(bank.Stage) { a.overdue.Add(1) }
 func (a *alerts) Stuck(bank.Stage)   { a.stuck.Add(1) }
 
-func TestARemittanceThatCannotGoOnIsReportedAndResolvedByAnOperator(t *testing.T) { both(t, resolved) }
+func TestARemittanceThatCannotGoOnIsReportedAndResolvedByAnOperator(t *testing.T) {
+	slowtest.Skip(t)
+	both(t, resolved)
+}
 
 func resolved(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig) {
 	t.Helper()
@@ -204,7 +208,10 @@ func resolved(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig) {
 }
 
 // What the deposit did is not known to the remittance when the operator cancels it.
-func TestACancelledRemittanceWhoseDepositRanHasSucceeded(t *testing.T) { both(t, cancelledTooLate) }
+func TestACancelledRemittanceWhoseDepositRanHasSucceeded(t *testing.T) {
+	slowtest.Skip(t)
+	both(t, cancelledTooLate)
+}
 
 func cancelledTooLate(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig) {
 	t.Helper()
@@ -231,6 +238,7 @@ func cancelledTooLate(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig) 
 
 // The operator has refunded the withdrawal by hand before.
 func TestARefundThatIsRefusedWaitsForAnOperator(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	store := &broken{Journal: memory.New(), down: map[string]bool{}}
 	r := newRig(t, store, impatient(nil))
@@ -257,7 +265,10 @@ func TestARefundThatIsRefusedWaitsForAnOperator(t *testing.T) {
 	}
 }
 
-func TestRemittancesGoOnByThemselvesAfterEverythingWasDown(t *testing.T) { both(t, goOnByThemselves) }
+func TestRemittancesGoOnByThemselvesAfterEverythingWasDown(t *testing.T) {
+	slowtest.Skip(t)
+	both(t, goOnByThemselves)
+}
 
 func goOnByThemselves(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig) {
 	t.Helper()

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/statement"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -114,6 +115,7 @@ func follow(t *testing.T, l *bank.Ledger, account string) {
 }
 
 func TestTheViewHasWhatTheHistoryHas(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	for name, v := range views(t) {
 		t.Run(name, func(t *testing.T) {
@@ -164,6 +166,7 @@ func TestTheViewHasWhatTheHistoryHas(t *testing.T) {
 }
 
 func TestTwoAccountsMayUseTheSameTransactionID(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	for name, v := range views(t) {
 		t.Run(name, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 func TestPeopleOnTwoNodesSeeOneChat(t *testing.T) {
@@ -109,6 +110,7 @@ func TestTypingIsTold(t *testing.T) {
 }
 
 func TestOldLinesComeInPagesAndAHoleIsNamed(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, nil)

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/room"
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/token"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -27,6 +28,7 @@ func hello(t *testing.T, name string, valid time.Duration) string {
 }
 
 func TestWhatHostileClientsSendEndsWithAClearCode(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	c := start(t, nil, 1, nil)
 	witness := c.enter(t, 0, "witness")
@@ -208,6 +210,7 @@ func TestOneNameHasARateOverAllItsSockets(t *testing.T) {
 }
 
 func TestASocketThatNeverReadsIsDisconnectedAndDelaysNobody(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	fast := gateway.Rate{PerSecond: 1e6, Burst: 1e6}
 	c := start(t, nil, 1, func(cfg *gateway.Config) {

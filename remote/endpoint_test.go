@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/remote/remotetest"
 )
@@ -34,9 +35,11 @@ func (overTCP) Kill(s remotetest.Subject) {
 }
 
 func TestTransportSuite(t *testing.T) {
+	slowtest.Skip(t)
 	remotetest.Run(t, func(*testing.T) remotetest.Factory { return overTCP{} })
 }
 
 func TestTransportSuiteOverGRPC(t *testing.T) {
+	slowtest.Skip(t)
 	remotetest.Run(t, func(*testing.T) remotetest.Factory { return overTCP{grpc: true} })
 }

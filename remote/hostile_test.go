@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	remotev1 "github.com/holdfast-go/holdfast/proto/remote/v1"
 	"github.com/holdfast-go/holdfast/remote"
 )
@@ -34,6 +35,7 @@ func raw(t *testing.T, h *remotev1.Hello) []byte {
 }
 
 func TestGarbageClosesOnlyItsOwnConnection(t *testing.T) {
+	slowtest.Skip(t)
 	var garbage atomic.Int64
 	server := start(t, remote.Config{
 		Self: member.Node{ID: "server"}, HandshakeTimeout: 200 * time.Millisecond,
@@ -90,6 +92,7 @@ func TestGarbageClosesOnlyItsOwnConnection(t *testing.T) {
 }
 
 func TestConnectionsInHandshakeAreLimited(t *testing.T) {
+	slowtest.Skip(t)
 	overload := make(chan string, 100)
 	server := start(t, remote.Config{
 		Self: member.Node{ID: "server"}, MaxHandshakes: 3, HandshakeTimeout: time.Second,

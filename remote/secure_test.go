@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/remote/remotetest"
@@ -40,11 +41,13 @@ func (a *authority) issue(t *testing.T, dir string, hosts ...string) remote.TLS 
 }
 
 func TestTransportSuiteWithMutualTLS(t *testing.T) {
+	slowtest.Skip(t)
 	files := newAuthority(t).issue(t, t.TempDir(), "localhost", "127.0.0.1")
 	remotetest.Run(t, func(*testing.T) remotetest.Factory { return overTCP{tls: files} })
 }
 
 func TestClientWithoutValidCertificateIsRefused(t *testing.T) {
+	slowtest.Skip(t)
 	ours, theirs := newAuthority(t), newAuthority(t)
 	named := func(tls remote.TLS) remote.TLS { tls.ServerName = "cluster.internal"; return tls }
 	good := named(ours.issue(t, t.TempDir(), "cluster.internal"))
@@ -81,6 +84,7 @@ func TestClientWithoutValidCertificateIsRefused(t *testing.T) {
 }
 
 func TestReplacedCertificateIsReloaded(t *testing.T) {
+	slowtest.Skip(t)
 	ca := newAuthority(t)
 	dir := t.TempDir()
 	files := ca.issue(t, dir, "before.internal")
@@ -101,6 +105,7 @@ func TestReplacedCertificateIsReloaded(t *testing.T) {
 }
 
 func TestAuthorityIsReplacedWithoutLosingLanes(t *testing.T) {
+	slowtest.Skip(t)
 	before, after := newAuthority(t), newAuthority(t)
 	type host struct {
 		*remote.Endpoint

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 const mostMembers = 7
@@ -103,6 +104,7 @@ func manyStrategies(n int) []Strategy {
 func sides(side []int) int { return slices.Max(side) + 1 }
 
 func TestAtMostOneSideSurvivesAnyPartition(t *testing.T) {
+	slowtest.Skip(t)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	statuses := []member.Status{member.Up, member.Up, member.Up, member.Joining, member.Leaving, member.Exiting, member.Down}
 	checked := 0
@@ -219,6 +221,7 @@ func TestOutgrownStaticQuorumCanKeepTwoSides(t *testing.T) {
 }
 
 func TestDecisionsDoNotDependOnOrder(t *testing.T) {
+	slowtest.Skip(t)
 	rnd := rand.New(rand.NewPCG(5, 6))
 	statuses := []member.Status{member.Up, member.Up, member.Joining, member.Leaving, member.Exiting, member.Down}
 	for range 1000 {
@@ -260,6 +263,7 @@ func shuffle[T any](rnd *rand.Rand, s []T) {
 }
 
 func TestAtMostOneSideMayContinue(t *testing.T) {
+	slowtest.Skip(t)
 	rnd := rand.New(rand.NewPCG(7, 8))
 	verdicts := make(map[Verdict]int)
 	for n := 1; n <= mostMembers; n++ {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/schedule"
@@ -53,6 +54,7 @@ func wantMinutes(c *holdfasttest.Cluster, want ...int) {
 }
 
 func TestOccurrencesUnderFaults(t *testing.T) {
+	slowtest.Skip(t)
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{logs, logging("1-2 * * * *")}}, func(c *holdfasttest.Cluster) {
 		until(65 * time.Second)
 		for i := range 3 { // one of them is running the function
@@ -65,6 +67,7 @@ func TestOccurrencesUnderFaults(t *testing.T) {
 }
 
 func TestRollingUpdate(t *testing.T) {
+	slowtest.Skip(t)
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{logs, logging("1,2 * * * *")}}, func(c *holdfasttest.Cluster) {
 		until(58 * time.Second)
 		for i := range 3 {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wire"
 	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -125,6 +126,7 @@ func TestTheCallThatWouldCloseACycleHasNotRun(t *testing.T) {
 }
 
 func TestALongChainThatIsNoCycleWorks(t *testing.T) {
+	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		typ, call := callingType(30, nil)
 		w := newWorld(t, 3, nil, typ)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
@@ -16,6 +17,7 @@ import (
 // expiries, lost sessions, late tables and cut paths at random, while senders
 // call. Replay one seed with -run 'Whatever.*/seed_7$'.
 func TestWhateverHappensCallsRunInOrderAndErrorsTellTheTruth(t *testing.T) {
+	slowtest.Skip(t)
 	for seed := range uint64(6) {
 		subtest(t, fmt.Sprintf("seed %d", seed), func(t *testing.T) { chaos(t, seed) })
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wire"
 	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -110,6 +111,7 @@ var faultPoints = []string{"moving", "barrier", "drain", "transfer", "releasing"
 // TestAMoveSurvivesWhatHappensAtEachOfItsSteps moves a shard under load and has
 // a node crash, or the leader change, at each step.
 func TestAMoveSurvivesWhatHappensAtEachOfItsSteps(t *testing.T) {
+	slowtest.Skip(t)
 	for _, step := range faultPoints {
 		for _, victim := range []string{"owner", "target", "leader", "bystander"} {
 			subtest(t, step+", "+victim, func(t *testing.T) { moveWithFault(t, step, victim) })
@@ -216,6 +218,7 @@ func moveWithFault(t *testing.T, step, victim string) {
 }
 
 func TestSeveralNodesThatLeaveAtOnceLoseNothing(t *testing.T) {
+	slowtest.Skip(t)
 	for name, handoff := range map[string]sharding.Handoff{"buffer": sharding.HandoffBuffer, "transfer": sharding.HandoffTransfer} {
 		subtest(t, name, func(t *testing.T) {
 			const shards = 24

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -199,6 +200,7 @@ func TestAnAskWithoutDeadlineEndsAlsoWhenItComesLate(t *testing.T) {
 }
 
 func TestRegionsTalkOverARealTransport(t *testing.T) {
+	slowtest.Skip(t)
 	typ, add := counterType(10)
 	nodes := benchNodes(t, 2, typ)
 	ctx := within(t, 30*time.Second)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -32,6 +33,7 @@ func TestATypeWhoseValuesAreNotCarriedWholeIsRefused(t *testing.T) {
 
 // TestBadStepsBlockTheirWorkflowOnly: each mistake is reported, and other workflows continue.
 func TestBadStepsBlockTheirWorkflowOnly(t *testing.T) {
+	slowtest.Skip(t)
 	type secret struct{ amount int }
 	nothing := func(context.Context) (int, error) { return 1, nil }
 	mistakes := map[string]func(ctx context.Context, w *workflow.Run) (int, error){
@@ -90,6 +92,7 @@ func TestBadStepsBlockTheirWorkflowOnly(t *testing.T) {
 }
 
 func TestBadRequestsAreRefused(t *testing.T) {
+	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		large := strings.Repeat("x", 10<<20)
 		f := newType("taker", func(ctx context.Context, w *workflow.Run, what string) (string, error) {
@@ -135,6 +138,7 @@ func TestBadRequestsAreRefused(t *testing.T) {
 
 // A shard has room for 10,000 unfinished workflows.
 func TestAFloodOfStartsIsRefusedBeyondABoundAndHurtsNobodyElse(t *testing.T) {
+	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		const starts, room = 12_000, 10_000
 		f := newType("sleeper", func(ctx context.Context, w *workflow.Run, _ int) (int, error) { return 1, w.Sleep(ctx, 24*time.Hour) })

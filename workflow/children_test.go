@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
 )
@@ -16,6 +17,7 @@ var errSick = sharding.Reject("sick")
 
 // TestAParentGetsTheResultOfAChildThatIsDeleted whatever it does until it asks.
 func TestAParentGetsTheResultOfAChildThatIsDeleted(t *testing.T) {
+	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		nap := newType("nap", func(ctx context.Context, w *workflow.Run, hours int) (int, error) {
 			if hours < 0 {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
 )
@@ -16,6 +17,7 @@ import (
 // TestNoWorkflowIsLostInAClusterUnderFaults is whole nodes with crashes, partitions,
 // pauses, restarts, and a store that is away or silent about what became of a write.
 func TestNoWorkflowIsLostInAClusterUnderFaults(t *testing.T) {
+	slowtest.Skip(t)
 	const people, n = 6, 60
 	who := func(i int) string { return fmt.Sprint("a", i%people) }
 	careful := workflow.New("careful", func(ctx context.Context, w *workflow.Run, q transfer) (int, error) {
@@ -120,6 +122,7 @@ func TestNoWorkflowIsLostInAClusterUnderFaults(t *testing.T) {
 // TestWorkflowsGoOnSoonAfterTheirHostVanished: a host that stands still says as little as one
 // that is gone. The times are virtual.
 func TestWorkflowsGoOnSoonAfterTheirHostVanished(t *testing.T) {
+	slowtest.Skip(t)
 	const n, within = 12, 4500 * time.Millisecond
 	type progress struct {
 		step    int

@@ -6,12 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
 func TestHistoriesOfEndedWorkflowsAreDeletedInTime(t *testing.T) {
+	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		const day = 24 * time.Hour
 		f := newType("sleeper", func(ctx context.Context, w *workflow.Run, days int) (int, error) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -49,6 +50,7 @@ func (w *world) hunt(stop <-chan struct{}, every time.Duration, types ...persist
 }
 
 func TestEachCallRunsOnceWhileOwnersDie(t *testing.T) {
+	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		transfers := newType("transfer", moveAfter(func(ctx context.Context, w *workflow.Run) error { return w.Sleep(ctx, 20*time.Millisecond) }))
 		w := newWorld(t, 4, disk{memory.New()}, accounts, transfers)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/placement"
@@ -31,6 +32,7 @@ func (w *world) seats(entityType string) []string {
 }
 
 func TestWorkflowsAreListedWhereverTheyAre(t *testing.T) {
+	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		var broken atomic.Bool
 		broken.Store(true)
@@ -164,6 +166,7 @@ func TestARefusedBeginningLeavesAWorkflowAsItIs(t *testing.T) {
 // TestTheListAgreesWithTheWorkflows compares what nodes list with what the workflows say, while these begin,
 // sleep, fail, block and end, and their shards move.
 func TestTheListAgreesWithTheWorkflows(t *testing.T) {
+	slowtest.Skip(t)
 	seen := map[workflow.Stage]bool{}
 	for seed := range uint64(2) {
 		bubble(t, func(t *testing.T) { compareLists(t, seed, seen) })

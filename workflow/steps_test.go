@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
@@ -86,6 +87,7 @@ func TestAStepThatNeverSucceedsBlocksUntilRetry(t *testing.T) {
 }
 
 func TestASleepTakesNoMemoryAndEndsOnTime(t *testing.T) {
+	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		var runs atomic.Int64
 		f := newType("sleeper", func(ctx context.Context, w *workflow.Run, _ int) (time.Duration, error) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -62,6 +63,7 @@ func hasProblem(ctx context.Context, node *holdfast.Node, kind problems.Kind) bo
 }
 
 func TestRebuildInPlace(t *testing.T) {
+	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	l.depositAll(1, 2)
 	var paused atomic.Bool
@@ -105,6 +107,7 @@ func TestRebuildInPlace(t *testing.T) {
 }
 
 func TestActivateAcceptsGapsAndHoldsHigherVersion(t *testing.T) {
+	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	l.deposit("a", 1, 2)
 	l.expire("a", 1)
@@ -140,6 +143,7 @@ func TestActivateAcceptsGapsAndHoldsHigherVersion(t *testing.T) {
 }
 
 func TestActiveVersionAfterRollback(t *testing.T) {
+	slowtest.Skip(t)
 	typ := newAccounts()
 	deposit := depositOn(typ)
 	var broken atomic.Bool
@@ -240,6 +244,7 @@ func TestProgressEstimatesRemainingTime(t *testing.T) {
 }
 
 func TestProgressCountsEventsInSQLite(t *testing.T) {
+	slowtest.Skip(t)
 	l, db := newLedger(t, openJournal(t, filepath.Join(t.TempDir(), "journal.db"))), openSQLite(t)
 	l.deposit(inSlice(0), 1, 2, 3)
 	l.deposit(inSlice(63), 1, 2)

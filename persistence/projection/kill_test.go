@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
 	"github.com/holdfast-go/holdfast/persistence/projection"
@@ -70,6 +71,7 @@ func runVictim(v string) error {
 // system, two at a time, are killed with SIGKILL at any moment, and their
 // successors go on.
 func TestEachEventHasItsEffectOnceWhoeverIsKilled(t *testing.T) {
+	slowtest.Skip(t)
 	dir := t.TempDir()
 	store := openJournal(t, filepath.Join(dir, "journal.db"))
 	l := newLedger(t, store)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -76,6 +77,7 @@ func awaitEvents[Tx any](t *testing.T, b *projection.Bound[Deposited, Tx], p dae
 
 // A copy changes the order of events. The view must get each event once, whether or not it was up to date.
 func TestViewAfterJournalCopy(t *testing.T) {
+	slowtest.Skip(t)
 	for name, unhandled := range map[string][]int{"up to date": nil, "behind": {3, 4}} {
 		t.Run(name, func(t *testing.T) {
 			l, db := memoryRig(t)
@@ -139,6 +141,7 @@ func TestStuckViewAfterJournalCopy(t *testing.T) {
 
 // The positions of an Idempotent view are copied with the journal. Its effects, such as emails, must not repeat.
 func TestIdempotentViewAfterJournalCopy(t *testing.T) {
+	slowtest.Skip(t)
 	l, _ := memoryRig(t)
 	var sent sync.Map
 	mails := func(version int) *projection.Bound[Deposited, projection.NoTx] {
@@ -180,6 +183,7 @@ func (s storeWithViews) ListViews(context.Context) ([]string, error) { return s.
 // A copy omits the data that a view keeps in the journal's store, so that view must be built again. Other views
 // continue, unless the data could be theirs.
 func TestViewInJournalStoreAfterCopy(t *testing.T) {
+	slowtest.Skip(t)
 	for data, want := range map[string]map[string]int64{
 		"lines":   {"lines": 2, "mails": 0},
 		"unknown": {"lines": 2, "mails": 2},

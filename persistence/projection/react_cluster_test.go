@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -63,6 +64,7 @@ func eventually(c *holdfasttest.Cluster, what string, done func() bool) {
 
 // Commands, transactions and workflows take effect once, although nodes fail and the function ignores errors.
 func TestReactionUnderFaults(t *testing.T) {
+	slowtest.Skip(t)
 	from, to := newList("from"), newList("to")
 	copier := workflow.New("copy", func(ctx context.Context, w *workflow.Run, n int) (int, error) {
 		return to.add.Ask(ctx, w, "workflow", n)
@@ -164,6 +166,7 @@ func TestReactionAdminOperations(t *testing.T) {
 
 // The projection would poll only after an hour. Notifications are merged under load, and stop when the cluster is idle.
 func TestAppendWakesOtherNodes(t *testing.T) {
+	slowtest.Skip(t)
 	from := newList("from")
 	var handled atomic.Int64
 	view := projection.New(projection.Config[int, projection.NoTx]{

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -25,6 +26,7 @@ import (
 
 // A busy reaction is replaced by one with another name and other commands. Each event is handled by one of them.
 func TestReactionInGracefulUpdate(t *testing.T) {
+	slowtest.Skip(t)
 	from, to := newList("from"), newList("to")
 	release := func(name, formerly string, offset int) []sharding.Entity {
 		reaction := projection.React(name, from.Type, projection.FromNow(), func(ctx context.Context, r sharding.Router, e projection.Envelope[int]) error {
@@ -90,6 +92,7 @@ func TestHandlerOutlastsTimeout(t *testing.T) {
 
 // A transaction that outlasts the timeout cannot commit, so the view must try smaller ones.
 func TestSQLHandlerOutlastsTimeout(t *testing.T) {
+	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	l.deposit("anna", 1, 2, 3)
 	b := l.totals(db, projection.Config[Deposited, *sql.Tx]{Timeout: time.Second, HandleAll: func(ctx context.Context, tx *sql.Tx, events []projection.Envelope[Deposited]) error {
@@ -128,6 +131,7 @@ func orderRelease[E any](seen *sync.Map) ([]sharding.Entity, sharding.Method[E, 
 }
 
 func TestReactionWithUnknownField(t *testing.T) {
+	slowtest.Skip(t)
 	var seen sync.Map
 	plain, _ := orderRelease[plainOrder](&seen)
 	vouchers, place := orderRelease[voucherOrder](&seen)
@@ -198,6 +202,7 @@ func TestReactionWithUnknownField(t *testing.T) {
 }
 
 func TestReactionWithRenew(t *testing.T) {
+	slowtest.Skip(t)
 	for name, test := range map[string]struct {
 		// each is how long an event takes, and pause is the time between two events.
 		each, pause time.Duration

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/projection"
@@ -15,6 +16,7 @@ import (
 // The journal is restored from a backup that the view is ahead of, and others have
 // written to it before the view looks: the view has every event that there is now.
 func TestAViewThatIsAheadOfARestoredJournalMissesNothing(t *testing.T) {
+	slowtest.Skip(t)
 	for _, later := range []int{0, 1, 60} { // new events before the view starts
 		dir := t.TempDir()
 		path, backup := filepath.Join(dir, "j.db"), filepath.Join(dir, "backup.db")

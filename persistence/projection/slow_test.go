@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -45,6 +46,7 @@ func TestHandlersThatWaitDoNotDelayOtherSlices(t *testing.T) {
 }
 
 func TestAHandlerThatHangsLeavesSQLiteToOthers(t *testing.T) {
+	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	type attempt struct{ began, ended time.Time }
 	attempts := make(chan attempt, 100)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/remote/remotetest"
 )
@@ -26,6 +27,7 @@ func (m *memory) New(t *testing.T, id member.NodeID, addr string, b remote.Bound
 func (m *memory) Kill(s remotetest.Subject) { m.net.Kill(s.Self()) }
 
 func TestInMemoryTransportSuite(t *testing.T) {
+	slowtest.Skip(t)
 	remotetest.Run(t, func(*testing.T) remotetest.Factory {
 		return &memory{net: remotetest.NewNetwork(1)}
 	})

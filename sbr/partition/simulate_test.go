@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sbr"
 	"github.com/holdfast-go/holdfast/sbr/partition"
 )
@@ -273,6 +274,7 @@ func TestInvalidClusterIsRefused(t *testing.T) {
 // TestAtMostOneSideSurvives tries every partition of up to six members with every
 // strategy, with sides that are dead or gone, and members of every status.
 func TestAtMostOneSideSurvives(t *testing.T) {
+	slowtest.Skip(t)
 	rnd := rand.New(rand.NewPCG(11, 12)) //nolint:gosec // a test
 	statuses := []member.Status{member.Up, member.Up, member.Up, member.Up, member.Joining, member.Leaving, member.Exiting, member.Down}
 	fates := map[string]int{}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding/allocation"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
@@ -139,6 +140,7 @@ func (d *deployment) moved(how string, most int) {
 // With as many new nodes as old ones, every shard moves exactly once, whether the
 // old ones leave at once, one after another, or late.
 func TestWithTwiceTheNodesEveryShardMovesExactlyOnce(t *testing.T) {
+	slowtest.Skip(t)
 	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 12))
 		n := 1 + rng.IntN(6)
@@ -192,6 +194,7 @@ func TestNodesReplacedOneByOneMoveEveryShardOnce(t *testing.T) {
 // version. Batches may leave the new ones with uneven shares, which are evened out
 // afterwards.
 func TestNodesThatStopFirstMoveEveryShardAtMostTwice(t *testing.T) {
+	slowtest.Skip(t)
 	for seed := range uint64(120) {
 		rng := rand.New(rand.NewPCG(seed, 14))
 		n := 2 + rng.IntN(6)

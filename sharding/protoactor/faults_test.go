@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/protoactor"
 )
@@ -126,6 +127,7 @@ func during(t *testing.T, r sharding.Router, workers *protoactor.Type, failed fu
 
 // No request fails, although the replies come from a child.
 func TestRollingUpdate(t *testing.T) {
+	slowtest.Skip(t)
 	workers, seen := newWorkers(t, true)
 	run(t, func(c *holdfasttest.Cluster) {
 		during(t, c.Node(0), workers, func(err error) { c.Error(err) }, func() {
@@ -139,6 +141,7 @@ func TestRollingUpdate(t *testing.T) {
 }
 
 func TestPartition(t *testing.T) {
+	slowtest.Skip(t)
 	workers, seen := newWorkers(t, true)
 	run(t, func(c *holdfasttest.Cluster) {
 		during(t, c.Node(0), workers, func(error) {}, func() {
@@ -155,6 +158,7 @@ func TestPartition(t *testing.T) {
 }
 
 func TestRandomFaults(t *testing.T) {
+	slowtest.Skip(t)
 	workers, _ := newWorkers(t, false)
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 3, Entities: []sharding.Entity{workers}}, func(c *holdfasttest.Cluster) {
 		during(t, c, workers, func(error) {}, func() {
@@ -169,6 +173,7 @@ func TestRandomFaults(t *testing.T) {
 }
 
 func TestPassivation(t *testing.T) {
+	slowtest.Skip(t)
 	workers, seen := newWorkers(t, true)
 	workers.PassivateAfter = 10 * time.Second
 	run(t, func(c *holdfasttest.Cluster) {

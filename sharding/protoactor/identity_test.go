@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/protoactor"
 )
@@ -63,6 +64,7 @@ func parentOf(child *actor.Props, hang func()) *actor.Props {
 }
 
 func TestPersistencePlugin(t *testing.T) {
+	slowtest.Skip(t)
 	direct, nested := protoactor.NewType("direct", diaryProps()), protoactor.NewType("nested", parentOf(diaryProps(), nil))
 	run(t, func(c *holdfasttest.Cluster) {
 		all := ""
@@ -83,6 +85,7 @@ func TestPersistencePlugin(t *testing.T) {
 
 // The children of an abandoned actor still have their names when the next actor starts.
 func TestChildrenOfAbandonedActor(t *testing.T) {
+	slowtest.Skip(t)
 	var release chan struct{}
 	hang := func() { <-release }
 	plain := protoactor.NewType("plain", parentOf(onText(func(ctx actor.Context, s string) { ctx.Respond(text(s)) }), hang))
@@ -114,6 +117,7 @@ func TestChildrenOfAbandonedActor(t *testing.T) {
 }
 
 func TestSelfAfterPassivation(t *testing.T) {
+	slowtest.Skip(t)
 	var self atomic.Pointer[actor.PID]
 	var starts, received atomic.Int64
 	var cancels []scheduler.CancelFunc
@@ -147,6 +151,7 @@ func TestSelfAfterPassivation(t *testing.T) {
 }
 
 func TestRouteesStopWithEntity(t *testing.T) {
+	slowtest.Skip(t)
 	var routees atomic.Int64
 	worker := func(ctx actor.Context) {
 		switch m := ctx.Message().(type) {
@@ -172,6 +177,7 @@ func TestRouteesStopWithEntity(t *testing.T) {
 
 // Actors on all nodes send more than the receiver's mailbox holds, and their nodes are then replaced.
 func TestBurstBetweenActors(t *testing.T) {
+	slowtest.Skip(t)
 	const senders, messages = 6, 400
 	var mu sync.Mutex
 	next := map[string]int64{}

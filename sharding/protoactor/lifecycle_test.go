@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/protoactor"
 )
@@ -30,6 +31,7 @@ func runAlone(t *testing.T, f func(c *holdfasttest.Cluster), typ *protoactor.Typ
 }
 
 func TestRememberedActorThatStops(t *testing.T) {
+	slowtest.Skip(t)
 	for _, tt := range []struct {
 		name     string
 		messages []string

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding/protoactor"
 )
 
@@ -221,6 +222,7 @@ func observeAsEntities(t *testing.T, program func(w *world) *actor.Props) map[st
 
 // The migration guide lists the differences that remain.
 func TestSameAsPlainSystem(t *testing.T) {
+	slowtest.Skip(t)
 	for name, program := range programs {
 		t.Run(name, func(t *testing.T) {
 			want, got := observeInPlainSystem(t, program), observeAsEntities(t, program)

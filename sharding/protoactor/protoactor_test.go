@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/protoactor"
 )
@@ -119,6 +120,7 @@ func (*postCounter) MailboxStarted()     {}
 func (*postCounter) MailboxEmpty()       {}
 
 func TestBehaviorsChildrenAndSupervision(t *testing.T) {
+	slowtest.Skip(t)
 	var posted postCounter
 	resume := actor.NewOneForOneStrategy(10, time.Minute, func(any) actor.Directive { return actor.ResumeDirective })
 	filter := func(next actor.ReceiverFunc) actor.ReceiverFunc {
@@ -157,6 +159,7 @@ func TestBehaviorsChildrenAndSupervision(t *testing.T) {
 }
 
 func TestErrors(t *testing.T) {
+	slowtest.Skip(t)
 	actors := protoactor.NewType("actor", onText(func(ctx actor.Context, s string) {
 		switch s {
 		case "error":
@@ -197,6 +200,7 @@ func TestInvalidTypes(t *testing.T) {
 }
 
 func TestRouterAsChild(t *testing.T) {
+	slowtest.Skip(t)
 	worker := actor.WithFunc(func(ctx actor.Context) {
 		if s, ok := ctx.Message().(*wrapperspb.StringValue); ok {
 			ctx.Respond(s)
@@ -221,6 +225,7 @@ func TestRouterAsChild(t *testing.T) {
 }
 
 func TestCommandRunsOnce(t *testing.T) {
+	slowtest.Skip(t)
 	var handled atomic.Int64
 	actors := protoactor.NewType("actor", onText(func(ctx actor.Context, _ string) {
 		n := handled.Add(1)
@@ -244,6 +249,7 @@ func TestCommandRunsOnce(t *testing.T) {
 }
 
 func TestReplyLimit(t *testing.T) {
+	slowtest.Skip(t)
 	actors := protoactor.NewType("actor", onText(func(ctx actor.Context, s string) {
 		if s == "ping" {
 			ctx.Respond(text("pong"))
@@ -264,6 +270,7 @@ func TestReplyLimit(t *testing.T) {
 }
 
 func TestOrderBetweenActors(t *testing.T) {
+	slowtest.Skip(t)
 	const messages = 60
 	var mu sync.Mutex
 	got := map[string][]string{}
@@ -323,6 +330,7 @@ func TestOrderBetweenActors(t *testing.T) {
 
 // Context.Self of an entity can be sent to other nodes.
 func TestSelfOnAnotherNode(t *testing.T) {
+	slowtest.Skip(t)
 	var notified atomic.Int64
 	rooms := protoactor.NewType("room", actor.PropsFromFunc(func(ctx actor.Context) {
 		if member, ok := ctx.Message().(*actor.PID); ok {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/workflow"
 	"github.com/holdfast-go/holdfast/workflow/workflowtest"
@@ -48,6 +49,7 @@ var slips = map[string]func(w *workflow.Run) string{
 
 // TestASlip is run by the test below, as a test of a user.
 func TestASlip(t *testing.T) {
+	slowtest.Skip(t)
 	slip, ok := slips[os.Getenv("HOLDFAST_TEST_SLIP")]
 	if !ok {
 		slip = slips["nothing"]
@@ -68,6 +70,7 @@ func TestASlip(t *testing.T) {
 }
 
 func TestCrashEverywhereFindsWhatDependsOnTheRun(t *testing.T) {
+	slowtest.Skip(t)
 	for _, name := range slices.Sorted(maps.Keys(slips)) {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestASlip$")
 		cmd.Env = append(os.Environ(), "HOLDFAST_TEST_SLIP="+name, "SHOP_REGION=eu")

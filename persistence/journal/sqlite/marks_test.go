@@ -186,6 +186,7 @@ func TestTwoProcessesCountAMinuteOnce(t *testing.T) {
 
 // All writes wait for pruning, so one round reads a limited number of records, and none of them twice.
 func TestPruningWithManyKeptRecords(t *testing.T) {
+	slowtest.Skip(t)
 	s, tok := idle(t)
 	w := s.writer
 	w.cfg.Retention = time.Minute

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -92,6 +93,7 @@ func passesOthers(t *testing.T, stretch int64) {
 // The places of events are remembered, so what is deleted later must not come back, and what comes later must not be
 // missed.
 func TestRememberedPlacesAreThoseOfTheFile(t *testing.T) {
+	slowtest.Skip(t)
 	s := openStore(t, Config{})
 	s.stretches.size = 16
 	tok := claim(t, s)

@@ -28,6 +28,7 @@ func TestAStoreInMemoryLastsForYears(t *testing.T) {
 }
 
 func TestAFileLastsForYears(t *testing.T) {
+	slowtest.Skip(t)
 	dir, err := os.MkdirTemp("/dev/shm", "holdfast") //nolint:usetesting // it writes once a minute, for years
 	if err != nil {
 		dir = t.TempDir() // no Linux

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -47,7 +46,6 @@ var (
 )
 
 func TestNoSeatIsSoldTwice(t *testing.T) {
-	slowtest.Skip(t)
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 5, Entities: []sharding.Entity{concerts}}, func(c *holdfasttest.Cluster) {
 		tickets := make(chan Booked, 100)
 		for customer := range 20 {

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
@@ -73,7 +72,6 @@ var trips = workflow.New("trip", func(ctx context.Context, w *workflow.Run, t Tr
 })
 
 func TestATripIsBookedWholeOrNotAtAll(t *testing.T) {
-	slowtest.Skip(t)
 	kit := workflowtest.New(t, trips, flights, hotels, guests)
 	kit.CrashEverywhere(func(kit *workflowtest.Kit) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

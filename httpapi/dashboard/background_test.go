@@ -74,7 +74,7 @@ func TestLongMessagesFitWindow(t *testing.T) {
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(t.Context()) }()
-	t.Cleanup(func() { <-ended }) //nolint:errcheck // the test ends it
+	t.Cleanup(func() { <-ended }) //nolint:errcheck // Run returns when the context is canceled
 	tab := browsertest.Start(t).Tab(t)
 	tab.Allow(`: 501`)
 	tab.Open("http://" + s.Addr() + "/")

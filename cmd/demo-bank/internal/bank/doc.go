@@ -16,9 +16,9 @@
 //  1. Its money moves once or not at all (TestARemittanceMovesMoneyOnce,
 //     TestARemittanceThatIsRefusedLeavesTheMoneyWhereItWas).
 //  2. It goes on without a caller, also after everything was down
-//     (TestRemittancesGoOnByThemselvesAfterEverythingWasDown).
+//     (TestRemittancesResumeAfterFullOutage).
 //  3. One that cannot go on is reported, given up after a number of attempts, and
-//     can be resolved (TestARemittanceThatCannotGoOnIsReportedAndResolvedByAnOperator).
+//     can be resolved (TestOperatorResolvesBlockedRemittance).
 //  4. Cancelling brings the money home only if the deposit has not run and never
 //     will (TestACancelledRemittanceWhoseDepositRanHasSucceeded).
 //  5. While nodes of release 2 are there, it is carried out as they do. What they have begun is

@@ -151,7 +151,7 @@ type alerts struct {
 func (a *alerts) Overdue(bank.Stage) { a.overdue.Add(1) }
 func (a *alerts) Stuck(bank.Stage)   { a.stuck.Add(1) }
 
-func TestARemittanceThatCannotGoOnIsReportedAndResolvedByAnOperator(t *testing.T) {
+func TestOperatorResolvesBlockedRemittance(t *testing.T) {
 	slowtest.Skip(t)
 	both(t, resolved)
 }
@@ -265,7 +265,7 @@ func TestARefundThatIsRefusedWaitsForAnOperator(t *testing.T) {
 	}
 }
 
-func TestRemittancesGoOnByThemselvesAfterEverythingWasDown(t *testing.T) {
+func TestRemittancesResumeAfterFullOutage(t *testing.T) {
 	slowtest.Skip(t)
 	both(t, goOnByThemselves)
 }

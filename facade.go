@@ -82,6 +82,9 @@ func (n *Node) CoordinatedShutdown() *cs.Shutdown { return n.shutdown }
 // Shutdown stops the node and blocks until it has stopped. If
 // Config.Shutdown.Deadline passes or ctx is done, the remaining phases are
 // skipped.
+//
+// The node waits for the workflow Steps that it is running, unless no other node
+// remains. If ctx has a deadline, it waits for them for at most half of that time.
 func (n *Node) Shutdown(ctx context.Context) error { return n.stop(ctx, cs.Requested) }
 
 // ShutdownOnSignals waits for SIGTERM or SIGINT, shuts the node down, and returns when the

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/call/tenant"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -249,6 +250,7 @@ func (e *entity) runStep(ctx context.Context, s step, p *progress) ([]byte, erro
 	if err != nil {
 		return nil, sharding.Errorf(sharding.Malformed, "request of method %q: %w", s.Method, err)
 	}
+	request = tenant.Stamp(ctx, e.a.ID, request)
 	var reply any
 	if m.query != nil {
 		check := e.b.beginCheck(p.next.State)

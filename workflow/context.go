@@ -50,7 +50,7 @@ type deadline struct {
 // is shielded from Cancel. replayed is true if the step already has an outcome.
 func (w *Run) stepContext(ctx context.Context, r *record, replayed bool) (context.Context, context.CancelFunc) {
 	x := w.x
-	if ctx.Done() == x.life.Done() {
+	if ctx.Done() == x.function.Done() {
 		return ctx, func() {}
 	}
 	deadlines := w.trackDeadlines(ctx, r.Place, replayed)
@@ -58,7 +58,7 @@ func (w *Run) stepContext(ctx context.Context, r *record, replayed bool) (contex
 		return ctx, func() {}
 	}
 	if ctx.Value(functionKey{}) != nil {
-		if chain := x.ancestors(ctx); len(chain) == 0 || chain[0].Done() != x.life.Done() && parentOf(chain[0]) != nil {
+		if chain := x.ancestors(ctx); len(chain) == 0 || chain[0].Done() != x.function.Done() && parentOf(chain[0]) != nil {
 			ctx = context.WithValue(ctx, shieldedKey{}, true)
 		}
 	}
@@ -123,7 +123,7 @@ func (x *execution) ancestors(ctx context.Context) (chain []context.Context) {
 			chain = chain[:n-1]
 		}
 		chain = append(chain, ctx)
-		if ctx.Done() == x.life.Done() {
+		if ctx.Done() == x.function.Done() {
 			break
 		}
 	}

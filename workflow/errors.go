@@ -38,6 +38,11 @@ var (
 	ErrTooLarge = sharding.Reject("workflow-value-too-large")
 )
 
+// ErrInterrupted matches the error of a [Step] with [GiveUpAfter] whose last attempt was lost in a
+// crash or a shutdown. That attempt may have taken effect. ErrInterrupted also matches the
+// context.Cause of an attempt that has outlived its shard and is canceled for such a reason.
+var ErrInterrupted = errors.New("the attempt was interrupted")
+
 // errNotOver is returned when an unfinished workflow cannot be erased yet.
 var errNotOver = sharding.Reject("workflow-not-over")
 

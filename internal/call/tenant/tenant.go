@@ -133,3 +133,24 @@ func ForEntity(ctx context.Context, id string) context.Context {
 	}
 	return With(ctx, Owner(id))
 }
+
+// Stamper is implemented by a request that stores its caller's scope, and may be a step of a transaction.
+type Stamper interface {
+	// Stamp returns the request with the scope.
+	Stamp(ctx context.Context, s Scope) any
+}
+
+// Stamp adds the scope of a transaction's caller to the request of a step for the entity with the given ID,
+// if the request is a Stamper.
+func Stamp(ctx context.Context, id string, request any) any {
+	q, ok := request.(Stamper)
+	if !ok {
+		return request
+	}
+	s := Of(ctx)
+	if Owner(string(s)) != Owner(id) {
+		// In strict mode, the caller has no scope, and s belongs to an earlier entity of the transaction.
+		s = Of(ForEntity(ctx, id))
+	}
+	return q.Stamp(ctx, s)
+}

@@ -120,13 +120,25 @@ func TestSelfAfterPassivation(t *testing.T) {
 	slowtest.Skip(t)
 	var self atomic.Pointer[actor.PID]
 	var starts, received atomic.Int64
-	var cancels []scheduler.CancelFunc
+	var stop chan struct{}
 	sleepers := protoactor.NewType("sleeper", actor.PropsFromFunc(func(ctx actor.Context) {
 		switch ctx.Message().(type) {
 		case *actor.Started:
 			starts.Add(1)
 			self.Store(ctx.Self())
-			cancels = append(cancels, scheduler.NewTimerScheduler(ctx).SendRepeatedly(time.Second, time.Second, ctx.Self(), wrapperspb.Bool(true)))
+			// Canceling the scheduler's SendRepeatedly is a data race in Proto.Actor.
+			timers, pid := scheduler.NewTimerScheduler(ctx), ctx.Self()
+			go func() {
+				for {
+					cancel := timers.SendOnce(time.Second, pid, wrapperspb.Bool(true))
+					select {
+					case <-stop:
+						cancel()
+						return
+					case <-time.After(2 * time.Second):
+					}
+				}
+			}()
 		case *wrapperspb.StringValue:
 			received.Add(1)
 		}
@@ -134,6 +146,8 @@ func TestSelfAfterPassivation(t *testing.T) {
 	sleepers.PassivateAfter = 5 * time.Second
 	wakers := protoactor.NewType("waker", onText(func(ctx actor.Context, s string) { ctx.Send(self.Load(), text(s)) }))
 	run(t, func(c *holdfasttest.Cluster) {
+		stop = make(chan struct{})
+		defer close(stop)
 		for i, typ := range []*protoactor.Type{sleepers, wakers} {
 			if err := typ.Send(background(), c, "a", text("wake up")); err != nil {
 				c.Fatal(err)
@@ -143,9 +157,6 @@ func TestSelfAfterPassivation(t *testing.T) {
 			if want := int64(i + 1); starts.Load() != want || received.Load() != want {
 				c.Errorf("got %d starts and %d messages, want %d of each", starts.Load(), received.Load(), want)
 			}
-		}
-		for _, cancel := range cancels {
-			cancel()
 		}
 	}, sleepers, wakers)
 }

@@ -5,6 +5,7 @@ package dashboard_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -35,7 +36,9 @@ func TestWorkflowsAreSeenWithTheirSteps(t *testing.T) {
 	// What is blocked comes first, by itself.
 	tab.Wait(`document.querySelector("#workflows-note").textContent === "2 waiting, 1 blocked" && document.querySelector("#workflows-list td button")?.textContent === "parcel/b/1"`)
 	tab.Click("#workflows-list td button")
-	tab.Wait(`document.querySelectorAll("#workflow-body .steps li").length === 2 && document.querySelector("#workflow-body").textContent.includes("step <b>send</b>") && document.querySelector("#workflow-body").textContent.includes("no van")`)
+	tab.Wait(`document.querySelectorAll("#workflow-body .steps li").length === 2 && document.querySelector("#workflow-body").textContent.includes("step <b>send</b>") && document.querySelector("#workflow-body").textContent.includes("require a management token")`)
+	browsertest.Eval[bool](tab, fmt.Sprintf(`(sessionStorage.setItem("holdfast-token", %q), true)`, secret))
+	tab.Wait(contains("#workflow-body", "no van"))
 	tab.Screenshot("dashboard workflows")
 	tab.View(browsertest.View{Width: 390, Height: 844})
 	tab.Wait(`innerWidth === 390`)

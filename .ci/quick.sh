@@ -121,10 +121,16 @@ step_holdfastvet() (
 	(cd examples/shop && go vet -vettool="$tool" ./...)
 	temp=$(mktemp -d)
 	trap 'rm -rf "$temp"' EXIT
-	cp go.mod go.sum "$temp/"
-	module=github.com/holdfast-go/holdfast/holdfastvet
-	go mod edit -require=$module@v0.0.0 -replace=$module="$PWD/holdfastvet" -tool=$module "$temp/go.mod"
-	GOFLAGS="$GOFLAGS -mod=mod -modfile=$temp/go.mod" go tool holdfastvet ./examples/seats
+	module=github.com/holdfast-go/holdfast/holdfastvet source=$PWD/holdfastvet
+	(
+		cd "$temp"
+		cp "$source/go.sum" .
+		echo 'package visits' >visits.go
+		go mod init example.com/visits
+		go mod edit -replace=$module="$source"
+		go get -tool $module@v0.0.0
+		go tool holdfastvet ./...
+	)
 	# go vet must also follow calls into other packages.
 	! found=$(go vet -vettool="$tool" ./internal/testkit/vetcases/testdata/determinism 2>&1) && grep -q 'via helpers.Stamp' <<<"$found" ||
 		die "go vet did not report the planted mistakes: $found"

@@ -50,7 +50,7 @@ func newProgram(pass *analysis.Pass) *program {
 }
 
 func (p *program) indexDeclarations(file *ast.File) {
-	assign := func(target ast.Expr, value ast.Expr) {
+	assign := func(target, value ast.Expr) {
 		if id, ok := target.(*ast.Ident); ok {
 			p.values[p.info.ObjectOf(id)] = append(p.values[p.info.ObjectOf(id)], value)
 		}

@@ -31,27 +31,27 @@ func TestKeysDifferBetweenClusters(t *testing.T) {
 	}
 }
 
-// Release 5 may have started the first overdue occurrence, whose key must therefore stay.
+// Release 5 may have started an overdue occurrence, and may resume a later one after a rollback.
 func TestKeysAfterUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var keys []string
 		g, began := keyRig("production", &keys), time.Now()
 		rec, err := claim(t.Context(), g.store, New("job", "@hourly", "UTC", nothing).stream(), daemon.Process{Generation: 1, Epoch: 1, Node: "old"})
 		if err == nil {
-			err = rec.save(t.Context(), progress{Done: began, Expression: "@hourly", Zone: "UTC"})
+			err = rec.save(t.Context(), progress{Done: began, Expression: "@daily", Zone: "UTC"})
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		pass(130 * time.Minute)
-		g.runFor("@hourly", "UTC", time.Hour)
-		if len(keys) != 3 {
-			t.Fatalf("got keys %q, want 3", keys)
+		pass(30 * time.Hour)
+		g.runFor("@daily", "UTC", upgradeWithin+24*time.Hour)
+		if len(keys) != 9 {
+			t.Fatalf("got keys %q, want 9", keys)
 		}
 		for i, key := range keys {
-			old := rerun.Key("schedule", "job", fmt.Sprint(began.Add(time.Duration(i+1)*time.Hour).Unix()))
-			if (key == old) != (i == 0) {
-				t.Errorf("occurrence %d: got key %s; release 5 has %s, which only the first must keep", i+1, key, old)
+			old := rerun.Key("schedule", "job", fmt.Sprint(began.Add(time.Duration(i+1)*24*time.Hour).Unix()))
+			if (key == old) != (i < 8) {
+				t.Errorf("occurrence %d: got key %s; release 5 has %s, which only the first eight must keep", i+1, key, old)
 			}
 		}
 	})

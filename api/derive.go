@@ -49,6 +49,9 @@ type Options struct {
 	// NoStream prevents clients from requesting a GET route as a stream of updates. A request that
 	// accepts only text/event-stream gets status 406.
 	NoStream bool
+	// WriteHidesNothing declares that streams, which do not use [Mux.Write], may show whole replies. It
+	// suppresses the warning about routes that have both.
+	WriteHidesNothing bool
 	// History limits how many missed events are replayed to a client that reconnects to a
 	// [Follow] route with Last-Event-ID. A client that has missed more events receives the
 	// current state instead. Zero means no limit. A negative value disables replay.
@@ -72,6 +75,7 @@ func (m *Mux) WithOptions(o Options) *Mux {
 	n.options = Options{
 		Summary: cmp.Or(o.Summary, old.Summary), Description: cmp.Or(o.Description, old.Description),
 		Location: cmp.Or(o.Location, old.Location), NoStream: o.NoStream || old.NoStream, History: cmp.Or(o.History, old.History),
+		WriteHidesNothing: o.WriteHidesNothing || old.WriteHidesNothing,
 	}
 	return n
 }

@@ -67,11 +67,11 @@ func (m *Mux) follow(w http.ResponseWriter, r *http.Request, c call) error {
 
 // warnStreamed logs, once for each route, that a stream would expose what Mux.Write hides.
 func (m *Mux) warnStreamed(ctx context.Context, rt *route) {
-	if m.Write == nil {
+	if m.Write == nil || rt.mux.options.WriteHidesNothing {
 		return
 	}
 	rt.warnWrite.Do(func() {
-		m.Logger.WarnContext(ctx, "stream bypasses Mux.Write: set Options.NoStream if Write hides data", slog.String("route", rt.String()))
+		m.Logger.WarnContext(ctx, "stream bypasses Mux.Write: set Options.NoStream if Write hides data, or else Options.WriteHidesNothing", slog.String("route", rt.String()))
 	})
 }
 

@@ -81,8 +81,8 @@ type Mux struct {
 	Read func(w http.ResponseWriter, r *http.Request, q any) error
 	// Write replaces the encoding of responses. The status argument is 200, unless the route
 	// requires 201, 202 or 204. Streams do not use Write, so if your function hides data from
-	// clients, set [Options.NoStream] as well. A warning is logged for each GET route without
-	// that option. Optional.
+	// clients, set [Options.NoStream] as well. A warning is logged for each GET route that has
+	// neither that option nor [Options.WriteHidesNothing]. Optional.
 	Write func(w http.ResponseWriter, r *http.Request, status int, answer any)
 	// Error replaces the logging and encoding of errors in [Mux.WriteError]. p is the default
 	// response to err. Errors within a stream keep the default format. Optional.

@@ -54,6 +54,10 @@ func TestHazardsAreLoggedAtStartup(t *testing.T) {
 			api.Handle(m, "GET /affected/{id}", readPage)
 			api.Handle(m, "PUT /pages/{id}", editPage)
 		}},
+		{"Write that hides nothing", "", func(m *api.Mux) {
+			m.Write = write
+			api.Handle(m.WithOptions(api.Options{WriteHidesNothing: true}), "GET /pages/{id}", readPage)
+		}},
 		{"Write and NoStream", "", func(m *api.Mux) {
 			m.Write = write
 			api.Handle(m.WithOptions(api.Options{NoStream: true}), "GET /pages/{id}", readPage)

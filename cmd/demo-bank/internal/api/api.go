@@ -146,16 +146,17 @@ func (s *server) routes(n *holdfast.Node) http.Handler {
 	m.ServeMux = http.NewServeMux() // without the document that the Mux makes
 	m.Timeout, m.ID, m.Read, m.Write, m.Error = s.cfg.Timeout, s.id, s.read, write, s.fail
 	m.Origins.AddInsecureBypassPattern("/") // a page of another site cannot send TenantHeader
-	api.HandleFunc(m, "GET /accounts/{no}", s.balance)
+	reads := m.WithOptions(api.Options{WriteHidesNothing: true})
+	api.HandleFunc(reads, "GET /accounts/{no}", s.balance)
 	api.HandleFunc(m, "POST /accounts/{no}/deposit", command(s.cfg.Bank.Deposit))
 	api.HandleFunc(m, "POST /accounts/{no}/withdraw", command(s.cfg.Bank.Withdraw))
 	api.HandleFunc(m, "PUT /accounts/{no}/refund", s.refund)
-	api.HandleFunc(m, "GET /accounts/{no}/transactions", s.statement)
-	api.HandleFunc(m, "GET /accounts/{no}/transactions/{tx}", s.transaction)
+	api.HandleFunc(reads, "GET /accounts/{no}/transactions", s.statement)
+	api.HandleFunc(reads, "GET /accounts/{no}/transactions/{tx}", s.transaction)
 	api.HandleFunc(m, "PUT /accounts/{no}/transactions/{tx}/comment", s.putComment)
 	api.HandleFunc(m, "DELETE /accounts/{no}/transactions/{tx}/comment", s.deleteComment)
 	api.HandleFunc(m, "PUT /remittance/{id}", s.remit)
-	api.HandleFunc(m, "GET /remittance/{id}", s.remittance)
+	api.HandleFunc(reads, "GET /remittance/{id}", s.remittance)
 	api.HandleFunc(m.With(s.operators), "POST /remittance/{id}/resolve", s.resolve)
 	m.HandleFunc("GET /index", text("OK"))
 	m.HandleFunc("GET /version", text(s.cfg.Version))

@@ -13,7 +13,10 @@ import (
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/call/erasure"
 	"github.com/holdfast-go/holdfast/internal/call/once"
+	"github.com/holdfast-go/holdfast/internal/call/provenance"
 	"github.com/holdfast-go/holdfast/internal/call/requestlog"
+	"github.com/holdfast-go/holdfast/internal/call/tenant"
+	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -28,6 +31,7 @@ type sources struct {
 	node     *holdfast.Node
 	keyrings *keyrings
 	keep     bool // as in requestlog.Name
+	indirect provenance.Set
 
 	mu   sync.Mutex
 	lock erasure.Lock
@@ -38,7 +42,7 @@ type sources struct {
 
 // RouteAsk implements sharding.Router.
 func (s *sources) RouteAsk(ctx context.Context, entityType, id string, m *sharding.MethodDef, q any) (any, error) {
-	return s.node.RouteAsk(erasure.Observe(ctx, s), entityType, id, m, q)
+	return s.node.RouteAsk(s.observe(ctx), entityType, id, m, q)
 }
 
 // WillAsk implements erasure.Observer.
@@ -64,20 +68,58 @@ func (s *sources) deposit(ctx context.Context, entityType, id string, m *shardin
 	if m == nil { // the node rejects the call
 		return
 	}
-	depositor, ok := m.Invoke.(erasure.Depositor)
-	entityType = s.node.TypeName(entityType)
+	if made, ok := m.Invoke.(erasure.Method); ok && made.NeedsSecret() {
+		s.depositIn(ctx, s.node.TypeName(entityType), id)
+	}
+}
+
+// depositIn stores a secret in an entity, unless it has one.
+func (s *sources) depositIn(ctx context.Context, entityType, id string) {
 	s.mu.Lock()
 	known := s.seen[[2]string{entityType, id}]
 	s.mu.Unlock()
-	if !ok || known {
+	if known {
 		return
 	}
 	command := "secret-" + rand.Text()
 	if s.keep {
 		command = journal.KeepPrefix + command
 	}
-	secret, err := depositor.DepositSecret(sharding.CommandID(once.With(erasure.Observe(ctx, nil), nil), command), s.node, entityType, id)
-	s.add(erasure.Source{Type: entityType, ID: id, Command: command}, secret, err)
+	ctx = sharding.CommandID(once.With(erasure.Observe(ctx, nil), nil), command)
+	reply, err := persistence.Void(ctx, s.node, entityType, id, erasure.SecretMethod, rand.Text())
+	if sharding.CodeOf(err) != sharding.Malformed { // release 5 cannot store a secret
+		secret, _ := reply.([]byte)
+		s.add(erasure.Source{Type: entityType, ID: id, Command: command}, secret, err)
+	}
+}
+
+var errUntracked = errors.New("an entity has read sealed values or too many erasable entities for the response")
+
+// addIndirect adds the sources that the called entities have read. Their secrets are stored after the data was
+// read, so it also checks that no erasure has come in between.
+func (s *sources) addIndirect(ctx context.Context) {
+	ctx = tenant.Any(ctx) // the entity was allowed to read them
+	var all sync.WaitGroup
+	for _, source := range s.indirect.Sources() {
+		all.Go(func() {
+			if source.Kind == provenance.Workflow {
+				s.UsedWorkflow(ctx, source.Type, source.ID)
+				return
+			}
+			err := errUntracked
+			if source.Kind == provenance.Entity {
+				s.depositIn(ctx, source.Type, source.ID)
+				err = erasure.CheckIntact(ctx, s.node.Journal(), source.Type, source.ID, source.Seq)
+			}
+			s.add(erasure.Source{}, nil, err)
+		})
+	}
+	all.Wait()
+}
+
+// observe returns a context that reports to s what the function uses.
+func (s *sources) observe(ctx context.Context) context.Context {
+	return provenance.With(erasure.Observe(ctx, s), &s.indirect)
 }
 
 // UsedWorkflow implements erasure.Observer.
@@ -110,10 +152,14 @@ func (s *sources) add(source erasure.Source, secret []byte, err error) {
 // record adds a response to a result. If the response may contain erasable data, it is stored as a box with
 // the given name.
 func (s *sources) record(ctx context.Context, log *requestlog.Log, name requestlog.Name, resp *response, result *attemptResult) error {
+	empty := len(resp.Body) == 0 && len(resp.Headers) == 0
+	if !empty {
+		s.addIndirect(ctx)
+	}
 	s.mu.Lock()
 	lock, failure := s.lock, s.failure
 	s.mu.Unlock()
-	if len(resp.Body) == 0 && len(resp.Headers) == 0 || lock.Empty() && failure == nil {
+	if empty || lock.Empty() && failure == nil {
 		result.Response, result.Ran = resp, nil
 		return nil
 	}

@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -28,7 +29,26 @@ func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := nodeWith(t, nil, people, echoes)
+	desks := persistence.NewType("desk", func(n, _ int) int { return n + 1 })
+	relay := persistence.QueryResult(desks, "relay", func(ctx context.Context, r persistence.Result[int], _ struct{}) (string, error) {
+		return lookUp.Ask(ctx, sharding.RouterOf(ctx), r.ID, struct{}{})
+	})
+	outcome := persistence.QueryResult(desks, "outcome", func(ctx context.Context, r persistence.Result[int], _ struct{}) (string, error) {
+		history, err := echoes.Export(ctx, sharding.RouterOf(ctx), r.ID)
+		return string(history), err
+	})
+	open := persistence.QueryResult(desks, "open", func(ctx context.Context, _ persistence.Result[int], v seal.Sealed) (string, error) {
+		return seal.Open[string](ctx, keys, v)
+	})
+	count := persistence.HandleResult(desks, "count", func(ctx context.Context, r persistence.Result[int], _ struct{}) ([]int, error) {
+		_, err := lookUp.Ask(ctx, sharding.RouterOf(ctx), r.ID, struct{}{})
+		return []int{1}, err
+	}, func(r persistence.Result[int]) int { return r.State })
+	sessions := sharding.NewType[struct{}]("session")
+	greet := sharding.HandleContext(sessions, "greet", func(ctx context.Context, id string, _ *struct{}, q struct{}) (string, error) {
+		return relay.Ask(context.Background(), sharding.RouterOf(ctx), id, q) //nolint:contextcheck // the router carries the run
+	})
+	n := nodeWith(t, nil, people, echoes, desks, sessions)
 	erasePerson := func(id string) error { _, err := erase.Ask(t.Context(), n, id, struct{}{}); return err }
 
 	for _, tt := range []struct {
@@ -53,6 +73,18 @@ func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
 		}, erasePerson},
 		{"workflow", func(ctx context.Context, r sharding.Router, id string) (string, error) {
 			return echoes.Run(ctx, r, id, email)
+		}, func(id string) error { return echoes.Erase(t.Context(), n, id, "") }},
+		{"through-query", func(ctx context.Context, r sharding.Router, id string) (string, error) {
+			_, _ = register.Ask(t.Context(), n, id, email) //nolint:contextcheck // not part of the request
+			return relay.Ask(ctx, r, id, struct{}{})
+		}, erasePerson},
+		{"through-two-entities", func(ctx context.Context, r sharding.Router, id string) (string, error) {
+			_, _ = register.Ask(t.Context(), n, id, email) //nolint:contextcheck // not part of the request
+			return greet.Ask(ctx, r, id, struct{}{})
+		}, erasePerson},
+		{"workflow-through-query", func(ctx context.Context, r sharding.Router, id string) (string, error) {
+			_ = echoes.Start(t.Context(), n, id, email) //nolint:contextcheck // not part of the request
+			return outcome.Ask(ctx, r, id, struct{}{})
 		}, func(id string) error { return echoes.Erase(t.Context(), n, id, "") }},
 		{"sealed", func(ctx context.Context, _ sharding.Router, _ string) (string, error) {
 			return seal.Open[string](ctx, keys, sealed)
@@ -81,6 +113,52 @@ func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
 			}
 		})
 	}
+
+	t.Run("erased before the response is recorded", func(t *testing.T) {
+		if _, err := register.Ask(t.Context(), n, "late", email); err != nil {
+			t.Fatal(err)
+		}
+		m := quietMux(n)
+		api.HandleFunc(m, "POST /late/{id}", func(ctx context.Context, r sharding.Router, id string, q struct{}) (string, error) {
+			reply, err := relay.Ask(ctx, r, id, q)
+			return "<" + reply + ">", errors.Join(err, erasePerson(id))
+		})
+		request{"POST", "/late/late", "", "", 200, email}.send(t, m, keyHeader, "k")
+		if found := persistencetest.Find(t, email, n.Journal()); len(found) > 0 {
+			t.Errorf("the data is in %q", found)
+		}
+	})
+
+	t.Run("opened by an entity", func(t *testing.T) {
+		value, err := seal.Seal(t.Context(), keys, "opened", email)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m := quietMux(n)
+		api.HandleFunc(m, "POST /opened/{id}", func(ctx context.Context, r sharding.Router, id string, _ struct{}) (string, error) {
+			text, err := open.Ask(ctx, r, id, value)
+			if err != nil {
+				return "unreadable", nil //nolint:nilerr // the response shows it
+			}
+			return text, nil
+		})
+		request{"POST", "/opened/a", "", "", 200, email}.send(t, m, keyHeader, "k")
+		if err := keys.Erase(t.Context(), "opened"); err != nil {
+			t.Fatal(err)
+		}
+		request{"POST", "/opened/a", "", "", 200, "unreadable"}.send(t, m, keyHeader, "k")
+	})
+
+	t.Run("reply from stored state is kept", func(t *testing.T) {
+		m := quietMux(n)
+		api.HandleFunc(m, "POST /count/{id}", count.Ask)
+		for range 2 {
+			request{"POST", "/count/counted", "", "", 200, "1"}.send(t, m, keyHeader, "k")
+			if err := erasePerson("counted"); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
 
 	t.Run("erasing function", func(t *testing.T) {
 		m := quietMux(n)

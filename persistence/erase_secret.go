@@ -2,7 +2,6 @@ package persistence
 
 import (
 	"context"
-	"crypto/rand"
 
 	"github.com/holdfast-go/holdfast/internal/call/erasure"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -12,27 +11,20 @@ import (
 // A caller that stores a copy of an entity's data encrypts it with a secret, which the entity keeps as a
 // recorded reply. Erase deletes that reply with all others. See package erasure.
 
-// secretName takes the place of a method's name in a call of voidMethod. Release 5 rejects that call
-// immediately, whereas a call of a new method would wait for a node that has it.
-const secretName = "holdfast.secret" //nolint:gosec // a name
+var _ erasure.Method = method{}
 
-var _ erasure.Depositor = method{}
+// NeedsSecret implements erasure.Method. The reply of an Erase command contains no erased data.
+func (m method) NeedsSecret() bool { return *m.erases && m.begins != erasedHistory }
 
-// DepositSecret implements erasure.Depositor. The reply of an Erase command contains no erased data, so it
-// needs no secret.
-func (m method) DepositSecret(ctx context.Context, r sharding.Router, entityType, id string) ([]byte, error) {
-	if !*m.erases || m.begins == erasedHistory {
-		return nil, nil
+// revealsState reports whether the reply of a call to an erasable entity may contain its data.
+func revealsState(def *sharding.MethodDef) bool {
+	if m, ok := def.Invoke.(method); ok {
+		return m.NeedsSecret()
 	}
-	secret := []byte(rand.Text())
-	_, err := r.RouteAsk(ctx, entityType, id, voidMethod, voided{secretName, secret})
-	if sharding.CodeOf(err) == sharding.Malformed {
-		return nil, nil
-	}
-	return encodeReply(secret), err
+	return def != voidMethod
 }
 
-// keepSecret records a secret as the reply of a command.
+// keepSecret records a secret as the reply of a command, and returns the stored bytes.
 func (e *entity) keepSecret(ctx context.Context, c *sharding.Call, secret []byte) (any, error) {
 	cmd, err := newCommand(c)
 	if err != nil {
@@ -48,5 +40,5 @@ func (e *entity) keepSecret(ctx context.Context, c *sharding.Call, secret []byte
 	if err != nil && !isError[*journal.DuplicateError](err) {
 		return e.notAppended(ctx, c, cmd, false, err)
 	}
-	return []byte{}, nil
+	return cmd.Reply, nil
 }

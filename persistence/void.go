@@ -3,6 +3,7 @@ package persistence
 import (
 	"context"
 
+	"github.com/holdfast-go/holdfast/internal/call/erasure"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -47,7 +48,7 @@ func Void(ctx context.Context, r sharding.Router, entityType, id string, m *shar
 // void records a refusal as the outcome of a command without one.
 func (e *entity) void(ctx context.Context, c *sharding.Call) (any, error) {
 	q, _ := c.Request.(voided)
-	if q.Method == secretName && c.CommandID != "" {
+	if q.Method == erasure.SecretMethod.Name && c.CommandID != "" {
 		return e.keepSecret(ctx, c, q.Request)
 	}
 	m := e.b.methods[q.Method]

@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/holdfast-go/holdfast/internal/call/erasure"
+	"github.com/holdfast-go/holdfast/internal/call/provenance"
 )
 
 // keyring lets package api encrypt a recorded response with the keys of the persons whose values it may
@@ -37,5 +38,7 @@ func secretOf(key []byte) []byte {
 func (k *Keys) used(ctx context.Context, person string, keys [][]byte) {
 	if o := erasure.ObserverOf(ctx); o != nil {
 		o.UsedPerson(keyring{k}, person, secretOf(keys[0]))
+	} else {
+		provenance.From(ctx).Add(provenance.Source{Kind: provenance.Untracked})
 	}
 }

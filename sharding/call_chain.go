@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/call/provenance"
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
 	"github.com/holdfast-go/holdfast/internal/wire"
 )
@@ -38,6 +39,8 @@ type origin struct {
 	refused error
 	// tenant is the scope that the call passes on. Regions.prepare sets it.
 	tenant tenant.Scope
+	// reader receives the sources of the reply. Regions.prepare sets it.
+	reader *provenance.Set
 }
 
 // originOf returns the origin of a call with ctx, and whether ctx has a command id.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/holdfast-go/holdfast/internal/call/once"
+	"github.com/holdfast-go/holdfast/internal/call/provenance"
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
 )
 
@@ -56,6 +57,8 @@ func (c carriedContext) Value(key any) any {
 	switch key.(type) {
 	case runKey:
 		return c.run
+	case provenance.Key:
+		return &c.run.sources
 	case commandKey:
 		if id, ok := CommandIDFrom(c.Context); ok {
 			return id

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/holdfast-go/holdfast/internal/call/provenance"
 	"github.com/holdfast-go/holdfast/internal/wire"
 )
 
@@ -16,14 +17,15 @@ func (c *call) respond(reply any, failure *Error) {
 	s := c.slot
 	c.release()
 	reply, failure = c.captureReply(reply, failure)
+	sources := c.read.Sources()
 	if c.answer == nil {
 		switch {
 		case c.tell:
 			s.finish(c, result{err: failure})
 		case failure != nil:
-			s.finish(c, result{err: c.asRemote(failure)})
+			s.finish(c, result{err: c.asRemote(failure), sources: sources})
 		default:
-			s.finish(c, result{value: reply, payload: c.user.Reply, remote: c.user.Reply != nil})
+			s.finish(c, result{value: reply, payload: c.user.Reply, remote: c.user.Reply != nil, sources: sources})
 		}
 		return
 	}
@@ -31,11 +33,12 @@ func (c *call) respond(reply any, failure *Error) {
 	if failure != nil {
 		r = errorReply(failure)
 	}
+	r.Sources = provenance.Encode(sources)
 	if !c.copied {
 		c.scratch = nil
 	}
 	n := len(c.scratch) // the packet is appended behind the reply, if that is in the scratch buffer
-	c.scratch = wire.AppendShardReply(slices.Grow(c.scratch, 16+len(r.Payload)+len(r.Code)+len(r.Text)+len(r.Refusal)), &r)
+	c.scratch = wire.AppendShardReply(slices.Grow(c.scratch, 16+len(r.Payload)+len(r.Code)+len(r.Text)+len(r.Refusal)+len(r.Sources)), &r)
 	c.answer(c.scratch[n:], nil)
 	if !c.copied {
 		c.scratch = nil

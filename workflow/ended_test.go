@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -143,6 +144,33 @@ func TestAnEndedWorkflowHasNoAnswersOfEntitiesThatCanBeErased(t *testing.T) {
 		}
 		if err := f.Start(ctx, w.client, "returns", "other"); !errors.Is(err, workflow.ErrReused) {
 			t.Errorf("with another input: got %v, want ErrReused", err)
+		}
+	})
+}
+
+func TestEndedWorkflowDropsRelayedReply(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		p, store := newPeople(), memory.New()
+		desks := persistence.NewState[int]("desk")
+		desks.Shards = shards
+		relay := persistence.QueryResult(desks, "relay", func(ctx context.Context, _ persistence.Result[int], id string) (person, error) {
+			return p.read.Ask(ctx, sharding.RouterOf(ctx), id, struct{}{})
+		})
+		f := newType("visit", func(ctx context.Context, w *workflow.Run, id string) (int, error) {
+			got, err := relay.Ask(ctx, w, "front", id)
+			return len(got.Email), err
+		})
+		w := newWorld(t, 2, store, p.Type, desks, f)
+		ctx := within(t, time.Hour)
+		for i := range 8 { // some calls cross nodes
+			id := strconv.Itoa(i)
+			must[person](t)(p.move.Ask(ctx, w.client, id, address))
+			if got := must[int](t)(f.Run(ctx, w.client, id, id)); got != len(address) {
+				t.Errorf("got %d, want %d", got, len(address))
+			}
+			if text := stored(t, store, id); strings.Contains(text, address) {
+				t.Errorf("the store has the address: %s", text)
+			}
 		}
 	})
 }

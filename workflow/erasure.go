@@ -4,12 +4,18 @@ import (
 	"context"
 
 	"github.com/holdfast-go/holdfast/internal/call/erasure"
+	"github.com/holdfast-go/holdfast/internal/call/provenance"
 )
 
 // reportRead tells a caller that records its response that it has read a workflow's data. Erasing the
 // workflow then also erases that response.
 func (t *Type[I, O]) reportRead(ctx context.Context, id string, err error) {
-	if o := erasure.ObserverOf(ctx); o != nil && err == nil {
+	if err != nil {
+		return
+	}
+	if o := erasure.ObserverOf(ctx); o != nil {
 		o.UsedWorkflow(ctx, t.Name(), id)
+	} else {
+		provenance.From(ctx).Add(provenance.Source{Kind: provenance.Workflow, Type: t.Name(), ID: id})
 	}
 }

@@ -59,6 +59,8 @@ type ShardReply struct {
 	Elsewhere bool
 	// Causes contains an 8-byte fingerprint for each error that the call's error wraps.
 	Causes []byte
+	// Sources is the erasable data that the reply may contain; see package provenance.
+	Sources []byte
 }
 
 // Fields of the messages in proto/sharding/v1.
@@ -88,6 +90,7 @@ const (
 	replyIndex      = 7<<3 | field.Uint
 	replyElsewhere  = 8<<3 | field.Uint
 	replyCauses     = 9<<3 | field.Bytes
+	replySources    = 10<<3 | field.Bytes
 
 	transferEntity = 1<<3 | field.Bytes
 	entityID       = 1<<3 | field.Bytes
@@ -172,13 +175,13 @@ func appendTarget(b []byte, kind RequestKind, entityType string, shard int, gene
 	return field.AppendUint(b, requestEpoch, epoch)
 }
 
-// AppendShardReply encodes a reply. If the status is OK, it has only the payload, otherwise all fields. Texts
-// are shortened to their limits.
+// AppendShardReply encodes a reply. If the status is OK, it has only the payload and the sources, otherwise all
+// fields. Texts are shortened to their limits.
 func AppendShardReply(b []byte, r *ShardReply) []byte {
 	b = field.AppendUint(b, replyStatus, uint64(r.Status))
 	b = field.AppendBytes(b, replyPayload, r.Payload)
 	if r.Status == ReplyOK {
-		return b
+		return field.AppendBytes(b, replySources, r.Sources)
 	}
 	b = field.AppendBytes(b, replyCode, cutText(r.Code, maxName))
 	b = field.AppendBytes(b, replyText, cutText(r.Text, maxText))
@@ -188,7 +191,8 @@ func AppendShardReply(b []byte, r *ShardReply) []byte {
 	if r.Elsewhere {
 		b = field.AppendUint(b, replyElsewhere, 1)
 	}
-	return field.AppendBytes(b, replyCauses, r.Causes)
+	b = field.AppendBytes(b, replyCauses, r.Causes)
+	return field.AppendBytes(b, replySources, r.Sources)
 }
 
 // cutText shortens s to at most limit bytes of valid UTF-8.
@@ -388,6 +392,8 @@ func (r *ShardReply) decode(b []byte) error {
 			r.Elsewhere = v != 0
 		case replyCauses:
 			r.Causes = p[:min(len(p), MaxCauses)]
+		case replySources:
+			r.Sources = p
 		}
 		if err != nil {
 			return err

@@ -32,11 +32,19 @@ var (
 	ErrNoKeyring = errors.New("the keys of a person are not available")
 )
 
-// Depositor is implemented by the Invoke of a method whose entities may be erasable.
-type Depositor interface {
-	// DepositSecret stores a secret in an entity, as the reply of the command whose ID ctx has. It returns
-	// the stored bytes, or nil if the method needs no secret or the entity's node cannot store one.
-	DepositSecret(ctx context.Context, r sharding.Router, entityType, id string) ([]byte, error)
+// Method is implemented by the Invoke of a method whose entities may be erasable.
+type Method interface {
+	// NeedsSecret reports whether the method's reply may contain erasable data.
+	NeedsSecret() bool
+}
+
+// SecretMethod is passed to persistence.Void to store a secret in an entity, as the reply of the command whose
+// ID the context has. The request is the secret, and the reply is its stored form. Release 5 rejects that call
+// immediately as malformed, whereas a call of a new method would wait for a node that has it.
+var SecretMethod = &sharding.MethodDef{
+	Name:          "holdfast.secret",
+	EncodeRequest: func(secret any) ([]byte, error) { return fmt.Append(nil, secret), nil },
+	DecodeReply:   func(stored []byte) (any, error) { return stored, nil },
 }
 
 // Keyring is a set of keys of package seal. Implementations are comparable.
@@ -84,6 +92,15 @@ func WorkflowSecret(ctx context.Context, store journal.Streams, entityType, id s
 		return nil, err
 	}
 	return []byte(first.Begun.Key), nil
+}
+
+// CheckIntact returns ErrErased if an entity may have been erased since it had seq events.
+func CheckIntact(ctx context.Context, store journal.Streams, entityType, id string, seq uint64) error {
+	page, err := store.Read(ctx, record.ForReading(entityType, id), 0, 1)
+	if err == nil && page.Forgotten >= max(seq, 1) {
+		return ErrErased
+	}
+	return err
 }
 
 // Source locates a secret. An entity has Type, ID and Command, a workflow Type and ID, and a person only

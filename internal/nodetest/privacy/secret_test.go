@@ -101,6 +101,15 @@ func newService() *service {
 		return read.Ask(ctx, sharding.RouterOf(ctx), q.Person, struct{}{})
 	})
 
+	// notifyThroughDesk makes its caller store an intent after a query to an entity that is not erasable.
+	notifyThroughDesk := func(ctx context.Context, r sharding.Router, q reference) (person, error) {
+		p, err := relay.Ask(ctx, r, q.Person, q)
+		if err == nil {
+			_, err = post.Ask(ctx, r, q.Person, "")
+		}
+		return p, err
+	}
+
 	reply := workflow.Signal[person]("reply")
 	s.letters = workflow.New("letter", func(ctx context.Context, w *workflow.Run, p person) (string, error) {
 		if _, err := read.Ask(ctx, w, w.ID(), struct{}{}); err != nil {
@@ -116,6 +125,7 @@ func newService() *service {
 			return nil
 		}
 		_, _ = notify(ctx, r, e.Entity)
+		_, _ = notifyThroughDesk(ctx, r, reference{e.Entity})
 		return errors.New(bounce + e.Event.Email)
 	})
 	view := projection.New(projection.Config[person, projection.NoTx]{
@@ -144,6 +154,9 @@ func newService() *service {
 		api.Webhook(m, "POST /letters/{id}/replies", s.letters, reply)
 		api.HandleFunc(m, "POST /notices", func(ctx context.Context, r sharding.Router, _ string, q reference) (person, error) {
 			return notify(ctx, r, q.Person)
+		})
+		api.HandleFunc(m, "POST /relayed-notices", func(ctx context.Context, r sharding.Router, _ string, q reference) (person, error) {
+			return notifyThroughDesk(ctx, r, q)
 		})
 		api.HandleFunc(m, "POST /failing-notices", func(ctx context.Context, r sharding.Router, _ string, q reference) (person, error) {
 			p, _ := notify(ctx, r, q.Person)
@@ -179,6 +192,7 @@ var apiRequests = []struct {
 	{"POST /desks/{id}", `{"person":"acme/eve"}`, 200, false},
 	{"GET /desks/{id}?person=acme/eve", "", 200, true},
 	{"POST /notices", `{"person":"acme/eve"}`, 200, true},
+	{"POST /relayed-notices", `{"person":"acme/eve"}`, 200, true},
 	{"POST /failing-notices", `{"person":"acme/eve"}`, 409, true},
 	{"PUT /letters/{id}", `{"email":"` + secret + `"}`, 202, false},
 	{"GET /letters/{id}", "", 202, false},

@@ -410,7 +410,10 @@ type Reply struct {
 	// Elsewhere: not run, but a node with another version of the program may run it.
 	Elsewhere bool `protobuf:"varint,8,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
 	// Causes contains an 8-byte fingerprint for each error that the call's error wraps.
-	Causes        []byte `protobuf:"bytes,9,opt,name=causes,proto3" json:"causes,omitempty"`
+	Causes []byte `protobuf:"bytes,9,opt,name=causes,proto3" json:"causes,omitempty"`
+	// The erasable data that the payload or the text may contain, in the format of internal/call/provenance.
+	// Release 5 neither sends nor reads it.
+	Sources       []byte `protobuf:"bytes,10,opt,name=sources,proto3" json:"sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -504,6 +507,13 @@ func (x *Reply) GetElsewhere() bool {
 func (x *Reply) GetCauses() []byte {
 	if x != nil {
 		return x.Causes
+	}
+	return nil
+}
+
+func (x *Reply) GetSources() []byte {
+	if x != nil {
+		return x.Sources
 	}
 	return nil
 }
@@ -668,7 +678,7 @@ const file_proto_sharding_v1_sharding_proto_rawDesc = "" +
 	"\x06Entity\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\fR\x05state\x12\x10\n" +
-	"\x03sum\x18\x03 \x01(\fR\x03sum\"\xb5\x02\n" +
+	"\x03sum\x18\x03 \x01(\fR\x03sum\"\xcf\x02\n" +
 	"\x05Reply\x12:\n" +
 	"\x06status\x18\x01 \x01(\x0e2\".holdfast.sharding.v1.Reply.StatusR\x06status\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x12\n" +
@@ -680,7 +690,9 @@ const file_proto_sharding_v1_sharding_proto_rawDesc = "" +
 	"generation\x12\x14\n" +
 	"\x05index\x18\a \x01(\x04R\x05index\x12\x1c\n" +
 	"\telsewhere\x18\b \x01(\bR\telsewhere\x12\x16\n" +
-	"\x06causes\x18\t \x01(\fR\x06causes\"(\n" +
+	"\x06causes\x18\t \x01(\fR\x06causes\x12\x18\n" +
+	"\asources\x18\n" +
+	" \x01(\fR\asources\"(\n" +
 	"\x06Status\x12\x06\n" +
 	"\x02OK\x10\x00\x12\t\n" +
 	"\x05ERROR\x10\x01\x12\v\n" +

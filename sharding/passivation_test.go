@@ -290,7 +290,7 @@ func TestPassivationSettingsReportEveryProblemAtOnce(t *testing.T) {
 	typ, _ = counterType(1)
 	typ.StopTimeout = time.Hour
 	err = sharding.Config{Entities: []sharding.Entity{typ}}.Validate()
-	if err == nil || !strings.Contains(err.Error(), "DrainTimeout (5s)") {
+	if err == nil || !strings.Contains(err.Error(), "drain timeout of 5s") {
 		t.Errorf("got %v, want a StopTimeout over the DrainTimeout refused", err)
 	}
 }

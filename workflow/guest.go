@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/wait"
@@ -19,8 +20,6 @@ type guest struct {
 	seen time.Time
 	// stop is set if the attempt must be canceled, and gone if the owner has given up on it.
 	stop, gone bool
-	// have is the number of items of output that have arrived.
-	have       int
 	checkpoint *value
 	ending     *ending
 	// bell rings after each beat.
@@ -36,7 +35,6 @@ func (p *board) guest(place, token string) *guest {
 			p.guests = map[string]*guest{}
 		}
 		p.guests[place] = g
-		p.beginLocked(place, token)
 	}
 	return g
 }
@@ -44,7 +42,7 @@ func (p *board) guest(place, token string) *guest {
 // dropGuest forgets a guest whose token is no longer in the history.
 func (p *board) dropGuest(place, token string) {
 	p.mu.Lock()
-	defer p.unlock()
+	defer p.mu.Unlock()
 	if g := p.guests[place]; g != nil && g.token == token {
 		delete(p.guests, place)
 	}
@@ -79,19 +77,16 @@ func (r *runner) beat(ctx context.Context, c *sharding.Call) (any, error) {
 	}
 	p.mu.Lock()
 	g := p.guest(q.Place, q.Token)
+	var have received
 	if !g.gone {
 		g.seen, g.checkpoint = time.Now(), cmp.Or(q.Checkpoint, g.checkpoint)
-		if q.From == g.have {
-			p.addLocked(q.Place, q.Token, q.Output)
-			g.have += len(q.Output)
-		}
-		if g.have == q.From+len(q.Output) {
+		if have = p.streams.receive(q.Place, q.Token, q.Output, q.Ending != nil); !have.lacks(q.Output) {
 			g.ending = cmp.Or(g.ending, q.Ending)
 		}
 	}
-	reply, e := beatReply{Gone: g.gone, Stop: g.stop || h.Cancel != nil && !q.Shielded, Have: g.have}, g.ending
+	reply, e := beatReply{Gone: g.gone, Stop: g.stop || h.Cancel != nil && !q.Shielded, Have: have}, g.ending
 	checkpoint := cmp.Or(g.checkpoint, t.Checkpoint)
-	p.unlock()
+	p.mu.Unlock()
 	g.bell.Ring()
 	if e == nil || r.x != nil || reply.Gone {
 		return reply, nil
@@ -99,13 +94,13 @@ func (r *runner) beat(ctx context.Context, c *sharding.Call) (any, error) {
 	// The workflow is blocked, so no run would store the ending.
 	step = openRecord(&step, 1, tries{N: t.N, Checkpoint: checkpoint})
 	if e.Outcome != nil {
-		step = record{Place: q.Place, At: r.b.now().UnixMilli(), Always: h.places()[q.Place].Always, outcome: *e.Outcome}
+		open := h.places()[q.Place]
+		step = record{Place: q.Place, Name: strings.TrimSuffix(open.Name, limitedSuffix), At: r.b.now().UnixMilli(), Always: open.Always, outcome: *e.Outcome}
 	}
 	write := report{Number: h.Writes + 1, Steps: []record{step}, Block: h.Block}
 	if _, err := r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.write.Name()], Request: write}); err != nil {
 		return nil, err
 	}
-	p.finish(q.Place, q.Token)
 	p.dropGuest(q.Place, q.Token)
 	return beatReply{Gone: true}, nil
 }
@@ -119,7 +114,7 @@ func (s *stepRun) awaitGuest(ctx context.Context) ending {
 	x.describe(s.active, "runs "+r.Name+" on "+t.Node)
 	p.mu.Lock()
 	g := p.guest(r.Place, t.Token)
-	p.unlock()
+	p.mu.Unlock()
 	silence := time.NewTimer(guestFor)
 	defer silence.Stop()
 	for done := ctx.Done(); ; {
@@ -137,7 +132,7 @@ func (s *stepRun) awaitGuest(ctx context.Context) ending {
 			e = &ending{}
 		}
 		if e != nil {
-			p.finish(r.Place, t.Token)
+			p.streams.abandon(r.Place, t.Token)
 			t.Token, t.Node = "", ""
 			x.describe(s.active, "runs "+r.Name)
 			w.reacquire()

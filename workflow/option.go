@@ -2,7 +2,6 @@ package workflow
 
 import (
 	"cmp"
-	"context"
 	"time"
 )
 
@@ -13,15 +12,8 @@ type Option struct {
 	// giveUp is the argument of GiveUpAfter, or -1 if that is invalid.
 	giveUp int
 	// limit may be nil. key selects its slots.
-	limit limiter
+	limit *Limit
 	key   string
-}
-
-// limiter delays the attempts of a Step.
-type limiter interface {
-	// awaitSlot blocks until a may start. It returns false if ctx is done or the workflow is canceled
-	// first. a.ctx is canceled and a.done is closed when the attempt has finished, even if it never starts.
-	awaitSlot(ctx context.Context, w *Run, a *attempt, key string) bool
 }
 
 // Attempts overrides Settings.Attempts for one Step.

@@ -32,7 +32,7 @@ func countRuns(runs map[string]int, records []record) {
 		if place, ok := strings.CutSuffix(r.Place, retriesSuffix); ok {
 			n, _ := strconv.Atoi(string(r.JSON))
 			runs[place] += n
-		} else if r.Open > 0 && strings.HasPrefix(r.Name, stepPrefix) {
+		} else if r.Open > 0 && strings.HasPrefix(r.Name, stepPrefix) && !r.tries().Queued {
 			runs[r.Place]++
 		}
 	}

@@ -78,9 +78,11 @@ func send(t *testing.T, method, url, body string, header ...string) (int, string
 	defer resp.Body.Close() //nolint:errcheck // it was only read
 	var text []byte
 	if strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream") {
-		text = make([]byte, 1<<16)
-		n, _ := resp.Body.Read(text) // the server writes the current state in one piece
-		text = text[:n]
+		for piece := make([]byte, 1<<16); err == nil && !strings.Contains(string(text), "data: "); {
+			var n int
+			n, err = resp.Body.Read(piece) // the server writes an event in one piece
+			text = append(text, piece[:n]...)
+		}
 	} else if text, err = io.ReadAll(resp.Body); err != nil {
 		t.Fatal(err)
 	}

@@ -54,6 +54,7 @@ type service struct {
 	entities []sharding.Entity
 	keys     *seal.Keys
 	letters  *workflow.Type[person, string]
+	speeches *workflow.Type[reference, bool]
 	erase    sharding.Method[struct{}, struct{}]
 	routes   func(m *api.Mux)
 }
@@ -111,6 +112,17 @@ func newService() *service {
 	}
 
 	reply := workflow.Signal[person]("reply")
+	drafts, printers := workflow.Stream[string]("drafts"), workflow.NewLimit("printers", func(string) int { return 1 })
+	// A speech streams the address until it is erased.
+	s.speeches = workflow.New("speech", func(ctx context.Context, w *workflow.Run, q reference) (bool, error) {
+		return workflow.Step(ctx, w, "speak", func(ctx context.Context) (bool, error) {
+			p, err := read.Ask(ctx, sharding.RouterOf(ctx), q.Person, struct{}{})
+			if err = errors.Join(err, drafts.Write(ctx, p.Email)); err == nil {
+				<-ctx.Done()
+			}
+			return false, errors.Join(err, ctx.Err())
+		}, printers.For(q.Person))
+	})
 	s.letters = workflow.New("letter", func(ctx context.Context, w *workflow.Run, p person) (string, error) {
 		if _, err := read.Ask(ctx, w, w.ID(), struct{}{}); err != nil {
 			return "", err
@@ -139,7 +151,7 @@ func newService() *service {
 		}
 		return err
 	})
-	s.entities = []sharding.Entity{people, outboxes, visits, desks, s.letters, mailing, view, yearly}
+	s.entities = []sharding.Entity{people, outboxes, visits, desks, s.letters, s.speeches, printers, mailing, view, yearly}
 
 	s.routes = func(m *api.Mux) {
 		api.Handle(m, "PUT /people/{id}", register)
@@ -151,6 +163,8 @@ func newService() *service {
 		api.Handle(m, "GET /desks/{id}", relay)
 		api.Follow(m, "GET /people/{id}/events", api.Events(people, func(p person) any { return p }, func(e persistence.Recorded[person]) any { return e.Event }))
 		api.Workflow(m, "/letters/{id}", s.letters)
+		api.Workflow(m, "/speeches/{id}", s.speeches)
+		api.Output(m, "GET /speeches/{id}/drafts", s.speeches, drafts)
 		api.Webhook(m, "POST /letters/{id}/replies", s.letters, reply)
 		api.HandleFunc(m, "POST /notices", func(ctx context.Context, r sharding.Router, _ string, q reference) (person, error) {
 			return notify(ctx, r, q.Person)
@@ -197,13 +211,16 @@ var apiRequests = []struct {
 	{"PUT /letters/{id}", `{"email":"` + secret + `"}`, 202, false},
 	{"GET /letters/{id}", "", 202, false},
 	{"POST /letters/{id}/replies", `{"email":"` + secret + `"}`, 204, false},
+	{"PUT /speeches/{id}", `{"person":"acme/eve"}`, 202, false},
+	{"GET /speeches/{id}", "", 202, false},
+	{"GET /speeches/{id}/drafts", "", 200, true},
 }
 
 func sendAs(t *testing.T, base, tenant, id, operation, body string, header ...string) (int, string) {
 	t.Helper()
 	method, path, _ := strings.Cut(operation, " ")
 	header = append(header, "Tenant", tenant, "Prefer", "wait=0", "Idempotency-Key", strings.NewReplacer(" ", "", "{id}", "").Replace(operation))
-	if !strings.HasSuffix(path, "/letters/{id}") { // only the workflow is not waited for
+	if !strings.HasSuffix(path, "/letters/{id}") && !strings.HasSuffix(path, "/speeches/{id}") { // only workflows are not waited for
 		header = append(header, "Prefer", "")
 	}
 	return send(t, method, base+strings.Replace(path, "{id}", id, 1), body, header...)
@@ -266,7 +283,7 @@ func TestSecretStaysConfinedAndIsErased(t *testing.T) {
 	}
 
 	_, err := s.erase.Ask(t.Context(), n, eve, struct{}{})
-	if err = errors.Join(err, s.letters.Erase(t.Context(), n, eve, secret), s.keys.Erase(t.Context(), eve)); err != nil {
+	if err = errors.Join(err, s.letters.Erase(t.Context(), n, eve, secret), s.speeches.Erase(t.Context(), n, eve, ""), s.keys.Erase(t.Context(), eve)); err != nil {
 		t.Fatal(err)
 	}
 	// The workflow is deleted when it has returned, and the errors of the reaction and the schedule at their
@@ -282,7 +299,7 @@ func TestSecretStaysConfinedAndIsErased(t *testing.T) {
 		return len(left) == 0
 	})
 	for _, q := range apiRequests {
-		if q.operation == "PUT /letters/{id}" { // it has no key, and would start a new workflow with the secret
+		if q.operation == "PUT /letters/{id}" || q.operation == "PUT /speeches/{id}" { // it has no key, and would start a new workflow
 			continue
 		}
 		if _, body := sendAs(t, site.URL, "acme", "eve", q.operation, q.body); reveals(body) {
@@ -321,7 +338,7 @@ func checkAPICoverage(t *testing.T, base string) {
 		}
 	}
 	slices.Sort(kinds)
-	if covered := []string{"Follow", "Handle", "HandleFunc", "Webhook", "Workflow"}; !slices.Equal(kinds, covered) {
+	if covered := []string{"Follow", "Handle", "HandleFunc", "Output", "Webhook", "Workflow"}; !slices.Equal(kinds, covered) {
 		t.Errorf("package api adds routes with %q, but the service uses %q", kinds, covered)
 	}
 	requested := map[string]bool{}

@@ -1,0 +1,206 @@
+package workflow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+const (
+	// limitedSuffix follows the name of a step with a Limit in the history until the step has finished.
+	// Release 5 would run the step without a slot. Because of the suffix, it finds that the history does not
+	// fit its code, and blocks the workflow until another node takes it.
+	limitedSuffix = " [has a workflow.Limit]"
+	// slotTimeout limits a call whose reply is not deferred.
+	slotTimeout = 2 * time.Second
+	// ticketLen keeps the stored queue small. It is 64 bits of the step's key.
+	ticketLen = 16
+)
+
+var errSlotLost = errors.New("the slot of the step's limit could not be renewed")
+
+// slotClient makes the calls of one attempt to the entity of a key.
+type slotClient struct {
+	limit   *Limit
+	router  sharding.Router
+	key     string
+	request slotRequest
+}
+
+func (c *slotClient) ask(ctx context.Context, m sharding.Method[slotRequest, bool], timeout time.Duration) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return m.Ask(ctx, c.router, c.key, c.request)
+}
+
+// awaitSlot blocks until a has a slot, which it keeps until its function has returned. It returns false if
+// ctx is done, the workflow is canceled or the step has an outcome first.
+func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held bool) {
+	w, x, r := s.w, s.w.x, s.r
+	c := &slotClient{s.options.limit, x.a.Router, s.options.key, slotRequest{Ticket: x.stepKey(r.Place)[:ticketLen], Token: a.token}}
+	life := x.b.life
+	if strings.Contains(c.key, "/") { // any other key is shared by all tenants
+		life = x.scoped(life, ctx)
+	}
+	waiting, stop := context.WithCancel(life)
+	defer stop()
+	defer context.AfterFunc(x.steps, stop)()
+	defer context.AfterFunc(ctx, stop)()
+	if !a.shielded {
+		defer context.AfterFunc(x.cancelled, stop)()
+	}
+	defer func() {
+		if held {
+			return
+		}
+		if x.leaving() || !x.a.Valid() { // the next owner takes over the place in the queue
+			c.request.Ticket = ""
+		}
+		go c.free(life) // a call without a reply may have taken a slot
+	}()
+	w.release()
+	status := fmt.Sprintf("waits for a slot of %s/%s", c.limit.entity.Name(), c.key)
+	x.describe(s.active, status)
+	retry, backoff := wait.Backoff{Min: callPause, Max: time.Second, Jitter: 0.5}, wait.Backoff{Min: time.Second, Max: lastPause, Jitter: 0.5}
+	for waiting.Err() == nil && ctx.Err() == nil && (a.shielded || x.cancelled.Err() == nil) {
+		sent := time.Now()
+		granted, err := c.ask(waiting, c.limit.take, takeFor+slotTimeout)
+		code := sharding.CodeOf(err)
+		switch {
+		case granted:
+			c.request.Ticket = ""
+			go c.hold(life, a, sent, s.options.timeout)
+			x.describe(s.active, "runs "+r.Name)
+			return e, true
+		case waiting.Err() != nil:
+			continue
+		case errors.Is(err, sharding.ErrOtherTenant):
+			w.reacquire()
+			return endingOf(r.Name, value{}, err), false
+		case code == sharding.UnknownType || code == sharding.Malformed:
+			x.block(&block{Place: r.Place, Code: true, Text: fmt.Sprintf("%q cannot get a slot: %v", r.Name, err)})
+		}
+		s.markWaiting()
+		switch {
+		case err == nil:
+			c.request.Queued = true
+			retry.Reset()
+			x.describe(s.active, status)
+		case code == sharding.Rejected || code == sharding.Failed || code == sharding.Unreadable:
+			s.awaitRoom(err, backoff.Next())
+		default:
+			x.describe(s.active, status+": "+text(err.Error()))
+			wait.Sleep(waiting, retry.Next())
+		}
+	}
+	if x.steps.Err() != nil || life.Err() != nil {
+		unwind()
+	}
+	w.reacquire()
+	return e, false
+}
+
+// awaitRoom reports why the step cannot join the queue, and pauses. That does not count as an attempt.
+func (s *stepRun) awaitRoom(err error, pause time.Duration) {
+	x, d := s.w.x, s.active
+	x.mu.Lock()
+	attempts, last, next := d.attempts, d.err, d.next
+	x.mu.Unlock()
+	x.awaitRetry(s.r, d, err, 0, pause)
+	x.mu.Lock()
+	d.attempts, d.err, d.next = min(attempts, d.attempts), last, next
+	x.mu.Unlock()
+}
+
+// named returns the record with which the step starts.
+func (s *stepRun) named() record {
+	r := *s.r
+	if s.options.limit != nil {
+		r.Name, s.marked = r.Name+limitedSuffix, true
+	}
+	return r
+}
+
+// markWaiting adds a step that has to wait to the history, unless it is there with limitedSuffix.
+func (s *stepRun) markWaiting() {
+	if s.marked {
+		return
+	}
+	r, t := s.named(), s.tries
+	t.Queued = r.Open == 0
+	r.Open, r.value = max(r.Open, 1), t.value()
+	s.w.x.enqueue(r)
+	s.w.x.write(report{})
+}
+
+// hold renews the slot of an attempt, and frees it when the function has returned. If the function ignores
+// the cancellation of its context, it keeps the slot until the attempt's timeout has passed too.
+func (c *slotClient) hold(life context.Context, a *attempt, granted time.Time, timeout time.Duration) {
+	defer c.free(life)
+	lose := func() {
+		if a.ctx.Err() == nil {
+			a.cancel(errSlotLost)
+			a.x.b.log.WarnContext(life, "step of a workflow has lost its slot and is canceled", slog.String("entity_type", a.x.b.name), slog.String("entity_id", a.x.a.ID),
+				slog.String("step", a.step.Name), slog.String("limit", c.limit.entity.Name()))
+		}
+	}
+	lease := time.AfterFunc(slotLease-time.Since(granted), lose)
+	defer lease.Stop()
+	next := time.NewTimer(renewEvery - time.Since(granted))
+	defer next.Stop()
+	for a.ctx.Err() == nil || time.Since(granted)-abandonAfter < timeout {
+		select {
+		case <-next.C:
+		case <-a.done:
+			return
+		case <-life.Done():
+			return
+		}
+		sent := time.Now()
+		held, err := c.ask(life, c.limit.renew, slotTimeout)
+		switch {
+		case err != nil:
+			next.Reset(firstPause)
+		case !held:
+			lose()
+			return
+		default:
+			lease.Reset(slotLease - time.Since(sent))
+			next.Reset(renewEvery)
+		}
+	}
+}
+
+// free gives up the slot and the place in the queue. It stops trying when they have expired.
+func (c *slotClient) free(life context.Context) {
+	ctx, cancel := context.WithTimeout(life, slotFor)
+	defer cancel()
+	for retry := (wait.Backoff{Min: callPause, Max: time.Second, Jitter: 0.5}); ; {
+		_, err := c.ask(ctx, c.limit.free, slotTimeout)
+		code := sharding.CodeOf(err)
+		if err == nil || code == sharding.Rejected || code == sharding.UnknownType || code == sharding.Malformed || !wait.Sleep(ctx, retry.Next()) {
+			return
+		}
+	}
+}
+
+// withSlot returns a function that does not start f after its slot was lost, and that explains the
+// cancellation if the slot is lost later.
+func withSlot(f func(context.Context) (value, error)) func(context.Context) (value, error) {
+	return func(ctx context.Context) (value, error) {
+		if errors.Is(context.Cause(ctx), errSlotLost) {
+			return value{}, errSlotLost
+		}
+		v, err := f(ctx)
+		if errors.Is(err, context.Canceled) && errors.Is(context.Cause(ctx), errSlotLost) {
+			err = fmt.Errorf("%w (%w)", err, errSlotLost)
+		}
+		return v, err
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
+	"github.com/holdfast-go/holdfast/internal/call/handover"
 	"github.com/holdfast-go/holdfast/internal/platform/ecslink"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
@@ -85,14 +86,18 @@ func (c Config) evidence(ctx context.Context, self member.NodeID) (cluster.Evide
 }
 
 // protection returns a function that protects the ECS task from deployments and scale-in while the node
-// is busy. Without a task it returns nil.
-func (c Config) protection(ctx context.Context, members *cluster.Cluster, types []string, stopping func() bool) (func(context.Context) error, error) {
+// is busy, or runs steps that have outlived their shard. Other steps do not count, because a node that always
+// runs some could never be replaced. Without a task it returns nil.
+func (c Config) protection(ctx context.Context, members *cluster.Cluster, types []string, steps handover.Sets, stopping func() bool) (func(context.Context) error, error) {
 	if c.Task == nil {
 		return nil, nil
 	}
 	return ecslink.Linked().Protection(ctx, func() (bool, string) {
 		if stopping() {
 			return false, "the node stops" // protection would only delay that
+		}
+		if oldest, n := steps.Oldest(1); n > 0 {
+			return true, fmt.Sprintf("step %v has outlived its shard; total steps: %d", oldest[0], n)
 		}
 		return busy(members, types)
 	}, c.Logger)

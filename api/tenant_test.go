@@ -83,8 +83,11 @@ func newCouriers() *couriers {
 		case "next round":
 			e.Place = "workflow"
 			return out, workflow.Again(e)
-		case "step", "step with another context":
+		case "step", "step with another context", "step after a checkpoint":
 			return workflow.Step(ctx, w, "charge", func(ctx context.Context) (struct{}, error) {
+				if _, resumed := workflow.LastCheckpoint[bool](ctx); !resumed && e.Place == "step after a checkpoint" {
+					return out, errors.Join(workflow.Checkpoint(ctx, true), errors.New("try again"))
+				}
 				s.do(ctx, sharding.RouterOf(ctx), e)
 				return out, nil
 			})
@@ -111,6 +114,10 @@ func newCouriers() *couriers {
 			err = s.run.Tell(ctx, router, r.ID+"/next", e)
 		case "workflow of a handler":
 			err = s.trips.Start(ctx, router, r.ID, e)
+		case "workflow of a transaction":
+			err = persistence.Transact(ctx, router, s.charge.On("acme/own", "", nil), s.trips.StartOn(r.ID, e))
+		case "workflow alone in a transaction":
+			err = persistence.Transact(ctx, router, s.trips.StartOn(r.ID, e))
 		default:
 			s.do(ctx, router, e)
 		}
@@ -173,6 +180,8 @@ func TestTenantHoldsInEveryPlace(t *testing.T) {
 		{"desks", "reminder"},
 		{"desks", "reaction"},
 		{"desks", "workflow of a handler"},
+		{"desks", "workflow of a transaction"},
+		{"desks", "workflow alone in a transaction"},
 		{"desks", "handler with an ID"},
 		{"queries", "query"},
 		{"functions", "handler"},
@@ -181,6 +190,7 @@ func TestTenantHoldsInEveryPlace(t *testing.T) {
 		{"trips", "transaction"},
 		{"trips", "step"},
 		{"trips", "step with another context"},
+		{"trips", "step after a checkpoint"},
 		{"trips", "child"},
 		{"trips", "next round"},
 	}

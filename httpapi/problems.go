@@ -47,6 +47,14 @@ func (s *service) problems(w http.ResponseWriter, r *http.Request) error {
 		return list
 	}
 	out.Problems, out.Past = shown(out.Problems), shown(out.Past)
+	for _, node := range out.HandedOver {
+		for i := range node.Oldest {
+			step := &node.Oldest[i]
+			if step.Started = inMilliseconds(step.Started); out.Hidden {
+				step.ID, step.Name = "", "" // a step may be named after its data
+			}
+		}
+	}
 	switch n := len(out.Problems); n {
 	case 0:
 		out.Summary = fmt.Sprintf("All is well. Nodes: %d.", len(s.Cluster.View().Members))

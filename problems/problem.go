@@ -129,6 +129,34 @@ type Report struct {
 	Silent []string `json:"silent"`
 	// Others lists the other members that responded.
 	Others []Member `json:"others"`
+	// HandedOver lists the members that still run steps of workflows whose shards have moved. This is
+	// not a problem, but a shutdown of such a member waits for the steps.
+	HandedOver []NodeSteps `json:"handedOver,omitempty"`
+}
+
+// NodeSteps describes the steps of workflows that run on a node although their shards have moved.
+type NodeSteps struct {
+	// Node is the node's name, and ID is its node ID.
+	Node string `json:"node"`
+	ID   string `json:"id"`
+	// Stopping is set if the node is shutting down, and waits for the steps.
+	Stopping bool `json:"stopping"`
+	// Count is the number of steps. Oldest lists at most 20 of them, oldest first.
+	Count  int    `json:"count"`
+	Oldest []Step `json:"oldest"`
+}
+
+// Step is a running attempt of a step of a workflow.
+type Step struct {
+	// Type and ID identify the workflow, and Name the step. ID and Name are empty if the reader is
+	// not authenticated.
+	Type string `json:"type"`
+	ID   string `json:"id,omitempty"`
+	Name string `json:"name,omitempty"`
+	// Attempt is the number of the attempt, starting at 1.
+	Attempt int `json:"attempt"`
+	// Started is when the attempt started.
+	Started time.Time `json:"started"`
 }
 
 // Member is a node, and the host:port of its management API.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/handover"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -173,6 +174,8 @@ type Stats struct {
 	Ended map[Stage]uint64
 	// NotUndone counts rejected steps whose context came from [Run.Always].
 	NotUndone uint64
+	// HandedOver is the number of Steps that still run on this node although their shard has moved.
+	HandedOver int
 }
 
 // StatsOf returns a function that reports the statistics of a workflow type on one node.
@@ -257,7 +260,7 @@ func (b *bound) countOpen(f func(id string, stage Stage)) map[Stage]int {
 }
 
 func (b *bound) stats() Stats {
-	s := Stats{Type: b.name, Open: b.countOpen(func(string, Stage) {})}
+	s := Stats{Type: b.name, Open: b.countOpen(func(string, Stage) {}), HandedOver: handover.Sets{&b.held}.Len()}
 	b.counting.Lock()
 	defer b.counting.Unlock()
 	s.Ended, s.NotUndone = maps.Clone(b.ended), b.notUndone

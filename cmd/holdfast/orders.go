@@ -149,7 +149,7 @@ func (c *uncordonCmd) Run(e *environment) error { return c.about(e, c.Target, "u
 
 type drainCmd struct {
 	Node string `arg:"" help:"Node by name, id, id prefix or address."`
-	Wait bool   `help:"Wait until the node has no shards, then print a one-line summary."`
+	Wait bool   `help:"Wait until the node has no shards and runs no workflow step, then print a one-line summary."`
 
 	order `embed:""`
 }
@@ -170,7 +170,7 @@ func (c *drainCmd) Run(e *environment) error {
 // drainPause is the time between two requests for the state of a node that is being drained.
 const drainPause = 200 * time.Millisecond
 
-// wait drains the node and returns when it has no shards.
+// wait drains the node and returns when it has no shards and has finished their steps.
 func (c *drainCmd) wait(e *environment) error {
 	begun := time.Now()
 	before, err := c.member(e, c.Node)
@@ -184,19 +184,39 @@ func (c *drainCmd) wait(e *environment) error {
 	}
 	for {
 		m, err := c.member(e, string(before.ID))
+		left, steps := cli.Count(m.Shards, "shard"), 0
+		if err == nil && m.Shards == 0 {
+			steps = c.steps(e, string(before.ID))
+			left = cli.Count(steps, "running workflow step")
+		}
 		switch {
 		case err != nil:
 			return err
-		case m.Shards == 0:
+		case m.Shards == 0 && steps == 0 && e.ctx.Err() == nil:
 			_, err := fmt.Fprintf(e.stdout, "%s is drained: %s moved in %s.\n", c.Node, cli.Count(before.Shards, "shard"), time.Since(begun).Round(100*time.Millisecond))
 			return err
 		}
 		select {
 		case <-time.After(drainPause):
 		case <-e.ctx.Done():
-			return fmt.Errorf("%s still has %s: the drain continues without this command", c.Node, cli.Count(m.Shards, "shard"))
+			return fmt.Errorf("%s still has %s: the drain continues without this command", c.Node, left)
 		}
 	}
+}
+
+// steps returns how many steps a node runs although their shards have moved. It returns 0 if that is
+// unknown, as it is for older releases.
+func (c *drainCmd) steps(e *environment, id string) int {
+	var r httpapi.ProblemReport
+	if raw, err := c.API.call(e, "/cluster/problems", nil); err != nil || json.Unmarshal(raw, &r) != nil {
+		return 0
+	}
+	for _, node := range r.HandedOver {
+		if node.ID == id {
+			return node.Count
+		}
+	}
+	return 0
 }
 
 func (c *drainCmd) member(e *environment, name string) (m httpapi.MemberEntry, err error) {

@@ -1,6 +1,7 @@
 package nodetest_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,8 +18,11 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
 	"github.com/holdfast-go/holdfast/bootstrap/ecstask"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
+	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow"
 )
 
 // ecsAgent notes what it is told of the task's protection.
@@ -121,4 +125,63 @@ func TestATaskWithoutAnAddressOfItsOwnIsRefused(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "awsvpc") {
 		t.Errorf("got %v, want it to say that awsvpc is needed", err)
 	}
+}
+
+// A running step protects its task only after its shard has moved.
+func TestHandedOverStepProtectsTask(t *testing.T) {
+	slowtest.Skip(t)
+	agent := &ecsAgent{}
+	server := httptest.NewServer(agent) // outside of the bubble
+	defer server.Close()
+	t.Setenv("ECS_AGENT_URI", server.URL)
+	t.Setenv("AWS_REGION", "eu-west-1")
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
+		release := make(chan struct{})
+		jobs := workflow.New("job", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {
+			return workflow.Step(ctx, w, "encode", func(ctx context.Context) (int, error) {
+				<-release
+				return workflow.Attempt(ctx), ctx.Err()
+			})
+		})
+		jobs.Shards = 2
+		ports, store := l.Ports(t, 2), memory.New()
+		start := func(n int, task *ecstask.Task) *holdfast.Node {
+			points, err := static.Parse(fmt.Sprintf("127.0.0.1:%d", ports[0]))
+			if err != nil {
+				t.Fatal(err)
+			}
+			node, err := holdfast.Start(l.On(within(t, time.Minute)), holdfast.Config{
+				Cluster: "jobs", Entities: []sharding.Entity{jobs}, Journal: store, Task: task, Discovery: points,
+				Host: "127.0.0.1", ClusterPort: -1, ManagementPort: ports[n], DrainIdle: time.Millisecond, Logger: testLogger(strconv.Itoa(n)),
+				Bootstrap: bootstrap.Settings{RequiredContactPoints: 1, JoinOnly: n > 0},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return node
+		}
+		protected := func(when string, want bool) {
+			t.Helper()
+			time.Sleep(30 * time.Second)
+			if got := strings.Contains(agent.last(), `"ProtectionEnabled":true`); got != want {
+				t.Errorf("%s: got protection %v, want %v", when, got, want)
+			}
+		}
+		first := start(0, &ecstask.Task{ID: fmt.Sprintf("%032x", 0), Cluster: "production", NetworkMode: "awsvpc", IPv4: netip.MustParseAddr("127.0.0.1")})
+		for id := range 10 { // in both shards
+			if err := jobs.Start(t.Context(), first, strconv.Itoa(id), 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		protected("before the move", false)
+		second := start(1, nil)
+		protected("after the move", true)
+		close(release)
+		protected("after the steps", false)
+		for _, n := range []*holdfast.Node{second, first} {
+			if err := n.Shutdown(within(t, time.Minute)); err != nil {
+				t.Error(err)
+			}
+		}
+	})
 }

@@ -102,6 +102,9 @@ func (r record) matters() bool {
 		nodes := []problems.Kind{problems.NodeGone, problems.NodeSilent, problems.NodeNotReady, problems.CallsWaiting}
 		return !slices.Contains(nodes, problems.Kind(r.get("problem")))
 	}
+	if r.get("steps") != "" && strings.HasPrefix(r.get("msg"), "shutdown ") {
+		return true // it explains why a node takes long to stop
+	}
 	if r.get("stack") == "" && strings.Contains(r.cause(), "user code panicked") {
 		return false // the entity's own record has the stack
 	}

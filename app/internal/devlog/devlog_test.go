@@ -49,6 +49,7 @@ func TestNotices(t *testing.T) {
 		{line(slog.LevelWarn, "problem", "problem", "view-failing", "what", "A view fails.", "do", "Fix it."), "A view fails.\n  Fix it."},
 		{line(slog.LevelWarn, "problem", "problem", "view-failing", "what", "A view fails, says another node."), ""},
 		{line(slog.LevelWarn, "problem", "problem", "node-gone"), ""},
+		{line(slog.LevelInfo, "shutdown waits for steps of workflows", "steps", "job/7"), "shutdown waits for steps of workflows\n  steps=job/7"},
 	} {
 		if got := f.Notice(tt.line); got != tt.want {
 			t.Errorf("line %d: got %q, want %q", i, got, tt.want)

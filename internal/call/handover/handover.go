@@ -14,14 +14,13 @@ import (
 // Step describes an attempt that has outlived its shard.
 type Step struct {
 	// Type and ID identify the workflow.
-	Type string `json:"type"`
-	ID   string `json:"id"`
+	Type, ID string
 	// Name is the name that was passed to workflow.Step.
-	Name string `json:"name"`
+	Name string
 	// Attempt is the number of the attempt, starting at 1.
-	Attempt int `json:"attempt"`
+	Attempt int
 	// Started is when the attempt started.
-	Started time.Time `json:"started"`
+	Started time.Time
 }
 
 // String returns the workflow and the name of the step.

@@ -34,6 +34,24 @@ type answer struct {
 	At         time.Time `json:"at"`
 	Management string    `json:"management"`
 	problems.List
+	// Steps is nil if the node runs no step that has outlived its shard.
+	Steps *problems.NodeSteps `json:"handedOver,omitempty"`
+}
+
+// maxSteps limits the steps that a node lists.
+const maxSteps = 20
+
+// steps returns this node's steps that have outlived their shard, or nil.
+func (w *Watch) steps() *problems.NodeSteps {
+	oldest, count := w.cfg.HandedOver.Oldest(maxSteps)
+	if count == 0 {
+		return nil
+	}
+	out := &problems.NodeSteps{Node: w.self, ID: string(w.cfg.Transport.Self().ID), Stopping: w.cfg.Stopping(), Count: count}
+	for _, s := range oldest {
+		out.Oldest = append(out.Oldest, problems.Step(s))
+	}
+	return out
 }
 
 // receive replies to a query with this node's problems, except those that another node logs. A
@@ -47,7 +65,7 @@ func (w *Watch) receive(m remote.Message) {
 	}
 	list := w.Own()
 	list.Problems = slices.DeleteFunc(list.Problems, func(p problems.Problem) bool { return p.Quiet })
-	m.Reply(json.Marshal(answer{time.Now(), w.cfg.Management(), list}))
+	m.Reply(json.Marshal(answer{time.Now(), w.cfg.Management(), list, w.steps()}))
 }
 
 // All returns the problems of all members. It needs neither a leader nor a majority.
@@ -70,7 +88,14 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 		}
 		out.List = out.Merge(a.List)
 		out.Others = append(out.Others, problems.Member{Name: m.Name(), Management: a.Management})
+		if a.Steps != nil {
+			out.HandedOver = append(out.HandedOver, *a.Steps)
+		}
 	})
+	if own := w.steps(); own != nil {
+		out.HandedOver = append(out.HandedOver, *own)
+	}
+	slices.SortFunc(out.HandedOver, func(a, b problems.NodeSteps) int { return strings.Compare(a.Node, b.Node) })
 	out.List = w.Own().Merge(out.List)
 	slices.Sort(out.Silent)
 	slices.SortFunc(out.Others, func(a, b problems.Member) int { return strings.Compare(a.Name, b.Name) })

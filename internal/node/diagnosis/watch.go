@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/call/handover"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -52,6 +53,8 @@ type Config struct {
 	Gate        *admission.Gate
 	Projections []projection.Hosted
 	Workflows   []func() workflow.Stats
+	// HandedOver has the steps of workflows that have outlived their shard.
+	HandedOver handover.Sets
 	// Why returns the reason why a workflow of that type and stage is not making progress.
 	Why func(ctx context.Context, entityType string, stage workflow.Stage) string
 	// NotReady returns the failure of the program's own health checks, or "" if they pass.

@@ -115,7 +115,7 @@ func (k *keeper) Start(ctx context.Context, a *sharding.Activation) error {
 	return k.load(ctx)
 }
 
-// accepted gives the writes of ctx the priority of work that has already started.
+// accepted returns a context whose writes have the priority of work that has already started.
 func accepted(ctx context.Context) context.Context {
 	caller := admission.CallerOf(ctx)
 	caller.Started = true

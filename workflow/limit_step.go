@@ -25,7 +25,7 @@ const (
 
 var errSlotLost = errors.New("the slot of the step's limit could not be renewed")
 
-// slotClient makes the calls of one attempt to the entity of a key.
+// slotClient sends the calls of one attempt to the entity of a key.
 type slotClient struct {
 	limit   *Limit
 	router  sharding.Router

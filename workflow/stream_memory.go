@@ -96,7 +96,7 @@ type outputMemory struct {
 	finished list.List
 }
 
-// ShareOutputMemory makes the type use the same memory for streams as another workflow type of its node. The
+// ShareOutputMemory replaces the memory for the type's streams with that of another workflow type. The
 // node calls it before it starts.
 func (t boundType) ShareOutputMemory(with sharding.Entity) {
 	if other, ok := with.(boundType); ok && t.b != nil && other.b != nil {

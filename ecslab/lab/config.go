@@ -29,6 +29,8 @@ type Config struct {
 	// HOLDFAST_STORE defaults to a SQLite file that all tasks share: there is no
 	// DynamoDB in the lab.
 	Env map[string]string
+	// PostgreSQL starts a PostgreSQL server in the lab's network, and uses it as HOLDFAST_STORE.
+	PostgreSQL bool
 	// Compress divides the long waits: the deregistration delay, the propagation of
 	// the load balancer, its unhealthy draining, and the flows' idle timeout. Defaults to 1: as long as on AWS.
 	Compress float64

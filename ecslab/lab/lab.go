@@ -108,6 +108,11 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 		}
 		l.nodes = append(l.nodes, n)
 	}
+	if cfg.PostgreSQL {
+		if cfg.Env["HOLDFAST_STORE"], err = startPostgreSQL(ctx, network, cfg.Logs); err != nil {
+			return nil, err
+		}
+	}
 	env, err := cfg.Stack.Environment(cfg.Env)
 	if err != nil {
 		return nil, err
@@ -117,6 +122,19 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 	}
 	l.say(event{Event: "lab", Detail: cfg.Waits()})
 	return l, nil
+}
+
+// startPostgreSQL starts a server that runs until the program exits, and returns its URL.
+func startPostgreSQL(ctx context.Context, network *vpc.VPC, logs string) (string, error) {
+	server, err := database.Start(ctx, network, logs)
+	if err != nil {
+		return "", err
+	}
+	password := rand.Text() // tasks cannot read the server's password file
+	if err := server.AddUser(ctx, "service", password); err != nil {
+		return "", errors.Join(err, server.Stop())
+	}
+	return fmt.Sprintf("postgres://service:%s@%s/service?sslmode=disable", password, server.Addr()), nil
 }
 
 // Run runs the service until ctx ends, and then kills its tasks.

@@ -49,7 +49,8 @@ type Config struct {
 	// GRPC makes this node send its messages over gRPC streams. By default, it uses plain
 	// TCP connections with length-prefixed packets, which use less CPU. Every node
 	// accepts both kinds of connection, so the nodes of a cluster need not agree on this
-	// setting.
+	// setting. A proxy must not limit the size of request bodies, because each stream is
+	// one long request. In nginx, set client_max_body_size 0.
 	GRPC bool
 	// Logger receives log records. Defaults to none.
 	Logger *slog.Logger

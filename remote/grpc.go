@@ -7,14 +7,17 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
 
 	remotev1 "github.com/holdfast-go/holdfast/proto/remote/v1"
 )
@@ -114,6 +117,18 @@ func (c *laneConn) greetOverGRPC(ctx context.Context, e *Endpoint, h *remotev1.H
 		return nil, errors.New("remote: the answer to the hello is no welcome")
 	}
 	return in.welcome, nil
+}
+
+// errProxyReset explains a lane that was reset by a proxy.
+var errProxyReset = errors.New("a proxy may have reset the stream: a lane is one long request, so its body must have no size limit (in nginx, set client_max_body_size 0)")
+
+// explainReset adds errProxyReset to the error of a gRPC stream that was reset with INTERNAL_ERROR.
+// That is how nginx terminates a request that exceeds its body limit. gRPC has no error type for it.
+func explainReset(err error) error {
+	if s, ok := status.FromError(err); ok && s.Code() == codes.Internal && strings.Contains(s.Message(), "RST_STREAM") {
+		return fmt.Errorf("%w; %w", err, errProxyReset)
+	}
+	return err
 }
 
 // serveHTTP2 serves the connections that speak HTTP/2 until the server stops.

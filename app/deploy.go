@@ -36,6 +36,7 @@ func (f *deployFlags) run(_ context.Context, in *invocation) error {
 		return Usagef("the directory must not be empty")
 	}
 	cfg := deployfiles.Config{Name: cmp.Or(f.Name, in.program.Name), Image: f.Image, Platform: strings.ToLower(strings.TrimSpace(f.Platform))}
+	cfg.Required = requiredSettings(in.program.Flags)
 	if err := describeBuild(&cfg, string(f.Dir)); err != nil {
 		return Usagef("%w", err)
 	}
@@ -98,24 +99,50 @@ func (f *deployFlags) nextSteps(cfg deployfiles.Config, p Program, written []str
 	if slices.Contains(written, "kubernetes/secrets/password") {
 		fmt.Fprintf(&b, "\n%s/kubernetes/secrets/password holds a new database password, which Git ignores. Keep a copy.\nIf the database already exists, put its password there instead.\n", dir)
 	}
-	return b.String() + unsetSettings(p.Flags)
+	return b.String() + describeSettings(cfg, p.Flags, dir)
 }
 
-// unsetSettings returns the message about the program's own settings, or "" if it has none.
-func unsetSettings(flags any) string {
-	var all, required []string
+// requiredSettings returns the settings without which the program does not start.
+func requiredSettings(flags any) (required []deployfiles.Setting) {
 	for _, s := range settingsOf(flags) {
-		all = append(all, cmp.Or(s.env, s.flag))
 		if s.required {
-			required = append(required, cmp.Or(s.env, s.flag))
+			required = append(required, deployfiles.Setting{Env: s.env, Flag: s.flag})
 		}
 	}
-	if len(all) == 0 {
-		return ""
+	return required
+}
+
+// describeSettings returns the message about the program's own settings, or "" if it has none.
+func describeSettings(cfg deployfiles.Config, flags any, dir string) string {
+	var b strings.Builder
+	var keys, parameters, unset, missing []string
+	listed := cfg.Listed()
+	for _, s := range listed {
+		value := "=VALUE"
+		if s.Env != "" {
+			value = "=SECRET_ARN"
+		}
+		keys, parameters = append(keys, s.Key()), append(parameters, s.Parameter()+value)
 	}
-	text := fmt.Sprintf("\nThe files do not set the program's own settings: %s.\n", strings.Join(all, ", "))
-	if len(required) > 0 {
-		text += fmt.Sprintf("The program does not start without %s, so edit the container's settings before you deploy.\n", strings.Join(required, ", "))
+	for _, s := range settingsOf(flags) {
+		switch name := cmp.Or(s.env, s.flag, "a positional argument"); {
+		case !s.required:
+			unset = append(unset, name)
+		case !slices.Contains(listed, deployfiles.Setting{Env: s.env, Flag: s.flag}):
+			missing = append(missing, name)
+		}
 	}
-	return text
+	if len(listed) > 0 && cfg.Includes(deployfiles.Kubernetes) {
+		fmt.Fprintf(&b, "\nBefore you deploy on Kubernetes, set %s in %s/%s, which Git ignores.\n", strings.Join(keys, ", "), dir, deployfiles.SettingsFile)
+	}
+	if len(listed) > 0 && cfg.Includes(deployfiles.ECS) {
+		fmt.Fprintf(&b, "\nTo deploy on ECS, pass the required settings to up: %s\n", strings.Join(parameters, " "))
+	}
+	if len(missing) > 0 {
+		fmt.Fprintf(&b, "\nThe program does not start without %s, so edit the container's settings before you deploy.\n", strings.Join(missing, ", "))
+	}
+	if len(unset) > 0 {
+		fmt.Fprintf(&b, "\nThe files do not set the program's optional settings: %s.\n", strings.Join(unset, ", "))
+	}
+	return b.String()
 }

@@ -27,9 +27,13 @@ func TestDeployFilesListsRequiredSettings(t *testing.T) {
 	var flags struct {
 		Secret string `arg:"--secret,env:SHOP_SECRET,required"`
 		Queue  string
+		File   string `arg:"positional,required"`
 	}
-	if got := unsetSettings(&flags); !strings.Contains(got, "SHOP_SECRET, --queue.") || !strings.Contains(got, "without SHOP_SECRET, so") {
-		t.Errorf("got %q, want both settings, and the secret as required", got)
+	got := describeSettings(deployfiles.Config{Required: requiredSettings(&flags)}, &flags, "deploy")
+	for _, want := range []string{"set SHOP_SECRET in deploy/kubernetes/secrets/settings.env", "up: SettingShopSecret=SECRET_ARN\n", "without a positional argument,", "optional settings: --queue."} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want it to contain %q", got, want)
+		}
 	}
 }
 

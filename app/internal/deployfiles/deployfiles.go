@@ -41,6 +41,8 @@ type Config struct {
 	Platform string
 	// HasDockerfile is set if the module has a Dockerfile that belongs to something else; see [Config.Owns].
 	HasDockerfile bool
+	// Required lists the program's own required settings.
+	Required []Setting
 }
 
 // The values of Config.Platform, which are also the names of their directories.
@@ -166,6 +168,17 @@ func (c Config) replacer() *strings.Replacer {
 	)
 }
 
+// alerts is the source of the alert rules.
+const alerts = "observability/alerts.yaml"
+
+// prometheusRule returns a rule file as a resource of the Prometheus operator.
+func prometheusRule(name, rules string) string {
+	_, groups, _ := strings.Cut(rules, "\ngroups:\n")
+	return "# Holdfast's alert rules. The ruleSelector of your Prometheus may require further labels.\n" +
+		"apiVersion: monitoring.coreos.com/v1\nkind: PrometheusRule\nmetadata:\n  name: " + name + "\nspec:\n  groups:\n" +
+		regexp.MustCompile(`(?m)^.`).ReplaceAllString(groups, "  $0")
+}
+
 // Render returns the files for a program, or an error that lists all invalid values.
 func Render(c Config) ([]File, error) {
 	if err := c.validate(); err != nil {
@@ -177,9 +190,12 @@ func Render(c Config) ([]File, error) {
 		files = append(files, File{Path: path.Join(c.Module, ".dockerignore"), Text: ignored, Mode: 0o644, Keep: true})
 	}
 	if c.Includes(Kubernetes) {
+		if settings := c.Listed(); len(settings) > 0 {
+			files = append(files, settingsFile(settings))
+		}
 		files = append(files,
 			File{Path: "kubernetes/secrets/password", Text: rand.Text() + "\n", Mode: 0o600, Keep: true},
-			File{Path: "kubernetes/secrets/.gitignore", Text: "password\ntoken\n", Mode: 0o644})
+			File{Path: "kubernetes/secrets/.gitignore", Text: "password\ntoken\nsettings.env\n", Mode: 0o644})
 	}
 	replacer, demoOnly := c.replacer(), regexp.MustCompile(`(?m)^.*# demo only\n`)
 	err := fs.WalkDir(deploy.Files, ".", func(name string, entry fs.DirEntry, err error) error {
@@ -187,13 +203,21 @@ func Render(c Config) ([]File, error) {
 			return err
 		}
 		platform, _, _ := strings.Cut(name, "/")
+		if name == alerts {
+			platform = Kubernetes // the ECS template has its own alarms
+		}
 		if shared := name == "ecs/Containerfile" || name == "ecs/image" && c.Platform == ""; !shared && !c.Includes(platform) {
 			return nil
 		}
 		source, err := deploy.Files.ReadFile(name)
 		text := strings.ReplaceAll(string(source), "\r\n", "\n") // as Git may check them out on Windows
 		f := File{Path: strings.Replace(name, "bank", c.Name, 1), Text: replacer.Replace(demoOnly.ReplaceAllString(text, "")), Mode: 0o644}
+		f.Text = c.withSettings(name, f.Text)
 		switch {
+		case name == alerts:
+			f.Path, f.Text = "kubernetes/monitoring/alerts.yaml", prometheusRule(c.Name, f.Text)
+		case name == "kubernetes/monitoring/kustomization.yaml":
+			f.Text += "  - alerts.yaml\n"
 		case name == "ecs/Containerfile" && c.HasDockerfile:
 			f.Path = c.Name + ".Dockerfile"
 		case name == "ecs/Containerfile":

@@ -1,14 +1,19 @@
 package deployfiles_test
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/holdfast-go/holdfast/app/internal/deployfiles"
+	"github.com/holdfast-go/holdfast/deploy"
 	"github.com/holdfast-go/holdfast/ecslab/template"
 )
 
@@ -110,6 +115,31 @@ func TestOnePlatform(t *testing.T) {
 		if text["../../Dockerfile"] == "" || text["kubernetes/shop.yaml"]+text["ecs/service.yaml"] == "" {
 			t.Errorf("%s: want the Dockerfile and the platform's files", platform)
 		}
+	}
+}
+
+func TestAlertRulesAreIncluded(t *testing.T) {
+	source, err := deploy.Files.ReadFile("observability/alerts.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, text := render(t, shop())
+	type rules struct {
+		Groups []struct{ Rules []struct{ Alert, Expr string } }
+	}
+	var want rules
+	var got struct {
+		Kind string
+		Spec rules
+	}
+	if err := errors.Join(yaml.Unmarshal(source, &want), yaml.Unmarshal([]byte(text["kubernetes/monitoring/alerts.yaml"]), &got)); err != nil {
+		t.Fatal(err)
+	}
+	if got.Kind != "PrometheusRule" || len(want.Groups) == 0 || !reflect.DeepEqual(got.Spec, want) {
+		t.Errorf("got %+v, want a PrometheusRule with %+v", got, want)
+	}
+	if !strings.HasSuffix(text["kubernetes/monitoring/kustomization.yaml"], "  - monitoring.yaml\n  - alerts.yaml\n") {
+		t.Error("the kustomization does not list the rules")
 	}
 }
 

@@ -270,7 +270,7 @@ step_chaos() {
 	go build -o .bin/chaos ./cmd/chaos
 	.bin/chaos run --scenario ci --seed "${SEED:-1}" --rate "${RATE:-150}" --transfers --log-level warn
 	.bin/chaos run --store postgres --scenario store-down,lossy-link,clock-jump --name vpc-postgres --seed "${SEED:-1}" --rate "${RATE:-150}" --transfers --log-level warn
-	.bin/chaos run --scenario refusals --refusals distrust --grpc --name vpc-refusals --seed "${SEED:-1}" --rate "${RATE:-150}" --transfers --log-level warn
+	.bin/chaos run --scenario refusals --grpc --name vpc-refusals --seed "${SEED:-1}" --rate "${RATE:-150}" --transfers --log-level warn
 	go build -o .bin/holdfast ./cmd/holdfast # types the commands that the service advises
 	.bin/chaos run --store postgres --scenario problems --tasks 3 --rate 30 --seed "${SEED:-1}" --log-level warn
 }

@@ -174,10 +174,10 @@ type Config struct {
 	// Evidence reports stopped nodes, for example from the platform's list of tasks. Optional.
 	Evidence Evidence
 	// DistrustRefusals treats a member that refuses connections as unresponsive rather
-	// than dead. By default, a refused connection counts as proof of a crash, so the
-	// member's shards move without waiting for its session to expire. Set
-	// DistrustRefusals if a firewall or sidecar might refuse connections to a node that
-	// is still running.
+	// than dead. By default, a member counts as crashed if at least two other members exist
+	// and it refuses the connections of all of them. Its shards then move without waiting
+	// for its session to expire. Set DistrustRefusals if a firewall or sidecar might
+	// isolate a running node without that node noticing.
 	DistrustRefusals bool
 	// Settings holds named values that must be the same on all members. The cluster
 	// rejects a joining node whose values differ. The split-brain strategy and the

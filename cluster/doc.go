@@ -50,7 +50,8 @@
 // dead if another incarnation responds at its address, or if Config.Evidence (such
 // as the platform's list of stopped tasks) reports it. Evidence is queried once a
 // second, and only about unresponsive members. Unless Config.DistrustRefusals is
-// set, a refused connection also counts as a crash.
+// set, refused connections also count as a crash if all other members confirm them.
+// A node that reaches no member after a connection broke suspends its own session.
 //
 // A dead member is downed immediately. If it was the leader, the voters start
 // elections in rank order instead of waiting for a timeout. Any other unresponsive
@@ -219,6 +220,8 @@
 //  21. Falsely refused connections do not evict a healthy majority, and break no
 //     guarantee if DistrustRefusals is set:
 //     TestTrustedRefusalsDoNotEvictMajority, TestRefusedNewcomerFormsNoGeneration,
+//     TestLeaderRefusedInTurnEvictsNoNode, TestRefusedNodeSuspendsItself,
+//     TestBriefRefusalsWithoutConfirmationRemoveNoNode,
 //     TestLastingDistrustedRefusalsKeepSingleOwner.
 //
 //  22. A superseded leader stops serving, and a leaving node claims no generation:

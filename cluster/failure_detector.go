@@ -70,8 +70,8 @@ func (c *Cluster) probe(ctx context.Context, n member.Node, within time.Duration
 	return c.t.Probe(ctx, n)
 }
 
-// tellLeader has the leader probe a dead member.
-func (c *Cluster) tellLeader(ctx context.Context, e protocol.Tell) bool {
+// reportSuspect asks a member to probe another one, and reports whether the request arrived.
+func (c *Cluster) reportSuspect(ctx context.Context, e protocol.Tell) bool {
 	payload, err := wire.EncodeSuspect(e.Dead)
 	if err != nil {
 		return false
@@ -79,7 +79,40 @@ func (c *Cluster) tellLeader(ctx context.Context, e protocol.Tell) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	_, err = c.t.Ask(ctx, e.To, serviceSuspect, payload)
-	return err == nil // the detector retries until the table shows the death
+	return err == nil
+}
+
+// askWitness reports whether a member confirms that another one refuses connections. A node of
+// release 5 or earlier does not have the service, and so never confirms.
+func (c *Cluster) askWitness(ctx context.Context, e protocol.AskWitness) bool {
+	payload, err := wire.EncodeSuspect(e.About)
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*probeTimeout)
+	defer cancel()
+	raw, err := c.t.Ask(ctx, e.To, serviceWitness, payload)
+	if err != nil {
+		return false
+	}
+	reply, err := wire.DecodeLeaderReply(raw)
+	return err == nil && reply.OK
+}
+
+// onWitness serves askWitness. It probes only members, at the address in this node's own table.
+func (c *Cluster) onWitness(m remote.Message) {
+	n, err := wire.DecodeSuspect(m.Payload)
+	if err != nil {
+		m.Reply(nil, &remote.Error{Code: remote.CodeMalformed, Text: err.Error()})
+		return
+	}
+	c.serve(m, func(ctx context.Context) (reply wire.LeaderReply) {
+		if about, ok := c.View().Find(n.ID); ok {
+			p := evidenceOf(0, c.probe(ctx, about.Node, probeTimeout))
+			c.doubts.read(func(*protocol.Facts) { reply.OK = c.doubts.m.Confirms(n.ID, p.Evidence) })
+		}
+		return reply
+	})
 }
 
 // standFor makes this voter stand for election to replace a dead leader.
@@ -98,11 +131,10 @@ func (c *Cluster) standFor(ctx context.Context, e protocol.Stand) {
 	}
 }
 
-// suspect starts a probe of a member that may have died. The transport calls it when a
-// connection breaks.
+// suspect starts a probe of a member that may have died.
 func (c *Cluster) suspect(n member.Node) { c.doubts.step(protocol.Suspect{Node: n}) }
 
-// onSuspect serves tellLeader: this node probes the member itself.
+// onSuspect serves reportSuspect: this node probes the member itself.
 func (c *Cluster) onSuspect(m remote.Message) {
 	n, err := wire.DecodeSuspect(m.Payload)
 	if err != nil {

@@ -23,6 +23,7 @@ func (c *Cluster) registerHandlers() {
 	handle(servicePush, requireReply(c.onPush))
 	handle(servicePropose, c.onPropose)
 	handle(serviceSuspect, requireReply(c.onSuspect))
+	handle(serviceWitness, requireReply(c.onWitness))
 	handle(serviceFloor, requireReply(c.onFloor))
 	handle(serviceRoll, requireReply(c.onRoll))
 	handle(serviceOrder, requireReply(c.onOrder))

@@ -200,7 +200,9 @@ func (c *Cluster) carryOut(ctx context.Context, in *instance, l *leadership, e p
 	case protocol.AskPlatform:
 		return func() protocol.Event { return c.askPlatform(ctx, e) }
 	case protocol.Tell:
-		return func() protocol.Event { return protocol.Done{Ref: e.Ref, OK: c.tellLeader(ctx, e)} }
+		return func() protocol.Event { return protocol.Done{Ref: e.Ref, OK: c.reportSuspect(ctx, e)} }
+	case protocol.AskWitness:
+		return func() protocol.Event { return protocol.Testified{Ref: e.Ref, Confirms: c.askWitness(ctx, e)} }
 	case protocol.Buried:
 		c.t.Forget(e.ID)
 	case protocol.Noticed:

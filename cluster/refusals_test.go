@@ -8,7 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/protocol"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/remote"
 )
 
 func distrustRefusals(c *Config) { c.DistrustRefusals = true }
@@ -38,14 +40,9 @@ func eachRefusal(t *testing.T, change func(*Config), test func(t *testing.T, r *
 						victim = without(nodes, victim)[0]
 					}
 					others := without(nodes, victim)
-					// The refusals must start together. Otherwise a leader that trusts them can
-					// remove one node with the other's vote, and is then half of the voters.
-					r.net.Hang(victim.self)
 					for _, other := range others {
 						refuse(r, victim, other)
 					}
-					synctest.Wait()
-					r.net.Resume(victim.self)
 					test(t, r, victim, others)
 				})
 			})
@@ -96,7 +93,7 @@ func TestLastingDistrustedRefusalsKeepSingleOwner(t *testing.T) {
 func TestTrustedRefusalsDoNotEvictMajority(t *testing.T) {
 	slowtest.Skip(t)
 	eachRefusal(t, nil, func(_ *testing.T, r *rig, victim *node, others []*node) {
-		<-time.After(20 * time.Second)
+		r.watch(20*time.Second, func() { r.owners.check(r.nodes...) })
 		r.net.Heal()
 		<-time.After(10 * time.Second)
 		if victim.keepsRunning() {
@@ -106,17 +103,107 @@ func TestTrustedRefusalsDoNotEvictMajority(t *testing.T) {
 	})
 }
 
-// The node suspends itself before its session would expire. If it has no open connection to
-// the other follower, it learns of the second refusal only with its next roll call.
+// The node has suspended its session by the time its shards move.
 func TestRefusedNodeSuspendsItself(t *testing.T) {
-	inBubble(t, func(t *testing.T, r *rig) {
-		nodes := r.form(3)
-		victim := without(nodes, leader(nodes...))[0]
-		for _, other := range without(nodes, victim) {
-			refusals["both"](r, victim, other)
+	for _, size := range []int{3, 4} {
+		for i := range size {
+			inBubble(t, func(t *testing.T, r *rig) {
+				nodes := r.form(size)
+				others := without(nodes, nodes[i])
+				for _, other := range others {
+					refusals["both"](r, nodes[i], other)
+				}
+				<-time.After(protocol.Grace - time.Millisecond)
+				if nodes[i].SessionValid() {
+					t.Errorf("node %d of %d has a session after its connections broke", i, size)
+				}
+				r.await(200*time.Millisecond, "its shards move", func() bool { return served(others...) })
+			})
 		}
-		if took := r.await(testTimeout, "the session ends", func() bool { return !victim.SessionValid() }); took > time.Second {
-			t.Errorf("the session lasted %v, want at most 1s", took)
+	}
+}
+
+func TestLeaderRefusedInTurnEvictsNoNode(t *testing.T) {
+	slowtest.Skip(t)
+	for name, refuse := range refusals {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, r *rig) {
+				nodes := r.form(3)
+				lead := leader(nodes...)
+				others := without(nodes, lead)
+				for _, other := range others {
+					refuse(r, lead, other)
+					r.watch(time.Second, func() { r.owners.check(nodes...) })
+				}
+				r.watch(10*time.Second, func() { r.owners.check(nodes...) })
+				r.net.Heal()
+				r.watch(5*time.Second, func() { r.owners.check(nodes...) })
+				if lead.keepsRunning() {
+					others = nodes
+				}
+				r.stillFirstGeneration(others...)
+			})
+		})
+	}
+}
+
+func TestBriefRefusalsWithoutConfirmationRemoveNoNode(t *testing.T) {
+	slowtest.Skip(t)
+	// The first nodes, including the leader, are separated from the last ones.
+	for name, c := range map[string]struct{ size, first, last int }{"pair": {2, 1, 1}, "one path": {3, 1, 1}, "two of five": {5, 3, 2}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, r *rig) {
+				nodes := r.form(c.size)
+				for _, n := range nodes[:c.first] {
+					for _, other := range nodes[c.size-c.last:] {
+						refusals["both"](r, n, other)
+					}
+				}
+				r.watch(2*time.Second, func() { r.owners.check(nodes...) })
+				r.net.Heal()
+				r.watch(10*time.Second, func() { r.owners.check(nodes...) })
+				r.stillFirstGeneration(nodes...)
+			})
+		})
+	}
+}
+
+func TestCrashSuspendsNoSurvivor(t *testing.T) {
+	for i := range 3 {
+		inBubble(t, func(t *testing.T, r *rig) {
+			nodes := r.form(3)
+			others := without(nodes, nodes[i])
+			nodes[i].kill()
+			synctest.Wait()
+			r.await(200*time.Millisecond, "its shards move", func() bool {
+				if !others[0].SessionValid() || !others[1].SessionValid() {
+					t.Fatalf("a survivor of node %d has no session", i)
+				}
+				return served(others...)
+			})
+		})
+	}
+}
+
+// release5 is the transport of a node that does not have the witness service.
+type release5 struct{ Transport }
+
+// Handle implements remote.Transport.
+func (d release5) Handle(s remote.Service, h remote.Handler) {
+	if s != serviceWitness {
+		d.Transport.Handle(s, h)
+	}
+}
+
+func TestRelease5WitnessConfirmsNoRefusal(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *rig) {
+		nodes := r.form(2)
+		r.wrap = func(t Transport) Transport { return release5{t} }
+		old := r.join(addr(3), nodes[0])
+		r.awaitBalanced(nodes[0], nodes[1], old)
+		nodes[1].kill()
+		if took := r.await(testTimeout, "its shards move", func() bool { return served(nodes[0], old) }); took < 2*time.Second || took > 3500*time.Millisecond {
+			t.Errorf("the shards moved after %v, want them to move when the session expires", took)
 		}
 	})
 }

@@ -38,6 +38,8 @@ type rig struct {
 	change  func(*Config) // changes the configuration of every node; may be nil
 	drain   time.Duration // how long owners take to release a shard
 	first   bool          // nodes are of the first release, see release_test.go
+
+	wrap func(Transport) Transport // applied to the transports of new nodes; may be nil
 }
 
 // node is one process of the rig.
@@ -168,6 +170,9 @@ func (r *rig) boot(addr string, change ...func(*Config)) *node {
 	cfg.Transport = testTransport{n.tr, n}
 	if r.first {
 		cfg.Transport = firstRelease{testTransport{n.tr, n}}
+	}
+	if r.wrap != nil {
+		cfg.Transport = r.wrap(cfg.Transport)
 	}
 	c, err := New(cfg)
 	if err != nil {

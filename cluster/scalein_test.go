@@ -136,7 +136,8 @@ func TestAllNonVotersKilledTogether(t *testing.T) {
 			}
 			return served(rest...)
 		})
-		if limit := rest[0].cfg.Timing.SessionTTL; took > limit {
+		// The killed members cannot be witnesses for each other, so their sessions must expire.
+		if limit := rest[0].cfg.Timing.SessionTTL + 300*time.Millisecond; took > limit {
 			t.Errorf("got all shards served after %v, want at most %v", took, limit)
 		}
 		r.await(testTimeout, "the dead are removed", func() bool { return len(rest[0].View().Members) == 5 })

@@ -76,14 +76,10 @@ func TestTwoNodeClusterSurvivesLossOfEitherNode(t *testing.T) {
 						return r.arbiter.nth(last.View().Generation) == 2 && last.keepsRunning() && served(last)
 					})
 					t.Logf("%s: served again after %v", t.Name(), took)
-					limit := 500 * time.Millisecond
-					if how == "vanished" {
-						// The other node's session must expire first, and the half with the
-						// lowest address may have precedence. The survivor must not also wait
-						// for its pending requests to the other node.
-						limit = 3800 * time.Millisecond
-					}
-					if took > limit {
+					// The other node's session must expire first, and the half with the
+					// lowest address may have precedence. The survivor must not also wait
+					// for its pending requests to the other node.
+					if limit := 3800 * time.Millisecond; took > limit {
 						t.Errorf("got %v, want at most %v", took, limit)
 					}
 					r.awaitBalanced(last, r.join(addr(3), last))

@@ -48,7 +48,7 @@ func (r *Runner) apply(ctx context.Context, f Fault, c choice, tasks []chaos.Tas
 		return during(func(ctx context.Context) error { return r.cut(ctx, f.N, c) }, func(ctx context.Context) error { return r.uncut(ctx, f.N) })
 	case Flap:
 		return r.flap(ctx, f, c)
-	case RefuseBriefly, RefuseBoth, RefuseInbound, RefuseOutbound, RefuseJoining, RefuseLeaving, RefuseElection:
+	case RefuseBriefly, RefuseBoth, RefuseInbound, RefuseOutbound, RefuseJoining, RefuseLeaving, RefuseElection, RefuseInTurn:
 		return r.refuse(ctx, f, c, tasks)
 	case Vanish:
 		v := as[chaos.Vanisher](t)

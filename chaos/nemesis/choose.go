@@ -80,7 +80,7 @@ func choose(k Kind, draw uint64, tasks []chaos.Task) (choice, error) {
 		return choice{tasks: ids, ways: ways}, nil
 	case CutOneWay:
 		return choice{tasks: []string{one}, ways: chaos.OneWay([]string{one}, except(one))}, nil
-	case RefuseInbound, RefuseOutbound, RefuseElection:
+	case RefuseInbound, RefuseOutbound, RefuseElection, RefuseInTurn:
 		return refusedWithLeader(k, leader, except(leader), random)
 	case Flap, RefuseBriefly, RefuseBoth, RefuseLeaving:
 		return choice{tasks: []string{one}, ways: chaos.BothWays([]string{one}, except(one))}, nil
@@ -103,11 +103,15 @@ func refusedWithLeader(k Kind, leader string, others []string, random *rand.Rand
 		return choice{}, ErrNobody
 	}
 	c := choice{tasks: []string{leader}}
-	switch k { //nolint:exhaustive // the caller passes only three kinds
+	switch k { //nolint:exhaustive // the caller passes only four kinds
 	case RefuseInbound:
 		c.ways = chaos.OneWay(others, c.tasks)
 	case RefuseOutbound:
 		c.ways = chaos.OneWay(c.tasks, others)
+	case RefuseInTurn:
+		for _, other := range others {
+			c.ways = append(c.ways, chaos.BothWays(c.tasks, []string{other})...)
+		}
 	default:
 		random.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 		c.ways = chaos.BothWays(others[:1], others[1:])

@@ -36,6 +36,7 @@ const (
 	RefuseJoining  Kind = "refuse-joining"
 	RefuseLeaving  Kind = "refuse-leaving"
 	RefuseElection Kind = "refuse-election"
+	RefuseInTurn   Kind = "refuse-in-turn"
 	Vanish         Kind = "vanish"
 	LoseHost       Kind = "lose-host"
 	LoseAll        Kind = "lose-all"
@@ -113,6 +114,7 @@ func Traits() []Trait {
 		{Kind: RefuseBoth, About: "connections from and to a task are refused", Needs: needs(chaos.Refusing), Lasts: 10 * s},
 		{Kind: RefuseInbound, About: "connections to the leader are refused", Needs: needs(chaos.Refusing, chaos.Leading), Lasts: 10 * s},
 		{Kind: RefuseOutbound, About: "connections from the leader are refused", Needs: needs(chaos.Refusing, chaos.Leading), Lasts: 10 * s},
+		{Kind: RefuseInTurn, About: "connections between the leader and the others are refused, for one task after the other", Needs: needs(chaos.Refusing, chaos.Leading), Lasts: 10 * s},
 		{Kind: RefuseJoining, About: "connections of a task are refused while it starts", Needs: needs(chaos.Refusing, chaos.StoppingIt), Lasts: 10 * s},
 		{Kind: RefuseLeaving, About: "connections of a task are refused while it stops", Needs: needs(chaos.Refusing, chaos.StoppingIt), Lasts: 10 * s},
 		{Kind: RefuseElection, About: "SIGKILL to the leader while connections of another task are refused", Needs: needs(chaos.Refusing, chaos.Killing, chaos.Leading), Lasts: 10 * s},

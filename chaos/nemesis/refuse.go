@@ -28,6 +28,16 @@ func (r *Runner) refuse(ctx context.Context, f Fault, c choice, tasks []chaos.Ta
 		start = then(start, on(as[chaos.Stopper](t).Stop, c))
 	case RefuseElection:
 		start = then(start, on(as[chaos.Killer](t).Kill, c))
+	case RefuseInTurn:
+		start = func(ctx context.Context) error {
+			for n := 2; n < len(c.ways); n += 2 { // two ways for each task
+				if err := refuser.Refuse(ctx, c.ways[:n]...); err != nil {
+					return err
+				}
+				wait.Sleep(ctx, 2*time.Second/time.Duration(len(c.ways)/2))
+			}
+			return refuser.Refuse(ctx, c.ways...)
+		}
 	case RefuseJoining:
 		start = then(on(as[chaos.Stopper](t).Stop, c), func(ctx context.Context) error {
 			ways, err := r.awaitReplacement(ctx, tasks)

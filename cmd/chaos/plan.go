@@ -30,6 +30,7 @@ func scenarios() map[string][]nemesis.Kind {
 		"network": {nemesis.CutZone, nemesis.CutOneWay, nemesis.CutLeader, nemesis.Bridge, nemesis.Ring, nemesis.Flap, nemesis.Vanish},
 		"refusals": {
 			nemesis.RefuseBriefly, nemesis.RefuseBoth, nemesis.RefuseInbound, nemesis.RefuseOutbound, nemesis.RefuseJoining, nemesis.RefuseLeaving, nemesis.RefuseElection,
+			nemesis.RefuseInTurn,
 		},
 	}
 }

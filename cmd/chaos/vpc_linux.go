@@ -22,7 +22,7 @@ type vpcFlags struct {
 	Tasks    int     `default:"5" group:"Targets vpc and lab" help:"How many tasks there are."`
 	Bin      string  `default:".bin/demo-bank" type:"path" group:"Targets vpc and lab" help:"The demo-bank to start."`
 	Profile  string  `default:"default" enum:"default,fast" group:"Target vpc" help:"Timing of the nodes: ${enum}."`
-	Refusals string  `default:"trust" enum:"trust,distrust" group:"Target vpc" help:"Whether the nodes treat a refused connection as a crash: ${enum}. Faults that refuse connections need distrust."`
+	Refusals string  `default:"trust" enum:"trust,distrust" group:"Target vpc" help:"Whether the nodes treat refused connections as a crash when all members confirm them: ${enum}."`
 	GRPC     bool    `name:"grpc" group:"Target vpc" help:"The nodes use gRPC between each other."`
 	CPU      float64 `group:"Target vpc" help:"CPUs of each task. Default: no bound."`
 }

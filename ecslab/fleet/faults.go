@@ -31,9 +31,6 @@ func (f *Fleet) Cannot(a chaos.Ability) error {
 	if a == chaos.Disks && f.Config.Store != "" {
 		return errors.New("the disk of the store is not one that this run has made")
 	}
-	if a == chaos.Refusing && !slices.Contains(f.Config.Args, "--refusals=distrust") {
-		return errors.New("nodes that trust refused connections do not guarantee a single owner under this fault: use --refusals distrust")
-	}
 	return task.Cannot(a)
 }
 

@@ -64,6 +64,7 @@ func plans() []plan {
 			{[]string{"voters"}, replaceVoters},
 			{[]string{"rolling"}, rollAll},
 		}},
+		{"trio", "default", 3, []measurement{{[]string{"trio"}, strikes(nemesis.Kill, nemesis.KillLeader)}}},
 		{"pair", "default", 2, []measurement{
 			{[]string{"pair"}, strikes(nemesis.Kill, nemesis.KillLeader)},
 			{[]string{"pair-cut"}, strikes(nemesis.LoseHost)},

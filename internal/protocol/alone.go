@@ -452,10 +452,13 @@ func (a *Alone) decide(f *Facts, read *ClaimRead, promised bool) {
 	here := f.Own.Answer()
 	s := generation.Situation{
 		Own: here, Joined: a.joined, Members: f.Members, Row: row, Store: a.Store, Dead: here.Dead,
-		Refusing: f.Own.Refusing(), Quiet: a.silence.Confirmed(row, f.Awake, generation.QuietAfter(a.Session, a.Heartbeat)), Leaving: f.Own.Leaving(),
+		Quiet: a.silence.Confirmed(row, f.Awake, generation.QuietAfter(a.Session, a.Heartbeat)), Leaving: f.Own.Leaving(),
 		Strategy: a.Strategy, AllowLossy: a.AllowLossy, Patience: a.Patience,
 		Idle: a.watch.Idle(row), Lapsed: a.watch.Over(row, f.Now),
 		Alone: min(a.unserved(f), f.Awake.Sub(a.leased)), Forcing: since(a.forcing, f.Awake), Hopeless: since(a.hopeless, f.Awake),
+	}
+	if f.Left <= 0 || f.Own.QuorumLost() { // one of two voters waits until its session has expired
+		s.Refusing = f.Own.Refusing()
 	}
 	others := a.withVoters(a.members(f), row)
 	s.Answers = make([]generation.Answer, 0, len(others))

@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"slices"
+	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
@@ -53,7 +54,8 @@ func (s idSet) without(id member.NodeID) idSet {
 	return slices.Concat(s[:i], s[i+1:])
 }
 
-// IsDead reports whether a node is believed to be dead, because of a proof or a trusted refusal.
+// IsDead reports whether a node is proved dead or is one of [Doubts.Refusing]. The witnesses may not
+// have confirmed the refusal.
 func (d *Doubts) IsDead(id member.NodeID) bool { return d.dead.has(id) || d.refusing.has(id) }
 
 // Proved returns the nodes that are proved dead, in order. Only these are reported to other nodes,
@@ -79,9 +81,8 @@ func (d *Doubts) weigh(f *Facts, x *doubt, id member.NodeID, e Evidence, proof s
 	case e.Weigh(d.TrustRefusals && (x == nil || !x.falselyRefused)) == Refuses:
 		d.refusing = d.refusing.with(id)
 		if x != nil {
-			x.refused, x.firstRefused = f.Now, mark(x.firstRefused, true, f.Now)
+			x.firstRefused = mark(x.firstRefused, true, f.Now)
 		}
-		d.believe(f, x, proof)
 	default:
 		d.revoke(f, x, id)
 	}
@@ -89,23 +90,38 @@ func (d *Doubts) weigh(f *Facts, x *doubt, id member.NodeID, e Evidence, proof s
 
 // believe starts to report the death of a member.
 func (d *Doubts) believe(f *Facts, x *doubt, proof string) {
-	if x == nil || x.proof != "" {
+	if x == nil || x.proof != "" && x.witnesses == 0 {
 		return
 	}
-	x.proof, x.ref, x.next = proof, 0, f.Now
-	d.do(Noticed{x.node, Death, proof})
+	if x.proof == "" {
+		d.do(Noticed{x.node, Death, proof})
+	}
+	x.proof, x.ref, x.witnesses, x.next = proof, 0, 0, f.Now
 }
 
-// revoke cancels the belief that a node is dead. A member is probed again.
+// revoke discards all evidence that a node is dead.
 func (d *Doubts) revoke(f *Facts, x *doubt, id member.NodeID) {
 	d.dead, d.refusing = d.dead.without(id), d.refusing.without(id)
 	if e := d.election; e != nil && e.dead.ID == id {
 		d.election = nil
 	}
-	if x != nil && x.proof != "" {
-		x.proof, x.ref, x.next = "", 0, f.Now.Add(x.pause)
+	if x != nil {
+		d.retract(f, x)
+	}
+}
+
+// retract cancels an inquiry and the belief that a member is dead. The member is probed again.
+func (d *Doubts) retract(f *Facts, x *doubt) {
+	if e := d.election; e != nil && e.dead.ID == x.node.ID {
+		d.election = nil
+	}
+	if x.proof != "" {
 		d.do(Noticed{Node: x.node, News: Revived})
 	}
+	if x.proof != "" || x.witnesses > 0 {
+		x.proof, x.ref, x.witnesses, x.next = "", 0, 0, f.Now.Add(x.pause)
+	}
+	x.firstConfirmed = time.Time{}
 }
 
 // heard handles a message from a node. A message that arrives right after a refusal may have been

@@ -20,7 +20,7 @@ const (
 	shortPause, longPause = 5 * time.Millisecond, 250 * time.Millisecond
 	// reportEvery is the time between two reports of a death that the table does not show.
 	reportEvery = 20 * time.Millisecond
-	// recheckAfter is the age at which a refusal must be repeated before this node acts on it.
+	// recheckAfter is the age at which a confirmed refusal must be confirmed again before this node acts on it.
 	recheckAfter = 100 * time.Millisecond
 	// platformEvery is the time between two queries of the platform.
 	platformEvery = time.Second
@@ -36,14 +36,14 @@ const (
 // members probed, reports each death to the leader, and stands for election in place of a dead
 // leader.
 //
-//	suspected ── a proof, or a trusted refusal ──> believed dead ──> the table shows it as down
-//	  │   ▲                                             │
-//	  │   └── any message, or the refusals stop ────────┘
+//	suspected ── a proof, or a confirmed refusal ──> believed dead ──> the table shows it as down
+//	  │   ▲                                               │
+//	  │   └── any message, or a witness disagrees ────────┘
 //	  └─ it responds, or is no longer a member
 type Doubts struct {
 	DoubtRules
 	dead     idSet       // proved dead
-	refusing idSet       // believed dead only because their latest probe was refused
+	refusing idSet       // their latest probe was refused
 	doubts   []*doubt    // in the order of their ids
 	looked   member.Node // the last one that was probed without a reason
 	look     time.Time   // for the next one
@@ -52,6 +52,8 @@ type Doubts struct {
 	election *election
 	hopeless bool // the quorum is lost
 	cutOff   bool // in addition, no leader is believed to be alive elsewhere
+	// contacting counts the unanswered reports of each broken connection.
+	contacting map[Ref]int
 	output
 }
 
@@ -62,7 +64,7 @@ type DoubtRules struct {
 	Election time.Duration // after which raft retries an election by itself
 	Rank     time.Duration // between two survivors that stand for election
 	Platform bool          // there is one that knows which processes have stopped
-	// TrustRefusals makes a refused connection count as a crash instead of silence.
+	// TrustRefusals lets refused connections count as a crash if all members confirm them.
 	TrustRefusals bool
 }
 
@@ -70,7 +72,7 @@ type DoubtRules struct {
 type doubt struct {
 	node        member.Node
 	proof       string // of its death
-	ref         Ref    // the probe or report in progress
+	ref         Ref    // the probe, inquiry or report in progress
 	next        time.Time
 	pause       time.Duration // after the next probe; 0 before the first
 	began       time.Time     // of the last probe, by Facts.Awake
@@ -78,9 +80,13 @@ type doubt struct {
 	mute        bool          // it misses renewals
 	unreachable bool
 
-	firstRefused, refused time.Time // the first and the latest trusted refusal
-	recheck               Ref       // the probe that Recheck requested
-	falselyRefused        bool      // it has sent messages although connections to it are refused
+	probed         time.Time // the start of the last probe, by Facts.Now
+	firstRefused   time.Time // the first trusted refusal
+	witnesses      int       // that have not replied to the inquiry in progress
+	firstConfirmed time.Time // the end of the first of the latest successful inquiries in a row
+	confirmed      time.Time // the end of the last one, if it followed the first after Grace
+	falselyRefused bool      // it has sent messages although connections to it are refused
+	lingered       bool      // a probe had no result for lingerAfter
 }
 
 // election is this node's plan to stand in place of a dead leader.
@@ -94,7 +100,7 @@ type election struct {
 
 // Events of Doubts, besides Tick and Done.
 type (
-	// Suspect says that a member may have died, because a connection broke or it misses
+	// Suspect reports that a member may have died, because a request failed or it misses
 	// renewals.
 	Suspect struct {
 		member.Node
@@ -125,8 +131,6 @@ type (
 		By   member.NodeID
 		Dead []member.NodeID
 	}
-	// Recheck requests one more probe of a refusing member. It is an effect of the Leader, see Died.
-	Recheck struct{ ID member.NodeID }
 	// Elected reports that this node has become the leader.
 	Elected struct{}
 )
@@ -144,7 +148,7 @@ type (
 		Ref   Ref
 		Nodes []member.Node
 	}
-	// Tell has the leader probe a dead member. It is answered by Done.
+	// Tell asks a member to probe another one, which may be dead. It is answered by Done.
 	Tell struct {
 		Ref      Ref
 		To, Dead member.Node
@@ -152,8 +156,8 @@ type (
 	// Certify tells this node's own Leader, if there is one, that a member Died.
 	Certify struct {
 		member.Node
-		Proof      string
-		Unverified bool // see Died
+		Proof string
+		Since time.Time // see Died
 	}
 	// Stand makes this voter stand for election.
 	Stand struct {
@@ -186,36 +190,42 @@ const (
 
 // NewDoubts returns the doubts of a process that starts now.
 func NewDoubts(r DoubtRules, now time.Time) *Doubts {
-	return &Doubts{DoubtRules: r, look: now.Add(r.Session)}
+	return &Doubts{DoubtRules: r, look: now.Add(r.Session), contacting: map[Ref]int{}}
 }
 
 // QuorumLost reports whether too few voters are left to elect a leader. Dead voters never
 // come back, because a restarted process is a new node. A member that does not vote does
 // not know the voters. It presumes that all dead members were among them.
+//
+// Unconfirmed refusals count only if they come from a majority, whose death the store can confirm.
+// Neither a witness nor the store can confirm the refusals of one of two voters.
 func (d *Doubts) QuorumLost(f *Facts) bool {
 	if len(d.dead) == 0 && len(d.refusing) == 0 {
 		return false
 	}
-	n, dead := 0, 0
+	n, dead, refusing := 0, 0, 0
+	count := func(id member.NodeID) {
+		n++
+		if x := d.find(id); d.dead.has(id) || x != nil && x.proof != "" {
+			dead++
+		} else if d.refusing.has(id) {
+			refusing++
+		}
+	}
 	for _, s := range servers(f) {
 		if s.Voter {
-			if n++; d.IsDead(s.ID) {
-				dead++
-			}
+			count(s.ID)
 		}
 	}
 	if n == 0 {
 		for _, m := range f.Members {
-			if m.Status == member.Down {
-				continue
-			}
-			if n++; d.IsDead(m.ID) {
-				dead++
+			if m.Status != member.Down {
+				count(m.ID)
 			}
 		}
 		n = voters.Count(n, 1)
 	}
-	return dead > 0 && n-dead < n/2+1
+	return dead > 0 && 2*dead >= n || 2*(dead+refusing) > n
 }
 
 // Unreachable returns the members that this node cannot reach, for its renewals. It leaves
@@ -252,8 +262,12 @@ func (d *Doubts) Step(f *Facts, e Event) []Effect {
 		if x := d.suspect(f, e.Node); x != nil && e.Mute && !x.mute {
 			x.mute, d.ask = true, time.Time{}
 		}
+	case Broken:
+		d.broken(f, e.Node)
 	case Probed:
 		d.probed(f, e)
+	case Testified:
+		d.testified(f, e)
 	case Stopped:
 		if e.Ref != 0 && e.Ref == d.asking {
 			d.asking = 0
@@ -271,18 +285,14 @@ func (d *Doubts) Step(f *Facts, e Event) []Effect {
 		d.heard(f, e.ID)
 	case Reported:
 		d.reported(f, e)
-	case Recheck:
-		if x := d.find(e.ID); x != nil && x.proof != "" {
-			d.probe(f, x)
-			x.recheck = x.ref
-		}
 	case Elected:
 		for _, x := range d.doubts {
-			if x.proof != "" {
-				x.ref, x.next = 0, f.Now
+			if d.IsDead(x.node.ID) { // a refusal is confirmed again in the new term
+				x.ref, x.witnesses, x.next, x.confirmed = 0, 0, f.Now, time.Time{}
 			}
 		}
 	case Done:
+		d.contacted(e)
 		for _, x := range d.doubts {
 			if x.ref == e.Ref {
 				x.ref, x.next = 0, f.Now.Add(reportEvery)
@@ -350,7 +360,7 @@ func (d *Doubts) settle(f *Facts, x *doubt) (over bool) {
 		}
 		return true
 	case x.ref != 0 || f.Now.Before(x.next):
-	case x.proof != "" && (d.dead.has(x.node.ID) || f.Now.Sub(x.refused) < recheckAfter):
+	case x.proof != "" && (d.dead.has(x.node.ID) || f.Now.Sub(x.confirmed) < recheckAfter):
 		d.report(f, x)
 	default:
 		d.probe(f, x)
@@ -364,7 +374,7 @@ func (d *Doubts) probe(f *Facts, x *doubt) {
 		within = firstProbe
 	}
 	x.pause = min(max(2*x.pause, shortPause), longPause)
-	x.ref, x.began = d.ref(), f.Awake
+	x.ref, x.began, x.probed, x.confirmed = d.ref(), f.Awake, f.Now, time.Time{}
 	d.do(ProbeNode{x.ref, x.node, within})
 }
 
@@ -374,6 +384,7 @@ func (d *Doubts) probed(f *Facts, e Probed) {
 			continue
 		}
 		x.ref, x.next = 0, f.Now.Add(x.pause)
+		x.lingered = x.lingered || e.Evidence == Silent && f.Awake.Sub(x.began) >= lingerAfter
 		d.weigh(f, x, x.node.ID, e.Evidence, e.Proof)
 		switch {
 		case e.Evidence == Alive:
@@ -381,10 +392,7 @@ func (d *Doubts) probed(f *Facts, e Probed) {
 				d.do(Noticed{Node: x.node, News: Reachable})
 			}
 			d.doubts = slices.Delete(d.doubts, i, i+1)
-		case x.proof != "" && e.Ref == x.recheck:
-			x.next = f.Now.Add(reportEvery)
-			d.do(Certify{Node: x.node, Proof: x.proof})
-		case x.proof != "":
+		case d.dead.has(x.node.ID):
 			x.next = f.Now
 		default:
 			if x.silent.IsZero() {
@@ -393,6 +401,9 @@ func (d *Doubts) probed(f *Facts, e Probed) {
 			if !x.unreachable && f.Awake.Sub(x.silent) >= UnreachableAfter {
 				x.unreachable = true
 				d.do(Noticed{Node: x.node, News: Unreachable})
+			}
+			if d.refusing.has(x.node.ID) {
+				d.inquire(f, x)
 			}
 		}
 		return
@@ -404,8 +415,10 @@ func (d *Doubts) probed(f *Facts, e Probed) {
 func (d *Doubts) report(f *Facts, x *doubt) {
 	x.next = f.Now.Add(reportEvery)
 	switch leader := f.Leader.ID; {
+	case leader == d.Self && d.dead.has(x.node.ID):
+		d.do(Certify{Node: x.node, Proof: x.proof})
 	case leader == d.Self:
-		d.do(Certify{x.node, x.proof, !d.dead.has(x.node.ID)})
+		d.do(Certify{x.node, x.proof, x.probed})
 	case leader == "" && f.Last.ID != "" && f.Last.ID != x.node.ID:
 		// The previous leader may still lead; the next renewal tells.
 	case leader != "" && leader != x.node.ID:

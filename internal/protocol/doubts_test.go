@@ -201,8 +201,8 @@ func TestDistrustedRefusalIsSilence(t *testing.T) {
 func TestBeliefInDeathIsRevoked(t *testing.T) {
 	for name, revoke := range map[string]func(b *bench){
 		"by a message":      func(b *bench) { b.step(Heard{"c"}) },
-		"by a response":     func(b *bench) { b.probes(2*recheckAfter, Alive) },
-		"by a silent probe": func(b *bench) { b.probes(2*recheckAfter, Silent) },
+		"by a response":     func(b *bench) { b.step(Missed{Node: b.node("c"), Evidence: Alive}) },
+		"by a silent probe": func(b *bench) { b.step(Missed{Node: b.node("c")}) },
 	} {
 		b := newBench(t, "a", "b", "c")
 		d := b.doubts("a")

@@ -133,7 +133,7 @@ func Abandoned(f *Facts) bool {
 	voting := Voting(f.Raft.Servers())
 	stay := 0
 	for _, v := range voting {
-		if Knows(f.Members, v.ID) { // others are down, and stop
+		if Knows(f.Members, v.ID) && !slices.Contains(f.Own.Refusing(), v.ID) { // others are down, and stop
 			stay++
 		}
 	}

@@ -29,9 +29,7 @@ func Passed(e Effect) (to Part, event Event) {
 	case Suspend:
 		return OfGeneration, e
 	case Certify:
-		return OfTerm, Died{ID: e.ID, Proof: e.Proof, Unverified: e.Unverified}
-	case Recheck:
-		return OfProcess, e
+		return OfTerm, Died{ID: e.ID, Proof: e.Proof, Since: e.Since}
 	case Probe:
 		return OfProcess, Suspect{Node: e.Node, Mute: true}
 	}

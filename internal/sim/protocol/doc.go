@@ -55,7 +55,9 @@
 // both, briefly or for long, and during a join, a leave or an election. In two of these three the
 // nodes do not trust refusals, and all invariants must hold. In the third they do, so I1, I6 and reads
 // are checked only until a node has taken a running process for dead. Scripts such as
-// [RefusedMember] check that a healthy majority keeps its generation even then.
+// [RefusedMember] check that a healthy majority keeps its generation even then. In [RefusedMember],
+// [RefusedInTurn] and [RefusedPaths] no process is held up, so all invariants must hold. These scripts
+// also check that a running node counts as crashed only if it has refused all members, at least two.
 //
 // # Replay
 //

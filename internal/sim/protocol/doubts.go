@@ -18,6 +18,29 @@ func (p *proc) hint(n member.Node, err error) {
 // suspect has a member probed that may have died.
 func (p *proc) suspect(n member.Node) { p.doubts.step(machine.Suspect{Node: n}) }
 
+// broken reports that a connection with a node broke.
+func (p *proc) broken(n member.Node) {
+	if p.w.bug.BreakUnnoticed {
+		p.suspect(n)
+		return
+	}
+	p.doubts.step(machine.Broken{Node: n})
+}
+
+// askWitness asks a member whether it is refused by another one, too.
+func (p *proc) askWitness(e machine.AskWitness, done func(confirms bool)) {
+	p.ask(e.To, p.gen, kindWitness, 2*probeTimeout, func(q *proc, reply func(any)) {
+		if q.third || q.noWitness {
+			reply(p.w.bug.OldWitnessAgrees)
+			return
+		}
+		q.probe(e.About, probeTimeout, func(x machine.Evidence) { reply(q.doubts.m.Confirms(e.About.ID, x)) })
+	}, func(v any, err error) {
+		confirms, _ := v.(bool)
+		done(confirms || err != nil && p.w.bug.AbsentWitnessAgrees)
+	})
+}
+
 // deathHint reports whether err says that the process meant is not there any more.
 func deathHint(err error) bool {
 	return err != nil && (errors.Is(err, errRefused) || errors.Is(err, errAnother))

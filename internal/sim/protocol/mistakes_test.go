@@ -90,8 +90,17 @@ var mistakes = []mistake{
 	{"a newcomer needs no confirmation by the store", []mutant.Patch{
 		{"internal/protocol/newcomer.go", "case n.Quiet:", "case true:"},
 	}, protocol.RefusedJoiner},
-	{"a leader acts on refusals without reaching a quorum", []mutant.Patch{
-		{"internal/protocol/leader.go", "case e.Unverified:", "case false:"},
+	{"a refusal needs no witness", []mutant.Patch{
+		{"internal/protocol/witnesses.go", "if !e.Confirms {", "if false {"},
+	}, protocol.RefusedInTurn},
+	{"one witness of a refusal is enough", []mutant.Patch{
+		{"internal/protocol/witnesses.go", "d.ref(), len(witnesses)", "d.ref(), 1"},
+	}, protocol.RefusedPaths},
+	{"a refusal counts if there is no witness", []mutant.Patch{
+		{"internal/protocol/witnesses.go", "== 0 {\n\t\td.retract(f, x)", "== 0 {\n\t\tx.confirmed = f.Now\n\t\td.believe(f, x, \"refused\")"},
+	}, protocol.RefusedPaths},
+	{"an isolated node gets no time to suspend itself", []mutant.Patch{
+		{"internal/protocol/witnesses.go", "x.probed.Before(second)", "false"},
 	}, protocol.RefusedMember},
 	{"a restored member counts as silent since before", []mutant.Patch{
 		{"cluster/session/book.go", "delete(b.ending, id)\n\t\tb.last[id] = now", "delete(b.ending, id)"},

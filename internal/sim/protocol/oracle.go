@@ -198,9 +198,32 @@ func (o *oracle) believedDead(p *proc, id member.NodeID) {
 	switch q := o.w.proc(id); {
 	case q == nil || q.isDead:
 	case o.w.refusals == misleading && o.w.stats.Refusals > 0:
-		o.w.misled = true
+		o.w.misled = !o.w.punctual
 	default:
 		o.violate("proof", "%s has proved %s dead, which lives", p.self.ID, id)
+	}
+}
+
+// countsAsCrashed checks a death on which p acts. If the node is running, it must have refused all
+// other members, and these must be at least two.
+func (o *oracle) countsAsCrashed(p *proc, id member.NodeID) {
+	o.believedDead(p, id)
+	q := o.w.proc(id)
+	if q == nil || q.isDead {
+		return
+	}
+	refused := 0
+	for _, m := range p.facts().Members {
+		switch r := o.w.proc(m.ID); {
+		case m.ID == id || m.Status == member.Down:
+		case q.refused[o.w.hostAt(m.Addr).i]:
+			refused++
+		case r != nil && !r.isDead && o.w.punctual:
+			o.violate("witness", "%s counts %s as crashed although %s can reach it", p.self.ID, id, m.ID)
+		}
+	}
+	if refused < 2 && o.w.punctual {
+		o.violate("witness", "%s counts %s as crashed without a witness", p.self.ID, id)
 	}
 }
 

@@ -64,17 +64,21 @@ func (w *world) refuse(h *host, d time.Duration, dir direction, withStore bool) 
 		dropped = append(dropped, [2]int{h.i, theStore}, [2]int{theStore, h.i})
 	}
 	w.cutFor(d, dropped)
-	w.refuseFor(d, refused)
+	w.refuseFor(d, refused, w.plan.IntN(2) == 0)
 }
 
-// refuseFor refuses connections on some paths for d.
-func (w *world) refuseFor(d time.Duration, paths [][2]int) {
+// refuseFor refuses connections on some paths for d. If idle is set, the connections between
+// followers carry nothing at that moment, so only the leader's connections are seen to break.
+func (w *world) refuseFor(d time.Duration, paths [][2]int, idle bool) {
 	w.stats.Refusals++
 	for _, c := range paths {
 		w.net.refusals[c[0]][c[1]]++
-		if a, b := w.hosts[c[0]].p, w.hosts[c[1]].p; a != nil && b != nil && a.gen != 0 && b.gen != 0 {
-			w.at(w.between(200*us, 10*ms), func() { a.exec(func() { a.suspect(b.self) }) })
-			w.at(w.between(200*us, 10*ms), func() { b.exec(func() { b.suspect(a.self) }) })
+		if a := w.hosts[c[0]].p; a != nil {
+			a.lanes[c[1]] = false
+		}
+		if a, b := w.hosts[c[0]].p, w.hosts[c[1]].p; a != nil && b != nil && a.gen != 0 && b.gen != 0 && (!idle || a.lead != nil || b.lead != nil) {
+			w.at(w.between(200*us, 10*ms), func() { a.exec(func() { a.broken(b.self) }) })
+			w.at(w.between(200*us, 10*ms), func() { b.exec(func() { b.broken(a.self) }) })
 		}
 	}
 	w.at(d, func() {
@@ -117,7 +121,7 @@ func (w *world) refuseFalsely(p *proc) {
 	case 4: // on a single path
 		if q := w.victim(); q != p {
 			w.note("%s refuses connections of %s for %v", q.self.ID, p.self.ID, d)
-			w.refuseFor(d, [][2]int{{p.h.i, q.h.i}})
+			w.refuseFor(d, [][2]int{{p.h.i, q.h.i}}, false)
 		}
 	default:
 		strike(p.h)
@@ -139,7 +143,11 @@ const (
 	RefusedMember = "the connections of a member are refused"
 	RefusedLeaver = "the connections of a leaving member are refused"
 	RefusedJoiner = "the connections of a new node are refused"
+	RefusedInTurn = "the members refuse the leader one after the other"
 )
+
+// RefusedPaths is the script in which connections are refused on arbitrary paths.
+const RefusedPaths = "connections are refused between some members"
 
 // survivesRefusals refuses the connections of a host, and checks that the generation and the given
 // processes outlive that.
@@ -147,11 +155,17 @@ func (w *world) survivesRefusals(h *host, dir direction, healthy []*proc) {
 	if w.refusals == reliable {
 		w.refusals = misleading
 	}
-	g, d := w.store.row.Generation, w.duration()
+	d := w.duration()
 	if w.plan.IntN(4) == 0 {
 		d = w.draw(20*time.Second, 80*time.Second) // some outlast the lease
 	}
 	w.refuse(h, d, dir, w.plan.IntN(3) == 0)
+	w.mustOutlive(d, healthy)
+}
+
+// mustOutlive checks that the generation and the given processes outlive a fault that lasts for d.
+func (w *world) mustOutlive(d time.Duration, healthy []*proc) {
+	g := w.store.row.Generation
 	w.at(d+15*time.Second, func() {
 		if now := w.store.row.Generation; now != g {
 			w.oracle.violate("refusal", "generation %d was replaced by %d although its majority was healthy", g, now)
@@ -167,7 +181,50 @@ func (w *world) survivesRefusals(h *host, dir direction, healthy []*proc) {
 
 func (w *world) refuseMember() {
 	p := w.victim()
+	w.punctual = true
 	w.survivesRefusals(p.h, w.drawDirection(), w.others(p))
+}
+
+// refuseInTurn separates the leader from one member after the other, within two seconds.
+func (w *world) refuseInTurn() {
+	w.refusals, w.punctual = misleading, true
+	l, d, both := w.leader(), w.draw(3*time.Second, 20*time.Second), w.plan.IntN(2) == 0
+	for _, q := range w.others(l) {
+		paths := [][2]int{{l.h.i, q.h.i}}
+		if both {
+			paths = append(paths, [2]int{q.h.i, l.h.i})
+		}
+		after := w.draw(0, 2*time.Second)
+		w.at(after, func() {
+			w.note("connections are refused on the paths %v", paths)
+			w.refuseFor(d-after, paths, false)
+		})
+	}
+	w.mustOutlive(d, w.others(l))
+}
+
+// refusePaths refuses connections on a random set of paths, which start at different times. In some
+// histories a member cannot be a witness.
+func (w *world) refusePaths() {
+	w.refusals, w.punctual = misleading, true
+	if w.plan.IntN(2) == 0 {
+		w.victim().noWitness = true
+	}
+	d, spread, share := w.duration(), w.draw(0, time.Second)*time.Duration(w.plan.IntN(2)), 1+w.plan.IntN(3)
+	for i, p := range w.procs {
+		for _, q := range w.procs[:i] {
+			if w.plan.IntN(4) >= share {
+				continue
+			}
+			both := [][2]int{{p.h.i, q.h.i}, {q.h.i, p.h.i}}
+			paths := [...][][2]int{both, both, both[:1], both[1:]}[w.plan.IntN(4)]
+			w.at(w.draw(0, spread), func() {
+				w.note("connections are refused on the paths %v for %v", paths, d)
+				w.refuseFor(d, paths, false)
+			})
+		}
+	}
+	w.at(spread+d+15*time.Second, func() { w.back(liveWithin) })
 }
 
 func (w *world) refuseLeaver() {

@@ -47,6 +47,8 @@ func Scripts() []Script {
 			w.refusals = distrusted
 			return 3 + w.plan.IntN(4)
 		}, false, (*world).refuseMember},
+		{RefusedInTurn, Bugs{RefusalProves: true}, some(3, 5), false, (*world).refuseInTurn},
+		{RefusedPaths, Bugs{}, some(2, 6), false, (*world).refusePaths},
 		{RefusedLeaver, Bugs{}, some(4, 6), false, (*world).refuseLeaver},
 		{RefusedJoiner, Bugs{RefusalProves: true}, some(1, 5), false, (*world).refuseJoiner},
 		{Starved, Bugs{}, nil, true, (*world).starveOften},

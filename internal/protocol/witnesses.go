@@ -1,0 +1,146 @@
+package protocol
+
+import (
+	"slices"
+	"time"
+
+	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/cluster/voters"
+)
+
+// This file decides when refused connections count as a crash. A crashed process refuses
+// everyone, so every other member must confirm the refusal, in two inquiries. A running node that
+// everyone confirms as refusing has lost all its connections. It uses the time between the two
+// inquiries to connect to a member, which then denies the refusal, or else to suspend its session.
+
+const (
+	// Grace is the time between the two inquiries.
+	Grace = 25 * time.Millisecond
+	// lingerAfter is how long a probe may go without a result before later refusals are suspicious.
+	// A crash closes the port and all connections together. Behind a firewall, idle connections stay
+	// open, and the node may not have noticed anything.
+	lingerAfter = 150 * time.Millisecond
+	// maxContacts is the number of members, besides the leader, that a node tries to reach after one
+	// of its connections broke.
+	maxContacts = 3
+)
+
+type (
+	// AskWitness is an effect of Doubts. It asks a member to probe a node and to reply with the result
+	// of [Doubts.Confirms]. It is answered by Testified. All effects of an inquiry have the same Ref.
+	AskWitness struct {
+		Ref       Ref
+		To, About member.Node
+	}
+	// Testified answers AskWitness. Confirms is false if there was no reply, or if the member runs a
+	// release that does not know the request.
+	Testified struct {
+		Ref      Ref
+		Confirms bool
+	}
+	// Broken reports that an established connection with a node broke.
+	Broken struct{ member.Node }
+)
+
+// Confirms reports whether this node, as a witness, agrees that a member has crashed. e is the
+// result of a probe that started after the request arrived.
+func (d *Doubts) Confirms(id member.NodeID, e Evidence) bool {
+	x := d.find(id)
+	return e == ProvedDead || e.Weigh(d.TrustRefusals) == Refuses && (x == nil || !x.falselyRefused && !x.lingered)
+}
+
+// inquire asks all other members about a member that has just refused a probe. Only a node that
+// would act on the result asks: the leader, or a voter that would replace the refusing leader.
+func (d *Doubts) inquire(f *Facts, x *doubt) {
+	if x.lingered || x.proof == "" && since(x.firstRefused, f.Now) > d.Session {
+		return // its session expires instead
+	}
+	switch leader := f.Leader.ID; {
+	case leader == d.Self:
+	case leader != "" && leader != x.node.ID:
+		d.do(Tell{d.ref(), f.Leader, x.node})
+		return
+	case !slices.ContainsFunc(servers(f), func(s voters.Server) bool { return s.Voter && s.ID == d.Self }):
+		return
+	}
+	witnesses := slices.DeleteFunc(d.others(f), func(n member.Node) bool { return n.ID == x.node.ID })
+	if len(witnesses) == 0 {
+		d.retract(f, x)
+		return
+	}
+	x.ref, x.witnesses = d.ref(), len(witnesses)
+	for _, n := range witnesses {
+		d.do(AskWitness{x.ref, n, x.node})
+	}
+}
+
+// testified counts the reply of a witness.
+func (d *Doubts) testified(f *Facts, e Testified) {
+	i := slices.IndexFunc(d.doubts, func(x *doubt) bool { return x.ref == e.Ref })
+	if i < 0 {
+		return // the inquiry has already failed
+	}
+	x := d.doubts[i]
+	if !e.Confirms {
+		d.retract(f, x)
+		return
+	}
+	if x.witnesses--; x.witnesses > 0 {
+		return
+	}
+	x.ref, x.firstConfirmed = 0, mark(x.firstConfirmed, true, f.Now)
+	if second := x.firstConfirmed.Add(Grace); x.probed.Before(second) {
+		x.next = second
+		return
+	}
+	x.confirmed, x.next = f.Now, f.Now
+	d.believe(f, x, "it refuses the connections of all members")
+}
+
+// others returns the other members that are neither down nor proved dead, starting after this node.
+func (d *Doubts) others(f *Facts) []member.Node {
+	at := slices.IndexFunc(f.Members, func(m member.Member) bool { return m.ID == d.Self })
+	var out []member.Node
+	for i := range f.Members {
+		if m := &f.Members[(at+1+i)%len(f.Members)]; m.ID != d.Self && m.Status != member.Down && !d.dead.has(m.ID) {
+			out = append(out, m.Node)
+		}
+	}
+	return out
+}
+
+// broken reports a broken connection to some members, to find out whether this node is isolated. A
+// member that receives the report has a connection with this node, and so confirms no refusal.
+func (d *Doubts) broken(f *Facts, n member.Node) {
+	if d.suspect(f, n) == nil || !d.TrustRefusals || len(d.contacting) >= maxDoubts {
+		return
+	}
+	contacts := d.others(f)
+	if len(contacts) < 2 {
+		return // without a witness, this node keeps its shards until its session has expired
+	}
+	contacts = contacts[:min(len(contacts), maxContacts)]
+	if l := f.Leader; l.ID != "" && l.ID != d.Self && !slices.Contains(contacts, l) {
+		contacts = append(contacts, l)
+	}
+	ref := d.ref()
+	d.contacting[ref] = len(contacts)
+	for _, to := range contacts {
+		d.do(Tell{ref, to, n})
+	}
+}
+
+// contacted suspends this node's session if no member has received the report of a broken
+// connection. The next confirmed renewal restores the session.
+func (d *Doubts) contacted(e Done) {
+	switch left := d.contacting[e.Ref]; {
+	case left == 0:
+	case e.OK:
+		delete(d.contacting, e.Ref)
+	case left > 1:
+		d.contacting[e.Ref]--
+	default:
+		delete(d.contacting, e.Ref)
+		d.do(Suspend{})
+	}
+}

@@ -88,6 +88,8 @@ type counter struct {
 	// turn is held while a command is in flight.
 	turn chan struct{}
 	last int
+	// checkpoints is the number of checkpoints that preceded the first command.
+	checkpoints int64
 	// matched is closed when the next command gets a recorded outcome. It is nil without waiters.
 	matched chan struct{}
 }

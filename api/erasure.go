@@ -68,7 +68,7 @@ func (s *sources) deposit(ctx context.Context, entityType, id string, m *shardin
 	if m == nil { // the node rejects the call
 		return
 	}
-	if made, ok := m.Invoke.(erasure.Method); ok && made.NeedsSecret() {
+	if made, ok := m.Invoke.(provenance.Method); ok && made.RevealsErasable() {
 		s.depositIn(ctx, s.node.TypeName(entityType), id)
 	}
 }
@@ -186,15 +186,19 @@ func (m *Mux) unbox(ctx context.Context, log *requestlog.Log, name requestlog.Na
 	case errors.Is(err, erasure.ErrNoKeyring):
 		return nil, nil
 	case errors.Is(err, erasure.ErrErased):
-		return nil, &httpapi.Problem{
-			Status: http.StatusGone, Code: "response-erased", MayHaveRun: true,
-			Detail: "a request with this idempotency key has succeeded, but its response has been erased",
-		}
+		return nil, errResponseErased()
 	case err != nil:
 		return nil, sharding.Errorf(sharding.Lost, "the request has succeeded, but its response cannot be read: %v", err)
 	}
 	err = json.Unmarshal(text, &resp)
 	return resp, err
+}
+
+func errResponseErased() *httpapi.Problem {
+	return &httpapi.Problem{
+		Status: http.StatusGone, Code: "response-erased", MayHaveRun: true,
+		Detail: "a request with this idempotency key has run, but its response has been erased",
+	}
 }
 
 // maxKeyrings limits the keyrings of a Mux. A program normally has one.

@@ -33,6 +33,13 @@ func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
 	relay := persistence.QueryResult(desks, "relay", func(ctx context.Context, r persistence.Result[int], _ struct{}) (string, error) {
 		return lookUp.Ask(ctx, sharding.RouterOf(ctx), r.ID, struct{}{})
 	})
+	unrelated := persistence.QueryResult(desks, "unrelated", func(ctx context.Context, r persistence.Result[int], _ struct{}) (string, error) {
+		return lookUp.Ask(context.Background(), sharding.RouterOf(ctx), r.ID, struct{}{}) //nolint:contextcheck // the router carries the run
+	})
+	together := persistence.QueryResult(desks, "together", func(ctx context.Context, r persistence.Result[int], q struct{}) (reply string, err error) {
+		err = persistence.Transact(ctx, sharding.RouterOf(ctx), lookUp.On("another", q, nil), lookUp.On(r.ID, q, &reply))
+		return reply, err
+	})
 	outcome := persistence.QueryResult(desks, "outcome", func(ctx context.Context, r persistence.Result[int], _ struct{}) (string, error) {
 		history, err := echoes.Export(ctx, sharding.RouterOf(ctx), r.ID)
 		return string(history), err
@@ -50,6 +57,13 @@ func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
 	})
 	n := nodeWith(t, nil, people, echoes, desks, sessions)
 	erasePerson := func(id string) error { _, err := erase.Ask(t.Context(), n, id, struct{}{}); return err }
+
+	through := func(m sharding.Method[struct{}, string]) func(context.Context, sharding.Router, string) (string, error) {
+		return func(ctx context.Context, r sharding.Router, id string) (string, error) {
+			_, _ = register.Ask(t.Context(), n, id, email) //nolint:contextcheck // not part of the request
+			return m.Ask(ctx, r, id, struct{}{})
+		}
+	}
 
 	for _, tt := range []struct {
 		name  string
@@ -74,14 +88,10 @@ func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
 		{"workflow", func(ctx context.Context, r sharding.Router, id string) (string, error) {
 			return echoes.Run(ctx, r, id, email)
 		}, func(id string) error { return echoes.Erase(t.Context(), n, id, "") }},
-		{"through-query", func(ctx context.Context, r sharding.Router, id string) (string, error) {
-			_, _ = register.Ask(t.Context(), n, id, email) //nolint:contextcheck // not part of the request
-			return relay.Ask(ctx, r, id, struct{}{})
-		}, erasePerson},
-		{"through-two-entities", func(ctx context.Context, r sharding.Router, id string) (string, error) {
-			_, _ = register.Ask(t.Context(), n, id, email) //nolint:contextcheck // not part of the request
-			return greet.Ask(ctx, r, id, struct{}{})
-		}, erasePerson},
+		{"through-query", through(relay), erasePerson},
+		{"through-two-entities", through(greet), erasePerson},
+		{"through-unrelated-context", through(unrelated), erasePerson},
+		{"through-transaction", through(together), erasePerson},
 		{"workflow-through-query", func(ctx context.Context, r sharding.Router, id string) (string, error) {
 			_ = echoes.Start(t.Context(), n, id, email) //nolint:contextcheck // not part of the request
 			return outcome.Ask(ctx, r, id, struct{}{})
@@ -158,6 +168,16 @@ func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+	})
+
+	t.Run("method route", func(t *testing.T) {
+		m := quietMux(n)
+		api.Handle(m, "PUT /people/{id}", register)
+		request{"PUT", "/people/direct", "", `"other"`, 200, "other"}.send(t, m, keyHeader, "k")
+		if err := erasePerson("direct"); err != nil {
+			t.Fatal(err)
+		}
+		request{"PUT", "/people/direct", "", `"other"`, 410, `"response-erased"`}.send(t, m, keyHeader, "k")
 	})
 
 	t.Run("erasing function", func(t *testing.T) {

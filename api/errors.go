@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -46,6 +47,8 @@ func (m *Mux) problem(r *http.Request, err error) httpapi.Problem {
 	_, isProblem := errors.AsType[*httpapi.Problem](err)
 	switch refusal, refused := sharding.AsRefusal(err); {
 	case isProblem:
+	case errors.Is(err, persistence.ErrReplyErased):
+		p = httpapi.ProblemOf(errResponseErased())
 	case refused:
 		p.Status = cmp.Or(m.statuses[refusal.Code], p.Status)
 		if p.Status >= http.StatusInternalServerError {

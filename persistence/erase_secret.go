@@ -3,7 +3,7 @@ package persistence
 import (
 	"context"
 
-	"github.com/holdfast-go/holdfast/internal/call/erasure"
+	"github.com/holdfast-go/holdfast/internal/call/provenance"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -11,15 +11,15 @@ import (
 // A caller that stores a copy of an entity's data encrypts it with a secret, which the entity keeps as a
 // recorded reply. Erase deletes that reply with all others. See package erasure.
 
-var _ erasure.Method = method{}
+var _ provenance.Method = method{}
 
-// NeedsSecret implements erasure.Method. The reply of an Erase command contains no erased data.
-func (m method) NeedsSecret() bool { return *m.erases && m.begins != erasedHistory }
+// RevealsErasable implements provenance.Method. The reply of an Erase command contains no erased data.
+func (m method) RevealsErasable() bool { return *m.erases && m.begins != erasedHistory }
 
 // revealsState reports whether the reply of a call to an erasable entity may contain its data.
 func revealsState(def *sharding.MethodDef) bool {
 	if m, ok := def.Invoke.(method); ok {
-		return m.NeedsSecret()
+		return m.RevealsErasable()
 	}
 	return def != voidMethod
 }

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-go/holdfast/internal/call/erasure"
-	"github.com/holdfast-go/holdfast/internal/call/provenance"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -55,13 +53,6 @@ func Transact(ctx context.Context, r sharding.Router, steps ...sharding.Step) er
 	calls := make([]stepCall, len(p.steps))
 	for i, s := range p.steps {
 		calls[i] = stepCall{s.Type, s.ID, s.Method.Name, s.Request}
-	}
-	if erasure.ObserverOf(ctx) == nil { // an observer sees the steps itself
-		for _, s := range p.steps {
-			if Erasable(s.Method) {
-				provenance.From(ctx).Add(provenance.Source{Kind: provenance.Entity, Type: nameOf(s).Type, ID: s.ID})
-			}
-		}
 	}
 	reply, err := r.RouteAsk(ctx, p.steps[0].Type, p.steps[0].ID, p.method(), calls)
 	if err != nil {

@@ -63,6 +63,18 @@ func originOf(ctx context.Context) (o origin, identified bool) {
 	return o, identified
 }
 
+// willRead adds an erasable entity to the sources of a handler, for a call in which the entity does not add itself.
+func (o origin) willRead(entityType, id string, m *MethodDef) {
+	if o.reader != nil && o.reader.InEntity && revealsErasable(m) {
+		o.reader.Add(provenance.Source{Kind: provenance.Entity, Type: entityType, ID: id})
+	}
+}
+
+func revealsErasable(m *MethodDef) bool {
+	made, ok := m.Invoke.(provenance.Method)
+	return ok && made.RevealsErasable()
+}
+
 // callers returns the entities that wait for a call of this origin, nil for none.
 func (o origin) callers() *callers {
 	c := o.run

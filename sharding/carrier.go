@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
 )
 
-// carrier is the Router of a function that may run again or has a tenant. It adds the function's invocation and tenant to a call
-// whose context is unrelated, such as context.Background().
+// carrier is the Router of a function. It adds the function's invocation, tenant and sources to a call whose
+// context is unrelated, such as context.Background().
 type carrier struct {
 	next Router
 	// invocation is nil if the function runs only once.
@@ -31,6 +31,9 @@ func (c carrier) carry(ctx context.Context) context.Context {
 	from, _ := originOf(ctx)
 	if from.run != nil || once.From(ctx) != nil {
 		return ctx
+	}
+	if c.run != nil && provenance.From(ctx) == nil {
+		ctx = provenance.With(ctx, &c.run.sources)
 	}
 	if ctx = c.tenant.Carry(ctx); c.invocation == nil || from.refused != nil || c.invocation.Closed() {
 		return ctx
@@ -57,8 +60,6 @@ func (c carriedContext) Value(key any) any {
 	switch key.(type) {
 	case runKey:
 		return c.run
-	case provenance.Key:
-		return &c.run.sources
 	case commandKey:
 		if id, ok := CommandIDFrom(c.Context); ok {
 			return id

@@ -29,13 +29,14 @@ func RouterOf(ctx context.Context) Router {
 		return nowhere{}
 	}
 	v, scope := once.From(ctx), tenant.Enforced(ctx)
-	if v == nil && scope == "" || v != nil && v.Place() == once.Workflow {
+	run, _ := ctx.Value(runKey{}).(*callContext)
+	tracksSources := run != nil && run.sources.InEntity && !run.sources.FromState && run.entity.host.slot.region.set.hasErasable
+	if v == nil && scope == "" && !tracksSources || v != nil && v.Place() == once.Workflow {
 		return r
 	}
 	if c, ok := r.(carrier); ok {
 		r = c.next
 	}
-	run, _ := ctx.Value(runKey{}).(*callContext)
 	c := carrier{r, v, run, scope}
 	if node, ok := once.Bind(r, c.carry).(Router); ok { // programs assert that it is a *holdfast.Node
 		return node

@@ -32,12 +32,6 @@ var (
 	ErrNoKeyring = errors.New("the keys of a person are not available")
 )
 
-// Method is implemented by the Invoke of a method whose entities may be erasable.
-type Method interface {
-	// NeedsSecret reports whether the method's reply may contain erasable data.
-	NeedsSecret() bool
-}
-
 // SecretMethod is passed to persistence.Void to store a secret in an entity, as the reply of the command whose
 // ID the context has. The request is the secret, and the reply is its stored form. Release 5 rejects that call
 // immediately as malformed, whereas a call of a new method would wait for a node that has it.

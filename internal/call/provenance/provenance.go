@@ -40,7 +40,10 @@ type Source struct {
 
 // Set collects the sources of one run of a function. It is safe for concurrent use. A nil Set collects nothing.
 type Set struct {
-	// Nested is set if the caller is an entity. Other callers know whom they have called.
+	// InEntity is set if the function is a handler.
+	InEntity bool
+	// Nested is set if the handler knows that an entity waits for it. Other callers add the handler's entity
+	// themselves.
 	Nested bool
 	// FromState is set if the reply is computed from stored state. Data that the run has copied into its events
 	// belongs to its own entity.
@@ -48,6 +51,12 @@ type Set struct {
 
 	mu      sync.Mutex
 	sources []Source
+}
+
+// Method is implemented by the Invoke of a method whose entities may be erasable.
+type Method interface {
+	// RevealsErasable reports whether the method's reply may contain erasable data.
+	RevealsErasable() bool
 }
 
 // Key is the context key of a *Set.

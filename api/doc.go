@@ -19,7 +19,7 @@
 //   - [HandleFunc] serves a function that calls multiple entities or reads a view.
 //   - [Caller] describes authentication and tenants.
 //   - [Workflow] and [Webhook] serve workflows and their signals.
-//   - [Follow] streams the events of an entity.
+//   - [Follow] streams the events of an entity, and [Output] the output of a workflow's steps.
 //
 // A client can also subscribe to any GET route by sending "Accept: text/event-stream", as a
 // browser's EventSource does. The server then sends the response again each time it

@@ -15,6 +15,7 @@
 //	BenchmarkRecovery       entities of a process that died
 //	BenchmarkStart          nodes that start together and share many shards
 //	BenchmarkBanks          a bank on Holdfast                  │ the same with transactions alone; in persistence/journal/postgres
+//	BenchmarkStreams        1,000 steps on three nodes that stream their output to clients
 //	BenchmarkWorkflowRecovery, LongWorkflow, SleepingWorkflows
 //
 // Command followers, beside them, has thousands of clients follow a room while its node dies.

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
+	"github.com/holdfast-go/holdfast/workflow/workflowtest"
 )
 
 // render is the input of a workflow with one limited step.
@@ -116,6 +117,7 @@ func TestLimitServesInOrderThroughUpdate(t *testing.T) {
 	f := newRenderFarm(1)
 	holdfasttest.Run(t, f.config(3), func(c *holdfasttest.Cluster) {
 		var ids []string
+		_, earlier := f.seen() // of other seeds
 		for i := range 12 {
 			ids = append(ids, fmt.Sprint("frame-", i*7%12))
 			f.start(c, ids[i], render{Key: "k", Lasts: 7 * time.Second})
@@ -127,7 +129,7 @@ func TestLimitServesInOrderThroughUpdate(t *testing.T) {
 			c.Replace(node)
 		}
 		f.await(c, ids...)
-		if peak, order := f.seen(); peak != 1 || !slices.Equal(order, ids) {
+		if peak, order := f.seen(); peak != 1 || !slices.Equal(order[len(earlier):], ids) {
 			c.Errorf("got up to %d attempts in the order %q, want 1 and %q", peak, order, ids)
 		}
 		// The slots of nodes that stop gracefully do not have to expire.
@@ -352,4 +354,26 @@ func TestLimitedStepDoesNotFitRelease5(t *testing.T) {
 		}
 		check("freed", true)
 	})
+}
+
+// The test kit crashes the node around each write, and replays every history.
+func TestLimitInWorkflowKit(t *testing.T) {
+	slowtest.Skip(t)
+	f := newRenderFarm(1)
+	workflowtest.New(t, f.renders, f.limit).CrashEverywhere(func(kit *workflowtest.Kit) {
+		ids := []string{"first", "second"}
+		for _, id := range ids {
+			if err := f.renders.Start(t.Context(), kit, id, render{Key: "k", Lasts: time.Second}); err != nil {
+				t.Error(err)
+			}
+		}
+		for _, id := range ids {
+			if _, err := f.renders.Wait(t.Context(), kit, id); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	if peak, _ := f.seen(); peak != 1 {
+		t.Errorf("got %d concurrent attempts, want 1", peak)
+	}
 }

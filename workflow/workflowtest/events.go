@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow"
 )
 
 // told is an event of an entity.
@@ -33,12 +34,15 @@ func (e told) String() string {
 	return fmt.Sprintf("%s %s", e.rec.Type, e.rec.Payload)
 }
 
-// events returns the events of all entities other than workflows.
+// events returns the events of all entities other than workflows and limits.
 func (k *Kit) events(t *testing.T) map[string][]told {
 	t.Helper()
 	out := map[string][]told{}
 	for _, e := range k.entities {
 		if _, ok := e.(workflows); ok {
+			continue
+		}
+		if _, ok := e.(*workflow.Limit); ok { // a slot remains after a crash until it expires
 			continue
 		}
 		typ := e.Definition().Name

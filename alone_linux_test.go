@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -42,6 +43,7 @@ func serveAlone(t *testing.T, path string) {
 // TestAKilledLoneNodeIsReplacedWithoutWait: the lock of its file proves that nobody else has
 // a session, so the next process does not wait until one would have expired.
 func TestAKilledLoneNodeIsReplacedWithoutWait(t *testing.T) {
+	slowtest.Skip(t)
 	if path := os.Getenv(aloneEnv); path != "" {
 		serveAlone(t, path)
 		return

@@ -217,6 +217,7 @@ func TestANodeThatItsStoreRefusesIsNotReady(t *testing.T) {
 }
 
 func TestADownedNodeIsNotReadyFirstAndEndsWithItsCode(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		nodes := startThree(t, l, func(*Config) {})
@@ -243,6 +244,7 @@ func TestADownedNodeIsNotReadyFirstAndEndsWithItsCode(t *testing.T) {
 }
 
 func TestANodeWhoseMainLoopIsStuckIsNotAlive(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		cfg := alone()

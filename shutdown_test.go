@@ -18,6 +18,7 @@ import (
 	cs "github.com/holdfast-go/holdfast/coordinatedshutdown"
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sbr"
@@ -139,6 +140,7 @@ func (n *Node) crash() {
 }
 
 func TestANodeWhoseMembershipEndedIsNotAliveAndSaysWhy(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		nodes := startThree(t, l, func(c *Config) { c.SplitBrain.RequireHalf = true })
@@ -170,6 +172,7 @@ func TestANodeWhoseMembershipEndedIsNotAliveAndSaysWhy(t *testing.T) {
 // would have it stay for as long as they wait, and those that start instead of the dead
 // would take it for a cluster.
 func TestANodeWhoseMembershipEndedHoldsNobodyUp(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		counters := sharding.NewType[int]("counter")

@@ -325,6 +325,7 @@ func TestEventsAreFollowedOnceAndInOrder(t *testing.T) {
 }
 
 func TestFollowersAreToldWhoElseIsThere(t *testing.T) {
+	slowtest.Skip(t)
 	s := newStage(t)
 	anna := s.follow("/rooms/a/lines?name=anna")
 	anna.want("state 0", `here {"count":1,"names":["anna"]}`)

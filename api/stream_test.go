@@ -39,6 +39,7 @@ type unencodable struct{}
 func (unencodable) MarshalJSON() ([]byte, error) { panic("secret") }
 
 func TestErrorClosesStream(t *testing.T) {
+	slowtest.Skip(t)
 	n := nodeWith(t, nil, notes)
 	m := quietMux(n)
 	busy := make(chan struct{}, 1)
@@ -334,6 +335,7 @@ type deadlined struct {
 func (d deadlined) SetWriteDeadline(t time.Time) error { d.set <- !t.IsZero(); return nil }
 
 func TestStreamBehindWrappedWriter(t *testing.T) {
+	slowtest.Skip(t)
 	n := nodeWith(t, nil, notes)
 	m := quietMux(n)
 	api.Handle(m, "GET /{id}/note", readNote)

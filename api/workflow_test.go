@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/api"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
@@ -79,6 +80,7 @@ func TestAWorkflowIsBegunByPutAndAwaitedByGet(t *testing.T) {
 }
 
 func TestAWorkflowThatTakesLongerGoesOn(t *testing.T) {
+	slowtest.Skip(t)
 	m := orderRoutes(t)
 	put := request{"PUT", "/orders/long", asJSON, `{"by":3,"wait":true}`, 202, `{"stage":"`}
 	put.send(t, m, "Prefer", "wait=0")

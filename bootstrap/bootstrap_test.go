@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // world is an in-memory network of management servers, and the one cluster that can be
@@ -197,6 +198,7 @@ func TestConcurrentStartFormsOneCluster(t *testing.T) {
 
 // The same over real connections, with a static list of addresses.
 func TestConcurrentStartOverHTTP(t *testing.T) {
+	slowtest.Skip(t)
 	w := &world{t: t, handlers: map[string]http.Handler{}, start: time.Now()}
 	const n = 3
 	var targets []string

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // bankOf is a sound history of one account that tests spoil: deposits of 100, 201,
@@ -197,6 +199,7 @@ func TestUnacknowledgedDepositsMustExplainTheEnd(t *testing.T) {
 // TestSoundHistoriesPassWhateverTheOrder runs random clients against a model of the
 // bank that loses replies, and requests, but is otherwise right.
 func TestSoundHistoriesPassWhateverTheOrder(t *testing.T) {
+	slowtest.Skip(t)
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		h := History{Final: map[string]Statement{"1": {}}}

@@ -252,6 +252,7 @@ func TestInconsistentDiscoveryFormsOneCluster(t *testing.T) {
 // This test shows that the one above can fail. Without the arbiter row, each half of the nodes
 // forms a cluster of its own before it hears of the other half.
 func TestWithoutArbiterSameStartFormsTwoClusters(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		f := drawFormation(r, 0)
 		f.view = findtest.Views()[0]

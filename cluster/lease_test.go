@@ -31,6 +31,7 @@ func (r *rig) formSoon(n *node) (took time.Duration) {
 }
 
 func TestClusterRecoversAfterLeaseWhenAllHostsVanish(t *testing.T) {
+	slowtest.Skip(t)
 	for _, before := range []time.Duration{time.Second, time.Hour} {
 		inBubble(t, func(t *testing.T, r *rig) {
 			nodes := r.form(3)

@@ -22,6 +22,7 @@ var draw = flag.Bool("draw", false, "write the picture of a rolling update into 
 // of 200 %. The new nodes start, and then the old ones leave together. The leader is among these,
 // so it changes halfway.
 func TestRollingUpdateMovesEachShardOnce(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		const n, shards = 4, 48
 		r.drain = 250 * time.Millisecond

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/generation"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // locks are the locks of a store that is a Witness. Each node counts as a process of its own.
@@ -61,6 +62,7 @@ func (r *rig) claimedLock() string {
 // A new node serves immediately if the lock of the only process is free. A refused connection alone
 // does not prove that no other process has a session.
 func TestKilledLoneNodeIsReplacedWithoutWait(t *testing.T) {
+	slowtest.Skip(t)
 	for _, ended := range []bool{true, false} {
 		inBubble(t, func(t *testing.T, r *rig) {
 			l := withLocks(r)

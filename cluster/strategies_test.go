@@ -333,6 +333,7 @@ func TestMembersRestartedDuringPartitionFormOneCluster(t *testing.T) {
 // The processes of a side that is dissolved end at once. Its leader must still leave the generation
 // to the other side, on the arbiter row, or no side survives.
 func TestDissolvedSideAbdicatesBeforeItEnds(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		r.change = func(c *Config) { c.Strategy = sbr.KeepOldest{Strict: true} }
 		nodes := r.form(5)

@@ -182,6 +182,7 @@ func TestSurvivorsContinueAfterLeaseWithoutProofOfDeath(t *testing.T) {
 
 // A majority that lives renews the lease, so the others stop as soon as they ever did.
 func TestMinorityBehindPartitionStops(t *testing.T) {
+	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		nodes := r.form(5)
 		for _, n := range nodes[:2] {

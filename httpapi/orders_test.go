@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
@@ -63,6 +64,7 @@ func (f *fakeOperator) Placement() httpapi.Placement {
 }
 
 func TestOrdersMeanWhatTheRequestSays(t *testing.T) {
+	slowtest.Skip(t)
 	op := &fakeOperator{}
 	base, _ := management(t, func(c *httpapi.Config) { c.Operator, c.Access = op, httpapi.Access{Tokens: []string{tokenA}} })
 	c := client(t)

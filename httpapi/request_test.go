@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 type transfer struct {
@@ -216,6 +217,7 @@ func TestIdempotencyKeys(t *testing.T) {
 // TestWhoSendsTooMuchReadsWhy sends a long body on a connection that it asks to
 // close, through a writer of another package as every handler here is given one.
 func TestWhoSendsTooMuchReadsWhy(t *testing.T) {
+	slowtest.Skip(t)
 	var drain httpapi.Drain
 	srv := httptest.NewServer(drain.Middleware(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, err := httpapi.ReadBody(w, r, 0)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sbr"
 	"github.com/holdfast-go/holdfast/sbr/partition"
 )
@@ -34,6 +35,7 @@ func simulate(t *testing.T, base, body string) (int, string) {
 }
 
 func TestAPartitionIsSimulatedOnTheLiveView(t *testing.T) {
+	slowtest.Skip(t)
 	cluster := &fakeCluster{view: threeZones()}
 	base, _ := management(t, func(c *httpapi.Config) {
 		c.Cluster = cluster

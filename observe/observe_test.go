@@ -19,6 +19,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/journaltest"
@@ -130,6 +131,7 @@ func TestAStreamCountsUntilItBegins(t *testing.T) {
 // TestAnObservedStoreIsAStore runs the conformance suite on a store that is measured
 // and traced.
 func TestAnObservedStoreIsAStore(t *testing.T) {
+	slowtest.Skip(t)
 	tr, _, _ := tracing(t)
 	m, read := metrics(t)
 	m.Types("account")

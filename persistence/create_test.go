@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -75,6 +76,7 @@ func TestACommandThatCreatesDoesNotReadFirst(t *testing.T) {
 // Whatever the journal has of the entity, the command gets the answer that it would get if the
 // entity had been read first.
 func TestACommandThatCreatesSeesWhatThereIs(t *testing.T) {
+	slowtest.Skip(t)
 	for name, test := range map[string]struct {
 		before []int
 		id     string

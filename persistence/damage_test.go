@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -125,6 +126,7 @@ func TestASnapshotOverTheStoresBoundIsLeftOutWithAWarning(t *testing.T) {
 // handed over, failed over, and after everything was restarted. One of them is refused,
 // and another one has no event.
 func TestACommandRunsOnceWhateverBecomesOfItsOwner(t *testing.T) {
+	slowtest.Skip(t)
 	path := filepath.Join(t.TempDir(), "journal.sqlite")
 	b := newBank()
 	store := openStore(t, path)
@@ -193,6 +195,7 @@ func TestARepeatGetsItsReplyThoughTheCommandWouldFailNow(t *testing.T) {
 // TestRemindersAreKeptInAFile: one fires on the node that is there when it is
 // due, after another node noted it in the file.
 func TestRemindersAreKeptInAFile(t *testing.T) {
+	slowtest.Skip(t)
 	path := filepath.Join(t.TempDir(), "journal.sqlite")
 	o := newOrders()
 	one, two := openStore(t, path), openStore(t, path)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -68,6 +69,7 @@ func inParallel(delays []time.Duration, fs ...func() error) error {
 }
 
 func TestNestedCommandIdioms(t *testing.T) {
+	slowtest.Skip(t)
 	overloaded := sharding.Errorf(sharding.Overloaded, "busy")
 	// failing returns a fault for the n-th call of a wallet.
 	failing := func(wallet string, n int, err error) func(string, int) error {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/journaltest"
@@ -385,6 +386,7 @@ func TestRememberedEntitiesStartAtALimitedRate(t *testing.T) {
 }
 
 func TestRememberedEntitiesSurviveAnotherNumberOfShards(t *testing.T) {
+	slowtest.Skip(t)
 	for _, numbers := range [][]int{{4, 7, 4}, {3, 24, 3}, {24, 3, 24}, {10, 15, 6}} {
 		synctest.Test(t, func(t *testing.T) {
 			store := memory.New()

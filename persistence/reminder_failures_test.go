@@ -145,6 +145,7 @@ func TestOverloadDelaysAllShardsEqually(t *testing.T) {
 }
 
 func TestStoredEntitiesGetNewReminders(t *testing.T) {
+	slowtest.Skip(t)
 	done := func(context.Context, string) (time.Time, error) { return time.Time{}, nil }
 	for name, test := range map[string]struct {
 		old  *agenda

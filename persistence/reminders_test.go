@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/journaltest"
@@ -111,6 +112,7 @@ func pass(d time.Duration) {
 }
 
 func TestAReminderFiresOnTimeAndOnce(t *testing.T) {
+	slowtest.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		o, store := newOrders(), memory.New()
 		o.PassivateAfter = time.Second // it is out of memory when it is due
@@ -146,6 +148,7 @@ func TestAReminderFiresOnTimeAndOnce(t *testing.T) {
 }
 
 func TestAReminderSurvivesAFailoverWithoutACaller(t *testing.T) {
+	slowtest.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		o, store := newOrders(), memory.New()
 		c, nodes := newCluster(t, o, store, store)
@@ -179,6 +182,7 @@ func TestAReminderSurvivesAFailoverWithoutACaller(t *testing.T) {
 }
 
 func TestRemindersSurviveAnotherNumberOfShards(t *testing.T) {
+	slowtest.Skip(t)
 	for _, numbers := range [][]int{{4, 7, 4}, {24, 3, 24}, {3, 24, 3}} {
 		synctest.Test(t, func(t *testing.T) {
 			const entities = 40
@@ -300,6 +304,7 @@ func TestAReminderThatStaysPendingWritesNothing(t *testing.T) {
 }
 
 func TestManyOverdueRemindersAreWorkedOffInTurn(t *testing.T) {
+	slowtest.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		o, store := newOrders(), memory.New()
 		c, nodes := newCluster(t, o, store, store)

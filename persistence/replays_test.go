@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -78,6 +79,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 }
 
 func TestALongHistoryStartsHoweverLongItTakes(t *testing.T) {
+	slowtest.Skip(t)
 	for _, snapshots := range []int{0, -1} {
 		synctest.Test(t, func(t *testing.T) {
 			const events = 50_000

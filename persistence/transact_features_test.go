@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -32,6 +33,7 @@ import (
 
 // The busy entity sorts first by name, so it also records the command IDs of its batches.
 func TestBusyEntitySharesWrites(t *testing.T) {
+	slowtest.Skip(t)
 	const payers = 40
 	b := newBooks()
 	b.ledgers.KeepEvents, b.tills.KeepEvents, b.tills.SnapshotEvery = time.Minute, time.Minute, 1
@@ -138,6 +140,7 @@ func (w withoutTransactions) BindStore(store journal.Journal, o persistence.Bind
 }
 
 func TestTransactWithOlderNode(t *testing.T) {
+	slowtest.Skip(t)
 	b := newBooks()
 	runOnce(t, b.all, func(c *holdfasttest.Cluster) {
 		c.Replace(2, withoutTransactions{b.ledgers}, b.all[aPurse], withoutTransactions{b.tills})
@@ -209,6 +212,7 @@ func TestTransactRepliesAreErased(t *testing.T) {
 }
 
 func TestTransactTriggersViewsEffectsAndReminders(t *testing.T) {
+	slowtest.Skip(t)
 	b := newBooks()
 	var effects, viewed, cycles atomic.Int64
 	persistence.Effect(b.tills, func(ctx context.Context, r persistence.Result[till], _ []posting) {
@@ -330,6 +334,7 @@ func TestTransactFromEntityFunction(t *testing.T) {
 }
 
 func TestTransactInWorkflow(t *testing.T) {
+	slowtest.Skip(t)
 	b := newBooks()
 	gift := workflow.New("gift", func(ctx context.Context, w *workflow.Run, amount int) (sum int, err error) {
 		err = persistence.Transact(ctx, w, b.add(aLedger, "l", amount), b.add(aTill, "t", -amount))
@@ -350,6 +355,7 @@ func TestTransactInWorkflow(t *testing.T) {
 
 // A canceled workflow must learn whether its transaction has committed, and prevent it otherwise.
 func TestCancelWorkflowDuringTransaction(t *testing.T) {
+	slowtest.Skip(t)
 	b := newBooks()
 	persistence.Busy(b.ledgers, func(string) bool { return true })
 	slowly := persistence.Handle(b.tills, "slowly", func(_ till, d time.Duration) ([]posting, error) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -152,6 +153,7 @@ func TestTransactEventsShareOneTime(t *testing.T) {
 
 // An erasable entity records its own replies. They must last as long as the transaction's record.
 func TestTransactKeepsPartialReplies(t *testing.T) {
+	slowtest.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		b, store := newBooks(), memory.New()
 		persistence.Erase(b.tills, "erase", func(till, struct{}) ([]posting, error) { return nil, nil }, till.sum)

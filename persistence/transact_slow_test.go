@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -17,6 +18,7 @@ import (
 // A slow entity delays the reply to the earlier ones. Their effects run once if the transaction has committed,
 // and not at all otherwise.
 func TestTransactionWithSlowEntity(t *testing.T) {
+	slowtest.Skip(t)
 	for name, c := range map[string]struct {
 		slowEffect string
 		abort      bool
@@ -66,6 +68,7 @@ func TestTransactionWithSlowEntity(t *testing.T) {
 
 // Loading 100 entities one after another takes much longer than AppendTimeout.
 func TestWideTransactionOnSlowStore(t *testing.T) {
+	slowtest.Skip(t)
 	sums := persistence.NewType("sum", func(sum, n int) int { return sum + n })
 	add := persistence.Handle(sums, "add", func(_, n int) ([]int, error) { return []int{n}, nil }, func(sum int) int { return sum })
 	sums.Shards = 1000

@@ -156,6 +156,7 @@ func TestTransactRejectionChangesNothing(t *testing.T) {
 }
 
 func TestTransactInvalidSteps(t *testing.T) {
+	slowtest.Skip(t)
 	b := newBooks()
 	errBroken := errors.New("broken")
 	impure := persistence.HandleResult(b.tills, "impure", func(context.Context, persistence.Result[till], int) ([]posting, error) { return nil, nil },
@@ -338,6 +339,7 @@ func TestTransactUnderFaults(t *testing.T) {
 
 // The first entity gives up waiting and handles other calls, so the write must not succeed afterwards.
 func TestTransactFencesLateWrite(t *testing.T) {
+	slowtest.Skip(t)
 	b := newBooks()
 	slowly := persistence.Handle(b.tills, "slowly", func(_ till, p posting) ([]posting, error) {
 		time.Sleep(persistence.DefaultAppendTimeout + time.Second)
@@ -356,6 +358,7 @@ func TestTransactFencesLateWrite(t *testing.T) {
 
 // A transaction must release its entities instead of waiting for a move that waits for them.
 func TestTransactDuringRollingUpdate(t *testing.T) {
+	slowtest.Skip(t)
 	b := newBooks()
 	b.ledgers.Shards = 3 // so that transactions often need two entities of a moving shard
 	slow := persistence.Query(b.ledgers, "slow", func(ledger, struct{}) (struct{}, error) {
@@ -389,6 +392,7 @@ func TestTransactDuringRollingUpdate(t *testing.T) {
 }
 
 func TestTransactFollowsEarlierTells(t *testing.T) {
+	slowtest.Skip(t)
 	b := newBooks()
 	slowly := persistence.Handle(b.tills, "slowly", func(_ till, p posting) ([]posting, error) {
 		time.Sleep(time.Millisecond)

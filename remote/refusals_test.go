@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/remote"
 )
 
@@ -67,6 +68,7 @@ func TestLaneRecoversFromRefusals(t *testing.T) {
 }
 
 func TestRefusalWithOpenLaneProvesNothing(t *testing.T) {
+	slowtest.Skip(t)
 	a := start(t, remote.Config{Self: member.Node{ID: "a"}}, nil)
 	b := start(t, remote.Config{Self: member.Node{ID: "b"}}, echo)
 	l := sidecar(t, "127.0.0.1:0", b.Self().Addr)

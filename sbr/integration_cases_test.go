@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // numbered returns member i of a whole-cluster case: 1 is the oldest and has the lowest
@@ -30,6 +31,7 @@ func numberedIDs(in []int) []member.NodeID {
 }
 
 func TestClusterCases(t *testing.T) {
+	slowtest.Skip(t)
 	var file struct {
 		Rows []struct {
 			ID       string       `json:"id"`

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sbr"
 )
 
@@ -176,6 +177,7 @@ func TestCoverDownsFewestMembers(t *testing.T) {
 }
 
 func TestCoverOfLargeMeshIsBounded(t *testing.T) {
+	slowtest.Skip(t)
 	const n = 300
 	v := sbr.View{}
 	for i := range n {

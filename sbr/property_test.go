@@ -155,6 +155,7 @@ func assertOneSurvivor(t *testing.T, s Strategy, views []View) {
 // status, the other has not. The exception is a newcomer with the lowest address of
 // all, see the next test.
 func TestOneUnseenChangeLeavesAtMostOneMajority(t *testing.T) {
+	slowtest.Skip(t)
 	rnd := rand.New(rand.NewPCG(3, 4))
 	statuses := []member.Status{member.Up, member.Up, member.Up, member.Joining, member.Leaving}
 	next := map[member.Status]member.Status{member.Joining: member.Up, member.Leaving: member.Exiting}

@@ -63,6 +63,7 @@ func (c *calling) Handle(ctx context.Context, call *sharding.Call) (any, error) 
 func (c *calling) Stop(context.Context) {}
 
 func TestACycleOfCallsFailsAtOnceAndNamesItsChain(t *testing.T) {
+	slowtest.Skip(t)
 	for name, c := range map[string]struct {
 		nodes int
 		chain int
@@ -153,6 +154,7 @@ func TestALongChainThatIsNoCycleWorks(t *testing.T) {
 // TestWhoDoesNotWaitMayBeCalled has an entity called by one that it has called, while
 // it does not wait for that.
 func TestWhoDoesNotWaitMayBeCalled(t *testing.T) {
+	slowtest.Skip(t)
 	for _, how := range []string{"told", "cut off", "cut off, with a deadline", "cut off, in a type of its own", "cut off, in a type of its own, with a deadline", "given up"} {
 		for nodes := 1; nodes <= 2; nodes++ {
 			subtest(t, fmt.Sprintf("%s, on %d", how, nodes), func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -55,6 +56,7 @@ func newShop(then func(ctx context.Context, pay func(customer string) error) err
 }
 
 func TestAFailedCallOfAFunctionDoesNotSayThatItsCommandHasNotRun(t *testing.T) {
+	slowtest.Skip(t)
 	impossible := strings.Repeat("x", sharding.MaxEntityID+1)
 	for name, c := range map[string]struct {
 		customer string

@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
 func TestTheHottestEntitiesAreFoundBySamples(t *testing.T) {
+	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		typ, add := counterType(20)
 		other := sharding.NewType[counter]("other")

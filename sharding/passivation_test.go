@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/passivation"
 	"github.com/holdfast-go/holdfast/sharding/placement"
@@ -120,6 +121,7 @@ func TestAnEntityWithQueuedWorkNeverLeaves(t *testing.T) {
 }
 
 func TestNoCallIsLostUnderAnyStrategy(t *testing.T) {
+	slowtest.Skip(t)
 	for name, settings := range strategies() {
 		subtest(t, name, func(t *testing.T) {
 			v := newVisits(settings)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wire"
 	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -201,6 +202,7 @@ func TestWhateverIsWrongWithATransferTheEntityBeginsAnew(t *testing.T) {
 }
 
 func TestStatesAreForgottenWhenTheShardGoesElsewhere(t *testing.T) {
+	slowtest.Skip(t)
 	for name, elsewhere := range map[string]func(w *world){
 		"another owner": func(w *world) { w.Assign(tally0, w.Nodes[2]) },
 		"an owner in between": func(w *world) {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -102,6 +103,7 @@ func TestWithoutCancelRunsAfterCancel(t *testing.T) {
 }
 
 func TestInterruptedWaitForChild(t *testing.T) {
+	slowtest.Skip(t)
 	type child = *workflow.Type[bool, bool]
 	run := func(ctx context.Context, w *workflow.Run, c child, stubborn bool) (bool, error) {
 		return c.Run(ctx, w, "1", stubborn)

@@ -98,6 +98,7 @@ func TestEachCallRunsOnceWhileOwnersDie(t *testing.T) {
 }
 
 func TestStepsEndWhenTheirShardMoves(t *testing.T) {
+	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		var mails atomic.Int64
 		f := newType("mailer", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/workflow"
 	"github.com/holdfast-go/holdfast/workflow/workflowtest"
 )
@@ -75,6 +76,7 @@ func TestBranchesReplayInRecordedOrder(t *testing.T) {
 }
 
 func TestBranchOrderOfRelease4(t *testing.T) {
+	slowtest.Skip(t)
 	history, err := os.ReadFile("testdata/release4-arrivals.json")
 	if err != nil {
 		t.Fatal(err)
@@ -108,6 +110,7 @@ func TestBranchesWithSemaphore(t *testing.T) {
 }
 
 func TestFirst(t *testing.T) {
+	slowtest.Skip(t)
 	typ := workflow.New("race", func(ctx context.Context, w *workflow.Run, minutes []int) (string, error) {
 		racing, stop := context.WithCancel(ctx)
 		defer stop()
@@ -137,6 +140,7 @@ func TestFirst(t *testing.T) {
 }
 
 func TestReplayShuffledFindsOrderDependence(t *testing.T) {
+	slowtest.Skip(t)
 	history, err := os.ReadFile("testdata/release4-arrivals.json")
 	if err != nil {
 		t.Fatal(err)

@@ -8,12 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
 func TestStepsThatWaitDoNotDelayOthers(t *testing.T) {
+	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		f := newType("webhook", func(ctx context.Context, w *workflow.Run, answers bool) (int, error) {
 			return workflow.Step(ctx, w, "call", func(ctx context.Context) (int, error) {

@@ -182,6 +182,7 @@ func TestCancelEndsAWaitAndLetsTheFunctionUndo(t *testing.T) {
 }
 
 func TestBranchesRunBesideEachOther(t *testing.T) {
+	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		f := newType("fan", func(ctx context.Context, w *workflow.Run, n int) (int, error) {
 			var all []*workflow.Future[int]

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/workflow"
@@ -40,6 +41,7 @@ func (keeping) Keeps() {}
 // TestAWeekBetweenACallAndItsAnswer: money is withdrawn, and then no workflow gets on for
 // a week.
 func TestAWeekBetweenACallAndItsAnswer(t *testing.T) {
+	slowtest.Skip(t)
 	for _, keeps := range []bool{true, false} {
 		bubble(t, func(t *testing.T) {
 			transfers := newType("transfer", move)

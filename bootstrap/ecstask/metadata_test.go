@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/bootstrap/platform"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 const (
@@ -60,6 +61,7 @@ func TestTheContainersOwnAddressIsTakenWhateverSidecarsThereAre(t *testing.T) {
 }
 
 func TestAnEndpointThatIsLateIsAskedAgain(t *testing.T) {
+	slowtest.Skip(t)
 	tries := 0
 	agent(t, func(w http.ResponseWriter) {
 		if tries++; tries < 3 {

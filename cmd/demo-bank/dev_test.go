@@ -145,6 +145,7 @@ func (d *devRun) get(t *testing.T) string {
 }
 
 func TestDevStartsNodesBehindAFrontDoor(t *testing.T) {
+	slowtest.Skip(t)
 	d := startDev(t, "fake node", 3, t.TempDir()+"/data")
 	seen := map[string]bool{d.get(t): true, d.get(t): true, d.get(t): true}
 	if len(seen) != 3 || !seen["zone-a"] || !seen["zone-b"] || !seen["zone-c"] {
@@ -168,6 +169,7 @@ func TestDevStartsNodesBehindAFrontDoor(t *testing.T) {
 }
 
 func TestDevLeavesADeadNodeDeadWhenTold(t *testing.T) {
+	slowtest.Skip(t)
 	d := startDev(t, "fake node", 1, t.TempDir()+"/data", "--no-replace")
 	d.Signal(t, 1, syscall.SIGKILL)
 	if err := <-d.Done; err == nil || !strings.Contains(err.Error(), "no node is left") {
@@ -198,6 +200,7 @@ func TestDevNamesAPortThatIsTaken(t *testing.T) {
 }
 
 func TestTwoDevsDoNotShareData(t *testing.T) {
+	slowtest.Skip(t)
 	d := startDev(t, "fake node", 1, t.TempDir()+"/data")
 	err := demotest.Run(t.Context(), program(), io.Discard, "dev", "--data", d.data)
 	if err == nil || !strings.Contains(err.Error(), "in use by another dev") {

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/cmd/internal/demotest"
 	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -130,6 +131,7 @@ func runUntilReady(t *testing.T, scheme, management string, client *http.Client,
 }
 
 func TestANodeWithCertificatesOnBothPortsIsHealthy(t *testing.T) {
+	slowtest.Skip(t)
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	ca := certtest.New(t, "bank")
@@ -173,6 +175,7 @@ func TestANodeWithCertificatesOnBothPortsIsHealthy(t *testing.T) {
 }
 
 func TestATracedDepositIsExported(t *testing.T) {
+	slowtest.Skip(t)
 	seen := &collector{}
 	server := httptest.NewServer(seen)
 	t.Cleanup(server.Close)

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 func TestTokenFlagsOfAllQueries(t *testing.T) {
@@ -29,6 +31,7 @@ func TestTokenFlagsOfAllQueries(t *testing.T) {
 }
 
 func TestQueriesSendToken(t *testing.T) {
+	slowtest.Skip(t)
 	var header atomic.Value
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		header.Store(r.Header.Get("Authorization"))

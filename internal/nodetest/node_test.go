@@ -165,6 +165,7 @@ func TestThreeNodesServeAnAccountFromAnyOfThem(t *testing.T) {
 }
 
 func TestATopicSpansTheNodesAndEndsWithThem(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		nodes := startCluster(t, l, 3, newBank(), memory.New())

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -55,6 +56,7 @@ func TestAClusterIsRefusedWhereItsTypesBelongToAnother(t *testing.T) {
 }
 
 func TestATypeThatMayHaveBeenRenamedIsSaid(t *testing.T) {
+	slowtest.Skip(t)
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		store := memory.New()
 		// start runs a program with some types, has an event in each, and returns its warnings.

@@ -127,6 +127,7 @@ func TestRejectionLeavesNoChange(t *testing.T) {
 // Apply reuses the slice that the event refers to. The reply, the effect and the
 // journal must all see the event as the command returned it.
 func TestEventSharesMemoryWithState(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		type event struct{ Added, Shipped []string }
@@ -158,6 +159,7 @@ func TestEventSharesMemoryWithState(t *testing.T) {
 }
 
 func TestLossySnapshotIsSkipped(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		notes := persistence.NewType("note", func(_ valuetest.Stamped, text string) valuetest.Stamped { return valuetest.Stamped{Note: text} })

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -66,6 +67,7 @@ func allTotals(ctx context.Context, tx *sql.Tx, events []projection.Envelope[Dep
 }
 
 func TestEachEventHasItsEffectOnceIfManyAreHandledTogether(t *testing.T) {
+	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	var on atomic.Bool
 	var calls, failures atomic.Int64

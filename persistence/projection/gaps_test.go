@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/projection"
@@ -28,6 +29,7 @@ func ignoreEvent(context.Context, *sql.Tx, projection.Envelope[Deposited]) error
 
 // The gap is found whether KeepEvents is still set or was set only in an earlier release.
 func TestVersionWithGapsIsNotActivated(t *testing.T) {
+	slowtest.Skip(t)
 	for _, c := range []struct {
 		keep   time.Duration
 		allow  bool

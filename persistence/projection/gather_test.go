@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -67,6 +68,7 @@ func (l wideLooks) TailSlices(ctx context.Context, entityType string, after map[
 }
 
 func TestUnderLoadASliceIsReadLessOften(t *testing.T) {
+	slowtest.Skip(t)
 	t.Run("the end comes with events", func(t *testing.T) { readsLessOften(t, false, false) })
 	t.Run("the end is an empty page", func(t *testing.T) { readsLessOften(t, true, false) })
 	t.Run("slices are read together", func(t *testing.T) { readsLessOften(t, false, true) })

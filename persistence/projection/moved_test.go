@@ -116,6 +116,7 @@ func TestViewAfterJournalCopy(t *testing.T) {
 }
 
 func TestStuckViewAfterJournalCopy(t *testing.T) {
+	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	l.depositAll(1)
 	b := l.totals(db, projection.Config[Deposited, *sql.Tx]{Handle: func(ctx context.Context, tx *sql.Tx, e projection.Envelope[Deposited]) error {
@@ -224,6 +225,7 @@ func TestViewInJournalStoreAfterCopy(t *testing.T) {
 
 // If deleted events make the count useless, events that are close in time cannot be told apart.
 func TestUncertainPositionIsReported(t *testing.T) {
+	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	ignore := projection.Config[Deposited, *sql.Tx]{AllowGaps: true, Handle: func(context.Context, *sql.Tx, projection.Envelope[Deposited]) error { return nil }}
 	l.depositAll(1, 1)

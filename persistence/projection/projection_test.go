@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -22,6 +23,7 @@ import (
 )
 
 func TestAViewHasWhatTheJournalHas(t *testing.T) {
+	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	for n := range 300 {
 		l.deposit(account(n), n, 1, 2)
@@ -51,6 +53,7 @@ func TestAViewHasWhatTheJournalHas(t *testing.T) {
 // overlap, and are stopped at any moment, while a view fails before and after
 // its transactions, and events come.
 func TestEachEventHasItsEffectOnceWhoeverRunsIt(t *testing.T) {
+	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	view := &shaky[*sql.Tx]{View: projection.SQLite(db)}
 	eachOnce(t, l, db, projection.Config[Deposited, *sql.Tx]{View: view, Batch: 3, Parallel: 8}, &view.on, &view.failures)
@@ -60,6 +63,7 @@ func TestEachEventHasItsEffectOnceWhoeverRunsIt(t *testing.T) {
 // followed together, which a wrapped view is not. The handler fails at times, also so that
 // its transaction cannot be committed.
 func TestEachEventHasItsEffectOnceInOneTransactionForAll(t *testing.T) {
+	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	var on atomic.Bool
 	var failures atomic.Int64
@@ -162,6 +166,7 @@ func (s *shaky[Tx]) Update(ctx context.Context, k projection.Key, held journal.T
 }
 
 func TestAFailedEventStopsItsSliceOnly(t *testing.T) {
+	slowtest.Skip(t)
 	for name, tt := range map[string]struct {
 		poison journal.Event
 		handle func(projection.Envelope[Deposited]) error
@@ -310,6 +315,7 @@ func TestAFullDiskIsNoFaultOfAnEvent(t *testing.T) {
 }
 
 func TestANewVersionIsBuiltBesideTheOldOneAndTakesOver(t *testing.T) {
+	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	for n := range 100 {
 		l.deposit(account(n), n)

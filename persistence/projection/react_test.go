@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/record/carry"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -194,6 +195,7 @@ func TestInvalidReaction(t *testing.T) {
 
 // A restored journal uses sequence numbers again. The new events must not get the keys of the lost ones.
 func TestReactionAfterRestore(t *testing.T) {
+	slowtest.Skip(t)
 	dir, o, all := t.TempDir(), &outbox{}, projection.From(time.Time{})
 	store := openJournal(t, filepath.Join(dir, "journal.db"))
 	l := newLedger(t, store)
@@ -224,6 +226,7 @@ func TestReactionAfterRestore(t *testing.T) {
 }
 
 func TestReactionAfterJournalCopy(t *testing.T) {
+	slowtest.Skip(t)
 	l, o, all := newLedger(t, memory.New()), &outbox{}, projection.From(time.Time{})
 	l.depositAll(1)
 	b := o.deploy(t, l.store, all)

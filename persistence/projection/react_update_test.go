@@ -252,6 +252,7 @@ func TestReactionWithRenew(t *testing.T) {
 
 // The log must not claim that a failing event was handled if it was erased instead.
 func TestReactionLogsErasureOfFailingEvent(t *testing.T) {
+	slowtest.Skip(t)
 	const handled, deleted = "has handled the event that it was stuck at", "continues without the event that it was stuck at"
 	for name, test := range map[string]struct {
 		erase bool
@@ -294,6 +295,7 @@ func TestReactionLogsErasureOfFailingEvent(t *testing.T) {
 }
 
 func TestProblemOfFailingReaction(t *testing.T) {
+	slowtest.Skip(t)
 	from := newList("from")
 	reaction := projection.React("shipping", from.Type, projection.FromNow(), func(context.Context, sharding.Router, projection.Envelope[int]) error {
 		return errors.New("the warehouse is not responding")

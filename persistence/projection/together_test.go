@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -62,6 +63,7 @@ func TestSlicesAtTheirEndAreReadInOneLook(t *testing.T) {
 
 // TestASliceThatFailsLeavesTheOthers, with which it was followed until then.
 func TestASliceThatFailsLeavesTheOthers(t *testing.T) {
+	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	b := bind(t, fast(projection.Config[Deposited, *sql.Tx]{
 		View: projection.SQLite(db), Handle: func(ctx context.Context, tx *sql.Tx, e projection.Envelope[Deposited]) error {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding/allocation"
 )
 
@@ -197,6 +198,7 @@ func checkZones(t *testing.T, seed uint64, nodes []allocation.Node, total int) {
 
 // Loads are evened out, noise is left alone, and nothing swings to and fro.
 func TestLoadIsEvenedOutAndNoiseIsNot(t *testing.T) {
+	slowtest.Skip(t)
 	for seed := range uint64(50) {
 		rng := rand.New(rand.NewPCG(seed, 9))
 		var nodes []allocation.Node

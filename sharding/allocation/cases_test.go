@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/testkit/casetest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding/allocation"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
@@ -283,6 +284,7 @@ func span(t *testing.T, v any) (lo, hi float64) {
 }
 
 func TestLeastShardEvensOutWithinTheRoundsOfTheRows(t *testing.T) {
+	slowtest.Skip(t)
 	var file struct {
 		Rows []struct {
 			ID         string

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding/passivation"
 )
 
@@ -363,6 +364,7 @@ func hits(order passivation.Order, trace []uint64) int {
 }
 
 func TestTheCompositeOrderBeatsLRUUnderScans(t *testing.T) {
+	slowtest.Skip(t)
 	rng := rand.New(rand.NewPCG(8, 9))
 	zipf := rand.NewZipf(rng, 1.05, 1, 50_000)
 	var skewed, recent []uint64

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
@@ -333,6 +334,7 @@ func TestPlansSettleAndNoShardMovesTwice(t *testing.T) {
 // Members come, leave and die at random while plans run: whatever happens, the
 // table keeps its invariants, and once it is quiet it settles.
 func TestPlansKeepInvariantsWhileMembersComeAndGo(t *testing.T) {
+	slowtest.Skip(t)
 	for seed := range uint64(40) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		tab := placement.NewTable()

@@ -174,6 +174,7 @@ func TestWithTwiceTheNodesEveryShardMovesExactlyOnce(t *testing.T) {
 
 // One node comes, one goes, and so on: every shard moves once.
 func TestNodesReplacedOneByOneMoveEveryShardOnce(t *testing.T) {
+	slowtest.Skip(t)
 	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 13))
 		n := 2 + rng.IntN(6)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
 	"github.com/holdfast-go/holdfast/internal/call/requestlog"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -58,6 +59,7 @@ func agree(t *testing.T, stores ...journal.Streams) {
 }
 
 func TestConcurrentPutsAgree(t *testing.T) {
+	slowtest.Skip(t)
 	shared := memory.New()
 	agree(t, shared, shared, shared)
 	url := "sqlite://" + filepath.Join(t.TempDir(), "journal.db")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/internal/call/rerun"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -48,6 +49,7 @@ func TestStableIDs(t *testing.T) {
 
 // A function may send another command after a failure only if a later run would see the same failure.
 func TestFallbackAfterFailure(t *testing.T) {
+	slowtest.Skip(t)
 	for code, final := range map[sharding.Code]bool{
 		sharding.Rejected: true, sharding.Malformed: true,
 		sharding.Timeout: false, sharding.Overloaded: false, sharding.Failed: false, sharding.CommandReused: false,

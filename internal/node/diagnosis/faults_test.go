@@ -89,6 +89,7 @@ func run(t *testing.T, f func(c *holdfasttest.Cluster)) {
 }
 
 func TestAKilledNodeIsNamedWithWhoTookOver(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
 		c.Kill(1)
@@ -101,6 +102,7 @@ func TestAKilledNodeIsNamedWithWhoTookOver(t *testing.T) {
 
 // The platform starts it again, and it crashes again.
 func TestAReleaseThatCrashesIsNamed(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
 		c.Kill(1)
@@ -128,6 +130,7 @@ func TestAHangingNodeIsNamed(t *testing.T) {
 
 // Both nodes keep their sessions, but calls between them fail until one is removed.
 func TestUnreachableNodeWithSession(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
 		followers := slices.DeleteFunc([]int{0, 1, 2}, func(i int) bool { return c.Node(i).Self().ID == c.Node(i).View().Leader })
@@ -148,6 +151,7 @@ func TestUnreachableNodeWithSession(t *testing.T) {
 
 // A node that has too little of something may soon be too slow to answer.
 func TestWhatAHangingNodeSaidOfItselfIsKept(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
 		if err := c.Node(2).CheckHealth(httpapi.Ready, "warm-up", func(context.Context) error { return errors.New("the cache is empty") }); err != nil {
@@ -163,6 +167,7 @@ func TestWhatAHangingNodeSaidOfItselfIsKept(t *testing.T) {
 }
 
 func TestANodeThatIsCutOffSaysSo(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
 		c.Cut(0, 1)
@@ -229,6 +234,7 @@ func TestMostVotersThatDieAreNamed(t *testing.T) {
 }
 
 func TestAStoreThatIsAwayIsNamed(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
 		c.StoreDown(20 * time.Second)
@@ -242,6 +248,7 @@ func TestAStoreThatIsAwayIsNamed(t *testing.T) {
 }
 
 func TestAnOrderlyUpdateIsNoProblem(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
 		for i := range 3 {
@@ -277,6 +284,7 @@ func TestAProblemThatEndsWithAnUpdateHasNotFormedTheClusterAgain(t *testing.T) {
 }
 
 func TestAReleaseThatIsNeverReadyIsNamed(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	var bad atomic.Bool
 	run(t, func(c *holdfasttest.Cluster) {

@@ -45,6 +45,7 @@ func TestOverloadedStoreIsReported(t *testing.T) {
 
 // Requests with keys are rejected before they reach an entity.
 func TestOverloadByKeyedRequestsIsReported(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	meters := persistence.NewState[int]("meter")
 	add := persistence.Update(meters, "add", func(n, d int) (int, error) { return n + d, nil }, func(n int) int { return n })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/internal/sim/rig"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -21,6 +22,7 @@ func logger() *slog.Logger {
 }
 
 func TestWholeNodesFormAClusterAndRecover(t *testing.T) {
+	slowtest.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		doublers := sharding.NewType[struct{}]("doubler")
 		doublers.Shards = 30

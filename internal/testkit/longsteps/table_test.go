@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 var module = os.DirFS("../../..")
@@ -117,6 +119,7 @@ func TestEveryStepHasTrigger(t *testing.T) {
 
 // go test succeeds if -run matches no test, so renaming a test could silently disable a step.
 func TestStepsSelectExistingTests(t *testing.T) {
+	slowtest.Skip(t)
 	var tests []string
 	declaration := regexp.MustCompile(`(?m)^func (Test\w*)\(`)
 	for _, file := range goFiles(t) {

@@ -4,7 +4,7 @@ package slowtest
 import "testing"
 
 // Skip skips the test in short mode. Call it if the test builds a program or takes more than
-// about half a second.
+// about 0.2 s.
 func Skip(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 func TestATestMayWaitUntilShortlyBeforeItsPackageTimesOut(t *testing.T) {
@@ -37,6 +39,7 @@ func (f *failing) Fatalf(format string, args ...any) {
 }
 
 func TestWhatNeverHappensFailsTheTestWithItsError(t *testing.T) {
+	slowtest.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		tb, tries := &failing{TB: t}, 0
 		func() {

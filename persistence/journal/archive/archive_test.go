@@ -44,6 +44,7 @@ func file(t *testing.T) *sqlite.Store {
 }
 
 func TestACopyIsTheSame(t *testing.T) {
+	slowtest.Skip(t)
 	from := filled(t)
 	there, back := file(t), memory.New()
 	archivetest.Copies(t, from, there, "bank")
@@ -85,6 +86,7 @@ func exported(t *testing.T, s archive.Store) string {
 }
 
 func TestOnlyAnEmptyStoreIsImportedInto(t *testing.T) {
+	slowtest.Skip(t)
 	text := exported(t, filled(t))
 	into := filled(t)
 	_, err := archive.Import(t.Context(), strings.NewReader(text), into, archive.Options{Force: true})
@@ -107,6 +109,7 @@ func wantSame(t *testing.T, got, want archive.Store) {
 }
 
 func TestALiveClusterIsNotCopied(t *testing.T) {
+	slowtest.Skip(t)
 	from := filled(t)
 	row, err := from.ReadClaim(t.Context(), "bank")
 	if err != nil {
@@ -159,6 +162,7 @@ func TestOldWritersAreFencedAfterACopy(t *testing.T) {
 }
 
 func TestAnArchiveThatWasChangedIsRefused(t *testing.T) {
+	slowtest.Skip(t)
 	text := exported(t, filled(t))
 	lines := strings.SplitAfter(text, "\n")
 	lines = lines[:len(lines)-1]
@@ -276,6 +280,7 @@ func TestAStoreThatFailsEndsTheCopy(t *testing.T) {
 }
 
 func TestRandomHistoriesSurviveACopy(t *testing.T) {
+	slowtest.Skip(t)
 	for seed := range uint64(5) {
 		rnd := rand.New(rand.NewPCG(seed, 7))
 		from := memory.New()
@@ -342,6 +347,7 @@ func FuzzImport(f *testing.F) {
 }
 
 func TestAnArchiveIsReadHoweverItWasSaved(t *testing.T) {
+	slowtest.Skip(t)
 	from := filled(t)
 	text := exported(t, from)
 	windows := strings.ReplaceAll(text, "\n", "\r\n")

@@ -10,6 +10,7 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive/archivetest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -25,6 +26,7 @@ func keep(t *testing.T, s *Store, pk, id string, number uint64) {
 }
 
 func TestWhatViewsKeepIsNothingToTheJournal(t *testing.T) {
+	slowtest.Skip(t)
 	model := memory.New()
 	archivetest.Fill(t, model, "bank")
 	f := newFake()

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/journaltest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -39,6 +40,7 @@ func written(t *testing.T, j journal.Journal, id string) bool {
 }
 
 func TestAFaultyStoreWithoutRulesConforms(t *testing.T) {
+	slowtest.Skip(t)
 	journaltest.Run(t, func(*testing.T) journaltest.Open {
 		f := journaltest.NewFaulty(memory.New(), 1)
 		return func(*testing.T) journal.Journal { return f }

@@ -6,12 +6,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/journaltest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 )
 
 func TestTheMemoryStoreConforms(t *testing.T) {
+	slowtest.Skip(t)
 	journaltest.Run(t, func(*testing.T) journaltest.Open {
 		s := memory.New()
 		return func(*testing.T) journal.Journal { return s }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 
@@ -35,6 +36,7 @@ func made(t *testing.T, dir, text string) string {
 }
 
 func TestAURLNamesTheFileThatItMeans(t *testing.T) {
+	slowtest.Skip(t)
 	for text, want := range map[string]string{
 		"bank.db":            "bank.db",
 		"a%20b.db":           "a b.db",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
@@ -124,6 +125,7 @@ func TestWaitTriesAgainOnlyWhatMayPass(t *testing.T) {
 }
 
 func TestWaitGivesUpWithWhatIsWrong(t *testing.T) {
+	slowtest.Skip(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	s, err := open.Wait(ctx, "postgres://u:secret@127.0.0.1:1/d?sslmode=disable", open.Config{})

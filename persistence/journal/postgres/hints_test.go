@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -55,6 +56,7 @@ func TestAHintCountsOnlyUnderTheTokenOfAClaimOfThisStore(t *testing.T) {
 }
 
 func TestHintsAreBoundedAndKeepWhatIsUsed(t *testing.T) {
+	slowtest.Skip(t)
 	sh := journal.Shard{Type: "account"}
 	tok := journal.Token{Generation: 1, Epoch: 1, Activation: 1}
 	h := newHints()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -19,6 +20,7 @@ func names(err error, id string, seq uint64) bool {
 }
 
 func TestADamagedRowFailsItsStreamAndNoOther(t *testing.T) {
+	slowtest.Skip(t)
 	read := func(s *Store, _ journal.Token) error {
 		st := journal.Stream{Shard: shard, ID: "a"}
 		page, err := s.Read(t.Context(), st, 0, 0)

@@ -61,6 +61,7 @@ func TestAFileWithoutSlicesGetsThem(t *testing.T) {
 }
 
 func TestATailPassesWhatIsNotInItsSlice(t *testing.T) {
+	slowtest.Skip(t)
 	t.Run("whose place is not known", func(t *testing.T) { passesOthers(t, defaultStretch) })
 	t.Run("whose place is known", func(t *testing.T) { passesOthers(t, 8) })
 }

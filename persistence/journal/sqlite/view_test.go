@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // TestWhatSQLiteRefusesAtOnceIsDoneAgain begins the log of a file that another reads,
@@ -44,6 +46,7 @@ func TestWhatSQLiteRefusesAtOnceIsDoneAgain(t *testing.T) {
 
 // TestAViewIsOpenedByAllAtOnce: so do the nodes of a machine when they start.
 func TestAViewIsOpenedByAllAtOnce(t *testing.T) {
+	slowtest.Skip(t)
 	dir := t.TempDir()
 	for round := range 20 {
 		path := filepath.Join(dir, fmt.Sprintf("view %d?.db", round))

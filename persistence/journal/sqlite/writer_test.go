@@ -13,6 +13,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -338,6 +339,7 @@ func TestWhatComesWhileAnotherProcessWritesIsOneGroup(t *testing.T) {
 }
 
 func TestAStuckProcessMakesTheStoreUnavailableNotStuck(t *testing.T) {
+	slowtest.Skip(t)
 	s := openStore(t, Config{BusyTimeout: 50 * time.Millisecond})
 	tok := claim(t, s)
 	release := block(t, s)

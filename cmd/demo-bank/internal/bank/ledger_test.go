@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -89,6 +90,7 @@ func (r *rig) balances(t *testing.T, accounts ...string) []int64 {
 }
 
 func TestARefundMayExceedTheCapAndHappensOncePerWithdrawal(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	r := newRig(t, memory.New(), bank.RemitConfig{})
 	r.have(t, "1", 100)
@@ -125,6 +127,7 @@ func TestARefundMayExceedTheCapAndHappensOncePerWithdrawal(t *testing.T) {
 }
 
 func TestAStatementIsInOneOrderAndReadPageByPage(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	r := newRig(t, memory.New(), bank.RemitConfig{})
 	for i := range 25 {
@@ -195,6 +198,7 @@ func (r *reads) Read(ctx context.Context, s journal.Stream, after uint64, _ int)
 }
 
 func TestAConsistentStatementReadsItsPageAndWhatTheViewDoesNotHave(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	r := newRig(t, memory.New(), bank.RemitConfig{})
 	post := func(from, to int) {

@@ -80,6 +80,7 @@ func (f *fails) RouteAsk(context.Context, string, string, *sharding.MethodDef, a
 // The first answer is lost, and then the owner cannot be reached: that the second
 // attempt has not run says nothing of the first.
 func TestARemittanceThatMayHaveBegunIsNotSaidNotToHaveRun(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	r := newRig(t, memory.New(), saga(bank.RemitConfig{}))
 	r.Router = &fails{errs: []error{sharding.Errorf(sharding.Lost, "cut"), sharding.Errorf(sharding.Unavailable, "nobody")}}
@@ -232,6 +233,7 @@ func remitter(t *testing.T, r *bank.Remittances, epoch uint64, router sharding.R
 }
 
 func TestARemittanceWhoseBeginningWasNotAnsweredGoesOnWithoutACaller(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	r := newRig(t, memory.New(), saga(bank.RemitConfig{}))
 	router := &amnesiac{restful: restful{idle: make(chan struct{}, 1)}, moves: make(chan struct{}, 1)}
@@ -246,6 +248,7 @@ func TestARemittanceWhoseBeginningWasNotAnsweredGoesOnWithoutACaller(t *testing.
 }
 
 func TestTheNextAttemptIsNotPutOffByTheClockOfAnotherNode(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	r := newRig(t, memory.New(), bank.RemitConfig{Backoff: time.Millisecond})
 	router := &amnesiac{next: time.Now().Add(time.Hour), moves: make(chan struct{}, 1)}
@@ -327,6 +330,7 @@ func TestWhatARemitterAskedForDoesNotHappenAfterTheNextOneIsForgotten(t *testing
 
 // A client repeats its requests while the bank is updated, and while the update is taken back.
 func TestARemittanceMovesMoneyOnceWhicheverWayItIsCarriedOut(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	for name, first := range map[string]bool{"begun before the update": false, "begun after it": true} {
 		t.Run(name, func(t *testing.T) {

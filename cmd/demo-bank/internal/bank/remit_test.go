@@ -69,7 +69,10 @@ func movesMoneyOnce(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig) {
 	}
 }
 
-func TestARemittanceThatIsRefusedLeavesTheMoneyWhereItWas(t *testing.T) { both(t, refusedLeavesMoney) }
+func TestARemittanceThatIsRefusedLeavesTheMoneyWhereItWas(t *testing.T) {
+	slowtest.Skip(t)
+	both(t, refusedLeavesMoney)
+}
 
 func refusedLeavesMoney(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig) {
 	t.Helper()

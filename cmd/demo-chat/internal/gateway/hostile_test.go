@@ -283,6 +283,7 @@ func TestWhoDoesNotAnswerPingsIsCut(t *testing.T) {
 }
 
 func TestRequestsThatAreNoWebSockets(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	c := startWith(t, nil, 1, nil, func(cfg *holdfast.Config) { cfg.Sockets.Max = 1 })
 	base := "http://" + c.nodes[0].APIAddr()

@@ -223,7 +223,8 @@ step_lab() {
 }
 
 # The stand-in for ECS and its load balancer, with the bank from the template that is deployed: it forms, what is broken is replaced,
-# and a rolling update fails no request. Then what the page of the lab says, in a fresh clone. Three minutes.
+# and a rolling update fails no request. Then slow steps of workflows in such an update, and in an update from release 5 and its
+# rollback. Finally, what the page of the lab says, in a fresh clone. Eight minutes.
 step_ecs() {
 	[ "$(id -u)" = 0 ] || die "network namespaces need root: run 'sudo .ci/run ecs'"
 	need_namespaces
@@ -231,6 +232,9 @@ step_ecs() {
 	go test -race -count=1 -v -p 1 -tags ecslab -timeout 30m ./ecslab/task ./ecslab/lab ./cmd/ecslab
 	go mod download # the new module is built without a network
 	go test -count=1 -v -tags ecslab -timeout 30m ./ecslab/generated
+	need_postgresql
+	go test -count=1 -v -tags ecslab -timeout 30m ./ecslab/internal/longsteps
+	pg_virtualenv go test -count=1 -v -tags compat -timeout 30m -run '^TestLongStepsInUpdateAndRollback$' ./internal/compat
 	go test -count=1 -v -tags ecslab -timeout 30m -run '^TestTheLabOfTheManualRuns$' ./docs
 }
 

@@ -5,6 +5,7 @@ package lab
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/ecslab/api"
 	"github.com/holdfast-go/holdfast/ecslab/balancer"
+	"github.com/holdfast-go/holdfast/ecslab/database"
 	"github.com/holdfast-go/holdfast/ecslab/resolver"
 	"github.com/holdfast-go/holdfast/ecslab/service"
 	"github.com/holdfast-go/holdfast/ecslab/task"

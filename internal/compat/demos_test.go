@@ -22,6 +22,14 @@ func TestTheDemosGoBackToTheReleaseSideBySide(t *testing.T) {
 	})
 }
 
+// serveFlags returns the arguments of a node of a program that uses package app.
+func serveFlags(port int, contacts string) []string {
+	return []string{
+		"serve", fmt.Sprint("--api-addr=127.0.0.1:", port+2), fmt.Sprint("--management-addr=127.0.0.1:", port), fmt.Sprint("--cluster-addr=127.0.0.1:", port+1),
+		"--advertise=127.0.0.1", "--contact-points=" + contacts, "--required-contact-points=1", "--stable-margin=100ms", "--drain-idle=100ms",
+	}
+}
+
 func takeDemosBack(t *testing.T, stores map[string]func(t *testing.T, program string) string) {
 	t.Helper()
 	checkout := latest(t).checkout(t)
@@ -31,12 +39,7 @@ func takeDemosBack(t *testing.T, stores map[string]func(t *testing.T, program st
 		for name, store := range stores {
 			t.Run(program+" on "+name, func(t *testing.T) {
 				d := &demo{fleet: newFleet(t, store(t, program))}
-				d.own = func(port int, contacts string) []string {
-					return []string{
-						"serve", fmt.Sprint("--api-addr=127.0.0.1:", port+2), fmt.Sprint("--management-addr=127.0.0.1:", port), fmt.Sprint("--cluster-addr=127.0.0.1:", port+1),
-						"--advertise=127.0.0.1", "--contact-points=" + contacts, "--required-contact-points=1", "--stable-margin=100ms", "--drain-idle=100ms",
-					}
-				}
+				d.own = serveFlags
 				if program == "demo-chat" {
 					d.common = append(d.common, chatSecret, "--drain-spread=100ms")
 				}

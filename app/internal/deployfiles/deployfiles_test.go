@@ -124,8 +124,9 @@ func TestAlertRulesAreIncluded(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, text := render(t, shop())
+	type rule struct{ Alert, Expr string }
 	type rules struct {
-		Groups []struct{ Rules []struct{ Alert, Expr string } }
+		Groups []struct{ Rules []rule }
 	}
 	var want rules
 	var got struct {

@@ -28,11 +28,11 @@ func (s Setting) Key() string {
 
 // Parameter returns the name of the setting's parameter in the ECS template.
 func (s Setting) Parameter() string {
-	name := "Setting"
-	for _, w := range words(strings.ToLower(s.Key())) {
-		name += strings.ToUpper(w[:1]) + w[1:]
+	parts := words(strings.ToLower(s.Key()))
+	for i, w := range parts {
+		parts[i] = strings.ToUpper(w[:1]) + w[1:]
 	}
-	return name
+	return "Setting" + strings.Join(parts, "")
 }
 
 func words(name string) []string { return regexp.MustCompile(`[A-Za-z0-9]+`).FindAllString(name, -1) }
@@ -53,11 +53,12 @@ func (c Config) Listed() []Setting {
 // settingsFile returns the initial content of SettingsFile. Its lines are comments, so that no pod
 // starts with an empty value.
 func settingsFile(settings []Setting) File {
-	text := "# The required settings of the program. Remove the # before each name, and add its value without quotes.\n"
+	var text strings.Builder
+	text.WriteString("# The required settings of the program. Remove the # before each name, and add its value without quotes.\n")
 	for _, s := range settings {
-		text += "#" + s.Key() + "=\n"
+		fmt.Fprintf(&text, "#%s=\n", s.Key())
 	}
-	return File{Path: SettingsFile, Text: text, Mode: 0o600, Keep: true}
+	return File{Path: SettingsFile, Text: text.String(), Mode: 0o600, Keep: true}
 }
 
 // withSettings adds the program's required settings to the text of a source file.

@@ -284,9 +284,12 @@ func TestStreamMemoryIsLimited(t *testing.T) {
 		run("room", full, "written")
 		for id, want := range map[string]int{"too much": 0, "no room": 0, "0": 0, "2": full, "room": full} {
 			var r logReader
-			for !r.done && r.read(c, types[0], id) == nil {
+			for !r.done {
+				if err := r.read(c, types[0], id); err != nil {
+					c.Fatal(err)
+				}
 			}
-			if !r.done || len(r.lines) != want {
+			if len(r.lines) != want {
 				c.Errorf("%s: got %d lines, want %d", id, len(r.lines), want)
 			}
 		}

@@ -54,8 +54,8 @@ func (p puppet) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func isUp(t *testing.T, url string) bool {
-	r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, url, http.NoBody)
+func isUp(t *testing.T, address string) bool {
+	r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, address, http.NoBody)
 	resp, err := http.DefaultClient.Do(r)
 	return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
 }

@@ -136,7 +136,7 @@ func runTool(ctx context.Context, w *workflow.Run, user string, call Call) (stri
 	}
 	var arguments struct{ Note string }
 	if call.Name != "remember" || json.Unmarshal([]byte(call.Arguments), &arguments) != nil || arguments.Note == "" || len(arguments.Note) > maxNote {
-		return fmt.Sprintf("The only tool is remember, which requires a note of 1 to %d bytes.", maxNote), nil
+		return fmt.Sprintf("The only tool is remember, which requires a note of 1 to %d bytes.", maxNote), nil //nolint:nilerr // the model can correct its call
 	}
 	_, err = addNote.Ask(ctx, w, user, arguments.Note)
 	return "The note was saved.", err

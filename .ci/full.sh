@@ -118,7 +118,7 @@ step_deploy() {
 		deploy_image "$program" "localhost/$program:ci"
 	done
 	generated_image localhost/golang:ci localhost/visits:ci
-	buildah rmi localhost/golang:ci >/dev/null
+	buildah rmi --force localhost/golang:ci >/dev/null # buildah keeps the container of a stage that has only a FROM line
 }
 
 # base_image NAME builds a stand-in for the images that a Dockerfile would pull. Its Go toolchain is mounted when it runs.

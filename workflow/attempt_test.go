@@ -66,7 +66,8 @@ func TestStepLosesThreeNodes(t *testing.T) {
 				}
 				if tt.want == workflow.Done {
 					wantResult(t, f, w, 4, nil)
-				} else if tt.want == workflow.Failed {
+				}
+				if tt.want == workflow.Failed {
 					wantResult(t, f, w, 0, workflow.ErrInterrupted)
 				}
 			})

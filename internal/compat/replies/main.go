@@ -29,7 +29,7 @@ func main() {
 	replies := workflow.New("reply", func(ctx context.Context, w *workflow.Run, o order) (charged int, err error) {
 		for i := 0; i < o.Steps && err == nil; i++ {
 			charged, err = workflow.Step(ctx, w, "generate", func(ctx context.Context) (int, error) {
-				fmt.Printf("attempt started: %s/%d\n", w.ID(), i)
+				fmt.Printf("attempt started: %s/%d\n", w.ID(), i) //nolint:forbidigo // the tests count these lines
 				if err := generate(ctx, time.Duration(o.Seconds)*time.Second); err != nil {
 					return 0, err
 				}

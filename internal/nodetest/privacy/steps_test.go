@@ -28,10 +28,10 @@ func counters() (sharding.Entity, sharding.Method[int, int]) {
 // handOver shuts down the node that runs a step. It returns when the node has no shards and waits for
 // the step.
 func handOver(c *holdfasttest.Cluster, running *atomic.Pointer[holdfast.Node]) {
-	time.Sleep(2 * time.Second)
+	<-time.After(2 * time.Second)
 	n := running.Load()
 	c.Go(func(ctx context.Context) { _ = n.Shutdown(context.WithoutCancel(ctx)) }) // the callers check the step
-	time.Sleep(5 * time.Second)
+	<-time.After(5 * time.Second)
 	if n.Running() > 0 {
 		c.Fatal("the node still has shards")
 	}
@@ -47,9 +47,9 @@ func TestTenantOfHandedOverStep(t *testing.T) {
 			jobs := workflow.New("job", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {
 				return workflow.Step(ctx, w, "work", func(ctx context.Context) (int, error) {
 					running.Store(holdfast.NodeOf(ctx))
-					time.Sleep(20 * time.Second)
+					<-time.After(20 * time.Second)
 					for _, call := range []context.Context{ctx, context.Background()} {
-						if _, err := add.Ask(call, sharding.RouterOf(ctx), "globex/1", 1); !errors.Is(err, sharding.ErrOtherTenant) {
+						if _, err := add.Ask(call, sharding.RouterOf(ctx), "globex/1", 1); !errors.Is(err, sharding.ErrOtherTenant) { //nolint:contextcheck // one is unrelated on purpose
 							t.Errorf("a call to another tenant: got %v, want ErrOtherTenant", err)
 						}
 					}
@@ -92,7 +92,7 @@ func TestEraseDuringHandedOverStep(t *testing.T) {
 			jobs := workflow.New("job", func(ctx context.Context, w *workflow.Run, p person) (string, error) {
 				return workflow.Step(ctx, w, "work", func(ctx context.Context) (string, error) {
 					if p.Email == "" {
-						time.Sleep(20 * time.Second)
+						<-time.After(20 * time.Second)
 						resumed, _ := workflow.LastCheckpoint[string](ctx)
 						return resumed, nil
 					}
@@ -102,7 +102,8 @@ func TestEraseDuringHandedOverStep(t *testing.T) {
 						if err := workflow.Checkpoint(ctx, fmt.Sprint("progress of ", secret+"!", i)); err != nil {
 							t.Error(err)
 						}
-						if time.Sleep(time.Second); erased.Load() {
+						<-time.After(time.Second)
+						if erased.Load() {
 							left--
 						}
 					}
@@ -132,7 +133,7 @@ func TestEraseDuringHandedOverStep(t *testing.T) {
 						c.Errorf("the new workflow returned %q, %v, want nothing", got, err)
 					}
 				}
-				time.Sleep(time.Minute)
+				<-time.After(time.Minute)
 				if left := persistencetest.Find(c, secret, store); len(left) > 0 || !returned.Load() {
 					c.Errorf("the secret is in %q, and the step has returned: %v", left, returned.Load())
 				}

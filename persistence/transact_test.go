@@ -420,11 +420,13 @@ func TestTransactUnderOverload(t *testing.T) {
 	runOnce(t, b.all, func(c *holdfasttest.Cluster) {
 		c.Overload(200, time.Minute)
 		var callers sync.WaitGroup
-		errs := make([]error, 1200)
+		errs := make([]error, 2000)
 		for i := range errs {
 			time.Sleep(5 * time.Millisecond)
 			callers.Go(func() {
-				errs[i] = persistence.Transact(context.Background(), c, b.add(aLedger, fmt.Sprint(i), 1), b.add(aTill, fmt.Sprint(i), 1))
+				ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second) // rejections start after a timeout
+				defer cancel()
+				errs[i] = persistence.Transact(ctx, c, b.add(aLedger, fmt.Sprint(i), 1), b.add(aTill, fmt.Sprint(i), 1))
 			})
 		}
 		callers.Wait()

@@ -212,8 +212,8 @@ func (w *waiter) wait(now time.Time, patience time.Duration) (expired bool) {
 	return false
 }
 
-// Leave records that an operation has finished. Only operations that the store has completed affect the
-// limit, because an outage is no evidence about its capacity.
+// Leave records that an operation has finished. An operation that has failed affects the limit only if it
+// has timed out, because other errors are no evidence about the store's capacity.
 func (f *Flow) Leave(t Ticket, completed bool) {
 	g, now := f.gate, time.Now()
 	g.mu.Lock()
@@ -229,6 +229,8 @@ func (f *Flow) Leave(t Ticket, completed bool) {
 		if w := t.waiter; w != nil && f.waiting() > 0 && w.lost(now) {
 			f.lose(now, w)
 		}
+	} else if now.Sub(t.began) >= timedOut {
+		g.backOff(f)
 	}
 	g.active--
 	f.active--

@@ -20,6 +20,8 @@ const (
 	// overloadTarget applies under overload. Every operation then takes
 	// the target latency, and a call can need multiple operations in sequence.
 	overloadTarget = 200 * time.Millisecond
+	// timedOut is the duration from which a failed operation may have failed in the store's queue.
+	timedOut = 4 * time.Second
 )
 
 // A Gate limits a node's concurrent operations on its store. The limit grows while
@@ -191,4 +193,14 @@ func (g *Gate) adapt(f *Flow, t Ticket, now time.Time, target time.Duration) {
 		// Rounding up favors small limits, so the nodes that share a store converge on equal shares.
 		g.limit++
 	}
+}
+
+// backOff lowers the limit after an operation of f has timed out. If the queue in the store is longer than the
+// timeout, no operation completes, so adapt could never shorten it. After an outage, the limit doubles with each
+// round trip.
+func (g *Gate) backOff(f *Flow) {
+	g.limit = max(min(g.limit, g.active)-1, min(g.limit, headroom))
+	g.saturated, f.queued = true, true
+	g.slowdowns++ // discards the knees
+	f.knee = knee{slowdowns: g.slowdowns}
 }

@@ -136,6 +136,43 @@ func (s *store) offer(perSecond int, d, patience time.Duration) (served, rejecte
 	return s.served.Swap(0), s.rejected.Swap(0)
 }
 
+// A store that commits operations in groups completes none of them if it has more than fit into their timeout.
+func TestGateRecoversFromTimeouts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const each, timeout, perSecond, seconds = 20 * time.Millisecond, 5 * time.Second, 500, 40
+		flows := []*Flow{new(Gate).NewFlow(), new(Gate).NewFlow(), new(Gate).NewFlow()}
+		var active, served atomic.Int64
+		var clients sync.WaitGroup
+		for i := range perSecond * seconds {
+			clients.Go(func() {
+				flow, deadline := flows[i%len(flows)], time.Now().Add(2*time.Second)
+				caller := func() Caller { return Caller{Deadline: deadline} }
+				if flow.Check(caller) != nil {
+					return
+				}
+				ticket, err := flow.Enter(time.Minute, caller)
+				if err != nil {
+					return
+				}
+				took := time.Duration(active.Add(1)) * each
+				if i < perSecond { // the flood starts with a stall
+					took = timeout
+				}
+				time.Sleep(min(took, timeout)) //nolint:forbidigo // virtual time
+				active.Add(-1)
+				if flow.Leave(ticket, took < timeout); i >= perSecond*seconds/2 && time.Now().Before(deadline) {
+					served.Add(1)
+				}
+			})
+			time.Sleep(time.Second / perSecond) //nolint:forbidigo // virtual time
+		}
+		clients.Wait()
+		if got, capacity := served.Load(), int64(seconds/2*time.Second/each); got < capacity*8/10 {
+			t.Errorf("got %d operations in the second half, want at least 80%% of %d", got, capacity)
+		}
+	})
+}
+
 // The gate finds the capacity of very different stores, keeps them fully used at ten
 // times that load, and rejects nothing soon after the load has dropped.
 func TestGateUnderOverload(t *testing.T) {

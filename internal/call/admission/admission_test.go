@@ -233,7 +233,7 @@ func TestGateDuringOutage(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
-		time.Sleep(time.Second) //nolint:forbidigo // virtual time
+		time.Sleep(time.Second)  //nolint:forbidigo // virtual time
 		first.began = time.Now() // a timeout would lower the limit
 		g.Leave(first, false)
 		if !<-order || <-order {

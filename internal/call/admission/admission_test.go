@@ -136,6 +136,41 @@ func (s *store) offer(perSecond int, d, patience time.Duration) (served, rejecte
 	return s.served.Swap(0), s.rejected.Swap(0)
 }
 
+// Calls that have waited through an outage may expire, but they cause no rejections afterwards.
+func TestOutageIsNotOverload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const perSecond, outage = 200, 20 * time.Second
+		s := &store{flows: []*Flow{new(Gate).NewFlow()}, slots: make(chan struct{}, 4), latency: 10 * time.Millisecond}
+		flow, back := s.flows[0], time.Now().Add(outage)
+		for range perSecond * 2 * int(outage/time.Second) {
+			s.clients.Go(func() {
+				deadline := time.Now().Add(10 * time.Second)
+				caller := func() Caller { return Caller{Deadline: deadline} }
+				err := flow.Check(caller)
+				var ticket Ticket
+				if err == nil {
+					ticket, err = flow.Enter(time.Minute, caller)
+				}
+				switch {
+				case errors.Is(err, ErrOverloaded):
+					s.rejected.Add(1)
+				case err != nil:
+				case time.Now().Before(back):
+					time.Sleep(5 * time.Second) //nolint:forbidigo // virtual time
+					flow.Leave(ticket, false)
+				default:
+					s.work()
+					flow.Leave(ticket, true)
+				}
+			})
+			time.Sleep(time.Second / perSecond) //nolint:forbidigo // virtual time
+		}
+		if s.clients.Wait(); s.rejected.Load() > 0 {
+			t.Errorf("got %d rejections, want none", s.rejected.Load())
+		}
+	})
+}
+
 // A store that commits operations in groups completes none of them if it has more than fit into their timeout.
 func TestGateRecoversFromTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

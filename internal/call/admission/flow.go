@@ -161,13 +161,14 @@ func (f *Flow) Enter(patience time.Duration, caller func() Caller) (Ticket, erro
 	default:
 	}
 	f.remove(w)
-	if end := time.Now(); w.lost(end) && end.Sub(g.lastSuccess) <= interval { // an outage is not overload
+	end := time.Now()
+	if w.lost(end) && end.Sub(g.lastSuccess) <= interval { // an outage is not overload
 		f.lose(end, w)
 	}
-	if !expired || w.Patient || !g.lastSuccess.After(now) {
+	if !expired || w.Patient || !g.lastSuccess.After(now) || g.delayedByOutage(w, end) {
 		return Ticket{}, ErrStalled
 	}
-	return Ticket{}, f.rejected(time.Now())
+	return Ticket{}, f.rejected(end)
 }
 
 // hurry lets w and the operations before it exceed the limit, if the store may have capacity to spare.
@@ -190,6 +191,9 @@ func (f *Flow) remove(w *waiter) {
 
 // lose records that the caller of w has stopped waiting.
 func (f *Flow) lose(now time.Time, w *waiter) {
+	if f.gate.delayedByOutage(w, now) {
+		return
+	}
 	if f.policy.Lost(now, w.call(w.entered)); f.policy.overloaded(now) {
 		f.gate.failed = f
 	}
@@ -219,7 +223,7 @@ func (f *Flow) Leave(t Ticket, completed bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if completed {
-		g.lastSuccess = now
+		g.succeeded(now)
 		target := g.target(now)
 		if f.slowness.add(t, now, target) {
 			g.slow = f
@@ -229,7 +233,7 @@ func (f *Flow) Leave(t Ticket, completed bool) {
 		if w := t.waiter; w != nil && f.waiting() > 0 && w.lost(now) {
 			f.lose(now, w)
 		}
-	} else if now.Sub(t.began) >= timedOut {
+	} else if g.failing = true; now.Sub(t.began) >= timedOut {
 		g.backOff(f)
 	}
 	g.active--
@@ -259,6 +263,9 @@ func (f *Flow) serve(now time.Time) {
 	defer close(w.done)
 	lost := w.lost(now)
 	switch {
+	case lost && !w.Started && g.delayedByOutage(w, now):
+		w.err = ErrStalled
+		return
 	case lost:
 		if f.lose(now, w); !w.Started {
 			w.err = f.rejected(now)

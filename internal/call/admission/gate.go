@@ -61,6 +61,9 @@ type Gate struct {
 	concurrency concurrency
 	lastSuccess time.Time
 	lastReject  time.Time
+	// failing is set if an operation has failed since lastSuccess. resumed is the end of the latest outage.
+	failing bool
+	resumed time.Time
 }
 
 // LastKeyRejection returns when a flow from [Gate.NewKeyFlow] last rejected an operation, or zero
@@ -193,6 +196,22 @@ func (g *Gate) adapt(f *Flow, t Ticket, now time.Time, target time.Duration) {
 		// Rounding up favors small limits, so the nodes that share a store converge on equal shares.
 		g.limit++
 	}
+}
+
+// succeeded records that the store has completed an operation.
+func (g *Gate) succeeded(now time.Time) {
+	if g.inOutage(now) {
+		g.resumed = now
+	}
+	g.failing, g.lastSuccess = false, now
+}
+
+// inOutage reports whether operations have only failed for a while.
+func (g *Gate) inOutage(now time.Time) bool { return g.failing && now.Sub(g.lastSuccess) >= timedOut }
+
+// delayedByOutage reports whether the call of w has waited during an outage. Its loss is then no evidence of overload.
+func (g *Gate) delayedByOutage(w *waiter, now time.Time) bool {
+	return g.inOutage(now) || w.call(w.entered).Arrived.Before(g.resumed)
 }
 
 // backOff lowers the limit after an operation of f has timed out. If the queue in the store is longer than the

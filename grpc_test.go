@@ -29,6 +29,7 @@ func TestRollingUpdateSwitchesTransport(t *testing.T) {
 	start := func(grpc bool, seed *Node) *Node {
 		cfg := alone()
 		cfg.GRPC, cfg.Journal, cfg.Entities, cfg.ProbeInterval = grpc, store, []sharding.Entity{counters}, 20*time.Millisecond
+		cfg.Timing.SessionTTL, cfg.Timing.StableAfter = time.Minute, 2*time.Minute // a slow machine must not evict a node
 		if seed != nil {
 			found, err := static.Parse(seed.ManagementAddr())
 			if err != nil {

@@ -55,6 +55,12 @@ func (s *loggedStore) write(f func(*memory.Store)) {
 	f(s.Store)
 }
 
+func (s *loggedStore) logged() []func(*memory.Store) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.writes)
+}
+
 func (s *loggedStore) Claim(ctx context.Context, shard journal.Shard, generation, epoch uint64, owner string) (token journal.Token, err error) {
 	s.write(func(m *memory.Store) {
 		token, err = m.Claim(context.WithoutCancel(ctx), shard, generation, epoch, owner)
@@ -330,7 +336,8 @@ func (s *simulation) copy() {
 // backUp takes a backup while the node runs.
 func (s *simulation) backUp() {
 	synctest.Wait()
-	s.locked(func() { s.backup = &backup{s.clone(), slices.Clone(s.store.writes), completion{s.node, time.Now()}} })
+	writes := s.store.logged()
+	s.locked(func() { s.backup = &backup{s.clone(), writes, completion{s.node, time.Now()}} })
 }
 
 func (s *simulation) restore() {

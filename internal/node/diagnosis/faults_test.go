@@ -185,6 +185,7 @@ func TestMostNodesThatDieAreNamed(t *testing.T) {
 	t.Parallel()
 	for left := range 3 {
 		run(t, func(c *holdfasttest.Cluster) {
+			pause(soon) // the leader chooses the voters
 			c.Kill((left + 1) % 3)
 			c.Kill((left + 2) % 3)
 			if p := over(c, left, problems.NoMajority, time.Minute); !strings.Contains(p.What, "of 3 nodes died") || !strings.Contains(p.Outcome, "majority") {
@@ -203,6 +204,7 @@ func TestSurvivorsThatWaitSayWhyAlsoWhenNewNodesCome(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 12, Nodes: 4, Entities: []sharding.Entity{accounts}}, func(c *holdfasttest.Cluster) {
+		pause(soon) // the leader chooses the voters
 		for i := range 3 {
 			c.Kill(i)
 		}

@@ -16,7 +16,7 @@
 //	shop --version
 //
 // serve detects ECS and Kubernetes, derives Go's memory limit from the container's, and exits if
-// the node hangs. Its settings are listed in docs/reference/configuration.md.
+// the node hangs. Its settings are listed in docs/reference/command-line.md.
 //
 // # Where to start
 //

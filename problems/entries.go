@@ -147,7 +147,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Next:    "the view retries every few seconds, and catches up once it succeeds",
 		Do:      "repair the table or the handler; to skip a failing event instead, run the command that holdfast views list prints",
 		Over:    "the view is making progress again",
-		Then:    "The cause is in the node's log, and in `holdfast status` with a token. A failing reaction has this kind, too: see [Operate reactions](coordinate-several-entities.md#operate-reactions).",
+		Then:    "The cause is in the node's log, and in `holdfast status` with a token. A failing reaction has this kind, too: see [Operate reactions](react-to-events.md#operate-reactions).",
 		Avoid:   "Test a new view on a copy of the store.",
 	},
 	{

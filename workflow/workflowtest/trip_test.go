@@ -1,7 +1,6 @@
 package workflowtest_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -89,7 +88,7 @@ func TestATripIsBookedWholeOrNotAtAll(t *testing.T) {
 }
 
 func TestThePageShowsTheCodeAbove(t *testing.T) {
-	page, err := os.ReadFile("../../docs/how-to/coordinate-several-entities.md")
+	page, err := os.ReadFile("../../docs/how-to/write-a-workflow.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +96,6 @@ func TestThePageShowsTheCodeAbove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, page, _ = bytes.Cut(page, []byte("\n## Workflows\n"))
 	blocks := regexp.MustCompile("(?s)```go\n((?:var|func) .*?)```").FindAllSubmatch(page, -1)
 	if len(blocks) != 2 {
 		t.Errorf("got %d pieces of code on the page, want 2", len(blocks))

@@ -46,6 +46,18 @@ type Relay interface {
 // Connect sets the Relay. It must be called before any entity or projection runs.
 func (b *Bell) Connect(r Relay) { b.relay = r }
 
+// ReplacesPolling reports whether a projection of an entity type should rely on the Bell and
+// poll only rarely. This is the case if polling the journal is expensive, and the Relay knows
+// that all nodes that write the type send notifications. The Bell rings for all slices when
+// a node that sends none joins the cluster.
+func (b *Bell) ReplacesPolling(entityType string) bool {
+	if b == nil {
+		return false
+	}
+	r, ok := b.relay.(interface{ ReplacesPolling(entityType string) bool })
+	return ok && r.ReplacesPolling(entityType)
+}
+
 // Unhandled is a function that reports a projection's progress in one slice, which is a
 // fixed subset of a type's entities (see [journal.Slice]). The function returns the time of
 // the first event that the projection has not handled yet, or the current time if there is

@@ -7,7 +7,11 @@
 // are no messages and no timers.
 //
 // Notifications are only hints. If one is lost, or the writer runs a release that sends none, the
-// projection finds the events with its next poll.
+// projection finds the events with its next poll. Projections also read after each change of the
+// cluster's members or shards, because a node may have stopped before it sent a notification.
+//
+// If the store is expensive to poll, each node announces that it sends notifications. Projections
+// poll only rarely once all hosts of their entity type have done so.
 package wakeup
 
 import (
@@ -18,6 +22,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/pubsub"
@@ -55,6 +60,10 @@ type Relay struct {
 	id   uint64
 	ring func(journal.Slice)
 
+	// members returns the cluster's members. changed rings when they or their shards have changed.
+	members func() []member.Member
+	changed wait.Bell
+
 	// outboxes maps entity types to *outbox. due rings when an outbox is no longer empty.
 	outboxes sync.Map
 	due      wait.Bell
@@ -78,9 +87,9 @@ type inbox struct {
 }
 
 // New returns a Relay that calls ring for each slice to which another node has appended. ring must
-// not block.
-func New(ps *pubsub.PubSub, ring func(journal.Slice)) *Relay {
-	return &Relay{ps: ps, id: rand.Uint64(), ring: ring, due: wait.NewBell(), inboxes: map[string]*inbox{}}
+// not block. The caller must register the Relay as an observer of the cluster's table.
+func New(ps *pubsub.PubSub, ring func(journal.Slice), members func() []member.Member) *Relay {
+	return &Relay{ps: ps, id: rand.Uint64(), ring: ring, members: members, changed: wait.NewBell(), due: wait.NewBell(), inboxes: map[string]*inbox{}}
 }
 
 // Appended schedules a notification for the slice of a stream, if any node follows its type. It
@@ -102,11 +111,19 @@ func (r *Relay) Appended(s journal.Stream) {
 func (r *Relay) Run(ctx context.Context) error {
 	var interval time.Duration
 	var counted time.Time
-	var later <-chan time.Time
+	var later, calm <-chan time.Time
+	changed := r.changed // nil until calm
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-changed:
+			r.ringAll()
+			changed, calm = nil, time.After(changeInterval)
+			continue
+		case <-calm:
+			changed = r.changed
+			continue
 		case <-r.due:
 		case <-later:
 		}

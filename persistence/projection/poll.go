@@ -1,0 +1,123 @@
+package projection
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/persistence/journal"
+)
+
+const (
+	// pollJitter prevents slices from polling at the same time.
+	pollJitter = 0.25
+	// rarePoll replaces DefaultPollTo while notifications replace polling.
+	rarePoll = time.Minute
+	// visibleWithin is how long after a notification an event that a poll finds still counts as notified.
+	visibleWithin = 10 * time.Second
+	// distrustFor is how long a projection polls at the usual rate after it has found an event without a notification.
+	distrustFor = time.Hour
+)
+
+// pace is the state from which a follower computes the time of its next poll.
+//
+// A store may show an event some time after its notification. The follower therefore polls with a backoff after each
+// notification. If polls are expensive, it skips the rest of that backoff once it has the expected events.
+type pace struct {
+	// polls is the number of polls since the last notification or event.
+	polls int
+	// rung is the time of the last notification, and rings is their number since the last event.
+	rung  time.Time
+	rings int
+	// found is when the last event was read. settled is set if no further event is expected soon.
+	found   time.Time
+	settled bool
+	// polled is set if the next read is a poll.
+	polled bool
+	// unnotified is when a poll found an event whose notification has not arrived, or zero.
+	unnotified time.Time
+}
+
+// ring records a notification.
+func (p *pace) ring() {
+	*p = pace{rung: time.Now(), rings: p.rings + 1, found: p.found}
+}
+
+// read records the result of a read.
+func (p *pace) read(page journal.TailPage) {
+	polled := p.polled
+	p.polled = false
+	if len(page.Events) == 0 {
+		return
+	}
+	now := time.Now()
+	if polled && p.unnotified.IsZero() && now.Sub(p.rung) > visibleWithin {
+		p.unnotified = now
+	}
+	// A busy node delays its notifications, so a busy slice keeps polling.
+	p.settled = len(page.Events) >= p.rings && now.Sub(p.found) > DefaultPollTo
+	p.polls, p.rings, p.found = 0, 0, now
+}
+
+// rare returns the time until the next poll while notifications replace polling.
+func (p *pace) rare() time.Duration {
+	switch {
+	case p.settled && p.polls == 1: // one notification may stand for several events
+		return DefaultPollTo
+	case p.settled:
+		return wait.Jitter(rarePoll, pollJitter)
+	}
+	backoff := wait.Backoff{Min: DefaultPollFrom, Max: rarePoll, Jitter: pollJitter}
+	return backoff.After(p.polls)
+}
+
+// pollsRarely reports whether notifications replace polling.
+func (b *Bound[E, Tx]) pollsRarely() bool {
+	return b.cfg.defaultPoll && b.bell.ReplacesPolling(b.cfg.Source.Name())
+}
+
+// nextPoll returns the time until the next poll.
+func (f *follower[E, Tx]) nextPoll(ctx context.Context) time.Duration {
+	p := &f.pace
+	p.polls++
+	switch {
+	case !f.pollsRarely():
+		p.unnotified = time.Time{}
+	case p.unnotified.IsZero():
+		if time.Now().UnixNano() >= f.distrustUntil.Load() {
+			return p.rare()
+		}
+	case time.Since(p.unnotified) >= DefaultPollTo: // until then, the notification may be in flight
+		p.unnotified = time.Time{}
+		f.distrust(ctx)
+	}
+	backoff := wait.Backoff{Min: f.cfg.PollFrom, Max: f.cfg.PollTo, Jitter: pollJitter}
+	return backoff.After(p.polls)
+}
+
+// distrust makes the projection's slices on this node poll at the usual rate, because an event had no notification.
+func (f *follower[E, Tx]) distrust(ctx context.Context) {
+	now := time.Now()
+	if f.distrustUntil.Swap(now.Add(distrustFor).UnixNano()) > now.UnixNano() {
+		return
+	}
+	f.log.WarnContext(ctx, "projection found an event without a notification and now polls every second: set PollTo if another program writes these events",
+		slog.Int("slice", f.key.Slice), slog.Duration("for", distrustFor))
+	for i := range journal.Slices {
+		f.Bound.bell.Ring(journal.Slice{Type: f.cfg.Source.Name(), Index: i})
+	}
+}
+
+// awaitEvents waits for a notification or the next poll.
+func (f *follower[E, Tx]) awaitEvents(ctx context.Context) {
+	t := time.NewTimer(f.nextPoll(ctx))
+	defer t.Stop()
+	select {
+	case <-t.C:
+		f.pace.polled = true
+	case <-ctx.Done():
+	case <-f.bell:
+		f.pace.ring()
+	}
+}

@@ -1,10 +1,10 @@
 package codec
 
 import (
-	"encoding"
-	"encoding/json"
 	"fmt"
 	"reflect"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 )
 
 // LosesFields returns an error if MarshalValue, as JSON, would silently omit a field of a type.
@@ -17,7 +17,7 @@ func LosesFields(what string, typ reflect.Type) error {
 
 // unexported returns the path of an unexported field, "" for none. It searches at most depth levels.
 func unexported(typ reflect.Type, depth int) string {
-	if depth == 0 || encodesItself(typ) || encodesItself(reflect.PointerTo(typ)) {
+	if depth == 0 || jsontype.EncodesItself(typ) || hasProtoReflect(typ) || hasProtoReflect(reflect.PointerTo(typ)) {
 		return ""
 	}
 	switch typ.Kind() { // all other kinds have no fields
@@ -39,12 +39,8 @@ func unexported(typ reflect.Type, depth int) string {
 	return ""
 }
 
-// encodesItself reports whether a type has its own encoding.
-func encodesItself(typ reflect.Type) bool {
-	if typ.Implements(reflect.TypeFor[json.Marshaler]()) || typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
-		return true
-	}
-	// Generated protobuf messages have this method, and unexported fields.
-	_, isProto := typ.MethodByName("ProtoReflect")
-	return isProto
+// hasProtoReflect reports whether typ is a generated protobuf message, whose unexported fields hold no data.
+func hasProtoReflect(typ reflect.Type) bool {
+	_, ok := typ.MethodByName("ProtoReflect")
+	return ok
 }

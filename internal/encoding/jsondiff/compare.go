@@ -101,8 +101,8 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 		}
 	}
 	for i, f := range fields {
-		if stored.find(f.name) == nil && written.find(f.name) == nil && fields.maybe(i, stored) {
-			d.MaybeNew = append(d.MaybeNew, strings.Join(append(slices.Clip(path), f.name), "."))
+		if stored.find(f.Name) == nil && written.find(f.Name) == nil && fields.maybe(i, stored) {
+			d.MaybeNew = append(d.MaybeNew, strings.Join(append(slices.Clip(path), f.Name), "."))
 		}
 	}
 	if len(rest.members)+len(rest.inside) == 0 {
@@ -127,7 +127,7 @@ func (fs fields) maybe(i int, stored *value) bool {
 				break
 			}
 		}
-		if after < i && i < next && !m.value.nothing(true) && json.Unmarshal(m.value.text, reflect.New(fs[i].typ).Interface()) == nil {
+		if after < i && i < next && !m.value.nothing(true) && json.Unmarshal(m.value.text, reflect.New(fs[i].Type).Interface()) == nil {
 			return true
 		}
 	}

@@ -2,8 +2,10 @@ package jsondiff
 
 import (
 	"reflect"
-	"strings"
+	"slices"
 	"sync"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 )
 
 // Complete returns the text of a value with all fields of its type. Fields that were omitted because they are
@@ -41,10 +43,10 @@ func (v *value) complete(typ reflect.Type) {
 		}
 	}
 	for _, f := range fields {
-		if f.behind || f.itself || v.find(f.name) != nil {
+		if f.Indirect || f.encodesItself || v.find(f.Name) != nil {
 			continue
 		}
-		v.add(f.name, "null")
+		v.add(f.Name, "null")
 	}
 }
 
@@ -73,14 +75,8 @@ func leavesOut(typ reflect.Type, seen map[reflect.Type]bool) bool {
 	if in := inside(typ); in != nil {
 		return leavesOut(in, seen)
 	}
-	if typ.Kind() != reflect.Struct || encodesItself(typ) {
+	if typ.Kind() != reflect.Struct || jsontype.EncodesItself(typ) {
 		return false
 	}
-	for f := range typ.Fields() {
-		_, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if strings.Contains(options, "omit") || leavesOut(f.Type, seen) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(jsontype.Fields(typ), func(f jsontype.Field) bool { return f.Omitted || leavesOut(f.Type, seen) })
 }

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"reflect"
 	"strconv"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 )
 
 // KeepEmpty adds the empty maps and slices of v that omitempty has dropped from
@@ -26,7 +28,7 @@ func (v *value) keepEmpty(from reflect.Value) (added bool) {
 	for from.Kind() == reflect.Pointer {
 		from = from.Elem()
 	}
-	if !from.IsValid() || !omits(from.Type()) || encodesItself(from.Type()) {
+	if !from.IsValid() || !omits(from.Type()) || jsontype.EncodesItself(from.Type()) {
 		return false
 	}
 	switch from.Kind() {
@@ -42,14 +44,14 @@ func (v *value) keepEmpty(from reflect.Value) (added bool) {
 		}
 	case reflect.Struct:
 		for _, f := range fieldsOf(from.Type()) {
-			fv, err := from.FieldByIndexErr(f.index)
+			fv, err := from.FieldByIndexErr(f.Index)
 			if err != nil || v.kind != object { // behind a nil embedded pointer
 				continue
 			}
-			if m := v.exactly(f.name); m != nil {
+			if m := v.exactly(f.Name); m != nil {
 				added = m.keepEmpty(fv) || added
-			} else if text := emptyText(fv); text != "" && !f.itself {
-				v.add(f.name, text)
+			} else if text := emptyText(fv); text != "" && !f.encodesItself {
+				v.add(f.Name, text)
 				added = true
 			}
 		}

@@ -78,11 +78,11 @@ func knows(typ reflect.Type, b []byte) (known bool, rest []byte) {
 			name, b = cutString(b)
 			of := in
 			if in == nil && !whatever {
-				i := slices.IndexFunc(fields, func(f field) bool { return f.name == string(name[1:len(name)-1]) })
+				i := slices.IndexFunc(fields, func(f field) bool { return f.Name == string(name[1:len(name)-1]) })
 				if i < 0 {
 					return false, nil
 				}
-				of = fields[i].typ
+				of = fields[i].Type
 			}
 			if known, b = knows(of, bytes.TrimLeft(b, space)[1:]); !known { // after the colon
 				return false, nil

@@ -101,7 +101,7 @@ func (e *empties) find(v *value, typ reflect.Type) {
 		}
 		return
 	}
-	fields, zeros := fieldsOf(typ), e.zerosOf(typ)
+	fields, zeros := digestFields(typ), e.zerosOf(typ)
 	if fields == nil {
 		typ = nil
 	}

@@ -127,6 +127,15 @@ func Implements[I any](t reflect.Type) bool {
 	return t.Kind() != reflect.Interface && reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }
 
+// IsMarshaler reports whether t itself has a MarshalJSON or MarshalText method. encoding/json uses such a
+// method even for a value that is not addressable.
+func IsMarshaler(t reflect.Type) bool {
+	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+}
+
+// EncodesItself reports whether t or a pointer to t has a MarshalJSON or MarshalText method.
+func EncodesItself(t reflect.Type) bool { return IsMarshaler(t) || IsMarshaler(reflect.PointerTo(t)) }
+
 // DecodesItself reports whether t has an UnmarshalJSON or UnmarshalText method.
 func DecodesItself(t reflect.Type) bool {
 	return Implements[json.Unmarshaler](t) || Implements[encoding.TextUnmarshaler](t)

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"reflect"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 )
 
 // JSON cannot represent a few ordinary values, but can represent a value with the
@@ -50,7 +52,7 @@ func (a adjuster) value(v reflect.Value) (out reflect.Value) {
 		return adjustTime(v)
 	case v.Type() == reflect.TypeFor[json.RawMessage]() && v.Len() == 0:
 		return reflect.Zero(v.Type())
-	case v.Kind() != reflect.Pointer && encodesItself(v.Type()):
+	case v.Kind() != reflect.Pointer && jsontype.EncodesItself(v.Type()):
 		return out
 	}
 	if k := v.Kind(); k == reflect.Pointer || k == reflect.Map || k == reflect.Slice {
@@ -111,7 +113,7 @@ func (a adjuster) pointer(v reflect.Value) reflect.Value {
 
 // isNilCollection reports whether v is a nil slice or map without its own encoding.
 func isNilCollection(v reflect.Value) bool {
-	return v.Kind() != reflect.Pointer && isNil(v) && !encodesItself(v.Type())
+	return v.Kind() != reflect.Pointer && isNil(v) && !jsontype.EncodesItself(v.Type())
 }
 
 func (a adjuster) fields(v reflect.Value) reflect.Value {

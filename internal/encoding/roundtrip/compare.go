@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 	"unsafe"
 
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
 )
 
@@ -74,7 +75,7 @@ func describe(d *valuediff.Difference) string {
 		return "is not valid UTF-8; use []byte for binary data"
 	case v.Kind() == reflect.Interface && !v.IsNil():
 		return fmt.Sprintf("contains a value of type %v that would be decoded as a different type or with fewer digits; use a concrete type", v.Elem().Type())
-	case (v.CanInt() || v.CanUint()) && encodesItself(v.Type()):
+	case (v.CanInt() || v.CanUint()) && jsontype.EncodesItself(v.Type()):
 		return fmt.Sprintf("would be decoded as a different value; check that the marshaling methods of %v handle all its values", v.Type())
 	case isTime(v.Type()):
 		return "would be decoded as a different time; convert it to UTC, and do not embed time.Time in a struct"
@@ -109,7 +110,7 @@ func isData(v reflect.Value) bool {
 	if v.Type() == reflect.TypeFor[json.RawMessage]() {
 		return true
 	}
-	if encodesItself(v.Type()) {
+	if jsontype.EncodesItself(v.Type()) {
 		return false
 	}
 	switch v.Kind() {
@@ -175,7 +176,7 @@ type alias struct {
 // find returns the path to a map, or to a pointer to a struct, that occurs twice
 // in v. It skips types with their own encoding, which are usually immutable.
 func (seen aliases) find(v reflect.Value) (path string, found bool) {
-	if !v.IsValid() || isNil(v) || !Of(v.Type()).shares || v.Kind() != reflect.Interface && encodesItself(v.Type()) {
+	if !v.IsValid() || isNil(v) || !Of(v.Type()).shares || v.Kind() != reflect.Interface && jsontype.EncodesItself(v.Type()) {
 		return "", false
 	}
 	if v.Kind() == reflect.Map || v.Kind() == reflect.Pointer && v.Elem().Kind() == reflect.Struct && v.Type().Elem().Size() > 0 {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 )
 
 // An Error describes a value that would not survive its encoding. Its text does
@@ -67,7 +68,7 @@ func (t *Type) failure(c Codec, v any, problem string, cause error) *Error {
 // failingPart returns the first direct part of v that cannot be encoded and
 // decoded, and the step of the path that leads to it.
 func failingPart(v reflect.Value) (step string, part reflect.Value, found bool) {
-	if encodesItself(v.Type()) || codec.IsMessage(v.Type()) {
+	if jsontype.EncodesItself(v.Type()) || codec.IsMessage(v.Type()) {
 		return "", part, false
 	}
 	switch v.Kind() {

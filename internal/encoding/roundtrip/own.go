@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
 )
 
@@ -40,7 +41,9 @@ func sameByOwnEncoding(rules valuediff.Rules, a, b reflect.Value) bool {
 	return false
 }
 
-func hasOwnEncoding(typ reflect.Type) bool { return encodesItself(typ) || decodesItself(typ) }
+func hasOwnEncoding(typ reflect.Type) bool {
+	return jsontype.EncodesItself(typ) || jsontype.DecodesItself(typ)
+}
 
 // encodesNothing reports whether the pointer p refers to a value whose encoding has no
 // content, such as an SQL NULL, and which may therefore be decoded as a nil pointer.
@@ -74,7 +77,7 @@ func isNormalized(a, b reflect.Value) bool {
 		return true
 	}
 	// encoding/json itself replaces invalid UTF-8, and rounds integers in interfaces.
-	if !decodesItself(typ) || bytes.Contains(x, []byte(`\ufffd`)) || !fitsFloats(x) && containsInterface(typ) {
+	if !jsontype.DecodesItself(typ) || bytes.Contains(x, []byte(`\ufffd`)) || !fitsFloats(x) && containsInterface(typ) {
 		return false
 	}
 	// b differs from this value if a method with a pointer receiver was not called.

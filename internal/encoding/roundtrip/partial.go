@@ -17,12 +17,12 @@ import (
 func partialProblem(typ reflect.Type, addressable bool) string {
 	switch {
 	case typ.Kind() == reflect.Pointer:
-		if codec.IsMessage(typ) && !encodesItself(typ) && isOpaqueMessage(typ.Elem()) {
+		if codec.IsMessage(typ) && !jsontype.EncodesItself(typ) && isOpaqueMessage(typ.Elem()) {
 			return fmt.Sprintf("has the type %v, a message without exported fields, which works only outside of other values", typ)
 		}
-	case typ.Kind() == reflect.Interface, decodesItself(typ):
-	case encodesItself(typ):
-		if used := addressable || isMarshaler(typ); !decodesByDefault(typ) && (used || hasUnexported(typ)) {
+	case typ.Kind() == reflect.Interface, jsontype.DecodesItself(typ):
+	case jsontype.EncodesItself(typ):
+		if used := addressable || jsontype.IsMarshaler(typ); !decodesByDefault(typ) && (used || hasUnexported(typ)) {
 			return fmt.Sprintf("has the type %v, which has a marshaling method but no unmarshaling method", typ)
 		}
 	case typ.Kind() == reflect.Map:

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 )
 
 // Test kits do not fail on the following warnings, because many values of such fields work.
@@ -107,11 +108,11 @@ func typeProblem(typ reflect.Type, addressable bool) string {
 		}
 		return ""
 	case reflect.Chan, reflect.Func, reflect.UnsafePointer, reflect.Complex64, reflect.Complex128:
-		if !encodesItself(typ) {
+		if !jsontype.EncodesItself(typ) {
 			return fmt.Sprintf("has the type %v, which JSON cannot encode", typ)
 		}
 	}
-	if !addressable && encodesItself(typ) && !isMarshaler(typ) && decodesItself(typ) {
+	if !addressable && jsontype.EncodesItself(typ) && !jsontype.IsMarshaler(typ) && jsontype.DecodesItself(typ) {
 		return fmt.Sprintf("has the type %v, whose marshaling method has a pointer receiver; use *%v", typ, typ)
 	}
 	if embedded, ok := promotesEncoding(typ); ok {
@@ -124,7 +125,7 @@ func typeProblem(typ reflect.Type, addressable bool) string {
 // struct typ, if typ has further fields. Reflection does not distinguish promoted
 // methods from declared ones, so it compares the encodings of the zero values.
 func promotesEncoding(typ reflect.Type) (embedded reflect.Type, ok bool) {
-	if typ.Kind() != reflect.Struct || typ.NumField() < 2 || !encodesItself(typ) {
+	if typ.Kind() != reflect.Struct || typ.NumField() < 2 || !jsontype.EncodesItself(typ) {
 		return nil, false
 	}
 	defer func() {
@@ -134,7 +135,7 @@ func promotesEncoding(typ reflect.Type) (embedded reflect.Type, ok bool) {
 	}()
 	outer, err := json.Marshal(reflect.New(typ).Interface())
 	for f := range typ.Fields() {
-		if err == nil && f.Anonymous && encodesItself(f.Type) {
+		if err == nil && f.Anonymous && jsontype.EncodesItself(f.Type) {
 			if inner, err := json.Marshal(reflect.New(f.Type).Interface()); err == nil && bytes.Equal(inner, outer) {
 				return f.Type, true
 			}

@@ -1,7 +1,6 @@
 package roundtrip
 
 import (
-	"encoding"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 )
 
 // A Type is the result of analyzing a Go type. It is safe for concurrent use.
@@ -132,7 +132,7 @@ func isPlain(typ reflect.Type, seen map[reflect.Type]bool) bool {
 		return true
 	}
 	seen[typ] = true
-	if typ.Kind() != reflect.Pointer && (encodesItself(typ) || decodesItself(typ)) || typ == reflect.TypeFor[json.Number]() {
+	if typ.Kind() != reflect.Pointer && (jsontype.EncodesItself(typ) || jsontype.DecodesItself(typ)) || typ == reflect.TypeFor[json.Number]() {
 		return false
 	}
 	switch typ.Kind() {
@@ -198,20 +198,6 @@ func element(typ reflect.Type) reflect.Type {
 }
 
 func isTime(typ reflect.Type) bool { return typ == reflect.TypeFor[time.Time]() }
-
-func isMarshaler(typ reflect.Type) bool {
-	return typ.Implements(reflect.TypeFor[json.Marshaler]()) || typ.Implements(reflect.TypeFor[encoding.TextMarshaler]())
-}
-
-// encodesItself reports whether typ or a pointer to it has a marshaling method.
-func encodesItself(typ reflect.Type) bool {
-	return isMarshaler(typ) || isMarshaler(reflect.PointerTo(typ))
-}
-
-func decodesItself(typ reflect.Type) bool {
-	p := reflect.PointerTo(typ)
-	return p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
-}
 
 // Reflect returns the Go type that t describes.
 func (t *Type) Reflect() reflect.Type { return t.typ }

@@ -98,10 +98,12 @@ func (c carrier) RouteTell(ctx context.Context, entityType, id string, m *Method
 	})
 }
 
+var _ once.TypeNamer = (*Regions)(nil)
+
 // send derives the ID of a command for a Router that is not a node, such as a test kit.
 func (c carrier) send(ctx context.Context, cmd once.Command, m *MethodDef, request any, deliver func(context.Context) error) error {
 	cmd.To.Method = m.Name
-	if names, ok := c.next.(interface{ TypeName(name string) string }); ok {
+	if names, ok := c.next.(once.TypeNamer); ok {
 		cmd.To.Type = names.TypeName(cmd.To.Type)
 	}
 	from, _ := originOf(ctx)

@@ -24,6 +24,17 @@ type Hosted interface {
 	Skip(ctx context.Context, slice int, id EventID) error
 }
 
+// Optional methods of a projection's source.
+type (
+	historySource  interface{ KeepsHistory() bool }
+	renewingSource interface{ Renews() bool }
+)
+
+var (
+	_ historySource  = (*persistence.Type[int, int])(nil)
+	_ renewingSource = (*persistence.Type[int, int])(nil)
+)
+
 var _ persistence.Bindable = (*Projection[int, NoTx])(nil)
 
 // Definition implements sharding.Entity. A projection cannot run without a journal, so this

@@ -112,7 +112,7 @@ type renewals struct {
 }
 
 func (b *Bound[E, Tx]) newRenewals() *renewals {
-	if source, ok := b.cfg.Source.(interface{ Renews() bool }); !ok || b.reaction == nil || !source.Renews() {
+	if source, ok := b.cfg.Source.(renewingSource); !ok || b.reaction == nil || !source.Renews() {
 		return nil
 	}
 	return &renewals{recent: map[EventID]bool{}}

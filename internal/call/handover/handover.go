@@ -41,6 +41,10 @@ type Holder interface {
 	HandedOver() *Set
 }
 
+// An OutputSharer is a bound workflow type. All such types of a node share one memory limit for the output of their
+// steps. E is sharding.Entity, which this package cannot import.
+type OutputSharer[E any] interface{ ShareOutputMemory(with E) }
+
 // Add adds an attempt. It returns false after Interrupt. interrupt must not block or use the Set.
 func (s *Set) Add(step *Step, interrupt func()) bool {
 	s.mu.Lock()

@@ -49,6 +49,13 @@ type Target struct {
 // String implements fmt.Stringer.
 func (t Target) String() string { return t.Method + " on " + t.Type + "/" + t.ID }
 
+// A TypeNamer is a router that knows renamed entity types. TypeName returns the name of a type in the store.
+type TypeNamer interface{ TypeName(name string) string }
+
+// A ReplyRecorder is the implementation of a method. RecordsReplies reports whether the method is a query whose
+// callers may store its replies.
+type ReplyRecorder interface{ RecordsReplies() bool }
+
 func (t Target) sameEntity(o Target) bool { return t.Type == o.Type && t.ID == o.ID }
 
 // Naming adjusts how one command gets its ID.

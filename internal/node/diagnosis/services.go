@@ -27,7 +27,7 @@ const (
 func (w *Watch) views(_ context.Context, now time.Time) []problems.Problem {
 	var out []problems.Problem
 	for _, v := range w.cfg.Projections {
-		f, ok := v.(interface{ Failures() []projection.Failure })
+		f, ok := v.(localView)
 		if !ok {
 			continue // it runs on other nodes
 		}

@@ -12,14 +12,19 @@ import (
 // staleAfter is the lag from which a view that is still making progress is a problem.
 const staleAfter = 5 * time.Minute
 
+// A localView is a projection whose slices can run on this node.
+type localView interface {
+	Health() projection.Health
+	Failures() []projection.Failure
+}
+
+var _ localView = (*projection.Bound[int, projection.NoTx])(nil)
+
 // viewHealth finds views that are incomplete or out of date, among those whose slices run on this node.
 func (w *Watch) viewHealth(context.Context, time.Time) []problems.Problem {
 	var out []problems.Problem
 	for _, v := range w.cfg.Projections {
-		view, ok := v.(interface {
-			Health() projection.Health
-			Failures() []projection.Failure
-		})
+		view, ok := v.(localView)
 		if !ok {
 			continue
 		}

@@ -85,6 +85,9 @@ func (c *Client) Send(method, path string) error {
 	return nil
 }
 
+// Body returns the body of the last response.
+func (c *Client) Body() string { return string(c.body) }
+
 var errAnswer = errors.New("the answer is not what this client understands")
 
 // exchange sends what is in out and reads the answer into body. Any status but

@@ -5,6 +5,7 @@ package postgres_test
 import (
 	"bytes"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,7 +19,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 )
 
-// baselineEnv is the directory of another checkout. If it is set, the benchmarks in this file also run the bank
+// baselineEnv is the directory of another checkout. If it is set, the benchmarks of the bank also run the bank
 // with that version of the library.
 const baselineEnv = "HOLDFAST_BENCH_BASELINE"
 
@@ -70,7 +71,7 @@ func BenchmarkAgainstBaseline(b *testing.B) {
 		banks = append(banks, startHoldfast(b, v.binary).opened(fewAccounts))
 	}
 	var sides []turns.Side
-	for _, load := range []bankLoad{{1, fewAccounts, 1}, {8, fewAccounts, 1}, {bankClients, fewAccounts, 1}, {8, fewAccounts, 0}} {
+	for _, load := range []bankLoad{{1, uniform(fewAccounts), 1}, {8, uniform(fewAccounts), 1}, {bankClients, uniform(fewAccounts), 1}, {8, uniform(fewAccounts), 0}} {
 		first := len(sides)
 		for i, v := range all {
 			sides = append(sides, banks[i].side(fmt.Sprintf("%s, %d clients, %.0f%% deposits", v.name, load.clients, 100*load.deposits), first, load))
@@ -86,7 +87,7 @@ func BenchmarkAgainstBaseline(b *testing.B) {
 // HandleAll.
 func BenchmarkViewThroughput(b *testing.B) {
 	var sides []turns.Side
-	load := bankLoad{bankClients, fewAccounts, 1}
+	load := bankLoad{bankClients, uniform(fewAccounts), 1}
 	for _, v := range builds(b) {
 		first := len(sides)
 		sides = append(sides,
@@ -104,8 +105,8 @@ func BenchmarkLoadedEntities(b *testing.B) {
 	all := builds(b)
 	for _, v := range all {
 		bank := startCold(b, v.binary)
-		queries = append(queries, bank.side(v.name+", balances", 0, bankLoad{bankClients, bankAccounts, 0}))
-		deposits = append(deposits, bank.side(v.name+", deposits", len(all), bankLoad{bankClients, bankAccounts, 1}))
+		queries = append(queries, bank.side(v.name+", balances", 0, bankLoad{bankClients, uniform(bankAccounts), 0}))
+		deposits = append(deposits, bank.side(v.name+", deposits", len(all), bankLoad{bankClients, uniform(bankAccounts), 1}))
 	}
 	compareBanks(b, time.Second, append(queries, deposits...))
 }
@@ -127,7 +128,7 @@ func BenchmarkViewLag(b *testing.B) {
 				clients.Go(func() {
 					for n := c; n < perSecond*int(turn.Seconds()); n += bankClients {
 						<-time.After(time.Until(started.Add(time.Duration(n) * time.Second / perSecond)))
-						if err := bank.deposit(c, fewAccounts); err != nil {
+						if err := bank.deposit(c, rand.IntN(fewAccounts)); err != nil {
 							b.Error(err)
 						}
 					}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -18,6 +19,8 @@ const (
 	maxQueuedLoads = 4096
 	// maxLoaded is the limit of events per stream in readsSQL.
 	maxLoaded = 128
+	// loadPatience is how long a read waits for a busy lane while another lane is free.
+	loadPatience = 15 * time.Millisecond
 )
 
 // readsSQL reads the events of multiple streams, and snapshotsSQL reads their snapshots. In
@@ -38,17 +41,20 @@ LATERAL (
 ) s`
 )
 
-// loader combines concurrent reads of one kind into one statement. A read runs alone if a lane is free, so it never
-// waits for others to arrive. Reads that arrive while all lanes are busy share the next statement.
+// loader combines concurrent reads of one kind into one statement. A read runs alone if the loader is idle, so it
+// never waits for others to arrive. Reads that arrive in the meantime share the next statement. Large groups are
+// cheaper for the server, so further lanes open only if the statements are slow, for example because of its disk.
 type loader struct {
 	store *Store
 	// what describes the reads in errors, and sql is their statement.
 	what, sql string
+	// lanes is the maximum number of concurrent statements.
+	lanes int
 	// draining has the goroutines that read groups.
 	draining sync.WaitGroup
 
 	mu    sync.Mutex
-	free  int // lanes
+	busy  int // lanes
 	queue []*load
 	// closed prevents new goroutines.
 	closed bool
@@ -60,6 +66,8 @@ type load struct {
 	after  int64
 	// canceled is the Done channel of the caller's ctx. A load whose caller has left is not read.
 	canceled <-chan struct{}
+	// taken is set when the load leaves the queue. It is guarded by the loader's lock.
+	taken bool
 
 	rows []recordedRow
 	// unfit is set if the stream must be read alone, because its data is large or damaged.
@@ -70,15 +78,15 @@ type load struct {
 
 // newLoader returns a loader with half of the store's connections for reads, because an entity needs two reads.
 func newLoader(s *Store, what, sql string) *loader {
-	return &loader{store: s, what: what, sql: sql, free: max(s.cfg.Connections/2, 1)}
+	return &loader{store: s, what: what, sql: sql, lanes: max(s.cfg.Connections/2, 1)}
 }
 
 // read reads the rows of a stream in a group and passes them to use, or else calls alone.
 func (l *loader) read(ctx context.Context, st journal.Stream, after int64, alone func() error, use func(rows []recordedRow) error) error {
 	l.mu.Lock()
 	switch {
-	case l.free > 0:
-		l.free--
+	case l.busy == 0:
+		l.busy++
 		l.mu.Unlock()
 		defer l.release(ctx)
 		return alone()
@@ -91,6 +99,7 @@ func (l *loader) read(ctx context.Context, st journal.Stream, after int64, alone
 	job := &load{stream: st, after: after, canceled: waiting.Done(), done: make(chan struct{})}
 	l.queue = append(l.queue, job)
 	l.mu.Unlock()
+	defer time.AfterFunc(loadPatience, func() { l.openLane(ctx, job) }).Stop()
 	select {
 	case <-job.done:
 	case <-waiting.Done():
@@ -110,9 +119,24 @@ func (l *loader) release(ctx context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queue) == 0 || l.closed {
-		l.free++
+		l.busy--
 		return
 	}
+	l.drain(ctx)
+}
+
+// openLane starts reading the queue in another lane, if one is free and job is still in the queue.
+func (l *loader) openLane(ctx context.Context, job *load) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !job.taken && l.busy < l.lanes && !l.closed {
+		l.busy++
+		l.drain(ctx)
+	}
+}
+
+// drain reads the queue in the caller's lane, and then frees the lane.
+func (l *loader) drain(ctx context.Context) {
 	l.draining.Go(func() {
 		for group := l.next(); len(group) > 0; group = l.next() {
 			l.readGroup(context.WithoutCancel(ctx), group)
@@ -126,7 +150,7 @@ func (l *loader) next() (group []*load) {
 	defer l.mu.Unlock()
 	for len(l.queue) > 0 && len(group) < maxLoads {
 		job := l.queue[0]
-		l.queue[0], l.queue = nil, l.queue[1:]
+		l.queue[0], l.queue, job.taken = nil, l.queue[1:], true
 		select {
 		case <-job.canceled:
 		default:
@@ -134,7 +158,7 @@ func (l *loader) next() (group []*load) {
 		}
 	}
 	if len(group) == 0 {
-		l.free++
+		l.busy--
 	}
 	return group
 }

@@ -13,7 +13,7 @@ import (
 // text, which is the JSON encoding of v. Without them, they would be decoded as
 // nil, and writing to such a map would panic.
 func KeepEmpty(text []byte, v reflect.Value) []byte {
-	if !v.IsValid() || !omits(v.Type()) {
+	if !mayHaveEmpty(v, maxSearchDepth) {
 		return text
 	}
 	parsed, ok := parse(text)
@@ -21,6 +21,42 @@ func KeepEmpty(text []byte, v reflect.Value) []byte {
 		return text
 	}
 	return parsed.append(make([]byte, 0, len(text)+64), nil)
+}
+
+// maxSearchDepth stops the search in a cycle, which an omitted field may contain.
+const maxSearchDepth = 32
+
+// mayHaveEmpty returns false only if keepEmpty would add nothing for v. It is much cheaper than parsing the text.
+func mayHaveEmpty(v reflect.Value, depth int) bool {
+	if depth == 0 {
+		return true
+	}
+	if !v.IsValid() || !omits(v.Type()) {
+		return false
+	}
+	switch v.Kind() {
+	case reflect.Pointer:
+		return mayHaveEmpty(v.Elem(), depth-1)
+	case reflect.Slice, reflect.Array:
+		for i := range v.Len() {
+			if mayHaveEmpty(v.Index(i), depth-1) {
+				return true
+			}
+		}
+	case reflect.Map:
+		for _, item := range v.Seq2() {
+			if mayHaveEmpty(item, depth-1) {
+				return true
+			}
+		}
+	case reflect.Struct:
+		for _, f := range fieldsOf(v.Type()) {
+			if fv, err := v.FieldByIndexErr(f.Index); err == nil && (emptyText(fv) != "" || mayHaveEmpty(fv, depth-1)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // keepEmpty reports whether it has added a member.

@@ -14,7 +14,7 @@ import (
 
 func TestTheMemoryStoreConforms(t *testing.T) {
 	slowtest.Skip(t)
-	journaltest.Run(t, func(*testing.T) journaltest.Open {
+	journaltest.RunComplete(t, func(*testing.T) journaltest.Open {
 		s := memory.New()
 		return func(*testing.T) journal.Journal { return s }
 	})

@@ -16,7 +16,7 @@ import (
 )
 
 func TestThePostgreSQLStoreConforms(t *testing.T) {
-	journaltest.Run(t, func(t *testing.T) journaltest.Open {
+	journaltest.RunComplete(t, func(t *testing.T) journaltest.Open {
 		schema := freshSchema(t)
 		return func(t *testing.T) journal.Journal { return open(t, postgres.Config{Schema: schema}) }
 	})

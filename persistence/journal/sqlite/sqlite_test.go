@@ -22,7 +22,7 @@ import (
 
 func TestTheSQLiteStoreConforms(t *testing.T) {
 	slowtest.Skip(t)
-	journaltest.Run(t, func(t *testing.T) journaltest.Open {
+	journaltest.RunComplete(t, func(t *testing.T) journaltest.Open {
 		path := filepath.Join(t.TempDir(), "journal #1?.db")
 		return func(t *testing.T) journal.Journal { return openStore(t, Config{Path: path}) }
 	})

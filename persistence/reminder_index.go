@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/record"
@@ -51,8 +50,6 @@ type index struct {
 	log     shardLog
 	numbers *shardNumbers
 	now     func() time.Time
-	// scanned is set when the scan of the shard has started.
-	scanned atomic.Bool
 
 	mu      sync.Mutex
 	loaded  bool

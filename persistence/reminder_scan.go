@@ -2,6 +2,7 @@ package persistence
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -14,8 +15,8 @@ import (
 )
 
 // The index of reminders is computed by the release that last loaded an entity. A new release, or a
-// new configuration, may add reminders or move them earlier, and there is no way to detect that. So
-// each node reads the stored entities of a shard once after it has received the shard.
+// new configuration, may add reminders or move them earlier. If the program may have changed, the
+// owner of the type's first shard therefore reads all stored entities once.
 
 const (
 	// scanDelay lets shards finish moving before a scan starts.
@@ -27,11 +28,13 @@ const (
 	scanEntityPause = 10 * time.Millisecond
 	// scanAttempts limits the attempts to check one entity.
 	scanAttempts = 10
+	// scanCached limits the entries of indexes that a scan keeps in memory.
+	scanCached = 1_000_000
 )
 
 // addReminderWork adds the scan and the report of failures to the definition of a type with
 // reminders.
-func (e boundEntity) addReminderWork() {
+func (e boundEntity) addReminderWork(store journal.Journal, o BindOptions) {
 	b := e.b
 	if b.reminders == nil {
 		return
@@ -42,140 +45,248 @@ func (e boundEntity) addReminderWork() {
 	}
 	background := e.d.Background
 	e.d.Background = func(ctx context.Context, l sharding.Local) {
+		s := &scanner{reminders: b.reminders, b: b, local: l, arbiter: store, cluster: o.Cluster, hosts: o.Hosts, binary: sync.OnceValue(hashExecutable)}
+		s.lister, _ = journal.As[journal.Lister](store)
 		var scan sync.WaitGroup
 		defer scan.Wait()
-		scan.Go(func() { b.scanReminders(ctx, l) })
+		scan.Go(func() { s.run(ctx) })
 		background(ctx, l)
 	}
 }
 
-// scanReminders scans the shards that the node receives, until ctx is done.
-func (b *bound) scanReminders(ctx context.Context, l sharding.Local) {
-	r := b.reminders
-	store, _ := b.store.(journal.Journal)
-	lister, ok := journal.As[journal.Lister](store)
-	if !ok {
-		r.log.WarnContext(ctx, "the store cannot list entities, so stored entities get new or earlier reminders only when they are next called")
+// scanner scans the entities of a type while its node owns the type's first shard.
+type scanner struct {
+	*reminders
+
+	b       *bound
+	local   sharding.Local
+	arbiter journal.Arbiter
+	lister  journal.Lister
+	cluster string
+	hosts   func(entityType string) map[string]string
+	binary  func() string
+
+	// indexes has copies of the stored indexes, by shard, with cached entries in total. An outdated copy is
+	// harmless: an entity whose entry has changed since was loaded, and has corrected the entry itself.
+	indexes map[int]dues
+	cached  int
+}
+
+// situation identifies the program as far as a node can without reading the store.
+type situation struct {
+	// first is the index of the first shard, which identifies its assignment. It is nil on other nodes.
+	first   *index
+	program program
+}
+
+func (s *scanner) situation() situation {
+	s.mu.Lock()
+	x := s.shards[0]
+	s.mu.Unlock()
+	switch {
+	case x == nil:
+		return situation{}
+	case s.hosts == nil:
+		return situation{x, program{Nodes: fmt.Sprint(s.local.Node(), "/", x.log.generation, "/", x.log.epoch)}}
+	}
+	return situation{x, programOf(s.hosts(s.typ))}
+}
+
+// run checks whether a scan is needed whenever the situation has changed, until ctx is done.
+func (s *scanner) run(ctx context.Context) {
+	if s.lister == nil {
+		s.log.WarnContext(ctx, "the store cannot list entities, so stored entities get new or earlier reminders only when they are next called")
 		return
 	}
-	for {
+	every := scanDelay
+	if s.steady {
+		every = wholePoll
+	}
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for settled := (situation{}); ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.received:
+		case <-s.received:
+		case <-tick.C:
+		}
+		if now := s.situation(); now.first == nil || now == settled {
+			continue
 		}
 		if !wait.Sleep(ctx, scanDelay) {
 			return
 		}
-		shards := map[int]hosted{}
-		for s := range l.Hosted() {
-			if x := r.index(s.Shard, s.Generation, s.Epoch); !x.scanned.Swap(true) {
-				shards[s.Shard] = hosted{s, x}
-			}
-		}
-		if len(shards) > 0 {
-			b.scan(ctx, lister, l.Router(), shards)
+		var err error
+		if settled, err = s.scan(ctx); err != nil && ctx.Err() == nil {
+			s.log.WarnContext(ctx, "checking the reminders of stored entities failed, retrying", slog.Any("error", err))
 		}
 	}
 }
 
-// scan checks all stored entities of the shards.
-func (b *bound) scan(ctx context.Context, lister journal.Lister, router sharding.Router, shards map[int]hosted) {
-	r := b.reminders
-	retry := wait.Backoff{Min: firstRetry, Max: lastRetry}
-	for after, pause := journal.Cursor(""), time.Duration(0); wait.Sleep(ctx, pause); {
-		listing, cancel := context.WithTimeout(ctx, remindTimeout)
-		page, err := lister.ListStreams(listing, after, scanPage)
-		cancel()
-		if err != nil {
-			if ctx.Err() == nil {
-				r.log.WarnContext(ctx, "listing entities to check their reminders failed, retrying", slog.Any("error", err))
+// scan starts or resumes a scan if one is needed. It returns the situation in which no more is to be done.
+func (s *scanner) scan(ctx context.Context) (situation, error) {
+	defer func() {
+		s.progress.Store(nil)
+		s.indexes, s.cached = nil, 0
+	}()
+	reading, cancel := context.WithTimeout(ctx, remindTimeout)
+	state, version, err := readScanState(reading, s.arbiter, s.typ)
+	cancel()
+	var seen situation
+	for pause := time.Duration(0); err == nil && wait.Sleep(ctx, pause); pause = scanPagePause {
+		now := s.situation()
+		if now.first == nil {
+			break
+		}
+		if now != seen {
+			p, err := s.identify(ctx, now.program)
+			if err != nil {
+				return situation{}, err
 			}
-			pause = retry.Next()
-			continue
-		}
-		for _, st := range page.Streams {
-			st.Index = sharding.ShardOf(st.ID, r.numbers.shards)
-			if s, ok := shards[st.Index]; ok && st.Type == b.name {
-				b.scanEntity(ctx, router, s, st)
+			if seen = now; state.notice(p) {
+				s.log.InfoContext(ctx, "the program may have changed, checking the reminders of stored entities")
 			}
 		}
-		if !page.More {
-			return
+		if !state.Running {
+			return seen, nil
 		}
-		retry.Reset()
-		after, pause = page.Next, scanPagePause
+		if err = s.scanPage(ctx, &state); err == nil {
+			version, err = state.write(ctx, s.arbiter, version)
+		}
+		if err == nil && !state.Running {
+			s.log.InfoContext(ctx, "the reminders of stored entities are checked", slog.Uint64("entities", state.Checked))
+			return seen, nil
+		}
 	}
+	return situation{}, err
 }
 
-// scanEntity calls checkReminders with retries. It stops if the shard has been reassigned, because
-// the new owner scans it again.
-func (b *bound) scanEntity(ctx context.Context, router sharding.Router, s hosted, st journal.Stream) {
-	r := b.reminders
+// identify completes the description of the program.
+func (s *scanner) identify(ctx context.Context, p program) (program, error) {
+	if p.Versions != "" {
+		if p.Binary = s.binary(); p.Binary == "" {
+			p.Versions = ""
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, remindTimeout)
+	defer cancel()
+	releases, err := s.arbiter.ReadClaim(ctx, releasesRow+s.cluster)
+	p.Releases, p.Shards = releases.Version, s.numbers.shards
+	return p, err
+}
+
+// scanPage checks the entities in the next page of streams, and advances the state.
+func (s *scanner) scanPage(ctx context.Context, state *scanState) error {
+	s.progress.Store(new(state.ScanProgress))
+	listing, cancel := context.WithTimeout(ctx, remindTimeout)
+	page, err := s.lister.ListStreams(listing, state.Cursor, scanPage)
+	cancel()
+	if isError[*journal.InvalidError](err) && state.Cursor != "" { // the cursor is from another kind of store
+		state.restart()
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("listing entities: %w", err)
+	}
+	for _, st := range page.Streams {
+		if st.Type == s.typ {
+			state.Incomplete = !s.scanEntity(ctx, st.ID) || state.Incomplete
+			state.Checked++
+			s.progress.Store(new(state.ScanProgress))
+		}
+	}
+	state.advance(page)
+	return ctx.Err()
+}
+
+// scanEntity calls checkReminders with retries. It returns false if a later scan should try again.
+func (s *scanner) scanEntity(ctx context.Context, id string) bool {
 	retry := wait.Backoff{Min: firstRetry, Max: lastRetry}
-	for attempt, pause := 1, scanEntityPause; r.holds(s) && wait.Sleep(ctx, pause); attempt, pause = attempt+1, retry.Next() {
-		err := b.checkReminders(ctx, router, s.index, st)
+	for attempt, pause := 1, scanEntityPause; wait.Sleep(ctx, pause); attempt, pause = attempt+1, retry.Next() {
+		err := s.checkReminders(ctx, id)
 		if err == nil || ctx.Err() != nil {
-			return
+			return err == nil
 		}
 		if attempt == scanAttempts || isUnreadable(err) {
-			r.log.WarnContext(ctx, "checking the reminders of a stored entity failed; they are checked when it is next called", slog.String("entity_id", st.ID), slog.Any("error", err))
-			return
+			s.log.WarnContext(ctx, "checking the reminders of a stored entity failed; they are checked when it is next called", slog.String("entity_id", id), slog.Any("error", err))
+			return isUnreadable(err)
 		}
 	}
+	return false
 }
 
 // checkReminders reads an entity without starting it. If the index lacks its first reminder, it
 // calls the entity, which corrects the index.
-func (b *bound) checkReminders(ctx context.Context, router sharding.Router, x *index, st journal.Stream) (err error) {
+func (s *scanner) checkReminders(ctx context.Context, id string) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = unreadable("user code panicked: %v", v)
 		}
 	}()
-	reading, cancel := context.WithTimeout(ctx, lastRetry)
+	ctx, cancel := context.WithTimeout(ctx, lastRetry)
 	defer cancel()
-	l, err := b.load(reading, record.ForReading(st.Type, st.ID))
+	l, err := s.b.load(ctx, record.ForReading(s.typ, id))
 	if err != nil || l.Seq == 0 {
 		return err
 	}
-	due, err := b.firstDue(l.State)
+	due, err := s.b.firstDue(l.State)
 	if err != nil {
 		return unreadableError{err}
 	}
-	if due >= x.dueOf(st.ID) {
+	if due == never {
 		return nil
+	}
+	shard := sharding.ShardOf(id, s.numbers.shards)
+	if stored, err := s.indexOf(ctx, shard); err != nil || stored.covers(id, due) {
+		return err
 	}
 	calling, cancel := context.WithTimeout(ctx, remindTimeout)
 	defer cancel()
-	if _, err = b.reminders.method.Ask(calling, router, st.ID, struct{}{}); err == nil || due >= x.dueOf(st.ID) {
-		return nil // if the reminder itself has failed, it is retried like any other
+	_, failure := s.method.Ask(calling, s.local.Router(), id, struct{}{})
+	if failure == nil || errors.Is(failure, ErrReminderKept) {
+		return nil
 	}
-	if sharding.CodeOf(err) == sharding.Overloaded && x.isFull() {
-		return unreadableError{err}
+	s.dropIndex(shard)
+	stored, err := s.indexOf(ctx, shard)
+	switch {
+	case err != nil, stored.covers(id, due): // if the reminder itself has failed, it is retried like any other
+		return err
+	case sharding.CodeOf(failure) == sharding.Overloaded && len(stored) >= maxIndexed:
+		return unreadableError{failure}
 	}
-	return fmt.Errorf("adding its reminder: %w", err)
+	return fmt.Errorf("adding its reminder: %w", failure)
 }
 
-// holds reports whether s is still assigned to this node.
-func (r *reminders) holds(s hosted) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.shards[s.Shard] == s.index
-}
-
-// dueOf returns the time of an entity's first reminder, or never.
-func (x *index) dueOf(id string) int64 {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if e := x.entries[id]; e != nil {
-		return e.due
+// indexOf returns a copy of a shard's stored index. It does not claim the index.
+func (s *scanner) indexOf(ctx context.Context, shard int) (dues, error) {
+	if stored, ok := s.indexes[shard]; ok {
+		return stored, nil
 	}
-	return never
+	stored, log := dues{}, shardLog{store: s.store, stream: record.ForReading(s.typ+indexSuffix, indexStream(shard))}
+	if err := log.read(ctx, stored); err != nil {
+		return nil, fmt.Errorf("reading the index of shard %d: %w", shard, err)
+	}
+	for other := range s.indexes {
+		if s.cached+len(stored) <= scanCached {
+			break
+		}
+		s.dropIndex(other)
+	}
+	if s.indexes == nil {
+		s.indexes = map[int]dues{}
+	}
+	s.indexes[shard], s.cached = stored, s.cached+len(stored)
+	return stored, nil
 }
 
-func (x *index) isFull() bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return len(x.entries) >= maxIndexed
+func (s *scanner) dropIndex(shard int) {
+	s.cached -= len(s.indexes[shard])
+	delete(s.indexes, shard)
+}
+
+// covers reports whether the index has an entity called at due or earlier.
+func (d dues) covers(id string, due int64) bool {
+	stored, ok := d[id]
+	return ok && stored <= due
 }

@@ -132,6 +132,23 @@ type Report struct {
 	// HandedOver lists the members that still run steps of workflows whose shards have moved. This is
 	// not a problem, but a shutdown of such a member waits for the steps.
 	HandedOver []NodeSteps `json:"handedOver,omitempty"`
+	// ReminderScans lists the running scans for reminders that a new release has changed. A scan is
+	// not a problem, but such a reminder does not fire until the scan has reached its entity.
+	ReminderScans []ReminderScan `json:"reminderScans,omitempty"`
+}
+
+// ReminderScan is the progress of the scan of one entity type.
+type ReminderScan struct {
+	// Type is the entity type.
+	Type string `json:"type"`
+	// Started is when the scan started.
+	Started time.Time `json:"started"`
+	// Listed is the number of streams of all types that the scan has passed.
+	Listed uint64 `json:"listed"`
+	// Checked is the number of entities that the scan has read.
+	Checked uint64 `json:"checked"`
+	// Again is set if the program has changed during the scan, so that another scan will follow.
+	Again bool `json:"again"`
 }
 
 // NodeSteps describes the steps of workflows that run on a node although their shards have moved.

@@ -35,6 +35,17 @@ func TestStatusNamesSteps(t *testing.T) {
 	}
 }
 
+func TestStatusShowsReminderScan(t *testing.T) {
+	now := time.Now()
+	r := httpapi.ProblemReport{At: now, Summary: "All is well."}
+	r.ReminderScans = []problems.ReminderScan{{Type: "order", Started: now.Add(-2 * time.Minute), Listed: 14000, Checked: 9500, Again: true}}
+	const want = "All is well.\n\nChecking the reminders of type order, for 2m0s. Entities checked: 9500. Streams listed: 14000.\n" +
+		"  The program has changed in the meantime, so another scan will follow.\n"
+	if got := statusText(&r); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
 func TestDrainWaitsForSteps(t *testing.T) {
 	var polls atomic.Int64
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

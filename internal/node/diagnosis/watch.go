@@ -55,6 +55,8 @@ type Config struct {
 	Workflows   []func() workflow.Stats
 	// HandedOver has the steps of workflows that have outlived their shard.
 	HandedOver handover.Sets
+	// ReminderScans returns the scans that are running on this node.
+	ReminderScans func() []problems.ReminderScan
 	// Why returns the reason why a workflow of that type and stage is not making progress.
 	Why func(ctx context.Context, entityType string, stage workflow.Stage) string
 	// NotReady returns the failure of the program's own health checks, or "" if they pass.

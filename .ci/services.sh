@@ -83,7 +83,7 @@ stores_moto() {
 	local dir=$PWD/.bin/emulators
 	# moto counts binary attributes as base64, so less fits into an item; and its threads check a condition and write in two
 	# steps, so they take turns.
-	DYNAMODB_TESTS=OnTheService HOLDFAST_DYNAMODB_CONTENT=290000 on_emulator moto dynamodb_tests_and_views "$dir/moto/bin/python" -c "$(cat <<-'END'
+	DYNAMODB_TESTS=OnTheService HOLDFAST_DYNAMODB_TRANSACTIONS=required HOLDFAST_DYNAMODB_CONTENT=290000 on_emulator moto dynamodb_tests_and_views "$dir/moto/bin/python" -c "$(cat <<-'END'
 		import logging, sys, threading
 		from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_backend_app
 		from werkzeug.serving import run_simple
@@ -105,7 +105,12 @@ dynamodb_tests() {
 dynamodb_tests_and_bank() {
 	HOLDFAST_DYNAMODB_ENDPOINT=$1 .bin/stores/statement.test -test.v -test.timeout 10m &&
 		(cd internal/compat && HOLDFAST_DYNAMODB_ENDPOINT=$1 ../../.bin/stores/compat.test -test.v -test.timeout 20m -test.run DynamoDB) &&
-		(dynamodb_tests "$1") && HOLDFAST_DYNAMODB_ENDPOINT=$1 years dynamodb
+		(dynamodb_tests "$1") && HOLDFAST_DYNAMODB_ENDPOINT=$1 years dynamodb && HOLDFAST_DYNAMODB_ENDPOINT=$1 idle_hour
+}
+
+# The costs of a cluster on DynamoDB, with a whole idle hour of virtual time.
+idle_hour() {
+	(cd persistence/journal/dynamodb && HOLDFAST_TEST_IDLE=1h ../../../.bin/stores/dynamodb-years.test -test.v -test.run '^TestCostOfCluster$')
 }
 
 # Views may need transactions, which dynalite does not have.

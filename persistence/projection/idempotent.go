@@ -25,8 +25,6 @@ type NoTx struct{}
 // The view records the projection's progress in store after the handler has returned. If
 // store is nil, the view uses the node's journal. A process cannot record progress for a
 // slice that another process has taken over.
-//
-// In DynamoDB, each batch of events adds an item of about 100 bytes to the journal's table.
 func Idempotent(store journal.Streams) *InJournal {
 	return &InJournal{store: store, rows: streamRows, held: map[Key]*heldRow{}}
 }
@@ -233,14 +231,15 @@ func (v *InJournal) heldBy(k Key, t journal.Token) (heldRow, error) {
 
 func (v *InJournal) write(ctx context.Context, h heldRow, next Row) error {
 	next.Updated = time.Now().Round(0).UTC()
-	err := record.Replace(ctx, v.store, rowStream(h.Key, h.written/v.rows), h.Token, h.written%v.rows, rowEvent, storedRow{next.Position, next.Owner, next.Updated, next.Stuck, v.source, h.outcomes})
+	part := h.written / v.rows
+	seq, err := record.Overwrite(ctx, v.store, rowStream(h.Key, part), h.Token, h.written%v.rows, rowEvent, storedRow{next.Position, next.Owner, next.Updated, next.Stuck, v.source, h.outcomes})
 	if err != nil {
 		return asSuperseded(h.Key, err)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if now := v.held[h.Key]; now != nil && now.Token == h.Token {
-		v.held[h.Key] = &heldRow{next, h.outcomes, h.written + 1}
+		v.held[h.Key] = &heldRow{next, h.outcomes, part*v.rows + seq}
 	}
 	return nil
 }

@@ -76,6 +76,9 @@ func (s *Store) transact(ctx context.Context, parts []part) (lost bool, err erro
 		if p.next, item, err = s.itemAfter(p.writing, p.last); err != nil {
 			return false, err
 		}
+		if err := s.closeItem(ctx, p.pk, p.last); err != nil {
+			return false, err
+		}
 		item[attrBatch] = bin(p.batch[:])
 		action := types.TransactWriteItem{Put: &types.Put{TableName: table, Item: item, ConditionExpression: empty}}
 		if p.Empty() {

@@ -18,6 +18,7 @@ const (
 	DefaultAttemptTimeout = 2 * time.Second
 	DefaultPatience       = 10 * time.Second
 	DefaultHints          = 1 << 16
+	DefaultRetention      = 24 * time.Hour
 )
 
 // Config configures a Store. Only Table is required.
@@ -62,6 +63,10 @@ type Config struct {
 	// entry takes about 200 bytes. An append to a stream that is not in the cache needs an
 	// additional read. Defaults to 65536 streams.
 	Hints int
+	// Retention is how long the store recognizes retries of a command, by DynamoDB's clock.
+	// Retention must be longer than the period during which callers retry a command, and
+	// should be the same on all nodes. Defaults to 24 hours.
+	Retention time.Duration
 	// Logger receives log records. By default they are discarded.
 	Logger *slog.Logger
 
@@ -79,6 +84,7 @@ func (c Config) WithDefaults() Config {
 	c.AttemptTimeout = cmp.Or(c.AttemptTimeout, DefaultAttemptTimeout)
 	c.Patience = cmp.Or(c.Patience, DefaultPatience)
 	c.Hints = cmp.Or(c.Hints, DefaultHints)
+	c.Retention = cmp.Or(c.Retention, DefaultRetention)
 	c.content = cmp.Or(c.content, maxContent)
 	c.pause = cmp.Or(c.pause, backoffMin)
 	c.pieces = cmp.Or(c.pieces, orderPieces)
@@ -112,6 +118,9 @@ func (c Config) Validate() error {
 	}
 	if c.Hints < 1 {
 		bad("Hints is %d: it must be positive", c.Hints)
+	}
+	if c.Retention < 0 {
+		bad("Retention is %v: it must be positive", c.Retention)
 	}
 	return errors.Join(errs...)
 }

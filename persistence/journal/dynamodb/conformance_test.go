@@ -18,7 +18,7 @@ import (
 
 func conforms(t *testing.T, change func(f *fake)) {
 	t.Helper()
-	journaltest.Run(t, func(*testing.T) journaltest.Open {
+	journaltest.RunComplete(t, func(*testing.T) journaltest.Open {
 		f := newFake()
 		if change != nil {
 			change(f)

@@ -63,6 +63,11 @@
 // A transaction that covered both the fence and the event would reject that append too. However,
 // it would cost four times as much, and all appends of a shard would compete for one fence item.
 //
+// [Store.Overwrite] updates the last item instead of adding one, so rule 1 does not cover it. It
+// requires a mark on that item, which every writer removes before it adds the next item
+// (TestOverwriteInFlightIsFenced). Releases up to 5 do not remove the mark, so only rule 3 applies
+// when such a node takes over.
+//
 // Config.FenceAtActivation omits the read in rule 3. Rules 1 and 2 are sufficient to prevent
 // forks (I2).
 //
@@ -110,8 +115,14 @@
 // Every entity id that has only been queried therefore takes about 100 bytes.
 //
 // Forget removes the contents of a stream's items before it returns, with one update per item. If
-// Forget is interrupted, the next owner of the shard finishes the removal. Command records are
-// kept for as long as the table exists.
+// Forget is interrupted, the next owner of the shard finishes the removal.
+//
+// # Command records
+//
+// A command record expires after Config.Retention, by the time in DynamoDB's responses, so the
+// clocks of nodes do not matter (TestExpiryIgnoresClocksOfNodes). The record is part of an item that
+// must stay, so the store ignores an expired record instead of deleting it. Only replies of at least
+// 512 bytes are removed, when the stream gets another such reply (TestExpiredLargeRepliesAreRemoved).
 //
 // # Emulators
 //

@@ -33,7 +33,9 @@ type Store struct {
 	hints               *hints
 	fences              fences
 	// parts has the last known part of each slice's order.
-	parts sync.Map // of journal.Slice to uint64
+	parts     sync.Map // of journal.Slice to uint64
+	frontiers sync.Map // of journal.Slice to *frontier
+	clock     clock
 	// throttled counts throttling responses.
 	throttled atomic.Uint64
 
@@ -45,6 +47,8 @@ type Store struct {
 var (
 	_ journal.Journal    = (*Store)(nil)
 	_ journal.Transactor = (*Store)(nil)
+	_ journal.Loader     = (*Store)(nil)
+	_ journal.Overwriter = (*Store)(nil)
 )
 
 // Open connects to the table and checks that it is a journal.

@@ -15,6 +15,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
+	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive/archivetest"
@@ -28,6 +30,9 @@ const endpointEnv = "HOLDFAST_DYNAMODB_ENDPOINT"
 // contentEnv lowers the bound of an append, for an emulator that counts bytes
 // otherwise: moto counts binary attributes as base64.
 const contentEnv = "HOLDFAST_DYNAMODB_CONTENT"
+
+// transactionsEnv, if set, requires the service to support transactions.
+const transactionsEnv = "HOLDFAST_DYNAMODB_TRANSACTIONS"
 
 // emulated returns the configuration of a table of the service at hand. An
 // emulator may take seconds for what the service does in milliseconds.
@@ -78,8 +83,29 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+// hasTransactions asks the service itself, so that the result does not depend on the store.
+func hasTransactions(t *testing.T) bool {
+	t.Helper()
+	cfg := fresh(t)
+	client, err := newClient(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = client.TransactWriteItems(t.Context(), &sdk.TransactWriteItemsInput{TransactItems: []types.TransactWriteItem{
+		{Put: &types.Put{TableName: &cfg.Table, Item: key("probe", origin())}},
+	}})
+	if err != nil && (!isAPIError(err, "UnknownOperationException") || os.Getenv(transactionsEnv) != "") {
+		t.Fatal(err)
+	}
+	return err == nil
+}
+
 func TestTheStoreConformsOnTheService(t *testing.T) {
-	journaltest.Run(t, func(t *testing.T) journaltest.Open {
+	run := journaltest.RunComplete
+	if !hasTransactions(t) {
+		run = journaltest.Run
+	}
+	run(t, func(t *testing.T) journaltest.Open {
 		cfg := fresh(t)
 		return func(t *testing.T) journal.Journal {
 			s, err := Open(t.Context(), cfg)

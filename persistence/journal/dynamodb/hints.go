@@ -3,6 +3,7 @@ package dynamodb
 import (
 	"container/list"
 	"sync"
+	"time"
 
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
@@ -19,6 +20,10 @@ type hints struct {
 type hint struct {
 	pk   string
 	head *head
+	// unused is a command ID that was not recorded in any item up to head.
+	unused string
+	// swept is when the last sweep of the log started.
+	swept time.Time
 }
 
 func newHints(limit int) *hints {
@@ -44,18 +49,62 @@ func (h *hints) put(pk string, last *head) {
 	defer h.mu.Unlock()
 	if e := h.byKey[pk]; e != nil {
 		known, _ := e.Value.(hint)
+		if known.head.at == last.at && last.open && last.writtenBy == (batchID{}) && known.head.strip.isZero() {
+			return // a read of the item must not replace what its writer knows
+		}
 		if known.head.at.compare(last.at) <= 0 {
-			e.Value = hint{pk, last}
+			e.Value = hint{pk: pk, head: last, swept: known.swept}
 			h.order.MoveToFront(e)
 		}
 		return
 	}
-	h.byKey[pk] = h.order.PushFront(hint{pk, last})
+	h.byKey[pk] = h.order.PushFront(hint{pk: pk, head: last})
 	if h.order.Len() > h.max {
 		oldest := h.order.Back()
 		dropped, _ := h.order.Remove(oldest).(hint)
 		delete(h.byKey, dropped.pk)
 	}
+}
+
+// change calls f with the entry of a log, if there is one.
+func (h *hints) change(pk string, f func(*hint)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if e := h.byKey[pk]; e != nil {
+		known, _ := e.Value.(hint)
+		f(&known)
+		e.Value = known
+	}
+}
+
+// noteUnused records that a command ID was not found by a read that started after last was known.
+func (h *hints) noteUnused(pk string, last *head, id string) {
+	h.change(pk, func(known *hint) {
+		if known.head == last {
+			known.unused = id
+		}
+	})
+}
+
+// isUnused reports whether a command ID is known to be in no item up to last.
+func (h *hints) isUnused(pk string, last *head, id string) (unused bool) {
+	h.change(pk, func(known *hint) { unused = known.head == last && known.unused == id })
+	return unused
+}
+
+// startSweep reports whether the sweep of a log is due, and if so, postpones the next one.
+func (h *hints) startSweep(pk string) (due bool) {
+	h.change(pk, func(known *hint) {
+		if due = time.Since(known.swept) >= sweepEvery; due {
+			known.swept = time.Now()
+		}
+	})
+	return due
+}
+
+// repeatSweep schedules another sweep of a log immediately.
+func (h *hints) repeatSweep(pk string) {
+	h.change(pk, func(known *hint) { known.swept = time.Time{} })
 }
 
 // drop removes an entry.

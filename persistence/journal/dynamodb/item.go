@@ -35,6 +35,8 @@ const (
 	attrPrevious   = "z" // position of the previous item with events
 	attrPending    = "o" // slice, until the item is in its order; key of the pending index
 	attrDone       = "d" // all items of a piece of a slice's order are marked
+	attrOpen       = "j" // the writer may overwrite the item's event
+	attrStamp      = "k" // DynamoDB's time of a command record, in unix seconds
 	attrOwner      = "w"
 	attrVoters     = "m"
 	attrVersion    = "v"
@@ -83,6 +85,9 @@ func fenceKey(s journal.Shard) string {
 
 func claimKey(cluster string) string { return "%claim/" + cluster }
 
+// sweepKey is the key of the position up to which the expired replies of a stream were removed.
+func sweepKey(stream string) string { return "%swept/" + stream }
+
 func sliceName(s journal.Slice) string { return escapeType(s.Type) + "/" + strconv.Itoa(s.Index) }
 
 // orderKey is the key of one part of a slice's order.
@@ -112,7 +117,7 @@ func pos(p position) types.AttributeValue { return &types.AttributeValueMemberN{
 func key(pk string, at position) attributes { return attributes{attrPK: str(pk), attrSK: pos(at)} }
 
 // head is what a writer needs to know about the last item of a log. It does not change after the item was
-// written, because later updates only remove contents.
+// written, except for open and writtenBy, because later updates only remove or overwrite contents.
 type head struct {
 	at    position
 	count uint64
@@ -127,6 +132,9 @@ type head struct {
 	snapAt position
 	// previous is the position of the previous item with events.
 	previous position
+	// open is set if the item may be overwritten. writtenBy is then its last write, if this store made it.
+	open      bool
+	writtenBy batchID
 }
 
 // last is the number of the stream's last event.
@@ -172,7 +180,7 @@ func (h *head) toStrip(forgotten uint64) position {
 }
 
 // headProjection has the attributes of a head.
-const headProjection = "sk, g, e, a, n, f, u, x, y, z"
+const headProjection = "sk, g, e, a, n, f, u, x, y, z, j"
 
 func (h *head) attributes(pk string) attributes {
 	m := key(pk, h.at)
@@ -192,6 +200,9 @@ func (h *head) attributes(pk string) attributes {
 	}
 	if !h.previous.isZero() {
 		m[attrPrevious] = pos(h.previous)
+	}
+	if h.open {
+		m[attrOpen] = num(1)
 	}
 	return m
 }
@@ -286,7 +297,7 @@ func decodeHead(m attributes) (*head, error) {
 	h := &head{
 		at: r.position(attrSK), count: r.uint(attrCount), token: r.token(),
 		forgotten: r.uintOr0(attrForgotten), strip: r.positionOr0(attrUnstripped), erasing: r.positionOr0(attrErasing),
-		snapAt: r.positionOr0(attrSnapAt), previous: r.positionOr0(attrPrevious),
+		snapAt: r.positionOr0(attrSnapAt), previous: r.positionOr0(attrPrevious), open: r.has(attrOpen),
 	}
 	if r.err == nil && h.at.seq == 0 {
 		r.err = errors.New("sort key is below the first position")

@@ -113,14 +113,18 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 		KeyConditionExpression:    aws.String("pk = :pk AND sk >= :from"),
 		ExpressionAttributeValues: attributes{":pk": str(pk), ":from": pos(from)},
 		FilterExpression:          aws.String("attribute_exists(c)"),
-		ProjectionExpression:      aws.String("sk, n, t, c, h, r"),
+		ProjectionExpression:      aws.String(commandProjection),
 		Limit:                     aws.Int32(int32(limit)),
 	}, s.client().Query)
 	if f != nil {
 		return journal.CommandPage{}, f.read()
 	}
+	s.clock.observe(out.ResultMetadata)
 	var page journal.CommandPage
 	for _, item := range out.Items {
+		if s.expired(item) {
+			continue
+		}
 		c, err := decodeCommand(item)
 		if err != nil {
 			return journal.CommandPage{}, damaged(pk, err)

@@ -22,6 +22,9 @@ const (
 	// orderPieces is the number of pieces of an order with the same key. One key may have 10 GB, which is
 	// 25,000 items of the largest size. Existing tables depend on this number.
 	orderPieces = 25_000
+	// fewRefs is the largest number of items in a piece for which reading them is cheaper than writing that
+	// they are marked.
+	fewRefs = 4
 )
 
 // piece is an item of a slice's order. It has references to items of streams.
@@ -29,9 +32,12 @@ type piece struct {
 	at   position
 	refs []ref
 	done bool
+	// items has the items of refs, if they were read when the piece was written. A frontier never keeps them.
+	items []attributes
 }
 
-// arrange adds pending items of a slice to its order. It reports whether the order has grown.
+// arrange adds candidates to the order of a slice, and returns the new piece. It returns nil if no candidate
+// is pending. lost is set if another piece was added first. The frontier must be locked.
 //
 // The order is a log of pieces, written with the same condition as a stream, so it has no gap and never
 // changes. An item is pending from its put until it is marked as part of the order. The index of pending
@@ -42,46 +48,43 @@ type piece struct {
 //     shows that an item is pending, it is in no piece.
 //   - If another node writes a piece after that read, this node's put fails.
 //   - An item is added only together with, or after, the previous item with events of its stream.
-func (s *Store) arrange(ctx context.Context, slice journal.Slice) (added bool, err error) {
-	for range maxRounds {
-		candidates, err := s.pending(ctx, slice)
-		if err != nil || len(candidates) == 0 {
-			return added, err
+func (s *Store) arrange(ctx context.Context, slice journal.Slice, from tailPosition, candidates []ref) (added *piece, lost bool, err error) {
+	end := s.frontierOf(slice)
+	last, own := end.get()
+	if !own || last.at.seq+1 != from.piece {
+		if last, err = s.lastPiece(ctx, slice); err != nil {
+			return nil, false, err
 		}
-		last, err := s.lastPiece(ctx, slice)
-		if err != nil {
-			return false, err
+		if err := s.finishPiece(ctx, slice, last); err != nil {
+			return nil, false, err
 		}
-		if err := s.unmarkPending(ctx, slice, last); err != nil {
-			return false, err
-		}
-		refs, err := s.confirmPending(ctx, candidates)
-		if err != nil {
-			return false, err
-		}
-		if len(refs) == 0 {
-			return added, nil
-		}
-		next := piece{at: origin(), refs: refs}
 		if last != nil {
-			next.at = last.at.after(1)
+			end.learn(last, false)
 		}
-		pk := s.pieceKey(slice, next.at.seq)
-		item := key(pk, next.at)
-		item[attrCount] = num(1)
-		item[attrTime] = &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().UnixNano())}
-		item[attrPacked] = bin(packRefs(refs))
-		lost, err := s.putNew(ctx, pk, next.at, item, newBatchID())
-		switch {
-		case err != nil:
-			return false, unavailable(&without{err, journal.ErrUnknown}) // the next Tail continues from the present state
-		case lost:
-			added = true // by another node
-			continue
-		}
-		return true, s.unmarkPending(ctx, slice, &next)
 	}
-	return added, nil
+	refs, items, err := s.confirmPending(ctx, candidates)
+	if err != nil || len(refs) == 0 {
+		return nil, false, err
+	}
+	next := &piece{at: origin(), refs: refs}
+	if last != nil {
+		next.at = last.at.after(1)
+	}
+	pk := s.pieceKey(slice, next.at.seq)
+	item := key(pk, next.at)
+	item[attrCount] = num(1)
+	item[attrTime] = &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().UnixNano())}
+	item[attrPacked] = bin(packRefs(refs))
+	if lost, err = s.putNew(ctx, pk, next.at, item, newBatchID()); err != nil {
+		return nil, false, unavailable(&without{err, journal.ErrUnknown}) // the next Tail continues from the current state
+	} else if lost {
+		return nil, true, nil
+	}
+	if err := s.unmarkPending(ctx, slice, next, refs); err != nil {
+		return nil, false, err
+	}
+	end.learn(next, true)
+	return &piece{at: next.at, refs: refs, items: items}, false, nil
 }
 
 // pending reads the index of pending items, oldest first. The index may be delayed, and may show items that
@@ -161,6 +164,10 @@ func (s *Store) lastOfPart(ctx context.Context, pk string) (*piece, error) {
 	if err != nil || item == nil {
 		return nil, err
 	}
+	return decodePiece(pk, item)
+}
+
+func decodePiece(pk string, item attributes) (_ *piece, err error) {
 	r := &reader{m: item}
 	p := &piece{at: r.position(attrSK), done: r.has(attrDone)}
 	packed := r.binary(attrPacked)
@@ -173,14 +180,29 @@ func (s *Store) lastOfPart(ctx context.Context, pk string) (*piece, error) {
 	return p, nil
 }
 
-// unmarkPending removes the items of a piece from the index of pending items, unless that is done.
-func (s *Store) unmarkPending(ctx context.Context, slice journal.Slice, p *piece) error {
+// finishPiece marks the items of a piece that its writer has not marked yet.
+func (s *Store) finishPiece(ctx context.Context, slice journal.Slice, p *piece) error {
 	if p == nil || p.done {
 		return nil
 	}
-	err := s.each(len(p.refs), func(i int) error {
+	items, err := s.getAll(ctx, p.refs, "pk, sk, o")
+	if err != nil {
+		return err
+	}
+	var pending []ref
+	for i, item := range items {
+		if item[attrPending] != nil {
+			pending = append(pending, p.refs[i])
+		}
+	}
+	return s.unmarkPending(ctx, slice, p, pending)
+}
+
+// unmarkPending removes refs, which are all items of p that may still be pending, from the index of pending items.
+func (s *Store) unmarkPending(ctx context.Context, slice journal.Slice, p *piece, refs []ref) error {
+	err := s.each(len(refs), func(i int) error {
 		_, f := call(ctx, s, "UpdateItem", &sdk.UpdateItemInput{
-			TableName: aws.String(s.cfg.Table), Key: key(p.refs[i].pk, p.refs[i].at),
+			TableName: aws.String(s.cfg.Table), Key: key(refs[i].pk, refs[i].at),
 			UpdateExpression:    aws.String("REMOVE o"),
 			ConditionExpression: aws.String("attribute_exists(o)"),
 		}, s.client().UpdateItem)
@@ -189,7 +211,7 @@ func (s *Store) unmarkPending(ctx context.Context, slice journal.Slice, p *piece
 		}
 		return nil
 	})
-	if err != nil {
+	if err != nil || len(p.refs) <= fewRefs {
 		return err
 	}
 	_, f := call(ctx, s, "UpdateItem", &sdk.UpdateItemInput{
@@ -205,13 +227,24 @@ func (s *Store) unmarkPending(ctx context.Context, slice journal.Slice, p *piece
 }
 
 // confirmPending reads candidates consistently and returns those that are pending. Those of a stream are in
-// order, from its first pending item.
-func (s *Store) confirmPending(ctx context.Context, candidates []ref) ([]ref, error) {
+// order, from its first pending item. For a single candidate, it may also return the item with its events.
+func (s *Store) confirmPending(ctx context.Context, candidates []ref) (refs []ref, items []attributes, err error) {
 	candidates = slices.CompactFunc(candidates, func(a, b ref) bool { return a == b })
-	items, err := s.getAll(ctx, candidates, "pk, sk, n, o, z")
-	if err != nil {
-		return nil, err
+	projection := "pk, sk, n, o, z"
+	if len(candidates) == 1 {
+		projection = eventsProjection + ", o, z"
 	}
+	if items, err = s.getAll(ctx, candidates, projection); err != nil {
+		return nil, nil, err
+	}
+	if refs, err = s.pendingRefs(ctx, candidates, items); len(candidates) > 1 || len(refs) != 1 {
+		items = nil
+	}
+	return refs, items, err
+}
+
+// pendingRefs returns the pending ones among the items of candidates, with their pending predecessors.
+func (s *Store) pendingRefs(ctx context.Context, candidates []ref, items []attributes) ([]ref, error) {
 	known := map[ref]*pendingItem{}
 	var streams []string
 	byStream := map[string][]*pendingItem{}

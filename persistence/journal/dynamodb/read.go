@@ -32,7 +32,7 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 		if err != nil {
 			return journal.Page{}, err
 		}
-		page, whole, err := s.readPage(ctx, pk, last, after, limit)
+		page, whole, err := s.readPage(ctx, pk, last, false, after, limit)
 		if err != nil || whole {
 			return page, err
 		}
@@ -41,12 +41,13 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 }
 
 // readPage reads the events after a number. whole is false if some of them were removed meanwhile.
-func (s *Store) readPage(ctx context.Context, pk string, last *head, after uint64, limit int) (page journal.Page, whole bool, err error) {
+// If last is from the cache, whole is also false unless the read confirms that it is still the last item.
+func (s *Store) readPage(ctx context.Context, pk string, last *head, cached bool, after uint64, limit int) (page journal.Page, whole bool, err error) {
 	if last != nil && after < last.forgotten {
 		after, page.Forgotten = last.forgotten, last.forgotten
 	}
 	if after >= last.last() {
-		return page, true, nil
+		return page, !cached, nil
 	}
 	in := &sdk.QueryInput{
 		TableName: aws.String(s.cfg.Table), ConsistentRead: aws.Bool(true),
@@ -81,6 +82,9 @@ func (s *Store) readPage(ctx context.Context, pk string, last *head, after uint6
 			return page, false, f.read()
 		}
 		items := out.Items
+		if cached && (len(items) == 0 || len(out.LastEvaluatedKey) > 0 || (&reader{m: items[len(items)-1]}).position(attrSK) != last.at) {
+			return page, false, nil
+		}
 		if first && !startsAt(items, after+1) {
 			within, err := s.itemBefore(ctx, pk, position{seq: after + 1})
 			if err != nil {
@@ -165,21 +169,60 @@ func (s *Store) Snapshot(ctx context.Context, st journal.Stream) (journal.Snapsh
 		if err != nil || last == nil || last.snapAt.isZero() {
 			return journal.Snapshot{}, false, err
 		}
-		item, err := s.get(ctx, pk, last.snapAt, "s, q")
-		if err != nil {
-			return journal.Snapshot{}, false, err
+		if snap, ok, err := s.snapshotAt(ctx, pk, last.snapAt); ok || err != nil {
+			return snap, ok, err
 		}
-		r := &reader{m: item}
-		if !r.has(attrSnapshot) {
-			continue // it was replaced or forgotten meanwhile
-		}
-		snap := journal.Snapshot{Seq: r.uint(attrSnapSeq), Payload: r.binary(attrSnapshot)}
-		if r.err != nil {
-			return journal.Snapshot{}, false, damaged(pk, r.err)
-		}
-		return snap, true, nil
 	}
 	return journal.Snapshot{}, false, unavailable(errors.New("the snapshot was replaced again and again"))
+}
+
+// snapshotAt reads the snapshot in an item. ok is false if it was replaced or forgotten concurrently.
+func (s *Store) snapshotAt(ctx context.Context, pk string, at position) (snap journal.Snapshot, ok bool, err error) {
+	item, err := s.get(ctx, pk, at, "s, q")
+	r := &reader{m: item}
+	if err != nil || !r.has(attrSnapshot) {
+		return snap, false, err
+	}
+	snap = journal.Snapshot{Seq: r.uint(attrSnapSeq), Payload: r.binary(attrSnapshot)}
+	if r.err != nil {
+		return journal.Snapshot{}, false, damaged(pk, r.err)
+	}
+	return snap, true, nil
+}
+
+// Load implements journal.Loader. Like Read, it may add a marker item to the stream.
+func (s *Store) Load(ctx context.Context, st journal.Stream) (journal.Head, error) {
+	leave, err := s.enter(ctx)
+	if err != nil {
+		return journal.Head{}, err
+	}
+	defer leave()
+	if err := st.Check(); err != nil {
+		return journal.Head{}, err
+	}
+	pk := streamKey(st)
+	for round := range maxRounds {
+		last := s.hints.get(pk)
+		cached := round == 0 && last != nil && last.strip.isZero() && last.token.Compare(s.fences.get(st.Shard).token) >= 0 && last.snapAt != last.at
+		if !cached {
+			last, err = s.prepareRead(ctx, st.Shard, pk)
+		}
+		var head journal.Head
+		whole := true
+		if err == nil && last != nil && !last.snapAt.isZero() {
+			head.Snapshot, whole, err = s.snapshotAt(ctx, pk, last.snapAt)
+		}
+		if err == nil && whole {
+			head.Page, whole, err = s.readPage(ctx, pk, last, cached, head.Snapshot.Seq, journal.MaxPage)
+		}
+		if err != nil {
+			return journal.Head{}, err
+		}
+		if whole {
+			return head, nil
+		}
+	}
+	return journal.Head{}, damaged(pk, fmt.Errorf("its snapshot or some events are missing, in %d readings", maxRounds))
 }
 
 // Command implements journal.Journal.
@@ -192,14 +235,30 @@ func (s *Store) Command(ctx context.Context, st journal.Stream, id string) (jour
 	if err := st.Check(); err != nil {
 		return journal.Command{}, false, err
 	}
-	return s.findCommand(ctx, streamKey(st), id)
+	pk := streamKey(st)
+	last := s.hints.get(pk)
+	item, err := s.findCommand(ctx, pk, id)
+	switch {
+	case err != nil:
+		return journal.Command{}, false, err
+	case item == nil:
+		s.hints.noteUnused(pk, last, id)
+		return journal.Command{}, false, nil
+	case s.expired(item):
+		return journal.Command{}, false, nil
+	}
+	cmd, err := decodeCommand(item)
+	if err != nil {
+		return journal.Command{}, false, damaged(pk, err)
+	}
+	return cmd, true, nil
 }
 
-// findCommand looks up an id in the command index, and reads its item. The index is local, so it is
-// consistent.
-func (s *Store) findCommand(ctx context.Context, pk, id string) (journal.Command, bool, error) {
+// findCommand looks up an id in the command index, and returns its item, nil for none. The record may have
+// expired. The index is local, so it is consistent.
+func (s *Store) findCommand(ctx context.Context, pk, id string) (attributes, error) {
 	if id == "" {
-		return journal.Command{}, false, nil
+		return nil, nil
 	}
 	out, f := call(ctx, s, "Query", &sdk.QueryInput{
 		TableName: aws.String(s.cfg.Table), IndexName: aws.String(indexCommand), ConsistentRead: aws.Bool(true),
@@ -208,23 +267,20 @@ func (s *Store) findCommand(ctx context.Context, pk, id string) (journal.Command
 		ProjectionExpression:      aws.String("sk"),
 	}, s.client().Query)
 	if f != nil {
-		return journal.Command{}, false, f.read()
+		return nil, f.read()
 	}
+	s.clock.observe(out.ResultMetadata)
 	if len(out.Items) == 0 {
-		return journal.Command{}, false, nil
+		return nil, nil
 	}
 	r := &reader{m: out.Items[0]}
 	at := r.position(attrSK)
 	if r.err != nil {
-		return journal.Command{}, false, damaged(pk, r.err)
+		return nil, damaged(pk, r.err)
 	}
-	item, err := s.get(ctx, pk, at, "sk, n, t, c, h, r")
-	if err != nil {
-		return journal.Command{}, false, err
+	item, err := s.get(ctx, pk, at, commandProjection)
+	if err != nil || item[attrCommand] == nil { // it has expired, and was removed concurrently
+		return nil, err
 	}
-	cmd, err := decodeCommand(item)
-	if err != nil {
-		return journal.Command{}, false, damaged(pk, err)
-	}
-	return cmd, true, nil
+	return item, nil
 }

@@ -596,7 +596,7 @@ func TestAStoreWithoutTailSaysSo(t *testing.T) {
 	f := newFake()
 	s := f.open(t, func(c *Config) { c.NoTail = true })
 	must(t, s, adds(claim(t, s, 1), "a", 0, "1"))
-	if len(f.pendingIndex()) != 0 {
+	if len(f.pendingIndex(sliceName(stream("a").Slice()))) != 0 {
 		t.Error("an event is in the index of pending items")
 	}
 	var invalid *journal.InvalidError
@@ -642,4 +642,27 @@ func TestArbiterWhileAllRequestSlotsAreBusy(t *testing.T) {
 			t.Errorf("ReadClaim: %v", err)
 		}
 	})
+}
+
+// Load trusts the cached last item only if the stream still ends there.
+func TestLoadAfterWriteOfOtherNode(t *testing.T) {
+	f := newFake()
+	s, other := f.open(t, nil), f.open(t, nil)
+	tok := claim(t, s, 1)
+	must(t, s, adds(tok, "a", 0, "secret"))
+	f.on(func(_ context.Context, op string, _ any) error {
+		if op == "UpdateItem" { // the forgotten event stays in its item
+			return &smithy.GenericAPIError{Code: "AccessDeniedException", Fault: smithy.FaultClient}
+		}
+		return nil
+	}, nil)
+	forget := adds(tok, "a", 1, "new")
+	forget.Forget = true
+	if err := one(t.Context(), other, forget); !errors.Is(err, journal.ErrUnknown) {
+		t.Fatalf("got %v, want ErrUnknown", err)
+	}
+	f.on(nil, nil)
+	if head, err := s.Load(t.Context(), stream("a")); err != nil || head.Page.Forgotten != 1 || len(head.Page.Events) != 1 {
+		t.Errorf("got %+v (%v), want only the new event", head.Page, err)
+	}
 }

@@ -3,6 +3,7 @@ package dynamodb
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -20,6 +21,8 @@ const (
 	fetchBatch = 25
 	// tailPieces is the largest number of pieces of an order that one Tail reads.
 	tailPieces = 100
+
+	eventsProjection = "pk, sk, g, e, a, n, t, p"
 )
 
 // tailPosition is a decoded offset: an event of a piece of the slice's order.
@@ -64,54 +67,96 @@ func (s *Store) Tail(ctx context.Context, slice journal.Slice, after journal.Off
 	if limit <= 0 || limit > journal.MaxPage {
 		limit = journal.MaxPage
 	}
-	page, err := s.readOrder(ctx, slice, from, limit)
+	pieces, more, err := s.piecesFrom(ctx, slice, from)
 	if err != nil {
 		return journal.TailPage{}, err
 	}
-	if page.Next == "" { // the end of the order
-		added, err := s.arrange(ctx, slice)
-		if err != nil {
-			return journal.TailPage{}, err
-		}
-		if added {
-			if page, err = s.readOrder(ctx, slice, from, limit); err != nil {
-				return journal.TailPage{}, err
-			}
-		}
+	if len(pieces) == 0 {
+		return journal.TailPage{Next: after}, nil
 	}
-	if page.Next == "" {
-		page.Next = after
-		return page, nil
-	}
-	page.More = true // the order is extended only when a read begins at its end
-	return page, nil
+	page, err := s.pageOf(ctx, slice, pieces, from, limit)
+	page.More = page.More || more && err == nil
+	return page, err
 }
 
-// readOrder reads events from a position in the slice's order.
-func (s *Store) readOrder(ctx context.Context, slice journal.Slice, from tailPosition, limit int) (journal.TailPage, error) {
+// piecesFrom returns the pieces of a slice's order from a position on. If there are none, it adds the pending
+// items to the order. more is false if no further events are known.
+func (s *Store) piecesFrom(ctx context.Context, slice journal.Slice, from tailPosition) (pieces []*piece, more bool, err error) {
+	// The index comes first, because an item is added to the order before it is removed from the index.
+	candidates, err := s.pending(ctx, slice)
+	if err != nil {
+		return nil, false, err
+	}
+	end := s.frontierOf(slice)
+	if end.yields(from, candidates) && !wait.Sleep(ctx, yieldFor) {
+		return nil, false, unavailable(ended(ctx))
+	}
+	before, _ := end.get()
+	// An eventually consistent read halves the price of a poll. Like the index, it can only delay events.
+	if pieces, more, err = s.readOrder(ctx, slice, from, before != nil && before.at.seq >= from.piece); err != nil {
+		return nil, false, err
+	}
+	if complete := ordered(candidates, append(slices.Clip(pieces), before)...); complete || len(pieces) > 0 {
+		return pieces, more || !complete, nil
+	}
+	if err := end.lock(ctx); err != nil {
+		return nil, false, err
+	}
+	defer end.unlock()
+	if last, _ := end.get(); last != nil && last.at.seq == from.piece { // added while waiting for the lock
+		return []*piece{last}, !ordered(candidates, last, before), nil
+	}
+	added, lost, err := s.arrange(ctx, slice, from, candidates)
+	if err != nil {
+		return nil, false, err
+	}
+	if added != nil && added.at.seq == from.piece {
+		return []*piece{added}, len(candidates) == arrangeBatch, nil
+	}
+	pieces, more, err = s.readOrder(ctx, slice, from, true)
+	return pieces, more || len(candidates) == arrangeBatch || lost && !ordered(candidates, pieces...), err
+}
+
+// readOrder reads consecutive pieces of a slice's order. more is false if they reach its end.
+func (s *Store) readOrder(ctx context.Context, slice journal.Slice, from tailPosition, consistent bool) (pieces []*piece, more bool, err error) {
 	pk := s.pieceKey(slice, from.piece)
 	out, f := call(ctx, s, "Query", &sdk.QueryInput{
-		TableName: aws.String(s.cfg.Table), ConsistentRead: aws.Bool(true),
+		TableName: aws.String(s.cfg.Table), ConsistentRead: aws.Bool(consistent),
 		KeyConditionExpression:    aws.String("pk = :pk AND sk >= :from"),
 		ExpressionAttributeValues: attributes{":pk": str(pk), ":from": pos(position{seq: from.piece})},
 		ProjectionExpression:      aws.String("sk, p"),
 		Limit:                     aws.Int32(tailPieces),
 	}, s.client().Query)
 	if f != nil {
-		return journal.TailPage{}, f.read()
+		return nil, false, f.read()
 	}
+	for _, item := range out.Items {
+		p, err := decodePiece(pk, item)
+		if err != nil {
+			return nil, false, err
+		}
+		if !consistent && p.at.seq != from.piece+uint64(len(pieces)) {
+			return s.readOrder(ctx, slice, from, true)
+		}
+		pieces = append(pieces, p)
+	}
+	if len(pieces) == 0 {
+		return nil, false, nil
+	}
+	last := pieces[len(pieces)-1]
+	if len(out.LastEvaluatedKey) > 0 || s.pieceKey(slice, last.at.seq+1) != pk {
+		return pieces, true, nil
+	}
+	s.frontierOf(slice).learn(last, false)
+	return pieces, false, nil
+}
+
+// pageOf reads the events of pieces from a position on.
+func (s *Store) pageOf(ctx context.Context, slice journal.Slice, pieces []*piece, from tailPosition, limit int) (journal.TailPage, error) {
 	var page journal.TailPage
 	size := 0
-	for _, item := range out.Items {
-		r := &reader{m: item}
-		at, packed := r.position(attrSK), r.binary(attrPacked)
-		if r.err != nil {
-			return journal.TailPage{}, damaged(pk, r.err)
-		}
-		refs, err := unpackRefs(packed)
-		if err != nil {
-			return journal.TailPage{}, damaged(pk, err)
-		}
+	for _, p := range pieces {
+		at, refs := p.at, p.refs
 		now := tailPosition{piece: at.seq}
 		skip := uint64(0)
 		if at.seq == from.piece {
@@ -128,7 +173,7 @@ func (s *Store) readOrder(ctx context.Context, slice journal.Slice, from tailPos
 			for total := uint64(0); n < min(len(refs), fetchBatch) && total < want; n++ {
 				total += refs[n].count
 			}
-			events, err := s.fetch(ctx, slice, refs[:n])
+			events, err := s.fetch(ctx, slice, refs[:n], p.items)
 			if err != nil {
 				return journal.TailPage{}, err
 			}
@@ -154,11 +199,12 @@ func (s *Store) readOrder(ctx context.Context, slice journal.Slice, from tailPos
 	return page, nil
 }
 
-// fetch reads the events of items, none for forgotten ones.
-func (s *Store) fetch(ctx context.Context, slice journal.Slice, refs []ref) ([][]journal.Tailed, error) {
-	found, err := s.getAll(ctx, refs, "pk, sk, g, e, a, n, t, p")
-	if err != nil {
-		return nil, err
+// fetch returns the events of items, none for forgotten ones. It reads the items if found is nil.
+func (s *Store) fetch(ctx context.Context, slice journal.Slice, refs []ref, found []attributes) (_ [][]journal.Tailed, err error) {
+	if found == nil {
+		if found, err = s.getAll(ctx, refs, eventsProjection); err != nil {
+			return nil, err
+		}
 	}
 	out := make([][]journal.Tailed, len(refs))
 	for i, r := range refs {

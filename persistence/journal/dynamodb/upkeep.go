@@ -27,6 +27,9 @@ func (s *Store) claimStream(ctx context.Context, pk string, token journal.Token)
 		if last != nil && last.token.Compare(token) >= 0 {
 			return last, nil
 		}
+		if err := s.closeItem(ctx, pk, last); err != nil {
+			return nil, err
+		}
 		h := last.follow(token)
 		item := h.attributes(pk)
 		item[attrTime] = &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().UnixNano())}

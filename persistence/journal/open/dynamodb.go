@@ -17,7 +17,7 @@ func dynamoDBOpener(text string) (opener, error) {
 	}
 	return func(ctx context.Context, c Config) (Store, error) {
 		cfg := cfg
-		cfg.Logger = c.Logger
+		cfg.Retention, cfg.Logger = c.Retention, c.Logger
 		return opened(dynamodb.Open(ctx, cfg))
 	}, nil
 }

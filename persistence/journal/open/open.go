@@ -29,8 +29,7 @@ type Config struct {
 	// and never creates a DynamoDB table.
 	Create bool
 	// Retention is how long the store keeps a command's record in order to recognize
-	// retries. Zero selects the store's default. DynamoDB ignores Retention and never
-	// deletes records. A tool that must not delete records should set a long duration.
+	// retries. Zero selects the store's default.
 	Retention time.Duration
 	// Logger receives log records. By default they are discarded.
 	Logger *slog.Logger

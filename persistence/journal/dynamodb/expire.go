@@ -1,0 +1,145 @@
+package dynamodb
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awsmiddleware "github.com/aws/aws-sdk-go-v2/aws/middleware"
+	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/smithy-go/middleware"
+
+	"github.com/holdfast-go/holdfast/persistence/journal"
+)
+
+// A command record is part of an item of its stream. DynamoDB's TTL cannot remove it, because items must stay
+// (see the package documentation). The store therefore ignores expired records. Removing one costs at least
+// two write units, so the store removes only records with large replies, and those whose ID is used again.
+
+const (
+	// dateMargin covers the resolution of the Date header, which is one second, and the time in transit.
+	dateMargin = 3 * time.Second
+	// unstampedMargin extends the retention of records that have only the time of the node that wrote them.
+	unstampedMargin = 30 * 24 * time.Hour
+	// importedAge is the difference from the node's time at which a command counts as imported, not as new.
+	importedAge = time.Minute
+
+	// largeReply is the size from which storing a reply for a few months costs more than removing it.
+	largeReply = 512
+	// A sweep reads up to sweepItems items of a stream, and delays an append by at most sweepTimeout. A stream is
+	// swept every sweepEvery, or with each large reply while expired records remain.
+	sweepItems   = 64
+	sweepTimeout = 500 * time.Millisecond
+	sweepEvery   = time.Hour
+
+	commandProjection = "sk, n, t, c, h, r, k"
+)
+
+// clock estimates DynamoDB's time. Only this time decides the age of command records, because a node whose
+// clock is wrong by days would otherwise run commands twice.
+type clock struct{ last atomic.Pointer[reading] }
+
+// reading is the Date header of a response, and the node's time when the response arrived.
+type reading struct{ server, at time.Time }
+
+// observe records the Date header of a response.
+func (c *clock) observe(response middleware.Metadata) {
+	if server, ok := awsmiddleware.GetServerTime(response); ok {
+		c.last.Store(&reading{server, time.Now()})
+	}
+}
+
+// stamp returns the start of the retention period for a command with the node's time t. Imported commands keep
+// their time. ok is false if the endpoint sends no Date header.
+func (c *clock) stamp(t time.Time) (_ time.Time, ok bool) {
+	r := c.last.Load()
+	switch {
+	case r == nil:
+		return t, false
+	case time.Since(t).Abs() > importedAge:
+		return t, true
+	}
+	return r.server.Add(time.Since(r.at)), true
+}
+
+// expired reports whether the command record in an item had expired at the time of the last response.
+func (s *Store) expired(item attributes) bool {
+	now, r := s.clock.last.Load(), &reader{m: item}
+	c := journal.Command{ID: r.text(attrCommand)}
+	start := r.time().Add(unstampedMargin)
+	if r.has(attrStamp) {
+		start = time.Unix(int64(r.uint(attrStamp)), 0).Add(dateMargin) //nolint:gosec // written from an int64
+	}
+	return now != nil && r.err == nil && now.server.Sub(start) > max(s.cfg.Retention, c.Keep())
+}
+
+// removeRecord removes the command record from an item.
+func (s *Store) removeRecord(ctx context.Context, pk string, item attributes) error {
+	if f := s.removeContents(ctx, pk, (&reader{m: item}).position(attrSK), "REMOVE c, h, r, k"); f != nil {
+		return f.read()
+	}
+	return nil
+}
+
+// sweepIfDue removes expired large replies from a stream to which w was written, if w has a large reply too.
+// A failure is left to a later sweep.
+func (s *Store) sweepIfDue(ctx context.Context, w *writing) {
+	if w.Command == nil || len(w.Command.Reply) < largeReply || !s.hints.startSweep(w.pk) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
+	defer cancel()
+	more, err := s.sweep(ctx, w.pk)
+	if err != nil {
+		s.cfg.Logger.DebugContext(ctx, "expired replies are left in the table", slog.String("key", w.pk), slog.Any("error", err))
+	}
+	if more {
+		s.hints.repeatSweep(w.pk)
+	}
+}
+
+// sweep continues where the last sweep of a stream stopped, and stops at the first large reply that has not
+// expired. more reports whether it stopped earlier, because of its limit.
+func (s *Store) sweep(ctx context.Context, pk string) (more bool, err error) {
+	cursor, err := s.get(ctx, sweepKey(pk), position{}, "")
+	if err != nil {
+		return false, err
+	}
+	from := (&reader{m: cursor}).positionOr0(attrUnstripped)
+	out, f := call(ctx, s, "Query", &sdk.QueryInput{
+		TableName: aws.String(s.cfg.Table), ConsistentRead: aws.Bool(true),
+		KeyConditionExpression:    aws.String("pk = :pk AND sk >= :from"),
+		ExpressionAttributeValues: attributes{":pk": str(pk), ":from": pos(from)},
+		ProjectionExpression:      aws.String(commandProjection), Limit: aws.Int32(sweepItems),
+	}, s.client().Query)
+	if f != nil {
+		return false, f.read()
+	}
+	var expired []attributes
+	next, more := from, len(out.LastEvaluatedKey) > 0
+	for _, item := range out.Items {
+		r := &reader{m: item}
+		if r.has(attrCommand) && len(r.binary(attrReply)) >= largeReply {
+			if !s.expired(item) {
+				more = false
+				break
+			}
+			expired = append(expired, item)
+		}
+		next = r.position(attrSK).after(0)
+	}
+	if len(expired) == 0 && !more {
+		return false, nil
+	}
+	if err := s.each(len(expired), func(i int) error { return s.removeRecord(ctx, pk, expired[i]) }); err != nil {
+		return false, err
+	}
+	cursor = key(sweepKey(pk), position{})
+	cursor[attrUnstripped] = pos(next)
+	if _, f := call(ctx, s, "PutItem", &sdk.PutItemInput{TableName: aws.String(s.cfg.Table), Item: cursor}, s.client().PutItem); f != nil {
+		return false, f.read()
+	}
+	return more, nil
+}

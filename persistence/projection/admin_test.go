@@ -142,6 +142,36 @@ func TestActivateAcceptsGapsAndHoldsHigherVersion(t *testing.T) {
 	}
 }
 
+// interrupted is a store that calls a function before its first claim.
+type interrupted struct {
+	journal.Journal
+
+	before func()
+}
+
+func (s *interrupted) Claim(ctx context.Context, sh journal.Shard, generation, epoch uint64, owner string) (journal.Token, error) {
+	if before := s.before; before != nil {
+		s.before = nil
+		before()
+	}
+	return s.Journal.Claim(ctx, sh, generation, epoch, owner)
+}
+
+// Two versions may catch up at the same time. The lower one must not replace the higher one.
+func TestConcurrentSwitch(t *testing.T) {
+	store := &interrupted{Journal: memory.New()}
+	view := projection.Idempotent(store)
+	store.before = func() {
+		if _, err := view.Switch(t.Context(), "totals", 2); err != nil {
+			t.Error(err)
+		}
+	}
+	got, err := view.Switch(t.Context(), "totals", 1)
+	if stored, _ := view.Active(t.Context(), "totals"); got != 2 || stored != 2 || err != nil {
+		t.Errorf("got version %d, %v, and %d in the store; want 2", got, err, stored)
+	}
+}
+
 func TestActiveVersionAfterRollback(t *testing.T) {
 	slowtest.Skip(t)
 	typ := newAccounts()

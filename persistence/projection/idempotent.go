@@ -360,24 +360,19 @@ func (v *InJournal) SetActive(ctx context.Context, name string, version int) err
 
 // Switch implements View.
 func (v *InJournal) Switch(ctx context.Context, name string, version int) (int, error) {
-	retry := wait.Backoff{Min: 50 * time.Millisecond, Max: time.Second, Jitter: 1}
-	for {
-		var active int
-		if _, _, err := v.last(ctx, activeStream(name), &active); err != nil {
-			return 0, err
-		}
-		if version <= active {
-			return active, nil
-		}
-		err := v.order(ctx, activeStream(name), activeEvent, version)
-		if err == nil {
-			return version, nil
-		}
-		if _, ok := errors.AsType[*journal.FencedError](err); !ok {
-			return 0, err
-		}
-		if !wait.Sleep(ctx, retry.Next()) { // another process switches the version, too: try again
-			return 0, err
-		}
+	var active int
+	if _, _, err := v.last(ctx, activeStream(name), &active); err != nil || version <= active {
+		return active, err
 	}
+	// Another version may have been activated since, so the comparison is repeated under the claim.
+	err := modify(ctx, v, activeStream(name), activeEvent, func(stored *int) bool {
+		higher := version > *stored
+		active = max(version, *stored)
+		*stored = active
+		return higher
+	})
+	if err != nil {
+		return 0, err
+	}
+	return active, nil
 }

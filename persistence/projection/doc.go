@@ -34,8 +34,13 @@
 //	                 Handle(e4); Handle(e5); COMMIT
 //
 // If the view is a SQL view and the journal implements journal.SlicesTailer, a process groups the slices that
-// have caught up. It follows the whole group with one read of the journal and one transaction. A slice that is
-// behind, or in which an event fails, is followed separately until it has caught up.
+// have caught up. It follows the whole group with one read of the journal and one transaction. In PostgreSQL, it
+// divides the group among concurrent transactions when one cannot keep up (TestTransactionsFollowLoad). A slice
+// that is behind, or in which an event fails, is followed separately until it has caught up.
+//
+// A process reads when it is notified of new events, and when the cluster's members or shards change. Polling is a
+// fallback, which limits the delay after a lost notification to Config.PollTo. By default that is one second, or
+// one minute on DynamoDB (TestWriterWithoutNotifications, TestPollingInCluster).
 //
 // A slice's position, which records how far its events have been handled, is stored in the view's database.
 // With [SQLite] and [PostgreSQL] it is updated in the handler's transaction, so each event takes effect exactly
@@ -61,8 +66,8 @@
 //
 // # Limits
 //
-// A process handles up to Parallel slices concurrently. For each it holds one page of at most Batch events and
-// about 4 MiB, in one transaction that lasts at most Timeout. If an event fails, its page is retried in smaller
+// A process runs up to Parallel transactions concurrently. Each holds one page of at most Batch events and
+// about 4 MiB, and lasts at most Timeout. If an event fails, its page is retried in smaller
 // parts, down to that event alone. A projection never reads ahead of its view, so a slow view delays only itself.
 //
 // # Concurrency
@@ -93,11 +98,12 @@
 //     After the journal was copied or renumbered, a view continues where it stopped (TestViewAfterJournalCopy,
 //     TestViewAfterRenumbering), or has a Defect (TestUncertainPositionIsReported).
 //  7. With [Idempotent], a handler that waits delays only its own slice
-//     (TestHandlersThatWaitDoNotDelayOtherSlices). In PostgreSQL, such a handler can delay the other slices of
-//     its process, but at most once a minute. The delay is 250 ms plus 5 ms for each event in the transaction,
-//     even if the handler ignores its ctx (TestHangingHandlerInSharedTransaction). A HandleAll that ignores its
-//     ctx also delays the slices whose events were passed to it. SQLite runs one transaction at a time, so a
-//     waiting handler delays the other slices there, but for at most a tenth of the time
+//     (TestHandlersThatWaitDoNotDelayOtherSlices). In PostgreSQL, such a handler can delay the other slices in
+//     its transaction by 250 ms plus 5 ms for each event in the transaction, even if it ignores its ctx
+//     (TestHangingHandlerInSharedTransaction). If it also waits when the event is retried, slices share no
+//     transactions for a minute (TestSlowEventsGetOwnTransactions). A HandleAll that ignores its ctx also delays
+//     the slices whose events were passed to it. SQLite runs one transaction at a time, so a waiting handler
+//     delays the other slices there, but for at most a tenth of the time
 //     (TestAHandlerThatHangsLeavesSQLiteToOthers).
 //  8. The commands of a reaction take effect exactly once, in order for each source entity
 //     (TestReactionUnderFaults). A reaction does not handle its history again after a restore, a copy or an admin

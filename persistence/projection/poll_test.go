@@ -154,6 +154,7 @@ func TestEventsVisibleAfterNotification(t *testing.T) {
 
 // The first event of a writer that sends no notifications waits for a rare poll, and later ones do not.
 func TestWriterWithoutNotifications(t *testing.T) {
+	slowtest.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		p := newPolled(t, fixedRelay(true), 0, 0)
 		p.write(0, false)

@@ -65,7 +65,7 @@ func (b *Bound[E, Tx]) restartProcess(_ context.Context, p daemon.Process, _ str
 func (b *Bound[E, Tx]) follow(ctx context.Context, p daemon.Process) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	slots := make(chan struct{}, b.cfg.Parallel)
+	slots := make(chan struct{}, b.cfg.parallel(p.Count))
 	from, to := p.Index*journal.Slices/p.Count, (p.Index+1)*journal.Slices/p.Count
 	errs := make([]error, to-from)
 	var behind atomic.Int64

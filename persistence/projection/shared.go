@@ -1,0 +1,244 @@
+package projection
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"time"
+)
+
+// The events that one read has found share a transaction. If the view's transactions can run concurrently, as in
+// PostgreSQL, their number follows the load:
+//
+//   - The slices are divided so that the handler is expected to need at most sharedTime for each transaction.
+//   - A transaction of several slices has a time limit. If it exceeds the limit, each of its slices is retried in a
+//     separate transaction.
+//   - If a retry is slow, too, the cause is the handler rather than a stall. All slices then get separate
+//     transactions for apartFor.
+//
+// The slices are read together in all these cases.
+const (
+	// sharedTime is the intended handler time of a transaction, and behindTime replaces it while reads are full.
+	sharedTime = 100 * time.Millisecond
+	behindTime = sharedTime / DefaultProcesses
+	// perEvent is the time per event that the time limit allows in addition to slowAfter.
+	perEvent = 5 * time.Millisecond
+	apartFor = time.Minute
+)
+
+// errTooSlow is the result of a shared transaction that has exceeded its time limit and will not commit.
+var errTooSlow = errors.New("projection: the handlers of a shared transaction took too long")
+
+// sliceChange has the new events of a slice, if any, and the move past them.
+type sliceChange[E, Tx any] struct {
+	follower *follower[E, Tx]
+	move     move
+	events   []Envelope[E]
+}
+
+// sharedResult is the result of a transaction for some of its slices.
+type sharedResult[E, Tx any] struct {
+	changes []sliceChange[E, Tx]
+	// cost is the handler's time per event, or 0 if it is unknown.
+	cost time.Duration
+	err  error
+}
+
+// start divides changes among transactions, and starts them.
+func (t *together[E, Tx]) start(ctx context.Context, changes []sliceChange[E, Tx], behind bool) {
+	begin := func(changes []sliceChange[E, Tx], retry bool) {
+		t.transactions.Go(func() { t.transact(ctx, changes, retry) })
+	}
+	apart, events := time.Now().UnixNano() < t.apartUntil.Load(), 0
+	var shared []sliceChange[E, Tx]
+	for i := range changes {
+		bit := changes[i].follower.bit()
+		retry := t.retried&bit != 0
+		t.busy, t.retried = t.busy|bit, t.retried&^bit
+		if len(changes[i].events) > 0 && (apart || retry) {
+			begin(changes[i:i+1], retry)
+		} else {
+			shared, events = append(shared, changes[i]), events+len(changes[i].events)
+		}
+	}
+	target, left := sharedTime, 1 // left is the number of transactions still to start
+	if behind {
+		target = behindTime
+	}
+	if !t.view.takesTurns() {
+		left += int(time.Duration(events) * t.cost / target)
+	}
+	for ; len(shared) > 0; left-- {
+		n, size := 0, 0
+		for ; n < len(shared) && (n == 0 || left == 1 || size*left < events); n++ {
+			size += len(shared[n].events)
+		}
+		begin(shared[:n], false)
+		shared, events = shared[n:], events-size
+	}
+}
+
+// finish processes the result of a transaction.
+func (t *together[E, Tx]) finish(r sharedResult[E, Tx]) {
+	var set uint64
+	handled := false
+	for i := range r.changes {
+		c := &r.changes[i]
+		if set |= c.follower.bit(); r.err != nil {
+			continue
+		}
+		if c.follower.movedTo(c.move.to); len(c.events) > 0 {
+			c.follower.observe()
+			handled = true
+		}
+	}
+	t.busy &^= set
+	switch {
+	case errors.Is(r.err, errTooSlow):
+		t.retried |= set
+	case r.err != nil:
+		t.part(set)
+	case handled:
+		t.cost += (r.cost - t.cost) / 4
+		t.changed()
+	}
+	t.part(set & t.leaving)
+	t.leaving &^= set
+}
+
+// transact handles changes in one transaction, and sends the result. retry is set if they have exceeded the time
+// limit of a shared transaction.
+func (t *together[E, Tx]) transact(ctx context.Context, changes []sliceChange[E, Tx], retry bool) {
+	select {
+	case t.slots <- struct{}{}:
+	case <-ctx.Done():
+		t.results <- sharedResult[E, Tx]{changes: changes, err: ctx.Err()}
+		return
+	}
+	release := sync.OnceFunc(func() { <-t.slots })
+	defer release()
+	ctx, cancel := context.WithTimeout(ctx, t.cfg.Timeout)
+	defer cancel()
+	if t.view.takesTurns() {
+		t.results <- t.commit(ctx, changes, 0, nil)
+		return
+	}
+	allowed := slowAfter
+	for i := range changes {
+		allowed += time.Duration(len(changes[i].events)) * perEvent
+	}
+	if len(changes) > 1 {
+		t.commitInTime(ctx, changes, allowed, release)
+		return
+	}
+	limit := time.AfterFunc(math.MaxInt64, func() {
+		if retry {
+			t.keepApart()
+		}
+		if t.cfg.releaseSlow {
+			release()
+		}
+	})
+	defer limit.Stop()
+	started := false
+	t.results <- t.commit(ctx, changes, 0, func(next []Envelope[E]) error {
+		if next == nil {
+			limit.Stop()
+		} else if !started {
+			started = true
+			limit.Reset(allowed)
+		}
+		return nil
+	})
+}
+
+// keepApart gives each slice its own transactions for a while.
+func (t *together[E, Tx]) keepApart() { t.apartUntil.Store(time.Now().Add(apartFor).UnixNano()) }
+
+// commit handles events and moves their slices in one transaction. enter, which may be nil, is passed to
+// handleAll, and finally called with nil.
+func (t *together[E, Tx]) commit(ctx context.Context, changes []sliceChange[E, Tx], idle time.Duration, enter func([]Envelope[E]) error) sharedResult[E, Tx] {
+	moves := make([]move, len(changes))
+	var events []Envelope[E]
+	for i := range changes {
+		moves[i], events = changes[i].move, append(events, changes[i].events...)
+	}
+	r := sharedResult[E, Tx]{changes: changes}
+	r.err = t.view.updateAll(ctx, moves, idle, func(ctx context.Context, tx Tx) error {
+		began := time.Now()
+		if _, err := t.handleAll(ctx, tx, events, enter); err != nil {
+			return err
+		}
+		r.cost = time.Since(began) / time.Duration(max(len(events), 1))
+		if !t.p.Valid() {
+			return errInvalid
+		}
+		if enter != nil {
+			return enter(nil)
+		}
+		return nil
+	})
+	return r
+}
+
+// commitInTime is commit with a time limit for the handlers, and sends the result. At the limit it cancels the
+// transaction. Only the slices whose events the handler currently has then wait until it returns.
+func (t *together[E, Tx]) commitInTime(ctx context.Context, changes []sliceChange[E, Tx], allowed time.Duration, release func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	limit := time.NewTimer(math.MaxInt64) // starts with the first call of the handler
+	defer limit.Stop()
+	var mu sync.Mutex
+	var current []Envelope[E]
+	done := make(chan sharedResult[E, Tx], 1)
+	go func() {
+		// The server has a limit, too, because it keeps the slices locked if the cancellation does not reach it.
+		done <- t.commit(ctx, changes, allowed+aliveWithin, func(next []Envelope[E]) error {
+			mu.Lock()
+			defer mu.Unlock()
+			if next == nil {
+				limit.Stop()
+			} else if current == nil {
+				limit.Reset(allowed)
+			}
+			current = next
+			return ctx.Err()
+		})
+	}()
+	select {
+	case r := <-done:
+		t.results <- r
+		return
+	case <-limit.C:
+	}
+	mu.Lock()
+	held := current
+	if held != nil {
+		cancel()
+	}
+	mu.Unlock()
+	if held == nil { // the handlers have just finished
+		t.results <- <-done
+		return
+	}
+	var waiting, others []sliceChange[E, Tx]
+	for i := range changes {
+		if slices.ContainsFunc(held, func(e Envelope[E]) bool { return e.Slice == changes[i].move.Slice }) {
+			waiting = append(waiting, changes[i])
+		} else {
+			others = append(others, changes[i])
+		}
+	}
+	if len(others) > 0 {
+		t.results <- sharedResult[E, Tx]{changes: others, err: errTooSlow}
+	}
+	if t.cfg.releaseSlow {
+		release()
+	}
+	hangs := time.AfterFunc(slowAfter, t.keepApart) // the handler ignores its ctx
+	<-done
+	hangs.Stop()
+	t.results <- sharedResult[E, Tx]{changes: waiting, err: errTooSlow}
+}

@@ -100,8 +100,8 @@ func (e *entity) loadBaseline(ctx context.Context) *baseline {
 		return nil
 	}
 	l := &baseline{state: stored.State}
-	if e.unwritten != nil {
-		for _, a := range e.unwritten.appends {
+	if e.openBatch != nil {
+		for _, a := range e.openBatch.appends {
 			l.pending = append(l.pending, a.Events...)
 		}
 	}

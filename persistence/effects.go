@@ -72,10 +72,10 @@ func (e *entity) canDelayEffects() bool {
 	if e.unbatched || took == 0 || took > quickEffect {
 		return false
 	}
-	if e.unwritten == nil || !e.b.states.Shares() {
+	if e.openBatch == nil || !e.b.states.Shares() {
 		return true
 	}
-	f := &e.unwritten.effects
+	f := &e.openBatch.effects
 	if n := len(f.todo); f.copied || n == 0 || !f.todo[n-1].isDue() {
 		return true
 	}

@@ -4,10 +4,14 @@ import (
 	"os"
 	"runtime/debug"
 	"testing"
+
+	"github.com/holdfast-go/holdfast/internal/call/invariant"
 )
 
-// TestMain collects less often what nodes leave behind that come and go.
+// TestMain enables the invariant checks, and runs the garbage collector less often, because the tests start
+// many nodes.
 func TestMain(m *testing.M) {
+	invariant.Enable()
 	debug.SetGCPercent(800)
 	os.Exit(m.Run())
 }

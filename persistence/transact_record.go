@@ -40,12 +40,12 @@ func (t *transaction) addRecord() {
 
 // dropConditionalID removes a conditional ID from a transaction that changes nothing, unless an earlier run has
 // recorded it. The write then reports that run.
-func (e *entity) dropConditionalID(ctx context.Context, t *transaction, p *progress) error {
+func (e *entity) dropConditionalID(ctx context.Context, t *transaction, p *stagedSteps) error {
 	changes := func(a journal.Append) bool { return len(a.Events) > 0 }
 	if !once.Conditional(t.CommandID) || len(p.encoded) > 0 || slices.ContainsFunc(t.Appends, changes) {
 		return nil
 	}
-	if e.unwritten.has(t.CommandID) {
+	if e.openBatch.has(t.CommandID) {
 		return nil
 	}
 	recorder := e.stream()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/call/invariant"
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
@@ -90,8 +91,9 @@ func (e *entity) follow(ctx context.Context, c *sharding.Call) (any, error) {
 
 func (e *entity) name() entityName { return entityName{e.b.name, e.a.ID} }
 
-// progress holds the results of one entity's steps so far.
-type progress struct {
+// stagedSteps is one entity's part of a transaction that has not committed yet. It exists only while join runs,
+// and contains everything that is needed to commit the part or to roll it back.
+type stagedSteps struct {
 	change
 
 	// steps are the entity's steps, and copies their events for the effect.
@@ -99,9 +101,18 @@ type progress struct {
 	copies []any
 	// decided is the name of the last command whose function has received the state.
 	decided string
+
+	// append is the entity's share of the atomic write. laterSnapshot is stored after the commit, if it has a
+	// snapshot. Both are set by stage.
+	append, laterSnapshot journal.Append
+
+	// before has the entity's fields before the steps. Its state may have been modified in place since.
+	before entity
 	// backup is a copy of the state before the steps, if hasBackup is set.
 	backup    any
 	hasBackup bool
+	// encodedBefore is the state before the steps. It is set only if invariants are checked.
+	encodedBefore []byte
 }
 
 // maxBackup is the size of the largest encoded state that is copied before a transaction.
@@ -138,12 +149,14 @@ func (e *entity) join(ctx context.Context, t transaction) (n ending) {
 		return ending{err: e.ownError(err)}
 	}
 	defer slot.release(false)
-	p := progress{change: change{next: e.result()}}
+	p := stagedSteps{change: change{next: e.result()}}
 	p.backup, p.hasBackup = e.backUp(&t)
-	before := *e
-	var own []journal.Append
+	p.before = *e
+	if invariant.Enabled() {
+		p.encodedBefore = e.encodeForCheck()
+	}
 	if err = e.runSteps(ctx, &t, &p); err == nil && !t.ReadOnly {
-		own, err = e.stage(ctx, &t, &p)
+		err = e.stage(ctx, &t, &p)
 	}
 	switch {
 	case err != nil:
@@ -152,7 +165,7 @@ func (e *entity) join(ctx context.Context, t transaction) (n ending) {
 		n = e.passOn(ctx, t.Steps[0].entityName, commitMethod, t)
 	case len(t.Steps) > 0:
 		n = e.passOn(ctx, t.Steps[0].entityName, joinMethod, t)
-	case t.ReadOnly || e.unwritten != nil:
+	case t.ReadOnly || e.openBatch != nil:
 		n.Committed = &t.Receipt
 	default:
 		err = journal.AppendAtomic(e.b.appendTimeout.Detached(ctx), e.b.store, t.Appends)
@@ -163,14 +176,17 @@ func (e *entity) join(ctx context.Context, t transaction) (n ending) {
 	}
 	switch {
 	case n.Committed == nil:
-		*e = before
-		if n.doubt && e.b.effect != nil && e.isStored(ctx, own) {
+		*e = p.before
+		if n.doubt && e.b.effect != nil && e.isStored(ctx, &p.append) {
 			e.runEffect(e.withEffectKey(ctx, t.CommandID), p.next, p.events)
 		}
 		e.rollBack(ctx, &p, &n)
+		if invariant.Enabled() && !n.reload {
+			e.checkRolledBack(&p)
+		}
 	case !t.ReadOnly:
-		if e.unwritten == nil {
-			e.committed(ctx, &t, own, before.due, n.Committed)
+		if e.openBatch == nil {
+			e.committed(ctx, &t, &p, n.Committed)
 		}
 		if n.err = e.written(e.withEffectKey(ctx, t.CommandID), p.next, p.events); n.err != nil {
 			n.reload = true
@@ -181,11 +197,10 @@ func (e *entity) join(ctx context.Context, t transaction) (n ending) {
 
 // isStored reports whether the journal has the events of the entity's append. The reply to a transaction that
 // has committed can be late, because the later entities run their effects first.
-func (e *entity) isStored(ctx context.Context, own []journal.Append) bool {
-	if len(own) == 0 || len(own[0].Events) == 0 {
+func (e *entity) isStored(ctx context.Context, a *journal.Append) bool {
+	if len(a.Events) == 0 {
 		return false
 	}
-	a := &own[0]
 	last := a.Expected + uint64(len(a.Events))
 	page, err := e.b.store.Read(e.b.appendTimeout.Detached(ctx), a.Stream, last-1, 1)
 	return err == nil && len(page.Events) > 0 && page.Events[0].Seq == last && page.Events[0].Token == a.Token &&
@@ -207,7 +222,7 @@ func (e *entity) admitSteps(ctx context.Context, t *transaction) (writeSlot, err
 }
 
 // runSteps removes the entity's steps from t, runs them, and adds their replies to t.
-func (e *entity) runSteps(ctx context.Context, t *transaction, p *progress) error {
+func (e *entity) runSteps(ctx context.Context, t *transaction, p *stagedSteps) error {
 	n := slices.IndexFunc(t.Steps, func(s step) bool { return s.entityName != e.name() })
 	if n < 0 {
 		n = len(t.Steps)
@@ -237,7 +252,7 @@ func (e *entity) runSteps(ctx context.Context, t *transaction, p *progress) erro
 }
 
 // runStep runs one step on the state in p, and returns its encoded reply.
-func (e *entity) runStep(ctx context.Context, s step, p *progress) ([]byte, error) {
+func (e *entity) runStep(ctx context.Context, s step, p *stagedSteps) ([]byte, error) {
 	def := e.b.methods[s.Method]
 	m, ok := stepOf(def)
 	if !ok { // the caller has checked the step, so it runs another version
@@ -270,7 +285,7 @@ func (e *entity) runStep(ctx context.Context, s step, p *progress) ([]byte, erro
 	return payload, nil
 }
 
-func (e *entity) commandStep(ctx context.Context, name string, m method, request any, p *progress) (any, error) {
+func (e *entity) commandStep(ctx context.Context, name string, m method, request any, p *stagedSteps) (any, error) {
 	if err := e.unknown.refusal(); err != nil {
 		return nil, err
 	}
@@ -357,7 +372,7 @@ func (e *entity) passOn(ctx context.Context, to entityName, def *sharding.Method
 
 // rollBack discards the changes of a transaction that has not committed, or may not have. The caller has
 // restored the entity's fields, but the state may have been modified in place.
-func (e *entity) rollBack(ctx context.Context, p *progress, n *ending) {
+func (e *entity) rollBack(ctx context.Context, p *stagedSteps, n *ending) {
 	e.heed(n)
 	switch {
 	case n.reload, p.decided == "":

@@ -1,0 +1,107 @@
+package persistence
+
+import (
+	"context"
+	"math"
+
+	"github.com/holdfast-go/holdfast/persistence/journal"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+// A change is written in three phases: prepare builds its append, the append is passed on, and advance updates
+// the entity in memory. Only the second phase depends on the kind of call:
+//
+//	single command  the append is stored immediately
+//	batch           it is added to a writeBatch, which WriteBatch stores
+//	transaction     it is kept in stagedSteps and sent to the last entity, which stores all appends
+
+// preparedWrite is a change that is ready to be stored.
+type preparedWrite struct {
+	append journal.Append
+	// laterSnapshot, if not nil, is due but is not part of append. It must be stored afterwards.
+	laterSnapshot *journal.Snapshot
+	// due and bytes are the values of the entity's fields after the write.
+	due   int64
+	bytes int
+}
+
+// write stores a change together with the command's outcome, or adds them to the open batch, and updates the
+// entity. The caller must pass its error to notAppended.
+func (e *entity) write(ctx context.Context, ch change, cmd *journal.Command, begins beginning) error {
+	w, err := e.prepare(ctx, ch, cmd, begins, false)
+	if err != nil {
+		return err
+	}
+	if err := e.append(ctx, w.append); err != nil {
+		return err
+	}
+	if e.openBatch == nil {
+		w.append.Expected = e.seq
+		e.stored([]journal.Append{w.append}, e.due, w.due)
+	}
+	e.advance(&w, ch.next, begins)
+	e.remember(cmd)
+	if w.laterSnapshot != nil {
+		e.storeSnapshot(ctx, w.laterSnapshot)
+	}
+	return nil
+}
+
+// prepare builds the append for a change. The append of a new history also deletes the old one. If forwarded is
+// set, the append will be sent to another entity, so it never includes a snapshot.
+func (e *entity) prepare(ctx context.Context, ch change, cmd *journal.Command, begins beginning, forwarded bool) (w preparedWrite, err error) {
+	next, encoded, anew := ch.next, ch.encoded, begins != sameHistory
+	if !anew { // a new history does not keep unknown fields
+		e.unknown.addTo(encoded)
+	}
+	w.due = e.due
+	if len(encoded) > 0 {
+		if w.due, err = e.b.firstDue(next.State); err != nil {
+			return w, sharding.Errorf(sharding.Failed, "nothing was written: %w", err)
+		}
+	}
+	if w.due < e.due {
+		// The index is written before the events, so that it never lacks a reminder.
+		if err := e.b.reminders.recordDue(ctx, &e.a, w.due, e.unread); err != nil {
+			return w, err
+		}
+	}
+	w.bytes = int(e.bytes)
+	for i := range encoded {
+		w.bytes += len(encoded[i].Payload)
+	}
+	w.append = journal.Append{Events: encoded, Command: cmd, Time: next.Now, Forget: e.b.replaces && e.seq > 0 && len(encoded) > 0}
+	if snap := e.snapshot(next, w.bytes); forwarded {
+		w.laterSnapshot = snap
+	} else {
+		w.append.Snapshot, w.laterSnapshot = e.fitting(snap, w.bytes-int(e.bytes), cmd)
+	}
+	if anew {
+		w.laterSnapshot = nil
+		e.erasure(&w.append, next, begins == erasedHistory)
+	} else if e.b.keepEvents > 0 && w.append.Snapshot != nil {
+		e.retain(ctx, &w.append)
+	}
+	return w, nil
+}
+
+// advance updates the entity to next, the result of w.
+func (e *entity) advance(w *preparedWrite, next Result[any], begins beginning) {
+	anew := begins != sameHistory
+	if w.append.ForgetTo > 0 {
+		e.erased = false // the history can no longer be read without its snapshot
+	}
+	if e.rare != nil {
+		e.rare.baseline = e.rare.baseline.after(w.append.Events, e.b.replaces, anew)
+	}
+	if anew {
+		e.erased, e.newer, e.snapSeq, e.unknown = !e.b.replaces && next.Seq > 0, false, next.Seq, nil
+	}
+	if begins == erasedHistory {
+		e.recent = nil
+	}
+	e.state, e.seq, e.bytes, e.due, e.unread = next.State, next.Seq, uint32(min(w.bytes, math.MaxUint32)), w.due, false
+	if e.snapSeq == e.seq {
+		e.bytes = 0
+	}
+}

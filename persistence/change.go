@@ -17,11 +17,11 @@ type change struct {
 	next    Result[any]
 	encoded []journal.Event
 	// events are for the reply function and the effect. They are nil if neither needs them.
-	events batch
+	events eventList
 }
 
 // decide calls the function of a command. In tests, it also checks that the state stays the same.
-func (e *entity) decide(ctx context.Context, name string, m method, before Result[any], request any) (batch, error) {
+func (e *entity) decide(ctx context.Context, name string, m method, before Result[any], request any) (eventList, error) {
 	if m.modifies {
 		return m.decide(ctx, before, request)
 	}
@@ -35,7 +35,7 @@ func (e *entity) decide(ctx context.Context, name string, m method, before Resul
 //
 // Apply receives decoded copies rather than the originals. The state is therefore
 // the same as after a replay, and Apply cannot modify an event before it is stored.
-func (e *entity) apply(ctx context.Context, before Result[any], events batch, m method) (change, error) {
+func (e *entity) apply(ctx context.Context, before Result[any], events eventList, m method) (change, error) {
 	b := e.b
 	var buffer [4]any
 	encoded, decoded, err := b.events.encode(b.codec, events, buffer[:0])
@@ -60,7 +60,7 @@ func (e *entity) apply(ctx context.Context, before Result[any], events batch, m 
 }
 
 // copyEvents returns copies of decoded events that Apply cannot modify.
-func (b *bound) copyEvents(encoded []journal.Event, decoded []any) (batch, error) {
+func (b *bound) copyEvents(encoded []journal.Event, decoded []any) (eventList, error) {
 	events := make([]any, len(decoded))
 	for i, event := range decoded {
 		if b.events.byName[encoded[i].Type].values.Shares() {
@@ -107,9 +107,9 @@ func (e *entity) unstorable(ctx context.Context, err error) error {
 	return sharding.Errorf(sharding.Malformed, "nothing was written: %w", err)
 }
 
-// notEncoded returns the outcome of a command for which apply or encodeReply has failed. The command
+// encodingFailed returns the outcome of a command for which apply or encodeReply has failed. The command
 // may be a retry of one that has succeeded.
-func (e *entity) notEncoded(ctx context.Context, c *sharding.Call, cmd *journal.Command, err error) (any, error) {
+func (e *entity) encodingFailed(ctx context.Context, c *sharding.Call, cmd *journal.Command, err error) (any, error) {
 	if reply, err, ok := e.recorded(ctx, c, cmd); ok {
 		return reply, err
 	}

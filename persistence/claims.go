@@ -33,7 +33,7 @@ type claim struct {
 	// attempt is closed when the current claim attempt finishes.
 	attempt chan struct{}
 
-	ran ranIDs
+	ran recentHashes
 }
 
 func newClaims(store journal.Streams, typ string, timeout time.Duration) *claims {

@@ -11,38 +11,38 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// This file prevents a function from acting on others again when its command is repeated. The
-// journal knows whether a command has run. Reading it before each command would halve the rate of
-// commands with PostgreSQL, so it is read when the function first acts with its ctx. A function may
-// also act without its ctx. So the journal is read before the function runs if a repeat is likely:
-// if the node remembers the id, or the entity has just been loaded.
+// This file prevents a handler from repeating its side effects when its command is retried. Only the journal
+// knows whether a command has run, but reading it before each command would halve the throughput on
+// PostgreSQL. It is therefore read when the handler first uses its context for a side effect. A handler can
+// also have side effects without its context, so the journal is read in advance if a retry is likely: if the
+// node has recently seen the ID, or has just loaded the entity.
 
 const (
 	// justLoaded is the number of commands for which an entity with a history counts as just loaded.
 	justLoaded = 8
-	// maxRan bounds the remembered ids of each shard.
+	// maxRan limits the number of command IDs that are remembered for each shard.
 	maxRan = 1024
 )
 
 // likelyRepeated reports whether a command has probably run before, and remembers its id.
 func (e *entity) likelyRepeated(id string) bool {
 	known := e.claim.ran.add(crc32.ChecksumIEEE([]byte(e.a.ID + "\x00" + id)))
-	if e.sinceLoad == 0 {
+	if e.earlyCommands == 0 {
 		return known
 	}
-	e.sinceLoad--
+	e.earlyCommands--
 	return true
 }
 
-// ranIDs has hashes of a shard's latest commands whose functions may have acted on others.
-type ranIDs struct {
+// recentHashes is a ring buffer with the hashes of a shard's latest commands that may have had side effects.
+type recentHashes struct {
 	mu     sync.Mutex
 	hashes []uint32
 	next   int
 }
 
 // add adds a hash, and reports whether it was known.
-func (r *ranIDs) add(hash uint32) (known bool) {
+func (r *recentHashes) add(hash uint32) (known bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
@@ -65,29 +65,29 @@ type earlierRun struct {
 	mu     sync.Mutex
 	record journal.Command
 	err    error
-	// over: the function has returned. An outcome that is recorded from now on may be its own.
-	over bool
+	// returned is set once the handler has returned. An outcome that is recorded later may be its own.
+	returned bool
 }
 
 // errHasRun prevents a function from acting again.
 var errHasRun = errors.New("the command has run before")
 
-type decide = func(ctx context.Context, r Result[any], q any) (batch, error)
+type decide = func(ctx context.Context, r Result[any], q any) (eventList, error)
 
-// unlessRun returns f for a command that may have run before. If it has, the function returns errHasRun and
-// has not acted.
+// unlessRun wraps the handler of a command that may have run before. If it has, the wrapper returns errHasRun
+// and prevents the side effects of f.
 func (r *earlierRun) unlessRun(f decide) decide {
-	return func(ctx context.Context, before Result[any], q any) (batch, error) {
+	return func(ctx context.Context, before Result[any], q any) (eventList, error) {
 		check := func() error { return r.check(ctx) }
 		if r.e.likelyRepeated(r.id) || !sharding.BeforeActing(ctx, check) {
 			if err := check(); err != nil {
 				return nil, err
 			}
 		}
-		events, err := r.e.withNested(ctx, func() (batch, error) { return f(ctx, before, q) })
+		events, err := r.e.withNested(ctx, func() (eventList, error) { return f(ctx, before, q) })
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.over = true
+		r.returned = true
 		if r.err != nil {
 			return nil, r.err
 		}
@@ -98,7 +98,7 @@ func (r *earlierRun) unlessRun(f decide) decide {
 // check returns an error if the function must not act.
 func (r *earlierRun) check(ctx context.Context) error {
 	r.mu.Lock()
-	over := r.over // an effect, for example, does not run for a repeat
+	over := r.returned // an effect, for example, does not run for a repeat
 	r.mu.Unlock()
 	if over {
 		return nil
@@ -107,7 +107,7 @@ func (r *earlierRun) check(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case r.over: // called by a goroutine that has outlived the function
+	case r.returned: // called by a goroutine that has outlived the function
 		return nil
 	case err != nil:
 		r.err = sharding.Errorf(sharding.Unavailable, "cannot check whether the command has already run: %w", err)
@@ -123,7 +123,7 @@ func (r *earlierRun) check(ctx context.Context) error {
 func (r *earlierRun) outcome(c *sharding.Call, cmd *journal.Command) (any, error) {
 	r.e.recent = r.e.recent.add(cmd.ID, r.record.Hash, r.record.Reply)
 	reply, err := outcomeOf(c, cmd.Hash, r.record.Hash, r.record.Reply)
-	if r.over { // the function was interrupted: see dropAfter
+	if r.returned { // the function was interrupted: see stopUnlessRejected
 		err = errors.Join(err, sharding.ErrStop)
 	}
 	return reply, err

@@ -33,7 +33,7 @@ func HandleDone[S, E, Q, R any](
 ) sharding.Method[Q, R] {
 	m := method{
 		decide: decideAs(decide), seesEvents: true,
-		reply: func(r Result[any], q any, events batch) any {
+		reply: func(r Result[any], q any, events eventList) any {
 			request, _ := as[Q](q) // decide has had it
 			return reply(Done[S, E, Q]{Result: typedResult[S](r), Request: request, Events: typed[list[E]](events)})
 		},
@@ -42,8 +42,8 @@ func HandleDone[S, E, Q, R any](
 }
 
 // decideAs calls decide with the request in its own type.
-func decideAs[S, E, Q any](decide func(ctx context.Context, r Result[S], q Q) ([]E, error)) func(context.Context, Result[any], any) (batch, error) {
-	return func(ctx context.Context, r Result[any], q any) (batch, error) {
+func decideAs[S, E, Q any](decide func(ctx context.Context, r Result[S], q Q) ([]E, error)) func(context.Context, Result[any], any) (eventList, error) {
+	return func(ctx context.Context, r Result[any], q any) (eventList, error) {
 		request, err := as[Q](q)
 		if err != nil {
 			return nil, err

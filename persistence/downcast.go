@@ -54,7 +54,7 @@ var errLoses = errors.New("the older version loses something")
 
 // older changes encoded events to the versions of WriteVersion. Events that would lose something stay as they
 // are; err is the reason for one of them.
-func (r registry) older(c typeCodec, events batch, encoded []journal.Event) (err error) {
+func (r registry) older(c typeCodec, events eventList, encoded []journal.Event) (err error) {
 	if !r.writesOlder {
 		return nil
 	}
@@ -105,7 +105,7 @@ var errAdded = errors.New("a newer release has added fields to it")
 
 // downcast converts encoded events to the versions of WriteVersion. anew is set if
 // they start a new history.
-func (e *entity) downcast(ctx context.Context, events batch, encoded []journal.Event, anew bool) {
+func (e *entity) downcast(ctx context.Context, events eventList, encoded []journal.Event, anew bool) {
 	if !e.b.events.writesOlder || len(encoded) == 0 {
 		return
 	}

@@ -8,10 +8,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// This file calls the function that a type has from [Effect]. Commands that are queued for an entity are
-// stored with one write, and then their effects run one after the other. Each gets the entity's state after
-// its own events. Apply may have changed that state in place since. So later effects get a copy, to which
-// the stored events are applied again.
+// This file runs the function that was registered with [Effect]. The effects of a batch run in order after its
+// write, and each must see the state after its own events. Because Apply may have modified that state in place
+// since, the effects receive a copy, to which their stored events are applied again.
 
 const (
 	// quickEffect is how long an effect may take for commands to be batched. All callers of a batch wait for
@@ -22,22 +21,22 @@ const (
 	maxCopied = 64 << 10
 )
 
-// effects has the effects of a batch that have not run, one for each call with an append.
+// effects holds the pending effects of a batch, one for each call with an append.
 type effects struct {
-	todo []effect
-	// next is the effect of the present call.
+	queue []effect
+	// next is the effect of the current call.
 	next effect
-	// copied: state is a copy of the entity's state after the first effect's events.
+	// copied is set if state is a copy of the entity's state after the events of the first effect.
 	copied bool
 	state  any
-	// begun: the effect has run.
-	begun bool
+	// started is set once an effect has received the copy.
+	started bool
 }
 
-// effect has the arguments of the type's function. Without events it is not called.
+// effect holds the arguments of the effect function, which is not called if there are no events.
 type effect struct {
 	Result[any]
-	events  batch
+	events  eventList
 	encoded []journal.Event
 	// commandID is set only for a transaction.
 	commandID string
@@ -48,40 +47,40 @@ func (f effect) isDue() bool { return f.events != nil && f.events.count() > 0 }
 // add adds the effect of a call with an append. encoded are its events.
 func (f *effects) add(encoded []journal.Event) {
 	f.next.encoded = encoded
-	f.todo, f.next = append(f.todo, f.next), effect{}
+	f.queue, f.next = append(f.queue, f.next), effect{}
 }
 
-// of returns the effects of the calls that were stored.
-func (f effects) of(errs []error) *effects {
-	stored := f.todo[:0]
+// ofStored returns the effects of the calls that were stored.
+func (f effects) ofStored(errs []error) *effects {
+	stored := f.queue[:0]
 	for i, err := range errs {
-		if err == nil && i < len(f.todo) {
-			stored = append(stored, f.todo[i])
+		if err == nil && i < len(f.queue) {
+			stored = append(stored, f.queue[i])
 		}
 	}
-	if f.todo = stored; len(stored) == 0 {
+	if f.queue = stored; len(stored) == 0 {
 		return nil
 	}
 	return &f
 }
 
-// canDelayEffects reports whether the next command may be in a batch. If so, it makes the copy of the state
-// that the command's events must not change.
+// canDelayEffects reports whether the next command may join a batch. If necessary, it first copies the state
+// for the effects that are already queued.
 func (e *entity) canDelayEffects() bool {
 	took := time.Duration(e.b.effectTook.Load())
-	if e.unbatched || took == 0 || took > quickEffect {
+	if e.noBatching || took == 0 || took > quickEffect {
 		return false
 	}
 	if e.openBatch == nil || !e.b.states.Shares() {
 		return true
 	}
 	f := &e.openBatch.effects
-	if n := len(f.todo); f.copied || n == 0 || !f.todo[n-1].isDue() {
+	if n := len(f.queue); f.copied || n == 0 || !f.queue[n-1].isDue() {
 		return true
 	}
 	text, copied, err := e.b.states.EncodeAndCopy(e.b.codec.custom, e.state, roundtrip.Snapshot)
 	f.state, f.copied = copied, err == nil && len(text) <= maxCopied
-	e.unbatched = !f.copied
+	e.noBatching = !f.copied
 	return f.copied
 }
 
@@ -91,15 +90,15 @@ func (e *entity) Finish(ctx context.Context) {
 		return
 	}
 	f := e.rare.effects
-	next := f.todo[0]
-	if f.todo = f.todo[1:]; len(f.todo) == 0 {
+	next := f.queue[0]
+	if f.queue = f.queue[1:]; len(f.queue) == 0 {
 		e.rare.effects = nil
 	}
 	if f.copied && next.isDue() {
-		if f.begun { // the copy already includes the events of the first effect
+		if f.started { // the copy already includes the events of the first effect
 			f.state = e.b.replayEvents(f.state, next)
 		}
-		next.State, f.begun = f.state, true
+		next.State, f.started = f.state, true
 	}
 	e.runEffect(e.withEffectKey(ctx, next.commandID), next.Result, next.events)
 }
@@ -117,7 +116,7 @@ func (b *bound) replayEvents(state any, f effect) any {
 }
 
 // runEffect calls the type's function, if there is one and there are events.
-func (e *entity) runEffect(ctx context.Context, r Result[any], events batch) {
+func (e *entity) runEffect(ctx context.Context, r Result[any], events eventList) {
 	if e.b.effect == nil || events == nil || events.count() == 0 || !e.a.Valid() {
 		return
 	}

@@ -85,8 +85,8 @@ func (k *kind) erasable(s *Settings, store journal.Streams) error {
 	return errors.New("the type has KeepEvents or a command made by Erase, and its journal cannot erase: use a journal that is a journal.Eraser")
 }
 
-// anew returns the initial state for the events of a new history, and the events.
-func (b *bound) anew(r Result[any], events batch) (Result[any], batch) {
+// newHistory returns the initial state for the events of a new history, and the events.
+func (b *bound) newHistory(r Result[any], events eventList) (Result[any], eventList) {
 	r.State = b.zero
 	if b.replaces && events.count() == 0 {
 		events = b.list([]any{b.zero})
@@ -94,13 +94,14 @@ func (b *bound) anew(r Result[any], events batch) (Result[any], batch) {
 	return r, events
 }
 
-// erasure makes an append delete the earlier history, with the recorded replies or without.
-func (e *entity) erasure(a *journal.Append, next Result[any], replies bool) {
+// addErasure makes an append delete the earlier history. If replies is set, it also deletes the recorded
+// replies.
+func (e *entity) addErasure(a *journal.Append, next Result[any], replies bool) {
 	a.Forget, a.EraseReplies, a.Snapshot = e.seq > 0, replies, nil
 	if e.b.replaces || next.Seq == 0 {
 		return
 	}
-	// Without it, an erased history would look like a damaged one.
+	// Without a snapshot, an erased history would look like a damaged one.
 	if e.b.snapshotEvery >= 0 {
 		a.Snapshot = e.b.encodeSnapshot(e.a.ID, next.Seq, next.State, true)
 	}

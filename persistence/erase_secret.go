@@ -38,7 +38,7 @@ func (e *entity) keepSecret(ctx context.Context, c *sharding.Call, secret []byte
 	err = e.append(ctx, journal.Append{Command: cmd, Time: e.b.now()})
 	slot.release(responded(err))
 	if err != nil && !isError[*journal.DuplicateError](err) {
-		return e.notAppended(ctx, c, cmd, false, err)
+		return e.appendFailed(ctx, c, cmd, false, err)
 	}
 	return cmd.Reply, nil
 }

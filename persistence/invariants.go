@@ -16,7 +16,7 @@ func (e *entity) checkBeforeCall(c *sharding.Call) {
 	if e.openBatch != nil && !c.InBatch {
 		invariant.Violated("%v runs method %q on a state that its batch has not stored", e.name(), c.Method.Name)
 	}
-	if e.sound && e.snapSeq > e.seq {
+	if e.consistent && e.snapSeq > e.seq {
 		invariant.Violated("%v has a snapshot at event %d, but only %d events", e.name(), e.snapSeq, e.seq)
 	}
 }
@@ -55,7 +55,7 @@ func (e *entity) checkRolledBack(p *stagedSteps) {
 			e.name(), e.seq, e.snapSeq, e.due, was.seq, was.snapSeq, was.due)
 	}
 	encoded := e.encodeForCheck()
-	if p.decided == "" || p.encodedBefore == nil || bytes.Equal(encoded, p.encodedBefore) {
+	if p.lastCommand == "" || p.encodedBefore == nil || bytes.Equal(encoded, p.encodedBefore) {
 		return
 	}
 	// Protobuf can encode equal maps differently.

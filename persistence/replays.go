@@ -193,7 +193,7 @@ func (r *replay) save(ctx context.Context) error {
 	case err == nil:
 		r.snapSeq, r.bytes = r.Seq, 0
 	default:
-		b.noSnapshot(ctx, r.claim, r.ID, err)
+		b.snapshotFailed(ctx, r.claim, r.ID, err)
 	}
 	return nil
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// retainPage bounds the events that one snapshot may delete. It is more than the events between two
-// snapshots, so an old history is deleted step by step.
+// retainPage limits the number of events that one snapshot deletes. It exceeds the number of events between
+// two snapshots, so a long history is deleted gradually.
 const retainPage = 500
 
 // retain makes an append with a snapshot delete events that are older than KeepEvents and that no projection

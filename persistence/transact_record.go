@@ -112,10 +112,10 @@ func isFinal(err error) bool {
 	return err != nil && code != sharding.Unavailable && code != sharding.Overloaded && code != sharding.Lost
 }
 
-// settle is called by the first entity when a transaction with a command ID has failed. The transaction may
-// be a retry of one that has committed, in which case the earlier outcome counts. Otherwise a rejection is
-// recorded, so that every retry receives it.
-func (e *entity) settle(ctx context.Context, t transaction, failed ending) ending {
+// resolveFailure is called by the first entity when a transaction with a command ID has failed. If the
+// transaction is a retry of one that has committed, it returns the earlier outcome. Otherwise it records a
+// rejection, so that every retry receives it.
+func (e *entity) resolveFailure(ctx context.Context, t transaction, failed localOutcome) localOutcome {
 	abort := transaction{Aborted: true, Digest: t.Digest, Recorder: t.Recorder, CommandID: t.CommandID}
 	if r, ok := sharding.AsRefusal(failed.err); ok && sharding.CodeOf(failed.err) == sharding.Rejected && !once.Conditional(t.CommandID) {
 		for _, s := range t.Steps {
@@ -125,11 +125,11 @@ func (e *entity) settle(ctx context.Context, t transaction, failed ending) endin
 		}
 		abort.Rejection = &r
 	}
-	var n ending
+	var n localOutcome
 	if t.Recorder == e.name() {
 		n = e.recordAbort(ctx, &abort)
 	} else { // the recorder is visited later, so this cannot deadlock
-		n = e.passOn(ctx, t.Recorder, joinMethod, abort)
+		n = e.forward(ctx, t.Recorder, joinMethod, abort)
 	}
 	switch {
 	case n.Recorded != nil:
@@ -142,7 +142,7 @@ func (e *entity) settle(ctx context.Context, t transaction, failed ending) endin
 
 // recordAbort runs at the recorder. It returns the outcome of an earlier run if there is one, and otherwise
 // stores the rejection of t, if any.
-func (e *entity) recordAbort(ctx context.Context, t *transaction) (n ending) {
+func (e *entity) recordAbort(ctx context.Context, t *transaction) (n localOutcome) {
 	if t.Rejection == nil {
 		cmd, found, err := e.lookUp(ctx, t.CommandID)
 		if err != nil {
@@ -157,7 +157,7 @@ func (e *entity) recordAbort(ctx context.Context, t *transaction) (n ending) {
 	if err == nil {
 		e.remember(cmd)
 	}
-	n = storeEnding(err)
-	e.heed(&n)
+	n = writeOutcome(err)
+	e.invalidateIfStale(&n)
 	return n
 }

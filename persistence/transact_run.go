@@ -28,27 +28,27 @@ import (
 // the outcome reacts as it does to any write in doubt: it claims its shard again, which fences the whole
 // transaction, and reloads its history. There is therefore nothing to recover after a crash.
 
-// ending is the outcome of a transaction at one entity.
-type ending struct {
+// localOutcome is the outcome of a transaction at one entity.
+type localOutcome struct {
 	verdict
 
 	err error
-	// doubt is set if the transaction may have been stored, or may still be.
-	doubt bool
+	// uncertain is set if the transaction may have been stored, or may still be.
+	uncertain bool
 	// reload is set if the entity must be loaded again.
 	reload bool
 }
 
-// failure returns the error that Handle returns for the ending.
-func (n *ending) failure() error {
+// failure returns the error that Handle returns for the outcome.
+func (n *localOutcome) failure() error {
 	if n.reload {
 		return errors.Join(n.err, sharding.ErrStop)
 	}
 	return n.err
 }
 
-// lead runs a transaction at its first entity.
-func (e *entity) lead(ctx context.Context, c *sharding.Call) (reply any, err error) {
+// startTransaction runs a transaction at its first entity.
+func (e *entity) startTransaction(ctx context.Context, c *sharding.Call) (reply any, err error) {
 	t := typed[transaction](c.Request)
 	t.ReadOnly, t.Started = c.Method.ReadOnly, e.caller(ctx).Started
 	t.Receipt = receipt{Replies: make([][]byte, len(t.Steps))}
@@ -57,7 +57,7 @@ func (e *entity) lead(ctx context.Context, c *sharding.Call) (reply any, err err
 	}
 	n := e.join(ctx, t)
 	if t.CommandID != "" && isFinal(n.err) {
-		n = e.settle(ctx, t, n)
+		n = e.resolveFailure(ctx, t, n)
 	}
 	switch {
 	case n.err != nil:
@@ -77,10 +77,10 @@ func (e *entity) lead(ctx context.Context, c *sharding.Call) (reply any, err err
 	return reply, n.failure()
 }
 
-// follow runs a transaction that the previous entity has passed on.
-func (e *entity) follow(ctx context.Context, c *sharding.Call) (any, error) {
+// continueTransaction runs a transaction that the previous entity has passed on.
+func (e *entity) continueTransaction(ctx context.Context, c *sharding.Call) (any, error) {
 	t := typed[transaction](c.Request)
-	var n ending
+	var n localOutcome
 	if t.Aborted {
 		n = e.recordAbort(ctx, &t)
 	} else {
@@ -99,8 +99,8 @@ type stagedSteps struct {
 	// steps are the entity's steps, and copies their events for the effect.
 	steps  []step
 	copies []any
-	// decided is the name of the last command whose function has received the state.
-	decided string
+	// lastCommand is the name of the last command whose function has received the state.
+	lastCommand string
 
 	// append is the entity's share of the atomic write. laterSnapshot is stored after the commit, if it has a
 	// snapshot. Both are set by stage.
@@ -121,22 +121,22 @@ const maxBackup = 8 << 10
 // backUp copies a state that the steps could modify in place, if a later entity may still abort the
 // transaction. Reloading it instead would add work for the store just when an overload causes aborts.
 func (e *entity) backUp(t *transaction) (state any, ok bool) {
-	if t.ReadOnly || t.endsAtNext() || e.reloads || !e.b.states.Shares() {
+	if t.ReadOnly || t.endsAtNext() || e.noBackup || !e.b.states.Shares() {
 		return nil, false
 	}
 	if e.seq == 0 {
 		return e.state, true // a zero value refers to no memory
 	}
 	text, state, err := e.b.states.EncodeAndCopy(e.b.codec.custom, e.state, roundtrip.Snapshot)
-	e.reloads = err != nil || len(text) > maxBackup
+	e.noBackup = err != nil || len(text) > maxBackup
 	return state, err == nil
 }
 
 // join runs the entity's steps and waits until the transaction has finished. In a batch it returns early,
 // and WriteBatch stores the transaction.
-func (e *entity) join(ctx context.Context, t transaction) (n ending) {
+func (e *entity) join(ctx context.Context, t transaction) (n localOutcome) {
 	if len(t.Steps) == 0 || t.Steps[0].entityName != e.name() {
-		return ending{err: sharding.Errorf(sharding.Malformed, "the transaction has no step for this entity")}
+		return localOutcome{err: sharding.Errorf(sharding.Malformed, "the transaction has no step for this entity")}
 	}
 	if t.CommandID != "" && t.Recorder == e.name() {
 		if hash, record, known := e.recent.find(t.CommandID); known {
@@ -146,7 +146,7 @@ func (e *entity) join(ctx context.Context, t transaction) (n ending) {
 	}
 	slot, err := e.admitSteps(ctx, &t)
 	if err != nil {
-		return ending{err: e.ownError(err)}
+		return localOutcome{err: e.withEntityName(err)}
 	}
 	defer slot.release(false)
 	p := stagedSteps{change: change{next: e.result()}}
@@ -160,24 +160,24 @@ func (e *entity) join(ctx context.Context, t transaction) (n ending) {
 	}
 	switch {
 	case err != nil:
-		n = ending{err: e.ownError(err), reload: errors.Is(err, sharding.ErrStop)}
+		n = localOutcome{err: e.withEntityName(err), reload: errors.Is(err, sharding.ErrStop)}
 	case len(t.Steps) > 0 && t.endsAtNext() && !t.ReadOnly:
-		n = e.passOn(ctx, t.Steps[0].entityName, commitMethod, t)
+		n = e.forward(ctx, t.Steps[0].entityName, commitMethod, t)
 	case len(t.Steps) > 0:
-		n = e.passOn(ctx, t.Steps[0].entityName, joinMethod, t)
+		n = e.forward(ctx, t.Steps[0].entityName, joinMethod, t)
 	case t.ReadOnly || e.openBatch != nil:
 		n.Committed = &t.Receipt
 	default:
 		err = journal.AppendAtomic(e.b.appendTimeout.Detached(ctx), e.b.store, t.Appends)
 		slot.release(responded(err))
-		if n = storeEnding(err); err == nil {
+		if n = writeOutcome(err); err == nil {
 			n.Committed = &t.Receipt
 		}
 	}
 	switch {
 	case n.Committed == nil:
 		*e = p.before
-		if n.doubt && e.b.effect != nil && e.isStored(ctx, &p.append) {
+		if n.uncertain && e.b.effect != nil && e.isStored(ctx, &p.append) {
 			e.runEffect(e.withEffectKey(ctx, t.CommandID), p.next, p.events)
 		}
 		e.rollBack(ctx, &p, &n)
@@ -188,7 +188,7 @@ func (e *entity) join(ctx context.Context, t transaction) (n ending) {
 		if e.openBatch == nil {
 			e.committed(ctx, &t, &p, n.Committed)
 		}
-		if n.err = e.written(e.withEffectKey(ctx, t.CommandID), p.next, p.events); n.err != nil {
+		if n.err = e.afterWrite(e.withEffectKey(ctx, t.CommandID), p.next, p.events); n.err != nil {
 			n.reload = true
 		}
 	}
@@ -275,7 +275,7 @@ func (e *entity) runStep(ctx context.Context, s step, p *stagedSteps) ([]byte, e
 		reply, err = e.commandStep(ctx, s.Method, m, request, p)
 	}
 	if err != nil {
-		return nil, dropAfter(sharding.CallError(ctx, err))
+		return nil, stopUnlessRejected(sharding.CallError(ctx, err))
 	}
 	e.b.checkMessages(s.Method, request, reply)
 	payload, err := def.EncodeReply(reply)
@@ -289,7 +289,7 @@ func (e *entity) commandStep(ctx context.Context, name string, m method, request
 	if err := e.unknown.refusal(); err != nil {
 		return nil, err
 	}
-	p.decided = name
+	p.lastCommand = name
 	events, err := e.decide(ctx, name, m, p.next, request)
 	if err != nil {
 		return nil, err
@@ -308,8 +308,8 @@ func (e *entity) commandStep(ctx context.Context, name string, m method, request
 	return reply, nil
 }
 
-// ownError adds the entity's name to an error that has occurred at this entity.
-func (e *entity) ownError(err error) error {
+// withEntityName adds the entity's name to an error that has occurred at this entity.
+func (e *entity) withEntityName(err error) error {
 	coded, isCoded := errors.AsType[*sharding.Error](err)
 	if r, ok := sharding.AsRefusal(err); ok && (!isCoded || coded.Code == sharding.Rejected) {
 		return sharding.Errorf(sharding.Rejected, "%w", &sharding.Refusal{Code: r.Code, Text: e.name().sign(r.Text)})
@@ -317,7 +317,7 @@ func (e *entity) ownError(err error) error {
 	code := sharding.Failed
 	if isCoded {
 		code, err = coded.Code, coded.Err
-	} else if joined, ok := err.(interface{ Unwrap() []error }); ok && errors.Is(err, sharding.ErrStop) { // see dropAfter
+	} else if joined, ok := err.(interface{ Unwrap() []error }); ok && errors.Is(err, sharding.ErrStop) { // see stopUnlessRejected
 		err = joined.Unwrap()[0]
 	}
 	return sharding.Errorf(code, "at %s/%s: %w", e.b.name, e.a.ID, err)
@@ -342,15 +342,15 @@ func (e *entity) chainContext(ctx context.Context, rest []step) (context.Context
 	return context.WithTimeout(context.WithoutCancel(ctx), limit)
 }
 
-// passOn sends the transaction to another entity.
-func (e *entity) passOn(ctx context.Context, to entityName, def *sharding.MethodDef, t transaction) ending {
+// forward sends the transaction to another entity.
+func (e *entity) forward(ctx context.Context, to entityName, def *sharding.MethodDef, t transaction) localOutcome {
 	ctx, cancel := e.chainContext(ctx, t.Steps)
 	defer cancel()
 	reply, err := e.a.Router.RouteAsk(ctx, to.Type, to.ID, def, t)
 	if err == nil {
-		return ending{verdict: typed[verdict](reply)}
+		return localOutcome{verdict: typed[verdict](reply)}
 	}
-	n := ending{doubt: sharding.MayHaveRun(err) && !t.ReadOnly && !t.Aborted}
+	n := localOutcome{uncertain: sharding.MayHaveRun(err) && !t.ReadOnly && !t.Aborted}
 	coded, ok := errors.AsType[*sharding.Error](err)
 	if !ok {
 		coded = &sharding.Error{Code: sharding.Lost, Err: err}
@@ -372,10 +372,10 @@ func (e *entity) passOn(ctx context.Context, to entityName, def *sharding.Method
 
 // rollBack discards the changes of a transaction that has not committed, or may not have. The caller has
 // restored the entity's fields, but the state may have been modified in place.
-func (e *entity) rollBack(ctx context.Context, p *stagedSteps, n *ending) {
-	e.heed(n)
+func (e *entity) rollBack(ctx context.Context, p *stagedSteps, n *localOutcome) {
+	e.invalidateIfStale(n)
 	switch {
-	case n.reload, p.decided == "":
+	case n.reload, p.lastCommand == "":
 	case p.hasBackup:
 		e.state = p.backup
 		if e.rare != nil {
@@ -384,13 +384,14 @@ func (e *entity) rollBack(ctx context.Context, p *stagedSteps, n *ending) {
 	case len(p.encoded) > 0:
 		n.reload = e.b.states.Shares()
 	default:
-		n.reload = e.discardChanges(ctx, p.decided, nil) != nil
+		n.reload = e.discardChanges(ctx, p.lastCommand, nil) != nil
 	}
 }
 
-// heed invalidates the entity's token or state if the ending has made it unreliable.
-func (e *entity) heed(n *ending) {
-	if n.doubt || n.Fenced != nil && n.Fenced.Shard == e.stream().Shard && n.Fenced.Held == e.claim.current() {
+// invalidateIfStale requests a reload, and if necessary a new token, if the outcome is uncertain or shows that
+// this entity is out of date.
+func (e *entity) invalidateIfStale(n *localOutcome) {
+	if n.uncertain || n.Fenced != nil && n.Fenced.Shard == e.stream().Shard && n.Fenced.Held == e.claim.current() {
 		e.claim.invalidate()
 		n.reload = true
 	}

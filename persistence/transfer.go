@@ -18,7 +18,7 @@ const transferFormat byte = 1
 // Export implements sharding.Carrier.
 func (e *entity) Export(context.Context) ([]byte, error) {
 	keeps := e.unknown.refusal() == nil
-	if !e.sound || e.seq == 0 || !keeps || e.erased || e.newer { // Start has to read the journal anyway
+	if !e.consistent || e.seq == 0 || !keeps || e.erased || e.newerSnapshot { // Start has to read the journal anyway
 		return nil, nil
 	}
 	state, err := e.b.encodeState(e.b.codec, e.state)
@@ -64,7 +64,7 @@ func (e *entity) Resume(ctx context.Context, a *sharding.Activation, b []byte) (
 			return false, nil //nolint:nilerr // the same
 		}
 	}
-	return true, e.begin(ctx, l)
+	return true, e.setLoaded(ctx, l)
 }
 
 // lastEvent returns the entity's event with the number seq if it is the last one and not of a newer owner, or

@@ -69,7 +69,7 @@ func (e *entity) void(ctx context.Context, c *sharding.Call) (any, error) {
 	if hash, record, known := e.recent.find(cmd.ID); known {
 		reply, err = outcomeOf(&command, cmd.Hash, hash, record)
 	} else {
-		reply, err = e.refused(ctx, &command, cmd, ErrVoid)
+		reply, err = e.rejected(ctx, &command, cmd, ErrVoid)
 	}
 	if r, ok := reply.(receipt); ok && err == nil {
 		reply, err = e.withParts(ctx, r)

@@ -26,7 +26,7 @@ type preparedWrite struct {
 }
 
 // write stores a change together with the command's outcome, or adds them to the open batch, and updates the
-// entity. The caller must pass its error to notAppended.
+// entity. The caller must pass its error to appendFailed.
 func (e *entity) write(ctx context.Context, ch change, cmd *journal.Command, begins beginning) error {
 	w, err := e.prepare(ctx, ch, cmd, begins, false)
 	if err != nil {
@@ -37,7 +37,7 @@ func (e *entity) write(ctx context.Context, ch change, cmd *journal.Command, beg
 	}
 	if e.openBatch == nil {
 		w.append.Expected = e.seq
-		e.stored([]journal.Append{w.append}, e.due, w.due)
+		e.notifyStored([]journal.Append{w.append}, e.due, w.due)
 	}
 	e.advance(&w, ch.next, begins)
 	e.remember(cmd)
@@ -62,7 +62,7 @@ func (e *entity) prepare(ctx context.Context, ch change, cmd *journal.Command, b
 	}
 	if w.due < e.due {
 		// The index is written before the events, so that it never lacks a reminder.
-		if err := e.b.reminders.recordDue(ctx, &e.a, w.due, e.unread); err != nil {
+		if err := e.b.reminders.recordDue(ctx, &e.a, w.due, e.assumedNew); err != nil {
 			return w, err
 		}
 	}
@@ -74,11 +74,11 @@ func (e *entity) prepare(ctx context.Context, ch change, cmd *journal.Command, b
 	if snap := e.snapshot(next, w.bytes); forwarded {
 		w.laterSnapshot = snap
 	} else {
-		w.append.Snapshot, w.laterSnapshot = e.fitting(snap, w.bytes-int(e.bytes), cmd)
+		w.append.Snapshot, w.laterSnapshot = e.splitSnapshot(snap, w.bytes-int(e.bytes), cmd)
 	}
 	if anew {
 		w.laterSnapshot = nil
-		e.erasure(&w.append, next, begins == erasedHistory)
+		e.addErasure(&w.append, next, begins == erasedHistory)
 	} else if e.b.keepEvents > 0 && w.append.Snapshot != nil {
 		e.retain(ctx, &w.append)
 	}
@@ -95,12 +95,12 @@ func (e *entity) advance(w *preparedWrite, next Result[any], begins beginning) {
 		e.rare.baseline = e.rare.baseline.after(w.append.Events, e.b.replaces, anew)
 	}
 	if anew {
-		e.erased, e.newer, e.snapSeq, e.unknown = !e.b.replaces && next.Seq > 0, false, next.Seq, nil
+		e.erased, e.newerSnapshot, e.snapSeq, e.unknown = !e.b.replaces && next.Seq > 0, false, next.Seq, nil
 	}
 	if begins == erasedHistory {
 		e.recent = nil
 	}
-	e.state, e.seq, e.bytes, e.due, e.unread = next.State, next.Seq, uint32(min(w.bytes, math.MaxUint32)), w.due, false
+	e.state, e.seq, e.bytes, e.due, e.assumedNew = next.State, next.Seq, uint32(min(w.bytes, math.MaxUint32)), w.due, false
 	if e.snapSeq == e.seq {
 		e.bytes = 0
 	}

@@ -22,28 +22,28 @@ import (
 // once its run has finished. Only the entity's owner knows the current run, so it
 // performs the check.
 type callers struct {
-	// run on this node; nil when the callers are on others.
+	// run is the direct caller if it is on this node, and otherwise nil.
 	run *callContext
-	// far are the callers on other nodes, encoded.
-	far []byte
+	// remote is the encoded chain of callers if run is nil.
+	remote []byte
 }
 
 // origin is the information about the caller stored in a call's context.
 type origin struct {
 	commandID string
-	// run of the entity that makes the call, nil outside of entities.
+	// run is the run that makes the call, or nil outside of an entity.
 	run *callContext
 	// detached is set if ctx outlives the run. Such a call is exempt from cycle detection.
 	detached bool
-	// refused is the reason why the call must use another Router; see Through.
-	refused error
+	// forbidden is the reason why the call must use another Router; see Through.
+	forbidden error
 	// tenant is the scope that the call passes on. Regions.prepare sets it.
 	tenant tenant.Scope
 	// reader receives the sources of the reply. Regions.prepare sets it.
 	reader *provenance.Set
 }
 
-// originOf returns the origin of a call with ctx, and whether ctx has a command id.
+// originOf returns the origin of a call with ctx, and reports whether ctx has a command ID.
 func originOf(ctx context.Context) (o origin, identified bool) {
 	switch v := ctx.Value(commandKey{}).(type) {
 	case string:
@@ -52,12 +52,12 @@ func originOf(ctx context.Context) (o origin, identified bool) {
 		case *callContext:
 			o.run = v
 		case *throughContext:
-			o.refused = v.why
+			o.forbidden = v.forbidden
 		}
 	case *callContext:
 		o.run = v
 	case *throughContext:
-		o.refused = v.why
+		o.forbidden = v.forbidden
 	}
 	o.detached = o.run != nil && isDetached(ctx, o.run)
 	return o, identified
@@ -75,7 +75,7 @@ func revealsErasable(m *MethodDef) bool {
 	return ok && made.RevealsErasable()
 }
 
-// callers returns the entities that wait for a call of this origin, nil for none.
+// callers returns the chain of runs that wait for a call from this origin, or nil if there are none.
 func (o origin) callers() *callers {
 	c := o.run
 	if c == nil || o.detached {
@@ -83,13 +83,13 @@ func (o origin) callers() *callers {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ended {
+	if c.finished {
 		return nil
 	}
 	return &callers{run: c}
 }
 
-// cycle returns an error if the entity's present run waits for the call.
+// cycle returns an error if the entity's current run is waiting for c, which would deadlock.
 func (e *entity) cycle(c *call) *Error {
 	run := e.work.Load()
 	if run == nil {
@@ -102,7 +102,7 @@ func (e *entity) cycle(c *call) *Error {
 		}
 	}
 	if number := run.number.Load(); by != nil && number != 0 {
-		for n := range wire.Callers(by.far) {
+		for n := range wire.Callers(by.remote) {
 			if n == number {
 				return c.fail(Cycle, fmt.Errorf("the call comes back to an entity that waits for it: %s", c.callers.path(run)))
 			}
@@ -117,7 +117,7 @@ func (by *callers) encode() []byte {
 		return nil
 	}
 	if by.run == nil {
-		return by.far
+		return by.remote
 	}
 	var near []*callContext
 	for ; by != nil && by.run != nil; by = by.run.callers {
@@ -125,7 +125,7 @@ func (by *callers) encode() []byte {
 	}
 	var b []byte
 	if by != nil {
-		b = by.far
+		b = by.remote
 	}
 	for _, run := range slices.Backward(near) {
 		run.number.CompareAndSwap(0, rand.Uint64()|1)
@@ -134,7 +134,7 @@ func (by *callers) encode() []byte {
 	return b
 }
 
-// maxPath bounds the entities that the error of a cycle names.
+// maxPath limits the number of entities that a cycle error lists.
 const maxPath = 16
 
 // path lists the entities of the cycle that passes through the run from.
@@ -157,5 +157,5 @@ func (by *callers) path(from *callContext) string {
 	return strings.Join(append(names, from.entity.name()), " -> ")
 }
 
-// name returns type and id, as people write them.
+// name returns the entity's type and ID in the form "type/id".
 func (e *entity) name() string { return e.host.slot.region.def.Name + "/" + e.id }

@@ -289,5 +289,5 @@ func TestACycleThroughAnOlderNodeEndsAtItsDeadline(t *testing.T) {
 
 // ownContext is a ctx of a program's own type.
 type ownContext struct {
-	context.Context //nolint:containedctx // it is one itself
+	context.Context //nolint:containedctx // the type is a context
 }

@@ -16,7 +16,7 @@ type callerWait struct {
 	deadline time.Time
 }
 
-// err returns why the caller waits no longer, nil if it still does.
+// err returns the reason why the caller has stopped waiting, or nil if it is still waiting.
 func (w callerWait) err() error {
 	if err := w.ctx.Err(); err != nil || w.deadline.IsZero() || time.Now().Before(w.deadline) {
 		return err
@@ -24,12 +24,12 @@ func (w callerWait) err() error {
 	return context.DeadlineExceeded
 }
 
-// cause is err, but with the cause of the ctx.
+// cause is like err, but returns the context's cause if it has one.
 func (w callerWait) cause() error { return cmp.Or(context.Cause(w.ctx), w.err()) }
 
-// until waits for done, and returns false if ctx is done first. endOverdue completes
+// await waits for done, and returns false if ctx is done first. failOverdue completes
 // calls that have passed a shared deadline.
-func (w callerWait) until(done <-chan struct{}) bool {
+func (w callerWait) await(done <-chan struct{}) bool {
 	over := w.ctx.Done()
 	if over == nil {
 		<-done
@@ -43,7 +43,7 @@ func (w callerWait) until(done <-chan struct{}) bool {
 	}
 }
 
-// sleep waits for d. It returns false if the caller waits no longer.
+// sleep waits for d. It returns false if the caller has stopped waiting.
 func (w callerWait) sleep(d time.Duration) bool {
 	if !w.deadline.IsZero() {
 		d = min(d, time.Until(w.deadline))
@@ -51,39 +51,39 @@ func (w callerWait) sleep(d time.Duration) bool {
 	return wait.Sleep(w.ctx, d) && w.err() == nil
 }
 
-// sharedDeadlines are given to calls without a deadline. Calls made at about the same time share
-// one, because a timer for each would take a tenth of the time of a call.
+// sharedDeadlines provides the deadlines for calls whose context has none. Calls that start at about the same
+// time share a deadline and its timer, because a timer for each would add a tenth to the cost of a call.
 type sharedDeadlines struct {
 	// step is the time between two deadlines.
 	step   time.Duration
 	latest atomic.Pointer[sharedDeadline]
-	// ended is the start time of the last run of endOverdue.
-	ended atomic.Pointer[time.Time]
+	// lastSweep is the start time of the last run of failOverdue.
+	lastSweep atomic.Pointer[time.Time]
 }
 
-// passed reports whether endOverdue may have missed a call with this deadline, because the call was
+// passed reports whether failOverdue may have missed a call with this deadline, because the call was
 // submitted after it had begun.
 func (b *sharedDeadlines) passed(deadline time.Time) bool {
-	ended := b.ended.Load()
+	ended := b.lastSweep.Load()
 	return ended != nil && !deadline.IsZero() && !ended.Before(deadline)
 }
 
-// sharedDeadline is a deadline, also as the time since Regions.began, which takes half the time to
-// read.
+// sharedDeadline is a deadline as a time and as the duration since Regions.began. Comparing durations needs
+// only the monotonic clock, which is twice as fast to read.
 type sharedDeadline struct {
 	at    time.Time
 	since time.Duration
 }
 
 const (
-	// deadlineStep is the shortest step. With many shards it is longer, because endOverdue checks
-	// each.
+	// deadlineStep is the minimum time between two deadlines. The step grows with the number of shards,
+	// because failOverdue visits every shard.
 	deadlineStep         = 100 * time.Millisecond
 	deadlineStepPerShard = 10 * time.Microsecond
 )
 
-// sharedDeadline returns a time that is DefaultTimeout from now, or slightly later. Calls with this
-// deadline that are still open end then.
+// sharedDeadline returns a time that is DefaultTimeout from now, or slightly later. A timer fails the calls
+// that are still in flight at that time.
 func (r *Regions) sharedDeadline() time.Time {
 	b, now := &r.deadlines, time.Since(r.began)
 	have := b.latest.Load()
@@ -95,29 +95,29 @@ func (r *Regions) sharedDeadline() time.Time {
 	if !b.latest.CompareAndSwap(have, next) {
 		return b.latest.Load().at // as new as this one
 	}
-	time.AfterFunc(d, r.endOverdue)
+	time.AfterFunc(d, r.failOverdue)
 	return next.at
 }
 
-// endOverdue fails the calls whose shared deadline has passed.
-func (r *Regions) endOverdue() {
+// failOverdue fails the calls whose shared deadline has passed.
+func (r *Regions) failOverdue() {
 	now := time.Now()
-	r.deadlines.ended.Store(&now)
+	r.deadlines.lastSweep.Store(&now)
 	for _, region := range r.regions {
 		for i := range region.slots {
 			s := &region.slots[i]
 			s.mu.Lock()
-			s.endOverdue(&s.inFlight, now)
-			s.endOverdue(&s.buf, now)
+			s.failOverdue(&s.inFlight, now)
+			s.failOverdue(&s.buf, now)
 			if s.elsewhere != nil {
-				s.endOverdue(&s.elsewhere.calls, now)
+				s.failOverdue(&s.elsewhere.calls, now)
 			}
 			s.unlock()
 		}
 	}
 }
 
-func (s *slot) endOverdue(l *callList, now time.Time) {
+func (s *slot) failOverdue(l *callList, now time.Time) {
 	for c := l.head; c != nil; {
 		next := c.next
 		if c.sharesDeadline && !c.callerLeft && !now.Before(c.deadline) {

@@ -33,40 +33,40 @@ func (*laterError) Error() string {
 }
 
 var (
-	errLeft     = errors.New("the entity left memory before it replied")
-	errNoAnswer = errors.New("the entity did not reply in time")
+	errEvictedBeforeReply = errors.New("the entity left memory before it replied")
+	errReplyOverdue       = errors.New("the entity did not reply in time")
 )
 
-// answer is a deferred reply.
-type answer struct {
-	entity *entity
-	call   *call
-	clock  *time.Timer
-	given  atomic.Bool
+// deferredReply is the pending reply of a call whose handler has returned Later.
+type deferredReply struct {
+	entity    *entity
+	call      *call
+	timer     *time.Timer
+	completed atomic.Bool
 }
 
-// deferAnswer keeps a call whose handler has returned Later.
-func (e *entity) deferAnswer(c *call) {
+// deferReply keeps a call whose handler has returned Later.
+func (e *entity) deferReply(c *call) {
 	wait := DefaultTimeout
 	if !c.deadline.IsZero() {
 		wait = time.Until(c.deadline)
 	}
-	a, begin := &answer{entity: e, call: c}, c.later.begin
+	a, begin := &deferredReply{entity: e, call: c}, c.later.begin
 	c.later = nil
 	s := e.host.slot
 	s.mu.Lock()
 	x := e.makeExtras()
 	if x.answers == nil {
-		x.answers = map[*answer]struct{}{}
+		x.answers = map[*deferredReply]struct{}{}
 	}
 	x.answers[a] = struct{}{}
-	a.clock = time.AfterFunc(wait, func() { a.finish(nil, a.fail(Timeout, errNoAnswer)) })
+	a.timer = time.AfterFunc(wait, func() { a.finish(nil, a.fail(Timeout, errReplyOverdue)) })
 	s.unlock()
 	begin(a.reply)
 }
 
 // reply is the callback that user code calls to complete the call.
-func (a *answer) reply(reply any, err error) {
+func (a *deferredReply) reply(reply any, err error) {
 	var failure *Error
 	if err != nil {
 		err = callError(err, false) // such methods only read
@@ -86,13 +86,13 @@ func (a *answer) reply(reply any, err error) {
 
 // fail creates an error that identifies the entity. It avoids using the call, which may
 // already be complete.
-func (a *answer) fail(code Code, cause error) *Error {
+func (a *deferredReply) fail(code Code, cause error) *Error {
 	return &Error{Code: code, Type: a.entity.host.slot.region.def.Name, ID: a.entity.id, Err: cause}
 }
 
 // finish completes the call. Only its first invocation has an effect.
-func (a *answer) finish(reply any, failure *Error) {
-	if !a.given.CompareAndSwap(false, true) {
+func (a *deferredReply) finish(reply any, failure *Error) {
+	if !a.completed.CompareAndSwap(false, true) {
 		return
 	}
 	h := a.entity.host
@@ -100,19 +100,19 @@ func (a *answer) finish(reply any, failure *Error) {
 	if x := h.extras[a.entity]; x != nil {
 		delete(x.answers, a)
 	}
-	a.clock.Stop()
+	a.timer.Stop()
 	h.slot.unlock()
 	a.call.respond(reply, failure)
 }
 
-// failAnswers fails all calls whose replies this activation has deferred.
-func (e *entity) failAnswers() {
+// failDeferredReplies fails all calls whose replies this activation has deferred.
+func (e *entity) failDeferredReplies() {
 	if !e.hasExtras {
 		return
 	}
 	s := e.host.slot
 	s.mu.Lock()
-	var left []*answer
+	var left []*deferredReply
 	if x := e.host.extras[e]; x != nil {
 		for a := range x.answers {
 			left = append(left, a)
@@ -120,7 +120,7 @@ func (e *entity) failAnswers() {
 	}
 	s.unlock()
 	for _, a := range left {
-		a.finish(nil, a.fail(Lost, errLeft))
+		a.finish(nil, a.fail(Lost, errEvictedBeforeReply))
 	}
 }
 
@@ -132,7 +132,7 @@ type Busy interface {
 	Busy() bool
 }
 
-// busy reports whether the entity must stay although it is not called.
+// busy reports whether the entity must stay in memory even if it receives no calls.
 func (e *entity) busy() (busy bool) {
 	s := e.host.slot
 	s.mu.Lock()

@@ -10,67 +10,67 @@ import (
 	"github.com/holdfast-go/holdfast/remote"
 )
 
-// Calls of short methods run in the goroutine that has received them, if their entity is idle and in memory. That
-// saves the change to another goroutine, which takes longer than such a call. All other calls run in the goroutines
-// of the actors.
+// A call from another node runs inline, on the goroutine that has received it, if its method is fast and its
+// entity is idle and in memory. This avoids a goroutine switch, which takes longer than such a call. All other
+// calls run on the goroutine of the entity's actor.
 
 const (
-	// shortCall is how long a call that came alone may take to run in the goroutine that receives calls.
+	// shortCall is the time limit for running a call inline if it has arrived alone.
 	shortCall = 20 * time.Microsecond
-	// shortInCrowd, divided by the number of processors, is that for calls that came together. Elsewhere they would run
-	// in parallel.
-	shortInCrowd = 12 * time.Microsecond
-	// After a measured call that took n times as long, n*elsewhereEach calls of its method run elsewhere, but at most
-	// maxElsewhere. So calls that take long only now and then count, too.
-	elsewhereEach, maxElsewhere = 32, 1024
+	// shortBatchedCall, divided by the number of processors, is the limit for calls that have arrived
+	// together. It is lower because actors would run these calls in parallel.
+	shortBatchedCall = 12 * time.Microsecond
+	// If a call takes n times the limit, the next n*penaltyFactor calls of its method, but at most maxPenalty,
+	// do not run inline. This also catches methods that are only occasionally slow.
+	penaltyFactor, maxPenalty = 32, 1024
 )
 
-// runsHere determines whether calls of a method run on the receiving goroutine.
-type runsHere struct {
-	// short: the method's function waits for nothing, as far as one can tell.
+// inlinePolicy determines whether calls of a method run on the receiving goroutine.
+type inlinePolicy struct {
+	// short is set if the method's handler is not expected to block.
 	short bool
-	// elsewhere is the number of calls that still have to run elsewhere.
-	elsewhere atomic.Int32
+	// penalty is the number of upcoming calls that must not run inline.
+	penalty atomic.Int32
 }
 
-func (m *runsHere) allowed() bool {
+func (m *inlinePolicy) allowed() bool {
 	if !m.short {
 		return false
 	}
-	if m.elsewhere.Load() > 0 {
-		m.elsewhere.Add(-1)
+	if m.penalty.Load() > 0 {
+		m.penalty.Add(-1)
 		return false
 	}
 	return true
 }
 
-// measured takes how long a call has taken.
-func (m *runsHere) measured(took time.Duration, alone bool) {
+// record updates the policy with the duration of an inline call.
+func (m *inlinePolicy) record(took time.Duration, alone bool) {
 	limit := shortCall
 	if !alone {
-		limit = shortInCrowd / time.Duration(runtime.GOMAXPROCS(0))
+		limit = shortBatchedCall / time.Duration(runtime.GOMAXPROCS(0))
 	}
 	if took > limit {
-		m.elsewhere.Store(int32(min(elsewhereEach*took/limit, maxElsewhere))) //nolint:gosec // bounded
+		m.penalty.Store(int32(min(penaltyFactor*took/limit, maxPenalty))) //nolint:gosec // bounded
 	}
 }
 
-// runHere runs an entity that slot.accept has returned.
-func (r *Regions) runHere(here *remote.Here, e *entity, m *MethodDef) {
-	if e.behavior == nil { // to start it may take long
+// runInline runs an entity that slot.accept has returned on the receiving goroutine.
+func (r *Regions) runInline(here *remote.Here, e *entity, m *MethodDef) {
+	if e.behavior == nil { // starting the entity may be slow
 		e.ref.Wake()
 		return
 	}
-	run := r.hereRuns.of(here)
+	run := r.inlineRuns.of(here)
 	run.Store(e)
 	took := here.Run(e.ref)
 	run.Store(nil)
 	if took > 0 {
-		m.here.measured(took, here.Alone())
+		m.here.record(took, here.Alone())
 	}
 }
 
-// tell queues a call with its entity. The slot's lock is held.
+// tell adds a call to the entity's mailbox. The caller must hold the slot's lock.
 func (e *entity) tell(c *call) error {
 	s := c.slot
 	if !s.offers {
@@ -83,20 +83,21 @@ func (e *entity) tell(c *call) error {
 	return err
 }
 
-// hereRuns has the entities that run in goroutines which receive calls.
-type hereRuns struct {
+// inlineRuns tracks the entities that are running inline.
+type inlineRuns struct {
 	mu  sync.Mutex
-	all []weak.Pointer[hereRun]
+	all []weak.Pointer[inlineRun]
 }
 
-// hereRun is the entity that runs in one of these goroutines, and lives as long as that.
-type hereRun = atomic.Pointer[entity]
+// inlineRun holds the entity that one receiving goroutine is running, or nil. It lives as long as that
+// goroutine.
+type inlineRun = atomic.Pointer[entity]
 
-func (l *hereRuns) of(h *remote.Here) *hereRun {
-	if run, ok := h.Local.(*hereRun); ok {
+func (l *inlineRuns) of(h *remote.Here) *inlineRun {
+	if run, ok := h.Local.(*inlineRun); ok {
 		return run
 	}
-	run := new(hereRun)
+	run := new(inlineRun)
 	h.Local = run
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,10 +111,10 @@ func (l *hereRuns) of(h *remote.Here) *hereRun {
 	return run
 }
 
-// busy returns the behaviors of actors that run.
+// busy returns the behaviors of all running actors, including the entities that are running inline.
 func (r *Regions) busy() []any {
 	busy := r.cfg.Actors.Busy()
-	l := &r.hereRuns
+	l := &r.inlineRuns
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, p := range l.all {

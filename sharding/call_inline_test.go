@@ -7,11 +7,11 @@ import (
 )
 
 // runCalls returns how many calls run here, if each of these is measured.
-func (m *runsHere) runCalls(calls int, alone bool, took func(n int) time.Duration) (here int) {
+func (m *inlinePolicy) runCalls(calls int, alone bool, took func(n int) time.Duration) (here int) {
 	for n := range calls {
 		if m.allowed() {
 			here++
-			m.measured(took(n), alone)
+			m.record(took(n), alone)
 		}
 	}
 	return here
@@ -20,21 +20,21 @@ func (m *runsHere) runCalls(calls int, alone bool, took func(n int) time.Duratio
 func each(took time.Duration) func(int) time.Duration { return func(int) time.Duration { return took } }
 
 func TestMethodsWhoseCallsTakeLongRunElsewhere(t *testing.T) {
-	m := &runsHere{short: true}
+	m := &inlinePolicy{short: true}
 	if got := m.runCalls(100, true, each(time.Microsecond)); got != 100 {
 		t.Errorf("got %d of 100 short calls here, want all", got)
 	}
 	if got := m.runCalls(100_000, true, each(time.Second)); got > 100 {
 		t.Errorf("got %d of 100,000 long calls here, want few", got)
 	}
-	m.runCalls(maxElsewhere, true, each(time.Microsecond))
+	m.runCalls(maxPenalty, true, each(time.Microsecond))
 	if got := m.runCalls(100, true, each(time.Microsecond)); got != 100 {
 		t.Errorf("got %d of 100 calls here that are short again, want all", got)
 	}
 }
 
 func TestMethodsWhoseCallsTakeLongNowAndThenRunElsewhere(t *testing.T) {
-	m := &runsHere{short: true}
+	m := &inlinePolicy{short: true}
 	got := m.runCalls(100_000, false, func(n int) time.Duration {
 		if n%50 == 0 {
 			return time.Millisecond
@@ -53,7 +53,7 @@ func TestCallsThatComeTogetherUseManyProcessors(t *testing.T) {
 		alone, all bool
 	}{{2, false, true}, {16, false, false}, {16, true, true}} {
 		runtime.GOMAXPROCS(c.processors)
-		m := &runsHere{short: true}
+		m := &inlinePolicy{short: true}
 		if got := m.runCalls(1000, c.alone, each(3*time.Microsecond)); c.all && got != 1000 || !c.all && got > 10 {
 			t.Errorf("%+v: got %d of 1,000 calls here", c, got)
 		}

@@ -35,7 +35,7 @@ func (c carrier) carry(ctx context.Context) context.Context {
 	if c.run != nil && provenance.From(ctx) == nil {
 		ctx = provenance.With(ctx, &c.run.sources)
 	}
-	if ctx = c.tenant.Carry(ctx); c.invocation == nil || from.refused != nil || c.invocation.Closed() {
+	if ctx = c.tenant.Carry(ctx); c.invocation == nil || from.forbidden != nil || c.invocation.Closed() {
 		return ctx
 	}
 	if n := once.NamingOf(ctx); c.invocation.Place() == once.Handler && n.Lane == "" {
@@ -50,7 +50,7 @@ func (c carrier) carry(ctx context.Context) context.Context {
 
 // carriedContext counts the commands of an unrelated context as side effects of a run.
 type carriedContext struct {
-	context.Context //nolint:containedctx // it is a ctx itself; this one is its parent
+	context.Context //nolint:containedctx // the parent context
 
 	run *callContext
 }

@@ -10,9 +10,9 @@ import (
 // entity, so its calls are exempt from cycle detection. If the run does wait for such a call, a
 // cycle ends at the call's deadline. Command IDs must never depend on the result.
 //
-// Package context has no function for that. But it finds the nearest cancellable parent of a ctx by
-// the value of a private key. isDetached follows these parents, also through types of the program,
-// up to the run, or to context.WithoutCancel, which has no value for the key.
+// Package context does not expose this. However, it finds the nearest cancelable parent of a context by
+// looking up a private key. isDetached follows those parents, including through the program's own context
+// types, until it reaches the run or a context.WithoutCancel, which has no value for the key.
 func isDetached(ctx context.Context, run *callContext) bool {
 	if ctx == nil || ctx == context.Context(run) {
 		return false
@@ -24,7 +24,7 @@ func isDetached(ctx context.Context, run *callContext) bool {
 	return isDetached(parentOf(next), run) //nolint:contextcheck // it is above ctx
 }
 
-// parentOf returns the parent of a ctx of package context, nil for other types.
+// parentOf returns the parent of a context that package context has created, or nil for other types.
 func parentOf(ctx any) context.Context {
 	v := reflect.Indirect(reflect.ValueOf(ctx))
 	if v.Kind() != reflect.Struct {
@@ -46,9 +46,9 @@ var cancelKey = func() (key any) {
 	return key
 }()
 
-// keyFinder is an ended ctx that stores the key that package context asks it for.
+// keyFinder is a canceled context that records the key that package context looks up in it.
 type keyFinder struct {
-	context.Context //nolint:containedctx // it is one itself
+	context.Context //nolint:containedctx // the type is a context
 
 	key *any
 }

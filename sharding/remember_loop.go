@@ -387,7 +387,7 @@ func (h *host) wake(id string, ended func(error)) {
 	}
 	c := set.calls.get()
 	c.slot, c.def, c.id, c.decoded = s, set.wakeMethod, id, true
-	c.answer = func(payload []byte, err error) { ended(wakeOutcome(payload, err)) }
+	c.replyToPeer = func(payload []byte, err error) { ended(wakeOutcome(payload, err)) }
 	if err := h.deliver(c, h.entities[c.id]); err != nil {
 		set.calls.put(c)
 		s.afterUnlock(func() { ended(err) })

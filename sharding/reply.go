@@ -18,7 +18,7 @@ func (c *call) respond(reply any, failure *Error) {
 	c.release()
 	reply, failure = c.captureReply(reply, failure)
 	sources := c.read.Sources()
-	if c.answer == nil {
+	if c.replyToPeer == nil {
 		switch {
 		case c.tell:
 			s.finish(c, result{err: failure})
@@ -34,13 +34,13 @@ func (c *call) respond(reply any, failure *Error) {
 		r = errorReply(failure)
 	}
 	r.Sources = provenance.Encode(sources)
-	if !c.copied {
+	if !c.peerCopies {
 		c.scratch = nil
 	}
 	n := len(c.scratch) // the packet is appended behind the reply, if that is in the scratch buffer
 	c.scratch = wire.AppendShardReply(slices.Grow(c.scratch, 16+len(r.Payload)+len(r.Code)+len(r.Text)+len(r.Refusal)+len(r.Sources)), &r)
-	c.answer(c.scratch[n:], nil)
-	if !c.copied {
+	c.replyToPeer(c.scratch[n:], nil)
+	if !c.peerCopies {
 		c.scratch = nil
 	}
 	s.region.set.calls.put(c)
@@ -54,7 +54,7 @@ func (c *call) captureReply(reply any, failure *Error) (any, *Error) {
 		return reply, failure
 	}
 	c.captured = true
-	if c.answer == nil {
+	if c.replyToPeer == nil {
 		if copied, _, ok := c.def.copyValue(c.def.replies, reply); ok {
 			c.user.Reply = nil
 			return copied, nil
@@ -82,11 +82,11 @@ func (c *call) giveBack() {
 	c.release()
 	set := s.region.set
 	generation, index := set.generation.Load(), set.index.Load()
-	if c.answer == nil {
+	if c.replyToPeer == nil {
 		s.refused(c, generation, index)
 		return
 	}
-	answer := c.answer
+	answer := c.replyToPeer
 	set.calls.put(c)
 	answer(refusal(generation, index), nil)
 }

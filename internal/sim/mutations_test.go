@@ -126,7 +126,7 @@ var mutations = []mutation{
 		{"persistence/outcome.go", "coded.Code.MayHaveRun() || !sharding.MayHaveActed(ctx) {", "true {"},
 	}},
 	{name: "transaction: a write in doubt is not fenced", patches: []mutant.Patch{
-		{"persistence/transact_run.go", "if n.doubt || n.Fenced != nil", "if n.Fenced != nil"},
+		{"persistence/transact_run.go", "if n.uncertain || n.Fenced != nil", "if n.Fenced != nil"},
 	}},
 	{name: "transaction: the store writes each append as it checks it", patches: []mutant.Patch{
 		{"persistence/journal/memory/memory.go", "\t\t\treturn err\n\t\t}\n\t}\n\tfor i := range batch {\n\t\tif !batch[i].Empty() {", "\t\t\treturn err\n\t\t}\n\t\tif !batch[i].Empty() {"},

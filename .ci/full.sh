@@ -13,8 +13,9 @@ step_build() {
 	.bin/holdfast sbr simulate '1a|1b,1c' --file cmd/holdfast/testdata/members.json --require-survivor >/dev/null
 }
 
-# Each fuzz target for FUZZTIME, at most 60 s, with one worker each and two for each processor; the seed corpora run with the tests
-# anyway. FUZZMINUTES is what the whole step may take: with many targets each gets less.
+# Runs each fuzz target for FUZZTIME, at most 60 s, with one worker. Two targets per processor run concurrently.
+# FUZZMINUTES limits the whole step, so each target gets less time if there are many. The seed corpora also run with the
+# ordinary tests.
 step_fuzz() {
 	local fuzztime=${FUZZTIME:-} targets=() failed=() file name i running=0 dir=$PWD/.bin/fuzz at_once=$((2 * $(nproc)))
 	while IFS=: read -r file name; do
@@ -49,8 +50,8 @@ step_fuzz() {
 	[ ${#failed[@]} = 0 ] || die "failed: ${failed[*]}"
 }
 
-# fuzz_target LOG PACKAGE NAME leaves LOG.log, and LOG.ok when nothing was found. go test may take the end of the fuzzing time
-# for a failure when a worker is busy at that moment; it has found nothing then, and says so by no input.
+# fuzz_target LOG PACKAGE NAME writes LOG.log, and creates LOG.ok if nothing was found. go test can report a failure if
+# a worker is busy when the time expires. Such a failure has no failing input, and is ignored.
 fuzz_target() {
 	local try
 	for try in 1 2 3; do
@@ -82,19 +83,19 @@ step_planted() {
 	go test -count=1 -v -timeout 0 ./internal/sim -run '^TestPlantedBugsAreCaught$' -mutations "${BUGS:-.}"
 }
 
-# A thousand members in one simulation: what they cost their leader is printed.
+# Simulates a thousand members, and prints the load on their leader.
 step_scale() {
 	HOLDFAST_SCALE_MEMBERS=1000 go test -count=1 -timeout 15m -run '^TestThousandMembersFollowFiveVoters$' -v ./cluster
 }
 
-# The race detector on everything but the programs that measure or break things for minutes.
+# Runs the race detector on all packages except the long benchmarks and fault injectors.
 step_race-all() {
 	local all
 	mapfile -t all < <(go list ./... | grep -vE '/(bench|chaos|ecslab)(/|$)')
 	race "${all[@]}"
 }
 
-# The dashboard and the alerts, by Prometheus's own checker; its package is unpacked only, so that no server starts.
+# Checks the dashboard and the alerts with promtool. Its package is only unpacked, so that no server starts.
 step_observability() {
 	local dir=$PWD/.bin/prometheus
 	if [ ! -x "$dir/usr/bin/promtool" ]; then
@@ -106,7 +107,7 @@ step_observability() {
 	HOLDFAST_PROMTOOL=$dir/usr/bin/promtool go test -count 1 -tags observability -run Promtool ./observe
 }
 
-# The templates, and the images, which are built and run.
+# Validates the templates, and builds and runs the images.
 step_deploy() {
 	local program
 	step_templates
@@ -168,7 +169,7 @@ generated_image() (
 	grep -q 'END CERTIFICATE' "$own" && ! grep -q 'PRIVATE KEY' "$own" || die "the generated image must have the certificate without its key"
 )
 
-# deploy_image PROGRAM NAME builds the image of a program, runs it and weighs it.
+# deploy_image PROGRAM NAME builds the image of a program, runs it and checks its size.
 deploy_image() {
 	local container said operator
 	PROGRAM=$1 deploy/ecs/image "$2"
@@ -183,7 +184,7 @@ deploy_image() {
 	[ "$(cat ".bin/image/$1" .bin/image/holdfast | gzip -1 | wc -c)" -lt 30000000 ] || die "the image of $1 is above 30 MB as it is pulled"
 }
 
-# A node starts in the image of the bank, and the image's own health check finds it alive.
+# image_runs starts a node from the bank's image, and runs the image's own health check.
 image_runs() (
 	container=$(buildah from "$1")
 	trap 'kill -KILL -- -"$node" 2>/dev/null; wait "$node" 2>/dev/null || true; buildah rm "$container" >/dev/null' EXIT
@@ -208,8 +209,9 @@ need_namespaces() {
 	debian nft nftables
 }
 
-# Recovery times of the architecture, ten faults for each row, in networks of their own. Fails when a worst value is over
-# twice its target, a promise is broken, a request fails that must not, or it cannot be measured. Eleven minutes.
+# Measures the recovery times in network namespaces, with ten faults per row. It fails if a worst time exceeds twice its
+# target, a guarantee is violated, a request fails unexpectedly, or a measurement is impossible. It takes eleven
+# minutes.
 step_lab() {
 	[ "$(id -u)" = 0 ] || die "network namespaces need root: run 'sudo .ci/run lab'"
 	need_namespaces
@@ -222,9 +224,10 @@ step_lab() {
 	.bin/recovery -starved
 }
 
-# The stand-in for ECS and its load balancer, with the bank from the template that is deployed: it forms, what is broken is replaced,
-# and a rolling update fails no request. Then slow steps of workflows in such an update, and in an update from release 5 and its
-# rollback. Finally, what the page of the lab says, in a fresh clone. Eight minutes.
+# Deploys the bank from its template on simulated ECS with a load balancer. It checks that the cluster forms, that
+# broken tasks are replaced, and that a rolling update fails no request. It then tests slow workflow steps during an
+# update, an update from the latest release and a rollback. Finally, it runs the commands of the lab's manual page in a
+# fresh clone. It takes eight minutes.
 step_ecs() {
 	[ "$(id -u)" = 0 ] || die "network namespaces need root: run 'sudo .ci/run ecs'"
 	need_namespaces
@@ -238,8 +241,9 @@ step_ecs() {
 	go test -count=1 -v -tags ecslab -timeout 30m -run '^TestTheLabOfTheManualRuns$' ./docs
 }
 
-# The bank from its manifests, on an API server of Kubernetes whose machines are played: updates, rolling back and scaling fail no
-# request, and the server takes all manifests. Ten minutes, and the time to build the control plane at first.
+# Deploys the bank from its manifests on a real Kubernetes API server with simulated machines. The server must accept
+# all manifests, and updates, rollbacks and scaling must fail no request. It takes ten minutes, plus the first build of
+# the control plane.
 step_kubernetes() {
 	[ "$(id -u)" = 0 ] || die "network namespaces need root: run 'sudo .ci/run kubernetes'"
 	need_namespaces
@@ -250,8 +254,8 @@ step_kubernetes() {
 	HOLDFAST_KUBERNETES=$PWD/.bin/kubernetes go test -count=1 -v -p 1 -tags kubernetes -timeout 30m ./ecslab/kubelet ./ecslab/generated
 }
 
-# Thirty nodes that start at once while discovery tells each something else: one cluster. And without the claim two, which must be
-# seen. A minute.
+# Starts thirty nodes concurrently, each with different discovery results, and checks that they form one cluster. As a
+# control, it checks that two clusters are detected when the claim is disabled. It takes a minute.
 step_formation() {
 	[ "$(id -u)" = 0 ] || die "network namespaces need root: run 'sudo .ci/run formation'"
 	need_namespaces
@@ -262,9 +266,10 @@ step_formation() {
 	.bin/formation -without-claim
 }
 
-# A bank in networks of its own is broken while clients use it: all tasks replaced at once, SIGKILL to leader and member, a zone
-# cut off, SIGSTOP, one way cut; then what clients saw is checked, and nothing is timed. Again with PostgreSQL, which goes away, lossy
-# links and wrong clocks. Again over gRPC, with refused connections. Five minutes.
+# Injects faults into a bank while clients use it, and checks their histories but no timings. The faults replace all
+# tasks together, kill the leader and a member, isolate a zone, pause processes, and partition one direction. A second
+# run uses PostgreSQL, with store outages, lossy links and clock skew. A third uses gRPC, with refused connections. It
+# takes five minutes.
 step_chaos() {
 	[ "$(id -u)" = 0 ] || die "network namespaces need root: run 'sudo .ci/run chaos'"
 	need_namespaces
@@ -279,7 +284,7 @@ step_chaos() {
 	.bin/chaos run --store postgres --scenario problems --tasks 3 --rate 30 --seed "${SEED:-1}" --log-level warn
 }
 
-# What the manual says to measure and to break things with, in a fresh clone, each for a short time. An hour.
+# Runs the manual's benchmark and fault injection commands in a fresh clone, each for a short time. It takes an hour.
 step_manual() {
 	[ "$(id -u)" = 0 ] || die "network namespaces need root: run 'sudo .ci/run manual'"
 	need_namespaces

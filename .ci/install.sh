@@ -1,29 +1,29 @@
-# What the steps install, by the ordinary clients. Sourced by .ci/run.
+# Installs the tools that the steps need, with the standard package managers. Sourced by .ci/run.
 
 die() {
 	echo "ci: $*" >&2
 	exit 1
 }
 
-# debian FILE PACKAGE... installs the packages unless the file, or a command of that name, is there.
+# debian FILE PACKAGE... installs the packages unless FILE exists as a file or a command.
 debian() {
 	local want=$1
 	shift
-	there "$want" && return
+	installed "$want" && return
 	command -v apt-get >/dev/null || die "$want is missing, and so is apt-get: install $*"
 	[ "$(id -u)" = 0 ] || die "$want is missing: run 'sudo apt-get install $*'"
 	mkdir -p .bin
 	(
 		flock 9 # another step may install something
-		there "$want" && exit
+		installed "$want" && exit
 		[ -n "$(find .bin/debian.lists -mmin -60 2>/dev/null)" ] || { apt-get update -qq && touch .bin/debian.lists; }
 		DEBIAN_FRONTEND=noninteractive apt-get install -qq -y -o Dpkg::Use-Pty=0 -o DPkg::Lock::Timeout=600 --no-install-recommends "$@"
 	) 9>.bin/debian.lock
 }
 
-there() { [ -e "$1" ] || type -P "$1" >/dev/null; }
+installed() { [ -e "$1" ] || type -P "$1" >/dev/null; }
 
-# python NAME PACKAGE... installs packages into a place of their own, .bin/emulators/NAME.
+# python NAME PACKAGE... installs Python packages into .bin/emulators/NAME.
 python() {
 	local dir=$PWD/.bin/emulators/$1
 	shift
@@ -56,7 +56,7 @@ need_validators() {
 
 need_site() { python site 'zensical==0.1.6'; }
 
-# The programs of a Kubernetes control plane, built from source: twenty minutes of two processors, once for each version.
+# Builds a Kubernetes control plane from source. This takes twenty minutes on two cores, once per version.
 need_kubernetes() {
 	local dir=$PWD/.bin/kubernetes crds=github.com/prometheus-operator/prometheus-operator@v0.92.1 sources
 	sources=$(cat .ci/kubernetes/*.* .ci/kubernetes/*/* <(echo "$crds") | sha256sum)
@@ -71,7 +71,7 @@ need_kubernetes() {
 		cd etcd
 		go mod tidy
 		go build -ldflags='-s -w' -o "$dir/etcd" .
-		# What the Prometheus operator adds to the API.
+		# The custom resource definitions of the Prometheus operator.
 		cp "$(go mod download -json "$crds" | sed -n 's/^\t"Dir": "\(.*\)",$/\1/p')/example/prometheus-operator-crd/monitoring.coreos.com_servicemonitors.yaml" "$dir/"
 	)
 	rm -rf "$dir/source"
@@ -96,7 +96,7 @@ step_tools() {
 	go mod download
 }
 
-# What the quick set needs besides, so that it arrives while golangci-lint is compiled.
+# Installs the other tools of the required checks. It runs while golangci-lint is being compiled.
 step_services() {
 	need_postgresql
 	need_chromium

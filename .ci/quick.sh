@@ -1,4 +1,4 @@
-# The steps that every change passes. Sourced by .ci/run.
+# The required checks. Sourced by .ci/run.
 
 step_format() {
 	local files
@@ -23,7 +23,7 @@ step_generated() {
 	[ -z "$new" ] || die "generated but not committed: $new"
 }
 
-# Without tags, and with all of them, of which .golangci.yml has the list.
+# Runs go vet without build tags, and with all the tags that .golangci.yml lists.
 step_vet() {
 	go vet ./...
 	go vet -tags "$(sed -nE 's/^ *build-tags: \[(.*)\]/\1/p' .golangci.yml | tr -d ' ')" ./...
@@ -39,7 +39,7 @@ step_lint() {
 	.bin/golangci-lint run --allow-parallel-runners ./...
 }
 
-# The README's test command. Among others it kills the nodes of a bank (cmd/demo-bank, chaos).
+# Runs the README's test command, which includes tests that kill the nodes of a bank (cmd/demo-bank, chaos).
 step_test() {
 	GOFLAGS="$(go env GOFLAGS) -timeout=30m" go test ./... # the machine may be slow
 }
@@ -53,8 +53,8 @@ step_race() {
 	race -skip "$skip" "${all[@]}"
 }
 
-# race [-skip TESTS] PACKAGE... tests them with the race detector. With several processors it crashes itself in virtual time: two
-# of them use one of its contexts (golang/go#78156).
+# race [-skip TESTS] PACKAGE... runs tests with the race detector. Packages that use virtual time run on one processor,
+# because the race detector otherwise crashes (golang/go#78156).
 race() {
 	local virtual real skip=() failed=0
 	if [ "$1" = -skip ]; then
@@ -72,11 +72,11 @@ race() {
 	return $failed
 }
 
-# What the tests of all packages do for the stores that need no server: every store keeps the contract of journaltest. And the bank
-# runs with each login to PostgreSQL that the guides describe, and bank and chat on DynamoDB with what the role of their tasks allows.
+# Runs the journaltest conformance suite on the stores that need a server. It also runs the bank with each PostgreSQL
+# login that the guides describe, and both demos on DynamoDB with only the permissions of their task role.
 step_journals() {
 	need_postgresql
-	go test -count=1 -v -tags postgres -timeout 30m -run 'Conforms$|^TestTheBankRunsWithEachLogin' ./persistence/journal/postgres | verdict
+	go test -count=1 -v -tags postgres -timeout 30m -run 'Conforms$|^TestTheBankRunsWithEachLogin' ./persistence/journal/postgres | filter_results
 	pg_virtualenv go test -count=1 -tags postgres -run 'OnPostgreSQL$' ./internal/call/requestlog ./internal/nodetest/privacy
 	need_dynalite
 	go test -c -o .bin/dynamodb.test -tags dynamodb ./persistence/journal/dynamodb
@@ -89,15 +89,16 @@ conforms_and_roles() {
 }
 
 conforms() {
-	(cd persistence/journal/dynamodb && HOLDFAST_DYNAMODB_ENDPOINT=$1 ../../../.bin/dynamodb.test -test.v -test.timeout 30m -test.run 'ConformsOnTheService$') | verdict
+	(cd persistence/journal/dynamodb && HOLDFAST_DYNAMODB_ENDPOINT=$1 ../../../.bin/dynamodb.test -test.v -test.timeout 30m -test.run 'ConformsOnTheService$') | filter_results
 }
 
-# verdict leaves out which tests begin, and fails when the race of owners, the heart of the contract, did not run.
-verdict() {
+# filter_results removes the lines that announce tests from the output of go test -v. It fails unless the test of
+# competing owners, the core of the contract, has run.
+filter_results() {
 	awk '!/^ *=== / {print} /race of owners: / {ran = 1} END {exit !ran}'
 }
 
-# The example that is a module of its own. Its test kills each node while customers place orders.
+# Tests the shop example, which is a separate module. The test kills each node while customers place orders.
 step_shop() {
 	cd examples/shop
 	go mod tidy -diff || die "run 'go mod tidy' in examples/shop"
@@ -136,7 +137,7 @@ step_holdfastvet() (
 		die "go vet did not report the planted mistakes: $found"
 )
 
-# Pages in a headless Chromium; what they looked like is in .screenshots afterwards.
+# Tests the web pages in headless Chromium, and saves screenshots to .screenshots.
 step_browser() {
 	need_chromium
 	need_axe
@@ -151,7 +152,7 @@ step_browser() {
 	ls .screenshots
 }
 
-# Templates by two validators whose every warning fails, and the systemd unit of the manual.
+# Checks the templates with two validators, treating warnings as errors, and verifies the systemd unit in the manual.
 step_templates() {
 	local dir=$PWD/.bin/emulators
 	need_validators
@@ -164,15 +165,15 @@ step_templates() {
 	said=$(systemd-analyze verify "$PWD/.bin/bank.service" 2>&1) && [ -z "$said" ] || die "the unit of docs/how-to/find-nodes.md: $said"
 }
 
-# The checks of docs/reference/compatibility.md that need a PostgreSQL server, or the release itself from the history; the
-# others run with all tests.
+# Runs the compatibility tests that need a PostgreSQL server or build an earlier release from the Git history. The other
+# tests of docs/reference/compatibility.md run in the step test.
 step_compat() {
 	need_postgresql
 	pg_virtualenv go test -count=1 -tags compat -timeout 30m -run 'PostgreSQL|SideBySide|AtTheRelease|ByRelease1' ./internal/compat
 }
 
-# The manual as a site with search, in .bin/site/site, made of docs/ as it is: a broken link fails. GitHub shows the same files, so
-# links to the code are relative, too; in the site they lead to GitHub. The workflows that publish it are checked here.
+# Builds the searchable site in .bin/site/site from docs/, and fails on a broken link. Links to source files are
+# relative, so that they work on GitHub, and are rewritten for the site. The step also checks the GitHub workflows.
 step_site() {
 	need_site
 	go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yml

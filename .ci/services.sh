@@ -1,4 +1,4 @@
-# Stores and emulators, each of which a step starts for its tests and ends. Sourced by .ci/run.
+# Steps that start a store or an emulator for their tests. Sourced by .ci/run.
 
 # What needs a server that is not Go, or a disk of its own. The three services are tested side by side: their tests wait more
 # than they work.
@@ -120,7 +120,8 @@ dynamodb_tests_and_views() {
 		dynamodb_tests "$1"
 }
 
-# on_emulator NAME CHECK COMMAND... starts it with a free port as its last argument, calls CHECK with its URL and ends it.
+# on_emulator NAME CHECK COMMAND... runs COMMAND with a free port as its last argument, calls CHECK with the emulator's
+# URL, and then stops the emulator.
 on_emulator() (
 	name=$1 check=$2
 	shift 2
@@ -139,7 +140,8 @@ on_emulator() (
 		die "failed on $name, which $(kill -0 "$pid" 2>/dev/null && echo "still runs" || echo "has ended"): $(tail -n 5 "$log")"
 )
 
-# Discovery, evidence and the way to a running bank against an emulator of AWS, through the SDK and the aws command as they are.
+# Tests discovery, crash detection and the deployment of the bank against an AWS emulator, with the unmodified SDK and
+# aws command.
 step_aws() {
 	need_moto
 	debian aws awscli

@@ -12,22 +12,21 @@ import (
 )
 
 const (
-	// aloneEvery is the time between two looks of a node in trouble, and the least time
-	// between two queries of one node. calmEvery limits it while there is no trouble.
-	aloneEvery, calmEvery = 50 * time.Millisecond, time.Second
+	// troubleInterval is the time between two checks while the node is in trouble, and the minimum time
+	// between two queries of the same node. calmInterval is the maximum time between checks otherwise.
+	troubleInterval, calmInterval = 50 * time.Millisecond, time.Second
 	// RollTimeout limits the wait for the answer of one node: three round trips on a slow
 	// network.
 	RollTimeout = time.Second
-	// claimAgain is the time before a claim whose outcome is unknown is repeated.
-	claimAgain = 200 * time.Millisecond
-	// yieldWithin limits how long a leader whose generation was dissolved tries to leave it to
-	// another side.
+	// claimBackoff is the time before a claim whose outcome is unknown is repeated.
+	claimBackoff = 200 * time.Millisecond
+	// yieldWithin limits how long the leader of a dissolved generation tries to hand it over to another side.
 	yieldWithin = 2 * time.Second
 )
 
-// Alone is what a member does while its session is not renewed, or when no leader can be
-// elected any more. It finds a way to continue: another leader, a newer generation, or the
-// claim of the next one. Otherwise it gives up.
+// Alone is the machine that recovers when a member's session is not renewed, or when no leader can be elected.
+// It looks for another leader or a newer generation, or claims the next generation. If none of these is
+// possible, it ends the membership.
 //
 //	served ── half of the session has passed ──> asks all for their state ──> reads the claim
 //	                                                  ^                            │
@@ -38,77 +37,77 @@ const (
 //	                 forms the next generation <── all here have promised <────────┘
 type Alone struct {
 	AloneRules
-	joined    uint64    // the generation that all of this is about
-	leaving   bool      // this node has asked to be removed
-	began     time.Time // of the membership in it, by Facts.Awake
-	served    time.Time // until when the session is or was valid, by Facts.Awake
-	ever      bool      // the session has been valid in this generation
-	trouble   time.Time // since when renewals have failed
-	dissolved time.Time // when this node saw that the generation was dissolved
-	forcing   time.Time // since when the strategy allows this side to claim, by Facts.Awake
-	hopeless  time.Time // since when there is no way left to continue, by Facts.Awake
-	leased    time.Time // when it last waited for the lease although its patience was over, by Facts.Awake
-	said      decision  // the last decision that was reported
+	joined        uint64    // the generation to which the other fields apply
+	leaving       bool      // this node has asked to be removed
+	joinedAt      time.Time // when this node joined it, by Facts.Awake
+	sessionEnd    time.Time // when the session expires or has expired, by Facts.Awake
+	hadSession    bool      // the session has been valid in this generation
+	troubleSince  time.Time // since when renewals have failed
+	dissolvedAt   time.Time // when this node saw that the generation was dissolved
+	forcingSince  time.Time // since when the strategy allows this side to claim, by Facts.Awake
+	hopelessSince time.Time // since when there is no way left to continue, by Facts.Awake
+	leased        time.Time // when it last waited for the lease beyond Patience.Lost, by Facts.Awake
+	reported      decision  // the last decision that was reported
 
-	roll      map[member.NodeID]*rolled
-	row       *ClaimRead // for the next decision
-	watch     generation.Watch
-	silence   generation.Silence // by Facts.Awake
-	extinct   time.Time          // since when version extinctAt of the claim has had too few living voters for a quorum, by Facts.Awake
-	extinctAt uint64
-	newer     uint64 // the newest generation that this node has seen
-	reading   Ref
-	read      time.Time // when the claim may be read again
-	stood     time.Time // when this node last stood for election
-	promises  *promises // being collected
-	claim     *Form     // whose outcome is unknown
-	again     time.Time // when it is made again
-	repeated  bool      // it has been made again
-	doubt     string    // why its outcome is unknown
-	busy      Ref       // a change of this node's generation
-	over      bool
+	roll          map[member.NodeID]*rollEntry
+	row           *ClaimRead // the claim as read for the next decision
+	watch         generation.Watch
+	silence       generation.Silence // by Facts.Awake
+	extinct       time.Time          // since when version extinctAt of the claim has had too few living voters for a quorum, by Facts.Awake
+	extinctAt     uint64
+	newer         uint64 // the newest generation that this node has seen
+	reading       Ref
+	nextRead      time.Time // when the claim may be read again
+	stoodAt       time.Time // when this node last stood for election
+	promises      *promises // the round of promises in progress
+	claim         *Form     // the claim whose outcome is unknown
+	retryAt       time.Time // when that claim is retried
+	retried       bool      // that claim has been retried
+	unknownReason string    // why its outcome is unknown
+	busy          Ref       // the pending request that changes this node's generation
+	ended         bool
 
 	tick  time.Time
-	nodes []member.Node // for reuse by members
+	nodes []member.Node // a buffer for the method members
 	output
 }
 
 // AloneRules are the settings of Alone.
 type AloneRules struct {
 	Self       member.Node
-	Session    time.Duration // its TTL
-	Election   time.Duration // after which raft retries an election by itself
-	Heartbeat  time.Duration // of a leader, at the longest
-	Lease      time.Duration // on a claimed generation, 0 for none
+	Session    time.Duration // the TTL of a session
+	Election   time.Duration // raft's own election timeout
+	Heartbeat  time.Duration // the maximum interval of a leader's heartbeats
+	Lease      time.Duration // the lease on a claimed generation, or 0
 	Patience   generation.Patience
 	Strategy   sbr.Strategy
-	Store      bool // there is one that keeps the claim
+	Store      bool // the cluster has a store for the claim
 	AllowLossy bool
 }
 
-// Own is what Alone asks its own node.
+// Own provides Alone with the state of its own node.
 type Own interface { //nolint:interfacebloat // the simulation and the cluster each implement all of it
-	// Joined returns the generation that this node takes part in, or 0 when it is in none or
-	// has left in order, and whether it has asked to be removed.
+	// Joined returns this node's generation, or 0 if it has none or has left gracefully. leaving reports
+	// whether the node has asked to be removed.
 	Joined() (g uint64, leaving bool)
-	// Dissolved says why the generation has ended on this side, or "".
+	// Dissolved returns the reason why the generation has ended on this side, or "".
 	Dissolved() string
 	// Leaving reports whether this node has started to leave the cluster.
 	Leaving() bool
 	// Answer returns this node's answer to a roll call. It lists the nodes that are proved dead.
 	Answer() generation.Answer
-	// Refusing is that of Doubts.
+	// Refusing returns [Doubts.Refusing].
 	Refusing() []member.NodeID
 	// Voters returns the voters in the latest configuration that this node knows, and
 	// CommittedVoters the latest ones that are committed, with their index in the log.
 	Voters() []member.Node
 	CommittedVoters() ([]member.Node, uint64)
-	// QuorumLost is that of Doubts.
+	// QuorumLost returns [Doubts.QuorumLost].
 	QuorumLost() bool
 }
 
-// rolled is the last answer of one node.
-type rolled struct {
+// rollEntry is the state of the roll call for one node.
+type rollEntry struct {
 	ref    Ref // the query in progress
 	asked  bool
 	at     time.Time         // of the last result
@@ -139,7 +138,7 @@ type (
 	Formed struct {
 		Ref Ref
 		Outcome
-		Why string // it is not Applied
+		Why string // the reason, unless the outcome is Applied
 	}
 )
 
@@ -152,20 +151,20 @@ type (
 		To      member.Node
 		Promise bool
 	}
-	// Retire takes this node out of its generation for good. It is answered by Done.
+	// Retire permanently removes this node from its generation. It is answered by Done.
 	Retire struct{ Ref Ref }
 	// Follow joins a newer generation that has this node as a member. It is answered by Done.
 	Follow struct {
 		Ref Ref
 		generation.Step
 	}
-	// Form claims a generation and begins it with this node's log. The outcome is Failed when
-	// another node was faster, and Unknown when the claim may have been made.
+	// Form claims a generation and starts it with this node's log. The outcome is Failed if another node was
+	// faster, and Unknown if the claim may have been written.
 	Form struct {
 		Ref    Ref
 		Old    uint64 // the version of the claim that it replaces
 		Next   generation.Row
-		First  time.Time // when it was made first
+		First  time.Time // the time of the first attempt
 		Floor  time.Time // the old generation confirmed no session after this
 		Absent []member.NodeID
 		Lossy  bool // the last commits may be missing
@@ -187,8 +186,8 @@ type (
 		Why    Ending
 		Reason string
 	}
-	// Removed says that the last leader has closed the generation: this node was removed,
-	// but did not learn of it in time.
+	// Removed reports that this node's leave has succeeded: the last leader has closed the generation before
+	// this node learned of its removal.
 	Removed struct{}
 )
 
@@ -207,8 +206,8 @@ const (
 // NewAlone returns the machine of a node that is in no generation yet.
 func NewAlone(r AloneRules) *Alone { return &Alone{AloneRules: r} }
 
-// Promises reports whether a node promises to leave its generation when it is asked: unless
-// it still has a session and a possible quorum, or the generation was dissolved.
+// Promises reports whether a node agrees to a request to leave its generation. It declines if it still has a
+// session and a quorum is possible, or if the generation was dissolved.
 func Promises(own Own, served bool) bool {
 	return (!served || own.QuorumLost()) && own.Dissolved() == ""
 }
@@ -234,7 +233,7 @@ func (a *Alone) Next() time.Time { return a.tick }
 // Step implements Machine.
 func (a *Alone) Step(f *Facts, e Event) []Effect {
 	a.begin()
-	a.tick = f.Now.Add(aloneEvery)
+	a.tick = f.Now.Add(troubleInterval)
 	switch e := e.(type) {
 	case RollAnswered:
 		a.answered(f, e)
@@ -251,8 +250,8 @@ func (a *Alone) Step(f *Facts, e Event) []Effect {
 			a.askPromises()
 		}
 	}
-	if !a.over && a.busy == 0 && a.troubled(f) {
-		a.look(f)
+	if !a.ended && a.busy == 0 && a.troubled(f) {
+		a.advance(f)
 	}
 	return a.out
 }
@@ -264,11 +263,11 @@ func (a *Alone) claimRead(f *Facts, e ClaimRead) {
 	}
 	a.watch.Saw(e.Row, f.Now)
 	a.silence.Saw(e.Row, f.Awake)
-	a.saw(e.Row.Generation)
+	a.observeGeneration(e.Row.Generation)
 }
 
-// saw suspends this node's session if g is a newer generation.
-func (a *Alone) saw(g uint64) {
+// observeGeneration suspends this node's session if g is a newer generation.
+func (a *Alone) observeGeneration(g uint64) {
 	if g > max(a.joined, a.newer) {
 		a.newer = g
 		a.do(Suspend{g})
@@ -276,7 +275,7 @@ func (a *Alone) saw(g uint64) {
 }
 
 func (a *Alone) end(why Ending, reason string) {
-	a.over = true
+	a.ended = true
 	a.do(End{why, reason})
 }
 
@@ -284,45 +283,46 @@ func (a *Alone) end(why Ending, reason string) {
 func (a *Alone) troubled(f *Facts) bool {
 	g, leaving := f.Own.Joined()
 	if a.leaving = leaving; g == 0 {
-		a.calm(f, calmEvery)
+		a.postponeCheck(f, calmInterval)
 		return false
 	}
 	if g != a.joined {
-		*a = Alone{AloneRules: a.AloneRules, joined: g, leaving: leaving, began: f.Awake, served: f.Awake, tick: a.tick, output: a.output}
+		*a = Alone{AloneRules: a.AloneRules, joined: g, leaving: leaving, joinedAt: f.Awake, sessionEnd: f.Awake, tick: a.tick, output: a.output}
 	}
 	if reason := f.Own.Dissolved(); reason != "" {
-		if a.dissolved = mark(a.dissolved, true, f.Now); !f.Yields || f.Now.Sub(a.dissolved) >= yieldWithin {
+		if a.dissolvedAt = mark(a.dissolvedAt, true, f.Now); !f.Yields || f.Now.Sub(a.dissolvedAt) >= yieldWithin {
 			a.end(WasDissolved, reason)
 		}
 		return false
 	}
 	if f.Left > 0 {
-		a.served, a.ever = f.Awake.Add(f.Left), true
+		a.sessionEnd, a.hadSession = f.Awake.Add(f.Left), true
 	}
 	switch {
 	case f.Raft == nil, f.Own.QuorumLost(): // it has promised, or no leader can be elected
-	case !a.ever && f.Awake.Sub(a.began) < a.Session: // a newcomer
-		a.calm(f, a.Session-f.Awake.Sub(a.began))
+	case !a.hadSession && f.Awake.Sub(a.joinedAt) < a.Session: // a newcomer
+		a.postponeCheck(f, a.Session-f.Awake.Sub(a.joinedAt))
 		return false
 	case f.Left > a.Session/2:
-		a.trouble, a.forcing, a.hopeless, a.said, a.row, a.reading = time.Time{}, time.Time{}, time.Time{}, decision{}, nil, 0
+		a.troubleSince, a.forcingSince, a.hopelessSince, a.reported, a.row, a.reading = time.Time{}, time.Time{}, time.Time{}, decision{}, nil, 0
 		a.leased, a.extinct, a.watch, a.silence = time.Time{}, time.Time{}, generation.Watch{}, generation.Silence{}
-		a.calm(f, f.Left-a.Session/2)
+		a.postponeCheck(f, f.Left-a.Session/2)
 		return false
 	}
-	a.trouble = mark(a.trouble, true, f.Now)
+	a.troubleSince = mark(a.troubleSince, true, f.Now)
 	return true
 }
 
-// calm delays the next look, because there can be no trouble for d unless an event says so.
-func (a *Alone) calm(f *Facts, d time.Duration) {
-	a.tick = f.Now.Add(min(max(d, aloneEvery), calmEvery))
+// postponeCheck delays the next check by about d, because only an event can cause trouble before then.
+func (a *Alone) postponeCheck(f *Facts, d time.Duration) {
+	a.tick = f.Now.Add(min(max(d, troubleInterval), calmInterval))
 }
 
-// unserved returns for how long this node has had no session.
-func (a *Alone) unserved(f *Facts) time.Duration { return max(0, f.Awake.Sub(a.served)) }
+// withoutSession returns for how long this node has had no session.
+func (a *Alone) withoutSession(f *Facts) time.Duration { return max(0, f.Awake.Sub(a.sessionEnd)) }
 
-// mark returns the time since when cond has held.
+// mark returns the time at which cond became true, or the zero time if it is false. since is its previous
+// result.
 func mark(since time.Time, cond bool, now time.Time) time.Time {
 	switch {
 	case !cond:
@@ -340,10 +340,10 @@ func since(t, now time.Time) time.Duration {
 	return now.Sub(t)
 }
 
-// look takes the next step towards a decision.
-func (a *Alone) look(f *Facts) {
+// advance takes the next step towards a decision.
+func (a *Alone) advance(f *Facts) {
 	if a.claim != nil {
-		a.claimAgain(f)
+		a.retryClaim(f)
 		return
 	}
 	if p := a.promises; p != nil {
@@ -355,31 +355,31 @@ func (a *Alone) look(f *Facts) {
 	}
 	// The claim is read only when it may be needed, so not before every member has answered.
 	members := a.members(f)
-	if !a.call(f, members) {
+	if !a.rollCall(f, members) {
 		return
 	}
 	if a.row == nil {
 		a.readClaim(f)
 		return
 	}
-	if a.call(f, a.withVoters(members, a.row.Row)[len(members):]) {
+	if a.rollCall(f, a.withVoters(members, a.row.Row)[len(members):]) {
 		row := a.row
 		a.row = nil
 		a.decide(f, row, false)
 	}
 }
 
-// call queries the nodes that have no query in progress. It returns false until each node
-// has answered, or failed to, since the trouble began.
-func (a *Alone) call(f *Facts, nodes []member.Node) (complete bool) {
+// rollCall queries the nodes that have no query in progress. It reports whether each node has responded or
+// timed out since the trouble started.
+func (a *Alone) rollCall(f *Facts, nodes []member.Node) (complete bool) {
 	complete = true
-	pause := questionPause(len(nodes), f.Now.Sub(a.trouble))
+	pause := queryInterval(len(nodes), f.Now.Sub(a.troubleSince))
 	for _, n := range nodes {
 		x := a.roll[n.ID]
 		if x == nil {
-			x = &rolled{}
+			x = &rollEntry{}
 			if a.roll == nil {
-				a.roll = map[member.NodeID]*rolled{}
+				a.roll = map[member.NodeID]*rollEntry{}
 			}
 			a.roll[n.ID] = x
 		}
@@ -387,23 +387,23 @@ func (a *Alone) call(f *Facts, nodes []member.Node) (complete bool) {
 			x.ref = a.ref()
 			a.do(AskRoll{Ref: x.ref, To: n})
 		}
-		complete = complete && x.asked && !x.at.Before(a.trouble)
+		complete = complete && x.asked && !x.at.Before(a.troubleSince)
 	}
 	return complete
 }
 
-// questionPause returns the time between two queries of the same node, for one of n nodes
+// queryInterval returns the time between two queries of the same node, for one of n nodes
 // that has been in trouble for that long. If all are in trouble, each is queried as often as
 // it queries, and queries must not use up the time that recovery needs. A node therefore
 // sends at most 200 queries a second in total, or one a second to each node if there are
 // more than 200 nodes. The rate falls the longer the trouble lasts, which delays the
 // discovery of a change by at most an eighth.
-func questionPause(n int, trouble time.Duration) time.Duration {
-	return min(max(aloneEvery, time.Duration(n)*5*time.Millisecond, trouble/8), RollTimeout)
+func queryInterval(n int, trouble time.Duration) time.Duration {
+	return min(max(troubleInterval, time.Duration(n)*5*time.Millisecond, trouble/8), RollTimeout)
 }
 
 func (a *Alone) answered(f *Facts, e RollAnswered) {
-	a.saw(e.Answer.Generation)
+	a.observeGeneration(e.Answer.Generation)
 	if p := a.promises; p != nil && p.refs[e.Ref] {
 		delete(p.refs, e.Ref)
 		if x := a.roll[e.Answer.Node.ID]; x != nil { // without an answer the last one counts
@@ -422,29 +422,29 @@ func (a *Alone) answered(f *Facts, e RollAnswered) {
 // readClaim reads the claim. Without a store, this node's own configuration takes its place.
 func (a *Alone) readClaim(f *Facts) {
 	switch {
-	case a.read.After(f.Now):
-		if a.read.Before(a.tick) {
-			a.tick = a.read
+	case a.nextRead.After(f.Now):
+		if a.nextRead.Before(a.tick) {
+			a.tick = a.nextRead
 		}
 	case !a.Store:
 		a.row = &ClaimRead{Row: generation.Row{Generation: a.joined, Voters: f.Own.Voters()}, OK: true}
-		a.look(f)
+		a.advance(f)
 	case a.reading == 0:
 		a.reading = a.ref()
 		a.do(ReadClaim{a.reading})
 	}
 }
 
-// decide does what generation.Decide says, from the last answers and the claim. While the
-// store is out of reach the claim is empty: nothing can be claimed, but a leader may still
-// be found. Another decision follows the promises at once.
+// decide calls generation.Decide with the latest responses and the claim, and executes the result. If the
+// store is unavailable, it uses an empty claim, with which a leader can be found but nothing can be claimed.
+// promised is set for the decision that immediately follows a round of promises.
 func (a *Alone) decide(f *Facts, read *ClaimRead, promised bool) {
 	row := read.Row
 	if !read.OK {
 		row = generation.Row{Generation: a.joined}
 	}
 	if a.Store && read.OK && a.leaving && row.Generation == a.joined && len(row.Registered()) == 0 {
-		a.over = true
+		a.ended = true
 		a.do(Removed{})
 		return
 	}
@@ -455,7 +455,7 @@ func (a *Alone) decide(f *Facts, read *ClaimRead, promised bool) {
 		Quiet: a.silence.Confirmed(row, f.Awake, generation.QuietAfter(a.Session, a.Heartbeat)), Leaving: f.Own.Leaving(),
 		Strategy: a.Strategy, AllowLossy: a.AllowLossy, Patience: a.Patience,
 		Idle: a.watch.Idle(row), Lapsed: a.watch.Over(row, f.Now),
-		Alone: min(a.unserved(f), f.Awake.Sub(a.leased)), Forcing: since(a.forcing, f.Awake), Hopeless: since(a.hopeless, f.Awake),
+		Alone: min(a.withoutSession(f), f.Awake.Sub(a.leased)), Forcing: since(a.forcingSince, f.Awake), Hopeless: since(a.hopelessSince, f.Awake),
 	}
 	if f.Left <= 0 || f.Own.QuorumLost() { // one of two voters waits until its session has expired
 		s.Refusing = f.Own.Refusing()
@@ -469,18 +469,18 @@ func (a *Alone) decide(f *Facts, read *ClaimRead, promised bool) {
 	}
 	a.recordDeaths(f, s)
 	step := generation.Decide(s)
-	a.read = f.Now.Add(aloneEvery / 10)
+	a.nextRead = f.Now.Add(troubleInterval / 10)
 	if step.Action == generation.Wait {
-		a.read = f.Now.Add(2 * aloneEvery)
+		a.nextRead = f.Now.Add(2 * troubleInterval)
 	}
 	if step.Leased && (s.Alone >= a.Patience.Lost || !a.leased.IsZero()) {
 		a.leased = f.Awake
-		a.read = f.Now.Add(RollTimeout)
+		a.nextRead = f.Now.Add(RollTimeout)
 	}
 	if !promised {
-		a.forcing, a.hopeless = mark(a.forcing, step.Forcing, f.Awake), mark(a.hopeless, step.Hopeless, f.Awake)
-		if said := (decision{step.Action, step.Reason}); said != a.said && (step.Action != generation.Wait || f.Left <= 0) {
-			a.said = said
+		a.forcingSince, a.hopelessSince = mark(a.forcingSince, step.Forcing, f.Awake), mark(a.hopelessSince, step.Hopeless, f.Awake)
+		if said := (decision{step.Action, step.Reason}); said != a.reported && (step.Action != generation.Wait || f.Left <= 0) {
+			a.reported = said
 			a.do(Judged{step, s.Alone})
 		}
 	} else if step.Action == generation.Promise {
@@ -540,7 +540,7 @@ func (a *Alone) act(f *Facts, s generation.Situation, step generation.Step, read
 		a.busy, a.promises = a.ref(), &promises{row: read, ask: step.Ask, refs: map[Ref]bool{}}
 		a.do(Retire{a.busy})
 	case generation.Form:
-		a.succeed(f, s, step)
+		a.claimSuccessor(f, s, step)
 	case generation.Stand:
 		a.stand(f)
 	case generation.GiveUp:
@@ -570,7 +570,7 @@ func (a *Alone) askPromises() {
 
 // stand stands for election unless an election is in progress.
 func (a *Alone) stand(f *Facts) {
-	if f.Raft == nil || f.Now.Sub(a.stood) < a.Election {
+	if f.Raft == nil || f.Now.Sub(a.stoodAt) < a.Election {
 		return
 	}
 	if _, elected := f.Raft.Standing(); elected {
@@ -580,12 +580,12 @@ func (a *Alone) stand(f *Facts) {
 	if f.Now.Sub(f.Raft.Contact()) < a.Heartbeat {
 		return
 	}
-	a.stood = f.Now
+	a.stoodAt = f.Now
 	a.do(Stand{})
 }
 
-// succeed claims the next generation.
-func (a *Alone) succeed(f *Facts, s generation.Situation, step generation.Step) {
+// claimSuccessor claims the next generation.
+func (a *Alone) claimSuccessor(f *Facts, s generation.Situation, step generation.Step) {
 	c := &Form{Old: s.Row.Version, Next: s.Row.SuccessorAt(a.Self, f.Now), First: f.Now, Lossy: step.Lossy, Reason: step.Reason}
 	c.Next.Lease = a.Lease
 	// Dead voters confirm nothing, so the wait for the store also counts as the wait for sessions.
@@ -601,7 +601,7 @@ func (a *Alone) succeed(f *Facts, s generation.Situation, step generation.Step) 
 			c.Absent = append(c.Absent, m.ID)
 		}
 	}
-	a.claim, a.repeated = c, false
+	a.claim, a.retried = c, false
 	a.form()
 }
 
@@ -615,20 +615,20 @@ func (a *Alone) formed(f *Facts, e Formed) {
 	if e.Ref != a.busy {
 		return
 	}
-	a.busy, a.again, a.doubt = 0, f.Now.Add(claimAgain), e.Why
+	a.busy, a.retryAt, a.unknownReason = 0, f.Now.Add(claimBackoff), e.Why
 	if e.Outcome != Unknown {
 		a.claim = nil
 	}
 }
 
-// claimAgain makes the same claim again, at least once, until its outcome is known. If this
-// node gave up earlier, it could be the only voter of a generation that never starts.
-func (a *Alone) claimAgain(f *Facts) {
+// retryClaim repeats a claim, at least once, until its outcome is known. If this node gave up earlier, it
+// could be the only voter of a generation that never starts.
+func (a *Alone) retryClaim(f *Facts) {
 	switch {
-	case a.repeated && a.unserved(f) >= a.Patience.Lost:
-		a.end(LostQuorum, fmt.Sprintf("whether this node has claimed generation %d is not known: %s", a.claim.Next.Generation, a.doubt))
-	case !f.Now.Before(a.again):
-		a.repeated = true
+	case a.retried && a.withoutSession(f) >= a.Patience.Lost:
+		a.end(LostQuorum, fmt.Sprintf("whether this node has claimed generation %d is not known: %s", a.claim.Next.Generation, a.unknownReason))
+	case !f.Now.Before(a.retryAt):
+		a.retried = true
 		a.form()
 	}
 }

@@ -24,7 +24,7 @@ func TestRollCallRateIsBounded(t *testing.T) {
 		{1000, 0, time.Second},
 	}
 	for _, tt := range tests {
-		if got := questionPause(tt.nodes, tt.trouble); got != tt.want {
+		if got := queryInterval(tt.nodes, tt.trouble); got != tt.want {
 			t.Errorf("%d nodes, in trouble for %v: got a query every %v, want %v", tt.nodes, tt.trouble, got, tt.want)
 		}
 	}
@@ -103,7 +103,7 @@ func (s *survivor) live(d time.Duration) {
 // Idle nodes must not use the processor. But half of the session must not pass unnoticed.
 func TestServedNodeLooksSeldom(t *testing.T) {
 	for left, want := range map[time.Duration]time.Duration{
-		3 * time.Second: time.Second, 2 * time.Second: 500 * time.Millisecond, 1501 * time.Millisecond: aloneEvery, 1500 * time.Millisecond: aloneEvery,
+		3 * time.Second: time.Second, 2 * time.Second: 500 * time.Millisecond, 1501 * time.Millisecond: troubleInterval, 1500 * time.Millisecond: troubleInterval,
 	} {
 		s := newSurvivor(t)
 		s.quorum, s.facts.Left = true, left

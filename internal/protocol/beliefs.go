@@ -58,8 +58,9 @@ func (s idSet) without(id member.NodeID) idSet {
 // have confirmed the refusal.
 func (d *Doubts) IsDead(id member.NodeID) bool { return d.dead.has(id) || d.refusing.has(id) }
 
-// Proved returns the nodes that are proved dead, in order. Only these are reported to other nodes,
-// because those of release 4 accept such a list as proof. The caller must not modify the slice.
+// Proved returns the nodes that are proved dead, in order. Only these are reported to other nodes, because
+// older nodes accept such a list as proof (see docs/reference/formats.md). The caller must not modify the
+// slice.
 func (d *Doubts) Proved() []member.NodeID { return d.dead }
 
 // Refusing returns the nodes whose latest probe was refused, in order. It is empty unless refusals
@@ -68,7 +69,7 @@ func (d *Doubts) Refusing() []member.NodeID { return d.refusing }
 
 // weigh updates the belief about a node with the result of a probe. x is nil if the node is not a
 // member.
-func (d *Doubts) weigh(f *Facts, x *doubt, id member.NodeID, e Evidence, proof string) {
+func (d *Doubts) weigh(f *Facts, x *suspicion, id member.NodeID, e Evidence, proof string) {
 	switch {
 	case id == d.Self:
 	case e == Alive:
@@ -89,7 +90,7 @@ func (d *Doubts) weigh(f *Facts, x *doubt, id member.NodeID, e Evidence, proof s
 }
 
 // believe starts to report the death of a member.
-func (d *Doubts) believe(f *Facts, x *doubt, proof string) {
+func (d *Doubts) believe(f *Facts, x *suspicion, proof string) {
 	if x == nil || x.proof != "" && x.witnesses == 0 {
 		return
 	}
@@ -100,7 +101,7 @@ func (d *Doubts) believe(f *Facts, x *doubt, proof string) {
 }
 
 // revoke discards all evidence that a node is dead.
-func (d *Doubts) revoke(f *Facts, x *doubt, id member.NodeID) {
+func (d *Doubts) revoke(f *Facts, x *suspicion, id member.NodeID) {
 	d.dead, d.refusing = d.dead.without(id), d.refusing.without(id)
 	if e := d.election; e != nil && e.dead.ID == id {
 		d.election = nil
@@ -111,7 +112,7 @@ func (d *Doubts) revoke(f *Facts, x *doubt, id member.NodeID) {
 }
 
 // retract cancels an inquiry and the belief that a member is dead. The member is probed again.
-func (d *Doubts) retract(f *Facts, x *doubt) {
+func (d *Doubts) retract(f *Facts, x *suspicion) {
 	if e := d.election; e != nil && e.dead.ID == x.node.ID {
 		d.election = nil
 	}
@@ -119,7 +120,7 @@ func (d *Doubts) retract(f *Facts, x *doubt) {
 		d.do(Noticed{Node: x.node, News: Revived})
 	}
 	if x.proof != "" || x.witnesses > 0 {
-		x.proof, x.ref, x.witnesses, x.next = "", 0, 0, f.Now.Add(x.pause)
+		x.proof, x.ref, x.witnesses, x.next = "", 0, 0, f.Now.Add(x.backoff)
 	}
 	x.firstConfirmed = time.Time{}
 }
@@ -128,7 +129,7 @@ func (d *Doubts) retract(f *Facts, x *doubt) {
 // sent before a crash. A later one shows that the node's refusals are false.
 func (d *Doubts) heard(f *Facts, id member.NodeID) {
 	x := d.find(id)
-	if x != nil && since(x.firstRefused, f.Now) > longPause {
+	if x != nil && since(x.firstRefused, f.Now) > maxBackoff {
 		x.falselyRefused = true
 	}
 	d.revoke(f, x, id)

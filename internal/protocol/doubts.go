@@ -10,14 +10,13 @@ import (
 )
 
 const (
-	// firstProbe limits the first probe of a member, and laterProbe each further one. That
-	// allows for the round trips of a handshake over a slow network with a process that is
-	// short of CPU.
+	// firstProbe is the timeout of the first probe of a member, and laterProbe that of the following ones.
+	// They allow for a handshake over a slow network with a process that is short of CPU.
 	firstProbe, laterProbe = 500 * time.Millisecond, time.Second
-	// shortPause and longPause are the times between two probes of a member. The first ones
+	// minBackoff and maxBackoff are the times between two probes of a member. The first ones
 	// follow each other quickly, because the port of a dying process may not refuse
 	// connections yet.
-	shortPause, longPause = 5 * time.Millisecond, 250 * time.Millisecond
+	minBackoff, maxBackoff = 5 * time.Millisecond, 250 * time.Millisecond
 	// reportEvery is the time between two reports of a death that the table does not show.
 	reportEvery = 20 * time.Millisecond
 	// recheckAfter is the age at which a confirmed refusal must be confirmed again before this node acts on it.
@@ -26,15 +25,13 @@ const (
 	platformEvery = time.Second
 	// UnreachableAfter is how long a member must not answer before it counts as unreachable.
 	UnreachableAfter = 3 * time.Second
-	// maxDoubts limits the members that are probed, maxUnreachable those that a renewal
-	// names, and maxDead those that are remembered. 64 names are enough to identify an
-	// isolated sender.
-	maxDoubts, maxUnreachable, maxDead = 256, 64, 1 << 16
+	// maxSuspicions limits the number of suspected members, maxUnreachable the members that a renewal lists,
+	// and maxDead the dead nodes that are remembered. 64 members are enough to identify an isolated sender.
+	maxSuspicions, maxUnreachable, maxDead = 256, 64, 1 << 16
 )
 
-// Doubts is a member's failure detector, which runs for as long as its process. It has suspected
-// members probed, reports each death to the leader, and stands for election in place of a dead
-// leader.
+// Doubts is a member's failure detector, which lives as long as the process. It probes suspected members,
+// reports each death to the leader, and starts an election if the leader has died.
 //
 //	suspected ── a proof, or a confirmed refusal ──> believed dead ──> the table shows it as down
 //	  │   ▲                                               │
@@ -42,16 +39,16 @@ const (
 //	  └─ it responds, or is no longer a member
 type Doubts struct {
 	DoubtRules
-	dead     idSet       // proved dead
-	refusing idSet       // their latest probe was refused
-	doubts   []*doubt    // in the order of their ids
-	looked   member.Node // the last one that was probed without a reason
-	look     time.Time   // for the next one
-	asking   Ref         // the query of the platform in progress
-	ask      time.Time   // when the platform may be asked again
-	election *election
-	hopeless bool // the quorum is lost
-	cutOff   bool // in addition, no leader is believed to be alive elsewhere
+	dead              idSet        // proved dead
+	refusing          idSet        // their latest probe was refused
+	suspicions        []*suspicion // in the order of their ids
+	lastRoutine       member.Node  // the target of the last routine probe
+	nextRoutine       time.Time    // when the next routine probe is due
+	platformQuery     Ref          // the query of the platform in progress
+	nextPlatformQuery time.Time    // when the platform may be asked again
+	election          *election
+	quorumLost        bool // the last result of QuorumLost
+	isolated          bool // the quorum is lost, and no other leader is believed to be alive
 	// contacting counts the unanswered reports of each broken connection.
 	contacting map[Ref]int
 	output
@@ -60,29 +57,29 @@ type Doubts struct {
 // DoubtRules are the settings of Doubts.
 type DoubtRules struct {
 	Self     member.NodeID
-	Session  time.Duration // its TTL
-	Election time.Duration // after which raft retries an election by itself
-	Rank     time.Duration // between two survivors that stand for election
-	Platform bool          // there is one that knows which processes have stopped
+	Session  time.Duration // the TTL of a session
+	Election time.Duration // raft's own election timeout
+	Rank     time.Duration // the delay between successive candidates
+	Platform bool          // the platform can report processes that have exited
 	// TrustRefusals lets refused connections count as a crash if all members confirm them.
 	TrustRefusals bool
 }
 
-// doubt is about one member.
-type doubt struct {
-	node        member.Node
-	proof       string // of its death
-	ref         Ref    // the probe, inquiry or report in progress
-	next        time.Time
-	pause       time.Duration // after the next probe; 0 before the first
-	began       time.Time     // of the last probe, by Facts.Awake
-	silent      time.Time     // of the first probe without an answer, by Facts.Awake
-	mute        bool          // it misses renewals
-	unreachable bool
+// A suspicion is the state of the failure detector for one suspected member.
+type suspicion struct {
+	node           member.Node
+	proof          string // why the member is believed dead, or ""
+	ref            Ref    // the probe, inquiry or report in progress
+	next           time.Time
+	backoff        time.Duration // the delay after a probe; 0 before the first
+	probeStart     time.Time     // the start of the last probe, by Facts.Awake
+	silentSince    time.Time     // the start of the first unanswered probe, by Facts.Awake
+	missesRenewals bool
+	unreachable    bool
 
 	probed         time.Time // the start of the last probe, by Facts.Now
 	firstRefused   time.Time // the first trusted refusal
-	witnesses      int       // that have not replied to the inquiry in progress
+	witnesses      int       // the number of replies that the current inquiry still needs
 	firstConfirmed time.Time // the end of the first of the latest successful inquiries in a row
 	confirmed      time.Time // the end of the last one, if it followed the first after Grace
 	falselyRefused bool      // it has sent messages although connections to it are refused
@@ -110,10 +107,10 @@ type (
 	Probed struct {
 		Ref Ref
 		Evidence
-		Proof string // of its death
+		Proof string // the evidence, if the node is dead
 	}
-	// Stopped says that the platform knows these processes to have stopped. It answers
-	// AskPlatform, or has no Ref.
+	// Stopped reports processes that the platform knows to have exited. It is the reply to AskPlatform, or has
+	// no Ref if it is unsolicited.
 	Stopped struct {
 		Ref   Ref
 		Nodes []member.Node
@@ -153,7 +150,7 @@ type (
 		Ref      Ref
 		To, Dead member.Node
 	}
-	// Certify tells this node's own Leader, if there is one, that a member Died.
+	// Certify delivers a Died event to this node's own Leader, if there is one.
 	Certify struct {
 		member.Node
 		Proof string
@@ -164,7 +161,7 @@ type (
 		Dead member.Node // the former leader
 		Rank int         // among the survivors
 	}
-	// Buried says that the table shows a dead member as down.
+	// Buried reports that the table now shows a dead member as down.
 	Buried struct{ ID member.NodeID }
 	// Noticed reports news about a member to operators.
 	Noticed struct {
@@ -174,7 +171,7 @@ type (
 	}
 )
 
-// News about a member.
+// News is a change in the believed state of a member.
 type News uint8
 
 const (
@@ -188,9 +185,9 @@ const (
 	Revived
 )
 
-// NewDoubts returns the doubts of a process that starts now.
+// NewDoubts returns the failure detector for a process that starts at now.
 func NewDoubts(r DoubtRules, now time.Time) *Doubts {
-	return &Doubts{DoubtRules: r, look: now.Add(r.Session), contacting: map[Ref]int{}}
+	return &Doubts{DoubtRules: r, nextRoutine: now.Add(r.Session), contacting: map[Ref]int{}}
 }
 
 // QuorumLost reports whether too few voters are left to elect a leader. Dead voters never
@@ -232,7 +229,7 @@ func (d *Doubts) QuorumLost(f *Facts) bool {
 // out the leader, which receives them.
 func (d *Doubts) Unreachable(leader member.NodeID) []member.NodeID {
 	var out []member.NodeID
-	for _, x := range d.doubts {
+	for _, x := range d.suspicions {
 		if x.unreachable && x.node.ID != leader {
 			out = append(out, x.node.ID)
 		}
@@ -242,8 +239,8 @@ func (d *Doubts) Unreachable(leader member.NodeID) []member.NodeID {
 
 // Next implements Machine.
 func (d *Doubts) Next() time.Time {
-	next := d.look
-	for _, x := range d.doubts {
+	next := d.nextRoutine
+	for _, x := range d.suspicions {
 		if x.ref == 0 && x.next.Before(next) {
 			next = x.next
 		}
@@ -259,8 +256,8 @@ func (d *Doubts) Step(f *Facts, e Event) []Effect {
 	d.begin()
 	switch e := e.(type) {
 	case Suspect:
-		if x := d.suspect(f, e.Node); x != nil && e.Mute && !x.mute {
-			x.mute, d.ask = true, time.Time{}
+		if x := d.suspect(f, e.Node); x != nil && e.Mute && !x.missesRenewals {
+			x.missesRenewals, d.nextPlatformQuery = true, time.Time{}
 		}
 	case Broken:
 		d.broken(f, e.Node)
@@ -269,8 +266,8 @@ func (d *Doubts) Step(f *Facts, e Event) []Effect {
 	case Testified:
 		d.testified(f, e)
 	case Stopped:
-		if e.Ref != 0 && e.Ref == d.asking {
-			d.asking = 0
+		if e.Ref != 0 && e.Ref == d.platformQuery {
+			d.platformQuery = 0
 		}
 		for _, n := range e.Nodes {
 			d.weigh(f, d.suspect(f, n), n.ID, ProvedDead, "the platform reports that it has stopped")
@@ -286,26 +283,26 @@ func (d *Doubts) Step(f *Facts, e Event) []Effect {
 	case Reported:
 		d.reported(f, e)
 	case Elected:
-		for _, x := range d.doubts {
+		for _, x := range d.suspicions {
 			if d.IsDead(x.node.ID) { // a refusal is confirmed again in the new term
 				x.ref, x.witnesses, x.next, x.confirmed = 0, 0, f.Now, time.Time{}
 			}
 		}
 	case Done:
 		d.contacted(e)
-		for _, x := range d.doubts {
+		for _, x := range d.suspicions {
 			if x.ref == e.Ref {
 				x.ref, x.next = 0, f.Now.Add(reportEvery)
 			}
 		}
 	}
-	if !f.Now.Before(d.look) {
-		d.look, d.looked = f.Now.Add(d.Session), d.following(f)
-		d.suspect(f, d.looked)
+	if !f.Now.Before(d.nextRoutine) {
+		d.nextRoutine, d.lastRoutine = f.Now.Add(d.Session), d.nextRoutineTarget(f)
+		d.suspect(f, d.lastRoutine)
 	}
-	d.doubts = slices.DeleteFunc(d.doubts, func(x *doubt) bool { return d.settle(f, x) })
+	d.suspicions = slices.DeleteFunc(d.suspicions, func(x *suspicion) bool { return d.advance(f, x) })
 	d.askPlatform(f)
-	d.elect(f)
+	d.runElection(f)
 	d.checkQuorum(f)
 	return d.out
 }
@@ -316,43 +313,43 @@ func (d *Doubts) Step(f *Facts, e Event) []Effect {
 func (d *Doubts) checkQuorum(f *Facts) {
 	lost, leader := d.QuorumLost(f), f.Leader.ID
 	cutOff := lost && len(d.refusing) > 0 && (leader == "" || leader == d.Self || d.IsDead(leader))
-	if cutOff && !d.cutOff {
+	if cutOff && !d.isolated {
 		d.do(Suspend{})
 	}
-	if lost && !d.hopeless {
+	if lost && !d.quorumLost {
 		d.do(Trouble{})
 	}
-	d.hopeless, d.cutOff = lost, cutOff
+	d.quorumLost, d.isolated = lost, cutOff
 }
 
 func (d *Doubts) search(id member.NodeID) (i int, found bool) {
-	return slices.BinarySearchFunc(d.doubts, id, func(x *doubt, id member.NodeID) int { return cmp.Compare(x.node.ID, id) })
+	return slices.BinarySearchFunc(d.suspicions, id, func(x *suspicion, id member.NodeID) int { return cmp.Compare(x.node.ID, id) })
 }
 
 // find returns the doubt about a member, or nil.
-func (d *Doubts) find(id member.NodeID) *doubt {
+func (d *Doubts) find(id member.NodeID) *suspicion {
 	if i, found := d.search(id); found {
-		return d.doubts[i]
+		return d.suspicions[i]
 	}
 	return nil
 }
 
-// suspect has a member probed until it answers or is proved dead. It returns nil for a node
-// that is no member.
-func (d *Doubts) suspect(f *Facts, n member.Node) *doubt {
+// suspect starts probing a member until it responds or is proved dead. It returns nil if n is this node or not
+// a member, or if too many members are suspected.
+func (d *Doubts) suspect(f *Facts, n member.Node) *suspicion {
 	i, found := d.search(n.ID)
 	if !found {
-		if n.ID == d.Self || !Knows(f.Members, n.ID) || len(d.doubts) >= maxDoubts {
+		if n.ID == d.Self || !Knows(f.Members, n.ID) || len(d.suspicions) >= maxSuspicions {
 			return nil
 		}
-		d.doubts = slices.Insert(d.doubts, i, &doubt{node: n, next: f.Now})
+		d.suspicions = slices.Insert(d.suspicions, i, &suspicion{node: n, next: f.Now})
 	}
-	return d.doubts[i]
+	return d.suspicions[i]
 }
 
-// settle takes the next step about a member, and reports whether the doubt is over. Silence
-// proves nothing; then its session has to expire.
-func (d *Doubts) settle(f *Facts, x *doubt) (over bool) {
+// advance probes or reports a suspected member if that is due, and reports whether the suspicion can be
+// removed. A member that does not respond is never considered dead; its session has to expire instead.
+func (d *Doubts) advance(f *Facts, x *suspicion) (over bool) {
 	switch {
 	case !Knows(f.Members, x.node.ID):
 		if x.proof != "" {
@@ -368,37 +365,37 @@ func (d *Doubts) settle(f *Facts, x *doubt) (over bool) {
 	return false
 }
 
-func (d *Doubts) probe(f *Facts, x *doubt) {
+func (d *Doubts) probe(f *Facts, x *suspicion) {
 	within := laterProbe
-	if x.pause == 0 {
+	if x.backoff == 0 {
 		within = firstProbe
 	}
-	x.pause = min(max(2*x.pause, shortPause), longPause)
-	x.ref, x.began, x.probed, x.confirmed = d.ref(), f.Awake, f.Now, time.Time{}
+	x.backoff = min(max(2*x.backoff, minBackoff), maxBackoff)
+	x.ref, x.probeStart, x.probed, x.confirmed = d.ref(), f.Awake, f.Now, time.Time{}
 	d.do(ProbeNode{x.ref, x.node, within})
 }
 
 func (d *Doubts) probed(f *Facts, e Probed) {
-	for i, x := range d.doubts {
+	for i, x := range d.suspicions {
 		if x.ref != e.Ref {
 			continue
 		}
-		x.ref, x.next = 0, f.Now.Add(x.pause)
-		x.lingered = x.lingered || e.Evidence == Silent && f.Awake.Sub(x.began) >= lingerAfter
+		x.ref, x.next = 0, f.Now.Add(x.backoff)
+		x.lingered = x.lingered || e.Evidence == Silent && f.Awake.Sub(x.probeStart) >= lingerAfter
 		d.weigh(f, x, x.node.ID, e.Evidence, e.Proof)
 		switch {
 		case e.Evidence == Alive:
 			if x.unreachable {
 				d.do(Noticed{Node: x.node, News: Reachable})
 			}
-			d.doubts = slices.Delete(d.doubts, i, i+1)
+			d.suspicions = slices.Delete(d.suspicions, i, i+1)
 		case d.dead.has(x.node.ID):
 			x.next = f.Now
 		default:
-			if x.silent.IsZero() {
-				x.silent, d.ask = x.began, time.Time{}
+			if x.silentSince.IsZero() {
+				x.silentSince, d.nextPlatformQuery = x.probeStart, time.Time{}
 			}
-			if !x.unreachable && f.Awake.Sub(x.silent) >= UnreachableAfter {
+			if !x.unreachable && f.Awake.Sub(x.silentSince) >= UnreachableAfter {
 				x.unreachable = true
 				d.do(Noticed{Node: x.node, News: Unreachable})
 			}
@@ -410,9 +407,9 @@ func (d *Doubts) probed(f *Facts, e Probed) {
 	}
 }
 
-// report tells the leader about a dead member, again and again until the table shows it as
-// down. When the dead member was the leader, this node stands for election instead.
-func (d *Doubts) report(f *Facts, x *doubt) {
+// report notifies the leader of a dead member. It is repeated until the table shows the member as down. If the
+// dead member was the leader, report plans an election instead.
+func (d *Doubts) report(f *Facts, x *suspicion) {
 	x.next = f.Now.Add(reportEvery)
 	switch leader := f.Leader.ID; {
 	case leader == d.Self && d.dead.has(x.node.ID):
@@ -425,13 +422,13 @@ func (d *Doubts) report(f *Facts, x *doubt) {
 		x.ref = d.ref()
 		d.do(Tell{x.ref, f.Leader, x.node})
 	case d.election == nil && !d.QuorumLost(f):
-		d.standFor(f, x.node)
+		d.planElection(f, x.node)
 	}
 }
 
-// standFor plans to stand for election in place of a dead leader. The survivors wait by
+// planElection plans to stand for election in place of a dead leader. The survivors wait by
 // rank, so that two rarely stand at the same time.
-func (d *Doubts) standFor(f *Facts, dead member.Node) {
+func (d *Doubts) planElection(f *Facts, dead member.Node) {
 	rank, votes := 0, false
 	for _, s := range servers(f) {
 		votes = votes || s.Voter && s.ID == d.Self
@@ -449,8 +446,8 @@ func (d *Doubts) standFor(f *Facts, dead member.Node) {
 	d.election = &election{dead: dead, rank: rank, term: f.Raft.Term(), at: f.Now.Add(wait)}
 }
 
-// elect stands for election when it is time to.
-func (d *Doubts) elect(f *Facts) {
+// runElection starts the planned election when it is due, or discards the plan if it is obsolete.
+func (d *Doubts) runElection(f *Facts) {
 	e := d.election
 	switch {
 	case e == nil:
@@ -471,29 +468,29 @@ func (d *Doubts) elect(f *Facts) {
 
 // askPlatform asks which of the silent members have stopped, all in one query.
 func (d *Doubts) askPlatform(f *Facts) {
-	if !d.Platform || d.asking != 0 || f.Now.Before(d.ask) {
+	if !d.Platform || d.platformQuery != 0 || f.Now.Before(d.nextPlatformQuery) {
 		return
 	}
 	// While this node has a session it asks only about a silent leader, and leaves the
 	// others to the leader, so that the platform is not queried by every node.
 	all := f.Leader.ID == d.Self || f.Left <= d.Session/2
 	var silent []member.Node
-	for _, x := range d.doubts {
-		if id := x.node.ID; x.proof == "" && (x.mute || !x.silent.IsZero()) && (all || id == f.Leader.ID || f.Leader.ID == "" && id == f.Last.ID) {
+	for _, x := range d.suspicions {
+		if id := x.node.ID; x.proof == "" && (x.missesRenewals || !x.silentSince.IsZero()) && (all || id == f.Leader.ID || f.Leader.ID == "" && id == f.Last.ID) {
 			silent = append(silent, x.node)
 		}
 	}
 	if len(silent) == 0 {
 		return
 	}
-	d.asking, d.ask = d.ref(), f.Now.Add(platformEvery)
-	d.do(AskPlatform{d.asking, silent})
+	d.platformQuery, d.nextPlatformQuery = d.ref(), f.Now.Add(platformEvery)
+	d.do(AskPlatform{d.platformQuery, silent})
 }
 
-// following returns the member after the last one that was probed without a reason, in
-// address order. Two members that have never communicated do not know that they cannot.
-// It skips the leader, which this node's renewals reach anyway.
-func (d *Doubts) following(f *Facts) (first member.Node) {
+// nextRoutineTarget returns the next member, in address order, to probe without a suspicion. These probes
+// detect a partition between members that do not otherwise communicate. They skip the leader, which this node
+// contacts for its renewals.
+func (d *Doubts) nextRoutineTarget(f *Facts) (first member.Node) {
 	for _, m := range f.Members {
 		if m.ID == d.Self || m.ID == f.Leader.ID || m.Status == member.Down {
 			continue
@@ -501,7 +498,7 @@ func (d *Doubts) following(f *Facts) (first member.Node) {
 		if first.ID == "" {
 			first = m.Node
 		}
-		if cmp.Or(member.CompareAddr(m.Addr, d.looked.Addr), cmp.Compare(m.ID, d.looked.ID)) > 0 {
+		if cmp.Or(member.CompareAddr(m.Addr, d.lastRoutine.Addr), cmp.Compare(m.ID, d.lastRoutine.ID)) > 0 {
 			return m.Node
 		}
 	}

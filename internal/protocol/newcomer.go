@@ -12,7 +12,7 @@ const (
 	// gave up earlier, it could be the only voter of a generation that never starts.
 	ClaimTries = 11
 	// ClaimPause is the time between two tries.
-	ClaimPause = claimAgain
+	ClaimPause = claimBackoff
 	// FormingTimeout is how long the node with the lowest address may take to form the next
 	// generation after the lease has run out. After that, any node may form it.
 	FormingTimeout = 5 * time.Second

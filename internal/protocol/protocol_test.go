@@ -156,8 +156,8 @@ func ends(all []Effect, id member.NodeID) (ref Ref, cmd table.Command) {
 func TestMachineThatWantsTicksAllTheTimeIsSlowedDown(t *testing.T) {
 	now := time.Unix(1000, 0)
 	out, next := Step(busyMachine{now}, &Facts{Now: now}, Tick{})
-	if len(of[Fault](out)) != 1 || !next.Equal(now.Add(faultPause)) {
-		t.Errorf("got %v and a tick after %v, want a fault and a tick after %v", out, next.Sub(now), faultPause)
+	if len(of[Fault](out)) != 1 || !next.Equal(now.Add(faultInterval)) {
+		t.Errorf("got %v and a tick after %v, want a fault and a tick after %v", out, next.Sub(now), faultInterval)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestRedirectsDoNotMakeSessionSpin(t *testing.T) {
 		}
 		asked = append(asked, of[Ask](out)...)
 	}
-	if most := int(50*time.Second/timing.Renew) + renewAtOnce + 1; len(asked) > most {
+	if most := int(50*time.Second/timing.Renew) + maxImmediateRetries + 1; len(asked) > most {
 		t.Errorf("got %d requests in a second, want at most %d", len(asked), most)
 	}
 }

@@ -51,7 +51,7 @@ func (d *Doubts) Confirms(id member.NodeID, e Evidence) bool {
 
 // inquire asks all other members about a member that has just refused a probe. Only a node that
 // would act on the result asks: the leader, or a voter that would replace the refusing leader.
-func (d *Doubts) inquire(f *Facts, x *doubt) {
+func (d *Doubts) inquire(f *Facts, x *suspicion) {
 	if x.lingered || x.proof == "" && since(x.firstRefused, f.Now) > d.Session {
 		return // its session expires instead
 	}
@@ -76,11 +76,11 @@ func (d *Doubts) inquire(f *Facts, x *doubt) {
 
 // testified counts the reply of a witness.
 func (d *Doubts) testified(f *Facts, e Testified) {
-	i := slices.IndexFunc(d.doubts, func(x *doubt) bool { return x.ref == e.Ref })
+	i := slices.IndexFunc(d.suspicions, func(x *suspicion) bool { return x.ref == e.Ref })
 	if i < 0 {
 		return // the inquiry has already failed
 	}
-	x := d.doubts[i]
+	x := d.suspicions[i]
 	if !e.Confirms {
 		d.retract(f, x)
 		return
@@ -112,7 +112,7 @@ func (d *Doubts) others(f *Facts) []member.Node {
 // broken reports a broken connection to some members, to find out whether this node is isolated. A
 // member that receives the report has a connection with this node, and so confirms no refusal.
 func (d *Doubts) broken(f *Facts, n member.Node) {
-	if d.suspect(f, n) == nil || !d.TrustRefusals || len(d.contacting) >= maxDoubts {
+	if d.suspect(f, n) == nil || !d.TrustRefusals || len(d.contacting) >= maxSuspicions {
 		return
 	}
 	contacts := d.others(f)

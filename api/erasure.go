@@ -87,7 +87,7 @@ func (s *sources) depositIn(ctx context.Context, entityType, id string) {
 	}
 	ctx = sharding.CommandID(once.With(erasure.Observe(ctx, nil), nil), command)
 	reply, err := persistence.Void(ctx, s.node, entityType, id, erasure.SecretMethod, rand.Text())
-	if sharding.CodeOf(err) != sharding.Malformed { // release 5 cannot store a secret
+	if sharding.CodeOf(err) != sharding.Malformed { // Malformed comes from an older node, which cannot store a secret
 		secret, _ := reply.([]byte)
 		s.add(erasure.Source{Type: entityType, ID: id, Command: command}, secret, err)
 	}

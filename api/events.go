@@ -478,7 +478,7 @@ func (e *events[S, E]) run(ctx context.Context) {
 		}
 		known := e.last
 		e.catchUp(ctx)
-		// Nodes of release 3 publish nothing, and may own the entity during a rolling update.
+		// Poll in case the entity's owner sends no notifications; see docs/reference/formats.md.
 		look.Reset(lookIn(soon || e.last > known))
 	}
 }

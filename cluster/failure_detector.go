@@ -82,8 +82,8 @@ func (c *Cluster) reportSuspect(ctx context.Context, e protocol.Tell) bool {
 	return err == nil
 }
 
-// askWitness reports whether a member confirms that another one refuses connections. A node of
-// release 5 or earlier does not have the service, and so never confirms.
+// askWitness reports whether a member confirms that another one refuses connections. A node without the
+// service never confirms; see docs/reference/formats.md.
 func (c *Cluster) askWitness(ctx context.Context, e protocol.AskWitness) bool {
 	payload, err := wire.EncodeSuspect(e.About)
 	if err != nil {

@@ -21,9 +21,10 @@ type progress struct {
 	// Expression and Zone define the occurrences after Done, until a node with others takes over.
 	Expression string `json:"expression"`
 	Zone       string `json:"zone"`
-	// Cluster is the cluster of the last writer. Release 5 removes it, together with the following fields.
+	// Cluster is the cluster of the last writer. Older nodes remove this field and the following ones; see
+	// docs/reference/formats.md.
 	Cluster string `json:"cluster,omitempty"`
-	// Upgraded is when a node last took over from release 5.
+	// Upgraded is when a node last found that those fields were missing.
 	Upgraded time.Time `json:"upgraded,omitzero"`
 	// Current is stored before the function is first called for a run. Last is the previous run.
 	Current *scheduled.Run `json:"current,omitempty"`

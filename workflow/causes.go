@@ -126,7 +126,7 @@ type stepError struct {
 func (x *execution) stepError(r *record) error {
 	err := r.err("", "")
 	var causes []cause
-	if err == nil || json.Unmarshal(r.Bytes, &causes) != nil { // release 4 did not record causes
+	if err == nil || json.Unmarshal(r.Bytes, &causes) != nil { // older histories have no causes
 		return err
 	}
 	return &stepError{err, x, *r, causes}
@@ -177,7 +177,7 @@ func (o *outcome) endError(entityType, id string) error {
 	err := o.err(entityType, id)
 	failure, ok := errors.AsType[*sharding.Error](err)
 	var causes []cause
-	if ok && json.Unmarshal(o.Bytes, &causes) == nil { // release 5 did not record causes
+	if ok && json.Unmarshal(o.Bytes, &causes) == nil { // older histories have no causes
 		failure.Err = &endError{failure.Err, causes}
 	}
 	return err

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// limitedSuffix follows the name of a step with a Limit in the history until the step has finished.
-	// Release 5 would run the step without a slot. Because of the suffix, it finds that the history does not
-	// fit its code, and blocks the workflow until another node takes it.
+	// limitedSuffix follows the name of a step with a Limit in the history until the step has finished. An
+	// older node would run the step without a slot. The suffix makes it block the workflow instead, because
+	// the history does not match its code; see docs/reference/formats.md.
 	limitedSuffix = " [has a workflow.Limit]"
 	// slotTimeout limits a call whose reply is not deferred.
 	slotTimeout = 2 * time.Second

@@ -8,8 +8,8 @@ import (
 )
 
 // A workflow runs in the tenant scope of the call that has started it. The scope is stored at the end of
-// begun.Key, which release 5 treats as opaque and copies to each round. That release could mistake a new field
-// for a renamed one, and refuse to load the workflow.
+// begun.Key, which older nodes copy to each round (see docs/reference/formats.md). They could mistake a new
+// field for a renamed one, and refuse to load the workflow.
 
 // keyWith returns a new value for begun.Key.
 func keyWith(s tenant.Scope) string {

@@ -131,7 +131,7 @@ type CallHeader struct {
 	TellMillis uint32
 	// Tenant is the scope of the caller; see package tenant.
 	Tenant string
-	// OptionalID sends CommandID in a field that release 5 ignores.
+	// OptionalID sends CommandID in a field that older nodes ignore; see docs/reference/formats.md.
 	OptionalID bool
 }
 

@@ -37,7 +37,7 @@ func Export(ctx context.Context, s Store, w io.Writer, o Options) (Footer, error
 	if err := alive("source", clusters); err != nil && !o.Force {
 		return Footer{}, err
 	}
-	// Programs of the first release read the owners of types as rows of clusters.
+	// Older programs read the owners of types as rows of clusters; see docs/reference/formats.md.
 	for _, typ := range types {
 		if typ.Cluster != "" {
 			clusters = append(clusters, Cluster{Name: journal.TypeRow(typ.name), Owner: typ.Claim().Owner})

@@ -13,7 +13,7 @@ import (
 
 // usage is how long the file has been open, and which command record was the newest at some times. It gives
 // the age of records without a clock that may be wrong: a record is deleted after the file has been open for
-// the retention. It is stored in the table meta, which programs of the first release do not read.
+// the retention. It is stored in the table meta, which older programs do not read.
 type usage struct {
 	// Minutes during which a process had the file open. If several have it open at the same time, a minute
 	// counts once.

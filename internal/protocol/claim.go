@@ -9,24 +9,23 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/table"
 )
 
-// The leader keeps the claim of its generation (the arbiter row in the store) up to date.
-// The claim names the voters, also those of a change that is about to be made: without both
-// sets nobody could decide later whether the generation is over. And the leader confirms
-// sessions only while its last write of the claim is younger than the lease, so that a new
-// node which sees the claim unchanged for longer may form the next generation. The
-// writes also show nodes whose connections are refused that the leader is alive, see
+// The leader keeps its generation's claim, the arbiter row in the store, up to date. The claim lists the
+// voters, including those of an upcoming change, because both sets are needed to decide later whether the
+// generation can still have a quorum. The leader confirms sessions only while its last write of the claim is
+// younger than the lease, so a new node that sees the claim unchanged for longer may form the next generation.
+// The writes also prove that the leader is alive to nodes whose connections it refuses; see
 // generation.Silence.
 
 const (
 	// renewLease is the minimum number of renewals within one lease.
 	renewLease = 12
-	// againAfter is the time before a leader tries again what has failed, and between two
-	// looks at the voters when nothing has changed.
-	againAfter = 200 * time.Millisecond
+	// retryInterval is the delay before a leader retries a failed operation, and the time between two checks
+	// of the voters if nothing has changed.
+	retryInterval = 200 * time.Millisecond
 )
 
-// Generation is what a member knows of its generation for as long as it is in it. Its
-// session and its terms as the leader share it.
+// Generation is a member's state for its current generation. It is shared by the member's Session and by each
+// of its terms as Leader.
 type Generation struct {
 	Number uint64
 	// First is the first command of its table, if this member formed it.
@@ -65,13 +64,13 @@ type (
 		Ref Ref
 		Row generation.Row
 		OK  bool
-		Why string // it failed
+		Why string // the reason for a failure
 	}
-	// Share says that another node is about to be accepted. It gets one Written.
+	// Share reports that another node is about to be accepted. It receives exactly one Written.
 	Share struct{ From any }
-	// Close says that the last member is leaving, whose session is over: no session is
-	// confirmed any more, and the claim gets no voters, so that the next generation need
-	// not wait. It gets one Written.
+	// Close reports that the last member is leaving and that its session has expired. The leader stops
+	// confirming sessions and removes the voters from the claim, so that the next generation need not wait. It
+	// receives exactly one Written.
 	Close struct{ From any }
 )
 
@@ -86,7 +85,7 @@ type (
 		Old  uint64
 		Next generation.Row
 	}
-	// Written answers Share and Close. It is Applied when the claim says so, Failed when
+	// Written is the reply to Share and Close. Its outcome is Applied if the claim has been updated, Failed if
 	// there is a newer generation, and Unknown otherwise.
 	Written struct {
 		From any
@@ -96,20 +95,21 @@ type (
 
 // claim is the state of the claim in a leader's term.
 type claim struct {
-	wish, shown uint64 // counts what the claim should say, and how much of that it says
+	wish, shown uint64 // the desired and the stored version of the content
 	write       *write // in progress
-	again       time.Time
+	retryAt     time.Time
 	written     time.Time // when the last successful write was sent
 	// free means that the claim promises no lease: new nodes need proof of death, and this
 	// leader needs no store.
-	free     bool
-	yields   uint64 // the wish that another side may continue the generation, 0 for none
-	lossy    bool   // what it says, see generation.Row
-	waiting  []writer
-	deserted time.Time // when the leadership was last transferred because the store was out of reach
+	free          bool
+	yields        uint64 // the wish that another side may continue the generation, 0 for none
+	lossy         bool   // the stored value of generation.Row.Lossy
+	waiting       []writer
+	transferredAt time.Time // when the leadership was last transferred because the store was out of reach
 }
 
-// write of the claim: read it, make sure that this node still leads, replace it.
+// A write is an update of the claim in progress. It reads the row, verifies that this node still leads, and
+// then replaces the row.
 type write struct {
 	ref  Ref
 	wish uint64
@@ -118,23 +118,24 @@ type write struct {
 	sent time.Time
 }
 
-// writer waits until the claim says what it wants.
+// A writer is a Share or Close that waits for its version of the claim to be stored.
 type writer struct {
 	from   any
 	wish   uint64
 	closes bool
 }
 
-// wants has the claim written, because it should say something else from now on.
+// wants schedules a write because the desired content of the claim has changed. It returns the new value of
+// wish.
 func (c *claim) wants() (wish uint64) {
 	c.wish++
 	return c.wish
 }
 
-// keepClaim writes the claim when it should say something else or its lease is due.
+// keepClaim starts a write if the claim is out of date or its lease must be renewed.
 func (l *Leader) keepClaim(f *Facts) {
 	c := &l.claim
-	if !l.Store || c.write != nil || f.Now.Before(c.again) || c.shown == c.wish && !l.writeDue(f) {
+	if !l.Store || c.write != nil || f.Now.Before(c.retryAt) || c.shown == c.wish && !l.writeDue(f) {
 		return
 	}
 	if l.closed && f.Table.Held {
@@ -159,14 +160,14 @@ func (l *Leader) claimRead(f *Facts, e ClaimRead) {
 	switch {
 	case w == nil || w.ref != e.Ref:
 	case !e.OK:
-		l.notWritten(f)
+		l.writeFailed(f)
 	case e.Row.Generation != l.Generation.Number:
 		if e.Row.Generation > l.Generation.Number {
 			l.Generation.superseded = true
 			l.do(Suspend{e.Row.Generation})
 		}
-		l.written(func(writer) bool { return true }, Failed)
-		l.notWritten(f)
+		l.notifyWriters(func(writer) bool { return true }, Failed)
+		l.writeFailed(f)
 	case f.Table.Dissolved != "" && !l.closed:
 		// The other members are ending, so nothing may be committed any more. But no later leader
 		// changes the voters either, so they stay as the claim has them.
@@ -176,14 +177,14 @@ func (l *Leader) claimRead(f *Facts, e ClaimRead) {
 			l.change = nil
 		}
 		if w.next.Abdicated == e.Row.Abdicated {
-			l.shows(f, w)
+			l.writeSucceeded(f, w)
 			return
 		}
 		l.replace(f, Applied)
 	default:
-		w.wish, w.old, w.next = l.claim.wish, e.Row.Version, l.says(f, e.Row)
+		w.wish, w.old, w.next = l.claim.wish, e.Row.Version, l.desiredRow(f, e.Row)
 		if same(e.Row, w.next) && !l.writeDue(f) {
-			l.shows(f, w)
+			l.writeSucceeded(f, w)
 			return
 		}
 		// A deposed leader must not overwrite the voters of a later one. If there is a later
@@ -192,8 +193,8 @@ func (l *Leader) claimRead(f *Facts, e ClaimRead) {
 	}
 }
 
-// says returns what the claim should say in place of row.
-func (l *Leader) says(f *Facts, row generation.Row) generation.Row {
+// desiredRow returns the row that should replace row.
+func (l *Leader) desiredRow(f *Facts, row generation.Row) generation.Row {
 	now := Voting(f.Raft.Servers())
 	next := row.Changed(now, now)
 	switch c := l.change; {
@@ -204,7 +205,7 @@ func (l *Leader) says(f *Facts, row generation.Row) generation.Row {
 		next.Since = c.since
 	}
 	next.Abdicated = row.Abdicated || l.claim.yields > 0
-	next.Lease, next.Lossy, next.Lock = l.promises(row, next), l.lossy(f, row.Lossy), ""
+	next.Lease, next.Lossy, next.Lock = l.promisedLease(row, next), l.lossy(f, row.Lossy), ""
 	if g := l.Generation; !g.shared && !f.Table.Held { // no other process may have a session
 		next.Lock = g.Lock
 	}
@@ -215,8 +216,8 @@ func same(a, b generation.Row) bool {
 	return a.Same(b) && a.Since == b.Since && a.Lease == b.Lease && a.Lossy == b.Lossy && a.Lock == b.Lock
 }
 
-// lossy reports whether all members agree to generation.Row.Lossy. For members that have not
-// renewed yet, the present claim counts, as in promises.
+// lossy reports whether all members agree to generation.Row.Lossy. For members that have not renewed yet, it
+// uses the value in the current claim, as promisedLease does.
 func (l *Leader) lossy(f *Facts, says bool) bool {
 	for _, m := range f.Table.Members() {
 		agrees := says
@@ -230,11 +231,11 @@ func (l *Leader) lossy(f *Facts, says bool) bool {
 	return true
 }
 
-// promises returns the lease that the claim may promise with the voters of next. It is 0
+// promisedLease returns the lease that the claim may promise with the voters of next. It is 0
 // unless all of them, any of which may become leader, use the same lease. For voters that
 // have not renewed yet, the lease in the present row counts, because the leader that wrote
 // it knew theirs.
-func (l *Leader) promises(row, next generation.Row) time.Duration {
+func (l *Leader) promisedLease(row, next generation.Row) time.Duration {
 	lasts := l.Generation.Lasts
 	for _, v := range next.Registered() {
 		keeps := time.Duration(0)
@@ -254,7 +255,7 @@ func (l *Leader) promises(row, next generation.Row) time.Duration {
 func (l *Leader) replace(f *Facts, o Outcome) {
 	w := l.claim.write
 	if o != Applied {
-		l.notWritten(f)
+		l.writeFailed(f)
 		return
 	}
 	w.sent = f.Now
@@ -270,36 +271,36 @@ func (l *Leader) replace(f *Facts, o Outcome) {
 func (l *Leader) replaced(f *Facts, ok bool) {
 	w := l.claim.write
 	if !ok {
-		l.notWritten(f)
+		l.writeFailed(f)
 		return
 	}
 	l.claim.written, l.claim.free = w.sent, w.next.Lease == 0
 	l.Generation.Lease.Touched(w.sent, w.next.Lease)
-	l.shows(f, w)
+	l.writeSucceeded(f, w)
 }
 
-// shows ends a write: the claim says what it should have said then.
-func (l *Leader) shows(f *Facts, w *write) {
+// writeSucceeded records that the claim has the content that was desired when w was prepared.
+func (l *Leader) writeSucceeded(f *Facts, w *write) {
 	l.claim.write, l.claim.shown, l.claim.lossy = nil, w.wish, w.next.Lossy
 	l.Generation.unlocked = w.next.Lock == "" && l.Generation.shared
-	l.written(func(x writer) bool { return x.wish <= w.wish }, Applied)
+	l.notifyWriters(func(x writer) bool { return x.wish <= w.wish }, Applied)
 	if c := l.change; c != nil && c.ref == 0 && c.wish <= w.wish {
 		l.makeChange(f)
 	}
 }
 
-// notWritten ends a write that has failed or whose outcome is unknown.
-func (l *Leader) notWritten(f *Facts) {
-	l.claim.write, l.claim.again = nil, f.Now.Add(againAfter)
-	l.written(func(x writer) bool { return !x.closes }, Unknown)
+// writeFailed ends a write that has failed or whose outcome is unknown.
+func (l *Leader) writeFailed(f *Facts) {
+	l.claim.write, l.claim.retryAt = nil, f.Now.Add(retryInterval)
+	l.notifyWriters(func(x writer) bool { return !x.closes }, Unknown)
 	if l.change != nil && l.change.ref == 0 {
 		l.abandon()
 	}
 	l.leaveStore(f)
 }
 
-// written answers those who wait for the claim.
-func (l *Leader) written(which func(writer) bool, o Outcome) {
+// notifyWriters sends an outcome to the writers that which selects.
+func (l *Leader) notifyWriters(which func(writer) bool, o Outcome) {
 	l.claim.waiting = slices.DeleteFunc(l.claim.waiting, func(w writer) bool {
 		if which(w) {
 			l.do(Written{w.from, o})
@@ -309,8 +310,8 @@ func (l *Leader) written(which func(writer) bool, o Outcome) {
 	})
 }
 
-// Yields reports whether the claim has yet to say that this side leaves the generation to another
-// one. This node must not end before, because no other does it.
+// Yields reports whether this node has yet to write to the claim that another side may continue the
+// generation. It must not exit before that, because no other node would write it.
 func (l *Leader) Yields() bool {
 	for _, p := range l.proposed {
 		if p.kind == dissolution && p.yield {
@@ -324,10 +325,10 @@ func (l *Leader) Yields() bool {
 // of its lease, because other nodes may reach it.
 func (l *Leader) leaveStore(f *Facts) {
 	lasts := l.Generation.Lasts
-	if lasts == 0 || l.claim.free || l.change != nil || l.Generation.Lease.Left(f.Now) >= lasts/2 || f.Now.Sub(l.claim.deserted) < lasts/4 {
+	if lasts == 0 || l.claim.free || l.change != nil || l.Generation.Lease.Left(f.Now) >= lasts/2 || f.Now.Sub(l.claim.transferredAt) < lasts/4 {
 		return
 	}
-	l.claim.deserted = f.Now
+	l.claim.transferredAt = f.Now
 	l.transfer(f, "the claim could not be written")
 }
 
@@ -338,11 +339,11 @@ func (l *Leader) mayConfirm(now time.Time) (left time.Duration, ok bool) {
 		left = g.Lease.Left(now)
 		return left, left > 0
 	}
-	// A later promise binds from the write on that makes it.
+	// A later promise takes effect only with the write that contains it.
 	return l.Generation.Lasts, true
 }
 
-// share has the lock removed from the claim, before another node gets a session.
+// share removes the lock from the claim, which must happen before another node gets a session.
 func (l *Leader) share(e Share) {
 	if l.Generation.Lock == "" || l.Generation.unlocked {
 		l.do(Written{e.From, Applied})

@@ -137,7 +137,7 @@ func TestDeposedLeaderDoesNotWriteClaim(t *testing.T) {
 	if len(commit) != 1 || commit[0].Cmd != nil {
 		t.Fatalf("got %v, want proof that this node still leads", commit)
 	}
-	out := append(w.step(Committed{commit[0].Ref, Unknown}), w.pass(againAfter/2)...)
+	out := append(w.step(Committed{commit[0].Ref, Unknown}), w.pass(retryInterval/2)...)
 	if swap := of[SwapClaim](out); len(swap) > 0 {
 		t.Errorf("got %v although another node may lead", swap)
 	}

@@ -23,10 +23,10 @@ const stuckEvery = 500 * time.Millisecond
 // that this leader does not receive their releases.
 func (l *Leader) endStuckMoves(f *Facts) {
 	ending := l.book.Revoked(session.StuckMove)
-	if len(ending) == 0 && f.Now.Sub(l.unstuck) < stuckEvery {
+	if len(ending) == 0 && f.Now.Sub(l.stuckChecked) < stuckEvery {
 		return
 	}
-	l.unstuck = f.Now
+	l.stuckChecked = f.Now
 	overdue := l.overdue(f)
 	if len(ending) == 0 && len(overdue) == 0 {
 		return

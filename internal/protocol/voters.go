@@ -54,10 +54,10 @@ func Voting(servers []voters.Server) []member.Node {
 // changed, and now and then.
 func (l *Leader) keepMembers(f *Facts) {
 	all := f.Table.Members() // another slice as soon as a member changes
-	if f.Now.Before(l.look) && len(all) > 0 && len(all) == len(l.looked) && &all[0] == &l.looked[0] {
+	if f.Now.Before(l.nextMemberCheck) && len(all) > 0 && len(all) == len(l.checkedMembers) && &all[0] == &l.checkedMembers[0] {
 		return
 	}
-	l.looked, l.look = all, f.Now.Add(againAfter)
+	l.checkedMembers, l.nextMemberCheck = all, f.Now.Add(retryInterval)
 	if servers := f.Raft.Servers(); len(servers) > 0 {
 		l.advance(f, servers)
 		l.keepVoters(f, servers)
@@ -77,7 +77,7 @@ func (l *Leader) keepVoters(f *Facts, servers []voters.Server) {
 		last, ok := l.last[id]
 		return ok && last.RaftIndex+caughtUp >= target
 	})
-	l.catching = step.Kind == voters.Wait
+	l.catchingUp = step.Kind == voters.Wait
 	switch step.Kind {
 	case voters.None, voters.Wait:
 	case voters.Transfer:
@@ -184,7 +184,7 @@ func (l *Leader) changed(f *Facts, ok bool) {
 	if !ok {
 		return
 	}
-	l.look = f.Now
+	l.nextMemberCheck = f.Now
 	if c.Kind != voters.Transfer {
 		l.do(Changed{c.Step})
 	}

@@ -133,7 +133,8 @@ const Scheme = "dynamodb"
 //	dynamodb://table?region=eu-central-1&endpoint=http://127.0.0.1:8000
 //
 // The parameters region and endpoint default to the settings in the environment.
-// fence=activation sets FenceAtActivation, and tail=off sets NoTail.
+// fence=activation sets FenceAtActivation, tail=off sets NoTail, and a parameter such as
+// retention=720h sets Retention.
 //
 // Errors never include parts of the URL that might be a password.
 func ParseURL(text string) (Config, error) {
@@ -169,8 +170,12 @@ func ParseURL(text string) (Config, error) {
 			c.FenceAtActivation = true
 		case name == "tail" && value == "off":
 			c.NoTail = true
+		case name == "retention":
+			if c.Retention, err = time.ParseDuration(value); err != nil || c.Retention <= 0 {
+				errs = append(errs, fmt.Errorf("journal/dynamodb: parameter retention=%q of the store: want a positive duration, such as 720h for 30 days", value))
+			}
 		default:
-			errs = append(errs, fmt.Errorf("journal/dynamodb: parameter %s=%q of the store: there are region, endpoint, fence=activation and tail=off", name, value))
+			errs = append(errs, fmt.Errorf("journal/dynamodb: parameter %s=%q of the store: there are region, endpoint, retention, fence=activation and tail=off", name, value))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {

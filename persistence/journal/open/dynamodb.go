@@ -3,6 +3,7 @@
 package open
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,7 @@ func dynamoDBOpener(text string) (opener, error) {
 	}
 	return func(ctx context.Context, c Config) (Store, error) {
 		cfg := cfg
-		cfg.Retention, cfg.Logger = c.Retention, c.Logger
+		cfg.Retention, cfg.Logger = cmp.Or(cfg.Retention, c.Retention), c.Logger
 		return opened(dynamodb.Open(ctx, cfg))
 	}, nil
 }

@@ -29,7 +29,8 @@ type Config struct {
 	// and never creates a DynamoDB table.
 	Create bool
 	// Retention is how long the store keeps a command's record in order to recognize
-	// retries. Zero selects the store's default.
+	// retries. Zero selects the store's default. The parameter retention of a DynamoDB URL
+	// takes precedence.
 	Retention time.Duration
 	// Logger receives log records. By default they are discarded.
 	Logger *slog.Logger

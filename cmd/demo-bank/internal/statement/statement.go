@@ -24,9 +24,8 @@ const (
 	// gather is the least time between two looks at a slice under load, when
 	// transactions have more events each, and the accounts more of the processor.
 	gather = 500 * time.Millisecond
-	// In DynamoDB every look is paid for.
-	pollTable   = time.Second
-	pollTableTo = 2 * time.Second
+	// gatherTable replaces gather on DynamoDB, which bills every read.
+	gatherTable = time.Second
 )
 
 // Store is a view and the projection that feeds it.
@@ -81,8 +80,7 @@ func InDynamoDB(ctx context.Context, source Source, cfg dynamodb.Config) (*Store
 	}
 	v := newTable(store)
 	return &Store{View: v, close: v.Close, Entity: projection.New(projection.Config[bank.Event, *page]{
-		Name: name, Source: source, View: pages{projection.Idempotent(store), v}, Handle: v.enter, Processes: processes,
-		PollFrom: pollTable, PollTo: pollTableTo, Gather: pollTable,
+		Name: name, Source: source, View: pages{projection.Idempotent(store), v}, Handle: v.enter, Processes: processes, Gather: gatherTable,
 	})}, nil
 }
 

@@ -52,7 +52,7 @@ func startBank(t *testing.T) *bank {
 	// Without latency, the projections would not compete, and would never read the index too early.
 	s.table.indexDelay = 15 * time.Millisecond
 	s.table.on(func(context.Context, string, any) error {
-		time.Sleep(3*time.Millisecond + rand.N(4*time.Millisecond))
+		pass(3*time.Millisecond + rand.N(4*time.Millisecond))
 		return nil
 	}, nil)
 	accounts := persistence.NewType("account", func(balance int, e deposited) int { return balance + e.Amount })
@@ -108,7 +108,7 @@ func (s *bank) settle(t *testing.T) {
 	if err := s.Live(ctx); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(150 * time.Second)
+	pass(150 * time.Second)
 }
 
 // depositEach makes one deposit with a key per second, and waits for the projections.
@@ -122,9 +122,9 @@ func (s *bank) depositEach(t *testing.T, accounts int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Second)
+		pass(time.Second)
 	}
-	time.Sleep(10 * time.Second)
+	pass(10 * time.Second)
 	if got := s.handled.Load(); got != 3*int64(s.deposits) {
 		t.Fatalf("the projections have received %d events, want %d", got, 3*s.deposits)
 	}
@@ -180,9 +180,9 @@ func TestCostOfCluster(t *testing.T) {
 		const accounts = 150
 		s := startBank(t)
 		s.depositEach(t, accounts)
-		time.Sleep(time.Minute)
+		pass(time.Minute)
 
-		idle, _ := s.measure(func() { time.Sleep(idleFor) })
+		idle, _ := s.measure(func() { pass(idleFor) })
 		hour := idle.times(1 / idleFor.Hours())
 		checkCost(t, "An idle month", hour.times(hoursPerMonth/1e6), 10)
 		if got, want := quoted(t, "../../../deploy/ecs/up", `\nidle_table=(\d+)`), hour.times(hoursPerMonth).dollars(); math.Abs(got-want) > 0.5 {
@@ -202,7 +202,7 @@ func TestCostOfCluster(t *testing.T) {
 		}
 		for _, at := range s.Places() {
 			at.Now().Leave()
-			time.Sleep(40 * time.Second)
+			pass(40 * time.Second)
 		}
 		s.settle(t)
 		if scans, added := s.table.counted()["Scan"], s.table.accountItems()-before; scans > 0 || added > 0 {

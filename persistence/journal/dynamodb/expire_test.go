@@ -9,6 +9,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
+// pass lets virtual time pass.
+func pass(d time.Duration) { <-time.After(d) }
+
 func keyed(tok journal.Token, expected uint64, id string, replySize int) journal.Append {
 	a := adds(tok, "a", expected, "event")
 	a.Command = &journal.Command{ID: id, Reply: make([]byte, replySize)}
@@ -60,16 +63,16 @@ func TestCommandRecordsExpire(t *testing.T) {
 				f := newFake()
 				s := f.open(t, func(c *Config) { c.Retention = test.retention })
 				tok := claim(t, s, 1)
-				time.Sleep(999 * time.Millisecond) // the Date header omits this
+				pass(999 * time.Millisecond) // the Date header omits this
 				must(t, s, keyed(tok, 0, test.id, 1))
 				if test.unstamped {
 					delete(f.get(key(streamKey(stream("a")), origin())), attrStamp)
 				}
-				time.Sleep(test.kept)
+				pass(test.kept)
 				if err := one(t.Context(), s, keyed(tok, 1, test.id, 1)); !is[*journal.DuplicateError](err) || !recorded(t, s, test.id) {
 					t.Fatalf("at the end of the retention period: got %v, want a DuplicateError", err)
 				}
-				time.Sleep(5 * time.Second)
+				pass(5 * time.Second)
 				if recorded(t, s, test.id) {
 					t.Fatal("the record has not expired")
 				}
@@ -89,7 +92,7 @@ func TestExpiryIgnoresClocksOfNodes(t *testing.T) {
 		const wrong = 72 * time.Hour
 		f.ahead.Store(int64(wrong)) // the writer's clock is behind
 		must(t, s, keyed(claim(t, s, 1), 0, "k", 1))
-		time.Sleep(2 * wrong)
+		pass(2 * wrong)
 		f.ahead.Store(int64(-wrong + time.Hour)) // an hour has passed, and the reader's clock is ahead
 		if !recorded(t, f.open(t, nil), "k") {
 			t.Error("the record has expired after an hour")
@@ -125,12 +128,12 @@ func TestExpiredLargeRepliesAreRemoved(t *testing.T) {
 			}
 		}
 		write(2*sweepItems + 1)
-		time.Sleep(13 * time.Hour)
+		pass(13 * time.Hour)
 		write(2)
 		if n := f.records(); n != 2*sweepItems+3 {
 			t.Fatalf("got %d records within the retention period, want all", n)
 		}
-		time.Sleep(13 * time.Hour)
+		pass(13 * time.Hour)
 		write(3)
 		if page, err := s.Read(t.Context(), stream("a"), 0, 0); err != nil || uint64(len(page.Events)) != seq || f.records() != 5 {
 			t.Errorf("got %d records and %d events (%v), want 5 and %d", f.records(), len(page.Events), err, seq)

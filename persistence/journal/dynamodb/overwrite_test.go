@@ -67,12 +67,15 @@ func TestOverwriteInFlightIsFenced(t *testing.T) {
 	old, next := f.open(t, nil), f.open(t, nil)
 	tok := claim(t, old, 1)
 	mustOverwrite(t, old, overwrites(tok, 0, "1"), 1)
-	f.on(func(_ context.Context, _ string, in any) error {
-		if isOverwrite(in) {
-			claim(t, next, 2)
-			texts(t, next)
+	f.on(func(ctx context.Context, _ string, in any) error {
+		if !isOverwrite(in) {
+			return nil
 		}
-		return nil
+		if _, err := next.Claim(ctx, account, 1, 2, "node-2"); err != nil {
+			return err
+		}
+		_, err := next.Read(ctx, stream("a"), 0, 0)
+		return err
 	}, nil)
 	if _, err := old.Overwrite(t.Context(), overwrites(tok, 1, "late")); !is[*journal.FencedError](err) || texts(t, next) != "1" {
 		t.Errorf("got %v and %q, want a FencedError and no change", err, texts(t, next))

@@ -301,11 +301,22 @@ func TestLagGrowsWhileHandlerHangs(t *testing.T) {
 		if got := b.Health().Lag; got != 20*time.Second {
 			t.Errorf("got lag %v, want 20s", got)
 		}
-		close(resume)
+		resume <- struct{}{}
 		<-time.After(5 * time.Second)
 		if got := b.Health().Lag; got != 0 {
 			t.Errorf("after the handler returned: got lag %v, want 0", got)
 		}
+
+		events, _ := l.typ.EncodeEvents(Deposited{1})
+		skewed := journal.Append{Stream: journal.Stream{Shard: oneShard, ID: "b"}, Token: l.token, Events: events, Time: time.Now().Add(-time.Hour)}
+		if err := l.store.Append(t.Context(), []journal.Append{skewed})[0].Err; err != nil {
+			t.Fatal(err)
+		}
+		<-time.After(20 * time.Second)
+		if got := b.Health().Lag; got < 20*time.Second || got > 20*time.Second+2*projection.DefaultPollTo {
+			t.Errorf("with a writer whose clock is an hour behind: got lag %v, want about 20s", got)
+		}
+		close(resume)
 		run.end(t)
 	})
 }

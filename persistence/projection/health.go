@@ -24,7 +24,7 @@ type Health struct {
 	// Lag is how far the view is behind the journal: the age of the oldest unhandled event.
 	// If a slice is failing, Lag is that age or the duration of the failure, whichever is
 	// longer. Lag ignores the slices counted in Building. Clock skew between nodes affects
-	// the age of an event.
+	// the age of an event, so the age is limited to the time since its slice was up to date.
 	Lag time.Duration
 	// Defect is the defect of the first slice that has one.
 	Defect Defect
@@ -48,7 +48,9 @@ type Health struct {
 type sliceHealth struct {
 	failure Failure // has no Cause while the slice makes progress
 	// pending is the time of the oldest event that is known to be unhandled.
-	pending  time.Time
+	pending time.Time
+	// upToDate is when the slice last had no such event. Unlike pending, it is from this node's monotonic clock.
+	upToDate time.Time
 	building bool
 	defect   Defect
 }
@@ -94,10 +96,11 @@ func (b *Bound[E, Tx]) Health() Health {
 			out.Building++
 			continue
 		}
-		for _, since := range []time.Time{s.pending, s.failure.Since} {
-			if !since.IsZero() {
-				out.Lag = max(out.Lag, now.Sub(since))
-			}
+		if !s.pending.IsZero() {
+			out.Lag = max(out.Lag, min(now.Sub(s.pending), now.Sub(s.upToDate)))
+		}
+		if !s.failure.Since.IsZero() {
+			out.Lag = max(out.Lag, now.Sub(s.failure.Since))
 		}
 	}
 	return out

@@ -268,8 +268,8 @@ step_formation() {
 
 # Injects faults into a bank while clients use it, and checks their histories but no timings. The faults replace all
 # tasks together, kill the leader and a member, isolate a zone, pause processes, and partition one direction. A second
-# run uses PostgreSQL, with store outages, lossy links and clock skew. A third uses gRPC, with refused connections. It
-# takes five minutes.
+# run uses PostgreSQL, with store outages, lossy links and clock skew. A third uses gRPC, with refused connections. A
+# fourth checks how the service describes each kind of problem. The step takes about 18 minutes.
 step_chaos() {
 	[ "$(id -u)" = 0 ] || die "network namespaces need root: run 'sudo .ci/run chaos'"
 	need_namespaces

@@ -26,7 +26,7 @@ func main() {
 	db, err := postgres.OpenView(postgres.Config{URL: strings.TrimPrefix(os.Args[len(os.Args)-1], "--store=")})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
-		os.Exit(2)
+		os.Exit(2) //nolint:forbidigo // this is main
 	}
 	accounts := persistence.NewType("account", func(n int, e deposited) int { return n + e.Amount })
 	accounts.Shards = 12

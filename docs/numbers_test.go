@@ -26,10 +26,11 @@ var readmeSources = map[string][]source{
 		{"benchmarks.md", `With (\d+) callers, Holdfast makes`},
 		{"benchmarks.md", `Holdfast makes ([\d,]+) calls per second`},
 	},
-	"Deposits over HTTP, stored in PostgreSQL, without views": {{"benchmarks.md", `\| Deposits into 10,000 accounts \| ([\d,]+) \| [\d.]+ \(`}},
-	"Memory per idle durable entity":                          {{"benchmarks.md", `\| Durable \| (\d+) \|`}},
-	"Failover after a process crash":                          {recovery("kill", "median", "ms"), recovery("cut", "worst", "s")},
-	"Failover after losing a host":                            {recovery("cut", "worst", "s"), recovery("pair-cut", "worst", "s")},
+	"A typical mix of calls over HTTP, with PostgreSQL and a view": {{"benchmarks.md", `\| \*\*Typical mix\*\* \| ([\d,]+) \| [\d.]+ \(`}},
+	"Deposits over HTTP, stored in PostgreSQL, without views":      {{"benchmarks.md", `\| Deposits into 10,000 accounts \| ([\d,]+) \| [\d.]+ \(`}},
+	"Memory per idle durable entity":                               {{"benchmarks.md", `\| Durable \| (\d+) \|`}},
+	"Failover after a process crash":                               {recovery("kill", "median", "ms"), recovery("cut", "worst", "s")},
+	"Failover after losing a host":                                 {recovery("cut", "worst", "s"), recovery("pair-cut", "worst", "s")},
 }
 
 // Each number in the README's performance table equals the measurement that its row quotes.

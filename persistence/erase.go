@@ -94,7 +94,7 @@ func (b *bound) newHistory(r Result[any], events eventList) (Result[any], eventL
 	return r, events
 }
 
-// addErasure makes an append delete the earlier history. If replies is set, it also deletes the recorded
+// addErasure extends an append to delete the earlier history. If replies is set, it also deletes the recorded
 // replies.
 func (e *entity) addErasure(a *journal.Append, next Result[any], replies bool) {
 	a.Forget, a.EraseReplies, a.Snapshot = e.seq > 0, replies, nil

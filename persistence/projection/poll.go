@@ -96,7 +96,7 @@ func (f *follower[E, Tx]) nextPoll(ctx context.Context) time.Duration {
 	return backoff.After(p.polls)
 }
 
-// distrust makes the projection's slices on this node poll at the usual rate, because an event had no notification.
+// distrust restores the usual polling rate for this node's slices, because an event had no notification.
 func (f *follower[E, Tx]) distrust(ctx context.Context) {
 	now := time.Now()
 	if f.distrustUntil.Swap(now.Add(distrustFor).UnixNano()) > now.UnixNano() {

@@ -154,7 +154,7 @@ func (t *together[E, Tx]) transact(ctx context.Context, changes []sliceChange[E,
 	})
 }
 
-// keepApart gives each slice its own transactions for a while.
+// keepApart prevents slices from sharing transactions for apartFor.
 func (t *together[E, Tx]) keepApart() { t.apartUntil.Store(time.Now().Add(apartFor).UnixNano()) }
 
 // commit handles events and moves their slices in one transaction. enter, which may be nil, is passed to

@@ -1,4 +1,4 @@
-# The long steps. long-steps.yaml lists which change needs which. Sourced by .ci/run.
+# The long steps. long-steps.yaml maps changed files to the steps that they require. Sourced by .ci/run.
 
 step_build() {
 	mkdir -p .bin
@@ -24,7 +24,7 @@ step_fuzz() {
 	done < <(git grep -oE '^func Fuzz[A-Za-z0-9_]*\(' -- '*_test.go')
 	[ ${#targets[@]} -gt 0 ] || die "no fuzz target found: the decoders must have some"
 	if [ -z "$fuzztime" ]; then
-		# Building and starting takes about 10 s of each target.
+		# Building and starting takes about 10 s per target.
 		fuzztime=$((${FUZZMINUTES:-15} * 60 * at_once / ${#targets[@]} - 10))
 		fuzztime=$((fuzztime > 60 ? 60 : fuzztime < 5 ? 5 : fuzztime))s
 	fi
@@ -64,7 +64,8 @@ fuzz_target() {
 	done
 } >"$1.log" 2>&1
 
-# All tests, with more histories and kills, and with every bug planted in the protocol. Each SEED has its own range of histories.
+# Runs all tests with more simulated histories and process kills, and checks that every bug planted in the
+# protocol is caught. Each SEED selects a different range of histories.
 step_histories() {
 	export HOLDFAST_FIRST_SEED=$(((${SEED:-1} - 1) * 10000 + 1))
 	echo "histories start at seed $HOLDFAST_FIRST_SEED"
@@ -78,7 +79,8 @@ step_histories() {
 	cat "$HOLDFAST_CHAOS_REPORT"
 }
 
-# Plants each bug of the whole-node simulation in a build of its own, and checks that it is caught. BUGS selects bugs by name.
+# Plants each bug of the whole-node simulation in a separate build, and checks that it is caught. BUGS selects
+# bugs by name.
 step_planted() {
 	go test -count=1 -v -timeout 0 ./internal/sim -run '^TestPlantedBugsAreCaught$' -mutations "${BUGS:-.}"
 }
@@ -280,7 +282,7 @@ step_chaos() {
 	.bin/chaos run --scenario ci --seed "${SEED:-1}" --rate "${RATE:-150}" --transfers --log-level warn
 	.bin/chaos run --store postgres --scenario store-down,lossy-link,clock-jump --name vpc-postgres --seed "${SEED:-1}" --rate "${RATE:-150}" --transfers --log-level warn
 	.bin/chaos run --scenario refusals --grpc --name vpc-refusals --seed "${SEED:-1}" --rate "${RATE:-150}" --transfers --log-level warn
-	go build -o .bin/holdfast ./cmd/holdfast # types the commands that the service advises
+	go build -o .bin/holdfast ./cmd/holdfast # the scenario uses it to run the commands that the service recommends
 	.bin/chaos run --store postgres --scenario problems --tasks 3 --rate 30 --seed "${SEED:-1}" --log-level warn
 }
 

@@ -14,7 +14,7 @@ debian() {
 	[ "$(id -u)" = 0 ] || die "$want is missing: run 'sudo apt-get install $*'"
 	mkdir -p .bin
 	(
-		flock 9 # another step may install something
+		flock 9 # a concurrent step may also be installing packages
 		installed "$want" && exit
 		[ -n "$(find .bin/debian.lists -mmin -60 2>/dev/null)" ] || { apt-get update -qq && touch .bin/debian.lists; }
 		DEBIAN_FRONTEND=noninteractive apt-get install -qq -y -o Dpkg::Use-Pty=0 -o DPkg::Lock::Timeout=600 --no-install-recommends "$@"
@@ -36,7 +36,7 @@ python() {
 	echo "$*" >"$dir/installed"
 }
 
-# node_package NAME PACKAGE does the same with npm.
+# node_package NAME PACKAGE installs an npm package into .bin/emulators/NAME.
 node_package() {
 	local dir=$PWD/.bin/emulators/$1
 	debian npm nodejs npm

@@ -9,7 +9,7 @@ step_format() {
 step_modules() {
 	go mod tidy -diff
 	go mod verify
-	local module # of benchmarks that nobody else needs
+	local module # some benchmarks are separate modules, so that the library does not depend on their imports
 	for module in $(git ls-files 'bench/*/go.mod'); do
 		(cd "$(dirname "$module")" && go mod tidy -diff) || die "run 'go mod tidy' in $(dirname "$module")"
 	done
@@ -44,8 +44,9 @@ step_test() {
 	GOFLAGS="$(go env GOFLAGS) -timeout=30m" go test ./... # the machine may be slow
 }
 
-# The race detector on the packages that ship in a node and import sync, including internal ones. Tests that pass a lot of virtual
-# time are left to race-all, because the race detector makes them ten times slower.
+# Runs the race detector on the packages that are part of a node and import sync, including internal ones. Tests
+# that simulate long periods of virtual time run only in race-all, because the race detector makes them ten
+# times slower.
 step_race() {
 	local all skip='AreSpreadByMeasuredLoad|DecideWhichSideSurvives|WhileLeaderRenewsLease|AreListedWhereverTheyAre|AFloodOfStarts|OfEndedWorkflowsAreDeleted|OnlyAboutSilentMembers|FlappingLink'
 	mapfile -t all < <(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{join .Imports " "}} {{end}}' ./... |
@@ -61,8 +62,8 @@ race() {
 		skip=(-skip "$2")
 		shift 2
 	fi
-	export HOLDFAST_PROTOCOL_HISTORIES=20 # one history is one goroutine
-	export HOLDFAST_FORMATION_RUNS=2      # each is thirty nodes, and the step test has more
+	export HOLDFAST_PROTOCOL_HISTORIES=20 # each history runs in one goroutine, so more would find no more races
+	export HOLDFAST_FORMATION_RUNS=2      # each run starts thirty nodes, and step_test does more runs
 	mapfile -t virtual < <(go list -f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}} {{join .Imports " "}} ' "$@" |
 		awk '/ testing\/synctest /{print $1}')
 	mapfile -t real < <(printf '%s\n' "$@" "${virtual[@]}" | sort | uniq -u)
@@ -107,7 +108,8 @@ step_shop() {
 	go test -count=1 -timeout 30m ./... # the machine may be slow
 }
 
-# The analyzer, which is a module of its own. It must report nothing for the demos and examples, in each way of running it.
+# Tests the analyzer, which is a separate module. It must report nothing for the demos and examples. The step
+# runs it directly, with go vet and with go tool.
 step_holdfastvet() (
 	tool=$PWD/.bin/holdfastvet
 	(
@@ -147,7 +149,7 @@ step_browser() {
 	mapfile -t packages < <(dirname "${files[@]}" | sort -u | sed 's|^|./|')
 	names=$(grep -ohE '^func Test[A-Za-z0-9_]+' "${files[@]}" | sed 's/^func //' | sort -u | paste -sd '|')
 	rm -rf .screenshots
-	go test -count=1 -tags browser -timeout 30m -run "^($names)\$" "${packages[@]}" # the others run in the step test
+	go test -count=1 -tags browser -timeout 30m -run "^($names)\$" "${packages[@]}" # the other tests run in step_test
 	[ -n "$(ls .screenshots 2>/dev/null)" ] || die "the tests took no screenshot"
 	ls .screenshots
 }

@@ -1,7 +1,7 @@
 # Steps that start a store or an emulator for their tests. Sourced by .ci/run.
 
-# What needs a server that is not Go, or a disk of its own. The three services are tested side by side: their tests wait more
-# than they work.
+# Runs the store tests that need an external server or a dedicated disk. The three servers are tested
+# concurrently, because their tests spend most of their time waiting.
 step_stores() {
 	local dir=$PWD/.bin/stores job failed=0
 	rm -rf "$dir"
@@ -12,7 +12,7 @@ step_stores() {
 	need_moto
 	go test -race -c -o "$dir/postgres.test" -tags postgres ./persistence/journal/postgres
 	go test -race -c -o "$dir/dynamodb.test" -tags dynamodb ./persistence/journal/dynamodb
-	# Without the race detector, which crashes in virtual time: see race.
+	# These are built without the race detector, which crashes in virtual time; see the function race.
 	go test -c -o "$dir/postgres-years.test" -tags postgres ./persistence/journal/postgres
 	go test -c -o "$dir/dynamodb-years.test" -tags dynamodb ./persistence/journal/dynamodb
 	go test -c -o "$dir/dynamoview.test" -tags dynamodb ./persistence/projection/dynamoview
@@ -28,7 +28,7 @@ step_stores() {
 	for job in postgres dynalite moto; do
 		if wait "${jobs[$job]}"; then
 			echo "-- $job: ok"
-			grep -hoE 'race of owners: .*' "$dir/$job.log" || failed=1 # it must have run
+			grep -hoE 'race of owners: .*' "$dir/$job.log" || failed=1 # fail unless the test of competing owners has run
 		else
 			failed=1
 			echo "-- $job: FAILED"
@@ -38,7 +38,7 @@ step_stores() {
 	return $failed
 }
 
-# A file system of a few megabytes, seen by these processes only.
+# Tests SQLite on a full disk, using an 8 MB file system in a private mount namespace.
 stores_disk() {
 	local as=-Urm
 	[ "$(id -u)" != 0 ] || as=-m
@@ -48,7 +48,7 @@ stores_disk() {
 		die "the test on a full disk failed, or may not mount a file system here"
 }
 
-# tests PACKAGE ARGS... runs the tests of a store from its folder.
+# tests PACKAGE ARGS... runs a store's test binary in its package directory.
 tests() {
 	local binary=$PWD/.bin/stores/$1.test
 	cd "persistence/journal/$1"
@@ -56,12 +56,12 @@ tests() {
 	"$binary" -test.v -test.timeout 40m "$@"
 }
 
-# The tests start a server of their own, as a user who is not root, and end it.
+# The tests start and stop their own server, which runs as an unprivileged user.
 stores_postgres() {
 	(tests postgres -test.skip 'ForYears$') && years postgres
 }
 
-# years PACKAGE lets the store last for two years of virtual time.
+# years PACKAGE runs the tests that use the store for two years of virtual time.
 years() {
 	(cd "persistence/journal/$1" && "../../../.bin/stores/$1-years.test" -test.v -test.timeout 40m -test.run 'ForYears$')
 }
@@ -70,8 +70,8 @@ stores_dynalite() {
 	DYNAMODB_TESTS='OnTheService|SurviveKill' on_dynalite dynamodb_tests_and_bank
 }
 
-# on_dynalite CHECK calls it with the URL of dynalite. A client that is killed in the middle of a request must not end that, as it
-# does by itself.
+# on_dynalite CHECK starts dynalite, and calls CHECK with its URL. It ignores ECONNRESET, because dynalite would
+# otherwise exit when a client is killed during a request.
 on_dynalite() {
 	on_emulator dynalite "$1" node -e '
 		process.on("uncaughtException", (e) => { if (e.code !== "ECONNRESET") { console.error(e); process.exit(1) } })
@@ -81,8 +81,8 @@ on_dynalite() {
 
 stores_moto() {
 	local dir=$PWD/.bin/emulators
-	# moto counts binary attributes as base64, so less fits into an item; and its threads check a condition and write in two
-	# steps, so they take turns.
+	# moto measures binary attributes in base64, so its items hold less data. Its conditional writes are not
+	# atomic, so requests are serialized with a lock.
 	DYNAMODB_TESTS=OnTheService HOLDFAST_DYNAMODB_TRANSACTIONS=required HOLDFAST_DYNAMODB_CONTENT=290000 on_emulator moto dynamodb_tests_and_views "$dir/moto/bin/python" -c "$(cat <<-'END'
 		import logging, sys, threading
 		from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_backend_app
@@ -101,19 +101,19 @@ dynamodb_tests() {
 	HOLDFAST_DYNAMODB_ENDPOINT=$1 tests dynamodb -test.run "$DYNAMODB_TESTS"
 }
 
-# A bank looks at its journal more often than moto can answer.
+# The bank tests run only on dynalite, because a bank polls its journal faster than moto can respond.
 dynamodb_tests_and_bank() {
 	HOLDFAST_DYNAMODB_ENDPOINT=$1 .bin/stores/statement.test -test.v -test.timeout 10m &&
 		(cd internal/compat && HOLDFAST_DYNAMODB_ENDPOINT=$1 ../../.bin/stores/compat.test -test.v -test.timeout 20m -test.run DynamoDB) &&
 		(dynamodb_tests "$1") && HOLDFAST_DYNAMODB_ENDPOINT=$1 years dynamodb && HOLDFAST_DYNAMODB_ENDPOINT=$1 idle_hour
 }
 
-# The costs of a cluster on DynamoDB, with a whole idle hour of virtual time.
+# Measures the cost of a cluster on DynamoDB, including a full idle hour of virtual time.
 idle_hour() {
 	(cd persistence/journal/dynamodb && HOLDFAST_TEST_IDLE=1h ../../../.bin/stores/dynamodb-years.test -test.v -test.run '^TestCostOfCluster$')
 }
 
-# Views may need transactions, which dynalite does not have.
+# The view tests run on moto, because they may need transactions, which dynalite does not support.
 dynamodb_tests_and_views() {
 	HOLDFAST_DYNAMODB_ENDPOINT=$1 .bin/stores/dynamoview.test -test.v -test.run OnTheService &&
 		HOLDFAST_DYNAMODB_ENDPOINT=$1 .bin/stores/statement.test -test.v -test.run OnTheService &&
@@ -153,7 +153,8 @@ aws_tests() {
 		go test -count 1 -p 1 -tags aws -timeout 30m ./bootstrap/ecstask ./chaos/onecs ./deploy/ecs
 }
 
-# The comparison with Apache Pekko, which is installed from Maven Central. It takes about five minutes.
+# Runs the benchmark comparison with Apache Pekko, which is installed from Maven Central. It takes about five
+# minutes.
 step_pekko() {
 	need_postgresql
 	debian javac default-jdk-headless

@@ -12,29 +12,33 @@ import (
 )
 
 const (
-	// troubleInterval is the time between two checks while the node is in trouble, and the minimum time
+	// troubleInterval is the time between two checks while the node is trying to recover, and the minimum time
 	// between two queries of the same node. calmInterval is the maximum time between checks otherwise.
 	troubleInterval, calmInterval = 50 * time.Millisecond, time.Second
-	// RollTimeout limits the wait for the answer of one node: three round trips on a slow
+	// RollTimeout is the timeout for one node's reply to a roll call. It allows for three round trips on a slow
 	// network.
 	RollTimeout = time.Second
-	// claimBackoff is the time before a claim whose outcome is unknown is repeated.
+	// claimBackoff is the delay before retrying a claim whose outcome is unknown.
 	claimBackoff = 200 * time.Millisecond
-	// yieldWithin limits how long the leader of a dissolved generation tries to hand it over to another side.
+	// yieldWithin limits how long the leader of a dissolved generation tries to record in the claim that
+	// another side of the partition may continue; see [Leader.Yields].
 	yieldWithin = 2 * time.Second
 )
 
-// Alone is the machine that recovers when a member's session is not renewed, or when no leader can be elected.
-// It looks for another leader or a newer generation, or claims the next generation. If none of these is
-// possible, it ends the membership.
+// Alone is the recovery machine. It becomes active when this member's session is not being renewed, or when no
+// leader can be elected. It queries the other nodes for their state (a roll call), and reads the claim. It then
+// finds a leader, joins a newer generation, or claims the next generation. Before claiming, it collects
+// promises from the reachable nodes to leave the current generation. If recovery is impossible, it terminates
+// the membership.
 //
-//	served ── half of the session has passed ──> asks all for their state ──> reads the claim
-//	                                                  ^                            │
-//	                                                  └── wait, hint, stand ── generation.Decide
-//	                                                                               │
-//	                 follows a newer generation, or ends <─────────────────────────┤
-//	                                                                               │
-//	                 forms the next generation <── all here have promised <────────┘
+//	healthy ── half of the TTL has passed ──> roll call ──> read the claim
+//	                                             ^                │
+//	                                             │                v
+//	                                             └── retry ── generation.Decide
+//	                                                              │
+//	       join a newer generation, or end the membership <───────┤
+//	                                                              │
+//	       form the next generation <── collect promises <────────┘
 type Alone struct {
 	AloneRules
 	joined        uint64    // the generation to which the other fields apply
@@ -42,18 +46,18 @@ type Alone struct {
 	joinedAt      time.Time // when this node joined it, by Facts.Awake
 	sessionEnd    time.Time // when the session expires or has expired, by Facts.Awake
 	hadSession    bool      // the session has been valid in this generation
-	troubleSince  time.Time // since when renewals have failed
+	troubleSince  time.Time // when renewals started to fail
 	dissolvedAt   time.Time // when this node saw that the generation was dissolved
-	forcingSince  time.Time // since when the strategy allows this side to claim, by Facts.Awake
-	hopelessSince time.Time // since when there is no way left to continue, by Facts.Awake
-	leased        time.Time // when it last waited for the lease beyond Patience.Lost, by Facts.Awake
+	forcingSince  time.Time // when the strategy started to allow this side to claim, by Facts.Awake
+	hopelessSince time.Time // when recovery became impossible, by Facts.Awake
+	leased        time.Time // when this node last waited for the lease after Patience.Lost had passed, by Facts.Awake
 	reported      decision  // the last decision that was reported
 
 	roll          map[member.NodeID]*rollEntry
 	row           *ClaimRead // the claim as read for the next decision
 	watch         generation.Watch
 	silence       generation.Silence // by Facts.Awake
-	extinct       time.Time          // since when version extinctAt of the claim has had too few living voters for a quorum, by Facts.Awake
+	extinct       time.Time          // when the living voters in version extinctAt of the claim became too few for a quorum, by Facts.Awake
 	extinctAt     uint64
 	newer         uint64 // the newest generation that this node has seen
 	reading       Ref
@@ -90,16 +94,17 @@ type Own interface { //nolint:interfacebloat // the simulation and the cluster e
 	// Joined returns this node's generation, or 0 if it has none or has left gracefully. leaving reports
 	// whether the node has asked to be removed.
 	Joined() (g uint64, leaving bool)
-	// Dissolved returns the reason why the generation has ended on this side, or "".
+	// Dissolved returns the reason why the split-brain resolver has dissolved the generation on this side of a
+	// partition, or "" if it has not.
 	Dissolved() string
 	// Leaving reports whether this node has started to leave the cluster.
 	Leaving() bool
-	// Answer returns this node's answer to a roll call. It lists the nodes that are proved dead.
+	// Answer returns this node's reply to a roll call, which includes the nodes that are proved dead.
 	Answer() generation.Answer
 	// Refusing returns [Doubts.Refusing].
 	Refusing() []member.NodeID
-	// Voters returns the voters in the latest configuration that this node knows, and
-	// CommittedVoters the latest ones that are committed, with their index in the log.
+	// Voters returns the voters in the latest configuration known to this node. CommittedVoters returns the
+	// voters in the latest committed configuration, and its index in the log.
 	Voters() []member.Node
 	CommittedVoters() ([]member.Node, uint64)
 	// QuorumLost returns [Doubts.QuorumLost].
@@ -111,30 +116,30 @@ type rollEntry struct {
 	ref    Ref // the query in progress
 	asked  bool
 	at     time.Time         // of the last result
-	answer generation.Answer // the zero value when there was none
+	answer generation.Answer // zero if the node did not reply
 }
 
-// decision is what Judged reports.
+// decision identifies a decision that was reported in a Judged effect.
 type decision struct {
 	action generation.Action
 	reason string
 }
 
-// promises are collected from the other nodes before a claim.
+// promises is the state of a round of promises, which precedes a claim.
 type promises struct {
 	row  *ClaimRead
 	ask  []member.Node
-	refs map[Ref]bool // not answered yet
+	refs map[Ref]bool // the pending requests
 }
 
 // Events of Alone, besides Tick, Done and ClaimRead.
 type (
-	// RollAnswered answers AskRoll. Answer is the zero value when there is none.
+	// RollAnswered is the result of AskRoll. Answer is zero if the node did not reply.
 	RollAnswered struct {
 		Ref    Ref
 		Answer generation.Answer
 	}
-	// Formed answers Form.
+	// Formed is the result of Form.
 	Formed struct {
 		Ref Ref
 		Outcome
@@ -144,22 +149,22 @@ type (
 
 // Effects of Alone, besides ReadClaim, Stand and Suspend.
 type (
-	// AskRoll asks a node for its state and, with Promise, to leave its generation first. It
-	// is answered by RollAnswered.
+	// AskRoll asks a node for its state. If Promise is set, it also asks the node to leave its generation
+	// before replying. Its result is RollAnswered.
 	AskRoll struct {
 		Ref     Ref
 		To      member.Node
 		Promise bool
 	}
-	// Retire permanently removes this node from its generation. It is answered by Done.
+	// Retire permanently removes this node from its generation. Its result is Done.
 	Retire struct{ Ref Ref }
-	// Follow joins a newer generation that has this node as a member. It is answered by Done.
+	// Follow joins a newer generation that has this node as a member. Its result is Done.
 	Follow struct {
 		Ref Ref
 		generation.Step
 	}
-	// Form claims a generation and starts it with this node's log. The outcome is Failed if another node was
-	// faster, and Unknown if the claim may have been written.
+	// Form claims a generation and starts it from this node's log. Its result is Formed, whose outcome is
+	// Failed if another node claimed the generation first, and Unknown if the claim may have been written.
 	Form struct {
 		Ref    Ref
 		Old    uint64 // the version of the claim that it replaces
@@ -171,7 +176,7 @@ type (
 		Held   bool // unknown nodes may still have sessions of the old generation
 		Reason string
 	}
-	// Hint names a leader that another node knows.
+	// Hint identifies a leader that another node has reported.
 	Hint struct {
 		Leader member.Node
 		Term   uint64
@@ -191,7 +196,7 @@ type (
 	Removed struct{}
 )
 
-// Ending is why a membership ends.
+// Ending is the reason why a membership ends.
 type Ending uint8
 
 const (
@@ -199,7 +204,7 @@ const (
 	LostQuorum Ending = iota
 	// Superseded means that a newer generation runs without this node.
 	Superseded
-	// WasDissolved means that the split-brain resolver has ended this side.
+	// WasDissolved means that the split-brain resolver has stopped this side of a partition.
 	WasDissolved
 )
 
@@ -212,8 +217,8 @@ func Promises(own Own, served bool) bool {
 	return (!served || own.QuorumLost()) && own.Dissolved() == ""
 }
 
-// Silent returns the nodes of generation g that did not answer recently, which a new leader
-// need not expect.
+// Silent returns the nodes of generation g that have recently failed to reply to a roll call. A new leader need
+// not expect renewals from them.
 func (a *Alone) Silent(g uint64, now time.Time) (out []member.NodeID) {
 	if g != a.joined {
 		return nil
@@ -279,7 +284,7 @@ func (a *Alone) end(why Ending, reason string) {
 	a.do(End{why, reason})
 }
 
-// troubled reports whether this node has to look for a way to continue.
+// troubled reports whether this node has to attempt recovery.
 func (a *Alone) troubled(f *Facts) bool {
 	g, leaving := f.Own.Joined()
 	if a.leaving = leaving; g == 0 {
@@ -299,8 +304,8 @@ func (a *Alone) troubled(f *Facts) bool {
 		a.sessionEnd, a.hadSession = f.Awake.Add(f.Left), true
 	}
 	switch {
-	case f.Raft == nil, f.Own.QuorumLost(): // it has promised, or no leader can be elected
-	case !a.hadSession && f.Awake.Sub(a.joinedAt) < a.Session: // a newcomer
+	case f.Raft == nil, f.Own.QuorumLost(): // this node has promised to leave, or no leader can be elected
+	case !a.hadSession && f.Awake.Sub(a.joinedAt) < a.Session: // this node has just joined
 		a.postponeCheck(f, a.Session-f.Awake.Sub(a.joinedAt))
 		return false
 	case f.Left > a.Session/2:
@@ -318,7 +323,7 @@ func (a *Alone) postponeCheck(f *Facts, d time.Duration) {
 	a.tick = f.Now.Add(min(max(d, troubleInterval), calmInterval))
 }
 
-// withoutSession returns for how long this node has had no session.
+// withoutSession returns how long this node has been without a session.
 func (a *Alone) withoutSession(f *Facts) time.Duration { return max(0, f.Awake.Sub(a.sessionEnd)) }
 
 // mark returns the time at which cond became true, or the zero time if it is false. since is its previous
@@ -353,7 +358,7 @@ func (a *Alone) advance(f *Facts) {
 		}
 		return
 	}
-	// The claim is read only when it may be needed, so not before every member has answered.
+	// To avoid unnecessary reads, the claim is read only after every member has replied or timed out.
 	members := a.members(f)
 	if !a.rollCall(f, members) {
 		return
@@ -392,12 +397,11 @@ func (a *Alone) rollCall(f *Facts, nodes []member.Node) (complete bool) {
 	return complete
 }
 
-// queryInterval returns the time between two queries of the same node, for one of n nodes
-// that has been in trouble for that long. If all are in trouble, each is queried as often as
-// it queries, and queries must not use up the time that recovery needs. A node therefore
-// sends at most 200 queries a second in total, or one a second to each node if there are
-// more than 200 nodes. The rate falls the longer the trouble lasts, which delays the
-// discovery of a change by at most an eighth.
+// queryInterval returns the time between two queries of the same node, given the number of nodes to query and
+// the duration of the trouble. If all nodes are in trouble, each receives as many queries as it sends, and
+// handling them must not slow down recovery. A node therefore sends at most 200 queries per second in total, or
+// one per second to each node if there are more than 200 nodes. The interval also grows with the duration of
+// the trouble, which delays the discovery of a change by at most an eighth of that duration.
 func queryInterval(n int, trouble time.Duration) time.Duration {
 	return min(max(troubleInterval, time.Duration(n)*5*time.Millisecond, trouble/8), RollTimeout)
 }
@@ -406,7 +410,7 @@ func (a *Alone) answered(f *Facts, e RollAnswered) {
 	a.observeGeneration(e.Answer.Generation)
 	if p := a.promises; p != nil && p.refs[e.Ref] {
 		delete(p.refs, e.Ref)
-		if x := a.roll[e.Answer.Node.ID]; x != nil { // without an answer the last one counts
+		if x := a.roll[e.Answer.Node.ID]; x != nil { // if there is no reply, keep the previous one
 			x.at, x.answer = f.Now, e.Answer
 		}
 		return
@@ -419,7 +423,7 @@ func (a *Alone) answered(f *Facts, e RollAnswered) {
 	}
 }
 
-// readClaim reads the claim. Without a store, this node's own configuration takes its place.
+// readClaim reads the claim. Without a store, it uses this node's raft configuration instead.
 func (a *Alone) readClaim(f *Facts) {
 	switch {
 	case a.nextRead.After(f.Now):
@@ -484,7 +488,7 @@ func (a *Alone) decide(f *Facts, read *ClaimRead, promised bool) {
 			a.do(Judged{step, s.Alone})
 		}
 	} else if step.Action == generation.Promise {
-		return // promises are missing; ask again after another look
+		return // some promises are missing; retry after the next roll call
 	}
 	a.act(f, s, step, read)
 }
@@ -502,7 +506,7 @@ func (a *Alone) recordDeaths(f *Facts, s generation.Situation) {
 	a.extinct = mark(a.extinct, !s.Row.Empty() && s.Row.Over(dead), f.Awake)
 }
 
-// members returns the other members, whose answers count, in a slice that the next call overwrites.
+// members returns the other members that are not down. The next call overwrites the slice.
 func (a *Alone) members(f *Facts) []member.Node {
 	a.nodes = a.nodes[:0]
 	for i := range f.Members {
@@ -513,7 +517,7 @@ func (a *Alone) members(f *Facts) []member.Node {
 	return a.nodes
 }
 
-// withVoters appends the other voters that a row of the claim names. Their answers count, too.
+// withVoters appends the other voters that row lists, so that they are included in the roll call.
 func (a *Alone) withVoters(nodes []member.Node, row generation.Row) []member.Node {
 	for _, set := range [...][]member.Node{row.Voters, row.Next} {
 		for _, n := range set {
@@ -554,7 +558,7 @@ func (a *Alone) act(f *Facts, s generation.Situation, step generation.Step, read
 	}
 }
 
-// askPromises asks the others to leave the generation, which this node has left.
+// askPromises asks the other nodes to leave the generation. This node must already have left it.
 func (a *Alone) askPromises() {
 	if a.promises == nil {
 		return
@@ -576,7 +580,7 @@ func (a *Alone) stand(f *Facts) {
 	if _, elected := f.Raft.Standing(); elected {
 		return
 	}
-	// It has heard a leader, or voted for one, since the answers were sent.
+	// Do not stand if this node has heard from a leader, or has voted, since the replies were sent.
 	if f.Now.Sub(f.Raft.Contact()) < a.Heartbeat {
 		return
 	}
@@ -588,7 +592,8 @@ func (a *Alone) stand(f *Facts) {
 func (a *Alone) claimSuccessor(f *Facts, s generation.Situation, step generation.Step) {
 	c := &Form{Old: s.Row.Version, Next: s.Row.SuccessorAt(a.Self, f.Now), First: f.Now, Lossy: step.Lossy, Reason: step.Reason}
 	c.Next.Lease = a.Lease
-	// Dead voters confirm nothing, so the wait for the store also counts as the wait for sessions.
+	// Dead voters cannot confirm sessions, so the time spent waiting for the store counts towards the wait for
+	// the old sessions to expire.
 	switch extinct := since(a.extinct, f.Awake); {
 	case step.Lossy && extinct >= session.Outlast(a.Session):
 		c.Floor = f.Now.Add(-extinct)
@@ -621,8 +626,9 @@ func (a *Alone) formed(f *Facts, e Formed) {
 	}
 }
 
-// retryClaim repeats a claim, at least once, until its outcome is known. If this node gave up earlier, it
-// could be the only voter of a generation that never starts.
+// retryClaim retries a claim whose outcome is unknown. It retries at least once, and gives up only when this
+// node has had no session for Patience.Lost. If it gave up earlier, this node could be the only voter of a
+// generation that never starts.
 func (a *Alone) retryClaim(f *Facts) {
 	switch {
 	case a.retried && a.withoutSession(f) >= a.Patience.Lost:

@@ -11,18 +11,19 @@ import (
 type Evidence uint8
 
 const (
-	// Silent proves nothing.
+	// Silent means that there was no response, which proves nothing.
 	Silent Evidence = iota
 	// Alive means that the process responds.
 	Alive
-	// ProvedDead means that another process has its port, or that the platform reports its end.
+	// ProvedDead means that another process is listening on the node's port, or that the platform reports that
+	// the node has exited.
 	ProvedDead
 	// Refuses means that the connection was refused. Either the process has ended, or something
 	// between the two nodes rejects connections.
 	Refuses
 )
 
-// Weigh returns the evidence as a node uses it: a refusal that is not trusted counts as silence.
+// Weigh returns e, except that it returns Silent for a refusal if refusals are not trusted.
 func (e Evidence) Weigh(trustRefusals bool) Evidence {
 	if e == Refuses && !trustRefusals {
 		return Silent

@@ -9,15 +9,15 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/table"
 )
 
-// The leader keeps its generation's claim, the arbiter row in the store, up to date. The claim lists the
-// voters, including those of an upcoming change, because both sets are needed to decide later whether the
-// generation can still have a quorum. The leader confirms sessions only while its last write of the claim is
-// younger than the lease, so a new node that sees the claim unchanged for longer may form the next generation.
-// The writes also prove that the leader is alive to nodes whose connections it refuses; see
-// generation.Silence.
+// The claim is the arbiter row in the store, which the leader keeps up to date. It has three purposes. First,
+// it lists the voters, so that other nodes can later decide whether the generation can still have a quorum.
+// That decision needs both the old and the new voters of a pending change, so the claim lists both. Second, it
+// acts as a lease: the leader confirms sessions only for the duration of the lease after its last write. A new
+// node that sees no write for longer than that may form the next generation. Third, the writes show that the
+// leader is alive, even to nodes whose connections to it are refused; see generation.Silence.
 
 const (
-	// renewLease is the minimum number of renewals within one lease.
+	// renewLease is the minimum number of times that the leader writes the claim during one lease.
 	renewLease = 12
 	// retryInterval is the delay before a leader retries a failed operation, and the time between two checks
 	// of the voters if nothing has changed.
@@ -28,28 +28,29 @@ const (
 // of its terms as Leader.
 type Generation struct {
 	Number uint64
-	// First is the first command of its table, if this member formed it.
+	// First is the first command of the generation's table. It is set only if this member formed the
+	// generation.
 	First table.Command
 	// Absent are members of the previous generation that are known to be silent.
 	Absent []member.NodeID
-	// Floor is when the previous generation last confirmed a session, at the latest.
+	// Floor is the latest time at which the previous generation may have confirmed a session.
 	Floor time.Time
-	// Lasts is how long this member, as the leader, may confirm sessions after it has
-	// written the claim. 0 means that it needs no lease.
+	// Lasts is the duration of the lease: how long this member, as the leader, may confirm sessions after
+	// writing the claim. It is 0 if the member needs no lease.
 	Lasts time.Duration
-	// Lease is how long sessions may still be confirmed.
+	// Lease tracks the remaining time in which sessions may be confirmed.
 	Lease generation.Lease
-	// Lock is held by this process until it ends, if it began as the only member and its
-	// store has such locks. The claim names it until another node is accepted.
+	// Lock identifies a lock that this process holds until it exits. It is set if the process started as the
+	// only member and its store supports such locks. The claim contains it until another node is accepted.
 	Lock     string
-	shared   bool // another node is being accepted, or was
-	unlocked bool // the claim does not name the lock any more
+	shared   bool // another node has been accepted, or is about to be
+	unlocked bool // the lock has been removed from the claim
 	// superseded means that this member has seen a newer generation. It neither holds nor confirms
 	// sessions from then on.
 	superseded bool
 }
 
-// Begin returns the command that has to be committed before a term begins, or nil.
+// Begin returns the command that has to be committed before a term starts, or nil.
 func (g *Generation) Begin(t *table.Table) table.Command {
 	if t.Generation != 0 {
 		return nil
@@ -57,9 +58,9 @@ func (g *Generation) Begin(t *table.Table) table.Command {
 	return g.First
 }
 
-// Events of a Leader about the claim. Done answers SwapClaim.
+// Events of a Leader that concern the claim. The result of SwapClaim is Done.
 type (
-	// ClaimRead answers ReadClaim. OK is false when it failed.
+	// ClaimRead is the result of ReadClaim. OK is false if the read failed.
 	ClaimRead struct {
 		Ref Ref
 		Row generation.Row
@@ -76,10 +77,10 @@ type (
 
 // Effects of a Leader on the claim.
 type (
-	// ReadClaim reads the claim. It is answered by ClaimRead.
+	// ReadClaim reads the claim. Its result is ClaimRead.
 	ReadClaim struct{ Ref Ref }
-	// SwapClaim replaces the version Old of the claim. It is answered by Done, which is not
-	// OK if the outcome is unknown.
+	// SwapClaim replaces version Old of the claim with Next. Its result is Done, with OK set to false if the
+	// write failed or its outcome is unknown.
 	SwapClaim struct {
 		Ref  Ref
 		Old  uint64
@@ -95,17 +96,17 @@ type (
 
 // claim is the state of the claim in a leader's term.
 type claim struct {
-	wish, shown uint64 // the desired and the stored version of the content
+	wish, shown uint64 // version counters of the desired and the stored content
 	write       *write // in progress
 	retryAt     time.Time
 	written     time.Time // when the last successful write was sent
-	// free means that the claim promises no lease: new nodes need proof of death, and this
-	// leader needs no store.
+	// free means that the stored claim has no lease. New nodes then need proof that the voters are dead, so
+	// this leader may confirm sessions without reaching the store.
 	free          bool
-	yields        uint64 // the wish that another side may continue the generation, 0 for none
+	yields        uint64 // the value of wish from which the claim lets another side continue the generation, or 0
 	lossy         bool   // the stored value of generation.Row.Lossy
 	waiting       []writer
-	transferredAt time.Time // when the leadership was last transferred because the store was out of reach
+	transferredAt time.Time // when the leadership was last transferred because the store was unreachable
 }
 
 // A write is an update of the claim in progress. It reads the row, verifies that this node still leads, and
@@ -169,8 +170,8 @@ func (l *Leader) claimRead(f *Facts, e ClaimRead) {
 		l.notifyWriters(func(writer) bool { return true }, Failed)
 		l.writeFailed(f)
 	case f.Table.Dissolved != "" && !l.closed:
-		// The other members are ending, so nothing may be committed any more. But no later leader
-		// changes the voters either, so they stay as the claim has them.
+		// The other members are stopping, so nothing more can be committed. No later leader can change the
+		// voters either, so keep the voters that are in the claim.
 		w.wish, w.old, w.next = l.claim.wish, e.Row.Version, e.Row
 		w.next.Abdicated = e.Row.Abdicated || l.claim.yields > 0
 		if l.change != nil && l.change.ref == 0 {
@@ -231,10 +232,9 @@ func (l *Leader) lossy(f *Facts, says bool) bool {
 	return true
 }
 
-// promisedLease returns the lease that the claim may promise with the voters of next. It is 0
-// unless all of them, any of which may become leader, use the same lease. For voters that
-// have not renewed yet, the lease in the present row counts, because the leader that wrote
-// it knew theirs.
+// promisedLease returns the lease to store in next. Any voter may become the leader, so the lease is 0 unless
+// all voters of next use the same one. A voter that has not renewed yet is assumed to use the lease in the
+// current row, because the leader that wrote the row knew that voter's setting.
 func (l *Leader) promisedLease(row, next generation.Row) time.Duration {
 	lasts := l.Generation.Lasts
 	for _, v := range next.Registered() {
@@ -251,7 +251,7 @@ func (l *Leader) promisedLease(row, next generation.Row) time.Duration {
 	return lasts
 }
 
-// replace replaces the claim that was read in this term.
+// replace writes the prepared row if o is Applied, which proves that the claim was read in this term.
 func (l *Leader) replace(f *Facts, o Outcome) {
 	w := l.claim.write
 	if o != Applied {
@@ -260,7 +260,7 @@ func (l *Leader) replace(f *Facts, o Outcome) {
 	}
 	w.sent = f.Now
 	if w.next.Lease > 0 && l.claim.free {
-		// From now on the claim may promise that lease, whatever the store answers.
+		// The write may succeed even if the store reports an error, so the lease applies from now on.
 		l.claim.free = false
 		l.Generation.Lease.Touched(w.sent, w.next.Lease)
 	}
@@ -296,7 +296,7 @@ func (l *Leader) writeFailed(f *Facts) {
 	if l.change != nil && l.change.ref == 0 {
 		l.abandon()
 	}
-	l.leaveStore(f)
+	l.transferIfStoreLost(f)
 }
 
 // notifyWriters sends an outcome to the writers that which selects.
@@ -310,8 +310,8 @@ func (l *Leader) notifyWriters(which func(writer) bool, o Outcome) {
 	})
 }
 
-// Yields reports whether this node has yet to write to the claim that another side may continue the
-// generation. It must not exit before that, because no other node would write it.
+// Yields reports whether this node still has to record in the claim that another side of a partition may
+// continue the generation. The node must not exit until then, because no other node would record it.
 func (l *Leader) Yields() bool {
 	for _, p := range l.proposed {
 		if p.kind == dissolution && p.yield {
@@ -321,9 +321,9 @@ func (l *Leader) Yields() bool {
 	return !l.over && l.claim.yields > l.claim.shown
 }
 
-// leaveStore transfers the leadership when this leader has not reached the store for half
-// of its lease, because other nodes may reach it.
-func (l *Leader) leaveStore(f *Facts) {
+// transferIfStoreLost transfers the leadership if this leader has been unable to write the claim for half of
+// its lease, because another node may still be able to reach the store.
+func (l *Leader) transferIfStoreLost(f *Facts) {
 	lasts := l.Generation.Lasts
 	if lasts == 0 || l.claim.free || l.change != nil || l.Generation.Lease.Left(f.Now) >= lasts/2 || f.Now.Sub(l.claim.transferredAt) < lasts/4 {
 		return
@@ -339,7 +339,7 @@ func (l *Leader) mayConfirm(now time.Time) (left time.Duration, ok bool) {
 		left = g.Lease.Left(now)
 		return left, left > 0
 	}
-	// A later promise takes effect only with the write that contains it.
+	// There is no lease to expire. A future lease takes effect only with the write that stores it.
 	return l.Generation.Lasts, true
 }
 

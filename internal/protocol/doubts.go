@@ -10,20 +10,19 @@ import (
 )
 
 const (
-	// firstProbe is the timeout of the first probe of a member, and laterProbe that of the following ones.
-	// They allow for a handshake over a slow network with a process that is short of CPU.
+	// firstProbe is the timeout of the first probe of a member, and laterProbe is the timeout of later probes.
+	// Both are long enough for a handshake with an overloaded process over a slow network.
 	firstProbe, laterProbe = 500 * time.Millisecond, time.Second
-	// minBackoff and maxBackoff are the times between two probes of a member. The first ones
-	// follow each other quickly, because the port of a dying process may not refuse
-	// connections yet.
+	// minBackoff and maxBackoff limit the delay between two probes of a member. The delay starts short, because
+	// the port of a process that is exiting may start to refuse connections a moment later.
 	minBackoff, maxBackoff = 5 * time.Millisecond, 250 * time.Millisecond
-	// reportEvery is the time between two reports of a death that the table does not show.
+	// reportEvery is the interval at which a death is reported until the table shows the member as down.
 	reportEvery = 20 * time.Millisecond
 	// recheckAfter is the age at which a confirmed refusal must be confirmed again before this node acts on it.
 	recheckAfter = 100 * time.Millisecond
 	// platformEvery is the time between two queries of the platform.
 	platformEvery = time.Second
-	// UnreachableAfter is how long a member must not answer before it counts as unreachable.
+	// UnreachableAfter is how long a member must fail to respond before it is considered unreachable.
 	UnreachableAfter = 3 * time.Second
 	// maxSuspicions limits the number of suspected members, maxUnreachable the members that a renewal lists,
 	// and maxDead the dead nodes that are remembered. 64 members are enough to identify an isolated sender.
@@ -49,7 +48,7 @@ type Doubts struct {
 	election          *election
 	quorumLost        bool // the last result of QuorumLost
 	isolated          bool // the quorum is lost, and no other leader is believed to be alive
-	// contacting counts the unanswered reports of each broken connection.
+	// contacting counts the pending reports of each broken connection.
 	contacting map[Ref]int
 	output
 }
@@ -61,7 +60,7 @@ type DoubtRules struct {
 	Election time.Duration // raft's own election timeout
 	Rank     time.Duration // the delay between successive candidates
 	Platform bool          // the platform can report processes that have exited
-	// TrustRefusals lets refused connections count as a crash if all members confirm them.
+	// TrustRefusals treats refused connections as a crash if all members confirm them.
 	TrustRefusals bool
 }
 
@@ -80,13 +79,13 @@ type suspicion struct {
 	probed         time.Time // the start of the last probe, by Facts.Now
 	firstRefused   time.Time // the first trusted refusal
 	witnesses      int       // the number of replies that the current inquiry still needs
-	firstConfirmed time.Time // the end of the first of the latest successful inquiries in a row
-	confirmed      time.Time // the end of the last one, if it followed the first after Grace
-	falselyRefused bool      // it has sent messages although connections to it are refused
+	firstConfirmed time.Time // when the first of the current series of successful inquiries finished
+	confirmed      time.Time // when the last one finished, if it started at least Grace after firstConfirmed
+	falselyRefused bool      // the member has sent messages although connections to it are refused
 	lingered       bool      // a probe had no result for lingerAfter
 }
 
-// election is this node's plan to stand in place of a dead leader.
+// election is this node's plan to stand for election after the leader has died.
 type election struct {
 	dead  member.Node
 	rank  int
@@ -97,13 +96,13 @@ type election struct {
 
 // Events of Doubts, besides Tick and Done.
 type (
-	// Suspect reports that a member may have died, because a request failed or it misses
-	// renewals.
+	// Suspect reports that a member may have died, because a request to it failed or, if Mute is set, because
+	// it has missed renewals.
 	Suspect struct {
 		member.Node
 		Mute bool
 	}
-	// Probed answers ProbeNode.
+	// Probed is the result of ProbeNode.
 	Probed struct {
 		Ref Ref
 		Evidence
@@ -134,18 +133,18 @@ type (
 
 // Effects of Doubts, besides Trouble and Suspend.
 type (
-	// ProbeNode asks a node once whether it is alive. It is answered by Probed.
+	// ProbeNode asks a node once whether it is alive. Its result is Probed.
 	ProbeNode struct {
 		Ref    Ref
 		Node   member.Node
 		Within time.Duration
 	}
-	// AskPlatform asks which of the nodes have stopped. It is answered by Stopped.
+	// AskPlatform asks which of the nodes have stopped. Its result is Stopped.
 	AskPlatform struct {
 		Ref   Ref
 		Nodes []member.Node
 	}
-	// Tell asks a member to probe another one, which may be dead. It is answered by Done.
+	// Tell asks the member To to probe the member Dead, which is suspected of having died. Its result is Done.
 	Tell struct {
 		Ref      Ref
 		To, Dead member.Node
@@ -159,11 +158,11 @@ type (
 	// Stand makes this voter stand for election.
 	Stand struct {
 		Dead member.Node // the former leader
-		Rank int         // among the survivors
+		Rank int         // this node's position among the surviving voters
 	}
 	// Buried reports that the table now shows a dead member as down.
 	Buried struct{ ID member.NodeID }
-	// Noticed reports news about a member to operators.
+	// Noticed reports a change in the believed state of a member to operators.
 	Noticed struct {
 		member.Node
 		News
@@ -175,13 +174,13 @@ type (
 type News uint8
 
 const (
-	// Death means that it is believed dead.
+	// Death means that the member is believed dead.
 	Death News = iota
-	// Unreachable means that it has not answered for a while.
+	// Unreachable means that the member has not responded for UnreachableAfter.
 	Unreachable
-	// Reachable means that it answers again.
+	// Reachable means that the member responds again.
 	Reachable
-	// Revived means that it is no longer believed dead.
+	// Revived means that the member is no longer believed dead.
 	Revived
 )
 
@@ -190,12 +189,13 @@ func NewDoubts(r DoubtRules, now time.Time) *Doubts {
 	return &Doubts{DoubtRules: r, nextRoutine: now.Add(r.Session), contacting: map[Ref]int{}}
 }
 
-// QuorumLost reports whether too few voters are left to elect a leader. Dead voters never
-// come back, because a restarted process is a new node. A member that does not vote does
-// not know the voters. It presumes that all dead members were among them.
+// QuorumLost reports whether too few voters are left to elect a leader. Dead voters never return, because a
+// restarted process is a new node. A member that does not vote does not know the voters, so it assumes that all
+// dead members were voters.
 //
-// Unconfirmed refusals count only if they come from a majority, whose death the store can confirm.
-// Neither a witness nor the store can confirm the refusals of one of two voters.
+// Voters that refuse connections, but whose refusals no witness has confirmed, count only if they and the dead
+// voters are a majority, because the store can then confirm their death. If one of two voters refuses
+// connections, neither a witness nor the store can confirm that it is dead.
 func (d *Doubts) QuorumLost(f *Facts) bool {
 	if len(d.dead) == 0 && len(d.refusing) == 0 {
 		return false
@@ -225,8 +225,8 @@ func (d *Doubts) QuorumLost(f *Facts) bool {
 	return dead > 0 && 2*dead >= n || 2*(dead+refusing) > n
 }
 
-// Unreachable returns the members that this node cannot reach, for its renewals. It leaves
-// out the leader, which receives them.
+// Unreachable returns the members that this node cannot reach, to be listed in its renewals. It omits the
+// leader, because the leader is the receiver of the renewals.
 func (d *Doubts) Unreachable(leader member.NodeID) []member.NodeID {
 	var out []member.NodeID
 	for _, x := range d.suspicions {
@@ -307,9 +307,9 @@ func (d *Doubts) Step(f *Facts, e Event) []Effect {
 	return d.out
 }
 
-// checkQuorum reports the loss of the quorum, and suspends this node's session if the leader is
-// affected, too. When that many connections are refused, the fault may be on this node's side, and
-// the other members may be about to take over its shards.
+// checkQuorum emits Trouble when the quorum is lost. It also suspends this node's session if connections are
+// being refused and no other node is believed to be a living leader. When that many connections are refused,
+// the fault may be on this node's side, and the other members may be about to take over its shards.
 func (d *Doubts) checkQuorum(f *Facts) {
 	lost, leader := d.QuorumLost(f), f.Leader.ID
 	cutOff := lost && len(d.refusing) > 0 && (leader == "" || leader == d.Self || d.IsDead(leader))
@@ -326,7 +326,7 @@ func (d *Doubts) search(id member.NodeID) (i int, found bool) {
 	return slices.BinarySearchFunc(d.suspicions, id, func(x *suspicion, id member.NodeID) int { return cmp.Compare(x.node.ID, id) })
 }
 
-// find returns the doubt about a member, or nil.
+// find returns the suspicion of a member, or nil if it is not suspected.
 func (d *Doubts) find(id member.NodeID) *suspicion {
 	if i, found := d.search(id); found {
 		return d.suspicions[i]
@@ -417,7 +417,7 @@ func (d *Doubts) report(f *Facts, x *suspicion) {
 	case leader == d.Self:
 		d.do(Certify{x.node, x.proof, x.probed})
 	case leader == "" && f.Last.ID != "" && f.Last.ID != x.node.ID:
-		// The previous leader may still lead; the next renewal tells.
+		// The previous leader may still be leading. The next renewal will show whether it is.
 	case leader != "" && leader != x.node.ID:
 		x.ref = d.ref()
 		d.do(Tell{x.ref, f.Leader, x.node})
@@ -426,8 +426,8 @@ func (d *Doubts) report(f *Facts, x *suspicion) {
 	}
 }
 
-// planElection plans to stand for election in place of a dead leader. The survivors wait by
-// rank, so that two rarely stand at the same time.
+// planElection schedules this node to stand for election after the leader has died. Each survivor waits in
+// proportion to its rank, so that two rarely stand at the same time.
 func (d *Doubts) planElection(f *Facts, dead member.Node) {
 	rank, votes := 0, false
 	for _, s := range servers(f) {
@@ -440,7 +440,7 @@ func (d *Doubts) planElection(f *Facts, dead member.Node) {
 		return
 	}
 	wait := time.Duration(rank) * d.Rank
-	if stands, _ := f.Raft.Standing(); stands { // an election is under way already
+	if stands, _ := f.Raft.Standing(); stands { // an election is already in progress
 		wait = d.Election
 	}
 	d.election = &election{dead: dead, rank: rank, term: f.Raft.Term(), at: f.Now.Add(wait)}
@@ -471,8 +471,8 @@ func (d *Doubts) askPlatform(f *Facts) {
 	if !d.Platform || d.platformQuery != 0 || f.Now.Before(d.nextPlatformQuery) {
 		return
 	}
-	// While this node has a session it asks only about a silent leader, and leaves the
-	// others to the leader, so that the platform is not queried by every node.
+	// To keep every node from querying the platform, a follower asks only about a silent leader as long as more
+	// than half of its session is left. The leader asks about the other members.
 	all := f.Leader.ID == d.Self || f.Left <= d.Session/2
 	var silent []member.Node
 	for _, x := range d.suspicions {

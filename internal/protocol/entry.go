@@ -9,28 +9,28 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-// This file is about how members enter and leave the table of a generation.
+// This file contains the decisions for members that join or leave a generation.
 
-// JoinRedirects is how often a node that joins follows a redirect to the leader.
+// JoinRedirects is the maximum number of redirects to the leader that a joining node follows.
 const JoinRedirects = 3
 
-// Admission is what a leader does with a node that wants to join.
+// Admission is a leader's decision about a node that wants to join.
 type Admission uint8
 
 const (
 	// Admit means that the node becomes a member.
 	Admit Admission = iota
-	// Admitted means that it is one already: an earlier answer was lost.
+	// Admitted means that the node is already a member, because the reply to an earlier request was lost.
 	Admitted
-	// BeingRemoved means that it was downed. It can join again when it has been removed.
+	// BeingRemoved means that the node was downed. It can join again after it has been removed.
 	BeingRemoved
-	// ProveFirst means that its address belongs to another member. A process may have
-	// restarted there, so the earlier one must be proved dead before.
+	// ProveFirst means that another member has the node's address. The process at that address may have
+	// restarted, but the existing member must be proved dead before the node can join.
 	ProveFirst
 )
 
-// Admits returns what a leader does with a node that wants to join, and the member that this
-// is about.
+// Admits decides whether a node may join. Unless the decision is Admit, it also returns the existing member
+// that has the node's ID or address.
 func Admits(members []member.Member, joiner member.Node) (Admission, member.Member) {
 	if i := slices.IndexFunc(members, func(m member.Member) bool { return m.ID == joiner.ID }); i >= 0 {
 		if members[i].Status == member.Down {
@@ -46,23 +46,24 @@ func Admits(members []member.Member, joiner member.Node) (Admission, member.Memb
 	return Admit, member.Member{}
 }
 
-// Request is what a member asks the leader to commit for it: that it has released shards, or
-// its next status when it leaves.
+// Request is a change that a member asks the leader to commit: the release of shards, or the member's next
+// status while it is leaving.
 type Request struct {
 	ID       member.NodeID
 	Releases []placement.Op
 	Status   member.Status // 0 for none
 }
 
-// Refused is why a leader does not do what a member requests. The zero value means that it does.
+// Refused describes why a leader rejects a Request. The zero value means that the request is accepted.
 type Refused struct {
 	Why string
-	// Gone means that the node is no member any more, and Final that it can never ask for this.
+	// Gone means that the node is no longer a member. Final means that the request is invalid, so a retry
+	// cannot succeed.
 	Gone, Final bool
 }
 
-// Check returns why a request is refused, if it is, and otherwise whether the member's status
-// has to change.
+// Check validates the request against t. If the request is accepted, refused is zero, and changes reports
+// whether the member's status has to change.
 func (r Request) Check(t *table.Table) (refused Refused, changes bool) {
 	m, ok := t.Member(r.ID)
 	if !ok || m.Status == member.Down {
@@ -82,28 +83,28 @@ func (r Request) Check(t *table.Table) (refused Refused, changes bool) {
 	return Refused{}, changes
 }
 
-// Leaving is how far a member has left.
+// Leaving is the stage that a member has reached in leaving the cluster.
 type Leaving uint8
 
 const (
 	// BetweenTables means that this node has no table yet.
 	BetweenTables Leaving = iota
-	// Stays means that it has to ask for the status Leaving.
+	// Stays means that the member has yet to request the status Leaving.
 	Stays
-	// ShardsMove means that other members take its shards.
+	// ShardsMove means that the member's shards are moving to other members.
 	ShardsMove
-	// ShardsStay means that no other member can take its last shards, so it stops them itself.
+	// ShardsStay means that no other member can host the remaining shards, so the member stops them itself.
 	ShardsStay
-	// OwnsNothing means that it can ask for the status Exiting.
+	// OwnsNothing means that the member has no shards left, and can request the status Exiting.
 	OwnsNothing
-	// Exits means that it waits to be removed. If it leads and is the last member, it closes
+	// Exits means that the member is waiting to be removed. If it is the leader and the last member, it closes
 	// the claim.
 	Exits
-	// HasLeft means that the table does not contain it.
+	// HasLeft means that the member is no longer in the table.
 	HasLeft
 )
 
-// Leaves returns how far a member has left, as its table shows it.
+// Leaves returns the stage of leaving that self has reached according to t.
 func Leaves(t *table.Table, self member.NodeID) Leaving {
 	m, ok := t.Member(self)
 	switch {
@@ -112,7 +113,7 @@ func Leaves(t *table.Table, self member.NodeID) Leaving {
 	case !ok:
 		return HasLeft
 	case m.Status == member.Joining || m.Status == member.Up:
-		return Stays // the table may be older than the node's last shards
+		return Stays // this table may not yet show the shards that were last assigned to the node
 	case t.Shards.Owned(self) > 0 && othersCanHost(t, self):
 		return ShardsMove
 	case t.Shards.Owned(self) > 0:
@@ -123,9 +124,9 @@ func Leaves(t *table.Table, self member.NodeID) Leaving {
 	return OwnsNothing
 }
 
-// Abandoned reports whether a member waits in vain for a leader to remove it, or for being the leader
-// itself: it has promised to leave its generation, or too few voters are left. If its session has ended
-// for good, nothing else is left to do.
+// Abandoned reports whether a leaving member can neither be removed by a leader nor become the leader itself,
+// because it has promised to leave its generation or because too few voters are left. Such a member can stop
+// waiting once its session has ended permanently.
 func Abandoned(f *Facts) bool {
 	if f.Raft == nil || f.Own.QuorumLost() {
 		return true
@@ -133,7 +134,7 @@ func Abandoned(f *Facts) bool {
 	voting := Voting(f.Raft.Servers())
 	stay := 0
 	for _, v := range voting {
-		if Knows(f.Members, v.ID) && !slices.Contains(f.Own.Refusing(), v.ID) { // others are down, and stop
+		if Knows(f.Members, v.ID) && !slices.Contains(f.Own.Refusing(), v.ID) { // the other voters are down, and will stop
 			stay++
 		}
 	}
@@ -169,7 +170,7 @@ func Followers(members []member.Member, self member.NodeID) (out []member.Member
 	return out
 }
 
-// Knows reports whether a node counts as a member.
+// Knows reports whether id is one of members and is not down.
 func Knows(members []member.Member, id member.NodeID) bool {
 	return slices.ContainsFunc(members, func(m member.Member) bool { return m.ID == id && m.Status != member.Down })
 }

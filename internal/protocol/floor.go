@@ -7,33 +7,33 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/session"
 )
 
-// A new leader needs the session floor: the latest time at which an earlier leader may have
-// confirmed a session. Such a confirmation needed a majority that heard that leader. Any
-// majority that now says when it last heard an earlier leader shares a voter with it, so
-// nothing was confirmed after the latest of these times. Without answers from a majority
-// the floor is now, which is always safe, because this leader's own commit ended every
-// earlier term. The voters asked are those that elected this leader: after two changes of
-// voters, a majority need not overlap with the earlier leader's.
+// A new leader needs the session floor: the latest time at which an earlier leader may have confirmed a
+// session. To find it, the leader asks each voter when it last heard from an earlier leader. Every confirmation
+// required a majority to hear from the leader of that time, and any two majorities share a voter. So once a
+// majority has replied, no session was confirmed after the latest time in the replies. If no majority replies,
+// the floor is the current time. That is always safe, because this leader's own commit has ended every earlier
+// term. The leader must ask the voters that elected it, because after two changes of voters a majority need not
+// overlap with a majority of the earlier leader.
 
 // floor is the search for the session floor.
 type floor struct {
 	session.Floor
-	missing int // answers
+	missing int // the number of outstanding replies
 }
 
-// AskFloor asks a voter, which may be this node itself, when it last heard a leader of an
-// earlier term, or confirmed a session as one. It is answered by FloorHeard.
+// AskFloor asks a voter, which may be this node, when it last heard from a leader of an earlier term, or
+// confirmed a session as such a leader. Its result is FloorHeard.
 type AskFloor struct {
 	Ref Ref
 	To  member.Node
 }
 
-// FloorHeard answers AskFloor. Lost means that there is no answer from this term.
+// FloorHeard is the result of AskFloor. Lost means that the voter did not reply for this term.
 type FloorHeard struct {
 	Ref   Ref
 	Lost  bool
-	Heard bool          // false if the voter has never heard an earlier leader
-	Age   time.Duration // since it did, on its clock
+	Heard bool          // false if the voter has never heard from an earlier leader
+	Age   time.Duration // the time since it last did, by the voter's clock
 }
 
 func (l *Leader) findFloor(f *Facts) {
@@ -72,5 +72,5 @@ func (l *Leader) setFloor(at time.Time) {
 	}
 	l.floor.missing = 0
 	l.book.SetFloor(at)
-	l.checked = time.Time{} // sessions may have waited for it
+	l.checked = time.Time{} // check immediately, because expiries may have been waiting for the floor
 }

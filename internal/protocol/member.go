@@ -2,26 +2,26 @@ package protocol
 
 import "github.com/holdfast-go/holdfast/cluster/member"
 
-// This file shows how the parts of a member work together.
+// This file defines how the machines of a member communicate with each other.
 
-// Part is a state machine of a member. Each has effects of its own, because they end at
-// different times: a command that a leader has decided in one term must not be committed
-// in its next one, and a renewal must not wait for a command.
+// Part identifies one of a member's machines. The effects of each part are executed separately, because the
+// parts have different lifetimes and must not block each other. For example, a command that a leader issued in
+// one term must not be committed in its next term, and a renewal must not wait for a command.
 type Part uint8
 
 const (
-	// OfProcess are Doubts, which last as long as the process.
+	// OfProcess is Doubts, which lives as long as the process.
 	OfProcess Part = iota + 1
-	// WithoutSession is Alone, which lasts as long as the process.
+	// WithoutSession is Alone, which lives as long as the process.
 	WithoutSession
-	// OfGeneration is the Session in a generation.
+	// OfGeneration is Session, which lives for one generation.
 	OfGeneration
-	// OfTerm is the Leader in a term, while this node leads.
+	// OfTerm is Leader, which lives for one term in which this node leads.
 	OfTerm
 )
 
-// Passed returns the event that an effect of one part is for another part of the same
-// member, if it is one. The runner passes it on and has nothing else to do.
+// Passed converts an effect that is meant for another part of the same member into an event for that part. The
+// caller executes such an effect by delivering the event. For all other effects, Passed returns 0 and nil.
 func Passed(e Effect) (to Part, event Event) {
 	switch e := e.(type) {
 	case Trouble, Dissolved:
@@ -36,8 +36,8 @@ func Passed(e Effect) (to Part, event Event) {
 	return 0, nil
 }
 
-// IsNews reports whether a message that n leads in a term is newer than what a node has heard
-// last: that known leads, in knownTerm. In a later term even the message that no node leads is.
+// IsNews reports whether the information that n leads in term supersedes the information that known leads in
+// knownTerm. Information from a later term always does, even if n is empty because there is no leader.
 func IsNews(known member.Node, knownTerm uint64, n member.Node, term uint64) bool {
 	return term > knownTerm || term == knownTerm && n.ID != "" && n != known
 }

@@ -8,53 +8,53 @@ import (
 )
 
 const (
-	// ClaimTries is how often a newcomer sends the same claim until its outcome is known. If it
+	// ClaimTries is the maximum number of times that a newcomer sends a claim whose outcome is unknown. If it
 	// gave up earlier, it could be the only voter of a generation that never starts.
 	ClaimTries = 11
-	// ClaimPause is the time between two tries.
+	// ClaimPause is the delay between two attempts.
 	ClaimPause = claimBackoff
-	// FormingTimeout is how long the node with the lowest address may take to form the next
-	// generation after the lease has run out. After that, any node may form it.
+	// FormingTimeout is how long the node with the lowest address may take to form the next generation after
+	// the lease has expired. After that, any node may form it.
 	FormingTimeout = 5 * time.Second
 )
 
-// Newcomer is what a node in no cluster knows when it is to form one.
+// Newcomer contains the information from which a node that is in no cluster decides whether to form one.
 type Newcomer struct {
 	Self member.Node
-	// Row is the claim as it is now.
+	// Row is the current claim.
 	Row generation.Row
 	// Ended means that the store proves that all sessions have ended, see generation.Row.Lock.
 	Ended bool
-	// Left is the time until the lease on the claim has run out, and Leased is false when the
-	// claim promises none.
+	// Left is the time until the lease on the claim expires. Leased is false if the claim has no lease.
 	Left   time.Duration
 	Leased bool
-	// Voters has the weighed results of probing the registered voters. It is nil before the probes.
+	// Voters contains the results of probing the registered voters, after [Evidence.Weigh]. It is nil until
+	// they have been probed.
 	Voters map[member.NodeID]Evidence
 	// Quiet means that the store confirms that the voters are silent, see generation.Silence.
 	Quiet bool
 }
 
-// Forming is what a newcomer does next.
+// Forming is a newcomer's next action, or its reason to wait.
 type Forming uint8
 
 const (
 	// ProbeVoters means that the voters of the claim have to be probed first.
 	ProbeVoters Forming = iota
-	// VoterAlive means that one of them answers, so that its cluster may continue.
+	// VoterAlive means that a voter responds, so its cluster may still be running.
 	VoterAlive
-	// VotersSilent means that some neither answer nor are proved dead.
+	// VotersSilent means that some voters neither respond nor are proved dead.
 	VotersSilent
-	// VotersRefuse means that they refuse connections, but the store has not confirmed their silence.
+	// VotersRefuse means that the voters refuse connections, but the store has not confirmed their silence.
 	VotersRefuse
-	// Resume means that the claim is this node's own: it forms that generation.
+	// Resume means that this node already owns the claim, and forms the claimed generation.
 	Resume
 	// ClaimNext means that this node claims the next generation.
 	ClaimNext
 )
 
-// Decide returns what to do next. Only the claim shows whether an earlier generation is over,
-// because a new node has no other source about it.
+// Decide returns the next action. It relies on the claim to determine whether an earlier generation has ended,
+// because a new node has no other information about that generation.
 func (n Newcomer) Decide() Forming {
 	switch {
 	case n.Row.OwnedBy(n.Self):
@@ -87,15 +87,16 @@ func (n Newcomer) vacant() bool { return n.Row.Empty() || n.Ended }
 // one has to wait before it grants any.
 func (n Newcomer) Held() bool { return n.Row.OwnedBy(n.Self) || !n.vacant() }
 
-// Claimed reports whether a node has made its claim, from the answer to a swap. An earlier
-// try, whose answer was lost, may have made it.
+// Claimed reports whether self has claimed next, given the result of a compare-and-swap. The claim may have
+// succeeded even if swapped is false, because an earlier attempt whose reply was lost may have written it.
 func Claimed(self member.Node, next, have generation.Row, swapped bool) bool {
 	return swapped || have.Generation == next.Generation && have.OwnedBy(self)
 }
 
-// Earlier returns what the claim says of earlier generations: whether there was one, and whether
-// this node need not wait for the one with the lowest address. That one has probably failed if the
-// lease ran out long ago. And if the claim is this node's own, it keeps all others waiting.
+// Earlier reports whether the claim shows an earlier generation. overdue reports whether this node may form the
+// next generation without waiting for the node with the lowest address. That is the case if the lease expired
+// more than FormingTimeout ago, because that node has then probably failed. It is also the case if this node
+// owns the claim, because all other nodes are then waiting for this one.
 func (n Newcomer) Earlier() (earlier, overdue bool) {
 	return n.Row.Generation > 0, n.Row.OwnedBy(n.Self) || n.Leased && n.Left < -FormingTimeout
 }

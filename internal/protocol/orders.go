@@ -8,9 +8,9 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/session"
 )
 
-// OrderDown revokes the session of a member that an operator wants down, or returns why it
-// must not. The member is downed when its session has expired. One call is one order,
-// because two may each leave a quorum but together none.
+// OrderDown revokes the session of a member that an operator has asked to down, or returns the reason for
+// rejecting the request. The member is downed when its session has expired. The check and the revocation happen
+// in one call, because two requests may each leave a quorum but together destroy it.
 func (l *Leader) OrderDown(f *Facts, m member.Member) (why string) {
 	if why = l.WhyNotDown(f, m); why == "" {
 		l.book.Revoke(m.ID, session.Ordered)
@@ -18,8 +18,8 @@ func (l *Leader) OrderDown(f *Facts, m member.Member) (why string) {
 	return why
 }
 
-// WhyNotDown returns why a member must not be downed by order now, or "" if it may: the
-// others must be able to continue.
+// WhyNotDown returns the reason why an operator must not down m now, or "" if the other members can continue
+// without it.
 func (l *Leader) WhyNotDown(f *Facts, m member.Member) string {
 	going := map[member.NodeID]bool{m.ID: true}
 	for _, id := range l.book.Revoked(session.Ordered) {
@@ -50,7 +50,7 @@ func (l *Leader) WhyNotDown(f *Facts, m member.Member) string {
 	return ""
 }
 
-// downOrdered downs the members that were ordered down and whose sessions have expired.
+// downOrdered downs the members that were passed to OrderDown, once their sessions have expired.
 func (l *Leader) downOrdered(f *Facts) {
 	for _, id := range l.book.Revoked(session.Ordered) {
 		if m, ok := f.Table.Member(id); ok && m.Status != member.Down && l.book.Ended(id, f.Now) {

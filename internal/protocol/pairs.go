@@ -14,23 +14,23 @@ import (
 	"github.com/holdfast-go/holdfast/sbr"
 )
 
-// pair is two members that cannot reach each other, the lower id first.
+// pair identifies two members that cannot reach each other. a is the lower ID.
 type pair struct{ a, b member.NodeID }
 
 func pairOf(a, b member.NodeID) pair { return pair{min(a, b), max(a, b)} }
 
 // brokenPairs tracks members that hold sessions but cannot reach each other.
 type brokenPairs struct {
-	since  map[pair]time.Time       // since when each pair has been broken without interruption
+	since  map[pair]time.Time       // when each pair's current outage started
 	ending map[member.NodeID]string // why their sessions are being revoked
 	held   string                   // why no member is downed, as last logged
-	// reported is false if no member's last renewal names another one as unreachable.
+	// reported is false if no member's last renewal lists another one as unreachable.
 	reported bool
 }
 
-// see records the current reports and returns the broken pairs, once they are stable:
-// either all of them have lasted for stable, or some for twice as long while others
-// come and go.
+// see records the current reports, and returns the pairs that have been broken for at least stable. It returns
+// nil until the situation has settled: either all pairs have been broken for that long, or at least one has
+// been broken for twice as long.
 func (p *brokenPairs) see(now time.Time, said []sbr.Observation, stable time.Duration) []sbr.Observation {
 	current := make(map[pair]sbr.Observation, len(said))
 	for _, o := range said {
@@ -85,9 +85,8 @@ func (p *brokenPairs) repaired() []member.NodeID {
 	return out
 }
 
-// downDisconnected downs members until all the others reach each other. A member with a session
-// is downed in two steps, so that its shards have one owner: its session is revoked
-// first, and it is downed when that has expired.
+// downDisconnected downs members until the remaining ones can all reach each other. To keep a shard from having
+// two owners, it first revokes a member's session, and downs the member only after the session has expired.
 func (l *Leader) downDisconnected(f *Facts, held []session.Held) {
 	p := &l.pairs
 	if len(p.since) == 0 && len(p.ending) == 0 && !l.disconnected() {
@@ -115,7 +114,7 @@ func (l *Leader) downDisconnected(f *Facts, held []session.Held) {
 	}
 }
 
-// disconnected reports whether a member says that it cannot reach another.
+// disconnected reports whether any member has reported that it cannot reach another.
 func (l *Leader) disconnected() bool {
 	if !l.pairs.reported {
 		return false
@@ -129,8 +128,8 @@ func (l *Leader) disconnected() bool {
 	return false
 }
 
-// observations returns which members report that they cannot reach each other. A member
-// that renews with this leader reaches it.
+// observations returns the reports in which one of the given members cannot reach another. It ignores reports
+// about this leader, because a member that renews can evidently reach it.
 func (l *Leader) observations(among []member.NodeID) []sbr.Observation {
 	in := make(map[member.NodeID]bool, len(among))
 	for _, id := range among {
@@ -164,7 +163,7 @@ func (l *Leader) cover(f *Facts, ripe []sbr.Observation, held []session.Held, me
 		return // the configuration is unknown
 	}
 	d := sbr.Cover(view, []member.NodeID{l.Self})
-	down, why := withinReason(d.Down, len(view.Members), votes, hearing)
+	down, why := limitDowns(d.Down, len(view.Members), votes, hearing)
 	reason, pairs := d.Reason.String(), namePairs(ripe, members)
 	if why != "" && why != l.pairs.held {
 		l.do(Decided{What: Stay, Reason: why + "; " + reason, Pairs: pairs})
@@ -180,10 +179,10 @@ func (l *Leader) cover(f *Facts, ripe []sbr.Observation, held []session.Held, me
 	}
 }
 
-// withinReason limits how many members are downed at a time: never more than half of
-// them, and never voters that the others need for a quorum. Those follow when they have
-// been replaced as voters.
-func withinReason(down []member.NodeID, members int, votes []member.Node, hearing []member.NodeID) (now []member.NodeID, why string) {
+// limitDowns returns the members of down that may be downed now, and the reason if it omits any. It returns
+// none if down contains more than half of the members. It omits voters that are needed for a quorum, which are
+// downed later, after other members have replaced them as voters.
+func limitDowns(down []member.NodeID, members int, votes []member.Node, hearing []member.NodeID) (now []member.NodeID, why string) {
 	if 2*len(down) > members {
 		return nil, fmt.Sprintf("%d of %d members would have to be downed: more likely, the network separates all of them; make sure that the members can reach each other's cluster port", len(down), members)
 	}
@@ -226,7 +225,7 @@ func (l *Leader) down(m member.Member, reason string) {
 	}
 }
 
-// namePairs lists pairs by address, at most 16 of them.
+// namePairs formats up to 16 pairs, using the members' addresses.
 func namePairs(pairs []sbr.Observation, members map[member.NodeID]member.Member) string {
 	const shown = 16
 	var out []string

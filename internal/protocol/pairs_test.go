@@ -55,7 +55,7 @@ func TestDowningIsLimitedAtATime(t *testing.T) {
 		"more than half of the members": {down: []member.NodeID{"d", "e", "f"}, members: 5, hearing: all, held: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, why := withinReason(tt.down, tt.members, votes, tt.hearing)
+			got, why := limitDowns(tt.down, tt.members, votes, tt.hearing)
 			if !slices.Equal(got, tt.want) || (why != "") != tt.held {
 				t.Errorf("got %v, %q, want %v, held back %v", got, why, tt.want, tt.held)
 			}

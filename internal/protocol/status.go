@@ -8,22 +8,23 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/voters"
 )
 
-// Membership is one membership of a node, which may be removed while it joins, and accepted again.
+// Membership identifies one period in which a node is a member. A node can have several, because it may be
+// removed while joining and then be accepted again.
 type Membership struct {
 	ID       member.NodeID
 	JoinedAt uint64
 }
 
-// Pushing says that this leader has begun to keep the table of a member up to date.
+// Pushing reports that this leader has started to push table updates to a member.
 type Pushing struct{ Membership }
 
-// Advanced says that the leader has given a member its next status.
+// Advanced reports that the leader has moved a member to its next status.
 type Advanced struct {
-	member.Member // before
+	member.Member // before the change
 	To            member.Status
 }
 
-// advance moves members on to their next status, all that are ready at a time.
+// advance proposes the next status for every member that is ready for it.
 func (l *Leader) advance(f *Facts, servers []voters.Server) {
 	advancing := map[member.NodeID]bool{}
 	for _, p := range l.proposed {
@@ -42,13 +43,13 @@ func (l *Leader) advance(f *Facts, servers []voters.Server) {
 func (l *Leader) nextStatus(f *Facts, servers []voters.Server, m member.Member) member.Status {
 	switch m.Status {
 	case member.Joining:
-		// After a recovery JoinedAt counts from Base.
+		// After a recovery, JoinedAt includes the offset Base.
 		if last, ok := l.last[m.ID]; ok && f.Table.Base+last.Applied >= m.JoinedAt {
 			return member.Up
 		}
 	case member.Down, member.Exiting:
-		// An exiting member waits for the news of its removal, so this leader must be
-		// pushing to it before it is removed.
+		// An exiting member waits to be notified of its removal, so this leader must be pushing updates to it
+		// before removing it.
 		server := slices.ContainsFunc(servers, func(s voters.Server) bool { return s.ID == m.ID })
 		if m.ID != l.Self && !server && (l.pushed[Membership{m.ID, m.JoinedAt}] || m.Status == member.Down) {
 			return member.Removed
@@ -58,7 +59,7 @@ func (l *Leader) nextStatus(f *Facts, servers []voters.Server, m member.Member) 
 	return 0
 }
 
-// advanced ends a change of status.
+// advanced completes a status change that has been committed.
 func (l *Leader) advanced(a Advanced) {
 	if a.To == member.Removed {
 		l.book.Forget(a.ID)
@@ -69,8 +70,8 @@ func (l *Leader) advanced(a Advanced) {
 	l.do(a)
 }
 
-// announce calls the members that have not renewed with the leader of a recovered
-// generation, so that they look for it.
+// announce sends a roll call to the members that have not yet renewed with the leader of a recovered
+// generation. That prompts them to look for the new generation.
 func (l *Leader) announce(f *Facts) {
 	if _, recovered := l.Generation.First.(table.Recover); !recovered || f.Now.Sub(l.began) >= l.LostAfter {
 		return

@@ -35,7 +35,7 @@ func (l *Leader) endStuckMoves(f *Facts) {
 		if overdue[id] == 0 {
 			l.book.Restore(id, session.StuckMove, f.Now)
 		}
-		// With another cause, too, the member is being downed.
+		// If the session was also revoked for another reason, the member is downed instead.
 		m, ok := f.Table.Member(id)
 		if ok && l.book.Causes(id) == session.StuckMove && l.book.Ended(id, f.Now) && l.end(id, table.Expire{ID: id}) {
 			l.decided(Revoked, fmt.Sprintf("the moves of %d shards are stuck", overdue[id]), session.Verdict{Member: m})
@@ -70,7 +70,8 @@ func (l *Leader) overdue(f *Facts) map[member.NodeID]int {
 			if row.State != placement.Moving {
 				continue
 			}
-			// The owners may have been stopped together with this node.
+			// Do not count the time before this process last resumed, because the owners may have been paused
+			// too.
 			at := f.Applied(row.Since)
 			m, ok := f.Table.Member(row.Owner)
 			if ok && m.Status != member.Down && !at.IsZero() && min(f.Now.Sub(at), f.Now.Sub(f.Woke)) > l.MoveTimeout {

@@ -7,15 +7,15 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/voters"
 )
 
-// caughtUp is how many entries the log of a new voter may be behind.
+// caughtUp is the maximum number of entries by which a node's log may lag when it is promoted to voter.
 const caughtUp = 64
 
 // change is one change of raft's configuration, or a transfer of the leadership.
 type change struct {
 	voters.Step
-	ref Ref // 0 until it is made
+	ref Ref // 0 until the change has been requested from raft
 
-	// Of a change of voters, which the claim has to show before it is made:
+	// These fields describe a change of voters, which must be stored in the claim before it is made.
 	from, to []member.Node
 	since    uint64
 	wish     uint64
@@ -23,19 +23,19 @@ type change struct {
 
 // Effects of a Leader on raft.
 type (
-	// Change makes one change of raft's configuration. It is answered by Done, when the
-	// change is committed or will never be.
+	// Change makes one change of raft's configuration. Its result is Done, which is delivered when the change
+	// has been committed or has definitely failed.
 	Change struct {
 		Ref  Ref
 		Step voters.Step
 	}
-	// Transfer hands the leadership over to another voter. It is answered by Done.
+	// Transfer hands the leadership over to another voter. Its result is Done.
 	Transfer struct {
 		Ref Ref
 		To  member.Node
 		Why string
 	}
-	// Changed says that a change of raft's configuration is complete.
+	// Changed reports that a change of raft's configuration is complete.
 	Changed struct{ Step voters.Step }
 )
 
@@ -50,10 +50,10 @@ func Voting(servers []voters.Server) []member.Node {
 	return out
 }
 
-// keepMembers looks after the statuses of members and their votes when something has
-// changed, and now and then.
+// keepMembers updates the statuses of the members and the set of voters. It runs whenever a member has changed,
+// and otherwise every retryInterval.
 func (l *Leader) keepMembers(f *Facts) {
-	all := f.Table.Members() // another slice as soon as a member changes
+	all := f.Table.Members() // returns a different slice after any change to a member
 	if f.Now.Before(l.nextMemberCheck) && len(all) > 0 && len(all) == len(l.checkedMembers) && &all[0] == &l.checkedMembers[0] {
 		return
 	}
@@ -87,7 +87,8 @@ func (l *Leader) keepVoters(f *Facts, servers []voters.Server) {
 	}
 }
 
-// beginChange begins a change of raft's configuration. The claim has to show a change of the voters first.
+// beginChange starts a change of raft's configuration. If it affects the voters, it must first be stored in the
+// claim.
 func (l *Leader) beginChange(f *Facts, servers []voters.Server, step voters.Step) {
 	c := &change{Step: step}
 	if step.Kind != voters.Add {
@@ -111,7 +112,7 @@ func (l *Leader) beginChange(f *Facts, servers []voters.Server, step voters.Step
 	}
 }
 
-// makeChange makes a change of raft's configuration that the claim shows.
+// makeChange requests the pending change from raft, after any required write of the claim has succeeded.
 func (l *Leader) makeChange(f *Facts) {
 	if !l.keepsQuorum(f, l.change) {
 		l.abandon()
@@ -121,13 +122,13 @@ func (l *Leader) makeChange(f *Facts) {
 	l.do(Change{l.change.ref, l.change.Step})
 }
 
-// abandon gives up a change that was not made, so that it is decided afresh.
+// abandon discards a change that has not been requested yet, so that the next check decides again.
 func (l *Leader) abandon() {
 	l.change = nil
 	l.claim.wants()
 }
 
-// deadFirst returns the servers with those first that are proved dead.
+// deadFirst returns the servers, sorted so that the servers that are proved dead come first.
 func (l *Leader) deadFirst(servers []voters.Server) []voters.Server {
 	if len(l.dead) == 0 {
 		return servers
@@ -145,8 +146,8 @@ func (l *Leader) deadFirst(servers []voters.Server) []voters.Server {
 	return servers
 }
 
-// keepsQuorum reports whether enough voters answer after a change. So dead voters have to be removed
-// before others, also if the table does not show them as down yet.
+// keepsQuorum reports whether a majority of the voters would be responsive after a change. It requires dead
+// voters to be removed before any others, even if the table does not show them as down yet.
 func (l *Leader) keepsQuorum(f *Facts, c *change) bool {
 	if c.Kind != voters.Remove || l.dead[c.Node.ID] {
 		return true
@@ -163,7 +164,7 @@ func (l *Leader) keepsQuorum(f *Facts, c *change) bool {
 	return 2*answer > len(c.to) || !Knows(f.Table.Members(), c.Node.ID)
 }
 
-// made continues after a change or a transfer was tried.
+// made handles the result of a Change or a Transfer.
 func (l *Leader) made(f *Facts, ok bool) {
 	if ok && l.change.Kind == voters.Promote {
 		// A leader that was the only voter commits this change alone. The new voter learns of
@@ -174,7 +175,7 @@ func (l *Leader) made(f *Facts, ok bool) {
 	l.changed(f, ok)
 }
 
-// changed ends a change or a transfer.
+// changed completes a change or a transfer.
 func (l *Leader) changed(f *Facts, ok bool) {
 	c := l.change
 	l.change = nil
@@ -204,7 +205,7 @@ func (l *Leader) candidates(f *Facts, servers []voters.Server) []member.Member {
 	return slices.DeleteFunc(slices.Clone(all), silent)
 }
 
-// transfer hands the leadership over, if another voter is fit to lead.
+// transfer transfers the leadership if another voter is eligible; see Successor.
 func (l *Leader) transfer(f *Facts, why string) {
 	if to, ok := l.Successor(f); ok {
 		l.transferTo(to, why)
@@ -216,9 +217,9 @@ func (l *Leader) transferTo(to member.Node, why string) {
 	l.do(Transfer{l.change.ref, to, why})
 }
 
-// leaveIfUnreachable transfers the leadership if a majority of the voters has stopped renewing.
-// Raft would have deposed this leader by then, unless it reaches the voters while they cannot
-// connect to it. It would then down all of them, although it is the faulty node itself.
+// leaveIfUnreachable transfers the leadership if a majority of the voters has stopped renewing. Normally raft
+// would have deposed this leader by then. It does not if the leader can reach the voters but they cannot
+// connect to it. The leader would then down all of them, although the fault is its own.
 func (l *Leader) leaveIfUnreachable(f *Facts) {
 	if l.change != nil || l.closed {
 		return
@@ -240,8 +241,8 @@ func (l *Leader) leaveIfUnreachable(f *Facts) {
 	l.transferTo(missing[l.escapes%len(missing)], "a majority of the voters cannot reach this leader")
 }
 
-// Successor returns the voter that is best fit to lead: it renews its session, is not
-// leaving if possible, and has the longest log.
+// Successor returns the best voter to take over the leadership. It considers only voters that renew their
+// sessions. It prefers voters that are not leaving, and then the voter with the longest log.
 func (l *Leader) Successor(f *Facts) (best member.Node, ok bool) {
 	rank := func(s member.Status) int {
 		return slices.Index([]member.Status{member.Exiting, member.Leaving, member.Up}, s)

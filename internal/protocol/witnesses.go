@@ -8,10 +8,11 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/voters"
 )
 
-// This file decides when refused connections count as a crash. A crashed process refuses
-// everyone, so every other member must confirm the refusal, in two inquiries. A running node that
-// everyone confirms as refusing has lost all its connections. It uses the time between the two
-// inquiries to connect to a member, which then denies the refusal, or else to suspend its session.
+// This file decides when refused connections are treated as a crash. A crashed process refuses the connections
+// of all nodes, so every other member must confirm the refusal as a witness. A round of such requests is an
+// inquiry, and two inquiries must succeed. If all witnesses confirm the refusal of a node that is still
+// running, that node has lost all its connections. Between the two inquiries, it either connects to a member,
+// which then denies the refusal, or suspends its own session.
 
 const (
 	// Grace is the time between the two inquiries.
@@ -26,13 +27,13 @@ const (
 )
 
 type (
-	// AskWitness is an effect of Doubts. It asks a member to probe a node and to reply with the result
-	// of [Doubts.Confirms]. It is answered by Testified. All effects of an inquiry have the same Ref.
+	// AskWitness is an effect of Doubts. It asks a member to probe a node and to reply with the result of
+	// [Doubts.Confirms]. Its result is Testified. All effects of an inquiry have the same Ref.
 	AskWitness struct {
 		Ref       Ref
 		To, About member.Node
 	}
-	// Testified answers AskWitness. Confirms is false if there was no reply, or if the member runs a
+	// Testified is the result of AskWitness. Confirms is false if there was no reply, or if the member runs a
 	// release that does not know the request.
 	Testified struct {
 		Ref      Ref
@@ -109,8 +110,9 @@ func (d *Doubts) others(f *Facts) []member.Node {
 	return out
 }
 
-// broken reports a broken connection to some members, to find out whether this node is isolated. A
-// member that receives the report has a connection with this node, and so confirms no refusal.
+// broken reports a broken connection to a few members, to find out whether this node is isolated. A member that
+// receives the report has a connection with this node, so it will not confirm that this node refuses
+// connections.
 func (d *Doubts) broken(f *Facts, n member.Node) {
 	if d.suspect(f, n) == nil || !d.TrustRefusals || len(d.contacting) >= maxSuspicions {
 		return

@@ -157,8 +157,8 @@ func checkWildcard(r *http.Request, name, want string) error {
 // knowsCallers reports whether any route of the service distinguishes callers.
 func (m *Mux) knowsCallers() bool { return m.Caller != nil || m.public || m.hasCallers.Load() }
 
-// userOf calls m.User outside Follow. Earlier releases called it only there, so it may rely on a
-// middleware that this route does not have.
+// userOf calls m.User for a route other than Follow. It recovers from panics, because an existing User function
+// may rely on a middleware that only Follow routes have.
 func (m *Mux) userOf(r *http.Request) (name string) {
 	if m.User == nil {
 		return ""

@@ -22,9 +22,9 @@ import (
 
 // key is an idempotency key with the owner that it is scoped to.
 //
-// Release 4 derives command IDs from the key alone. During a rolling update, a retry may reach a node of
-// either release, so both must use the same ID. Therefore the first owner to use an ID on an entity gets
-// it unchanged, which is recorded in the request log, and only other owners get a scoped ID.
+// The first owner to use a command ID on an entity gets the ID unchanged, which is recorded in the request log.
+// Only other owners get a scoped ID. A retry therefore has the same ID on a node that does not scope IDs; see
+// docs/reference/formats.md.
 type key struct {
 	log   *requestlog.Log // nil without a journal
 	text  string

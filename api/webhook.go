@@ -122,8 +122,8 @@ func Webhook[I, O, T any](m *Mux, pattern string, t *workflow.Type[I, O], signal
 }
 
 // deliveryOf returns the router and the command ID with which a message is delivered once. The ID is the
-// same as in release 4: the Idempotency-Key or the hash of the value. Messages that differ in another way are
-// treated as different owners of that ID.
+// Idempotency-Key or the hash of the value, and must stay the same across releases; see [key]. Messages that
+// differ in another way are treated as different owners of that ID.
 func deliveryOf[T any](m *Mux, r *http.Request, rt *route, signal string, v T, body *tappedBody) (*commands, string, error) {
 	message := cmp.Or(r.Header.Get(standardwebhooks.HeaderWebhookID), r.Header.Get("Svix-Id"))
 	text, err := keyOf(r)

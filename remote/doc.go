@@ -30,10 +30,9 @@
 //	HTTP/2 preface ──> gRPC ──> stream holdfast.remote.v1.Lanes/Lane: a lane over gRPC
 //	anything else  ──> closed and counted, nothing else is affected
 //
-// A node opens its lanes as gRPC streams if Config.GRPC is set or the peer runs
-// release 3, and as framed TCP connections otherwise. It always accepts both, so
-// the setting can change in a rolling update. Probes and raw streams never use
-// gRPC.
+// A node opens its lanes as gRPC streams if Config.GRPC is set or the peer supports only gRPC (see
+// docs/reference/formats.md), and as framed TCP connections otherwise. It always accepts both, so the setting
+// can change in a rolling update. Probes and raw streams never use gRPC.
 //
 // Every connection starts with a hello that contains the cluster, the protocol
 // version, the caller and its generation, and the intended incarnation. The peer

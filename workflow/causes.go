@@ -15,9 +15,9 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// The error of a Step is always rebuilt from its record, so the first run and a replay see the same
-// error. For errors.Is and errors.As to work, the record describes the errors that it wrapped. The
-// description is stored as the value of the outcome, which older releases ignore for errors.
+// The error of a Step is always rebuilt from its record, so the first run and a replay see the same error. For
+// errors.Is and errors.As to work, the record describes the errors that it wrapped. The description is stored
+// as the value of the outcome; see docs/reference/formats.md.
 
 const (
 	// maxCauses limits the wrapped errors that are recorded for a step.

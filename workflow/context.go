@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// context.WithTimeout reads the clock, so each replay would create a context with a later deadline.
-// The deadline is therefore recorded at the first step that uses the context, and later runs apply
-// the recorded one. Like the result of a child, it is a separate record that older releases skip.
+// context.WithTimeout reads the clock, so each replay would create a context with a later deadline. The
+// deadline is therefore recorded at the first step that uses the context, and later runs apply the recorded
+// one. Like the result of a child, it is a separate record; see docs/reference/formats.md.
 
 type (
 	// functionKey marks the context that the function receives.

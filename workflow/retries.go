@@ -6,7 +6,7 @@ import (
 )
 
 // A Step runs once after each record of its start, and once more for each retry. Retries are counted in side
-// records, which older releases skip. They are stored with the next write, so a crash can lose some.
+// records (see docs/reference/formats.md). They are stored with the next write, so a crash can lose some.
 
 // retriesSuffix follows a step's place in the place of such a record.
 const retriesSuffix = "#retries" + sideSuffix

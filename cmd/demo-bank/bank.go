@@ -84,8 +84,7 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 	return b, nil
 }
 
-// updated reports whether all nodes of the cluster host the workflows of remittances. Those of
-// release 2 do not.
+// updated reports whether all nodes of the cluster host the remittance workflows, which release 2 lacks.
 func updated(router sharding.Router) bool {
 	n, ok := router.(*holdfast.Node)
 	return ok && !slices.ContainsFunc(n.View().Members, func(m member.Member) bool {

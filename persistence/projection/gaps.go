@@ -40,7 +40,8 @@ func (f *follower[E, Tx]) startGapFinder() {
 	if _, ok := f.cfg.Source.(expiring); !ok || f.cfg.AllowGaps || f.gaps != nil {
 		return
 	}
-	// Without KeepEvents an earlier release may have set it. Check as long as that costs no reads.
+	// Even if KeepEvents is not set, an earlier deployment may have set it. In that case, check for gaps only
+	// if that needs no extra reads.
 	keep, isNew := f.retention(), !f.stored.CaughtUp
 	if isNew && (keep > 0 || f.stored.Offset == "") {
 		f.gaps = &gapFinder{seed: maphash.MakeSeed(), last: map[uint64]uint64{}}

@@ -21,9 +21,9 @@ const (
 	maxID = 256
 )
 
-// Lanes number commands that release 5 has sent without a derived ID, so that they do not shift the numbers
-// of the others. Their IDs are conditional in every place, because existing programs retry these commands
-// after a rejection, or put the time into their requests.
+// Lanes number some kinds of commands separately, so that they do not shift the numbers in the IDs that are
+// already stored for other commands. Their IDs are conditional in every place, because existing programs retry
+// these commands after a rejection, or put the time into their requests.
 const (
 	// SignalLane is for workflow signals.
 	SignalLane = "signal"
@@ -34,8 +34,9 @@ const (
 // Conditional reports whether a receiver must record the ID only if the command changes the receiver.
 func Conditional(id string) bool { return strings.HasPrefix(id, ConditionalPrefix) }
 
-// Optional reports whether an ID must be hidden from nodes of release 5, which would record it
-// unconditionally. They run the command without an ID, so it must not be retried automatically.
+// Optional reports whether an ID must be sent as optional_command_id, so that no node records it
+// unconditionally. The receiver may ignore that field (see docs/reference/formats.md), so the command must not
+// be retried automatically.
 func Optional(id string) bool { return Conditional(id) && !strings.HasSuffix(id, signalSuffix) }
 
 // Target identifies the entity and method that receive a command. Type is the name in the store.

@@ -148,8 +148,8 @@ func (w *Watch) others() []member.Member {
 	})
 }
 
-// ask queries all other members concurrently, and calls each with every reply and its latency. It
-// skips members of older releases that lack the service.
+// ask queries all other members concurrently, and calls each with every reply and its latency. It skips members
+// that lack the service.
 func (w *Watch) ask(ctx context.Context, each func(m member.Member, a answer, took time.Duration, err error)) {
 	var asked sync.WaitGroup
 	defer asked.Wait()

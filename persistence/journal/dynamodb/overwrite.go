@@ -42,7 +42,8 @@ func (s *Store) Overwrite(ctx context.Context, a journal.Append) (uint64, error)
 // overwrite replaces the event in the open item last. It returns false if the item has changed, and nothing
 // was written.
 func (s *Store) overwrite(ctx context.Context, w *writing, last *head) (done bool, err error) {
-	// Even with FenceAtActivation, because an owner of an earlier release does not close the item.
+	// Check the fence even with FenceAtActivation, because a new owner may not close the item; see
+	// docs/reference/formats.md.
 	if err := s.checkFence(ctx, w.Stream.Shard, w.Token); err != nil {
 		return false, err
 	}

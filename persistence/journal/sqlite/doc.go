@@ -53,8 +53,8 @@
 //   - The lock's name identifies the running kernel and the file. The name is therefore different
 //     on another machine, for a copy of the journal, and after the gate file has been recreated.
 //   - Only local kernel file systems qualify. Network, FUSE and overlay file systems do not.
-//   - Tools such as 'holdfast journal' do not take the lock. Older releases of Holdfast that do
-//     not use the lock write no name into the claim.
+//   - Tools such as 'holdfast journal' do not take the lock. A node that does not use the lock
+//     writes no name into the claim; see docs/reference/formats.md.
 //
 // Without such proof, and on systems other than Linux, the new node waits for the previous
 // node's session to expire.

@@ -85,8 +85,9 @@ CREATE TABLE claim (
 ) WITHOUT ROWID;
 `
 
-// keepNewest makes ord of command grow forever, also with programs of earlier releases. SQLite reuses the
-// largest number after its row was deleted, and then marks would treat new records as old.
+// keepNewest keeps command.ord increasing by preventing the deletion of the newest row. SQLite would otherwise
+// reuse that row's number, and marks would treat new records as old. It is a trigger so that it also applies to
+// programs of earlier releases.
 const keepNewest = `
 CREATE TRIGGER command_newest BEFORE DELETE ON command WHEN old.ord = (SELECT max(ord) FROM command)
 BEGIN SELECT RAISE(IGNORE); END;

@@ -21,7 +21,7 @@
 //     can be resolved (TestOperatorResolvesBlockedRemittance).
 //  4. Cancelling brings the money home only if the deposit has not run and never
 //     will (TestACancelledRemittanceWhoseDepositRanHasSucceeded).
-//  5. While nodes of release 2 are there, it is carried out as they do. What they have begun is
-//     finished, and neither an update nor its return moves money twice
+//  5. While some nodes lack the workflows, it runs without one. Remittances that those nodes
+//     have started are finished, and neither an update nor a rollback moves money twice
 //     (TestARemittanceMovesMoneyOnceWhicheverWayItIsCarriedOut).
 package bank

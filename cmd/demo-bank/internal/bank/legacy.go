@@ -14,9 +14,9 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// The files legacy*.go are how release 2 and those before carried remittances out. They
-// finish what is stored, and serve while nodes of release 2 are there. Later the remitters
-// can go, and all of the book but what tells of remittances that are over.
+// The files legacy*.go implement remittances without workflows. They finish stored remittances, and handle new
+// ones while the cluster has nodes of release 2. Once neither is needed, everything except the book's records
+// of finished remittances can be removed.
 
 // saga moves money between accounts. Two entities share the work: the
 // book, durable, has what was asked for and what became of it; the remitter of
@@ -76,9 +76,9 @@ func remitterMethod[Q, R any](r *saga, name string, f func(w *remitter, ctx cont
 // errHandedOver: a workflow carries the remittance out.
 var errHandedOver = errors.New("bank: a workflow has the remittance")
 
-// handedOver reports whether the book only has the beginning, for a workflow. Nodes of
-// release 2 that are asked for it, because the update was taken back, carry it out as well:
-// the ids of the commands are the same, so each still runs once.
+// handedOver reports whether the book has only the start of a remittance that a workflow executes. After a
+// rollback, a node without workflows may execute it too. Both use the same command IDs, so each command still
+// runs once.
 func (b booked) handedOver() bool {
 	return strings.HasPrefix(b.Key, journal.KeepPrefix) && b.Stage == Withdrawing && b.Attempts == 0 && !b.Stuck && b.Note == ""
 }

@@ -190,6 +190,9 @@ func (s *Store) snapshotAt(ctx context.Context, pk string, at position) (snap jo
 	return snap, true, nil
 }
 
+// Self implements journal.Loader and journal.Overwriter.
+func (s *Store) Self() journal.Streams { return s }
+
 // Load implements journal.Loader. Like Read, it may add a marker item to the stream.
 func (s *Store) Load(ctx context.Context, st journal.Stream) (journal.Head, error) {
 	leave, err := s.enter(ctx)

@@ -36,6 +36,9 @@ LATERAL (
 ) h`
 )
 
+// Self implements journal.Loader.
+func (s *Store) Self() journal.Streams { return s }
+
 // Load implements journal.Loader with one statement.
 func (s *Store) Load(ctx context.Context, st journal.Stream) (head journal.Head, err error) {
 	if err := st.Check(); err != nil {

@@ -30,6 +30,8 @@ type loaded struct {
 	mu sync.Mutex
 	// lags has the delay of each committed event, by entity and in order.
 	lags map[string][]time.Duration
+	// largest is the highest number of events in a committed transaction.
+	largest int
 }
 
 // newLoaded starts a view whose handler takes cost(e) for an event.
@@ -44,9 +46,11 @@ func newLoaded(t *testing.T, cost func(e projection.Envelope[Deposited]) time.Du
 		Name: "totals", Source: l.typ, View: l.view,
 		Handle: func(ctx context.Context, tx *projection.Effects, e projection.Envelope[Deposited]) error {
 			wait.Sleep(ctx, cost(e))
+			size := len(*tx) + 1
 			*tx = append(*tx, func() {
 				l.mu.Lock()
 				defer l.mu.Unlock()
+				l.largest = max(l.largest, size)
 				if l.lags[e.Entity] = append(l.lags[e.Entity], time.Since(e.Time)); uint64(len(l.lags[e.Entity])) != e.Seq {
 					t.Errorf("%s: got event %d as number %d", e.Entity, e.Seq, len(l.lags[e.Entity]))
 				}
@@ -98,6 +102,7 @@ func TestTransactionsFollowLoad(t *testing.T) {
 		lag          time.Duration
 	}{
 		"one transaction is enough": {500 * time.Microsecond, 400, 22, 100 * time.Millisecond},
+		"high rate":                 {time.Millisecond, 6000, 150, time.Second},
 		"slow database":             {8 * time.Millisecond, 400, 70, time.Second},
 		"slow handler":              {100 * time.Millisecond, 140, 150, 2 * time.Second},
 	} {
@@ -109,6 +114,24 @@ func TestTransactionsFollowLoad(t *testing.T) {
 				late, reads, transactions := l.late(c.lag), l.reads.one.Load(), l.view.Transactions.Load()/seconds
 				if late > 0 || reads > 0 || transactions > c.transactions {
 					t.Errorf("got %d late events, %d reads of one slice and %d transactions per second; want 0, 0 and at most %d", late, reads, transactions, c.transactions)
+				}
+			})
+		})
+	}
+}
+
+// A single worker reads more than Batch events at once, but a transaction never has more.
+func TestSharedTransactionsRespectBatch(t *testing.T) {
+	for name, slices := range map[string]int{"many slices": journal.Slices, "two slices": 2} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLoaded(t, func(projection.Envelope[Deposited]) time.Duration { return 0 })
+				for _, id := range l.ids[:slices] {
+					l.deposit(id, make([]int, 640/slices)...)
+				}
+				l.stream(1, time.Second)
+				if late := l.late(time.Second); late > 0 || l.largest > projection.DefaultBatch {
+					t.Errorf("got %d late events and a transaction with %d; want 0 and at most %d", late, l.largest, projection.DefaultBatch)
 				}
 			})
 		})

@@ -12,7 +12,8 @@ import (
 // The events that one read has found share a transaction. If the view's transactions can run concurrently, as in
 // PostgreSQL, their number follows the load:
 //
-//   - The slices are divided so that the handler is expected to need at most sharedTime for each transaction.
+//   - The slices are divided so that the handler is expected to need at most sharedTime for each transaction,
+//     and so that none has more than Config.Batch events.
 //   - A transaction of several slices has a time limit. If it exceeds the limit, each of its slices is retried in a
 //     separate transaction.
 //   - If a retry is slow, too, the cause is the handler rather than a stall. All slices then get separate
@@ -70,9 +71,9 @@ func (t *together[E, Tx]) start(ctx context.Context, changes []sliceChange[E, Tx
 	if !t.view.takesTurns() {
 		left += int(time.Duration(events) * t.cost / target)
 	}
-	for ; len(shared) > 0; left-- {
-		n, size := 0, 0
-		for ; n < len(shared) && (n == 0 || left == 1 || size*left < events); n++ {
+	for ; len(shared) > 0; left = max(left-1, 1) {
+		n, size := 1, len(shared[0].events)
+		for ; n < len(shared) && (left == 1 || size*left < events) && size+len(shared[n].events) <= t.cfg.Batch; n++ {
 			size += len(shared[n].events)
 		}
 		begin(shared[:n], false)

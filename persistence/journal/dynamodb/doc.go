@@ -120,9 +120,12 @@
 // # Command records
 //
 // A command record expires after Config.Retention, by the time in DynamoDB's responses, so the
-// clocks of nodes do not matter (TestExpiryIgnoresClocksOfNodes). The record is part of an item that
-// must stay, so the store ignores an expired record instead of deleting it. Only replies of at least
-// 512 bytes are removed, when the stream gets another such reply (TestExpiredLargeRepliesAreRemoved).
+// clocks of nodes do not matter (TestExpiryIgnoresClocksOfNodes). The period starts when the record is
+// written, even if it is copied from another store.
+//
+// The record is part of an item that must stay, so the store ignores an expired record instead of
+// deleting it. Only replies of at least 512 bytes are removed, when the stream gets another such reply
+// (TestExpiredLargeRepliesAreRemoved).
 //
 // # Emulators
 //

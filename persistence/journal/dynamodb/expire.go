@@ -23,8 +23,6 @@ const (
 	dateMargin = 3 * time.Second
 	// unstampedMargin extends the retention of records that have only the time of the node that wrote them.
 	unstampedMargin = 30 * 24 * time.Hour
-	// importedAge is the difference from the node's time at which a command counts as imported, not as new.
-	importedAge = time.Minute
 
 	// largeReply is the size from which storing a reply for a few months costs more than removing it.
 	largeReply = 512
@@ -51,15 +49,11 @@ func (c *clock) observe(response middleware.Metadata) {
 	}
 }
 
-// stamp returns the start of the retention period for a command with the node's time t. Imported commands keep
-// their time. ok is false if the endpoint sends no Date header.
-func (c *clock) stamp(t time.Time) (_ time.Time, ok bool) {
+// now returns DynamoDB's current time. ok is false if the endpoint sends no Date header.
+func (c *clock) now() (_ time.Time, ok bool) {
 	r := c.last.Load()
-	switch {
-	case r == nil:
-		return t, false
-	case time.Since(t).Abs() > importedAge:
-		return t, true
+	if r == nil {
+		return time.Time{}, false
 	}
 	return r.server.Add(time.Since(r.at)), true
 }

@@ -100,6 +100,20 @@ func TestExpiryIgnoresClocksOfNodes(t *testing.T) {
 	})
 }
 
+// The time of an append comes from a clock that the program can replace, so it must not shorten the retention.
+func TestExpiryIgnoresTimeOfAppend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFake().open(t, nil)
+		a := keyed(claim(t, s, 1), 0, "k", 1)
+		a.Time = time.Now().Add(-72 * time.Hour)
+		must(t, s, a)
+		pass(time.Hour)
+		if !recorded(t, s, "k") {
+			t.Error("the record has expired after an hour")
+		}
+	})
+}
+
 // A lookup lets the next append omit its own, which must not hide a record that another store writes in between.
 func TestDuplicateAfterLookup(t *testing.T) {
 	f := newFake()

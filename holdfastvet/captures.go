@@ -112,18 +112,26 @@ func (c *checker) mentions(n ast.Node, v *types.Var) bool {
 
 // checkInvocation checks a function that may run again. Its context and its router both identify the
 // invocation, so a call that has neither takes effect again in each run.
-func (c *checker) checkInvocation(e ast.Expr) {
-	f := c.resolve(e)
-	if f.source == nil {
+func (c *checker) checkInvocation(e ast.Expr) { c.checkCalls(c.resolve(e).source, map[ast.Node]bool{}) }
+
+// checkCalls does the work of checkInvocation for a function, which may be nil, and for its helpers in this package.
+func (c *checker) checkCalls(source ast.Node, visited map[ast.Node]bool) {
+	if source == nil || visited[source] {
 		return
 	}
-	_, body := parts(f.source)
+	visited[source] = true
+	_, body := parts(source)
 	ast.Inspect(body, func(n ast.Node) bool {
 		if _, ok := n.(*ast.GoStmt); ok { // it is meant to outlive the invocation
 			return false
 		}
-		if call, ok := n.(*ast.CallExpr); ok && c.routesThroughNode(call) && c.isUnrelated(call.Args[0]) && !c.isQuery(call) {
+		call, ok := n.(*ast.CallExpr)
+		switch {
+		case !ok:
+		case c.routesThroughNode(call) && c.isUnrelated(call.Args[0]) && !c.isQuery(call):
 			c.reportf(call.Args[1].Pos(), "the call has neither the function's context nor its router, so it takes effect again if the function is retried; pass the function's context, and its router or sharding.RouterOf(ctx)")
+		case !c.ignores(call.Pos()):
+			c.checkCalls(c.resolve(call.Fun).source, visited)
 		}
 		return true
 	})

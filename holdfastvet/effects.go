@@ -206,20 +206,10 @@ func (w *walker) isRandomReader(id *ast.Ident) bool {
 func (w *walker) rangeOver(r *ast.RangeStmt, v visit) {
 	if _, ok := w.info.TypeOf(r.X).Underlying().(*types.Chan); ok {
 		w.report(r.Pos(), effect{Kind: channel}, v)
-	} else if w.hasMapOrder(r.X) && w.runsSteps(r.Body) {
+	} else if (w.hasMapOrder(r.X) || w.isUnsortedList(r.X)) && w.runsSteps(r.Body) {
 		v.concurrent = true // the Run may also be in a field
 		w.report(r.Pos(), effect{Kind: mapOrder}, v)
 	}
-}
-
-// hasMapOrder reports whether e is a map, or lists the contents of one. It does not follow variables,
-// because their contents may have been sorted.
-func (w *walker) hasMapOrder(e ast.Expr) bool {
-	if _, ok := w.info.TypeOf(e).Underlying().(*types.Map); ok {
-		return true
-	}
-	call, ok := ast.Unparen(e).(*ast.CallExpr)
-	return ok && slices.Contains([]string{"maps.All", "maps.Keys", "maps.Values", "slices.Collect"}, qualifiedName(w.callee(call))) && w.hasMapOrder(call.Args[0])
 }
 
 // runsSteps reports whether a block passes a Run to a function, or sleeps.

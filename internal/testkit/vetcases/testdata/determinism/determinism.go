@@ -94,6 +94,25 @@ func newFlow(db *sql.DB) func(context.Context, *workflow.Run, map[string]time.Du
 		for _, name := range names {
 			_ = w.Sleep(ctx, in[name])
 		}
+		collected := slices.Collect(maps.Keys(in))
+		for _, name := range collected { // want `random order of a map`
+			_ = w.Sleep(ctx, in[name])
+		}
+		var unsorted, sorted, replaced []string
+		for name := range in {
+			unsorted, sorted, replaced = append(unsorted, name), append(sorted, name), append(replaced, name)
+		}
+		slices.Sort(sorted)
+		replaced = sorted
+		for _, name := range unsorted { // want `random order of a map`
+			_ = w.Sleep(ctx, in[name])
+		}
+		for _, name := range sorted {
+			_ = w.Sleep(ctx, in[name])
+		}
+		for _, name := range replaced {
+			_ = w.Sleep(ctx, in[name])
+		}
 		total := 0
 		for name := range in {
 			total += len(name + w.ID())

@@ -37,3 +37,16 @@ var _ = schedule.New("nightly", "@daily", "UTC", func(ctx context.Context, r sha
 	_, err := add.Ask(own, node, "a", 1) // want `the call has neither the function's context nor its router`
 	return err
 })
+
+var _ = schedule.New("hourly", "@hourly", "UTC", func(context.Context, sharding.Router, time.Time) error { return bump(2) })
+
+func bump(times int) error {
+	if times > 1 {
+		_ = bump(times - 1)
+	}
+	_, err := add.Ask(context.Background(), node, "a", 1) // want `the call has neither`
+	return err
+}
+
+// seed is not called by a function that may run again.
+func seed() { _, _ = add.Ask(context.Background(), node, "a", 1) }

@@ -1,0 +1,91 @@
+package main
+
+import (
+	"go/ast"
+	"go/types"
+	"slices"
+
+	"golang.org/x/tools/go/types/typeutil"
+)
+
+// hasMapOrder reports whether e is a map, or an expression that lists the contents of one.
+func (p *program) hasMapOrder(e ast.Expr) bool {
+	if _, ok := p.info.TypeOf(e).Underlying().(*types.Map); ok {
+		return true
+	}
+	call, ok := ast.Unparen(e).(*ast.CallExpr)
+	return ok && slices.Contains([]string{"maps.All", "maps.Keys", "maps.Values", "slices.Collect"}, qualifiedName(p.callee(call))) && p.hasMapOrder(call.Args[0])
+}
+
+// isUnsortedList reports whether e is a local variable that is filled in the order of a map, and that is never used
+// in a way that could sort it.
+func (p *program) isUnsortedList(e ast.Expr) bool {
+	id, _ := ast.Unparen(e).(*ast.Ident)
+	v, ok := p.info.Uses[id].(*types.Var)
+	if !ok || v.Parent() == v.Pkg().Scope() {
+		return false
+	}
+	filled := false
+	for _, value := range p.values[v] {
+		_, literal := value.(*ast.CompositeLit)
+		switch {
+		case value == nil:
+			return false
+		case p.hasMapOrder(value):
+			filled = true
+		case !literal && p.builtin(value) != "make" && !p.appendsTo(value, v):
+			return false
+		}
+	}
+	unexplained := 0 // the uses of v other than assigning, appending, len and range
+	explain := func(e ast.Expr) {
+		if p.names(e, v) {
+			unexplained--
+		}
+	}
+	file := slices.IndexFunc(p.files, func(f *ast.File) bool { return contains(f, v.Pos()) })
+	for n := range ast.Preorder(p.files[file]) {
+		switch n := n.(type) {
+		case *ast.Ident:
+			if p.names(n, v) {
+				unexplained++
+			}
+		case *ast.AssignStmt:
+			for _, target := range n.Lhs {
+				explain(target)
+			}
+		case *ast.CallExpr:
+			if name := p.builtin(n); name == "append" || name == "len" {
+				explain(n.Args[0])
+			}
+		case *ast.RangeStmt:
+			explain(n.X)
+			filled = filled || slices.ContainsFunc(p.values[v], func(value ast.Expr) bool {
+				return contains(n.Body, value.Pos()) && !contains(n.Body, v.Pos()) && p.appendsTo(value, v) && p.hasMapOrder(n.X)
+			})
+		}
+	}
+	return filled && unexplained == 0
+}
+
+// names reports whether e is a use of v.
+func (p *program) names(e ast.Expr, v *types.Var) bool {
+	id, ok := e.(*ast.Ident)
+	return ok && p.info.Uses[id] == v
+}
+
+// appendsTo reports whether e is append(v, …).
+func (p *program) appendsTo(e ast.Expr, v *types.Var) bool {
+	call, ok := e.(*ast.CallExpr)
+	return ok && p.builtin(call) == "append" && p.names(call.Args[0], v)
+}
+
+// builtin returns the name of the built-in function that e calls, or "".
+func (p *program) builtin(e ast.Expr) string {
+	if call, ok := e.(*ast.CallExpr); ok {
+		if f, ok := typeutil.Callee(p.info, call).(*types.Builtin); ok {
+			return f.Name()
+		}
+	}
+	return ""
+}

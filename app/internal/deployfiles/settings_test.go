@@ -77,3 +77,35 @@ func TestUpRequiresSettingsBeforeItCreatesAnything(t *testing.T) {
 		t.Errorf("got %q, want the missing parameter", out)
 	}
 }
+
+// The running image may reject a new flag, but it accepts a new value.
+func TestUpReplacesImageForNewSetting(t *testing.T) {
+	dir, bin := filepath.Join(t.TempDir(), shop().Dir), t.TempDir()
+	files, _ := render(t, shopWithSettings())
+	aws := `#!/bin/sh
+case "$*" in
+*get-caller-identity*) echo 123456789012 ;;
+*describe-stacks*) printf 'status\t\tCREATE_COMPLETE\n'; printf 'parameter\t%s\tvalue\n' $PARAMETERS ;;
+configure*) ;;
+*) echo None ;;
+esac
+`
+	_, err := deployfiles.Write(dir, files, false)
+	if err == nil {
+		_, err = deployfiles.Write(bin, []deployfiles.File{{Path: "aws", Text: aws, Mode: 0o755}}, false)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for parameters, want := range map[string]string{
+		"Image SettingBankKey SettingFlagBankUrl": "the image that runs",
+		"Image SettingBankKey":                    "image shop:",
+		"Image":                                   "add SettingBankKey=",
+	} {
+		up := exec.CommandContext(t.Context(), filepath.Join(dir, "ecs/up"), "shop", "SettingFlagBankUrl=http://bank", "--dry-run")
+		up.Env = append(up.Environ(), "AWS_REGION=eu-central-1", "PATH="+bin+":"+os.Getenv("PATH"), "PARAMETERS="+parameters)
+		if out, _ := up.CombinedOutput(); !strings.Contains(string(out), want) && !strings.Contains(string(out), "install version 4") {
+			t.Errorf("with the parameters %s: got %q, want %q", parameters, out, want)
+		}
+	}
+}

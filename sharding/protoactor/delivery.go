@@ -6,6 +6,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"github.com/holdfast-go/holdfast/internal/call/provenance"
 	pb "github.com/holdfast-go/holdfast/proto/protoactor/v1"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -14,6 +15,8 @@ import (
 type delivery struct {
 	envelope    *actor.MessageEnvelope
 	awaitsReply bool
+	// sources collects the erasable data that the reply may contain.
+	sources *provenance.Set
 	// handled is closed when Receive has returned or the outcome is known, whichever is first.
 	handled chan struct{}
 

@@ -45,6 +45,7 @@ func (m *mailbox) Start() {
 // InvokeUserMessage implements actor.MessageInvoker.
 func (m *mailbox) InvokeUserMessage(message any) {
 	if !m.tree.mayRun() {
+		m.drop(message)
 		return
 	}
 	if m.top && !m.stopping && m.tree.failure.Load() != nil {
@@ -61,6 +62,17 @@ func (m *mailbox) InvokeUserMessage(message any) {
 	if d := m.handling; d != nil {
 		m.handling = nil
 		d.release()
+	}
+}
+
+// drop reports a message that the top-level actor will not handle. The caller of a delivery gets an error instead.
+func (m *mailbox) drop(message any) {
+	if d := m.tree.current.Load(); !m.top || d != nil && message == any(d.envelope) {
+		return
+	}
+	message = actor.UnwrapEnvelopeMessage(message)
+	if _, internal := message.(actor.AutoReceiveMessage); !internal {
+		m.tree.logDropped(message)
 	}
 }
 

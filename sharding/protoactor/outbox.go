@@ -32,6 +32,7 @@ var errOutboxFull = errors.New("too many messages of this node are waiting for e
 
 // letter is a message from an actor to an entity.
 type letter struct {
+	via        sharding.Router
 	to, sender *actor.PID
 	envelope   *pb.Envelope
 	// relayed is set if other nodes cannot address the sender, so that this node must relay the reply.
@@ -155,7 +156,7 @@ func (o *outbox) confirm(id string, l letter) error {
 	defer cancel()
 	backoff := wait.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond, Jitter: 0.5}
 	for {
-		_, err := o.node.typ.send.Ask(ctx, o.node.router, id, l.envelope)
+		_, err := o.node.typ.send.Ask(ctx, l.via, id, l.envelope)
 		if sharding.CodeOf(err) != sharding.Overloaded || !wait.Sleep(ctx, backoff.Next()) {
 			o.mu.Lock()
 			defer o.mu.Unlock()
@@ -190,6 +191,16 @@ func (o *outbox) await(ctx context.Context, id string) error {
 	case <-ctx.Done():
 		return &sharding.Error{Code: sharding.Overloaded, Type: o.node.typ.name, ID: id, Err: errors.New("earlier messages of this node are still waiting for the entity")}
 	}
+}
+
+// len returns the number of letters in all backlogs.
+func (o *outbox) len() (n int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, b := range o.backlogs {
+		n += len(b.letters)
+	}
+	return n
 }
 
 // track records that t has sent to the entity's backlog, if there is one.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/holdfast-go/holdfast/sharding"
 )
 
 // field returns a pointer to an unexported field of props, or nil if there is none of that name and type.
@@ -101,15 +103,30 @@ func (t *tree) sender(only bool) actor.SenderMiddleware {
 				system.Root.Send(t.name, message)
 				return
 			}
-			system.Root.Send(to, message)
-			if to.GetAddress() != clusterAddress {
-				return
-			}
-			if n, id := nodeFor(system, to); n != nil {
-				n.outbox.track(id, t)
+			if !t.sendToEntity(to, message) {
+				system.Root.Send(to, message)
 			}
 		}
 	}
+}
+
+// sendToEntity sends a message from an actor in t. It returns false if to is not the PID of an entity.
+func (t *tree) sendToEntity(to *actor.PID, message any) bool {
+	if to.GetAddress() != clusterAddress {
+		return false
+	}
+	a, descendant, ok := parseAddress(to.GetId())
+	n := nodeAt(t.node.system, a)
+	if !ok || descendant || n == nil {
+		return false
+	}
+	var via sharding.Router = entityRouter{t.node.regions, t.node, t.id}
+	if d := t.current.Load(); d != nil && d.envelope.Sender == to { // an entity that all tenants share may have asked
+		via = t.node.regions
+	}
+	n.send(via, to, message)
+	n.outbox.track(a.id, t)
+	return true
 }
 
 // spawnChild is the spawn middleware that adds children to t.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"github.com/holdfast-go/holdfast/internal/call/provenance"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	pb "github.com/holdfast-go/holdfast/proto/protoactor/v1"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -37,6 +38,8 @@ type tree struct {
 	halted atomic.Bool
 	// dismissed is set when the entity stops, and resigned when the actor has stopped of its own accord.
 	dismissed, resigned atomic.Bool
+	// dropped is set once a dropped message has been logged.
+	dropped atomic.Bool
 	// failure is the reason of the latest panic that has reached the top-level actor. It is nil once that
 	// actor receives another message.
 	failure atomic.Pointer[string]
@@ -55,7 +58,7 @@ type tree struct {
 
 func spawn(n *node, a *sharding.Activation) (*tree, error) {
 	t := &tree{node: n, assignment: a.Assignment, id: a.ID, stopped: make(chan struct{}), pending: map[uint32]*delivery{}, backlogDrained: wait.NewBell()}
-	t.overlaps = n.enter(a.ID)
+	t.overlaps = n.enter(t)
 	registry := n.system.ProcessRegistry
 	serial := registry.NextId()
 	t.replies, _ = registry.Add(t, "replies"+serial)
@@ -130,6 +133,23 @@ func (t *tree) expect(d *delivery, limit int, deadline time.Time) error {
 		t.resolve(serial, nil, sharding.Errorf(sharding.Timeout, "the actor did not reply in time"))
 	})
 	return nil
+}
+
+// addSources records that the replies to all pending deliveries may contain erasable data.
+func (t *tree) addSources(sources []provenance.Source) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, d := range t.pending {
+		d.sources.Add(sources...)
+	}
+}
+
+// logDropped logs the first message that the actor does not handle because its entity has stopped.
+func (t *tree) logDropped(message any) {
+	if t.dismissed.Load() && !t.dropped.Swap(true) {
+		t.node.system.Logger().Warn("an actor has stopped with unhandled messages from itself or its children",
+			slog.String("entity_type", t.assignment.Type), slog.String("entity_id", t.id), slog.String("message_type", fmt.Sprintf("%T", message)))
+	}
 }
 
 // resolve finishes a pending delivery. Replies after the first are dropped.
@@ -229,7 +249,7 @@ func (t *tree) terminated() {
 		close(drained)
 	}
 	if typ := t.node.typ; t.resigned.Load() && typ.leavesWithActor() {
-		if err := typ.leave.Tell(context.Background(), t.node.router, t.id, struct{}{}); err != nil {
+		if err := typ.leave.Tell(context.Background(), t.node.regions, t.id, struct{}{}); err != nil {
 			t.node.system.Logger().Warn("the entity of a stopped actor was not passivated",
 				slog.String("entity_type", t.assignment.Type), slog.String("entity_id", t.id), slog.Any("error", err))
 		}

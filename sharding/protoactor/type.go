@@ -107,10 +107,11 @@ func (t *Type) Request(ctx context.Context, r sharding.Router, id string, messag
 
 // awaitBacklog keeps an actor's call behind the messages that it has sent to the entity's PID.
 func (t *Type) awaitBacklog(ctx context.Context, r sharding.Router, id string) error {
-	if _, ok := r.(*sharding.Regions); !ok { // actors use the result of Router
+	from, ok := r.(entityRouter)
+	if !ok {
 		return nil
 	}
-	if n := t.nodeOf(r); n != nil {
+	if n := t.nodeOf(from.Regions); n != nil {
 		return n.outbox.await(ctx, id)
 	}
 	return nil
@@ -165,6 +166,15 @@ func (t *Type) PID(id string) *actor.PID {
 	return actor.NewPID(clusterAddress, address{t.wireName(), id}.String())
 }
 
+// Unsent returns the number of messages from actors that wait on a node for the type's entities. r must be the
+// node's Regions. A node calls Unsent to delay its shutdown.
+func (t *Type) Unsent(r sharding.Router) int {
+	if n := t.nodeOf(r); n != nil {
+		return n.outbox.len()
+	}
+	return 0
+}
+
 func (t *Type) mailboxSize() int { return cmp.Or(t.Mailbox, sharding.DefaultMailbox) }
 
 func (t *Type) wireName() string { return cmp.Or(t.Formerly, t.name) }
@@ -176,25 +186,11 @@ func ID(ctx actor.Context) string {
 	return a.id
 }
 
-// Router returns the current node's Router, which an actor can use to call other kinds of
-// Holdfast entities. The actor must be an entity or a descendant of one. For any other
-// actor, Router returns nil.
-func Router(ctx actor.Context) sharding.Router {
-	if n, _ := nodeFor(ctx.ActorSystem(), ctx.Self()); n != nil {
-		return n.router
-	}
-	return nil
-}
-
-// nodeFor returns the node and the ID of the entity that pid belongs to. The node is nil for other PIDs.
-func nodeFor(system *actor.ActorSystem, pid *actor.PID) (n *node, id string) {
-	a, _, ok := parseAddress(pid.GetId())
-	if !ok {
-		return nil, ""
-	}
+// nodeAt returns the node that an actor system has for the type of a, or nil.
+func nodeAt(system *actor.ActorSystem, a address) *node {
 	process, _ := system.ProcessRegistry.GetLocal(nodePrefix + a.entityType)
-	n, _ = process.(*node)
-	return n, a.id
+	n, _ := process.(*node)
+	return n
 }
 
 const (

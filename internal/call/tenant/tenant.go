@@ -126,9 +126,12 @@ type strictKey struct{}
 // Strict marks the parent of all contexts of a node in strict mode.
 func Strict(ctx context.Context) context.Context { return context.WithValue(ctx, strictKey{}, true) }
 
+// IsStrict reports whether ctx belongs to a node in strict mode.
+func IsStrict(ctx context.Context) bool { return ctx.Value(strictKey{}) != nil }
+
 // ForEntity returns the context for work that no request has started, and that belongs to an entity.
 func ForEntity(ctx context.Context, id string) context.Context {
-	if ctx.Value(strictKey{}) == nil {
+	if !IsStrict(ctx) {
 		return ctx
 	}
 	return With(ctx, Owner(id))

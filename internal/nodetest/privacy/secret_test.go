@@ -17,6 +17,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/asynkron/protoactor-go/actor"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/internal/record"
@@ -29,6 +33,7 @@ import (
 	"github.com/holdfast-go/holdfast/schedule"
 	"github.com/holdfast-go/holdfast/seal"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/sharding/protoactor"
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
@@ -151,7 +156,26 @@ func newService() *service {
 		}
 		return err
 	})
-	s.entities = []sharding.Entity{people, outboxes, visits, desks, s.letters, s.speeches, printers, mailing, view, yearly}
+	// A clerk is a Proto.Actor actor. It reads a person directly, or asks the clerk that has the person's ID.
+	var clerks *protoactor.Type
+	clerks = protoactor.NewType("clerk", actor.PropsFromFunc(func(ctx actor.Context) {
+		switch m := ctx.Message().(type) {
+		case *wrapperspb.StringValue:
+			p, _ := read.Ask(context.Background(), protoactor.Router(ctx), m.GetValue(), struct{}{})
+			ctx.Respond(wrapperspb.String(p.Email))
+		case *wrapperspb.BytesValue:
+			id := string(m.GetValue())
+			reply, _ := ctx.RequestFuture(clerks.PID(id), wrapperspb.String(id), sharding.DefaultTimeout).Result()
+			email, _ := reply.(*wrapperspb.StringValue)
+			ctx.Respond(wrapperspb.String(email.GetValue()))
+		}
+	}))
+	askClerk := func(ctx context.Context, r sharding.Router, message proto.Message) (person, error) {
+		reply, err := clerks.Request(ctx, r, api.CallerOf(ctx).Scope("front"), message)
+		email, _ := reply.(*wrapperspb.StringValue)
+		return person{Email: email.GetValue()}, err
+	}
+	s.entities = []sharding.Entity{people, outboxes, visits, desks, clerks, s.letters, s.speeches, printers, mailing, view, yearly}
 
 	s.routes = func(m *api.Mux) {
 		api.Handle(m, "PUT /people/{id}", register)
@@ -171,6 +195,12 @@ func newService() *service {
 		})
 		api.HandleFunc(m, "POST /relayed-notices", func(ctx context.Context, r sharding.Router, _ string, q reference) (person, error) {
 			return notifyThroughDesk(ctx, r, q)
+		})
+		api.HandleFunc(m, "POST /inquiries", func(ctx context.Context, r sharding.Router, _ string, q reference) (person, error) {
+			return askClerk(ctx, r, wrapperspb.String(q.Person))
+		})
+		api.HandleFunc(m, "POST /relayed-inquiries", func(ctx context.Context, r sharding.Router, _ string, q reference) (person, error) {
+			return askClerk(ctx, r, wrapperspb.Bytes([]byte(q.Person)))
 		})
 		api.HandleFunc(m, "POST /failing-notices", func(ctx context.Context, r sharding.Router, _ string, q reference) (person, error) {
 			p, _ := notify(ctx, r, q.Person)
@@ -207,6 +237,8 @@ var apiRequests = []struct {
 	{"GET /desks/{id}?person=acme/eve", "", 200, true},
 	{"POST /notices", `{"person":"acme/eve"}`, 200, true},
 	{"POST /relayed-notices", `{"person":"acme/eve"}`, 200, true},
+	{"POST /inquiries", `{"person":"acme/eve"}`, 200, true},
+	{"POST /relayed-inquiries", `{"person":"acme/eve"}`, 200, true},
 	{"POST /failing-notices", `{"person":"acme/eve"}`, 409, true},
 	{"PUT /letters/{id}", `{"email":"` + secret + `"}`, 202, false},
 	{"GET /letters/{id}", "", 202, false},

@@ -120,7 +120,7 @@ func TestTransactionsFollowLoad(t *testing.T) {
 	}
 }
 
-// A single worker reads more than Batch events at once, but a transaction never has more.
+// A single worker gets more than Batch events from one read, but a transaction never has more.
 func TestSharedTransactionsRespectBatch(t *testing.T) {
 	for name, slices := range map[string]int{"many slices": journal.Slices, "two slices": 2} {
 		t.Run(name, func(t *testing.T) {

@@ -23,7 +23,7 @@ func Router(ctx actor.Context) sharding.Router {
 	return entityRouter{n.regions, n, a.id}
 }
 
-// entityRouter makes the calls of an entity's actors. Receive has no context.Context, so the router adds what the
+// entityRouter routes the calls of an entity's actors. Receive has no context.Context, so the router adds what the
 // context of a handler would carry.
 type entityRouter struct {
 	*sharding.Regions
@@ -32,11 +32,11 @@ type entityRouter struct {
 	id   string
 }
 
-// RouteAsk implements sharding.Router. The actor may use the reply for any request that it has not answered yet, so
+// RouteAsk implements sharding.Router. The actor may use the reply for any request that is still pending, so
 // all of them get the reply's erasable sources.
 func (r entityRouter) RouteAsk(ctx context.Context, entityType, id string, m *sharding.MethodDef, request any) (any, error) {
 	read := &provenance.Set{InEntity: true}
-	carried := provenance.With(r.node.scopeOf(r.id).Carry(ctx), read)
+	carried := provenance.With(r.node.scopeOf(r.id).Carry(ctx), read) //nolint:contextcheck // derived from ctx
 	if q, ok := ctx.(*queued.Context); ok { // it must be the outermost context
 		carried = &queued.Context{Context: carried, Notify: q.Notify}
 	}

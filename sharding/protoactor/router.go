@@ -37,7 +37,7 @@ type entityRouter struct {
 func (r entityRouter) RouteAsk(ctx context.Context, entityType, id string, m *sharding.MethodDef, request any) (any, error) {
 	read := &provenance.Set{InEntity: true}
 	carried := provenance.With(r.node.scopeOf(r.id).Carry(ctx), read) //nolint:contextcheck // derived from ctx
-	if q, ok := ctx.(*queued.Context); ok { // it must be the outermost context
+	if q, ok := ctx.(*queued.Context); ok {                           // it must be the outermost context
 		carried = &queued.Context{Context: carried, Notify: q.Notify}
 	}
 	reply, err := r.Regions.RouteAsk(carried, entityType, id, m, request)

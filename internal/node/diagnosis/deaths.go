@@ -153,8 +153,12 @@ func (d *deaths) dies(now time.Time, m member.Member) {
 		return // a joining node is replaying past changes
 	}
 	f := &death{node: m, at: now, up: 1, replaced: d.earlyReplacement(now, m)}
-	if since, ok := d.since[m.ID]; ok {
+	since, saw := d.since[m.ID]
+	if saw {
 		f.lived = now.Sub(since)
+	}
+	if !saw && f.replaced == "" && now.Sub(d.since[d.self]) < downedWithin && len(d.owners) > 0 && !d.owns(m.ID) && d.losses[m.ID] == nil {
+		return // it was already silent when this node joined, and only older nodes know whether it was replaced
 	}
 	for _, other := range d.members {
 		if other.Status == member.Up {

@@ -144,3 +144,25 @@ func TestReplacementBeforeDeathEndsProblem(t *testing.T) {
 		})
 	}
 }
+
+// Nodes that crash together are downed after their replacements have joined. The last of these has not seen
+// the others arrive, so it must not wait for more.
+func TestNewNodeIgnoresEarlierSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := history{newDeaths("new2", func() {})}
+		h.status(member.Up, "a", "dead1", "dead2", "new1")
+		h.owner("a", 4)
+		h.status(member.Up, "new2")
+		<-time.After(7 * time.Second)
+		h.status(member.Down, "dead1", "dead2")
+		for _, p := range h.look(time.Now(), 3) {
+			if p.Ended.IsZero() {
+				t.Errorf("got %+v, want no open problem", p)
+			}
+		}
+		h.status(member.Down, "a")
+		if got := h.look(time.Now(), 2); len(got) != 1 || !got[0].Ended.IsZero() {
+			t.Errorf("got %+v, want an open problem for the node that had shards", got)
+		}
+	})
+}

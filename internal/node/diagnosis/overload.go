@@ -33,18 +33,24 @@ func (w *Watch) Overloaded(entityType string, at sharding.Bottleneck) {
 	r.last[at][entityType] = time.Now()
 }
 
-// recent lists the entity types whose calls a bottleneck has rejected recently.
-func (r *rejections) recent(at sharding.Bottleneck, now time.Time) string {
+// after lists the entity types whose calls a bottleneck has rejected after t. It forgets earlier rejections.
+func (r *rejections) after(at sharding.Bottleneck, t time.Time) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.last[at], func(_ string, last time.Time) bool { return now.Sub(last) > hotFor })
+	maps.DeleteFunc(r.last[at], func(_ string, last time.Time) bool { return !last.After(t) })
 	return strings.Join(slices.Sorted(maps.Keys(r.last[at])), ", ")
 }
 
 func (w *Watch) overloads(_ context.Context, now time.Time) []problems.Problem {
 	var out []problems.Problem
-	keys := w.cfg.Gate != nil && now.Sub(w.cfg.Gate.LastKeyRejection()) <= hotFor
-	switch types := w.rejections.recent(sharding.BottleneckStore, now); {
+	recent := now.Add(-hotFor)
+	// Calls that have queued up during an outage may be rejected, although the store has enough capacity.
+	working := recent
+	if w.outage.to.After(recent) {
+		working = w.outage.to
+	}
+	keys := w.cfg.Gate != nil && w.cfg.Gate.LastKeyRejection().After(working)
+	switch types := w.rejections.after(sharding.BottleneckStore, working); {
 	case types != "" && keys:
 		out = append(out, problems.New(problems.StoreOverloaded, "journal", "the store cannot keep up: calls to %s and requests with idempotency keys are rejected", types))
 	case types != "":
@@ -52,9 +58,9 @@ func (w *Watch) overloads(_ context.Context, now time.Time) []problems.Problem {
 	case keys:
 		out = append(out, problems.New(problems.StoreOverloaded, "journal", "the store cannot keep up: requests with idempotency keys are rejected"))
 	}
-	if types := w.rejections.recent(sharding.BottleneckCPU, now); types != "" {
+	if types := w.rejections.after(sharding.BottleneckCPU, recent); types != "" {
 		out = append(out, problems.New(problems.NodeOverloaded, w.self, "%s has too little CPU: calls to %s are rejected", w.self, types))
-	} else if types := w.rejections.recent(sharding.BottleneckMemory, now); types != "" {
+	} else if types := w.rejections.after(sharding.BottleneckMemory, recent); types != "" {
 		out = append(out, problems.New(problems.NodeOverloaded, w.self, "%s has too little memory for waiting requests: calls to %s are rejected", w.self, types))
 	}
 	return out

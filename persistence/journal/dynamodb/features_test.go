@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
+
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -151,12 +154,22 @@ func TestOverwriteAndExpiryOnTheService(t *testing.T) {
 	if got := texts(t, s); got != "2" {
 		t.Errorf("got %q, want 2", got)
 	}
-	old := keyed(tok, 1, "k", largeReply)
-	old.Time = time.Now().Add(-25 * time.Hour)
-	must(t, s, old)
-	old = keyed(tok, 2, "small", 1)
-	old.Time = time.Now().Add(-25 * time.Hour)
-	must(t, s, old)
+	must(t, s, keyed(tok, 1, "k", largeReply))
+	must(t, s, keyed(tok, 2, "small", 1))
+	for _, id := range []string{"k", "small"} { // the service's clock cannot be set
+		pk := streamKey(stream("a"))
+		item, err := s.findCommand(t.Context(), pk, id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := &reader{m: item}
+		if _, err := s.client().UpdateItem(t.Context(), &sdk.UpdateItemInput{
+			TableName: aws.String(s.cfg.Table), Key: key(pk, r.position(attrSK)), UpdateExpression: aws.String("SET k = :k"),
+			ExpressionAttributeValues: attributes{":k": num(r.uint(attrStamp) - 25*60*60)},
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	if recorded(t, s, "k") || recorded(t, s, "small") {
 		t.Error("a record has not expired after 25 hours")
 	}

@@ -97,7 +97,7 @@ func tried(t *testing.T, line string) (taken, wrong string) {
 	cmd := exec.CommandContext(t.Context(), "bash", "-c", line)
 	cmd.Dir = "../.."
 	cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "REAL_AWS="+installed, "TAKEN="+dir+"/taken", "REFUSED="+dir+"/refused",
-		"AWS_ENDPOINT_URL=http://127.0.0.1:1", "AWS_MAX_ATTEMPTS=1", "AWS_EC2_METADATA_DISABLED=true",
+		"AWS_ENDPOINT_URL=http://127.0.0.1:1", "AWS_MAX_ATTEMPTS=1", "AWS_EC2_METADATA_DISABLED=true", "TABLE=bank",
 		"AWS_REGION=eu-west-1", "AWS_DEFAULT_REGION=eu-west-1", "AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=test")
 	out, failed := cmd.CombinedOutput()
 	if failed != nil {
@@ -123,7 +123,7 @@ func TestEveryAWSCommandOfThePagesIsOne(t *testing.T) {
 	}
 	for where, line := range commands {
 		t.Run(where, func(t *testing.T) {
-			line, _, _ = strings.Cut(line, " | ")
+			line, _, _ = strings.Cut(line+" ", " | ")
 			line = regexp.MustCompile(`<(\w+)>`).ReplaceAllString(line, "$1")
 			if _, wrong := tried(t, line); wrong != "" {
 				t.Errorf("%s\n%s", line, wrong)

@@ -34,11 +34,23 @@ def without_none(*args):
 
 parsing.clean_json = without_none
 
+# A resource that moto cannot update stays as it is.
+update = parsing.parse_and_update_resource
+parsing.parse_and_update_resource = lambda name, json, resources, **where: update(name, json, resources, **where) or resources[name]
+
 # Stacks that change sets made have outputs too.
 apply = ChangeSet.apply
 
 
+def as_text(parameters):
+    """Moto passes previous values in their parsed form, but parses them again."""
+    return {name: ",".join(v) if isinstance(v, list) else str(v) for name, v in parameters.items() if v is not None}
+
+
 def apply_with_outputs(change):
+    resources = change.stack.resource_map
+    if change.change_set_type == "UPDATE":
+        change.parameters, resources.input_parameters = as_text(change.parameters), as_text(resources.resolved_parameters)
     apply(change)
     change.stack.template_dict = change.template_dict
     change.stack.output_map = change.stack._create_output_map()

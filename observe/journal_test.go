@@ -36,7 +36,7 @@ func TestEmbeddedStoreIsNotBypassed(t *testing.T) {
 	type wrapper struct {
 		*capableStore
 
-		key []byte // makes the type incomparable
+		key []byte // a slice, so comparing two wrappers would panic
 	}
 	store := &capableStore{}
 	tracing, err := observe.NewTracing(noop.NewTracerProvider())

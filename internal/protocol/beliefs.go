@@ -23,7 +23,7 @@ const (
 	Refuses
 )
 
-// Weigh returns e, except that it returns Silent for a refusal if refusals are not trusted.
+// Weigh returns e, except that a refused connection counts as Silent unless such evidence is trusted.
 func (e Evidence) Weigh(trustRefusals bool) Evidence {
 	if e == Refuses && !trustRefusals {
 		return Silent

@@ -193,7 +193,7 @@ func NewDoubts(r DoubtRules, now time.Time) *Doubts {
 // restarted process is a new node. A member that does not vote does not know the voters, so it assumes that all
 // dead members were voters.
 //
-// Voters that refuse connections, but whose refusals no witness has confirmed, count only if they and the dead
+// Voters that refuse connections, without confirmation from a witness, count only if they and the dead
 // voters are a majority, because the store can then confirm their death. If one of two voters refuses
 // connections, neither a witness nor the store can confirm that it is dead.
 func (d *Doubts) QuorumLost(f *Facts) bool {

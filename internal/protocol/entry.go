@@ -126,7 +126,7 @@ func Leaves(t *table.Table, self member.NodeID) Leaving {
 
 // Abandoned reports whether a leaving member can neither be removed by a leader nor become the leader itself,
 // because it has promised to leave its generation or because too few voters are left. Such a member can stop
-// waiting once its session has ended permanently.
+// waiting once it has lost its session permanently.
 func Abandoned(f *Facts) bool {
 	if f.Raft == nil || f.Own.QuorumLost() {
 		return true

@@ -11,7 +11,7 @@ import (
 // session. To find it, the leader asks each voter when it last heard from an earlier leader. Every confirmation
 // required a majority to hear from the leader of that time, and any two majorities share a voter. So once a
 // majority has replied, no session was confirmed after the latest time in the replies. If no majority replies,
-// the floor is the current time. That is always safe, because this leader's own commit has ended every earlier
+// the floor is the current time. That is always safe, because this leader's own commit supersedes every earlier
 // term. The leader must ask the voters that elected it, because after two changes of voters a majority need not
 // overlap with a majority of the earlier leader.
 

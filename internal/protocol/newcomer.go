@@ -53,7 +53,7 @@ const (
 	ClaimNext
 )
 
-// Decide returns the next action. It relies on the claim to determine whether an earlier generation has ended,
+// Decide returns the next action. It relies on the claim to determine whether an earlier generation has stopped,
 // because a new node has no other information about that generation.
 func (n Newcomer) Decide() Forming {
 	switch {

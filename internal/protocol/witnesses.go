@@ -9,10 +9,10 @@ import (
 )
 
 // This file decides when refused connections are treated as a crash. A crashed process refuses the connections
-// of all nodes, so every other member must confirm the refusal as a witness. A round of such requests is an
-// inquiry, and two inquiries must succeed. If all witnesses confirm the refusal of a node that is still
+// of all nodes, so every other member must confirm as a witness that it is refused, too. A round of such requests is an
+// inquiry, and two inquiries must succeed. If all witnesses are refused by a node that is still
 // running, that node has lost all its connections. Between the two inquiries, it either connects to a member,
-// which then denies the refusal, or suspends its own session.
+// which then reports that it is alive, or suspends its own session.
 
 const (
 	// Grace is the time between the two inquiries.

@@ -119,9 +119,9 @@ var programs = map[string]func(w *world) *actor.Props{
 				w.see("a", err, len(ctx.Children()))
 				ctx.Send(child, "panic")
 				ctx.Send(child, "report")
-				ctx.Poison(child)
 			case bool:
 				w.see("a", m)
+				ctx.Poison(ctx.Children()[0]) // not earlier: Terminated is a system message, and could overtake the report
 			case *actor.Terminated:
 				w.see("a", "terminated", len(ctx.Children()))
 			}

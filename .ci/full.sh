@@ -300,27 +300,52 @@ long_commands() {
 	HOLDFAST_DYNAMODB_ENDPOINT=$1 go test -count=1 -v -tags ecslab -timeout 3h -run '^TestTheLongCommandsOfTheManualRun$' ./docs
 }
 
-# Repeats every test of the packages that use virtual time, to find flaky ones. Each test runs 300 times, or as often as fits into
-# REPEAT_SECONDS if that is less. REPEAT_PACKAGES selects other packages than ./...
+# Repeats the tests of the packages that use virtual time, to find flaky ones. Each test runs 300 times, or as often as
+# fits into its share of REPEAT_MINUTES, at most 30 s. One package per processor runs concurrently. REPEAT_PACKAGES
+# selects other packages than ./...
 step_repeat() {
-	local seconds=${REPEAT_SECONDS:-30} dir name took failed=() binary=$PWD/.bin/repeat.test log=$PWD/.bin/repeat.log ran=0
+	local packages tests seconds i running=0 failed=() dir=$PWD/.bin/repeat
 	# shellcheck disable=SC2086 # a list of patterns
-	for dir in $(go list -f '{{.Dir}} {{join .TestImports " "}} {{join .XTestImports " "}} ' ${REPEAT_PACKAGES:-./...} |
-		awk '/(testing\/synctest|\/holdfasttest|\/memnet|\/shardtest|\/workflowtest) /{print $1}'); do
-		go test -c -o "$binary" "$dir"
-		(cd "$dir" && "$binary" -test.v -test.timeout 30m) >"$log" 2>&1 || { grep -vE '^ *(=== |--- PASS)' "$log"; failed+=("$dir"); }
-		while read -r name took; do
-			local count
-			# A test with parallel subtests reports no time of its own.
-			if grep -q "^=== PAUSE $name/" "$log"; then
-				took=$(sed -nE "s|^ +--- PASS: $name/[^/]* \(([0-9.]+)s\)\$|\1|p" "$log" | awk '{t += $1} END {print t + 0}')
-			fi
-			count=$(awk -v s="$seconds" -v t="$took" 'BEGIN {n = int(s / (t + 0.01)); print (n > 300 ? 300 : n < 1 ? 1 : n)}')
-			echo "${dir#"$PWD"} $name: $count times"
-			(cd "$dir" && "$binary" -test.run "^$name\$" -test.count "$count" -test.failfast -test.timeout 30m </dev/null) | sed '/^PASS$/d' || failed+=("$name")
-			ran=$((ran + 1))
-		done < <(sed -nE 's/^--- PASS: (Test[A-Za-z0-9_]*) \(([0-9.]+)s\)$/\1 \2/p' "$log")
+	mapfile -t packages < <(go list -f '{{.Dir}} {{join .TestImports " "}} {{join .XTestImports " "}} ' ${REPEAT_PACKAGES:-./...} |
+		awk '/(testing\/synctest|\/holdfasttest|\/memnet|\/shardtest|\/workflowtest) /{print $1}')
+	[ ${#packages[@]} -gt 0 ] || die "no test on virtual time found"
+	tests=$(find "${packages[@]}" -maxdepth 1 -name '*_test.go' -exec cat {} + | grep -c '^func Test')
+	seconds=$((${REPEAT_MINUTES:-30} * 60 * $(nproc) / tests))
+	seconds=$((seconds > 30 ? 30 : seconds < 1 ? 1 : seconds))
+	echo "$tests tests in ${#packages[@]} packages, at most $seconds s each"
+	rm -rf "$dir"
+	mkdir -p "$dir"
+	for i in "${!packages[@]}"; do
+		[ "$running" -lt "$(nproc)" ] || { wait -n || true; running=$((running - 1)); }
+		repeat_package "$dir/$i" "${packages[i]}" &
+		running=$((running + 1))
 	done
-	[ "$ran" -gt 0 ] || die "no test on virtual time found"
-	[ ${#failed[@]} = 0 ] || die "flaky: ${failed[*]}"
+	wait
+	for i in "${!packages[@]}"; do
+		echo "-- ${packages[i]#"$PWD"}"
+		cat "$dir/$i.log"
+		[ -e "$dir/$i.ok" ] || failed+=(".${packages[i]#"$PWD"}")
+	done
+	[ ${#failed[@]} = 0 ] || die "failed: ${failed[*]}"
 }
+
+# repeat_package LOG DIRECTORY runs each test once to measure it, and then repeats it. It writes LOG.log, and creates
+# LOG.ok if all runs pass.
+repeat_package() {
+	local name took count ok=1
+	cd "$2"
+	go test -c -o "$1.test" .
+	"$1.test" -test.v -test.timeout 30m >"$1.first" 2>&1 || { grep -vE '^ *(=== |--- PASS)' "$1.first"; ok=; }
+	while read -r name took; do
+		# A test with parallel subtests reports no time of its own.
+		if grep -q "^=== PAUSE $name/" "$1.first"; then
+			took=$(sed -nE "s|^ +--- PASS: $name/[^/]* \(([0-9.]+)s\)\$|\1|p" "$1.first" | awk '{t += $1} END {print t + 0}')
+		fi
+		count=$(awk -v s="$seconds" -v t="$took" 'BEGIN {n = int(s / (t + 0.005)); print (n > 300 ? 300 : n)}')
+		echo "$name: $count more times"
+		[ "$count" -gt 0 ] || continue
+		"$1.test" -test.run "^$name\$" -test.count "$count" -test.failfast -test.timeout 30m </dev/null | sed '/^PASS$/d' || ok=
+	done < <(sed -nE 's/^--- PASS: (Test[A-Za-z0-9_]*) \(([0-9.]+)s\)$/\1 \2/p' "$1.first")
+	rm "$1.test"
+	[ -z "$ok" ] || touch "$1.ok"
+} >"$1.log" 2>&1

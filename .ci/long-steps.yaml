@@ -5,7 +5,7 @@ steps:
   - {name: fuzz, day: Monday, covers: "every fuzz target"}
   - {name: histories, day: Tuesday, covers: "more histories in both simulators, and the bugs planted in the protocol"}
   - {name: planted, day: Wednesday, covers: "the bugs planted in whole nodes"}
-  - {name: repeat, day: Thursday, covers: "each test on virtual time, up to 300 times; REPEAT_PACKAGES selects packages"}
+  - {name: repeat, day: Thursday, covers: "each test on virtual time, up to 300 times; REPEAT_PACKAGES selects packages, REPEAT_MINUTES sets the duration"}
   - {name: scale, day: Tuesday, covers: "a cluster of 1,000 members"}
   - {name: race-all, day: Friday, covers: "the race detector on all packages"}
   - {name: observability, day: Monday, covers: "the dashboard and the alerts, in Prometheus's checker"}

@@ -28,3 +28,4 @@ jobs:
       - run: .ci/run scheduled "$DATE"
         env:
           DATE: ${{ inputs.date }}
+          REPEAT_MINUTES: 240 # the step is alone on its day

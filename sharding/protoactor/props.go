@@ -40,11 +40,15 @@ func senderMiddlewareOf(p *actor.Props) *[]actor.SenderMiddleware {
 	return field[[]actor.SenderMiddleware](p, "senderMiddleware")
 }
 
+func decoratorsOf(p *actor.Props) *[]actor.ContextDecorator {
+	return field[[]actor.ContextDecorator](p, "contextDecorator")
+}
+
 func checkProps(props *actor.Props) error {
 	switch {
 	case props == nil:
 		return errors.New("props must not be nil")
-	case mailboxOf(props) == nil || spawnerOf(props) == nil || onInitOf(props) == nil || senderMiddlewareOf(props) == nil:
+	case mailboxOf(props) == nil || spawnerOf(props) == nil || onInitOf(props) == nil || senderMiddlewareOf(props) == nil || decoratorsOf(props) == nil:
 		return errors.New("this version of protoactor-go is not supported; use the one in Holdfast's go.mod")
 	case *spawnerOf(props) != nil:
 		return errors.New("an entity must be a single actor, not a router or other Props with a spawn function; spawn those as its children")
@@ -64,6 +68,12 @@ func (t *tree) wrap(props *actor.Props, top bool) *actor.Props {
 		actor.WithSenderMiddleware(t.sender(len(*senderMiddlewareOf(props)) == 0)),
 		actor.WithSpawnMiddleware(t.spawnChild),
 	)
+	if t.node.scopeOf(t.id) != "" {
+		// The actor may expect the context type of its own decorators, so they must wrap this one.
+		decorators := slices.Insert(*decoratorsOf(wrapped), 0, t.confine)
+		*decoratorsOf(wrapped) = nil
+		wrapped.Configure(actor.WithContextDecorator(decorators...))
+	}
 	if onInit := onInitOf(wrapped); top {
 		*onInit = slices.Insert(*onInit, 0, t.adopt)
 	} else if t.overlaps {

@@ -55,3 +55,48 @@ func TestActorsStayInTenant(t *testing.T) {
 		}
 	}
 }
+
+func TestActorsStopOnlyTheirTenant(t *testing.T) {
+	slowtest.Skip(t)
+	ways := map[string]func(actor.Context, *actor.PID){
+		"Stop":         func(ctx actor.Context, pid *actor.PID) { ctx.Stop(pid) },
+		"Poison":       func(ctx actor.Context, pid *actor.PID) { ctx.Poison(pid) },
+		"StopFuture":   func(ctx actor.Context, pid *actor.PID) { ctx.StopFuture(pid) },
+		"PoisonFuture": func(ctx actor.Context, pid *actor.PID) { ctx.PoisonFuture(pid) },
+	}
+	// A tally responds with all the texts that its actor has received.
+	tallies := protoactor.NewType("tally", actor.PropsFromProducer(func() actor.Actor {
+		all := ""
+		return actor.ReceiveFunc(func(ctx actor.Context) {
+			if m, ok := ctx.Message().(*wrapperspb.StringValue); ok {
+				all += m.GetValue()
+				ctx.Respond(text(all))
+			}
+		})
+	}))
+	// The program's own decorator must remain the outermost context.
+	type decorated struct{ actor.Context }
+	stoppers := protoactor.NewType("stopper", onText(func(ctx actor.Context, way string) {
+		ways[way](ctx, tallies.PID("acme/"+way))
+		ways[way](ctx, tallies.PID("globex/"+way))
+		child := ctx.Spawn(actor.PropsFromFunc(func(actor.Context) {}))
+		_, ok := ctx.(decorated)
+		ctx.Respond(text(fmt.Sprint(ok, ctx.PoisonFuture(child).Wait())))
+	}).Configure(actor.WithContextDecorator(func(next actor.ContextDecoratorFunc) actor.ContextDecoratorFunc {
+		return func(ctx actor.Context) actor.Context { return next(decorated{ctx}) }
+	})))
+	for strict, other := range map[bool]string{false: "b", true: "ab"} {
+		configure := func(_ int, c *holdfast.Config) { c.StrictTenants = strict }
+		holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{tallies, stoppers}, Configure: configure}, func(c *holdfasttest.Cluster) {
+			<-time.After(20 * time.Second) // the initial rebalancing
+			for way := range ways {
+				wantReply(c, tallies, "acme/"+way, "a", "a")
+				wantReply(c, tallies, "globex/"+way, "a", "a")
+				wantReply(c, stoppers, "acme/1", way, "true <nil>")
+				<-time.After(time.Second)
+				wantReply(c, tallies, "acme/"+way, "b", "b")
+				wantReply(c, tallies, "globex/"+way, "b", other)
+			}
+		})
+	}
+}

@@ -306,7 +306,7 @@ long_commands() {
 step_repeat() {
 	local packages tests seconds i running=0 failed=() dir=$PWD/.bin/repeat
 	# shellcheck disable=SC2086 # a list of patterns
-	mapfile -t packages < <(go list -f '{{.Dir}} {{join .TestImports " "}} {{join .XTestImports " "}} ' ${REPEAT_PACKAGES:-./...} |
+	mapfile -t packages < <(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}} {{join .TestImports " "}} {{join .XTestImports " "}} {{end}}' ${REPEAT_PACKAGES:-./...} |
 		awk '/(testing\/synctest|\/holdfasttest|\/memnet|\/shardtest|\/workflowtest) /{print $1}')
 	[ ${#packages[@]} -gt 0 ] || die "no test on virtual time found"
 	tests=$(find "${packages[@]}" -maxdepth 1 -name '*_test.go' -exec cat {} + | grep -c '^func Test')
@@ -329,23 +329,29 @@ step_repeat() {
 	[ ${#failed[@]} = 0 ] || die "failed: ${failed[*]}"
 }
 
-# repeat_package LOG DIRECTORY runs each test once to measure it, and then repeats it. It writes LOG.log, and creates
-# LOG.ok if all runs pass.
+# repeat_package LOG DIRECTORY runs the tests of a package together, and then repeats each one that fits into its share.
+# It writes LOG.log, and creates LOG.ok if all runs pass.
 repeat_package() {
-	local name took count ok=1
+	local name ok=1
 	cd "$2"
 	go test -c -o "$1.test" .
 	"$1.test" -test.v -test.timeout 30m >"$1.first" 2>&1 || { grep -vE '^ *(=== |--- PASS)' "$1.first"; ok=; }
-	while read -r name took; do
-		# A test with parallel subtests reports no time of its own.
-		if grep -q "^=== PAUSE $name/" "$1.first"; then
-			took=$(sed -nE "s|^ +--- PASS: $name/[^/]* \(([0-9.]+)s\)\$|\1|p" "$1.first" | awk '{t += $1} END {print t + 0}')
-		fi
-		count=$(awk -v s="$seconds" -v t="$took" 'BEGIN {n = int(s / (t + 0.005)); print (n > 300 ? 300 : n)}')
-		echo "$name: $count more times"
-		[ "$count" -gt 0 ] || continue
-		"$1.test" -test.run "^$name\$" -test.count "$count" -test.failfast -test.timeout 30m </dev/null | sed '/^PASS$/d' || ok=
-	done < <(sed -nE 's/^--- PASS: (Test[A-Za-z0-9_]*) \(([0-9.]+)s\)$/\1 \2/p' "$1.first")
+	for name in $(awk -v most="$seconds" '/^--- PASS: Test/ && substr($4, 2) + 0 < most {print $3}' "$1.first"); do
+		repeat_test "$1.test" "$name" || ok=
+	done
 	rm "$1.test"
 	[ -z "$ok" ] || touch "$1.ok"
 } >"$1.log" 2>&1
+
+# repeat_test BINARY NAME repeats a test. It measures the time itself, because the duration that a test reports excludes
+# its parallel subtests.
+repeat_test() {
+	local output runs=0 count=1 began=${EPOCHREALTIME/[.,]/}
+	while [ "$count" -gt 0 ]; do
+		output=$("$1" -test.run "^$2\$" -test.count "$count" -test.failfast -test.timeout 30m 2>&1) || { echo "$output"; return 1; }
+		runs=$((runs + count))
+		count=$((seconds * 1000000 * runs / (${EPOCHREALTIME/[.,]/} - began)))
+		count=$(((count > 300 ? 300 : count) - runs))
+	done
+	echo "$2: $runs times"
+}

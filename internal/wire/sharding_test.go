@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -214,14 +215,20 @@ func FuzzDecodeTransfer(f *testing.F) {
 func FuzzDecodeShardReply(f *testing.F) {
 	f.Add(AppendShardReply(nil, &ShardReply{Status: ReplyError, Code: "failed", Text: "boom"}))
 	f.Add(AppendShardReply(nil, &ShardReply{Status: ReplyRefused, Generation: 1, Index: 9}))
+	f.Add([]byte{0x38, 9}) // the status OK with an index
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := DecodeShardReply(b)
 		if err != nil {
 			return
 		}
-		again, err := DecodeShardReply(AppendShardReply(nil, &r))
-		if err != nil || again.Text != r.Text || again.Index != r.Index || again.Status != r.Status {
-			t.Errorf("got %+v, %v after a round trip, want %+v", again, err, r)
+		want := r
+		if r.Status == ReplyOK { // The encoder omits the fields that describe a failure.
+			want = ShardReply{Status: ReplyOK, Payload: r.Payload, Sources: r.Sources}
+		}
+		got, err := DecodeShardReply(AppendShardReply(nil, &r))
+		// The formatted values are compared because an empty slice becomes nil.
+		if err != nil || fmt.Sprintf("%+v", got) != fmt.Sprintf("%+v", want) {
+			t.Errorf("got %+v, %v after a round trip, want %+v", got, err, want)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -26,15 +27,16 @@ func freshClone(t *testing.T) string {
 func TestTheLongCommandsOfTheManualRun(t *testing.T) {
 	clone := freshClone(t)
 	shorter := []string{
-		"MINUTES=10", "MINUTES=1", "-repetitions 30", "-repetitions 1", "-histories 10000", "-histories 100",
+		"MINUTES=10", "MINUTES=1", "-repetitions 30", "-repetitions 1",
 		"-timeout 0", "-timeout 60m", "-mutations .", "-mutations 'no session check'", "-bench .", "-benchtime 1x -bench .",
 	}
-	var texts []string
-	for _, c := range commands(t) {
-		if way(c) != long {
-			continue
+	all := slices.DeleteFunc(commands(t), func(c command) bool { return way(c) != long })
+	for i := 0; i < len(shorter); i += 2 {
+		if !slices.ContainsFunc(all, func(c command) bool { return strings.Contains(c.text, shorter[i]) }) {
+			t.Fatalf("no command contains %q; remove it from the replacements", shorter[i])
 		}
-		texts = append(texts, c.text)
+	}
+	for _, c := range all {
 		t.Run(c.String(), func(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), "bash", "-c", strings.NewReplacer(shorter...).Replace(c.text)) //nolint:gosec // of the page
 			cmd.Dir = clone
@@ -42,11 +44,6 @@ func TestTheLongCommandsOfTheManualRun(t *testing.T) {
 				t.Errorf("%v\n%s", err, out)
 			}
 		})
-	}
-	for i := 0; i < len(shorter); i += 2 {
-		if !strings.Contains(strings.Join(texts, "\n"), shorter[i]) {
-			t.Errorf("no command has %q any more", shorter[i])
-		}
 	}
 }
 

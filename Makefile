@@ -70,7 +70,7 @@ observability: need-go ## check dashboard and alerts with promtool
 	@command -v promtool >/dev/null || test -x .bin/prometheus/usr/bin/promtool || { echo "make observability: promtool is missing; '.ci/run observability' gets it (Debian: package prometheus)" >&2; exit 1; }
 	PATH="$$PATH:$(CURDIR)/.bin/prometheus/usr/bin" go test -count 1 -tags observability -run Promtool ./observe
 
-bench: need-go ## compare with what it is built on: three minutes
+bench: need-go ## compare with what it is built on: about 15 minutes
 	go test -run '^$$' -bench . -timeout 30m ./bench
 
 weight: need-go ## how heavy is the smallest program, as it is and with the build tags that drop what it does not need
@@ -79,7 +79,7 @@ weight: need-go ## how heavy is the smallest program, as it is and with the buil
 		echo "$$(wc -c <.bin/smallest) bytes, $$(go version -m .bin/smallest | grep -c '^	dep') modules, $$(go list -tags "$$tags" -deps ./bench/smallest | wc -l) packages$${tags:+ with -tags $$tags}"; \
 	done
 
-recovery: build ## measure recovery times on Linux, as root: eleven minutes; says what is missing
+recovery: build ## measure recovery times on Linux, as root: about 15 minutes; says what is missing
 	go build -o .bin/recovery ./ecslab/recovery
 	.bin/recovery
 	.bin/recovery -starved

@@ -212,7 +212,7 @@ need_namespaces() {
 }
 
 # Measures the recovery times in network namespaces, with ten faults per row. It fails if a worst time exceeds twice its
-# target, a guarantee is violated, a request fails unexpectedly, or a measurement is impossible. It takes eleven
+# target, a guarantee is violated, a request fails unexpectedly, or a measurement is impossible. It takes 15
 # minutes.
 step_lab() {
 	[ "$(id -u)" = 0 ] || die "network namespaces need root: run 'sudo .ci/run lab'"

@@ -64,7 +64,7 @@ func TestActorsStopOnlyTheirTenant(t *testing.T) {
 		"StopFuture":   func(ctx actor.Context, pid *actor.PID) { ctx.StopFuture(pid) },
 		"PoisonFuture": func(ctx actor.Context, pid *actor.PID) { ctx.PoisonFuture(pid) },
 	}
-	// A tally responds with all the texts that its actor has received.
+	// A tally responds with all the strings that its actor has received.
 	tallies := protoactor.NewType("tally", actor.PropsFromProducer(func() actor.Actor {
 		all := ""
 		return actor.ReceiveFunc(func(ctx actor.Context) {

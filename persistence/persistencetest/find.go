@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/holdfast-go/holdfast/internal/call/erasure"
@@ -222,7 +223,10 @@ func (f *finder) files(pattern string) error {
 	if len(names) == 0 {
 		return fmt.Errorf("there is no file %s", pattern)
 	}
-	for _, name := range names {
+	// A SQLite checkpoint moves data from name-wal to name. Reverse order reads the log first, so
+	// data that moves during the search is still found.
+	first := len(f.found)
+	for _, name := range slices.Backward(names) {
 		info, err := os.Stat(name)
 		if err != nil || info.IsDir() {
 			if os.IsNotExist(err) { // for example the log of a database that was closed
@@ -235,7 +239,7 @@ func (f *finder) files(pattern string) error {
 			return err
 		}
 		if f.text.in(b) || bytes.HasPrefix(b, []byte(sqliteMagic)) && f.text.acrossPages(b) {
-			f.found = append(f.found, name)
+			f.found = slices.Insert(f.found, first, name)
 		}
 	}
 	return nil

@@ -162,7 +162,9 @@ func (p *proxy) serve(client net.Conn) {
 		for {
 			n, err := up.Read(buf)
 			if err != nil {
-				_ = client.Close()
+				if now(cutNothing) != cutSilence { // a silent connection does not report its end either
+					_ = client.Close()
+				}
 				return
 			}
 			if forgotten.Load() {

@@ -65,7 +65,7 @@ race() {
 	export HOLDFAST_PROTOCOL_HISTORIES=20 # each history runs in one goroutine, so more would find no more races
 	export HOLDFAST_FORMATION_RUNS=2      # each run starts thirty nodes, and step_test does more runs
 	mapfile -t virtual < <(go list -f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}} {{join .Imports " "}} ' "$@" |
-		awk '/ testing\/synctest /{print $1}')
+		awk '/( testing\/synctest|\/holdfasttest|\/memnet|\/shardtest|\/workflowtest) /{print $1}')
 	mapfile -t real < <(printf '%s\n' "$@" "${virtual[@]}" | sort | uniq -u)
 	[ ${#virtual[@]} -gt 0 ] && [ ${#real[@]} -gt 0 ] || die "no package with, or none without, virtual time found"
 	go test -race -timeout 30m -cpu 1 "${skip[@]}" "${virtual[@]}" || failed=1

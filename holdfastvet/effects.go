@@ -206,20 +206,10 @@ func (w *walker) isRandomReader(id *ast.Ident) bool {
 func (w *walker) rangeOver(r *ast.RangeStmt, v visit) {
 	if _, ok := w.info.TypeOf(r.X).Underlying().(*types.Chan); ok {
 		w.report(r.Pos(), effect{Kind: channel}, v)
-	} else if (w.hasMapOrder(r.X) || w.isUnsortedList(r.X)) && w.runsSteps(r.Body) {
+	} else if (w.hasMapOrder(r.X) || w.isUnsortedList(r.X)) && w.ordersSteps(r) {
 		v.concurrent = true // the Run may also be in a field
 		w.report(r.Pos(), effect{Kind: mapOrder}, v)
 	}
-}
-
-// runsSteps reports whether a block passes a Run to a function, or sleeps.
-func (w *walker) runsSteps(block *ast.BlockStmt) bool {
-	for n := range ast.Preorder(block) {
-		if call, ok := n.(*ast.CallExpr); ok && w.usesRun(call) != nil {
-			return true
-		}
-	}
-	return false
 }
 
 // usesRun returns the Run with which a call can start a step, or nil.

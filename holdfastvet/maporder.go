@@ -17,6 +17,38 @@ func (p *program) hasMapOrder(e ast.Expr) bool {
 	return ok && slices.Contains([]string{"maps.All", "maps.Keys", "maps.Values", "slices.Collect"}, qualifiedName(p.callee(call))) && p.hasMapOrder(call.Args[0])
 }
 
+// ordersSteps reports whether a loop's steps depend on the order of its elements. They do not if the loop
+// ignores the elements, or if its only step is the same in every iteration.
+func (p *program) ordersSteps(loop *ast.RangeStmt) bool {
+	var steps []*ast.CallExpr
+	for n := range ast.Preorder(loop.Body) {
+		if call, ok := n.(*ast.CallExpr); ok && p.usesRun(call) != nil {
+			steps = append(steps, call)
+		}
+	}
+	if loop.Key == nil || len(steps) == 0 {
+		return false
+	}
+	if len(steps) > 1 {
+		return true
+	}
+	varying := map[types.Object]bool{} // the variables that occur in the loop outside the step's call
+	ast.Inspect(loop, func(n ast.Node) bool {
+		if id, ok := n.(*ast.Ident); ok {
+			if v, ok := p.info.ObjectOf(id).(*types.Var); ok {
+				varying[v] = true
+			}
+		}
+		return n != steps[0]
+	})
+	for n := range ast.Preorder(steps[0]) {
+		if id, ok := n.(*ast.Ident); ok && varying[p.info.Uses[id]] && !isContext(p.info.TypeOf(id)) && !isRun(p.info.TypeOf(id)) {
+			return true
+		}
+	}
+	return false
+}
+
 // isUnsortedList reports whether e is a local variable that is filled in the order of a map, and that is never used
 // in a way that could sort it.
 func (p *program) isUnsortedList(e ast.Expr) bool {

@@ -83,6 +83,28 @@ func newFlow(db *sql.DB) func(context.Context, *workflow.Run, map[string]time.Du
 		for _, d := range in { // want `runs steps in the random order of a map`
 			_ = w.Sleep(ctx, d)
 		}
+		for range in {
+			_ = w.Sleep(ctx, time.Second)
+			_, _ = workflow.Step(ctx, w, "poll", fetch)
+		}
+		for _, d := range in {
+			if d < 0 {
+				_, _ = workflow.Step(ctx, w, "report", fetch)
+				break
+			}
+		}
+		for _, d := range in { // want `random order of a map`
+			if d < 0 {
+				_, _ = workflow.Step(ctx, w, "early", fetch)
+			} else {
+				_, _ = workflow.Step(ctx, w, "late", fetch)
+			}
+		}
+		var sum time.Duration
+		for _, d := range in { // want `random order of a map`
+			sum += d
+			_ = w.Sleep(ctx, sum)
+		}
 		for name := range maps.Keys(in) { // want `random order of a map`
 			_, _ = workflow.Step(ctx, w, name, fetch)
 		}

@@ -5,6 +5,7 @@ package devlog
 import (
 	"cmp"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +21,9 @@ const (
 	maxFrames = 8
 	library   = "github.com/holdfast-go/holdfast"
 )
+
+// entityID matches the type and ID, including a tenant, with which package sharding begins an error.
+var entityID = regexp.MustCompile(`(sharding: [^/ ]+)/.*?: `)
 
 // Filter remembers which records it has shown. The zero Filter is ready to use, and safe for concurrent use.
 type Filter struct {
@@ -43,10 +47,12 @@ func (f *Filter) Notice(line string) string {
 	}
 	frames := ownFrames(r.get("stack"))
 	// Error messages often contain IDs or durations, so they count only if nothing else identifies the cause.
-	cause := cmp.Or(r.get("problem"), strings.Join(frames, ""), strings.Join(strings.FieldsFunc(r.cause(), isDigit), ""))
+	message := r.cause()
 	if id := r.get("entity_id"); id != "" {
-		cause = strings.ReplaceAll(cause, "/"+strings.Join(strings.FieldsFunc(id, isDigit), "")+":", "")
+		message = strings.ReplaceAll(message, "/"+id+":", ":")
 	}
+	message = entityID.ReplaceAllString(message, "$1: ")
+	cause := cmp.Or(r.get("problem"), strings.Join(frames, ""), strings.Join(strings.FieldsFunc(message, isDigit), ""))
 	key := strings.Join([]string{r.get("msg"), r.get("entity_type"), cause}, "\n")
 
 	f.mu.Lock()

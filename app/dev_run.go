@@ -33,6 +33,8 @@ const (
 	silence = time.Second
 	// patience is how long the report of a node's exit waits for its shards to move.
 	patience = 10 * time.Second
+	// shownLines limits the lines of a failed node's output that are copied to the terminal.
+	shownLines = 10
 )
 
 // tokenFile is the file in the data directory that holds the management token of the nodes.
@@ -143,7 +145,7 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 		return errors.Join(err, listener.Close())
 	}
 	cfg := supervisor.Config{
-		Nodes: children, Output: d.out, Logger: d.logger("dev"), Started: d.started, Exited: d.exited,
+		Nodes: children, Output: d.out, Logger: d.logger("dev"), Started: d.started, Exited: d.exited, Ready: door.AllReady(),
 		ReplaceAfter: max(d.cmd.ReplaceAfter, 1), // 0 is the supervisor's default
 	}
 	if d.cmd.NoReplace {
@@ -206,14 +208,21 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 // explainRefusal adds a node's last output to the error for its exit code 2. Go also uses that code
 // for a panic, which is reported as such.
 func (d *dev) explainRefusal(name string, refusal error) error {
-	const most = 10
 	lines := d.output(name)
-	if i := slices.IndexFunc(lines, func(line string) bool {
-		return strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ")
-	}); i >= 0 {
-		return fmt.Errorf("%s crashed (see %s):\n%s", name, shortPath(d.logName()), strings.Join(lines[i:min(i+most, len(lines))], "\n"))
+	if crash := lastCrash(lines); crash != nil {
+		return fmt.Errorf("%s crashed (see %s):\n%s", name, shortPath(d.logName()), strings.Join(crash, "\n"))
 	}
-	return fmt.Errorf("%w\n%s", refusal, strings.Join(lines[max(0, len(lines)-most):], "\n"))
+	return fmt.Errorf("%w\n%s", refusal, strings.Join(lines[max(0, len(lines)-shownLines):], "\n"))
+}
+
+// lastCrash returns the first lines of the last panic or fatal error in a node's output, or nil.
+func lastCrash(lines []string) []string {
+	for i, line := range slices.Backward(lines) {
+		if strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ") {
+			return lines[i:min(i+shownLines, len(lines))]
+		}
+	}
+	return nil
 }
 
 // output returns a node's lines other than log records, such as its error message. If the log
@@ -265,13 +274,17 @@ func (d *dev) reportExit(name string, end exit, rest string) {
 	d.say("%s%s%s", d.describeExit(name, end), rest, d.cause(name, end))
 }
 
-// cause returns an additional line with the error of a node that failed, or "". With --verbose, the
-// error has already been printed.
+// cause returns additional lines with the error or panic of a node that failed, or "". With --verbose,
+// they have already been printed.
 func (d *dev) cause(name string, end exit) string {
-	if end.code != exitFailure || d.cmd.Verbose {
+	if end.code != exitFailure && end.code != exitUsage || d.cmd.Verbose {
 		return ""
 	}
-	if lines := d.output(name); len(lines) > 0 {
+	lines := d.output(name)
+	if crash := lastCrash(lines); crash != nil && end.code == exitUsage {
+		return "\n  " + strings.Join(crash, "\n  ")
+	}
+	if len(lines) > 0 {
 		return fmt.Sprintf("\n  %s (see %s)", lines[len(lines)-1], shortPath(d.logName()))
 	}
 	return ""

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -62,14 +63,55 @@ func (s *devSource) goCommand(ctx context.Context, args ...string) (string, erro
 
 // list finds the source files again, because a change may add imports, and marks them as built.
 func (s *devSource) list(ctx context.Context) error {
-	const format = `{{with .Module}}{{if or .Main (and .Replace (not .Replace.Version))}}` +
-		`{{$.Dir}}{{"\n"}}{{range $.EmbedFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}{{end}}{{end}}`
-	out, err := s.goCommand(ctx, "list", "-e", "-deps", "-f", format)
+	out, err := s.goCommand(ctx, "list", "-e", "-deps", "-json=ImportPath,Dir,EmbedFiles,Module")
+	var paths []string
 	if err == nil {
-		s.paths = append(strings.FieldsFunc(out, func(r rune) bool { return r == '\n' }), filepath.Join(s.root, "go.mod"), filepath.Join(s.root, "go.sum"))
+		paths, err = sourcePaths(out)
+	}
+	if err == nil {
+		s.paths = append(paths, filepath.Join(s.root, "go.mod"), filepath.Join(s.root, "go.sum"))
 	}
 	s.built = s.stamp()
 	return err
+}
+
+// sourcePaths returns the package directories and embedded files of the local modules in the JSON
+// output of go list. It includes the directories of imported packages that do not exist yet.
+func sourcePaths(list string) ([]string, error) {
+	var paths, missing []string
+	modules := map[string]string{} // directories by module path
+	for decoder := json.NewDecoder(strings.NewReader(list)); decoder.More(); {
+		var p struct {
+			ImportPath, Dir string
+			EmbedFiles      []string
+			Module          struct {
+				Path, Dir string
+				Main      bool
+				Replace   *struct{ Version string }
+			}
+		}
+		if err := decoder.Decode(&p); err != nil {
+			return nil, fmt.Errorf("reading the output of go list: %w", err)
+		}
+		switch m := p.Module; {
+		case p.Dir == "":
+			missing = append(missing, p.ImportPath)
+		case m.Main || m.Replace != nil && m.Replace.Version == "":
+			modules[m.Path] = m.Dir
+			paths = append(paths, p.Dir)
+			for _, name := range p.EmbedFiles {
+				paths = append(paths, filepath.Join(p.Dir, name))
+			}
+		}
+	}
+	for _, pkg := range missing {
+		for module, dir := range modules {
+			if rest, ok := strings.CutPrefix(pkg+"/", module+"/"); ok {
+				paths = append(paths, filepath.Join(dir, rest))
+			}
+		}
+	}
+	return paths, nil
 }
 
 // stamp returns a string that changes whenever a source file is added, modified or removed.
@@ -161,7 +203,7 @@ func (d *dev) update(ctx context.Context, nodes *supervisor.Supervisor, previous
 		}
 		d.say("%s %v; returning to the previous build", n.Name, err)
 		if lines := d.output(n.Name); !d.cmd.Verbose && len(lines) > before {
-			d.say("  %s", strings.Join(lines[before:min(before+10, len(lines))], "\n  "))
+			d.say("  %s", strings.Join(lines[before:min(before+shownLines, len(lines))], "\n  "))
 		}
 		for ; i >= 0; i-- {
 			if err := d.replace(ctx, nodes, d.nodes[i], previous); err != nil && ctx.Err() == nil {

@@ -1,6 +1,7 @@
 package docs_test
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -41,7 +42,26 @@ func main() {
 }
 `
 
-// The program first panics in a handler, then does not compile, then does not start, and is finally correct.
+// crashOnRequest makes one node panic outside a handler when the file "crash" appears.
+const crashOnRequest = `package main
+
+import (
+	"os"
+	"time"
+)
+
+func init() {
+	go func() {
+		for os.Args[1] != "serve" || os.Remove("crash") != nil {
+			time.Sleep(50 * time.Millisecond)
+		}
+		panic("outside a handler")
+	}()
+}
+`
+
+// The program first panics in a handler and in a goroutine, then does not compile, then does not start, then
+// imports a package that does not exist yet, and is finally correct.
 func TestDevWatchesSource(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds programs")
@@ -49,11 +69,13 @@ func TestDevWatchesSource(t *testing.T) {
 	t.Parallel()
 	dir, base := t.TempDir(), porttest.Row(t, 400)
 	requireThisModule(t, dir)
-	save := func(handler, startup string) {
-		if err := os.WriteFile(filepath.Join(dir, "main.go"), fmt.Appendf(nil, watchedProgram, handler, startup), 0o600); err != nil {
+	write := func(name, text string) {
+		name = filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
+	save := func(handler, startup string) { write("main.go", fmt.Sprintf(watchedProgram, handler, startup)) }
 	want := func(status int, body string) {
 		t.Helper()
 		for id := range 6 {
@@ -69,10 +91,14 @@ func TestDevWatchesSource(t *testing.T) {
 		}
 	}
 	save(`panic("not written yet")`, "")
+	write("crash.go", crashOnRequest)
 	inTutorial(t, dir, "run", "-exec", "cp", ".", "bank")
-	output := startDev(t, dir, "bank", base, "--watch", "--nodes=2")
+	output := startDev(t, dir, "bank", base, "--watch", "--nodes=3")
 	want(http.StatusInternalServerError, "failed")
 	found(t, output, `(?s)(user code panicked: [^\n]*not written yet.*\n  at main\.[^\n]*main\.go:15\))`)
+
+	write("crash", "")
+	found(t, output, `(restarted as pid \d+\n  panic: outside a handler)`)
 
 	save(`return 1, nil`, "")
 	found(t, output, `(?s)(main\.go:15:.*The nodes keep running the previous build)`)
@@ -85,7 +111,10 @@ func TestDevWatchesSource(t *testing.T) {
 	}
 	want(http.StatusInternalServerError, "failed")
 
+	write("label.go", "package main\n\nimport _ \"example.com/bank/extra/label\"\n")
 	save(`return "hello", nil`, "")
+	found(t, output, `(?s)(example\.com/bank/extra/label.*The nodes keep running the previous build)`)
+	write("extra/label/label.go", "package label\n")
 	found(t, output, `(All nodes run the new build)`)
 	want(http.StatusOK, "hello")
 }

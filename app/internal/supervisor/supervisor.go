@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// exitUsage is the exit code of a process whose configuration is invalid.
+// exitUsage is the exit code of a process whose configuration is invalid. Go also uses it for a panic.
 const exitUsage = 2
 
 // ErrNoNodeLeft is returned when the last node has exited and is not to be replaced.
@@ -54,6 +54,9 @@ type Config struct {
 	StopWithin time.Duration
 	// Logger for starts and exits; defaults to one that discards.
 	Logger *slog.Logger
+	// Ready, if set, is closed once all nodes have been ready. From then on, exit code 2 counts as a
+	// crash instead of a rejected configuration, and the node is restarted.
+	Ready <-chan struct{}
 	// Started, if set, is called after each start of a process, from the
 	// goroutine of that node.
 	Started func(name string, pid int)
@@ -132,8 +135,8 @@ func New(cfg Config) (*Supervisor, error) {
 
 // Replace stops a node gracefully and starts the program at path in its place, which later restarts
 // also use. It returns when the old process has exited, with a channel that is closed when the new one
-// exits. Run does not end if the new program rejects its configuration, so that the caller can go back
-// to the previous one. Replace fails only if ctx is done, and must not be used with restarts disabled.
+// exits. Replace fails only if ctx is done. It must not be used with restarts disabled, or before
+// Config.Ready is closed.
 func (s *Supervisor) Replace(ctx context.Context, name, path string) (exited <-chan struct{}, err error) {
 	r := replacement{path, make(chan struct{}), make(chan struct{})}
 	select {
@@ -183,7 +186,6 @@ func (s *Supervisor) keep(ctx context.Context, n Node) error {
 	// On Linux a child is killed when the thread that started it ends.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	original := n.Path
 	var next *replacement
 	for {
 		current := next
@@ -204,7 +206,7 @@ func (s *Supervisor) keep(ctx context.Context, n Node) error {
 			return nil
 		case next != nil:
 			continue
-		case code == exitUsage && n.Path == original:
+		case code == exitUsage && !s.wasReady():
 			return &RefusedError{Name: n.Name}
 		case s.cfg.ReplaceAfter < 0:
 			return nil
@@ -219,6 +221,16 @@ func (s *Supervisor) keep(ctx context.Context, n Node) error {
 			timer.Stop()
 			return nil
 		}
+	}
+}
+
+// wasReady reports whether Config.Ready is closed.
+func (s *Supervisor) wasReady() bool {
+	select {
+	case <-s.cfg.Ready:
+		return true
+	default:
+		return false
 	}
 }
 

@@ -22,7 +22,7 @@ const (
 	library   = "github.com/holdfast-go/holdfast"
 )
 
-// entityID matches the type and ID, including a tenant, with which package sharding begins an error.
+// entityID matches the type and ID, including a tenant, with which package sharding starts an error.
 var entityID = regexp.MustCompile(`(sharding: [^/ ]+)/.*?: `)
 
 // Filter remembers which records it has shown. The zero Filter is ready to use, and safe for concurrent use.

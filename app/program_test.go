@@ -99,9 +99,13 @@ func TestHooksRunInOrder(t *testing.T) {
 		return nil
 	}
 	p.Background = func(ctx context.Context, node *holdfast.Node) error {
+		// Wait for the shard to get an owner, because it gets none once the only node is leaving.
+		if _, err := add.Ask(ctx, node, "a", 1); err != nil {
+			return err
+		}
 		stop()
 		<-ctx.Done()
-		if n, err := add.Ask(context.WithoutCancel(ctx), node, "a", 2); n != 2 || err != nil {
+		if n, err := add.Ask(context.WithoutCancel(ctx), node, "a", 1); n != 2 || err != nil {
 			t.Errorf("got %d, %v during shutdown, want 2", n, err)
 		}
 		order = append(order, "background")

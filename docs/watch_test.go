@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -42,21 +43,24 @@ func main() {
 }
 `
 
-// crashOnRequest makes one node panic outside a handler when the file "crash" appears.
+// crashOnRequest makes the node that gets the given address panic outside a handler when a client connects.
 const crashOnRequest = `package main
 
 import (
+	"net"
 	"os"
-	"time"
 )
 
 func init() {
-	go func() {
-		for os.Args[1] != "serve" || os.Remove("crash") != nil {
-			time.Sleep(50 * time.Millisecond)
-		}
-		panic("outside a handler")
-	}()
+	if os.Args[1] != "serve" {
+		return
+	}
+	if l, err := net.Listen("tcp", %q); err == nil {
+		go func() {
+			l.Accept()
+			panic("outside a handler")
+		}()
+	}
 }
 `
 
@@ -91,13 +95,18 @@ func TestDevWatchesSource(t *testing.T) {
 		}
 	}
 	save(`panic("not written yet")`, "")
-	write("crash.go", crashOnRequest)
+	crashAddr := fmt.Sprintf("127.0.0.1:%d", base+50)
+	write("crash.go", fmt.Sprintf(crashOnRequest, crashAddr))
 	inTutorial(t, dir, "run", "-exec", "cp", ".", "bank")
 	output := startDev(t, dir, "bank", base, "--watch", "--nodes=3")
 	want(http.StatusInternalServerError, "failed")
 	found(t, output, `(?s)(user code panicked: [^\n]*not written yet.*\n  at main\.[^\n]*main\.go:15\))`)
 
-	write("crash", "")
+	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", crashAddr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = conn.Close()
 	found(t, output, `(restarted as pid \d+\n  panic: outside a handler)`)
 
 	save(`return 1, nil`, "")

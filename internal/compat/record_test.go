@@ -54,6 +54,7 @@ func TestRecord(t *testing.T) {
 	r.recordPostgreSQL(t)
 	r.recordProgram(t, "TestStored", "entities.sqlite")
 	r.recordProgram(t, "TestStoredCoordination", "coordination.sqlite")
+	r.recordProgram(t, "TestStoredRetries", "retries.sqlite")
 	r.write(t, "offers.txt", lines(offers(t)))
 	r.write(t, "api.txt", lines(exported(exportingPackages(t), nil)))
 	r.recordOrigin(t)

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -29,23 +28,7 @@ func TestStoredCoordination(t *testing.T) {
 		startClub(t, path).record(t)
 		return
 	}
-	files, err := filepath.Glob("../testdata/*/coordination.sqlite")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("got %d files, %v", len(files), err)
-	}
-	for _, file := range files {
-		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) {
-			data, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			path := filepath.Join(t.TempDir(), "coordination.sqlite")
-			if err := os.WriteFile(path, data, 0o600); err != nil {
-				t.Fatal(err)
-			}
-			startClub(t, path).resume(t)
-		})
-	}
+	forEachStore(t, "coordination.sqlite", func(t *testing.T, path string) { startClub(t, path).resume(t) })
 }
 
 // club is a service in which a reaction adds up the deposits of members, and a schedule collects dues.

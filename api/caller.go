@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -75,7 +76,7 @@ func CallerOf(ctx context.Context) Caller {
 			return c
 		}
 	}
-	return Caller{Tenant: tenant.Of(ctx).Name()}
+	return Caller{Tenant: scope.From(ctx).Access().Tenant().Name()}
 }
 
 // tokenParameter is the query parameter for bearer tokens that RFC 6750 defines.
@@ -141,7 +142,8 @@ func (m *Mux) authenticate(next http.Handler) http.Handler {
 			m.WriteError(w, r, err)
 			return
 		}
-		ctx := tenant.With(r.Context(), m.scopeOf(c))
+		outer := scope.From(r.Context()) // a function may have passed its own context to ServeHTTP
+		ctx := scope.With(r.Context(), scope.New(m.scopeOf(c).Access(), scope.Invoked(outer.Invocation()), outer.Sources(), nil))
 		next.ServeHTTP(w, r.WithContext(context.WithValue(ctx, callerKey{}, func() (Caller, error) { return c, nil })))
 	})
 }

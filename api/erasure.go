@@ -12,10 +12,9 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/call/erasure"
-	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/internal/call/provenance"
 	"github.com/holdfast-go/holdfast/internal/call/requestlog"
-	"github.com/holdfast-go/holdfast/internal/call/tenant"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -85,7 +84,7 @@ func (s *sources) depositIn(ctx context.Context, entityType, id string) {
 	if s.keep {
 		command = journal.KeepPrefix + command
 	}
-	ctx = sharding.CommandID(once.With(erasure.Observe(ctx, nil), nil), command)
+	ctx = sharding.CommandID(erasure.Observe(scope.With(ctx, scope.From(ctx).WithInvocation(nil)), nil), command)
 	reply, err := persistence.Void(ctx, s.node, entityType, id, erasure.SecretMethod, rand.Text())
 	if sharding.CodeOf(err) != sharding.Malformed { // Malformed comes from an older node, which cannot store a secret
 		secret, _ := reply.([]byte)
@@ -98,7 +97,7 @@ var errUntracked = errors.New("an entity has read sealed values or too many eras
 // addIndirect adds the sources that the called entities have read. Their secrets are stored after the data was
 // read, so it also checks that no erasure has come in between.
 func (s *sources) addIndirect(ctx context.Context) {
-	ctx = tenant.Any(ctx) // the entity was allowed to read them
+	ctx = AnyTenant(ctx) // the entity was allowed to read them
 	var all sync.WaitGroup
 	for _, source := range s.indirect.Sources() {
 		all.Go(func() {
@@ -119,7 +118,7 @@ func (s *sources) addIndirect(ctx context.Context) {
 
 // observe returns a context that reports to s what the function uses.
 func (s *sources) observe(ctx context.Context) context.Context {
-	return provenance.With(erasure.Observe(ctx, s), &s.indirect)
+	return erasure.Observe(scope.With(ctx, scope.From(ctx).WithSources(&s.indirect)), s)
 }
 
 // UsedWorkflow implements erasure.Observer.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/call/tenant"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -183,8 +183,8 @@ func (m *Mux) rechecker(r *http.Request) func() error {
 		return nil
 	}
 	want := CallerOf(r.Context())
-	r = r.Clone(tenant.With(retain(r.Context()), "")) // as in the first call of Mux.Caller
-	return func() error {                             //nolint:contextcheck // it outlives the request
+	r = r.Clone(scope.With(retain(r.Context()), scope.Program())) // as in the first call of Mux.Caller
+	return func() error {                                         //nolint:contextcheck // it outlives the request
 		ctx, cancel := context.WithTimeout(r.Context(), m.Timeout)
 		defer cancel()
 		c, err := guarded(func() (Caller, error) { return m.identify(r.WithContext(ctx)) })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
 )
 
@@ -11,7 +12,9 @@ import (
 // work that these calls cause. Use it for an entity that all tenants share, such as a catalog, or
 // for a deliberate transfer between tenants. It works in HTTP handlers, entities, workflows and
 // reactions. Never use the context with an ID that the client has chosen.
-func AnyTenant(ctx context.Context) context.Context { return tenant.Any(ctx) }
+func AnyTenant(ctx context.Context) context.Context {
+	return scope.With(ctx, scope.From(ctx).AnyTenant())
+}
 
 // scopedTypes lists the entity types that have a route with a Mux.Caller.
 type scopedTypes struct {
@@ -20,9 +23,9 @@ type scopedTypes struct {
 }
 
 // scopeOf returns the scope of the work that a caller's request causes.
-func (m *Mux) scopeOf(c Caller) tenant.Scope {
+func (m *Mux) scopeOf(c Caller) scope.Scope {
 	if c.Tenant == "" {
-		return ""
+		return scope.Program()
 	}
 	known := m.scoped.Load()
 	if known == nil || known.routes != len(m.routes) {
@@ -36,5 +39,5 @@ func (m *Mux) scopeOf(c Caller) tenant.Scope {
 		known = &scopedTypes{len(m.routes), tenant.Types(slices.Compact(names))}
 		m.scoped.Store(known)
 	}
-	return tenant.New(c.Tenant, known.list)
+	return scope.New(scope.Tenant(tenant.New(c.Tenant, known.list)), nil, nil, nil)
 }

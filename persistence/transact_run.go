@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
 	"github.com/holdfast-go/holdfast/internal/call/invariant"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
@@ -265,7 +266,9 @@ func (e *entity) runStep(ctx context.Context, s step, p *stagedSteps) ([]byte, e
 	if err != nil {
 		return nil, sharding.Errorf(sharding.Malformed, "request of method %q: %w", s.Method, err)
 	}
-	request = tenant.Stamp(ctx, e.a.ID, request)
+	if q, ok := request.(tenant.Stamper); ok {
+		request = q.Stamp(ctx, scope.From(ctx).Access().Tenant())
+	}
 	var reply any
 	if m.query != nil {
 		check := e.b.beginCheck(p.next.State)

@@ -45,6 +45,8 @@ const (
 	StepFailing     Kind = "workflow-step-failing"
 	FlowBlocked     Kind = "workflow-blocked"
 	NotUndone       Kind = "steps-not-undone"
+
+	TellOutsideTenant Kind = "tell-outside-tenant"
 )
 
 // Entry holds the standard messages for one kind of problem. The messages may contain

@@ -277,4 +277,14 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Then:    "`holdfast workflows show` lists the steps.",
 		Avoid:   "Write compensating steps so that they succeed when there is nothing left to compensate.",
 	},
+	{
+		Kind: TellOutsideTenant, Scope: Type, Level: Risk, Means: "A message failed the tenant check",
+		Signs:   "A `Tell`, a timer or an actor's message had no effect, because it or its handler addressed an entity outside the tenant.",
+		Callers: "work for type {about} was not done, and its sender may not have noticed",
+		Next:    "nothing: the message is not sent again",
+		Do:      "correct the call with api.CallerOf(ctx).Scope or api.AnyTenant, and repeat the missing work",
+		Over:    "this happened an hour ago",
+		Then:    "The node's log identifies the entity, unless `Tell` has returned the error to its caller.",
+		Avoid:   "Check the errors of `Tell`, and set `StrictTenants` in tests too.",
+	},
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/call/erasure"
 	"github.com/holdfast-go/holdfast/internal/call/provenance"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 )
 
 // keyring lets package api encrypt a recorded response with the keys of the persons whose values it may
@@ -39,6 +40,6 @@ func (k *Keys) used(ctx context.Context, person string, keys [][]byte) {
 	if o := erasure.ObserverOf(ctx); o != nil {
 		o.UsedPerson(keyring{k}, person, secretOf(keys[0]))
 	} else {
-		provenance.From(ctx).Add(provenance.Source{Kind: provenance.Untracked})
+		scope.From(ctx).Sources().Add(provenance.Source{Kind: provenance.Untracked})
 	}
 }

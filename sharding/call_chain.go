@@ -31,6 +31,8 @@ type callers struct {
 // origin is the information about the caller stored in a call's context.
 type origin struct {
 	commandID string
+	// identified is set if the context has a command ID, even an empty one.
+	identified bool
 	// run is the run that makes the call, or nil outside of an entity.
 	run *callContext
 	// detached is set if ctx outlives the run. Such a call is exempt from cycle detection.
@@ -43,24 +45,15 @@ type origin struct {
 	reader *provenance.Set
 }
 
-// originOf returns the origin of a call with ctx, and reports whether ctx has a command ID.
-func originOf(ctx context.Context) (o origin, identified bool) {
-	switch v := ctx.Value(commandKey{}).(type) {
-	case string:
-		o.commandID, identified = v, true
-		switch v := ctx.Value(runKey{}).(type) {
-		case *callContext:
-			o.run = v
-		case *throughContext:
-			o.forbidden = v.forbidden
-		}
-	case *callContext:
-		o.run = v
-	case *throughContext:
-		o.forbidden = v.forbidden
+// originOf returns the origin of a call with ctx.
+func originOf(ctx context.Context) (o origin) {
+	o.commandID, o.identified = CommandIDFrom(ctx)
+	if o.run, _ = ctx.Value(runKey{}).(*callContext); o.run != nil {
+		o.detached = isDetached(ctx, o.run)
+	} else {
+		o.forbidden, _ = ctx.Value(forbiddenKey{}).(error)
 	}
-	o.detached = o.run != nil && isDetached(ctx, o.run)
-	return o, identified
+	return o
 }
 
 // willRead adds an erasable entity to the sources of a handler, for a call in which the entity does not add itself.

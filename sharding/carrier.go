@@ -4,19 +4,16 @@ import (
 	"context"
 
 	"github.com/holdfast-go/holdfast/internal/call/once"
-	"github.com/holdfast-go/holdfast/internal/call/provenance"
-	"github.com/holdfast-go/holdfast/internal/call/tenant"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 )
 
-// carrier is the Router of a function. It adds the function's invocation, tenant and sources to a call whose
-// context is unrelated, such as context.Background().
+// carrier is the Router of a function. It adds the function's scope to a call whose context is unrelated, such
+// as context.Background().
 type carrier struct {
-	next Router
-	// invocation is nil if the function runs only once.
-	invocation *once.Invocation
+	next  Router
+	scope scope.Scope
 	// run is nil outside of an entity.
-	run    *callContext
-	tenant tenant.Scope
+	run *callContext
 }
 
 // tracker is implemented by Regions, and by the node that embeds it.
@@ -24,49 +21,27 @@ type tracker interface{ tracksInvocations() }
 
 func (*Regions) tracksInvocations() {}
 
-// carry returns ctx with the tenant and the invocation, unless ctx belongs to other code. The invocation
-// applies only until the function has returned.
+// carry returns ctx with the function's scope, unless ctx belongs to other code. The invocation applies only
+// until the function has returned.
 func (c carrier) carry(ctx context.Context) context.Context {
-	ctx = c.invocation.Routed(ctx)
-	from, _ := originOf(ctx)
-	if from.run != nil || once.From(ctx) != nil {
+	v := c.scope.Invocation()
+	ctx = v.Routed(ctx)
+	from := originOf(ctx)
+	own := scope.From(ctx)
+	switch {
+	case from.run != nil || own.Invocation() != nil:
 		return ctx
+	case v == nil || from.forbidden != nil || v.Closed():
+		return c.scope.WithInvocation(nil).Carry(ctx)
 	}
-	if c.run != nil && provenance.From(ctx) == nil {
-		ctx = provenance.With(ctx, &c.run.sources)
-	}
-	if ctx = c.tenant.Carry(ctx); c.invocation == nil || from.forbidden != nil || c.invocation.Closed() {
-		return ctx
-	}
-	if n := once.NamingOf(ctx); c.invocation.Place() == once.Handler && n.Lane == "" {
+	if n := own.Naming(); v.Place() == once.Handler && n.Lane == "" {
 		n.Lane = once.CarriedLane
-		ctx = once.WithNaming(ctx, n)
+		own = own.WithNaming(n)
 	}
-	if c.run != nil {
-		ctx = carriedContext{ctx, c.run}
+	if c.run != nil { // the commands are side effects of the run
+		ctx = context.WithValue(ctx, runKey{}, c.run)
 	}
-	return once.With(ctx, c.invocation)
-}
-
-// carriedContext counts the commands of an unrelated context as side effects of a run.
-type carriedContext struct {
-	context.Context //nolint:containedctx // the parent context
-
-	run *callContext
-}
-
-// Value implements context.Context.
-func (c carriedContext) Value(key any) any {
-	switch key.(type) {
-	case runKey:
-		return c.run
-	case commandKey:
-		if id, ok := CommandIDFrom(c.Context); ok {
-			return id
-		}
-		return c.run
-	}
-	return c.Context.Value(key)
+	return scope.With(ctx, own.Or(c.scope))
 }
 
 // RouteAsk implements Router.
@@ -106,9 +81,9 @@ func (c carrier) send(ctx context.Context, cmd once.Command, m *MethodDef, reque
 	if names, ok := c.next.(once.TypeNamer); ok {
 		cmd.To.Type = names.TypeName(cmd.To.Type)
 	}
-	from, _ := originOf(ctx)
-	return asError(sendOnce(ctx, once.From(ctx), cmd, m, from, request, func(from origin) *Error {
-		ctx := once.With(ctx, nil)
+	from := originOf(ctx)
+	return asError(sendOnce(ctx, scope.From(ctx).Invocation(), cmd, m, from, request, func(from origin) *Error {
+		ctx := scope.With(ctx, scope.From(ctx).WithInvocation(nil))
 		if from.commandID != "" {
 			ctx = CommandID(ctx, from.commandID)
 		}

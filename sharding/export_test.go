@@ -41,3 +41,6 @@ func (r *Regions) AskPast(ctx context.Context, entityType, id string, m *MethodD
 	_, failure = r.attempt(callerWait{ctx: ctx, deadline: deadline}, s, c)
 	return asError(failure)
 }
+
+// BaseContext returns the parent of the contexts of a node's entities.
+func BaseContext(r *Regions) context.Context { return r.base }

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/holdfast-go/holdfast/internal/call/once"
-	"github.com/holdfast-go/holdfast/internal/call/tenant"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 )
 
 type routerKey struct{}
@@ -28,27 +28,27 @@ func RouterOf(ctx context.Context) Router {
 	if !ok {
 		return nowhere{}
 	}
-	v, scope := once.From(ctx), tenant.Enforced(ctx)
+	s := scope.From(ctx)
+	v, free := s.Invocation(), s.Access() == scope.NoTenant() || s.Access().Lifted()
 	run, _ := ctx.Value(runKey{}).(*callContext)
 	tracksSources := run != nil && run.sources.InEntity && !run.sources.FromState && run.entity.host.slot.region.set.hasErasable
-	if v == nil && scope == "" && !tracksSources || v != nil && v.Place() == once.Workflow {
+	if v == nil && free && !tracksSources || v != nil && v.Place() == once.Workflow {
 		return r
 	}
 	if c, ok := r.(carrier); ok {
 		r = c.next
 	}
-	c := carrier{r, v, run, scope}
+	c := carrier{r, s, run}
 	if node, ok := once.Bind(r, c.carry).(Router); ok { // programs assert that it is a *holdfast.Node
 		return node
 	}
 	return c
 }
 
-// routed adds the Router to the parent of other ctxs, so that calls need not add it.
+// routed returns a parent for the contexts of the node's functions. It has the Router, and a scope that allows no
+// calls until it is replaced.
 func (r *Regions) routed(ctx context.Context) context.Context {
-	if r.cfg.StrictTenants {
-		ctx = tenant.Strict(ctx)
-	}
+	ctx = scope.With(ctx, scope.Scope{})
 	if r.cfg.Router != nil {
 		return context.WithValue(ctx, routerKey{}, r.cfg.Router)
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
@@ -58,7 +59,7 @@ func (r *Regions) Run(ctx context.Context) error {
 	}
 	guarded("steer", func() { r.steer(inner) })
 	guarded("release", func() { r.release(inner) })
-	guarded("residents", func() { r.runResidents(inner) })
+	guarded("residents", func() { r.runResidents(scope.With(inner, scope.Program())) })
 	guarded("stuck", func() { r.watchStuck(inner) })
 	for _, region := range r.regions {
 		if region.def.Proxy {
@@ -66,7 +67,7 @@ func (r *Regions) Run(ctx context.Context) error {
 		}
 		guarded("keeper of "+region.def.Name, func() { region.keeper.run(inner) })
 		if f := region.def.Background; f != nil {
-			guarded("background of "+region.def.Name, func() { f(inner, Local{region}) })
+			guarded("background of "+region.def.Name, func() { f(scope.With(inner, scope.Program()), Local{region}) })
 		}
 	}
 

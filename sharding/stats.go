@@ -13,6 +13,7 @@ type counters struct {
 	running, entities, buffered                                 atomic.Int64
 	refusals, resent, lostTells, overloads, started, passivated atomic.Uint64
 	dropped, transferred, adopted, untransferred, evicted       atomic.Uint64
+	otherTenant                                                 atomic.Uint64
 	// served counts shards, not entities.
 	served atomic.Uint64
 }
@@ -45,6 +46,9 @@ type TypeStats struct {
 	Resent uint64
 	// LostTells counts Tell calls that were accepted and then lost or rejected.
 	LostTells uint64
+	// OtherTenantTells counts Tell calls and timers that failed with [ErrOtherTenant], when they were sent or
+	// in their handler.
+	OtherTenantTells uint64
 	// Overloads counts calls that failed with Overloaded.
 	Overloads uint64
 	// Dropped counts calls that failed during a move because of HandoffDrop.
@@ -76,7 +80,7 @@ func (r *Regions) Stats() map[string]TypeStats {
 			Type: name, Shards: len(region.slots),
 			Running: int(c.running.Load()), Entities: int(c.entities.Load()), Buffered: int(c.buffered.Load()),
 			Started: c.started.Load(), Passivated: c.passivated.Load(), Evicted: c.evicted.Load(), Bytes: bytes, Refused: c.refusals.Load(), Resent: c.resent.Load(),
-			LostTells: c.lostTells.Load(), Overloads: c.overloads.Load(), Dropped: c.dropped.Load(),
+			LostTells: c.lostTells.Load(), OtherTenantTells: c.otherTenant.Load(), Overloads: c.overloads.Load(), Dropped: c.dropped.Load(),
 			Transferred: c.transferred.Load(), Untransferred: c.untransferred.Load(), Adopted: c.adopted.Load(),
 			Asks: region.asks.snapshot(),
 		}

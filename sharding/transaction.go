@@ -58,22 +58,19 @@ type Transaction struct {
 
 // askTransaction checks the steps of a transaction and sends the call that starts it.
 func (r *Regions) askTransaction(ctx context.Context, t *Transaction, from origin, span CallTrace) (any, *Error) {
+	from.identified = from.commandID != "" // an invocation may have replaced the ID
 	slots := make([]*slot, len(t.Steps))
 	for i, step := range t.Steps {
 		var failure *Error
-		if slots[i], _, failure = r.prepare(ctx, step.Type, step.ID, step.Method); failure != nil {
+		if slots[i], failure = r.locate(&from, step.Type, step.ID, step.Method); failure != nil {
 			return nil, failure
-		}
-		// ctx has no tenant if it comes from callContext.withTimer.
-		if err := r.checkTenant(from.tenant, slots[i].region.def.Name, step.ID, step.Method); err != nil {
-			return nil, &Error{Code: Rejected, Type: step.Type, ID: step.ID, Err: err}
 		}
 	}
 	first, err := t.Start()
 	if err != nil {
 		return nil, (&call{slot: slots[0], id: t.Steps[0].ID}).toError(err)
 	}
-	s, _, failure := r.prepare(ctx, first.Type, first.ID, first.Method)
+	s, failure := r.locate(&from, first.Type, first.ID, first.Method)
 	if failure != nil {
 		return nil, failure
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/internal/wire"
 	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/sharding/placement"
@@ -162,7 +163,7 @@ func (e *entity) export(c Carrier) (state []byte, ok bool) {
 			state, ok = nil, false
 		}
 	}()
-	state, err := c.Export(ctx)
+	state, err := c.Export(scope.With(ctx, scope.New(scope.Entity(e.id, region.set), nil, nil, nil)))
 	done = true
 	if err != nil || len(state) > MaxPayload {
 		region.set.cfg.Logger.Debug("state of an entity is not sent to its next owner", slog.String("entity_type", region.def.Name), slog.String("entity_id", e.id),

@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/call/erasure"
 	"github.com/holdfast-go/holdfast/internal/call/provenance"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 )
 
 // reportRead tells a caller that records its response that it has read a workflow's data. Erasing the
@@ -16,6 +17,6 @@ func (t *Type[I, O]) reportRead(ctx context.Context, id string, err error) {
 	if o := erasure.ObserverOf(ctx); o != nil {
 		o.UsedWorkflow(ctx, t.Name(), id)
 	} else {
-		provenance.From(ctx).Add(provenance.Source{Kind: provenance.Workflow, Type: t.Name(), ID: id})
+		scope.From(ctx).Sources().Add(provenance.Source{Kind: provenance.Workflow, Type: t.Name(), ID: id})
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -286,7 +287,7 @@ func TestLimitWithStrictTenants(t *testing.T) {
 	config := f.config(1)
 	config.Configure = func(_ int, c *holdfast.Config) { c.StrictTenants = true }
 	holdfasttest.Run(t, config, func(c *holdfasttest.Cluster) {
-		ctx := tenant.With(c.Context(), tenant.New("acme", ""))
+		ctx := scope.With(c.Context(), scope.New(scope.Tenant(tenant.New("acme", "")), nil, nil, nil))
 		for key, want := range map[string]error{"shared": nil, "acme/gpus": nil, "globex/gpus": sharding.ErrOtherTenant} {
 			if _, err := f.renders.Run(ctx, c, "acme/"+key, render{Key: key}); !errors.Is(err, want) {
 				c.Errorf("a step with the key %q: got %v, want %v", key, err, want)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/call/once"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
 )
 
@@ -27,8 +29,16 @@ func (b *begun) scope() tenant.Scope {
 
 // scoped returns base with the scope for a call that the function makes with the context user.
 func (x *execution) scoped(base, user context.Context) context.Context {
-	if x.tenant == "" {
-		return base
+	access := scope.Tenant(x.tenant)
+	if scope.From(user).Access().Lifted() {
+		access = scope.NoTenant()
 	}
-	return tenant.With(base, x.tenant.Within(user))
+	return scope.With(base, scope.New(access, nil, nil, nil))
+}
+
+// enter returns the context for the workflow's function, a branch or a Step. ctx may come from the user, who can
+// turn off the tenant check for all of that code.
+func (x *execution) enter(ctx context.Context, v *once.Invocation) context.Context {
+	access := scope.From(ctx).Access().Or(scope.Tenant(x.tenant))
+	return scope.With(ctx, scope.New(access, scope.Invoked(v), nil, nil))
 }

@@ -9,12 +9,21 @@ import (
 )
 
 // CallThrough lets the kit's entities call other entities through r. Inside a command or a
-// reminder, sharding.RouterOf then returns r. To call entities of one other type, pass the
+// reminder, sharding.RouterOf then sends calls to r. To call entities of one other type, pass the
 // [Kit] for that type. To call multiple types, pass a kit from package workflowtest.
 func (k *Kit[S, E]) CallThrough(r sharding.Router) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.others = r
+}
+
+// routerFor returns the Router of an entity that is called with ctx.
+func (k *Kit[S, E]) routerFor(ctx context.Context) sharding.Router {
+	none := sharding.RouterOf(context.Background())                    //nolint:contextcheck // the result for a ctx without a Router
+	if own := sharding.RouterOf(ctx); k.others == nil && own != none { // the test has set it
+		return own
+	}
+	return calls{k.others, k.def.Name}
 }
 
 // calls is the Router that the entities of a type use.

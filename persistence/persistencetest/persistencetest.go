@@ -36,6 +36,8 @@ type Kit[S, E any] struct {
 	typ   *persistence.Type[S, E]
 	store *memory.Store
 	def   sharding.Definition
+	// router runs the calls. It may be used only while mu is held.
+	router sharding.Router
 
 	mu sync.Mutex
 	// others is the router for calls to other types.
@@ -57,6 +59,12 @@ func New[S, E any](tb testing.TB, typ *persistence.Type[S, E]) *Kit[S, E] {
 	if err := errors.Join(k.def.Validate(), roundtrip.Serious(k.def.Warnings)); err != nil {
 		tb.Fatal(err)
 	}
+	def := k.def
+	def.New = func() sharding.Behavior { return k.def.New() } // bind replaces the definition
+	k.router = sharding.Standalone(&def, sharding.Assignment{
+		Generation: generation, Epoch: epoch, Node: node,
+		StopShard: func(cause error) { tb.Errorf("entity type %q: fenced: %v", def.Name, cause) },
+	}, k.routerFor)
 	k.atEnd(tb)
 	return k
 }
@@ -98,7 +106,7 @@ func (k *Kit[S, E]) Advance(d time.Duration) {
 		// One call may not fire all reminders that are due.
 		for range maxRounds {
 			before := k.seq(id)
-			if _, err := k.run(k.t.Context(), id, m, struct{}{}); err != nil {
+			if _, err := k.router.RouteAsk(k.t.Context(), k.def.Name, id, m, struct{}{}); err != nil {
 				k.t.Errorf("entity %q: %v", id, err)
 				break
 			}
@@ -175,8 +183,7 @@ func (k *Kit[S, E]) State(id string) persistence.Result[S] {
 func (k *Kit[S, E]) RouteAsk(ctx context.Context, entityType, id string, m *sharding.MethodDef, request any) (any, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	first := sharding.Step{Type: entityType, ID: id, Method: m, Request: request}
-	steps := []sharding.Step{first}
+	steps := []sharding.Step{{Type: entityType, ID: id}}
 	if m.Transaction != nil {
 		steps = m.Transaction.Steps
 	}
@@ -185,43 +192,16 @@ func (k *Kit[S, E]) RouteAsk(ctx context.Context, entityType, id string, m *shar
 			return nil, &sharding.Error{Code: sharding.UnknownType, Type: s.Type, ID: s.ID, Err: fmt.Errorf("the kit runs %q", k.def.Name)}
 		}
 	}
-	if m.Transaction != nil {
-		var err error
-		if first, err = m.Transaction.Start(); err != nil {
-			return nil, asError(entityType, id, err)
-		}
-	}
 	for _, s := range steps {
 		if _, ok := k.seen[s.ID]; !ok {
 			k.seen[s.ID] = 0
 		}
 	}
-	reply, err := k.run(ctx, first.ID, first.Method, first.Request)
+	reply, err := k.router.RouteAsk(ctx, entityType, id, m, request)
 	for _, s := range steps {
 		k.check(s.ID)
 	}
-	if err != nil {
-		return nil, asError(entityType, id, err)
-	}
-	return reply, nil
-}
-
-// within is the Router with which one entity of a transaction calls the next. The kit's lock is held.
-type within[S, E any] struct{ k *Kit[S, E] }
-
-// RouteAsk implements sharding.Router.
-func (w within[S, E]) RouteAsk(ctx context.Context, entityType, id string, m *sharding.MethodDef, request any) (any, error) {
-	reply, err := w.k.run(ctx, id, m, request)
-	if err != nil {
-		return nil, asError(entityType, id, err)
-	}
-	return reply, nil
-}
-
-// RouteTell implements sharding.Router.
-func (w within[S, E]) RouteTell(ctx context.Context, entityType, id string, m *sharding.MethodDef, request any) error {
-	_, err := w.RouteAsk(ctx, entityType, id, m, request)
-	return err
+	return reply, err
 }
 
 // RouteTell implements sharding.Router. It returns after the call has run.
@@ -231,71 +211,6 @@ func (k *Kit[S, E]) RouteTell(ctx context.Context, entityType, id string, m *sha
 		return nil
 	}
 	return err
-}
-
-func (k *Kit[S, E]) run(ctx context.Context, id string, m *sharding.MethodDef, request any) (any, error) {
-	raw, err := m.EncodeRequest(request)
-	if err != nil {
-		return nil, sharding.Errorf(sharding.Malformed, "request of method %q: %w", m.Name, err)
-	}
-	decoded, err := m.DecodeRequest(raw)
-	if err != nil {
-		return nil, sharding.Errorf(sharding.Malformed, "request of method %q: %w", m.Name, err)
-	}
-	key, _ := sharding.CommandIDFrom(ctx)
-	none := sharding.RouterOf(context.Background())        //nolint:contextcheck // the result for a ctx without a Router
-	if k.others != nil || sharding.RouterOf(ctx) == none { // otherwise the test has set one in ctx
-		ctx = sharding.Through(ctx, calls{k.others, k.def.Name}, "")
-	}
-	b := k.def.New()
-	defer b.Stop(ctx)
-	err = b.Start(ctx, &sharding.Activation{ID: id, Assignment: &sharding.Assignment{
-		Type: k.def.Name, Shard: sharding.ShardOf(id, k.def.Shards), Generation: generation, Epoch: epoch, Node: node,
-		Router:    within[S, E]{k},
-		Valid:     func() bool { return true },
-		StopShard: func(cause error) { k.t.Errorf("entity %q: fenced: %v", id, cause) },
-	}})
-	if err != nil {
-		return nil, err
-	}
-	reply, err := b.Handle(ctx, &sharding.Call{Method: m, Request: decoded, Raw: raw, CommandID: key})
-	if err != nil && !onlyStop(err) {
-		return nil, err
-	}
-	out, err := m.EncodeReply(reply)
-	if err != nil {
-		return nil, sharding.Errorf(sharding.Failed, "reply of method %q: %w", m.Name, err)
-	}
-	back, err := m.DecodeReply(out)
-	if err != nil {
-		return nil, sharding.Errorf(sharding.Failed, "reply of method %q: %w", m.Name, err)
-	}
-	return back, nil
-}
-
-// onlyStop reports whether err only asks to remove the entity from memory, which the kit does after every
-// call.
-func onlyStop(err error) bool {
-	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		for _, e := range joined.Unwrap() {
-			if !onlyStop(e) {
-				return false
-			}
-		}
-		return true
-	}
-	return err == sharding.ErrStop //nolint:errorlint // the sentinel itself, not a wrapped one
-}
-
-func asError(entityType, id string, err error) error {
-	if coded, ok := errors.AsType[*sharding.Error](err); ok {
-		return &sharding.Error{Code: coded.Code, Type: entityType, ID: id, Err: coded.Err}
-	}
-	code := sharding.Failed
-	if _, refused := sharding.AsRefusal(err); refused {
-		code = sharding.Rejected
-	}
-	return &sharding.Error{Code: code, Type: entityType, ID: id, Err: err}
 }
 
 // check compares the states that a node may get for the entity in different ways. That takes longer the more

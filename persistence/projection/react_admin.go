@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence/journal"
+	"github.com/holdfast-go/holdfast/sharding"
 )
 
 // ManagedReaction extends [Managed] with the operations that the "holdfast reactions" command needs. On every
@@ -47,6 +48,13 @@ type Omission struct {
 type hostedReaction[E, Tx any] struct{ hosted[E, Tx] }
 
 var _ ManagedReaction = hostedReaction[int, NoTx]{}
+
+// Definition implements sharding.Entity. An operator can rerun an event on a node that runs none of the processes.
+func (h hostedReaction[E, Tx]) Definition() *sharding.Definition {
+	d := *h.hosted.Definition()
+	d.Init = func(l sharding.Local) { h.reaction.attach(l.Router()) }
+	return &d
+}
 
 // CurrentName implements ManagedReaction.
 func (h hostedReaction[E, Tx]) CurrentName() string { return h.reaction.currentName }

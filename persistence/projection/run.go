@@ -30,6 +30,7 @@ func (b *Bound[E, Tx]) Run(ctx context.Context, p daemon.Process) error {
 		p.Valid = func() bool { return true }
 	}
 	if b.reaction != nil {
+		b.reaction.attach(p.Router)
 		ctx = rerun.Routed(ctx, p.Router)
 	}
 	var background sync.WaitGroup

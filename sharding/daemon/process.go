@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/internal/wait/awake"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -46,7 +47,7 @@ func (b *process) Start(start context.Context, a *sharding.Activation) error {
 		return nil
 	}
 	// The context outlives the start. Stop cancels it.
-	ctx, cancel := context.WithCancelCause(context.WithoutCancel(start))
+	ctx, cancel := context.WithCancelCause(scope.With(context.WithoutCancel(start), scope.Program()))
 	b.cancel, b.done = cancel, make(chan struct{})
 	go b.supervise(ctx)
 	return nil

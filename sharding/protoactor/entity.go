@@ -9,8 +9,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/holdfast-go/holdfast/internal/call/provenance"
-	"github.com/holdfast-go/holdfast/internal/call/tenant"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 	pb "github.com/holdfast-go/holdfast/proto/protoactor/v1"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -42,7 +41,6 @@ func (e *entity) Start(ctx context.Context, a *sharding.Activation) (err error) 
 	if e.node = e.typ.nodeOf(a.Router); e.node == nil {
 		return errors.New("the node is stopping")
 	}
-	e.node.strict.Store(tenant.IsStrict(ctx))
 	if by := sharding.StartedBy(ctx); by != nil && by.Name == leaveMethod { // the entity has already left
 		return nil
 	}
@@ -68,7 +66,7 @@ func (e *entity) Handle(ctx context.Context, c *sharding.Call) (any, error) {
 			case earlier.hash != hash:
 				return nil, sharding.Errorf(sharding.CommandReused, "command ID %q was already used for a different message", c.CommandID)
 			default:
-				provenance.From(ctx).Add(earlier.delivery.sources.Sources()...)
+				scope.From(ctx).Sources().Add(earlier.delivery.sources.Sources()...)
 				return earlier.delivery.result()
 			}
 		}
@@ -102,7 +100,7 @@ func (e *entity) deliver(ctx context.Context, envelope *pb.Envelope, awaitsReply
 			d.envelope.Sender = actor.NewPID(clusterAddress, sender)
 		}
 		if awaitsReply {
-			d.sources = provenance.From(ctx)
+			d.sources = scope.From(ctx).Sources()
 			deadline, _ := ctx.Deadline()
 			if err := e.tree.expect(d, e.typ.mailboxSize(), deadline); err != nil {
 				return nil, err

@@ -68,7 +68,7 @@ func (t *tree) wrap(props *actor.Props, top bool) *actor.Props {
 		actor.WithSenderMiddleware(t.sender(len(*senderMiddlewareOf(props)) == 0)),
 		actor.WithSpawnMiddleware(t.spawnChild),
 	)
-	if t.node.scopeOf(t.id) != "" {
+	if t.node.scopeOf(t.id).Access().Tenant() != "" {
 		// The actor may expect the context type of its own decorators, so they must wrap this one.
 		decorators := slices.Insert(*decoratorsOf(wrapped), 0, t.confine)
 		*decoratorsOf(wrapped) = nil

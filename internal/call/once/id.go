@@ -71,19 +71,6 @@ type Naming struct {
 	Scope func(ctx context.Context, id string) (string, error)
 }
 
-type namingKey struct{}
-
-// WithNaming returns a context for one command.
-func WithNaming(ctx context.Context, n Naming) context.Context {
-	return context.WithValue(ctx, namingKey{}, n)
-}
-
-// NamingOf returns the Naming of ctx, or the zero Naming.
-func NamingOf(ctx context.Context) Naming {
-	n, _ := ctx.Value(namingKey{}).(Naming)
-	return n
-}
-
 // series identifies the commands that share a counter.
 type series struct {
 	to Target

@@ -5,11 +5,10 @@
 //	route <── desk <── person     the desk passes that source on
 //
 // Package sharding gives each run of a handler a [Set], sends it with the reply, and adds it to the Set in the
-// caller's context. For older nodes, see docs/reference/formats.md.
+// caller's scope. For older nodes, see docs/reference/formats.md.
 package provenance
 
 import (
-	"context"
 	"encoding/json"
 	"slices"
 	"sync"
@@ -57,18 +56,6 @@ type Set struct {
 type Method interface {
 	// RevealsErasable reports whether the method's reply may contain erasable data.
 	RevealsErasable() bool
-}
-
-// Key is the context key of a *Set.
-type Key struct{}
-
-// With returns a context whose calls add the sources of their replies to s.
-func With(ctx context.Context, s *Set) context.Context { return context.WithValue(ctx, Key{}, s) }
-
-// From returns the Set of ctx, or nil.
-func From(ctx context.Context) *Set {
-	s, _ := ctx.Value(Key{}).(*Set)
-	return s
 }
 
 // Add records that the function has read the sources.

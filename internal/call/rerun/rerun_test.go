@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/internal/call/rerun"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -36,7 +37,7 @@ func add() sharding.Method[int, int] {
 // Receivers store the IDs, so a later release must derive the same ones.
 func TestStableIDs(t *testing.T) {
 	next := &recorder{}
-	err := new(rerun.Runner).Run(rerun.Routed(t.Context(), next), rerun.Key("a", "b"), func(ctx context.Context, r sharding.Router) error {
+	err := new(rerun.Runner).Run(rerun.Routed(t.Context(), next), rerun.Options{Access: scope.NoTenant(), ID: rerun.Key("a", "b"), Key: rerun.Key("a", "b")}, func(ctx context.Context, r sharding.Router) error {
 		_ = add().Tell(ctx, r, "ok", 1)
 		_ = add().Tell(sharding.CommandID(ctx, "own"), r, "ok", 1)
 		return add().Tell(ctx, sharding.RouterOf(ctx), "ok", 1)
@@ -55,7 +56,7 @@ func TestFallbackAfterFailure(t *testing.T) {
 		sharding.Timeout: false, sharding.Overloaded: false, sharding.Failed: false, sharding.CommandReused: false,
 	} {
 		next := &recorder{}
-		err := new(rerun.Runner).Run(rerun.Routed(t.Context(), next), "key", func(ctx context.Context, r sharding.Router) error {
+		err := new(rerun.Runner).Run(rerun.Routed(t.Context(), next), rerun.Options{Access: scope.NoTenant(), ID: "key"}, func(ctx context.Context, r sharding.Router) error {
 			if add().Tell(ctx, r, string(code), 1) != nil {
 				_ = add().Tell(context.WithoutCancel(ctx), r, "ok", 1)
 			}

@@ -135,6 +135,7 @@ func New(cfg Config) *Watch {
 		{look: w.viewHealth},
 		{look: w.workflows, every: seldom},
 		{look: w.background, every: seldom},
+		{look: newDroppedTells(cfg.Regions).look, every: seldom},
 		{look: w.requests},
 		{look: w.readiness, every: seldom / 2},
 		{look: w.memory, every: seldom},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -60,7 +61,7 @@ func TestTenantOfHandedOverStep(t *testing.T) {
 			jobs.Shards = 2
 			configure := func(_ int, c *holdfast.Config) { c.StrictTenants = strict }
 			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{accounts, jobs}, Configure: configure}, func(c *holdfasttest.Cluster) {
-				acme := tenant.With(c.Context(), tenant.New("acme", tenant.Types([]string{"counter", "job"})))
+				acme := scope.With(c.Context(), scope.New(scope.Tenant(tenant.New("acme", tenant.Types([]string{"counter", "job"}))), nil, nil, nil))
 				if err := persistence.Transact(acme, c.Node(0), add.On(eve, 1, nil), jobs.StartOn("globex/1", 0)); !errors.Is(err, sharding.ErrOtherTenant) {
 					c.Errorf("starting a workflow of another tenant: got %v, want ErrOtherTenant", err)
 				}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/call/wrap"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -50,7 +51,7 @@ func registry(t *testing.T) (*Registry, func() *reporter) {
 // activate starts an entity of a node.
 func activate(t *testing.T, to *reporter, node string, valid func() bool) *behavior {
 	t.Helper()
-	b := &behavior{Behavior: idle{}, to: to}
+	b := &behavior{Behavior: wrap.Behavior{Behavior: idle{}}, to: to}
 	if err := b.Start(t.Context(), at(node, valid)); err != nil {
 		t.Fatal(err)
 	}
@@ -181,5 +182,15 @@ func TestAWatchedWorkflowStaysOne(t *testing.T) {
 	}
 	if _, ok := bound.Definition().New().(*behavior); !ok {
 		t.Error("they do not report to the registry")
+	}
+}
+
+// Chaos runs must use batched writes, as contended entities do in production.
+func TestWatchedEntityBatches(t *testing.T) {
+	accounts := persistence.NewType("account", func(sum, n int) int { return sum + n })
+	persistence.Handle(accounts, "deposit", func(_, n int) ([]int, error) { return []int{n}, nil }, func(sum int) int { return sum })
+	d := (&watched{Bindable: accounts, to: &reporter{}}).BindStore(memory.New(), persistence.BindOptions{}).Definition()
+	if b, ok := d.New().(sharding.Batcher); !ok || !b.Batches(d.Methods["deposit"]) {
+		t.Error("a watched entity does not batch its commands")
 	}
 }

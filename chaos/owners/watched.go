@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/wrap"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/projection"
@@ -63,13 +64,13 @@ func (w *watched) BindStore(store journal.Journal, o persistence.BindOptions) sh
 	bound := w.Bindable.BindStore(store, o)
 	d := bound.Definition() // of this node alone
 	made := d.New
-	d.New = func() sharding.Behavior { return &behavior{Behavior: made(), to: w.to} }
+	d.New = func() sharding.Behavior { return &behavior{Behavior: wrap.Behavior{Behavior: made()}, to: w.to} }
 	return bound
 }
 
 // behavior reports before each call.
 type behavior struct {
-	sharding.Behavior
+	wrap.Behavior
 
 	to    *reporter
 	of    *sharding.Activation
@@ -82,11 +83,21 @@ type behavior struct {
 
 // Start implements sharding.Behavior.
 func (b *behavior) Start(ctx context.Context, a *sharding.Activation) error {
+	b.activated(a)
+	return b.Behavior.Start(ctx, a)
+}
+
+// Resume implements sharding.Carrier.
+func (b *behavior) Resume(ctx context.Context, a *sharding.Activation, state []byte) (used bool, err error) {
+	b.activated(a)
+	return b.Behavior.Resume(ctx, a, state)
+}
+
+func (b *behavior) activated(a *sharding.Activation) {
 	kept := *a
 	b.of = &kept
 	b.name = a.Type + "/" + a.ID
 	b.which = fmt.Sprintf("%s epoch %d.%d (%s.%d)", a.Node, a.Generation, a.Epoch, b.to.process, b.to.count.Add(1))
-	return b.Behavior.Start(ctx, a)
 }
 
 // Handle implements sharding.Behavior.
@@ -106,12 +117,6 @@ func (b *behavior) Stop(ctx context.Context) {
 		b.to.ask(context.WithoutCancel(ctx), message{Entity: b.name, Activation: b.which, Was: b.was, Over: true})
 	}
 	b.Behavior.Stop(ctx)
-}
-
-// Busy implements sharding.Busy for those that do.
-func (b *behavior) Busy() bool {
-	busy, ok := b.Behavior.(sharding.Busy)
-	return ok && busy.Busy()
 }
 
 // reporter talks to the registry for all entities of a process.

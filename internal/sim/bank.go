@@ -41,10 +41,11 @@ var errInsufficient = sharding.Reject("insufficient")
 
 // bank is the entity type with its methods. Each history makes its own.
 type bank struct {
-	typ  *persistence.Type[account, moved]
-	move sharding.Method[move, statement]
-	read sharding.Method[struct{}, statement]
-	pay  sharding.Method[payment, statement]
+	typ *persistence.Type[account, moved]
+	// move and batchedMove have the same effect, but only the latter can share a write with other calls.
+	move, batchedMove sharding.Method[move, statement]
+	read              sharding.Method[struct{}, statement]
+	pay               sharding.Method[payment, statement]
 
 	services services
 	// pool runs transactions.
@@ -57,19 +58,23 @@ func newBank() *bank {
 		return a
 	})}
 	b.typ.Shards, b.typ.PassivateAfter, b.typ.SnapshotEvery = shards, passivateAfter, 10
-	b.move = persistence.HandleResult(b.typ, "move",
-		func(_ context.Context, r persistence.Result[account], q move) ([]moved, error) {
-			if r.State.Balance+q.Amount < 0 {
-				return nil, errInsufficient
-			}
-			return []moved{moved(q)}, nil
-		}, statementOf)
+	b.move = persistence.HandleResult(b.typ, "move", func(_ context.Context, r persistence.Result[account], q move) ([]moved, error) {
+		return decideMove(r, q)
+	}, statementOf)
+	b.batchedMove = persistence.HandlePure(b.typ, "batched-move", decideMove, statementOf)
 	b.read = persistence.QueryResult(b.typ, "read", func(_ context.Context, r persistence.Result[account], _ struct{}) (statement, error) {
 		return statementOf(r), nil
 	})
 	b.handlePayments()
 	b.handleTransfers()
 	return b
+}
+
+func decideMove(r persistence.Result[account], q move) ([]moved, error) {
+	if r.State.Balance+q.Amount < 0 {
+		return nil, errInsufficient
+	}
+	return []moved{moved(q)}, nil
 }
 
 func statementOf(r persistence.Result[account]) statement {

@@ -207,16 +207,20 @@ func (w *world) send(p *op, commandID string) (statement, error) {
 		return w.bank.pay.Ask(ctx, p.via.Node(), p.entity, *p.payment)
 	}
 	q := move{Op: p.id, Amount: p.amount, Stream: p.stream, N: p.n}
+	method := w.bank.batchedMove
+	if p.n%4 == 0 { // a repeat has the same number
+		method = w.bank.move
+	}
 	switch p.kind {
 	case keyed:
-		return w.bank.move.Ask(sharding.CommandID(ctx, commandID), p.via.Node(), p.entity, q)
+		return method.Ask(sharding.CommandID(ctx, commandID), p.via.Node(), p.entity, q)
 	case tell:
-		return statement{}, w.bank.move.Tell(ctx, p.via.Node(), p.entity, q)
+		return statement{}, method.Tell(ctx, p.via.Node(), p.entity, q)
 	case reading:
 		return w.bank.read.Ask(ctx, p.via.Node(), p.entity, struct{}{})
 	case plain:
 	}
-	return w.bank.move.Ask(ctx, p.via.Node(), p.entity, q)
+	return method.Ask(ctx, p.via.Node(), p.entity, q)
 }
 
 // reuse sends another command with the id of p, which has had its reply.

@@ -2,10 +2,12 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/wrap"
 	"github.com/holdfast-go/holdfast/internal/sim/rig"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -47,17 +49,19 @@ func watch(e sharding.Entity, p *process) sharding.Entity {
 	d := *e.Definition()
 	inner := d.New
 	rnd := &lockedRand{rnd: rand.New(rand.NewPCG(p.w.seed, uint64(p.Place.Index)<<32|uint64(p.Start)<<8|1))}
-	d.New = func() sharding.Behavior { return &probe{Behavior: inner(), p: p, rnd: rnd} }
+	d.New = func() sharding.Behavior { return &probe{Behavior: wrap.Behavior{Behavior: inner()}, p: p, rnd: rnd} }
 	return watched{&d}
 }
 
 // probe reports to the oracle when an entity runs. It sometimes delays a call, and blocks
 // while its process is paused.
 type probe struct {
-	sharding.Behavior
+	wrap.Behavior
 	p   *process
 	rnd *lockedRand
 	a   *activation
+	// inTransaction is set if the latest call was part of a transaction.
+	inTransaction bool
 }
 
 // Start implements sharding.Behavior.
@@ -67,9 +71,38 @@ func (b *probe) Start(ctx context.Context, a *sharding.Activation) error {
 	return b.Behavior.Start(context.WithValue(ctx, activationKey{}, b.a), a)
 }
 
+// Resume implements sharding.Carrier.
+func (b *probe) Resume(ctx context.Context, a *sharding.Activation, state []byte) (used bool, err error) {
+	o := b.p.w.oracle
+	b.p.AwaitThaw()
+	b.a = o.activated(b.p, a)
+	if used, err = b.Behavior.Resume(context.WithValue(ctx, activationKey{}, b.a), a, state); used {
+		o.count(&o.stats.Transferred)
+	} else if err == nil { // Stop will not be called
+		o.passivated(b.a)
+	}
+	return used, err
+}
+
+// WriteBatch implements sharding.Batcher.
+func (b *probe) WriteBatch(ctx context.Context) []error {
+	errs := b.Behavior.WriteBatch(context.WithValue(ctx, activationKey{}, b.a))
+	b.p.AwaitThaw()
+	switch o := b.p.w.oracle; {
+	case errors.Join(errs...) != nil:
+		o.count(&o.stats.FailedBatches)
+	case len(errs) > 1 && b.inTransaction:
+		o.count(&o.stats.TransactionBatches)
+	case len(errs) > 1:
+		o.count(&o.stats.CommandBatches)
+	}
+	return errs
+}
+
 // Handle implements sharding.Behavior.
 func (b *probe) Handle(ctx context.Context, c *sharding.Call) (any, error) {
 	o := b.p.w.oracle
+	b.inTransaction = c.Method.Holds
 	o.executes(b.a)
 	defer o.executed(b.a)
 	if b.rnd.IntN(4) == 0 {

@@ -74,4 +74,15 @@ func TestWhateverHappensThePromisesHold(t *testing.T) {
 		})
 	}
 	t.Logf("%s", total)
+	if len(seeds) < len(chosen) || total.Histories < len(seeds) { // a few histories need not reach every path
+		return
+	}
+	for path, n := range map[string]int{
+		"a batch of commands": total.CommandBatches, "a batch of transactions": total.TransactionBatches, "a failed batch": total.FailedBatches,
+		"a transferred state": total.Transferred, "a write that the store rejects": total.Refused, "a call with an unknown outcome": total.Unknown,
+	} {
+		if n == 0 {
+			t.Errorf("no history had %s", path)
+		}
+	}
 }

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/sim/rig"
@@ -20,14 +21,19 @@ func (b *bank) handleTransfers() {
 
 // transfers runs transactions until ctx is done.
 func (c *caller) transfers(ctx context.Context) {
+	shared := &lockedRand{rnd: rand.New(rand.NewPCG(c.rnd.Uint64(), 0))}
 	for rig.Sleep(ctx, time.Duration(5+c.rnd.IntN(120))*time.Millisecond) {
 		c.n++
-		c.w.bank.pool.Run(fmt.Sprintf("t%d-%d", c.id, c.n), c.rnd, func(send func(context.Context, sharding.Router)) bool {
-			via := c.w.anyProcess(c.rnd)
+		run := c.w.bank.pool.Run
+		if c.n%8 == 0 {
+			run = c.w.bank.pool.Rush
+		}
+		run(fmt.Sprintf("t%d-%d", c.id, c.n), c.rnd, func(send func(context.Context, sharding.Router)) bool {
+			via := c.w.anyProcess(shared)
 			if via == nil {
 				return false
 			}
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeouts[c.rnd.IntN(len(timeouts))])
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeouts[shared.IntN(len(timeouts))])
 			defer cancel()
 			send(ctx, via.Node())
 			return !via.dead()

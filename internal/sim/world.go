@@ -43,11 +43,12 @@ type Options struct {
 
 // Stats of one history or of many.
 type Stats struct {
-	Histories, Faults, Starts, Generations, Leaders int
-	Calls, Replies, NotRun, Unknown                 int
-	Executions, Activations, Writes, Refused        int
-	Transactions                                    int
-	Virtual, Real, SlowestHeal                      time.Duration
+	Histories, Faults, Starts, Generations, Leaders                int
+	Calls, Replies, NotRun, Unknown                                int
+	Executions, Activations, Writes, Refused                       int
+	Transactions                                                   int
+	CommandBatches, TransactionBatches, FailedBatches, Transferred int
+	Virtual, Real, SlowestHeal                                     time.Duration
 }
 
 // Report of one history.
@@ -102,6 +103,9 @@ func newWorld(o Options) *world {
 	log := o.Log
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
+	}
+	if o.Seed%4 < 2 {
+		w.bank.typ.Handoff = sharding.HandoffTransfer
 	}
 	var timing cluster.Timing
 	if rnd.IntN(2) == 0 {
@@ -284,6 +288,10 @@ func (s *Stats) Add(o Stats) {
 	s.Writes += o.Writes
 	s.Refused += o.Refused
 	s.Transactions += o.Transactions
+	s.CommandBatches += o.CommandBatches
+	s.TransactionBatches += o.TransactionBatches
+	s.FailedBatches += o.FailedBatches
+	s.Transferred += o.Transferred
 	s.Virtual += o.Virtual
 	s.Real += o.Real
 	s.SlowestHeal = max(s.SlowestHeal, o.SlowestHeal)
@@ -292,7 +300,9 @@ func (s *Stats) Add(o Stats) {
 // String gives the figures on one line.
 func (s Stats) String() string {
 	return fmt.Sprintf("%d histories, %v virtual in %v: %d faults, %d starts, %d generations, %d leaders; %d calls: %d answered, %d not run, %d open; "+
-		"%d executions in %d activations, %d writes, %d refused by the store; %d transactions committed; slowest recovery %v",
+		"%d executions in %d activations, %d writes, %d refused by the store; %d transactions committed; "+
+		"%d batches of commands, %d of transactions, %d failed; %d states transferred; slowest recovery %v",
 		s.Histories, s.Virtual.Round(time.Second), s.Real.Round(time.Millisecond), s.Faults, s.Starts, s.Generations, s.Leaders,
-		s.Calls, s.Replies, s.NotRun, s.Unknown, s.Executions, s.Activations, s.Writes, s.Refused, s.Transactions, s.SlowestHeal.Round(time.Millisecond))
+		s.Calls, s.Replies, s.NotRun, s.Unknown, s.Executions, s.Activations, s.Writes, s.Refused, s.Transactions,
+		s.CommandBatches, s.TransactionBatches, s.FailedBatches, s.Transferred, s.SlowestHeal.Round(time.Millisecond))
 }

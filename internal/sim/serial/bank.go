@@ -78,9 +78,30 @@ type Attempt func(send func(ctx context.Context, r sharding.Router)) (heard bool
 
 // Run runs one random transaction with the given unique ID. It may make a second attempt.
 func (b *Bank) Run(id string, rnd *rand.Rand, attempt Attempt) {
+	order := rnd.Perm(accounts)
+	reads, writes := rnd.IntN(2), 2+rnd.IntN(2) // a transfer that may also read another account
+	if kind := rnd.IntN(6); kind < 2 {          // an audit of all accounts, or a read of one
+		reads, writes = []int{accounts, 1}[kind], 0
+	}
+	b.run(id, order[:reads+writes], writes, rnd, attempt)
+}
+
+// Rush runs a transfer between the busy account and each other account concurrently, so that they can share a
+// write. attempt must be safe for concurrent use.
+func (b *Bank) Rush(id string, rnd *rand.Rand, attempt Attempt) {
+	var all sync.WaitGroup
+	for i := 1; i < accounts; i++ {
+		own, pair := rand.New(rand.NewPCG(rnd.Uint64(), 0)), [][]int{{0, i}, {i, 0}}[rnd.IntN(2)]
+		all.Go(func() { b.run(fmt.Sprint(id, ".", i), pair, len(pair), own, attempt) })
+	}
+	all.Wait()
+}
+
+// run runs a transaction that changes the first writes of the given accounts, and reads the others.
+func (b *Bank) run(id string, involved []int, writes int, rnd *rand.Rand, attempt Attempt) {
 	t := Transaction{ID: id, Began: b.tick()}
 	replies := make([]statement, accounts)
-	steps := b.plan(&t, rnd, replies)
+	steps := b.plan(&t, involved, writes, rnd, replies)
 	keyed, attempts := rnd.IntN(3) > 0, 1
 	if keyed && len(t.Writes) > 0 && rnd.IntN(3) == 0 {
 		attempts = 2
@@ -120,16 +141,11 @@ func (b *Bank) Run(id string, rnd *rand.Rand, attempt Attempt) {
 	b.history = append(b.history, t)
 }
 
-// plan chooses an audit of all accounts, a read of one, or a transfer that may also read another account.
-func (b *Bank) plan(t *Transaction, rnd *rand.Rand, replies []statement) (steps []sharding.Step) {
-	order := rnd.Perm(accounts)
-	reads, writes := rnd.IntN(2), 2+rnd.IntN(2)
-	if kind := rnd.IntN(6); kind < 2 {
-		reads, writes = []int{accounts, 1}[kind], 0
-	}
+// plan returns the steps of a transaction, in which the first account pays a random amount.
+func (b *Bank) plan(t *Transaction, involved []int, writes int, rnd *rand.Rand, replies []statement) (steps []sharding.Step) {
 	t.Saw = map[string]int{}
 	amount := 1 + rnd.Int64N(10)
-	for n, i := range order[:reads+writes] {
+	for n, i := range involved {
 		id := accountID(i)
 		t.Saw[id] = 0
 		if n >= writes {

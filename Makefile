@@ -70,8 +70,9 @@ observability: need-go ## check dashboard and alerts with promtool
 	@command -v promtool >/dev/null || test -x .bin/prometheus/usr/bin/promtool || { echo "make observability: promtool is missing; '.ci/run observability' gets it (Debian: package prometheus)" >&2; exit 1; }
 	PATH="$$PATH:$(CURDIR)/.bin/prometheus/usr/bin" go test -count 1 -tags observability -run Promtool ./observe
 
+BENCHTIME ?= 1s
 bench: need-go ## compare with what it is built on: about 15 minutes
-	go test -run '^$$' -bench . -timeout 30m ./bench
+	go test -run '^$$' -bench . -benchtime $(BENCHTIME) -timeout 30m ./bench
 
 weight: need-go ## how heavy is the smallest program, as it is and with the build tags that drop what it does not need
 	@for tags in '' grpcnotrace,nethttpomithttp2; do \

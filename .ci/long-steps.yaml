@@ -1,11 +1,12 @@
 # The steps that take too long for every change. 'make affected BASE=main' reads this file to list the steps that a change
 # needs, and '.ci/run scheduled' to run each step once a week. '.ci/run full' runs them in this order.
+# '.ci/run release' omits the weekly steps, which check the tests, search without end, or only measure.
 steps:
   - {name: build, day: Monday, covers: "builds for Linux, macOS and Windows"}
-  - {name: fuzz, day: Monday, covers: "every fuzz target"}
+  - {name: fuzz, day: Monday, weekly: true, covers: "every fuzz target"}
   - {name: histories, day: Tuesday, covers: "more histories in both simulators, and the bugs planted in the protocol"}
-  - {name: planted, day: Wednesday, covers: "the bugs planted in whole nodes"}
-  - {name: repeat, day: Thursday, covers: "each test on virtual time, up to 300 times; REPEAT_PACKAGES selects packages, REPEAT_MINUTES sets the duration"}
+  - {name: planted, day: Wednesday, weekly: true, covers: "the bugs planted in whole nodes"}
+  - {name: repeat, day: Thursday, weekly: true, covers: "each test on virtual time, up to 300 times; REPEAT_PACKAGES selects packages, REPEAT_MINUTES sets the duration"}
   - {name: scale, day: Tuesday, covers: "a cluster of 1,000 members"}
   - {name: race-all, day: Friday, covers: "the race detector on all packages"}
   - {name: observability, day: Monday, covers: "the dashboard and the alerts, in Prometheus's checker"}
@@ -19,7 +20,7 @@ steps:
   - {name: formation, day: Sunday, covers: "thirty nodes that start concurrently (needs root)"}
   - {name: chaos, day: Tuesday, covers: "a bank under faults (needs root)"}
   - {name: manual, day: Sunday, covers: "the manual's commands that measure or break things (needs root)"}
-  - {name: pekko, day: Friday, covers: "the comparison with Apache Pekko"}
+  - {name: pekko, day: Friday, weekly: true, covers: "the comparison with Apache Pekko"}
 
 # A changed file needs the steps of every rule that matches it. A path is a file, a directory without its subdirectories, or
 # a directory followed by /** to include them. Every Go package must match a rule that has no condition. A rule without

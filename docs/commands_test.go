@@ -74,8 +74,8 @@ func ways() [][2]string {
 		{`.*: make affected`, "TestAffectedIncludesUncommittedFiles"},
 		{`.*: make fmt lint`, "step lint"},
 		{`.*: make ci`, "step test"},
-		{`.*: .ci/run lab`, "step lab"},
-		{`.*: (make (bench|build|chaos|recovery) ?|.bin/(chaos|recovery) )`, long},
+		{`.*: (.ci/run lab|make recovery)`, "step lab"},
+		{`.*: (make (bench|build|chaos) ?|.bin/(chaos|recovery) )`, long},
 		{`(explanation/simulation|reference/benchmarks).md: `, long},
 
 		// What this test runs.

@@ -1,6 +1,7 @@
 // Longsteps selects long CI steps according to .ci/long-steps.yaml. Run it from the module's root.
 //
 //	longsteps all              prints every step
+//	longsteps release          prints the steps of the release gate
 //	longsteps on 2026-12-26    prints the steps that are scheduled for that day of the week
 //	longsteps affected BASE    prints the steps that the changes since a commit need
 //
@@ -14,6 +15,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 )
@@ -34,6 +36,8 @@ func run(ctx context.Context, root string, args []string, out io.Writer) error {
 	switch {
 	case len(args) == 1 && args[0] == "all":
 		steps = t.Steps
+	case len(args) == 1 && args[0] == "release":
+		steps = slices.DeleteFunc(t.Steps, func(s step) bool { return s.Weekly })
 	case len(args) == 2 && args[0] == "on":
 		date, err := time.Parse(time.DateOnly, args[1])
 		if err != nil {
@@ -49,7 +53,7 @@ func run(ctx context.Context, root string, args []string, out io.Writer) error {
 			return err
 		}
 	default:
-		return errors.New("usage: longsteps all | on DATE | affected BASE")
+		return errors.New("usage: longsteps all | release | on DATE | affected BASE")
 	}
 	for _, s := range steps {
 		if _, err := fmt.Fprintf(out, "%-14s %s\n", s.Name, s.Covers); err != nil {

@@ -21,7 +21,10 @@ type table struct {
 	Rules []rule
 }
 
-type step struct{ Name, Day, Covers string }
+type step struct {
+	Name, Day, Covers string
+	Weekly            bool
+}
 
 type rule struct {
 	Paths        []string

@@ -24,7 +24,11 @@ func (t *Target) Stop(ctx context.Context, tasks ...string) error {
 	for _, id := range tasks {
 		if _, err := t.cfg.API.StopTask(ctx, &ecs.StopTaskInput{Cluster: &t.cfg.Cluster, Task: &id, Reason: aws.String(reason)}); err != nil {
 			errs = append(errs, fmt.Errorf("onecs: stopping %s: %w", id, err))
+			continue
 		}
+		t.mu.Lock()
+		t.stopped = append(t.stopped, id)
+		t.mu.Unlock()
 	}
 	return errors.Join(errs...)
 }

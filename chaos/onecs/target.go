@@ -80,6 +80,8 @@ type Target struct {
 	mu       sync.Mutex
 	desired  int32
 	vanished map[string]bool
+	// stopped holds the tasks that were passed to StopTask.
+	stopped []string
 }
 
 var (
@@ -225,6 +227,26 @@ func (t *Target) Settled(ctx context.Context) error {
 	t.mu.Unlock()
 	if s.RunningCount != desired || s.PendingCount != 0 || s.DesiredCount != desired || len(s.Deployments) != 1 {
 		return fmt.Errorf("onecs: %d tasks run, %d are pending, %d are desired and %d wanted, in %d deployments", s.RunningCount, s.PendingCount, s.DesiredCount, desired, len(s.Deployments))
+	}
+	return t.replaced(ctx, int(desired))
+}
+
+// replaced returns an error until other tasks run in place of the stopped ones. The counts of a service still
+// include a task while it stops.
+func (t *Target) replaced(ctx context.Context, desired int) error {
+	t.mu.Lock()
+	stopped := t.stopped
+	t.mu.Unlock()
+	if len(stopped) == 0 {
+		return nil
+	}
+	tasks, err := t.Tasks(ctx)
+	if err != nil {
+		return err
+	}
+	tasks = slices.DeleteFunc(tasks, func(task chaos.Task) bool { return task.State != chaos.Running || slices.Contains(stopped, task.ID) })
+	if len(tasks) < desired {
+		return fmt.Errorf("onecs: %d of %d tasks are running and have not been stopped", len(tasks), desired)
 	}
 	return nil
 }

@@ -168,3 +168,14 @@ func TestItSaysWhatItCannotDo(t *testing.T) {
 		t.Errorf("got %v, want it to name the security group", err)
 	}
 }
+
+// ECS keeps counting a task for a while after StopTask.
+func TestNotSettledUntilStoppedTaskIsReplaced(t *testing.T) {
+	s := target(t, newPaper(allow()), func(*Config) {})
+	if err := errors.Join(s.Settled(t.Context()), s.Stop(t.Context(), "t1")); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Settled(t.Context()); err == nil {
+		t.Error("the service has settled, although the stopped task has no replacement")
+	}
+}

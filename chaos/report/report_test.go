@@ -62,6 +62,21 @@ func TestAFaultIsWhatClientsFeltOfIt(t *testing.T) {
 	}
 }
 
+// The rows must account for every failure, even if the target has reported its recovery too early.
+func TestFailuresAfterEarlySettling(t *testing.T) {
+	r, records := example()
+	records[5].Class, records[95].Class = load.Failed, load.Failed
+	r.Faults = []Fault{{Done: r.Faults[0].Done}, {Done: r.Faults[1].Done}}
+	r.Faults[0].Settled = 3*s + ms
+	r.Summarize(records)
+	if first := r.Faults[0]; first.Failed != 2 || first.Settled < 3200*ms || r.Faults[1].Failed != 1 {
+		t.Errorf("got %+v, want 2 failures until 3.2s, and 1 for the second fault", r.Faults)
+	}
+	if text := r.Text(); !strings.Contains(text, "1 requests failed or got no response before the first fault") {
+		t.Errorf("the report omits the first failure:\n%s", text)
+	}
+}
+
 func TestThePageStandsOnItsOwn(t *testing.T) {
 	r, _ := example()
 	page, err := Page(r)

@@ -129,20 +129,25 @@ func (r *Result) Summarize(records []load.Record) {
 		}
 		r.Series = append(r.Series, p)
 	}
+	since := r.Formed // earlier requests belong to the previous fault
 	for i := range r.Faults {
-		f := &r.Faults[i]
-		until := f.Settled
-		if until == 0 && i+1 < len(r.Faults) {
-			until = r.Faults[i+1].From
+		f, next := &r.Faults[i], time.Duration(math.MaxInt64)
+		if i+1 < len(r.Faults) {
+			next = r.Faults[i+1].From
 		}
-		if until == 0 {
-			until = math.MaxInt64
+		f.settleAfterFailures(records, next)
+		f.felt(records, min(since, f.From), cmp.Or(f.Settled, next))
+		since = max(f.To, f.Settled)
+	}
+}
+
+// settleAfterFailures postpones f.Settled past every request that has failed before the next fault starts. A target
+// can report that it has recovered before it has noticed the fault.
+func (f *Fault) settleAfterFailures(records []load.Record, next time.Duration) {
+	for i := range records {
+		if r := &records[i]; f.Settled > 0 && r.Due >= f.Settled && r.Done < next && (r.Class == load.Failed || r.Class == load.Unknown) {
+			f.Settled = r.Due + 1
 		}
-		since := r.Formed // what was sent before may have felt the fault before
-		if i > 0 {
-			since = max(r.Faults[i-1].To, r.Faults[i-1].Settled)
-		}
-		f.felt(records, min(since, f.From), until)
 	}
 }
 

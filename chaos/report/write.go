@@ -62,6 +62,13 @@ func (r *Result) Text() string {
 		_, _ = fmt.Fprintf(w, "  %d\t%s\t%s\t%v\t%v\t%s\t%s\t%v\t%d\t%d\t%d\t%v\n", f.N, f.Kind, on, round(f.From), round(f.To-f.From), orNone(f.Named), settled, round(f.Disturbed), f.Requests, f.Failed, f.Unknown, round(f.Latency.P999))
 	}
 	_ = w.Flush() // a strings.Builder takes everything
+	other := r.Classes[load.Failed] + r.Classes[load.Unknown]
+	for _, f := range r.Faults {
+		other -= f.Failed + f.Unknown
+	}
+	if other > 0 {
+		fmt.Fprintf(&b, "  %d requests failed or got no response before the first fault\n", other)
+	}
 	for _, f := range r.Faults {
 		if f.Told != nil {
 			fmt.Fprintf(&b, "  %d %s, named after %v for %v: %s\n     do: %s\n     over: %s\n", f.N, f.Kind, round(f.Told.After), round(f.Told.Over-f.Told.After), f.Told.What, f.Told.Do, f.Told.Outcome)

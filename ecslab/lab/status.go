@@ -35,7 +35,7 @@ func (l *Lab) settled() error {
 		case t.task.Status == service.Stopped:
 		case t.task.Leaving || t.task.Status != service.Running:
 			errs = append(errs, fmt.Errorf("lab: task %s is %s", short(t.task.ID), t.task.Status))
-		case t.proc.Ended():
+		case t.proc.Killed() || t.proc.Ended():
 			errs = append(errs, fmt.Errorf("lab: the process of task %s has ended, which ECS has not noticed", short(t.task.ID)))
 		default:
 			running++

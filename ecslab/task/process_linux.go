@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -129,6 +130,8 @@ type Process struct {
 	done chan struct{}
 	code int
 	err  error
+	// killed is set once SIGKILL has been sent.
+	killed atomic.Bool
 }
 
 // Launch starts a task at a place of the VPC.
@@ -286,6 +289,9 @@ func (p *Process) Ended() bool {
 	}
 }
 
+// Killed reports whether the process has been sent SIGKILL. It may not have exited yet.
+func (p *Process) Killed() bool { return p.killed.Load() }
+
 // ExitCode is valid when the process is done.
 func (p *Process) ExitCode() int { return p.code }
 
@@ -294,6 +300,9 @@ func (p *Process) Err() error { return p.err }
 
 // Signal sends a signal. A process that has ended is not an error.
 func (p *Process) Signal(s syscall.Signal) error {
+	if s == syscall.SIGKILL {
+		p.killed.Store(true)
+	}
 	if err := p.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("task: %v to process %d: %w", s, p.PID(), err)
 	}

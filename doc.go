@@ -1,37 +1,45 @@
 // Package holdfast runs stateful services: small, single-threaded, durable
 // entities distributed over a cluster that forms and recovers automatically.
 //
-//	func main() {
-//		err := holdfast.Run(context.Background(), holdfast.Config{
-//			Cluster:  "bank",
-//			Entities: []sharding.Entity{accounts},
-//			Journal:  memory.New(),
-//			HTTP:     &holdfast.HTTP{Addr: ":8080", Handler: api},
-//		})
-//		if err != nil {
-//			slog.Error("bank stopped", slog.Any("error", err))
-//		}
-//		os.Exit(holdfast.ExitCode(err))
+// A service declares entity types and their methods, exposes the methods over HTTP, and passes a [Config] to
+// app.Main:
+//
+//	var (
+//		accounts = persistence.NewState[Account]("account")
+//		read     = persistence.Query(accounts, "read", Account.read)
+//		add      = persistence.Update(accounts, "add", Account.add, func(a Account) Account { return a })
+//	)
+//
+//	func routes(n *holdfast.Node) http.Handler {
+//		m := api.New(n)
+//		api.Handle(m, "GET /accounts/{id}", read)
+//		api.Handle(m, "POST /accounts/{id}/deposits", add)
+//		return m
 //	}
 //
-// Here api returns the program's http.Handler, which calls entities through the
-// node:
+//	func main() {
+//		app.Main(holdfast.Config{Cluster: "bank", Entities: []sharding.Entity{accounts}, HTTP: &holdfast.HTTP{Handler: routes}}, nil)
+//	}
 //
-//	balance, err := deposit.Ask(r.Context(), node, "tenant-a/42", Deposit{Amount: 100})
+// "go run . dev" then starts the service on three local nodes. Go code calls an entity through a [Node]:
+//
+//	account, err := add.Ask(ctx, node, "alice", 100)
 //
 // # Where to start
 //
-//   - [Config] configures a node. Most programs set only its first six fields.
-//   - [Run] starts a node and stops it on SIGTERM or SIGINT.
-//   - [ExitCode] converts the error from Run to a process exit code.
-//   - [Start] and [Node.Shutdown] are for programs that manage the node's
-//     lifetime themselves.
+// Most services need only these packages:
 //
-// Entities are declared with package persistence (event-sourced entities) or
-// package sharding (in-memory entities and calls). This package only assembles a
-// node. Its other main components are cluster (membership and sessions), bootstrap
-// (joining or forming a cluster), httpapi (health and management) and
-// coordinatedshutdown (shutdown phases).
+//   - [github.com/holdfast-go/holdfast/app] provides the main function and the command line.
+//   - [github.com/holdfast-go/holdfast/persistence] declares durable entities, reminders and transactions.
+//   - [github.com/holdfast-go/holdfast/sharding] has calls, rejections and in-memory entities.
+//   - [github.com/holdfast-go/holdfast/api] exposes methods as HTTP routes.
+//   - [github.com/holdfast-go/holdfast/workflow] runs long processes that survive crashes.
+//   - [github.com/holdfast-go/holdfast/persistence/projection] builds views from events, and reacts to them.
+//   - [github.com/holdfast-go/holdfast/schedule] runs cron jobs.
+//   - [github.com/holdfast-go/holdfast/holdfasttest] tests a service on a simulated cluster.
+//
+// This package assembles a node. To embed one in a program that has its own main function, use [Start] and
+// [Node.Shutdown]. [Run] also handles signals, and [ExitCode] converts its error to an exit code.
 //
 // # Startup
 //

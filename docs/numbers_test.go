@@ -27,7 +27,6 @@ var readmeSources = map[string][]source{
 		{"benchmarks.md", `Holdfast makes ([\d,]+) calls per second`},
 	},
 	"A typical mix of calls over HTTP, with PostgreSQL and a view": {{"benchmarks.md", `\| \*\*Typical mix\*\* \| ([\d,]+) \| [\d.]+ \(`}},
-	"Deposits over HTTP, stored in PostgreSQL, without views":      {{"benchmarks.md", `\| Deposits into 10,000 accounts \| ([\d,]+) \| [\d.]+ \(`}},
 	"Memory per idle durable entity":                               {{"benchmarks.md", `\| Durable \| (\d+) \|`}},
 	"Failover after a process crash":                               {recovery("kill", "median", "ms"), recovery("cut", "worst", "s")},
 	"Failover after losing a host":                                 {recovery("cut", "worst", "s"), recovery("pair-cut", "worst", "s")},

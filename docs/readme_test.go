@@ -14,7 +14,7 @@ import (
 )
 
 // TestTheReadmesProgramAnswersAsItSays builds the README's program in a new module, with only the
-// README's go get command, and sends it the README's requests.
+// README's go commands, and sends it the README's requests.
 func TestTheReadmesProgramAnswersAsItSays(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
@@ -31,10 +31,9 @@ func TestTheReadmesProgramAnswersAsItSays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const module = "github.com/holdfast-go/holdfast"
 	for _, args := range [][]string{
 		{"mod", "init", "example.com/bank"},
-		{"mod", "edit", "-replace=" + module + "=" + root},
+		{"mod", "edit", found(t, "../README.md", `(?m)^go mod edit (\S+=)\.\./holdfast$`) + root},
 		strings.Fields(found(t, "../README.md", `(?m)^go (get [^#\n]+)`)),
 		{"run", "-mod=readonly", "-exec", "cp", ".", "bank"}, // unlike go build, this caches the linked program
 	} {

@@ -1,5 +1,5 @@
-// Command recovery measures how soon a cluster serves again after faults: section
-// 9 of the architecture, on real processes with an address each (ecslab/vpc).
+// Command recovery measures how soon a cluster serves requests again after a fault. It uses real
+// processes, each with its own address (see package ecslab/vpc).
 //
 //	demo-bank  demo-bank  demo-bank  demo-bank  demo-bank     one task each, three zones
 //	    ▲          ▲          ▲          ▲          ▲         one SQLite file, in memory

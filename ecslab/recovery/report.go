@@ -113,7 +113,7 @@ func newSheet(names string) (*sheet, error) {
 	s := &sheet{}
 	wanted := strings.FieldsFunc(names, func(r rune) bool { return r == ',' || r == ' ' })
 	var known []string
-	for _, r := range section9() {
+	for _, r := range recoveryRows() {
 		known = append(known, r.name)
 		if len(wanted) == 0 || slices.Contains(wanted, r.name) {
 			s.results = append(s.results, &result{row: r})
@@ -139,6 +139,6 @@ func (s *sheet) of(name string) *result {
 	if i := slices.IndexFunc(s.results, is); i >= 0 {
 		return s.results[i]
 	}
-	all := section9()
+	all := recoveryRows()
 	return &result{row: all[slices.IndexFunc(all, func(r row) bool { return r.name == name })]}
 }

@@ -55,7 +55,7 @@ func TestRowsAreChosenByName(t *testing.T) {
 	if text := table(s.results); !strings.Contains(text, s.of("kill").row.what) || strings.Contains(text, s.of("move").row.what) {
 		t.Errorf("got\n%s, want kill in it and move not", text)
 	}
-	if s, err := newSheet(""); err != nil || len(s.results) != len(section9()) {
+	if s, err := newSheet(""); err != nil || len(s.results) != len(recoveryRows()) {
 		t.Errorf("all rows: got %v, %v", s, err)
 	}
 	if _, err := newSheet("kil"); err == nil || !strings.Contains(err.Error(), `no row "kil"`) {
@@ -65,7 +65,7 @@ func TestRowsAreChosenByName(t *testing.T) {
 
 func TestEveryRowHasALimitAndANameOfItsOwn(t *testing.T) {
 	seen := map[string]bool{}
-	for _, r := range section9() {
+	for _, r := range recoveryRows() {
 		if r.name == "" || seen[r.name] || r.what == "" || r.worst <= 0 || r.target > r.worst {
 			t.Errorf("row %+v: want a name of its own, a worst, and a target that is not above it", r)
 		}

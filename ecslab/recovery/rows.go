@@ -18,8 +18,8 @@ type row struct {
 	exact bool
 }
 
-// section9 returns the rows of the table in section 9 of the architecture, with their targets.
-func section9() []row {
+// recoveryRows returns the rows of the table in docs/reference/recovery-times.md, with their targets.
+func recoveryRows() []row {
 	const ms, s = time.Millisecond, time.Second
 	return []row{
 		{name: "kill", what: "kill -9 of a member: all its shards served", target: 300 * ms, worst: 1500 * ms},

@@ -78,7 +78,7 @@ func TestEachRowIsMeasuredOnce(t *testing.T) {
 			measured = append(measured, m.rows...)
 		}
 	}
-	for _, r := range section9() {
+	for _, r := range recoveryRows() {
 		want = append(want, r.name)
 	}
 	slices.Sort(measured)

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/call/erasure"
 	"github.com/holdfast-go/holdfast/internal/call/requestlog"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
@@ -102,7 +103,7 @@ type shared struct {
 	// hasCallers and hasRead report whether any route was added with Mux.Caller or Mux.Read.
 	hasCallers, hasRead atomic.Bool
 	scoped              atomic.Pointer[scopedTypes]
-	keyrings            keyrings
+	keyrings            erasure.Keyrings
 
 	mu      sync.Mutex
 	derived []*Mux // until the first request

@@ -58,6 +58,10 @@ func (s *couriers) do(ctx context.Context, r sharding.Router, e errand) {
 	switch e.Place {
 	case "transaction", "transaction with an ID":
 		err = persistence.Transact(call, r, s.charge.On("acme/own", "", nil), s.charge.On(id, e.Name, nil))
+	case "live handler":
+		_, err = s.charge.Ask(sharding.Live(call), r, id, e.Name)
+	case "step with a record":
+		_, err = sharding.Record(call, "charge", func(ctx context.Context) (struct{}, error) { return s.charge.Ask(ctx, r, id, e.Name) })
 	case "handler with another context", "step with another context":
 		if e.Use != "AnyTenant" {
 			call = context.Background()
@@ -83,7 +87,7 @@ func newCouriers() *couriers {
 		case "next round":
 			e.Place = "workflow"
 			return out, workflow.Again(e)
-		case "step", "step with another context", "step after a checkpoint":
+		case "step", "step with a record", "step with another context", "step after a checkpoint":
 			return workflow.Step(ctx, w, "charge", func(ctx context.Context) (struct{}, error) {
 				if _, resumed := workflow.LastCheckpoint[bool](ctx); !resumed && e.Place == "step after a checkpoint" {
 					return out, errors.Join(workflow.Checkpoint(ctx, true), errors.New("try again"))
@@ -191,6 +195,8 @@ func TestTenantHoldsInEveryPlace(t *testing.T) {
 		{"trips", "step"},
 		{"trips", "step with another context"},
 		{"trips", "step after a checkpoint"},
+		{"trips", "step with a record"},
+		{"desks", "live handler"},
 		{"trips", "child"},
 		{"trips", "next round"},
 	}

@@ -99,6 +99,7 @@ func TestServeRejectsContradictions(t *testing.T) {
 		{"certificates", "--cluster-tls-cert=a --cluster-tls-key=b --cluster-tls-ca=c --management-tls-cert=a --management-tls-key=b --management-tls-client-ca=c --management-tls-client-for=ops --tls-server-name=n", ""},
 		{"a name without certificates", "--tls-server-name=n", "--tls-server-name needs"},
 		{"more traces than requests", "--trace-ratio=2", "--trace-ratio is 2"},
+		{"unknown retries", "--retries=on", `HOLDFAST_RETRIES must be replay or live; got "on"`},
 		{"negative margin", "--stable-margin=-1s", "--stable-margin is -1s"},
 	}
 	for _, tt := range tests {
@@ -108,6 +109,19 @@ func TestServeRejectsContradictions(t *testing.T) {
 				t.Errorf("serve %s: got %v, want %q", tt.args, err, tt.want)
 			}
 		})
+	}
+}
+
+func TestRetriesSetting(t *testing.T) {
+	for _, inProgram := range []bool{false, true} {
+		for value, want := range map[string]bool{"": inProgram, "live": true, "replay": false} {
+			t.Setenv("HOLDFAST_RETRIES", value)
+			p := testProgram()
+			p.Config.LiveRetries = inProgram
+			if c, err := configured(t, p, ""); err != nil || c.LiveRetries != want {
+				t.Errorf("%q with the default %v: got %v, %v; want %v", value, inProgram, c.LiveRetries, err, want)
+			}
+		}
 	}
 }
 

@@ -46,7 +46,7 @@ var (
 )
 
 func TestNoSeatIsSoldTwice(t *testing.T) {
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 5, Entities: []sharding.Entity{concerts}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 5, StrictRetries: true, Entities: []sharding.Entity{concerts}}, func(c *holdfasttest.Cluster) {
 		tickets := make(chan Booked, 100)
 		for customer := range 20 {
 			c.Go(func(ctx context.Context) {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -38,6 +39,12 @@ type Config struct {
 	Configure func(node int, c *holdfast.Config)
 	// Logger receives the nodes' logs. By default they are discarded.
 	Logger *slog.Logger
+	// StrictRetries forces one retry of every function that may run again, after the function
+	// has succeeded. The test fails if the result of any retry depends on an intent that the
+	// program has not stated with [sharding.Live], [sharding.Record] or [sharding.CommandID].
+	// Handlers are retried only for commands with an ID, and function routes only for requests
+	// with an idempotency key. It is recommended for new tests. Defaults to false.
+	StrictRetries bool
 }
 
 func (c Config) withDefaults() Config {
@@ -105,5 +112,9 @@ func (c Config) fromEnvironment() (Config, error) {
 	if runs := read(runsVariable); runs != 0 {
 		c.Runs = int(runs) //nolint:gosec // it has 32 bits
 	}
-	return c, errors.Join(errs...)
+	_, err := liveRetries()
+	return c, errors.Join(append(errs, err)...)
 }
+
+// liveRetries returns the default of holdfast.Config.LiveRetries.
+func liveRetries() (bool, error) { return once.ParseLive(os.Getenv(once.Variable)) }

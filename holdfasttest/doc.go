@@ -4,7 +4,7 @@
 // and outages. Thousands of runs take minutes.
 //
 //	func TestNoSeatIsSoldTwice(t *testing.T) {
-//		holdfasttest.Run(t, holdfasttest.Config{Runs: 100, Entities: []sharding.Entity{concerts}}, func(c *holdfasttest.Cluster) {
+//		holdfasttest.Run(t, holdfasttest.Config{Runs: 100, StrictRetries: true, Entities: []sharding.Entity{concerts}}, func(c *holdfasttest.Cluster) {
 //			for customer := range 20 {
 //				c.Go(func(ctx context.Context) { book(ctx, c, customer) })
 //			}

@@ -13,7 +13,7 @@ import (
 // This test body checks that an acknowledged booking survives faults.
 func ExampleRun() { //nolint:testableexamples // it needs a *testing.T; TestExampleRun runs it
 	t := exampleT // in a test, its *testing.T parameter
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{concerts}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: []sharding.Entity{concerts}}, func(c *holdfasttest.Cluster) {
 		booked := make(chan error, 1)
 		c.Go(func(ctx context.Context) {
 			_, err := book.Ask(sharding.CommandID(ctx, "order-1"), c, "tonight", Booked{Seat: 1, Customer: 7})

@@ -21,7 +21,8 @@ import (
 //
 // A nil Bell does nothing.
 type Bell struct {
-	gateHolder //nolint:unused // package admission finds it through an interface
+	gateHolder    //nolint:unused // package admission finds it through an interface
+	retriesHolder //nolint:unused // package once finds it through an interface
 
 	// waiting counts the listeners, so that writes take no lock if there are none.
 	waiting atomic.Int64

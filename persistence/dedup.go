@@ -76,7 +76,7 @@ type decide = func(ctx context.Context, r Result[any], q any) (eventList, error)
 
 // unlessRun wraps the handler of a command that may have run before. If it has, the wrapper returns errHasRun
 // and prevents the side effects of f.
-func (r *earlierRun) unlessRun(f decide) decide {
+func (r *earlierRun) unlessRun(name string, f decide) decide {
 	return func(ctx context.Context, before Result[any], q any) (eventList, error) {
 		check := func() error { return r.check(ctx) }
 		if r.e.likelyRepeated(r.id) || !sharding.BeforeActing(ctx, check) {
@@ -84,7 +84,7 @@ func (r *earlierRun) unlessRun(f decide) decide {
 				return nil, err
 			}
 		}
-		events, err := r.e.withNested(ctx, func() (eventList, error) { return f(ctx, before, q) })
+		events, err := r.e.withNested(ctx, name, func() (eventList, error) { return f(ctx, before, q) })
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.returned = true

@@ -74,17 +74,17 @@ func (f *reminderRun) resume(ctx context.Context) (next string, err error) {
 }
 
 // identify implements once.Config.Identify.
-func (f *reminderRun) identify(ctx context.Context) (string, error) {
+func (f *reminderRun) identify(ctx context.Context, suffix string) (id string, fresh bool, err error) {
 	next, err := f.resume(ctx)
 	if err != nil || f.id != "" {
-		return f.id, err
+		return f.id, false, err
 	}
-	id := once.ConditionalPrefix + rand.Text()
+	id = once.ConditionalPrefix + rand.Text() + suffix
 	if err := (intentStore{f.e}).Save(ctx, next, []byte(id)); err != nil {
-		return "", err
+		return "", false, err
 	}
 	f.id = id
-	return id, nil
+	return id, true, nil
 }
 
 // record returns the command that finishes the firing, or nil if no run has needed an ID.

@@ -33,6 +33,9 @@ func NewState[S any](name string) *Type[S, S] {
 // The update function may modify the state's maps and slices in place. If the function
 // rejects the command, those changes are reverted, unless the type sets
 // Settings.CleanRejections. Errors are handled as described for [Handle].
+//
+// An update that returns an equal state still stores a new revision. For a Step or reminder it
+// does not count as a change, so their retries can poll with it.
 func Update[S, Q, R any](t *Type[S, S], name string, update func(S, Q) (S, error), reply func(S) R) sharding.Method[Q, R] {
 	if update == nil || reply == nil {
 		return Handle[S, S, Q, R](t, name, nil, nil)

@@ -75,6 +75,8 @@ type transaction struct {
 	// Receipt and Appends are the results of the steps that have run.
 	Receipt receipt          `json:"receipt,omitzero"`
 	Appends []journal.Append `json:"appends,omitempty"`
+	// Unchanged counts the entities that store an equal durable state, if CommandID is conditional.
+	Unchanged int `json:"unchanged,omitempty"`
 	// Aborted asks the recorder for an earlier outcome instead of running steps. If there is none, the
 	// recorder records Rejection, if that is set.
 	Aborted   bool              `json:"aborted,omitempty"`

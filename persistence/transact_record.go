@@ -41,11 +41,11 @@ func (t *transaction) addRecord() {
 // dropConditionalID removes a conditional ID from a transaction that changes nothing, unless an earlier run has
 // recorded it. The write then reports that run.
 func (e *entity) dropConditionalID(ctx context.Context, t *transaction, p *stagedSteps) error {
-	changes := func(a journal.Append) bool { return len(a.Events) > 0 }
-	if !once.Conditional(t.CommandID) || len(p.encoded) > 0 || slices.ContainsFunc(t.Appends, changes) {
-		return nil
+	writers := min(len(p.encoded), 1)
+	for i := range t.Appends {
+		writers += min(len(t.Appends[i].Events), 1)
 	}
-	if e.openBatch.has(t.CommandID) {
+	if !once.Conditional(t.CommandID) || writers > t.Unchanged || e.openBatch.has(t.CommandID) {
 		return nil
 	}
 	recorder := e.stream()
@@ -58,10 +58,14 @@ func (e *entity) dropConditionalID(ctx context.Context, t *transaction, p *stage
 	if err != nil {
 		return sharding.Errorf(sharding.Unavailable, "checking for an earlier run: %w", err)
 	}
-	if !found {
+	switch {
+	case found:
+	case writers > 0:
+		t.CommandID, err = e.unchangedID(ctx, recorder, t.CommandID)
+	default:
 		t.CommandID = ""
 	}
-	return nil
+	return err
 }
 
 func (r receipt) encode() []byte {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/holdfast-go/holdfast/internal/call/erasure"
+	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -12,7 +13,7 @@ import (
 var ErrVoid = sharding.Reject("command-void")
 
 // voidName is the reserved name of the method of [Void]. All types have it.
-const voidName = "holdfast.void"
+const voidName = once.VoidMethod
 
 // voided identifies the command that must not run.
 type voided struct {

@@ -3,6 +3,8 @@ package sharding
 import (
 	"context"
 	"fmt"
+
+	"github.com/holdfast-go/holdfast/internal/call/scope"
 )
 
 // Standalone returns a Router that runs the entities of one type without a node. It serves package
@@ -56,7 +58,7 @@ func (a *standalone) run(ctx context.Context, s *slot, m *MethodDef, id string, 
 	if bound, ok := router.(carrier); ok { // the entity has its own scope
 		router = bound.next
 	}
-	h := &host{slot: s, ctx: Through(ctx, router, ""), assignment: a.assignment}
+	h := &host{slot: s, ctx: Through(scope.With(ctx, scope.Scope{}), router, ""), assignment: a.assignment}
 	h.assignment.Type, h.assignment.Shard, h.assignment.Router = s.region.def.Name, s.shard, a
 	h.assignment.Valid = func() bool { return true }
 	reply, err := a.activate(&entity{host: h, id: id, behavior: s.region.def.New()}, c) //nolint:contextcheck // the host has the context

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -107,6 +108,9 @@ func (k *Kit) start(tb testing.TB) {
 func (k *Kit) bind(p *process) []sharding.Entity {
 	var out []sharding.Entity
 	bell := persistence.NewBell() // so that projections need not poll
+	if err := once.AttachFromEnvironment(bell); err != nil {
+		k.Fatal(err)
+	}
 	for _, e := range k.entities {
 		if b, ok := e.(persistence.Bindable); ok {
 			e = b.BindStore(p, persistence.BindOptions{Logger: slog.New(&misfits{k: k}), Steady: true, Bell: bell, Shards: fewShards})

@@ -1,6 +1,6 @@
 // Package erasure ties a stored copy of data to the erasure of its sources. The copy is encrypted with one
 // secret from each source, and erasing the source deletes that secret. Package api uses it for the responses
-// that it records for idempotency keys.
+// that it records for idempotency keys, and sharding.Record for its results.
 //
 //	entity ──── secret, stored as a recorded reply ────┐
 //	workflow ── the random key in its first event ─────┼──> key ──> Box
@@ -144,6 +144,15 @@ func (l *Lock) Close(data []byte) (Box, error) {
 
 // Open returns the data of a box. It only reads from the store.
 func (b Box) Open(ctx context.Context, store journal.Streams, keyrings []Keyring) ([]byte, error) {
+	l, err := b.lock(ctx, store, keyrings)
+	if err != nil {
+		return nil, err
+	}
+	return l.open(b.Data)
+}
+
+// lock reads the secrets of a box.
+func (b Box) lock(ctx context.Context, store journal.Streams, keyrings []Keyring) (Lock, error) {
 	secrets := make([][]byte, len(b.Sources))
 	var missing error
 	for i, s := range b.Sources {
@@ -151,17 +160,18 @@ func (b Box) Open(ctx context.Context, store journal.Streams, keyrings []Keyring
 		if secrets[i], err = s.secret(ctx, store, keyrings); errors.Is(err, ErrNoKeyring) {
 			missing = err // another source may be erased, which takes precedence
 		} else if err != nil {
-			return nil, err
+			return Lock{}, err
 		}
 	}
-	if missing != nil {
-		return nil, missing
-	}
-	c, err := cipherOf(secrets)
+	return Lock{b.Sources, secrets}, missing
+}
+
+func (l *Lock) open(data []byte) ([]byte, error) {
+	c, err := cipherOf(l.secrets)
 	if err != nil {
 		return nil, err
 	}
-	return c.Open(nil, nil, b.Data, nil)
+	return c.Open(nil, nil, data, nil)
 }
 
 func (s Source) secret(ctx context.Context, store journal.Streams, keyrings []Keyring) ([]byte, error) {

@@ -29,6 +29,12 @@
 // journal prescribes no order and holds neither requests nor the replies of commands. TestMatrix crosses
 // every place with every operation and fault.
 //
+// # Exceptions
+//
+// Programs with identical calls may need opposite results, so the program states the exceptions to these rules.
+// A live call bypasses the invocation (live.go), and [Invocation.Record] adds the result of any function to the
+// journal (record.go). Calls that may need one of the two are reported (ambiguous.go).
+//
 // # Numbers
 //
 // Commands are numbered for each target, and transient failures do not affect the numbers:

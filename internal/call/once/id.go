@@ -39,6 +39,14 @@ func Conditional(id string) bool { return strings.HasPrefix(id, ConditionalPrefi
 // be retried automatically.
 func Optional(id string) bool { return Conditional(id) && !strings.HasSuffix(id, signalSuffix) }
 
+// UnchangedID returns the ID under which a receiver records a conditional command that has stored an equal state.
+func UnchangedID(id string) string { return id[:len(id)-1] + "=" }
+
+func shortHash(b []byte) string {
+	sum := sha256.Sum256(b)
+	return hex.EncodeToString(sum[:10])
+}
+
 // Target identifies the entity and method that receive a command. Type is the name in the store.
 type Target struct {
 	Type   string `json:"type"`
@@ -59,8 +67,16 @@ type ReplyRecorder interface{ RecordsReplies() bool }
 
 func (t Target) sameEntity(o Target) bool { return t.Type == o.Type && t.ID == o.ID }
 
-// Naming adjusts how one command gets its ID.
+// entity returns a hash that identifies the target's entity.
+func (t Target) entity() string { return shortHash(fmt.Appendf(nil, "%q %q", t.Type, t.ID)) }
+
+// Naming adjusts how commands get their IDs.
 type Naming struct {
+	// Live is set by sharding.Live, and Record identifies the enclosing sharding.Record. They apply to all calls
+	// with the context, so code that sets the other fields for one command must preserve them.
+	Live   bool
+	Record string
+
 	// Replaces is a command ID in the context that applies only outside of an invocation.
 	Replaces string
 	Lane     string
@@ -76,6 +92,13 @@ type series struct {
 	to Target
 	// manual is the command ID that the function has set. request is set only for conditional IDs.
 	lane, manual, request string
+	// record is Naming.Record. A run that skips a Record must not reuse the numbers of its commands.
+	record string
+}
+
+// hash identifies the series independently of the invocation.
+func (s series) hash() string {
+	return shortHash(fmt.Appendf(nil, "%q", []string{s.to.Type, s.to.ID, s.to.Method, s.lane, s.manual, s.request, s.record}))
 }
 
 // counter numbers the commands of a series.
@@ -84,7 +107,7 @@ type counter struct {
 	turn chan struct{}
 	last int
 	// checkpoints is the number of checkpoints that preceded the first command.
-	checkpoints int64
+	checkpoints int
 	// matched is closed when the next command gets a recorded outcome. It is nil without waiters.
 	matched chan struct{}
 }
@@ -113,6 +136,9 @@ func (c *counter) release(number int) {
 func (v *Invocation) name(c *command, number int) string {
 	s := c.series
 	what := fmt.Sprintf("%q %q %q", s.to.Type, s.to.ID, s.to.Method)
+	if s.record != "" {
+		what += " in " + s.record
+	}
 	switch {
 	case s.manual != "":
 		return v.derive(fmt.Sprintf("%s manual %q", what, s.manual), "")

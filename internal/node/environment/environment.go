@@ -36,6 +36,8 @@ type Edges struct {
 	// Check is told of entity types that break their rules, see
 	// persistence.BindOptions.
 	Check func(problem error)
+	// StrictRetries forces a retry of every function, and is called for each ambiguous call.
+	StrictRetries func(problem error)
 	// Cluster is given the node's membership before it runs.
 	Cluster func(c *cluster.Cluster)
 }

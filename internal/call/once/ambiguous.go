@@ -1,0 +1,143 @@
+package once
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+)
+
+// Some programs make identical calls and need opposite results from a retry. This file reports such calls. It
+// never changes their results.
+
+const remedies = "use sharding.Live if the call must run in every run; if the earlier result must stay, use sharding.Record, or sharding.CommandID for a command"
+
+// A warning is a kind of message that a node logs once for each function.
+type warning uint8
+
+const (
+	staleReply warning = iota
+	repeatAfterResume
+	limitReached
+)
+
+// maxWarnings limits the warnings of a node, because the name of a Step may contain data.
+const maxWarnings = 10_000
+
+type warningKey struct {
+	function Function
+	warning  warning
+}
+
+// ErrForced is the error of a run that has succeeded, but is retried because of Policy.Strict.
+var ErrForced = errors.New("StrictRetries forces one retry")
+
+func (v *Invocation) strict() bool { return v.env.Policy != nil && v.env.Policy.Strict != nil }
+
+// ForceRetry reports whether the caller must call the function again, which has just returned err. If so, v
+// has become the next run, and knows only what the first one has stored.
+func (v *Invocation) ForceRetry(ctx context.Context, err error) bool {
+	if err != nil || !v.strict() { // only the caller's goroutine changes env
+		return false
+	}
+	v.writing.Lock()
+	defer v.writing.Unlock()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.aborted != nil || v.env.Store == nil {
+		return false
+	}
+	if v.prepareRetry(ctx, ErrForced); v.broken {
+		return false
+	}
+	v.journal, v.counters, v.failures, v.env.Repeated = journal{}, nil, nil, true
+	return true
+}
+
+// failStrictly fails a strict test.
+func (v *Invocation) failStrictly(format string, args ...any) {
+	if v.strict() {
+		v.env.Policy.Strict(fmt.Errorf("StrictRetries: %v %s", v.env.Function, fmt.Sprintf(format, args...)))
+	}
+}
+
+// logOnce returns the logger for a warning. It discards the warning if the function has had it before.
+func (v *Invocation) logOnce(w warning) *slog.Logger {
+	if v.env.Policy != nil && v.env.Log != nil && v.env.Policy.warnings.Load() < maxWarnings {
+		if _, warned := v.env.Policy.warned.LoadOrStore(warningKey{v.env.Function, w}, nil); !warned {
+			v.env.Policy.warnings.Add(1)
+			return v.env.Log.With(slog.String("function", v.env.Function.String()))
+		}
+	}
+	return slog.New(slog.DiscardHandler)
+}
+
+// watchesReplays reports whether a stale reply would be reported. Finding one may require reads.
+func (v *Invocation) watchesReplays() bool {
+	if v.env.Policy == nil || v.env.Store == nil {
+		return false
+	}
+	_, warned := v.env.Policy.warned.Load(warningKey{v.env.Function, staleReply})
+	return !warned || v.strict()
+}
+
+// checkReplay is called when the function receives an earlier reply from the entities. next is the index of the
+// first intent that has followed the reply.
+func (v *Invocation) checkReplay(ctx context.Context, call Target, entities []string, next int) {
+	if !v.watchesReplays() {
+		return
+	}
+	for _, entity := range entities {
+		v.replayedFrom = with(v.replayedFrom, entity, call)
+		if last, _ := v.lastChange(ctx, entity); last >= next { // an error only costs the warning
+			v.reportStale(ctx, call)
+			return
+		}
+	}
+}
+
+// checkRepeat calls checkReplay for a command that an earlier run has executed. A manual ID, a Record and a
+// signal all state that the command is meant to run once.
+func (v *Invocation) checkRepeat(ctx context.Context, c *command) {
+	i, intended := v.standing[c.id]
+	if !intended || c.Manual != "" || c.Record != "" || c.Tell || c.Lane == SignalLane || !v.watchesReplays() {
+		return
+	}
+	if ran, _ := v.tookEffect(ctx, v.intents[i]); ran || c.unchanged {
+		v.checkReplay(ctx, c.To, v.intents[i].entities(), i+1)
+	}
+}
+
+func (v *Invocation) reportStale(ctx context.Context, call Target) {
+	v.logOnce(staleReply).WarnContext(ctx, "retry has received an earlier reply from an entity that the function changed afterwards",
+		slog.String("receiver_type", call.Type), slog.String("method", call.Method), slog.String("remedy", remedies))
+	v.failStrictly("ran again and received the earlier reply of %v, although it changed that entity afterwards: %s", call, remedies)
+}
+
+// Unrecorded must be called for a query that gets a current reply although it is not live. A strict test fails
+// if the reply shows the effect of a command that this run has not reached.
+func (v *Invocation) Unrecorded(ctx context.Context, to Target) {
+	if !v.strictPolicy.Load() || v.progress.hasResumed() {
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.cfg.ID == "" || v.env.Store == nil {
+		return
+	}
+	v.tryLoad(ctx)
+	if last, _ := v.lastChange(ctx, to.entity()); last >= 0 && !v.repeated[v.intents[last].ID] && v.intents[last].Record == "" {
+		v.failStrictly("ran again and received a new reply of %v, an entity that its earlier run changed afterwards: %s", to, remedies)
+	}
+}
+
+// reportLimit reports that something is not recorded because of a limit.
+func (v *Invocation) reportLimit(ctx context.Context, limit string) {
+	if v.limitReported {
+		return
+	}
+	v.limitReported = true
+	const remedy = "split the work, keep decisions with sharding.Record, or use sharding.Live for calls that may run again"
+	v.logOnce(limitReached).WarnContext(ctx, "function has reached a limit, so a retry may receive other replies", slog.String("limit", limit), slog.String("remedy", remedy))
+	v.failStrictly("has reached the limit of %s, so a retry may receive other replies: %s", limit, remedy)
+}

@@ -1,0 +1,38 @@
+package once
+
+import "context"
+
+// VoidMethod is the method of persistence.Void, which also stores secrets. It never changes a state.
+const VoidMethod = "holdfast.void"
+
+// IsLive reports whether a call with ctx and n bypasses the invocation, and therefore runs in every run.
+//
+// Policy.Live does not affect the ordinary commands of handlers, Jobs and routes, because release 5 already
+// deduplicated them.
+func (v *Invocation) IsLive(ctx context.Context, n Naming, query bool) bool {
+	if n.Live || query && n.Record != "" {
+		return true
+	}
+	return v.livePolicy.Load() && (query || v.cfg.Place == Retried || n.Lane == CarriedLane || v.cfg.Place == Job && !v.abortsOnFailure(ctx))
+}
+
+// Inherits reports whether a command ID was in the context that the function has received.
+func (v *Invocation) Inherits(id string) bool { return v != nil && id != "" && id == v.cfg.Inherited }
+
+// Bypassed must be called for each live call. It does not use the store.
+func (v *Invocation) Bypassed(ctx context.Context, n Naming, to Target, query bool) {
+	if query {
+		if n.Record == "" {
+			v.guarded.Store(true)
+		}
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if len(v.replayedFrom) == 0 || to.Method == VoidMethod {
+		return
+	}
+	if call, ok := v.replayedFrom[to.entity()]; ok {
+		v.reportStale(ctx, call)
+	}
+}

@@ -79,13 +79,19 @@ func (c *checker) checkCall(call *ast.CallExpr, stack []ast.Node, settings encod
 		c.checkReplayed(argument(1), inWorkflow)
 	case "workflow.Go":
 		c.checkReplayed(argument(3), inWorkflow)
+		c.checkParentKey(c.resolve(argument(3)).source, nil)
 		c.checkBranch(call, argument(3), stack)
 	case "workflow.Step":
 		c.checkStep(argument(3))
+		c.checkRetries(argument(3), false)
 		c.checkInvocation(argument(3))
 	case "persistence.HandleResult", "persistence.HandleDone", "persistence.Remind", "api.HandleFunc":
 		c.checkInvocation(argument(2))
+		c.checkRetries(argument(2), name != "persistence.Remind")
+	case "sharding.Record":
+		c.checkRecord(argument(2))
 	case "persistence/projection.React", "schedule.New":
+		c.checkRetries(argument(3), true)
 		c.checkInvocation(argument(3))
 	}
 }

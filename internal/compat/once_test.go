@@ -19,10 +19,16 @@ import (
 // TestExactlyOnceSideBySide keeps a function failing in every place while a cluster on PostgreSQL is updated
 // from release 5, and again while it is rolled back. The runs of one invocation therefore happen in both
 // releases. Each operation must take effect once.
-func TestExactlyOnceSideBySide(t *testing.T) {
-	now, before := serviceOf(t, root, "payments"), serviceOf(t, release("release5").checkout(t), "payments")
+func TestExactlyOnceSideBySide(t *testing.T) { updatePayments(t, "release5") }
+
+// TestRetriesSideBySide does the same with release 6, in which the functions rely on derived IDs and on
+// recorded replies.
+func TestRetriesSideBySide(t *testing.T) { updatePayments(t, "release6", "-derived") }
+
+func updatePayments(t *testing.T, from release, flags ...string) {
+	now, before := serviceOf(t, root, "payments"), serviceOf(t, from.checkout(t), "payments")
 	control := t.TempDir()
-	s := payments{newFleet(t, "-store="+database(t, "payments"), "-control="+control), control}
+	s := payments{newFleet(t, append(flags, "-store="+database(t, "payments_"+string(from)), "-control="+control)...), control}
 	for range fleetNodes {
 		s.start(before)
 	}

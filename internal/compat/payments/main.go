@@ -26,8 +26,9 @@ func main() {
 	contacts := flag.String("contacts", "", "management `addresses` of nodes that may be there")
 	store := flag.String("store", "", "`URL` of the journal")
 	control := flag.String("control", "", "`directory` that the test shares with all nodes")
+	derived := flag.Bool("derived", false, "use no manual IDs, which requires release 6")
 	flag.Parse()
-	if err := serve(*port, *contacts, *store, newProgram(*control)); err != nil {
+	if err := serve(*port, *contacts, *store, newProgram(*control, *derived)); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(max(1, holdfast.ExitCode(err)))
 	}

@@ -28,6 +28,7 @@ var errNotOpen = errors.New("the test has not let the function finish")
 
 type program struct {
 	control  string
+	derived  bool
 	entities []sharding.Entity
 
 	deposit, topUp, poll sharding.Method[int, int]
@@ -45,8 +46,8 @@ func counter(name string) *persistence.Type[int, int] {
 	return t
 }
 
-func newProgram(control string) *program {
-	p := &program{control: control, starts: map[string]func(context.Context, sharding.Router, string) error{}}
+func newProgram(control string, derived bool) *program {
+	p := &program{control: control, derived: derived, starts: map[string]func(context.Context, sharding.Router, string) error{}}
 	accounts, wallets := counter("account"), persistence.NewState[int]("wallet")
 	p.deposit = persistence.Handle(accounts, "deposit", func(_, by int) ([]int, error) { return []int{by}, nil }, same)
 	p.poll = persistence.Handle(accounts, "poll", func(int, int) ([]int, error) { return nil, nil }, same)
@@ -85,6 +86,7 @@ func (p *program) operate(ctx context.Context, x invocation) error {
 	id := func(op string) string { return x.name + "/" + x.place + "/" + op }
 	with := func(ctx context.Context, step string) context.Context {
 		switch {
+		case p.derived:
 		case x.manual != "":
 			return sharding.CommandID(ctx, x.manual+step)
 		case step == "signal" && x.place != "route" && x.place != "workflow":
@@ -94,7 +96,16 @@ func (p *program) operate(ctx context.Context, x invocation) error {
 	}
 	second := func(_ int, err error) error { return err }
 	for _, op := range []func() error{
-		func() error { return second(p.deposit.Ask(with(ctx, "1"), x.r, id("ask"), 1)) },
+		func() (err error) {
+			var n int
+			if p.derived && x.place == "reaction" { // it finishes only if it receives the first run's reply
+				n, err = p.balance.Ask(ctx, x.r, id("ask"), struct{}{})
+			}
+			if err != nil {
+				return err
+			}
+			return second(p.deposit.Ask(with(ctx, "1"), x.r, id("ask"), n+1))
+		},
 		func() error { return second(p.topUp.Ask(with(ctx, "2"), x.r, id("ask-state"), 1)) },
 		func() error { return second(p.deposit.Ask(with(ctx, "3"), x.r, id("ask-twice"), 1)) },
 		func() error { return second(p.deposit.Ask(with(ctx, "4"), x.r, id("ask-twice"), 1)) },
@@ -128,6 +139,9 @@ func (p *program) finish(x invocation) error {
 func (p *program) function(ctx context.Context, x invocation) error {
 	if err := p.operate(ctx, x); err != nil {
 		return err
+	}
+	if p.derived {
+		x.key = sharding.Key(ctx)
 	}
 	return p.finish(x)
 }

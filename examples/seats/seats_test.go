@@ -176,7 +176,7 @@ func TestPurchaseOverHTTP(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{shows, customers, purchases}, Handler: routes}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: []sharding.Entity{shows, customers, purchases}, Handler: routes}, func(c *holdfasttest.Cluster) {
 		b.reset()
 		const person = `{"name":"A","email":"a@example.com"}`
 		for i, step := range []struct {
@@ -226,7 +226,7 @@ func TestNoSeatIsSoldTwiceOnAClusterThatCrashes(t *testing.T) {
 	}
 	b := &bank{fails: 7}
 	useBank(t, b)
-	holdfasttest.Run(t, holdfasttest.Config{Entities: []sharding.Entity{shows, customers, purchases}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{StrictRetries: true, Entities: []sharding.Entity{shows, customers, purchases}}, func(c *holdfasttest.Cluster) {
 		b.reset()
 		if _, err := openShow.Ask(c.Context(), c, "s", Concert{"Hamlet", 100, 60}); err != nil {
 			c.Fatal(err)

@@ -194,7 +194,7 @@ func checkRules(c *cluster) {
 func TestRateLimit(t *testing.T) {
 	flags.Secret = testSecret
 	strict := func(_ int, c *holdfast.Config) { c.StrictTenants = true }
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{stocks, carts, orders, buckets}, Handler: routes, Configure: strict}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: []sharding.Entity{stocks, carts, orders, buckets}, Handler: routes, Configure: strict}, func(c *holdfasttest.Cluster) {
 		get := func(name string) int {
 			token, _ := signIn(testSecret, "a", name, false)
 			r, _ := http.NewRequestWithContext(c.Context(), http.MethodGet, "http://shop/cart?access_token="+token, nil)
@@ -218,7 +218,7 @@ func TestRateLimit(t *testing.T) {
 // Virtual time starts on January 1, 2000, at 1:00 in Berlin.
 func TestNightlyJob(t *testing.T) {
 	nightly := schedule.New("close-day", "1 1 * * *", "Europe/Berlin", closeDay)
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{nightly}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: []sharding.Entity{nightly}}, func(c *holdfasttest.Cluster) {
 		db = openReports(c)
 		defer func() { _ = db.Close() }()
 		midnight := time.Date(1999, time.December, 31, 23, 0, 0, 0, time.UTC).UnixMilli()

@@ -83,6 +83,12 @@ func (c *call) isPeek() bool { return c.def.Name == peekName }
 // The slot's lock is held.
 func (h *host) hasReceived(id string) bool { return h.received != nil && h.received.states[id] != nil }
 
+// loading reports whether e is being loaded from the store, which may take long during an outage.
+func (e *entity) loading() bool {
+	run, region := e.work.Load(), e.host.slot.region
+	return run != nil && run.def == region.set.startMethod && region.def.Stored
+}
+
 // absentForPeek reports whether c is a peek that would start a new entity.
 func (e *entity) absentForPeek(c *call) bool {
 	if !c.isPeek() {

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -20,24 +18,15 @@ import (
 const (
 	// indexSuffix is added to the name of a type for its indexes.
 	indexSuffix = record.RemindersSuffix
-	// indexID begins the name of the stream of a shard's index, which ends with the shard's number, because
-	// names of streams are unique within a type.
-	indexID = "index-"
 	// maxIndexed bounds the entities of one shard with reminders, so that an index fits into a snapshot.
 	maxIndexed = 10_000
 	// compactAfter is the number of changes after which a snapshot replaces them.
 	compactAfter = 1000
 	// flushBatch bounds the changes in one append.
 	flushBatch = 500
-
-	// The events of an index, and the format of its snapshot.
-	indexSet            = "set"   // due as 8 bytes, big-endian; id
-	indexClear          = "clear" // id
-	indexFormat    byte = 1
-	indexDueLength      = 8
 )
 
-var errIndex = errors.New("the index of reminders is malformed: restore it from a backup")
+var errIndex = record.ErrIndex
 
 // index has the time of the first reminder of each entity of a shard, during one assignment. The stored time
 // is never later than the real one: it is written before the events that set a reminder, and corrected some
@@ -92,7 +81,7 @@ func newIndex(r *reminders, shard int, generation, epoch uint64) *index {
 	}
 }
 
-func indexStream(shard int) string { return indexID + strconv.Itoa(shard) }
+func indexStream(shard int) string { return record.IndexID(shard) }
 
 // of reports whether the index belongs to an assignment.
 func (x *index) of(generation, epoch uint64) bool {
@@ -326,32 +315,18 @@ func (d dues) restore(b []byte) error {
 
 func indexEvent(id string, due int64) journal.Event {
 	if due == never {
-		return journal.Event{Type: indexClear, Version: 1, Payload: []byte(id)}
+		return journal.Event{Type: record.IndexClear, Version: 1, Payload: []byte(id)}
 	}
-	return journal.Event{Type: indexSet, Version: 1, Payload: append(binary.BigEndian.AppendUint64(nil, uint64(due)), id...)} //nolint:gosec // not negative
+	return journal.Event{Type: record.IndexSet, Version: 1, Payload: append(binary.BigEndian.AppendUint64(nil, uint64(due)), id...)} //nolint:gosec // not negative
 }
 
 // change implements content.
-func (d dues) change(e journal.Event) error {
-	switch {
-	case e.Version == 1 && e.Type == indexClear:
-		delete(d, string(e.Payload))
-	case e.Version == 1 && e.Type == indexSet && len(e.Payload) > indexDueLength:
-		due := binary.BigEndian.Uint64(e.Payload)
-		if due >= never {
-			return errIndex
-		}
-		d[string(e.Payload[indexDueLength:])] = int64(due)
-	default:
-		return fmt.Errorf("%w: %q version %d is not known", errIndex, e.Type, e.Version)
-	}
-	return nil
-}
+func (d dues) change(e journal.Event) error { return record.ChangeIndex(d, e) }
 
 // encodeIndex encodes a snapshot: the format, then for each entity the length of its id as uvarint, the id,
 // and the time as uvarint.
 func encodeIndex(stored dues) []byte {
-	b := []byte{indexFormat}
+	b := []byte{record.IndexFormat}
 	for id, due := range stored {
 		b = binary.AppendUvarint(b, uint64(len(id)))
 		b = append(b, id...)
@@ -360,27 +335,7 @@ func encodeIndex(stored dues) []byte {
 	return b
 }
 
-func decodeIndex(b []byte) (dues, error) {
-	if len(b) == 0 || b[0] != indexFormat {
-		return nil, errIndex
-	}
-	out := dues{}
-	for b = b[1:]; len(b) > 0; {
-		n, used := binary.Uvarint(b)
-		if used <= 0 || n == 0 || n > uint64(len(b)-used) {
-			return nil, errIndex
-		}
-		id := string(b[used : used+int(n)]) //nolint:gosec // at most the length of b
-		b = b[used+int(n):]                 //nolint:gosec // as above
-		due, used := binary.Uvarint(b)
-		if used <= 0 || due >= never {
-			return nil, errIndex
-		}
-		b = b[used:]
-		out[id] = int64(due)
-	}
-	return out, nil
-}
+func decodeIndex(b []byte) (dues, error) { return record.DecodeIndex(b) }
 
 // startDue returns up to limit entities that are to be called now, the most overdue first, and marks them as
 // firing. next is when to ask again.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -15,8 +16,8 @@ import (
 
 func FuzzIndexSnapshot(f *testing.F) {
 	f.Add([]byte{})
-	f.Add([]byte{indexFormat})
-	f.Add([]byte{indexFormat, 5, 'a'})
+	f.Add([]byte{record.IndexFormat})
+	f.Add([]byte{record.IndexFormat, 5, 'a'})
 	f.Add(encodeIndex(map[string]int64{"a": 1, "entity": never - 1}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		stored, err := decodeIndex(b)

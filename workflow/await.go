@@ -12,8 +12,10 @@ import (
 // awaited is another workflow that the function waits for.
 type awaited struct {
 	typ, id string
-	wait    func(ctx context.Context, r sharding.Router, id string) (progress, error)
-	cancel  func(ctx context.Context, r sharding.Router, id, reason string) error
+	// firstName is the name of the type before it was renamed, or typ.
+	firstName string
+	wait      func(ctx context.Context, r sharding.Router, id string) (progress, error)
+	cancel    func(ctx context.Context, r sharding.Router, id, reason string) error
 	// child is set if the function has started it. A child is canceled together with its parent.
 	child bool
 	// scoped is set if the function has called Type.Run. The child is then also canceled when the
@@ -24,12 +26,17 @@ type awaited struct {
 // awaitOther waits for another workflow, as a step.
 func (w *Run) awaitOther(ctx context.Context, other awaited) progress {
 	x := w.x
-	r, ok := w.enter("wait " + other.typ + " " + other.id)
+	alias := text("wait " + other.firstName + " " + other.id)
+	r, ok := w.lookUp("wait "+other.typ+" "+other.id, alias)
+	w.pause()
+	if other.firstName != other.typ {
+		r.ID = alias
+	}
 	defer w.leave(&r)
 	ctx, cancel := w.stepContext(ctx, &r, ok)
 	defer cancel()
 	var result *outcome
-	result, other.child = x.popChild(other.typ, other.id)
+	result, other.child = x.children.pop(other.typ, other.id)
 	switch {
 	case ok || !other.child && x.isCancelled(ctx, &r):
 	case result != nil:

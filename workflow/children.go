@@ -5,7 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"strconv"
+	"sync"
 	"time"
 
 	"github.com/holdfast-go/holdfast/sharding"
@@ -44,54 +44,76 @@ const maxResults = 4 << 20
 // childWait is how long a question waits for a child that is about to end.
 const childWait = 50 * time.Millisecond
 
+// children holds the workflows that a run has started. It is safe for concurrent use.
+type children struct {
+	mu      sync.Mutex
+	started map[childKey]bool
+	// tracked holds those that the function has not waited for yet.
+	tracked map[childKey]*child
+	// resultBytes is the size of the stored results.
+	resultBytes int
+}
+
 // trackChild adds a child that the latest step of w has started.
 func (t *Type[I, O]) trackChild(w *Run, id string) {
-	x := w.x
-	x.mu.Lock()
-	if x.started == nil {
-		x.started = map[childKey]bool{}
+	var c *child
+	if keep := cmp.Or(t.KeepEnded, DefaultKeepEnded); keep >= 0 {
+		c = &child{typ: t.name, id: id, place: w.lastPlace(), at: w.now, halfKept: keep / 2}
+		c.ask = func(ctx context.Context, r sharding.Router) (progress, error) {
+			return t.def.waiting.Ask(ctx, r, id, waitRequest{For: childWait.Milliseconds()})
+		}
+		if r, ok := w.x.known[c.place+sideSuffix]; ok {
+			c.result = &r.outcome
+		}
 	}
-	x.started[childKey{t.name, id}] = true
-	x.mu.Unlock()
-	keep := cmp.Or(t.KeepEnded, DefaultKeepEnded)
-	if keep < 0 {
+	w.x.children.add(childKey{t.name, id}, c)
+}
+
+// add adds a child. c is nil if its result never expires.
+func (all *children) add(key childKey, c *child) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.started == nil {
+		all.started, all.tracked = map[childKey]bool{}, map[childKey]*child{}
+	}
+	if all.started[key] = true; c == nil {
 		return
 	}
-	c := &child{typ: t.name, id: id, place: w.branch + strconv.Itoa(w.next-1), at: w.now, halfKept: keep / 2}
-	c.ask = func(ctx context.Context, r sharding.Router) (progress, error) {
-		return t.def.waiting.Ask(ctx, r, id, waitRequest{For: childWait.Milliseconds()})
+	if all.tracked[key] = c; c.result != nil {
+		all.resultBytes += c.result.size()
 	}
-	r, ok := x.known[c.place+sideSuffix]
-	x.mu.Lock()
-	if ok {
-		c.result = &r.outcome
-		x.resultBytes += r.size()
-	}
-	if x.children == nil {
-		x.children = map[childKey]*child{}
-	}
-	x.children[childKey{c.typ, id}] = c
-	x.mu.Unlock()
 }
 
-// popChild removes a child that the function now waits for, and returns its result if that is known.
+// pop removes a child that the function now waits for, and returns its result if that is known.
 // started reports whether the function has started that workflow.
-func (x *execution) popChild(typ, id string) (result *outcome, started bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+func (all *children) pop(typ, id string) (result *outcome, started bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
 	key := childKey{typ, id}
-	if c := x.children[key]; c != nil {
+	if c := all.tracked[key]; c != nil {
 		result = c.result
 	}
-	delete(x.children, key)
-	return result, x.started[key]
+	delete(all.tracked, key)
+	return result, all.started[key]
 }
 
-// openChildren returns the children without a known result.
-func (x *execution) openChildren() (out []*child) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, c := range x.children {
+// keep sets the result of a child. It returns false if the results would exceed maxResults.
+func (all *children) keep(c *child, result outcome) bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.resultBytes+result.size() > maxResults {
+		return false
+	}
+	c.result = &result
+	all.resultBytes += result.size()
+	return true
+}
+
+// open returns the children without a known result.
+func (all *children) open() (out []*child) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for _, c := range all.tracked {
 		if c.result == nil {
 			out = append(out, c)
 		}
@@ -103,7 +125,7 @@ func (x *execution) openChildren() (out []*child) {
 // collectResults asks for the results of children that could be deleted by due, for the next write. It
 // returns when to ask again, at most due.
 func (x *execution) collectResults(due int64) int64 {
-	all := x.openChildren()
+	all := x.children.open()
 	all = slices.DeleteFunc(all, func(c *child) bool { return due-c.at <= c.halfKept.Milliseconds() })
 	verdicts, errs := make([]progress, len(all)), make([]error, len(all))
 	each(len(all), asksAtOnce, func(i int) {
@@ -121,14 +143,7 @@ func (x *execution) collectResults(due int64) int64 {
 			due = min(due, now+max(c.halfKept.Milliseconds(), 1))
 			continue
 		}
-		x.mu.Lock()
-		fits := x.resultBytes+out.size() <= maxResults
-		if fits {
-			c.result = &out
-			x.resultBytes += out.size()
-		}
-		x.mu.Unlock()
-		if !fits {
+		if !x.children.keep(c, out) {
 			x.b.log.Warn("results of child workflows are too large to be kept: wait for the children sooner",
 				slog.String("entity_type", x.b.name), slog.String("entity_id", x.a.ID), slog.String("child", c.typ+"/"+c.id), slog.Int("limit", maxResults))
 			continue
@@ -141,7 +156,7 @@ func (x *execution) collectResults(due int64) int64 {
 // collectWhileWaiting collects results of children while the function waits in memory, until stop is called.
 func (x *execution) collectWhileWaiting() (stop func()) {
 	every := time.Duration(0)
-	for _, c := range x.openChildren() {
+	for _, c := range x.children.open() {
 		if every == 0 || c.halfKept < every {
 			every = c.halfKept
 		}

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -18,6 +19,8 @@ const (
 	// A node looks for old histories firstSweep after its start, and then once a day.
 	firstSweep = 5 * time.Minute
 	nextSweep  = 24 * time.Hour
+	// retrySweep replaces nextSweep after an error.
+	retrySweep = time.Hour
 	// sweepPage bounds the events that are read at a time, and sweepAtOnce the deletions.
 	sweepPage   = 100
 	sweepAtOnce = 4
@@ -55,25 +58,32 @@ func (s *sweeper) run(ctx context.Context, l sharding.Local, shards int) {
 		for shard := range l.Hosted() {
 			hosted[shard.Shard] = true
 		}
+		var failed error
 		for slice := range journal.Slices {
 			if !hosted[slice%shards] { // another node sweeps it
 				delete(s.at, slice)
 				continue
 			}
-			if err := s.sweep(ctx, l.Router(), slice); err != nil && ctx.Err() == nil {
-				s.b.log.WarnContext(ctx, "deleting old histories of workflows failed, retrying tomorrow", slog.String("entity_type", s.b.name), slog.Any("error", err))
-				break
+			failed = cmp.Or(failed, s.sweep(ctx, l.Router(), slice))
+			if ctx.Err() != nil {
+				return
 			}
 		}
-		t.Reset(nextSweep)
+		next := nextSweep
+		if failed != nil {
+			next = retrySweep
+			s.b.log.WarnContext(ctx, "some old histories of workflows cannot be deleted, retrying in an hour", slog.String("entity_type", s.b.name), slog.Any("error", failed))
+		}
+		t.Reset(next)
 	}
 }
 
-// sweep deletes the old histories of one slice.
-func (s *sweeper) sweep(ctx context.Context, r sharding.Router, slice int) error {
+// sweep deletes the old histories of one slice. It continues after a history that cannot be deleted, and the
+// next sweep starts there.
+func (s *sweeper) sweep(ctx context.Context, r sharding.Router, slice int) (failed error) {
 	before := s.b.now().Add(-s.b.settings.KeepEnded)
-	for {
-		page, err := s.store.Tail(ctx, journal.Slice{Type: s.b.name, Index: slice}, s.at[slice], sweepPage)
+	for at := s.at[slice]; ; {
+		page, err := s.store.Tail(ctx, journal.Slice{Type: s.b.name, Index: slice}, at, sweepPage)
 		if err != nil {
 			return err
 		}
@@ -89,15 +99,15 @@ func (s *sweeper) sweep(ctx context.Context, r sharding.Router, slice int) error
 				old = append(old, e.ID)
 			}
 		}
-		if err := s.expire(ctx, r, old, before.UnixMilli()); err != nil {
-			return err
-		}
+		failed = cmp.Or(failed, s.expire(ctx, r, old, before.UnixMilli()))
 		if young {
-			return nil
+			return failed
 		}
-		s.at[slice] = page.Next
+		if at = page.Next; failed == nil {
+			s.at[slice] = at
+		}
 		if !page.More {
-			return nil
+			return failed
 		}
 	}
 }

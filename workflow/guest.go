@@ -48,6 +48,15 @@ func (p *board) dropGuest(place, token string) {
 	}
 }
 
+// renewGuests restarts the leases of the guests, whose beats could not arrive while the run was detached.
+func (p *board) renewGuests() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, g := range p.guests {
+		g.seen = time.Now()
+	}
+}
+
 // latest returns the latest record of a step.
 func (h *history) latest(place string) record {
 	for _, r := range slices.Backward(h.Steps) {
@@ -69,7 +78,7 @@ func (r *runner) beat(ctx context.Context, c *sharding.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, step := &r.board, h.latest(q.Place)
+	p, step := r.board, h.latest(q.Place)
 	t := step.tries()
 	if h.End != nil || t.Token == "" || t.Token != q.Token {
 		p.dropGuest(q.Place, q.Token)
@@ -88,14 +97,14 @@ func (r *runner) beat(ctx context.Context, c *sharding.Call) (any, error) {
 	checkpoint := cmp.Or(g.checkpoint, t.Checkpoint)
 	p.mu.Unlock()
 	g.bell.Ring()
-	if e == nil || r.x != nil || reply.Gone {
+	if e == nil || r.x != nil || reply.Gone || r.expectsPredecessor(&h) {
 		return reply, nil
 	}
 	// The workflow is blocked, so no run would store the ending.
 	step = openRecord(&step, 1, tries{N: t.N, Checkpoint: checkpoint})
 	if e.Outcome != nil {
 		open := h.places()[q.Place]
-		step = record{Place: q.Place, Name: strings.TrimSuffix(open.Name, limitedSuffix), At: r.b.now().UnixMilli(), Always: open.Always, outcome: *e.Outcome}
+		step = record{Place: q.Place, Name: strings.TrimSuffix(open.Name, limitedSuffix), At: r.b.now().UnixMilli(), ID: q.Token, Always: open.Always, outcome: *e.Outcome}
 	}
 	write := report{Number: h.Writes + 1, Steps: []record{step}, Block: h.Block}
 	if _, err := r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.write.Name()], Request: write}); err != nil {
@@ -111,6 +120,8 @@ func (s *stepRun) awaitGuest(ctx context.Context) ending {
 	w, x, r, t := s.w, s.w.x, s.r, &s.tries
 	p := x.board
 	w.release()
+	x.unmetGuests.Add(-1)
+	s.streamed = t.Token
 	x.describe(s.active, "runs "+r.Name+" on "+t.Node)
 	p.mu.Lock()
 	g := p.guest(r.Place, t.Token)
@@ -118,6 +129,9 @@ func (s *stepRun) awaitGuest(ctx context.Context) ending {
 	silence := time.NewTimer(guestFor)
 	defer silence.Stop()
 	for done := ctx.Done(); ; {
+		if x.awaitAttached(x.steps); x.steps.Err() != nil {
+			unwind()
+		}
 		p.mu.Lock()
 		left := guestFor - time.Since(g.seen)
 		g.gone = g.gone || g.ending == nil && left <= 0
@@ -135,7 +149,6 @@ func (s *stepRun) awaitGuest(ctx context.Context) ending {
 			p.streams.abandon(r.Place, t.Token)
 			t.Token, t.Node = "", ""
 			x.describe(s.active, "runs "+r.Name)
-			w.reacquire()
 			return *e
 		}
 		if changed {

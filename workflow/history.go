@@ -18,9 +18,10 @@ type history struct {
 	Begun   *begun   `json:"begun,omitempty"`
 	Steps   []record `json:"steps,omitempty"`
 	Signals []signal `json:"signals,omitempty"`
-	// Due is the time from which a node has to run the function, in Unix milliseconds. It does not change
-	// while the function runs, so steps need no write to the index of reminders.
-	Due int64 `json:"due,omitempty"`
+	// Due is when a sleeping workflow wakes, in Unix milliseconds. Asleep is set if the latest event has put
+	// the workflow to sleep. Otherwise it must run regardless of Due, which may come from a wrong clock.
+	Due    int64 `json:"due,omitempty"`
+	Asleep bool  `json:"asleep,omitempty"`
 	// Writes counts the writes of this round's runs, and Told the messages to the workflow.
 	Writes int `json:"writes,omitempty"`
 	Told   int `json:"told,omitempty"`
@@ -89,7 +90,9 @@ type record struct {
 	Until int64 `json:"u,omitempty"`
 	// Sum is the hash of a call's request.
 	Sum string `json:"h,omitempty"`
-	// ID of the call's command, if the function has set one.
+	// ID is the command ID of a call, if the function has set one. In the outcome of a Step with streamed
+	// output, it is the token of the last attempt. In a wait for a renamed workflow type, it is the Name
+	// that the step would have with the type's first name.
 	ID string `json:"i,omitempty"`
 	// Always: Cancel does not end the step.
 	Always bool `json:"a,omitempty"`
@@ -178,6 +181,7 @@ func (h history) apply(e event) history {
 	if e.Begun != nil {
 		return h
 	}
+	h.Asleep = told == 0 && e.Due != 0
 	if h.Told += told; told > 0 {
 		return h
 	}
@@ -204,17 +208,15 @@ func (h history) reminders() []persistence.Reminder {
 		return nil
 	case h.needsOperator():
 		return []persistence.Reminder{{Name: "run", Due: time.UnixMilli(blockedDue)}}
+	case h.Asleep:
+		return []persistence.Reminder{{Name: "run", Due: time.UnixMilli(h.Due)}}
 	}
-	due := h.Due
-	if due == h.Begun.At {
-		due += firstDue
-	}
-	return []persistence.Reminder{{Name: "run", Due: time.UnixMilli(due)}}
+	return []persistence.Reminder{{Name: "run", Due: time.UnixMilli(awakeDue)}}
 }
 
-// firstDue is the delay, in milliseconds, after which a new owner resumes a workflow that has not
-// slept yet. Most workflows finish sooner and never need the reminder.
-const firstDue = 250
+// awakeDue is the due time of a workflow that is not asleep. It is in the past on every clock, and is
+// constant, so that steps need no write to the index of reminders.
+const awakeDue = 1
 
 // places returns the latest record of each step, completed from the first one.
 func (h *history) places() map[string]record {
@@ -269,7 +271,7 @@ const changePrefix = "changed "
 
 func (r *record) isChange() bool { return strings.HasPrefix(r.Name, changePrefix) }
 
-// sideSuffix marks the place of a record that is not a step: the result of a child, or a deadline.
+// sideSuffix marks the place of a record that is not a step, such as the result of a child or a deadline.
 // Its name starts with changePrefix, so that older releases skip it.
 const sideSuffix = "="
 

@@ -27,7 +27,8 @@ var ErrQueueFull = sharding.Reject("workflow-queue-full")
 //
 // A slot belongs to a running attempt and not to a workflow. A workflow that sleeps, waits for a retry,
 // is blocked or has been terminated holds none. The slots of a crashed node are released after 30 seconds.
-// An attempt that cannot renew its slot for 20 seconds is canceled and counts as failed.
+// An attempt that cannot renew its slot for 20 seconds is canceled and counts as failed. Slots are
+// also renewed while the store is unavailable.
 //
 // Steps get their slots in the order of their arrival, and keep their place if their workflow moves.
 type Limit struct {
@@ -64,7 +65,7 @@ func NewLimit(name string, size func(key string) int) *Limit {
 }
 
 // For returns an option with which each attempt of a Step first waits for a slot of key. The wait does not
-// count toward the attempt's timeout. A Step can have only one Limit.
+// count toward the attempt's timeout or Settings.Deadline. A Step can have only one Limit.
 //
 // The key is stored as the ID of an entity. A key without a slash can be used by all tenants. A key with a
 // slash is checked like any other ID, so a Step can fail with sharding.ErrOtherTenant.

@@ -59,7 +59,7 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 		if held {
 			return
 		}
-		if x.leaving() || !x.a.Valid() { // the next owner takes over the place in the queue
+		if x.leaving() || x.detached.Load() != nil { // the next owner takes over the place in the queue
 			c.request.Ticket = ""
 		}
 		go c.free(life) // a call without a reply may have taken a slot
@@ -68,6 +68,7 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 	status := fmt.Sprintf("waits for a slot of %s/%s", c.limit.entity.Name(), c.key)
 	x.describe(s.active, status)
 	retry, backoff := wait.Backoff{Min: callPause, Max: time.Second, Jitter: 0.5}, wait.Backoff{Min: time.Second, Max: lastPause, Jitter: 0.5}
+	began, saved := time.Now(), s.last == nil
 	for waiting.Err() == nil && ctx.Err() == nil && (a.shielded || x.cancelled.Err() == nil) {
 		sent := time.Now()
 		granted, err := c.ask(waiting, c.limit.take, takeFor+slotTimeout)
@@ -81,12 +82,15 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 		case waiting.Err() != nil:
 			continue
 		case errors.Is(err, sharding.ErrOtherTenant):
-			w.reacquire()
 			return endingOf(r.Name, value{}, err), false
 		case code == sharding.UnknownType || code == sharding.Malformed:
 			x.block(&block{Place: r.Place, Code: true, Text: fmt.Sprintf("%q cannot get a slot: %v", r.Name, err)})
 		}
 		s.markWaiting()
+		if !saved && time.Since(began) >= takeFor {
+			saved = true
+			s.store() // keeps tries.Spent in case of a crash
+		}
 		switch {
 		case err == nil:
 			c.request.Queued = true
@@ -102,7 +106,6 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 	if x.steps.Err() != nil || life.Err() != nil {
 		unwind()
 	}
-	w.reacquire()
 	return e, false
 }
 
@@ -165,6 +168,9 @@ func (c *slotClient) hold(life context.Context, a *attempt, granted time.Time, t
 		sent := time.Now()
 		held, err := c.ask(life, c.limit.renew, slotTimeout)
 		switch {
+		case err != nil && awaitsStore(life, c.router, c.limit.entity.Name(), c.key, err):
+			lease.Reset(slotLease - time.Since(sent))
+			next.Reset(renewEvery)
 		case err != nil:
 			next.Reset(firstPause)
 		case !held:

@@ -7,8 +7,9 @@ import (
 
 // Option configures a Step. The zero Option has no effect.
 type Option struct {
-	attempts int
-	timeout  time.Duration
+	attempts   int
+	timeout    time.Duration
+	firstDelay time.Duration
 	// giveUp is the argument of GiveUpAfter, or -1 if that is invalid.
 	giveUp int
 	// limit may be nil. key selects its slots.
@@ -43,6 +44,7 @@ func (b *bound) merge(options []Option) Option {
 	o := Option{timeout: b.settings.StepTimeout}
 	for _, given := range options {
 		o.attempts, o.timeout, o.giveUp = cmp.Or(given.attempts, o.attempts), cmp.Or(given.timeout, o.timeout), cmp.Or(given.giveUp, o.giveUp)
+		o.firstDelay = cmp.Or(given.firstDelay, o.firstDelay)
 		if given.limit != nil {
 			o.limit, o.key = given.limit, given.key
 		}

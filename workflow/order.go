@@ -34,6 +34,8 @@ type order struct {
 	turns map[string]*turn
 	// waiting is the number of goroutines that wait for their turn.
 	waiting int
+	// yielded lists the goroutines that continue before the next step returns.
+	yielded []*turn
 	// running holds the goroutines that execute the function's code, and starting those that will as
 	// soon as they have a permit.
 	running, starting map[*Run]struct{}
@@ -99,20 +101,29 @@ func (o *order) pause(w *Run) {
 
 // dispatch lets the next step return, if it is its turn.
 func (o *order) dispatch() {
-	if o.waiting == 0 {
+	if o.waiting == 0 && len(o.yielded) == 0 {
 		return
 	}
 	if len(o.running) > 0 {
 		if !o.idleFor(blockedAfter) {
 			return
 		}
-		o.warnOvertaking()
+		if len(o.yielded) == 0 {
+			o.warnOvertaking()
+		}
 		for w := range o.running {
 			w.release() // the branch that it waits for may need the permit
 		}
 		clear(o.running)
 	}
 	if len(o.starting) > 0 {
+		return
+	}
+	if len(o.yielded) > 0 {
+		t := o.yielded[0]
+		o.yielded = o.yielded[1:]
+		o.wake(t.w)
+		close(t.granted)
 		return
 	}
 	i, ok := o.next()
@@ -237,4 +248,25 @@ func (w *Run) awaitTurn(place string) {
 		}
 	}
 	w.reacquire()
+}
+
+// yield blocks until the other goroutines that execute the function's code have reached their next step.
+func (w *Run) yield() {
+	x, t := w.x, &turn{w, make(chan struct{})}
+	x.mu.Lock()
+	x.order.yielded = append(x.order.yielded, t)
+	x.order.pause(w)
+	x.mu.Unlock()
+	if !closed(t.granted) {
+		w.release()
+		select {
+		case <-t.granted:
+		case <-x.steps.Done():
+		}
+	}
+	if w.reacquire(); x.steps.Err() != nil {
+		w.linger()
+		unwind()
+	}
+	w.resume()
 }

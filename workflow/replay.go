@@ -2,12 +2,14 @@ package workflow
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
@@ -26,6 +28,7 @@ func export(typ, id string, h history) (json.RawMessage, error) {
 	if h.Begun == nil {
 		return nil, ErrNotFound
 	}
+	h.Asleep = false // a replay does not need it
 	return json.Marshal(exported{typ, id, h})
 }
 
@@ -78,7 +81,7 @@ func (t *Type[I, O]) replay(history []byte, shuffle *rand.Rand) error {
 	}
 	h.Block, h.End = nil, nil
 	b := t.bind(nil, persistence.BindOptions{Logger: slog.New(slog.DiscardHandler), Now: func() time.Time { return millis(h.Begun.At) }}, nil)
-	x := b.prepare(&sharding.Activation{ID: e.ID, Assignment: &sharding.Assignment{Type: t.Name(), Router: nobody{}}}, nobody{}, h)
+	x := b.prepare(&sharding.Activation{ID: e.ID, Assignment: &sharding.Assignment{Type: t.Name(), Router: nobody{new(sync.Map)}}}, nobody{new(sync.Map)}, h)
 	x.replay = &replay{want: end, same: t.sameOutcome, show: t.show, shuffle: shuffle}
 	go x.run()
 	<-x.done
@@ -167,7 +170,26 @@ func (t *Type[I, O]) show(o *outcome) string {
 }
 
 // nobody is the Router of a replay, which stops at a query that is not in the history.
-type nobody struct{}
+type nobody struct {
+	// renamed has the first names of the children's types, by their current names.
+	renamed *sync.Map
+}
+
+// TypeName implements once.TypeNamer.
+func (n nobody) TypeName(name string) string {
+	v, _ := n.renamed.Load(name)
+	first, _ := v.(string)
+	return cmp.Or(first, name)
+}
+
+// declareName makes the first name of the type known to a replay, which has no node to ask.
+func (t *Type[I, O]) declareName(r sharding.Router) {
+	if w, ok := r.(*Run); ok {
+		if n, ok := w.x.a.Router.(nobody); ok {
+			n.renamed.Store(t.name, t.Formerly)
+		}
+	}
+}
 
 var errReplay = errors.New("workflow: a replay cannot call entities")
 

@@ -59,8 +59,10 @@ type waitingRead struct {
 
 	// elsewhere is set if the attempt of the position runs on an earlier owner.
 	elsewhere bool
-	answer    func(any, error)
-	timer     *time.Timer
+	// final is set if the position is the end of the attempt that has decided its step.
+	final  bool
+	answer func(any, error)
+	timer  *time.Timer
 }
 
 func (s *streams) lock() {
@@ -92,7 +94,7 @@ func (s *streams) unlock() {
 func (s *streams) next(w *waitingRead) readReply {
 	o, finished := s.current[w.Stream], s.finished.Load()
 	if o == nil {
-		if w.At.Complete || w.elsewhere && !finished {
+		if w.final || w.elsewhere && !finished {
 			return readReply{Next: w.At, Done: finished}
 		}
 		return readReply{Reset: w.At.Attempt != "", Done: finished}
@@ -120,9 +122,10 @@ func (r *runner) read(ctx context.Context, c *sharding.Call) (any, error) {
 	s.update(&h)
 	w := &waitingRead{}
 	w.readRequest, _ = c.Request.(readRequest)
-	if place, token, ok := strings.Cut(w.At.Attempt, ":"); ok && token != "" && !w.At.Complete {
+	if place, token, ok := strings.Cut(w.At.Attempt, ":"); ok && token != "" {
 		step := h.latest(place)
 		w.elsewhere = step.tries().Token == token
+		w.final = w.At.Complete && h.lastAttempt(place, token)
 	}
 	patience := readFor
 	if deadline, ok := ctx.Deadline(); ok {
@@ -132,6 +135,20 @@ func (r *runner) read(ctx context.Context, c *sharding.Call) (any, error) {
 		w.answer = answer
 		s.await(w, patience)
 	})
+}
+
+// lastAttempt reports whether the step at place has finished with the attempt that has the given token.
+func (h *history) lastAttempt(place, token string) bool {
+	i := slices.IndexFunc(h.Steps, func(r record) bool { return r.Place == place && r.Open == 0 })
+	if i < 0 {
+		return false
+	}
+	if id := h.Steps[i].ID; id != "" {
+		return id == token
+	}
+	runs := map[string]int{} // release 6 does not store the token
+	countRuns(runs, h.Steps)
+	return runs[place] == 1
 }
 
 var errTooManyReaders = errors.New("too many reads are waiting for the output of the workflow")
@@ -179,10 +196,9 @@ func (s *streams) update(h *history) {
 	}
 }
 
-// stop discards the output when the entity leaves memory. Waiting readers get no reply from here, because
+// dropReaders forgets the waiting readers when the entity leaves memory. They get no reply from here, because
 // package sharding sends their calls to the next owner.
-func (s *streams) stop() {
-	s.stopped.Store(true)
+func (s *streams) dropReaders() {
 	if !s.used.Load() {
 		return
 	}
@@ -192,6 +208,16 @@ func (s *streams) stop() {
 		w.timer.Stop()
 	}
 	s.readers = nil
+}
+
+// stop discards the readers and the output.
+func (s *streams) stop() {
+	s.stopped.Store(true)
+	if s.dropReaders(); !s.used.Load() {
+		return
+	}
+	s.lock()
+	defer s.unlock()
 	for _, o := range s.outputs {
 		s.memory.withdraw(o)
 	}

@@ -2,12 +2,18 @@ package workflow
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"log/slog"
+	"time"
 
+	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/sharding"
 )
 
 func newKey() string { return rand.Text() }
@@ -32,9 +38,13 @@ type report struct {
 type written struct {
 	Writes int   `json:"writes"`
 	Due    int64 `json:"due"`
+	// Moved asks a detached run to hand over its work.
+	Moved bool `json:"moved,omitempty"`
 }
 
-func wrote(r persistence.Result[history]) written { return written{r.State.Writes, r.State.Due} }
+func wrote(r persistence.Result[history]) written { return r.State.written() }
+
+func (h history) written() written { return written{Writes: h.Writes, Due: h.Due} }
 
 func decideReport(r persistence.Result[history], q report) ([]event, error) {
 	h := &r.State
@@ -77,8 +87,11 @@ type writer struct {
 	pending []record
 	// queued counts all records that were ever in pending, and stored those that are durable.
 	queued, stored int
-	writing        bool
-	changed        chan struct{} // closed when a write ends
+	// results is the value of queued after the latest outcome of a Step.
+	results int
+	// sending is the write in progress, or nil.
+	sending *report
+	changed chan struct{} // closed when a write ends
 	// number of the last write.
 	number int
 }
@@ -122,20 +135,29 @@ func (r *report) size() int {
 
 // write stores all pending records, and r. It returns the reply to the write with r. If the run has stopped, it
 // does not return.
-func (x *execution) write(r report) (last written) {
+func (x *execution) write(r report) written {
 	if x.replay != nil {
 		return x.replay.write(x, r)
 	}
+	last, ok := x.tryWrite(r)
+	if !ok {
+		unwind()
+	}
+	return last
+}
+
+// tryWrite is like write, but returns false if the run has stopped.
+func (x *execution) tryWrite(r report) (last written, ok bool) {
 	x.mu.Lock()
 	upto := x.queued
 	for alone := r.Due != 0 || r.Block != nil || r.End != nil || r.Again != nil; alone || x.stored < upto; {
-		if x.writing {
+		if x.sending != nil {
 			changed := x.changed
 			x.mu.Unlock()
 			select {
 			case <-changed:
 			case <-x.life.Done():
-				unwind()
+				return last, false
 			}
 			x.mu.Lock()
 			continue
@@ -147,25 +169,67 @@ func (x *execution) write(r report) (last written) {
 			batch.Steps = x.pending
 		}
 		batch.Run, batch.Number = x.name, x.number+1
-		x.pending, x.writing, x.changed = x.pending[n:], true, make(chan struct{})
+		x.pending, x.sending, x.changed = x.pending[n:], &batch, make(chan struct{})
 		x.mu.Unlock()
 		answer, ok := x.send(batch)
 		x.mu.Lock()
-		x.writing, last = false, answer
+		x.sending, last = nil, answer
 		if ok {
 			x.number = answer.Writes
 			x.stored += n
+		} else {
+			x.end()
 		}
 		close(x.changed)
 		x.bell.Ring()
 		if !ok {
 			x.mu.Unlock()
-			x.end()
-			unwind()
+			return last, false
 		}
 	}
 	x.mu.Unlock()
-	return last
+	return last, true
+}
+
+// send stores a report, with retries. It returns false if the run has stopped or been replaced.
+func (x *execution) send(q report) (written, bool) {
+	retry := wait.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
+	for {
+		x.awaitAttached(x.mailbox)
+		ctx := x.mailbox
+		if ctx.Err() != nil {
+			ctx = x.life
+		}
+		if x.over() {
+			return written{}, false
+		}
+		answer, err := x.sendOnce(ctx, q)
+		if err == nil || errors.Is(err, errReplaced) {
+			return answer, err == nil
+		}
+		if code := sharding.CodeOf(err); code == sharding.TooLarge || code == sharding.Failed {
+			x.b.log.Warn("workflow cannot be written", slog.String("entity_type", x.b.name), slog.String("entity_id", x.a.ID), slog.Any("error", err))
+		}
+		wait.Sleep(ctx, retry.Next())
+	}
+}
+
+// sendOnce passes a report to the workflow's entity. ctx is x.mailbox until that is closed, and then x.life.
+func (x *execution) sendOnce(ctx context.Context, q report) (written, error) {
+	if ctx == x.life {
+		d := finalWrite{q, make(chan finalAnswer, 1)}
+		select {
+		case x.finalWrites <- d:
+			got := <-d.answer
+			return got.written, got.err
+		case <-x.entityGone:
+		}
+	}
+	m := x.b.write
+	if q.Again != nil {
+		m = x.b.again
+	}
+	return m.Ask(ctx, x.a.Router, x.a.ID, q) // for sharding.DefaultTimeout
 }
 
 // stepKey returns the key of a step for other services. It is the same at each attempt, and no other step of

@@ -66,7 +66,7 @@ var trips = workflow.New("trip", func(ctx context.Context, w *workflow.Run, t Tr
 		if err != nil || guest.Mail == "" {
 			return false, err
 		}
-		return true, sendMail(ctx, w.Key(), guest.Mail)
+		return true, sendMail(ctx, sharding.Key(ctx), guest.Mail)
 	})
 })
 

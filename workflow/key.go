@@ -1,0 +1,41 @@
+package workflow
+
+import "log/slog"
+
+// Key returns an idempotency key to pass to an external service, such as a payment
+// provider. Call it inside a [Step]. Each step has its own key, which stays the same when
+// the step is retried.
+//
+// Deprecated: Call sharding.Key with the Step's context, which returns the same value. If the
+// Steps of several branches call Key on their parent's Run, they all get one key. A node logs an
+// error when it detects that, and the test kits block the workflow.
+func (w *Run) Key() string {
+	place := w.place()
+	if w.x.order != nil && w.inside.Load() == nil {
+		w.checkKeyCaller(place)
+	}
+	return w.x.stepKey(place)
+}
+
+const sharedKeyText = "a branch uses the key of another Run, so different steps get the same key: call sharding.Key with the context of the Step"
+
+// checkKeyCaller reports a request for the key of a Run whose own goroutine is waiting. A node keeps
+// running such a workflow, because the program may add something to the key that makes it unique.
+func (w *Run) checkKeyCaller(place string) {
+	x := w.x
+	x.mu.Lock()
+	_, parked := x.parked[w]
+	foreign := (parked || w.busy.Load()) && x.open > 0 && x.steps.Err() == nil
+	first, shared := w.lentKey == "", w.lentKey == place && x.open+x.finished > 1
+	if foreign {
+		w.lentKey = place
+	}
+	x.mu.Unlock()
+	switch {
+	case !foreign:
+	case first:
+		x.b.log.Error(sharedKeyText, slog.String("entity_type", x.b.name), slog.String("entity_id", x.a.ID), slog.String("step", place))
+	case shared && (x.b.watcher != nil || x.b.invocations.Check != nil):
+		x.block(&block{Place: place, Code: true, Text: sharedKeyText})
+	}
+}

@@ -1,0 +1,163 @@
+package workflow
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/wait"
+)
+
+// stopper is the stopping sequence of a run. A graceful stop cancels its contexts in this order:
+//
+//	mailbox ──> steps ──> life ──> function
+type stopper struct {
+	// mailbox is canceled when the run can no longer write through the mailbox of its own entity.
+	mailbox      context.Context //nolint:containedctx // a phase of the run
+	closeMailbox context.CancelFunc
+	// steps is canceled when no more steps may start.
+	steps    context.Context //nolint:containedctx // as above
+	endSteps context.CancelFunc
+	// life is canceled when the run may no longer do anything. Its goroutines then exit.
+	life    context.Context //nolint:containedctx // as above
+	endLife context.CancelFunc
+	// function is the parent of the function's context. It lasts until no handed-over attempt is left,
+	// because a Step may use that context instead of its own.
+	function    context.Context //nolint:containedctx // as above
+	endFunction context.CancelFunc
+
+	// working is the number of Steps in progress, and handed the number of those that have been handed
+	// over. idle, if not nil, is closed when no Step is left. All three change under execution.mu.
+	working int
+	handed  atomic.Int64
+	idle    chan struct{}
+	// bell rings when a Step or a write has finished.
+	bell wait.Bell
+	// finalWrites passes writes to the entity while it stops, and entityGone is closed when it accepts
+	// no more. Both are set before closeMailbox is called.
+	finalWrites chan finalWrite
+	entityGone  chan struct{}
+}
+
+func (s *stopper) init() {
+	s.life, s.endLife = context.WithCancel(context.Background())
+	s.function, s.endFunction = context.WithCancel(context.Background())
+	s.mailbox, s.closeMailbox = context.WithCancel(s.life)
+	s.steps, s.endSteps = context.WithCancel(s.life)
+	s.bell = wait.NewBell()
+}
+
+// end stops the run. Handed-over attempts continue.
+func (s *stopper) end() {
+	if s.endLife(); s.handed.Load() == 0 {
+		s.endFunction()
+	}
+}
+
+// over reports whether the run may no longer do anything.
+func (s *stopper) over() bool { return s.life.Err() != nil }
+
+// leaving reports whether the run is being stopped gracefully.
+func (s *stopper) leaving() bool { return s.steps.Err() != nil && !s.over() }
+
+// finalWrite is a write for the runner to store while the entity stops.
+type finalWrite struct {
+	report
+	answer chan finalAnswer
+}
+
+type finalAnswer struct {
+	written
+	err error
+}
+
+// serveFinalWrites stores the writes of a leaving run until it has stopped, a write fails or ctx is done.
+func (s *stopper) serveFinalWrites(ctx context.Context, store func(report) (written, error)) {
+	defer close(s.entityGone)
+	for {
+		select {
+		case d := <-s.finalWrites:
+			answer, err := store(d.report)
+			if d.answer <- (finalAnswer{answer, err}); err != nil {
+				return
+			}
+		case <-s.life.Done():
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// leave starts a graceful stop. No new step starts, and the run stops when the results of the steps in
+// progress are stored. If moving is set, attempts are handed over by the given time instead.
+func (x *execution) leave(moving bool, by time.Time) {
+	x.finalWrites, x.entityGone = make(chan finalWrite), make(chan struct{})
+	x.resetOwners()
+	x.closeMailbox()
+	go func() {
+		if x.versions.passed.Load() {
+			x.runOn()
+		}
+		x.endSteps()
+		if !moving {
+			x.saveCheckpoints()
+		}
+		x.drain(moving, by)
+	}()
+}
+
+// drain stores records until all Steps have finished or been handed over, and then stops the run.
+func (x *execution) drain(moving bool, by time.Time) {
+	for !x.over() {
+		var aged <-chan time.Time
+		if moving {
+			if again := x.handOver(by, ""); again > 0 {
+				aged = time.After(again)
+			}
+		}
+		x.tryWrite(report{}) // now, because there may be no time left after the steps
+		x.mu.Lock()
+		more := len(x.pending) > 0
+		if !more && x.sending == nil && x.working == int(x.handed.Load()) {
+			x.end()
+		}
+		x.mu.Unlock()
+		if more {
+			continue
+		}
+		select {
+		case <-x.bell:
+		case <-aged:
+		case <-x.life.Done():
+		}
+	}
+}
+
+// maxRunOn limits runOn, during which calls to the shard's entities wait.
+const maxRunOn = time.Second
+
+// runOn lets a run continue until it returns or waits. After a rollback, the next owner may run an
+// older program that could not resume the workflow.
+func (x *execution) runOn() {
+	ctx, cancel := context.WithTimeout(x.life, maxRunOn)
+	defer cancel()
+	for waits := false; !waits && wait.Sleep(ctx, maxRunOn/100); {
+		x.mu.Lock()
+		waits = x.active == 0
+		x.mu.Unlock()
+	}
+}
+
+// resetOwners records that the steps in progress have not crashed this node. See maxOwners.
+func (x *execution) resetOwners() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for place, d := range x.activeSteps {
+		if d.open > 1 {
+			x.addPending(record{Place: place, At: x.b.now().UnixMilli(), Open: 1, outcome: outcome{value: d.tries}})
+		} else if d.unsaved {
+			x.addPending(record{Place: place, At: d.At, Open: 1, outcome: outcome{value: d.tries}})
+		}
+	}
+}

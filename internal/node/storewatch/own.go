@@ -27,6 +27,7 @@ func (s *Store) Own(ctx context.Context, types map[string]int) error {
 		err := journal.Own(ctx, s.Journal, s.cfg.Cluster, types)
 		if err == nil {
 			s.warnIfRenamed(ctx, types)
+			s.WarnIfStranded(ctx, types)
 			return nil
 		}
 		if !Unanswered(err) {

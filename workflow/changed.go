@@ -13,7 +13,7 @@ import (
 // returnedSuffix follows the prefix of a branch in the place of the record that marks its end.
 const returnedSuffix = "#returned" + sideSuffix
 
-// versions holds what a run knows about code changes. It is guarded by execution.mu.
+// versions holds the state of Changed in one run. It is guarded by execution.mu.
 type versions struct {
 	// results has the result of Changed by record name. A recorded true overrides a false, because
 	// release 6 could return both for one name.
@@ -118,7 +118,9 @@ func (w *Run) skipChanges() (next record, ok bool) {
 // markReturned records that a branch has returned.
 func (w *Run) markReturned() {
 	x, place := w.x, w.branch+returnedSuffix
-	w.skipChanges()
+	if _, early := w.skipChanges(); early {
+		return // this code does not match the history
+	}
 	if _, ok := x.known[place]; ok {
 		x.markVisited(place)
 	} else if x.replay == nil && x.steps.Err() == nil {

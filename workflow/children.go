@@ -48,7 +48,7 @@ const childWait = 50 * time.Millisecond
 type children struct {
 	mu      sync.Mutex
 	started map[childKey]bool
-	// tracked holds those that the function has not waited for yet.
+	// tracked holds the children that the function has not waited for yet.
 	tracked map[childKey]*child
 	// resultBytes is the size of the stored results.
 	resultBytes int

@@ -210,7 +210,7 @@ func (h *history) executors() map[string]string {
 	return nodes
 }
 
-// attach makes the workflow's detached run, if this node has one, the run of the entity.
+// attach connects the entity to the workflow's detached run, if this node has one.
 func (r *runner) attach(h *history) {
 	x := r.b.detached.attach(r.a.ID, h)
 	if x == nil {

@@ -3,6 +3,9 @@ package workflow_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,6 +47,46 @@ func TestHistoriesOfEndedWorkflowsAreDeletedInTime(t *testing.T) {
 		<-time.After(3 * day)
 		if got, err := f.Wait(within(t, time.Minute), w.client, "long"); got != 6 || err != nil {
 			t.Errorf("got %d, %v, want one that has not ended untouched", got, err)
+		}
+	})
+}
+
+// damagedStore cannot read the workflows whose ID ends with 0 while damaged is set.
+type damagedStore struct {
+	journal.Journal
+	damaged atomic.Bool
+}
+
+func (s *damagedStore) Unwrap() journal.Journal { return s.Journal }
+
+func (s *damagedStore) Read(ctx context.Context, stream journal.Stream, after uint64, limit int) (journal.Page, error) {
+	if s.damaged.Load() && stream.Type == "job" && strings.HasSuffix(stream.ID, "0") {
+		return journal.Page{}, &journal.CorruptError{Stream: stream, Seq: 1, What: "event", Err: errPlanned}
+	}
+	return s.Journal.Read(ctx, stream, after, limit)
+}
+
+func TestSweepContinuesAfterError(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newType("job", func(context.Context, *workflow.Run, int) (int, error) { return 0, nil })
+		f.KeepEnded = time.Minute
+		store := &damagedStore{Journal: memory.New()}
+		w := newWorld(t, 1, store, f)
+		for i := range 50 {
+			must[int](t)(f.Run(t.Context(), w.client, fmt.Sprint(i), 0))
+		}
+		for _, want := range []int{5, 0} {
+			store.damaged.Store(want > 0)
+			pause(t.Context(), time.Hour)
+			left := 0
+			for i := range 50 {
+				if _, err := f.Status(t.Context(), w.client, fmt.Sprint(i)); !errors.Is(err, workflow.ErrNotFound) {
+					left++
+				}
+			}
+			if left != want {
+				t.Errorf("got %d remaining workflows, want %d", left, want)
+			}
 		}
 	})
 }

@@ -26,7 +26,8 @@ var ErrQueueFull = sharding.Reject("workflow-queue-full")
 // it to Config.Entities on every node. Steps of different workflow types can share a Limit.
 //
 // A slot belongs to a running attempt and not to a workflow. A workflow that sleeps, waits for a retry,
-// is blocked or has been terminated holds none. The slots of a crashed node are released after 30 seconds.
+// or has been terminated holds none, and a blocked one only until its running attempts return.
+// The slots of a crashed node are released after 30 seconds.
 // An attempt that cannot renew its slot for 20 seconds is canceled and counts as failed. Slots are
 // also renewed while the store is unavailable.
 //

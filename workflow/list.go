@@ -174,7 +174,8 @@ type Stats struct {
 	Ended map[Stage]uint64
 	// NotUndone counts rejected steps whose context came from [Run.Always].
 	NotUndone uint64
-	// HandedOver is the number of Steps that still run on this node although their shard has moved.
+	// HandedOver is the number of Steps that still run on this node although their shard has moved. It
+	// includes one Step of each workflow that waits for the store after a failed write.
 	HandedOver int
 }
 

@@ -182,7 +182,7 @@ func (n nobody) TypeName(name string) string {
 	return cmp.Or(first, name)
 }
 
-// declareName makes the first name of the type known to a replay, which has no node to ask.
+// declareName passes the first name of the type to a replay, which has no node to ask.
 func (t *Type[I, O]) declareName(r sharding.Router) {
 	if w, ok := r.(*Run); ok {
 		if n, ok := w.x.a.Router.(nobody); ok {

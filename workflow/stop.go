@@ -26,7 +26,7 @@ type stopper struct {
 	function    context.Context //nolint:containedctx // as above
 	endFunction context.CancelFunc
 
-	// working is the number of Steps in progress, and handed the number of those that have been handed
+	// working is the number of Steps in progress, and handed is how many of them have been handed
 	// over. idle, if not nil, is closed when no Step is left. All three change under execution.mu.
 	working int
 	handed  atomic.Int64

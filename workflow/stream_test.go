@@ -295,3 +295,30 @@ func TestStreamMemoryIsLimited(t *testing.T) {
 		}
 	})
 }
+
+// TestStreamOfReplacedAttempt reads from the end of each attempt after the output is gone.
+func TestStreamOfReplacedAttempt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		out := workflow.Stream[int]("out")
+		f := oneStep(func(ctx context.Context) (int, error) {
+			if err := out.Write(ctx, 1); err != nil || workflow.Attempt(ctx) > 1 {
+				return 0, err
+			}
+			return 0, workflow.RetryAfter(errPlanned, 15*time.Second)
+		})
+		w := newWorld(t, 1, nil, f)
+		mustStart(t.Context(), t, f, w.client, "x", 0)
+		read := func(at workflow.Position) workflow.Part[int] {
+			pause(t.Context(), 10*time.Second)
+			return must[workflow.Part[int]](t)(out.Read(t.Context(), w.client, f, "x", at))
+		}
+		failed, succeeded := read(workflow.Position{}).Next, read(workflow.Position{}).Next
+		w.restart(f)
+		if got := read(failed); !got.Reset || !got.Done {
+			t.Errorf("after the failed attempt: got %+v, want a reset", got)
+		}
+		if got := read(succeeded); got.Reset || !got.Done {
+			t.Errorf("after the successful attempt: got %+v, want no reset", got)
+		}
+	})
+}

@@ -1,6 +1,6 @@
 // Package handover tracks the attempts of workflow Steps that still run on a node after their shard has
-// moved. Package workflow adds them to a [Set]. The node reads the Set to delay its shutdown, to protect
-// its ECS task and to report its status.
+// moved or their entity has stopped. Package workflow adds them to a [Set]. The node reads the Set to delay
+// its shutdown, to protect its ECS task and to report its status.
 package handover
 
 import (

@@ -349,3 +349,32 @@ func TestTwoOwnersAreAViolation(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestExplainMoney(t *testing.T) {
+	for last, want := range map[string]string{
+		"":                        "no workflow, so the difference is lost",
+		`{"end":{}}`:              "has finished, so the difference is lost",
+		`{"steps":[]}`:            "unfinished workflow, whose last write",
+		`{"block":{"x":"stuck"}}`: "unfinished workflow, which is blocked",
+	} {
+		records, histories := transfers()
+		histories["b"] = nil
+		found := Transfers(records, histories)
+		if err := ExplainMoney(t.Context(), oneWorkflow{last: last}, "acme", found); err != nil || found[0].Rule != MoneyConserved || !strings.Contains(found[0].Text, want) {
+			t.Errorf("got %v, %v, want a violation with %q", found, err, want)
+		}
+	}
+}
+
+// oneWorkflow is a store that has the last event of the remittance "done", unless that is empty.
+type oneWorkflow struct {
+	journal.Streams
+	last string
+}
+
+func (w oneWorkflow) Read(_ context.Context, s journal.Stream, _ uint64, _ int) (page journal.Page, _ error) {
+	if w.last != "" && s.Type == "transfer" && s.ID == "acme/done" {
+		page.Events = []journal.Recorded{{Seq: 1, Event: journal.Event{Payload: []byte(w.last)}}}
+	}
+	return page, nil
+}

@@ -39,7 +39,9 @@ type Config struct {
 	Registry *owners.Registry
 	// Histories reads the accounts from the store in the end; nil when nobody can.
 	Histories func(ctx context.Context) (check.Histories, error)
-	Logger    *slog.Logger
+	// Explain adds details from the store to the violations of transfers. Optional.
+	Explain func(ctx context.Context, found []check.Violation) error
+	Logger  *slog.Logger
 }
 
 // sharded is a target that knows where shards are.
@@ -156,8 +158,11 @@ func judge(ctx context.Context, cfg Config, result *report.Result, records []loa
 		return fmt.Errorf("scenario: reading the histories: %w", err)
 	}
 	add("ledger", check.Ledger(records, histories))
-	add("transfers", check.Transfers(records, histories))
-	return nil
+	if found = check.Transfers(records, histories); len(found) > 0 && cfg.Explain != nil {
+		err = cfg.Explain(ctx, found)
+	}
+	add("transfers", found)
+	return err
 }
 
 // quiet reads the histories when all transfers have ended, or after a while as they

@@ -64,6 +64,7 @@ func (r *runCmd) onECS(ctx context.Context) error {
 			return fmt.Errorf("--store: %w", err)
 		}
 		run.Histories = func(ctx context.Context) (check.Histories, error) { return histories(ctx, r.Store, r.Tenant) }
+		run.Explain = explainer(r.Store, r.Tenant)
 	}
 	return r.do(ctx, run, r.Store)
 }
@@ -90,4 +91,16 @@ func histories(ctx context.Context, url, tenant string) (check.Histories, error)
 	}
 	defer store.Close() //nolint:errcheck // it was only read
 	return check.ReadHistories(ctx, store, tenant)
+}
+
+// explainer returns a function that looks up the workflows of remittances in a store.
+func explainer(url, tenant string) func(context.Context, []check.Violation) error {
+	return func(ctx context.Context, found []check.Violation) error {
+		store, err := open.Open(ctx, url, open.Config{})
+		if err != nil {
+			return err
+		}
+		defer store.Close() //nolint:errcheck // it was only read
+		return check.ExplainMoney(ctx, store, tenant, found)
+	}
 }

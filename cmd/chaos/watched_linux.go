@@ -45,6 +45,7 @@ func (r *runCmd) watched(ctx context.Context, target running, store string, log 
 	err = r.do(ctx, scenario.Config{
 		Target: target, Plan: plan, Load: r.load(), Registry: registry, Logger: log,
 		Histories: func(ctx context.Context) (check.Histories, error) { return histories(ctx, store, r.Tenant) },
+		Explain:   explainer(store, r.Tenant),
 	}, open.Name(store))
 	stop()
 	wg.Wait()

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 )
 
 // events returns a response with one server-sent event for each choice.
@@ -35,12 +36,21 @@ func TestOpenAIProvider(t *testing.T) {
 				`{"delta":{"tool_calls":[{"index":0,"id":"c1","function":{"name":"remember","arguments":"{\"no"}}]}}`,
 				`{"delta":{"tool_calls":[{"index":0,"function":{"arguments":"te\":\"tea\"}"}}]}}`,
 				`{"delta":{"tool_calls":[{"index":1,"id":"c2","function":{"name":"other","arguments":"{}"}}]}}`) + done,
-			call: &Call{"c1", "remember", `{"note":"tea"}`},
+			call: &Call{"c1", "remember", `{"note":"tea"}`, ""},
 		},
-		"too long":     {body: events(`{"delta":{"content":"` + strings.Repeat("a", maxReply+1) + `"}}`), text: "\n[The reply was too long, and has been cut off.]"},
-		"interrupted":  {body: hello, text: "Hello", failure: "incomplete"},
-		"error event":  {body: `data: {"error":{"message":"overloaded"}}` + "\n\n" + done, failure: "overloaded"},
-		"error status": {status: http.StatusUnauthorized, body: "wrong key", failure: "401 Unauthorized: wrong key"},
+		"first index is 1": {
+			body: events(
+				`{"delta":{"tool_calls":[{"index":1,"id":"c1","function":{"name":"remember","arguments":"{"}}]}}`,
+				`{"delta":{"tool_calls":[{"index":2,"id":"c2","function":{"name":"other"}},{"index":1,"function":{"arguments":"}"}}]}}`) + done,
+			call: &Call{"c1", "remember", "{}", ""},
+		},
+		"filtered":       {body: events(`{"delta":{},"finish_reason":"content_filter"}`) + done, failure: "content_filter"},
+		"no tokens left": {body: events(`{"delta":{},"finish_reason":"length"}`), failure: "length"},
+		"truncated text": {body: hello + events(`{"delta":{},"finish_reason":"length"}`) + done, text: "Hello"},
+		"too long":       {body: events(`{"delta":{"content":"` + strings.Repeat("a", maxReply+1) + `"}}`), text: "\n[The reply was too long, and has been cut off.]"},
+		"interrupted":    {body: hello, text: "Hello", failure: "incomplete"},
+		"error event":    {body: `data: {"error":{"message":"overloaded"}}` + "\n\n" + done, failure: "overloaded"},
+		"error status":   {status: http.StatusUnauthorized, body: "wrong key", failure: "401 Unauthorized: wrong key"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mux := http.NewServeMux()
@@ -82,5 +92,50 @@ func TestOpenAIProvider(t *testing.T) {
 				t.Errorf("got %q, %+v, %v, want %q, %+v, %q", &text, call, err, tt.text, tt.call, tt.failure)
 			}
 		})
+	}
+}
+
+func TestUnknownFieldsOfToolCall(t *testing.T) {
+	const sent = `{"extra_content":{"google":{"thought_signature":"c2ln"}},"function":{"arguments":"{}","n":12345678901234567890,"name":"remember"},"id":"c1","type":"function"}`
+	call, err := readCompletion(strings.NewReader(events(
+		`{"delta":{"tool_calls":[`+sent+`]}}`, `{"delta":{"tool_calls":[{"extra_content":null,"function":null}]},"finish_reason":"tool_calls"}`)), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := json.Marshal(chatOf(nil, []Message{{Role: "assistant", Call: call}, {Role: "tool"}})[1].ToolCalls[0])
+	if string(got) != sent || err != nil {
+		t.Errorf("got %s, %v, want %s", got, err, sent)
+	}
+}
+
+// inProcess is an HTTP transport that calls a handler, so that it works in virtual time.
+type inProcess http.HandlerFunc
+
+func (f inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	f(w, r)
+	return w.Result(), nil
+}
+
+// TestThrottledAndFilteredTurn checks that a turn waits as the provider asks, and that an empty reply is free.
+func TestThrottledAndFilteredTurn(t *testing.T) {
+	var sent []time.Time
+	http.DefaultClient.Transport = inProcess(func(w http.ResponseWriter, _ *http.Request) {
+		if sent = append(sent, time.Now()); len(sent) == maxAttempts {
+			_, _ = io.WriteString(w, events(`{"delta":{},"finish_reason":"content_filter"}`))
+			return
+		}
+		w.Header().Set("Retry-After", []string{"7", time.Now().Add(8 * time.Second).UTC().Format(http.TimeFormat)}[len(sent)-1])
+		w.WriteHeader(http.StatusTooManyRequests)
+	})
+	defer func() { http.DefaultClient.Transport = nil }()
+	simulate(t, 1, func(s service) {
+		model = openAI{url: "http://127.0.0.1", model: "tiny"}
+		s.say("1", "hello")
+		s.until("1", finished)
+		s.wantTotals(0, trialCredits)
+	})
+	if len(sent) != maxAttempts || min(sent[1].Sub(sent[0]), sent[2].Sub(sent[1])) < 7*time.Second {
+		t.Errorf("got requests at %v, want three that are 7 s apart", sent)
 	}
 }

@@ -131,7 +131,7 @@ func (s *Session) add(m Message) {
 func encodedSize(m Message) int {
 	text := m.Text
 	if m.Call != nil {
-		text += m.Call.ID + m.Call.Name + m.Call.Arguments
+		text += m.Call.ID + m.Call.Name + m.Call.Arguments + m.Call.Extra
 	}
 	size := 100 + len(text)
 	for _, r := range text {

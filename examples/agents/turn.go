@@ -74,7 +74,7 @@ func converse(ctx context.Context, w *workflow.Run, session string) error {
 	for range maxToolCalls {
 		got, err := workflow.Step(ctx, w, "generate", func(ctx context.Context) (reply, error) {
 			return generate(ctx, session)
-		}, generating.For(accountOf(session)), workflow.GiveUpAfter(maxAttempts))
+		}, generating.For(accountOf(session)), workflow.GiveUpAfter(maxAttempts), workflow.FirstDelay(time.Second))
 		if err != nil {
 			return err
 		}

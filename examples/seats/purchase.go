@@ -123,7 +123,7 @@ func purchase(ctx context.Context, w *workflow.Run, o Order) (Ticket, error) {
 		if err != nil {
 			return struct{}{}, err
 		}
-		return api.Post[struct{}](ctx, flags.Provider+"/mails", w.Key(), map[string]any{"to": c.Email, "ticket": ticket})
+		return api.Post[struct{}](ctx, flags.Provider+"/mails", sharding.Key(ctx), map[string]any{"to": c.Email, "ticket": ticket})
 	}) // the ticket is valid even if no receipt can be sent
 	return ticket, nil
 }
@@ -143,6 +143,6 @@ func pay(ctx context.Context, w *workflow.Run, customer string, cents int) error
 // ask sends a request about this purchase to the payment provider.
 func ask[R any](ctx context.Context, w *workflow.Run, what string, in any) (R, error) {
 	return workflow.Step(ctx, w, what, func(ctx context.Context) (R, error) {
-		return api.Post[R](ctx, flags.Provider+"/"+what+"/"+url.PathEscape(w.ID()), w.Key(), in)
+		return api.Post[R](ctx, flags.Provider+"/"+what+"/"+url.PathEscape(w.ID()), sharding.Key(ctx), in)
 	}, workflow.Timeout(5*time.Second))
 }

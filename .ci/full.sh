@@ -239,7 +239,7 @@ step_ecs() {
 	go test -count=1 -v -tags ecslab -timeout 30m ./ecslab/generated
 	need_postgresql
 	go test -count=1 -v -tags ecslab -timeout 30m ./ecslab/internal/longsteps
-	pg_virtualenv go test -count=1 -v -tags compat -timeout 30m -run '^TestLongStepsInUpdateAndRollback$' ./internal/compat
+	pg_virtualenv go test -count=1 -v -tags compat -timeout 30m -run '^TestLongStepsIn' ./internal/compat
 	go test -count=1 -v -tags ecslab -timeout 30m -run '^TestTheLabOfTheManualRuns$' ./docs
 }
 

@@ -36,7 +36,7 @@ rules:
     steps: [histories, planted, stores, chaos]
   - paths: [workflow, schedule, internal/encoding/**, internal/node/wakeup]
     steps: [histories, chaos]
-  - paths: [workflow, internal/call/handover, internal/compat/replies, internal/compat/long_steps_test.go]
+  - paths: [workflow, internal/call/handover, internal/compat/replies, internal/compat/long_steps_test.go, internal/compat/outage_steps_test.go]
     steps: [ecs]
   - paths: [persistence/journal/**, cmd/demo-bank/internal/statement]
     steps: [stores]

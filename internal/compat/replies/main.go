@@ -20,6 +20,8 @@ import (
 type order struct {
 	Steps   int `json:"steps"`
 	Seconds int `json:"seconds"`
+	// Free is set if the steps do not charge, and so do not need the store.
+	Free bool `json:"free,omitempty"`
 }
 
 func main() {
@@ -30,7 +32,7 @@ func main() {
 		for i := 0; i < o.Steps && err == nil; i++ {
 			charged, err = workflow.Step(ctx, w, "generate", func(ctx context.Context) (int, error) {
 				fmt.Printf("attempt started: %s/%d\n", w.ID(), i) //nolint:forbidigo // the tests count these lines
-				if err := generate(ctx, time.Duration(o.Seconds)*time.Second); err != nil {
+				if err := generate(ctx, time.Duration(o.Seconds)*time.Second); err != nil || o.Free {
 					return 0, err
 				}
 				return charge.Ask(sharding.CommandID(ctx, w.Key()), sharding.RouterOf(ctx), w.ID(), 1)

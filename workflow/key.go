@@ -36,6 +36,6 @@ func (w *Run) checkKeyCaller(place string) {
 	case first:
 		x.b.log.Error(sharedKeyText, slog.String("entity_type", x.b.name), slog.String("entity_id", x.a.ID), slog.String("step", place))
 	case shared && (x.b.watcher != nil || x.b.invocations.Check != nil):
-		x.block(&block{Place: place, Code: true, Text: sharedKeyText})
+		x.block(&block{Place: place, Text: sharedKeyText})
 	}
 }

@@ -46,6 +46,8 @@ type keeper struct {
 	leaving atomic.Int32
 	bell    wait.Bell
 	seed    maphash.Seed
+	// warnedOfTimer is set once a canceled timer has been logged.
+	warnedOfTimer atomic.Bool
 
 	// mu is locked after a slot's lock, never before one.
 	mu     sync.Mutex

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
+
+	"github.com/holdfast-go/holdfast/sharding/passivation"
 )
 
 // MaxTimers is the maximum number of timers per entity.
@@ -34,6 +37,9 @@ type timer struct {
 	clock  *time.Timer
 	// queued: the call waits or runs. stopped: the call must not run any more.
 	queued, stopped bool
+	// startedBy is the name of the timer whose call has started this one, or "" for any other call.
+	// A repeating timer has its own name here once it has fired.
+	startedBy string
 }
 
 // StartTimer starts a timer for the entity whose handler received ctx.
@@ -46,10 +52,14 @@ type timer struct {
 // As with Tell, the reply is discarded. A call that fails, is rejected or is lost is
 // counted and reported to Events.TellLost.
 //
+// An idle entity stays in memory until the timer has fired once. This does not apply to a
+// timer that another timer's call has started, and the calls of timers do not reset the idle
+// time. Periodic work therefore does not prevent passivation.
+//
 // Timers are not durable. They are canceled when the entity is passivated, is evicted
-// after a failure, or moves. They do not keep an entity in memory, and their calls do
-// not reset its idle time. For work that must happen, use a reminder of package
-// persistence.
+// after a failure, or moves. If automatic passivation cancels a timer that has never fired,
+// the node logs a warning, once per entity type. For work that must happen, use a reminder of
+// package persistence.
 //
 // StartTimer returns an error if ctx does not belong to a running call, t is invalid,
 // or the entity already has [MaxTimers] timers.
@@ -89,6 +99,9 @@ func StartTimer(ctx context.Context, t Timer) error {
 			x.timers = map[string]*timer{}
 		}
 		started := &timer{Timer: t, entity: e}
+		if run := e.work.Load(); run != nil && run.call != nil && run.call.timer != nil {
+			started.startedBy = run.call.timer.Name
+		}
 		started.call = &call{slot: h.slot, def: def, id: e.id, decoded: true, tell: true, control: controlTimer, timer: started}
 		x.timers[t.Name] = started
 		started.clock = time.AfterFunc(t.After, started.fire)
@@ -131,6 +144,40 @@ func (e *entity) stopTimers() {
 		t.stop()
 	}
 	x.timers = nil
+}
+
+// awaitsTimer reports whether a timer keeps the idle entity in memory. The slot's lock must be held.
+func (e *entity) awaitsTimer() bool {
+	return e.findTimer(func(t *timer) bool { return t.startedBy == "" }) != nil
+}
+
+// findTimer returns a matching timer, or nil. The slot's lock must be held.
+func (e *entity) findTimer(match func(*timer) bool) *timer {
+	if x := e.host.extras[e]; x != nil {
+		for _, t := range x.timers {
+			if match(t) {
+				return t
+			}
+		}
+	}
+	return nil
+}
+
+// warnOfTimers logs that passivation is about to cancel a timer that has never fired.
+func (e *entity) warnOfTimers(why passivation.Verdict) {
+	s := e.host.slot
+	s.mu.Lock()
+	t := e.findTimer(func(t *timer) bool { return t.startedBy != t.Name })
+	s.unlock()
+	if t == nil || s.region.keeper.warnedOfTimer.Swap(true) {
+		return
+	}
+	setting := "Passivation"
+	if why == passivation.Idle {
+		setting = "PassivateAfter"
+	}
+	s.region.set.cfg.Logger.Warn("passivation has canceled a timer before it fired: raise the setting, or use a reminder",
+		slog.String("entity_type", s.region.def.Name), slog.String("entity_id", e.id), slog.String("timer", t.Name), slog.String("setting", setting))
 }
 
 // fire queues the timer's call with its entity.
@@ -190,6 +237,7 @@ func (e *entity) runTimer(c *call) {
 	}
 	s.mu.Lock()
 	if t.Repeat && !t.stopped {
+		t.startedBy = t.Name
 		t.clock.Reset(t.After)
 	}
 	if err != nil {

@@ -210,3 +210,22 @@ func TestTimersThatCannotBeStartedSayWhy(t *testing.T) {
 		}
 	})
 }
+
+// An idle entity waits for its timer, and is passivated afterwards even if the timer repeats.
+func TestTimerLongerThanIdleTime(t *testing.T) {
+	for _, repeat := range []bool{false, true} {
+		bubble(t, func(t *testing.T) {
+			a := newAlarms()
+			a.typ.PassivateAfter = 10 * time.Second
+			n := newWorld(t, 1, nil, a.typ).Nodes[0]
+			timer := ring("t", time.Minute, "late")
+			timer.Repeat = repeat
+			shardtest.MustAsk(within(t, time.Hour), t, a.set, n, "e", timer)
+			elapse(3 * time.Minute)
+			a.want(t, "e late 1 at 1m0s")
+			if s := n.Stats()["alarms"]; s.Passivated != 1 || s.Entities != 0 {
+				t.Errorf("repeat %v: got %+v, want the entity passivated", repeat, s)
+			}
+		})
+	}
+}

@@ -119,15 +119,27 @@ func (s *slot) nextOwner() (member.NodeID, bool) {
 	return to, s.row.State == placement.Moving && to != "" && to != s.region.set.self.ID
 }
 
-// sendState sends the entity's state to the next owner. It runs on the entity's goroutine, after
-// its last call.
-func (e *entity) sendState() {
-	h := e.host
-	region := h.slot.region
-	if region.def.Handoff != HandoffTransfer || e.behavior == nil || !h.Valid() {
+// stopAndTransfer stops the entity of a stopping shard, and sends its state to the next owner.
+func (e *entity) stopAndTransfer() {
+	b := e.behavior
+	if _, late := b.(interface{ exportsAfterStop() }); late {
+		e.drop(nil)
+		e.sendState(b)
 		return
 	}
-	c, ok := e.behavior.(Carrier)
+	e.sendState(b)
+	e.drop(nil)
+}
+
+// sendState sends the entity's state to the next owner. It runs on the entity's goroutine, after
+// its last call.
+func (e *entity) sendState(b Behavior) {
+	h := e.host
+	region := h.slot.region
+	if region.def.Handoff != HandoffTransfer || !h.Valid() {
+		return
+	}
+	c, ok := b.(Carrier)
 	if !ok {
 		return
 	}

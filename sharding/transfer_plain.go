@@ -34,8 +34,15 @@ func (t *Type[S]) transferProblem() error {
 	return codec.LosesFields("state", reflect.TypeFor[S]())
 }
 
+// exportsAfterStop reverses the order of Carrier, so that the next owner does not receive data that OnStop has
+// already flushed.
+func (*plain[S]) exportsAfterStop() {}
+
 // Export implements Carrier.
 func (p *plain[S]) Export(context.Context) ([]byte, error) {
+	if p.broken {
+		return nil, errors.New("OnStop has panicked, so the state may be inconsistent")
+	}
 	state, err := roundtrip.For[S]().Encode(customCodec(CodecOf(&p.typ.Settings)), p.state, roundtrip.Stored)
 	if err != nil {
 		return nil, fmt.Errorf("state: %w", err)

@@ -4,14 +4,19 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 
+	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/call/watch"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/pubsub"
+	"github.com/holdfast-go/holdfast/sharding"
 )
 
 // Follow subscribes to the events that an entity stores from now on. The entity may run on
 // any node. Package api uses Follow to stream events to browsers. To follow a projection,
-// pass its name as entityType and an empty id.
+// pass its name as entityType and an empty id. To wait for a state, use [sharding.Method.Watch]
+// instead, which recovers from lost messages and checks the tenant.
 //
 // Messages may be lost. The First field of a message is the sequence number of its first
 // event, so the subscriber can detect a gap and read the missing events from the journal.
@@ -50,5 +55,38 @@ func follower(p *pubsub.PubSub, entityType, id string) func(persistence.Appended
 		if topic.Publish(context.Background(), p, a) != nil { // too large, or the node has stopped
 			_ = topic.Publish(context.Background(), p, persistence.Appended{First: a.First + uint64(len(a.Events)), Anew: a.Anew})
 		}
+	}
+}
+
+// connectWatches provides the node's notifications to watched queries.
+func (n *Node) connectWatches() {
+	hub := watch.HubOf(n)
+	hub.Settle = n.pubsub.Settle
+	hub.Subscribe = func(e watch.Entity, notify func(open bool)) (func(), error) {
+		s, err := n.Follow(e.Type, e.ID, pubsub.Options{Buffer: 1})
+		if err != nil {
+			return nil, err
+		}
+		go func() {
+			for range s.C() {
+				notify(true)
+			}
+			notify(false)
+		}()
+		return s.Close, nil
+	}
+	regionCluster{n.cluster}.Observe(departures{hub})
+}
+
+// departures informs a hub when a node may have left.
+type departures struct{ hub *watch.Hub }
+
+// TableReset implements sharding.TableObserver.
+func (d departures) TableReset(sharding.TableView) { d.hub.NodeLeft() }
+
+// TableChanged implements sharding.TableObserver.
+func (d departures) TableChanged(delta sharding.TableDelta) {
+	if slices.ContainsFunc(delta.Members, func(m member.Member) bool { return m.Status == member.Down || m.Status == member.Removed }) {
+		d.hub.NodeLeft()
 	}
 }

@@ -2,6 +2,7 @@ package holdfasttest
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -37,6 +38,10 @@ type Config struct {
 	// address, discovery, store and application port itself, and ignores changes to those
 	// settings.
 	Configure func(node int, c *holdfast.Config)
+	// Setup is an optional function that is called before each run, in its virtual time. Use it to
+	// create the resources that must start empty along with the journal, such as a SQL view. An
+	// error fails the test.
+	Setup func(ctx context.Context, env *Env) error
 	// Logger receives the nodes' logs. By default they are discarded.
 	Logger *slog.Logger
 	// StrictRetries forces one retry of every function that may run again, after the function

@@ -32,6 +32,9 @@ func Run(t *testing.T, cfg Config, f func(c *Cluster)) {
 	_ = t.Context().Done()
 	for i := range uint64(cfg.Runs) { //nolint:gosec // it is not negative
 		if failure := attempt(t, cfg, cfg.Seed+i, f); failure != "" || t.Failed() {
+			if i > 0 {
+				failure = cfg.sharedViews() + failure
+			}
 			t.Fatalf("the run with seed %d failed. To reproduce it, run:\n\n\t%s\n\n%s", cfg.Seed+i, again(t.Name(), cfg.Seed+i, f), failure)
 		}
 	}
@@ -76,11 +79,14 @@ func attempt(t *testing.T, cfg Config, seed uint64, f func(c *Cluster)) (failure
 	ended := make(chan string, 1)
 	go func() {
 		var c *Cluster
+		var setupErr error
 		defer func() {
 			// synctest panics if the bubble cannot exit. The cause has already been
 			// recorded.
 			v := recover()
 			switch {
+			case setupErr != nil:
+				ended <- setupErr.Error()
 			case c == nil:
 				ended <- fmt.Sprintf("the run did not begin: %v", v)
 			case c.Failed() || v != nil && w.left == "":
@@ -91,16 +97,24 @@ func attempt(t *testing.T, cfg Config, seed uint64, f func(c *Cluster)) (failure
 		}()
 		synctest.Test(t, func(t *testing.T) {
 			w.bubble = bubbleOf(ownStack())
-			w.began.Store(true)
 			ctx, cancel := context.WithCancel(context.Background())
-			c = newCluster(ctx, t, cfg, seed)
+			env := &Env{Config: &cfg}
+			if setupErr = env.setUp(ctx); setupErr != nil {
+				cancel()
+				return
+			}
+			c = newCluster(ctx, t, env.Config.withDefaults(), seed)
 			w.history.Store(c.history)
+			w.began.Store(true)
 			beats := make(chan struct{})
 			go w.beat(beats)
 			c.play(f)
 			cancel()
 			c.web.CloseIdleConnections()
 			c.rig.Close()
+			if err := env.close(); err != nil {
+				c.Errorf("a function of Env.Defer has failed: %v", err)
+			}
 			close(beats)
 			w.left = leftovers(w.bubble)
 		})

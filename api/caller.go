@@ -57,6 +57,13 @@ func (c Caller) Scope(id string) string {
 	return tenant.Prefix(c.Tenant) + id
 }
 
+// SplitID is the inverse of [Caller.Scope]. For example, SplitID("acme/42") returns "acme" and "42". It decodes
+// a "/" or "%" in the tenant. If the ID has no slash, tenantName is empty and id is the whole ID.
+func SplitID(full string) (tenantName, id string) {
+	owner := tenant.Owner(full)
+	return owner.Name(), full[len(owner):]
+}
+
 // callerKey is the context key of a func() (Caller, error).
 type callerKey struct{}
 
@@ -108,6 +115,9 @@ func (m *Mux) identify(r *http.Request) (Caller, error) {
 	_, isProblem := errors.AsType[*httpapi.Problem](err)
 	if _, refused := sharding.AsRefusal(err); isProblem || refused || sharding.CodeOf(err) != "" {
 		return Caller{}, notRun{err}
+	}
+	if r.Context().Value(anonymizedKey{}) != nil {
+		return Caller{}, otherSite(r)
 	}
 	m.Logger.DebugContext(r.Context(), "request not authenticated", slog.String("route", r.Pattern), slog.Any("error", err))
 	return Caller{}, unauthenticated("the request has no valid credentials")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/call/watch"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/pubsub"
 )
@@ -131,7 +132,7 @@ func (c *crowd) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic[he
 		return
 	}
 	defer sub.Close()
-	settle, cancel := context.WithTimeout(ctx, settleFor)
+	settle, cancel := context.WithTimeout(ctx, watch.SettleFor)
 	_ = n.PubSub().Settle(settle)
 	cancel()
 	say := func(ask bool) here {

@@ -171,6 +171,9 @@ func (m *Mux) guard(handler http.Handler) http.Handler {
 				return
 			}
 		}
+		if isHandshake(r) {
+			r = m.current().anonymize(r)
+		}
 		h.ServeHTTP(w, r)
 	})
 }
@@ -219,7 +222,7 @@ func (m *Mux) serverFor(r *http.Request) *http.ServeMux {
 	}
 	for _, d := range m.direct() {
 		if _, pattern := d.own.Handler(r); pattern != "" && d.owner().ServeMux == owner.ServeMux {
-			add(pattern, d.guard(d.own))
+			add(pattern, d.guard(d.supervise(d.own)))
 		}
 	}
 	hasGuards := len(owner.wrap) > 0 || owner.current().Caller != nil
@@ -231,7 +234,7 @@ func (m *Mux) serverFor(r *http.Request) *http.ServeMux {
 	switch {
 	case pattern == "":
 	case hasGuards && !ready && reflect.TypeOf(h) != reflect.TypeOf(http.RedirectHandler("", 0)): // the ServeMux's own redirects need none
-		add(pattern, owner.guard(owner.ServeMux))
+		add(pattern, owner.guard(owner.supervise(owner.ServeMux)))
 	case merged != nil:
 		add(pattern, owner.ServeMux)
 	}

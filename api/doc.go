@@ -20,6 +20,7 @@
 //   - [Caller] describes authentication and tenants.
 //   - [Workflow] and [Webhook] serve workflows and their signals.
 //   - [Follow] streams the events of an entity, and [Output] the output of a workflow's steps.
+//   - [Socket] connects a device or a browser to an entity through a WebSocket.
 //
 // A client can also subscribe to any GET route by sending "Accept: text/event-stream", as a
 // browser's EventSource does. The server then sends the response again each time it

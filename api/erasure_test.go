@@ -78,6 +78,13 @@ func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
 			_, _ = lookUp.Ask(ctx, r, "another", struct{}{})
 			return lookUp.Ask(ctx, r, id, struct{}{})
 		}, erasePerson},
+		{"watch", func(ctx context.Context, r sharding.Router, id string) (reply string, err error) {
+			_, _ = register.Ask(t.Context(), n, id, email) //nolint:contextcheck // not part of the request
+			for reply, err = range lookUp.Watch(ctx, r, id, struct{}{}) {
+				break
+			}
+			return reply, err
+		}, erasePerson},
 		{"node", func(ctx context.Context, _ sharding.Router, id string) (string, error) {
 			return register.Ask(ctx, n, id, email)
 		}, erasePerson},

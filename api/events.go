@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/watch"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -448,13 +449,13 @@ func (e *events[S, E]) run(ctx context.Context) {
 	if e.err != nil {
 		return
 	}
-	settle, cancel := context.WithTimeout(ctx, settleFor) // other nodes publish only after they learn of the subscription
+	settle, cancel := context.WithTimeout(ctx, watch.SettleFor) // other nodes publish only after they learn of the subscription
 	_ = e.m.node.PubSub().Settle(settle)
 	cancel()
 	e.catchUp(ctx)
 	decode := e.t.Decoder()
-	moved := e.m.streams.hasMoved()
-	look := time.NewTimer(lookIn(soon))
+	moved := watch.HubOf(e.m.node).Departure()
+	look := time.NewTimer(watch.PollIn(soon))
 	defer look.Stop()
 	old := e.last
 	for {
@@ -468,8 +469,8 @@ func (e *events[S, E]) run(ctx context.Context) {
 			e.take(ctx, a, decode)
 			continue
 		case <-moved:
-			moved = e.m.streams.hasMoved()
-			look.Reset(lookIn(true))
+			moved = watch.HubOf(e.m.node).Departure()
+			look.Reset(watch.PollIn(true))
 			continue
 		case <-e.nudge:
 		case <-look.C:
@@ -479,7 +480,7 @@ func (e *events[S, E]) run(ctx context.Context) {
 		known := e.last
 		e.catchUp(ctx)
 		// Poll in case the entity's owner sends no notifications; see docs/reference/formats.md.
-		look.Reset(lookIn(soon || e.last > known))
+		look.Reset(watch.PollIn(soon || e.last > known))
 	}
 }
 

@@ -4,13 +4,9 @@ import (
 	"context"
 	"fmt"
 	"reflect"
-	"slices"
 	"sync"
-	"time"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/wait"
 )
 
 // A follower has a position instead of a queue. When it has read what was sent before, it receives
@@ -19,12 +15,6 @@ import (
 //	entities ──topics──> feed ──wakes──> client 1, at 17
 //	   ▲                  │              client 2, at 17
 //	   └── asked again ───┘              client 3, at 12: slow
-
-const (
-	lookAgain = 15 * time.Second // messages between nodes can be lost, so feeds also poll
-	lookMoved = time.Second      // feeds poll within this time after a node has left
-	settleFor = time.Second      // the time that other nodes may take to learn of a subscription
-)
 
 // source is the data of a feed. Both methods return the data after a position, the next position, and a
 // channel that is closed when there is more.
@@ -40,10 +30,6 @@ type streams struct {
 	mu       sync.Mutex
 	feeds    map[string]*feed
 	unshared uint64
-	// moved is closed when a node has left, possibly with unsent messages. watch stops the goroutine that
-	// detects this.
-	moved chan struct{}
-	watch context.CancelFunc
 }
 
 // feed is a source and its followers.
@@ -66,12 +52,7 @@ func (s *streams) join(n *holdfast.Node, key string, request any, start func(ctx
 		key = fmt.Sprint("\x00", s.unshared)
 	}
 	if s.feeds == nil {
-		s.feeds, s.moved = map[string]*feed{}, make(chan struct{})
-	}
-	if len(s.feeds) == 0 {
-		var ctx context.Context
-		ctx, s.watch = context.WithCancel(context.Background())
-		go s.watchMembers(ctx, n)
+		s.feeds = map[string]*feed{}
 	}
 	f = s.feeds[key]
 	if f == nil {
@@ -88,40 +69,5 @@ func (s *streams) join(n *holdfast.Node, key string, request any, start func(ctx
 		}
 		delete(s.feeds, key)
 		f.stop()
-		if len(s.feeds) == 0 {
-			s.watch()
-		}
 	}
-}
-
-// watchMembers triggers a poll of all feeds when a node has left.
-func (s *streams) watchMembers(ctx context.Context, n *holdfast.Node) {
-	before := n.View()
-	for wait.Sleep(ctx, lookMoved/2) {
-		view := n.View()
-		if view == before {
-			continue
-		}
-		if slices.ContainsFunc(before.Members, func(m member.Member) bool { _, in := view.Find(m.ID); return !in }) {
-			s.mu.Lock()
-			close(s.moved)
-			s.moved = make(chan struct{})
-			s.mu.Unlock()
-		}
-		before = view
-	}
-}
-
-func (s *streams) hasMoved() <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.moved
-}
-
-// lookIn returns the time until a feed polls.
-func lookIn(soon bool) time.Duration {
-	if soon {
-		return wait.Jitter(lookMoved, 0.5)
-	}
-	return wait.Jitter(lookAgain, 0.25)
 }

@@ -6,26 +6,21 @@ import (
 	"fmt"
 	"hash/fnv"
 	"log/slog"
-	"maps"
 	"net/http"
 	"slices"
 	"strconv"
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/wait"
-	"github.com/holdfast-go/holdfast/persistence"
-	"github.com/holdfast-go/holdfast/pubsub"
+	"github.com/holdfast-go/holdfast/internal/call/watch"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
 const (
-	askPause    = 50 * time.Millisecond // the minimum time between two replies of a feed
-	viewPause   = time.Second           // the same when only a view has changed
-	keptPatches = 64                    // a client that is further behind gets the whole reply
-	askAtOnce   = 16                    // concurrent calls of one route's function for its followers
-	staleFor    = 30 * time.Second      // how long the last reply may stand in for transient errors
+	viewRate    = 100              // calls per second with which one route checks followers whose replies are not changing
+	keptPatches = 64               // a client that is further behind gets the whole reply
+	askAtOnce   = 16               // concurrent calls of one route's function for its followers
+	staleFor    = 30 * time.Second // how long the last reply may stand in for transient errors
 )
 
 type patchesKey struct{}
@@ -198,74 +193,56 @@ func frameOf(before, after []byte, at string) []byte {
 type asked struct {
 	reading
 
-	mu       sync.Mutex
-	entities map[[2]string]bool
+	watcher *watch.Watcher
 }
 
 // RouteAsk implements sharding.Router.
-func (n *asked) RouteAsk(ctx context.Context, entityType, id string, m *sharding.MethodDef, q any) (any, error) {
-	n.mu.Lock()
+func (n asked) RouteAsk(ctx context.Context, entityType, id string, m *sharding.MethodDef, q any) (any, error) {
 	for entityType, id := range entitiesOf(entityType, id, m) {
-		n.entities[[2]string{entityType, id}] = true
+		n.watcher.Read(watch.HubOf(n.Router), watch.Entity{Type: entityType, ID: id})
 	}
-	n.mu.Unlock()
 	return n.reading.RouteAsk(ctx, entityType, id, m, q)
 }
 
 // run repeats the call whenever one of its entities or views has changed.
 func (a *replies) run(ctx context.Context, ask func(context.Context, sharding.Router) (any, error)) {
-	changes := newChanges(a.m.node)
-	defer changes.close()
-	views := newChanges(a.m.node)
-	defer views.close()
+	w := watch.New()
+	defer w.Close()
+	a.route.feeds.Add(1)
+	defer a.route.feeds.Add(-1)
 	if !a.route.shared { // a function may read any view
 		for _, p := range a.m.node.Projections() {
-			views.follow([2]string{p.Name(), ""})
+			w.AddView(watch.HubOf(a.m.node), p.Name())
 		}
 	}
-	pauseForViews, byView := viewPause, false
-	for ctx.Err() == nil {
+	for first := true; ; first = false {
 		began := time.Now()
-		data, from, err := a.ask(ctx, ask)
+		data, err := a.ask(ctx, w, ask)
 		if ctx.Err() != nil {
 			return
 		}
-		if err == nil && len(from) == 0 && len(views.subs) == 0 {
+		if err == nil && !w.HasSources() {
 			data, err = nil, notFollowed("this response depends on no entity or view, so its changes cannot be detected: poll it instead")
 		}
 		changed := a.set(data, err)
-		if byView { // back off if the reply does not depend on the views
-			pauseForViews = min(2*pauseForViews, lookAgain)
-			if changed {
-				pauseForViews = viewPause
-			}
-		}
-		select {
-		case <-a.ready:
-		default:
+		if first {
 			close(a.ready)
 		}
-		if changes.followAll(from, err == nil) {
-			// The entity may have changed before its node learned of the subscription.
-			settle, cancel := context.WithTimeout(ctx, settleFor)
-			_ = a.m.node.PubSub().Settle(settle)
-			cancel()
-			byView = false
-			wait.Sleep(ctx, askPause-time.Since(began))
-			continue
+		if !w.Wait(ctx, watch.Outcome{Changed: changed, Failed: err != nil, ViewInterval: viewInterval(a.route.feeds.Load(), time.Since(began))}) {
+			return
 		}
-		// The status of a workflow also changes between two writes, without a notification.
-		byView = a.wait(ctx, changes, views, began, pauseForViews, changed || err != nil || changes.deaf)
-		if !byView {
-			wait.Sleep(ctx, askPause-time.Since(began))
-		}
-		changes.clear() // the next reply includes these changes
-		views.clear()
 	}
 }
 
-// ask runs the call. It returns the reply as JSON, and the entities that were asked.
-func (a *replies) ask(ctx context.Context, ask func(context.Context, sharding.Router) (any, error)) ([]byte, map[[2]string]bool, error) {
+// viewInterval returns how often a feed repeats its call while views change. A notification does not identify the
+// changed rows, so all feeds of a route repeat their calls. The interval limits both their combined rate and the
+// share of time that one feed spends in a slow database.
+func viewInterval(feeds int64, took time.Duration) time.Duration {
+	return max(time.Duration(feeds)*time.Second/viewRate, 4*took)
+}
+
+// ask runs the call, and returns the reply as JSON.
+func (a *replies) ask(ctx context.Context, w *watch.Watcher, ask func(context.Context, sharding.Router) (any, error)) ([]byte, error) {
 	if !a.route.shared {
 		queued := time.NewTimer(a.m.Timeout)
 		defer queued.Stop()
@@ -273,110 +250,18 @@ func (a *replies) ask(ctx context.Context, ask func(context.Context, sharding.Ro
 		case a.route.asks <- struct{}{}:
 			defer func() { <-a.route.asks }()
 		case <-queued.C:
-			return nil, nil, sharding.Errorf(sharding.Overloaded, "the followers of %s are waiting for its function", a.route)
+			return nil, sharding.Errorf(sharding.Overloaded, "the followers of %s are waiting for its function", a.route)
 		case <-ctx.Done():
-			return nil, nil, ctx.Err()
+			return nil, ctx.Err()
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.m.Timeout)
 	defer cancel()
-	from := &asked{reading: reading{a.m.node}, entities: map[[2]string]bool{}}
-	data, err := guarded(func() ([]byte, error) {
-		v, err := ask(ctx, from)
+	return guarded(func() ([]byte, error) {
+		v, err := ask(ctx, asked{reading{a.m.node}, w})
 		if err != nil {
 			return nil, err
 		}
 		return json.Marshal(v)
 	})
-	from.mu.Lock()
-	defer from.mu.Unlock()
-	return data, maps.Clone(from.entities), err
-}
-
-// wait blocks until the call should be repeated, and reports whether only a view has changed.
-func (a *replies) wait(ctx context.Context, changes, views *changes, began time.Time, pause time.Duration, soon bool) (byView bool) {
-	look := time.NewTimer(lookIn(soon))
-	defer look.Stop()
-	moved := a.m.streams.hasMoved()
-	var viewed <-chan time.Time
-	for {
-		select {
-		case <-changes.wake:
-		case <-views.wake:
-			if viewed == nil {
-				timer := time.NewTimer(pause - time.Since(began))
-				defer timer.Stop()
-				viewed = timer.C
-			}
-			continue
-		case <-viewed:
-			return true
-		case <-moved:
-			moved = nil
-			look.Reset(lookIn(true))
-			continue
-		case <-look.C:
-		case <-ctx.Done():
-		}
-		return false
-	}
-}
-
-// changes signals that one of several entities has changed.
-type changes struct {
-	node *holdfast.Node
-	wake wait.Bell
-	subs map[[2]string]*pubsub.Subscription[persistence.Appended]
-	// deaf is set if the node has too many subscriptions to add another.
-	deaf bool
-}
-
-func newChanges(n *holdfast.Node) *changes {
-	return &changes{node: n, wake: wait.NewBell(), subs: map[[2]string]*pubsub.Subscription[persistence.Appended]{}}
-}
-
-// followAll subscribes to the entities, and reports whether any is new. If the set is complete, it cancels
-// all other subscriptions.
-func (c *changes) followAll(entities map[[2]string]bool, complete bool) (fresh bool) {
-	c.deaf = false
-	for e := range entities {
-		if c.subs[e] == nil {
-			fresh = c.follow(e) || fresh
-		}
-	}
-	for e, s := range c.subs {
-		if complete && !entities[e] {
-			s.Close()
-			delete(c.subs, e)
-		}
-	}
-	return fresh
-}
-
-func (c *changes) follow(e [2]string) bool {
-	s, err := c.node.Follow(e[0], e[1], pubsub.Options{Buffer: 1})
-	if err != nil {
-		c.deaf = true
-		return false
-	}
-	c.subs[e] = s
-	go func() {
-		for range s.C() {
-			c.wake.Ring()
-		}
-	}()
-	return true
-}
-
-func (c *changes) clear() {
-	select {
-	case <-c.wake:
-	default:
-	}
-}
-
-func (c *changes) close() {
-	for _, s := range c.subs {
-		s.Close()
-	}
 }

@@ -46,7 +46,7 @@ type Mux struct {
 	// The function runs after the middleware of [Mux.With], so it can use values that the
 	// middleware has added to the context. The function must not read the request body.
 	// It may be called more than once for a request, and is called again every 25 s while
-	// a client is streaming.
+	// a client has a stream or a WebSocket open.
 	//
 	// If the function returns an error or a zero Caller, the response has status 401. To
 	// choose another status, return an *httpapi.Problem. An error from a call to an
@@ -104,6 +104,7 @@ type shared struct {
 	hasCallers, hasRead atomic.Bool
 	scoped              atomic.Pointer[scopedTypes]
 	keyrings            erasure.Keyrings
+	warnAnonymized      sync.Once
 
 	mu      sync.Mutex
 	derived []*Mux // until the first request
@@ -148,11 +149,19 @@ func (m *Mux) Status(status int, refusals ...error) {
 
 // Handle registers an ordinary handler, as http.ServeMux does. The route is guarded like all other
 // routes of m, and does not appear in the OpenAPI document.
+//
+// If the handler serves a WebSocket or server-sent events, [Mux.Caller] is called again every 25 s. When it
+// rejects the client, the request's context is canceled and the WebSocket is closed.
+//
+// If m has a Caller or a middleware, a WebSocket handshake from another site loses its cookies and other
+// browser credentials, unless [Mux.Origins] trusts the origin. Subdomains of the service's own domain are exempt,
+// so the handler must still check the origin. [Socket] needs no such care.
 func (m Mux) Handle(pattern string, handler http.Handler) {
 	if f, ok := handler.(http.HandlerFunc); handler == nil || ok && f == nil {
 		misuse("%s: the handler must not be nil", pattern)
 	}
-	h := m.attached().guard(handler)
+	attached := m.attached()
+	h := attached.guard(attached.supervise(handler))
 	if m.parent == nil && m.Caller == nil {
 		// The program may serve a copy of the Mux and set its Caller later. Hiding the type makes
 		// serverFor add that guard.

@@ -55,12 +55,13 @@ func (m *Mux) Document() ([]byte, error) { return m.current().document("") }
 
 func (m *Mux) document(prefix string) ([]byte, error) {
 	d := document{schemas: newSchemas(), paths: map[string]object{}, operations: map[string]bool{}, security: object{}}
-	for _, rt := range m.routes {
+	routes := slices.DeleteFunc(slices.Clone(m.routes), func(rt *route) bool { return rt.socket })
+	for _, rt := range routes {
 		d.use(rt.in, ofRequest)
 		d.use(rt.out, ofResponse)
 	}
 	problem := d.of(reflect.TypeFor[httpapi.Problem](), ofResponse)
-	for _, rt := range m.routes {
+	for _, rt := range routes {
 		d.add(rt)
 	}
 	var statuses []string

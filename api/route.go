@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 )
@@ -36,10 +37,13 @@ type route struct {
 	workflow bool // the response may be 202 with a Progress
 	webhook  bool // unknown fields are ignored
 	events   bool // the response is always a stream
+	socket   bool // the route is a WebSocket, which OpenAPI cannot describe
 
 	// asks limits the concurrent calls for followers that do not share their replies. Each route has
 	// its own limit, so that a slow route does not delay the others.
 	asks chan struct{}
+	// feeds counts the running feeds of the route's replies.
+	feeds atomic.Int64
 
 	warnWrite, warnCondition sync.Once
 }
@@ -90,7 +94,7 @@ func (rt *route) warnAtStartup() {
 	m, ctx := rt.mux.current(), context.Background()
 	switch {
 	case rt.verb == http.MethodGet:
-		if !rt.events && !m.options.NoStream {
+		if !rt.events && !rt.socket && !m.options.NoStream {
 			m.warnStreamed(ctx, rt)
 		}
 	case !m.knowsCallers() && (len(m.wrap) > 0 || m.ID != nil) && m.Read == nil && !rt.takesIfMatch() && rt.hasTags():

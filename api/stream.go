@@ -29,9 +29,7 @@ const (
 // checkStream rejects a stream that cannot work, or that Origins would not allow as a POST. A browser
 // lets any page open a stream.
 func (m *Mux) checkStream(w http.ResponseWriter, r *http.Request) error {
-	post := *r
-	post.Method = http.MethodPost
-	if m.Origins.Check(&post) != nil {
+	if !m.allowsOrigin(r) {
 		return otherSite(r)
 	}
 	for {
@@ -134,8 +132,7 @@ func (m *Mux) stream(w http.ResponseWriter, r *http.Request, f *feed, name strin
 	if err != nil {
 		cancel()
 		left()
-		w.Header().Set("Connection", "close")
-		httpapi.WriteProblem(w, httpapi.Problem{Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: "this node accepts no more streams: reconnect to another one", Retryable: true, RetryAfter: time.Second})
+		refuseConnection(w)
 		return nil // nothing has failed, so nothing is logged
 	}
 	c.left = func() { cancel(); socket.Done(); left() }
@@ -174,6 +171,12 @@ func (m *Mux) stream(w http.ResponseWriter, r *http.Request, f *feed, name strin
 	defer context.AfterFunc(r.Context(), cancel)()
 	c.run(ctx, requestSink{w, out}, data) //nolint:contextcheck // it is canceled with the request
 	return nil
+}
+
+// refuseConnection responds to a client that the node's Sockets have rejected.
+func refuseConnection(w http.ResponseWriter) {
+	w.Header().Set("Connection", "close")
+	httpapi.WriteProblem(w, httpapi.Problem{Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: "this node accepts no more streams: reconnect to another one", Retryable: true, RetryAfter: time.Second})
 }
 
 // rechecker returns a function that fails if the request of a stream is no longer authenticated as the

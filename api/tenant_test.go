@@ -62,6 +62,13 @@ func (s *couriers) do(ctx context.Context, r sharding.Router, e errand) {
 		_, err = s.charge.Ask(sharding.Live(call), r, id, e.Name)
 	case "step with a record":
 		_, err = sharding.Record(call, "charge", func(ctx context.Context) (struct{}, error) { return s.charge.Ask(ctx, r, id, e.Name) })
+	case "watch", "watch in a step":
+		for _, err = range s.charged.Watch(call, r, id, e.Name) {
+			break
+		}
+		if err == nil { // only the watch is checked
+			_, err = s.charge.Ask(api.AnyTenant(call), r, id, e.Name)
+		}
 	case "handler with another context", "step with another context":
 		if e.Use != "AnyTenant" {
 			call = context.Background()
@@ -87,7 +94,7 @@ func newCouriers() *couriers {
 		case "next round":
 			e.Place = "workflow"
 			return out, workflow.Again(e)
-		case "step", "step with a record", "step with another context", "step after a checkpoint":
+		case "step", "step with a record", "step with another context", "step after a checkpoint", "watch in a step":
 			return workflow.Step(ctx, w, "charge", func(ctx context.Context) (struct{}, error) {
 				if _, resumed := workflow.LastCheckpoint[bool](ctx); !resumed && e.Place == "step after a checkpoint" {
 					return out, errors.Join(workflow.Checkpoint(ctx, true), errors.New("try again"))
@@ -197,6 +204,9 @@ func TestTenantHoldsInEveryPlace(t *testing.T) {
 		{"trips", "step after a checkpoint"},
 		{"trips", "step with a record"},
 		{"desks", "live handler"},
+		{"trips", "watch in a step"},
+		{"plain", "watch"},
+		{"desks", "watch"},
 		{"trips", "child"},
 		{"trips", "next round"},
 	}

@@ -1,0 +1,244 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/coder/websocket"
+
+	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/call/watch"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+// socket passes messages between one connection and the functions of its route.
+type socket[C, In, Out any] struct {
+	*socketRoute[C, In, Out]
+	*socketConn
+
+	id    string
+	user  string // the result of Mux.User
+	value C      // the result of Open
+
+	// listed has the hashes of the messages in the last reply of Send, by number. failing is the start of its
+	// current transient errors. Both belong to send.
+	listed  map[int][sha256.Size]byte
+	failing time.Time
+}
+
+func (k *socket[C, In, Out]) open(ctx context.Context, h Handshake) error {
+	if k.Open == nil {
+		return nil
+	}
+	_, err := k.invoke(ctx, "", nil, func(ctx context.Context, r sharding.Router, id string, _ struct{}) (_ []byte, err error) {
+		k.value, err = k.Open(ctx, r, id, h)
+		return nil, err
+	})
+	return err
+}
+
+// receive handles one incoming message.
+func (k *socket[C, In, Out]) receive(data []byte) {
+	in, err := k.decode(data)
+	if err != nil {
+		if !k.reject(in, err) {
+			k.close(websocket.StatusInvalidFramePayloadData, closeReason(k.m.problem(k.request, err)))
+		}
+		return
+	}
+	var messageID string
+	if k.MessageID != nil {
+		messageID = k.MessageID(in)
+	}
+	reply, err := k.invoke(k.ctx(), messageID, data, func(ctx context.Context, r sharding.Router, id string, _ struct{}) ([]byte, error) {
+		out, err := k.Receive(ctx, r, id, k.value, in)
+		if out == nil || err != nil {
+			return nil, err
+		}
+		return encodeMessage(out)
+	})
+	switch {
+	case err != nil && !k.reject(in, err):
+		k.fail(err)
+	case reply != nil:
+		k.write(messageType[Out](), reply)
+	}
+}
+
+// reject passes a client error to SocketConfig.Reject, and reports whether that has handled it.
+func (k *socket[C, In, Out]) reject(in In, err error) bool {
+	p := k.m.problem(k.request, err)
+	if k.Reject == nil || !isClientError(p) || isTransient(err) {
+		return false
+	}
+	out := k.Reject(in, p)
+	if out == nil {
+		return false
+	}
+	if data, err := encodeMessage(out); err != nil {
+		k.fail(failedError{error: err, ran: p.MayHaveRun})
+	} else {
+		k.write(messageType[Out](), data)
+	}
+	return true
+}
+
+// invoke runs f as a request to a function route, so that tenants, idempotency keys and erasure work in the same
+// way. f returns an encoded reply, or nil for none.
+func (k *socket[C, In, Out]) invoke(ctx context.Context, messageID string, data []byte, f Func[struct{}, []byte]) ([]byte, error) {
+	r := k.request.WithContext(ctx)
+	r.Method, r.Header = http.MethodPost, nil
+	var body *tappedBody
+	if messageID != "" {
+		r.Header, r.URL = stableParts(k.request)
+		r.Header.Set(httpapi.IdempotencyHeader, digest(k.id, messageID))
+		r.Body = io.NopCloser(bytes.NewReader(data))
+		body = tapBody(r)
+		_, _ = io.Copy(io.Discard, body) // it reads from memory
+	}
+	m := *k.m
+	m.Read, m.User, m.Write = nil, func(*http.Request) string { return k.user }, writeReply
+	w := &response{Headers: http.Header{}}
+	recorded, err := guarded(func() (*response, error) { return m.run(w, r, newCall(k.m, r, k.messages, k.id, struct{}{}, f), body) })
+	if err != nil {
+		return nil, failedError{error: err, ran: m.problem(r, err).MayHaveRun}
+	}
+	if recorded.send(w); w.Status == http.StatusNoContent {
+		return nil, nil
+	}
+	return append([]byte{}, w.Body...), nil
+}
+
+// stableParts returns the headers and the URL of a handshake, without the parts that change when the same client
+// reconnects, and without those that would apply to each message.
+func stableParts(r *http.Request) (http.Header, *url.URL) {
+	header, u := r.Header.Clone(), *r.URL
+	for name := range header {
+		if strings.HasPrefix(name, "Sec-Websocket-") && name != "Sec-Websocket-Protocol" || name == "Prefer" || name == "If-Match" {
+			delete(header, name)
+		}
+	}
+	u.RawQuery = url.Values{tokenParameter: u.Query()[tokenParameter]}.Encode()
+	return header, &u
+}
+
+// writeReply is the Mux.Write of messages. The status distinguishes an empty reply from none.
+func writeReply(w http.ResponseWriter, _ *http.Request, _ int, reply any) {
+	if data, _ := reply.([]byte); data == nil {
+		w.WriteHeader(http.StatusNoContent)
+	} else {
+		_, _ = w.Write(data) // it writes to memory
+	}
+}
+
+// send watches SocketConfig.Send until the socket closes.
+func (k *socket[C, In, Out]) send() {
+	w := watch.New()
+	defer w.Close()
+	for outcome, open := (watch.Outcome{}), true; open; open = w.Wait(k.ctx(), outcome) {
+		var query sync.WaitGroup // the call needs a much larger stack than the wait
+		query.Go(func() { k.recovering(func() { outcome = k.poll(w) }) })
+		query.Wait()
+	}
+}
+
+// poll runs the query once and sends its new messages.
+func (k *socket[C, In, Out]) poll(w *watch.Watcher) watch.Outcome {
+	ctx, cancel := context.WithTimeout(k.ctx(), k.m.Timeout)
+	defer cancel()
+	reply, err := newCall(k.m, k.request, k.messages, k.id, k.value, k.Send.Ask).ask(ctx, asked{reading{k.m.node}, w})
+	if err == nil && !w.HasSources() {
+		err = errors.New("api: SocketConfig.Send must query an entity through its Router")
+	}
+	var sent bool
+	if messages, _ := reply.([]Numbered[Out]); err == nil {
+		k.failing = time.Time{}
+		sent, err = k.sendNew(messages)
+	} else if k.failing.IsZero() {
+		k.failing = time.Now()
+	}
+	if err != nil && (!isTransient(err) || time.Since(k.failing) >= staleFor) {
+		k.fail(err)
+	}
+	return watch.Outcome{Changed: sent, Failed: err != nil}
+}
+
+// sendNew sends the messages that the previous reply did not have. It compares contents as well as numbers, because
+// the numbers of an entity start again after it has been erased.
+func (k *socket[C, In, Out]) sendNew(messages []Numbered[Out]) (sent bool, err error) {
+	listed := make(map[int][sha256.Size]byte, len(messages))
+	for _, m := range messages {
+		if _, repeated := listed[m.N]; repeated {
+			return sent, fmt.Errorf("api: the messages of SocketConfig.Send must have different numbers; got %d twice", m.N)
+		}
+		data, err := encodeMessage(&m.Message)
+		if err != nil {
+			return sent, err
+		}
+		if listed[m.N] = sha256.Sum256(data); listed[m.N] != k.listed[m.N] {
+			k.expectReply()
+			k.write(messageType[Out](), data)
+			sent = true
+		}
+	}
+	k.listed = listed
+	return sent, nil
+}
+
+func (k *socket[C, In, Out]) decode(data []byte) (in In, err error) {
+	if k.Receive == nil {
+		return in, badRequest("message-unexpected", "this route accepts no messages")
+	}
+	switch raw := any(&in).(type) {
+	case *[]byte:
+		*raw = data
+		return in, nil
+	case *string:
+		if !utf8.Valid(data) {
+			return in, badRequest("malformed", "a message must be valid UTF-8")
+		}
+		*raw = string(data)
+		return in, nil
+	}
+	if in, err = decodeBody[In](&response{Headers: http.Header{}}, &http.Request{}, data, false); err != nil {
+		_ = json.Unmarshal(data, &in) // Reject may need the message's ID
+		return in, err
+	}
+	if err = k.rules.validate(data, nil); err == nil {
+		err = k.messages.bind(&in, k.request, true)
+	}
+	return in, err
+}
+
+// encodeMessage returns a non-nil slice unless it fails.
+func encodeMessage[T any](message *T) ([]byte, error) {
+	switch raw := any(message).(type) {
+	case *[]byte:
+		return append([]byte{}, *raw...), nil
+	case *string:
+		return append([]byte{}, *raw...), nil
+	}
+	data, err := json.Marshal(message)
+	if err != nil {
+		return nil, fmt.Errorf("api: the message cannot be encoded: %w", err)
+	}
+	return data, nil
+}
+
+func messageType[T any]() websocket.MessageType {
+	if _, binary := any((*T)(nil)).(*[]byte); binary {
+		return websocket.MessageBinary
+	}
+	return websocket.MessageText
+}

@@ -22,6 +22,7 @@
 //   - Make a call safe to retry with [CommandID].
 //   - Declare domain errors with [Reject]. Every failed call returns an *[Error];
 //     inspect it with [CodeOf] and [MayHaveRun].
+//   - Wait for a change with [Method.Watch].
 //   - Manage an entity's lifecycle with [Passivate], [StartTimer] and [OnStop].
 //
 // docs/reference/entity-types.md#ways-to-declare-a-method compares all functions

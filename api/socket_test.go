@@ -19,12 +19,13 @@ import (
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/persistencetest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// pager is a device that receives texts. pagerEvent has one of its changes.
+// pager is a device that receives messages. pagerEvent has one of its changes.
 type (
 	pager struct {
 		Conn, Acked int
@@ -210,6 +211,38 @@ func (k pagerClient) want(messages ...string) {
 			k.p.Fatalf("got %q, %v, want %q", got, err, want)
 		}
 	}
+}
+
+// firstMessage opens a socket and reads one message.
+func (s site) firstMessage(path string, header ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(s.t.Context(), waittest.Limit(s.t))
+	defer cancel()
+	o := &websocket.DialOptions{HTTPClient: s.Client(), HTTPHeader: http.Header{}}
+	for pair := range slices.Chunk(header, 2) {
+		o.HTTPHeader.Set(pair[0], pair[1])
+	}
+	conn, _, err := websocket.Dial(ctx, s.URL+path, o) //nolint:bodyclose // Dial does
+	if err != nil {
+		return "", err
+	}
+	_, data, err := conn.Read(ctx)
+	return string(data), errors.Join(err, conn.CloseNow())
+}
+
+// A client that sends without reading is dropped before a ping could expire.
+func TestSocketBlockedWrite(t *testing.T) {
+	runPaging(t, 1, func(p *paging) {
+		k, began, data := p.open("/binary/1"), time.Now(), make([]byte, 60_000)
+		for range 400 {
+			if k.Write(p.Context(), websocket.MessageBinary, data) != nil {
+				break
+			}
+		}
+		<-time.After(11 * time.Second)
+		if got := p.Node(0).Sockets().Len(); got != 0 || time.Since(began) > 30*time.Second {
+			p.Errorf("got %d sockets after %v, want none", got, time.Since(began))
+		}
+	})
 }
 
 func TestSocketResendsUnacknowledgedMessages(t *testing.T) {

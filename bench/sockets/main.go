@@ -1,5 +1,5 @@
 // Command sockets measures api.Socket on three processes that share a SQLite journal. It compares the memory per
-// socket with that of a plain WebSocket server, counts the store calls of idle sockets, and measures the latency
+// socket with a plain WebSocket server, counts the store calls of idle sockets, and measures the latency
 // of commands. It then fails unless every command arrives in order through a rolling update and a crash.
 //
 //	go run ./bench/sockets -sockets 15000 -rate 500

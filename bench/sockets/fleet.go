@@ -48,9 +48,18 @@ func startFleet(ctx context.Context, size int, servers ...*process) (f *fleet, s
 	return f, func() { cancel(); f.running.Wait() }
 }
 
+// pick selects a server, as a load balancer would.
+func (f *fleet) pick() int {
+	for {
+		if i := rand.N(len(f.servers)); !f.servers[i].restarting.Load() {
+			return i
+		}
+	}
+}
+
 func (f *fleet) runDevice(ctx context.Context, id int) {
 	last := 0
-	for server := id % len(f.servers); ctx.Err() == nil; server = rand.N(len(f.servers)) {
+	for server := id % len(f.servers); ctx.Err() == nil; server = f.pick() {
 		f.dials <- struct{}{}
 		conn, _, err := websocket.Dial(ctx, fmt.Sprintf("ws://%s/devices/%d", f.servers[server].addr, id), nil) //nolint:bodyclose // Dial does
 		<-f.dials
@@ -103,7 +112,7 @@ func (f *fleet) operate(ctx context.Context, perSecond int, done <-chan struct{}
 		requests.Go(func() {
 			defer func() { <-slots }()
 			_ = wait.Until(ctx, 100*time.Millisecond, func(ctx context.Context) error { // settle reports the missing command
-				return request(ctx, f.web, http.MethodPost, fmt.Sprintf("%s/devices/%d/%d", f.servers[rand.N(len(f.servers))].addr, id, serial), new(int))
+				return request(ctx, f.web, http.MethodPost, fmt.Sprintf("%s/devices/%d/%d", f.servers[f.pick()].addr, id, serial), new(int))
 			})
 		})
 	}

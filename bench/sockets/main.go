@@ -4,7 +4,8 @@
 //
 //	go run ./bench/sockets -sockets 15000 -rate 500
 //
-// The limit on open files must exceed the number of sockets by about 3,000.
+// The targets are at most 1.5 times the memory of the plain server, no store calls while idle, and a p99 below
+// 100 ms from commit to client. The limit on open files must exceed the number of sockets by about 3,000.
 package main
 
 import (
@@ -147,7 +148,7 @@ func (p plan) measureIdle(ctx context.Context, f *fleet, empty stats, plain foot
 	if err != nil {
 		return err
 	}
-	wait.Sleep(ctx, p.idle)
+	fmt.Printf("idle: the nodes use %.2f cores\n", coresDuring(f.servers, func() { wait.Sleep(ctx, p.idle) }))
 	after, err := collect(ctx, f.servers...)
 	if err != nil {
 		return err
@@ -162,7 +163,7 @@ func (p plan) measureIdle(ctx context.Context, f *fleet, empty stats, plain foot
 func (p plan) measureLatency(ctx context.Context, f *fleet) error {
 	phase, cancel := context.WithTimeout(ctx, p.load)
 	defer cancel()
-	f.operate(ctx, p.rate, phase.Done())
+	cores := coresDuring(f.servers, func() { f.operate(ctx, p.rate, phase.Done()) })
 	if err := f.settle(ctx); err != nil {
 		return err
 	}
@@ -172,7 +173,7 @@ func (p plan) measureLatency(ctx context.Context, f *fleet) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	fmt.Printf("load: %.0f commands per second\n", float64(len(f.arrived))/p.load.Seconds())
+	fmt.Printf("load: %.0f commands per second, the nodes use %.2f cores\n", float64(len(f.arrived))/p.load.Seconds(), cores)
 	fmt.Println("commit to client:", percentiles(s.Commits, f.arrived))
 	fmt.Println("request to client:", percentiles(f.requested, f.arrived))
 	return nil
@@ -200,16 +201,20 @@ func (p plan) restartNodes(ctx context.Context, f *fleet) error {
 	began, earlier := time.Now(), len(f.requested)
 	operator.Go(func() { f.operate(ctx, p.rate, phase.Done()) })
 	for i, how := range []os.Signal{syscall.SIGTERM, syscall.SIGTERM, syscall.SIGTERM, os.Kill} {
-		n := f.servers[i%nodeCount]
+		n, signaled := f.servers[i%nodeCount], time.Now()
+		n.restarting.Store(true)
 		if err := n.stop(how); err != nil && how != os.Kill {
-			return fmt.Errorf("node %d has not stopped gracefully: %w", i, err)
+			return fmt.Errorf("node %d has not stopped gracefully: %w", i, errors.Join(err, ctx.Err()))
 		}
+		stopped := time.Now()
 		if err := n.start(ctx); err != nil {
 			return err
 		}
 		if _, err := collect(ctx, n); err != nil {
 			return err
 		}
+		n.restarting.Store(false)
+		fmt.Printf("node %d %v: stopped in %.1f s, replaced in %.1f s\n", i%nodeCount, how, stopped.Sub(signaled).Seconds(), time.Since(stopped).Seconds())
 	}
 	wait.Sleep(ctx, 5*time.Second)
 	finish()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,6 +10,9 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"strconv"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/wait"
@@ -19,6 +23,8 @@ type process struct {
 	addr string
 	args []string
 	cmd  *exec.Cmd
+	// restarting is set while the process must get no new connections, which would prolong its shutdown.
+	restarting atomic.Bool
 }
 
 func (p *process) start(ctx context.Context) error {
@@ -36,6 +42,25 @@ func (p *process) stop(signal os.Signal) error {
 	}
 	_ = p.cmd.Process.Signal(signal) // Wait reports an earlier exit
 	return p.cmd.Wait()
+}
+
+// coresDuring calls f, and returns the average number of cores that the processes have used during f. It returns 0
+// except on Linux.
+func coresDuring(processes []*process, f func()) float64 {
+	used := func() (seconds float64) {
+		for _, p := range processes {
+			text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
+			if fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:])); len(fields) > 12 {
+				user, _ := strconv.Atoi(fields[11])
+				system, _ := strconv.Atoi(fields[12])
+				seconds += float64(user+system) / 100
+			}
+		}
+		return seconds
+	}
+	began, before := time.Now(), used()
+	f()
+	return (used() - before) / time.Since(began).Seconds()
 }
 
 // collect waits until the processes are serving, and returns the sum of their measurements.

@@ -181,7 +181,7 @@ func serveNode(ctx context.Context, file, addr string, peers []string) error {
 	node, err := holdfast.Start(ctx, holdfast.Config{
 		Cluster: "sockets", Entities: []sharding.Entity{devices}, Journal: store, HTTP: &holdfast.HTTP{Addr: addr, Handler: routes},
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})),
-		Host:   self.Addr().String(), ClusterPort: -1, ManagementPort: int(self.Port()), Discovery: discovery,
+		Host:   self.Addr().String(), ClusterPort: -1, ManagementPort: int(self.Port()), Discovery: discovery, DrainIdle: time.Second,
 		Bootstrap: bootstrap.Settings{RequiredContactPoints: len(peers), StableMargin: 100 * time.Millisecond},
 	})
 	if err != nil {

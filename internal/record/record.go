@@ -118,6 +118,9 @@ var positionsType = regexp.MustCompile(`(?s)^(.+)` + PositionsSuffix + `\d+$`)
 // Of returns the kind of the streams with an entity type. owner is the name of the entity type, projection
 // or schedule that the streams belong to, or "" if they belong to the cluster.
 func Of(entityType string) (kind Kind, owner string) {
+	if !strings.Contains(entityType, "#") { // tools call Of for every stream
+		return Entity, entityType
+	}
 	if entityType == RequestsType {
 		return Requests, ""
 	}

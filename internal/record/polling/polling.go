@@ -1,0 +1,165 @@
+// Package polling polls the journal on behalf of all idle projections of a node.
+//
+// A reader that has reached the end of its slice waits with its offset. Once per interval, one of the waiting
+// readers reads all their slices with a single request, and wakes the readers whose slices have events. Each
+// slice is read from the offset that its reader has passed in, so an event cannot fall between a reader's last
+// read and its wait. The package starts no goroutines.
+package polling
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/persistence/journal"
+)
+
+const (
+	// Interval is the time between two polls.
+	Interval = time.Second
+	// timeout limits a poll. Afterwards the readers poll separately, and report their own errors.
+	timeout = 5 * time.Second
+	// pageSize limits the events that a request returns. The poller discards them.
+	pageSize = journal.Slices
+	// refreshAfter is when a reader is woken to advance its offset, in a store whose offsets advance without events.
+	refreshAfter = time.Minute
+)
+
+// A Holder stores the pollers of a node. A public type embeds it under an unexported alias.
+type Holder struct{ pollers sync.Map }
+
+func (h *Holder) pollingHolder() *Holder { return h }
+
+// An Owner is a pointer to a struct that embeds a [Holder].
+type Owner interface{ pollingHolder() *Holder }
+
+// Of returns the poller for an entity type in a store. Wrappers around the same store share a poller. Of returns
+// nil if the store reads each slice separately.
+func Of(owner Owner, store journal.Journal, entityType string) *Poller {
+	p := &Poller{store: store, entityType: entityType, turn: make(chan struct{}, 1), waiters: map[*waiter]struct{}{}}
+	for {
+		wrapper, ok := store.(interface{ Unwrap() journal.Journal })
+		if !ok {
+			break
+		}
+		store = wrapper.Unwrap()
+	}
+	if _, ok := store.(journal.SlicesTailer); !ok {
+		return nil
+	}
+	if reflect.ValueOf(store).Comparable() {
+		shared, _ := owner.pollingHolder().pollers.LoadOrStore([2]any{store, entityType}, p)
+		p, _ = shared.(*Poller)
+	}
+	return p
+}
+
+// Poller polls the slices of one entity type.
+type Poller struct {
+	store      journal.Journal
+	entityType string
+	// turn is held by the waiter that polls. It guards due.
+	turn        chan struct{}
+	due         time.Time
+	unsupported atomic.Bool
+
+	mu      sync.Mutex
+	waiters map[*waiter]struct{}
+}
+
+type waiter struct {
+	slice int
+	// at is the offset of the next poll. It is guarded by Poller.turn.
+	at journal.Offset
+	// refresh is when to wake the reader if its offset has advanced.
+	refresh  time.Time
+	advanced bool
+	woken    wait.Bell
+}
+
+// Usable reports whether the store can read multiple slices with one request. It is false for a nil Poller.
+func (p *Poller) Usable() bool { return p != nil && !p.unsupported.Load() }
+
+// Wait blocks until the caller should read its slice after an offset again, or until ctx is done. It also returns
+// when it receives from bell or deadline, and reports whether it was the bell.
+func (p *Poller) Wait(ctx context.Context, slice int, after journal.Offset, bell <-chan struct{}, deadline <-chan time.Time) (rung bool) {
+	w := &waiter{slice: slice, at: after, refresh: time.Now().Add(wait.Jitter(refreshAfter, 0.25)), woken: wait.NewBell()}
+	p.mu.Lock()
+	p.waiters[w] = struct{}{}
+	p.mu.Unlock()
+	var due <-chan time.Time // nil until it is this waiter's turn
+	defer func() {
+		p.mu.Lock()
+		delete(p.waiters, w)
+		p.mu.Unlock()
+		if due != nil {
+			<-p.turn
+		}
+	}()
+	for {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-deadline:
+			return false
+		case <-bell:
+			return true
+		case <-w.woken:
+			return false
+		case p.turn <- struct{}{}:
+		case <-due:
+			p.due = time.Now().Add(Interval)
+			p.poll(ctx)
+		}
+		due = time.After(time.Until(p.due))
+	}
+}
+
+// poll checks the slices of all waiters. It needs further requests only if events fill a page, or if the waiters
+// of a slice have different offsets. In that case they continue with a common offset.
+func (p *Poller) poll(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	p.mu.Lock()
+	left := slices.Collect(maps.Keys(p.waiters))
+	p.mu.Unlock()
+	ends := map[int]journal.Offset{} // the first end that was found, which cannot be past a later one
+	for len(left) > 0 {
+		after := map[int]journal.Offset{}
+		for _, w := range left {
+			after[w.slice] = w.at
+		}
+		pages, err := journal.TailSlices(ctx, p.store, p.entityType, after, pageSize)
+		if errors.Is(err, errors.ErrUnsupported) {
+			p.unsupported.Store(true)
+		}
+		err = cmp.Or(err, ctx.Err())
+		left = slices.DeleteFunc(left, func(w *waiter) bool {
+			page := pages[w.slice]
+			switch {
+			case err == nil && w.at != after[w.slice]:
+				return false
+			case err != nil || len(page.Events) > 0: // the reader of a damaged slice does not return
+				w.woken.Ring()
+				return true
+			}
+			if w.advanced, w.at = w.advanced || page.Next != w.at, page.Next; page.More {
+				return false
+			}
+			if _, ok := ends[w.slice]; !ok {
+				ends[w.slice] = page.Next
+			}
+			if w.at = ends[w.slice]; w.advanced && time.Now().After(w.refresh) {
+				w.woken.Ring()
+			}
+			return true
+		})
+	}
+}

@@ -29,12 +29,14 @@ type ScanProgress struct {
 	Type string `json:"type"`
 	// Started is when the scan started, possibly on another node.
 	Started time.Time `json:"started"`
-	// Listed is the number of streams of all types that the scan has passed.
+	// Listed is the number of streams that the scan has passed. It includes other types if the store has no index of IDs.
 	Listed uint64 `json:"listed"`
 	// Checked is the number of entities that the scan has read.
 	Checked uint64 `json:"checked"`
 	// Again is set if the program has changed during the scan, so that another scan will follow.
 	Again bool `json:"again"`
+	// Finishes is when the scan is expected to finish. It is zero if the size of the store is unknown.
+	Finishes time.Time `json:"finishes,omitzero"`
 }
 
 // ReminderScan returns the progress of a type's reminder scan. ok is false unless the scan is running on the
@@ -70,6 +72,8 @@ type scanState struct {
 	Unversioned bool           `json:"unversioned"`
 	Running     bool           `json:"running"`
 	Cursor      journal.Cursor `json:"cursor"`
+	// Items is the number of items before the cursor, in a store that bills its scans.
+	Items uint64 `json:"items,omitempty"`
 	// Incomplete is set if an entity could not be checked for a reason that may be temporary.
 	Incomplete bool `json:"incomplete"`
 }
@@ -102,7 +106,7 @@ func (s *scanState) notice(now program) bool {
 
 func (s *scanState) restart() {
 	s.ScanProgress = ScanProgress{Type: s.Type, Started: time.Now().Round(0).UTC()}
-	s.Running, s.Cursor, s.Incomplete = true, "", false
+	s.Running, s.Cursor, s.Incomplete, s.Items = true, "", false, 0
 }
 
 // advance records that the entities of a page were checked.

@@ -21,6 +21,7 @@ const (
 	StoreRefuses    Kind = "store-refuses"
 	StoreSlow       Kind = "store-slow"
 	StoreOverloaded Kind = "store-overloaded"
+	CommitsLost     Kind = "commits-lost"
 	NodeSilent      Kind = "node-silent"
 	NodeGone        Kind = "node-gone"
 	NodeCutOff      Kind = "node-cut-off"

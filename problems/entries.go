@@ -6,7 +6,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 	{
 		Kind: NoMajority, Scope: Cluster, Level: Outage, Means: "Too few nodes can reach each other",
 		Signs:   "The remaining nodes reject calls as `unavailable`, or exit with code 11.",
-		Callers: "all calls fail until there is a majority; no acknowledged write is lost",
+		Callers: "all calls fail until there is a majority; stored data is not affected",
 		Next:    "the remaining nodes resume in seconds if the others are known to have crashed; if not, they resume after a minute, or when enough nodes are running",
 		Do:      "make sure that new nodes start, and check the logs and exit codes of the stopped ones",
 		Over:    "there is a majority again",
@@ -19,7 +19,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Callers: "all calls failed",
 		Next:    "the cluster forms again when nodes start",
 		Do:      "start the nodes, and find out why they all stopped",
-		Over:    "the cluster formed again; no acknowledged write was lost",
+		Over:    "the cluster formed again",
 		Avoid:   "Stop nodes one at a time, and spread them across zones.",
 	},
 	{
@@ -49,6 +49,16 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Over:    "no calls are waiting for a shard",
 		Then:    "`holdfast why TYPE ID` shows what an entity's shard is waiting for.",
 		Avoid:   "Keep methods shorter than a second, because a shard can only move between calls.",
+	},
+	{
+		Kind: CommitsLost, Scope: Store, Level: Partial, Means: "The store has lost acknowledged writes",
+		Signs:   "After a failover of PostgreSQL, all nodes stop within seconds, and their replacements report the affected time range.",
+		Callers: "calls succeed, but the effects of some earlier commands are missing",
+		Next:    "the problem stays until an operator acknowledges it, even if the nodes restart",
+		Do:      "repair the affected data, and then run: holdfast journal acknowledge-loss STORE",
+		Over:    "an operator has acknowledged the loss",
+		Then:    "See [Lost commits](use-postgresql.md#lost-commits) for the recovery steps.",
+		Avoid:   "Fail over only to a synchronous standby.",
 	},
 	{
 		Kind: NodeSilent, Scope: Node, Level: Partial, Means: "A node is not responding",

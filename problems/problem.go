@@ -143,12 +143,14 @@ type ReminderScan struct {
 	Type string `json:"type"`
 	// Started is when the scan started.
 	Started time.Time `json:"started"`
-	// Listed is the number of streams of all types that the scan has passed.
+	// Listed is the number of streams that the scan has passed. It includes other types if the store has no index of IDs.
 	Listed uint64 `json:"listed"`
 	// Checked is the number of entities that the scan has read.
 	Checked uint64 `json:"checked"`
 	// Again is set if the program has changed during the scan, so that another scan will follow.
 	Again bool `json:"again"`
+	// Finishes is when the scan is expected to finish. It is zero if the size of the store is unknown.
+	Finishes time.Time `json:"finishes,omitzero"`
 }
 
 // NodeSteps describes the steps of workflows that run on a node although their shards have moved.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
@@ -27,14 +28,17 @@ const (
 )
 
 type journalCmd struct {
-	Inspect  inspectCmd       `cmd:"" help:"Summarize a store, or show the history of one entity."`
-	Verify   verifyCmd        `cmd:"" help:"Read a whole store and report inconsistencies. Changes nothing."`
-	Backup   backupCmd        `cmd:"" help:"Copy a SQLite journal to a new file. The cluster may be running."`
-	Export   exportCmd        `cmd:"" help:"Write a whole store to a JSON Lines file. The cluster must be stopped."`
-	Import   importCmd        `cmd:"" help:"Read an exported file into an empty store."`
-	Copy     copyCmd          `cmd:"" help:"Copy a store into an empty one, and compare the two."`
-	Rename   renameClusterCmd `cmd:"" name:"rename-cluster" help:"Transfer a cluster's entity types in a store to its new name."`
-	Restored restoredCmd      `cmd:"" help:"Prepare a store that was restored from a backup. Its nodes must be stopped."`
+	Inspect  inspectCmd         `cmd:"" help:"Summarize a store, or show the history of one entity."`
+	Verify   verifyCmd          `cmd:"" help:"Read a whole store and report inconsistencies. Changes nothing."`
+	Backup   backupCmd          `cmd:"" help:"Copy a SQLite journal to a new file. The cluster may be running."`
+	Export   exportCmd          `cmd:"" help:"Write a whole store to a JSON Lines file. The cluster must be stopped."`
+	Import   importCmd          `cmd:"" help:"Read an exported file into an empty store."`
+	Copy     copyCmd            `cmd:"" help:"Copy a store into an empty one, and compare the two. Resumes an unfinished copy."`
+	Move     journalMoveCmd     `cmd:"" help:"Move a journal to another store, mostly while the cluster runs, and mark the source as moved."`
+	Unmove   unmoveCmd          `cmd:"" help:"Let nodes start again on the source of a move."`
+	Rename   renameClusterCmd   `cmd:"" name:"rename-cluster" help:"Transfer a cluster's entity types in a store to its new name."`
+	Restored restoredCmd        `cmd:"" help:"Prepare a store that was restored from a backup. Its nodes must be stopped."`
+	Loss     acknowledgeLossCmd `cmd:"" name:"acknowledge-loss" help:"Clear the problem commits-lost. The cluster may be running."`
 }
 
 // openStore opens a store. The caller closes it.
@@ -77,6 +81,9 @@ func clustersTable(rows []archive.Cluster) table {
 		voters := strings.Join(c.Voters, ", ")
 		if voters == "" {
 			voters = "none: stopped cleanly"
+		}
+		if voters == mark.MovedVoter {
+			voters = "none: the journal has moved"
 		}
 		t = append(t, []string{c.Name, fmt.Sprint(c.Generation), c.Owner, voters})
 	}
@@ -148,7 +155,7 @@ func (c *exportCmd) Run(e *environment) error {
 			return err
 		}
 		if c.Out == "-" {
-			f, err := archive.Export(e.ctx, s, e.stdout, archive.Options{Force: c.Force})
+			f, err := archive.Export(e.ctx, s, e.stdout, archive.Options{Progress: e.stderr, Force: c.Force})
 			if err == nil {
 				_, err = fmt.Fprintf(e.stderr, "exported %v\n", f.Counts)
 			}
@@ -159,7 +166,7 @@ func (c *exportCmd) Run(e *environment) error {
 		}
 		// A file that has its final name is complete.
 		part := c.Out + ".part"
-		f, err := exportFile(e, s, part, archive.Options{Force: c.Force})
+		f, err := exportFile(e, s, part, archive.Options{Progress: e.stderr, Force: c.Force})
 		if err == nil {
 			err = os.Rename(part, c.Out)
 		}
@@ -218,7 +225,7 @@ func (c *importCmd) Run(e *environment) error {
 		in = f
 	}
 	return with(e, c.Store, true, func(s open.Store) error {
-		f, err := archive.Import(e.ctx, in, s, archive.Options{Force: c.Force, Owner: "holdfast journal import"})
+		f, err := archive.Import(e.ctx, in, s, archive.Options{Progress: e.stderr, Force: c.Force, Owner: "holdfast journal import"})
 		if err != nil {
 			return err
 		}
@@ -229,7 +236,7 @@ func (c *importCmd) Run(e *environment) error {
 
 type copyCmd struct {
 	From  string `arg:"" help:"Source: sqlite:///path, postgres://user@host/database or dynamodb://table?region=..."`
-	To    string `arg:"" help:"Destination, which must have no streams. A SQLite file is created if needed."`
+	To    string `arg:"" help:"Destination, which must be empty or hold this unfinished copy. A SQLite file is created if needed."`
 	Force bool   `help:"Proceed even if a store lists voters. Use only if they are gone."`
 }
 
@@ -240,7 +247,7 @@ func (c *copyCmd) Run(e *environment) error {
 			if err := noteRebuiltViews(e, from); err != nil {
 				return err
 			}
-			f, err := archive.Copy(e.ctx, from, to, archive.Options{Force: c.Force, Owner: "holdfast journal copy"})
+			f, err := archive.Copy(e.ctx, from, to, archive.Options{Progress: e.stderr, Force: c.Force, Owner: "holdfast journal copy"})
 			if err != nil {
 				return err
 			}
@@ -308,6 +315,10 @@ type sliceOverview struct {
 }
 
 func overviewOf(e *environment, s open.Store, only string) (o overview, err error) {
+	// On DynamoDB, reading a slice fixes its order, and the move could no longer remove events.
+	if err := mark.CheckUsable(e.ctx, s); err != nil && !errors.Is(err, mark.ErrMoved) {
+		return o, err
+	}
 	if o.Clusters, err = archive.Clusters(e.ctx, s); err != nil {
 		return o, err
 	}

@@ -38,9 +38,9 @@ func TestStatusNamesSteps(t *testing.T) {
 func TestStatusShowsReminderScan(t *testing.T) {
 	now := time.Now()
 	r := httpapi.ProblemReport{At: now, Summary: "All is well."}
-	r.ReminderScans = []problems.ReminderScan{{Type: "order", Started: now.Add(-2 * time.Minute), Listed: 14000, Checked: 9500, Again: true}}
+	r.ReminderScans = []problems.ReminderScan{{Type: "order", Started: now.Add(-2 * time.Minute), Listed: 14000, Checked: 9500, Again: true, Finishes: now.Add(90 * time.Minute)}}
 	const want = "All is well.\n\nChecking the reminders of type order, for 2m0s. Entities checked: 9500. Streams listed: 14000.\n" +
-		"  The program has changed in the meantime, so another scan will follow.\n"
+		"  Estimated time remaining: 1h30m.\n  The program has changed in the meantime, so another scan will follow.\n"
 	if got := statusText(&r); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}

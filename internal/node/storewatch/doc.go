@@ -8,6 +8,9 @@
 // in which the process itself was suspended does not count, and neither does a store that responds with
 // journal.ErrSlow (TestSlowStoreIsNotLost).
 //
+// Run returns immediately if the journal has moved to another store, or if any node has detected that the
+// store has lost commits. Stopping discards all state that the node has cached.
+//
 // # Guarantees
 //
 //  1. Open retries an unavailable store, and gives up after Config.Timeout

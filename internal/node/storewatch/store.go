@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/internal/wait/awake"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -44,6 +46,7 @@ type Store struct {
 
 	cfg    Config
 	answer atomic.Pointer[error] // of the last request of Run
+	loss   atomic.Pointer[mark.Loss]
 }
 
 // Open opens the journal and waits until it responds. It returns an error after Config.Timeout.
@@ -63,6 +66,9 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		}
 		if errors.Is(err, errNoJournal) {
 			return nil, err
+		}
+		if permanent(err) {
+			return nil, errors.Join(err, s.Close())
 		}
 		pause := retry.Next()
 		if ctx.Err() == nil {
@@ -91,8 +97,13 @@ func (s *Store) connect(ctx context.Context) error {
 		}
 		s.Journal = opened
 	}
-	_, err := s.ReadClaim(ctx, s.cfg.Cluster)
-	return err
+	if _, err := s.ReadClaim(ctx, s.cfg.Cluster); err != nil {
+		return err
+	}
+	if err := mark.CheckUsable(ctx, s); err != nil {
+		return err
+	}
+	return s.checkLoss(ctx)
 }
 
 // Close closes the journal if Open has opened it.
@@ -104,7 +115,7 @@ func (s *Store) Close() error {
 }
 
 // Run checks the store every few seconds until ctx is done. It returns an error if the store has not
-// responded for Config.LostAfter.
+// responded for Config.LostAfter, has moved, or has lost commits.
 func (s *Store) Run(ctx context.Context) error {
 	limit := s.cfg.LostAfter
 	every, timeout := pingInterval, pingTimeout
@@ -124,6 +135,9 @@ func (s *Store) Run(ctx context.Context) error {
 			return nil // cancellation is not a store error
 		}
 		s.answer.Store(&err)
+		if permanent(err) {
+			return err
+		}
 		if err == nil || errors.Is(err, journal.ErrSlow) {
 			answered = clock.Now()
 			continue
@@ -145,10 +159,17 @@ const noVersion = 1 << 30
 func (s *Store) ping(ctx context.Context, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if _, err := s.ReadClaim(ctx, s.cfg.Cluster); err != nil {
+	row, err := s.ReadClaim(ctx, s.cfg.Cluster)
+	if err != nil {
 		return err
 	}
-	_, _, err := s.SwapClaim(ctx, s.cfg.Cluster, noVersion, journal.Claim{})
+	if slices.Contains(row.Voters, mark.MovedVoter) {
+		return mark.ErrMoved
+	}
+	if err := s.checkLoss(ctx); err != nil {
+		return err
+	}
+	_, _, err = s.SwapClaim(ctx, s.cfg.Cluster, noVersion, journal.Claim{})
 	return err
 }
 

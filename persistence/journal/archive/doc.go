@@ -9,7 +9,7 @@
 //	        Export                    Import
 //	store ----------> lines of JSON ----------> empty store
 //	  |                                            |
-//	  +--- Sum ---> streams, events, records <-----+   Copy does all three
+//	  +--- Sum ---> streams, events, records <-----+
 //	                and a hash for each slice
 //
 // An archive is a text file with one JSON value per line. The first line is a header. Each
@@ -34,6 +34,18 @@
 // An archive omits the data that views keep in the store, and the offsets that those views
 // have reached. See [RebuiltViews].
 //
+// # Copies and moves
+//
+// [Copy] and [Move] transfer the same data without an archive. They work in passes. A pass
+// lists the source's streams, compares a summary of each with the target, and appends the
+// missing data. It then reads the stream back. If the stream still differs, for example after
+// an erasure, the pass deletes it from the target and writes it again. A pass can therefore
+// start from any state that an earlier pass has left.
+//
+// A pass over a running source yields no consistent journal, so the target stays closed to
+// nodes until a pass over the stopped source has finished. Only that pass copies the positions
+// and backlogs of projections.
+//
 // # Fencing
 //
 // Import starts a new generation of every cluster in the archive, and writes the events
@@ -54,14 +66,15 @@
 //
 // # Failures
 //
-// Export and Import cannot resume, but can be started again from the beginning. After an
-// unfinished import, empty the target first. Errors identify the affected stream.
+// Copy and Move save their cursor in the target, and resume when they are called again.
+// Export and Import must start from the beginning. After an unfinished import, empty the target
+// first. Errors identify the affected stream.
 //
 // # Memory and concurrency
 //
-// Verify and Sums need about 150 bytes of memory per stream. Export and Import hold only a
-// few batches in memory. All functions run in the caller's goroutine. Copy also starts one
-// goroutine, which exits before Copy returns.
+// Verify needs about 150 bytes of memory per stream. The other functions hold a limited number
+// of streams, and read long histories in pages. They sort the command records of a stream in
+// memory. All functions read concurrently, and their goroutines exit before they return.
 //
 // # Guarantees
 //

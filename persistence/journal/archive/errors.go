@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/holdfast-go/holdfast/internal/record/mark"
 )
 
 var (
@@ -16,8 +18,11 @@ var (
 	// another.
 	ErrNotEmpty = errors.New("archive: the target is not empty")
 	// ErrUnfinished is returned if an earlier import did not finish. Empty the store and
-	// import again.
+	// import again. An unfinished [Copy] or [Move] can be repeated instead.
 	ErrUnfinished = errors.New("archive: an earlier import into the target did not end")
+	// ErrMoved is returned if [Move] has marked the store as outdated. A node that starts
+	// on such a store returns it too. See [Unmove].
+	ErrMoved = mark.ErrMoved
 	// ErrNoCluster is returned if the store has no data for the cluster being renamed.
 	ErrNoCluster = errors.New("archive: the store has no cluster")
 	// ErrMalformed is returned if the archive is damaged, incomplete or in a newer format.

@@ -21,44 +21,47 @@ type Options struct {
 	Force bool
 	// Owner is the name of the importer in the arbiter rows. Defaults to "import".
 	Owner string
+	// Progress receives a line of text about every five seconds, unless it is nil.
+	Progress io.Writer
 }
 
 // Export writes the contents of the store to w as an archive. If Export returns an error,
 // the archive is incomplete. The error is [ErrAlive], [ErrUnfinished], [ErrDamaged], or an
 // error from the store or from w.
 func Export(ctx context.Context, s Store, w io.Writer, o Options) (Footer, error) {
-	if err := unfinished(ctx, s); err != nil {
-		return Footer{}, err
-	}
-	clusters, types, err := rows(ctx, s)
+	clusters, types, err := checkSource(ctx, s, o.Force)
 	if err != nil {
 		return Footer{}, err
 	}
-	if err := alive("source", clusters); err != nil && !o.Force {
+	omit, err := omitted(ctx, s)
+	if err != nil {
 		return Footer{}, err
 	}
-	// Older programs read the owners of types as rows of clusters; see docs/reference/formats.md.
-	for _, typ := range types {
-		if typ.Cluster != "" {
-			clusters = append(clusters, Cluster{Name: journal.TypeRow(typ.name), Owner: typ.Claim().Owner})
-		}
-	}
+	clusters = append(clusters, ownerRows(types)...)
 	out := newWriter(w)
 	if err := out.write(line{Header: &Header{Format: Format, Time: time.Now().UTC(), Clusters: clusters}}); err != nil {
 		return Footer{}, err
 	}
-	positions := carry.Positions{}
-	for st, err := range copiedStreams(ctx, s) {
+	positions, status := carry.Positions{}, newProgress(o)
+	for c, err := range readStore(ctx, s, omit) {
 		if err != nil {
 			return Footer{}, err
 		}
-		positions.Add(st)
-		if err := exportStream(ctx, s, st, out); err != nil {
+		positions.Add(c.stream)
+		records, err := c.commands(ctx)
+		if err != nil {
 			return Footer{}, err
 		}
+		x := &exporter{stream: c.stream, counts: &out.footer.Counts, emit: out.batch, forgotten: c.Forgotten, last: c.Forgotten}
+		if err := x.export(records, c.Snapshot, c.events(ctx, 0)); err != nil {
+			return Footer{}, err
+		}
+		status.report("exported", out.footer.Counts)
 	}
 	// The backlogs come last, so that they cover all exported events even if Options.Force is set.
-	if err := positions.Measure(ctx, s, func(st journal.Stream, b carry.Backlog) error { return exportBacklog(st, b, out) }); err != nil {
+	if err := positions.Measure(ctx, s, func(st journal.Stream, b carry.Backlog) error {
+		return exportBacklog(&exporter{stream: st, counts: &out.footer.Counts, emit: out.batch}, b)
+	}); err != nil {
 		return Footer{}, fmt.Errorf("archive: %w", err)
 	}
 	if err := out.finish(); err != nil {
@@ -70,7 +73,8 @@ func Export(ctx context.Context, s Store, w io.Writer, o Options) (Footer, error
 // exporter writes one stream. A batch has events of the same time. Each command follows the event at which it
 // was recorded, and the snapshot is at the end.
 type exporter struct {
-	out       *writer
+	emit      func(*batch) error
+	counts    *Counts
 	stream    journal.Stream
 	forgotten uint64
 	last      uint64
@@ -78,27 +82,21 @@ type exporter struct {
 	wrote     bool
 }
 
-func exportStream(ctx context.Context, s Store, st journal.Stream, out *writer) error {
-	x := &exporter{out: out, stream: st}
-	nextCommand, stop := iter.Pull2(commands(ctx, s, st))
-	defer stop()
-	c, err, more := nextCommand()
+// export writes the events after x.last, with records and a snapshot, which may be nil.
+func (x *exporter) export(records []journal.Command, snap *journal.Snapshot, events iter.Seq2[*journal.Recorded, error]) error {
+	st := x.stream
 	// upTo writes the records before or at an event.
 	upTo := func(seq uint64) error {
-		for ; more && err == nil && c.Seq <= seq; c, err, more = nextCommand() {
-			if err := x.command(c); err != nil {
+		for ; len(records) > 0 && records[0].Seq <= seq; records = records[1:] {
+			if err := x.command(records[0]); err != nil {
 				return err
 			}
 		}
-		return err
+		return nil
 	}
-	first := true
-	for e, err := range events(ctx, s, st, &x.forgotten) {
+	for e, err := range events {
 		if err != nil {
 			return err
-		}
-		if first {
-			x.last, first = x.forgotten, false
 		}
 		if e.Seq != x.last+1 {
 			return fmt.Errorf("%w: stream %s/%s has event %d after %d: see verify", ErrDamaged, st.Type, st.ID, e.Seq, x.last)
@@ -110,21 +108,21 @@ func exportStream(ctx context.Context, s Store, st journal.Stream, out *writer) 
 			return err
 		}
 	}
-	x.last = max(x.last, x.forgotten)
 	if err := upTo(x.last); err != nil {
 		return err
 	}
-	if more && err == nil {
+	if len(records) > 0 {
+		c := records[0]
 		return fmt.Errorf("%w: stream %s/%s has the record of command %q at %d, behind its last event %d: see verify", ErrDamaged, st.Type, st.ID, c.ID, c.Seq, x.last)
 	}
-	return x.end(ctx, s)
+	return x.end(snap)
 }
 
 // exportBacklog writes a stream that the source does not have.
-func exportBacklog(st journal.Stream, b carry.Backlog, out *writer) error {
-	x, now := &exporter{out: out, stream: st}, time.Now()
+func exportBacklog(x *exporter, b carry.Backlog) error {
+	now := time.Now()
 	for _, e := range b.Events() {
-		if err := x.event(journal.Recorded{Event: e, Seq: x.last + 1, Time: now}); err != nil {
+		if err := x.event(&journal.Recorded{Event: e, Seq: x.last + 1, Time: now}); err != nil {
 			return err
 		}
 	}
@@ -132,7 +130,7 @@ func exportBacklog(st journal.Stream, b carry.Backlog, out *writer) error {
 }
 
 // event adds an event to the open batch, or starts a new batch.
-func (x *exporter) event(e journal.Recorded) error {
+func (x *exporter) event(e *journal.Recorded) error {
 	token := [3]uint64{e.Token.Generation, e.Token.Epoch, e.Token.Activation}
 	b := x.open
 	if b != nil && (!b.Time.Equal(e.Time) || *b.Token != token || len(b.Events) == journal.MaxEvents || b.size() >= batchBytes) {
@@ -148,7 +146,7 @@ func (x *exporter) event(e journal.Recorded) error {
 	}
 	b.Events = append(b.Events, event{e.Type, e.Version, e.Payload})
 	x.last = e.Seq
-	x.out.footer.Events++
+	x.counts.Events++
 	return nil
 }
 
@@ -164,7 +162,7 @@ func (x *exporter) command(c journal.Command) error {
 		x.open = b
 	}
 	b.Command = &command{c.ID, c.Hash[:], c.Reply}
-	x.out.footer.Commands++
+	x.counts.Commands++
 	return x.flush()
 }
 
@@ -184,27 +182,23 @@ func (x *exporter) flush() error {
 	x.open = nil
 	if !x.wrote {
 		x.wrote = true
-		x.out.footer.Streams++
+		x.counts.Streams++
 	}
-	x.out.footer.Batches++
-	return x.out.write(line{Batch: b})
+	return x.emit(b)
 }
 
 // end writes the snapshot. If the stream has only its number left, end writes that.
-func (x *exporter) end(ctx context.Context, s Store) error {
+func (x *exporter) end(snap *journal.Snapshot) error {
 	if err := x.flush(); err != nil {
 		return err
 	}
-	snap, ok, err := s.Snapshot(ctx, x.stream)
 	switch {
-	case err != nil:
-		return about(x.stream, err)
-	case ok && (snap.Seq == 0 || snap.Seq > x.last):
+	case snap != nil && (snap.Seq == 0 || snap.Seq > x.last):
 		return fmt.Errorf("%w: stream %s/%s has a snapshot of event %d, its last is %d: see verify", ErrDamaged, x.stream.Type, x.stream.ID, snap.Seq, x.last)
-	case ok:
+	case snap != nil:
 		x.open = x.batch()
 		x.open.Snapshot = &snapshot{snap.Seq, snap.Payload}
-		x.out.footer.Snapshots++
+		x.counts.Snapshots++
 	case !x.wrote && x.forgotten > 0:
 		x.open = x.batch()
 	}

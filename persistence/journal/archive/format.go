@@ -60,6 +60,13 @@ func (c Counts) String() string {
 	return fmt.Sprintf("%d streams, %d events, %d command records, %d snapshots", c.Streams, c.Events, c.Commands, c.Snapshots)
 }
 
+func (c *Counts) plus(d Counts) {
+	c.Streams += d.Streams
+	c.Events += d.Events
+	c.Commands += d.Commands
+	c.Snapshots += d.Snapshots
+}
+
 // Footer is the last line.
 type Footer struct {
 	Counts
@@ -139,6 +146,11 @@ func (w *writer) write(l line) error {
 		return fmt.Errorf("archive: writing it: %w", err)
 	}
 	return nil
+}
+
+func (w *writer) batch(b *batch) error {
+	w.footer.Batches++
+	return w.write(line{Batch: b})
 }
 
 func (w *writer) finish() error {

@@ -1,21 +1,19 @@
 package archive
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/internal/record/carry"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
 // group and groupBytes limit one call of Append.
 const (
-	group      = 256
+	group      = 1024
 	groupBytes = 4 << 20
 )
 
@@ -44,47 +42,28 @@ func Import(ctx context.Context, r io.Reader, s Store, o Options) (Footer, error
 	if err := alive("target", rows); err != nil && !o.Force {
 		return Footer{}, err
 	}
-	m := &importer{s: s, owner: cmp.Or(o.Owner, "import"), tokens: map[string]journal.Token{}}
-	m.limit = journal.MaxEvent + journal.MaxSnapshot
-	if b, ok := s.(journal.Bounded); ok {
-		m.limit = b.MaxAppend()
-	}
+	m := &importer{target: newTarget(s, o)}
 	m.clusters(h.Clusters, rows)
-	if err := m.claim(ctx, []string{absentVoter}); err != nil {
+	// Write the row of the import first, and clear it last.
+	if err := m.setVoters(ctx, append([]string{importRow}, m.names...), []string{absentVoter}); err != nil {
 		return Footer{}, err
 	}
-	f, err := m.read(ctx, in)
+	f, err := m.read(ctx, in, newProgress(o))
 	if err != nil {
 		return Footer{}, fmt.Errorf("%w (the target holds a part of the archive: empty it before the next import)", err)
 	}
 	if err := m.own(ctx, h.Clusters); err != nil {
 		return Footer{}, err
 	}
-	if err := m.claim(ctx, nil); err != nil {
+	if err := m.setVoters(ctx, append(m.names, importRow), nil); err != nil {
 		return Footer{}, err
 	}
 	return f, nil
 }
 
-// own stores the owners of the entity types that the archive names.
-func (m *importer) own(ctx context.Context, rows []Cluster) error {
-	for _, row := range rows {
-		typ, ok := journal.OwnedType(row.Name)
-		if !ok {
-			continue
-		}
-		if err := swap(ctx, m.s, row.Name, func(journal.Claim) journal.Claim {
-			return journal.ParseOwnership(journal.Claim{Owner: row.Owner}).Claim()
-		}); err != nil {
-			return fmt.Errorf("%w (entity type %q)", err, typ)
-		}
-	}
-	return nil
-}
-
 // empty returns an error if the store has a stream.
 func empty(ctx context.Context, s Store) error {
-	if err := unfinished(ctx, s); err != nil {
+	if err := usable(ctx, s); err != nil {
 		return err
 	}
 	for st, err := range streams(ctx, s) {
@@ -96,73 +75,38 @@ func empty(ctx context.Context, s Store) error {
 	return nil
 }
 
+// importer converts batches to appends.
 type importer struct {
-	s     Store
-	owner string
-	limit int // largest size of an append, in bytes
-	// names has the clusters to claim, and generation is the one to claim.
-	names      []string
-	generation uint64
-	tokens     map[string]journal.Token
+	*target
 
-	pending []journal.Append
-	size    int
+	// removals are executed before the pending appends.
+	removals []bulk.Removal
+	pending  []journal.Append
+	size     int
 
 	// The state of the stream that is being written.
 	stream    journal.Stream
 	began     bool
 	at        uint64 // last event that was written
 	forgotten uint64
-	padded    bool // it has placeholders that must be forgotten
+	padded    bool   // the next append must forget all earlier events
+	forgetTo  uint64 // the snapshot must forget the events up to this one
+	held      journal.Token
 	footer    Footer
 }
 
-// clusters sets the names, and a generation that is newer than all in the archive and the store.
-func (m *importer) clusters(archived, present []Cluster) {
-	m.names = []string{importRow}
-	for _, list := range [][]Cluster{archived, present} {
-		for _, c := range list {
-			if strings.HasPrefix(c.Name, journal.Reserved) {
-				continue
-			}
-			known := false
-			for _, name := range m.names {
-				known = known || name == c.Name
-			}
-			if !known {
-				m.names = append(m.names, c.Name)
-			}
-			m.generation = max(m.generation, c.Generation+1)
-		}
+// begin starts a stream whose last event in the target is at.
+func (m *importer) begin(st journal.Stream, at, forgotten uint64) {
+	if st.Index = 0; st.Type != m.stream.Type {
+		m.held = journal.Token{}
 	}
-}
-
-// claim sets the voters of all rows.
-func (m *importer) claim(ctx context.Context, voters []string) error {
-	for i := range m.names {
-		// Write the row of the import first, and clear it last.
-		name := m.names[i]
-		if voters == nil {
-			name = m.names[len(m.names)-1-i]
-		}
-		row, err := m.s.ReadClaim(ctx, name)
-		if err != nil {
-			return fmt.Errorf("archive: claim of cluster %q: %w", name, err)
-		}
-		_, swapped, err := m.s.SwapClaim(ctx, name, row.Version, journal.Claim{Generation: m.generation, Owner: m.owner, Voters: voters})
-		switch {
-		case err != nil:
-			return fmt.Errorf("archive: claim generation %d of cluster %q: %w", m.generation, name, err)
-		case !swapped:
-			return fmt.Errorf("%w: another program changed the row of %q in the target", ErrAlive, name)
-		}
-	}
-	return nil
+	m.stream, m.began, m.at, m.forgotten, m.padded, m.forgetTo = st, true, at, forgotten, false, 0
 }
 
 // read imports all batches and checks the footer.
-func (m *importer) read(ctx context.Context, in *reader) (Footer, error) {
+func (m *importer) read(ctx context.Context, in *reader, status *progress) (Footer, error) {
 	for {
+		status.report("imported", m.footer.Counts)
 		l, err := in.next()
 		if err != nil {
 			return Footer{}, err
@@ -192,7 +136,7 @@ func (m *importer) batch(ctx context.Context, in *reader, b *batch) error {
 		if err := m.endStream(ctx); err != nil {
 			return err
 		}
-		m.stream, m.began, m.at, m.forgotten, m.padded = st, true, 0, b.Forgotten, false
+		m.begin(st, 0, b.Forgotten)
 		m.footer.Streams++
 	} else if b.Forgotten != 0 {
 		return in.malformed("stream %s/%s: only its first batch may specify forgotten events", b.Type, b.ID)
@@ -206,9 +150,6 @@ func (m *importer) batch(ctx context.Context, in *reader, b *batch) error {
 		return in.malformed("stream %s/%s: the hash of command %q has %d bytes, not 16", b.Type, b.ID, b.Command.ID, len(b.Command.Hash))
 	}
 	m.footer.Batches++
-	if err := m.pad(ctx, b.After); err != nil {
-		return err
-	}
 	return m.contents(ctx, b)
 }
 
@@ -230,6 +171,9 @@ func (m *importer) pad(ctx context.Context, to uint64) error {
 
 // contents writes a batch, with as few appends as the store allows.
 func (m *importer) contents(ctx context.Context, b *batch) error {
+	if err := m.pad(ctx, b.After); err != nil {
+		return err
+	}
 	a := journal.Append{Time: b.Time}
 	size := 0
 	for _, e := range b.Events {
@@ -251,7 +195,7 @@ func (m *importer) contents(ctx context.Context, b *batch) error {
 			}
 			a = journal.Append{Time: b.Time}
 		}
-		a.Command = &journal.Command{ID: c.ID, Hash: [16]byte(c.Hash), Reply: c.Reply}
+		a.Command = &journal.Command{ID: c.ID, Hash: [16]byte(c.Hash), Reply: c.Reply, Time: b.Time}
 	}
 	if len(a.Events) > 0 || a.Command != nil {
 		if err := m.add(ctx, a); err != nil {
@@ -260,7 +204,7 @@ func (m *importer) contents(ctx context.Context, b *batch) error {
 	}
 	if p := b.Snapshot; p != nil {
 		m.footer.Snapshots++
-		return m.add(ctx, journal.Append{Snapshot: &journal.Snapshot{Seq: p.Seq, Payload: p.Payload}})
+		return m.add(ctx, journal.Append{ForgetTo: m.forgetTo, Snapshot: &journal.Snapshot{Seq: p.Seq, Payload: p.Payload}})
 	}
 	return nil
 }
@@ -280,19 +224,14 @@ func (m *importer) endStream(ctx context.Context) error {
 }
 
 // add queues an append at the end of the stream.
-func (m *importer) add(ctx context.Context, a journal.Append) error {
-	if _, ok := m.tokens[m.stream.Type]; !ok {
-		token, err := m.s.Claim(ctx, m.stream.Shard, m.generation, 1, m.owner)
-		if fenced, ok := errors.AsType[*journal.FencedError](err); ok {
-			return fmt.Errorf("%w: %w: its shards were claimed by a newer generation than its rows and the archive name", ErrNotEmpty, fenced)
+func (m *importer) add(ctx context.Context, a journal.Append) (err error) {
+	if !m.held.Granted() {
+		if m.held, err = m.token(ctx, m.stream); err != nil {
+			return err
 		}
-		if err != nil {
-			return about(m.stream, err)
-		}
-		m.tokens[m.stream.Type] = token
 	}
-	a.Stream, a.Token, a.Expected = m.stream, m.tokens[m.stream.Type], m.at
-	a.Forget, m.padded = m.padded, false
+	a.Stream, a.Token, a.Expected = m.stream, m.held, m.at
+	a.Forget, m.padded = m.padded || a.ForgetTo > 0, false
 	m.at += uint64(len(a.Events))
 	m.pending = append(m.pending, a)
 	m.size += a.Size()
@@ -304,7 +243,10 @@ func (m *importer) add(ctx context.Context, a journal.Append) error {
 
 // flush writes the pending appends.
 func (m *importer) flush(ctx context.Context) error {
-	if len(m.pending) == 0 {
+	if err := m.remove(ctx, m.removals); err != nil {
+		return err
+	}
+	if m.removals = nil; len(m.pending) == 0 {
 		return nil
 	}
 	for i, r := range m.s.Append(ctx, m.pending) {
@@ -312,6 +254,6 @@ func (m *importer) flush(ctx context.Context) error {
 			return fmt.Errorf("archive: stream %s/%s after event %d: %w", m.pending[i].Stream.Type, m.pending[i].Stream.ID, m.pending[i].Expected, r.Err)
 		}
 	}
-	m.pending, m.size = nil, 0
+	m.pending, m.size = m.pending[:0], 0
 	return nil
 }

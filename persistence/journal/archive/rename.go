@@ -14,9 +14,9 @@ import (
 // cluster has formed, the store rejects writes from nodes that use the old name. If
 // RenameCluster is interrupted, it is safe to call it again.
 //
-// The error is [ErrNoCluster], [ErrAlive], [ErrUnfinished], or an error from the store.
+// The error is [ErrNoCluster], [ErrAlive], [ErrUnfinished], [ErrMoved], or an error from the store.
 func RenameCluster(ctx context.Context, s Store, from, to string, o Options) (types []string, err error) {
-	if err := unfinished(ctx, s); err != nil {
+	if err := usable(ctx, s); err != nil {
 		return nil, err
 	}
 	clusters, owned, err := rows(ctx, s)
@@ -87,7 +87,12 @@ func swap(ctx context.Context, s Store, cluster string, change func(journal.Clai
 	if err != nil {
 		return fmt.Errorf("archive: claim of cluster %q: %w", cluster, err)
 	}
-	_, swapped, err := s.SwapClaim(ctx, cluster, row.Version, change(row))
+	return replaceRow(ctx, s, cluster, row.Version, change(row))
+}
+
+// replaceRow replaces an arbiter row, which must have the given version.
+func replaceRow(ctx context.Context, s Store, cluster string, version uint64, next journal.Claim) error {
+	_, swapped, err := s.SwapClaim(ctx, cluster, version, next)
 	switch {
 	case err != nil:
 		return fmt.Errorf("archive: claim of cluster %q: %w", cluster, err)

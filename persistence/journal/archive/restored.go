@@ -12,7 +12,7 @@ import (
 // A backup of a running cluster lists that cluster's voting nodes, and new nodes would wait
 // for them. Restored clears these lists, and returns the clusters whose list it cleared.
 func Restored(ctx context.Context, s Store) ([]Cluster, error) {
-	if err := unfinished(ctx, s); err != nil {
+	if err := usable(ctx, s); err != nil {
 		return nil, err
 	}
 	clusters, err := Clusters(ctx, s)

@@ -5,9 +5,8 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"io"
+	"hash"
 	"slices"
 	"time"
 
@@ -28,12 +27,9 @@ type Sum struct {
 // String returns the counts and the beginning of the hash.
 func (s Sum) String() string { return fmt.Sprintf("%v, hash %x", s.Counts, s.Hash[:6]) }
 
-func (s *Sum) add(c Counts, hash []byte) {
-	s.Streams += c.Streams
-	s.Events += c.Events
-	s.Commands += c.Commands
-	s.Snapshots += c.Snapshots
-	for i, b := range hash {
+func (s *Sum) add(other Sum) {
+	s.plus(other.Counts)
+	for i, b := range other.Hash {
 		s.Hash[i] ^= b
 	}
 }
@@ -42,94 +38,91 @@ func (s *Sum) add(c Counts, hash []byte) {
 // compared. It ignores commands that were recorded before since. It also ignores the saved
 // offsets of the views that [RebuiltViews] returns, because a copy omits them.
 func Sums(ctx context.Context, s Store, since time.Time) (map[journal.Slice]Sum, error) {
+	omit, err := omitted(ctx, s)
+	if err != nil {
+		return nil, err
+	}
 	out := map[journal.Slice]Sum{}
-	for st, err := range copiedStreams(ctx, s) {
+	for c, err := range readStore(ctx, s, omit) {
 		if err != nil {
 			return nil, err
 		}
-		c, hash, err := sumStream(ctx, s, st, since)
+		sum, err := sumStream(ctx, c, 0, since)
 		if err != nil {
 			return nil, err
 		}
-		if c.Streams == 0 {
-			continue
+		if slice := c.stream.Slice(); sum.Streams > 0 {
+			sum.add(out[slice])
+			out[slice] = sum
 		}
-		sum := out[st.Slice()]
-		sum.add(c, hash)
-		out[st.Slice()] = sum
 	}
 	return out, nil
 }
 
-// fields writes values so that two different lists of values never have the same bytes.
-type fields struct{ w io.Writer }
+// fields encodes values so that two different lists of values never have the same bytes.
+type fields []byte
 
-func (f fields) number(n uint64) {
-	var b [8]byte
-	binary.BigEndian.PutUint64(b[:], n)
-	_, _ = f.w.Write(b[:]) // a hash never fails
+func (f fields) number(n uint64) fields { return binary.BigEndian.AppendUint64(f, n) }
+
+func (f fields) text(b []byte) fields { return append(f.number(uint64(len(b))), b...) }
+
+// hasher computes the sum of a stream.
+type hasher struct {
+	hash   hash.Hash
+	buffer fields // always empty
+	events uint64
 }
 
-func (f fields) text(b []byte) {
-	f.number(uint64(len(b)))
-	_, _ = f.w.Write(b)
+func newHasher(st journal.Stream) *hasher {
+	h := &hasher{hash: sha256.New(), buffer: make(fields, 0, 256)}
+	h.write(h.buffer.text([]byte(st.Type)).text([]byte(st.ID)))
+	return h
 }
 
-// sumStream returns the counts and the hash of a stream. The counts are zero if nothing is left of it, not
+func (h *hasher) write(f fields) {
+	_, _ = h.hash.Write(f) // never fails
+	h.buffer = f[:0]
+}
+
+func (h *hasher) event(e *journal.Recorded) {
+	h.events++
+	h.write(h.buffer.number(e.Seq).text([]byte(e.Type)).number(uint64(e.Version)).text(e.Payload).number(uint64(e.Time.UnixNano())))
+}
+
+// sum adds the rest of the stream after its events. The counts are zero if nothing is left of the stream, not
 // even its number.
-func sumStream(ctx context.Context, s Store, st journal.Stream, since time.Time) (c Counts, hash []byte, err error) {
-	h := sha256.New()
-	f := fields{h}
-	f.text([]byte(st.Type))
-	f.text([]byte(st.ID))
-	var forgotten uint64
-	for e, err := range events(ctx, s, st, &forgotten) {
+func (h *hasher) sum(c *contents, records []journal.Command, since time.Time) (s Sum) {
+	s.Events = h.events
+	h.write(h.buffer.number(c.Forgotten))
+	if c.Snapshot != nil {
+		s.Snapshots = 1
+		h.write(h.buffer.number(c.Snapshot.Seq).text(c.Snapshot.Payload))
+	}
+	for i := range records { // their order does not affect the result
+		if r := &records[i]; !r.Time.Before(since) {
+			f := h.buffer.text([]byte(r.ID)).text(r.Hash[:]).text(r.Reply).number(r.Seq).number(uint64(r.Time.UnixNano()))
+			s.add(Sum{Counts{Commands: 1}, sha256.Sum256(f)})
+		}
+	}
+	h.write(h.buffer.text(s.Hash[:]))
+	if c.Forgotten > 0 || s.Counts != (Counts{}) {
+		s.Streams = 1
+	}
+	s.Hash = [32]byte(h.hash.Sum(h.buffer))
+	return s
+}
+
+// sumStream returns the sum of a stream, without the events up to after.
+func sumStream(ctx context.Context, c *contents, after uint64, since time.Time) (Sum, error) {
+	h := newHasher(c.stream)
+	for e, err := range c.events(ctx, after) {
 		if err != nil {
-			return c, nil, err
+			return Sum{}, err
 		}
-		c.Events++
-		f.number(e.Seq)
-		f.text([]byte(e.Type))
-		f.number(uint64(e.Version))
-		f.text(e.Payload)
-		f.number(uint64(e.Time.UnixNano()))
+		h.event(e)
 	}
-	f.number(forgotten)
-	snap, ok, err := s.Snapshot(ctx, st)
-	if err != nil {
-		return c, nil, about(st, err)
-	}
-	if ok {
-		c.Snapshots = 1
-		f.number(snap.Seq)
-		f.text(snap.Payload)
-	}
-	// The order of records at the same event depends on the store.
-	var records [32]byte
-	for cmd, err := range commands(ctx, s, st) {
-		if err != nil {
-			return c, nil, err
-		}
-		if cmd.Time.Before(since) {
-			continue
-		}
-		c.Commands++
-		h := sha256.New()
-		f := fields{h}
-		f.text([]byte(cmd.ID))
-		f.text(cmd.Hash[:])
-		f.text(cmd.Reply)
-		f.number(cmd.Seq)
-		f.number(uint64(cmd.Time.UnixNano()))
-		for i, b := range h.Sum(nil) {
-			records[i] ^= b
-		}
-	}
-	f.text(records[:])
-	if forgotten > 0 || c != (Counts{}) {
-		c.Streams = 1
-	}
-	return c, h.Sum(nil), nil
+	records, err := c.commands(ctx)
+	return h.sum(c, records, since), err
 }
 
 // Difference is a slice whose contents differ in two stores.
@@ -155,42 +148,4 @@ func Compare(got, want map[journal.Slice]Sum) []Difference {
 		return cmp.Or(cmp.Compare(a.Slice.Type, b.Slice.Type), cmp.Compare(a.Slice.Index, b.Slice.Index))
 	})
 	return out
-}
-
-// Copy exports one store and imports the result into another. It then verifies that every
-// slice has the same counts and hash in both stores. It returns an error from [Export] or
-// [Import], or a [*DifferentError] if the stores differ.
-//
-// Recorded commands older than 23 hours are copied but not compared, because either store
-// may delete them at any moment once they are a day old.
-func Copy(ctx context.Context, from, to Store, o Options) (Footer, error) {
-	since := time.Now().Add(-recordsKept)
-	r, w := io.Pipe()
-	exported := make(chan error, 1)
-	go func() {
-		_, err := Export(ctx, from, w, o)
-		_ = w.CloseWithError(err) // never fails
-		exported <- err
-	}()
-	f, err := Import(ctx, r, to, o)
-	_ = r.CloseWithError(err) // ends an export after a failed import; never fails
-	// Return the first error. The other side only reports that the pipe was closed.
-	if exportErr := <-exported; exportErr != nil && (err == nil || !errors.Is(exportErr, err)) {
-		err = exportErr
-	}
-	if err != nil {
-		return Footer{}, err
-	}
-	want, err := Sums(ctx, from, since)
-	if err != nil {
-		return f, err
-	}
-	got, err := Sums(ctx, to, since)
-	if err != nil {
-		return f, err
-	}
-	if d := Compare(got, want); len(d) > 0 {
-		return f, &DifferentError{d}
-	}
-	return f, nil
 }

@@ -90,25 +90,28 @@ func Verify(ctx context.Context, s Store) (Report, error) {
 	if v.report.Clusters, err = Clusters(ctx, s); err != nil {
 		return Report{}, err
 	}
-	if err := unfinished(ctx, s); errors.Is(err, ErrUnfinished) {
+	err = unfinished(ctx, s)
+	partial := errors.Is(err, ErrUnfinished)
+	if partial {
 		v.report.Problems = append(v.report.Problems, Problem{Type: "store", Text: err.Error()})
 	} else if err != nil {
 		return Report{}, err
 	}
-	for st, err := range streams(ctx, s) {
-		if err != nil {
-			return Report{}, err
+	for found, err := range readStore(ctx, s, func(journal.Stream) bool { return false }) {
+		if err == nil {
+			err = v.stream(ctx, found)
 		}
-		if err := v.stream(ctx, st); v.damaged(err) {
-			c := v.report.Types[st.Type]
+		if found != nil && v.damaged(err) {
+			c := v.report.Types[found.stream.Type]
 			c.Streams++
-			v.report.Types[st.Type] = c
+			v.report.Types[found.stream.Type] = c
 		} else if err != nil {
 			return Report{}, err
 		}
 	}
 	for _, typ := range slices.Sorted(maps.Keys(v.report.Types)) {
-		for n := range journal.Slices {
+		// On DynamoDB, reading a slice fixes its order, and the copy could no longer remove events.
+		for n := 0; n < journal.Slices && !partial; n++ {
 			if err := v.tail(ctx, journal.Slice{Type: typ, Index: n}); err != nil {
 				return Report{}, err
 			}
@@ -139,29 +142,22 @@ func (v *verifier) problem(st journal.Stream, seq uint64, format string, args ..
 }
 
 // stream checks one stream in isolation.
-func (v *verifier) stream(ctx context.Context, st journal.Stream) error {
-	var forgotten, count uint64
+func (v *verifier) stream(ctx context.Context, found *contents) error {
+	st, forgotten, snap, hasSnap := found.stream, found.Forgotten, found.Snapshot, found.Snapshot != nil
+	var count uint64
 	var token journal.Token
 	var sp span
 	var last uint64
-	// Read the snapshot and the commands first, because events may be appended
-	// concurrently.
-	snap, hasSnap, err := v.s.Snapshot(ctx, st)
+	// Read the commands first, because events may be appended concurrently.
+	all, err := found.commands(ctx)
 	if err != nil {
-		return about(st, err)
+		return err
 	}
-	var records uint64
-	var latest journal.Command
-	for c, err := range commands(ctx, v.s, st) {
-		if err != nil {
-			return err
-		}
-		records++
-		if c.Seq >= latest.Seq {
-			latest = c
-		}
+	records, latest := uint64(len(all)), journal.Command{}
+	if records > 0 {
+		latest = all[records-1]
 	}
-	for e, err := range events(ctx, v.s, st, &forgotten) {
+	for e, err := range found.events(ctx, 0) {
 		if err != nil {
 			return err
 		}

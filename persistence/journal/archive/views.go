@@ -3,7 +3,6 @@ package archive
 import (
 	"context"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 
@@ -52,23 +51,12 @@ func RebuiltViews(ctx context.Context, s Store) ([]string, error) {
 	return names, nil
 }
 
-// copiedStreams lists the streams that an archive contains. It omits the streams of RebuiltViews, and
-// the backlogs of an earlier import.
-func copiedStreams(ctx context.Context, s Store) iter.Seq2[journal.Stream, error] {
-	return func(yield func(journal.Stream, error) bool) {
-		rebuilt, err := RebuiltViews(ctx, s)
-		if err != nil {
-			yield(journal.Stream{}, err)
-			return
-		}
-		for st, err := range streams(ctx, s) {
-			kind, name := record.Of(st.Type)
-			if (kind == record.Positions || kind == record.Operations || kind == record.Held) && slices.Contains(rebuilt, name) || carry.Is(st) {
-				continue
-			}
-			if !yield(st, err) {
-				return
-			}
-		}
-	}
+// omitted returns a function that reports whether an archive omits a stream. It omits the streams of
+// RebuiltViews, and the backlogs of an earlier import.
+func omitted(ctx context.Context, s Store) (func(journal.Stream) bool, error) {
+	rebuilt, err := RebuiltViews(ctx, s)
+	return func(st journal.Stream) bool {
+		kind, name := record.Of(st.Type)
+		return (kind == record.Positions || kind == record.Operations || kind == record.Held) && slices.Contains(rebuilt, name) || carry.Is(st)
+	}, err
 }

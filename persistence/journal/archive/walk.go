@@ -6,6 +6,7 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -21,14 +22,31 @@ const importRow = journal.ImportRow
 // absentVoter is a voter that never responds, which prevents a cluster from forming.
 const absentVoter = "import@unfinished.invalid:0"
 
+// startOver is the remedy for an import that cannot be continued.
+const startOver = "empty the store (remove the file, drop the schema, delete the table) and import again"
+
+// pages lists the streams after a cursor.
+func pages(ctx context.Context, s Store, after journal.Cursor) iter.Seq2[journal.StreamPage, error] {
+	return func(yield func(journal.StreamPage, error) bool) {
+		for next := after; ; {
+			page, err := s.ListStreams(ctx, next, 0)
+			if err != nil {
+				yield(page, fmt.Errorf("archive: list streams: %w", err))
+				return
+			}
+			if next = page.Next; !yield(page, nil) || !page.More {
+				return
+			}
+		}
+	}
+}
+
 // streams lists all streams.
 func streams(ctx context.Context, s Store) iter.Seq2[journal.Stream, error] {
 	return func(yield func(journal.Stream, error) bool) {
-		next := journal.Cursor("")
-		for more := true; more; {
-			page, err := s.ListStreams(ctx, next, 0)
+		for page, err := range pages(ctx, s, "") {
 			if err != nil {
-				yield(journal.Stream{}, fmt.Errorf("archive: list streams: %w", err))
+				yield(journal.Stream{}, err)
 				return
 			}
 			for _, st := range page.Streams {
@@ -36,51 +54,6 @@ func streams(ctx context.Context, s Store) iter.Seq2[journal.Stream, error] {
 					return
 				}
 			}
-			next, more = page.Next, page.More
-		}
-	}
-}
-
-// commands lists the records of a stream in the order of their Seq.
-func commands(ctx context.Context, s Store, st journal.Stream) iter.Seq2[journal.Command, error] {
-	return func(yield func(journal.Command, error) bool) {
-		next := journal.Cursor("")
-		for more := true; more; {
-			page, err := s.ListCommands(ctx, st, next, 0)
-			if err != nil {
-				yield(journal.Command{}, about(st, err))
-				return
-			}
-			for _, c := range page.Commands {
-				if !yield(c, nil) {
-					return
-				}
-			}
-			next, more = page.Next, page.More
-		}
-	}
-}
-
-// events reads the events of a stream that were not forgotten. forgotten is set before the first of them.
-func events(ctx context.Context, s Store, st journal.Stream, forgotten *uint64) iter.Seq2[journal.Recorded, error] {
-	return func(yield func(journal.Recorded, error) bool) {
-		after := uint64(0)
-		for more := true; more; {
-			page, err := s.Read(ctx, st, after, 0)
-			if err != nil {
-				yield(journal.Recorded{}, about(st, err))
-				return
-			}
-			if after == 0 {
-				*forgotten = page.Forgotten
-			}
-			for _, e := range page.Events {
-				after = e.Seq
-				if !yield(e, nil) {
-					return
-				}
-			}
-			more = page.More && len(page.Events) > 0
 		}
 	}
 }
@@ -113,6 +86,7 @@ func rows(ctx context.Context, s Store) (clusters []Cluster, types []ownedType, 
 			if err != nil {
 				return nil, nil, fmt.Errorf("archive: %w", err)
 			}
+			owned.Cluster = strings.TrimSuffix(owned.Cluster, movedSuffix)
 			types = append(types, ownedType{typ, owned})
 			continue
 		}
@@ -133,7 +107,7 @@ func rows(ctx context.Context, s Store) (clusters []Cluster, types []ownedType, 
 // alive returns ErrAlive if a cluster may be running on the store.
 func alive(what string, rows []Cluster) error {
 	for _, c := range rows {
-		if len(c.Voters) > 0 {
+		if len(c.Voters) > 0 && c.Voters[0] != mark.MovedVoter {
 			return fmt.Errorf("%w: the row of %q in the %s names the voters %s of generation %d: stop all its nodes in order, "+
 				"which empties the row; force it only if you are certain that they are gone", ErrAlive, c.Name, what, strings.Join(c.Voters, ", "), c.Generation)
 		}
@@ -147,8 +121,32 @@ func unfinished(ctx context.Context, s Store) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("archive: %w", err)
+	case len(row.Voters) > 0 && parseCopyState(row).ID != "":
+		return fmt.Errorf("%w: finish the 'holdfast journal copy' or 'move' that started it, or %s", ErrUnfinished, startOver)
 	case len(row.Voters) > 0:
-		return fmt.Errorf("%w: it was begun by %s: empty the store (remove the file, drop the schema, delete the table) and import again", ErrUnfinished, row.Owner)
+		return fmt.Errorf("%w: it was started by %s: %s", ErrUnfinished, row.Owner, startOver)
 	}
 	return nil
+}
+
+// checkSource returns the rows of a store that can be copied. Unless force is set, its clusters must be stopped.
+func checkSource(ctx context.Context, s Store, force bool) ([]Cluster, []ownedType, error) {
+	if err := unfinished(ctx, s); err != nil {
+		return nil, nil, err
+	}
+	clusters, types, err := rows(ctx, s)
+	if err == nil && !force {
+		err = alive("source", clusters)
+	}
+	return clusters, types, err
+}
+
+// ownerRows returns the owners of types as rows of clusters, which older programs can read; see docs/reference/formats.md.
+func ownerRows(types []ownedType) (out []Cluster) {
+	for _, typ := range types {
+		if typ.Cluster != "" {
+			out = append(out, Cluster{Name: journal.TypeRow(typ.name), Owner: typ.Claim().Owner})
+		}
+	}
+	return out
 }

@@ -31,7 +31,7 @@
 // The position depends only on the previous item, so all writers that know the last item of a
 // stream compete for the same key. The put requires that the key has no item yet, so only one
 // writer succeeds. The contents of an item can be deleted, but the item itself never is, so a
-// position is never used twice.
+// position is never used twice. Only an unfinished copy deletes items, before any node uses the table.
 //
 // # Fencing
 //

@@ -19,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/holdfast-go/holdfast/persistence/journal"
+	"github.com/holdfast-go/holdfast/persistence/journal/archive"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive/archivetest"
 	"github.com/holdfast-go/holdfast/persistence/journal/journaltest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -185,4 +186,24 @@ func TestACopyToATableAndBackIsTheSameOnTheService(t *testing.T) {
 	archivetest.Fill(t, from, "bank")
 	archivetest.Copies(t, from, there, "bank")
 	archivetest.Copies(t, there, back, "bank")
+}
+
+// After an erasure between two passes, the move must delete items.
+func TestMoveAfterErasureOnTheService(t *testing.T) {
+	to, err := Open(t.Context(), fresh(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer to.Close() //nolint:errcheck // it has no buffered writes
+	from := memory.New()
+	w := newRawWriter(t, from, 1)
+	for pass := range 4 {
+		for range 40 {
+			w.write(t)
+		}
+		if _, err := archive.Move(t.Context(), from, to, archive.MoveOptions{Live: pass < 3}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	checkEqual(t, to, from)
 }

@@ -11,6 +11,7 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -28,37 +29,46 @@ var (
 // The result can include streams without events, because [Store.Read] may add a marker item
 // to an empty stream.
 func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int) (journal.StreamPage, error) {
-	leave, err := s.enter(ctx)
-	if err != nil {
-		return journal.StreamPage{}, err
-	}
-	defer leave()
 	if limit <= 0 || limit > journal.MaxPage {
 		limit = journal.MaxPage
 	}
+	page, err := s.scan(ctx, after, aws.Int32(int32(limit)))
+	return page.StreamPage, err
+}
+
+// scan returns the streams among the next limit items. If limit is nil, it reads 1 MB of items.
+func (s *Store) scan(ctx context.Context, after journal.Cursor, limit *int32) (bulk.Scanned, error) {
+	leave, err := s.enter(ctx)
+	if err != nil {
+		return bulk.Scanned{}, err
+	}
+	defer leave()
 	in := &sdk.ScanInput{
 		TableName: aws.String(s.cfg.Table), ConsistentRead: aws.Bool(true),
-		ProjectionExpression: aws.String("pk, sk"), Limit: aws.Int32(int32(limit)),
+		ProjectionExpression: aws.String("pk, sk"), Limit: limit, ReturnConsumedCapacity: types.ReturnConsumedCapacityTotal,
 	}
 	seen := ""
 	if after != "" {
 		number, pk, ok := strings.Cut(string(after), " ")
 		at, err := parsePosition(number)
 		if !ok || err != nil {
-			return journal.StreamPage{}, badCursor()
+			return bulk.Scanned{}, badCursor()
 		}
 		in.ExclusiveStartKey, seen = key(pk, at), pk
 	}
 	out, f := call(ctx, s, "Scan", in, s.client().Scan)
 	if f != nil {
-		return journal.StreamPage{}, f.read()
+		return bulk.Scanned{}, f.read()
 	}
-	var page journal.StreamPage
+	page := bulk.Scanned{Items: uint64(len(out.Items))}
+	if c := out.ConsumedCapacity; c != nil {
+		page.Units = aws.ToFloat64(c.CapacityUnits)
+	}
 	for _, item := range out.Items {
 		r := &reader{m: item}
 		pk := r.text(attrPK)
 		if r.err != nil {
-			return journal.StreamPage{}, damaged(pk, r.err)
+			return bulk.Scanned{}, damaged(pk, r.err)
 		}
 		if pk == seen {
 			continue
@@ -72,7 +82,7 @@ func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int
 		r := &reader{m: out.LastEvaluatedKey}
 		page.More, page.Next = true, journal.Cursor(r.position(attrSK).number()+" "+r.text(attrPK))
 		if r.err != nil {
-			return journal.StreamPage{}, damaged("a page's last key", r.err)
+			return bulk.Scanned{}, damaged("a page's last key", r.err)
 		}
 	}
 	return page, nil

@@ -257,14 +257,10 @@ func (s *Store) getAll(ctx context.Context, refs []ref, projection string) ([]at
 					out[i] = item
 				}
 			}
-			left := got.UnprocessedKeys[s.cfg.Table].Keys
-			if len(left) < len(keys) { // the answer was full, so ask for the rest at once
-				keys = left
-				retry.Reset()
-				continue
-			}
-			if !wait.Sleep(ctx, retry.Next()) {
-				return nil, unavailable(fmt.Errorf("dynamodb:BatchGetItem left %d items unread: %w", len(left), ended(ctx)))
+			// The batch fits into a response, so unprocessed keys mean that DynamoDB is throttling.
+			keys = got.UnprocessedKeys[s.cfg.Table].Keys
+			if len(keys) > 0 && !wait.Sleep(ctx, retry.Next()) {
+				return nil, unavailable(fmt.Errorf("dynamodb:BatchGetItem left %d items unread: %w", len(keys), ended(ctx)))
 			}
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
 const (
@@ -40,16 +42,22 @@ func (c *clock) sync(ctx context.Context, conn querier) error {
 	return nil
 }
 
-// stamp returns the time to store for a command with time t. now is the node's time. Imported commands keep
-// their time.
+// stamp returns the time to store for a command with time t. now is the node's time. A command that is not
+// new keeps its time.
 func (c *clock) stamp(t, now time.Time) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.at.IsZero() || t.Sub(now).Abs() > importedAge {
 		return t
 	}
-	if server := c.server.Add(time.Since(c.at)); server.Sub(t).Abs() > maxSkew {
+	if server := c.server.Add(time.Since(c.at)); server.Sub(now).Abs() > maxSkew {
 		return server
 	}
 	return t
+}
+
+// imported reports whether an append copies a command record from another store. Such a record already has its
+// time, and keeps it even if the importer's clock is wrong.
+func imported(a *journal.Append) bool {
+	return a.Command != nil && !a.Time.IsZero() && a.Command.Time.Equal(a.Time)
 }

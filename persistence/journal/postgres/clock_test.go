@@ -17,6 +17,7 @@ func TestCommandRecordsHaveTheTimeOfTheServer(t *testing.T) {
 		{"the node is a little late", 3 * time.Second, now, false},
 		{"the node is two days late", 48 * time.Hour, now, true},
 		{"the node is two days ahead", -48 * time.Hour, now, true},
+		{"an import of recent records", 0, now.Add(-30 * time.Second), false},
 		{"an import of yesterday's", 48 * time.Hour, now.Add(-24 * time.Hour), false},
 	} {
 		c := &clock{server: now.Add(tt.ahead), at: time.Now()}

@@ -28,7 +28,8 @@ var ErrNewerSchema = errors.New("journal/postgres: tables have a newer version")
 // miss them. See docs/how-to/use-postgresql.md for how to renumber the events.
 //
 // A store that is already open returns ErrMoved, wrapped in journal.ErrUnavailable, if it
-// reconnects to a database with a different history. In that case, restart all nodes.
+// reconnects to a database with a different history. In that case, restart all nodes. If the
+// database has lost commits, the nodes stop automatically; see [Store.CheckHistory].
 var ErrMoved = errors.New("journal/postgres: tables come from another server")
 
 // Error codes of PostgreSQL, Appendix A of its manual.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -17,6 +18,8 @@ import (
 // server that lacks acknowledged events, streams would fork.
 type history struct {
 	sql statements
+	// knownLoss is the ID of the last loss before Open. It does not change afterwards.
+	knownLoss string
 
 	mu sync.Mutex
 	// server is the start time of the last server that was checked, "" before Open has checked one.
@@ -31,6 +34,7 @@ type history struct {
 type end struct {
 	stream journal.Stream
 	seq    uint64
+	time   int64 // in Unix nanoseconds
 }
 
 // record stores an event of a group that was written.
@@ -39,6 +43,13 @@ func (h *history) record(e end) {
 	defer h.mu.Unlock()
 	h.ends[h.count%writers] = e
 	h.count++
+}
+
+// reset discards the recorded events.
+func (h *history) reset() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	clear(h.ends[:])
 }
 
 const startedSQL = "SELECT pg_postmaster_start_time()::text"
@@ -52,9 +63,13 @@ func (h *history) start(ctx context.Context, conn *pgx.Conn) error {
 	if err := h.checkMoved(ctx, conn); err != nil {
 		return err
 	}
+	loss, _, err := h.readLoss(ctx, conn)
+	if err != nil {
+		return openFailed(err)
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.server = server
+	h.server, h.knownLoss = server, loss.ID
 	return nil
 }
 
@@ -70,7 +85,7 @@ func (h *history) checkMoved(ctx context.Context, conn *pgx.Conn) error {
 	return nil
 }
 
-// check verifies the server of a new connection. It costs one short query, unless the server is another one
+// check verifies the server of a new connection. It costs two short queries, unless the server is another one
 // or was restarted.
 func (h *history) check(ctx context.Context, conn *pgx.Conn) error {
 	h.mu.Lock()
@@ -84,7 +99,7 @@ func (h *history) check(ctx context.Context, conn *pgx.Conn) error {
 		return err
 	}
 	if server == known {
-		return nil
+		return h.checkLoss(ctx, conn)
 	}
 	if err := h.checkMoved(ctx, conn); err != nil {
 		return err
@@ -98,18 +113,21 @@ func (h *history) check(ctx context.Context, conn *pgx.Conn) error {
 		}
 	}
 	h.mu.Lock()
-	defer h.mu.Unlock()
 	h.server = server
-	return nil
+	h.mu.Unlock()
+	return h.checkLoss(ctx, conn)
 }
 
 // checkEvent returns an error unless the server has an acknowledged event as it was written.
 func (h *history) checkEvent(ctx context.Context, conn *pgx.Conn, e end) error {
-	var native bool
-	err := conn.QueryRow(ctx, h.sql.native, e.stream.Type, e.stream.ID, int64(e.seq)).Scan(&native)
+	var native, replaced bool
+	err := conn.QueryRow(ctx, h.sql.native, e.stream.Type, e.stream.ID, int64(e.seq), e.time).Scan(&native, &replaced)
 	switch {
-	case errors.Is(err, pgx.ErrNoRows):
-		return fmt.Errorf("%w: it lacks event %d of %s/%s, which was acknowledged: a failover that loses commits is a restore, restart all nodes", ErrMoved, e.seq, e.stream.Type, e.stream.ID)
+	case errors.Is(err, pgx.ErrNoRows) || replaced:
+		if err := h.recordLoss(ctx, conn, e); err != nil {
+			return fmt.Errorf("%w: recording that it lacks an acknowledged event: %w", ErrMoved, err)
+		}
+		return fmt.Errorf("%w: %w, including event %d of %s/%s: restart the node", ErrMoved, mark.ErrLoss, e.seq, e.stream.Type, e.stream.ID)
 	case err != nil:
 		return err
 	case !native:

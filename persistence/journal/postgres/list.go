@@ -13,11 +13,21 @@ import (
 
 var _ journal.Lister = (*Store)(nil)
 
-// Each table is read in the order of its key, up to the limit.
 const (
+	// listStreamsSQL seeks from one stream to the next, like listIDsSQL.
 	listStreamsSQL = `
-(SELECT DISTINCT type, pid FROM holdfast.events WHERE (type, pid) > ($1, $2) ORDER BY type, pid LIMIT $3)
-UNION (SELECT DISTINCT type, pid FROM holdfast.command WHERE (type, pid) > ($1, $2) ORDER BY type, pid LIMIT $3)
+WITH RECURSIVE e(type, pid, n) AS (
+	SELECT $1::text COLLATE "C", $2::text COLLATE "C", 0
+	UNION ALL
+	SELECT x.*, n + 1 FROM e, LATERAL (SELECT type, pid FROM holdfast.events WHERE (type, pid) > (e.type, e.pid) ORDER BY type, pid LIMIT 1) x
+	WHERE n < $3::int8
+), c(type, pid, n) AS (
+	SELECT $1::text COLLATE "C", $2::text COLLATE "C", 0
+	UNION ALL
+	SELECT x.*, n + 1 FROM c, LATERAL (SELECT type, pid FROM holdfast.command WHERE (type, pid) > (c.type, c.pid) ORDER BY type, pid LIMIT 1) x
+	WHERE n < $3::int8
+)
+SELECT type, pid FROM e WHERE n > 0 UNION SELECT type, pid FROM c WHERE n > 0
 UNION (SELECT type, pid FROM holdfast.snapshot WHERE (type, pid) > ($1, $2) ORDER BY type, pid LIMIT $3)
 ORDER BY type, pid LIMIT $3`
 	listCommandsSQL = `
@@ -85,13 +95,18 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 		fromSeq, fromID = n, id
 	}
 	limit = pageLimit(limit)
+	return s.commandPage(ctx, limit, listCommandsSQL, st.Type, st.ID, fromSeq, fromID, limit+1, journal.MaxPageBytes)
+}
+
+// commandPage returns up to limit records from a query with the columns of listCommandsSQL.
+func (s *Store) commandPage(ctx context.Context, limit int, sql string, args ...any) (journal.CommandPage, error) {
 	var page journal.CommandPage
 	var total, rows int
 	err := s.reading(ctx, "list commands", func(ctx context.Context, conn *pgxpool.Conn) error {
 		var id string
 		var hash, reply []byte
 		var seq, ts int64
-		found, _ := conn.Query(ctx, inSchema(listCommandsSQL, s.cfg.Schema), st.Type, st.ID, fromSeq, fromID, limit+1, journal.MaxPageBytes)
+		found, _ := conn.Query(ctx, inSchema(sql, s.cfg.Schema), args...)
 		_, err := pgx.ForEachRow(found, []any{&id, &hash, &reply, &seq, &ts, &total}, func() error {
 			if len(page.Commands) == limit {
 				return nil

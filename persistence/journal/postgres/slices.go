@@ -42,7 +42,7 @@ func (s *Store) TailSlices(ctx context.Context, entityType string, after map[int
 	var index, count int
 	var row tailRow
 	var late *time.Time
-	err = s.reading(ctx, "tail", func(ctx context.Context, conn *pgxpool.Conn) error {
+	err = s.tailing(ctx, "tail", func(ctx context.Context, conn *pgxpool.Conn) error {
 		found, _ := conn.Query(ctx, s.sql.slices, append(args, limit+1, journal.MaxPageBytes)...)
 		_, err := pgx.ForEachRow(found, append([]any{&index}, row.targets()...), func() error {
 			if count == limit || late != nil {
@@ -89,7 +89,9 @@ func (s *Store) tailEach(ctx context.Context, entityType string, pages map[int]j
 func (s *Store) CountAfter(ctx context.Context, entityType string, after map[int]journal.Offset) (n uint64, err error) {
 	args, err := sliceArgs(entityType, after)
 	if err == nil {
-		_, err = s.queryRow(ctx, "count events", s.sql.count, args, &n)
+		err = s.tailing(ctx, "count events", func(ctx context.Context, conn *pgxpool.Conn) error {
+			return conn.QueryRow(ctx, s.sql.count, args...).Scan(&n)
+		})
 	}
 	return n, err
 }

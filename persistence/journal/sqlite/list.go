@@ -13,13 +13,20 @@ import (
 
 var _ journal.Lister = (*Store)(nil)
 
-// Each table is read in the order of its index, up to the limit. Listings are rare, so their statements are
-// not prepared.
+// Listings are rare, so their statements are not prepared.
 const (
-	listStreams = `SELECT type, pid FROM (SELECT DISTINCT type, pid FROM events WHERE (type, pid) > (?1, ?2) ORDER BY type, pid LIMIT +?3)
-		UNION SELECT type, pid FROM (SELECT DISTINCT type, pid FROM command WHERE (type, pid) > (?1, ?2) ORDER BY type, pid LIMIT +?3)
-		UNION SELECT type, pid FROM (SELECT type, pid FROM snapshot WHERE (type, pid) > (?1, ?2) ORDER BY type, pid LIMIT +?3)
-		ORDER BY 1, 2 LIMIT +?3`
+	// listStreams returns the IDs of one type. Like listIDs, it seeks from one ID to the next.
+	listStreams = `WITH RECURSIVE e(pid) AS (
+			SELECT ?2 UNION ALL
+			SELECT (SELECT pid FROM events WHERE type = ?1 AND pid > e.pid ORDER BY pid LIMIT 1) FROM e WHERE pid IS NOT NULL LIMIT ?3 + 1
+		), c(pid) AS (
+			SELECT ?2 UNION ALL
+			SELECT (SELECT pid FROM command WHERE type = ?1 AND pid > c.pid ORDER BY pid LIMIT 1) FROM c WHERE pid IS NOT NULL LIMIT ?3 + 1
+		) SELECT pid FROM e WHERE pid > ?2 UNION SELECT pid FROM c WHERE pid > ?2
+		UNION SELECT pid FROM (SELECT pid FROM snapshot WHERE type = ?1 AND pid > ?2 ORDER BY pid LIMIT +?3)
+		ORDER BY 1 LIMIT +?3`
+	nextType = `SELECT coalesce(min(type), '') FROM (SELECT min(type) AS type FROM events WHERE type > ?1
+		UNION ALL SELECT min(type) FROM command WHERE type > ?1 UNION ALL SELECT min(type) FROM snapshot WHERE type > ?1)`
 	listCommands = `SELECT ord, id, hash, reply, seq, ts FROM command WHERE type=? AND pid=? AND (seq, ord) > (?, ?) ORDER BY seq, ord LIMIT +?`
 	listRows     = `SELECT cluster FROM claim ORDER BY cluster`
 )
@@ -36,28 +43,24 @@ func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int
 	if limit <= 0 || limit > journal.MaxPage {
 		limit = journal.MaxPage
 	}
-	rows, err := s.readers.QueryContext(ctx, listStreams, typ, id, limit+1)
-	if err != nil {
-		return journal.StreamPage{}, s.failed(ctx, "list streams", err)
-	}
-	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
 	var page journal.StreamPage
-	for rows.Next() {
-		if len(page.Streams) == limit {
-			page.More = true
-			break
+	for {
+		err := s.eachRow(ctx, "list streams", listStreams, []any{typ, id, limit + 1 - len(page.Streams)}, []any{&id}, func() {
+			if page.More = len(page.Streams) == limit; !page.More {
+				page.Streams = append(page.Streams, journal.Stream{Shard: journal.Shard{Type: typ}, ID: id})
+				page.Next = journal.Cursor(typ + "\x00" + id)
+			}
+		})
+		if err == nil && !page.More {
+			err = s.eachRow(ctx, "list streams", nextType, []any{typ}, []any{&typ}, func() { id = "" })
 		}
-		var st journal.Stream
-		if err := rows.Scan(&st.Type, &st.ID); err != nil {
-			return journal.StreamPage{}, s.failed(ctx, "list streams", err)
+		if err != nil {
+			return journal.StreamPage{}, err
 		}
-		page.Streams = append(page.Streams, st)
-		page.Next = journal.Cursor(st.Type + "\x00" + st.ID)
+		if page.More || typ == "" {
+			return page, nil
+		}
 	}
-	if err := rows.Err(); err != nil {
-		return journal.StreamPage{}, s.failed(ctx, "list streams", err)
-	}
-	return page, nil
 }
 
 // ListCommands implements journal.Lister.
@@ -78,7 +81,12 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 	if limit <= 0 || limit > journal.MaxPage {
 		limit = journal.MaxPage
 	}
-	rows, err := s.readers.QueryContext(ctx, listCommands, st.Type, st.ID, fromSeq, fromOrd, limit+1)
+	return s.commandPage(ctx, limit, listCommands, st.Type, st.ID, fromSeq, fromOrd, limit+1)
+}
+
+// commandPage returns up to limit records from a query with the columns of listCommands.
+func (s *Store) commandPage(ctx context.Context, limit int, query string, args ...any) (journal.CommandPage, error) {
+	rows, err := s.readers.QueryContext(ctx, query, args...)
 	if err != nil {
 		return journal.CommandPage{}, s.failed(ctx, "list commands", err)
 	}

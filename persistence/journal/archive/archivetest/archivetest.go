@@ -117,6 +117,7 @@ func Copies(t *testing.T, from, to archive.Store, cluster string) {
 			t.Errorf("store %d: %v", i, p)
 		}
 	}
+	checkBulk(t, to)
 	for typ, want := range reports[0].Types {
 		if got := reports[1].Types[typ]; got != want {
 			t.Errorf("%s: got %v, want %v", typ, got, want)

@@ -1,0 +1,146 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/holdfast-go/holdfast/internal/record"
+	"github.com/holdfast-go/holdfast/persistence/journal"
+)
+
+const (
+	// lanes is the number of goroutines that copy streams. A slice belongs to one lane, so its streams are
+	// written in the order of the listing.
+	lanes = 4
+	// pagesAhead is the number of pages that may be in progress after the saved cursor.
+	pagesAhead = 3
+)
+
+// tally is the result of copying some streams.
+type tally struct {
+	// Counts describes the streams in the source.
+	Counts
+	// changed is the number of streams that differed.
+	changed uint64
+	// advanced has examples of streams that had new events.
+	advanced []Difference
+}
+
+func (t *tally) merge(u tally) {
+	t.plus(u.Counts)
+	t.changed += u.changed
+	if len(t.advanced) == 0 {
+		t.advanced = u.advanced
+	}
+}
+
+// pageCopy is a page of the listing whose streams are being copied.
+type pageCopy struct {
+	next    journal.Cursor // "" after the last page
+	tallies [lanes]tally
+	// done has a channel for each lane, which is closed after a success.
+	done [lanes]chan struct{}
+}
+
+// pass copies the differences of all streams, or finishes an interrupted pass. stopped is the source's revision.
+func (c *copier) pass(ctx context.Context, stopped string) (total tally, err error) {
+	// An interrupted pass may have written streams without verifying them. One more page allows for new streams.
+	unverified := 0
+	if c.state.InPass {
+		unverified = pagesAhead + 1
+		c.progress.printf("resuming after %v", c.state.Counts)
+	}
+	if len(c.state.Cursor) == 0 {
+		c.state.InPass, c.state.Counts, c.state.Stopped = true, Counts{}, stopped
+	}
+	if err := c.save(ctx); err != nil {
+		return total, err
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error {
+		var queue []*pageCopy
+		var previous *pageCopy
+		for page, err := range pages(ctx, c.from, journal.Cursor(c.state.Cursor)) {
+			if err != nil {
+				return err
+			}
+			previous = c.startPage(ctx, group, page, previous, unverified > 0)
+			unverified--
+			for queue = append(queue, previous); len(queue) == pagesAhead || len(queue) > 0 && !page.More; queue = queue[1:] {
+				if err := c.finishPage(ctx, queue[0], &total); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+	err = group.Wait()
+	c.fresh = false
+	return total, err
+}
+
+// startPage starts copying a page. Each lane first finishes the previous page, which may be nil.
+func (c *copier) startPage(ctx context.Context, group *errgroup.Group, page journal.StreamPage, previous *pageCopy, unverified bool) *pageCopy {
+	p := &pageCopy{}
+	if page.More {
+		p.next = page.Next
+	}
+	var parts [lanes][]journal.Stream
+	for _, st := range page.Streams {
+		if c.omit(st) || c.live && overwritten(st) {
+			continue
+		}
+		c.positions.Add(st)
+		lane := st.Slice().Index % lanes
+		parts[lane] = append(parts[lane], st)
+	}
+	for lane, part := range parts {
+		p.done[lane] = make(chan struct{})
+		group.Go(func() (err error) {
+			if previous != nil {
+				err = await(ctx, previous.done[lane])
+			}
+			if err == nil && len(part) > 0 {
+				p.tallies[lane], err = c.reconcile(ctx, part, unverified)
+			}
+			if err == nil {
+				close(p.done[lane])
+			}
+			return err
+		})
+	}
+	return p
+}
+
+// finishPage waits for a page, and saves the cursor after it.
+func (c *copier) finishPage(ctx context.Context, p *pageCopy, total *tally) error {
+	for lane, done := range p.done {
+		if err := await(ctx, done); err != nil {
+			return err
+		}
+		total.merge(p.tallies[lane])
+		c.state.Counts.plus(p.tallies[lane].Counts)
+	}
+	c.state.Cursor, c.state.InPass = []byte(p.next), p.next != ""
+	c.progress.report("copied or compared", c.state.Counts)
+	return c.save(ctx)
+}
+
+func await(ctx context.Context, done <-chan struct{}) error {
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("archive: %w: %w", journal.ErrUnavailable, ctx.Err())
+	}
+}
+
+// overwritten reports whether a stream's last event may be replaced in place (see journal.Overwriter), which its
+// summary does not show. The number of such streams does not depend on the number of entities.
+func overwritten(st journal.Stream) bool {
+	kind, _ := record.Of(st.Type)
+	return !slices.Contains([]record.Kind{record.Entity, record.Reminders, record.Remembered, record.Requests}, kind)
+}

@@ -1,0 +1,114 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
+	"github.com/holdfast-go/holdfast/persistence/journal"
+)
+
+// target is a store that an import or a copy fills. Once its generation is set, it is safe for concurrent use.
+type target struct {
+	s     Store
+	owner string
+	limit int // largest size of an append, in bytes
+	// names has the clusters to claim, and generation is the one to claim.
+	names      []string
+	generation uint64
+
+	// claiming is a lock for tokens, whose keys are entity types.
+	claiming chan struct{}
+	tokens   map[string]journal.Token
+}
+
+func newTarget(s Store, o Options) *target {
+	t := &target{s: s, owner: cmp.Or(o.Owner, "import"), limit: journal.MaxEvent + journal.MaxSnapshot, claiming: make(chan struct{}, 1)}
+	t.tokens = map[string]journal.Token{}
+	if b, ok := journal.As[journal.Bounded](s); ok {
+		t.limit = b.MaxAppend()
+	}
+	return t
+}
+
+// clusters sets the names, and a generation that is newer than all in the archive and the store.
+func (t *target) clusters(archived, present []Cluster) {
+	for _, c := range slices.Concat(archived, present) {
+		if strings.HasPrefix(c.Name, journal.Reserved) {
+			continue
+		}
+		if !slices.Contains(t.names, c.Name) {
+			t.names = append(t.names, c.Name)
+		}
+		t.generation = max(t.generation, c.Generation+1)
+	}
+}
+
+// setVoters writes arbiter rows in order.
+func (t *target) setVoters(ctx context.Context, names, voters []string) error {
+	for _, name := range names {
+		if err := swap(ctx, t.s, name, func(journal.Claim) journal.Claim {
+			return journal.Claim{Generation: t.generation, Owner: t.owner, Voters: voters}
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// own stores the owners of the entity types among rows.
+func (t *target) own(ctx context.Context, rows []Cluster) error {
+	for _, row := range rows {
+		typ, ok := journal.OwnedType(row.Name)
+		if !ok {
+			continue
+		}
+		if err := swap(ctx, t.s, row.Name, func(journal.Claim) journal.Claim {
+			return journal.ParseOwnership(journal.Claim{Owner: row.Owner}).Claim()
+		}); err != nil {
+			return fmt.Errorf("%w (entity type %q)", err, typ)
+		}
+	}
+	return nil
+}
+
+// token returns the token for writing to a stream. It claims each type once.
+func (t *target) token(ctx context.Context, st journal.Stream) (journal.Token, error) {
+	t.claiming <- struct{}{}
+	defer func() { <-t.claiming }()
+	if token, ok := t.tokens[st.Type]; ok {
+		return token, nil
+	}
+	token, err := t.s.Claim(ctx, journal.Shard{Type: st.Type}, t.generation, 1, t.owner)
+	if fenced, ok := errors.AsType[*journal.FencedError](err); ok {
+		return token, fmt.Errorf("%w: %w: its shards were claimed by a newer generation than its rows and the archive name", ErrNotEmpty, fenced)
+	}
+	if err != nil {
+		return token, about(st, err)
+	}
+	t.tokens[st.Type] = token
+	return token, nil
+}
+
+// remove deletes streams and command records.
+func (t *target) remove(ctx context.Context, removals []bulk.Removal) (err error) {
+	for part := range slices.Chunk(removals, group) {
+		remove := bulk.Of(t.s).Remove
+		if remove == nil {
+			return about(part[0].Stream, fmt.Errorf("the target cannot delete outdated data, so empty it and copy from a stopped cluster: %w", errors.ErrUnsupported))
+		}
+		for i := range part {
+			if part[i].Token, err = t.token(ctx, part[i].Stream); err != nil {
+				return err
+			}
+		}
+		if err := remove(ctx, part); err != nil {
+			return fmt.Errorf("archive: delete outdated data from the target: %w", err)
+		}
+	}
+	return nil
+}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/polling"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -23,6 +24,7 @@ import (
 type Bell struct {
 	gateHolder    //nolint:unused // package admission finds it through an interface
 	retriesHolder //nolint:unused // package once finds it through an interface
+	pollerHolder  //nolint:unused // package polling finds it through an interface
 
 	// waiting counts the listeners, so that writes take no lock if there are none.
 	waiting atomic.Int64
@@ -34,6 +36,9 @@ type Bell struct {
 	// guards has the functions of BeforeDeletion, by entity type.
 	guards map[string][]func(context.Context, Deletion) error
 }
+
+// pollerHolder keeps the name of the embedded field unexported.
+type pollerHolder = polling.Holder //nolint:unused // see Bell
 
 // Relay connects the Bells of a cluster. holdfast.Start provides one.
 type Relay interface {

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/polling"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
@@ -12,6 +13,9 @@ import (
 const (
 	// pollJitter prevents slices from polling at the same time.
 	pollJitter = 0.25
+	// ownPolls is the number of polls after a notification, before the slice relies on the node's poller. They
+	// take about a second.
+	ownPolls = 6
 	// rarePoll replaces DefaultPollTo while notifications replace polling.
 	rarePoll = time.Minute
 	// visibleWithin is how long after a notification an event that a poll finds still counts as notified.
@@ -111,6 +115,10 @@ func (f *follower[E, Tx]) distrust(ctx context.Context) {
 
 // awaitEvents waits for a notification or the next poll.
 func (f *follower[E, Tx]) awaitEvents(ctx context.Context) {
+	if f.poller.Usable() && f.pace.polls >= ownPolls && f.sieve == nil {
+		f.awaitPoller(ctx)
+		return
+	}
 	t := time.NewTimer(f.nextPoll(ctx))
 	defer t.Stop()
 	select {
@@ -119,5 +127,19 @@ func (f *follower[E, Tx]) awaitEvents(ctx context.Context) {
 	case <-ctx.Done():
 	case <-f.bell:
 		f.pace.ring()
+	}
+}
+
+// awaitPoller waits for a notification, or until the node's poller finds events.
+func (f *follower[E, Tx]) awaitPoller(ctx context.Context) {
+	var check <-chan time.Time
+	if f.renewals != nil {
+		check = time.After(renewalsEvery)
+	}
+	if f.poller.Wait(ctx, f.key.Slice, f.read, f.bell, check) {
+		f.pace.ring()
+	}
+	if polled := f.now().Add(-polling.Interval); polled.After(f.upToDate) {
+		f.upToDate = polled
 	}
 }

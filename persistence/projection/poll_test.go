@@ -2,6 +2,8 @@ package projection_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"testing"
@@ -244,4 +246,59 @@ func TestPollingInCluster(t *testing.T) {
 			t.Errorf("after a crash: got a delay of %v, want at most 10s", took)
 		}
 	})
+}
+
+// sliced counts the reads of a store that can read all slices with one request.
+type sliced struct {
+	*memory.Store
+
+	reads atomic.Int64
+	// damaged makes every read of slice 0 fail.
+	damaged atomic.Bool
+}
+
+func (s *sliced) Tail(ctx context.Context, slice journal.Slice, after journal.Offset, limit int) (journal.TailPage, error) {
+	pages, err := s.TailSlices(ctx, slice.Type, map[int]journal.Offset{slice.Index: after}, limit)
+	return pages[slice.Index], err
+}
+
+func (s *sliced) TailSlices(ctx context.Context, entityType string, after map[int]journal.Offset, limit int) (map[int]journal.TailPage, error) {
+	s.reads.Add(1)
+	if _, ok := after[0]; ok && s.damaged.Load() {
+		return nil, &journal.CorruptError{What: "event", Err: errors.New("damaged")}
+	}
+	return s.Store.TailSlices(ctx, entityType, after, limit)
+}
+
+// Thirty idle reactions cost as much as one, and find an event without a notification within a second.
+func TestIdleReactionsShareOnePoll(t *testing.T) {
+	for _, reactions := range []int64{1, 30} {
+		synctest.Test(t, func(t *testing.T) {
+			store, bell := &sliced{Store: memory.New()}, persistence.NewBell()
+			l := newLedger(t, store)
+			var handled atomic.Int64
+			for i := range reactions {
+				b, err := projection.React(fmt.Sprint("mail-", i), l.typ, projection.FromNow(), func(context.Context, sharding.Router, projection.Envelope[Deposited]) error {
+					handled.Add(1)
+					return nil
+				}).Bind(store, persistence.BindOptions{Bell: bell})
+				if err != nil {
+					t.Fatal(err)
+				}
+				start(t, b, process(0, 4, 1))
+			}
+			for round, damaged := range []bool{false, false, true} {
+				<-time.After(10 * time.Second)
+				store.reads.Store(0)
+				if <-time.After(5 * time.Minute); store.reads.Load() > 301 {
+					t.Errorf("%d reactions: got %d reads in 300 s, want one per second", reactions, store.reads.Load())
+				}
+				store.damaged.Store(damaged)
+				l.deposit(inSlice(3), 1)
+				if <-time.After(1001 * time.Millisecond); handled.Load() != int64(round+1)*reactions {
+					t.Errorf("%d reactions: got %d calls a second after event %d", reactions, handled.Load(), round+1)
+				}
+			}
+		})
+	}
 }

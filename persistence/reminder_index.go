@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -39,6 +40,7 @@ type index struct {
 	log     shardLog
 	numbers *shardNumbers
 	now     func() time.Time
+	logger  *slog.Logger
 
 	mu      sync.Mutex
 	loaded  bool
@@ -76,7 +78,7 @@ func newIndex(r *reminders, shard int, generation, epoch uint64) *index {
 			store: r.store, claims: r.claims, generation: generation, epoch: epoch,
 			stream: journal.Stream{Shard: journal.Shard{Type: r.typ + indexSuffix, Index: shard}, ID: indexStream(shard)},
 		},
-		numbers: r.numbers, now: r.now, writing: make(chan struct{}, 1),
+		numbers: r.numbers, now: r.now, logger: r.log, writing: make(chan struct{}, 1),
 		entries: map[string]*indexEntry{}, stale: map[string]struct{}{}, failing: map[string]*streak{},
 	}
 }
@@ -149,14 +151,8 @@ func (x *index) takeOver(ctx context.Context, stored dues) error {
 		if len(more) == 0 {
 			continue
 		}
-		for ids := range slices.Chunk(slices.Collect(maps.Keys(more)), flushBatch) {
-			events := make([]journal.Event, len(ids))
-			for i, id := range ids {
-				events[i] = indexEvent(id, more[id])
-			}
-			if err := x.log.add(ctx, events); err != nil {
-				return err
-			}
+		if err := x.addAll(ctx, more); err != nil {
+			return err
 		}
 		maps.Copy(stored, more)
 		if err := old.clear(ctx, encodeIndex(nil)); err != nil {
@@ -298,7 +294,40 @@ func (x *index) append(ctx context.Context, due dues) error {
 	}
 	x.mu.Unlock()
 	if x.log.changes >= compactAfter {
-		_ = x.log.replace(ctx, encodeIndex(stored)) // the changes are stored, and a later snapshot will replace them
+		if err := x.compact(ctx, stored); err != nil && ctx.Err() == nil { // the changes themselves are stored
+			x.logger.WarnContext(ctx, "compacting an index of reminders failed; it is retried after further changes", slog.Int("shard", x.log.stream.Index), slog.Any("error", err))
+		}
+	}
+	return nil
+}
+
+// compact replaces the stored changes with their result. If the store rejects the snapshot as too large, compact
+// appends all entries as events, and then replaces the earlier events with an empty snapshot. The log is valid
+// after each of these writes.
+func (x *index) compact(ctx context.Context, stored dues) error {
+	err := x.log.replace(ctx, encodeIndex(stored))
+	if _, erases := journal.As[journal.Eraser](x.log.store); !erases || !isError[*journal.TooLargeError](err) {
+		return err
+	}
+	// The next compaction waits for as many changes as this one writes, so its cost per change is constant.
+	defer func() { x.log.changes = min(compactAfter-len(stored), 0) }()
+	before := x.log.seq
+	if err := x.addAll(ctx, stored); err != nil {
+		return err
+	}
+	return x.log.append(ctx, journal.Append{Forget: true, ForgetTo: before, Snapshot: &journal.Snapshot{Seq: before, Payload: encodeIndex(nil)}})
+}
+
+// addAll appends an event for each entry.
+func (x *index) addAll(ctx context.Context, entries dues) error {
+	for ids := range slices.Chunk(slices.Collect(maps.Keys(entries)), flushBatch) {
+		events := make([]journal.Event, len(ids))
+		for i, id := range ids {
+			events[i] = indexEvent(id, entries[id])
+		}
+		if err := x.log.add(ctx, events); err != nil {
+			return err
+		}
 	}
 	return nil
 }

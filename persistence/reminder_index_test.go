@@ -1,9 +1,12 @@
 package persistence
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -77,5 +80,51 @@ func TestAnIndexRefusesAnEntityTooMany(t *testing.T) {
 	err := x.recordDue(t.Context(), "node", "one more", 1, false)
 	if err == nil || len(x.entries) != maxIndexed {
 		t.Errorf("got %v and %d entries, want it refused", err, len(x.entries))
+	}
+}
+
+// smallSnapshots is a store that rejects large snapshots, as DynamoDB does.
+type smallSnapshots struct{ *memory.Store }
+
+func (s smallSnapshots) Append(ctx context.Context, batch []journal.Append) []journal.Result {
+	if snap := batch[0].Snapshot; snap != nil && len(snap.Payload) > 1000 {
+		return []journal.Result{{Err: &journal.TooLargeError{What: "append"}}}
+	}
+	return s.Store.Append(ctx, batch)
+}
+
+func TestIndexCompactsAboveSnapshotLimit(t *testing.T) {
+	const entities = 1200
+	x, want := newIndex(remindersOf(smallSnapshots{memory.New()}), 0, 1, 1), dues{}
+	for i := range 10 * entities {
+		id := fmt.Sprint(i % entities)
+		want[id] = int64(1e6 - i)
+		if err := x.recordDue(t.Context(), "node", id, want[id], false); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got := dues{}
+	if err := x.log.read(t.Context(), got); err != nil || !maps.Equal(got, want) || x.log.changes > 2*entities {
+		t.Errorf("got %d entries from %d events, %v; want the %d latest times from at most twice as many events", len(got), x.log.changes, err, entities)
+	}
+}
+
+func TestReminderScanListsOnlyItsType(t *testing.T) {
+	store := memory.New()
+	for _, shard := range []journal.Shard{{Type: "w"}, {Type: "x"}, {Type: "y"}} {
+		token, err := store.Claim(t.Context(), shard, 1, 1, "node")
+		for i := 0; i < scanPage+5 && err == nil; i++ {
+			err = appendOne(t.Context(), store, journal.Append{Stream: journal.Stream{Shard: shard, ID: fmt.Sprint(i)}, Token: token, Events: []journal.Event{{Type: "e"}}})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := &scanner{reminders: remindersOf(store), ids: store}
+	first, firstErr := s.list(t.Context(), "")
+	second, secondErr := s.list(t.Context(), first.Next)
+	older, err := store.ListStreams(t.Context(), first.Next, 5) // as an older node would continue
+	if err := errors.Join(firstErr, secondErr, err); err != nil || len(first.Streams) != scanPage || second.More || !slices.Equal(second.Streams, older.Streams) {
+		t.Errorf("got %d streams and then %v, %v; want %d and then %v", len(first.Streams), second.Streams, err, scanPage, older.Streams)
 	}
 }

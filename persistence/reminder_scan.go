@@ -5,10 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/holdfast-go/holdfast/internal/record"
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -22,7 +26,8 @@ const (
 	// scanDelay lets shards finish moving before a scan starts.
 	scanDelay = 30 * time.Second
 	// A scan lists scanPage streams and then pauses for scanPagePause. It also pauses for
-	// scanEntityPause after each entity that it reads.
+	// scanEntityPause after each entity that it reads. If the store bills its scans, the
+	// consumed capacity determines the pauses instead.
 	scanPage        = 1000
 	scanPagePause   = time.Second
 	scanEntityPause = 10 * time.Millisecond
@@ -47,6 +52,8 @@ func (e boundEntity) addReminderWork(store journal.Journal, o BindOptions) {
 	e.d.Background = func(ctx context.Context, l sharding.Local) {
 		s := &scanner{reminders: b.reminders, b: b, local: l, arbiter: store, cluster: o.Cluster, hosts: o.Hosts, binary: sync.OnceValue(hashExecutable)}
 		s.lister, _ = journal.As[journal.Lister](store)
+		s.ids, _ = journal.As[journal.IDLister](store)
+		s.metered, s.indexing = bulk.Of(store), make(chan struct{}, 1)
 		var scan sync.WaitGroup
 		defer scan.Wait()
 		scan.Go(func() { s.run(ctx) })
@@ -62,10 +69,16 @@ type scanner struct {
 	local   sharding.Local
 	arbiter journal.Arbiter
 	lister  journal.Lister
+	ids     journal.IDLister // nil without an index of IDs
+	metered bulk.Access
 	cluster string
 	hosts   func(entityType string) map[string]string
 	binary  func() string
 
+	pace scanPace
+
+	// indexing is a lock for indexes and cached.
+	indexing chan struct{}
 	// indexes has copies of the stored indexes, by shard, with cached entries in total. An outdated copy is
 	// harmless: an entity whose entry has changed since was loaded, and has corrected the entry itself.
 	indexes map[int]dues
@@ -128,13 +141,13 @@ func (s *scanner) run(ctx context.Context) {
 func (s *scanner) scan(ctx context.Context) (situation, error) {
 	defer func() {
 		s.progress.Store(nil)
-		s.indexes, s.cached = nil, 0
+		s.indexes, s.cached, s.pace = nil, 0, scanPace{}
 	}()
 	reading, cancel := context.WithTimeout(ctx, remindTimeout)
 	state, version, err := readScanState(reading, s.arbiter, s.typ)
 	cancel()
 	var seen situation
-	for pause := time.Duration(0); err == nil && wait.Sleep(ctx, pause); pause = scanPagePause {
+	for pause := time.Duration(0); err == nil && wait.Sleep(ctx, pause); pause = s.pace.pagePause() {
 		now := s.situation()
 		if now.first == nil {
 			break
@@ -180,7 +193,7 @@ func (s *scanner) identify(ctx context.Context, p program) (program, error) {
 func (s *scanner) scanPage(ctx context.Context, state *scanState) error {
 	s.progress.Store(new(state.ScanProgress))
 	listing, cancel := context.WithTimeout(ctx, remindTimeout)
-	page, err := s.lister.ListStreams(listing, state.Cursor, scanPage)
+	page, err := s.list(listing, state.Cursor)
 	cancel()
 	if isError[*journal.InvalidError](err) && state.Cursor != "" { // the cursor is from another kind of store
 		state.restart()
@@ -189,21 +202,64 @@ func (s *scanner) scanPage(ctx context.Context, state *scanState) error {
 	if err != nil {
 		return fmt.Errorf("listing entities: %w", err)
 	}
+	var checks errgroup.Group
+	var mu sync.Mutex // guards state
+	checks.SetLimit(s.pace.concurrency())
 	for _, st := range page.Streams {
-		if st.Type == s.typ {
-			state.Incomplete = !s.scanEntity(ctx, st.ID) || state.Incomplete
+		if st.Type != s.typ || !wait.Sleep(ctx, s.pace.entityPause(&page)) {
+			continue
+		}
+		checks.Go(func() error {
+			checked := s.scanEntity(ctx, st.ID)
+			mu.Lock()
+			defer mu.Unlock()
+			state.Incomplete = !checked || state.Incomplete
 			state.Checked++
 			s.progress.Store(new(state.ScanProgress))
-		}
+			return nil
+		})
 	}
-	state.advance(page)
+	_ = checks.Wait() // always nil
+	state.Items += page.Items
+	state.Finishes = s.pace.estimate(state.Items)
+	state.advance(page.StreamPage)
 	return ctx.Err()
+}
+
+// list returns the next page of streams in the cheapest way that the store supports.
+func (s *scanner) list(ctx context.Context, after journal.Cursor) (page bulk.Scanned, err error) {
+	switch {
+	case s.ids != nil:
+		page.StreamPage, err = s.listIDs(ctx, after)
+	case s.metered.Scan != nil:
+		page, err = s.pace.scan(ctx, s.metered, after)
+	default:
+		page.StreamPage, err = s.lister.ListStreams(ctx, after, scanPage)
+	}
+	return page, err
+}
+
+// listIDs lists only the scanner's type. Its cursors are also valid for ListStreams in the built-in stores,
+// so that nodes that use either method can continue each other's scans.
+func (s *scanner) listIDs(ctx context.Context, after journal.Cursor) (page journal.StreamPage, err error) {
+	from := ""
+	if last, ok := strings.CutPrefix(string(after), s.typ+"\x00"); ok {
+		from = last + "\x01" // the next possible ID
+	}
+	ids, err := s.ids.ListIDs(ctx, s.typ, from, scanPage)
+	for _, id := range ids {
+		page.Streams = append(page.Streams, journal.Stream{Shard: journal.Shard{Type: s.typ}, ID: id})
+	}
+	if page.More = len(ids) == scanPage; page.More {
+		page.Next = journal.Cursor(s.typ + "\x00" + ids[len(ids)-1])
+	}
+	return page, err
 }
 
 // scanEntity calls checkReminders with retries. It returns false if a later scan should try again.
 func (s *scanner) scanEntity(ctx context.Context, id string) bool {
 	retry := wait.Backoff{Min: firstRetry, Max: lastRetry}
-	for attempt, pause := 1, scanEntityPause; wait.Sleep(ctx, pause); attempt, pause = attempt+1, retry.Next() {
+	for attempt, pause := 1, time.Duration(0); wait.Sleep(ctx, pause); attempt, pause = attempt+1, retry.Next() {
 		err := s.checkReminders(ctx, id)
 		if err == nil || ctx.Err() != nil {
 			return err == nil
@@ -238,7 +294,7 @@ func (s *scanner) checkReminders(ctx context.Context, id string) (err error) {
 		return nil
 	}
 	shard := sharding.ShardOf(id, s.numbers.shards)
-	if stored, err := s.indexOf(ctx, shard); err != nil || stored.covers(id, due) {
+	if stored, err := s.indexOf(ctx, shard, false); err != nil || stored.covers(id, due) {
 		return err
 	}
 	calling, cancel := context.WithTimeout(ctx, remindTimeout)
@@ -247,8 +303,7 @@ func (s *scanner) checkReminders(ctx context.Context, id string) (err error) {
 	if failure == nil || errors.Is(failure, ErrReminderKept) {
 		return nil
 	}
-	s.dropIndex(shard)
-	stored, err := s.indexOf(ctx, shard)
+	stored, err := s.indexOf(ctx, shard, true)
 	switch {
 	case err != nil, stored.covers(id, due): // if the reminder itself has failed, it is retried like any other
 		return err
@@ -258,8 +313,14 @@ func (s *scanner) checkReminders(ctx context.Context, id string) (err error) {
 	return fmt.Errorf("adding its reminder: %w", failure)
 }
 
-// indexOf returns a copy of a shard's stored index. It does not claim the index.
-func (s *scanner) indexOf(ctx context.Context, shard int) (dues, error) {
+// indexOf returns a copy of a shard's stored index. It does not claim the index. If reread is set, it
+// ignores a cached copy.
+func (s *scanner) indexOf(ctx context.Context, shard int, reread bool) (dues, error) {
+	s.indexing <- struct{}{}
+	defer func() { <-s.indexing }()
+	if reread {
+		s.dropIndex(shard)
+	}
 	if stored, ok := s.indexes[shard]; ok {
 		return stored, nil
 	}

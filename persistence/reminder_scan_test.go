@@ -1,6 +1,7 @@
 package persistence_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -53,9 +55,10 @@ func TestReminderScanDoesNotClaimEntities(t *testing.T) {
 	})
 }
 
-// listCounter lists two streams per page, and counts the scans and the pages.
+// listCounter has no index of IDs. It lists two streams per page, and counts the scans and the pages.
 type listCounter struct {
-	*memory.Store
+	journal.Journal
+	journal.Lister
 
 	scans, pages atomic.Int64
 }
@@ -64,7 +67,7 @@ func (s *listCounter) ListStreams(ctx context.Context, after journal.Cursor, _ i
 	if s.pages.Add(1); after == "" {
 		s.scans.Add(1)
 	}
-	return s.Store.ListStreams(ctx, after, 2)
+	return s.Lister.ListStreams(ctx, after, 2)
 }
 
 // deployment runs one node at a time, with the version that the test chooses.
@@ -72,7 +75,9 @@ type deployment struct {
 	*cluster
 
 	store *listCounter
-	bound sharding.Entity
+	// wrapped replaces store for new nodes, unless it is nil.
+	wrapped journal.Journal
+	bound   sharding.Entity
 
 	mu    sync.Mutex
 	hosts map[string]string
@@ -83,7 +88,8 @@ const scannedEntities = 40
 // deploy starts a release whose entities have reminders in an hour.
 func deploy(t *testing.T, version string) (*deployment, *agenda) {
 	t.Helper()
-	a, d := newAgenda(1, 0, finishReminder), &deployment{store: &listCounter{Store: memory.New()}}
+	store := memory.New()
+	a, d := newAgenda(1, 0, finishReminder), &deployment{store: &listCounter{Journal: store, Lister: store}}
 	d.cluster, _ = newCluster(t, a)
 	node := d.start(a, version)
 	d.assign(node)
@@ -97,7 +103,7 @@ func finishReminder(context.Context, string) (time.Time, error) { return time.Ti
 
 func (d *deployment) start(a *agenda, version string) *shardtest.Node {
 	d.setHosts(map[string]string{fmt.Sprint("node-", len(d.Nodes)): version})
-	d.bound = a.BindStore(d.store, persistence.BindOptions{Cluster: "shop", Hosts: func(string) map[string]string {
+	d.bound = a.BindStore(cmp.Or[journal.Journal](d.wrapped, d.store), persistence.BindOptions{Cluster: "shop", Hosts: func(string) map[string]string {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		return d.hosts
@@ -216,6 +222,45 @@ func TestReminderScanWithNewExecutable(t *testing.T) {
 			pass(2 * time.Minute)
 			if n := d.store.scans.Load(); n != want {
 				t.Errorf("got %d scans, want %d", n, want)
+			}
+		}
+	})
+}
+
+// billedStore is a store whose pages each cost 100 units and pass 5,000 items, most of them events.
+type billedStore struct{ *listCounter }
+
+func (s billedStore) Bulk() bulk.Access {
+	return bulk.Access{
+		Capacity: func(context.Context) (bulk.Capacity, error) {
+			return bulk.Capacity{Items: 5000 * (scannedEntities/2 + 1), Units: 50}, nil
+		},
+		Scan: func(ctx context.Context, after journal.Cursor) (bulk.Scanned, error) {
+			page, err := s.ListStreams(ctx, after, 0)
+			return bulk.Scanned{StreamPage: page, Items: 5000, Units: 100}, err
+		},
+	}
+}
+
+func TestReminderScanPacedByCapacity(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := deploy(t, "1")
+		d.wrapped = billedStore{d.store}
+		next := newAgenda(1, 55*time.Minute, finishReminder)
+		d.move(d.start(next, "2"))
+		pass(time.Minute)
+		early, running := persistence.ReminderScan(d.bound)
+		for ; running; _, running = persistence.ReminderScan(d.bound) {
+			pass(time.Second)
+		}
+		// The pages cost 2,100 units, and the entities 2,080.
+		if took := time.Since(early.Started); took < 78*time.Second || took > 88*time.Second || time.Since(early.Finishes).Abs() > 8*time.Second {
+			t.Errorf("the scan took %v, and its estimate was off by %v; want about 83 s", took, time.Since(early.Finishes))
+		}
+		pass(5 * time.Minute)
+		for i := range scannedEntities {
+			if n := len(next.callsOf(fmt.Sprint(i), "end")); n != 1 {
+				t.Errorf("the reminder of entity %d ran %d times, want once", i, n)
 			}
 		}
 	})

@@ -61,6 +61,17 @@ func (w *Watch) store(_ context.Context, now time.Time) []problems.Problem {
 	return []problems.Problem{p}
 }
 
+// lostCommits reports a loss of commits until an operator has acknowledged it.
+func (w *Watch) lostCommits(context.Context, time.Time) []problems.Problem {
+	loss := w.cfg.StoreLoss()
+	if !loss.Open() {
+		return nil
+	}
+	p := problems.New(problems.CommitsLost, "journal", "the store has lost writes that were acknowledged %s", loss.Period())
+	p.Since = loss.To
+	return []problems.Problem{p}
+}
+
 // completesWrites reports whether writes still succeed at the store's recent pace, although some wait or time out.
 func completesWrites(lag observe.JournalLag) bool {
 	return lag.Appends > lag.Failed && lag.SinceSuccess < max(unanswered, 2*lag.Mean)

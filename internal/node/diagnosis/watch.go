@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/call/admission"
 	"github.com/holdfast-go/holdfast/internal/call/handover"
+	"github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -43,6 +44,8 @@ type Config struct {
 	Journal   journal.Journal
 	Lag       func() observe.JournalLag
 	StoreSays func() error
+	// StoreLoss returns the store's record of lost commits.
+	StoreLoss func() mark.Loss
 	// StoreLostAfter is how long a node keeps running without the store. A negative value means
 	// forever.
 	StoreLostAfter time.Duration
@@ -125,6 +128,7 @@ func New(cfg Config) *Watch {
 		{look: w.silent},
 		{look: w.unreachable},
 		{look: w.store},
+		{look: w.lostCommits},
 		{look: w.damaged.look},
 		{look: w.stuck},
 		{look: w.pace.look},
@@ -142,6 +146,9 @@ func New(cfg Config) *Watch {
 		{look: w.certificates, every: seldom},
 		{look: w.clocks},
 		{look: w.held, every: seldom},
+	}
+	if cfg.StoreLoss().Open() {
+		w.ring.Ring() // reports it before the node is ready
 	}
 	cfg.Transport.Handle(service, w.receive)
 	return w

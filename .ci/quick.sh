@@ -77,7 +77,7 @@ race() {
 # login that the guides describe, and both demos on DynamoDB with only the permissions of their task role.
 step_journals() {
 	need_postgresql
-	go test -count=1 -v -tags postgres -timeout 30m -run 'Conforms$|^TestTheBankRunsWithEachLogin' ./persistence/journal/postgres | filter_results
+	go test -count=1 -v -tags postgres -timeout 30m -run 'Conforms$|^TestTheBankRunsWithEachLogin|^TestCopyOfRecent|^TestLostCommits' ./persistence/journal/postgres | filter_results
 	pg_virtualenv go test -count=1 -tags postgres -run 'OnPostgreSQL$' ./internal/call/requestlog ./internal/nodetest/privacy
 	need_dynalite
 	go test -c -o .bin/dynamodb.test -tags dynamodb ./persistence/journal/dynamodb

@@ -15,6 +15,7 @@ step_stores() {
 	# These are built without the race detector, which crashes in virtual time; see the function race.
 	go test -c -o "$dir/postgres-years.test" -tags postgres ./persistence/journal/postgres
 	go test -c -o "$dir/dynamodb-years.test" -tags dynamodb ./persistence/journal/dynamodb
+	go test -c -o "$dir/moves.test" -tags postgres ./persistence/journal/dynamodb
 	go test -c -o "$dir/dynamoview.test" -tags dynamodb ./persistence/projection/dynamoview
 	go test -race -c -o "$dir/statement.test" -tags dynamodb ./cmd/demo-bank/internal/statement
 	go test -c -o "$dir/compat.test" -tags compat,dynamodb ./internal/compat
@@ -58,7 +59,8 @@ tests() {
 
 # The tests start and stop their own server, which runs as an unprivileged user.
 stores_postgres() {
-	(tests postgres -test.skip 'ForYears$') && years postgres
+	(tests postgres -test.skip 'ForYears$') && years postgres &&
+		pg_virtualenv -t .bin/stores/moves.test -test.v -test.timeout 20m -test.run '^TestMoveWithPostgreSQL$'
 }
 
 # years PACKAGE runs the tests that use the store for two years of virtual time.
@@ -110,7 +112,7 @@ dynamodb_tests_and_bank() {
 
 # Measures the cost of a cluster on DynamoDB, including a full idle hour of virtual time.
 idle_hour() {
-	(cd persistence/journal/dynamodb && HOLDFAST_TEST_IDLE=1h ../../../.bin/stores/dynamodb-years.test -test.v -test.run '^TestCostOfCluster$')
+	(cd persistence/journal/dynamodb && HOLDFAST_TEST_IDLE=1h ../../../.bin/stores/dynamodb-years.test -test.v -test.run '^TestCostOf(Cluster|Workflows)$')
 }
 
 # The view tests run on moto, because they may need transactions, which dynalite does not support.

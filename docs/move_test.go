@@ -28,7 +28,7 @@ func TestTheReadmeMovesABankToAnotherStore(t *testing.T) {
 	blocks, rest := fences(t, "../README.md", "sh")
 	var commands []string
 	for i, b := range blocks {
-		if strings.Contains(b, "journal copy") {
+		if strings.Contains(b, "journal move") {
 			commands = strings.Split(strings.TrimSpace(b), "\n")
 			for _, url := range []string{"postgres://bank@db.internal/bank", "dynamodb://bank?region=eu-central-1"} {
 				if err := open.Check(url); err != nil || !strings.Contains(rest[i], "`"+url+"`") {
@@ -51,8 +51,8 @@ func TestTheReadmeMovesABankToAnotherStore(t *testing.T) {
 	}
 	want := `"balance":100,"sequence":1,"transactionId":"first"`
 	for i, command := range commands {
-		if strings.Contains(command, "journal copy") {
-			if out, err := shell(command).CombinedOutput(); err != nil || !strings.Contains(string(out), "copied 1 streams, 1 events, 1 command records") {
+		if strings.Contains(command, "journal move") {
+			if out, err := shell(command).CombinedOutput(); err != nil || !strings.Contains(string(out), "moved 1 streams, 1 events, 1 command records") {
 				t.Fatalf("%s: %v\n%s", command, err, out)
 			}
 			continue

@@ -108,10 +108,13 @@ func (r *remote) Append(ctx context.Context, batch []journal.Append) []journal.R
 	if <-time.After(r.latency); r.limit > 0 && r.events.Load() >= r.limit {
 		return slices.Repeat([]journal.Result{{Err: journal.ErrUnavailable}}, len(batch))
 	}
+	results := r.Store.Append(ctx, batch)
 	for i := range batch {
-		r.events.Add(int64(len(batch[i].Events)))
+		if results[i].Err == nil {
+			r.events.Add(int64(len(batch[i].Events)))
+		}
 	}
-	return r.Store.Append(ctx, batch)
+	return results
 }
 
 func TestCopyOverlapsRoundTrips(t *testing.T) {

@@ -39,6 +39,11 @@ func TestArbiterWhileOtherConnectionsAreBusy(t *testing.T) {
 	for range 2 * postgres.DefaultConnections {
 		calls.Go(func() { _, _ = s.Tail(t.Context(), journal.SliceOf("account", "a"), "", 0) })
 	}
+	waittest.Until(t, "tails leave one connection", func() bool { return waitingFor(t, watch) == postgres.DefaultConnections-1 })
+	if _, _, err := s.Snapshot(t.Context(), appends[0].Stream); err != nil {
+		t.Errorf("a read while the tails are blocked: %v", err)
+	}
+	calls.Go(func() { _, _ = s.Read(t.Context(), appends[0].Stream, 0, 0) })
 	impatient, giveUp := context.WithCancel(t.Context())
 	var abandoned sync.WaitGroup
 	for n, a := range appends {

@@ -104,6 +104,7 @@ type shared struct {
 	hasCallers, hasRead atomic.Bool
 	scoped              atomic.Pointer[scopedTypes]
 	keyrings            erasure.Keyrings
+	warnUnsupervised    sync.Once
 	warnAnonymized      sync.Once
 
 	mu      sync.Mutex

@@ -97,6 +97,12 @@ func (m *Mux) supervise(next http.Handler) http.Handler {
 		if isHandshake(r) || isSafe(r) && strings.Contains(r.Header.Get("Accept"), eventTypes) {
 			recheck = m.current().rechecker(r)
 		}
+		if recheck != nil && recheck() != nil { // the first call has redeemed a one-time ticket
+			m.warnUnsupervised.Do(func() {
+				m.Logger.WarnContext(r.Context(), "connection cannot be revoked, because the caller's credentials work only once: redeem tickets in a middleware", slog.String("route", r.Pattern))
+			})
+			recheck = nil
+		}
 		if recheck == nil {
 			next.ServeHTTP(w, r)
 			return

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coder/websocket"
@@ -77,6 +78,27 @@ func TestOrdinaryHandlerLosesRevokedCaller(t *testing.T) {
 		checks.Store(0)
 		if <-time.After(30 * time.Second); checks.Load() != 0 {
 			c.Errorf("got %d checks of closed connections, want 0", checks.Load())
+		}
+	})
+}
+
+// Repeating a Caller that redeems one-time tickets must not disconnect its clients.
+func TestOrdinaryHandlerWithOneTimeTicket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var redeemed atomic.Bool
+		m := quietMux(nil)
+		m.Caller = func(*http.Request) (api.Caller, error) {
+			if redeemed.Swap(true) {
+				return api.Caller{}, errors.New("the ticket has been used")
+			}
+			return api.Caller{User: "ann"}, nil
+		}
+		m.HandleFunc("GET /socket", func(w http.ResponseWriter, r *http.Request) {
+			<-time.After(time.Minute)
+			_, _ = fmt.Fprint(w, r.Context().Err())
+		})
+		if w := record(t.Context(), m, "GET", "/socket", "", "Upgrade", "websocket"); w.Body.String() != "<nil>" {
+			t.Errorf("got %d %s, want a connection that stays open", w.Code, w.Body)
 		}
 	})
 }

@@ -75,7 +75,7 @@ step_histories() {
 	export HOLDFAST_CHAOS_KILLS=20 HOLDFAST_CHAOS_REPORT=$PWD/.bin/chaos.txt
 	mkdir -p .bin
 	rm -f "$HOLDFAST_CHAOS_REPORT"
-	GOFLAGS="$(go env GOFLAGS) -timeout=60m" go test ./chaos ./cluster ./cmd/demo-bank ./holdfasttest ./internal/sim/... # the machine may be slow
+	GOFLAGS="$(go env GOFLAGS) -timeout=60m" go test ./chaos ./cluster ./cmd/demo-bank ./holdfasttest ./internal/sim/... ./workflow # the machine may be slow
 	cat "$HOLDFAST_CHAOS_REPORT"
 }
 

@@ -190,7 +190,7 @@ func TestRecordErasedWithOwner(t *testing.T) {
 					Store: requestlog.New(c.Journal(), "", new(admission.Gate)).Intents(),
 					Vault: erasure.Vault{Store: c.Journal(), Keyrings: new(erasure.Keyrings)},
 				})
-				if _, err := v.Record(ctx, "name", func(context.Context) ([]byte, error) { return nil, errLater }); !errors.Is(err, want) {
+				if _, err := v.Record(ctx, once.Naming{}, "name", func(context.Context, once.Naming) ([]byte, error) { return nil, errLater }); !errors.Is(err, want) {
 					c.Errorf("%s: got %v, want %v", prefix, err, want)
 				}
 			}

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -274,5 +276,37 @@ func TestMoveMarksSource(t *testing.T) {
 	want("the source after Unmove", s, true)
 	if _, err := archive.Move(ctx, s, to, archive.MoveOptions{}); !errors.Is(err, archive.ErrNotEmpty) {
 		t.Errorf("a move to the finished target: got %v, want ErrNotEmpty", err)
+	}
+}
+
+// retaining is a store that keeps each batch, along with a copy of it.
+type retaining struct {
+	*memory.Store
+
+	mu              sync.Mutex
+	batches, copies [][]journal.Append
+}
+
+func (r *retaining) Append(ctx context.Context, batch []journal.Append) []journal.Result {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.batches, r.copies = append(r.batches, batch), append(r.copies, slices.Clone(batch))
+	return r.Store.Append(ctx, batch)
+}
+
+// The PostgreSQL store reads a batch after Append has returned, to release its shards.
+func TestCopyDoesNotReuseBatches(t *testing.T) {
+	from, to := newSource(t, memory.New(), 0), &retaining{Store: memory.New()}
+	for i := range 1100 { // more than one batch
+		from.add("a", 1, journal.Append{Command: &journal.Command{ID: fmt.Sprint(i)}})
+	}
+	if _, err := archive.Copy(t.Context(), from.Store, to, archive.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	if len(to.batches) < 2 {
+		t.Fatalf("got %d batches, want at least 2", len(to.batches))
+	}
+	if !reflect.DeepEqual(to.batches, to.copies) {
+		t.Error("a batch was modified after Append had returned")
 	}
 }

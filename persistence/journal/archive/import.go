@@ -254,6 +254,6 @@ func (m *importer) flush(ctx context.Context) error {
 			return fmt.Errorf("archive: stream %s/%s after event %d: %w", m.pending[i].Stream.Type, m.pending[i].Stream.ID, m.pending[i].Expected, r.Err)
 		}
 	}
-	m.pending, m.size = m.pending[:0], 0
+	m.pending, m.size = nil, 0 // not reused, because the PostgreSQL store may still be reading it
 	return nil
 }

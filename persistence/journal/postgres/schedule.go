@@ -65,6 +65,10 @@ func newSchedule() *schedule {
 
 // add queues a job, for which the caller has reserved a slot.
 func (s *schedule) add(j *job) {
+	j.shards = j.oneShard[:0]
+	for i := range j.batch {
+		j.shards = append(j.shards, j.batch[i].Stream.Shard)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.queue = append(s.queue, j)
@@ -103,8 +107,8 @@ func (s *schedule) next(last []*job) []*job {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, j := range last {
-		for i := range j.batch {
-			delete(s.busy, j.batch[i].Stream.Shard)
+		for _, shard := range j.shards {
+			delete(s.busy, shard)
 		}
 	}
 	if len(last) > 0 {
@@ -194,8 +198,8 @@ func (s *schedule) stopped() bool {
 }
 
 func (j *job) hasShard(shards map[journal.Shard]bool) bool {
-	for i := range j.batch {
-		if shards[j.batch[i].Stream.Shard] {
+	for _, shard := range j.shards {
+		if shards[shard] {
 			return true
 		}
 	}
@@ -203,7 +207,7 @@ func (j *job) hasShard(shards map[journal.Shard]bool) bool {
 }
 
 func (j *job) addShards(shards map[journal.Shard]bool) {
-	for i := range j.batch {
-		shards[j.batch[i].Stream.Shard] = true
+	for _, shard := range j.shards {
+		shards[shard] = true
 	}
 }

@@ -46,6 +46,17 @@ func (s *schedule) mustNext(t *testing.T, last []*job, wait time.Duration, want 
 // beside returns when a group may begin while one with this number of appends is being written.
 func beside(appends int) time.Duration { return stagger + time.Duration(appends)*perAppend }
 
+// A caller may reuse its batch before the writer has released the shards.
+func TestShardIsReleasedAfterBatchReuse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSchedule()
+		first := s.in(1)
+		group := s.mustNext(t, nil, 0, first)
+		clear(first.batch)
+		s.mustNext(t, group, 0, s.in(1))
+	})
+}
+
 func TestAGroupBeginsBesideASlowOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()

@@ -124,7 +124,7 @@ type socketRoute[C, In, Out any] struct {
 }
 
 // serve handles a handshake. It returns when the socket is open, which releases the server's state for the request.
-func (s *socketRoute[C, In, Out]) serve(m *Mux, w http.ResponseWriter, r *http.Request) error { //nolint:contextcheck // the socket outlives the request
+func (s *socketRoute[C, In, Out]) serve(m *Mux, w http.ResponseWriter, r *http.Request) error {
 	if !m.allowsOrigin(r) {
 		return otherSite(r)
 	}

@@ -80,7 +80,7 @@ func (c *socketConn) accept(w http.ResponseWriter, r *http.Request, subprotocols
 	}
 	ws.SetReadLimit(-1) // the library's limit would not wait for the client to read the close frame
 	c.ws, c.raw = ws, out.conn
-	context.AfterFunc(c.cut, func() { //nolint:contextcheck // it outlives the request
+	context.AfterFunc(c.cut, func() {
 		c.cancel()
 		_ = c.raw.Close() // it may be closed already
 		_ = c.ws.CloseNow()

@@ -76,7 +76,7 @@ func receivePager(ctx context.Context, r sharding.Router, id string, _ int, m pa
 		p, err := changePager.Ask(ctx, r, id+"-log", pagerEvent{Texts: []string{m.Text}})
 		return new(fmt.Sprint(p.Texts)), err
 	case "call":
-		_, err = changePager.Ask(context.Background(), r, m.Text, pagerEvent{Connect: true}) //nolint:contextcheck // the router has the tenant
+		_, err = changePager.Ask(context.Background(), r, m.Text, pagerEvent{Connect: true})
 	case "who":
 		<-time.After(time.Duration(m.N) * time.Second)
 		return new(m.From + " " + id), ctx.Err()
@@ -427,7 +427,7 @@ func TestSocketOrderUnderFaults(t *testing.T) {
 	runPaging(t, 3, func(p *paging) {
 		ctx, cancel := context.WithTimeout(p.Context(), 10*time.Minute)
 		defer cancel()
-		p.Go(func(context.Context) { //nolint:contextcheck // it has the test's deadline
+		p.Go(func(context.Context) {
 			for n := 1; n <= total && ctx.Err() == nil; <-time.After(time.Second) {
 				if _, err := changePager.Ask(sharding.CommandID(ctx, fmt.Sprint(n)), p, "acme/1", pagerEvent{Texts: []string{fmt.Sprint(n)}}); err == nil {
 					n++

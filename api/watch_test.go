@@ -31,7 +31,10 @@ func TestWatchAcrossRestarts(t *testing.T) {
 		replies := make(chan string, 100)
 		go func() {
 			defer close(replies)
-			for reply := range readNote.Watch(ctx, c, "a", struct{}{}) {
+			for reply, err := range readNote.Watch(ctx, c, "a", struct{}{}) {
+				if err != nil {
+					return
+				}
 				replies <- reply
 			}
 		}()

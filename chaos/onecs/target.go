@@ -231,7 +231,7 @@ func (t *Target) Settled(ctx context.Context) error {
 	return t.replaced(ctx, int(desired))
 }
 
-// replaced returns an error until other tasks run in place of the stopped ones. The counts of a service still
+// replaced returns an error until each stopped task has a running replacement. The counts of a service still
 // include a task while it stops.
 func (t *Target) replaced(ctx context.Context, desired int) error {
 	t.mu.Lock()

@@ -61,7 +61,7 @@ func TestAwaitBusyAndStuckView(t *testing.T) {
 				}
 				<-time.After(time.Second)
 				if e.Seq < 20 {
-					l.deposit("busy", 1)
+					l.deposit("busy", 1) //nolint:contextcheck // it has the test's context
 				}
 				handled.Store(e.Seq)
 				return nil

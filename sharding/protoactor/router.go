@@ -37,8 +37,8 @@ type entityRouter struct {
 // all of them get the reply's erasable sources.
 func (r entityRouter) RouteAsk(ctx context.Context, entityType, id string, m *sharding.MethodDef, request any) (any, error) {
 	read := &provenance.Set{InEntity: true}
-	carried := scope.With(ctx, scope.From(ctx).Or(r.node.scopeOf(r.id)).WithSources(read))
-	if q, ok := ctx.(*queued.Context); ok { // it must be the outermost context
+	carried := scope.With(ctx, scope.From(ctx).Or(r.node.scopeOf(r.id)).WithSources(read)) //nolint:contextcheck // derived from ctx
+	if q, ok := ctx.(*queued.Context); ok {                                                // it must be the outermost context
 		carried = &queued.Context{Context: carried, Notify: q.Notify}
 	}
 	reply, err := r.Regions.RouteAsk(carried, entityType, id, m, request)

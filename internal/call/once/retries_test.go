@@ -84,7 +84,7 @@ func TestLiveCallsRunEachTime(t *testing.T) {
 			live := sharding.Live(ctx)
 			return b.failing(2, errors.Join(
 				b.collector.Start(ctx, x.r, "w", "a"), installment.Send(live, x.r, b.collector, "w", 1),
-				b.pay(live, x, "a", 10), b.deposit.Tell(live, x.r, "a", 100), b.pay(sharding.Live(context.Background()), x, "a", 1000),
+				b.pay(live, x, "a", 10), b.deposit.Tell(live, x.r, "a", 100), b.pay(sharding.Live(context.Background()), x, "a", 1000), //nolint:contextcheck // an unrelated context
 				persistence.Transact(live, x.r, b.deposit.On("a", 10000, nil), b.deposit.On("b", 1, nil))))
 		}, b.has("a", 33333))
 	})

@@ -4,7 +4,7 @@
 // Package sharding reads it for each call that the function sends. A new Scope inherits nothing from its parent
 // context.
 //
-// The contexts from which a node derives those of its functions have the zero Scope, which rejects every call. A
+// The parent contexts of all functions on a node have the zero Scope, which rejects every call. A
 // place that omits New therefore loses access instead of gaining it. A context without any Scope comes from the
 // program itself, for example from main, and belongs to no tenant.
 package scope

@@ -72,7 +72,7 @@ func (s *Store) findUnfinished(ctx context.Context, h journal.Holder, name strin
 
 func (s *Store) readIndex(ctx context.Context, stream journal.Stream) (map[string]int64, error) {
 	index := map[string]int64{}
-	snap, ok, err := s.Journal.Snapshot(ctx, stream)
+	snap, ok, err := s.Snapshot(ctx, stream)
 	if ok && err == nil {
 		index, err = record.DecodeIndex(snap.Payload)
 	}
@@ -85,7 +85,7 @@ func (s *Store) readIndex(ctx context.Context, stream journal.Stream) (map[strin
 // readEvents calls f for each remaining event of a stream after the given one.
 func (s *Store) readEvents(ctx context.Context, stream journal.Stream, after uint64, f func(journal.Event) error) error {
 	for {
-		page, err := s.Journal.Read(ctx, stream, after, 0)
+		page, err := s.Read(ctx, stream, after, 0)
 		if err != nil {
 			return err
 		}

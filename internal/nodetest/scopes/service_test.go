@@ -23,7 +23,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// A run is what a function has seen.
+// A run records the scope of one execution of a function.
 type run struct {
 	tenant, key string
 	// confined is set if a call to another tenant was rejected.

@@ -90,7 +90,7 @@ func TestFailoverRecordsOnlyRealLoss(t *testing.T) {
 	token := claimed(t, s, 1)
 	mustAppend(t, s, adding(token, "a", 0, "1"))
 	p.lead(another(t, copied()).addr())
-	waittest.Until(t, "a read from the standby", func() bool { return readable(s, "a") })
+	waittest.Until(t, "a read from the standby", func() bool { return readable(s) })
 	waittest.Nil(t, "a failover without a loss", func() error { return s.CheckHistory(t.Context()) })
 	mustAppend(t, s, adding(token, "a", 1, "2"))
 
@@ -103,7 +103,7 @@ func TestFailoverRecordsOnlyRealLoss(t *testing.T) {
 	if err := appendOne(t.Context(), other, adding(token, "a", 2, "3")); err == nil {
 		t.Error("a token from before the loss was recorded is still valid")
 	}
-	if err := other.CheckHistory(t.Context()); !errors.Is(err, mark.ErrLoss) || readable(other, "a") {
+	if err := other.CheckHistory(t.Context()); !errors.Is(err, mark.ErrLoss) || readable(other) {
 		t.Errorf("the other store: got %v, want ErrLoss and no reads", err)
 	}
 }

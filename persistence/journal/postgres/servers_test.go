@@ -73,14 +73,14 @@ func TestAStoreLeavesAServerThatOnlyReads(t *testing.T) {
 		})
 	}
 	p.lead(server.addr())
-	waittest.Until(t, "a read", func() bool { return readable(s, "a") })
+	waittest.Until(t, "a read", func() bool { return readable(s) })
 	if err := appendOne(t.Context(), s, adding(tok, "a", 1, "2")); err != nil {
 		t.Errorf("the name leads to the writer again: %v", err)
 	}
 }
 
-func readable(s *postgres.Store, id string) bool {
-	_, err := s.Read(context.Background(), journal.Stream{Shard: account, ID: id}, 0, 0)
+func readable(s *postgres.Store) bool {
+	_, err := s.Read(context.Background(), journal.Stream{Shard: account, ID: "a"}, 0, 0)
 	return err == nil
 }
 
@@ -148,7 +148,7 @@ func TestAStoreGoesOnWithItsOwnHistoryOnly(t *testing.T) {
 	}
 	whole := another(t, copied())
 	p.lead(whole.addr())
-	waittest.Until(t, "a read from the copy of the disk", func() bool { return readable(s, "a") })
+	waittest.Until(t, "a read from the copy of the disk", func() bool { return readable(s) })
 	if err := add(); err != nil {
 		t.Errorf("a copy of the disk has the same history: %v", err)
 	}
@@ -189,7 +189,7 @@ func TestAStoreGoesOnWithItsOwnHistoryOnly(t *testing.T) {
 	refused("the same, with lower numbers", "row by row")
 
 	p.lead(whole.addr())
-	waittest.Until(t, "a read from its own history", func() bool { return readable(s, "a") })
+	waittest.Until(t, "a read from its own history", func() bool { return readable(s) })
 	if err := add(); err != nil {
 		t.Errorf("back on the right server: %v", err)
 	}

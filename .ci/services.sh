@@ -112,7 +112,7 @@ dynamodb_tests_and_bank() {
 
 # Measures the cost of a cluster on DynamoDB, including a full idle hour of virtual time.
 idle_hour() {
-	(cd persistence/journal/dynamodb && HOLDFAST_TEST_IDLE=1h ../../../.bin/stores/dynamodb-years.test -test.v -test.run '^TestCostOf(Cluster|Workflows)$')
+	(cd persistence/journal/dynamodb && HOLDFAST_TEST_IDLE=1h ../../../.bin/stores/dynamodb-years.test -test.v -test.run '^TestCostOfCluster$|^TestCostOfWorkflows$')
 }
 
 # The view tests run on moto, because they may need transactions, which dynalite does not support.

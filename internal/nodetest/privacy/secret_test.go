@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
+	"github.com/coder/websocket"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
@@ -189,6 +190,13 @@ func newService() *service {
 		api.Workflow(m, "/letters/{id}", s.letters)
 		api.Workflow(m, "/speeches/{id}", s.speeches)
 		api.Output(m, "GET /speeches/{id}/drafts", s.speeches, drafts)
+		api.Socket(m, "GET /people/{id}/socket", api.SocketConfig[struct{}, string, person]{
+			MessageID: func(in string) string { return in },
+			Receive: func(ctx context.Context, r sharding.Router, _ string, _ struct{}, id string) (*person, error) {
+				p, err := read.Ask(ctx, r, id, struct{}{})
+				return &p, err
+			},
+		})
 		api.Webhook(m, "POST /letters/{id}/replies", s.letters, reply)
 		api.HandleFunc(m, "POST /notices", func(ctx context.Context, r sharding.Router, _ string, q reference) (person, error) {
 			return notify(ctx, r, q.Person)
@@ -258,6 +266,21 @@ func sendAs(t *testing.T, base, tenant, id, operation, body string, header ...st
 	return send(t, method, base+strings.Replace(path, "{id}", id, 1), body, header...)
 }
 
+// askSocket requests the person through a socket, and returns the reply or the reason for closing.
+func askSocket(t *testing.T, base, tenant string) string {
+	t.Helper()
+	conn, _, err := websocket.Dial(t.Context(), base+"/people/eve/socket", &websocket.DialOptions{HTTPHeader: http.Header{"Tenant": {tenant}}}) //nolint:bodyclose // Dial does
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.CloseNow() //nolint:errcheck // the server may have closed it
+	if err := conn.Write(t.Context(), websocket.MessageText, []byte(eve)); err != nil {
+		t.Fatal(err)
+	}
+	_, text, err := conn.Read(t.Context())
+	return fmt.Sprint(string(text), err)
+}
+
 func TestSecretStaysConfinedAndIsErased(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for the retries of a reaction in real time")
@@ -283,6 +306,9 @@ func TestSecretStaysConfinedAndIsErased(t *testing.T) {
 		if status, body := sendAs(t, site.URL, "acme", "eve", q.operation, q.body); status != q.status || reveals(body) != q.reveals {
 			t.Fatalf("%s: got %d %s, want %d and the secret: %v", q.operation, status, body, q.status, q.reveals)
 		}
+	}
+	if !reveals(askSocket(t, site.URL, "acme")) || reveals(askSocket(t, site.URL, "globex")) {
+		t.Error("a socket must reveal the secret to its tenant, and to no other")
 	}
 	run := fmt.Sprintf(`{"operation":"run","due":%q,"reason":"test"}`, time.Now().Add(-time.Hour).Format(time.RFC3339))
 	waittest.Until(t, "the schedule accepts a manual run", func() bool {
@@ -370,7 +396,7 @@ func checkAPICoverage(t *testing.T, base string) {
 		}
 	}
 	slices.Sort(kinds)
-	if covered := []string{"Follow", "Handle", "HandleFunc", "Output", "Webhook", "Workflow"}; !slices.Equal(kinds, covered) {
+	if covered := []string{"Follow", "Handle", "HandleFunc", "Output", "Socket", "Webhook", "Workflow"}; !slices.Equal(kinds, covered) {
 		t.Errorf("package api adds routes with %q, but the service uses %q", kinds, covered)
 	}
 	requested := map[string]bool{}

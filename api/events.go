@@ -372,11 +372,11 @@ func (e *events[S, E]) ahead(ctx context.Context, at string, seq uint64, more <-
 	if err := e.load(ctx); err != nil {
 		return nil, "", nil, err
 	}
-	data, start, more, err := e.loaded()
+	data, start, afterState, err := e.loaded()
 	if n, _ := strconv.ParseUint(start, 10, 64); n >= seq {
-		return nil, at, more, nil
+		return nil, at, more, nil // more is closed if events have arrived during the load
 	}
-	return data, start, more, err
+	return data, start, afterState, err
 }
 
 // begin returns the state. Clients that arrive within a few events of each other share one read.

@@ -133,7 +133,10 @@ func TestWorkflowCommandsInEveryState(t *testing.T) {
 			o.want("workflows terminate trip "+id+" --reason test", "Done")
 		case "misfit": // as if the release had been rolled back
 			renamed.Store(id, true)
-			waittest.Until(t, "a replay", func() bool { return trips.Retry(t.Context(), o, id) == nil && status(id).Stage == workflow.Blocked })
+			if err := trips.Retry(t.Context(), o, id); err != nil {
+				t.Fatal(err)
+			}
+			reach(id, workflow.Blocked)
 		}
 	}
 	const gone, ended, unknown, blocked = workflow.Stage(""), "has ended", "no workflow with this id", "but it is blocked"

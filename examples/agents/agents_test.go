@@ -50,12 +50,15 @@ type service struct {
 }
 
 func simulate(t *testing.T, nodes int, f func(s service), more ...sharding.Entity) {
+	simulateWith(t, holdfasttest.Config{Nodes: nodes, Entities: more}, f)
+}
+
+func simulateWith(t *testing.T, cfg holdfasttest.Config, f func(s service)) {
 	provider := &metered{}
 	model = provider
-	holdfasttest.Run(t, holdfasttest.Config{
-		Runs: 1, Nodes: nodes, Entities: append(entities(), more...), Handler: routes,
-		Configure: func(_ int, c *holdfast.Config) { c.StrictTenants = true },
-	}, func(c *holdfasttest.Cluster) { f(service{c, provider}) })
+	cfg.Runs, cfg.Entities, cfg.Handler = 1, append(entities(), cfg.Entities...), routes
+	cfg.Configure = func(_ int, c *holdfast.Config) { c.StrictTenants = true }
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) { f(service{c, provider}) })
 }
 
 // do sends a request as a user such as "anna@acme", checks the status, and returns the body.
@@ -125,6 +128,17 @@ func counted(d time.Duration) string {
 		fmt.Fprint(&text, " ", n+1)
 	}
 	return text.String()
+}
+
+// The other tests count the provider's requests, so only this one retries every function.
+func TestTurnWithStrictRetries(t *testing.T) {
+	simulateWith(t, holdfasttest.Config{Nodes: 1, StrictRetries: true}, func(s service) {
+		s.say("a", "1s")
+		if got, want := s.until("a", finished).Messages, counted(time.Second); len(got) != 2 || got[1].Text != want {
+			s.Errorf("got the messages %+v, want the question and %q", got, want)
+		}
+		s.wantTotals(2, trialCredits-price)
+	})
 }
 
 func TestReplyContinuesThroughUpdate(t *testing.T) {

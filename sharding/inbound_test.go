@@ -6,8 +6,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/internal/wire"
+	shardingv1 "github.com/holdfast-go/holdfast/proto/sharding/v1"
+	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
@@ -159,4 +164,32 @@ func otherShard(shard int) string {
 		}
 	}
 	return ""
+}
+
+// The retries of release 6 do not know that an update with an equal state runs again, so the receiver must learn
+// that a command comes from that release.
+func TestConditionalCommandOfRelease6(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		typ := sharding.NewType[int]("box")
+		typ.Shards = 1
+		records := sharding.HandleContext(typ, "reset", func(ctx context.Context, _ string, _ *int, _ int) (bool, error) {
+			return once.RecordsEqual(ctx), nil
+		})
+		w := newWorld(t, 2, nil, typ)
+		for _, old := range []bool{false, true} {
+			w.hooks.Store(&hooks{posted: func(_ *shardtest.Node, _ wire.RequestKind, p *remote.Post) bool {
+				var q shardingv1.Request
+				if proto.Unmarshal(p.Payload, &q) == nil {
+					q.RepeatsUnchanged = q.GetRepeatsUnchanged() && !old
+					p.Payload, _ = proto.Marshal(&q) // it has just been decoded
+				}
+				return false
+			}})
+			ctx := sharding.CommandID(t.Context(), once.ConditionalPrefix+"1")
+			local, forwarded := shardtest.MustAsk(ctx, t, records, w.Nodes[0], "a", 0), shardtest.MustAsk(ctx, t, records, w.Nodes[1], "a", 0)
+			if local || forwarded != old {
+				t.Errorf("got %v for a local and %v for a forwarded call, want false and %v", local, forwarded, old)
+			}
+		}
+	})
 }

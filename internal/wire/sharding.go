@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"unicode/utf8"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"github.com/holdfast-go/holdfast/internal/wire/field"
 )
 
@@ -37,6 +39,8 @@ type ShardRequest struct {
 	TellMillis uint32
 	// Tenant is the scope of the caller; see package tenant.
 	Tenant []byte
+	// RepeatsUnchanged accompanies an optional ID, unless the sender runs release 6.
+	RepeatsUnchanged bool
 }
 
 // ReplyStatus is the outcome of a request.
@@ -80,6 +84,8 @@ const (
 	requestTellMillis  = 13<<3 | field.Uint
 	requestTenant      = 14<<3 | field.Bytes
 	requestOptionalID  = 15<<3 | field.Bytes
+	// requestRepeats is a field number, because its tag does not fit into a byte.
+	requestRepeats = 16
 
 	replyStatus     = 1<<3 | field.Uint
 	replyPayload    = 2<<3 | field.Bytes
@@ -142,6 +148,7 @@ func AppendCall(b []byte, h *CallHeader, payload []byte) []byte {
 	b = field.AppendBytes(b, requestMethod, h.Method)
 	if h.OptionalID {
 		b = field.AppendBytes(b, requestOptionalID, h.CommandID)
+		b = append(protowire.AppendTag(b, requestRepeats, protowire.VarintType), 1)
 	} else {
 		b = field.AppendBytes(b, requestCommandID, h.CommandID)
 	}
@@ -159,7 +166,7 @@ func AppendCall(b []byte, h *CallHeader, payload []byte) []byte {
 
 // CallSize returns an upper limit for the encoded size of a call.
 func CallSize(h *CallHeader, payload []byte) int {
-	return 76 + len(h.Tenant) + len(h.Type) + len(h.Entity) + len(h.Method) + len(h.CommandID) + len(payload) + len(h.TraceParent) + len(h.TraceState) + len(h.Callers)
+	return 79 + len(h.Tenant) + len(h.Type) + len(h.Entity) + len(h.Method) + len(h.CommandID) + len(payload) + len(h.TraceParent) + len(h.TraceState) + len(h.Callers)
 }
 
 // AppendShardRequest encodes a barrier or a probe.
@@ -228,6 +235,7 @@ func (r *ShardRequest) decode(b []byte) error {
 		if err != nil {
 			return err
 		}
+		whole := b[:n]
 		b = b[n:]
 		switch tag {
 		case requestKind:
@@ -268,6 +276,10 @@ func (r *ShardRequest) decode(b []byte) error {
 			}
 		case requestTenant:
 			r.Tenant = p
+		case 0: // a longer tag
+			if number, kind, _ := protowire.ConsumeTag(whole); number == requestRepeats && kind == protowire.VarintType {
+				r.RepeatsUnchanged = v != 0
+			}
 		case requestTellMillis:
 			r.TellMillis = uint32(v)
 		}

@@ -179,7 +179,7 @@ func (w *world) config(place string) holdfasttest.Config {
 		cfg.Handler = func(n *holdfast.Node) http.Handler {
 			m := api.New(n)
 			m.Logger = slog.New(slog.DiscardHandler)
-			api.HandleFunc(m, "POST /work/{id}", func(ctx context.Context, r sharding.Router, id, _ string) (int, error) {
+			api.HandleFunc(m, "POST /run/{id}", func(ctx context.Context, r sharding.Router, id, _ string) (int, error) {
 				return 0, w.function(ctx, r, id)
 			})
 			return m
@@ -191,7 +191,7 @@ func (w *world) config(place string) holdfasttest.Config {
 
 func (w *world) post(ctx context.Context, c *cell) error {
 	body := fmt.Sprintf(`"%[1]sa %[1]sb %[1]sx %[1]sy"`, c.box("")) // a retry may address the entities in its request
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://shop/work/"+c.name, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://shop/run/"+c.name, strings.NewReader(body))
 	if err != nil {
 		return err
 	}

@@ -165,8 +165,11 @@ type Request struct {
 	// Replaces command_id for a command of a Step or a reminder. The receiver records it only if the
 	// command changes the entity. See docs/reference/formats.md.
 	OptionalCommandId string `protobuf:"bytes,15,opt,name=optional_command_id,json=optionalCommandId,proto3" json:"optional_command_id,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Set with optional_command_id if the sender expects an update that leaves the state equal to run again.
+	// Otherwise the receiver records such an update as a change.
+	RepeatsUnchanged bool `protobuf:"varint,16,opt,name=repeats_unchanged,json=repeatsUnchanged,proto3" json:"repeats_unchanged,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Request) Reset() {
@@ -302,6 +305,13 @@ func (x *Request) GetOptionalCommandId() string {
 		return x.OptionalCommandId
 	}
 	return ""
+}
+
+func (x *Request) GetRepeatsUnchanged() bool {
+	if x != nil {
+		return x.RepeatsUnchanged
+	}
+	return false
 }
 
 // Callers is the chain of entities that wait for a call, the first caller first. With it an
@@ -640,7 +650,7 @@ var File_proto_sharding_v1_sharding_proto protoreflect.FileDescriptor
 
 const file_proto_sharding_v1_sharding_proto_rawDesc = "" +
 	"\n" +
-	" proto/sharding/v1/sharding.proto\x12\x14holdfast.sharding.v1\"\xa8\x04\n" +
+	" proto/sharding/v1/sharding.proto\x12\x14holdfast.sharding.v1\"\xd5\x04\n" +
 	"\aRequest\x126\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\".holdfast.sharding.v1.Request.KindR\x04kind\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +
@@ -662,7 +672,8 @@ const file_proto_sharding_v1_sharding_proto_rawDesc = "" +
 	"\vtell_millis\x18\r \x01(\rR\n" +
 	"tellMillis\x12\x16\n" +
 	"\x06tenant\x18\x0e \x01(\fR\x06tenant\x12.\n" +
-	"\x13optional_command_id\x18\x0f \x01(\tR\x11optionalCommandId\"6\n" +
+	"\x13optional_command_id\x18\x0f \x01(\tR\x11optionalCommandId\x12+\n" +
+	"\x11repeats_unchanged\x18\x10 \x01(\bR\x10repeatsUnchanged\"6\n" +
 	"\x04Kind\x12\b\n" +
 	"\x04CALL\x10\x00\x12\v\n" +
 	"\aBARRIER\x10\x01\x12\t\n" +

@@ -1,5 +1,10 @@
 # The long steps. long-steps.yaml maps changed files to the steps that they require. Sourced by .ci/run.
 
+# is_changed DIRECTORY succeeds unless CHANGED lists the changed files, and none of them is in the directory.
+is_changed() {
+	[ -z "${CHANGED:-}" ] || grep -qxF "$(realpath --relative-to=. "$1")" <(xargs -d '\n' dirname <<<"$CHANGED")
+}
+
 step_build() {
 	mkdir -p .bin
 	go build ./...
@@ -20,7 +25,7 @@ step_fuzz() {
 	local fuzztime=${FUZZTIME:-} targets=() failed=() file name i running=0 dir=$PWD/.bin/fuzz at_once=$((2 * $(nproc)))
 	while IFS=: read -r file name; do
 		name=${name#func }
-		targets+=("$(dirname "$file") ${name%%(*}")
+		! is_changed "$(dirname "$file")" || targets+=("$(dirname "$file") ${name%%(*}")
 	done < <(git grep -oE '^func Fuzz[A-Za-z0-9_]*\(' -- '*_test.go')
 	[ ${#targets[@]} -gt 0 ] || die "no fuzz target found: the decoders must have some"
 	if [ -z "$fuzztime" ]; then
@@ -307,7 +312,8 @@ step_repeat() {
 	local packages tests seconds i running=0 failed=() dir=$PWD/.bin/repeat
 	# shellcheck disable=SC2086 # a list of patterns
 	mapfile -t packages < <(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}} {{join .TestImports " "}} {{join .XTestImports " "}} {{end}}' ${REPEAT_PACKAGES:-./...} |
-		awk '/(testing\/synctest|\/holdfasttest|\/memnet|\/shardtest|\/workflowtest) /{print $1}')
+		awk '/(testing\/synctest|\/holdfasttest|\/memnet|\/shardtest|\/workflowtest) /{print $1}' |
+		while read -r i; do ! is_changed "$i" || echo "$i"; done)
 	[ ${#packages[@]} -gt 0 ] || die "no test on virtual time found"
 	tests=$(find "${packages[@]}" -maxdepth 1 -name '*_test.go' -exec cat {} + | grep -c '^func Test')
 	seconds=$((${REPEAT_MINUTES:-30} * 60 * $(nproc) / tests))

@@ -14,7 +14,7 @@ pass_file() {
 		printf '%s\n' "${files[@]}" "SEED=${SEED:-1}"
 		printf '%s\n' "${files[@]}" | git hash-object --stdin-paths
 		go version 2>&1 || true # the step tools reports a missing Go
-		env | sed -nE '/^(BUGS|FUZZ[A-Z]*|RATE|REPEAT_[A-Z]*|HOLDFAST_[A-Z_]*)=/p' | sort
+		env | sed -nE '/^(BUGS|CHANGED|FUZZ[A-Z]*|RATE|REPEAT_[A-Z]*|HOLDFAST_[A-Z_]*)=/p' | sort
 		tr -s ' ' '\n' <<<"${GOFLAGS:-}" | sort -u
 	} | git hash-object --stdin)
 	echo "$PWD/.bin/ci/passed/$1-$hash"

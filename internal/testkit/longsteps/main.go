@@ -4,8 +4,10 @@
 //	longsteps release          prints the steps of the release gate
 //	longsteps on 2026-12-26    prints the steps that are scheduled for that day of the week
 //	longsteps affected BASE    prints the steps that the changes since a commit need
+//	longsteps changed BASE     prints the files that have changed since a commit
 //
-// It prints one step per line, followed by a description. Changes include uncommitted and untracked files.
+// It prints one step per line, followed by a description. Changes include uncommitted and untracked files, but not Go
+// files in which only comments differ.
 package main
 
 import (
@@ -14,7 +16,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -52,8 +53,14 @@ func run(ctx context.Context, root string, args []string, out io.Writer) error {
 		if steps, err = t.affected(os.DirFS(root), files); err != nil {
 			return err
 		}
+	case len(args) == 2 && args[0] == "changed":
+		files, err := changedFiles(ctx, root, args[1])
+		if err == nil {
+			_, err = fmt.Fprintln(out, strings.Join(files, "\n"))
+		}
+		return err
 	default:
-		return errors.New("usage: longsteps all | release | on DATE | affected BASE")
+		return errors.New("usage: longsteps all | release | on DATE | affected BASE | changed BASE")
 	}
 	for _, s := range steps {
 		if _, err := fmt.Fprintf(out, "%-14s %s\n", s.Name, s.Covers); err != nil {
@@ -61,24 +68,4 @@ func run(ctx context.Context, root string, args []string, out io.Writer) error {
 		}
 	}
 	return nil
-}
-
-// changedFiles returns the files that differ from the common ancestor of base and HEAD. A moved
-// file appears under both names.
-func changedFiles(ctx context.Context, root, base string) ([]string, error) {
-	var files []string
-	for _, args := range [][]string{
-		{"diff", "-z", "--name-only", "--no-renames", "--merge-base", "--end-of-options", base, "--"},
-		{"ls-files", "-z", "--others", "--exclude-standard"},
-	} {
-		var stderr strings.Builder
-		git := exec.CommandContext(ctx, "git", args...)
-		git.Dir, git.Stderr = root, &stderr
-		out, err := git.Output()
-		if err != nil {
-			return nil, fmt.Errorf("list the changes since %q: %w: %s", base, err, strings.TrimSpace(stderr.String()))
-		}
-		files = append(files, strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 })...)
-	}
-	return files, nil
 }

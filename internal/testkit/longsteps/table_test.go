@@ -185,18 +185,22 @@ func TestAffectedIncludesUncommittedFiles(t *testing.T) {
 	}
 	write(tableFile, read(t, tableFile))
 	write("observe/alerts.yaml", "moved")
+	write("remote/a.go", "package remote\n")
+	write("bootstrap/ecstask/a.go", "package ecstask\n")
 	git("init")
 	git("add", ".")
 	git("commit", "-m", "base")
 	git("mv", "observe/alerts.yaml", "alerts.yaml")
 	write("api/new file.txt", "untracked")
+	write("remote/a.go", "// Package remote needs no step for this comment.\npackage remote // or this one\n")
+	write("bootstrap/ecstask/a.go", "//go:build linux\n\npackage ecstask\n")
 
 	var out strings.Builder
 	if err := run(t.Context(), root, []string{"affected", "HEAD"}, &out); err != nil {
 		t.Fatal(err)
 	}
-	if !regexp.MustCompile(`^observability .*\nopenapi .*\n$`).MatchString(out.String()) {
-		t.Errorf("got %q, want observability and openapi", out.String())
+	if !regexp.MustCompile(`^observability .*\nopenapi .*\naws .*\n$`).MatchString(out.String()) {
+		t.Errorf("got %q, want observability, openapi and aws", out.String())
 	}
 	if err := run(t.Context(), root, []string{"affected", "mian"}, &out); err == nil || !strings.Contains(err.Error(), "mian") {
 		t.Errorf("got %v, want an error that names the unknown commit", err)

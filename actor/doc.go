@@ -71,18 +71,22 @@
 // # Guarantees
 //
 //  1. An actor handles one message at a time, and those of one sender in order, also across a restart.
-//     TestMessagesOfOneSenderAreHandledInOrder, TestFailuresRestartUntilLimit
-//  2. Tell never blocks, and a queue never exceeds its limit. TestFullMailboxRefusesWithoutBlocking
+//  2. Tell never blocks, and a queue never exceeds its limit.
 //  3. An accepted message is either handled, or counted in DeadLetters and passed to Undelivered.
-//     TestStopReturnsAndCountsQueuedMessages, TestDrainHandlesQueuedMessages
 //  4. A failure, including a panic and runtime.Goexit, leads to a restart, or to a stop with
-//     its reason. It never crashes the process. TestFailuresRestartUntilLimit,
-//     TestActorEndsDespitePanicsInHooks
+//     its reason. It never crashes the process.
 //  5. A parent stops or restarts only after all its children have stopped.
-//     TestChildrenEndBeforeParent
 //  6. After Shutdown no actor and no goroutine is left, even if Spawn is called meanwhile.
-//     TestConcurrentShutdownAndSpawn, TestPoolReusesGoroutinesAndEndsWithSystem
 //  7. An Ask returns the reply to its own message. It fails as soon as it is known that no
-//     reply will come, or when its ctx is done. TestLateReplyNeverReachesAnotherAsk,
-//     TestAskFailsImmediatelyWhenNoReplyCanCome
+//     reply will come, or when its ctx is done.
 package actor
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestMessagesOfOneSenderAreHandledInOrder, TestFailuresRestartUntilLimit
+//   - Guarantee 2: TestFullMailboxRefusesWithoutBlocking
+//   - Guarantee 3: TestStopReturnsAndCountsQueuedMessages, TestDrainHandlesQueuedMessages
+//   - Guarantee 4: TestFailuresRestartUntilLimit, TestActorEndsDespitePanicsInHooks
+//   - Guarantee 5: TestChildrenEndBeforeParent
+//   - Guarantee 6: TestConcurrentShutdownAndSpawn, TestPoolReusesGoroutinesAndEndsWithSystem
+//   - Guarantee 7: TestLateReplyNeverReachesAnotherAsk, TestAskFailsImmediatelyWhenNoReplyCanCome

@@ -66,38 +66,48 @@
 // # Guarantees
 //
 //  1. Every route is protected by the guards of its Mux, such as Mux.Caller and middleware.
-//     Tenants share no entities or streams, and users share no idempotency keys
-//     (TestEveryRouteBehindEveryGuard). A configuration that would ignore a guard or a wildcard
-//     panics at startup (TestIneffectiveConfigurationPanics).
-//  2. A client cannot forge its identity in a request (TestCallerFieldsCannotBeForged) or address another
-//     tenant's entity (TestIDsStayWithinTenant), even through an entity or workflow
-//     (TestTenantHoldsInEveryPlace).
-//  3. Input that the request type cannot hold is rejected, and the response identifies it
-//     (TestWhatPeopleTypeWorksOrIsNamed, TestValuesArriveUnchangedOrAreRejected, FuzzRequests). Only
+//     Tenants share no entities or streams, and users share no idempotency keys. A
+//     configuration that would ignore a guard or a wildcard panics at startup.
+//  2. A client cannot forge its identity in a request or address another tenant's entity, even through an
+//     entity or workflow.
+//  3. Input that the request type cannot hold is rejected, and the response identifies it. Only
 //     webhooks ignore unknown fields.
-//  4. An entity ID is the text in the path, and has no invisible characters (TestTheIDIsWhatThePathSays).
-//  5. A request with an Idempotency-Key runs once, however often it is sent
-//     (TestAKeyMakesARequestRunOnce, TestConcurrentRetriesGetOneResponse). Each command
-//     that a [HandleFunc] function sends also runs once, even across crashes and rolling
-//     updates (TestKeysOnFailingCluster, TestRetryAcrossRollingUpdate). A recorded response is
-//     erased with its sources (TestRecordedResponseIsErasedWithItsSource).
-//  6. A GET changes nothing (TestAGetChangesNothing).
+//  4. An entity ID is the text in the path, and has no invisible characters.
+//  5. A request with an Idempotency-Key runs once, however often it is sent. Each command that
+//     a [HandleFunc] function sends also runs once, even across crashes and rolling updates. A
+//     recorded response is erased with its sources.
+//  6. A GET changes nothing.
 //  7. An error reports whether something may have changed. This includes the case where a
-//     function's first command succeeds and its second is rejected
-//     (TestAFunctionThatFailsHalfwayMayHaveRun).
-//  8. A web page on another site cannot send requests (TestAPageOfAnotherSiteCannotSend).
-//     It cannot read responses either, because they have no CORS headers.
-//  9. Responses conform to the OpenAPI document (TestTheDocumentDescribesEachKindOfValue).
-//  10. A follower receives each event of an entity once and in order, even if nodes are killed
-//     (TestEachFollowerGetsEachEventOnceWhateverHappensToTheNodes). A new follower never receives erased
-//     data from [Follow] (TestErasedDataIsNotStreamed). [Stream.Authorize] checks a follower before
-//     each change (TestFollowerIsAuthorizedByState).
-//  11. A stream closes within 25 s when Mux.Caller starts rejecting its client
-//     (TestStreamClosesWhenCallerIsRevoked). The client has to reconnect at least every 15
-//     minutes, so the middleware checks it again (TestAStreamEndsWithTheRightsOfItsUser). A
-//     client that stops reading is disconnected (TestAClientThatTakesNothingIsCut).
+//     function's first command succeeds and its second is rejected.
+//  8. A web page on another site cannot send requests. It cannot read responses either,
+//     because they have no CORS headers.
+//  9. Responses conform to the OpenAPI document.
+//  10. A follower receives each event of an entity once and in order, even if nodes are killed. A new
+//     follower never receives erased data from [Follow]. [Stream.Authorize] checks a follower before
+//     each change.
+//  11. A stream closes within 25 s when Mux.Caller starts rejecting its client. The client
+//     has to reconnect at least every 15 minutes, so the middleware checks it again. A
+//     client that stops reading is disconnected.
 //
 // # Concurrency
 //
 // Add all routes first. After that, a [Mux] is safe for concurrent use.
 package api
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestEveryRouteBehindEveryGuard, TestIneffectiveConfigurationPanics
+//   - Guarantee 2: TestCallerFieldsCannotBeForged, TestIDsStayWithinTenant, TestTenantHoldsInEveryPlace
+//   - Guarantee 3: TestWhatPeopleTypeWorksOrIsNamed, TestValuesArriveUnchangedOrAreRejected,
+//     FuzzRequests
+//   - Guarantee 4: TestTheIDIsWhatThePathSays
+//   - Guarantee 5: TestAKeyMakesARequestRunOnce, TestConcurrentRetriesGetOneResponse,
+//     TestKeysOnFailingCluster, TestRetryAcrossRollingUpdate, TestRecordedResponseIsErasedWithItsSource
+//   - Guarantee 6: TestAGetChangesNothing
+//   - Guarantee 7: TestAFunctionThatFailsHalfwayMayHaveRun
+//   - Guarantee 8: TestAPageOfAnotherSiteCannotSend
+//   - Guarantee 9: TestTheDocumentDescribesEachKindOfValue
+//   - Guarantee 10: TestEachFollowerGetsEachEventOnceWhateverHappensToTheNodes,
+//     TestErasedDataIsNotStreamed, TestFollowerIsAuthorizedByState
+//   - Guarantee 11: TestStreamClosesWhenCallerIsRevoked, TestAStreamEndsWithTheRightsOfItsUser,
+//     TestAClientThatTakesNothingIsCut

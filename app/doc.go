@@ -16,7 +16,7 @@
 //	shop --version
 //
 // serve detects ECS and Kubernetes, derives Go's memory limit from the container's, and exits if
-// the node hangs. Its settings are listed in docs/reference/command-line.md.
+// the node hangs. Its settings are listed in [Command line].
 //
 // # Where to start
 //
@@ -42,4 +42,6 @@
 // A program exits with 0 on success and with 2 if the command line or the configuration is
 // invalid. A node that stops by itself exits with a code from package coordinatedshutdown. Any
 // other failure exits with 1.
+//
+// [Command line]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/command-line.md
 package app

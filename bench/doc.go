@@ -1,5 +1,5 @@
-// Package bench measures Holdfast beside what it is built on, and prints
-// ratios. Run it with "make bench"; docs/reference/benchmarks.md has figures.
+// Package bench measures Holdfast beside what it is built on, and prints ratios. Run it
+// with "make bench"; [Benchmarks] has figures.
 //
 //	BenchmarkRemoteAsk      ask of an entity in another process │ frames on a plain connection
 //	BenchmarkLocalAsk       ask of an entity on this node       │ protoactor's RequestFuture
@@ -26,4 +26,6 @@
 // machine is slow.
 //
 // Other nodes are other processes: this test binary, started again.
+//
+// [Benchmarks]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/benchmarks.md
 package bench

@@ -30,22 +30,18 @@
 //
 // # Guarantees
 //
-//  1. If nodes see the same responses, exactly one of them forms a cluster
-//     (TestExactlyOneNodeForms). Nodes that start together join the same cluster
-//     (TestConcurrentStartFormsOneCluster).
-//  2. If a contact point is in a cluster, the node joins that cluster and never
-//     forms a second one, even while discovery is failing (TestDecide).
-//  3. Probes have time and size limits, and an invalid response cannot harm the
-//     node (TestInvalidAnswersAreRefused, FuzzAnswers).
-//  4. When its context is done, Run returns without leaking goroutines, and its
-//     error explains why it was still waiting (TestRunEndsWithItsContext).
+//  1. If nodes see the same responses, exactly one of them forms a cluster. Nodes that
+//     start together join the same cluster.
+//  2. If a contact point is in a cluster, the node joins that cluster and never forms a
+//     second one, even while discovery is failing.
+//  3. Probes have time and size limits, and an invalid response cannot harm the node.
+//  4. When its context is done, Run returns without leaking goroutines, and its error
+//     explains why it was still waiting.
 //
-// This package alone does not prevent two nodes with different discovery results
-// from both trying to form a cluster. The arbiter row in the store lets only one
-// succeed; the other gets [ErrClaimed] and joins. Package cluster tests this with
-// the arbiter row (TestInconsistentDiscoveryFormsOneCluster) and without it
-// (TestWithoutArbiterSameStartFormsTwoClusters). Without a store, set
-// RequiredContactPoints to the size of the initial deployment.
+// This package alone does not prevent two nodes with different discovery results from both
+// trying to form a cluster. The arbiter row in the store lets only one succeed; the other
+// gets [ErrClaimed] and joins. Package cluster tests this with the arbiter row and without
+// it. Without a store, set RequiredContactPoints to the size of the initial deployment.
 //
 // # Failure handling
 //
@@ -68,3 +64,11 @@
 // Run uses one goroutine for discovery and one per probe. Last may be called at
 // any time.
 package bootstrap
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestExactlyOneNodeForms, TestConcurrentStartFormsOneCluster
+//   - Guarantee 2: TestDecide
+//   - Guarantee 3: TestInvalidAnswersAreRefused, FuzzAnswers
+//   - Guarantee 4: TestRunEndsWithItsContext
+//   - Guarantees: TestInconsistentDiscoveryFormsOneCluster, TestWithoutArbiterSameStartFormsTwoClusters

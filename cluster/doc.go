@@ -143,87 +143,93 @@
 //
 // # Guarantees
 //
-//  1. At most one node holds a shard and a valid session at any instant (I1):
-//     TestPausedOwnerNeverOverlapsNewOwner.
+//  1. At most one node holds a shard and a valid session at any instant (I1).
 //
-//  2. The shards of a killed member move without waiting for its session:
-//     TestKilledMembersShardsMoveAtOnce, TestKilledLeaderIsReplacedAtOnce.
+//  2. The shards of a killed member move without waiting for its session.
 //
-//  3. A partitioned member stops running entities before its shards move:
-//     TestCutOffMemberLosesItsSession.
+//  3. A partitioned member stops running entities before its shards move.
 //
-//  4. A node that has no session for LostAfter stops, unless the lease will soon
-//     let it continue: TestNodeWithoutQuorumStops,
-//     TestMinorityBehindPartitionStops.
+//  4. A node that has no session for LostAfter stops, unless the lease will soon let it
+//     continue.
 //
-//  5. When many nodes try to form a cluster concurrently, one succeeds:
-//     TestConcurrentFormCreatesOneCluster.
+//  5. When many nodes try to form a cluster concurrently, one succeeds.
 //
-//  6. A two-node cluster survives the loss of either node, and one half
-//     continues after an even split (I6, I7):
-//     TestTwoNodeClusterSurvivesLossOfEitherNode,
-//     TestEvenSplitLeavesOneSideRunning.
+//  6. A two-node cluster survives the loss of either node, and one half continues after an
+//     even split (I6, I7).
 //
-//  7. The cluster survives the simultaneous loss of all members but one. Fewer
-//     than half of the voters continue only if all members allow it, and run
-//     nothing until older sessions have expired:
-//     TestAnyNumberButOneMayDieAtOnce, TestUpdateLetsMinoritySurvive,
-//     TestSecondSuccessorAlsoWaitsForOldSessions.
+//  7. The cluster survives the simultaneous loss of all members but one. Fewer than half of
+//     the voters continue only if all members allow it, and run nothing until older
+//     sessions have expired.
 //
-//  8. While a leader renews the lease, silence alone never lets a node form or
-//     claim a generation: TestNoNewGenerationWhileLeaderRenewsLease,
-//     TestWithoutStoreOnlyLowestAddressSurvives.
+//  8. While a leader renews the lease, silence alone never lets a node form or claim a
+//     generation.
 //
-//  9. The outcome of a partition matches the prediction of sbr/partition:
-//     TestPartitionEndsAsSimulated.
+//  9. The outcome of a partition matches the prediction of sbr/partition.
 //
-//  10. When members cannot reach each other, as few as possible are downed, and no
-//     shard ever has two owners: TestBrokenLinkDownsYoungerMember.
+//  10. When members cannot reach each other, as few as possible are downed, and no shard
+//     ever has two owners.
 //
-//  11. A node whose settings differ is rejected with an error that lists every difference:
-//     TestJoinRefusalNamesDifferingSetting, TestAdmissionRules.
+//  11. A node whose settings differ is rejected with an error that lists every difference.
 //
-//  12. A reachable member that an operator downs loses its session before its shards
-//     move, and an operator cannot down the quorum or the last member:
-//     TestDownOrderWaitsForSessionToExpire, TestDownOrderKeepsQuorumAndLastMember.
+//  12. A reachable member that an operator downs loses its session before its shards move,
+//     and an operator cannot down the quorum or the last member.
 //
-//  13. If an owner does not release a moving shard, its session is revoked:
-//     TestStuckMoveRevokesOwnersSession.
+//  13. If an owner does not release a moving shard, its session is revoked.
 //
-//  14. Cordons, pins and manual moves are part of the table:
-//     TestShardPinsAndCordonsSurviveLeaderChange, TestManuallyMovedShardStays.
+//  14. Cordons, pins and manual moves are part of the table.
 //
-//  15. Only the current leader of a member's generation changes its table:
-//     TestOnlyCurrentLeaderChangesTable. No node can act on behalf of another
-//     member: TestMemberCannotActForAnother.
+//  15. Only the current leader of a member's generation changes its table. No node can act
+//     on behalf of another member.
 //
-//  16. A cluster has a name and an id, which lasts as long as its store. Nodes
-//     with another id or another store are rejected: TestClusterIDSurvivesNewGenerations,
-//     TestNodeWithDifferentStoreIsRefused, TestReplacedStoreIsNotClaimed.
+//  16. A cluster has a name and an id, which lasts as long as its store. Nodes with another
+//     id or another store are rejected.
 //
 //  17. A cluster whose hosts have all vanished recovers automatically, and two generations
-//     never confirm sessions at the same time: TestClusterRecoversAfterLeaseWhenAllHostsVanish,
-//     TestSessionsExpireBeforeLeaseDuringStoreOutage, TestLeaseRequiresSupportOfAllVoters.
+//     never confirm sessions at the same time.
 //
-//  18. Members keep their sessions with a distant leader, and members that were paused
-//     while all others left need not restart: TestDistantLeaderKeepsAllSessions,
-//     TestLeavingLeaderDoesNotDownPausedMembers, TestLeavingLeaderDoesNotDownPausedNonVoters.
+//  18. Members keep their sessions with a distant leader, and members that were paused while
+//     all others left need not restart.
 //
-//  19. Entity types are added and removed with the members that have them. Members of
-//     the first release cannot apply such changes, and never miss a row:
-//     TestEntityTypesFollowTheirHosts, TestFirstReleaseMembersBlockTypeChanges,
-//     TestRollbackToFirstReleaseKeepsAllTypes.
+//  19. Entity types are added and removed with the members that have them. Members of the
+//     first release cannot apply such changes, and never miss a row.
 //
-//  20. A lone node that was killed is replaced without a wait if the store proves it dead:
-//     TestKilledLoneNodeIsReplacedWithoutWait, TestLockIsNamedOnlyWhileOneNodeMayHaveSession.
+//  20. A lone node that was killed is replaced without a wait if the store proves it dead.
 //
-//  21. Falsely refused connections do not evict a healthy majority, and break no
-//     guarantee if DistrustRefusals is set:
-//     TestTrustedRefusalsDoNotEvictMajority, TestRefusedNewcomerFormsNoGeneration,
-//     TestLeaderRefusedInTurnEvictsNoNode, TestRefusedNodeSuspendsItself,
-//     TestBriefRefusalsWithoutConfirmationRemoveNoNode,
-//     TestLastingDistrustedRefusalsKeepSingleOwner.
+//  21. Falsely refused connections do not evict a healthy majority, and break no guarantee
+//     if DistrustRefusals is set.
 //
-//  22. A superseded leader stops serving, and a leaving node claims no generation:
-//     TestSupersededLeaderStopsServing, TestLeavingSurvivorClaimsNoGeneration.
+//  22. A superseded leader stops serving, and a leaving node claims no generation.
 package cluster
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestPausedOwnerNeverOverlapsNewOwner
+//   - Guarantee 2: TestKilledMembersShardsMoveAtOnce, TestKilledLeaderIsReplacedAtOnce
+//   - Guarantee 3: TestCutOffMemberLosesItsSession
+//   - Guarantee 4: TestNodeWithoutQuorumStops, TestMinorityBehindPartitionStops
+//   - Guarantee 5: TestConcurrentFormCreatesOneCluster
+//   - Guarantee 6: TestTwoNodeClusterSurvivesLossOfEitherNode, TestEvenSplitLeavesOneSideRunning
+//   - Guarantee 7: TestAnyNumberButOneMayDieAtOnce, TestUpdateLetsMinoritySurvive,
+//     TestSecondSuccessorAlsoWaitsForOldSessions
+//   - Guarantee 8: TestNoNewGenerationWhileLeaderRenewsLease, TestWithoutStoreOnlyLowestAddressSurvives
+//   - Guarantee 9: TestPartitionEndsAsSimulated
+//   - Guarantee 10: TestBrokenLinkDownsYoungerMember
+//   - Guarantee 11: TestJoinRefusalNamesDifferingSetting, TestAdmissionRules
+//   - Guarantee 12: TestDownOrderWaitsForSessionToExpire, TestDownOrderKeepsQuorumAndLastMember
+//   - Guarantee 13: TestStuckMoveRevokesOwnersSession
+//   - Guarantee 14: TestShardPinsAndCordonsSurviveLeaderChange, TestManuallyMovedShardStays
+//   - Guarantee 15: TestOnlyCurrentLeaderChangesTable, TestMemberCannotActForAnother
+//   - Guarantee 16: TestClusterIDSurvivesNewGenerations, TestNodeWithDifferentStoreIsRefused,
+//     TestReplacedStoreIsNotClaimed
+//   - Guarantee 17: TestClusterRecoversAfterLeaseWhenAllHostsVanish,
+//     TestSessionsExpireBeforeLeaseDuringStoreOutage, TestLeaseRequiresSupportOfAllVoters
+//   - Guarantee 18: TestDistantLeaderKeepsAllSessions, TestLeavingLeaderDoesNotDownPausedMembers,
+//     TestLeavingLeaderDoesNotDownPausedNonVoters
+//   - Guarantee 19: TestEntityTypesFollowTheirHosts, TestFirstReleaseMembersBlockTypeChanges,
+//     TestRollbackToFirstReleaseKeepsAllTypes
+//   - Guarantee 20: TestKilledLoneNodeIsReplacedWithoutWait,
+//     TestLockIsNamedOnlyWhileOneNodeMayHaveSession
+//   - Guarantee 21: TestTrustedRefusalsDoNotEvictMajority, TestRefusedNewcomerFormsNoGeneration,
+//     TestLeaderRefusedInTurnEvictsNoNode, TestRefusedNodeSuspendsItself,
+//     TestBriefRefusalsWithoutConfirmationRemoveNoNode, TestLastingDistrustedRefusalsKeepSingleOwner
+//   - Guarantee 22: TestSupersededLeaderStopsServing, TestLeavingSurvivorClaimsNoGeneration

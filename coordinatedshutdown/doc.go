@@ -68,7 +68,7 @@
 //	                   130   second SIGINT
 //
 // Config.Reasons overrides exit codes and adds custom reasons.
-// docs/reference/akka.md lists the differences from Akka.
+// [Compared with Akka and Pekko] lists the differences from Akka.
 //
 // # Concurrency
 //
@@ -77,34 +77,40 @@
 //
 // # Guarantees
 //
-//  1. Invalid settings are rejected at startup rather than during shutdown. This
-//     covers phases whose sum exceeds the deadline, a task longer than its
-//     phase, and a deadline beyond the platform's stop timeout.
-//     TestBudgetErrorNamesPhasesAndTimeouts, TestAddTaskRefusesInvalidTasks,
-//     TestDeadlineBeyondStopTimeoutIsRefused
+//  1. Invalid settings are rejected at startup rather than during shutdown. This covers
+//     phases whose sum exceeds the deadline, a task longer than its phase, and a deadline
+//     beyond the platform's stop timeout.
 //
-//  2. Phases run one at a time, and each finishes within its timeout even if a
-//     task hangs. TestHungTaskDelaysOnlyItsPhase
+//  2. Phases run one at a time, and each finishes within its timeout even if a task hangs.
 //
-//  3. A run finishes within Config.Deadline even if tasks hang, and reports the
-//     duration of each phase. TestDeadlineAndCtxEndRun,
-//     TestRunNeverExceedsDeadline, TestPhasesRunInOrderAndTasksInParallel
+//  3. A run finishes within Config.Deadline even if tasks hang, and reports the duration of
+//     each phase.
 //
 //  4. There is only one run, and all callers get its result.
-//     TestRunHappensOnceWithSameResultForAllCallers
 //
-//  5. A task that honors its context is never reported as hung, because the
-//     context expires before the phase does, by 5% of the phase and at most 250
-//     ms. TestTaskEndsSlightlyBeforeItsPhase, TestHungTaskDelaysOnlyItsPhase
+//  5. A task that honors its context is never reported as hung, because the context expires
+//     before the phase does, by 5% of the phase and at most 250 ms.
 //
 //  6. A panic in a task or hook is treated like an error.
-//     TestRunContinuesAfterFailures, TestPanickingHooksDoNotStopRun
 //
-//  7. The run waits for components registered with AddTermination to stop. It
-//     does not call stop for one that has already stopped.
-//     TestActorTerminationCases
+//  7. The run waits for components registered with AddTermination to stop. It does not call
+//     stop for one that has already stopped.
 //
 // A task that ignores its context may never return. When its phase times out, the
 // run continues without it and lists it in the log and in [Report.Hung]. Only the
 // goroutines of such tasks can outlive Run.
+//
+// [Compared with Akka and Pekko]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/akka.md
 package coordinatedshutdown
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestBudgetErrorNamesPhasesAndTimeouts, TestAddTaskRefusesInvalidTasks,
+//     TestDeadlineBeyondStopTimeoutIsRefused
+//   - Guarantee 2: TestHungTaskDelaysOnlyItsPhase
+//   - Guarantee 3: TestDeadlineAndCtxEndRun, TestRunNeverExceedsDeadline,
+//     TestPhasesRunInOrderAndTasksInParallel
+//   - Guarantee 4: TestRunHappensOnceWithSameResultForAllCallers
+//   - Guarantee 5: TestTaskEndsSlightlyBeforeItsPhase, TestHungTaskDelaysOnlyItsPhase
+//   - Guarantee 6: TestRunContinuesAfterFailures, TestPanickingHooksDoNotStopRun
+//   - Guarantee 7: TestActorTerminationCases

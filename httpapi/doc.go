@@ -99,40 +99,51 @@
 //
 // # Guarantees
 //
-//  1. If the port is in use, New and Listen return an error with the address and the remedy
-//     (TestATakenPortIsAnErrorThatHelps).
+//  1. If the port is in use, New and Listen return an error with the address and the
+//     remedy.
 //  2. Health responds within its timeout even if a check hangs, and never runs a check concurrently
-//     with itself (TestAHangingCheckIsReported, TestChecksRunOnceAtATime).
-//  3. Request bodies are limited in size and decoded strictly, so no input is ignored
-//     (TestBadBodiesAreRefused, FuzzBodies).
+//     with itself.
+//  3. Request bodies are limited in size and decoded strictly, so no input is ignored.
 //  4. A simulated partition is decided as the nodes would decide it, using this node's view and
-//     voters. An error identifies the invalid field of the request
-//     (TestAPartitionIsSimulatedOnTheLiveView).
-//  5. [DecodeMemberList] either reads a member list exactly as written or rejects it
-//     (TestAListThatMakesNoSenseIsRefused, FuzzMemberLists).
-//  6. Writes require a token or a certificate. Tokens are compared in constant time and never shown
-//     (TestWritesNeedATokenAndReadsDoNot). Both can be replaced while the server runs
-//     (TestTheTokenFileIsReadAgain, TestCertificatesAreReadAgain).
+//     voters. An error identifies the invalid field of the request.
+//  5. [DecodeMemberList] either reads a member list exactly as written or rejects it.
+//  6. Writes require a token or a certificate. Tokens are compared in constant time and never
+//     shown. Both can be replaced while the server runs.
 //  7. An event subscriber never blocks the node or other subscribers. A slow one is dropped and
-//     counted (TestASlowReaderIsDroppedAndCountedWithoutHoldingUpOthers).
-//  8. A stuck loop is reported, but a process that was starved of CPU is not
-//     (TestALoopThatIsStuckIsNamedAfterTheBound, TestATimeWithoutProcessorIsNoWedge).
+//     counted.
+//  8. A stuck loop is reported, but a process that was starved of CPU is not.
 //  9. An admin operation either runs exactly as requested, or is rejected with an error that
-//     identifies the invalid parameter or field (TestOrdersMeanWhatTheRequestSays,
-//     FuzzOrderForms, FuzzEventFilters, FuzzPaths). An error states whether the operation may
-//     have taken effect (TestARefusedOrderSaysWhyAndWhetherItMayHaveRun).
-//  10. The routes match openapi.json (TestEveryRouteIsInTheOpenAPIDocumentAndViceVersa). The
-//     responses of running nodes are also validated against it.
-//  11. Recent shard moves are reported with their phases, times and reasons
-//     (TestAMoveIsToldWithItsPhasesAndWhatHooksSaid, TestEachMoveHasItsReason).
-//  12. Run returns once the last connection has been served or the shutdown times out
-//     (TestRunEndsWithItsContext). Connections without a request do not delay it
-//     (TestSilentConnectionsEndSoonWhenTheServerStops), and requests that arrive during shutdown are
-//     served (TestARequestThatArrivesWhileTheServerStopsIsAnswered).
-//  13. Long-lived connections are asked to close at an even rate, and are closed by force if they
-//     do not (TestSocketsLeaveInBatchesOverTheSpread, TestASocketThatDoesNotLeaveIsCutAfterItsGrace).
+//     identifies the invalid parameter or field. An error states whether the operation may
+//     have taken effect.
+//  10. The routes match openapi.json. The responses of running nodes are also validated
+//     against it.
+//  11. Recent shard moves are reported with their phases, times and reasons.
+//  12. Run returns once the last connection has been served or the shutdown times out. Connections
+//     without a request do not delay it, and requests that arrive during shutdown are served.
+//  13. Long-lived connections are asked to close at an even rate, and are closed by force if they do
+//     not.
 //
 // # Concurrency
 //
 // All methods are safe for concurrent use. The sources in [Config] are called concurrently.
 package httpapi
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestATakenPortIsAnErrorThatHelps
+//   - Guarantee 2: TestAHangingCheckIsReported, TestChecksRunOnceAtATime
+//   - Guarantee 3: TestBadBodiesAreRefused, FuzzBodies
+//   - Guarantee 4: TestAPartitionIsSimulatedOnTheLiveView
+//   - Guarantee 5: TestAListThatMakesNoSenseIsRefused, FuzzMemberLists
+//   - Guarantee 6: TestWritesNeedATokenAndReadsDoNot, TestTheTokenFileIsReadAgain,
+//     TestCertificatesAreReadAgain
+//   - Guarantee 7: TestASlowReaderIsDroppedAndCountedWithoutHoldingUpOthers
+//   - Guarantee 8: TestALoopThatIsStuckIsNamedAfterTheBound, TestATimeWithoutProcessorIsNoWedge
+//   - Guarantee 9: TestOrdersMeanWhatTheRequestSays, FuzzOrderForms, FuzzEventFilters, FuzzPaths,
+//     TestARefusedOrderSaysWhyAndWhetherItMayHaveRun
+//   - Guarantee 10: TestEveryRouteIsInTheOpenAPIDocumentAndViceVersa
+//   - Guarantee 11: TestAMoveIsToldWithItsPhasesAndWhatHooksSaid, TestEachMoveHasItsReason
+//   - Guarantee 12: TestRunEndsWithItsContext, TestSilentConnectionsEndSoonWhenTheServerStops,
+//     TestARequestThatArrivesWhileTheServerStopsIsAnswered
+//   - Guarantee 13: TestSocketsLeaveInBatchesOverTheSpread,
+//     TestASocketThatDoesNotLeaveIsCutAfterItsGrace

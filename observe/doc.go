@@ -11,7 +11,7 @@
 //   - [NewTracing] enables tracing.
 //   - [LogHandler] adds trace and span IDs to log records.
 //   - [Metrics.MeterProvider] publishes your own metrics with the node's.
-//   - [Catalog] lists every metric. docs/reference/metrics.md is generated from it.
+//   - [Catalog] lists every metric. [Metrics] is generated from it.
 //
 // The node sets up the rest.
 //
@@ -28,19 +28,26 @@
 // # Guarantees
 //
 //  1. A running node's /metrics has exactly the metrics in the catalog, under the names that the
-//     dashboard and the alerts use (TestEveryMetricIsAtARunningNode).
+//     dashboard and the alerts use.
 //  2. A trace follows a command from the request through routing (the region), the connection
 //     between nodes (the lane) and the entity to the store. The trace continues across nodes,
-//     even while the entity's shard moves (TestATraceFollowsACommandAcrossAHandoff).
+//     even while the entity's shard moves.
 //  3. For a call that is not traced, the only cost of tracing is a check of its ctx. Metrics cost
 //     one atomic addition per call, and one call in eight also reads the clock twice
 //     (BenchmarkObservedAsk).
-//  4. A Reader receives every metric in /metrics, under the same name
-//     (TestAReaderGetsAllThatIsScraped, TestAReaderGetsTheDurationsOfAsks).
+//  4. A Reader receives every metric in /metrics, under the same name.
 //  5. Metric attributes have low cardinality: entity types, codes, statuses and methods. Entity IDs
 //     appear only in spans.
 //
 // # Concurrency
 //
 // Everything is safe for concurrent use.
+//
+// [Metrics]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/metrics.md
 package observe
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestEveryMetricIsAtARunningNode
+//   - Guarantee 2: TestATraceFollowsACommandAcrossAHandoff
+//   - Guarantee 4: TestAReaderGetsAllThatIsScraped, TestAReaderGetsTheDurationsOfAsks

@@ -20,10 +20,9 @@
 //   - Schedule durable work with [Remind].
 //   - Change or read multiple entities atomically with [Transact].
 //
-// docs/reference/entity-types.md#ways-to-declare-a-method compares all functions that
-// declare a method. [Effect] runs a function after events are stored, and [Creates]
-// speeds up the command that creates an entity. The sections below describe how the
-// package works internally.
+// [Ways to declare a method] compares all functions that declare a method. [Effect] runs a
+// function after events are stored, and [Creates] speeds up the command that creates an
+// entity. The sections below describe how the package works internally.
 //
 // # Commands
 //
@@ -73,74 +72,93 @@
 //
 //   - If a write is fenced, the command fails as Unavailable, and the node stops the shard.
 //   - If the store is unavailable, the command fails as Unavailable. Service resumes
-//     automatically when the store recovers (TestServiceResumesByItselfWhenTheStoreIsBack).
+//     automatically when the store recovers.
 //   - If a write conflicts with events in the store, the command fails as Unavailable, and
 //     the entity is reloaded.
 //   - If the result of a write is unknown, the caller receives Lost, and Ask retries
 //     automatically if the command has an ID. The node claims the shard again before it
 //     reloads the entity, so the uncertain write cannot take effect after that.
 //   - If user code panics, the entity is evicted from memory, and sharding.Regions returns
-//     the panic as an error (TestARegionTurnsAPanicIntoAnErrorAndGoesOn).
+//     the panic as an error.
 //   - If the node crashes before it runs an effect, the effect is lost.
 //
 // # Concurrency
 //
-// sharding.Regions calls an entity from one goroutine. Data that entities share is read-only, except the
-// claims, the indexes of reminders and the background replays, which have locks. Each type has one background
-// goroutine per node, which starts further goroutines and waits for them: one for each background replay, up
-// to 72 for reminders, and one for each blocked reminder, up to 10,000.
+// sharding.Regions calls an entity from one goroutine. Each type has one background goroutine per node,
+// which starts further goroutines and waits for them: one for each background replay, up to 72 for
+// reminders, and one for each blocked reminder, up to 10,000.
 //
 // # Guarantees
 //
-//  1. An acknowledged command is in the journal, and the next activation has it (TestAnEntityIsItsHistory).
+//  1. An acknowledged command is in the journal, and the next activation has it.
 //  2. A command with an id runs once. Every retry receives the original reply or rejection, regardless of the
-//     current owner, for as long as the store keeps it (TestACommandRunsOnceWhateverBecomesOfItsOwner). The
-//     handler's side effects are not repeated (TestARepeatedCommandDoesNotRunItsFunctionAgain,
-//     TestAFunctionThatRunsAgainForARepeatDoesNotActAgain). Reusing the ID with a different method or request
-//     is rejected (TestACommandIDUsedForSomethingElseIsRefused). A retry still counts as the same request if
-//     fields have since been added to the request's type, provided that they are empty
-//     (TestACommandIsTheSameAfterItsRequestGainedFields).
-//  3. A node that has lost the shard writes nothing, and stops the shard when it learns of that
-//     (TestAFencedAppendStopsTheShard).
+//     current owner, for as long as the store keeps it. The handler's side effects are not repeated. Reusing
+//     the ID with a different method or request is rejected. A retry still counts as the same request if
+//     fields have since been added to the request's type, provided that they are empty.
+//  3. A node that has lost the shard writes nothing, and stops the shard when it learns of
+//     that.
 //  4. After a write whose result is unknown, the entity does not run again until that result is final. Either
-//     the next activation reads the write, or the write will never appear in the history
-//     (TestAWriteInDoubtMayHaveRunAndIsSettledByTheNextActivation).
-//  5. An event that makes Apply panic, or that would not survive its codec, does not get into the history
-//     (TestAPanicWritesNothing).
+//     the next activation reads the write, or the write will never appear in the history.
+//  5. An event that makes Apply panic, or that would not survive its codec, does not get into the
+//     history.
 //  6. An error reports whether the command may have run, which is the case only for the codes
-//     Lost and Failed (TestAnUnavailableStoreMeansNotRun).
+//     Lost and Failed.
 //  7. A row that this program cannot read prevents only its own entity from starting. The row
 //     may be damaged, unknown or of a newer version, or make Apply panic. The error identifies
-//     the entity and the event, and has the code Unreadable, which is not retried
-//     (TestACorruptRowStopsItsEntityOnly, TestADamagedRowOfAFileIsNamedAndItsEntityGivenUp).
+//     the entity and the event, and has the code Unreadable, which is not retried.
 //  8. A state from the previous owner (sharding.HandoffTransfer) is used only if its last event
-//     is also the last one in the journal. Otherwise the entity is loaded
-//     (TestAnEntityThatWasHandedOverIsNotLoadedAgain,
-//     TestAStateCountsOnlyIfTheJournalEndsWhereItDoes).
-//  9. A reminder fires once and never early. It also fires after a failover, even if nothing calls the entity
-//     (TestAReminderFiresOnTimeAndOnce, TestAReminderSurvivesAFailoverWithoutACaller).
+//     is also the last one in the journal. Otherwise the entity is loaded.
+//  9. A reminder fires once and never early. It also fires after a failover, even if nothing calls the
+//     entity.
 //  10. A field that was renamed, added or moved never silently becomes zero. A snapshot that the program
-//     would encode differently is ignored, and the events are replayed
-//     (TestASnapshotOfAnotherShapeNeverMakesAStateZero). Any other stored value with such a field is rejected
-//     with an error that lists the fields (TestAStateWhoseFieldWasRenamedIsRefused,
-//     TestAnEventWhoseFieldWasRenamedIsRefused, TestARecordedReplyWhoseFieldWasRenamedIsNamed). If a durable
-//     state has fields that the program does not know, the program preserves them when it writes the state
-//     (TestAnOlderProgramKeepsWhatANewerOneHasStored).
-//  11. An entity starts however long its history is. An interrupted replay continues from its last snapshot
-//     (TestALongHistoryStartsHoweverLongItTakes, TestAReplayGoesOnAtTheNextOwner).
+//     would encode differently is ignored, and the events are replayed. Any other stored value with such a
+//     field is rejected with an error that lists the fields. If a durable state has fields that the program
+//     does not know, the program preserves them when it writes the state.
+//  11. An entity starts however long its history is. An interrupted replay continues from its last
+//     snapshot.
 //  12. Commands that are stored with one write have the same outcomes as if they were stored
-//     separately (TestABatchGivesWhatOneAfterTheOtherGives, TestABatchInDoubtIsDoneOnce), and
-//     the same effects (TestEffectsOfABatchAreThoseOfOneAfterTheOther).
+//     separately, and the same effects.
 //  13. The result of a command function that takes a context is stored, even if its caller has timed out or
-//     the shard moves gracefully (TestWhatAFunctionReturnsIsStoredAlthoughItsCallerHasGivenUp,
-//     TestACommandThatIsUnderWayWhenItsShardMovesRunsOnce). If it cannot be stored, and the function may have
-//     had side effects, the error reports that the command may have run
-//     (TestACommandThatCannotBeStoredIsNotRepeatedAfterItHasCalledOthers).
-//  14. Blocked reminders do not delay others (TestRemindersThatWaitDoNotDelayOthers).
+//     the shard moves gracefully. If it cannot be stored, and the function may have had side effects, the
+//     error reports that the command may have run.
+//  14. Blocked reminders do not delay others.
 //  15. If [WriteVersion] stores an event in an older version, reading it back yields the same event in the
-//     current version (TestAnEventIsStoredInTheOlderVersionUnlessThatLosesSomething). The same holds for a
-//     message that is encoded through [WriteMessage]
-//     (TestAMessageTravelsInTheOlderTextUnlessThatLosesSomething).
-//  16. Transactions are atomic and serializable, and run once for each command ID (TestTransactUnderFaults,
-//     TestTransactFencesLateWrite, TestTransactRetryAfterUpdate).
+//     current version. The same holds for a message that is encoded through [WriteMessage].
+//  16. Transactions are atomic and serializable, and run once for each command ID.
+//
+// [Ways to declare a method]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/entity-types.md#ways-to-declare-a-method
 package persistence
+
+// Tests for the statements in the package comment:
+//
+//   - Failures: TestServiceResumesByItselfWhenTheStoreIsBack,
+//     TestARegionTurnsAPanicIntoAnErrorAndGoesOn
+//   - Guarantee 1: TestAnEntityIsItsHistory
+//   - Guarantee 2: TestACommandRunsOnceWhateverBecomesOfItsOwner,
+//     TestARepeatedCommandDoesNotRunItsFunctionAgain,
+//     TestAFunctionThatRunsAgainForARepeatDoesNotActAgain, TestACommandIDUsedForSomethingElseIsRefused,
+//     TestACommandIsTheSameAfterItsRequestGainedFields
+//   - Guarantee 3: TestAFencedAppendStopsTheShard
+//   - Guarantee 4: TestAWriteInDoubtMayHaveRunAndIsSettledByTheNextActivation
+//   - Guarantee 5: TestAPanicWritesNothing
+//   - Guarantee 6: TestAnUnavailableStoreMeansNotRun
+//   - Guarantee 7: TestACorruptRowStopsItsEntityOnly, TestADamagedRowOfAFileIsNamedAndItsEntityGivenUp
+//   - Guarantee 8: TestAnEntityThatWasHandedOverIsNotLoadedAgain,
+//     TestAStateCountsOnlyIfTheJournalEndsWhereItDoes
+//   - Guarantee 9: TestAReminderFiresOnTimeAndOnce, TestAReminderSurvivesAFailoverWithoutACaller
+//   - Guarantee 10: TestASnapshotOfAnotherShapeNeverMakesAStateZero,
+//     TestAStateWhoseFieldWasRenamedIsRefused, TestAnEventWhoseFieldWasRenamedIsRefused,
+//     TestARecordedReplyWhoseFieldWasRenamedIsNamed, TestAnOlderProgramKeepsWhatANewerOneHasStored
+//   - Guarantee 11: TestALongHistoryStartsHoweverLongItTakes, TestAReplayGoesOnAtTheNextOwner
+//   - Guarantee 12: TestABatchGivesWhatOneAfterTheOtherGives, TestABatchInDoubtIsDoneOnce,
+//     TestEffectsOfABatchAreThoseOfOneAfterTheOther
+//   - Guarantee 13: TestWhatAFunctionReturnsIsStoredAlthoughItsCallerHasGivenUp,
+//     TestACommandThatIsUnderWayWhenItsShardMovesRunsOnce,
+//     TestACommandThatCannotBeStoredIsNotRepeatedAfterItHasCalledOthers
+//   - Guarantee 14: TestRemindersThatWaitDoNotDelayOthers
+//   - Guarantee 15: TestAnEventIsStoredInTheOlderVersionUnlessThatLosesSomething,
+//     TestAMessageTravelsInTheOlderTextUnlessThatLosesSomething
+//   - Guarantee 16: TestTransactUnderFaults, TestTransactFencesLateWrite, TestTransactRetryAfterUpdate
+
+// Data that entities share is read-only, except the claims, the indexes of reminders and the background
+// replays, which have locks.

@@ -19,13 +19,18 @@
 //
 // # Guarantees
 //
-//  1. Each problem is logged once when it starts and once when it is resolved
-//     (TestAProblemIsLoggedWhereItBeginsAndWhereItEnds).
-//  2. A problem that several nodes see is reported once (TestAProblemThatSeveralNodesSeeIsOne).
+//  1. Each problem is logged once when it starts and once when it is resolved.
+//  2. A problem that several nodes see is reported once.
 //  3. The log, the store and unauthenticated clients receive no entity IDs and no errors that may
-//     contain user data (TestStrangersSeeNoDataOfUsers).
+//     contain user data.
 //
 // # Concurrency
 //
 // A Book is safe for concurrent use. All other types are plain values.
 package problems
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestAProblemIsLoggedWhereItBeginsAndWhereItEnds
+//   - Guarantee 2: TestAProblemThatSeveralNodesSeeIsOne
+//   - Guarantee 3: TestStrangersSeeNoDataOfUsers

@@ -52,25 +52,31 @@
 // At most one announcement per peer is in flight, and each must be acknowledged.
 // After a failure the node resends the full set, backing off for up to 2 seconds.
 //
-// A single read-write lock protects the topics and peers. Publishing and
-// receiving take it for reading; Subscribe and Close take it for writing. Each
-// subscriber's buffer has its own lock. The package starts no goroutines:
-// background work happens in [PubSub.Run].
+// The package starts no goroutines: background work happens in [PubSub.Run].
 //
 // # Guarantees
 //
-//  1. A subscriber receives each message at most once, and receives the messages
-//     of one publishing goroutine in order (TestDeliveryOrder,
-//     TestLossyLinkNoDuplicatesOrReordering).
-//  2. Messages are sent only to nodes with subscribers, and a node without
-//     subscriptions needs no connection (TestSendsOnlyToSubscribedNodes,
-//     TestIdleNodeSendsNoAnnouncements).
-//  3. A node learns the current subscriptions when it joins, rejoins or recovers
-//     from a partition (TestAnnounceOnJoinAndRejoin, TestAnnounceAfterPartition).
-//  4. A slow subscriber never blocks publishers or other subscribers, and the
-//     messages it misses are counted (TestSlowSubscriberDoesNotBlock).
-//  5. The number of topics, the buffers, the message size and the per-node send
-//     queue (shared with entity calls) are all bounded (TestTopicLimit,
-//     TestInvalidUseReturnsErrors).
-//  6. No work continues after Run returns (TestShutdown).
+//  1. A subscriber receives each message at most once, and receives the messages of one
+//     publishing goroutine in order.
+//  2. Messages are sent only to nodes with subscribers, and a node without subscriptions
+//     needs no connection.
+//  3. A node learns the current subscriptions when it joins, rejoins or recovers from a
+//     partition.
+//  4. A slow subscriber never blocks publishers or other subscribers, and the messages it
+//     misses are counted.
+//  5. The number of topics, the buffers, the message size and the per-node send queue
+//     (shared with entity calls) are all bounded.
+//  6. No work continues after Run returns.
 package pubsub
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestDeliveryOrder, TestLossyLinkNoDuplicatesOrReordering
+//   - Guarantee 2: TestSendsOnlyToSubscribedNodes, TestIdleNodeSendsNoAnnouncements
+//   - Guarantee 3: TestAnnounceOnJoinAndRejoin, TestAnnounceAfterPartition
+//   - Guarantee 4: TestSlowSubscriberDoesNotBlock
+//   - Guarantee 5: TestTopicLimit, TestInvalidUseReturnsErrors
+//   - Guarantee 6: TestShutdown
+
+// A single read-write lock protects the topics and peers. Publishing and receiving take it for reading;
+// Subscribe and Close take it for writing. Each subscriber's buffer has its own lock.

@@ -31,7 +31,7 @@
 //	anything else  ──> closed and counted, nothing else is affected
 //
 // A node opens its lanes as gRPC streams if Config.GRPC is set or the peer supports only gRPC (see
-// docs/reference/formats.md), and as framed TCP connections otherwise. It always accepts both, so the setting
+// [Formats and protocols]), and as framed TCP connections otherwise. It always accepts both, so the setting
 // can change in a rolling update. Probes and raw streams never use gRPC.
 //
 // Every connection starts with a hello that contains the cluster, the protocol
@@ -39,12 +39,10 @@
 // replies with its own identity and rejects the connection if they do not match.
 // Only probes and [Endpoint.AskAddr] accept any node at an address.
 //
-// Messages and replies of 64 KiB or more are split into parts, which are
-// interleaved with packets of small messages. A small message therefore waits for
-// at most one part plus the connection's buffers, a few hundred kilobytes
-// (TestSmallRepliesPassLargeOnes). Large messages are sent whole to a peer whose
-// handshake does not announce support for parts
-// (TestLargeMessagesReachNodesWithoutParts).
+// Messages and replies of 64 KiB or more are split into parts, which are interleaved with
+// packets of small messages. A small message therefore waits for at most one part plus the
+// connection's buffers, a few hundred kilobytes. Large messages are sent whole to a peer
+// whose handshake does not announce support for parts.
 //
 // # Failures
 //
@@ -73,48 +71,53 @@
 // ([Flusher]), because waking the sender costs more than sending. They never block
 // on the connection.
 //
-// A handler runs on the goroutine that reads its lane. An ask's handler may do
-// brief work there ([Here]); if that work blocks, another goroutine takes over
-// reading (TestLaneGoesOnWhileWorkTakesLong). Done runs on the lane's reader or on
-// the goroutine that enforces deadlines. Neither handlers nor Done may otherwise
-// block. OnLost runs in its own goroutine.
+// A handler runs on the goroutine that reads its lane. An ask's handler may do brief work
+// there ([Here]); if that work blocks, another goroutine takes over reading. Done runs on
+// the lane's reader or on the goroutine that enforces deadlines. Neither handlers nor Done
+// may otherwise block. OnLost runs in its own goroutine.
 //
 // # Guarantees
 //
-// The quoted names are tests in the remotetest suite, which both transports pass.
+//  1. Messages with the same sender and class are handled one at a time, in the order they
+//     were posted, even across a reconnect. Only large messages can be overtaken, and only
+//     as their [Order] allows.
+//  2. Done is called exactly once for each ask that Post accepted, with a code that reports
+//     whether the message may have been handled.
+//  3. An ask expires at most two ticks after its deadline, and never before it.
+//  4. A message is never delivered to the wrong incarnation, generation or cluster, even a
+//     cluster with the same name.
+//  5. Queues, batches, messages, pending asks, handshakes and connections all have limits.
+//     If a receiver stops reading, the sender's queue fills up and Post returns an error.
+//     Large messages and replies have a separate limit.
+//  6. [Replaced] proves that an incarnation is dead if its address is an IP address.
+//     [Refused] additionally requires that no firewall or sidecar responds in its place,
+//     and that the node runs its Endpoint until its last entity has stopped. The listener
+//     closes last. A probe does not return Refused while a lane to or from the node is
+//     connected, and lanes recover from falsely refused connections.
+//  7. Neither malformed input nor a panic in a handler can crash the process.
+//  8. The certificate, key and CAs are reloaded from their files without a restart and
+//     without dropping a lane.
 //
-//  1. Messages with the same sender and class are handled one at a time, in the
-//     order they were posted, even across a reconnect ("messages of a class
-//     arrive in order", TestNewerLaneConnectionReplacesOlderOne). Only large
-//     messages can be overtaken, and only as their [Order] allows ("small
-//     messages pass large ones only as their order allows",
-//     TestMessagesThatPassOthersKeepTheirOrder).
-//  2. Done is called exactly once for each ask that Post accepted, with a code
-//     that reports whether the message may have been handled
-//     (TestAskEndsExactlyOnce, TestRunReturnsAfterLastGoroutine).
-//  3. An ask expires at most two ticks after its deadline, and never before it
-//     (TestAskExpiresWithinTwoTicks).
-//  4. A message is never delivered to the wrong incarnation, generation or
-//     cluster, even a cluster with the same name
-//     (TestInvalidHelloIsRefusedWithReason, "clusters with the same name but
-//     other ids refuse each other").
-//  5. Queues, batches, messages, pending asks, handshakes and connections all
-//     have limits. If a receiver stops reading, the sender's queue fills up and
-//     Post returns an error ("a full queue refuses, and signals when there is
-//     room", TestConnectionsInHandshakeAreLimited). Large messages and replies
-//     have a separate limit (TestLargeRepliesLeaveRoomAndExpire).
-//  6. [Replaced] proves that an incarnation is dead if its address is an IP
-//     address. [Refused] additionally requires that no firewall or sidecar
-//     responds in its place, and that the node runs its Endpoint until its last
-//     entity has stopped. The listener closes last
-//     (TestProbesAreAnsweredUntilLastHandlerEnds). A probe does not return
-//     Refused while a lane to or from the node is connected
-//     (TestRefusalWithOpenLaneProvesNothing), and lanes recover from falsely
-//     refused connections (TestLaneRecoversFromRefusals).
-//  7. Neither malformed input nor a panic in a handler can crash the process
-//     (TestGarbageClosesOnlyItsOwnConnection, FuzzPacket, FuzzHello, "a panic in
-//     a handler is answered").
-//  8. The certificate, key and CAs are reloaded from their files without a
-//     restart and without dropping a lane
-//     (TestAuthorityIsReplacedWithoutLosingLanes).
+// [Formats and protocols]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/formats.md
 package remote
+
+// Tests for the statements in the package comment:
+//
+//   - Model: TestSmallRepliesPassLargeOnes, TestLargeMessagesReachNodesWithoutParts
+//   - Concurrency: TestLaneGoesOnWhileWorkTakesLong
+//   - Guarantee 1: "messages of a class arrive in order", TestNewerLaneConnectionReplacesOlderOne,
+//     "small messages pass large ones only as their order allows",
+//     TestMessagesThatPassOthersKeepTheirOrder
+//   - Guarantee 2: TestAskEndsExactlyOnce, TestRunReturnsAfterLastGoroutine
+//   - Guarantee 3: TestAskExpiresWithinTwoTicks
+//   - Guarantee 4: TestInvalidHelloIsRefusedWithReason, "clusters with the same name but other ids
+//     refuse each other"
+//   - Guarantee 5: "a full queue refuses, and signals when there is room",
+//     TestConnectionsInHandshakeAreLimited, TestLargeRepliesLeaveRoomAndExpire
+//   - Guarantee 6: TestProbesAreAnsweredUntilLastHandlerEnds, TestRefusalWithOpenLaneProvesNothing,
+//     TestLaneRecoversFromRefusals
+//   - Guarantee 7: TestGarbageClosesOnlyItsOwnConnection, FuzzPacket, FuzzHello, "a panic in a handler
+//     is answered"
+//   - Guarantee 8: TestAuthorityIsReplacedWithoutLosingLanes
+
+// The quoted names are tests in the remotetest suite, which both transports pass.

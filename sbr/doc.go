@@ -66,24 +66,20 @@
 //
 // # Guarantees
 //
-//  1. If all sides have the same view of a clean partition, at most one side
-//     survives under any strategy. (TestAtMostOneSideSurvivesAnyPartition)
-//  2. Under keep-majority this also holds if only one side saw a single member
-//     come up or exit, unless it is a new member with the lowest address.
-//     (TestOneUnseenChangeLeavesAtMostOneMajority)
-//  3. In a Raft cluster, Judge lets at most one side continue. If one may
-//     continue, no other may claim a new generation. Without a store, at most
-//     one side survives in any way. (TestAtMostOneSideMayContinue)
-//  4. After the members of a cover are downed, all others can reach each other,
-//     and no smaller set achieves that. (TestCoverIsMinimal)
-//  5. A decision does not depend on the order of members and observations in the
-//     view. (TestDecisionsDoNotDependOnOrder)
-//  6. Decisions match Akka's resolver case by case, for single nodes and for
-//     whole clusters. (TestStrategyCases, TestResolverCases, TestClusterCases,
-//     TestBrokenLinkCases)
-//  7. A lease is requested once per decision, granted or denied within
-//     AcquireTimeout, and released. (TestUnansweredLeaseCountsAsDenied,
-//     TestLeaseIsKeptUntilDownedMembersAreRemoved)
+//  1. If all sides have the same view of a clean partition, at most one side survives under
+//     any strategy.
+//  2. Under keep-majority this also holds if only one side saw a single member come up or
+//     exit, unless it is a new member with the lowest address.
+//  3. In a Raft cluster, Judge lets at most one side continue. If one may continue, no
+//     other may claim a new generation. Without a store, at most one side survives in any
+//     way.
+//  4. After the members of a cover are downed, all others can reach each other, and no
+//     smaller set achieves that.
+//  5. A decision does not depend on the order of members and observations in the view.
+//  6. Decisions match Akka's resolver case by case, for single nodes and for whole
+//     clusters.
+//  7. A lease is requested once per decision, granted or denied within AcquireTimeout, and
+//     released.
 //
 // # Not guaranteed
 //
@@ -98,10 +94,9 @@
 //     a member that is itself unreachable looks like a broken link.
 //   - lease-majority is only as safe as its lease.
 //
-// Judge has none of these limits because it counts voters, which are registered
-// before they vote. It does rely on proofs of death. See also
-// docs/explanation/split-brain.md, docs/reference/akka.md, and the scenarios in
-// testdata.
+// Judge has none of these limits because it counts voters, which are registered before they
+// vote. It does rely on proofs of death. See also [Split brain],
+// [Compared with Akka and Pekko], and the scenarios in testdata.
 //
 // # Failure handling
 //
@@ -112,4 +107,17 @@
 // # Concurrency
 //
 // The functions share no state. A Resolver is not safe for concurrent use.
+//
+// [Split brain]: https://github.com/holdfast-go/holdfast/blob/main/docs/explanation/split-brain.md
+// [Compared with Akka and Pekko]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/akka.md
 package sbr
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestAtMostOneSideSurvivesAnyPartition
+//   - Guarantee 2: TestOneUnseenChangeLeavesAtMostOneMajority
+//   - Guarantee 3: TestAtMostOneSideMayContinue
+//   - Guarantee 4: TestCoverIsMinimal
+//   - Guarantee 5: TestDecisionsDoNotDependOnOrder
+//   - Guarantee 6: TestStrategyCases, TestResolverCases, TestClusterCases, TestBrokenLinkCases
+//   - Guarantee 7: TestUnansweredLeaseCountsAsDenied, TestLeaseIsKeptUntilDownedMembersAreRemoved

@@ -67,11 +67,18 @@
 // # Guarantees
 //
 //  1. The function runs at least once for each occurrence, and the commands that it sends through
-//     its router take effect exactly once (TestOccurrencesUnderFaults).
-//  2. Occurrences run in order, without overlapping (TestMissedOccurrences, TestOverlappingRuns).
-//  3. Changes of daylight saving time neither lose nor repeat a run (TestDaylightSavingTime).
-//  4. Changing the expression neither loses nor repeats an occurrence that both expressions have
-//     (TestRollingUpdate, TestChangedExpression).
-//  5. A finished occurrence is not repeated after a graceful stop or a copy of the journal
-//     (TestSimulatedOperations).
+//     its router take effect exactly once.
+//  2. Occurrences run in order, without overlapping.
+//  3. Changes of daylight saving time neither lose nor repeat a run.
+//  4. Changing the expression neither loses nor repeats an occurrence that both expressions
+//     have.
+//  5. A finished occurrence is not repeated after a graceful stop or a copy of the journal.
 package schedule
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestOccurrencesUnderFaults
+//   - Guarantee 2: TestMissedOccurrences, TestOverlappingRuns
+//   - Guarantee 3: TestDaylightSavingTime
+//   - Guarantee 4: TestRollingUpdate, TestChangedExpression
+//   - Guarantee 5: TestSimulatedOperations

@@ -50,16 +50,20 @@
 //
 // # Guarantees
 //
-//  1. After Erase, no value can be opened or sealed for that person. This takes
-//     effect immediately on the calling node, and within Config.CacheFor on
-//     others (TestNothingOpensAfterItsKeyIsErased).
-//  2. Open returns ErrUnreadable if a value was modified or was sealed for a
-//     different person (TestASealedValueOpensOnlyAsItWas).
-//  3. Sealing the same value with the same key produces the same bytes, so a
-//     retried command is recognized
-//     (TestARepeatedCommandWithASealedValueRunsOnce).
-//  4. If two nodes create a person's first key concurrently, both use the same
-//     key (TestOneKeyForEachPersonWhoeverAsksFirst).
-//  5. After [Keys.Rotate], new values use a new key and older values can still
-//     be opened (TestOldValuesOpenAfterTheKeyWasRotated).
+//  1. After Erase, no value can be opened or sealed for that person. This takes effect
+//     immediately on the calling node, and within Config.CacheFor on others.
+//  2. Open returns ErrUnreadable if a value was modified or was sealed for a different
+//     person.
+//  3. Sealing the same value with the same key produces the same bytes, so a retried
+//     command is recognized.
+//  4. If two nodes create a person's first key concurrently, both use the same key.
+//  5. After [Keys.Rotate], new values use a new key and older values can still be opened.
 package seal
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestNothingOpensAfterItsKeyIsErased
+//   - Guarantee 2: TestASealedValueOpensOnlyAsItWas
+//   - Guarantee 3: TestARepeatedCommandWithASealedValueRunsOnce
+//   - Guarantee 4: TestOneKeyForEachPersonWhoeverAsksFirst
+//   - Guarantee 5: TestOldValuesOpenAfterTheKeyWasRotated

@@ -25,8 +25,7 @@
 //   - Wait for a change with [Method.Watch].
 //   - Manage an entity's lifecycle with [Passivate], [StartTimer] and [OnStop].
 //
-// docs/reference/entity-types.md#ways-to-declare-a-method compares all functions
-// that declare a method.
+// [Ways to declare a method] compares all functions that declare a method.
 //
 // Most other exported names exist for the rest of Holdfast. [Definition],
 // [Behavior] and [MakeMethod] are the extension points that packages persistence
@@ -96,62 +95,73 @@
 //
 // # Concurrency
 //
-// One lock per slot protects its route and its entities. Calls are queued and sent with the
-// lock held, which preserves their order. It is never held while running user code or blocking.
-// The steer goroutine advances slots after table changes, replies and deadlines. It is woken by
-// each change, so a move never waits for a tick unless a queue is full
-// (TestNoStepOfAChangeWaitsForTheClock). An entity runs on one goroutine at a time.
+// An entity runs on one goroutine at a time.
 //
 // # Guarantees
 //
-// TestWhateverHappensCallsRunInOrderAndErrorsTellTheTruth checks 1, 2, 3 and 8 under random
-// moves, expiries, session losses, late tables and partitions.
-//
 //  1. An entity runs only while its node holds a session and owns the shard at that epoch. Both
 //     are checked before a call and before its reply leaves (I1).
-//     TestWithoutASessionNothingRunsAndTheOrderIsKept,
-//     TestAnOwnerWhoseShardIsTakenAwayGivesQueuedCallsBack
 //  2. Every Ask ends with a reply or an *Error that reports whether it may have run (I4).
-//     TestACommandWithAnIDSurvivesTheCrashOfItsOwner, TestAFullBufferIsAnErrorAndNothingIsLost
 //  3. Calls of one goroutine to one entity run in the order in which they were made, also during
-//     moves (I5). TestManySendersKeepTheirOrderAcrossHandoffs,
-//     TestAStaleSenderIsRefusedAndSendsAgainInOrder,
-//     TestACallThatWasRefusedIsNotOvertakenByOneSentBehindIt,
-//     TestASessionThatBlinksDoesNotReorderWhatIsQueued
+//     moves (I5).
 //  4. Every transient state has a deadline (I8).
-//     TestAMoveWaitsForEveryMembersBarrierButNotForever,
-//     TestAnEntityThatDoesNotReturnIsAbandonedWithinTheDeadlines
 //  5. Passivation loses no call and never evicts an entity with queued calls. Its limits apply
-//     across all shards of a node. TestNoCallIsLostBetweenPassivationAndTheNextCall,
-//     TestNoCallIsLostUnderAnyStrategy, TestAnEntityWithQueuedWorkNeverLeaves,
-//     TestABoundIsOverAllShardsOfANodeAndKeepsTheLatest
+//     across all shards of a node.
 //  6. With [HandoffDrop] no call waits for a move: an Ask fails as not run, a lost Tell is counted.
-//     TestWithDropNoCallWaitsForAMove, TestWithDropATellThatIsGivenBackIsLostAndCounted
 //  7. With [HandoffTransfer] a plain entity keeps its state during a move. A state that is damaged,
 //     late, or of another entity or assignment is not used.
-//     TestAPlainEntitySurvivesMovesWithItsCommands,
-//     TestWhateverIsWrongWithATransferTheEntityBeginsAnew,
-//     TestStatesAreForgottenWhenTheShardGoesElsewhere
 //  8. Every queue and buffer is bounded; a caller gets an error when one is full.
-//     TestABufferIsBoundInBytesAndOverTheNode, TestAFullMailboxIsOverloaded
 //  9. A call that would close a cycle of waiting entities fails immediately without running,
 //     and its error lists the cycle. This works across any number of nodes.
-//     TestACycleOfCallsFailsAtOnceAndNamesItsChain, TestTheCallThatWouldCloseACycleHasNotRun,
-//     TestWhoDoesNotWaitMayBeCalled
 //  10. An entity whose code does not return is reported once, does not block other entities,
-//     and can be freed while the node runs. TestAnEntityThatHangsIsReportedOnceAndOthersGoOn,
-//     TestAnEntityThatHangsIsFreedByOrder
+//     and can be freed while the node runs.
 //  11. If only another version of the program can run a call, the call either waits for the shard's
 //     next owner, keeping its place in the order, or fails without running.
-//     TestACallThatTheOwnerDoesNotKnowWaitsForAnother,
-//     TestTellsThatWaitForAnotherProgramKeepTheirOrder,
-//     TestCallsThatEndWhileAnotherProgramTakesOverSayWhetherTheyRan
 //  12. The failure of a nested call is never reported as "not run" for the outer call (see
 //     [CallError]). If the outer command has an ID, its nested commands run only once, even if
-//     its handler runs again. TestAFailedCallOfAFunctionDoesNotSayThatItsCommandHasNotRun,
-//     TestWhatACommandWithAnIDSendsRunsOnceAlthoughItsFunctionRunsAgain
+//     its handler runs again.
 //  13. A field that is named differently on the other node is never silently set to zero. If the
 //     field is in a request, the call waits as described in 11. If it is in a reply, the call fails
 //     with an error that reports that it has run.
-//     TestACallWhoseRequestHasARenamedFieldWaitsForAnotherProgram, TestARenamedFieldOfAReplyIsNamed
+//
+// [Ways to declare a method]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/entity-types.md#ways-to-declare-a-method
 package sharding
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestWithoutASessionNothingRunsAndTheOrderIsKept,
+//     TestAnOwnerWhoseShardIsTakenAwayGivesQueuedCallsBack
+//   - Guarantee 2: TestACommandWithAnIDSurvivesTheCrashOfItsOwner,
+//     TestAFullBufferIsAnErrorAndNothingIsLost
+//   - Guarantee 3: TestManySendersKeepTheirOrderAcrossHandoffs,
+//     TestAStaleSenderIsRefusedAndSendsAgainInOrder,
+//     TestACallThatWasRefusedIsNotOvertakenByOneSentBehindIt,
+//     TestASessionThatBlinksDoesNotReorderWhatIsQueued
+//   - Guarantee 4: TestAMoveWaitsForEveryMembersBarrierButNotForever,
+//     TestAnEntityThatDoesNotReturnIsAbandonedWithinTheDeadlines
+//   - Guarantee 5: TestNoCallIsLostBetweenPassivationAndTheNextCall, TestNoCallIsLostUnderAnyStrategy,
+//     TestAnEntityWithQueuedWorkNeverLeaves, TestABoundIsOverAllShardsOfANodeAndKeepsTheLatest
+//   - Guarantee 6: TestWithDropNoCallWaitsForAMove, TestWithDropATellThatIsGivenBackIsLostAndCounted
+//   - Guarantee 7: TestAPlainEntitySurvivesMovesWithItsCommands,
+//     TestWhateverIsWrongWithATransferTheEntityBeginsAnew,
+//     TestStatesAreForgottenWhenTheShardGoesElsewhere
+//   - Guarantee 8: TestABufferIsBoundInBytesAndOverTheNode, TestAFullMailboxIsOverloaded
+//   - Guarantee 9: TestACycleOfCallsFailsAtOnceAndNamesItsChain,
+//     TestTheCallThatWouldCloseACycleHasNotRun, TestWhoDoesNotWaitMayBeCalled
+//   - Guarantee 10: TestAnEntityThatHangsIsReportedOnceAndOthersGoOn,
+//     TestAnEntityThatHangsIsFreedByOrder
+//   - Guarantee 11: TestACallThatTheOwnerDoesNotKnowWaitsForAnother,
+//     TestTellsThatWaitForAnotherProgramKeepTheirOrder,
+//     TestCallsThatEndWhileAnotherProgramTakesOverSayWhetherTheyRan
+//   - Guarantee 12: TestAFailedCallOfAFunctionDoesNotSayThatItsCommandHasNotRun,
+//     TestWhatACommandWithAnIDSendsRunsOnceAlthoughItsFunctionRunsAgain
+//   - Guarantee 13: TestACallWhoseRequestHasARenamedFieldWaitsForAnotherProgram,
+//     TestARenamedFieldOfAReplyIsNamed
+
+// One lock per slot protects its route and its entities. Calls are queued and sent with the lock held,
+// which preserves their order. It is never held while running user code or blocking. The steer
+// goroutine advances slots after table changes, replies and deadlines. It is woken by each change, so a
+// move never waits for a tick unless a queue is full (TestNoStepOfAChangeWaitsForTheClock).
+
+// TestWhateverHappensCallsRunInOrderAndErrorsTellTheTruth checks guarantees 1, 2, 3 and 8 under random
+// moves, expiries, session losses, late tables and partitions.

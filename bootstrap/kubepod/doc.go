@@ -16,11 +16,10 @@
 //
 // # Proof of termination
 //
-// The only accepted proof is the kubelet's report that the node's own container
-// has terminated. The kubelet copies the termination message into the pod's status
-// after the process has exited, so a message containing the node's id refers to
-// exactly that process (TestOnlyTheReportOfItsOwnContainerProvesThatANodeHasEnded,
-// https://kubernetes.io/docs/tasks/debug/debug-application/determine-reason-pod-failure/).
+// The only accepted proof is the kubelet's report that the node's own container has
+// terminated. The kubelet copies the termination message into the pod's status after the
+// process has exited, so a message containing the node's id refers to exactly that process
+// (https://kubernetes.io/docs/tasks/debug/debug-application/determine-reason-pod-failure/).
 //
 // None of the following is sufficient:
 //
@@ -40,3 +39,7 @@
 //
 // Without proof, a node's shards move when its session expires.
 package kubepod
+
+// Tests for the statements in the package comment:
+//
+//   - Proof of termination: TestOnlyTheReportOfItsOwnContainerProvesThatANodeHasEnded

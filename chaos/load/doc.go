@@ -21,6 +21,8 @@
 //	refused   4xx: the bank's rules; it has not changed anything
 //	failed    certainly not run: no connection, or the answer says so
 //	unknown   may have run: no answer, or it says so
-//
-// TestARequestIsClassedByWhatItsClientKnows has a case of each.
 package load
+
+// Tests for the statements in the package comment:
+//
+//   - Classes: TestARequestIsClassedByWhatItsClientKnows

@@ -1,8 +1,7 @@
 // Package onecs is a target of faults on AWS: the tasks of one ECS service.
 //
-// It changes nothing unless it is told to ([Config.Do]), and a service that does not
-// carry the tag holdfast-chaos=allow is refused whatever it is told
-// (TestAServiceWithoutTheTagIsRefused). It can
+// It changes nothing unless it is told to ([Config.Do]), and a service that does not carry
+// the tag holdfast-chaos=allow is refused whatever it is told. It can
 //
 //   - stop tasks (StopTask: SIGTERM, then SIGKILL after the task's stopTimeout);
 //   - replace all by a new deployment (UpdateService with forceNewDeployment), all at
@@ -15,3 +14,7 @@
 // It has no SIGKILL, no SIGSTOP, and no cuts between two tasks, and does not know who
 // leads: plans that need those are refused.
 package onecs
+
+// Tests for the statements in the package comment:
+//
+//   - Overview: TestAServiceWithoutTheTagIsRefused

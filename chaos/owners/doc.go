@@ -12,15 +12,18 @@
 //
 // # What is proved
 //
-// An activation of an entity is the owner before it sends, and it says that it
-// still was after the answer had come: so it was at the moment that the registry
-// noted, whatever the network and the scheduler did in between. All moments are on
-// the registry's monotonic clock. From the first to the last moment that is proved
-// the activation was the owner. Two activations of one entity whose times overlap
-// are two owners: a false alarm is not possible
-// (TestAPausedOwnerIsNoSecondOne, TestMessagesThatAreLateProveNoMomentOfNow), and two
-// that each run commands in between the other's are found (TestTwoOwnersAreFound).
+// An activation of an entity is the owner before it sends, and it says that it still was
+// after the answer had come: so it was at the moment that the registry noted, whatever the
+// network and the scheduler did in between. All moments are on the registry's monotonic
+// clock. From the first to the last moment that is proved the activation was the owner. Two
+// activations of one entity whose times overlap are two owners: a false alarm is not
+// possible, and two that each run commands in between the other's are found.
 //
 // What is not reported is not seen: an entity that does not reach the registry runs
 // its commands all the same, and proves nothing for a second.
 package owners
+
+// Tests for the statements in the package comment:
+//
+//   - What is proved: TestAPausedOwnerIsNoSecondOne, TestMessagesThatAreLateProveNoMomentOfNow,
+//     TestTwoOwnersAreFound

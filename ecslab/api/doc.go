@@ -10,10 +10,18 @@
 //
 // # Guarantees
 //
-//  1. The SDK understands it (TestTheSDKUnderstandsWhatIsServed).
-//  2. Switches do what AWS would (TestSwitchesRefuseAsAWSDoes).
+//  1. The SDK understands it.
+//  2. Switches do what AWS would.
 //
-// Signatures are not checked. docs/reference/lab.md tells what else is not like AWS.
+// Signatures are not checked. [The ECS lab compared with AWS] tells what else is not like
+// AWS.
 //
 // [Server] is safe for concurrent use.
+//
+// [The ECS lab compared with AWS]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/lab.md
 package api
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestTheSDKUnderstandsWhatIsServed
+//   - Guarantee 2: TestSwitchesRefuseAsAWSDoes

@@ -16,15 +16,19 @@
 //
 // # Guarantees
 //
-//  1. A target gets no new flow before the healthy threshold, and none later than
-//     the propagation after it is unhealthy or deregistered
-//     (TestATargetsLifeIsThatOfTheDiagram, TestNewFlowsFollowLate).
-//  2. When no target is healthy all of them get flows
-//     (TestWithoutAHealthyTargetAllGetFlows).
-//  3. Flows of unhealthy and of deregistered targets are reset if, and only if, the
-//     target group says so (TestFlowsAreResetAsConfigured).
-//  4. Most checkers decide: one cut zone makes no target of another unhealthy
-//     (TestMostCheckersDecide).
+//  1. A target gets no new flow before the healthy threshold, and none later than the
+//     propagation after it is unhealthy or deregistered.
+//  2. When no target is healthy all of them get flows.
+//  3. Flows of unhealthy and of deregistered targets are reset if, and only if, the target
+//     group says so.
+//  4. Most checkers decide: one cut zone makes no target of another unhealthy.
 //
 // The package has no clock; it is not safe for concurrent use.
 package balancer
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestATargetsLifeIsThatOfTheDiagram, TestNewFlowsFollowLate
+//   - Guarantee 2: TestWithoutAHealthyTargetAllGetFlows
+//   - Guarantee 3: TestFlowsAreResetAsConfigured
+//   - Guarantee 4: TestMostCheckersDecide

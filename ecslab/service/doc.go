@@ -18,14 +18,19 @@
 //
 // # Guarantees
 //
-//  1. Never fewer healthy tasks than the minimum by the controller's own doing, and
-//     never more than the maximum (TestTheBoundsOfADeploymentHold).
-//  2. A deployment whose tasks fail is given up and rolled back
-//     (TestTheCircuitBreakerRollsBack).
-//  3. A dead task is replaced, and so is an unhealthy one (TestADeadTaskIsReplaced,
-//     TestAnUnhealthyTaskIsReplacedByOneThatIsStartedFirst).
-//  4. Protected tasks are left alone (TestAProtectedTaskIsNotScaledIn).
+//  1. Never fewer healthy tasks than the minimum by the controller's own doing, and never
+//     more than the maximum.
+//  2. A deployment whose tasks fail is given up and rolled back.
+//  3. A dead task is replaced, and so is an unhealthy one.
+//  4. Protected tasks are left alone.
 //
 // Not guaranteed: the choice among equals is that of this package; AWS does not
 // tell its own.
 package service
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestTheBoundsOfADeploymentHold
+//   - Guarantee 2: TestTheCircuitBreakerRollsBack
+//   - Guarantee 3: TestADeadTaskIsReplaced, TestAnUnhealthyTaskIsReplacedByOneThatIsStartedFirst
+//   - Guarantee 4: TestAProtectedTaskIsNotScaledIn

@@ -23,14 +23,19 @@
 //
 // # Guarantees
 //
-//  1. The process sees its image and nothing else of this machine but the mounts it
-//     is given, which it shares (TestATaskSeesItsImageOnly).
-//  2. A process that handles no SIGTERM is not ended by it, and is by SIGKILL
-//     (TestProcessOneIgnoresATermThatItDoesNotHandle,
-//     TestAProcessThatDoesNotStopInTimeIsKilled).
-//  3. Exit codes are those that ECS reports: 128 and the signal for one that was
-//     killed (TestExitCodesAreThoseOfECS).
-//  4. [Faults.Heal] ends all that was done to tasks (TestWhatWasDoneToATaskEnds).
+//  1. The process sees its image and nothing else of this machine but the mounts it is
+//     given, which it shares.
+//  2. A process that handles no SIGTERM is not ended by it, and is by SIGKILL.
+//  3. Exit codes are those that ECS reports: 128 and the signal for one that was killed.
+//  4. [Faults.Heal] ends all that was done to tasks.
 //
 // Needs root and the program nsenter. Call [Enter] first in main.
 package task
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestATaskSeesItsImageOnly
+//   - Guarantee 2: TestProcessOneIgnoresATermThatItDoesNotHandle,
+//     TestAProcessThatDoesNotStopInTimeIsKilled
+//   - Guarantee 3: TestExitCodesAreThoseOfECS
+//   - Guarantee 4: TestWhatWasDoneToATaskEnds

@@ -11,10 +11,15 @@
 //
 // Guarantees
 //
-//  1. The values are those of the file (TestTheTemplateThatIsDeployedIsRead).
-//  2. A parameter that CloudFormation would refuse is refused
-//     (TestParametersAreCheckedAsCloudFormationDoes).
-//  3. What is not understood is an error (TestWhatIsNotUnderstoodIsAnError).
+//  1. The values are those of the file.
+//  2. A parameter that CloudFormation would refuse is refused.
+//  3. What is not understood is an error.
 //
 // The package does no I/O and keeps no state.
 package template
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestTheTemplateThatIsDeployedIsRead
+//   - Guarantee 2: TestParametersAreCheckedAsCloudFormationDoes
+//   - Guarantee 3: TestWhatIsNotUnderstoodIsAnError

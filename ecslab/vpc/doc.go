@@ -42,15 +42,19 @@
 //
 // # Guarantees
 //
-//  1. Cuts are silent, in the direction asked for, also inside a zone
-//     (TestCutsAreSilent, TestOneWayCutsLetTheOtherWayThrough).
-//  2. A task that vanished is silent, and is back as it was after Heal
-//     (TestAVanishedTaskIsSilentAndComesBack).
-//  3. Slow and lossy ways are so in the direction asked for, others are not
-//     (TestASlowLinkIsSlowAndOthersAreNot, TestALossyLinkLosesItsShare).
-//  4. When the program is killed nothing is left (TestNothingIsLeftOfAKilledProgram).
+//  1. Cuts are silent, in the direction asked for, also inside a zone.
+//  2. A task that vanished is silent, and is back as it was after Heal.
+//  3. Slow and lossy ways are so in the direction asked for, others are not.
+//  4. When the program is killed nothing is left.
 //
 // # Concurrency
 //
 // All methods are safe for concurrent use.
 package vpc
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestCutsAreSilent, TestOneWayCutsLetTheOtherWayThrough
+//   - Guarantee 2: TestAVanishedTaskIsSilentAndComesBack
+//   - Guarantee 3: TestASlowLinkIsSlowAndOthersAreNot, TestALossyLinkLosesItsShare
+//   - Guarantee 4: TestNothingIsLeftOfAKilledProgram

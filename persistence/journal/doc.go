@@ -43,8 +43,7 @@
 // # Guarantees
 //
 // Every store provides these guarantees. The quoted names are the tests in package
-// journaltest that check them. Labels such as I2 refer to the invariants in
-// docs/invariants.md.
+// journaltest that check them. Labels such as I2 refer to the invariants in [Invariants].
 //
 //  1. A stream has no gap and no fork, I2 ("an append at the wrong place conflicts", "concurrent appends to
 //     one place have one winner").
@@ -68,4 +67,6 @@
 //     forgotten").
 //  9. A [Transactor] stores all appends of an atomic write or none ("an atomic write stores all appends or
 //     none", "concurrent atomic writes are never partial").
+//
+// [Invariants]: https://github.com/holdfast-go/holdfast/blob/main/docs/invariants.md
 package journal

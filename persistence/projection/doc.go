@@ -34,13 +34,13 @@
 //	                 Handle(e4); Handle(e5); COMMIT
 //
 // If the view is a SQL view and the journal implements journal.SlicesTailer, a process groups the slices that
-// have caught up. It follows the whole group with one read of the journal and one transaction. In PostgreSQL, it
-// divides the group among concurrent transactions when one cannot keep up (TestTransactionsFollowLoad). A slice
-// that is behind, or in which an event fails, is followed separately until it has caught up.
+// have caught up. It follows the whole group with one read of the journal and one transaction. In PostgreSQL,
+// it divides the group among concurrent transactions when one cannot keep up. A slice that is behind, or in
+// which an event fails, is followed separately until it has caught up.
 //
-// A process reads when it is notified of new events, and when the cluster's members or shards change. Polling is a
-// fallback, which limits the delay after a lost notification to Config.PollTo. By default that is one second, or
-// one minute on DynamoDB (TestWriterWithoutNotifications, TestPollingInCluster).
+// A process reads when it is notified of new events, and when the cluster's members or shards change. Polling
+// is a fallback, which limits the delay after a lost notification to Config.PollTo. By default that is one
+// second, or one minute on DynamoDB.
 //
 // A slice's position, which records how far its events have been handled, is stored in the view's database.
 // With [SQLite] and [PostgreSQL] it is updated in the handler's transaction, so each event takes effect exactly
@@ -77,39 +77,49 @@
 //
 // # Guarantees
 //
-//  1. The handler receives every acknowledged event, in order for each entity (TestAViewHasWhatTheJournalHas).
-//     If KeepEvents deleted events before the handler received them, the view has a [Defect]
-//     (TestVersionWithGapsIsNotActivated, TestAbsentViewHasGaps).
-//  2. With SQLite and PostgreSQL, an event takes effect on the view exactly once, even if processes are killed,
-//     stopped or superseded, or the database fails (TestEachEventHasItsEffectOnceWhoeverRunsIt,
-//     TestEachEventHasItsEffectOnceWhoeverIsKilled).
-//  3. A superseded process changes neither the view nor a position (TestTheSQLiteViewKeepsTheContract: "an
-//     older claim and an older token are refused").
-//  4. If an event cannot be decoded, or the handler returns an error or panics, only its own slice stops
-//     (TestAFailedEventStopsItsSliceOnly). The error identifies the position, entity, event and cause. The event
-//     is retried (TestAFailedEventIsTriedAgainUntilItPasses) until an operator skips it, from any node.
+//  1. The handler receives every acknowledged event, in order for each entity. If KeepEvents deleted events
+//     before the handler received them, the view has a [Defect].
+//  2. With SQLite and PostgreSQL, an event takes effect on the view exactly once, even if processes are
+//     killed, stopped or superseded, or the database fails.
+//  3. A superseded process changes neither the view nor a position.
+//  4. If an event cannot be decoded, or the handler returns an error or panics, only its own slice stops. The
+//     error identifies the position, entity, event and cause. The event is retried until an operator skips
+//     it, from any node.
 //  5. A new Version is built from the first event while the old one continues. It becomes active when all its
-//     slices have caught up without a Defect (TestANewVersionIsBuiltBesideTheOldOneAndTakesOver). If no version is
-//     active yet, the new one becomes active even if it has a Defect. If no node runs the active version, a fully
-//     built version without a Defect replaces it. If there is no such version, the cluster reports a problem
-//     (TestActiveVersionAfterRollback).
+//     slices have caught up without a Defect. If no version is active yet, the new one becomes active even if
+//     it has a Defect. If no node runs the active version, a fully built version without a Defect replaces
+//     it. If there is no such version, the cluster reports a problem.
 //  6. If the journal was restored from an older backup, a view may contain events that the journal has lost.
-//     The view reports this and misses no new event (TestAViewThatIsAheadOfARestoredJournalMissesNothing).
-//     After the journal was copied or renumbered, a view continues where it stopped (TestViewAfterJournalCopy,
-//     TestViewAfterRenumbering), or has a Defect (TestUncertainPositionIsReported).
-//  7. With [Idempotent], a handler that waits delays only its own slice
-//     (TestHandlersThatWaitDoNotDelayOtherSlices). In PostgreSQL, such a handler can delay the other slices in
-//     its transaction by 250 ms plus 5 ms for each event in the transaction, even if it ignores its ctx
-//     (TestHangingHandlerInSharedTransaction). If it also waits when the event is retried, slices share no
-//     transactions for a minute (TestSlowEventsGetOwnTransactions). A HandleAll that ignores its ctx also delays
-//     the slices whose events were passed to it. SQLite runs one transaction at a time, so a waiting handler
-//     delays the other slices there, but for at most a tenth of the time
-//     (TestAHandlerThatHangsLeavesSQLiteToOthers).
-//  8. The commands of a reaction take effect exactly once, in order for each source entity
-//     (TestReactionUnderFaults). A reaction does not handle its history again after a restore, a copy or an admin
-//     operation (TestReactionAfterRestore, TestReactionAfterJournalCopy, TestReactionAdminOperations).
-//  9. An event that a reaction has finished is not handled again after a graceful stop or a copy
-//     (TestReactionInGracefulUpdate, and TestSimulatedOperations in package schedule). If Renew deletes an
-//     unfinished event, the reaction has a Defect (TestReactionWithRenew). An event with a new field waits for the
-//     release that has added it (TestReactionWithUnknownField).
+//     The view reports this and misses no new event. After the journal was copied or renumbered, a view
+//     continues where it stopped, or has a Defect.
+//  7. With [Idempotent], a handler that waits delays only its own slice. In PostgreSQL, such a handler can
+//     delay the other slices in its transaction by 250 ms plus 5 ms for each event in the transaction, even
+//     if it ignores its ctx. If it also waits when the event is retried, slices share no transactions for a
+//     minute. A HandleAll that ignores its ctx also delays the slices whose events were passed to it. SQLite
+//     runs one transaction at a time, so a waiting handler delays the other slices there, but for at most a
+//     tenth of the time.
+//  8. The commands of a reaction take effect exactly once, in order for each source entity. A reaction does
+//     not handle its history again after a restore, a copy or an admin operation.
+//  9. An event that a reaction has finished is not handled again after a graceful stop or a copy. If Renew
+//     deletes an unfinished event, the reaction has a Defect. An event with a new field waits for the release
+//     that has added it.
 package projection
+
+// Tests for the statements in the package comment:
+//
+//   - Model: TestTransactionsFollowLoad, TestWriterWithoutNotifications, TestPollingInCluster
+//   - Guarantee 1: TestAViewHasWhatTheJournalHas, TestVersionWithGapsIsNotActivated,
+//     TestAbsentViewHasGaps
+//   - Guarantee 2: TestEachEventHasItsEffectOnceWhoeverRunsIt,
+//     TestEachEventHasItsEffectOnceWhoeverIsKilled
+//   - Guarantee 3: TestTheSQLiteViewKeepsTheContract: "an older claim and an older token are refused"
+//   - Guarantee 4: TestAFailedEventStopsItsSliceOnly, TestAFailedEventIsTriedAgainUntilItPasses
+//   - Guarantee 5: TestANewVersionIsBuiltBesideTheOldOneAndTakesOver, TestActiveVersionAfterRollback
+//   - Guarantee 6: TestAViewThatIsAheadOfARestoredJournalMissesNothing, TestViewAfterJournalCopy,
+//     TestViewAfterRenumbering, TestUncertainPositionIsReported
+//   - Guarantee 7: TestHandlersThatWaitDoNotDelayOtherSlices, TestHangingHandlerInSharedTransaction,
+//     TestSlowEventsGetOwnTransactions, TestAHandlerThatHangsLeavesSQLiteToOthers
+//   - Guarantee 8: TestReactionUnderFaults, TestReactionAfterRestore, TestReactionAfterJournalCopy,
+//     TestReactionAdminOperations
+//   - Guarantee 9: TestReactionInGracefulUpdate, TestSimulatedOperations in package schedule,
+//     TestReactionWithRenew, TestReactionWithUnknownField

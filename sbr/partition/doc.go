@@ -15,11 +15,10 @@
 // # Guarantees
 //
 //  1. Every member that is not down is on exactly one side. A partition that omits a
-//     member, or has an unknown or ambiguous name, is an error that names it
-//     (TestNameLookup, FuzzPartitions).
+//     member, or has an unknown or ambiguous name, is an error that names it.
 //  2. At most one side survives. Either one continues by its own judgement and no other
 //     contends, or those that contend claim the same row. Without a store at most one
-//     contends (TestAtMostOneSideSurvives).
+//     contends.
 //
 // # Not guaranteed
 //
@@ -38,3 +37,8 @@
 //
 // Functions share no state.
 package partition
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestNameLookup, FuzzPartitions
+//   - Guarantee 2: TestAtMostOneSideSurvives

@@ -28,19 +28,24 @@
 // # Guarantees
 //
 //  1. Balanced picks the node with the least weight. Ties are broken by the weight of the
-//     node's zone, then by its shard count across all types, then by its address
-//     (TestPickTakesTheNodeThatHoldsTheLeast).
+//     node's zone, then by its shard count across all types, then by its address.
 //  2. While nodes run different app versions, Balanced picks a node with the newest
-//     version, until those nodes have twice the average number of shards
-//     (TestPickPrefersTheNewestVersion).
-//  3. Without measured loads, the nodes eventually differ by at most one shard, and no
-//     zone exceeds its share by a whole shard (TestZonesHoldNoMoreThanTheirShare).
+//     version, until those nodes have twice the average number of shards.
+//  3. Without measured loads, the nodes eventually differ by at most one shard, and no zone
+//     exceeds its share by a whole shard.
 //  4. Loads are balanced to within the tolerance. Smaller fluctuations cause no moves. A
-//     shard that has just moved is not moved again because of its load
-//     (TestLoadIsEvenedOutAndNoiseIsNot, TestAHotShardKeepsItsNodeAlmostForItself).
-//  5. LeastShard and External decide like Akka's strategies (TestLeastShardDecidesAsTheRowsSay,
-//     TestExternalDecidesAsTheRowsSay). ConsistentHash has the same ring (TestTheRingIsThatOfTheRows), so only
-//     the shards of a node that joins or leaves move (TestTheRingMovesOnlyWhatItMust).
-//  6. Decisions do not depend on the order of the input
-//     (TestAnswersDoNotDependOnTheOrderOfNodes).
+//     shard that has just moved is not moved again because of its load.
+//  5. LeastShard and External decide like Akka's strategies. ConsistentHash has the same ring, so only the
+//     shards of a node that joins or leaves move.
+//  6. Decisions do not depend on the order of the input.
 package allocation
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestPickTakesTheNodeThatHoldsTheLeast
+//   - Guarantee 2: TestPickPrefersTheNewestVersion
+//   - Guarantee 3: TestZonesHoldNoMoreThanTheirShare
+//   - Guarantee 4: TestLoadIsEvenedOutAndNoiseIsNot, TestAHotShardKeepsItsNodeAlmostForItself
+//   - Guarantee 5: TestLeastShardDecidesAsTheRowsSay, TestExternalDecidesAsTheRowsSay,
+//     TestTheRingIsThatOfTheRows, TestTheRingMovesOnlyWhatItMust
+//   - Guarantee 6: TestAnswersDoNotDependOnTheOrderOfNodes

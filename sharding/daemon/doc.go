@@ -64,17 +64,20 @@
 //
 // # Guarantees
 //
-//  1. A process runs on the node that holds its shard and a session. ctx is
-//     canceled within 25 ms after the node loses either.
-//     TestEachProcessRunsOnceAndTheyAreSpread,
-//     TestWithoutASessionTheProcessStopsAndWithItRunsAgain
-//  2. After a move or a crash of its node, a process runs elsewhere with a newer
-//     epoch. TestAProcessOfANodeThatDiesRunsElsewhereUnderANewerEpoch,
-//     TestProcessesOfANodeThatLeavesGoToTheOthers
-//  3. During a move, Run returns on the old node before it starts on the new
-//     one, unless it exceeds StopTimeout, which is reported.
-//     TestAProcessThatMovesHasReturnedBeforeItRunsElsewhere,
-//     TestAProcessThatDoesNotReturnIsAbandonedAndReported
+//  1. A process runs on the node that holds its shard and a session. ctx is canceled within
+//     25 ms after the node loses either.
+//  2. After a move or a crash of its node, a process runs elsewhere with a newer epoch.
+//  3. During a move, Run returns on the old node before it starts on the new one, unless it
+//     exceeds StopTimeout, which is reported.
 //  4. A Run that returns or panics is restarted after a backoff.
-//     TestARunThatReturnsOrPanicsIsRunAgainWithBackOff
 package daemon
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestEachProcessRunsOnceAndTheyAreSpread,
+//     TestWithoutASessionTheProcessStopsAndWithItRunsAgain
+//   - Guarantee 2: TestAProcessOfANodeThatDiesRunsElsewhereUnderANewerEpoch,
+//     TestProcessesOfANodeThatLeavesGoToTheOthers
+//   - Guarantee 3: TestAProcessThatMovesHasReturnedBeforeItRunsElsewhere,
+//     TestAProcessThatDoesNotReturnIsAbandonedAndReported
+//   - Guarantee 4: TestARunThatReturnsOrPanicsIsRunAgainWithBackOff

@@ -46,15 +46,19 @@
 // # Guarantees
 //
 //  1. An item is evicted as idle only after it has been unused for more than Idle ticks.
-//     TestNothingLeavesBeforeItIsIdle
 //  2. Without limits, an idle item is found by the next call to Next. With limits, items
-//     are ordered by their reported uses, and finding an idle item may take up to twice
-//     the idle time. TestIdleItemsAreFoundAtTheirTime,
-//     TestWithABoundIdleItemsLeaveWithinTwiceTheTime
+//     are ordered by their reported uses, and finding an idle item may take up to twice the
+//     idle time.
 //  3. Next reports TooMany or TooLarge for exactly as long as that limit is exceeded.
-//     TestWhateverHappensTheBoundsHoldAndTheBooksAreRight
-//  4. A call does a bounded amount of work, apart from halving the sketch once for every ten uses per counter.
-//     TestACallLooksAtABoundedNumberOfItems
+//  4. A call does a bounded amount of work, apart from halving the sketch once for every ten uses per
+//     counter.
 //  5. Under a skewed load with scans, WTinyLFU keeps more of the used items than LRU.
-//     TestTheCompositeOrderBeatsLRUUnderScans
 package passivation
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestNothingLeavesBeforeItIsIdle
+//   - Guarantee 2: TestIdleItemsAreFoundAtTheirTime, TestWithABoundIdleItemsLeaveWithinTwiceTheTime
+//   - Guarantee 3: TestWhateverHappensTheBoundsHoldAndTheBooksAreRight
+//   - Guarantee 4: TestACallLooksAtABoundedNumberOfItems
+//   - Guarantee 5: TestTheCompositeOrderBeatsLRUUnderScans

@@ -48,20 +48,26 @@
 // # Guarantees
 //
 //  1. For any ops in any order, no shard has two owners at one epoch, and none changes its owner without
-//     having been released or dropped (TestAnyOpsKeepTheInvariants).
+//     having been released or dropped.
 //  2. If the membership is stable, planning converges. All shards are then running, the
-//     shard counts of eligible members differ by at most one, and no shard has moved
-//     twice (TestPlansSettleAndNoShardMovesTwice).
+//     shard counts of eligible members differ by at most one, and no shard has moved twice.
 //  3. Guarantee 1 also holds while members join and leave. Guarantee 2 holds once the
-//     membership is stable again (TestPlansKeepInvariantsWhileMembersComeAndGo).
-//  4. A decision depends only on the input, and not on the order of members
-//     (TestPlansDoNotDependOnTheOrderOfMembers).
+//     membership is stable again.
+//  4. A decision depends only on the input, and not on the order of members.
 //  5. In a rolling update with as many new members as old ones, every shard moves exactly
-//     once, even if the leader changes (TestWithTwiceTheNodesEveryShardMovesExactlyOnce).
-//     The same is true if each new member joins before an old one leaves
-//     (TestNodesReplacedOneByOneMoveEveryShardOnce). If nodes stop before their
-//     replacements join, a shard moves at most twice
-//     (TestNodesThatStopFirstMoveEveryShardAtMostTwice). The table counts the moves
-//     (TestAnUpdateIsCountedFromWhenVersionsBeginToDiffer).
-//  6. Pins, cordons and moves by operators are obeyed (TestOperatorsWishesAreObeyed).
+//     once, even if the leader changes. The same is true if each new member joins before an
+//     old one leaves. If nodes stop before their replacements join, a shard moves at most
+//     twice. The table counts the moves.
+//  6. Pins, cordons and moves by operators are obeyed.
 package placement
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestAnyOpsKeepTheInvariants
+//   - Guarantee 2: TestPlansSettleAndNoShardMovesTwice
+//   - Guarantee 3: TestPlansKeepInvariantsWhileMembersComeAndGo
+//   - Guarantee 4: TestPlansDoNotDependOnTheOrderOfMembers
+//   - Guarantee 5: TestWithTwiceTheNodesEveryShardMovesExactlyOnce,
+//     TestNodesReplacedOneByOneMoveEveryShardOnce, TestNodesThatStopFirstMoveEveryShardAtMostTwice,
+//     TestAnUpdateIsCountedFromWhenVersionsBeginToDiffer
+//   - Guarantee 6: TestOperatorsWishesAreObeyed

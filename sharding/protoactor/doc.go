@@ -20,22 +20,29 @@
 // # Guarantees
 //
 //  1. At most one actor of an entity handles messages at a time. If a node loses its session, its
-//     actors and their children handle no further messages and are stopped (TestPartition).
+//     actors and their children handle no further messages and are stopped.
 //  2. When a shard moves or an entity is passivated, the actor first handles its queued
 //     messages and gets time to send outstanding replies. The actor and its children stop
-//     before the entity's next actor starts (TestRollingUpdate). An actor that fails to
-//     stop is reported as stuck, like any other entity. Its shard then moves anyway after
+//     before the entity's next actor starts. An actor that fails to stop is reported as
+//     stuck, like any other entity. Its shard then moves anyway after
 //     sharding.Config.DrainTimeout.
-//  3. Messages from one goroutine or actor to one entity arrive in order (TestOrderBetweenActors).
+//  3. Messages from one goroutine or actor to one entity arrive in order.
 //  4. Settings.Mailbox limits the number of queued messages from other nodes. It also
-//     limits the number of requests that the actor has received but not yet replied to
-//     (TestReplyLimit). Messages from actors wait on their own node until there is room
-//     (TestBurstBetweenActors).
-//  5. An actor observes the same messages as in a plain Proto.Actor system
-//     (TestSameAsPlainSystem). The PIDs of an actor and its named children never change, so
-//     Proto.Actor's persistence plugin finds their events (TestPersistencePlugin).
+//     limits the number of requests that the actor has received but not yet replied to.
+//     Messages from actors wait on their own node until there is room.
+//  5. An actor observes the same messages as in a plain Proto.Actor system. The PIDs of an
+//     actor and its named children never change, so Proto.Actor's persistence plugin finds
+//     their events.
 //
 // Holdfast does not store the state: after a move, a crash or passivation, the entity gets a new
 // actor. Only messages addressed to the entity reset its idle time. Messages from the
 // actor's own children and timers do not prevent passivation.
 package protoactor
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestPartition
+//   - Guarantee 2: TestRollingUpdate
+//   - Guarantee 3: TestOrderBetweenActors
+//   - Guarantee 4: TestReplyLimit, TestBurstBetweenActors
+//   - Guarantee 5: TestSameAsPlainSystem, TestPersistencePlugin

@@ -79,14 +79,20 @@
 // # Guarantees
 //
 //  1. Import either stores exactly the exported data or fails. It detects missing lines,
-//     changed lines and unsupported format versions (TestAnArchiveThatWasChangedIsRefused).
-//  2. Import accepts only a store without streams (TestOnlyAnEmptyStoreIsImportedInto). An
-//     unfinished import is detected, and no cluster forms on that store
-//     (TestAnUnfinishedImportSaysSo).
-//  3. A copy has the same [Sums] as its source (TestACopyIsTheSame), and comparing the sums
-//     detects a difference (TestADifferenceIsFound).
-//  4. After an import, a cluster's generation is newer than every earlier generation in
-//     the source or the target (TestOldWritersAreFencedAfterACopy).
-//  5. Verify identifies data that violates an invariant of package journal
-//     (TestVerifyNamesTheDamage in cmd/holdfast, which damages a store with SQL).
+//     changed lines and unsupported format versions.
+//  2. Import accepts only a store without streams. An unfinished import is detected, and no
+//     cluster forms on that store.
+//  3. A copy has the same [Sums] as its source, and comparing the sums detects a
+//     difference.
+//  4. After an import, a cluster's generation is newer than every earlier generation in the
+//     source or the target.
+//  5. Verify identifies data that violates an invariant of package journal.
 package archive
+
+// Tests for the statements in the package comment:
+//
+//   - Guarantee 1: TestAnArchiveThatWasChangedIsRefused
+//   - Guarantee 2: TestOnlyAnEmptyStoreIsImportedInto, TestAnUnfinishedImportSaysSo
+//   - Guarantee 3: TestACopyIsTheSame, TestADifferenceIsFound
+//   - Guarantee 4: TestOldWritersAreFencedAfterACopy
+//   - Guarantee 5: TestVerifyNamesTheDamage in cmd/holdfast, which damages a store with SQL

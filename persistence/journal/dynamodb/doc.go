@@ -58,15 +58,14 @@
 // just before the claim, and then write to a stream that the new owner has not read yet.
 // That append is acknowledged, and the new owner reads it later. This is safe, because an
 // entity executes nothing until its stream has been read. No history forks, and no
-// acknowledged event is lost (I2 and I3 in docs/invariants.md).
+// acknowledged event is lost (I2 and I3 in [Invariants]).
 //
 // A transaction that covered both the fence and the event would reject that append too. However,
 // it would cost four times as much, and all appends of a shard would compete for one fence item.
 //
 // [Store.Overwrite] updates the last item instead of adding one, so rule 1 does not cover it. It
-// requires a mark on that item, which every writer removes before it adds the next item
-// (TestOverwriteInFlightIsFenced). Releases up to 5 do not remove the mark, so only rule 3 applies
-// when such a node takes over.
+// requires a mark on that item, which every writer removes before it adds the next item. Releases
+// up to 5 do not remove the mark, so only rule 3 applies when such a node takes over.
 //
 // Config.FenceAtActivation omits the read in rule 3. Rules 1 and 2 are sufficient to prevent
 // forks (I2).
@@ -84,16 +83,14 @@
 // delayed index. There is no background work, so items that no projection reads stay pending.
 //
 // DynamoDB limits a partition key to 10 GB in a table with a local index. A slice's order
-// therefore moves to a new key before it reaches that size
-// (TestAnOrderGoesOnUnderAnotherKey).
+// therefore moves to a new key before it reaches that size.
 //
 // # Views
 //
 // A view can store its items in the journal's table, which avoids creating a second table and
 // granting access to it. The view builds its keys with [ViewKey] and sends its requests with
-// [Store.Client]. The store never changes items with such keys
-// (TestWhatViewsKeepIsNothingToTheJournal). Tools that list streams scan the whole table, so the
-// view's items add to the cost of that scan.
+// [Store.Client]. The store never changes items with such keys. Tools that list streams scan the
+// whole table, so the view's items add to the cost of that scan.
 //
 // # Failures
 //
@@ -108,8 +105,8 @@
 // A missing table, a missing permission or invalid credentials cause an immediate
 // journal.ErrUnavailable. It wraps journal.ErrRefused and either [ErrNoTable] or [ErrDenied],
 // and describes the remedy. After such an error or a failed connection, the next call reloads
-// the SDK's configuration (TestKeysAndEndpointAreReadAgain). An append that is too large for
-// one item (400 KB) is a journal.TooLargeError.
+// the SDK's configuration. An append that is too large for one item (400 KB) is a
+// journal.TooLargeError.
 //
 // The store also writes a claim item when the owner of a shard reads a stream that has no events.
 // Every entity id that has only been queried therefore takes about 100 bytes.
@@ -119,13 +116,13 @@
 //
 // # Command records
 //
-// A command record expires after Config.Retention, by the time in DynamoDB's responses, so the
-// clocks of nodes do not matter (TestExpiryIgnoresClocksOfNodes). The period starts when the record is
-// written, even if it is copied from another store.
+// A command record expires after Config.Retention, by the time in DynamoDB's responses, so the clocks
+// of nodes do not matter. The period starts when the record is written, even if it is copied from
+// another store.
 //
 // The record is part of an item that must stay, so the store ignores an expired record instead of
-// deleting it. Only replies of at least 512 bytes are removed, when the stream gets another such reply
-// (TestExpiredLargeRepliesAreRemoved).
+// deleting it. Only replies of at least 512 bytes are removed, when the stream gets another such
+// reply.
 //
 // # Emulators
 //
@@ -154,20 +151,33 @@
 // dynamodb").
 //
 //  1. Throttling, conflicts with transactions, internal server errors, lost responses, short
-//     pages and delayed indexes affect only latency
-//     (TestTheStoreConformsWhateverTheServiceDoes). Random claims and batches get the same
-//     results as from the memory journal (TestTheStoreDoesWhatTheModelDoes).
+//     pages and delayed indexes affect only latency. Random claims and batches get the same
+//     results as from the memory journal.
 //  2. A write whose response was lost is recognized by its batch id, and its true result is
-//     returned (TestALostAnswerIsRecognised).
+//     returned.
 //  3. If an old owner's append is in flight while a new owner claims the stream, the append
-//     is either rejected or read by the new owner (TestAnAppendOnItsWayIsReadOrRefused).
-//  4. Every error correctly reports whether something was written
-//     (TestErrorsSayWhetherSomethingWasWritten).
+//     is either rejected or read by the new owner.
+//  4. Every error correctly reports whether something was written.
 //  5. Tail never skips or repeats an event, even if the index is delayed or several readers
-//     follow one slice (conformance with a late index, TestATailGoesOnWhereAnotherStopped).
+//     follow one slice.
 //  6. Acknowledged appends survive kill -9 of any process (TestAcknowledgedAppendsSurviveKill, on the
 //     service).
 //  7. A node needs no Scan to start or to serve calls, even if the table was created by an
-//     earlier release (TestWhoseATypeIsIsFoundWithoutAScan). Listing entities and the background
-//     search for reminders do use Scan.
+//     earlier release. Listing entities and the background search for reminders do use Scan.
+//
+// [Invariants]: https://github.com/holdfast-go/holdfast/blob/main/docs/invariants.md
 package dynamodb
+
+// Tests for the statements in the package comment:
+//
+//   - Fencing: TestOverwriteInFlightIsFenced
+//   - Tails: TestAnOrderGoesOnUnderAnotherKey
+//   - Views: TestWhatViewsKeepIsNothingToTheJournal
+//   - Failures: TestKeysAndEndpointAreReadAgain
+//   - Command records: TestExpiryIgnoresClocksOfNodes, TestExpiredLargeRepliesAreRemoved
+//   - Guarantee 1: TestTheStoreConformsWhateverTheServiceDoes, TestTheStoreDoesWhatTheModelDoes
+//   - Guarantee 2: TestALostAnswerIsRecognised
+//   - Guarantee 3: TestAnAppendOnItsWayIsReadOrRefused
+//   - Guarantee 4: TestErrorsSayWhetherSomethingWasWritten
+//   - Guarantee 5: conformance with a late index, TestATailGoesOnWhereAnotherStopped
+//   - Guarantee 7: TestWhoseATypeIsIsFoundWithoutAScan

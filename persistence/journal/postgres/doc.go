@@ -34,12 +34,11 @@
 //
 // Read and Snapshot are limited to some of the store's connections. While those connections
 // are busy, the store combines waiting calls into one statement for up to 32 streams. If a
-// stream turns out to be large or damaged, the store reads it again separately
-// (TestGroupedLoadsMatchSingleOnes).
+// stream turns out to be large or damaged, the store reads it again separately.
 //
 // Tail returns events ordered by transaction number, and then by their position within the
 // transaction. It stops before the oldest transaction that is still open, but does not wait for
-// transactions that write no events (TestATailPassesTransactionsThatWriteNoEvents).
+// transactions that write no events.
 //
 // # Failures
 //
@@ -50,14 +49,12 @@
 //
 // Config sets the timeouts for connections and statements. If a statement waits too long for a
 // lock, the server cancels it, so the statement has certainly written nothing. Connections are
-// reopened when they are needed, with the current password (TestThePasswordIsReadAgain).
+// reopened when they are needed, with the current password.
 //
 // A firewall may drop a connection silently, so the store pings an idle connection before using
-// it. If there is no response within 2 s, it closes all idle connections
-// (TestConnectionsThatAFirewallForgotCostOneQuestion). If a statement receives no data for 2 s,
-// another connection asks the server whether it is still working on it
-// (TestAStatementWhoseAnswerIsLostIsGivenUpEarly). Reading rows slowly does not trigger this
-// check (TestViewRowsReadSlowly).
+// it. If there is no response within 2 s, it closes all idle connections. If a statement
+// receives no data for 2 s, another connection asks the server whether it is still working on
+// it. Reading rows slowly does not trigger this check.
 //
 // # Concurrency
 //
@@ -74,34 +71,48 @@
 // These are in addition to those of package journal. The tests need a server and the build tag postgres;
 // "make stores" runs them.
 //
-//  1. Acknowledged appends survive kill -9 of any node at any moment (TestAcknowledgedAppendsSurviveKill),
-//     and of the server (TestAServerThatCrashesLosesNothingAcknowledged).
+//  1. Acknowledged appends survive kill -9 of any node at any moment, and of the server.
 //  2. A claim waits for appends that are in progress, so an append with an older token
-//     never commits after the claim (TestAClaimWaitsForAppendsInFlight).
-//  3. A frozen node holds no lock, because each append is one statement that the server finishes alone
-//     (TestANodeThatStopsInTheMiddleHoldsNoLock).
-//  4. Tails miss no event if transactions commit out of order (TestATailWaitsForTransactionsThatCommitLate).
-//  5. Every error correctly reports whether something was written
-//     (TestWhateverTheConnectionDoesErrorsTellTheTruth, TestErrorsAreClassified).
+//     never commits after the claim.
+//  3. A frozen node holds no lock, because each append is one statement that the server finishes
+//     alone.
+//  4. Tails miss no event if transactions commit out of order.
+//  5. Every error correctly reports whether something was written.
 //  6. The store caches the last sequence number of a stream, but the database detects a cached
-//     number that is wrong (TestAHintThatIsWrongIsNoticed,
-//     TestAHintCountsOnlyUnderTheTokenOfAClaimOfThisStore).
+//     number that is wrong.
 //  7. Open rejects tables that were created by a newer release or by an unrelated program, and
-//     does not change them (TestOpenRefusesTablesThatAreNotItsOwn).
-//  8. The store uses only a server that accepts writes (TestAStoreLeavesAServerThatOnlyReads,
-//     TestAServerThatIsSetToReadOnlyIsRefused). The server must also have the same history as the
-//     one that the store used before (TestAStoreGoesOnWithItsOwnHistoryOnly). Both hold even if
-//     the host name starts resolving to a different server.
+//     does not change them.
+//  8. The store uses only a server that accepts writes. The server must also have the same
+//     history as the one that the store used before. Both hold even if the host name starts
+//     resolving to a different server.
 //  9. With a synchronous standby, a write is acknowledged only when the standby has it. The same
-//     applies to the result of a repeated command (TestNothingIsAcknowledgedWithoutItsStandby).
+//     applies to the result of a repeated command.
 //  10. The journal, views and tools all authenticate in the same way, and support every login
-//     method that the guides describe (TestTheBankRunsWithEachLoginOfTheGuides,
-//     TestThePasswordIsReadAgain).
+//     method that the guides describe.
 //  11. The store rejects a connection pooler that shares server sessions between clients, before
-//     it has changed any session setting (TestAPoolerThatSharesSessionsIsRefused).
+//     it has changed any session setting.
 //  12. Calls that access the arbiter rows, which record the current generation of each cluster,
-//     never wait for reads or appends (TestArbiterWhileOtherConnectionsAreBusy).
-//  13. Unused connections are closed (TestIdleConnectionsAreClosed). If the server has reached
-//     its connection limit, calls wait for one of the store's open connections
-//     (TestCallsWhenServerIsFull).
+//     never wait for reads or appends.
+//  13. Unused connections are closed. If the server has reached its connection limit, calls
+//     wait for one of the store's open connections.
 package postgres
+
+// Tests for the statements in the package comment:
+//
+//   - Model: TestGroupedLoadsMatchSingleOnes, TestATailPassesTransactionsThatWriteNoEvents
+//   - Failures: TestThePasswordIsReadAgain, TestConnectionsThatAFirewallForgotCostOneQuestion,
+//     TestAStatementWhoseAnswerIsLostIsGivenUpEarly, TestViewRowsReadSlowly
+//   - Guarantee 1: TestAcknowledgedAppendsSurviveKill, TestAServerThatCrashesLosesNothingAcknowledged
+//   - Guarantee 2: TestAClaimWaitsForAppendsInFlight
+//   - Guarantee 3: TestANodeThatStopsInTheMiddleHoldsNoLock
+//   - Guarantee 4: TestATailWaitsForTransactionsThatCommitLate
+//   - Guarantee 5: TestWhateverTheConnectionDoesErrorsTellTheTruth, TestErrorsAreClassified
+//   - Guarantee 6: TestAHintThatIsWrongIsNoticed, TestAHintCountsOnlyUnderTheTokenOfAClaimOfThisStore
+//   - Guarantee 7: TestOpenRefusesTablesThatAreNotItsOwn
+//   - Guarantee 8: TestAStoreLeavesAServerThatOnlyReads, TestAServerThatIsSetToReadOnlyIsRefused,
+//     TestAStoreGoesOnWithItsOwnHistoryOnly
+//   - Guarantee 9: TestNothingIsAcknowledgedWithoutItsStandby
+//   - Guarantee 10: TestTheBankRunsWithEachLoginOfTheGuides, TestThePasswordIsReadAgain
+//   - Guarantee 11: TestAPoolerThatSharesSessionsIsRefused
+//   - Guarantee 12: TestArbiterWhileOtherConnectionsAreBusy
+//   - Guarantee 13: TestIdleConnectionsAreClosed, TestCallsWhenServerIsFull

@@ -54,7 +54,7 @@
 //     on another machine, for a copy of the journal, and after the gate file has been recreated.
 //   - Only local kernel file systems qualify. Network, FUSE and overlay file systems do not.
 //   - Tools such as 'holdfast journal' do not take the lock. A node that does not use the lock
-//     writes no name into the claim; see docs/reference/formats.md.
+//     writes no name into the claim; see [Formats and protocols].
 //
 // Without such proof, and on systems other than Linux, the new node waits for the previous
 // node's session to expire.
@@ -68,8 +68,8 @@
 // appends separately.
 //
 // A process that is frozen (SIGSTOP) while it writes holds the lock of the file. Other writers
-// get journal.ErrUnavailable after BusyTimeout, until that process resumes or exits
-// (TestAStuckProcessMakesTheStoreUnavailableNotStuck). Reads still work.
+// get journal.ErrUnavailable after BusyTimeout, until that process resumes or exits. Reads
+// still work.
 //
 // # Concurrency
 //
@@ -80,26 +80,37 @@
 //
 // These are in addition to those of package journal.
 //
-//  1. Acknowledged appends survive kill -9 of any process at any moment, and streams have no gaps afterwards
-//     (TestAcknowledgedAppendsSurviveKill).
-//  2. A refused append does not affect the others of its group (journaltest,
-//     TestARefusedAppendLeavesItsGroupAlone).
-//  3. A file that is not a journal is refused and not changed (TestOpenRefusesWhatIsNotAJournal).
-//  4. A damaged row or page fails only the streams with data on it, with a journal.CorruptError
-//     (TestADamagedRowFailsItsStreamAndNoOther, TestADamagedPageFailsWhatIsOnItAndNothingElse).
+//  1. Acknowledged appends survive kill -9 of any process at any moment, and streams have no gaps
+//     afterwards.
+//  2. A refused append does not affect the others of its group.
+//  3. A file that is not a journal is refused and not changed.
+//  4. A damaged row or page fails only the streams with data on it, with a
+//     journal.CorruptError.
 //  5. The program and other processes may open, read and copy the file through any path that
-//     leads to it, without losing acknowledged events
-//     (TestNothingAcknowledgedIsLostWhoeverOpensTheFile, on Linux;
-//     TestAllNamesOfAFileAreOneJournal). Open rejects a file that another process has open under
-//     a different name (TestAFileThatIsOpenUnderAnotherNameIsRefused).
+//     leads to it, without losing acknowledged events. Open rejects a file that another process
+//     has open under a different name.
 //  6. Views have their own connections, so a view that reads the whole file does not occupy the
-//     connections that entities use (TestTailsLeaveTheConnectionsOfEntitiesAlone).
-//  7. Command records are deleted in small batches after the retention period
-//     (TestOldCommandRecordsArePruned). Records whose command id starts with journal.KeepPrefix
-//     are deleted after 30 days instead (TestRecordsThatLiveLongerArePrunedLater). The newest
-//     record is always kept, so that its number is not reused
-//     (TestRecordsAfterAQuietDayLiveForTheRetention).
+//     connections that entities use.
+//  7. Command records are deleted in small batches after the retention period. Records whose
+//     command id starts with journal.KeepPrefix are deleted after 30 days instead. The newest
+//     record is always kept, so that its number is not reused.
 //  8. If the only node of a cluster is killed, its replacement waits for the old session to
-//     expire unless the old process is proven to have exited
-//     (TestOnlyTheDeathOfAProcessFreesItsLock).
+//     expire unless the old process is proven to have exited.
+//
+// [Formats and protocols]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/formats.md
 package sqlite
+
+// Tests for the statements in the package comment:
+//
+//   - Failures: TestAStuckProcessMakesTheStoreUnavailableNotStuck
+//   - Guarantee 1: TestAcknowledgedAppendsSurviveKill
+//   - Guarantee 2: journaltest, TestARefusedAppendLeavesItsGroupAlone
+//   - Guarantee 3: TestOpenRefusesWhatIsNotAJournal
+//   - Guarantee 4: TestADamagedRowFailsItsStreamAndNoOther,
+//     TestADamagedPageFailsWhatIsOnItAndNothingElse
+//   - Guarantee 5: TestNothingAcknowledgedIsLostWhoeverOpensTheFile, on Linux,
+//     TestAllNamesOfAFileAreOneJournal, TestAFileThatIsOpenUnderAnotherNameIsRefused
+//   - Guarantee 6: TestTailsLeaveTheConnectionsOfEntitiesAlone
+//   - Guarantee 7: TestOldCommandRecordsArePruned, TestRecordsThatLiveLongerArePrunedLater,
+//     TestRecordsAfterAQuietDayLiveForTheRetention
+//   - Guarantee 8: TestOnlyTheDeathOfAProcessFreesItsLock

@@ -1,59 +1,51 @@
-// Package chaos breaks a running service on purpose while clients use it, and then
-// checks that no promise was broken.
+// Package chaos injects faults into a service under load, and then checks that its guarantees held.
 //
 //	nemesis: a plan of faults ──▶ Target ◀── load: requests, each with a record
 //	                                │                      │
 //	                     histories in its store ──▶ check ◀┘──▶ report
 //
-// A [Target] is where this happens: processes in networks of their own (package onvpc), the
-// same behind a load balancer (ecslab/labtarget), or a service on AWS (onecs). Package
-// scenario puts the parts together; the command is cmd/chaos.
+// A [Target] is the environment that runs the service: local processes in network namespaces (package
+// onvpc), the same behind a load balancer (ecslab/labtarget), or a service on AWS (package onecs).
 //
-// TestTheBankSurvives does it in every run of the tests, without root: to `demo-bank dev`,
-// three processes behind a front door. In turn
+// The chaos command tests the demo bank. To test your own service, run it with
+// [github.com/holdfast-go/holdfast/ecslab/lab] and inject faults with
+// [github.com/holdfast-go/holdfast/chaos/nemesis].
+package chaos
+
+// TestTheBankSurvives runs "demo-bank dev", which is three processes behind a proxy. It does not need
+// root. It performs these steps in order:
 //
-//  1. the leader is killed (SIGKILL),
-//  2. the leader is paused (SIGSTOP) for longer than the others wait for it, and goes on,
-//  3. a node is told to leave (SIGTERM), and no request may fail,
-//  4. all nodes are killed at once,
-//  5. all is stopped in order and started again on the same data.
+//  1. Kill the leader (SIGKILL).
+//  2. Pause the leader (SIGSTOP) for longer than the other nodes wait for it, and then resume it.
+//  3. Ask a node to leave (SIGTERM). No request may fail.
+//  4. Kill all nodes simultaneously.
+//  5. Stop the cluster gracefully, and restart it with the same data.
 //
-// Between faults it waits until every node is a ready member with a vote and the
-// shards are even: the loss of one node is covered, that of two at once is not.
+// Between faults, it waits until every node is a ready voter and the shards are balanced. It therefore
+// covers the loss of one node, but not of two simultaneously.
 //
-// # Order and loss
+// TestEverySenderKeepsItsOrder runs five nodes, three of them in separate processes. Senders number
+// their messages to each entity, and entities write each message to a file before replying. The
+// processes leave, or are killed while idle, while handing off or receiving shards, or just after
+// joining. The test then checks that messages ran in order and at most once, that each shard assignment
+// had one process, and that every reply and error correctly reported whether the message ran. Every
+// missing tell must have been counted as lost, and graceful departures must lose none.
+// TestCheckOrderFindsWhatIsWrong tests the checker.
 //
-// TestEverySenderKeepsItsOrder has five nodes, three of them processes of their
-// own, and senders that number their messages to each entity. Entities write
-// each message to a file before they answer. The processes leave, are killed
-// with SIGKILL at rest, while they hand shards over, while they are handed
-// others', and when they have just joined. Then what was sent is compared with
-// what was written: in order, at most once, one process for each assignment of
-// a shard, nothing answered that did not run, nothing run that was said not to
-// have, and no tell gone that was not counted as lost; none at all while nodes
-// only left (TestCheckOrderFindsWhatIsWrong).
-//
-// HOLDFAST_CHAOS_ORDER=6m on two busy cores (load 30): 3,418,476 messages, 21,906
-// moves of 200 shards, 124 nodes left, 214 were killed (53 at rest, 48 handing
-// over, 61 being handed others' shards, 52 having just joined); 3,090 tells did not
-// run, 3,146 were counted as lost; no violation.
-//
-// # Transactions
+// A run with HOLDFAST_CHAOS_ORDER=6m on two busy cores (load 30) found no violation in 3,418,476
+// messages and 21,906 moves of 200 shards. In that run, 124 nodes left and 214 were killed (53 idle, 48
+// handing off, 61 receiving, 52 just joined); 3,090 tells did not run, and 3,146 were counted as lost.
 //
 // TestTransactionsStaySerializable runs the same five nodes on one SQLite file. Eight callers send
 // transfers and audits across six accounts while processes are killed, paused and replaced. Package
 // internal/sim/serial then checks that the transactions are atomic and have a serial order.
 //
-// # Settings
+// The tests read these environment variables:
 //
-// Environment variables of the test:
-//
-//	HOLDFAST_CHAOS_KILLS   how many nodes are killed, by turns a member and the leader;
-//	                       then two are paused and three leave. By default one of each
-//	HOLDFAST_CHAOS_ORDER   how long the senders send, such as 10m; by default through
-//	                       one leave and two kills
-//	HOLDFAST_CHAOS_TRANSACT
-//	                       how long transactions run; by default through three faults
-//	HOLDFAST_CHAOS_REPORT  a file for the report; the output of all nodes goes to
-//	                       the same name with .log at the end
-package chaos
+//   - HOLDFAST_CHAOS_KILLS is the number of nodes to kill, alternating between a member and the leader.
+//     Two nodes are then paused and three leave. The default is one fault of each kind.
+//   - HOLDFAST_CHAOS_ORDER is how long the senders run, such as 10m. The default covers one departure
+//     and two kills.
+//   - HOLDFAST_CHAOS_TRANSACT is how long transactions run. The default covers three faults.
+//   - HOLDFAST_CHAOS_REPORT is the report file. The nodes' output goes to the same path with the suffix
+//     .log.

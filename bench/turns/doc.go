@@ -1,4 +1,3 @@
-// Package turns has the sides of a comparison take turns for a fraction of a
-// second each, several rounds long, in one run: what else the machine does
-// meanwhile hits all of them. It is what the benchmarks of this module share.
+// Package turns compares implementations in benchmarks. It alternates between them for several rounds
+// of less than a second each, so that background load affects all of them.
 package turns

@@ -1,5 +1,4 @@
-// Package check says what is wrong with what clients of a bank saw while it was
-// broken on purpose.
+// Package check finds violated guarantees in the records of a chaos run against the demo bank.
 //
 //	records of the load ──┬──▶ Ledger ◀────── histories from the store, in the end
 //	                      ├──▶ Transfers ◀──┘
@@ -8,25 +7,22 @@
 //	registry of owners ──────▶ Owners
 //	problems of the service ─▶ Told
 //
-// All checkers are functions of what was recorded; none asks how long anything took,
-// except Linear's bound of its search, and Told, whose limits follow the pace of the
-// machine. A violation is never a matter of a slow machine.
+// The checkers depend only on recorded data, so a slow machine cannot cause a violation. Only two have
+// time limits: [Linear] limits its search, and [Told] scales its limits to the speed of the machine.
 //
-// # What each finds
+// # Checkers
 //
-// Each has a test in which a bug is put into a sound run and found:
-//
-//   - [Ledger]: an acknowledged write that is lost, one that is executed twice or that
-//     nobody sent, one that was refused or said not to have run and did, a stale read, a
-//     balance that does not follow, an answer out of the order of time, a refusal for want
-//     of money that was there, a key answered in two ways.
-//   - [Linear]: the same by search, with porcupine, on accounts within its bounds.
-//   - [Transfers]: half a transfer, one done twice, given to somebody else, acknowledged
-//     and not done, refused and done.
-//   - [Planned]: a failed request in a window.
-//   - [Owners]: two owners at a time (TestTwoOwnersAreAViolation, and package owners).
-//   - [Told]: a fault that the service does not name, names late or in other words, and a
-//     problem that it names and that is not so.
+//   - [Ledger] finds writes that were lost after being acknowledged, ran twice, were never sent, or ran
+//     although they were rejected or reported as not run. It also finds stale reads, wrong balances,
+//     responses that contradict real-time order, false rejections for insufficient funds, and different
+//     responses for one key.
+//   - [Linear] uses porcupine to search for the same errors in accounts that are within its limits.
+//   - [Transfers] finds transfers that were partial, duplicated, credited to the wrong account,
+//     acknowledged but not executed, or rejected but executed.
+//   - [Planned] finds failed requests during periods in which none may fail.
+//   - [Owners] finds entities with two simultaneous owners.
+//   - [Told] finds faults that the service reported late, incorrectly or not at all, and reported
+//     problems that did not exist.
 package check
 
 // Tests for the statements in the package comment:

@@ -1,26 +1,20 @@
-// Package load sends requests to a bank at a constant rate, and keeps a record of
-// each.
+// Package load sends requests to the demo bank at a constant rate and records their outcomes.
 //
-//	target ── endpoints ──▶ asked for their health every 100 ms
-//	                             │ ready ones in turn
-//	seed ── n-th request ──▶ sent when it is due, whether or not others are answered
-//	                             │
-//	                          Record: due, sent, done; class; who answered
+// A seed determines the requests. They are distributed round-robin over the ready endpoints, whose
+// health is checked every 100 ms. Some requests reuse connections, and others open new ones.
 //
-// The loop is open: a service that stands still does not slow the load down, and
-// latencies are counted from when a request was due, so that what waits is seen.
-// Connections are kept alive for some requests and made anew for others.
+// The load is an open loop, so a stalled service does not reduce the rate. Latency is measured from a
+// request's scheduled time, and therefore includes queueing.
 //
-// Nothing is sent twice without a record: the transport's own repeats are off. One
-// write in fifty is one of before, under its key, which the bank must answer as it
-// did then.
+// Transport-level retries are disabled so that every attempt is recorded. One write in fifty repeats an
+// earlier write with the same key, and the bank must return the original response.
 //
 // # Classes
 //
 //	ok        2xx
-//	refused   4xx: the bank's rules; it has not changed anything
-//	failed    certainly not run: no connection, or the answer says so
-//	unknown   may have run: no answer, or it says so
+//	refused   4xx: rejected by the bank's rules, without any change
+//	failed    did not run: the connection failed, or the response reports this
+//	unknown   may have run: there was no response, or the response reports this
 package load
 
 // Tests for the statements in the package comment:

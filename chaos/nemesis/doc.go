@@ -1,4 +1,4 @@
-// Package nemesis does faults to a target.
+// Package nemesis injects faults into a chaos target.
 //
 //	seed ──▶ Plan: start, end and choice of each fault, a pure function
 //	           │
@@ -7,13 +7,12 @@
 //	           │
 //	           ▼ at the end, always: Heal, and wait until the target has settled
 //
-// A fault is a pair of start and stop, so that any of them compose. What it is done to is
-// chosen when it starts, from the tasks that there are then, by a number of the plan: a
-// plan is the same for one seed wherever and whenever it is made, and can be printed and
-// run again.
+// Each fault has a start and a stop action, so faults can be combined freely. When a fault starts, a
+// number in the plan selects its victim from the current tasks. The same seed always produces the same
+// plan, which can be printed and repeated.
 //
-// A target that cannot do what a plan needs is refused before anything begins, with the
-// names of what it lacks.
+// If the target does not support a fault in the plan, the run fails before it starts, and the error
+// lists the missing capabilities.
 package nemesis
 
 // Tests for the statements in the package comment:

@@ -1,18 +1,17 @@
-// Package onecs is a target of faults on AWS: the tasks of one ECS service.
+// Package onecs injects faults into the tasks of one ECS service on AWS.
 //
-// It changes nothing unless it is told to ([Config.Do]), and a service that does not carry
-// the tag holdfast-chaos=allow is refused whatever it is told. It can
+// It makes no changes unless [Config.Do] is set, and always rejects a service without the tag
+// holdfast-chaos=allow. It supports these faults:
 //
-//   - stop tasks (StopTask: SIGTERM, then SIGKILL after the task's stopTimeout);
-//   - replace all by a new deployment (UpdateService with forceNewDeployment), all at
-//     once or one by one, by the deployment's percentages, which are put back;
-//   - change the number of tasks, which is put back;
-//   - take a task off the network by a security group without rules
-//     ([Config.Quarantine]), and put it back. Security groups do not end connections
-//     that are established and tracked: new ones fail.
+//   - Stopping tasks with StopTask, which sends SIGTERM, and SIGKILL after the task's stopTimeout.
+//   - Replacing all tasks, together or one by one, using UpdateService with forceNewDeployment. The
+//     deployment percentages are restored afterwards.
+//   - Changing the number of tasks, which is restored afterwards.
+//   - Isolating a task temporarily with a security group that has no rules ([Config.Quarantine]). New
+//     connections fail, but established, tracked connections stay open.
 //
-// It has no SIGKILL, no SIGSTOP, and no cuts between two tasks, and does not know who
-// leads: plans that need those are refused.
+// It rejects plans that require SIGKILL, SIGSTOP, a partition between two tasks, or the identity of the
+// leader.
 package onecs
 
 // Tests for the statements in the package comment:

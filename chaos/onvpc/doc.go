@@ -1,8 +1,7 @@
-// Package onvpc is a target of faults on this machine: a demo-bank whose nodes are
-// processes in tasks of an [github.com/holdfast-go/holdfast/ecslab/vpc.VPC].
+// Package onvpc runs the demo bank as a local chaos target. Each node is a process in a task of a
+// [github.com/holdfast-go/holdfast/ecslab/vpc.VPC].
 //
-// The nodes are an [github.com/holdfast-go/holdfast/ecslab/fleet.Fleet], which replaces
-// those that end, spread over the zones, as ECS does. Clients choose among those that are
-// ready: there is no load balancer, no ECS API and no DNS. This package adds what else a
-// service has that can be broken: a database server, a certificate, an application.
+// A [github.com/holdfast-go/holdfast/ecslab/fleet.Fleet] spreads the nodes over the zones and replaces
+// those that exit, as ECS does. Clients connect directly to ready nodes, without a load balancer, ECS
+// API or DNS. This package adds faults in the database server, the certificate and the application.
 package onvpc

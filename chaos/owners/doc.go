@@ -1,7 +1,7 @@
-// Package owners finds out from outside whether an entity ever has two owners.
+// Package owners detects, from outside a cluster, whether an entity ever has two owners.
 //
-// A [Registry] in a process of its own is asked by every entity before it runs a
-// command; [Watched] makes the entities of a node do so.
+// [Watched] wraps a node's entities so that they contact a [Registry] in a separate process before each
+// command.
 //
 //	entity                                registry
 //	  │ before a command: "it is me" ───────▶ notes the time of its clock: a touch
@@ -10,17 +10,18 @@
 //	  │ ... runs the command
 //	  │ with the next message: "I was" ─────▶ the touch is proved
 //
-// # What is proved
+// # Accuracy
 //
-// An activation of an entity is the owner before it sends, and it says that it still was
-// after the answer had come: so it was at the moment that the registry noted, whatever the
-// network and the scheduler did in between. All moments are on the registry's monotonic
-// clock. From the first to the last moment that is proved the activation was the owner. Two
-// activations of one entity whose times overlap are two owners: a false alarm is not
-// possible, and two that each run commands in between the other's are found.
+// An activation checks that it owns the entity both before it contacts the registry and after it
+// receives the reply. It was therefore the owner at the time that the registry recorded, regardless of
+// network and scheduling delays. It was also the owner throughout the interval between its first and
+// last confirmed times.
 //
-// What is not reported is not seen: an entity that does not reach the registry runs
-// its commands all the same, and proves nothing for a second.
+// All times come from the registry's monotonic clock, so overlapping intervals prove that an entity had
+// two owners, and false alarms are impossible. Two activations whose commands interleave are detected.
+//
+// An entity that cannot reach the registry still runs its commands, but is not observed for the next
+// second.
 package owners
 
 // Tests for the statements in the package comment:

@@ -1,9 +1,8 @@
-// Package report makes figures of a run, a page to look at, and a table of many
-// runs.
+// Package report produces statistics and an HTML page for a chaos run, and a summary of multiple runs.
 //
-// The page is one file without a script or a request to anywhere: charts are drawn into it.
-// Next to it lie the figures as JSON, from which [Table] makes the summary in
-// [Chaos results], and the requests, one a line.
+// The page is a single file with embedded charts, and has no scripts or external resources. The same
+// directory holds the requests, one per line, and the statistics as JSON. [Table] builds the published
+// [Chaos results] from the JSON files.
 //
 // [Chaos results]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/chaos-results.md
 package report

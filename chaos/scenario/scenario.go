@@ -1,5 +1,5 @@
-// Package scenario runs a plan against a target under load, and checks what came of
-// it: it puts together what the packages beside it do.
+// Package scenario runs a fault plan against a target under load and checks the results. It combines
+// the other chaos packages.
 package scenario
 
 import (

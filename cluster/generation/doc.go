@@ -1,27 +1,25 @@
-// Package generation decides which generation of a cluster may exist, as rules without
-// a clock: what the arbiter row stores, when a generation is over for good, and what a
-// node without a session does.
+// Package generation decides which generation of a cluster may run. It defines the contents of the
+// arbiter row, when a generation has permanently stopped, and what a node does when it has no session.
 //
 //	no session ──> call the roll ──┬─ a node has a session, or a quorum is here ──> wait for a leader
 //	                               ├─ a newer generation answers ─────────────> follow it, or stop
 //	                               ├─ no side can have a quorum any more ──> promise ──> claim g+1
 //	                               └─ another side may have one ──> wait, then give up with the reason
 //
-// A generation is over when its voters can never have a quorum again. The row names the
-// voters before and after each change, because every change is registered before it is
-// made. A voter is out when it is proved dead, or when it has promised: then its raft
-// server of that generation is shut down and never started again. [Row.Over] checks
-// this and needs no clock. One compare-and-set on the row elects one successor.
+// A generation has stopped once its voters can never form a quorum again. Every voter change is
+// registered in the row before it is applied, so the row lists the voters both before and after the
+// change. A voter no longer counts if it is proved dead or has promised to leave the generation.
+// Promising permanently shuts down its raft server for that generation. [Row.Over] checks this
+// condition without a clock, and a compare-and-set on the row then elects a single successor.
 //
-// A refused connection is weaker than a proof, because a firewall or a sidecar can refuse on behalf
-// of a running voter. A claim may rely on refusals only after [Silence] has confirmed them.
+// A refused connection does not prove death, because a firewall or a sidecar can refuse connections to
+// a running voter. A claim may rely on refused connections only after [Silence] has confirmed them.
 //
-// The successor starts from the most up-to-date log among the nodes that promised. When
-// half of every registered voter set is among them, every quorum included one of them,
-// so that log has every committed entry: nothing is lost, and no wait is needed.
-// Otherwise the last commits may be missing, and a shard may be shown at a previous
-// owner. Then no session is granted until those of the older generation have expired by
-// any clock.
+// The successor starts from the most up-to-date log among the nodes that promised. If these nodes
+// include at least half of every registered voter set, they intersect every quorum. That log then
+// contains every committed entry, and the successor need not wait. Otherwise the last commits may be
+// missing, and the table may list a shard's previous owner. In that case, the successor grants no
+// sessions until those of the old generation have expired on every clock.
 //
 // The package is pure: it starts no goroutine and reads no clock.
 package generation

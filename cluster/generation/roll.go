@@ -11,20 +11,20 @@ import (
 	"github.com/holdfast-go/holdfast/sbr"
 )
 
-// Log describes how up to date a node's copy of a generation is: the term and index of
-// the last entry in its raft log, and the index that its table has reached. A node that
-// is not a raft server has only the last one.
+// Log describes how up to date a node is. Term and Index identify the last entry in its raft
+// log, and Applied is the index of its table. A node that is not a raft server sets only
+// Applied.
 type Log struct{ Term, Index, Applied uint64 }
 
-// Compare orders logs, the more up-to-date one last.
+// Compare orders logs from least to most up to date.
 func (l Log) Compare(o Log) int {
 	return cmp.Or(cmp.Compare(l.Term, o.Term), cmp.Compare(l.Index, o.Index), cmp.Compare(l.Applied, o.Applied))
 }
 
-// Answer is a node's answer to a roll call.
+// Answer is a node's reply to a roll call, in which one node requests the state of the others.
 type Answer struct {
 	Node member.Node
-	// Generation the node belongs to, 0 for none.
+	// Generation is the node's generation, or 0 if it has none.
 	Generation uint64
 	// Served means that the node holds a session, so a leader had a quorum less than
 	// one session TTL ago.
@@ -32,7 +32,7 @@ type Answer struct {
 	// Leader is the leader known to the node, and Term the leader's term.
 	Leader member.Node
 	Term   uint64
-	// Knows means that the asker is a member in the node's table, and not down.
+	// Knows is set if the node's table lists the caller as a member that is not down.
 	Knows bool
 	// Promised means that the node will never take part in Generation again, so its Log
 	// is final.
@@ -40,30 +40,29 @@ type Answer struct {
 	Log      Log
 	// Dead lists the members that the node knows to be dead.
 	Dead []member.NodeID
-	// Heard means that the node has heard a leader of Generation, or was one itself,
-	// last Age ago by its own clock.
+	// Heard is set if the node has heard from a leader of Generation, or has been one. Age is the
+	// time since then, on the node's clock.
 	Heard bool
 	Age   time.Duration
 	// Leaving means that the node is shutting down. The table may not show that yet.
 	Leaving bool
 }
 
-// Situation is what a node knows when it has no session, or when no quorum is possible
-// any more.
+// Situation is the input to [Decide]. It describes a node that has no session, or whose
+// generation can no longer form a quorum.
 type Situation struct {
-	// Own is the node's own answer. Own.Served means that its session is still valid.
+	// Own is this node's state. Own.Served is set if its session is still valid.
 	Own Answer
 	// Joined is the generation that the node takes part in. It is above Own.Generation
 	// until the table of that generation arrives.
 	Joined uint64
-	// Members of its table.
+	// Members lists the members in the node's table.
 	Members []member.Member
-	// Row is the arbiter row, or without a store one built from raft's own
-	// configuration.
+	// Row is the arbiter row. Without a store, it is derived from the raft configuration.
 	Row Row
-	// Store says that there is an arbiter row.
+	// Store is set if the cluster has a store, and therefore an arbiter row.
 	Store bool
-	// Answers are the other nodes' answers to the last roll call.
+	// Answers are the other nodes' replies to the last roll call.
 	Answers []Answer
 	// Dead lists the members that are proved dead.
 	Dead []member.NodeID
@@ -74,53 +73,51 @@ type Situation struct {
 	Quiet bool
 	// Leaving means that this node has started to leave the cluster. It never claims a generation.
 	Leaving bool
-	// Strategy of the split-brain resolver; nil is keep-majority.
+	// Strategy is the split-brain strategy. The default is keep-majority.
 	Strategy sbr.Strategy
-	// AllowLossy lets fewer than half of the voters continue. Row.Lossy does so, too.
+	// AllowLossy lets fewer than half of the voters continue. Row.Lossy has the same effect.
 	AllowLossy bool
 	// Idle means that no leader has renewed the lease on the row since this node lost its
 	// session, and Lapsed that the lease has expired. See [Watch].
 	Idle, Lapsed bool
-	// Alone is how long the node has had no session, Forcing how long the strategy has
-	// let it claim, and Hopeless how long no way to continue has been left; each
-	// without interruption.
+	// Alone is how long the node has had no session. Forcing and Hopeless are how long the [Step]
+	// fields with those names have been set. Each restarts after an interruption.
 	Alone, Forcing, Hopeless time.Duration
-	// Limits.
+	// Patience holds the time limits.
 	Patience Patience
 }
 
 // Patience limits how long a node without a session waits.
 type Patience struct {
-	// Lost limits the wait for a leader, or for the promises and the claim of a
-	// successor. Then the node gives up.
+	// Lost limits the wait for a leader, or for a successor to collect promises and claim the row.
+	// The node stops when it expires.
 	Lost time.Duration
-	// Hopeless limits the wait after so many voters have died that no leader can be
-	// elected, while the node must not claim either. It waits for a leader that has
-	// fewer voters than this node knows of.
+	// Hopeless limits the wait when too many voters have died to elect a leader, and the node may
+	// not claim a generation. Waiting can still succeed if a leader has reduced the voter set
+	// without this node's knowledge.
 	Hopeless time.Duration
-	// Behind limits the wait for a message from the newer generation that the row
-	// shows. Then the node stops.
+	// Behind limits the wait for a message from a newer generation that appears in the row. The
+	// node stops when it expires.
 	Behind time.Duration
 }
 
-// Action is what to do.
+// Action is the kind of a [Step].
 type Action uint8
 
 // Actions.
 const (
-	// Wait and call the roll again.
+	// Wait repeats the roll call after a delay.
 	Wait Action = iota
-	// Follow the leader of a newer generation that has this node as a member.
+	// Follow joins the leader of a newer generation that lists this node as a member.
 	Follow
-	// Promise to leave this generation, and ask the others that answered to do the
-	// same.
+	// Promise leaves this generation permanently, and asks the nodes that replied to do the same.
 	Promise
 	// Form claims the next generation on the row and starts it from this node's log.
 	Form
-	// Stand for election: a quorum is here, no node has a session, and this node has
-	// the most up-to-date log. Raft would do so by itself, but some timeouts later.
+	// Stand starts an election without waiting for raft's timeouts. It is chosen if a quorum is
+	// reachable, no node has a session, and this node has the most up-to-date log.
 	Stand
-	// GiveUp stops the node, with the reason.
+	// GiveUp stops the node and reports the reason.
 	GiveUp
 	// Superseded stops the node because a newer generation runs without it.
 	Superseded
@@ -147,25 +144,26 @@ func (a Action) String() string {
 	return fmt.Sprintf("action(%d)", uint8(a))
 }
 
-// Step is what to do next, and why.
+// Step is a node's next action and the reason for it.
 type Step struct {
 	Action Action
-	// Leader and Generation to follow.
+	// Leader and Generation identify the leader to follow.
 	Leader     member.Node
 	Term       uint64
 	Generation uint64
 	// Ask lists the nodes to ask for a promise.
 	Ask []member.Node
-	// Confirmed is how long ago the old generation can have confirmed its last session;
-	// negative if it never did. It is 0 when Lossy.
+	// Confirmed is the minimum time since the old generation last confirmed a session. It is
+	// negative if the generation never confirmed one, and 0 if Lossy is set.
 	Confirmed time.Duration
 	// Lossy means that the last commits may be missing, so no session is granted before
 	// those of the old generation have expired.
 	Lossy bool
-	// Forcing means that the strategy lets this side claim. The caller measures for how
-	// long.
+	// Forcing is set if the strategy allows this side to claim a generation. The caller tracks the
+	// duration in Situation.Forcing.
 	Forcing bool
-	// Hopeless means that no way to continue is left. The caller measures for how long.
+	// Hopeless is set if this side has no way to continue. The caller tracks the duration in
+	// Situation.Hopeless.
 	Hopeless bool
 	// Leased means that this side may continue when the lease on the row has expired. That
 	// wait is not limited by Patience.
@@ -183,7 +181,7 @@ func Decide(s Situation) Step {
 	}
 	here := s.here()
 	ids := idsOf(here)
-	// These are asked about the few voters only.
+	// Linear searches are sufficient, because these functions are called only for voters.
 	isHere := func(id member.NodeID) bool { return slices.Contains(ids, id) }
 	isDead := func(id member.NodeID) bool { return !isHere(id) && slices.Contains(s.Dead, id) }
 	elsewhere := func(n member.Node) bool { return !isHere(n.ID) && !isDead(n.ID) }
@@ -227,7 +225,7 @@ func Decide(s Situation) Step {
 			return Step{Action: Wait, Leased: true, Reason: why + ", unless the lease on the claim expires first"}
 		}
 	}
-	// Are so many dead that waiting for the others is useless?
+	// Check whether too many voters are dead for the others to form a quorum.
 	if s.Row.Over(isDead) && !s.Row.Empty() {
 		return s.giveUpAfter(s.Patience.Hopeless, why, true)
 	}
@@ -267,9 +265,9 @@ func (s Situation) newer() (Step, bool) {
 		if own > s.Own.Generation && own >= s.Row.Generation {
 			reason = fmt.Sprintf("generation %d, in which this node takes part, has not sent its table", own)
 		}
-		// This time counts from when the newer row was first seen: this node may have
-		// been alone for long, and its own recent promise may have made the claim
-		// possible. The second limit bounds the wait in any case.
+		// Measure from the first read of the newer row, because this node may have lost its session
+		// long ago and only just enabled the claim with its promise. The second condition limits the
+		// total wait.
 		if s.Hopeless >= s.Patience.Behind || s.Alone >= s.Patience.Lost+s.Patience.Behind {
 			return Step{Action: Superseded, Hopeless: true, Reason: reason + ", and it does not answer"}, true
 		}
@@ -278,7 +276,7 @@ func (s Situation) newer() (Step, bool) {
 	return Step{}, false
 }
 
-// here returns the answers from this generation, this node's own first.
+// here returns the replies from this generation, starting with this node's own.
 func (s Situation) here() []Answer {
 	here := append(make([]Answer, 0, 1+len(s.Answers)), s.Own)
 	for _, a := range s.Answers {
@@ -309,8 +307,8 @@ func (s Situation) side(here []member.NodeID) sbr.Side {
 	return side
 }
 
-// force returns the next step towards a claim: first promises from all nodes here, then
-// the claim by the one with the most up-to-date log among those that are not leaving.
+// force returns the next step towards a claim. First, all reachable nodes promise. Then the
+// node with the most up-to-date log claims the row, excluding nodes that are leaving.
 func (s Situation) force(here []Answer, lossy bool, why string) Step {
 	staying := s.staying(here)
 	if len(staying) == 0 {
@@ -322,8 +320,8 @@ func (s Situation) force(here []Answer, lossy bool, why string) Step {
 			missing = append(missing, a.Node)
 		}
 	}
-	// A promise cannot be taken back: if a leader continues without a node that
-	// promised, that node can only restart.
+	// A promise is irrevocable. If a leader continues without a node that has promised, that node
+	// must restart.
 	overdue := s.Forcing >= s.Patience.Lost
 	if len(missing) > 0 && overdue {
 		return Step{Action: GiveUp, Forcing: true, Reason: fmt.Sprintf("%s has not promised to leave the generation after %v", missing[0], s.Forcing)}
@@ -354,7 +352,7 @@ func (s Situation) force(here []Answer, lossy bool, why string) Step {
 	return step
 }
 
-// staying returns the answers of the nodes that are not leaving.
+// staying returns the replies of the nodes that are not leaving.
 func (s Situation) staying(here []Answer) []Answer {
 	leaving := map[member.NodeID]bool{s.Own.Node.ID: s.Leaving}
 	for _, m := range s.Members {
@@ -365,8 +363,8 @@ func (s Situation) staying(here []Answer) []Answer {
 	return slices.DeleteFunc(slices.Clone(here), func(a Answer) bool { return a.Leaving || leaving[a.Node.ID] })
 }
 
-// shouldStand reports whether this node should stand for election: no node here has a
-// session, and of the voters here it has the most up-to-date log.
+// shouldStand reports whether this node should start an election. It should if no reachable
+// node has a session and it has the most up-to-date log among the reachable voters.
 func (s Situation) shouldStand(here []Answer) bool {
 	voters := IDs(s.Row.Registered())
 	var votes []Answer
@@ -387,9 +385,9 @@ func freshestOf(answers []Answer) Answer {
 	})
 }
 
-// confirmed returns the session floor of a lossless claim. Every quorum of the old
-// generation included one of the nodes here. Before a session was confirmed, that node
-// had heard the leader, or was the leader itself.
+// confirmed returns the session floor of a lossless claim. Every quorum of the old generation
+// included one of the nodes that replied. Each confirmation therefore required one of them to
+// hear from the leader or to be the leader.
 func confirmed(here []Answer) time.Duration {
 	age := time.Duration(-1)
 	for _, a := range here {

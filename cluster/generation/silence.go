@@ -48,8 +48,8 @@ func (s *Silence) Saw(r Row, now time.Time) {
 // to reach the store, too.
 func (s *Silence) Failed() { s.since = time.Time{} }
 
-// Accuse records that so many voters of the last row refuse connections that it should never be
-// written again.
+// Accuse records that the voters in the last row appear to have lost their quorum, based on
+// refused connections. If that is true, they will never write the row again.
 func (s *Silence) Accuse() { s.accused = true }
 
 // Confirmed reports whether r has been unchanged for at least d. It stays false for the rest of the

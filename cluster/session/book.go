@@ -28,8 +28,8 @@ type Book struct {
 	guarded  bool
 }
 
-// NewBook starts the record of a term that began at now. Members known to be absent get
-// no time to renew with this leader first.
+// NewBook returns a Book for a term that started at now. The members in absent get no grace
+// period for renewing with the new leader.
 func NewBook(t Timing, now time.Time, absent ...member.NodeID) *Book {
 	b := &Book{
 		t: t, began: now, since: now, judged: now,
@@ -50,8 +50,8 @@ func NewBook(t Timing, now time.Time, absent ...member.NodeID) *Book {
 // see [Floor]. Judge returns no verdict before it is set.
 func (b *Book) SetFloor(at time.Time) { b.floor, b.floorSet = at, true }
 
-// Renewed records the arrival of a member's renewal. It counts even if it is never
-// confirmed: then the leader only waits longer.
+// Renewed records the arrival of a member's renewal. Recording one that is never confirmed is
+// safe, because it only makes the leader wait longer.
 func (b *Book) Renewed(id member.NodeID, now time.Time) {
 	if b.ending[id] != 0 {
 		return
@@ -61,30 +61,30 @@ func (b *Book) Renewed(id member.NodeID, now time.Time) {
 	delete(b.mute, id)
 }
 
-// MayConfirm reports whether a renewal of the member may be confirmed: not while its
+// MayConfirm reports whether the member's renewals may be confirmed. It returns false while the
 // session is being revoked or its expiry is pending.
 func (b *Book) MayConfirm(id member.NodeID) bool { return !b.expiring[id] && b.ending[id] == 0 }
 
-// Cause is why a session is being revoked. There may be several causes at a time.
+// Cause is a set of reasons for revoking a session.
 type Cause uint8
 
 const (
-	// StuckMove: the member does not release a shard.
+	// StuckMove means that the member has failed to release a shard.
 	StuckMove Cause = 1 << iota
-	// Disconnected: the member and another one do not reach each other.
+	// Disconnected means that the member and another member cannot reach each other.
 	Disconnected
-	// Ordered: an operator wants the member down.
+	// Ordered means that an operator has asked to mark the member as down.
 	Ordered
 	unnamed
 )
 
-// Revoke revokes the session of a member that keeps renewing: from now on its renewals
-// neither count nor are confirmed, so the session runs out. Restore cancels that.
+// Revoke lets a member's session expire by ignoring its renewals. Restore cancels the
+// revocation.
 func (b *Book) Revoke(id member.NodeID, why Cause) { b.ending[id] |= why }
 
-// Restore takes back a cause of Revoke. When none is left, the member's renewals count
-// again. One that arrived meanwhile may be confirmed from now on, so the silence timer
-// restarts.
+// Restore removes a cause that was passed to Revoke. Once no cause remains, renewals are
+// accepted again. The silence timer then restarts, because a renewal that arrived during the
+// revocation may now be confirmed.
 func (b *Book) Restore(id member.NodeID, why Cause, now time.Time) {
 	switch had := b.ending[id]; {
 	case had&why == 0:
@@ -96,7 +96,7 @@ func (b *Book) Restore(id member.NodeID, why Cause, now time.Time) {
 	}
 }
 
-// Causes returns why the session of a member is being revoked, 0 when it is not.
+// Causes returns the reasons for revoking a member's session, or 0 if there are none.
 func (b *Book) Causes(id member.NodeID) Cause { return b.ending[id] }
 
 // Revoked returns the members whose sessions are being revoked for a cause, in order.
@@ -130,9 +130,9 @@ func (b *Book) Ended(id member.NodeID, now time.Time) bool {
 	return b.ending[id] != 0 && b.floorSet && b.Silence(id, now) > b.t.ExpireAfter()
 }
 
-// Sentence begins the expiry of a member's session: the command that ends it is about
-// to be proposed, and no renewal is confirmed until Settled. It returns false when the
-// expiry is pending already.
+// Sentence marks a session's expiry as pending. Call it before proposing the command that
+// expires the session. No renewal is confirmed until Settled is called. Sentence returns false
+// if the expiry is already pending.
 func (b *Book) Sentence(id member.NodeID) bool {
 	if b.expiring[id] {
 		return false
@@ -141,15 +141,15 @@ func (b *Book) Sentence(id member.NodeID) bool {
 	return true
 }
 
-// SentenceSilent is Sentence for a member with a Verdict. It also returns false when
-// the member has renewed since, because that renewal may already be confirmed.
+// SentenceSilent is like Sentence, for a member with a Verdict. It also returns false if the
+// member has renewed since the verdict, because that renewal may already be confirmed.
 func (b *Book) SentenceSilent(id member.NodeID, now time.Time) bool {
 	return b.Silence(id, now) > b.t.ExpireAfter() && b.Sentence(id)
 }
 
-// Settled ends the pending expiry of a member after its command was applied or refused.
-// Do not call it when the outcome is unknown: the command may still be committed, and
-// no renewal may be confirmed after it.
+// Settled clears a pending expiry after its command was applied or rejected. Do not call it if
+// the outcome is unknown, because the command may still be committed, and no renewal may be
+// confirmed after it.
 func (b *Book) Settled(id member.NodeID) { delete(b.expiring, id) }
 
 // Forget drops a member that was removed.
@@ -160,13 +160,13 @@ func (b *Book) Forget(id member.NodeID) {
 	delete(b.ending, id)
 }
 
-// MayOpen reports whether this leader may open a held generation (table.Table.Held):
-// every session that was confirmed before its term has expired by any clock. No renewal
-// may be confirmed before the Open command is applied.
+// MayOpen reports whether this leader may open a held generation (table.Table.Held). This is
+// safe once all sessions confirmed before its term have expired on every clock. No renewal may
+// be confirmed before the Open command is applied.
 func (b *Book) MayOpen(now time.Time) bool { return now.Sub(b.began) >= b.t.ExpireAfter() }
 
-// Suspended reports whether a member must get no shards now because it may be gone: its
-// session has expired or is being revoked, or it missed two renewals.
+// Suspended reports whether a member is currently ineligible for new shards. This is the case
+// if its session has expired or is being revoked, or if it has missed two renewals.
 func (b *Book) Suspended(id member.NodeID, now time.Time) bool {
 	return b.expiring[id] || b.mute[id] || b.ending[id] != 0 || b.Missing(id, now)
 }
@@ -186,9 +186,8 @@ func (b *Book) Missing(id member.NodeID, now time.Time) bool {
 // Heard reports whether the member has renewed its session in this term.
 func (b *Book) Heard(id member.NodeID) bool { return !b.last[id].IsZero() }
 
-// Silence returns how long a member has been silent: since the latest time at which it
-// may have sent a renewal that was confirmed, by this leader or an earlier one. A pause of
-// this leader ends the silence of all members.
+// Silence returns the time since the member last may have sent a renewal that this or an
+// earlier leader confirmed. If this leader is paused, the measurement restarts for all members.
 func (b *Book) Silence(id member.NodeID, now time.Time) time.Duration {
 	since := b.last[id]
 	for _, t := range [...]time.Time{b.floor, b.awake} {
@@ -199,8 +198,7 @@ func (b *Book) Silence(id member.NodeID, now time.Time) time.Duration {
 	return now.Sub(since)
 }
 
-// Held is a member and the number of shards that it owns. (A held generation is
-// something else, see MayOpen.)
+// Held is a member and the number of shards that it owns. It is unrelated to held generations.
 type Held struct {
 	member.Member
 	Owned int
@@ -213,32 +211,30 @@ type Verdict struct {
 	Silent time.Duration
 	// Owned is the number of its shards.
 	Owned int
-	// Down means that it has been silent for StableAfter longer, so the split-brain
-	// resolver decides about it. Otherwise only its session expires, so that its shards
-	// can move.
+	// Down is set if the member has stayed silent for a further StableAfter, so the split-brain
+	// resolver must decide whether to remove it. Otherwise only its session expires, which lets
+	// its shards move.
 	Down bool
 }
 
 // Judgement is the result of one check of the members.
 type Judgement struct {
-	// Verdicts in the order of the members. Follow each by a Sentence immediately, or by a
-	// SentenceSilent later; otherwise the next check returns it again.
+	// Verdicts are in member order. For each one, call Sentence immediately or SentenceSilent
+	// later. Otherwise the next check returns it again.
 	Verdicts []Verdict
-	// Note explains why verdicts were postponed. It is given once, else "".
+	// Note explains why verdicts were postponed. It is set only the first time.
 	Note string
-	// Forgiven is how long the leader itself was paused, if it was: all silence timers
-	// restart then.
+	// Forgiven is how long the leader was paused, or 0. A pause restarts all silence timers.
 	Forgiven time.Duration
 }
 
-// Judge checks all members. Call it at least every tick. A leader whose call comes more
-// than late after the last one was paused itself, and all members only seem silent to
-// it.
+// Judge checks all members for silence. Call it at least once per tick. If the interval between
+// two calls exceeds late, Judge assumes that the leader was paused and does not blame the
+// members.
 //
-// The mass-down guard: when more than half of the members seem silent, and this leader
-// was recently delayed by at least half of late, it is more likely that this leader
-// receives nothing. Then sessions expire StableAfter later, and members are downed
-// twice StableAfter later.
+// If more than half of the members appear silent and the leader was recently delayed by at
+// least late/2, the leader is the more likely cause. Judge then postpones session expiry by
+// StableAfter, and marking members as down by twice StableAfter.
 func (b *Book) Judge(now time.Time, members []Held, late time.Duration) Judgement {
 	var j Judgement
 	if d := now.Sub(b.judged); d > late {

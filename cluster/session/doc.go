@@ -1,27 +1,26 @@
-// Package session has the rules of sessions, a node's time-bounded right to execute
-// entities (a lease), without a clock: how long the node may execute, and how long the
-// leader must wait.
+// Package session implements the timing rules for sessions. A session is a lease that allows a node to
+// run entities. The rules determine how long the node may run them, and how long the leader must wait
+// before reassigning its shards.
 //
 //	node    sent ├──────────── TTL ───────────┤ over
 //	leader        arrived ├──────── TTL x 1.04 ───────┤ Expire: shards move
 //
-// The node counts [Timing.TTL] from when it sent a renewal ([Extend]). The leader
-// counts [Timing.ExpireAfter] from when the renewal arrived, and confirms it only by a
-// commit that starts after that. The node starts counting earlier and counts less time,
-// by more than two clocks can drift apart whose rates are within [ClockRate] of true
-// time. So the node stops before its shards move, whatever is delayed, lost or paused
-// in between. The clocks' times of day do not matter.
+// The node measures [Timing.TTL] from the time it sent a renewal ([Extend]). The leader measures
+// [Timing.ExpireAfter] from the time the renewal arrived, and confirms the renewal only with a commit
+// that starts afterwards. The node's interval starts earlier and is shorter, by a margin that exceeds
+// the drift between two clocks within [ClockRate] of true time. The node therefore stops before its
+// shards move, regardless of delays, lost messages and pauses. The clocks need not agree on the time of
+// day.
 //
-// A [Book] is the leader's record of the members' sessions in one term. The session
-// floor bounds what earlier leaders may have confirmed; a [Floor] computes it from the
-// answers of a majority of the voters.
+// A [Book] is the leader's record of the members' sessions in one term. The session floor is the latest
+// time at which an earlier leader may have confirmed a session. A [Floor] computes it from the replies
+// of a majority of the voters.
 //
-// A generation is held when it may lack the last commits of the previous one, or when
-// it started from scratch while sessions of an earlier one may still be valid. Before
-// any leader confirms a session in it, one of its leaders has to wait for
-// [Timing.ExpireAfter] in its term and commit that the generation is open
+// A generation is "held" if it may lack the last commits of its predecessor, or if it started from
+// scratch while older sessions may still be valid. No session is confirmed in a held generation until
+// one of its leaders has waited for [Timing.ExpireAfter] within its term and committed an Open command
 // ([Book.MayOpen]).
 //
-// The package is pure: it starts no goroutine and reads no clock. Its values
-// are not safe for concurrent use.
+// The package is pure: it starts no goroutine and reads no clock. Its values are not safe for
+// concurrent use.
 package session

@@ -2,13 +2,13 @@ package session
 
 import "time"
 
-// ClockRate is the largest deviation of a clock's rate from true time: 2 %, a hundred
-// times more than clock synchronization causes.
+// ClockRate is the maximum tolerated error in a clock's rate. At 2%, it is a hundred times the
+// error that clock synchronization causes.
 const ClockRate = 0.02
 
-// Timing of sessions. Package cluster has the defaults.
+// Timing holds the durations that govern sessions. Package cluster defines the defaults.
 type Timing struct {
-	// TTL is how long a node may execute after it sent a confirmed renewal.
+	// TTL is how long a node may run entities after sending a renewal that is confirmed.
 	TTL time.Duration
 	// Renew is the time between renewals.
 	Renew time.Duration
@@ -26,12 +26,12 @@ func (t Timing) ExpireAfter() time.Duration { return Outlast(t.TTL) }
 // clocks within [ClockRate] of true time differ by at most (1+0.02)/(1-0.02) < 1.041.
 func Outlast(d time.Duration) time.Duration { return d * 1041 / 1000 }
 
-// Grace returns how long a new leader waits for members to renew with it before it
-// judges them. It announces itself immediately, and they renew when they hear of it.
+// Grace returns how long a new leader waits for renewals before checking for silent members.
+// The leader announces itself immediately, and members renew in response.
 func (t Timing) Grace() time.Duration { return 2 * t.Renew }
 
-// Extend returns the end of a session after the confirmation of a renewal sent at sent.
-// until is its previous end.
+// Extend returns a session's expiry time after a confirmed renewal. until is the previous
+// expiry time, and sent is the time at which the renewal was sent.
 func Extend(until, sent time.Time, ttl time.Duration) time.Time {
 	if end := sent.Add(ttl); end.After(until) {
 		return end
@@ -39,7 +39,7 @@ func Extend(until, sent time.Time, ttl time.Duration) time.Time {
 	return until
 }
 
-// Counts reports whether a confirmed renewal is valid on a node that has applied the
-// table up to applied, when the member's session last expired at index expired. The
-// node must first have seen in its table that its shards moved.
+// Counts reports whether a node may use a confirmed renewal. applied is the index of the node's
+// table, and expired is the index at which its session last expired. The node must apply that
+// expiry first, so that it knows that it has lost its shards.
 func Counts(applied, expired uint64) bool { return applied >= expired }

@@ -5,20 +5,20 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-// Command changes the table. The implementations are the structs of this file.
+// A Command changes the table. All implementations are in this file.
 type Command interface{ command() }
 
 // Form is the first command of a generation.
 type Form struct {
 	Generation uint64
-	// Settings that every member must share, by name.
+	// Settings holds the values that must be equal on all members, by name.
 	Settings map[string]string
 	// Types are the entity types and their numbers of shards.
 	Types map[string]int
-	// Roles are the roles that members need to own shards of a type. Types that need
-	// none are missing.
+	// Roles maps each entity type to the role required to host it. Types without a role are
+	// omitted.
 	Roles map[string]string
-	// Member forms the cluster. It is Up immediately.
+	// Member is the founding member. Its status is Up immediately.
 	Member member.Member
 	// Held means that sessions of an earlier generation may still be valid, see [Open].
 	Held bool
@@ -40,31 +40,31 @@ type Expire struct{ ID member.NodeID }
 // Place applies placement operations.
 type Place struct{ Ops []placement.Op }
 
-// Cordon sets whether a member may get shards. It lasts until the member is removed.
+// Cordon controls whether shards may be assigned to a member. The setting is kept until the
+// member is removed.
 type Cordon struct {
 	ID    member.NodeID
 	Level placement.Cordon
 }
 
-// Recover is the first command of a generation that continues an earlier one that lost
-// its quorum. Members stay. Shards keep their owners under new epochs, and moves in
-// progress are cancelled.
+// Recover is the first command of a generation whose predecessor lost its quorum. It keeps the
+// members and shard owners, assigns new epochs, and cancels moves in progress.
 type Recover struct {
 	Generation uint64
-	// Table of the earlier generation, from its most up-to-date survivor.
+	// Table is the previous generation's table, from its most up-to-date survivor.
 	Table Snapshot
 	// Held means that the table may lack the last commits, so that unknown sessions may
 	// still be valid, see [Open]. The new generation is also held when Table is.
 	Held bool
 }
 
-// Open declares that all sessions of earlier generations have expired. In a held
-// generation no session is granted before it. It is a command so that later leaders,
-// and a successor generation, wait as well.
+// Open declares that all sessions of earlier generations have expired. A held generation grants
+// no sessions until then. Open is replicated so that later leaders and successor generations
+// know whether they must still wait.
 type Open struct{}
 
-// Dissolve ends the generation on this side because the split-brain resolver decided
-// so: no session is confirmed any more.
+// Dissolve stops the generation on this side of a partition, as decided by the split-brain
+// resolver. No sessions are confirmed afterwards.
 type Dissolve struct{ Reason string }
 
 func (Form) command()      {}

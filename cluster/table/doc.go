@@ -1,11 +1,11 @@
-// Package table is the replicated table of a cluster as a pure state machine: its
-// members, the settings that all of them share, and the owners of all shards. Every
-// replica applies the same commands at the same indexes and so gets the same table.
+// Package table implements a cluster's replicated table as a state machine. The table contains the
+// members, their shared settings and the owner of each shard. Replicas stay identical because they
+// apply the same commands at the same indexes.
 //
-// The safety rules are checked here, where no race is possible: a status changes only
-// as the life cycle in package member allows. A shard leaves its owner only when the
-// owner released it, or when the leader declared the owner's session expired ([Expire])
-// or the owner down.
+// Commands are applied sequentially, so the safety rules are checked here, without races. A member's
+// status must follow the life cycle in package member. A shard leaves its owner only if the owner
+// releases it, the leader declares the owner's session expired ([Expire]), or the leader marks the
+// owner as down.
 //
 // The package is pure: it starts no goroutine and reads no clock.
 package table

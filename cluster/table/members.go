@@ -7,9 +7,8 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// members holds the members by id and in address order. A change costs a search instead
-// of a sort, because every node of a large cluster applies every change of every
-// member.
+// members indexes the members by ID and by address. Updates use a search instead of sorting
+// again, because every node of a large cluster applies every membership change.
 type members struct {
 	byID    map[member.NodeID]member.Member
 	ordered []member.Member

@@ -8,14 +8,12 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-// The table has the entity types of its members. Members of the first release do not
-// report their types: they have all types of the table, and their own table cannot
-// follow a change. So the types must not change while one of them is a member; the
-// leader refuses nodes that would add a type.
+// The table contains the entity types that its members report. Members running release 1 report
+// none and are assumed to have all of them. They cannot apply type changes, so while such a
+// member exists, the leader rejects nodes that would add a type.
 
-// meet registers the types of a new member that the table does not have. Members that
-// reported no types joined through a leader of the first release; they have the types
-// up to now.
+// meet adds a new member's unknown types to the table. Members that reported no types joined
+// through a release 1 leader, and are assumed to have the types registered so far.
 func (t *Table) meet(d *Delta, known []member.Type) error {
 	news := slices.DeleteFunc(slices.Clone(known), func(k member.Type) bool { return t.Types[k.Name] > 0 })
 	if len(news) == 0 {
@@ -61,8 +59,8 @@ func (t *Table) forgetTypes(d Delta) {
 	}
 }
 
-// resizeTypes changes the number of shards of a type to the one that its members want,
-// once all its shards have been released.
+// resizeTypes applies the shard count that a type's members request, once all of its shards
+// have been released.
 func (t *Table) resizeTypes(d *Delta) {
 	if len(d.Members)+len(d.Shards) == 0 {
 		return

@@ -1,5 +1,4 @@
-// Command chaos breaks a bank on purpose while clients use it, and checks that no
-// promise was broken.
+// Command chaos injects faults into the demo bank under load, and checks that its guarantees hold.
 package main
 
 import (

@@ -1,7 +1,7 @@
 //go:build linux
 
-// Command ecslab runs a service as ECS on Fargate and a Network Load Balancer do, on
-// one Linux machine, from its CloudFormation template, and breaks things on order:
+// Command ecslab simulates ECS on Fargate and a Network Load Balancer on one Linux machine. It
+// runs a service from its CloudFormation template and injects faults on request:
 //
 //	sudo ecslab up --program .bin/demo-bank --compress 10
 //	sudo ecslab status

@@ -1,20 +1,19 @@
-// Package api serves the AWS APIs that nodes and operators of the lab ask, by the
-// JSON protocol that the SDKs speak: ECS, Cloud Map's DiscoverInstances, and the
-// Systems Manager's GetParameter(s).
+// Package api simulates the AWS APIs that the lab's nodes and operators call: ECS, Cloud Map's
+// DiscoverInstances, and Systems Manager's GetParameter and GetParameters. It uses the JSON protocol of
+// the SDKs.
 //
 //	unmodified SDK ──AWS_ENDPOINT_URL──> [Server] ──> [Backend]: the lab
 //
-// Answers are as the API's: pages, failures instead of errors for tasks that are
-// not known, error codes by name. They may be old, each caller's by a time of its
-// own; and [Switches] refuse requests as throttled or denied, or let them wait.
+// As on AWS, responses are paginated, errors have named codes, and unknown tasks are reported as
+// failures instead of errors. Responses can be stale, with a different lag for each caller. [Switches]
+// throttle, deny or delay requests.
 //
 // # Guarantees
 //
-//  1. The SDK understands it.
-//  2. Switches do what AWS would.
+//  1. The unmodified SDK can read the responses.
+//  2. Switches produce the same errors as AWS.
 //
-// Signatures are not checked. [The ECS lab compared with AWS] tells what else is not like
-// AWS.
+// Signatures are not checked. See [The ECS lab compared with AWS] for the other differences from AWS.
 //
 // [Server] is safe for concurrent use.
 //

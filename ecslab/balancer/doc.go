@@ -1,6 +1,6 @@
-// Package balancer decides as a Network Load Balancer does: which targets are
-// healthy, which of them get new flows, and whose flows are reset. It sends no
-// packet itself; the rules that do are written by [Node.Rules].
+// Package balancer models a Network Load Balancer. It decides which targets are healthy, which receive
+// new flows, and which flows are reset. It does not forward packets; [Node.Rules] generates the
+// forwarding rules.
 //
 //	           checks pass                  checks fail
 //	initial ───────────────> healthy ────────────────────> unhealthy.draining
@@ -9,21 +9,21 @@
 //	                            │ checks pass: healthy again
 //	any ──Deregister──> draining ──deregistration delay──> unused (gone)
 //
-// Every node of the balancer checks every target, and a target is what most of its
-// checkers say. What a change of state means for new flows reaches the nodes late,
-// by [Propagation]: users measured half a minute for a target that is unhealthy,
-// and two for one that is deregistered, whatever its delay.
+// Every balancer node checks every target, and the majority determines the target's state. A state
+// change affects new flows only after a delay ([Propagation]). AWS users have measured half a minute
+// for an unhealthy target, and two minutes for a deregistered one, regardless of its deregistration
+// delay.
 //
 // # Guarantees
 //
-//  1. A target gets no new flow before the healthy threshold, and none later than the
-//     propagation after it is unhealthy or deregistered.
-//  2. When no target is healthy all of them get flows.
-//  3. Flows of unhealthy and of deregistered targets are reset if, and only if, the target
-//     group says so.
-//  4. Most checkers decide: one cut zone makes no target of another unhealthy.
+//  1. A target receives no new flows before it reaches the healthy threshold. Once it is unhealthy or
+//     deregistered, it receives none after the propagation delay.
+//  2. If no target is healthy, all targets receive flows.
+//  3. Flows to unhealthy or deregistered targets are reset if and only if the target group is
+//     configured to do so.
+//  4. Isolating one zone does not make targets in other zones unhealthy.
 //
-// The package has no clock; it is not safe for concurrent use.
+// The package reads no clock and is not safe for concurrent use.
 package balancer
 
 // Tests for the statements in the package comment:

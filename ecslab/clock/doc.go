@@ -1,11 +1,10 @@
-// Package clock makes the wall clock of one running process wrong, also of a static
-// Go program, which asks no library that could be replaced.
+// Package clock shifts the wall clock of one running process. It also works for static Go programs,
+// which have no C library to replace.
 //
-// Programs read clocks by a function that the kernel maps into each of them (the
-// vDSO). [Set] makes it, in that process alone, jump to a few instructions in the
-// unused end of the mapping, which ask the kernel and add an offset. The monotonic
-// clock stays true, as when an operator or a time server steps a clock. Time
-// namespaces do not help: they move only the monotonic clock.
+// Programs read the time through the vDSO, which the kernel maps into each process. [Set] patches one
+// process's vDSO to jump to a few instructions in the unused end of the mapping, which call the kernel
+// and add an offset. The monotonic clock is unaffected, as when an operator or a time server steps the
+// clock. Time namespaces cannot do this, because they shift only the monotonic clock.
 //
-// Works on Linux on amd64, as root; [Missing] says so.
+// The package requires root on linux/amd64. [Missing] reports unmet requirements.
 package clock

@@ -1,7 +1,7 @@
-// Package database runs a PostgreSQL server of its own as a task of an
-// [github.com/holdfast-go/holdfast/ecslab/vpc.VPC], and breaks its link.
+// Package database runs a private PostgreSQL server as a task of a
+// [github.com/holdfast-go/holdfast/ecslab/vpc.VPC], and injects faults into its network link.
 //
-// Its data is in memory and ends with the program. Like every PostgreSQL it does not
-// run as root: it is started as the user postgres, or nobody. Needs the server's
-// programs (Debian: apt-get install postgresql).
+// The data is kept in memory and is lost when the program exits. PostgreSQL cannot run as root, so the
+// server runs as the user postgres or nobody. It must be installed (on Debian: apt-get install
+// postgresql).
 package database

@@ -1,11 +1,10 @@
-// Command footprint measures the memory of a demo-bank in the smallest task that
-// Fargate sells: a quarter of a CPU and 512 MB, by cgroups.
+// Command footprint measures the demo bank's memory use in the smallest Fargate task. It uses cgroups
+// to limit the node to a quarter of a CPU and 512 MB.
 //
 //	idle      a node alone in its cluster, with no account in memory
 //	accounts  the same with 100,000 accounts in memory, each of which has a posting
 //
-// Both are read as the resident memory of the process, now and at its highest. The
-// accounts are made within the two minutes after which an idle one would leave
-// memory, which a quarter of a CPU is too slow for: while that lasts the node may use
-// a whole one. The journal is a file below -logs, not in memory.
+// For both cases, it reports the current and peak resident memory. All accounts must be created within
+// two minutes, before idle ones are passivated, so the node may use a whole CPU during that phase. The
+// journal is a file in the -logs directory.
 package main

@@ -1,21 +1,20 @@
-// Command formation starts many nodes at once, on real processes with an address
-// each (ecslab/vpc), while discovery answers each of them something else, and looks
-// whether they form one cluster.
+// Command formation checks that nodes form a single cluster when they start simultaneously and get
+// inconsistent discovery results. Each node is a real process with its own address (see ecslab/vpc).
 //
 //	demo-bank  demo-bank  demo-bank  …  30 of them     a task each, three zones
 //	    │          │          │                        one SQLite file: the claim
 //	    └── ListTasks, DescribeTasks ──> an ECS that, for the first seconds,
 //	                                     tells each caller of other tasks
 //
-// The nodes run the real discovery through the unmodified SDK, which AWS_ENDPOINT_URL
-// sends to an endpoint of this program. Run after run takes another way of differing
-// (internal/testkit/findtest) and another number of required contact points.
+// The nodes use real discovery and the unmodified SDK, which AWS_ENDPOINT_URL directs to this program.
+// Each run uses a different kind of inconsistency (see internal/testkit/findtest) and a different
+// number of required contact points.
 //
-// A run is good when exactly one node has formed a cluster, and every node sees all
-// the others up in its generation. A node that ends is started again, as ECS does it,
-// up to a third of them, and what it said is printed. With -without-claim each node has a file of its
-// own, so that no claim binds them: with as many required contact points as there are
-// nodes one forms, and the others are refused, because their stores are not that
-// cluster's; with two required, two form, and the program fails when it does not see
-// those two.
+// A run passes if exactly one node forms a cluster and every node sees all others as up in its
+// generation. As on ECS, nodes that exit are restarted, up to a third of them, and their output is
+// printed.
+//
+// With -without-claim, each node has its own store, so there is no shared claim. If all nodes are
+// required as contact points, one forms a cluster and rejects the others because their stores differ.
+// If only two are required, two clusters must form, or the command fails.
 package main

@@ -1,27 +1,24 @@
-// Package kubelet runs a small Kubernetes cluster on one Linux machine. The control plane
-// is the real one, on loopback: API server, etcd, and the controllers of Deployments,
-// ReplicaSets, StatefulSets and endpoints. This package plays the scheduler, and the machines
-// that pods run on:
+// Package kubelet runs a small Kubernetes cluster on one Linux machine. A real control plane
+// runs on loopback: the API server, etcd, and the controllers for Deployments, ReplicaSets,
+// StatefulSets and endpoints. This package simulates the scheduler and the worker machines:
 //
 //	kubectl ──> API server <── controllers
 //	                 ^
 //	                 │ pods, status, endpoints
 //	              kubelet ──> pods: real processes in namespaces of their own (ecslab/task)
 //
-// What a machine does:
+// A simulated machine behaves as follows:
 //
-//   - A pod that was put on it gets an address, its environment, its secrets
+//   - A scheduled pod gets an address, its environment, its secrets
 //     and a token, and its container's process is started.
-//   - Its probes are asked, and its status is reported. A process that ends is started again.
+//   - The pod's probes are run, and its status is reported. A process that exits is restarted.
 //   - A pod that is deleted gets SIGTERM, and SIGKILL after its grace period.
-//   - [Kubelet.Endpoints] has the addresses of a Service that clients are sent to, as late as
-//     kube-proxy learns of them.
+//   - [Kubelet.Endpoints] returns the addresses of a Service, with kube-proxy's propagation delay.
 //
-// Pods reach the API server at 127.0.0.1, where each has a way to it: nothing outside of
-// the namespaces is ever contacted.
+// Each pod reaches the API server through a forwarder on 127.0.0.1. Nothing outside the
+// namespaces is contacted.
 //
-// Not played: images and their registries, network policies, disks, and limits of CPU and
-// memory.
+// Images, registries, network policies, disks, and CPU and memory limits are not simulated.
 //
 // The programs of the control plane are built by '.ci/run kubernetes'. Needs root.
 package kubelet

@@ -1,6 +1,5 @@
-// Package lab is a stand-in for ECS on Fargate and a Network Load Balancer, on one
-// Linux machine: what runs a service there, with the settings of its CloudFormation
-// template, and what can go wrong with it.
+// Package lab simulates ECS on Fargate and a Network Load Balancer on one Linux machine. It runs a
+// service with the settings from its CloudFormation template, and injects faults.
 //
 //	clients (this program) ──> NLB nodes, one a zone ──> tasks: real processes in
 //	                           (checks, flows, resets)    namespaces of their own
@@ -9,25 +8,26 @@
 //	   (desired, percents, breaker,   ^                      v
 //	    zones, replacement)           └──────── the lab's state ──> timeline, logs
 //
-// [New] builds the network, [Lab.Run] runs the service until its context ends, and
-// all other methods may be called meanwhile. The program must call [Enter] first.
+// The program must call [Enter] first. [New] builds the network, and [Lab.Run] runs the service until
+// its context is done. All other methods may be called concurrently with Run.
 //
-// The decisions are in pure packages: ecslab/service for the scheduler, ecslab/balancer for
-// the load balancer; this package has their clocks, processes and packets.
-// [The ECS lab compared with AWS] tells what is like AWS and what is not.
+// The pure packages ecslab/service and ecslab/balancer make the decisions of the scheduler and the load
+// balancer. This package provides their clocks, processes and networking. See [The ECS lab compared
+// with AWS] for a comparison with AWS.
 //
 // # Guarantees
 //
-//  1. The deployed service forms a cluster by the ECS API and serves through the load
+//  1. The deployed service forms a cluster through the ECS API, and serves requests through the load
 //     balancer.
-//  2. Replacing all tasks at 200 % fails no request, with connections kept and without.
-//  3. What is broken is replaced or healed.
-//  4. Nothing of it is left when the program ends: it is all in namespaces of its own
-//     (package vpc).
+//  2. Replacing all tasks with a maximum of 200% fails no request, with or without keep-alive
+//     connections.
+//  3. Failed components are replaced or repaired.
+//  4. Nothing remains after the program exits, because the lab runs in private namespaces (see package
+//     vpc).
 //
 // # Faults
 //
-// Each fault has an end, and [Lab.Heal] ends all of them, also after errors.
+// Every fault can be reverted. [Lab.Heal] reverts all of them, even after errors.
 //
 // [The ECS lab compared with AWS]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/lab.md
 package lab

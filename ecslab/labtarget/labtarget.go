@@ -1,7 +1,7 @@
 //go:build linux
 
-// Package labtarget lets the scenarios of package chaos run on a lab: it is a
-// chaos.Target whose clients send their requests to the lab's load balancer.
+// Package labtarget adapts a lab to the chaos.Target interface. Clients send their requests to the
+// lab's load balancer.
 package labtarget
 
 import (

@@ -7,11 +7,10 @@
 //	    │
 //	light load, and one deposit into each shard that is concerned
 //
-// docs/reference/recovery-times.md says what each row means and how to run it.
+// docs/reference/recovery-times.md explains each row and how to run it.
 //
-// The load is an open loop: it sends at a constant rate, whether or not answers
-// come, and counts from when a request was to begin. It sends to nodes that say
-// they are ready, asked every 100 ms, and it never repeats a request. Shards count
-// as served when a deposit into each has been acknowledged; those deposits are sent
-// at the moment of the fault, all at once, and repeated until they are.
+// The load is an open loop with a constant rate and no retries. Latency is measured from the
+// scheduled time of each request. Requests go to ready nodes, whose readiness is polled every
+// 100 ms. At the moment of the fault, one deposit is sent to each affected shard and retried
+// until it succeeds. The cluster has recovered when all of these deposits are acknowledged.
 package main

@@ -1,10 +1,9 @@
-// Package resolver is the DNS server of the lab: Cloud Map's and the load
-// balancer's names, as Route 53 answers them.
+// Package resolver is the lab's DNS server. It resolves Cloud Map and load balancer names as Route 53
+// does.
 //
-// An answer has at most eight addresses ([MaxAnswers]), in an order of its own. A name that
-// exists without an address has an empty answer, one that does not is NXDOMAIN.
-// [Server.Hold] goes on with the answers of that moment, and [Server.Silence] answers
-// nothing.
+// A response has at most eight addresses ([MaxAnswers]), in varying order. A name without addresses
+// gets an empty response, and an unknown name gets NXDOMAIN. [Server.Hold] freezes the current records,
+// and [Server.Silence] stops all responses.
 //
 // [Server] is safe for concurrent use.
 package resolver

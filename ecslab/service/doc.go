@@ -1,5 +1,5 @@
-// Package service decides as the ECS service scheduler does: which tasks to start
-// and which to stop. It acts on nothing.
+// Package service models the ECS service scheduler. It decides which tasks to start and stop, and the
+// caller executes the decisions.
 //
 //	tasks, time ──Step──> start a task in zone 2, stop task x because …
 //
@@ -9,23 +9,19 @@
 //	                        v
 //	                     FAILED ──rollback──> a deployment of the last one that completed
 //
-// A deployment keeps at least minimum percent of the desired tasks healthy, and
-// runs at most maximum percent of them. A task is healthy when the container's
-// check and the load balancer say so; one that either calls unhealthy after the
-// grace period is replaced, by a task that is started first if there is room. New
-// tasks go where the fewest are. A protected task is not stopped by a deployment
-// or a scale-in.
+// A deployment keeps at least the minimum percentage of the desired tasks healthy, and runs at most the
+// maximum percentage. A task is healthy if it passes the checks of both the container and the load
+// balancer. If either reports it as unhealthy after the grace period, it is replaced. The replacement
+// starts first if the maximum allows it. New tasks are placed in the zone with the fewest tasks.
 //
 // # Guarantees
 //
-//  1. Never fewer healthy tasks than the minimum by the controller's own doing, and never
-//     more than the maximum.
-//  2. A deployment whose tasks fail is given up and rolled back.
-//  3. A dead task is replaced, and so is an unhealthy one.
-//  4. Protected tasks are left alone.
+//  1. The controller never reduces the healthy tasks below the minimum, and never exceeds the maximum.
+//  2. A deployment whose tasks fail is rolled back.
+//  3. Dead and unhealthy tasks are replaced.
+//  4. Deployments and scale-ins do not stop protected tasks.
 //
-// Not guaranteed: the choice among equals is that of this package; AWS does not
-// tell its own.
+// Ties may be broken differently than on AWS, which does not document its rule.
 package service
 
 // Tests for the statements in the package comment:

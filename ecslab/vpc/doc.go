@@ -1,6 +1,5 @@
-// Package vpc makes a small virtual private cloud on one Linux machine: zones, a
-// router, and tasks that each have an address of their own, as on ECS with awsvpc
-// networking; and it cuts what connects them.
+// Package vpc simulates a small virtual private cloud with network faults on one Linux machine. It has
+// zones, a router, and an address for each task, like ECS with awsvpc networking.
 //
 //	the program itself          task       task          task
 //	(client, 10.77.9.2)        10.77.1.2  10.77.1.3     10.77.2.2
@@ -9,43 +8,39 @@
 //	       └──────────── router ────────┴──────────────────┴──────────┘
 //	                     every packet passes here, and cuts drop it here
 //
-// [Enter] starts the program a second time in mount, network and process
-// namespaces of its own; [New] builds the network in there. Nothing outside is
-// touched. The program is process 1 of its namespaces: when it ends, for whatever
-// reason, the kernel kills all it has started and takes the network away.
+// [Enter] re-executes the program in private mount, network and process namespaces, and [New] builds
+// the network inside them. The host is not modified. The program is process 1 of its namespaces, so
+// whenever it exits, the kernel kills its children and removes the network.
 //
-// Needs root, and the programs that [Missing] names.
+// The package requires root and the programs that [Missing] reports.
 //
-// # Faults look as they do on AWS
+// # Faults
 //
-// A packet that is cut is dropped without a word: the router sends no ICMP errors,
-// and knows the link address of each task, so that no lookup fails either. Also
-// tasks of one zone reach each other by the router only, as a VPC routes every
-// packet, so that any task can be cut from any other.
+// As on AWS, a partition drops packets silently. The router sends no ICMP errors, and address
+// resolution cannot fail because the router knows the link address of each task. Traffic within a zone
+// also passes through the router, so any two tasks can be separated.
 //
-//   - [OneWay] and [Between] cut sets of tasks and zones from each other; both
-//     halves of Between still see who is in neither: a bridge.
-//   - [Zone.Prefix] cuts all tasks of a zone, [VPC.Others] names all but one's own.
-//   - [VPC.Vanish] takes the cable out of a task; its processes go on.
-//   - [VPC.Slow] delays or loses packets of some ways, without netem, which kernels
-//     in containers often lack: the firewall loses them, and a TUN device of this
-//     program holds them back.
-//   - [VPC.Refuse] is the exception: it rejects connections to running tasks.
-//   - [VPC.Uncut] and [VPC.Return] end these, [VPC.Heal] all of it.
+//   - [OneWay] and [Between] separate sets of tasks or zones. Both sides of Between can still reach
+//     tasks that are in neither set.
+//   - [Zone.Prefix] selects all tasks of a zone, and [VPC.Others] selects the other zones and this
+//     program.
+//   - [VPC.Vanish] disconnects a task while its processes keep running.
+//   - [VPC.Slow] delays or drops packets on selected paths. It uses a TUN device and the firewall,
+//     because netem is often unavailable in containers.
+//   - [VPC.Refuse] is the only fault that is not silent: it rejects connections to running tasks.
+//   - [VPC.Uncut] and [VPC.Return] revert individual faults, and [VPC.Heal] reverts all of them.
 //
-// The program itself also has addresses for a resolver and for APIs, in a network
-// of their own ([Services]), so that they can be cut from tasks while clients are
-// not.
+// The resolver and the APIs have addresses in a separate network ([Services]), so they can be made
+// unreachable without affecting clients.
 //
-// A process that is killed is another thing: its address still answers, by
-// refusing connections.
+// Killing a process does not silence its address, which then refuses connections.
 //
 // # Guarantees
 //
-//  1. Cuts are silent, in the direction asked for, also inside a zone.
-//  2. A task that vanished is silent, and is back as it was after Heal.
-//  3. Slow and lossy ways are so in the direction asked for, others are not.
-//  4. When the program is killed nothing is left.
+//  1. Partitions are silent and apply in the requested direction, even within a zone.
+//  2. A disconnected task is silent, and Heal restores it unchanged.
+//  3. Delay and loss affect only the requested paths and directions.
+//  4. Nothing remains after the program is killed.
 //
 // # Concurrency
 //

@@ -5,9 +5,9 @@
 //	              │                        │
 //	              └──────── oracle ────────┘
 //
-// One seed decides the number of nodes, the timing profile, the faults, their times and
-// victims, and what the callers call. After the last fault the cluster must recover and
-// serve every shard. Then the journal is compared with the replies that the callers got.
+// A seed determines the number of nodes, the timing profile, the calls, and the kind, time and
+// victim of each fault. After the last fault, the cluster must recover and serve every shard.
+// The journal is then compared with the replies that the callers received.
 //
 // # Checked
 //
@@ -41,7 +41,7 @@
 //
 // # Limits
 //
-// Those of package rig.
+// The limits of package rig apply.
 //
 // The seed does not control the random numbers of hashicorp/raft and of the scheduler. A
 // replay has the same nodes, faults and callers, but other election timeouts and

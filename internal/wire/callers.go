@@ -9,16 +9,16 @@ import (
 	"github.com/holdfast-go/holdfast/internal/wire/field"
 )
 
-// Limits for the callers that are sent with a call, in bytes. If a chain of callers is too long, first the
-// names of its later callers are omitted, then its first callers.
+// Size limits for the chain of callers in a call, in bytes. An oversized chain first loses the
+// names of its most recent callers, and then its oldest callers.
 const (
 	maxCallers   = 32 << 10
 	maxNamed     = 4 << 10
 	callerNumber = 1 + 8 // size of a field with a number
 )
 
-// AppendCaller adds a waiting caller to the callers of a call: the number of its run, and its name for
-// people.
+// AppendCaller appends a waiting caller to an encoded chain. run identifies the caller's
+// execution, and name is a human-readable description.
 func AppendCaller(callers []byte, run uint64, name string) []byte {
 	size := callerNumber
 	if name != "" && len(callers)+len(name) <= maxNamed {
@@ -43,8 +43,8 @@ func AppendCaller(callers []byte, run uint64, name string) []byte {
 	return field.AppendBytes(b, callerName, name)
 }
 
-// Callers returns the runs and names of the callers that wait for a call, first caller first. It stops at
-// invalid data.
+// Callers iterates over the run number and name of each caller in an encoded chain, oldest
+// first. It stops at invalid data.
 func Callers(b []byte) iter.Seq2[uint64, string] {
 	return func(yield func(uint64, string) bool) {
 		for len(b) > 0 {

@@ -1,9 +1,9 @@
-// Package wire converts between the values of the program and the bytes that nodes exchange.
+// Package wire encodes and decodes the messages that nodes exchange.
 //
 //	b, err := wire.EncodeRenew(wire.Renew{ID: "node-1", Generation: 3})
 //	renew, err := wire.DecodeRenew(b)
 //
-// It is the only package that uses the generated protobuf types, so the other packages do not depend on the
-// format. Decoders get bytes from other nodes. They check all limits and enums, and return errors that name
-// the field.
+// It is the only package that uses the generated protobuf types, so other packages do not
+// depend on the format. Decoders validate all limits and enums, because their input comes from
+// other nodes. Their errors identify the invalid field.
 package wire

@@ -23,7 +23,7 @@ type Order struct {
 // OrderReply is the reply to an Order.
 type OrderReply struct {
 	LeaderReply
-	// Again: the order is still being executed. Send it again to get its result.
+	// Again is set if the operation is still in progress. Resend the Order to get its result.
 	Again   bool
 	Index   uint64
 	Changes []string

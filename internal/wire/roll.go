@@ -17,7 +17,7 @@ type Roll struct {
 	Generation uint64
 	// Promise asks the node to stop taking part in Generation.
 	Promise bool
-	// Dead has the members whose end is proved, as far as the sender knows.
+	// Dead lists the members that the sender knows to be proved dead.
 	Dead []member.NodeID
 }
 
@@ -35,7 +35,7 @@ func DecodeRoll(b []byte) (Roll, error) {
 	return Roll{Asker: nodeFromPB(pb.Asker), Generation: pb.Generation, Promise: pb.Promise, Dead: idsFromPB(pb.Dead)}, nil
 }
 
-// EncodeRollAnswer encodes the answer to a Roll.
+// EncodeRollAnswer encodes the reply to a Roll.
 func EncodeRollAnswer(a generation.Answer) ([]byte, error) {
 	return proto.Marshal(&clusterv1.RollAnswer{
 		Node: nodeToPB(a.Node), Generation: a.Generation, Served: a.Served, Leader: nodeToPB(a.Leader), Term: a.Term, Knows: a.Knows,
@@ -44,7 +44,7 @@ func EncodeRollAnswer(a generation.Answer) ([]byte, error) {
 	})
 }
 
-// DecodeRollAnswer decodes the answer to a Roll.
+// DecodeRollAnswer decodes the reply to a Roll.
 func DecodeRollAnswer(b []byte) (generation.Answer, error) {
 	var pb clusterv1.RollAnswer
 	if err := proto.Unmarshal(b, &pb); err != nil {

@@ -31,9 +31,9 @@ type ShardRequest struct {
 	Entity, Method    []byte
 	CommandID         []byte
 	Payload           []byte
-	// TraceParent and TraceState of a traced call, otherwise empty.
+	// TraceParent and TraceState are empty unless the call is traced.
 	TraceParent, TraceState []byte
-	// Callers that wait for this call, if an entity makes it; see [Callers].
+	// Callers is the chain of entities waiting for this call; see [Callers].
 	Callers []byte
 	// TellMillis is the time limit for running a tell, in milliseconds. It is zero for an ask.
 	TellMillis uint32
@@ -59,7 +59,7 @@ type ShardReply struct {
 	Payload             []byte
 	Code, Text, Refusal string
 	Generation, Index   uint64
-	// Elsewhere: the call has not run, and a node with another version of the program could run it.
+	// Elsewhere is set if the call did not run, but another version of the program could run it.
 	Elsewhere bool
 	// Causes contains an 8-byte fingerprint for each error that the call's error wraps.
 	Causes []byte
@@ -129,9 +129,9 @@ type CallHeader struct {
 	Generation, Epoch uint64
 	Entity, Method    string
 	CommandID         string
-	// TraceParent and TraceState of a traced call.
+	// TraceParent and TraceState are empty unless the call is traced.
 	TraceParent, TraceState string
-	// Callers that wait for this call, from AppendCaller.
+	// Callers is the chain of entities waiting for this call, built with AppendCaller.
 	Callers []byte
 	// TellMillis is the time limit for running a tell, in milliseconds. It is zero for an ask.
 	TellMillis uint32
@@ -182,8 +182,8 @@ func appendTarget(b []byte, kind RequestKind, entityType string, shard int, gene
 	return field.AppendUint(b, requestEpoch, epoch)
 }
 
-// AppendShardReply encodes a reply. If the status is OK, it has only the payload and the sources, otherwise all
-// fields. Texts are shortened to their limits.
+// AppendShardReply encodes a reply, truncating strings to their limits. If the status is OK, it
+// includes only the payload and the sources.
 func AppendShardReply(b []byte, r *ShardReply) []byte {
 	b = field.AppendUint(b, replyStatus, uint64(r.Status))
 	b = field.AppendBytes(b, replyPayload, r.Payload)
@@ -304,7 +304,7 @@ func AppendTransfer(b []byte, entityType string, shard int, generation, epoch ui
 	return field.AppendBytes(b, requestPayload, entities)
 }
 
-// TransferSum is the length of the checksum that connects a state with its entity.
+// TransferSum is the length of the checksum that binds a state to its entity.
 const TransferSum = 16
 
 // TransferEntity is one entity of a transfer. After decoding, its byte slices point into the message.

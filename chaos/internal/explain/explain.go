@@ -1,5 +1,5 @@
-// Package explain searches for an order of all that was done to an account that explains
-// every answer, by the rules of a bank: it checks that the account is linearizable.
+// Package explain checks that a bank account is linearizable. It searches for an order of the account's
+// operations that is consistent with every response.
 package explain
 
 import (

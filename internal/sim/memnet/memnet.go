@@ -1,4 +1,4 @@
-// Package memnet puts nodes on a network in memory, whose time may be virtual:
+// Package memnet connects nodes through an in-memory network that supports virtual time:
 //
 //	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 //		node, err := holdfast.Start(l.On(t.Context()), cfg)

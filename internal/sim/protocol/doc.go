@@ -1,11 +1,10 @@
-// Package protocol runs the protocol of a cluster on virtual time, thousands of
-// histories a minute, each from one seed and in one goroutine.
+// Package protocol simulates the cluster protocol in virtual time, at thousands of histories
+// per minute. Each history is determined by a seed and runs in one goroutine.
 //
-// The rules are the real ones: internal/protocol, cluster/table,
-// sharding/placement, cluster/session, cluster/voters, cluster/generation, sbr and
-// bootstrap decide. What is around them is a model that can go wrong in every way
-// the rules must stand: the shell that drives them, raft, the network, clocks, and
-// the store.
+// All decisions come from production code: internal/protocol, cluster/table,
+// sharding/placement, cluster/session, cluster/voters, cluster/generation, sbr and bootstrap.
+// The shell that drives them, raft, the network, the clocks and the store are models, which
+// produce the faults that the protocol must tolerate.
 //
 //	clients ───> regions ───> entities ───> journal, arbiter row
 //	                │ table      ▲ session        ▲
@@ -15,13 +14,12 @@
 //	   └── network: loses, delays, repeats, cuts one way or both; machines
 //	       refuse or are silent; processes pause, die, come back elsewhere
 //
-// A history forms a cluster of two to six nodes, hurts it at least
-// [LeastFaults] times, heals everything and waits until all is served again. It
-// takes at least [AtLeast] of virtual time. Some faults wait for a step of the
-// protocol (a sniper): the commit of an assignment, a registered change of
-// voters, a promise, a claim, a renewal on its way.
+// A history forms a cluster of two to six nodes, injects at least [LeastFaults] faults, reverts
+// them, and waits until every shard is served again. It lasts at least [AtLeast] in virtual
+// time. Some faults, called snipers, are triggered by a protocol step: a committed assignment,
+// a registered voter change, a promise, a claim or a renewal in flight.
 //
-// # Checked, at the step that could break it
+// # Invariants checked at each relevant step
 //
 //	I1  Executions of a shard never go back in (generation, epoch); no two nodes
 //	    hold activations of one shard under valid sessions when it is executed;
@@ -46,8 +44,8 @@
 //	    leaving end in time.
 //	I9  A command is in the journal once.
 //
-// Besides: no running process is proved dead, a leaving node claims no generation, and a leader
-// that has read a newer generation confirms no session.
+// The simulation also checks that no running process is proved dead, that a leaving node claims
+// no generation, and that a leader confirms no session after reading a newer generation.
 //
 // # False refusals
 //
@@ -70,10 +68,9 @@
 //
 // # Limits
 //
-// A simulated node decides nothing itself (TestSimulationHasNoRuleOfItsOwn): it runs the
-// machines of internal/protocol, and asks the functions there how to enter and leave a
-// cluster. How it carries out what they decide is a model: what package cluster does is
-// tested there and by package sim, which runs the real shells with less control. Raft is a
-// model of hashicorp/raft, too: without snapshots, and with logs that are never cut. A shard holds one entity,
-// handoff has no barriers, and a client has one command under way.
+// A simulated node has no decision logic of its own (TestSimulationHasNoRuleOfItsOwn). It uses
+// the state machines and the join and leave functions of internal/protocol, but only models the
+// execution of their decisions. The real execution is tested in package cluster, and by package
+// sim with less control. The model of hashicorp/raft has no snapshots or log compaction. Each
+// shard holds one entity, handoff has no barriers, and each client has one command in flight.
 package protocol

@@ -1,5 +1,5 @@
-// Package rig runs clusters of whole nodes, as holdfast.Start makes them, in one
-// testing/synctest bubble, and hurts them in every way it can.
+// Package rig runs clusters of complete nodes in one testing/synctest bubble and injects faults into
+// them. The nodes are created by holdfast.Start.
 //
 //	callers ──> node ──> journal (one store: slow, away, in doubt)
 //	            │  ▲
@@ -7,16 +7,15 @@
 //	          network         started, killed, paused, replaced
 //	          (cut, slow, lossy, in one or both directions)
 //
-// A process has its own edges (package internal/node/environment): its end of a network in
-// memory, its ports, its way to the store. All else is what runs in production.
+// Each simulated process has its own in-memory network endpoint, ports and store connection (see
+// internal/node/environment). Everything else is production code.
 //
 // # Limits
 //
-// All nodes of a bubble share one clock, so clock rates cannot differ. The
-// goroutines of a paused process go on: it is cut off the network, and its calls to
-// the store stand still. Its timers do not. What a killed process still does is never
-// seen again.
+// All nodes in a bubble share one clock, so clock rates cannot differ. Pausing a process disconnects it
+// and blocks its store calls, but its goroutines and timers keep running. A killed process may also
+// keep running, but has no visible effects.
 //
-// hashicorp/raft and the scheduler draw randomness that no seed reaches: a replay has
-// the same faults and callers, but election timeouts and interleavings differ.
+// The seed does not control hashicorp/raft or the Go scheduler. A replay has the same faults and
+// callers, but different election timeouts and interleavings.
 package rig

@@ -1,4 +1,4 @@
-// Package browsertest lets tests look at web pages in a headless Chromium.
+// Package browsertest tests web pages in headless Chromium.
 //
 //	func TestTheLobbyShowsWhoIsThere(t *testing.T) { // in a file with //go:build browser
 //		browser := browsertest.Start(t)
@@ -11,25 +11,21 @@
 //		ben.Screenshot("lobby")
 //	}
 //
-// Tests that use it carry the build tag "browser", so that `go test ./...` needs
-// nothing but Go. `.ci/run browser` installs Chromium, finds all such tests and
-// runs them; `make browser` runs them. A browser that is missing fails the test.
+// Tests that use it have the build tag "browser", so that "go test ./..." requires only Go. "make
+// browser" runs them, and ".ci/run browser" installs Chromium first. A missing browser fails the test.
 //
 // # Guarantees
 //
-//  1. What goes wrong in a page fails the test of its tab when it ends: errors
-//     on the console, exceptions and rejections that nobody caught, violations of
-//     the content security policy, requests that failed or were answered with a
-//     status of 400 or above (TestWhatGoesWrongInAPageIsFound). What a test
-//     expects is named by [Tab.Allow].
-//  2. Tabs share nothing: each has cookies and storage of its own, as if it were
-//     another person (TestTabsShareNothing).
-//  3. Every step has a deadline of a minute, which fails the test and says what
-//     the page showed instead (TestAStepThatTakesTooLongSaysWhatThePageShows).
-//  4. Each page of which a test takes a picture is checked with axe-core, in that state
-//     and size (TestWhatPeopleCannotUseIsFound).
-//  5. Browser, tabs and the folder with their profile end with the test.
+//  1. Page errors fail the tab's test when it finishes. They include console errors, uncaught
+//     exceptions and rejections, content security policy violations, failed requests, and statuses of
+//     400 or above (TestWhatGoesWrongInAPageIsFound). Declare expected errors with [Tab.Allow].
+//  2. Each tab has its own cookies and storage (TestTabsShareNothing).
+//  3. A step that takes more than a minute fails the test and reports the page's content
+//     (TestAStepThatTakesTooLongSaysWhatThePageShows).
+//  4. Taking a screenshot also checks the page with axe-core, in its current state and size
+//     (TestWhatPeopleCannotUseIsFound).
+//  5. The browser, its tabs and its profile directory are removed when the test finishes.
 //
-// Screenshots go to .screenshots/ at the root of the module, which git ignores.
-// One named after the test is taken of each tab of a test that failed.
+// Screenshots are saved to .screenshots/ in the module root, which git ignores. If a test fails, each
+// of its tabs is captured in a file named after the test.
 package browsertest

@@ -1,5 +1,5 @@
-// Package certtest makes certificates for tests. They are valid from 1970 on, so
-// also in virtual time.
+// Package certtest creates certificates for tests. They are valid from 1970, so they also work in
+// virtual time.
 package certtest
 
 import (

@@ -1,6 +1,6 @@
-// Package findtest says what nodes that start together see of each other while
-// discovery answers each of them something else, as it does on ECS for the first
-// seconds: the API is eventually consistent, and DNS answers at most eight at random.
+// Package findtest simulates inconsistent discovery results for nodes that start together. This happens
+// during the first seconds on ECS, where the API is eventually consistent and DNS returns at most eight
+// random addresses.
 package findtest
 
 import "math/rand/v2"

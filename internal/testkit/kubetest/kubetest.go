@@ -1,5 +1,4 @@
-// Package kubetest makes a test believe that it runs in a pod of Kubernetes, beside an API
-// server on loopback.
+// Package kubetest simulates the environment of a Kubernetes pod, with an API server on loopback.
 package kubetest
 
 import (

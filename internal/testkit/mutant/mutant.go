@@ -1,5 +1,5 @@
-// Package mutant plants bugs in the sources of Holdfast, to see that a test finds them.
-// The sources stay as they are: the compiler gets changed copies of the files.
+// Package mutant injects bugs into Holdfast to verify that tests detect them. It passes modified copies
+// of the files to the compiler and leaves the sources unchanged.
 package mutant
 
 import (

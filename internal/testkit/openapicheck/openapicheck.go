@@ -1,6 +1,5 @@
-// Package openapicheck holds requests and answers against an OpenAPI 3.1
-// document, for tests. Schemas of OpenAPI 3.1 are JSON Schema 2020-12, so a
-// validator of that does the work; what is left is to find the schema.
+// Package openapicheck validates requests and responses against an OpenAPI 3.1 document in tests. It
+// finds the applicable schema and passes it to a JSON Schema 2020-12 validator.
 package openapicheck
 
 import (

@@ -1,5 +1,5 @@
-// Package pagetest keeps those parts of the manual that are made from code. A part is what a page
-// has between two comments:
+// Package pagetest checks and updates the generated sections of the manual. Two comments delimit each
+// section:
 //
 //	<!-- commands: begin -->
 //	<!-- commands: end -->

@@ -1,8 +1,7 @@
-// Package porttest gives tests ports of this machine that nobody else gets until the
-// test ends: no other test, in whatever process, and no outgoing connection.
+// Package porttest reserves local ports for the duration of a test. Neither outgoing connections nor
+// other tests, even in other processes, can take them.
 //
-// A port that was found free by listening at port 0 is free for everybody again a
-// moment later, and the system gives it away as soon as a program connects to
-// anything. These ports are below those, and are shared out in blocks, each of which
-// has a port of its own that its holder listens at.
+// A port found by listening on port 0 can be reassigned to an outgoing connection as soon as the
+// listener closes. This package therefore uses ports below the ephemeral range. It allocates them in
+// blocks, and a test reserves a block by listening on a dedicated port.
 package porttest

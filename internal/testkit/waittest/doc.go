@@ -1,4 +1,3 @@
-// Package waittest says how long a test may wait for something that must happen:
-// until its package times out. A shorter limit of its own fails the test on a slow
-// machine, and no faster when the product is wrong.
+// Package waittest provides the time limit for events that a test waits for. The limit is the timeout
+// of the test package, because shorter limits cause failures on slow machines.
 package waittest

@@ -74,6 +74,8 @@ func (c carrier) Keys() []string { return []string{"traceparent", "tracestate"} 
 func sampled(ctx context.Context) bool { return trace.SpanContextFromContext(ctx).IsSampled() }
 
 // Call implements sharding.Tracer.
+//
+// Deprecated: Internal to Holdfast. Configure tracing with holdfast.Config.Observe.
 func (t *Tracing) Call(ctx context.Context, c sharding.TracedCall) sharding.CallTrace {
 	if !sampled(ctx) {
 		return nil
@@ -97,6 +99,8 @@ func callAttributes(c sharding.TracedCall) []attribute.KeyValue {
 const mostAttributes = 8
 
 // Execute implements sharding.Tracer.
+//
+// Deprecated: Internal to Holdfast. Configure tracing with holdfast.Config.Observe.
 func (t *Tracing) Execute(ctx context.Context, from sharding.TraceContext, e sharding.TracedExecution) (context.Context, func(error)) {
 	ctx = t.wire.Extract(ctx, carrier{&from})
 	attrs := append(callAttributes(e.TracedCall), attribute.Int64("holdfast.generation", int64(e.Generation)), //nolint:gosec // far below 2^63

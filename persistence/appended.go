@@ -25,6 +25,8 @@ type Appended struct {
 //
 // If the entity has subscribers, Followers returns a function that delivers the write to
 // them. That function must not block. If there are no subscribers, Followers returns nil.
+//
+// Deprecated: Internal to Holdfast. Use holdfast.Node.Follow to subscribe to an entity.
 type Followers func(entityType, id string) func(Appended)
 
 // appended notifies followers, projections and failing reminders that events have been stored.

@@ -21,6 +21,9 @@ import (
 //     [Bell.Need] and [Bell.BeforeDeletion].
 //
 // A nil Bell does nothing.
+//
+// Deprecated: Internal to Holdfast. Add projections to holdfast.Config.Entities, and the node connects
+// them to its entities.
 type Bell struct {
 	gateHolder    //nolint:unused // package admission finds it through an interface
 	retriesHolder //nolint:unused // package once finds it through an interface
@@ -41,6 +44,9 @@ type Bell struct {
 type pollerHolder = polling.Holder //nolint:unused // see Bell
 
 // Relay connects the Bells of a cluster. holdfast.Start provides one.
+//
+// Deprecated: Internal to Holdfast. Add projections to holdfast.Config.Entities, and the node connects
+// them to its entities.
 type Relay interface {
 	// Appended notifies other nodes that events were appended to a stream. It must not block.
 	Appended(s journal.Stream)
@@ -68,6 +74,9 @@ func (b *Bell) ReplacesPolling(entityType string) bool {
 // fixed subset of a type's entities (see [journal.Slice]). The function returns the time of
 // the first event that the projection has not handled yet, or the current time if there is
 // no such event.
+//
+// Deprecated: Internal to Holdfast. Add projections to holdfast.Config.Entities, and the node connects
+// them to its entities.
 type Unhandled func(ctx context.Context, slice int) (time.Time, error)
 
 // Need registers a projection that reads the events of an entity type. Entities of that
@@ -84,6 +93,9 @@ func (b *Bell) Need(entityType string, f Unhandled) {
 }
 
 // Deletion describes the events that a [Renew] or [Erase] command is about to delete.
+//
+// Deprecated: Internal to Holdfast. Add projections to holdfast.Config.Entities, and the node connects
+// them to its entities.
 type Deletion struct {
 	// Entity is the entity's ID, and Last is the number of its last event.
 	Entity string
@@ -136,6 +148,9 @@ func (b *Bell) needed(entityType string) []Unhandled {
 }
 
 // NewBell returns a Bell for a node.
+//
+// Deprecated: Internal to Holdfast. Add projections to holdfast.Config.Entities, and the node connects
+// them to its entities.
 func NewBell() *Bell {
 	return &Bell{slots: map[journal.Slice]map[chan<- struct{}]struct{}{}, needs: map[string][]Unhandled{}}
 }

@@ -49,6 +49,9 @@ func Erase[S, E, Q, R any](t *Type[S, E], name string, decide func(S, Q) ([]E, e
 // an entity cannot delete replies that its callers have stored. A caller that stores the
 // replies of an erasable method should therefore delete them as soon as possible. For
 // example, package workflow deletes such replies when a workflow finishes.
+//
+// Deprecated: Internal to Holdfast. Use [sharding.Record] or a workflow to store the replies of other
+// entities.
 func Erasable(m *sharding.MethodDef) bool {
 	if m.Transaction != nil {
 		return slices.ContainsFunc(m.Transaction.Steps, func(s sharding.Step) bool { return Erasable(s.Method) })

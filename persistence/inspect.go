@@ -11,8 +11,9 @@ import (
 
 // An Inspector reads the stored entities of one type for the management API. The Inspector
 // does not start the entities, and its caller does not need to know their Go types.
-// Applications should use [Type.Load] and [Type.History] instead. An Inspector is safe for
-// concurrent use.
+// An Inspector is safe for concurrent use.
+//
+// Deprecated: Internal to Holdfast. Use [Type.Load] and [Type.History].
 type Inspector struct {
 	kind     *kind
 	settings *Settings
@@ -20,6 +21,8 @@ type Inspector struct {
 }
 
 // Inspected is the stored state of an entity.
+//
+// Deprecated: Internal to Holdfast. Use [Type.Load] and [Type.History].
 type Inspected struct {
 	// Result contains the entity's state, unless Err is set. Result.Seq is valid even if Err
 	// is set.
@@ -33,6 +36,8 @@ type Inspected struct {
 // NewInspector returns an Inspector for the entity type that d defines. The type must come
 // from this package, although it may be wrapped by a proxy or a workflow. For any other
 // type, NewInspector returns nil.
+//
+// Deprecated: Internal to Holdfast. Use [Type.Load] and [Type.History].
 func NewInspector(d *sharding.Definition, store journal.Streams) *Inspector {
 	for _, def := range d.Methods {
 		m, _ := def.Invoke.(method)

@@ -39,6 +39,8 @@ var errMemory = errors.New("the record of remembered entities is malformed: rest
 //
 // BindMemory returns e unchanged if the type does not set Remember. Event-sourced types are
 // also returned unchanged, because they already record their active entities.
+//
+// Deprecated: Internal to Holdfast. Set Remember and add the type to holdfast.Config.Entities.
 func BindMemory(e sharding.Entity, store journal.Journal, o BindOptions) sharding.Entity {
 	d := e.Definition()
 	if store == nil || !d.Remember || d.Memory != nil {

@@ -24,6 +24,8 @@ const (
 )
 
 // ScanProgress describes a running scan for reminders that a new release has changed. See [Remind].
+//
+// Deprecated: Internal to Holdfast. Use holdfast.Node.Problems to monitor the scan.
 type ScanProgress struct {
 	// Type is the entity type.
 	Type string `json:"type"`
@@ -41,6 +43,8 @@ type ScanProgress struct {
 
 // ReminderScan returns the progress of a type's reminder scan. ok is false unless the scan is running on the
 // node for which [Bindable].BindStore returned bound.
+//
+// Deprecated: Internal to Holdfast. Use holdfast.Node.Problems to monitor the scan.
 func ReminderScan(bound sharding.Entity) (progress ScanProgress, ok bool) {
 	if b, _ := bound.(boundEntity); b.b != nil && b.b.reminders != nil {
 		if p := b.b.reminders.progress.Load(); p != nil {

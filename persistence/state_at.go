@@ -125,6 +125,9 @@ func (k *kind) snapshotAfter(ctx context.Context, s *Settings, store journal.Str
 // DecodeOutcome decodes the record that the journal keeps for a command with an ID. It
 // returns the encoded reply if the command succeeded, or the rejection if the command was
 // rejected. It is intended for tools.
+//
+// Deprecated: Internal to Holdfast. To get the recorded outcome of a command, repeat the call with the
+// same [sharding.CommandID].
 func DecodeOutcome(record []byte) (reply []byte, refusal *sharding.Refusal, err error) {
 	reply, refusal, err = decodeRecord(record)
 	if err != nil {
@@ -135,6 +138,8 @@ func DecodeOutcome(record []byte) (reply []byte, refusal *sharding.Refusal, err 
 
 // SnapshotState extracts the encoded state from a snapshot's payload. ok is false if
 // the format is unknown. It is intended for tools.
+//
+// Deprecated: Internal to Holdfast. Use [Type.Load] to read the state of an entity.
 func SnapshotState(payload []byte) (state []byte, ok bool) {
 	if len(payload) == 0 || payload[0] != snapshotFormat && payload[0] != erasedFormat {
 		return nil, false

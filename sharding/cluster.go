@@ -8,6 +8,8 @@ import (
 )
 
 // Cluster is the part of the cluster's API that this package depends on.
+//
+// Deprecated: Internal to Holdfast. Use holdfast.Start, which creates the [Regions] of a node.
 type Cluster interface {
 	// Self returns this node.
 	Self() member.Node

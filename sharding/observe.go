@@ -11,6 +11,8 @@ import (
 
 // A Tracer traces the calls whose context belongs to a trace. Package observe provides an
 // implementation for OpenTelemetry.
+//
+// Deprecated: Internal to Holdfast. Configure tracing with holdfast.Config.Observe.
 type Tracer interface {
 	// Call starts tracing a call made on this node. If ctx is not part of a trace, Call
 	// returns nil. Most calls are not traced, so that path must be very cheap.
@@ -22,6 +24,8 @@ type Tracer interface {
 }
 
 // TracedCall identifies a traced call.
+//
+// Deprecated: Internal to Holdfast. Configure tracing with holdfast.Config.Observe.
 type TracedCall struct {
 	Type, ID, Method string
 	Shard            int
@@ -30,6 +34,8 @@ type TracedCall struct {
 }
 
 // TracedExecution is the execution of a traced call by its owner.
+//
+// Deprecated: Internal to Holdfast. Configure tracing with holdfast.Config.Observe.
 type TracedExecution struct {
 	TracedCall
 
@@ -41,6 +47,8 @@ type TracedExecution struct {
 // CallTrace traces all attempts of one call. Its methods may be called from any
 // goroutine, sometimes with the shard's lock held, so they must not block or call back
 // into this package.
+//
+// Deprecated: Internal to Holdfast. Configure tracing with holdfast.Config.Observe.
 type CallTrace interface {
 	// Waits is called when the call has to wait on this node.
 	Waits(reason string)
@@ -57,6 +65,8 @@ type CallTrace interface {
 }
 
 // TraceContext holds the W3C traceparent and tracestate values sent with a traced call.
+//
+// Deprecated: Internal to Holdfast. Configure tracing with holdfast.Config.Observe.
 type TraceContext struct{ Parent, State string }
 
 // LatencyBounds returns the upper bounds of the buckets in [AskStats].Latency. An

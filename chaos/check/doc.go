@@ -1,4 +1,5 @@
-// Package check finds violated guarantees in the records of a chaos run against the demo bank.
+// Package check, for Holdfast's own use, finds violated guarantees in the records of a chaos run
+// against the demo bank.
 //
 //	records of the load ──┬──▶ Ledger ◀────── histories from the store, in the end
 //	                      ├──▶ Transfers ◀──┘
@@ -23,6 +24,9 @@
 //   - [Owners] finds entities with two simultaneous owners.
 //   - [Told] finds faults that the service reported late, incorrectly or not at all, and reported
 //     problems that did not exist.
+//
+// Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or
+// [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package check
 
 // Tests for the statements in the package comment:

@@ -1,4 +1,5 @@
-// Package load sends requests to the demo bank at a constant rate and records their outcomes.
+// Package load, for Holdfast's own use, sends requests to the demo bank at a constant rate and records
+// their outcomes.
 //
 // A seed determines the requests. They are distributed round-robin over the ready endpoints, whose
 // health is checked every 100 ms. Some requests reuse connections, and others open new ones.
@@ -15,6 +16,9 @@
 //	refused   4xx: rejected by the bank's rules, without any change
 //	failed    did not run: the connection failed, or the response reports this
 //	unknown   may have run: there was no response, or the response reports this
+//
+// Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or
+// [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package load
 
 // Tests for the statements in the package comment:

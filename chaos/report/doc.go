@@ -1,8 +1,12 @@
-// Package report produces statistics and an HTML page for a chaos run, and a summary of multiple runs.
+// Package report, for Holdfast's own use, produces statistics and an HTML page for a chaos run, and a
+// summary of multiple runs.
 //
 // The page is a single file with embedded charts, and has no scripts or external resources. The same
 // directory holds the requests, one per line, and the statistics as JSON. [Table] builds the published
 // [Chaos results] from the JSON files.
+//
+// Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or
+// [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 //
 // [Chaos results]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/chaos-results.md
 package report

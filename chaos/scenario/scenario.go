@@ -1,5 +1,8 @@
-// Package scenario runs a fault plan against a target under load and checks the results. It combines
-// the other chaos packages.
+// Package scenario, for Holdfast's own use, runs a fault plan against a target under load and checks
+// the results. It combines the other chaos packages.
+//
+// Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or
+// [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package scenario
 
 import (

@@ -1,5 +1,6 @@
-// Package generation decides which generation of a cluster may run. It defines the contents of the
-// arbiter row, when a generation has permanently stopped, and what a node does when it has no session.
+// Package generation, for Holdfast's own use, decides which generation of a cluster may run. It defines
+// the contents of the arbiter row, when a generation has permanently stopped, and what a node does when
+// it has no session.
 //
 //	no session ──> call the roll ──┬─ a node has a session, or a quorum is here ──> wait for a leader
 //	                               ├─ a newer generation answers ─────────────> follow it, or stop
@@ -22,4 +23,7 @@
 // sessions until those of the old generation have expired on every clock.
 //
 // The package is pure: it starts no goroutine and reads no clock.
+//
+// Deprecated: Internal to Holdfast. Use holdfast.Config.SplitBrain to configure recovery, and
+// cluster.Claim to refer to the stored claim.
 package generation

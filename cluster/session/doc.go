@@ -1,6 +1,6 @@
-// Package session implements the timing rules for sessions. A session is a lease that allows a node to
-// run entities. The rules determine how long the node may run them, and how long the leader must wait
-// before reassigning its shards.
+// Package session, for Holdfast's own use, implements the timing rules for sessions. A session is a
+// lease that allows a node to run entities. The rules determine how long the node may run them, and how
+// long the leader must wait before reassigning its shards.
 //
 //	node    sent ├──────────── TTL ───────────┤ over
 //	leader        arrived ├──────── TTL x 1.04 ───────┤ Expire: shards move
@@ -23,4 +23,6 @@
 //
 // The package is pure: it starts no goroutine and reads no clock. Its values are not safe for
 // concurrent use.
+//
+// Deprecated: Internal to Holdfast. Use holdfast.Config.Timing to configure sessions.
 package session

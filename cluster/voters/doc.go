@@ -1,5 +1,5 @@
-// Package voters decides which members vote in raft, and which single change of the
-// configuration comes next.
+// Package voters, for Holdfast's own use, decides which members vote in raft, and which single change
+// of the configuration comes next.
 //
 //	members     1  2  3  4  5 and more    7 and more in more than three zones
 //	voters      1  2  3  3  5             7
@@ -11,4 +11,7 @@
 // their replacements vote.
 //
 // The package is pure: it starts no goroutine and reads no clock.
+//
+// Deprecated: Internal to Holdfast. Use holdfast.Node.View or the holdfast command to inspect a
+// cluster.
 package voters

@@ -1,5 +1,5 @@
-// Package agent simulates the ECS agent's endpoints for task metadata (version 4), task role
-// credentials and scale-in protection.
+// Package agent, for Holdfast's own use, simulates the ECS agent's endpoints for task metadata (version
+// 4), task role credentials and scale-in protection.
 //
 //	$ECS_CONTAINER_METADATA_URI_V4[/task|/stats|/task/stats]
 //	169.254.170.2$AWS_CONTAINER_CREDENTIALS_RELATIVE_URI
@@ -9,6 +9,9 @@
 // endpoints are compatible with package ecstask, the client that nodes use.
 //
 // Handlers are safe for concurrent use.
+//
+// Deprecated: Internal to Holdfast. Use the ecslab command or
+// [github.com/holdfast-go/holdfast/ecslab/lab].
 package agent
 
 // Tests for the statements in the package comment:

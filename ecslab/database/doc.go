@@ -1,7 +1,10 @@
-// Package database runs a private PostgreSQL server as a task of a
+// Package database, for Holdfast's own use, runs a private PostgreSQL server as a task of a
 // [github.com/holdfast-go/holdfast/ecslab/vpc.VPC], and injects faults into its network link.
 //
 // The data is kept in memory and is lost when the program exits. PostgreSQL cannot run as root, so the
 // server runs as the user postgres or nobody. It must be installed (on Debian: apt-get install
 // postgresql).
+//
+// Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or
+// [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package database

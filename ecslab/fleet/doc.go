@@ -1,4 +1,4 @@
-// Package fleet runs demo bank nodes as processes in a
+// Package fleet, for Holdfast's own use, runs demo bank nodes as processes in a
 // [github.com/holdfast-go/holdfast/ecslab/vpc.VPC], and implements a chaos target:
 //
 //	f := fleet.New(network, logger, fleet.Config{Bin: ".bin/demo-bank", Logs: dir, Name: "bank", Profile: "default", Nodes: 5})
@@ -9,4 +9,7 @@
 // [Fleet.Run] immediately replaces nodes that exit, as ECS does.
 //
 // The requirements are those of package vpc. Any remaining nodes are killed when the program exits.
+//
+// Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or
+// [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package fleet

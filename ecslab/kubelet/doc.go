@@ -1,6 +1,7 @@
-// Package kubelet runs a small Kubernetes cluster on one Linux machine. A real control plane
-// runs on loopback: the API server, etcd, and the controllers for Deployments, ReplicaSets,
-// StatefulSets and endpoints. This package simulates the scheduler and the worker machines:
+// Package kubelet, for Holdfast's own use, runs a small Kubernetes cluster on one Linux machine. A real
+// control plane runs on loopback: the API server, etcd, and the controllers for Deployments,
+// ReplicaSets, StatefulSets and endpoints. This package simulates the scheduler and the worker
+// machines:
 //
 //	kubectl ──> API server <── controllers
 //	                 ^
@@ -21,4 +22,7 @@
 // Images, registries, network policies, disks, and CPU and memory limits are not simulated.
 //
 // The programs of the control plane are built by '.ci/run kubernetes'. Needs root.
+//
+// Deprecated: Internal to Holdfast. Use [github.com/holdfast-go/holdfast/holdfasttest] to test a
+// service under faults.
 package kubelet

@@ -1,5 +1,5 @@
-// Package dashboard contains the web page that the management port serves at "/". Programs do not
-// normally import it.
+// Package dashboard, for Holdfast's own use, contains the web page that the management port serves at
+// "/".
 //
 // The page consists of plain HTML, CSS and JavaScript modules that are embedded in the program, with no
 // build step. It contacts only the node that served it, which [Policy] enforces. It needs the token for
@@ -26,6 +26,8 @@
 //  3. Changes in the cluster appear without a reload.
 //  4. An admin operation requires a token, and the operator sees a dry run first.
 //  5. Entity contents require a token and are rendered as text.
+//
+// Deprecated: Internal to Holdfast. Open the management port of a node, which serves the dashboard.
 package dashboard
 
 // Tests for the statements in the package comment:

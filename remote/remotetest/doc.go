@@ -1,5 +1,5 @@
-// Package remotetest has an in-memory [remote.Transport] with simulated network faults,
-// and the test suite that every transport must pass.
+// Package remotetest, for Holdfast's own use, has an in-memory [remote.Transport] with simulated
+// network faults, and the test suite that every transport must pass.
 //
 //	net := remotetest.NewNetwork(seed)
 //	a := net.Node(member.Node{ID: "a", Addr: "10.0.0.1:25520"})
@@ -20,4 +20,7 @@
 //
 // Faults belong to addresses and remain when a node is replaced. Kill and Hang belong
 // to a node.
+//
+// Deprecated: Internal to Holdfast. Use [github.com/holdfast-go/holdfast/holdfasttest] to test a
+// service under faults.
 package remotetest

@@ -1,5 +1,5 @@
-// Package frequent finds the most frequent names in a stream, using a fixed amount of
-// memory:
+// Package frequent, for Holdfast's own use, finds the most frequent names in a stream, using a fixed
+// amount of memory:
 //
 //	s := frequent.New(256) // number of counters
 //	s.Add("anna")          // for each name in the stream
@@ -18,6 +18,8 @@
 //
 //  1. Every name that was added more than n/m times has a counter.
 //  2. The true count of a name is between Count - Error and Count.
+//
+// Deprecated: Internal to Holdfast. Use holdfast.Node.Hot to find the most frequently called entities.
 package frequent
 
 // Tests for the statements in the package comment:

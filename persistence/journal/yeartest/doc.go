@@ -1,4 +1,5 @@
-// Package yeartest runs a small bank for two simulated years on a store, within minutes:
+// Package yeartest, for Holdfast's own use, runs a small bank for two simulated years on a store,
+// within minutes:
 //
 //	func TestTwoYears(t *testing.T) {
 //		yeartest.Run(t, yeartest.Store{Open: func(t *testing.T) journal.Journal { … }})
@@ -20,4 +21,7 @@
 // The simulation runs in a testing/synctest bubble, so the store's own timers also follow
 // the simulated time. Run logs its random seed. To repeat a run, set
 // HOLDFAST_TEST_YEARS_SEED to that seed.
+//
+// Deprecated: Internal to Holdfast. Use
+// [github.com/holdfast-go/holdfast/persistence/journal/journaltest] to test a store.
 package yeartest

@@ -1,5 +1,5 @@
 // Package bench measures Holdfast beside what it is built on, and prints ratios. Run it
-// with "make bench"; [Benchmarks] has figures.
+// with "make bench"; [Benchmarks] has the results.
 //
 //	BenchmarkRemoteAsk      ask of an entity in another process │ frames on a plain connection
 //	BenchmarkLocalAsk       ask of an entity on this node       │ protoactor's RequestFuture

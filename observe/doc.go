@@ -11,7 +11,7 @@
 //   - [NewTracing] enables tracing.
 //   - [LogHandler] adds trace and span IDs to log records.
 //   - [Metrics.MeterProvider] publishes your own metrics with the node's.
-//   - [Catalog] lists every metric. [Metrics] is generated from it.
+//   - [Catalog] lists every metric. The [metrics reference] is generated from it.
 //
 // The node sets up the rest.
 //
@@ -43,7 +43,7 @@
 //
 // Everything is safe for concurrent use.
 //
-// [Metrics]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/metrics.md
+// [metrics reference]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/metrics.md
 package observe
 
 // Tests for the statements in the package comment:

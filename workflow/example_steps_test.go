@@ -100,7 +100,7 @@ func ExampleSignal() {
 	// Anna approved the laptop <nil>
 }
 
-// Each branch uses its own ctx and w. Reusing the names hides those of the parent.
+// Each branch uses its own ctx and w. Reusing the names hides the parent's variables.
 func ExampleGo() {
 	payout := workflow.New("payout", func(ctx context.Context, w *workflow.Run, people []string) ([]int, error) {
 		var branches []*workflow.Future[int]

@@ -29,8 +29,7 @@
 // [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package check
 
-// Tests for the statements in the package comment:
-//
-//   - What each finds: TestTheLedgerFindsEveryBug, TestTheSearchFindsWhatIsNotLinear,
-//     TestTransfersFindsMoneyMadeAndLost, TestAFailedRequestIsFoundInItsWindow,
-//     TestToldFindsWhatWasNotNamedAndWhatWasNotSo
+// Each checker has a test that injects a bug into a correct run: TestTheLedgerFindsEveryBug,
+// TestTheSearchFindsWhatIsNotLinear, TestTransfersFindsMoneyMadeAndLost,
+// TestAFailedRequestIsFoundInItsWindow, TestToldFindsWhatWasNotNamedAndWhatWasNotSo and
+// TestTwoOwnersAreAViolation.

@@ -2,7 +2,7 @@
 // process in a task of a [github.com/holdfast-go/holdfast/ecslab/vpc.VPC].
 //
 // A [github.com/holdfast-go/holdfast/ecslab/fleet.Fleet] spreads the nodes over the zones and replaces
-// those that exit, as ECS does. Clients connect directly to ready nodes, without a load balancer, ECS
+// nodes that exit, as ECS does. Clients connect directly to ready nodes, without a load balancer, ECS
 // API or DNS. This package adds faults in the database server, the certificate and the application.
 //
 // Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or

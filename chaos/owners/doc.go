@@ -26,5 +26,5 @@ package owners
 
 // Tests for the statements in the package comment:
 //
-//   - What is proved: TestAPausedOwnerIsNoSecondOne, TestMessagesThatAreLateProveNoMomentOfNow,
+//   - Accuracy: TestAPausedOwnerIsNoSecondOne, TestMessagesThatAreLateProveNoMomentOfNow,
 //     TestTwoOwnersAreFound

@@ -20,7 +20,7 @@
 // include at least half of every registered voter set, they intersect every quorum. That log then
 // contains every committed entry, and the successor need not wait. Otherwise the last commits may be
 // missing, and the table may list a shard's previous owner. In that case, the successor grants no
-// sessions until those of the old generation have expired on every clock.
+// sessions until the sessions of the old generation have expired on every clock.
 //
 // The package is pure: it starts no goroutine and reads no clock.
 //

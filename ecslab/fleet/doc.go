@@ -8,7 +8,7 @@
 //
 // [Fleet.Run] immediately replaces nodes that exit, as ECS does.
 //
-// The requirements are those of package vpc. Any remaining nodes are killed when the program exits.
+// It has the same requirements as package vpc. Any remaining nodes are killed when the program exits.
 //
 // Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or
 // [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.

@@ -25,7 +25,7 @@
 //
 //  1. The process sees only its image and the configured mounts, which it shares with the host.
 //  2. A process without a SIGTERM handler ignores that signal, and is stopped by SIGKILL.
-//  3. Exit codes match those of ECS. A killed process reports 128 plus the signal number.
+//  3. Exit codes are the same as on ECS. A killed process reports 128 plus the signal number.
 //  4. [Faults.Heal] reverts all task faults.
 //
 // The package requires root and nsenter. Call [Enter] at the start of main.

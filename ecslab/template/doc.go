@@ -9,7 +9,7 @@
 //
 // # Guarantees
 //
-//  1. The returned values are those of the template.
+//  1. The returned values match the template.
 //  2. Parameters that CloudFormation would reject are rejected.
 //  3. An unsupported construct causes an error that includes the line number.
 package template

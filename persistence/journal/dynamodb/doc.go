@@ -160,8 +160,7 @@
 //  4. Every error correctly reports whether something was written.
 //  5. Tail never skips or repeats an event, even if the index is delayed or several readers
 //     follow one slice.
-//  6. Acknowledged appends survive kill -9 of any process (TestAcknowledgedAppendsSurviveKill, on the
-//     service).
+//  6. Acknowledged appends survive kill -9 of any process.
 //  7. A node needs no Scan to start or to serve calls, even if the table was created by an
 //     earlier release. Listing entities and the background search for reminders do use Scan.
 //
@@ -180,4 +179,5 @@ package dynamodb
 //   - Guarantee 3: TestAnAppendOnItsWayIsReadOrRefused
 //   - Guarantee 4: TestErrorsSayWhetherSomethingWasWritten
 //   - Guarantee 5: conformance with a late index, TestATailGoesOnWhereAnotherStopped
+//   - Guarantee 6: TestAcknowledgedAppendsSurviveKill, on the service
 //   - Guarantee 7: TestWhoseATypeIsIsFoundWithoutAScan

@@ -29,6 +29,9 @@
 //     (TestEveryCitedTestExists, TestAMissingProofIsFound).
 //  6. The groups in internal are those on the architecture page, and no import
 //     crosses their boundaries (TestInternalGroups, TestGroupBoundaries).
+//  7. Every exported top-level name is part of a release or listed in
+//     testdata/names.txt, and public package comments mention no tests or
+//     mutexes (TestPublicSurface, TestSurfaceViolationsAreFound).
 //
 // Test files are not checked: a test may need anything. The sources are parsed
 // in this process rather than by "go list", because go test caches by the

@@ -22,8 +22,8 @@ type ecsFlags struct {
 	Service    string   `group:"Target ecs" help:"Name or ARN of the service. It must carry the tag holdfast-chaos=allow."`
 	Region     string   `group:"Target ecs" help:"Default: AWS_REGION."`
 	Endpoint   []string `group:"Target ecs" help:"host:port of the load balancer, where clients send requests."`
-	Quarantine string   `group:"Target ecs" help:"A security group without rules, for tasks that are to vanish."`
-	Yes        bool     `group:"Target ecs" help:"Do it. Without it nothing is changed and no request sent: the plan and the tasks are printed."`
+	Quarantine string   `group:"Target ecs" help:"Security group without rules, used to isolate tasks."`
+	Yes        bool     `group:"Target ecs" help:"Apply the faults. Without this flag, only print the plan and the tasks; nothing is changed and no load is sent."`
 }
 
 // onECS does the run on AWS, or says what it would do.

@@ -19,7 +19,7 @@ import (
 
 type labFlags struct {
 	Template string  `default:"deploy/ecs/service.yaml" type:"path" group:"Target lab" help:"CloudFormation template of the service."`
-	Compress float64 `default:"15" group:"Target lab" help:"Divide the long waits of ECS and the load balancer by this."`
+	Compress float64 `default:"15" group:"Target lab" help:"Factor by which to shorten the long delays of ECS and the load balancer."`
 }
 
 // beTask does not return in a process that is to be a task of the lab.

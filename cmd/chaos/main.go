@@ -24,8 +24,8 @@ var errViolated = errors.New("promises were broken")
 
 // commands of the program.
 type commands struct {
-	Run    runCmd    `cmd:"" help:"Break a bank and check it."`
-	Plan   planCmd   `cmd:"" help:"Print the plan that a run with the same flags does."`
+	Run    runCmd    `cmd:"" help:"Inject faults into the demo bank and check the results."`
+	Plan   planCmd   `cmd:"" help:"Print the plan for a run with the same flags."`
 	Kinds  kindsCmd  `cmd:"" help:"List the kinds of faults."`
 	Report reportCmd `cmd:"" help:"Print the summary table of the JSON files in a directory, or write it into a page."`
 }
@@ -38,7 +38,7 @@ func main() {
 
 func run(args []string) int {
 	var c commands
-	parser, err := kong.New(&c, kong.Name("chaos"), kong.Description("Breaks a bank on purpose while clients use it, and checks that no promise was broken. Exit codes: 0 none was, 1 one was, 2 the run could not be done."))
+	parser, err := kong.New(&c, kong.Name("chaos"), kong.Description("Injects faults into the demo bank under load, and checks that its guarantees hold. Exit codes: 0 passed, 1 a guarantee was violated, 2 the run could not be completed."))
 	if err != nil {
 		return fail(err)
 	}

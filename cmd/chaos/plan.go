@@ -13,12 +13,12 @@ import (
 
 // planFlags say what is done.
 type planFlags struct {
-	Scenario string  `default:"ci" help:"ci, planned, crash, network, refusals, every, problems (what the service must name), or kinds of faults with commas between, done in turn; or 'random' for --minutes of faults that overlap."`
-	Seed     uint64  `default:"1" help:"Chooses times and victims."`
+	Scenario string  `default:"ci" help:"ci, planned, crash, network, refusals, every, problems (faults that the service must report), a comma-separated list of fault kinds to run in order, or 'random' for --minutes of overlapping faults."`
+	Seed     uint64  `default:"1" help:"Random seed for the times and victims of faults."`
 	Minutes  float64 `default:"5" help:"Length of a random run."`
-	Every    float64 `default:"15" help:"About how many seconds are between two faults of a random run."`
-	Kinds    string  `help:"Kinds that a random run chooses from, with commas between. Default: all that the target can do."`
-	Repeat   int     `default:"1" help:"How often a scenario is done, one after the other."`
+	Every    float64 `default:"15" help:"Approximate interval between the faults of a random run, in seconds."`
+	Kinds    string  `help:"Comma-separated fault kinds for a random run. Default: all that the target supports."`
+	Repeat   int     `default:"1" help:"Number of times to run the scenario."`
 }
 
 // scenarios by name.

@@ -19,16 +19,16 @@ import (
 type runCmd struct {
 	planFlags
 
-	Target string `default:"vpc" help:"vpc: processes in network namespaces of this machine. lab: the same as ECS runs them, behind a load balancer. ecs: a service on AWS."`
+	Target string `default:"vpc" help:"vpc: local processes in network namespaces. lab: simulated ECS with a load balancer. ecs: a service on AWS."`
 	Name   string `help:"Name of the run and its files. Default: scenario and seed."`
-	Out    string `default:".bin/chaos-runs" type:"path" help:"Directory for the page, the figures, the requests and the logs."`
+	Out    string `default:".bin/chaos-runs" type:"path" help:"Directory for the report, statistics, requests and logs."`
 
-	Rate        int    `default:"500" help:"Requests a second."`
-	Connections string `default:"mixed" enum:"mixed,keep-alive,new" help:"How requests are connected: ${enum}."`
-	Retries     int    `help:"Send a request that was not answered well so often again."`
+	Rate        int    `default:"500" help:"Requests per second."`
+	Connections string `default:"mixed" enum:"mixed,keep-alive,new" help:"Connection mode: ${enum}."`
+	Retries     int    `help:"Maximum number of retries for a failed request."`
 	Transfers   bool   `help:"Also move money between accounts."`
-	Tenant      string `default:"tenant-a" help:"Whose accounts are used."`
-	Store       string `help:"Target vpc: sqlite, a file, which is the default; postgres, a server that the run starts; or a URL whose server the tasks reach by a socket in the file system. Target ecs: the bank's store by URL, to check the accounts against in the end; without it only what clients saw is checked."`
+	Tenant      string `default:"tenant-a" help:"Tenant that owns the accounts."`
+	Store       string `help:"For target vpc: sqlite (a file, the default), postgres (a server that the run starts), or the URL of a server on a Unix socket. For target ecs: the URL of the bank's store, used to verify the accounts after the run; without it, only the responses are checked."`
 
 	VPC vpcFlags `embed:""`
 	Lab labFlags `embed:""`

@@ -19,12 +19,12 @@ import (
 )
 
 type vpcFlags struct {
-	Tasks    int     `default:"5" group:"Targets vpc and lab" help:"How many tasks there are."`
-	Bin      string  `default:".bin/demo-bank" type:"path" group:"Targets vpc and lab" help:"The demo-bank to start."`
+	Tasks    int     `default:"5" group:"Targets vpc and lab" help:"Number of tasks."`
+	Bin      string  `default:".bin/demo-bank" type:"path" group:"Targets vpc and lab" help:"Path of the demo-bank program."`
 	Profile  string  `default:"default" enum:"default,fast" group:"Target vpc" help:"Timing of the nodes: ${enum}."`
 	Refusals string  `default:"trust" enum:"trust,distrust" group:"Target vpc" help:"Whether the nodes treat refused connections as a crash when all members confirm them: ${enum}."`
-	GRPC     bool    `name:"grpc" group:"Target vpc" help:"The nodes use gRPC between each other."`
-	CPU      float64 `group:"Target vpc" help:"CPUs of each task. Default: no bound."`
+	GRPC     bool    `name:"grpc" group:"Target vpc" help:"Use gRPC between nodes."`
+	CPU      float64 `group:"Target vpc" help:"CPU limit per task. Default: unlimited."`
 }
 
 // nodeArgs returns the flags that are passed on to the nodes. It omits defaults, which programs of

@@ -31,26 +31,26 @@ const (
 )
 
 type cli struct {
-	Dir string `default:".bin/lab" type:"path" help:"Directory of the lab: its socket, timeline and logs. Not below /run or /proc, which the lab has of its own."`
+	Dir string `default:".bin/lab" type:"path" help:"Directory for the lab's socket, timeline and logs. It must not be under /run or /proc, which the lab remounts."`
 
 	Up        upCmd        `cmd:"" help:"Run a lab until it is interrupted. Needs root."`
-	Status    statusCmd    `cmd:"" help:"Tell what runs."`
-	Deploy    deployCmd    `cmd:"" help:"Replace all tasks by those of a new revision, and wait for it."`
-	Scale     scaleCmd     `cmd:"" help:"Change how many tasks there should be."`
-	Kill      tasksCmd     `cmd:"" help:"Kill processes at once (SIGKILL)."`
-	Stop      tasksCmd     `cmd:"" help:"Stop tasks as StopTask does (SIGTERM at once)."`
-	Spot      tasksCmd     `cmd:"" help:"Take tasks back as Fargate Spot does."`
-	Pause     tasksCmd     `cmd:"" help:"Hold processes (SIGSTOP)."`
-	Resume    tasksCmd     `cmd:"" help:"Let processes go on (SIGCONT)."`
-	Freeze    tasksCmd     `cmd:"" help:"Hold all of a task as a hung host does: SIGKILL waits, too."`
-	Thaw      tasksCmd     `cmd:"" help:"End a freeze."`
-	Vanish    tasksCmd     `cmd:"" help:"Take the network cable out."`
-	Return    tasksCmd     `cmd:"" help:"Put the network cable back."`
-	Flap      flapCmd      `cmd:"" help:"Take the network cable out and in, five times."`
-	Partition partitionCmd `cmd:"" help:"Cut tasks, or a zone, from all others."`
-	Fault     faultCmd     `cmd:"" help:"Break something of the platform: throttle, hold-dns, silence-dns, fill-disk."`
-	Heal      healCmd      `cmd:"" help:"End all faults."`
-	Exec      execCmd      `cmd:"" help:"Run a program where the clients are."`
+	Status    statusCmd    `cmd:"" help:"Show the status of the tasks."`
+	Deploy    deployCmd    `cmd:"" help:"Deploy a new revision and wait until all tasks are replaced."`
+	Scale     scaleCmd     `cmd:"" help:"Set the desired number of tasks."`
+	Kill      tasksCmd     `cmd:"" help:"Kill processes (SIGKILL)."`
+	Stop      tasksCmd     `cmd:"" help:"Stop tasks as StopTask does, with an immediate SIGTERM."`
+	Spot      tasksCmd     `cmd:"" help:"Simulate a Fargate Spot interruption."`
+	Pause     tasksCmd     `cmd:"" help:"Pause processes (SIGSTOP)."`
+	Resume    tasksCmd     `cmd:"" help:"Resume processes (SIGCONT)."`
+	Freeze    tasksCmd     `cmd:"" help:"Freeze tasks as on a hung host, where even SIGKILL is delayed."`
+	Thaw      tasksCmd     `cmd:"" help:"Resume frozen tasks."`
+	Vanish    tasksCmd     `cmd:"" help:"Disconnect tasks from the network."`
+	Return    tasksCmd     `cmd:"" help:"Reconnect tasks to the network."`
+	Flap      flapCmd      `cmd:"" help:"Disconnect and reconnect tasks five times."`
+	Partition partitionCmd `cmd:"" help:"Isolate tasks or a zone."`
+	Fault     faultCmd     `cmd:"" help:"Inject a platform fault: throttle, hold-dns, silence-dns or fill-disk."`
+	Heal      healCmd      `cmd:"" help:"Revert all faults."`
+	Exec      execCmd      `cmd:"" help:"Run a program in the clients' network."`
 }
 
 func main() {
@@ -61,7 +61,7 @@ func main() {
 func run(args []string) int {
 	var c cli
 	parser, err := kong.New(&c, kong.Name("ecslab"), kong.UsageOnError(),
-		kong.Description("ECS and a Network Load Balancer on this machine, from the template that is deployed."))
+		kong.Description("Simulates ECS and a Network Load Balancer on this machine, using the service's CloudFormation template."))
 	if err != nil {
 		return fail(err, exitFailure)
 	}

@@ -65,7 +65,7 @@ func (c *cli) do(ctx context.Context, o lab.Order) error {
 }
 
 type statusCmd struct {
-	JSON bool `help:"As JSON."`
+	JSON bool `help:"Print JSON."`
 }
 
 // Run implements the command.
@@ -90,9 +90,9 @@ func (s *statusCmd) Run(ctx context.Context, c *cli) error {
 }
 
 type deployCmd struct {
-	Program  string            `type:"path" help:"Another program for the image. Default: the one that runs."`
-	Env      map[string]string `placeholder:"NAME=VALUE" help:"The whole environment of the revision. Default: as it was."`
-	OneByOne bool              `help:"Replace one task at a time, not all at once."`
+	Program  string            `type:"path" help:"Program for the new image. Default: the current program."`
+	Env      map[string]string `placeholder:"NAME=VALUE" help:"Complete environment of the new revision. Default: unchanged."`
+	OneByOne bool              `help:"Replace one task at a time."`
 }
 
 // Run implements the command.
@@ -101,7 +101,7 @@ func (d *deployCmd) Run(ctx context.Context, c *cli) error {
 }
 
 type scaleCmd struct {
-	Tasks int `arg:"" help:"How many."`
+	Tasks int `arg:"" help:"Number of tasks."`
 }
 
 // Run implements the command.
@@ -110,7 +110,7 @@ func (s *scaleCmd) Run(ctx context.Context, c *cli) error {
 }
 
 type tasksCmd struct {
-	Tasks []string `arg:"" help:"Tasks by their ids, or the beginning of them."`
+	Tasks []string `arg:"" help:"Task IDs or ID prefixes."`
 }
 
 // Run implements the commands that do something to tasks: the command's name is
@@ -127,9 +127,9 @@ func (f *flapCmd) Run(ctx context.Context, c *cli) error {
 }
 
 type partitionCmd struct {
-	Tasks  []string `arg:"" optional:"" help:"Tasks to cut from all others."`
-	Zone   string   `help:"Zone to cut from all others and from clients: a, b or c."`
-	OneWay bool     `help:"Cut only what they send."`
+	Tasks  []string `arg:"" optional:"" help:"Tasks to isolate from all others."`
+	Zone   string   `help:"Zone to isolate from other zones and from clients: a, b or c."`
+	OneWay bool     `help:"Drop only outgoing packets."`
 }
 
 // Run implements the command.

@@ -26,11 +26,11 @@ type upCmd struct {
 	Template      string            `default:"deploy/ecs/service.yaml" type:"path" help:"CloudFormation template of the service."`
 	Parameter     map[string]string `placeholder:"NAME=VALUE" help:"Parameters of the template."`
 	Program       string            `default:".bin/demo-bank" type:"path" help:"Program of the image, linked statically."`
-	Command       []string          `default:"serve" help:"Its arguments."`
-	Tasks         int               `default:"3" help:"How many tasks."`
-	Stack         string            `default:"bank" help:"Name of the stack, and so of the service."`
-	Env           map[string]string `placeholder:"NAME=VALUE" help:"Values of the environment in the place of the template's. HOLDFAST_STORE is a SQLite file that all tasks share unless given here: there is no DynamoDB in the lab."`
-	Compress      float64           `default:"1" help:"Divide the long waits of ECS and the load balancer by this. It is told at the start."`
+	Command       []string          `default:"serve" help:"Arguments of the program."`
+	Tasks         int               `default:"3" help:"Number of tasks."`
+	Stack         string            `default:"bank" help:"Name of the stack and the service."`
+	Env           map[string]string `placeholder:"NAME=VALUE" help:"Environment variables that override the template. HOLDFAST_STORE defaults to a SQLite file shared by all tasks, because the lab has no DynamoDB."`
+	Compress      float64           `default:"1" help:"Factor by which to shorten the long delays of ECS and the load balancer. It is reported at startup."`
 	CheckInterval time.Duration     `help:"Interval of the load balancer's checks. Default: the template's."`
 }
 

@@ -53,7 +53,7 @@
 //	wrong node replies   the same, but permanently
 //	other failure        retried after 20 ms, doubling up to 1 s
 //	process is killed    detected within milliseconds, when its connections close
-//	process is stopped   (SIGSTOP) detected after 8 s (TestSilentProcessIsDetected)
+//	process is stopped   (SIGSTOP) detected after 8 s
 //	host is silent       detected after 8 s (TCP keep-alive and user timeout)
 //
 // A tell is sent at most once. When a connection breaks, unacknowledged tells are
@@ -104,6 +104,7 @@ package remote
 // Tests for the statements in the package comment:
 //
 //   - Model: TestSmallRepliesPassLargeOnes, TestLargeMessagesReachNodesWithoutParts
+//   - Failures: TestSilentProcessIsDetected
 //   - Concurrency: TestLaneGoesOnWhileWorkTakesLong
 //   - Guarantee 1: "messages of a class arrive in order", TestNewerLaneConnectionReplacesOlderOne,
 //     "small messages pass large ones only as their order allows",

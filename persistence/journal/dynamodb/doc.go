@@ -146,9 +146,7 @@
 //
 // # Guarantees
 //
-// These are in addition to those of package journal. By default, the tests run the SDK against an
-// in-memory table. Tests with the build tag dynamodb run against a DynamoDB service ("make
-// dynamodb").
+// These are in addition to those of package journal.
 //
 //  1. Throttling, conflicts with transactions, internal server errors, lost responses, short
 //     pages and delayed indexes affect only latency. Random claims and batches get the same
@@ -181,3 +179,6 @@ package dynamodb
 //   - Guarantee 5: conformance with a late index, TestATailGoesOnWhereAnotherStopped
 //   - Guarantee 6: TestAcknowledgedAppendsSurviveKill, on the service
 //   - Guarantee 7: TestWhoseATypeIsIsFoundWithoutAScan
+
+// By default, the tests run the SDK against an in-memory table. Tests with the build tag dynamodb run
+// against a DynamoDB service ("make dynamodb").

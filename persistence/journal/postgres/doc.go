@@ -68,8 +68,7 @@
 //
 // # Guarantees
 //
-// These are in addition to those of package journal. The tests need a server and the build tag postgres;
-// "make stores" runs them.
+// These are in addition to those of package journal.
 //
 //  1. Acknowledged appends survive kill -9 of any node at any moment, and of the server.
 //  2. A claim waits for appends that are in progress, so an append with an older token
@@ -116,3 +115,5 @@ package postgres
 //   - Guarantee 11: TestAPoolerThatSharesSessionsIsRefused
 //   - Guarantee 12: TestArbiterWhileOtherConnectionsAreBusy
 //   - Guarantee 13: TestIdleConnectionsAreClosed, TestCallsWhenServerIsFull
+
+// The tests need a server and the build tag postgres; "make stores" runs them.

@@ -38,10 +38,10 @@ func TestSurfaceViolationsAreFound(t *testing.T) {
 		"internal/compat/testdata/release1/api.txt": file("func holdfast.Start[any]()\ntype a.Old is int\n"),
 
 		newNames:          file("# comment\na.Listed\na.Gone\n"),
-		"root.go":         file("//\tfunc TestYours(t *testing.T)\n//\n// https://example.com/docs/a.md\npackage holdfast\n// TestIt, mutex\nfunc Start() {}"),
+		"root.go":         file("//\tfunc TestYours(t *testing.T)\n//\n// https://example.com/docs/invariants.md\npackage holdfast\n// TestIt, mutex\nfunc Start() {}"),
 		"a/a.go":          file("package a\ntype Old int\ntype T int\nfunc (Old) M() {}\nfunc F() {}\nvar Listed, V, v int"),
 		"a/a_test.go":     file("package a\nfunc Helper() {}"),
-		"a/doc.go":        file("// A mutex makes it safe (TestIt). See docs/a.md.\npackage a"),
+		"a/doc.go":        file("// A mutex makes it safe (TestIt). See docs/invariants.md.\npackage a"),
 		"a/internal/b.go": file("// TestIt\npackage b\nfunc F() {}"),
 		"cmd/main.go":     file("// TestIt\npackage main\nfunc F() {}"),
 	})
@@ -54,7 +54,7 @@ func TestSurfaceViolationsAreFound(t *testing.T) {
 		"a.T is a new exported name: unexport it, or add it to " + newNames,
 		"a.V is a new exported name: unexport it, or add it to " + newNames,
 		`a/doc.go: the package comment mentions "TestIt": move that below the package clause`,
-		`a/doc.go: the package comment mentions "docs/a.md": use a link`,
+		`a/doc.go: the package comment mentions "docs/invariants.md": use a link`,
 		`a/doc.go: the package comment mentions "mutex": move that below the package clause`,
 	}
 	if !slices.Equal(got, want) {

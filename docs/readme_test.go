@@ -57,30 +57,25 @@ func TestTheReadmesProgramAnswersAsItSays(t *testing.T) {
 func serves(t *testing.T, files map[string]string, text string) (asked int) {
 	t.Helper()
 	const addr = "127.0.0.1:8080"
-	now := porttest.Addrs(t, 1)[0]
+	free := porttest.Addrs(t, 3)
 	dir := t.TempDir()
 	requireThisModule(t, dir)
-	// The program gets its address when it starts: it is the same each time, and linked once.
-	files["here.go"] = "package main\n\nimport \"os\"\n\nvar here = os.Getenv(\"HERE\")\n"
 	for name, program := range files {
 		checkFormat(t, program)
-		if name == "main.go" {
-			program = strings.Replace(program, "holdfast.Config{", `holdfast.Config{Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1,`, 1)
-			program = strings.Replace(program, strconv.Quote(addr), "here", 1)
-		}
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(program), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	inTutorial(t, dir, "vet", ".")
 	inTutorial(t, dir, "run", "-exec", "cp", ".", "program") // go run keeps in the build cache what it links
-	cmd := exec.CommandContext(context.Background(), filepath.Join(dir, "program"))
-	cmd.Dir, cmd.Stderr, cmd.Env = dir, t.Output(), append(os.Environ(), "HERE="+now)
+	cmd := exec.CommandContext(context.Background(), filepath.Join(dir, "program"), "serve", "--advertise=127.0.0.1",
+		"--api-addr="+free[0], "--management-addr="+free[1], "--cluster-addr="+free[2], "--stable-margin=1ms", "--drain-idle=1ms")
+	cmd.Dir, cmd.Stderr = dir, t.Output()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
-	asked = curls(t, text, map[string]string{addr: now})
+	asked = curls(t, text, map[string]string{addr: free[0]})
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}

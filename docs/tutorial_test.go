@@ -20,7 +20,10 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
-const tutorial = "tutorial/02-a-bank.md"
+const (
+	tutorial      = "tutorial/02-a-bank.md"
+	workflowGuide = "how-to/write-a-workflow.md"
+)
 
 // TestTheTutorialBuildsABank follows the page from an empty directory, with this module in place of
 // a release and without a network. Package ecslab/generated tests what follows deploy-files.
@@ -46,7 +49,9 @@ func TestTheTutorialBuildsABank(t *testing.T) {
 			inTutorial(t, dir, "test", ".")
 		}
 	}
+	addGuides(t, dir)
 	inTutorial(t, dir, "vet", ".")
+	inTutorial(t, dir, "test", ".")
 	inTutorial(t, dir, "run", "-exec", "cp", ".", "bank") // go run keeps in the build cache what it links
 
 	base := porttest.Row(t, 400)
@@ -65,6 +70,9 @@ func TestTheTutorialBuildsABank(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	curls(t, after, addr)
+	if _, rest := fences(t, workflowGuide, "go"); curls(t, rest[0], addr) == 0 {
+		t.Errorf("%s has no request", workflowGuide)
+	}
 
 	generate := exec.CommandContext(t.Context(), filepath.Join(dir, "bank"), "deploy-files")
 	generate.Dir = dir
@@ -77,6 +85,34 @@ func TestTheTutorialBuildsABank(t *testing.T) {
 			t.Errorf("the page and the output of deploy-files must both have %q; the output is:\n%s", step, out)
 		}
 	}
+}
+
+// addGuides extends the tutorial's program in dir as the guides to workflows, tests and views describe.
+func addGuides(t *testing.T, dir string) {
+	t.Helper()
+	read := func(path string) string {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	write := func(name, program string) {
+		checkFormat(t, program)
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(program), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	insert := func(name, before, code string) {
+		write(name, strings.Replace(read(filepath.Join(dir, name)), before, code+before, 1))
+	}
+	for _, f := range programFiles(t, read(workflowGuide)+read("how-to/test-a-service.md")) {
+		write(f[1], f[2])
+	}
+	insert("main.go", "}, HTTP:", found(t, workflowGuide, `Entity\{accounts(, \w+)\}`))
+	insert("api.go", "return m\n", found(t, workflowGuide, "`(api.Workflow[^`]+)`")+"\n\t")
+	view, _ := fences(t, "how-to/build-a-view.md", "go")
+	insert("list.go", "func search", view[0]+"\n")
 }
 
 // startDev runs the dev command of a program in dir until the test ends, and returns the file with its

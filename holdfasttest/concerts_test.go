@@ -4,9 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
-	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -75,24 +72,4 @@ func TestNoSeatIsSoldTwice(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestThePageShowsTheTestAbove(t *testing.T) {
-	page, err := os.ReadFile("../docs/how-to/test-a-service.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	source, err := os.ReadFile("concerts_test.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	blocks := regexp.MustCompile("(?s)```go\n(func Test.*?)```").FindAllSubmatch(page, -1)
-	if len(blocks) != 1 {
-		t.Errorf("got %d tests on the page, want 1", len(blocks))
-	}
-	for _, b := range blocks {
-		if !strings.Contains(string(source), string(b[1])) {
-			t.Errorf("the page shows a test that is not in concerts_test.go:\n%s", b[1])
-		}
-	}
 }

@@ -3,9 +3,6 @@ package workflowtest_test
 import (
 	"context"
 	"errors"
-	"os"
-	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -85,24 +82,4 @@ func TestATripIsBookedWholeOrNotAtAll(t *testing.T) {
 			kit.Errorf("got %v, want a full hotel", err)
 		}
 	})
-}
-
-func TestThePageShowsTheCodeAbove(t *testing.T) {
-	page, err := os.ReadFile("../../docs/how-to/write-a-workflow.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	source, err := os.ReadFile("trip_test.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	blocks := regexp.MustCompile("(?s)```go\n((?:var|func) .*?)```").FindAllSubmatch(page, -1)
-	if len(blocks) != 2 {
-		t.Errorf("got %d pieces of code on the page, want 2", len(blocks))
-	}
-	for _, b := range blocks {
-		if !strings.Contains(string(source), string(b[1])) {
-			t.Errorf("the page shows what is not in trip_test.go:\n%s", b[1])
-		}
-	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-const costPage = "../../../docs/how-to/use-dynamodb.md"
+const costPage = "../../../docs/reference/dynamodb-costs.md"
 
 func readText(t *testing.T, path string) string {
 	t.Helper()

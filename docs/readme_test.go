@@ -34,7 +34,8 @@ func TestTheReadmesProgramAnswersAsItSays(t *testing.T) {
 	for _, args := range [][]string{
 		{"mod", "init", "example.com/bank"},
 		{"mod", "edit", found(t, "../README.md", `(?m)^go mod edit (\S+=)\.\./holdfast$`) + root},
-		strings.Fields(found(t, "../README.md", `(?m)^go (get [^#\n]+)`)),
+		// Without a network, the modules that only the dependencies' tests need may be missing.
+		append(strings.Fields(found(t, "../README.md", `(?m)^go (mod tidy)$`)), "-e"),
 		{"run", "-mod=readonly", "-exec", "cp", ".", "bank"}, // unlike go build, this caches the linked program
 	} {
 		cmd := exec.CommandContext(t.Context(), "go", args...)

@@ -10,10 +10,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -85,35 +83,10 @@ func accountID(i int) string { return fmt.Sprintf("account-%08d", i) }
 
 // distantURL returns the URL of a proxy that adds a millisecond to each round trip, without limiting the bandwidth.
 func distantURL(b *testing.B, database string) string {
-	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { _ = l.Close() })
-	serve := func(client net.Conn) {
-		defer client.Close() //nolint:errcheck // the peer reports errors
-		remote, err := new(net.Dialer).DialContext(b.Context(), "tcp", server.addr())
-		if err != nil {
-			return
-		}
-		defer remote.Close() //nolint:errcheck // as above
-		go func() { _, _ = io.Copy(client, remote) }()
-		for buffer := make([]byte, 1<<20); err == nil; {
-			var n int
-			if n, err = client.Read(buffer); err == nil {
-				<-time.After(time.Millisecond)
-				_, err = remote.Write(buffer[:n])
-			}
-		}
-	}
-	go func() {
-		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
-			go serve(client)
-		}
-	}()
+	addr := delayed(b, "127.0.0.1:0", server.addr())
 	execSQL(b, "CREATE DATABASE "+database)
 	b.Cleanup(func() { execSQL(b, "DROP DATABASE "+database+" WITH (FORCE)") })
-	return fmt.Sprintf("postgres://holdfast@%s/%s?sslmode=disable", l.Addr(), database)
+	return fmt.Sprintf("postgres://holdfast@%s/%s?sslmode=disable", addr, database)
 }
 
 // processorTime returns the time that this process, the server and their children have used.

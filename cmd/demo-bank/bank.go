@@ -4,14 +4,13 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"slices"
 	"strconv"
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/app"
-	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/api"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
+	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/legacy"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -44,8 +43,7 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 	ledger := &bank.Ledger{Client: client, Journal: cfg.Journal}
 	events, metrics := remitMetrics()
 	remitting := c.remitting(logger, events)
-	remitting.Updated = func() bool { return updated(client.Router) }
-	remittances, err := bank.NewRemittances(remitting, ledger)
+	remittances, err := bank.NewRemittances(remitting, ledger, legacy.New(remitting, ledger))
 	if err != nil {
 		return nil, err
 	}
@@ -82,15 +80,6 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 		b.entities = append(b.entities, view.Entity)
 	}
 	return b, nil
-}
-
-// updated reports whether all nodes of the cluster host the remittance workflows, which release 2 lacks.
-func updated(router sharding.Router) bool {
-	n, ok := router.(*holdfast.Node)
-	return ok && !slices.ContainsFunc(n.View().Members, func(m member.Member) bool {
-		_, hosts := m.Type(bank.TransferType)
-		return !hosts && m.Status != member.Down && m.Status != member.Removed
-	})
 }
 
 // line serves one line of text.

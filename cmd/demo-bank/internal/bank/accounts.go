@@ -17,12 +17,12 @@ type Accounts struct {
 	// Type for the node to host.
 	Type *persistence.Type[Account, Event]
 
-	deposit  sharding.Method[Deposit, Statement]
-	withdraw sharding.Method[Withdraw, Statement]
-	refund   sharding.Method[Refund, Statement]
-	void     sharding.Method[Void, Statement]
-	comment  sharding.Method[Comment, Statement]
-	balance  sharding.Method[GetBalance, Statement]
+	Deposit  sharding.Method[Deposit, Statement]
+	Withdraw sharding.Method[Withdraw, Statement]
+	Refund   sharding.Method[Refund, Statement]
+	Void     sharding.Method[Void, Statement]
+	Comment  sharding.Method[Comment, Statement]
+	Balance  sharding.Method[GetBalance, Statement]
 }
 
 // NewAccounts returns the entity type and its methods. The names are those on
@@ -33,12 +33,12 @@ func NewAccounts() *Accounts {
 	persistence.Event[Commented](t, "commented")
 	return &Accounts{
 		Type:     t,
-		deposit:  persistence.Handle(t, "deposit", Account.Deposit, Account.Statement),
-		withdraw: persistence.Handle(t, "withdraw", Account.Withdraw, Account.Statement),
-		refund:   persistence.Handle(t, "refund", Account.Refund, Account.Statement),
-		void:     persistence.Handle(t, "void", Account.Void, Account.Statement),
-		comment:  persistence.Handle(t, "comment", Account.Comment, Account.Statement),
-		balance:  persistence.Query(t, "balance", Account.Answer),
+		Deposit:  persistence.Handle(t, "deposit", Account.Deposit, Account.Statement),
+		Withdraw: persistence.Handle(t, "withdraw", Account.Withdraw, Account.Statement),
+		Refund:   persistence.Handle(t, "refund", Account.Refund, Account.Statement),
+		Void:     persistence.Handle(t, "void", Account.Void, Account.Statement),
+		Comment:  persistence.Handle(t, "comment", Account.Comment, Account.Statement),
+		Balance:  persistence.Query(t, "balance", Account.Answer),
 	}
 }
 
@@ -54,29 +54,30 @@ func upcastPosted(_ uint16, payload []byte) (Posted, error) {
 // Client calls accounts wherever they are.
 type Client struct {
 	// Router carries the calls. It is set before the first one.
-	Router   sharding.Router
-	accounts *Accounts
+	Router sharding.Router
+	// Accounts has the methods that the client calls.
+	Accounts *Accounts
 }
 
 // Client returns a client that calls by way of a router: a node.
-func (a *Accounts) Client(r sharding.Router) *Client { return &Client{Router: r, accounts: a} }
+func (a *Accounts) Client(r sharding.Router) *Client { return &Client{Router: r, Accounts: a} }
 
 // EntityID is the id of an account.
 func EntityID(tenant, accountNo string) string { return tenant + "/" + accountNo }
 
 // Balance returns the statement of an account.
 func (c *Client) Balance(ctx context.Context, tenant, accountNo string) (Statement, error) {
-	return c.accounts.balance.Ask(ctx, c.Router, EntityID(tenant, accountNo), GetBalance{})
+	return c.Accounts.Balance.Ask(ctx, c.Router, EntityID(tenant, accountNo), GetBalance{})
 }
 
 // Deposit puts amount into an account, once for each key.
 func (c *Client) Deposit(ctx context.Context, tenant, accountNo, key string, amount int64) (Statement, error) {
-	return c.accounts.deposit.Ask(sharding.CommandID(ctx, key), c.Router, EntityID(tenant, accountNo), Deposit{amount, Origin{ID: key}})
+	return c.Accounts.Deposit.Ask(sharding.CommandID(ctx, key), c.Router, EntityID(tenant, accountNo), Deposit{amount, Origin{ID: key}})
 }
 
 // Withdraw takes amount from an account, once for each key.
 func (c *Client) Withdraw(ctx context.Context, tenant, accountNo, key string, amount int64) (Statement, error) {
-	return c.accounts.withdraw.Ask(sharding.CommandID(ctx, key), c.Router, EntityID(tenant, accountNo), Withdraw{amount, Origin{ID: key}})
+	return c.Accounts.Withdraw.Ask(sharding.CommandID(ctx, key), c.Router, EntityID(tenant, accountNo), Withdraw{amount, Origin{ID: key}})
 }
 
 // refund gives amount back of a withdrawal, once for each withdrawal. That of a
@@ -90,12 +91,12 @@ func (c *Client) refund(ctx context.Context, tenant, accountNo, key string, with
 	case amount > -withdrawal.Amount:
 		return Statement{}, rejected(ErrRefundExceeds, "it took %d", -withdrawal.Amount)
 	}
-	return c.accounts.refund.Ask(sharding.CommandID(ctx, key), c.Router, EntityID(tenant, accountNo),
+	return c.Accounts.Refund.Ask(sharding.CommandID(ctx, key), c.Router, EntityID(tenant, accountNo),
 		Refund{Amount: amount, Of: withdrawal.Sequence, Origin: Origin{ID: key}})
 }
 
 // comment writes a comment on a line, or deletes it if the text is empty.
 func (c *Client) comment(ctx context.Context, tenant, accountNo string, line uint64, text string) error {
-	_, err := c.accounts.comment.Ask(ctx, c.Router, EntityID(tenant, accountNo), Comment{Of: line, Text: text})
+	_, err := c.Accounts.Comment.Ask(ctx, c.Router, EntityID(tenant, accountNo), Comment{Of: line, Text: text})
 	return err
 }

@@ -3,18 +3,8 @@ package bank
 import (
 	"context"
 
-	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
 )
-
-// What tests of the saga need.
-type (
-	Booked  = booked
-	Ordered = ordered
-)
-
-// Remitters are those of the saga.
-func (r *Remittances) Remitters() *sharding.Definition { return r.legacy.def }
 
 // Transfer is the input of the workflows, which Transfers returns.
 type Transfer = transfer
@@ -23,6 +13,6 @@ func (r *Remittances) Transfers() *workflow.Type[Transfer, struct{}] { return r.
 
 // RefundLine gives back what a line took, also that of a remittance.
 func (c *Client) RefundLine(ctx context.Context, tenant, accountNo string, line uint64, amount int64) error {
-	_, err := c.accounts.refund.Ask(ctx, c.Router, EntityID(tenant, accountNo), Refund{Amount: amount, Of: line})
+	_, err := c.Accounts.Refund.Ask(ctx, c.Router, EntityID(tenant, accountNo), Refund{Amount: amount, Of: line})
 	return err
 }

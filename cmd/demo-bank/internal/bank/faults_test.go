@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
+	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/legacy"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -18,7 +19,8 @@ import (
 func TestARemittanceMovesMoneyOnceWhereverItsNodeCrashes(t *testing.T) {
 	slowtest.Skip(t)
 	accounts := bank.NewAccounts()
-	r, err := bank.NewRemittances(bank.RemitConfig{Deadline: time.Hour, Logger: slog.New(slog.DiscardHandler)}, &bank.Ledger{Client: accounts.Client(nil)})
+	cfg, ledger := bank.RemitConfig{Deadline: time.Hour, Logger: slog.New(slog.DiscardHandler)}, &bank.Ledger{Client: accounts.Client(nil)}
+	r, err := bank.NewRemittances(cfg, ledger, legacy.New(cfg, ledger))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,9 +60,8 @@ func TestNoMoneyIsLostInAClusterUnderFaults(t *testing.T) {
 	who := func(i int) string { return fmt.Sprint("a", i%people) }
 	accounts := bank.NewAccounts()
 	ledger := &bank.Ledger{Client: accounts.Client(nil)}
-	r, err := bank.NewRemittances(bank.RemitConfig{
-		Attempts: 1000, Backoff: time.Second, Logger: slog.New(slog.DiscardHandler), Updated: func() bool { return time.Now().Unix()/7%2 == 0 },
-	}, ledger)
+	cfg := bank.RemitConfig{Attempts: 1000, Backoff: time.Second, Logger: slog.New(slog.DiscardHandler)}
+	r, err := bank.NewRemittances(cfg, ledger, &seeded{legacy.New(cfg, ledger), ledger, func() bool { return time.Now().Unix()/7%2 != 0 }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -101,7 +101,7 @@ func (l *Ledger) history(ctx context.Context, tenant, accountNo string, after ui
 	}
 	// read takes events in. It stops behind the page where the view goes on.
 	read := func(after uint64) error {
-		for rec, err := range l.accounts.Type.History(ctx, l.Journal, account, after) {
+		for rec, err := range l.Accounts.Type.History(ctx, l.Journal, account, after) {
 			if err != nil {
 				return unavailable(err)
 			}
@@ -151,7 +151,7 @@ func (l *Ledger) Find(ctx context.Context, tenant, accountNo, id string) (Line, 
 			found, last = Line{}, 0 // the history has it too
 		}
 	}
-	for rec, err := range l.accounts.Type.History(ctx, l.Journal, account, last) {
+	for rec, err := range l.Accounts.Type.History(ctx, l.Journal, account, last) {
 		if err != nil {
 			return Line{}, unavailable(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
+	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/legacy"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -25,6 +26,7 @@ type rig struct {
 
 	store       journal.Journal
 	remittances *bank.Remittances
+	saga        *seeded
 	node        *holdfast.Node
 }
 
@@ -36,8 +38,9 @@ func newRig(t *testing.T, store journal.Journal, cfg bank.RemitConfig) *rig {
 	}
 	accounts := bank.NewAccounts()
 	r := &rig{store: store, Ledger: &bank.Ledger{Client: accounts.Client(nil), Journal: store}}
+	r.saga = &seeded{legacy.New(cfg, r.Ledger), r.Ledger, func() bool { return false }}
 	var err error
-	if r.remittances, err = bank.NewRemittances(cfg, r.Ledger); err != nil {
+	if r.remittances, err = bank.NewRemittances(cfg, r.Ledger, r.saga); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))

@@ -9,16 +9,37 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
+	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/legacy"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// saga has all remittances carried out as release 2 did.
-func saga(cfg bank.RemitConfig) bank.RemitConfig {
-	cfg.Updated = func() bool { return false }
-	return cfg
+// seeded is a register that, while on returns true, stores each remittance as a saga before claiming it. It
+// does so with the call that nodes without workflows sent.
+type seeded struct {
+	*legacy.Saga
+
+	ledger *bank.Ledger
+	on     func() bool
+}
+
+func (s *seeded) Claim(ctx context.Context, entity string, q bank.Remit) (string, bank.Remittance, error) {
+	if def := s.Definition(); s.on() {
+		if _, err := s.ledger.Router.RouteAsk(ctx, def.Name, entity, def.Methods["remit"], q); err != nil {
+			return "", bank.Remittance{}, err
+		}
+	}
+	return s.Saga.Claim(ctx, entity, q)
+}
+
+// newSagaRig starts a bank in which every remittance is a stored saga.
+func newSagaRig(t *testing.T, store journal.Journal, cfg bank.RemitConfig) *rig {
+	t.Helper()
+	r := newRig(t, store, cfg)
+	r.saga.on = func() bool { return true }
+	return r
 }
 
 // silent is a store in which accounts cannot be written and which loses the answer when
@@ -44,7 +65,7 @@ func TestARemittanceIsReportedStuckAlthoughTheAnswerOfItsBookWasLost(t *testing.
 	t.Parallel()
 	store := &silent{broken: &broken{Journal: memory.New(), down: map[string]bool{}}}
 	var seen alerts
-	r := newRig(t, store, saga(impatient(&seen)))
+	r := newSagaRig(t, store, impatient(&seen))
 	r.have(t, "1", 100)
 	store.set("2", true)
 	now := r.remit(t, "r", "2", 30)
@@ -82,7 +103,7 @@ func (f *fails) RouteAsk(context.Context, string, string, *sharding.MethodDef, a
 func TestARemittanceThatMayHaveBegunIsNotSaidNotToHaveRun(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
-	r := newRig(t, memory.New(), saga(bank.RemitConfig{}))
+	r := newRig(t, memory.New(), bank.RemitConfig{})
 	r.Router = &fails{errs: []error{sharding.Errorf(sharding.Lost, "cut"), sharding.Errorf(sharding.Unavailable, "nobody")}}
 	_, err := r.remittances.Remit(within(t), "tenant-a", "r1", bank.Remit{Source: "1", Destination: "2", Amount: 1})
 	if got := sharding.CodeOf(err); got != sharding.Lost {
@@ -130,7 +151,7 @@ func TestAnOrderBehindARequestThatEndedGoesOnWithoutACaller(t *testing.T) {
 	store := &late{broken: &broken{Journal: memory.New(), down: map[string]bool{}}, over: make(chan struct{})}
 	var r *rig
 	ordered := make(chan error, 1)
-	r = newRig(t, store, saga(impatient(onStuck{then: func() { // the request has not returned yet
+	r = newSagaRig(t, store, impatient(onStuck{then: func() { // the request has not returned yet
 		store.set("2", false)
 		store.on.Store(true)
 		go func() {
@@ -138,7 +159,7 @@ func TestAnOrderBehindARequestThatEndedGoesOnWithoutACaller(t *testing.T) {
 			ordered <- err
 		}()
 		<-time.After(50 * time.Millisecond) // in the queue by then, or the test shows less
-	}})))
+	}}))
 	r.have(t, "1", 100)
 	store.set("2", true)
 	ctx := within(t)
@@ -196,14 +217,14 @@ func (a *amnesiac) RouteAsk(ctx context.Context, _, _ string, m *sharding.Method
 	case "status":
 		if a.begun.Load() {
 			now := time.Now()
-			return bank.Booked{Remittance: bank.Remittance{
+			return legacy.Booked{Remittance: bank.Remittance{
 				Stage: bank.Withdrawing, Remit: bank.Remit{Source: "1", Destination: "2", Amount: 1},
 				Begun: now, Deadline: now.Add(time.Hour), Next: a.next, Sequence: 1,
 			}}, nil
 		}
-		return bank.Booked{}, nil
+		return legacy.Booked{}, nil
 	case "bar":
-		return bank.Booked{}, nil
+		return legacy.Booked{}, nil
 	}
 	select {
 	case a.moves <- struct{}{}:
@@ -222,9 +243,9 @@ func (a *amnesiac) movesSoon(t *testing.T) {
 }
 
 // remitter starts one by hand, at an epoch of its shard.
-func remitter(t *testing.T, r *bank.Remittances, epoch uint64, router sharding.Router) sharding.Behavior {
+func remitter(t *testing.T, r *seeded, epoch uint64, router sharding.Router) sharding.Behavior {
 	t.Helper()
-	b := r.Remitters().New()
+	b := r.Definition().New()
 	a := &sharding.Activation{ID: "tenant-a/r", Assignment: &sharding.Assignment{Router: router, Generation: 1 << 40, Epoch: epoch}}
 	if err := b.Start(t.Context(), a); err != nil {
 		t.Fatal(err)
@@ -235,12 +256,12 @@ func remitter(t *testing.T, r *bank.Remittances, epoch uint64, router sharding.R
 func TestARemittanceWhoseBeginningWasNotAnsweredGoesOnWithoutACaller(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
-	r := newRig(t, memory.New(), saga(bank.RemitConfig{}))
+	r := newSagaRig(t, memory.New(), bank.RemitConfig{})
 	router := &amnesiac{restful: restful{idle: make(chan struct{}, 1)}, moves: make(chan struct{}, 1)}
-	b := remitter(t, r.remittances, 1, router)
+	b := remitter(t, r.saga, 1, router)
 	defer b.Stop(t.Context())
 	<-router.idle
-	_, err := b.Handle(t.Context(), &sharding.Call{Method: r.remittances.Remitters().Methods["remit"], Request: bank.Remit{Source: "1", Destination: "2", Amount: 1}})
+	_, err := b.Handle(t.Context(), &sharding.Call{Method: r.saga.Definition().Methods["remit"], Request: bank.Remit{Source: "1", Destination: "2", Amount: 1}})
 	if sharding.CodeOf(err) != sharding.Lost {
 		t.Errorf("got %v, want %s", err, sharding.Lost)
 	}
@@ -253,7 +274,7 @@ func TestTheNextAttemptIsNotPutOffByTheClockOfAnotherNode(t *testing.T) {
 	r := newRig(t, memory.New(), bank.RemitConfig{Backoff: time.Millisecond})
 	router := &amnesiac{next: time.Now().Add(time.Hour), moves: make(chan struct{}, 1)}
 	router.begun.Store(true)
-	b := remitter(t, r.remittances, 1, router)
+	b := remitter(t, r.saga, 1, router)
 	defer b.Stop(t.Context())
 	router.movesSoon(t)
 }
@@ -295,25 +316,25 @@ func TestWhatARemitterAskedForDoesNotHappenAfterTheNextOneIsForgotten(t *testing
 		stuck bool
 	}{
 		{"remit", "begin", bank.Remit{Source: "1", Destination: "2", Amount: 30}, false},
-		{"resolve", "resolve", bank.Ordered{Action: bank.Retry}, true},
+		{"resolve", "resolve", legacy.Ordered{Action: bank.Retry}, true},
 	} {
 		t.Run(tt.method, func(t *testing.T) {
 			store := &broken{Journal: memory.New(), down: map[string]bool{}}
-			r := newRig(t, store, saga(impatient(nil)))
+			r := newSagaRig(t, store, impatient(nil))
 			r.have(t, "1", 100)
 			if tt.stuck {
 				store.set("2", true)
 				r.remit(t, "r", "2", 30)
 			}
 			cut := &slow{restful: restful{Router: r.Router}, method: tt.book, sent: make(chan struct{}, 1), arrive: make(chan struct{}), answer: make(chan error, 1)}
-			first := remitter(t, r.remittances, 1, cut)
-			if _, err := first.Handle(t.Context(), &sharding.Call{Method: r.remittances.Remitters().Methods[tt.method], Request: tt.request}); sharding.CodeOf(err) != sharding.Lost {
+			first := remitter(t, r.saga, 1, cut)
+			if _, err := first.Handle(t.Context(), &sharding.Call{Method: r.saga.Definition().Methods[tt.method], Request: tt.request}); sharding.CodeOf(err) != sharding.Lost {
 				t.Errorf("got %v, want %s", err, sharding.Lost)
 			}
 			<-cut.sent
 			first.Stop(t.Context())
 			next := restful{Router: r.Router, idle: make(chan struct{}, 1)}
-			second := remitter(t, r.remittances, 2, next)
+			second := remitter(t, r.saga, 2, next)
 			<-next.idle
 			second.Stop(t.Context())
 			close(cut.arrive)
@@ -337,7 +358,8 @@ func TestARemittanceMovesMoneyOnceWhicheverWayItIsCarriedOut(t *testing.T) {
 			t.Parallel()
 			var updated atomic.Bool
 			updated.Store(first)
-			r := newRig(t, memory.New(), bank.RemitConfig{Updated: updated.Load})
+			r := newRig(t, memory.New(), bank.RemitConfig{})
+			r.saga.on = func() bool { return !updated.Load() }
 			r.have(t, "1", 100)
 			r.have(t, "full", bank.MaxBalance)
 			for range 4 {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/holdfast-go/holdfast/sharding"
@@ -17,7 +18,7 @@ type Remittances struct {
 	cfg       RemitConfig
 	ledger    *Ledger
 	transfers *workflow.Type[transfer, struct{}]
-	legacy    *saga
+	register  Register
 }
 
 // TransferType is the name of the workflows that carry remittances out.
@@ -30,9 +31,8 @@ type transfer struct {
 }
 
 // NewRemittances returns the types for the node to host; ledger reads the accounts' histories.
-func NewRemittances(cfg RemitConfig, ledger *Ledger) (*Remittances, error) {
-	r := &Remittances{cfg: cfg.withDefaults(), ledger: ledger}
-	r.legacy = newSaga(r.cfg, ledger)
+func NewRemittances(cfg RemitConfig, ledger *Ledger, register Register) (*Remittances, error) {
+	r := &Remittances{cfg: cfg.WithDefaults(), ledger: ledger, register: register}
 	t := workflow.New(TransferType, r.reported)
 	t.Attempts, t.Backoff, t.StepTimeout = r.cfg.Attempts, r.cfg.Backoff, r.cfg.StepTimeout
 	t.Deadline, t.KeepEnded = -1, -1 // the attempts are the bound, and an id is valid for ever
@@ -43,29 +43,29 @@ func NewRemittances(cfg RemitConfig, ledger *Ledger) (*Remittances, error) {
 }
 
 // Entities are the types for the node to host.
-func (r *Remittances) Entities() []sharding.Entity { return append(r.legacy.entities(), r.transfers) }
+func (r *Remittances) Entities() []sharding.Entity { return append(r.register.Entities(), r.transfers) }
 
 // transfer is the workflow: the money leaves one account and reaches the other, or comes back.
 func (r *Remittances) transfer(ctx context.Context, w *workflow.Run, q transfer) error {
-	tenant, id := split(w.ID())
-	from, to, accounts := EntityID(tenant, q.Source), EntityID(tenant, q.Destination), r.ledger.accounts
+	tenant, id, _ := strings.Cut(w.ID(), "/")
+	from, to, accounts := EntityID(tenant, q.Source), EntityID(tenant, q.Destination), r.ledger.Accounts
 	command := func(ctx context.Context, step string) (context.Context, Origin) {
 		return sharding.CommandID(ctx, q.Key+step), Origin{ID: q.Key + step, Remittance: id}
 	}
 	at, origin := command(ctx, "-withdraw")
-	taken, err := accounts.withdraw.Ask(at, w, from, Withdraw{q.Amount, origin})
+	taken, err := accounts.Withdraw.Ask(at, w, from, Withdraw{q.Amount, origin})
 	if err != nil {
 		return err
 	}
 	r.cfg.Events.InFlight(q.Amount)
 	defer r.cfg.Events.InFlight(-q.Amount)
 	at, origin = command(ctx, "-deposit")
-	_, err = accounts.deposit.Ask(at, w, to, Deposit{q.Amount, origin})
+	_, err = accounts.Deposit.Ask(at, w, to, Deposit{q.Amount, origin})
 	if err == nil {
 		return nil
 	}
 	at, origin = command(w.Always(ctx), "-refund")
-	if _, undo := accounts.refund.Ask(at, w, from, Refund{q.Amount, taken.Sequence, origin}); undo != nil {
+	if _, undo := accounts.Refund.Ask(at, w, from, Refund{q.Amount, taken.Sequence, origin}); undo != nil {
 		_, err = workflow.Step(w.Always(ctx), w, "refund by hand", func(context.Context) (struct{}, error) {
 			return struct{}{}, fmt.Errorf("the refund was refused: %s", undo.Error()) // an operator has to close it
 		}, workflow.Attempts(1))
@@ -78,14 +78,12 @@ func (r *Remittances) transfer(ctx context.Context, w *workflow.Run, q transfer)
 // sharding: ErrRemittanceReused, ErrSameAccount, ErrAmount.
 func (r *Remittances) Remit(ctx context.Context, tenant, id string, q Remit) (Remittance, error) {
 	entity := EntityID(tenant, id)
-	if err := q.validate(); err != nil {
+	if err := q.Validate(); err != nil {
 		return Remittance{}, &sharding.Error{Code: sharding.Rejected, Type: TransferType, ID: entity, Err: err}
 	}
-	key, err := r.legacy.claim(ctx, entity, q)
-	if err != nil {
-		return Remittance{}, err
-	} else if key == "" {
-		return r.legacy.remit(ctx, entity, q)
+	key, stored, err := r.register.Claim(ctx, entity, q)
+	if err != nil || key == "" {
+		return stored, err
 	}
 	if err := r.transfers.Start(ctx, r.ledger.Router, entity, transfer{q, key}); err != nil {
 		return Remittance{}, err
@@ -113,7 +111,7 @@ func (r *Remittances) await(ctx context.Context, entity string) (Remittance, err
 
 // Status returns a remittance. ErrNoRemittance if there is none.
 func (r *Remittances) Status(ctx context.Context, tenant, id string) (Remittance, error) {
-	if old, err := r.legacy.status(ctx, EntityID(tenant, id)); !errors.Is(err, errHandedOver) {
+	if old, err := r.register.Status(ctx, EntityID(tenant, id)); !errors.Is(err, ErrWorkflow) {
 		return old, err
 	}
 	return r.status(ctx, EntityID(tenant, id))
@@ -123,9 +121,9 @@ func (r *Remittances) Status(ctx context.Context, tenant, id string) (Remittance
 // ErrNoRemittance, ErrSettled, ErrNoCancel.
 func (r *Remittances) Resolve(ctx context.Context, tenant, id string, q Resolve) (Remittance, error) {
 	entity := EntityID(tenant, id)
-	if old, err := r.legacy.status(ctx, entity); err == nil {
-		return r.legacy.resolve(ctx, entity, q)
-	} else if !errors.Is(err, errHandedOver) {
+	if old, err := r.register.Status(ctx, entity); err == nil {
+		return r.register.Resolve(ctx, entity, q)
+	} else if !errors.Is(err, ErrWorkflow) {
 		return old, err
 	}
 	now, err := r.status(ctx, entity)

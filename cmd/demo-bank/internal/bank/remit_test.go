@@ -28,27 +28,25 @@ func (r *rig) remit(t *testing.T, id, to string, amount int64) bank.Remittance {
 	return now
 }
 
-// both runs a test of remittances with workflows, and with the saga that carries them out
-// while nodes of release 2 are there.
-func both(t *testing.T, test func(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig)) {
+type rigFunc func(*testing.T, journal.Journal, bank.RemitConfig) *rig
+
+// both runs a test with workflows and with stored sagas.
+func both(t *testing.T, test func(t *testing.T, start rigFunc)) {
 	t.Helper()
 	t.Parallel()
-	for name, updated := range map[string]bool{"workflows": true, "saga": false} {
+	for name, start := range map[string]rigFunc{"workflows": newRig, "saga": newSagaRig} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(t, func(cfg bank.RemitConfig) bank.RemitConfig {
-				cfg.Updated = func() bool { return updated }
-				return cfg
-			})
+			test(t, start)
 		})
 	}
 }
 
 func TestARemittanceMovesMoneyOnce(t *testing.T) { both(t, movesMoneyOnce) }
 
-func movesMoneyOnce(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig) {
+func movesMoneyOnce(t *testing.T, start rigFunc) {
 	t.Helper()
-	r := newRig(t, memory.New(), as(bank.RemitConfig{}))
+	r := start(t, memory.New(), bank.RemitConfig{})
 	r.have(t, "1", 100)
 	first := r.remit(t, "r1", "2", 30)
 	if first.Stage != bank.Succeeded || first.Withdrawal != 2 || first.Deposit != 1 {
@@ -74,9 +72,9 @@ func TestARemittanceThatIsRefusedLeavesTheMoneyWhereItWas(t *testing.T) {
 	both(t, refusedLeavesMoney)
 }
 
-func refusedLeavesMoney(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig) {
+func refusedLeavesMoney(t *testing.T, start rigFunc) {
 	t.Helper()
-	r := newRig(t, memory.New(), as(bank.RemitConfig{}))
+	r := start(t, memory.New(), bank.RemitConfig{})
 	r.have(t, "1", 100)
 	r.have(t, "full", bank.MaxBalance)
 	short := r.remit(t, "short", "2", 101)
@@ -159,7 +157,7 @@ func TestOperatorResolvesBlockedRemittance(t *testing.T) {
 	both(t, resolved)
 }
 
-func resolved(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig) {
+func resolved(t *testing.T, start rigFunc) {
 	t.Helper()
 	for _, tt := range []struct {
 		name, down string
@@ -178,7 +176,7 @@ func resolved(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig) {
 			t.Parallel()
 			store := &broken{Journal: memory.New(), down: map[string]bool{}}
 			var seen alerts
-			r := newRig(t, store, as(impatient(&seen)))
+			r := start(t, store, impatient(&seen))
 			r.have(t, "1", 100)
 			store.set(tt.down, true)
 			stuck := r.remit(t, "r", "2", 30)
@@ -216,10 +214,10 @@ func TestACancelledRemittanceWhoseDepositRanHasSucceeded(t *testing.T) {
 	both(t, cancelledTooLate)
 }
 
-func cancelledTooLate(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig) {
+func cancelledTooLate(t *testing.T, start rigFunc) {
 	t.Helper()
 	store := &forgetful{Journal: memory.New()}
-	r := newRig(t, store, as(impatient(nil)))
+	r := start(t, store, impatient(nil))
 	r.have(t, "1", 100)
 	store.lose.Store(true) // appends of account 2 happen, and say they have not
 	stuck := r.remit(t, "r", "2", 30)
@@ -273,12 +271,12 @@ func TestRemittancesResumeAfterFullOutage(t *testing.T) {
 	both(t, goOnByThemselves)
 }
 
-func goOnByThemselves(t *testing.T, as func(bank.RemitConfig) bank.RemitConfig) {
+func goOnByThemselves(t *testing.T, start rigFunc) {
 	t.Helper()
 	inner := memory.New()
 	store := &broken{Journal: inner, down: map[string]bool{}}
-	slow := as(bank.RemitConfig{Backoff: time.Millisecond, StepTimeout: 200 * time.Millisecond, Attempts: 1 << 30})
-	r := newRig(t, store, slow)
+	slow := bank.RemitConfig{Backoff: time.Millisecond, StepTimeout: 200 * time.Millisecond, Attempts: 1 << 30}
+	r := start(t, store, slow)
 	const n = 20
 	r.have(t, "1", 100)
 	store.set("2", true)

@@ -32,8 +32,8 @@ type Remit struct {
 	Amount      int64  `json:"amount"`
 }
 
-// validate refuses what can never be a remittance.
-func (q Remit) validate() error {
+// Validate refuses what can never be a remittance.
+func (q Remit) Validate() error {
 	switch {
 	case q.Source == q.Destination:
 		return ErrSameAccount

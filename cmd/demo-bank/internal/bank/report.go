@@ -13,7 +13,8 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// This file is what those hear of remittances who watch over the bank.
+// reportTimeout limits the status query for an overdue remittance.
+const reportTimeout = 5 * time.Second
 
 // RemitConfig says how remittances are carried out. The zero value of a field means its default.
 type RemitConfig struct {
@@ -27,9 +28,6 @@ type RemitConfig struct {
 	// Logger defaults to slog.Default(), and Events to none.
 	Logger *slog.Logger
 	Events RemitEvents
-	// Updated reports whether all nodes know workflows. Until then they do as the release before.
-	// Defaults to yes.
-	Updated func() bool
 }
 
 // Validate reports what is wrong with c.
@@ -40,13 +38,11 @@ func (c RemitConfig) Validate() error {
 	return nil
 }
 
-func (c RemitConfig) withDefaults() RemitConfig {
+// WithDefaults returns c with its zero fields set to their defaults.
+func (c RemitConfig) WithDefaults() RemitConfig {
 	c.Deadline, c.Attempts = cmp.Or(c.Deadline, time.Minute), cmp.Or(c.Attempts, 20)
 	c.Backoff, c.StepTimeout = cmp.Or(c.Backoff, 30*time.Second), cmp.Or(c.StepTimeout, 3*time.Second)
 	c.Logger, c.Events = cmp.Or(c.Logger, slog.Default()), cmp.Or[RemitEvents](c.Events, NoEvents{})
-	if c.Updated == nil {
-		c.Updated = func() bool { return true }
-	}
 	return c
 }
 
@@ -109,7 +105,7 @@ func (r *Remittances) reported(ctx context.Context, w *workflow.Run, q transfer)
 }
 
 func (r *Remittances) overdue(entity string) {
-	ctx, cancel := context.WithTimeout(context.Background(), recordTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
 	defer cancel()
 	if now, err := r.status(ctx, entity); err == nil && !now.Settled() {
 		r.cfg.Events.Overdue(now.Stage)

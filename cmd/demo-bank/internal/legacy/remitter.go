@@ -1,4 +1,4 @@
-package bank
+package legacy
 
 import (
 	"context"
@@ -9,10 +9,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
 const (
+	// answerWithin is how long a call waits for the remittance to finish before it returns the current state.
+	answerWithin = time.Second
 	// recordTimeout bounds one call of the book.
 	recordTimeout = 5 * time.Second
 	// doubtAfter is the age from which a step looks into the account's history
@@ -26,7 +29,7 @@ const (
 //
 //	looks ──under way, remit, resolve──> works ──settled or stuck──> bars ──> idle ──> leaves
 type remitter struct {
-	r      *saga
+	r      *Saga
 	a      *sharding.Activation
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -37,7 +40,7 @@ type remitter struct {
 	idle bool
 	// changed is closed, and made anew, when idle turns true.
 	changed chan struct{}
-	last    booked
+	last    Booked
 	// asking: a call asks the book to begin the remittance or to have it go on, and
 	// wakes run when it has got an answer or none.
 	asking bool
@@ -71,15 +74,15 @@ func (w *remitter) Stop(context.Context) {
 }
 
 // remit begins the remittance and waits for its end for a while.
-func (w *remitter) remit(ctx context.Context, q Remit) (booked, error) {
-	return w.order(ctx, func(t Turn) (booked, error) {
+func (w *remitter) remit(ctx context.Context, q bank.Remit) (Booked, error) {
+	return w.order(ctx, func(t Turn) (Booked, error) {
 		return w.r.book.begin.Ask(ctx, w.a.Router, w.a.ID, begin{Remit: q, Key: rand.Text(), Patience: w.r.cfg.Deadline, Turn: t})
 	})
 }
 
 // resolve passes an operator's order on and waits as remit does.
-func (w *remitter) resolve(ctx context.Context, q ordered) (booked, error) {
-	return w.order(ctx, func(t Turn) (booked, error) {
+func (w *remitter) resolve(ctx context.Context, q Ordered) (Booked, error) {
+	return w.order(ctx, func(t Turn) (Booked, error) {
 		q.Turn = t
 		now, err := w.r.book.resolve.Ask(ctx, w.a.Router, w.a.ID, q)
 		if err == nil {
@@ -91,7 +94,7 @@ func (w *remitter) resolve(ctx context.Context, q ordered) (booked, error) {
 
 // order asks the book for something to do, has run see to it, and waits for a while
 // for what comes of it.
-func (w *remitter) order(ctx context.Context, ask func(Turn) (booked, error)) (booked, error) {
+func (w *remitter) order(ctx context.Context, ask func(Turn) (Booked, error)) (Booked, error) {
 	w.mu.Lock()
 	turn := w.turn()
 	w.asking = true
@@ -127,7 +130,7 @@ func (w *remitter) turn() Turn {
 // asked has run look into the book again, whether or not there was an answer, and
 // keeps the entity in memory until there is nothing to do. It returns what is closed
 // then.
-func (w *remitter) asked(ctx context.Context, turn Turn, now booked, err error) (changed <-chan struct{}) {
+func (w *remitter) asked(ctx context.Context, turn Turn, now Booked, err error) (changed <-chan struct{}) {
 	_ = sharding.Stay(ctx) // an earlier call may have had it leave
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -182,7 +185,7 @@ func (w *remitter) run(ctx context.Context) {
 }
 
 // rest says that there is nothing to do, and asks to be let go.
-func (w *remitter) rest(ctx context.Context, now booked) {
+func (w *remitter) rest(ctx context.Context, now Booked) {
 	w.mu.Lock()
 	if len(w.wake) == 0 {
 		w.idle, w.last = true, now
@@ -195,7 +198,7 @@ func (w *remitter) rest(ctx context.Context, now booked) {
 }
 
 // load asks the book until it answers; not ok means that ctx has ended.
-func (w *remitter) load(ctx context.Context) (booked, bool) {
+func (w *remitter) load(ctx context.Context) (Booked, bool) {
 	for n := 0; ; n++ {
 		ask, cancel := context.WithTimeout(ctx, recordTimeout)
 		now, err := w.r.book.status.Ask(ask, w.a.Router, w.a.ID, struct{}{})
@@ -212,7 +215,7 @@ func (w *remitter) load(ctx context.Context) (booked, bool) {
 // bar makes sure that a remittance on which nobody works here is not begun or
 // resolved elsewhere, or by a question that was given up. It returns the remittance
 // if there is work after all; not ok means that ctx has ended.
-func (w *remitter) bar(ctx context.Context, now booked) (_ booked, ok bool) {
+func (w *remitter) bar(ctx context.Context, now Booked) (_ Booked, ok bool) {
 	for n := 0; !now.underWay() && !now.Settled(); {
 		w.mu.Lock()
 		asking, lost, turn := w.asking, w.lost, w.turn()
@@ -245,7 +248,7 @@ func (w *remitter) bar(ctx context.Context, now booked) (_ booked, ok bool) {
 }
 
 // work carries the remittance on until it is over, stuck, or ctx ends.
-func (w *remitter) work(ctx context.Context, now booked) booked {
+func (w *remitter) work(ctx context.Context, now Booked) Booked {
 	cfg := &w.r.cfg
 	flying := int64(0)
 	fly := func(n int64) { cfg.Events.InFlight(n - flying); flying = n }
@@ -302,7 +305,7 @@ func (w *remitter) work(ctx context.Context, now booked) booked {
 }
 
 // record writes into the book, and tells what happened.
-func (w *remitter) record(ctx context.Context, rec record, was booked) (booked, bool) {
+func (w *remitter) record(ctx context.Context, rec record, was Booked) (Booked, bool) {
 	cfg := &w.r.cfg
 	ask, cancel := context.WithTimeout(ctx, recordTimeout)
 	now, err := w.r.book.record.Ask(ask, w.a.Router, w.a.ID, rec)
@@ -329,7 +332,7 @@ func (w *remitter) record(ctx context.Context, rec record, was booked) (booked, 
 }
 
 // alert tells those who watch over the bank what has become of a remittance.
-func (w *remitter) alert(ctx context.Context, was, now booked) {
+func (w *remitter) alert(ctx context.Context, was, now Booked) {
 	cfg := &w.r.cfg
 	if now.Overdue && !was.Overdue && !now.Settled() {
 		cfg.Events.Overdue(now.Stage)
@@ -341,7 +344,7 @@ func (w *remitter) alert(ctx context.Context, was, now booked) {
 	}
 }
 
-func (w *remitter) log(now booked) *slog.Logger {
+func (w *remitter) log(now Booked) *slog.Logger {
 	return w.r.cfg.Logger.With(slog.String("remittance", w.a.ID), slog.String("stage", string(now.Stage)))
 }
 

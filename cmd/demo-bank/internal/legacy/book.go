@@ -1,4 +1,4 @@
-package bank
+package legacy
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -40,7 +41,7 @@ type Barred struct {
 
 // Moved: the remittance is in another stage.
 type Moved struct {
-	To Stage `json:"to"`
+	To bank.Stage `json:"to"`
 	// Line is the sequence number of the posting that brought it there.
 	Line uint64 `json:"line,omitempty"`
 	// Reason why it will fail.
@@ -61,9 +62,9 @@ type Stuck struct{}
 
 // Resolved: an operator gave an order.
 type Resolved struct {
-	Action Action    `json:"action"`
-	Note   string    `json:"note,omitempty"`
-	At     time.Time `json:"at"`
+	Action bank.Action `json:"action"`
+	Note   string      `json:"note,omitempty"`
+	At     time.Time   `json:"at"`
 	// Deadline is a new one.
 	Deadline time.Time `json:"deadline"`
 }
@@ -89,9 +90,9 @@ func (t Turn) before(u Turn) bool {
 	return cmp.Or(cmp.Compare(t.Generation, u.Generation), cmp.Compare(t.Epoch, u.Epoch), cmp.Compare(t.Number, u.Number)) < 0
 }
 
-// booked is the state of a remittance in the book. The zero value is none.
-type booked struct {
-	Remittance
+// Booked is the state of a remittance in the book. The zero value is none.
+type Booked struct {
+	bank.Remittance
 
 	// Key begins the ids of its commands.
 	Key string `json:"key"`
@@ -102,28 +103,28 @@ type booked struct {
 }
 
 // underWay reports whether there is work left.
-func (r booked) underWay() bool { return r.Stage != "" && !r.Settled() && !r.Stuck }
+func (r Booked) underWay() bool { return r.Stage != "" && !r.Settled() && !r.Stuck }
 
 // Apply returns the remittance after e.
-func (r booked) Apply(e RemitEvent) booked {
+func (r Booked) Apply(e RemitEvent) Booked {
 	r.Sequence++
 	switch e := e.(type) {
 	case Begun:
-		r.Stage, r.Source, r.Destination, r.Amount = Withdrawing, e.Source, e.Destination, e.Amount
+		r.Stage, r.Source, r.Destination, r.Amount = bank.Withdrawing, e.Source, e.Destination, e.Amount
 		r.Key, r.Begun, r.Deadline = e.Key, e.At, e.Deadline
 	case Barred:
 		r.Barred = e.Turn
 	case Moved:
 		switch r.Stage {
-		case Withdrawing:
+		case bank.Withdrawing:
 			r.Withdrawal = e.Line
-		case Depositing:
-			if e.To == Succeeded {
+		case bank.Depositing:
+			if e.To == bank.Succeeded {
 				r.Deposit = e.Line
 			}
-		case Refunding:
+		case bank.Refunding:
 			r.Refund = e.Line
-		case Succeeded, Failed:
+		case bank.Succeeded, bank.Failed:
 		}
 		r.Stage, r.Attempts, r.Error, r.Next = e.To, 0, "", time.Time{}
 		if e.Reason != "" {
@@ -143,11 +144,11 @@ func (r booked) Apply(e RemitEvent) booked {
 		r.Note, r.Stuck, r.Attempts, r.Error, r.Next = e.Note, false, 0, "", time.Time{}
 		r.Overdue, r.Deadline = false, e.Deadline
 		switch e.Action {
-		case Cancel:
+		case bank.Cancel:
 			r.Cancelling = true
-		case Close:
-			r.Stage, r.Reason = Failed, ReasonClosed
-		case Retry:
+		case bank.Close:
+			r.Stage, r.Reason = bank.Failed, bank.ReasonClosed
+		case bank.Retry:
 		}
 	}
 	return r
@@ -155,23 +156,23 @@ func (r booked) Apply(e RemitEvent) booked {
 
 // begin is Remit with what was drawn and set for it.
 type begin struct {
-	Remit
+	bank.Remit
 	Key      string        `json:"key"`
 	Patience time.Duration `json:"patience"`
 	Turn     Turn          `json:"turn"`
 }
 
-func (b begin) decide(_ context.Context, r persistence.Result[booked]) ([]RemitEvent, error) {
+func (b begin) decide(_ context.Context, r persistence.Result[Booked]) ([]RemitEvent, error) {
 	s := r.State
 	switch {
 	case s.Stage != "" && (s.Source != b.Source || s.Destination != b.Destination || s.Amount != b.Amount):
-		return nil, fmt.Errorf("%w: the remittance moves %d from %s to %s", ErrRemittanceReused, s.Amount, s.Source, s.Destination)
+		return nil, fmt.Errorf("%w: the remittance moves %d from %s to %s", bank.ErrRemittanceReused, s.Amount, s.Source, s.Destination)
 	case s.Stage != "":
 		return nil, nil
 	case b.Turn.before(s.Barred):
 		return nil, errReplaced
 	}
-	if err := b.validate(); err != nil {
+	if err := b.Validate(); err != nil {
 		return nil, err
 	}
 	return []RemitEvent{Begun{
@@ -184,7 +185,7 @@ type bar struct {
 	Turn Turn `json:"turn"`
 }
 
-func (b bar) decide(_ context.Context, r persistence.Result[booked]) ([]RemitEvent, error) {
+func (b bar) decide(_ context.Context, r persistence.Result[Booked]) ([]RemitEvent, error) {
 	if r.State.underWay() || r.State.Settled() || b.Turn.before(r.State.Barred) {
 		return nil, nil
 	}
@@ -200,7 +201,7 @@ type record struct {
 	Stuck   bool    `json:"stuck,omitempty"`
 }
 
-func (c record) decide(_ context.Context, r persistence.Result[booked]) ([]RemitEvent, error) {
+func (c record) decide(_ context.Context, r persistence.Result[Booked]) ([]RemitEvent, error) {
 	if r.Seq != c.At || r.State.Settled() {
 		return nil, fmt.Errorf("%w: %d things happened to it, not %d", errMoved, r.Seq, c.At)
 	}
@@ -220,23 +221,23 @@ func (c record) decide(_ context.Context, r persistence.Result[booked]) ([]Remit
 	return events, nil
 }
 
-// ordered is an operator's order.
-type ordered struct {
-	Action Action `json:"action"`
-	Note   string `json:"note,omitempty"`
+// Ordered is an operator's order.
+type Ordered struct {
+	Action bank.Action `json:"action"`
+	Note   string      `json:"note,omitempty"`
 	// Patience until the new deadline, and Turn: whoever passes the order on sets them.
 	Patience time.Duration `json:"patience"`
 	Turn     Turn          `json:"turn"`
 }
 
-func (c ordered) decide(_ context.Context, r persistence.Result[booked]) ([]RemitEvent, error) {
+func (c Ordered) decide(_ context.Context, r persistence.Result[Booked]) ([]RemitEvent, error) {
 	switch {
 	case r.State.Stage == "":
-		return nil, ErrNoRemittance
+		return nil, bank.ErrNoRemittance
 	case r.State.Settled():
-		return nil, fmt.Errorf("%w: it has %s", ErrSettled, r.State.Stage)
-	case c.Action == Cancel && r.State.Stage == Refunding:
-		return nil, fmt.Errorf("%w: use retry", ErrNoCancel)
+		return nil, fmt.Errorf("%w: it has %s", bank.ErrSettled, r.State.Stage)
+	case c.Action == bank.Cancel && r.State.Stage == bank.Refunding:
+		return nil, fmt.Errorf("%w: use retry", bank.ErrNoCancel)
 	case c.Turn.before(r.State.Barred):
 		return nil, errReplaced
 	}
@@ -245,12 +246,12 @@ func (c ordered) decide(_ context.Context, r persistence.Result[booked]) ([]Remi
 
 // book keeps remittances: what was asked for and what became of it.
 type book struct {
-	typ     *persistence.Type[booked, RemitEvent]
-	begin   sharding.Method[begin, booked]
-	bar     sharding.Method[bar, booked]
-	record  sharding.Method[record, booked]
-	resolve sharding.Method[ordered, booked]
-	status  sharding.Method[struct{}, booked]
+	typ     *persistence.Type[Booked, RemitEvent]
+	begin   sharding.Method[begin, Booked]
+	bar     sharding.Method[bar, Booked]
+	record  sharding.Method[record, Booked]
+	resolve sharding.Method[Ordered, Booked]
+	status  sharding.Method[struct{}, Booked]
 }
 
 // bookShards and remitterShards are fewer than accounts have: each shard of the
@@ -263,7 +264,7 @@ const (
 )
 
 func newBook() *book {
-	t := persistence.NewType("remittance", booked.Apply)
+	t := persistence.NewType("remittance", Booked.Apply)
 	t.Shards, t.PassivateAfter, t.SnapshotAtStop = bookShards, bookIdle, -1
 	persistence.Event[Begun](t, "begun")
 	persistence.Event[Barred](t, "barred")
@@ -277,17 +278,17 @@ func newBook() *book {
 		begin:   handleRemit(t, "begin", begin.decide),
 		bar:     handleRemit(t, "bar", bar.decide),
 		record:  handleRemit(t, "record", record.decide),
-		resolve: handleRemit(t, "resolve", ordered.decide),
-		status:  persistence.Query(t, "status", func(r booked, _ struct{}) (booked, error) { return r, nil }),
+		resolve: handleRemit(t, "resolve", Ordered.decide),
+		status:  persistence.Query(t, "status", func(r Booked, _ struct{}) (Booked, error) { return r, nil }),
 	}
 }
 
-func handleRemit[Q any](t *persistence.Type[booked, RemitEvent], name string,
-	decide func(Q, context.Context, persistence.Result[booked]) ([]RemitEvent, error),
-) sharding.Method[Q, booked] {
+func handleRemit[Q any](t *persistence.Type[Booked, RemitEvent], name string,
+	decide func(Q, context.Context, persistence.Result[Booked]) ([]RemitEvent, error),
+) sharding.Method[Q, Booked] {
 	return persistence.HandleResult(t, name,
-		func(ctx context.Context, r persistence.Result[booked], q Q) ([]RemitEvent, error) {
+		func(ctx context.Context, r persistence.Result[Booked], q Q) ([]RemitEvent, error) {
 			return decide(q, ctx, r)
 		},
-		func(r persistence.Result[booked]) booked { return r.State })
+		func(r persistence.Result[Booked]) Booked { return r.State })
 }

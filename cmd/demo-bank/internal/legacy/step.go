@@ -1,0 +1,103 @@
+package legacy
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+// attempt does what the remittance's stage asks for, and goes on while it
+// succeeds. It returns how far it came; an error is for another attempt. Every
+// command has a key that is the remittance's own, so one that ran before, here or
+// elsewhere, only gives its outcome again.
+func (w *remitter) attempt(ctx context.Context, r Booked) ([]Moved, error) {
+	var moved []Moved
+	for !r.Settled() {
+		m, err := w.step(ctx, r)
+		if err != nil {
+			return moved, err
+		}
+		moved = append(moved, m)
+		r = r.Apply(m)
+	}
+	return moved, nil
+}
+
+func (w *remitter) step(ctx context.Context, r Booked) (Moved, error) {
+	ctx, cancel := context.WithTimeout(ctx, w.r.cfg.StepTimeout)
+	defer cancel()
+	switch r.Stage {
+	case bank.Withdrawing:
+		line, err := w.once(ctx, r, r.Source, "withdraw", func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error) {
+			return w.r.accounts.Withdraw.Ask(ctx, w.a.Router, id, bank.Withdraw{Amount: r.Amount, Origin: o})
+		})
+		return outcome(line, err, bank.Depositing, bank.Failed)
+	case bank.Depositing:
+		line, err := w.once(ctx, r, r.Destination, "deposit", func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error) {
+			return w.r.accounts.Deposit.Ask(ctx, w.a.Router, id, bank.Deposit{Amount: r.Amount, Origin: o})
+		})
+		return outcome(line, err, bank.Succeeded, bank.Refunding)
+	case bank.Refunding:
+		line, err := w.once(ctx, r, r.Source, "refund", func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error) {
+			return w.r.accounts.Refund.Ask(ctx, w.a.Router, id, bank.Refund{Amount: r.Amount, Of: r.Withdrawal, Origin: o})
+		})
+		if err != nil { // a refund is never refused for good
+			return Moved{}, err
+		}
+		return Moved{To: bank.Failed, Line: line}, nil
+	case bank.Succeeded, bank.Failed:
+	}
+	return Moved{}, errors.New("bank: the remittance is over")
+}
+
+// outcome of a command: where the remittance goes, or an error when it must be
+// tried again.
+func outcome(line uint64, err error, done, refused bank.Stage) (Moved, error) {
+	if refusal, ok := sharding.AsRefusal(err); ok {
+		return Moved{To: refused, Reason: refusal.Code}, nil
+	}
+	if err != nil {
+		return Moved{}, err
+	}
+	return Moved{To: done, Line: line}, nil
+}
+
+var errCancelled = sharding.Reject(bank.ReasonCancelled)
+
+// once runs a command on an account once, whoever else runs it, and returns the
+// number of its line. If the remittance is to be cancelled it makes sure that the
+// command never runs, unless it has.
+func (w *remitter) once(ctx context.Context, r Booked, account, step string, run func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error)) (uint64, error) {
+	tenant, remittance, _ := strings.Cut(w.a.ID, "/")
+	key := r.Key + "-" + step
+	id := bank.EntityID(tenant, account)
+	if time.Since(r.Begun) > doubtAfter {
+		line, err := w.r.ledger.Find(ctx, tenant, account, key)
+		if err == nil {
+			return line.Sequence, nil
+		}
+		if !errors.Is(err, bank.ErrNoTransaction) {
+			return 0, err
+		}
+	}
+	ctx = sharding.CommandID(ctx, key)
+	if r.Cancelling && r.Stage != bank.Refunding {
+		_, err := w.r.accounts.Void.Ask(ctx, w.a.Router, id, bank.Void{})
+		if err == nil {
+			return 0, errCancelled
+		}
+		if sharding.CodeOf(err) != sharding.CommandReused {
+			return 0, err
+		}
+		// The command came before: what was its outcome?
+	}
+	s, err := run(ctx, id, bank.Origin{ID: key, Remittance: remittance})
+	if sharding.CodeOf(err) == sharding.CommandReused {
+		return 0, errCancelled // it was made void
+	}
+	return s.Sequence, err
+}

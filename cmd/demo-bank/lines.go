@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/app"
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/input/reload"
@@ -65,8 +66,8 @@ func operators(m holdfast.Management, log *slog.Logger) (func(r *http.Request) b
 		}
 	}
 	return func(r *http.Request) bool {
-		token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-		if !ok || token == "" {
+		token := api.BearerToken(r)
+		if token == "" {
 			return false
 		}
 		tokens := m.Tokens

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"net/http"
-	"strings"
 
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
@@ -19,7 +18,7 @@ type answer struct {
 }
 
 func (s *server) balance(ctx context.Context, _ sharding.Router, id string, _ struct{}) (answer, error) {
-	tenant, no, _ := strings.Cut(id, "/")
+	tenant, no := api.SplitID(id)
 	now, err := s.cfg.Bank.Balance(ctx, tenant, no)
 	return answer{AccountNo: no, Balance: now.Balance, Sequence: now.Sequence}, err
 }
@@ -43,7 +42,7 @@ type commandFunc func(ctx context.Context, tenant, accountNo, key string, amount
 
 func command(run commandFunc) api.Func[posting, answer] {
 	return func(ctx context.Context, _ sharding.Router, id string, q posting) (answer, error) {
-		tenant, no, _ := strings.Cut(id, "/")
+		tenant, no := api.SplitID(id)
 		now, err := run(ctx, tenant, no, q.key, *q.Amount)
 		return answer{AccountNo: no, Balance: now.Balance, Sequence: now.Sequence, TransactionID: q.key}, err
 	}
@@ -66,7 +65,7 @@ func (q *refunding) read(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *server) refund(ctx context.Context, _ sharding.Router, id string, q refunding) (answer, error) {
-	tenant, no, _ := strings.Cut(id, "/")
+	tenant, no := api.SplitID(id)
 	now, err := s.cfg.Bank.Refund(ctx, tenant, no, q.key, *q.Withdrawal, *q.Amount)
 	return answer{AccountNo: no, Balance: now.Balance, Sequence: now.Sequence, TransactionID: q.key}, err
 }

@@ -144,20 +144,22 @@ func New(cfg Config) (func(n *holdfast.Node) http.Handler, error) {
 func (s *server) routes(n *holdfast.Node) http.Handler {
 	m := api.New(n)
 	m.ServeMux = http.NewServeMux() // without the document that the Mux makes
-	m.Timeout, m.ID, m.Read, m.Write, m.Error = s.cfg.Timeout, s.id, s.read, write, s.fail
+	m.Timeout, m.ID, m.Read, m.Write, m.Error = s.cfg.Timeout, entityID, s.read, write, s.fail
 	m.Origins.AddInsecureBypassPattern("/") // a page of another site cannot send TenantHeader
-	reads := m.WithOptions(api.Options{WriteHidesNothing: true})
+	tenants := m.WithOptions(api.Options{}) // a derived Mux, so that the page and /index need no tenant
+	tenants.Caller = s.caller
+	reads := tenants.WithOptions(api.Options{WriteHidesNothing: true})
 	api.HandleFunc(reads, "GET /accounts/{no}", s.balance)
-	api.HandleFunc(m, "POST /accounts/{no}/deposit", command(s.cfg.Bank.Deposit))
-	api.HandleFunc(m, "POST /accounts/{no}/withdraw", command(s.cfg.Bank.Withdraw))
-	api.HandleFunc(m, "PUT /accounts/{no}/refund", s.refund)
+	api.HandleFunc(tenants, "POST /accounts/{no}/deposit", command(s.cfg.Bank.Deposit))
+	api.HandleFunc(tenants, "POST /accounts/{no}/withdraw", command(s.cfg.Bank.Withdraw))
+	api.HandleFunc(tenants, "PUT /accounts/{no}/refund", s.refund)
 	api.HandleFunc(reads, "GET /accounts/{no}/transactions", s.statement)
 	api.HandleFunc(reads, "GET /accounts/{no}/transactions/{tx}", s.transaction)
-	api.HandleFunc(m, "PUT /accounts/{no}/transactions/{tx}/comment", s.putComment)
-	api.HandleFunc(m, "DELETE /accounts/{no}/transactions/{tx}/comment", s.deleteComment)
-	api.HandleFunc(m, "PUT /remittance/{id}", s.remit)
+	api.HandleFunc(tenants, "PUT /accounts/{no}/transactions/{tx}/comment", s.putComment)
+	api.HandleFunc(tenants, "DELETE /accounts/{no}/transactions/{tx}/comment", s.deleteComment)
+	api.HandleFunc(tenants, "PUT /remittance/{id}", s.remit)
 	api.HandleFunc(reads, "GET /remittance/{id}", s.remittance)
-	api.HandleFunc(m.With(s.operators), "POST /remittance/{id}/resolve", s.resolve)
+	api.HandleFunc(tenants.With(s.operators), "POST /remittance/{id}/resolve", s.resolve)
 	m.HandleFunc("GET /index", text("OK"))
 	m.HandleFunc("GET /version", text(s.cfg.Version))
 	m.HandleFunc("GET /commit-hash", text(s.cfg.Commit))

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -62,7 +63,7 @@ func (q *remitting) read(w http.ResponseWriter, r *http.Request) error {
 // remit begins a remittance, or asks for it once more. The answer is 200 when the money has arrived,
 // 400 when it has not and is back, 202 while neither is so.
 func (s *server) remit(ctx context.Context, _ sharding.Router, id string, q remitting) (remittance, error) {
-	tenant, id, _ := strings.Cut(id, "/")
+	tenant, id := api.SplitID(id)
 	now, err := s.cfg.Remittances.Remit(ctx, tenant, id, bank.Remit{Source: *q.Source, Destination: *q.Destination, Amount: *q.Amount})
 	if err == nil && now.Stage == bank.Failed {
 		detail := "the remittance failed: " + now.Reason
@@ -75,7 +76,7 @@ func (s *server) remit(ctx context.Context, _ sharding.Router, id string, q remi
 }
 
 func (s *server) remittance(ctx context.Context, _ sharding.Router, id string, _ struct{}) (remittance, error) {
-	tenant, id, _ := strings.Cut(id, "/")
+	tenant, id := api.SplitID(id)
 	now, err := s.cfg.Remittances.Status(ctx, tenant, id)
 	return remittanceOf(id, now), err
 }
@@ -86,7 +87,7 @@ const maxNote = 500
 // operators lets only them in.
 func (s *server) operators(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, err := s.tenant(r); err == nil && !s.cfg.Operator(r) {
+		if api.CallerOf(r.Context()).Tenant != "" && !s.cfg.Operator(r) {
 			w.Header().Set("WWW-Authenticate", "Bearer")
 			httpapi.WriteProblem(w, httpapi.Problem{Status: http.StatusUnauthorized, Code: "operators-only", Field: "Authorization", Detail: "send a bearer token of the management port's"})
 			return
@@ -124,7 +125,7 @@ func (q *resolving) read(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *server) resolve(ctx context.Context, _ sharding.Router, id string, q resolving) (remittance, error) {
-	tenant, id, _ := strings.Cut(id, "/")
+	tenant, id := api.SplitID(id)
 	now, err := s.cfg.Remittances.Resolve(ctx, tenant, id, q.Resolve)
 	return remittanceOf(id, now), err
 }

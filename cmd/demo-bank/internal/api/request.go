@@ -1,18 +1,24 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/url"
+	"reflect"
 	"slices"
 	"strconv"
 
+	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 	"github.com/holdfast-go/holdfast/internal/input/spelling"
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
 const (
@@ -20,21 +26,17 @@ const (
 	withdrawalParameter = "withdrawalTransactionId"
 )
 
-// tenant returns the one that a request names.
-func (s *server) tenant(r *http.Request) (string, error) {
+// caller identifies the tenant of a request. A real bank would check credentials here.
+func (s *server) caller(r *http.Request) (api.Caller, error) {
 	tenant := r.Header.Get(TenantHeader)
 	if values := r.Header.Values(TenantHeader); len(values) > 1 || !s.cfg.Tenant(r.Context(), tenant) {
-		return "", &httpapi.Problem{Status: http.StatusBadRequest, Code: "unknown-tenant", Field: TenantHeader, Detail: fmt.Sprintf("header %s is %.100q: name a tenant of this bank", TenantHeader, tenant)}
+		return api.Caller{}, &httpapi.Problem{Status: http.StatusBadRequest, Code: "unknown-tenant", Field: TenantHeader, Detail: fmt.Sprintf("header %s is %.100q: name a tenant of this bank", TenantHeader, tenant)}
 	}
-	return tenant, nil
+	return api.Caller{Tenant: tenant}, nil
 }
 
-// id returns what a request is for: an account or a remittance of a tenant.
-func (s *server) id(r *http.Request) (string, error) {
-	tenant, err := s.tenant(r)
-	if err != nil {
-		return "", err
-	}
+// entityID returns the account number or remittance ID in the path. The Mux adds the tenant.
+func entityID(r *http.Request) (string, error) {
 	no, id := r.PathValue("no"), r.PathValue("id")
 	switch {
 	case id != "" && !identifier.MatchString(id):
@@ -42,13 +44,13 @@ func (s *server) id(r *http.Request) (string, error) {
 	case id == "" && !identifier.MatchString(no):
 		return "", unprocessable("account-number", "", badAccountNo)
 	}
-	return bank.EntityID(tenant, no+id), nil
+	return no + id, nil
 }
 
 // read reads what is left of a request, and tells the client where to ask for the account next time.
 func (s *server) read(w http.ResponseWriter, r *http.Request, q any) error {
 	if no := r.PathValue("no"); no != "" {
-		if owner := s.cfg.Owner(r.Header.Get(TenantHeader), no); owner != "" && owner != s.cfg.Node() {
+		if owner := s.cfg.Owner(api.CallerOf(r.Context()).Tenant, no); owner != "" && owner != s.cfg.Node() {
 			w.Header().Set(OwnerHeader, owner)
 		}
 	}
@@ -138,7 +140,7 @@ func values[T any](w http.ResponseWriter, r *http.Request, q *T, all ...value) e
 	for _, v := range all {
 		names = append(names, v.name)
 	}
-	body, err := httpapi.DecodeJSON[T](w, r, maxBody)
+	body, err := decodeBody[T](w, r)
 	p, ok := errors.AsType[*httpapi.Problem](err)
 	switch empty := ok && p.Code == "body-empty"; {
 	case empty && !slices.ContainsFunc(names, query.Has):
@@ -160,6 +162,24 @@ func values[T any](w http.ResponseWriter, r *http.Request, q *T, all ...value) e
 		}
 	}
 	return nil
+}
+
+// decodeBody decodes a JSON body. Like the Mux's default decoder, it accepts 100.0 and 1e2 as integers.
+func decodeBody[T any](w http.ResponseWriter, r *http.Request) (T, error) {
+	decode := func(body io.Reader, limit int64) (T, error) {
+		return httpapi.DecodeJSON[T](w, &http.Request{Header: r.Header, Body: io.NopCloser(body)}, limit)
+	}
+	var body bytes.Buffer
+	q, err := decode(io.TeeReader(r.Body, &body), maxBody)
+	if p, ok := errors.AsType[*httpapi.Problem](err); !ok || p.Code != "field-type" {
+		return q, err
+	}
+	text, invalid := textfile.Text(body.Bytes())
+	if invalid != nil {
+		return q, err
+	}
+	text = jsontype.Integers(text, reflect.TypeFor[T]())
+	return decode(bytes.NewReader(text), int64(len(text)))
 }
 
 // misnamed returns an error for a parameter of the query that is nearly one of those that

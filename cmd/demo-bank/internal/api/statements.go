@@ -8,9 +8,9 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/input/spelling"
@@ -67,7 +67,7 @@ type statementPage struct {
 }
 
 func (s *server) statement(ctx context.Context, _ sharding.Router, id string, q paging) (statementPage, error) {
-	tenant, no, _ := strings.Cut(id, "/")
+	tenant, no := api.SplitID(id)
 	p, err := s.cfg.Bank.Statement(ctx, tenant, no, q.after, q.limit, q.consistent)
 	if err != nil {
 		return statementPage{}, err
@@ -149,7 +149,7 @@ func (q *onLine) read(_ http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *server) transaction(ctx context.Context, _ sharding.Router, id string, q onLine) (line, error) {
-	tenant, no, _ := strings.Cut(id, "/")
+	tenant, no := api.SplitID(id)
 	l, err := s.cfg.Bank.Find(ctx, tenant, no, q.tx)
 	return lineOf(l), err
 }
@@ -183,7 +183,7 @@ func (q *commenting) read(w http.ResponseWriter, r *http.Request) error {
 type commented bool
 
 func (s *server) putComment(ctx context.Context, _ sharding.Router, id string, q commenting) (commented, error) {
-	tenant, no, _ := strings.Cut(id, "/")
+	tenant, no := api.SplitID(id)
 	existed, err := s.cfg.Bank.Comment(ctx, tenant, no, q.tx, q.text)
 	return commented(existed), err
 }

@@ -14,20 +14,20 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// service is the bank as a node hosts it.
+// service holds the parts of the bank that a node hosts.
 type service struct {
 	entities []sharding.Entity
-	// handler makes the API for a node.
+	// handler creates the HTTP API for a node.
 	handler func(n *holdfast.Node) http.Handler
-	// management are the routes of the management port that are the bank's.
+	// management holds the bank's own routes on the management port.
 	management map[string]http.Handler
 	// view is the projection among the entities, nil if there is none.
 	view sharding.Entity
-	// close closes what the node does not.
+	// close releases the resources that the node does not own.
 	close func() error
 }
 
-// newBank puts the bank together on a store.
+// newBank creates the bank's entities, view and routes.
 func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error) {
 	cfg, logger := env.Config, env.Config.Logger
 	tenant, err := c.tenants(logger)
@@ -39,7 +39,7 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 		return nil, err
 	}
 	accounts := bank.NewAccounts()
-	client := accounts.Client(nil) // gets its node when there is one
+	client := accounts.Client(nil) // its Router is set when the node starts
 	ledger := &bank.Ledger{Client: client, Journal: cfg.Journal}
 	events, metrics := remitMetrics()
 	remitting := c.remitting(logger, events)
@@ -47,7 +47,7 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 	if err != nil {
 		return nil, err
 	}
-	var node *holdfast.Node // there before the first request
+	var node *holdfast.Node // set before the first request
 
 	routes, err := api.New(api.Config{
 		Bank: ledger, Remittances: remittances, Tenant: tenant, Operator: operator, Timeout: c.RequestTimeout,
@@ -86,6 +86,6 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 func line(text string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		_, _ = io.WriteString(w, text+"\n") // the client has gone when this fails
+		_, _ = io.WriteString(w, text+"\n") // fails only if the client has disconnected
 	})
 }

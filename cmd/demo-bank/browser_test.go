@@ -50,8 +50,7 @@ func statementOf(t *testing.T, base int, account string) (lines []struct {
 	}
 }
 
-// The page is at one node's own address; that node is killed while a transfer is
-// under way, and the page goes on with the others under the same id.
+// The page's node is killed during a transfer. The page retries on another node with the same ID.
 func TestATransferInThePageWhileItsNodeIsKilledEndsOnce(t *testing.T) {
 	d := startDev(t, "node", 3, t.TempDir()+"/data")
 	tab := browsertest.Start(t).Tab(t)
@@ -76,7 +75,7 @@ func TestATransferInThePageWhileItsNodeIsKilledEndsOnce(t *testing.T) {
 	}
 	tab.View(browsertest.View{})
 
-	// Twenty transfers, the node killed while they are on their way.
+	// Kill the node while twenty transfers are in flight.
 	const transfers = 20
 	tab.Fill("#to", "bob")
 	for i := range transfers {
@@ -96,7 +95,7 @@ func TestATransferInThePageWhileItsNodeIsKilledEndsOnce(t *testing.T) {
 	tab.Wait(`document.querySelector("#asof").textContent === "22 transactions"`)
 	tab.Screenshot("bank-afterwards")
 
-	// Accounts that are changed quickly show each line once.
+	// Switching accounts quickly must not duplicate lines.
 	for _, name := range []string{"bob", "alice", "bob", "alice", "bob"} {
 		tab.Fill("#account", name)
 		tab.Click("#open button")
@@ -113,7 +112,7 @@ func TestATransferInThePageWhileItsNodeIsKilledEndsOnce(t *testing.T) {
 	}
 }
 
-// TestTheFirstMinuteShowsMoneyThatMovesWhileANodeIsKilled: nobody has to type anything.
+// The demo shows transfers and a failover without any input.
 func TestTheFirstMinuteShowsMoneyThatMovesWhileANodeIsKilled(t *testing.T) {
 	d := startDev(t, "node", 3, t.TempDir()+"/data", "--traffic", "--no-replace")
 	tab := browsertest.Start(t).Tab(t)
@@ -186,8 +185,7 @@ func TestThePageIsUsedByKeyboard(t *testing.T) {
 	tab.Screenshot("bank-keyboard")
 }
 
-// TestTheDashboardTellsOfANodeThatIsKilled takes the picture of README.md, which 'make
-// picture' puts in its place.
+// This test also takes the screenshot for README.md, which 'make picture' installs.
 func TestTheDashboardTellsOfANodeThatIsKilled(t *testing.T) {
 	d := startDev(t, "node", 3, t.TempDir()+"/data", "--traffic", "--no-replace")
 	page := d.Out.Find(t, `Dashboard +(http://\S+)`, 1)[0]
@@ -200,7 +198,7 @@ func TestTheDashboardTellsOfANodeThatIsKilled(t *testing.T) {
 	}
 	d.Signal(t, 3, syscall.SIGKILL)
 	tab.Wait(`document.querySelector("#events-list").textContent.includes("moved from node-3")`)
-	// The picture is of what a newcomer understands at once.
+	// Simplify the screenshot for newcomers.
 	browsertest.Eval[int](tab, `[...document.querySelectorAll(".workflows, .events, .moves, .decisions, .whatif, .node, .journal, .hot, footer")].map((el) => (el.style.display = "none")).length`)
 	browsertest.Eval[string](tab, `document.body.style.overflow = "hidden", document.body.style.height = "1000px"`)
 	tab.Screenshot("dashboard-kill")

@@ -2,8 +2,7 @@ package main
 
 import "runtime/debug"
 
-// commitHash is that of the sources the program was built of, as far as the
-// compiler knew.
+// commitHash returns the Git commit that the program was built from, or "unknown".
 func commitHash() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {

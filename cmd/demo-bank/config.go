@@ -24,7 +24,7 @@ type serveFlags struct {
 	Owners string `arg:"--owners,env:HOLDFAST_OWNERS" help:"For tests: address (host:port) of the registry to which entities report."`
 }
 
-// check reports everything that is wrong with the bank's own flags.
+// check validates the bank's own flags and reports all problems.
 func (c *serveFlags) check(*holdfast.Config) error {
 	var errs []error
 	report := func(format string, args ...any) { errs = append(errs, app.Usagef(format, args...)) }
@@ -46,7 +46,7 @@ func (c *serveFlags) check(*holdfast.Config) error {
 	return errors.Join(errs...)
 }
 
-// remitting says how remittances are carried out.
+// remitting returns the configuration for remittances.
 func (c *serveFlags) remitting(logger *slog.Logger, events bank.RemitEvents) bank.RemitConfig {
 	return bank.RemitConfig{
 		Deadline: c.RemittanceDeadline, Attempts: c.RemittanceAttempts, Backoff: c.RemittanceBackoff, Logger: logger, Events: events,

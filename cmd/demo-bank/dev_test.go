@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 		setenv("HOLDFAST_REQUEST_TIMEOUT", "50s") // on a busy machine a failover may take long
 		main()
 	}
-	setenv(testRole, "node") // for what tests start: they run in parallel, and may not set it themselves
+	setenv(testRole, "node") // inherited by child processes; parallel tests cannot set it themselves
 	// Most wait for processes, not for a processor.
 	if err := flag.Set("test.parallel", "4"); err != nil { // -parallel replaces it
 		panic(err)
@@ -81,8 +81,7 @@ type devRun struct {
 	data string
 }
 
-// startDev runs dev with processes of this test binary in a role as its nodes, and
-// returns when all are ready.
+// startDev runs dev with this test binary as its nodes, and waits until all are ready.
 func startDev(t *testing.T, role string, nodes int, data string, flags ...string) *devRun {
 	t.Helper()
 	if role != "node" {
@@ -93,8 +92,8 @@ func startDev(t *testing.T, role string, nodes int, data string, flags ...string
 	return d
 }
 
-// send makes a request through the front door, on a connection of its own so
-// that the door chooses anew. It posts when there is a body.
+// send sends a request through dev's load balancer, on a new connection so that any node may get it. It uses
+// POST if there is a body.
 func (d *devRun) send(t *testing.T, path, key, body string) (status int, answer string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
@@ -234,10 +233,10 @@ func TestTheBankSurvives(t *testing.T) {
 		d.Signal(t, n, syscall.SIGKILL)
 		expect(d, "/accounts/42", "", "", `{"accountNo":"42","balance":70,"sequence":2}`)
 		d.Out.Find(t, fmt.Sprintf(`node-%d .*msg="node is ready"`, n), 2)
-		// Two of three must live at any time: the next one dies when the new one votes.
+		// Two of three voters must stay alive, so wait until the new node is a voter.
 		d.Out.Find(t, `step="voter added"`, 3+i)
 	}
-	// A repeat gets the reply of then.
+	// A repeated request gets the recorded reply.
 	expect(d, "/accounts/42/deposit", "k1", `{"amount":100}`, `{"accountNo":"42","balance":100,"sequence":1,"transactionId":"k1"}`)
 	d.Stop()
 	if err := <-d.Done; err != nil {
@@ -249,7 +248,7 @@ func TestTheBankSurvives(t *testing.T) {
 	expect(d, "/accounts/42", "", "", `{"accountNo":"42","balance":70,"sequence":2}`)
 }
 
-// TestTheTerminalHasOneLineForEachEvent is what a person sees who starts dev.
+// This test checks the terminal output of dev.
 func TestTheTerminalHasOneLineForEachEvent(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
@@ -276,8 +275,7 @@ func TestTheTerminalHasOneLineForEachEvent(t *testing.T) {
 	}
 }
 
-// TestWhoIsGivenUpSaysWhyAndHasAnExitCode freezes a node for longer than the
-// cluster waits, and lets it go on.
+// The test freezes a node until the cluster removes it, and then resumes it.
 func TestWhoIsGivenUpSaysWhyAndHasAnExitCode(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()

@@ -1,9 +1,12 @@
-// Command demo-bank is a bank on Holdfast: accounts that live on a cluster of
-// nodes, each a process, and survive the loss of any of them.
+// Command demo-bank runs a bank on Holdfast. Its accounts are distributed over a cluster, and survive the loss
+// of any node.
 //
 //	demo-bank dev          three nodes on this machine, behind one address
 //	demo-bank serve        one node
 //	demo-bank healthcheck  for a container: is the node alive?
+//
+// The bank keeps an HTTP contract and stored data that are older than much of the library. To learn how to
+// write a service, start with examples/shop instead.
 //
 // Package app describes all commands and the exit codes.
 package main

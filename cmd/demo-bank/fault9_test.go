@@ -39,7 +39,7 @@ func node(t *testing.T, base int, flags ...string) *exec.Cmd {
 	return cmd
 }
 
-// status is that of a page, 0 when nobody answers.
+// status returns the HTTP status of a path, or 0 if the request fails.
 func status(t *testing.T, port int, path string) int {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))

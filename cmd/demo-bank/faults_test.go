@@ -19,8 +19,8 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
-// These tests are named after the faults of the bank that this one is made after:
-// shared tests of one node with all that it has, by its HTTP interface.
+// These tests are named after bugs in the sample bank that this demo is modeled on. They test one complete
+// node through its HTTP interface.
 
 // office is a bank on one node.
 type office struct {
@@ -70,7 +70,7 @@ func newOffice(t *testing.T, flags ...string) *office {
 	}
 }
 
-// reply is what tests read of any answer.
+// reply holds the response fields that tests check.
 type reply struct {
 	Status     int    `json:"-"`
 	Balance    int64  `json:"balance"`
@@ -207,8 +207,8 @@ func TestFault6ATransactionIDOfAnotherAccountOverwritesNothing(t *testing.T) {
 	}
 }
 
-// statement reads the first page, of the view when that has so many lines and is
-// not behind.
+// statement reads the first page. For the view, it waits until the view has caught up and has the expected
+// lines.
 func (o *office) statement(account, consistent string, lines int) reply {
 	o.t.Helper()
 	deadline := time.Now().Add(waittest.Limit(o.t))
@@ -228,7 +228,7 @@ func TestFault7ACommentIsBoundToItsAccountAndNeedsNoView(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
-	for i := range 20 { // at once after the deposit, whatever the view has
+	for i := range 20 { // immediately after the deposit, even if the view lags
 		key := fmt.Sprint("k", i)
 		o.move("deposit", "1", key, 5)
 		if got := o.send("PUT", "/accounts/1/transactions/"+key+"/comment", `{"comment":"mine"}`); got.Status != http.StatusCreated {

@@ -18,8 +18,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
-// watchLines follows what the lines of a file name, which may be replaced while the program
-// runs.
+// watchLines reads a list of items from a file, and reloads it when the file changes.
 func watchLines(file string, check func(line string) error, log *slog.Logger) (*reload.Files[[]string], error) {
 	return reload.Watch(log, func(files [][]byte) ([]string, error) {
 		var out []string
@@ -41,7 +40,7 @@ func checkTenant(name string) error {
 	return nil
 }
 
-// tenants returns what says whether a tenant is served.
+// tenants returns a function that reports whether a tenant is served.
 func (c *serveFlags) tenants(log *slog.Logger) (func(ctx context.Context, name string) bool, error) {
 	if c.TenantsFile == "" {
 		return func(_ context.Context, name string) bool { return slices.Contains(c.Tenants, name) }, nil
@@ -53,8 +52,7 @@ func (c *serveFlags) tenants(log *slog.Logger) (func(ctx context.Context, name s
 	return func(ctx context.Context, name string) bool { return slices.Contains(file.Current(ctx), name) }, nil
 }
 
-// operators returns what says whether a request has one of the management
-// port's tokens.
+// operators returns a function that reports whether a request has a valid management token.
 func operators(m holdfast.Management, log *slog.Logger) (func(r *http.Request) bool, error) {
 	var file *reload.Files[[]string]
 	if m.TokenFile != "" {

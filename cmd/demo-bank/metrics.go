@@ -10,10 +10,10 @@ import (
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 )
 
-// bankMetricsPath is where the management port has the bank's own metrics.
+// bankMetricsPath is the path of the bank's own metrics on the management port.
 const bankMetricsPath = "/metrics/bank"
 
-// remitMetrics counts remittances on this node, and returns what serves the counts.
+// remitMetrics returns the hooks that update this node's remittance metrics, and a handler that serves them.
 func remitMetrics() (bank.RemitEvents, http.Handler) {
 	registry := prometheus.NewRegistry()
 	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
@@ -40,7 +40,7 @@ func remitMetrics() (bank.RemitEvents, http.Handler) {
 	return remitEvents{ended, tried, overdue, stuck, active, flying, took}, promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 }
 
-// remitEvents counts what happens to remittances on this node.
+// remitEvents implements bank.RemitEvents with Prometheus metrics.
 type remitEvents struct {
 	ended, tried, overdue, stuck *prometheus.CounterVec
 	active, flying               prometheus.Gauge

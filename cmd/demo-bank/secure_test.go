@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
-// collector takes what is sent by OTLP over HTTP.
+// collector receives OTLP over HTTP.
 type collector struct {
 	mu    sync.Mutex
 	spans bytes.Buffer
@@ -185,7 +185,7 @@ func TestATracedDepositIsExported(t *testing.T) {
 	if err := pay(t.Context(), api, "1", "once"); err != nil {
 		t.Fatal(err)
 	}
-	stop() // sends what is left
+	stop() // flushes the remaining spans
 	for _, want := range []string{"bank-of-the-test", "ask account/deposit", "account/deposit", "append"} {
 		if !seen.has(want) {
 			t.Errorf("%q was not exported", want)
@@ -193,7 +193,7 @@ func TestATracedDepositIsExported(t *testing.T) {
 	}
 }
 
-// insecureClient asks by https whoever answers.
+// insecureClient returns an HTTPS client that does not verify certificates.
 func insecureClient(t *testing.T) *http.Client {
 	t.Helper()
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} //nolint:gosec // is the node ready, nothing else

@@ -22,7 +22,7 @@ import (
 // drainIdle of the nodes of dev.
 const drainIdle = 1 * time.Second
 
-// timeline is what happened since SIGTERM.
+// timeline records the events since SIGTERM.
 type timeline struct {
 	mu    sync.Mutex
 	began time.Time
@@ -41,9 +41,8 @@ func (tl *timeline) note(what, format string, args ...any) {
 	tl.lines = append(tl.lines, fmt.Sprintf("%8.3f s  %s", time.Since(tl.began).Seconds(), fmt.Sprintf(format, args...)))
 }
 
-// TestSIGTERMUnderLoad stops one of three nodes that serve, as a platform does: a
-// load balancer, here the callers, goes on sending for a while after the node has
-// said that it is not ready. No request fails, and what happens when is printed.
+// TestSIGTERMUnderLoad stops one of three nodes. Like a load balancer, the callers keep sending for a while
+// after the node reports that it is not ready. No request may fail. The test prints a timeline.
 func TestSIGTERMUnderLoad(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
@@ -78,8 +77,8 @@ func TestSIGTERMUnderLoad(t *testing.T) {
 				account, key := fmt.Sprint(i%60), fmt.Sprintf("%d-%d", caller, i)
 				err := pay(ctx, at(node, 1), account, key)
 				if errors.Is(err, syscall.ECONNREFUSED) && after != "" {
-					// No caller had time for so long that the node stopped waiting: a load
-					// balancer tries the next target.
+					// The callers stalled long enough for the node to finish draining. Try the next target, as a load balancer
+					// would.
 					err = pay(ctx, at(1, 1), account, key)
 				}
 				if err != nil && ctx.Err() == nil {
@@ -120,7 +119,7 @@ func TestSIGTERMUnderLoad(t *testing.T) {
 	t.Logf("its closing line: %s", closingLine(d.Out.String(), leaves))
 }
 
-// TestSIGTERMToAnIdleNode prints how long a node takes to stop that nobody calls.
+// TestSIGTERMToAnIdleNode prints how long an idle node takes to stop.
 func TestSIGTERMToAnIdleNode(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
@@ -158,7 +157,7 @@ func shardsOf(ctx context.Context, management, addr string) string {
 	return ""
 }
 
-// closingLine is what the node's shutdown said at its end.
+// closingLine returns the last log line of a node's shutdown.
 func closingLine(out string, node int) string {
 	re := regexp.MustCompile(fmt.Sprintf(`(?m)^node-%d.*coordinated shutdown ended.*$`, node))
 	found := re.FindAllString(out, -1)

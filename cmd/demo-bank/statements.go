@@ -10,9 +10,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 
-// statements opens the view of the journal's kind. There is none for a journal that
-// cannot be followed (tail=off), where statements are read from the accounts'
-// histories.
+// statements opens the statement view in the same kind of store as the journal. It returns nil if the journal
+// does not support projections (tail=off). Statements are then read from the account histories.
 func statements(ctx context.Context, store string, accounts *bank.Accounts) (*statement.Store, error) {
 	path, inFile := open.File(store)
 	switch {

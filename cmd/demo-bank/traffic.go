@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	// trafficPause is the time between two transfers, and between two attempts at one.
+	// trafficPause is the delay between transfers, and between retries.
 	trafficPause = 250 * time.Millisecond
-	// trafficTimeout bounds an attempt.
+	// trafficTimeout limits the duration of one attempt.
 	trafficTimeout = 15 * time.Second
-	// trafficMoney is what each account begins with.
+	// trafficMoney is the opening balance of each account.
 	trafficMoney = 10_000
 )
 
-// trafficAccounts begin with the one that the teller's page opens by itself.
+// trafficAccounts lists the accounts to use. The teller's page shows the first one by default.
 var trafficAccounts = []string{"42", "anna", "ben", "carol", "dave"} //nolint:gochecknoglobals // a constant
 
-// traffic moves money between accounts until ctx ends, so that there is something to see when a
-// node dies. Whatever gets no answer is sent again under its id, and so happens once.
+// traffic moves money between accounts until ctx is done, to make the effect of a node failure visible.
+// Retries use the same ID, so each transfer happens once.
 func traffic(ctx context.Context, bank string) {
 	for _, account := range trafficAccounts {
 		untilDone(ctx, http.MethodPost, fmt.Sprintf("%s/accounts/%s/deposit?amount=%d&transactionId=traffic", bank, account, trafficMoney))
@@ -40,7 +40,7 @@ func traffic(ctx context.Context, bank string) {
 	}
 }
 
-// untilDone sends a request until it has succeeded or was refused.
+// untilDone retries a request until it succeeds or is rejected.
 func untilDone(ctx context.Context, method, url string) {
 	for ctx.Err() == nil {
 		if status, err := attempt(ctx, method, url); err == nil && status != http.StatusAccepted && status != http.StatusTooManyRequests && status < http.StatusInternalServerError {

@@ -14,7 +14,7 @@ import (
 // texts is a JavaScript expression for what the log shows.
 const texts = `[...document.querySelectorAll("#log .line:not(.pending) .text")].map(e => e.textContent)`
 
-// shows is one that is true when the log shows exactly these lines.
+// shows returns an expression that is true if the log shows exactly these lines.
 func shows(lines ...string) string {
 	return fmt.Sprintf(`JSON.stringify(%s) === JSON.stringify(["%s"])`, texts, strings.Join(lines, `","`))
 }
@@ -34,7 +34,7 @@ func says(tab *browsertest.Tab, text string) {
 	tab.Press("Enter")
 }
 
-// TestTabsOnTwoNodesSeeOneChatAndSurviveAKill is the story of the page.
+// This test covers the page's main scenario.
 func TestTabsOnTwoNodesSeeOneChatAndSurviveAKill(t *testing.T) {
 	d := startDev(t, 2)
 	browser := browsertest.Start(t)
@@ -114,7 +114,7 @@ func TestTabsOnTwoNodesSeeOneChatAndSurviveAKill(t *testing.T) {
 	anna.Screenshot("chat-after-a-kill")
 }
 
-// TestThePageIsUsedByKeyboardAndSaysWhatHappens goes through it without a mouse.
+// This test uses the page without a mouse.
 func TestThePageIsUsedByKeyboardAndSaysWhatHappens(t *testing.T) {
 	d := startDev(t, 1)
 	tab := browsertest.Start(t).Tab(t)
@@ -162,7 +162,7 @@ func TestANameThatIsTakenIsSaid(t *testing.T) {
 	second.Wait(`document.querySelector("#notice").textContent.startsWith("Ann is already here.") && !document.querySelector("#notice").hidden`)
 }
 
-// TestThePageOfANodeThatDiesMovesToAnother is for pages that are open at a node's own port.
+// This test opens the page at a node's own port instead of the load balancer.
 func TestThePageOfANodeThatDiesMovesToAnother(t *testing.T) {
 	d := startDev(t, 2)
 	tab := browsertest.Start(t).Tab(t)

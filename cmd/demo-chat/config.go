@@ -39,10 +39,10 @@ type serveFlags struct {
 	signer *token.Signer // set by check
 }
 
-// maxSecrets bounds the file of secrets in bytes.
+// maxSecrets limits the size of the secrets file in bytes.
 const maxSecrets = 8 << 10
 
-// secrets for tokens, of the flag or of the file.
+// secrets returns the token secrets from the flag or the file.
 func (c *serveFlags) secrets() ([]string, error) {
 	switch {
 	case c.TokenSecret != "" && c.TokenSecretFile != "":
@@ -63,8 +63,8 @@ func (c *serveFlags) secrets() ([]string, error) {
 	return secrets, nil
 }
 
-// listed returns the secrets of a line. They are separated by spaces; commas separate them
-// where each part is long enough, because one may also belong to a secret.
+// listed splits a line into secrets at spaces. A comma can be part of a secret, so it is a separator only if
+// every resulting part is long enough.
 func listed(line string) (secrets []string) {
 	for word := range strings.FieldsSeq(line) {
 		parts := strings.FieldsFunc(word, func(r rune) bool { return r == ',' })
@@ -129,7 +129,7 @@ func (c *serveFlags) check(cfg *holdfast.Config) error {
 	return errors.Join(errs...)
 }
 
-// maxRate bounds --rate.
+// maxRate is the maximum value of --rate.
 const maxRate = 1_000_000
 
 // gateway returns the configuration of the node's part of the chat.
@@ -143,7 +143,7 @@ func (c *serveFlags) gateway(cfg *holdfast.Config) gateway.Config {
 	}
 }
 
-// sockets says how clients are told to leave.
+// sockets returns the configuration for draining WebSockets at shutdown.
 func (c *serveFlags) sockets() httpapi.SocketsConfig {
 	return httpapi.SocketsConfig{Max: c.MaxSockets, Spread: c.DrainSpread}
 }

@@ -31,8 +31,7 @@ func (c *devFlags) customize(dev *app.Dev) error {
 	return makeSecret(secret)
 }
 
-// makeSecret makes sure that there is a secret for tokens; a token survives a
-// restart of dev.
+// makeSecret creates the token secret unless it exists, so that tokens survive a restart of dev.
 func makeSecret(file string) error {
 	if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) {
 		return err

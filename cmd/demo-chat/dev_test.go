@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 		setenv("HOLDFAST_CHAT_ASK_TIMEOUT", "1h") // on a busy machine a failover may take long
 		main()
 	}
-	setenv(testRole, "node") // for what tests start: they run in parallel, and may not set it themselves
+	setenv(testRole, "node") // inherited by child processes; parallel tests cannot set it themselves
 	os.Exit(m.Run())
 }
 
@@ -49,7 +49,7 @@ func startDev(t *testing.T, nodes int, flags ...string) *devRun {
 	return d
 }
 
-// api is the address of a node's application, from 1; 0 is the front door.
+// api returns the API address of a node, counting from 1. Node 0 is the load balancer.
 func (d *devRun) api(node int) string {
 	if node == 0 {
 		return fmt.Sprintf("127.0.0.1:%d", d.Base)
@@ -57,7 +57,7 @@ func (d *devRun) api(node int) string {
 	return fmt.Sprintf("127.0.0.1:%d", d.Base+100*node+1)
 }
 
-// client is a WebSocket of somebody.
+// client is a user's WebSocket.
 type client struct {
 	t     *testing.T
 	ws    *websocket.Conn
@@ -71,8 +71,7 @@ type answer struct {
 	Lines []room.Line `json:"lines"`
 }
 
-// enter joins as somebody by way of HTTP, connects to a node and joins the lobby
-// behind a line.
+// enter gets a token, connects to a node, and joins the lobby after the given line.
 func (d *devRun) enter(t *testing.T, node int, name string, after int) *client {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
@@ -119,7 +118,7 @@ func (k *client) send(v any) {
 	}
 }
 
-// await reads until an answer of a type.
+// await reads until it receives a message of the given type.
 func (k *client) await(kind string) {
 	k.t.Helper()
 	ctx, cancel := context.WithTimeout(k.t.Context(), waittest.Limit(k.t))
@@ -164,8 +163,7 @@ func (k *client) texts() []string {
 	return out
 }
 
-// TestUnclusteredPeopleAreInTwoChats is how the story begins: two tasks behind a
-// load balancer.
+// Without a cluster, two nodes behind a load balancer serve separate chats.
 func TestUnclusteredPeopleAreInTwoChats(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
@@ -174,7 +172,7 @@ func TestUnclusteredPeopleAreInTwoChats(t *testing.T) {
 	anna, ben := d.enter(t, 1, "anna", 0), d.enter(t, 2, "ben", 0)
 	anna.say("a", "is anybody here?")
 	ben.say("b", "hello?")
-	anna.awaitLines(1) // so that their nodes have them for who comes late
+	anna.awaitLines(1) // so that their nodes can serve the lines to later clients
 	ben.awaitLines(1)
 	late := d.enter(t, 1, "late", 0)
 	if got, want := late.texts(), []string{"is anybody here?"}; !slices.Equal(got, want) {
@@ -186,7 +184,7 @@ func TestUnclusteredPeopleAreInTwoChats(t *testing.T) {
 	}
 }
 
-// TestClusteredPeopleAreInOneChatThatSurvivesEachNode is how it goes on.
+// With a cluster, the nodes serve one chat.
 func TestClusteredPeopleAreInOneChatThatSurvivesEachNode(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()

@@ -1,13 +1,11 @@
-// Command demo-chat is a chat on Holdfast: rooms that live on a cluster of nodes,
-// each a process with browsers connected to it, and survive the loss of any of
-// them.
+// Command demo-chat runs a chat on Holdfast. Browsers connect to any node of a cluster. Rooms are distributed
+// over the nodes, and survive the loss of any of them.
 //
-//	demo-chat dev          two nodes and a front door on this machine
+//	demo-chat dev          two nodes on this machine, behind one address
 //	demo-chat serve        one node
-//	demo-chat load         many clients, and how long what is said takes to reach them
+//	demo-chat load         measures delivery latency with many clients
 //	demo-chat healthcheck  for a container: is the node alive?
 //
-// Exit codes: 0 done, 2 the command line or the configuration is wrong, those of
-// package coordinatedshutdown when a node ends for a reason of its own, 1 any other
-// failure.
+// The exit code is 0 on success, 2 for an invalid command line or configuration, and 1 for other failures.
+// A node that shuts itself down uses the codes of package coordinatedshutdown.
 package main

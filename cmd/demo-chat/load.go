@@ -31,9 +31,9 @@ type loadCmd struct {
 }
 
 const (
-	// loadTimeout bounds each step of a client.
+	// loadTimeout limits each step of a client.
 	loadTimeout = time.Minute
-	// crowd is the room that is measured, and small the members of any other.
+	// crowd is the room that is measured. small is the number of members in every other room.
 	crowd = "crowd"
 	small = 10
 )
@@ -61,17 +61,17 @@ func (c *loadCmd) check() error {
 	return errors.Join(errs...)
 }
 
-// loadClient is one of many.
+// loadClient is a simulated client.
 type loadClient struct {
 	ws   *websocket.Conn
 	room string
-	// took are the times from saying a line to reading it; seen is how many came.
+	// took holds the delivery latencies, and seen counts the received lines.
 	took []time.Duration
 	seen int
 }
 
-// run implements the command: clients join, lines are said in one room, and every
-// member tells how long each took. It fails when a line is missing.
+// run connects the clients, posts lines to one room, and reports the delivery latency. It fails if a member
+// misses a line.
 func (c *loadCmd) run(ctx context.Context, stdout io.Writer) error {
 	if err := c.check(); err != nil {
 		return err
@@ -83,7 +83,7 @@ func (c *loadCmd) run(ctx context.Context, stdout io.Writer) error {
 	defer func() {
 		for _, k := range clients {
 			if k != nil {
-				_ = k.ws.CloseNow() // they have done what they are for
+				_ = k.ws.CloseNow() // the measurement has finished
 			}
 		}
 	}()
@@ -153,7 +153,7 @@ func (c *loadCmd) connect(ctx context.Context) ([]*loadClient, error) {
 	return clients, errors.Join(errs...)
 }
 
-// enter connects one client, and has it join a room.
+// enter connects one client and joins a room.
 func enter(ctx context.Context, node, name, room string) (*loadClient, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
@@ -169,7 +169,7 @@ func enter(ctx context.Context, node, name, room string) (*loadClient, error) {
 		Token string `json:"token"`
 	}
 	err = json.NewDecoder(resp.Body).Decode(&joined)
-	_, _ = io.Copy(io.Discard, resp.Body) // so that the connection is used again
+	_, _ = io.Copy(io.Discard, resp.Body) // allows the connection to be reused
 	if err := errors.Join(err, resp.Body.Close()); err != nil {
 		return nil, err
 	}
@@ -198,11 +198,11 @@ func enter(ctx context.Context, node, name, room string) (*loadClient, error) {
 	}
 }
 
-// sentAt marks the time in the text of a line.
+// sentAt precedes the timestamp in the text of a line.
 const sentAt = "sent at "
 
-// read takes messages until the connection ends; a member of the crowd says when
-// it has so many lines.
+// read receives messages until the connection closes. A member of the measured room signals when it has
+// received all lines.
 func (k *loadClient) read(ctx context.Context, lines int, complete chan<- error) {
 	for {
 		_, b, err := k.ws.Read(ctx)
@@ -234,10 +234,10 @@ func (k *loadClient) read(ctx context.Context, lines int, complete chan<- error)
 	}
 }
 
-// say says the lines, as different people, because one may not say so much. They
-// read until ctx ends.
+// say posts the lines under multiple names, to stay within the rate limit. These clients keep reading until
+// ctx is done.
 func (c *loadCmd) say(ctx context.Context, wg *sync.WaitGroup, first *loadClient) error {
-	const each = 25 // lines of one person
+	const each = 25 // lines per person
 	k := first
 	tick := time.NewTicker(c.Interval)
 	defer tick.Stop()
@@ -268,7 +268,7 @@ func (c *loadCmd) say(ctx context.Context, wg *sync.WaitGroup, first *loadClient
 	return nil
 }
 
-// tellMemory prints what the nodes have of this machine's memory.
+// tellMemory prints the memory use of the nodes on this machine.
 func (c *loadCmd) tellMemory(tell func(string, ...any) error, when string) error {
 	var errs []error
 	for _, pid := range c.Pids {

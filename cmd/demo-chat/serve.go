@@ -22,7 +22,7 @@ func (c *serveFlags) setUp(ctx context.Context, env *app.Env) error {
 	cfg.Entities = []sharding.Entity{g.Rooms()}
 	cfg.Sockets = c.sockets()
 	cfg.HTTP.Handler = func(n *holdfast.Node) http.Handler {
-		// After the sockets were told to leave, before the rooms do.
+		// Close the gateway after the sockets have been drained, and before the rooms are handed off.
 		_, err := n.CoordinatedShutdown().AddTask(coordinatedshutdown.ServiceStop, "end the chat's sockets", 0, g.Close)
 		if err != nil {
 			cfg.Logger.ErrorContext(ctx, "open chats will be cut at shutdown", slog.Any("error", err))

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// answer to a request for an account.
+// answer is the response of the account routes.
 type answer struct {
 	AccountNo     string `json:"accountNo"`
 	Balance       int64  `json:"balance"`
@@ -48,7 +48,7 @@ func command(run commandFunc) api.Func[posting, answer] {
 	}
 }
 
-// refunding names the withdrawal, too.
+// refunding is a request to refund a withdrawal.
 type refunding struct {
 	key        string
 	Withdrawal *string `json:"withdrawalTransactionId"`

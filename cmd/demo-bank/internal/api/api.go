@@ -17,31 +17,31 @@ import (
 	"github.com/holdfast-go/holdfast/httpapi"
 )
 
-// TenantHeader names the tenant of a request, NodeHeader the node that answered, and
-// OwnerHeader the one that has the account, if that is another.
+// TenantHeader identifies the tenant of a request. NodeHeader identifies the node that responded. OwnerHeader
+// identifies the node that owns the account, if it is a different one.
 const (
 	TenantHeader = "X-Tenant-Id"
 	NodeHeader   = "X-Bank-Node"
 	OwnerHeader  = "X-Bank-Owner"
 )
 
-// maxBody bounds a request body in bytes. The longest is a comment of which a client
-// writes every character as \ud83d\ude00, as many do with all that is not ASCII.
+// maxBody limits the size of a request body in bytes. It allows for the longest comment with every character
+// escaped like \ud83d\ude00, because many clients escape all non-ASCII text.
 const maxBody = 12*bank.MaxComment + 1<<10
 
-// identifier is the form of account numbers and of the ids of remittances.
+// identifier matches account numbers and remittance IDs.
 var identifier = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
-// managementPath is one that the management port of a node has.
+// managementPath matches the paths that belong to the management port.
 var managementPath = regexp.MustCompile(`^/(cluster|ready|alive|startup|metrics|bootstrap|debug)(/|$)`)
 
-// Bank is what is behind the API. Errors are those of package sharding.
+// Bank is the backend of the API. Its methods return the errors of package sharding.
 type Bank interface {
 	Accounts
 	Statements
 }
 
-// Accounts take commands.
+// Accounts reads and changes balances.
 type Accounts interface {
 	// Balance returns the statement of an account.
 	Balance(ctx context.Context, tenant, accountNo string) (bank.Statement, error)
@@ -49,15 +49,15 @@ type Accounts interface {
 	Deposit(ctx context.Context, tenant, accountNo, key string, amount int64) (bank.Statement, error)
 	// Withdraw takes amount from an account, once for each key.
 	Withdraw(ctx context.Context, tenant, accountNo, key string, amount int64) (bank.Statement, error)
-	// Refund gives amount back of a withdrawal, once for each withdrawal.
+	// Refund returns amount of a withdrawal to the account. Each withdrawal can be refunded once.
 	Refund(ctx context.Context, tenant, accountNo, key, withdrawalID string, amount int64) (bank.Statement, error)
 }
 
-// Statements are what happened to accounts.
+// Statements provides the transaction history of accounts.
 type Statements interface {
 	// Statement returns at most limit lines of an account after a sequence number.
 	Statement(ctx context.Context, tenant, accountNo string, after uint64, limit int, consistent bool) (bank.Page, error)
-	// Find returns the line of an account with a transaction id.
+	// Find returns the statement line with the given transaction ID.
 	Find(ctx context.Context, tenant, accountNo, id string) (bank.Line, error)
 	// Comment writes a comment on a line, or deletes it if the text is empty.
 	Comment(ctx context.Context, tenant, accountNo, id, text string) (existed bool, err error)
@@ -65,48 +65,45 @@ type Statements interface {
 
 // Remittances are transfers between two accounts.
 type Remittances interface {
-	// Remit begins a remittance or finds it, and waits for its end.
+	// Remit starts a remittance unless it already exists, and waits for it to finish.
 	Remit(ctx context.Context, tenant, id string, q bank.Remit) (bank.Remittance, error)
 	// Status returns a remittance.
 	Status(ctx context.Context, tenant, id string) (bank.Remittance, error)
-	// Resolve passes an operator's order on.
+	// Resolve applies an admin operation to a remittance.
 	Resolve(ctx context.Context, tenant, id string, q bank.Resolve) (bank.Remittance, error)
 }
 
-// Config of the API.
+// Config configures the API.
 type Config struct {
-	// Bank and Remittances answer the requests. Required.
+	// Bank and Remittances execute the requests. Required.
 	Bank        Bank
 	Remittances Remittances
-	// Tenant reports whether a tenant is served. It is asked for each request, so
-	// tenants may come and go. Required.
+	// Tenant reports whether a tenant is served. It is called for each request, so the set of tenants can change
+	// at run time. Required.
 	Tenant func(ctx context.Context, name string) bool
-	// Operator reports whether a request may give an operator's order. Defaults to
-	// nobody.
+	// Operator reports whether a request may perform admin operations. By default, none may.
 	Operator func(r *http.Request) bool
-	// Timeout bounds a request; until then commands are tried again by
-	// themselves. Defaults to 10 s.
+	// Timeout limits the duration of a request, including automatic retries. Defaults to 10 s.
 	Timeout time.Duration
-	// Node that answers, for the header X-Bank-Node. Optional.
+	// Node returns the ID of this node, for the header X-Bank-Node. Optional.
 	Node func() string
-	// Owner returns the node that has an account, for the header X-Bank-Owner. Optional.
+	// Owner returns the node that owns an account, for the header X-Bank-Owner. Optional.
 	Owner func(tenant, accountNo string) string
-	// Peers are the addresses of the same API on other nodes, such as
-	// "http://127.0.0.1:9101", for browsers that have lost theirs. Optional.
+	// Peers are the addresses of this API on other nodes, such as "http://127.0.0.1:9101". Browsers fail over to
+	// them. Optional.
 	Peers []string
-	// Management is the port that operators want who ask this API about the cluster.
-	// Optional.
+	// Management is the management port. It appears in the error for a management request that was sent to this
+	// API by mistake. Optional.
 	Management string
-	// Version and Commit of the program, for GET /version and /commit-hash.
+	// Version and Commit are served at GET /version and /commit-hash.
 	Version, Commit string
-	// Logger for failures that clients are not told the cause of. Defaults to
-	// one that discards.
+	// Logger receives the errors whose cause is hidden from clients. By default they are discarded.
 	Logger *slog.Logger
 }
 
 type server struct{ cfg Config }
 
-// New returns what makes the handler of the API for a node.
+// New validates cfg, and returns a function that creates the API's handler for a node.
 func New(cfg Config) (func(n *holdfast.Node) http.Handler, error) {
 	if cfg.Timeout == 0 {
 		cfg.Timeout = 10 * time.Second
@@ -139,11 +136,11 @@ func New(cfg Config) (func(n *holdfast.Node) http.Handler, error) {
 	return (&server{cfg: cfg}).routes, nil
 }
 
-// routes puts the API together. The bank promised its form before package api was there, so the Mux
-// gets the bank's own ids, values, answers and errors.
+// routes returns the API's handler. The bank's HTTP contract is older than package api, so it replaces the
+// Mux's decoding, encoding and errors. A new service should keep the defaults.
 func (s *server) routes(n *holdfast.Node) http.Handler {
 	m := api.New(n)
-	m.ServeMux = http.NewServeMux() // without the document that the Mux makes
+	m.ServeMux = http.NewServeMux() // removes the generated OpenAPI document
 	m.Timeout, m.ID, m.Read, m.Write, m.Error = s.cfg.Timeout, entityID, s.read, write, s.fail
 	m.Origins.AddInsecureBypassPattern("/") // a page of another site cannot send TenantHeader
 	tenants := m.WithOptions(api.Options{}) // a derived Mux, so that the page and /index need no tenant
@@ -169,8 +166,8 @@ func (s *server) routes(n *holdfast.Node) http.Handler {
 	return s.common(m)
 }
 
-// common is what all answers have: the node that gives it, and that pages of the
-// same bank on other nodes may read it.
+// common sets the headers that all responses share, and allows cross-origin requests from the bank's page on
+// other nodes.
 func (s *server) common(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -201,11 +198,11 @@ func text(line string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		w.Header().Set("Cache-Control", "no-store")
-		_, _ = w.Write([]byte(line + "\n")) // the client has gone when this fails
+		_, _ = w.Write([]byte(line + "\n")) // fails only if the client has disconnected
 	}
 }
 
-// nodes says where else the bank answers.
+// nodes lists the addresses of the other nodes.
 func (s *server) nodes(w http.ResponseWriter, r *http.Request) {
 	write(w, r, http.StatusOK, struct {
 		Node  string   `json:"node"`

@@ -23,11 +23,11 @@ type fake struct {
 	accounts map[string]bank.Account
 	replies  map[string]reply
 	fail     error
-	// asked is what the last statement was asked for with.
+	// asked records the arguments of the last Statement call.
 	asked       string
 	comments    map[string]string
 	remittances map[string]bank.Remittance
-	// hang makes every call wait for the end of its ctx.
+	// hang makes every call block until its ctx is done.
 	hang bool
 }
 
@@ -180,7 +180,7 @@ func newAPI(t *testing.T, f *fake) http.Handler {
 
 var document = sync.OnceValues(func() (*openapicheck.Document, error) { return openapicheck.Parse(OpenAPI()) })
 
-// checkDocumented holds an answer against the OpenAPI document.
+// checkDocumented validates a response against the OpenAPI document.
 func checkDocumented(t *testing.T, r *http.Request, w *httptest.ResponseRecorder) {
 	t.Helper()
 	doc, err := document()
@@ -223,7 +223,7 @@ const (
 	tenantB = "X-Tenant-Id: tenant-b"
 )
 
-// problem is what a client reads of an error.
+// problem is a decoded error response.
 type problem struct {
 	Status     int    `json:"status"`
 	Code       string `json:"code"`
@@ -380,8 +380,7 @@ func TestBadRequestsAreRefused(t *testing.T) {
 	}
 }
 
-// TestWhatClientsWriteInAnotherWayIsTheSame covers what libraries and editors do to a
-// request that a person typed well.
+// Libraries and editors may encode a valid request in different ways.
 func TestWhatClientsWriteInAnotherWayIsTheSame(t *testing.T) {
 	h := newAPI(t, newFake())
 	for _, s := range []struct {

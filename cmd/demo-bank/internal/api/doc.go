@@ -1,5 +1,4 @@
-// Package api is the bank's HTTP interface. openapi.json describes it, and
-// docs/reference/bank-api.md tells it in short:
+// Package api implements the bank's HTTP interface, which openapi.json specifies:
 //
 //	GET    /accounts/{no}
 //	POST   /accounts/{no}/deposit, /accounts/{no}/withdraw
@@ -10,13 +9,12 @@
 //	POST   /remittance/{id}/resolve
 //	GET    /index, /version, /commit-hash, /nodes, /openapi.json
 //
-// Header X-Tenant-Id names the tenant: an account is one of a tenant's. Commands
-// carry the client's own key in the header Idempotency-Key or the query parameter
-// transactionId; a repeat is answered with the recorded reply and changes nothing,
-// so that a client that got no answer just sends it again. Errors are problem+json
-// with the fields code, retryable and mayHaveRun.
+// The header X-Tenant-Id selects the tenant. Commands require an idempotency key in the header
+// Idempotency-Key or the query parameter transactionId. A repeated command changes nothing and returns the
+// recorded response, so clients can retry safely. Errors are problem+json with the fields code, retryable
+// and mayHaveRun.
 //
-// Every route is in the document and every answer of the tests is held against it
-// (TestTheOpenAPIDocumentIsValidAndHasEveryRoute). Whatever is sent gets an answer
-// that says what is wrong (TestBadRequestsAreRefused, FuzzRequests).
+// This contract is older than Holdfast's package api, and differs from its defaults: commands accept their
+// fields in the query, most routes ignore unknown parameters, the idempotency key is the transaction ID, and
+// errors have other codes. See examples/shop for a service that uses the defaults.
 package api

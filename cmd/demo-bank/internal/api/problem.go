@@ -10,11 +10,11 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// fail answers with the problem that err is, p for package api.
+// fail writes the error response for err. p is the Mux's default response.
 func (s *server) fail(w http.ResponseWriter, r *http.Request, err error, p httpapi.Problem) {
 	if _, ok := errors.AsType[*httpapi.Problem](err); !ok {
 		own := problemOf(err)
-		own.MayHaveRun = own.MayHaveRun && p.MayHaveRun // a question changes nothing
+		own.MayHaveRun = own.MayHaveRun && p.MayHaveRun // queries change nothing
 		p = own
 	}
 	switch p.Code {
@@ -33,8 +33,8 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error, p httpa
 	httpapi.WriteProblem(w, p)
 }
 
-// problemOf translates an error of the bank into what the client gets to know. Commands
-// carry a key, so one that may have run can be sent again safely.
+// problemOf converts an error of the bank to a response. Commands have idempotency keys, so clients can safely
+// retry one that may have run.
 func problemOf(err error) httpapi.Problem {
 	mayHaveRun := sharding.MayHaveRun(err)
 	switch code := sharding.CodeOf(err); code {

@@ -14,21 +14,21 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// remittance as clients see it.
+// remittance is the response of the remittance routes.
 type remittance struct {
 	RemittanceID string `json:"remittanceId"`
 	Status       string `json:"status"`
 	Source       string `json:"sourceAccountNo"`
 	Destination  string `json:"destinationAccountNo"`
 	Amount       int64  `json:"amount"`
-	// InFlight has left the source and reached nothing yet.
+	// InFlight is the amount that has been withdrawn, but neither deposited nor refunded.
 	InFlight int64  `json:"inFlight"`
 	Reason   string `json:"reason,omitempty"`
-	// The lines in the statements of the two accounts.
+	// Withdrawal, Deposit and Refund are the sequence numbers of the statement lines.
 	Withdrawal uint64 `json:"withdrawalSequence,omitempty"`
 	Deposit    uint64 `json:"depositSequence,omitempty"`
 	Refund     uint64 `json:"refundSequence,omitempty"`
-	// Attempts that failed at this stage.
+	// Attempts counts the failed attempts at the current stage.
 	Attempts    int       `json:"failedAttempts"`
 	Error       string    `json:"lastError,omitempty"`
 	NextAttempt time.Time `json:"nextAttempt,omitzero"`
@@ -49,7 +49,7 @@ func remittanceOf(id string, r bank.Remittance) remittance {
 	}
 }
 
-// remitting is a request for a remittance. Its id is the key.
+// remitting is a request to start a remittance. The remittance ID serves as the idempotency key.
 type remitting struct {
 	Source      *string `json:"sourceAccountNo"`
 	Destination *string `json:"destinationAccountNo"`
@@ -60,8 +60,8 @@ func (q *remitting) read(w http.ResponseWriter, r *http.Request) error {
 	return values(w, r, q, value{"sourceAccountNo", &q.Source}, value{"destinationAccountNo", &q.Destination}, value{"amount", &q.Amount})
 }
 
-// remit begins a remittance, or asks for it once more. The answer is 200 when the money has arrived,
-// 400 when it has not and is back, 202 while neither is so.
+// remit starts a remittance unless it already exists. The status is 200 if it has succeeded, 400 if it has
+// failed, and 202 while it is unfinished.
 func (s *server) remit(ctx context.Context, _ sharding.Router, id string, q remitting) (remittance, error) {
 	tenant, id := api.SplitID(id)
 	now, err := s.cfg.Remittances.Remit(ctx, tenant, id, bank.Remit{Source: *q.Source, Destination: *q.Destination, Amount: *q.Amount})
@@ -81,10 +81,11 @@ func (s *server) remittance(ctx context.Context, _ sharding.Router, id string, _
 	return remittanceOf(id, now), err
 }
 
-// maxNote bounds an operator's note in characters.
+// maxNote is the maximum length of an operator's note in characters.
 const maxNote = 500
 
-// operators lets only them in.
+// operators rejects requests without a management token. It passes on requests with an unknown tenant, which
+// the Mux then rejects.
 func (s *server) operators(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if api.CallerOf(r.Context()).Tenant != "" && !s.cfg.Operator(r) {
@@ -96,7 +97,7 @@ func (s *server) operators(next http.Handler) http.Handler {
 	})
 }
 
-// resolving is an operator's order.
+// resolving is a request for an admin operation.
 type resolving struct{ bank.Resolve }
 
 func (q *resolving) read(w http.ResponseWriter, r *http.Request) error {
@@ -130,7 +131,7 @@ func (s *server) resolve(ctx context.Context, _ sharding.Router, id string, q re
 	return remittanceOf(id, now), err
 }
 
-// refused says which status a refusal is, and which field it is about.
+// refused returns the HTTP status for a rejection, and the request field that caused it.
 func refused(code string) (status int, field string) {
 	for _, r := range []struct {
 		refusal error

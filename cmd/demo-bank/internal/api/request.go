@@ -47,7 +47,8 @@ func entityID(r *http.Request) (string, error) {
 	return no + id, nil
 }
 
-// read reads what is left of a request, and tells the client where to ask for the account next time.
+// read decodes a request into q. It also sets OwnerHeader, so that the client can send later requests directly
+// to the account's node.
 func (s *server) read(w http.ResponseWriter, r *http.Request, q any) error {
 	if no := r.PathValue("no"); no != "" {
 		if owner := s.cfg.Owner(api.CallerOf(r.Context()).Tenant, no); owner != "" && owner != s.cfg.Node() {
@@ -62,11 +63,11 @@ func (s *server) read(w http.ResponseWriter, r *http.Request, q any) error {
 			return err
 		}
 	}
-	r.Header.Del(httpapi.IdempotencyHeader) // the bank's commands have it, others had none
+	r.Header.Del(httpapi.IdempotencyHeader) // the bank uses the key as its command ID, so the Mux must not handle it
 	return nil
 }
 
-// write sends one line of JSON, with the status and the headers that belong to an answer.
+// write sends a response as one line of JSON. The status and headers depend on the type of answer.
 func write(w http.ResponseWriter, r *http.Request, status int, answer any) {
 	h := w.Header()
 	switch v := answer.(type) {
@@ -91,7 +92,7 @@ func write(w http.ResponseWriter, r *http.Request, status int, answer any) {
 		}
 	}
 	httpapi.WriteJSON(w, status, answer)
-	_, _ = w.Write([]byte{'\n'}) // the client has gone when this fails
+	_, _ = w.Write([]byte{'\n'}) // fails only if the client has disconnected
 }
 
 func checkTransaction(id, field string) error {
@@ -106,7 +107,7 @@ func checkTransaction(id, field string) error {
 	return nil
 }
 
-// idempotencyKey is the client's own key of a command.
+// idempotencyKey returns the client's key for a command, which is required.
 func idempotencyKey(r *http.Request) (string, error) {
 	key, err := httpapi.IdempotencyKey(r)
 	p, bad := errors.AsType[*httpapi.Problem](err)
@@ -124,13 +125,14 @@ func idempotencyKey(r *http.Request) (string, error) {
 	return key, nil
 }
 
-// value is one that a command needs. It belongs into to, a **int64 for an amount or a **string.
+// value is a required field of a command. Its destination, to, is a **string, or a **int64 for an amount.
 type value struct {
 	name string
 	to   any
 }
 
-// values reads what a command is made of: a JSON body, parameters of the query, or both if they agree.
+// values decodes a command from the JSON body and the query. A field that appears in both must have the same
+// value.
 func values[T any](w http.ResponseWriter, r *http.Request, q *T, all ...value) error {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
@@ -182,8 +184,8 @@ func decodeBody[T any](w http.ResponseWriter, r *http.Request) (T, error) {
 	return decode(bytes.NewReader(text), int64(len(text)))
 }
 
-// misnamed returns an error for a parameter of the query that is nearly one of those that
-// are missing, nil if there is none. Others are not looked at: clients may send more.
+// misnamed returns an error if a query parameter looks like a misspelling of a missing one. Other unknown
+// parameters are allowed.
 func misnamed(r *http.Request, missing ...string) error {
 	for _, name := range slices.Sorted(maps.Keys(r.URL.Query())) {
 		if meant := spelling.Meant(name, missing); meant != "" {
@@ -197,7 +199,7 @@ func badQuery() error {
 	return &httpapi.Problem{Status: http.StatusBadRequest, Code: "query", Detail: "the query of the URL is not escaped as it should be"}
 }
 
-// set takes a parameter. An amount has digits only: no sign, no fraction, no exponent.
+// set parses a query parameter. An amount must not have a plus sign, a fraction or an exponent.
 func (v value) set(text string) error {
 	twice := unprocessable("field-twice", v.name, fmt.Sprintf("field %q is given twice, with different values: send it once", v.name))
 	switch to := v.to.(type) {
@@ -221,7 +223,7 @@ func (v value) set(text string) error {
 	return nil
 }
 
-// check refuses a value that is missing or never valid.
+// check rejects a missing or invalid value.
 func (v value) check(r *http.Request) error {
 	text, _ := v.to.(**string)
 	amount, _ := v.to.(**int64)

@@ -51,7 +51,7 @@ func TestMoneyMovesAndIsShownWithItsComments(t *testing.T) {
 		{"GET", "/accounts/42", "", []string{tenantA}, 200, `{"accountNo":"42","balance":0,"sequence":0}`},
 		{"POST", "/accounts/42/deposit", `{"amount": 100}`, []string{tenantA, key("k1")}, 200, `{"accountNo":"42","balance":100,"sequence":1,"transactionId":"k1"}`},
 		{"POST", "/accounts/42/withdraw?transactionId=k2", `{"amount": 30}`, []string{tenantA}, 200, `{"accountNo":"42","balance":70,"sequence":2,"transactionId":"k2"}`},
-		// A repeat gets the recorded reply, not the present balance.
+		// A repeated request gets the recorded reply, not the current balance.
 		{"POST", "/accounts/42/deposit", `{"amount": 100}`, []string{tenantA, key("k1")}, 200, `{"accountNo":"42","balance":100,"sequence":1,"transactionId":"k1"}`},
 		{"GET", "/accounts/42", "", []string{tenantA}, 200, `{"accountNo":"42","balance":70,"sequence":2}`},
 		{"GET", "/accounts/42", "", []string{tenantB}, 200, `{"accountNo":"42","balance":0,"sequence":0}`},
@@ -124,8 +124,8 @@ func TestOnlyPagesOfTheBankMayReadItsAnswers(t *testing.T) {
 	}
 }
 
-// FuzzRequests sends anything: the answer is one that the document has, and no
-// amount gets through that the bank does not allow.
+// FuzzRequests checks that every response matches the OpenAPI document, and that no invalid amount is
+// accepted.
 func FuzzRequests(f *testing.F) {
 	for _, s := range [][3]string{
 		{"POST", "/accounts/1/deposit?transactionId=k", `{"amount":1}`},
@@ -147,7 +147,7 @@ func FuzzRequests(f *testing.F) {
 			return // no request: a client could not send it
 		}
 		if _, err := http.ReadRequest(bufio.NewReader(strings.NewReader(method + " " + req.URL.RequestURI() + " HTTP/1.0\r\n\r\n"))); err != nil {
-			return // no request either: the server refuses it before the bank sees it
+			return // net/http would reject it before it reaches the bank
 		}
 		bank := newFake()
 		h := newAPI(t, bank)

@@ -17,24 +17,24 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Bounds of a page of a statement.
+// The default and maximum number of lines in a page.
 const (
 	defaultLines = 100
 	maxLines     = 1000
 )
 
-// BehindHeader tells how many of the account's events a page does not have yet.
+// BehindHeader reports how many of the account's events are not yet reflected in a page.
 const BehindHeader = "X-Statement-Behind"
 
-// line of a statement.
+// line is one transaction in a statement.
 type line struct {
 	Sequence      uint64 `json:"sequence"`
 	TransactionID string `json:"transactionId,omitempty"`
 	Kind          string `json:"kind"`
 	Amount        int64  `json:"amount"`
-	// Balance afterwards, left out when it is not known.
+	// Balance is the balance after the transaction. It is omitted if unknown.
 	Balance *int64 `json:"balance,omitempty"`
-	// Refunds is the line of the withdrawal that it refunds.
+	// Refunds is the sequence number of the refunded withdrawal.
 	Refunds    uint64    `json:"refunds,omitempty"`
 	Remittance string    `json:"remittanceId,omitempty"`
 	Comment    string    `json:"comment,omitempty"`
@@ -56,13 +56,13 @@ func lineOf(l bank.Line) line {
 type statementPage struct {
 	AccountNo    string `json:"accountNo"`
 	Transactions []line `json:"transactions"`
-	// Next is the cursor to go on from, now or later.
+	// Next is the cursor for the next page. It does not expire.
 	Next string `json:"next"`
 	More bool   `json:"more"`
 	// Source is "view" or "account".
 	Source string `json:"source"`
-	// Behind is how many things that happened to the account the page was made
-	// without; null when the account did not say how far it is.
+	// Behind is the number of events that are not yet reflected in the page. It is null if the account's position
+	// is unknown.
 	Behind *uint64 `json:"behind"`
 }
 
@@ -97,7 +97,7 @@ type paging struct {
 	consistent bool
 }
 
-// read is strict: a misspelt parameter would be another page than the client means.
+// read rejects unknown parameters, because ignoring a misspelled one would return the wrong page.
 func (q *paging) read(_ http.ResponseWriter, r *http.Request) error {
 	q.limit = defaultLines
 	query, err := url.ParseQuery(r.URL.RawQuery)
@@ -179,7 +179,7 @@ func (q *commenting) read(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// commented says whether there was a comment before.
+// commented reports whether the line already had a comment.
 type commented bool
 
 func (s *server) putComment(ctx context.Context, _ sharding.Router, id string, q commenting) (commented, error) {

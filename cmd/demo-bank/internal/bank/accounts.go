@@ -8,13 +8,12 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// postedVersion is that of the stored event: version 1 had the amount only.
+// postedVersion is the version of the stored Posted event. Version 1 had only the amount.
 const postedVersion = 2
 
-// Accounts is the accounts of all tenants as entities of a cluster. The id of
-// one is "tenant/number".
+// Accounts holds the account entity type and its methods. Entity IDs have the form "tenant/number".
 type Accounts struct {
-	// Type for the node to host.
+	// Type is the entity type that the node must host.
 	Type *persistence.Type[Account, Event]
 
 	Deposit  sharding.Method[Deposit, Statement]
@@ -25,8 +24,8 @@ type Accounts struct {
 	Balance  sharding.Method[GetBalance, Statement]
 }
 
-// NewAccounts returns the entity type and its methods. The names are those on
-// the wire and in the journal: they stay when Go names change.
+// NewAccounts declares the entity type and its methods. The names in quotes appear in messages and in the
+// journal, so they must not change.
 func NewAccounts() *Accounts {
 	t := persistence.NewType("account", Account.Apply)
 	persistence.EventVersion(t, "posted", postedVersion, upcastPosted)
@@ -51,18 +50,18 @@ func upcastPosted(_ uint16, payload []byte) (Posted, error) {
 	return p, err
 }
 
-// Client calls accounts wherever they are.
+// Client calls accounts on any node.
 type Client struct {
-	// Router carries the calls. It is set before the first one.
+	// Router delivers the calls. It must be set before the first call.
 	Router sharding.Router
 	// Accounts has the methods that the client calls.
 	Accounts *Accounts
 }
 
-// Client returns a client that calls by way of a router: a node.
+// Client returns a client that sends its calls through r, which is usually a node.
 func (a *Accounts) Client(r sharding.Router) *Client { return &Client{Router: r, Accounts: a} }
 
-// EntityID is the id of an account.
+// EntityID returns the entity ID of an account.
 func EntityID(tenant, accountNo string) string { return tenant + "/" + accountNo }
 
 // Balance returns the statement of an account.
@@ -80,8 +79,8 @@ func (c *Client) Withdraw(ctx context.Context, tenant, accountNo, key string, am
 	return c.Accounts.Withdraw.Ask(sharding.CommandID(ctx, key), c.Router, EntityID(tenant, accountNo), Withdraw{amount, Origin{ID: key}})
 }
 
-// refund gives amount back of a withdrawal, once for each withdrawal. That of a
-// remittance is the remittance's own to refund.
+// refund returns amount of a withdrawal to the account, at most once per withdrawal. It rejects a withdrawal
+// that belongs to a remittance, because only the remittance may refund it.
 func (c *Client) refund(ctx context.Context, tenant, accountNo, key string, withdrawal Line, amount int64) (Statement, error) {
 	switch {
 	case withdrawal.Kind != Withdrawn:

@@ -93,7 +93,7 @@ func TestRefusalsKeepTheirNames(t *testing.T) {
 	kit.Then("tenant-a/1")
 }
 
-// A store of before has events with an amount and nothing else.
+// Events of version 1 contain only the amount.
 func TestPostingsOfBeforeAreRead(t *testing.T) {
 	accounts := bank.NewAccounts()
 	decode := accounts.Type.Decoder()

@@ -10,51 +10,50 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Bounds. Amounts are in the bank's smallest unit of money.
+// Limits of an account. Amounts are in the smallest unit of the currency.
 const (
-	// MaxBalance is the most an account can hold, apart from refunds.
+	// MaxBalance is the maximum balance. Only a refund can exceed it.
 	MaxBalance = 10_000_000
-	// MaxAmount is the most that one command can move.
+	// MaxAmount is the maximum amount of one command.
 	MaxAmount = 10_000_000
-	// MaxRefunds is the number of an account's withdrawals that can be refunded:
-	// it remembers each for ever.
+	// MaxRefunds limits the number of refunds per account, because the account remembers each one permanently.
 	MaxRefunds = 10_000
-	// MaxComment is the length of a comment in characters.
+	// MaxComment is the maximum length of a comment in characters.
 	MaxComment = 500
 )
 
-// Refusals of the domain. Their codes are part of the HTTP interface.
+// The bank's rejections. Their codes are part of the HTTP interface.
 var (
-	// ErrAmount is the refusal of an amount outside 1..MaxAmount.
+	// ErrAmount is returned for an amount outside 1..MaxAmount.
 	ErrAmount = sharding.Reject("amount-out-of-range")
-	// ErrShortBalance is the refusal to withdraw more than there is.
+	// ErrShortBalance is returned if a withdrawal exceeds the balance.
 	ErrShortBalance = sharding.Reject("short-balance")
-	// ErrExcessBalance is the refusal to hold more than MaxBalance.
+	// ErrExcessBalance is returned if a deposit would raise the balance above MaxBalance.
 	ErrExcessBalance = sharding.Reject("excess-balance")
-	// ErrRefunded is the refusal to refund a withdrawal once more.
+	// ErrRefunded is returned if the withdrawal has already been refunded.
 	ErrRefunded = sharding.Reject("already-refunded")
-	// ErrRefundExceeds is the refusal to give back more than was withdrawn.
+	// ErrRefundExceeds is returned if a refund is larger than its withdrawal.
 	ErrRefundExceeds = sharding.Reject("refund-exceeds-withdrawal")
-	// ErrNotWithdrawal is the refusal to refund what is not a withdrawal.
+	// ErrNotWithdrawal is returned if the transaction is not a refundable withdrawal.
 	ErrNotWithdrawal = sharding.Reject("not-a-withdrawal")
-	// ErrRefunds is the refusal of more than MaxRefunds.
+	// ErrRefunds is returned if the account already has MaxRefunds refunds.
 	ErrRefunds = sharding.Reject("too-many-refunds")
-	// ErrNoTransaction: the account has no such line.
+	// ErrNoTransaction is returned if the account has no such transaction.
 	ErrNoTransaction = sharding.Reject("no-such-transaction")
-	// ErrComment is the refusal of a comment that is empty, too long, or no text.
+	// ErrComment is returned for a comment that is empty, too long or not valid text.
 	ErrComment = sharding.Reject("comment-not-valid")
-	// ErrNoComment: there is none to delete.
+	// ErrNoComment is returned when deleting a comment that does not exist.
 	ErrNoComment = sharding.Reject("no-comment")
 
-	// ErrSameAccount is the refusal to remit from an account to itself.
+	// ErrSameAccount is returned for a remittance from an account to itself.
 	ErrSameAccount = sharding.Reject("same-account")
-	// ErrRemittanceReused: the id is of a remittance with another payload.
+	// ErrRemittanceReused is returned if the ID belongs to a remittance with a different payload.
 	ErrRemittanceReused = sharding.Reject("remittance-reused")
-	// ErrNoRemittance: there is none with the id.
+	// ErrNoRemittance is returned if no remittance has the ID.
 	ErrNoRemittance = sharding.Reject("no-such-remittance")
-	// ErrSettled: the remittance is over, so there is nothing to resolve.
+	// ErrSettled is returned when resolving a remittance that has finished.
 	ErrSettled = sharding.Reject("remittance-settled")
-	// ErrNoCancel: the remittance's money is on the way back already.
+	// ErrNoCancel is returned when canceling a remittance that is already being refunded.
 	ErrNoCancel = sharding.Reject("remittance-refunding")
 )
 
@@ -70,9 +69,8 @@ type Withdraw struct {
 	Origin
 }
 
-// Refund puts back what a withdrawal of the same account took, or part of it.
-// It may lift the balance over MaxBalance: the money was there before. Whoever
-// sends it has looked the withdrawal up in the history, which never changes.
+// Refund reverses all or part of a withdrawal from the same account. It may raise the balance above
+// MaxBalance. The sender must first check the withdrawal in the account's history, which is immutable.
 type Refund struct {
 	Amount int64 `json:"amount"`
 	// Of is the withdrawal's sequence number.
@@ -80,16 +78,16 @@ type Refund struct {
 	Origin
 }
 
-// Origin says whose wish a posting is.
+// Origin identifies the request that caused a posting.
 type Origin struct {
-	// ID is the client's own key: the transaction id of the line.
+	// ID is the client's idempotency key, which becomes the line's transaction ID.
 	ID string `json:"id,omitempty"`
 	// Remittance is the id of the remittance that caused the posting.
 	Remittance string `json:"remittance,omitempty"`
 }
 
-// Void makes sure that a command under the same id never runs: it takes the
-// place of the id. If the command has run already, Void is refused as a reused id.
+// Void uses up a command ID, so that no other command can run under it. If such a command has already run,
+// Void fails with sharding.CommandReused.
 type Void struct{}
 
 // Comment writes a comment on a line of the account, or deletes it if the text
@@ -103,7 +101,7 @@ type Comment struct {
 // GetBalance asks for the statement of an account.
 type GetBalance struct{}
 
-// Kind of a posting.
+// Kind is the kind of a posting.
 type Kind string
 
 // Kinds of postings.
@@ -113,22 +111,22 @@ const (
 	Refunded  Kind = "refund"
 )
 
-// Event is what happens to accounts: [Posted] or [Commented].
+// Event is an event of an account: [Posted] or [Commented].
 type Event interface{ event() }
 
-// Posted is money that came or went.
+// Posted records a change of the balance.
 type Posted struct {
-	// Amount is what the balance changed by: negative for a withdrawal.
+	// Amount is the change of the balance. It is negative for a withdrawal.
 	Amount int64 `json:"amount"`
 	Kind   Kind  `json:"kind"`
-	// Balance afterwards; negative when that is not known.
+	// Balance is the balance after the posting, or negative if unknown.
 	Balance int64 `json:"balance"`
 	// Of is the sequence number of the withdrawal that a refund refunds.
 	Of uint64 `json:"of,omitempty"`
 	Origin
 }
 
-// Commented is a comment on an earlier posting; without a text it was deleted.
+// Commented records a comment on an earlier posting. An empty text deletes the comment.
 type Commented struct {
 	Of   uint64 `json:"of"`
 	Text string `json:"text,omitempty"`
@@ -137,15 +135,14 @@ type Commented struct {
 func (Posted) event()    {}
 func (Commented) event() {}
 
-// Statement is what an account answers.
+// Statement is the reply of an account.
 type Statement struct {
 	Balance int64 `json:"balance"`
-	// Sequence counts what happened to the account, so that a client sees the
-	// order.
+	// Sequence is the number of events so far. Clients can use it to order replies.
 	Sequence uint64 `json:"sequence"`
 }
 
-// Line of an account's statement.
+// Line is one transaction in an account's statement.
 type Line struct {
 	// Sequence is the posting's place in the account's history.
 	Sequence uint64
@@ -158,7 +155,7 @@ type Line struct {
 type Account struct {
 	Balance  int64  `json:"balance"`
 	Sequence uint64 `json:"sequence"`
-	// Refunded are the sequence numbers of withdrawals that were, sorted.
+	// Refunded holds the sorted sequence numbers of the refunded withdrawals.
 	Refunded []uint64 `json:"refunded,omitempty"`
 }
 
@@ -175,7 +172,7 @@ func (a Account) Apply(e Event) Account {
 	return a
 }
 
-// Deposit decides what the command causes: one posting, or a refusal.
+// Deposit returns the posting for d, or a rejection.
 func (a Account) Deposit(d Deposit) ([]Event, error) {
 	switch {
 	case d.Amount < 1 || d.Amount > MaxAmount:
@@ -186,7 +183,7 @@ func (a Account) Deposit(d Deposit) ([]Event, error) {
 	return a.posted(Posted{Amount: d.Amount, Kind: Deposited, Origin: d.Origin})
 }
 
-// Withdraw decides what the command causes: one posting, or a refusal.
+// Withdraw returns the posting for w, or a rejection.
 func (a Account) Withdraw(w Withdraw) ([]Event, error) {
 	switch {
 	case w.Amount < 1 || w.Amount > MaxAmount:
@@ -197,7 +194,7 @@ func (a Account) Withdraw(w Withdraw) ([]Event, error) {
 	return a.posted(Posted{Amount: -w.Amount, Kind: Withdrawn, Origin: w.Origin})
 }
 
-// Refund decides what the command causes: one posting, or a refusal.
+// Refund returns the posting for r, or a rejection.
 func (a Account) Refund(r Refund) ([]Event, error) {
 	_, refunded := slices.BinarySearch(a.Refunded, r.Of)
 	switch {
@@ -213,10 +210,10 @@ func (a Account) Refund(r Refund) ([]Event, error) {
 	return a.posted(Posted{Amount: r.Amount, Kind: Refunded, Of: r.Of, Origin: r.Origin})
 }
 
-// Void decides on nothing: that it was recorded is its effect.
+// Void returns no events. Its only effect is that the command ID is recorded.
 func (a Account) Void(Void) ([]Event, error) { return nil, nil }
 
-// Comment decides what the command causes: nothing if the line has that comment.
+// Comment returns the event for c, or a rejection.
 func (a Account) Comment(c Comment) ([]Event, error) {
 	if c.Of < 1 || c.Of > a.Sequence {
 		return nil, fmt.Errorf("%w: the account has no line %d", ErrNoTransaction, c.Of)
@@ -229,7 +226,7 @@ func (a Account) Comment(c Comment) ([]Event, error) {
 	return []Event{Commented(c)}, nil
 }
 
-// CheckComment refuses what is no comment.
+// CheckComment returns ErrComment if text is not a valid comment.
 func CheckComment(text string) error {
 	switch {
 	case text == "" || !utf8.ValidString(text) || utf8.RuneCountInString(text) > MaxComment:
@@ -252,8 +249,8 @@ func amountError(amount int64) error {
 	return fmt.Errorf("%w: %d is not in 1..%d", ErrAmount, amount, MaxAmount)
 }
 
-// Statement returns what the account answers to every command.
+// Statement returns the reply to every command.
 func (a Account) Statement() Statement { return Statement{Balance: a.Balance, Sequence: a.Sequence} }
 
-// Answer answers a question for the balance.
+// Answer handles the balance query.
 func (a Account) Answer(GetBalance) (Statement, error) { return a.Statement(), nil }

@@ -1,27 +1,18 @@
-// Package bank is the domain of the demo: accounts that money is put into and
-// taken from, statements of what happened, and remittances between accounts.
+// Package bank implements the demo's accounts, statements and remittances.
 //
-// An [Account] is pure: it decides what a command causes, and applies what was
-// decided; it knows nothing of storage, nodes or HTTP. [Accounts] makes entities
-// of them, [Ledger] reads their histories, [Remittances] moves money from one to
-// another by workflows. What came before those is in legacy*.go.
+// [Account] contains the business rules, and is independent of storage, nodes and HTTP. [Accounts] declares
+// it as an entity type, [Ledger] reads statements, and [Remittances] moves money with a workflow.
 //
-// Rules: a balance is 0..MaxBalance, more only by a refund; an amount is a whole
-// number in 1..MaxAmount; an account exists from the beginning, with balance 0. A
-// refusal changes nothing. A withdrawal is refunded once
-// (TestARefundMayExceedTheCapAndHappensOncePerWithdrawal).
+// Every account exists implicitly, with a balance of 0. A balance stays within 0..MaxBalance, except that a
+// refund may exceed the maximum. An amount is an integer in 1..MaxAmount. A rejected command changes nothing,
+// and a withdrawal can be refunded once.
 //
-// Of a remittance, with the test that proves each:
+// A remittance has these guarantees:
 //
-//  1. Its money moves once or not at all (TestARemittanceMovesMoneyOnce,
-//     TestARemittanceThatIsRefusedLeavesTheMoneyWhereItWas).
-//  2. It goes on without a caller, also after everything was down
-//     (TestRemittancesResumeAfterFullOutage).
-//  3. One that cannot go on is reported, given up after a number of attempts, and
-//     can be resolved (TestOperatorResolvesBlockedRemittance).
-//  4. Cancelling brings the money home only if the deposit has not run and never
-//     will (TestACancelledRemittanceWhoseDepositRanHasSucceeded).
-//  5. While some nodes lack the workflows, it runs without one. Remittances that those nodes
-//     have started are finished, and neither an update nor a rollback moves money twice
-//     (TestARemittanceMovesMoneyOnceWhicheverWayItIsCarriedOut).
+//  1. The money moves once or not at all, even across an update or a rollback.
+//  2. It continues without a caller, even after an outage of the whole cluster.
+//  3. If it cannot make progress, it is reported. After a limited number of attempts, it waits for an operator.
+//  4. Canceling refunds the money only if the deposit has not run and never will.
+//
+// Package legacy finishes remittances that were stored before the bank used workflows; see [Register].
 package bank

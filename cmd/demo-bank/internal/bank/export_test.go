@@ -11,7 +11,7 @@ type Transfer = transfer
 
 func (r *Remittances) Transfers() *workflow.Type[Transfer, struct{}] { return r.transfers }
 
-// RefundLine gives back what a line took, also that of a remittance.
+// RefundLine refunds a withdrawal, even if it belongs to a remittance.
 func (c *Client) RefundLine(ctx context.Context, tenant, accountNo string, line uint64, amount int64) error {
 	_, err := c.Accounts.Refund.Ask(ctx, c.Router, EntityID(tenant, accountNo), Refund{Amount: amount, Of: line})
 	return err

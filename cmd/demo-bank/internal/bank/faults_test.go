@@ -53,7 +53,7 @@ func TestARemittanceMovesMoneyOnceWhereverItsNodeCrashes(t *testing.T) {
 	})
 }
 
-// The cluster is hurt while the bank is updated and the update taken back, again and again.
+// Faults are injected while remittances alternate between sagas and workflows.
 func TestNoMoneyIsLostInAClusterUnderFaults(t *testing.T) {
 	slowtest.Skip(t)
 	const people, n = 6, 60

@@ -10,42 +10,37 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// lagPatience is how long a page of the view waits for the account to say how
-// far it is.
+// lagPatience limits the wait for an account's sequence number, which shows how far the view lags.
 const lagPatience = 300 * time.Millisecond
 
-// View has the lines of all accounts some time after they were posted.
+// View is an eventually consistent copy of the statement lines of all accounts.
 type View interface {
-	// Lines returns at most limit lines of an account after a sequence number, in
-	// the order of their numbers, and the number of the last event of the account
-	// that the view has.
+	// Lines returns up to limit lines that follow the sequence number after, in order. last is the sequence number
+	// of the account's latest event in the view.
 	Lines(ctx context.Context, account string, after uint64, limit int) (lines []Line, last uint64, err error)
-	// Find returns the latest line of an account with a transaction id; its
-	// sequence is 0 if there is none.
+	// Find returns the latest line with the given transaction ID. Its Sequence is 0 if there is none.
 	Find(ctx context.Context, account, id string) (line Line, last uint64, err error)
 }
 
-// Ledger reads what happened to accounts: from the view, and from the accounts'
-// own histories.
+// Ledger reads statements from the view and from the account histories.
 type Ledger struct {
 	// Client calls the accounts.
 	*Client
-	// Journal has the histories.
+	// Journal stores the histories.
 	Journal journal.Streams
-	// View is asked first; nil means that there is none.
+	// View is consulted before the histories. It may be nil.
 	View View
 }
 
-// Page of a statement.
+// Page is one page of a statement.
 type Page struct {
 	Lines []Line
-	// Sequence is how far the account is, and Seen how far this page is made of.
-	// Sequence is 0 when the account could not be asked.
+	// Sequence is the account's latest sequence number, or 0 if the account was unreachable. Seen is the latest
+	// sequence number that the page reflects.
 	Sequence, Seen uint64
-	// Consistent is set when the page has everything that was acknowledged before
-	// it was asked for.
+	// Consistent reports whether the page reflects every command that was acknowledged before the request.
 	Consistent bool
-	// More lines follow the last one.
+	// More reports whether further lines follow.
 	More bool
 }
 
@@ -65,7 +60,7 @@ func (l *Ledger) Statement(ctx context.Context, tenant, accountNo string, after 
 	if p.More = len(lines) > limit; p.More {
 		p.Lines = lines[:limit]
 	}
-	// Lines can be read while the account cannot be reached.
+	// The page is returned even if the account is unreachable.
 	ask, cancel := context.WithTimeout(ctx, lagPatience)
 	defer cancel()
 	if s, err := l.Balance(ask, tenant, accountNo); err == nil {
@@ -74,12 +69,12 @@ func (l *Ledger) Statement(ctx context.Context, tenant, accountNo string, after 
 	return p, nil
 }
 
-// history reads a page from the history of the account, which has everything that was
-// acknowledged. Comments may come long after their lines: the view has the older ones,
-// so behind the page only what the view does not have yet is read.
+// history reads a page from the account's history, which includes every acknowledged command. A comment can be
+// written long after its line. To avoid reading the whole history, it takes such comments from the view, and
+// then reads only the events that the view lacks.
 func (l *Ledger) history(ctx context.Context, tenant, accountNo string, after uint64, limit int) (Page, error) {
-	// Asking makes sure that this is the order in which things happened: the owner
-	// answers only while it holds the session.
+	// The query orders this read after all earlier commands, because the owner replies only while its session is
+	// valid.
 	s, err := l.Balance(ctx, tenant, accountNo)
 	if err != nil {
 		return Page{}, err
@@ -90,7 +85,7 @@ func (l *Ledger) history(ctx context.Context, tenant, accountNo string, after ui
 	var last uint64
 	if l.View != nil {
 		if known, last, err = l.View.Lines(ctx, account, after, limit); err != nil {
-			known, last = nil, 0 // the history has all of it
+			known, last = nil, 0 // fall back to the history
 		}
 	}
 	index := map[uint64]int{}
@@ -99,7 +94,7 @@ func (l *Ledger) history(ctx context.Context, tenant, accountNo string, after ui
 			p.Lines[i].Comment = text
 		}
 	}
-	// read takes events in. It stops behind the page where the view goes on.
+	// read applies events to the page. Once the page is full, it stops if the view has the next posting.
 	read := func(after uint64) error {
 		for rec, err := range l.Accounts.Type.History(ctx, l.Journal, account, after) {
 			if err != nil {
@@ -120,7 +115,7 @@ func (l *Ledger) history(ctx context.Context, tenant, accountNo string, after ui
 			}
 			p.Seen = max(p.Seen, rec.Seq)
 		}
-		last = 0 // nothing is left
+		last = 0 // the whole history has been read
 		return nil
 	}
 	if err := read(after); err != nil {
@@ -138,9 +133,9 @@ func (l *Ledger) history(ctx context.Context, tenant, accountNo string, after ui
 	return p, nil
 }
 
-// Find returns the latest line with a transaction id: from the view, or from
-// the part of the history that the view does not have yet. An error is
-// ErrNoTransaction, or that the journal cannot be read.
+// Find returns the latest line with the given transaction ID. It searches the view, and the part of the
+// history that the view lacks. It returns ErrNoTransaction if there is no such line, and another error if the
+// journal cannot be read.
 func (l *Ledger) Find(ctx context.Context, tenant, accountNo, id string) (Line, error) {
 	account := EntityID(tenant, accountNo)
 	var found Line
@@ -148,7 +143,7 @@ func (l *Ledger) Find(ctx context.Context, tenant, accountNo, id string) (Line, 
 	if l.View != nil {
 		var err error
 		if found, last, err = l.View.Find(ctx, account, id); err != nil {
-			found, last = Line{}, 0 // the history has it too
+			found, last = Line{}, 0 // fall back to the history
 		}
 	}
 	for rec, err := range l.Accounts.Type.History(ctx, l.Journal, account, last) {
@@ -172,7 +167,7 @@ func (l *Ledger) Find(ctx context.Context, tenant, accountNo, id string) (Line, 
 	return found, nil
 }
 
-// Refund gives amount back of the withdrawal with an id, once for each withdrawal.
+// Refund returns amount of a withdrawal to the account. Each withdrawal can be refunded once.
 func (l *Ledger) Refund(ctx context.Context, tenant, accountNo, key, withdrawalID string, amount int64) (Statement, error) {
 	line, err := l.Find(ctx, tenant, accountNo, withdrawalID)
 	if err != nil {
@@ -181,9 +176,8 @@ func (l *Ledger) Refund(ctx context.Context, tenant, accountNo, key, withdrawalI
 	return l.refund(ctx, tenant, accountNo, key, line, amount)
 }
 
-// Comment writes a comment on the line with an id, or deletes it if the text is
-// empty, and reports whether there was one before. Errors besides those of package
-// sharding: ErrNoTransaction, ErrNoComment, ErrComment.
+// Comment sets the comment of a transaction, or deletes it if text is empty. It reports whether a comment
+// existed. It can return ErrNoTransaction, ErrNoComment, ErrComment and the errors of package sharding.
 func (l *Ledger) Comment(ctx context.Context, tenant, accountNo, id, text string) (existed bool, err error) {
 	line, err := l.Find(ctx, tenant, accountNo, id)
 	if err != nil {
@@ -199,12 +193,12 @@ func (l *Ledger) Comment(ctx context.Context, tenant, accountNo, id, text string
 	return existed, l.comment(ctx, tenant, accountNo, line.Sequence, text)
 }
 
-// rejected is a refusal in the form that accounts' own have.
+// rejected returns a rejection in the same form as one from an account.
 func rejected(sentinel error, format string, args ...any) error {
 	return &sharding.Error{Code: sharding.Rejected, Type: "account", Err: fmt.Errorf("%w: %s", sentinel, fmt.Sprintf(format, args...))}
 }
 
-// unavailable says that a question could not be answered.
+// unavailable converts a journal error to an error of package sharding.
 func unavailable(err error) error {
 	if corrupt, ok := errors.AsType[*journal.CorruptError](err); ok {
 		return &sharding.Error{Code: sharding.Unreadable, Type: "account", Err: corrupt}

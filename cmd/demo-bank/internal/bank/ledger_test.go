@@ -168,7 +168,7 @@ func TestAStatementIsInOneOrderAndReadPageByPage(t *testing.T) {
 	}
 }
 
-// seen is a view that is behind, and keeps milliseconds.
+// seen is a lagging view with millisecond timestamps.
 type seen struct {
 	bank.View
 
@@ -187,7 +187,7 @@ func (s seen) Lines(_ context.Context, _ string, after uint64, limit int) ([]ban
 	return out, s.last, nil
 }
 
-// reads gives short pages and counts the events that are read.
+// reads returns short pages and counts the events that are read.
 type reads struct {
 	journal.Streams
 

@@ -42,8 +42,7 @@ func newSagaRig(t *testing.T, store journal.Journal, cfg bank.RemitConfig) *rig 
 	return r
 }
 
-// silent is a store in which accounts cannot be written and which loses the answer when
-// a remittance is given up.
+// silent is a broken store that also loses the reply to the first write of a Stuck event.
 type silent struct {
 	*broken
 
@@ -85,7 +84,7 @@ func TestARemittanceIsReportedStuckAlthoughTheAnswerOfItsBookWasLost(t *testing.
 	}
 }
 
-// fails is a router that answers each call with the next error.
+// fails is a router that fails each call with the next error.
 type fails struct {
 	sharding.Router
 
@@ -98,8 +97,7 @@ func (f *fails) RouteAsk(context.Context, string, string, *sharding.MethodDef, a
 	return nil, err
 }
 
-// The first answer is lost, and then the owner cannot be reached: that the second
-// attempt has not run says nothing of the first.
+// The first reply is lost, and the retry cannot reach the owner. The first attempt may still have run.
 func TestARemittanceThatMayHaveBegunIsNotSaidNotToHaveRun(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
@@ -111,7 +109,7 @@ func TestARemittanceThatMayHaveBegunIsNotSaidNotToHaveRun(t *testing.T) {
 	}
 }
 
-// onStuck does something when a remittance is stuck.
+// onStuck calls a function when a remittance is stuck.
 type onStuck struct {
 	bank.NoEvents
 
@@ -120,8 +118,7 @@ type onStuck struct {
 
 func (o onStuck) Stuck(bank.Stage) { o.then() }
 
-// late is a store that keeps the progress of remittances waiting, and then has not
-// written it.
+// late is a store that blocks writes of a remittance's progress, and then fails them.
 type late struct {
 	*broken
 
@@ -143,8 +140,8 @@ func (l *late) Append(ctx context.Context, batch []journal.Append) []journal.Res
 	return out
 }
 
-// A request that ends with nothing to do lets the remitter go; the order that is queued
-// behind gives it something to do, which takes longer than the order waits.
+// A request that leaves the remitter idle requests passivation. An admin operation that is queued next must
+// keep the remitter alive, even after the operation has returned.
 func TestAnOrderBehindARequestThatEndedGoesOnWithoutACaller(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
@@ -158,13 +155,13 @@ func TestAnOrderBehindARequestThatEndedGoesOnWithoutACaller(t *testing.T) {
 			_, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Retry})
 			ordered <- err
 		}()
-		<-time.After(50 * time.Millisecond) // in the queue by then, or the test shows less
+		<-time.After(50 * time.Millisecond) // lets the operation be queued; otherwise the test is only weaker
 	}}))
 	r.have(t, "1", 100)
 	store.set("2", true)
 	ctx := within(t)
 	begun := make(chan error, 1)
-	go func() { // it ends stuck, or with the order when that was faster
+	go func() { // returns when stuck, or later if the admin operation arrives first
 		_, err := r.remittances.Remit(ctx, "tenant-a", "r", bank.Remit{Source: "1", Destination: "2", Amount: 30})
 		begun <- err
 	}()
@@ -182,11 +179,11 @@ func TestAnOrderBehindARequestThatEndedGoesOnWithoutACaller(t *testing.T) {
 	}
 }
 
-// restful is a router on which a remitter says that it has nothing to do.
+// restful is a router that detects when a remitter becomes idle.
 type restful struct {
 	sharding.Router
 
-	// idle has a value when it has said so.
+	// idle receives a value when that happens.
 	idle chan struct{}
 }
 
@@ -198,14 +195,14 @@ func (r restful) RouteTell(context.Context, string, string, *sharding.MethodDef,
 	return nil
 }
 
-// amnesiac is a router that loses the answer to the beginning of a remittance.
+// amnesiac is a router that loses the reply to begin.
 type amnesiac struct {
 	restful
 
 	begun atomic.Bool
 	// moves has a value when the remitter moves money.
 	moves chan struct{}
-	// next is when the next attempt is due, says the book.
+	// next is the time of the next attempt that the book reports.
 	next time.Time
 }
 
@@ -242,7 +239,7 @@ func (a *amnesiac) movesSoon(t *testing.T) {
 	}
 }
 
-// remitter starts one by hand, at an epoch of its shard.
+// remitter starts a remitter directly, with the given shard epoch.
 func remitter(t *testing.T, r *seeded, epoch uint64, router sharding.Router) sharding.Behavior {
 	t.Helper()
 	b := r.Definition().New()
@@ -279,13 +276,12 @@ func TestTheNextAttemptIsNotPutOffByTheClockOfAnotherNode(t *testing.T) {
 	router.movesSoon(t)
 }
 
-// slow is a router on which a question to the book is on its way until it is told to
-// arrive, and then returns its answer.
+// slow is a router that delays a call to the book until arrive is closed, and sends its result to answer.
 type slow struct {
 	restful
 
 	method string
-	// sent has a value when the question is on its way.
+	// sent receives a value when the call is in flight.
 	sent, arrive chan struct{}
 	answer       chan error
 }
@@ -303,8 +299,8 @@ func (s *slow) RouteAsk(ctx context.Context, typ, id string, m *sharding.MethodD
 	return nil, sharding.Errorf(sharding.Lost, "cut")
 }
 
-// The node of a remitter is cut off, the next remitter finds nothing to do and is
-// forgotten, and then what the first one has sent arrives: nobody would go on with it.
+// A remitter's node is partitioned, and its successor finds no work and is forgotten. The first remitter's
+// delayed request must be rejected, because no remitter would execute it.
 func TestWhatARemitterAskedForDoesNotHappenAfterTheNextOneIsForgotten(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
@@ -349,7 +345,7 @@ func TestWhatARemitterAskedForDoesNotHappenAfterTheNextOneIsForgotten(t *testing
 	}
 }
 
-// A client repeats its requests while the bank is updated, and while the update is taken back.
+// A client repeats its requests, which alternately reach the saga and the workflow.
 func TestARemittanceMovesMoneyOnceWhicheverWayItIsCarriedOut(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()

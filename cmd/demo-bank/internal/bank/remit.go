@@ -12,8 +12,8 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// Remittances moves money between accounts. Each is a workflow, so it goes on without a
-// caller wherever its node goes.
+// Remittances moves money between accounts. Each remittance is a workflow, so it resumes automatically if its
+// node fails.
 type Remittances struct {
 	cfg       RemitConfig
 	ledger    *Ledger
@@ -21,31 +21,32 @@ type Remittances struct {
 	register  Register
 }
 
-// TransferType is the name of the workflows that carry remittances out.
+// TransferType is the name of the workflow type that executes remittances.
 const TransferType = "transfer"
 
-// transfer is a remittance, and what the ids of its commands begin with.
+// transfer is the workflow's input. Key is the prefix of its command IDs.
 type transfer struct {
 	Remit
 	Key string `json:"key"`
 }
 
-// NewRemittances returns the types for the node to host; ledger reads the accounts' histories.
+// NewRemittances declares the workflow, and returns an error if cfg is invalid.
 func NewRemittances(cfg RemitConfig, ledger *Ledger, register Register) (*Remittances, error) {
 	r := &Remittances{cfg: cfg.WithDefaults(), ledger: ledger, register: register}
 	t := workflow.New(TransferType, r.reported)
 	t.Attempts, t.Backoff, t.StepTimeout = r.cfg.Attempts, r.cfg.Backoff, r.cfg.StepTimeout
-	t.Deadline, t.KeepEnded = -1, -1 // the attempts are the bound, and an id is valid for ever
-	t.Shards = 64                    // each moves with its node, and has an index of what is not over
+	t.Deadline, t.KeepEnded = -1, -1 // only attempts are limited, and IDs never expire
+	t.Shards = 64                    // each shard loads an index of unfinished workflows when it moves
 	t.Events = workflow.Events{Failed: r.tried, Blocked: r.stuck}
 	r.transfers = t
 	return r, cfg.Validate()
 }
 
-// Entities are the types for the node to host.
+// Entities returns the entity types that the node must host.
 func (r *Remittances) Entities() []sharding.Entity { return append(r.register.Entities(), r.transfers) }
 
-// transfer is the workflow: the money leaves one account and reaches the other, or comes back.
+// transfer is the workflow. It withdraws from the source and deposits into the destination. If the deposit
+// fails, it refunds the withdrawal.
 func (r *Remittances) transfer(ctx context.Context, w *workflow.Run, q transfer) error {
 	tenant, id, _ := strings.Cut(w.ID(), "/")
 	from, to, accounts := EntityID(tenant, q.Source), EntityID(tenant, q.Destination), r.ledger.Accounts
@@ -73,9 +74,9 @@ func (r *Remittances) transfer(ctx context.Context, w *workflow.Run, q transfer)
 	return err
 }
 
-// Remit begins a remittance, or finds the one with this id, and returns it when it is over or
-// stuck, or as far as it is when ctx is about to end. Errors besides those of package
-// sharding: ErrRemittanceReused, ErrSameAccount, ErrAmount.
+// Remit starts a remittance unless it already exists. It returns the remittance when it is settled or stuck,
+// or when ctx is about to expire. It can return ErrRemittanceReused, ErrSameAccount, ErrAmount and the errors
+// of package sharding.
 func (r *Remittances) Remit(ctx context.Context, tenant, id string, q Remit) (Remittance, error) {
 	entity := EntityID(tenant, id)
 	if err := q.Validate(); err != nil {
@@ -99,17 +100,17 @@ func (r *Remittances) Remit(ctx context.Context, tenant, id string, q Remit) (Re
 	}
 }
 
-// answerWithin is how long a request waits for the end before it looks how far it is.
+// answerWithin is how long a request waits for the workflow to finish before checking its status.
 const answerWithin = time.Second
 
 func (r *Remittances) await(ctx context.Context, entity string) (Remittance, error) {
 	wait, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
-	_, _ = r.transfers.Wait(wait, r.ledger.Router, entity) // the status has more
+	_, _ = r.transfers.Wait(wait, r.ledger.Router, entity) // the status includes the outcome
 	return r.status(ctx, entity)
 }
 
-// Status returns a remittance. ErrNoRemittance if there is none.
+// Status returns a remittance, or ErrNoRemittance if it does not exist.
 func (r *Remittances) Status(ctx context.Context, tenant, id string) (Remittance, error) {
 	if old, err := r.register.Status(ctx, EntityID(tenant, id)); !errors.Is(err, ErrWorkflow) {
 		return old, err
@@ -117,8 +118,8 @@ func (r *Remittances) Status(ctx context.Context, tenant, id string) (Remittance
 	return r.status(ctx, EntityID(tenant, id))
 }
 
-// Resolve passes an operator's order on. Errors besides those of package sharding:
-// ErrNoRemittance, ErrSettled, ErrNoCancel.
+// Resolve applies an admin operation. It can return ErrNoRemittance, ErrSettled, ErrNoCancel and the errors of
+// package sharding.
 func (r *Remittances) Resolve(ctx context.Context, tenant, id string, q Resolve) (Remittance, error) {
 	entity := EntityID(tenant, id)
 	if old, err := r.register.Status(ctx, entity); err == nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// remit asks for a remittance from account 1 until it is over or stuck.
+// remit transfers from account 1, and waits until the remittance is settled or stuck.
 func (r *rig) remit(t *testing.T, id, to string, amount int64) bank.Remittance {
 	t.Helper()
 	now, err := r.remittances.Remit(within(t), "tenant-a", id, bank.Remit{Source: "1", Destination: to, Amount: amount})
@@ -162,7 +162,7 @@ func resolved(t *testing.T, start rigFunc) {
 	for _, tt := range []struct {
 		name, down string
 		action     bank.Action
-		// back says whether the account is there again when the order comes.
+		// back is set if the account recovers before the admin operation.
 		back     bool
 		stage    bank.Stage
 		balances []int64
@@ -184,7 +184,7 @@ func resolved(t *testing.T, start rigFunc) {
 				t.Errorf("got %+v, want it stuck and overdue after 3 attempts", stuck)
 			}
 			for ctx := within(t); seen.overdue.Load()*seen.stuck.Load() == 0 && ctx.Err() == nil; {
-				<-time.After(time.Millisecond) // they are reported once the state is stored, which shows it
+				<-time.After(time.Millisecond) // the reports follow the state change
 			}
 			if overdue, stuck := seen.overdue.Load(), seen.stuck.Load(); overdue != 1 || stuck != 1 {
 				t.Errorf("got %d reports that it is overdue and %d that it is stuck, want one of each", overdue, stuck)
@@ -208,7 +208,7 @@ func resolved(t *testing.T, start rigFunc) {
 	}
 }
 
-// What the deposit did is not known to the remittance when the operator cancels it.
+// The operator cancels while the deposit's outcome is unknown.
 func TestACancelledRemittanceWhoseDepositRanHasSucceeded(t *testing.T) {
 	slowtest.Skip(t)
 	both(t, cancelledTooLate)
@@ -219,7 +219,7 @@ func cancelledTooLate(t *testing.T, start rigFunc) {
 	store := &forgetful{Journal: memory.New()}
 	r := start(t, store, impatient(nil))
 	r.have(t, "1", 100)
-	store.lose.Store(true) // appends of account 2 happen, and say they have not
+	store.lose.Store(true) // appends to account 2 succeed, but report an unknown outcome
 	stuck := r.remit(t, "r", "2", 30)
 	if !stuck.Stuck || stuck.Stage != bank.Depositing {
 		t.Fatalf("got %+v, want it stuck before the deposit", stuck)
@@ -299,7 +299,7 @@ func goOnByThemselves(t *testing.T, start rigFunc) {
 		t.Fatal("no remittance is under way")
 	}
 	r.stop()
-	next := newRig(t, inner, slow) // nobody asks
+	next := newRig(t, inner, slow) // no client repeats its request
 	ctx := within(t)
 	for next.balances(t, "2")[0] != int64(2*begun) {
 		if ctx.Err() != nil {
@@ -316,7 +316,7 @@ func goOnByThemselves(t *testing.T, start rigFunc) {
 	}
 }
 
-// forgetful is a store that appends to account 2 and says that it may have not.
+// forgetful is a store that appends to account 2, but reports an unknown outcome.
 type forgetful struct {
 	journal.Journal
 
@@ -334,7 +334,7 @@ func (f *forgetful) Append(ctx context.Context, batch []journal.Append) []journa
 	return out
 }
 
-// Snapshot fails from then on, so that nobody finds out.
+// Snapshot then fails, so that the account cannot reload and learn the outcome.
 func (f *forgetful) Snapshot(ctx context.Context, s journal.Stream) (journal.Snapshot, bool, error) {
 	if f.lose.Load() && f.lost.Load() && s.ID == "tenant-a/2" {
 		return journal.Snapshot{}, false, journal.ErrUnavailable

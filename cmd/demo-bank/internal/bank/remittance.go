@@ -2,7 +2,7 @@ package bank
 
 import "time"
 
-// Stage of a remittance.
+// Stage is the stage of a remittance.
 //
 //	withdrawing ──> depositing ──> succeeded
 //	     │ refused      │ refused, or cancelled before it ran
@@ -19,20 +19,20 @@ const (
 	Failed      Stage = "failed"
 )
 
-// ReasonCancelled and ReasonClosed are why an operator ended a remittance.
+// ReasonCancelled and ReasonClosed are the failure reasons for the actions Cancel and Close.
 const (
 	ReasonCancelled = "cancelled"
 	ReasonClosed    = "closed-by-operator"
 )
 
-// Remit asks for a remittance.
+// Remit is a request for a remittance.
 type Remit struct {
 	Source      string `json:"source"`
 	Destination string `json:"destination"`
 	Amount      int64  `json:"amount"`
 }
 
-// Validate refuses what can never be a remittance.
+// Validate returns ErrSameAccount or ErrAmount if q is invalid.
 func (q Remit) Validate() error {
 	switch {
 	case q.Source == q.Destination:
@@ -43,51 +43,52 @@ func (q Remit) Validate() error {
 	return nil
 }
 
-// Action of an operator.
+// Action is the kind of an admin operation.
 type Action string
 
-// Actions: Retry begins anew with the attempts, Cancel brings the money home unless it has
-// arrived, Close ends the remittance as it is, because the operator has settled it by hand.
+// Retry resets the attempt counter. Cancel refunds the money unless it has been deposited. Close marks the
+// remittance as failed without moving money, after an operator has settled it manually.
 const (
 	Retry  Action = "retry"
 	Cancel Action = "cancel"
 	Close  Action = "close"
 )
 
-// Resolve is an operator's order.
+// Resolve is an admin operation on a remittance.
 type Resolve struct {
 	Action Action
 	Note   string
 }
 
-// Remittance is what is told about a remittance.
+// Remittance describes the state of a remittance.
 type Remittance struct {
 	Stage Stage `json:"stage"`
 	Remit
-	// Reason why it failed or will: the code of a refusal, or an operator's order.
+	// Reason explains why the remittance has failed or will fail. It is a rejection code, ReasonCancelled or
+	// ReasonClosed.
 	Reason string `json:"reason,omitempty"`
-	// Withdrawal, Deposit and Refund are the postings in the accounts' histories.
+	// Withdrawal, Deposit and Refund are the sequence numbers of the postings.
 	Withdrawal uint64 `json:"withdrawal,omitempty"`
 	Deposit    uint64 `json:"deposit,omitempty"`
 	Refund     uint64 `json:"refund,omitempty"`
-	// Attempts that failed at this stage, and in what way the last one did.
+	// Attempts counts the failed attempts at the current stage. Error describes the last one.
 	Attempts int       `json:"attempts,omitempty"`
 	Error    string    `json:"error,omitempty"`
 	Next     time.Time `json:"next,omitzero"`
 	Begun    time.Time `json:"begun"`
 	Deadline time.Time `json:"deadline"`
-	// Overdue: it was not over at its deadline. Stuck: nothing goes on by itself.
+	// Overdue is set if the remittance missed its deadline, and Stuck if it is waiting for an operator.
 	Overdue bool   `json:"overdue,omitempty"`
 	Stuck   bool   `json:"stuck,omitempty"`
 	Note    string `json:"note,omitempty"`
-	// Sequence counts what happened to it.
+	// Sequence increases as the remittance makes progress.
 	Sequence uint64 `json:"sequence"`
 }
 
-// Settled reports whether it is over.
+// Settled reports whether the remittance has succeeded or failed.
 func (r Remittance) Settled() bool { return r.Stage == Succeeded || r.Stage == Failed }
 
-// InFlight is the money that has left one account and reached none.
+// InFlight returns the amount that has been withdrawn, but neither deposited nor refunded.
 func (r Remittance) InFlight() int64 {
 	if r.Stage == Depositing || r.Stage == Refunding {
 		return r.Amount

@@ -16,21 +16,21 @@ import (
 // reportTimeout limits the status query for an overdue remittance.
 const reportTimeout = 5 * time.Second
 
-// RemitConfig says how remittances are carried out. The zero value of a field means its default.
+// RemitConfig configures remittances. The zero value of a field selects its default.
 type RemitConfig struct {
-	// Deadline after which a remittance that is not over is reported. Defaults to 1 minute.
+	// Deadline is the time after which an unfinished remittance is reported. Defaults to 1 minute.
 	Deadline time.Duration
-	// Attempts at one stage before it is given to an operator. Defaults to 20.
+	// Attempts limits the attempts at one stage, after which an operator must intervene. Defaults to 20.
 	Attempts int
-	// Backoff is the longest wait between two attempts, and StepTimeout bounds one. Default to
-	// 30 s and 3 s.
+	// Backoff is the maximum delay between attempts, and defaults to 30 s. StepTimeout limits the duration of an
+	// attempt, and defaults to 3 s.
 	Backoff, StepTimeout time.Duration
 	// Logger defaults to slog.Default(), and Events to none.
 	Logger *slog.Logger
 	Events RemitEvents
 }
 
-// Validate reports what is wrong with c.
+// Validate returns an error if c is invalid.
 func (c RemitConfig) Validate() error {
 	if min(c.Deadline, c.Backoff, c.StepTimeout, time.Duration(c.Attempts)) < 0 {
 		return errors.New("bank: Deadline, Attempts, Backoff and StepTimeout must be positive")
@@ -46,21 +46,21 @@ func (c RemitConfig) WithDefaults() RemitConfig {
 	return c
 }
 
-// RemitEvents tell what happens to remittances on this node. They must not block.
+// RemitEvents receives notifications about the remittances on this node. Its methods must not block.
 type RemitEvents interface {
-	// Ended: it has succeeded or failed, for a reason, after so long.
+	// Ended is called when a remittance succeeds or fails.
 	Ended(stage Stage, reason string, took time.Duration)
-	// Tried: an attempt at a stage has failed. Overdue and Stuck: it needs attention.
+	// Tried is called after a failed attempt. Overdue and Stuck are called when a remittance needs attention.
 	Tried(stage Stage)
 	Overdue(stage Stage)
 	Stuck(stage Stage)
-	// Active and InFlight changed by so much on this node: the remittances that are
-	// worked on, and their money that has left one account and reached none.
+	// Active reports a change in the number of running remittances. InFlight reports a change in the amount that
+	// they have withdrawn, but neither deposited nor refunded.
 	Active(delta int64)
 	InFlight(delta int64)
 }
 
-// NoEvents is for who wants to hear of some only.
+// NoEvents ignores all notifications. Embed it to implement only some methods of RemitEvents.
 type NoEvents struct{}
 
 // Ended implements RemitEvents.
@@ -81,7 +81,7 @@ func (NoEvents) Active(int64) {}
 // InFlight implements RemitEvents.
 func (NoEvents) InFlight(int64) {}
 
-// reported is the workflow with its reports.
+// reported wraps the workflow with metrics and logging.
 func (r *Remittances) reported(ctx context.Context, w *workflow.Run, q transfer) (none struct{}, err error) {
 	begun := w.Now()
 	r.cfg.Events.Active(1)
@@ -92,7 +92,7 @@ func (r *Remittances) reported(ctx context.Context, w *workflow.Run, q transfer)
 		left = r.cfg.Deadline
 	}
 	//holdfastvet:ignore the timer only logs, and starts no step
-	late := time.AfterFunc(left, func() { r.overdue(w.ID()) }) //nolint:contextcheck // nobody calls it
+	late := time.AfterFunc(left, func() { r.overdue(w.ID()) }) //nolint:contextcheck // a timer has no caller
 	defer late.Stop()
 	err = r.transfer(ctx, w, q)
 	stage := Succeeded
@@ -124,18 +124,18 @@ func (r *Remittances) stuck(entity, step, why string) {
 	r.cfg.Logger.Error("remittance is stuck: resolve it", slog.String("remittance", entity), slog.String("stage", string(stageOf(step))), slog.String("reason", why))
 }
 
-// stageOf returns the stage of a transfer in one of its steps, by the first word of its name.
+// stageOf returns the stage that a workflow step belongs to, based on the first word of its name.
 func stageOf(step string) Stage {
 	first, _, _ := strings.Cut(step, " ")
 	return map[string]Stage{"account.withdraw": Withdrawing, "account.deposit": Depositing, "account.refund": Refunding, "step": Refunding}[first]
 }
 
-// reasonOf returns why a remittance failed, by the code of the refusal that ended it.
+// reasonOf converts a rejection code to a failure reason.
 func reasonOf(code string) string {
 	return cmp.Or(map[string]string{"workflow-cancelled": ReasonCancelled, "workflow-terminated": ReasonClosed}[code], code)
 }
 
-// status makes a remittance of what its workflow tells.
+// status builds a Remittance from the status of its workflow.
 func (r *Remittances) status(ctx context.Context, entity string) (Remittance, error) {
 	s, err := r.transfers.Status(ctx, r.ledger.Router, entity)
 	if errors.Is(err, workflow.ErrNotFound) {
@@ -165,7 +165,7 @@ func (r *Remittances) status(ctx context.Context, entity string) (Remittance, er
 		now.Stage, now.Reason, now.Attempts, now.Error = Failed, reasonOf(s.Code), 0, ""
 	}
 	since := s.Began
-	if s.Retried.After(since) { // an order begins anew with the time
+	if s.Retried.After(since) { // an admin operation resets the deadline
 		since = s.Retried
 	}
 	now.Deadline = since.Add(r.cfg.Deadline)

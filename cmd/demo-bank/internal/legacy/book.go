@@ -12,17 +12,16 @@ import (
 )
 
 var (
-	// errMoved: the recorder has not seen the latest state.
+	// errMoved rejects a record that is based on an outdated state.
 	errMoved = sharding.Reject("remittance-moved-on")
-	// errReplaced: a later remitter has found nothing to do and is forgotten.
+	// errReplaced rejects a request from a remitter whose successor has already written Barred.
 	errReplaced = sharding.Reject("remitter-replaced")
 )
 
-// RemitEvent is what happens to remittances.
+// RemitEvent is an event of the book.
 type RemitEvent interface{ remitEvent() }
 
-// Begun: the remittance was asked for. The keys under which its commands run
-// are drawn once.
+// Begun records the request. Key is the random prefix of its command IDs.
 type Begun struct {
 	Source      string    `json:"source"`
 	Destination string    `json:"destination"`
@@ -32,40 +31,39 @@ type Begun struct {
 	Deadline    time.Time `json:"deadline"`
 }
 
-// Barred: nobody works on the remittance from now on, since there was nothing to
-// do. What a remitter asked for before Turn and has not arrived would have nobody
-// to carry it out, so it is refused.
+// Barred records that a remitter found no work and is about to be forgotten. Delayed requests from before Turn
+// are rejected, because no remitter would execute them.
 type Barred struct {
 	Turn Turn `json:"turn"`
 }
 
-// Moved: the remittance is in another stage.
+// Moved records a change of stage.
 type Moved struct {
 	To bank.Stage `json:"to"`
-	// Line is the sequence number of the posting that brought it there.
+	// Line is the sequence number of the posting that caused the change.
 	Line uint64 `json:"line,omitempty"`
-	// Reason why it will fail.
+	// Reason explains why the remittance will fail.
 	Reason string `json:"reason,omitempty"`
 }
 
-// Tried: an attempt at the present stage failed; the next one is at a time.
+// Tried records a failed attempt and the time of the next one.
 type Tried struct {
 	Error string    `json:"error"`
 	Next  time.Time `json:"next"`
 }
 
-// Overdue: the deadline has passed.
+// Overdue records that the deadline has passed.
 type Overdue struct{}
 
-// Stuck: the attempts are used up; only an operator can go on.
+// Stuck records that the attempts are exhausted, so an operator must intervene.
 type Stuck struct{}
 
-// Resolved: an operator gave an order.
+// Resolved records an admin operation.
 type Resolved struct {
 	Action bank.Action `json:"action"`
 	Note   string      `json:"note,omitempty"`
 	At     time.Time   `json:"at"`
-	// Deadline is a new one.
+	// Deadline replaces the previous deadline.
 	Deadline time.Time `json:"deadline"`
 }
 
@@ -77,9 +75,8 @@ func (Overdue) remitEvent()  {}
 func (Stuck) remitEvent()    {}
 func (Resolved) remitEvent() {}
 
-// Turn puts in order what the remitters of one remittance ask of its book, on
-// whatever node they are: by the assignment of their shard, and by a number that
-// the node counts up.
+// Turn orders the requests of a remittance's successive remitters across nodes. Turns are compared by shard
+// assignment, and then by a per-node counter.
 type Turn struct {
 	Generation uint64 `json:"generation"`
 	Epoch      uint64 `json:"epoch"`
@@ -90,15 +87,15 @@ func (t Turn) before(u Turn) bool {
 	return cmp.Or(cmp.Compare(t.Generation, u.Generation), cmp.Compare(t.Epoch, u.Epoch), cmp.Compare(t.Number, u.Number)) < 0
 }
 
-// Booked is the state of a remittance in the book. The zero value is none.
+// Booked is the state of a remittance in the book. The zero value means that it does not exist.
 type Booked struct {
 	bank.Remittance
 
-	// Key begins the ids of its commands.
+	// Key is the prefix of the remittance's command IDs.
 	Key string `json:"key"`
-	// Cancelling: an operator wants the money back.
+	// Cancelling is set if an operator has requested cancellation.
 	Cancelling bool `json:"cancelling,omitempty"`
-	// Barred is the turn before which nothing may begin it or have it go on any more.
+	// Barred is the earliest turn that may still start or resume the remittance.
 	Barred Turn `json:"barred,omitzero"`
 }
 
@@ -154,7 +151,7 @@ func (r Booked) Apply(e RemitEvent) Booked {
 	return r
 }
 
-// begin is Remit with what was drawn and set for it.
+// begin is the command that starts a remittance.
 type begin struct {
 	bank.Remit
 	Key      string        `json:"key"`
@@ -180,7 +177,7 @@ func (b begin) decide(_ context.Context, r persistence.Result[Booked]) ([]RemitE
 	}}, nil
 }
 
-// bar is asked for by a remitter that has found nothing to do.
+// bar is the command that a remitter sends when it finds no work.
 type bar struct {
 	Turn Turn `json:"turn"`
 }
@@ -192,7 +189,8 @@ func (b bar) decide(_ context.Context, r persistence.Result[Booked]) ([]RemitEve
 	return []RemitEvent{Barred(b)}, nil
 }
 
-// record is what became of an attempt by someone who had seen so many events.
+// record is the command that stores the outcome of an attempt. At is the sequence number that the attempt was
+// based on.
 type record struct {
 	At      uint64  `json:"at"`
 	Moved   []Moved `json:"moved,omitempty"`
@@ -221,11 +219,11 @@ func (c record) decide(_ context.Context, r persistence.Result[Booked]) ([]Remit
 	return events, nil
 }
 
-// Ordered is an operator's order.
+// Ordered is the command for an admin operation.
 type Ordered struct {
 	Action bank.Action `json:"action"`
 	Note   string      `json:"note,omitempty"`
-	// Patience until the new deadline, and Turn: whoever passes the order on sets them.
+	// Patience is the time until the new deadline. The Saga sets it, and the remitter sets Turn.
 	Patience time.Duration `json:"patience"`
 	Turn     Turn          `json:"turn"`
 }
@@ -244,7 +242,7 @@ func (c Ordered) decide(_ context.Context, r persistence.Result[Booked]) ([]Remi
 	return []RemitEvent{Resolved{Action: c.Action, Note: c.Note, At: r.Now.UTC(), Deadline: r.Now.Add(c.Patience).UTC()}}, nil
 }
 
-// book keeps remittances: what was asked for and what became of it.
+// book is the entity type that stores each remittance's request and progress.
 type book struct {
 	typ     *persistence.Type[Booked, RemitEvent]
 	begin   sharding.Method[begin, Booked]
@@ -254,12 +252,12 @@ type book struct {
 	status  sharding.Method[struct{}, Booked]
 }
 
-// bookShards and remitterShards are fewer than accounts have: each shard of the
-// remitters keeps a record.
+// bookShards and remitterShards are lower than the accounts' shard count, because each remitter shard stores a
+// list of its entities.
 const (
 	bookShards     = 256
 	remitterShards = 64
-	// bookIdle is how long a remittance stays in memory that nobody asks about.
+	// bookIdle is how long an idle remittance stays in memory.
 	bookIdle = 15 * time.Second
 )
 

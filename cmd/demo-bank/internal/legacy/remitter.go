@@ -16,16 +16,16 @@ import (
 const (
 	// answerWithin is how long a call waits for the remittance to finish before it returns the current state.
 	answerWithin = time.Second
-	// recordTimeout bounds one call of the book.
+	// recordTimeout limits the duration of a call to the book.
 	recordTimeout = 5 * time.Second
-	// doubtAfter is the age from which a step looks into the account's history
-	// before it acts: long before the store may have forgotten the step's id.
+	// doubtAfter is the age after which a step first searches the account's history for its posting. It is much
+	// shorter than the retention of command IDs.
 	doubtAfter = time.Hour
-	// maxError bounds what is kept of an attempt's error, in bytes.
+	// maxError is the maximum length of a stored error in bytes.
 	maxError = 300
 )
 
-// remitter works on one remittance.
+// remitter executes one remittance.
 //
 //	looks ──under way, remit, resolve──> works ──settled or stuck──> bars ──> idle ──> leaves
 type remitter struct {
@@ -33,26 +33,25 @@ type remitter struct {
 	a      *sharding.Activation
 	cancel context.CancelFunc
 	done   chan struct{}
-	// wake has room for one.
+	// wake has a capacity of one.
 	wake chan struct{}
 
 	mu   sync.Mutex
 	idle bool
-	// changed is closed, and made anew, when idle turns true.
+	// changed is closed and replaced when idle becomes true.
 	changed chan struct{}
 	last    Booked
-	// asking: a call asks the book to begin the remittance or to have it go on, and
-	// wakes run when it has got an answer or none.
+	// asking is set while a request to start or resume the remittance is in flight. The caller wakes run
+	// afterwards, even if the request fails.
 	asking bool
-	// lost is the turn of the latest such question without an answer: it may still
-	// arrive.
+	// lost is the turn of the latest such request that got no reply, and may therefore still arrive.
 	lost Turn
 }
 
 // Start implements sharding.Behavior.
 func (w *remitter) Start(_ context.Context, a *sharding.Activation) error {
 	w.a, w.wake, w.done, w.changed = a, make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
-	ctx, cancel := context.WithCancel(context.Background()) // it ends with Stop
+	ctx, cancel := context.WithCancel(context.Background()) // canceled by Stop
 	w.cancel = cancel
 	go w.run(ctx) //nolint:contextcheck // see above
 	return nil
@@ -67,20 +66,20 @@ func (w *remitter) Handle(ctx context.Context, c *sharding.Call) (any, error) {
 	return invoke(w, ctx, c.Request)
 }
 
-// Stop implements sharding.Behavior. What it waits for heeds its ctx.
+// Stop implements sharding.Behavior. It needs no deadline, because run exits when it is canceled.
 func (w *remitter) Stop(context.Context) {
 	w.cancel()
 	<-w.done
 }
 
-// remit begins the remittance and waits for its end for a while.
+// remit starts the remittance unless it exists, and waits up to answerWithin for it to finish.
 func (w *remitter) remit(ctx context.Context, q bank.Remit) (Booked, error) {
 	return w.order(ctx, func(t Turn) (Booked, error) {
 		return w.r.book.begin.Ask(ctx, w.a.Router, w.a.ID, begin{Remit: q, Key: rand.Text(), Patience: w.r.cfg.Deadline, Turn: t})
 	})
 }
 
-// resolve passes an operator's order on and waits as remit does.
+// resolve applies an admin operation, and waits like remit.
 func (w *remitter) resolve(ctx context.Context, q Ordered) (Booked, error) {
 	return w.order(ctx, func(t Turn) (Booked, error) {
 		q.Turn = t
@@ -92,8 +91,7 @@ func (w *remitter) resolve(ctx context.Context, q Ordered) (Booked, error) {
 	})
 }
 
-// order asks the book for something to do, has run see to it, and waits for a while
-// for what comes of it.
+// order sends a command to the book, wakes run, and waits up to answerWithin for the result.
 func (w *remitter) order(ctx context.Context, ask func(Turn) (Booked, error)) (Booked, error) {
 	w.mu.Lock()
 	turn := w.turn()
@@ -117,21 +115,20 @@ func (w *remitter) order(ctx context.Context, ask func(Turn) (Booked, error)) (B
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.idle {
-		_ = sharding.Passivate(ctx) // fails only without a run
+		_ = sharding.Passivate(ctx) // fails only outside a call
 	}
 	return w.last, nil
 }
 
-// turn is the next one of this node.
+// turn returns this node's next turn.
 func (w *remitter) turn() Turn {
 	return Turn{Generation: w.a.Generation, Epoch: w.a.Epoch, Number: w.r.turns.Add(1)}
 }
 
-// asked has run look into the book again, whether or not there was an answer, and
-// keeps the entity in memory until there is nothing to do. It returns what is closed
-// then.
+// asked makes run reload the book, whether or not the request got a reply, and cancels any pending
+// passivation. The returned channel is closed when the remitter becomes idle.
 func (w *remitter) asked(ctx context.Context, turn Turn, now Booked, err error) (changed <-chan struct{}) {
-	_ = sharding.Stay(ctx) // an earlier call may have had it leave
+	_ = sharding.Stay(ctx) // an earlier call may have requested passivation
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.asking, w.idle = false, false
@@ -148,7 +145,7 @@ func (w *remitter) asked(ctx context.Context, turn Turn, now Booked, err error) 
 	return w.changed
 }
 
-// leave leaves memory, which forgets the entity, unless there is work.
+// leave passivates the remitter if it is idle, which also removes it from the remembered entities.
 func (w *remitter) leave(ctx context.Context, _ struct{}) (struct{}, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -158,7 +155,7 @@ func (w *remitter) leave(ctx context.Context, _ struct{}) (struct{}, error) {
 	return struct{}{}, nil
 }
 
-// run works whenever there is work, until Stop.
+// run executes pending work until Stop is called.
 func (w *remitter) run(ctx context.Context) {
 	defer close(w.done)
 	for {
@@ -184,7 +181,7 @@ func (w *remitter) run(ctx context.Context) {
 	}
 }
 
-// rest says that there is nothing to do, and asks to be let go.
+// rest marks the remitter as idle and requests passivation.
 func (w *remitter) rest(ctx context.Context, now Booked) {
 	w.mu.Lock()
 	if len(w.wake) == 0 {
@@ -193,11 +190,11 @@ func (w *remitter) rest(ctx context.Context, now Booked) {
 		w.changed = make(chan struct{})
 	}
 	w.mu.Unlock()
-	// Lost, it stays in memory until it moves or is asked again.
+	// If this message is lost, the remitter stays in memory until it moves or receives another call.
 	_ = w.r.leave.Tell(ctx, w.a.Router, w.a.ID, struct{}{})
 }
 
-// load asks the book until it answers; not ok means that ctx has ended.
+// load reads the book, retrying until it succeeds. It returns false if ctx is done.
 func (w *remitter) load(ctx context.Context) (Booked, bool) {
 	for n := 0; ; n++ {
 		ask, cancel := context.WithTimeout(ctx, recordTimeout)
@@ -212,9 +209,8 @@ func (w *remitter) load(ctx context.Context) (Booked, bool) {
 	}
 }
 
-// bar makes sure that a remittance on which nobody works here is not begun or
-// resolved elsewhere, or by a question that was given up. It returns the remittance
-// if there is work after all; not ok means that ctx has ended.
+// bar prevents an earlier remitter or an abandoned request from starting or resuming an idle remittance. It
+// returns the latest state, which may turn out to have work. ok is false if ctx is done.
 func (w *remitter) bar(ctx context.Context, now Booked) (_ Booked, ok bool) {
 	for n := 0; !now.underWay() && !now.Settled(); {
 		w.mu.Lock()
@@ -231,7 +227,7 @@ func (w *remitter) bar(ctx context.Context, now Booked) (_ Booked, ok bool) {
 			continue
 		}
 		if b := now.Barred; b.Generation == turn.Generation && b.Epoch == turn.Epoch && !b.before(lost) {
-			break // nothing was asked for since but what has been answered
+			break // every request since the last bar has had a reply
 		}
 		ask, cancel := context.WithTimeout(ctx, recordTimeout)
 		next, err := w.r.book.bar.Ask(ask, w.a.Router, w.a.ID, bar{Turn: turn})
@@ -247,13 +243,13 @@ func (w *remitter) bar(ctx context.Context, now Booked) (_ Booked, ok bool) {
 	return now, true
 }
 
-// work carries the remittance on until it is over, stuck, or ctx ends.
+// work executes the remittance until it is settled or stuck, or ctx is done.
 func (w *remitter) work(ctx context.Context, now Booked) Booked {
 	cfg := &w.r.cfg
 	flying := int64(0)
 	fly := func(n int64) { cfg.Events.InFlight(n - flying); flying = n }
 	defer fly(0)
-	// The clock of the node that set now.Next may have been another.
+	// now.Next may come from another node's clock, so the wait is capped at Backoff.
 	var next time.Time
 	for seen := uint64(0); ; {
 		fly(now.InFlight())
@@ -269,7 +265,7 @@ func (w *remitter) work(ctx context.Context, now Booked) Booked {
 			if !pause(ctx, due, w.wake) {
 				return now
 			}
-			if latest, ok := w.load(ctx); ok { // an operator may have given an order
+			if latest, ok := w.load(ctx); ok { // an operator may have intervened
 				now = latest
 			}
 			if now.Settled() || ctx.Err() != nil {
@@ -304,13 +300,13 @@ func (w *remitter) work(ctx context.Context, now Booked) Booked {
 	}
 }
 
-// record writes into the book, and tells what happened.
+// record stores the outcome of an attempt, and updates logs and metrics.
 func (w *remitter) record(ctx context.Context, rec record, was Booked) (Booked, bool) {
 	cfg := &w.r.cfg
 	ask, cancel := context.WithTimeout(ctx, recordTimeout)
 	now, err := w.r.book.record.Ask(ask, w.a.Router, w.a.ID, rec)
 	cancel()
-	if err != nil { // what was done is done once, so the book may be behind, or say it although the answer was lost
+	if err != nil { // the write may have succeeded, so reload; if it has not, the steps are safe to repeat
 		if !errors.Is(err, errMoved) && !pause(ctx, w.r.backoff(0), nil) {
 			return was, false
 		}
@@ -331,7 +327,7 @@ func (w *remitter) record(ctx context.Context, rec record, was Booked) (Booked, 
 	return now, true
 }
 
-// alert tells those who watch over the bank what has become of a remittance.
+// alert reports a remittance that has become overdue or stuck.
 func (w *remitter) alert(ctx context.Context, was, now Booked) {
 	cfg := &w.r.cfg
 	if now.Overdue && !was.Overdue && !now.Settled() {
@@ -348,7 +344,7 @@ func (w *remitter) log(now Booked) *slog.Logger {
 	return w.r.cfg.Logger.With(slog.String("remittance", w.a.ID), slog.String("stage", string(now.Stage)))
 }
 
-// pause waits; false means that ctx has ended.
+// pause waits for d or for wake. It returns false if ctx is done.
 func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -45,7 +45,7 @@ func New(cfg bank.RemitConfig, ledger *bank.Ledger) *Saga {
 // Entities implements [bank.Register].
 func (r *Saga) Entities() []sharding.Entity { return []sharding.Entity{r.book.typ, r} }
 
-// Definition implements sharding.Entity: that of the remitters.
+// Definition implements sharding.Entity for the remitters.
 func (r *Saga) Definition() *sharding.Definition { return r.def }
 
 type remitterInvoke func(w *remitter, ctx context.Context, q any) (any, error)
@@ -62,9 +62,9 @@ func remitterMethod[Q, R any](r *Saga, name string, f func(w *remitter, ctx cont
 	return m
 }
 
-// handedOver reports whether the book has only the start of a remittance that a workflow executes. After a
-// rollback, a node without workflows may execute it too. Both use the same command IDs, so each command still
-// runs once.
+// handedOver reports whether the book has only the start of a remittance that a workflow executes. A remitter
+// may execute it too if an earlier release has called one. Both use the same command IDs, so each command
+// still runs once.
 func (b Booked) handedOver() bool {
 	return strings.HasPrefix(b.Key, journal.KeepPrefix) && b.Stage == bank.Withdrawing && b.Attempts == 0 && !b.Stuck && b.Note == ""
 }
@@ -124,7 +124,7 @@ func (r *Saga) Resolve(ctx context.Context, entity string, q bank.Resolve) (bank
 	return b.Remittance, err
 }
 
-// backoff is the wait after the attempt with number n, from 0.
+// backoff returns the delay after attempt n, counting from 0.
 func (r *Saga) backoff(n int) time.Duration {
 	d := min(200*time.Millisecond<<min(n, 20), r.cfg.Backoff)
 	return d/2 + mathrand.N(d/2+1)

@@ -10,10 +10,9 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// attempt does what the remittance's stage asks for, and goes on while it
-// succeeds. It returns how far it came; an error is for another attempt. Every
-// command has a key that is the remittance's own, so one that ran before, here or
-// elsewhere, only gives its outcome again.
+// attempt executes stages until the remittance is settled or a step fails. It returns the completed stages,
+// and an error if a retry is needed. Every command has a fixed ID, so repeating it on any node returns the
+// recorded outcome.
 func (w *remitter) attempt(ctx context.Context, r Booked) ([]Moved, error) {
 	var moved []Moved
 	for !r.Settled() {
@@ -45,7 +44,7 @@ func (w *remitter) step(ctx context.Context, r Booked) (Moved, error) {
 		line, err := w.once(ctx, r, r.Source, "refund", func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error) {
 			return w.r.accounts.Refund.Ask(ctx, w.a.Router, id, bank.Refund{Amount: r.Amount, Of: r.Withdrawal, Origin: o})
 		})
-		if err != nil { // a refund is never refused for good
+		if err != nil { // even a rejected refund is retried
 			return Moved{}, err
 		}
 		return Moved{To: bank.Failed, Line: line}, nil
@@ -54,8 +53,7 @@ func (w *remitter) step(ctx context.Context, r Booked) (Moved, error) {
 	return Moved{}, errors.New("bank: the remittance is over")
 }
 
-// outcome of a command: where the remittance goes, or an error when it must be
-// tried again.
+// outcome converts the result of a command to the next stage, or returns an error if it must be retried.
 func outcome(line uint64, err error, done, refused bank.Stage) (Moved, error) {
 	if refusal, ok := sharding.AsRefusal(err); ok {
 		return Moved{To: refused, Reason: refusal.Code}, nil
@@ -68,9 +66,8 @@ func outcome(line uint64, err error, done, refused bank.Stage) (Moved, error) {
 
 var errCancelled = sharding.Reject(bank.ReasonCancelled)
 
-// once runs a command on an account once, whoever else runs it, and returns the
-// number of its line. If the remittance is to be cancelled it makes sure that the
-// command never runs, unless it has.
+// once runs a command on an account at most once, and returns the sequence number of its posting. If the
+// remittance is being canceled and the command has not run, it prevents the command from ever running.
 func (w *remitter) once(ctx context.Context, r Booked, account, step string, run func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error)) (uint64, error) {
 	tenant, remittance, _ := strings.Cut(w.a.ID, "/")
 	key := r.Key + "-" + step
@@ -93,11 +90,11 @@ func (w *remitter) once(ctx context.Context, r Booked, account, step string, run
 		if sharding.CodeOf(err) != sharding.CommandReused {
 			return 0, err
 		}
-		// The command came before: what was its outcome?
+		// The command has already run. Repeat it to get its outcome.
 	}
 	s, err := run(ctx, id, bank.Origin{ID: key, Remittance: remittance})
 	if sharding.CodeOf(err) == sharding.CommandReused {
-		return 0, errCancelled // it was made void
+		return 0, errCancelled // Void has used the ID
 	}
 	return s.Sequence, err
 }

@@ -1,25 +1,24 @@
-// The teller's page. Every transaction has a key of its own, drawn once: a request that
-// gets no answer is sent again under the same key, to another address if need be, and so
-// happens once.
+// The teller's page. Each transaction gets one idempotency key. A request without a response is retried with
+// that key, at another address if necessary, so it takes effect once.
 
 const $ = (id) => document.getElementById(id);
 const number = new Intl.NumberFormat("en");
 const time = new Intl.DateTimeFormat("en", { dateStyle: "short", timeStyle: "medium" });
 
-const giveUpAfter = 60_000; // an order that still has no answer is the teller's to repeat
-const answerWithin = 12_000; // more than the bank takes for one request
-const tryFor = 1_500; // after which another address is tried for a question
+const giveUpAfter = 60_000; // after this time, the teller must retry manually
+const answerWithin = 12_000; // longer than the bank's request timeout
+const tryFor = 1_500; // a query then fails over to the next address
 const keep = 8; // orders that are shown
 const page = 100; // lines of the statement that are shown
 
-// Where the bank answers. The first is where the page came from.
+// The bank's addresses, starting with the page's origin.
 let bases = [location.origin];
 let at = 0;
 
 let tenant = localStorage.getItem("tenant") || "tenant-a";
 let account = "";
 let lines = [];
-const transfers = new Map(); // id -> {from, to}, or null until the bank has told it
+const transfers = new Map(); // id -> {from, to}, or null while loading
 const unknown = []; // ids of transfers to ask for
 let cursor = "0";
 let balance = null;
@@ -28,13 +27,13 @@ const names = new Map(); // of nodes, by their addresses
 
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 
-// short is what people call a node: the name that its id begins with, if it has one.
+// short returns a node's display name, which is the prefix of its ID if it has one.
 const short = (node) => {
   const [name, rest] = (node || "").split(".");
   return rest && name.length <= 24 ? name : name.slice(0, 8);
 };
 
-// sentence says for people why the bank refused something.
+// sentence describes a rejection for the user.
 function sentence(problem, status) {
   const holds = problem?.detail?.match(/holds (\d+)/)?.[1];
   switch (problem?.code) {
@@ -74,12 +73,12 @@ function answered(base, node) {
   say("answering", `Served by ${short(node)}${where}.`);
 }
 
-// another goes to the next address, unless that has happened already.
+// another switches to the next address, unless another request has already done so.
 function another(failed) {
   if (bases[at] === failed) at = (at + 1) % bases.length;
 }
 
-// ask asks a question, at each address once. Without an answer it returns null, and tells why.
+// ask tries a query once at each address. If all fail, it shows the reason and returns null.
 async function ask(path, tell = () => {}) {
   for (let n = 0; ; n++) {
     const base = bases[at];
@@ -104,7 +103,7 @@ async function ask(path, tell = () => {}) {
   }
 }
 
-// order carries one order out, and tells how it goes.
+// order executes a transaction and shows its progress.
 async function order(what, method, path, body, { key = crypto.randomUUID(), keyed = true, done } = {}) {
   const row = document.createElement("li");
   const title = document.createElement("b");
@@ -162,7 +161,7 @@ async function order(what, method, path, body, { key = crypto.randomUUID(), keye
   await run();
 }
 
-// whoseOrders names the account of those orders that are not of the one that is open.
+// whoseOrders labels the transactions that do not belong to the open account.
 function whoseOrders() {
   for (const row of $("orders").children) {
     const whose = row.querySelector("em"), { tenant: of, account: no } = row.dataset;
@@ -187,10 +186,10 @@ function note(td, text, kind) {
 
 const kinds = { deposit: "Deposit", withdrawal: "Withdrawal", refund: "Refund" };
 
-// lineNumber is the place of a transaction in the statement: comments count in sequences.
+// lineNumber returns a transaction's position in the statement. Sequence numbers also count comments.
 const lineNumber = (sequence) => lines.findIndex((l) => l.sequence === sequence) + 1;
 
-// describe says what a line is. Whom a transfer was with is asked for once.
+// describe returns the description of a line. A transfer's other account is fetched once.
 function describe(line) {
   if (!line.remittanceId) return kinds[line.kind];
   const id = line.remittanceId, with_ = transfers.get(id);
@@ -203,13 +202,13 @@ function describe(line) {
   return `Transfer ${out ? "to" : "from"} ${other ?? "…"}`;
 }
 
-// learn asks for transfers, the newest first and few at a time, so that other questions do not wait.
+// learn fetches transfers, newest first. It limits concurrency so that other queries are not delayed.
 async function learn() {
   while (unknown.length) {
     await Promise.all(unknown.splice(-4).map(async (id) => {
       const r = await ask(`/remittance/${encodeURIComponent(id)}`);
       if (r) transfers.set(id, { from: r.sourceAccountNo, to: r.destinationAccountNo });
-      else transfers.delete(id); // the next drawing asks again
+      else transfers.delete(id); // the next render retries
     }));
     drawAll();
   }
@@ -251,7 +250,7 @@ function drawAll(from = lines.length) {
   const before = new Map([...table.children].map((row) => [row.dataset.line, row]));
   const rows = lines.slice(first).map((line, i) => {
     const row = draw(line, first + i >= from), old = before.get(row.dataset.line);
-    return old?.textContent === row.textContent ? old : row; // one that stays keeps the focus
+    return old?.textContent === row.textContent ? old : row; // reusing a row preserves the focus
   }).reverse();
   for (const old of before.values()) if (!rows.includes(old)) old.remove();
   rows.forEach((row, i) => table.children[i] === row || table.insertBefore(row, table.children[i] ?? null));
@@ -278,7 +277,7 @@ function comment(line) {
   dialog.showModal();
 }
 
-// refresh asks how the account is.
+// refresh reloads the account.
 let asking = null;
 function refresh() {
   if (asking) return asking;
@@ -301,7 +300,7 @@ async function look() {
   if (now) tell(now);
   for (;;) {
     const after = cursor, page = await ask(`/accounts/${account}/transactions?after=${after}&limit=1000`);
-    if (mine !== generation || after !== cursor) return; // a page that is there already
+    if (mine !== generation || after !== cursor) return; // a stale response
     if (!page) return;
     const before = lines.length;
     lines.push(...page.transactions);
@@ -316,7 +315,7 @@ async function look() {
   }
 }
 
-// ready says whether the account can be used.
+// ready reports whether the account can be used.
 function ready(yes) {
   for (const id of ["deposit", "withdraw", "send"]) $(id).disabled = !yes;
   $("empty").hidden = !yes || lines.length > 0;
@@ -343,8 +342,8 @@ function open(name) {
   refresh();
 }
 
-// survey asks every address who answers there. The page's own may be a load balancer, which is not
-// a node: then the node that answers there has an address of its own, too.
+// survey finds the node behind each address. The page's origin may be a load balancer, in which case the
+// responding node also has its own address.
 async function survey() {
   const known = await ask("/nodes");
   if (known) {

@@ -1,2 +1,2 @@
-// Package page is the teller's page of the bank: what a browser gets at "/".
+// Package page serves the teller's web page at "/".
 package page

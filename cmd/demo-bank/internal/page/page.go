@@ -9,8 +9,8 @@ import (
 //go:embed index.html bank.js bank.css
 var files embed.FS
 
-// Routes adds the page to a server. It may talk to where it came from and to
-// peers, the same bank on other nodes.
+// Routes adds the page to m. The page may connect only to its own origin and to peers, which are the bank's
+// other nodes.
 func Routes(m *http.ServeMux, peers []string) {
 	policy := "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self' " + strings.Join(peers, " ") +
 		"; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
@@ -30,7 +30,7 @@ func file(policy, name, kind string) http.HandlerFunc {
 		h.Set("Content-Type", kind)
 		h.Set("Content-Security-Policy", policy)
 		h.Set("Referrer-Policy", "no-referrer")
-		h.Set("Cache-Control", "no-cache") // two nodes may have two versions
-		_, _ = w.Write(body)               // the client has gone when this fails
+		h.Set("Cache-Control", "no-cache") // nodes may run different versions
+		_, _ = w.Write(body)               // fails only if the client has disconnected
 	}
 }

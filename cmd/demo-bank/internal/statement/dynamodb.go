@@ -19,12 +19,11 @@ import (
 // Table keeps lines in the journal's own table in DynamoDB:
 //
 //	pk             sk
-//	an account     0    how far the view is
+//	an account     0    the account's position in the view
 //	               7    line 7, with its comment; "c" is the id of the transaction
-//	no account     17   slice 17 has begun in this table
+//	no account     17   slice 17 has started in this table
 //
-// Each item has the number of the last event that it has seen, and takes no
-// earlier one.
+// Each item stores the sequence number of its latest event, and ignores earlier events.
 type Table struct {
 	store  *dynamodb.Store
 	client *dynamodb.Client
@@ -35,10 +34,10 @@ type item = map[string]types.AttributeValue
 
 const (
 	attrLine    = "line"
-	attrComment = "comment" // left out until there is one
+	attrComment = "comment" // absent if the line has never had a comment
 )
 
-// stored is what never changes of a line, as JSON.
+// stored is the immutable part of a line, which is encoded as JSON.
 type stored struct {
 	Sequence uint64 `json:"sequence"`
 	bank.Posted
@@ -62,7 +61,7 @@ func key(account string, line uint64) item {
 
 // Lines implements bank.View.
 func (v *Table) Lines(ctx context.Context, account string, after uint64, limit int) (lines []bank.Line, last uint64, err error) {
-	// How far the view is comes first: lines that come in between are no harm.
+	// Read the position first, so that the lines are at least as recent as the position.
 	last, err = v.seen(ctx, account)
 	if err != nil || last <= after {
 		return nil, last, err
@@ -72,7 +71,7 @@ func (v *Table) Lines(ctx context.Context, account string, after uint64, limit i
 		KeyConditionExpression:    aws.String("pk = :account AND sk > :after"),
 		ExpressionAttributeValues: item{":account": key(account, 0)["pk"], ":after": number(after)},
 	}
-	for { // an answer ends at a megabyte
+	for { // a response is limited to 1 MB
 		in.Limit = aws.Int32(int32(limit - len(lines))) //nolint:gosec // a page of a statement
 		out, err := v.client.Query(ctx, in)
 		if err != nil {
@@ -97,8 +96,7 @@ func (v *Table) Find(ctx context.Context, account, id string) (bank.Line, uint64
 	if err != nil || last == 0 {
 		return bank.Line{}, 0, err
 	}
-	// The index has the keys. The journal remembers the ids of commands for ever, so
-	// hardly two lines have one.
+	// The index contains only keys. Lines rarely share an ID, because the journal deduplicates commands.
 	out, err := v.client.Query(ctx, &sdk.QueryInput{
 		TableName: &v.items.Table, IndexName: aws.String("command"), ConsistentRead: aws.Bool(true),
 		KeyConditionExpression:    aws.String("pk = :account AND c = :id"),
@@ -126,7 +124,7 @@ func (v *Table) Find(ctx context.Context, account, id string) (bank.Line, uint64
 	return line, last, err
 }
 
-// seen is the number of the last event of an account that the view has.
+// seen returns the sequence number of the account's latest event in the view.
 func (v *Table) seen(ctx context.Context, account string) (uint64, error) {
 	i, err := v.get(ctx, account, 0)
 	if err != nil || len(i) == 0 {
@@ -167,7 +165,7 @@ func decode(i item) (bank.Line, error) {
 	return l, nil
 }
 
-// begun reports whether a slice has begun in this table.
+// begun reports whether the projection has started a slice in this table.
 func (v *Table) begun(ctx context.Context, slice int) (bool, error) {
 	i, err := v.get(ctx, "", uint64(slice)) //nolint:gosec // 0 to 63
 	return len(i) > 0, err

@@ -22,8 +22,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/projection/projectiontest"
 )
 
-// NewTable makes a journal's table in the service at HOLDFAST_DYNAMODB_ENDPOINT. An
-// emulator may take seconds for what the service does in milliseconds.
+// NewTable creates a journal table at HOLDFAST_DYNAMODB_ENDPOINT. An emulator can be much slower than
+// DynamoDB.
 func NewTable(t *testing.T) dynamodb.Config {
 	t.Helper()
 	endpoint := os.Getenv("HOLDFAST_DYNAMODB_ENDPOINT")
@@ -56,8 +56,7 @@ func openTable(t *testing.T) *Table {
 	return v
 }
 
-// happened makes a history of two accounts, in which lines are commented on again
-// and again.
+// happened generates a history of two accounts with repeated comments.
 func happened(random *rand.Rand, n int) []projection.Envelope[bank.Event] {
 	var out []projection.Envelope[bank.Event]
 	seqs, lines := map[string]uint64{}, map[string][]uint64{}
@@ -77,10 +76,8 @@ func happened(random *rand.Rand, n int) []projection.Envelope[bank.Event] {
 	return out
 }
 
-// TestEventsThatComeAgainChangeNothingOnTheService gives the view pages from anywhere that was
-// reached, as processes do that go on after a crash, half of a page now and then, as
-// one leaves that crashes, and old ones beside new ones, as one sends that was
-// superseded.
+// The test repeats pages as after a restart, writes partial pages as in a crash, and mixes old pages with new
+// ones as a superseded process would.
 func TestEventsThatComeAgainChangeNothingOnTheService(t *testing.T) {
 	v := openTable(t)
 	accounts := []string{"t/0", "t/1"}

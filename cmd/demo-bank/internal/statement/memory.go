@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/projection"
 )
 
-// Memory keeps lines in memory, beside a journal that is there too.
+// Memory keeps lines in memory, for use with an in-memory journal.
 type Memory struct {
 	mu       sync.RWMutex
 	accounts map[string]*lines
@@ -20,7 +20,7 @@ type lines struct {
 	seen uint64
 }
 
-// enter takes one event into the view, once: events may come again.
+// enter applies an event to the view, and ignores duplicates.
 func (v *Memory) enter(_ context.Context, _ projection.NoTx, e projection.Envelope[bank.Event]) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -44,7 +44,7 @@ func (v *Memory) enter(_ context.Context, _ projection.NoTx, e projection.Envelo
 	return nil
 }
 
-// find returns where the line with a number is, or would be.
+// find returns the index at which the line with the sequence number is, or would be inserted.
 func (l *lines) find(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(l.all, seq, func(line bank.Line, seq uint64) int {
 		switch {

@@ -11,8 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/projection"
 )
 
-// page is what a page of events changes in a [Table]: what several of them do to
-// one item is one write.
+// page collects the changes that a batch of events makes to a [Table], so that each item is written once.
 type page struct {
 	lines map[place]*change
 	// seen is the last event of each account.
@@ -24,16 +23,16 @@ type place struct {
 	line    uint64
 }
 
-// change of a line.
+// change is a pending update of a line.
 type change struct {
-	// seq is the last event about the line.
+	// seq is the sequence number of the latest event that affects the line.
 	seq        uint64
 	attributes item
-	// posted is set when the line is a new one.
+	// posted is set if the line is new.
 	posted bool
 }
 
-// enter takes one event into a page.
+// enter adds an event to a page.
 func (v *Table) enter(_ context.Context, p *page, e projection.Envelope[bank.Event]) error {
 	p.seen[e.Entity] = e.Seq
 	switch event := e.Event.(type) {
@@ -44,7 +43,7 @@ func (v *Table) enter(_ context.Context, p *page, e projection.Envelope[bank.Eve
 		}
 		c := &change{seq: e.Seq, attributes: key(e.Entity, e.Seq), posted: true}
 		c.attributes[attrLine] = text(string(line))
-		if event.ID != "" { // which nothing in an index may be
+		if event.ID != "" { // an index key must not be empty
 			c.attributes["c"] = text(event.ID)
 		}
 		p.lines[place{e.Entity, e.Seq}] = c
@@ -60,10 +59,10 @@ func (v *Table) enter(_ context.Context, p *page, e projection.Envelope[bank.Eve
 	return nil
 }
 
-// width is how many items of a page are written at a time.
+// width limits the number of concurrent writes for a page.
 const width = 8
 
-// write writes the lines first: an account has been seen when they are there.
+// write stores the lines before the accounts' positions, so that a position never covers a missing line.
 func (v *Table) write(ctx context.Context, p *page) error {
 	lines, linesCtx := errgroup.WithContext(ctx)
 	lines.SetLimit(width)
@@ -86,9 +85,8 @@ func (v *Table) write(ctx context.Context, p *page) error {
 	return accounts.Wait()
 }
 
-// pages keeps the positions of the projection in the journal, and writes what a
-// page of events changes before its position. Events of which the position was not
-// written come again.
+// pages keeps the projection's positions in the journal. It writes a page's changes before its position, so
+// events are delivered again if the second write fails.
 type pages struct {
 	*projection.InJournal
 	table *Table
@@ -96,8 +94,8 @@ type pages struct {
 
 var _ projection.View[*page] = pages{}
 
-// Claim implements projection.View. Who copies a journal to another table copies the
-// positions, which say nothing there, and no line: then a slice begins anew.
+// Claim implements projection.View. Copying a journal to another table copies the positions but not the lines,
+// so a slice that is new to this table starts from the first event.
 func (v pages) Claim(ctx context.Context, k projection.Key, generation, epoch uint64, owner string) (projection.Row, error) {
 	row, err := v.InJournal.Claim(ctx, k, generation, epoch, owner)
 	if err != nil {

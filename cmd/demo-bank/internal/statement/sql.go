@@ -13,9 +13,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/projection"
 )
 
-// tables are those of both databases. touched is the number of the last comment on the
-// line: every event of an account is a line or touches one, so the latest of both is
-// how far the view is.
+// tables is the schema for both SQLite and PostgreSQL. The column touched is the sequence number of the line's
+// latest comment. Every event adds or touches a line, so the maximum of seq and touched is the account's
+// position in the view.
 var tables = []string{ //nolint:gochecknoglobals // a constant
 	`CREATE TABLE IF NOT EXISTS bank_line (
 		account TEXT NOT NULL, seq BIGINT NOT NULL, id TEXT NOT NULL, kind TEXT NOT NULL, amount BIGINT NOT NULL, balance BIGINT NOT NULL,
@@ -27,19 +27,17 @@ var tables = []string{ //nolint:gochecknoglobals // a constant
 // SQL keeps lines in a database.
 type SQL struct {
 	db *sql.DB
-	// numbered: the parameters of a statement are $1, $2, … instead of ?.
+	// numbered is set if placeholders are $1, $2, … instead of ?.
 	numbered bool
-	// What each event runs is prepared: SQLite takes longer to plan a statement than
-	// to run it.
+	// These statements are prepared, because SQLite takes longer to plan them than to run them.
 	insertLine, comment *sql.Stmt
 }
 
-// creating is the advisory lock of PostgreSQL under which the tables are made, "bank":
-// IF NOT EXISTS does not keep two nodes that create at once from disturbing each
-// other.
+// creating is the PostgreSQL advisory lock ("bank" in ASCII) that serializes table creation. Concurrent CREATE
+// statements can conflict despite IF NOT EXISTS.
 const creating = 0x62616e6b
 
-// openSQL makes the tables.
+// openSQL opens the view, and creates its tables if necessary.
 func openSQL(ctx context.Context, db *sql.DB, numbered bool) (*SQL, error) {
 	if err := create(ctx, db, numbered); err != nil {
 		return nil, fmt.Errorf("statement: making the tables of the view: %w", err)
@@ -58,7 +56,7 @@ func openSQL(ctx context.Context, db *sql.DB, numbered bool) (*SQL, error) {
 }
 
 func create(ctx context.Context, db *sql.DB, postgres bool) error {
-	if !postgres { // each statement is alone on the file
+	if !postgres { // SQLite serializes writes, so no lock is needed
 		for _, t := range tables {
 			if strings.Contains(t, "PRIMARY KEY") { // one tree for each table, not two
 				t += " WITHOUT ROWID"
@@ -69,7 +67,7 @@ func create(ctx context.Context, db *sql.DB, postgres bool) error {
 		}
 		return nil
 	}
-	// Who may not make tables uses those that another has made.
+	// If the tables exist, the user needs no permission to create them.
 	if _, err := db.ExecContext(ctx, `SELECT touched FROM bank_line WHERE 1 = 0`); err == nil {
 		return nil
 	}
@@ -92,7 +90,7 @@ func create(ctx context.Context, db *sql.DB, postgres bool) error {
 // Close closes the database.
 func (v *SQL) Close() error { return v.db.Close() }
 
-// query is a statement in the database's own form.
+// query converts a statement's placeholders to the database's syntax.
 func (v *SQL) query(text string) string {
 	if !v.numbered {
 		return text
@@ -109,7 +107,7 @@ func (v *SQL) query(text string) string {
 	return b.String()
 }
 
-// enter takes one event into the view.
+// enter applies an event to the view.
 func (v *SQL) enter(ctx context.Context, tx *sql.Tx, e projection.Envelope[bank.Event]) error {
 	var err error
 	switch p := e.Event.(type) {
@@ -123,8 +121,8 @@ func (v *SQL) enter(ctx context.Context, tx *sql.Tx, e projection.Envelope[bank.
 
 // Lines implements bank.View.
 func (v *SQL) Lines(ctx context.Context, account string, after uint64, limit int) ([]bank.Line, uint64, error) {
-	after = min(after, 1<<62) // more than a database can count
-	// How far the view is comes first: lines that come in between are no harm.
+	after = min(after, 1<<62) // database integers are signed
+	// Read the position first, so that the lines are at least as recent as the position.
 	last, err := v.seen(ctx, account)
 	if err != nil {
 		return nil, 0, err

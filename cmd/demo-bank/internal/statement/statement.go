@@ -17,12 +17,12 @@ import (
 
 const (
 	name = "statements"
-	// processes share the accounts out among the nodes.
+	// processes is the number of projection processes, which are distributed over the nodes.
 	processes = 4
-	// pollTo is the longest time between two looks at accounts of other nodes.
+	// pollTo is the maximum polling interval for events from other nodes.
 	pollTo = 500 * time.Millisecond
-	// gather is the least time between two looks at a slice under load, when
-	// transactions have more events each, and the accounts more of the processor.
+	// gather is the minimum interval between reads of a slice under load. It produces larger transactions, and
+	// leaves more processor time for the accounts.
 	gather = 500 * time.Millisecond
 	// gatherTable replaces gather on DynamoDB, which bills every read.
 	gatherTable = time.Second
@@ -32,7 +32,7 @@ const (
 type Store struct {
 	bank.View
 
-	// Entity is for the node to host.
+	// Entity is the projection, which the node must host.
 	Entity sharding.Entity
 
 	close func() error
@@ -52,7 +52,7 @@ func InMemory(source Source) *Store {
 	})}
 }
 
-// InFile returns a view in a SQLite file, which is made.
+// InFile returns a view in a SQLite file, which it creates if necessary.
 func InFile(ctx context.Context, source Source, path string) (*Store, error) {
 	db, err := sqlite.OpenView(ctx, path)
 	if err != nil {
@@ -61,8 +61,7 @@ func InFile(ctx context.Context, source Source, path string) (*Store, error) {
 	return inSQL(ctx, source, db, projection.SQLite(db), false)
 }
 
-// InPostgreSQL returns a view in the database of a journal's URL, in the schema that it
-// names.
+// InPostgreSQL returns a view in the database and schema of a journal's URL.
 func InPostgreSQL(ctx context.Context, source Source, location string) (*Store, error) {
 	db, err := open.View(location)
 	if err != nil {
@@ -71,8 +70,7 @@ func InPostgreSQL(ctx context.Context, source Source, location string) (*Store, 
 	return inSQL(ctx, source, db, projection.PostgreSQL(db), true)
 }
 
-// InDynamoDB returns a view in the table of a journal in DynamoDB, where it needs
-// neither a table of its own nor other permissions than the journal.
+// InDynamoDB returns a view in a journal's DynamoDB table. It needs no additional table or permissions.
 func InDynamoDB(ctx context.Context, source Source, cfg dynamodb.Config) (*Store, error) {
 	store, err := dynamodb.Open(ctx, cfg)
 	if err != nil {
@@ -87,7 +85,7 @@ func InDynamoDB(ctx context.Context, source Source, cfg dynamodb.Config) (*Store
 func inSQL(ctx context.Context, source Source, db *sql.DB, positions *projection.SQL, numbered bool) (*Store, error) {
 	v, err := openSQL(ctx, db, numbered)
 	if err != nil {
-		_ = db.Close() // the first error says more
+		_ = db.Close() // the first error is more useful
 		return nil, err
 	}
 	return &Store{View: v, close: v.Close, Entity: projection.New(projection.Config[bank.Event, *sql.Tx]{
@@ -99,7 +97,7 @@ func inSQL(ctx context.Context, source Source, db *sql.DB, positions *projection
 	})}, nil
 }
 
-// FileBeside is the file of the view of a journal's file.
+// FileBeside returns the path of the view's file, given the path of the journal's file.
 func FileBeside(journal string) string {
 	for _, ending := range []string{".sqlite", ".db"} {
 		if base, ok := strings.CutSuffix(journal, ending); ok {

@@ -54,14 +54,13 @@ func start(t *testing.T, store journal.Journal, open func(accounts *bank.Account
 	return &bank.Ledger{Client: accounts.Client(node), Journal: store, View: view}
 }
 
-// kind of a view, and the journal that it belongs to.
+// kind pairs a view with its journal.
 type kind struct {
 	journal journal.Journal
 	open    func(*bank.Accounts) (*statement.Store, error)
 }
 
-// views are those that need nothing but Go, and with the build tag dynamodb that in
-// DynamoDB.
+// views returns the views that need no server. The build tag dynamodb adds the DynamoDB view.
 func views(t *testing.T) map[string]kind {
 	t.Helper()
 	path := t.TempDir() + "/a #?%20b.sqlite"
@@ -190,7 +189,7 @@ func TestTwoAccountsMayUseTheSameTransactionID(t *testing.T) {
 	}
 }
 
-// frozen is a view that stays as it was.
+// frozen is a view that never advances.
 type frozen struct{ bank.View }
 
 func (frozen) Lines(context.Context, string, uint64, int) ([]bank.Line, uint64, error) {

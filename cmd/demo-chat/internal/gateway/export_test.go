@@ -2,5 +2,5 @@ package gateway
 
 import "github.com/holdfast-go/holdfast/cmd/demo-chat/internal/room"
 
-// Quiet has the rooms of a node publish nothing, as if pubsub lost all of it.
+// Quiet stops a node's rooms from publishing, as if pubsub lost every message.
 func Quiet(g *Gateway) { g.rooms = room.NewRooms(nil) }

@@ -18,58 +18,53 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Config of a gateway. The zero value of a field means its default.
+// Config configures a gateway. The zero value of a field selects its default.
 type Config struct {
-	// Tokens makes and checks tokens. Required.
+	// Tokens creates and verifies tokens. Required.
 	Tokens *token.Signer
 	// Store is the journal, for pages of old lines. Required.
 	Store journal.Streams
-	// NodeName is what clients are told to be on. Defaults to the node's id.
+	// NodeName is the name that clients see for this node. Defaults to the node's ID.
 	NodeName string
 	// TokenTTL is how long a token is valid. Defaults to 1 h.
 	TokenTTL time.Duration
-	// Origins are the hosts, as path.Match patterns, whose pages may connect besides
-	// that of the request. Defaults to none.
+	// Origins lists the hosts whose pages may connect, as path.Match patterns. The request's own host is always
+	// allowed.
 	Origins []string
-	// Peers are the addresses of the same chat on other nodes, such as
-	// "http://127.0.0.1:9101", for pages that have lost their node. Defaults to none.
+	// Peers are the addresses of the chat on other nodes, such as "http://127.0.0.1:9101". Browsers fail over to
+	// them. Optional.
 	Peers []string
-	// MaxRooms bounds the rooms that clients of this node are in. Defaults to 1000.
+	// MaxRooms limits the rooms that have clients on this node. Defaults to 1000.
 	MaxRooms int
-	// RoomsPerSocket bounds those of one client. Defaults to 8.
+	// RoomsPerSocket limits the rooms that one client can join. Defaults to 8.
 	RoomsPerSocket int
-	// SocketsPerName bounds the sockets of one name on this node. Defaults to 32.
+	// SocketsPerName limits the sockets with the same name on this node. Defaults to 32.
 	SocketsPerName int
-	// QueueMessages and QueueBytes bound what waits for a client that does not read.
-	// They default to 256 and 1 MiB.
+	// QueueMessages and QueueBytes limit each client's send queue. They default to 256 and 1 MiB.
 	QueueMessages, QueueBytes int
-	// NodeQueueBytes bounds what waits for all clients of the node. Defaults to 64 MiB.
+	// NodeQueueBytes limits the total size of the node's send queues. Defaults to 64 MiB.
 	NodeQueueBytes int64
-	// Work bounds the requests of a client that wait. Defaults to 32.
+	// Work limits each client's pending requests. Defaults to 32.
 	Work int
-	// SocketRate and NameRate bound the requests of one client, and of all with one
-	// name on this node. They default to 10 a second with a burst of 40, and twice
-	// that.
+	// SocketRate limits the requests of one client, and defaults to 10 per second with a burst of 40. NameRate
+	// limits all clients with the same name on this node, and defaults to twice that.
 	SocketRate, NameRate Rate
-	// Flood is how many requests over the rate, with none within it in between, end
-	// the connection. Defaults to 200.
+	// Flood is the number of consecutive rate-limited requests that closes the connection. Defaults to 200.
 	Flood int
-	// HelloTimeout is how long a client may take to say who it is. Defaults to 10 s.
+	// HelloTimeout is how long a client may take to authenticate. Defaults to 10 s.
 	HelloTimeout time.Duration
-	// PingEvery and PingTimeout: a client that does not answer is gone. They default
-	// to 25 s, below the idle timeouts of load balancers, and 10 s.
+	// PingEvery is the ping interval. It defaults to 25 s, which is below the idle timeouts of load balancers. A
+	// client is disconnected unless it responds within PingTimeout, which defaults to 10 s.
 	PingEvery, PingTimeout time.Duration
-	// IdleTimeout is how long a client may send nothing but answers to pings.
-	// Defaults to 2 h.
+	// IdleTimeout is how long a client may send nothing but pongs. Defaults to 2 h.
 	IdleTimeout time.Duration
-	// WriteTimeout bounds one message to a client. Defaults to 10 s.
+	// WriteTimeout limits the time to write one message. Defaults to 10 s.
 	WriteTimeout time.Duration
-	// AskTimeout bounds a request to a room, with all attempts. Defaults to 15 s.
+	// AskTimeout limits a call to a room, including retries. Defaults to 15 s.
 	AskTimeout time.Duration
-	// ReconnectWithin is over which time the clients of a node that stops are to
-	// connect again. Defaults to 2 s.
+	// ReconnectWithin is the period over which the clients of a stopping node reconnect. Defaults to 2 s.
 	ReconnectWithin time.Duration
-	// Logger defaults to one that discards.
+	// Logger receives the gateway's logs. By default they are discarded.
 	Logger *slog.Logger
 }
 
@@ -98,7 +93,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate reports all problems at once.
+// Validate reports all problems with c.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	var errs []error
@@ -142,14 +137,14 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Stats count since the start.
+// Stats holds a gateway's gauges, and its counters since startup.
 type Stats struct {
-	// Sockets and Rooms there are now.
+	// Sockets and Rooms are the current numbers of connections and hubs.
 	Sockets, Rooms int
-	// Lines that were fetched because pubsub had lost them; Slow sockets that were
-	// disconnected because they did not read; Refused requests, over a rate.
+	// Fetched counts the lines that were fetched because pubsub lost them. Slow counts the sockets that were
+	// disconnected for not reading. Refused counts the rate-limited requests.
 	Fetched, Slow, Refused uint64
-	// Queued bytes wait for clients.
+	// Queued is the total size of the send queues in bytes.
 	Queued int64
 }
 
@@ -158,21 +153,21 @@ type counters struct {
 	queued                 atomic.Int64
 }
 
-// Gateway is a node's part of the chat. New, then Start when there is a node, then
-// Close.
+// Gateway serves the chat's clients on one node. Create it with New, call Start once the node exists, and call
+// Close at shutdown.
 type Gateway struct {
 	cfg    Config
 	rooms  *room.Rooms
 	client room.Client
 	node   *holdfast.Node
 	self   string
-	// started has the gateway once there is a node.
+	// started is set by Start.
 	started  atomic.Bool
 	counters counters
-	// reading bounds how many pages of old lines are read at a time.
+	// reading is a semaphore that limits concurrent history reads.
 	reading chan struct{}
 
-	ctx    context.Context //nolint:containedctx // of what outlives a request: hubs and work
+	ctx    context.Context //nolint:containedctx // for hubs and workers, which outlive requests
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
@@ -183,10 +178,10 @@ type Gateway struct {
 	sockets map[*socket]struct{}
 }
 
-// readers is how many pages of old lines are read at a time.
+// readers is the maximum number of concurrent history reads.
 const readers = 16
 
-// New validates cfg. Rooms returns the entities to give to the node.
+// New validates cfg and returns a gateway. The node must host [Gateway.Rooms].
 func New(cfg Config) (*Gateway, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -200,11 +195,10 @@ func New(cfg Config) (*Gateway, error) {
 	return g, nil
 }
 
-// Rooms is the entity type to host.
+// Rooms returns the entity type that the node must host.
 func (g *Gateway) Rooms() sharding.Entity { return g.rooms.Type }
 
-// Start gives the gateway its node, and returns the handler of the application.
-// Call it once.
+// Start attaches the gateway to its node, and returns the HTTP handler. Call it once.
 func (g *Gateway) Start(n *holdfast.Node) http.Handler {
 	g.node, g.self = n, string(n.Self().ID)
 	g.cfg.NodeName = cmp.Or(g.cfg.NodeName, g.self)
@@ -216,14 +210,14 @@ func (g *Gateway) Start(n *holdfast.Node) http.Handler {
 // said publishes lines that have become durable in a room of this node.
 func (g *Gateway) said(ctx context.Context, id string, lines []room.Line) {
 	if !g.started.Load() {
-		return // the hubs of other nodes will ask
+		return // the hubs on other nodes will fetch the lines
 	}
 	if err := topicOf(id).Publish(context.WithoutCancel(ctx), g.node.PubSub(), frame{Lines: lines}); err != nil {
 		g.cfg.Logger.DebugContext(ctx, "publishing lines failed", slog.String("room", id), slog.Any("error", err))
 	}
 }
 
-// history reads old lines, a bounded number of pages at a time.
+// history reads old lines, with limited concurrency.
 func (g *Gateway) history(ctx context.Context, id string, before uint64, limit int) ([]room.Line, error) {
 	select {
 	case g.reading <- struct{}{}:
@@ -234,13 +228,13 @@ func (g *Gateway) history(ctx context.Context, id string, before uint64, limit i
 	return g.client.History(ctx, id, before, limit)
 }
 
-// errTooManyRooms: clients of this node are in as many rooms as it allows.
+// errTooManyRooms is returned when the node has reached Config.MaxRooms.
 var errTooManyRooms = errors.New("this node has as many rooms as it allows: leave one, or try again later")
 
-// errClosed: the gateway has ended.
+// errClosed is returned after the gateway has been closed.
 var errClosed = errors.New("the node is shutting down")
 
-// hub returns that of a room, a new one if need be.
+// hub returns the hub of a room, creating it if necessary.
 func (g *Gateway) hub(id string) (*hub, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -261,7 +255,7 @@ func (g *Gateway) hub(id string) (*hub, error) {
 	return h, nil
 }
 
-// forget drops a hub that has ended.
+// forget removes a hub that has stopped.
 func (g *Gateway) forget(h *hub) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -270,7 +264,7 @@ func (g *Gateway) forget(h *hub) {
 	}
 }
 
-// Stats returns what the gateway does.
+// Stats returns the current statistics.
 func (g *Gateway) Stats() Stats {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -280,8 +274,7 @@ func (g *Gateway) Stats() Stats {
 	}
 }
 
-// Close cuts the sockets that are left, and returns when nothing of the gateway
-// goes on, or ctx has ended.
+// Close disconnects the remaining sockets. It blocks until all goroutines have exited or ctx is done.
 func (g *Gateway) Close(ctx context.Context) error {
 	g.mu.Lock()
 	g.closed = true

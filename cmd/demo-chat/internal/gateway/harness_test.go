@@ -47,14 +47,14 @@ type chat struct {
 	gateways []*gateway.Gateway
 }
 
-// start has n nodes in a network in memory, see memnet.Run. Without l it is the real
-// one, which has subtests and the buffers of sockets.
+// start runs n nodes on an in-memory network; see memnet.Run. If l is nil, it uses the real network, which
+// supports subtests and has socket buffers.
 func start(t *testing.T, l *memnet.LAN, n int, change func(*gateway.Config)) *chat {
 	t.Helper()
 	return startWith(t, l, n, change, func(*holdfast.Config) {})
 }
 
-// startWith is start with other settings of the nodes, too.
+// startWith is like start, with additional node settings.
 func startWith(t *testing.T, l *memnet.LAN, n int, change func(*gateway.Config), node func(*holdfast.Config), prepare ...func(*gateway.Gateway)) *chat {
 	t.Helper()
 	store := memory.New()
@@ -135,7 +135,7 @@ func within(t *testing.T) context.Context {
 	return ctx
 }
 
-// answer is any answer of a node.
+// answer can hold any message from a node.
 type answer struct {
 	Type    string            `json:"type"`
 	Name    string            `json:"name"`
@@ -167,7 +167,7 @@ type client struct {
 
 func (c *chat) url(node int) string { return "ws://" + c.nodes[node].APIAddr() + "/ws" }
 
-// dial connects without saying anything.
+// dial connects without sending hello.
 func (c *chat) dial(t *testing.T, node int) *client {
 	t.Helper()
 	ws, resp, err := websocket.Dial(within(t), c.url(node), &websocket.DialOptions{HTTPClient: c.web})
@@ -182,7 +182,7 @@ func (c *chat) dial(t *testing.T, node int) *client {
 	return &client{t: t, ws: ws, lines: map[string][]room.Line{}, who: map[string]map[string]int{}}
 }
 
-// enter connects as somebody.
+// enter connects and authenticates.
 func (c *chat) enter(t *testing.T, node int, name string) *client {
 	t.Helper()
 	k := c.dial(t, node)
@@ -210,7 +210,7 @@ func (k *client) join(id string) answer {
 	return k.await("joined")
 }
 
-// resume joins the lobby behind a line.
+// resume joins the lobby after the given line.
 func (k *client) resume(after uint64) answer {
 	k.t.Helper()
 	k.send(map[string]any{"type": "join", "room": "lobby", "after": after})
@@ -222,7 +222,7 @@ func (k *client) say(id, key, text string) {
 	k.send(map[string]any{"type": "say", "room": id, "id": key, "text": text})
 }
 
-// read takes the next answer and keeps what it says.
+// read receives the next message and records its content.
 func (k *client) read() (answer, error) {
 	_, b, err := k.ws.Read(within(k.t))
 	if err != nil {
@@ -244,7 +244,7 @@ func (k *client) read() (answer, error) {
 	return a, nil
 }
 
-// await reads until an answer of a type.
+// await reads until it receives a message of the given type.
 func (k *client) await(kind string) answer {
 	k.t.Helper()
 	for {
@@ -268,7 +268,7 @@ func (k *client) until(what string, done func() bool) {
 	}
 }
 
-// texts of the lines of the lobby, with the ids checked: 1, 2, 3.
+// texts returns the lobby's lines, and checks that their IDs are consecutive.
 func (k *client) texts() []string {
 	k.t.Helper()
 	var out []string
@@ -281,7 +281,7 @@ func (k *client) texts() []string {
 	return out
 }
 
-// closes reads until the connection has ended, and returns how.
+// closes reads until the connection closes, and returns the close status.
 func (k *client) closes() (websocket.StatusCode, string) {
 	k.t.Helper()
 	for {

@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
-// hello is the first message of somebody whose token is valid for a time.
+// hello returns a hello message with a token of the given lifetime.
 func hello(t *testing.T, name string, valid time.Duration) string {
 	t.Helper()
 	return fmt.Sprintf(`{"type":"hello","token":%q}`, signer(t).Sign(token.Claims{Name: name, Exp: time.Now().Add(valid).Unix()}))
@@ -223,7 +223,7 @@ func TestASocketThatNeverReadsIsDisconnectedAndDelaysNobody(t *testing.T) {
 		witness.say("lobby", fmt.Sprint(i), strings.Repeat("x", room.MaxText))
 		witness.await("said")
 	}
-	// It asks for 50 KB again and again, and takes nothing.
+	// The client repeatedly requests 50 KB and never reads.
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
 	for c.gateways[0].Stats().Slow == 0 && ctx.Err() == nil {

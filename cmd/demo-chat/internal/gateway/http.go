@@ -19,7 +19,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// maxBody bounds the body of a request in bytes.
+// maxBody limits the size of a request body in bytes.
 const maxBody = 4 << 10
 
 // joining is a request for a token.
@@ -27,22 +27,22 @@ type joining struct {
 	Name string `json:"name"`
 }
 
-// renewing is one for a fresh token, for the name of one that is still valid.
+// renewing is a request to replace a token that is still valid.
 type renewing struct{ name string }
 
-// joinAnswer has the token.
+// joinAnswer is the response that contains a token.
 type joinAnswer struct {
 	Name    string `json:"name"`
 	Token   string `json:"token"`
 	Expires int64  `json:"expires"`
 }
 
-// handler returns that of the application.
+// handler returns the chat's HTTP handler.
 func (g *Gateway) handler() http.Handler {
 	m := api.New(g.node)
-	m.ServeMux = http.NewServeMux() // without the document: the protocol is in the manual
+	m.ServeMux = http.NewServeMux() // removes the OpenAPI document; the manual describes the protocol
 	m.Logger, m.Read, m.Error = g.cfg.Logger, g.read, fail
-	m.Origins.AddInsecureBypassPattern("/") // who may have a name may have it from any page
+	m.Origins.AddInsecureBypassPattern("/") // names are not protected, so any site may request a token
 	page.Routes(m.ServeMux, g.cfg.Peers)
 	m.HandleFunc("GET /nodes", func(w http.ResponseWriter, _ *http.Request) {
 		httpapi.WriteJSON(w, http.StatusOK, map[string][]string{"peers": append([]string{}, g.cfg.Peers...)})
@@ -53,7 +53,7 @@ func (g *Gateway) handler() http.Handler {
 	return g.peers(m)
 }
 
-// read reads what the routes for tokens take.
+// read decodes the requests of the token routes.
 func (g *Gateway) read(w http.ResponseWriter, r *http.Request, q any) (err error) {
 	switch q := q.(type) {
 	case *joining:
@@ -67,11 +67,11 @@ func (g *Gateway) read(w http.ResponseWriter, r *http.Request, q any) (err error
 		}
 		q.name = claims.Name
 	}
-	r.Header.Del(httpapi.IdempotencyHeader) // a token needs none
+	r.Header.Del(httpapi.IdempotencyHeader) // issuing a token needs no deduplication
 	return err
 }
 
-// fail answers with a problem, under the codes that were promised.
+// fail writes an error response with the codes of the chat's protocol.
 func fail(w http.ResponseWriter, _ *http.Request, _ error, p httpapi.Problem) {
 	switch p.Code {
 	case "no-such-path":
@@ -82,7 +82,7 @@ func fail(w http.ResponseWriter, _ *http.Request, _ error, p httpapi.Problem) {
 	httpapi.WriteProblem(w, p)
 }
 
-// peers lets pages of the same chat on other nodes ask this one.
+// peers allows cross-origin requests from the chat's page on other nodes.
 func (g *Gateway) peers(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if len(g.cfg.Peers) > 0 {
@@ -100,7 +100,7 @@ func (g *Gateway) peers(next http.Handler) http.Handler {
 	})
 }
 
-// join gives a token for a name. Names are free to take: to change that, put a login in front of this.
+// join issues a token. Anyone can use any name, unless you put authentication in front of this route.
 func (g *Gateway) join(_ context.Context, _ sharding.Router, _ string, q joining) (joinAnswer, error) {
 	name := spelled(q.Name)
 	if err := room.CheckName(name); err != nil {
@@ -118,8 +118,8 @@ func (g *Gateway) answer(name string) joinAnswer {
 	return joinAnswer{Name: name, Token: g.cfg.Tokens.Sign(c), Expires: c.Exp}
 }
 
-// spelled gives a name the form in which it is compared: keyboards write é as one character
-// or as two, and put other spaces between words.
+// spelled normalizes a name for comparison. Keyboards may encode é as one code point or two, and produce
+// different kinds of spaces.
 func spelled(name string) string {
 	return strings.TrimSpace(norm.NFC.String(strings.Map(func(r rune) rune {
 		if unicode.Is(unicode.Zs, r) {

@@ -15,21 +15,21 @@ import (
 )
 
 const (
-	// flushEvery is the time that presence and typing are collected for.
+	// flushEvery is the batching interval for presence and typing updates.
 	flushEvery = 200 * time.Millisecond
-	// syncEvery is the mean time between two questions for lines that were lost.
+	// syncEvery is the mean interval between checks for lost lines.
 	syncEvery = 5 * time.Second
-	// syncTimeout bounds one of them.
+	// syncTimeout limits the duration of such a check.
 	syncTimeout = 5 * time.Second
-	// keepEmpty is how long a hub without sockets stays.
+	// keepEmpty is how long a hub without sockets keeps running.
 	keepEmpty = 30 * time.Second
-	// hubBuffer is the number of messages of the topic that may wait.
+	// hubBuffer is the buffer size of the topic subscription.
 	hubBuffer = 1024
-	// maxBatch is the most of them that become one message to clients.
+	// maxBatch limits the topic messages that are combined into one message to clients.
 	maxBatch = 64
-	// maxTyping bounds the names of a typing hint.
+	// maxTyping limits the number of names in a typing hint.
 	maxTyping = 20
-	// backlog is how many lines one who joins anew gets.
+	// backlog is the number of lines that a client receives when it joins without resuming.
 	backlog = 50
 )
 
@@ -42,30 +42,30 @@ type frame struct {
 
 func topicOf(id string) pubsub.Topic[frame] { return pubsub.NewTopic[frame]("chat/" + id) }
 
-// hub is a room as this node has it.
+// hub connects a room to its clients on this node.
 type hub struct {
 	g     *Gateway
 	room  string
 	topic pubsub.Topic[frame]
 	sub   *pubsub.Subscription[frame]
 	wake  wait.Bell
-	// ready is closed when the first lines are there.
+	// ready is closed when the initial lines have been loaded.
 	ready chan struct{}
-	// behind asks for lines that must be there.
+	// behind signals that lines are missing and must be fetched.
 	behind wait.Bell
 
 	mu     sync.Mutex
 	closed bool
-	empty  time.Time // since when there is no socket, while there is none
-	// lines are the last ones, without a hole, up to last.
+	empty  time.Time // when the hub became empty; meaningful only while it has no sockets
+	// lines holds the most recent lines up to last, without gaps.
 	lines   []room.Line
 	bytes   int
 	last    uint64
 	sockets map[*socket]struct{}
 	who     *presence
-	// typing here, to be published; seen, to be told to the sockets.
+	// typing holds the typing hints to publish, and seen those to send to the sockets.
 	typing, seen map[string]struct{}
-	// welcome is what one who joins anew gets, encoded, nil when it has changed.
+	// welcome caches the encoded reply for clients that join without resuming. It is nil if outdated.
 	welcome []byte
 }
 
@@ -79,7 +79,7 @@ func (g *Gateway) newHub(id string) (*hub, error) {
 	return h, err
 }
 
-// run is the hub's goroutine. It returns when nobody is in the room, or ctx ends.
+// run is the hub's goroutine. It returns when the hub retires or ctx is done.
 func (h *hub) run(ctx context.Context) {
 	defer h.sub.Close()
 	if !h.begin(ctx) {
@@ -131,7 +131,7 @@ func (h *hub) nextSync(now time.Time) time.Time {
 	return now.Add(syncEvery/2 + rand.N(syncEvery))
 }
 
-// begin gets the first lines; it reports whether there was anybody to wait for them.
+// begin loads the initial lines. It returns false if the hub is no longer needed.
 func (h *hub) begin(ctx context.Context) bool {
 	for first := true; ; first = false {
 		page, err := h.since(ctx, 0)
@@ -161,8 +161,7 @@ func (h *hub) since(ctx context.Context, after uint64) (room.Page, error) {
 	return h.g.client.Since(ctx, h.room, after)
 }
 
-// retire reports whether the hub has been empty for long; then it takes no more
-// sockets.
+// retire reports whether the hub has been empty for keepEmpty. If so, the hub accepts no more sockets.
 func (h *hub) retire(now time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -172,7 +171,7 @@ func (h *hub) retire(now time.Time) bool {
 	return h.closed
 }
 
-// end tells other nodes that nobody is here, and the gateway that the hub is gone.
+// end withdraws this node's presence, and removes the hub from the gateway.
 func (h *hub) end(ctx context.Context) {
 	h.mu.Lock()
 	h.closed = true
@@ -188,7 +187,7 @@ func (h *hub) publish(ctx context.Context, f frame) {
 	}
 }
 
-// batch takes what waits behind f along.
+// batch returns f followed by buffered frames, up to maxBatch.
 func (h *hub) batch(f frame) []frame {
 	out := []frame{f}
 	for len(out) < maxBatch {
@@ -205,7 +204,7 @@ func (h *hub) batch(f frame) []frame {
 	return out
 }
 
-// hear takes messages of the topic.
+// hear handles messages from the topic.
 func (h *hub) hear(ctx context.Context, frames []frame) {
 	var lines []room.Line
 	h.mu.Lock()
@@ -231,20 +230,19 @@ func (h *hub) hear(ctx context.Context, frames []frame) {
 	}
 }
 
-// take adds lines that follow the last one, and reports false when there is a
-// hole before one of them. mu is held.
+// take appends lines to the window, and returns false if it finds a gap. h.mu must be held.
 func (h *hub) take(lines []room.Line) (complete bool) {
 	var fresh []room.Line
 	complete = true
 	for _, l := range lines {
 		switch {
-		case l.ID <= h.last: // known
+		case l.ID <= h.last: // duplicate
 		case l.ID == h.last+1:
 			h.last = l.ID
 			h.lines = append(h.lines, l)
 			h.bytes += l.Size()
 			fresh = append(fresh, l)
-			delete(h.seen, l.Name) // who has said it does not type it
+			delete(h.seen, l.Name) // the author has finished typing
 			delete(h.typing, l.Name)
 		default:
 			complete = false
@@ -259,7 +257,7 @@ func (h *hub) take(lines []room.Line) (complete bool) {
 	return complete
 }
 
-// trim keeps the window within its bounds. mu is held.
+// trim keeps the window within its limits. h.mu must be held.
 func (h *hub) trim() {
 	drop := 0
 	for len(h.lines)-drop > room.WindowLines || h.bytes > room.WindowBytes {
@@ -273,14 +271,14 @@ func (h *hub) trim() {
 	h.lines = h.lines[drop:]
 }
 
-// tell gives a message to all sockets. mu is held.
+// tell sends a message to all sockets. h.mu must be held.
 func (h *hub) tell(message []byte) {
 	for s := range h.sockets {
 		s.send(message)
 	}
 }
 
-// sync asks the room for what follows the last line.
+// sync fetches the lines that follow the hub's last line.
 func (h *hub) sync(ctx context.Context) {
 	h.mu.Lock()
 	last := h.last
@@ -300,7 +298,7 @@ func (h *hub) sync(ctx context.Context) {
 	defer h.mu.Unlock()
 	before := h.last
 	if h.take(lines); h.last < page.Last {
-		h.jump(page) // the store is not available, or it is too much: clients see the hole and ask
+		h.jump(page) // the store is unavailable or the gap is too large; clients detect it and fetch the lines
 	}
 	if h.last > before {
 		h.g.counters.fetched.Add(h.last - before)
@@ -322,13 +320,13 @@ func (h *hub) older(ctx context.Context, last uint64, page room.Page) []room.Lin
 	return append(old, page.Lines...)
 }
 
-// jump goes on behind a hole. mu is held.
+// jump restarts the window after a gap. h.mu must be held.
 func (h *hub) jump(page room.Page) {
 	h.lines, h.bytes, h.last, h.welcome = nil, 0, page.First-1, nil
 	h.take(page.Lines)
 }
 
-// flush publishes and tells what was collected.
+// flush sends the batched updates to other nodes and to the sockets.
 func (h *hub) flush(ctx context.Context, now time.Time) {
 	view := h.g.node.View()
 	h.mu.Lock()

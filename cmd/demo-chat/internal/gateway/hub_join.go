@@ -10,35 +10,35 @@ import (
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/room"
 )
 
-// errRetired: the hub has ended; there will be another one.
+// errRetired means that the hub has stopped. The caller should retry with a new hub.
 var errRetired = errors.New("the hub has ended")
 
-// errMoving: lines came faster than the older ones could be read.
+// errMoving means that new lines arrived faster than the older ones could be read.
 var errMoving = errors.New("the room moves too fast to be read: try again")
 
-// join adds a socket and sends it what it lacks: the last lines, or with resume
-// all after one. Nothing comes between what it is sent here and the first live line.
+// join adds a socket and sends it the most recent lines or, if resume is set, the lines that follow after.
+// Live lines continue from there without a gap.
 func (h *hub) join(ctx context.Context, s *socket, after uint64, resume bool) error {
 	select {
 	case <-h.ready:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	var older []room.Line // that end where the window began
+	var older []room.Line // the lines immediately before the window
 	for range 4 {
 		h.mu.Lock()
 		switch {
 		case h.closed:
 			h.mu.Unlock()
 			return errRetired
-		case resume && after > h.last: // it knows more than this node
+		case resume && after > h.last: // the client is ahead of this node
 			h.mu.Unlock()
 			page, err := h.since(ctx, after)
 			if err != nil {
 				return err
 			}
 			if after > page.Last {
-				after = page.Last // it never had such a line
+				after = page.Last // the room has no such line
 			}
 			h.sync(ctx)
 			continue
@@ -61,11 +61,10 @@ func (h *hub) join(ctx context.Context, s *socket, after uint64, resume bool) er
 	return errMoving
 }
 
-// first returns the id of the first line of the window, last+1 when there is none.
-// mu is held.
+// first returns the ID of the window's first line, or last+1 if it is empty. h.mu must be held.
 func (h *hub) first() uint64 { return h.last + 1 - uint64(len(h.lines)) }
 
-// admit answers a join and adds the socket. mu is held.
+// admit replies to a join request and adds the socket. h.mu must be held.
 func (h *hub) admit(s *socket, after uint64, resume bool, older []room.Line) {
 	if resume {
 		a := h.joined()
@@ -102,12 +101,12 @@ func (h *hub) admit(s *socket, after uint64, resume bool, older []room.Line) {
 	}
 }
 
-// joined is the answer without lines. mu is held.
+// joined returns the reply to a join request, without lines. h.mu must be held.
 func (h *hub) joined() protocol.JoinedAnswer {
 	return protocol.JoinedAnswer{Type: "joined", Room: h.room, Last: h.last, Lines: []room.Line{}, Members: members(h.who.shown)}
 }
 
-// leave takes a socket out.
+// leave removes a socket.
 func (h *hub) leave(s *socket) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -133,8 +132,7 @@ func (h *hub) types(name string) {
 	h.wake.Ring()
 }
 
-// knows says that a line is in the room's history: if it does not come by itself,
-// it is fetched.
+// knows notifies the hub that a line has been stored. The hub fetches it unless pubsub delivers it in time.
 func (h *hub) knows(id uint64) {
 	h.mu.Lock()
 	missing := id > h.last
@@ -152,5 +150,5 @@ func (h *hub) knows(id uint64) {
 	})
 }
 
-// lateAfter is how long a line that was said here may be on its way.
+// lateAfter is how long a hub waits for pubsub to deliver a line that was posted through this node.
 const lateAfter = 150 * time.Millisecond

@@ -2,19 +2,19 @@ package gateway
 
 import "time"
 
-// Rate is a number of requests a second, with a burst.
+// Rate is a limit in requests per second, with a burst.
 type Rate struct {
 	PerSecond float64
 	Burst     int
 }
 
-// bucket holds the tokens of one rate. The zero value is full.
+// bucket is a token bucket. The zero value is full.
 type bucket struct {
 	spent float64
 	at    time.Time
 }
 
-// take spends a token unless there is none.
+// take consumes a token, and reports whether one was available.
 func (b *bucket) take(r Rate, now time.Time) bool {
 	if !b.at.IsZero() {
 		b.spent = max(0, b.spent-now.Sub(b.at).Seconds()*r.PerSecond)

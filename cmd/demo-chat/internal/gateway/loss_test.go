@@ -22,7 +22,7 @@ func TestAClientThatResumesOnAnotherNodeHasEveryLineOnce(t *testing.T) {
 		}
 		anna.until("three lines", func() bool { return len(anna.lines["lobby"]) >= 3 })
 		had := anna.lines["lobby"]
-		if err := anna.ws.CloseNow(); err != nil { // whatever was on its way is lost
+		if err := anna.ws.CloseNow(); err != nil { // messages in flight are lost
 			t.Error(err)
 		}
 		for i := range 5 {
@@ -39,7 +39,7 @@ func TestAClientThatResumesOnAnotherNodeHasEveryLineOnce(t *testing.T) {
 		if got := again.texts(); len(got) != 11 {
 			t.Errorf("got %q, want 11 lines", got)
 		}
-		// Who claims to have more than there is gets what comes next.
+		// A client that resumes beyond the last line still receives new lines.
 		odd := c.enter(t, 0, "odd")
 		if a := odd.resume(1000); len(a.Lines) != 0 || a.Last != 11 {
 			t.Errorf("got %+v, want no lines and last 11", a)

@@ -11,32 +11,32 @@ import (
 const (
 	// heartbeat is the time between two announcements of a hub.
 	heartbeat = 5 * time.Second
-	// silence is after which a node's announcements are forgotten.
+	// silence is the time after which a silent node's members are removed.
 	silence = 3 * heartbeat
 	// linger is how long a person who left is still shown.
 	linger = 3 * time.Second
-	// askEvery is the least time between two questions to one node.
+	// askEvery is the minimum interval between requests for a node's full member list.
 	askEvery = time.Second
 )
 
-// here is what a hub tells the hubs of other nodes of whom it has.
+// here announces a hub's members to the hubs on other nodes.
 type here struct {
-	// Node that tells it.
+	// Node is the sender.
 	Node string `json:"node"`
-	// Ask is the node that is asked for everything, "*" for all.
+	// Ask requests the full member list from a node, or from all nodes if it is "*".
 	Ask string `json:"ask,omitempty"`
-	// Members changed between versions From and Version, or are all when Full.
+	// Members holds the changes between versions From and Version, or the whole list if Full is set.
 	From    uint64            `json:"from,omitempty"`
 	Version uint64            `json:"version,omitempty"`
 	Full    bool              `json:"full,omitempty"`
 	Members []protocol.Member `json:"members,omitempty"`
 }
 
-// presence is who is in a room, as one hub knows it. It has no clock and no lock.
+// presence is one hub's view of a room's members. It has no clock and no lock.
 type presence struct {
 	self string
-	// local devices by name, the version that others know, and what they do not
-	// know yet.
+	// local counts this node's devices by name. The next fields track the announced version and the changes since
+	// then.
 	local    map[string]int
 	version  uint64
 	told     bool
@@ -46,20 +46,21 @@ type presence struct {
 	ask      map[string]bool // nodes to ask
 	asked    map[string]time.Time
 	remote   map[string]*elsewhere
-	// total devices by name; shown is what clients were told; dirty may differ.
+	// total counts the devices on all nodes by name, and shown holds the counts last sent to clients. dirty holds
+	// the names for which they may differ.
 	total, shown map[string]int
 	dirty        map[string]struct{}
 	left         map[string]time.Time
 }
 
-// elsewhere is what another node has said.
+// elsewhere is the state that another node has announced.
 type elsewhere struct {
 	version uint64
 	heard   time.Time
 	names   map[string]int
 }
 
-// newPresence begins with a version above those of all that this node had before.
+// newPresence returns an empty presence. version must exceed all versions that this node has used before.
 func newPresence(self string, version uint64) *presence {
 	return &presence{
 		self: self, version: version, local: map[string]int{}, unsent: map[string]struct{}{}, ask: map[string]bool{"*": true}, asked: map[string]time.Time{},
@@ -67,7 +68,7 @@ func newPresence(self string, version uint64) *presence {
 	}
 }
 
-// change adds devices of a name on this node, or takes them away.
+// change adjusts the number of devices that a name has on this node.
 func (p *presence) change(name string, by int) {
 	add(p.local, name, by)
 	add(p.total, name, by)
@@ -81,7 +82,7 @@ func add(m map[string]int, name string, by int) {
 	}
 }
 
-// hear takes what another node says.
+// hear applies an announcement from another node.
 func (p *presence) hear(h *here, now time.Time) {
 	if h.Node == p.self {
 		return
@@ -94,7 +95,7 @@ func (p *presence) hear(h *here, now time.Time) {
 	switch {
 	case h.Full:
 		if e != nil && e.version > h.Version {
-			return // it was overtaken
+			return // outdated
 		}
 		p.forget(h.Node)
 		e = &elsewhere{names: map[string]int{}}
@@ -103,7 +104,7 @@ func (p *presence) hear(h *here, now time.Time) {
 		p.ask[h.Node] = true
 		return
 	case e.version > h.From:
-		return // it was overtaken
+		return // outdated
 	}
 	e.version, e.heard = h.Version, now
 	for _, m := range h.Members {
@@ -120,7 +121,7 @@ func (p *presence) set(e *elsewhere, name string, devices int) {
 	p.dirty[name] = struct{}{}
 }
 
-// forget drops what a node has said.
+// forget removes the members that a node has announced.
 func (p *presence) forget(node string) {
 	e := p.remote[node]
 	if e == nil {
@@ -132,7 +133,7 @@ func (p *presence) forget(node string) {
 	delete(p.remote, node)
 }
 
-// expire drops nodes that are silent or no members.
+// expire forgets nodes that are silent or have left the cluster.
 func (p *presence) expire(now time.Time, member func(node string) bool) {
 	for node, e := range p.remote {
 		if now.Sub(e.heard) > silence || !member(node) {
@@ -146,7 +147,7 @@ func (p *presence) expire(now time.Time, member func(node string) bool) {
 	}
 }
 
-// announce returns what to tell the other nodes now.
+// announce returns the announcements that are due.
 func (p *presence) announce(now time.Time) []here {
 	var out []here
 	for node := range p.ask {
@@ -178,14 +179,13 @@ func (p *presence) announce(now time.Time) []here {
 	return out
 }
 
-// farewell tells that nobody is here any more.
+// farewell returns the announcement that this node has no members left.
 func (p *presence) farewell() here {
 	p.version++
 	return here{Node: p.self, Version: p.version, Full: true}
 }
 
-// changes returns what clients are to be told now. Who went a moment ago stays
-// for a later call.
+// changes returns the updates to send to clients. It withholds a departure until linger has passed.
 func (p *presence) changes(now time.Time) (out []protocol.Member) {
 	for name := range p.dirty {
 		n := p.total[name]

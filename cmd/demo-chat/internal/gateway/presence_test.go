@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// exchange gives what each tells to all others.
+// exchange delivers each hub's announcements to all others.
 func exchange(now time.Time, all ...*presence) {
 	for _, from := range all {
 		for _, h := range from.announce(now) {
@@ -95,7 +95,7 @@ func TestPresenceAgreesWhateverIsLost(t *testing.T) {
 			} else {
 				p.change(name, 1)
 			}
-			if random.IntN(30) == 0 { // a hub that ends and begins anew
+			if random.IntN(30) == 0 { // the hub restarts
 				bye := p.farewell()
 				late = append(late, bye)
 				*p = *newPresence(p.self, p.version+1)

@@ -13,8 +13,8 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// take is what the reader does with a request: what is quick at once, the rest is
-// for the worker.
+// take dispatches a request on the reader goroutine. It handles quick requests immediately, and queues the
+// others for the worker.
 func (s *socket) take(r protocol.Request, now time.Time) {
 	if s.name == "" {
 		s.hello(r, now)
@@ -26,7 +26,7 @@ func (s *socket) take(r protocol.Request, now time.Time) {
 			s.end(protocol.CloseFlood, "far more requests than the rate allows")
 			return
 		}
-		if r.Type != protocol.Typing { // which nobody waits for
+		if r.Type != protocol.Typing { // typing hints get no reply
 			s.fail(r, protocol.CodeRate, "more requests than the rate allows: wait a second, and send it again", true)
 		}
 		return
@@ -42,7 +42,7 @@ func (s *socket) take(r protocol.Request, now time.Time) {
 	}
 }
 
-// allowed spends a request of the socket and of the name.
+// allowed charges a request to the rate limits of the socket and the name, and reports whether both permit it.
 func (s *socket) allowed(now time.Time) bool {
 	if !s.bucket.take(s.g.cfg.SocketRate, now) {
 		return false
@@ -53,7 +53,7 @@ func (s *socket) allowed(now time.Time) bool {
 	return p == nil || p.bucket.take(s.g.cfg.NameRate, now)
 }
 
-// hello takes the first request.
+// hello handles the first request, which authenticates the client.
 func (s *socket) hello(r protocol.Request, now time.Time) {
 	g := s.g
 	switch {
@@ -95,7 +95,7 @@ func (s *socket) hello(r protocol.Request, now time.Time) {
 	s.again()
 }
 
-// renew takes a token that is valid for longer.
+// renew replaces the socket's token to extend the session.
 func (s *socket) renew(r protocol.Request, now time.Time) {
 	claims, err := s.g.cfg.Tokens.Verify(r.Token, now)
 	if err == nil && claims.Name != s.name {
@@ -125,7 +125,7 @@ func (s *socket) fail(r protocol.Request, code, text string, retry bool) {
 	s.send(protocol.Encode(a))
 }
 
-// queueWork gives a request to the worker, in order.
+// queueWork appends a request to the worker's queue.
 func (s *socket) queueWork(r protocol.Request) {
 	s.mu.Lock()
 	if len(s.work) >= s.g.cfg.Work {
@@ -141,7 +141,7 @@ func (s *socket) queueWork(r protocol.Request) {
 	s.mu.Unlock()
 }
 
-// workAll does requests until there are none.
+// workAll executes requests until the queue is empty.
 func (s *socket) workAll() {
 	for {
 		s.mu.Lock()
@@ -174,7 +174,7 @@ type refusal struct {
 
 func (e *refusal) Error() string { return e.text }
 
-// do does one request.
+// do executes one request.
 func (s *socket) do(ctx context.Context, r protocol.Request) error {
 	if err := room.CheckRoom(r.Room); err != nil {
 		return err
@@ -242,7 +242,7 @@ func (s *socket) join(ctx context.Context, r protocol.Request) error {
 	}
 }
 
-// failed answers a request that was not done.
+// failed sends the error reply for a request.
 func (s *socket) failed(ctx context.Context, r protocol.Request, err error) {
 	if own, ok := errors.AsType[*refusal](err); ok {
 		s.fail(r, own.code, own.text, own.retry)

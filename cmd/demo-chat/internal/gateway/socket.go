@@ -22,14 +22,14 @@ type socket struct {
 	g    *Gateway
 	slot *httpapi.Socket
 
-	// Of the goroutine that reads.
+	// Owned by the reader goroutine.
 	bucket  bucket
 	refused int
 
-	// Of the goroutine that works.
+	// Owned by the worker goroutine.
 	hubs map[string]*hub
 
-	// name is set before anybody else sees the socket.
+	// name is set before other goroutines can read it.
 	name string
 
 	mu     sync.Mutex
@@ -37,26 +37,26 @@ type socket struct {
 	claims token.Claims
 	heard  time.Time
 	tender *time.Timer
-	// queue are messages to write; writing says that a goroutine does.
+	// queue holds the outgoing messages. writing is set while the writer goroutine runs.
 	queue   [][]byte
 	bytes   int
 	writing bool
-	// ending: nothing is queued any more, and the connection closes with this when
-	// the queue is empty.
+	// ending is set when the socket is closing. New messages are then dropped, and the close frame follows the
+	// queued ones.
 	ending *ending
 	gone   bool
-	// work are requests; working says that a goroutine does them.
+	// work holds the pending requests. working is set while the worker goroutine runs.
 	work    []protocol.Request
 	working bool
 }
 
-// ending is how a connection closes.
+// ending is the content of a close frame.
 type ending struct {
 	code   websocket.StatusCode
 	reason string
 }
 
-// serve is the request for a WebSocket; it returns when that has ended.
+// serve handles a WebSocket request, and blocks until the connection closes.
 func (g *Gateway) serve(w http.ResponseWriter, r *http.Request) {
 	s := &socket{g: g, hubs: map[string]*hub{}, heard: time.Now()}
 	slot, err := g.node.Sockets().Add(s.leave, s.cut)
@@ -73,18 +73,18 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request) {
 	s.slot = slot
 	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{OriginPatterns: slices.Concat(g.cfg.Origins, g.cfg.Peers), CompressionMode: websocket.CompressionDisabled})
 	if err != nil {
-		return // Accept has answered
+		return // Accept has written the response
 	}
 	ws.SetReadLimit(protocol.MaxRequest)
 	if !g.open(s, ws) {
-		_ = ws.CloseNow() // the gateway has ended
+		_ = ws.CloseNow() // the gateway is closed
 		return
 	}
 	s.read()
 	s.close()
 }
 
-// open makes a socket one of the gateway's.
+// open registers a socket with the gateway.
 func (g *Gateway) open(s *socket, ws *websocket.Conn) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -97,11 +97,11 @@ func (g *Gateway) open(s *socket, ws *websocket.Conn) bool {
 	defer s.mu.Unlock()
 	s.ws = ws
 	s.tender = time.AfterFunc(g.cfg.HelloTimeout, s.tend)
-	s.write() // whoever told it to end before
+	s.write() // end may already have been called
 	return true
 }
 
-// close is the end of a socket: of its reader.
+// close cleans up after the reader has exited.
 func (s *socket) close() {
 	s.mu.Lock()
 	s.gone = true
@@ -126,8 +126,7 @@ func (s *socket) close() {
 	g.wg.Done()
 }
 
-// depart leaves all rooms. It belongs to the worker, or to whoever knows that
-// there is none.
+// depart leaves all rooms. It must be called by the worker, or while no worker is running.
 func (s *socket) depart() {
 	for _, h := range s.hubs {
 		h.leave(s)
@@ -135,12 +134,12 @@ func (s *socket) depart() {
 	clear(s.hubs)
 }
 
-// read takes messages until the connection has ended.
+// read handles messages until the connection closes.
 func (s *socket) read() {
 	for {
 		kind, data, err := s.ws.Read(s.g.ctx)
 		if err != nil {
-			return // closed, or too big, which the library has answered with 1009
+			return // closed, or the library has rejected an oversized message with code 1009
 		}
 		now := time.Now()
 		s.mu.Lock()
@@ -148,7 +147,7 @@ func (s *socket) read() {
 		ended := s.ending != nil
 		s.mu.Unlock()
 		if ended {
-			continue // the close frame is on its way
+			continue // the socket is closing
 		}
 		if kind != websocket.MessageText {
 			s.end(protocol.CloseBinary, "send text messages")
@@ -166,8 +165,7 @@ func (s *socket) read() {
 	}
 }
 
-// send queues a message. It never waits: a client that does not read is
-// disconnected when its queue is full.
+// send queues a message without blocking. If the queue is full, it disconnects the client.
 func (s *socket) send(message []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -177,7 +175,7 @@ func (s *socket) send(message []byte) {
 	c := &s.g.cfg
 	full := len(s.queue) >= c.QueueMessages || len(s.queue) > 0 && s.bytes+len(message) > c.QueueBytes
 	if all := s.g.counters.queued.Load(); all+int64(len(message)) > c.NodeQueueBytes && s.bytes > c.QueueBytes/8 {
-		full = true // the node's bound ends those that are far behind
+		full = true // at the node's limit, disconnect clients with long queues
 	}
 	if full {
 		s.g.counters.slow.Add(1)
@@ -192,15 +190,15 @@ func (s *socket) send(message []byte) {
 	s.write()
 }
 
-// drop empties the queue. mu is held.
+// drop empties the queue. s.mu must be held.
 func (s *socket) drop() {
 	s.g.counters.queued.Add(-int64(s.bytes))
 	s.queue, s.bytes = nil, 0
 }
 
-// end closes the connection, behind what is queued.
+// end closes the connection after the queued messages have been written.
 func (s *socket) end(code int, reason string) {
-	const longest = 120 // bytes that a close frame has room for
+	const longest = 120 // the reason must fit into a close frame
 	if len(reason) > longest {
 		reason = trimmed(reason, longest)
 	}
@@ -212,7 +210,7 @@ func (s *socket) end(code int, reason string) {
 	}
 }
 
-// trimmed cuts a text between two characters.
+// trimmed truncates text to at most n bytes, at a character boundary.
 func trimmed(text string, n int) string {
 	for n > 0 && !utf8.RuneStart(text[n]) {
 		n--
@@ -220,8 +218,7 @@ func trimmed(text string, n int) string {
 	return text[:n]
 }
 
-// write starts a goroutine that writes, if there is none and something to do. mu
-// is held.
+// write starts the writer goroutine if it is needed and not running. s.mu must be held.
 func (s *socket) write() {
 	if s.writing || s.ws == nil || len(s.queue) == 0 && s.ending == nil {
 		return
@@ -230,17 +227,17 @@ func (s *socket) write() {
 	s.g.wg.Go(s.writeAll)
 }
 
-// writeAll writes what is queued, and the end.
+// writeAll writes the queued messages, followed by any close frame.
 func (s *socket) writeAll() {
 	for {
 		s.mu.Lock()
 		if len(s.queue) == 0 || s.gone {
 			e := s.ending
-			s.writing = e != nil // it stays set: nothing comes after the end
+			s.writing = e != nil // stays set, so that nothing follows the close frame
 			gone := s.gone
 			s.mu.Unlock()
 			if e != nil && !gone {
-				_ = s.ws.Close(e.code, e.reason) // waits for the client's answer for 5 s
+				_ = s.ws.Close(e.code, e.reason) // waits up to 5 s for the client's close frame
 			}
 			return
 		}
@@ -257,20 +254,19 @@ func (s *socket) writeAll() {
 			s.bytes -= len(message)
 			s.g.counters.queued.Add(-int64(len(message)))
 		}
-		ending := s.ending != nil // counted, if it was for being slow
+		ending := s.ending != nil // if so, a slow client has already been counted
 		s.mu.Unlock()
 		if err != nil {
 			if late && !ending {
 				s.g.counters.slow.Add(1)
 			}
-			_ = s.ws.CloseNow() // the reader ends the rest
+			_ = s.ws.CloseNow() // the reader cleans up
 			return
 		}
 	}
 }
 
-// tend looks after a socket from time to time: it asks whether the client is still
-// there, and ends a socket whose token has expired or that is idle.
+// tend runs periodically. It pings the client, and closes the socket if it is idle or its token has expired.
 func (s *socket) tend() {
 	now := time.Now()
 	c := &s.g.cfg
@@ -301,7 +297,7 @@ func (s *socket) tend() {
 	s.again()
 }
 
-// again sets the time of the next look.
+// again schedules the next call of tend.
 func (s *socket) again() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -313,13 +309,13 @@ func (s *socket) again() {
 	s.tender.Reset(next)
 }
 
-// leave tells the client to connect again, to another node.
+// leave asks the client to reconnect to another node.
 func (s *socket) leave() {
 	s.send(protocol.Encode(protocol.ByeAnswer{Type: "bye", Reason: "restart", ReconnectWithin: s.g.cfg.ReconnectWithin.Milliseconds()}))
 	s.end(protocol.CloseRestart, "this node stops: connect again, to another one")
 }
 
-// cut ends the connection at once. It does not wait.
+// cut closes the connection immediately, without blocking.
 func (s *socket) cut() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,6 +1,5 @@
-// The connection to the chat: it joins, reconnects, resumes and resends. It knows
-// no page; view.js listens to its events. The protocol is in the project's
-// docs/reference/chat-protocol.md.
+// The chat client, which joins, reconnects, resumes and resends. It is independent of the page; view.js
+// listens to its events. See docs/reference/chat-protocol.md for the protocol.
 
 const backoffMin = 250, backoffMax = 10_000; // milliseconds
 const resendAfter = 1_000;
@@ -30,7 +29,7 @@ export class Chat extends EventTarget {
     this.node = "";
     this.attempt = 0;
     this.fresh = 0; // until when a second device of this name may be somebody else
-    this.bases = [location.origin]; // where the chat answers; the page's own first
+    this.bases = [location.origin]; // the chat's addresses, starting with the page's origin
     this.at = 0;
     this.session = JSON.parse(sessionStorage.getItem("session") ?? "null");
     addEventListener("online", () => this.retryNow());
@@ -107,7 +106,7 @@ export class Chat extends EventTarget {
     }
     const lost = this.node;
     if (e.code === 1006 || e.code === 1012) this.at = (this.at + 1) % this.bases.length;
-    // Full jitter: the clients of a node that is gone do not come back all at once.
+    // Full jitter spreads out the reconnections after a node fails.
     const most = e.code === 1012 && this.within ? this.within : Math.min(backoffMax, backoffMin * 2 ** this.attempt);
     this.attempt++;
     const wait = Math.max(30, Math.random() * most);

@@ -1,5 +1,5 @@
-// Package page is what people see of the chat: one page with its script and its
-// style, embedded, without a build step and without a request to anywhere else.
+// Package page serves the chat's web page. Its scripts and styles are embedded, and need no build step or
+// external resources.
 package page
 
 import (
@@ -11,8 +11,8 @@ import (
 //go:embed index.html chat.js view.js chat.css
 var files embed.FS
 
-// Routes adds the page to a server. It may talk to where it came from and to peers, the
-// same chat on other nodes.
+// Routes adds the page to m. The page may connect only to its own origin and to peers, which are the chat's
+// other nodes.
 func Routes(m *http.ServeMux, peers []string) {
 	connect := []string{"'self'"}
 	for _, p := range peers {
@@ -38,7 +38,7 @@ func file(policy, name, kind string) http.HandlerFunc {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
-		h.Set("Cache-Control", "no-cache") // two nodes may have two versions
+		h.Set("Cache-Control", "no-cache") // nodes may run different versions
 		_, _ = w.Write(body)               // the client has gone when this fails
 	}
 }

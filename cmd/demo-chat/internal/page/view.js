@@ -1,4 +1,4 @@
-// What people see. All text of others goes through textContent.
+// The chat's user interface. Text from other users is inserted only through textContent.
 import {Chat} from "./chat.js";
 
 const $ = id => document.getElementById(id);
@@ -261,7 +261,7 @@ function drawMembers() {
 chat.addEventListener("taken", () => notice(`${chat.name} is already here. If that is not you on another device, leave and join with another name.`));
 chat.addEventListener("members", e => { if (e.detail.room.id === current) { drawMembers(); drawLines(); } drawRooms(); });
 
-// Where there is no room for a column, people are a panel over the messages.
+// On narrow screens, the member list overlays the messages.
 function showPeople(open) {
   $("app").classList.toggle("with-people", open);
   $("people-toggle").setAttribute("aria-expanded", String(open));

@@ -6,23 +6,23 @@ import (
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/room"
 )
 
-// Close codes of a WebSocket. Those below 4000 are of RFC 6455 and its registry.
+// WebSocket close codes. Those below 4000 are defined by RFC 6455 and its registry.
 const (
 	CloseNormal     = 1000
 	CloseBinary     = 1003 // a binary message
 	CloseUTF8       = 1007 // a message that is not UTF-8
-	ClosePolicy     = 1008 // a message that no client of this protocol sends, or too many
+	ClosePolicy     = 1008 // a protocol violation, or too many messages
 	CloseTooBig     = 1009 // a message above MaxRequest
-	CloseRestart    = 1012 // the node stops: connect again, to another
-	CloseTryLater   = 1013 // the node has no room for this socket: connect again later
+	CloseRestart    = 1012 // the node is stopping: reconnect to another node
+	CloseTryLater   = 1013 // the node is at capacity: reconnect later
 	CloseToken      = 4001 // the token is forged or has expired: join again
-	CloseSlow       = 4002 // the client does not read what it is sent: connect again and resume
+	CloseSlow       = 4002 // the client reads too slowly: reconnect and resume
 	CloseFlood      = 4003 // far more requests than the rate allows
-	CloseIdle       = 4004 // nothing has come for too long
-	CloseOtherProto = 4005 // a protocol that this node does not speak
+	CloseIdle       = 4004 // the client has been idle for too long
+	CloseOtherProto = 4005 // an unsupported protocol version
 )
 
-// Codes of errors that do not end the connection, besides those of package room.
+// Codes of errors that leave the connection open. Package room defines additional ones.
 const (
 	CodeRate        = "rate-limited"
 	CodeBusy        = "busy"
@@ -32,7 +32,7 @@ const (
 	CodeReused      = "id-reused"
 )
 
-// Limits tell a client what it may do.
+// Limits describes the limits that apply to a client.
 type Limits struct {
 	Text  int `json:"text"`
 	Name  int `json:"name"`
@@ -40,21 +40,21 @@ type Limits struct {
 	Page  int `json:"page"`
 }
 
-// Member is a person in a room, with as many devices. Devices 0 means gone.
+// Member is a person in a room. Devices is 0 if the person has left.
 type Member struct {
 	Name    string `json:"name"`
 	Devices int    `json:"devices"`
 }
 
-// Gap are lines that joined does not carry: ask for them with history.
+// Gap is a range of lines that a JoinedAnswer omits. Clients can fetch them with a history request.
 type Gap struct {
 	From uint64 `json:"from"`
 	To   uint64 `json:"to"`
 }
 
-// Answers of a node. Type tells them apart.
+// Messages from a node to a client, distinguished by their Type field.
 type (
-	// WelcomeAnswer follows hello.
+	// WelcomeAnswer is the reply to hello.
 	WelcomeAnswer struct {
 		Type     string `json:"type"`
 		Name     string `json:"name"`
@@ -63,13 +63,12 @@ type (
 		Expires  int64  `json:"expires"`
 		Limits   Limits `json:"limits"`
 	}
-	// RenewedAnswer follows renew.
+	// RenewedAnswer is the reply to renew.
 	RenewedAnswer struct {
 		Type    string `json:"type"`
 		Expires int64  `json:"expires"`
 	}
-	// JoinedAnswer follows join. Lines follow the one that the client has without a
-	// hole, unless Gap says which do not.
+	// JoinedAnswer is the reply to join. Lines continues from the client's last line, unless Gap is set.
 	JoinedAnswer struct {
 		Type    string      `json:"type"`
 		Room    string      `json:"room"`
@@ -78,12 +77,12 @@ type (
 		Gap     *Gap        `json:"gap,omitempty"`
 		Members []Member    `json:"members"`
 	}
-	// LeftAnswer follows leave.
+	// LeftAnswer is the reply to leave.
 	LeftAnswer struct {
 		Type string `json:"type"`
 		Room string `json:"room"`
 	}
-	// SaidAnswer follows say: the line is in the history for good.
+	// SaidAnswer is the reply to say. It confirms that the line is stored durably.
 	SaidAnswer struct {
 		Type string `json:"type"`
 		Room string `json:"room"`
@@ -91,31 +90,31 @@ type (
 		Line uint64 `json:"line"`
 		At   int64  `json:"at"`
 	}
-	// LinesAnswer has new lines of a room.
+	// LinesAnswer delivers new lines of a room.
 	LinesAnswer struct {
 		Type  string      `json:"type"`
 		Room  string      `json:"room"`
 		Lines []room.Line `json:"lines"`
 	}
-	// HistoryAnswer follows history.
+	// HistoryAnswer is the reply to history.
 	HistoryAnswer struct {
 		Type  string      `json:"type"`
 		Room  string      `json:"room"`
 		Lines []room.Line `json:"lines"`
 	}
-	// TypingAnswer says that a person is typing.
+	// TypingAnswer reports who is typing.
 	TypingAnswer struct {
 		Type  string   `json:"type"`
 		Room  string   `json:"room"`
 		Names []string `json:"names"`
 	}
-	// PresenceAnswer says that a person joined or left, with the first or last device or another one.
+	// PresenceAnswer reports that a person has joined or left on any device.
 	PresenceAnswer struct {
 		Type    string   `json:"type"`
 		Room    string   `json:"room"`
 		Changes []Member `json:"changes"`
 	}
-	// ErrorAnswer follows a request that was refused. Re is its type.
+	// ErrorAnswer is the reply to a failed request. Re is the type of that request.
 	ErrorAnswer struct {
 		Type string `json:"type"`
 		Re   string `json:"re"`
@@ -123,19 +122,19 @@ type (
 		Text string `json:"text"`
 		Room string `json:"room,omitempty"`
 		ID   string `json:"id,omitempty"`
-		// Retry: the same request, with the same id, may succeed later.
+		// Retry reports whether the same request, with the same ID, may succeed later.
 		Retry bool `json:"retry"`
 	}
-	// ByeAnswer comes before the node closes the connection because it stops.
+	// ByeAnswer announces that the node is stopping and will close the connection.
 	ByeAnswer struct {
 		Type   string `json:"type"`
 		Reason string `json:"reason"`
-		// ReconnectWithin is a time in milliseconds: wait for a random part of it.
+		// ReconnectWithin is in milliseconds. The client should reconnect after a random delay up to this value.
 		ReconnectWithin int64 `json:"reconnectWithin"`
 	}
 )
 
-// Encode makes a message of an answer.
+// Encode encodes a message for a client.
 func Encode(answer any) []byte {
 	b, err := json.Marshal(answer)
 	if err != nil {

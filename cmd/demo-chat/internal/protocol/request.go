@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// Version of the protocol.
+	// Version is the protocol version.
 	Version = 1
-	// MaxRequest is the longest message of a client in bytes: a text of the largest
-	// size with every byte escaped, and the rest.
+	// MaxRequest is the maximum size of a client's message in bytes. It allows for the longest text with every
+	// byte escaped.
 	MaxRequest = 16 << 10
 )
 
@@ -34,28 +34,28 @@ const (
 	maxFields = 8
 )
 
-// Request is a message of a client.
+// Request is a message from a client.
 type Request struct {
 	Type string
-	// Token of hello and renew.
+	// Token is set for hello and renew.
 	Token string
-	// Protocol of hello, Version when it is not given.
+	// Protocol is set for hello. Defaults to Version.
 	Protocol uint64
-	// Room of all but hello and renew.
+	// Room is set for all types except hello and renew.
 	Room string
-	// ID and Text of say.
+	// ID and Text are set for say.
 	ID, Text string
-	// After of join: the last line that the client has; Resume says that it was given.
+	// After is the ID of the last line that a joining client has. Resume reports whether it was present.
 	After  uint64
 	Resume bool
-	// Before and Limit of history.
+	// Before and Limit are set for history.
 	Before, Limit uint64
-	// Half is an escape that is only half of a character, such as \ud83d, "" if there is
-	// none: a page that bounds a text may have cut an emoji in two.
+	// Half is an unpaired surrogate escape in the message, such as \ud83d, or "". A client can produce one by
+	// truncating text in the middle of an emoji.
 	Half string
 }
 
-// fieldsOf returns the fields that a type has, of which the first are needed.
+// fieldsOf returns the fields of a request type. The required fields come first, and needed is their number.
 func fieldsOf(kind string) (has []string, needed int) {
 	switch kind {
 	case Hello:
@@ -74,7 +74,7 @@ func fieldsOf(kind string) (has []string, needed int) {
 	return nil, 0
 }
 
-// MalformedError is a message that no client of this protocol sends.
+// MalformedError describes a message that violates the protocol.
 type MalformedError struct{ Text string }
 
 // Error implements error.
@@ -84,10 +84,10 @@ func malformed(format string, args ...any) error {
 	return &MalformedError{fmt.Sprintf(format, args...)}
 }
 
-// ErrUTF8: the message is not UTF-8.
+// ErrUTF8 is returned by Decode for a message that is not valid UTF-8.
 var ErrUTF8 = errors.New("the message is not valid UTF-8")
 
-// Decode reads a request. Errors are ErrUTF8 or a *MalformedError.
+// Decode parses a request. Any error is ErrUTF8 or a *MalformedError.
 func Decode(data []byte) (Request, error) {
 	if !utf8.Valid(data) {
 		return Request{}, ErrUTF8
@@ -140,7 +140,7 @@ func key(dec *json.Decoder) (string, error) {
 	return name, nil
 }
 
-// set takes the value of a field.
+// set assigns a value to the named field.
 func (r *Request) set(name string, value json.Token) error {
 	texts := map[string]*string{"type": &r.Type, "token": &r.Token, "room": &r.Room, "id": &r.ID, "text": &r.Text}
 	numbers := map[string]*uint64{"protocol": &r.Protocol, "after": &r.After, "before": &r.Before, "limit": &r.Limit}
@@ -160,7 +160,7 @@ func (r *Request) set(name string, value json.Token) error {
 	if !ok {
 		return malformed("field %q must be a whole number", name)
 	}
-	v, err := strconv.ParseUint(n.String(), 10, 53) // what a JavaScript client can hold
+	v, err := strconv.ParseUint(n.String(), 10, 53) // the range of exact integers in JavaScript
 	if err != nil {
 		return malformed("field %q must be a whole number from 0 to 2^53-1", name)
 	}

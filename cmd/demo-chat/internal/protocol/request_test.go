@@ -27,7 +27,7 @@ func TestRequestsAreRead(t *testing.T) {
 	}
 }
 
-// FuzzDecode checks that what is taken is one flat JSON object of known fields.
+// FuzzDecode checks that every accepted message is one flat JSON object with known fields.
 func FuzzDecode(f *testing.F) {
 	for _, seed := range []string{
 		`{"type":"hello","token":"t","protocol":1}`, `{"type":"join","room":"a","after":1}`, `{"type":"say","room":"a","id":"b","text":"c"}`,

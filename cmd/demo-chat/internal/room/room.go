@@ -11,51 +11,51 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Bounds of what people write and of what a room keeps in memory.
+// Limits on input and on a room's memory use.
 const (
-	// MaxRoom is the longest name of a room in bytes.
+	// MaxRoom is the maximum length of a room name in bytes.
 	MaxRoom = 64
-	// MaxName is the longest name of a person in bytes.
+	// MaxName is the maximum length of a person's name in bytes.
 	MaxName = 64
-	// MaxText is the longest text of a line in bytes.
+	// MaxText is the maximum length of a line's text in bytes.
 	MaxText = 2000
-	// MaxKey is the longest key of a line in bytes.
+	// MaxKey is the maximum length of a line's key in bytes.
 	MaxKey = 64
-	// WindowLines and WindowBytes bound the lines of a room that are in memory.
+	// WindowLines and WindowBytes limit the lines that a room keeps in memory.
 	WindowLines = 100
 	WindowBytes = 64 << 10
-	// PaceLines is how many lines one person may say in a room within Pace.
+	// PaceLines is the number of lines that one person may post to a room within Pace.
 	PaceLines = 30
 	Pace      = 10 * time.Second
 )
 
-// Refusals. Their codes are part of the protocol.
+// A room's rejections. Their codes are part of the protocol.
 var (
 	ErrRoom = sharding.Reject("bad-room")
 	ErrName = sharding.Reject("bad-name")
 	ErrText = sharding.Reject("bad-text")
 	ErrKey  = sharding.Reject("bad-key")
-	// ErrPace is the refusal of one who says more than PaceLines within Pace.
+	// ErrPace is returned if a person posts more than PaceLines lines within Pace.
 	ErrPace = sharding.Reject("too-fast")
 )
 
 // Line is a message in a room.
 type Line struct {
-	// ID is its place in the room's history, from 1.
+	// ID is the line's position in the room's history, starting at 1.
 	ID uint64 `json:"id"`
-	// Name of who said it.
+	// Name is the author's name.
 	Name string `json:"name"`
 	Text string `json:"text"`
-	// Key is the client's own.
+	// Key is the client's idempotency key.
 	Key string `json:"key"`
-	// At is when, in Unix milliseconds by the clock of the room's node.
+	// At is the time of posting in Unix milliseconds, according to the room's node.
 	At int64 `json:"at"`
 }
 
-// Size is what a line costs in memory, in bytes, about.
+// Size returns the line's approximate memory use in bytes.
 func (l Line) Size() int { return 80 + len(l.Name) + len(l.Text) + len(l.Key) }
 
-// Said is the one thing that happens in rooms.
+// Said records a posted line. It is a room's only event.
 type Said struct {
 	Name string `json:"name"`
 	Text string `json:"text"`
@@ -63,25 +63,25 @@ type Said struct {
 	At   int64  `json:"at"`
 }
 
-// Say asks for a line.
+// Say is the command that posts a line.
 type Say struct {
 	Name string `json:"name"`
 	Text string `json:"text"`
 	Key  string `json:"key"`
 }
 
-// Receipt is the answer: the line is in the history, for good.
+// Receipt is the reply to Say. It confirms that the line is stored durably.
 type Receipt struct {
 	ID uint64 `json:"id"`
 	At int64  `json:"at"`
 }
 
-// Since asks for the lines after one.
+// Since is a query for the lines that follow a given ID.
 type Since struct {
 	After uint64 `json:"after"`
 }
 
-// Page is the answer: those that are in memory.
+// Page is the reply to Since. It contains only lines that are in memory.
 type Page struct {
 	// Last is the id of the room's last line, 0 when it has none.
 	Last uint64 `json:"last"`
@@ -119,7 +119,7 @@ func (r Room) Apply(e Said) Room {
 	return r
 }
 
-// Say decides what comes of the request: one line, or a refusal.
+// Say returns the event for s, or a rejection.
 func (r Room) Say(s Say, now time.Time) ([]Said, error) {
 	if err := s.check(); err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func (r Room) Say(s Say, now time.Time) ([]Said, error) {
 		return nil, fmt.Errorf("%w: %d lines in %v, at most %d: wait, and send it with a new id", ErrPace, recent, Pace, PaceLines)
 	}
 	if n := len(r.Lines); n > 0 {
-		at = max(at, r.Lines[n-1].At) // clocks of two nodes may differ, time goes on
+		at = max(at, r.Lines[n-1].At) // keep times monotonic, although the nodes' clocks may differ
 	}
 	return []Said{{Name: s.Name, Text: s.Text, Key: s.Key, At: at}}, nil
 }
@@ -150,7 +150,7 @@ func (s Say) check() error {
 	return CheckKey(s.Key)
 }
 
-// Receipt answers the one whose line was the last.
+// Receipt returns the receipt for the latest line.
 func (r Room) Receipt() Receipt {
 	if len(r.Lines) == 0 {
 		return Receipt{}
@@ -159,7 +159,7 @@ func (r Room) Receipt() Receipt {
 	return Receipt{ID: l.ID, At: l.At}
 }
 
-// Since answers with the lines in memory that come after one.
+// Since returns the lines in memory that follow the requested ID.
 func (r Room) Since(q Since) (Page, error) {
 	p := Page{Last: r.Last, First: r.Last + 1}
 	if len(r.Lines) > 0 {
@@ -174,8 +174,8 @@ func (r Room) Since(q Since) (Page, error) {
 	return p, nil
 }
 
-// CheckRoom refuses what is not a name of a room: 1 to MaxRoom of a-z, 0-9, dot,
-// dash and underscore, beginning with a letter or digit.
+// CheckRoom validates a room name. It must have 1 to MaxRoom characters from a-z, 0-9, dot, dash and
+// underscore, and start with a letter or digit.
 func CheckRoom(id string) error {
 	ok := len(id) >= 1 && len(id) <= MaxRoom
 	for i := 0; ok && i < len(id); i++ {
@@ -188,8 +188,8 @@ func CheckRoom(id string) error {
 	return nil
 }
 
-// CheckName refuses what is not a name of a person: 1 to MaxName bytes of text that a
-// reader sees, without spaces at its ends.
+// CheckName validates a person's name. It must be 1 to MaxName bytes of visible text, without leading or
+// trailing spaces.
 func CheckName(name string) error {
 	if len(name) < 1 || len(name) > MaxName || !utf8.ValidString(name) || strings.TrimSpace(name) != name {
 		return fmt.Errorf("%w: %.80q: a name is 1 to %d bytes of text without spaces at its ends", ErrName, name, MaxName)
@@ -200,8 +200,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-// CheckText refuses a text that is empty, too long or has control characters
-// other than line breaks and tabs.
+// CheckText rejects text that is empty, is too long, or has control characters other than line breaks and
+// tabs.
 func CheckText(text string) error {
 	switch {
 	case len(text) > MaxText:
@@ -214,8 +214,7 @@ func CheckText(text string) error {
 	return nil
 }
 
-// CheckKey refuses what is not a key of a line: 1 to MaxKey printable ASCII
-// characters without spaces.
+// CheckKey validates a line's key. It must be 1 to MaxKey printable ASCII characters without spaces.
 func CheckKey(key string) error {
 	ok := len(key) >= 1 && len(key) <= MaxKey
 	for i := 0; ok && i < len(key); i++ {

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// say returns the room after a line, whose name is never too fast.
+// say posts a line without reaching the rate limit, and returns the new state.
 func say(t *testing.T, r room.Room, i int, text string) room.Room {
 	t.Helper()
 	events, err := r.Say(room.Say{Name: fmt.Sprint("p", i%50), Text: text, Key: fmt.Sprint(i)}, time.Unix(int64(i), 0))

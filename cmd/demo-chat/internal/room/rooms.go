@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	// shards of the type, small so that two small tasks have little to do.
+	// shards is low, to limit the overhead on a cluster of two small tasks.
 	shards = 100
-	// maxRooms and maxBytes bound the rooms that a node has in memory.
+	// maxRooms and maxBytes limit the rooms that a node keeps in memory.
 	maxRooms = 2000
 	maxBytes = 64 << 20
-	// MaxPage is the most lines that History returns.
+	// MaxPage is the maximum number of lines that History returns.
 	MaxPage = 200
 )
 
@@ -26,9 +26,8 @@ type Rooms struct {
 	since sharding.Method[Since, Page]
 }
 
-// NewRooms returns the type. said is called on the node of a room with lines that
-// have just become durable; at most once, and not at all when the node fails in
-// between.
+// NewRooms declares the entity type. said is called on the room's node after lines have been stored. It is
+// called at most once per line, and not at all if the node fails first.
 func NewRooms(said func(ctx context.Context, room string, lines []Line)) *Rooms {
 	t := persistence.NewType("room", Room.Apply)
 	t.Shards = shards
@@ -60,8 +59,7 @@ type Client struct {
 	Store journal.Streams
 }
 
-// Say adds a line to a room, once for each name and key. It tries again by itself
-// until ctx ends.
+// Say posts a line, once for each combination of name and key. It retries until ctx is done.
 func (c Client) Say(ctx context.Context, room string, s Say) (Receipt, error) {
 	if err := CheckRoom(room); err != nil {
 		return Receipt{}, err
@@ -72,7 +70,7 @@ func (c Client) Say(ctx context.Context, room string, s Say) (Receipt, error) {
 	return c.Rooms.say.Ask(sharding.CommandID(ctx, s.Key+" "+s.Name), c.Router, room, s) // no key has a space
 }
 
-// Since returns the lines after one that the room has in memory.
+// Since returns the lines in the room's memory that follow the given ID.
 func (c Client) Since(ctx context.Context, room string, after uint64) (Page, error) {
 	if err := CheckRoom(room); err != nil {
 		return Page{}, err
@@ -80,8 +78,7 @@ func (c Client) Since(ctx context.Context, room string, after uint64) (Page, err
 	return c.Rooms.since.Ask(ctx, c.Router, room, Since{After: after})
 }
 
-// History returns up to limit lines of which the last is before one, oldest
-// first, from the journal.
+// History reads up to limit lines that precede the given ID from the journal, oldest first.
 func (c Client) History(ctx context.Context, room string, before uint64, limit int) ([]Line, error) {
 	if err := CheckRoom(room); err != nil {
 		return nil, err

@@ -1,13 +1,11 @@
-// Package token makes and checks what a client shows to prove that it has
-// joined: a name and a time of expiry, with a signature by a secret that all
-// nodes share.
+// Package token creates and verifies the tokens that identify clients. A token contains a name and an expiry
+// time, signed with a secret that all nodes share.
 //
 //	token     = base64url(claims) "." base64url(HMAC-SHA256(secret, "chat-token-1." + claims))
 //	claims    = {"name":"anna","exp":1767225600}
 //
-// The first secret signs and each verifies, so that a secret can be replaced: add
-// the new one behind the old on all nodes, swap them, and remove the old one when
-// its tokens have expired.
+// Tokens are signed with the first secret and verified with all of them. To rotate a secret, append the new
+// one on all nodes, then swap the two, and remove the old one after its tokens have expired.
 package token
 
 import (
@@ -22,25 +20,25 @@ import (
 )
 
 const (
-	// MinSecret is the shortest secret in bytes.
+	// MinSecret is the minimum length of a secret in bytes.
 	MinSecret = 32
-	// MaxSecrets is the most secrets at a time.
+	// MaxSecrets is the maximum number of secrets.
 	MaxSecrets = 4
-	// MaxToken is the longest token in bytes.
+	// MaxToken is the maximum length of a token in bytes.
 	MaxToken = 1024
 
 	prefix = "chat-token-1."
 )
 
-// Errors of Verify.
+// Errors returned by Verify. In both cases, the client must join again.
 var (
-	// ErrForged: no secret has signed it. Join anew.
+	// ErrForged means that the token was not signed with any of the secrets.
 	ErrForged = errors.New("the token is not one of this chat: join again")
-	// ErrExpired: it was one. Join anew.
+	// ErrExpired means that the token is authentic but has expired.
 	ErrExpired = errors.New("the token has expired: join again")
 )
 
-// Claims are what a token says.
+// Claims is the content of a token.
 type Claims struct {
 	Name string `json:"name"`
 	// Exp is the time of expiry in Unix seconds.
@@ -50,10 +48,10 @@ type Claims struct {
 // Expires returns the time of expiry.
 func (c Claims) Expires() time.Time { return time.Unix(c.Exp, 0) }
 
-// Signer makes and checks tokens. It is safe for concurrent use.
+// Signer creates and verifies tokens. It is safe for concurrent use.
 type Signer struct{ secrets [][]byte }
 
-// New returns a signer. The first secret signs, all verify.
+// New returns a Signer that signs with the first secret and accepts all of them.
 func New(secrets ...string) (*Signer, error) {
 	if len(secrets) < 1 || len(secrets) > MaxSecrets {
 		return nil, fmt.Errorf("there are %d secrets for tokens: give 1 to %d", len(secrets), MaxSecrets)
@@ -85,9 +83,9 @@ func mac(secret, claims []byte) []byte {
 	return m.Sum(nil)
 }
 
-// Verify returns what a token says when it is signed and not expired.
+// Verify returns the claims of a token that is authentic and has not expired.
 func (s *Signer) Verify(token string, now time.Time) (Claims, error) {
-	if len(token) > MaxToken || strings.ContainsAny(token, "\r\n") { // base64 would pass over the ends of lines
+	if len(token) > MaxToken || strings.ContainsAny(token, "\r\n") { // the base64 decoder would ignore line breaks
 		return Claims{}, ErrForged
 	}
 	head, tail, ok := strings.Cut(token, ".")

@@ -434,14 +434,18 @@ Resources:
       RuntimePlatform: {CpuArchitecture: !Ref CpuArchitecture, OperatingSystemFamily: LINUX}
       ExecutionRoleArn: !GetAtt ExecutionRole.Arn
       TaskRoleArn: !GetAtt TaskRole.Arn
+      Volumes:
+        - {Name: tmp} # on the task's ephemeral storage
       ContainerDefinitions:
         - Name: bank
           Image: !Ref Image
           Essential: true
           User: "65532:65532"
           # The agent of ECS Exec needs a root that can be written to, and somebody who reaps what it starts. The bank needs neither, and
-          # its user may write to /data only.
+          # its user may write to /data and /tmp only.
           ReadonlyRootFilesystem: !If [WithExec, false, true]
+          MountPoints:
+            - {SourceVolume: tmp, ContainerPath: /tmp} # the image's VOLUME makes the user its owner
           LinuxParameters: {InitProcessEnabled: !If [WithExec, true, false]}
           # The longest that Fargate allows; the bank stops within 110 s.
           StopTimeout: 120

@@ -25,6 +25,7 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: bank}
       annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp # an emptyDir would otherwise prevent scaling down
         # These take effect only in a service mesh. Traffic between nodes bypasses the sidecar, so that its restarts do not partition
         # the cluster. A native sidecar starts before the node and stops after it, so that the node always reaches its store.
         traffic.sidecar.istio.io/excludeInboundPorts: "9002,25520"
@@ -95,9 +96,12 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: secrets, mountPath: /etc/bank, readOnly: true} # a subPath would never be updated
+            - {name: tmp, mountPath: /tmp} # for large uploads and os.CreateTemp
       volumes:
         - name: secrets
           secret: {secretName: bank, defaultMode: 0440}
+        - name: tmp
+          emptyDir: {sizeLimit: 1Gi} # a pod that exceeds the limit is evicted
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -147,7 +147,20 @@ func (t *instance) furnish(ctx context.Context) error {
 	if err := t.writeToken(ctx); err != nil {
 		return err
 	}
-	return t.writeSecrets(ctx)
+	return errors.Join(t.createEmptyDirs(), t.writeSecrets(ctx))
+}
+
+// createEmptyDirs creates the pod's emptyDir volumes. As in Kubernetes, every user can write to them, and
+// they survive a restart of the container. Their size limits are not enforced.
+func (t *instance) createEmptyDirs() error {
+	var err error
+	for _, v := range t.pod.Spec.Volumes {
+		if v.EmptyDir != nil {
+			dir := filepath.Join(t.dir, "volume-"+v.Name)
+			err = errors.Join(err, os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o777))
+		}
+	}
+	return err
 }
 
 // forward leads connections to the API server.

@@ -32,6 +32,7 @@ type pod struct {
 				SecretName string `json:"secretName"`
 			} `json:"secret"`
 			Projected *json.RawMessage `json:"projected"`
+			EmptyDir  *struct{}        `json:"emptyDir"`
 		} `json:"volumes"`
 	} `json:"spec"`
 }

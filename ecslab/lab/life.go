@@ -167,8 +167,12 @@ func (l *Lab) container(t *instance) task.Config {
 	}
 	maps.Copy(env, l.describe(t).Environment())
 	env["AWS_ENDPOINT_URL"] = "http://" + l.cfg.apiName()
+	var volumes []string
+	for _, m := range c.MountPoints {
+		volumes = append(volumes, m.ContainerPath)
+	}
 	return task.Config{
-		Name: t.task.ID, Image: l.images[t.revision.Image], Entrypoint: c.EntryPoint, Command: c.Command, User: c.User, Env: env,
+		Name: t.task.ID, Image: l.images[t.revision.Image], Entrypoint: c.EntryPoint, Command: c.Command, User: c.User, Env: env, Volumes: volumes,
 		ReadOnly: bool(c.ReadonlyRootFilesystem), Disk: l.cfg.Disk, Mounts: []string{storeDir()}, Log: filepath.Join(l.cfg.Logs, t.task.ID+".log"), Faults: l.Faults,
 	}
 }

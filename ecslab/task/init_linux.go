@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -27,6 +28,7 @@ type order struct {
 	Disk     int64    // bytes that may be written to the root
 	Mounts   []string // directories that are shared, at the same place
 	Binds    map[string]string
+	Volumes  []string
 	Resolver netip.Addr //
 	Hostname string     //
 	Hosts    string     // of /etc/hosts
@@ -79,7 +81,7 @@ func (o order) furnish() (string, error) {
 		return "", fmt.Errorf("mounting the disk: %w", err)
 	}
 	upper, root := filepath.Join(o.Work, "upper"), filepath.Join(o.Work, "root")
-	for _, d := range append([]string{"dev", "etc", "proc"}, o.Mounts...) {
+	for _, d := range slices.Concat([]string{"dev", "etc", "proc"}, o.Mounts, o.Volumes) {
 		if err := os.MkdirAll(filepath.Join(upper, d), 0o755); err != nil {
 			return "", err
 		}
@@ -112,6 +114,12 @@ func (o order) furnish() (string, error) {
 	}
 	if err := unix.Mount("proc", filepath.Join(root, "proc"), "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return "", fmt.Errorf("mounting proc: %w", err)
+	}
+	for _, v := range o.Volumes {
+		dir := filepath.Join(o.Work, "volumes", v)
+		if err := errors.Join(os.MkdirAll(dir, 0o755), os.Chown(dir, o.UID, o.GID), unix.Mount(dir, filepath.Join(root, v), "", unix.MS_BIND, "")); err != nil {
+			return "", fmt.Errorf("mounting the volume %s: %w", v, err)
+		}
 	}
 	for _, m := range o.Mounts {
 		if err := unix.Mount(m, filepath.Join(root, m), "", unix.MS_BIND, ""); err != nil {

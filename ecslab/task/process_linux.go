@@ -41,6 +41,9 @@ type Config struct {
 	Mounts []string
 	// Binds are files and directories of this machine, by where the task sees them.
 	Binds map[string]string
+	// Volumes are the paths of empty directories that belong to the task's user. They are writable even if
+	// ReadOnly is set, and count towards Disk.
+	Volumes []string
 	// Resolver of names. Defaults to the VPC's.
 	Resolver netip.Addr
 	// Scratch is a directory for mount points. Defaults to one of the VPC.
@@ -107,7 +110,7 @@ func (c Config) order(place *vpc.Task) (order, error) {
 	}
 	return order{
 		Root: c.Image.Root, Work: filepath.Join(c.Scratch, c.Name), Args: args, Env: env, UID: uid, GID: gid, ReadOnly: c.ReadOnly, Disk: c.Disk,
-		Mounts: c.Mounts, Binds: c.Binds, Resolver: c.Resolver, Hostname: host, Hosts: fmt.Sprintf("127.0.0.1 localhost\n%s %s\n", place.Addr, host),
+		Mounts: c.Mounts, Binds: c.Binds, Volumes: c.Volumes, Resolver: c.Resolver, Hostname: host, Hosts: fmt.Sprintf("127.0.0.1 localhost\n%s %s\n", place.Addr, host),
 	}, nil
 }
 

@@ -126,6 +126,16 @@ func TestATaskSeesItsImageOnly(t *testing.T) {
 	}
 }
 
+func TestVolumeOnReadOnlyRoot(t *testing.T) {
+	for want, volumes := range map[string][]string{"<nil>": {"/tmp"}, "open /tmp/file: read-only file system": nil} {
+		p, said := run(t, func(c *Config) { c.Volumes = volumes }, "look", "/tmp/file")
+		ended(t, p)
+		if text := said(); !strings.Contains(text, "writing /tmp/file: "+want) {
+			t.Errorf("volumes %q: got\n%s, want the result %s", volumes, text, want)
+		}
+	}
+}
+
 func TestAWritableRootIsTheTasksOwn(t *testing.T) {
 	p, said := run(t, func(c *Config) { c.ReadOnly, c.User = false, "0" }, "look", "/data/file")
 	ended(t, p)

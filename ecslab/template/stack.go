@@ -97,6 +97,7 @@ type Container struct {
 	HealthCheck            *HealthCheck
 	Environment            []struct{ Name, Value string }
 	Secrets                []struct{ Name, ValueFrom string }
+	MountPoints            []struct{ SourceVolume, ContainerPath string }
 	LinuxParameters        struct{ InitProcessEnabled truth }
 }
 

@@ -153,12 +153,20 @@ generated_image() (
 	cat >zone.go <<-'END'
 		package main
 
-		import "time"
+		import (
+			"os"
+			"time"
+		)
 
 		func init() {
 			if _, err := time.LoadLocation("Europe/Berlin"); err != nil {
 				panic(err)
 			}
+			dir, err := os.MkdirTemp("", "")
+			if err != nil {
+				panic(err)
+			}
+			os.Remove(dir)
 		}
 	END
 	go mod init example.com/visits

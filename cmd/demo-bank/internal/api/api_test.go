@@ -167,8 +167,10 @@ func newAPI(t *testing.T, f *fake) http.Handler {
 	t.Helper()
 	routes, err := New(Config{
 		Bank: f, Remittances: f, Version: "1.2.3", Commit: "abcdef", Node: func() string { return "node-1" },
-		Owner:    func(_, accountNo string) string { return map[string]string{"1": "node-1", "42": "node-2"}[accountNo] },
-		Tenant:   func(_ context.Context, name string) bool { return name == "tenant-a" || name == "tenant-b" },
+		Owner: func(_, accountNo string) string { return map[string]string{"1": "node-1", "42": "node-2"}[accountNo] },
+		Tenant: func(_ context.Context, name string) bool {
+			return name == "tenant-a" || name == "tenant-b" || name == "a%b"
+		},
 		Operator: func(r *http.Request) bool { return r.Header.Get("Authorization") == "Bearer operator" },
 		Peers:    []string{"http://127.0.0.1:9101", "http://127.0.0.1:9201"},
 	})
@@ -509,5 +511,16 @@ func TestNewRefusesAnIncompleteConfiguration(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q in it", err, want)
 		}
+	}
+}
+
+// The Mux escapes a percent sign in a tenant, but the IDs of stored accounts do not.
+func TestTenantWithPercentSign(t *testing.T) {
+	f := newFake()
+	if _, err := f.Deposit(t.Context(), "a%b", "1", "k", 5); err != nil {
+		t.Fatal(err)
+	}
+	if _, body := send(t, newAPI(t, f), "GET", "/accounts/1", "", TenantHeader+": a%b"); !strings.Contains(body, `"balance":5,`) {
+		t.Errorf("got %s, want a balance of 5", body)
 	}
 }

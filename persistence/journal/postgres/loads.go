@@ -56,6 +56,9 @@ type loader struct {
 	mu    sync.Mutex
 	busy  int // lanes
 	queue []*load
+	// gathered is closed when the queue reaches the length expected; see gather.
+	gathered chan struct{}
+	expected int
 	// closed prevents new goroutines.
 	closed bool
 }
@@ -97,7 +100,10 @@ func (l *loader) read(ctx context.Context, st journal.Stream, after int64, alone
 	waiting, cancel := context.WithTimeout(ctx, l.store.cfg.Timeout+answerMargin)
 	defer cancel()
 	job := &load{stream: st, after: after, canceled: waiting.Done(), done: make(chan struct{})}
-	l.queue = append(l.queue, job)
+	if l.queue = append(l.queue, job); len(l.queue) == l.expected {
+		l.expected = 0
+		close(l.gathered)
+	}
 	l.mu.Unlock()
 	defer time.AfterFunc(loadPatience, func() { l.openLane(ctx, job) }).Stop()
 	select {
@@ -139,9 +145,30 @@ func (l *loader) openLane(ctx context.Context, job *load) {
 func (l *loader) drain(ctx context.Context) {
 	l.draining.Go(func() {
 		for group := l.next(); len(group) > 0; group = l.next() {
+			started := time.Now()
 			l.readGroup(context.WithoutCancel(ctx), group)
+			l.gather(len(group), stagger-time.Since(started))
 		}
 	})
+}
+
+// gather waits up to d for the next group to grow, because a statement costs both sides more than the stream that it
+// reads. It waits only until the queue is as long as if the callers that were just served had all returned, so
+// callers that load one entity after another are not delayed.
+func (l *loader) gather(served int, d time.Duration) {
+	l.mu.Lock()
+	n := min(served+len(l.queue), enough)
+	if d <= 0 || n == 1 || len(l.queue) >= n || l.busy > 1 {
+		l.mu.Unlock()
+		return
+	}
+	gathered := make(chan struct{})
+	l.expected, l.gathered = n, gathered
+	l.mu.Unlock()
+	select {
+	case <-gathered:
+	case <-time.After(d):
+	}
 }
 
 // next removes a group from the queue. If there is none, it frees the caller's lane.

@@ -44,6 +44,8 @@ const (
 //
 // The zero value is ready for use, and it is safe for concurrent use.
 type Gate struct {
+	memory Memory
+
 	mu            sync.Mutex
 	limit, active int
 	// backlogged has the flows in which operations are waiting.

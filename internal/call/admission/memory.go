@@ -1,0 +1,73 @@
+package admission
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+)
+
+// ErrMemory is the cause of a rejection at the level [Rejecting].
+var ErrMemory = errors.New("the node is short of memory")
+
+// Pressure describes how short of memory a node is. The levels are ordered.
+type Pressure int32
+
+const (
+	// NoPressure means that the node has enough memory, or no limit.
+	NoPressure Pressure = iota
+	// Evicting means that idle entities and waiting workflows should leave memory.
+	Evicting
+	// Rejecting means that eviction is not sufficient, so new work must not enter memory.
+	Rejecting
+)
+
+// Memory publishes the memory pressure of a node. The zero value reports [NoPressure].
+// It is safe for concurrent use.
+type Memory struct {
+	level atomic.Int32
+
+	mu               sync.Mutex
+	measured, forced Pressure
+	changed          chan struct{}
+}
+
+// Memory returns the memory pressure of the gate's node.
+func (g *Gate) Memory() *Memory { return &g.memory }
+
+// Pressure returns the current level.
+func (m *Memory) Pressure() Pressure { return Pressure(m.level.Load()) }
+
+// Watch returns the current level, and a channel that is closed when the level changes.
+func (m *Memory) Watch() (Pressure, <-chan struct{}) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.changed == nil {
+		m.changed = make(chan struct{})
+	}
+	return m.Pressure(), m.changed
+}
+
+// Set records the level that the node has measured.
+func (m *Memory) Set(p Pressure) { m.update(&m.measured, p) }
+
+// Force sets a minimum level for a test. While it is above [NoPressure], the node evicts all the
+// entities that it may.
+func (m *Memory) Force(p Pressure) { m.update(&m.forced, p) }
+
+// Forced reports whether a minimum level is set.
+func (m *Memory) Forced() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.forced > NoPressure
+}
+
+func (m *Memory) update(field *Pressure, p Pressure) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	*field = p
+	level := int32(max(m.measured, m.forced))
+	if m.level.Swap(level) != level && m.changed != nil {
+		close(m.changed)
+		m.changed = nil
+	}
+}

@@ -191,7 +191,7 @@ func (r *replay) save(ctx context.Context) error {
 	case ok:
 		return fenced
 	case err == nil:
-		r.snapSeq, r.bytes = r.Seq, 0
+		r.snapSeq, r.bytes, r.stateBytes = r.Seq, 0, len(snap.Payload)
 	default:
 		b.snapshotFailed(ctx, r.claim, r.ID, err)
 	}

@@ -41,7 +41,7 @@ func (e *entity) Resume(ctx context.Context, a *sharding.Activation, b []byte) (
 	if err != nil || t.version != uint64(e.b.snapshotVer) {
 		return false, nil //nolint:nilerr // it is of no use
 	}
-	l := loaded{snapSeq: t.snapSeq, bytes: int(t.bytes)}
+	l := loaded{snapSeq: t.snapSeq, bytes: int(t.bytes), stateBytes: len(t.state)}
 	l.ID, l.Seq = a.ID, t.seq
 	if l.State, err = e.b.decode(e.b.codec, t.state); err != nil {
 		return false, nil //nolint:nilerr // the same

@@ -2,7 +2,6 @@ package persistence
 
 import (
 	"context"
-	"math"
 
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -100,7 +99,8 @@ func (e *entity) advance(w *preparedWrite, next Result[any], begins beginning) {
 	if begins == erasedHistory {
 		e.recent = nil
 	}
-	e.state, e.seq, e.bytes, e.due, e.assumedNew = next.State, next.Seq, uint32(min(w.bytes, math.MaxUint32)), w.due, false
+	e.stateBytes = saturated(e.stateBytesAfter(w, next.Seq, anew))
+	e.state, e.seq, e.bytes, e.due, e.assumedNew = next.State, next.Seq, saturated(w.bytes), w.due, false
 	if e.snapSeq == e.seq {
 		e.bytes = 0
 	}

@@ -41,7 +41,7 @@ func newKind(r *region) (*actor.Kind[*call], error) {
 // spawn makes the entity's actor. The slot's lock is held.
 func (h *host) spawn(id string) (*entity, error) {
 	region := h.slot.region
-	e := &entity{host: h, id: id, size: uint32(entityBytes + len(id))}
+	e := &entity{host: h, id: id}
 	ref, err := region.kind.Spawn(e)
 	if err != nil {
 		return nil, fmt.Errorf("spawn entity: %w", err)

@@ -11,7 +11,10 @@ import (
 
 // Passivation limits the entities of one type that a node keeps in memory, across all
 // its shards. The zero value sets no limit, so entities are evicted only after being
-// idle for PassivateAfter.
+// idle for PassivateAfter, or when the node is short of memory.
+//
+// Memory pressure evicts only idle durable entities that have no timers. It does not affect a
+// type that sets None or Remember, or that has neither a limit nor an idle time.
 //
 // Limits apply in addition to PassivateAfter. To use only the limits, set
 // PassivateAfter to a negative value.
@@ -20,7 +23,7 @@ import (
 //
 //   - An entity is always allowed to start, even if the limit has been reached.
 //   - Eviction takes time, and at most 64 entities are evicted concurrently.
-//   - Entities with queued calls are never evicted.
+//   - Entities with queued calls, and those that are [Busy], are never evicted.
 type Passivation struct {
 	// None disables automatic passivation. An entity is then evicted only on request
 	// ([Passivate], [ErrStop]), after a failure, or when its shard moves. All other fields
@@ -32,8 +35,9 @@ type Passivation struct {
 	//
 	// An entity's size is estimated as 500 bytes, plus the length of its ID, plus the size
 	// of its state's Go type. If the state implements [Sized], the result of its Size
-	// method is added. Actual heap use may be higher, so set MaxBytes well below the
-	// node's memory.
+	// method is added. For other durable states that contain strings, slices, maps or
+	// pointers, the encoded length of the state is added, or that of its snapshot and later
+	// events. Actual heap use may be higher, so set MaxBytes well below the node's memory.
 	MaxBytes int64
 	// Order selects which entities are evicted first when a limit is exceeded. The default
 	// is passivation.LRU. Use SegmentedLRU to keep a scan over many entities from evicting

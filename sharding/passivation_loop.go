@@ -3,7 +3,6 @@ package sharding
 import (
 	"context"
 	"hash/maphash"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -48,10 +47,20 @@ type keeper struct {
 	seed    maphash.Seed
 	// warnedOfTimer is set once a canceled timer has been logged.
 	warnedOfTimer atomic.Bool
+	// bytes is the estimated size of the entities in memory.
+	bytes atomic.Int64
+	// shedBytes is the size of the entities that memory pressure has evicted in the current round.
+	shedBytes atomic.Int64
 
 	// mu is locked after a slot's lock, never before one.
 	mu     sync.Mutex
 	policy *passivation.Policy[*entity]
+	// postponed has the entities that could not be passivated. They return to the policy at the next tick.
+	postponed []*entity
+	// toShed is the number of entities that remain to be evicted because of memory pressure.
+	toShed int
+	// recent is nil until memory pressure has evicted an entity.
+	recent *recentEvictions
 }
 
 func newKeeper(r *region) *keeper {
@@ -87,7 +96,13 @@ func (k *keeper) now() passivation.Tick { return passivation.Tick(k.clock.Load()
 func (k *keeper) add(e *entity) {
 	e.used.Store(k.clock.Load())
 	k.mu.Lock()
-	k.policy.Add(e, e.size, k.now())
+	size := uint32(entityBytes + len(e.id))
+	e.size.Store(size)
+	k.bytes.Add(int64(size))
+	k.policy.Add(e, size, k.now())
+	if k.recent != nil {
+		k.region.stats.reloaded.Add(k.recent.reloads(e.Hash(), time.Since(k.region.set.began)))
+	}
 	over := k.policy.Over() != passivation.Rest
 	k.mu.Unlock()
 	if over {
@@ -98,6 +113,7 @@ func (k *keeper) add(e *entity) {
 func (k *keeper) remove(e *entity) {
 	k.mu.Lock()
 	k.policy.Remove(e)
+	k.bytes.Add(-int64(e.size.Swap(0)))
 	k.mu.Unlock()
 }
 
@@ -107,18 +123,31 @@ func (k *keeper) touch(e *entity) {
 	k.mu.Unlock()
 }
 
-// resize tells the policy the size of an entity. It is called by the entity's goroutine.
-func (k *keeper) resize(e *entity, size uint32) {
-	if e.size == size {
-		return
-	}
+// postpone keeps an entity that must stay out of the policy, which could otherwise choose it again
+// immediately. why is the reason for which it was chosen.
+func (k *keeper) postpone(e *entity, why passivation.Verdict) {
 	k.mu.Lock()
-	e.size = size
-	k.policy.Resize(e, size)
-	over := k.policy.Over() != passivation.Rest
-	k.mu.Unlock()
-	if over {
+	defer k.mu.Unlock()
+	k.postponed = append(k.postponed, e)
+	if why == passivation.Pressure { // another entity takes its place
+		k.toShed++
 		k.bell.Ring()
+	}
+}
+
+// recallPostponed returns the postponed entities to the policy.
+func (k *keeper) recallPostponed() {
+	k.mu.Lock()
+	postponed := k.postponed
+	k.postponed = nil
+	k.mu.Unlock()
+	for _, e := range postponed {
+		s := e.host.slot
+		s.mu.Lock()
+		if e.host.entities[e.id] == e && !e.passivating {
+			k.touch(e)
+		}
+		s.unlock()
 	}
 }
 
@@ -166,6 +195,7 @@ func (k *keeper) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			k.recallPostponed()
 			k.clock.Store(uint32(time.Since(k.region.set.began) / k.tick))
 			for i := range k.region.slots {
 				k.region.slots[i].tick()
@@ -195,17 +225,15 @@ func (s *slot) tick() {
 func (k *keeper) sweep() (busy bool) {
 	tries := 0
 	for k.leaving.Load() < maxLeaving {
-		k.mu.Lock()
-		e, why := k.policy.Next(k.now())
-		k.mu.Unlock()
+		e, why := k.next()
 		switch why {
 		case passivation.Rest:
 			return false
 		case passivation.Again:
 			continue
-		case passivation.Idle, passivation.TooMany, passivation.TooLarge:
+		case passivation.Idle, passivation.TooMany, passivation.TooLarge, passivation.Pressure:
 		}
-		if e.dismiss(why) {
+		if e.dismiss(why) || why == passivation.Pressure { // toShed limits those attempts
 			continue
 		}
 		if tries++; tries == maxBusy {
@@ -256,40 +284,4 @@ func (e *entity) endPassivating() {
 	if k.leaving.Add(-1) == maxLeaving/2 {
 		k.bell.Ring()
 	}
-}
-
-// Sized is implemented by states and behaviors that can estimate their memory use for
-// [Passivation].MaxBytes.
-type Sized interface {
-	// Size returns the approximate number of bytes in the state's maps, slices and strings.
-	// It is called on the entity's goroutine after the start and after every call, so it
-	// should be fast.
-	Size() int
-}
-
-// measure reports the entity's size to the keeper. It runs on the entity's goroutine, after user code
-// that may have changed the size.
-func (e *entity) measure() {
-	k := e.host.slot.region.keeper
-	if k.rules.MaxBytes == 0 {
-		return
-	}
-	size := entityBytes + len(e.id)
-	if sized, ok := e.behavior.(Sized); ok {
-		size += max(0, e.sizeOf(sized))
-	}
-	k.resize(e, uint32(min(size, math.MaxUint32)))
-}
-
-// sizeOf calls Size. A panic is logged and counts as 0.
-func (e *entity) sizeOf(sized Sized) (n int) {
-	done := false
-	defer func() {
-		if !done {
-			_ = e.panicked("size", recover())
-		}
-	}()
-	n = sized.Size()
-	done = true
-	return n
 }

@@ -34,6 +34,8 @@ const (
 //	release     reports stopped shards to the leader
 //	keeper      passivates the entities of one type
 //	residents   starts residents
+//	memory      evicts durable entities when memory is short
+//	collector   runs the garbage collections that show the effect
 //	stuck       reports stuck entities
 //	background  runs a type's Definition.Background
 //
@@ -61,6 +63,10 @@ func (r *Regions) Run(ctx context.Context) error {
 	guarded("release", func() { r.release(inner) })
 	guarded("residents", func() { r.runResidents(scope.With(inner, scope.Program())) })
 	guarded("stuck", func() { r.watchStuck(inner) })
+	if r.memory.Memory != nil {
+		guarded("memory", func() { r.watchMemory(inner) })
+		guarded("collector", func() { r.collectGarbage(inner) })
+	}
 	for _, region := range r.regions {
 		if region.def.Proxy {
 			continue

@@ -13,7 +13,7 @@ type counters struct {
 	running, entities, buffered                                 atomic.Int64
 	refusals, resent, lostTells, overloads, started, passivated atomic.Uint64
 	dropped, transferred, adopted, untransferred, evicted       atomic.Uint64
-	otherTenant                                                 atomic.Uint64
+	otherTenant, shed, reloaded                                 atomic.Uint64
 	// served counts shards, not entities.
 	served atomic.Uint64
 }
@@ -34,11 +34,14 @@ type TypeStats struct {
 	//
 	//   - Started counts the times that an entity was loaded into memory.
 	//   - Passivated counts entities that were removed because they were idle, called
-	//     [Passivate], or exceeded a [Passivation] limit.
+	//     [Passivate], or exceeded a [Passivation] limit or the node's memory.
 	//   - Evicted is the part of Passivated that was caused by a limit.
 	Started, Passivated, Evicted uint64
-	// Bytes is the total size of the entities, excluding those being evicted. It is tracked
-	// only if the type has a size limit.
+	// Shed is the part of Evicted that was caused by memory pressure.
+	Shed uint64
+	// Reloaded estimates how many of the entities in Shed were needed again within a minute.
+	Reloaded uint64
+	// Bytes is the estimated size of the entities in memory; see [Passivation].MaxBytes.
 	Bytes int64
 	// Refused counts calls that an owner returned without running them.
 	Refused uint64
@@ -70,16 +73,11 @@ func (r *Regions) Stats() map[string]TypeStats {
 	out := make(map[string]TypeStats, len(r.regions))
 	for name, region := range r.regions {
 		c := &region.stats
-		var bytes int64
-		if region.keeper.rules.MaxBytes > 0 {
-			region.keeper.mu.Lock()
-			bytes = region.keeper.policy.Bytes()
-			region.keeper.mu.Unlock()
-		}
 		out[name] = TypeStats{
 			Type: name, Shards: len(region.slots),
 			Running: int(c.running.Load()), Entities: int(c.entities.Load()), Buffered: int(c.buffered.Load()),
-			Started: c.started.Load(), Passivated: c.passivated.Load(), Evicted: c.evicted.Load(), Bytes: bytes, Refused: c.refusals.Load(), Resent: c.resent.Load(),
+			Started: c.started.Load(), Passivated: c.passivated.Load(), Evicted: c.evicted.Load(), Shed: c.shed.Load(), Reloaded: c.reloaded.Load(),
+			Bytes: region.keeper.bytes.Load(), Refused: c.refusals.Load(), Resent: c.resent.Load(),
 			LostTells: c.lostTells.Load(), OtherTenantTells: c.otherTenant.Load(), Overloads: c.overloads.Load(), Dropped: c.dropped.Load(),
 			Transferred: c.transferred.Load(), Untransferred: c.untransferred.Load(), Adopted: c.adopted.Load(),
 			Asks: region.asks.snapshot(),

@@ -54,7 +54,8 @@ type timer struct {
 //
 // An idle entity stays in memory until the timer has fired once. This does not apply to a
 // timer that another timer's call has started, and the calls of timers do not reset the idle
-// time. Periodic work therefore does not prevent passivation.
+// time. Periodic work therefore does not prevent passivation. Memory pressure never evicts an
+// entity that has a timer.
 //
 // Timers are not durable. They are canceled when the entity is passivated, is evicted
 // after a failure, or moves. If automatic passivation cancels a timer that has never fired,
@@ -146,9 +147,11 @@ func (e *entity) stopTimers() {
 	x.timers = nil
 }
 
-// awaitsTimer reports whether a timer keeps the idle entity in memory. The slot's lock must be held.
-func (e *entity) awaitsTimer() bool {
-	return e.findTimer(func(t *timer) bool { return t.startedBy == "" }) != nil
+// keptByTimer reports whether a timer prevents passivation for the given reason. The slot's lock must be held.
+func (e *entity) keptByTimer(why passivation.Verdict) bool {
+	return e.findTimer(func(t *timer) bool {
+		return why == passivation.Pressure || why == passivation.Idle && t.startedBy == ""
+	}) != nil
 }
 
 // findTimer returns a matching timer, or nil. The slot's lock must be held.

@@ -152,6 +152,30 @@ func (p *Policy[T]) Next(now Tick) (x T, why Verdict) {
 	return x, why
 }
 
+// Shed is like Next, but returns the item that is next in line even if no rule requires its eviction.
+// It returns Rest only if the policy is empty.
+func (p *Policy[T]) Shed(now Tick) (x T, why Verdict) {
+	var none T
+	if p.n == 0 {
+		return none, Rest
+	}
+	if p.rules.Bounded() {
+		x = p.victim()
+	}
+	for at, wheel := p.at, Tick(len(p.lists)-1); x == none; at++ {
+		i := 1 + uint8(at%wheel)
+		if x = p.lists[i].cold; x != none && int32(x.LastUsed()+p.rules.Idle+1-at) > 0 {
+			// The item has been used since it was added to this list.
+			p.lists[i].remove(x)
+			if p.addToWheel(x, now); x.Links().list != i {
+				return none, Again
+			}
+		}
+	}
+	p.Remove(x)
+	return x, Pressure
+}
+
 // count updates the sums for an item that is added (1) or removed (-1).
 func (p *Policy[T]) count(x T, sign int) {
 	p.n += sign

@@ -94,6 +94,8 @@ const (
 	TooMany
 	// TooLarge means that the total size exceeds Rules.MaxBytes.
 	TooLarge
+	// Pressure means that the caller has asked for an item with [Policy.Shed].
+	Pressure
 )
 
 // String returns the name of the verdict.
@@ -109,6 +111,8 @@ func (v Verdict) String() string {
 		return "too-many"
 	case TooLarge:
 		return "too-large"
+	case Pressure:
+		return "pressure"
 	}
 	return fmt.Sprintf("verdict %d", uint8(v))
 }

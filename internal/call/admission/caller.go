@@ -3,6 +3,9 @@ package admission
 import (
 	"context"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/call/scope"
+	"github.com/holdfast-go/holdfast/internal/call/tenant"
 )
 
 // TellPatience is how long an accepted tell may wait.
@@ -12,6 +15,8 @@ const TellPatience = 5 * time.Minute
 type Caller struct {
 	// Deadline is when the caller stops waiting. It may be zero.
 	Deadline time.Time
+	// Tenant is the result of [TenantOf] for the call.
+	Tenant string
 	// Waited is the time that the call has already spent in its entity's mailbox.
 	Waited time.Duration
 	// Started is set for work that is part of a call that has already had effects,
@@ -46,5 +51,8 @@ func CallerOf(ctx context.Context) Caller {
 		return c
 	}
 	deadline, _ := ctx.Deadline()
-	return Caller{Deadline: deadline, Done: ctx.Done(), Left: func() bool { return ctx.Err() != nil }}
+	return Caller{Deadline: deadline, Tenant: TenantOf(scope.From(ctx).Access().Tenant()), Done: ctx.Done(), Left: func() bool { return ctx.Err() != nil }}
 }
+
+// TenantOf returns the key under which [Shares] counts the calls of a scope.
+func TenantOf(s tenant.Scope) string { return string(tenant.Owner(string(s))) }

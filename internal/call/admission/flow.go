@@ -18,6 +18,9 @@ var (
 // maxQueued limits the memory of the operations that wait in a Flow.
 const maxQueued = 50_000
 
+// maxFavored limits the operations in the line favored, which may exceed maxQueued.
+const maxFavored = 1000
+
 // hurryShare is the inverse of the share of its timeout after which an operation is in a hurry.
 const hurryShare = 20
 
@@ -32,8 +35,9 @@ type Flow struct {
 	// The remaining fields are guarded by the gate's lock.
 
 	active int
-	// started has the waiters with Caller.Started or Caller.Invested, and fresh has the others.
-	started, fresh line
+	// favored has the waiters of tenants with a small share of an overloaded store. Of the others, started has
+	// those with Caller.Started or Caller.Invested, and fresh has the rest.
+	favored, started, fresh line
 	// hurried is the number of waiters that are in a hurry.
 	hurried int
 	// passed is set if the last operation to leave the queue was in the line started.
@@ -57,6 +61,14 @@ type line struct{ list.List }
 func (l *line) head() *waiter {
 	w, _ := l.Front().Value.(*waiter)
 	return w
+}
+
+// earliest returns when the first waiter entered, or t if that is earlier or the line is empty.
+func (l *line) earliest(t time.Time) time.Time {
+	if l.Len() > 0 && l.head().entered.Before(t) {
+		return l.head().entered
+	}
+	return t
 }
 
 type waiter struct {
@@ -92,25 +104,30 @@ func (f *Flow) Check(caller func() Caller) error {
 	if f.waiting() == 0 {
 		return nil
 	}
-	if f.waiting() >= maxQueued {
-		return f.rejected(time.Now())
-	}
-	if !f.policy.Watching() {
+	if f.waiting() < maxQueued && !f.policy.Watching() {
 		return nil
 	}
 	now, c := time.Now(), caller()
-	oldest := now
-	if f.started.Len() > 0 {
-		oldest = f.started.head().entered
+	if f.favors(&c, now) {
+		return nil
 	}
-	if f.fresh.Len() > 0 && !c.Invested && f.fresh.head().entered.Before(oldest) {
-		oldest = f.fresh.head().entered
+	if f.waiting() >= maxQueued {
+		return f.rejected(now)
+	}
+	oldest := f.started.earliest(f.favored.earliest(now))
+	if !c.Invested {
+		oldest = f.fresh.earliest(oldest)
 	}
 	if !c.Started && !f.policy.Admit(now, c.call(now), oldest) {
 		f.gate.failed = f
 		return f.rejected(now)
 	}
 	return nil
+}
+
+// favors reports whether an operation of c may join the line favored.
+func (f *Flow) favors(c *Caller, now time.Time) bool {
+	return f.favored.Len() < maxFavored && now.Sub(f.favored.earliest(now)) <= maxWait/2 && f.gate.favors(c, now)
 }
 
 // rejected records a rejection, and returns ErrOverloaded.
@@ -135,7 +152,9 @@ func (f *Flow) Enter(patience time.Duration, caller func() Caller) (Ticket, erro
 	}
 	w := &waiter{Caller: caller(), entered: now, done: make(chan struct{})}
 	l := &f.fresh
-	if w.Started || w.Invested {
+	if f.favors(&w.Caller, now) {
+		l = &f.favored
+	} else if w.Started || w.Invested {
 		l = &f.started
 	}
 	if f.waiting() == 0 {
@@ -242,8 +261,11 @@ func (f *Flow) Leave(t Ticket, completed bool) {
 }
 
 // next returns the operation whose turn it is. Started work has priority, but until the store is
-// overloaded, it takes turns with new work that is in a hurry.
+// overloaded, it takes turns with new work that is in a hurry. It always takes turns with favored tenants.
 func (f *Flow) next(now time.Time) *waiter {
+	if f.favored.Len() > 0 && (f.passed || f.started.Len() == 0) {
+		return f.favored.head()
+	}
 	if f.started.Len() == 0 {
 		return f.fresh.head()
 	}
@@ -279,6 +301,9 @@ func (f *Flow) serve(now time.Time) {
 		w.err, g.failed = f.rejected(now), f
 		return
 	}
+	if f.policy.Watching() || g.overloaded(now) {
+		g.shares.Add(now, w.Tenant)
+	}
 	if w.ticket = g.issue(f, now); !lost {
 		w.ticket.waiter = w
 	}
@@ -287,7 +312,7 @@ func (f *Flow) serve(now time.Time) {
 // longestWait returns how long the first operations have waited. A tell does not count,
 // because no caller is waiting for it.
 func (f *Flow) longestWait(now time.Time) (longest time.Duration) {
-	for _, l := range [...]*line{&f.started, &f.fresh} {
+	for _, l := range [...]*line{&f.favored, &f.started, &f.fresh} {
 		if l.Len() > 0 && !l.head().Patient {
 			longest = max(longest, now.Sub(l.head().entered))
 		}
@@ -295,4 +320,4 @@ func (f *Flow) longestWait(now time.Time) (longest time.Duration) {
 	return longest
 }
 
-func (f *Flow) waiting() int { return f.started.Len() + f.fresh.Len() }
+func (f *Flow) waiting() int { return f.favored.Len() + f.started.Len() + f.fresh.Len() }

@@ -45,6 +45,8 @@ const (
 // The zero value is ready for use, and it is safe for concurrent use.
 type Gate struct {
 	memory Memory
+	// shares counts the operations that have waited since calls were lost.
+	shares Shares
 
 	mu            sync.Mutex
 	limit, active int
@@ -142,7 +144,7 @@ const (
 // rank returns the rank of the next operation of f. New work ranks first while its flow uses a small
 // part of the limit, so that the started work of one entity type cannot starve the others.
 func (g *Gate) rank(f *Flow, now time.Time) rank {
-	if f.started.Len() > 0 {
+	if f.started.Len() > 0 || f.favored.Len() > 0 {
 		return rankFirst
 	}
 	r, reserved := rankNew, g.limit/2
@@ -160,6 +162,11 @@ func (g *Gate) rank(f *Flow, now time.Time) rank {
 
 func (g *Gate) overloaded(now time.Time) bool {
 	return g.failed != nil && g.failed.policy.overloaded(now)
+}
+
+// favors reports whether the store is overloaded, and mainly by tenants other than that of c.
+func (g *Gate) favors(c *Caller, now time.Time) bool {
+	return g.overloaded(now) && g.shares.Favors(now, c.Tenant)
 }
 
 // target returns the latency that the gate aims for.

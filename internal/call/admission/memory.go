@@ -1,7 +1,11 @@
 package admission
 
 import (
+	"context"
 	"errors"
+	"math"
+	"runtime/debug"
+	"runtime/metrics"
 	"sync"
 	"sync/atomic"
 )
@@ -70,4 +74,46 @@ func (m *Memory) update(field *Pressure, p Pressure) {
 		close(m.changed)
 		m.changed = nil
 	}
+}
+
+// MemoryOf returns the Memory of a node, or nil if node is not an [Owner] with a gate.
+func MemoryOf(node any) *Memory {
+	if o, ok := node.(Owner); ok && o.holder().gate != nil {
+		return o.holder().gate.Memory()
+	}
+	return nil
+}
+
+// MemoryLimit returns the Go memory limit in bytes, or 0 if there is none.
+func MemoryLimit() int64 {
+	if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt64 {
+		return limit
+	}
+	return 0
+}
+
+// LiveMemory returns the size of the goroutine stacks plus the heap that survived the latest garbage
+// collection, and the number of completed collections.
+func LiveMemory() (bytes int64, cycles uint64) {
+	s := []metrics.Sample{{Name: "/gc/cycles/total:gc-cycles"}, {Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
+	metrics.Read(s)
+	return int64(s[1].Value.Uint64() + s[2].Value.Uint64()), s[0].Value.Uint64()
+}
+
+// An Activator starts an entity.
+type Activator interface {
+	// AwaitMemory waits briefly until there is room for another entity, and otherwise returns an error
+	// that wraps [ErrMemory]. A Patient caller waits but is never rejected. Other Started callers do not wait.
+	AwaitMemory(c Caller) error
+}
+
+// ActivatorKey is the context key of an [Activator].
+type ActivatorKey struct{}
+
+// AwaitMemory calls the Activator of the entity that is starting with ctx, if there is one.
+func AwaitMemory(ctx context.Context, c Caller) error {
+	if a, ok := ctx.Value(ActivatorKey{}).(Activator); ok {
+		return a.AwaitMemory(c)
+	}
+	return nil
 }

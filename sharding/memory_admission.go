@@ -1,0 +1,98 @@
+package sharding
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/wait"
+)
+
+const (
+	// memoryPatience is how long an activation waits for eviction to make room.
+	memoryPatience = time.Second
+	// maxAwaitingMemory limits the activations that wait on a node.
+	maxAwaitingMemory = 1024
+	// A type may always have fewEntities in memory, if they use at most 1/fewShare of the limit. Otherwise one
+	// type, or the program's own data, could stop all other types, including those that running work needs.
+	fewEntities, fewShare = 32, 100
+)
+
+// nodeMemory is the memory state that all entity types of a node share.
+type nodeMemory struct {
+	// Memory is nil if the Regions do not belong to a node.
+	*admission.Memory
+
+	// limit is the Go memory limit, or 0.
+	limit atomic.Int64
+	// waiting counts the activations in AwaitMemory.
+	waiting atomic.Int32
+	// collect requests a garbage collection.
+	collect wait.Bell
+}
+
+func (m *nodeMemory) rejecting() bool { return m.Memory != nil && m.Pressure() == admission.Rejecting }
+
+// holdsLittle reports whether the type's entities are too few and too small to matter.
+func (r *region) holdsLittle() bool {
+	limit, waiting := r.set.memory.limit.Load(), r.awaitingMemory.Load()
+	return r.stats.entities.Load()-waiting < fewEntities && (limit == 0 || r.keeper.bytes.Load()-waiting*entityBytes <= limit/fewShare)
+}
+
+// AwaitMemory implements admission.Activator for the context of a start. Residents and remembered entities
+// always restart.
+func (c *callContext) AwaitMemory(by admission.Caller) error {
+	r := c.entity.host.slot.region
+	if !r.set.memory.rejecting() || r.def.Residents != nil || c.call.def == r.set.wakeMethod {
+		return nil
+	}
+	by.Deadline = c.call.runDeadline()
+	if by.Started && !by.Patient || r.awaitRoom(by) || by.Patient {
+		return nil
+	}
+	return Errorf(Overloaded, "the entity was not started: %w", admission.ErrMemory)
+}
+
+// awaitRoom reports whether there is room for another entity before the caller's patience runs out.
+func (r *region) awaitRoom(c admission.Caller) bool {
+	m := &r.set.memory
+	r.awaitingMemory.Add(1)
+	defer r.awaitingMemory.Add(-1)
+	patience := memoryPatience - c.Waited
+	if !c.Deadline.IsZero() {
+		patience = min(patience, time.Until(c.Deadline)/2)
+	}
+	if m.waiting.Add(1) > maxAwaitingMemory {
+		patience = 0
+	}
+	defer m.waiting.Add(-1)
+	for end := time.Now().Add(patience); m.rejecting() && !r.holdsLittle(); {
+		left := time.Until(end)
+		if left <= 0 {
+			return false
+		}
+		select {
+		case <-c.Done:
+			return true // the shard has stopped, which the activation reports
+		case <-time.After(min(left, memoryEvery)):
+		}
+	}
+	return true
+}
+
+// admitStart delays or rejects the start of an entity without a store. Stored types call AwaitMemory
+// themselves, because only they know which of their methods continue accepted work.
+func (e *entity) admitStart(ctx *callContext) error {
+	s := e.host.slot
+	region := s.region
+	if !region.set.memory.rejecting() || region.def.Stored {
+		return nil
+	}
+	s.mu.Lock()
+	received := e.host.hasReceived(e.id)
+	s.unlock()
+	if received { // its state is already in memory
+		return nil
+	}
+	return ctx.AwaitMemory(ctx.caller())
+}

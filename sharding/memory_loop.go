@@ -1,0 +1,157 @@
+package sharding
+
+import (
+	"context"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/wait"
+)
+
+const (
+	// memoryEvery is how often a node reads its memory use. Without a limit, it checks every
+	// unlimitedEvery whether the program has set one.
+	memoryEvery, unlimitedEvery = 50 * time.Millisecond, time.Second
+	// collectAfter is how long a node waits for a collection to show the effect of a round, before it
+	// starts one.
+	collectAfter = 250 * time.Millisecond
+	// maxRound is how long a node waits for the entities of a round to stop.
+	maxRound = 2 * time.Second
+	// recheckEvery is the longest time for which one measurement keeps a node at admission.Rejecting.
+	recheckEvery = 5 * time.Second
+	// A round prefers the types that have at least 1/smallShare of the largest type's size.
+	smallShare = 10
+)
+
+// memoryWatch evicts entities when the process is short of memory, and publishes the pressure.
+type memoryWatch struct {
+	memory *nodeMemory
+	// keepers belong to the types that may be evicted.
+	keepers []*keeper
+	evictor admission.Evictor
+
+	// cycles is the number of completed collections, which last changed at collected.
+	cycles    uint64
+	collected time.Time
+	// began is the start of the round whose effect has not been measured yet, or zero.
+	began time.Time
+	// evicting is set until that round has finished. Its effect is visible from the collection measuredBy.
+	evicting   bool
+	measuredBy uint64
+	// recalled is when busy entities were last returned to their policies.
+	recalled time.Time
+}
+
+// watchMemory runs a memoryWatch until ctx is done.
+func (r *Regions) watchMemory(ctx context.Context) {
+	w := memoryWatch{memory: &r.memory}
+	for _, region := range r.regions {
+		if region.keeper.evictable() {
+			w.keepers = append(w.keepers, region.keeper)
+		}
+	}
+	timer := time.NewTimer(unlimitedEvery)
+	defer timer.Stop()
+	for {
+		_, changed := r.memory.Watch()
+		timer.Reset(w.step(time.Now()))
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-timer.C:
+		}
+	}
+}
+
+// step reacts to the current memory use, and returns the time until the next step.
+func (w *memoryWatch) step(now time.Time) time.Duration {
+	limit := admission.MemoryLimit()
+	w.memory.limit.Store(limit)
+	if w.memory.Forced() {
+		w.evict(now, 1, func(*keeper) bool { return true })
+		return memoryEvery
+	}
+	if limit == 0 {
+		w.memory.Set(admission.NoPressure)
+		return unlimitedEvery
+	}
+	live, cycles := admission.LiveMemory()
+	if cycles != w.cycles {
+		w.cycles, w.collected = cycles, now
+	}
+	used := float64(live) / float64(limit)
+	level := admission.PressureAt(used)
+	w.memory.Set(level)
+
+	switch {
+	case w.evicting:
+		w.evicting = now.Sub(w.began) < maxRound && slices.ContainsFunc(w.keepers, (*keeper).shedding)
+		w.measuredBy = cycles + 2 // a collection in progress may still count the evicted entities
+	case cycles >= w.measuredBy:
+		w.plan(now, used, float64(limit))
+	case !w.began.IsZero() && now.Sub(w.collected) >= collectAfter:
+		w.memory.collect.Ring()
+	}
+	if level == admission.Rejecting {
+		// Activations may be waiting, so there is no time to measure each round.
+		w.evict(now, 0.5, func(k *keeper) bool { return !k.region.holdsLittle() })
+		if w.memory.waiting.Load() > 0 || now.Sub(w.collected) >= recheckEvery {
+			w.memory.collect.Ring()
+		}
+	}
+	return memoryEvery
+}
+
+// plan starts a round if one is needed.
+func (w *memoryWatch) plan(now time.Time, used, limit float64) {
+	var evicted, held, largest int64
+	for _, k := range w.keepers {
+		bytes := k.bytes.Load()
+		evicted, held, largest = evicted+k.shedBytes.Swap(0), held+bytes, max(largest, bytes)
+	}
+	round := w.evictor.Next(used, float64(evicted)/limit, float64(held)/limit)
+	if round.Share == 0 {
+		w.began, w.measuredBy = time.Time{}, w.cycles+1
+		return
+	}
+	w.began, w.evicting = now, true
+	w.evict(now, round.Share, func(k *keeper) bool { return round.AllTypes || k.bytes.Load() >= largest/smallShare })
+}
+
+// evict starts evicting a share of the entities of the selected types.
+func (w *memoryWatch) evict(now time.Time, share float64, selected func(*keeper) bool) {
+	recall := now.Sub(w.recalled) >= time.Second
+	if recall {
+		w.recalled = now
+	}
+	for _, k := range w.keepers {
+		if recall {
+			k.recallPostponed()
+		}
+		if selected(k) {
+			k.shed(share)
+		}
+	}
+}
+
+// collectGarbage runs a collection on request, for at most a fifth of the time. Live memory is known only
+// after a collection, and a node that is idle or rejects its calls allocates too little to cause one.
+func (r *Regions) collectGarbage(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.memory.collect:
+		}
+		began := time.Now()
+		runtime.GC()
+		_ = wait.Sleep(ctx, max(memoryEvery, 4*time.Since(began))) // the loop checks ctx
+		select {
+		case <-r.memory.collect: // the request is repeated if it still applies
+		default:
+		}
+	}
+}

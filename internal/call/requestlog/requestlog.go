@@ -214,7 +214,7 @@ func (l *Log) retry(ctx context.Context, f func(context.Context) error) error {
 func (l *Log) attempt(ctx context.Context, started bool, f func(context.Context) error) error {
 	ticket, err := l.flow.Enter(sharding.DefaultTimeout, func() admission.Caller {
 		deadline, _ := ctx.Deadline()
-		return admission.Caller{Deadline: deadline, Started: started, Upstream: true, Done: ctx.Done(), Left: func() bool { return ctx.Err() != nil }}
+		return admission.Caller{Deadline: deadline, Tenant: admission.CallerOf(ctx).Tenant, Started: started, Upstream: true, Done: ctx.Done(), Left: func() bool { return ctx.Err() != nil }}
 	})
 	if err != nil {
 		return err

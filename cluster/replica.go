@@ -349,7 +349,10 @@ type fsm struct {
 }
 
 // Apply implements raft.FSM.
-func (f fsm) Apply(l *raft.Log) any { return f.r.apply(f.generation, l.Index, l.Data) }
+func (f fsm) Apply(l *raft.Log) any {
+	res := f.r.apply(f.generation, l.Index, l.Data)
+	return &res
+}
 
 // Snapshot implements raft.FSM. The table may be ahead of Raft's applied index. It
 // carries its own index, so entries that it already includes are skipped on

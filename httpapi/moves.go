@@ -110,12 +110,19 @@ type Moves struct {
 
 	mu      sync.Mutex
 	members map[member.NodeID]member.Member
-	rows    map[placement.Key]placement.Shard
-	all     []*Move // the oldest first
+	rows    map[string][]ownership // by entity type and shard
+	all     []*Move                // the oldest first
 	latest  map[placement.Key]*Move
 	cordons map[member.NodeID]placement.Cordon
 	// early holds hook reports that arrived before the table update.
 	early map[placement.Key]earlier
+}
+
+// ownership is the part of a shard's row that is needed to detect a move.
+type ownership struct {
+	owner member.NodeID
+	epoch uint64
+	state placement.State
 }
 
 // earlier holds the hook reports for an epoch of a shard.
@@ -134,7 +141,7 @@ func NewMoves(c MovesConfig) (*Moves, error) {
 		c.Keep = keptMoves
 	}
 	return &Moves{
-		keep: c.Keep, members: map[member.NodeID]member.Member{}, rows: map[placement.Key]placement.Shard{},
+		keep: c.Keep, members: map[member.NodeID]member.Member{}, rows: map[string][]ownership{},
 		latest: map[placement.Key]*Move{}, cordons: map[member.NodeID]placement.Cordon{}, early: map[placement.Key]earlier{},
 	}, nil
 }
@@ -186,6 +193,9 @@ func (m *Moves) Started(key placement.Key, epoch uint64) {
 	if mv := m.latest[key]; mv != nil && mv.newEpoch == epoch {
 		mv.start(now)
 		return
+	}
+	if row := m.row(key); row != nil && row.epoch == epoch {
+		return // the assignment was not a move
 	}
 	e := m.early[key]
 	e.startedEpoch, e.started = epoch, now
@@ -253,13 +263,32 @@ func (m *Moves) note(members []member.Member) {
 func (m *Moves) change(shards []placement.Change) {
 	now := time.Now()
 	for _, c := range shards {
-		before, known := m.rows[c.Key]
-		m.rows[c.Key] = c.Row
-		if !known {
+		row := m.row(c.Key)
+		if row == nil {
 			continue
 		}
-		m.step(c.Key, before, c.Row, now)
+		m.step(c.Key, placement.Shard{State: row.state, Owner: row.owner, Epoch: row.epoch}, c.Row, now)
+		*row = ownership{c.Row.Owner, c.Row.Epoch, c.Row.State}
+		if e, ok := m.early[c.Key]; ok && e.left == nil && e.startedEpoch == c.Row.Epoch {
+			delete(m.early, c.Key)
+		}
 	}
+	if len(m.early) == 0 {
+		m.early = map[placement.Key]earlier{} // a map never shrinks
+	}
+}
+
+// row returns the latest ownership of a shard, or nil if its number is negative.
+func (m *Moves) row(key placement.Key) *ownership {
+	if key.Shard < 0 {
+		return nil
+	}
+	rows := m.rows[key.Type]
+	if key.Shard >= len(rows) {
+		rows = append(rows, make([]ownership, key.Shard+1-len(rows))...)
+		m.rows[key.Type] = rows
+	}
+	return &rows[key.Shard]
 }
 
 // step updates a shard's move for a change of its row.

@@ -104,8 +104,7 @@ func (r *Regions) failOverdue() {
 	now := time.Now()
 	r.deadlines.lastSweep.Store(&now)
 	for _, region := range r.regions {
-		for i := range region.slots {
-			s := &region.slots[i]
+		for s := range region.allocated() {
 			s.mu.Lock()
 			s.failOverdue(&s.inFlight, now)
 			s.failOverdue(&s.buf, now)

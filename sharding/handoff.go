@@ -1,10 +1,6 @@
 package sharding
 
-import (
-	"fmt"
-
-	"github.com/holdfast-go/holdfast/sharding/placement"
-)
+import "fmt"
 
 // Handoff selects what happens to calls and to in-memory state while a shard moves
 // gracefully to another node:
@@ -60,18 +56,8 @@ func (h Handoff) validate() error {
 	return fmt.Errorf("field Handoff is %q: use %q, %q or %q", h, HandoffBuffer, HandoffDrop, HandoffTransfer)
 }
 
-// trackMove marks the shard as moving until it has an owner again. The table does not
-// record why a shard is unowned.
-func (s *slot) trackMove(newGeneration bool) {
-	switch {
-	case s.row.State == placement.Moving:
-		s.moving = true
-	case s.row.State == placement.Running || newGeneration:
-		if s.moving && s.row.State == placement.Running {
-			s.movedTo = s.row.Epoch
-		}
-		s.moving = false
-	}
+// dropBuffered fails the buffered calls of a moving shard under HandoffDrop.
+func (s *slot) dropBuffered() {
 	if !s.drops() {
 		return
 	}

@@ -18,7 +18,13 @@ func (r *Regions) Loads() map[placement.Key]ShardLoad {
 	out := make(map[placement.Key]ShardLoad, r.Running())
 	for _, region := range r.regions {
 		for i := range region.slots {
-			s := &region.slots[i]
+			s, d := region.lookUp(i)
+			if d.running {
+				out[placement.Key{Type: region.def.Name, Shard: i}] = ShardLoad{Epoch: d.row.Epoch}
+			}
+			if s == nil {
+				continue
+			}
 			s.mu.Lock()
 			if h := s.host; h != nil && h.state != hostStopped {
 				out[s.key()] = ShardLoad{Calls: h.calls, Entities: len(h.entities), Epoch: h.epoch}

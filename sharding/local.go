@@ -23,13 +23,13 @@ func (l Local) Node() string { return string(l.region.set.self.ID) }
 // Hosted returns the shards for which this node currently accepts calls.
 func (l Local) Hosted() iter.Seq[LocalShard] {
 	return func(yield func(LocalShard) bool) {
-		for i := range l.region.slots {
-			s := &l.region.slots[i]
+		l.region.allocateOwned()
+		for s := range l.region.allocated() {
 			s.mu.Lock()
 			h := s.host
 			takes := h != nil && h.state == hostTakes
 			s.unlock()
-			if takes && !yield(LocalShard{Shard: i, Generation: h.generation, Epoch: h.epoch, host: h}) {
+			if takes && !yield(LocalShard{Shard: s.shard, Generation: h.generation, Epoch: h.epoch, host: h}) {
 				return
 			}
 		}

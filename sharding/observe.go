@@ -225,8 +225,7 @@ func (r *Regions) Mailboxes() map[string]MailboxStats {
 	out := make(map[string]MailboxStats, len(r.regions))
 	for name, region := range r.regions {
 		var m MailboxStats
-		for i := range region.slots {
-			s := &region.slots[i]
+		for s := range region.allocated() {
 			s.mu.Lock()
 			m.Parked += len(s.parked)
 			if h := s.host; h != nil {

@@ -197,8 +197,8 @@ func (k *keeper) run(ctx context.Context) {
 		case <-tick.C:
 			k.recallPostponed()
 			k.clock.Store(uint32(time.Since(k.region.set.began) / k.tick))
-			for i := range k.region.slots {
-				k.region.slots[i].tick()
+			for s := range k.region.allocated() {
+				s.tick()
 			}
 		case <-k.bell:
 		case <-again:

@@ -62,7 +62,7 @@ func (r *Regions) slotOf(entityType, id string) (*slot, *Error) {
 	if err != nil {
 		return fail(Malformed, err)
 	}
-	return &region.slots[shard], nil
+	return region.slot(shard), nil
 }
 
 func newPeekMethod() *MethodDef {

@@ -215,36 +215,40 @@ func (s *slot) sortBuffer() {
 
 // postBarrier tells the old owner of a moving shard that this node sends it no more calls.
 func (s *slot) postBarrier() {
-	set := s.region.set
-	if s.row.State != placement.Moving {
-		s.barrier = false
-		return
-	}
-	lane, ok := set.lane(s.row.Owner)
+	s.barrier = s.row.State == placement.Moving && s.region.postBarrier(s.shard, s.row, s.generation)
+}
+
+// postBarrier sends the barrier for a moving shard. It reports whether the lane's queue was full.
+func (r *region) postBarrier(shard int, row placement.Shard, generation uint64) (full bool) {
+	set := r.set
+	lane, ok := set.lane(row.Owner)
 	if !ok {
-		s.barrier = false
-		return
+		return false
 	}
-	epoch, generation := s.row.Epoch, s.generation
 	err := lane.Post(remote.Post{
 		Service:  service,
-		Payload:  wire.AppendShardRequest(nil, wire.RequestBarrier, s.region.def.Name, s.shard, generation, epoch),
+		Payload:  wire.AppendShardRequest(nil, wire.RequestBarrier, r.def.Name, shard, generation, row.Epoch),
 		Deadline: time.Now().Add(set.cfg.BarrierTimeout),
-		Order:    s.order(),
+		Order:    shardOrder(r.hash, shard),
 		Done: func(_ []byte, err error) {
 			// A broken connection may have lost the barrier: send it again.
-			if e, ok := errors.AsType[*remote.Error](err); !ok || e.Code != remote.CodeLaneLost {
-				return
-			}
-			s.mu.Lock()
-			defer s.unlock()
-			if s.row.State == placement.Moving && s.row.Epoch == epoch && s.generation == generation {
-				s.barrier = true
-				s.schedule()
+			if e, ok := errors.AsType[*remote.Error](err); ok && e.Code == remote.CodeLaneLost {
+				r.repeatBarrier(shard, row.Epoch, generation)
 			}
 		},
 	})
-	s.barrier = errors.Is(err, remote.ErrQueueFull)
+	return errors.Is(err, remote.ErrQueueFull)
+}
+
+// repeatBarrier asks steer to send a barrier again, if the move is still in progress.
+func (r *region) repeatBarrier(shard int, epoch, generation uint64) {
+	s := r.allocate(shard, false)
+	s.mu.Lock()
+	defer s.unlock()
+	if s.row.State == placement.Moving && s.row.Epoch == epoch && s.generation == generation {
+		s.barrier = true
+		s.schedule()
+	}
 }
 
 // sendProbe asks an owner that refused a call whether it takes calls again.

@@ -132,8 +132,8 @@ func (r *Regions) await(d time.Duration, done func() bool) bool {
 // again.
 func (r *Regions) stopShards() {
 	for _, region := range r.regions {
-		for i := range region.slots {
-			s := &region.slots[i]
+		region.allocateOwned()
+		for s := range region.allocated() {
 			s.mu.Lock()
 			s.advanceHost()
 			if s.mine() && s.host == nil && !s.region.def.Proxy {
@@ -149,8 +149,7 @@ func (r *Regions) stopShards() {
 // failWaiting fails the buffered calls. No calls are buffered after stopped is set.
 func (r *Regions) failWaiting() {
 	for _, region := range r.regions {
-		for i := range region.slots {
-			s := &region.slots[i]
+		for s := range region.allocated() {
 			s.mu.Lock()
 			s.open = false
 			s.fromElsewhere()

@@ -34,8 +34,7 @@ func (r *Regions) failBuffered(why error, hopeless func(*slot) bool) int {
 		if region.stats.buffered.Load() == 0 {
 			continue
 		}
-		for i := range region.slots {
-			s := &region.slots[i]
+		for s := range region.allocated() {
 			s.mu.Lock()
 			if hopeless(s) {
 				s.fromElsewhere()

@@ -74,6 +74,11 @@ func (r *Regions) steer(ctx context.Context) {
 	for {
 		r.turns.Add(1)
 		due, all := r.steerList.drain(spare)
+		if r.hasUnstarted.Swap(false) {
+			for _, region := range r.regions {
+				region.startDormant()
+			}
+		}
 		now := time.Now()
 		if len(watched) > 0 {
 			r.awake.skipPause(next, now)

@@ -135,7 +135,10 @@ func (r *Regions) Owner(entityType, id string) member.NodeID {
 	if err != nil {
 		return ""
 	}
-	s := &region.slots[shard]
+	s, d := region.lookUp(shard)
+	if s == nil {
+		return d.row.Owner
+	}
 	s.mu.Lock()
 	defer s.unlock()
 	return s.row.Owner
@@ -147,7 +150,7 @@ func (r *Regions) Shard(k placement.Key) (info ShardInfo, ok bool) {
 	if region == nil || k.Shard < 0 || k.Shard >= len(region.slots) {
 		return ShardInfo{}, false
 	}
-	s := &region.slots[k.Shard]
+	s := region.slot(k.Shard)
 	s.mu.Lock()
 	defer s.unlock()
 	info = ShardInfo{Row: s.row, Route: "open", Buffered: s.buf.n, InFlight: s.inFlight.n, Parked: len(s.parked)}

@@ -31,7 +31,7 @@ type counter struct {
 // New returns an empty summary with a number of counters, at least one.
 func New(counters int) *Summary {
 	counters = max(counters, 1)
-	return &Summary{size: counters, byName: make(map[string]*counter, counters)}
+	return &Summary{size: counters, byName: map[string]*counter{}}
 }
 
 // Add counts a name once.

@@ -1,0 +1,160 @@
+package sharding
+
+import (
+	"iter"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-go/holdfast/sharding/placement"
+)
+
+// slotTable holds the slots of a region. Most shards of a rarely used type never receive a call, so a slot
+// is allocated on first use. Until then the shard is dormant: the region only follows its row, sends its
+// barriers, and counts it as running if this node owns it. Anything else allocates the slot, permanently.
+type slotTable struct {
+	// slots has nil for each dormant shard.
+	slots []atomic.Pointer[slot]
+
+	// dormantMu guards the remaining fields. No published slot is locked while it is held.
+	dormantMu sync.Mutex
+	dormant   []dormantShard
+	// unstarted lists the dormant shards that have been assigned to this node, until steer starts them.
+	unstarted []int
+}
+
+type dormantShard struct {
+	position
+
+	// running is set if the shard has started on this node.
+	running bool
+}
+
+// slot returns the slot of a shard, and allocates it if necessary.
+func (r *region) slot(shard int) *slot {
+	if s := r.slots[shard].Load(); s != nil {
+		return s
+	}
+	return r.allocate(shard, r.set.ran.Load())
+}
+
+// allocate creates the slot of a dormant shard. If open is set, it also tries to open the route, so that
+// the first call need not wait for steer.
+func (r *region) allocate(shard int, open bool) *slot {
+	r.dormantMu.Lock()
+	if s := r.slots[shard].Load(); s != nil {
+		r.dormantMu.Unlock()
+		return s
+	}
+	d := &r.dormant[shard]
+	s := &slot{region: r, shard: shard, skipSamples: nextSample(), position: d.position}
+	if d.running {
+		s.host = newHost(s)
+	}
+	*d = dormantShard{}
+	s.mu.Lock()
+	defer s.unlock()
+	r.slots[shard].Store(s)
+	r.dormantMu.Unlock()
+	if s.mine() && s.host == nil {
+		s.schedule()
+	} else if open && !r.set.stopped.Load() {
+		s.advanceRoute(time.Now())
+	}
+	return s
+}
+
+// allocated returns the slots of the shards that are not dormant.
+func (r *region) allocated() iter.Seq[*slot] {
+	return func(yield func(*slot) bool) {
+		for i := range r.slots {
+			if s := r.slots[i].Load(); s != nil && !yield(s) {
+				return
+			}
+		}
+	}
+}
+
+// lookUp returns the slot of a shard. If the shard is dormant, it returns nil and the shard's state.
+func (r *region) lookUp(shard int) (*slot, dormantShard) {
+	if s := r.slots[shard].Load(); s != nil {
+		return s, dormantShard{}
+	}
+	r.dormantMu.Lock()
+	defer r.dormantMu.Unlock()
+	return r.slots[shard].Load(), r.dormant[shard]
+}
+
+// allocateOwned allocates the slots of the shards that this node owns.
+func (r *region) allocateOwned() {
+	for i := range r.slots {
+		if s, d := r.lookUp(i); s == nil && r.set.owns(d.row) {
+			r.slot(i)
+		}
+	}
+}
+
+// setRow applies a row of the table. reset is set if earlier rows may have been skipped.
+func (r *region) setRow(shard int, row placement.Shard, generation uint64, reset bool, now time.Time) {
+	if applied, barrier := r.setDormantRow(shard, row, generation, reset); applied {
+		if barrier && r.postBarrier(shard, row, generation) {
+			r.repeatBarrier(shard, row.Epoch, generation)
+		}
+		return
+	}
+	s := r.allocate(shard, false)
+	s.mu.Lock()
+	defer s.unlock()
+	epoch := s.row.Epoch
+	s.setRow(row, generation, now)
+	if reset && row.Epoch != epoch {
+		s.prevEpoch = 0
+		s.checkTransfers()
+	}
+}
+
+// setDormantRow applies a row if the shard is dormant and can remain so. It also reports whether a
+// barrier must be sent.
+func (r *region) setDormantRow(shard int, row placement.Shard, generation uint64, reset bool) (applied, barrier bool) {
+	r.dormantMu.Lock()
+	defer r.dormantMu.Unlock()
+	d, mine := &r.dormant[shard], r.set.owns(row)
+	switch {
+	case r.slots[shard].Load() != nil:
+		return false, false
+	case d.running && (!mine || row.Epoch != d.row.Epoch || generation != d.generation):
+		return false, false
+	case mine && (row.State != placement.Running || r.def.Proxy || r.def.Residents != nil || r.def.Memory != nil || r.set.closing.Load()):
+		return false, false
+	case mine && !d.running:
+		r.unstarted = append(r.unstarted, shard)
+		r.set.hasUnstarted.Store(true)
+	}
+	epoch := d.row.Epoch
+	barrier = d.update(row, generation)
+	if reset && row.Epoch != epoch {
+		d.prevEpoch = 0
+	}
+	return true, barrier
+}
+
+// startDormant starts the dormant shards that have been assigned to this node. It is called by steer.
+func (r *region) startDormant() {
+	var started []placement.Op
+	r.dormantMu.Lock()
+	for _, shard := range r.unstarted {
+		if d := &r.dormant[shard]; r.set.owns(d.row) && !d.running && !r.set.closing.Load() {
+			d.running = true
+			r.stats.running.Add(1)
+			r.stats.served.Add(1)
+			started = append(started, placement.Op{Key: placement.Key{Type: r.def.Name, Shard: shard}, Epoch: d.row.Epoch})
+		}
+	}
+	r.unstarted = nil
+	r.dormantMu.Unlock()
+	if f := r.set.cfg.Events.ShardStarted; f != nil {
+		for _, op := range started {
+			f(op.Key, op.Epoch)
+		}
+	}
+}

@@ -85,6 +85,8 @@ type TypeStatus struct {
 	// Shards is the number of hosted shards, and Entities the number of entities in memory.
 	Shards   int `json:"shards"`
 	Entities int `json:"entities"`
+	// Bytes is the estimated size of the entities in memory.
+	Bytes int64 `json:"bytes"`
 	// Buffered is the number of calls that are waiting for their shard to have an owner.
 	Buffered int `json:"buffered"`
 	// Parked is the number of calls from other nodes that are waiting until this node's

@@ -246,11 +246,11 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 	},
 	{
 		Kind: MemoryShort, Scope: Node, Level: Risk, Means: "A node is close to its memory limit",
-		Callers: "calls may be slow; if the process is killed, its shards move to other nodes",
-		Next:    "the platform kills {about} at its limit, and replaces it",
-		Do:      "holdfast drain {about}",
+		Callers: "calls may be slow, and calls to entities that are not in memory may be rejected with 429 (`overloaded`)",
+		Next:    "{about} evicts idle durable entities; if its memory still grows, the platform kills and replaces it",
+		Do:      "add memory or nodes, or limit the largest entity types",
 		Over:    "{about} has enough memory",
-		Then:    "Add memory, then run `holdfast uncordon`.",
+		Then:    "If the entity types in the message are small, `/debug/pprof/heap` shows what uses the memory.",
 		Avoid:   "[Limit the entities in memory](write-an-entity.md#limit-the-memory), and set `GOMEMLIMIT`.",
 	},
 	{

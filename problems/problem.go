@@ -135,6 +135,8 @@ type Report struct {
 	// ReminderScans lists the running scans for reminders that a new release has changed. A scan is
 	// not a problem, but such a reminder does not fire until the scan has reached its entity.
 	ReminderScans []ReminderScan `json:"reminderScans,omitempty"`
+	// Memory describes the memory use of each node that has reported it.
+	Memory []NodeMemory `json:"memory,omitempty"`
 }
 
 // ReminderScan is the progress of the scan of one entity type.

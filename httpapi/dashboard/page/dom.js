@@ -71,6 +71,11 @@ const number = new Intl.NumberFormat("en")
 export const count = (n) => number.format(n)
 export const plural = (n, one, many = one + "s") => `${count(n)} ${n === 1 ? one : many}`
 
+export function bytes(n) {
+  const [unit, name] = n >= 2 ** 30 ? [2 ** 30, "GiB"] : n >= 2 ** 20 ? [2 ** 20, "MiB"] : [2 ** 10, "KiB"]
+  return n ? `${count(Number((n / unit).toFixed(n < 10 * unit ? 1 : 0)))}\u00a0${name}` : "0"
+}
+
 export function ms(n) {
   if (n < 0) return "-" + ms(-n)
   if (n > 0 && n < 0.1) return "under 0.1 ms"

@@ -37,6 +37,8 @@ type answer struct {
 	// Steps is nil if the node runs no step that has outlived its shard.
 	Steps *problems.NodeSteps     `json:"handedOver,omitempty"`
 	Scans []problems.ReminderScan `json:"scans,omitempty"`
+	// Memory is nil if the node runs release 6 or earlier.
+	Memory *problems.NodeMemory `json:"memory,omitempty"`
 }
 
 // maxSteps limits the steps that a node lists.
@@ -66,7 +68,7 @@ func (w *Watch) receive(m remote.Message) {
 	}
 	list := w.Own()
 	list.Problems = slices.DeleteFunc(list.Problems, func(p problems.Problem) bool { return p.Quiet })
-	m.Reply(json.Marshal(answer{time.Now(), w.cfg.Management(), list, w.steps(), w.cfg.ReminderScans()}))
+	m.Reply(json.Marshal(answer{time.Now(), w.cfg.Management(), list, w.steps(), w.cfg.ReminderScans(), w.memoryUse()}))
 }
 
 // All returns the problems of all members. It needs neither a leader nor a majority.
@@ -90,6 +92,9 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 		out.List = out.Merge(a.List)
 		out.Others = append(out.Others, problems.Member{Name: m.Name(), Management: a.Management})
 		out.ReminderScans = append(out.ReminderScans, a.Scans...)
+		if a.Memory != nil {
+			out.Memory = append(out.Memory, *a.Memory)
+		}
 		if a.Steps != nil {
 			out.HandedOver = append(out.HandedOver, *a.Steps)
 		}
@@ -100,6 +105,8 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 	slices.SortFunc(out.HandedOver, func(a, b problems.NodeSteps) int { return strings.Compare(a.Node, b.Node) })
 	out.ReminderScans = append(out.ReminderScans, w.cfg.ReminderScans()...)
 	slices.SortFunc(out.ReminderScans, func(a, b problems.ReminderScan) int { return strings.Compare(a.Type, b.Type) })
+	out.Memory = append(out.Memory, *w.memoryUse())
+	slices.SortFunc(out.Memory, func(a, b problems.NodeMemory) int { return strings.Compare(a.Node, b.Node) })
 	out.List = w.Own().Merge(out.List)
 	slices.Sort(out.Silent)
 	slices.SortFunc(out.Others, func(a, b problems.Member) int { return strings.Compare(a.Name, b.Name) })

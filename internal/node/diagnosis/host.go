@@ -27,18 +27,6 @@ const (
 	renewBefore = 14 * 24 * time.Hour
 )
 
-// memory checks whether the process is close to its container's limit, or spends too much CPU time
-// staying below GOMEMLIMIT.
-func (w *Watch) memory(_ context.Context, _ time.Time) []problems.Problem {
-	if used, limit, ok := ownGroup(); ok && used/float64(limit) > full/100. {
-		return []problems.Problem{problems.New(problems.MemoryShort, w.self, "%s uses %.0f %% of its container's memory limit", w.self, 100*used/float64(limit))}
-	}
-	if share := w.collector.share(); share > collecting/100. {
-		return []problems.Problem{problems.New(problems.MemoryShort, w.self, "%s spends %.0f %% of its CPU time on garbage collection, because it is close to GOMEMLIMIT", w.self, 100*share)}
-	}
-	return nil
-}
-
 // groups returns the candidate directories of a container's cgroup, for cgroup v2 and v1. Each may
 // be at its own path or, inside a container, at the root.
 func groups(root, own, controller string) []string {

@@ -61,7 +61,7 @@ func (w *Watch) overloads(_ context.Context, now time.Time) []problems.Problem {
 	if types := w.rejections.after(sharding.BottleneckCPU, recent); types != "" {
 		out = append(out, problems.New(problems.NodeOverloaded, w.self, "%s has too little CPU: calls to %s are rejected", w.self, types))
 	} else if types := w.rejections.after(sharding.BottleneckMemory, recent); types != "" {
-		out = append(out, problems.New(problems.NodeOverloaded, w.self, "%s has too little memory for waiting requests: calls to %s are rejected", w.self, types))
+		out = append(out, problems.New(problems.NodeOverloaded, w.self, "%s has too little memory: calls to %s are rejected", w.self, types))
 	}
 	return out
 }

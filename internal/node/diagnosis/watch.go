@@ -89,6 +89,7 @@ type Watch struct {
 	// leader.
 	leads, unready time.Time
 	collector      collector
+	reloads        reloads
 	outage         outage
 	notUndone      []undone
 	said           []byte // to the other members about this node

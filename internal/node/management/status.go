@@ -58,7 +58,7 @@ func (s *Server) status(context.Context) httpapi.NodeStatus {
 	for _, name := range slices.Sorted(maps.Keys(stats)) {
 		t, b := stats[name], boxes[name]
 		entry := httpapi.TypeStatus{
-			Type: name, Shards: t.Running, Entities: t.Entities, Buffered: t.Buffered, Parked: b.Parked, Queued: b.Queued, Longest: b.Longest,
+			Type: name, Shards: t.Running, Entities: t.Entities, Bytes: t.Bytes, Buffered: t.Buffered, Parked: b.Parked, Queued: b.Queued, Longest: b.Longest,
 			Asks: t.Asks.Succeeded, Overloaded: t.Overloads, Dropped: t.Dropped,
 			Rejected: t.Asks.Failed[sharding.Rejected], Latency: latency(t.Asks),
 		}

@@ -65,7 +65,7 @@ func Namings() []Naming {
 		},
 		{
 			Fault: "a node is close to its memory limit", Causes: []Kind{Squeeze}, Within: soon,
-			Kinds: kinds(problems.MemoryShort), Says: `uses (9\d|100) % of its container's memory`, Do: `^holdfast drain `, Ends: ByCommand, Brings: missing,
+			Kinds: kinds(problems.MemoryShort), Says: `uses (9\d|100) % of its container's memory`, Do: `^add memory or nodes`, Ends: ByRemedy, Brings: missing,
 		},
 		{
 			Fault: "a certificate is about to expire", Causes: []Kind{Certificate}, Within: soon,

@@ -1,0 +1,55 @@
+//go:build linux && ecslab
+
+package memorylimit
+
+import (
+	"flag"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+var (
+	accounts  = flag.Int("accounts", 50_000, "number of entities of 100 kB")
+	workflows = flag.Int("workflows", 100_000, "number of waiting workflows")
+	outage    = flag.Duration("outage", time.Minute, "how long the provider stays down after a node has been killed")
+)
+
+// Clients write 5 GB of state and read all of it back.
+func TestSweep(t *testing.T) {
+	c := start(t)
+	c.each("fill", *accounts, c.killOne)
+	c.each("verify", *accounts, nil)
+}
+
+// The workflows wait for a provider that is down. When it recovers, each of them pays once, without
+// a call that would load it.
+func TestProviderOutage(t *testing.T) {
+	c := start(t)
+	c.each("start", *workflows, nil)
+	c.killOne()
+	c.pause(*outage)
+	check(t, os.WriteFile(c.provider, nil, 0o600))
+	payments := func() (all, distinct int) {
+		text, err := os.ReadFile(c.provider)
+		check(t, err)
+		ids := slices.Sorted(strings.FieldsSeq(string(text)))
+		return len(ids), len(slices.Compact(ids))
+	}
+	for paid, progressed := 0, time.Now(); paid < *workflows; {
+		c.pause(5 * time.Second)
+		if _, n := payments(); n > paid {
+			paid, progressed = n, time.Now()
+			c.done.Store(int64(n))
+		} else if time.Since(progressed) > stalled {
+			t.Fatalf("got %d payments, want %d", paid, *workflows)
+		}
+	}
+	c.report("paid")
+	c.each("result", *workflows, nil)
+	if all, _ := payments(); all != *workflows {
+		t.Errorf("got %d payments, want %d", all, *workflows)
+	}
+}

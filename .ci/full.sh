@@ -239,6 +239,14 @@ step_lab() {
 	.bin/recovery -starved
 }
 
+# Runs three nodes with 512 MiB each on PostgreSQL, under loads that exceed their memory, and kills one node in each.
+step_memory() {
+	[ "$(id -u)" = 0 ] || die "network namespaces need root: run 'sudo .ci/run memory'"
+	need_namespaces
+	need_postgresql
+	go test -count=1 -v -tags ecslab -timeout 2h ./ecslab/internal/memorylimit
+}
+
 # Deploys the bank from its template on simulated ECS with a load balancer. It checks that the cluster forms, that
 # broken tasks are replaced, and that a rolling update fails no request. It then tests slow workflow steps during an
 # update, an update from the latest release and a rollback. Finally, it runs the commands of the lab's manual page in a

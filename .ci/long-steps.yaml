@@ -17,6 +17,7 @@ steps:
   - {name: ecs, day: Saturday, covers: "rolling updates on simulated ECS (needs root)"}
   - {name: kubernetes, day: Saturday, covers: "rolling updates on a real control plane (needs root)"}
   - {name: lab, day: Sunday, covers: "recovery times (needs root)"}
+  - {name: memory, day: Thursday, covers: "5 GB of state and 100,000 waiting workflows on nodes with 512 MiB (needs root)"}
   - {name: formation, day: Sunday, covers: "thirty nodes that start concurrently (needs root)"}
   - {name: chaos, day: Tuesday, covers: "a bank under faults (needs root)"}
   - {name: manual, day: Sunday, covers: "the manual's commands that measure or break things (needs root)"}
@@ -38,6 +39,8 @@ rules:
     steps: [histories, chaos]
   - paths: [workflow, internal/call/handover, internal/compat/replies, internal/compat/long_steps_test.go, internal/compat/outage_steps_test.go]
     steps: [ecs]
+  - paths: [sharding, sharding/passivation, internal/call/admission, workflow, app/memory.go, ecslab/internal/memorylimit/**]
+    steps: [memory]
   - paths: [persistence/journal/**, cmd/demo-bank/internal/statement]
     steps: [stores]
   - paths: [persistence/journal/memory, internal/testkit/mutant]

@@ -47,7 +47,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// cluster is three nodes on PostgreSQL. A node that exits is replaced.
+// cluster is three nodes on PostgreSQL.
 type cluster struct {
 	t        *testing.T
 	fleet    *fleet.Fleet
@@ -92,11 +92,6 @@ func start(t *testing.T) *cluster {
 	check(t, c.fleet.Form(t.Context()))
 	c.began = time.Now()
 	running.Go(c.watch)
-	running.Go(func() {
-		if err := c.fleet.Run(t.Context()); t.Context().Err() == nil {
-			t.Errorf("replacing nodes: %v", err)
-		}
-	})
 	return c
 }
 
@@ -126,12 +121,17 @@ func (c *cluster) report(phase string) {
 		time.Since(c.began).Round(time.Second), phase, c.done.Load(), c.rejected.Load(), c.failed.Load(), c.peak.Load()>>20)
 }
 
+// killOne kills a node, and replaces it after the others have had to carry its load.
 func (c *cluster) killOne() {
 	n := c.fleet.Live()[0]
 	if _, err := n.Signal(syscall.SIGKILL); err != nil {
 		c.t.Error(err)
 	}
 	c.report("killed " + n.Name)
+	<-time.After(10 * time.Second)
+	if _, err := c.fleet.Add(c.t.Context(), n.Task.Zone); err != nil {
+		c.t.Error(err)
+	}
 }
 
 // pause waits for d, and stops the test if it has failed.

@@ -27,6 +27,8 @@ func TestEachViewOfThePage(t *testing.T) {
 	c.load(t, always("ann"), always("ben"), always("a-customer-with-a-rather-long-name@example.org"), hot, hot, hot, hot)
 	tab.Wait(`document.querySelector("#hot-list").textContent.includes("<img src")`) // as text
 	tab.Wait(`document.querySelector("#journal-pairs").textContent.includes("mean")`)
+	tab.Wait(`[...document.querySelectorAll("#zones .memory")].filter((p) => /^memory .*MiB/.test(p.textContent)).length === 3`)
+	tab.Wait(`/account.[\d.]+.KiB/.test(document.querySelector("#zones").textContent) && document.querySelector("#types-table").textContent.includes("KiB")`)
 	t.Logf("first paint after %.0f ms, shards painted after %.0f ms", browsertest.Eval[float64](tab, `performance.getEntriesByName("first-contentful-paint")[0].startTime`),
 		browsertest.Eval[float64](tab, `performance.getEntriesByName("shards")[0].startTime`))
 	narrowEnough := func() {

@@ -425,3 +425,26 @@ func BenchmarkPolicy(b *testing.B) {
 		})
 	}
 }
+
+func TestShedReturnsColdestFirst(t *testing.T) {
+	for _, rules := range []passivation.Rules{{Idle: 8}, {MaxItems: 10}} {
+		p := passivation.New[*item](rules)
+		items := []*item{{id: 0}, {id: 1, used: 1}, {id: 2, used: 2}}
+		for _, x := range items {
+			next(p, x.used)
+			p.Add(x, 1, x.used)
+		}
+		next(p, 3)
+		items[0].used = 3
+		p.Used(items[0])
+		var order []uint64
+		for x, why := p.Shed(3); why != passivation.Rest; x, why = p.Shed(3) {
+			if why == passivation.Pressure {
+				order = append(order, x.id)
+			}
+		}
+		if got := fmt.Sprint(order); got != "[1 2 0]" || p.Bytes() != 0 {
+			t.Errorf("%+v: got %s and %d bytes left, want [1 2 0] and none", rules, got, p.Bytes())
+		}
+	}
+}

@@ -14,7 +14,7 @@ const (
 	// maxAwaitingMemory limits the activations that wait on a node.
 	maxAwaitingMemory = 1024
 	// A type may always have fewEntities in memory, if they use at most 1/fewShare of the limit. Otherwise one
-	// type, or the program's own data, could stop all other types, including those that running work needs.
+	// type, or the program's own data, could stop all other types, even if running work depends on them.
 	fewEntities, fewShare = 32, 100
 )
 

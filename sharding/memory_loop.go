@@ -35,8 +35,8 @@ type memoryWatch struct {
 	// cycles is the number of completed collections, which last changed at collected.
 	cycles    uint64
 	collected time.Time
-	// began is the start of the round whose effect has not been measured yet, or zero.
-	began time.Time
+	// started is the start of the round whose effect has not been measured yet, or zero.
+	started time.Time
 	// evicting is set until that round has finished. Its effect is visible from the collection measuredBy.
 	evicting   bool
 	measuredBy uint64
@@ -88,11 +88,11 @@ func (w *memoryWatch) step(now time.Time) time.Duration {
 
 	switch {
 	case w.evicting:
-		w.evicting = now.Sub(w.began) < maxRound && slices.ContainsFunc(w.keepers, (*keeper).shedding)
+		w.evicting = now.Sub(w.started) < maxRound && slices.ContainsFunc(w.keepers, (*keeper).shedding)
 		w.measuredBy = cycles + 2 // a collection in progress may still count the evicted entities
 	case cycles >= w.measuredBy:
 		w.plan(now, used, float64(limit))
-	case !w.began.IsZero() && now.Sub(w.collected) >= collectAfter:
+	case !w.started.IsZero() && now.Sub(w.collected) >= collectAfter:
 		w.memory.collect.Ring()
 	}
 	if level == admission.Rejecting {
@@ -114,10 +114,10 @@ func (w *memoryWatch) plan(now time.Time, used, limit float64) {
 	}
 	round := w.evictor.Next(used, float64(evicted)/limit, float64(held)/limit)
 	if round.Share == 0 {
-		w.began, w.measuredBy = time.Time{}, w.cycles+1
+		w.started, w.measuredBy = time.Time{}, w.cycles+1
 		return
 	}
-	w.began, w.evicting = now, true
+	w.started, w.evicting = now, true
 	w.evict(now, round.Share, func(k *keeper) bool { return round.AllTypes || k.bytes.Load() >= largest/smallShare })
 }
 
@@ -146,9 +146,9 @@ func (r *Regions) collectGarbage(ctx context.Context) {
 			return
 		case <-r.memory.collect:
 		}
-		began := time.Now()
+		started := time.Now()
 		runtime.GC()
-		_ = wait.Sleep(ctx, max(memoryEvery, 4*time.Since(began))) // the loop checks ctx
+		_ = wait.Sleep(ctx, max(memoryEvery, 4*time.Since(started))) // the loop checks ctx
 		select {
 		case <-r.memory.collect: // the request is repeated if it still applies
 		default:

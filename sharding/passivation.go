@@ -23,7 +23,7 @@ import (
 //
 //   - An entity is always allowed to start, even if the limit has been reached.
 //   - Eviction takes time, and at most 64 entities are evicted concurrently.
-//   - Entities with queued calls, and those that are [Busy], are never evicted.
+//   - [Busy] entities and entities with queued calls are never evicted.
 type Passivation struct {
 	// None disables automatic passivation. An entity is then evicted only on request
 	// ([Passivate], [ErrStop]), after a failure, or when its shard moves. All other fields
@@ -36,8 +36,8 @@ type Passivation struct {
 	// An entity's size is estimated as 500 bytes, plus the length of its ID, plus the size
 	// of its state's Go type. If the state implements [Sized], the result of its Size
 	// method is added. For other durable states that contain strings, slices, maps or
-	// pointers, the encoded length of the state is added, or that of its snapshot and later
-	// events. Actual heap use may be higher, so set MaxBytes well below the node's memory.
+	// pointers, the encoded length of the state, or of its snapshot and later events, is
+	// added. Actual heap use may be higher, so set MaxBytes well below the node's memory.
 	MaxBytes int64
 	// Order selects which entities are evicted first when a limit is exceeded. The default
 	// is passivation.LRU. Use SegmentedLRU to keep a scan over many entities from evicting

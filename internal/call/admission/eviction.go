@@ -46,7 +46,7 @@ type Evictor struct {
 }
 
 // Next returns the next round. used is the live memory, measured after the previous round has finished.
-// evicted is the estimated size of that round's entities, and held that of the entities still in memory.
+// evicted is the estimated size of that round's entities, and held is the size of the remaining ones.
 func (v *Evictor) Next(used, evicted, held float64) Round {
 	// New entities may already have replaced the evicted ones, so the measurement alone is not enough.
 	futile := v.last.Share > 0 && v.before-used < little && evicted < little

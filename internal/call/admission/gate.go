@@ -164,7 +164,7 @@ func (g *Gate) overloaded(now time.Time) bool {
 	return g.failed != nil && g.failed.policy.overloaded(now)
 }
 
-// favors reports whether the store is overloaded, and mainly by tenants other than that of c.
+// favors reports whether the store is overloaded, and mainly by tenants other than c.Tenant.
 func (g *Gate) favors(c *Caller, now time.Time) bool {
 	return g.overloaded(now) && g.shares.Favors(now, c.Tenant)
 }

@@ -21,7 +21,7 @@ type Shares struct {
 	halved  time.Time
 	served  map[string]int
 	largest int
-	// total counts all calls, and small those of tenants that had less than half of the largest share.
+	// total counts all calls, and small counts the calls of tenants with less than half of the largest share.
 	total, small int
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/admission"
 	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -367,8 +368,8 @@ func encodeIndex(stored dues) []byte {
 func decodeIndex(b []byte) (dues, error) { return record.DecodeIndex(b) }
 
 // startDue returns up to limit entities that are to be called now, the most overdue first, and marks them as
-// firing. next is when to ask again.
-func (x *index) startDue(now int64, limit int) (ids []string, next int64) {
+// firing. next is when to ask again. postpone may be nil.
+func (x *index) startDue(now int64, limit int, postpone admission.Postponer) (ids []string, next int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if now < x.next || limit <= 0 {
@@ -379,6 +380,11 @@ func (x *index) startDue(now int64, limit int) (ids []string, next int64) {
 	for id, e := range x.entries {
 		if e.firing || e.due == never {
 			continue
+		}
+		if postpone != nil && e.at() <= now {
+			if d := postpone(id, e.due); d > 0 {
+				e.notBefore = time.UnixMilli(now).Add(d).Truncate(keptFor).Add(keptFor).UnixMilli() // rounded, so that one scan serves many
+			}
 		}
 		if at := e.at(); at > now {
 			next = min(next, at)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
-	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -15,6 +15,7 @@ type awaited struct {
 	// firstName is the name of the type before it was renamed, or typ.
 	firstName string
 	wait      func(ctx context.Context, r sharding.Router, id string) (progress, error)
+	watch     sharding.Method[address, watched]
 	cancel    func(ctx context.Context, r sharding.Router, id, reason string) error
 	// child is set if the function has started it. A child is canceled together with its parent.
 	child bool
@@ -41,13 +42,21 @@ func (w *Run) awaitOther(ctx context.Context, other awaited) progress {
 	case ok || !other.child && x.isCancelled(ctx, &r):
 	case result != nil:
 		x.recordOutcome(&r, *result)
+	case x.replay != nil: // the history ends here
+		x.enqueue(r)
+		x.write(report{})
+		unwind()
 	default:
 		defer x.collectWhileWaiting()()
 		r.At, r.Always = x.b.now().UnixMilli(), compensates(ctx)
 		d := x.beginActive(&r, "waits for "+other.typ+"/"+other.id)
 		x.write(report{})
 		w.release()
-		x.recordOutcome(&r, x.awaitOutcome(ctx, &r, d, other))
+		x.recordOutcome(&r, w.awaitOutcome(ctx, &r, d, other))
+		if d.resumed || d.bell != nil { // the other workflow waits until the outcome is stored
+			x.keep()
+			x.flushSoon()
+		}
 		x.endActive(r.Place)
 		w.acquire()
 	}
@@ -56,7 +65,8 @@ func (w *Run) awaitOther(ctx context.Context, other awaited) progress {
 
 // awaitOutcome returns the outcome of the wait. If the wait for a child is interrupted, it cancels
 // the child and keeps waiting, so that the parent never compensates for a child that then succeeds.
-func (x *execution) awaitOutcome(user context.Context, r *record, d *activeStep, other awaited) outcome {
+func (w *Run) awaitOutcome(user context.Context, r *record, d *activeStep, other awaited) outcome {
+	x := w.x
 	ctx, cancel := context.WithCancel(x.steps)
 	defer cancel()
 	defer context.AfterFunc(user, cancel)()
@@ -64,28 +74,30 @@ func (x *execution) awaitOutcome(user context.Context, r *record, d *activeStep,
 		defer context.AfterFunc(x.cancelled, cancel)()
 	}
 	result := func(ctx context.Context) (progress, error) {
-		return other.wait(x.scoped(ctx, user), x.a.Router, other.id)
+		return w.awaitEnd(x.scoped(ctx, user), user, d, other, !shielded(user))
 	}
-	if out, ok := x.poll(ctx, r, d, result); ok {
+	out, ok := w.poll(ctx, r, d, result)
+	canceled := x.cancelled.Err() != nil && !shielded(user)
+	if ok && (out.Code != codeOf(ErrCancelled) || !canceled && user.Err() == nil) { // otherwise an earlier run may have canceled the child
 		return out
 	}
 	interrupted, stops := outcome{}, other.child
-	if x.cancelled.Err() != nil && !shielded(user) {
+	if canceled {
 		interrupted = refused(context.Cause(x.cancelled))
 	} else {
 		interrupted, stops = contextOutcome(user.Err()), other.scoped
 	}
-	if !stops {
+	if !stops || ok {
 		return interrupted
 	}
-	out, _ := x.poll(x.steps, r, d, func(ctx context.Context) (progress, error) {
+	out, _ = w.poll(x.steps, r, d, func(ctx context.Context) (progress, error) {
 		reason := fmt.Sprintf("its parent %s/%s stopped waiting: %s", x.b.name, x.a.ID, interrupted.Text)
 		attempt, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		if err := other.cancel(attempt, x.a.Router, other.id, reason); err != nil && !errors.Is(err, ErrOver) {
 			return progress{}, err
 		}
-		return result(ctx)
+		return w.awaitEnd(x.scoped(ctx, user), ctx, d, other, false)
 	})
 	if out.Code == codeOf(ErrCancelled) {
 		return interrupted
@@ -93,9 +105,37 @@ func (x *execution) awaitOutcome(user context.Context, r *record, d *activeStep,
 	return out
 }
 
+// longestChildPoll is the longest time for which a step relies on a wakeup from another workflow.
+const longestChildPoll = time.Hour
+
+// awaitEnd returns the outcome of another workflow. It waits in memory at first, and then asks to be woken.
+// ctx must be canceled after user is done, and after Cancel if cancelable is set.
+func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, cancelable bool) (progress, error) {
+	x := w.x
+	for patience, rested := keepFor, d.resumed; ; patience = maxPatience {
+		if !rested {
+			attempt, cancel := context.WithTimeout(ctx, patience)
+			v, err := other.wait(attempt, x.a.Router, other.id)
+			if cancel(); sharding.CodeOf(err) != sharding.Timeout || ctx.Err() != nil {
+				return v, err
+			}
+		}
+		reply, err := other.watch.Ask(ctx, x.a.Router, other.id, x.addressOf(d.Place))
+		if reply.Outcome != nil {
+			return progress{Over: true, outcome: *reply.Outcome}, nil
+		}
+		// After other errors, the call to wait decides whether they are final.
+		rested = reply.Wakes || x.b.resumer.short() && (err == nil || sharding.CodeOf(err) == sharding.UnknownMethod)
+		if rested && !w.rest(user, &respite{step: d, lasts: w.pollAfter(longestChildPoll), cancelable: cancelable, retried: x.lastRetried()}) {
+			<-ctx.Done()
+			return progress{}, ctx.Err()
+		}
+	}
+}
+
 // poll calls ask until it has an outcome. It returns false if ctx is done first.
-func (x *execution) poll(ctx context.Context, r *record, d *activeStep, ask func(context.Context) (progress, error)) (outcome, bool) {
-	retry := wait.Backoff{Min: callPause, Max: lastCallPause, Jitter: 0.5}
+func (w *Run) poll(ctx context.Context, r *record, d *activeStep, ask func(context.Context) (progress, error)) (outcome, bool) {
+	x := w.x
 	for {
 		v, err := ask(ctx)
 		if x.steps.Err() != nil {
@@ -110,6 +150,6 @@ func (x *execution) poll(ctx context.Context, r *record, d *activeStep, ask func
 		if out, ok := lasting(err); ok {
 			return out, true
 		}
-		x.awaitRetry(r, d, err, 0, retry.Next())
+		w.awaitRetry(r, d, err, 0, lastCallPause)
 	}
 }

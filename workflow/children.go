@@ -52,6 +52,8 @@ type children struct {
 	tracked map[childKey]*child
 	// resultBytes is the size of the stored results.
 	resultBytes int
+	// halfKept is the shortest halfKept of any child.
+	halfKept time.Duration
 }
 
 // trackChild adds a child that the latest step of w has started.
@@ -79,6 +81,7 @@ func (all *children) add(key childKey, c *child) {
 	if all.started[key] = true; c == nil {
 		return
 	}
+	all.halfKept = min(cmp.Or(all.halfKept, c.halfKept), c.halfKept)
 	if all.tracked[key] = c; c.result != nil {
 		all.resultBytes += c.result.size()
 	}
@@ -107,6 +110,16 @@ func (all *children) keep(c *child, result outcome) bool {
 	c.result = &result
 	all.resultBytes += result.size()
 	return true
+}
+
+// shortestKept returns the interval at which results must be collected, or 0 if no child is tracked.
+func (all *children) shortestKept() time.Duration {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if len(all.tracked) == 0 {
+		return 0
+	}
+	return all.halfKept
 }
 
 // open returns the children without a known result.
@@ -155,12 +168,7 @@ func (x *execution) collectResults(due int64) int64 {
 
 // collectWhileWaiting collects results of children while the function waits in memory, until stop is called.
 func (x *execution) collectWhileWaiting() (stop func()) {
-	every := time.Duration(0)
-	for _, c := range x.children.open() {
-		if every == 0 || c.halfKept < every {
-			every = c.halfKept
-		}
-	}
+	every := x.children.shortestKept()
 	if every == 0 {
 		return func() {}
 	}

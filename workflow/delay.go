@@ -18,7 +18,7 @@ func FirstDelay(d time.Duration) Option { return Option{firstDelay: min(max(d, 0
 // Use it to pass on a provider's Retry-After header. It returns nil if err is nil.
 //
 // The delay may exceed Settings.Backoff, but is limited to Settings.Deadline. It still applies after the
-// workflow has moved, but not after a crash. [Type.Retry] skips it. RetryAfter does not add an attempt, and
+// workflow has moved, but a crash may shorten it. [Type.Retry] skips it. RetryAfter does not add an attempt, and
 // has no effect on a rejection or a [Permanent] error.
 func RetryAfter(err error, d time.Duration) error {
 	if err == nil {
@@ -62,24 +62,37 @@ func (s *stepRun) backOff(ctx context.Context, err error) bool {
 		unwind()
 	}
 	s.w.release()
+	cancelable := x.cancelled.Err() == nil
+	retried := x.countFailure(s.r, s.active, err, s.options.attempts, pause)
 	if s.notBefore.IsZero() {
-		x.awaitRetry(s.r, s.active, err, s.options.attempts, pause)
+		s.rest(x.steps, &respite{lasts: pause, backoff: true, cancelable: cancelable, retried: retried})
 		return true
 	}
-	return s.awaitDelay(ctx, x.countFailure(s.r, s.active, err, s.options.attempts, pause))
+	return s.awaitDelay(ctx, retried)
 }
 
 // awaitDelay waits until s.notBefore, or until an operator retries the workflow after the time retried. It
 // returns false if the step was canceled.
 func (s *stepRun) awaitDelay(ctx context.Context, retried int64) bool {
-	x := s.w.x
-	waiting, stop := context.WithCancel(ctx)
-	defer stop()
-	if !shielded(ctx) {
-		defer context.AfterFunc(x.cancelled, stop)()
-	}
+	x, left := s.w.x, max(time.Until(s.notBefore), 0)
 	s.w.release()
-	x.pauseStep(s.active, time.Until(s.notBefore), retried, waiting.Done())
+	x.mu.Lock()
+	s.active.next = x.b.now().Add(left)
+	x.mu.Unlock()
+	ready := s.rest(ctx, &respite{lasts: left, backoff: true, cancelable: !shielded(ctx), retried: retried})
 	s.notBefore = time.Time{}
-	return waiting.Err() == nil
+	return ready
+}
+
+// rest is like Run.rest. Before a suspension, it records that no attempt is running, so that the next run
+// neither waits for this one nor counts a crash.
+func (s *stepRun) rest(ctx context.Context, p *respite) bool {
+	t := s.tries
+	t.Run, t.Node, t.Queued = "", "", true
+	p.step, p.open = s.active, new(openRecord(s.r, 1, t))
+	ready := s.w.rest(ctx, p)
+	if p.open == nil { // a message has prevented the suspension, so the next attempt records its start
+		s.r.Open, s.last = 0, nil
+	}
+	return ready
 }

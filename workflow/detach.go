@@ -91,7 +91,7 @@ func (all *detachedRuns) remove(d *detachment) bool {
 
 // wroteLast reports whether h has all confirmed writes of the run, and no later write of another run.
 func (x *execution) wroteLast(h *history) bool {
-	if was := x.began.Begun; h.Begun == nil || h.Begun.Key != was.Key || h.Begun.Round != was.Round {
+	if was := x.began.Begun; h.Begun == nil || h.Begun.Key != was.Key || h.Begun.Round != was.Round || h.compactions() != x.began.compactions() {
 		return false
 	}
 	x.mu.Lock()

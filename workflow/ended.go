@@ -50,23 +50,34 @@ func (h *history) drops() bool {
 
 // remainder returns the events that are kept for a finished workflow.
 func (h *history) remainder() []event {
-	if h.erased() {
+	if h.erased() && len(h.Watchers) == 0 {
 		return nil
 	}
-	out := []event{{Begun: h.Begun, Due: h.Due, Signals: h.Signals, Cancel: h.Cancel, Retry: h.Retried, Note: h.Note}}
 	var steps []record
-	size, places := 0, h.places()
+	places := h.places()
 	for _, s := range h.Steps {
 		if places[s.Place].Erasable != 0 {
 			s.Erasable, s.value, s.Text = answerDropped, value{}, ""
 		}
-		steps = append(steps, s)
-		if size += s.size() + len(s.Text) + 100; size >= maxWrite {
-			out = append(out, event{Steps: steps})
-			steps, size = nil, 0
+		if !s.isTransient() {
+			steps = append(steps, s)
 		}
 	}
-	return append(out, event{Steps: steps, End: h.End})
+	return h.rewritten(steps, event{End: h.End})
+}
+
+// rewritten returns the events of a history like h that has the given records and ends with last.
+func (h *history) rewritten(steps []record, last event) []event {
+	out := append([]event{{Begun: h.Begun, Due: h.Due, Signals: h.Signals, Cancel: h.Cancel, Retry: h.Retried, Note: h.Note}}, h.keepWatchers()...)
+	size := 0
+	for _, s := range steps {
+		last.Steps = append(last.Steps, s)
+		if size += s.size() + len(s.Text) + 100; size >= maxWrite {
+			out = append(out, event{Steps: last.Steps})
+			last.Steps, size = nil, 0
+		}
+	}
+	return append(out, last)
 }
 
 // decideEnd returns the new history of a workflow that e ends.
@@ -90,7 +101,7 @@ func (r *runner) end(ctx context.Context, c *sharding.Call, h history, e event) 
 	}
 	r.live.set(h, nil)
 	r.b.countEnd(&r.live)
-	if h.erased() { // callers that wait still get the outcome
+	if h.erased() && len(h.Watchers) == 0 { // callers that wait still get the outcome
 		r.answer(&h)
 		_ = sharding.Passivate(ctx)
 	}
@@ -98,7 +109,9 @@ func (r *runner) end(ctx context.Context, c *sharding.Call, h history, e event) 
 }
 
 // fits reports whether the store accepts the events of a history in one write.
-func (b *bound) fits(events []event) bool {
+func (b *bound) fits(events []event) bool { return fitsInto(b.maxAnew, events) }
+
+func fitsInto(limit int, events []event) bool {
 	size := 0
 	for i := range events {
 		text, err := json.Marshal(&events[i])
@@ -106,7 +119,7 @@ func (b *bound) fits(events []event) bool {
 			return false
 		}
 	}
-	return size+writeOverhead <= b.maxAnew && len(events) <= journal.MaxEvents
+	return size+writeOverhead <= limit && len(events) <= journal.MaxEvents
 }
 
 // store has the entity handle c, which has a report of the run.

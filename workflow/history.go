@@ -18,6 +18,11 @@ type history struct {
 	Begun   *begun   `json:"begun,omitempty"`
 	Steps   []record `json:"steps,omitempty"`
 	Signals []signal `json:"signals,omitempty"`
+	// Unreceived and UnreceivedBytes are the number and the size of the signals that no step has received.
+	Unreceived      int `json:"unreceived,omitempty"`
+	UnreceivedBytes int `json:"unreceived_bytes,omitempty"`
+	// Watchers lists the steps of other workflows that have to be woken when this one has finished.
+	Watchers []address `json:"watchers,omitempty"`
 	// Due is when a sleeping workflow wakes, in Unix milliseconds. Asleep is set if the latest event has put
 	// the workflow to sleep. Otherwise it must run regardless of Due, which may come from a wrong clock.
 	Due    int64 `json:"due,omitempty"`
@@ -158,12 +163,19 @@ type event struct {
 
 // apply returns the history after an event.
 func (h history) apply(e event) history {
+	if h.applyWatchers(&e) {
+		return h
+	}
 	told := len(e.Signals)
 	if e.Begun != nil {
 		h = history{Begun: e.Begun, Due: e.Begun.At, Told: h.Told}
 		told = 0
 	}
 	h.Signals = append(h.Signals, e.Signals...)
+	for i := range e.Signals {
+		h.Unreceived++
+		h.UnreceivedBytes += e.Signals[i].Value.size()
+	}
 	if e.Cancel != nil {
 		h.Cancel, h.Note = e.Cancel, e.Cancel.Reason
 		told++
@@ -187,6 +199,12 @@ func (h history) apply(e event) history {
 	}
 	h.Writes++
 	h.Steps = append(h.Steps, e.Steps...)
+	for i := range e.Steps {
+		if n := e.Steps[i].Signal; n > 0 && n <= len(h.Signals) {
+			h.Unreceived--
+			h.UnreceivedBytes -= h.Signals[n-1].Value.size()
+		}
+	}
 	h.Block, h.End = e.Block, e.End
 	return h
 }
@@ -201,22 +219,36 @@ func (h *history) needsOperator() bool { return h.Block != nil && !h.Block.Code 
 // later than any wait. So the index of the shard has the workflow, too.
 const blockedDue = 253_402_300_799_000
 
-// reminders returns one entry for the shard's index while the workflow is unfinished.
+// reminders returns one entry for the shard's index while the workflow is unfinished or has watchers.
 func (h history) reminders() []persistence.Reminder {
-	switch {
-	case h.Begun == nil || h.End != nil:
+	due := int64(awakeDue)
+	switch s := h.suspended(); {
+	case h.Begun == nil || h.End != nil && len(h.Watchers) == 0:
 		return nil
+	case h.End != nil:
+		due = notifyingDue
 	case h.needsOperator():
-		return []persistence.Reminder{{Name: "run", Due: time.UnixMilli(blockedDue)}}
+		due = blockedDue
+	case s != nil && s.Name == retryingName:
+		due = retryingDue
+	case s != nil:
+		due = suspendedDue
 	case h.Asleep:
-		return []persistence.Reminder{{Name: "run", Due: time.UnixMilli(h.Due)}}
+		due = h.Due
 	}
-	return []persistence.Reminder{{Name: "run", Due: time.UnixMilli(awakeDue)}}
+	return []persistence.Reminder{{Name: "run", Due: time.UnixMilli(due)}}
 }
 
-// awakeDue is the due time of a workflow that is not asleep. It is in the past on every clock, and is
-// constant, so that steps need no write to the index of reminders.
-const awakeDue = 1
+// These due times are in the past on every clock. They show the stage of a workflow that is not in memory.
+const (
+	// awakeDue is for a workflow that is not asleep. It is constant, so that steps need no write to the index.
+	awakeDue = 1
+	// retryingDue and suspendedDue are for a suspended workflow with and without a failing step.
+	retryingDue  = 2
+	suspendedDue = 3
+	// notifyingDue is for a finished workflow that has watchers.
+	notifyingDue = 4
+)
 
 // places returns the latest record of each step, completed from the first one.
 func (h *history) places() map[string]record {

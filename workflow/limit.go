@@ -19,7 +19,7 @@ const (
 )
 
 // ErrQueueFull is reported by [Status] and Events.Failed for a Step that cannot join the queue of a
-// [Limit], because [MaxQueue] steps are waiting. The Step tries again with backoff.
+// [Limit], because [MaxQueue] steps are waiting. The Step tries again when there is room.
 var ErrQueueFull = sharding.Reject("workflow-queue-full")
 
 // A Limit restricts how many attempts of Steps run concurrently for each key, in the whole cluster. Add
@@ -37,6 +37,7 @@ type Limit struct {
 	size   func(key string) int
 
 	take, renew, free sharding.Method[slotRequest, bool]
+	sleep             sharding.Method[sleepRequest, bool]
 	look              sharding.Method[struct{}, slots]
 	store             sharding.Method[slots, struct{}]
 	resize            sharding.Method[int, struct{}]
@@ -53,6 +54,9 @@ func NewLimit(name string, size func(key string) int) *Limit {
 	l.take = persistence.HandlePure(l.entity, "take", handledByKeeper, done)
 	l.free = persistence.HandlePure(l.entity, "free", handledByKeeper, done)
 	l.renew = persistence.Query(l.entity, "renew", func(slots, slotRequest) (bool, error) {
+		return false, errors.New("workflow: this query must be handled by the keeper")
+	})
+	l.sleep = persistence.Query(l.entity, "sleep", func(slots, sleepRequest) (bool, error) {
 		return false, errors.New("workflow: this query must be handled by the keeper")
 	})
 	l.look = persistence.Query(l.entity, "look", func(s slots, _ struct{}) (slots, error) { return s, nil })
@@ -102,8 +106,13 @@ func (l *Limit) checked(of *sharding.Definition) *sharding.Definition {
 // BindStore implements persistence.Bindable.
 func (l *Limit) BindStore(store journal.Journal, o persistence.BindOptions) sharding.Entity {
 	d := l.checked(l.entity.BindStore(store, o).Definition())
-	stored := d.New
-	d.New = func() sharding.Behavior { return &keeper{limit: l, defs: d.Methods, entity: stored()} }
+	stored, background := d.New, d.Background
+	life, endLife := context.WithCancel(context.Background())
+	d.Background = func(ctx context.Context, node sharding.Local) {
+		defer endLife()
+		background(ctx, node)
+	}
+	d.New = func() sharding.Behavior { return &keeper{limit: l, defs: d.Methods, entity: stored(), life: life} }
 	return boundLimit{d}
 }
 

@@ -20,6 +20,9 @@ import (
 // Renewals are not stored. The entity removes a holder or a waiting step after slotFor without a call from
 // it, and counts that time from its own start. An attempt is canceled slotLease after it sent the last call
 // that succeeded. That timer starts earlier and is shorter, so the limit does not depend on clocks that agree.
+//
+// Only the head of the queue is written, so the cost of a write does not depend on the length of the queue. The
+// rest is written when the entity stops. After a crash, those steps return and are sorted by their arrival time.
 
 const (
 	slotFor = 30 * time.Second
@@ -31,7 +34,10 @@ const (
 	takeFor = 10 * time.Second
 )
 
-// slots is the stored state of a key. Its methods do not modify its slices.
+// storedQueue is the number of waiting steps in each write.
+const storedQueue = 32
+
+// slots is the state of a key. without and take modify its slices.
 type slots struct {
 	// Held has the tokens of the attempts that hold a slot.
 	Held []string `json:"held,omitempty"`
@@ -47,20 +53,14 @@ type slotRequest struct {
 	Token  string `json:"token,omitempty"`
 	// Queued is set once the step knows that it must wait. Only then is the reply deferred.
 	Queued bool `json:"queued,omitempty"`
+	// Since is when the step started to wait, in Unix microseconds. Returns is set if it has asked before.
+	Since   int64 `json:"since,omitempty"`
+	Returns bool  `json:"returns,omitempty"`
 }
 
 // without returns s without the holders and the waiting steps for which gone returns true.
 func (s slots) without(gone func(id string) bool) slots {
-	filter := func(ids []string) []string {
-		if !slices.ContainsFunc(ids, gone) {
-			return ids
-		}
-		if ids = slices.DeleteFunc(slices.Clone(ids), gone); len(ids) == 0 {
-			return nil
-		}
-		return ids
-	}
-	s.Held, s.Queue = filter(s.Held), filter(s.Queue)
+	s.Held, s.Queue = slices.DeleteFunc(s.Held, gone), slices.DeleteFunc(s.Queue, gone)
 	return s
 }
 
@@ -69,24 +69,32 @@ func (s slots) due(size int) []string {
 	return s.Queue[:min(max(size-len(s.Held), 0), len(s.Queue))]
 }
 
-// take returns the state after a step has asked for a slot, and whether it holds one.
-func (s slots) take(q slotRequest, size int) (next slots, held bool, err error) {
+// take returns the state after a step has asked for a slot, and whether it holds one. A step that is not in the
+// queue joins it at the given index.
+func (s slots) take(q slotRequest, size, at int) (next slots, held bool, err error) {
 	if slices.Contains(s.Held, q.Token) { // the first reply was lost
 		return s, true, nil
 	}
-	next = s
 	if !slices.Contains(s.Queue, q.Ticket) {
-		next.Queue = append(slices.Clip(s.Queue), q.Ticket)
+		if len(s.Queue) >= max(MaxQueue, size-len(s.Held)) {
+			return s, false, ErrQueueFull
+		}
+		s.Queue = slices.Insert(s.Queue, at, q.Ticket)
 	}
-	if slices.Contains(next.due(size), q.Ticket) {
-		next = next.without(func(id string) bool { return id == q.Ticket })
-		next.Held = append(slices.Clip(s.Held), q.Token)
-		return next, true, nil
+	i := slices.Index(s.due(size), q.Ticket)
+	if i >= 0 {
+		s.Held, s.Queue = append(s.Held, q.Token), slices.Delete(s.Queue, i, i+1)
 	}
-	if len(next.Queue) > MaxQueue {
-		return s, false, ErrQueueFull
-	}
-	return next, false, nil
+	return s, i >= 0, nil
+}
+
+// copyTo returns a copy of s that reuses the memory of buffer.
+func (s slots) copyTo(buffer slots) slots {
+	return slots{Held: append(buffer.Held[:0], s.Held...), Queue: append(buffer.Queue[:0], s.Queue...), Size: s.Size}
+}
+
+func (s slots) equal(other slots) bool {
+	return slices.Equal(s.Held, other.Held) && slices.Equal(s.Queue, other.Queue)
 }
 
 // keeper is the entity of one key. Its methods are called by one goroutine at a time.
@@ -96,18 +104,34 @@ type keeper struct {
 	entity sharding.Behavior
 	id     string
 	valid  func() bool
-	// sound is set while state agrees with the journal.
+	router sharding.Router
+	life   context.Context //nolint:containedctx // the life of the node
+	// sound is set while stored agrees with the journal.
 	sound bool
-	state slots
-	// seen has the time of the last call for each token and ticket in state.
-	seen map[string]time.Time
+	// state has the whole queue. draft is the memory for the result of alive.
+	stored, state, draft slots
+	// leases has an entry for each token and ticket in state. None was seen before oldest.
+	leases map[string]*lease
+	oldest time.Time
+	// version counts the changes of state.
+	version  int
+	sleepers sleepers
 	// waiting has the deferred replies by ticket.
 	waiting map[string]func()
 }
 
+// lease is the time of the last call of a holder or a waiting step. For a sleeper, it is the time of its next call.
+type lease struct {
+	seen time.Time
+	// since is slotRequest.Since, or 0 if the step was in the stored queue.
+	since int64
+	// version is the latest value of keeper.version at which the state had the ID.
+	version int
+}
+
 // Start implements sharding.Behavior.
 func (k *keeper) Start(ctx context.Context, a *sharding.Activation) error {
-	k.id, k.valid, k.seen, k.waiting = a.ID, a.Valid, map[string]time.Time{}, map[string]func(){}
+	k.id, k.valid, k.router, k.leases, k.waiting = a.ID, a.Valid, a.Router, map[string]*lease{}, map[string]func(){}
 	ctx = accepted(ctx)
 	if err := k.entity.Start(ctx, a); err != nil {
 		return err
@@ -122,26 +146,42 @@ func accepted(ctx context.Context) context.Context {
 	return context.WithValue(ctx, admission.CallerKey{}, caller)
 }
 
-// load reads the state, and adjusts the other fields to it.
+// load reads the stored state.
 func (k *keeper) load(ctx context.Context) error {
 	v, err := k.entity.Handle(ctx, &sharding.Call{Method: k.defs[k.limit.look.Name()], Request: struct{}{}})
 	if k.sound = err == nil; err != nil {
 		return err
 	}
-	k.state, _ = v.(slots)
-	seen, now := make(map[string]time.Time, len(k.seen)+1), time.Now()
-	for _, id := range slices.Concat(k.state.Held, k.state.Queue) {
-		if seen[id] = k.seen[id]; seen[id].IsZero() {
-			seen[id] = now
-		}
+	stored, _ := v.(slots)
+	if !stored.equal(k.stored) {
+		k.set(stored)
 	}
-	k.seen = seen
-	for ticket := range k.waiting {
-		if seen[ticket].IsZero() {
-			k.wake(ticket)
-		}
-	}
+	k.stored, k.state.Size = stored, stored.Size
 	return nil
+}
+
+// set changes the state in memory, and adjusts the leases to it.
+func (k *keeper) set(next slots) {
+	if next.equal(k.state) {
+		return
+	}
+	k.state = next.copyTo(k.state)
+	k.version++
+	for _, ids := range [][]string{k.state.Held, k.state.Queue} {
+		for _, id := range ids {
+			if l := k.leases[id]; l != nil {
+				l.version = k.version
+			} else {
+				k.leases[id] = &lease{seen: time.Now(), version: k.version}
+			}
+		}
+	}
+	for id, l := range k.leases {
+		if l.version != k.version {
+			delete(k.leases, id)
+			k.wake(id)
+		}
+	}
 }
 
 // pass has the entity handle a call that may change the state.
@@ -157,28 +197,50 @@ func (k *keeper) pass(ctx context.Context, c *sharding.Call) (any, error) {
 	return reply, err
 }
 
-// store writes next if it differs from the state.
-func (k *keeper) store(ctx context.Context, next slots) error {
-	if slices.Equal(next.Held, k.state.Held) && slices.Equal(next.Queue, k.state.Queue) {
-		return nil
+// store makes next the state. It first writes the holders and up to n waiting steps, if they have changed.
+func (k *keeper) store(ctx context.Context, next slots, n int) error {
+	head := next
+	if head.Queue = next.Queue[:min(n, len(next.Queue))]; !head.equal(k.stored) {
+		head, k.sound = head.copyTo(slots{}), false
+		_, err := k.entity.Handle(accepted(ctx), &sharding.Call{Method: k.defs[k.limit.store.Name()], Request: head})
+		if k.sound = !errors.Is(err, sharding.ErrStop); err != nil {
+			return err
+		}
+		k.stored = head
 	}
-	_, err := k.pass(accepted(ctx), &sharding.Call{Method: k.defs[k.limit.store.Name()], Request: next})
-	return err
+	k.set(next)
+	return nil
 }
 
-// alive returns the state without the holders and the waiting steps that have been silent for too long.
+// alive returns a copy of the state without the holders and the waiting steps that have been silent for too long.
 func (k *keeper) alive() slots {
-	oldest := time.Now().Add(-slotFor)
-	return k.state.without(func(id string) bool { return !k.seen[id].After(oldest) })
+	now := time.Now()
+	if k.draft = k.state.copyTo(k.draft); now.Sub(k.oldest) < slotFor {
+		return k.draft
+	}
+	k.oldest = now
+	return k.draft.without(func(id string) bool {
+		seen := k.leases[id].seen
+		if seen.Before(k.oldest) { // including an expired lease, because its removal may fail
+			k.oldest = seen
+		}
+		return now.Sub(seen) >= slotFor
+	})
 }
 
 // touch records a call, and reports whether id is in the state.
 func (k *keeper) touch(id string) bool {
-	_, ok := k.seen[id]
-	if ok {
-		k.seen[id] = time.Now()
+	l := k.leases[id]
+	if l != nil {
+		l.seen = time.Now()
 	}
-	return ok
+	return l != nil
+}
+
+// Busy implements sharding.Busy. An eviction would restart the leases and lose the sleepers.
+func (k *keeper) Busy() bool {
+	alive := k.alive()
+	return len(alive.Held)+len(alive.Queue) > 0 || k.sleepers.any()
 }
 
 func (k *keeper) size() int {
@@ -196,8 +258,12 @@ func (k *keeper) Handle(ctx context.Context, c *sharding.Call) (reply any, err e
 		return k.touch(q.Token), nil
 	case k.limit.take.Name():
 		reply, err = k.take(ctx, q)
+	case k.limit.sleep.Name():
+		step, _ := c.Request.(sleepRequest)
+		reply = k.sleep(step)
 	case k.limit.free.Name():
-		reply, err = true, k.store(ctx, k.alive().without(func(id string) bool { return id == q.Ticket || id == q.Token }))
+		k.sleepers.remove(q.Ticket)
+		reply, err = true, k.store(ctx, k.alive().without(func(id string) bool { return id == q.Ticket || id == q.Token }), storedQueue)
 	default:
 		reply, err = k.pass(ctx, c)
 	}
@@ -205,33 +271,45 @@ func (k *keeper) Handle(ctx context.Context, c *sharding.Call) (reply any, err e
 		for _, ticket := range k.state.due(k.size()) {
 			k.wake(ticket)
 		}
+		k.invite()
 	}
 	return reply, err
 }
 
 // take replies true if the step has a slot. Otherwise it replies false when the step should call again.
 func (k *keeper) take(ctx context.Context, q slotRequest) (any, error) {
-	k.touch(q.Ticket)
+	known := k.touch(q.Ticket)
 	k.touch(q.Token)
-	next, held, full := k.alive().take(q, k.size())
-	if err := k.store(ctx, next); err != nil {
+	alive := k.alive()
+	at := len(alive.Queue)
+	for !known && q.Returns && at > 0 && k.leases[alive.Queue[at-1]].since > q.Since {
+		at--
+	}
+	next, held, full := alive.take(q, k.size(), at)
+	if err := k.store(ctx, next, storedQueue); err != nil {
 		return nil, err
+	}
+	if l := k.leases[q.Ticket]; l != nil && !known {
+		l.since = q.Since
+	}
+	if full == nil {
+		if k.sleepers.remove(q.Ticket); !known {
+			k.sleepers.invited = max(k.sleepers.invited-1, 0)
+		}
 	}
 	if held || full != nil || !q.Queued {
 		return held, full
 	}
-	patience, now := takeFor, time.Now()
-	for _, seen := range k.seen { // the next call removes what has expired by then
-		patience = min(patience, slotFor-now.Sub(seen))
-	}
+	patience := min(takeFor, slotFor-time.Since(k.oldest)) // the next call removes what has expired by then
 	return nil, sharding.Later(func(answer func(any, error)) {
 		timer := time.AfterFunc(patience, func() { answer(false, nil) })
 		k.waiting[q.Ticket] = func() { timer.Stop(); answer(false, nil) }
 	})
 }
 
-// wake sends the deferred reply to a step.
+// wake sends the deferred reply or a wakeup to a step.
 func (k *keeper) wake(ticket string) {
+	k.wakeSleeper(ticket)
 	if reply := k.waiting[ticket]; reply != nil {
 		delete(k.waiting, ticket)
 		reply()
@@ -241,8 +319,9 @@ func (k *keeper) wake(ticket string) {
 // Stop implements sharding.Behavior. It removes expired holders, whose time would otherwise start again.
 func (k *keeper) Stop(ctx context.Context) {
 	if k.sound && ctx.Err() == nil && k.valid() {
-		_ = k.store(ctx, k.alive()) // otherwise they expire after the next start
+		_ = k.store(ctx, k.alive(), MaxQueue) // otherwise they expire after the next start
 	}
+	k.stopSleepers()
 	k.entity.Stop(ctx)
 }
 

@@ -44,6 +44,9 @@ func (c *slotClient) ask(ctx context.Context, m sharding.Method[slotRequest, boo
 func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held bool) {
 	w, x, r := s.w, s.w.x, s.r
 	c := &slotClient{s.options.limit, x.a.Router, s.options.key, slotRequest{Ticket: x.stepKey(r.Place)[:ticketLen], Token: a.token}}
+	if c.request.Since = x.b.now().UnixMicro(); s.marked && s.tries.N == 0 { // an earlier run has joined the queue
+		c.request.Since, c.request.Returns = millis(r.At).UnixMicro(), true
+	}
 	life := x.b.life
 	if strings.Contains(c.key, "/") { // any other key is shared by all tenants
 		life = x.scoped(life, ctx)
@@ -56,7 +59,7 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 		defer context.AfterFunc(x.cancelled, stop)()
 	}
 	defer func() {
-		if held {
+		if held || x.asleep.Load() {
 			return
 		}
 		if x.leaving() || x.detached.Load() != nil { // the next owner takes over the place in the queue
@@ -68,7 +71,7 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 	status := fmt.Sprintf("waits for a slot of %s/%s", c.limit.entity.Name(), c.key)
 	x.describe(s.active, status)
 	retry, backoff := wait.Backoff{Min: callPause, Max: time.Second, Jitter: 0.5}, wait.Backoff{Min: time.Second, Max: lastPause, Jitter: 0.5}
-	began, saved := time.Now(), s.last == nil
+	began, saved := time.Now(), false
 	for waiting.Err() == nil && ctx.Err() == nil && (a.shielded || x.cancelled.Err() == nil) {
 		sent := time.Now()
 		granted, err := c.ask(waiting, c.limit.take, takeFor+slotTimeout)
@@ -87,17 +90,25 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 			x.block(&block{Place: r.Place, Code: true, Text: fmt.Sprintf("%q cannot get a slot: %v", r.Name, err)})
 		}
 		s.markWaiting()
-		if !saved && time.Since(began) >= takeFor {
+		if !saved && s.last != nil && time.Since(began) >= takeFor {
 			saved = true
 			s.store() // keeps tries.Spent in case of a crash
 		}
+		var sleeps time.Duration
+		if errors.Is(err, ErrQueueFull) || err == nil && x.b.resumer.short() && (s.active.resumed || time.Since(began) >= takeFor) {
+			sleeps = s.sleep(waiting, c)
+		}
 		switch {
+		case sleeps > 0 && err != nil:
+			s.awaitRoom(ctx, err, &respite{lasts: sleeps})
+		case sleeps > 0:
+			s.rest(ctx, &respite{lasts: sleeps, cancelable: !a.shielded, retried: x.lastRetried()})
 		case err == nil:
-			c.request.Queued = true
+			c.request.Queued, c.request.Returns = true, true
 			retry.Reset()
 			x.describe(s.active, status)
 		case code == sharding.Rejected || code == sharding.Failed || code == sharding.Unreadable:
-			s.awaitRoom(err, backoff.Next())
+			s.awaitRoom(ctx, err, &respite{lasts: backoff.Next(), backoff: true})
 		default:
 			x.describe(s.active, status+": "+text(err.Error()))
 			wait.Sleep(waiting, retry.Next())
@@ -109,15 +120,29 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 	return e, false
 }
 
-// awaitRoom reports why the step cannot join the queue, and pauses. That does not count as an attempt.
-func (s *stepRun) awaitRoom(err error, pause time.Duration) {
+// sleep asks the keeper for a wakeup. It returns how long the step may wait for that, or 0 if none will come.
+func (s *stepRun) sleep(ctx context.Context, c *slotClient) time.Duration {
+	if s.forced { // a suspension would reset it
+		return 0
+	}
+	q := sleepRequest{Step: s.w.x.addressOf(s.r.Place), For: s.w.pollAfter(longestSlotPoll)}
+	if wakes, _ := c.limit.sleep.Ask(ctx, c.router, c.key, q); !wakes {
+		return 0
+	}
+	return q.For
+}
+
+// awaitRoom reports why the step cannot join the queue, and waits. That does not count as an attempt.
+func (s *stepRun) awaitRoom(ctx context.Context, err error, p *respite) {
 	x, d := s.w.x, s.active
 	x.mu.Lock()
 	attempts, last, next := d.attempts, d.err, d.next
+	d.outside = true
 	x.mu.Unlock()
-	x.awaitRetry(s.r, d, err, 0, pause)
+	p.retried, p.cancelable = x.countFailure(s.r, d, err, 0, p.lasts), !shielded(ctx)
+	s.rest(ctx, p)
 	x.mu.Lock()
-	d.attempts, d.err, d.next = min(attempts, d.attempts), last, next
+	d.attempts, d.err, d.next, d.outside = min(attempts, d.attempts), last, next, false
 	x.mu.Unlock()
 }
 

@@ -239,10 +239,13 @@ func (b *bound) countOpen(f func(id string, stage Stage)) map[Stage]int {
 			f(id, stage)
 		}
 	}
-	waiting, blocked := 0, 0
+	waiting, retrying, blocked := 0, 0, 0
 	for id, due := range b.due {
 		switch {
-		case apart[id] != nil:
+		case apart[id] != nil, due.UnixMilli() == notifyingDue:
+		case due.UnixMilli() == retryingDue:
+			retrying++
+			f(id, Retrying)
 		case due.UnixMilli() == blockedDue:
 			blocked++
 			f(id, Blocked)
@@ -253,6 +256,9 @@ func (b *bound) countOpen(f func(id string, stage Stage)) map[Stage]int {
 	}
 	if waiting > 0 {
 		open[Waiting] += waiting
+	}
+	if retrying > 0 {
+		open[Retrying] += retrying
 	}
 	if blocked > 0 {
 		open[Blocked] += blocked

@@ -28,7 +28,7 @@ func export(typ, id string, h history) (json.RawMessage, error) {
 	if h.Begun == nil {
 		return nil, ErrNotFound
 	}
-	h.Asleep = false // a replay does not need it
+	h.Asleep, h.Watchers, h.Unreceived, h.UnreceivedBytes = false, nil, 0, 0 // a replay does not need them
 	return json.Marshal(exported{typ, id, h})
 }
 

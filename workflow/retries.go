@@ -22,7 +22,11 @@ func (x *execution) countRetry(place string) {
 			return
 		}
 	}
-	x.addPending(record{Place: place + retriesSuffix, Name: changePrefix + "retries", At: x.b.now().UnixMilli(), outcome: outcome{value: value{JSON: []byte("1")}}})
+	x.addPending(retriesRecord(place, x.b.now().UnixMilli(), 1))
+}
+
+func retriesRecord(place string, at int64, n int) record {
+	return record{Place: place + retriesSuffix, Name: changePrefix + "retries", At: at, outcome: outcome{value: value{JSON: []byte(strconv.Itoa(n))}}}
 }
 
 // countRuns adds the runs of Steps that some records show to runs, by place.

@@ -19,6 +19,8 @@ type simOp struct {
 	ID int
 	// Takes is the duration of a step or a sleep.
 	Takes time.Duration `json:",omitempty"`
+	// Delay is the first delay between attempts.
+	Delay time.Duration `json:",omitempty"`
 	// Fails is the number of attempts that return an error.
 	Fails                       int       `json:",omitempty"`
 	Checkpoints, Limit, GivesUp bool      `json:",omitempty"`
@@ -27,8 +29,8 @@ type simOp struct {
 
 // simPlan holds the choices of one seed.
 type simPlan struct {
-	rnd           *rand.Rand
-	nodes, atOnce int
+	rnd                        *rand.Rand
+	nodes, atOnce, maxEntities int
 	// crashes is set if processes may die, and skew is the largest error of a clock.
 	crashes bool
 	skew    time.Duration
@@ -48,7 +50,7 @@ func newSimPlan(seed uint64) *simPlan {
 	rnd := rand.New(rand.NewPCG(seed, 78))
 	p := &simPlan{
 		rnd: rnd, nodes: 1 + int(seed%3), atOnce: oneOf(rnd, 0, 0, 2), crashes: rnd.IntN(3) > 0,
-		skew: oneOf(rnd, 10*time.Second, 10*time.Minute), signals: map[int]string{},
+		skew: oneOf(rnd, 10*time.Second, 10*time.Minute), signals: map[int]string{}, maxEntities: oneOf(rnd, 0, 0, 1),
 	}
 	if p.backlog = p.nodes == 2 && seed%5 == 4; p.backlog {
 		p.atOnce, p.skew = 2, time.Second
@@ -93,7 +95,8 @@ func (p *simPlan) step() simOp {
 	p.ids++
 	return simOp{
 		Kind: "step", ID: p.ids, Takes: oneOf(p.rnd, 0, 300*time.Millisecond, 3*time.Second, 12*time.Second, 30*time.Second),
-		Fails: oneOf(p.rnd, 0, 0, 0, 0, 1), Checkpoints: p.rnd.IntN(3) == 0, Limit: p.rnd.IntN(4) == 0, GivesUp: !p.crashes && p.rnd.IntN(2) == 0,
+		Delay: oneOf(p.rnd, 0, 3*time.Second, 25*time.Second),
+		Fails: oneOf(p.rnd, 0, 0, 0, 0, 1, 2), Checkpoints: p.rnd.IntN(3) == 0, Limit: p.rnd.IntN(4) == 0, GivesUp: !p.crashes && p.rnd.IntN(2) == 0,
 	}
 }
 
@@ -112,6 +115,7 @@ func newSimProgram(p *simPlan, l *simLedger, changed bool) *simProgram {
 	g := &simProgram{changed: changed, ledger: l, limit: workflow.NewLimit("slots", func(string) int { return simSlots })}
 	g.jobs = newType("job", g.run)
 	g.jobs.AtOnce, g.jobs.Attempts = p.atOnce, 10
+	g.jobs.Passivation.MaxEntities = p.maxEntities
 	g.deployed.Store(g.jobs)
 	return g
 }
@@ -171,7 +175,7 @@ func (g *simProgram) statement(ctx context.Context, w *workflow.Run, op simOp) (
 }
 
 func (g *simProgram) step(ctx context.Context, w *workflow.Run, op simOp) (int, error) {
-	var options []workflow.Option
+	options := []workflow.Option{workflow.FirstDelay(op.Delay)}
 	if op.Limit {
 		options = append(options, g.limit.For("all"))
 	}

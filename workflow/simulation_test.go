@@ -14,13 +14,14 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/call/admission"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// TestSimulation runs generated workflows on whole nodes under faults. They must have the same results as
+// TestSimulation runs generated workflows on whole nodes under faults and memory pressure. They must have the same results as
 // without faults, and a step may run again only after it has failed or its process has died.
 // HOLDFAST_FIRST_SEED and HOLDFAST_SIM_HISTORIES select the seeds.
 func TestSimulation(t *testing.T) {
@@ -55,6 +56,7 @@ func simulate(t *testing.T, seed uint64) {
 				s.update()
 			}
 			for range 4 {
+				s.changePressure()
 				pause(c.Context(), s.upTo(12*time.Second))
 				oneOf(p.rnd, s.faults()...)()
 				pause(c.Context(), time.Until(s.storeBack))
@@ -175,6 +177,13 @@ func (s *simulation) jumpClocks() {
 	}
 }
 
+// changePressure sets the memory pressure of all nodes. Under pressure, they evict every entity that they may.
+func (s *simulation) changePressure() {
+	level := oneOf(s.rnd, admission.NoPressure, admission.Evicting, admission.Evicting, admission.Rejecting)
+	s.c.Logf("the memory pressure is %d", level)
+	s.press(level)
+}
+
 func (s *simulation) crash() {
 	i := s.rnd.IntN(s.nodes)
 	s.ledger.kill(s.c.Node(i))
@@ -193,7 +202,7 @@ func (s *simulation) update() {
 	}
 }
 
-// surroundings controls the clocks and the store of the types that it wraps.
+// surroundings controls the clocks, the memory pressure and the store of the types that it wraps.
 type surroundings struct {
 	// hangsUntil and losesUntil are the ends of faults of the store, in Unix nanoseconds.
 	hangsUntil, losesUntil atomic.Int64
@@ -202,6 +211,18 @@ type surroundings struct {
 	mu sync.Mutex
 	// clocks has the offset of the clock of each bound type.
 	clocks []*atomic.Int64
+	// pressure is the level of all memories, including those of later nodes.
+	pressure admission.Pressure
+	memories []*admission.Memory
+}
+
+func (s *surroundings) press(level admission.Pressure) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pressure = level
+	for _, m := range s.memories {
+		m.Force(level)
+	}
 }
 
 func (s *surroundings) wrap(types ...persistence.Bindable) (all []sharding.Entity) {
@@ -218,7 +239,14 @@ type surrounded struct {
 
 func (t surrounded) BindStore(store journal.Journal, o persistence.BindOptions) sharding.Entity {
 	ahead := new(atomic.Int64)
+	if o.Bell == nil {
+		o.Bell = persistence.NewBell()
+		admission.Attach(o.Bell, new(admission.Gate))
+	}
+	memory := admission.Of(o.Bell).Memory()
 	t.s.mu.Lock()
+	memory.Force(t.s.pressure)
+	t.s.memories = append(t.s.memories, memory)
 	t.s.clocks = append(t.s.clocks, ahead)
 	t.s.mu.Unlock()
 	o.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }

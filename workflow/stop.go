@@ -31,6 +31,8 @@ type stopper struct {
 	working int
 	handed  atomic.Int64
 	idle    chan struct{}
+	// asleep is set if the run has stopped because it was idle.
+	asleep atomic.Bool
 	// bell rings when a Step or a write has finished.
 	bell wait.Bell
 	// finalWrites passes writes to the entity while it stops, and entityGone is closed when it accepts

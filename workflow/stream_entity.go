@@ -22,6 +22,8 @@ import (
 const (
 	// readFor is how long a read waits for output.
 	readFor = 5 * time.Second
+	// keepOutputFor is how long output delays the eviction of its workflow under memory pressure.
+	keepOutputFor = 30 * time.Second
 	// maxReaders limits the reads that wait for one workflow.
 	maxReaders = 10_000
 )

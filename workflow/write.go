@@ -70,7 +70,11 @@ func decideAgain(h history, q report) ([]event, error) {
 	if h.Begun == nil || h.End != nil || q.Again == nil || q.Number != h.Writes+1 {
 		return nil, errReplaced
 	}
-	return []event{{Begun: h.Begun.next(q.Again, q.Due), Signals: h.waiting(q.Steps), Cancel: h.Cancel}}, nil
+	events := []event{{Begun: h.Begun.next(q.Again, q.Due), Signals: h.waiting(q.Steps), Cancel: h.Cancel}}
+	if len(h.Watchers) > 0 && fitsInto(MaxValue, events) { // otherwise the write could be too large, and the watchers poll
+		events = append(events, h.keepWatchers()...)
+	}
+	return events, nil
 }
 
 // next returns the start of the following round.
@@ -122,13 +126,15 @@ func (w *writer) batch() (n, size int) {
 	return n, size
 }
 
-// size returns the size of the result or the next input.
+// size returns the size of the result, the next input or the suspension record.
 func (r *report) size() int {
 	switch {
 	case r.End != nil:
 		return r.End.size()
 	case r.Again != nil:
 		return r.Again.size()
+	case len(r.Steps) > 0:
+		return r.Steps[0].size()
 	}
 	return 0
 }
@@ -166,7 +172,7 @@ func (x *execution) tryWrite(r report) (last written, ok bool) {
 		batch := report{Steps: x.pending[:n:n]}
 		if alone && n == len(x.pending) && (n == 0 || r.size() == 0 || size+r.size() <= maxWrite) {
 			batch, alone = r, false
-			batch.Steps = x.pending
+			batch.Steps = append(x.pending[:n:n], r.Steps...) //nolint:gocritic // pending must not change
 		}
 		batch.Run, batch.Number = x.name, x.number+1
 		x.pending, x.sending, x.changed = x.pending[n:], &batch, make(chan struct{})
@@ -234,8 +240,9 @@ func (x *execution) sendOnce(ctx context.Context, q report) (written, error) {
 
 // stepKey returns the key of a step for other services. It is the same at each attempt, and no other step of
 // any workflow has it.
-func (x *execution) stepKey(place string) string {
-	b := x.began.Begun
+func (x *execution) stepKey(place string) string { return x.began.Begun.stepKey(place) }
+
+func (b *begun) stepKey(place string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q", b.Key, b.Round, place))
 	return hex.EncodeToString(sum[:16])
 }

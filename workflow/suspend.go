@@ -1,0 +1,277 @@
+package workflow
+
+import (
+	"context"
+	"encoding/json"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/wait"
+)
+
+// A run stops when all its goroutines wait. If they wait only for timers and signals, the workflow sleeps, and
+// its reminder starts the next run. If one waits for a retry, a child or a slot, the workflow is suspended:
+//
+//	rest ──> endIfIdle ──> suspension record ──┬─ its time has come (resume.go) ─┬─> next run
+//	                                           └─ a wakeup arrives (wake.go) ────┘
+//
+// The event of a suspension is due immediately, and only the record has the real time. An older node therefore
+// resumes the workflow and waits in memory; see docs/reference/formats.md.
+
+const (
+	suspensionPlace = "#suspended" + sideSuffix
+	// The name of the record is the workflow's stage.
+	waitingName  = changePrefix + string(Waiting)
+	retryingName = changePrefix + string(Retrying)
+	// maxSuspension limits the size of the record. Descriptions are omitted after maxDescribed bytes.
+	maxSuspension = 128 << 10
+	maxDescribed  = 16 << 10
+)
+
+// After a signal or the end of a child, a run stays in memory in case another one follows. That time grows
+// with the cost of a replay, so that the total cost is linear in the number of messages.
+const (
+	keepFor     = 5 * time.Second
+	keepPerStep = 50 * time.Millisecond
+	keepPerWait = time.Second
+)
+
+// suspension is the value of a suspension record.
+type suspension struct {
+	// Retried is the history's field of that name. If it changes, the failures no longer count.
+	Retried int64           `json:"retried,omitempty"`
+	Steps   []suspendedStep `json:"steps"`
+}
+
+// suspendedStep is the stored form of an activeStep.
+type suspendedStep struct {
+	Place    string        `json:"p"`
+	Text     string        `json:"x,omitempty"`
+	Since    int64         `json:"t,omitempty"`
+	Attempts int           `json:"n,omitempty"`
+	Error    string        `json:"e,omitempty"`
+	Next     int64         `json:"next,omitempty"`
+	Timeout  time.Duration `json:"timeout,omitempty"`
+	// Outside is set if the failure is that the step could not join the queue of a Limit. Attempts includes it.
+	Outside bool `json:"outside,omitempty"`
+}
+
+// suspended returns the record with which the workflow is currently suspended, or nil.
+func (h *history) suspended() *record {
+	if n := len(h.Steps); h.Asleep && n > 0 && h.Steps[n-1].Place == suspensionPlace && h.Steps[n-1].At == h.Due {
+		return &h.Steps[n-1]
+	}
+	return nil
+}
+
+func (r *record) suspension() (s suspension) {
+	_ = json.Unmarshal(r.JSON, &s) // without a value, the steps start with no failures
+	return s
+}
+
+// idler holds the state with which a run decides to stop. It is guarded by execution.mu.
+type idler struct {
+	// resumed has the steps of the latest suspension that the run has not reached yet, by place.
+	resumed map[string]suspendedStep
+	// stopping is set during the write that stops the run, and closed afterwards. No goroutine continues meanwhile.
+	stopping chan struct{}
+	// keptAt is the time of the latest call to keep. keepTimer calls endIfIdle afterwards.
+	keptAt    time.Time
+	keepTimer *time.Timer
+}
+
+// resumeFrom reads the latest suspension in h.
+func (s *idler) resumeFrom(h *history, now int64) {
+	r := h.latest(suspensionPlace)
+	if r.Place == "" {
+		return
+	}
+	stored := r.suspension()
+	if stored.Retried != h.Retried {
+		return
+	}
+	s.resumed = make(map[string]suspendedStep, len(stored.Steps))
+	for _, step := range stored.Steps {
+		step.Next -= max(r.At-now, 0) // the previous clock was ahead
+		s.resumed[step.Place] = step
+	}
+}
+
+// restore copies the state that a step had in the latest suspension to d.
+func (s *idler) restore(d *activeStep) {
+	was, ok := s.resumed[d.Place]
+	if !ok {
+		return
+	}
+	delete(s.resumed, d.Place)
+	d.resumed, d.attempts, d.err, d.timeout = true, was.Attempts, was.Error, was.Timeout
+	if was.Outside {
+		d.attempts--
+	} else if was.Since != 0 {
+		d.next, d.At = time.UnixMilli(was.Next), min(d.At, was.Since)
+	}
+}
+
+// A respite is a wait of a step during which the workflow may be suspended.
+type respite struct {
+	step  *activeStep
+	lasts time.Duration
+	// backoff is set for the delay before a retry, which stays in memory if that is cheaper.
+	backoff bool
+	// cancelable is set if Cancel interrupts the wait.
+	cancelable bool
+	// retried is the value of execution.retried. The wait is over when that changes.
+	retried int64
+	// open, if not nil, replaces the open record of a Step before a suspension.
+	open *record
+}
+
+// rest waits until the respite is over or the step is woken. It returns false if it was interrupted, and
+// does not return if the workflow is suspended. The caller must not hold a permit.
+func (w *Run) rest(ctx context.Context, p *respite) bool {
+	x, d := w.x, p.step
+	end := time.Now().Add(p.lasts)
+	timer := time.NewTimer(p.lasts)
+	defer timer.Stop()
+	due := end
+	if deadline, ok := ctx.Deadline(); ok && deadline.Before(end) {
+		due = deadline
+	}
+	for x.steps.Err() == nil {
+		_, pressure := x.b.resumer.memory.Watch()
+		x.mu.Lock()
+		if d.bell == nil {
+			d.bell = wait.NewBell()
+		}
+		over := d.woken && !p.backoff || !time.Now().Before(end)
+		if x.retried != p.retried {
+			d.attempts, over = 0, true
+		}
+		changes, told, attempts := x.changes, x.told, d.attempts
+		d.woken = false
+		x.mu.Unlock()
+		if interrupted := ctx.Err() != nil || p.cancelable && x.cancelled.Err() != nil; interrupted || over {
+			return !interrupted
+		}
+		if !p.backoff || x.b.resumer.suspendsRetry(time.Until(due), attempts) {
+			x.park(w, waiting{until: untilMillis(x.b.now(), time.Until(due)), told: told, ctx: ctx, respite: p})
+			x.endIfIdle()
+		}
+		select {
+		case <-timer.C:
+		case <-d.bell:
+		case <-changes:
+		case <-pressure:
+		case <-ctx.Done():
+		case <-x.steps.Done():
+		}
+		x.unpark(w)
+	}
+	unwind()
+	return false
+}
+
+// keep delays the stop of an idle run.
+func (x *execution) keep() {
+	x.mu.Lock()
+	x.keptAt = time.Now()
+	x.mu.Unlock()
+}
+
+// kept reports whether an idle run stays in memory because of keep. If so, it schedules another call to
+// endIfIdle. x.mu must be held.
+func (x *execution) kept() bool {
+	d := keepFor + keepPerStep*time.Duration(len(x.known)+x.newSteps) + keepPerWait*time.Duration(len(x.parked)-1)
+	if x.b.resumer.short() {
+		d = inMemory
+	}
+	if x.keptAt.IsZero() || time.Since(x.keptAt) >= d || x.b.resumer.memory.Pressure() == admission.Rejecting {
+		return false
+	}
+	if x.keepTimer != nil {
+		x.keepTimer.Stop()
+	}
+	x.keepTimer = time.AfterFunc(min(d-time.Since(x.keptAt), keepFor), x.endIfIdle)
+	return true
+}
+
+// endIfIdle stops the run if all of its goroutines will be waiting for a long time. It returns only if the
+// run must stay in memory.
+func (x *execution) endIfIdle() {
+	if x.replay != nil {
+		x.replay.endIfDone(x)
+		return
+	}
+	q, ok := x.beginStop()
+	if !ok {
+		return
+	}
+	defer func() {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		close(x.stopping)
+		x.stopping = nil
+	}()
+	if q.Due = x.collectResults(q.Due); len(q.Steps) > 0 {
+		q.Steps[0].Until, q.Due = q.Due, q.Steps[0].At
+	}
+	if answer := x.write(q); answer.Due == q.Due {
+		x.asleep.Store(true)
+		x.end()
+		unwind()
+	}
+}
+
+// beginStop returns the last report of an idle run, and sets x.stopping. It returns false if the run is not idle.
+func (x *execution) beginStop() (q report, ok bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.active > 0 || x.stopping != nil || x.steps.Err() != nil || x.kept() {
+		return q, false
+	}
+	now := x.b.now().UnixMilli()
+	q.Due, q.Told = never, math.MaxInt
+	var respites []*respite
+	for _, p := range x.parked {
+		if p.ctx.Err() != nil || p.respite == nil && p.until-now <= inMemory.Milliseconds() || p.respite != nil && p.respite.step.woken {
+			return q, false
+		}
+		if q.Due, q.Told = min(q.Due, p.until), min(q.Told, p.told); p.respite != nil {
+			respites = append(respites, p.respite)
+		}
+	}
+	if len(respites) > 0 {
+		q.Steps = []record{x.suspensionRecord(now)}
+	}
+	if q.Due == never || q.Told != x.told || q.size() > maxSuspension {
+		return q, false
+	}
+	for _, p := range slices.DeleteFunc(respites, func(p *respite) bool { return p.open == nil }) {
+		x.addPending(*p.open)
+		p.open, p.step.open, p.step.unsaved = nil, 0, false
+	}
+	x.stopping = make(chan struct{})
+	return q, true
+}
+
+// suspensionRecord describes the active steps. x.mu must be held.
+func (x *execution) suspensionRecord(now int64) record {
+	r, s, described := record{Place: suspensionPlace, Name: waitingName, At: now}, suspension{Retried: x.retried}, 0
+	for _, place := range sortedPlaces(x.activeSteps) {
+		d, step := x.activeSteps[place], suspendedStep{Place: place}
+		if d.attempts > 0 || d.next.UnixMilli() > now {
+			r.Name = retryingName
+			step = suspendedStep{Place: place, Since: d.At, Attempts: d.attempts, Next: untilMillis(d.next, 0), Timeout: d.timeout, Outside: d.outside}
+		}
+		if described += len(d.text) + len(d.err); described <= maxDescribed {
+			step.Text, step.Error = d.activity(), d.err
+		} else if step.Since == 0 {
+			continue
+		}
+		s.Steps = append(s.Steps, step)
+	}
+	r.JSON, _ = json.Marshal(s) //nolint:errchkjson // only strings and numbers
+	return r
+}

@@ -1,0 +1,129 @@
+package workflow
+
+import (
+	"context"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+// A step that waits for a child or a slot leaves its address there, and is woken when it should ask again.
+// It also asks at growing intervals, because a wakeup can be lost, and older nodes send none.
+
+const (
+	wakeMethod = "wake"
+	// wokenPlace is the place of the record that ends a suspension if the workflow cannot run yet.
+	wokenPlace = "#woken" + sideSuffix
+	// wakeFor is how long a wakeup is repeated.
+	wakeFor = 3 * time.Second
+)
+
+// address identifies a waiting step.
+type address struct {
+	Type  string `json:"type"`
+	ID    string `json:"id"`
+	Place string `json:"p"`
+	// Ticket distinguishes the rounds of a workflow, and workflows that reuse an ID.
+	Ticket string `json:"ticket"`
+}
+
+func (x *execution) addressOf(place string) address {
+	return address{Type: x.b.name, ID: x.a.ID, Place: place, Ticket: x.stepKey(place)[:ticketLen]}
+}
+
+// wakeState is the reply to a wakeup. Later values promise more.
+type wakeState int
+
+const (
+	// wakeMissed means that the wakeup must be repeated.
+	wakeMissed wakeState = iota
+	// wakeRunning means that the step will ask again unless its node crashes.
+	wakeRunning
+	// wakeStored means that the step will ask again.
+	wakeStored
+	// wakeDone means that the step no longer waits.
+	wakeDone
+)
+
+// pollAfter returns when a step asks again without a wakeup: after about half of the time that it has waited,
+// but between a minute and longest.
+func (w *Run) pollAfter(longest time.Duration) time.Duration {
+	return wait.Jitter(max(min(w.x.b.now().Sub(w.Now())/2, longest), time.Minute), 0.25)
+}
+
+// methodFinder is a Router that can call a type by its name.
+type methodFinder interface {
+	MethodOf(entityType, name string) *sharding.MethodDef
+}
+
+var _ methodFinder = (*sharding.Regions)(nil)
+
+// method returns the method that wakes the step, or nil if the node of r does not know its workflow type.
+func (a address) method(r sharding.Router) *sharding.MethodDef {
+	if node, ok := r.(methodFinder); ok {
+		return node.MethodOf(a.Type, wakeMethod)
+	}
+	return nil
+}
+
+// wake sends wakeups until the reply is at least want, or wakeFor has passed. It returns the best reply.
+func (a address) wake(ctx context.Context, r sharding.Router, want wakeState) (best wakeState) {
+	m := a.method(r)
+	if m == nil {
+		return wakeStored // by polling
+	}
+	ctx, cancel := context.WithTimeout(ctx, wakeFor)
+	defer cancel()
+	for retry := (wait.Backoff{Min: 2 * flushAfter, Max: time.Second}); ; {
+		reply, err := r.RouteAsk(ctx, a.Type, a.ID, m, a)
+		if sharding.CodeOf(err) == sharding.UnknownMethod { // an older node, on which the step waits in memory
+			return wakeStored
+		}
+		state, _ := reply.(wakeState)
+		if best = max(best, state); best >= want || !wait.Sleep(ctx, retry.Next()) {
+			return best
+		}
+	}
+}
+
+// wake handles a wakeup.
+func (r *runner) wake(ctx context.Context, c *sharding.Call) (any, error) {
+	a, _ := c.Request.(address)
+	h, err := r.state(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if step := h.latest(a.Place); h.Begun == nil || h.End != nil || h.Block != nil && r.x == nil ||
+		h.Begun.stepKey(a.Place)[:ticketLen] != a.Ticket || step.Place != "" && step.Open == 0 {
+		return wakeDone, nil
+	}
+	r.woken = true
+	err = r.sync(ctx)
+	r.woken = false
+	switch {
+	case err != nil:
+		return nil, err
+	case r.x != nil:
+		return r.x.wake(a.Place), nil
+	case h.suspended() == nil:
+		return wakeStored, nil
+	}
+	q := report{Number: h.Writes + 1, Steps: []record{{Place: wokenPlace, Name: changePrefix + "woken", At: r.b.now().UnixMilli()}}}
+	_, err = r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.write.Name()], Request: q})
+	return wakeStored, err
+}
+
+// wake ends the current or next respite of a step.
+func (x *execution) wake(place string) wakeState {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.stopping != nil || x.steps.Err() != nil {
+		return wakeMissed
+	}
+	if d := x.activeSteps[place]; d != nil {
+		d.woken = true
+		d.bell.Ring()
+	}
+	return wakeRunning
+}

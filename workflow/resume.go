@@ -38,6 +38,8 @@ type resumer struct {
 
 	mu      sync.Mutex
 	entries map[string]*resumption
+	// served is sharding.Local.Served.
+	served func() uint64
 	// retries has the workflows with a failing step, and others the rest.
 	retries, others resumptions
 	// runs counts the runs in memory, starting those without their first permit, and calls the calls in progress.
@@ -53,6 +55,8 @@ type resumer struct {
 type resumption struct {
 	id string
 	at time.Time
+	// served is the result of resumer.served when the entry was added.
+	served uint64
 	// index is the position in its queue, or -1 during the call.
 	index    int
 	failures int
@@ -90,7 +94,14 @@ func (h *resumptions) Pop() any {
 }
 
 func newResumer(memory *admission.Memory) *resumer {
-	return &resumer{memory: memory, bell: wait.NewBell(), entries: map[string]*resumption{}}
+	return &resumer{memory: memory, bell: wait.NewBell(), entries: map[string]*resumption{}, served: func() uint64 { return 0 }}
+}
+
+// attach is called before the node fires reminders.
+func (q *resumer) attach(l sharding.Local) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.served = l.Served
 }
 
 // short reports whether the node is short of memory.
@@ -106,7 +117,7 @@ func (q *resumer) queueOf(e *resumption) *resumptions {
 // add replaces the entry of a workflow. q.mu must be held.
 func (q *resumer) add(e *resumption) {
 	q.remove(e.id)
-	q.entries[e.id] = e
+	q.entries[e.id], e.served = e, q.served()
 	if heap.Push(q.queueOf(e), e); e.index == 0 {
 		q.bell.Ring()
 	}
@@ -209,6 +220,9 @@ func (b *bound) postpone(id string, due int64) time.Duration {
 	switch e := q.entries[id]; {
 	case e != nil && e.failures > 0: // the reminder reports the failure to operators
 		return 0
+	case e != nil && e.served != q.served() && (time.Until(e.at) > 0 || e.retry && due != retryingDue): // another owner may have changed it
+		q.add(&resumption{id: id, at: time.Now(), retry: due == retryingDue})
+		return lastPause
 	case e != nil:
 		return max(time.Until(e.at), 0) + lastPause
 	case due == retryingDue || due == suspendedDue || q.full():

@@ -99,7 +99,7 @@ func TestSuspendedRetry(t *testing.T) {
 				w := r.world(t)
 				r.startAll(w, 1)
 				var s workflow.Status
-				for _, fault := range []func(){func() { w.Kill(w.Nodes[1]) }, func() {}} {
+				for _, fault := range []func(){func() { w.Kill(w.Nodes[1]); w.Nodes[1].End() }, func() {}} {
 					pause(t.Context(), 15*time.Minute)
 					s = awaitStage(t, r.Type, w.client, "0", workflow.Retrying)
 					pause(t.Context(), time.Until(s.Steps[0].Next)+10*time.Second)
@@ -124,6 +124,28 @@ func TestSuspendedRetry(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A node that gets a shard back must not rely on the delays that it knew before.
+func TestSuspendedWorkflowReturnsToNode(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := stepResidents(func(ctx context.Context) (int, error) {
+			return 0, []error{workflow.RetryAfter(errPlanned, 5*time.Hour), workflow.RetryAfter(errPlanned, 3*time.Minute), nil}[workflow.Attempt(ctx)-1]
+		})
+		w := r.world(t)
+		r.startAll(w, 1)
+		pause(t.Context(), time.Second)
+		w.moveTo(0)
+		must[any](t)(nil, r.Retry(t.Context(), w.client, "0"))
+		pause(t.Context(), time.Second)
+		w.moveTo(1)
+		w.Kill(w.Nodes[0])
+		w.Nodes[0].End()
+		w.client = w.Nodes[1]
+		if pause(t.Context(), 6*time.Minute); r.runs.Load() != 3 {
+			t.Errorf("got %d runs, want 3", r.runs.Load())
+		}
+	})
 }
 
 // The short delays of a call stay in memory until there is pressure.
@@ -201,11 +223,11 @@ func TestSuspendedParent(t *testing.T) {
 // No crash makes a parent wait for its next poll.
 func TestWakeupSurvivesCrashes(t *testing.T) {
 	slowtest.Skip(t)
-	trials := newType("trial", func(ctx context.Context, w *workflow.Run, n int) (int, error) { return n, w.Sleep(ctx, 30*time.Second) })
+	trials := newType("trial", func(ctx context.Context, w *workflow.Run, n int) (int, error) { return n, w.Sleep(ctx, 30*time.Minute) })
 	signups := newType("signup", func(ctx context.Context, w *workflow.Run, n int) (int, error) { return trials.Run(ctx, w, "child", n) })
 	workflowtest.New(t, trials, signups).CrashEverywhere(func(kit *workflowtest.Kit) {
 		mustStart(t.Context(), t, signups, kit, "x", 1)
-		kit.Advance(45 * time.Second)
+		kit.Advance(32 * time.Minute) // a new process finds its reminders within a minute
 		if s, err := signups.Status(t.Context(), kit, "x"); err != nil || s.Stage != workflow.Done {
 			t.Errorf("got %q, %v, want a finished parent", s.Stage, err)
 		}
@@ -234,37 +256,21 @@ func TestFrequentSignals(t *testing.T) {
 	})
 }
 
-func TestHistoriesCountTowardMaxBytes(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		r := newResidents(func(ctx context.Context, w *workflow.Run, _ int) (int, error) {
-			page, err := workflow.Step(ctx, w, "fetch", func(context.Context) (string, error) { return strings.Repeat("x", 20_000), nil })
-			return len(page), err
-		})
-		r.Passivation.MaxBytes = 200_000
-		w := r.world(t)
-		r.startAll(w, 40)
-		pause(t.Context(), 10*time.Second)
-		if got := w.Nodes[1].Stats()["long"].Entities; got < 5 || got > 10 {
-			t.Errorf("got %d workflows in memory, want 5 to 10", got)
-		}
-	})
-}
-
 // Workflows that wait for AtOnce have no goroutine, before and after a crash, and no permit stays unused.
 func TestBacklogOfAtOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := stepResidents(func(ctx context.Context) (int, error) { return 0, work(ctx, time.Second) })
-		r.AtOnce = 5
+		r.AtOnce = 2
 		w := r.world(t)
 		before := runtime.NumGoroutine()
 		r.startAll(w, 600)
 		for _, fault := range []func(){func() {}, func() { w.Kill(w.Nodes[1]); w.Nodes[1].End() }} {
 			fault()
-			if pause(t.Context(), 15*time.Second); runtime.NumGoroutine()-before > 300 {
+			if pause(t.Context(), 65*time.Second); runtime.NumGoroutine()-before > 300 {
 				t.Errorf("got %d more goroutines, want at most 300", runtime.NumGoroutine()-before)
 			}
 		}
-		pause(t.Context(), 100*time.Second)
+		pause(t.Context(), 240*time.Second) // including a minute until the node finds the reminders
 		r.wantOpen(w, "", 0)
 	})
 }

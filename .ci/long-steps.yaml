@@ -37,7 +37,7 @@ rules:
     steps: [histories, planted, stores, chaos]
   - paths: [workflow, schedule, internal/encoding/**, internal/node/wakeup]
     steps: [histories, chaos]
-  - paths: [workflow, internal/call/handover, internal/compat/replies, internal/compat/long_steps_test.go, internal/compat/outage_steps_test.go]
+  - paths: [workflow, internal/call/handover, internal/compat/replies, internal/compat/waits, internal/compat/waits_test.go, internal/compat/long_steps_test.go, internal/compat/outage_steps_test.go]
     steps: [ecs]
   - paths: [sharding, sharding/passivation, internal/call/admission, workflow, app/memory.go, ecslab/internal/memorylimit/**]
     steps: [memory]

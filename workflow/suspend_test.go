@@ -225,7 +225,11 @@ func TestWakeupSurvivesCrashes(t *testing.T) {
 	slowtest.Skip(t)
 	trials := newType("trial", func(ctx context.Context, w *workflow.Run, n int) (int, error) { return n, w.Sleep(ctx, 30*time.Minute) })
 	signups := newType("signup", func(ctx context.Context, w *workflow.Run, n int) (int, error) { return trials.Run(ctx, w, "child", n) })
+	runs := 0
 	workflowtest.New(t, trials, signups).CrashEverywhere(func(kit *workflowtest.Kit) {
+		if runs++; runs > 30 {
+			t.Error("the kit crashes at every poll")
+		}
 		mustStart(t.Context(), t, signups, kit, "x", 1)
 		kit.Advance(32 * time.Minute) // a new process finds its reminders within a minute
 		if s, err := signups.Status(t.Context(), kit, "x"); err != nil || s.Stage != workflow.Done {

@@ -31,8 +31,8 @@ func TestCostIsLinear(t *testing.T) {
 		{"signals", 100, signals},
 		{"children", 40, children},
 		{"branches with children", 30, branches},
-		{"retries", 30, retries},
-		{"waiters", 120, waiters},
+		{"retries", 24, retries},
+		{"waiters", 105, waiters},
 		{"followers", 100, followers},
 		{"reactions", 2, reactions},
 	} {

@@ -194,18 +194,21 @@ func branches(m *meter, n int) {
 
 // retries suspends a workflow before each of n attempts.
 func retries(m *meter, n int) {
+	const delay = 2100 * time.Millisecond
 	payments := newWorkflows("payment", func(ctx context.Context, w *workflow.Run, n int) (int, error) {
 		return workflow.Step(ctx, w, "pay", func(ctx context.Context) (int, error) {
 			if workflow.Attempt(ctx) < n {
 				return 0, errors.New("the provider is down")
 			}
 			return n, nil
-		}, workflow.FirstDelay(2100*time.Millisecond))
+		}, workflow.FirstDelay(delay))
 	})
 	payments.Backoff = time.Second
 	m.start(payments)
 	admission.Of(m.node).Memory().Force(admission.Evicting)
 	m.reset()
+	m.check(payments.Start(m.Context(), m.node, strconv.Itoa(n), n))
+	<-time.After(time.Duration(n) * delay) // a caller of Wait would keep the history in memory
 	finish(m, payments, n)
 }
 

@@ -27,10 +27,16 @@ const (
 	// If memory does not suffice for more, one retry is resumed per retryEvery, and two more for each success.
 	retryEvery = 20 * time.Millisecond
 	// fewFailures is the number of failures after which even short delays are suspended under pressure.
-	fewFailures = 6
+	fewFailures = 4
+	// A type whose runs take 1/runShare of the memory limit, at runBytes each, treats its retries as under pressure.
+	// If it waited for real pressure, it would have to suspend thousands of runs when it can least afford that.
+	runShare = 8
+	runBytes = 40 << 10
+	// spreadPerRun spreads the suspensions after a change of the pressure.
+	spreadPerRun = 2 * time.Millisecond
 )
 
-// resumer decides when the workflows of one type start to run on a node. It holds only the IDs of those that
+// resumer decides when the workflows of one type start to run on a node. It holds only the IDs of workflows that
 // are suspended or wait for their turn. After a move or a crash, the index of reminders supplies them again.
 type resumer struct {
 	memory *admission.Memory
@@ -153,10 +159,26 @@ func (q *resumer) rationed() bool {
 // full reports whether another run has to wait for its turn. q.mu must be held.
 func (q *resumer) full() bool { return q.starting+q.calls >= maxStarting || q.rationed() }
 
+// crowded reports whether memory does not suffice for more retries. q.mu must be held.
+func (q *resumer) crowded() bool {
+	if q.short() || q.runs <= fewRuns {
+		return q.short()
+	}
+	limit := admission.MemoryLimit()
+	return limit > 0 && int64(q.runs)*runBytes > limit/runShare
+}
+
+// spread returns a random delay with which a waiting step reacts to a change of the pressure.
+func (q *resumer) spread() time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return wait.Jitter(time.Duration(q.runs)*spreadPerRun, 1)
+}
+
 // pacing updates and returns q.paced. It outlasts the pressure, which would otherwise return immediately.
 // q.mu must be held.
 func (q *resumer) pacing() bool {
-	q.paced = len(q.retries) >= manyRetries && q.short() || q.paced && len(q.retries) >= manyRetries/2
+	q.paced = len(q.retries) >= manyRetries && q.crowded() || q.paced && len(q.retries) >= manyRetries/2
 	return q.paced
 }
 
@@ -164,7 +186,7 @@ func (q *resumer) pacing() bool {
 func (q *resumer) suspendsRetry(delay time.Duration, failures int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.pacing() || q.short() {
+	if q.pacing() || q.crowded() {
 		return delay > inMemory || failures >= fewFailures && (q.paced || q.runs > fewRuns)
 	}
 	return delay > lastPause || delay > longBackoff && len(q.retries) < manyRetries
@@ -205,7 +227,7 @@ func (q *resumer) count(runs, starting int) {
 	q.starting += starting
 }
 
-// postpone implements admission.Postponer. It takes over the reminders of suspended workflows, and those of
+// postpone implements admission.Postponer. It takes over the reminders of suspended workflows, and of
 // workflows that could not run now.
 func (b *bound) postpone(id string, due int64) time.Duration {
 	b.counting.Lock()
@@ -218,7 +240,7 @@ func (b *bound) postpone(id string, due int64) time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch e := q.entries[id]; {
-	case e != nil && e.failures > 0: // the reminder reports the failure to operators
+	case e != nil && e.failures >= fewFailures: // the reminder reports the failure to operators
 		return 0
 	case e != nil && e.served != q.served() && (time.Until(e.at) > 0 || e.retry && due != retryingDue): // another owner may have changed it
 		q.add(&resumption{id: id, at: time.Now(), retry: due == retryingDue})
@@ -296,7 +318,7 @@ func (b *bound) resume(ctx context.Context, r sharding.Router) {
 		if e != nil {
 			calls.Go(func() {
 				_, err := b.look.Ask(ctx, r, e.id, struct{}{})
-				if err != nil && e.failures == 0 {
+				if err != nil && e.failures < fewFailures {
 					wait.Sleep(ctx, wakePause) // an outage must not make every entry fail
 				}
 				q.called(e, err)

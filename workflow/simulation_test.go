@@ -211,7 +211,7 @@ type surroundings struct {
 	mu sync.Mutex
 	// clocks has the offset of the clock of each bound type.
 	clocks []*atomic.Int64
-	// pressure is the level of all memories, including those of later nodes.
+	// pressure is the level of all current and future nodes.
 	pressure admission.Pressure
 	memories []*admission.Memory
 }

@@ -75,7 +75,7 @@ func (r *record) suspension() (s suspension) {
 type idler struct {
 	// resumed has the steps of the latest suspension that the run has not reached yet, by place.
 	resumed map[string]suspendedStep
-	// stopping is set during the write that stops the run, and closed afterwards. No goroutine continues meanwhile.
+	// stopping is set during the write that stops the run, and closed afterwards. No goroutine continues before that.
 	stopping chan struct{}
 	// keptAt is the time of the latest call to keep. keepTimer calls endIfIdle afterwards.
 	keptAt    time.Time
@@ -122,13 +122,13 @@ type respite struct {
 	backoff bool
 	// cancelable is set if Cancel interrupts the wait.
 	cancelable bool
-	// retried is the value of execution.retried. The wait is over when that changes.
+	// retried is the value of execution.retried. The wait stops when that changes.
 	retried int64
 	// open, if not nil, replaces the open record of a Step before a suspension.
 	open *record
 }
 
-// rest waits until the respite is over or the step is woken. It returns false if it was interrupted, and
+// rest waits until the respite has expired or the step is woken. It returns false if it was interrupted, and
 // does not return if the workflow is suspended. The caller must not hold a permit.
 func (w *Run) rest(ctx context.Context, p *respite) bool {
 	x, d := w.x, p.step
@@ -139,6 +139,7 @@ func (w *Run) rest(ctx context.Context, p *respite) bool {
 	if deadline, ok := ctx.Deadline(); ok && deadline.Before(end) {
 		due = deadline
 	}
+	var reconsider <-chan time.Time
 	for x.steps.Err() == nil {
 		_, pressure := x.b.resumer.memory.Watch()
 		x.mu.Lock()
@@ -155,7 +156,7 @@ func (w *Run) rest(ctx context.Context, p *respite) bool {
 		if interrupted := ctx.Err() != nil || p.cancelable && x.cancelled.Err() != nil; interrupted || over {
 			return !interrupted
 		}
-		if !p.backoff || x.b.resumer.suspendsRetry(time.Until(due), attempts) {
+		if !p.backoff || reconsider == nil && x.b.resumer.suspendsRetry(time.Until(due), attempts) {
 			x.park(w, waiting{until: untilMillis(x.b.now(), time.Until(due)), told: told, ctx: ctx, respite: p})
 			x.endIfIdle()
 		}
@@ -164,6 +165,9 @@ func (w *Run) rest(ctx context.Context, p *respite) bool {
 		case <-d.bell:
 		case <-changes:
 		case <-pressure:
+			reconsider = time.After(x.b.resumer.spread())
+		case <-reconsider:
+			reconsider = nil
 		case <-ctx.Done():
 		case <-x.steps.Done():
 		}

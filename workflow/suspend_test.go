@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -220,7 +221,7 @@ func TestSuspendedParent(t *testing.T) {
 	}
 }
 
-// No crash makes a parent wait for its next poll.
+// A parent does not have to wait for its next poll after any crash.
 func TestWakeupSurvivesCrashes(t *testing.T) {
 	slowtest.Skip(t)
 	trials := newType("trial", func(ctx context.Context, w *workflow.Run, n int) (int, error) { return n, w.Sleep(ctx, 30*time.Minute) })
@@ -319,9 +320,9 @@ func TestRetryPacing(t *testing.T) {
 			t.Error("retries were delayed without pressure")
 		}
 		r.press(admission.Evicting)
-		pause(t.Context(), time.Second)
+		pause(t.Context(), 4500*time.Millisecond)
 		r.wantInMemory(t, 0)
-		pause(t.Context(), 7*time.Second)
+		pause(t.Context(), 3*time.Second)
 		r.press(admission.NoPressure)
 		if pause(t.Context(), 9*time.Second); calls.Load() < 400 || calls.Load() > 600 {
 			t.Errorf("got %d attempts in 10 s, want about 500", calls.Load())
@@ -329,6 +330,17 @@ func TestRetryPacing(t *testing.T) {
 		up.Store(true)
 		pause(t.Context(), 12*time.Second)
 		r.wantOpen(w, "", 0)
+	})
+}
+
+// Retries take only a share of the memory limit, even without pressure.
+func TestRetriesWithMemoryLimit(t *testing.T) {
+	slowtest.Skip(t)
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(160 << 20)) // enough for 512 runs
+	bubble(t, func(t *testing.T) {
+		r := stepResidents(func(context.Context) (int, error) { return 0, workflow.RetryAfter(errPlanned, 10*time.Second) })
+		r.startAll(r.world(t), 600)
+		r.wantInMemory(t, 512)
 	})
 }
 

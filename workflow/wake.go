@@ -13,7 +13,7 @@ import (
 
 const (
 	wakeMethod = "wake"
-	// wokenPlace is the place of the record that ends a suspension if the workflow cannot run yet.
+	// wokenPlace is the place of the record that cancels a suspension if the workflow cannot run yet.
 	wokenPlace = "#woken" + sideSuffix
 	// wakeFor is how long a wakeup is repeated.
 	wakeFor = 3 * time.Second
@@ -114,7 +114,7 @@ func (r *runner) wake(ctx context.Context, c *sharding.Call) (any, error) {
 	return wakeStored, err
 }
 
-// wake ends the current or next respite of a step.
+// wake interrupts the current or next respite of a step.
 func (x *execution) wake(place string) wakeState {
 	x.mu.Lock()
 	defer x.mu.Unlock()

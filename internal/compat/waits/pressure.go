@@ -7,5 +7,5 @@ import (
 	"github.com/holdfast-go/holdfast/internal/call/admission"
 )
 
-// press makes the node suspend and evict its waiting workflows.
+// press forces the node to suspend and evict its waiting workflows.
 func press(n *holdfast.Node) { admission.Of(n).Memory().Force(admission.Evicting) }

@@ -17,7 +17,7 @@ import (
 )
 
 // Ten times the work may cost at most 15 times as much, which allows for maps and slices that double. The
-// subtests must not run in parallel, because the memory statistics are those of the process.
+// subtests must not run in parallel, because the memory statistics cover the whole process.
 func TestCostIsLinear(t *testing.T) {
 	slowtest.Skip(t)
 	for _, tt := range []struct {

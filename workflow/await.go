@@ -120,12 +120,13 @@ func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, 
 				return v, err
 			}
 		}
-		reply, err := other.watch.Ask(ctx, x.a.Router, other.id, x.addressOf(d.Place))
-		if reply.Outcome != nil {
+		attempt, cancel := context.WithTimeout(ctx, wakeFor) // an unknown method is retried until then
+		reply, err := other.watch.Ask(attempt, x.a.Router, other.id, x.addressOf(d.Place))
+		if cancel(); reply.Outcome != nil {
 			return progress{Over: true, outcome: *reply.Outcome}, nil
 		}
-		// After other errors, the call to wait decides whether they are final.
-		rested = reply.Wakes || x.b.resumer.short() && (err == nil || sharding.CodeOf(err) == sharding.UnknownMethod)
+		// After an error, only a call to wait shows whether the workflow has finished.
+		rested = reply.Wakes || x.b.resumer.short() && (err == nil || !rested && sharding.CodeOf(err) == sharding.UnknownMethod)
 		if rested && !w.rest(user, &respite{step: d, lasts: w.pollAfter(longestChildPoll), cancelable: cancelable, retried: x.lastRetried()}) {
 			<-ctx.Done()
 			return progress{}, ctx.Err()

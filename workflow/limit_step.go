@@ -126,6 +126,8 @@ func (s *stepRun) sleep(ctx context.Context, c *slotClient) time.Duration {
 		return 0
 	}
 	q := sleepRequest{Step: s.w.x.addressOf(s.r.Place), For: s.w.pollAfter(longestSlotPoll)}
+	ctx, cancel := context.WithTimeout(ctx, slotTimeout)
+	defer cancel()
 	if wakes, _ := c.limit.sleep.Ask(ctx, c.router, c.key, q); !wakes {
 		return 0
 	}

@@ -73,8 +73,10 @@ func (r *record) suspension() (s suspension) {
 
 // idler holds the state with which a run decides to stop. It is guarded by execution.mu.
 type idler struct {
-	// resumed has the steps of the latest suspension that the run has not reached yet, by place.
-	resumed map[string]suspendedStep
+	// resumed has the steps of the latest suspension that the run has not reached yet, by place. Their Next is
+	// relative to resumedAt, because the clock may jump.
+	resumed   map[string]suspendedStep
+	resumedAt time.Time
 	// stopping is set during the write that stops the run, and closed afterwards. No goroutine continues before that.
 	stopping chan struct{}
 	// keptAt is the time of the latest call to keep. keepTimer calls endIfIdle afterwards.
@@ -93,14 +95,15 @@ func (s *idler) resumeFrom(h *history, now int64) {
 		return
 	}
 	s.resumed = make(map[string]suspendedStep, len(stored.Steps))
+	s.resumedAt = time.Now()
 	for _, step := range stored.Steps {
-		step.Next -= max(r.At-now, 0) // the previous clock was ahead
+		step.Next -= max(r.At, now) // the previous clock may have been ahead
 		s.resumed[step.Place] = step
 	}
 }
 
 // restore copies the state that a step had in the latest suspension to d.
-func (s *idler) restore(d *activeStep) {
+func (s *idler) restore(d *activeStep, now func() time.Time) {
 	was, ok := s.resumed[d.Place]
 	if !ok {
 		return
@@ -110,7 +113,7 @@ func (s *idler) restore(d *activeStep) {
 	if was.Outside {
 		d.attempts--
 	} else if was.Since != 0 {
-		d.next, d.At = time.UnixMilli(was.Next), min(d.At, was.Since)
+		d.next, d.At = now().Add(time.Duration(max(was.Next, 0))*time.Millisecond-time.Since(s.resumedAt)), min(d.At, was.Since)
 	}
 }
 
@@ -126,6 +129,8 @@ type respite struct {
 	retried int64
 	// open, if not nil, replaces the open record of a Step before a suspension.
 	open *record
+	// end is when the wait expires, and due is the earlier of that and its deadline. Both are monotonic.
+	end, due time.Time
 }
 
 // rest waits until the respite has expired or the step is woken. It returns false if it was interrupted, and
@@ -139,6 +144,7 @@ func (w *Run) rest(ctx context.Context, p *respite) bool {
 	if deadline, ok := ctx.Deadline(); ok && deadline.Before(end) {
 		due = deadline
 	}
+	p.end, p.due = end, due
 	var reconsider <-chan time.Time
 	for x.steps.Err() == nil {
 		_, pressure := x.b.resumer.memory.Watch()
@@ -157,7 +163,7 @@ func (w *Run) rest(ctx context.Context, p *respite) bool {
 			return !interrupted
 		}
 		if !p.backoff || reconsider == nil && x.b.resumer.suspendsRetry(time.Until(due), attempts) {
-			x.park(w, waiting{until: untilMillis(x.b.now(), time.Until(due)), told: told, ctx: ctx, respite: p})
+			x.park(w, waiting{told: told, ctx: ctx, respite: p})
 			x.endIfIdle()
 		}
 		select {
@@ -241,6 +247,13 @@ func (x *execution) beginStop() (q report, ok bool) {
 	for _, p := range x.parked {
 		if p.ctx.Err() != nil || p.respite == nil && p.until-now <= inMemory.Milliseconds() || p.respite != nil && p.respite.step.woken {
 			return q, false
+		}
+		if r := p.respite; r != nil {
+			if p.until = untilMillis(x.b.now(), time.Until(r.due)); r.backoff {
+				r.step.next = x.b.now().Add(time.Until(r.end))
+			} else if !r.step.outside {
+				r.step.next = millis(now)
+			}
 		}
 		if q.Due, q.Told = min(q.Due, p.until), min(q.Told, p.told); p.respite != nil {
 			respites = append(respites, p.respite)

@@ -12,7 +12,8 @@ import (
 )
 
 // Each suspension extends the history. A workflow that retries for a day would load thousands of obsolete
-// records for every attempt, so its history is rewritten without them while it is suspended.
+// records for every attempt, so its history is rewritten without them while it is suspended. The errors in those
+// records may have personal data, so the history is also rewritten once no step is failing.
 
 const (
 	// A history is compacted after compactAfter suspensions, and one more for each compactPer finished steps.
@@ -30,7 +31,7 @@ func (h *history) compactions() int64 {
 	return 0
 }
 
-// compacted returns the records of a suspended workflow without the obsolete ones.
+// compacted returns the records of a sleeping or suspended workflow without the obsolete ones.
 func (h *history) compacted() []record {
 	lastOpen := map[string]int{}
 	for i := range h.Steps {
@@ -38,10 +39,9 @@ func (h *history) compacted() []record {
 			lastOpen[h.Steps[i].Place] = i
 		}
 	}
-	last := len(h.Steps) - 1
 	kept := []record{{Place: compactedPlace, Name: changePrefix + "compacted", Until: h.compactions() + 1}}
 	names, runs := map[string]string{}, map[string]int{}
-	for i, r := range h.Steps[:last] {
+	for i, r := range h.Steps {
 		name := names[r.Place]
 		switch {
 		case r.isTransient():
@@ -55,7 +55,18 @@ func (h *history) compacted() []record {
 	for _, place := range slices.Sorted(maps.Keys(runs)) {
 		kept = append(kept, retriesRecord(place, h.Due, runs[place]))
 	}
-	return append(kept, h.Steps[last])
+	if s := h.suspended(); s != nil {
+		kept = append(kept, *s)
+	}
+	return kept
+}
+
+// hasObsoleteErrors reports whether h has the errors of attempts although it is not suspended for a retry.
+func (h *history) hasObsoleteErrors() bool {
+	if s := h.suspended(); s != nil && s.Name == retryingName {
+		return false
+	}
+	return slices.ContainsFunc(h.Steps, func(r record) bool { return r.Place == suspensionPlace && r.Name == retryingName })
 }
 
 // isTransient reports whether r is obsolete once the workflow has been suspended again or has finished.
@@ -64,7 +75,7 @@ func (r *record) isTransient() bool {
 }
 
 func decideCompact(h history, _ struct{}) ([]event, error) {
-	if h.suspended() == nil {
+	if !h.Asleep {
 		return nil, errReplaced
 	}
 	return h.rewritten(h.compacted(), event{Due: h.Due}), nil
@@ -73,7 +84,7 @@ func decideCompact(h history, _ struct{}) ([]event, error) {
 // compact rewrites the history if that is worthwhile. It returns an error if the entity has to stop.
 func (r *runner) compact(ctx context.Context) error {
 	h, err := r.state(ctx)
-	if err != nil || h.suspended() == nil {
+	if err != nil || !h.Asleep {
 		return err
 	}
 	suspensions, open := 0, 0
@@ -84,7 +95,7 @@ func (r *runner) compact(ctx context.Context) error {
 			open++
 		}
 	}
-	if suspensions < compactAfter+(len(h.Steps)-suspensions-open)/compactPer {
+	if suspensions < compactAfter+(len(h.Steps)-suspensions-open)/compactPer && !h.hasObsoleteErrors() {
 		return nil
 	}
 	if events, _ := decideCompact(h, struct{}{}); !r.b.fits(events) {

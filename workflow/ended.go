@@ -45,7 +45,7 @@ func (h *history) erased() bool { return h.Cancel != nil && h.Cancel.Erase }
 
 // drops reports whether the end of the workflow deletes something.
 func (h *history) drops() bool {
-	return h.erased() || slices.ContainsFunc(h.Steps, func(s record) bool { return s.Erasable == answerErasable })
+	return h.erased() || h.hasObsoleteErrors() || slices.ContainsFunc(h.Steps, func(s record) bool { return s.Erasable == answerErasable })
 }
 
 // remainder returns the events that are kept for a finished workflow.

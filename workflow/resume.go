@@ -342,7 +342,7 @@ func (r *runner) due(h *history) bool {
 	if s == nil {
 		return !h.Asleep || now >= h.Due
 	}
-	if r.woken || now >= s.Until || now < s.At-inMemory.Milliseconds() { // the last means that a clock was ahead
+	if now >= s.Until || now < s.At-inMemory.Milliseconds() { // the last means that a clock was ahead
 		return true
 	}
 	r.b.resumer.schedule(r.a.ID, time.Duration(s.Until-now)*time.Millisecond, s.Name == retryingName)
@@ -353,7 +353,7 @@ func (r *runner) due(h *history) bool {
 // may, because that node may be shutting down.
 func (r *runner) admitted(h *history) bool {
 	s := h.suspended()
-	if r.b.resumer.admit(r.a.ID, s != nil && s.Name == retryingName && !r.woken) {
+	if r.b.resumer.admit(r.a.ID, s != nil && s.Name == retryingName) {
 		return true
 	}
 	for _, step := range h.places() {

@@ -13,7 +13,7 @@ import (
 
 const (
 	wakeMethod = "wake"
-	// wokenPlace is the place of the record that cancels a suspension if the workflow cannot run yet.
+	// wokenPlace is the place of the record that cancels a suspension, so that a wakeup survives a move.
 	wokenPlace = "#woken" + sideSuffix
 	// wakeFor is how long a wakeup is repeated.
 	wakeFor = 3 * time.Second
@@ -98,20 +98,19 @@ func (r *runner) wake(ctx context.Context, c *sharding.Call) (any, error) {
 		h.Begun.stepKey(a.Place)[:ticketLen] != a.Ticket || step.Place != "" && step.Open == 0 {
 		return wakeDone, nil
 	}
-	r.woken = true
-	err = r.sync(ctx)
-	r.woken = false
-	switch {
-	case err != nil:
-		return nil, err
-	case r.x != nil:
-		return r.x.wake(a.Place), nil
-	case h.suspended() == nil:
-		return wakeStored, nil
+	if r.x == nil && h.suspended() != nil {
+		q := report{Number: h.Writes + 1, Steps: []record{{Place: wokenPlace, Name: changePrefix + "woken", At: r.b.now().UnixMilli()}}}
+		if _, err := r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.write.Name()], Request: q}); err != nil {
+			return nil, err
+		}
 	}
-	q := report{Number: h.Writes + 1, Steps: []record{{Place: wokenPlace, Name: changePrefix + "woken", At: r.b.now().UnixMilli()}}}
-	_, err = r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.write.Name()], Request: q})
-	return wakeStored, err
+	if err := r.sync(ctx); err != nil {
+		return nil, err
+	}
+	if r.x != nil {
+		return r.x.wake(a.Place), nil
+	}
+	return wakeStored, nil
 }
 
 // wake interrupts the current or next respite of a step.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/holdfast-go/holdfast/sharding"
@@ -79,6 +80,10 @@ func (w *Run) awaitOutcome(user context.Context, r *record, d *activeStep, other
 	out, ok := w.poll(ctx, r, d, result)
 	canceled := x.cancelled.Err() != nil && !shielded(user)
 	if ok && (out.Code != codeOf(ErrCancelled) || !canceled && user.Err() == nil) { // otherwise an earlier run may have canceled the child
+		if earlier := contextOutcome(context.Canceled); other.scoped && d.resumed &&
+			out.Code == codeOf(ErrCancelled) && strings.HasSuffix(out.Text, x.stopReason(earlier)) {
+			return earlier // the branch that cancels the context has not been replayed that far
+		}
 		return out
 	}
 	interrupted, stops := outcome{}, other.child
@@ -91,10 +96,9 @@ func (w *Run) awaitOutcome(user context.Context, r *record, d *activeStep, other
 		return interrupted
 	}
 	out, _ = w.poll(x.steps, r, d, func(ctx context.Context) (progress, error) {
-		reason := fmt.Sprintf("its parent %s/%s stopped waiting: %s", x.b.name, x.a.ID, interrupted.Text)
 		attempt, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		if err := other.cancel(attempt, x.a.Router, other.id, reason); err != nil && !errors.Is(err, ErrOver) {
+		if err := other.cancel(attempt, x.a.Router, other.id, x.stopReason(interrupted)); err != nil && !errors.Is(err, ErrOver) {
 			return progress{}, err
 		}
 		return w.awaitEnd(x.scoped(ctx, user), ctx, d, other, false)
@@ -103,6 +107,11 @@ func (w *Run) awaitOutcome(user context.Context, r *record, d *activeStep, other
 		return interrupted
 	}
 	return out
+}
+
+// stopReason returns the reason with which a child is canceled.
+func (x *execution) stopReason(interrupted outcome) string {
+	return fmt.Sprintf("its parent %s/%s stopped waiting: %s", x.b.name, x.a.ID, interrupted.Text)
 }
 
 // longestChildPoll is the longest time for which a step relies on a wakeup from another workflow.

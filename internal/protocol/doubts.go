@@ -15,7 +15,7 @@ const (
 	firstProbe, laterProbe = 500 * time.Millisecond, time.Second
 	// minBackoff and maxBackoff limit the delay between two probes of a member. The delay starts short, because
 	// the port of a process that is exiting may start to refuse connections a moment later.
-	minBackoff, maxBackoff = time.Millisecond, 250 * time.Millisecond
+	minBackoff, maxBackoff = 5 * time.Millisecond, 250 * time.Millisecond
 	// reportEvery is the interval at which a death is reported until the table shows the member as down.
 	reportEvery = 20 * time.Millisecond
 	// recheckAfter is the age at which a confirmed refusal must be confirmed again before this node acts on it.

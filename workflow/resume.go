@@ -22,8 +22,11 @@ const (
 
 	// A retry costs a load and three writes if its workflow is suspended, and none otherwise. While there is
 	// enough memory, only delays above longBackoff are suspended, and only for manyRetries workflows.
-	longBackoff = 20 * time.Second
-	manyRetries = 2000
+	// Up to residentRuns runs stay for all default delays, because existing functions may count their attempts
+	// in a local variable.
+	residentRuns = 16
+	longBackoff  = 20 * time.Second
+	manyRetries  = 2000
 	// If memory does not suffice for more, one retry is resumed per retryEvery, and two more for each success.
 	retryEvery = 20 * time.Millisecond
 	// fewFailures is the number of failures after which even short delays are suspended under pressure.
@@ -189,7 +192,7 @@ func (q *resumer) suspendsRetry(delay time.Duration, failures int) bool {
 	if q.pacing() || q.crowded() {
 		return delay > inMemory || failures >= fewFailures && (q.paced || q.runs > fewRuns)
 	}
-	return delay > lastPause || delay > longBackoff && len(q.retries) < manyRetries
+	return delay > lastPause || delay > longBackoff && q.runs > residentRuns && len(q.retries) < manyRetries
 }
 
 // recovered is called when a step has finished after a suspension.

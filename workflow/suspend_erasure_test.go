@@ -22,7 +22,7 @@ func TestSuspendedErrorIsDeleted(t *testing.T) {
 			mails := workflow.New("mail", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {
 				n, err := workflow.Step(ctx, w, "send", func(ctx context.Context) (int, error) {
 					if workflow.Attempt(ctx) < 3 {
-						return 0, workflow.RetryAfter(errors.New("mailbox is full: "+address), time.Minute)
+						return 0, workflow.RetryAfter(errors.New("mailbox is full: "+address), 90*time.Second)
 					}
 					return workflow.Attempt(ctx), nil
 				})

@@ -98,6 +98,7 @@ func TestSuspendedRetry(t *testing.T) {
 				})
 				r.Attempts, r.Deadline = settings.Attempts, settings.Deadline
 				w := r.world(t)
+				r.press(admission.Evicting)
 				r.startAll(w, 1)
 				var s workflow.Status
 				for _, fault := range []func(){func() { w.Kill(w.Nodes[1]); w.Nodes[1].End() }, func() {}} {

@@ -48,7 +48,7 @@ step_test() {
 # that simulate long periods of virtual time run only in race-all, because the race detector makes them ten
 # times slower.
 step_race() {
-	local all skip='AreSpreadByMeasuredLoad|DecideWhichSideSurvives|WhileLeaderRenewsLease|AreListedWhereverTheyAre|AFloodOfStarts|OfEndedWorkflowsAreDeleted|OnlyAboutSilentMembers|FlappingLink'
+	local all skip='AreSpreadByMeasuredLoad|DecideWhichSideSurvives|WhileLeaderRenewsLease|AreListedWhereverTheyAre|AFloodOfStarts|OfEndedWorkflowsAreDeleted|OnlyAboutSilentMembers|FlappingLink|TestRetryPacing|TestCostIsLinear'
 	mapfile -t all < <(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{join .Imports " "}} {{end}}' ./... |
 		awk '/ sync(\/atomic)? / && $1 !~ /\/(bench|chaos|cmd|ecslab|proto|internal\/(compat|sim|testkit))(\/|$)/ && $1 !~ /test$/ {print $1}')
 	race -skip "$skip" "${all[@]}"

@@ -48,7 +48,7 @@ func (m *Mux) anonymize(r *http.Request) *http.Request {
 	if r.Header.Get("Cookie") == "" && !password && !certificate {
 		return r
 	}
-	m.warnAnonymized.Do(func() {
+	m.warnAnonymized.Do(func() { //nolint:contextcheck // it uses the request's context
 		m.Logger.WarnContext(r.Context(), "browser credentials removed from a cross-site websocket handshake: add the origin to Mux.Origins if you trust it",
 			slog.String("route", r.Pattern), slog.String("origin", r.Header.Get("Origin")))
 	})
@@ -98,7 +98,7 @@ func (m *Mux) supervise(next http.Handler) http.Handler {
 			recheck = m.current().rechecker(r)
 		}
 		if recheck != nil && recheck() != nil { // the first call has redeemed a one-time ticket
-			m.warnUnsupervised.Do(func() {
+			m.warnUnsupervised.Do(func() { //nolint:contextcheck // it uses the request's context
 				m.Logger.WarnContext(r.Context(), "connection cannot be revoked, because the caller's credentials work only once: redeem tickets in a middleware", slog.String("route", r.Pattern))
 			})
 			recheck = nil

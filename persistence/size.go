@@ -10,7 +10,7 @@ import (
 // Size implements sharding.Sized. It runs after every command, so it calls the state's own method only if
 // the type has a size limit.
 func (e *entity) Size() int {
-	n := int(e.b.types.state.Size())
+	n := int(e.b.state.Size())
 	switch {
 	case e.b.size != nil && e.b.limitsBytes:
 		return n + e.b.size(e.state)

@@ -1,17 +1,15 @@
 package sharding_test
 
 import (
+	"bytes"
 	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/internal/wire"
-	shardingv1 "github.com/holdfast-go/holdfast/proto/sharding/v1"
 	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/placement"
@@ -178,10 +176,8 @@ func TestConditionalCommandOfRelease6(t *testing.T) {
 		w := newWorld(t, 2, nil, typ)
 		for _, old := range []bool{false, true} {
 			w.hooks.Store(&hooks{posted: func(_ *shardtest.Node, _ wire.RequestKind, p *remote.Post) bool {
-				var q shardingv1.Request
-				if proto.Unmarshal(p.Payload, &q) == nil {
-					q.RepeatsUnchanged = q.GetRepeatsUnchanged() && !old
-					p.Payload, _ = proto.Marshal(&q) // it has just been decoded
+				if old {
+					p.Payload = bytes.Replace(p.Payload, []byte{0x80, 1, 1}, nil, 1) // the field repeats_unchanged
 				}
 				return false
 			}})

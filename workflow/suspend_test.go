@@ -40,9 +40,9 @@ func newResidents(f func(context.Context, *workflow.Run, int) (int, error)) *res
 	return r
 }
 
-func stepResidents(f func(context.Context) (int, error), options ...workflow.Option) *residents {
+func stepResidents(f func(context.Context) (int, error)) *residents {
 	return newResidents(func(ctx context.Context, w *workflow.Run, _ int) (int, error) {
-		return workflow.Step(ctx, w, "work", f, options...)
+		return workflow.Step(ctx, w, "work", f)
 	})
 }
 

@@ -1,4 +1,4 @@
-// Package check, for Holdfast's own use, finds violated guarantees in the records of a chaos run
+// Package check (for Holdfast's own use) finds violated guarantees in the records of a chaos run
 // against the demo bank.
 //
 //	records of the load ──┬──▶ Ledger ◀────── histories from the store, in the end

@@ -1,4 +1,4 @@
-// Package load, for Holdfast's own use, sends requests to the demo bank at a constant rate and records
+// Package load (for Holdfast's own use) sends requests to the demo bank at a constant rate and records
 // their outcomes.
 //
 // A seed determines the requests. They are distributed round-robin over the ready endpoints, whose

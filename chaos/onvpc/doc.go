@@ -1,4 +1,4 @@
-// Package onvpc, for Holdfast's own use, runs the demo bank as a local chaos target. Each node is a
+// Package onvpc (for Holdfast's own use) runs the demo bank as a local chaos target. Each node is a
 // process in a task of a [github.com/holdfast-go/holdfast/ecslab/vpc.VPC].
 //
 // A [github.com/holdfast-go/holdfast/ecslab/fleet.Fleet] spreads the nodes over the zones and replaces

@@ -1,4 +1,4 @@
-// Package report, for Holdfast's own use, produces statistics and an HTML page for a chaos run, and a
+// Package report (for Holdfast's own use) produces statistics and an HTML page for a chaos run, and a
 // summary of multiple runs.
 //
 // The page is a single file with embedded charts, and has no scripts or external resources. The same

@@ -1,4 +1,4 @@
-// Package scenario, for Holdfast's own use, runs a fault plan against a target under load and checks
+// Package scenario (for Holdfast's own use) runs a fault plan against a target under load and checks
 // the results. It combines the other chaos packages.
 //
 // Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or

@@ -1,4 +1,4 @@
-// Package generation, for Holdfast's own use, decides which generation of a cluster may run. It defines
+// Package generation (for Holdfast's own use) decides which generation of a cluster may run. It defines
 // the contents of the arbiter row, when a generation has permanently stopped, and what a node does when
 // it has no session.
 //

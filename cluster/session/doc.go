@@ -1,4 +1,4 @@
-// Package session, for Holdfast's own use, implements the timing rules for sessions. A session is a
+// Package session (for Holdfast's own use) implements the timing rules for sessions. A session is a
 // lease that allows a node to run entities. The rules determine how long the node may run them, and how
 // long the leader must wait before reassigning its shards.
 //

@@ -1,4 +1,4 @@
-// Package table, for Holdfast's own use, implements a cluster's replicated table as a state machine.
+// Package table (for Holdfast's own use) implements a cluster's replicated table as a state machine.
 // The table contains the members, their shared settings and the owner of each shard. Replicas stay
 // identical because they apply the same commands at the same indexes.
 //

@@ -1,4 +1,4 @@
-// Package voters, for Holdfast's own use, decides which members vote in raft, and which single change
+// Package voters (for Holdfast's own use) decides which members vote in raft, and which single change
 // of the configuration comes next.
 //
 //	members     1  2  3  4  5 and more    7 and more in more than three zones

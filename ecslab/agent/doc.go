@@ -1,4 +1,4 @@
-// Package agent, for Holdfast's own use, simulates the ECS agent's endpoints for task metadata (version
+// Package agent (for Holdfast's own use) simulates the ECS agent's endpoints for task metadata (version
 // 4), task role credentials and scale-in protection.
 //
 //	$ECS_CONTAINER_METADATA_URI_V4[/task|/stats|/task/stats]

@@ -1,4 +1,4 @@
-// Package clock, for Holdfast's own use, shifts the wall clock of one running process. It also works
+// Package clock (for Holdfast's own use) shifts the wall clock of one running process. It also works
 // for static Go programs, which have no C library to replace.
 //
 // Programs read the time through the vDSO, which the kernel maps into each process. [Set] patches one

@@ -1,4 +1,4 @@
-// Package fleet, for Holdfast's own use, runs demo bank nodes as processes in a
+// Package fleet (for Holdfast's own use) runs demo bank nodes as processes in a
 // [github.com/holdfast-go/holdfast/ecslab/vpc.VPC], and implements a chaos target:
 //
 //	f := fleet.New(network, logger, fleet.Config{Bin: ".bin/demo-bank", Logs: dir, Name: "bank", Profile: "default", Nodes: 5})

@@ -1,4 +1,4 @@
-// Package kubelet, for Holdfast's own use, runs a small Kubernetes cluster on one Linux machine. A real
+// Package kubelet (for Holdfast's own use) runs a small Kubernetes cluster on one Linux machine. A real
 // control plane runs on loopback: the API server, etcd, and the controllers for Deployments,
 // ReplicaSets, StatefulSets and endpoints. This package simulates the scheduler and the worker
 // machines:

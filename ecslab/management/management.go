@@ -1,4 +1,4 @@
-// Package management, for Holdfast's own use, is the lab's client for the management API of a node:
+// Package management (for Holdfast's own use) is the lab's client for the management API of a node:
 //
 //	cluster, err := management.Members(ctx, "10.77.1.2:9002")
 //	err = management.Whole(ctx, "account", nodes...) // nil when they are one cluster

@@ -1,4 +1,4 @@
-// Package resolver, for Holdfast's own use, is the lab's DNS server. It resolves Cloud Map and load
+// Package resolver (for Holdfast's own use) is the lab's DNS server. It resolves Cloud Map and load
 // balancer names as Route 53 does.
 //
 // A response has at most eight addresses ([MaxAnswers]), in varying order. A name without addresses

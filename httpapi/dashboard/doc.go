@@ -1,4 +1,4 @@
-// Package dashboard, for Holdfast's own use, contains the web page that the management port serves at
+// Package dashboard (for Holdfast's own use) contains the web page that the management port serves at
 // "/".
 //
 // The page consists of plain HTML, CSS and JavaScript modules that are embedded in the program, with no

@@ -58,13 +58,13 @@ func TestMemoryLimit(t *testing.T) {
 				if !tt.unlimited {
 					debug.SetMemoryLimit(limit)
 				}
-				time.Sleep(time.Second)
+				<-time.After(time.Second)
 				write := func(prefix string, n int, size int64) {
 					for i := range n {
 						if _, err := resize.Ask(c.Context(), c.Node(0), fmt.Sprint(prefix, i), size); err != nil {
 							c.Fatal(err)
 						}
-						if time.Sleep(50 * time.Millisecond); i%10 == 9 && liveMemory() > limit && !tt.unlimited {
+						if <-time.After(50 * time.Millisecond); i%10 == 9 && liveMemory() > limit && !tt.unlimited {
 							c.Fatalf("after %d calls: got %d live bytes, want at most %d", i, liveMemory(), limit)
 						}
 					}
@@ -77,7 +77,7 @@ func TestMemoryLimit(t *testing.T) {
 				if tt.own > 90 {
 					return
 				}
-				time.Sleep(10 * time.Second)
+				<-time.After(10 * time.Second)
 				before := shed()
 				if write("small", 50, 1); shed() != before {
 					c.Errorf("got %d evictions while the memory use was steady", shed()-before)

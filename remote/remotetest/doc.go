@@ -1,4 +1,4 @@
-// Package remotetest, for Holdfast's own use, has an in-memory [remote.Transport] with simulated
+// Package remotetest (for Holdfast's own use) has an in-memory [remote.Transport] with simulated
 // network faults, and the test suite that every transport must pass.
 //
 //	net := remotetest.NewNetwork(seed)

@@ -1,4 +1,4 @@
-// Package frequent, for Holdfast's own use, finds the most frequent names in a stream, using a fixed
+// Package frequent (for Holdfast's own use) finds the most frequent names in a stream, using a fixed
 // amount of memory:
 //
 //	s := frequent.New(256) // number of counters

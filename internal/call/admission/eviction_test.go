@@ -20,9 +20,13 @@ func TestEvictorRounds(t *testing.T) {
 			{0.65, 0, 0.5, 0.4, false}, {0.65, 0.2, 0.5, 0.4, false}, {0.65, 0.2, 0.5, 0.4, false},
 		},
 		"own data": {
-			{0.8, 0, 0.01, 0.5, false}, {0.8, 0.005, 0.005, 0.5, true}, {0.8, 0.002, 0.003, 0, false},
-			{0.82, 0, 0.02, 0, false}, {0.85, 0, 0.05, 0.5, false}, // only growth is evicted
-			{0.1, 0.025, 0.025, 0, false}, {0.65, 0, 0.5, 0.4, false}, // the data has been freed
+			{0.8, 0, 0.01, 0.5, false},
+			{0.8, 0.005, 0.005, 0.5, true},
+			{0.8, 0.002, 0.003, 0, false},
+			{0.82, 0, 0.02, 0, false},
+			{0.85, 0, 0.05, 0.5, false}, // only growth is evicted
+			{0.1, 0.025, 0.025, 0, false},
+			{0.65, 0, 0.5, 0.4, false}, // the data has been freed
 		},
 	} {
 		var v admission.Evictor

@@ -18,7 +18,7 @@ import (
 func BenchmarkBreakdown(b *testing.B) {
 	all := builds(b)
 	current := all[len(all)-1].binary
-	load := bankLoad{bankClients, zipf(typicalAccounts), 0.2}
+	load := bankLoad{bankClients, zipf(), 0.2}
 	_, url := newDatabase(b)
 	sql := connectBank(b, url, startBanks(b, current, bankProcesses, func(int) []string { return []string{"-database", url} })).opened(typicalAccounts)
 	start := func(binary, flags string) *testBank {

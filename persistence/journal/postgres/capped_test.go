@@ -29,7 +29,7 @@ func BenchmarkCappedDatabase(b *testing.B) {
 	quota := serverWithQuota(b)
 	database := delayed(b, "127.0.0.1:0", server.addr())
 	distant := func(url string) string { return strings.Replace(url, server.addr(), database, 1) }
-	load := bankLoad{bankClients, zipf(typicalAccounts), 0.2}
+	load := bankLoad{bankClients, zipf(), 0.2}
 	var banks []*testBank
 	var sides []turns.Side
 	start := func(name, binary, url string, flags func(n int) []string) *testBank {

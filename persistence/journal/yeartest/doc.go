@@ -1,4 +1,4 @@
-// Package yeartest, for Holdfast's own use, runs a small bank for two simulated years on a store,
+// Package yeartest (for Holdfast's own use) runs a small bank for two simulated years on a store,
 // within minutes:
 //
 //	func TestTwoYears(t *testing.T) {

@@ -64,6 +64,7 @@ func allowed() map[string]string {
 		"AWS::ECS::TaskDefinition ContainerDefinitions.Name":                           ecsName,
 		"AWS::ECS::TaskDefinition ContainerDefinitions.PortMappings.Name":              `[a-z0-9_][a-z0-9_-]{0,63}`,
 		"AWS::ECS::TaskDefinition ContainerDefinitions.Secrets.Name":                   `\w+`,
+		"AWS::ECS::TaskDefinition Volumes.Name":                                        ecsName,
 		"AWS::ElasticLoadBalancingV2::LoadBalancer Name":                               elbName,
 		"AWS::ElasticLoadBalancingV2::TargetGroup Name":                                elbName,
 		"AWS::IAM::ManagedPolicy Description":                                          iamText,

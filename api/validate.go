@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math/big"
 	"reflect"
 	"slices"
 	"strconv"
@@ -219,11 +220,21 @@ func (v *validator) walkStruct(t reflect.Type, members object, path []string) er
 	return nil
 }
 
-// reasonOf removes the schema locations from a validation error.
+// reasonOf removes the schema locations from a validation error, and formats its numbers as decimals.
 func reasonOf(err error) string {
 	text := err.Error()
 	for strings.HasPrefix(text, "validating ") {
 		_, text, _ = strings.Cut(text, ": ")
 	}
-	return text
+	words := strings.Split(text, " ")
+	if keyword := strings.TrimSuffix(words[0], ":"); keyword == "enum" || !slices.Contains(keywords()["number"], keyword) {
+		return text
+	}
+	for i, word := range words {
+		if n, ok := new(big.Rat).SetString(word); ok { // such as 100/1 or 99.000000
+			f, _ := n.Float64()
+			words[i] = strconv.FormatFloat(f, 'f', -1, 64)
+		}
+	}
+	return strings.Join(words, " ")
 }

@@ -39,7 +39,7 @@ func TestValidationTags(t *testing.T) {
 		{"POST", "/baskets", asJSON, `{"extras":{"gift":{"sku":null}}}`, 422, `"code":"field-missing","field":"extras.gift.sku"`},
 		{"GET", "/items?sku=tea", "", "", 200, ""},
 		{"GET", "/items", "", "", 422, `"field-missing"`},
-		{"GET", "/items?sku=tea&pieces=100", "", "", 422, `is invalid: maximum: 100`},
+		{"GET", "/items?sku=tea&pieces=100", "", "", 422, `is invalid: maximum: 100 is greater than 99"`},
 		{"PUT", "/items/tea", asJSON, `{"pieces":1}`, 200, ""},
 		{"PUT", "/items/TEA", asJSON, `{"pieces":1}`, 422, `"field":"sku"`},
 	} {

@@ -115,3 +115,30 @@ func TestWatchInRepeatedFunction(t *testing.T) {
 		}
 	})
 }
+
+// A watch is notified of changes that no caller has requested.
+func TestWatchSeesTimer(t *testing.T) {
+	bells := sharding.NewType[bool]("bell")
+	ring := sharding.Handle(bells, "ring", func(rung *bool, _ struct{}) (bool, error) { *rung = true; return true, nil })
+	rung := sharding.Query(bells, "rung", func(rung bool, _ struct{}) (bool, error) { return rung, nil })
+	set := sharding.HandleContext(bells, "set", func(ctx context.Context, _ string, _ *bool, d time.Duration) (bool, error) {
+		return true, sharding.StartTimer(ctx, sharding.Timer{Name: "ring", After: d, Method: ring.Name(), Request: struct{}{}})
+	})
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{bells}}, func(c *holdfasttest.Cluster) {
+		ctx, cancel := context.WithTimeout(c.Context(), time.Minute)
+		defer cancel()
+		_, err := set.Ask(ctx, c, "a", 5*time.Second)
+		if err != nil {
+			c.Fatal(err)
+		}
+		began, done := time.Now(), false
+		for done, err = range rung.Watch(ctx, c, "a", struct{}{}) {
+			if done {
+				break
+			}
+		}
+		if !done || time.Since(began) > 5100*time.Millisecond {
+			c.Errorf("got %v, %v after %v, want true after 5 s", done, err, time.Since(began))
+		}
+	})
+}

@@ -28,15 +28,17 @@ type SocketConfig[C, In, Out any] struct {
 	// the messages that were not in its previous reply, in order. A new connection receives all of them. A message
 	// therefore arrives at least once if the entity lists it until the client has acknowledged it.
 	//
-	// A rejection closes the socket. To allow only one connection, have Open store the new connection's value, and
-	// reject all other values here.
+	// A rejection closes the socket, after Receive has finished its current message. To allow only one connection,
+	// have Open store the new connection's value, and reject all other values here.
 	Send Method[C, []Numbered[Out]]
 	// Receive handles the messages of a connection one at a time, in order. It returns a reply, or nil for none.
 	// An error closes the socket, unless Reject handles it. Without Receive, any message closes the socket.
 	Receive func(ctx context.Context, r sharding.Router, id string, conn C, in In) (*Out, error)
 	// MessageID returns the ID of a message, or "" if it has none. The ID works like the Idempotency-Key of
 	// [HandleFunc]: a repeated message takes effect once and gets the recorded reply, on any connection of the
-	// same caller to the same entity. Each message with an ID costs additional writes to the store. Optional.
+	// same caller to the same entity. If Mux.Caller identifies no user and the handshake's headers have changed,
+	// Receive runs again, but its commands do not. Each message with an ID costs additional writes to the store.
+	// Optional.
 	MessageID func(in In) string
 	// Reject returns the reply to a message that is malformed or was rejected, so that the socket stays open. in
 	// may be incomplete. If the result is nil, the socket is closed. Reject is not called for temporary or internal
@@ -45,7 +47,8 @@ type SocketConfig[C, In, Out any] struct {
 	// MaxMessage limits the size of an incoming message in bytes. Defaults to Mux.MaxBody.
 	MaxMessage int64
 	// PerSecond limits the average rate of a connection's incoming messages and pings. A burst may be ten times as
-	// large, and each message from Send allows one more for its acknowledgment. Defaults to 50.
+	// large, or larger if messages have been waiting for a slow Receive. Each message from Send allows one more for
+	// its acknowledgment. Defaults to 50.
 	PerSecond int
 }
 
@@ -125,7 +128,10 @@ type socketRoute[C, In, Out any] struct {
 
 // serve handles a handshake. It returns when the socket is open, which releases the server's state for the request.
 func (s *socketRoute[C, In, Out]) serve(m *Mux, w http.ResponseWriter, r *http.Request) error {
-	if !m.allowsOrigin(r) {
+	// Origins ignores a GET. As a POST, the handshake would match the bypass patterns of other routes.
+	checked := *r
+	checked.Method = "WEBSOCKET"
+	if m.Origins.Check(&checked) != nil {
 		return otherSite(r)
 	}
 	id, err := m.idOf(r, s.messages)

@@ -19,13 +19,14 @@ import (
 
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/sharding"
 )
 
 const (
-	pongWithin   = 35 * time.Second
-	burstSeconds = 10   // covers the messages that accumulate while one call runs into the default timeout
-	maxReason    = 123  // bytes in a close frame
-	statusCodes  = 4000 // added to an HTTP status to form a close code
+	pongWithin  = 35 * time.Second
+	burstFor    = 10 * time.Second // a burst may have the messages of this period
+	maxReason   = 123              // bytes in a close frame
+	statusCodes = 4000             // added to an HTTP status to form a close code
 )
 
 // socketConn is the lifecycle of one WebSocket, independent of its messages. An idle connection has no goroutine
@@ -127,7 +128,11 @@ func (c *socketConn) readMessage(kind websocket.MessageType, message io.Reader, 
 		c.inTurn(func() {
 			began := time.Now()
 			c.recovering(func() { handle(data) })
-			c.busy.Add(int64(time.Since(began)))
+			took := time.Since(began)
+			c.busy.Add(int64(took))
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.allowance.busy = took
 		})
 	}
 }
@@ -202,7 +207,7 @@ func (c *socketConn) beat() {
 	c.scheduleBeat()
 	if recheck := c.m.rechecker(c.request); recheck != nil {
 		if err := recheck(); err != nil {
-			c.fail(err)
+			c.interrupt(err)
 			return
 		}
 	}
@@ -220,16 +225,27 @@ func (c *socketConn) beat() {
 	})
 }
 
+// interrupt closes the socket without waiting for the current message, which may then have run.
+func (c *socketConn) interrupt(err error) {
+	select {
+	case c.turn <- struct{}{}:
+		c.fail(err)
+		<-c.turn
+	default:
+		c.fail(failedError{error: err, ran: true})
+	}
+}
+
 // fail closes the socket because of an error.
 func (c *socketConn) fail(err error) {
 	p := c.m.problem(c.request, err)
 	code := websocket.StatusCode(statusCodes + p.Status)
-	switch {
+	switch _, rejected := sharding.AsRefusal(err); {
 	case c.ctx().Err() != nil: // the error is a consequence of closing
 		return
 	case isTransient(err):
 		code = websocket.StatusTryAgainLater
-	case !isClientError(p):
+	case !isClientError(p) && (!rejected || p.Status == http.StatusInternalServerError):
 		code = websocket.StatusInternalError
 		c.m.Logger.ErrorContext(c.ctx(), "socket failed", slog.String("route", c.request.Pattern), slog.String("error", err.Error()))
 	}
@@ -245,7 +261,7 @@ func closeReason(p httpapi.Problem) string {
 	if p.MayHaveRun {
 		reason += " (may have run)"
 	}
-	if p.Detail != "" {
+	if p.Detail != "" && p.Detail != p.Code {
 		reason += ": " + p.Detail
 	}
 	return strings.ToValidUTF8(reason[:min(len(reason), maxReason)], "")
@@ -286,14 +302,22 @@ type allowance struct {
 	updated           time.Time
 	// replies is the number of frames that the server has invited. They need no token.
 	replies int
+	// busy is the time spent on the last message.
+	busy time.Duration
+	// behind estimates how long frames have been waiting for the server. It enlarges the bucket, because they are
+	// read in a burst when the server recovers.
+	behind time.Duration
 }
 
 func (a *allowance) take(now time.Time) bool {
+	elapsed := now.Sub(a.updated)
+	idle := elapsed - a.busy
+	a.behind, a.busy, a.updated = max(a.behind+a.busy-idle, 0), 0, now
+	a.tokens = min(a.tokens+elapsed.Seconds()*a.perSecond, (burstFor+a.behind).Seconds()*a.perSecond)
 	if a.replies > 0 {
 		a.replies--
 		return true
 	}
-	a.tokens = min(a.tokens+now.Sub(a.updated).Seconds()*a.perSecond, burstSeconds*a.perSecond) - 1
-	a.updated = now
+	a.tokens--
 	return a.tokens >= 0
 }

@@ -169,7 +169,7 @@ func (k *socket[C, In, Out]) poll(w *watch.Watcher) watch.Outcome {
 		k.failing = time.Now()
 	}
 	if err != nil && (!isTransient(err) || time.Since(k.failing) >= staleFor) {
-		k.fail(err)
+		k.inTurn(func() { k.fail(err) }) // the current message may have caused a rejection, and still gets its reply
 	}
 	return watch.Outcome{Changed: sent, Failed: err != nil}
 }

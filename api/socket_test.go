@@ -48,6 +48,7 @@ type (
 var (
 	errNewer = sharding.Reject("replaced")
 	errPager = sharding.Reject("no-pager")
+	errLater = sharding.Reject("later")
 
 	pagers = persistence.NewType("pager", func(p pager, e pagerEvent) pager {
 		if e.Connect {
@@ -82,6 +83,12 @@ func receivePager(ctx context.Context, r sharding.Router, id string, _ int, m pa
 		return new(m.From + " " + id), ctx.Err()
 	case "reject":
 		err = errPager
+	case "later":
+		err = errLater
+	case "leave": // Send rejects the connection while the message is still being handled
+		_, err = changePager.Ask(ctx, r, id, pagerEvent{Connect: true})
+		<-time.After(3 * time.Second)
+		return new("left"), errors.Join(err, ctx.Err())
 	case "overload":
 		err = sharding.Errorf(sharding.Overloaded, "secret")
 	case "panic":
@@ -92,6 +99,9 @@ func receivePager(ctx context.Context, r sharding.Router, id string, _ int, m pa
 
 func pagerRoutes(m *api.Mux) *api.Mux {
 	m.Status(http.StatusNotFound, errPager)
+	m.Status(http.StatusServiceUnavailable, errLater)
+	m.Origins.AddInsecureBypassPattern("POST /pagers/")
+	m.Origins.AddInsecureBypassPattern("/binary/")
 	cfg := api.SocketConfig[int, pagerMessage, string]{
 		Subprotocols: []string{"pager.v2", "pager.v1"}, MaxMessage: 1000, PerSecond: 5,
 		Send: pagerTexts, Receive: receivePager, MessageID: func(m pagerMessage) string { return m.ID },
@@ -113,6 +123,12 @@ func pagerRoutes(m *api.Mux) *api.Mux {
 	}), "GET /expiring/{id}", cfg)
 	cfg.Reject = func(m pagerMessage, p httpapi.Problem) *string { return new(m.ID + " " + p.Code) }
 	api.Socket(m, "GET /lenient/{id}", cfg)
+	api.Socket(m, "GET /tenants/{id}", api.SocketConfig[struct{}, string, string]{
+		MessageID: func(text string) string { return text },
+		Receive: func(ctx context.Context, r sharding.Router, id string, _ struct{}, text string) (*string, error) {
+			return receivePager(ctx, r, id, 0, pagerMessage{Do: "log", Text: text})
+		},
+	})
 	api.Socket(m, "GET /binary/{id}", api.SocketConfig[struct{}, []byte, []byte]{
 		Receive: func(_ context.Context, _ sharding.Router, _ string, _ struct{}, b []byte) (*[]byte, error) {
 			return &b, nil
@@ -273,7 +289,8 @@ func TestSocketHandshake(t *testing.T) {
 			want   int
 		}{
 			{"/pagers/1", as(""), 401},
-			{"/pagers/1", []string{"Origin", "https://other.example"}, 403},
+			{"/pagers/1", []string{"Origin", "https://other.example"}, 403}, // only a POST is exempt
+			{"/binary/1", []string{"Origin", "https://other.example"}, 101},
 			{"/pagers/1", []string{"Sec-WebSocket-Protocol", "other"}, 400},
 			{"/pagers/1?unknown", nil, 404},
 			{"/pagers/%201", nil, 400},
@@ -289,8 +306,8 @@ func TestSocketHandshake(t *testing.T) {
 		if w := record(p.Context(), pagerRoutes(m), "GET", "/pagers/1", "", as("ann@acme")...); w.Code != http.StatusUpgradeRequired {
 			p.Errorf("a plain GET: got %d %s, want 426", w.Code, w.Body)
 		}
-		if conn, open := p.page("acme/1").Conn, p.Node(0).Sockets().Len(); conn != 0 || open != 1 {
-			p.Errorf("got %d connections of the pager and %d sockets, want 0 and 1", conn, open)
+		if conn, open := p.page("acme/1").Conn, p.Node(0).Sockets().Len(); conn != 0 || open != 2 {
+			p.Errorf("got %d connections of the pager and %d sockets, want 0 and 2", conn, open)
 		}
 	})
 }
@@ -302,10 +319,11 @@ func TestSocketBadMessages(t *testing.T) {
 			{`{"do":`, "1007 ", ""},
 			{"\xff", "1007 malformed", "1007 malformed"},
 			{`{"id":"7","dodo":1}`, "1007 field-unknown", "7 field-unknown"},
-			{`{"id":"7","n":-1}`, "1007 field-", ""},
+			{`{"id":"7","n":-1}`, `1007 field-value: field "n" is invalid: minimum: -1 is less than 1`, ""},
 			{`{"id":"7","from":"bob"}`, "1007 field-unknown", "7 field-unknown"},
 			{strings.Repeat(" ", 999) + "{}", "1009 too-large", "1009 too-large"},
 			{`{"id":"7","do":"reject"}`, "4404 no-pager", "7 no-pager"},
+			{`{"do":"later"}`, "4503 later", "4503 later"},
 			{`{"do":"overload"}`, "1013 overloaded", "1013 overloaded"},
 			{`{"do":"panic"}`, "1011 internal (may have run)", "1011 "},
 		} {
@@ -344,6 +362,50 @@ func TestSocketRateLimit(t *testing.T) {
 			k.send(`{}`)
 		}
 		k.want("4429 too-frequent")
+	})
+}
+
+// Messages that were sent at the allowed rate may arrive in a burst after the server has been slow.
+func TestSocketRateLimitAfterBacklog(t *testing.T) {
+	runPaging(t, 1, func(p *paging) {
+		k := p.open("/pagers/1")
+		for range 3 {
+			k.send(`{"do":"who","n":9}`)
+		}
+		for range 100 {
+			<-time.After(time.Second / 4)
+			k.send(`{}`)
+		}
+		k.send(`{"do":"who"}`).want(slices.Repeat([]string{"ann acme/1"}, 4)...)
+		for range 30 { // the larger burst expires
+			<-time.After(time.Second)
+			k.send(`{"do":"who"}`).want("ann acme/1")
+		}
+		for range 55 {
+			k.send(`{}`)
+		}
+		k.want("4429 too-frequent")
+	})
+}
+
+// A message is either finished before its socket closes, or reported as possibly run.
+func TestSocketClosesDuringMessage(t *testing.T) {
+	runPaging(t, 1, func(p *paging) {
+		p.open("/pagers/1").send(`{"do":"leave"}`).send(`{"do":"who"}`).want("left", "4409 replaced")
+
+		idle, busy := p.open("/pagers/2"), p.open("/pagers/3").send(`{"do":"who","n":40}`)
+		p.revoked.Store(true)
+		busy.want("4401 unauthenticated (may have run)")
+		idle.want("4401 unauthenticated: ")
+	})
+}
+
+// Without a user, a reply is recorded only for equal headers. The commands still take effect once.
+func TestSocketMessageIDFromNewAddress(t *testing.T) {
+	runPaging(t, 1, func(p *paging) {
+		for _, address := range []string{"192.0.2.1", "192.0.2.2"} {
+			p.open("/tenants/1", as("@acme", "X-Forwarded-For", address)...).send("a").want("[a]")
+		}
 	})
 }
 

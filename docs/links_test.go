@@ -17,7 +17,7 @@ import (
 func TestEveryLinkLeadsSomewhere(t *testing.T) {
 	slowtest.Skip(t)
 	all := texts(t, ".")
-	link := regexp.MustCompile(`\]\(([^)\s:]+)\)`)
+	link := regexp.MustCompile(`\]\(([^)\s:]+|[^)\s:]*/[^)\s]*)\)`) // a colon after a slash does not end a scheme
 	code := regexp.MustCompile("`[^`\n]+`")
 	named := regexp.MustCompile(`\bdocs/[\w/.-]+\.md\b`)
 	checked := 0

@@ -20,21 +20,18 @@ const (
 	fewRuns        = 100
 	rejectingEvery = 500 * time.Millisecond
 
-	// A retry costs a load and three writes if its workflow is suspended, and none otherwise. While there is
-	// enough memory, only delays above longBackoff are suspended, and only for manyRetries workflows.
-	// Up to residentRuns runs stay for all default delays, because existing functions may count their attempts
-	// in a local variable.
-	residentRuns = 16
-	longBackoff  = 20 * time.Second
-	manyRetries  = 2000
-	// If memory does not suffice for more, one retry is resumed per retryEvery, and two more for each success.
-	retryEvery = 20 * time.Millisecond
+	// A retry costs a load and three writes if its workflow is suspended, and none otherwise. If memory is short
+	// with more than manyRetries of them, one is resumed per retryEvery, and two more for each success.
+	manyRetries = 2000
+	retryEvery  = 20 * time.Millisecond
 	// fewFailures is the number of failures after which even short delays are suspended under pressure.
 	fewFailures = 4
 	// A type whose runs take 1/runShare of the memory limit, at runBytes each, treats its retries as under pressure.
 	// If it waited for real pressure, it would have to suspend thousands of runs when it can least afford that.
 	runShare = 8
 	runBytes = 40 << 10
+	// Runs that take at most 1/smallShare of the limit are not the cause of memory pressure.
+	smallShare = 100
 	// spreadPerRun spreads the suspensions after a change of the pressure.
 	spreadPerRun = 2 * time.Millisecond
 )
@@ -171,6 +168,11 @@ func (q *resumer) crowded() bool {
 	return limit > 0 && int64(q.runs)*runBytes > limit/runShare
 }
 
+// holdsLittle reports whether the runs are too few to matter for a node that only evicts. q.mu must be held.
+func (q *resumer) holdsLittle() bool {
+	return q.memory.Pressure() == admission.Evicting && !q.memory.Forced() && int64(q.runs)*runBytes <= admission.MemoryLimit()/smallShare
+}
+
 // spread returns a random delay with which a waiting step reacts to a change of the pressure.
 func (q *resumer) spread() time.Duration {
 	q.mu.Lock()
@@ -186,13 +188,15 @@ func (q *resumer) pacing() bool {
 }
 
 // suspendsRetry reports whether a workflow should leave memory for the delay after a number of failures.
-func (q *resumer) suspendsRetry(delay time.Duration, failures int) bool {
+// A suspension resets the local variables in which a function may count its attempts. Unless it is needed to
+// save memory, it is therefore limited to the delays above backoff, which come from FirstDelay or RetryAfter.
+func (q *resumer) suspendsRetry(delay, backoff time.Duration, failures int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.pacing() || q.crowded() {
+	if q.pacing() || q.crowded() && !q.holdsLittle() {
 		return delay > inMemory || failures >= fewFailures && (q.paced || q.runs > fewRuns)
 	}
-	return delay > lastPause || delay > longBackoff && q.runs > residentRuns && len(q.retries) < manyRetries
+	return delay > max(backoff, lastPause)
 }
 
 // recovered is called when a step has finished after a suspension.

@@ -162,7 +162,7 @@ func (w *Run) rest(ctx context.Context, p *respite) bool {
 		if interrupted := ctx.Err() != nil || p.cancelable && x.cancelled.Err() != nil; interrupted || over {
 			return !interrupted
 		}
-		if !p.backoff || reconsider == nil && x.b.resumer.suspendsRetry(time.Until(due), attempts) {
+		if !p.backoff || reconsider == nil && x.b.resumer.suspendsRetry(time.Until(due), x.b.settings.Backoff, attempts) {
 			x.park(w, waiting{told: told, ctx: ctx, respite: p})
 			x.endIfIdle()
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
@@ -96,4 +97,27 @@ func TestDeadlineExcludesQueue(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The wait outside a full queue does not count toward Settings.Deadline either.
+func TestDeadlineExcludesFullQueue(t *testing.T) {
+	slowtest.Skip(t)
+	bubble(t, func(t *testing.T) {
+		limit := workflow.NewLimit("slots", func(string) int { return 0 })
+		r := newResidents(func(ctx context.Context, w *workflow.Run, i int) (int, error) {
+			return workflow.Step(ctx, w, "work", func(ctx context.Context) (int, error) {
+				if i >= workflow.MaxQueue && workflow.Attempt(ctx) == 1 {
+					return 0, errPlanned
+				}
+				return i, nil
+			}, limit.For("all"))
+		})
+		r.Deadline = 30 * time.Second
+		w := r.world(t, limit)
+		r.startAll(w, workflow.MaxQueue+5)
+		pause(t.Context(), 80*time.Second) // longer than the first poll
+		must[any](t)(nil, limit.SetSize(t.Context(), w.client, "all", 10))
+		pause(t.Context(), 20*time.Second)
+		r.wantOpen(w, "", 0)
+	})
 }

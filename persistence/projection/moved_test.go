@@ -115,6 +115,73 @@ func TestViewAfterJournalCopy(t *testing.T) {
 	}
 }
 
+// If the source's cluster forms again during a move, the imported events have an older generation than the source.
+// A view must still recognize which store its position belongs to.
+func TestViewAfterMoveWithRestart(t *testing.T) {
+	slowtest.Skip(t)
+	l, db := memoryRig(t)
+	from, _ := l.store.(archive.Store)
+	to := openJournal(t, filepath.Join(t.TempDir(), "moved.db"))
+	p := process(0, 1, 1)
+	claim := func(generation uint64) {
+		t.Helper()
+		var err error
+		p.Generation = generation
+		if l.token, err = l.store.Claim(t.Context(), oneShard, generation, 1, "writer"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	move := func(live bool) {
+		t.Helper()
+		row, err := from.ReadClaim(t.Context(), "bank")
+		if err == nil {
+			_, _, err = from.SwapClaim(t.Context(), "bank", row.Version, journal.Claim{Generation: l.token.Generation})
+		}
+		if err == nil {
+			_, err = archive.Move(t.Context(), from, to, archive.MoveOptions{Live: live})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	catchUp := func(db *sql.DB, events uint64) {
+		t.Helper()
+		b := l.totals(db, projection.Config[Deposited, *sql.Tx]{})
+		run := start(t, b, p)
+		if s := awaitEvents(t, b, p, events); s.Defect != "" {
+			t.Errorf("got defect %q, want none", s.Defect)
+		}
+		run.end(t)
+		l.wantTotals(db)
+	}
+	l.depositAll(1)
+	move(true)
+	claim(uint64(time.Now().UnixMilli()))
+	l.depositAll(2)
+	catchUp(db, 300)
+	l.depositAll(3)
+	move(false)
+	l.store = to
+	claim(p.Generation + 2)
+	catchUp(db, 450)
+
+	// A new view stops in the middle of the imported events, which are not ordered by time.
+	_, fresh := memoryRig(t)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var calls atomic.Int64
+	err := l.totals(fresh, projection.Config[Deposited, *sql.Tx]{Batch: 1, Handle: func(ctx context.Context, tx *sql.Tx, e projection.Envelope[Deposited]) error {
+		if calls.Add(1) == 100 {
+			stop()
+		}
+		return addTotal(ctx, tx, e)
+	}}).Run(ctx, p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	catchUp(fresh, 450)
+}
+
 func TestStuckViewAfterJournalCopy(t *testing.T) {
 	slowtest.Skip(t)
 	l, db := memoryRig(t)

@@ -31,8 +31,11 @@ func (l lock) release() { <-l }
 type origin struct {
 	lock lock
 	read bool
-	// generation is the generation of the imported events, or 0 if there was no import.
+	// generation is newer than all generations of the previous store, and older than those of the nodes on this
+	// one. It is 0 if there was no import.
 	generation uint64
+	// events is the generation of the imported events. It is at most generation.
+	events uint64
 	// owners has the generation of each slice's previous owner. It is read only after an import.
 	owners map[int]uint64
 }
@@ -60,14 +63,14 @@ func (f *follower[E, Tx]) readOrigin(ctx context.Context) error {
 			o.owners[rows[i].Slice] = rows[i].Token.Generation
 		}
 	}
-	o.read = true
+	o.events, o.read = carry.EventGeneration(imported), true
 	return nil
 }
 
 // predatesImport reports whether the slice's position belongs to the store from which the journal was copied.
 func (f *follower[E, Tx]) predatesImport() bool {
-	if f.stored.Last.Seq > 0 {
-		return f.stored.Last.Token.Generation < f.origin.generation
+	if last := f.stored.Last; last.Seq > 0 {
+		return last.Token.Generation < f.origin.generation && last.Token.Generation != f.origin.events
 	}
 	return f.firstAfterImport()
 }

@@ -30,6 +30,22 @@ const (
 	chunk = 100
 )
 
+// Import is the part of the Owner of journal.ImportRow that projections read.
+type Import struct {
+	// EventGeneration is the generation of the imported events, if it is older than the row's. That happens if
+	// the source's cluster has formed again during a move.
+	EventGeneration uint64 `json:"eventGeneration,omitempty"`
+}
+
+// EventGeneration returns the generation of the imported events, given the store's journal.ImportRow.
+func EventGeneration(row journal.Claim) uint64 {
+	var i Import
+	if json.Unmarshal([]byte(row.Owner), &i) != nil || i.EventGeneration == 0 {
+		return row.Generation
+	}
+	return i.EventGeneration
+}
+
 // Backlog maps each entity of a slice that has unhandled events to the number of the first such event.
 type Backlog map[string]uint64
 

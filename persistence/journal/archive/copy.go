@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -39,6 +40,8 @@ func Copy(ctx context.Context, from, to Store, o Options) (Footer, error) {
 
 // copyState is the progress of a copy. It is stored as the Owner of the target's import row.
 type copyState struct {
+	carry.Import
+
 	ID string `json:"copy"`
 	// Move is set if the copy was started by Move.
 	Move bool `json:"move,omitempty"`
@@ -124,7 +127,16 @@ func (c *copier) closeTarget(ctx context.Context, move bool) error {
 	} else if err := c.checkResumable(present, move); err != nil {
 		return err
 	}
-	c.state.Move, c.to.generation, c.row.Voters = move, c.row.Generation, []string{absentVoter}
+	// A cluster takes its generation from the clock whenever it forms, so the source may have overtaken the move.
+	// The target's rows must stay ahead of the source, but all events keep the generation of the first ones.
+	for _, cluster := range c.clusters {
+		if cluster.Generation >= c.row.Generation {
+			c.state.EventGeneration = cmp.Or(c.state.EventGeneration, c.row.Generation)
+			c.row.Generation = cluster.Generation + 1
+		}
+	}
+	c.to.generation, c.to.eventGeneration = c.row.Generation, c.state.EventGeneration
+	c.state.Move, c.row.Voters = move, []string{absentVoter}
 	if move {
 		c.row.Voters = []string{mark.MovingVoter}
 	}
@@ -150,7 +162,8 @@ func (c *copier) checkResumable(present []Cluster, move bool) error {
 		}
 	}
 	for _, cluster := range c.clusters {
-		if cluster.Generation >= c.row.Generation {
+		// A projection must be able to distinguish the source's events from the imported ones by their generation.
+		if cluster.Generation == carry.EventGeneration(c.row) || !c.state.Move && cluster.Generation > c.row.Generation {
 			return fmt.Errorf("%w, and cluster %q has since reached the copy's generation in the source: %s", ErrUnfinished, cluster.Name, startOver)
 		}
 	}

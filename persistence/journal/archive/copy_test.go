@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/record/bulk"
+	"github.com/holdfast-go/holdfast/internal/record/carry"
 	"github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -276,6 +277,33 @@ func TestMoveMarksSource(t *testing.T) {
 	want("the source after Unmove", s, true)
 	if _, err := archive.Move(ctx, s, to, archive.MoveOptions{}); !errors.Is(err, archive.ErrNotEmpty) {
 		t.Errorf("a move to the finished target: got %v, want ErrNotEmpty", err)
+	}
+}
+
+// A cluster that forms again takes its generation from the clock, and so overtakes the generation of the move.
+func TestMoveAfterSourceRestarts(t *testing.T) {
+	s, to := newSource(t, memory.New(), 3), memory.New()
+	now := uint64(time.Now().UnixMilli())
+	for restart := range uint64(3) {
+		s.move(to, true)
+		s.form(now + restart)
+		s.add("0", 1, journal.Append{})
+	}
+	s.move(to, false)
+	wantSame(t, to, s)
+	cluster, clusterErr := to.ReadClaim(t.Context(), "shop")
+	imported, importErr := to.ReadClaim(t.Context(), journal.ImportRow)
+	page, err := to.Read(t.Context(), journal.Stream{Shard: orders, ID: "0"}, 0, 0)
+	if err := cmp.Or(clusterErr, importErr, err); err != nil {
+		t.Fatal(err)
+	}
+	if last := now + 2; cluster.Generation <= last || imported.Generation != cluster.Generation {
+		t.Errorf("got the generations %d and %d, want one that is newer than %d", cluster.Generation, imported.Generation, last)
+	}
+	for _, e := range page.Events {
+		if want := carry.EventGeneration(imported); e.Token.Generation != want {
+			t.Errorf("event %d: got generation %d, want %d", e.Seq, e.Token.Generation, want)
+		}
 	}
 }
 

@@ -50,7 +50,8 @@
 //
 // Import starts a new generation of every cluster in the archive, and writes the events
 // under that generation. The target store therefore rejects writes from nodes of an earlier
-// generation.
+// generation. If a cluster forms again on the source during a move, the target's rows get a
+// generation that is newer still, and the events keep theirs.
 //
 // During the import, each arbiter row lists a placeholder voter that never responds. New
 // nodes wait for that voter, so no cluster forms on a partly imported store. The exception

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// generationReserve is how often a cluster may form again during a move. All imported events must have one
-	// generation, which is chosen at the start and must still be newer than the source's at the end.
+	// generationReserve separates the generation of the imported events from the source's next generations, which
+	// are consecutive numbers while they are ahead of the clock.
 	generationReserve = 100_000
 	// movedSuffix is added to the owner of each entity type in a store that has moved. It stops the nodes that do
 	// not read mark.MoveRow; see docs/reference/formats.md.

@@ -20,6 +20,8 @@ type target struct {
 	// names has the clusters to claim, and generation is the one to claim.
 	names      []string
 	generation uint64
+	// eventGeneration replaces generation in the tokens of events, unless it is 0.
+	eventGeneration uint64
 
 	// claiming is a lock for tokens, whose keys are entity types.
 	claiming chan struct{}
@@ -83,7 +85,7 @@ func (t *target) token(ctx context.Context, st journal.Stream) (journal.Token, e
 	if token, ok := t.tokens[st.Type]; ok {
 		return token, nil
 	}
-	token, err := t.s.Claim(ctx, journal.Shard{Type: st.Type}, t.generation, 1, t.owner)
+	token, err := t.s.Claim(ctx, journal.Shard{Type: st.Type}, cmp.Or(t.eventGeneration, t.generation), 1, t.owner)
 	if fenced, ok := errors.AsType[*journal.FencedError](err); ok {
 		return token, fmt.Errorf("%w: %w: its shards were claimed by a newer generation than its rows and the archive name", ErrNotEmpty, fenced)
 	}

@@ -228,6 +228,24 @@ func (b *movingBank) start(t *testing.T, store journal.Journal) (*holdfast.Node,
 	return node, err
 }
 
+// restartLater replaces the cluster with one whose generation is an hour newer, as if that time had passed.
+func (b *movingBank) restartLater(t *testing.T, node *holdfast.Node, store journal.Journal) *holdfast.Node {
+	t.Helper()
+	stopErr := node.Shutdown(t.Context())
+	row, err := store.ReadClaim(t.Context(), "bank")
+	if err = cmp.Or(stopErr, err); err == nil {
+		row.Generation += uint64(time.Hour.Milliseconds())
+		_, _, err = store.SwapClaim(t.Context(), "bank", row.Version, row)
+	}
+	if err == nil {
+		node, err = b.start(t, store)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return node
+}
+
 const (
 	moveRounds = 4
 	roundSteps = 8
@@ -361,6 +379,7 @@ func testMove(t *testing.T, seed uint64, from, to archive.Store) {
 		if round == moveRounds-1 { // a stop may repeat an event that is in flight, even without a move
 			b.awaitReaction(t, from, round*roundSteps*eventsPerStep)
 			b.paused.Store(true)
+			node = b.restartLater(t, node, from)
 		}
 		func() {
 			var clients sync.WaitGroup

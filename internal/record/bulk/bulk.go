@@ -16,6 +16,11 @@ type Access struct {
 	Read func(ctx context.Context, streams []journal.Stream) ([]Contents, error)
 	// Summarize returns the summary of each stream.
 	Summarize func(ctx context.Context, streams []journal.Stream) ([]Summary, error)
+	// Range returns the summaries of all streams that follow after, up to and including last, in the order that
+	// Sorted describes. A zero last means no upper limit. Range fails if there are more than MaxRange streams.
+	Range func(ctx context.Context, after, last journal.Stream) (map[journal.Stream]Summary, error)
+	// Sorted is set if ListStreams orders the streams by the bytes of their types, and then of their IDs.
+	Sorted bool
 	// Commands returns a page of a stream's command records whose IDs follow after, sorted by ID. The page
 	// after the last one is empty.
 	Commands func(ctx context.Context, st journal.Stream, after string) ([]journal.Command, error)
@@ -28,6 +33,9 @@ type Access struct {
 	Capacity func(ctx context.Context) (Capacity, error)
 }
 
+// MaxRange limits the result of Access.Range.
+const MaxRange = 4 * journal.MaxPage
+
 // Of returns the bulk operations of a store. For a wrapper around a store, it omits the operations that return
 // contents, because the wrapper may decode them.
 func Of(store any) Access {
@@ -37,7 +45,7 @@ func Of(store any) Access {
 	}
 	a := s.Bulk()
 	if a.Store != store {
-		a.Read, a.Summarize, a.Commands = nil, nil, nil
+		a.Read, a.Summarize, a.Range, a.Commands, a.Sorted = nil, nil, nil, nil, false
 	}
 	return a
 }

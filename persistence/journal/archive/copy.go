@@ -80,7 +80,9 @@ type copier struct {
 	row   journal.Claim // the target's import row
 	state copyState
 	// fresh is set while the target has only the streams that the current pass has written.
-	fresh     bool
+	fresh bool
+	// swept is set if the last pass has removed all streams that only the target had.
+	swept     bool
 	positions carry.Positions
 }
 
@@ -207,7 +209,7 @@ func (c *copier) finish(ctx context.Context) error {
 	if err := c.lastPass(ctx); err != nil {
 		return err
 	}
-	if !wasEmpty {
+	if !wasEmpty && !c.swept {
 		if err := c.removeLeftovers(ctx); err != nil {
 			return err
 		}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/holdfast-go/holdfast/internal/record"
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -27,11 +29,14 @@ type tally struct {
 	changed uint64
 	// advanced has examples of streams that had new events.
 	advanced []Difference
+	// unswept is set if the target may still have streams that the source lacks.
+	unswept bool
 }
 
 func (t *tally) merge(u tally) {
 	t.plus(u.Counts)
 	t.changed += u.changed
+	t.unswept = t.unswept || u.unswept
 	if len(t.advanced) == 0 {
 		t.advanced = u.advanced
 	}
@@ -41,6 +46,8 @@ func (t *tally) merge(u tally) {
 type pageCopy struct {
 	next    journal.Cursor // "" after the last page
 	tallies [lanes]tally
+	// last is the last stream up to the end of the page, or nil if it is unknown.
+	last *journal.Stream
 	// done has a channel for each lane, which is closed after a success.
 	done [lanes]chan struct{}
 }
@@ -62,7 +69,10 @@ func (c *copier) pass(ctx context.Context, stopped string) (total tally, err err
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error {
 		var queue []*pageCopy
-		var previous *pageCopy
+		previous := &pageCopy{}
+		if len(c.state.Cursor) == 0 {
+			previous.last = &journal.Stream{}
+		}
 		for page, err := range pages(ctx, c.from, journal.Cursor(c.state.Cursor)) {
 			if err != nil {
 				return err
@@ -78,16 +88,20 @@ func (c *copier) pass(ctx context.Context, stopped string) (total tally, err err
 		return nil
 	})
 	err = group.Wait()
-	c.fresh = false
+	c.fresh, c.swept = false, !total.unswept
 	return total, err
 }
 
-// startPage starts copying a page. Each lane first finishes the previous page, which may be nil.
+// startPage starts copying a page. Each lane first finishes the previous page.
 func (c *copier) startPage(ctx context.Context, group *errgroup.Group, page journal.StreamPage, previous *pageCopy, unverified bool) *pageCopy {
-	p := &pageCopy{}
+	p := &pageCopy{last: previous.last}
 	if page.More {
 		p.next = page.Next
 	}
+	if n := len(page.Streams); n > 0 {
+		p.last = &page.Streams[n-1]
+	}
+	sweep := sync.OnceValues(func() (summaries, error) { return c.sweep(ctx, previous.last, page) })
 	var parts [lanes][]journal.Stream
 	for _, st := range page.Streams {
 		if c.omit(st) || c.live && overwritten(st) {
@@ -99,20 +113,56 @@ func (c *copier) startPage(ctx context.Context, group *errgroup.Group, page jour
 	}
 	for lane, part := range parts {
 		p.done[lane] = make(chan struct{})
-		group.Go(func() (err error) {
-			if previous != nil {
+		group.Go(func() error {
+			have, err := sweep()
+			if err == nil && previous.done[lane] != nil {
 				err = await(ctx, previous.done[lane])
 			}
 			if err == nil && len(part) > 0 {
-				p.tallies[lane], err = c.reconcile(ctx, part, unverified)
+				p.tallies[lane], err = c.reconcile(ctx, part, have, unverified)
 			}
-			if err == nil {
+			if p.tallies[lane].unswept = have == nil; err == nil {
 				close(p.done[lane])
 			}
 			return err
 		})
 	}
 	return p
+}
+
+// summaries describes streams in the target.
+type summaries map[journal.Stream]bulk.Summary
+
+// sweep reads the target's summaries for the range of a page, which starts after a stream. It also removes the
+// streams in that range that the source lacks, which saves a separate listing of the target. It returns nil if
+// the stores cannot compare this range.
+func (c *copier) sweep(ctx context.Context, after *journal.Stream, page journal.StreamPage) (summaries, error) {
+	summarizeRange := bulk.Of(c.to.s).Range
+	if summarizeRange == nil || !bulk.Of(c.from).Sorted || c.fresh || after == nil || page.More && len(page.Streams) == 0 {
+		return nil, nil
+	}
+	var last journal.Stream
+	if page.More {
+		last = page.Streams[len(page.Streams)-1]
+	}
+	wanted := slices.DeleteFunc(slices.Clone(page.Streams), c.omit)
+	if err := c.to.claim(ctx, wanted); err != nil {
+		return nil, err
+	}
+	all, err := summarizeRange(ctx, *after, last)
+	if err != nil {
+		return nil, nil //nolint:nilerr // smaller requests either succeed or identify the affected stream
+	}
+	have := make(summaries, len(wanted))
+	for _, st := range wanted {
+		have[st] = all[st]
+		delete(all, st)
+	}
+	var left []bulk.Removal
+	for st := range all {
+		left = append(left, bulk.Removal{Stream: st})
+	}
+	return have, c.to.remove(ctx, left)
 }
 
 // finishPage waits for a page, and saves the cursor after it.

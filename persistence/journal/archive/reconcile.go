@@ -47,14 +47,12 @@ func countsOf(s bulk.Summary) Counts {
 
 // reconcile makes some streams equal in both stores. It appends the missing data, and reads the result back. A
 // stream that still differs, for example after an erasure, is removed and written again. If unverified is set,
-// reconcile does not trust equal summaries.
-func (c *copier) reconcile(ctx context.Context, list []journal.Stream, unverified bool) (t tally, err error) {
-	for _, st := range list {
-		if _, err := c.to.token(ctx, st); err != nil { // rejects the writes that an earlier copy still has in flight
-			return t, err
-		}
+// reconcile does not trust equal summaries. If known is nil, it reads the target's summaries itself.
+func (c *copier) reconcile(ctx context.Context, list []journal.Stream, known summaries, unverified bool) (t tally, err error) {
+	if err := c.to.claim(ctx, list); err != nil {
+		return t, err
 	}
-	changes, err := c.findChanges(ctx, list, unverified, &t)
+	changes, err := c.findChanges(ctx, list, known, unverified, &t)
 	if err != nil {
 		return t, err
 	}
@@ -80,7 +78,7 @@ func (c *copier) reconcile(ctx context.Context, list []journal.Stream, unverifie
 }
 
 // findChanges compares the summaries of streams, and adds the equal streams to t.
-func (c *copier) findChanges(ctx context.Context, list []journal.Stream, unverified bool, t *tally) (changes []*change, _ error) {
+func (c *copier) findChanges(ctx context.Context, list []journal.Stream, known summaries, unverified bool, t *tally) (changes []*change, _ error) {
 	if c.fresh {
 		for _, st := range list {
 			changes = append(changes, &change{stream: st})
@@ -92,7 +90,7 @@ func (c *copier) findChanges(ctx context.Context, list []journal.Stream, unverif
 	if err != nil {
 		return nil, err
 	}
-	have, err := summarize(ctx, c.to.s, list)
+	have, err := c.targetSummaries(ctx, list, known)
 	if err != nil {
 		return nil, err
 	}
@@ -117,6 +115,17 @@ func (c *copier) findChanges(ctx context.Context, list []journal.Stream, unverif
 		changes = append(changes, ch)
 	}
 	return changes, nil
+}
+
+func (c *copier) targetSummaries(ctx context.Context, list []journal.Stream, known summaries) ([]bulk.Summary, error) {
+	if known == nil {
+		return summarize(ctx, c.to.s, list)
+	}
+	have := make([]bulk.Summary, len(list))
+	for i, st := range list {
+		have[i] = known[st]
+	}
+	return have, nil
 }
 
 // erasedSnapshots returns the streams whose snapshots differ although their summaries are equal. If an entity has

@@ -96,6 +96,19 @@ func (t *target) token(ctx context.Context, st journal.Stream) (journal.Token, e
 	return token, nil
 }
 
+// claim rejects the writes to some streams that an earlier copy still has in flight.
+func (t *target) claim(ctx context.Context, list []journal.Stream) error {
+	for i, st := range list {
+		if i > 0 && st.Type == list[i-1].Type {
+			continue
+		}
+		if _, err := t.token(ctx, st); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // remove deletes streams and command records.
 func (t *target) remove(ctx context.Context, removals []bulk.Removal) (err error) {
 	for part := range slices.Chunk(removals, group) {

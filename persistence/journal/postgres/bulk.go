@@ -2,6 +2,9 @@ package postgres
 
 import (
 	"context"
+	"fmt"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -37,6 +40,32 @@ LEFT JOIN LATERAL (SELECT seq, octet_length(payload) AS size FROM holdfast.snaps
 LATERAL (
 	SELECT count(*), count(*) FILTER (WHERE reply = $3), coalesce(sum(ts % $4), 0)::int8 FROM holdfast.command WHERE type = w.type AND pid = w.pid
 ) c`
+	// rangeSQL returns up to three rows for each stream of one type: its events, its snapshot and its command records.
+	// It needs two index seeks per stream, whereas listStreamsSQL and summarizeSQL together need six.
+	rangeSQL = `
+WITH RECURSIVE e(pid, forgotten, n) AS (
+	SELECT $2::text COLLATE "C", 0::int8, 0
+	UNION ALL
+	SELECT x.*, n + 1 FROM e, LATERAL (
+		SELECT pid, CASE WHEN event = '' THEN seq ELSE 0 END FROM holdfast.events WHERE type = $1 AND pid > e.pid AND pid <= $3 ORDER BY pid, seq LIMIT 1
+	) x
+	WHERE n < $4::int8
+)
+SELECT pid, 0, l.seq, forgotten, l.ts FROM e, LATERAL (
+	SELECT seq, CASE WHEN event <> '' THEN ts ELSE 0 END AS ts FROM holdfast.events WHERE type = $1 AND pid = e.pid ORDER BY seq DESC LIMIT 1
+) l WHERE n > 0
+UNION ALL (
+	SELECT pid, -1, seq, octet_length(payload), 0 FROM holdfast.snapshot WHERE type = $1 AND pid > $2 AND pid <= $3 ORDER BY pid LIMIT $4
+) UNION ALL (
+	SELECT pid, -2, count(*), count(*) FILTER (WHERE reply = $5), sum(ts % $6)::int8
+	FROM holdfast.command WHERE type = $1 AND pid > $2 AND pid <= $3 GROUP BY pid ORDER BY pid LIMIT $4
+)`
+	nextTypeSQL = `
+SELECT coalesce(least(
+	(SELECT min(type) FROM holdfast.events WHERE type > $1),
+	(SELECT min(type) FROM holdfast.snapshot WHERE type > $1),
+	(SELECT min(type) FROM holdfast.command WHERE type > $1)
+), '')`
 	commandsByIDSQL = `
 SELECT id, hash, reply, seq, ts, 0
 FROM (
@@ -63,7 +92,7 @@ SELECT EXISTS (SELECT FROM held)`
 
 // Bulk returns the operations that Holdfast's own tools use on many streams. Applications do not need it.
 func (s *Store) Bulk() bulk.Access {
-	return bulk.Access{Store: s, Read: s.readStreams, Summarize: s.summarize, Commands: s.commandsByID, Remove: s.remove}
+	return bulk.Access{Store: s, Read: s.readStreams, Summarize: s.summarize, Range: s.summarizeRange, Commands: s.commandsByID, Remove: s.remove, Sorted: true}
 }
 
 // eachRow runs a query that contains wantedSQL. It scans each row into targets and calls use.
@@ -100,6 +129,52 @@ func (s *Store) summarize(ctx context.Context, streams []journal.Stream) ([]bulk
 	var r bulk.Summary
 	targets := []any{&n, &r.Last, &r.LastTime, &r.Forgotten, &r.Snapshot, &r.SnapshotBytes, &r.Commands, &r.Erased, &r.CommandTimes}
 	return out, s.eachRow(ctx, "summarize streams", summarizeSQL, streams, []any{[]byte(journal.ErasedReply), bulk.TimeModulus}, targets, func() { out[n-1] = r })
+}
+
+// summarizeRange sends a query for each type, because an index scan does not stop at a limit on two columns.
+func (s *Store) summarizeRange(ctx context.Context, after, last journal.Stream) (map[journal.Stream]bulk.Summary, error) {
+	out := make(map[journal.Stream]bulk.Summary, journal.MaxPage)
+	afterAllIDs := strings.Repeat(string(utf8.MaxRune), journal.MaxStreamID/utf8.UTFMax+1)
+	return out, s.reading(ctx, "summarize streams", func(ctx context.Context, conn *pgxpool.Conn) error {
+		for typ, id := after.Type, after.ID; ; id = "" {
+			if typ == last.Type && typ != "" {
+				return s.summarizeIDs(ctx, conn, typ, id, last.ID, out)
+			}
+			if err := s.summarizeIDs(ctx, conn, typ, id, afterAllIDs, out); err != nil {
+				return err
+			}
+			err := conn.QueryRow(ctx, inSchema(nextTypeSQL, s.cfg.Schema), typ).Scan(&typ)
+			if err != nil || typ == "" || last.Type != "" && typ > last.Type {
+				return err
+			}
+		}
+	})
+}
+
+// summarizeIDs adds the summaries of a range of IDs to out.
+func (s *Store) summarizeIDs(ctx context.Context, conn *pgxpool.Conn, typ, after, last string, out map[journal.Stream]bulk.Summary) error {
+	st := journal.Stream{Shard: journal.Shard{Type: typ}}
+	var kind int32
+	var a, b uint64
+	var c int64
+	rows, _ := conn.Query(ctx, inSchema(rangeSQL, s.cfg.Schema), typ, after, last, bulk.MaxRange+1, []byte(journal.ErasedReply), bulk.TimeModulus)
+	_, err := pgx.ForEachRow(rows, []any{&st.ID, &kind, &a, &b, &c}, func() error {
+		sum := out[st]
+		switch kind {
+		case bulk.SnapshotRow:
+			sum.Snapshot, sum.SnapshotBytes = a, b
+		case bulk.CommandRow:
+			sum.Commands, sum.Erased, sum.CommandTimes = a, b, c
+		default:
+			sum.Last, sum.Forgotten, sum.LastTime = a, b, c
+		}
+		out[st] = sum
+		return nil
+	})
+	if err == nil && len(out) > bulk.MaxRange {
+		return fmt.Errorf("the range has more than %d streams", bulk.MaxRange)
+	}
+	return err
 }
 
 func (s *Store) commandsByID(ctx context.Context, st journal.Stream, after string) ([]journal.Command, error) {

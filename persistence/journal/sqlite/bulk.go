@@ -31,7 +31,7 @@ const (
 
 // Bulk returns the operations that Holdfast's own tools use on many streams. Applications do not need it.
 func (s *Store) Bulk() bulk.Access {
-	return bulk.Access{Store: s, Read: s.readStreams, Summarize: s.summarize, Commands: s.commandsByID, Remove: s.remove}
+	return bulk.Access{Store: s, Read: s.readStreams, Summarize: s.summarize, Commands: s.commandsByID, Remove: s.remove, Sorted: true}
 }
 
 // eachRow scans each row of a query into targets and calls use.

@@ -3,9 +3,12 @@ package archivetest
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 
 	"github.com/holdfast-go/holdfast/internal/record/bulk"
+	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
 )
 
@@ -25,6 +28,9 @@ func checkBulk(t *testing.T, s archive.Store) {
 	}
 	if err != nil {
 		t.Fatal(err)
+	}
+	if access.Range != nil && !page.More {
+		checkRanges(t, access, page.Streams, sums)
 	}
 	for i, st := range page.Streams {
 		events, readErr := s.Read(t.Context(), st, 0, 0)
@@ -47,6 +53,23 @@ func checkBulk(t *testing.T, s archive.Store) {
 		}
 		if all != nil && (all[i].Unfit != large || !large && fmt.Sprint(all[i].Page) != fmt.Sprint(events)) {
 			t.Errorf("bulk read of %v: got %+v, want %+v", st, all[i], events)
+		}
+	}
+}
+
+// checkRanges compares ranges of a store with the list of all its streams and their summaries.
+func checkRanges(t *testing.T, access bulk.Access, list []journal.Stream, sums []bulk.Summary) {
+	t.Helper()
+	limits := slices.Concat([]journal.Stream{{}}, list, []journal.Stream{{}})
+	for from, width := 0, 1; from < len(list); from, width = from+width, width+1 {
+		for _, to := range []int{min(from+width, len(list)), len(list) + 1} {
+			want := map[journal.Stream]bulk.Summary{}
+			for i := from; i < min(to, len(list)); i++ {
+				want[list[i]] = sums[i]
+			}
+			if got, err := access.Range(t.Context(), limits[from], limits[to]); err != nil || !maps.Equal(got, want) {
+				t.Errorf("range from %v to %v: got %+v, %v, want %+v", limits[from], limits[to], got, err, want)
+			}
 		}
 	}
 }

@@ -217,6 +217,9 @@ func (c *copier) finish(ctx context.Context) error {
 	if err := c.copyBacklogs(ctx); err != nil {
 		return err
 	}
+	if err := c.copyLoss(ctx); err != nil {
+		return err
+	}
 	if _, err := c.revision(ctx); err != nil {
 		return err
 	}
@@ -268,6 +271,15 @@ func (c *copier) lastPass(ctx context.Context) error {
 		return fmt.Errorf("%w: the source has changed during the copy: %w", ErrAlive, &DifferentError{again.advanced})
 	}
 	return err
+}
+
+// copyLoss copies the record of lost commits, because the target lacks these commits too.
+func (c *copier) copyLoss(ctx context.Context) error {
+	loss, _, err := mark.Read[mark.Loss](ctx, c.from, mark.LossRow)
+	if err != nil || loss.ID == "" {
+		return err
+	}
+	return swap(ctx, c.to.s, mark.LossRow, func(journal.Claim) journal.Claim { return mark.Encode(loss) })
 }
 
 // copyBacklogs stores the events that each projection has not handled yet.

@@ -307,6 +307,25 @@ func TestMoveAfterSourceRestarts(t *testing.T) {
 	}
 }
 
+// A loss that no operator has acknowledged stays visible in the new store.
+func TestCopyKeepsRecordOfLoss(t *testing.T) {
+	s, copied, moved := newSource(t, memory.New(), 1), memory.New(), memory.New()
+	want := mark.Loss{ID: "loss", To: time.Unix(1000, 0).UTC()}
+	_, _, err := s.SwapClaim(t.Context(), mark.LossRow, 0, mark.Encode(want))
+	if err == nil {
+		_, err = archive.Copy(t.Context(), s, copied, archive.Options{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.move(moved, false)
+	for name, to := range map[string]journal.Arbiter{"copy": copied, "move": moved} {
+		if got, _, err := mark.Read[mark.Loss](t.Context(), to, mark.LossRow); err != nil || got != want {
+			t.Errorf("%s: got %+v, %v, want %+v", name, got, err, want)
+		}
+	}
+}
+
 // retaining is a store that keeps each batch, along with a copy of it.
 type retaining struct {
 	*memory.Store

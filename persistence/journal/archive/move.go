@@ -100,13 +100,6 @@ func (c *copier) finishMove(ctx context.Context) error {
 	if err := setOwners(ctx, c.from, c.types, movedSuffix); err != nil {
 		return err
 	}
-	loss, _, err := mark.Read[mark.Loss](ctx, c.from, mark.LossRow)
-	if err == nil && loss.ID != "" {
-		err = swap(ctx, c.to.s, mark.LossRow, func(journal.Claim) journal.Claim { return mark.Encode(loss) })
-	}
-	if err != nil {
-		return err
-	}
 	return c.finish(ctx)
 }
 

@@ -31,8 +31,8 @@ func (l lock) release() { <-l }
 type origin struct {
 	lock lock
 	read bool
-	// generation is newer than all generations of the previous store, and older than those of the nodes on this
-	// one. It is 0 if there was no import.
+	// generation is newer than all generations of the previous store, and older than every generation that
+	// has formed on this store. It is 0 if there was no import.
 	generation uint64
 	// events is the generation of the imported events. It is at most generation.
 	events uint64

@@ -13,6 +13,8 @@ type earlier struct {
 	intents  []entry
 	standing map[string]int
 	byEntity map[string][]int
+	// byRecord has the indexes of the intents inside each Record and its nested Records.
+	byRecord map[string][]int
 	// positions has the index of the first intent after each checkpoint.
 	positions map[string]int
 	// ran and lastChanges cache what the receivers' stores have reported.
@@ -25,6 +27,10 @@ func (x *earlier) add(intent entry) {
 	x.intents, x.standing = append(x.intents, intent), with(x.standing, intent.ID, i)
 	for _, entity := range intent.entities() {
 		x.byEntity = with(x.byEntity, entity, append(x.byEntity[entity], i))
+	}
+	for n := recordIDLength; n <= len(intent.Record); n += recordIDLength {
+		id := intent.Record[:n]
+		x.byRecord = with(x.byRecord, id, append(x.byRecord[id], i))
 	}
 	for _, at := range intent.At {
 		if _, known := x.positions[at]; !known {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"strings"
 )
 
 // Limits of Record. The total size is checked before the function runs, so the last result may exceed it.
@@ -21,7 +23,7 @@ type Vault interface {
 	Open(ctx context.Context, box []byte) ([]byte, error)
 }
 
-// Kept is the stored form of a result. At most one field is set.
+// Kept is the stored form of a result. At most one of its first four fields is set.
 type Kept struct {
 	// Value is a result that depends on no erasable data, and Box any other result.
 	Value []byte `json:"value,omitempty"`
@@ -31,17 +33,32 @@ type Kept struct {
 	// Mistake is the text of an error in the program. Later runs receive it too, so that a result which cannot be
 	// stored does not repeat an external call in every retry.
 	Mistake string `json:"mistake,omitempty"`
+
+	// Partial is set if the call that returned the result has omitted a command of an earlier call.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // results is the part of the journal that holds the results of Record.
 type results struct {
 	kept      map[string]Kept
 	keptBytes int
+	// lost is set if an erasure has emptied a record, which may have held any result.
+	lost bool
 	// named holds the names that this run has used.
 	named map[string]bool
 	// dependent holds the Records that have sent a command or contain another Record. If the run is aborted, their
 	// results are discarded, because they may reflect the abort.
 	dependent map[string]bool
+}
+
+// recordIDLength is the length of a shortHash. The ID of a nested Record starts with the enclosing ID.
+const recordIDLength = 20
+
+// release allows the run to call a failed Record again, including the Records inside it.
+func (r *results) release(id string) {
+	if delete(r.named, id); r.dependent[id] {
+		maps.DeleteFunc(r.named, func(inner string, _ bool) bool { return strings.HasPrefix(inner, id) })
+	}
 }
 
 func (r *results) keep(id string, k Kept) {
@@ -72,7 +89,7 @@ func (v *Invocation) KeepsResults() bool {
 // The error is an *Aborted if the run has been aborted.
 func (v *Invocation) Record(ctx context.Context, n Naming, name string, f func(context.Context, Naming) ([]byte, error)) (result []byte, err error) {
 	outer := n.Record
-	n.Record = shortHash(fmt.Appendf(nil, "%q %q", n.Record, name))
+	n.Record += shortHash(fmt.Appendf(nil, "%q %q", n.Record, name))
 	vault, stored, err := v.beginRecord(ctx, outer, n.Record)
 	if aborted := v.flush(ctx); aborted != nil {
 		return nil, aborted
@@ -97,8 +114,9 @@ func (v *Invocation) Record(ctx context.Context, n Naming, name string, f func(c
 	case err != nil && failure == nil:
 		v.abort(true, fmt.Errorf("storing the result of Record: %w", err))
 	case err != nil:
-		delete(v.named, n.Record)
+		v.release(n.Record)
 	case (v.aborted == nil || !v.dependent[n.Record]) && v.kept[n.Record].Mistake == "":
+		kept.Partial = v.reportOmittedIn(ctx, n.Record)
 		v.keep(n.Record, kept)
 		v.saveReplies(ctx)
 		v.require(entry{ID: n.Record, Kept: &kept})
@@ -119,6 +137,9 @@ func (v *Invocation) beginRecord(ctx context.Context, outer, id string) (Vault, 
 		v.load(ctx)
 	}
 	kept, found := v.kept[id]
+	if !found && v.lost && !v.void[id] {
+		kept, found = Kept{Withheld: true}, true
+	}
 	switch {
 	case v.aborted != nil || v.closed:
 		return nil, nil, errors.New("the calling function has stopped")
@@ -130,6 +151,11 @@ func (v *Invocation) beginRecord(ctx context.Context, outer, id string) (Vault, 
 		return nil, nil, fmt.Errorf("its function was not called, because an invocation keeps at most %d results and %d MiB", maxResults, maxResultsBytes>>20)
 	}
 	if v.named = with(v.named, id, true); found {
+		if !kept.Partial {
+			for _, i := range v.byRecord[id] { // the result accounts for these commands
+				v.markRepeated(v.intents[i].ID)
+			}
+		}
 		return v.env.Vault, &kept, nil
 	}
 	v.saveSkips(nil, false) // the function may be the fallback for a failed command

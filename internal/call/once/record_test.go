@@ -1,6 +1,7 @@
 package once_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -206,4 +207,115 @@ func TestRecordErasedWithOwner(t *testing.T) {
 		}
 		check(once.ErrErased)
 	})
+}
+
+// An error of Record is not stored, so a run may call it again. The Records inside it then return their results.
+func TestNestedRecordAfterError(t *testing.T) {
+	inPlaces(t, []string{"handler", "step"}, func(t *testing.T, p place) {
+		b := newBank()
+		var tries, labels atomic.Int32
+		ship := func(ctx context.Context) (int32, error) {
+			label, err := sharding.Record(ctx, "label", func(context.Context) (int32, error) { return labels.Add(1), nil })
+			if err == nil && tries.Add(1) == 1 {
+				err = errLater
+			}
+			return label, err
+		}
+		p.complete(t, b, func(ctx context.Context, x *run) error {
+			label, err := sharding.Record(ctx, "ship", ship)
+			if errors.Is(err, errLater) {
+				label, err = sharding.Record(ctx, "ship", ship)
+			}
+			if err != nil {
+				return err
+			}
+			return b.pay(ctx, x, "a", int(label))
+		}, b.has("a", 1))
+	})
+}
+
+// A handler stores its results in its entity. After an erasure, a retry must not repeat the external call.
+func TestRecordErasedWithHandler(t *testing.T) {
+	people := newPersons()
+	var calls atomic.Int32
+	greet := persistence.HandleResult(people.typ, "greet", func(ctx context.Context, _ persistence.Result[int], _ int) ([]int, error) {
+		_, err := sharding.Record(ctx, "mail", func(context.Context) (int32, error) { return calls.Add(1), nil })
+		return nil, cmp.Or(err, errLater)
+	}, func(persistence.Result[int]) int { return 0 })
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{people.typ}}, func(c *holdfasttest.Cluster) {
+		ask := func(command string) error {
+			_, err := greet.Ask(sharding.CommandID(c.Context(), command), c, "eve", 0)
+			return err
+		}
+		_ = ask("first")
+		if _, err := people.erase.Ask(c.Context(), c, "eve", 0); err != nil {
+			c.Fatal(err)
+		}
+		if err := ask("first"); !errors.Is(err, persistence.ErrReplyErased) || calls.Load() != 1 {
+			c.Errorf("got %v after %d calls, want ErrReplyErased after 1", err, calls.Load())
+		}
+		if _ = ask("second"); calls.Load() != 2 {
+			c.Errorf("got %d calls after a new command, want 2", calls.Load())
+		}
+	})
+}
+
+// The queries inside Record are live, so a function that fails after its command may choose another receiver.
+// In a handler, reaction or job, the test kit would also fail the test.
+func TestOmittedCommandInRecord(t *testing.T) {
+	inPlaces(t, retried, func(t *testing.T, p place) {
+		for _, chooses := range []bool{false, true} {
+			b, warnings := newBank(), p.logs("without a command of its earlier run")
+			p.complete(t, b, func(ctx context.Context, x *run) error {
+				_, err := sharding.Record(ctx, "pay", func(ctx context.Context) (bool, error) {
+					to := "a"
+					if n, _ := b.balance.Ask(ctx, x.r, to, struct{}{}); n > 0 && chooses {
+						to = "b"
+					}
+					return true, b.failing(1, b.pay(ctx, x, to, 10))
+				})
+				return b.failing(2, err)
+			}, b.has("a", 10))
+			if got := warnings.n.Load(); got > 1 || (got == 1) != chooses {
+				t.Errorf("with another receiver %v: got %d warnings", chooses, got)
+			}
+		}
+	})
+}
+
+// A replayed result accounts for the commands that its function has sent, so a later rejection stays a rejection.
+// If the function has omitted one of them, the handler must not report that nothing has changed.
+func TestRejectionAfterRecord(t *testing.T) {
+	for name, want := range map[string]sharding.Code{"direct": sharding.Rejected, "nested": sharding.Rejected, "omitted": sharding.Failed} {
+		b, orders := newBank(), counter("order")
+		pay := func(ctx context.Context) (bool, error) {
+			if b.runs.Load() > 1 {
+				return false, nil
+			}
+			err := b.pay(ctx, &run{r: sharding.RouterOf(ctx)}, "a", 1)
+			if name == "omitted" {
+				err = errLater
+			}
+			return true, err
+		}
+		order := persistence.HandleResult(orders, "order", func(ctx context.Context, _ persistence.Result[int], _ int) ([]int, error) {
+			b.runs.Add(1)
+			_, err := sharding.Record(ctx, "order", func(ctx context.Context) (bool, error) {
+				if name == "nested" {
+					return sharding.Record(ctx, "pay", pay)
+				}
+				return pay(ctx)
+			})
+			return nil, cmp.Or(b.failing(2, err), errClosed)
+		}, func(persistence.Result[int]) int { return 0 })
+		holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: append(b.entities, orders)}, func(c *holdfasttest.Cluster) {
+			var err error
+			for range 3 {
+				_, err = order.Ask(sharding.CommandID(c.Context(), "1"), c, "o", 0)
+			}
+			if sharding.CodeOf(err) != want || !errors.Is(err, errClosed) {
+				c.Errorf("%s: got %v, want the rejection with the code %s", name, err, want)
+			}
+		})
+	}
 }

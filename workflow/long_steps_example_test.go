@@ -116,7 +116,7 @@ func generate(context.Context, string, []Message) (string, error) {
 
 func TestLongStepsGuide(t *testing.T) {
 	slowtest.Skip(t)
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{credits, jobs, chats, turns}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, StrictRetries: true, Entities: []sharding.Entity{credits, jobs, chats, turns}}, func(c *holdfasttest.Cluster) {
 		ctx := c.Context()
 		for _, video := range []string{"good", "good", "corrupt"} {
 			if err := order(ctx, c, video, Job{"anna", video, 3}); err != nil {

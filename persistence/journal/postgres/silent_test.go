@@ -30,15 +30,16 @@ func TestConnectionsThatAFirewallForgotCostOneQuestion(t *testing.T) {
 	p := startProxy(t)
 	s := closing(t, open(t, postgres.Config{URL: p.url(), Schema: freshSchema(t), Timeout: endless}))
 	tok := claimed(t, s, 1)
+	<-p.pruned // a connection that the pruner has just used would get no ping
 	for seq := range uint64(3) {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
 		useAll(ctx, t, s)
-		used := time.Now()
 		if err := appendOne(ctx, s, adding(tok, "a", seq, "x")); err != nil {
 			t.Fatalf("append %d: %v", seq, err)
 		}
 		p.forget()
+		used := time.Now()
 		waittest.Until(t, "connections that are idle", func() bool { return time.Since(used) > postgres.IdleTrust })
 	}
 }

@@ -439,7 +439,9 @@ func TestTransactUnderOverload(t *testing.T) {
 				c.Errorf("got %d and %d events after error %v", l.Seq, t.Seq, err)
 			}
 		}
-		if codes[""] < len(errs)/10 || codes[sharding.Overloaded] < len(errs)/10 {
+		// The number of commits varies, because each node notices the overload at a different time. More than 30
+		// transactions commit before the first timeout.
+		if codes[""] < 20 || codes[sharding.Overloaded] < len(errs)/10 {
 			c.Errorf("got outcomes %v, want both commits and overload errors", codes)
 		}
 	})

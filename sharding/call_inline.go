@@ -27,16 +27,11 @@ const (
 
 // inlinePolicy determines whether calls of a method run on the receiving goroutine.
 type inlinePolicy struct {
-	// short is set if the method's handler is not expected to block.
-	short bool
 	// penalty is the number of upcoming calls that must not run inline.
 	penalty atomic.Int32
 }
 
 func (m *inlinePolicy) allowed() bool {
-	if !m.short {
-		return false
-	}
 	if m.penalty.Load() > 0 {
 		m.penalty.Add(-1)
 		return false

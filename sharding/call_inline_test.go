@@ -20,7 +20,7 @@ func (m *inlinePolicy) runCalls(calls int, alone bool, took func(n int) time.Dur
 func each(took time.Duration) func(int) time.Duration { return func(int) time.Duration { return took } }
 
 func TestMethodsWhoseCallsTakeLongRunElsewhere(t *testing.T) {
-	m := &inlinePolicy{short: true}
+	m := &inlinePolicy{}
 	if got := m.runCalls(100, true, each(time.Microsecond)); got != 100 {
 		t.Errorf("got %d of 100 short calls here, want all", got)
 	}
@@ -34,7 +34,7 @@ func TestMethodsWhoseCallsTakeLongRunElsewhere(t *testing.T) {
 }
 
 func TestMethodsWhoseCallsTakeLongNowAndThenRunElsewhere(t *testing.T) {
-	m := &inlinePolicy{short: true}
+	m := &inlinePolicy{}
 	got := m.runCalls(100_000, false, func(n int) time.Duration {
 		if n%50 == 0 {
 			return time.Millisecond
@@ -53,7 +53,7 @@ func TestCallsThatComeTogetherUseManyProcessors(t *testing.T) {
 		alone, all bool
 	}{{2, false, true}, {16, false, false}, {16, true, true}} {
 		runtime.GOMAXPROCS(c.processors)
-		m := &inlinePolicy{short: true}
+		m := &inlinePolicy{}
 		if got := m.runCalls(1000, c.alone, each(3*time.Microsecond)); c.all && got != 1000 || !c.all && got > 10 {
 			t.Errorf("%+v: got %d of 1,000 calls here", c, got)
 		}

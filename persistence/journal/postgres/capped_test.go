@@ -93,6 +93,7 @@ func serverWithQuota(tb testing.TB) *task.Quota {
 	}
 	shared := server
 	server = own
+	tb.Setenv(urlEnv, own.url())
 	quota, err := task.NewQuota("database", 0)
 	tb.Cleanup(func() {
 		server = shared

@@ -150,7 +150,7 @@ func TestATypeReportsEveryProblemAtOnce(t *testing.T) {
 	none := persistence.NewType("list", List.Apply)
 	persistence.Query(none, "items", items)
 	def = none.BindStore(memory.New(), persistence.BindOptions{}).Definition().WithDefaults()
-	if err := def.Validate(); !contains(err, "none is named") {
+	if err := def.Validate(); !contains(err, "none is registered") {
 		t.Errorf("events without a name: got %v", err)
 	}
 }

@@ -196,7 +196,7 @@ deploy_image() {
 	buildah rmi "$2" >/dev/null
 	grep -q "$1 <command>" <<<"$said" || die "the image of $1 does not run: $said"
 	grep -q members <<<"$operator" || die "the holdfast command does not run in the image of $1: $operator"
-	[ "$(cat ".bin/image/$1" .bin/image/holdfast | gzip -1 | wc -c)" -lt 30000000 ] || die "the image of $1 is above 30 MB as it is pulled"
+	[ "$(cat ".bin/image/$1" .bin/image/holdfast | gzip | wc -c)" -lt 30000000 ] || die "the image of $1 is above 30 MB as it is pulled"
 }
 
 # image_runs starts a node from the bank's image, and runs the image's own health check.

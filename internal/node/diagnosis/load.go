@@ -109,6 +109,8 @@ type pace struct {
 	held            time.Duration // until then
 	behind, nearing int
 	starved, short  time.Time
+	// lastStarved is the latest poll at which the node was starved.
+	lastStarved time.Time
 }
 
 // woke records how late a poll started.
@@ -116,6 +118,9 @@ func (p *pace) woke(now time.Time, by time.Duration) {
 	left, looks := p.left(), min(1+int(max(by, 0)/often), mostLooks/5) // with some of those that it has missed
 	p.behind, p.nearing = count(p.behind, looks, by > late || p.heldBack(now)), count(p.nearing, looks, left > 0 && left < p.ttl/nearly)
 	p.starved, p.short = since(p.starved, p.behind, now), since(p.short, p.nearing, now)
+	if !p.starved.IsZero() {
+		p.lastStarved = now
+	}
 }
 
 // heldBack reports whether the container was throttled for too much of the time since the last

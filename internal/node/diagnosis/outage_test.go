@@ -10,7 +10,7 @@ import (
 
 func TestRejectionDuringOutageIsNoOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var w Watch
+		w := &Watch{pace: &pace{}}
 		w.Overloaded("account", sharding.BottleneckStore)
 		w.outage.seen(time.Now())
 		<-time.After(time.Second)
@@ -20,6 +20,31 @@ func TestRejectionDuringOutageIsNoOverload(t *testing.T) {
 		w.Overloaded("account", sharding.BottleneckStore)
 		if got := w.overloads(t.Context(), time.Now()); len(got) != 1 {
 			t.Errorf("after the outage: got %+v, want one problem", got)
+		}
+	})
+}
+
+func TestStarvedNodeDoesNotBlameStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &Watch{pace: &pace{left: func() time.Duration { return 0 }, throttled: func() time.Duration { return 0 }}}
+		poll := func(lateBy time.Duration, rejects bool) int {
+			if rejects {
+				w.Overloaded("account", sharding.BottleneckStore)
+			}
+			time.Sleep(often)
+			w.pace.woke(time.Now(), lateBy)
+			return len(w.overloads(t.Context(), time.Now()))
+		}
+		for w.pace.starved.IsZero() {
+			poll(2*late, false)
+		}
+		for !w.pace.starved.IsZero() {
+			if poll(0, true) > 0 && !w.pace.starved.IsZero() {
+				t.Fatal("a starved node reports an overloaded store")
+			}
+		}
+		if got := poll(0, true); got != 1 {
+			t.Errorf("got %d problems for a rejection after the node has recovered, want 1", got)
 		}
 	})
 }

@@ -49,6 +49,12 @@ func (w *Watch) overloads(_ context.Context, now time.Time) []problems.Problem {
 	if w.outage.to.After(recent) {
 		working = w.outage.to
 	}
+	// To a starved node, every store appears slow. The problem node-starved reports the cause.
+	if !w.pace.starved.IsZero() {
+		working = now
+	} else if w.pace.lastStarved.After(working) {
+		working = w.pace.lastStarved
+	}
 	keys := w.cfg.Gate != nil && w.cfg.Gate.LastKeyRejection().After(working)
 	switch types := w.rejections.after(sharding.BottleneckStore, working); {
 	case types != "" && keys:

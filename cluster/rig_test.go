@@ -108,7 +108,12 @@ func newRig(t *testing.T) *rig {
 	return r
 }
 
+// stop cancels all nodes before it waits for any. Otherwise the remaining nodes would react to each loss, which
+// takes minutes in a large cluster.
 func (r *rig) stop() {
+	for _, n := range r.nodes {
+		n.cancel()
+	}
 	for _, n := range r.nodes {
 		n.stop()
 	}

@@ -31,7 +31,7 @@ func TestStarvedNodeDoesNotBlameStore(t *testing.T) {
 			if rejects {
 				w.Overloaded("account", sharding.BottleneckStore)
 			}
-			time.Sleep(often)
+			<-time.After(often)
 			w.pace.woke(time.Now(), lateBy)
 			return len(w.overloads(t.Context(), time.Now()))
 		}

@@ -39,8 +39,8 @@ func TestStarvedNodeDoesNotBlameStore(t *testing.T) {
 			poll(2*late, false)
 		}
 		for !w.pace.starved.IsZero() {
-			if poll(0, true) > 0 && !w.pace.starved.IsZero() {
-				t.Fatal("a starved node reports an overloaded store")
+			if poll(0, true) > 0 {
+				t.Fatal("a rejection by a starved node is reported as an overloaded store")
 			}
 		}
 		if got := poll(0, true); got != 1 {

@@ -140,19 +140,20 @@ func TestOverloadWithDeadlines(t *testing.T) {
 		entities        int
 		load            float64
 		timeout, warmUp time.Duration
+		// seconds is the measured time. Slightly above capacity, protection ends and restarts about every 30 s.
+		seconds int
 	}{
-		{"flood of writes", create, 1 << 30, 10, 10 * time.Second, 15 * time.Second},
-		{"slightly too many writes", create, 1 << 30, 1.08, 2 * time.Second, 40 * time.Second},
-		{"slightly too many calls to one entity", printPage, 1, 1.08, 2 * time.Second, 40 * time.Second},
+		{"flood of writes", create, 1 << 30, 10, 10 * time.Second, 15 * time.Second, 20},
+		{"slightly too many writes", create, 1 << 30, 1.08, 2 * time.Second, 40 * time.Second, 90},
+		{"slightly too many calls to one entity", printPage, 1, 1.08, 2 * time.Second, 40 * time.Second, 90},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{counters, printers}}, func(c *holdfasttest.Cluster) {
 				time.Sleep(20 * time.Second) // the shards are balanced by then
 				c.Overload(capacity, time.Hour)
-				const measured = 20
 				var served atomic.Int64
-				for i, began := 0, time.Now(); time.Since(began) < tt.warmUp+measured*time.Second; i++ {
+				for i, began := 0, time.Now(); time.Since(began) < tt.warmUp+time.Duration(tt.seconds)*time.Second; i++ {
 					c.Go(func(ctx context.Context) {
 						ctx, cancel := context.WithTimeout(ctx, tt.timeout)
 						defer cancel()
@@ -162,8 +163,8 @@ func TestOverloadWithDeadlines(t *testing.T) {
 					})
 					time.Sleep(time.Duration(float64(time.Second) / capacity / tt.load))
 				}
-				if got, want := served.Load(), int64(measured*capacity*8/10); got < want {
-					c.Errorf("got %d calls served in %d s, want at least %d", got, measured, want)
+				if got, want := served.Load(), int64(tt.seconds*capacity*8/10); got < want {
+					c.Errorf("got %d calls served in %d s, want at least %d", got, tt.seconds, want)
 				}
 			})
 		})

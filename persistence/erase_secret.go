@@ -36,7 +36,7 @@ func (e *entity) keepSecret(ctx context.Context, c *sharding.Call, secret []byte
 		return nil, err
 	}
 	err = e.append(ctx, journal.Append{Command: cmd, Time: e.b.now()})
-	slot.release(responded(err))
+	slot.release(ctx, responded(err))
 	if err != nil && !isError[*journal.DuplicateError](err) {
 		return e.appendFailed(ctx, c, cmd, false, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/admission"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -87,7 +88,7 @@ func (e *entity) history(ctx context.Context) (loaded, error) {
 	leave := func(completed bool) {
 		if inGate {
 			inGate = false
-			b.loads.Leave(ticket, completed)
+			b.loads.Leave(ticket, completed, func() admission.Caller { return loadCaller(ctx) })
 		}
 	}
 	defer leave(false)

@@ -149,7 +149,7 @@ func (e *entity) join(ctx context.Context, t transaction) (n localOutcome) {
 	if err != nil {
 		return localOutcome{err: e.withEntityName(err)}
 	}
-	defer slot.release(false)
+	defer slot.release(ctx, false)
 	p := stagedSteps{change: change{next: e.result()}}
 	p.backup, p.hasBackup = e.backUp(&t)
 	p.before = *e
@@ -174,7 +174,7 @@ func (e *entity) join(ctx context.Context, t transaction) (n localOutcome) {
 		n.Committed = &t.Receipt
 	default:
 		err = journal.AppendAtomic(e.b.appendTimeout.Detached(ctx), e.b.store, t.Appends)
-		slot.release(responded(err))
+		slot.release(ctx, responded(err))
 		if n = writeOutcome(err); err == nil {
 			n.Committed = &t.Receipt
 		}

@@ -126,7 +126,7 @@ func (s *store) offer(perSecond int, d, patience time.Duration) (served, rejecte
 				return
 			}
 			s.work()
-			gate.Leave(ticket, true)
+			gate.Leave(ticket, true, caller)
 			if time.Since(began) <= patience {
 				s.served.Add(1)
 			}
@@ -157,10 +157,10 @@ func TestOutageIsNotOverload(t *testing.T) {
 				case err != nil:
 				case time.Now().Before(back):
 					time.Sleep(5 * time.Second) //nolint:forbidigo // virtual time
-					flow.Leave(ticket, false)
+					flow.Leave(ticket, false, nil)
 				default:
 					s.work()
-					flow.Leave(ticket, true)
+					flow.Leave(ticket, true, caller)
 				}
 			})
 			time.Sleep(time.Second / perSecond) //nolint:forbidigo // virtual time
@@ -195,7 +195,7 @@ func TestGateRecoversFromTimeouts(t *testing.T) {
 				}
 				time.Sleep(min(took, timeout)) //nolint:forbidigo // virtual time
 				active.Add(-1)
-				if flow.Leave(ticket, took < timeout); i >= perSecond*seconds/2 && time.Now().Before(deadline) {
+				if flow.Leave(ticket, took < timeout, caller); i >= perSecond*seconds/2 && time.Now().Before(deadline) {
 					served.Add(1)
 				}
 			})
@@ -263,14 +263,14 @@ func TestGateDuringOutage(t *testing.T) {
 			go func() {
 				if ticket, err := g.Enter(time.Hour, func() Caller { return Caller{Started: started} }); err == nil {
 					order <- started
-					g.Leave(ticket, false)
+					g.Leave(ticket, false, nil)
 				}
 			}()
 			synctest.Wait()
 		}
 		time.Sleep(time.Second)  //nolint:forbidigo // virtual time
 		first.began = time.Now() // a timeout would lower the limit
-		g.Leave(first, false)
+		g.Leave(first, false, nil)
 		if !<-order || <-order {
 			t.Error("new work has passed work that had already started")
 		}
@@ -313,7 +313,7 @@ func TestGatePrefersInvestedWork(t *testing.T) {
 			t.Errorf("behind new work, got %v for new and %v for invested work; want overload and nil", f, i)
 		}
 		enqueue(1, invested)
-		g.Leave(Ticket{}, false)
+		g.Leave(Ticket{}, false, nil)
 		synctest.Wait()
 		if admitted.Load() != 1 {
 			t.Error("invested work was not admitted first")
@@ -337,7 +337,7 @@ func TestGateSharedByFlows(t *testing.T) {
 			s.clients.Go(func() {
 				if ticket, err := tells.Enter(time.Hour, func() Caller { return Caller{Started: true, Patient: true} }); err == nil {
 					s.work()
-					tells.Leave(ticket, true)
+					tells.Leave(ticket, true, func() Caller { return Caller{Patient: true} })
 				}
 			})
 		}
@@ -377,13 +377,13 @@ func TestGateOrdersFlows(t *testing.T) {
 			go func() {
 				if ticket, err := flows[i].Enter(time.Hour, func() Caller { return c }); err == nil {
 					order <- c
-					flows[i].Leave(ticket, false)
+					flows[i].Leave(ticket, false, nil)
 				}
 			}()
 			synctest.Wait()
 		}
 		overload(&flows[1].policy)
-		holder.Leave(held, false)
+		holder.Leave(held, false, nil)
 		for _, want := range slices.Backward(callers) {
 			if got := <-order; got.Started != want.Started || got.Upstream != want.Upstream {
 				t.Errorf("got %+v next, want %+v", got, want)

@@ -236,8 +236,9 @@ func (w *waiter) wait(now time.Time, patience time.Duration) (expired bool) {
 }
 
 // Leave records that an operation has finished. An operation that has failed affects the limit only if it
-// has timed out, because other errors are no evidence about the store's capacity.
-func (f *Flow) Leave(t Ticket, completed bool) {
+// has timed out, because other errors are no evidence about the store's capacity. caller is called only
+// if the operation has waited in the store.
+func (f *Flow) Leave(t Ticket, completed bool, caller func() Caller) {
 	g, now := f.gate, time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -251,6 +252,12 @@ func (f *Flow) Leave(t Ticket, completed bool) {
 		// Just above capacity, most calls pass the gate shortly before their deadline.
 		if w := t.waiter; w != nil && f.waiting() > 0 && w.lost(now) {
 			f.lose(now, w)
+		}
+		// The policy cannot see calls that are lost in the store's queue, so that queue has to move to the gate.
+		if f.queued && f.waiting() == 0 && now.Sub(t.began) > baseTarget {
+			if c := caller(); c.lost(now) {
+				f.knee.ceiling = max(g.active-1, 1)
+			}
 		}
 	} else if g.failing = true; now.Sub(t.began) >= timedOut {
 		g.backOff(f)

@@ -33,7 +33,7 @@ const (
 // store anyway, so that it makes no call late:
 //
 //   - Each flow may exceed the limit up to a multiple of its knee, because a store can be slow
-//     without being saturated.
+//     without being saturated. That headroom shrinks if calls are lost in the store's queue.
 //   - An operation waits for only a small part of its timeout, unless completed operations have
 //     shown that the store is saturated.
 //   - The target latency rises with the wait at the gate. The nodes that share a store

@@ -43,6 +43,8 @@ type knee struct {
 	// Operations have taken about latency with up to active of them in progress.
 	latency time.Duration
 	active  int
+	// ceiling limits the headroom if a call has been lost in the store's current queue. It is zero otherwise.
+	ceiling int
 	// slowdowns is the value of Gate.slowdowns that the knee reflects.
 	slowdowns int
 }
@@ -68,14 +70,21 @@ func (k *knee) add(active int, took time.Duration) evidence {
 	case active > k.active:
 		return hadQueue
 	case took > k.latency*5/2: // a smaller factor would also match a slowly growing queue
-		k.latency, k.active = took, active
+		k.latency, k.active, k.ceiling = took, active, 0
 		return slowedDown
 	}
+	k.ceiling = 0
 	return hadRoom
 }
 
 // floor returns the number of operations that are not known to be too many for the store.
-func (k *knee) floor() int { return min(headroom*k.active, k.active+maxHeadroom) }
+func (k *knee) floor() int {
+	n := min(headroom*k.active, k.active+maxHeadroom)
+	if k.ceiling > 0 {
+		return min(n, max(k.ceiling, k.active))
+	}
+	return n
+}
 
 // observe updates the knee of f with a completed operation.
 func (g *Gate) observe(f *Flow, t Ticket, took time.Duration) evidence {

@@ -212,10 +212,11 @@ func (l *Log) retry(ctx context.Context, f func(context.Context) error) error {
 
 // attempt calls f when the gate has room. started is false for the first operation of a request.
 func (l *Log) attempt(ctx context.Context, started bool, f func(context.Context) error) error {
-	ticket, err := l.flow.Enter(sharding.DefaultTimeout, func() admission.Caller {
+	caller := func() admission.Caller {
 		deadline, _ := ctx.Deadline()
 		return admission.Caller{Deadline: deadline, Tenant: admission.CallerOf(ctx).Tenant, Started: started, Upstream: true, Done: ctx.Done(), Left: func() bool { return ctx.Err() != nil }}
-	})
+	}
+	ticket, err := l.flow.Enter(sharding.DefaultTimeout, caller)
 	if err != nil {
 		return err
 	}
@@ -226,7 +227,7 @@ func (l *Log) attempt(ctx context.Context, started bool, f func(context.Context)
 		defer cancel()
 		err := f(ctx)
 		_, duplicate := errors.AsType[*journal.DuplicateError](err)
-		l.flow.Leave(ticket, err == nil || duplicate || errors.Is(err, journal.ErrSlow))
+		l.flow.Leave(ticket, err == nil || duplicate || errors.Is(err, journal.ErrSlow), caller)
 		done <- err
 	}()
 	select {

@@ -102,7 +102,7 @@ func Namings() []Naming {
 		},
 		{
 			Fault: "the store is away for minutes", Causes: []Kind{StoreGone}, Within: soon,
-			Kinds: kinds(problems.StoreAway), Says: silent, Do: database, Ends: ByItself, Brings: stopped,
+			Kinds: kinds(problems.StoreAway), Says: silent, Do: database, Ends: ByItself, Brings: append(kinds(problems.ViewStale), stopped...),
 		},
 		{
 			Fault: "the store fails over to another server", Causes: []Kind{StoreMoved}, Within: soon,

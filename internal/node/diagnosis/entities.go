@@ -86,6 +86,10 @@ func (w *Watch) EntityStarted(entityType, id string) { w.damaged.started(entityT
 // stuck finds entities whose code does not return. It ignores them while the store is unavailable
 // or the node lacks CPU, because many are slow then and freeing them would not help.
 func (w *Watch) stuck(_ context.Context, now time.Time) []problems.Problem {
+	// A node that only reads does not notice an outage until its probe has timed out.
+	if w.cfg.StorePending() > unanswered {
+		return nil
+	}
 	var out []problems.Problem
 	for _, e := range w.cfg.Regions.StuckEntities() {
 		name := e.Type + "/" + e.ID

@@ -8,9 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/persistence/journal"
+	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -103,6 +106,51 @@ func TestAStuckEntityAndItsRemedyAreNamed(t *testing.T) {
 			c.Fatal(err)
 		}
 		over(c, 0, problems.EntityStuck, time.Minute)
+	})
+}
+
+// silentStore stops responding to loads and probes while silent is set.
+type silentStore struct {
+	journal.Journal
+
+	silent *atomic.Bool
+}
+
+func (s silentStore) wait(ctx context.Context) {
+	for s.silent.Load() && ctx.Err() == nil {
+		pause(100 * time.Millisecond)
+	}
+}
+
+func (s silentStore) ReadClaim(ctx context.Context, cluster string) (journal.Claim, error) {
+	s.wait(ctx)
+	return s.Journal.ReadClaim(ctx, cluster)
+}
+
+func (s silentStore) Read(ctx context.Context, st journal.Stream, after uint64, limit int) (journal.Page, error) {
+	s.wait(ctx)
+	return s.Journal.Read(ctx, st, after, limit)
+}
+
+func TestLoadFromSilentStoreIsNotStuck(t *testing.T) {
+	t.Parallel()
+	var silent atomic.Bool
+	configure := func(_ int, c *holdfast.Config) { c.Journal = silentStore{memory.New(), &silent} }
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{accounts}, Configure: configure}, func(c *holdfasttest.Cluster) {
+		silent.Store(true)
+		defer silent.Store(false)
+		c.Go(func(ctx context.Context) {
+			ctx, cancel := context.WithTimeout(ctx, time.Minute)
+			defer cancel()
+			_, _ = deposit.Ask(ctx, c, "a", 1)
+		})
+		pause(20 * time.Second)
+		if len(c.Node(0).Regions.StuckEntities()) != 1 {
+			c.Fatal("the load has not been waiting for StuckAfter")
+		}
+		if r := c.Node(0).Problems(context.Background()); strings.Contains(kinds(r.Problems)+kinds(r.Past), string(problems.EntityStuck)) {
+			c.Errorf("got %s, past %s, want no stuck entity", kinds(r.Problems), kinds(r.Past))
+		}
 	})
 }
 

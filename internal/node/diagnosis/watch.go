@@ -44,6 +44,8 @@ type Config struct {
 	Journal   journal.Journal
 	Lag       func() observe.JournalLag
 	StoreSays func() error
+	// StorePending returns how long the current probe has waited.
+	StorePending func() time.Duration
 	// StoreLoss returns the store's record of lost commits.
 	StoreLoss func() mark.Loss
 	// StoreLostAfter is how long a node keeps running without the store. A negative value means

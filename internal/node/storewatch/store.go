@@ -46,7 +46,9 @@ type Store struct {
 
 	cfg    Config
 	answer atomic.Pointer[error] // of the last request of Run
-	loss   atomic.Pointer[mark.Loss]
+	// asked is when the current request of Run began, or nil between requests.
+	asked atomic.Pointer[time.Time]
+	loss  atomic.Pointer[mark.Loss]
 }
 
 // Open opens the journal and waits until it responds. It returns an error after Config.Timeout.
@@ -130,11 +132,13 @@ func (s *Store) Run(ctx context.Context) error {
 	running.Go(func() { clock.Run(ctx) })
 	answered := clock.Now()
 	for wait.Sleep(ctx, every) {
+		s.asked.Store(new(time.Now()))
 		err := s.ping(ctx, timeout)
 		if ctx.Err() != nil {
 			return nil // cancellation is not a store error
 		}
 		s.answer.Store(&err)
+		s.asked.Store(nil)
 		if permanent(err) {
 			return err
 		}
@@ -182,4 +186,15 @@ func (s *Store) Answer() error {
 		return *err
 	}
 	return nil
+}
+
+// Pending returns how long Run's current check has waited for the store, or zero between checks.
+func (s *Store) Pending() time.Duration {
+	if s == nil {
+		return 0
+	}
+	if asked := s.asked.Load(); asked != nil {
+		return time.Since(*asked)
+	}
+	return 0
 }

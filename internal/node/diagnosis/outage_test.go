@@ -14,9 +14,11 @@ func TestRejectionDuringOutageIsNoOverload(t *testing.T) {
 		w.Overloaded("account", sharding.BottleneckStore)
 		w.outage.seen(time.Now())
 		<-time.After(time.Second)
+		w.Overloaded("account", sharding.BottleneckStore) // a call from the outage's backlog
 		if got := w.overloads(t.Context(), time.Now()); len(got) > 0 {
 			t.Errorf("got %+v, want no problem", got)
 		}
+		<-time.After(explains)
 		w.Overloaded("account", sharding.BottleneckStore)
 		if got := w.overloads(t.Context(), time.Now()); len(got) != 1 {
 			t.Errorf("after the outage: got %+v, want one problem", got)

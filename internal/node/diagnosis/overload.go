@@ -44,10 +44,11 @@ func (r *rejections) after(at sharding.Bottleneck, t time.Time) string {
 func (w *Watch) overloads(_ context.Context, now time.Time) []problems.Problem {
 	var out []problems.Problem
 	recent := now.Add(-hotFor)
-	// Calls that have queued up during an outage may be rejected, although the store has enough capacity.
+	// Calls that have queued up during an outage may be rejected until their deadline, although the store has
+	// enough capacity.
 	working := recent
-	if w.outage.to.After(recent) {
-		working = w.outage.to
+	if drained := w.outage.to.Add(explains); drained.After(recent) {
+		working = drained
 	}
 	// To a starved node, every store appears slow. The problem node-starved reports the cause.
 	if !w.pace.starved.IsZero() {

@@ -145,7 +145,7 @@ func TestLoadFromSilentStoreIsNotStuck(t *testing.T) {
 			_, _ = deposit.Ask(ctx, c, "a", 1)
 		})
 		pause(20 * time.Second)
-		if len(c.Node(0).Regions.StuckEntities()) != 1 {
+		if len(c.Node(0).StuckEntities()) != 1 {
 			c.Fatal("the load has not been waiting for StuckAfter")
 		}
 		if r := c.Node(0).Problems(context.Background()); strings.Contains(kinds(r.Problems)+kinds(r.Past), string(problems.EntityStuck)) {

@@ -46,9 +46,9 @@ type Store struct {
 
 	cfg    Config
 	answer atomic.Pointer[error] // of the last request of Run
-	// asked is when the current request of Run began, or nil between requests.
+	loss   atomic.Pointer[mark.Loss]
+	// asked is the start time of Run's current request, or nil between requests.
 	asked atomic.Pointer[time.Time]
-	loss  atomic.Pointer[mark.Loss]
 }
 
 // Open opens the journal and waits until it responds. It returns an error after Config.Timeout.

@@ -329,12 +329,16 @@ func (v *InJournal) claimShared(ctx context.Context, st journal.Stream, into any
 func modify[T any](ctx context.Context, v *InJournal, st journal.Stream, typ string, change func(*T) bool) error {
 	for retry := (wait.Backoff{Min: 10 * time.Millisecond, Max: time.Second, Jitter: 1}); ; {
 		var value T
+		start := time.Now()
 		token, seq, err := v.claimShared(ctx, st, &value)
 		if err == nil && change(&value) {
 			err = record.Replace(ctx, v.store, st, token, seq, typ, value)
 		}
 		_, fenced := errors.AsType[*journal.FencedError](err)
 		_, conflict := errors.AsType[*journal.ConflictError](err)
+		// Each attempt fences the others, so the pauses must be long enough for one attempt to run alone.
+		took := time.Since(start)
+		retry.Min, retry.Max = max(retry.Min, took), max(retry.Max, 16*took)
 		if !fenced && !conflict || !wait.Sleep(ctx, retry.Next()) {
 			return err
 		}

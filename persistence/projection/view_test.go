@@ -1,10 +1,15 @@
 package projection_test
 
 import (
+	"context"
 	"database/sql"
 	"path/filepath"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/persistence/projection/projectiontest"
@@ -46,4 +51,35 @@ func TestPositionsGoOnInAnotherStream(t *testing.T) {
 			return projection.IdempotentInStreams(memory.New(), rows)
 		})
 	}
+}
+
+// slowAppends delays each append.
+type slowAppends struct {
+	journal.Journal
+
+	delay time.Duration
+}
+
+func (s slowAppends) Append(ctx context.Context, batch []journal.Append) []journal.Result {
+	<-time.After(s.delay)
+	return s.Journal.Append(ctx, batch)
+}
+
+// Each attempt to switch fences the others. One of them must still finish if the store is slow.
+func TestConcurrentSwitchesOnSlowStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		view := projection.Idempotent(slowAppends{memory.New(), 2 * time.Second})
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
+		defer cancel()
+		var wg sync.WaitGroup
+		for range 8 {
+			wg.Go(func() {
+				if got, err := view.Switch(ctx, "totals", 1); got != 1 || err != nil {
+					t.Errorf("got version %d and error %v, want 1", got, err)
+				}
+			})
+			<-time.After(time.Second / 4)
+		}
+		wg.Wait()
+	})
 }

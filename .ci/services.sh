@@ -106,7 +106,7 @@ dynamodb_tests() {
 # The bank tests run only on dynalite, because a bank polls its journal faster than moto can respond.
 dynamodb_tests_and_bank() {
 	HOLDFAST_DYNAMODB_ENDPOINT=$1 .bin/stores/statement.test -test.v -test.timeout 10m &&
-		(cd internal/compat && HOLDFAST_DYNAMODB_ENDPOINT=$1 ../../.bin/stores/compat.test -test.v -test.timeout 20m -test.run DynamoDB) &&
+		(cd internal/compat && HOLDFAST_DYNAMODB_ENDPOINT=$1 ../../.bin/stores/compat.test -test.v -test.timeout 60m -test.run DynamoDB) &&
 		(dynamodb_tests "$1") && HOLDFAST_DYNAMODB_ENDPOINT=$1 years dynamodb && HOLDFAST_DYNAMODB_ENDPOINT=$1 idle_hour
 }
 

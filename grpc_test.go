@@ -16,9 +16,9 @@ import (
 )
 
 // A cluster on real sockets switches to gRPC and back, one node at a time, without losing a call.
+// The test is not parallel, because simulations on the same processor would starve its nodes.
 func TestRollingUpdateSwitchesTransport(t *testing.T) {
 	slowtest.Skip(t)
-	t.Parallel()
 	const entities = 20
 	type counter struct{ N int }
 	counters := persistence.NewState[counter]("counter")

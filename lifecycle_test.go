@@ -65,7 +65,7 @@ func alone() Config {
 
 func mustStart(ctx context.Context, t *testing.T, cfg Config) *Node {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, waittest.Limit(t))
 	defer cancel()
 	n, err := Start(ctx, cfg)
 	if err != nil {

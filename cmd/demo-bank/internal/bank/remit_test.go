@@ -281,29 +281,31 @@ func goOnByThemselves(t *testing.T, start rigFunc) {
 	r.have(t, "1", 100)
 	store.set("2", true)
 	var wg sync.WaitGroup
+	clients, leave := context.WithCancel(t.Context())
+	defer leave()
 	for i := range n {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-			defer cancel()
-			_, _ = r.remittances.Remit(ctx, "tenant-a", fmt.Sprint("r", i), bank.Remit{Source: "1", Destination: "2", Amount: 2})
+			_, _ = r.remittances.Remit(clients, "tenant-a", fmt.Sprint("r", i), bank.Remit{Source: "1", Destination: "2", Amount: 2})
 		})
 	}
-	wg.Wait()
-	begun := 0
-	for i := range n {
-		if s, err := r.remittances.Status(within(t), "tenant-a", fmt.Sprint("r", i)); err == nil && !s.Settled() {
+	ctx := within(t)
+	for begun := 0; begun < n; {
+		s, err := r.remittances.Status(ctx, "tenant-a", fmt.Sprint("r", begun))
+		switch {
+		case err == nil && !s.Settled():
 			begun++
+		case err == nil || ctx.Err() != nil:
+			t.Fatalf("remittance r%d: got %+v, %v, want it in progress", begun, s, err)
 		}
 	}
-	if begun == 0 {
-		t.Fatal("no remittance is under way")
-	}
+	leave()
+	wg.Wait()
 	r.stop()
 	next := newRig(t, inner, slow) // no client repeats its request
-	ctx := within(t)
-	for next.balances(t, "2")[0] != int64(2*begun) {
+	ctx = within(t)
+	for next.balances(t, "2")[0] != 2*n {
 		if ctx.Err() != nil {
-			t.Fatalf("balances %v, want %d to have arrived", next.balances(t, "1", "2"), 2*begun)
+			t.Fatalf("balances %v, want %d to have arrived", next.balances(t, "1", "2"), 2*n)
 		}
 	}
 	if got := next.balances(t, "1", "2"); got[0]+got[1] != 100 {

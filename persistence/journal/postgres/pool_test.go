@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -142,4 +144,57 @@ func TestViewRowsReadSlowly(t *testing.T) {
 	if got != want || rows.Err() != nil {
 		t.Errorf("got %d rows, %v, want %d", got, rows.Err(), want)
 	}
+}
+
+// loginFunc is a function that implements postgres.Login.
+type loginFunc func(context.Context, *pgx.ConnConfig) error
+
+func (f loginFunc) BeforeConnect(ctx context.Context, c *pgx.ConnConfig) error { return f(ctx, c) }
+
+// On a full server, another client would take the place of a connection that the view closes.
+func TestViewKeepsItsConnectionWhenServerIsFull(t *testing.T) {
+	execSQL(t, "CREATE ROLE single LOGIN CONNECTION LIMIT 1")
+	t.Cleanup(func() { execSQL(t, "DROP ROLE single") })
+	var attempts, rejections atomic.Int32
+	resume := make(chan struct{})
+	view := openView(t, postgres.Config{
+		URL: strings.Replace(server.url(), "user=holdfast", "user=single", 1), ConnectTimeout: waittest.Limit(t),
+		Login: loginFunc(func(ctx context.Context, c *pgx.ConnConfig) error {
+			c.OnPgError = func(*pgconn.PgConn, *pgconn.PgError) bool {
+				rejections.Add(1)
+				return false
+			}
+			if attempts.Add(1) == 2 {
+				select {
+				case <-resume:
+				case <-ctx.Done():
+				}
+			}
+			return nil
+		}),
+	})
+	held, err := view.Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var want int
+	if err := held.QueryRowContext(t.Context(), "SELECT pg_backend_pid()").Scan(&want); err != nil {
+		t.Fatal(err)
+	}
+	var statements sync.WaitGroup
+	for range 2 {
+		statements.Go(func() {
+			var got int
+			if err := view.QueryRowContext(t.Context(), "SELECT pg_backend_pid() FROM pg_sleep(0.2)").Scan(&got); err != nil || got != want {
+				t.Errorf("got server process %d, %v, want %d", got, err, want)
+			}
+		})
+	}
+	waittest.Until(t, "one attempt is delayed and one was rejected", func() bool { return rejections.Load() > 0 })
+	<-time.After(100 * time.Millisecond) // lets the view react; otherwise the test is only weaker
+	if err := held.Close(); err != nil {
+		t.Error(err)
+	}
+	close(resume)
+	statements.Wait()
 }

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -112,6 +113,10 @@ type viewConnector struct {
 	// connecting counts the calls of Connect in progress, which db counts as open connections.
 	connecting atomic.Int64
 	narrowed   atomic.Bool
+
+	mu       sync.Mutex
+	attempts int           // connection attempts in progress
+	quiet    chan struct{} // closed when attempts falls to zero
 }
 
 // Connect implements driver.Connector.
@@ -119,7 +124,7 @@ func (c *viewConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	c.connecting.Add(1)
 	defer c.connecting.Add(-1)
 	for started := time.Now(); ; {
-		conn, err := c.Connector.Connect(ctx)
+		conn, quiet, err := c.attempt(ctx)
 		if err == nil || errors.Is(err, driver.ErrBadConn) {
 			return conn, err
 		}
@@ -127,6 +132,14 @@ func (c *viewConnector) Connect(ctx context.Context) (driver.Conn, error) {
 			return nil, openFailed(err)
 		}
 		if open := c.db.Stats().OpenConnections - int(c.connecting.Load()); open > 0 {
+			// database/sql closes a released connection while it is above its limit, and counts attempts as
+			// connections. Lowering the limit before they have finished could lose the last real connection.
+			select {
+			case <-quiet:
+			case <-time.After(c.patience):
+			case <-ctx.Done():
+				return nil, openFailed(err)
+			}
 			c.narrow(ctx, open)
 			return nil, errors.Join(openFailed(err), driver.ErrBadConn) // database/sql retries, and then waits
 		}
@@ -134,6 +147,25 @@ func (c *viewConnector) Connect(ctx context.Context) (driver.Conn, error) {
 			return nil, openFailed(err)
 		}
 	}
+}
+
+// attempt tries to connect once. The returned channel is closed when no attempt is in progress.
+func (c *viewConnector) attempt(ctx context.Context) (driver.Conn, <-chan struct{}, error) {
+	c.mu.Lock()
+	if c.attempts++; c.attempts == 1 {
+		c.quiet = make(chan struct{})
+	}
+	quiet := c.quiet
+	c.mu.Unlock()
+	defer func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.attempts--; c.attempts == 0 {
+			close(quiet)
+		}
+	}()
+	conn, err := c.Connector.Connect(ctx)
+	return conn, quiet, err
 }
 
 // narrow temporarily limits the database to n connections, so that statements queue for those that are open.

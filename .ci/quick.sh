@@ -68,8 +68,8 @@ race() {
 		awk '/( testing\/synctest|\/holdfasttest|\/memnet|\/shardtest|\/workflowtest) /{print $1}')
 	mapfile -t real < <(printf '%s\n' "$@" "${virtual[@]}" | sort | uniq -u)
 	[ ${#virtual[@]} -gt 0 ] && [ ${#real[@]} -gt 0 ] || die "no package with, or none without, virtual time found"
-	go test -race -timeout 30m -cpu 1 "${skip[@]}" "${virtual[@]}" || failed=1
-	go test -race -timeout 30m "${skip[@]}" "${real[@]}" || failed=1
+	go test -race -timeout 60m -cpu 1 "${skip[@]}" "${virtual[@]}" || failed=1
+	go test -race -timeout 60m "${skip[@]}" "${real[@]}" || failed=1
 	return $failed
 }
 

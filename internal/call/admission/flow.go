@@ -43,7 +43,9 @@ type Flow struct {
 	// passed is set if the last operation to leave the queue was in the line started.
 	passed bool
 	// queued is set if the last completed operation has waited in the store.
-	queued   bool
+	queued bool
+	// lastFast is the start of the latest operation that has completed within baseTarget.
+	lastFast time.Time
 	slowness slowness
 	knee     knee
 }
@@ -236,14 +238,17 @@ func (w *waiter) wait(now time.Time, patience time.Duration) (expired bool) {
 }
 
 // Leave records that an operation has finished. An operation that has failed affects the limit only if it
-// has timed out, because other errors are no evidence about the store's capacity. caller is called only
-// if the operation has waited in the store.
+// has timed out, because other errors are no evidence about the store's capacity. Neither is a timeout if a later
+// operation was fast, as when one partition is throttled. caller is called only if the operation has waited in the store.
 func (f *Flow) Leave(t Ticket, completed bool, caller func() Caller) {
 	g, now := f.gate, time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if completed {
 		g.succeeded(now)
+		if now.Sub(t.began) <= baseTarget && t.began.After(f.lastFast) {
+			f.lastFast = t.began
+		}
 		target := g.target(now)
 		if f.slowness.add(t, now, target) {
 			g.slow = f
@@ -259,7 +264,7 @@ func (f *Flow) Leave(t Ticket, completed bool, caller func() Caller) {
 				f.knee.ceiling = max(g.active-1, 1)
 			}
 		}
-	} else if g.failing = true; now.Sub(t.began) >= timedOut {
+	} else if g.failing = true; now.Sub(t.began) >= timedOut && !f.lastFast.After(t.began) {
 		g.backOff(f)
 	}
 	g.active--

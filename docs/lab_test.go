@@ -27,7 +27,7 @@ func freshClone(t *testing.T) string {
 func TestTheLongCommandsOfTheManualRun(t *testing.T) {
 	clone := freshClone(t)
 	shorter := []string{
-		"MINUTES=10", "MINUTES=1", "-repetitions 30", "-repetitions 1", "make bench", "make bench BENCHTIME=1x",
+		"MINUTES=10", "MINUTES=1 RATE=150", "-repetitions 30", "-repetitions 1", "make bench", "make bench BENCHTIME=1x",
 		"-timeout 0", "-timeout 60m", "-mutations .", "-mutations 'no session check'", "-bench .", "-benchtime 1x -bench .",
 	}
 	all := slices.DeleteFunc(commands(t), func(c command) bool { return way(c) != long })

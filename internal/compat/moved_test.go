@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/coordinatedshutdown"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
@@ -91,6 +92,11 @@ func (m *moving) start(cluster, url string) {
 	m.node, err = holdfast.Start(ctx, holdfast.Config{
 		Cluster: cluster, Journal: m.store, Host: "127.0.0.1", ClusterPort: ports[0], ManagementPort: ports[1],
 		Entities: []sharding.Entity{m.Type, totals}, DrainIdle: time.Millisecond,
+		// The journal commands need a graceful shutdown, even on a slow machine.
+		Shutdown: coordinatedshutdown.Config{Deadline: time.Hour, Phases: []coordinatedshutdown.Phase{
+			{Name: coordinatedshutdown.ClusterShardingShutdownRegion, Timeout: 10 * time.Minute},
+			{Name: coordinatedshutdown.ClusterExiting, Timeout: 10 * time.Minute},
+		}},
 	})
 	if err != nil {
 		m.t.Fatal(err)

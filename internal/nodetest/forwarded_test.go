@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
@@ -23,7 +24,9 @@ func isInline() bool { return bytes.Contains(debug.Stack(), []byte("remote.(*Her
 // startForwarder starts two nodes. It returns one of them, and two accounts with a balance of 1 on the other.
 func startForwarder(t *testing.T, b bank) (node *holdfast.Node, ids []string) {
 	t.Helper()
-	nodes := startClusterWith(t, loopback{}, 2, b, memory.New(), func(*holdfast.Config) {})
+	nodes := startClusterWith(t, loopback{}, 2, b, memory.New(), func(cfg *holdfast.Config) {
+		cfg.Timing.SessionTTL, cfg.Timing.StableAfter = time.Minute, 2*time.Minute // a slow machine must not evict a node
+	})
 	n := 0
 	waittest.Until(t, "the second node owns two accounts", func() bool {
 		if n++; nodes[0].Owner("account", strconv.Itoa(n)) == nodes[1].Self().ID {

@@ -30,9 +30,9 @@ affected: need-go ## list the long steps that the changes since BASE need; RUN=1
 test: need-go ## run all tests
 	go test ./...
 
-race: need-go ## run the tests with the race detector
+race: need-go ## run the tests with the race detector, which takes about an hour
 	@command -v gcc >/dev/null || { echo "make race: gcc is missing (Debian: apt-get install gcc libc6-dev)" >&2; exit 1; }
-	go test -race -timeout 15m ./...
+	.ci/run race-all
 
 stores: need-go ## run the tests that need a PostgreSQL server of their own
 	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null || { echo "make stores: PostgreSQL's server is missing (Debian: apt-get install postgresql)" >&2; exit 1; }

@@ -80,7 +80,7 @@ rules:
     steps: [fuzz]
   - paths: ["**"]
     ifPackageHas: '(synctest|holdfasttest|memnet|shardtest|workflowtest)"\n'
-    steps: [repeat]
+    steps: [repeat, race-all]
 
   - paths: [docs, examples/**, holdfastvet, internal/archtest, internal/compat/**]
     exempt: the required checks run all of their tests

@@ -44,23 +44,22 @@ step_test() {
 	GOFLAGS="$(go env GOFLAGS) -timeout=30m" go test ./... # the machine may be slow
 }
 
-# Runs the race detector on the packages that are part of a node and import sync, including internal ones. Tests
-# that simulate long periods of virtual time run only in race-all, because the race detector makes them ten
-# times slower.
+# Runs the race detector on the packages that are part of a node and import sync, including internal ones. Packages that
+# use virtual time run only their short tests, because the others take an hour of processor time. They run in race-all.
 step_race() {
-	local all skip='AreSpreadByMeasuredLoad|DecideWhichSideSurvives|WhileLeaderRenewsLease|AreListedWhereverTheyAre|AFloodOfStarts|OfEndedWorkflowsAreDeleted|OnlyAboutSilentMembers|FlappingLink|TestRetryPacing|TestCostIsLinear'
+	local all
 	mapfile -t all < <(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{join .Imports " "}} {{end}}' ./... |
 		awk '/ sync(\/atomic)? / && $1 !~ /\/(bench|chaos|cmd|ecslab|proto|internal\/(compat|sim|testkit))(\/|$)/ && $1 !~ /test$/ {print $1}')
-	race -skip "$skip" "${all[@]}"
+	race -short "${all[@]}"
 }
 
-# race [-skip TESTS] PACKAGE... runs tests with the race detector. Packages that use virtual time run on one processor,
-# because the race detector otherwise crashes (golang/go#78156).
+# race [-short] PACKAGE... runs tests with the race detector. Packages that use virtual time run on one processor,
+# because the race detector otherwise crashes (golang/go#78156). -short applies only to those packages.
 race() {
-	local virtual real skip=() failed=0
-	if [ "$1" = -skip ]; then
-		skip=(-skip "$2")
-		shift 2
+	local virtual real short=() failed=0
+	if [ "$1" = -short ]; then
+		short=(-short)
+		shift
 	fi
 	export HOLDFAST_PROTOCOL_HISTORIES=20 # each history runs in one goroutine, so more would find no more races
 	export HOLDFAST_FORMATION_RUNS=2      # each run starts thirty nodes, and step_test does more runs
@@ -68,8 +67,8 @@ race() {
 		awk '/( testing\/synctest|\/holdfasttest|\/memnet|\/shardtest|\/workflowtest) /{print $1}')
 	mapfile -t real < <(printf '%s\n' "$@" "${virtual[@]}" | sort | uniq -u)
 	[ ${#virtual[@]} -gt 0 ] && [ ${#real[@]} -gt 0 ] || die "no package with, or none without, virtual time found"
-	go test -race -timeout 60m -cpu 1 "${skip[@]}" "${virtual[@]}" || failed=1
-	go test -race -timeout 60m "${skip[@]}" "${real[@]}" || failed=1
+	go test -race -timeout 60m -cpu 1 "${short[@]}" "${virtual[@]}" || failed=1
+	go test -race -timeout 60m "${real[@]}" || failed=1
 	return $failed
 }
 

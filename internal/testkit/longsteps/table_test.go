@@ -150,7 +150,7 @@ func TestAffectedSteps(t *testing.T) {
 		"docs/how-to/write-an-entity.md":    "",
 		"docs/how-to/deploy-on-ecs.md":      "aws",
 		"go.mod":                            "build deploy",
-		"node.go":                           "repeat ecs lab",
+		"node.go":                           "repeat race-all ecs lab",
 		"internal/wire/sharding.go":         "fuzz histories planted scale lab chaos",
 		"internal/platform/kubeapi/gone.md": "kubernetes",
 		"deploy/kubernetes/new/file.yaml":   "deploy ecs kubernetes",

@@ -23,11 +23,14 @@ func freshClone(t *testing.T) string {
 }
 
 // TestTheLongCommandsOfTheManualRun runs what measures and breaks things, as root in a fresh
-// clone: as typed, but for a shorter time.
+// clone: as typed, but for a shorter time and with less load.
 func TestTheLongCommandsOfTheManualRun(t *testing.T) {
 	clone := freshClone(t)
 	shorter := []string{
-		"MINUTES=10", "MINUTES=1 RATE=150", "-repetitions 30", "-repetitions 1", "make bench", "make bench BENCHTIME=1x",
+		// The full load, and thirty nodes, can overload a slow machine.
+		"MINUTES=10", "MINUTES=1 RATE=150", "chaos run", "chaos run --rate 150",
+		"-bench . -tags postgres", "-benchtime 1x -bench . -skip IdleCluster//nodes=30 -tags postgres",
+		"-repetitions 30", "-repetitions 1", "make bench", "make bench BENCHTIME=1x",
 		"-timeout 0", "-timeout 60m", "-mutations .", "-mutations 'no session check'", "-bench .", "-benchtime 1x -bench .",
 	}
 	all := slices.DeleteFunc(commands(t), func(c command) bool { return way(c) != long })

@@ -197,7 +197,7 @@ func (x *execution) tryWrite(r report) (last written, ok bool) {
 	return last, true
 }
 
-// send stores a report, with retries. It returns false if the run has stopped or been replaced.
+// send stores a report, with retries. It returns false if the run or its node has stopped, or the run has been replaced.
 func (x *execution) send(q report) (written, bool) {
 	retry := wait.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	for {
@@ -206,7 +206,8 @@ func (x *execution) send(q report) (written, bool) {
 		if ctx.Err() != nil {
 			ctx = x.life
 		}
-		if x.over() {
+		// The entity forgets a run after storing its last write, so it does not end that run when the node stops.
+		if x.over() || x.b.life.Err() != nil {
 			return written{}, false
 		}
 		answer, err := x.sendOnce(ctx, q)

@@ -29,6 +29,8 @@ type world struct {
 	// leaderless: nobody commits what nodes ask for.
 	leaderless atomic.Bool
 	hooks      atomic.Pointer[hooks]
+	// planning serializes plan, because a leader applies each plan before it computes the next one.
+	planning sync.Mutex
 }
 
 // hooks are where tests come in between. Each may be nil.
@@ -130,6 +132,8 @@ func (w *world) commit(n *shardtest.Node, ops []placement.Op) error {
 
 // plan does what a leader does: it derives from the table what is to be done.
 func (w *world) plan() {
+	w.planning.Lock()
+	defer w.planning.Unlock()
 	var ops []placement.Op
 	w.Read(func(in placement.Input) { ops = placement.Plan(in, placement.Policy{}).Ops })
 	if len(ops) > 0 && !w.leaderless.Load() {

@@ -209,13 +209,14 @@ func (l *loadedNode) offer(ctx context.Context, perSecond float64, warmUp, d tim
 }
 
 // checkSession fails if the node has stopped or has restarted its entities, as it does after losing its session.
+// It allows for evictions, because the clients share the node's memory limit.
 func (l *loadedNode) checkSession(tb testing.TB) {
 	tb.Helper()
 	if err := l.node.Err(); err != nil {
 		tb.Errorf("the node has stopped: %v", err)
 	}
-	if s := l.node.Stats()["counter"]; s.Started > uint64(s.Entities) {
-		tb.Errorf("only %d of %d started entities are still active", s.Entities, s.Started)
+	if s := l.node.Stats()["counter"]; s.Started > uint64(s.Entities)+s.Shed {
+		tb.Errorf("only %d of %d started entities are still active, and only %d were evicted to free memory", s.Entities, s.Started, s.Shed)
 	}
 }
 

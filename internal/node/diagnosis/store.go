@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"strings"
 	"time"
 
@@ -17,6 +18,8 @@ import (
 const (
 	// unanswered is how long a write may wait before the store counts as silent.
 	unanswered = 2 * time.Second
+	// unansweredIfStarved is how long the probe of a node that is short of CPU may wait.
+	unansweredIfStarved = 10 * time.Second
 	// slow is the mean time of writes from which the store is slow, if there are as many.
 	slow, slowFrom = 250 * time.Millisecond, 5
 )
@@ -28,6 +31,7 @@ func (w *Watch) store(_ context.Context, now time.Time) []problems.Problem {
 		return nil
 	}
 	lag, says := w.cfg.Lag(), w.cfg.StoreSays()
+	starved := w.pace.struggles() || now.Sub(w.pace.lastStarved) < lag.Window // lag.Err can be that old
 	var p problems.Problem
 	switch wrote := lag.Err; {
 	case errors.Is(says, journal.ErrRefused):
@@ -38,6 +42,8 @@ func (w *Watch) store(_ context.Context, now time.Time) []problems.Problem {
 		p = away(says)
 	case errors.Is(wrote, journal.ErrSlow):
 		return tooSlow("the store is overloaded: %s", said(wrote))
+	case timedOut(wrote) && starved && w.cfg.StorePending() < unansweredIfStarved:
+		return nil // a starved node misses deadlines even if the store is healthy
 	case (lag.Oldest > unanswered || unheard(wrote)) && completesWrites(lag):
 		if w.pace.struggles() || w.outage.explains(now, now) {
 			return nil
@@ -112,8 +118,12 @@ func unheard(err error) bool {
 	if _, ok := errors.AsType[*net.OpError](err); ok {
 		return true
 	}
-	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || errors.Is(err, journal.ErrUnknown) ||
-		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	return timedOut(err) || errors.Is(err, journal.ErrUnknown) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+// timedOut reports whether a write failed because this node stopped waiting for it.
+func timedOut(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || errors.Is(err, os.ErrDeadlineExceeded)
 }
 
 // said returns an error's text without the kind of problem. A long text is truncated at the front,

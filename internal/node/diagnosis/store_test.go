@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -49,6 +51,45 @@ func TestAStoreThatRefusesIsToldFromOneThatIsAway(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestAStarvedNodeDoesNotBlameTheStoreForTimeouts(t *testing.T) {
+	failed := func(cause error) error { return fmt.Errorf("%w: append: %w", journal.ErrUnavailable, cause) }
+	refused := failed(&net.OpError{Op: "dial", Err: errors.New("connection refused")})
+	for name, c := range map[string]struct {
+		write, probe error
+		probeWaits   time.Duration
+		want         problems.Kind
+	}{
+		"deadline":           {write: failed(context.DeadlineExceeded)},
+		"canceled":           {write: failed(context.Canceled)},
+		"socket deadline":    {write: failed(&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded})},
+		"slow probe":         {write: failed(context.DeadlineExceeded), probeWaits: 3 * time.Second},
+		"hung probe":         {write: failed(context.DeadlineExceeded), probeWaits: 11 * time.Second, want: problems.StoreAway},
+		"failed probe":       {write: failed(context.DeadlineExceeded), probe: refused, want: problems.StoreAway},
+		"connection refused": {write: refused, want: problems.StoreAway},
+		"full disk":          {write: failed(errors.New("disk is full")), want: problems.StoreRefuses},
+	} {
+		cfg := Config{
+			Journal: memory.New(),
+			Lag: func() observe.JournalLag {
+				return observe.JournalLag{Window: 10 * time.Second, Appends: 3, Failed: 3, Err: c.write}
+			},
+			StoreSays:    func() error { return c.probe },
+			StorePending: func() time.Duration { return c.probeWaits },
+		}
+		now := time.Now()
+		for state, p := range map[string]*pace{"starved": {behind: mostLooks}, "just recovered": {lastStarved: now.Add(-5 * time.Second)}} {
+			w := &Watch{pace: p, cfg: cfg}
+			var got problems.Kind
+			if found := w.store(t.Context(), now); len(found) > 0 {
+				got = found[0].Kind
+			}
+			if got != c.want {
+				t.Errorf("%s, %s: got %q, want %q", name, state, got, c.want)
+			}
 		}
 	}
 }

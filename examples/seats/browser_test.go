@@ -124,9 +124,13 @@ func TestThePageShowsEachSeatWhileNodesDie(t *testing.T) {
 		tab.Open(s.url)
 		tab.Wait(`document.querySelectorAll("#plan button").length === 60`)
 	}
+	ben.Wait(`window.first = plan.firstChild`)
 	anna.Click("#plan button:nth-child(60)")
 	anna.Wait(`said.textContent === "Seat 60 is yours for ten minutes."`)
 	ben.Wait(`document.querySelector("#plan button:nth-child(60)").disabled && free.textContent === "59"`)
+	if !browsertest.Eval[bool](ben, `first.isConnected`) {
+		t.Fatal("an update replaced the button of another seat, which loses a click on it")
+	}
 	ben.Screenshot("seats")
 	anna.Screenshot("checkout")
 	anna.Wait(`checkout.elements.name.value = "Anna", checkout.elements.email.value = "anna@example.com", !checkout.hidden`)
@@ -144,6 +148,7 @@ func TestThePageShowsEachSeatWhileNodesDie(t *testing.T) {
 	for i := range s.nodes {
 		s.kill(i)
 		ben.Click(fmt.Sprintf("#plan button:nth-child(%d)", 59-i)) // the page continues on any node, and releases its previous hold
+		ben.Wait(fmt.Sprintf(`said.textContent === "Seat %d is yours for ten minutes."`, 59-i))
 		anna.Wait(fmt.Sprintf(`document.querySelector("#plan button:nth-child(%d)").disabled`, 59-i))
 		s.nodes[i] = s.start[i]()
 		s.send("GET", "/shows/hamlet", "")

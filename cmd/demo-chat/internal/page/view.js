@@ -108,24 +108,33 @@ function open(id) {
 
 const remember = () => sessionStorage.setItem("rooms", JSON.stringify([...chat.rooms.keys()]));
 
+function roomItem(id) {
+  const item = el("li"), button = el("button", "pick");
+  button.type = "button";
+  button.dataset.room = id;
+  button.append(el("span", "hash", "#"), el("span", "label", id));
+  button.addEventListener("click", () => { open(id); $("text").focus(); });
+  item.append(button);
+  return item;
+}
+
+// drawRooms reuses the buttons, because replacing one while it is pressed loses the click.
 function drawRooms() {
-  const ids = [...new Set([...suggested, ...chat.rooms.keys()])];
-  $("rooms").replaceChildren(...ids.map(id => {
-    const r = chat.rooms.get(id), item = el("li"), button = el("button", "pick");
-    button.type = "button";
-    button.dataset.room = id;
-    button.append(el("span", "hash", "#"), el("span", "label", id));
-    if (id === current) button.setAttribute("aria-current", "page");
-    if (!r) button.classList.add("closed");
+  const ids = [...new Set([...suggested, ...chat.rooms.keys()])], list = $("rooms");
+  if (ids.length !== list.children.length || ids.some((id, i) => list.children[i].firstChild.dataset.room !== id)) {
+    list.replaceChildren(...ids.map(roomItem));
+  }
+  for (const button of list.querySelectorAll("button")) {
+    const id = button.dataset.room, r = chat.rooms.get(id);
+    button.ariaCurrent = id === current ? "page" : null;
+    button.classList.toggle("closed", !r);
+    button.querySelector(".badge")?.remove();
     if (r?.unread) {
       const badge = el("span", "badge", r.unread > 99 ? "99+" : String(r.unread));
       badge.append(el("span", "hidden", " unread"));
       button.append(badge);
     }
-    button.addEventListener("click", () => { open(id); $("text").focus(); });
-    item.append(button);
-    return item;
-  }));
+  }
 }
 
 $("open").addEventListener("submit", e => {

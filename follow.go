@@ -60,7 +60,7 @@ func follower(p *pubsub.PubSub, entityType, id string) func(persistence.Appended
 
 // connectWatches provides the node's notifications to watched queries.
 func (n *Node) connectWatches() {
-	hub := watch.HubOf(n)
+	hub := n.services.Watches
 	hub.Settle = n.pubsub.Settle
 	hub.Subscribe = func(e watch.Entity, notify func(open bool)) (func(), error) {
 		s, err := n.Follow(e.Type, e.ID, pubsub.Options{Buffer: 1})

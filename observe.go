@@ -4,7 +4,6 @@ import (
 	"log/slog"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/record/sweep"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -88,7 +87,7 @@ func (e *entities) views() []observe.View {
 // expiries returns the progress of the node's sweeps, for the metrics.
 func (n *Node) expiries() []observe.Expiry {
 	var out []observe.Expiry
-	for _, p := range sweep.Of(n.bell).Progress() {
+	for _, p := range n.services.Sweeps.Progress() {
 		out = append(out, observe.Expiry{Type: p.Type, Expired: p.Deleted, Postponed: p.Postponed, Lag: p.Lag})
 	}
 	return out

@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/internal/call/watch"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -454,7 +455,7 @@ func (e *events[S, E]) run(ctx context.Context) {
 	cancel()
 	e.catchUp(ctx)
 	decode := e.t.Decoder()
-	moved := watch.HubOf(e.m.node).Departure()
+	moved := services.Of(e.m.node).Watches.Departure()
 	look := time.NewTimer(watch.PollIn(soon))
 	defer look.Stop()
 	old := e.last
@@ -469,7 +470,7 @@ func (e *events[S, E]) run(ctx context.Context) {
 			e.take(ctx, a, decode)
 			continue
 		case <-moved:
-			moved = watch.HubOf(e.m.node).Departure()
+			moved = services.Of(e.m.node).Watches.Departure()
 			look.Reset(watch.PollIn(true))
 			continue
 		case <-e.nudge:

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/internal/call/watch"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -194,12 +195,17 @@ type asked struct {
 	reading
 
 	watcher *watch.Watcher
+	hub     *watch.Hub
+}
+
+func (m *Mux) askedBy(w *watch.Watcher) asked {
+	return asked{reading{m.node}, w, services.Of(m.node).Watches}
 }
 
 // RouteAsk implements sharding.Router.
 func (n asked) RouteAsk(ctx context.Context, entityType, id string, m *sharding.MethodDef, q any) (any, error) {
 	for entityType, id := range entitiesOf(entityType, id, m) {
-		n.watcher.Read(watch.HubOf(n.Router), watch.Entity{Type: entityType, ID: id})
+		n.watcher.Read(n.hub, watch.Entity{Type: entityType, ID: id})
 	}
 	return n.reading.RouteAsk(ctx, entityType, id, m, q)
 }
@@ -212,7 +218,7 @@ func (a *replies) run(ctx context.Context, ask func(context.Context, sharding.Ro
 	defer a.route.feeds.Add(-1)
 	if !a.route.shared { // a function may read any view
 		for _, p := range a.m.node.Projections() {
-			w.AddView(watch.HubOf(a.m.node), p.Name())
+			w.AddView(services.Of(a.m.node).Watches, p.Name())
 		}
 	}
 	for first := true; ; first = false {
@@ -258,7 +264,7 @@ func (a *replies) ask(ctx context.Context, w *watch.Watcher, ask func(context.Co
 	ctx, cancel := context.WithTimeout(ctx, a.m.Timeout)
 	defer cancel()
 	return guarded(func() ([]byte, error) {
-		v, err := ask(ctx, asked{reading{a.m.node}, w})
+		v, err := ask(ctx, a.m.askedBy(w))
 		if err != nil {
 			return nil, err
 		}

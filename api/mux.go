@@ -10,10 +10,10 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/call/admission"
 	"github.com/holdfast-go/holdfast/internal/call/connections"
 	"github.com/holdfast-go/holdfast/internal/call/erasure"
 	"github.com/holdfast-go/holdfast/internal/call/requestlog"
+	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
 )
@@ -135,7 +135,7 @@ func New(n *holdfast.Node) *Mux {
 		shared: &shared{node: n, statuses: map[string]int{}},
 	}
 	if n != nil && n.Journal() != nil { // a program that only calls Document needs no node
-		m.requests = requestlog.New(n.Journal(), n.ClusterName(), admission.Of(n))
+		m.requests = requestlog.New(n.Journal(), n.ClusterName(), services.Of(n).Gate)
 		m.schemes.types = n
 	}
 	m.self = m

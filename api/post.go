@@ -10,7 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/call/outbound"
+	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
@@ -56,7 +56,7 @@ func Post[R any](ctx context.Context, url, key string, in any, prepare ...func(*
 	// A redirect would turn the request into a GET.
 	client := http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	if node := holdfast.NodeOf(ctx); node != nil {
-		client.Transport = outbound.TransportOf(node)
+		client.Transport = services.Of(node).Outbound
 	}
 	resp, err := client.Do(r)
 	if err != nil {

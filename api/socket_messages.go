@@ -192,7 +192,7 @@ func (k *socket[C, In, Out]) send(query Method[C, []Numbered[Out]]) {
 func (k *socket[C, In, Out]) poll(o *outbox[C, Out]) watch.Outcome {
 	ctx, cancel := context.WithTimeout(k.ctx(), k.m.Timeout)
 	defer cancel()
-	reply, err := newCall(k.m, k.request, k.messages, k.id, k.value, o.query.Ask).ask(ctx, asked{reading{k.m.node}, o.watcher})
+	reply, err := newCall(k.m, k.request, k.messages, k.id, k.value, o.query.Ask).ask(ctx, k.m.askedBy(o.watcher))
 	if err == nil && !o.watcher.HasSources() {
 		err = errors.New("api: SocketConfig.Send must query an entity through its Router")
 	}

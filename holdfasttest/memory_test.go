@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -21,7 +22,7 @@ import (
 func onOneNode(t *testing.T, test func(*holdfasttest.Cluster, *admission.Memory), entities ...sharding.Entity) {
 	t.Helper()
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: entities}, func(c *holdfasttest.Cluster) {
-		test(c, admission.Of(c.Node(0)).Memory())
+		test(c, services.Of(c.Node(0)).Gate.Memory())
 	})
 }
 

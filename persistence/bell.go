@@ -7,9 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/call/recovery"
-	"github.com/holdfast-go/holdfast/internal/record/polling"
-	"github.com/holdfast-go/holdfast/internal/record/sweep"
+	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -27,12 +25,6 @@ import (
 // Deprecated: Internal to Holdfast. Add projections to holdfast.Config.Entities, and the node connects
 // them to its entities.
 type Bell struct {
-	gateHolder     //nolint:unused // package admission finds it through an interface
-	retriesHolder  //nolint:unused // package once finds it through an interface
-	pollerHolder   //nolint:unused // package polling finds it through an interface
-	recoveryHolder //nolint:unused // package recovery finds it through an interface
-	sweepsHolder   //nolint:unused // package sweep finds it through an interface
-
 	// waiting counts the listeners, so that writes take no lock if there are none.
 	waiting atomic.Int64
 	relay   Relay
@@ -42,16 +34,10 @@ type Bell struct {
 	needs map[string][]Unhandled // by entity type
 	// guards has the functions of BeforeDeletion, by entity type.
 	guards map[string][]func(context.Context, Deletion) error
+
+	// services is used only for options that have this Bell but no Services; see [BindOptions.WithDefaults].
+	services atomic.Pointer[services.Services]
 }
-
-// pollerHolder keeps the name of the embedded field unexported.
-type pollerHolder = polling.Holder //nolint:unused // see Bell
-
-// recoveryHolder keeps the name of the embedded field unexported.
-type recoveryHolder = recovery.Holder //nolint:unused // see Bell
-
-// sweepsHolder keeps the name of the embedded field unexported.
-type sweepsHolder = sweep.Holder //nolint:unused // see Bell
 
 // Relay connects the Bells of a cluster. holdfast.Start provides one.
 //

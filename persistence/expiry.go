@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
-	"github.com/holdfast-go/holdfast/internal/call/recovery"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/internal/record/sweep"
@@ -118,7 +117,7 @@ func (k *kind) declareExpiry(x *expiryRule) {
 
 // addExpiry adds the sweep to the definition of a type whose entities expire.
 func (e boundEntity) addExpiry(store journal.Journal, o BindOptions) {
-	b, node := e.b, sweep.Of(o.Bell)
+	b, node := e.b, o.Services.Sweeps
 	if b.expiry == nil {
 		return
 	}
@@ -134,7 +133,7 @@ func (e boundEntity) addExpiry(store journal.Journal, o BindOptions) {
 	s := node.New(sweep.Config{
 		Type: b.name, Shards: cmp.Or(e.d.Shards, sharding.DefaultShards), Store: store, After: b.expiry.after, Declared: true,
 		First: min(every, maxFirstSweep), Every: every, Retry: every, AtOnce: expireAtOnce, Delete: check.expire,
-		Held: recovery.Of(o.Bell).Held, Now: b.now, Logger: b.log,
+		Held: o.Services.Recovery.Held, Now: b.now, Logger: b.log,
 	})
 	background := e.d.Background
 	e.d.Background = func(ctx context.Context, l sharding.Local) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/once"
-	"github.com/holdfast-go/holdfast/internal/call/recovery"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -129,7 +128,7 @@ func (f *reminderRun) derivedName(ctx context.Context) (string, error) {
 		}
 		step = fmt.Sprint(step, e.seq, page.Events[0].Time.UnixMilli())
 	}
-	return recovery.Of(e.b.bell).Key("reminder", f.rem.CommandID(e.b.name, e.a.ID, step)), nil
+	return e.b.recovery.Key("reminder", f.rem.CommandID(e.b.name, e.a.ID, step)), nil
 }
 
 // record returns the command that finishes the firing, or nil if no run has needed an ID.

@@ -255,11 +255,8 @@ type surrounded struct {
 
 func (t surrounded) BindStore(store journal.Journal, o persistence.BindOptions) sharding.Entity {
 	ahead := new(atomic.Int64)
-	if o.Bell == nil {
-		o.Bell = persistence.NewBell()
-		admission.Attach(o.Bell, new(admission.Gate))
-	}
-	memory := admission.Of(o.Bell).Memory()
+	o = o.WithDefaults()
+	memory := o.Services.Gate.Memory()
 	t.s.mu.Lock()
 	memory.Force(t.s.pressure)
 	t.s.memories = append(t.s.memories, memory)

@@ -10,18 +10,17 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
-	"github.com/holdfast-go/holdfast/internal/call/once"
+	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-// strictBell returns a Bell whose workflows are suspended at every wait.
-func strictBell(t *testing.T) *persistence.Bell {
-	bell, policy := persistence.NewBell(), &once.Policy{}
-	policy.StrictWaits.Store(new(func(problem error) { t.Error(problem) }))
-	once.Attach(bell, policy)
-	return bell
+// strictServices returns services whose workflows are suspended at every wait.
+func strictServices(t *testing.T) *services.Services {
+	s := services.New()
+	s.Retries.StrictWaits.Store(new(func(problem error) { t.Error(problem) }))
+	return s
 }
 
 // simulateWaits runs the workflows of a seed three times: never suspended, always suspended, and with faults.
@@ -30,7 +29,9 @@ func simulateWaits(t *testing.T, seed uint64) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4)) // so that goroutines can start in any order
 	p := newWaitPlan(seed)
 	want, _ := playAlone(t, p, steady)
-	suspended, _ := playAlone(t, p, func() persistence.BindOptions { return persistence.BindOptions{Steady: true, Bell: strictBell(t)} })
+	suspended, _ := playAlone(t, p, func() persistence.BindOptions {
+		return persistence.BindOptions{Steady: true, Services: strictServices(t)}
+	})
 	crashes := seed/4%2 == 0
 	disturbed := playWithFaults(t, p, rand.New(rand.NewPCG(seed, 93)), crashes)
 	sameTime := func(a, b time.Duration) bool { return (a - b).Abs() < 500*time.Millisecond }

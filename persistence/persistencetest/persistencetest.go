@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/call/once"
+	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -78,14 +78,14 @@ func (k *Kit[S, E]) atEnd(tb testing.TB) {
 
 // bind binds the type again, so that it claims its shards again.
 func (k *Kit[S, E]) bind() {
-	bell := persistence.NewBell()
-	if err := once.AttachFromEnvironment(bell); err != nil {
+	shared, err := services.FromEnvironment()
+	if err != nil {
 		k.t.Fatal(err)
 	}
 	k.def = k.typ.BindStore(k.store, persistence.BindOptions{
-		Bell:  bell,
-		Now:   func() time.Time { return k.now },
-		Check: func(problem error) { k.t.Errorf("entity type %q: %v", k.typ.Definition().Name, problem) },
+		Services: shared,
+		Now:      func() time.Time { return k.now },
+		Check:    func(problem error) { k.t.Errorf("entity type %q: %v", k.typ.Definition().Name, problem) },
 	}).Definition().WithDefaults()
 }
 

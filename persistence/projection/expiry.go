@@ -17,12 +17,12 @@ var (
 
 // delayExpiry makes persistence.Expire wait for the projection. It returns an error if the projection cannot work
 // with the expiry of its source.
-func (b *engine) delayExpiry(name string) error {
+func (b *engine) delayExpiry(sweeps *sweep.Node, name string) error {
 	p := sweep.Projection{Name: fmt.Sprintf("reaction %q", name), Backlog: b.backlog}
 	if b.reaction == nil {
 		p.Name, p.NeedsHistory = fmt.Sprintf("view %q (version %d)", name, b.cfg.Version), !b.cfg.AllowGaps
 	}
-	return sweep.Of(b.bell).Add(b.cfg.Source.Name(), p)
+	return sweeps.Add(b.cfg.Source.Name(), p)
 }
 
 // backlog lists the unhandled events of a slice. Unlike a comparison of times, it is exact even if clocks were

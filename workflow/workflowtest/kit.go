@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/call/once"
+	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -110,16 +110,17 @@ func (k *Kit) start(tb testing.TB) {
 func (k *Kit) bind(p *process) []sharding.Entity {
 	var out []sharding.Entity
 	bell := persistence.NewBell() // so that projections need not poll
-	if err := once.AttachFromEnvironment(bell); err != nil {
+	shared, err := services.FromEnvironment()
+	if err != nil {
 		k.Fatal(err)
 	}
-	p.policy = once.PolicyOf(bell)
+	p.policy = shared.Retries
 	k.mu.Lock()
 	p.policy.StrictWaits.Store(k.strictWaits)
 	k.mu.Unlock()
 	for _, e := range k.entities {
 		if b, ok := e.(persistence.Bindable); ok {
-			e = b.BindStore(p, persistence.BindOptions{Logger: slog.New(&misfits{k: k}), Steady: true, Bell: bell, Shards: fewShards})
+			e = b.BindStore(p, persistence.BindOptions{Logger: slog.New(&misfits{k: k}), Steady: true, Bell: bell, Services: shared, Shards: fewShards})
 		}
 		d := *e.Definition()
 		if d.Shards == 0 {

@@ -76,14 +76,6 @@ func (m *Memory) update(field *Pressure, p Pressure) {
 	}
 }
 
-// MemoryOf returns the Memory of a node, or nil if node is not an [Owner] with a gate.
-func MemoryOf(node any) *Memory {
-	if o, ok := node.(Owner); ok && o.holder().gate != nil {
-		return o.holder().gate.Memory()
-	}
-	return nil
-}
-
 // MemoryLimit returns the Go memory limit in bytes, or 0 if there is none.
 func MemoryLimit() int64 {
 	if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt64 {

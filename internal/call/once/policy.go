@@ -2,7 +2,6 @@ package once
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -36,34 +35,4 @@ type Policy struct {
 	warned   sync.Map
 	warnings atomic.Int32
 	hints    hints
-}
-
-// A Holder stores the Policy of a node. Public types embed it under an unexported alias, so that the Policy is
-// not part of their API.
-type Holder struct{ policy *Policy }
-
-func (h *Holder) holderOfPolicy() *Holder { return h }
-
-// An Owner is a pointer to a struct that embeds a [Holder].
-type Owner interface{ holderOfPolicy() *Holder }
-
-// Attach makes p the Policy of owner. It must be called before owner is shared.
-func Attach(owner Owner, p *Policy) { owner.holderOfPolicy().policy = p }
-
-// AttachFromEnvironment attaches the Policy that Variable selects. It is for test kits, which have no node.
-func AttachFromEnvironment(owner Owner) error {
-	live, err := ParseLive(os.Getenv(Variable))
-	Attach(owner, &Policy{Live: live})
-	return err
-}
-
-// PolicyOf returns the Policy that is attached to owner, or else a new one. owner may be nil.
-func PolicyOf[T any, P interface {
-	*T
-	Owner
-}](owner P) *Policy {
-	if owner == nil || owner.holderOfPolicy().policy == nil {
-		return &Policy{}
-	}
-	return owner.holderOfPolicy().policy
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/call/once"
+	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -257,7 +258,7 @@ func TestStrictReportsAmbiguousPrograms(t *testing.T) {
 					b.runs.Add(1)
 					return tt.f(ctx, b, x)
 				}, func(c *holdfasttest.Cluster, invoke func()) {
-					once.PolicyOf(c.Node(0)).Strict = func(problem error) {
+					services.Of(c.Node(0)).Retries.Strict = func(problem error) {
 						mu.Lock()
 						defer mu.Unlock()
 						failures += problem.Error()

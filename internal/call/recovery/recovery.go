@@ -29,26 +29,3 @@ func (s Settings) Key(cause ...string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", s.Salt(), s.Cluster, cause))
 	return hex.EncodeToString(sum[:13]) // as long as rand.Text
 }
-
-// A Holder stores the Settings of a node. Public types embed it under an unexported alias, so that the Settings are
-// not part of their API.
-type Holder struct{ recovery Settings }
-
-func (h *Holder) holderOfRecovery() *Holder { return h }
-
-// An Owner is a pointer to a struct that embeds a [Holder].
-type Owner interface{ holderOfRecovery() *Holder }
-
-// Attach sets the Settings of owner. It must be called before owner is shared.
-func Attach(owner Owner, s Settings) { owner.holderOfRecovery().recovery = s }
-
-// Of returns the Settings of owner, which may be nil.
-func Of[T any, P interface {
-	*T
-	Owner
-}](owner P) Settings {
-	if owner == nil {
-		return Settings{}
-	}
-	return owner.holderOfRecovery().recovery
-}

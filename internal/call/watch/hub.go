@@ -39,16 +39,3 @@ func (h *Hub) NodeLeft() {
 		h.departed = nil
 	}
 }
-
-// A Holder is embedded in a node to provide its Hub without an exported method.
-type Holder struct{ hub Hub }
-
-func (h *Holder) watchHub() *Hub { return &h.hub }
-
-// HubOf returns the Hub of a value that embeds a Holder, and nil for any other value.
-func HubOf(node any) *Hub {
-	if h, ok := node.(interface{ watchHub() *Hub }); ok {
-		return h.watchHub()
-	}
-	return nil
-}

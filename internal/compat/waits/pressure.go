@@ -5,7 +5,8 @@ package main
 import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/call/services"
 )
 
 // press forces the node to suspend and evict its waiting workflows.
-func press(n *holdfast.Node) { admission.Of(n).Memory().Force(admission.Evicting) }
+func press(n *holdfast.Node) { services.Of(n).Gate.Memory().Force(admission.Evicting) }

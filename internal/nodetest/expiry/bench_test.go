@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/record/sweep"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -31,7 +30,7 @@ func benchmarkFirstSweep(b *testing.B, count int) {
 	seed(b, store, time.Now().Add(-day), names("old", count)...)
 	n := start(b, store, s)
 	var sweeping atomic.Bool
-	sweep.Of(n.bell).CompareClocksWith(func(context.Context) error {
+	n.services.Sweeps.CompareClocksWith(func(context.Context) error {
 		if !sweeping.Load() {
 			return errPlanned
 		}

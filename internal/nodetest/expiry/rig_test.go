@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/invariant"
+	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/internal/record/sweep"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
@@ -143,7 +144,8 @@ func history(t *testing.T, store journal.Streams, entityType, id string) []journ
 type node struct {
 	*shardtest.Node
 
-	bell *persistence.Bell
+	bell     *persistence.Bell
+	services *services.Services
 }
 
 func newWorld(tb testing.TB) *shardtest.World {
@@ -154,10 +156,10 @@ func newWorld(tb testing.TB) *shardtest.World {
 }
 
 func join(w *shardtest.World, store journal.Journal, now func() time.Time, types ...persistence.Bindable) *node {
-	n := &node{bell: persistence.NewBell()}
+	n := &node{bell: persistence.NewBell(), services: services.New()}
 	var bound []sharding.Entity
 	for _, typ := range types {
-		bound = append(bound, typ.BindStore(store, persistence.BindOptions{Bell: n.bell, Steady: true, Now: now}))
+		bound = append(bound, typ.BindStore(store, persistence.BindOptions{Bell: n.bell, Services: n.services, Steady: true, Now: now}))
 	}
 	n.Node = w.Start(shardtest.Setup{Entities: bound})
 	return n
@@ -174,7 +176,7 @@ func start(tb testing.TB, store journal.Journal, types ...persistence.Bindable) 
 }
 
 // progress returns the progress of the node's first sweep.
-func (n *node) progress() sweep.Progress { return sweep.Of(n.bell).Progress()[0] }
+func (n *node) progress() sweep.Progress { return n.services.Sweeps.Progress()[0] }
 
 // hooked is a store in memory whose operations a test can observe or fail. The hooks must be set before a node starts.
 type hooked struct {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/pubsub"
@@ -205,7 +206,7 @@ func retries(m *meter, n int) {
 	})
 	payments.Backoff = time.Second
 	m.start(payments)
-	admission.Of(m.node).Memory().Force(admission.Evicting)
+	services.Of(m.node).Gate.Memory().Force(admission.Evicting)
 	m.reset()
 	m.check(payments.Start(m.Context(), m.node, strconv.Itoa(n), n))
 	<-time.After(time.Duration(n) * delay) // a caller of Wait would keep the history in memory

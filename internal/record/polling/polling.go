@@ -32,17 +32,12 @@ const (
 	refreshAfter = time.Minute
 )
 
-// A Holder stores the pollers of a node. A public type embeds it under an unexported alias.
-type Holder struct{ pollers sync.Map }
+// Pollers holds the pollers of one node. The zero value is ready to use.
+type Pollers struct{ shared sync.Map }
 
-func (h *Holder) pollingHolder() *Holder { return h }
-
-// An Owner is a pointer to a struct that embeds a [Holder].
-type Owner interface{ pollingHolder() *Holder }
-
-// Of returns the poller for an entity type in a store. Wrappers around the same store share a poller. Of returns
+// For returns the poller for an entity type in a store. Wrappers around the same store share a poller. For returns
 // nil if the store reads each slice separately.
-func Of(owner Owner, store journal.Journal, entityType string) *Poller {
+func (ps *Pollers) For(store journal.Journal, entityType string) *Poller {
 	p := &Poller{store: store, entityType: entityType, turn: make(chan struct{}, 1), waiters: map[*waiter]struct{}{}}
 	for {
 		wrapper, ok := store.(interface{ Unwrap() journal.Journal })
@@ -55,7 +50,7 @@ func Of(owner Owner, store journal.Journal, entityType string) *Poller {
 		return nil
 	}
 	if reflect.ValueOf(store).Comparable() {
-		shared, _ := owner.pollingHolder().pollers.LoadOrStore([2]any{store, entityType}, p)
+		shared, _ := ps.shared.LoadOrStore([2]any{store, entityType}, p)
 		p, _ = shared.(*Poller)
 	}
 	return p

@@ -25,23 +25,6 @@ type Node struct {
 	compared    time.Time
 }
 
-// A Holder stores the Node of a node. Public types embed it under an unexported alias, so that it is not part of
-// their API.
-type Holder struct{ sweeps Node }
-
-func (h *Holder) nodeOfSweeps() *Node { return &h.sweeps }
-
-// Of returns the Node of owner, or an unconnected Node if owner is nil.
-func Of[T any, P interface {
-	*T
-	nodeOfSweeps() *Node
-}](owner P) *Node {
-	if owner == nil {
-		return new(Node)
-	}
-	return owner.nodeOfSweeps()
-}
-
 // A Projection reads the events of an entity type.
 type Projection struct {
 	// Name identifies it in messages, such as `view "orders"`.

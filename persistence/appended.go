@@ -40,7 +40,7 @@ func (e *entity) appended(batch []journal.Append) {
 	if events > 0 {
 		e.b.bell.ring(e.stream())
 		if e.b.reminders != nil {
-			e.b.reminders.recheck(&e.a)
+			e.b.reminders.Recheck(&e.a)
 		}
 	}
 	if events == 0 && !anew || e.b.followers == nil {

@@ -26,12 +26,36 @@ const (
 
 // likelyRepeated reports whether a command has probably run before, and remembers its id.
 func (e *entity) likelyRepeated(id string) bool {
-	known := e.claim.ran.add(crc32.ChecksumIEEE([]byte(e.a.ID + "\x00" + id)))
+	known := e.b.ran.of(e.a.Shard).add(crc32.ChecksumIEEE([]byte(e.a.ID + "\x00" + id)))
 	if e.earlyCommands == 0 {
 		return known
 	}
 	e.earlyCommands--
 	return true
+}
+
+// recentCommands holds the recentHashes of each shard.
+type recentCommands struct {
+	mu     sync.RWMutex
+	shards map[int]*recentHashes
+}
+
+func (c *recentCommands) of(shard int) *recentHashes {
+	c.mu.RLock()
+	r := c.shards[shard]
+	c.mu.RUnlock()
+	if r != nil {
+		return r
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.shards == nil {
+		c.shards = map[int]*recentHashes{}
+	}
+	if c.shards[shard] == nil {
+		c.shards[shard] = new(recentHashes)
+	}
+	return c.shards[shard]
 }
 
 // recentHashes is a ring buffer with the hashes of a shard's latest commands that may have had side effects.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/call/erasure"
 	"github.com/holdfast-go/holdfast/internal/call/provenance"
+	"github.com/holdfast-go/holdfast/persistence/internal/storeio"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -115,6 +116,6 @@ func (e *entity) storeSecret(ctx context.Context, cmd *journal.Command) error {
 		return err
 	}
 	err = e.append(ctx, record)
-	slot.release(ctx, responded(err))
+	slot.release(ctx, storeio.Responded(err))
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/internal/record/sweep"
+	"github.com/holdfast-go/holdfast/persistence/internal/reminders"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -186,5 +187,5 @@ func (e *entity) expire(ctx context.Context, c *sharding.Call, call *expireCall)
 
 // keeps reports whether an idle entity must stay until after its next event. due is the time of its first reminder.
 func (x *expiryRule) keeps(state any, due int64) bool {
-	return due != never || x.allows != nil && !x.allows(state)
+	return due != reminders.Never || x.allows != nil && !x.allows(state)
 }

@@ -3,7 +3,6 @@ package persistence
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"reflect"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/internal/record/sweep"
+	"github.com/holdfast-go/holdfast/persistence/internal/storeio"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -42,7 +42,7 @@ func newExpiryCheck(b *bound) (x *expiryCheck, err error) {
 // expire implements sweep.Config.Delete.
 func (x *expiryCheck) expire(ctx context.Context, r sharding.Router, c sweep.Candidate, _ time.Time) (bool, error) {
 	ok, err := x.mayExpire(ctx, c)
-	if isUnreadable(err) {
+	if storeio.IsUnreadable(err) {
 		return false, fmt.Errorf("%w: %w", sweep.ErrEntity, err)
 	}
 	if !ok {
@@ -55,7 +55,7 @@ func (x *expiryCheck) expire(ctx context.Context, r sharding.Router, c sweep.Can
 func (x *expiryCheck) mayExpire(ctx context.Context, c sweep.Candidate) (ok bool, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			ok, err = false, unreadable("user code panicked: %v", v)
+			ok, err = false, storeio.Unreadablef("user code panicked: %v", v)
 		}
 	}()
 	ctx, cancel := context.WithTimeout(ctx, expiryCheckTimeout)
@@ -75,13 +75,13 @@ func (x *expiryCheck) mayExpire(ctx context.Context, c sweep.Candidate) (ok bool
 	case err != nil, l.Seq != c.Seq, h.equalsLast && l.erased:
 		return false, err
 	case len(h.unknown) > 0:
-		return false, unreadable("an event has %s, which this program does not know", jsondiff.Names(h.unknown))
+		return false, storeio.Unreadablef("an event has %s, which this program does not know", jsondiff.Names(h.unknown))
 	case l.unknown != nil || l.newer:
-		return false, unreadableError{errors.New("the state has fields that this program does not know")}
+		return false, storeio.Unreadablef("the state has fields that this program does not know")
 	}
 	due, err := x.firstDue(l.State)
 	if err != nil {
-		return false, unreadableError{err}
+		return false, storeio.Unreadable(err)
 	}
 	return !x.expiry.keeps(l.State, due), nil
 }
@@ -98,7 +98,7 @@ type surveyed struct {
 // survey reads all events of a stream, including those before its snapshot. It stops at the first one after upTo.
 func (x *expiryCheck) survey(ctx context.Context, st journal.Stream, upTo uint64) (surveyed, error) {
 	h, n := surveyed{equalsLast: true}, 0
-	for rec, err := range read(ctx, x.store, st, 0, true) {
+	for rec, err := range storeio.Read(ctx, x.store, st, 0, true) {
 		if h.last = rec.Seq; err != nil || rec.Seq > upTo {
 			return h, err
 		}

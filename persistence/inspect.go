@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/holdfast-go/holdfast/persistence/internal/storeio"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -79,7 +80,7 @@ func (in *Inspector) Exists(ctx context.Context, id string) (exists, erased bool
 // applied, Load reports the problem in [Inspected.Err].
 func (in *Inspector) Load(ctx context.Context, id string) (Inspected, error) {
 	out, err := in.load(ctx, id)
-	if err == nil || !isUnreadable(err) {
+	if err == nil || !storeio.IsUnreadable(err) {
 		return out, err
 	}
 	out = Inspected{Err: err}
@@ -90,7 +91,7 @@ func (in *Inspector) Load(ctx context.Context, id string) (Inspected, error) {
 func (in *Inspector) load(ctx context.Context, id string) (out Inspected, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			err = unreadable("the entity's code panicked: %v", r)
+			err = storeio.Unreadablef("the entity's code panicked: %v", r)
 		}
 	}()
 	if out.Result, err = in.kind.stored(ctx, in.settings, in.store, id); err != nil || in.kind.remind == nil {

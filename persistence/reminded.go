@@ -21,48 +21,10 @@ func Reminded(bound sharding.Entity) iter.Seq2[string, time.Time] {
 		if b.b == nil || b.b.reminders == nil {
 			return
 		}
-		for id, due := range b.b.reminders.all() {
+		for id, due := range b.b.reminders.All() {
 			if !yield(id, time.UnixMilli(due)) {
 				return
 			}
 		}
 	}
-}
-
-// all returns the entries of all indexes, one shard after the other.
-func (r *reminders) all() iter.Seq2[string, int64] {
-	return func(yield func(string, int64) bool) {
-		r.mu.Lock()
-		shards := make([]*index, 0, len(r.shards))
-		for _, x := range r.shards {
-			shards = append(shards, x)
-		}
-		r.mu.Unlock()
-		var entries []remindedEntity // of one shard, in memory that the next one uses again
-		for _, x := range shards {
-			entries = x.appendTo(entries[:0])
-			for _, e := range entries {
-				if !yield(e.id, e.due) {
-					return
-				}
-			}
-		}
-	}
-}
-
-type remindedEntity struct {
-	id  string
-	due int64
-}
-
-// appendTo appends the time of each entity's first reminder.
-func (x *index) appendTo(out []remindedEntity) []remindedEntity {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for id, e := range x.entries {
-		if e.due != never {
-			out = append(out, remindedEntity{id, e.due})
-		}
-	}
-	return out
 }

@@ -2,7 +2,6 @@ package persistence
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -15,6 +14,8 @@ import (
 	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/persistence/internal/reminders"
+	"github.com/holdfast-go/holdfast/persistence/internal/storeio"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -46,13 +47,13 @@ func (e boundEntity) addReminderWork(store journal.Journal, o BindOptions) {
 	if b.reminders == nil {
 		return
 	}
-	e.d.Failures = b.reminders.failures
+	e.d.Failures = b.reminders.Failures
 	if b.remind.settings.SkipReminderScan {
 		return
 	}
 	background := e.d.Background
 	e.d.Background = func(ctx context.Context, l sharding.Local) {
-		s := &scanner{reminders: b.reminders, b: b, local: l, arbiter: store, cluster: o.Cluster, hosts: o.Hosts, binary: sync.OnceValue(hashExecutable)}
+		s := &scanner{scheduler: b.reminders, typ: b.name, log: b.invocationLog, steady: o.Steady, b: b, local: l, arbiter: store, cluster: o.Cluster, hosts: o.Hosts, binary: sync.OnceValue(hashExecutable)}
 		s.lister, _ = journal.As[journal.Lister](store)
 		s.ids, _ = journal.As[journal.IDLister](store)
 		s.metered, s.indexing = bulk.Of(store), make(chan struct{}, 1)
@@ -65,7 +66,10 @@ func (e boundEntity) addReminderWork(store journal.Journal, o BindOptions) {
 
 // scanner scans the entities of a type while its node owns the type's first shard.
 type scanner struct {
-	*reminders
+	scheduler *reminders.Scheduler
+	typ       string
+	log       *slog.Logger
+	steady    bool
 
 	b       *bound
 	local   sharding.Local
@@ -84,26 +88,24 @@ type scanner struct {
 	indexing chan struct{}
 	// indexes has copies of the stored indexes, by shard, with cached entries in total. An outdated copy is
 	// harmless: an entity whose entry has changed since was loaded, and has corrected the entry itself.
-	indexes map[int]dues
+	indexes map[int]reminders.Dues
 	cached  int
 }
 
 // situation identifies the program as far as a node can without reading the store.
 type situation struct {
 	// first is the index of the first shard, which identifies its assignment. It is nil on other nodes.
-	first   *index
+	first   *reminders.Index
 	program program
 }
 
 func (s *scanner) situation() situation {
-	s.mu.Lock()
-	x := s.shards[0]
-	s.mu.Unlock()
+	x := s.scheduler.First()
 	switch {
 	case x == nil:
 		return situation{}
 	case s.hosts == nil:
-		return situation{x, program{Nodes: fmt.Sprint(s.local.Node(), "/", x.log.generation, "/", x.log.epoch)}}
+		return situation{x, program{Nodes: fmt.Sprint(s.local.Node(), "/", x.Assignment().Generation, "/", x.Assignment().Epoch)}}
 	}
 	return situation{x, programOf(s.hosts(s.typ))}
 }
@@ -116,7 +118,7 @@ func (s *scanner) run(ctx context.Context) {
 	}
 	every := scanDelay
 	if s.steady {
-		every = wholePoll
+		every = reminders.WholePoll
 	}
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -124,7 +126,7 @@ func (s *scanner) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.received:
+		case <-s.scheduler.ReceivedFirst():
 		case <-tick.C:
 		}
 		if now := s.situation(); now.first == nil || now == settled {
@@ -143,10 +145,10 @@ func (s *scanner) run(ctx context.Context) {
 // scan starts or resumes a scan if one is needed. It returns the situation in which no more is to be done.
 func (s *scanner) scan(ctx context.Context) (situation, error) {
 	defer func() {
-		s.progress.Store(nil)
+		s.b.scanProgress.Store(nil)
 		s.indexes, s.cached, s.pace, s.erased = nil, 0, scanPace{}, scannedErased{}
 	}()
-	reading, cancel := context.WithTimeout(ctx, remindTimeout)
+	reading, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
 	state, version, err := readScanState(reading, s.arbiter, s.typ)
 	cancel()
 	var seen situation
@@ -185,17 +187,17 @@ func (s *scanner) identify(ctx context.Context, p program) (program, error) {
 			p.Versions = ""
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, remindTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
 	defer cancel()
 	releases, err := s.arbiter.ReadClaim(ctx, releasesRow+s.cluster)
-	p.Releases, p.Shards = releases.Version, s.numbers.shards
+	p.Releases, p.Shards = releases.Version, s.scheduler.Shards()
 	return p, err
 }
 
 // scanPage checks the entities in the next page of streams, and advances the state.
 func (s *scanner) scanPage(ctx context.Context, state *scanState) error {
-	s.progress.Store(new(state.ScanProgress))
-	listing, cancel := context.WithTimeout(ctx, remindTimeout)
+	s.b.scanProgress.Store(new(state.ScanProgress))
+	listing, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
 	page, err := s.list(listing, state.Cursor)
 	cancel()
 	if isError[*journal.InvalidError](err) && state.Cursor != "" { // the cursor is from another kind of store
@@ -211,7 +213,7 @@ func (s *scanner) scanPage(ctx context.Context, state *scanState) error {
 		defer mu.Unlock()
 		state.Incomplete = !checked || state.Incomplete
 		state.Checked++
-		s.progress.Store(new(state.ScanProgress))
+		s.b.scanProgress.Store(new(state.ScanProgress))
 	}
 	own := slices.DeleteFunc(slices.Clone(page.Streams), func(st journal.Stream) bool { return st.Type != s.typ })
 	if s.pace.metered() {
@@ -291,15 +293,15 @@ func (s *scanner) listIDs(ctx context.Context, after journal.Cursor) (page journ
 
 // scanEntity calls checkReminders with retries. It returns false if a later scan should try again.
 func (s *scanner) scanEntity(ctx context.Context, id string, quiet func(*loaded)) bool {
-	retry := wait.Backoff{Min: firstRetry, Max: lastRetry}
+	retry := wait.Backoff{Min: reminders.FirstRetry, Max: reminders.LastRetry}
 	for attempt, pause := 1, time.Duration(0); wait.Sleep(ctx, pause); attempt, pause = attempt+1, retry.Next() {
 		err := s.checkReminders(ctx, id, quiet)
 		if err == nil || ctx.Err() != nil {
 			return err == nil
 		}
-		if attempt == scanAttempts || isUnreadable(err) {
+		if attempt == scanAttempts || storeio.IsUnreadable(err) {
 			s.log.WarnContext(ctx, "checking the reminders of a stored entity failed; they are checked when it is next called", slog.String("entity_id", id), slog.Any("error", err))
-			return isUnreadable(err)
+			return storeio.IsUnreadable(err)
 		}
 	}
 	return false
@@ -310,10 +312,10 @@ func (s *scanner) scanEntity(ctx context.Context, id string, quiet func(*loaded)
 func (s *scanner) checkReminders(ctx context.Context, id string, quiet func(*loaded)) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = unreadable("user code panicked: %v", v)
+			err = storeio.Unreadablef("user code panicked: %v", v)
 		}
 	}()
-	ctx, cancel := context.WithTimeout(ctx, lastRetry)
+	ctx, cancel := context.WithTimeout(ctx, reminders.LastRetry)
 	defer cancel()
 	l, err := s.b.load(ctx, record.ForReading(s.typ, id))
 	if err != nil || l.Seq == 0 {
@@ -321,35 +323,35 @@ func (s *scanner) checkReminders(ctx context.Context, id string, quiet func(*loa
 	}
 	due, err := s.b.firstDue(l.State)
 	if err != nil {
-		return unreadableError{err}
+		return storeio.Unreadable(err)
 	}
-	if due == never {
+	if due == reminders.Never {
 		quiet(&l)
 		return nil
 	}
-	shard := sharding.ShardOf(id, s.numbers.shards)
-	if stored, err := s.indexOf(ctx, shard, false); err != nil || stored.covers(id, due) {
+	shard := sharding.ShardOf(id, s.scheduler.Shards())
+	if stored, err := s.indexOf(ctx, shard, false); err != nil || stored.Covers(id, due) {
 		return err
 	}
-	calling, cancel := context.WithTimeout(ctx, remindTimeout)
+	calling, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
 	defer cancel()
-	_, failure := s.method.Ask(calling, s.local.Router(), id, struct{}{})
-	if failure == nil || errors.Is(failure, ErrReminderKept) {
+	_, failure := s.b.remind.call(calling, s.local.Router(), id)
+	if failure == nil {
 		return nil
 	}
 	stored, err := s.indexOf(ctx, shard, true)
 	switch {
-	case err != nil, stored.covers(id, due): // if the reminder itself has failed, it is retried like any other
+	case err != nil, stored.Covers(id, due): // if the reminder itself has failed, it is retried like any other
 		return err
-	case sharding.CodeOf(failure) == sharding.Overloaded && len(stored) >= maxIndexed:
-		return unreadableError{failure}
+	case sharding.CodeOf(failure) == sharding.Overloaded && len(stored) >= reminders.MaxIndexed:
+		return storeio.Unreadable(failure)
 	}
 	return fmt.Errorf("adding its reminder: %w", failure)
 }
 
 // indexOf returns a copy of a shard's stored index. It does not claim the index. If reread is set, it
 // ignores a cached copy.
-func (s *scanner) indexOf(ctx context.Context, shard int, reread bool) (dues, error) {
+func (s *scanner) indexOf(ctx context.Context, shard int, reread bool) (reminders.Dues, error) {
 	s.indexing <- struct{}{}
 	defer func() { <-s.indexing }()
 	if reread {
@@ -358,8 +360,8 @@ func (s *scanner) indexOf(ctx context.Context, shard int, reread bool) (dues, er
 	if stored, ok := s.indexes[shard]; ok {
 		return stored, nil
 	}
-	stored, log := dues{}, shardLog{store: s.store, stream: record.ForReading(s.typ+indexSuffix, indexStream(shard))}
-	if err := log.read(ctx, stored); err != nil {
+	stored, err := s.scheduler.Stored(ctx, shard)
+	if err != nil {
 		return nil, fmt.Errorf("reading the index of shard %d: %w", shard, err)
 	}
 	for other := range s.indexes {
@@ -369,7 +371,7 @@ func (s *scanner) indexOf(ctx context.Context, shard int, reread bool) (dues, er
 		s.dropIndex(other)
 	}
 	if s.indexes == nil {
-		s.indexes = map[int]dues{}
+		s.indexes = map[int]reminders.Dues{}
 	}
 	s.indexes[shard], s.cached = stored, s.cached+len(stored)
 	return stored, nil
@@ -378,10 +380,4 @@ func (s *scanner) indexOf(ctx context.Context, shard int, reread bool) (dues, er
 func (s *scanner) dropIndex(shard int) {
 	s.cached -= len(s.indexes[shard])
 	delete(s.indexes, shard)
-}
-
-// covers reports whether the index has an entity called at due or earlier.
-func (d dues) covers(id string, due int64) bool {
-	stored, ok := d[id]
-	return ok && stored <= due
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-go/holdfast/internal/record/bulk"
+	"github.com/holdfast-go/holdfast/persistence/internal/reminders"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -34,7 +35,7 @@ func (s *scanner) readRemnants(ctx context.Context, streams []journal.Stream) ma
 	if s.metered.Read == nil || s.metered.Summarize == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, remindTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
 	defer cancel()
 	summaries, err := s.metered.Summarize(ctx, streams)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-go/holdfast/persistence/internal/reminders"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -47,7 +48,7 @@ type ScanProgress struct {
 // Deprecated: Internal to Holdfast. Use holdfast.Node.Problems to monitor the scan.
 func ReminderScan(bound sharding.Entity) (progress ScanProgress, ok bool) {
 	if b, _ := bound.(boundEntity); b.b != nil && b.b.reminders != nil {
-		if p := b.b.reminders.progress.Load(); p != nil {
+		if p := b.b.scanProgress.Load(); p != nil {
 			return *p, true
 		}
 	}
@@ -144,7 +145,7 @@ func (s *scanState) write(ctx context.Context, a journal.Arbiter, version uint64
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, remindTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
 	defer cancel()
 	row, swapped, err := a.SwapClaim(ctx, scanRow+s.Type, version, journal.Claim{Owner: string(text)})
 	if err == nil && !swapped {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
 	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/persistence/internal/shardlog"
+	"github.com/holdfast-go/holdfast/persistence/internal/storeio"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -37,7 +39,7 @@ const (
 // replay is a loading that may continue after the attempt to start the entity.
 type replay struct {
 	*loading
-	claim *claim
+	fence *shardlog.Fence
 	valid func() bool
 	// patience is how long the store may return nothing.
 	patience time.Duration
@@ -68,7 +70,7 @@ type replays struct {
 // attempt, is up.
 func (e *entity) history(ctx context.Context) (loaded, error) {
 	b, until := e.b, waitUntil(ctx)
-	if r := b.replays.find(e.a.ID, e.claim); r != nil {
+	if r := b.replays.find(e.a.ID, e.fence); r != nil {
 		if err := r.wait(ctx, until); err != nil {
 			return loaded{}, err
 		}
@@ -92,7 +94,7 @@ func (e *entity) history(ctx context.Context) (loaded, error) {
 		}
 	}
 	defer leave(false)
-	token := e.claim.current()
+	token := e.fence.Token()
 	l, err := b.begin(ctx, e.stream(), func(t journal.Token) error {
 		leave(true) // an event has arrived, and the time for Apply says nothing about the store
 		if t.Compare(token) > 0 {
@@ -103,12 +105,12 @@ func (e *entity) history(ctx context.Context) (loaded, error) {
 	if err != nil {
 		return loaded{}, err
 	}
-	r := &replay{loading: l, claim: e.claim, valid: e.a.Valid, saved: time.Now()}
+	r := &replay{loading: l, fence: e.fence, valid: e.a.Valid, saved: time.Now()}
 	began := l.Seq
 	for l.more {
 		from := time.Now()
 		err := r.step(ctx)
-		leave(responded(err))
+		leave(storeio.Responded(err))
 		if err != nil && (!errors.Is(err, journal.ErrUnavailable) || l.Seq == began || errors.Is(ctx.Err(), context.Canceled)) {
 			return loaded{}, err
 		}
@@ -178,8 +180,8 @@ func (r *replay) save(ctx context.Context) error {
 	}
 	var err error
 	for range 2 {
-		err = appendOne(ctx, b.store, journal.Append{
-			Stream: r.stream, Token: r.claim.current(), Expected: max(r.end, r.Seq), Snapshot: snap, Time: b.now(),
+		err = storeio.AppendOne(ctx, b.store, journal.Append{
+			Stream: r.stream, Token: r.fence.Token(), Expected: max(r.end, r.Seq), Snapshot: snap, Time: b.now(),
 		})
 		conflict, ok := errors.AsType[*journal.ConflictError](err)
 		if !ok {
@@ -194,7 +196,7 @@ func (r *replay) save(ctx context.Context) error {
 	case err == nil:
 		r.snapSeq, r.bytes, r.stateBytes = r.Seq, 0, len(snap.Payload)
 	default:
-		b.snapshotFailed(ctx, r.claim, r.ID, err)
+		b.snapshotFailed(ctx, r.fence, r.ID, err)
 	}
 	return nil
 }
@@ -276,13 +278,13 @@ func (r *replay) wait(ctx context.Context, until time.Time) error {
 }
 
 // find returns the background replay of an entity for the same assignment.
-func (rs *replays) find(id string, of *claim) *replay {
+func (rs *replays) find(id string, of *shardlog.Fence) *replay {
 	if rs.n.Load() == 0 {
 		return nil
 	}
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if r := rs.byID[id]; r != nil && r.claim == of {
+	if r := rs.byID[id]; r != nil && r.fence == of {
 		return r
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
+	"github.com/holdfast-go/holdfast/persistence/internal/storeio"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -111,7 +112,7 @@ func (l *loading) decode(ctx context.Context, rec journal.Recorded) (any, error)
 	}
 	e, err := l.b.events.decode(c, rec)
 	if err != nil {
-		return nil, unreadableError{err}
+		return nil, storeio.Unreadable(err)
 	}
 	if l.b.replaces { // finish checks the last one
 		return e, nil
@@ -166,5 +167,5 @@ func misfitError(what string, unknown, fresh []string) error {
 	if len(fresh) > 0 {
 		text += fmt.Sprintf(", and lacks %s: if a field was renamed, read the older ones with EventVersion; if it is gone, keep it in the type for another week; else update the program", jsondiff.Names(fresh))
 	}
-	return unreadable("%s", text)
+	return storeio.Unreadablef("%s", text)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
+	"github.com/holdfast-go/holdfast/persistence/internal/storeio"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -174,7 +175,7 @@ func (e *entity) join(ctx context.Context, t transaction) (n localOutcome) {
 		n.Committed = &t.Receipt
 	default:
 		err = journal.AppendAtomic(e.b.appendTimeout.Detached(ctx), e.b.store, t.Appends)
-		slot.release(ctx, responded(err))
+		slot.release(ctx, storeio.Responded(err))
 		if n = writeOutcome(err); err == nil {
 			n.Committed = &t.Receipt
 		}
@@ -398,8 +399,8 @@ func (e *entity) rollBack(ctx context.Context, p *stagedSteps, n *localOutcome) 
 // invalidateIfStale requests a reload, and if necessary a new token, if the outcome is uncertain or shows that
 // this entity is out of date.
 func (e *entity) invalidateIfStale(n *localOutcome) {
-	if n.uncertain || n.Fenced != nil && n.Fenced.Shard == e.stream().Shard && n.Fenced.Held == e.claim.current() {
-		e.claim.invalidate()
+	if n.uncertain || n.Fenced != nil && n.Fenced.Shard == e.stream().Shard && n.Fenced.Held == e.fence.Token() {
+		e.fence.Invalidate()
 		n.reload = true
 	}
 	if n.Conflict != nil && n.Conflict.Stream == e.stream() {

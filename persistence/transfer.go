@@ -71,7 +71,7 @@ func (e *entity) Resume(ctx context.Context, a *sharding.Activation, b []byte) (
 // else nil.
 func (e *entity) lastEvent(ctx context.Context, seq uint64) (*journal.Recorded, error) {
 	page, err := e.b.store.Read(ctx, e.stream(), seq-1, 1)
-	if err != nil || len(page.Events) != 1 || page.Events[0].Seq != seq || page.More || page.Events[0].Token.Compare(e.claim.current()) > 0 {
+	if err != nil || len(page.Events) != 1 || page.Events[0].Seq != seq || page.More || page.Events[0].Token.Compare(e.fence.Token()) > 0 {
 		return nil, err
 	}
 	return &page.Events[0], nil

@@ -61,7 +61,7 @@ func (e *entity) prepare(ctx context.Context, ch change, cmd *journal.Command, b
 	}
 	if w.due < e.due {
 		// The index is written before the events, so that it never lacks a reminder.
-		if err := e.b.reminders.recordDue(ctx, &e.a, w.due, e.assumedNew); err != nil {
+		if err := e.b.reminders.RecordDue(ctx, &e.a, w.due, e.assumedNew); err != nil {
 			return w, err
 		}
 	}

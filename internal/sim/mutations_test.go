@@ -64,7 +64,7 @@ var mutations = []mutation{
 		{"persistence/journal/memory/memory.go", "f.token != a.Token {", "f.token.Generation != a.Token.Generation || f.token.Epoch != a.Token.Epoch {"},
 	}},
 	{name: "no new claim after a write in doubt", patches: []mutant.Patch{
-		{"persistence/claims.go", "defer c.mu.Unlock()\n\tc.held = false", "defer c.mu.Unlock()"},
+		{"persistence/internal/shardlog/fence.go", "defer f.mu.Unlock()\n\tf.held = false", "defer f.mu.Unlock()"},
 	}},
 	{name: "a write in doubt is said not to have run", patches: []mutant.Patch{
 		{"persistence/outcome.go", `sharding.Errorf(sharding.Lost, "the result of the write`, `sharding.Errorf(sharding.Unavailable, "the result of the write`},

@@ -1,4 +1,4 @@
-package persistence
+package remembered
 
 import (
 	"bytes"
@@ -9,8 +9,8 @@ import (
 func FuzzDecodeSet(f *testing.F) {
 	f.Add(encodeSet(1000, []string{"a", "b"}, []string{"c"}))
 	f.Add(encodeSet(1, nil, nil))
-	f.Add([]byte{memoryFormat, 0})
-	f.Add([]byte{memoryFormat, 1, 2, 1, 'a'})
+	f.Add([]byte{format, 0})
+	f.Add([]byte{format, 1, 2, 1, 'a'})
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		shards, starts, stops, err := decodeSet(b)
@@ -28,7 +28,7 @@ func FuzzDecodeSet(f *testing.F) {
 	})
 }
 
-func TestASetThatIsCutOffIsMalformed(t *testing.T) {
+func TestTruncatedSetIsMalformed(t *testing.T) {
 	whole := encodeSet(1000, []string{"alpha", "beta"}, []string{"gamma"})
 	for i := range len(whole) - len("gamma") - 1 {
 		if _, starts, _, err := decodeSet(whole[:i]); err == nil {

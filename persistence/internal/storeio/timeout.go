@@ -1,23 +1,24 @@
-package persistence
+package storeio
 
 import (
 	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
-
-	"github.com/holdfast-go/holdfast/persistence/journal"
 )
+
+// DefaultTimeout is the limit unless the program sets one.
+const DefaultTimeout = 5 * time.Second
 
 // maxQueueing limits how much longer than its timeout an operation may wait in the queue of a busy store.
 const maxQueueing = 25 * time.Second
 
-// storeTimeout limits the store operations of an entity type that their callers must not interrupt.
+// Timeout limits the store operations of an entity type that their callers must not interrupt.
 //
 // Abandoning an operation in the store's queue saves the store no work, and costs the entity another load. The
 // limit therefore grows with the latency of the operations that the store completes. It does not grow if the store
 // stops responding, or if a single operation hangs while others are fast.
-type storeTimeout struct {
+type Timeout struct {
 	// After is the limit while the store is fast. Some operations get up to 1% less.
 	After time.Duration
 	// extension limits the growth. It is zero if the program has set the timeout.
@@ -28,31 +29,31 @@ type storeTimeout struct {
 	latest  atomic.Pointer[expiry]
 }
 
-// newStoreTimeout returns the timeout for a value of Settings.AppendTimeout.
-func newStoreTimeout(setting time.Duration) *storeTimeout {
-	t := &storeTimeout{After: cmp.Or(setting, DefaultAppendTimeout)}
+// NewTimeout returns the timeout for a value of persistence.Settings.AppendTimeout.
+func NewTimeout(setting time.Duration) *Timeout {
+	t := &Timeout{After: cmp.Or(setting, DefaultTimeout)}
 	if setting == 0 {
 		t.extension = maxQueueing
 	}
 	return t
 }
 
-// completed records that the store has processed an operation.
-func (t *storeTimeout) completed(began time.Time) {
+// Completed records that the store has processed an operation.
+func (t *Timeout) Completed(began time.Time) {
 	// Rounding avoids contention for the value while the store is fast.
 	if took := int64(time.Since(began).Truncate(250 * time.Millisecond)); took != t.latency.Load() {
 		t.latency.Store(took)
 	}
 }
 
-// delay returns the store's current latency, which is 0 while the store is fast.
-func (t *storeTimeout) delay() time.Duration { return time.Duration(t.latency.Load()) }
+// Delay returns the store's current latency, which is 0 while the store is fast.
+func (t *Timeout) Delay() time.Duration { return time.Duration(t.latency.Load()) }
 
-// current returns the limit at the store's current latency.
-func (t *storeTimeout) current() time.Duration { return t.After + min(2*t.delay(), t.extension) }
+// Current returns the limit at the store's current latency.
+func (t *Timeout) Current() time.Duration { return t.After + min(2*t.Delay(), t.extension) }
 
 // Detached is like [context.WithoutCancel], but applies the timeout. The context need not be canceled.
-func (t *storeTimeout) Detached(values context.Context) context.Context {
+func (t *Timeout) Detached(values context.Context) context.Context {
 	e := t.latest.Load()
 	if e == nil || time.Since(e.began) > t.After/100 {
 		e = &expiry{timeout: t, began: time.Now(), done: make(chan struct{})}
@@ -65,7 +66,7 @@ func (t *storeTimeout) Detached(values context.Context) context.Context {
 
 // expiry is the timer of the operations that have started at about the same time.
 type expiry struct {
-	timeout *storeTimeout
+	timeout *Timeout
 	began   time.Time
 	// inner provides the cause and the callbacks. done is a separate channel, because derived contexts would
 	// otherwise attach themselves to inner and report context.Canceled.
@@ -75,7 +76,7 @@ type expiry struct {
 }
 
 func (e *expiry) check() {
-	if left := e.timeout.current() - time.Since(e.began); left > 0 {
+	if left := e.timeout.Current() - time.Since(e.began); left > 0 {
 		time.AfterFunc(min(left, time.Second), e.check)
 		return
 	}
@@ -119,71 +120,4 @@ func (c *expiringContext) Value(key any) any {
 // AfterFunc lets package context derive a context without starting a goroutine.
 func (c *expiringContext) AfterFunc(f func()) (stop func() bool) {
 	return context.AfterFunc(c.inner, f)
-}
-
-// timedStore applies a timeout to each read and write, so that a task that needs many of them fails only if it
-// stops making progress.
-type timedStore struct {
-	journal.Streams
-
-	timeout *storeTimeout
-	// completed counts the operations that the store has processed.
-	completed atomic.Uint64
-	// timedOut is set from a timeout until a page of events has been read.
-	timedOut atomic.Bool
-}
-
-// begin returns the context of one operation. The caller must pass the operation's error to end.
-//
-// A read after a timeout gets the maximum time. A node that has just started does not know the store's latency, and
-// would otherwise fill the queue with reads that it keeps abandoning.
-func (s *timedStore) begin(ctx context.Context, isRead bool) (timed context.Context, end func(error)) {
-	began := time.Now()
-	var cancel context.CancelFunc
-	if isRead && s.timedOut.Load() {
-		timed, cancel = context.WithTimeout(ctx, s.timeout.After+maxQueueing)
-	} else {
-		timed, cancel = context.WithCancel(s.timeout.Detached(ctx))
-	}
-	stop := context.AfterFunc(ctx, cancel)
-	return timed, func(err error) {
-		stop()
-		if err != nil && timed.Err() != nil {
-			s.timedOut.Store(true)
-		}
-		if cancel(); responded(err) {
-			s.completed.Add(1)
-			s.timeout.completed(began)
-		}
-	}
-}
-
-// Snapshot implements journal.Streams.
-func (s *timedStore) Snapshot(ctx context.Context, st journal.Stream) (journal.Snapshot, bool, error) {
-	ctx, end := s.begin(ctx, true)
-	snap, ok, err := s.Streams.Snapshot(ctx, st)
-	end(err)
-	return snap, ok, err
-}
-
-// Read implements journal.Streams.
-func (s *timedStore) Read(ctx context.Context, st journal.Stream, after uint64, limit int) (journal.Page, error) {
-	ctx, end := s.begin(ctx, true)
-	page, err := s.Streams.Read(ctx, st, after, limit)
-	if end(err); err == nil {
-		s.timedOut.Store(false)
-	}
-	return page, err
-}
-
-// Append implements journal.Streams.
-func (s *timedStore) Append(ctx context.Context, batch []journal.Append) []journal.Result {
-	ctx, end := s.begin(ctx, false)
-	results := s.Streams.Append(ctx, batch)
-	err := journal.ErrUnknown
-	if len(results) > 0 {
-		err = results[0].Err
-	}
-	end(err)
-	return results
 }

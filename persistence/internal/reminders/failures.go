@@ -1,6 +1,7 @@
-package persistence
+package reminders
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -12,13 +13,17 @@ import (
 // Each failing reminder has its own backoff, so that it does not delay the other reminders of its
 // entity. The backoff is kept in the index, because a failure drops the entity from memory.
 
-// reminderID identifies a reminder within its entity.
-type reminderID struct {
-	name, key string
-	due       int64
+// An ID identifies a reminder within its entity.
+type ID struct {
+	Name, Key string
+	// Due is in Unix milliseconds.
+	Due int64
 }
 
-func (r Reminder) id() reminderID { return reminderID{r.Name, r.Key, dueMillis(r.Due)} }
+// before orders reminders that are due at the same time.
+func (r ID) before(other ID) bool {
+	return cmp.Or(cmp.Compare(r.Name, other.Name), cmp.Compare(r.Key, other.Key)) < 0
+}
 
 // backoff is the retry state of a failing reminder.
 type backoff struct {
@@ -33,76 +38,82 @@ type streak struct {
 	cause    string
 	// reminders holds those whose own function has failed. Other failures, such as those of the
 	// store, delay the whole entity instead, which keeps its reminders in order.
-	reminders map[reminderID]backoff
+	reminders map[ID]backoff
 }
 
 func retryAt(now int64, failures int) int64 {
-	retry := wait.Backoff{Min: firstRetry, Max: lastRetry}
+	retry := wait.Backoff{Min: FirstRetry, Max: LastRetry}
 	return now + retry.After(failures).Milliseconds()
 }
 
 // streak returns the failures of an entity, and starts a series if there is none. mu must be held.
-func (x *index) streak(id string) *streak {
+func (x *Index) streak(id string) *streak {
 	s := x.failing[id]
 	if s == nil {
-		s = &streak{since: time.Now(), reminders: map[reminderID]backoff{}}
+		s = &streak{since: time.Now(), reminders: map[ID]backoff{}}
 		x.failing[id] = s
 	}
 	return s
 }
 
-// pick returns the reminder of an entity that should run now. Reminders that have not failed come
-// first.
-func (x *index) pick(id string, pending []Reminder, now int64) (next Reminder, ok bool) {
+// Pick returns the position of the pending reminder that should run now. Reminders that have not
+// failed come first.
+func (x *Index) Pick(id string, pending []ID, now int64) (next int, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	var failed map[reminderID]backoff
+	var failed map[ID]backoff
 	if s := x.failing[id]; s != nil {
 		failed = s.reminders
 	}
 	var nextAt int64
 	var nextFailed bool
-	for _, r := range pending {
-		b, hasFailed := failed[r.id()]
-		at := max(dueMillis(r.Due), b.notBefore)
+	for i, r := range pending {
+		b, hasFailed := failed[r]
+		at := max(r.Due, b.notBefore)
 		if at > now || ok && hasFailed && !nextFailed {
 			continue
 		}
-		if !ok || nextFailed && !hasFailed || at < nextAt || at == nextAt && r.before(next) {
-			next, nextAt, nextFailed, ok = r, at, hasFailed, true
+		if !ok || nextFailed && !hasFailed || at < nextAt || at == nextAt && r.before(pending[next]) {
+			next, nextAt, nextFailed, ok = i, at, hasFailed, true
 		}
 	}
 	return next, ok
 }
 
+// Fail postpones one of an entity's pending reminders, so that the others can overtake it.
+func (x *Index) Fail(id string, r ID, pending []ID) {
+	x.fail(id, r, x.scheduler.cfg.Now().UnixMilli())
+	x.scheduler.wakeFor(x.schedule(id, pending))
+}
+
 // fail starts or extends the backoff of a reminder.
-func (x *index) fail(id string, r Reminder, now int64) {
+func (x *Index) fail(id string, r ID, now int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.entries[id] != nil {
 		failed := x.streak(id).reminders
-		n := failed[r.id()].failures + 1
-		failed[r.id()] = backoff{n, retryAt(now, n)}
+		n := failed[r].failures + 1
+		failed[r] = backoff{n, retryAt(now, n)}
 	}
 }
 
 // schedule forgets the failures of reminders that are no longer pending. If others remain, it sets
 // the time of the entity's next call. It returns that time, or never if no failures remain.
-func (x *index) schedule(id string, pending []Reminder) (next int64) {
+func (x *Index) schedule(id string, pending []ID) (next int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	e, s := x.entries[id], x.failing[id]
 	if e == nil || s == nil {
-		return never
+		return Never
 	}
-	next = never
-	remaining := map[reminderID]backoff{}
+	next = Never
+	remaining := map[ID]backoff{}
 	for _, r := range pending {
-		b, failed := s.reminders[r.id()]
+		b, failed := s.reminders[r]
 		if failed {
-			remaining[r.id()] = b
+			remaining[r] = b
 		}
-		next = min(next, max(dueMillis(r.Due), b.notBefore))
+		next = min(next, max(r.Due, b.notBefore))
 	}
 	if s.reminders = remaining; len(remaining) == 0 {
 		delete(x.failing, id)
@@ -116,35 +127,34 @@ func (x *index) schedule(id string, pending []Reminder) (next int64) {
 }
 
 // isFailing reports whether the latest attempt of one of the entity's reminders has failed.
-func (x *index) isFailing(id string) bool {
+func (x *Index) isFailing(id string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.failing[id] != nil
 }
 
-// reschedule updates the backoffs after the entity's due reminders have run.
-func (e *entity) reschedule() {
-	r := e.b.reminders
-	if x := r.index(e.a.Shard, e.a.Generation, e.a.Epoch); x.isFailing(e.a.ID) {
-		r.wakeFor(x.schedule(e.a.ID, e.b.remind.pending(e.state)))
+// Reschedule updates the backoffs after an entity's due reminders have run. It calls pending only if some have failed.
+func (r *Scheduler) Reschedule(a *sharding.Activation, pending func() []ID) {
+	if x := r.Index(a); x.isFailing(a.ID) {
+		r.wakeFor(x.schedule(a.ID, pending()))
 	}
 }
 
-// recheck is called after an entity has changed. If one of its reminders is
+// Recheck is called after an entity has changed. If one of its reminders is
 // failing, the entity is called before its backoff expires, because it may have a new reminder.
-func (r *reminders) recheck(a *sharding.Activation) {
-	x := r.index(a.Shard, a.Generation, a.Epoch)
+func (r *Scheduler) Recheck(a *sharding.Activation) {
+	x := r.Index(a)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if e, s := x.entries[a.ID], x.failing[a.ID]; e != nil && s != nil && len(s.reminders) > 0 {
-		e.notBefore = min(e.notBefore, retryAt(x.now().UnixMilli(), 1))
+		e.notBefore = min(e.notBefore, retryAt(r.cfg.Now().UnixMilli(), 1))
 		x.next = min(x.next, e.at())
 		r.wakeFor(e.at())
 	}
 }
 
-// failures implements sharding.Definition.Failures.
-func (r *reminders) failures() (all []sharding.BackgroundFailure) {
+// Failures implements sharding.Definition.Failures.
+func (r *Scheduler) Failures() (all []sharding.BackgroundFailure) {
 	r.mu.Lock()
 	indexes := slices.Collect(maps.Values(r.shards))
 	r.mu.Unlock()

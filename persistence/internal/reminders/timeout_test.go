@@ -1,8 +1,7 @@
-package persistence
+package reminders
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -10,37 +9,11 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/persistence/internal/shardlog"
+	"github.com/holdfast-go/holdfast/persistence/internal/storeio"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 )
-
-func TestStoreTimeout(t *testing.T) {
-	for _, tt := range []struct {
-		name string
-		// latency is the duration of an operation that completes 4 s after the tested one has started.
-		setting, latency, want time.Duration
-	}{
-		{"fast store", 0, time.Millisecond, 5 * time.Second},
-		{"queue in the store", 0, 4 * time.Second, 13 * time.Second},
-		{"limit", 0, time.Minute, 30 * time.Second},
-		{"set by the program", 5 * time.Second, 4 * time.Second, 5 * time.Second},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				timeout, began := newStoreTimeout(tt.setting), time.Now()
-				parent, cancel := context.WithCancel(t.Context())
-				ctx, stop := context.WithCancel(timeout.Detached(parent))
-				defer stop()
-				cancel()
-				time.AfterFunc(4*time.Second, func() { timeout.completed(time.Now().Add(-tt.latency)) })
-				<-ctx.Done()
-				if got := time.Since(began); got != tt.want || !errors.Is(ctx.Err(), context.DeadlineExceeded) || !errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
-					t.Errorf("got %v after %v, want the deadline after %v", ctx.Err(), got, tt.want)
-				}
-			})
-		})
-	}
-}
 
 // slowAppends is a store whose appends take a fixed time.
 type slowAppends struct {
@@ -60,7 +33,7 @@ func (s slowAppends) Append(ctx context.Context, batch []journal.Append) []journ
 func TestIndexWaitsWhileStoreProgresses(t *testing.T) {
 	for latency, succeeds := range map[time.Duration]bool{3 * time.Second: true, time.Hour: false} {
 		synctest.Test(t, func(t *testing.T) {
-			x, began := newIndex(remindersOf(slowAppends{memory.New(), latency}), 0, 1, 1), time.Now()
+			x, began := newIndex(remindersOf(slowAppends{memory.New(), latency}), 0, shardlog.Assignment{Generation: 1, Epoch: 1}), time.Now()
 			var entities sync.WaitGroup
 			for i := range 20 {
 				entities.Go(func() {
@@ -69,8 +42,8 @@ func TestIndexWaitsWhileStoreProgresses(t *testing.T) {
 					}
 				})
 			}
-			if entities.Wait(); !succeeds && time.Since(began) > 3*DefaultAppendTimeout {
-				t.Errorf("got the last failure after %v, want at most %v", time.Since(began), 3*DefaultAppendTimeout)
+			if entities.Wait(); !succeeds && time.Since(began) > 3*storeio.DefaultTimeout {
+				t.Errorf("got the last failure after %v, want at most %v", time.Since(began), 3*storeio.DefaultTimeout)
 			}
 		})
 	}
@@ -89,7 +62,7 @@ func (s slowReads) Read(ctx context.Context, st journal.Stream, after uint64, li
 // A node that has not seen any operation complete abandons the read of an index only once.
 func TestIndexLoadsBehindLongQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newIndex(remindersOf(slowReads{memory.New()}), 0, 1, 1)
+		x := newIndex(remindersOf(slowReads{memory.New()}), 0, shardlog.Assignment{Generation: 1, Epoch: 1})
 		if first, second := x.load(t.Context(), "node"), x.load(t.Context(), "node"); first == nil || second != nil {
 			t.Errorf("got %v and then %v, want a timeout and then success", first, second)
 		}

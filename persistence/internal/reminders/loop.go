@@ -1,0 +1,230 @@
+package reminders
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/persistence/internal/shardlog"
+	"github.com/holdfast-go/holdfast/persistence/journal"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+// Run fires the reminders of the shards that the node has.
+func (r *Scheduler) Run(ctx context.Context, l sharding.Local) {
+	f := firing{Scheduler: r, local: l, firing: make(chan struct{}, maxFiring), indexing: make(chan struct{}, maxIndexing)}
+	defer f.wg.Wait()
+	timer, rest := time.NewTimer(0), time.NewTimer(0)
+	defer timer.Stop()
+	defer rest.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.bell:
+		case <-timer.C:
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-rest.C:
+		}
+		timer.Reset(f.round(ctx))
+		rest.Reset(roundEvery)
+	}
+}
+
+// firing is the state of the goroutine that fires, and of the calls that it has started.
+type firing struct {
+	*Scheduler
+	local            sharding.Local
+	firing, indexing chan struct{}
+	// underWay counts the reminders that have not ended, including the slow ones.
+	underWay atomic.Int64
+	wg       sync.WaitGroup
+	// hosted are the node's shards, as found at the time looked, when the node had served so many shards.
+	hosted []hosted
+	looked time.Time
+	served uint64
+	// first is the index of the node's latest assignment of the first shard.
+	first *Index
+}
+
+// hosted is a shard of the node, with its index.
+type hosted struct {
+	sharding.LocalShard
+
+	index *Index
+}
+
+// overdue is an index with the time of its first due entry.
+type overdue struct {
+	index *Index
+	since int64
+}
+
+// round checks the reminders of all shards of the node, and returns when to do so again.
+func (f *firing) round(ctx context.Context) time.Duration {
+	f.planned.Store(Never) // a reminder that is recorded during the round wakes it again
+	f.full.Store(false)
+	now := f.cfg.Now()
+	if n := f.local.Served(); n != f.served || !within(now, f.looked, f.poll) {
+		f.served, f.looked = n, now
+		if f.findHosted(); f.cfg.Steady {
+			f.poll = steadyPoll
+			if len(f.hosted) == f.cfg.Shards {
+				f.poll = WholePoll
+			}
+		}
+	}
+	next := f.looked.Add(f.poll).UnixMilli()
+	var due []overdue
+	for _, s := range f.hosted {
+		x := s.index
+		x.mu.Lock()
+		loaded, at := x.loaded, x.next
+		// A clock that was set back must not delay the write.
+		keep := !loaded || len(x.stale) > 0 && !within(now, x.written, flushAfter+flushYields*f.cfg.Timeout.Delay())
+		keep = keep && !x.busy && !within(now, x.retry, FirstRetry)
+		x.mu.Unlock()
+		if loaded && !keep && at > now.UnixMilli() {
+			next = min(next, at)
+			continue
+		}
+		if !s.Valid() {
+			continue
+		}
+		if keep {
+			f.maintain(ctx, s.LocalShard, x)
+		}
+		if loaded {
+			due = append(due, overdue{x, at})
+		}
+	}
+	// The shard that has waited longest goes first, so that none is starved under load.
+	slices.SortFunc(due, func(a, b overdue) int { return cmp.Compare(a.since, b.since) })
+	for _, s := range due {
+		ids, at := s.index.startDue(now.UnixMilli(), cap(f.firing)-len(f.firing), admission.PostponerOf(ctx))
+		next = min(next, at)
+		for _, id := range ids {
+			f.fire(ctx, s.index, id)
+		}
+	}
+	if len(f.firing) == cap(f.firing) {
+		next = now.Add(f.poll).UnixMilli() // or when half of them have ended
+		f.full.Store(true)
+	}
+	f.planned.Store(next)
+	return time.Duration(max(next-f.cfg.Now().UnixMilli(), 1)) * time.Millisecond
+}
+
+// findHosted finds the node's present shards, which takes much longer than checking their reminders.
+func (f *firing) findHosted() {
+	f.hosted = f.hosted[:0]
+	known := map[int]*Index{}
+	for s := range f.local.Hosted() {
+		if s.Valid() {
+			x := f.index(s.Shard, shardlog.Assignment{Generation: s.Generation, Epoch: s.Epoch})
+			known[s.Shard] = x
+			if s.Shard == 0 && x != f.first {
+				f.first = x
+				f.received.Ring()
+			}
+			f.hosted = append(f.hosted, hosted{s, x})
+		}
+	}
+	f.forget(known)
+}
+
+// within reports whether now is less than d after t.
+func within(now, t time.Time, d time.Duration) bool {
+	since := now.Sub(t)
+	return since >= 0 && since < d
+}
+
+// maintain reads an index, or writes its changes, unless too many are being read or written.
+func (f *firing) maintain(ctx context.Context, s sharding.LocalShard, x *Index) {
+	select {
+	case f.indexing <- struct{}{}:
+	default:
+		return
+	}
+	x.mu.Lock()
+	x.busy = true
+	x.mu.Unlock()
+	f.wg.Go(func() {
+		err := f.maintainNow(ctx, x)
+		if fenced, ok := errors.AsType[*journal.FencedError](err); ok {
+			s.Stop(fenced)
+		} else if err != nil && ctx.Err() == nil {
+			f.cfg.Logger.WarnContext(ctx, "index of reminders cannot be read, retrying", slog.Int("shard", s.Shard), slog.Any("error", err))
+		}
+		x.mu.Lock()
+		x.busy = false
+		if err != nil {
+			x.retry = f.cfg.Now()
+		}
+		x.mu.Unlock()
+		<-f.indexing
+		f.bell.Ring()
+	})
+}
+
+func (f *firing) maintainNow(ctx context.Context, x *Index) error {
+	if err := x.lock(ctx); err != nil {
+		return err
+	}
+	err := x.load(ctx, f.local.Node())
+	x.unlock()
+	if err != nil {
+		return err
+	}
+	return x.flush(ctx)
+}
+
+// fire calls an entity for its due reminders. There is room in firing.
+func (f *firing) fire(ctx context.Context, x *Index, id string) {
+	f.firing <- struct{}{}
+	leave := sync.OnceFunc(func() {
+		<-f.firing
+		if f.full.Load() && len(f.firing) <= maxFiring/2 {
+			f.bell.Ring()
+		}
+	})
+	f.underWay.Add(1)
+	f.wg.Go(func() {
+		defer f.underWay.Add(-1)
+		slow := time.AfterFunc(slowAfter, func() {
+			if f.underWay.Load() <= maxWaiting {
+				leave()
+			}
+		})
+		defer slow.Stop()
+		callCtx, cancel := context.WithTimeout(ctx, CallTimeout)
+		kept, err := f.cfg.Fire(callCtx, f.local.Router(), id)
+		cancel()
+		failures, next := x.endFiring(id, f.cfg.Now().UnixMilli(), err, kept)
+		if err != nil && ctx.Err() == nil {
+			f.cfg.Logger.WarnContext(ctx, "reminder failed, retrying", slog.String("entity_id", id), slog.Int("attempt", failures), slog.Any("error", err))
+		}
+		leave()
+		f.wakeFor(next)
+	})
+}
+
+// forget drops the indexes of shards that the node no longer has.
+func (f *firing) forget(hosted map[int]*Index) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for shard, x := range f.shards {
+		if hosted[shard] != x {
+			delete(f.shards, shard)
+		}
+	}
+}

@@ -1,0 +1,170 @@
+package reminders
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/record"
+	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/persistence/internal/shardlog"
+	"github.com/holdfast-go/holdfast/persistence/internal/storeio"
+	"github.com/holdfast-go/holdfast/persistence/journal"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+const (
+	// remindPoll is how often a node checks which shards it has, and the clock, which may have been set.
+	remindPoll = 250 * time.Millisecond
+	// CallTimeout bounds one call of an entity for its reminders.
+	CallTimeout = 10 * time.Second
+	// maxFiring and maxIndexing bound the calls of entities, and the reads and writes of indexes, of one type
+	// at a time.
+	maxFiring   = 64
+	maxIndexing = 8
+	// A reminder that takes longer than slowAfter probably waits for something slow. Then another reminder
+	// may start, as long as at most maxWaiting are under way.
+	slowAfter  = 250 * time.Millisecond
+	maxWaiting = 10_000
+	// roundEvery is the least time between two rounds. With many commands per second, rounds would otherwise
+	// take most of the time.
+	roundEvery = 10 * time.Millisecond
+	// flushAfter is the time between two writes of an index that only make times later, or never. Usually
+	// another reminder is recorded earlier, and its write includes them.
+	flushAfter = 3 * time.Second
+	// Those writes can wait, so a slow store delays them by flushYields times its latency.
+	flushYields = 20
+	// FirstRetry is the delay after a reminder has failed. It doubles with each failure.
+	FirstRetry = time.Second
+	// LastRetry is the longest such delay.
+	LastRetry = time.Minute
+	// keptFor is after how long an entity is called again that keeps its reminder.
+	keptFor = 5 * time.Second
+)
+
+// Config describes the reminders of one entity type on a node. All fields except Steady are required.
+type Config struct {
+	// Type is the name of the entity type, and Shards is its number of shards.
+	Type   string
+	Shards int
+	// Store holds the indexes, and Timeout limits each operation on them.
+	Store   journal.Streams
+	Timeout *storeio.Timeout
+	// Fire makes an entity run its due reminders. kept reports that their work continues in the background.
+	Fire func(ctx context.Context, r sharding.Router, id string) (kept bool, err error)
+	// Now is the clock. Steady promises that it never jumps, so that it is checked less often.
+	Now    func() time.Time
+	Steady bool
+	// Logger receives the failures.
+	Logger *slog.Logger
+}
+
+// A Scheduler fires the reminders of one type on a node. It is safe for concurrent use.
+type Scheduler struct {
+	cfg  Config
+	logs *shardlog.Logs
+	// poll is the longest time between two rounds.
+	poll time.Duration
+	// bell wakes the goroutine that fires, which will check the clock at planned anyway. While full is set,
+	// that goroutine waits until some calls have ended.
+	bell    wait.Bell
+	planned atomic.Int64
+	full    atomic.Bool
+	// received rings when the node has received the first shard, whose owner scans the entities.
+	received wait.Bell
+
+	mu     sync.Mutex
+	shards map[int]*Index
+}
+
+// New returns a Scheduler. It fires no reminders until [Scheduler.Run] is called.
+func New(cfg Config) *Scheduler {
+	poll := remindPoll
+	if cfg.Steady {
+		poll = steadyPoll
+	}
+	logs := shardlog.NewLogs(cfg.Store, shardlog.Config{Type: cfg.Type, Suffix: record.RemindersSuffix, Shards: cfg.Shards, StreamID: record.IndexID, Timeout: cfg.Timeout.After})
+	return &Scheduler{cfg: cfg, logs: logs, poll: poll, bell: wait.NewBell(), received: wait.NewBell(), shards: map[int]*Index{}}
+}
+
+const (
+	// steadyPoll replaces remindPoll if Config.Steady is set.
+	steadyPoll = time.Minute
+	// WholePoll replaces steadyPoll while the node has all shards.
+	WholePoll = 5 * time.Minute
+)
+
+// wakeFor wakes the goroutine that fires if something is due before its next round. With many commands per
+// second and many shards, a round for each would take most of the time.
+func (r *Scheduler) wakeFor(due int64) {
+	if due < r.planned.Load() {
+		r.bell.Ring()
+	}
+}
+
+// Index returns the index of an entity's shard.
+func (r *Scheduler) Index(a *sharding.Activation) *Index {
+	return r.index(a.Shard, shardlog.Assignment{Generation: a.Generation, Epoch: a.Epoch})
+}
+
+// index returns the index of an assignment. For an assignment older than the known one it returns a separate
+// index, whose writes the store rejects.
+func (r *Scheduler) index(shard int, a shardlog.Assignment) *Index {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	x := r.shards[shard]
+	switch {
+	case x == nil, x.assignment.Before(a):
+		x = newIndex(r, shard, a)
+		r.shards[shard] = x
+	case x.assignment != a:
+		return newIndex(r, shard, a)
+	}
+	return x
+}
+
+// newer reports whether the shard has been assigned again since.
+func (r *Scheduler) newer(a *sharding.Activation) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	x := r.shards[a.Shard]
+	return x != nil && x.assignment != shardlog.Assignment{Generation: a.Generation, Epoch: a.Epoch}
+}
+
+// RecordDue is called before events with a reminder at due are stored. unread: the entity was not loaded and
+// may have an earlier one.
+func (r *Scheduler) RecordDue(ctx context.Context, a *sharding.Activation, due int64, unread bool) error {
+	ctx = context.WithoutCancel(ctx) // the index limits each of its operations
+	defer r.wakeFor(due)
+	var err error
+	for {
+		x := r.Index(a)
+		if err = x.recordDue(ctx, a.Node, a.ID, due, unread); err != nil {
+			break
+		}
+		// A newer assignment may have read the index before this write.
+		if r.Index(a) == x || r.newer(a) {
+			return nil
+		}
+	}
+	if fenced, ok := errors.AsType[*journal.FencedError](err); ok {
+		a.StopShard(fenced)
+	}
+	if coded, ok := errors.AsType[*sharding.Error](err); ok {
+		return coded
+	}
+	code := sharding.Unavailable
+	if storeio.IsUnreadable(err) || errors.Is(err, record.ErrIndex) {
+		code = sharding.Unreadable
+	}
+	return sharding.Errorf(code, "nothing was written: the reminder cannot be noted: %w", err)
+}
+
+// SetDue is called after a reminder was removed or made later.
+func (r *Scheduler) SetDue(a *sharding.Activation, due int64) {
+	r.Index(a).setDue(a.ID, due)
+	r.wakeFor(due)
+}

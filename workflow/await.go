@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // awaited is another workflow that the function waits for.
@@ -17,7 +17,7 @@ type awaited struct {
 	// firstName is the name of the type before it was renamed, or typ.
 	firstName string
 	wait      func(ctx context.Context, r sharding.Router, id string) (progress, error)
-	watch     sharding.Method[address, watched]
+	watch     sharding.Method[history.Address, watched]
 	stages    sharding.Method[detail, Status]
 	cancel    func(ctx context.Context, r sharding.Router, id, reason string) error
 	// child is set if the function has started it. A child is canceled together with its parent.
@@ -39,7 +39,7 @@ func (w *Run) awaitOther(ctx context.Context, other awaited) progress {
 	defer x.withdraw(r.Place)
 	ctx, cancel := w.stepContext(ctx, &r, ok)
 	defer cancel()
-	var result *outcome
+	var result *history.Outcome
 	result, other.child = x.children.pop(other.typ, other.id)
 	switch {
 	case ok || !other.child && (resumed == nil || result != nil) && x.isCancelled(ctx, &r):
@@ -51,40 +51,17 @@ func (w *Run) awaitOther(ctx context.Context, other awaited) progress {
 		unwind()
 	default:
 		defer x.collectWhileWaiting()()
-		w.await(ctx, &r, resumed, other.typ+"/"+other.id, func(d *activeStep) outcome { return w.awaitOutcome(ctx, &r, d, other) })
+		w.await(ctx, &r, resumed, other.typ+"/"+other.id, func(d *activeStep) history.Outcome { return w.awaitOutcome(ctx, &r, d, other) })
 	}
-	return progress{Over: true, outcome: r.outcome}
-}
-
-// awaitsSuffix follows the place of a wait for another workflow or a condition, in the place of the record that
-// marks its start. Older nodes expect no open record for such a step; see docs/reference/formats.md.
-const awaitsSuffix = "#awaits" + sideSuffix
-
-// awaits reports whether the workflow is waiting for another workflow or a condition.
-func (h *history) awaits() bool {
-	var open map[string]bool
-	for i := range h.Steps {
-		if place, ok := strings.CutSuffix(h.Steps[i].Place, awaitsSuffix); ok {
-			if open == nil {
-				open = map[string]bool{}
-			}
-			open[place] = true
-		} else {
-			delete(open, h.Steps[i].Place)
-		}
-	}
-	if s := h.latest(suspensionPlace); open == nil && s.Place != "" { // release 7 has recorded no marks
-		return slices.ContainsFunc(s.suspension().Steps, func(step suspendedStep) bool { return step.Since == 0 && h.latest(step.Place).Place == "" })
-	}
-	return len(open) > 0
+	return progress{Over: true, Outcome: r.Outcome}
 }
 
 // enterAwait is like enter, for a wait whose outcome only a call can show. If an earlier run has started the wait,
 // resumed is its contender, which the caller must withdraw.
-func (w *Run) enterAwait(name, alias string) (r record, ok bool, resumed *contender) {
+func (w *Run) enterAwait(name, alias string) (r history.Record, ok bool, resumed *contender) {
 	x := w.x
 	r, ok = w.lookUp(name, alias)
-	_, marked := x.known[r.Place+awaitsSuffix]
+	_, marked := x.known[r.Place+history.AwaitsSuffix]
 	x.mu.Lock()
 	_, suspended := x.resumed[r.Place]
 	x.mu.Unlock()
@@ -96,13 +73,13 @@ func (w *Run) enterAwait(name, alias string) (r record, ok bool, resumed *conten
 }
 
 // await records the outcome that f waits for. It holds no permit until then.
-func (w *Run) await(ctx context.Context, r *record, resumed *contender, subject string, f func(*activeStep) outcome) {
+func (w *Run) await(ctx context.Context, r *history.Record, resumed *contender, subject string, f func(*activeStep) history.Outcome) {
 	x := w.x
 	r.At, r.Always = x.b.now().UnixMilli(), compensates(ctx)
 	d := x.beginActive(r, "waits for "+subject)
 	d.contender, d.resumed = resumed, d.resumed || resumed != nil
-	if _, marked := x.known[r.Place+awaitsSuffix]; !marked {
-		x.enqueue(record{Place: r.Place + awaitsSuffix, Name: changePrefix + "awaits", At: r.At})
+	if _, marked := x.known[r.Place+history.AwaitsSuffix]; !marked {
+		x.enqueue(history.Record{Place: r.Place + history.AwaitsSuffix, Name: history.ChangePrefix + "awaits", At: r.At})
 	}
 	x.write(report{})
 	w.release()
@@ -134,7 +111,7 @@ func (x *execution) unfinished(d *activeStep) {
 
 // awaitOutcome returns the outcome of the wait. If the wait for a child is interrupted, it cancels
 // the child and keeps waiting, so that the parent never compensates for a child that then succeeds.
-func (w *Run) awaitOutcome(user context.Context, r *record, d *activeStep, other awaited) outcome {
+func (w *Run) awaitOutcome(user context.Context, r *history.Record, d *activeStep, other awaited) history.Outcome {
 	x := w.x
 	ctx, cancel := context.WithCancel(x.steps)
 	defer cancel()
@@ -154,7 +131,7 @@ func (w *Run) awaitOutcome(user context.Context, r *record, d *activeStep, other
 		}
 		return out
 	}
-	interrupted, stops := outcome{}, other.child
+	interrupted, stops := history.Outcome{}, other.child
 	if canceled {
 		interrupted = refused(context.Cause(x.cancelled))
 	} else {
@@ -178,7 +155,7 @@ func (w *Run) awaitOutcome(user context.Context, r *record, d *activeStep, other
 }
 
 // stopReason returns the reason with which a child is canceled.
-func (x *execution) stopReason(interrupted outcome) string {
+func (x *execution) stopReason(interrupted history.Outcome) string {
 	return fmt.Sprintf("its parent %s/%s stopped waiting: %s", x.b.name, x.a.ID, interrupted.Text)
 }
 
@@ -207,7 +184,7 @@ func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, 
 			if d.contender != nil {
 				w.orderResult(d.contender, func() int64 { return x.endOf(base, other) })
 			}
-			return progress{Over: true, outcome: *reply.Outcome}, nil
+			return progress{Over: true, Outcome: *reply.Outcome}, nil
 		}
 		x.unfinished(d)
 		// After an error, only a call to wait shows whether the workflow has finished.
@@ -231,7 +208,7 @@ func (x *execution) endOf(ctx context.Context, other awaited) int64 {
 }
 
 // poll calls ask until it has an outcome. It returns false if ctx is done first.
-func (w *Run) poll(ctx context.Context, r *record, d *activeStep, ask func(context.Context) (progress, error)) (outcome, bool) {
+func (w *Run) poll(ctx context.Context, r *history.Record, d *activeStep, ask func(context.Context) (progress, error)) (history.Outcome, bool) {
 	x := w.x
 	for {
 		v, err := ask(ctx)
@@ -239,10 +216,10 @@ func (w *Run) poll(ctx context.Context, r *record, d *activeStep, ask func(conte
 			unwind()
 		}
 		if err == nil {
-			return v.outcome, true
+			return v.Outcome, true
 		}
 		if ctx.Err() != nil {
-			return outcome{}, false
+			return history.Outcome{}, false
 		}
 		if out, ok := lasting(err); ok {
 			return out, true

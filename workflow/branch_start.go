@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // Branches may take their work from a shared channel, so they must start in the same order in every run. A new
@@ -20,7 +22,7 @@ const (
 )
 
 // enqueueStart returns the turn with which the branch b starts. r is the record of Go. x.mu must be held.
-func (o *order) enqueueStart(b *Run, r *record) *turn {
+func (o *order) enqueueStart(b *Run, r *history.Record) *turn {
 	t := &turn{w: b, granted: make(chan struct{}), starts: true}
 	switch {
 	case r.ID == startsInOrder:

@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // The error of a Step is always rebuilt from its record, so the first run and a replay see the same error. For
@@ -47,19 +48,19 @@ func errorSum(err error) string {
 }
 
 // encodeCauses returns the description of err and the errors that it wraps.
-func encodeCauses(err error) value {
+func encodeCauses(err error) history.Value {
 	b, _ := json.Marshal(causesOf(err)) // all values are valid JSON
-	return value{Bytes: b}
+	return history.Value{Bytes: b}
 }
 
 // encodeIdentities is encodeCauses without the fields of the errors, which is enough for errors.Is.
-func encodeIdentities(err error) value {
+func encodeIdentities(err error) history.Value {
 	causes := causesOf(err)
 	for i := range causes {
 		causes[i].Value = nil
 	}
 	b, _ := json.Marshal(causes) // as above
-	return value{Bytes: b}
+	return history.Value{Bytes: b}
 }
 
 func causesOf(err error) []cause {
@@ -118,13 +119,13 @@ type stepError struct {
 	error
 
 	x      *execution
-	step   record
+	step   history.Record
 	causes []cause
 }
 
 // stepError returns the error of a Step, or nil if it has a result.
-func (x *execution) stepError(r *record) error {
-	err := r.err("", "")
+func (x *execution) stepError(r *history.Record) error {
+	err := outcomeError(&r.Outcome, "", "")
 	var causes []cause
 	if err == nil || json.Unmarshal(r.Bytes, &causes) != nil { // older histories have no causes
 		return err
@@ -158,7 +159,7 @@ func (e *stepError) As(target any) bool {
 		return true
 	}
 	if !e.x.over() {
-		e.x.block(&block{Place: e.step.Place, Code: true, Text: fmt.Sprintf(
+		e.x.block(&history.Block{Place: e.step.Place, Code: true, Text: fmt.Sprintf(
 			"errors.As cannot restore the %s returned by %q, because it does not survive a JSON round trip or exceeds %d bytes: inspect the error inside the step and return a rejection (sharding.Reject)",
 			name, e.step.Name, maxCauseValue)})
 	}
@@ -172,9 +173,9 @@ type endError struct {
 	causes []cause
 }
 
-// endError returns the error of a finished workflow, or nil if it has a result.
-func (o *outcome) endError(entityType, id string) error {
-	err := o.err(entityType, id)
+// resultError returns the error of a finished workflow, or nil if it has a result.
+func resultError(o *history.Outcome, entityType, id string) error {
+	err := outcomeError(o, entityType, id)
 	failure, ok := errors.AsType[*sharding.Error](err)
 	var causes []cause
 	if ok && json.Unmarshal(o.Bytes, &causes) == nil { // older histories have no causes

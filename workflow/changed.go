@@ -2,23 +2,21 @@ package workflow
 
 import (
 	"strconv"
-	"strings"
 	"sync/atomic"
+
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // Only a true result of Changed is recorded, so that older code can still resume the workflow. A false
 // result follows from the history in every replay: the function has not yet reached everything that an
 // earlier run recorded. That includes the steps of other branches, because they replay in order (order.go).
 
-// returnedSuffix follows the prefix of a branch in the place of the record that marks its end.
-const returnedSuffix = "#returned" + sideSuffix
-
 // versions holds the state of Changed in one run. It is guarded by execution.mu.
 type versions struct {
 	// results has the result of Changed by record name. A recorded true overrides a false, because
 	// release 6 could return both for one name.
 	results map[string]bool
-	// unreached counts the records for which marksProgress is true and that the run has not visited.
+	// unreached counts the records for which MarksProgress is true and that the run has not visited.
 	unreached int
 	// passed is set once Changed has returned true. It can be read without the lock.
 	passed atomic.Bool
@@ -34,11 +32,6 @@ func (v *versions) decide(name string, proposal bool) bool {
 	}
 	v.results[name] = proposal
 	return proposal
-}
-
-// marksProgress reports whether r stands for a point in the function's code.
-func (r *record) marksProgress() bool {
-	return !r.isSide() || strings.HasSuffix(r.Place, returnedSuffix)
 }
 
 // Changed lets you change a workflow's function while older workflows are still running.
@@ -58,7 +51,7 @@ func (r *record) marksProgress() bool {
 // deployment, delete the call to Changed as well.
 func (w *Run) Changed(name string) bool {
 	x := w.x
-	name = changePrefix + text(name)
+	name = history.ChangePrefix + text(name)
 	w.begin(name)
 	defer w.busy.Store(false)
 	for n := w.next; ; n++ {
@@ -70,7 +63,7 @@ func (w *Run) Changed(name string) bool {
 			}
 			x.versions.passed.Store(true)
 			return true
-		case ok && r.isChange():
+		case ok && r.IsChange():
 			continue // of another line
 		case ok || n > w.next:
 			x.mu.Lock()
@@ -91,7 +84,7 @@ func (w *Run) decideChange(name string) bool {
 	if replaying {
 		w.yield()
 	}
-	_, passed := x.known[w.branch+returnedSuffix]
+	_, passed := x.known[w.branch+history.ReturnedSuffix]
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	passed = passed || x.replay != nil && x.replay.want != nil
@@ -99,16 +92,16 @@ func (w *Run) decideChange(name string) bool {
 	if !x.versions.decide(name, !passed && !later) || passed {
 		return false
 	}
-	x.addPending(record{Place: w.place(), Name: name, At: w.now})
+	x.addPending(history.Record{Place: w.place(), Name: name, At: w.now})
 	w.next++
 	x.versions.passed.Store(true)
 	return true
 }
 
 // skipChanges passes the records of calls to Changed that have been deleted from the code.
-func (w *Run) skipChanges() (next record, ok bool) {
+func (w *Run) skipChanges() (next history.Record, ok bool) {
 	for ; ; w.next++ {
-		if next, ok = w.x.known[w.place()]; !ok || !next.isChange() {
+		if next, ok = w.x.known[w.place()]; !ok || !next.IsChange() {
 			return next, ok
 		}
 		w.x.markVisited(next.Place)
@@ -117,13 +110,13 @@ func (w *Run) skipChanges() (next record, ok bool) {
 
 // markReturned records that a branch has returned.
 func (w *Run) markReturned() {
-	x, place := w.x, w.branch+returnedSuffix
+	x, place := w.x, w.branch+history.ReturnedSuffix
 	if _, early := w.skipChanges(); early {
 		return // this code does not match the history
 	}
 	if _, ok := x.known[place]; ok {
 		x.markVisited(place)
 	} else if x.replay == nil && x.steps.Err() == nil {
-		x.enqueue(record{Place: place, Name: changePrefix + "returned", At: w.now})
+		x.enqueue(history.Record{Place: place, Name: history.ChangePrefix + "returned", At: w.now})
 	}
 }

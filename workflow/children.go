@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // A workflow may need the result of a child long after the child's history has been deleted. Before a
@@ -19,7 +20,7 @@ import (
 //	                      ▲                          │                                   long as needed
 //	                      └── child still runs ──────┘
 //
-// The result is stored as a separate record. See sideSuffix.
+// The result is stored as a separate record. See SideSuffix.
 
 // child is a workflow that the function has started.
 type child struct {
@@ -32,7 +33,7 @@ type child struct {
 	// ask returns the child's progress.
 	ask func(ctx context.Context, r sharding.Router) (progress, error)
 	// result is nil until it is known.
-	result *outcome
+	result *history.Outcome
 }
 
 type childKey struct{ typ, id string }
@@ -64,8 +65,8 @@ func (t *Type[I, O]) trackChild(w *Run, id string) {
 		c.ask = func(ctx context.Context, r sharding.Router) (progress, error) {
 			return t.def.waiting.Ask(ctx, r, id, waitRequest{For: childWait.Milliseconds()})
 		}
-		if r, ok := w.x.known[c.place+sideSuffix]; ok {
-			c.result = &r.outcome
+		if r, ok := w.x.known[c.place+history.SideSuffix]; ok {
+			c.result = &r.Outcome
 		}
 	}
 	w.x.children.add(childKey{t.name, id}, c)
@@ -83,13 +84,13 @@ func (all *children) add(key childKey, c *child) {
 	}
 	all.halfKept = min(cmp.Or(all.halfKept, c.halfKept), c.halfKept)
 	if all.tracked[key] = c; c.result != nil {
-		all.resultBytes += c.result.size()
+		all.resultBytes += c.result.Size()
 	}
 }
 
 // pop removes a child that the function now waits for, and returns its result if that is known.
 // started reports whether the function has started that workflow.
-func (all *children) pop(typ, id string) (result *outcome, started bool) {
+func (all *children) pop(typ, id string) (result *history.Outcome, started bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	key := childKey{typ, id}
@@ -101,14 +102,14 @@ func (all *children) pop(typ, id string) (result *outcome, started bool) {
 }
 
 // keep sets the result of a child. It returns false if the results would exceed maxResults.
-func (all *children) keep(c *child, result outcome) bool {
+func (all *children) keep(c *child, result history.Outcome) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.resultBytes+result.size() > maxResults {
+	if all.resultBytes+result.Size() > maxResults {
 		return false
 	}
 	c.result = &result
-	all.resultBytes += result.size()
+	all.resultBytes += result.Size()
 	return true
 }
 
@@ -148,7 +149,7 @@ func (x *execution) collectResults(due int64) int64 {
 	})
 	now := x.b.now().UnixMilli()
 	for i, c := range all {
-		out, lasts := verdicts[i].outcome, verdicts[i].Over
+		out, lasts := verdicts[i].Outcome, verdicts[i].Over
 		if errs[i] != nil {
 			out, lasts = lasting(errs[i])
 		}
@@ -161,7 +162,7 @@ func (x *execution) collectResults(due int64) int64 {
 				slog.String("entity_type", x.b.name), slog.String("entity_id", x.a.ID), slog.String("child", c.typ+"/"+c.id), slog.Int("limit", maxResults))
 			continue
 		}
-		x.enqueue(record{Place: c.place + sideSuffix, Name: changePrefix + "result of " + c.typ + "/" + c.id, At: now, outcome: out})
+		x.enqueue(history.Record{Place: c.place + history.SideSuffix, Name: history.ChangePrefix + "result of " + c.typ + "/" + c.id, At: now, Outcome: out})
 	}
 	return due
 }

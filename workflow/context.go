@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // context.WithTimeout reads the clock, so each replay would create a context with a later deadline. The
@@ -51,7 +53,7 @@ type deadline struct {
 
 // stepContext returns ctx as it applies to the step r: with the recorded deadlines, and marked if it
 // is shielded from Cancel. replayed is true if the step already has an outcome.
-func (w *Run) stepContext(ctx context.Context, r *record, replayed bool) (context.Context, context.CancelFunc) {
+func (w *Run) stepContext(ctx context.Context, r *history.Record, replayed bool) (context.Context, context.CancelFunc) {
 	x := w.x
 	if ctx.Done() == x.function.Done() {
 		return ctx, func() {}
@@ -100,7 +102,7 @@ func (w *Run) trackDeadlines(ctx context.Context, place string, replayed bool) (
 		inherited = own
 		d := x.deadlines[c.Done()]
 		if d == nil {
-			d = &deadline{place: place + "@" + strconv.Itoa(depth) + sideSuffix, until: own.UnixMilli()}
+			d = &deadline{place: place + "@" + strconv.Itoa(depth) + history.SideSuffix, until: own.UnixMilli()}
 			if r, ok := x.known[d.place]; ok {
 				d.until, d.recorded = r.Until, true
 			}
@@ -112,7 +114,7 @@ func (w *Run) trackDeadlines(ctx context.Context, place string, replayed bool) (
 		if !d.recorded && !replayed && x.replay == nil {
 			d.recorded = true
 			x.checkNewDeadline(place, own)
-			x.addPending(record{Place: d.place, Name: changePrefix + "deadline", At: w.now, Until: d.until})
+			x.addPending(history.Record{Place: d.place, Name: history.ChangePrefix + "deadline", At: w.now, Until: d.until})
 		}
 		all = append(all, d.until)
 	}

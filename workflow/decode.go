@@ -5,15 +5,16 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // decode decodes a value that was stored at a time in Unix milliseconds. A renamed field is an error, so that
 // it does not silently become zero.
-func (x *execution) decode(v value, into any, at int64) error {
-	if err := x.b.codec.Unmarshal(v.bytes(), into); err != nil || x.old(at) {
+func (x *execution) decode(v history.Value, into any, at int64) error {
+	if err := x.b.codec.Unmarshal(v.Data(), into); err != nil || x.old(at) {
 		return err
 	}
-	return jsondiff.Check(v.bytes(), reflect.ValueOf(into).Elem().Interface(), x.b.codec.Marshal)
+	return jsondiff.Check(v.Data(), reflect.ValueOf(into).Elem().Interface(), x.b.codec.Marshal)
 }
 
 // old reports whether a value is so old that missing fields are new, and not renamed.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // A run belongs to its node and not to its entity. If the entity stops after a failed write, or because its
@@ -59,7 +60,7 @@ func (all *detachedRuns) add(d *detachment) {
 }
 
 // attach returns the detached run of a workflow, or nil if there is none that can continue from h.
-func (all *detachedRuns) attach(id string, h *history) *execution {
+func (all *detachedRuns) attach(id string, h *history.History) *execution {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	d := all.runs[id]
@@ -90,23 +91,23 @@ func (all *detachedRuns) remove(d *detachment) bool {
 }
 
 // wroteLast reports whether h has all confirmed writes of the run, and no later write of another run.
-func (x *execution) wroteLast(h *history) bool {
-	if was := x.began.Begun; h.Begun == nil || h.Begun.Key != was.Key || h.Begun.Round != was.Round || h.compactions() != x.began.compactions() {
+func (x *execution) wroteLast(h *history.History) bool {
+	if was := x.began.Begun; h.Begun == nil || h.Begun.Key != was.Key || h.Begun.Round != was.Round || h.Compactions() != x.began.Compactions() {
 		return false
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return h.Writes == x.number && h.End == nil || x.sending != nil && h.endsWith(x.sending)
+	return h.Writes == x.number && h.End == nil || x.sending != nil && endsWith(h, x.sending)
 }
 
 // endsWith reports whether q is the latest write in h.
-func (h *history) endsWith(q *report) bool {
+func endsWith(h *history.History, q *report) bool {
 	from := len(h.Steps) - len(q.Steps)
 	if h.Writes != q.Number || from < 0 || q.Again != nil || len(q.Steps) == 0 && q.End == nil && q.Block == nil {
 		return false
 	}
-	stored, err1 := json.Marshal(event{Steps: h.Steps[from:], Block: h.Block, End: h.End})
-	sent, err2 := json.Marshal(event{Steps: q.Steps, Block: q.Block, End: q.End})
+	stored, err1 := json.Marshal(history.Event{Steps: h.Steps[from:], Block: h.Block, End: h.End})
+	sent, err2 := json.Marshal(history.Event{Steps: q.Steps, Block: q.Block, End: q.End})
 	return err1 == nil && err2 == nil && bytes.Equal(stored, sent)
 }
 
@@ -196,22 +197,8 @@ func awaitsStore(ctx context.Context, r sharding.Router, entityType, id string, 
 	return err == nil && !found.InMemory
 }
 
-// executors returns the nodes of the runs that were executing Steps at their last write, by run.
-func (h *history) executors() map[string]string {
-	if len(h.Steps) == 0 || h.End != nil || h.Block != nil {
-		return nil
-	}
-	nodes := map[string]string{}
-	for _, r := range h.places() {
-		if t := r.tries(); t.Run != "" {
-			nodes[t.Run] = t.Node
-		}
-	}
-	return nodes
-}
-
 // attach connects the entity to the workflow's detached run, if this node has one.
-func (r *runner) attach(h *history) {
+func (r *runner) attach(h *history.History) {
 	x := r.b.detached.attach(r.a.ID, h)
 	if x == nil {
 		return
@@ -225,10 +212,10 @@ func (r *runner) attach(h *history) {
 }
 
 // expectsPredecessor reports whether a detached run may still send records, so that nothing else may write.
-func (r *runner) expectsPredecessor(h *history) bool {
+func (r *runner) expectsPredecessor(h *history.History) bool {
 	left := time.Until(r.expectUntil)
 	if r.a.Alive != nil && left > 0 {
-		for _, node := range h.executors() {
+		for _, node := range h.Executors() {
 			if !r.a.Alive(node) {
 				continue
 			}
@@ -249,7 +236,7 @@ func (r *runner) writeForPredecessor(ctx context.Context, c *sharding.Call, q re
 	if err != nil {
 		return nil, err
 	}
-	if r.x != nil || h.executors()[q.Run] == "" || q.Number == h.Writes && !h.endsWith(&q) {
+	if r.x != nil || h.Executors()[q.Run] == "" || q.Number == h.Writes && !endsWith(&h, &q) {
 		return nil, errReplaced
 	}
 	var reply any = written{Moved: true}

@@ -7,13 +7,14 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // damagedError reports a value that can be encoded, but would be different after decoding.
 type damagedError struct {
 	error
 	// encoded is the value as release 4 stored it.
-	encoded value
+	encoded history.Value
 }
 
 // Unwrap returns the cause.
@@ -24,7 +25,7 @@ type damagedResultError struct{ error }
 
 // encode encodes an input, result or signal. codec is nil for the default codec. what describes the
 // value in errors.
-func encode[T any](codec sharding.Codec, what string, v T, use roundtrip.Use) (value, error) {
+func encode[T any](codec sharding.Codec, what string, v T, use roundtrip.Use) (history.Value, error) {
 	if _, ok := codec.(sharding.DefaultCodec); ok {
 		codec = nil
 	}
@@ -33,22 +34,22 @@ func encode[T any](codec sharding.Codec, what string, v T, use roundtrip.Use) (v
 		damage = fmt.Errorf("%s cannot be stored: %w", what, damage)
 		var err error
 		if b, err = roundtrip.Marshal(codec, v, use); err != nil {
-			return value{}, damage
+			return history.Value{}, damage
 		}
 	}
-	out := newValue(b)
+	out := history.NewValue(b)
 	switch {
-	case out.size() > MaxValue:
-		return value{}, fmt.Errorf("%w: %s has %d bytes, but the limit is %d; store the data elsewhere and pass its key", ErrTooLarge, what, out.size(), MaxValue)
+	case out.Size() > MaxValue:
+		return history.Value{}, fmt.Errorf("%w: %s has %d bytes, but the limit is %d; store the data elsewhere and pass its key", ErrTooLarge, what, out.Size(), MaxValue)
 	case damage != nil:
-		return value{}, &damagedError{damage, out}
+		return history.Value{}, &damagedError{damage, out}
 	}
 	return out, nil
 }
 
 // encodeMessage encodes an input or a signal that is sent through r. If a workflow sends a value that
 // would be damaged, it is blocked, unless it is replaying a call that release 4 has made.
-func encodeMessage[T any](r sharding.Router, codec sharding.Codec, what string, v T) (value, error) {
+func encodeMessage[T any](r sharding.Router, codec sharding.Codec, what string, v T) (history.Value, error) {
 	out, err := encode(codec, what, v, roundtrip.Message)
 	damaged, isDamaged := errors.AsType[*damagedError](err)
 	w, inWorkflow := r.(*Run)
@@ -64,7 +65,7 @@ func encodeMessage[T any](r sharding.Router, codec sharding.Codec, what string, 
 		return out, err
 	}
 	if !recorded {
-		w.x.block(&block{Place: w.place(), Text: text(err.Error()), Code: true})
+		w.x.block(&history.Block{Place: w.place(), Text: text(err.Error()), Code: true})
 	}
 	return damaged.encoded, nil
 }

@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // A function that runs again needs all replies that it got, so they are in the history. After the end of the
@@ -21,12 +21,6 @@ import (
 //	begun, steps with answers, …, end  ──>  begun, steps, end
 //
 // For a workflow that has to be erased, the new history is empty.
-
-// Values of record.Erasable.
-const (
-	answerErasable = 1 // the entity can be erased
-	answerDropped  = 2 // the reply was deleted when the workflow finished
-)
 
 // maxAnew bounds a new history, in bytes. A larger history stays as it is.
 const maxAnew = 4 << 20
@@ -40,56 +34,16 @@ type endWatcher interface {
 	Ended(entityType, id string, history []byte)
 }
 
-// erased reports whether the workflow has to be deleted when it ends.
-func (h *history) erased() bool { return h.Cancel != nil && h.Cancel.Erase }
-
-// drops reports whether the end of the workflow deletes something.
-func (h *history) drops() bool {
-	return h.erased() || h.hasObsoleteErrors() || slices.ContainsFunc(h.Steps, func(s record) bool { return s.Erasable == answerErasable })
-}
-
-// remainder returns the events that are kept for a finished workflow.
-func (h *history) remainder() []event {
-	if h.erased() && len(h.Watchers) == 0 {
-		return nil
-	}
-	var steps []record
-	places := h.places()
-	for _, s := range h.Steps {
-		if places[s.Place].Erasable != 0 {
-			s.Erasable, s.value, s.Text = answerDropped, value{}, ""
-		}
-		if !s.isTransient() {
-			steps = append(steps, s)
-		}
-	}
-	return h.rewritten(steps, event{End: h.End})
-}
-
-// rewritten returns the events of a history like h that has the given records and ends with last.
-func (h *history) rewritten(steps []record, last event) []event {
-	out := append(withSecret(h.Secret, event{Begun: h.Begun, Due: h.Due, Signals: h.Signals, Cancel: h.Cancel, Retry: h.Retried, Note: h.Note}), h.keepWatchers()...)
-	size := 0
-	for _, s := range steps {
-		last.Steps = append(last.Steps, s)
-		if size += s.size() + len(s.Text) + 100; size >= maxWrite {
-			out = append(out, event{Steps: last.Steps})
-			last.Steps, size = nil, 0
-		}
-	}
-	return append(out, last)
-}
-
 // decideEnd returns the new history of a workflow that e ends.
-func decideEnd(h history, e event) ([]event, error) {
-	h = h.apply(e)
-	return h.remainder(), nil
+func decideEnd(h history.History, e history.Event) ([]history.Event, error) {
+	h = h.Apply(e)
+	return h.Remainder(), nil
 }
 
 // end stores the last event of a workflow, which c has caused, and deletes what need not remain.
-func (r *runner) end(ctx context.Context, c *sharding.Call, h history, e event) (any, error) {
-	h = h.apply(e)
-	if h.drops() && r.b.fits(h.remainder()) {
+func (r *runner) end(ctx context.Context, c *sharding.Call, h history.History, e history.Event) (any, error) {
+	h = h.Apply(e)
+	if h.Drops() && r.b.fits(h.Remainder()) {
 		if text, err := export(r.b.name, r.a.ID, h); err == nil && r.b.watcher != nil {
 			r.b.watcher.Ended(r.b.name, r.a.ID, text)
 		}
@@ -102,7 +56,7 @@ func (r *runner) end(ctx context.Context, c *sharding.Call, h history, e event) 
 	r.live.set(h, nil)
 	r.b.countEnd(&r.live)
 	r.b.reportUnread(ctx, r.a.ID, &h)
-	if h.erased() && len(h.Watchers) == 0 { // callers that wait still get the outcome
+	if h.Erased() && len(h.Watchers) == 0 { // callers that wait still get the outcome
 		r.answer(&h)
 		_ = sharding.Passivate(ctx)
 	}
@@ -110,9 +64,9 @@ func (r *runner) end(ctx context.Context, c *sharding.Call, h history, e event) 
 }
 
 // fits reports whether the store accepts the events of a history in one write.
-func (b *bound) fits(events []event) bool { return fitsInto(b.maxAnew, events) }
+func (b *bound) fits(events []history.Event) bool { return fitsInto(b.maxAnew, events) }
 
-func fitsInto(limit int, events []event) bool {
+func fitsInto(limit int, events []history.Event) bool {
 	size := 0
 	for i := range events {
 		text, err := json.Marshal(&events[i])
@@ -132,7 +86,7 @@ func (r *runner) store(ctx context.Context, c *sharding.Call, q report) (any, er
 	if err != nil {
 		return nil, err
 	}
-	events, err := decideReport(persistence.Result[history]{State: h}, q)
+	events, err := decideReport(persistence.Result[history.History]{State: h}, q)
 	if err != nil || len(events) == 0 {
 		return r.pass(ctx, c) // it returns the same reply
 	}
@@ -140,11 +94,11 @@ func (r *runner) store(ctx context.Context, c *sharding.Call, q report) (any, er
 }
 
 // decideErase returns an empty history for a finished workflow.
-func decideErase(h history, _ struct{}) ([]event, error) {
+func decideErase(h history.History, _ struct{}) ([]history.Event, error) {
 	switch {
 	case h.Begun == nil:
 		return nil, ErrNotFound
-	case h.End == nil && h.Block != nil && (h.Block.Code || h.erased()): // a cancellation would not resume it
+	case h.End == nil && h.Block != nil && (h.Block.Code || h.Erased()): // a cancellation would not resume it
 		return nil, ErrBlocked
 	case h.End == nil:
 		return nil, errNotOver
@@ -169,7 +123,7 @@ func (t *Type[I, O]) Erase(ctx context.Context, r sharding.Router, id, reason st
 		if !errors.Is(unfinished, errNotOver) && !errors.Is(unfinished, ErrBlocked) {
 			return unfinished
 		}
-		cancellation := message{Cancel: &cancel{Reason: reason, Erase: true}}
+		cancellation := message{Cancel: &history.Cancel{Reason: reason, Erase: true}}
 		err := askUntilDone(ctx, t.tell, r, id, cancellation)
 		if key, ok := sharding.CommandIDFrom(ctx); ok && sharding.CodeOf(err) == sharding.CommandReused {
 			// The rejection above has used the caller's command ID.

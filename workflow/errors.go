@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // Errors returned by this package. They are rejections (see [sharding.Reject]), so
@@ -92,18 +93,18 @@ type againError struct{ in any }
 func (*againError) Error() string { return "workflow: restart with a new input" }
 
 // lasting returns the outcome for an error after which another attempt would make no difference.
-func lasting(err error) (out outcome, ok bool) {
+func lasting(err error) (out history.Outcome, ok bool) {
 	if refusal, ok := sharding.AsRefusal(err); ok {
 		message := err.Error() // with the context that the function has added
 		if called, ok := errors.AsType[*sharding.Error](err); ok {
 			message = strings.Replace(message, called.Error(), refusal.Text, 1)
 		}
-		return outcome{Code: refusal.Code, Text: text(message)}, true
+		return history.Outcome{Code: refusal.Code, Text: text(message)}, true
 	}
 	if p, ok := errors.AsType[*permanentError](err); ok {
-		return outcome{Code: codeOf(ErrFailed), Text: text(p.Error())}, true
+		return history.Outcome{Code: codeOf(ErrFailed), Text: text(p.Error())}, true
 	}
-	return outcome{}, false
+	return history.Outcome{}, false
 }
 
 func codeOf(refusal error) string {
@@ -112,9 +113,9 @@ func codeOf(refusal error) string {
 }
 
 // refused returns the outcome for a rejection by this package.
-func refused(refusal error) outcome {
+func refused(refusal error) history.Outcome {
 	r, _ := sharding.AsRefusal(refusal)
-	return outcome{Code: r.Code, Text: text(r.Text)}
+	return history.Outcome{Code: r.Code, Text: text(r.Text)}
 }
 
 // text returns s as it can be stored: valid and not too long.
@@ -125,8 +126,8 @@ func text(s string) string {
 	return strings.ToValidUTF8(s, "�")
 }
 
-// err returns the recorded error, nil for a value.
-func (o *outcome) err(entityType, id string) error {
+// outcomeError returns the recorded error, nil for a value.
+func outcomeError(o *history.Outcome, entityType, id string) error {
 	switch o.Code {
 	case "":
 		return nil
@@ -156,9 +157,9 @@ func (e *contextError) Error() string { return e.text }
 func (e *contextError) Unwrap() error { return e.cause }
 
 // contextOutcome returns the outcome of a wait whose context is done.
-func contextOutcome(cause error) outcome {
+func contextOutcome(cause error) history.Outcome {
 	if errors.Is(cause, context.DeadlineExceeded) {
-		return outcome{Code: codeDeadline, Text: text(cause.Error())}
+		return history.Outcome{Code: codeDeadline, Text: text(cause.Error())}
 	}
-	return outcome{Code: codeCanceled, Text: text(cause.Error())}
+	return history.Outcome{Code: codeCanceled, Text: text(cause.Error())}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/record/sweep"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // DefaultKeepEnded is the default of Settings.KeepEnded.
@@ -24,7 +25,7 @@ const (
 )
 
 // decideExpire returns an empty history for a workflow that finished before a time.
-func decideExpire(h history, before int64) ([]event, error) {
+func decideExpire(h history.History, before int64) ([]history.Event, error) {
 	if h.End == nil || h.End.At >= before {
 		return nil, errReplaced
 	}
@@ -46,7 +47,7 @@ func (b *bound) newSweep(node *sweep.Node, store journal.Journal, shards int) *s
 // finishedAt reports whether an event finishes its workflow, and returns the earliest time that decideExpire
 // considers to be later than the end.
 func finishedAt(e *journal.Tailed) (time.Time, bool) {
-	var wrote event
+	var wrote history.Event
 	if json.Unmarshal(e.Payload, &wrote) != nil || wrote.End == nil {
 		return time.Time{}, false
 	}

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // guest is an attempt that runs on an earlier owner of the workflow; see handover.go. It is guarded by
@@ -20,7 +20,7 @@ type guest struct {
 	seen time.Time
 	// stop is set if the attempt must be canceled, and gone if the owner has given up on it.
 	stop, gone bool
-	checkpoint *value
+	checkpoint *history.Value
 	ending     *ending
 	// bell rings after each beat.
 	bell wait.Bell
@@ -57,16 +57,6 @@ func (p *board) renewGuests() {
 	}
 }
 
-// latest returns the latest record of a step.
-func (h *history) latest(place string) record {
-	for _, r := range slices.Backward(h.Steps) {
-		if r.Place == place {
-			return r
-		}
-	}
-	return record{}
-}
-
 // beat handles a holder's message. It has no effect unless the history has the holder's token, so a
 // late beat cannot change a workflow that has moved on, finished or been erased.
 func (r *runner) beat(ctx context.Context, c *sharding.Call) (any, error) {
@@ -78,8 +68,8 @@ func (r *runner) beat(ctx context.Context, c *sharding.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, step := r.board, h.latest(q.Place)
-	t := step.tries()
+	p, step := r.board, h.Latest(q.Place)
+	t := step.Tries()
 	if h.End != nil || t.Token == "" || t.Token != q.Token {
 		p.dropGuest(q.Place, q.Token)
 		return beatReply{Gone: true}, nil
@@ -101,12 +91,12 @@ func (r *runner) beat(ctx context.Context, c *sharding.Call) (any, error) {
 		return reply, nil
 	}
 	// The workflow is blocked, so no run would store the ending.
-	step = openRecord(&step, 1, tries{N: t.N, Checkpoint: checkpoint})
+	step = openRecord(&step, 1, history.Tries{N: t.N, Checkpoint: checkpoint})
 	if e.Outcome != nil {
-		open := h.places()[q.Place]
-		step = record{Place: q.Place, Name: strings.TrimSuffix(open.Name, limitedSuffix), At: r.b.now().UnixMilli(), ID: q.Token, Always: open.Always, outcome: *e.Outcome}
+		open := h.Places()[q.Place]
+		step = history.Record{Place: q.Place, Name: strings.TrimSuffix(open.Name, limitedSuffix), At: r.b.now().UnixMilli(), ID: q.Token, Always: open.Always, Outcome: *e.Outcome}
 	}
-	write := report{Number: h.Writes + 1, Steps: []record{step}, Block: h.Block}
+	write := report{Number: h.Writes + 1, Steps: []history.Record{step}, Block: h.Block}
 	if _, err := r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.write.Name()], Request: write}); err != nil {
 		return nil, err
 	}

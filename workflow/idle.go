@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/watch"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // An attempt of a Step is protected because it may be expensive: it is handed over in a move, and blamed for crashes.
@@ -153,9 +154,9 @@ func (a *attempt) updateExcuse() (added bool) {
 		return false
 	}
 	if idle { // as if this node had not started the step
-		a.enqueue(max(d.open-1, 1), tries{Queued: d.open == 1})
+		a.enqueue(max(d.open-1, 1), history.Tries{Queued: d.open == 1})
 	} else {
-		a.enqueue(d.open, tries{})
+		a.enqueue(d.open, history.Tries{})
 	}
 	d.excused = idle
 	return true

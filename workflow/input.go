@@ -27,7 +27,7 @@ func (t *Type[I, O]) Input(ctx context.Context, r sharding.Router, id string) (I
 		if err := json.Unmarshal(history, &e); err != nil || e.History.Begun == nil {
 			return in, sharding.Errorf(sharding.Unreadable, "the history of workflow %s/%s cannot be decoded", t.name, id)
 		}
-		text = e.History.Begun.Input.bytes()
+		text = e.History.Begun.Input.Data()
 	}
 	if err := t.codec().Unmarshal(text, &in); err != nil {
 		return in, &sharding.Error{Code: sharding.Unreadable, Type: t.name, ID: id, Err: fmt.Errorf("the input cannot be decoded: %w", err)}

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/call/provenance"
 	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/persistence/journal"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // environment returns the environment of the attempt's invocation. Like the result of a Step, its records wait for
@@ -49,16 +50,16 @@ func (v patientVault) Keep(ctx context.Context, f func(context.Context) ([]byte,
 
 // forcingRetry returns f, or in a strict test a function that fails with once.ErrForced when the Step first
 // succeeds. A Step without a remaining attempt is left alone.
-func (s *stepRun) forcingRetry(f func(context.Context) (value, error)) func(context.Context) (value, error) {
+func (s *stepRun) forcingRetry(f func(context.Context) (history.Value, error)) func(context.Context) (history.Value, error) {
 	if p := s.w.x.b.invocations.Policy; p == nil || p.Strict == nil || s.forced || s.exhausted() {
 		return f
 	}
-	return func(ctx context.Context) (value, error) {
+	return func(ctx context.Context) (history.Value, error) {
 		v, err := f(ctx)
 		if err != nil || ctx.Err() != nil || attemptOf(ctx).isHanded() {
 			return v, err
 		}
-		return value{}, once.ErrForced
+		return history.Value{}, once.ErrForced
 	}
 }
 

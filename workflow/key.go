@@ -1,6 +1,10 @@
 package workflow
 
-import "log/slog"
+import (
+	"log/slog"
+
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
+)
 
 // Key returns an idempotency key to pass to an external service, such as a payment
 // provider. Call it inside a [Step]. Each step has its own key, which stays the same when
@@ -36,6 +40,6 @@ func (w *Run) checkKeyCaller(place string) {
 	case first:
 		x.b.log.Error(sharedKeyText, slog.String("entity_type", x.b.name), slog.String("entity_id", x.a.ID), slog.String("step", place))
 	case shared && (x.b.watcher != nil || x.b.invocations.Check != nil):
-		x.block(&block{Place: place, Text: sharedKeyText})
+		x.block(&history.Block{Place: place, Text: sharedKeyText})
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"container/list"
 	"context"
 	"time"
+
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // Steps outside a full queue do not poll. Neither do queued steps on a node that is short of memory. They leave
@@ -19,14 +21,14 @@ const (
 
 // sleepRequest announces that a step will not call for some time.
 type sleepRequest struct {
-	Step address       `json:"step"`
-	For  time.Duration `json:"for"`
+	Step history.Address `json:"step"`
+	For  time.Duration   `json:"for"`
 }
 
 // sleepers holds the steps that wait for a wakeup from a keeper.
 type sleepers struct {
 	// queued has the steps in the queue, by ticket.
-	queued map[string]address
+	queued map[string]history.Address
 	// outside lists the addresses of the other steps in the order of their arrival, and byTicket indexes it.
 	outside  list.List
 	byTicket map[string]*list.Element
@@ -54,10 +56,10 @@ func (s *sleepers) remove(ticket string) {
 func (k *keeper) sleep(q sleepRequest) bool {
 	s, ticket, until := &k.sleepers, q.Step.Ticket, time.Now().Add(min(q.For, longestSlotPoll))
 	if s.queued == nil {
-		s.queued, s.byTicket = map[string]address{}, map[string]*list.Element{}
+		s.queued, s.byTicket = map[string]history.Address{}, map[string]*list.Element{}
 	}
 	switch {
-	case q.Step.method(k.router) == nil:
+	case wakeMethodOf(q.Step, k.router) == nil:
 		return false
 	case k.leases[ticket] != nil:
 		s.queued[ticket], k.leases[ticket].seen = q.Step, until
@@ -82,7 +84,7 @@ func (k *keeper) wakeSleeper(ticket string) {
 	delete(k.sleepers.queued, ticket)
 	k.touch(ticket)
 	go func() {
-		if step.wake(k.life, k.router, wakeRunning) == wakeDone {
+		if sendWakeup(step, k.life, k.router, wakeRunning) == wakeDone {
 			_ = k.limit.free.Tell(k.life, k.router, k.id, slotRequest{Ticket: ticket}) // otherwise it expires
 		}
 	}()
@@ -101,9 +103,9 @@ func (k *keeper) invite() {
 		})
 	}
 	for ; s.outside.Len() > 0 && len(k.state.Queue)+s.invited < MaxQueue; s.invited++ {
-		step, _ := s.outside.Front().Value.(address)
+		step, _ := s.outside.Front().Value.(history.Address)
 		s.remove(step.Ticket)
-		go step.wake(k.life, k.router, wakeRunning)
+		go sendWakeup(step, k.life, k.router, wakeRunning)
 	}
 }
 

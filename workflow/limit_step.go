@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 const (
@@ -85,9 +86,9 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 		case waiting.Err() != nil:
 			continue
 		case errors.Is(err, sharding.ErrOtherTenant):
-			return endingOf(r.Name, value{}, err), false
+			return endingOf(r.Name, history.Value{}, err), false
 		case code == sharding.UnknownType || code == sharding.Malformed:
-			x.block(&block{Place: r.Place, Code: true, Text: fmt.Sprintf("%q cannot get a slot: %v", r.Name, err)})
+			x.block(&history.Block{Place: r.Place, Code: true, Text: fmt.Sprintf("%q cannot get a slot: %v", r.Name, err)})
 		}
 		s.markWaiting()
 		if !saved && s.last != nil && time.Since(began) >= takeFor {
@@ -149,7 +150,7 @@ func (s *stepRun) awaitRoom(ctx context.Context, err error, p *respite) {
 }
 
 // named returns the record with which the step starts.
-func (s *stepRun) named() record {
+func (s *stepRun) named() history.Record {
 	r := *s.r
 	if s.options.limit != nil {
 		r.Name, s.marked = r.Name+limitedSuffix, true
@@ -164,7 +165,7 @@ func (s *stepRun) markWaiting() {
 	}
 	r, t := s.named(), s.tries
 	t.Queued = r.Open == 0
-	r.Open, r.value = max(r.Open, 1), t.value()
+	r.Open, r.Value = max(r.Open, 1), t.Encode()
 	s.w.x.enqueue(r)
 	s.w.x.write(report{})
 }
@@ -225,10 +226,10 @@ func (c *slotClient) free(life context.Context) {
 
 // withSlot returns a function that does not start f after its slot was lost, and that explains the
 // cancellation if the slot is lost later.
-func withSlot(f func(context.Context) (value, error)) func(context.Context) (value, error) {
-	return func(ctx context.Context) (value, error) {
+func withSlot(f func(context.Context) (history.Value, error)) func(context.Context) (history.Value, error) {
+	return func(ctx context.Context) (history.Value, error) {
 		if errors.Is(context.Cause(ctx), errSlotLost) {
-			return value{}, errSlotLost
+			return history.Value{}, errSlotLost
 		}
 		v, err := f(ctx)
 		if errors.Is(err, context.Canceled) && errors.Is(context.Cause(ctx), errSlotLost) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/call/handover"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 const (
@@ -242,11 +243,11 @@ func (b *bound) countOpen(f func(id string, stage Stage)) map[Stage]int {
 	waiting, retrying, blocked := 0, 0, 0
 	for id, due := range b.due {
 		switch {
-		case apart[id] != nil, due.UnixMilli() == notifyingDue:
-		case due.UnixMilli() == retryingDue:
+		case apart[id] != nil, due.UnixMilli() == history.NotifyingDue:
+		case due.UnixMilli() == history.RetryingDue:
 			retrying++
 			f(id, Retrying)
-		case due.UnixMilli() == blockedDue:
+		case due.UnixMilli() == history.BlockedDue:
 			blocked++
 			f(id, Blocked)
 		default:

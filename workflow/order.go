@@ -81,7 +81,7 @@ func newOrder(x *execution, w *Run) *order {
 		if _, queued := o.turns[r.Place]; queued || r.Open > 0 || x.visited[r.Place] {
 			continue
 		}
-		if step := x.known[r.Place]; !step.isChange() && !strings.HasPrefix(step.Name, branchPrefix) {
+		if step := x.known[r.Place]; !step.IsChange() && !strings.HasPrefix(step.Name, branchPrefix) {
 			o.add(r.Place)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // The keys of a workflow's steps depend on begun.Key. If the start has a command ID, the key is derived from it, so
@@ -21,12 +22,12 @@ import (
 // Older nodes find the same secret and the same key; see docs/reference/formats.md.
 
 // startEvents returns the first events of a workflow.
-func (t *Type[I, O]) startEvents(r persistence.Result[history], q opening) []event {
-	b := &begun{At: r.Now.UnixMilli(), Input: q.Input, Trace: q.Trace}
+func (t *Type[I, O]) startEvents(r persistence.Result[history.History], q opening) []history.Event {
+	b := &history.Begun{At: r.Now.UnixMilli(), Input: q.Input, Trace: q.Trace}
 	var secret, key string
 	if q.Cause != "" {
 		// The sequence number separates the workflow from a deleted one with the same ID and cause.
-		key = q.Recovery.Key("workflow", q.Cause, cmp.Or(t.Formerly, t.name), r.ID, strconv.FormatUint(r.Seq, 10), string(q.Input.bytes()))
+		key = q.Recovery.Key("workflow", q.Cause, cmp.Or(t.Formerly, t.name), r.ID, strconv.FormatUint(r.Seq, 10), string(q.Input.Data()))
 	}
 	if key == "" {
 		key = rand.Text()
@@ -34,21 +35,5 @@ func (t *Type[I, O]) startEvents(r persistence.Result[history], q opening) []eve
 		secret = rand.Text()
 	}
 	b.Key = keyWith(key, q.Tenant)
-	return withSecret(secret, event{Begun: b})
-}
-
-// withSecret returns the first events of a new history. The secret is empty if the workflow's key is random.
-func withSecret(secret string, start event) []event {
-	if secret == "" {
-		return []event{start}
-	}
-	return []event{{Begun: &begun{At: start.Begun.At, Key: secret}}, start}
-}
-
-// secretBefore returns the secret of a workflow whose history continues with the start event next.
-func (h *history) secretBefore(next *begun) string {
-	if h.Begun != nil && h.Begun.Key != next.Key {
-		return h.Begun.Key
-	}
-	return h.Secret
+	return history.WithSecret(secret, history.Event{Begun: b})
 }

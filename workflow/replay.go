@@ -15,16 +15,17 @@ import (
 	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // exported is a history in a file.
 type exported struct {
-	Type    string  `json:"type"`
-	ID      string  `json:"id"`
-	History history `json:"history"`
+	Type    string          `json:"type"`
+	ID      string          `json:"id"`
+	History history.History `json:"history"`
 }
 
-func export(typ, id string, h history) (json.RawMessage, error) {
+func export(typ, id string, h history.History) (json.RawMessage, error) {
 	if h.Begun == nil {
 		return nil, ErrNotFound
 	}
@@ -77,7 +78,7 @@ func (t *Type[I, O]) replay(history []byte, shuffle *rand.Rand) error {
 	}
 	h := e.History
 	end := h.End
-	if h.terminated() {
+	if terminated(&h) {
 		end = nil
 	}
 	h.Block, h.End = nil, nil
@@ -98,11 +99,11 @@ func (t *Type[I, O]) replay(history []byte, shuffle *rand.Rand) error {
 
 // replay replaces the writes of a run. It is guarded by the run's lock.
 type replay struct {
-	want *end
+	want *history.End
 	err  error
 	// same and show are sameOutcome and show of the type.
-	same func(a, b *outcome) bool
-	show func(o *outcome) string
+	same func(a, b *history.Outcome) bool
+	show func(o *history.Outcome) string
 	// shuffle is nil if steps return in their recorded order.
 	shuffle *rand.Rand
 }
@@ -113,8 +114,8 @@ func (p *replay) write(x *execution, r report) written {
 	switch {
 	case r.Block != nil:
 		p.err = errors.New(r.Block.Text)
-	case r.End != nil && p.want != nil && !p.same(&p.want.outcome, &r.End.outcome):
-		p.err = fmt.Errorf("the function returned %s, and before %s", p.show(&r.End.outcome), p.show(&p.want.outcome))
+	case r.End != nil && p.want != nil && !p.same(&p.want.Outcome, &r.End.Outcome):
+		p.err = fmt.Errorf("the function returned %s, and before %s", p.show(&r.End.Outcome), p.show(&p.want.Outcome))
 	case r.End == nil && r.Again == nil && fresh && p.want != nil:
 		p.err = fmt.Errorf("the workflow had finished, but the function starts %q", x.pending[0].Name)
 	case r.End == nil && r.Again == nil && !fresh:
@@ -151,21 +152,21 @@ func (p *replay) endIfDone(x *execution) {
 
 // sameOutcome compares results in their decoded form, because the type may have gained fields. It
 // compares rejections by code, because their text may change.
-func (t *Type[I, O]) sameOutcome(a, b *outcome) bool {
+func (t *Type[I, O]) sameOutcome(a, b *history.Outcome) bool {
 	if a.Code != "" || b.Code != "" {
 		return a.Code == b.Code && (a.Text == b.Text || a.Code != codeOf(ErrFailed))
 	}
-	return same[O](t.codec(), a.bytes(), b.bytes())
+	return same[O](t.codec(), a.Data(), b.Data())
 }
 
 // show returns an outcome as text for people.
-func (t *Type[I, O]) show(o *outcome) string {
+func (t *Type[I, O]) show(o *history.Outcome) string {
 	var v O
 	switch {
 	case o.Code != "":
 		return fmt.Sprintf("the error %q", o.Text)
-	case t.codec().Unmarshal(o.bytes(), &v) != nil:
-		return fmt.Sprintf("%q, which is not a %T", o.bytes(), v)
+	case t.codec().Unmarshal(o.Data(), &v) != nil:
+		return fmt.Sprintf("%q, which is not a %T", o.Data(), v)
 	}
 	return valuediff.Text(v)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 const (
@@ -71,19 +72,19 @@ const (
 // was in memory on an earlier owner is waiting, so it is loaded once, and may then change its lane.
 func laneOfDue(due int64) lane {
 	switch due {
-	case retryingDue:
+	case history.RetryingDue:
 		return retryLane
-	case suspendedDue, awakeDue:
+	case history.SuspendedDue, history.AwakeDue:
 		return awaitingLane
 	}
 	return ordinaryLane
 }
 
-func (h *history) lane() lane {
-	if h.awaits() {
+func laneOf(h *history.History) lane {
+	if h.Awaits() {
 		return awaitingLane
 	}
-	if s := h.suspended(); s != nil && s.Name == retryingName {
+	if s := h.Suspended(); s != nil && s.Name == history.RetryingName {
 		return retryLane
 	}
 	return ordinaryLane
@@ -195,7 +196,7 @@ func (q *resumer) rationed() bool {
 // full reports whether another run has to wait for its turn. q.mu must be held.
 func (q *resumer) full() bool { return q.starting+q.calls >= maxStarting || q.rationed() }
 
-// hasRoom reports whether another run may replay without a permit. The margin above the share is for runs that
+// hasRoomFor reports whether another run may replay without a permit. The margin above the share is for runs that
 // only store a result and stop again. q.mu must be held.
 func (q *resumer) hasRoom() bool {
 	n := q.runs + q.calls - 2*maxStarting
@@ -261,7 +262,7 @@ func (b *bound) postpone(id string, due int64) time.Duration {
 	b.counting.Lock()
 	loaded := b.apart[id]
 	b.counting.Unlock()
-	if due == notifyingDue {
+	if due == history.NotifyingDue {
 		return 0
 	}
 	if loaded != nil {
@@ -273,12 +274,12 @@ func (b *bound) postpone(id string, due int64) time.Duration {
 	switch e := q.entries[id]; {
 	case e != nil && e.failures >= fewFailures: // the reminder reports the failure to operators
 		return 0
-	case e != nil && e.served != q.served() && (time.Until(e.at) > 0 || e.lane == retryLane && due != retryingDue): // another owner may have changed it
+	case e != nil && e.served != q.served() && (time.Until(e.at) > 0 || e.lane == retryLane && due != history.RetryingDue): // another owner may have changed it
 		q.add(&resumption{id: id, at: time.Now(), lane: laneOfDue(due)})
 		return lastPause
 	case e != nil:
 		return max(time.Until(e.at), 0) + lastPause
-	case due == retryingDue || due == suspendedDue || q.full():
+	case due == history.RetryingDue || due == history.SuspendedDue || q.full():
 		q.add(&resumption{id: id, at: time.Now(), lane: laneOfDue(due)})
 		return lastPause
 	}
@@ -387,26 +388,26 @@ func (b *bound) resume(ctx context.Context, r sharding.Router) {
 }
 
 // due reports whether a workflow without a run has work to do. It schedules a suspended one that has none.
-func (r *runner) due(h *history) bool {
-	now, s := r.b.now().UnixMilli(), h.suspended()
+func (r *runner) due(h *history.History) bool {
+	now, s := r.b.now().UnixMilli(), h.Suspended()
 	if s == nil {
 		return !h.Asleep || now >= h.Due
 	}
 	if now >= s.Until || now < s.At-inMemory.Milliseconds() { // the last means that a clock was ahead
 		return true
 	}
-	r.b.resumer.schedule(r.a.ID, time.Duration(s.Until-now)*time.Millisecond, h.lane())
+	r.b.resumer.schedule(r.a.ID, time.Duration(s.Until-now)*time.Millisecond, laneOf(h))
 	return false
 }
 
 // admitted reports whether a workflow that is due may run now, and whether its replay needs no permit. One with an
 // attempt on an earlier owner always may, because that node may be shutting down.
-func (r *runner) admitted(h *history) (ok, early bool) {
-	if ok, early = r.b.resumer.admit(r.a.ID, h.lane()); ok {
+func (r *runner) admitted(h *history.History) (ok, early bool) {
+	if ok, early = r.b.resumer.admit(r.a.ID, laneOf(h)); ok {
 		return true, early
 	}
-	for _, step := range h.places() {
-		if step.tries().Token != "" {
+	for _, step := range h.Places() {
+		if step.Tries().Token != "" {
 			return true, false
 		}
 	}

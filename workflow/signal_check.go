@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // CheckSignal tests a signal whose value is written as JSON, without sending it. It is for
@@ -37,13 +38,13 @@ func (t *Type[I, O]) CheckSignal(ctx context.Context, r sharding.Router, id, nam
 	if h.End != nil {
 		return false, ErrOver
 	}
-	for _, step := range h.places() {
+	for _, step := range h.Places() {
 		awaited = awaited || step.Open > 0 && step.Name == "receive "+name
 	}
 	if !awaited {
 		return false, nil
 	}
-	h.Signals = append(h.Signals, signal{Name: text(name), At: h.Begun.At, Value: encoded})
+	h.Signals = append(h.Signals, history.Signal{Name: text(name), At: h.Begun.At, Value: encoded})
 	if stored, err = json.Marshal(e); err == nil {
 		err = t.Replay(stored)
 	}

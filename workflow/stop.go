@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // stopper is the stopping sequence of a run. A graceful stop cancels its contexts in this order:
@@ -158,9 +159,9 @@ func (x *execution) resetOwners() {
 	defer x.mu.Unlock()
 	for place, d := range x.activeSteps {
 		if d.open > 1 {
-			x.addPending(record{Place: place, At: x.b.now().UnixMilli(), Open: 1, outcome: outcome{value: d.tries}})
+			x.addPending(history.Record{Place: place, At: x.b.now().UnixMilli(), Open: 1, Outcome: history.Outcome{Value: d.tries}})
 		} else if d.unsaved {
-			x.addPending(record{Place: place, At: d.At, Open: 1, outcome: outcome{value: d.tries}})
+			x.addPending(history.Record{Place: place, At: d.At, Open: 1, Outcome: history.Outcome{Value: d.tries}})
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // An attempt keeps its whole output, and the workflow's entity offers it to readers. If the attempt outlives
@@ -125,9 +126,9 @@ func (r *runner) read(ctx context.Context, c *sharding.Call) (any, error) {
 	w := &waitingRead{}
 	w.readRequest, _ = c.Request.(readRequest)
 	if place, token, ok := strings.Cut(w.At.Attempt, ":"); ok && token != "" {
-		step := h.latest(place)
-		w.elsewhere = step.tries().Token == token
-		w.final = w.At.Complete && h.lastAttempt(place, token)
+		step := h.Latest(place)
+		w.elsewhere = step.Tries().Token == token
+		w.final = w.At.Complete && h.LastAttempt(place, token)
 	}
 	patience := readFor
 	if deadline, ok := ctx.Deadline(); ok {
@@ -137,20 +138,6 @@ func (r *runner) read(ctx context.Context, c *sharding.Call) (any, error) {
 		w.answer = answer
 		s.await(w, patience)
 	})
-}
-
-// lastAttempt reports whether the step at place has finished with the attempt that has the given token.
-func (h *history) lastAttempt(place, token string) bool {
-	i := slices.IndexFunc(h.Steps, func(r record) bool { return r.Place == place && r.Open == 0 })
-	if i < 0 {
-		return false
-	}
-	if id := h.Steps[i].ID; id != "" {
-		return id == token
-	}
-	runs := map[string]int{} // release 6 does not store the token
-	countRuns(runs, h.Steps)
-	return runs[place] == 1
 }
 
 var errTooManyReaders = errors.New("too many reads are waiting for the output of the workflow")
@@ -179,8 +166,8 @@ func (s *streams) await(w *waitingRead, d time.Duration) {
 
 // update applies the state of the workflow. It discards all output of a workflow that is erased, and the
 // incomplete output of one that has finished.
-func (s *streams) update(h *history) {
-	finished, closed := h.End != nil, h.Begun == nil || h.erased()
+func (s *streams) update(h *history.History) {
+	finished, closed := h.End != nil, h.Begun == nil || h.Erased()
 	if finished == s.finished.Load() && closed == s.closed.Load() {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // With StrictWaits, a test kit suspends every workflow at each wait. This file reports the two things that a replay
@@ -75,7 +76,7 @@ func (x *execution) markReplayTime() {
 }
 
 // leaveStrictly is called when a step returns. It does nothing outside of a strict test.
-func (x *execution) leaveStrictly(r *record) {
+func (x *execution) leaveStrictly(r *history.Record) {
 	if x.b.resumer.strict() == nil || x.steps.Err() != nil || strings.HasPrefix(r.Name, branchPrefix) {
 		return
 	}

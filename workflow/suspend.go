@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
 	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // A run stops when all its goroutines wait. If they wait only for timers and signals, the workflow sleeps, and
@@ -22,10 +23,6 @@ import (
 // resumes the workflow and waits in memory; see docs/reference/formats.md.
 
 const (
-	suspensionPlace = "#suspended" + sideSuffix
-	// The name of the record is the workflow's stage.
-	waitingName  = changePrefix + string(Waiting)
-	retryingName = changePrefix + string(Retrying)
 	// maxSuspension limits the size of the record. Descriptions are omitted after maxDescribed bytes.
 	maxSuspension = 128 << 10
 	maxDescribed  = 16 << 10
@@ -39,44 +36,11 @@ const (
 	keepPerWait = time.Second
 )
 
-// suspension is the value of a suspension record.
-type suspension struct {
-	// Retried is the history's field of that name. If it changes, the failures no longer count.
-	Retried int64           `json:"retried,omitempty"`
-	Steps   []suspendedStep `json:"steps"`
-}
-
-// suspendedStep is the stored form of an activeStep.
-type suspendedStep struct {
-	Place    string        `json:"p"`
-	Text     string        `json:"x,omitempty"`
-	Since    int64         `json:"t,omitempty"`
-	Attempts int           `json:"n,omitempty"`
-	Error    string        `json:"e,omitempty"`
-	Next     int64         `json:"next,omitempty"`
-	Timeout  time.Duration `json:"timeout,omitempty"`
-	// Outside is set if the failure is that the step could not join the queue of a Limit. Attempts includes it.
-	Outside bool `json:"outside,omitempty"`
-}
-
-// suspended returns the record with which the workflow is currently suspended, or nil.
-func (h *history) suspended() *record {
-	if n := len(h.Steps); h.Asleep && n > 0 && h.Steps[n-1].Place == suspensionPlace && h.Steps[n-1].At == h.Due {
-		return &h.Steps[n-1]
-	}
-	return nil
-}
-
-func (r *record) suspension() (s suspension) {
-	_ = json.Unmarshal(r.JSON, &s) // without a value, the steps start with no failures
-	return s
-}
-
 // idler holds the state with which a run decides to stop. It is guarded by execution.mu.
 type idler struct {
 	// resumed has the steps of the latest suspension that the run has not reached yet, by place. Their Next is
 	// relative to resumedAt, because the clock may jump.
-	resumed   map[string]suspendedStep
+	resumed   map[string]history.SuspendedStep
 	resumedAt time.Time
 	// stopping is set during the write that stops the run, and closed afterwards. No goroutine continues before that.
 	stopping chan struct{}
@@ -86,16 +50,16 @@ type idler struct {
 }
 
 // resumeFrom reads the latest suspension in h.
-func (s *idler) resumeFrom(h *history, now int64) {
-	r := h.latest(suspensionPlace)
+func (s *idler) resumeFrom(h *history.History, now int64) {
+	r := h.Latest(history.SuspensionPlace)
 	if r.Place == "" {
 		return
 	}
-	stored := r.suspension()
+	stored := r.Suspension()
 	if stored.Retried != h.Retried {
 		return
 	}
-	s.resumed = make(map[string]suspendedStep, len(stored.Steps))
+	s.resumed = make(map[string]history.SuspendedStep, len(stored.Steps))
 	s.resumedAt = time.Now()
 	for _, step := range stored.Steps {
 		step.Next -= max(r.At, now) // the previous clock may have been ahead
@@ -131,7 +95,7 @@ type respite struct {
 	// retried is the value of execution.retried. The wait stops when that changes.
 	retried int64
 	// open, if not nil, replaces the open record of a Step before a suspension.
-	open *record
+	open *history.Record
 	// end is when the wait expires, and due is the earlier of that and its deadline. Both are monotonic.
 	end, due time.Time
 }
@@ -266,7 +230,7 @@ func (x *execution) beginStop() (q report, ok bool) {
 		}
 	}
 	if len(respites) > 0 {
-		q.Steps = []record{x.suspensionRecord(now)}
+		q.Steps = []history.Record{x.suspensionRecord(now)}
 	}
 	if q.Due == never || q.Told != x.told || q.size() > maxSuspension {
 		return q, false
@@ -280,13 +244,13 @@ func (x *execution) beginStop() (q report, ok bool) {
 }
 
 // suspensionRecord describes the active steps. x.mu must be held.
-func (x *execution) suspensionRecord(now int64) record {
-	r, s, described := record{Place: suspensionPlace, Name: waitingName, At: now}, suspension{Retried: x.retried}, 0
+func (x *execution) suspensionRecord(now int64) history.Record {
+	r, s, described := history.Record{Place: history.SuspensionPlace, Name: history.WaitingName, At: now}, history.Suspension{Retried: x.retried}, 0
 	for _, place := range sortedPlaces(x.activeSteps) {
-		d, step := x.activeSteps[place], suspendedStep{Place: place}
+		d, step := x.activeSteps[place], history.SuspendedStep{Place: place}
 		if d.attempts > 0 || d.next.UnixMilli() > now {
-			r.Name = retryingName
-			step = suspendedStep{Place: place, Since: d.At, Attempts: d.attempts, Next: untilMillis(d.next, 0), Timeout: d.timeout, Outside: d.outside}
+			r.Name = history.RetryingName
+			step = history.SuspendedStep{Place: place, Since: d.At, Attempts: d.attempts, Next: untilMillis(d.next, 0), Timeout: d.timeout, Outside: d.outside}
 		}
 		if described += len(d.text) + len(d.err); described <= maxDescribed {
 			step.Text, step.Error = d.activity(), d.err

@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/internal/call/scope"
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // A workflow runs in the tenant scope of the call that has started it. The scope is stored at the end of
@@ -21,8 +22,8 @@ func keyWith(key string, s tenant.Scope) string {
 	return key + " " + string(s)
 }
 
-// scope returns the scope in which the workflow was started.
-func (b *begun) scope() tenant.Scope {
+// scopeOf returns the scope in which the workflow was started.
+func scopeOf(b *history.Begun) tenant.Scope {
 	_, s, _ := strings.Cut(b.Key, " ")
 	return tenant.Scope(s)
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 const (
@@ -26,12 +28,12 @@ type unreadSignals struct {
 
 // reportUnread logs the signals that a finished workflow has not received. Their senders believe that they were
 // delivered.
-func (b *bound) reportUnread(ctx context.Context, id string, h *history) {
-	if h.Unreceived == 0 || h.erased() || !b.admitUnread() {
+func (b *bound) reportUnread(ctx context.Context, id string, h *history.History) {
+	if h.Unreceived == 0 || h.Erased() || !b.admitUnread() {
 		return
 	}
 	var names []string
-	for _, s := range h.waiting(nil) {
+	for _, s := range h.UnreceivedSignals(nil) {
 		if len(names) < maxUnreadNames && !slices.Contains(names, s.Name) {
 			names = append(names, s.Name)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/call/watch"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // Method.Until repeats a query after each notification of a change. Notifications can be lost, so it also polls.
@@ -41,7 +42,7 @@ func (w *Run) until(ctx context.Context, call, entityType, id string, m *shardin
 		unwind()
 	default:
 		defer x.collectWhileWaiting()()
-		w.await(ctx, &r, resumed, "a condition of "+call, func(d *activeStep) outcome {
+		w.await(ctx, &r, resumed, "a condition of "+call, func(d *activeStep) history.Outcome {
 			return w.awaitCondition(ctx, &r, d, m, c.Done, func(ctx context.Context) (any, error) {
 				return x.a.Router.RouteAsk(ctx, entityType, id, m, c.Query)
 			})
@@ -51,12 +52,12 @@ func (w *Run) until(ctx context.Context, call, entityType, id string, m *shardin
 }
 
 // awaitCondition returns the first reply for which done returns true, a rejection, or the reason of an interruption.
-func (w *Run) awaitCondition(user context.Context, r *record, d *activeStep, m *sharding.MethodDef, done func(any) bool, query func(context.Context) (any, error)) outcome {
+func (w *Run) awaitCondition(user context.Context, r *history.Record, d *activeStep, m *sharding.MethodDef, done func(any) bool, query func(context.Context) (any, error)) history.Outcome {
 	x := w.x
 	s := x.subscribe(d.Place)
 	defer s.leave()
 	var read provenance.Set
-	defer r.noteSources(&read)
+	defer noteSources(r, &read)
 	base := x.scoped(x.steps, user)
 	base = watch.With(scope.With(base, scope.From(base).WithSources(&read)), s.watcher)
 	for {
@@ -68,7 +69,7 @@ func (w *Run) awaitCondition(user context.Context, r *record, d *activeStep, m *
 			unwind()
 		}
 		if refusal, rejected := sharding.AsRefusal(err); rejected {
-			return outcome{Code: refusal.Code, Text: text(refusal.Text)}
+			return history.Outcome{Code: refusal.Code, Text: text(refusal.Text)}
 		} else if err == nil && done(reply) {
 			if x.cancelled.Err() != nil && !shielded(user) { // the condition may have become true only after Cancel
 				return refused(context.Cause(x.cancelled))
@@ -102,7 +103,7 @@ func (w *Run) awaitCondition(user context.Context, r *record, d *activeStep, m *
 }
 
 // interruption returns the outcome of a wait after Cancel, or after its context is done.
-func (x *execution) interruption(ctx context.Context) (out outcome, interrupted bool) {
+func (x *execution) interruption(ctx context.Context) (out history.Outcome, interrupted bool) {
 	switch {
 	case x.steps.Err() != nil: // this also cancels ctx
 		unwind()
@@ -115,10 +116,10 @@ func (x *execution) interruption(ctx context.Context) (out outcome, interrupted 
 }
 
 // retryCondition waits after a failed query. Settings.Deadline counts from the first of the consecutive failures.
-func (w *Run) retryCondition(r *record, d *activeStep, err error, took time.Duration) {
+func (w *Run) retryCondition(r *history.Record, d *activeStep, err error, took time.Duration) {
 	x := w.x
 	if code := sharding.CodeOf(err); code == sharding.Malformed || code == sharding.TooLarge {
-		x.block(&block{Place: r.Place, Text: fmt.Sprintf("%q can never run: %v", r.Name, err), Code: true})
+		x.block(&history.Block{Place: r.Place, Text: fmt.Sprintf("%q can never run: %v", r.Name, err), Code: true})
 	}
 	x.mu.Lock()
 	if d.attempts == 0 {
@@ -167,7 +168,7 @@ func (x *execution) subscribe(place string) *subscription {
 	s := &subscription{x: x, place: place}
 	s.watcher = watch.NewNotifying(s.notify)
 	step, life, router := x.addressOf(place), x.b.life, x.a.Router
-	s.wake = func() { step.wake(life, router, wakeRunning) }
+	s.wake = func() { sendWakeup(step, life, router, wakeRunning) }
 	return s
 }
 

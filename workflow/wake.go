@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 // A step that waits for a child or a slot leaves its address there, and is woken when it should ask again.
@@ -13,23 +14,12 @@ import (
 
 const (
 	wakeMethod = "wake"
-	// wokenPlace is the place of the record that cancels a suspension, so that a wakeup survives a move.
-	wokenPlace = "#woken" + sideSuffix
 	// wakeFor is how long a wakeup is repeated.
 	wakeFor = 3 * time.Second
 )
 
-// address identifies a waiting step.
-type address struct {
-	Type  string `json:"type"`
-	ID    string `json:"id"`
-	Place string `json:"p"`
-	// Ticket distinguishes the rounds of a workflow, and workflows that reuse an ID.
-	Ticket string `json:"ticket"`
-}
-
-func (x *execution) addressOf(place string) address {
-	return address{Type: x.b.name, ID: x.a.ID, Place: place, Ticket: x.stepKey(place)[:ticketLen]}
+func (x *execution) addressOf(place string) history.Address {
+	return history.Address{Type: x.b.name, ID: x.a.ID, Place: place, Ticket: x.stepKey(place)[:ticketLen]}
 }
 
 // wakeState is the reply to a wakeup. Later values promise more.
@@ -61,17 +51,17 @@ type methodFinder interface {
 
 var _ methodFinder = (*sharding.Regions)(nil)
 
-// method returns the method that wakes the step, or nil if the node of r does not know its workflow type.
-func (a address) method(r sharding.Router) *sharding.MethodDef {
+// wakeMethodOf returns the method that wakes the step, or nil if the node of r does not know its workflow type.
+func wakeMethodOf(a history.Address, r sharding.Router) *sharding.MethodDef {
 	if node, ok := r.(methodFinder); ok {
 		return node.MethodOf(a.Type, wakeMethod)
 	}
 	return nil
 }
 
-// wake sends wakeups until the reply is at least want, or wakeFor has passed. It returns the best reply.
-func (a address) wake(ctx context.Context, r sharding.Router, want wakeState) (best wakeState) {
-	m := a.method(r)
+// sendWakeup sends wakeups until the reply is at least want, or wakeFor has passed. It returns the best reply.
+func sendWakeup(a history.Address, ctx context.Context, r sharding.Router, want wakeState) (best wakeState) {
+	m := wakeMethodOf(a, r)
 	if m == nil {
 		return wakeUnsupported
 	}
@@ -91,17 +81,17 @@ func (a address) wake(ctx context.Context, r sharding.Router, want wakeState) (b
 
 // wake handles a wakeup.
 func (r *runner) wake(ctx context.Context, c *sharding.Call) (any, error) {
-	a, _ := c.Request.(address)
+	a, _ := c.Request.(history.Address)
 	h, err := r.state(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if step := h.latest(a.Place); h.Begun == nil || h.End != nil || h.Block != nil && r.x == nil ||
-		h.Begun.stepKey(a.Place)[:ticketLen] != a.Ticket || step.Place != "" && step.Open == 0 {
+	if step := h.Latest(a.Place); h.Begun == nil || h.End != nil || h.Block != nil && r.x == nil ||
+		h.Begun.StepKey(a.Place)[:ticketLen] != a.Ticket || step.Place != "" && step.Open == 0 {
 		return wakeDone, nil
 	}
-	if r.x == nil && h.suspended() != nil {
-		q := report{Number: h.Writes + 1, Steps: []record{{Place: wokenPlace, Name: changePrefix + "woken", At: r.b.now().UnixMilli()}}}
+	if r.x == nil && h.Suspended() != nil {
+		q := report{Number: h.Writes + 1, Steps: []history.Record{{Place: history.WokenPlace, Name: history.ChangePrefix + "woken", At: r.b.now().UnixMilli()}}}
 		if _, err := r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.write.Name()], Request: q}); err != nil {
 			return nil, err
 		}

@@ -1,19 +1,16 @@
 package workflow
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
-	"fmt"
 	"log/slog"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
 func newKey() string { return rand.Text() }
@@ -22,16 +19,16 @@ func newKey() string { return rand.Text() }
 type report struct {
 	// Run identifies the run, and Number counts the writes of this round. So a delayed write of an earlier
 	// run does not get between the steps of this one, and a write whose reply was lost is not stored twice.
-	Run    string   `json:"run"`
-	Number int      `json:"number"`
-	Steps  []record `json:"steps,omitempty"`
+	Run    string           `json:"run"`
+	Number int              `json:"number"`
+	Steps  []history.Record `json:"steps,omitempty"`
 	// Due: the run ends until this time, unless the workflow has messages that the run does not know.
-	Due   int64  `json:"due,omitempty"`
-	Told  int    `json:"told,omitempty"`
-	Block *block `json:"block,omitempty"`
-	End   *end   `json:"end,omitempty"`
+	Due   int64          `json:"due,omitempty"`
+	Told  int            `json:"told,omitempty"`
+	Block *history.Block `json:"block,omitempty"`
+	End   *history.End   `json:"end,omitempty"`
 	// Again is the input of the next round.
-	Again *value `json:"again,omitempty"`
+	Again *history.Value `json:"again,omitempty"`
 }
 
 // written is the reply to a report.
@@ -42,11 +39,11 @@ type written struct {
 	Moved bool `json:"moved,omitempty"`
 }
 
-func wrote(r persistence.Result[history]) written { return r.State.written() }
+func wrote(r persistence.Result[history.History]) written { return writtenOf(r.State) }
 
-func (h history) written() written { return written{Writes: h.Writes, Due: h.Due} }
+func writtenOf(h history.History) written { return written{Writes: h.Writes, Due: h.Due} }
 
-func decideReport(r persistence.Result[history], q report) ([]event, error) {
+func decideReport(r persistence.Result[history.History], q report) ([]history.Event, error) {
 	h := &r.State
 	switch {
 	case h.Begun != nil && q.Number == h.Writes:
@@ -62,33 +59,24 @@ func decideReport(r persistence.Result[history], q report) ([]event, error) {
 	if len(q.Steps) == 0 {
 		q.Steps = nil
 	}
-	return []event{{Steps: q.Steps, Due: q.Due, Block: q.Block, End: q.End}}, nil
+	return []history.Event{{Steps: q.Steps, Due: q.Due, Block: q.Block, End: q.End}}, nil
 }
 
 // decideAgain returns the new history with which a workflow starts its next round.
-func decideAgain(h history, q report) ([]event, error) {
+func decideAgain(h history.History, q report) ([]history.Event, error) {
 	if h.Begun == nil || h.End != nil || q.Again == nil || q.Number != h.Writes+1 {
 		return nil, errReplaced
 	}
-	events := withSecret(h.Secret, event{Begun: h.Begun.next(q.Again, q.Due), Signals: h.waiting(q.Steps), Cancel: h.Cancel})
+	events := history.WithSecret(h.Secret, history.Event{Begun: h.Begun.Next(q.Again, q.Due), Signals: h.UnreceivedSignals(q.Steps), Cancel: h.Cancel})
 	if len(h.Watchers) > 0 && fitsInto(MaxValue, events) { // otherwise the write could be too large, and the watchers poll
-		events = append(events, h.keepWatchers()...)
+		events = append(events, h.KeepWatchers()...)
 	}
 	return events, nil
 }
 
-// next returns the start of the following round.
-func (b *begun) next(input *value, at int64) *begun {
-	return &begun{At: at, Input: *input, Key: b.Key, Round: b.Round + 1, First: cmp.Or(b.First, &b.Input), Start: cmp.Or(b.Start, b.At)}
-}
-
-// maxWrite is the approximate size limit of an event, in bytes. A larger step or result is written on
-// its own, which every store accepts.
-const maxWrite = 64 << 10
-
 // writer stores the steps of a run. Steps of several branches share a write.
 type writer struct {
-	pending []record
+	pending []history.Record
 	// queued counts all records that were ever in pending, and stored those that are durable.
 	queued, stored int
 	// results is the value of queued after the latest outcome of a Step.
@@ -101,14 +89,14 @@ type writer struct {
 }
 
 // enqueue adds a record to the next write.
-func (x *execution) enqueue(r record) {
+func (x *execution) enqueue(r history.Record) {
 	x.mu.Lock()
 	x.addPending(r)
 	x.mu.Unlock()
 }
 
 // addPending is enqueue for callers that hold the lock.
-func (w *writer) addPending(r record) {
+func (w *writer) addPending(r history.Record) {
 	w.pending = append(w.pending, r)
 	w.queued++
 }
@@ -117,8 +105,8 @@ func (w *writer) addPending(r record) {
 func (w *writer) batch() (n, size int) {
 	for ; n < len(w.pending); n++ {
 		r := &w.pending[n]
-		next := size + r.size() + len(r.Name) + len(r.Text) + 100
-		if n > 0 && next > maxWrite {
+		next := size + r.Size() + len(r.Name) + len(r.Text) + 100
+		if n > 0 && next > history.MaxWrite {
 			break
 		}
 		size = next
@@ -130,11 +118,11 @@ func (w *writer) batch() (n, size int) {
 func (r *report) size() int {
 	switch {
 	case r.End != nil:
-		return r.End.size()
+		return r.End.Size()
 	case r.Again != nil:
-		return r.Again.size()
+		return r.Again.Size()
 	case len(r.Steps) > 0:
-		return r.Steps[0].size()
+		return r.Steps[0].Size()
 	}
 	return 0
 }
@@ -170,7 +158,7 @@ func (x *execution) tryWrite(r report) (last written, ok bool) {
 		}
 		n, size := x.batch()
 		batch := report{Steps: x.pending[:n:n]}
-		if alone && n == len(x.pending) && (n == 0 || r.size() == 0 || size+r.size() <= maxWrite) {
+		if alone && n == len(x.pending) && (n == 0 || r.size() == 0 || size+r.size() <= history.MaxWrite) {
 			batch, alone = r, false
 			batch.Steps = append(x.pending[:n:n], r.Steps...) //nolint:gocritic // pending must not change
 		}
@@ -239,11 +227,6 @@ func (x *execution) sendOnce(ctx context.Context, q report) (written, error) {
 	return m.Ask(ctx, x.a.Router, x.a.ID, q) // for sharding.DefaultTimeout
 }
 
-// stepKey returns the key of a step for other services. It is the same at each attempt, and no other step of
+// StepKey returns the key of a step for other services. It is the same at each attempt, and no other step of
 // any workflow has it.
-func (x *execution) stepKey(place string) string { return x.began.Begun.stepKey(place) }
-
-func (b *begun) stepKey(place string) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q", b.Key, b.Round, place))
-	return hex.EncodeToString(sum[:16])
-}
+func (x *execution) stepKey(place string) string { return x.began.Begun.StepKey(place) }

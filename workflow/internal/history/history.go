@@ -1,28 +1,26 @@
-package workflow
+package history
 
 import (
 	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
-	"strings"
-	"time"
-
-	"github.com/holdfast-go/holdfast/persistence"
+	"fmt"
+	"slices"
 )
 
-// This file has the stored data of a workflow. The entity stores each write of its runs as one event.
-// The names of the fields are in the journals of users, and must not change.
-
-// history is the state of a workflow's entity. Steps and Signals only grow at their end, so a run may read
+// History is the state of a workflow's entity. Steps and Signals only grow at their end, so a run may read
 // its copy while others are added.
-type history struct {
-	Begun   *begun   `json:"begun,omitempty"`
-	Steps   []record `json:"steps,omitempty"`
-	Signals []signal `json:"signals,omitempty"`
+type History struct {
+	Begun   *Begun   `json:"begun,omitempty"`
+	Steps   []Record `json:"steps,omitempty"`
+	Signals []Signal `json:"signals,omitempty"`
 	// Unreceived and UnreceivedBytes are the number and the size of the signals that no step has received.
 	Unreceived      int `json:"unreceived,omitempty"`
 	UnreceivedBytes int `json:"unreceived_bytes,omitempty"`
 	// Watchers lists the steps of other workflows that have to be woken when this one has finished.
-	Watchers []address `json:"watchers,omitempty"`
+	Watchers []Address `json:"watchers,omitempty"`
 	// Due is when a sleeping workflow wakes, in Unix milliseconds. Asleep is set if the latest event has put
 	// the workflow to sleep. Otherwise it must run regardless of Due, which may come from a wrong clock.
 	Due    int64 `json:"due,omitempty"`
@@ -32,59 +30,62 @@ type history struct {
 	Told   int `json:"told,omitempty"`
 	// Retried is when an operator last resumed the workflow.
 	Retried int64   `json:"retried,omitempty"`
-	Cancel  *cancel `json:"cancel,omitempty"`
-	Block   *block  `json:"block,omitempty"`
-	End     *end    `json:"end,omitempty"`
+	Cancel  *Cancel `json:"cancel,omitempty"`
+	Block   *Block  `json:"block,omitempty"`
+	End     *End    `json:"end,omitempty"`
 	// Note is the reason that an operator gave for the latest order.
 	Note string `json:"note,omitempty"`
-	// Secret is the random key in the first event, if Begun.Key is derived; see startEvents.
+	// Secret is the random key in the first event, if Begun.Key is derived; see WithSecret.
 	Secret string `json:"secret,omitempty"`
 }
 
-// begun is the start of a workflow's current round.
-type begun struct {
+// Begun is the start of a workflow's current round.
+type Begun struct {
 	At    int64 `json:"t"`
-	Input value `json:"in"`
-	// Key is unique; see startEvents. A workflow may have the id of an earlier one, whose history was deleted, and
-	// must not get the outcomes of its calls. The key may be followed by a tenant scope; see keyWith.
+	Input Value `json:"in"`
+	// Key is unique; see WithSecret. A workflow may have the id of an earlier one, whose history was deleted, and
+	// must not get the outcomes of its calls. The key may be followed by a tenant scope.
 	Key string `json:"key"`
 	// Round counts the restarts with Again. After a restart, First and Start are the input and time of
 	// the first round.
 	Round int    `json:"round,omitempty"`
-	First *value `json:"first,omitempty"`
+	First *Value `json:"first,omitempty"`
 	Start int64  `json:"start,omitempty"`
 	// Trace is the traceparent of the call that started the workflow, or empty if it was not traced.
 	Trace string `json:"trace,omitempty"`
 }
 
-// value is an encoded value: JSON unchanged, so that people can read it, or other bytes.
-type value struct {
+// Value is an encoded value: JSON unchanged, so that people can read it, or other bytes.
+type Value struct {
 	JSON  json.RawMessage `json:"j,omitempty"`
 	Bytes []byte          `json:"b,omitempty"`
 }
 
-func newValue(b []byte) value {
+// NewValue returns the stored form of an encoded value.
+func NewValue(b []byte) Value {
 	if len(b) == 0 {
-		return value{}
+		return Value{}
 	}
 	// Only if it stays the same: other encodings may look like JSON.
 	if text, err := json.Marshal(json.RawMessage(b)); err == nil && bytes.Equal(text, b) {
-		return value{JSON: text}
+		return Value{JSON: text}
 	}
-	return value{Bytes: b}
+	return Value{Bytes: b}
 }
 
-func (v *value) bytes() []byte {
+// Data returns the argument of NewValue.
+func (v *Value) Data() []byte {
 	if v.JSON != nil {
 		return v.JSON
 	}
 	return v.Bytes
 }
 
-func (v *value) size() int { return len(v.JSON) + len(v.Bytes) }
+// Size returns the length of Data.
+func (v *Value) Size() int { return len(v.JSON) + len(v.Bytes) }
 
-// record is the beginning or the end of a step.
-type record struct {
+// Record is the beginning or the end of a step.
+type Record struct {
 	// Place identifies the step by its branch and its number in that.
 	Place string `json:"p"`
 	// Name is omitted from the record of the outcome if the record of the start has it.
@@ -106,33 +107,35 @@ type record struct {
 	// Erasable records whether the called entity can be erased, and whether its reply has been
 	// deleted.
 	Erasable int `json:"e,omitempty"`
-	outcome
+	Outcome
 }
 
-// outcome is a value, or an error that is final.
-type outcome struct {
-	value
+// Outcome is a value, or an error that is final.
+type Outcome struct {
+	Value
 	Code string `json:"c,omitempty"`
 	Text string `json:"x,omitempty"`
 	// Signal is the number of the received signal, from 1.
 	Signal int `json:"s,omitempty"`
 }
 
-type signal struct {
+// Signal is a message to the workflow.
+type Signal struct {
 	Name  string `json:"n"`
 	At    int64  `json:"t"`
-	Value value  `json:"v"`
+	Value Value  `json:"v"`
 }
 
-type cancel struct {
+// Cancel is a request to cancel the workflow.
+type Cancel struct {
 	At     int64  `json:"t"`
 	Reason string `json:"why,omitempty"`
 	// Erase: delete the workflow after its end.
 	Erase bool `json:"erase,omitempty"`
 }
 
-// block describes why a workflow is blocked.
-type block struct {
+// Block describes why a workflow is blocked.
+type Block struct {
 	At    int64  `json:"t"`
 	Place string `json:"p,omitempty"`
 	Text  string `json:"x"`
@@ -144,39 +147,40 @@ type block struct {
 	Error    string `json:"e,omitempty"`
 }
 
-type end struct {
+// End is the result of a finished workflow.
+type End struct {
 	At int64 `json:"t"`
-	outcome
+	Outcome
 }
 
-// event is one write of a workflow.
-type event struct {
-	Begun   *begun   `json:"begun,omitempty"`
-	Steps   []record `json:"steps,omitempty"`
+// Event is one write of a workflow.
+type Event struct {
+	Begun   *Begun   `json:"begun,omitempty"`
+	Steps   []Record `json:"steps,omitempty"`
 	Due     int64    `json:"due,omitempty"`
-	Block   *block   `json:"block,omitempty"`
-	End     *end     `json:"end,omitempty"`
-	Signals []signal `json:"signals,omitempty"`
-	Cancel  *cancel  `json:"cancel,omitempty"`
+	Block   *Block   `json:"block,omitempty"`
+	End     *End     `json:"end,omitempty"`
+	Signals []Signal `json:"signals,omitempty"`
+	Cancel  *Cancel  `json:"cancel,omitempty"`
 	Retry   int64    `json:"retry,omitempty"`
 	// Note is the reason for an admin operation that has no field of its own.
 	Note string `json:"note,omitempty"`
 }
 
-// apply returns the history after an event.
-func (h history) apply(e event) history {
+// Apply returns the history after an event.
+func (h History) Apply(e Event) History {
 	if h.applyWatchers(&e) {
 		return h
 	}
 	told := len(e.Signals)
 	if e.Begun != nil {
-		h = history{Begun: e.Begun, Due: e.Begun.At, Told: h.Told, Secret: h.secretBefore(e.Begun)}
+		h = History{Begun: e.Begun, Due: e.Begun.At, Told: h.Told, Secret: h.secretBefore(e.Begun)}
 		told = 0
 	}
 	h.Signals = append(h.Signals, e.Signals...)
 	for i := range e.Signals {
 		h.Unreceived++
-		h.UnreceivedBytes += e.Signals[i].Value.size()
+		h.UnreceivedBytes += e.Signals[i].Value.Size()
 	}
 	if e.Cancel != nil {
 		h.Cancel, h.Note = e.Cancel, e.Cancel.Reason
@@ -204,57 +208,19 @@ func (h history) apply(e event) history {
 	for i := range e.Steps {
 		if n := e.Steps[i].Signal; n > 0 && n <= len(h.Signals) {
 			h.Unreceived--
-			h.UnreceivedBytes -= h.Signals[n-1].Value.size()
+			h.UnreceivedBytes -= h.Signals[n-1].Value.Size()
 		}
 	}
 	h.Block, h.End = e.Block, e.End
 	return h
 }
 
-// terminated reports whether an operator has terminated the workflow.
-func (h *history) terminated() bool { return h.End != nil && h.End.Code == codeOf(ErrTerminated) }
+// NeedsOperator reports whether only an operator can continue the workflow.
+func (h *History) NeedsOperator() bool { return h.Block != nil && !h.Block.Code }
 
-// needsOperator reports whether only an operator can continue the workflow.
-func (h *history) needsOperator() bool { return h.Block != nil && !h.Block.Code }
-
-// blockedDue is the due time of a workflow that only an operator can continue: the end of the year 9999,
-// later than any wait. So the index of the shard has the workflow, too.
-const blockedDue = 253_402_300_799_000
-
-// reminders returns one entry for the shard's index while the workflow is unfinished or has watchers.
-func (h history) reminders() []persistence.Reminder {
-	due := int64(awakeDue)
-	switch s := h.suspended(); {
-	case h.Begun == nil || h.End != nil && len(h.Watchers) == 0:
-		return nil
-	case h.End != nil:
-		due = notifyingDue
-	case h.needsOperator():
-		due = blockedDue
-	case s != nil && s.Name == retryingName:
-		due = retryingDue
-	case s != nil:
-		due = suspendedDue
-	case h.Asleep:
-		due = h.Due
-	}
-	return []persistence.Reminder{{Name: "run", Due: time.UnixMilli(due)}}
-}
-
-// These due times are in the past on every clock. They show the stage of a workflow that is not in memory.
-const (
-	// awakeDue is for a workflow that is not asleep. It is constant, so that steps need no write to the index.
-	awakeDue = 1
-	// retryingDue and suspendedDue are for a suspended workflow with and without a failing step.
-	retryingDue  = 2
-	suspendedDue = 3
-	// notifyingDue is for a finished workflow that has watchers.
-	notifyingDue = 4
-)
-
-// places returns the latest record of each step, completed from the first one.
-func (h *history) places() map[string]record {
-	m := make(map[string]record, len(h.Steps))
+// Places returns the latest record of each step, completed from the first one.
+func (h *History) Places() map[string]Record {
+	m := make(map[string]Record, len(h.Steps))
 	for _, s := range h.Steps {
 		was, ok := m[s.Place]
 		if ok && was.Open == 0 { // the first outcome counts
@@ -280,18 +246,18 @@ func (h *history) places() map[string]record {
 	return m
 }
 
-// waiting returns the signals that neither the recorded steps nor more have received.
-func (h *history) waiting(more []record) []signal {
+// UnreceivedSignals returns the signals that neither the recorded steps nor more have received.
+func (h *History) UnreceivedSignals(more []Record) []Signal {
 	if len(h.Signals) == 0 {
 		return nil
 	}
 	received := map[int]bool{}
-	for _, steps := range [][]record{h.Steps, more} {
+	for _, steps := range [][]Record{h.Steps, more} {
 		for i := range steps {
 			received[steps[i].Signal] = true
 		}
 	}
-	var out []signal
+	var out []Signal
 	for i, s := range h.Signals {
 		if !received[i+1] {
 			out = append(out, s)
@@ -300,13 +266,39 @@ func (h *history) waiting(more []record) []signal {
 	return out
 }
 
-// changePrefix is the prefix of the names of the records of Changed.
-const changePrefix = "changed "
+// Latest returns the latest record of a step.
+func (h *History) Latest(place string) Record {
+	for _, r := range slices.Backward(h.Steps) {
+		if r.Place == place {
+			return r
+		}
+	}
+	return Record{}
+}
 
-func (r *record) isChange() bool { return strings.HasPrefix(r.Name, changePrefix) }
+// Next returns the start of the following round.
+func (b *Begun) Next(input *Value, at int64) *Begun {
+	return &Begun{At: at, Input: *input, Key: b.Key, Round: b.Round + 1, First: cmp.Or(b.First, &b.Input), Start: cmp.Or(b.Start, b.At)}
+}
 
-// sideSuffix marks the place of a record that is not a step, such as the result of a child or a deadline.
-// Its name starts with changePrefix, so that older releases skip it.
-const sideSuffix = "="
+// StepKey returns a key that no other step of any workflow has.
+func (b *Begun) StepKey(place string) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q", b.Key, b.Round, place))
+	return hex.EncodeToString(sum[:16])
+}
 
-func (r *record) isSide() bool { return strings.HasSuffix(r.Place, sideSuffix) }
+// WithSecret returns the first events of a new history. The secret is empty if the workflow's key is random.
+func WithSecret(secret string, start Event) []Event {
+	if secret == "" {
+		return []Event{start}
+	}
+	return []Event{{Begun: &Begun{At: start.Begun.At, Key: secret}}, start}
+}
+
+// secretBefore returns the secret of a workflow whose history continues with the start event next.
+func (h *History) secretBefore(next *Begun) string {
+	if h.Begun != nil && h.Begun.Key != next.Key {
+		return h.Begun.Key
+	}
+	return h.Secret
+}

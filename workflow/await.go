@@ -90,7 +90,7 @@ func (w *Run) await(ctx context.Context, r *history.Record, resumed *contender, 
 		x.flushSoon()
 	}
 	x.endActive(r.Place)
-	if x.early && x.order == nil && len(x.b.permits) == cap(x.b.permits) && x.b.resumer.rule().overShare {
+	if x.early && x.order == nil && len(x.b.permits) == cap(x.b.permits) && x.b.suspensionRule().OverShare {
 		x.write(report{}) // the workflow waits for its turn outside of memory
 		x.mu.Lock()
 		x.recall = true
@@ -166,7 +166,7 @@ const longestChildPoll = time.Hour
 // ctx must be canceled after user is done, and after Cancel if cancelable is set.
 func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, cancelable bool) (progress, error) {
 	x := w.x
-	for patience, rested := keepFor, d.resumed || x.b.resumer.strict() != nil; ; patience = maxPatience {
+	for patience, rested := keepFor, d.resumed || x.b.strict() != nil; ; patience = maxPatience {
 		if !rested {
 			attempt, cancel := context.WithTimeout(ctx, patience)
 			v, err := other.wait(attempt, x.a.Router, other.id)
@@ -188,7 +188,7 @@ func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, 
 		}
 		x.unfinished(d)
 		// After an error, only a call to wait shows whether the workflow has finished.
-		rested = reply.Wakes || x.b.resumer.rule().tight && (err == nil || !rested && sharding.CodeOf(err) == sharding.UnknownMethod)
+		rested = reply.Wakes || x.b.suspensionRule().Tight && (err == nil || !rested && sharding.CodeOf(err) == sharding.UnknownMethod)
 		if rested && !w.rest(user, &respite{step: d, lasts: w.pollAfter(longestChildPoll), cancelable: cancelable, retried: x.lastRetried()}) {
 			<-ctx.Done()
 			return progress{}, ctx.Err()

@@ -2,25 +2,26 @@ package workflow
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow/internal/history"
+	"github.com/holdfast-go/holdfast/workflow/internal/limit"
 )
 
 // Limits of each key of a [Limit].
 const (
 	// MaxSlots is the maximum number of slots.
-	MaxSlots = 10_000
+	MaxSlots = limit.MaxSlots // 10,000
 	// MaxQueue is the maximum number of steps that wait for a slot in order.
-	MaxQueue = 1000
+	MaxQueue = limit.MaxQueue // 1,000
 )
 
 // ErrQueueFull is reported by [Status] and Events.Failed for a Step that cannot join the queue of a
 // [Limit], because [MaxQueue] steps are waiting. The Step tries again when there is room.
-var ErrQueueFull = sharding.Reject("workflow-queue-full")
+var ErrQueueFull = limit.ErrQueueFull
 
 // A Limit restricts how many attempts of Steps run concurrently for each key, in the whole cluster. Add
 // it to Config.Entities on every node. Steps of different workflow types can share a Limit.
@@ -33,40 +34,20 @@ var ErrQueueFull = sharding.Reject("workflow-queue-full")
 //
 // Steps get their slots in the order of their arrival, and keep their place if their workflow moves.
 type Limit struct {
-	entity *persistence.Type[slots, slots]
-	size   func(key string) int
-
-	take, renew, free sharding.Method[slotRequest, bool]
-	sleep             sharding.Method[sleepRequest, bool]
-	look              sharding.Method[struct{}, slots]
-	store             sharding.Method[slots, struct{}]
-	resize            sharding.Method[int, struct{}]
+	keys *limit.Type
 }
 
 // NewLimit returns a Limit. The name identifies it among the entity types. size returns the number of
 // slots of a key, of which at most [MaxSlots] are used. It is called often, and must not block. While
 // a key has no slots, its steps wait.
 func NewLimit(name string, size func(key string) int) *Limit {
-	l := &Limit{entity: persistence.NewState[slots](name), size: size}
-	l.entity.Mailbox = MaxSlots + 2*MaxQueue // they all call when the entity has moved
-	l.entity.CleanRejections = true
-	done := func(persistence.Result[slots]) bool { return true }
-	l.take = persistence.HandlePure(l.entity, "take", handledByKeeper, done)
-	l.free = persistence.HandlePure(l.entity, "free", handledByKeeper, done)
-	l.renew = persistence.Query(l.entity, "renew", func(slots, slotRequest) (bool, error) {
-		return false, errors.New("workflow: this query must be handled by the keeper")
-	})
-	l.sleep = persistence.Query(l.entity, "sleep", func(slots, sleepRequest) (bool, error) {
-		return false, errors.New("workflow: this query must be handled by the keeper")
-	})
-	l.look = persistence.Query(l.entity, "look", func(s slots, _ struct{}) (slots, error) { return s, nil })
-	none := func(slots) struct{} { return struct{}{} }
-	l.store = persistence.Handle(l.entity, "store", func(_, next slots) ([]slots, error) { return []slots{next}, nil }, none)
-	l.resize = persistence.Handle(l.entity, "resize", func(s slots, size int) ([]slots, error) {
-		s.Size = &size
-		return []slots{s}, nil
-	}, none)
-	return l
+	return &Limit{limit.New(limit.Config{
+		Name: name, Size: size,
+		CanWake: func(step history.Address, r sharding.Router) bool { return wakeMethodOf(step, r) != nil },
+		Wake: func(ctx context.Context, step history.Address, r sharding.Router) (gone bool) {
+			return sendWakeup(ctx, step, r, wakeRunning) == wakeDone
+		},
+	})}
 }
 
 // For returns an option with which each attempt of a Step first waits for a slot of key. The wait does not
@@ -83,41 +64,19 @@ func (l *Limit) For(key string) Option { return Option{limit: l, key: key} }
 // keys that it could call.
 func (l *Limit) SetSize(ctx context.Context, r sharding.Router, key string, size int) error {
 	if size < 0 || size > MaxSlots {
-		return &sharding.Error{Code: sharding.Malformed, Type: l.entity.Name(), ID: key, Err: fmt.Errorf("the size must be 0 to %d; got %d", MaxSlots, size)}
+		return &sharding.Error{Code: sharding.Malformed, Type: l.keys.Name(), ID: key, Err: fmt.Errorf("the size must be 0 to %d; got %d", MaxSlots, size)}
 	}
-	_, err := l.resize.Ask(ctx, r, key, size)
+	_, err := l.keys.Resize.Ask(ctx, r, key, size)
 	return err
 }
 
 // Definition implements sharding.Entity.
-func (l *Limit) Definition() *sharding.Definition { return l.checked(l.entity.Definition()) }
+func (l *Limit) Definition() *sharding.Definition { return l.keys.Definition() }
 
 // CallDefinition implements sharding.Caller.
-func (l *Limit) CallDefinition() *sharding.Definition { return l.checked(l.entity.CallDefinition()) }
-
-func (l *Limit) checked(of *sharding.Definition) *sharding.Definition {
-	d := *of
-	if l.size == nil {
-		d.Err = errors.Join(d.Err, errors.New("the size function of a Limit is required"))
-	}
-	return &d
-}
+func (l *Limit) CallDefinition() *sharding.Definition { return l.keys.CallDefinition() }
 
 // BindStore implements persistence.Bindable.
 func (l *Limit) BindStore(store journal.Journal, o persistence.BindOptions) sharding.Entity {
-	d := l.checked(l.entity.BindStore(store, o).Definition())
-	stored, background := d.New, d.Background
-	life, endLife := context.WithCancel(context.Background())
-	d.Background = func(ctx context.Context, node sharding.Local) {
-		defer endLife()
-		background(ctx, node)
-	}
-	d.New = func() sharding.Behavior { return &keeper{limit: l, defs: d.Methods, entity: stored(), life: life} }
-	return boundLimit{d}
+	return l.keys.BindStore(store, o)
 }
-
-// boundLimit is a Limit on one node.
-type boundLimit struct{ d *sharding.Definition }
-
-// Definition implements sharding.Entity.
-func (l boundLimit) Definition() *sharding.Definition { return l.d }

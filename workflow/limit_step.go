@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow/internal/history"
+	"github.com/holdfast-go/holdfast/workflow/internal/limit"
 )
 
 const (
@@ -18,6 +19,9 @@ const (
 	// older node would run the step without a slot. The suffix makes it block the workflow instead, because
 	// the history does not match its code; see docs/reference/formats.md.
 	limitedSuffix = " [has a workflow.Limit]"
+	// slotLease is how long an attempt may run after its last renewal. It leaves a canceled attempt time to return.
+	slotLease  = limit.ExpireAfter - abandonAfter
+	renewEvery = 3 * time.Second
 	// slotTimeout limits a call whose reply is not deferred.
 	slotTimeout = 2 * time.Second
 	// ticketLen keeps the stored queue small. It is 64 bits of the step's key.
@@ -28,13 +32,13 @@ var errSlotLost = errors.New("the slot of the step's limit could not be renewed"
 
 // slotClient sends the calls of one attempt to the entity of a key.
 type slotClient struct {
-	limit   *Limit
+	limit   *limit.Type
 	router  sharding.Router
 	key     string
-	request slotRequest
+	request limit.Request
 }
 
-func (c *slotClient) ask(ctx context.Context, m sharding.Method[slotRequest, bool], timeout time.Duration) (bool, error) {
+func (c *slotClient) ask(ctx context.Context, m sharding.Method[limit.Request, bool], timeout time.Duration) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return m.Ask(ctx, c.router, c.key, c.request)
@@ -44,7 +48,7 @@ func (c *slotClient) ask(ctx context.Context, m sharding.Method[slotRequest, boo
 // ctx is done, the workflow is canceled or the step has an outcome first.
 func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held bool) {
 	w, x, r := s.w, s.w.x, s.r
-	c := &slotClient{s.options.limit, x.a.Router, s.options.key, slotRequest{Ticket: x.stepKey(r.Place)[:ticketLen], Token: a.token}}
+	c := &slotClient{s.options.limit.keys, x.a.Router, s.options.key, limit.Request{Ticket: x.stepKey(r.Place)[:ticketLen], Token: a.token}}
 	if c.request.Since = x.b.now().UnixMicro(); s.marked && s.tries.N == 0 { // an earlier run has joined the queue
 		c.request.Since, c.request.Returns = millis(r.At).UnixMicro(), true
 	}
@@ -69,13 +73,13 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 		go c.free(life) // a call without a reply may have taken a slot
 	}()
 	w.release()
-	status := fmt.Sprintf("waits for a slot of %s/%s", c.limit.entity.Name(), c.key)
+	status := fmt.Sprintf("waits for a slot of %s/%s", c.limit.Name(), c.key)
 	x.describe(s.active, status)
 	retry, backoff := wait.Backoff{Min: callPause, Max: time.Second, Jitter: 0.5}, wait.Backoff{Min: time.Second, Max: lastPause, Jitter: 0.5}
 	began, saved := time.Now(), false
 	for waiting.Err() == nil && ctx.Err() == nil && (a.shielded || x.cancelled.Err() == nil) {
 		sent := time.Now()
-		granted, err := c.ask(waiting, c.limit.take, takeFor+slotTimeout)
+		granted, err := c.ask(waiting, c.limit.Take, limit.TakeFor+slotTimeout)
 		code := sharding.CodeOf(err)
 		switch {
 		case granted:
@@ -91,12 +95,12 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 			x.block(&history.Block{Place: r.Place, Code: true, Text: fmt.Sprintf("%q cannot get a slot: %v", r.Name, err)})
 		}
 		s.markWaiting()
-		if !saved && s.last != nil && time.Since(began) >= takeFor {
+		if !saved && s.last != nil && time.Since(began) >= limit.TakeFor {
 			saved = true
 			s.store() // keeps tries.Spent in case of a crash
 		}
 		var sleeps time.Duration
-		if rule := x.b.resumer.rule(); errors.Is(err, ErrQueueFull) || err == nil && rule.tight && (rule.forced || s.active.resumed || time.Since(began) >= takeFor) {
+		if rule := x.b.suspensionRule(); errors.Is(err, ErrQueueFull) || err == nil && rule.Tight && (rule.Forced || s.active.resumed || time.Since(began) >= limit.TakeFor) {
 			sleeps = s.sleep(waiting, c)
 		}
 		switch {
@@ -126,10 +130,10 @@ func (s *stepRun) sleep(ctx context.Context, c *slotClient) time.Duration {
 	if s.forced { // a suspension would reset it
 		return 0
 	}
-	q := sleepRequest{Step: s.w.x.addressOf(s.r.Place), For: s.w.pollAfter(longestSlotPoll)}
+	q := limit.SleepRequest{Step: s.w.x.addressOf(s.r.Place), For: s.w.pollAfter(limit.LongestPoll)}
 	ctx, cancel := context.WithTimeout(ctx, slotTimeout)
 	defer cancel()
-	if wakes, _ := c.limit.sleep.Ask(ctx, c.router, c.key, q); !wakes {
+	if wakes, _ := c.limit.Sleep.Ask(ctx, c.router, c.key, q); !wakes {
 		return 0
 	}
 	return q.For
@@ -178,7 +182,7 @@ func (c *slotClient) hold(life context.Context, a *attempt, granted time.Time, t
 		if a.ctx.Err() == nil {
 			a.cancel(errSlotLost)
 			a.x.b.log.WarnContext(life, "step of a workflow has lost its slot and is canceled", slog.String("entity_type", a.x.b.name), slog.String("entity_id", a.x.a.ID),
-				slog.String("step", a.step.Name), slog.String("limit", c.limit.entity.Name()))
+				slog.String("step", a.step.Name), slog.String("limit", c.limit.Name()))
 		}
 	}
 	lease := time.AfterFunc(slotLease-time.Since(granted), lose)
@@ -194,9 +198,9 @@ func (c *slotClient) hold(life context.Context, a *attempt, granted time.Time, t
 			return
 		}
 		sent := time.Now()
-		held, err := c.ask(life, c.limit.renew, slotTimeout)
+		held, err := c.ask(life, c.limit.Renew, slotTimeout)
 		switch {
-		case err != nil && awaitsStore(life, c.router, c.limit.entity.Name(), c.key, err):
+		case err != nil && awaitsStore(life, c.router, c.limit.Name(), c.key, err):
 			lease.Reset(slotLease - time.Since(sent))
 			next.Reset(renewEvery)
 		case err != nil:
@@ -213,10 +217,10 @@ func (c *slotClient) hold(life context.Context, a *attempt, granted time.Time, t
 
 // free gives up the slot and the place in the queue. It stops trying when they have expired.
 func (c *slotClient) free(life context.Context) {
-	ctx, cancel := context.WithTimeout(life, slotFor)
+	ctx, cancel := context.WithTimeout(life, limit.ExpireAfter)
 	defer cancel()
 	for retry := (wait.Backoff{Min: callPause, Max: time.Second, Jitter: 0.5}); ; {
-		_, err := c.ask(ctx, c.limit.free, slotTimeout)
+		_, err := c.ask(ctx, c.limit.Free, slotTimeout)
 		code := sharding.CodeOf(err)
 		if err == nil || code == sharding.Rejected || code == sharding.UnknownType || code == sharding.Malformed || !wait.Sleep(ctx, retry.Next()) {
 			return

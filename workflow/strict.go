@@ -15,22 +15,22 @@ import (
 // cannot restore: Go timers, and timeouts that no step has used yet. It relies on the kits' virtual time.
 
 // strict returns the function that fails a test with StrictWaits, or nil.
-func (q *resumer) strict() func(problem error) {
-	if report := q.policy.StrictWaits.Load(); report != nil {
+func (b *bound) strict() func(problem error) {
+	if report := b.policy.StrictWaits.Load(); report != nil {
 		return *report
 	}
 	return nil
 }
 
 func (x *execution) failStrictly(place, problem string) {
-	x.b.resumer.strict()(fmt.Errorf("StrictWaits: workflow %s/%s, step %s: %s", x.b.name, x.a.ID, place, problem))
+	x.b.strict()(fmt.Errorf("StrictWaits: workflow %s/%s, step %s: %s", x.b.name, x.a.ID, place, problem))
 }
 
 // awaitGoTimers keeps a suspended run alive if it waits with a context that the function can cancel. All of its
 // goroutines are blocked, so only something outside the history can cancel that context. It returns when one of
 // these waits has finished in a later run.
 func (x *execution) awaitGoTimers() {
-	if x.b.resumer.strict() == nil {
+	if x.b.strict() == nil {
 		return
 	}
 	kept, release := context.WithCancel(x.b.life)
@@ -70,14 +70,14 @@ func fraction(t time.Time) time.Duration { return time.Duration(t.Nanosecond()) 
 
 // markReplayTime delays the replay of a strict test until the next replayMark.
 func (x *execution) markReplayTime() {
-	if x.b.resumer.strict() != nil && len(x.known) > 0 {
+	if x.b.strict() != nil && len(x.known) > 0 {
 		wait.Sleep(x.steps, (replayMark-fraction(time.Now())+time.Millisecond)%time.Millisecond)
 	}
 }
 
 // leaveStrictly is called when a step returns. It does nothing outside of a strict test.
 func (x *execution) leaveStrictly(r *history.Record) {
-	if x.b.resumer.strict() == nil || x.steps.Err() != nil || strings.HasPrefix(r.Name, branchPrefix) {
+	if x.b.strict() == nil || x.steps.Err() != nil || strings.HasPrefix(r.Name, branchPrefix) {
 		return
 	}
 	if earlier, ok := x.known[r.Place]; ok && earlier.Open == 0 {
@@ -95,7 +95,7 @@ func (x *execution) leaveStrictly(r *history.Record) {
 // checkNewDeadline fails a strict test if a deadline that is used for the first time was created by a replay, and
 // the function has waited since then.
 func (x *execution) checkNewDeadline(place string, deadline time.Time) {
-	if x.b.resumer.strict() != nil && fraction(deadline) == replayMark && fraction(time.Now()) != replayMark {
+	if x.b.strict() != nil && fraction(deadline) == replayMark && fraction(time.Now()) != replayMark {
 		x.failStrictly(place, "the context has a timeout that a replay has restarted, because no step had used it before an earlier wait; use context.WithDeadline(ctx, w.Now().Add(d))")
 	}
 }

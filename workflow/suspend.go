@@ -14,7 +14,7 @@ import (
 
 // A run stops when all its goroutines wait. If they wait only for timers and signals, the workflow sleeps, and
 // its reminder starts the next run. If one waits for a retry, a child, a slot or a condition, the run stops only
-// to save memory (suspend_rule.go), and the workflow is then suspended:
+// to save memory (resume.Rule), and the workflow is then suspended:
 //
 //	rest ──> endIfIdle ──> suspension record ──┬─ its time has come (resume.go) ─┬─> next run
 //	                                           └─ a wakeup arrives (wake.go) ────┘
@@ -114,7 +114,7 @@ func (w *Run) rest(ctx context.Context, p *respite) bool {
 	p.end, p.due = end, due
 	var reconsider <-chan time.Time
 	for x.steps.Err() == nil {
-		_, pressure := x.b.resumer.memory.Watch()
+		_, pressure := x.b.pressure.Watch()
 		x.mu.Lock()
 		if d.bell == nil {
 			d.bell = wait.NewBell()
@@ -137,7 +137,7 @@ func (w *Run) rest(ctx context.Context, p *respite) bool {
 		case <-d.bell:
 		case <-changes:
 		case <-pressure:
-			reconsider = time.After(x.b.resumer.spread())
+			reconsider = time.After(x.b.resumer.Spread())
 		case <-reconsider:
 			reconsider = nil
 		case <-ctx.Done():
@@ -160,10 +160,10 @@ func (x *execution) keep() {
 // endIfIdle. x.mu must be held.
 func (x *execution) kept() bool {
 	d := keepFor + keepPerStep*time.Duration(len(x.known)+x.newSteps) + keepPerWait*time.Duration(len(x.parked)-1)
-	if x.b.resumer.short() {
+	if x.b.resumer.Short() {
 		d = inMemory
 	}
-	if x.keptAt.IsZero() || x.b.resumer.strict() != nil || time.Since(x.keptAt) >= d || x.b.resumer.memory.Pressure() == admission.Rejecting {
+	if x.keptAt.IsZero() || x.b.strict() != nil || time.Since(x.keptAt) >= d || x.b.pressure.Pressure() == admission.Rejecting {
 		return false
 	}
 	if x.keepTimer != nil {
@@ -208,14 +208,14 @@ func (x *execution) beginStop() (q report, ok bool) {
 	if x.active > 0 || x.stopping != nil || x.steps.Err() != nil || x.kept() {
 		return q, false
 	}
-	now, rule, shortest := x.b.now().UnixMilli(), x.b.resumer.rule(), inMemory.Milliseconds()
-	if rule.forced {
+	now, rule, shortest := x.b.now().UnixMilli(), x.b.suspensionRule(), inMemory.Milliseconds()
+	if rule.Forced {
 		shortest = 0
 	}
 	q.Due, q.Told = never, math.MaxInt
 	var respites []*respite
 	for _, p := range x.parked {
-		if p.ctx.Err() != nil || p.respite == nil && p.until-now <= shortest || p.respite != nil && (p.respite.step.woken || !rule.suspends(p.respite)) {
+		if p.ctx.Err() != nil || p.respite == nil && p.until-now <= shortest || p.respite != nil && (p.respite.step.woken || !suspends(rule, p.respite)) {
 			return q, false
 		}
 		if r := p.respite; r != nil {

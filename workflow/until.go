@@ -140,7 +140,7 @@ func (w *Run) conditionPoll(missing bool) time.Duration {
 	if missing {
 		shortest = time.Second
 	}
-	if w.x.b.resumer.rule().tight { // each poll costs a replay
+	if w.x.b.suspensionRule().Tight { // each poll costs a replay
 		longest = longestConditionPoll
 	}
 	return wait.Jitter(max(min(w.x.b.now().Sub(w.Now())/10, longest), shortest), 0.25)
@@ -168,7 +168,7 @@ func (x *execution) subscribe(place string) *subscription {
 	s := &subscription{x: x, place: place}
 	s.watcher = watch.NewNotifying(s.notify)
 	step, life, router := x.addressOf(place), x.b.life, x.a.Router
-	s.wake = func() { sendWakeup(step, life, router, wakeRunning) }
+	s.wake = func() { sendWakeup(life, step, router, wakeRunning) }
 	return s
 }
 
@@ -188,7 +188,7 @@ func (s *subscription) notify() {
 	defer s.mu.Unlock()
 	switch s.changed = true; {
 	case s.x != nil:
-		if s.x.wake(s.place) == wakeMissed && s.x.b.resumer.strict() != nil { // awaitGoTimers may delay the call of leave
+		if s.x.wake(s.place) == wakeMissed && s.x.b.strict() != nil { // awaitGoTimers may delay the call of leave
 			go s.wake()
 		}
 	case s.expiry != nil && s.expiry.Stop():

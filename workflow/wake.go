@@ -60,7 +60,7 @@ func wakeMethodOf(a history.Address, r sharding.Router) *sharding.MethodDef {
 }
 
 // sendWakeup sends wakeups until the reply is at least want, or wakeFor has passed. It returns the best reply.
-func sendWakeup(a history.Address, ctx context.Context, r sharding.Router, want wakeState) (best wakeState) {
+func sendWakeup(ctx context.Context, a history.Address, r sharding.Router, want wakeState) (best wakeState) {
 	m := wakeMethodOf(a, r)
 	if m == nil {
 		return wakeUnsupported

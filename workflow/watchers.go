@@ -72,7 +72,7 @@ func (r *runner) notify(h *history.History) {
 		defer r.notifying.Store(false)
 		var failed atomic.Bool
 		each(len(watchers), func(i int) {
-			if state := sendWakeup(watchers[i], b.life, r.a.Router, wakeDone); state < wakeDone && (state != wakeMissed || !overdue) {
+			if state := sendWakeup(b.life, watchers[i], r.a.Router, wakeDone); state < wakeDone && (state != wakeMissed || !overdue) {
 				failed.Store(true)
 			}
 		})

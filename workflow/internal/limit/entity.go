@@ -1,9 +1,8 @@
-package workflow
+package limit
 
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
@@ -11,95 +10,20 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Each key of a Limit is an entity that stores the holders of its slots and the queue of waiting steps.
-//
-//	step ──take──> queue ──> slot <──renew, free── attempt
-//	  ▲              │
-//	  └── the deferred reply arrives when it is the step's turn
-//
-// Renewals are not stored. The entity removes a holder or a waiting step after slotFor without a call from
-// it, and counts that time from its own start. An attempt is canceled slotLease after it sent the last call
-// that succeeded. That timer starts earlier and is shorter, so the limit does not depend on clocks that agree.
-//
-// Only the head of the queue is written, so the cost of a write does not depend on the length of the queue. The
-// rest is written when the entity stops. After a crash, those steps return and are sorted by their arrival time.
-
 const (
-	slotFor = 30 * time.Second
-	// slotLease leaves a canceled attempt time to return.
-	slotLease  = slotFor - abandonAfter
-	renewEvery = 3 * time.Second
-	// takeFor is how long the reply to a waiting step is deferred. The step then calls again, which keeps
+	// ExpireAfter is how long a holder or a waiting step may be silent.
+	ExpireAfter = 30 * time.Second
+	// TakeFor is how long the reply to a waiting step is deferred. The step then calls again, which keeps
 	// its place.
-	takeFor = 10 * time.Second
+	TakeFor = 10 * time.Second
 )
 
 // storedQueue is the number of waiting steps in each write.
 const storedQueue = 32
 
-// slots is the state of a key. without and take modify its slices.
-type slots struct {
-	// Held has the tokens of the attempts that hold a slot.
-	Held []string `json:"held,omitempty"`
-	// Queue has the tickets of the waiting steps, in the order of their arrival.
-	Queue []string `json:"queue,omitempty"`
-	// Size is set by SetSize.
-	Size *int `json:"size,omitempty"`
-}
-
-// slotRequest identifies a step and its next attempt. The ticket stays the same when the workflow moves.
-type slotRequest struct {
-	Ticket string `json:"ticket,omitempty"`
-	Token  string `json:"token,omitempty"`
-	// Queued is set once the step knows that it must wait. Only then is the reply deferred.
-	Queued bool `json:"queued,omitempty"`
-	// Since is when the step started to wait, in Unix microseconds. Returns is set if it has asked before.
-	Since   int64 `json:"since,omitempty"`
-	Returns bool  `json:"returns,omitempty"`
-}
-
-// without returns s without the holders and the waiting steps for which gone returns true.
-func (s slots) without(gone func(id string) bool) slots {
-	s.Held, s.Queue = slices.DeleteFunc(s.Held, gone), slices.DeleteFunc(s.Queue, gone)
-	return s
-}
-
-// due returns the tickets for which a slot is free.
-func (s slots) due(size int) []string {
-	return s.Queue[:min(max(size-len(s.Held), 0), len(s.Queue))]
-}
-
-// take returns the state after a step has asked for a slot, and whether it holds one. A step that is not in the
-// queue joins it at the given index.
-func (s slots) take(q slotRequest, size, at int) (next slots, held bool, err error) {
-	if slices.Contains(s.Held, q.Token) { // the first reply was lost
-		return s, true, nil
-	}
-	if !slices.Contains(s.Queue, q.Ticket) {
-		if len(s.Queue) >= max(MaxQueue, size-len(s.Held)) {
-			return s, false, ErrQueueFull
-		}
-		s.Queue = slices.Insert(s.Queue, at, q.Ticket)
-	}
-	i := slices.Index(s.due(size), q.Ticket)
-	if i >= 0 {
-		s.Held, s.Queue = append(s.Held, q.Token), slices.Delete(s.Queue, i, i+1)
-	}
-	return s, i >= 0, nil
-}
-
-// copyTo returns a copy of s that reuses the memory of buffer.
-func (s slots) copyTo(buffer slots) slots {
-	return slots{Held: append(buffer.Held[:0], s.Held...), Queue: append(buffer.Queue[:0], s.Queue...), Size: s.Size}
-}
-
-func (s slots) equal(other slots) bool {
-	return slices.Equal(s.Held, other.Held) && slices.Equal(s.Queue, other.Queue)
-}
-
-// keeper is the entity of one key. Its methods are called by one goroutine at a time.
-type keeper struct {
-	limit  *Limit
+// limitEntity is the entity of one key. Its methods are called by one goroutine at a time.
+type limitEntity struct {
+	limit  *Type
 	defs   map[string]*sharding.MethodDef
 	entity sharding.Behavior
 	id     string
@@ -123,14 +47,14 @@ type keeper struct {
 // lease is the time of the last call of a holder or a waiting step. For a sleeper, it is the time of its next call.
 type lease struct {
 	seen time.Time
-	// since is slotRequest.Since, or 0 if the step was in the stored queue.
+	// since is Request.Since, or 0 if the step was in the stored queue.
 	since int64
-	// version is the latest value of keeper.version at which the state had the ID.
+	// version is the latest value of limitEntity.version at which the state had the ID.
 	version int
 }
 
 // Start implements sharding.Behavior.
-func (k *keeper) Start(ctx context.Context, a *sharding.Activation) error {
+func (k *limitEntity) Start(ctx context.Context, a *sharding.Activation) error {
 	k.id, k.valid, k.router, k.leases, k.waiting = a.ID, a.Valid, a.Router, map[string]*lease{}, map[string]func(){}
 	ctx = accepted(ctx)
 	if err := k.entity.Start(ctx, a); err != nil {
@@ -147,7 +71,7 @@ func accepted(ctx context.Context) context.Context {
 }
 
 // load reads the stored state.
-func (k *keeper) load(ctx context.Context) error {
+func (k *limitEntity) load(ctx context.Context) error {
 	v, err := k.entity.Handle(ctx, &sharding.Call{Method: k.defs[k.limit.look.Name()], Request: struct{}{}})
 	if k.sound = err == nil; err != nil {
 		return err
@@ -161,7 +85,7 @@ func (k *keeper) load(ctx context.Context) error {
 }
 
 // set changes the state in memory, and adjusts the leases to it.
-func (k *keeper) set(next slots) {
+func (k *limitEntity) set(next slots) {
 	if next.equal(k.state) {
 		return
 	}
@@ -185,7 +109,7 @@ func (k *keeper) set(next slots) {
 }
 
 // pass has the entity handle a call that may change the state.
-func (k *keeper) pass(ctx context.Context, c *sharding.Call) (any, error) {
+func (k *limitEntity) pass(ctx context.Context, c *sharding.Call) (any, error) {
 	k.sound = false
 	reply, err := k.entity.Handle(ctx, c)
 	if errors.Is(err, sharding.ErrStop) {
@@ -198,7 +122,7 @@ func (k *keeper) pass(ctx context.Context, c *sharding.Call) (any, error) {
 }
 
 // store makes next the state. It first writes the holders and up to n waiting steps, if they have changed.
-func (k *keeper) store(ctx context.Context, next slots, n int) error {
+func (k *limitEntity) store(ctx context.Context, next slots, n int) error {
 	head := next
 	if head.Queue = next.Queue[:min(n, len(next.Queue))]; !head.equal(k.stored) {
 		head, k.sound = head.copyTo(slots{}), false
@@ -213,9 +137,9 @@ func (k *keeper) store(ctx context.Context, next slots, n int) error {
 }
 
 // alive returns a copy of the state without the holders and the waiting steps that have been silent for too long.
-func (k *keeper) alive() slots {
+func (k *limitEntity) alive() slots {
 	now := time.Now()
-	if k.draft = k.state.copyTo(k.draft); now.Sub(k.oldest) < slotFor {
+	if k.draft = k.state.copyTo(k.draft); now.Sub(k.oldest) < ExpireAfter {
 		return k.draft
 	}
 	k.oldest = now
@@ -224,12 +148,12 @@ func (k *keeper) alive() slots {
 		if seen.Before(k.oldest) { // including an expired lease, because its removal may fail
 			k.oldest = seen
 		}
-		return now.Sub(seen) >= slotFor
+		return now.Sub(seen) >= ExpireAfter
 	})
 }
 
 // touch records a call, and reports whether id is in the state.
-func (k *keeper) touch(id string) bool {
+func (k *limitEntity) touch(id string) bool {
 	l := k.leases[id]
 	if l != nil {
 		l.seen = time.Now()
@@ -238,30 +162,30 @@ func (k *keeper) touch(id string) bool {
 }
 
 // Busy implements sharding.Busy. An eviction would restart the leases and lose the sleepers.
-func (k *keeper) Busy() bool {
+func (k *limitEntity) Busy() bool {
 	alive := k.alive()
 	return len(alive.Held)+len(alive.Queue) > 0 || k.sleepers.any()
 }
 
-func (k *keeper) size() int {
+func (k *limitEntity) size() int {
 	if k.state.Size != nil {
 		return *k.state.Size
 	}
-	return min(k.limit.size(k.id), MaxSlots)
+	return min(k.limit.cfg.Size(k.id), MaxSlots)
 }
 
 // Handle implements sharding.Behavior.
-func (k *keeper) Handle(ctx context.Context, c *sharding.Call) (reply any, err error) {
-	q, _ := c.Request.(slotRequest)
+func (k *limitEntity) Handle(ctx context.Context, c *sharding.Call) (reply any, err error) {
+	q, _ := c.Request.(Request)
 	switch c.Method.Name {
-	case k.limit.renew.Name():
+	case k.limit.Renew.Name():
 		return k.touch(q.Token), nil
-	case k.limit.take.Name():
+	case k.limit.Take.Name():
 		reply, err = k.take(ctx, q)
-	case k.limit.sleep.Name():
-		step, _ := c.Request.(sleepRequest)
+	case k.limit.Sleep.Name():
+		step, _ := c.Request.(SleepRequest)
 		reply = k.sleep(step)
-	case k.limit.free.Name():
+	case k.limit.Free.Name():
 		k.sleepers.remove(q.Ticket)
 		reply, err = true, k.store(ctx, k.alive().without(func(id string) bool { return id == q.Ticket || id == q.Token }), storedQueue)
 	default:
@@ -277,7 +201,7 @@ func (k *keeper) Handle(ctx context.Context, c *sharding.Call) (reply any, err e
 }
 
 // take replies true if the step has a slot. Otherwise it replies false when the step should call again.
-func (k *keeper) take(ctx context.Context, q slotRequest) (any, error) {
+func (k *limitEntity) take(ctx context.Context, q Request) (any, error) {
 	known := k.touch(q.Ticket)
 	k.touch(q.Token)
 	alive := k.alive()
@@ -300,7 +224,7 @@ func (k *keeper) take(ctx context.Context, q slotRequest) (any, error) {
 	if held || full != nil || !q.Queued {
 		return held, full
 	}
-	patience := min(takeFor, slotFor-time.Since(k.oldest)) // the next call removes what has expired by then
+	patience := min(TakeFor, ExpireAfter-time.Since(k.oldest)) // the next call removes what has expired by then
 	return nil, sharding.Later(func(answer func(any, error)) {
 		timer := time.AfterFunc(patience, func() { answer(false, nil) })
 		k.waiting[q.Ticket] = func() { timer.Stop(); answer(false, nil) }
@@ -308,7 +232,7 @@ func (k *keeper) take(ctx context.Context, q slotRequest) (any, error) {
 }
 
 // wake sends the deferred reply or a wakeup to a step.
-func (k *keeper) wake(ticket string) {
+func (k *limitEntity) wake(ticket string) {
 	k.wakeSleeper(ticket)
 	if reply := k.waiting[ticket]; reply != nil {
 		delete(k.waiting, ticket)
@@ -317,7 +241,7 @@ func (k *keeper) wake(ticket string) {
 }
 
 // Stop implements sharding.Behavior. It removes expired holders, whose time would otherwise start again.
-func (k *keeper) Stop(ctx context.Context) {
+func (k *limitEntity) Stop(ctx context.Context) {
 	if k.sound && ctx.Err() == nil && k.valid() {
 		_ = k.store(ctx, k.alive(), MaxQueue) // otherwise they expire after the next start
 	}
@@ -325,7 +249,7 @@ func (k *keeper) Stop(ctx context.Context) {
 	k.entity.Stop(ctx)
 }
 
-// handledByKeeper is the handler of the methods that never reach the stored entity.
-func handledByKeeper(persistence.Result[slots], slotRequest) ([]slots, error) {
-	return nil, errors.New("workflow: this command must be handled by the keeper")
+// handledByEntity is the handler of the methods that never reach the stored entity.
+func handledByEntity(persistence.Result[slots], Request) ([]slots, error) {
+	return nil, errors.New("workflow: this command must be handled by the limit's entity")
 }

@@ -1,4 +1,4 @@
-package workflow
+package limit
 
 import (
 	"container/list"
@@ -9,23 +9,23 @@ import (
 )
 
 // Steps outside a full queue do not poll. Neither do queued steps on a node that is short of memory. They leave
-// their address with the keeper, which wakes them when there is room or a slot. Addresses are not stored. After a
-// restart of the keeper, such a step returns at its next poll, and may have lost its place.
+// their address with the entity, which wakes them when there is room or a slot. Addresses are not stored. After a
+// restart of the entity, such a step returns at its next poll, and may have lost its place.
 
 const (
 	// maxOutside limits the addresses of steps outside the queue of one key.
 	maxOutside = 100_000
-	// longestSlotPoll is the longest time for which a step relies on a wakeup.
-	longestSlotPoll = 10 * time.Minute
+	// LongestPoll is the longest time for which a step relies on a wakeup.
+	LongestPoll = 10 * time.Minute
 )
 
-// sleepRequest announces that a step will not call for some time.
-type sleepRequest struct {
+// SleepRequest announces that a step will not call for some time.
+type SleepRequest struct {
 	Step history.Address `json:"step"`
 	For  time.Duration   `json:"for"`
 }
 
-// sleepers holds the steps that wait for a wakeup from a keeper.
+// sleepers holds the steps that wait for a wakeup from an entity.
 type sleepers struct {
 	// queued has the steps in the queue, by ticket.
 	queued map[string]history.Address
@@ -36,7 +36,7 @@ type sleepers struct {
 	invited int
 	// until is when all sleepers will have called again.
 	until time.Time
-	// tick calls the keeper at nextTick, because sleepers do not notice expired slots or a new size.
+	// tick calls the entity at nextTick, because sleepers do not notice expired slots or a new size.
 	tick     *time.Timer
 	nextTick time.Time
 }
@@ -53,13 +53,13 @@ func (s *sleepers) remove(ticket string) {
 }
 
 // sleep adds a sleeper, and reports whether it will be woken.
-func (k *keeper) sleep(q sleepRequest) bool {
-	s, ticket, until := &k.sleepers, q.Step.Ticket, time.Now().Add(min(q.For, longestSlotPoll))
+func (k *limitEntity) sleep(q SleepRequest) bool {
+	s, ticket, until := &k.sleepers, q.Step.Ticket, time.Now().Add(min(q.For, LongestPoll))
 	if s.queued == nil {
 		s.queued, s.byTicket = map[string]history.Address{}, map[string]*list.Element{}
 	}
 	switch {
-	case wakeMethodOf(q.Step, k.router) == nil:
+	case !k.limit.cfg.CanWake(q.Step, k.router):
 		return false
 	case k.leases[ticket] != nil:
 		s.queued[ticket], k.leases[ticket].seen = q.Step, until
@@ -69,14 +69,14 @@ func (k *keeper) sleep(q sleepRequest) bool {
 	default:
 		s.byTicket[ticket] = s.outside.PushBack(q.Step)
 	}
-	if until = until.Add(longestSlotPoll); until.After(s.until) { // a busy node may resume the step late
+	if until = until.Add(LongestPoll); until.After(s.until) { // a busy node may resume the step late
 		s.until = until
 	}
 	return true
 }
 
 // wakeSleeper wakes a step if it sleeps in the queue. Its ticket is removed if it no longer waits.
-func (k *keeper) wakeSleeper(ticket string) {
+func (k *limitEntity) wakeSleeper(ticket string) {
 	step, ok := k.sleepers.queued[ticket]
 	if !ok {
 		return
@@ -84,33 +84,33 @@ func (k *keeper) wakeSleeper(ticket string) {
 	delete(k.sleepers.queued, ticket)
 	k.touch(ticket)
 	go func() {
-		if sendWakeup(step, k.life, k.router, wakeRunning) == wakeDone {
-			_ = k.limit.free.Tell(k.life, k.router, k.id, slotRequest{Ticket: ticket}) // otherwise it expires
+		if k.limit.cfg.Wake(k.life, step, k.router) {
+			_ = k.limit.Free.Tell(k.life, k.router, k.id, Request{Ticket: ticket}) // otherwise it expires
 		}
 	}()
 }
 
 // invite wakes as many steps as the queue has room for, and schedules the next tick.
-func (k *keeper) invite() {
+func (k *limitEntity) invite() {
 	s := &k.sleepers
 	if !s.any() {
 		return
 	}
 	if now := time.Now(); !now.Before(s.nextTick) {
-		s.invited, s.nextTick = 0, now.Add(takeFor)
-		s.tick = time.AfterFunc(takeFor, func() {
-			_ = k.limit.free.Tell(context.Background(), k.router, k.id, slotRequest{}) // otherwise the next poll replaces it
+		s.invited, s.nextTick = 0, now.Add(TakeFor)
+		s.tick = time.AfterFunc(TakeFor, func() {
+			_ = k.limit.Free.Tell(context.Background(), k.router, k.id, Request{}) // otherwise the next poll replaces it
 		})
 	}
 	for ; s.outside.Len() > 0 && len(k.state.Queue)+s.invited < MaxQueue; s.invited++ {
 		step, _ := s.outside.Front().Value.(history.Address)
 		s.remove(step.Ticket)
-		go sendWakeup(step, k.life, k.router, wakeRunning)
+		go k.limit.cfg.Wake(k.life, step, k.router)
 	}
 }
 
 // stopSleepers wakes the steps in the queue, so that they keep their places on the next owner.
-func (k *keeper) stopSleepers() {
+func (k *limitEntity) stopSleepers() {
 	if k.sleepers.tick != nil {
 		k.sleepers.tick.Stop()
 	}

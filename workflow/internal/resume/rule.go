@@ -1,10 +1,6 @@
-package workflow
+package resume
 
-import (
-	"time"
-
-	"github.com/holdfast-go/holdfast/internal/call/admission"
-)
+import "github.com/holdfast-go/holdfast/internal/call/admission"
 
 // A replay resets the timers and local counters of a function. A workflow that waits for a retry, another workflow,
 // a slot or a condition is therefore suspended only if the node is short of memory, or if the runs of its type
@@ -29,42 +25,32 @@ func runsInShare() int {
 }
 
 // exceedsShare reports whether the type has more runs than its share allows. q.mu must be held.
-func (q *resumer) exceedsShare() bool { return q.runs > fewRuns && q.runs > runsInShare() }
+func (q *Scheduler) exceedsShare() bool { return q.runs > fewRuns && q.runs > runsInShare() }
 
 // crowded reports whether memory does not suffice for more waiting runs. q.mu must be held.
-func (q *resumer) crowded() bool { return q.short() || q.exceedsShare() }
+func (q *Scheduler) crowded() bool { return q.Short() || q.exceedsShare() }
 
 // holdsLittle reports whether the runs are too few to matter for a node that only evicts. q.mu must be held.
-func (q *resumer) holdsLittle() bool {
+func (q *Scheduler) holdsLittle() bool {
 	return q.memory.Pressure() == admission.Evicting && !q.memory.Forced() && int64(q.runs)*runBytes <= admission.MemoryLimit()/smallShare
 }
 
-// suspensionRule holds the inputs of the decision to suspend a workflow.
-type suspensionRule struct {
-	// forced is set in a strict test, and tight if waiting workflows must leave memory, for either reason.
-	forced, tight bool
-	// paced is resumer.paced. many is set if the type has more than fewRuns runs, and overShare is exceedsShare.
-	paced, many, overShare bool
+// Rule holds the inputs of the decision to suspend a workflow.
+type Rule struct {
+	// Forced is set in a strict test. Tight is set if waiting workflows must leave memory, for any reason.
+	Forced, Tight bool
+	// Paced is set while the rate of retries is limited.
+	Paced bool
+	// Many is set if the type has more than a few runs, and OverShare if they exceed their share of the memory.
+	Many, OverShare bool
 }
 
-func (q *resumer) rule() suspensionRule {
+// Rule returns the current inputs. forced becomes Rule.Forced.
+func (q *Scheduler) Rule(forced bool) Rule {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	forced := q.strict() != nil
-	return suspensionRule{
-		forced: forced, tight: forced || q.crowded() && !q.holdsLittle(),
-		paced: q.pacing(), many: q.runs > fewRuns, overShare: q.exceedsShare(),
+	return Rule{
+		Forced: forced, Tight: forced || q.crowded() && !q.holdsLittle(),
+		Paced: q.pacing(), Many: q.runs > fewRuns, OverShare: q.exceedsShare(),
 	}
-}
-
-// suspends reports whether a workflow should leave memory during a respite. A short delay before a retry is not
-// worth the writes, unless the step keeps failing. execution.mu must be held.
-func (r suspensionRule) suspends(p *respite) bool {
-	switch {
-	case p.stays:
-		return false
-	case !p.backoff || r.forced:
-		return r.tight
-	}
-	return (r.tight || r.paced) && (time.Until(p.due) > inMemory || p.step.attempts >= fewFailures && (r.paced || r.many))
 }

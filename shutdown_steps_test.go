@@ -208,8 +208,8 @@ func TestUnknownGracePeriod(t *testing.T) {
 		"pod with its period": {map[string]string{"KUBERNETES_SERVICE_HOST": "127.0.0.1", cs.StopTimeoutEnv: "120"}, false},
 	} {
 		n := &Node{nodeState: &nodeState{
-			cfg:   Config{Cluster: "test", Host: "127.0.0.1", Logger: slog.New(slog.DiscardHandler)},
-			edges: environment.Edges{Getenv: func(name string) string { return tt.env[name] }},
+			cfg:  Config{Cluster: "test", Host: "127.0.0.1", Logger: slog.New(slog.DiscardHandler)},
+			deps: environment.Dependencies{Getenv: func(name string) string { return tt.env[name] }},
 		}}
 		if err := n.configure(t.Context()); err != nil || n.steps.unknownGrace != tt.want {
 			t.Errorf("%s: got %v, %v, want %v", name, n.steps.unknownGrace, err, tt.want)

@@ -93,12 +93,12 @@ func Follow[S, E any](m *Mux, pattern string, s *Stream[S, E]) {
 		}
 		// The key also determines the topic on which nodes exchange their followers.
 		f, leave := m.streams.join(m.node, rt.String()+"\x00"+id, fmt.Sprintf("%p", rt), func(ctx context.Context) source { //nolint:contextcheck // the feed outlives the request
-			e := &events[S, E]{Stream: s, m: m, id: id, more: make(chan struct{}), ready: make(chan struct{}), loading: make(chan struct{}, 1), nudge: wait.NewBell()}
+			e := &events[S, E]{Stream: s, m: m, id: id, more: make(chan struct{}), ready: make(chan struct{}), loading: make(chan struct{}, 1), nudge: wait.NewSignal()}
 			go e.run(ctx)
 			return e
 		})
 		if e, ok := f.source.(*events[S, E]); ok && s.allow != nil {
-			f = &feed{source: &authorized[S, E]{events: e, values: retain(r.Context())}, crowd: f.crowd}
+			f = &feed{source: &authorized[S, E]{events: e, values: retain(r.Context())}, presence: f.presence}
 		}
 		return m.stream(w, r, f, name, leave)
 	})
@@ -122,7 +122,7 @@ type events[S, E any] struct {
 	ready chan struct{} // closed when last or err is set
 	// loading is a lock for reading the state and verifying it, and nudge triggers a poll.
 	loading chan struct{}
-	nudge   wait.Bell
+	nudge   wait.Signal
 	// verifying counts the verifications that have started, and verified is the last one that has succeeded.
 	verifying atomic.Uint64
 	verified  uint64
@@ -358,7 +358,7 @@ func (e *events[S, E]) since(ctx context.Context, seq uint64) iter.Seq2[persiste
 // ahead handles a client with an event that this node has not seen. If the journal does not have the event
 // either, it was restored from a backup, and the client needs the state.
 func (e *events[S, E]) ahead(ctx context.Context, at string, seq uint64, more <-chan struct{}) ([]byte, string, <-chan struct{}, error) {
-	e.nudge.Ring()
+	e.nudge.Notify()
 	unlock, err := e.lock(ctx)
 	if err != nil {
 		return nil, "", nil, err

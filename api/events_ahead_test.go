@@ -30,7 +30,7 @@ func TestFeedOvertakesClient(t *testing.T) {
 	if _, err := add.Ask(t.Context(), node, "a", []int{1, 2}); err != nil {
 		t.Fatal(err)
 	}
-	e := &events[int, int]{m: New(node), id: "a", more: make(chan struct{}), loading: make(chan struct{}, 1), nudge: wait.NewBell()}
+	e := &events[int, int]{m: New(node), id: "a", more: make(chan struct{}), loading: make(chan struct{}, 1), nudge: wait.NewSignal()}
 	e.Stream = Events(sums, func(sum int) any {
 		e.catchUp(t.Context())
 		return sum

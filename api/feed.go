@@ -35,7 +35,7 @@ type streams struct {
 // feed is a source and its followers.
 type feed struct {
 	source
-	*crowd
+	*presence
 
 	request any
 	clients int
@@ -57,7 +57,7 @@ func (s *streams) join(n *holdfast.Node, key string, request any, start func(ctx
 	f = s.feeds[key]
 	if f == nil {
 		ctx, stop := context.WithCancel(context.Background())
-		f = &feed{source: start(ctx), crowd: newCrowd(ctx, n, key), request: request, stop: stop}
+		f = &feed{source: start(ctx), presence: newCrowd(ctx, n, key), request: request, stop: stop}
 		s.feeds[key] = f
 	}
 	f.clients++

@@ -51,7 +51,7 @@ func (m *Mux) follow(w http.ResponseWriter, r *http.Request, c call) error {
 		key = fmt.Sprintf("%p %t %q %s", c.route, patches, c.id, q)
 	} else { // a function may read the user from its context
 		values := retain(r.Context())
-		ask = func(ctx context.Context, r sharding.Router) (any, error) { return c.ask(both{ctx, values}, r) } //nolint:contextcheck // it is ctx with more values
+		ask = func(ctx context.Context, r sharding.Router) (any, error) { return c.ask(mergedContext{ctx, values}, r) } //nolint:contextcheck // it is ctx with more values
 	}
 	f, leave := m.streams.join(m.node, key, c.request, func(ctx context.Context) source { //nolint:contextcheck // a shared feed outlives each request
 		a := &replies{m: m, route: c.route, patched: patches, more: make(chan struct{}), ready: make(chan struct{})}
@@ -71,15 +71,15 @@ func (m *Mux) warnStreamed(ctx context.Context, rt *route) {
 	})
 }
 
-// both is a context with the additional values of another one.
-type both struct {
+// mergedContext is a context with the additional values of another one.
+type mergedContext struct {
 	context.Context //nolint:containedctx // it is a context itself
 
 	values context.Context //nolint:containedctx // see above
 }
 
 // Value implements context.Context.
-func (b both) Value(key any) any {
+func (b mergedContext) Value(key any) any {
 	if v := b.Context.Value(key); v != nil {
 		return v
 	}

@@ -116,8 +116,8 @@ type calendar struct {
 const (
 	// reservation is the scheme that may be used alongside transitional.
 	reservation = "scheme"
-	// presence shows that a node has been waiting for scopedIDs.
-	presence = "transition"
+	// transitionMark shows that a node has been waiting for scopedIDs.
+	transitionMark = "transition"
 )
 
 func (c calendar) name(kind string, daysAgo int) requestlog.Name {
@@ -145,7 +145,7 @@ func (c calendar) decide(ctx context.Context, wanted scheme) (scheme, error) {
 		return wanted, nil
 	}
 	if wanted == scopedIDs {
-		_, err = requestlog.Put(ctx, c.log, c.name(presence, 0), transitional)
+		_, err = requestlog.Put(ctx, c.log, c.name(transitionMark, 0), transitional)
 	}
 	return transitional, err
 }
@@ -154,7 +154,7 @@ func (c calendar) decide(ctx context.Context, wanted scheme) (scheme, error) {
 // releases use ownedIDs without a reservation, so the node assumes that they have run until now, unless the log is
 // new or a transition has just finished.
 func (c calendar) inheritedScheme(ctx context.Context) (scheme, error) {
-	present, err := c.read(ctx, presence)
+	present, err := c.read(ctx, transitionMark)
 	if err != nil || hasAny(present) {
 		return scopedIDs, err
 	}

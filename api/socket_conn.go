@@ -52,8 +52,8 @@ type socketConn struct {
 	writing chan struct{}
 	// handling is set while a message is delayed or handled, during which nothing is read.
 	handling atomic.Bool
-	// ponged rings for each pong. confirmed is the number of written bytes that the client is known to have read.
-	ponged    wait.Bell
+	// ponged is notified for each pong. confirmed is the number of written bytes that the client is known to have read.
+	ponged    wait.Signal
 	confirmed atomic.Int64
 
 	mu        sync.Mutex
@@ -70,7 +70,7 @@ func newSocketConn(m *Mux, r *http.Request, perSecond int) (c *socketConn, err e
 	c = &socketConn{m: m, request: r.WithContext(ctx), cancel: cancel, turn: make(chan struct{}, 1), allowance: allowance{perSecond: float64(perSecond)}}
 	c.cut, c.forceClose = context.WithCancel(context.Background())
 	c.expires, _ = r.Context().Deadline()
-	c.route, c.writing, c.ponged = routeOf(r), make(chan struct{}, 1), wait.NewBell()
+	c.route, c.writing, c.ponged = routeOf(r), make(chan struct{}, 1), wait.NewSignal()
 	c.turn <- struct{}{}
 	c.registered, err = m.connections().Add(connections.Request{Route: c.route, Reserve: connections.MessageReserve, Leave: c.leave, Cut: c.forceClose})
 	return c, err

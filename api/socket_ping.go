@@ -72,7 +72,7 @@ func (c *socketConn) sendPongs() {
 
 func (c *socketConn) onPong(context.Context, []byte) {
 	c.admit()
-	c.ponged.Ring()
+	c.ponged.Notify()
 }
 
 // ping sends a ping, and closes the socket if the client then sends nothing at all. It does not count the time in

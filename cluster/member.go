@@ -28,7 +28,7 @@ type part[M protocol.Machine] struct {
 	c    *Cluster
 	in   *instance // the raft server that the machine is about, or nil for the present one
 	lead *leadership
-	wake wait.Bell
+	wake wait.Signal
 	// follows means that run also ticks when the table changes.
 	follows bool
 	// after runs after each step, under the lock. It may return a function to call without it.
@@ -43,7 +43,7 @@ type part[M protocol.Machine] struct {
 }
 
 func newPart[M protocol.Machine](c *Cluster, m M) *part[M] {
-	return &part[M]{c: c, m: m, wake: wait.NewBell()}
+	return &part[M]{c: c, m: m, wake: wait.NewSignal()}
 }
 
 // facts returns the input for the state machines. The caller holds the replica's
@@ -81,7 +81,7 @@ func (p *part[M]) read(f func(*protocol.Facts)) {
 // step passes an event to the state machine.
 func (p *part[M]) step(e protocol.Event) {
 	if p.advance(e) {
-		p.wake.Ring()
+		p.wake.Notify()
 	}
 }
 

@@ -31,11 +31,11 @@ type Followers func(entityType, id string) func(Appended)
 
 // appended notifies followers, projections and failing reminders that events have been stored.
 func (e *entity) appended(batch []journal.Append) {
-	events, anew := 0, false
+	events, newHistory := 0, false
 	for i := range batch {
 		a := &batch[i]
 		events += len(a.Events)
-		anew = anew || a.EraseReplies || a.Forget && !e.b.replaces
+		newHistory = newHistory || a.EraseReplies || a.Forget && !e.b.replaces
 	}
 	if events > 0 {
 		e.b.bell.ring(e.stream())
@@ -43,14 +43,14 @@ func (e *entity) appended(batch []journal.Append) {
 			e.b.reminders.Recheck(&e.a)
 		}
 	}
-	if events == 0 && !anew || e.b.followers == nil {
+	if events == 0 && !newHistory || e.b.followers == nil {
 		return
 	}
 	tell := e.b.followers(e.b.name, e.a.ID)
 	if tell == nil {
 		return
 	}
-	what := Appended{First: batch[0].Expected + 1, Events: batch[0].Events, Anew: anew}
+	what := Appended{First: batch[0].Expected + 1, Events: batch[0].Events, Anew: newHistory}
 	if len(batch) > 1 {
 		what.Events = make([]journal.Event, 0, events)
 		for i := range batch {

@@ -29,8 +29,8 @@ type baseline struct {
 }
 
 // after returns the baseline that results from storing events, or nil to release it.
-func (l *baseline) after(events []journal.Event, replaces, anew bool) *baseline {
-	if anew {
+func (l *baseline) after(events []journal.Event, replaces, newHistory bool) *baseline {
+	if newHistory {
 		return nil
 	}
 	if l == nil || len(events) == 0 {

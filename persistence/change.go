@@ -60,7 +60,7 @@ func (e *entity) apply(ctx context.Context, before Result[any], events eventList
 }
 
 // copyEvents returns copies of decoded events that Apply cannot modify.
-func (b *bound) copyEvents(encoded []journal.Event, decoded []any) (eventList, error) {
+func (b *hostedType) copyEvents(encoded []journal.Event, decoded []any) (eventList, error) {
 	events := make([]any, len(decoded))
 	for i, event := range decoded {
 		if b.events.byName[encoded[i].Type].values.Shares() {

@@ -175,5 +175,5 @@ func (r reader) decode(ctx context.Context, rec journal.Recorded) (any, error) {
 			return e, err
 		}
 	}
-	return nil, misfitError(fmt.Sprintf("event %d, a %q,", rec.Seq, rec.Type), d.Unknown, fresh)
+	return nil, mismatchError(fmt.Sprintf("event %d, a %q,", rec.Seq, rec.Type), d.Unknown, fresh)
 }

@@ -103,14 +103,14 @@ func (et *eventType) older(c typeCodec, e any, present []byte) ([]byte, error) {
 // that version.
 var errAdded = errors.New("a newer release has added fields to it")
 
-// downcast converts encoded events to the versions of WriteVersion. anew is set if
+// downcast converts encoded events to the versions of WriteVersion. newHistory is set if
 // they start a new history.
-func (e *entity) downcast(ctx context.Context, events eventList, encoded []journal.Event, anew bool) {
+func (e *entity) downcast(ctx context.Context, events eventList, encoded []journal.Event, newHistory bool) {
 	if !e.b.events.writesOlder || len(encoded) == 0 {
 		return
 	}
 	why := errAdded
-	if e.unknown == nil || anew {
+	if e.unknown == nil || newHistory {
 		why = e.b.events.older(e.b.codec, events, encoded)
 	}
 	if e.b.check != nil && errors.Is(why, errLoses) {

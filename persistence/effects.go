@@ -104,7 +104,7 @@ func (e *entity) Finish(ctx context.Context) {
 }
 
 // replayEvents applies the stored events of f to a copy of the state.
-func (b *bound) replayEvents(state any, f effect) any {
+func (b *hostedType) replayEvents(state any, f effect) any {
 	for i, stored := range f.encoded {
 		event, err := b.events.decode(b.codec, journal.Recorded{Event: stored})
 		if err != nil { // not expected: it was decoded before it was stored

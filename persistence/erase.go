@@ -89,7 +89,7 @@ func (k *kind) erasable(s *Settings, store journal.Streams) error {
 }
 
 // newHistory returns the initial state for the events of a new history, and the events.
-func (b *bound) newHistory(r Result[any], events eventList) (Result[any], eventList) {
+func (b *hostedType) newHistory(r Result[any], events eventList) (Result[any], eventList) {
 	r.State = b.zero
 	if b.replaces && events.count() == 0 {
 		events = b.list([]any{b.zero})

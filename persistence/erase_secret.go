@@ -111,11 +111,11 @@ func (e *entity) storeSecret(ctx context.Context, cmd *journal.Command) error {
 	if e.openBatch != nil { // the batch is admitted as a whole
 		return e.append(ctx, record)
 	}
-	slot, err := e.b.admitWrite(ctx)
+	permit, err := e.b.admitWrite(ctx)
 	if err != nil {
 		return err
 	}
 	err = e.append(ctx, record)
-	slot.release(ctx, storeio.Responded(err))
+	permit.release(ctx, storeio.Responded(err))
 	return err
 }

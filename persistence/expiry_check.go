@@ -25,15 +25,15 @@ const (
 // expiryCheck reads the candidates of the sweep from the store, so that only the entities that will expire are
 // started.
 type expiryCheck struct {
-	*bound
+	*hostedType
 
 	// encoded and decoded hold the history of an expired entity.
 	encoded []journal.Event
 	decoded []any
 }
 
-func newExpiryCheck(b *bound) (x *expiryCheck, err error) {
-	x = &expiryCheck{bound: b}
+func newExpiryCheck(b *hostedType) (x *expiryCheck, err error) {
+	x = &expiryCheck{hostedType: b}
 	_, last := b.newHistory(Result[any]{}, b.expiry.last)
 	x.encoded, x.decoded, err = b.events.encode(b.codec, last, nil)
 	return x, err

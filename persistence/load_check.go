@@ -49,7 +49,7 @@ func Refused(ctx context.Context, store journal.Journal, typ Bindable) iter.Seq2
 
 // logRefused logs, once for each type, that an entity cannot be loaded, and why. Callers get the reason, but
 // operators would not see it.
-func (b *bound) logRefused(id string, why error) {
+func (b *hostedType) logRefused(id string, why error) {
 	b.loggedRefused.Do(func() {
 		b.log.Warn("an entity cannot be loaded, so its calls are refused; there may be more",
 			slog.String("entity_type", b.name), slog.String("entity_id", id), slog.Any("error", why))

@@ -147,7 +147,7 @@ func (c olderCodec) Unmarshal(b []byte, into any) error {
 }
 
 // checkMessages reports to tests the messages that lose something in their older form.
-func (b *bound) checkMessages(method string, messages ...any) {
+func (b *hostedType) checkMessages(method string, messages ...any) {
 	for _, v := range messages {
 		m := b.older[messageOf{method, reflect.TypeOf(v)}]
 		if b.check == nil || m == nil {

@@ -71,7 +71,7 @@ type scanner struct {
 	log       *slog.Logger
 	steady    bool
 
-	b       *bound
+	b       *hostedType
 	local   sharding.Local
 	arbiter journal.Arbiter
 	lister  journal.Lister
@@ -92,25 +92,25 @@ type scanner struct {
 	cached  int
 }
 
-// situation identifies the program as far as a node can without reading the store.
-type situation struct {
+// programIdentity identifies the program as far as a node can without reading the store.
+type programIdentity struct {
 	// first is the index of the first shard, which identifies its assignment. It is nil on other nodes.
 	first   *reminders.Index
 	program program
 }
 
-func (s *scanner) situation() situation {
+func (s *scanner) identity() programIdentity {
 	x := s.scheduler.First()
 	switch {
 	case x == nil:
-		return situation{}
+		return programIdentity{}
 	case s.hosts == nil:
-		return situation{x, program{Nodes: fmt.Sprint(s.local.Node(), "/", x.Assignment().Generation, "/", x.Assignment().Epoch)}}
+		return programIdentity{x, program{Nodes: fmt.Sprint(s.local.Node(), "/", x.Assignment().Generation, "/", x.Assignment().Epoch)}}
 	}
-	return situation{x, programOf(s.hosts(s.typ))}
+	return programIdentity{x, programOf(s.hosts(s.typ))}
 }
 
-// run checks whether a scan is needed whenever the situation has changed, until ctx is done.
+// run checks whether a scan is needed whenever the identity has changed, until ctx is done.
 func (s *scanner) run(ctx context.Context) {
 	if s.lister == nil {
 		s.log.WarnContext(ctx, "the store cannot list entities, so stored entities get new or earlier reminders only when they are next called")
@@ -122,14 +122,14 @@ func (s *scanner) run(ctx context.Context) {
 	}
 	tick := time.NewTicker(every)
 	defer tick.Stop()
-	for settled := (situation{}); ; {
+	for settled := (programIdentity{}); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.scheduler.ReceivedFirst():
 		case <-tick.C:
 		}
-		if now := s.situation(); now.first == nil || now == settled {
+		if now := s.identity(); now.first == nil || now == settled {
 			continue
 		}
 		if !wait.Sleep(ctx, scanDelay) {
@@ -142,8 +142,8 @@ func (s *scanner) run(ctx context.Context) {
 	}
 }
 
-// scan starts or resumes a scan if one is needed. It returns the situation in which no more is to be done.
-func (s *scanner) scan(ctx context.Context) (situation, error) {
+// scan starts or resumes a scan if one is needed. It returns the identity for which no more is to be done.
+func (s *scanner) scan(ctx context.Context) (programIdentity, error) {
 	defer func() {
 		s.b.scanProgress.Store(nil)
 		s.indexes, s.cached, s.pace, s.erased = nil, 0, scanPace{}, scannedErased{}
@@ -151,16 +151,16 @@ func (s *scanner) scan(ctx context.Context) (situation, error) {
 	reading, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
 	state, version, err := readScanState(reading, s.arbiter, s.typ)
 	cancel()
-	var seen situation
+	var seen programIdentity
 	for pause := time.Duration(0); err == nil && wait.Sleep(ctx, pause); pause = s.pace.pagePause() {
-		now := s.situation()
+		now := s.identity()
 		if now.first == nil {
 			break
 		}
 		if now != seen {
 			p, err := s.identify(ctx, now.program)
 			if err != nil {
-				return situation{}, err
+				return programIdentity{}, err
 			}
 			if seen = now; state.notice(p) {
 				s.log.InfoContext(ctx, "the program may have changed, checking the reminders of stored entities")
@@ -177,7 +177,7 @@ func (s *scanner) scan(ctx context.Context) (situation, error) {
 			return seen, nil
 		}
 	}
-	return situation{}, err
+	return programIdentity{}, err
 }
 
 // identify completes the description of the program.

@@ -83,7 +83,7 @@ type scannedErased struct {
 }
 
 // note records an entity without reminders, and reports whether it appears to be erased. r may be zero.
-func (m *scannedErased) note(b *bound, l *loaded, r remnant) bool {
+func (m *scannedErased) note(b *hostedType, l *loaded, r remnant) bool {
 	if r.seq == l.Seq {
 		if m.quiet == nil || len(m.quiet) >= maxRemnants {
 			m.quiet = map[[sha256.Size]byte]bool{}

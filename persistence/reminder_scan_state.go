@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// scanRow is the prefix of the arbiter row with the scanState of a type.
+	// scanRow is the prefix of the claim row with the scanState of a type.
 	scanRow = journal.Reserved + "reminder-scan/"
-	// releasesRow is the prefix of the arbiter row that journal.NoteRelease changes when another release starts.
+	// releasesRow is the prefix of the claim row that journal.NoteRelease changes when another release starts.
 	releasesRow = journal.Reserved + "releases/"
 )
 

@@ -50,7 +50,7 @@ func (e *entity) retain(ctx context.Context, a *journal.Append) {
 }
 
 // logNewer logs, once for each type, that snapshots of a newer program are kept.
-func (b *bound) logNewer(ctx context.Context, st journal.Stream, d jsondiff.Difference) {
+func (b *hostedType) logNewer(ctx context.Context, st journal.Stream, d jsondiff.Difference) {
 	b.loggedShape.Do(func() {
 		b.log.WarnContext(ctx, "snapshots of a newer program stay as they are, and no events are deleted, until a program knows their fields",
 			slog.String("entity_type", b.name), slog.String("entity_id", st.ID), slog.String("unknown_fields", jsondiff.Names(d.Unknown)))

@@ -69,7 +69,7 @@ func (c typeCodec) fitsSnapshot(stored []byte, complete bool, state any) (bool, 
 }
 
 // logShape logs, once for each type, that this program cannot use its snapshots.
-func (b *bound) logShape(ctx context.Context, st journal.Stream, d jsondiff.Difference, err error) {
+func (b *hostedType) logShape(ctx context.Context, st journal.Stream, d jsondiff.Difference, err error) {
 	b.loggedShape.Do(func() {
 		b.log.InfoContext(ctx, "snapshots do not fit the state type, replaying events instead", slog.String("entity_type", b.name), slog.String("entity_id", st.ID),
 			slog.String("unknown_fields", jsondiff.Names(d.Unknown)), slog.String("new_fields", jsondiff.Names(d.New)), slog.Any("error", err))
@@ -150,7 +150,7 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 			return err
 		}
 	}
-	err := misfitError(fmt.Sprintf("event %d, a %q,", rec.Seq, rec.Type), d.Unknown, fresh)
+	err := mismatchError(fmt.Sprintf("event %d, a %q,", rec.Seq, rec.Type), d.Unknown, fresh)
 	if recent {
 		return err
 	}
@@ -161,8 +161,8 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 	return nil
 }
 
-// misfitError is the error for a stored value that cannot be read without a loss.
-func misfitError(what string, unknown, fresh []string) error {
+// mismatchError is the error for a stored value that cannot be read without a loss.
+func mismatchError(what string, unknown, fresh []string) error {
 	text := fmt.Sprintf("%s has %s, which this program does not know", what, jsondiff.Names(unknown))
 	if len(fresh) > 0 {
 		text += fmt.Sprintf(", and lacks %s: if a field was renamed, read the older ones with EventVersion; if it is gone, keep it in the type for another week; else update the program", jsondiff.Names(fresh))

@@ -39,11 +39,11 @@ func hasFixedSize(t reflect.Type) bool {
 }
 
 // stateBytesAfter returns the value of e.stateBytes after w, whose last event has the number seq.
-func (e *entity) stateBytesAfter(w *preparedWrite, seq uint64, anew bool) int {
+func (e *entity) stateBytesAfter(w *preparedWrite, seq uint64, newHistory bool) int {
 	switch events := w.append.Events; {
 	case e.b.replaces && len(events) > 0:
 		return len(events[len(events)-1].Payload)
-	case anew:
+	case newHistory:
 		return max(w.bytes-int(e.bytes), snapshotBytes(w.append.Snapshot))
 	case w.append.Snapshot != nil || w.laterSnapshot != nil:
 		return snapshotBytes(w.append.Snapshot) + snapshotBytes(w.laterSnapshot)

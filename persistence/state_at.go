@@ -116,7 +116,7 @@ func (k *kind) snapshotAfter(ctx context.Context, s *Settings, store journal.Str
 	}
 	_, complete, n := cutVersion(snap.Payload[1:])
 	if _, d, _ := codecOf(s).fitsSnapshot(snap.Payload[1+n:], complete, state); len(d.Unknown) > 0 {
-		return r, misfitError("the snapshot, whose events are forgotten,", d.Unknown, d.New)
+		return r, mismatchError("the snapshot, whose events are forgotten,", d.Unknown, d.New)
 	}
 	r.State, r.Seq = state, snap.Seq
 	return r, nil

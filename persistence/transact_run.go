@@ -146,11 +146,11 @@ func (e *entity) join(ctx context.Context, t transaction) (n localOutcome) {
 			return n
 		}
 	}
-	slot, err := e.admitSteps(ctx, &t)
+	permit, err := e.admitSteps(ctx, &t)
 	if err != nil {
 		return localOutcome{err: e.withEntityName(err)}
 	}
-	defer slot.release(ctx, false)
+	defer permit.release(ctx, false)
 	p := stagedSteps{change: change{next: e.result()}}
 	p.backup, p.hasBackup = e.backUp(&t)
 	p.before = *e
@@ -175,7 +175,7 @@ func (e *entity) join(ctx context.Context, t transaction) (n localOutcome) {
 		n.Committed = &t.Receipt
 	default:
 		err = journal.AppendAtomic(e.b.appendTimeout.Detached(ctx), e.b.store, t.Appends)
-		slot.release(ctx, storeio.Responded(err))
+		permit.release(ctx, storeio.Responded(err))
 		if n = writeOutcome(err); err == nil {
 			n.Committed = &t.Receipt
 		}
@@ -213,14 +213,14 @@ func (e *entity) isStored(ctx context.Context, a *journal.Append) bool {
 		bytes.Equal(page.Events[0].Payload, a.Events[len(a.Events)-1].Payload)
 }
 
-// admitSteps rejects a transaction if the store is overloaded. Only the last entity takes a write slot. The
+// admitSteps rejects a transaction if the store is overloaded. Only the last entity takes a write permit. The
 // others wait for entities that may need one.
-func (e *entity) admitSteps(ctx context.Context, t *transaction) (writeSlot, error) {
+func (e *entity) admitSteps(ctx context.Context, t *transaction) (writePermit, error) {
 	if err := ctx.Err(); err != nil {
-		return writeSlot{}, sharding.Errorf(sharding.Unavailable, "the transaction did not start: %w", err)
+		return writePermit{}, sharding.Errorf(sharding.Unavailable, "the transaction did not start: %w", err)
 	}
 	if t.ReadOnly {
-		return writeSlot{}, nil
+		return writePermit{}, nil
 	}
 	caller := admission.CallerOf(ctx)
 	caller.Started = t.Started // unlike an entity's function, earlier steps can be rolled back

@@ -22,7 +22,7 @@ type unknownFields struct {
 
 // unknownFieldsOf compares a state with its stored form. It returns an error if a field was probably renamed,
 // because the state would lack its value.
-func (b *bound) unknownFieldsOf(ctx context.Context, st journal.Stream, rec journal.Recorded, state any) (*unknownFields, error) {
+func (b *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, rec journal.Recorded, state any) (*unknownFields, error) {
 	if rec.Version != b.events.byName[rec.Type].version {
 		return nil, nil // its upcast has read all fields
 	}
@@ -36,14 +36,14 @@ func (b *bound) unknownFieldsOf(ctx context.Context, st journal.Stream, rec jour
 			return nil, err
 		}
 		if renamed {
-			return nil, misfitError("the state", d.Unknown, fresh)
+			return nil, mismatchError("the state", d.Unknown, fresh)
 		}
 	}
 	return &unknownFields{known: d.Rest, inList: jsondiff.Names(d.InList)}, nil
 }
 
 // stateIn returns the durable state in an event, and its unknown fields.
-func (b *bound) stateIn(ctx context.Context, st journal.Stream, rec journal.Recorded) (state any, r *unknownFields, err error) {
+func (b *hostedType) stateIn(ctx context.Context, st journal.Stream, rec journal.Recorded) (state any, r *unknownFields, err error) {
 	e, err := b.events.decode(b.codec, rec)
 	if err != nil {
 		return state, nil, err

@@ -49,8 +49,8 @@ func (e *entity) write(ctx context.Context, ch change, cmd *journal.Command, beg
 // prepare builds the append for a change. The append of a new history also deletes the old one. If forwarded is
 // set, the append will be sent to another entity, so it never includes a snapshot.
 func (e *entity) prepare(ctx context.Context, ch change, cmd *journal.Command, begins beginning, forwarded bool) (w preparedWrite, err error) {
-	next, encoded, anew := ch.next, ch.encoded, begins != sameHistory
-	if !anew { // a new history does not keep unknown fields
+	next, encoded, newHistory := ch.next, ch.encoded, begins != sameHistory
+	if !newHistory { // a new history does not keep unknown fields
 		e.unknown.addTo(encoded)
 	}
 	w.due = e.due
@@ -75,7 +75,7 @@ func (e *entity) prepare(ctx context.Context, ch change, cmd *journal.Command, b
 	} else {
 		w.append.Snapshot, w.laterSnapshot = e.splitSnapshot(snap, w.bytes-int(e.bytes), cmd)
 	}
-	if anew {
+	if newHistory {
 		w.laterSnapshot = nil
 		e.addErasure(&w.append, next, begins == erasedHistory)
 	} else if e.b.keepEvents > 0 && w.append.Snapshot != nil {
@@ -86,21 +86,21 @@ func (e *entity) prepare(ctx context.Context, ch change, cmd *journal.Command, b
 
 // advance updates the entity to next, the result of w.
 func (e *entity) advance(w *preparedWrite, next Result[any], begins beginning) {
-	anew := begins != sameHistory
+	newHistory := begins != sameHistory
 	if w.append.ForgetTo > 0 {
 		e.erased = false // the history can no longer be read without its snapshot
 	}
 	if e.rare != nil {
-		e.rare.baseline = e.rare.baseline.after(w.append.Events, e.b.replaces, anew)
+		e.rare.baseline = e.rare.baseline.after(w.append.Events, e.b.replaces, newHistory)
 	}
-	if anew {
+	if newHistory {
 		e.erased, e.newerSnapshot, e.snapSeq, e.unknown = !e.b.replaces && next.Seq > 0, false, next.Seq, nil
 	}
 	if begins == erasedHistory {
 		e.recent = nil
 		e.dropSecret()
 	}
-	e.stateBytes = saturated(e.stateBytesAfter(w, next.Seq, anew))
+	e.stateBytes = saturated(e.stateBytesAfter(w, next.Seq, newHistory))
 	e.state, e.seq, e.bytes, e.due, e.assumedNew = next.State, next.Seq, saturated(w.bytes), w.due, false
 	if e.snapSeq == e.seq {
 		e.bytes = 0

@@ -95,7 +95,7 @@ func (ps *PubSub) member(m member.Member) {
 		node: m.Node, lane: ps.cfg.Transport.Lane(m.Node, remote.Data), control: ps.cfg.Transport.Lane(m.Node, remote.Control),
 		topics: map[uint64]struct{}{}, all: len(ps.hashes) > 0, retry: wait.Backoff{Min: announceRetry, Max: announceRetryMax},
 	}
-	ps.bell.Ring()
+	ps.wakeup.Notify()
 }
 
 func (ps *PubSub) leave(id member.NodeID) {
@@ -138,7 +138,7 @@ func (ps *PubSub) interested(name string, on bool) {
 			p.pending[h] = on
 		}
 	}
-	ps.bell.Ring()
+	ps.wakeup.Notify()
 }
 
 // announce sends an announcement to every peer that needs one. It returns the time of
@@ -197,7 +197,7 @@ func (ps *PubSub) acknowledged(p *peer, ok bool) {
 		p.failed(time.Now())
 	}
 	ps.wakeSettled()
-	ps.bell.Ring()
+	ps.wakeup.Notify()
 }
 
 // failed schedules a full announcement, because the peer may or may not have applied

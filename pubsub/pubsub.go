@@ -100,7 +100,7 @@ type PubSub struct {
 	// settled is closed and replaced whenever a peer acknowledges an announcement.
 	settled chan struct{}
 
-	bell     wait.Bell
+	wakeup   wait.Signal
 	ran      atomic.Bool
 	counters counters
 }
@@ -146,7 +146,7 @@ func New(cfg Config) (*PubSub, error) {
 	}
 	ps := &PubSub{
 		cfg: cfg, self: cfg.Cluster.Self(), topics: map[string]*topic{}, peers: map[member.NodeID]*peer{}, hashes: map[uint64]int{}, remote: map[uint64][]*peer{},
-		settled: make(chan struct{}), bell: wait.NewBell(),
+		settled: make(chan struct{}), wakeup: wait.NewSignal(),
 	}
 	cfg.Transport.Handle(service, ps.receive)
 	cfg.Cluster.Observe(ps)
@@ -170,7 +170,7 @@ func (ps *PubSub) Run(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-		case <-ps.bell:
+		case <-ps.wakeup:
 		case <-tick:
 		}
 	}

@@ -46,7 +46,7 @@ func TestDecodeTruncatedMessage(t *testing.T) {
 }
 
 func TestHashCollisionAnnouncedOnce(t *testing.T) {
-	ps := &PubSub{hashes: map[uint64]int{}, peers: map[member.NodeID]*peer{"b": {}}, bell: make(chan struct{}, 1)}
+	ps := &PubSub{hashes: map[uint64]int{}, peers: map[member.NodeID]*peer{"b": {}}, wakeup: make(chan struct{}, 1)}
 	ps.interested("x", true)
 	ps.interested("x", true) // stands for another name of the same hash
 	ps.interested("x", false)

@@ -15,7 +15,7 @@ import (
 // is not usable.
 type Deadlines struct {
 	idle atomic.Bool
-	wake wait.Bell
+	wake wait.Signal
 
 	mu    sync.Mutex
 	boxes map[*Outbox]struct{}
@@ -23,7 +23,7 @@ type Deadlines struct {
 
 // NewDeadlines returns a Deadlines without outboxes.
 func NewDeadlines() *Deadlines {
-	return &Deadlines{wake: wait.NewBell(), boxes: map[*Outbox]struct{}{}}
+	return &Deadlines{wake: wait.NewSignal(), boxes: map[*Outbox]struct{}{}}
 }
 
 // Run expires asks until ctx is done.
@@ -70,7 +70,7 @@ func (d *Deadlines) expire(now time.Time) int {
 // kick wakes Run if it sleeps.
 func (d *Deadlines) kick() {
 	if d.idle.Load() && d.idle.CompareAndSwap(true, false) {
-		d.wake.Ring()
+		d.wake.Notify()
 	}
 }
 

@@ -49,7 +49,7 @@ func (h *Here) offered() *Here {
 // flush sends the replies that have waited for the work.
 func (h *Here) flush() {
 	if s := h.r.s; h.holds && !s.sendNow() {
-		s.replies.wake.Ring()
+		s.replies.wake.Notify()
 	}
 	h.holds = false
 }

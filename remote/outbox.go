@@ -66,7 +66,7 @@ type Outbox struct {
 	bounds    Bounds
 	deadlines *Deadlines
 	start     time.Time
-	wake      wait.Bell
+	wake      wait.Signal
 
 	mu     sync.Mutex
 	closed bool
@@ -123,7 +123,7 @@ type Outgoing struct {
 
 // NewOutbox returns an empty outbox whose asks are expired by d.
 func NewOutbox(b Bounds, d *Deadlines) *Outbox {
-	o := &Outbox{bounds: b.WithDefaults(), deadlines: d, start: time.Now(), wake: wait.NewBell(), free: -1, passing: passedOrders{}}
+	o := &Outbox{bounds: b.WithDefaults(), deadlines: d, start: time.Now(), wake: wait.NewSignal(), free: -1, passing: passedOrders{}}
 	for i := range o.wheel {
 		o.wheel[i] = -1
 	}
@@ -179,7 +179,7 @@ func (o *Outbox) Post(p Post) (ask uint64, err error) {
 	}
 	o.mu.Unlock()
 	if wake {
-		o.wake.Ring()
+		o.wake.Notify()
 	}
 	if p.Done != nil {
 		o.deadlines.kick()
@@ -190,7 +190,7 @@ func (o *Outbox) Post(p Post) (ask uint64, err error) {
 // Flush is [Flusher.Flush] for a transport that always sends in its own goroutine.
 func (o *Outbox) Flush() {
 	if o.held.Load() && o.held.Swap(false) {
-		o.wake.Ring()
+		o.wake.Notify()
 	}
 }
 
@@ -425,7 +425,7 @@ func (o *Outbox) Complete(replies []AskReply) {
 	wake := o.live > 0
 	o.mu.Unlock()
 	if wake {
-		o.wake.Ring()
+		o.wake.Notify()
 	}
 }
 

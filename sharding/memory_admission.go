@@ -28,7 +28,7 @@ type nodeMemory struct {
 	// waiting counts the activations in AwaitMemory.
 	waiting atomic.Int32
 	// collect requests a garbage collection.
-	collect wait.Bell
+	collect wait.Signal
 }
 
 func (m *nodeMemory) rejecting() bool { return m.Memory != nil && m.Pressure() == admission.Rejecting }

@@ -19,7 +19,7 @@ func (p *passivator) shed(share float64) {
 	p.mu.Lock()
 	p.toShed = int(math.Ceil(share * float64(p.policy.Len())))
 	p.mu.Unlock()
-	p.bell.Ring()
+	p.wakeup.Notify()
 }
 
 // shedding reports whether entities are still being evicted.

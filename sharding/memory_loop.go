@@ -93,13 +93,13 @@ func (w *memoryWatch) step(now time.Time) time.Duration {
 	case cycles >= w.measuredBy:
 		w.plan(now, used, float64(limit))
 	case !w.started.IsZero() && now.Sub(w.collected) >= collectAfter:
-		w.memory.collect.Ring()
+		w.memory.collect.Notify()
 	}
 	if level == admission.Rejecting {
 		// Activations may be waiting, so there is no time to measure each round.
 		w.evict(now, 0.5, func(p *passivator) bool { return !p.region.holdsLittle() })
 		if w.memory.waiting.Load() > 0 || now.Sub(w.collected) >= recheckEvery {
-			w.memory.collect.Ring()
+			w.memory.collect.Notify()
 		}
 	}
 	return memoryEvery

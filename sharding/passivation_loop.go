@@ -22,7 +22,7 @@ const (
 	// calls of others do not wait behind them.
 	maxLeaving = 64
 	// maxBusy is the number of busy entities after which the passivator pauses for busyRetry, or until
-	// its bell rings.
+	// it is woken.
 	maxBusy   = 16
 	busyRetry = 100 * time.Millisecond
 	// usesBatch is the number of uses that a slot reports to the passivator at a time.
@@ -43,7 +43,7 @@ type passivator struct {
 	clock atomic.Uint32
 	// leaving counts the entities that are being passivated.
 	leaving atomic.Int32
-	bell    wait.Bell
+	wakeup  wait.Signal
 	seed    maphash.Seed
 	// warnedOfTimer is set once a canceled timer has been logged.
 	warnedOfTimer atomic.Bool
@@ -66,7 +66,7 @@ type passivator struct {
 func newPassivator(r *region) *passivator {
 	limits, idle := r.def.Passivation, r.def.PassivateAfter
 	p := &passivator{
-		region: r, tick: maxTick, bell: wait.NewBell(), seed: maphash.MakeSeed(),
+		region: r, tick: maxTick, wakeup: wait.NewSignal(), seed: maphash.MakeSeed(),
 		rules: passivation.Rules{MaxItems: limits.MaxEntities, MaxBytes: limits.MaxBytes, Order: limits.Order},
 	}
 	if p.rules.Bounded() {
@@ -106,7 +106,7 @@ func (p *passivator) add(e *entity) {
 	over := p.policy.Over() != passivation.Rest
 	p.mu.Unlock()
 	if over {
-		p.bell.Ring()
+		p.wakeup.Notify()
 	}
 }
 
@@ -131,7 +131,7 @@ func (p *passivator) postpone(e *entity, why passivation.Verdict) {
 	p.postponed = append(p.postponed, e)
 	if why == passivation.Pressure { // another entity takes its place
 		p.toShed++
-		p.bell.Ring()
+		p.wakeup.Notify()
 	}
 }
 
@@ -200,7 +200,7 @@ func (p *passivator) run(ctx context.Context) {
 			for s := range p.region.allocated() {
 				s.tick()
 			}
-		case <-p.bell:
+		case <-p.wakeup:
 		case <-again:
 		}
 	}
@@ -220,7 +220,7 @@ func (s *slot) tick() {
 	}
 }
 
-// sweep passivates the entities that the policy chooses. It stops at maxLeaving; the bell rings when
+// sweep passivates the entities that the policy chooses. It stops at maxLeaving; the loop is woken when
 // half of them have left. It returns true if too many are busy.
 func (p *passivator) sweep() (busy bool) {
 	tries := 0
@@ -282,6 +282,6 @@ func (e *entity) endPassivating() {
 	e.passivating = false
 	p := e.host.slot.region.passivator
 	if p.leaving.Add(-1) == maxLeaving/2 {
-		p.bell.Ring()
+		p.wakeup.Notify()
 	}
 }

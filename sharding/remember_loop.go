@@ -43,15 +43,15 @@ type residents struct {
 	left []string
 	// running: a residentLoop runs, or is about to.
 	running bool
-	bell    wait.Bell
+	wakeup  wait.Signal
 	record  record
 }
 
 // residentQueue holds the assignments that need a residentLoop.
 type residentQueue struct {
-	mu    sync.Mutex
-	hosts []*host
-	bell  wait.Bell
+	mu     sync.Mutex
+	hosts  []*host
+	wakeup wait.Signal
 }
 
 // add is called with the slot's lock held.
@@ -59,7 +59,7 @@ func (l *residentQueue) add(h *host) {
 	l.mu.Lock()
 	l.hosts = append(l.hosts, h)
 	l.mu.Unlock()
-	l.bell.Ring()
+	l.wakeup.Notify()
 }
 
 func (l *residentQueue) drain() []*host {
@@ -75,7 +75,7 @@ func (h *host) expectResidents() {
 	if def := &h.slot.region.def; def.Residents == nil && def.Memory == nil {
 		return
 	}
-	h.residents = &residents{running: true, bell: wait.NewBell()}
+	h.residents = &residents{running: true, wakeup: wait.NewSignal()}
 	h.slot.region.regions.residentQueue.add(h)
 }
 
@@ -101,7 +101,7 @@ func (h *host) wakeResidentLoop() {
 		h.slot.region.regions.residentQueue.add(h)
 		return
 	}
-	rs.bell.Ring()
+	rs.wakeup.Notify()
 }
 
 // runResidents runs a residentLoop for each queued assignment. It returns when ctx is
@@ -126,7 +126,7 @@ func (r *Regions) runResidents(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.residentQueue.bell:
+		case <-r.residentQueue.wakeup:
 		}
 	}
 }
@@ -205,7 +205,7 @@ func (t *residentLoop) run(ctx context.Context) {
 			t.ended(ctx, w)
 		case err := <-t.writer.written:
 			t.wrote(ctx, err)
-		case <-h.residents.bell:
+		case <-h.residents.wakeup:
 		case <-tick:
 		}
 	}

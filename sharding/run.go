@@ -165,16 +165,16 @@ func (r *Regions) failWaiting() {
 
 // releases holds the shards that have stopped and that the leader has to confirm.
 type releases struct {
-	mu   sync.Mutex
-	ops  map[placement.Key]placement.Op
-	bell wait.Bell
+	mu     sync.Mutex
+	ops    map[placement.Key]placement.Op
+	wakeup wait.Signal
 }
 
 func (l *releases) add(op placement.Op) {
 	l.mu.Lock()
 	l.ops[op.Key] = op
 	l.mu.Unlock()
-	l.bell.Ring()
+	l.wakeup.Notify()
 }
 
 func (l *releases) drop(k placement.Key) {
@@ -223,7 +223,7 @@ func (r *Regions) release(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.releases.bell:
+		case <-r.releases.wakeup:
 		case <-again:
 		}
 	}

@@ -50,7 +50,7 @@ func (p *passivator) resize(e *entity, size uint32) {
 	}
 	p.bytes.Add(int64(size) - int64(e.size.Swap(size)))
 	if p.policy.Resize(e, size); p.policy.Over() != passivation.Rest {
-		p.bell.Ring()
+		p.wakeup.Notify()
 	}
 }
 

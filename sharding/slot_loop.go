@@ -19,10 +19,10 @@ const (
 
 // slotQueue is the queue of the slots that slotLoop advances next.
 type slotQueue struct {
-	mu    sync.Mutex
-	slots []*slot
-	all   bool // and all watched slots
-	bell  wait.Bell
+	mu     sync.Mutex
+	slots  []*slot
+	all    bool // and all watched slots
+	wakeup wait.Signal
 }
 
 // add is called with the slot's lock held.
@@ -30,7 +30,7 @@ func (l *slotQueue) add(s *slot) {
 	l.mu.Lock()
 	l.slots = append(l.slots, s)
 	l.mu.Unlock()
-	l.bell.Ring()
+	l.wakeup.Notify()
 }
 
 // wake has slotLoop advance all watched slots.
@@ -38,7 +38,7 @@ func (l *slotQueue) wake() {
 	l.mu.Lock()
 	l.all = true
 	l.mu.Unlock()
-	l.bell.Ring()
+	l.wakeup.Notify()
 }
 
 func (l *slotQueue) drain(spare []*slot) (slots []*slot, all bool) {
@@ -123,7 +123,7 @@ func (r *Regions) slotLoop(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.slotQueue.bell:
+		case <-r.slotQueue.wakeup:
 		case <-tick:
 		}
 	}

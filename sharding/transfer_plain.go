@@ -91,7 +91,7 @@ func appendOutcome(b []byte, id string, o outcome) ([]byte, error) {
 func (p *plain[S]) Resume(_ context.Context, a *Activation, b []byte) (used bool, err error) {
 	state, outcomes, err := cutPlain(b)
 	if err != nil {
-		return false, nil //nolint:nilerr // then it begins anew
+		return false, nil //nolint:nilerr // the entity then starts empty
 	}
 	c := CodecOf(&p.typ.Settings)
 	if err := c.Unmarshal(state, &p.state); err != nil {

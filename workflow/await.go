@@ -85,7 +85,7 @@ func (w *Run) await(ctx context.Context, r *history.Record, resumed *contender, 
 	w.release()
 	x.recordOutcome(r, f(d))
 	x.withdraw(r.Place)
-	if d.resumed || d.bell != nil { // another workflow may wait until the outcome is stored
+	if d.resumed || d.wakeup != nil { // another workflow may wait until the outcome is stored
 		x.keep()
 		x.flushSoon()
 	}
@@ -166,7 +166,7 @@ const longestChildPoll = time.Hour
 // ctx must be canceled after user is done, and after Cancel if cancelable is set.
 func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, cancelable bool) (progress, error) {
 	x := w.x
-	for patience, rested := keepFor, d.resumed || x.b.strict() != nil; ; patience = maxPatience {
+	for patience, rested := keepFor, d.resumed || x.b.strict() != nil; ; patience = maxWait {
 		if !rested {
 			attempt, cancel := context.WithTimeout(ctx, patience)
 			v, err := other.wait(attempt, x.a.Router, other.id)
@@ -189,7 +189,7 @@ func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, 
 		x.unfinished(d)
 		// After an error, only a call to wait shows whether the workflow has finished.
 		rested = reply.Wakes || x.b.suspensionRule().Tight && (err == nil || !rested && sharding.CodeOf(err) == sharding.UnknownMethod)
-		if rested && !w.rest(user, &respite{step: d, lasts: w.pollAfter(longestChildPoll), cancelable: cancelable, retried: x.lastRetried()}) {
+		if rested && !w.rest(user, &suspendableWait{step: d, lasts: w.pollAfter(longestChildPoll), cancelable: cancelable, retried: x.lastRetried()}) {
 			<-ctx.Done()
 			return progress{}, ctx.Err()
 		}

@@ -19,8 +19,8 @@ type contender struct {
 	// at is the end of any other wait, and signal the name of the signal that it receives.
 	at     int64
 	signal string
-	// bell asks the wait to check for its outcome. settled is closed when it has done so, and is nil without waiters.
-	bell    wait.Bell
+	// wakeup asks the wait to check for its outcome. settled is closed when it has done so, and is nil without waiters.
+	wakeup  wait.Signal
 	settled chan struct{}
 }
 
@@ -34,7 +34,7 @@ func (x *execution) contend(c *contender) *contender {
 	if x.contenders == nil {
 		x.contenders = map[string]*contender{}
 	}
-	x.contenders[c.place], c.bell = c, wait.NewBell()
+	x.contenders[c.place], c.wakeup = c, wait.NewSignal()
 	return c
 }
 
@@ -95,7 +95,7 @@ func (w *Run) awaitPredecessor(c *contender) bool {
 	}
 	settled := other.settled
 	x.mu.Unlock()
-	other.bell.Ring() // its timer may be late if the clock has jumped
+	other.wakeup.Notify() // its timer may be late if the clock has jumped
 	w.release()
 	select {
 	case <-settled:

@@ -67,7 +67,7 @@ func (s *stepRun) backOff(ctx context.Context, err error) bool {
 	cancelable := x.cancelled.Err() == nil
 	retried := x.countFailure(s.r, s.active, err, s.options.attempts, pause)
 	if s.notBefore.IsZero() {
-		s.rest(x.steps, &respite{lasts: pause, backoff: true, cancelable: cancelable, retried: retried})
+		s.rest(x.steps, &suspendableWait{lasts: pause, backoff: true, cancelable: cancelable, retried: retried})
 		return true
 	}
 	return s.awaitDelay(ctx, retried)
@@ -81,14 +81,14 @@ func (s *stepRun) awaitDelay(ctx context.Context, retried int64) bool {
 	x.mu.Lock()
 	s.active.next = x.b.now().Add(left)
 	x.mu.Unlock()
-	ready := s.rest(ctx, &respite{lasts: left, backoff: true, cancelable: !shielded(ctx), retried: retried})
+	ready := s.rest(ctx, &suspendableWait{lasts: left, backoff: true, cancelable: !shielded(ctx), retried: retried})
 	s.notBefore = time.Time{}
 	return ready
 }
 
 // rest is like Run.rest. Before a suspension, it records that no attempt is running, so that the next run
 // neither waits for this one nor counts a crash.
-func (s *stepRun) rest(ctx context.Context, p *respite) bool {
+func (s *stepRun) rest(ctx context.Context, p *suspendableWait) bool {
 	t := s.tries
 	t.Run, t.Node, t.Queued = "", "", true
 	p.step, p.open, p.stays = s.active, new(openRecord(s.r, 1, t)), s.forced

@@ -73,7 +73,7 @@ func (all *detachedRuns) attach(id string, h *history.History) *execution {
 		x.end()
 		return nil
 	}
-	x.board.renewGuests()
+	x.attempts.renewRemote()
 	x.update(h)
 	x.detached.Store(nil)
 	close(d.attached)
@@ -122,7 +122,7 @@ func (x *execution) detach() bool {
 	}
 	d := &detachment{x, make(chan struct{})}
 	x.detached.Store(d)
-	x.board.streams.dropReaders()
+	x.attempts.streams.dropReaders()
 	if x.mailbox.Err() == nil {
 		b.detached.add(d)
 	}
@@ -130,7 +130,7 @@ func (x *execution) detach() bool {
 		defer b.held.Remove(&step)
 		defer context.AfterFunc(b.life, x.end)()
 		if d.findEntity(); b.detached.remove(d) {
-			x.board.streams.stop()
+			x.attempts.streams.stop()
 			x.discard(0)
 		}
 	}()
@@ -203,8 +203,8 @@ func (r *runner) attach(h *history.History) {
 	if x == nil {
 		return
 	}
-	r.board.streams.stop()
-	r.x, r.board, r.expectUntil = x, x.board, time.Time{}
+	r.attempts.streams.stop()
+	r.x, r.attempts, r.expectUntil = x, x.attempts, time.Time{}
 	if h.End != nil { // the response to the last write was lost
 		r.live.set(*h, nil)
 		r.b.countEnd(&r.live)

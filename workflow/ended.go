@@ -22,8 +22,8 @@ import (
 //
 // For a workflow that has to be erased, the new history is empty.
 
-// maxAnew bounds a new history, in bytes. A larger history stays as it is.
-const maxAnew = 4 << 20
+// maxRewrite bounds a new history, in bytes. A larger history stays as it is.
+const maxRewrite = 4 << 20
 
 // writeOverhead allows for the parts of a write other than its events, and for a cancellation reason.
 const writeOverhead = 2 * maxText
@@ -64,7 +64,7 @@ func (r *runner) end(ctx context.Context, c *sharding.Call, h history.History, e
 }
 
 // fits reports whether the store accepts the events of a history in one write.
-func (b *bound) fits(events []history.Event) bool { return fitsInto(b.maxAnew, events) }
+func (b *hostedType) fits(events []history.Event) bool { return fitsInto(b.maxRewrite, events) }
 
 func fitsInto(limit int, events []history.Event) bool {
 	size := 0

@@ -34,7 +34,7 @@ func decideExpire(h history.History, before int64) ([]history.Event, error) {
 
 // newSweep returns the sweep that deletes the histories of workflows that finished long ago, or nil if they are
 // kept forever.
-func (b *bound) newSweep(node *sweep.Node, store journal.Journal, shards int) *sweep.Sweep {
+func (b *hostedType) newSweep(node *sweep.Node, store journal.Journal, shards int) *sweep.Sweep {
 	if b.settings.KeepEnded <= 0 {
 		return nil
 	}
@@ -55,7 +55,7 @@ func finishedAt(e *journal.Tailed) (time.Time, bool) {
 }
 
 // deleteFinished deletes a history. A rejection means that it was deleted already, and the ID may have been reused.
-func (b *bound) deleteFinished(ctx context.Context, r sharding.Router, c sweep.Candidate, before time.Time) (bool, error) {
+func (b *hostedType) deleteFinished(ctx context.Context, r sharding.Router, c sweep.Candidate, before time.Time) (bool, error) {
 	_, err := b.expire.Ask(ctx, r, c.ID, before.UnixMilli())
 	if _, rejected := sharding.AsRefusal(err); rejected {
 		return false, nil

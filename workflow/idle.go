@@ -101,7 +101,7 @@ func (a *attempt) noteWatch(ctx context.Context, next watch.State) {
 	a.mu.Unlock()
 	switch {
 	case enters && a.x.steps.Err() != nil:
-		a.x.bell.Ring() // see interruptIdle
+		a.x.wakeup.Notify() // see interruptIdle
 	case next == watch.Finished && !expired && a.ctx.Err() == nil:
 		a.revokeExcuse()
 	}

@@ -105,15 +105,15 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 		}
 		switch {
 		case sleeps > 0 && err != nil:
-			s.awaitRoom(ctx, err, &respite{lasts: sleeps})
+			s.awaitRoom(ctx, err, &suspendableWait{lasts: sleeps})
 		case sleeps > 0:
-			s.rest(ctx, &respite{lasts: sleeps, cancelable: !a.shielded, retried: x.lastRetried()})
+			s.rest(ctx, &suspendableWait{lasts: sleeps, cancelable: !a.shielded, retried: x.lastRetried()})
 		case err == nil:
 			c.request.Queued, c.request.Returns = true, true
 			retry.Reset()
 			x.describe(s.active, status)
 		case code == sharding.Rejected || code == sharding.Failed || code == sharding.Unreadable:
-			s.awaitRoom(ctx, err, &respite{lasts: backoff.Next(), backoff: true})
+			s.awaitRoom(ctx, err, &suspendableWait{lasts: backoff.Next(), backoff: true})
 		default:
 			x.describe(s.active, status+": "+text(err.Error()))
 			wait.Sleep(waiting, retry.Next())
@@ -140,7 +140,7 @@ func (s *stepRun) sleep(ctx context.Context, c *slotClient) time.Duration {
 }
 
 // awaitRoom reports why the step cannot join the queue, and waits. That does not count as an attempt.
-func (s *stepRun) awaitRoom(ctx context.Context, err error, p *respite) {
+func (s *stepRun) awaitRoom(ctx context.Context, err error, p *suspendableWait) {
 	x, d := s.w.x, s.active
 	x.mu.Lock()
 	attempts, last, next := d.attempts, d.err, d.next

@@ -229,7 +229,7 @@ func (t *tally) countEnd(l *live) {
 }
 
 // countOpen counts the node's unfinished workflows, and calls f for each.
-func (b *bound) countOpen(f func(id string, stage Stage)) map[Stage]int {
+func (b *hostedType) countOpen(f func(id string, stage Stage)) map[Stage]int {
 	b.counting.Lock()
 	apart := maps.Clone(b.apart)
 	b.counting.Unlock()
@@ -267,7 +267,7 @@ func (b *bound) countOpen(f func(id string, stage Stage)) map[Stage]int {
 	return open
 }
 
-func (b *bound) stats() Stats {
+func (b *hostedType) stats() Stats {
 	s := Stats{Type: b.name, Open: b.countOpen(func(string, Stage) {}), HandedOver: handover.Sets{&b.held}.Len()}
 	b.counting.Lock()
 	defer b.counting.Unlock()
@@ -276,7 +276,7 @@ func (b *bound) stats() Stats {
 }
 
 // share returns the node's part of a listing.
-func (b *bound) share(node string, q Query) share {
+func (b *hostedType) share(node string, q Query) share {
 	s := share{Node: node}
 	first := firstIDs{limit: q.Limit + 1}
 	s.Open = b.countOpen(func(id string, stage Stage) {

@@ -42,7 +42,7 @@ func GiveUpAfter(n int) Option {
 }
 
 // merge combines the options of a Step with the settings of its type.
-func (b *bound) merge(options []Option) Option {
+func (b *hostedType) merge(options []Option) Option {
 	o := Option{timeout: b.settings.StepTimeout, defaultTimeout: b.defaultTimeout}
 	for _, given := range options {
 		o.attempts, o.timeout, o.giveUp = cmp.Or(given.attempts, o.attempts), cmp.Or(given.timeout, o.timeout), cmp.Or(given.giveUp, o.giveUp)

@@ -11,7 +11,7 @@ import (
 
 // postpone implements admission.Postponer. It takes over the reminders of suspended workflows, and of
 // workflows that could not run now. It also delays the reminders of runs that wait in memory.
-func (b *bound) postpone(id string, due int64) time.Duration {
+func (b *hostedType) postpone(id string, due int64) time.Duration {
 	b.counting.Lock()
 	loaded := b.apart[id]
 	b.counting.Unlock()
@@ -80,9 +80,9 @@ func (r *runner) admitted(h *history.History) (ok, early bool) {
 	return false, false
 }
 
-// suspends reports whether a workflow should leave memory during a respite. A short delay before a retry is not
+// suspends reports whether a workflow should leave memory during a suspendable wait. A short delay before a retry is not
 // worth the writes, unless the step keeps failing. execution.mu must be held.
-func suspends(r resume.Rule, p *respite) bool {
+func suspends(r resume.Rule, p *suspendableWait) bool {
 	switch {
 	case p.stays:
 		return false
@@ -92,10 +92,10 @@ func suspends(r resume.Rule, p *respite) bool {
 	return (r.Tight || r.Paced) && (time.Until(p.due) > inMemory || p.step.attempts >= resume.FewFailures && (r.Paced || r.Many))
 }
 
-func (b *bound) suspensionRule() resume.Rule { return b.resumer.Rule(b.strict() != nil) }
+func (b *hostedType) suspensionRule() resume.Rule { return b.resumer.Rule(b.strict() != nil) }
 
 // resume loads the workflows whose turn has come, until ctx is done.
-func (b *bound) resume(ctx context.Context, r sharding.Router) {
+func (b *hostedType) resume(ctx context.Context, r sharding.Router) {
 	b.resumer.Run(ctx, func(ctx context.Context, id string) error {
 		_, err := b.look.Ask(ctx, r, id, struct{}{})
 		return err

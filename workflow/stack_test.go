@@ -8,7 +8,7 @@ import (
 )
 
 func TestTheStackOfARunIsFoundByItsLabel(t *testing.T) {
-	x := &execution{b: &bound{}, a: &sharding.Activation{ID: "42"}, name: newKey()}
+	x := &execution{b: &hostedType{}, a: &sharding.Activation{ID: "42"}, name: newKey()}
 	inside, end := make(chan struct{}), make(chan struct{})
 	defer close(end)
 	go x.label(func() { stuckFunction(inside, end) })

@@ -34,8 +34,8 @@ type stopper struct {
 	idle    chan struct{}
 	// asleep is set if the run has stopped because it was idle.
 	asleep atomic.Bool
-	// bell rings when a Step or a write has finished.
-	bell wait.Bell
+	// wakeup is notified when a Step or a write has finished.
+	wakeup wait.Signal
 	// finalWrites passes writes to the entity while it stops, and entityGone is closed when it accepts
 	// no more. Both are set before closeMailbox is called.
 	finalWrites chan finalWrite
@@ -47,7 +47,7 @@ func (s *stopper) init() {
 	s.function, s.endFunction = context.WithCancel(context.Background())
 	s.mailbox, s.closeMailbox = context.WithCancel(s.life)
 	s.steps, s.endSteps = context.WithCancel(s.life)
-	s.bell = wait.NewBell()
+	s.wakeup = wait.NewSignal()
 }
 
 // end stops the run. Handed-over attempts continue.
@@ -131,7 +131,7 @@ func (x *execution) drain(moving bool, by time.Time) {
 			continue
 		}
 		select {
-		case <-x.bell:
+		case <-x.wakeup:
 		case <-aged:
 		case <-x.life.Done():
 		}

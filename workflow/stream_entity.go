@@ -15,7 +15,7 @@ import (
 )
 
 // An attempt keeps its whole output, and the workflow's entity offers it to readers. If the attempt outlives
-// its shard, its beats copy the output to each new owner.
+// its shard, its heartbeats copy the output to each new owner.
 //
 //	attempt ──write──> output <── entity <──read── any node
 //	                     └──beats──> copy <── entity on the next owner
@@ -121,7 +121,7 @@ func (r *runner) read(ctx context.Context, c *sharding.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &r.board.streams
+	s := &r.attempts.streams
 	s.update(&h)
 	w := &waitingRead{}
 	w.readRequest, _ = c.Request.(readRequest)
@@ -281,7 +281,7 @@ func (s *streams) write(a *attempt, name string, data []byte, failure error) err
 		o.err = ErrStreamInUse
 	}
 	s.memory.add(o, name, data)
-	a.news.Ring()
+	a.news.Notify()
 	return o.err
 }
 
@@ -307,7 +307,7 @@ func (s *streams) finish(o *output, returned bool) {
 	}
 }
 
-// outputCopy is the part of a beat that copies output.
+// outputCopy is the part of a heartbeat that copies output.
 type outputCopy struct {
 	// Streams lists all streams of the attempt, so that a new owner learns what it lacks.
 	Streams []streamCopy `json:"streams,omitempty"`
@@ -364,7 +364,7 @@ func (s *streams) receive(place, token string, c outputCopy, last bool) received
 	for _, next := range c.Streams {
 		count := func() int { return cmp.Or(o.streams[next.Name], &values{}).len() }
 		if o.owner != nil && !o.complete && next.From == count() {
-			s.claim(o, next.Name) // a later beat tries again
+			s.claim(o, next.Name) // a later heartbeat tries again
 			for data := range next.Values.all() {
 				s.memory.add(o, next.Name, data)
 			}

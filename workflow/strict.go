@@ -15,7 +15,7 @@ import (
 // cannot restore: Go timers, and timeouts that no step has used yet. It relies on the kits' virtual time.
 
 // strict returns the function that fails a test with StrictWaits, or nil.
-func (b *bound) strict() func(problem error) {
+func (b *hostedType) strict() func(problem error) {
 	if report := b.policy.StrictWaits.Load(); report != nil {
 		return *report
 	}

@@ -82,8 +82,8 @@ func (s *idler) restore(d *activeStep, now func() time.Time) {
 	}
 }
 
-// A respite is a wait of a step during which the workflow may be suspended.
-type respite struct {
+// A suspendableWait is a wait of a step during which the workflow may be suspended.
+type suspendableWait struct {
 	step  *activeStep
 	lasts time.Duration
 	// backoff is set for the delay before a retry, which ignores wakeups.
@@ -100,9 +100,9 @@ type respite struct {
 	end, due time.Time
 }
 
-// rest waits until the respite has expired or the step is woken. It returns false if it was interrupted, and
+// rest waits until the suspendable wait has expired or the step is woken. It returns false if it was interrupted, and
 // does not return if the workflow is suspended. The caller must not hold a permit.
-func (w *Run) rest(ctx context.Context, p *respite) bool {
+func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
 	x, d := w.x, p.step
 	end := time.Now().Add(p.lasts)
 	timer := time.NewTimer(p.lasts)
@@ -116,25 +116,25 @@ func (w *Run) rest(ctx context.Context, p *respite) bool {
 	for x.steps.Err() == nil {
 		_, pressure := x.b.pressure.Watch()
 		x.mu.Lock()
-		if d.bell == nil {
-			d.bell = wait.NewBell()
+		if d.wakeup == nil {
+			d.wakeup = wait.NewSignal()
 		}
 		over := d.woken && !p.backoff || !time.Now().Before(end)
 		if x.retried != p.retried {
 			d.attempts, over = 0, true
 		}
-		changes, told := x.changes, x.told
+		changes, told := x.changes, x.messageCount
 		d.woken = false
 		x.mu.Unlock()
 		if interrupted := ctx.Err() != nil || p.cancelable && x.cancelled.Err() != nil; interrupted || over {
 			return !interrupted
 		}
-		if x.park(w, waiting{told: told, ctx: ctx, respite: p}); reconsider == nil {
+		if x.park(w, waiting{told: told, ctx: ctx, suspendable: p}); reconsider == nil {
 			x.endIfIdle()
 		}
 		select {
 		case <-timer.C:
-		case <-d.bell:
+		case <-d.wakeup:
 		case <-changes:
 		case <-pressure:
 			reconsider = time.After(x.b.resumer.Spread())
@@ -213,29 +213,29 @@ func (x *execution) beginStop() (q report, ok bool) {
 		shortest = 0
 	}
 	q.Due, q.Told = never, math.MaxInt
-	var respites []*respite
+	var respites []*suspendableWait
 	for _, p := range x.parked {
-		if p.ctx.Err() != nil || p.respite == nil && p.until-now <= shortest || p.respite != nil && (p.respite.step.woken || !suspends(rule, p.respite)) {
+		if p.ctx.Err() != nil || p.suspendable == nil && p.until-now <= shortest || p.suspendable != nil && (p.suspendable.step.woken || !suspends(rule, p.suspendable)) {
 			return q, false
 		}
-		if r := p.respite; r != nil {
+		if r := p.suspendable; r != nil {
 			if p.until = untilMillis(x.b.now(), time.Until(r.due)); r.backoff {
 				r.step.next = x.b.now().Add(time.Until(r.end))
 			} else if !r.step.outside {
 				r.step.next = millis(now)
 			}
 		}
-		if q.Due, q.Told = min(q.Due, p.until), min(q.Told, p.told); p.respite != nil {
-			respites = append(respites, p.respite)
+		if q.Due, q.Told = min(q.Due, p.until), min(q.Told, p.told); p.suspendable != nil {
+			respites = append(respites, p.suspendable)
 		}
 	}
 	if len(respites) > 0 {
 		q.Steps = []history.Record{x.suspensionRecord(now)}
 	}
-	if q.Due == never || q.Told != x.told || q.size() > maxSuspension {
+	if q.Due == never || q.Told != x.messageCount || q.size() > maxSuspension {
 		return q, false
 	}
-	for _, p := range slices.DeleteFunc(respites, func(p *respite) bool { return p.open == nil }) {
+	for _, p := range slices.DeleteFunc(respites, func(p *suspendableWait) bool { return p.open == nil }) {
 		x.addPending(*p.open)
 		p.open, p.step.open, p.step.unsaved, p.step.excused = nil, 0, false, false
 	}

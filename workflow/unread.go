@@ -28,7 +28,7 @@ type unreadSignals struct {
 
 // reportUnread logs the signals that a finished workflow has not received. Their senders believe that they were
 // delivered.
-func (b *bound) reportUnread(ctx context.Context, id string, h *history.History) {
+func (b *hostedType) reportUnread(ctx context.Context, id string, h *history.History) {
 	if h.Unreceived == 0 || h.Erased() || !b.admitUnread() {
 		return
 	}
@@ -43,7 +43,7 @@ func (b *bound) reportUnread(ctx context.Context, id string, h *history.History)
 }
 
 // admitUnread reports whether a workflow may be logged. The others are counted at the end of the period.
-func (b *bound) admitUnread() bool {
+func (b *hostedType) admitUnread() bool {
 	u := &b.unread
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -93,7 +93,7 @@ func (w *Run) awaitCondition(user context.Context, r *history.Record, d *activeS
 		added, missing := s.watcher.Subscribe(x.steps)
 		if !added {
 			s.lasts = w.conditionPoll(missing)
-			if !w.rest(user, &respite{step: d, lasts: s.lasts, cancelable: !shielded(user), retried: x.lastRetried()}) {
+			if !w.rest(user, &suspendableWait{step: d, lasts: s.lasts, cancelable: !shielded(user), retried: x.lastRetried()}) {
 				out, _ := x.interruption(user)
 				return out
 			}
@@ -151,7 +151,7 @@ type subscription struct {
 	watcher *watch.Watcher
 	// wake wakes the workflow through its entity. It does not refer to the run.
 	wake func()
-	// lasts is the duration of the step's latest respite.
+	// lasts is the duration of the step's latest suspendable wait.
 	lasts time.Duration
 	place string
 

@@ -105,7 +105,7 @@ func (r *runner) wake(ctx context.Context, c *sharding.Call) (any, error) {
 	return wakeStored, nil
 }
 
-// wake interrupts the current or next respite of a step.
+// wake interrupts the current or next suspendable wait of a step.
 func (x *execution) wake(place string) wakeState {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -114,7 +114,7 @@ func (x *execution) wake(place string) wakeState {
 	}
 	if d := x.activeSteps[place]; d != nil {
 		d.woken = true
-		d.bell.Ring()
+		d.wakeup.Notify()
 	}
 	return wakeRunning
 }

@@ -50,7 +50,7 @@ func decideReport(r persistence.Result[history.History], q report) ([]history.Ev
 		return nil, nil
 	case h.Begun == nil || h.End != nil || q.Number != h.Writes+1:
 		return nil, errReplaced
-	case q.Told != h.Told:
+	case q.Told != h.MessageCount:
 		q.Due = 0
 	}
 	if len(q.Steps) == 0 && q.Due == 0 && q.Block == nil && q.End == nil {
@@ -175,7 +175,7 @@ func (x *execution) tryWrite(r report) (last written, ok bool) {
 			x.end()
 		}
 		close(x.changed)
-		x.bell.Ring()
+		x.wakeup.Notify()
 		if !ok {
 			x.mu.Unlock()
 			return last, false

@@ -70,7 +70,7 @@ func (l *Lab) judge(t *instance, h service.Health, why error) {
 			detail += ": " + why.Error()
 		}
 		l.say(event{Event: "container", Task: t.task.ID, Detail: detail})
-		l.wake.Ring()
+		l.wake.Notify()
 	}
 }
 
@@ -100,7 +100,7 @@ func (l *Lab) checkTarget(ctx context.Context, t *instance, n *node) {
 		changed := l.sayTargets(before)
 		l.mu.Unlock()
 		if changed {
-			l.wake.Ring()
+			l.wake.Notify()
 		}
 		select {
 		case <-tick.C:

@@ -52,7 +52,7 @@ type Lab struct {
 	dns   *resolver.Server
 	log   *slog.Logger
 	time  *timeline
-	wake  wait.Bell // has the loop look now
+	wake  wait.Signal // has the loop look now
 	tasks sync.WaitGroup
 
 	mu         sync.Mutex
@@ -95,7 +95,7 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 		return nil, err
 	}
 	l := &Lab{
-		cfg: cfg, net: network, disk: disk, group: group, ctl: ctl, log: cfg.Logger, time: newTimeline(cfg.Timeline), wake: wait.NewBell(),
+		cfg: cfg, net: network, disk: disk, group: group, ctl: ctl, log: cfg.Logger, time: newTimeline(cfg.Timeline), wake: wait.NewSignal(),
 		images: map[string]task.Image{cfg.Image.Name: cfg.Image}, parameters: maps.Clone(cfg.Stack.Parameters),
 	}
 	l.Faults = task.NewFaults(network, l.fault)

@@ -94,7 +94,7 @@ func (l *Lab) become(t *instance, s service.Status, detail string) {
 		e.Detail += ": " + detail
 	}
 	l.say(e)
-	l.wake.Ring()
+	l.wake.Notify()
 }
 
 // live is the life of a task.

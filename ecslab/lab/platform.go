@@ -113,7 +113,7 @@ func (b backend) StopTask(id, reason string) error {
 		reason = "Task stopped by user"
 	}
 	b.lab.order(t, stopOrder{reason: reason, code: "UserInitiated"})
-	b.lab.wake.Ring()
+	b.lab.wake.Notify()
 	return nil
 }
 
@@ -145,7 +145,7 @@ func (b backend) UpdateService(u api.Update) error {
 	if u.Force || revision != c.Primary().Revision {
 		c.Deploy(revision, time.Now(), "updated")
 	}
-	b.lab.wake.Ring()
+	b.lab.wake.Notify()
 	return nil
 }
 

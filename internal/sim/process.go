@@ -30,7 +30,7 @@ func (p *process) dead() bool { return p.Process != nil && p.Dead() }
 func (p *process) gone() bool { return p.dead() || p.Node() == nil }
 
 // attend connects the membership and the entities of a process to the oracle.
-func (w *world) attend(r *rig.Process, e *environment.Edges) {
+func (w *world) attend(r *rig.Process, e *environment.Dependencies) {
 	p := &process{Process: r, w: w, self: member.Node{ID: r.ID, Addr: r.Place.Host()}}
 	p.follower = &follower{p: p, members: map[member.NodeID]member.Member{}}
 	keep := e.Cluster

@@ -1,6 +1,5 @@
-// Package wait has what the project's loops wait with: a sleep that ends with its
-// context, a loop that tries until something is so, pauses between attempts, and a bell
-// that wakes a loop.
+// Package wait provides a sleep that ends with its context, polling for a condition, backoff
+// between attempts, and a signal that wakes a loop.
 //
 //	retry := wait.Backoff{Min: 10 * time.Millisecond, Max: time.Second, Jitter: 0.5}
 //	for try(ctx) != nil {
@@ -98,17 +97,17 @@ func (b *Backoff) After(failures int) time.Duration {
 	return Jitter(min(d, b.Max), b.Jitter)
 }
 
-// Bell wakes a loop that selects on it. Rings while nobody listens count as one. Use
-// [NewBell]: the nil Bell never rings.
-type Bell chan struct{}
+// Signal wakes a loop that selects on it. Notifications that it has not received yet count as one.
+// Use [NewSignal], because a nil Signal never delivers any.
+type Signal chan struct{}
 
-// NewBell returns a bell that has not rung.
-func NewBell() Bell { return make(Bell, 1) }
+// NewSignal returns a Signal without a pending notification.
+func NewSignal() Signal { return make(Signal, 1) }
 
-// Ring wakes the loop, now or when it selects the next time. It never blocks.
-func (b Bell) Ring() {
+// Notify wakes the loop, now or when it selects the next time. It never blocks.
+func (s Signal) Notify() {
 	select {
-	case b <- struct{}{}:
+	case s <- struct{}{}:
 	default:
 	}
 }

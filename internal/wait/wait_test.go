@@ -102,9 +102,9 @@ func TestJitterOnlyShortensAPauseByItsPart(t *testing.T) {
 }
 
 func TestBellWakesOnceForAllRingsBefore(t *testing.T) {
-	b := NewBell()
-	b.Ring()
-	b.Ring() // does not block
+	b := NewSignal()
+	b.Notify()
+	b.Notify() // does not block
 	<-b
 	select {
 	case <-b:
@@ -114,8 +114,8 @@ func TestBellWakesOnceForAllRingsBefore(t *testing.T) {
 }
 
 func BenchmarkRing(b *testing.B) {
-	bell := NewBell()
+	bell := NewSignal()
 	for b.Loop() {
-		bell.Ring()
+		bell.Notify()
 	}
 }

@@ -56,8 +56,8 @@
 //     I9 ("a duplicate command returns the record").
 //  5. Each Append is atomic, and succeeds or fails independently of the other appends in
 //     its batch ("a refused append leaves its group alone").
-//  6. The arbiter row records which generation of the cluster may run. Only one of several
-//     concurrent swaps of that row succeeds, I6 ("concurrent swaps of the arbiter row have one
+//  6. The claim row records which generation of the cluster may run. Only one of several
+//     concurrent swaps of that row succeeds, I6 ("concurrent swaps of the claim row have one
 //     winner").
 //  7. A reader that follows a slice with Tail gets every event once, and gets each stream's
 //     events in order. Concurrent writes do not affect this ("a tail follows concurrent

@@ -53,7 +53,7 @@ type Lister interface {
 // [Lister.ListClaims], it includes the internal rows, whose names start with [Reserved].
 // All built-in stores implement it.
 type RowLister interface {
-	// ListRows returns the names of all arbiter rows, sorted.
+	// ListRows returns the names of all claim rows, sorted.
 	ListRows(ctx context.Context) ([]string, error)
 }
 
@@ -73,7 +73,7 @@ func ListRows(ctx context.Context, l Lister) ([]string, error) {
 	return l.ListClaims(ctx)
 }
 
-// Clusters filters a list of arbiter rows, returning only the rows that belong to clusters.
+// Clusters filters a list of claim rows, returning only the rows that belong to clusters.
 func Clusters(rows []string) []string {
 	return slices.DeleteFunc(slices.Clone(rows), func(name string) bool { return strings.HasPrefix(name, Reserved) })
 }

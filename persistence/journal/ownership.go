@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Reserved is the prefix of arbiter rows that do not belong to clusters.
+// Reserved is the prefix of claim rows that do not belong to clusters.
 const Reserved = "holdfast."
 
 // ImportRow is the name of the [Arbiter] row that records the last import into the store.
@@ -61,7 +61,7 @@ func ParseOwnership(row Claim) Ownership {
 	return o
 }
 
-// Claim returns the arbiter row of the type.
+// Claim returns the claim row of the type.
 func (o Ownership) Claim() Claim {
 	text, _ := json.Marshal(o) // cannot fail
 	return Claim{Owner: string(text), Version: o.Version}
@@ -78,7 +78,7 @@ func (o Ownership) Write(ctx context.Context, a Arbiter, entityType string) (wri
 	return written, nil
 }
 
-// TypeRow returns the name of the arbiter row that records the owner of an entity type.
+// TypeRow returns the name of the claim row that records the owner of an entity type.
 func TypeRow(entityType string) string { return typeRow + entityType }
 
 // OwnedType is the inverse of [TypeRow]: it returns the entity type that a row name refers

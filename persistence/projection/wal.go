@@ -11,8 +11,8 @@ import (
 const (
 	// emptyEvery is the least time between two attempts to empty the log of a view.
 	emptyEvery = 10 * time.Second
-	// logPatience is how long an attempt waits for transactions that read. No process can write meanwhile.
-	logPatience = 20 * time.Millisecond
+	// logTimeout is how long an attempt waits for transactions that read. No process can write meanwhile.
+	logTimeout = 20 * time.Millisecond
 )
 
 // walState says whether SQLite's write-ahead log may still have data that handlers have deleted, such as that
@@ -49,7 +49,7 @@ func (v *SQL) emptyLog(ctx context.Context) {
 		_, err := conn.ExecContext(ctx, "PRAGMA busy_timeout="+strconv.FormatInt(ms, 10))
 		return err
 	}
-	if set(ctx, logPatience.Milliseconds()) != nil {
+	if set(ctx, logTimeout.Milliseconds()) != nil {
 		return
 	}
 	var busy, pages, moved int

@@ -146,7 +146,7 @@ func (o *outbox) drain(id string, b *backlog) {
 	delete(o.backlogs, id)
 	for t := range b.senders {
 		t.backlogs.Add(-1)
-		t.backlogDrained.Ring()
+		t.backlogDrained.Notify()
 	}
 }
 

@@ -31,7 +31,7 @@ type tree struct {
 	overlaps bool
 	// backlogs counts the backlogs of outboxes to which the actors have added messages.
 	backlogs       atomic.Int64
-	backlogDrained wait.Bell
+	backlogDrained wait.Signal
 	// mailbox is the mailbox of the top-level actor.
 	mailbox *mailbox
 	// halted is set once the actors may handle nothing but their own stop.
@@ -57,7 +57,7 @@ type tree struct {
 }
 
 func spawn(n *node, a *sharding.Activation) (*tree, error) {
-	t := &tree{node: n, assignment: a.Assignment, id: a.ID, stopped: make(chan struct{}), pending: map[uint32]*delivery{}, backlogDrained: wait.NewBell()}
+	t := &tree{node: n, assignment: a.Assignment, id: a.ID, stopped: make(chan struct{}), pending: map[uint32]*delivery{}, backlogDrained: wait.NewSignal()}
 	t.overlaps = n.enter(t)
 	registry := n.system.ProcessRegistry
 	serial := registry.NextId()

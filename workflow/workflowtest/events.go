@@ -17,14 +17,14 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// told is an event of an entity.
-type told struct {
+// storedEvent is an event of an entity.
+type storedEvent struct {
 	by  sharding.Entity
 	rec journal.Recorded
 }
 
 // String returns it as Go, if the type can decode it.
-func (e told) String() string {
+func (e storedEvent) String() string {
 	if m := reflect.ValueOf(e.by).MethodByName("Decoder"); m.IsValid() {
 		decode := m.Call(nil)[0] // func(journal.Recorded) (E, error)
 		if out := decode.Call([]reflect.Value{reflect.ValueOf(e.rec)}); out[1].IsNil() {
@@ -35,9 +35,9 @@ func (e told) String() string {
 }
 
 // events returns the events of all entities other than workflows and limits.
-func (k *Kit) events(t *testing.T) map[string][]told {
+func (k *Kit) events(t *testing.T) map[string][]storedEvent {
 	t.Helper()
-	out := map[string][]told{}
+	out := map[string][]storedEvent{}
 	for _, e := range k.entities {
 		if _, ok := e.(workflows); ok {
 			continue
@@ -48,7 +48,7 @@ func (k *Kit) events(t *testing.T) map[string][]told {
 		typ := e.Definition().Name
 		for _, ev := range k.tail(t, typ) {
 			name := typ + "/" + ev.ID
-			out[name] = append(out[name], told{e, ev.Recorded})
+			out[name] = append(out[name], storedEvent{e, ev.Recorded})
 		}
 	}
 	return out
@@ -70,7 +70,7 @@ func (k *Kit) tail(t *testing.T, typ string) (all []journal.Tailed) {
 	return all
 }
 
-func compare(t *testing.T, want, got map[string][]told) {
+func compare(t *testing.T, want, got map[string][]storedEvent) {
 	t.Helper()
 	names := maps.Clone(want)
 	maps.Copy(names, got)
@@ -81,7 +81,7 @@ func compare(t *testing.T, want, got map[string][]told) {
 	}
 }
 
-func list(events []told) string {
+func list(events []storedEvent) string {
 	var b strings.Builder
 	for _, e := range events {
 		fmt.Fprintf(&b, "\n\t%v", e)
@@ -94,7 +94,7 @@ func list(events []told) string {
 const aside = time.Hour
 
 // same reports whether two events are, but for times in them.
-func same(a, b told) bool {
+func same(a, b storedEvent) bool {
 	x, y := string(a.rec.Payload), string(b.rec.Payload)
 	if x == y || a.rec.Type != b.rec.Type {
 		return a.rec.Type == b.rec.Type

@@ -40,8 +40,8 @@ type Kit struct {
 	calls chan func()
 
 	mu sync.Mutex
-	// misfit describes the first workflow whose function did not match its history.
-	misfit string
+	// mismatch describes the first workflow whose function did not match its history.
+	mismatch string
 	// strictWaits is nil until StrictWaits is called.
 	strictWaits *func(problem error)
 	owner       *process
@@ -120,7 +120,7 @@ func (k *Kit) bind(p *process) []sharding.Entity {
 	k.mu.Unlock()
 	for _, e := range k.entities {
 		if b, ok := e.(persistence.Bindable); ok {
-			e = b.BindStore(p, persistence.BindOptions{Logger: slog.New(&misfits{k: k}), Steady: true, Bell: bell, Services: shared, Shards: fewShards})
+			e = b.BindStore(p, persistence.BindOptions{Logger: slog.New(&mismatchHandler{k: k}), Steady: true, Bell: bell, Services: shared, Shards: fewShards})
 		}
 		d := *e.Definition()
 		if d.Shards == 0 {
@@ -231,7 +231,7 @@ func (k *Kit) Journal() journal.Journal { return k.store }
 // kit's clock.
 func (k *Kit) RouteAsk(ctx context.Context, entityType, id string, m *sharding.MethodDef, request any) (reply any, err error) {
 	k.mu.Lock()
-	misfit := k.misfit
+	misfit := k.mismatch
 	k.mu.Unlock()
 	if misfit != "" { // Wait would block forever
 		return nil, &sharding.Error{Code: sharding.Unreadable, Type: entityType, ID: id, Err: errors.New(misfit)}

@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
 )
 
-// TellPatience is how long an accepted tell may wait.
-const TellPatience = 5 * time.Minute
+// TellTimeout is how long an accepted tell may wait.
+const TellTimeout = 5 * time.Minute
 
 // Caller describes the call on whose behalf an operation runs.
 type Caller struct {
@@ -30,7 +30,7 @@ type Caller struct {
 	// ones. It runs after other new work, so that the store spends no time on requests that
 	// would be rejected later.
 	Upstream bool
-	// Patient is set for an accepted tell, which is lost if it gives up. It may wait for [TellPatience].
+	// Patient is set for an accepted tell, which is lost if it gives up. It may wait for [TellTimeout].
 	Patient bool
 	// Activated is set if the call has started its entity.
 	Activated bool

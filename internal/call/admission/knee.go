@@ -6,8 +6,8 @@ import "time"
 // as many as at the flow's knee, but at most maxHeadroom more.
 const headroom, maxHeadroom = 8, 1024
 
-// together is the time within which operations may reach the store in any order.
-const together = 5 * time.Millisecond
+// reorderWindow is the time within which operations may reach the store in any order.
+const reorderWindow = 5 * time.Millisecond
 
 // concurrency measures how many operations of a gate may have been ahead of another in the store.
 type concurrency struct {
@@ -23,7 +23,7 @@ type sample struct{ ahead, completed int }
 
 // begin is called when an operation starts while active others are in progress.
 func (c *concurrency) begin(now time.Time, active int) sample {
-	if now.Sub(c.burst) > together {
+	if now.Sub(c.burst) > reorderWindow {
 		c.burst, c.earlier = now, active
 	}
 	return sample{min(c.earlier, active), c.completed}

@@ -31,7 +31,7 @@ func PollIn(soon bool) time.Duration {
 
 // A Watcher tracks the entities and views that one query depends on.
 type Watcher struct {
-	changed, viewChanged wait.Bell
+	changed, viewChanged wait.Signal
 	entities, views      []*subscription
 	hasViews             bool
 	hub                  *Hub // of the latest subscription
@@ -54,7 +54,7 @@ type subscription struct {
 }
 
 // New returns a Watcher whose first query starts now. The caller must close it.
-func New() *Watcher { return &Watcher{changed: wait.NewBell(), started: time.Now()} }
+func New() *Watcher { return &Watcher{changed: wait.NewSignal(), started: time.Now()} }
 
 type contextKey struct{}
 
@@ -82,7 +82,7 @@ func (w *Watcher) Read(h *Hub, e Entity) {
 // AddView records that every query may read a view.
 func (w *Watcher) AddView(h *Hub, name string) {
 	if !w.hasViews {
-		w.hasViews, w.viewChanged = true, wait.NewBell()
+		w.hasViews, w.viewChanged = true, wait.NewSignal()
 	}
 	if s := w.subscribe(h, Entity{Type: name}, w.viewChanged); s != nil {
 		w.views = append(w.views, s)
@@ -122,7 +122,7 @@ func (w *Watcher) Wait(ctx context.Context, o Outcome) bool {
 		w.sleep(ctx, PollIn(o.Changed || o.Failed || missing), max(pollSoon, min(w.viewBackoff, o.ViewInterval)))
 	}
 	wait.Sleep(ctx, minInterval-time.Since(w.started))
-	for _, bell := range []wait.Bell{w.changed, w.viewChanged} {
+	for _, bell := range []wait.Signal{w.changed, w.viewChanged} {
 		select {
 		case <-bell: // the next reply includes this change
 		default:
@@ -192,14 +192,14 @@ func (w *Watcher) resubscribe(failed bool) (added, missing bool) {
 }
 
 // subscribe returns nil if there is no node, or if it has stopped or has too many subscriptions.
-func (w *Watcher) subscribe(h *Hub, e Entity, bell wait.Bell) *subscription {
+func (w *Watcher) subscribe(h *Hub, e Entity, bell wait.Signal) *subscription {
 	if h == nil {
 		return nil
 	}
 	s := &subscription{Entity: e}
 	cancel, err := h.Subscribe(e, func(open bool) {
 		if open || !s.closed.Swap(true) {
-			if bell.Ring(); w.notify != nil {
+			if bell.Notify(); w.notify != nil {
 				w.notify()
 			}
 		}

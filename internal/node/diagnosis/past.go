@@ -77,7 +77,7 @@ func (w *Watch) write(ctx context.Context) error {
 			return err
 		}
 		var kept past
-		_ = json.Unmarshal([]byte(claim.Owner), &kept) // what cannot be read is written anew
+		_ = json.Unmarshal([]byte(claim.Owner), &kept) // an unreadable row is overwritten
 		next := w.merge(kept, seen.Problems, leads, len(seen.Silent) == 0)
 		w.mu.Lock()
 		w.past = next.Past

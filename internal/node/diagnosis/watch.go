@@ -98,7 +98,7 @@ type Watch struct {
 	pace       *pace
 	busy       busy
 	rejections rejections
-	ring       wait.Bell // triggers an immediate poll
+	ring       wait.Signal // triggers an immediate poll
 	// The following fields belong to the polling goroutine. leads is when the node became the
 	// leader.
 	leads, unready time.Time
@@ -134,9 +134,9 @@ func New(cfg Config) *Watch {
 		cfg.Now = time.Now
 	}
 	self := cfg.Transport.Self()
-	w := &Watch{cfg: cfg, self: self.Name(), began: time.Now(), book: problems.NewBook(cfg.Logger), ring: wait.NewBell()}
-	w.deaths = newDeaths(self.ID, w.ring.Ring)
-	w.damaged = &damaged{wake: w.ring.Ring}
+	w := &Watch{cfg: cfg, self: self.Name(), began: time.Now(), book: problems.NewBook(cfg.Logger), ring: wait.NewSignal()}
+	w.deaths = newDeaths(self.ID, w.ring.Notify)
+	w.damaged = &damaged{wake: w.ring.Notify}
 	w.pace = &pace{self: w.self, left: func() time.Duration { return cfg.Cluster.Stats().SessionLeft }, ttl: cfg.Timing.SessionTTL, throttled: func() time.Duration { return throttled(w.ownGroups("cpu")) }}
 	w.notUndone = make([]undone, len(cfg.Workflows))
 	cfg.Cluster.Observe(w.deaths)
@@ -168,7 +168,7 @@ func New(cfg Config) *Watch {
 		{look: w.held, every: seldom},
 	}
 	if cfg.StoreLoss().Open() || cfg.Held {
-		w.ring.Ring() // reports it before the node is ready
+		w.ring.Notify() // reports it before the node is ready
 	}
 	cfg.Transport.Handle(service, w.receive)
 	return w
@@ -176,7 +176,7 @@ func New(cfg Config) *Watch {
 
 // Run polls until ctx is done.
 func (w *Watch) Run(ctx context.Context) error {
-	news := wait.NewBell()
+	news := wait.NewSignal()
 	var others sync.WaitGroup
 	others.Go(func() { w.remember(ctx, news) }) // in its own goroutine, because the store may hang
 	others.Go(func() { w.compareClocks(ctx) })
@@ -194,7 +194,7 @@ func (w *Watch) Run(ctx context.Context) error {
 		}
 		leads := w.cfg.Cluster.Leads()
 		if w.book.Update(time.Now(), w.look(ctx)) || leads && !led { //nolint:contextcheck // it waits for nothing
-			news.Ring()
+			news.Notify()
 			w.tell()
 		}
 		led, slept = leads, time.Now()

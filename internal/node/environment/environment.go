@@ -2,7 +2,7 @@
 // test replaces the network with an in-memory one, and the rest of the node runs as it
 // does in production.
 //
-// Edges travel in the ctx of holdfast.Start, so that the configuration of a node
+// Dependencies travel in the ctx of holdfast.Start, so that the configuration of a node
 // need not have them.
 package environment
 
@@ -18,8 +18,8 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Edges of one node. The zero value of a field means what production has.
-type Edges struct {
+// Dependencies are the connections of one node. The zero value of a field means what production has.
+type Dependencies struct {
 	// ID names the node instead of a random one.
 	ID member.NodeID
 	// Transport makes the node's end of the network between nodes, and opens its port.
@@ -61,11 +61,13 @@ type Transport interface {
 
 type key struct{}
 
-// With returns a ctx with which holdfast.Start makes a node with these edges.
-func With(ctx context.Context, e Edges) context.Context { return context.WithValue(ctx, key{}, e) }
+// With returns a ctx with which holdfast.Start makes a node with these dependencies.
+func With(ctx context.Context, e Dependencies) context.Context {
+	return context.WithValue(ctx, key{}, e)
+}
 
-// From returns the edges that ctx carries.
-func From(ctx context.Context) Edges {
-	e, _ := ctx.Value(key{}).(Edges)
+// From returns the dependencies that ctx carries.
+func From(ctx context.Context) Dependencies {
+	e, _ := ctx.Value(key{}).(Dependencies)
 	return e
 }

@@ -56,13 +56,13 @@ func (r *Relay) ReplacesPolling(entityType string) bool {
 }
 
 // TableReset implements sharding.TableObserver.
-func (r *Relay) TableReset(sharding.TableView) { r.changed.Ring() }
+func (r *Relay) TableReset(sharding.TableView) { r.changed.Notify() }
 
 // TableChanged implements sharding.TableObserver. A node that has crashed or lost a shard may not have sent its last
 // notification, and a new member may send none.
 func (r *Relay) TableChanged(d sharding.TableDelta) {
 	if len(d.Members) > 0 || len(d.Shards) > 0 {
-		r.changed.Ring()
+		r.changed.Notify()
 	}
 }
 

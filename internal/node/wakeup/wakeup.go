@@ -60,13 +60,13 @@ type Relay struct {
 	id   uint64
 	ring func(journal.Slice)
 
-	// members returns the cluster's members. changed rings when they or their shards have changed.
+	// members returns the cluster's members. changed is notified when they or their shards have changed.
 	members func() []member.Member
-	changed wait.Bell
+	changed wait.Signal
 
-	// outboxes maps entity types to *outbox. due rings when an outbox is no longer empty.
+	// outboxes maps entity types to *outbox. due is notified when an outbox is no longer empty.
 	outboxes sync.Map
-	due      wait.Bell
+	due      wait.Signal
 
 	mu      sync.Mutex
 	inboxes map[string]*inbox
@@ -89,7 +89,7 @@ type inbox struct {
 // New returns a Relay that calls ring for each slice to which another node has appended. ring must
 // not block. The caller must register the Relay as an observer of the cluster's table.
 func New(ps *pubsub.PubSub, ring func(journal.Slice), members func() []member.Member) *Relay {
-	return &Relay{ps: ps, id: rand.Uint64(), ring: ring, members: members, changed: wait.NewBell(), due: wait.NewBell(), inboxes: map[string]*inbox{}}
+	return &Relay{ps: ps, id: rand.Uint64(), ring: ring, members: members, changed: wait.NewSignal(), due: wait.NewSignal(), inboxes: map[string]*inbox{}}
 }
 
 // Appended schedules a notification for the slice of a stream, if any node follows its type. It
@@ -103,7 +103,7 @@ func (r *Relay) Appended(s journal.Stream) {
 		v, _ = r.outboxes.LoadOrStore(s.Type, &outbox{topic: topic(s.Type)})
 	}
 	if o, ok := v.(*outbox); ok && o.slices.Or(1<<s.Slice().Index) == 0 {
-		r.due.Ring()
+		r.due.Notify()
 	}
 }
 

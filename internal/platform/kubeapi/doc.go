@@ -11,6 +11,6 @@
 //     because Kubernetes replaces both (TestARotatedTokenIsUsed).
 //   - A refusal for lack of rights names the missing RBAC rule (TestRefusalsNameTheRemedy).
 //   - After 429 the server is left alone for as long as it asks (TestABusyServerIsLeftAlone).
-//   - A list whose snapshot has expired between two pages is read anew
+//   - A list whose snapshot has expired between two pages is read again
 //     (TestAListThatExpiredIsReadAgain).
 package kubeapi

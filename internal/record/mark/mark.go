@@ -1,4 +1,4 @@
-// Package mark defines the arbiter rows that describe a store as a whole: that its journal has moved to another
+// Package mark defines the claim rows that describe a store as a whole: that its journal has moved to another
 // store, that its work is held, or that it has lost commits. Tools and stores write these rows, and nodes read them.
 package mark
 

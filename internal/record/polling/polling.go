@@ -76,7 +76,7 @@ type waiter struct {
 	// refresh is when to wake the reader if its offset has advanced.
 	refresh  time.Time
 	advanced bool
-	woken    wait.Bell
+	woken    wait.Signal
 }
 
 // Usable reports whether the store can read multiple slices with one request. It is false for a nil Poller.
@@ -85,7 +85,7 @@ func (p *Poller) Usable() bool { return p != nil && !p.unsupported.Load() }
 // Wait blocks until the caller should read its slice after an offset again, or until ctx is done. It also returns
 // when it receives from bell or deadline, and reports whether it was the bell.
 func (p *Poller) Wait(ctx context.Context, slice int, after journal.Offset, bell <-chan struct{}, deadline <-chan time.Time) (rung bool) {
-	w := &waiter{slice: slice, at: after, refresh: time.Now().Add(wait.Jitter(refreshAfter, 0.25)), woken: wait.NewBell()}
+	w := &waiter{slice: slice, at: after, refresh: time.Now().Add(wait.Jitter(refreshAfter, 0.25)), woken: wait.NewSignal()}
 	p.mu.Lock()
 	p.waiters[w] = struct{}{}
 	p.mu.Unlock()
@@ -142,7 +142,7 @@ func (p *Poller) poll(ctx context.Context) {
 			case err == nil && w.at != after[w.slice]:
 				return false
 			case err != nil || len(page.Events) > 0: // the reader of a damaged slice does not return
-				w.woken.Ring()
+				w.woken.Notify()
 				return true
 			}
 			if w.advanced, w.at = w.advanced || page.Next != w.at, page.Next; page.More {
@@ -152,7 +152,7 @@ func (p *Poller) poll(ctx context.Context) {
 				ends[w.slice] = page.Next
 			}
 			if w.at = ends[w.slice]; w.advanced && time.Now().After(w.refresh) {
-				w.woken.Ring()
+				w.woken.Notify()
 			}
 			return true
 		})

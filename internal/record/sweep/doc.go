@@ -14,7 +14,7 @@
 // candidates for which Delete has failed. The position has a short list of them. If the list is full, the slice
 // later reads its events again, starting at the first one that did not fit.
 //
-// The position of each slice is an arbiter row. Tools do not copy these rows. A position is discarded after a
+// The position of each slice is a claim row. Tools do not copy these rows. A position is discarded after a
 // restore, a loss of commits or a renumbering, because starting again is always safe.
 //
 // # Guarantees

@@ -28,8 +28,8 @@ type Host struct {
 func NewHost(n *remotetest.Network) *Host { return &Host{Net: n} }
 
 // Edges of the node.
-func (h *Host) Edges() environment.Edges {
-	return environment.Edges{
+func (h *Host) Edges() environment.Dependencies {
+	return environment.Dependencies{
 		Transport: func(c remote.Config) (environment.Transport, error) {
 			if host, port, err := net.SplitHostPort(c.Self.Addr); err == nil && port == "0" {
 				c.Self.Addr = net.JoinHostPort(host, strconv.Itoa(h.Net.FreePort()))

@@ -21,7 +21,7 @@ type Place struct {
 	now    *Process
 	// restartAfter is how long the next start waits.
 	restartAfter time.Duration
-	poke         wait.Bell
+	poke         wait.Signal
 }
 
 // restartPause is the least time between two processes at a place.
@@ -32,7 +32,7 @@ func (at *Place) Want(wanted bool, restartAfter time.Duration) {
 	at.mu.Lock()
 	at.wanted, at.restartAfter = wanted, restartAfter
 	at.mu.Unlock()
-	at.poke.Ring()
+	at.poke.Notify()
 }
 
 // Now returns the process that runs here, nil for none.

@@ -219,7 +219,7 @@ func because(err error) string {
 }
 
 // configure gives the process its place in the world.
-func (p *Process) configure() (holdfast.Config, environment.Edges, error) {
+func (p *Process) configure() (holdfast.Config, environment.Dependencies, error) {
 	r, host := p.rig, p.Place.host
 	cfg := r.cfg.Node(p)
 	cfg.Host, cfg.Discovery = host, r
@@ -231,7 +231,7 @@ func (p *Process) configure() (holdfast.Config, environment.Edges, error) {
 	}
 	for _, e := range cfg.Entities {
 		if e == nil || e.Definition() == nil {
-			return cfg, environment.Edges{}, errors.New("one of the entity types is nil")
+			return cfg, environment.Dependencies{}, errors.New("one of the entity types is nil")
 		}
 		p.Types = append(p.Types, e.Definition().Name)
 	}

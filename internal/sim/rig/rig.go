@@ -32,7 +32,7 @@ type Config struct {
 	// and store. Required.
 	Node func(p *Process) holdfast.Config
 	// Edges changes the edges of a process. Optional.
-	Edges func(p *Process, e *environment.Edges)
+	Edges func(p *Process, e *environment.Dependencies)
 	// Note is told what becomes of nodes and faults, a line at a time. Optional.
 	Note func(text string)
 }
@@ -73,7 +73,7 @@ func New(c Config) *Rig {
 	r.client = r.Net.Client("10.0.255.1:1")
 	for i := range c.Nodes + c.Spares {
 		r.places = append(r.places, &Place{
-			rig: r, Index: i, host: fmt.Sprintf("10.0.0.%d", i+1), zone: fmt.Sprintf("z%d", i%3), wanted: i < c.Nodes, poke: wait.NewBell(),
+			rig: r, Index: i, host: fmt.Sprintf("10.0.0.%d", i+1), zone: fmt.Sprintf("z%d", i%3), wanted: i < c.Nodes, poke: wait.NewSignal(),
 		})
 	}
 	r.faults = faults{rig: r, rnd: rand.New(rand.NewPCG(c.Seed, 1)), healed: make(chan struct{})}

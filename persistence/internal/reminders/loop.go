@@ -27,7 +27,7 @@ func (r *Scheduler) Run(ctx context.Context, l sharding.Local) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.bell:
+		case <-r.wakeup:
 		case <-timer.C:
 		}
 		select {
@@ -134,7 +134,7 @@ func (f *firing) findHosted() {
 			known[s.Shard] = x
 			if s.Shard == 0 && x != f.first {
 				f.first = x
-				f.received.Ring()
+				f.received.Notify()
 			}
 			f.hosted = append(f.hosted, hosted{s, x})
 		}
@@ -172,7 +172,7 @@ func (f *firing) maintain(ctx context.Context, s sharding.LocalShard, x *Index) 
 		}
 		x.mu.Unlock()
 		<-f.indexing
-		f.bell.Ring()
+		f.wakeup.Notify()
 	})
 }
 
@@ -194,7 +194,7 @@ func (f *firing) fire(ctx context.Context, x *Index, id string) {
 	leave := sync.OnceFunc(func() {
 		<-f.firing
 		if f.full.Load() && len(f.firing) <= maxFiring/2 {
-			f.bell.Ring()
+			f.wakeup.Notify()
 		}
 	})
 	f.underWay.Add(1)

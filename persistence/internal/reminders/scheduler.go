@@ -68,13 +68,13 @@ type Scheduler struct {
 	logs *shardlog.Logs
 	// poll is the longest time between two rounds.
 	poll time.Duration
-	// bell wakes the goroutine that fires, which will check the clock at planned anyway. While full is set,
+	// wakeup wakes the goroutine that fires, which will check the clock at planned anyway. While full is set,
 	// that goroutine waits until some calls have ended.
-	bell    wait.Bell
+	wakeup  wait.Signal
 	planned atomic.Int64
 	full    atomic.Bool
-	// received rings when the node has received the first shard, whose owner scans the entities.
-	received wait.Bell
+	// received is notified when the node has received the first shard, whose owner scans the entities.
+	received wait.Signal
 
 	mu     sync.Mutex
 	shards map[int]*Index
@@ -87,7 +87,7 @@ func New(cfg Config) *Scheduler {
 		poll = steadyPoll
 	}
 	logs := shardlog.NewLogs(cfg.Store, shardlog.Config{Type: cfg.Type, Suffix: record.RemindersSuffix, Shards: cfg.Shards, StreamID: record.IndexID, Timeout: cfg.Timeout.After})
-	return &Scheduler{cfg: cfg, logs: logs, poll: poll, bell: wait.NewBell(), received: wait.NewBell(), shards: map[int]*Index{}}
+	return &Scheduler{cfg: cfg, logs: logs, poll: poll, wakeup: wait.NewSignal(), received: wait.NewSignal(), shards: map[int]*Index{}}
 }
 
 const (
@@ -101,7 +101,7 @@ const (
 // second and many shards, a round for each would take most of the time.
 func (r *Scheduler) wakeFor(due int64) {
 	if due < r.planned.Load() {
-		r.bell.Ring()
+		r.wakeup.Notify()
 	}
 }
 

@@ -22,7 +22,7 @@
 //   - recorded commands, with their replies and times;
 //   - snapshots;
 //   - the sequence numbers of events that were deleted with Append.Forget;
-//   - the arbiter rows, which record the generation of each cluster (see
+//   - the claim rows, which record the generation of each cluster (see
 //     [journal.Arbiter]);
 //   - for each reaction or view that stores its position in the journal, the events that
 //     it has not handled yet, so that it continues exactly where it stopped.
@@ -53,7 +53,7 @@
 // generation. If a cluster forms again on the source during a move, the target's rows get a
 // generation that is newer still, and the events keep theirs.
 //
-// During the import, each arbiter row lists a placeholder voter that never responds. New
+// During the import, each claim row lists a placeholder voter that never responds. New
 // nodes wait for that voter, so no cluster forms on a partly imported store. The exception
 // is a cluster that sets Timing.Patience, which gives up on silent voters. After the
 // import, the rows list no voters, as after a graceful shutdown.
@@ -61,7 +61,7 @@
 // In the copy, each entity type still belongs to its original cluster. Use [RenameCluster]
 // to assign the types to another cluster, for example in a test environment.
 //
-// A copy is consistent only if no node writes while it is made. If an arbiter row of the
+// A copy is consistent only if no node writes while it is made. If a claim row of the
 // source lists voters, its cluster is running or was killed. Export then returns
 // [ErrAlive], unless Options.Force is set.
 //

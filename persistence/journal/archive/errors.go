@@ -10,7 +10,7 @@ import (
 
 var (
 	// ErrAlive is returned if a cluster may still be writing to the store. The store shows
-	// this by listing voters in the cluster's arbiter row, which a graceful shutdown
+	// this by listing voters in the cluster's claim row, which a graceful shutdown
 	// clears. Shut down all nodes gracefully, or set Options.Force if you are certain that
 	// none is running.
 	ErrAlive = errors.New("archive: a cluster may be alive")

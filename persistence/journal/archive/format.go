@@ -39,7 +39,7 @@ type Header struct {
 	Clusters []Cluster `json:"clusters"`
 }
 
-// Cluster is an arbiter row.
+// Cluster is a claim row.
 type Cluster struct {
 	Name       string   `json:"name"`
 	Generation uint64   `json:"generation"`

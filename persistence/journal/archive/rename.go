@@ -81,7 +81,7 @@ func known(clusters []Cluster, owned []ownedType, name string) error {
 	return fmt.Errorf("%w %q: it has %s", ErrNoCluster, name, strings.Join(names, ", "))
 }
 
-// swap changes the arbiter row of a cluster.
+// swap changes the claim row of a cluster.
 func swap(ctx context.Context, s Store, cluster string, change func(journal.Claim) journal.Claim) error {
 	row, err := s.ReadClaim(ctx, cluster)
 	if err != nil {
@@ -90,7 +90,7 @@ func swap(ctx context.Context, s Store, cluster string, change func(journal.Clai
 	return replaceRow(ctx, s, cluster, row.Version, change(row))
 }
 
-// replaceRow replaces an arbiter row, which must have the given version.
+// replaceRow replaces a claim row, which must have the given version.
 func replaceRow(ctx context.Context, s Store, cluster string, version uint64, next journal.Claim) error {
 	_, swapped, err := s.SwapClaim(ctx, cluster, version, next)
 	switch {

@@ -51,7 +51,7 @@ func (t *target) clusters(archived, present []Cluster) {
 	}
 }
 
-// setVoters writes arbiter rows in order.
+// setVoters writes claim rows in order.
 func (t *target) setVoters(ctx context.Context, names, voters []string) error {
 	for _, name := range names {
 		if err := swap(ctx, t.s, name, func(journal.Claim) journal.Claim {

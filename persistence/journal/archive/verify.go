@@ -17,10 +17,10 @@ import (
 const (
 	// maxProblems is the largest number of problems in a report.
 	maxProblems = 1000
-	// tailPatience is how long an event that was read may be missing in its tail. A store shows an event only
+	// tailTimeout is how long an event that was read may be missing in its tail. A store shows an event only
 	// after older writes have ended.
-	tailPatience = 10 * time.Second
-	tailPause    = 100 * time.Millisecond
+	tailTimeout = 10 * time.Second
+	tailPause   = 100 * time.Millisecond
 )
 
 // Problem is a violation of a rule of journals.
@@ -86,7 +86,7 @@ type span struct {
 // during the check.
 func Verify(ctx context.Context, s Store) (Report, error) {
 	ctx = bulk.Patient(ctx)
-	v := &verifier{s: s, kept: map[journal.Slice]map[string]span{}, deadline: time.Now().Add(tailPatience)}
+	v := &verifier{s: s, kept: map[journal.Slice]map[string]span{}, deadline: time.Now().Add(tailTimeout)}
 	v.report.Types = map[string]Counts{}
 	var err error
 	if v.report.Clusters, err = Clusters(ctx, s); err != nil {
@@ -220,7 +220,7 @@ func (t Token) String() string { return fmt.Sprintf("%d/%d/%d", t.Generation, t.
 // tail reads a slice to its end and compares it with the streams.
 func (v *verifier) tail(ctx context.Context, slice journal.Slice) error {
 	kept := v.kept[slice]
-	patience := time.Now().Add(tailPatience)
+	patience := time.Now().Add(tailTimeout)
 	var next journal.Offset
 	for {
 		page, err := v.s.Tail(ctx, slice, next, 0)
@@ -268,7 +268,7 @@ func (v *verifier) tail(ctx context.Context, slice journal.Slice) error {
 // now.
 func (v *verifier) awaited(kept map[string]span) bool {
 	for _, sp := range kept {
-		if !sp.off && sp.next <= sp.last && (time.Since(sp.newest) < tailPatience || time.Now().Before(v.deadline)) {
+		if !sp.off && sp.next <= sp.last && (time.Since(sp.newest) < tailTimeout || time.Now().Before(v.deadline)) {
 			return true
 		}
 	}

@@ -62,7 +62,7 @@ func about(st journal.Stream, err error) error {
 	return fmt.Errorf("archive: stream %s/%s: %w", st.Type, st.ID, err)
 }
 
-// Clusters returns the arbiter rows of the clusters that a store has, by name.
+// Clusters returns the claim rows of the clusters that a store has, by name.
 func Clusters(ctx context.Context, s Store) ([]Cluster, error) {
 	clusters, _, err := rows(ctx, s)
 	return clusters, err
@@ -74,7 +74,7 @@ type ownedType struct {
 	journal.Ownership
 }
 
-// rows returns the arbiter rows of clusters and types, without those of renamed clusters.
+// rows returns the claim rows of clusters and types, without those of renamed clusters.
 func rows(ctx context.Context, s Store) (clusters []Cluster, types []ownedType, err error) {
 	names, err := journal.ListRows(ctx, s)
 	if err != nil {

@@ -18,13 +18,13 @@ const (
 	// doubles.
 	backoffMin = 25 * time.Millisecond
 	backoffMax = time.Second
-	// arbiterRequests is the maximum number of concurrent requests for arbiter rows.
+	// arbiterRequests is the maximum number of concurrent requests for claim rows.
 	arbiterRequests = 8
-	// bulkPatience limits how long one request of a tool is retried while the table throttles it.
-	bulkPatience = 15 * time.Minute
+	// bulkTimeout limits how long one request of a tool is retried while the table throttles it.
+	bulkTimeout = 15 * time.Minute
 )
 
-// forArbiter is the context key that marks requests for arbiter rows, so that they do not wait for other requests.
+// forArbiter is the context key that marks requests for claim rows, so that they do not wait for other requests.
 type forArbiter struct{}
 
 // failure is the reason why a request did not succeed.
@@ -54,19 +54,19 @@ func (f *failure) read() error { return unavailable(f.err) }
 // run; the writer then recognises its own item. For a ctx from bulk.Patient, throttling extends the patience.
 func call[I, O any](ctx context.Context, s *Store, action string, in I, send func(context.Context, I, ...func(*sdk.Options)) (O, error)) (O, *failure) {
 	for began, maybeRan := time.Now(), false; ; {
-		out, f := callWithinPatience(ctx, s, action, in, send)
+		out, f := callWithTimeout(ctx, s, action, in, send)
 		if f == nil {
 			return out, nil
 		}
 		f.maybeRan = f.maybeRan || maybeRan
-		if !f.throttled || !bulk.IsPatient(ctx) || ctx.Err() != nil || time.Since(began) > bulkPatience {
+		if !f.throttled || !bulk.IsPatient(ctx) || ctx.Err() != nil || time.Since(began) > bulkTimeout {
 			return out, f
 		}
 		maybeRan = f.maybeRan
 	}
 }
 
-func callWithinPatience[I, O any](ctx context.Context, s *Store, action string, in I, send func(context.Context, I, ...func(*sdk.Options)) (O, error)) (O, *failure) {
+func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in I, send func(context.Context, I, ...func(*sdk.Options)) (O, error)) (O, *failure) {
 	var none O
 	if ctx.Err() != nil {
 		return none, &failure{err: ended(ctx)}

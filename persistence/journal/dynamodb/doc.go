@@ -15,7 +15,7 @@
 //
 //	      stream "account/a"                        other keys of the table
 //	sk    1.0      2.0        4.0       4.1         %fence/account/17   token of a shard
-//	    +------+ +--------+ +-------+ +------+      %claim/bank         arbiter row
+//	    +------+ +--------+ +-------+ +------+      %claim/bank         claim row
 //	    |event | |2 events| | claim | |event | <--  %order/account/3    order of a slice
 //	    |      | |reply   | | (no   | |snap- |
 //	    |7/1/1 | |7/1/1   | | event)| |shot  |      local index command:  pk, command id

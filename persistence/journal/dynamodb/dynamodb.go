@@ -28,7 +28,7 @@ type Store struct {
 	// sdk is the current client. refreshed is its creation time in Unix nanoseconds.
 	sdk       atomic.Pointer[sdk.Client]
 	refreshed atomic.Int64
-	// slots limits the concurrent requests, except those for arbiter rows, which arbiterSlots limits.
+	// slots limits the concurrent requests, except those for claim rows, which arbiterSlots limits.
 	slots, arbiterSlots chan struct{}
 	hints               *hints
 	fences              fences

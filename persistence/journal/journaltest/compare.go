@@ -52,7 +52,7 @@ func Compare(t *testing.T, store, model journal.Journal, seed uint64) {
 		t.Fatal(err)
 	}
 	var got string
-	for deadline := time.Now().Add(tailPatience); got != want && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(tailTimeout); got != want && time.Now().Before(deadline); {
 		if got, err = tailed(t.Context(), store); err != nil {
 			t.Fatal(err)
 		}

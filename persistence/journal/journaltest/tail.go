@@ -12,8 +12,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// tailPatience limits the wait for an acknowledged event.
-const tailPatience = 5 * time.Minute
+// tailTimeout limits the wait for an acknowledged event.
+const tailTimeout = 5 * time.Minute
 
 // follower reads all slices of the type "account", each from its own offset.
 type follower struct {
@@ -116,7 +116,7 @@ func (f *follower) take(n int, page journal.TailPage) error {
 
 // until reads until it has seen want events.
 func (f *follower) until(ctx context.Context, want int) error {
-	ctx, cancel := context.WithTimeout(ctx, tailPatience)
+	ctx, cancel := context.WithTimeout(ctx, tailTimeout)
 	defer cancel()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -130,7 +130,7 @@ func (f *follower) until(ctx context.Context, want int) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("saw %d events within %v, want %d", f.count, tailPatience, want)
+			return fmt.Errorf("saw %d events within %v, want %d", f.count, tailTimeout, want)
 		}
 	}
 }
@@ -365,7 +365,7 @@ func forgets(t *testing.T, open Open) {
 	var tail []string
 	offset := journal.Offset("")
 	slice := journal.SliceOf("account", "a")
-	deadline := time.Now().Add(tailPatience)
+	deadline := time.Now().Add(tailTimeout)
 	for len(tail) < 2 && time.Now().Before(deadline) {
 		page, err := j.Tail(t.Context(), slice, offset, 0)
 		if err != nil {

@@ -90,7 +90,7 @@
 //     method that the guides describe.
 //  11. The store rejects a connection pooler that shares server sessions between clients, before
 //     it has changed any session setting.
-//  12. Calls that access the arbiter rows, which record the current generation of each cluster,
+//  12. Calls that access the claim rows, which record the current generation of each cluster,
 //     never wait for reads or appends.
 //  13. Unused connections are closed. If the server has reached its connection limit, calls
 //     wait for one of the store's open connections.

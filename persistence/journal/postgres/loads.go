@@ -19,8 +19,8 @@ const (
 	maxQueuedLoads = 4096
 	// maxLoaded is the limit of events per stream in readsSQL.
 	maxLoaded = 128
-	// loadPatience is how long a read waits for a busy lane while another lane is free.
-	loadPatience = 15 * time.Millisecond
+	// loadTimeout is how long a read waits for a busy lane while another lane is free.
+	loadTimeout = 15 * time.Millisecond
 )
 
 // readsSQL reads the events of multiple streams, and snapshotsSQL reads their snapshots. In
@@ -105,7 +105,7 @@ func (l *loader) read(ctx context.Context, st journal.Stream, after int64, alone
 		close(l.gathered)
 	}
 	l.mu.Unlock()
-	defer time.AfterFunc(loadPatience, func() { l.openLane(ctx, job) }).Stop()
+	defer time.AfterFunc(loadTimeout, func() { l.openLane(ctx, job) }).Stop()
 	select {
 	case <-job.done:
 	case <-waiting.Done():

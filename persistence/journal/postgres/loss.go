@@ -120,7 +120,7 @@ func (s *Store) CheckHistory(ctx context.Context) error {
 	})
 }
 
-// setUpArbiter configures a connection for the arbiter rows. It accepts a server whose loss is recorded, so that
+// setUpArbiter configures a connection for the claim rows. It accepts a server whose loss is recorded, so that
 // the node can leave its cluster gracefully.
 func (s *Store) setUpArbiter(ctx context.Context, conn *pgx.Conn) error {
 	if err := s.setUpConn(ctx, conn); !errors.Is(err, mark.ErrLoss) {

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// arbiters is the maximum number of connections for the arbiter rows. With two, one slow statement does not
+	// arbiters is the maximum number of connections for the claim rows. With two, one slow statement does not
 	// delay a lease renewal.
 	arbiters = 2
 	// idleTrust is how long a connection may be idle and still be used without a ping. A connection that was

@@ -23,7 +23,7 @@ const (
 	timelineRow = journal.Reserved + "timeline"
 	// votersSQL returns a number that changes while a cluster runs, and is 0 if all clusters have stopped gracefully.
 	votersSQL = `SELECT coalesce(sum(version), 0)::int8 FROM holdfast.claim WHERE cardinality(voters) > 0`
-	// setRowSQL sets the owner of an arbiter row.
+	// setRowSQL sets the owner of a claim row.
 	setRowSQL = `INSERT INTO holdfast.claim AS c (cluster, generation, owner, voters, version) VALUES ($1, 0, $2, '{}', 1)
 ON CONFLICT (cluster) DO UPDATE SET owner = $2, version = c.version + 1 WHERE c.owner <> $2`
 	// survivorPoll is the time between two looks for a running node.

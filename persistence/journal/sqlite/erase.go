@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// logPatience is how long emptyLog waits for transactions that read.
-	logPatience = 20 * time.Millisecond
+	// logTimeout is how long emptyLog waits for transactions that read.
+	logTimeout = 20 * time.Millisecond
 	// emptyEvery is the minimum interval between calls of emptyLog. Each call blocks all
 	// writers, and thousands of entities may be erased in a row.
 	emptyEvery = time.Second
@@ -24,7 +24,7 @@ func (w *writer) emptyLog(ctx context.Context) {
 	}
 	defer func() { w.emptied = time.Now() }()
 	var busy, pages, moved int
-	_, err := w.conn.ExecContext(ctx, fmt.Sprintf("PRAGMA busy_timeout=%d", logPatience.Milliseconds()))
+	_, err := w.conn.ExecContext(ctx, fmt.Sprintf("PRAGMA busy_timeout=%d", logTimeout.Milliseconds()))
 	if err == nil {
 		err = w.conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(TRUNCATE)").Scan(&busy, &pages, &moved)
 	}

@@ -25,9 +25,9 @@ type History struct {
 	// the workflow to sleep. Otherwise it must run regardless of Due, which may come from a wrong clock.
 	Due    int64 `json:"due,omitempty"`
 	Asleep bool  `json:"asleep,omitempty"`
-	// Writes counts the writes of this round's runs, and Told the messages to the workflow.
-	Writes int `json:"writes,omitempty"`
-	Told   int `json:"told,omitempty"`
+	// Writes counts the writes of this round's runs, and MessageCount the messages to the workflow.
+	Writes       int `json:"writes,omitempty"`
+	MessageCount int `json:"told,omitempty"`
 	// Retried is when an operator last resumed the workflow.
 	Retried int64   `json:"retried,omitempty"`
 	Cancel  *Cancel `json:"cancel,omitempty"`
@@ -172,10 +172,10 @@ func (h History) Apply(e Event) History {
 	if h.applyWatchers(&e) {
 		return h
 	}
-	told := len(e.Signals)
+	messages := len(e.Signals)
 	if e.Begun != nil {
-		h = History{Begun: e.Begun, Due: e.Begun.At, Told: h.Told, Secret: h.secretBefore(e.Begun)}
-		told = 0
+		h = History{Begun: e.Begun, Due: e.Begun.At, MessageCount: h.MessageCount, Secret: h.secretBefore(e.Begun)}
+		messages = 0
 	}
 	h.Signals = append(h.Signals, e.Signals...)
 	for i := range e.Signals {
@@ -184,11 +184,11 @@ func (h History) Apply(e Event) History {
 	}
 	if e.Cancel != nil {
 		h.Cancel, h.Note = e.Cancel, e.Cancel.Reason
-		told++
+		messages++
 	}
 	if e.Retry != 0 {
 		h.Retried, h.Block = e.Retry, nil
-		told++
+		messages++
 	}
 	if e.Note != "" {
 		h.Note = e.Note
@@ -199,8 +199,8 @@ func (h History) Apply(e Event) History {
 	if e.Begun != nil {
 		return h
 	}
-	h.Asleep = told == 0 && e.Due != 0
-	if h.Told += told; told > 0 {
+	h.Asleep = messages == 0 && e.Due != 0
+	if h.MessageCount += messages; messages > 0 {
 		return h
 	}
 	h.Writes++

@@ -40,7 +40,7 @@ const (
 // are suspended or wait for their turn. After a move or a crash, the index of reminders supplies them again.
 type Scheduler struct {
 	memory *admission.Memory
-	bell   wait.Bell
+	wakeup wait.Signal
 
 	mu      sync.Mutex
 	entries map[string]*resumption
@@ -85,7 +85,7 @@ func laneOfDue(due int64) Lane {
 
 // New returns a Scheduler for a node with the given memory pressure.
 func New(memory *admission.Memory) *Scheduler {
-	return &Scheduler{memory: memory, bell: wait.NewBell(), entries: map[string]*resumption{}, served: func() uint64 { return 0 }}
+	return &Scheduler{memory: memory, wakeup: wait.NewSignal(), entries: map[string]*resumption{}, served: func() uint64 { return 0 }}
 }
 
 // Attach must be called before the node fires reminders. served is sharding.Local.Served.
@@ -105,7 +105,7 @@ func (q *Scheduler) add(e *resumption) {
 	q.remove(e.id)
 	q.entries[e.id], e.served = e, q.served()
 	if heap.Push(q.queueOf(e), e); e.index == 0 {
-		q.bell.Ring()
+		q.wakeup.Notify()
 	}
 }
 
@@ -176,7 +176,7 @@ func (q *Scheduler) Recovered() {
 	defer q.mu.Unlock()
 	if q.paced {
 		q.credit = min(q.credit+2, maxStarting)
-		q.bell.Ring()
+		q.wakeup.Notify()
 	}
 }
 
@@ -202,7 +202,7 @@ func (q *Scheduler) Count(runs, starting int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.full() {
-		q.bell.Ring()
+		q.wakeup.Notify()
 	}
 	q.runs += runs
 	q.starting += starting
@@ -228,7 +228,7 @@ func (q *Scheduler) Postpone(id string, due int64) time.Duration {
 	return 0
 }
 
-// next returns a workflow to call now, or else how long to wait unless the bell rings.
+// next returns a workflow to call now, or else how long to wait unless wakeup is notified.
 func (q *Scheduler) next() (*resumption, time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -270,7 +270,7 @@ func (q *Scheduler) called(e *resumption, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.calls--
-	if q.bell.Ring(); q.entries[e.id] != e {
+	if q.wakeup.Notify(); q.entries[e.id] != e {
 		return
 	}
 	if q.remove(e.id); err != nil {
@@ -304,7 +304,7 @@ func (q *Scheduler) Run(ctx context.Context, call func(ctx context.Context, id s
 		}
 		select {
 		case <-timer.C:
-		case <-q.bell:
+		case <-q.wakeup:
 		case <-ctx.Done():
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// lagPatience limits the wait for an account's sequence number, which shows how far the view lags.
-const lagPatience = 300 * time.Millisecond
+// lagTimeout limits the wait for an account's sequence number, which shows how far the view lags.
+const lagTimeout = 300 * time.Millisecond
 
 // View is an eventually consistent copy of the statement lines of all accounts.
 type View interface {
@@ -61,7 +61,7 @@ func (l *Ledger) Statement(ctx context.Context, tenant, accountNo string, after 
 		p.Lines = lines[:limit]
 	}
 	// The page is returned even if the account is unreachable.
-	ask, cancel := context.WithTimeout(ctx, lagPatience)
+	ask, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
 	if s, err := l.Balance(ask, tenant, accountNo); err == nil {
 		p.Sequence = max(s.Sequence, last)

@@ -48,11 +48,11 @@ type hub struct {
 	room  string
 	topic pubsub.Topic[frame]
 	sub   *pubsub.Subscription[frame]
-	wake  wait.Bell
+	wake  wait.Signal
 	// ready is closed when the initial lines have been loaded.
 	ready chan struct{}
 	// behind signals that lines are missing and must be fetched.
-	behind wait.Bell
+	behind wait.Signal
 
 	mu     sync.Mutex
 	closed bool
@@ -71,7 +71,7 @@ type hub struct {
 
 func (g *Gateway) newHub(id string) (*hub, error) {
 	h := &hub{
-		g: g, room: id, topic: topicOf(id), wake: wait.NewBell(), ready: make(chan struct{}), behind: wait.NewBell(),
+		g: g, room: id, topic: topicOf(id), wake: wait.NewSignal(), ready: make(chan struct{}), behind: wait.NewSignal(),
 		sockets: map[*socket]struct{}{}, who: newPresence(g.self, uint64(time.Now().UnixNano())), typing: map[string]struct{}{}, seen: map[string]struct{}{}, empty: time.Now(),
 	}
 	var err error
@@ -143,7 +143,7 @@ func (h *hub) begin(ctx context.Context) bool {
 			}
 			h.mu.Unlock()
 			close(h.ready)
-			h.wake.Ring()
+			h.wake.Notify()
 			return true
 		}
 		if first {
@@ -221,7 +221,7 @@ func (h *hub) hear(ctx context.Context, frames []frame) {
 		}
 	}
 	if quiet && (len(h.seen) > 0 || len(h.who.dirty) > 0) || h.who.sendFull || len(h.who.ask) > 0 {
-		h.wake.Ring()
+		h.wake.Notify()
 	}
 	complete := h.take(lines)
 	h.mu.Unlock()

@@ -55,7 +55,7 @@ func (h *hub) join(ctx context.Context, s *socket, after uint64, resume bool) er
 		}
 		h.admit(s, after, resume, older)
 		h.mu.Unlock()
-		h.wake.Ring()
+		h.wake.Notify()
 		return nil
 	}
 	return errMoving
@@ -118,7 +118,7 @@ func (h *hub) leave(s *socket) {
 	if len(h.sockets) == 0 {
 		h.empty = time.Now()
 	}
-	h.wake.Ring()
+	h.wake.Notify()
 }
 
 // types records that a person is typing.
@@ -129,7 +129,7 @@ func (h *hub) types(name string) {
 		return
 	}
 	h.typing[name] = struct{}{}
-	h.wake.Ring()
+	h.wake.Notify()
 }
 
 // knows notifies the hub that a line has been stored. The hub fetches it unless pubsub delivers it in time.
@@ -145,7 +145,7 @@ func (h *hub) knows(id uint64) {
 		missing := id > h.last && !h.closed
 		h.mu.Unlock()
 		if missing {
-			h.behind.Ring()
+			h.behind.Notify()
 		}
 	})
 }

@@ -22,10 +22,10 @@ const (
 	sayAgain = 10 * time.Second // the interval of a node's announcements, which expire after 2.5 intervals
 )
 
-// crowd tracks the named followers of a feed on all nodes, and reports them in "here" events.
-type crowd struct {
+// presence tracks the named followers of a feed on all nodes, and reports them in "here" events.
+type presence struct {
 	begin func()
-	wake  wait.Bell
+	wake  wait.Signal
 
 	mu    sync.Mutex
 	names map[string]int // on this node, with the number of their streams
@@ -48,8 +48,8 @@ type people struct {
 	Names []string `json:"names"`
 }
 
-func newCrowd(ctx context.Context, n *holdfast.Node, key string) *crowd {
-	c := &crowd{names: map[string]int{}, more: make(chan struct{}), wake: wait.NewBell()}
+func newCrowd(ctx context.Context, n *holdfast.Node, key string) *presence {
+	c := &presence{names: map[string]int{}, more: make(chan struct{}), wake: wait.NewSignal()}
 	c.begin = sync.OnceFunc(func() {
 		sum := sha256.Sum256([]byte(key))
 		go c.run(ctx, n, pubsub.NewTopic[here]("here/"+hex.EncodeToString(sum[:])))
@@ -57,7 +57,7 @@ func newCrowd(ctx context.Context, n *holdfast.Node, key string) *crowd {
 	return c
 }
 
-func (c *crowd) enter(name string) (leave func()) {
+func (c *presence) enter(name string) (leave func()) {
 	if name == "" {
 		return func() {}
 	}
@@ -66,17 +66,17 @@ func (c *crowd) enter(name string) (leave func()) {
 	return func() { c.count(name, -1) }
 }
 
-func (c *crowd) count(name string, by int) {
+func (c *presence) count(name string, by int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.names[name] += by; c.names[name] == 0 {
 		delete(c.names, name)
 	}
-	c.wake.Ring()
+	c.wake.Notify()
 }
 
 // now returns the latest event if it is newer than seen, and a channel that is closed when it changes.
-func (c *crowd) now(seen *uint64) ([]byte, <-chan struct{}) {
+func (c *presence) now(seen *uint64) ([]byte, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.n == *seen {
@@ -86,7 +86,7 @@ func (c *crowd) now(seen *uint64) ([]byte, <-chan struct{}) {
 	return c.frame, c.more
 }
 
-func (c *crowd) tell(p people) {
+func (c *presence) tell(p people) {
 	data, err := json.Marshal(p)
 	f := frame("here", "", data)
 	c.mu.Lock()
@@ -100,9 +100,9 @@ func (c *crowd) tell(p people) {
 }
 
 // others holds the latest announcement of each other node.
-type others map[member.NodeID]said
+type others map[member.NodeID]announcement
 
-type said struct {
+type announcement struct {
 	here
 
 	at time.Time
@@ -126,7 +126,7 @@ func (o others) with(me here, view *member.View) people {
 	return people{total, names[:min(len(names), maxNames)]}
 }
 
-func (c *crowd) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic[here]) {
+func (c *presence) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic[here]) {
 	sub, err := topic.Subscribe(n.PubSub(), pubsub.Options{})
 	if err != nil {
 		return
@@ -168,7 +168,7 @@ func (c *crowd) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic[he
 				if h.Node == me.Node {
 					continue
 				}
-				if rest[h.Node] = (said{h, time.Now()}); h.Ask {
+				if rest[h.Node] = (announcement{h, time.Now()}); h.Ask {
 					me = say(false)
 				}
 			}

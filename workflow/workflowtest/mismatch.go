@@ -6,15 +6,15 @@ import (
 	"log/slog"
 )
 
-// misfits is a log handler that fails the test when a workflow is blocked because its
+// mismatchHandler is a log handler that fails the test when a workflow is blocked because its
 // function does not do the same again.
-type misfits struct{ k *Kit }
+type mismatchHandler struct{ k *Kit }
 
 // Enabled implements slog.Handler.
-func (m *misfits) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
+func (m *mismatchHandler) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
 
 // Handle implements slog.Handler.
-func (m *misfits) Handle(_ context.Context, r slog.Record) error {
+func (m *mismatchHandler) Handle(_ context.Context, r slog.Record) error {
 	values := map[string]string{}
 	r.Attrs(func(a slog.Attr) bool {
 		values[a.Key] = a.Value.String()
@@ -25,9 +25,9 @@ func (m *misfits) Handle(_ context.Context, r slog.Record) error {
 	}
 	text := fmt.Sprintf("workflow %s/%s is blocked: %s", values["entity_type"], values["entity_id"], values["reason"])
 	m.k.mu.Lock()
-	first := m.k.misfit == ""
+	first := m.k.mismatch == ""
 	if first {
-		m.k.misfit = text
+		m.k.mismatch = text
 	}
 	m.k.mu.Unlock()
 	if first {
@@ -37,7 +37,7 @@ func (m *misfits) Handle(_ context.Context, r slog.Record) error {
 }
 
 // WithAttrs implements slog.Handler.
-func (m *misfits) WithAttrs([]slog.Attr) slog.Handler { return m }
+func (m *mismatchHandler) WithAttrs([]slog.Attr) slog.Handler { return m }
 
 // WithGroup implements slog.Handler.
-func (m *misfits) WithGroup(string) slog.Handler { return m }
+func (m *mismatchHandler) WithGroup(string) slog.Handler { return m }

@@ -20,7 +20,7 @@ const (
 	sharedGather = 50 * time.Millisecond
 )
 
-// together follows the slices of a process that have caught up. It reads them all with one request, and handles
+// sharedTransaction follows the slices of a process that have caught up. It reads them all with one request, and handles
 // the new events in as few transactions as the load allows (see shared.go).
 //
 //	follower: ... --> its slice has caught up --> together --> claim --> ...
@@ -29,13 +29,13 @@ const (
 //
 // A slice rejoins when its follower has caught up. A stuck follower does not, so a failing event affects only one
 // shared transaction.
-type together struct {
+type sharedTransaction struct {
 	*engine
-	p     daemon.Process
-	view  turnsView[any]
-	slots chan struct{}
-	bell  wait.Bell
-	joins chan *follower
+	p      daemon.Process
+	view   turnsView[any]
+	slots  chan struct{}
+	wakeup wait.Signal
+	joins  chan *follower
 	// looked is the time of the last read.
 	looked time.Time
 	gather time.Duration
@@ -76,7 +76,7 @@ type move struct {
 }
 
 // newTogether returns nil if each slice should be followed separately.
-func newTogether(ctx context.Context, b *engine, p daemon.Process, slots chan struct{}) *together {
+func newTogether(ctx context.Context, b *engine, p daemon.Process, slots chan struct{}) *sharedTransaction {
 	view := b.cfg.turns
 	if view == nil {
 		return nil
@@ -88,8 +88,8 @@ func newTogether(ctx context.Context, b *engine, p daemon.Process, slots chan st
 	if gather == 0 && !view.takesTurns() {
 		gather = min(sharedGather, b.cfg.PollTo)
 	}
-	return &together{
-		engine: b, gather: gather, p: p, view: view, slots: slots, bell: wait.NewBell(), joins: make(chan *follower),
+	return &sharedTransaction{
+		engine: b, gather: gather, p: p, view: view, slots: slots, wakeup: wait.NewSignal(), joins: make(chan *follower),
 		results: make(chan sharedResult, journal.Slices), // a slice is in at most one result, so sending never blocks
 	}
 }
@@ -112,7 +112,7 @@ func (f *follower) joined(ctx context.Context) bool {
 func (f *follower) bit() uint64 { return 1 << f.key.Slice }
 
 // part returns a set of slices to their followers.
-func (t *together) part(set uint64) {
+func (t *sharedTransaction) part(set uint64) {
 	t.in = slices.DeleteFunc(t.in, func(f *follower) bool {
 		if set&f.bit() == 0 {
 			return false
@@ -122,16 +122,16 @@ func (t *together) part(set uint64) {
 	})
 }
 
-func (t *together) run(ctx context.Context, from, to int) {
+func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 	for i := from; i < to; i++ {
-		defer t.engine.bell.Listen(journal.Slice{Type: t.cfg.Source.Name(), Index: i}, t.bell)()
+		defer t.engine.bell.Listen(journal.Slice{Type: t.cfg.Source.Name(), Index: i}, t.wakeup)()
 	}
 	defer t.part(^uint64(0))
 	defer t.transactions.Wait()
 	poll := wait.Backoff{Min: t.cfg.PollFrom, Max: t.cfg.PollTo, Jitter: pollJitter}
 	next := time.NewTimer(t.cfg.PollTo)
 	defer next.Stop()
-	bell := t.bell    // nil while the next read waits for more events or for transactions
+	bell := t.wakeup  // nil while the next read waits for more events or for transactions
 	var due time.Time // the earliest time of that read
 	full := 0
 	for {
@@ -140,8 +140,8 @@ func (t *together) run(ctx context.Context, from, to int) {
 			return
 		case f := <-t.joins:
 			t.in = append(t.in, f)
-			if len(f.bell) > 0 { // events came after the follower's last read
-				t.bell.Ring()
+			if len(f.wakeup) > 0 { // events came after the follower's last read
+				t.wakeup.Notify()
 			}
 			continue
 		case r := <-t.results:
@@ -156,11 +156,11 @@ func (t *together) run(ctx context.Context, from, to int) {
 		case <-next.C:
 		}
 		select {
-		case <-t.bell: // the next read gets the events that it rang for
+		case <-t.wakeup: // the next read gets the events that it announced
 		default:
 		}
 		out, more := t.step(ctx)
-		bell, due = t.bell, t.looked.Add(t.gather)
+		bell, due = t.wakeup, t.looked.Add(t.gather)
 		if !more {
 			full = 0
 		} else if full, due = full+1, t.looked; full == fullLooks {
@@ -191,7 +191,7 @@ func (t *together) run(ctx context.Context, from, to int) {
 
 // step reads the slices that are not busy, and starts the transactions for their events. It returns moved if it has
 // started any, and reports whether there are more events.
-func (t *together) step(ctx context.Context) (out outcome, more bool) {
+func (t *sharedTransaction) step(ctx context.Context) (out outcome, more bool) {
 	free := slices.DeleteFunc(slices.Clone(t.in), func(f *follower) bool { return t.busy&f.bit() != 0 })
 	if len(free) == 0 {
 		return idle, false
@@ -208,7 +208,7 @@ func (t *together) step(ctx context.Context) (out outcome, more bool) {
 }
 
 // read returns the changes of some slices, and reports whether there are more events.
-func (t *together) read(ctx context.Context, free []*follower) (changes []sliceChange, more bool, _ error) {
+func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes []sliceChange, more bool, _ error) {
 	select {
 	case t.slots <- struct{}{}:
 		defer func() { <-t.slots }()

@@ -12,55 +12,55 @@ import (
 	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
-// guest is an attempt that runs on an earlier owner of the workflow; see handover.go. It is guarded by
-// board.mu.
-type guest struct {
+// remoteAttempt is an attempt that runs on an earlier owner of the workflow; see handover.go. It is guarded by
+// attemptState.mu.
+type remoteAttempt struct {
 	token string
-	// seen is when the latest beat arrived, or when the owner learned of the attempt.
+	// seen is when the latest heartbeat arrived, or when the owner learned of the attempt.
 	seen time.Time
 	// stop is set if the attempt must be canceled, and gone if the owner has given up on it.
 	stop, gone bool
 	checkpoint *history.Value
 	ending     *ending
-	// bell rings after each beat.
-	bell wait.Bell
+	// wakeup is notified after each heartbeat.
+	wakeup wait.Signal
 }
 
-// guest returns the guest with a token, and creates it if necessary. p.mu must be held.
-func (p *board) guest(place, token string) *guest {
-	g := p.guests[place]
+// remoteAttempt returns the remote attempt with a token, and creates it if necessary. p.mu must be held.
+func (p *attemptState) remoteAttempt(place, token string) *remoteAttempt {
+	g := p.remote[place]
 	if g == nil || g.token != token {
-		g = &guest{token: token, seen: time.Now(), bell: wait.NewBell()}
-		if p.guests == nil {
-			p.guests = map[string]*guest{}
+		g = &remoteAttempt{token: token, seen: time.Now(), wakeup: wait.NewSignal()}
+		if p.remote == nil {
+			p.remote = map[string]*remoteAttempt{}
 		}
-		p.guests[place] = g
+		p.remote[place] = g
 	}
 	return g
 }
 
-// dropGuest forgets a guest whose token is no longer in the history.
-func (p *board) dropGuest(place, token string) {
+// dropRemote forgets a remote attempt whose token is no longer in the history.
+func (p *attemptState) dropRemote(place, token string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if g := p.guests[place]; g != nil && g.token == token {
-		delete(p.guests, place)
+	if g := p.remote[place]; g != nil && g.token == token {
+		delete(p.remote, place)
 	}
 }
 
-// renewGuests restarts the leases of the guests, whose beats could not arrive while the run was detached.
-func (p *board) renewGuests() {
+// renewRemote restarts the leases of the remote attempts, whose heartbeats could not arrive while the run was detached.
+func (p *attemptState) renewRemote() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, g := range p.guests {
+	for _, g := range p.remote {
 		g.seen = time.Now()
 	}
 }
 
-// beat handles a holder's message. It has no effect unless the history has the holder's token, so a
-// late beat cannot change a workflow that has moved on, finished or been erased.
-func (r *runner) beat(ctx context.Context, c *sharding.Call) (any, error) {
-	q, _ := c.Request.(beat)
+// heartbeat handles a holder's message. It has no effect unless the history has the holder's token, so a
+// late heartbeat cannot change a workflow that has moved on, finished or been erased.
+func (r *runner) heartbeat(ctx context.Context, c *sharding.Call) (any, error) {
+	q, _ := c.Request.(heartbeat)
 	if err := r.sync(ctx); err != nil {
 		return nil, err
 	}
@@ -68,14 +68,14 @@ func (r *runner) beat(ctx context.Context, c *sharding.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, step := r.board, h.Latest(q.Place)
+	p, step := r.attempts, h.Latest(q.Place)
 	t := step.Tries()
 	if h.End != nil || t.Token == "" || t.Token != q.Token {
-		p.dropGuest(q.Place, q.Token)
-		return beatReply{Gone: true}, nil
+		p.dropRemote(q.Place, q.Token)
+		return heartbeatReply{Gone: true}, nil
 	}
 	p.mu.Lock()
-	g := p.guest(q.Place, q.Token)
+	g := p.remoteAttempt(q.Place, q.Token)
 	var have received
 	if !g.gone {
 		g.seen, g.checkpoint = time.Now(), cmp.Or(q.Checkpoint, g.checkpoint)
@@ -83,10 +83,10 @@ func (r *runner) beat(ctx context.Context, c *sharding.Call) (any, error) {
 			g.ending = cmp.Or(g.ending, q.Ending)
 		}
 	}
-	reply, e := beatReply{Gone: g.gone, Stop: g.stop || h.Cancel != nil && !q.Shielded, Have: have}, g.ending
+	reply, e := heartbeatReply{Gone: g.gone, Stop: g.stop || h.Cancel != nil && !q.Shielded, Have: have}, g.ending
 	checkpoint := cmp.Or(g.checkpoint, t.Checkpoint)
 	p.mu.Unlock()
-	g.bell.Ring()
+	g.wakeup.Notify()
 	if e == nil || r.x != nil || reply.Gone || r.expectsPredecessor(&h) {
 		return reply, nil
 	}
@@ -100,21 +100,21 @@ func (r *runner) beat(ctx context.Context, c *sharding.Call) (any, error) {
 	if _, err := r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.write.Name()], Request: write}); err != nil {
 		return nil, err
 	}
-	p.dropGuest(q.Place, q.Token)
-	return beatReply{Gone: true}, nil
+	p.dropRemote(q.Place, q.Token)
+	return heartbeatReply{Gone: true}, nil
 }
 
 // awaitGuest waits for the attempt that s.tries identifies, and removes its token from there. The ending
 // is empty if the attempt was interrupted or its node is silent.
 func (s *stepRun) awaitGuest(ctx context.Context) ending {
 	w, x, r, t := s.w, s.w.x, s.r, &s.tries
-	p := x.board
+	p := x.attempts
 	w.release()
-	x.unmetGuests.Add(-1)
+	x.unmetRemote.Add(-1)
 	s.streamed = t.Token
 	x.describe(s.active, "runs "+r.Name+" on "+t.Node)
 	p.mu.Lock()
-	g := p.guest(r.Place, t.Token)
+	g := p.remoteAttempt(r.Place, t.Token)
 	p.mu.Unlock()
 	silence := time.NewTimer(guestFor)
 	defer silence.Stop()
@@ -146,7 +146,7 @@ func (s *stepRun) awaitGuest(ctx context.Context) ending {
 		}
 		silence.Reset(left)
 		select {
-		case <-g.bell:
+		case <-g.wakeup:
 		case <-silence.C:
 		case <-done:
 			done = nil

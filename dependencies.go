@@ -12,9 +12,9 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// production fills in the edges that a test has not replaced. Listen and Dial stay
+// production fills in the dependencies that a test has not replaced. Listen and Dial stay
 // nil because their callers have defaults.
-func production(e environment.Edges) environment.Edges {
+func production(e environment.Dependencies) environment.Dependencies {
 	if e.Transport == nil {
 		e.Transport = func(c remote.Config) (environment.Transport, error) {
 			endpoint, err := remote.New(c)
@@ -58,7 +58,7 @@ func (l listen) Listen(ctx context.Context, _, addr string) (net.Listener, error
 }
 
 // ports returns the opener of ports for HTTP servers, nil for the default.
-func ports(e environment.Edges) httpapi.Ports {
+func ports(e environment.Dependencies) httpapi.Ports {
 	if e.Listen == nil {
 		return nil
 	}

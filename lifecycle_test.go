@@ -97,7 +97,7 @@ func awaitEnd(t *testing.T, n *Node) {
 	}
 }
 
-func TestAStoreThatIsOutOfReachAtTheStartIsTriedForABoundedTime(t *testing.T) {
+func TestStartRetriesUnreachableStoreUntilTimeout(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		s := &store{Journal: memory.New()}
@@ -183,8 +183,8 @@ func TestTheNodeOpensAndClosesItsStore(t *testing.T) {
 	})
 }
 
-// TestANodeThatItsStoreRefusesIsNotReady: it can read, and not write.
-func TestANodeThatItsStoreRefusesIsNotReady(t *testing.T) {
+// TestNodeRejectedByStoreIsNotReady: it can read, and not write.
+func TestNodeRejectedByStoreIsNotReady(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		s := &store{Journal: memory.New()}
@@ -216,7 +216,7 @@ func TestANodeThatItsStoreRefusesIsNotReady(t *testing.T) {
 	})
 }
 
-func TestADownedNodeIsNotReadyFirstAndEndsWithItsCode(t *testing.T) {
+func TestDownedNodeBecomesUnreadyAndExits(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
@@ -243,7 +243,7 @@ func TestADownedNodeIsNotReadyFirstAndEndsWithItsCode(t *testing.T) {
 	})
 }
 
-func TestANodeWhoseMainLoopIsStuckIsNotAlive(t *testing.T) {
+func TestStuckMainLoopFailsLiveness(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
@@ -326,7 +326,7 @@ func TestANodeThatIsToldToLeaveStopsWithThatReason(t *testing.T) {
 	})
 }
 
-func TestAnIdleNodeStopsSoonAfterItsDrain(t *testing.T) {
+func TestIdleNodeStopsSoonAfterItsDrain(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		cfg := alone()

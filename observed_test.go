@@ -288,10 +288,10 @@ func (s *syncBuffer) String() string {
 	return s.b.String()
 }
 
-// TestATraceFollowsACommandAcrossAHandoff sends traced requests through one node to
+// TestTraceFollowsCommandAcrossHandoff sends traced requests through one node to
 // entities of another, which leaves: one of them must be seen to be sent, to wait for
 // the move, and to be executed and stored where the shard is then.
-func TestATraceFollowsACommandAcrossAHandoff(t *testing.T) {
+func TestTraceFollowsCommandAcrossHandoff(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {

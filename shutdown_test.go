@@ -139,7 +139,7 @@ func (n *Node) crash() {
 	}
 }
 
-func TestANodeWhoseMembershipEndedIsNotAliveAndSaysWhy(t *testing.T) {
+func TestRemovedMemberIsNotAlive(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {

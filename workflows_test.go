@@ -26,9 +26,9 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// TestAWorkflowIsSeenAndSteeredThroughAnyNode has one that blocks, lives on when its node
+// TestWorkflowIsManagedThroughAnyNode has one that blocks, lives on when its node
 // leaves, and goes on by an order; every answer is held against the OpenAPI document.
-func TestAWorkflowIsSeenAndSteeredThroughAnyNode(t *testing.T) {
+func TestWorkflowIsManagedThroughAnyNode(t *testing.T) {
 	slowtest.Skip(t)
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		const token = "token-of-the-operators"

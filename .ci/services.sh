@@ -4,7 +4,7 @@
 # permissions of their task role. It also tests the request log and erasure on both stores.
 step_journals() {
 	need_postgresql
-	go test -count=1 -tags postgres -timeout 30m -run '^TestTheBankRunsWithEachLogin|^TestCopyOfRecent|^TestLostCommits' ./persistence/journal/postgres
+	go test -count=1 -tags postgres -timeout 30m -run '^TestBankRunsWithEachLogin|^TestCopyOfRecent|^TestLostCommits' ./persistence/journal/postgres
 	with_postgresql go test -count=1 -tags postgres -run 'OnPostgreSQL$' ./internal/call/requestlog ./internal/nodetest/privacy
 	on_dynalite dynamodb_roles
 }

@@ -136,7 +136,7 @@ func TestRequestsAreMadeOfPathQueryAndBody(t *testing.T) {
 	}
 }
 
-func TestAKeyMakesARequestRunOnce(t *testing.T) {
+func TestKeyMakesRequestRunOnce(t *testing.T) {
 	m := routes(t)
 	for range 2 {
 		request{"POST", "/tallies/keyed", asJSON, `{"by":1}`, 200, `{"n":1}`}.send(t, m, "Idempotency-Key", "k1")

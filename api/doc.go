@@ -100,19 +100,19 @@ package api
 //
 //   - Guarantee 1: TestEveryRouteBehindEveryGuard, TestIneffectiveConfigurationPanics
 //   - Guarantee 2: TestCallerFieldsCannotBeForged, TestIDsStayWithinTenant, TestTenantHoldsInEveryPlace
-//   - Guarantee 3: TestWhatPeopleTypeWorksOrIsNamed, TestValuesArriveUnchangedOrAreRejected,
+//   - Guarantee 3: TestTypedInputIsAcceptedOrExplained, TestValuesArriveUnchangedOrAreRejected,
 //     FuzzRequests
-//   - Guarantee 4: TestTheIDIsWhatThePathSays
-//   - Guarantee 5: TestAKeyMakesARequestRunOnce, TestConcurrentRetriesGetOneResponse,
+//   - Guarantee 4: TestIDComesFromPath
+//   - Guarantee 5: TestKeyMakesRequestRunOnce, TestConcurrentRetriesGetOneResponse,
 //     TestKeysOnFailingCluster, TestRetryAcrossRollingUpdate, TestRetryWhileOptionChanges,
 //     TestRecordedResponseIsErasedWithItsSource
-//   - Guarantee 6: TestAGetChangesNothing
-//   - Guarantee 7: TestAFunctionThatFailsHalfwayMayHaveRun
-//   - Guarantee 8: TestAPageOfAnotherSiteCannotSend
-//   - Guarantee 9: TestTheDocumentDescribesEachKindOfValue
+//   - Guarantee 6: TestGetChangesNothing
+//   - Guarantee 7: TestFunctionThatFailsHalfwayMayHaveRun
+//   - Guarantee 8: TestPageOfAnotherSiteCannotSend
+//   - Guarantee 9: TestDocumentDescribesEachKindOfValue
 //   - Guarantee 10: TestEachFollowerGetsEachEventOnceWhateverHappensToTheNodes,
 //     TestErasedDataIsNotStreamed, TestFollowerIsAuthorizedByState
-//   - Guarantee 11: TestStreamClosesWhenCallerIsRevoked, TestAStreamEndsWithTheRightsOfItsUser,
-//     TestAClientThatTakesNothingIsCut
+//   - Guarantee 11: TestStreamClosesWhenCallerIsRevoked, TestStreamEndsWhenRightsAreRevoked,
+//     TestStalledClientIsDisconnected
 //   - Guarantee 12: TestSocketsWithinMemory, TestSocketsWithinDescriptors, TestSocketSlowUpload,
 //     TestSocketSlowDownload, TestSocketDelaysMessage, TestFleetSurvivesCrash

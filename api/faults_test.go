@@ -157,7 +157,7 @@ func TestEventsThatNobodyTellsOfComeSoonAfterTheFirst(t *testing.T) {
 	})
 }
 
-func TestAStreamEndsWithTheRightsOfItsUser(t *testing.T) {
+func TestStreamEndsWhenRightsAreRevoked(t *testing.T) {
 	slowtest.Skip(t)
 	p := newChat()
 	p.Nodes = 2
@@ -177,7 +177,7 @@ func TestAStreamEndsWithTheRightsOfItsUser(t *testing.T) {
 	})
 }
 
-func TestAClientThatTakesNothingIsCut(t *testing.T) {
+func TestStalledClientIsDisconnected(t *testing.T) {
 	slowtest.Skip(t)
 	p := newChat()
 	p.Nodes = 2

@@ -32,7 +32,7 @@ func transfer(ctx context.Context, r sharding.Router, id string, q change) (tall
 	return add.Ask(ctx, r, id+"-to", q)
 }
 
-func TestAFunctionThatFailsHalfwayMayHaveRun(t *testing.T) {
+func TestFunctionThatFailsHalfwayMayHaveRun(t *testing.T) {
 	m := newMux(t)
 	m.Status(http.StatusTeapot, errZero)
 	api.HandleFunc(m, "POST /transfers/{id}", transfer)
@@ -69,7 +69,7 @@ func TestEachCommandOfAFunctionRunsOnceForAKey(t *testing.T) {
 	request{"GET", "/tallies/once", "", "", 200, `{"n":20}`}.send(t, m)
 }
 
-func TestAGetChangesNothing(t *testing.T) {
+func TestGetChangesNothing(t *testing.T) {
 	m := newMux(t)
 	api.HandleFunc(m, "GET /transfers/{id}", transfer)
 	api.HandleFunc(m, "GET /told/{id}", func(ctx context.Context, r sharding.Router, id string, _ struct{}) (string, error) {

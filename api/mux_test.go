@@ -100,9 +100,9 @@ func TestAnAPIKeepsTheFormThatItPromised(t *testing.T) {
 	}
 }
 
-// TestAPageOfAnotherSiteCannotSend: browsers say where a request comes from, and other clients
+// TestPageOfAnotherSiteCannotSend: browsers say where a request comes from, and other clients
 // do not.
-func TestAPageOfAnotherSiteCannotSend(t *testing.T) {
+func TestPageOfAnotherSiteCannotSend(t *testing.T) {
 	m := routes(t)
 	form := request{"POST", "/tallies/site", asForm, "by=1", 403, `"other-site"`}
 	form.send(t, m, "Sec-Fetch-Site", "cross-site")

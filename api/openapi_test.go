@@ -50,7 +50,7 @@ type pair[A, B any] struct {
 	B B `json:"b,omitempty"`
 }
 
-func TestTheDocumentDescribesEachKindOfValue(t *testing.T) {
+func TestDocumentDescribesEachKindOfValue(t *testing.T) {
 	m := newMux(t)
 	full := zoo{Tree: &zoo{}, Leaves: []*tally{nil, {2}}, Raw: json.RawMessage(`[1]`), Bytes: []byte("x"), At: &time.Time{}, Addr: netip.MustParseAddr("::1")}
 	full.Stock, full.ByNo, full.Serial, full.Nested = &Stock{}, map[int]string{-1: "x"}, 7, folders{"a": nil}

@@ -14,9 +14,9 @@ import (
 	"github.com/holdfast-go/holdfast/api"
 )
 
-// TestWhatPeopleTypeWorksOrIsNamed: everything that a client sends has an effect, or is named in
+// TestTypedInputIsAcceptedOrExplained: everything that a client sends has an effect, or is named in
 // the answer.
-func TestWhatPeopleTypeWorksOrIsNamed(t *testing.T) {
+func TestTypedInputIsAcceptedOrExplained(t *testing.T) {
 	m := routes(t)
 	for _, q := range []request{
 		// bodies
@@ -97,9 +97,9 @@ func TestABodyThatIsCompressedIsRefused(t *testing.T) {
 	}
 }
 
-// TestTheIDIsWhatThePathSays: text stays text, and nobody makes a second entity with an id that
+// TestIDComesFromPath: text stays text, and nobody makes a second entity with an id that
 // looks the same.
-func TestTheIDIsWhatThePathSays(t *testing.T) {
+func TestIDComesFromPath(t *testing.T) {
 	m := newMux(t)
 	api.HandleFunc(m, "GET /echo/{id}", echo)
 	api.HandleFunc(m, "GET /files/{id...}", echo)

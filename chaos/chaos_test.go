@@ -24,8 +24,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 
-// TestTheBankSurvives breaks a bank as the package comment says.
-func TestTheBankSurvives(t *testing.T) {
+// TestBankSurvivesFaults breaks a bank as the package comment says.
+func TestBankSurvivesFaults(t *testing.T) {
 	slowtest.Skip(t)
 	kinds := []nemesis.Kind{nemesis.KillLeader, nemesis.PauseLeader, nemesis.StopOne}
 	if text := os.Getenv("HOLDFAST_CHAOS_KILLS"); text != "" {

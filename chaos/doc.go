@@ -12,7 +12,7 @@
 // [github.com/holdfast-go/holdfast/chaos/nemesis].
 package chaos
 
-// TestTheBankSurvives runs "demo-bank dev", which is three processes behind a proxy. It does not need
+// TestBankSurvivesFaults runs "demo-bank dev", which is three processes behind a proxy. It does not need
 // root. It performs these steps in order:
 //
 //  1. Kill the leader (SIGKILL).

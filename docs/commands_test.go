@@ -62,7 +62,7 @@ func ways() [][2]string {
 		{`how-to/move-between-stores.md: holdfast .*postgres:`, "TestACopyToPostgreSQLAndBackIsTheSame"},
 		{`how-to/move-between-stores.md: holdfast `, "TestJournalTranscripts"},
 		{`how-to/observe.md: (OTEL_|curl 'http://127.0.0.1:8080)`, "TestTheProgramOfThePagePushesItsMetrics"},
-		{`how-to/deploy-on-kubernetes.md: kubectl (apply|.* rollout) `, "TestTheBankFormsByWhatIsDeployed"},
+		{`how-to/deploy-on-kubernetes.md: kubectl (apply|.* rollout) `, "TestBankFormsFromDeploymentFiles"},
 		{`how-to/break-it.md: (make ecslab|\.bin/ecslab|tail|cat) ?`, "TestTheLabOfTheManualRuns"},
 		{`how-to/use-dynamodb.md: (demo-bank|go run|npm|export) `, "TestTheBankNeedsWhatItsRoleAllows"},
 		{`.*: (go test ./...$|make quick)`, "step test"},

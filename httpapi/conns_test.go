@@ -232,7 +232,7 @@ func TestALargeHeadIsRefused(t *testing.T) {
 	})
 }
 
-func TestARequestThatArrivesWhileTheServerStopsIsAnswered(t *testing.T) {
+func TestRequestDuringStopIsServed(t *testing.T) {
 	const last = "200 body close=true <nil>"
 	for name, test := range map[string]struct {
 		used  bool          // the connection has had a request

@@ -120,20 +120,20 @@ package httpapi
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestATakenPortIsAnErrorThatHelps
-//   - Guarantee 2: TestAHangingCheckIsReported, TestChecksRunOnceAtATime
+//   - Guarantee 1: TestPortInUseIsExplained
+//   - Guarantee 2: TestHangingCheckIsReported, TestChecksRunOnceAtATime
 //   - Guarantee 3: TestBadBodiesAreRefused, FuzzBodies
-//   - Guarantee 4: TestAPartitionIsSimulatedOnTheLiveView
-//   - Guarantee 5: TestAListThatMakesNoSenseIsRefused, FuzzMemberLists
-//   - Guarantee 6: TestWritesNeedATokenAndReadsDoNot, TestTheTokenFileIsReadAgain,
+//   - Guarantee 4: TestPartitionIsSimulatedOnLiveView
+//   - Guarantee 5: TestMalformedListIsRejected, FuzzMemberLists
+//   - Guarantee 6: TestWritesNeedATokenAndReadsDoNot, TestTokenFileIsReadAgain,
 //     TestCertificatesAreReadAgain
-//   - Guarantee 7: TestASlowReaderIsDroppedAndCountedWithoutHoldingUpOthers
-//   - Guarantee 8: TestALoopThatIsStuckIsNamedAfterTheBound, TestATimeWithoutProcessorIsNoWedge
+//   - Guarantee 7: TestSlowReaderIsDroppedWithoutDelayingOthers
+//   - Guarantee 8: TestStuckLoopIsReportedAfterLimit, TestStarvationIsNotReportedAsHang
 //   - Guarantee 9: TestOrdersMeanWhatTheRequestSays, FuzzOrderForms, FuzzEventFilters, FuzzPaths,
-//     TestARefusedOrderSaysWhyAndWhetherItMayHaveRun
+//     TestRejectedOrderReportsCauseAndOutcome
 //   - Guarantee 10: TestEveryRouteIsInTheOpenAPIDocumentAndViceVersa
-//   - Guarantee 11: TestAMoveIsToldWithItsPhasesAndWhatHooksSaid, TestEachMoveHasItsReason
+//   - Guarantee 11: TestMoveIsReportedWithPhases, TestEachMoveHasItsReason
 //   - Guarantee 12: TestRunEndsWithItsContext, TestSilentConnectionsEndSoonWhenTheServerStops,
-//     TestARequestThatArrivesWhileTheServerStopsIsAnswered
+//     TestRequestDuringStopIsServed
 //   - Guarantee 13: TestSocketsLeaveInBatchesOverTheSpread,
-//     TestASocketThatDoesNotLeaveIsCutAfterItsGrace
+//     TestSocketIsClosedAfterGracePeriod

@@ -12,9 +12,9 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// TestTheStatusSaysWhetherACallMayHaveRun: 429 and 503 have not, so that any client may send the
+// TestStatusShowsWhetherCallMayHaveRun: 429 and 503 have not, so that any client may send the
 // request again.
-func TestTheStatusSaysWhetherACallMayHaveRun(t *testing.T) {
+func TestStatusShowsWhetherCallMayHaveRun(t *testing.T) {
 	call := func(code sharding.Code) error {
 		return fmt.Errorf("it failed: %w", &sharding.Error{Code: code, Type: "room", ID: "lobby", Err: errors.New("the cause")})
 	}

@@ -222,7 +222,7 @@ func attend(ctx context.Context, t *testing.T, e *httpapi.Events, room chan stru
 	return w, done
 }
 
-func TestASlowReaderIsDroppedAndCountedWithoutHoldingUpOthers(t *testing.T) {
+func TestSlowReaderIsDroppedWithoutDelayingOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEvents(t, httpapi.EventsConfig{Buffer: 4, Heartbeat: time.Hour})
 		open := make(chan struct{})

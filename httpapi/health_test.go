@@ -114,7 +114,7 @@ func TestACheckRemembersSinceWhenItFails(t *testing.T) {
 	})
 }
 
-func TestAHangingCheckIsReported(t *testing.T) {
+func TestHangingCheckIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := httpapi.NewHealth(httpapi.HealthConfig{CheckTimeout: 2 * time.Second})
 		release := make(chan struct{})

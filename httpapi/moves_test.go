@@ -18,7 +18,7 @@ func row(shard int, r placement.Shard) []placement.Change {
 	return []placement.Change{{Key: placement.Key{Type: "account", Shard: shard}, Row: r}}
 }
 
-func TestAMoveIsToldWithItsPhasesAndWhatHooksSaid(t *testing.T) {
+func TestMoveIsReportedWithPhases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, err := httpapi.NewMoves(httpapi.MovesConfig{})
 		if err != nil {

@@ -154,7 +154,7 @@ func TestOrdersNeedAToken(t *testing.T) {
 	}
 }
 
-func TestARefusedOrderSaysWhyAndWhetherItMayHaveRun(t *testing.T) {
+func TestRejectedOrderReportsCauseAndOutcome(t *testing.T) {
 	op := &fakeOperator{err: &httpapi.Problem{Status: 409, Code: "order-refused", Detail: "no other member"}}
 	base, _ := management(t, func(c *httpapi.Config) { c.Operator, c.Access = op, httpapi.Access{Tokens: []string{tokenA}} })
 	ask := func() (int, httpapi.Problem) {

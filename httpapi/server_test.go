@@ -52,7 +52,7 @@ func get(t *testing.T, c *http.Client, url string) (status int, body string, hea
 	return call(t, c, http.MethodGet, url, "")
 }
 
-func TestATakenPortIsAnErrorThatHelps(t *testing.T) {
+func TestPortInUseIsExplained(t *testing.T) {
 	s := listen(t, httpapi.ServerConfig{Handler: http.NotFoundHandler()})
 	defer s.Unbind()
 	_, err := httpapi.Listen(t.Context(), httpapi.ServerConfig{Name: "management", Addr: s.Addr(), Handler: http.NotFoundHandler()})
@@ -217,7 +217,7 @@ func TestAHandlerThatPanicsIsAnsweredWithAProblem(t *testing.T) {
 	}
 }
 
-func TestARequestInFlightWhenDrainingStartsIsToldToLeave(t *testing.T) {
+func TestDrainClosesConnectionOfActiveRequest(t *testing.T) {
 	entered, finish := make(chan struct{}), make(chan struct{})
 	s := listen(t, httpapi.ServerConfig{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		close(entered)

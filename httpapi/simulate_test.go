@@ -34,7 +34,7 @@ func simulate(t *testing.T, base, body string) (int, string) {
 	return status, answer
 }
 
-func TestAPartitionIsSimulatedOnTheLiveView(t *testing.T) {
+func TestPartitionIsSimulatedOnLiveView(t *testing.T) {
 	slowtest.Skip(t)
 	cluster := &fakeCluster{view: threeZones()}
 	base, _ := management(t, func(c *httpapi.Config) {
@@ -161,7 +161,7 @@ func TestAListOfMembersIsReadAsItIsWritten(t *testing.T) {
 	}
 }
 
-func TestAListThatMakesNoSenseIsRefused(t *testing.T) {
+func TestMalformedListIsRejected(t *testing.T) {
 	one := `{"id":"a","addr":"10.0.0.1:1","status":"up"}`
 	for _, tt := range []struct {
 		name, file string

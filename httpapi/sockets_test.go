@@ -70,7 +70,7 @@ func TestSocketsLeaveInBatchesOverTheSpread(t *testing.T) {
 	})
 }
 
-func TestASocketThatDoesNotLeaveIsCutAfterItsGrace(t *testing.T) {
+func TestSocketIsClosedAfterGracePeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sockets(t, httpapi.SocketsConfig{Spread: time.Second, Grace: 3 * time.Second})
 		var told, cut time.Time

@@ -42,7 +42,7 @@ func startWatchdog(t *testing.T, loops map[string]*loop) *httpapi.Watchdog {
 	return w
 }
 
-func TestALoopThatIsStuckIsNamedAfterTheBound(t *testing.T) {
+func TestStuckLoopIsReportedAfterLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		steer, watch := &loop{}, &loop{}
 		w := startWatchdog(t, map[string]*loop{"steer": steer, "cluster": watch})
@@ -71,7 +71,7 @@ func TestALoopThatIsStuckIsNamedAfterTheBound(t *testing.T) {
 
 // A process that was stopped for a minute sees one late tick, not sixty: its
 // loops have had no time either.
-func TestATimeWithoutProcessorIsNoWedge(t *testing.T) {
+func TestStarvationIsNotReportedAsHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &loop{}
 		w := startWatchdog(t, map[string]*loop{"steer": l})

@@ -33,7 +33,7 @@ func admitted(t *testing.T, g *guard, sign func(*http.Request)) string {
 	return name
 }
 
-func TestTheTokenFileIsReadAgain(t *testing.T) {
+func TestTokenFileIsReadAgain(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "tokens")
 	one, two := "token-number-one-1", "token-number-two-2"
 	synctest.Test(t, func(t *testing.T) {

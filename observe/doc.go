@@ -49,5 +49,5 @@ package observe
 // Tests for the statements in the package comment:
 //
 //   - Guarantee 1: TestEveryMetricIsAtARunningNode
-//   - Guarantee 2: TestATraceFollowsACommandAcrossAHandoff
-//   - Guarantee 4: TestAReaderGetsAllThatIsScraped, TestAReaderGetsTheDurationsOfAsks
+//   - Guarantee 2: TestTraceFollowsCommandAcrossHandoff
+//   - Guarantee 4: TestReaderGetsAllScrapedMetrics, TestReaderGetsDurationsOfAsks

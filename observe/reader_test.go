@@ -78,7 +78,7 @@ func families(text string) []string {
 	return regexp.MustCompile(`(?m)^# TYPE .*$`).FindAllString(text, -1)
 }
 
-func TestAReaderGetsAllThatIsScraped(t *testing.T) {
+func TestReaderGetsAllScrapedMetrics(t *testing.T) {
 	asks := &regions{}
 	asks.took(time.Millisecond, 3)
 	reader := sdk.NewManualReader()
@@ -105,7 +105,7 @@ func TestAReaderGetsAllThatIsScraped(t *testing.T) {
 	}
 }
 
-func TestAReaderGetsTheDurationsOfAsks(t *testing.T) {
+func TestReaderGetsDurationsOfAsks(t *testing.T) {
 	asks := &regions{}
 	reader := sdk.NewManualReader()
 	m := withReader(t, reader, asks)

@@ -133,9 +133,9 @@ func TestWhatWaitsForAnEntityIsWrittenTogether(t *testing.T) {
 	})
 }
 
-// TestABatchGivesWhatOneAfterTheOtherGives draws calls, with all kinds of outcomes, and
+// TestBatchEqualsSequentialCommands draws calls, with all kinds of outcomes, and
 // whether the store takes what it gets.
-func TestABatchGivesWhatOneAfterTheOtherGives(t *testing.T) {
+func TestBatchEqualsSequentialCommands(t *testing.T) {
 	slowtest.Skip(t)
 	for seed := range uint64(100) {
 		synctest.Test(t, func(t *testing.T) {
@@ -195,7 +195,7 @@ func history(t *testing.T, store journal.Journal) (events []string) {
 	return events
 }
 
-func TestABatchInDoubtIsDoneOnce(t *testing.T) {
+func TestBatchWithUnknownResultRunsOnce(t *testing.T) {
 	for _, written := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			b, store := oneShardBank(), &held{Journal: memory.New()}

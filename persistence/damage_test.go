@@ -35,9 +35,9 @@ func closeStore(t *testing.T, store *sqlite.Store) {
 	}
 }
 
-// TestADamagedRowOfAFileIsNamedAndItsEntityGivenUp: what the disk did to one
+// TestDamagedRowInFileIsReported: what the disk did to one
 // entity is a definite answer to its callers, and no matter of the others.
-func TestADamagedRowOfAFileIsNamedAndItsEntityGivenUp(t *testing.T) {
+func TestDamagedRowInFileIsReported(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "journal.sqlite")
 	b := newBank()
 	store := openStore(t, path)
@@ -121,11 +121,11 @@ func TestASnapshotOverTheStoresBoundIsLeftOutWithAWarning(t *testing.T) {
 	}
 }
 
-// TestACommandRunsOnceWhateverBecomesOfItsOwner: many commands with ids, more
+// TestCommandRunsOnceAcrossOwnerFailures: many commands with ids, more
 // than an entity keeps in memory, are repeated after the entity left memory, was
 // handed over, failed over, and after everything was restarted. One of them is refused,
 // and another one has no event.
-func TestACommandRunsOnceWhateverBecomesOfItsOwner(t *testing.T) {
+func TestCommandRunsOnceAcrossOwnerFailures(t *testing.T) {
 	slowtest.Skip(t)
 	path := filepath.Join(t.TempDir(), "journal.sqlite")
 	b := newBank()

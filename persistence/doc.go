@@ -132,32 +132,32 @@ package persistence
 // Tests for the statements in the package comment:
 //
 //   - Failures: TestServiceResumesByItselfWhenTheStoreIsBack,
-//     TestARegionTurnsAPanicIntoAnErrorAndGoesOn
-//   - Guarantee 1: TestAnEntityIsItsHistory
-//   - Guarantee 2: TestACommandRunsOnceWhateverBecomesOfItsOwner,
-//     TestARepeatedCommandDoesNotRunItsFunctionAgain,
-//     TestAFunctionThatRunsAgainForARepeatDoesNotActAgain, TestACommandIDUsedForSomethingElseIsRefused,
-//     TestACommandIsTheSameAfterItsRequestGainedFields
-//   - Guarantee 3: TestAFencedAppendStopsTheShard
-//   - Guarantee 4: TestAWriteInDoubtMayHaveRunAndIsSettledByTheNextActivation
-//   - Guarantee 5: TestAPanicWritesNothing
-//   - Guarantee 6: TestAnUnavailableStoreMeansNotRun
-//   - Guarantee 7: TestACorruptRowStopsItsEntityOnly, TestADamagedRowOfAFileIsNamedAndItsEntityGivenUp
-//   - Guarantee 8: TestAnEntityThatWasHandedOverIsNotLoadedAgain,
-//     TestAStateCountsOnlyIfTheJournalEndsWhereItDoes
-//   - Guarantee 9: TestAReminderFiresOnTimeAndOnce, TestAReminderSurvivesAFailoverWithoutACaller
-//   - Guarantee 10: TestASnapshotOfAnotherShapeNeverMakesAStateZero,
-//     TestAStateWhoseFieldWasRenamedIsRefused, TestAnEventWhoseFieldWasRenamedIsRefused,
-//     TestARecordedReplyWhoseFieldWasRenamedIsNamed, TestAnOlderProgramKeepsWhatANewerOneHasStored
-//   - Guarantee 11: TestALongHistoryStartsHoweverLongItTakes, TestAReplayGoesOnAtTheNextOwner
-//   - Guarantee 12: TestABatchGivesWhatOneAfterTheOtherGives, TestABatchInDoubtIsDoneOnce,
+//     TestRegionRecoversFromPanic
+//   - Guarantee 1: TestStateEqualsReplayedHistory
+//   - Guarantee 2: TestCommandRunsOnceAcrossOwnerFailures,
+//     TestRepeatedCommandDoesNotRunItsFunctionAgain,
+//     TestRepeatedFunctionHasNoSecondEffect, TestReusedCommandIDIsRejected,
+//     TestCommandMatchesAfterRequestGainsFields
+//   - Guarantee 3: TestFencedAppendStopsShard
+//   - Guarantee 4: TestUncertainWriteIsResolvedByNextActivation
+//   - Guarantee 5: TestPanicWritesNothing
+//   - Guarantee 6: TestUnavailableStoreMeansNotRun
+//   - Guarantee 7: TestCorruptRowStopsItsEntityOnly, TestDamagedRowInFileIsReported
+//   - Guarantee 8: TestTransferredEntityIsNotReloaded,
+//     TestTransferredStateMustMatchJournal
+//   - Guarantee 9: TestReminderFiresOnTimeAndOnce, TestReminderSurvivesFailoverWithoutCaller
+//   - Guarantee 10: TestIncompatibleSnapshotNeverZeroesState,
+//     TestStateWhoseFieldWasRenamedIsRejected, TestEventWhoseFieldWasRenamedIsRejected,
+//     TestRecordedReplyWhoseFieldWasRenamedIsReported, TestOlderProgramKeepsNewerFields
+//   - Guarantee 11: TestLongHistoryOutlastsStartTimeout, TestReplayContinuesAtNextOwner
+//   - Guarantee 12: TestBatchEqualsSequentialCommands, TestBatchWithUnknownResultRunsOnce,
 //     TestEffectsOfABatchAreThoseOfOneAfterTheOther
-//   - Guarantee 13: TestWhatAFunctionReturnsIsStoredAlthoughItsCallerHasGivenUp,
-//     TestACommandThatIsUnderWayWhenItsShardMovesRunsOnce,
-//     TestACommandThatCannotBeStoredIsNotRepeatedAfterItHasCalledOthers
+//   - Guarantee 13: TestResultIsStoredAfterCallerGivesUp,
+//     TestCommandRunsOnceDuringMove,
+//     TestUnstoredCommandWithCallsIsNotRepeated
 //   - Guarantee 14: TestRemindersThatWaitDoNotDelayOthers
-//   - Guarantee 15: TestAnEventIsStoredInTheOlderVersionUnlessThatLosesSomething,
-//     TestAMessageTravelsInTheOlderTextUnlessThatLosesSomething
+//   - Guarantee 15: TestEventUsesOlderVersionIfLossless,
+//     TestMessageUsesOlderFormIfLossless
 //   - Guarantee 16: TestTransactUnderFaults, TestTransactFencesLateWrite, TestTransactRetryAfterUpdate
 
 // Data that entities share is read-only, except the claims, the indexes of reminders and the background

@@ -39,7 +39,7 @@ func newFees(downcast func(fee) ([]byte, error)) (*persistence.Type[flat, fee], 
 
 func inUnits(f fee) ([]byte, error) { return json.Marshal(feeV1{f.Cents / 100}) }
 
-func TestAnEventIsStoredInTheOlderVersionUnlessThatLosesSomething(t *testing.T) {
+func TestEventUsesOlderVersionIfLossless(t *testing.T) {
 	typ, charge := newFees(inUnits)
 	store, log := memory.New(), bytes.Buffer{}
 	n := newNodeWith(t, "node-1", typ, store, 1, persistence.BindOptions{Logger: slog.New(slog.NewTextHandler(&log, nil))})

@@ -94,7 +94,7 @@ func (p *post) want(paid, sent int) {
 	}
 }
 
-func TestACommandThatCannotBeStoredIsNotRepeatedAfterItHasCalledOthers(t *testing.T) {
+func TestUnstoredCommandWithCallsIsNotRepeated(t *testing.T) {
 	for id, want := range map[string]sharding.Code{"": sharding.Lost, "order": ""} {
 		t.Run("id "+id, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -119,7 +119,7 @@ func TestACommandThatCannotBeStoredIsNotRepeatedAfterItHasCalledOthers(t *testin
 	}
 }
 
-func TestWhatAFunctionReturnsIsStoredAlthoughItsCallerHasGivenUp(t *testing.T) {
+func TestResultIsStoredAfterCallerGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPost(t, func(context.Context, *post) error {
 			<-time.After(2 * time.Second)
@@ -131,7 +131,7 @@ func TestWhatAFunctionReturnsIsStoredAlthoughItsCallerHasGivenUp(t *testing.T) {
 	})
 }
 
-func TestARepeatedCommandDoesNotRunItsFunctionAgain(t *testing.T) {
+func TestRepeatedCommandDoesNotRunItsFunctionAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPost(t, nil)
 		ctx := within(t, time.Hour)
@@ -152,7 +152,7 @@ func TestARepeatedCommandDoesNotRunItsFunctionAgain(t *testing.T) {
 
 // The journal is asked before each function that runs soon after its entity was loaded. Later ones
 // run again, up to where they would act.
-func TestAFunctionThatRunsAgainForARepeatDoesNotActAgain(t *testing.T) {
+func TestRepeatedFunctionHasNoSecondEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPost(t, nil)
 		ctx := within(t, time.Hour)
@@ -187,7 +187,7 @@ func TestACommandThatCreatesAndCallsOthersRunsItsFunctionOnce(t *testing.T) {
 	})
 }
 
-func TestARefusalAfterAChangeSaysThatTheCommandMayHaveRun(t *testing.T) {
+func TestRejectionAfterChangeMayHaveRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPost(t, func(ctx context.Context, p *post) error {
 			_, err := p.pay.Ask(ctx, sharding.RouterOf(ctx), "anna", 11)
@@ -205,7 +205,7 @@ func TestARefusalAfterAChangeSaysThatTheCommandMayHaveRun(t *testing.T) {
 }
 
 // A shard that moves gives a function 5 seconds, and 2 more when its ctx has ended.
-func TestACommandThatIsUnderWayWhenItsShardMovesRunsOnce(t *testing.T) {
+func TestCommandRunsOnceDuringMove(t *testing.T) {
 	for name, test := range map[string]struct {
 		then func(ctx context.Context, p *post) error
 		runs int

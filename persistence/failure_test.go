@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-func TestAFencedAppendStopsTheShard(t *testing.T) {
+func TestFencedAppendStopsShard(t *testing.T) {
 	b, store := newBank(), memory.New()
 	old := newNode(t, "node-1", b.accounts, store, 1)
 	b.mustDeposit(t, old, "a", 10, 10)
@@ -43,7 +43,7 @@ func TestAFencedAppendStopsTheShard(t *testing.T) {
 	}
 }
 
-func TestAConflictLoadsTheEntityAgain(t *testing.T) {
+func TestConflictLoadsEntityAgain(t *testing.T) {
 	b, store, n := bankAtNode(t)
 	b.mustDeposit(t, n, "a", 10, 10)
 	store.fault = failWith(&journal.ConflictError{Expected: 1, Actual: 2})
@@ -55,7 +55,7 @@ func TestAConflictLoadsTheEntityAgain(t *testing.T) {
 	b.mustDeposit(t, n, "a", 1, 11)
 }
 
-func TestAnUnavailableStoreMeansNotRun(t *testing.T) {
+func TestUnavailableStoreMeansNotRun(t *testing.T) {
 	b, store, n := bankAtNode(t)
 	b.mustDeposit(t, n, "a", 10, 10)
 	for _, cause := range []error{journal.ErrUnavailable, journal.ErrClosed} {
@@ -72,7 +72,7 @@ func TestAnUnavailableStoreMeansNotRun(t *testing.T) {
 	b.wantBalance(t, n, "a", 10)
 }
 
-func TestAWriteInDoubtMayHaveRunAndIsSettledByTheNextActivation(t *testing.T) {
+func TestUncertainWriteIsResolvedByNextActivation(t *testing.T) {
 	for _, written := range []bool{true, false} {
 		b, store, n := bankAtNode(t)
 		b.mustDeposit(t, n, "a", 10, 10)

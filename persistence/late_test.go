@@ -25,7 +25,7 @@ func (bounded) MaxAppend() int { return 120 }
 
 // A store may write a snapshot long after it has given up the answer. By then the entity may be erased without a
 // new event, so that the number of its last event is still the one that the write expects.
-func TestALateSnapshotDoesNotBringAnErasedEntityBack(t *testing.T) {
+func TestLateSnapshotDoesNotBringErasedEntityBack(t *testing.T) {
 	var late func() []journal.Result
 	lose := func(_ context.Context, call func() []journal.Result) []journal.Result {
 		late = call

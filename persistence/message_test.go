@@ -30,7 +30,7 @@ func echoes() (*persistence.Type[Account, Deposited], sharding.Method[sentCents,
 	return t, persistence.Query(t, "echo", func(_ Account, c sentCents) (sentCents, error) { return c, nil })
 }
 
-func TestAMessageTravelsInTheOlderTextUnlessThatLosesSomething(t *testing.T) {
+func TestMessageUsesOlderFormIfLossless(t *testing.T) {
 	typ, _ := echoes()
 	m := typ.CallDefinition().Methods["echo"]
 	for _, tt := range []struct {

@@ -56,7 +56,7 @@ func TestServiceResumesByItselfWhenTheStoreIsBack(t *testing.T) {
 	})
 }
 
-func TestACorruptRowStopsItsEntityOnly(t *testing.T) {
+func TestCorruptRowStopsItsEntityOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, store := oneShardBank(), memory.New()
 		b.accounts.SnapshotEvery = -1

@@ -257,7 +257,7 @@ func wantCode(t *testing.T, err error, want sharding.Code) {
 	}
 }
 
-func TestAnEntityIsItsHistory(t *testing.T) {
+func TestStateEqualsReplayedHistory(t *testing.T) {
 	b, store, n := bankAtNode(t)
 	b.mustDeposit(t, n, "a", 100, 100)
 	b.mustDeposit(t, n, "a", 50, 150)
@@ -300,7 +300,7 @@ func TestARepeatOfACommandThatNowFailsGetsItsFirstReply(t *testing.T) {
 	}
 }
 
-func TestACommandIDUsedForSomethingElseIsRefused(t *testing.T) {
+func TestReusedCommandIDIsRejected(t *testing.T) {
 	b, _, n := bankAtNode(t)
 	ctx := sharding.CommandID(t.Context(), "key")
 	shardtest.MustAsk(ctx, t, b.deposit, n, "a", Deposit{100})
@@ -317,7 +317,7 @@ func TestACommandIDUsedForSomethingElseIsRefused(t *testing.T) {
 	}
 }
 
-func TestAPanicWritesNothing(t *testing.T) {
+func TestPanicWritesNothing(t *testing.T) {
 	b, store, n := bankAtNode(t)
 	b.mustDeposit(t, n, "a", 1, 1)
 	_, err := b.deposit.Ask(t.Context(), n, "a", Deposit{666}) // Apply panics

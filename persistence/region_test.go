@@ -82,7 +82,7 @@ func oneShardBank() *bank {
 	return b
 }
 
-func TestARegionTurnsAPanicIntoAnErrorAndGoesOn(t *testing.T) {
+func TestRegionRecoversFromPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, store := oneShardBank(), memory.New()
 		c, nodes := newCluster(t, b.accounts, store, store)
@@ -155,7 +155,7 @@ func TestAskWithAnIDRidesOutAWriteInDoubt(t *testing.T) {
 	}
 }
 
-func TestACommandIDIsRunOnceAcrossAFailover(t *testing.T) {
+func TestCommandIDIsRunOnceAcrossFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, store := oneShardBank(), memory.New()
 		c, nodes := newCluster(t, b.accounts, store, store)

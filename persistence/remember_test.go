@@ -247,7 +247,7 @@ func TestAnUnreadableRecordIsReadAgainWhileCallsWait(t *testing.T) {
 	})
 }
 
-func TestARecordInDoubtIsReadAndWrittenAgain(t *testing.T) {
+func TestUncertainRecordIsRewritten(t *testing.T) {
 	for _, fault := range []journaltest.Fault{journaltest.LoseReply, journaltest.LoseRequest, journaltest.DoLate} {
 		t.Run(fmt.Sprint("fault ", fault), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

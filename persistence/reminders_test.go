@@ -111,7 +111,7 @@ func pass(d time.Duration) {
 	synctest.Wait()
 }
 
-func TestAReminderFiresOnTimeAndOnce(t *testing.T) {
+func TestReminderFiresOnTimeAndOnce(t *testing.T) {
 	slowtest.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		o, store := newOrders(), memory.New()
@@ -147,7 +147,7 @@ func TestAReminderFiresOnTimeAndOnce(t *testing.T) {
 	})
 }
 
-func TestAReminderSurvivesAFailoverWithoutACaller(t *testing.T) {
+func TestReminderSurvivesFailoverWithoutCaller(t *testing.T) {
 	slowtest.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		o, store := newOrders(), memory.New()
@@ -240,7 +240,7 @@ func TestAReminderThatFailsIsTriedAgainLessAndLessOften(t *testing.T) {
 	})
 }
 
-func TestAReminderIsNotedBeforeTheEventsThatSetIt(t *testing.T) {
+func TestReminderIsIndexedBeforeItsEvents(t *testing.T) {
 	o := newOrders()
 	store := &faulty{Journal: memory.New()}
 	n := newNode(t, "node-1", o, store, 1)

@@ -42,7 +42,7 @@ func release[Q any](codec sharding.Codec) (*persistence.Type[basket, ordered], s
 	return t, persistence.Handle(t, "order", func(basket, Q) ([]ordered, error) { return []ordered{{}}, nil }, func(b basket) int { return b.Orders })
 }
 
-func TestACommandIsTheSameAfterItsRequestGainedFields(t *testing.T) {
+func TestCommandMatchesAfterRequestGainsFields(t *testing.T) {
 	store, key := memory.New(), sharding.CommandID(t.Context(), "key")
 	before, orderBefore := release[orderV1](nil)
 	if got, err := orderBefore.Ask(key, newNode(t, "node-1", before, store, 1), "a", orderV1{"pen", []lineV1{{"x"}, {}}}); err != nil || got != 1 {
@@ -105,7 +105,7 @@ func TestRequestsThatAreNotJSONAreComparedWhole(t *testing.T) {
 	wantCode(t, err, sharding.CommandReused)
 }
 
-func TestARecordedReplyWhoseFieldWasRenamedIsNamed(t *testing.T) {
+func TestRecordedReplyWhoseFieldWasRenamedIsReported(t *testing.T) {
 	type (
 		units struct{ Amount int }
 		cents struct{ Cents int }

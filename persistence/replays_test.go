@@ -78,7 +78,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-func TestALongHistoryStartsHoweverLongItTakes(t *testing.T) {
+func TestLongHistoryOutlastsStartTimeout(t *testing.T) {
 	slowtest.Skip(t)
 	for _, snapshots := range []int{0, -1} {
 		synctest.Test(t, func(t *testing.T) {
@@ -103,7 +103,7 @@ func TestALongHistoryStartsHoweverLongItTakes(t *testing.T) {
 	}
 }
 
-func TestAReplayGoesOnAtTheNextOwner(t *testing.T) {
+func TestReplayContinuesAtNextOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const events = 50_000
 		b, mem := oneShardBank(), aged(t, events)

@@ -137,7 +137,7 @@ func (s *derived) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-func TestASnapshotOfAnotherShapeNeverMakesAStateZero(t *testing.T) {
+func TestIncompatibleSnapshotNeverZeroesState(t *testing.T) {
 	turn := 0
 	first := release1[flat]{apply: func(s flat, e paid) flat { s.Balance += e.Cents; return s }, total: func(s flat) int64 { return s.Balance }}
 	with := func(c sharding.Codec) release1[flat] { r := first; r.codec = c; return r }
@@ -252,7 +252,7 @@ func TestASnapshotWhoseEventsAreForgottenIsReadOrRefused(t *testing.T) {
 	}
 }
 
-func TestAnEventWhoseFieldWasRenamedIsRefused(t *testing.T) {
+func TestEventWhoseFieldWasRenamedIsRejected(t *testing.T) {
 	store := memory.New()
 	first := release1[flat]{apply: func(s flat, e paid) flat { s.Balance += e.Cents; return s }, total: func(s flat) int64 { return s.Balance }}
 	first.play(t, store, 1, 3)

@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-func TestAnEntityThatWasHandedOverIsNotLoadedAgain(t *testing.T) {
+func TestTransferredEntityIsNotReloaded(t *testing.T) {
 	for name, handoff := range map[string]sharding.Handoff{"transfer": sharding.HandoffTransfer, "buffer": sharding.HandoffBuffer} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -102,7 +102,7 @@ func (n *node) resume(t *testing.T, id string, state []byte) (used bool) {
 	return used
 }
 
-func TestAStateCountsOnlyIfTheJournalEndsWhereItDoes(t *testing.T) {
+func TestTransferredStateMustMatchJournal(t *testing.T) {
 	replace := func(old, next string) func(*testing.T, *bank, *faulty, []byte) []byte {
 		return func(t *testing.T, _ *bank, _ *faulty, b []byte) []byte {
 			t.Helper()

@@ -47,7 +47,7 @@ func change[S any](t *testing.T, store *memory.Store, epoch uint64, f func(*S)) 
 	return err
 }
 
-func TestAnOlderProgramKeepsWhatANewerOneHasStored(t *testing.T) {
+func TestOlderProgramKeepsNewerFields(t *testing.T) {
 	store := memory.New()
 	const id = 1<<53 + 1
 	steps := []error{
@@ -90,7 +90,7 @@ func TestWhatIsUnknownInAListLeavesCommandsToANewerProgram(t *testing.T) {
 	}
 }
 
-func TestAStateWhoseFieldWasRenamedIsRefused(t *testing.T) {
+func TestStateWhoseFieldWasRenamedIsRejected(t *testing.T) {
 	type before struct{ Balance int }
 	type after struct{ Cents int }
 	type afterTag struct {

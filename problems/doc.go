@@ -31,6 +31,6 @@ package problems
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestAProblemIsLoggedWhereItBeginsAndWhereItEnds
-//   - Guarantee 2: TestAProblemThatSeveralNodesSeeIsOne
+//   - Guarantee 1: TestProblemIsLoggedAtStartAndEnd
+//   - Guarantee 2: TestProblemOfSeveralNodesIsMerged
 //   - Guarantee 3: TestStrangersSeeNoDataOfUsers

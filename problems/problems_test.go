@@ -16,7 +16,7 @@ var noon = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 
 func at(seconds int) time.Time { return noon.Add(time.Duration(seconds) * time.Second) }
 
-func TestAProblemIsLoggedWhereItBeginsAndWhereItEnds(t *testing.T) {
+func TestProblemIsLoggedAtStartAndEnd(t *testing.T) {
 	var log bytes.Buffer
 	b := problems.NewBook(slog.New(slog.NewTextHandler(&log, nil)))
 	down := problems.New(problems.StoreAway, "journal", "the store does not answer")
@@ -38,7 +38,7 @@ func TestAProblemIsLoggedWhereItBeginsAndWhereItEnds(t *testing.T) {
 	}
 }
 
-func TestAProblemThatSeveralNodesSeeIsOne(t *testing.T) {
+func TestProblemOfSeveralNodesIsMerged(t *testing.T) {
 	seen := func(node string, since int, quiet bool, what string) problems.List {
 		p := problems.New(problems.NodeGone, "node-9", "%s", what)
 		p.Since, p.SeenBy, p.Quiet = at(since), []string{node}, quiet

@@ -63,7 +63,7 @@ package seal
 // Tests for the statements in the package comment:
 //
 //   - Guarantee 1: TestNothingOpensAfterItsKeyIsErased
-//   - Guarantee 2: TestASealedValueOpensOnlyAsItWas
-//   - Guarantee 3: TestARepeatedCommandWithASealedValueRunsOnce
+//   - Guarantee 2: TestModifiedSealedValueDoesNotOpen
+//   - Guarantee 3: TestRepeatedCommandWithSealedValueRunsOnce
 //   - Guarantee 4: TestOneKeyForEachPersonWhoeverAsksFirst
 //   - Guarantee 5: TestOldValuesOpenAfterTheKeyWasRotated

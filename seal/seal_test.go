@@ -147,7 +147,7 @@ func TestOtherNodesForgetAKeyInTime(t *testing.T) {
 	})
 }
 
-func TestASealedValueOpensOnlyAsItWas(t *testing.T) {
+func TestModifiedSealedValueDoesNotOpen(t *testing.T) {
 	keys := seal.New(seal.InJournal(memory.New()), seal.Config{MaxCached: 1})
 	mail := must[seal.Sealed](t)(seal.Seal(t.Context(), keys, "eve", address))
 	bob := must[seal.Sealed](t)(seal.Seal(t.Context(), keys, "bob", address))
@@ -180,7 +180,7 @@ func TestASealedValueOpensOnlyAsItWas(t *testing.T) {
 	}
 }
 
-func TestARepeatedCommandWithASealedValueRunsOnce(t *testing.T) {
+func TestRepeatedCommandWithSealedValueRunsOnce(t *testing.T) {
 	vault := memory.New()
 	s := newService(nil)
 	kit := persistencetest.New(t, s.people)

@@ -15,7 +15,7 @@ import (
 
 // TestOrderAndErrorsUnderRandomFaults drives moves,
 // expiries, lost sessions, late tables and cut paths at random, while senders
-// call. Replay one seed with -run 'Whatever.*/seed_7$'.
+// call. Replay one seed with -run 'RandomFaults/seed_7$'.
 func TestOrderAndErrorsUnderRandomFaults(t *testing.T) {
 	slowtest.Skip(t)
 	for seed := range uint64(6) {

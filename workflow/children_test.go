@@ -15,8 +15,8 @@ import (
 
 var errSick = sharding.Reject("sick")
 
-// TestAParentGetsTheResultOfAChildThatIsDeleted whatever it does until it asks.
-func TestAParentGetsTheResultOfAChildThatIsDeleted(t *testing.T) {
+// TestParentGetsResultOfChildThatIsDeleted whatever it does until it asks.
+func TestParentGetsResultOfChildThatIsDeleted(t *testing.T) {
 	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		nap := newType("nap", func(ctx context.Context, w *workflow.Run, hours int) (int, error) {

@@ -97,7 +97,7 @@ func stored(t *testing.T, store *memory.Store, id string) string {
 	return text.String() + string(snap.Payload)
 }
 
-func TestAnEndedWorkflowHasNoAnswersOfEntitiesThatCanBeErased(t *testing.T) {
+func TestFinishedWorkflowDropsErasableReplies(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p, store := newPeople(), memory.New()
 		f := visit(p)
@@ -195,7 +195,7 @@ func TestEraseUnfinishedWithCommandID(t *testing.T) {
 	})
 }
 
-func TestAnErasedWorkflowLeavesNothing(t *testing.T) {
+func TestErasedWorkflowLeavesNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		store := memory.New()
 		undone := make(chan string, 10)

@@ -68,7 +68,7 @@ func TestWithAtOnceAStepKeepsItsTurn(t *testing.T) {
 	})
 }
 
-func TestANodeThatStopsInOrderSaysNothingAgainstAStep(t *testing.T) {
+func TestGracefulStopReportsNoStepFailure(t *testing.T) {
 	for name, long := range map[string]bool{"a step that fails": false, "a step that ignores its ctx": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

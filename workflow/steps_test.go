@@ -51,7 +51,7 @@ func TestAStepIsTriedUntilItLasts(t *testing.T) {
 	})
 }
 
-func TestAStepThatNeverSucceedsBlocksUntilRetry(t *testing.T) {
+func TestStepThatNeverSucceedsBlocksUntilRetry(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var down atomic.Bool
 		down.Store(true)
@@ -86,7 +86,7 @@ func TestAStepThatNeverSucceedsBlocksUntilRetry(t *testing.T) {
 	})
 }
 
-func TestASleepTakesNoMemoryAndEndsOnTime(t *testing.T) {
+func TestSleepTakesNoMemoryAndEndsOnTime(t *testing.T) {
 	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		var runs atomic.Int64

@@ -38,9 +38,9 @@ type keeping struct{ *forgetful }
 
 func (keeping) Keeps() {}
 
-// TestAWeekBetweenACallAndItsAnswer: money is withdrawn, and then no workflow gets on for
+// TestWeekBetweenCallAndReply: money is withdrawn, and then no workflow gets on for
 // a week.
-func TestAWeekBetweenACallAndItsAnswer(t *testing.T) {
+func TestWeekBetweenCallAndReply(t *testing.T) {
 	slowtest.Skip(t)
 	for _, keeps := range []bool{true, false} {
 		bubble(t, func(t *testing.T) {

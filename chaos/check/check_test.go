@@ -48,7 +48,7 @@ func TestASoundRunHasNoViolation(t *testing.T) {
 }
 
 // One bug each in a sound run.
-func TestTheLedgerFindsEveryBug(t *testing.T) {
+func TestLedgerFindsEveryBug(t *testing.T) {
 	slowtest.Skip(t)
 	tests := []struct {
 		name string
@@ -129,7 +129,7 @@ func TestTheLedgerFindsEveryBug(t *testing.T) {
 	}
 }
 
-func TestTheSearchFindsWhatIsNotLinear(t *testing.T) {
+func TestSearchFindsNonlinearizableHistories(t *testing.T) {
 	slowtest.Skip(t)
 	for name, bug := range map[string]func(*run){
 		"a stale read": func(r *run) {
@@ -231,7 +231,7 @@ func TestTransfersFindsMoneyMadeAndLost(t *testing.T) {
 	}
 }
 
-func TestAFailedRequestIsFoundInItsWindow(t *testing.T) {
+func TestFailedRequestIsFoundInItsWindow(t *testing.T) {
 	r := sound(3, 1000, 4)
 	for i := range r.records { // those that failed in the sound run
 		if !r.records[i].Good() {

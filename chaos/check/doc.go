@@ -29,7 +29,7 @@
 // [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package check
 
-// Each checker has a test that injects a bug into a correct run: TestTheLedgerFindsEveryBug,
-// TestTheSearchFindsWhatIsNotLinear, TestTransfersFindsMoneyMadeAndLost,
-// TestAFailedRequestIsFoundInItsWindow, TestToldFindsWhatWasNotNamedAndWhatWasNotSo and
+// Each checker has a test that injects a bug into a correct run: TestLedgerFindsEveryBug,
+// TestSearchFindsNonlinearizableHistories, TestTransfersFindsMoneyMadeAndLost,
+// TestFailedRequestIsFoundInItsWindow, TestToldFindsWhatWasNotNamedAndWhatWasNotSo and
 // TestTwoOwnersAreAViolation.

@@ -23,4 +23,4 @@ package load
 
 // Tests for the statements in the package comment:
 //
-//   - Classes: TestARequestIsClassedByWhatItsClientKnows
+//   - Classes: TestRequestIsClassifiedAsClientSeesIt

@@ -38,7 +38,7 @@ func newLoad(t *testing.T, handler http.HandlerFunc, change func(*Config)) *Load
 	return l
 }
 
-func TestARequestIsClassedByWhatItsClientKnows(t *testing.T) {
+func TestRequestIsClassifiedAsClientSeesIt(t *testing.T) {
 	slowtest.Skip(t)
 	hang := func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body) // else the server does not see the client go

@@ -17,4 +17,4 @@ package nemesis
 
 // Tests for the statements in the package comment:
 //
-//   - Overview: TestAPlanIsMadeFromTheSeedAlone, TestWhatATargetCannotDoIsRefusedAtTheStart
+//   - Overview: TestPlanIsMadeFromSeedAlone, TestUnsupportedFaultIsRejectedAtStart

@@ -117,19 +117,19 @@ func Namings() []Naming {
 			Kinds: kinds(problems.StoreRefuses), Says: `the store is rejecting writes: .*(full|space)`, Do: `fix the cause shown in the error`, Ends: ByRemedy, Brings: stopped,
 		},
 		{
-			Fault: "an entity gets too many calls", Causes: []Kind{HotEntity}, Test: diagnosis + "TestAnEntityThatIsCalledTooOftenIsNamed", Within: soon,
+			Fault: "an entity gets too many calls", Causes: []Kind{HotEntity}, Test: diagnosis + "TestOverloadedEntityIsReported", Within: soon,
 			Kinds: kinds(problems.EntityHot), Says: `receives more calls than it can handle`, Do: `^holdfast hot`, Ends: ByItself,
 		},
 		{
-			Fault: "an entity cannot be read", Causes: []Kind{Damaged}, Test: diagnosis + "TestAnEntityThatCannotBeLoadedIsNamed", Within: soon,
+			Fault: "an entity cannot be read", Causes: []Kind{Damaged}, Test: diagnosis + "TestEntityThatCannotBeLoadedIsReported", Within: soon,
 			Kinds: kinds(problems.EntityDamaged), Says: `cannot be loaded`, Do: `^holdfast journal inspect `, Ends: ByRemedy,
 		},
 		{
-			Fault: "a view fails", Causes: []Kind{View}, Test: diagnosis + "TestAFailingViewIsNamedUntilItGoesOn", Within: soon,
+			Fault: "a view fails", Causes: []Kind{View}, Test: diagnosis + "TestFailingViewIsReportedUntilItRecovers", Within: soon,
 			Kinds: kinds(problems.ViewFailing), Says: `is not making progress`, Do: `repair the table or the handler`, Ends: ByRemedy,
 		},
 		{
-			Fault: "a partner fails", Causes: []Kind{Partner}, Test: diagnosis + "TestAFailingPartnerIsNamedUntilItAnswers", Within: soon,
+			Fault: "a partner fails", Causes: []Kind{Partner}, Test: diagnosis + "TestFailingPartnerIsReportedUntilItRecovers", Within: soon,
 			Kinds: kinds(problems.StepFailing), Says: `a step is failing`, Do: `^holdfast workflows list `, Ends: ByItself, Brings: kinds(problems.EntityDamaged),
 		},
 		{
@@ -137,7 +137,7 @@ func Namings() []Naming {
 			Kinds: kinds(problems.NodeGone), Says: `died .* after starting`, Do: `last log lines and exit code`, Ends: ByRemedy, Brings: kinds(problems.RequestsFail),
 		},
 		{
-			Fault: "a release is never ready", Causes: []Kind{Unready}, Test: diagnosis + "TestAReleaseThatIsNeverReadyIsNamed", Within: soon,
+			Fault: "a release is never ready", Causes: []Kind{Unready}, Test: diagnosis + "TestReleaseThatIsNeverReadyIsReported", Within: soon,
 			Kinds: kinds(problems.NodeNotReady), Says: `is not ready`, Do: `roll it back`, Ends: ByRemedy,
 		},
 		{

@@ -126,7 +126,7 @@ func (p *paper) Deploy(ctx context.Context, how chaos.Rollout) error {
 	return nil
 }
 
-func TestAPlanIsMadeFromTheSeedAlone(t *testing.T) {
+func TestPlanIsMadeFromSeedAlone(t *testing.T) {
 	c := Composition{Seed: 42, Length: 30 * time.Minute, Kinds: []Kind{Kill, KillLeader, Pause, CutZone, Ring, RollAll, Flap}}
 	one, err := Compose(c)
 	if err != nil {
@@ -178,7 +178,7 @@ func TestAPlanThatMakesNoSenseIsRefused(t *testing.T) {
 	}
 }
 
-func TestWhatATargetCannotDoIsRefusedAtTheStart(t *testing.T) {
+func TestUnsupportedFaultIsRejectedAtStart(t *testing.T) {
 	plan, err := Sequence(1, Kill, ClockJump, Freeze, Kill)
 	if err != nil {
 		t.Fatal(err)

@@ -16,4 +16,4 @@ package onecs
 
 // Tests for the statements in the package comment:
 //
-//   - Overview: TestAServiceWithoutTheTagIsRefused
+//   - Overview: TestServiceWithoutTagIsRejected

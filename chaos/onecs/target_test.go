@@ -92,7 +92,7 @@ func target(t *testing.T, p *paper, change func(*Config)) *Target {
 	return s
 }
 
-func TestAServiceWithoutTheTagIsRefused(t *testing.T) {
+func TestServiceWithoutTagIsRejected(t *testing.T) {
 	for _, tags := range [][]types.Tag{nil, {{Key: aws.String(TagKey), Value: aws.String("no")}}, {{Key: aws.String("other"), Value: aws.String(TagValue)}}} {
 		if _, err := New(t.Context(), Config{API: newPaper(tags...), Cluster: "c", Service: "bank", Do: true}); !errors.Is(err, ErrNotAllowed) {
 			t.Errorf("tags %v: got %v, want %v", tags, err, ErrNotAllowed)

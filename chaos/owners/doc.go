@@ -26,5 +26,5 @@ package owners
 
 // Tests for the statements in the package comment:
 //
-//   - Accuracy: TestAPausedOwnerIsNoSecondOne, TestMessagesThatAreLateProveNoMomentOfNow,
+//   - Accuracy: TestPausedOwnerIsNoSecondOne, TestMessagesThatAreLateProveNoMomentOfNow,
 //     TestTwoOwnersAreFound

@@ -104,7 +104,7 @@ func TestOwnersInTurnAreNoOverlap(t *testing.T) {
 // A process is held right before its message leaves; when it goes on, its message
 // reaches the registry in the middle of the next owner's time. It sees then that it
 // is no longer the owner, and has proved nothing by it.
-func TestAPausedOwnerIsNoSecondOne(t *testing.T) {
+func TestPausedOwnerIsNoSecondOne(t *testing.T) {
 	r, node := registry(t)
 	valid := true
 	paused := activate(t, node(), "paused", func() bool { return valid })

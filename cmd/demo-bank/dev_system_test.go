@@ -110,7 +110,7 @@ func TestTheTerminalHasOneLineForEachEvent(t *testing.T) {
 }
 
 // The test freezes a node until the cluster removes it, and then resumes it.
-func TestWhoIsGivenUpSaysWhyAndHasAnExitCode(t *testing.T) {
+func TestExitReportsReasonAndCode(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	for _, tt := range []struct {

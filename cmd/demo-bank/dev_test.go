@@ -141,8 +141,8 @@ func (d *devRun) get(t *testing.T) string {
 	return answer
 }
 
-// TestTheBankSurvives is the tutorial: real nodes, real journal.
-func TestTheBankSurvives(t *testing.T) {
+// TestBankSurvivesFaults is the tutorial: real nodes, real journal.
+func TestBankSurvivesFaults(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	data := t.TempDir() + "/data"

@@ -62,7 +62,7 @@ func serve(t *testing.T, m *machine) *httptest.Server {
 	return s
 }
 
-func TestANodeReadsItsTask(t *testing.T) {
+func TestNodeReadsItsTask(t *testing.T) {
 	serve(t, &machine{})
 	got, err := ecstask.Read(t.Context())
 	want := ecstask.Task{
@@ -75,7 +75,7 @@ func TestANodeReadsItsTask(t *testing.T) {
 	}
 }
 
-func TestANodeProtectsItsTask(t *testing.T) {
+func TestNodeProtectsItsTask(t *testing.T) {
 	m := &machine{told: make(chan time.Time, 4)}
 	serve(t, m)
 	p, err := ecstask.NewProtection(ecstask.ProtectionConfig{Wanted: func() (bool, string) { return true, "it leads" }})

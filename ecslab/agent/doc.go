@@ -16,4 +16,4 @@ package agent
 
 // Tests for the statements in the package comment:
 //
-//   - Overview: TestANodeReadsItsTask, TestANodeProtectsItsTask
+//   - Overview: TestNodeReadsItsTask, TestNodeProtectsItsTask

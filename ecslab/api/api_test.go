@@ -119,7 +119,7 @@ func serve(t *testing.T, p *platform) *rig {
 	return &rig{platform: p, server: server, cfg: cfg, ecs: ecs.NewFromConfig(cfg), url: s.URL}
 }
 
-func TestTheSDKUnderstandsWhatIsServed(t *testing.T) {
+func TestSDKDecodesResponses(t *testing.T) {
 	r := serve(t, newPlatform(250))
 	d, err := discovery.New(t.Context(), discovery.Config{Cluster: "bank-Cluster", Services: []string{"bank"}, Client: r.ecs, Port: 9002})
 	if err != nil {

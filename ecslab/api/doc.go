@@ -22,5 +22,5 @@ package api
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestTheSDKUnderstandsWhatIsServed
+//   - Guarantee 1: TestSDKDecodesResponses
 //   - Guarantee 2: TestSwitchesRefuseAsAWSDoes

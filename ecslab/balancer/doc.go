@@ -28,7 +28,7 @@ package balancer
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestATargetsLifeIsThatOfTheDiagram, TestNewFlowsFollowLate
+//   - Guarantee 1: TestTargetStatesMatchDiagram, TestNewFlowsFollowLate
 //   - Guarantee 2: TestWithoutAHealthyTargetAllGetFlows
 //   - Guarantee 3: TestFlowsAreResetAsConfigured
 //   - Guarantee 4: TestMostCheckersDecide

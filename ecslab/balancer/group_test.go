@@ -72,7 +72,7 @@ func (r *rig) flows(want string) {
 	}
 }
 
-func TestATargetsLifeIsThatOfTheDiagram(t *testing.T) {
+func TestTargetStatesMatchDiagram(t *testing.T) {
 	r := newRig(t, settings(), "a")
 	r.want("a", Initial)
 	r.check("a", true, 1)

@@ -37,7 +37,7 @@ func (c *cluster) inPod(t *testing.T) string {
 }
 
 // It is the first test, because others leave pods where there was room.
-func TestTheBankFormsByWhatIsDeployed(t *testing.T) {
+func TestBankFormsFromDeploymentFiles(t *testing.T) {
 	c := setUp(t)
 	c.rolledOut(t, 3)
 	zones := map[string]bool{}
@@ -70,7 +70,7 @@ func TestTheServerTakesAllManifests(t *testing.T) {
 	}
 }
 
-func TestTheRoleAllowsWhatPodsAskForAndNothingElse(t *testing.T) {
+func TestRoleAllowsOnlyRequestsOfPods(t *testing.T) {
 	c := setUp(t)
 	c.rolledOut(t, 3)
 	asked, err := c.plane.Asked("bank:bank")

@@ -131,7 +131,7 @@ func TestUpdatingRollingBackAndScalingFailNoRequest(t *testing.T) {
 	}
 }
 
-func TestAContainerThatIsKilledIsStartedAgain(t *testing.T) {
+func TestContainerThatIsKilledIsStartedAgain(t *testing.T) {
 	c := setUp(t)
 	c.rolledOut(t, 3)
 	before := c.members(t, 3)

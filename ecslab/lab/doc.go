@@ -34,6 +34,6 @@ package lab
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestTheBankFormsAndServes
-//   - Guarantee 2: TestARollingUpdateFailsNoRequest
-//   - Guarantee 3: TestWhatIsBrokenIsReplacedOrHealed
+//   - Guarantee 1: TestBankFormsAndServes
+//   - Guarantee 2: TestRollingUpdateFailsNoRequest
+//   - Guarantee 3: TestBrokenTasksAreReplacedOrRecover

@@ -86,7 +86,7 @@ func setUp(t *testing.T) *Lab {
 	return l
 }
 
-func TestTheBankFormsAndServes(t *testing.T) {
+func TestBankFormsAndServes(t *testing.T) {
 	l := setUp(t)
 	waittest.Nil(t, "the service", func() error { return l.Settled(t.Context()) })
 	tasks := backend{l}.Snapshot(0).Tasks
@@ -154,7 +154,7 @@ func (w traffic) end(t *testing.T, what string, since time.Time) {
 	}
 }
 
-func TestWhatIsBrokenIsReplacedOrHealed(t *testing.T) {
+func TestBrokenTasksAreReplacedOrRecover(t *testing.T) {
 	l := setUp(t)
 	settle := func() {
 		t.Helper()
@@ -214,7 +214,7 @@ func TestWhatIsBrokenIsReplacedOrHealed(t *testing.T) {
 	}
 }
 
-func TestARollingUpdateFailsNoRequest(t *testing.T) {
+func TestRollingUpdateFailsNoRequest(t *testing.T) {
 	l := setUp(t)
 	waittest.Nil(t, "the service", func() error { return l.Settled(t.Context()) })
 	keep, fresh := start(t, l, load.KeepAlive, 50), start(t, l, load.NewEach, 50)

@@ -13,7 +13,7 @@ import (
 
 // In an outage of the store no node is ready. A service that replaced them would
 // make of it an outage of its own.
-func TestWhatIsDeployedReplacesWhatHasEndedAndNothingElse(t *testing.T) {
+func TestDeploymentReplacesOnlyExitedTasks(t *testing.T) {
 	for _, file := range []string{"service.yaml", "chat.yaml"} {
 		t.Run(file, func(t *testing.T) {
 			raw, err := os.ReadFile("../../deploy/ecs/" + file)

@@ -168,7 +168,7 @@ func TestScalingAndSpotFailNoRequest(t *testing.T) {
 // Requests may fail until the load balancer has noticed, and none after that, also
 // not when the zone is back. The node that was cut off ends itself, and the one in its
 // place waits for the zone.
-func TestALostZoneFailsRequestsOnlyUntilItIsNoticed(t *testing.T) {
+func TestLostZoneFailsRequestsOnlyUntilItIsNoticed(t *testing.T) {
 	l := setUp(t)
 	waittest.Nil(t, "the service", func() error { return l.Settled(t.Context()) })
 	const lost = vpc.Zone(3)

@@ -13,4 +13,4 @@ package resolver
 
 // Tests for the statements in the package comment:
 //
-//   - Overview: TestAnAnswerHasAtMostEightAddresses
+//   - Overview: TestResponseHasAtMostEightAddresses

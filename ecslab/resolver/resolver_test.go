@@ -63,7 +63,7 @@ func start(t *testing.T, n Names) (*Server, func(network string) *net.Resolver) 
 	}
 }
 
-func TestAnAnswerHasAtMostEightAddresses(t *testing.T) {
+func TestResponseHasAtMostEightAddresses(t *testing.T) {
 	var tasks atomic.Int32
 	_, resolve := start(t, names(&tasks))
 	for n, want := range map[int32]int{1: 1, 8: 8, 30: 8} {

@@ -26,7 +26,7 @@ package service
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestTheBoundsOfADeploymentHold
-//   - Guarantee 2: TestTheCircuitBreakerRollsBack
-//   - Guarantee 3: TestADeadTaskIsReplaced, TestAnUnhealthyTaskIsReplacedByOneThatIsStartedFirst
-//   - Guarantee 4: TestAProtectedTaskIsNotScaledIn
+//   - Guarantee 1: TestBoundsOfDeploymentHold
+//   - Guarantee 2: TestCircuitBreakerRollsBack
+//   - Guarantee 3: TestDeadTaskIsReplaced, TestReplacementStartsBeforeUnhealthyTaskStops
+//   - Guarantee 4: TestProtectedTaskIsNotScaledIn

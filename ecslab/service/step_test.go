@@ -128,7 +128,7 @@ func (w *world) perZone() []int {
 	return n
 }
 
-func TestTheBoundsOfADeploymentHold(t *testing.T) {
+func TestBoundsOfDeploymentHold(t *testing.T) {
 	for _, desired := range []int{1, 2, 3, 5, 9} {
 		for _, p := range [][2]int{{100, 200}, {50, 100}, {100, 150}, {0, 100}, {50, 200}} {
 			cfg := rolling(desired)
@@ -210,7 +210,7 @@ func TestZonesThatDriftedApartAreRebalancedIfWanted(t *testing.T) {
 	}
 }
 
-func TestADeadTaskIsReplaced(t *testing.T) {
+func TestDeadTaskIsReplaced(t *testing.T) {
 	w := up(t, rolling(3))
 	dead := w.live()[1]
 	dead.Leaving, dead.Failed, dead.Status = true, true, Stopped
@@ -220,7 +220,7 @@ func TestADeadTaskIsReplaced(t *testing.T) {
 	}
 }
 
-func TestAnUnhealthyTaskIsReplacedByOneThatIsStartedFirst(t *testing.T) {
+func TestReplacementStartsBeforeUnhealthyTaskStops(t *testing.T) {
 	for _, judge := range []string{"container", "target"} {
 		w := up(t, rolling(3))
 		sick := w.live()[0]
@@ -270,7 +270,7 @@ func TestTheGracePeriodSparesATask(t *testing.T) {
 	}
 }
 
-func TestAProtectedTaskIsNotScaledIn(t *testing.T) {
+func TestProtectedTaskIsNotScaledIn(t *testing.T) {
 	w := up(t, rolling(6))
 	var protected []*Task
 	for _, task := range w.live()[:4] {
@@ -296,7 +296,7 @@ func TestAProtectedTaskIsNotScaledIn(t *testing.T) {
 	w.want(3, 2)
 }
 
-func TestTheCircuitBreakerRollsBack(t *testing.T) {
+func TestCircuitBreakerRollsBack(t *testing.T) {
 	w := up(t, rolling(3))
 	before := w.live()
 	w.bad[2] = true

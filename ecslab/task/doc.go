@@ -33,8 +33,8 @@ package task
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestATaskSeesItsImageOnly
+//   - Guarantee 1: TestTaskSeesItsImageOnly
 //   - Guarantee 2: TestProcessOneIgnoresATermThatItDoesNotHandle,
-//     TestAProcessThatDoesNotStopInTimeIsKilled
+//     TestProcessThatDoesNotStopInTimeIsKilled
 //   - Guarantee 3: TestExitCodesAreThoseOfECS
-//   - Guarantee 4: TestWhatWasDoneToATaskEnds
+//   - Guarantee 4: TestFaultsOfTaskAreUndone

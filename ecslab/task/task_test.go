@@ -93,7 +93,7 @@ func ready(t *testing.T, said func() string) {
 	}
 }
 
-func TestATaskSeesItsImageOnly(t *testing.T) {
+func TestTaskSeesItsImageOnly(t *testing.T) {
 	shared := filepath.Join(vpc.Scratch, "shared")
 	if err := os.MkdirAll(shared, 0o755); err != nil {
 		t.Fatal(err)
@@ -215,7 +215,7 @@ func TestImagesThatCannotRunAreRefused(t *testing.T) {
 	}
 }
 
-func TestAProcessThatDoesNotStopInTimeIsKilled(t *testing.T) {
+func TestProcessThatDoesNotStopInTimeIsKilled(t *testing.T) {
 	polite, said := run(t, nil, "polite")
 	ready(t, said)
 	if err := polite.Stop(t.Context(), within); err != nil || polite.ExitCode() != 3 {
@@ -232,7 +232,7 @@ func TestAProcessThatDoesNotStopInTimeIsKilled(t *testing.T) {
 	}
 }
 
-func TestWhatWasDoneToATaskEnds(t *testing.T) {
+func TestFaultsOfTaskAreUndone(t *testing.T) {
 	if err := MissingForLimits(); err != nil {
 		t.Fatal(err)
 	}

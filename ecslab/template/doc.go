@@ -16,6 +16,6 @@ package template
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestTheTemplateThatIsDeployedIsRead
+//   - Guarantee 1: TestDeployedTemplateIsParsed
 //   - Guarantee 2: TestParametersAreCheckedAsCloudFormationDoes
-//   - Guarantee 3: TestWhatIsNotUnderstoodIsAnError
+//   - Guarantee 3: TestUnknownInputIsRejected

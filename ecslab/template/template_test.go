@@ -25,7 +25,7 @@ func parameters(more map[string]string) map[string]string {
 	return p
 }
 
-func TestTheTemplateThatIsDeployedIsRead(t *testing.T) {
+func TestDeployedTemplateIsParsed(t *testing.T) {
 	s, err := Load(deployed(t, "service.yaml"), Input{Parameters: parameters(map[string]string{"DesiredCount": "5"}), Stack: "blue"})
 	if err != nil {
 		t.Fatal(err)
@@ -168,7 +168,7 @@ func TestParametersAreCheckedAsCloudFormationDoes(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotUnderstoodIsAnError(t *testing.T) {
+func TestUnknownInputIsRejected(t *testing.T) {
 	whole := string(deployed(t, "service.yaml"))
 	for name, tt := range map[string]struct{ old, replacement, want string }{
 		"function":  {"Cluster: !Ref Cluster\n", "Cluster: !ImportValue Cluster\n", "the function ImportValue is not known"},

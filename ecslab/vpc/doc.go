@@ -50,6 +50,6 @@ package vpc
 // Tests for the statements in the package comment:
 //
 //   - Guarantee 1: TestCutsAreSilent, TestOneWayCutsLetTheOtherWayThrough
-//   - Guarantee 2: TestAVanishedTaskIsSilentAndComesBack
-//   - Guarantee 3: TestASlowLinkIsSlowAndOthersAreNot, TestALossyLinkLosesItsShare
+//   - Guarantee 2: TestVanishedTaskIsSilentAndComesBack
+//   - Guarantee 3: TestSlowLinkIsSlowAndOthersAreNot, TestLossyLinkLosesItsShare
 //   - Guarantee 4: TestNothingIsLeftOfAKilledProgram

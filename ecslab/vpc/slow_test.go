@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestASlowLinkIsSlowAndOthersAreNot(t *testing.T) {
+func TestSlowLinkIsSlowAndOthersAreNot(t *testing.T) {
 	l := setUp(t)
 	const delay = 300 * time.Millisecond
 	// Of one zone, and of two.
@@ -34,7 +34,7 @@ func TestASlowLinkIsSlowAndOthersAreNot(t *testing.T) {
 	}
 }
 
-func TestALossyLinkLosesItsShare(t *testing.T) {
+func TestLossyLinkLosesItsShare(t *testing.T) {
 	l := setUp(t)
 	at := netip.AddrPortFrom(l.c.Addr, 10)
 	var server net.PacketConn

@@ -262,7 +262,7 @@ func TestTheMiddleOfABridgeSeesBothSides(t *testing.T) {
 	}
 }
 
-func TestAVanishedTaskIsSilentAndComesBack(t *testing.T) {
+func TestVanishedTaskIsSilentAndComesBack(t *testing.T) {
 	l := setUp(t)
 	for _, from := range []*Task{l.b, l.c} { // of its own zone and of another
 		open := mustDial(t, from, l.a)

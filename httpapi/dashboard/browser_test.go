@@ -72,7 +72,7 @@ func TestEachViewOfThePage(t *testing.T) {
 	}
 }
 
-func TestANodeThatLeavesIsSeenWithItsMoves(t *testing.T) {
+func TestLeavingNodeIsShownWithMoves(t *testing.T) {
 	c := newCluster(t, 3, 200)
 	tab := browsertest.Start(t).Tab(t)
 	tab.Open(page(c.nodes[0]))
@@ -231,7 +231,7 @@ const whereFocusIs = `(() => {
 	return el.tagName + " " + (name || "WITHOUT A NAME") + (box.width && box.height ? "" : " INVISIBLE")
 })()`
 
-func TestThePageIsUsableByKeyboard(t *testing.T) {
+func TestPageIsUsableByKeyboard(t *testing.T) {
 	c := newCluster(t, 3, 30)
 	tab := browsertest.Start(t).Tab(t)
 	tab.View(browsertest.View{Still: true})

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/httpapi/dashboard"
 )
 
-func TestThePageLoadsNothingFromElsewhere(t *testing.T) {
+func TestPageLoadsNothingFromElsewhere(t *testing.T) {
 	index, ok := dashboard.Lookup(dashboard.Index)
 	if !ok {
 		t.Fatal("there is no page")

@@ -33,11 +33,11 @@ package dashboard
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestThePageLoadsNothingFromElsewhere
-//   - Guarantee 2: TestThePageIsUsableByKeyboard, TestEachViewOfThePage
-//   - Guarantee 3: TestANodeThatLeavesIsSeenWithItsMoves
+//   - Guarantee 1: TestPageLoadsNothingFromElsewhere
+//   - Guarantee 2: TestPageIsUsableByKeyboard, TestEachViewOfThePage
+//   - Guarantee 3: TestLeavingNodeIsShownWithMoves
 //   - Guarantee 4: TestCordonNeedsATokenAndShowsWhatItWouldDo
 //   - Guarantee 5: TestEntityPage
 
-// TestWhatThePageCosts prints the page's CPU usage. The tests for 2 to 5 need a browser; see
+// TestCostOfPage prints the page's CPU usage. The tests for 2 to 5 need a browser; see
 // internal/testkit/browsertest.

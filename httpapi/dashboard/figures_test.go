@@ -12,12 +12,12 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/browsertest"
 )
 
-// TestWhatThePageCosts prints what it costs to open the page and to leave it open:
+// TestCostOfPage prints what it costs to open the page and to leave it open:
 //
-//	HOLDFAST_DASHBOARD_NODES=10 HOLDFAST_DASHBOARD_WATCH=20s go test -count=1 -tags browser -run WhatThePageCosts -v ./httpapi/dashboard
+//	HOLDFAST_DASHBOARD_NODES=10 HOLDFAST_DASHBOARD_WATCH=20s go test -count=1 -tags browser -run CostOfPage -v ./httpapi/dashboard
 //
 // All nodes are in one process, which therefore costs something without the page too.
-func TestWhatThePageCosts(t *testing.T) {
+func TestCostOfPage(t *testing.T) {
 	nodes, watch := 3, 2*time.Second
 	var err error
 	if text := os.Getenv("HOLDFAST_DASHBOARD_NODES"); text != "" {

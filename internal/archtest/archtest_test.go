@@ -26,8 +26,8 @@ func TestEveryPackageKeepsItsLayer(t *testing.T) {
 	}
 }
 
-// TestTheRulesCatch runs every rule against a small tree that breaks it.
-func TestTheRulesCatch(t *testing.T) {
+// TestRulesDetectViolations runs every rule against a small tree that breaks it.
+func TestRulesDetectViolations(t *testing.T) {
 	r := rules{
 		allowed: map[string][]string{
 			".":          {"*"},

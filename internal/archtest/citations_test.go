@@ -24,7 +24,7 @@ func TestEveryCitedTestExists(t *testing.T) {
 	}
 }
 
-func TestAMissingProofIsFound(t *testing.T) {
+func TestMissingProofIsFound(t *testing.T) {
 	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
 	problems, err := checkCitations(fstest.MapFS{
 		"a/doc.go":             file("// 1. It holds (TestItHolds,\n// TestItHoldsTwice, FuzzIt).\n//\n//\tfunc TestYours(t *testing.T)\npackage a"),

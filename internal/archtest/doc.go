@@ -15,7 +15,7 @@
 //	   │                                        pure: no goroutine, no clock, no I/O
 //	values     cluster/member
 //
-// Guarantees, the first four proved by TestTheRulesCatch on a tree that breaks them
+// Guarantees, the first four proved by TestRulesDetectViolations on a tree that breaks them
 // and held for this module by TestEveryPackageKeepsItsLayer:
 //
 //  1. A package imports only the packages of this module that its row in the
@@ -26,7 +26,7 @@
 //     can be replaced there.
 //  4. A row whose package is gone fails, so that the table stays the truth.
 //  5. A test that a doc.go or a page of docs names as a proof exists
-//     (TestEveryCitedTestExists, TestAMissingProofIsFound).
+//     (TestEveryCitedTestExists, TestMissingProofIsFound).
 //  6. The groups in internal are those on the architecture page, and no import
 //     crosses their boundaries (TestInternalGroups, TestGroupBoundaries).
 //  7. Every exported top-level name is part of a release or listed in

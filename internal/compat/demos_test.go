@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// TestTheDemosGoBackToTheReleaseSideBySide has this version run the bank and the chat of the latest
+// TestDemosRollBackSideBySide has this version run the bank and the chat of the latest
 // release, takes it back, and brings it again, node by node and under load. What was answered stays.
-func TestTheDemosGoBackToTheReleaseSideBySide(t *testing.T) {
+func TestDemosRollBackSideBySide(t *testing.T) {
 	takeDemosBack(t, map[string]func(t *testing.T, program string) string{
 		"SQLite":     func(t *testing.T, _ string) string { return "--data=" + t.TempDir() },
 		"PostgreSQL": func(t *testing.T, program string) string { return "--store=" + database(t, program) },

@@ -63,7 +63,7 @@ func copyItems(ctx context.Context, from, to string) error {
 
 // The table is filled by the release itself, because a recorded one would need the emulator
 // that it was recorded with.
-func TestABankGoesOnWithItsDynamoDBTable(t *testing.T) {
+func TestBankResumesFromDynamoDBTable(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, r release) {
 		before := filepath.Join(t.TempDir(), "demo-bank")
 		build(t, r.checkout(t), "demo-bank", before)

@@ -29,11 +29,11 @@ const (
 	shopClients  = 4
 )
 
-// TestAServiceGrowsWhileReleasesServeSideBySide updates a service of its own
+// TestServiceGrowsWhileReleasesServeSideBySide updates a service of its own
 // under load, node by node: from each release to this version, back, and again.
 // Nodes of both lead it in turn. Then a new program brings an entity type, a command and
 // a field of a request. No request fails.
-func TestAServiceGrowsWhileReleasesServeSideBySide(t *testing.T) {
+func TestServiceGrowsWhileReleasesServeSideBySide(t *testing.T) {
 	now := shopOf(t, root)
 	forEachRelease(t, func(t *testing.T, r release) {
 		before := shopOf(t, r.checkout(t))
@@ -83,9 +83,9 @@ func serviceOf(t *testing.T, checkout, name string) string {
 	return path
 }
 
-// TestAServiceGoesBackToItsReleaseOfHoldfastSideBySide changes a service and Holdfast in one release,
+// TestServiceRollsBackSideBySide changes a service and Holdfast in one release,
 // and takes both back.
-func TestAServiceGoesBackToItsReleaseOfHoldfastSideBySide(t *testing.T) {
+func TestServiceRollsBackSideBySide(t *testing.T) {
 	takeSeatsBack(t, serviceOf(t, latest(t).checkout(t), "seats"), buildtest.Program(t, "internal/compat/seats", "-tags=release2"))
 }
 

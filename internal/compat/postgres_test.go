@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestABankGoesOnWithItsPostgreSQLDatabase(t *testing.T) {
+func TestBankResumesFromPostgreSQLDatabase(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, r release) {
 		store := database(t, string(r))
 		psql(t, store, "-f", r.path("bank.postgres.sql"))

@@ -33,11 +33,11 @@ const (
 	showSeats = buyers*perShow*3/2 - 20
 )
 
-// TestAReleaseIsRolledOutAndTakenBackUnderLoad has the second release of a service take the place
+// TestRolloutAndRollbackUnderLoad has the second release of a service take the place
 // of the first one, back, and again, node by node: with a renamed event field, more fields in
 // states, a new command, a new entity type and a step more in a workflow. No request fails but
 // those that only the second release knows, no seat is sold twice, and no customer pays twice.
-func TestAReleaseIsRolledOutAndTakenBackUnderLoad(t *testing.T) {
+func TestRolloutAndRollbackUnderLoad(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	dependOnSources(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-func TestABankGoesOnWithItsStore(t *testing.T) {
+func TestBankResumesFromStore(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, r release) {
@@ -21,7 +21,7 @@ func TestABankGoesOnWithItsStore(t *testing.T) {
 	})
 }
 
-func TestABankGoesOnWithItsExport(t *testing.T) {
+func TestBankResumesFromExport(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, r release) {
@@ -35,7 +35,7 @@ func TestABankGoesOnWithItsExport(t *testing.T) {
 	})
 }
 
-func TestAChatGoesOnWithItsStore(t *testing.T) {
+func TestChatResumesFromStore(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, r release) {

@@ -20,7 +20,7 @@ import (
 
 // Staging was given production's store: it does not start, and production does not
 // notice.
-func TestAClusterIsRefusedWhereItsTypesBelongToAnother(t *testing.T) {
+func TestTypesOfAnotherClusterAreRejected(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		store, b := memory.New(), newBank()

@@ -121,7 +121,7 @@ var mutations = []mutation{
 	}},
 	{name: "a command that ended runs its function again", patches: []mutant.Patch{
 		{"persistence/dedup.go", "case ran:", "case ran && false:"},
-	}, pkg: "./persistence", test: "TestARepeatedCommandDoesNotRunItsFunctionAgain"},
+	}, pkg: "./persistence", test: "TestRepeatedCommandDoesNotRunItsFunctionAgain"},
 	{name: "a result that is not stored has not run", patches: []mutant.Patch{
 		{"persistence/outcome.go", "coded.Code.MayHaveRun() || !sharding.MayHaveActed(ctx) {", "true {"},
 	}},

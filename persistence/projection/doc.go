@@ -109,17 +109,17 @@ package projection
 // Tests for the statements in the package comment:
 //
 //   - Model: TestTransactionsFollowLoad, TestWriterWithoutNotifications, TestPollingInCluster
-//   - Guarantee 1: TestAViewHasWhatTheJournalHas, TestVersionWithGapsIsNotActivated,
+//   - Guarantee 1: TestViewMatchesJournal, TestVersionWithGapsIsNotActivated,
 //     TestAbsentViewHasGaps
 //   - Guarantee 2: TestEachEventHasItsEffectOnceWhoeverRunsIt,
 //     TestEachEventHasItsEffectOnceWhoeverIsKilled
-//   - Guarantee 3: TestTheSQLiteViewKeepsTheContract: "an older claim and an older token are refused"
-//   - Guarantee 4: TestAFailedEventStopsItsSliceOnly, TestAFailedEventIsTriedAgainUntilItPasses
-//   - Guarantee 5: TestANewVersionIsBuiltBesideTheOldOneAndTakesOver, TestActiveVersionAfterRollback
-//   - Guarantee 6: TestAViewThatIsAheadOfARestoredJournalMissesNothing, TestViewAfterJournalCopy,
+//   - Guarantee 3: TestSQLiteViewKeepsContract: "an older claim and an older token are refused"
+//   - Guarantee 4: TestFailedEventStopsItsSliceOnly, TestFailedEventIsRetried
+//   - Guarantee 5: TestNewVersionIsBuiltBesideOldOneAndTakesOver, TestActiveVersionAfterRollback
+//   - Guarantee 6: TestViewAheadOfRestoredJournalMissesNothing, TestViewAfterJournalCopy,
 //     TestViewAfterRenumbering, TestUncertainPositionIsReported
 //   - Guarantee 7: TestHandlersThatWaitDoNotDelayOtherSlices, TestHangingHandlerInSharedTransaction,
-//     TestSlowEventsGetOwnTransactions, TestAHandlerThatHangsLeavesSQLiteToOthers
+//     TestSlowEventsGetOwnTransactions, TestHungHandlerReleasesSQLite
 //   - Guarantee 8: TestReactionUnderFaults, TestReactionAfterRestore, TestReactionAfterJournalCopy,
 //     TestReactionAdminOperations
 //   - Guarantee 9: TestReactionInGracefulUpdate, TestSimulatedOperations in package schedule,

@@ -22,7 +22,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/projection"
 )
 
-func TestAViewHasWhatTheJournalHas(t *testing.T) {
+func TestViewMatchesJournal(t *testing.T) {
 	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	for n := range 300 {
@@ -165,7 +165,7 @@ func (s *shaky[Tx]) Update(ctx context.Context, k projection.Key, held journal.T
 	return err
 }
 
-func TestAFailedEventStopsItsSliceOnly(t *testing.T) {
+func TestFailedEventStopsItsSliceOnly(t *testing.T) {
 	slowtest.Skip(t)
 	for name, tt := range map[string]struct {
 		poison journal.Event
@@ -260,7 +260,7 @@ func TestAFailedEventStopsItsSliceOnly(t *testing.T) {
 	}
 }
 
-func TestAFailedEventIsTriedAgainUntilItPasses(t *testing.T) {
+func TestFailedEventIsRetried(t *testing.T) {
 	l, db := memoryRig(t)
 	l.deposit("a", 1, 2, 3, 4)
 	var broken atomic.Bool
@@ -314,7 +314,7 @@ func TestAFullDiskIsNoFaultOfAnEvent(t *testing.T) {
 	l.wantTotals(db)
 }
 
-func TestANewVersionIsBuiltBesideTheOldOneAndTakesOver(t *testing.T) {
+func TestNewVersionIsBuiltBesideOldOneAndTakesOver(t *testing.T) {
 	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	for n := range 100 {

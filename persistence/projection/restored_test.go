@@ -15,7 +15,7 @@ import (
 
 // The journal is restored from a backup that the view is ahead of, and others have
 // written to it before the view looks: the view has every event that there is now.
-func TestAViewThatIsAheadOfARestoredJournalMissesNothing(t *testing.T) {
+func TestViewAheadOfRestoredJournalMissesNothing(t *testing.T) {
 	slowtest.Skip(t)
 	for _, later := range []int{0, 1, 60} { // new events before the view starts
 		dir := t.TempDir()

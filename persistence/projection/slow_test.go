@@ -45,7 +45,7 @@ func TestHandlersThatWaitDoNotDelayOtherSlices(t *testing.T) {
 	})
 }
 
-func TestAHandlerThatHangsLeavesSQLiteToOthers(t *testing.T) {
+func TestHungHandlerReleasesSQLite(t *testing.T) {
 	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	type attempt struct{ began, ended time.Time }

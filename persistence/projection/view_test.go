@@ -35,7 +35,7 @@ func openFile(tb testing.TB, path string) *sql.DB {
 	return db
 }
 
-func TestTheSQLiteViewKeepsTheContract(t *testing.T) {
+func TestSQLiteViewKeepsContract(t *testing.T) {
 	projectiontest.Run(t, func(t *testing.T) projection.View[*sql.Tx] { return projection.SQLite(openSQLite(t)) })
 }
 

@@ -186,7 +186,7 @@ func TestConnectionsGoRoundReadyTargets(t *testing.T) {
 	}
 }
 
-func TestAnUnreadyTargetKeepsItsConnectionsAndGetsNoNewOnes(t *testing.T) {
+func TestUnreadyTargetKeepsItsConnectionsAndGetsNoNewOnes(t *testing.T) {
 	one, two := newNode(t, "one", nil), newNode(t, "two", nil)
 	d := run(t, Config{}, one, two)
 	open := map[string]*net.TCPConn{}
@@ -220,7 +220,7 @@ func TestAnUnreadyTargetKeepsItsConnectionsAndGetsNoNewOnes(t *testing.T) {
 	}
 }
 
-func TestARefusedDialTriesAnotherTarget(t *testing.T) {
+func TestRejectedDialTriesAnotherTarget(t *testing.T) {
 	dead, alive := newNode(t, "dead", nil), newNode(t, "alive", nil)
 	d := run(t, Config{}, dead, alive)
 	// The page still says ready: the process died since the last check.
@@ -298,7 +298,7 @@ func TestConnectionsOverTheBoundWait(t *testing.T) {
 	}
 }
 
-func TestASilentConnectionIsCut(t *testing.T) {
+func TestSilentConnectionIsClosed(t *testing.T) {
 	d := run(t, Config{IdleTimeout: 30 * time.Millisecond}, newNode(t, "one", nil))
 	if _, err := io.Copy(io.Discard, d.dial()); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("read: got %v, want the connection cut", err)

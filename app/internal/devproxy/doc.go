@@ -12,14 +12,14 @@
 //  1. New connections are distributed round-robin over the targets whose recent checks
 //     succeeded (TestConnectionsGoRoundReadyTargets).
 //  2. If dialing a target fails, another ready target is tried before anything is read from the
-//     client (TestARefusedDialTriesAnotherTarget). A real load balancer would fail the connection.
+//     client (TestRejectedDialTriesAnotherTarget). A real load balancer would fail the connection.
 //  3. Bytes are forwarded unchanged in both directions, and one direction may be closed before
 //     the other (TestOneDirectionMayEndBeforeTheOther).
 //  4. A target that becomes unready keeps its connections but receives no new ones
-//     (TestAnUnreadyTargetKeepsItsConnectionsAndGetsNoNewOnes).
+//     (TestUnreadyTargetKeepsItsConnectionsAndGetsNoNewOnes).
 //  5. At most MaxConns connections are forwarded concurrently, and others wait to be accepted
 //     (TestConnectionsOverTheBoundWait). A connection that is idle in both directions for
-//     IdleTimeout is closed (TestASilentConnectionIsCut).
+//     IdleTimeout is closed (TestSilentConnectionIsClosed).
 //
 // If no target is ready, a connection is reset immediately so that the client does not wait.
 //

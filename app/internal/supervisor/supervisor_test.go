@@ -186,7 +186,7 @@ func TestStopIsGraceful(t *testing.T) {
 	}
 }
 
-func TestAStubbornNodeIsKilled(t *testing.T) {
+func TestUnresponsiveNodeIsKilled(t *testing.T) {
 	r := start(t, Config{Nodes: []Node{fake("one", "stubborn")}, StopWithin: 100 * time.Millisecond})
 	r.out.wait(t, "ready\n", 1)
 	pid := <-r.pids
@@ -210,7 +210,7 @@ func TestKillDoesNotWait(t *testing.T) {
 	}
 }
 
-func TestADeadNodeIsReplaced(t *testing.T) {
+func TestDeadNodeIsReplaced(t *testing.T) {
 	r := start(t, Config{Nodes: []Node{fake("one", "polite"), fake("two", "polite")}, ReplaceAfter: time.Millisecond})
 	r.out.wait(t, "ready\n", 2)
 	first, second := <-r.pids, <-r.pids
@@ -236,7 +236,7 @@ func TestWithoutReplacementTheLastExitEndsTheRun(t *testing.T) {
 	}
 }
 
-func TestARefusedConfigurationEndsTheRun(t *testing.T) {
+func TestRejectedConfigurationEndsRun(t *testing.T) {
 	r := start(t, Config{Nodes: []Node{fake("one", "polite"), fake("two", "refuses")}, ReplaceAfter: time.Millisecond})
 	err := r.wait(t)
 	var refused *RefusedError

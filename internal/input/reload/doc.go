@@ -9,10 +9,10 @@
 // # Guarantees
 //
 //  1. What is in the files counts, and not their times
-//     (TestAFileIsReadAgain).
+//     (TestFileIsReadAgain).
 //  2. Files that are missing, half written or do not belong together leave the
 //     value as it was, with one warning for as long as it lasts
-//     (TestAHalfWrittenPairLeavesTheEarlierOne, TestAHalfWrittenBundleLeavesTheEarlierOne).
+//     (TestHalfWrittenPairLeavesEarlierOne, TestHalfWrittenBundleLeavesEarlierOne).
 //
 // # Concurrency
 //

@@ -25,7 +25,7 @@ func lines() (*slog.Logger, func() []string) {
 	}
 }
 
-func TestAFileIsReadAgain(t *testing.T) {
+func TestFileIsReadAgain(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "file")
 	synctest.Test(t, func(t *testing.T) {
 		certtest.Write(t, name, []byte("one"))
@@ -75,7 +75,7 @@ func TestAFileIsReadAgain(t *testing.T) {
 	})
 }
 
-func TestAHalfWrittenPairLeavesTheEarlierOne(t *testing.T) {
+func TestHalfWrittenPairLeavesEarlierOne(t *testing.T) {
 	dir := t.TempDir()
 	certFile, keyFile := filepath.Join(dir, "node.crt"), filepath.Join(dir, "node.key")
 	synctest.Test(t, func(t *testing.T) {
@@ -108,7 +108,7 @@ func TestAHalfWrittenPairLeavesTheEarlierOne(t *testing.T) {
 	})
 }
 
-func TestAHalfWrittenBundleLeavesTheEarlierOne(t *testing.T) {
+func TestHalfWrittenBundleLeavesEarlierOne(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "ca.pem")
 	synctest.Test(t, func(t *testing.T) {
 		one, two := certtest.New(t, "one").PEM, certtest.New(t, "two").PEM

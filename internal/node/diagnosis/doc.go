@@ -11,19 +11,19 @@
 // # Guarantees
 //
 //  1. A fault is reported within ten seconds, and clears automatically or after its remedy
-//     (TestAKilledNodeIsNamedWithWhoTookOver, TestAHangingNodeIsNamed, TestANodeThatIsCutOffSaysSo,
-//     TestAStoreThatIsAwayIsNamed, TestAReleaseThatIsNeverReadyIsNamed,
-//     TestAFailingViewIsNamedUntilItGoesOn, TestAFailingPartnerIsNamedUntilItAnswers,
-//     TestAStuckEntityAndItsRemedyAreNamed, TestAnEntityThatIsCalledTooOftenIsNamed,
-//     TestAnEntityThatCannotBeLoadedIsNamed).
-//  2. Graceful stops and updates are not problems (TestAnOrderlyUpdateIsNoProblem).
-//  3. A report needs no leader, majority or store (TestANodeThatIsCutOffSaysSo).
+//     (TestKilledNodeIsReportedWithSuccessors, TestHangingNodeIsReported, TestIsolatedNodeReportsIt,
+//     TestUnreachableStoreIsReported, TestReleaseThatIsNeverReadyIsReported,
+//     TestFailingViewIsReportedUntilItRecovers, TestFailingPartnerIsReportedUntilItRecovers,
+//     TestStuckEntityAndItsRemedyAreReported, TestOverloadedEntityIsReported,
+//     TestEntityThatCannotBeLoadedIsReported).
+//  2. Graceful stops and updates are not problems (TestOrderlyUpdateIsNoProblem).
+//  3. A report needs no leader, majority or store (TestIsolatedNodeReportsIt).
 //
 // # Failures
 //
 // A member that does not respond within 0.7 s is listed as silent, along with the problems that it
 // last reported about itself. Each node broadcasts those when they change
-// (TestWhatAHangingNodeSaidOfItselfIsKept). While the store is unavailable, each node keeps its
+// (TestLastReportOfHungNodeIsKept). While the store is unavailable, each node keeps its
 // history in memory.
 //
 // # Concurrency

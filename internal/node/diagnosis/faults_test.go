@@ -88,7 +88,7 @@ func run(t *testing.T, f func(c *holdfasttest.Cluster)) {
 	})
 }
 
-func TestAKilledNodeIsNamedWithWhoTookOver(t *testing.T) {
+func TestKilledNodeIsReportedWithSuccessors(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
@@ -115,7 +115,7 @@ func TestAReleaseThatCrashesIsNamed(t *testing.T) {
 	})
 }
 
-func TestAHangingNodeIsNamed(t *testing.T) {
+func TestHangingNodeIsReported(t *testing.T) {
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
 		c.Pause(2, 20*time.Second)
@@ -150,7 +150,7 @@ func TestUnreachableNodeWithSession(t *testing.T) {
 }
 
 // A node that has too little of something may soon be too slow to answer.
-func TestWhatAHangingNodeSaidOfItselfIsKept(t *testing.T) {
+func TestLastReportOfHungNodeIsKept(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
@@ -166,7 +166,7 @@ func TestWhatAHangingNodeSaidOfItselfIsKept(t *testing.T) {
 	})
 }
 
-func TestANodeThatIsCutOffSaysSo(t *testing.T) {
+func TestIsolatedNodeReportsIt(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
@@ -235,7 +235,7 @@ func TestMostVotersThatDieAreNamed(t *testing.T) {
 	})
 }
 
-func TestAStoreThatIsAwayIsNamed(t *testing.T) {
+func TestUnreachableStoreIsReported(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
@@ -249,7 +249,7 @@ func TestAStoreThatIsAwayIsNamed(t *testing.T) {
 	})
 }
 
-func TestAnOrderlyUpdateIsNoProblem(t *testing.T) {
+func TestOrderlyUpdateIsNoProblem(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
@@ -285,7 +285,7 @@ func TestAProblemThatEndsWithAnUpdateHasNotFormedTheClusterAgain(t *testing.T) {
 	}
 }
 
-func TestAReleaseThatIsNeverReadyIsNamed(t *testing.T) {
+func TestReleaseThatIsNeverReadyIsReported(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	var bad atomic.Bool

@@ -22,7 +22,7 @@ import (
 
 type booked struct{ Amount int }
 
-func TestAFailingViewIsNamedUntilItGoesOn(t *testing.T) {
+func TestFailingViewIsReportedUntilItRecovers(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	var broken atomic.Bool
@@ -50,7 +50,7 @@ func TestAFailingViewIsNamedUntilItGoesOn(t *testing.T) {
 	})
 }
 
-func TestAFailingPartnerIsNamedUntilItAnswers(t *testing.T) {
+func TestFailingPartnerIsReportedUntilItRecovers(t *testing.T) {
 	t.Parallel()
 	var away atomic.Bool
 	away.Store(true)
@@ -84,7 +84,7 @@ func machines(mailbox int, work func()) (sharding.Entity, sharding.Method[int, i
 	})
 }
 
-func TestAStuckEntityAndItsRemedyAreNamed(t *testing.T) {
+func TestStuckEntityAndItsRemedyAreReported(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	var hangs func()
@@ -154,7 +154,7 @@ func TestLoadFromSilentStoreIsNotStuck(t *testing.T) {
 	})
 }
 
-func TestAnEntityThatIsCalledTooOftenIsNamed(t *testing.T) {
+func TestOverloadedEntityIsReported(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	all, work := machines(10, func() { pause(50 * time.Millisecond) })
@@ -176,7 +176,7 @@ func TestAnEntityThatIsCalledTooOftenIsNamed(t *testing.T) {
 }
 
 // A release that was taken back cannot read what the newer one has stored.
-func TestAnEntityThatCannotBeLoadedIsNamed(t *testing.T) {
+func TestEntityThatCannotBeLoadedIsReported(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	type written struct{ Text string }

@@ -10,9 +10,9 @@
 // # Guarantees
 //
 //  1. A node is ready only while it has a session, may write to its store, and is neither drained nor
-//     stopping (TestANodeThatItsStoreRefusesIsNotReady, TestADownedNodeIsNotReadyFirstAndEndsWithItsCode).
-//  2. A node whose main loop hangs is not alive (TestANodeWhoseMainLoopIsStuckIsNotAlive).
-//  3. Any node shows and steers the workflows of all (TestAWorkflowIsSeenAndSteeredThroughAnyNode).
+//     stopping (TestNodeRejectedByStoreIsNotReady, TestDownedNodeBecomesUnreadyAndExits).
+//  2. A node whose main loop hangs is not alive (TestStuckMainLoopFailsLiveness).
+//  3. Any node shows and steers the workflows of all (TestWorkflowIsManagedThroughAnyNode).
 //  4. Looking at an entity neither creates nor starts it (TestInspectMissingEntities,
 //     TestInspectInMemoryEntities).
 //

@@ -14,10 +14,10 @@
 // # Guarantees
 //
 //  1. Open retries an unavailable store, and gives up after Config.Timeout
-//     (TestAStoreThatIsOutOfReachAtTheStartIsTriedForABoundedTime).
+//     (TestStartRetriesUnreachableStoreUntilTimeout).
 //  2. Two clusters never write to the same entity type
-//     (TestAClusterIsRefusedWhereItsTypesBelongToAnother).
-//  3. A node that may not write gets no requests (TestANodeThatItsStoreRefusesIsNotReady).
+//     (TestTypesOfAnotherClusterAreRejected).
+//  3. A node that may not write gets no requests (TestNodeRejectedByStoreIsNotReady).
 //
 // # Concurrency
 //

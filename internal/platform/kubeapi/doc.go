@@ -8,9 +8,9 @@
 // # Failure handling
 //
 //   - The token and the certificate of the server are read again when their files change,
-//     because Kubernetes replaces both (TestARotatedTokenIsUsed).
+//     because Kubernetes replaces both (TestRotatedTokenIsUsed).
 //   - A refusal for lack of rights names the missing RBAC rule (TestRefusalsNameTheRemedy).
-//   - After 429 the server is left alone for as long as it asks (TestABusyServerIsLeftAlone).
+//   - After 429 the server is left alone for as long as it asks (TestBusyServerIsNotAbandoned).
 //   - A list whose snapshot has expired between two pages is read again
-//     (TestAListThatExpiredIsReadAgain).
+//     (TestExpiredListIsReadAgain).
 package kubeapi

@@ -55,7 +55,7 @@ func TestAListComesInPages(t *testing.T) {
 	}
 }
 
-func TestAListThatExpiredIsReadAgain(t *testing.T) {
+func TestExpiredListIsReadAgain(t *testing.T) {
 	var asked int
 	c := inPod(t, func(w http.ResponseWriter, r *http.Request) {
 		asked++
@@ -113,7 +113,7 @@ func TestRefusalsNameTheRemedy(t *testing.T) {
 	}
 }
 
-func TestABusyServerIsLeftAlone(t *testing.T) {
+func TestBusyServerIsNotAbandoned(t *testing.T) {
 	var asked int
 	c := inPod(t, func(w http.ResponseWriter, _ *http.Request) {
 		asked++
@@ -130,7 +130,7 @@ func TestABusyServerIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestARotatedTokenIsUsed(t *testing.T) {
+func TestRotatedTokenIsUsed(t *testing.T) {
 	slowtest.Skip(t)
 	seen := make(chan string, 1000)
 	var log bytes.Buffer

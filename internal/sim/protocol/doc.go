@@ -59,11 +59,11 @@
 //
 // # Replay
 //
-//	go test ./internal/sim/protocol -run TestTheProtocolKeepsItsPromises -v -seed N          what happened
-//	go test ./internal/sim/protocol -run TestTheProtocolKeepsItsPromises -v -seed N -trace   every event
+//	go test ./internal/sim/protocol -run TestProtocolInvariants -v -seed N          what happened
+//	go test ./internal/sim/protocol -run TestProtocolInvariants -v -seed N -trace   every event
 //	go test ./internal/sim/protocol -run TestPlantedBugsAreFound -v -mutations . -hunt 500   the bugs that it must find
 //
-// A seed replays byte for byte (TestASeedReplaysByteForByte), on every machine
+// A seed replays byte for byte (TestSeedReplaysByteForByte), on every machine
 // and at any GOMAXPROCS.
 //
 // # Limits

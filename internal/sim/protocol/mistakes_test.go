@@ -122,7 +122,7 @@ var violation = regexp.MustCompile(`(?m)seed (\d+): (.*)$|^panic: .*$`)
 
 // mustBeFound plants the mistake and runs histories until one of them finds it.
 func (m mistake) mustBeFound(t *testing.T) {
-	test, histories := "^TestTheProtocolKeepsItsPromises$", *hunt
+	test, histories := "^TestProtocolInvariants$", *hunt
 	if m.script != "" { // a script is played for a tenth of the histories
 		test, histories = "^TestScriptsEndInTime$/^"+strings.ReplaceAll(m.script, " ", "_")+"$", 10**hunt
 	}

@@ -44,7 +44,7 @@ func (o *observed) Fatalf(format string, args ...any) {
 	panic(fatal{})
 }
 
-func TestWhatGoesWrongInAPageIsFound(t *testing.T) {
+func TestPageErrorsAreFound(t *testing.T) {
 	browser := Start(t)
 	for _, c := range []struct{ name, html, want string }{
 		{"nothing", `<script>console.log("fine")</script>`, ""},
@@ -113,7 +113,7 @@ func TestTabsShareNothing(t *testing.T) {
 	}
 }
 
-func TestAStepThatTakesTooLongSaysWhatThePageShows(t *testing.T) {
+func TestTimeoutReportsPageContent(t *testing.T) {
 	tab := Start(t).Tab(t)
 	tab.Open(page(t, `<p>good morning</p>`))
 	watch := &observed{TB: t}
@@ -134,7 +134,7 @@ func TestAStepThatTakesTooLongSaysWhatThePageShows(t *testing.T) {
 	}
 }
 
-func TestWhatPeopleCannotUseIsFound(t *testing.T) {
+func TestAccessibilityProblemsAreFound(t *testing.T) {
 	tab := Start(t).Tab(t)
 	for body, want := range map[string]string{
 		`<main><h1>Bank</h1><label>Name <input></label></main>`:      "",

@@ -1,6 +1,6 @@
 // Package browsertest tests web pages in headless Chromium.
 //
-//	func TestTheLobbyShowsWhoIsThere(t *testing.T) { // in a file with //go:build browser
+//	func TestLobbyShowsMembers(t *testing.T) { // in a file with //go:build browser
 //		browser := browsertest.Start(t)
 //		anna, ben := browser.Tab(t), browser.Tab(t)
 //		anna.Open(url)
@@ -18,12 +18,12 @@
 //
 //  1. Page errors fail the tab's test when it finishes. They include console errors, uncaught
 //     exceptions and rejections, content security policy violations, failed requests, and statuses of
-//     400 or above (TestWhatGoesWrongInAPageIsFound). Declare expected errors with [Tab.Allow].
+//     400 or above (TestPageErrorsAreFound). Declare expected errors with [Tab.Allow].
 //  2. Each tab has its own cookies and storage (TestTabsShareNothing).
 //  3. A step that takes more than a minute fails the test and reports the page's content
-//     (TestAStepThatTakesTooLongSaysWhatThePageShows).
+//     (TestTimeoutReportsPageContent).
 //  4. Taking a screenshot also checks the page with axe-core, in its current state and size
-//     (TestWhatPeopleCannotUseIsFound).
+//     (TestAccessibilityProblemsAreFound).
 //  5. The browser, its tabs and its profile directory are removed when the test finishes.
 //
 // Screenshots are saved to .screenshots/ in the module root, which git ignores. If a test fails, each

@@ -43,7 +43,7 @@ func file(t *testing.T) *sqlite.Store {
 	return s
 }
 
-func TestACopyIsTheSame(t *testing.T) {
+func TestCopyEqualsOriginal(t *testing.T) {
 	slowtest.Skip(t)
 	from := filled(t)
 	there, back := file(t), memory.New()
@@ -161,7 +161,7 @@ func TestOldWritersAreFencedAfterACopy(t *testing.T) {
 	}
 }
 
-func TestAnArchiveThatWasChangedIsRefused(t *testing.T) {
+func TestArchiveThatWasChangedIsRejected(t *testing.T) {
 	slowtest.Skip(t)
 	text := exported(t, filled(t))
 	lines := strings.SplitAfter(text, "\n")
@@ -197,7 +197,7 @@ func TestAnArchiveThatWasChangedIsRefused(t *testing.T) {
 	}
 }
 
-func TestAnUnfinishedImportSaysSo(t *testing.T) {
+func TestUnfinishedImportIsReported(t *testing.T) {
 	text := exported(t, filled(t))
 	to := memory.New()
 	if _, err := archive.Import(t.Context(), strings.NewReader(text[:len(text)-100]), to, archive.Options{}); !errors.Is(err, archive.ErrMalformed) {
@@ -232,7 +232,7 @@ func (l lossy) Append(ctx context.Context, batch []journal.Append) []journal.Res
 	return l.Store.Append(ctx, batch)
 }
 
-func TestADifferenceIsFound(t *testing.T) {
+func TestDifferenceIsFound(t *testing.T) {
 	slowtest.Skip(t)
 	for name, lose := range map[string]func(a *journal.Append){
 		"time": func(a *journal.Append) { a.Time = a.Time.Add(1) },

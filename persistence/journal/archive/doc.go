@@ -92,8 +92,8 @@ package archive
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestAnArchiveThatWasChangedIsRefused
-//   - Guarantee 2: TestOnlyAnEmptyStoreIsImportedInto, TestAnUnfinishedImportSaysSo
-//   - Guarantee 3: TestACopyIsTheSame, TestADifferenceIsFound
+//   - Guarantee 1: TestArchiveThatWasChangedIsRejected
+//   - Guarantee 2: TestOnlyAnEmptyStoreIsImportedInto, TestUnfinishedImportIsReported
+//   - Guarantee 3: TestCopyEqualsOriginal, TestDifferenceIsFound
 //   - Guarantee 4: TestOldWritersAreFencedAfterACopy
 //   - Guarantee 5: TestVerifyNamesTheDamage in cmd/holdfast, which damages a store with SQL

@@ -40,10 +40,10 @@ func TestTheStoreConforms(t *testing.T) {
 	conforms(t, nil)
 }
 
-// TestTheStoreConformsWhateverTheServiceDoes throttles, reports conflicts with
+// TestStoreConformsUnderServiceFaults throttles, reports conflicts with
 // transactions, fails inside and loses answers of what ran, cuts pages short, and
 // has an index that lags behind.
-func TestTheStoreConformsWhateverTheServiceDoes(t *testing.T) {
+func TestStoreConformsUnderServiceFaults(t *testing.T) {
 	slowtest.Skip(t)
 	conforms(t, func(f *fake) {
 		f.lag, f.pageItems = true, 7
@@ -70,7 +70,7 @@ func TestTheStoreConformsWhateverTheServiceDoes(t *testing.T) {
 	})
 }
 
-func TestTheStoreDoesWhatTheModelDoes(t *testing.T) {
+func TestStoreMatchesModel(t *testing.T) {
 	slowtest.Skip(t)
 	for range 3 {
 		f := newFake()

@@ -168,15 +168,15 @@ package dynamodb
 // Tests for the statements in the package comment:
 //
 //   - Fencing: TestOverwriteInFlightIsFenced
-//   - Tails: TestAnOrderGoesOnUnderAnotherKey
-//   - Views: TestWhatViewsKeepIsNothingToTheJournal
+//   - Tails: TestOrderContinuesUnderAnotherKey
+//   - Views: TestJournalIgnoresViewData
 //   - Failures: TestKeysAndEndpointAreReadAgain
 //   - Command records: TestExpiryIgnoresClocksOfNodes, TestExpiredLargeRepliesAreRemoved
-//   - Guarantee 1: TestTheStoreConformsWhateverTheServiceDoes, TestTheStoreDoesWhatTheModelDoes
-//   - Guarantee 2: TestALostAnswerIsRecognised
-//   - Guarantee 3: TestAnAppendOnItsWayIsReadOrRefused
+//   - Guarantee 1: TestStoreConformsUnderServiceFaults, TestStoreMatchesModel
+//   - Guarantee 2: TestLostResponseIsRecognized
+//   - Guarantee 3: TestPendingAppendIsReadOrRejected
 //   - Guarantee 4: TestErrorsSayWhetherSomethingWasWritten
-//   - Guarantee 5: conformance with a late index, TestATailGoesOnWhereAnotherStopped
+//   - Guarantee 5: conformance with a late index, TestTailContinuesWhereAnotherStopped
 //   - Guarantee 6: TestAcknowledgedAppendsSurviveKill, on the service
 //   - Guarantee 7: TestWhoseATypeIsIsFoundWithoutAScan
 

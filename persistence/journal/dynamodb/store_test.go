@@ -130,9 +130,9 @@ func TestWithFenceAtActivationAStaleOwnerIsRefusedOnceTheStreamWasRead(t *testin
 	}
 }
 
-// TestAnAppendOnItsWayIsReadOrRefused holds the old owner's put back until the
+// TestPendingAppendIsReadOrRejected holds the old owner's put back until the
 // new one has read, before and after it ran.
-func TestAnAppendOnItsWayIsReadOrRefused(t *testing.T) {
+func TestPendingAppendIsReadOrRejected(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		ran  bool
@@ -176,7 +176,7 @@ func TestAnAppendOnItsWayIsReadOrRefused(t *testing.T) {
 	}
 }
 
-func TestALostAnswerIsRecognised(t *testing.T) {
+func TestLostResponseIsRecognized(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		s := f.open(t, nil)
@@ -503,9 +503,9 @@ func TestAReadThatAForgetOvertakesStartsAnew(t *testing.T) {
 	}
 }
 
-// TestATailGoesOnWhereAnotherStopped stops followers at random places, with an
+// TestTailContinuesWhereAnotherStopped stops followers at random places, with an
 // index that is late, and lets others go on.
-func TestATailGoesOnWhereAnotherStopped(t *testing.T) {
+func TestTailContinuesWhereAnotherStopped(t *testing.T) {
 	f := newFake()
 	f.lag = true
 	s := f.open(t, nil)
@@ -553,9 +553,9 @@ func TestATailGoesOnWhereAnotherStopped(t *testing.T) {
 	wg.Wait()
 }
 
-// TestAnOrderGoesOnUnderAnotherKey: one may hold 10 GB. Each store finds the end of an
+// TestOrderContinuesUnderAnotherKey: one may hold 10 GB. Each store finds the end of an
 // order that it has not seen.
-func TestAnOrderGoesOnUnderAnotherKey(t *testing.T) {
+func TestOrderContinuesUnderAnotherKey(t *testing.T) {
 	f := newFake()
 	slice := journal.SliceOf("account", "a")
 	writer := f.open(t, nil)

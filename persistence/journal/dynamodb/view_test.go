@@ -25,7 +25,7 @@ func keep(t *testing.T, s *Store, pk, id string, number uint64) {
 	}
 }
 
-func TestWhatViewsKeepIsNothingToTheJournal(t *testing.T) {
+func TestJournalIgnoresViewData(t *testing.T) {
 	slowtest.Skip(t)
 	model := memory.New()
 	archivetest.Fill(t, model, "bank")

@@ -27,9 +27,9 @@ type bankNode struct {
 	process         *exec.Cmd
 }
 
-// TestTheBankKeepsItsMoneyInPostgreSQL: three nodes that share nothing but the
+// TestBankKeepsItsMoneyInPostgreSQL: three nodes that share nothing but the
 // database, of which one is killed.
-func TestTheBankKeepsItsMoneyInPostgreSQL(t *testing.T) {
+func TestBankKeepsItsMoneyInPostgreSQL(t *testing.T) {
 	execSQL(t, "CREATE DATABASE bank")
 	t.Cleanup(func() { execSQL(t, "DROP DATABASE bank") }) // after the nodes
 	store := fmt.Sprintf("postgres://holdfast@%s/bank?sslmode=disable", server.Addr())

@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 )
 
-func TestADamagedRowFailsItsStreamAndNoOther(t *testing.T) {
+func TestDamagedRowFailsItsStreamAndNoOther(t *testing.T) {
 	read := func(s *postgres.Store, _ journal.Token) error {
 		_, err := s.Read(t.Context(), journal.Stream{Shard: account, ID: "a"}, 0, 0)
 		return err

@@ -98,21 +98,21 @@ package postgres
 
 // Tests for the statements in the package comment:
 //
-//   - Model: TestGroupedLoadsMatchSingleOnes, TestATailPassesTransactionsThatWriteNoEvents
-//   - Failures: TestThePasswordIsReadAgain, TestConnectionsThatAFirewallForgotCostOneQuestion,
-//     TestAStatementWhoseAnswerIsLostIsGivenUpEarly, TestViewRowsReadSlowly
-//   - Guarantee 1: TestAcknowledgedAppendsSurviveKill, TestAServerThatCrashesLosesNothingAcknowledged
-//   - Guarantee 2: TestAClaimWaitsForAppendsInFlight
-//   - Guarantee 3: TestANodeThatStopsInTheMiddleHoldsNoLock
-//   - Guarantee 4: TestATailWaitsForTransactionsThatCommitLate
+//   - Model: TestGroupedLoadsMatchSingleOnes, TestTailPassesTransactionsThatWriteNoEvents
+//   - Failures: TestPasswordIsReadAgain, TestConnectionsThatAFirewallForgotCostOneQuestion,
+//     TestStatementWithLostResponseFailsEarly, TestViewRowsReadSlowly
+//   - Guarantee 1: TestAcknowledgedAppendsSurviveKill, TestServerThatCrashesLosesNothingAcknowledged
+//   - Guarantee 2: TestClaimWaitsForAppendsInFlight
+//   - Guarantee 3: TestInterruptedNodeHoldsNoLock
+//   - Guarantee 4: TestTailWaitsForTransactionsThatCommitLate
 //   - Guarantee 5: TestWhateverTheConnectionDoesErrorsTellTheTruth, TestErrorsAreClassified
-//   - Guarantee 6: TestAHintThatIsWrongIsNoticed, TestAHintCountsOnlyUnderTheTokenOfAClaimOfThisStore
+//   - Guarantee 6: TestWrongHintIsDetected, TestHintRequiresTokenOfThisStore
 //   - Guarantee 7: TestOpenRefusesTablesThatAreNotItsOwn
-//   - Guarantee 8: TestAStoreLeavesAServerThatOnlyReads, TestAServerThatIsSetToReadOnlyIsRefused,
-//     TestAStoreGoesOnWithItsOwnHistoryOnly
+//   - Guarantee 8: TestStoreLeavesReadOnlyServer, TestReadOnlyServerIsRejected,
+//     TestStoreAcceptsOnlyItsOwnHistory
 //   - Guarantee 9: TestNothingIsAcknowledgedWithoutItsStandby
-//   - Guarantee 10: TestTheBankRunsWithEachLoginOfTheGuides, TestThePasswordIsReadAgain
-//   - Guarantee 11: TestAPoolerThatSharesSessionsIsRefused
+//   - Guarantee 10: TestBankRunsWithEachLoginOfGuides, TestPasswordIsReadAgain
+//   - Guarantee 11: TestPoolerThatSharesSessionsIsRejected
 //   - Guarantee 12: TestArbiterWhileOtherConnectionsAreBusy
 //   - Guarantee 13: TestIdleConnectionsAreClosed, TestCallsWhenServerIsFull
 

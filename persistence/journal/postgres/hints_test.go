@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-func TestAHintCountsOnlyUnderTheTokenOfAClaimOfThisStore(t *testing.T) {
+func TestHintRequiresTokenOfThisStore(t *testing.T) {
 	sh := journal.Shard{Type: "account", Index: 3}
 	st := journal.Stream{Shard: sh, ID: "a"}
 	first, second := journal.Token{Generation: 1, Epoch: 1, Activation: 1}, journal.Token{Generation: 1, Epoch: 2, Activation: 2}

@@ -20,10 +20,10 @@ import (
 	openurl "github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 
-// TestTheBankRunsWithEachLoginOfTheGuides: the journal, the view of the statements and the
+// TestBankRunsWithEachLoginOfGuides: the journal, the view of the statements and the
 // commands of holdfast, with what docs/how-to/use-postgresql.md says and nothing else. The
 // roles own their databases and have no other privilege.
-func TestTheBankRunsWithEachLoginOfTheGuides(t *testing.T) {
+func TestBankRunsWithEachLoginOfGuides(t *testing.T) {
 	_, ca := encrypt(t)
 	set(t, "ssl", "on")
 	t.Cleanup(func() { set(t, "ssl", "") })

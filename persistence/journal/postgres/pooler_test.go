@@ -68,8 +68,8 @@ func pool(t *testing.T, mode string) string {
 	return fmt.Sprintf("postgres://holdfast@/postgres?host=%s&port=6432&sslmode=disable", dir)
 }
 
-// TestAPoolerThatSharesSessionsIsRefused before anything is set in a session that others get.
-func TestAPoolerThatSharesSessionsIsRefused(t *testing.T) {
+// TestPoolerThatSharesSessionsIsRejected before anything is set in a session that others get.
+func TestPoolerThatSharesSessionsIsRejected(t *testing.T) {
 	for _, mode := range []string{"transaction", "statement"} {
 		url := pool(t, mode)
 		for _, parameter := range []string{"", "&default_query_exec_mode=exec"} {

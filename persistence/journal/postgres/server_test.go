@@ -24,9 +24,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 )
 
-// TestAServerThatCrashesLosesNothingAcknowledged: writers go on through three
+// TestServerThatCrashesLosesNothingAcknowledged: writers go on through three
 // restarts, of which two are crashes.
-func TestAServerThatCrashesLosesNothingAcknowledged(t *testing.T) {
+func TestServerThatCrashesLosesNothingAcknowledged(t *testing.T) {
 	schema := freshSchema(t)
 	s := closing(t, open(t, postgres.Config{Schema: schema, Timeout: time.Second}))
 	const writers = 8

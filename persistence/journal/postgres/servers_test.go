@@ -56,7 +56,7 @@ func (f fileLogin) BeforeConnect(_ context.Context, cc *pgx.ConnConfig) error {
 	return err
 }
 
-func TestAStoreLeavesAServerThatOnlyReads(t *testing.T) {
+func TestStoreLeavesReadOnlyServer(t *testing.T) {
 	schema := freshSchema(t)
 	p := startProxy(t)
 	s := closing(t, open(t, postgres.Config{URL: p.url(), Schema: schema}))
@@ -92,8 +92,8 @@ func TestOfSeveralHostsTheOneThatWritesIsTaken(t *testing.T) {
 	mustAppend(t, s, adding(claimed(t, s, 1), "a", 0, "1"))
 }
 
-// TestAServerThatIsSetToReadOnlyIsRefused: the old server is read-only after a blue/green switch.
-func TestAServerThatIsSetToReadOnlyIsRefused(t *testing.T) {
+// TestReadOnlyServerIsRejected: the old server is read-only after a blue/green switch.
+func TestReadOnlyServerIsRejected(t *testing.T) {
 	schema := freshSchema(t)
 	s := closing(t, open(t, postgres.Config{Schema: schema}))
 	tok := claimed(t, s, 1)
@@ -129,7 +129,7 @@ func TestAServerThatIsSetToReadOnlyIsRefused(t *testing.T) {
 	}
 }
 
-func TestAStoreGoesOnWithItsOwnHistoryOnly(t *testing.T) {
+func TestStoreAcceptsOnlyItsOwnHistory(t *testing.T) {
 	schema := freshSchema(t)
 	p := startProxy(t)
 	s := closing(t, open(t, postgres.Config{URL: p.url(), Schema: schema}))
@@ -232,7 +232,7 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-func TestThePasswordIsReadAgain(t *testing.T) {
+func TestPasswordIsReadAgain(t *testing.T) {
 	schema := freshSchema(t)
 	execSQL(t, "CREATE ROLE rotated LOGIN SUPERUSER PASSWORD 'old'")
 	t.Cleanup(func() { execSQL(t, "DROP OWNED BY rotated", "DROP ROLE rotated") })

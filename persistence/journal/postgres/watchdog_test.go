@@ -61,8 +61,8 @@ func useAll(ctx context.Context, t *testing.T, s *postgres.Store) {
 	}
 }
 
-// TestAStatementWhoseAnswerIsLostIsGivenUpEarly, but not a statement that waits in the server.
-func TestAStatementWhoseAnswerIsLostIsGivenUpEarly(t *testing.T) {
+// TestStatementWithLostResponseFailsEarly, but not a statement that waits in the server.
+func TestStatementWithLostResponseFailsEarly(t *testing.T) {
 	schema := freshSchema(t)
 	p := startProxy(t)
 	s := closing(t, open(t, postgres.Config{URL: p.url(), Schema: schema, Timeout: endless, Connections: 1}))
@@ -218,8 +218,8 @@ func openView(t *testing.T, cfg postgres.Config) *sql.DB {
 	return db
 }
 
-// TestATailPassesTransactionsThatWriteNoEvents, wherever they are left open.
-func TestATailPassesTransactionsThatWriteNoEvents(t *testing.T) {
+// TestTailPassesTransactionsThatWriteNoEvents, wherever they are left open.
+func TestTailPassesTransactionsThatWriteNoEvents(t *testing.T) {
 	schema := freshSchema(t)
 	s := closing(t, open(t, postgres.Config{Schema: schema}))
 	tok := claimed(t, s, 1)

@@ -19,7 +19,7 @@ func names(err error, id string, seq uint64) bool {
 	return ok && e.Stream.ID == id && e.Seq == seq && errors.Is(err, journal.ErrCorrupt) && !errors.Is(err, journal.ErrUnavailable)
 }
 
-func TestADamagedRowFailsItsStreamAndNoOther(t *testing.T) {
+func TestDamagedRowFailsItsStreamAndNoOther(t *testing.T) {
 	slowtest.Skip(t)
 	read := func(s *Store, _ journal.Token) error {
 		st := journal.Stream{Shard: shard, ID: "a"}
@@ -84,9 +84,9 @@ func TestADamagedRowFailsItsStreamAndNoOther(t *testing.T) {
 	}
 }
 
-// TestADamagedPageFailsWhatIsOnItAndNothingElse: a piece of the file that the
+// TestDamagedPageAffectsOnlyItsRows: a piece of the file that the
 // disk lost.
-func TestADamagedPageFailsWhatIsOnItAndNothingElse(t *testing.T) {
+func TestDamagedPageAffectsOnlyItsRows(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "journal.db")
 	s := openStore(t, Config{Path: path})
 	tok := claim(t, s)

@@ -102,14 +102,14 @@ package sqlite
 
 // Tests for the statements in the package comment:
 //
-//   - Failures: TestAStuckProcessMakesTheStoreUnavailableNotStuck
+//   - Failures: TestStuckProcessMakesStoreUnavailableNotStuck
 //   - Guarantee 1: TestAcknowledgedAppendsSurviveKill
-//   - Guarantee 2: journaltest, TestARefusedAppendLeavesItsGroupAlone
+//   - Guarantee 2: journaltest, TestRejectedAppendLeavesItsGroupAlone
 //   - Guarantee 3: TestOpenRefusesWhatIsNotAJournal
-//   - Guarantee 4: TestADamagedRowFailsItsStreamAndNoOther,
-//     TestADamagedPageFailsWhatIsOnItAndNothingElse
+//   - Guarantee 4: TestDamagedRowFailsItsStreamAndNoOther,
+//     TestDamagedPageAffectsOnlyItsRows
 //   - Guarantee 5: TestNothingAcknowledgedIsLostWhoeverOpensTheFile, on Linux,
-//     TestAllNamesOfAFileAreOneJournal, TestAFileThatIsOpenUnderAnotherNameIsRefused
+//     TestAllNamesOfAFileAreOneJournal, TestFileOpenUnderAnotherNameIsRejected
 //   - Guarantee 6: TestTailsLeaveTheConnectionsOfEntitiesAlone
 //   - Guarantee 7: TestOldCommandRecordsArePruned, TestRecordsThatLiveLongerArePrunedLater,
 //     TestRecordsAfterAQuietDayLiveForTheRetention

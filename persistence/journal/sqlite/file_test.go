@@ -76,7 +76,7 @@ func serveNode(t *testing.T, s *Store) {
 	}
 }
 
-func TestAFileThatIsOpenUnderAnotherNameIsRefused(t *testing.T) {
+func TestFileOpenUnderAnotherNameIsRejected(t *testing.T) {
 	slowtest.Skip(t)
 	if path := os.Getenv(nodeEnv); path != "" {
 		serveNode(t, openStore(t, Config{Path: path}))

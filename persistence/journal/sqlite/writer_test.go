@@ -151,7 +151,7 @@ func length(t *testing.T, s *Store, id string) int {
 	return len(page.Events)
 }
 
-func TestARefusedAppendLeavesItsGroupAlone(t *testing.T) {
+func TestRejectedAppendLeavesItsGroupAlone(t *testing.T) {
 	s, tok := idle(t)
 	stale := tok
 	stale.Epoch--
@@ -338,7 +338,7 @@ func TestWhatComesWhileAnotherProcessWritesIsOneGroup(t *testing.T) {
 	}
 }
 
-func TestAStuckProcessMakesTheStoreUnavailableNotStuck(t *testing.T) {
+func TestStuckProcessMakesStoreUnavailableNotStuck(t *testing.T) {
 	slowtest.Skip(t)
 	s := openStore(t, Config{BusyTimeout: 50 * time.Millisecond})
 	tok := claim(t, s)

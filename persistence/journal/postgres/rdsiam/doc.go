@@ -14,4 +14,4 @@ package rdsiam
 
 // Tests for the statements in the package comment:
 //
-//   - Overview: TestATokenIsSignedForItsServerAndUser
+//   - Overview: TestTokenIsSignedForItsServerAndUser

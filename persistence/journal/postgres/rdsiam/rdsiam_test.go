@@ -12,9 +12,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// TestATokenIsSignedForItsServerAndUser compares with what boto3's generate_db_auth_token
+// TestTokenIsSignedForItsServerAndUser compares with what boto3's generate_db_auth_token
 // makes of the same keys at the same time.
-func TestATokenIsSignedForItsServerAndUser(t *testing.T) {
+func TestTokenIsSignedForItsServerAndUser(t *testing.T) {
 	const want = "bank.cluster-x.eu-central-1.rds.amazonaws.com:5432/?Action=connect&DBUser=bank%20user&X-Amz-Algorithm=AWS4-HMAC-SHA256" +
 		"&X-Amz-Credential=AKIDEXAMPLE%2F20261102%2Feu-central-1%2Frds-db%2Faws4_request&X-Amz-Date=20261102T090000Z&X-Amz-Expires=900" +
 		"&X-Amz-SignedHeaders=host&X-Amz-Security-Token=session&X-Amz-Signature=ac62c636255fd38cd105ea5d6ea69eae0fc95185428bf30bc9e43f92f5bbb7c4"

@@ -129,7 +129,7 @@ func (l *life) close() {
 	}
 	l.store = nil
 	if l.ticks != nil {
-		close(l.ticks)
+		l.ticks <- struct{}{} // waits for a call of SetClock
 		l.ticks = nil
 	}
 }

@@ -200,7 +200,7 @@ func (t *Tab) Wait(expression string) {
 	look := time.NewTicker(lookEvery)
 	defer look.Stop()
 	for {
-		ok, err := Try[bool](t, "Boolean("+expression+")")
+		ok, err := Try[bool](t, "Boolean(("+expression+"))")
 		if ok && err == nil {
 			return
 		}

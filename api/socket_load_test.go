@@ -292,7 +292,7 @@ func TestSocketDelaysMessage(t *testing.T) {
 	busy := newBusyEntity()
 	var runs atomic.Int32
 	runSockets(t, []sharding.Entity{busy.Type}, func(m *api.Mux) {
-		api.Socket(m, "GET /work/{id}", api.SocketConfig[int, struct{ Seconds, Within int }, string]{
+		api.Socket(m, "GET /jobs/{id}", api.SocketConfig[int, struct{ Seconds, Within int }, string]{
 			Receive: func(ctx context.Context, r sharding.Router, id string, _ int, in struct{ Seconds, Within int }) (*string, error) {
 				runs.Add(1)
 				if in.Within > 0 {
@@ -309,10 +309,10 @@ func TestSocketDelaysMessage(t *testing.T) {
 		})
 	}, func(p *paging, _ *prometheus.Registry) {
 		runs.Store(0)
-		p.open("/work/slow").send(`{"Seconds":50}`).send(`{}`).want("2", "4")
-		p.open("/work/impatient").send(`{"Seconds":5,"Within":1}`).want("1013 timeout (may have run)")
+		p.open("/jobs/slow").send(`{"Seconds":50}`).send(`{}`).want("2", "4")
+		p.open("/jobs/impatient").send(`{"Seconds":5,"Within":1}`).want("1013 timeout (may have run)")
 		began := time.Now()
-		p.open("/work/stuck").send(`{"Seconds":125}`).want("1013 timeout (may have run)")
+		p.open("/jobs/stuck").send(`{"Seconds":125}`).want("1013 timeout (may have run)")
 		if took := time.Since(began); runs.Load() != 4 || took < 2*time.Minute {
 			p.Errorf("got %d runs, and a close after %v; want 4 runs and 2 minutes", runs.Load(), took)
 		}

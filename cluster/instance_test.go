@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-// Raft may never answer a commit that is pending while it shuts down.
+// Raft may never complete a commit that is pending while it shuts down.
 func TestRunReturnsWhileRaftIsCommitting(t *testing.T) {
 	slowtest.Skip(t)
 	for range 20 {

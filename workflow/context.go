@@ -30,7 +30,7 @@ type (
 // If the deadline of ctx has already passed when such a step starts, the step ignores the
 // deadline. If the step is rejected, [Status].NotUndone lists it.
 //
-// A context cannot have a later deadline than its parent. To give a compensation its own
+// A context cannot have a later deadline than its parent. To run a compensation with its own
 // timeout, derive it from context.WithoutCancel(ctx), and pass the result to Always.
 func (w *Run) Always(ctx context.Context) context.Context {
 	return context.WithValue(ctx, alwaysKey{}, ctx)

@@ -1,6 +1,6 @@
 // Package generation (for Holdfast's own use) decides which generation of a cluster may run. It defines
-// the contents of the claim row, when a generation has permanently stopped, and what a node does when
-// it has no session.
+// the contents of the claim row, when a generation has permanently stopped, and the behavior of a node
+// without a session.
 //
 //	no session ──> call the roll ──┬─ a node has a session, or a quorum is here ──> wait for a leader
 //	                               ├─ a newer generation answers ─────────────> follow it, or stop

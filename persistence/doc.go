@@ -129,6 +129,58 @@
 // [Ways to declare a method]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/entity-types.md#ways-to-declare-a-method
 package persistence
 
+// # Map for maintainers
+//
+// docs/explanation/code-tour.md follows a command through these types.
+//
+//	Type                 One per                 Guarded by                            File
+//	Type, kind           entity type             read-only once a node has started     type.go, kind.go
+//	hostedType           entity type on a node   read-only; some fields have own locks bind.go
+//	entity               entity in memory        its actor                             entity.go
+//	writeBatch           batch in progress       its entity's actor                    batch.go
+//	earlierRun           run of a handler        earlierRun.mu                         dedup.go
+//	recentHashes         shard                   recentHashes.mu                       dedup.go
+//	replay               long load               its goroutine; replays.mu to find it  replays.go
+//	handled              entity type on a node   handled.mu                            retain_projections.go
+//	scanner              entity type on a node   its goroutine; indexing for the cache reminder_scan.go
+//	Bell                 node                    Bell.mu                               bell.go
+//	shardlog.Fence       assignment of a shard   Fence.mu                              internal/shardlog
+//	reminders.Scheduler  entity type on a node   see its package                       internal/reminders
+//
+// An entity's code runs on its actor. Each type also has background goroutines, which hostedType.run, addReminderWork
+// and addExpiry start. They may read the journal, but change an entity only by calling it. The one exception is a
+// replay, which stores snapshots for an entity that is still starting.
+//
+// # Lock order
+//
+// No mutex of this package is held while another one is acquired. The two locks that are channels, scanner.indexing
+// and reminders.Index.writing, are held during store operations, and come before all mutexes.
+//
+// # Features
+//
+// Tests are in NAME_test.go. Most run one type on a store in memory; see persistence_test.go.
+//
+//	Feature              Files                                                Tests
+//	declaring types      type.go, kind.go, state.go, events.go, bind.go       type, state, bind
+//	running a command    entity.go, change.go, write.go, outcome.go, done.go  persistence, failure, late, done
+//	loading              load*.go, snapshot.go, replays.go, create.go         load_check, replays, create, damage
+//	batches, effects     batch.go, effects.go                                 batch, effects*
+//	rejections           baseline.go                                          baseline
+//	deduplication        dedup*.go, record.go, void.go                        repeat, dedup_nested, record, void
+//	transactions         transact*.go                                         transact*
+//	changed schemas      decode.go, downcast.go, message.go, schema_check.go, downcast, message, schema_check,
+//	                     unknown_fields.go                                    unknown_fields, renamed
+//	overload             admission.go, internal/storeio                       outage; holdfasttest/overload
+//	state transfer       transfer.go                                          transfer*
+//	reminders            reminde*.go, internal/reminders                      reminder*
+//	remembered entities  remember.go, internal/remembered                     remember
+//	erasure, retention   erase*.go, retain*.go                                erase, renew*, retain; internal/nodetest/privacy
+//	expiry               expiry*.go, expired.go; internal/record/sweep        internal/nodetest/expiry
+//	reading histories    history.go, state_at.go, inspect.go, verify.go       state_at, renewed
+//	notifications        appended.go, bell.go                                 projection/poll
+//
+// The planted bugs in internal/sim/mutations_test.go quote lines of this package, and must follow changes to them.
+
 // Tests for the statements in the package comment:
 //
 //   - Failures: TestServiceResumesByItselfWhenTheStoreIsBack,
@@ -159,6 +211,3 @@ package persistence
 //   - Guarantee 15: TestEventUsesOlderVersionIfLossless,
 //     TestMessageUsesOlderFormIfLossless
 //   - Guarantee 16: TestTransactUnderFaults, TestTransactFencesLateWrite, TestTransactRetryAfterUpdate
-
-// Data that entities share is read-only, except the claims, the indexes of reminders and the background
-// replays, which have locks.

@@ -154,7 +154,8 @@ package persistence
 // # Lock order
 //
 // No mutex of this package is held while another one is acquired. The two locks that are channels, scanner.indexing
-// and reminders.Index.writing, are held during store operations, and come before all mutexes.
+// and reminders.Index.writing, are held during store operations, and come before all mutexes. reminders.Index.mu comes
+// before the locks of package workflow; see its map.
 //
 // # Features
 //

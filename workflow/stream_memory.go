@@ -87,7 +87,7 @@ type output struct {
 	finished *list.Element
 }
 
-// outputMemory limits the output on one node.
+// outputMemory limits the output of one workflow type on one node.
 type outputMemory struct {
 	// mu also guards all outputs and streams of the node.
 	mu          sync.Mutex

@@ -49,7 +49,7 @@ func NodeOf(ctx context.Context) *Node {
 	return nil
 }
 
-// listen adapts the function of an edge to httpapi.Ports.
+// listen adapts Dependencies.Listen to httpapi.Ports.
 type listen func(ctx context.Context, addr string) (net.Listener, error)
 
 // Listen implements httpapi.Ports.

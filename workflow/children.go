@@ -20,7 +20,7 @@ import (
 //	                      ▲                          │                                   long as needed
 //	                      └── child still runs ──────┘
 //
-// The result is stored as a separate record. See SideSuffix.
+// The result is stored as a separate record. See history.SideSuffix.
 
 // child is a workflow that the function has started.
 type child struct {

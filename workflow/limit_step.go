@@ -125,7 +125,7 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 	return e, false
 }
 
-// sleep asks the keeper for a wakeup. It returns how long the step may wait for that, or 0 if none will come.
+// sleep asks the limit's entity for a wakeup. It returns how long the step may wait for that, or 0 if none will come.
 func (s *stepRun) sleep(ctx context.Context, c *slotClient) time.Duration {
 	if s.forced { // a suspension would reset it
 		return 0

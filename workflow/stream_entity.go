@@ -18,7 +18,7 @@ import (
 // its shard, its heartbeats copy the output to each new owner.
 //
 //	attempt ──write──> output <── entity <──read── any node
-//	                     └──beats──> copy <── entity on the next owner
+//	                     └──heartbeats──> copy <── entity on the next owner
 
 const (
 	// readFor is how long a read waits for output.

@@ -227,6 +227,6 @@ func (x *execution) sendOnce(ctx context.Context, q report) (written, error) {
 	return m.Ask(ctx, x.a.Router, x.a.ID, q) // for sharding.DefaultTimeout
 }
 
-// StepKey returns the key of a step for other services. It is the same at each attempt, and no other step of
+// stepKey returns the key of a step for other services. It is the same at each attempt, and no other step of
 // any workflow has it.
 func (x *execution) stepKey(place string) string { return x.began.Begun.StepKey(place) }

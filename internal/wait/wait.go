@@ -1,4 +1,4 @@
-// Package wait provides a sleep that ends with its context, polling for a condition, backoff
+// Package wait provides a cancelable sleep, polling for a condition, backoff
 // between attempts, and a signal that wakes a loop.
 //
 //	retry := wait.Backoff{Min: 10 * time.Millisecond, Max: time.Second, Jitter: 0.5}

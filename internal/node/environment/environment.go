@@ -2,8 +2,7 @@
 // test replaces the network with an in-memory one, and the rest of the node runs as it
 // does in production.
 //
-// Dependencies travel in the ctx of holdfast.Start, so that the configuration of a node
-// need not have them.
+// Dependencies are passed in the context of holdfast.Start, so that they are not part of a node's configuration.
 package environment
 
 import (
@@ -18,7 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Dependencies are the connections of one node. The zero value of a field means what production has.
+// Dependencies holds the external connections of one node. A field's zero value selects the production behavior.
 type Dependencies struct {
 	// ID names the node instead of a random one.
 	ID member.NodeID

@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// eventType is a batch of starts and stops, and format the format of it and of the snapshot.
+	// eventType is the type of an event with a batch of starts and stops. format is the first byte of such an event and
+	// of a snapshot.
 	eventType      = "changed"
 	format    byte = 1
 	// compactAfter is the number of events after which a snapshot of the set replaces them.
@@ -80,8 +81,7 @@ func (r *shardMemory) load(ctx context.Context) error {
 	return nil
 }
 
-// takeOver adds the records of shards that the type no longer has. The region starts each entity at its
-// present shard.
+// takeOver adds the records of shards that the type no longer has. The region starts each entity in its current shard.
 func (r *shardMemory) takeOver(ctx context.Context) error {
 	former, err := r.record.Removed(ctx)
 	if err != nil {

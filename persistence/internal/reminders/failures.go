@@ -98,7 +98,7 @@ func (x *Index) fail(id string, r ID, now int64) {
 }
 
 // schedule forgets the failures of reminders that are no longer pending. If others remain, it sets
-// the time of the entity's next call. It returns that time, or never if no failures remain.
+// the time of the entity's next call. It returns that time, or Never if no failures remain.
 func (x *Index) schedule(id string, pending []ID) (next int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// Dues has the time of the first reminder by entity, as stored.
+// Dues maps entity IDs to the stored time of their first reminder, in Unix milliseconds.
 type Dues map[string]int64
 
 // Restore implements shardlog.Content.
@@ -42,7 +42,7 @@ func encodeIndex(stored Dues) []byte {
 
 func decodeIndex(b []byte) (Dues, error) { return record.DecodeIndex(b) }
 
-// Covers reports whether the index has an entity called at due or earlier.
+// Covers reports whether the index schedules a call of the entity no later than due.
 func (d Dues) Covers(id string, due int64) bool {
 	stored, ok := d[id]
 	return ok && stored <= due

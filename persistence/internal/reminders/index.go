@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// MaxIndexed bounds the entities of one shard with reminders, so that an index fits into a snapshot.
+	// MaxIndexed limits the number of entities with reminders in one shard, so that an index fits into a snapshot.
 	MaxIndexed = 10_000
 	// compactAfter is the number of changes after which a snapshot replaces them.
 	compactAfter = 1000
@@ -31,9 +31,9 @@ const (
 // Never is the due time of an entity without reminders.
 const Never = math.MaxInt64
 
-// Index has the time of the first reminder of each entity of a shard, during one assignment. The stored time
-// is never later than the real one: it is written before the events that set a reminder, and corrected some
-// time after the events that removed one. A time that is too early costs one activation.
+// An Index holds the time of the first reminder of each entity of a shard, during one assignment. The stored time is
+// never later than the real one: it is written before the events that set a reminder, and corrected some time after the
+// events that removed one. A time that is too early costs one activation.
 //
 // Only an entity's own goroutine reports its times, so they are in the order of its events.
 type Index struct {
@@ -64,8 +64,8 @@ type Index struct {
 	written time.Time
 }
 
-// indexEntry says when to call an entity. due is the time of its first reminder, and stored that in the
-// journal; both are never for none. After a failure the entity is not called before notBefore.
+// indexEntry determines when to call an entity. due is the time of its first reminder, and stored is the time in the
+// journal. Both are Never if there is no reminder. After a failure, the entity is not called before notBefore.
 type indexEntry struct {
 	due, stored, notBefore int64
 	failures               int
@@ -185,8 +185,8 @@ func (x *Index) entry(id string) *indexEntry {
 	return e
 }
 
-// RecordDue makes sure that the journal has the time due for an entity, or an earlier one. unread: the entity
-// was not loaded and may have an earlier reminder, whose time must stay.
+// recordDue ensures that the stored time of an entity is no later than due. If unread is set, the entity was not loaded
+// and may have an earlier reminder, whose time is kept.
 func (x *Index) recordDue(ctx context.Context, node, id string, due int64, unread bool) error {
 	if err := x.lock(ctx); err != nil {
 		return err
@@ -216,7 +216,7 @@ func (x *Index) recordDue(ctx context.Context, node, id string, due int64, unrea
 	return x.append(ctx, changes)
 }
 
-// SetDue sets the time of an entity's next reminder, after events that have made it later, or never.
+// setDue sets the time of an entity's next reminder after events have postponed or removed it. due may be Never.
 func (x *Index) setDue(id string, due int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -244,7 +244,7 @@ func (x *Index) track(id string, e *indexEntry) {
 	x.stale[id] = struct{}{}
 }
 
-// flush writes some of the times that have become later, or never.
+// flush writes some of the times that have been postponed or removed.
 func (x *Index) flush(ctx context.Context) error {
 	if err := x.lock(ctx); err != nil {
 		return err
@@ -367,7 +367,7 @@ func (x *Index) startDue(now int64, limit int, postpone admission.Postponer) (id
 		ready, next = ready[:limit], x.entries[ready[limit]].at()
 	}
 	for _, id := range ready {
-		// In case SetDue is never called, for example because another node has the entity.
+		// In case setDue is never called, for example because another node has the entity.
 		e := x.entries[id]
 		e.firing, e.scheduled, e.notBefore = true, false, now+FirstRetry.Milliseconds()
 	}

@@ -5,7 +5,7 @@ import (
 	"iter"
 )
 
-// All returns the entries of all indexes, one shard after the other.
+// All returns the ID and the due time of each entity that has a reminder, grouped by shard.
 func (r *Scheduler) All() iter.Seq2[string, int64] {
 	return func(yield func(string, int64) bool) {
 		r.mu.Lock()

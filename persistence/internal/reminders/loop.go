@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Run fires the reminders of the shards that the node has.
+// Run fires the reminders of the node's shards. It returns when ctx is done and all its calls have finished.
 func (r *Scheduler) Run(ctx context.Context, l sharding.Local) {
 	f := firing{Scheduler: r, local: l, firing: make(chan struct{}, maxFiring), indexing: make(chan struct{}, maxIndexing)}
 	defer f.wg.Wait()

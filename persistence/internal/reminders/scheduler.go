@@ -19,10 +19,10 @@ import (
 const (
 	// remindPoll is how often a node checks which shards it has, and the clock, which may have been set.
 	remindPoll = 250 * time.Millisecond
-	// CallTimeout bounds one call of an entity for its reminders.
+	// CallTimeout limits the duration of one call that runs an entity's reminders.
 	CallTimeout = 10 * time.Second
-	// maxFiring and maxIndexing bound the calls of entities, and the reads and writes of indexes, of one type
-	// at a time.
+	// For each type, maxFiring limits the concurrent calls of entities, and maxIndexing limits the concurrent reads and
+	// writes of indexes.
 	maxFiring   = 64
 	maxIndexing = 8
 	// A reminder that takes longer than slowAfter probably waits for something slow. Then another reminder
@@ -39,9 +39,9 @@ const (
 	flushYields = 20
 	// FirstRetry is the delay after a reminder has failed. It doubles with each failure.
 	FirstRetry = time.Second
-	// LastRetry is the longest such delay.
+	// LastRetry is the maximum delay after a reminder has failed.
 	LastRetry = time.Minute
-	// keptFor is after how long an entity is called again that keeps its reminder.
+	// keptFor is the delay before the next call of an entity that has kept its reminder.
 	keptFor = 5 * time.Second
 )
 
@@ -126,7 +126,7 @@ func (r *Scheduler) index(shard int, a shardlog.Assignment) *Index {
 	return x
 }
 
-// newer reports whether the shard has been assigned again since.
+// newer reports whether the shard has been reassigned since a was activated.
 func (r *Scheduler) newer(a *sharding.Activation) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -134,8 +134,9 @@ func (r *Scheduler) newer(a *sharding.Activation) bool {
 	return x != nil && x.assignment != shardlog.Assignment{Generation: a.Generation, Epoch: a.Epoch}
 }
 
-// RecordDue is called before events with a reminder at due are stored. unread: the entity was not loaded and
-// may have an earlier one.
+// RecordDue adds a reminder to the stored index. It must be called before the events that set the reminder are stored.
+// unread reports that the entity was not loaded, and may have an earlier reminder. If the store has fenced the index,
+// RecordDue stops the shard. Its errors are of type *sharding.Error.
 func (r *Scheduler) RecordDue(ctx context.Context, a *sharding.Activation, due int64, unread bool) error {
 	ctx = context.WithoutCancel(ctx) // the index limits each of its operations
 	defer r.wakeFor(due)
@@ -163,7 +164,8 @@ func (r *Scheduler) RecordDue(ctx context.Context, a *sharding.Activation, due i
 	return sharding.Errorf(code, "nothing was written: the reminder cannot be noted: %w", err)
 }
 
-// SetDue is called after a reminder was removed or made later.
+// SetDue sets the time of an entity's first reminder after one was removed or postponed. The stored index is updated
+// later.
 func (r *Scheduler) SetDue(a *sharding.Activation, due int64) {
 	r.Index(a).setDue(a.ID, due)
 	r.wakeFor(due)

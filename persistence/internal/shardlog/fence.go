@@ -83,7 +83,7 @@ func (c *Fences) Acquire(ctx context.Context, shard int, a Assignment, owner str
 }
 
 // forAssignment returns the fence of an assignment. For an older assignment it returns a separate one that is
-// not kept, because the store refuses its token.
+// not kept, because the store rejects its token.
 func (c *Fences) forAssignment(shard int, a Assignment) *Fence {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -105,7 +105,8 @@ func (f *Fence) Token() journal.Token {
 	return f.token
 }
 
-// Final returns the token for appends, and whether no write under an earlier one can still arrive.
+// Final returns the token for appends. ok is false if a write with an unknown result may still arrive, or if the fence
+// has no token yet.
 func (f *Fence) Final() (t journal.Token, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -91,8 +91,8 @@ func (l *Log) Add(ctx context.Context, events []journal.Event) error {
 	return nil
 }
 
-// Replace stores a snapshot that replaces all changes. If that fails, the next one is due after as many
-// changes again.
+// Replace stores a snapshot that replaces all changes. It resets [Log.Changes] even if it fails, so that callers do not
+// retry immediately.
 func (l *Log) Replace(ctx context.Context, snapshot []byte) error {
 	l.changes = 0
 	return l.append(ctx, journal.Append{Forget: true, Snapshot: &journal.Snapshot{Seq: l.seq, Payload: snapshot}})

@@ -7,8 +7,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// Read reads a stream page by page, and checks that it has no gap. With skipForgotten, events at its
-// beginning may have been deleted.
+// Read returns the events of a stream that follow the given sequence number, and reads them page by page. It yields an
+// error if the stream has a gap. If skipForgotten is set, events at the start of the stream may have been deleted.
 func Read(ctx context.Context, store journal.Streams, st journal.Stream, after uint64, skipForgotten bool) iter.Seq2[journal.Recorded, error] {
 	return func(yield func(journal.Recorded, error) bool) {
 		for more := true; more; {
@@ -28,7 +28,7 @@ func Read(ctx context.Context, store journal.Streams, st journal.Stream, after u
 	}
 }
 
-// ReadPage reads one page for [Read]. With an error it returns the events before the damaged one.
+// ReadPage reads one page and checks it with [CheckPage].
 func ReadPage(ctx context.Context, store journal.Streams, st journal.Stream, after uint64, skipForgotten bool) (journal.Page, error) {
 	page, err := store.Read(ctx, st, after, 0)
 	if err != nil {
@@ -37,7 +37,8 @@ func ReadPage(ctx context.Context, store journal.Streams, st journal.Stream, aft
 	return CheckPage(page, after, skipForgotten)
 }
 
-// CheckPage checks that a page has no gap.
+// CheckPage checks that a page has no gap. If it finds one, it returns the events before the gap, and an error that
+// satisfies [IsUnreadable]. See [Read] for after and skipForgotten.
 func CheckPage(page journal.Page, after uint64, skipForgotten bool) (journal.Page, error) {
 	if page.Forgotten > after {
 		if !skipForgotten {

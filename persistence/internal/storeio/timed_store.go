@@ -20,7 +20,7 @@ type TimedStore struct {
 	timedOut atomic.Bool
 }
 
-// NewTimedStore returns store with a timeout.
+// NewTimedStore returns a wrapper that applies timeout to the operations of store.
 func NewTimedStore(store journal.Streams, timeout *Timeout) *TimedStore {
 	return &TimedStore{Streams: store, timeout: timeout}
 }

@@ -50,7 +50,7 @@ func RetriesRecord(place string, at int64, n int) Record {
 	return Record{Place: place + RetriesSuffix, Name: ChangePrefix + "retries", At: at, Outcome: Outcome{Value: Value{JSON: []byte(strconv.Itoa(n))}}}
 }
 
-// CountRuns adds the runs of Steps that some records show to runs, by place.
+// CountRuns counts the runs of each Step in records, and adds the counts to runs, by place.
 func CountRuns(runs map[string]int, records []Record) {
 	for i := range records {
 		r := &records[i]

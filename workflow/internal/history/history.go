@@ -10,8 +10,8 @@ import (
 	"slices"
 )
 
-// History is the state of a workflow's entity. Steps and Signals only grow at their end, so a run may read
-// its copy while others are added.
+// History is the state of a workflow's entity. Steps and Signals are append-only, so a run may read its copy while
+// elements are added.
 type History struct {
 	Begun   *Begun   `json:"begun,omitempty"`
 	Steps   []Record `json:"steps,omitempty"`
@@ -33,7 +33,7 @@ type History struct {
 	Cancel  *Cancel `json:"cancel,omitempty"`
 	Block   *Block  `json:"block,omitempty"`
 	End     *End    `json:"end,omitempty"`
-	// Note is the reason that an operator gave for the latest order.
+	// Note is the reason that an operator provided for the latest admin operation.
 	Note string `json:"note,omitempty"`
 	// Secret is the random key in the first event, if Begun.Key is derived; see WithSecret.
 	Secret string `json:"secret,omitempty"`
@@ -55,7 +55,8 @@ type Begun struct {
 	Trace string `json:"trace,omitempty"`
 }
 
-// Value is an encoded value: JSON unchanged, so that people can read it, or other bytes.
+// A Value is an encoded value. JSON is stored unchanged, so that people can read it, and other encodings are stored as
+// bytes.
 type Value struct {
 	JSON  json.RawMessage `json:"j,omitempty"`
 	Bytes []byte          `json:"b,omitempty"`
@@ -73,7 +74,7 @@ func NewValue(b []byte) Value {
 	return Value{Bytes: b}
 }
 
-// Data returns the argument of NewValue.
+// Data returns the encoded value that was passed to [NewValue].
 func (v *Value) Data() []byte {
 	if v.JSON != nil {
 		return v.JSON
@@ -84,9 +85,9 @@ func (v *Value) Data() []byte {
 // Size returns the length of Data.
 func (v *Value) Size() int { return len(v.JSON) + len(v.Bytes) }
 
-// Record is the beginning or the end of a step.
+// A Record describes the start or the end of a step, or is a side record; see [SideSuffix].
 type Record struct {
-	// Place identifies the step by its branch and its number in that.
+	// Place identifies the step by its branch and its number within the branch.
 	Place string `json:"p"`
 	// Name is omitted from the record of the outcome if the record of the start has it.
 	Name string `json:"n,omitempty"`
@@ -102,7 +103,7 @@ type Record struct {
 	// output, it is the token of the last attempt. In a wait for a renamed workflow type, it is the Name
 	// that the step would have with the type's first name.
 	ID string `json:"i,omitempty"`
-	// Always: Cancel does not end the step.
+	// Always is set if a cancellation does not interrupt the step.
 	Always bool `json:"a,omitempty"`
 	// Erasable records whether the called entity can be erased, and whether its reply has been
 	// deleted.
@@ -130,7 +131,7 @@ type Signal struct {
 type Cancel struct {
 	At     int64  `json:"t"`
 	Reason string `json:"why,omitempty"`
-	// Erase: delete the workflow after its end.
+	// Erase is set if the workflow must be deleted when it has finished.
 	Erase bool `json:"erase,omitempty"`
 }
 
@@ -139,10 +140,11 @@ type Block struct {
 	At    int64  `json:"t"`
 	Place string `json:"p,omitempty"`
 	Text  string `json:"x"`
-	// Code: another version of the program may fit, so each new owner tries. Otherwise only Retry continues
-	// the workflow.
+	// Code is set if another version of the program may be able to continue the workflow, so each new owner tries to
+	// run it. Otherwise only Retry continues the workflow.
 	Code bool `json:"code,omitempty"`
-	// Attempts that have failed, and the error of the last one, if the step has had too many.
+	// Attempts and Error are set if the step has failed too often. They hold the number of failed attempts and the last
+	// error.
 	Attempts int    `json:"n,omitempty"`
 	Error    string `json:"e,omitempty"`
 }
@@ -218,7 +220,8 @@ func (h History) Apply(e Event) History {
 // NeedsOperator reports whether only an operator can continue the workflow.
 func (h *History) NeedsOperator() bool { return h.Block != nil && !h.Block.Code }
 
-// Places returns the latest record of each step, completed from the first one.
+// Places returns the latest record of each place, with omitted fields filled in from earlier records. If a place has
+// multiple records that are not open, the first one is used.
 func (h *History) Places() map[string]Record {
 	m := make(map[string]Record, len(h.Steps))
 	for _, s := range h.Steps {
@@ -246,7 +249,7 @@ func (h *History) Places() map[string]Record {
 	return m
 }
 
-// UnreceivedSignals returns the signals that neither the recorded steps nor more have received.
+// UnreceivedSignals returns the signals that no record in h.Steps or in more has received.
 func (h *History) UnreceivedSignals(more []Record) []Signal {
 	if len(h.Signals) == 0 {
 		return nil
@@ -281,7 +284,7 @@ func (b *Begun) Next(input *Value, at int64) *Begun {
 	return &Begun{At: at, Input: *input, Key: b.Key, Round: b.Round + 1, First: cmp.Or(b.First, &b.Input), Start: cmp.Or(b.Start, b.At)}
 }
 
-// StepKey returns a key that no other step of any workflow has.
+// StepKey returns a key for the step at place that is unique across all workflows.
 func (b *Begun) StepKey(place string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q", b.Key, b.Round, place))
 	return hex.EncodeToString(sum[:16])

@@ -60,8 +60,8 @@ func (r *Record) isTransient() bool {
 	return r.Place == SuspensionPlace || r.Place == WokenPlace || r.Place == compactedPlace
 }
 
-// BlockedDue is the due time of a workflow that only an operator can continue: the end of the year 9999,
-// later than any wait. So the index of the shard has the workflow, too.
+// BlockedDue is the due time of a workflow that only an operator can continue. It is the end of the year 9999, which is
+// later than any wait, and keeps the workflow in the index of its shard.
 const BlockedDue = 253_402_300_799_000
 
 // These due times are in the past on every clock. They show the stage of a workflow that is not in memory.

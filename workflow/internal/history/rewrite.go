@@ -85,7 +85,7 @@ const (
 // Erased reports whether the workflow has to be deleted when it ends.
 func (h *History) Erased() bool { return h.Cancel != nil && h.Cancel.Erase }
 
-// Drops reports whether the end of the workflow deletes something.
+// Drops reports whether data must be deleted from the history when the workflow finishes.
 func (h *History) Drops() bool {
 	return h.Erased() || h.hasObsoleteErrors() || slices.ContainsFunc(h.Steps, func(s Record) bool { return s.Erasable == ReplyErasable })
 }

@@ -14,7 +14,7 @@ type Suspension struct {
 	Steps   []SuspendedStep `json:"steps"`
 }
 
-// SuspendedStep is the stored form of an activeStep.
+// SuspendedStep is the stored form of an activeStep of package workflow.
 type SuspendedStep struct {
 	Place    string        `json:"p"`
 	Text     string        `json:"x,omitempty"`

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// ExpireAfter is how long a holder or a waiting step may be silent.
+	// ExpireAfter is the time without a call after which a holder or a waiting step is removed.
 	ExpireAfter = 30 * time.Second
 	// TakeFor is how long the reply to a waiting step is deferred. The step then calls again, which keeps
 	// its place.
@@ -108,7 +108,7 @@ func (k *limitEntity) set(next slots) {
 	}
 }
 
-// pass has the entity handle a call that may change the state.
+// pass forwards a call that may change the state to the stored entity.
 func (k *limitEntity) pass(ctx context.Context, c *sharding.Call) (any, error) {
 	k.sound = false
 	reply, err := k.entity.Handle(ctx, c)

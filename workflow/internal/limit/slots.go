@@ -8,7 +8,7 @@ type slots struct {
 	Held []string `json:"held,omitempty"`
 	// Queue has the tickets of the waiting steps, in the order of their arrival.
 	Queue []string `json:"queue,omitempty"`
-	// Size is set by SetSize.
+	// Size is set by Type.Resize, and overrides Config.Size.
 	Size *int `json:"size,omitempty"`
 }
 

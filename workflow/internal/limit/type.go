@@ -17,7 +17,7 @@ const (
 	MaxQueue = 1000
 )
 
-// ErrQueueFull rejects a step that would exceed MaxQueue.
+// ErrQueueFull is returned by Take if the step would make the queue exceed MaxQueue.
 var ErrQueueFull = sharding.Reject("workflow-queue-full")
 
 // Config describes a limit.

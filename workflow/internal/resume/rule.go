@@ -45,7 +45,7 @@ type Rule struct {
 	Many, OverShare bool
 }
 
-// Rule returns the current inputs. forced becomes Rule.Forced.
+// Rule returns the current inputs of the decision to suspend a workflow. forced is copied to Rule.Forced.
 func (q *Scheduler) Rule(forced bool) Rule {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -88,7 +88,8 @@ func New(memory *admission.Memory) *Scheduler {
 	return &Scheduler{memory: memory, wakeup: wait.NewSignal(), entries: map[string]*resumption{}, served: func() uint64 { return 0 }}
 }
 
-// Attach must be called before the node fires reminders. served is sharding.Local.Served.
+// Attach connects the Scheduler to its node. served is sharding.Local.Served. Attach must be called before the node
+// fires reminders.
 func (q *Scheduler) Attach(served func() uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -148,7 +149,7 @@ func (q *Scheduler) rationed() bool {
 // full reports whether another run has to wait for its turn. q.mu must be held.
 func (q *Scheduler) full() bool { return q.starting+q.calls >= maxStarting || q.rationed() }
 
-// hasRoomFor reports whether another run may replay without a permit. The margin above the share is for runs that
+// hasRoom reports whether another run may replay without a permit. The margin above the share is for runs that
 // only store a result and stop again. q.mu must be held.
 func (q *Scheduler) hasRoom() bool {
 	n := q.runs + q.calls - 2*maxStarting
@@ -180,8 +181,8 @@ func (q *Scheduler) Recovered() {
 	}
 }
 
-// Admit reports whether a workflow may run now. If not, it is called when it is its turn. early is set if the
-// replay needs no permit.
+// Admit reports whether a workflow may run now. If not, Admit queues it for a later call. early is set if the replay
+// needs no permit.
 func (q *Scheduler) Admit(id string, l Lane) (ok, early bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -197,7 +198,8 @@ func (q *Scheduler) Admit(id string, l Lane) (ok, early bool) {
 	return false, false
 }
 
-// Count adds to the numbers of runs and of starting runs.
+// Count adjusts the number of runs in memory, and the number of runs that wait for their first permit. The arguments
+// may be negative.
 func (q *Scheduler) Count(runs, starting int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -281,7 +283,8 @@ func (q *Scheduler) called(e *resumption, err error) {
 	}
 }
 
-// Run passes the ID of each workflow whose turn has come to call, until ctx is done. It repeats failed calls.
+// Run invokes call with the ID of each workflow that is due, until ctx is done. Calls run concurrently, and failed
+// calls are retried with backoff. Run waits for them before it returns.
 func (q *Scheduler) Run(ctx context.Context, call func(ctx context.Context, id string) error) {
 	var calls sync.WaitGroup
 	defer calls.Wait()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/holdfast-go/holdfast/persistence/internal/shardlog"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -26,7 +27,7 @@ const (
 
 // likelyRepeated reports whether a command has probably run before, and remembers its id.
 func (e *entity) likelyRepeated(id string) bool {
-	known := e.b.ran.of(e.a.Shard).add(crc32.ChecksumIEEE([]byte(e.a.ID + "\x00" + id)))
+	known := e.b.ran.of(e.a.Shard, e.fence).add(crc32.ChecksumIEEE([]byte(e.a.ID + "\x00" + id)))
 	if e.earlyCommands == 0 {
 		return known
 	}
@@ -40,11 +41,12 @@ type recentCommands struct {
 	shards map[int]*recentHashes
 }
 
-func (c *recentCommands) of(shard int) *recentHashes {
+// of returns the hashes of a shard, which start empty for each assignment.
+func (c *recentCommands) of(shard int, fence *shardlog.Fence) *recentHashes {
 	c.mu.RLock()
 	r := c.shards[shard]
 	c.mu.RUnlock()
-	if r != nil {
+	if r != nil && r.fence == fence {
 		return r
 	}
 	c.mu.Lock()
@@ -52,14 +54,18 @@ func (c *recentCommands) of(shard int) *recentHashes {
 	if c.shards == nil {
 		c.shards = map[int]*recentHashes{}
 	}
-	if c.shards[shard] == nil {
-		c.shards[shard] = new(recentHashes)
+	if r = c.shards[shard]; r == nil || r.fence != fence {
+		r = &recentHashes{fence: fence}
+		c.shards[shard] = r
 	}
-	return c.shards[shard]
+	return r
 }
 
 // recentHashes is a ring buffer with the hashes of a shard's latest commands that may have had side effects.
 type recentHashes struct {
+	// fence identifies the assignment.
+	fence *shardlog.Fence
+
 	mu     sync.Mutex
 	hashes []uint32
 	next   int

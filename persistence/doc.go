@@ -139,7 +139,7 @@ package persistence
 //	entity               entity in memory        its actor                             entity.go
 //	writeBatch           batch in progress       its entity's actor                    batch.go
 //	earlierRun           run of a handler        earlierRun.mu                         dedup.go
-//	recentHashes         shard                   recentHashes.mu                       dedup.go
+//	recentHashes         assignment of a shard   recentHashes.mu                       dedup.go
 //	replay               long load               its goroutine; replays.mu to find it  replays.go
 //	handled              entity type on a node   handled.mu                            retain_projections.go
 //	scanner              entity type on a node   its goroutine; indexing for the cache reminder_scan.go

@@ -57,7 +57,7 @@ func (s *streams) join(n *holdfast.Node, key string, request any, start func(ctx
 	f = s.feeds[key]
 	if f == nil {
 		ctx, stop := context.WithCancel(context.Background())
-		f = &feed{source: start(ctx), presence: newCrowd(ctx, n, key), request: request, stop: stop}
+		f = &feed{source: start(ctx), presence: newPresence(ctx, n, key), request: request, stop: stop}
 		s.feeds[key] = f
 	}
 	f.clients++

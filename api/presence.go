@@ -48,7 +48,7 @@ type people struct {
 	Names []string `json:"names"`
 }
 
-func newCrowd(ctx context.Context, n *holdfast.Node, key string) *presence {
+func newPresence(ctx context.Context, n *holdfast.Node, key string) *presence {
 	c := &presence{names: map[string]int{}, more: make(chan struct{}), wake: wait.NewSignal()}
 	c.begin = sync.OnceFunc(func() {
 		sum := sha256.Sum256([]byte(key))

@@ -212,7 +212,7 @@ func TestMemoryEstimates(t *testing.T) {
 	}
 }
 
-// Running workflows may exceed the limits, and finished ones count with their histories. If the keeper
+// Running workflows may exceed the limits, and finished ones count with their histories. If the entity
 // retried busy entities without a delay, virtual time would stand still.
 func TestMemoryLimitsOfWorkflows(t *testing.T) {
 	t.Parallel()

@@ -29,7 +29,7 @@ const (
 	// probeNumber is the Number of a report that only looks for the entity.
 	probeNumber = -1
 	// predecessorFor is how long an entity waits for the next call of a detached run.
-	predecessorFor = beatEvery + 2*beatTimeout
+	predecessorFor = heartbeatEvery + 2*heartbeatTimeout
 	// detachedFor is how long a detached run continues without contact to the owner of its shard.
 	detachedFor = time.Minute
 )
@@ -140,7 +140,7 @@ func (x *execution) detach() bool {
 // findEntity calls the workflow's entity until it has attached to the run, or the run must stop.
 func (d *detachment) findEntity() {
 	x, b := d.x, d.x.b
-	retry := wait.Backoff{Min: beatPause, Max: beatEvery, Jitter: 0.5}
+	retry := wait.Backoff{Min: heartbeatPause, Max: heartbeatEvery, Jitter: 0.5}
 	for contact := time.Now(); time.Since(contact) < detachedFor; {
 		select {
 		case <-time.After(retry.Next()):
@@ -149,7 +149,7 @@ func (d *detachment) findEntity() {
 		case <-x.life.Done():
 			return
 		}
-		ctx, cancel := context.WithTimeout(x.life, beatTimeout)
+		ctx, cancel := context.WithTimeout(x.life, heartbeatTimeout)
 		reply, err := b.write.Ask(ctx, x.a.Router, x.a.ID, report{Run: x.name, Number: probeNumber})
 		cancel()
 		if errors.Is(err, errReplaced) {
@@ -191,7 +191,7 @@ func awaitsStore(ctx context.Context, r sharding.Router, entityType, id string, 
 	if !ok || sharding.CodeOf(err) == sharding.Unreadable {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, beatEvery)
+	ctx, cancel := context.WithTimeout(ctx, heartbeatEvery)
 	defer cancel()
 	found, err := node.PeekEntity(ctx, entityType, id)
 	return err == nil && !found.InMemory

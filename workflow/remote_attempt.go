@@ -104,9 +104,9 @@ func (r *runner) heartbeat(ctx context.Context, c *sharding.Call) (any, error) {
 	return heartbeatReply{Gone: true}, nil
 }
 
-// awaitGuest waits for the attempt that s.tries identifies, and removes its token from there. The ending
+// awaitRemote waits for the attempt that s.tries identifies, and removes its token from there. The ending
 // is empty if the attempt was interrupted or its node is silent.
-func (s *stepRun) awaitGuest(ctx context.Context) ending {
+func (s *stepRun) awaitRemote(ctx context.Context) ending {
 	w, x, r, t := s.w, s.w.x, s.r, &s.tries
 	p := x.attempts
 	w.release()
@@ -116,14 +116,14 @@ func (s *stepRun) awaitGuest(ctx context.Context) ending {
 	p.mu.Lock()
 	g := p.remoteAttempt(r.Place, t.Token)
 	p.mu.Unlock()
-	silence := time.NewTimer(guestFor)
+	silence := time.NewTimer(remoteTimeout)
 	defer silence.Stop()
 	for done := ctx.Done(); ; {
 		if x.awaitAttached(x.steps); x.steps.Err() != nil {
 			unwind()
 		}
 		p.mu.Lock()
-		left := guestFor - time.Since(g.seen)
+		left := remoteTimeout - time.Since(g.seen)
 		g.gone = g.gone || g.ending == nil && left <= 0
 		g.stop = g.stop || ctx.Err() != nil && x.steps.Err() == nil
 		e, checkpoint, gone := g.ending, cmp.Or(g.checkpoint, t.Checkpoint), g.gone

@@ -123,13 +123,13 @@ func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
 		if x.retried != p.retried {
 			d.attempts, over = 0, true
 		}
-		changes, told := x.changes, x.messageCount
+		changes, messageCount := x.changes, x.messageCount
 		d.woken = false
 		x.mu.Unlock()
 		if interrupted := ctx.Err() != nil || p.cancelable && x.cancelled.Err() != nil; interrupted || over {
 			return !interrupted
 		}
-		if x.park(w, waiting{told: told, ctx: ctx, suspendable: p}); reconsider == nil {
+		if x.park(w, waiting{messageCount: messageCount, ctx: ctx, suspendable: p}); reconsider == nil {
 			x.endIfIdle()
 		}
 		select {
@@ -212,7 +212,7 @@ func (x *execution) beginStop() (q report, ok bool) {
 	if rule.Forced {
 		shortest = 0
 	}
-	q.Due, q.Told = never, math.MaxInt
+	q.Due, q.MessageCount = never, math.MaxInt
 	var respites []*suspendableWait
 	for _, p := range x.parked {
 		if p.ctx.Err() != nil || p.suspendable == nil && p.until-now <= shortest || p.suspendable != nil && (p.suspendable.step.woken || !suspends(rule, p.suspendable)) {
@@ -225,14 +225,14 @@ func (x *execution) beginStop() (q report, ok bool) {
 				r.step.next = millis(now)
 			}
 		}
-		if q.Due, q.Told = min(q.Due, p.until), min(q.Told, p.told); p.suspendable != nil {
+		if q.Due, q.MessageCount = min(q.Due, p.until), min(q.MessageCount, p.messageCount); p.suspendable != nil {
 			respites = append(respites, p.suspendable)
 		}
 	}
 	if len(respites) > 0 {
 		q.Steps = []history.Record{x.suspensionRecord(now)}
 	}
-	if q.Due == never || q.Told != x.messageCount || q.size() > maxSuspension {
+	if q.Due == never || q.MessageCount != x.messageCount || q.size() > maxSuspension {
 		return q, false
 	}
 	for _, p := range slices.DeleteFunc(respites, func(p *suspendableWait) bool { return p.open == nil }) {

@@ -23,10 +23,10 @@ type report struct {
 	Number int              `json:"number"`
 	Steps  []history.Record `json:"steps,omitempty"`
 	// Due: the run ends until this time, unless the workflow has messages that the run does not know.
-	Due   int64          `json:"due,omitempty"`
-	Told  int            `json:"told,omitempty"`
-	Block *history.Block `json:"block,omitempty"`
-	End   *history.End   `json:"end,omitempty"`
+	Due          int64          `json:"due,omitempty"`
+	MessageCount int            `json:"told,omitempty"`
+	Block        *history.Block `json:"block,omitempty"`
+	End          *history.End   `json:"end,omitempty"`
 	// Again is the input of the next round.
 	Again *history.Value `json:"again,omitempty"`
 }
@@ -50,7 +50,7 @@ func decideReport(r persistence.Result[history.History], q report) ([]history.Ev
 		return nil, nil
 	case h.Begun == nil || h.End != nil || q.Number != h.Writes+1:
 		return nil, errReplaced
-	case q.Told != h.MessageCount:
+	case q.MessageCount != h.MessageCount:
 		q.Due = 0
 	}
 	if len(q.Steps) == 0 && q.Due == 0 && q.Block == nil && q.End == nil {

@@ -115,7 +115,7 @@ func newWorld(o Options) *world {
 		w.entities = append(w.entities, fmt.Sprintf("acc-%d", i))
 	}
 	w.rig = rig.New(rig.Config{
-		Seed: o.Seed, Nodes: 3 + rnd.IntN(4), Spares: 2, Store: w.store, Edges: w.attend, Note: w.note,
+		Seed: o.Seed, Nodes: 3 + rnd.IntN(4), Spares: 2, Store: w.store, Dependencies: w.attend, Note: w.note,
 		Node: func(p *rig.Process) holdfast.Config {
 			return holdfast.Config{
 				Cluster: "sim", Entities: []sharding.Entity{w.bank.typ}, Timing: timing, Zone: fmt.Sprintf("z%d", p.Place.Index%3),

@@ -75,8 +75,8 @@ type move struct {
 	from, to Position
 }
 
-// newTogether returns nil if each slice should be followed separately.
-func newTogether(ctx context.Context, b *engine, p daemon.Process, slots chan struct{}) *sharedTransaction {
+// newSharedTransaction returns nil if each slice should be followed separately.
+func newSharedTransaction(ctx context.Context, b *engine, p daemon.Process, slots chan struct{}) *sharedTransaction {
 	view := b.cfg.turns
 	if view == nil {
 		return nil

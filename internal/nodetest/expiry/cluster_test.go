@@ -152,7 +152,7 @@ func startCluster(t *testing.T, seed uint64, store journal.Journal, entities ...
 		Node: func(*rig.Process) holdfast.Config {
 			return holdfast.Config{Cluster: "shop", AppVersion: "1.0.0", Entities: entities, Logger: slog.New(slog.DiscardHandler)}
 		},
-		Edges: func(p *rig.Process, e *environment.Dependencies) {
+		Dependencies: func(p *rig.Process, e *environment.Dependencies) {
 			e.Now = func() time.Time { return time.Now().Add(time.Duration(c.offsets[p.Place.Index].Load())) }
 			e.Check = func(problem error) { t.Error(problem) }
 		},

@@ -47,7 +47,7 @@ func (l *LAN) close() {
 
 // On returns the ctx for the start of one node on a host of its own.
 func (l *LAN) On(ctx context.Context) context.Context {
-	return environment.With(ctx, NewHost(l.Network).Edges())
+	return environment.With(ctx, NewHost(l.Network).Dependencies())
 }
 
 // Dial connects the client with a port of a node.

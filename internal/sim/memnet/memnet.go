@@ -27,8 +27,8 @@ type Host struct {
 // NewHost returns a host for one node.
 func NewHost(n *remotetest.Network) *Host { return &Host{Net: n} }
 
-// Edges of the node.
-func (h *Host) Edges() environment.Dependencies {
+// Dependencies connects a node to the host.
+func (h *Host) Dependencies() environment.Dependencies {
 	return environment.Dependencies{
 		Transport: func(c remote.Config) (environment.Transport, error) {
 			if host, port, err := net.SplitHostPort(c.Self.Addr); err == nil && port == "0" {

@@ -235,10 +235,10 @@ func (p *Process) configure() (holdfast.Config, environment.Dependencies, error)
 		}
 		p.Types = append(p.Types, e.Definition().Name)
 	}
-	edges := p.host.Edges()
+	edges := p.host.Dependencies()
 	edges.ID, edges.Cluster = p.ID, p.membership.Store
-	if r.cfg.Edges != nil {
-		r.cfg.Edges(p, &edges)
+	if r.cfg.Dependencies != nil {
+		r.cfg.Dependencies(p, &edges)
 	}
 	return cfg, edges, nil
 }

@@ -31,8 +31,8 @@ type Config struct {
 	// Node returns the configuration of a process. The rig sets addresses, discovery
 	// and store. Required.
 	Node func(p *Process) holdfast.Config
-	// Edges changes the edges of a process. Optional.
-	Edges func(p *Process, e *environment.Dependencies)
+	// Dependencies changes the dependencies of a process. Optional.
+	Dependencies func(p *Process, e *environment.Dependencies)
 	// Note is told what becomes of nodes and faults, a line at a time. Optional.
 	Note func(text string)
 }

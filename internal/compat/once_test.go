@@ -21,9 +21,13 @@ import (
 // releases. Each operation must take effect once.
 func TestExactlyOnceSideBySide(t *testing.T) { updatePayments(t, "release5") }
 
-// TestRetriesSideBySide does the same with release 6, in which the functions rely on derived IDs and on
+// TestRetriesSideBySide does the same with later releases, in which the functions rely on derived IDs and on
 // recorded replies.
-func TestRetriesSideBySide(t *testing.T) { updatePayments(t, "release6", "-derived") }
+func TestRetriesSideBySide(t *testing.T) {
+	for _, from := range []release{"release6", "release7"} {
+		t.Run(string(from), func(t *testing.T) { updatePayments(t, from, "-derived") })
+	}
+}
 
 func updatePayments(t *testing.T, from release, flags ...string) {
 	now, before := serviceOf(t, root, "payments"), serviceOf(t, from.checkout(t), "payments")

@@ -26,7 +26,7 @@ const (
 
 	// A declared sweep pauses for pauseFactor times the duration of its work, at most maxPause, and at least
 	// pausePerDeletion for each deleted history.
-	pauseFactor      = 3
+	pauseFactor      = 9
 	maxPause         = 5 * time.Second
 	pausePerDeletion = 2 * time.Millisecond
 )

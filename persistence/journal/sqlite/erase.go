@@ -13,13 +13,17 @@ const (
 	// emptyEvery is the minimum interval between calls of emptyLog. Each call blocks all
 	// writers, and thousands of entities may be erased in a row.
 	emptyEvery = time.Second
+	// While histories are being replaced continuously, as in a sweep, the interval doubles up to emptyAtLeastEvery.
+	// That does not apply to erasures.
+	emptyAtLeastEvery = 16 * time.Second
 )
 
 // emptyLog writes the write-ahead log into the file and truncates it. SQLite overwrites deleted data in the
 // file (secure_delete), but the log keeps the old pages until it starts again from its beginning. That is
 // impossible while a transaction reads, so the writer retries later. The caller holds the gate.
 func (w *writer) emptyLog(ctx context.Context) {
-	if time.Since(w.emptied) < emptyEvery || w.connect(ctx) != nil {
+	since := time.Since(w.emptied)
+	if since < emptyEvery || since < w.emptyPause && !w.erased || w.connect(ctx) != nil {
 		return // the next write reports the problem of the connection
 	}
 	defer func() { w.emptied = time.Now() }()
@@ -35,7 +39,13 @@ func (w *writer) emptyLog(ctx context.Context) {
 		w.cfg.Logger.DebugContext(ctx, "log of the journal is not empty yet, retrying", slog.String("path", w.cfg.Path), slog.Any("error", err))
 		return
 	}
-	w.scrub = busy != 0
+	if w.scrub = busy != 0; w.scrub {
+		return
+	}
+	w.erased = false
+	if w.emptyPause = min(2*max(w.emptyPause, emptyEvery), emptyAtLeastEvery); since > 2*w.emptyPause {
+		w.emptyPause = 0
+	}
 }
 
 // emptyLogAtClose empties the log when the store closes, because other processes that have the file open do

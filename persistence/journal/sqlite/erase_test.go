@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
@@ -80,4 +81,40 @@ func TestNoFileHasWhatWasErased(t *testing.T) {
 	if left := filesWith(t, path, secret); len(left) > 0 {
 		t.Errorf("after Close: %q", left)
 	}
+}
+
+// A sweep replaces histories continuously. Emptying the log each second would delay more than 1% of the other writes.
+func TestLogIsEmptiedLessOftenDuringSweep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "journal.db")
+		s := openStore(t, Config{Path: path})
+		tok := claim(t, s)
+		// remains stores and deletes a text, and returns how long it stays in the files.
+		remains := func(id string, erase bool) time.Duration {
+			text := "text of " + id
+			mustAppend(t, s, newAppend(tok, id, 0, text))
+			a := newAppend(tok, id, 1, "gone")
+			a.Forget, a.EraseReplies, a.Snapshot = true, erase, &journal.Snapshot{Seq: 2, Payload: []byte("gone")}
+			mustAppend(t, s, a)
+			began := time.Now()
+			for synctest.Wait(); len(filesWith(t, path, text)) > 0 && time.Since(began) < time.Minute; synctest.Wait() {
+				<-time.After(emptyEvery)
+			}
+			return time.Since(began)
+		}
+		var got []time.Duration
+		for i := range 7 {
+			got = append(got, remains(fmt.Sprint("cart", i), false))
+		}
+		if got[0] > emptyEvery || got[6] != emptyAtLeastEvery {
+			t.Errorf("replaced histories stayed for %v, want %v at first and %v at last", got, emptyEvery, emptyAtLeastEvery)
+		}
+		if got := remains("person", true); got > emptyEvery {
+			t.Errorf("an erased history stayed for %v, want at most %v", got, emptyEvery)
+		}
+		<-time.After(time.Hour)
+		if got := remains("later", false); got > emptyEvery {
+			t.Errorf("a history stayed for %v after a quiet hour, want at most %v", got, emptyEvery)
+		}
+	})
 }

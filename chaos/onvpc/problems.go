@@ -5,6 +5,7 @@ package onvpc
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -25,6 +26,8 @@ func (t *Target) Problems(ctx context.Context) problems.List {
 			if t.Order(ctx, n, http.MethodGet, "/cluster/problems", nil, &list) != nil { // an operator sees which entities it is about
 				return
 			}
+			// Each new task correctly reports this about itself until it has joined.
+			list.Problems = slices.DeleteFunc(list.Problems, func(p problems.Problem) bool { return p.Kind == problems.NodeWaiting })
 			mu.Lock()
 			defer mu.Unlock()
 			all = all.Merge(list)

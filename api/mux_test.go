@@ -100,7 +100,7 @@ func TestAnAPIKeepsTheFormThatItPromised(t *testing.T) {
 	}
 }
 
-// TestPageOfAnotherSiteCannotSend: browsers say where a request comes from, and other clients
+// TestPageOfAnotherSiteCannotSend: browsers report the origin of a request, and other clients
 // do not.
 func TestPageOfAnotherSiteCannotSend(t *testing.T) {
 	m := routes(t)

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/api"
 )
 
-// TestTypedInputIsAcceptedOrExplained: everything that a client sends has an effect, or is named in
+// TestTypedInputIsAcceptedOrExplained: everything that a client sends has an effect, or is reported in
 // the answer.
 func TestTypedInputIsAcceptedOrExplained(t *testing.T) {
 	m := routes(t)
@@ -97,7 +97,7 @@ func TestABodyThatIsCompressedIsRefused(t *testing.T) {
 	}
 }
 
-// TestIDComesFromPath: text stays text, and nobody makes a second entity with an id that
+// TestIDComesFromPath: text stays text, and no request creates a second entity with an id that
 // looks the same.
 func TestIDComesFromPath(t *testing.T) {
 	m := newMux(t)

@@ -2,7 +2,7 @@ package workflow
 
 import "sync"
 
-// attemptState holds what a workflow's entity knows about attempts beyond its history. It is never stored.
+// attemptState holds the information about attempts that is not in the history. It is never stored.
 type attemptState struct {
 	mu sync.Mutex
 	// remote holds the attempts that run on earlier owners, by place.

@@ -18,7 +18,7 @@ type remoteAttempt struct {
 	token string
 	// seen is when the latest heartbeat arrived, or when the owner learned of the attempt.
 	seen time.Time
-	// stop is set if the attempt must be canceled, and gone if the owner has given up on it.
+	// stop is set if the attempt must be canceled, and gone if the owner has abandoned it.
 	stop, gone bool
 	checkpoint *history.Value
 	ending     *ending

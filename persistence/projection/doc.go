@@ -115,7 +115,7 @@ package projection
 //     TestEachEventHasItsEffectOnceWhoeverIsKilled
 //   - Guarantee 3: TestSQLiteViewKeepsContract: "an older claim and an older token are refused"
 //   - Guarantee 4: TestFailedEventStopsItsSliceOnly, TestFailedEventIsRetried
-//   - Guarantee 5: TestNewVersionIsBuiltBesideOldOneAndTakesOver, TestActiveVersionAfterRollback
+//   - Guarantee 5: TestNewVersionReplacesOldOneWhenBuilt, TestActiveVersionAfterRollback
 //   - Guarantee 6: TestViewAheadOfRestoredJournalMissesNothing, TestViewAfterJournalCopy,
 //     TestViewAfterRenumbering, TestUncertainPositionIsReported
 //   - Guarantee 7: TestHandlersThatWaitDoNotDelayOtherSlices, TestHangingHandlerInSharedTransaction,

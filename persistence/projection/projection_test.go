@@ -314,7 +314,7 @@ func TestAFullDiskIsNoFaultOfAnEvent(t *testing.T) {
 	l.wantTotals(db)
 }
 
-func TestNewVersionIsBuiltBesideOldOneAndTakesOver(t *testing.T) {
+func TestNewVersionReplacesOldOneWhenBuilt(t *testing.T) {
 	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	for n := range 100 {

@@ -11,7 +11,7 @@ import (
 const (
 	// emptyEvery is the least time between two attempts to empty the log of a view.
 	emptyEvery = 10 * time.Second
-	// logTimeout is how long an attempt waits for transactions that read. No process can write meanwhile.
+	// logTimeout is how long an attempt waits for transactions that read. No process can write in the meantime.
 	logTimeout = 20 * time.Millisecond
 )
 

@@ -60,7 +60,7 @@ type Transport interface {
 
 type key struct{}
 
-// With returns a ctx with which holdfast.Start makes a node with these dependencies.
+// With returns a ctx with which holdfast.Start creates a node with these dependencies.
 func With(ctx context.Context, e Dependencies) context.Context {
 	return context.WithValue(ctx, key{}, e)
 }

@@ -46,7 +46,7 @@ func New(entityType string, shards int, store journal.Journal, log *slog.Logger)
 	if b, ok := journal.As[journal.Bounded](store); ok {
 		limit = min(limit, b.MaxAppend())
 	}
-	// Each stream is named after its shard, because IDs are unique within a type, not within a shard.
+	// The stream's ID is the shard's number, because IDs are unique within a type, not within a shard.
 	logs := shardlog.NewLogs(store, shardlog.Config{Type: entityType, Suffix: record.RememberedSuffix, Shards: shards, StreamID: strconv.Itoa, Timeout: storeio.DefaultTimeout})
 	return &memory{typ: entityType + record.RememberedSuffix, shards: shards, store: store, logs: logs, limit: limit - appendOverhead, log: log}
 }

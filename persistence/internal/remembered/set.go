@@ -58,7 +58,7 @@ func (s *entitySet) Restore(b []byte) error {
 }
 
 // encodeSet encodes a change: the format, the type's number of shards and the number of starts as uvarints,
-// then the ids, first those of the starts, each with its length as uvarint.
+// then the IDs of the starts and of the stops, each with its length as uvarint.
 func encodeSet(shards int, starts, stops []string) []byte {
 	b := []byte{format}
 	b = binary.AppendUvarint(b, uint64(shards)) //nolint:gosec // at least 1

@@ -45,7 +45,7 @@ type firing struct {
 	*Scheduler
 	local            sharding.Local
 	firing, indexing chan struct{}
-	// underWay counts the reminders that have not ended, including the slow ones.
+	// underWay counts the reminders that have not finished, including the slow ones.
 	underWay atomic.Int64
 	wg       sync.WaitGroup
 	// hosted are the node's shards, as found at the time looked, when the node had served so many shards.
@@ -117,7 +117,7 @@ func (f *firing) round(ctx context.Context) time.Duration {
 		}
 	}
 	if len(f.firing) == cap(f.firing) {
-		next = now.Add(f.poll).UnixMilli() // or when half of them have ended
+		next = now.Add(f.poll).UnixMilli() // or when half of them have finished
 		f.full.Store(true)
 	}
 	f.planned.Store(next)

@@ -26,7 +26,7 @@ const (
 	maxFiring   = 64
 	maxIndexing = 8
 	// A reminder that takes longer than slowAfter probably waits for something slow. Then another reminder
-	// may start, as long as at most maxWaiting are under way.
+	// may start, as long as at most maxWaiting are in progress.
 	slowAfter  = 250 * time.Millisecond
 	maxWaiting = 10_000
 	// roundEvery is the least time between two rounds. With many commands per second, rounds would otherwise
@@ -53,7 +53,7 @@ type Config struct {
 	// Store holds the indexes, and Timeout limits each operation on them.
 	Store   journal.Streams
 	Timeout *storeio.Timeout
-	// Fire makes an entity run its due reminders. kept reports that their work continues in the background.
+	// Fire calls an entity to run its due reminders. kept reports that their work continues in the background.
 	Fire func(ctx context.Context, r sharding.Router, id string) (kept bool, err error)
 	// Now is the clock. Steady promises that it never jumps, so that it is checked less often.
 	Now    func() time.Time
@@ -69,7 +69,7 @@ type Scheduler struct {
 	// poll is the longest time between two rounds.
 	poll time.Duration
 	// wakeup wakes the goroutine that fires, which will check the clock at planned anyway. While full is set,
-	// that goroutine waits until some calls have ended.
+	// that goroutine waits until some calls have finished.
 	wakeup  wait.Signal
 	planned atomic.Int64
 	full    atomic.Bool

@@ -113,7 +113,7 @@ func (f *Fence) Final() (t journal.Token, ok bool) {
 	return f.token, f.held
 }
 
-// Invalidate makes the next call of Acquire get a new token. Call it after a write whose result is unknown.
+// Invalidate forces the next call of Acquire to get a new token. Call it after a write whose result is unknown.
 func (f *Fence) Invalidate() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

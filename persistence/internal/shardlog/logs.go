@@ -21,7 +21,7 @@ type Config struct {
 	Timeout time.Duration
 }
 
-// Logs creates the logs of one kind. Their fences are separate from those of the entities. It is safe for
+// Logs creates the logs of one kind. Their fences are separate from the entities' fences. It is safe for
 // concurrent use.
 type Logs struct {
 	cfg    Config

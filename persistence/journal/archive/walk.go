@@ -74,7 +74,7 @@ type ownedType struct {
 	journal.Ownership
 }
 
-// rows returns the claim rows of clusters and types, without those of renamed clusters.
+// rows returns the claim rows of clusters and types, except for renamed clusters.
 func rows(ctx context.Context, s Store) (clusters []Cluster, types []ownedType, err error) {
 	names, err := journal.ListRows(ctx, s)
 	if err != nil {

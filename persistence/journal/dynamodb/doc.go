@@ -168,7 +168,7 @@ package dynamodb
 // Tests for the statements in the package comment:
 //
 //   - Fencing: TestOverwriteInFlightIsFenced
-//   - Tails: TestOrderContinuesUnderAnotherKey
+//   - Tails: TestOrderingContinuesUnderAnotherKey
 //   - Views: TestJournalIgnoresViewData
 //   - Failures: TestKeysAndEndpointAreReadAgain
 //   - Command records: TestExpiryIgnoresClocksOfNodes, TestExpiredLargeRepliesAreRemoved

@@ -553,9 +553,9 @@ func TestTailContinuesWhereAnotherStopped(t *testing.T) {
 	wg.Wait()
 }
 
-// TestOrderContinuesUnderAnotherKey: one may hold 10 GB. Each store finds the end of an
+// TestOrderingContinuesUnderAnotherKey: one may hold 10 GB. Each store finds the end of an
 // order that it has not seen.
-func TestOrderContinuesUnderAnotherKey(t *testing.T) {
+func TestOrderingContinuesUnderAnotherKey(t *testing.T) {
 	f := newFake()
 	slice := journal.SliceOf("account", "a")
 	writer := f.open(t, nil)

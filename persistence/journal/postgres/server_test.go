@@ -24,7 +24,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 )
 
-// TestServerThatCrashesLosesNothingAcknowledged: writers go on through three
+// TestServerThatCrashesLosesNothingAcknowledged: writers continue through three
 // restarts, of which two are crashes.
 func TestServerThatCrashesLosesNothingAcknowledged(t *testing.T) {
 	schema := freshSchema(t)

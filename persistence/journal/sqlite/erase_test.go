@@ -89,7 +89,7 @@ func TestLogIsEmptiedLessOftenDuringSweep(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "journal.db")
 		s := openStore(t, Config{Path: path})
 		tok := claim(t, s)
-		// remains stores and deletes a text, and returns how long it stays in the files.
+		// remains stores and deletes a string, and returns how long it stays in the files.
 		remains := func(id string, erase bool) time.Duration {
 			text := "text of " + id
 			mustAppend(t, s, newAppend(tok, id, 0, text))

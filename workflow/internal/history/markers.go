@@ -10,7 +10,7 @@ const (
 	ChangePrefix = "changed "
 )
 
-// SideSuffix ends the place of a side record: one that is not a step, such as the result of a child or a deadline.
+// SideSuffix is the suffix of the place of a side record: one that is not a step, such as the result of a child or a deadline.
 // Its name starts with ChangePrefix, so that older releases skip it.
 const SideSuffix = "="
 

@@ -28,7 +28,7 @@ type Config struct {
 	Size func(key string) int
 	// CanWake reports whether the node of r can send wakeups to a step.
 	CanWake func(step history.Address, r sharding.Router) bool
-	// Wake makes a step ask for its slot again. It reports whether the step no longer waits.
+	// Wake tells a step to ask for its slot again. It reports whether the step no longer waits.
 	Wake func(ctx context.Context, step history.Address, r sharding.Router) (gone bool)
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// TestTokenIsSignedForItsServerAndUser compares with what boto3's generate_db_auth_token
+// TestTokenIsSignedForItsServerAndUser compares with the token that boto3's generate_db_auth_token
 // makes of the same keys at the same time.
 func TestTokenIsSignedForItsServerAndUser(t *testing.T) {
 	const want = "bank.cluster-x.eu-central-1.rds.amazonaws.com:5432/?Action=connect&DBUser=bank%20user&X-Amz-Algorithm=AWS4-HMAC-SHA256" +

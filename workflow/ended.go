@@ -31,7 +31,7 @@ const writeOverhead = 2 * maxText
 // endWatcher is implemented by a store that gets the whole history of each workflow that ends, as Export
 // would return it. Package workflowtest uses it to run the functions again.
 type endWatcher interface {
-	Ended(entityType, id string, history []byte)
+	Ended(entityType, id string, exported []byte)
 }
 
 // decideEnd returns the new history of a workflow that e ends.

@@ -40,9 +40,9 @@ func export(typ, id string, h history.History) (json.RawMessage, error) {
 // When a workflow finishes, it deletes the replies that it got from erasable entities (see
 // persistence.Erase). Those replies are then missing from the history.
 func (t *Type[I, O]) Export(ctx context.Context, r sharding.Router, id string) ([]byte, error) {
-	history, err := t.def.export.Ask(ctx, r, id, struct{}{})
+	data, err := t.def.export.Ask(ctx, r, id, struct{}{})
 	t.reportRead(ctx, id, err)
-	return history, err
+	return data, err
 }
 
 // Replay checks that the current code can resume a workflow whose history was returned by
@@ -52,22 +52,22 @@ func (t *Type[I, O]) Export(ctx context.Context, r sharding.Router, id string) (
 //
 // The history of a finished workflow lacks the replies of erasable entities. Replay checks
 // such a history only up to the first missing reply.
-func (t *Type[I, O]) Replay(history []byte) error { return t.replay(history, nil) }
+func (t *Type[I, O]) Replay(data []byte) error { return t.replay(data, nil) }
 
 // ReplayShuffled is like [Type.Replay], but checks that the workflow does not depend on the
 // timing of its branches (see [Go]). In this replay, the steps of concurrent branches
 // return in a random order derived from seed. ReplayShuffled returns an error if that order
 // changes the function's requests or its result. [First] still selects the same branch as
 // in the history. Package workflowtest calls ReplayShuffled for you.
-func (t *Type[I, O]) ReplayShuffled(history []byte, seed uint64) error {
-	return t.replay(history, rand.New(rand.NewPCG(seed, 0))) //nolint:gosec // must be reproducible
+func (t *Type[I, O]) ReplayShuffled(data []byte, seed uint64) error {
+	return t.replay(data, rand.New(rand.NewPCG(seed, 0))) //nolint:gosec // must be reproducible
 }
 
-func (t *Type[I, O]) replay(history []byte, shuffle *rand.Rand) error {
+func (t *Type[I, O]) replay(data []byte, shuffle *rand.Rand) error {
 	var e exported
 	// Without the indentation that commands and editors add.
 	var text bytes.Buffer
-	if err := json.Compact(&text, bytes.TrimPrefix(history, []byte("\ufeff"))); err != nil {
+	if err := json.Compact(&text, bytes.TrimPrefix(data, []byte("\ufeff"))); err != nil {
 		text.Reset()
 	}
 	if err := json.Unmarshal(text.Bytes(), &e); err != nil || e.History.Begun == nil {

@@ -124,7 +124,7 @@ func (t *sharedTransaction) part(set uint64) {
 
 func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 	for i := from; i < to; i++ {
-		defer t.engine.bell.Listen(journal.Slice{Type: t.cfg.Source.Name(), Index: i}, t.wakeup)()
+		defer t.bell.Listen(journal.Slice{Type: t.cfg.Source.Name(), Index: i}, t.wakeup)()
 	}
 	defer t.part(^uint64(0))
 	defer t.transactions.Wait()

@@ -29,7 +29,7 @@ const (
 	scanDelay = 30 * time.Second
 	// A scan lists scanPage streams and then pauses for scanPagePause. It also pauses for
 	// scanEntityPause after each entity that it reads. Erased entities cause neither pause,
-	// but one that is as long as the time spent on them. If the store bills its scans, the
+	// but one that is as long as their bulk reads took. If the store bills its scans, the
 	// consumed capacity determines the pauses instead.
 	scanPage        = 1000
 	scanPagePause   = time.Second
@@ -249,11 +249,11 @@ func (s *scanner) scanSequentially(ctx context.Context, page *bulk.Scanned, stre
 	remnants := s.readRemnants(ctx, streams)
 	spent, erased := time.Since(began), 0
 	for _, st := range streams {
-		r, began := remnants[st.ID], time.Now()
+		r := remnants[st.ID]
 		isErased := s.erased.quiet[r.hash]
 		count(isErased || s.scanEntity(ctx, st.ID, func(l *loaded) { isErased = s.erased.note(s.b, l, r) }))
 		if isErased {
-			spent, erased = spent+time.Since(began), erased+1
+			erased++
 		} else if !wait.Sleep(ctx, scanEntityPause) {
 			return
 		}

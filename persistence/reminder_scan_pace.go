@@ -59,7 +59,7 @@ func (p *scanPace) consume(units float64) time.Duration {
 
 func (p *scanPace) metered() bool { return p.capacity.Units > 0 }
 
-// passed computes the fixed pause after a page. spent is the time that its erased entities have taken.
+// passed computes the fixed pause after a page. spent is the duration of its bulk reads.
 func (p *scanPace) passed(listed, erased int, spent time.Duration) {
 	if p.pause = scanPagePause; erased > 0 {
 		p.pause = scanPagePause*time.Duration(listed-erased)/time.Duration(listed) + spent

@@ -142,11 +142,24 @@ func (o *operator) remedy(ctx context.Context, p problems.Problem) {
 		return
 	}
 	o.typed = append(o.typed, p)
-	if err := o.operate(ctx, p.Do); err != nil {
+	if err := o.operate(ctx, p.Do); err != nil && !o.died(ctx, p.About) {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.found = append(o.found, check.Violation{Rule: check.Named, About: string(fault.Kind), Text: "the command in the remedy has failed: " + err.Error()})
 	}
+}
+
+// died reports whether the service says that a node has died. The cluster may down a starved node before the command
+// that would drain it arrives.
+func (o *operator) died(ctx context.Context, node string) bool {
+	t, ok := o.target.(telling)
+	if !ok {
+		return false
+	}
+	list := t.Problems(ctx)
+	return slices.ContainsFunc(slices.Concat(list.Problems, list.Past), func(p problems.Problem) bool {
+		return p.Kind == problems.NodeGone && p.About == node
+	})
 }
 
 // undo lets nodes work again that were drained for a problem that is over.

@@ -1,10 +1,15 @@
 package scenario
 
 import (
+	"context"
+	"errors"
+	"log/slog"
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/chaos"
 	"github.com/holdfast-go/holdfast/chaos/check"
+	"github.com/holdfast-go/holdfast/chaos/nemesis"
 	"github.com/holdfast-go/holdfast/problems"
 )
 
@@ -26,6 +31,40 @@ func TestInconclusiveReports(t *testing.T) {
 	} {
 		if got := isInconclusive(tt.heard, cause); got != tt.want {
 			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+// rejectingTarget reports a fixed list of problems, and rejects every command.
+type rejectingTarget struct {
+	chaos.Target
+	list problems.List
+}
+
+func (t rejectingTarget) Problems(context.Context) problems.List { return t.list }
+
+func (rejectingTarget) Operate(context.Context, string) error { return errors.New("no such member") }
+
+func TestFailedRemedyIsViolationUnlessItsNodeHasDied(t *testing.T) {
+	starved := problems.New(problems.NodeStarved, "node-1", "too little CPU")
+	starved.Do = "holdfast drain node-1"
+	gone := func(node string) []problems.Problem {
+		return []problems.Problem{problems.New(problems.NodeGone, node, "died")}
+	}
+	for name, tt := range map[string]struct {
+		list problems.List
+		want int
+	}{
+		"alive":             {problems.List{Problems: []problems.Problem{starved}}, 1},
+		"another node died": {problems.List{Problems: gone("node-2")}, 1},
+		"died":              {problems.List{Problems: gone("node-1")}, 0},
+		"replaced":          {problems.List{Past: gone("node-1")}, 0},
+	} {
+		o := &operator{target: rejectingTarget{list: tt.list}, log: slog.New(slog.DiscardHandler)}
+		o.begins(nemesis.Done{Fault: nemesis.Fault{Kind: nemesis.Starve}, On: "node-1"})
+		o.remedy(t.Context(), starved)
+		if len(o.found) != tt.want {
+			t.Errorf("%s: got violations %v, want %d", name, o.found, tt.want)
 		}
 	}
 }

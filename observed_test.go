@@ -24,6 +24,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/patienttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/observe"
@@ -112,6 +113,7 @@ func TestEveryMetricIsAtARunningNode(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = store.Close() }) // after the node
 	cfg := alone()
+	cfg.Timing, cfg.Shutdown = patienttest.Timing(), patienttest.Shutdown()
 	idle := workflow.New("idle", func(context.Context, *workflow.Run, int) (int, error) { return 0, nil })
 	db, err := sqlite.OpenView(t.Context(), filepath.Join(t.TempDir(), "view.sqlite"))
 	if err != nil {

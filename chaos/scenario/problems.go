@@ -149,7 +149,7 @@ func (o *operator) remedy(ctx context.Context, p problems.Problem) {
 	}
 }
 
-// died reports whether the service says that a node has died. The cluster may down a starved node before the command
+// died reports whether the service lists the death of a node. The cluster may down a starved node before the command
 // that would drain it arrives.
 func (o *operator) died(ctx context.Context, node string) bool {
 	t, ok := o.target.(telling)

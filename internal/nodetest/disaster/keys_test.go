@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -112,11 +113,13 @@ func TestDifferentWorkflowsGetDifferentKeys(t *testing.T) {
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		p, live := newProvider(t), newPrimary()
 		var paid []string
-		payments := newPayments(p, func() string { return paid[len(paid)-1] })
+		var current atomic.Pointer[string]
+		payments := newPayments(p, func() string { return *current.Load() })
 		payments.KeepEnded = time.Hour
 		pay := func(node *holdfast.Node, effect, id, command string) {
 			t.Helper()
 			paid = append(paid, effect)
+			current.Store(&effect)
 			ctx := t.Context()
 			if command != "" {
 				ctx = sharding.CommandID(ctx, command)

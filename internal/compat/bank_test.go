@@ -243,7 +243,13 @@ func fillBank(t *testing.T, n *node) *bankRecord {
 		if id == "refused" {
 			from, amount = "carol_1", 99_999
 		}
-		if status, err := remit(id, from, "bob", amount); status != want || err != nil {
+		var status int
+		var err error
+		waittest.Until(t, "the remittance has finished", func() bool {
+			status, err = remit(id, from, "bob", amount)
+			return status != http.StatusAccepted // the response if the store is slow
+		})
+		if status != want || err != nil {
 			t.Fatalf("remittance %s: got %d, %v, want %d", id, status, err, want)
 		}
 		r.Remittances[id] = fmt.Sprint(n.get(t, "/remittance/"+id)["status"])

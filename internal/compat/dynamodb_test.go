@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -64,9 +65,13 @@ func copyItems(ctx context.Context, from, to string) error {
 // The table is filled by the release itself, because a recorded one would need the emulator
 // that it was recorded with.
 func TestBankResumesFromDynamoDBTable(t *testing.T) {
+	// The emulator has a single thread. On a slow machine, the polls of two banks overload it until requests time out.
+	var emulator sync.Mutex
 	forEachRelease(t, func(t *testing.T, r release) {
 		before := filepath.Join(t.TempDir(), "demo-bank")
 		build(t, r.checkout(t), "demo-bank", before)
+		emulator.Lock()
+		t.Cleanup(emulator.Unlock) // runs after the nodes have stopped
 		_, store := table(t)
 		was, err := json.Marshal(fillBank(t, serve(t, before, "--store="+store)))
 		if err != nil {

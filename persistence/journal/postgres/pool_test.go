@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -155,15 +154,11 @@ func (f loginFunc) BeforeConnect(ctx context.Context, c *pgx.ConnConfig) error {
 func TestViewKeepsItsConnectionWhenServerIsFull(t *testing.T) {
 	execSQL(t, "CREATE ROLE single LOGIN CONNECTION LIMIT 1")
 	t.Cleanup(func() { execSQL(t, "DROP ROLE single") })
-	var attempts, rejections atomic.Int32
+	var attempts atomic.Int32
 	resume := make(chan struct{})
 	view := openView(t, postgres.Config{
 		URL: strings.Replace(server.URL(), "user=holdfast", "user=single", 1), ConnectTimeout: waittest.Limit(t),
-		Login: loginFunc(func(ctx context.Context, c *pgx.ConnConfig) error {
-			c.OnPgError = func(*pgconn.PgConn, *pgconn.PgError) bool {
-				rejections.Add(1)
-				return false
-			}
+		Login: loginFunc(func(ctx context.Context, _ *pgx.ConnConfig) error {
 			if attempts.Add(1) == 2 {
 				select {
 				case <-resume:
@@ -190,8 +185,9 @@ func TestViewKeepsItsConnectionWhenServerIsFull(t *testing.T) {
 			}
 		})
 	}
-	waittest.Until(t, "one attempt is delayed and one was rejected", func() bool { return rejections.Load() > 0 })
-	<-time.After(100 * time.Millisecond) // lets the view react; otherwise the test is only weaker
+	waittest.Until(t, "the limit counts the connection and the delayed attempt, but not the rejected one", func() bool {
+		return view.Stats().MaxOpenConnections == 2
+	})
 	if err := held.Close(); err != nil {
 		t.Error(err)
 	}

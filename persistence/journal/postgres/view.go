@@ -113,11 +113,9 @@ type viewConnector struct {
 	patience time.Duration
 	// connecting counts the calls of Connect in progress, which db counts as open connections.
 	connecting atomic.Int64
-	narrowed   atomic.Bool
 
-	mu       sync.Mutex
-	attempts int           // connection attempts in progress
-	quiet    chan struct{} // closed when attempts falls to zero
+	mu       sync.Mutex // serializes changes of the database's limit
+	narrowed bool
 }
 
 // Connect implements driver.Connector.
@@ -125,63 +123,56 @@ func (c *viewConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	c.connecting.Add(1)
 	defer c.connecting.Add(-1)
 	for started := time.Now(); ; {
-		conn, quiet, err := c.attempt(ctx)
+		conn, err := c.Connector.Connect(ctx)
 		if err == nil || errors.Is(err, driver.ErrBadConn) {
 			return conn, err
 		}
+		failed := openFailed(err)
 		if code(err) != codeConnections || time.Since(started) > c.patience {
-			return nil, openFailed(err)
+			return nil, failed
 		}
-		if open := c.db.Stats().OpenConnections - int(c.connecting.Load()); open > 0 {
-			// database/sql closes a released connection while it is above its limit, and counts attempts as
-			// connections. Lowering the limit before they have finished could lose the last real connection.
-			select {
-			case <-quiet:
-			case <-time.After(c.patience):
-			case <-ctx.Done():
-				return nil, openFailed(err)
-			}
-			c.narrow(ctx, open)
-			return nil, errors.Join(openFailed(err), driver.ErrBadConn) // database/sql retries, and then waits
+		if retry := errors.Join(failed, driver.ErrBadConn); c.narrow(ctx) {
+			return nil, retry // database/sql retries, and then waits
 		}
 		if !wait.Sleep(ctx, connectionPause) {
-			return nil, openFailed(err)
+			return nil, failed
 		}
 	}
 }
 
-// attempt tries to connect once. The returned channel is closed when no attempt is in progress.
-func (c *viewConnector) attempt(ctx context.Context) (driver.Conn, <-chan struct{}, error) {
+// narrow temporarily lowers the database's limit to exclude the caller's attempt, so that statements queue for the
+// connections that are open. It reports false if there are none. Otherwise the caller must return immediately.
+//
+// database/sql counts attempts as connections, and closes a released connection while it is above its limit. On a full
+// server, another client would take that place. Each rejected attempt therefore excludes only itself.
+func (c *viewConnector) narrow(ctx context.Context) bool {
 	c.mu.Lock()
-	if c.attempts++; c.attempts == 1 {
-		c.quiet = make(chan struct{})
+	defer c.mu.Unlock()
+	stats := c.db.Stats()
+	if c.narrowed && stats.OpenConnections > stats.MaxOpenConnections {
+		wait.Sleep(ctx, connectionPause) // the previous caller is still counted
+		stats = c.db.Stats()
 	}
-	quiet := c.quiet
-	c.mu.Unlock()
-	defer func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if c.attempts--; c.attempts == 0 {
-			close(quiet)
-		}
-	}()
-	conn, err := c.Connector.Connect(ctx)
-	return conn, quiet, err
+	if stats.OpenConnections <= int(c.connecting.Load()) {
+		return false
+	}
+	if !c.narrowed {
+		c.narrowed = true
+		time.AfterFunc(c.patience, func() { c.widen(context.WithoutCancel(ctx), stats.MaxOpenConnections) })
+	}
+	c.db.SetMaxOpenConns(stats.OpenConnections - 1)
+	return true
 }
 
-// narrow temporarily limits the database to n connections, so that statements queue for those that are open.
-func (c *viewConnector) narrow(ctx context.Context, n int) {
-	limit := c.db.Stats().MaxOpenConnections
-	if c.narrowed.CompareAndSwap(false, true) {
-		time.AfterFunc(c.patience, func() {
-			c.db.SetMaxOpenConns(limit)
-			c.db.SetMaxIdleConns(cmp.Or(limit, viewConns))
-			c.narrowed.Store(false)
-			// A higher limit does not wake waiting statements, but a connection that is released does.
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.patience)
-			defer cancel()
-			_ = c.db.PingContext(ctx) // statements report their own errors
-		})
-	}
-	c.db.SetMaxOpenConns(n)
+// widen restores the database's limit.
+func (c *viewConnector) widen(ctx context.Context, limit int) {
+	c.mu.Lock()
+	c.db.SetMaxOpenConns(limit)
+	c.db.SetMaxIdleConns(cmp.Or(limit, viewConns))
+	c.narrowed = false
+	c.mu.Unlock()
+	// A higher limit does not wake waiting statements, but a connection that is released does.
+	ctx, cancel := context.WithTimeout(ctx, c.patience)
+	defer cancel()
+	_ = c.db.PingContext(ctx) // statements report their own errors
 }

@@ -48,8 +48,8 @@ step_compat() {
 }
 
 # Runs each fuzz target for FUZZTIME, at most 60 s, with one worker. Two targets per processor run concurrently.
-# FUZZMINUTES limits the whole step, so each target gets less time if there are many. The seed corpora also run with the
-# ordinary tests.
+# FUZZMINUTES limits the time after compilation, so each target gets less time if there are many. The seed corpora also
+# run with the ordinary tests.
 step_fuzz() {
 	local fuzztime=${FUZZTIME:-} targets=() failed=() file name i running=0 dir=$PWD/.bin/fuzz at_once=$((2 * $(nproc)))
 	while IFS=: read -r file name; do
@@ -58,13 +58,17 @@ step_fuzz() {
 	done < <(git grep -oE '^func Fuzz[A-Za-z0-9_]*\(' -- '*_test.go')
 	[ ${#targets[@]} -gt 0 ] || die "no fuzz target found: the decoders must have some"
 	if [ -z "$fuzztime" ]; then
-		# Building and starting takes about 10 s per target.
+		# Starting and stopping takes up to 10 s per target.
 		fuzztime=$((${FUZZMINUTES:-15} * 60 * at_once / ${#targets[@]} - 10))
 		fuzztime=$((fuzztime > 60 ? 60 : fuzztime < 5 ? 5 : fuzztime))s
 	fi
 	echo "${#targets[@]} fuzz targets, $fuzztime each"
 	rm -rf "$dir"
 	mkdir -p "$dir"
+	# Compile first. Concurrent go commands would compile the same packages, and running targets would starve them.
+	for name in "${targets[@]% *}"; do
+		[ -e "$dir/programs/$name/fuzz.test" ] || go test -c -fuzz . -o "$dir/programs/$name/fuzz.test" "./$name"
+	done
 	for i in "${!targets[@]}"; do
 		[ "$running" -lt "$at_once" ] || { wait -n || true; running=$((running - 1)); }
 		# shellcheck disable=SC2086 # two words
@@ -72,6 +76,7 @@ step_fuzz() {
 		running=$((running + 1))
 	done
 	wait
+	rm -r "$dir/programs"
 	for i in "${!targets[@]}"; do
 		echo "-- ${targets[i]}"
 		if [ -e "$dir/$i.ok" ]; then
@@ -87,10 +92,13 @@ step_fuzz() {
 # fuzz_target LOG PACKAGE NAME writes LOG.log, and creates LOG.ok if nothing was found. go test can report a failure if
 # a worker is busy when the time expires. Such a failure has no failing input, and is ignored.
 fuzz_target() {
-	local try
+	local try corpus
+	cd "$2"
+	corpus=$(go env GOCACHE)/fuzz/$(go list)
 	for try in 1 2 3; do
 		echo "try $try"
-		if GOMAXPROCS=1 go test -run '^$' -fuzz "^$3\$" -fuzztime "$fuzztime" -parallel 1 -timeout 5m "./$2"; then
+		if GOMAXPROCS=1 "$dir/programs/$2/fuzz.test" -test.run '^$' -test.fuzz "^$3\$" -test.fuzztime "$fuzztime" \
+			-test.fuzzcachedir "$corpus" -test.parallel 1 -test.timeout 5m; then
 			touch "$1.ok"
 			return
 		fi

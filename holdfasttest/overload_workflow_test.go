@@ -16,9 +16,6 @@ import (
 
 // Accepted workflows take priority over new ones, so a flood of starts neither slows them down nor
 // leaves a backlog.
-//
-// TODO: With HOLDFAST_TEST_SEED=1, about one run in six fails. The gate of one node then keeps mistaking the store's
-// queue for a slowdown (see observe in internal/call/admission), and never limits its operations.
 func TestOverloadByWorkflowStarts(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
@@ -39,7 +36,7 @@ func TestOverloadByWorkflowStarts(t *testing.T) {
 		defer finished.Add(1)
 		return add.Ask(ctx, w, fmt.Sprint((n+accounts/2)%accounts), 1)
 	})
-	holdfasttest.Run(t, holdfasttest.Config{Seed: 3, Runs: 1, Nodes: 2, Entities: []sharding.Entity{counters, transfers}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{counters, transfers}}, func(c *holdfasttest.Cluster) {
 		time.Sleep(20 * time.Second) // entities that move must be loaded again
 		for i := range accounts {
 			if _, err := add.Ask(c.Context(), c, fmt.Sprint(i), 1); err != nil {

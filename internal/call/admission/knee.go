@@ -9,6 +9,10 @@ const headroom, maxHeadroom = 8, 1024
 // reorderWindow is the time within which operations may reach the store in any order.
 const reorderWindow = 5 * time.Millisecond
 
+// queueLatency is the latency from which a knee may include a significant wait in the store. Below it, fast
+// operations do not refute a slowdown, because a slow store with variable latency has a few of those too.
+const queueLatency = 50 * time.Millisecond
+
 // concurrency measures how many operations of a gate may have been ahead of another in the store.
 type concurrency struct {
 	// completed counts operations.
@@ -43,6 +47,8 @@ type knee struct {
 	// Operations have taken about latency with up to active of them in progress.
 	latency time.Duration
 	active  int
+	// confirmed is the start of the latest operation that has taken about latency.
+	confirmed time.Time
 	// ceiling limits the headroom if a call has been lost in the store's current queue. It is zero otherwise.
 	ceiling int
 	// slowdowns is the value of Gate.slowdowns that the knee reflects.
@@ -61,20 +67,30 @@ const (
 )
 
 // add records a completed operation and its concurrency.
-func (k *knee) add(active int, took time.Duration) evidence {
+func (k *knee) add(active int, began time.Time, took time.Duration) evidence {
 	switch {
 	case k.active == 0, took < k.latency*2/3:
-		k.latency, k.active = took, active
+		k.latency, k.active, k.confirmed = took, active, began
 	case took <= k.latency*3/2:
 		k.active = max(k.active, active)
+		if began.After(k.confirmed) {
+			k.confirmed = began
+		}
 	case active > k.active:
 		return hadQueue
-	case took > k.latency*5/2: // a smaller factor would also match a slowly growing queue
-		k.latency, k.active, k.ceiling = took, active, 0
+	case took > k.latency*5/2 && !k.refutes(began): // a smaller factor would also match a slowly growing queue
+		k.latency, k.active, k.confirmed, k.ceiling = took, active, began, 0
 		return slowedDown
 	}
 	k.ceiling = 0
 	return hadRoom
+}
+
+// refutes reports whether the store has kept its latency since a slow operation started. That operation was then
+// more expensive than others, like a write that updates the reminder index first and so passes the store's queue
+// multiple times. Treating it as a slowdown would let the knee grow with the queue.
+func (k *knee) refutes(began time.Time) bool {
+	return k.latency >= queueLatency && !began.After(k.confirmed)
 }
 
 // floor returns the number of operations that are not known to be too many for the store.
@@ -95,7 +111,7 @@ func (g *Gate) observe(f *Flow, t Ticket, took time.Duration) evidence {
 	if k.active == 0 && g.saturated && len(g.backlogged) > 0 { // it would start from a latency that includes the queue
 		return hadQueue
 	}
-	e := k.add(active, took)
+	e := k.add(active, t.began, took)
 	if e == slowedDown {
 		g.slowdowns++
 		k.slowdowns++

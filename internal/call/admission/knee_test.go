@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -86,6 +87,76 @@ func TestImpatientCallersDoNotLimitOthers(t *testing.T) {
 		clients.Wait()
 		if failed.Load() > 0 {
 			t.Errorf("got %d failures of callers with a long timeout, want none", failed.Load())
+		}
+	})
+}
+
+// An operation that sends three requests takes three times as long, although the store has not become slower.
+func TestFloodOfUnequalOperations(t *testing.T) {
+	const each, seconds = 10 * time.Millisecond, 20
+	const capacity = int(seconds * time.Second / each) // in requests
+	for seed := range uint64(8) {
+		synctest.Test(t, func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 1))
+			s := &store{slots: make(chan struct{}, 1), latency: each}
+			for _, g := range []*Gate{{}, {}} {
+				s.flows = append(s.flows, g.NewFlow(), g.NewFlow())
+			}
+			const operations = 4 * capacity // ten times the capacity
+			for i := range operations {
+				flow, requests := s.flows[random.IntN(len(s.flows))], 3
+				if random.IntN(4) == 0 {
+					requests = 1
+				}
+				s.clients.Go(func() {
+					served := attempt(flow, 3*time.Second, func() {
+						for range requests {
+							s.work()
+						}
+					})
+					if served && i >= operations/2 {
+						s.served.Add(int64(requests))
+					}
+				})
+				<-time.After(time.Duration(random.ExpFloat64() * float64(each/4)))
+			}
+			s.clients.Wait()
+			if got := int(s.served.Load()); got < capacity/2*7/10 {
+				t.Errorf("seed %d: got %d requests in time in the second half, want at least 70%% of %d", seed, got, capacity/2)
+			}
+		})
+	}
+}
+
+// A few fast operations do not hide that a store with spare capacity has become slow.
+func TestSlowdownWithFastOutliers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const perSecond = 300
+		var longest atomic.Int64
+		var clients sync.WaitGroup
+		f := new(Gate).NewFlow()
+		for i := range 15 * perSecond {
+			latency := 2 * time.Second
+			if i < 2*perSecond || i%600 == 5 {
+				latency = 5 * time.Millisecond
+			}
+			clients.Go(func() {
+				arrived := time.Now()
+				served := attempt(f, 10*time.Second, func() {
+					if i >= 5*perSecond {
+						longest.Store(max(longest.Load(), int64(time.Since(arrived))))
+					}
+					<-time.After(latency)
+				})
+				if !served {
+					t.Errorf("operation %d has failed", i)
+				}
+			})
+			<-time.After(time.Second / perSecond)
+		}
+		clients.Wait()
+		if got := time.Duration(longest.Load()); got > 0 {
+			t.Errorf("got a wait of %v at the gate, want none", got)
 		}
 	})
 }

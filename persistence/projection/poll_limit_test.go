@@ -33,14 +33,14 @@ func (s *strained) Tail(ctx context.Context, slice journal.Slice, after journal.
 // follow starts a view of the first 16 slices, whose handler returns err.
 func (p *polled) follow(t *testing.T, store journal.Journal, err error) {
 	t.Helper()
-	p.bell, p.handled = persistence.NewBell(), make(chan struct{}, 100)
+	p.bell, p.handled, p.logged = persistence.NewBell(), make(chan struct{}, 100), &records{}
 	start(t, bind(t, projection.Config[Deposited, projection.NoTx]{
 		Name: "mail", Source: p.typ, View: projection.Idempotent(nil), Parallel: 16,
 		Handle: func(context.Context, projection.NoTx, projection.Envelope[Deposited]) error {
 			p.handled <- struct{}{}
 			return err
 		},
-	}, store, persistence.BindOptions{Bell: p.bell}), process(0, 4, 1))
+	}, store, persistence.BindOptions{Bell: p.bell, Logger: p.logged.logger()}), process(0, 4, 1))
 }
 
 // Polls slow down only while the store is overloaded, and notified events do not wait for them.
@@ -50,24 +50,25 @@ func TestPollsOnOverloadedStore(t *testing.T) {
 		before   func(context.Context)
 		min, max int64 // polls per second
 		within   time.Duration
+		warnings int
 	}{
-		"healthy":   {func(context.Context) {}, 16, 20, 100 * time.Millisecond},
-		"distant":   {func(context.Context) { <-time.After(300 * time.Millisecond) }, 12, 20, time.Second},
-		"throttled": {polling.Throttled, 0, 1, 200 * time.Millisecond},
+		"healthy":   {func(context.Context) {}, 16, 20, 100 * time.Millisecond, 0},
+		"distant":   {func(context.Context) { <-time.After(300 * time.Millisecond) }, 12, 20, time.Second, 0},
+		"throttled": {polling.Throttled, 0, 1, 200 * time.Millisecond, 1},
 		"latency has risen": {func(context.Context) {
 			if risen.Add(1) > 100 {
 				<-time.After(300 * time.Millisecond)
 			}
-		}, 12, 20, time.Second},
+		}, 12, 20, time.Second, 1},
 		"outliers": {func(context.Context) {
 			if outliers.Add(1)%6 == 0 {
 				<-time.After(300 * time.Millisecond)
 			}
-		}, 12, 20, time.Second},
+		}, 12, 20, time.Second, 0},
 		"slow": {func(context.Context) {
 			<-time.After(time.Duration(inFlight.Add(1)) * 200 * time.Millisecond)
 			inFlight.Add(-1)
-		}, 1, 5, 2 * time.Second},
+		}, 1, 5, 2 * time.Second, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -78,6 +79,9 @@ func TestPollsOnOverloadedStore(t *testing.T) {
 				<-time.After(40 * time.Second)
 				if got := p.store.readsIn(20*time.Second) / 20; got < c.min || got > c.max {
 					t.Errorf("got %d polls per second, want %d to %d", got, c.min, c.max)
+				}
+				if got := p.logged.count("poll less often"); got != c.warnings {
+					t.Errorf("got %d warnings, want %d", got, c.warnings)
 				}
 				p.write(0, true)
 				p.wantWithin("a notified event", c.within)

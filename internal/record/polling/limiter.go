@@ -2,6 +2,7 @@ package polling
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +24,9 @@ const (
 	minGap   = 5 * time.Millisecond
 	firstGap = 50 * time.Millisecond
 	maxGap   = time.Second
+	// A limiter logs a warning if it still raises the gap after warnAfter, and repeats it after warnEvery.
+	warnAfter = 5 * time.Second
+	warnEvery = time.Minute
 )
 
 // A Limiter spaces the polls of a node while the store is overloaded, which leaves the store's capacity to calls and
@@ -31,6 +35,7 @@ const (
 //
 // A nil Limiter is never active.
 type Limiter struct {
+	log *slog.Logger
 	// turn is held by the first waiter, and guards last. There is at most one waiter per slice of a projection.
 	turn chan struct{}
 	last time.Time
@@ -38,6 +43,8 @@ type Limiter struct {
 	mu     sync.Mutex
 	gap    time.Duration
 	raised time.Time
+	// activated is when the gap was last raised from zero, and warned is the time of the last warning.
+	activated, warned time.Time
 	// streak counts the slow or throttled polls since the last normal one.
 	streak int
 	// fastest estimates the store's latency from the fastest poll. calibrated is set once the gap has been long enough
@@ -49,11 +56,11 @@ type Limiter struct {
 }
 
 // Limiter returns the node's limiter, or nil if store can poll all slices with one request.
-func (ps *Pollers) Limiter(store journal.Journal) *Limiter {
+func (ps *Pollers) Limiter(store journal.Journal, log *slog.Logger) *Limiter {
 	if _, ok := innermost(store).(journal.SlicesTailer); ok {
 		return nil
 	}
-	ps.limiter.CompareAndSwap(nil, &Limiter{turn: make(chan struct{}, 1), fastest: timeout})
+	ps.limiter.CompareAndSwap(nil, &Limiter{log: log, turn: make(chan struct{}, 1), fastest: timeout})
 	return ps.limiter.Load()
 }
 
@@ -105,11 +112,16 @@ func (l *Limiter) Measure(ctx context.Context) (_ context.Context, done func(err
 		return ctx, func(error) {}
 	}
 	began, throttled := time.Now(), new(atomic.Bool)
-	return context.WithValue(ctx, throttledKey{}, throttled), func(err error) { l.adjust(began, throttled.Load(), err) }
+	return context.WithValue(ctx, throttledKey{}, throttled), func(err error) {
+		if l.adjust(began, throttled.Load(), err) {
+			l.log.WarnContext(ctx, "projections poll less often because the store is slow or throttled: events without a notification are delayed, even beyond PollTo",
+				slog.Bool("throttled", throttled.Load()), slog.Duration("took", time.Since(began)), slog.Duration("poll_interval", l.currentGap()))
+		}
+	}
 }
 
-// adjust changes the gap after a poll.
-func (l *Limiter) adjust(began time.Time, throttled bool, err error) {
+// adjust changes the gap after a poll, and reports whether a warning is due.
+func (l *Limiter) adjust(began time.Time, throttled bool, err error) (warn bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	took := time.Since(began)
@@ -136,6 +148,15 @@ func (l *Limiter) adjust(began time.Time, throttled bool, err error) {
 	case !throttled && l.streak < slowStreak:
 	case began.After(l.raised): // an earlier poll does not show the effect of the current gap
 		l.calibrated = l.calibrated || l.gap >= min(took, maxGap)
-		l.gap, l.raised = min(max(2*l.gap, firstGap), maxGap), time.Now()
+		l.raised = time.Now()
+		if l.gap == 0 {
+			l.activated = l.raised
+		}
+		l.gap = min(max(2*l.gap, firstGap), maxGap)
+		if l.raised.Sub(l.activated) >= warnAfter && l.raised.Sub(l.warned) >= warnEvery {
+			l.warned = l.raised
+			return true
+		}
 	}
+	return false
 }

@@ -14,8 +14,8 @@ import (
 
 // priorState returns a copy of a durable state before a command with a conditional ID, which may modify the state
 // in place. It returns nil for other types and IDs.
-func (e *entity) priorState(ctx context.Context, commandID string) any {
-	if !e.b.replaces || !once.Conditional(commandID) || once.RecordsEqual(ctx) {
+func (e *entity) priorState(commandID string) any {
+	if !e.b.replaces || !once.Conditional(commandID) {
 		return nil
 	}
 	_, copies, err := e.b.events.encode(e.b.codec, e.b.list([]any{e.state}), nil)

@@ -161,7 +161,7 @@ func (e *entity) join(ctx context.Context, t transaction) (n localOutcome) {
 	if invariant.Enabled() {
 		p.encodedBefore = e.encodeForCheck()
 	}
-	prior := e.priorState(ctx, t.CommandID)
+	prior := e.priorState(t.CommandID)
 	if err = e.runSteps(ctx, &t, &p); err == nil && !t.ReadOnly {
 		if p.keeps(prior) {
 			t.Unchanged++

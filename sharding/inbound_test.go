@@ -3,6 +3,7 @@ package sharding_test
 import (
 	"bytes"
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -164,28 +165,27 @@ func otherShard(shard int) string {
 	return ""
 }
 
-// The retries of release 6 do not know that an update with an equal state runs again, so the receiver must learn
-// that a command comes from that release.
-func TestConditionalCommandOfRelease6(t *testing.T) {
+// A node of release 8 records an update with an equal state as a change, unless the call has the field
+// repeats_unchanged.
+func TestConditionalCommandSetsRepeatsUnchanged(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ := sharding.NewType[int]("box")
 		typ.Shards = 1
-		records := sharding.HandleContext(typ, "reset", func(ctx context.Context, _ string, _ *int, _ int) (bool, error) {
-			return once.RecordsEqual(ctx), nil
-		})
+		reset := sharding.HandleContext(typ, "reset", func(context.Context, string, *int, int) (bool, error) { return true, nil })
 		w := newWorld(t, 2, nil, typ)
-		for _, old := range []bool{false, true} {
-			w.hooks.Store(&hooks{posted: func(_ *shardtest.Node, _ wire.RequestKind, p *remote.Post) bool {
-				if old {
-					p.Payload = bytes.Replace(p.Payload, []byte{0x80, 1, 1}, nil, 1) // the field repeats_unchanged
-				}
-				return false
-			}})
-			ctx := sharding.CommandID(t.Context(), once.ConditionalPrefix+"1")
-			local, forwarded := shardtest.MustAsk(ctx, t, records, w.Nodes[0], "a", 0), shardtest.MustAsk(ctx, t, records, w.Nodes[1], "a", 0)
-			if local || forwarded != old {
-				t.Errorf("got %v for a local and %v for a forwarded call, want false and %v", local, forwarded, old)
+		var sent atomic.Bool
+		w.hooks.Store(&hooks{posted: func(_ *shardtest.Node, _ wire.RequestKind, p *remote.Post) bool {
+			if bytes.Contains(p.Payload, []byte{0x80, 1, 1}) {
+				sent.Store(true)
 			}
+			return false
+		}})
+		ctx := sharding.CommandID(t.Context(), once.ConditionalPrefix+"1")
+		for _, n := range w.Nodes {
+			shardtest.MustAsk(ctx, t, reset, n, "a", 0)
+		}
+		if !sent.Load() {
+			t.Error("the forwarded call lacks the field repeats_unchanged")
 		}
 	})
 }

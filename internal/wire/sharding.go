@@ -39,8 +39,6 @@ type ShardRequest struct {
 	TellMillis uint32
 	// Tenant is the scope of the caller; see package tenant.
 	Tenant []byte
-	// RepeatsUnchanged accompanies an optional ID, unless the sender runs release 6.
-	RepeatsUnchanged bool
 }
 
 // ReplyStatus is the outcome of a request.
@@ -84,7 +82,7 @@ const (
 	requestTellMillis  = 13<<3 | field.Uint
 	requestTenant      = 14<<3 | field.Bytes
 	requestOptionalID  = 15<<3 | field.Bytes
-	// requestRepeats is a field number, because its tag does not fit into a byte.
+	// requestRepeats is a field number, because its tag does not fit into a byte. Only nodes of release 8 read it.
 	requestRepeats = 16
 
 	replyStatus     = 1<<3 | field.Uint
@@ -243,7 +241,6 @@ func (r *ShardRequest) decode(b []byte) error {
 		if err != nil {
 			return err
 		}
-		whole := b[:n]
 		b = b[n:]
 		switch tag {
 		case requestKind:
@@ -284,10 +281,6 @@ func (r *ShardRequest) decode(b []byte) error {
 			}
 		case requestTenant:
 			r.Tenant = p
-		case 0: // a longer tag
-			if number, kind, _ := protowire.ConsumeTag(whole); number == requestRepeats && kind == protowire.VarintType {
-				r.RepeatsUnchanged = v != 0
-			}
 		case requestTellMillis:
 			r.TellMillis = uint32(v)
 		}

@@ -42,17 +42,6 @@ func Optional(id string) bool { return Conditional(id) && !strings.HasSuffix(id,
 // UnchangedID returns the ID under which a receiver records a conditional command that has stored an equal state.
 func UnchangedID(id string) string { return id[:len(id)-1] + "=" }
 
-type recordsEqualKey struct{}
-
-// RecordingEqual marks the context of a conditional command from a node of release 6. Its retries never use
-// [UnchangedID], so the receiver must record an equal state as a change.
-func RecordingEqual(ctx context.Context) context.Context {
-	return context.WithValue(ctx, recordsEqualKey{}, true)
-}
-
-// RecordsEqual reports whether ctx comes from [RecordingEqual].
-func RecordsEqual(ctx context.Context) bool { return ctx.Value(recordsEqualKey{}) != nil }
-
 func shortHash(b []byte) string {
 	sum := sha256.Sum256(b)
 	return hex.EncodeToString(sum[:10])

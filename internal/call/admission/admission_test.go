@@ -68,7 +68,7 @@ func TestKnee(t *testing.T) {
 			samples = append(samples, c.begin(now, active))
 		}
 		for i := range samples {
-			k.add(c.end(samples[len(samples)-1-i]), now, took(i+1))
+			k.add(c.end(samples[len(samples)-1-i]), now, took(i+1), false)
 		}
 	}
 	burst(func(position int) time.Duration { return time.Duration(position) * 10 * time.Millisecond })

@@ -61,7 +61,9 @@ type Gate struct {
 	// saturated is set if an operation has waited in the store since the gate last had no backlog.
 	saturated bool
 	// slowdowns counts how often the store has become slower regardless of the load.
-	slowdowns   int
+	slowdowns int
+	// lastBackOff is the value of slowdowns after the latest timeout.
+	lastBackOff int
 	concurrency concurrency
 	lastSuccess time.Time
 	lastReject  time.Time
@@ -233,5 +235,6 @@ func (g *Gate) backOff(f *Flow) {
 	g.limit = max(min(g.limit, g.active)-1, min(g.limit, headroom))
 	g.saturated, f.queued = true, true
 	g.slowdowns++ // discards the knees
+	g.lastBackOff = g.slowdowns
 	f.knee = knee{slowdowns: g.slowdowns}
 }

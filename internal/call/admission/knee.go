@@ -66,8 +66,9 @@ const (
 	slowedDown
 )
 
-// add records a completed operation and its concurrency.
-func (k *knee) add(active int, began time.Time, took time.Duration) evidence {
+// add records a completed operation and its concurrency. flood is set if the number of operations in progress has
+// doubled since it started.
+func (k *knee) add(active int, began time.Time, took time.Duration, flood bool) evidence {
 	switch {
 	case k.active == 0, took < k.latency*2/3:
 		k.latency, k.active, k.confirmed = took, active, began
@@ -78,7 +79,7 @@ func (k *knee) add(active int, began time.Time, took time.Duration) evidence {
 		}
 	case active > k.active:
 		return hadQueue
-	case took > k.latency*5/2 && !k.refutes(began): // a smaller factor would also match a slowly growing queue
+	case took > k.latency*5/2 && (!flood || !k.refutes(began)): // a smaller factor would also match a slowly growing queue
 		k.latency, k.active, k.confirmed, k.ceiling = took, active, began, 0
 		return slowedDown
 	}
@@ -88,7 +89,8 @@ func (k *knee) add(active int, began time.Time, took time.Duration) evidence {
 
 // refutes reports whether the store has kept its latency since a slow operation started. That operation was then
 // more expensive than others, like a write that updates the reminder index first and so passes the store's queue
-// multiple times. Treating it as a slowdown would let the knee grow with the queue.
+// multiple times. In a flood, treating it as a slowdown would let the knee grow with the queue. At a steady load it
+// must count, because the knee has to follow a store whose latency varies.
 func (k *knee) refutes(began time.Time) bool {
 	return k.latency >= queueLatency && !began.After(k.confirmed)
 }
@@ -105,16 +107,19 @@ func (k *knee) floor() int {
 // observe updates the knee of f with a completed operation.
 func (g *Gate) observe(f *Flow, t Ticket, took time.Duration) evidence {
 	k, active := &f.knee, g.concurrency.end(t.sample)
-	if k.slowdowns != g.slowdowns { // another flow has found the store slower
+	// A new knee would start from a latency that includes the queue. A flow therefore keeps its old one during a
+	// backlog, even if another flow has found the store slower. Only a timeout discards it immediately.
+	backlog := g.saturated && len(g.backlogged) > 0
+	if k.slowdowns < g.lastBackOff || k.slowdowns < g.slowdowns && !backlog {
 		*k = knee{slowdowns: g.slowdowns}
 	}
-	if k.active == 0 && g.saturated && len(g.backlogged) > 0 { // it would start from a latency that includes the queue
+	if k.active == 0 && backlog {
 		return hadQueue
 	}
-	e := k.add(active, t.began, took)
+	e := k.add(active, t.began, took, g.active >= 2*t.active)
 	if e == slowedDown {
 		g.slowdowns++
-		k.slowdowns++
+		k.slowdowns = g.slowdowns
 	}
 	return e
 }

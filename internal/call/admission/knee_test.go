@@ -160,3 +160,38 @@ func TestSlowdownWithFastOutliers(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowOperationAfterLaterFastOne(t *testing.T) {
+	for flood, want := range map[bool]evidence{true: hadRoom, false: slowedDown} {
+		var k knee
+		began := time.Unix(1000, 0)
+		k.add(100, began.Add(time.Millisecond), 200*time.Millisecond, flood)
+		if got := k.add(50, began, 600*time.Millisecond, flood); got != want {
+			t.Errorf("flood=%t: got evidence %d, want %d", flood, got, want)
+		}
+	}
+}
+
+// A flow without a knee has no headroom and cannot find a new knee during a backlog, so its calls would be lost.
+func TestKneeDuringBacklog(t *testing.T) {
+	g := &Gate{}
+	f, other := g.NewFlow(), g.NewFlow()
+	complete := func(f *Flow, took time.Duration) evidence {
+		return g.observe(f, Ticket{active: 100, sample: sample{99, g.concurrency.completed}}, took)
+	}
+	complete(f, time.Second)
+	complete(other, 300*time.Millisecond)
+	g.saturated, g.backlogged = true, []*Flow{f}
+	if got := complete(other, time.Second); got != slowedDown {
+		t.Fatalf("got evidence %d, want a slowdown", got)
+	}
+	complete(f, time.Second)
+	if f.knee.active != 100 {
+		t.Errorf("after a slowdown of another flow: got a knee of %d, want 100", f.knee.active)
+	}
+	g.backOff(other)
+	complete(f, time.Second)
+	if f.knee.active != 0 {
+		t.Errorf("after a timeout: got a knee of %d, want none", f.knee.active)
+	}
+}

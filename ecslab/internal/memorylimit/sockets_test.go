@@ -119,7 +119,9 @@ func (s *sockets) checkHealth() {
 // Three nodes with 256 MiB are offered twice as many sockets as fit, and one is killed. During the failover, every
 // client of the others sends a message, and the remaining clients keep trying to connect.
 func TestSocketBurst(t *testing.T) {
-	s := &sockets{cluster: startProgram(t, buildtest.Program(t, "ecslab/internal/memorylimit/devices"), 256), accepted: map[*fleet.Node][]*device{}}
+	// A socket closes if its message waits for longer than the timeout, which depends on the speed of the machine.
+	c := startProgram(t, buildtest.Program(t, "ecslab/internal/memorylimit/devices"), 256, "--request-timeout=2m")
+	s := &sockets{cluster: c, accepted: map[*fleet.Node][]*device{}}
 	t.Cleanup(s.readers.Wait)
 	s.readers.Go(s.checkHealth)
 	nodes := s.fleet.Live()

@@ -83,10 +83,15 @@ func (n *node) must(t *testing.T, r request) map[string]any {
 	var status int
 	var answer map[string]any
 	var err error
+	attempts := 0
 	waittest.Until(t, r.Method+" "+r.Path, func() bool {
+		attempts++
 		status, answer, err = n.ask(r)
 		return err != nil || answer["retryable"] != true
 	})
+	if r.Method == http.MethodDelete && status == http.StatusNotFound && attempts > 1 {
+		return nil // an earlier attempt has taken effect
+	}
 	if err != nil || status < 200 || status > 299 {
 		t.Fatalf("%s %s %v: got %d %v, %v", r.Method, r.Path, r.Body, status, answer, err)
 	}

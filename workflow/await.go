@@ -179,7 +179,7 @@ func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, 
 		if d.contender != nil { // the workflow may have finished before the wait was interrupted
 			base = x.scoped(x.steps, user)
 		}
-		attempt, cancel := context.WithTimeout(base, wakeFor) // an unknown method is retried until then
+		attempt, cancel := context.WithTimeout(base, wakeFor)
 		reply, err := other.watch.Ask(attempt, x.a.Router, other.id, x.addressOf(d.Place))
 		cancel()
 		if reply.Outcome != nil {
@@ -190,7 +190,7 @@ func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, 
 		}
 		x.unfinished(d)
 		// After an error, only a call to wait shows whether the workflow has finished.
-		rested = reply.Wakes || x.b.suspensionRule().Tight && (err == nil || !rested && sharding.CodeOf(err) == sharding.UnknownMethod)
+		rested = reply.Wakes || x.b.suspensionRule().Tight && err == nil
 		if rested && !w.rest(user, &suspendableWait{step: d, lasts: w.pollAfter(longestChildPoll), cancelable: cancelable, retried: x.lastRetried()}) {
 			<-ctx.Done()
 			return progress{}, ctx.Err()

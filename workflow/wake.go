@@ -10,7 +10,7 @@ import (
 )
 
 // A step that waits for a child or a slot leaves its address there, and is woken when it should ask again.
-// It also asks at growing intervals, because a wakeup can be lost, and older nodes send none.
+// It also asks at growing intervals, because a wakeup can be lost.
 
 const (
 	wakeMethod = "wake"
@@ -68,10 +68,7 @@ func sendWakeup(ctx context.Context, a history.Address, r sharding.Router, want 
 	ctx, cancel := context.WithTimeout(ctx, wakeFor)
 	defer cancel()
 	for retry := (wait.Backoff{Min: 2 * flushAfter, Max: time.Second}); ; {
-		reply, err := r.RouteAsk(ctx, a.Type, a.ID, m, a)
-		if sharding.CodeOf(err) == sharding.UnknownMethod { // an older node, on which the step waits in memory
-			return wakeUnsupported
-		}
+		reply, _ := r.RouteAsk(ctx, a.Type, a.ID, m, a) // an error counts as wakeMissed
 		state, _ := reply.(wakeState)
 		best = max(best, state)
 		if best >= want || !wait.Sleep(ctx, retry.Next()) {

@@ -65,10 +65,8 @@ func (v Vault) secretOf(ctx context.Context, entityType, id string) (Secret, err
 	ctx = sharding.CommandID(sharding.Live(Observe(ctx, nil)), command)
 	if v.ShortLived {
 		reply, err := v.Void(ctx, v.Router, entityType, id, SharedSecretMethod, rand.Text())
-		if sharding.CodeOf(err) != sharding.Malformed { // which is the reply of an older node
-			secret, _ := reply.(Secret)
-			return secret, err
-		}
+		secret, _ := reply.(Secret)
+		return secret, err
 	}
 	reply, err := v.Void(ctx, v.Router, entityType, id, SecretMethod, rand.Text())
 	stored, _ := reply.([]byte)

@@ -78,7 +78,7 @@ func (c *Cluster) checkSameStore(ctx context.Context, n member.Node) error {
 		"this node and %s use different copies of one store, such as a restored backup or a former primary: give all nodes the same store, or stop all nodes before switching to the copy", n)}
 }
 
-// storesDiffer compares the claims once. It returns false if a read fails or the member runs an older release.
+// storesDiffer compares the claims once. It returns false if either claim cannot be read.
 func (c *Cluster) storesDiffer(ctx context.Context, n member.Node, q claimRequest) bool {
 	var unknown, theirs claimPosition
 	before := c.position(ctx, q)

@@ -52,9 +52,9 @@ type unsupportedCalls struct {
 }
 
 // markElsewhere marks an owner's error if another version of the program could run the
-// call. Owners of the first release do not report this, so it is inferred from an
-// unknown method. A tell to such an owner is lost instead, because the owner may
-// already have run a later one.
+// call. That includes an unmarked UnknownMethod from the entity itself, for example for a
+// Proto.Actor message of an unknown type. Such a tell is not sent again, because the owner
+// may already have run a later one.
 func (c *call) markElsewhere(r *wire.ShardReply, e *Error) {
 	if r.Elsewhere || e.Code == UnknownMethod && !c.tell {
 		e.Err = Elsewhere(e.Err)

@@ -128,6 +128,27 @@ func TestHangingNodeIsReported(t *testing.T) {
 	})
 }
 
+// A node that was removed must not be reported as recovered, and vice versa.
+func TestOutcomeOfSilentNode(t *testing.T) {
+	slowtest.Skip(t)
+	t.Parallel()
+	for silence, want := range map[time.Duration]string{
+		4 * time.Second:  " is responding again",
+		30 * time.Second: " was removed from the cluster",
+	} {
+		t.Run(silence.String(), func(t *testing.T) {
+			run(t, func(c *holdfasttest.Cluster) {
+				leader := slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return c.Node(i).Self().ID == c.Node(i).View().Leader })
+				c.Pause((leader+1)%3, silence)
+				named(c, leader, problems.NodeSilent)
+				if p := over(c, leader, problems.NodeSilent, 2*time.Minute); p.Outcome != p.About+want {
+					c.Errorf("got %q, want %q", p.Outcome, p.About+want)
+				}
+			})
+		})
+	}
+}
+
 // Both nodes keep their sessions, but calls between them fail until one is removed.
 func TestUnreachableNodeWithSession(t *testing.T) {
 	slowtest.Skip(t)

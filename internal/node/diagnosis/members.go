@@ -159,6 +159,24 @@ func (w *Watch) silent(_ context.Context, now time.Time) []problems.Problem {
 	return out
 }
 
+// removedWhileSilent returns a resolved copy of each NodeSilent problem in previous whose node is down or has been
+// removed. Otherwise, the problem would get the default outcome, which reports that the node has recovered.
+func (w *Watch) removedWhileSilent(now time.Time, previous []problems.Problem) []problems.Problem {
+	var out []problems.Problem
+	for _, p := range previous {
+		if p.Kind != problems.NodeSilent {
+			continue
+		}
+		members := w.cfg.Cluster.View().Members // empty if this node is not in a cluster
+		remains := func(m member.Member) bool { return m.Name() == p.About && m.Status != member.Down }
+		if len(members) > 0 && !slices.ContainsFunc(members, remains) {
+			p.Ended, p.Outcome = now, p.About+" was removed from the cluster"
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
 // unreachable finds members that this node cannot connect to. They may still renew their sessions,
 // so silent misses them. A node without a session reports itself instead.
 func (w *Watch) unreachable(context.Context, time.Time) []problems.Problem {

@@ -220,7 +220,9 @@ func (w *Watch) look(ctx context.Context) []problems.Problem {
 	var out []problems.Problem
 	for _, s := range w.sources {
 		if now := time.Now(); s.at.IsZero() || now.Sub(s.at) >= s.every {
+			previous := s.found
 			s.at, s.found = now, s.look(ctx, now)
+			out = append(out, w.removedWhileSilent(now, previous)...)
 		}
 		out = append(out, s.found...)
 	}

@@ -221,3 +221,26 @@ func TestAppendRisk(t *testing.T) {
 		}
 	}
 }
+
+// sharedService counts how often it is encoded.
+type sharedService struct{ reads int }
+
+func (s *sharedService) MarshalJSON() ([]byte, error) {
+	s.reads++
+	return []byte("{}"), nil
+}
+
+// An omitted field may refer to an actor or a cache that other goroutines modify, so reading it would be a data race.
+func TestOmittedFieldIsNotRead(t *testing.T) {
+	type state struct {
+		Name    string
+		Service *sharedService `json:"-"`
+	}
+	for _, use := range []roundtrip.Use{roundtrip.Message, roundtrip.Reply, roundtrip.Stored} {
+		v := state{"a", new(sharedService)}
+		data, err := roundtrip.For[state]().Encode(nil, v, use)
+		if err != nil || string(data) != `{"Name":"a"}` || v.Service.reads > 0 {
+			t.Errorf("use %d: got %s, %v after %d reads of the omitted field; want the name and no reads", use, data, err, v.Service.reads)
+		}
+	}
+}

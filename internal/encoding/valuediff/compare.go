@@ -54,7 +54,8 @@ func Compare(a, b any) *Difference {
 
 // Rules relax a comparison. Both fields are optional.
 type Rules struct {
-	// Ignore reports whether to skip a struct field.
+	// Ignore reports whether to skip a struct field. The comparison does not follow the pointers and maps of such a
+	// field, so other goroutines may be using them.
 	Ignore func(reflect.StructField) bool
 	// Accept is called with two addressable values of the same type that differ. It
 	// reports whether they count as equal anyway.
@@ -196,14 +197,7 @@ func (c comparison) compareSameType(a, b reflect.Value) *mismatch {
 		}
 		return c.compare(addressable(a.Elem()), addressable(b.Elem()))
 	case reflect.Struct:
-		for i := range a.NumField() {
-			if m := c.compare(field(a, i), field(b, i)); m != nil {
-				if f := a.Type().Field(i); c.Ignore == nil || !c.Ignore(f) {
-					return m.inside(step{field: f})
-				}
-			}
-		}
-		return nil
+		return c.fields(a, b)
 	case reflect.Slice, reflect.Array:
 		return c.lists(a, b)
 	case reflect.Map:
@@ -221,6 +215,22 @@ func typed(v reflect.Value, s string) string {
 		return s
 	}
 	return fmt.Sprintf("%s (%v)", s, v.Type())
+}
+
+func (c comparison) fields(a, b reflect.Value) *mismatch {
+	for i := range a.NumField() {
+		x, y := field(a, i), field(b, i)
+		if (x.CanInt() || x.Kind() == reflect.String) && x.Equal(y) { // faster than calling Ignore
+			continue
+		}
+		if c.Ignore != nil && c.Ignore(a.Type().Field(i)) {
+			continue
+		}
+		if m := c.compare(x, y); m != nil {
+			return m.inside(step{field: a.Type().Field(i)})
+		}
+	}
+	return nil
 }
 
 func (c comparison) lists(a, b reflect.Value) *mismatch {

@@ -272,9 +272,28 @@ func (f *Flow) Leave(t Ticket, completed bool, caller func() Caller) {
 			g.backOff(f)
 		}
 	}
-	g.active--
-	f.active--
+	f.addActive(-1)
 	g.dispatch(now)
+}
+
+// addActive adds n to the operations in progress of the flow and its gate.
+func (f *Flow) addActive(n int) {
+	f.active += n
+	f.gate.active += n
+	if f.queued {
+		f.gate.queued += n
+	}
+}
+
+// setQueued sets f.queued and updates the gate's count.
+func (f *Flow) setQueued(queued bool) {
+	switch {
+	case queued && !f.queued:
+		f.gate.queued += f.active
+	case !queued && f.queued:
+		f.gate.queued -= f.active
+	}
+	f.queued = queued
 }
 
 // next returns the operation whose turn it is. Started work has priority, but until the store is

@@ -34,6 +34,8 @@ const (
 //
 //   - Each flow may exceed the limit up to a multiple of its knee, because a store can be slow
 //     without being saturated. That headroom shrinks if calls are lost in the store's queue.
+//   - Flows that appear to wait in the store may use the headroom of the others, as long as they have
+//     less than half of the operations in progress.
 //   - An operation waits for only a small part of its timeout, unless completed operations have
 //     shown that the store is saturated.
 //   - The target latency rises with the wait at the gate. The nodes that share a store
@@ -50,6 +52,10 @@ type Gate struct {
 
 	mu            sync.Mutex
 	limit, active int
+	// queued counts the active operations of the flows in which Flow.queued is set.
+	queued int
+	// floor is the result of knee.floor for the latest operation that has not waited in the store.
+	floor int
 	// backlogged has the flows in which operations are waiting.
 	backlogged []*Flow
 	// wasFast is set once an operation has shown that the store can meet overloadTarget.
@@ -107,12 +113,14 @@ func (g *Gate) hasRoom(f *Flow, now time.Time) bool {
 	// A flow that adds to the queue in the store must not pass others that wait at the gate.
 	belowKnee := g.active < f.knee.floor() &&
 		(!f.queued || !slices.ContainsFunc(g.backlogged, func(other *Flow) bool { return other != f && other.waiting() > 0 }))
-	return (belowKnee || f.hurried > 0 && !g.saturated && g.active < maxUnproven) && !g.overloaded(now)
+	// If most operations do not wait in the store, those of f are expensive, or have a queue of their own. Such a
+	// queue soon holds half of the operations.
+	minority := f.queued && 2*g.queued < g.active && g.active < g.floor
+	return (belowKnee || minority || f.hurried > 0 && !g.saturated && g.active < maxUnproven) && !g.overloaded(now)
 }
 
 func (g *Gate) issue(f *Flow, now time.Time) Ticket {
-	g.active++
-	f.active++
+	f.addActive(1)
 	return Ticket{began: now, active: g.active, sample: g.concurrency.begin(now, g.active-1), throttled: g.limit == minLimit}
 }
 
@@ -195,7 +203,10 @@ func (g *Gate) target(now time.Time) time.Duration {
 func (g *Gate) adapt(f *Flow, t Ticket, now time.Time, target time.Duration) {
 	took, overloaded := now.Sub(t.began), g.overloaded(now)
 	e := g.observe(f, t, took)
-	f.queued = e == hadQueue
+	f.setQueued(e == hadQueue)
+	if e == hadRoom {
+		g.floor = f.knee.floor()
+	}
 	g.wasFast = g.wasFast || took <= overloadTarget/2
 	g.saturated = e == hadQueue || e == hadRoom && g.saturated && len(g.backlogged) > 0
 	ideal := float64(t.active) * float64(target) / float64(max(took, 1))
@@ -233,7 +244,8 @@ func (g *Gate) delayedByOutage(w *waiter, now time.Time) bool {
 // round trip.
 func (g *Gate) backOff(f *Flow) {
 	g.limit = max(min(g.limit, g.active)-1, min(g.limit, headroom))
-	g.saturated, f.queued = true, true
+	g.saturated, g.floor = true, 0
+	f.setQueued(true)
 	g.slowdowns++ // discards the knees
 	g.lastBackOff = g.slowdowns
 	f.knee = knee{slowdowns: g.slowdowns}

@@ -195,3 +195,55 @@ func TestKneeDuringBacklog(t *testing.T) {
 		t.Errorf("after a timeout: got a knee of %d, want none", f.knee.active)
 	}
 }
+
+// A small flow whose knee stems from one cheap operation always appears to wait in the store. If the gate held it
+// back, its lost calls would start an overload for all flows.
+func TestExpensiveFlowOnSlowIdleStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const perSecond, latency, timeout = 300, 800 * time.Millisecond, 4 * time.Second
+		var failed atomic.Int64
+		var clients sync.WaitGroup
+		g := new(Gate)
+		cheap, expensive := g.NewFlow(), g.NewFlow()
+		attempt(expensive, timeout, func() { <-time.After(latency) })
+		for i := range 30 * perSecond {
+			flow, took := cheap, latency
+			if i%10 == 0 {
+				flow, took = expensive, 4*latency
+			}
+			clients.Go(func() {
+				if !attempt(flow, timeout, func() { <-time.After(took) }) {
+					failed.Add(1)
+				}
+			})
+			<-time.After(time.Second / perSecond)
+		}
+		clients.Wait()
+		if failed.Load() > 0 {
+			t.Errorf("got %d failures, want none", failed.Load())
+		}
+	})
+}
+
+// A flow with its own queue in the store uses the headroom of the others only until it has half of the operations.
+func TestQueuedFlowIsLimitedToHalf(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := new(Gate)
+		reads, writes := g.NewFlow(), g.NewFlow()
+		const others = 2 * initialLimit
+		reads.addActive(others)
+		writes.setQueued(true)
+		g.floor, g.saturated = 4*others, true
+		for g.hasRoom(writes, time.Now()) {
+			g.issue(writes, time.Now())
+		}
+		if writes.active != others {
+			t.Errorf("got %d writes alongside %d reads, want as many as reads", writes.active, others)
+		}
+		reads.addActive(others)
+		g.backOff(writes)
+		if g.hasRoom(writes, time.Now()) {
+			t.Error("got room for another write after a timeout, want none")
+		}
+	})
+}

@@ -24,9 +24,9 @@ func (t *Type) compare(c Codec, v, decoded any, use Use) error {
 			return a.Kind() != reflect.Map && sameByOwnEncoding(rules, a, b) && isScalar(a)
 		}
 	} else {
-		rules.Ignore = omitted
+		rules.Ignore = func(typ reflect.Type) []int { return Of(typ).omittedByJSON }
 		if c != nil { // the codec's tag key is unknown
-			rules.Ignore = func(f reflect.StructField) bool { return strings.Contains(string(f.Tag), `:"-"`) }
+			rules.Ignore = func(typ reflect.Type) []int { return Of(typ).omittedByAnyTag }
 		}
 		rules.Accept = func(a, b reflect.Value) bool {
 			switch {
@@ -40,7 +40,7 @@ func (t *Type) compare(c Codec, v, decoded any, use Use) error {
 			return sameByOwnEncoding(rules, a, b) || sameWithoutOmitted(rules, a, b)
 		}
 	}
-	if d := rules.Compare(t.holder(v), t.holder(decoded)); d != nil {
+	if d := rules.Locate(t.holder(v), t.holder(decoded)); d != nil {
 		return &Error{Type: t.typ, Field: d.Field, Problem: describe(d)}
 	}
 	return t.checkAliases(v, use)

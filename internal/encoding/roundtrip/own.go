@@ -58,7 +58,7 @@ func encodesNothing(p reflect.Value) bool {
 	}
 	// JSON allocates an embedded struct only if one of its fields is present.
 	return string(text) == "{}" && p.Elem().Kind() == reflect.Struct &&
-		valuediff.Compare(p.Elem().Interface(), reflect.Zero(p.Type().Elem()).Interface()) == nil
+		(p.Elem().IsZero() || valuediff.Rules{}.Locate(p.Elem(), reflect.New(p.Type().Elem()).Elem()) == nil)
 }
 
 // isNormalized reports whether b is the result of passing a through the encoding methods of its type.
@@ -82,7 +82,7 @@ func isNormalized(a, b reflect.Value) bool {
 	}
 	// b differs from this value if a method with a pointer receiver was not called.
 	decoded := reflect.New(typ)
-	return json.Unmarshal(x, decoded.Interface()) == nil && valuediff.Rules{}.Compare(decoded.Elem(), b) == nil
+	return json.Unmarshal(x, decoded.Interface()) == nil && valuediff.Rules{}.Locate(decoded.Elem(), b) == nil
 }
 
 // containsInterface reports whether a value of typ can contain an interface.
@@ -132,7 +132,7 @@ func sameByKeyText(rules valuediff.Rules, a, b reflect.Value) bool {
 	elems := Of(a.Type().Elem())
 	for key, elem := range x {
 		other, ok := y[key]
-		if !ok || rules.Compare(elems.holder(elem), elems.holder(other)) != nil {
+		if !ok || rules.Locate(elems.holder(elem), elems.holder(other)) != nil {
 			return false
 		}
 	}
@@ -177,5 +177,5 @@ func sameWithoutOmitted(rules valuediff.Rules, a, b reflect.Value) bool {
 			cleared = true
 		}
 	}
-	return cleared && rules.Compare(rest, b) == nil
+	return cleared && rules.Locate(rest, b) == nil
 }

@@ -244,3 +244,23 @@ func TestOmittedFieldIsNotRead(t *testing.T) {
 		}
 	}
 }
+
+// Reporting an invalid value must not read its omitted fields either. Printing a map allocates for each entry.
+func TestOmittedFieldOfRejectedValue(t *testing.T) {
+	type item struct {
+		Cache map[int]int `json:"-"`
+	}
+	type request struct{ Item any }
+	cache := map[int]int{}
+	for i := range 10_000 {
+		cache[i] = i
+	}
+	allocations := testing.AllocsPerRun(1, func() {
+		if _, err := roundtrip.For[request]().Encode(nil, request{item{cache}}, roundtrip.Message); err == nil {
+			t.Error("got no error for a struct in an interface")
+		}
+	})
+	if int(allocations) >= len(cache) {
+		t.Errorf("got %v allocations, want fewer than the %d entries of the omitted map", allocations, len(cache))
+	}
+}

@@ -26,6 +26,10 @@ type Type struct {
 	size  int
 	// onlyStrings is set for a struct in which all fields that need to be inspected are strings.
 	onlyStrings bool
+	// omittedByJSON has the indexes of the fields that are tagged json:"-".
+	omittedByJSON []int
+	// omittedByAnyTag has the indexes of the fields that are tagged "-" under any key. Only Of sets it.
+	omittedByAnyTag []int
 
 	key, elem *Type
 	fields    []field
@@ -57,10 +61,24 @@ func Of(typ reflect.Type) *Type {
 			t = compile(typ, map[reflect.Type]*Type{})
 		}
 		t.message = typ.Kind() == reflect.Pointer && codec.IsMessage(typ)
+		if typ.Kind() == reflect.Struct {
+			t.findOmitted()
+		}
 		cached, _ = analyzed.LoadOrStore(typ, t)
 	}
 	t, _ := cached.(*Type)
 	return t
+}
+
+func (t *Type) findOmitted() {
+	for f := range t.typ.Fields() {
+		if omitted(f) {
+			t.omittedByJSON = append(t.omittedByJSON, f.Index[0])
+		}
+		if strings.Contains(string(f.Tag), `:"-"`) {
+			t.omittedByAnyTag = append(t.omittedByAnyTag, f.Index[0])
+		}
+	}
 }
 
 // Shares reports whether a value of the type can refer to mutable memory, so that

@@ -54,9 +54,8 @@ func Compare(a, b any) *Difference {
 
 // Rules relax a comparison. Both fields are optional.
 type Rules struct {
-	// Ignore reports whether to skip a struct field. The comparison does not follow the pointers and maps of such a
-	// field, so other goroutines may be using them.
-	Ignore func(reflect.StructField) bool
+	// Ignore returns the indexes of the fields to skip in a struct type.
+	Ignore func(reflect.Type) []int
 	// Accept is called with two addressable values of the same type that differ. It
 	// reports whether they count as equal anyway.
 	Accept func(a, b reflect.Value) bool
@@ -65,12 +64,23 @@ type Rules struct {
 // Compare returns the first difference between two addressable values, or nil if
 // they are equal.
 func (r Rules) Compare(a, b reflect.Value) *Difference {
-	c := comparison{Rules: r, seen: map[[2]unsafe.Pointer]bool{}}
-	m := c.compare(a, b)
-	if m == nil {
-		return nil
+	if m := r.firstMismatch(a, b); m != nil {
+		return m.describe()
 	}
-	return m.describe()
+	return nil
+}
+
+// Locate is like [Rules.Compare], but leaves A and B empty. Printing the values would follow the pointers in ignored
+// fields, which other goroutines may be using.
+func (r Rules) Locate(a, b reflect.Value) *Difference {
+	if m := r.firstMismatch(a, b); m != nil {
+		return m.locate()
+	}
+	return nil
+}
+
+func (r Rules) firstMismatch(a, b reflect.Value) *mismatch {
+	return comparison{Rules: r, seen: map[[2]unsafe.Pointer]bool{}}.compare(a, b)
 }
 
 // comparison is the state of one call of Compare.
@@ -101,7 +111,7 @@ func (m *mismatch) inside(s step) *mismatch {
 	return m
 }
 
-func (m *mismatch) describe() *Difference {
+func (m *mismatch) locate() *Difference {
 	d := &Difference{Value: m.a}
 	var path, field strings.Builder
 	for _, s := range slices.Backward(m.steps) {
@@ -115,6 +125,11 @@ func (m *mismatch) describe() *Difference {
 		d.Unexported = d.Unexported || !s.field.IsExported() && !s.field.Anonymous
 	}
 	d.Path, d.Field = strings.TrimPrefix(path.String(), "."), strings.TrimPrefix(field.String(), ".")
+	return d
+}
+
+func (m *mismatch) describe() *Difference {
+	d := m.locate()
 	a, b := m.a, m.b
 	if a.Kind() == reflect.Interface && !a.IsNil() && b.IsValid() && !b.IsNil() {
 		a, b = addressable(a.Elem()), addressable(b.Elem())
@@ -218,15 +233,15 @@ func typed(v reflect.Value, s string) string {
 }
 
 func (c comparison) fields(a, b reflect.Value) *mismatch {
+	var ignored []int
+	if c.Ignore != nil {
+		ignored = c.Ignore(a.Type())
+	}
 	for i := range a.NumField() {
-		x, y := field(a, i), field(b, i)
-		if (x.CanInt() || x.Kind() == reflect.String) && x.Equal(y) { // faster than calling Ignore
+		if slices.Contains(ignored, i) {
 			continue
 		}
-		if c.Ignore != nil && c.Ignore(a.Type().Field(i)) {
-			continue
-		}
-		if m := c.compare(x, y); m != nil {
+		if m := c.compare(field(a, i), field(b, i)); m != nil {
 			return m.inside(step{field: a.Type().Field(i)})
 		}
 	}

@@ -1,6 +1,6 @@
 // Package api simulates the AWS APIs that the lab's nodes and operators call: ECS, Cloud Map's
 // DiscoverInstances, and Systems Manager's GetParameter and GetParameters. It uses the JSON protocol of
-// the SDKs.
+// the SDKs, and also accepts CBOR for Cloud Map.
 //
 //	unmodified SDK ──AWS_ENDPOINT_URL──> [Server] ──> [Backend]: the lab
 //

@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -100,13 +99,14 @@ func refuse(code, format string, args ...any) error {
 
 // request is one call of an action.
 type request struct {
-	body     []byte
-	snapshot *Snapshot
+	body      []byte
+	unmarshal func([]byte, any) error
+	snapshot  *Snapshot
 }
 
 // into decodes the body.
 func (r *request) into(v any) error {
-	if err := json.Unmarshal(r.body, v); err != nil {
+	if err := r.unmarshal(r.body, v); err != nil {
 		return refuse("SerializationException", "%v", err)
 	}
 	return nil
@@ -115,21 +115,21 @@ func (r *request) into(v any) error {
 // ServeHTTP implements [http.Handler].
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	out, err := s.serve(r)
-	w.Header().Set("Content-Type", "application/x-amz-json-1.1")
+	status := http.StatusOK
 	if err != nil {
 		f, ok := errors.AsType[*failure](err)
 		if !ok {
 			f = &failure{http.StatusBadRequest, "InvalidParameterException", err.Error()}
 		}
 		w.Header().Set("X-Amzn-Errortype", f.code)
-		w.WriteHeader(f.status)
+		status = f.status
 		out = map[string]string{"__type": f.code, "message": f.message}
 	}
-	_ = json.NewEncoder(w).Encode(out) // the caller may be gone
+	_ = respond(w, r, status, out) // the caller may be gone
 }
 
 func (s *Server) serve(r *http.Request) (any, error) {
-	action, call := s.action(r.Header.Get("X-Amz-Target"))
+	action, call := s.action(targetOf(r))
 	s.mu.Lock()
 	sw := s.switches
 	if call != nil {
@@ -137,7 +137,7 @@ func (s *Server) serve(r *http.Request) (any, error) {
 	}
 	s.mu.Unlock()
 	if call == nil {
-		return nil, refuse("UnknownOperationException", "the lab does not serve %q", r.Header.Get("X-Amz-Target"))
+		return nil, refuse("UnknownOperationException", "the lab does not serve %q", targetOf(r))
 	}
 	// Only a body that was read lets the server see that the caller is gone.
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxBody+1))
@@ -156,7 +156,7 @@ func (s *Server) serve(r *http.Request) (any, error) {
 	if len(body) > maxBody {
 		return nil, refuse("SerializationException", "more than %d bytes", maxBody)
 	}
-	return call(&request{body: body, snapshot: s.backend.Snapshot(share(r, sw.Stale))})
+	return call(&request{body: body, unmarshal: unmarshalerOf(r), snapshot: s.backend.Snapshot(share(r, sw.Stale))})
 }
 
 // share of the staleness that a caller gets: always the same, so that its own

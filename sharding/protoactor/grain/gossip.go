@@ -20,11 +20,12 @@ var (
 // a minute after the node has stopped.
 func startGossip(c *cluster.Cluster) {
 	system, config := c.ActorSystem, c.Config
+	unsubscribeMemberList(system.EventStream)
 	root := system.Root.Copy()
 	pid, _ := root.SpawnNamed(actor.PropsFromProducer(func() actor.Actor { // the name is still free
 		a := cluster.NewGossipActor(config.GossipRequestTimeout, system.ID, c.GetBlockedMembers, config.GossipFanOut, config.GossipMaxSend, system)
 		*gossipActorThrottle.Of(a) = func() actor.Valve { return actor.Closed }
-		return a
+		return newGossipActor(a)
 	}), cluster.DefaultGossipActorName)
 	*gossiperPID.Of(c.Gossip) = pid
 	c.MemberList.InitializeTopologyConsensus()

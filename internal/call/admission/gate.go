@@ -113,8 +113,8 @@ func (g *Gate) hasRoom(f *Flow, now time.Time) bool {
 	// A flow that adds to the queue in the store must not pass others that wait at the gate.
 	belowKnee := g.active < f.knee.floor() &&
 		(!f.queued || !slices.ContainsFunc(g.backlogged, func(other *Flow) bool { return other != f && other.waiting() > 0 }))
-	// If most operations do not wait in the store, those of f are expensive, or have a queue of their own. Such a
-	// queue soon holds half of the operations.
+	// If most operations do not wait in the store, f has either expensive operations or a separate queue. A growing
+	// queue soon holds half of the operations, which ends this exception.
 	minority := f.queued && 2*g.queued < g.active && g.active < g.floor
 	return (belowKnee || minority || f.hurried > 0 && !g.saturated && g.active < maxUnproven) && !g.overloaded(now)
 }

@@ -303,8 +303,15 @@ func TestTraceFollowsCommandAcrossHandoff(t *testing.T) {
 		spans := tracetest.NewInMemoryExporter()
 		var log syncBuffer
 		i := 0
+		moving := make(chan string, 200) // the purses that are leaving node 1
 		nodes := startThree(t, l, func(c *Config) {
 			purses, p := newPurses()
+			if i == 1 {
+				persistence.OnStop(purses, func(_ context.Context, r persistence.Result[purse]) {
+					moving <- r.ID
+					<-time.After(20 * time.Millisecond) // the request arrives during the move
+				})
+			}
 			c.Entities = []sharding.Entity{purses}
 			c.Logger = slog.New(slog.NewJSONHandler(&log, nil))
 			c.Observe.Tracing = traced(t, spans, fmt.Sprintf("node-%d", i))
@@ -318,7 +325,6 @@ func TestTraceFollowsCommandAcrossHandoff(t *testing.T) {
 			}
 		}()
 		front := nodes[0]
-		stopped := make(chan struct{})
 		var load sync.WaitGroup
 		request := func(k int) {
 			trace := fmt.Sprintf("00-%032x-%016x-01", k+1, k+1)
@@ -329,30 +335,18 @@ func TestTraceFollowsCommandAcrossHandoff(t *testing.T) {
 		for k := range 200 { // all purses in memory
 			request(k)
 		}
-		var next sync.Mutex
-		k := 200
-		for range 8 {
-			load.Go(func() {
-				for {
-					select {
-					case <-stopped:
-						return
-					default:
-					}
-					next.Lock()
-					mine := k
-					k++
-					next.Unlock()
-					request(mine)
-				}
-			})
-		}
+		load.Go(func() {
+			for id := range moving {
+				k, _ := strconv.Atoi(strings.TrimPrefix(id, "p"))
+				load.Go(func() { request(200 + k) })
+			}
+		})
 		for _, n := range nodes[1:] {
 			if err := n.Shutdown(t.Context()); err != nil {
 				t.Error(err)
 			}
 		}
-		close(stopped)
+		close(moving)
 		load.Wait()
 
 		byTrace := map[string][]tracetest.SpanStub{}

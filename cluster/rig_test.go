@@ -225,6 +225,8 @@ func (r *rig) form(n int) []*node {
 		nodes = append(nodes, r.join(addr(i), first))
 	}
 	r.awaitBalanced(nodes...)
+	// Let the last entries reach all voters. A candidate that lacks one loses the quick election after a crash.
+	<-time.After(time.Microsecond)
 	return nodes
 }
 

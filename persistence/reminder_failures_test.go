@@ -167,8 +167,9 @@ func TestStoredEntitiesGetNewReminders(t *testing.T) {
 				for i := range entities {
 					test.old.setIn(t, nodes[0], fmt.Sprint(i), "end", time.Hour)
 				}
+				began := time.Now() // the scan's delay may start before move returns
 				c.move(c.Start(shardtest.Setup{Entities: []sharding.Entity{next.BindStore(store, persistence.BindOptions{})}}))
-				pass(35 * time.Second)
+				pass(35*time.Second - time.Since(began))
 				if n := c.Entities("account"); n > 501 { // one at each end of the interval
 					t.Errorf("the scan started %d entities in 5 seconds, want at most 501", n)
 				}

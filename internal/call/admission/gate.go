@@ -34,7 +34,7 @@ const (
 //
 //   - Each flow may exceed the limit up to a multiple of its knee, because a store can be slow
 //     without being saturated. That headroom shrinks if calls are lost in the store's queue.
-//   - Flows that appear to wait in the store may use the headroom of the others, as long as they have
+//   - Flows that appear to wait in the store may slightly exceed the knee of the others, as long as they have
 //     less than half of the operations in progress.
 //   - An operation waits for only a small part of its timeout, unless completed operations have
 //     shown that the store is saturated.
@@ -54,7 +54,7 @@ type Gate struct {
 	limit, active int
 	// queued counts the active operations of the flows in which Flow.queued is set.
 	queued int
-	// floor is the result of knee.floor for the latest operation that has not waited in the store.
+	// floor is the result of knee.sharedFloor for the latest operation that has not waited in the store.
 	floor int
 	// backlogged has the flows in which operations are waiting.
 	backlogged []*Flow
@@ -205,7 +205,7 @@ func (g *Gate) adapt(f *Flow, t Ticket, now time.Time, target time.Duration) {
 	e := g.observe(f, t, took)
 	f.setQueued(e == hadQueue)
 	if e == hadRoom {
-		g.floor = f.knee.floor()
+		g.floor = f.knee.sharedFloor()
 	}
 	g.wasFast = g.wasFast || took <= overloadTarget/2
 	g.saturated = e == hadQueue || e == hadRoom && g.saturated && len(g.backlogged) > 0

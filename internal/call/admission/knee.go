@@ -104,6 +104,10 @@ func (k *knee) floor() int {
 	return n
 }
 
+// sharedFloor is like floor, but for other flows that appear to wait in the store. Its small margin lets the knee grow
+// if the store has room. The full headroom would move their backlog into a saturated store when a flood starts.
+func (k *knee) sharedFloor() int { return min(k.floor(), k.active+k.active/8) }
+
 // observe updates the knee of f with a completed operation.
 func (g *Gate) observe(f *Flow, t Ticket, took time.Duration) evidence {
 	k, active := &f.knee, g.concurrency.end(t.sample)

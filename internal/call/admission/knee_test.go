@@ -247,3 +247,24 @@ func TestQueuedFlowIsLimitedToHalf(t *testing.T) {
 		}
 	})
 }
+
+// When a flood starts, some flows show the store's queue earlier than others. They must not move their backlog into
+// the store, where it would delay all tenants and hide the lost calls from the policy.
+func TestQueuedFlowStaysNearKneeOfOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := new(Gate)
+		reads, writes := g.NewFlow(), g.NewFlow()
+		const others = 2 * initialLimit
+		reads.addActive(others)
+		ticket := g.issue(reads, time.Now())
+		<-time.After(baseTarget)
+		reads.Leave(ticket, true, func() Caller { return Caller{} })
+		writes.setQueued(true)
+		for g.hasRoom(writes, time.Now()) {
+			g.issue(writes, time.Now())
+		}
+		if writes.active < others/16 || writes.active > others/4 {
+			t.Errorf("got %d writes alongside %d reads, want %d to %d", writes.active, others, others/16, others/4)
+		}
+	})
+}

@@ -22,13 +22,14 @@ func startGossip(c *cluster.Cluster) {
 	system, config := c.ActorSystem, c.Config
 	unsubscribeMemberList(system.EventStream)
 	root := system.Root.Copy()
+	onConsensus := reportConsensus(system.Logger())
 	pid, _ := root.SpawnNamed(actor.PropsFromProducer(func() actor.Actor { // the name is still free
 		a := cluster.NewGossipActor(config.GossipRequestTimeout, system.ID, c.GetBlockedMembers, config.GossipFanOut, config.GossipMaxSend, system)
 		*gossipActorThrottle.Of(a) = func() actor.Valve { return actor.Closed }
-		return newGossipActor(a)
+		return newGossipActor(a, onConsensus)
 	}), cluster.DefaultGossipActorName)
 	*gossiperPID.Of(c.Gossip) = pid
-	c.MemberList.InitializeTopologyConsensus()
+	*topologyConsensus.Of(c.MemberList) = onConsensus
 
 	var round func()
 	round = func() {

@@ -10,11 +10,12 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/asynkron/protoactor-go/cluster"
 	"github.com/asynkron/protoactor-go/eventstream"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/holdfast-go/holdfast/sharding/protoactor/internal/private"
 )
 
-// This file avoids three data races in the gossip of protoactor-go.
+// This file avoids data races in the gossip of protoactor-go.
 
 //nolint:gochecknoglobals // constant
 var (
@@ -25,18 +26,26 @@ var (
 
 // gossipActor is a GossipActor that does not read the member list, which another goroutine updates. The original
 // reads it only to log a warning.
-type gossipActor struct{ *cluster.GossipActor }
+type gossipActor struct {
+	*cluster.GossipActor
 
-func newGossipActor(a *cluster.GossipActor) gossipActor {
+	// onConsensus is called when the program registers a consensus check.
+	onConsensus func()
+}
+
+func newGossipActor(a *cluster.GossipActor, onConsensus func()) gossipActor {
 	informer := gossipInformer.Of(a)
 	*informer = lockedInformer{*informer}
-	return gossipActor{a}
+	return gossipActor{a, onConsensus}
 }
 
 // Receive implements actor.Actor.
 func (a gossipActor) Receive(ctx actor.Context) {
-	if request, ok := ctx.Message().(*cluster.GossipRequest); ok {
-		a.ReceiveState(request.GetState(), ctx)
+	switch message := ctx.Message().(type) {
+	case *cluster.AddConsensusCheck:
+		a.onConsensus()
+	case *cluster.GossipRequest:
+		a.ReceiveState(message.GetState(), ctx)
 		ctx.Respond(&cluster.GossipResponse{})
 		return
 	}
@@ -58,6 +67,15 @@ func (i lockedInformer) SendState(send cluster.LocalStateSender) {
 		defer shuffleMu.Lock()
 		send(state, to)
 	})
+}
+
+// GetState implements cluster.Gossip. It copies the entries, because the informer updates its own in place.
+func (i lockedInformer) GetState(key string) map[string]*cluster.GossipKeyValue {
+	entries := i.Gossip.GetState(key)
+	for id, entry := range entries {
+		entries[id] = proto.CloneOf(entry)
+	}
+	return entries
 }
 
 // unsubscribeMemberList stops the member list from merging gossip into the block list, which its updates read without

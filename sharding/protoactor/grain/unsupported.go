@@ -23,6 +23,7 @@ var (
 	errStart       = errors.New("grain: StartMember, StartClient and Remote.Start are not supported: holdfast.Start has already started the cluster")
 	errShutdown    = errors.New("grain: Cluster.Shutdown and Remote.Shutdown are not supported: call Shutdown on the holdfast.Node")
 	errGossip      = errors.New("grain: gossip is disabled: set Grains.Gossip on all nodes")
+	errConsensus   = errors.New("grain: the consensus checks of protoactor-go do not work: use topology events or Gossip.GetState")
 	errSendMessage = errors.New("grain: Remote.SendMessage is not supported: call Send on an actor context")
 	errSpawn       = errors.New("grain: Remote.Spawn is not supported: declare a kind and call Cluster.Get")
 )
@@ -85,6 +86,12 @@ func rejectGossip(c *cluster.Cluster) {
 	disabled := trap(func() { reject(errGossip) })
 	*gossiperPID.Of(c.Gossip) = trapPID(disabled)
 	*topologyConsensus.Of(c.MemberList) = disabled
+}
+
+// reportConsensus returns a trap that logs the first use of a consensus check. The checks never succeed in Proto.Actor
+// either, because its gossip does not record the members. Programs may tolerate that, so the trap does not panic.
+func reportConsensus(logger *slog.Logger) trap {
+	return sync.OnceFunc(func() { logger.Error("consensus check will never succeed", slog.Any("error", errConsensus)) })
 }
 
 // trap is an actor.Process and a cluster.ConsensusHandler that calls a function when it is used.

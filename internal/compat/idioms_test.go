@@ -24,6 +24,7 @@ func TestIdiomsAreRightAsAtTheRelease(t *testing.T) {
 		{"release6", "replay", []string{"release7_test.go", "release8_test.go"}},
 		{"release7", "replay", []string{"release8_test.go"}},
 		{"release8", "replay", nil},
+		{"release9", "replay", nil},
 	} {
 		t.Run(string(tt.release), func(t *testing.T) {
 			checkout := tt.release.checkout(t)

@@ -23,22 +23,22 @@ import (
 
 const asBackEnd, asFrontEnd = "--roles=backend", "--roles=web"
 
-// TestRolesSideBySide updates four front ends and three back ends from release 8, and rolls them back. No request may
-// fail.
+// TestRolesSideBySide updates four front ends and three back ends from the latest release, and rolls them back. No
+// request may fail.
 func TestRolesSideBySide(t *testing.T) {
-	before, now := serviceOf(t, release("release8").checkout(t), "tiers"), buildtest.Program(t, "internal/compat/tiers")
+	before, now := serviceOf(t, latest(t).checkout(t), "tiers"), buildtest.Program(t, "internal/compat/tiers")
 	f := newTiers(t, "roles")
 	roles := []string{asFrontEnd, asFrontEnd, asFrontEnd, asFrontEnd, asBackEnd, asBackEnd, asBackEnd}
 	for _, role := range roles {
 		f.start(before, role, "--app-version=1")
 	}
-	f.awaitBackEndVotes(1)
+	f.awaitBackEndVotes()
 	defer f.deposit()()
 	for _, role := range roles {
 		f.start(now, role, "--app-version=2")
 		f.stopFirst("update")
 	}
-	f.awaitBackEndVotes(3)
+	f.awaitBackEndVotes()
 	for _, role := range roles {
 		f.start(before, role, "--app-version=1")
 		f.stopFirst("rollback")
@@ -97,7 +97,8 @@ func (f tiers) get(path string, v any) error {
 	return nodeapi.Get(f.t.Context(), fmt.Sprint("127.0.0.1:", f.nodes[0].port), path, v)
 }
 
-func (f tiers) awaitBackEndVotes(want int) {
+func (f tiers) awaitBackEndVotes() {
+	const want = 3
 	waittest.Until(f.t, fmt.Sprint(want, " of 5 votes on back ends"), func() bool {
 		var list httpapi.MemberList
 		if f.get("/cluster/members", &list) != nil || list.VotersDerived {

@@ -1,4 +1,4 @@
-// Command tiers is a service whose entities run only on nodes with the role backend. It is also built with release 8.
+// Command tiers is a service whose entities run only on nodes with the role backend. It is also built with the latest release.
 package main
 
 import (

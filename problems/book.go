@@ -63,57 +63,6 @@ func (b *Book) Update(now time.Time, found []Problem) (news bool) {
 	return news
 }
 
-// index finds a problem in a list without comparing it with all the others.
-type index struct {
-	list     []Problem
-	taken    []bool
-	position map[subject]int
-	// redacted is set if the entity ID of a problem in the list is redacted.
-	redacted bool
-}
-
-type subject struct {
-	kind  Kind
-	about string
-}
-
-// newIndex returns an index that takes over list.
-func newIndex(list []Problem) *index {
-	x := &index{list: list[:0], position: make(map[subject]int, cap(list))}
-	for _, p := range list {
-		x.add(p)
-	}
-	return x
-}
-
-func (x *index) add(p Problem) {
-	x.position[subject{p.Kind, p.About}] = len(x.list)
-	x.list, x.taken, x.redacted = append(x.list, p), append(x.taken, false), x.redacted || p.hides()
-}
-
-// find returns the position of the same problem as p, or -1. It skips taken problems.
-func (x *index) find(p *Problem) int {
-	if i, ok := x.position[subject{p.Kind, p.About}]; ok && !x.taken[i] {
-		return i
-	}
-	for i := 0; (x.redacted || p.hides()) && i < len(x.list); i++ {
-		if !x.taken[i] && x.list[i].same(p) {
-			return i
-		}
-	}
-	return -1
-}
-
-// rest returns the problems that are not taken.
-func (x *index) rest() (out []Problem) {
-	for i, p := range x.list {
-		if !x.taken[i] {
-			out = append(out, p)
-		}
-	}
-	return out
-}
-
 func (b *Book) begins(p *Problem) {
 	if p.Quiet {
 		return

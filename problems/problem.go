@@ -86,7 +86,7 @@ type Problem struct {
 // same reports whether p and other are the same problem, even if one has its entity ID redacted.
 func (p *Problem) same(other *Problem) bool {
 	if p.hides() != other.hides() {
-		return p.Kind == other.Kind && p.ForStrangers().About == other.ForStrangers().About
+		return p.Kind == other.Kind && p.redactedAbout() == other.redactedAbout()
 	}
 	return p.Kind == other.Kind && p.About == other.About
 }
@@ -96,6 +96,14 @@ const hidden = "…"
 
 // hides reports whether the problem's entity ID is redacted.
 func (p *Problem) hides() bool { return strings.HasSuffix(p.About, "/"+hidden) }
+
+// redactedAbout returns the field About of the result of ForStrangers.
+func (p *Problem) redactedAbout() string {
+	if kind, id, _ := strings.Cut(p.About, "/"); p.Scope == Entity && id != "" {
+		return kind + "/" + hidden
+	}
+	return p.About
+}
 
 // ForStrangers returns a copy of the problem for unauthenticated clients. It omits the entity ID
 // and the underlying error, which may contain user data.
@@ -228,39 +236,45 @@ func (l *List) sort() {
 // Merge combines the lists of two nodes. If a problem is past on one node but still current
 // on the other, the result lists it only as current.
 func (l List) Merge(other List) List {
-	out := List{Problems: slices.Clone(l.Problems), Past: slices.Clone(l.Past)}
+	current, past := newIndex(slices.Clone(l.Problems)), newIndex(slices.Clone(l.Past))
 	for _, p := range other.Problems {
-		if i := slices.IndexFunc(out.Problems, func(have Problem) bool { return have.same(&p) }); i >= 0 {
-			out.Problems[i] = out.Problems[i].with(&p)
+		if i := current.find(&p); i >= 0 {
+			current.replace(i, current.list[i].with(&p))
 		} else {
-			out.Problems = append(out.Problems, p)
+			current.add(p)
 		}
 	}
+
 	for _, p := range other.Past {
-		i := slices.IndexFunc(out.Past, func(have Problem) bool { return have.overlaps(&p) })
-		if i < 0 {
-			out.Past = append(out.Past, p)
-			continue
-		}
-		have := &out.Past[i]
-		if have.hides() && !p.hides() {
-			*have, p = p, *have
-		}
-		if have.Ended.IsZero() {
-			have.Ended, have.Outcome = p.Ended, p.Outcome
-		}
-		if p.Since.Before(have.Since) {
-			have.Since = p.Since
-			if p.hides() == have.hides() { // the first node that saw it knows why
-				have.What = p.What
-			}
+		if i := past.findFunc(&p, p.overlaps); i >= 0 {
+			past.replace(i, past.list[i].withPast(p))
+		} else {
+			past.add(p)
 		}
 	}
-	out.Past = slices.DeleteFunc(out.Past, func(p Problem) bool {
-		return slices.ContainsFunc(out.Problems, func(open Problem) bool { return open.overlaps(&p) })
-	})
+
+	isCurrent := func(p Problem) bool { return current.findFunc(&p, p.overlaps) >= 0 }
+	out := List{Problems: current.list, Past: slices.DeleteFunc(past.list, isCurrent)}
 	out.sort()
 	return out
+}
+
+// withPast merges two nodes' reports of one past problem. It prefers the report that is not redacted.
+func (p Problem) withPast(other Problem) Problem {
+	if p.hides() && !other.hides() {
+		p, other = other, p
+	}
+
+	if p.Ended.IsZero() {
+		p.Ended, p.Outcome = other.Ended, other.Outcome
+	}
+	if other.Since.Before(p.Since) {
+		p.Since = other.Since
+		if other.hides() == p.hides() { // the first node that saw it knows why
+			p.What = other.What
+		}
+	}
+	return p
 }
 
 // with merges two nodes' reports of one problem. It prefers the text of the node that logs the

@@ -99,3 +99,38 @@ func TestWarningForEmptyLast(t *testing.T) {
 		}
 	}
 }
+
+// IncludeErased also applies to entities that the sweep has already passed. If still decides, and they expire only once.
+func TestIncludeErased(t *testing.T) {
+	for _, durable := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			store := memory.New()
+			for round, want := range []string{"invoice", "closed"} {
+				profiles := persistence.NewType("profile", func(_, s string) string { return s })
+				if durable {
+					profiles = persistence.NewState[string]("profile")
+				}
+				profiles.Shards = shards
+				erase := persistence.Erase(profiles, "erase", func(_, s string) ([]string, error) { return []string{s}, nil }, func(s string) string { return s })
+				persistence.Expire(profiles, persistence.Expiry[string, string]{
+					After: idle, Last: []string{"closed"}, If: func(s string) bool { return s != "dispute" }, IncludeErased: round > 0,
+				})
+
+				n := start(t, store, profiles)
+				if round == 0 {
+					ask(t, erase, n, "paid", "invoice")
+					ask(t, erase, n, "disputed", "dispute")
+				}
+				pass(idle + time.Hour)
+				n.End()
+
+				if got, err := profiles.Load(t.Context(), store, "paid"); got.State != want || got.Seq != uint64(round+1) {
+					t.Errorf("durable %v, round %d: got %+v, %v; want %q after %d events", durable, round, got, err, want, round+1)
+				}
+				if got, err := profiles.Load(t.Context(), store, "disputed"); got.State != "dispute" {
+					t.Errorf("durable %v, round %d: got %+v, %v; want If to keep the entity", durable, round, got, err)
+				}
+			}
+		})
+	}
+}

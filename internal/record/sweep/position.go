@@ -22,7 +22,7 @@ const (
 type position struct {
 	cursor
 
-	// Journal changes if the journal is imported or restored, or loses commits.
+	// Journal changes if the journal is imported or restored, or loses commits, and with Config.IncludeErased.
 	Journal string `json:"journal,omitempty"`
 	// Floor is when a backdated event was last found. The age of the following events is counted from then.
 	Floor     time.Time   `json:"floor,omitzero"`

@@ -51,6 +51,9 @@ func (x *slice) load(ctx context.Context) (err error) {
 		if x.origin, err = readOrigin(ctx, x.cfg.Store); err != nil {
 			return err
 		}
+		if x.cfg.IncludeErased { // a position from before has passed the erased entities
+			x.origin.id += "/erased"
+		}
 	}
 	row, err := x.cfg.Store.ReadClaim(ctx, x.rowName())
 	if err != nil {

@@ -34,6 +34,8 @@ type Config struct {
 	// Declared is set for persistence.Expire. Such a sweep waits for projections and correct clocks, pauses
 	// between its calls, and reports delays as a problem.
 	Declared bool
+	// IncludeErased is set if Delete accepts erased entities. A change makes the sweep read all events again.
+	IncludeErased bool
 	// Held is set if the sweep must not run.
 	Held bool
 	// Select reports whether an event is a candidate, and returns the time from which its age is counted. If

@@ -123,3 +123,16 @@ func BenchmarkRun(b *testing.B) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "runs/s")
 	b.ReportMetric(virtual.Seconds()/float64(b.N), "virtual-s/run")
 }
+
+func TestDefaultSeedKeepsRunsAndPinnedSeeds(t *testing.T) {
+	t.Setenv(defaultSeedVariable, "20270101")
+	t.Setenv(seedVariable, "")
+	t.Setenv(runsVariable, "")
+
+	for pinned, want := range map[uint64]uint64{0: 20270101, 1: 1, 7: 7} {
+		got, err := Config{Seed: pinned, Runs: 3}.fromEnvironment()
+		if got.Seed != want || got.Runs != 3 || err != nil {
+			t.Errorf("Seed %d: got seed %d, %d runs and %v; want %d and 3", pinned, got.Seed, got.Runs, err, want)
+		}
+	}
+}

@@ -37,15 +37,15 @@ const (
 // and a move to another store. No entity expires early, no acknowledged command is lost, and no consumer misses an event.
 func TestSimulation(t *testing.T) {
 	slowtest.Skip(t)
-	setting := func(name string) uint64 {
+	setting := func(name string, otherwise uint64) uint64 {
 		n, err := strconv.ParseUint(os.Getenv(name), 10, 64)
 		if err != nil {
-			return 1
+			return otherwise
 		}
 		return n
 	}
-	for i := range setting("HOLDFAST_TEST_RUNS") {
-		seed := setting("HOLDFAST_TEST_SEED") + i
+	for i := range setting("HOLDFAST_TEST_RUNS", 1) {
+		seed := setting("HOLDFAST_TEST_SEED", setting("HOLDFAST_TEST_DEFAULT_SEED", 1)) + i
 		if !t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { simulate(t, seed) }) }) {
 			t.Fatalf("to reproduce it, run: HOLDFAST_TEST_SEED=%d go test -run TestSimulation ./internal/nodetest/expiry", seed)
 		}

@@ -252,6 +252,7 @@ func TestFleetSurvivesCrash(t *testing.T) {
 				}
 				<-time.After(time.Minute)
 				_, closes := f.state()
+				early := 0
 				for _, c := range closes {
 					// A message without an ID cannot be repeated if the crash has lost its reply.
 					unknown := strings.Contains(c.reason, "lost (may have run)") && !c.sent.After(crashed.Add(10*time.Millisecond))
@@ -260,7 +261,15 @@ func TestFleetSurvivesCrash(t *testing.T) {
 						f.Errorf("a surviving node has closed a socket: %s, for a message sent %v after the crash", c.reason, c.sent.Sub(crashed))
 					} else if c.node != victim && unknown {
 						t.Logf("a message was in flight during the crash: %s", c.reason)
+					} else if c.node != victim {
+						early++
 					}
+				}
+
+				t.Logf("the surviving nodes have closed %d sockets of their %d devices", early, devices-lost)
+				// At 70%, the surviving devices reconnect about once. Many more closes would mean that they feed the overload.
+				if most := (devices - lost) * 3 / 2; early > most {
+					f.Errorf("the surviving nodes have closed %d sockets because of delays, want at most %d", early, most)
 				}
 			})
 		})

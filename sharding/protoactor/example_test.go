@@ -39,7 +39,7 @@ func ExampleNewType() {
 	counters := protoactor.NewType("counter", actor.PropsFromProducer(func() actor.Actor { return &counter{} }))
 	ctx := context.Background()
 	node := startNode(counters)
-	defer func() { _ = node.Shutdown(ctx) }()
+	defer func() { _ = node.Shutdown(context.WithoutCancel(ctx)) }()
 
 	fmt.Println(counters.Send(ctx, node, "alice", wrapperspb.Int64(2)))
 	reply, err := counters.Request(ctx, node, "alice", wrapperspb.Int64(3))
@@ -61,7 +61,7 @@ func ExampleType_PID() {
 	}))
 	ctx := context.Background()
 	node := startNode(counters, players)
-	defer func() { _ = node.Shutdown(ctx) }()
+	defer func() { _ = node.Shutdown(context.WithoutCancel(ctx)) }()
 
 	reply, err := players.Request(ctx, node, "alice", wrapperspb.Int64(7))
 	if total, ok := reply.(*wrapperspb.Int64Value); ok {
@@ -86,7 +86,7 @@ func ExampleRouter() {
 	}))
 	ctx := context.Background()
 	node := startNode(greeters, doors)
-	defer func() { _ = node.Shutdown(ctx) }()
+	defer func() { _ = node.Shutdown(context.WithoutCancel(ctx)) }()
 
 	reply, err := doors.Request(ctx, node, "front", wrapperspb.String("Alice"))
 	if text, ok := reply.(*wrapperspb.StringValue); ok {

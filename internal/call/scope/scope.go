@@ -11,6 +11,7 @@ package scope
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/internal/call/provenance"
@@ -18,10 +19,11 @@ import (
 
 // Scope contains everything that a function passes on to its calls. It is immutable.
 type Scope struct {
-	access  Access
-	invoker Invoker
-	sources *provenance.Set
-	naming  *once.Naming
+	access   Access
+	invoker  Invoker
+	sources  *provenance.Set
+	naming   *once.Naming
+	commands *atomic.Int32
 }
 
 // An Invoker provides the invocation of a function. Handlers create theirs on first use, because most of them
@@ -42,7 +44,7 @@ func (i invoked) Invocation() *once.Invocation { return i.v }
 // New returns the scope of a function. invoker is nil if the function has no invocation, sources is nil if no
 // caller stores its result, and naming is nil if its commands get the default IDs.
 func New(access Access, invoker Invoker, sources *provenance.Set, naming *once.Naming) Scope {
-	return Scope{access, invoker, sources, naming}
+	return Scope{access: access, invoker: invoker, sources: sources, naming: naming}
 }
 
 // Program returns the scope of code that belongs to no tenant and has no invocation, such as main or a daemon.
@@ -68,6 +70,15 @@ func (s Scope) Naming() once.Naming {
 		return once.Naming{}
 	}
 	return *s.naming
+}
+
+// Commands returns the counter of the function's commands that may have run, or nil.
+func (s Scope) Commands() *atomic.Int32 { return s.commands }
+
+// WithCommands returns a copy of s whose commands are counted in n, unless they are known not to have run.
+func (s Scope) WithCommands(n *atomic.Int32) Scope {
+	s.commands = n
+	return s
 }
 
 // WithInvocation returns a copy of s whose calls belong to v, which may be nil.

@@ -35,7 +35,7 @@ func (p *polled) follow(t *testing.T, store journal.Journal, err error) {
 	t.Helper()
 	p.bell, p.handled, p.logged = persistence.NewBell(), make(chan struct{}, 100), &records{}
 	start(t, bind(t, projection.Config[Deposited, projection.NoTx]{
-		Name: "mail", Source: p.typ, View: projection.Idempotent(nil), Parallel: 16,
+		Name: "mail", Source: p.typ, View: projection.Idempotent(nil), Parallel: 16, PollTo: p.pollTo,
 		Handle: func(context.Context, projection.NoTx, projection.Envelope[Deposited]) error {
 			p.handled <- struct{}{}
 			return err
@@ -136,4 +136,42 @@ func TestRecheckPollsImmediately(t *testing.T) {
 		persistence.BindOptions{Bell: p.bell}.WithDefaults().Services.Pollers.Recheck("account")
 		p.wantWithin("an event without a notification", 0)
 	})
+}
+
+// An explicit PollTo applies while the store is merely slow, but not while it throttles or the polls saturate it.
+func TestPollToOnStrainedStore(t *testing.T) {
+	var polls, inFlight atomic.Int64
+	slow := func(context.Context) { <-time.After(700 * time.Millisecond) }
+	uneven := func(context.Context) { <-time.After(time.Duration(350+polls.Add(1)*431%700) * time.Millisecond) }
+	saturated := func(context.Context) {
+		<-time.After(time.Duration(inFlight.Add(1)) * 200 * time.Millisecond)
+		inFlight.Add(-1)
+	}
+
+	for name, tt := range map[string]struct {
+		pollTo   time.Duration
+		before   func(context.Context)
+		min, max int64 // polls per second
+	}{
+		"slow":      {time.Second, slow, 9, 20},
+		"throttled": {time.Second, polling.Throttled, 0, 1},
+		"uneven":    {time.Second, uneven, 8, 20},
+		"saturated": {time.Second, saturated, 1, 3},
+		"no PollTo": {0, slow, 0, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := &polled{ledger: newLedger(t, memory.New()), pollTo: tt.pollTo}
+			store := &strained{Journal: p.ledger.store, before: tt.before}
+			store.recovered.Store(true)
+			p.store = &metered{Journal: store}
+			p.follow(t, p.store, nil)
+			<-time.After(20 * time.Second)
+
+			store.recovered.Store(false)
+			<-time.After(10 * time.Second)
+			if got := p.store.readsIn(time.Minute) / 60; got < tt.min || got > tt.max {
+				t.Errorf("%s: got %d polls per second, want %d to %d", name, got, tt.min, tt.max)
+			}
+		})
+	}
 }

@@ -62,6 +62,8 @@ type polled struct {
 	bell    *persistence.Bell
 	handled chan struct{}
 	logged  *records
+	// pollTo is the setting of the view that follow starts.
+	pollTo time.Duration
 }
 
 func newPolled(t *testing.T, relay persistence.Relay, pollTo, delay time.Duration) *polled {

@@ -39,6 +39,8 @@ type config struct {
 	growBatch bool
 	// defaultPoll is set if the program has chosen no polling interval.
 	defaultPoll bool
+	// explicitPollTo is set if the program has chosen PollTo.
+	explicitPollTo bool
 	// react replaces Handle and HandleAll in a reaction.
 	react *reactionConfig
 }

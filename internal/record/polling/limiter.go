@@ -52,7 +52,8 @@ type Limiter struct {
 	fastest    time.Duration
 	calibrated bool
 	// plateau is the start of the current relearnAfter period, or zero.
-	plateau time.Time
+	plateau  time.Time
+	slowness slowness
 }
 
 // Limiter returns the node's limiter, or nil if store can poll all slices with one request.
@@ -60,12 +61,24 @@ func (ps *Pollers) Limiter(store journal.Journal, log *slog.Logger) *Limiter {
 	if _, ok := innermost(store).(journal.SlicesTailer); ok {
 		return nil
 	}
-	ps.limiter.CompareAndSwap(nil, &Limiter{log: log, turn: make(chan struct{}, 1), fastest: timeout})
+	ps.limiter.CompareAndSwap(nil, &Limiter{log: log, turn: make(chan struct{}, 1), fastest: timeout, slowness: newSlowness()})
 	return ps.limiter.Load()
 }
 
 // Active reports whether polls currently have to wait.
 func (l *Limiter) Active() bool { return l != nil && l.currentGap() > 0 }
+
+// MerelySlow returns a channel that is closed if the store is slow regardless of the node's polls, and does not throttle
+// them. Spacing the polls then helps no call. Each period of that kind has a new channel.
+func (l *Limiter) MerelySlow() <-chan struct{} {
+	if l == nil {
+		return nil
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.slowness.found
+}
 
 func (l *Limiter) currentGap() time.Duration {
 	l.mu.Lock()
@@ -74,8 +87,8 @@ func (l *Limiter) currentGap() time.Duration {
 }
 
 // Wait blocks until the caller may poll or ctx is done. Callers are admitted in order. Wait also returns when it
-// receives from bell, and reports whether it did.
-func (l *Limiter) Wait(ctx context.Context, bell wait.Signal) (rung bool) {
+// receives from bell or exempt, which may be nil, and reports whether it was bell.
+func (l *Limiter) Wait(ctx context.Context, bell wait.Signal, exempt <-chan struct{}) (rung bool) {
 	if !l.Active() {
 		return false
 	}
@@ -84,6 +97,8 @@ func (l *Limiter) Wait(ctx context.Context, bell wait.Signal) (rung bool) {
 		defer func() { <-l.turn }()
 	case <-bell:
 		return true
+	case <-exempt:
+		return false
 	case <-ctx.Done():
 		return false
 	}
@@ -114,7 +129,7 @@ func (l *Limiter) Measure(ctx context.Context) (_ context.Context, done func(err
 	began, throttled := time.Now(), new(atomic.Bool)
 	return context.WithValue(ctx, throttledKey{}, throttled), func(err error) {
 		if l.adjust(began, throttled.Load(), err) {
-			l.log.WarnContext(ctx, "projections poll less often because the store is slow or throttled: events without a notification are delayed, even beyond PollTo",
+			l.log.WarnContext(ctx, "projections poll less often because the store is slow or throttled: events without a notification are delayed, even beyond PollTo if polls are throttled or slow the store down",
 				slog.Bool("throttled", throttled.Load()), slog.Duration("took", time.Since(began)), slog.Duration("poll_interval", l.currentGap()))
 		}
 	}
@@ -128,6 +143,7 @@ func (l *Limiter) adjust(began time.Time, throttled bool, err error) (warn bool)
 	if err == nil {
 		l.fastest = min(l.fastest, took)
 	}
+	l.slowness.observe(began, took, l.gap, throttled)
 	slow := took > slowPoll && (!l.calibrated || took > 2*l.fastest)
 	switch {
 	case !slow || throttled || err != nil || took > maxLatency || l.gap < maxGap:

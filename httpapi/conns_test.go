@@ -182,7 +182,7 @@ func serve(t *testing.T) (p *port, stop func(), ended <-chan error) {
 func TestAConnectionMayWaitForItsFirstRequestAsForTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _, _ := serve(t)
-		for _, wait := range []time.Duration{0, 20 * time.Second, 5 * time.Minute} {
+		for _, wait := range []time.Duration{0, 20 * time.Second, 605 * time.Second} { // Google's load balancers wait 600 s
 			c := p.dial(t)
 			for range 2 {
 				<-time.After(wait)
@@ -195,8 +195,8 @@ func TestAConnectionMayWaitForItsFirstRequestAsForTheNext(t *testing.T) {
 			}
 		}
 		c, began := p.dial(t), time.Now()
-		if got := c.answer(); got != "unexpected EOF" || time.Since(began).Round(time.Second) != 6*time.Minute {
-			t.Errorf("without a request got %q after %v, want the end after 6m", got, time.Since(began))
+		if got := c.answer(); got != "unexpected EOF" || time.Since(began).Round(time.Second) != 620*time.Second {
+			t.Errorf("without a request got %q after %v, want the end after 620s", got, time.Since(began))
 		}
 	})
 }

@@ -116,6 +116,13 @@ func TestDisasterGuide(t *testing.T) {
 	if repaired, other := change("-lost order"), change("4711"); repaired != 3 || other != 2 {
 		t.Errorf("after running the repair loop twice: got the counts %d and %d, want 3 and 2", repaired, other)
 	}
+
+	_, loop, _ = strings.Cut(strings.ReplaceAll(loop, "812", "813"), "> changed.txt\n")
+	d.run(`printf '4711\r\n\r\n-lost order' > changed.txt` + "\n" + loop)
+	if first, last := change("4711"), change("-lost order"); first != 4 || last != 5 {
+		t.Errorf("with CRLF and no final newline: got the counts %d and %d, want 4 and 5", first, last)
+	}
+
 	d.must(node.Shutdown(t.Context()))
 
 	for _, c := range slices.DeleteFunc(commands(t), func(c command) bool { return c.page != page }) {

@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/input/spelling"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -298,11 +299,33 @@ func (c *entityCallCmd) checkExists(e *environment) error {
 	case err == nil:
 		return nil
 	case responded && p.Code == "entity-unknown":
+		if r, found := findInvisible(c.ID); found {
+			return usagef("%s; the ID contains the invisible character %s, so check where it was copied from", p.Detail, describeRune(r))
+		}
 		return usagef("%s; to call it anyway, add --create", p.Detail)
 	case responded && p.Status >= http.StatusConflict:
 		return fmt.Errorf("cannot check whether the entity exists: %w\nNo command was sent. To skip the check, add --create", entityError(err))
 	}
 	return fmt.Errorf("%w\nNo command was sent", entityError(err))
+}
+
+// findInvisible returns a character of an ID that is easily overlooked, including a space at either end.
+func findInvisible(id string) (r rune, found bool) {
+	if r, found := spelling.Unseen(id); found {
+		return r, true
+	}
+	return ' ', strings.Trim(id, " ") != id
+}
+
+// describeRune returns a code point, with its name if the character often slips into lists of IDs.
+func describeRune(r rune) string {
+	names := map[rune]string{
+		'\r': "carriage return", '\n': "line feed", '\t': "tab", ' ': "space", '\u00a0': "no-break space", '\ufeff': "byte order mark",
+	}
+	if name, ok := names[r]; ok {
+		return fmt.Sprintf("%U (%s)", r, name)
+	}
+	return fmt.Sprintf("%U", r)
 }
 
 // call validates the arguments and returns the request body.

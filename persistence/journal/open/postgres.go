@@ -5,9 +5,9 @@ package open
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"net/url"
+	"strings"
 
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 )
@@ -37,32 +37,60 @@ func parsePostgres(text string) (postgres.Config, error) {
 	if misplaced(text) {
 		return postgres.Config{}, fmt.Errorf("%w: the user name or password seems to hold one of / ? # @: write them as %%2F %%3F %%23 %%40, there and elsewhere in the URL", ErrURL)
 	}
-	u, err := url.Parse(text)
-	if err != nil {
-		if e, ok := errors.AsType[*url.Error](err); ok {
-			err = e.Err // without the text, which may contain a password
-		}
-		return postgres.Config{}, fmt.Errorf("%w: %w", ErrURL, err)
-	}
+
+	// The driver parses URLs as libpq does, which accepts more than url.Parse.
 	cfg := postgres.Config{URL: text}
-	if q := u.Query(); q.Has("schema") || q.Has("auth") {
+	base, query, _ := strings.Cut(text, "?")
+	q, _ := url.ParseQuery(query) // skips malformed parameters
+	if q.Has("schema") || q.Has("auth") {
 		cfg.Schema = q.Get("schema")
 		switch auth := q.Get("auth"); auth {
 		case "":
 		case "iam":
+			var err error
 			if cfg.Login, err = iamLogin(); err != nil {
 				return postgres.Config{}, err
 			}
 		default:
 			return postgres.Config{}, fmt.Errorf("%w: auth is %.20q: there is auth=iam, for RDS", ErrURL, auth)
 		}
-		q.Del("schema")
-		q.Del("auth")
-		u.RawQuery = q.Encode()
-		cfg.URL = u.String()
+		cfg.URL = strings.ReplaceAll(base, " ", "%20") + buildDriverQuery(query)
 	}
+
 	if err := cfg.Validate(); err != nil {
 		return postgres.Config{}, fmt.Errorf("%w: %w", ErrURL, err)
 	}
 	return cfg, nil
+}
+
+// buildDriverQuery returns a query without schema and auth. Unless it is empty, it starts with a question mark.
+//
+// Values are decoded as in the driver, so a plus sign is not a space. For compatibility, the syntax is more lenient
+// than the driver's: values may contain spaces and equal signs, and malformed parameters are ignored. Parameters are
+// sorted, so sslmode overrides ssl.
+func buildDriverQuery(query string) string {
+	kept := url.Values{}
+	for pair := range strings.SplitSeq(query, "&") {
+		rawName, rawValue, _ := strings.Cut(pair, "=")
+		name, nameErr := url.PathUnescape(strings.Trim(rawName, " "))
+		value, valueErr := url.PathUnescape(strings.Trim(rawValue, " "))
+
+		malformed := pair == "" || nameErr != nil || valueErr != nil || hasSemicolonSeparator(rawName, rawValue)
+		if !malformed && name != "schema" && name != "auth" {
+			kept.Add(name, value)
+		}
+	}
+
+	if len(kept) == 0 {
+		return ""
+	}
+	return "?" + strings.ReplaceAll(kept.Encode(), "+", "%20")
+}
+
+// hasSemicolonSeparator reports whether a parameter uses a semicolon as punctuation, as in a=1;b=2 or a=1;, rather
+// than as part of its value.
+func hasSemicolonSeparator(name, value string) bool {
+	return strings.Contains(name, ";") ||
+		(strings.Contains(value, ";") && strings.Contains(value, "=")) ||
+		(strings.HasSuffix(value, ";") && !strings.HasSuffix(name, "password"))
 }

@@ -1,0 +1,30 @@
+//go:build !holdfast_nopostgres
+
+package open
+
+import "testing"
+
+func TestPostgresURLKeepsItsMeaning(t *testing.T) {
+	for _, c := range []struct{ text, url, schema string }{
+		// The driver accepts these, apart from the schema.
+		{"u:a[b]c<d>e|f@h/d", "u:a[b]c<d>e|f@h/d", ""},
+		{"u:ä^{}@h/d?schema=s", "u:ä^{}@h/d", "s"},
+		{"h:1,[::1]:2,i/d?schema=s", "h:1,[::1]:2,i/d", "s"},
+		{"%2Fvar%2Frun/d?schema=s", "%2Fvar%2Frun/d", "s"},
+		{"?host=h&schema=s", "?host=h", "s"},
+		{"h/d?options=-c%20a%3D1&schema=s", "h/d?options=-c%20a%3D1", "s"},
+		{"h/d?schema=s&password=a+b%2B;c;", "h/d?password=a%2Bb%2B%3Bc%3B", "s"},
+
+		// These depend on the lenient syntax of URLs with a schema.
+		{"h/d?schema=a+b&schema=c", "h/d", "a b"},
+		{"h/my db?%73chema=s&auth=", "h/my%20db", "s"},
+		{"h/d?&schema=s&&password=a==&application_name", "h/d?application_name=&password=a%3D%3D", "s"},
+		{"h/d?schema=s&a=100%&b=1;c=2&sslmode=disable;", "h/d", "s"},
+		{"h/d?sslmode=verify-full&ssl=true&schema=s", "h/d?ssl=true&sslmode=verify-full", "s"},
+	} {
+		got, err := parsePostgres("postgres://" + c.text)
+		if err != nil || got.URL != "postgres://"+c.url || got.Schema != c.schema {
+			t.Errorf("%s: got %q with schema %q, %v, want %q with %q", c.text, got.URL, got.Schema, err, c.url, c.schema)
+		}
+	}
+}

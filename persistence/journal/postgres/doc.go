@@ -47,6 +47,10 @@
 // in time, the error is journal.ErrUnknown. After such an error, the next call waits until a
 // later commit is confirmed.
 //
+// The store never cancels an append, so a commit that is waiting for a synchronous standby stays
+// hidden from other nodes. It becomes visible without confirmation if the primary restarts, if an
+// operator interrupts its server process, or if a node of release 9 wrote it.
+//
 // Config sets the timeouts for connections and statements. If a statement waits too long for a
 // lock, the server cancels it, so the statement has certainly written nothing. Connections are
 // reopened when they are needed, with the current password.
@@ -85,22 +89,25 @@
 //     history as the one that the store used before. Both hold even if the host name starts
 //     resolving to a different server.
 //  9. With a synchronous standby, a write is acknowledged only when the standby has it. The same
-//     applies to the result of a repeated command.
+//     applies to the result of a repeated command. The exception is synchronous_commit=local, for
+//     which Open logs a warning.
 //  10. The journal, views and tools all authenticate in the same way, and support every login
 //     method that the guides describe.
 //  11. The store rejects a connection pooler that shares server sessions between clients, before
 //     it has changed any session setting.
 //  12. Calls that access the claim rows, which record the current generation of each cluster,
-//     never wait for reads or appends.
+//     never wait for reads or appends, unless a full server leaves them no connection of their own.
 //  13. Unused connections are closed. If the server has reached its connection limit, calls
-//     wait for one of the store's open connections.
+//     wait for one of the store's open connections. One is reserved for the claim rows, so other
+//     calls need a second one. Handles from OpenView have separate connections.
 package postgres
 
 // Tests for the statements in the package comment:
 //
 //   - Model: TestGroupedLoadsMatchSingleOnes, TestTailPassesTransactionsThatWriteNoEvents
 //   - Failures: TestPasswordIsReadAgain, TestConnectionsThatAFirewallForgotCostOneQuestion,
-//     TestStatementWithLostResponseFailsEarly, TestViewRowsReadSlowly
+//     TestStatementWithLostResponseFailsEarly, TestViewRowsReadSlowly, TestUnconfirmedAppendStaysHidden,
+//     TestFailoverToSynchronousStandby, TestSynchronousStandbyReturns
 //   - Guarantee 1: TestAcknowledgedAppendsSurviveKill, TestServerThatCrashesLosesNothingAcknowledged
 //   - Guarantee 2: TestClaimWaitsForAppendsInFlight
 //   - Guarantee 3: TestInterruptedNodeHoldsNoLock
@@ -110,10 +117,11 @@ package postgres
 //   - Guarantee 7: TestOpenRefusesTablesThatAreNotItsOwn
 //   - Guarantee 8: TestStoreLeavesReadOnlyServer, TestReadOnlyServerIsRejected,
 //     TestStoreAcceptsOnlyItsOwnHistory
-//   - Guarantee 9: TestNothingIsAcknowledgedWithoutItsStandby
-//   - Guarantee 10: TestBankRunsWithEachLoginOfGuides, TestPasswordIsReadAgain
+//   - Guarantee 9: TestNothingIsAcknowledgedWithoutItsStandby, TestLocalCommitsWithSynchronousStandby
+//   - Guarantee 10: TestBankRunsWithEachLoginOfGuides, TestPasswordIsReadAgain, TestClientCertificate
 //   - Guarantee 11: TestPoolerThatSharesSessionsIsRejected
 //   - Guarantee 12: TestArbiterWhileOtherConnectionsAreBusy
-//   - Guarantee 13: TestIdleConnectionsAreClosed, TestCallsWhenServerIsFull
+//   - Guarantee 13: TestIdleConnectionsAreClosed, TestCallsWhenServerIsFull, TestCallsWithTwoConnections,
+//     TestSpareArbiterConnectionIsShared
 
 // The tests need a server and the build tag postgres; "make stores" runs them.

@@ -23,14 +23,12 @@ const (
 )
 
 // pool is a connection pool for one kind of work. A store has three, so that reads, appends and the cluster's own
-// statements never wait for each other.
+// statements do not wait for each other unless the server is full.
 type pool struct {
 	*pgxpool.Pool
 
-	// patience is how long acquire waits for a full server if the pool has no connection.
-	patience time.Duration
-	// lenders are the pools that close their idle connections in that case.
-	lenders []*pool
+	// sharing provides connections while the server is full. All pools of a store have the same one.
+	sharing *sharing
 	// explain adds details to the error of a failed login.
 	explain func(error) error
 }
@@ -45,7 +43,7 @@ func (c Config) openPool(ctx context.Context, n int, setUp func(context.Context,
 	if err != nil {
 		return nil, fmt.Errorf("journal/postgres: URL: %w", err)
 	}
-	p := &pool{patience: c.ConnectTimeout, explain: c.explainLogin}
+	p := &pool{explain: c.explainLogin}
 	pc.ConnConfig = cc
 	pc.MinConns, pc.MinIdleConns, pc.MaxConns = 0, 0, int32(n)
 	pc.MaxConnIdleTime, pc.HealthCheckPeriod = c.IdleTimeout, c.IdleTimeout/4
@@ -79,25 +77,60 @@ func (p *pool) Acquire(ctx context.Context) (*pgxpool.Conn, error) {
 // acquire returns a connection. If the server, a role or a pooler allows no more connections, it calls
 // rejected, which may be nil, and waits for one that is in use.
 func (p *pool) acquire(ctx context.Context, rejected func()) (*pgxpool.Conn, error) {
-	for started := time.Now(); ; {
-		conn, err := p.Acquire(ctx)
-		if err == nil || ctx.Err() != nil {
+	for !p.sharing.rejectedWithin(shareFor) {
+		conn, err := p.tryAcquire(ctx, rejected)
+		if code(err) == codeConnections {
+			break
+		}
+
+		// Poolers report their limits with other codes.
+		if err == nil || p.countConns() == 0 || !wait.Sleep(ctx, connectionPause) {
 			return conn, err
 		}
-		if s := p.Stat(); s.AcquiredConns()+s.IdleConns() == 0 {
-			if code(err) != codeConnections || time.Since(started) > p.patience {
-				return nil, err
-			}
-			for _, lender := range p.lenders {
-				lender.Reset()
-			}
-		} else if rejected != nil {
-			rejected()
-		}
-		if !wait.Sleep(ctx, connectionPause) {
-			return nil, err
-		}
 	}
+
+	return p.sharing.acquire(ctx, p, rejected)
+}
+
+// tryAcquire is like Acquire, but records that the server is full. It calls rejected, which may be nil, if the pool has
+// connections but cannot open another.
+func (p *pool) tryAcquire(ctx context.Context, rejected func()) (*pgxpool.Conn, error) {
+	conn, err := p.Acquire(ctx)
+	if err == nil {
+		return conn, nil
+	}
+
+	if code(err) == codeConnections {
+		p.sharing.last.Store(&rejection{at: time.Now(), err: err})
+	}
+	if rejected != nil && ctx.Err() == nil && p.countConns() > 0 {
+		rejected()
+	}
+	return nil, err
+}
+
+// QueryRow is like the embedded pool's method, but also works if the server is full. The statement runs during Scan.
+func (p *pool) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
+	return rowFunc(func(dest ...any) error {
+		conn, err := p.acquire(ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer conn.Release()
+
+		return conn.QueryRow(ctx, sql, args...).Scan(dest...)
+	})
+}
+
+type rowFunc func(dest ...any) error
+
+// Scan implements pgx.Row.
+func (f rowFunc) Scan(dest ...any) error { return f(dest...) }
+
+// countConns returns the number of open connections.
+func (p *pool) countConns() int32 {
+	s := p.Stat()
+	return s.AcquiredConns() + s.IdleConns()
 }
 
 // answers reports whether the server responds on a connection. If not, the connection is closed.

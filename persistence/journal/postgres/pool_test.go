@@ -4,6 +4,7 @@ package postgres_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -124,6 +125,82 @@ func TestCallsWhenServerIsFull(t *testing.T) {
 		})
 	}
 	calls.Wait()
+}
+
+// openLimited opens a store as the role scarce, which may have the given number of connections.
+func openLimited(t *testing.T, limit int, cfg postgres.Config) *postgres.Store {
+	t.Helper()
+	execSQL(t, fmt.Sprint("CREATE ROLE scarce LOGIN CONNECTION LIMIT ", limit), "GRANT CREATE ON DATABASE postgres TO scarce")
+	t.Cleanup(func() { execSQL(t, "DROP OWNED BY scarce", "DROP ROLE scarce") })
+
+	cfg.URL, cfg.IdleTimeout = strings.Replace(server.URL(), "user=holdfast", "user=scarce", 1), endless
+	return closing(t, open(t, cfg))
+}
+
+// callConcurrently mixes appends, reads and calls for the claim rows, all of which must succeed.
+func callConcurrently(t *testing.T, s *postgres.Store, token journal.Token) {
+	t.Helper()
+	var calls sync.WaitGroup
+	for n := range 10 {
+		calls.Go(func() {
+			for seq := range uint64(20) {
+				a := adding(token, fmt.Sprint(n), seq, "1")
+				_, claimErr := s.ReadClaim(t.Context(), "bank")
+				_, readErr := s.Read(t.Context(), a.Stream, 0, 0)
+				if err := errors.Join(claimErr, readErr, appendOne(t.Context(), s, a)); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	calls.Wait()
+}
+
+func TestCallsWithTwoConnections(t *testing.T) {
+	for name, limit := range map[string]int{"slots stay free": 2, "other clients take every free slot": 0} {
+		t.Run(name, func(t *testing.T) {
+			s := openLimited(t, 2, postgres.Config{Schema: freshSchema(t)})
+			token := claimed(t, s, 1)
+
+			execSQL(t, fmt.Sprint("ALTER ROLE scarce CONNECTION LIMIT ", limit))
+			callConcurrently(t, s, token)
+		})
+	}
+}
+
+func TestSpareArbiterConnectionIsShared(t *testing.T) {
+	schema, admin, watch := freshSchema(t), session(t), session(t)
+	s := openLimited(t, 10, postgres.Config{Schema: schema})
+	token := claimed(t, s, 1)
+
+	// Open both connections for the claim rows, and remove all others.
+	execOn(t, admin, "BEGIN; LOCK "+quoted(schema, "claim"))
+	var calls sync.WaitGroup
+	for range 2 {
+		calls.Go(func() { _, _ = s.ReadClaim(t.Context(), "bank") })
+	}
+	waittest.Until(t, "two blocked calls", func() bool { return waitingFor(t, watch) == 2 })
+	execSQL(t, "ALTER ROLE scarce CONNECTION LIMIT 0")
+	s.CloseWorkConns()
+	execOn(t, admin, "ROLLBACK")
+	calls.Wait()
+
+	callConcurrently(t, s, token)
+}
+
+func TestLastArbiterConnectionIsReserved(t *testing.T) {
+	s := openLimited(t, 10, postgres.Config{Schema: freshSchema(t)})
+	token := claimed(t, s, 1)
+	setVoters(t, s)
+	execSQL(t, "ALTER ROLE scarce CONNECTION LIMIT 0")
+	s.CloseWorkConns()
+
+	err := appendOne(t.Context(), s, adding(token, "a", 0, "1"))
+	if !errors.Is(err, journal.ErrUnavailable) || !strings.Contains(err.Error(), "the limit of the role") {
+		t.Errorf("got %v, want ErrUnavailable with the remedy", err)
+	}
+	setVoters(t, s)
 }
 
 // The server has sent all rows and is idle, which must not be mistaken for a lost connection.

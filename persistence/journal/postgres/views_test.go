@@ -46,6 +46,8 @@ type lines struct {
 	before func(e projection.Envelope[credited]) error
 	// together counts the reads of all slices with one statement.
 	together atomic.Int64
+	// indexes are created in addition to the default one.
+	indexes []string
 }
 
 func newLines(t *testing.T, schema string) *lines {
@@ -92,7 +94,7 @@ func (l *lines) follow() (b *projection.Bound[credited, *sql.Tx], stop func()) {
 	b, err := projection.New(projection.Config[credited, *sql.Tx]{
 		Name: "lines", Source: creditType(), View: projection.PostgreSQL(l.db), PollTo: 50 * time.Millisecond, RetryTo: 50 * time.Millisecond, Timeout: endless,
 		Schema:  []string{"CREATE TABLE line (entity TEXT, seq BIGINT, PRIMARY KEY (entity, seq))"},
-		Indexes: []string{"CREATE INDEX line_seq ON line (seq)"},
+		Indexes: append([]string{"CREATE INDEX line_seq ON line (seq)"}, l.indexes...),
 		Handle: func(ctx context.Context, tx *sql.Tx, e projection.Envelope[credited]) error {
 			_, err := tx.ExecContext(ctx, "INSERT INTO line VALUES ($1, $2)", e.Entity, int64(e.Seq))
 			return errors.Join(err, l.before(e))
@@ -208,5 +210,28 @@ func TestHangingHandlerInSharedTransaction(t *testing.T) {
 	l.await(journal.Slices)
 	if err := b.Health().IndexError; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestIndexOutlastsStatementTimeout(t *testing.T) {
+	schema := freshSchema(t)
+	l := newLines(t, schema)
+	l.db = openView(t, postgres.Config{URL: server.URL() + " statement_timeout=1s", Schema: schema, Connections: 1})
+	l.add("a", time.Now(), false)
+	_, stop := l.follow()
+	l.await(1)
+	stop()
+
+	execSQL(t, "CREATE FUNCTION "+quoted(schema, "slow")+"(n int8) RETURNS int8 IMMUTABLE LANGUAGE sql AS 'SELECT n FROM pg_sleep(1.5)'")
+	l.indexes = []string{"CREATE INDEX line_slow ON line (slow(seq))"}
+	_, stop = l.follow()
+	defer stop()
+
+	var timeout string
+	waittest.Nil(t, "the index", func() error {
+		return l.db.QueryRowContext(t.Context(), "SELECT current_setting('statement_timeout') FROM pg_indexes WHERE indexname = 'line_slow'").Scan(&timeout)
+	})
+	if timeout != "1s" {
+		t.Errorf("got statement_timeout %s for later statements, want 1s", timeout)
 	}
 }

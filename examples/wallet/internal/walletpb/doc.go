@@ -1,0 +1,2 @@
+// Package walletpb is the generated code of the wallet service.
+package walletpb

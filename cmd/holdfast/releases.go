@@ -63,7 +63,7 @@ func (r *releaseOverview) add(typ string, k eventKind) {
 func (r releaseOverview) String() string {
 	name := strings.ToUpper(r.name[:1]) + r.name[1:] + " of cluster " + r.Cluster
 	if r.Unread == 0 {
-		return name + " can read all events."
+		return name + " knows the names and versions of all events."
 	}
 	var kinds []string
 	for _, k := range r.Kinds {

@@ -29,7 +29,7 @@ func TestAnOperatorSeesWhetherAReleaseCanComeBack(t *testing.T) {
 	}
 	for args, want := range map[string][]string{
 		"journal inspect sqlite://" + path: {
-			"Release 42 of cluster bank can read all events.\n",
+			"Release 42 of cluster bank knows the names and versions of all events.\n",
 			"Release 41 of cluster bank cannot read 6 events, stored since 2026-11-02 09:02 UTC: noted of account, version 1; sealed of account, version 1. It would fail to load their entities.\n",
 		},
 		"journal inspect --json sqlite://" + path: {`"release": "41"`, `"unread": 6`, `"since": "2026-11-02T09:02:00Z"`},

@@ -95,7 +95,16 @@ func MessageDecoder(zero any) func(b []byte) (any, error) {
 }
 
 // unmarshalProto decodes into m, and clears it first unless it is fresh.
-func unmarshalProto(b []byte, m proto.Message, fresh bool) error {
+func unmarshalProto(b []byte, m proto.Message, fresh bool) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			if EmbedsMessage(reflect.TypeOf(m)) { // the embedded pointer is nil
+				r = "it embeds a message; give that field a name"
+			}
+			err = fmt.Errorf("decode %T from protobuf: %v", m, r)
+		}
+	}()
+
 	if err := (proto.UnmarshalOptions{Merge: fresh}).Unmarshal(b, m); err != nil {
 		return fmt.Errorf("decode %T from protobuf: %w", m, err)
 	}

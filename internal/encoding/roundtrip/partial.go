@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
@@ -17,8 +16,8 @@ import (
 func partialProblem(typ reflect.Type, addressable bool) string {
 	switch {
 	case typ.Kind() == reflect.Pointer:
-		if codec.IsMessage(typ) && !jsontype.EncodesItself(typ) && isOpaqueMessage(typ.Elem()) {
-			return fmt.Sprintf("has the type %v, a message without exported fields, which works only outside of other values", typ)
+		if codec.IsOpaque(typ) && !jsontype.EncodesItself(typ) {
+			return fmt.Sprintf("has the type %v, a message without exported fields, which works only outside of other values or in a sharding.Binary", typ)
 		}
 	case typ.Kind() == reflect.Interface, jsontype.DecodesItself(typ):
 	case jsontype.EncodesItself(typ):
@@ -33,13 +32,6 @@ func partialProblem(typ reflect.Type, addressable bool) string {
 		return lostField(typ, nil, jsontype.Fields(typ), nil)
 	}
 	return ""
-}
-
-// isOpaqueMessage reports whether typ was generated with the opaque API of protobuf.
-func isOpaqueMessage(typ reflect.Type) bool {
-	return typ.Kind() == reflect.Struct && slices.ContainsFunc(slices.Collect(typ.Fields()), func(f reflect.StructField) bool {
-		return strings.HasPrefix(f.Name, "xxx_hidden_")
-	})
 }
 
 func hasUnexported(typ reflect.Type) bool {

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/internal/call/watch"
+	"github.com/holdfast-go/holdfast/internal/encoding/codec"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -164,7 +164,7 @@ func (e *events[S, E]) frameOf(rec persistence.Recorded[E]) []byte {
 	id := strconv.FormatUint(rec.Seq, 10)
 	data, err := guarded(func() ([]byte, error) {
 		if v := e.each(rec); v != nil {
-			return json.Marshal(v)
+			return codec.MarshalForClient(v)
 		}
 		return nil, nil
 	})
@@ -431,7 +431,7 @@ func (e *events[S, E]) load(ctx context.Context) error {
 			return nil, err
 		}
 		seq = s.Seq
-		return json.Marshal(e.state(s.State))
+		return codec.MarshalForClient(e.state(s.State))
 	})
 	e.mu.Lock()
 	defer e.mu.Unlock()

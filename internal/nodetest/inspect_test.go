@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/testpb"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -134,6 +135,27 @@ func TestInspectMissingEntities(t *testing.T) {
 		}
 		in.nodes = in.nodes[:1] // the node that made the calls
 		in.want("/cluster/node", "", 200, `"asks":4,"failed":1,"rejected":1,"latency":[{"upToMs":0.05,`)
+	})
+}
+
+func TestInspectProtobufWorkflow(t *testing.T) {
+	slowtest.Skip(t)
+	t.Parallel()
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
+		trips := workflow.New("trip", func(context.Context, *workflow.Run, *testpb.Order) (*testpb.Opaque, error) {
+			return testpb.Opaque_builder{Seats: 2}.Build(), nil
+		})
+		in := inspect(t, l, newBank(), trips)
+		if _, err := trips.Run(t.Context(), in.nodes[0], "a", &testpb.Order{Rider: "r"}); err != nil {
+			t.Fatal(err)
+		}
+
+		for _, suffix := range []string{"", "/history"} {
+			in.want(entityPath(suffix, "trip", "a"), "", 200, `{"rider":"r"}`, `{"seats":2}`)
+		}
+		if got, err := trips.Input(t.Context(), in.nodes[0], "a"); got.GetRider() != "r" {
+			t.Errorf("got the input %v and %v, want it unchanged", got, err)
+		}
 	})
 }
 

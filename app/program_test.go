@@ -99,6 +99,9 @@ func TestHooksRunInOrder(t *testing.T) {
 		return nil
 	}
 	p.Background = func(ctx context.Context, node *holdfast.Node) error {
+		if node.APIAddr() == "" {
+			t.Error("Background has started before the application port was bound")
+		}
 		// Wait for the shard to get an owner, because it gets none once the only node is leaving.
 		if _, err := add.Ask(ctx, node, "a", 1); err != nil {
 			return err

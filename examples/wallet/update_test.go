@@ -46,11 +46,16 @@ func TestRollingUpdate(t *testing.T) {
 			"--contact-points="+addr(0, managementPort)+","+addr(1, managementPort)+","+addr(2, managementPort),
 			"--stable-margin=200ms", "--drain-idle=100ms", "--rpc-drain=1s", "--log-level=warn")
 		log := &strings.Builder{}
-		cmd.Stdout, cmd.Stderr = log, log
+		cmd.Env, cmd.Stdout, cmd.Stderr = []string{}, log, log
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = cmd.Wait() }) // the context has killed it
+		t.Cleanup(func() {
+			_ = cmd.Wait() // the context has killed it
+			if t.Failed() {
+				t.Logf("node %d of version %s: %v\n%s", i, version, cmd.ProcessState, log)
+			}
+		})
 		return cmd
 	}
 	nodes := []*exec.Cmd{startNode(0, "1.0.0"), startNode(1, "1.0.0"), startNode(2, "1.0.0")}
@@ -82,7 +87,7 @@ func TestRollingUpdate(t *testing.T) {
 	awaitCalls := func() {
 		served.Clear()
 		for i := range nodes {
-			waittest.Until(t, "a call to each node", func() bool {
+			waittest.Until(t, fmt.Sprint("a call to node ", i), func() bool {
 				_, ok := served.Load(addr(i, grpcPort))
 				return ok || t.Failed()
 			})

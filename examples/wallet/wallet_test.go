@@ -79,7 +79,7 @@ func TestStatusCodes(t *testing.T) {
 	})
 }
 
-// A stopping node first fails its health check while it still serves, and then ends its streams.
+// A stopping node first fails its health check while it still serves, and then closes its streams.
 func TestStreamDuringStop(t *testing.T) {
 	runCluster(t, func(c *holdfasttest.Cluster, conn *grpc.ClientConn) {
 		ctx, client := addMetadata(c.Context(), "acme", "a"), pb.NewWalletsClient(conn)

@@ -133,8 +133,8 @@ func describeValue(fd protoreflect.FieldDescriptor, outer []protoreflect.Message
 	return describeFields(md, outer)
 }
 
-// FormatField returns a text that is equal for equal values of a scalar field, a list of scalars or a message. m is a
-// message, and name is the field's JSON name.
+// FormatField returns the value of a field as a string, for comparisons within this process. m is a message,
+// and name is the field's JSON name.
 func FormatField(m any, name string) string {
 	message, _ := m.(proto.Message)
 	whole := message.ProtoReflect()

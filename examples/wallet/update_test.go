@@ -76,6 +76,7 @@ func TestRollingUpdate(t *testing.T) {
 				cancel()
 				if got.GetCents() != n {
 					t.Errorf("got %v and %v, want %d cents", got, err, n)
+					stop()
 					return
 				}
 				served.Store(server.Addr.String(), true)
@@ -89,7 +90,7 @@ func TestRollingUpdate(t *testing.T) {
 		for i := range nodes {
 			waittest.Until(t, fmt.Sprint("a call to node ", i), func() bool {
 				_, ok := served.Load(addr(i, grpcPort))
-				return ok || t.Failed()
+				return ok || running.Err() != nil
 			})
 		}
 	}

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/record"
@@ -106,5 +108,55 @@ func TestIndexCompactsAboveSnapshotLimit(t *testing.T) {
 	got := Dues{}
 	if err := x.log.Read(t.Context(), got); err != nil || !maps.Equal(got, want) || x.log.Changes() > 2*entities {
 		t.Errorf("got %d entries from %d events, %v; want the %d latest times from at most twice as many events", len(got), x.log.Changes(), err, entities)
+	}
+}
+
+// countedAppends counts its appends, which take 300 ms. The one with the number failing is rejected.
+type countedAppends struct {
+	*memory.Store
+
+	count, failing int
+}
+
+func (s *countedAppends) Append(ctx context.Context, batch []journal.Append) []journal.Result {
+	<-time.After(300 * time.Millisecond)
+	s.count++
+	if s.count == s.failing {
+		return []journal.Result{{Err: journal.ErrRefused}}
+	}
+	return s.Store.Append(ctx, batch)
+}
+
+// Entities that wait for the index share a write. If that fails, none of them is acknowledged without another one.
+func TestWaitingEntitiesShareWrite(t *testing.T) {
+	for _, failing := range []int{0, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			store := &countedAppends{Store: memory.New(), failing: failing}
+			open := func(epoch uint64) *Index {
+				x := newIndex(remindersOf(store), 0, shardlog.Assignment{Generation: 1, Epoch: epoch})
+				if err := x.load(t.Context(), "node"); err != nil {
+					t.Fatal(err)
+				}
+				return x
+			}
+
+			x, errs := open(1), make([]error, 50)
+			var writers sync.WaitGroup
+			for i := range errs {
+				writers.Go(func() { errs[i] = x.recordDue(t.Context(), "node", fmt.Sprint(i), int64(i), false) })
+				synctest.Wait()
+			}
+			writers.Wait()
+			if store.count > 3 {
+				t.Errorf("got %d writes, want at most 3", store.count)
+			}
+
+			stored := open(2).entries
+			for i, err := range errs {
+				if e := stored[fmt.Sprint(i)]; i+1 != failing && (err != nil || e == nil || e.due != int64(i)) {
+					t.Errorf("entity %d: got %v and the entry %+v, want it stored", i, err, e)
+				}
+			}
+		})
 	}
 }

@@ -45,6 +45,10 @@
 // sharding. If it takes longer, package cluster revokes its session and unassigns its
 // shards with [Table.Drop].
 //
+// Shards that have lost their owner are rebalanced before others. A node that fails
+// repeatedly therefore gets the same shards each time, and the other shards keep their
+// in-memory states. Snapshots do not record which shards were lost.
+//
 // # Guarantees
 //
 //  1. For any ops in any order, no shard has two owners at one epoch, and none changes its owner without

@@ -17,9 +17,12 @@ type oracle struct {
 	t       *testing.T
 	handoff sharding.Handoff
 
-	mu       sync.Mutex
-	phase    string
-	killed   member.NodeID
+	mu    sync.Mutex
+	phase string
+	// failed has the nodes that were killed (true) or have stalled (false).
+	failed map[member.NodeID]bool
+	// stalled is the node that currently stalls.
+	stalled  member.NodeID
 	entities map[string]*expected
 	// latest is the highest Seq for each entity and sender.
 	latest map[[2]string]int
@@ -37,7 +40,7 @@ type requestID struct {
 
 type expected struct {
 	data
-	// exposed is set if the state was on the killed node.
+	// exposed is set if the state was on a node when that node failed.
 	exposed bool
 	ran     map[requestID]bool
 }
@@ -45,7 +48,7 @@ type expected struct {
 func newOracle(t *testing.T, handoff sharding.Handoff) *oracle {
 	return &oracle{
 		t: t, handoff: handoff, entities: map[string]*expected{}, latest: map[[2]string]int{},
-		runs: map[requestID]int{}, tells: map[requestID]bool{}, losses: map[string]uint64{},
+		runs: map[requestID]int{}, tells: map[requestID]bool{}, losses: map[string]uint64{}, failed: map[member.NodeID]bool{},
 	}
 }
 
@@ -55,16 +58,28 @@ func (o *oracle) begin(phase string) {
 	o.phase = phase
 }
 
-// kills must be called just before p is killed.
-func (o *oracle) kills(p *rig.Process) {
+// expectFailure must be called just before p is killed or stalls.
+func (o *oracle) expectFailure(p *rig.Process, killed bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.killed = p.ID
+
+	o.failed[p.ID] = killed
+	if !killed {
+		o.stalled = p.ID
+	}
+
 	rows, _ := p.Cluster().Shards("thing")
 	for id, e := range o.entities {
 		row := rows[sharding.ShardOf(id, len(rows))]
-		e.exposed = row.Owner == p.ID || row.To == p.ID
+		e.exposed = e.exposed || row.Owner == p.ID || row.To == p.ID
 	}
+}
+
+// endStall must be called when the stalled node has recovered.
+func (o *oracle) endStall() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.stalled = ""
 }
 
 func (o *oracle) told(q request) {
@@ -76,7 +91,8 @@ func (o *oracle) told(q request) {
 func (o *oracle) ran(ctx context.Context, id string, q request, before, after data) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if holdfast.NodeOf(ctx).Self().ID == o.killed { // its goroutines still run
+	node := holdfast.NodeOf(ctx).Self().ID
+	if o.failed[node] { // it was killed, but its goroutines still run
 		return
 	}
 	e := o.entities[id]
@@ -84,7 +100,7 @@ func (o *oracle) ran(ctx context.Context, id string, q request, before, after da
 		e = &expected{ran: map[requestID]bool{}}
 		o.entities[id] = e
 	}
-	e.data = after
+	e.data, e.exposed = after, e.exposed || node == o.stalled
 	switch q.Op {
 	case "fire":
 		if before.Due.IsZero() || time.Now().Before(before.Due) {
@@ -126,7 +142,7 @@ func (o *oracle) kept(id string, want *expected, got data) bool {
 func (o *oracle) checkOrder(id string, q request) {
 	r, pair := requestID{q.Sender, q.Seq}, [2]string{id, q.Sender}
 	o.runs[r]++
-	if o.runs[r] == 1 && q.Seq < o.latest[pair] && (o.tells[r] || o.killed == "") {
+	if o.runs[r] == 1 && q.Seq < o.latest[pair] && (o.tells[r] || len(o.failed) == 0) {
 		o.t.Errorf("wrong order: %s ran %d of %s after %d", id, q.Seq, q.Sender, o.latest[pair])
 	}
 	o.latest[pair] = max(o.latest[pair], q.Seq)
@@ -143,7 +159,7 @@ func (o *oracle) end(lostTells uint64) {
 			o.t.Errorf("lost timer: %s in the phase %q", id, o.phase)
 		}
 	}
-	if n := uint64(len(o.tells)); n > 0 && o.phase != "kill leader" && (o.handoff != sharding.HandoffDrop || n != lostTells) {
+	if n := uint64(len(o.tells)); n > 0 && !isFailure(o.phase) && (o.handoff != sharding.HandoffDrop || n != lostTells) {
 		o.t.Errorf("lost tells: %d in the phase %q, and the nodes have counted %d", n, o.phase, lostTells)
 	}
 	clear(o.tells)
@@ -155,7 +171,7 @@ func (o *oracle) checkCounts(counted map[string]uint64) {
 	defer o.mu.Unlock()
 	for reason, got := range counted {
 		want := o.losses[reason]
-		if got < want || got > want && o.killed == "" && (reason != "moved" || o.handoff == sharding.HandoffTransfer) {
+		if got < want || got > want && len(o.failed) == 0 && (reason != "moved" || o.handoff == sharding.HandoffTransfer) {
 			o.t.Errorf("wrong count: got %d states lost as %s, want %d", got, reason, want)
 		}
 	}

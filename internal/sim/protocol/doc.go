@@ -17,7 +17,8 @@
 // A history forms a cluster of two to six nodes, injects at least [LeastFaults] faults, reverts
 // them, and waits until every shard is served again. It lasts at least [AtLeast] in virtual
 // time. Some faults, called snipers, are triggered by a protocol step: a committed assignment,
-// a registered voter change, a promise, a claim or a renewal in flight.
+// a registered voter change, a promise, a claim or a renewal in flight. Nodes also shut down
+// during partitions, with the time limits of a real shutdown.
 //
 // # Invariants checked at each relevant step
 //

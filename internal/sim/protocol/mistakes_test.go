@@ -102,6 +102,9 @@ var mistakes = []mistake{
 	{"an isolated node gets no time to suspend itself", []mutant.Patch{
 		{"internal/protocol/witnesses.go", "x.probed.Before(second)", "false"},
 	}, protocol.RefusedMember},
+	{"a new leader counts voters that it has not heard", []mutant.Patch{
+		{"internal/protocol/voters.go", "l.book.Heard(v.ID) && ", ""},
+	}, protocol.LeavesBesideSilent},
 	{"a restored member counts as silent since before", []mutant.Patch{
 		{"cluster/session/book.go", "delete(b.ending, id)\n\t\tb.last[id] = now", "delete(b.ending, id)"},
 	}, protocol.Restored},

@@ -87,7 +87,11 @@ func (n *Node) CoordinatedShutdown() *cs.Shutdown { return n.shutdown }
 
 // Shutdown stops the node and blocks until it has stopped. If
 // Config.Shutdown.Deadline passes or ctx is done, the remaining phases are
-// skipped.
+// skipped. If ctx is already done, the node logs a warning and stops without handing
+// off its shards, so pass a signal's context through [context.WithoutCancel].
+//
+// While another voter is silent, the node waits to hand over its own vote, unless the
+// deadline is at most 10 s away.
 //
 // The node waits for the workflow Steps that it is running, unless no other node
 // remains. If ctx has a deadline, it waits for them for at most half of that time.

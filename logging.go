@@ -8,6 +8,14 @@ import (
 // readyMessage is logged when a node has started.
 const readyMessage = "node is ready"
 
+// describeLease returns the duration of the lease in the store for readyMessage, or "none".
+func (c Config) describeLease() string {
+	if c.Journal == nil || c.Timing.Lease < 0 {
+		return "none"
+	}
+	return c.Timing.Lease.String()
+}
+
 // brief is the log handler used when Config.Logger is nil. It lowers every Info
 // record except readyMessage to Debug.
 type brief struct{ slog.Handler }

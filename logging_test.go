@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -44,5 +45,60 @@ func TestWhatGoesWrongIsNeverLeftOut(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("got %s, want %q in it", out.String(), want)
 		}
+	}
+}
+
+// slowLog is a log handler that takes a few milliseconds for each record.
+type slowLog struct{ slog.Handler }
+
+func (h slowLog) Handle(ctx context.Context, r slog.Record) error {
+	<-time.After(5 * time.Millisecond)
+	return h.Handler.Handle(ctx, r)
+}
+
+func (h slowLog) WithAttrs([]slog.Attr) slog.Handler { return h }
+
+// The node's records keep their order relative to the program's, and all are written when Shutdown returns.
+func TestWorkingLogKeepsOrder(t *testing.T) {
+	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
+		var out bytes.Buffer
+		direct := slog.NewTextHandler(&out, nil)
+		cfg := alone()
+		cfg.Logger = slog.New(slowLog{direct})
+
+		n := mustStart(l.On(t.Context()), t, cfg)
+		slog.New(direct).Info("program has started")
+		if err := n.Shutdown(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+
+		before, after, _ := strings.Cut(out.String(), "program has started")
+		if !strings.Contains(before, readyMessage) || !strings.Contains(after, "shutdown ended") {
+			t.Errorf("got %s, want the records of Start, of the program and of Shutdown in this order", &out)
+		}
+	})
+}
+
+// Shutdown warns about a canceled context, unless the node has already stopped.
+func TestShutdownWithCanceledContext(t *testing.T) {
+	for _, stopped := range []bool{false, true} {
+		memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
+			var out bytes.Buffer
+			cfg := alone()
+			cfg.Logger = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelWarn}))
+			n := mustStart(l.On(t.Context()), t, cfg)
+
+			ctx, cancel := context.WithCancel(t.Context())
+			if stopped {
+				_ = n.Shutdown(ctx)
+			}
+			cancel()
+			_ = n.Shutdown(ctx)
+			_ = n.Shutdown(t.Context()) // waits until the node no longer logs
+
+			if warned := strings.Contains(out.String(), "context.WithoutCancel"); warned == stopped {
+				t.Errorf("stopped before: %v: got the log %q, want a warning: %v", stopped, &out, !stopped)
+			}
+		})
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
+	"github.com/holdfast-go/holdfast/bootstrap/internal/lookup"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
@@ -470,6 +471,71 @@ func TestRunEndsWithItsContext(t *testing.T) {
 			}
 		default:
 			t.Error("Run() did not end with its context")
+		}
+	})
+}
+
+// storeJoiner is a joiner that may have a store.
+type storeJoiner struct {
+	*joiner
+
+	store   bool
+	claimed uint64
+}
+
+func (j storeJoiner) HasStore() bool { return j.store }
+
+func (j storeJoiner) ClaimedGeneration() (generation uint64, renewed bool) { return j.claimed, false }
+
+// If part of a source is missing, only a node with a store may form a cluster, but any node may join one.
+func TestIncompleteDiscovery(t *testing.T) {
+	for _, tt := range []struct {
+		store, running bool
+		want           bootstrap.Action
+	}{{true, false, bootstrap.Form}, {false, true, bootstrap.Join}, {false, false, bootstrap.KeepProbing}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1, 2)
+			complete := w.discover
+			w.discover = func(ctx context.Context, call int) ([]discovery.Target, error) {
+				lookup.ReportGaps(ctx, lookup.Gaps{Missing: "no service workers"})
+				return complete(ctx, call)
+			}
+			if tt.running {
+				w.form(2)
+			}
+
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			b := w.bootstrap(w.conf(1))
+			err := b.Run(ctx, storeJoiner{&joiner{w: w, n: 1}, tt.store, 0})
+
+			if got := b.Last().Action; got != tt.want || (err != nil && !strings.Contains(err.Error(), "no service workers")) {
+				t.Errorf("%+v: got %s, %v", tt, got, err)
+			}
+		})
+	}
+}
+
+type foreignClusterError struct{}
+
+func (foreignClusterError) Error() string { return "another store" }
+
+func (foreignClusterError) Final() bool { return true }
+
+// A rejection by another cluster is deferred while a contact point is silent, but only for one AttemptTimeout.
+func TestRejectionWithSilentContactPoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1, 2, 3)
+		w.form(2)
+		w.handle(3, http.NotFoundHandler())
+		rejected := &joiner{w: w, n: 1, join: func(context.Context) error { return foreignClusterError{} }}
+
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		err := w.bootstrap(w.conf(1)).Run(ctx, storeJoiner{rejected, true, 7})
+
+		if took := time.Since(w.start); !errors.Is(err, foreignClusterError{}) || took < 15*time.Second {
+			t.Errorf("got %v after %v, want the rejection after 15s", err, took)
 		}
 	})
 }

@@ -49,6 +49,11 @@
 // node can join a cluster but not form one. A contact point is kept as long as it
 // responds, even if discovery no longer returns it.
 //
+// If contact points belong to multiple clusters of the same name, the node prefers the one
+// that its store identifies. While that cluster renews its claim in the store, the node also
+// looks for it in the later sources of an aggregate discovery. It ignores other clusters in
+// those sources, and never joins a cluster that no source lists.
+//
 // A stopping node still responds to probes, but other nodes neither count it nor wait for
 // it. After it has left the cluster, it stops listing members in its responses. The
 // exception is a cluster without a store: there the node keeps listing them, because

@@ -10,6 +10,10 @@
 // warning. Sidecars make no difference, because all containers in a task share its
 // address. Set Config.Container to skip tasks that lack a particular container.
 //
+// A service that does not exist is skipped with a warning, unless all services are missing.
+// A node without a store can then join a cluster but not form one, because a misspelled
+// name could hide a running cluster.
+//
 // Results are cached for Config.PollingInterval. SDK retries are disabled because
 // package bootstrap retries until the node has joined a cluster.
 package ecs

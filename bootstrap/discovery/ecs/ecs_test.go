@@ -19,13 +19,17 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
+	"github.com/holdfast-go/holdfast/bootstrap/discovery/aggregate"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/discoverytest"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/ecs"
+	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
+	"github.com/holdfast-go/holdfast/bootstrap/internal/lookup"
 )
 
 // account is an ECS that holds tasks by service.
 type account struct {
 	tasks     map[string][]types.Task
+	missing   []string // services that do not exist
 	page      int
 	listErr   error
 	descErr   error
@@ -40,6 +44,9 @@ func (a *account) ListTasks(ctx context.Context, in *sdk.ListTasksInput, _ ...fu
 	}
 	if aws.ToString(in.Cluster) != "production" || in.DesiredStatus != types.DesiredStatusRunning {
 		return nil, fmt.Errorf("got cluster %q and status %q", aws.ToString(in.Cluster), in.DesiredStatus)
+	}
+	if slices.Contains(a.missing, aws.ToString(in.ServiceName)) {
+		return nil, &types.ServiceNotFoundException{}
 	}
 	tasks := a.tasks[aws.ToString(in.ServiceName)]
 	from, _ := strconv.Atoi(aws.ToString(in.NextToken))
@@ -296,4 +303,46 @@ func TestAllProblemsOfAConfigurationAreReported(t *testing.T) {
 			t.Errorf("got %v, want Config.%s in it", err, want)
 		}
 	}
+}
+
+func TestMissingService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		a := &account{tasks: map[string][]types.Task{"api": {running(1, "10.0.0.1")}}, missing: []string{"workers"}}
+		d := newDiscovery(t, a, func(c *ecs.Config) {
+			c.Services, c.Logger = []string{"workers", "api"}, slog.New(slog.NewTextHandler(&log, nil))
+		})
+		expect := func(source discovery.Discovery, host string, incomplete bool) {
+			t.Helper()
+			got, gaps, err := lookup.Discover(t.Context(), source)
+			if err != nil || len(got) != 1 || got[0].Host != host || strings.Contains(gaps.Missing, "workers") != incomplete {
+				t.Errorf("got %v, %+v, %v, want %s, incomplete: %v", got, gaps, err, host, incomplete)
+			}
+		}
+
+		for _, pause := range []time.Duration{0, 0, time.Hour} { // the second result is cached
+			<-time.After(pause)
+			expect(d, "10.0.0.1", true)
+		}
+		if strings.Count(log.String(), "services=workers") != 1 {
+			t.Errorf("got the log %q, want one warning", &log)
+		}
+
+		// An aggregate prefers a complete source.
+		fallback, _ := static.Parse("10.0.0.9")
+		withFallback, _ := aggregate.New(0, d, fallback)
+		withoutFallback, _ := aggregate.New(0, d, d)
+		expect(withFallback, "10.0.0.9", false)
+		expect(withoutFallback, "10.0.0.1", true)
+
+		a.missing = nil
+		<-time.After(time.Hour)
+		expect(d, "10.0.0.1", false)
+
+		a.missing = []string{"api", "workers"}
+		<-time.After(time.Hour)
+		if got, err := d.Discover(t.Context()); err == nil {
+			t.Errorf("got %v although all services are missing, want an error", got)
+		}
+	})
 }

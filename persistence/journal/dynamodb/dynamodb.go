@@ -18,6 +18,7 @@ import (
 	"github.com/aws/smithy-go/logging"
 
 	"github.com/holdfast-go/holdfast/internal/platform/awsapi"
+	"github.com/holdfast-go/holdfast/internal/wait/logqueue"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -74,6 +75,7 @@ func newStore(ctx context.Context, cfg Config) (*Store, error) {
 		return nil, err
 	}
 	cfg = cfg.WithDefaults()
+	cfg.Logger = new(logqueue.Queue).Wrap(cfg.Logger) // a blocked log must not delay the renewal of the lease
 	client, err := newClient(ctx, cfg)
 	if err != nil {
 		return nil, err

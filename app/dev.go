@@ -123,7 +123,7 @@ func (c *devFlags) check(in *invocation) error {
 		p.addf("--watch replaces nodes, so it cannot be combined with --no-replace")
 	}
 	cfg := in.program.Config
-	return errors.Join(append(p, c.apply(&cfg, in.line, c.Nodes))...)
+	return errors.Join(append(p, c.apply(&cfg, in.line, clusterSize{nodes: c.Nodes}))...)
 }
 
 // openData creates the data directory and locks it against other dev commands.

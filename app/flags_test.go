@@ -89,6 +89,7 @@ func TestServeRejectsContradictions(t *testing.T) {
 		{"unknown parameter", "--split-brain-param=quorum-size=2", `keep-majority: parameter "quorum-size" is unknown`},
 		{"no quorum size", "--split-brain=static-quorum", "quorum-size is 0"},
 		{"quorum above the members", "--split-brain=static-quorum --split-brain-param=quorum-size=3", "quorum-size=3 exceeds the number of members, which is 1 according to --contact-points"},
+		{"quorum with discovery", "--split-brain=static-quorum --split-brain-param=quorum-size=2 --discovery=dns:bank.local --required-contact-points=1", ""},
 		{"quorum of half", "--split-brain=static-quorum --split-brain-param=quorum-size=1 --contact-points=a:1,b:1", "quorum-size=1 allows at most 1 members, but --contact-points lists 2"},
 		{"unknown role", "--roles=web,api --split-brain-param=role=core", "role=core: no such role"},
 		{"known role", "--roles=web --known-roles=core,web --split-brain-param=role=core", ""},

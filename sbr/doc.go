@@ -34,7 +34,8 @@
 //	       ▼                ▼                      ▼
 //	   Decision         Judgement              Decision
 //
-// [Decide] is the classic resolver, in which each side knows only its own view.
+// [Decide] is the classic resolver, in which each side knows only its own view. Nodes
+// call neither Decide nor [Resolver], which are for systems without voters.
 //
 // Holdfast clusters use [Judge] instead. Some of their members are Raft voters, and only
 // one side can have a quorum of those voters, so that side can safely keep running. If no
@@ -66,6 +67,9 @@
 //
 // # Guarantees
 //
+// Guarantees 1, 2, 6 and 7 apply only to [Decide] and [Resolver]. In a Holdfast cluster,
+// another side may survive than in Akka, because nodes count voters instead of members.
+//
 //  1. If all sides have the same view of a clean partition, at most one side survives under
 //     any strategy.
 //  2. Under keep-majority this also holds if only one side saw a single member come up or
@@ -77,8 +81,8 @@
 //     must both be kept. No smaller set achieves that, unless the search reaches its limit. The reason
 //     reports both cases.
 //  5. A decision does not depend on the order of members and observations in the view.
-//  6. Decisions match Akka's resolver case by case, for single nodes and for whole
-//     clusters.
+//  6. Decisions match Akka's resolver case by case, for single resolvers and for groups
+//     of them.
 //  7. A lease is requested once per decision, granted or denied within AcquireTimeout, and
 //     released.
 //
@@ -117,7 +121,7 @@ package sbr
 //
 //   - Guarantee 1: TestAtMostOneSideSurvivesAnyPartition
 //   - Guarantee 2: TestOneUnseenChangeLeavesAtMostOneMajority
-//   - Guarantee 3: TestAtMostOneSideMayContinue
+//   - Guarantee 3: TestAtMostOneSideMayContinue, TestCasesOnNodes
 //   - Guarantee 4: TestCoverIsMinimal
 //   - Guarantee 5: TestDecisionsDoNotDependOnOrder
 //   - Guarantee 6: TestStrategyCases, TestResolverCases, TestClusterCases, TestBrokenLinkCases

@@ -73,7 +73,9 @@ func (w *world) checkLossOfLeader() {
 
 	majority := w.except(minority...)
 
-	w.cut(between(minority, majority))
+	w.phases = []phase{{cut: between(minority, majority)}}
+	w.cut(w.phases[0].cut)
+
 	if o := w.awaitOutcome(outcome{}); !slices.Equal(o.survivors, majority) || len(o.impaired) > 0 {
 		w.t.Errorf("got the survivors %v, of which %v are impaired, want %v", o.survivors, o.impaired, majority)
 	}

@@ -24,6 +24,8 @@ type Task struct {
 	KnownStatus, DesiredStatus, Health        string
 	Created, Started                          time.Time
 	Spot                                      bool
+	// FaultInjection is set if the task definition enables the fault injection endpoints.
+	FaultInjection bool
 }
 
 // ARN of the task.
@@ -74,6 +76,7 @@ func Handler(p Platform) http.Handler {
 	protection := "/api/" + p.Describe().docker() + "/task-protection/v1/state"
 	mux.HandleFunc("GET "+protection, func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, a.protection()) })
 	mux.HandleFunc("PUT "+protection, a.protect)
+	mux.Handle("POST /api/"+p.Describe().docker()+"/fault/v1/network-packet-loss/{action}", &packetLoss{platform: p, accepted: map[string]time.Time{}})
 	return mux
 }
 

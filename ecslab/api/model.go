@@ -42,6 +42,8 @@ type Service struct {
 	Deployments    []Deployment // the current one first
 	Events         []Event      // the newest first
 	Tags           map[string]string
+	// Exec is set if ECS Exec is enabled.
+	Exec bool
 }
 
 // Deployment of a service.
@@ -73,6 +75,8 @@ type Task struct {
 	Created, Started, Stopped time.Time
 	Spot                      bool
 	Protected                 time.Time // until then
+	// ExecAgent is the status of the ECS Exec agent, or empty if ECS Exec is disabled.
+	ExecAgent string
 }
 
 // Revision of the task definition.

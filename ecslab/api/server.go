@@ -182,6 +182,7 @@ func (s *Server) action(target string) (string, func(*request) (any, error)) {
 		"ecs:ListTasks":                      s.listTasks,
 		"ecs:DescribeTasks":                  s.describeTasks,
 		"ecs:StopTask":                       s.stopTask,
+		"ecs:ExecuteCommand":                 s.executeCommand,
 		"ecs:DescribeServices":               s.describeServices,
 		"ecs:ListServices":                   s.listServices,
 		"ecs:UpdateService":                  s.updateService,

@@ -119,6 +119,9 @@ func (r *request) task(t Task) object {
 		"runtimeId":         t.ID + "-1",
 		"networkInterfaces": []object{{"attachmentId": "eni-" + t.ID, "privateIpv4Address": t.Addr.String()}},
 	}
+	if t.ExecAgent != "" {
+		container["managedAgents"] = []object{{"name": "ExecuteCommandAgent", "lastStatus": t.ExecAgent}}
+	}
 	return object{
 		"taskArn": r.snapshot.TaskARN(t.ID), "clusterArn": r.snapshot.ClusterARN(), "taskDefinitionArn": r.definitionARN(t.Revision),
 		"lastStatus": t.LastStatus, "desiredStatus": t.DesiredStatus, "healthStatus": t.Health, "availabilityZone": t.Zone,
@@ -130,7 +133,7 @@ func (r *request) task(t Task) object {
 			"id": "eni-" + t.ID, "type": "ElasticNetworkInterface", "status": "ATTACHED",
 			"details": []object{{"name": "subnetId", "value": "subnet-" + t.Zone}, {"name": "privateIPv4Address", "value": t.Addr.String()}},
 		}},
-		"containers": []object{container}, "tags": []object{},
+		"containers": []object{container}, "tags": []object{}, "enableExecuteCommand": t.ExecAgent != "",
 	}
 }
 

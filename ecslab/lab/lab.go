@@ -145,7 +145,10 @@ func (l *Lab) Run(ctx context.Context) error {
 	defer cancel()
 	errs := make(chan error, 2)
 	var wg sync.WaitGroup
-	server := &http.Server{Handler: l.api, ReadHeaderTimeout: 10 * time.Second}
+	mux := http.NewServeMux()
+	mux.Handle("/", l.api)
+	mux.HandleFunc("GET /sessions/{task}/{token}", l.serveSession)
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", netip.AddrPortFrom(vpc.API(), 80).String())
 	if err != nil {
 		return fmt.Errorf("lab: %w", err)

@@ -40,6 +40,8 @@ type instance struct {
 	code      string
 	exit      *int
 	wasReady  bool // it was healthy for the load balancer once
+	// sessions holds the commands of ECS Exec by token. It is nil until the agent has connected.
+	sessions map[string]string
 }
 
 // stopOrder is why and how a task is to stop.
@@ -112,6 +114,7 @@ func (l *Lab) live(ctx context.Context, t *instance) {
 	checks, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { l.checkContainer(checks, t) })
+	wg.Go(func() { l.watchPauses(checks, t) })
 	for _, n := range l.nodes {
 		wg.Go(func() { l.checkTarget(checks, t, n) })
 	}
@@ -174,6 +177,7 @@ func (l *Lab) container(t *instance) task.Config {
 	return task.Config{
 		Name: t.task.ID, Image: l.images[t.revision.Image], Entrypoint: c.EntryPoint, Command: c.Command, User: c.User, Env: env, Volumes: volumes,
 		ReadOnly: bool(c.ReadonlyRootFilesystem), Disk: l.cfg.Disk, Mounts: []string{storeDir()}, Log: filepath.Join(l.cfg.Logs, t.task.ID+".log"), Faults: l.Faults,
+		Init: bool(c.LinuxParameters.InitProcessEnabled),
 	}
 }
 

@@ -82,6 +82,7 @@ func (l *Lab) describe(t *instance) agent.Task {
 		ID: t.task.ID, Zone: vpc.Zone(t.task.Zone).Name(), Container: s.Container().Name, Image: t.revision.Image, Revision: t.task.Revision,
 		Addr: t.place.Addr, Gateway: gateway, Resolver: vpc.Resolver(), CPU: s.Task.CPU, Memory: s.Task.Memory,
 		KnownStatus: string(t.task.Status), DesiredStatus: desired, Health: string(t.task.Container), Created: t.created, Started: started, Spot: l.cfg.spot(),
+		FaultInjection: bool(s.Task.EnableFaultInjection),
 	}
 }
 
@@ -144,6 +145,7 @@ func (b backend) UpdateService(u api.Update) error {
 	}
 	if u.Force || revision != c.Primary().Revision {
 		c.Deploy(revision, time.Now(), "updated")
+		b.lab.noteDeployment(time.Now()) // the response must have the new deployment's ID
 	}
 	b.lab.wake.Notify()
 	return nil
@@ -176,6 +178,7 @@ func (l *Lab) snapshot() *api.Snapshot {
 		Service: api.Service{
 			Name: s.Service.ServiceName, Family: s.Service.ServiceName, Desired: c.Desired, MinimumPercent: c.MinimumPercent, MaximumPercent: c.MaximumPercent,
 			Breaker: c.Breaker, Rollback: c.Rollback, Grace: c.Grace, Events: slices.Clone(l.events), Tags: l.cfg.Tags, Deployments: l.deployments(),
+			Exec: bool(s.Service.EnableExecuteCommand),
 		},
 	}
 	for _, t := range l.instances {
@@ -186,6 +189,7 @@ func (l *Lab) snapshot() *api.Snapshot {
 			ID: t.task.ID, Zone: vpc.Zone(t.task.Zone).Name(), Container: s.Container().Name, Addr: t.place.Addr, Revision: t.task.Revision,
 			LastStatus: string(t.task.Status), DesiredStatus: "RUNNING", Health: string(t.task.Container), StoppedReason: t.reason, StopCode: t.code,
 			ExitCode: t.exit, Created: t.created, Started: t.task.Since, Stopped: t.stopped, Spot: l.cfg.spot(), Protected: t.protected,
+			ExecAgent: l.describeExecAgent(t),
 		}
 		if t.task.Leaving {
 			v.DesiredStatus = "STOPPED"

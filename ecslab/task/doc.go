@@ -19,7 +19,7 @@
 //	            root from the image, resolver, user)
 //
 // Running as process 1 exposes signal handling bugs. SIGTERM has no effect unless the program handles
-// it, and a wrapping shell does not forward it.
+// it, and a wrapping shell does not forward it. With [Config.Init], an init process is process 1 instead.
 //
 // # Guarantees
 //

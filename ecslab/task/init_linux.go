@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,6 +25,7 @@ type order struct {
 	Args     []string // of the process
 	Env      []string // all of it
 	UID, GID int      //
+	Init     bool     // the program runs as a child of process 1
 	ReadOnly bool     // the root
 	Disk     int64    // bytes that may be written to the root
 	Mounts   []string // directories that are shared, at the same place
@@ -69,7 +71,42 @@ func (o order) run() error {
 			return err
 		}
 	}
+	if o.Init {
+		return o.superviseProgram()
+	}
 	return fmt.Errorf("starting %s: %w", o.Args[0], syscall.Exec(o.Args[0], o.Args, o.Env))
+}
+
+// superviseProgram acts as a container's init process. It starts the program, forwards signals to it, reaps orphans, and
+// exits with the program's code. It returns only after an error.
+func (o order) superviseProgram() error {
+	signals := make(chan os.Signal, 4)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT)
+	program, err := syscall.ForkExec(o.Args[0], o.Args, &syscall.ProcAttr{Env: o.Env, Files: []uintptr{0, 1, 2}})
+	if err != nil {
+		return fmt.Errorf("starting %s: %w", o.Args[0], err)
+	}
+
+	go func() {
+		for s := range signals {
+			if number, ok := s.(syscall.Signal); ok {
+				_ = syscall.Kill(program, number) // it may have exited
+			}
+		}
+	}()
+
+	for {
+		var status syscall.WaitStatus
+		pid, err := syscall.Wait4(-1, &status, 0, nil)
+		switch {
+		case err != nil && !errors.Is(err, syscall.EINTR):
+			return err
+		case pid == program && status.Signaled():
+			os.Exit(128 + int(status.Signal()))
+		case pid == program:
+			os.Exit(status.ExitStatus())
+		}
+	}
 }
 
 // furnish makes the root and returns where it is.

@@ -84,6 +84,7 @@ type TaskDefinition struct {
 	Family               string
 	CPU, Memory          string
 	NetworkMode          string
+	EnableFaultInjection truth
 	TaskRoleArn          string
 	ContainerDefinitions []Container
 }
@@ -132,6 +133,8 @@ type Service struct {
 	ServiceName                   string
 	DesiredCount                  number
 	HealthCheckGracePeriodSeconds number
+	EnableExecuteCommand          truth
+	Tags                          attributes
 	AvailabilityZoneRebalancing   string
 	CapacityProviderStrategy      []struct{ CapacityProvider string }
 	DeploymentConfiguration       struct {

@@ -34,7 +34,7 @@ const (
 	NoneFailed Rule = "none failed"
 	// Named: the service says what is wrong, and nothing that is not.
 	Named Rule = "named"
-	// Seen: there was enough to tell anything.
+	// Seen: the run has produced enough evidence. Without it, a run is incomplete rather than failed.
 	Seen Rule = "seen"
 )
 

@@ -8,8 +8,8 @@
 //	registry of owners ──────▶ Owners
 //	problems of the service ─▶ Told
 //
-// The checkers depend only on recorded data, so a slow machine cannot cause a violation. Only two have
-// time limits: [Linear] limits its search, and [Told] scales its limits to the speed of the machine.
+// The checkers depend only on recorded data, so a slow machine cannot cause a violation. [Linear] and
+// [Responses] limit the time of their search, and [Told] scales its limits to the speed of the machine.
 //
 // # Checkers
 //
@@ -18,6 +18,7 @@
 //     responses that contradict real-time order, false rejections for insufficient funds, and different
 //     responses for one key.
 //   - [Linear] uses porcupine to search for the same errors in accounts that are within its limits.
+//   - [Responses] replaces both if the store cannot be read, and searches all accounts completely.
 //   - [Transfers] finds transfers that were partial, duplicated, credited to the wrong account,
 //     acknowledged but not executed, or rejected but executed.
 //   - [Planned] finds failed requests during periods in which none may fail.

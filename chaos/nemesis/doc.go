@@ -5,7 +5,7 @@
 //	           ▼
 //	         Runner ── starts and stops faults ──▶ target
 //	           │
-//	           ▼ at the end, always: Heal, and wait until the target has settled
+//	           ▼ at the end, always: Heal
 //
 // Each fault has a start and a stop action, so faults can be combined freely. When a fault starts, a
 // number in the plan selects its victim from the current tasks. The same seed always produces the same

@@ -17,6 +17,8 @@ import (
 
 // EC2 sets security groups through EC2's query API. It sends the request itself, to avoid depending on
 // the large EC2 client.
+//
+// Deprecated: AWS does not allow changing a task's security groups. Use [Target.Cut].
 type EC2 struct {
 	Config aws.Config
 	// Endpoint is the API's URL. Defaults to the region's endpoint.

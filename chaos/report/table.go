@@ -56,6 +56,9 @@ func Table(all []Result) string {
 	type key struct{ kind, target string }
 	felt := map[key][]Fault{}
 	for _, r := range all {
+		if r.Incomplete != "" {
+			r.Name += " (incomplete)"
+		}
 		fmt.Fprintf(&b, "| %s | %d | %s | %s | %d | %d | %v | %d | %d | %d | %d | %v | %d |\n",
 			r.Name, r.Seed, r.Target, r.Store, r.Tasks, r.Rate, r.Took.Round(time.Second), r.Requests, len(r.Faults), r.Classes["failed"], r.Classes["unknown"], round(r.Latency.P999), len(r.Violations))
 		for _, f := range r.Faults {

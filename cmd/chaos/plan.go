@@ -42,12 +42,32 @@ const (
 	problemsScenario = "problems"
 )
 
+// buildPlan returns the plan of the flags, or an error if the target cannot perform it. The target may be nil.
+func (r *runCmd) buildPlan(t chaos.Target) (nemesis.Plan, error) {
+	var omitted []nemesis.Kind
+	if r.Target == "ecs" {
+		omitted = []nemesis.Kind{nemesis.Flap, nemesis.Ring} // the templates start too few tasks for a ring
+	} else {
+		omitted = r.VPC.listIneffectiveKinds()
+	}
+
+	plan, err := r.plan(t, omitted)
+	if err == nil && t != nil {
+		err = plan.Check(t)
+	}
+	if err == nil && r.Target == "ecs" {
+		err = fitPlanToECS(&plan)
+	}
+	return plan, err
+}
+
 // plan of the flags; "every" and a random plan without kinds take what the target
-// can do, or everything when there is no target.
-func (p *planFlags) plan(t chaos.Target) (nemesis.Plan, error) {
+// can do, or everything when there is no target. The omitted kinds are used only if the flags list them.
+func (p *planFlags) plan(t chaos.Target, omitted []nemesis.Kind) (nemesis.Plan, error) {
+	isOmitted := func(k nemesis.Kind) bool { return slices.Contains(omitted, k) }
 	possible := func() []nemesis.Kind {
 		if t != nil {
-			return nemesis.Possible(t)
+			return slices.DeleteFunc(nemesis.Possible(t), isOmitted)
 		}
 		var all []nemesis.Kind
 		for _, trait := range nemesis.Traits() {
@@ -73,6 +93,8 @@ func (p *planFlags) plan(t chaos.Target) (nemesis.Plan, error) {
 		chosen = named(possible())
 	case !known:
 		chosen = kinds(p.Scenario)
+	default:
+		chosen = slices.DeleteFunc(chosen, isOmitted)
 	}
 	plan, err := nemesis.Sequence(p.Seed, slices.Repeat(chosen, p.Repeat)...)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/chaos"
+	"github.com/holdfast-go/holdfast/chaos/nemesis"
 	"github.com/holdfast-go/holdfast/chaos/onvpc"
 	"github.com/holdfast-go/holdfast/ecslab/database"
 	"github.com/holdfast-go/holdfast/ecslab/fleet"
@@ -37,6 +38,17 @@ func (f vpcFlags) nodeArgs() (args []string) {
 		args = append(args, "--grpc")
 	}
 	return args
+}
+
+// listIneffectiveKinds returns the partitions that would affect no link, because there are too few tasks.
+func (f vpcFlags) listIneffectiveKinds() (all []nemesis.Kind) {
+	if f.Tasks < 4 {
+		all = append(all, nemesis.Ring)
+	}
+	if f.Tasks < 3 {
+		all = append(all, nemesis.Bridge)
+	}
+	return all
 }
 
 // onVPC starts the program once more in namespaces of its own and runs there.

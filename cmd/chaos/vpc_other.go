@@ -7,9 +7,12 @@ import (
 	"errors"
 
 	"github.com/holdfast-go/holdfast/chaos"
+	"github.com/holdfast-go/holdfast/chaos/nemesis"
 )
 
 type vpcFlags struct{}
+
+func (vpcFlags) listIneffectiveKinds() []nemesis.Kind { return nil }
 
 func (*runCmd) onVPC(context.Context) error {
 	return errors.New("--target vpc requires Linux, because it uses network namespaces")

@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/holdfast-go/holdfast/chaos"
-	"github.com/holdfast-go/holdfast/chaos/check"
 	"github.com/holdfast-go/holdfast/chaos/owners"
 	"github.com/holdfast-go/holdfast/chaos/scenario"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
@@ -27,7 +26,7 @@ type running interface {
 // watched is the run on a target of this machine, whose entities report to a
 // registry and whose store can be read.
 func (r *runCmd) watched(ctx context.Context, target running, store string, log *slog.Logger) error {
-	plan, err := r.plan(target)
+	plan, err := r.buildPlan(target)
 	if err != nil {
 		return err
 	}
@@ -42,10 +41,11 @@ func (r *runCmd) watched(ctx context.Context, target running, store string, log 
 	var served, ran error
 	wg.Go(func() { served = registry.Serve(inside, l) })
 	wg.Go(func() { ran = target.Run(inside) })
+	requests := r.load()
+	accounts := bankStore{store, r.Tenant, requests.Prefix}
 	err = r.do(ctx, scenario.Config{
-		Target: target, Plan: plan, Load: r.load(), Registry: registry, Logger: log,
-		Histories: func(ctx context.Context) (check.Histories, error) { return histories(ctx, store, r.Tenant) },
-		Explain:   explainer(store, r.Tenant),
+		Target: target, Plan: plan, Load: requests, Registry: registry, Logger: log,
+		Histories: accounts.readHistories, Explain: accounts.explainTransfers,
 	}, open.Name(store))
 	stop()
 	wg.Wait()

@@ -36,7 +36,7 @@ func Missing() error {
 // Enter starts this program once more, with the same arguments, in namespaces of
 // its own. In the first process it returns false and the exit code of the second
 // when that has ended; in the second it returns true, and whatever that does to
-// mounts and networks stays there. The first passes SIGINT and SIGTERM on.
+// mounts and networks stays there. The first passes SIGINT and SIGTERM on, and SIGHUP as SIGTERM.
 //
 // Call it first in main, or in TestMain.
 func Enter() (entered bool, code int, err error) {
@@ -52,6 +52,9 @@ func Enter() (entered bool, code int, err error) {
 
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	if !signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(signals, syscall.SIGHUP)
+	}
 	defer signal.Stop(signals)
 
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...) //nolint:noctx // signals end it
@@ -71,6 +74,9 @@ func Enter() (entered bool, code int, err error) {
 	for {
 		select {
 		case s := <-signals:
+			if s == syscall.SIGHUP {
+				s = syscall.SIGTERM
+			}
 			_ = cmd.Process.Signal(s) // it may have ended just now
 		case err := <-done:
 			if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {

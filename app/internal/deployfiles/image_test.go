@@ -58,18 +58,22 @@ func TestImageScript(t *testing.T) {
 			if _, err := deployfiles.Write(root, files, false); err != nil {
 				t.Fatal(err)
 			}
-			run := func(args ...string) {
+			run := func(args ...string) string {
 				cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
 				cmd.Dir = filepath.Join(root, "shop")
 				cmd.Env = append(cmd.Environ(), "GOPROXY=off", "GOFLAGS=", "GOWORK=", "CONTAINER_ENGINE="+filepath.Join(root, "engine"))
-				if out, err := cmd.CombinedOutput(); err != nil {
+				out, err := cmd.CombinedOutput()
+				if err != nil {
 					t.Fatalf("%v: %v\n%s", args, err, out)
 				}
+				return string(out)
 			}
 			if tt.vendor {
 				run("go", "mod", "vendor")
 			}
-			run("bash", "ops/files/ecs/image", "shop:1")
+			if out := run("bash", "ops/files/ecs/image", "shop:1"); !strings.Contains(out, "key.pem adds no certificate") || strings.Contains(out, "both.pem") {
+				t.Errorf("got %q, want a warning about key.pem only", out)
+			}
 			read := func(name string) string {
 				text, err := os.ReadFile(filepath.Join(root, "context", name))
 				if err != nil {

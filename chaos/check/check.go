@@ -32,6 +32,8 @@ const (
 	OneOwner Rule = "one owner"
 	// NoneFailed: no request fails while tasks stop and start in order.
 	NoneFailed Rule = "none failed"
+	// NoneExited: no healthy node exits while log output is blocked.
+	NoneExited Rule = "none exited"
 	// Named: the service says what is wrong, and nothing that is not.
 	Named Rule = "named"
 	// Seen: the run has produced enough evidence. Without it, a run is incomplete rather than failed.

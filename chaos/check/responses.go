@@ -14,7 +14,7 @@ import (
 // maxUndecided is the number of searches that may time out before [Responses] skips the remaining accounts.
 const maxUndecided = 5
 
-// Responses checks a run whose store cannot be read, in place of [Ledger] and [Linear]. It compares the responses to
+// Responses checks a run whose store cannot be read, instead of [Ledger] and [Linear]. It compares the responses to
 // each key, and searches the whole history of every account for a valid order, for at most budget each. Accounts that
 // it cannot check, which include those with transfers, are reported under the rule [Seen].
 func Responses(records []load.Record, budget time.Duration) ([]Violation, Searched) {

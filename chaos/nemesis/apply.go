@@ -88,6 +88,9 @@ func (r *Runner) apply(ctx context.Context, f Fault, c choice, tasks []chaos.Tas
 	case ECSThrottled:
 		h := as[chaos.Throttler](t)
 		return during(then(h.Throttle, on(as[chaos.Killer](t).Kill, c)), h.Unthrottle)
+	case BlockLogs: // the leave and the join make the other nodes log
+		b := as[chaos.LogBlocker](t)
+		return during(then(on(b.BlockLogs, choice{tasks: c.listBystanders(tasks)}), on(as[chaos.Stopper](t).Stop, c)), b.UnblockLogs)
 	case RollAll:
 		return as[chaos.Deployer](t).Deploy(ctx, chaos.AllAtOnce)
 	case RollOne:

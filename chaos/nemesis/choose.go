@@ -19,6 +19,16 @@ type choice struct {
 	zone  string
 }
 
+// listBystanders returns the running tasks that are not victims.
+func (c choice) listBystanders(tasks []chaos.Task) (ids []string) {
+	for _, t := range tasks {
+		if t.State == chaos.Running && !slices.Contains(c.tasks, t.ID) {
+			ids = append(ids, t.ID)
+		}
+	}
+	return ids
+}
+
 // choose says what a fault is done to.
 func choose(k Kind, draw uint64, tasks []chaos.Task) (choice, error) {
 	random := rand.New(rand.NewPCG(draw, 0))
@@ -41,7 +51,7 @@ func choose(k Kind, draw uint64, tasks []chaos.Task) (choice, error) {
 	mixed := slices.Clone(ids)
 	random.Shuffle(len(mixed), func(i, j int) { mixed[i], mixed[j] = mixed[j], mixed[i] })
 	switch k {
-	case Kill, Pause:
+	case Kill, Pause, BlockLogs:
 		if others := except(leader); len(others) > 0 {
 			one = others[random.IntN(len(others))]
 		}

@@ -48,7 +48,7 @@ func (t *Target) awaitExit(ctx context.Context, tasks []string) ([]types.Task, e
 	return t.awaitStopped(ctx, tasks, len(tasks))
 }
 
-// awaitStopped waits until count of the tasks have stopped, and returns the descriptions of those that ECS still
+// awaitStopped waits until count of the tasks have stopped, and returns the descriptions of the tasks that ECS still
 // knows. The counts of the service cannot show this, because they may be stale, and omit draining tasks.
 func (t *Target) awaitStopped(ctx context.Context, tasks []string, count int) (stopped []types.Task, err error) {
 	complete := time.Now() // when ECS last described all tasks

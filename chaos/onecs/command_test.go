@@ -214,7 +214,7 @@ func TestWrongSettingsChangeNothing(t *testing.T) {
 	defer other.Close()
 
 	empty := open.FileURL(filepath.Join(c.dir, "empty.sqlite"))
-	store, err := open.Open(t.Context(), empty, open.Config{})
+	store, err := open.Open(t.Context(), empty, open.Config{Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,7 @@ func (t *Target) RestoreCommands() []string {
 	return append(commands, fmt.Sprintf("%s --deployment-configuration '%s'", update, strings.ReplaceAll(string(text), "'", `'\''`)))
 }
 
-// convertForCLI converts the field names of the Go SDK to those of the aws command, and omits unset fields.
+// convertForCLI converts the field names of the Go SDK for the aws command, and omits unset fields.
 func convertForCLI(value any) any {
 	switch v := value.(type) {
 	case []any:

@@ -224,7 +224,7 @@ func (o *operator) causes(faults []report.Fault) []check.Cause {
 		all[i] = check.Cause{Name: fmt.Sprintf("fault %d, %s", f.N, f.Kind), From: f.From, To: f.Settled, Kinds: n.Kinds, Says: n.Says, Do: n.Do, Brings: n.Brings}
 		all[i].Within = time.Duration(float64(n.Within) * mean(o.paces, f.From, f.From+n.Within))
 		all[i].Busy, all[i].Repeated = most(o.paces, f.From, f.Settled) > busy, f.Repeated
-		if f.Missed != "" || f.Error != "" || (!named && !trait.Planned) {
+		if f.Missed != "" || f.Settled == 0 || (!named && !trait.Planned) {
 			all[i] = check.Cause{Name: all[i].Name, From: math.MaxInt64, To: -1} // nothing is expected
 		}
 	}

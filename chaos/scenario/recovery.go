@@ -49,7 +49,7 @@ func awaitRecovery(ctx context.Context, cfg Config, l *load.Load, kind nemesis.K
 // awaitRouting waits until every task of a remote target has served a new connection. A task that is stopped earlier
 // sees no traffic and closes its port, and then refuses the connections that the load balancer starts to send to it.
 //
-// A timeout only causes a warning, because an endpoint may lead to some of the tasks, such as those of one zone.
+// A timeout only causes a warning, because an endpoint may lead to the tasks of only one zone.
 func awaitRouting(ctx context.Context, cfg Config) {
 	if !cfg.Remote {
 		return

@@ -206,3 +206,33 @@ func TestFaultWithoutLoad(t *testing.T) {
 		t.Error("got no error, although no request overlaps the fault")
 	}
 }
+
+// logging replaces all of its tasks when their logs block, if it is fragile.
+type logging struct {
+	balanced
+
+	fragile, replaced bool
+}
+
+func (*logging) UnblockLogs(context.Context) error { return nil }
+
+func (l *logging) BlockLogs(context.Context, ...string) error {
+	l.replaced = l.fragile
+	return nil
+}
+
+func (l *logging) Tasks(ctx context.Context) ([]chaos.Task, error) {
+	if l.replaced {
+		return []chaos.Task{{ID: "new", State: chaos.Running}}, nil
+	}
+	return l.balanced.Tasks(ctx)
+}
+
+func TestExitWhileLogsBlock(t *testing.T) {
+	for _, fragile := range []bool{false, true} {
+		l := &logging{fragile: fragile}
+		if r := l.runFaults(t, Config{Target: l, Load: lightLoad}, nemesis.BlockLogs); r.Sound() == fragile || r.Incomplete != "" {
+			t.Errorf("fragile=%v: got %s", fragile, r.Text())
+		}
+	}
+}

@@ -50,6 +50,9 @@ func (r *runCmd) buildPlan(t chaos.Target) (nemesis.Plan, error) {
 	} else {
 		omitted = r.VPC.listIneffectiveKinds()
 	}
+	if r.Scenario == randomScenario {
+		omitted = append(omitted, nemesis.BlockLogs) // its check cannot attribute exits while faults overlap
+	}
 
 	plan, err := r.plan(t, omitted)
 	if err == nil && t != nil {

@@ -20,6 +20,7 @@ var (
 	_ chaos.Deployer   = (*Fleet)(nil)
 	_ chaos.Scaler     = (*Fleet)(nil)
 	_ chaos.DiskFiller = (*Fleet)(nil)
+	_ chaos.LogBlocker = (*Fleet)(nil)
 	_ chaos.Limited    = (*Fleet)(nil)
 )
 
@@ -87,7 +88,7 @@ func (f *Fleet) Endpoints(context.Context) ([]chaos.Endpoint, error) {
 
 // Heal implements [chaos.Target].
 func (f *Fleet) Heal(ctx context.Context) error {
-	err := f.Faults.Heal(ctx)
+	err := errors.Join(f.UnblockLogs(ctx), f.Faults.Heal(ctx))
 	if f.disk != nil {
 		err = errors.Join(err, f.FreeDisk(ctx))
 	}
@@ -105,6 +106,23 @@ func names(nodes []*Node) []string {
 // named are the nodes that run of some names.
 func (f *Fleet) named(names []string) []*Node {
 	return slices.DeleteFunc(f.Live(), func(n *Node) bool { return !slices.Contains(names, n.Name) })
+}
+
+// BlockLogs implements [chaos.LogBlocker].
+func (f *Fleet) BlockLogs(ctx context.Context, names ...string) error {
+	var errs []error
+	for _, n := range f.named(names) {
+		errs = append(errs, n.BlockLog(ctx))
+	}
+	return errors.Join(errs...)
+}
+
+// UnblockLogs implements [chaos.LogBlocker].
+func (f *Fleet) UnblockLogs(context.Context) error {
+	for _, n := range f.Live() {
+		n.UnblockLog()
+	}
+	return nil
 }
 
 // FillDisk implements [chaos.DiskFiller]: the disk is that of the default store.

@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { task.Main(m.Run) }
 
-// awsWrapper responds in place of STS and CloudFormation, which the lab lacks, and otherwise runs the real aws command.
+// awsWrapper responds instead of STS and CloudFormation, which the lab lacks, and otherwise runs the real aws command.
 const awsWrapper = `#!/bin/sh
 case $1 in
 sts) echo 123456789012 ;;

@@ -112,7 +112,8 @@ func (s *session) hasFailed() bool { return s.hasPrinted(lineFailed) || s.hasPri
 func (s *session) awaitConfirmation() error {
 	for finished := false; !s.hasPrinted(lineConfirmed); {
 		if finished {
-			output := strings.Join(strings.Fields(s.output), " ")
+			start := max(0, strings.Index(s.output, lineFailed)) // skips the plugin's greeting
+			output := strings.Join(strings.Fields(s.output[start:]), " ")
 			return errors.Join(fmt.Errorf("onecs: task %s has not confirmed '%s'; the output was %q", s.task, s.command, output), s.err)
 		}
 

@@ -9,6 +9,7 @@ import (
 	"html/template"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -50,6 +51,7 @@ func Page(r *Result) ([]byte, error) {
 }
 
 func onWhat(f Fault) string {
+	f.On = regexp.MustCompile(`\b([0-9a-f]{8})[0-9a-f]{24}\b`).ReplaceAllString(f.On, "$1") // the IDs of ECS tasks are too wide
 	if f.Missed != "" {
 		return "not done: " + f.Missed
 	}

@@ -2,11 +2,13 @@ package holdfasttest_test
 
 import (
 	"context"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -101,4 +103,71 @@ func TestTransferWithNestedCallInBacklog(t *testing.T) {
 			c.Errorf("got %d, %v; want 30", got, err)
 		}
 	})
+}
+
+// findNeighbors returns two IDs for each shard that a node owns.
+func (s *campaigns) findNeighbors(c *holdfasttest.Cluster, node int) (pairs [][]string) {
+	byShard := map[int][]string{}
+	for i := range 100 {
+		id := strconv.Itoa(i)
+		shard := sharding.ShardOf(id, s.Shards)
+
+		byShard[shard] = append(byShard[shard], id)
+		if len(byShard[shard]) == 2 && ownerOf(c, "campaign", id) == node {
+			pairs = append(pairs, byShard[shard])
+		}
+	}
+	return pairs
+}
+
+// A handler that depends on a backlog of 3 s survives a move, however its call has reached that backlog.
+func TestTransferWithIndirectCallInBacklog(t *testing.T) {
+	slowtest.Skip(t)
+
+	for _, route := range []string{"other node", "mutual shards", "detached context"} {
+		s := newCampaigns(100 * time.Millisecond)
+		s.Shards = 6
+
+		var copyCount sharding.Method[[]string, int]
+		copyCount = sharding.HandleContext(s.Type, "copy", func(ctx context.Context, _ string, count *int, path []string) (_ int, err error) {
+			if route == "detached context" {
+				ctx = context.WithoutCancel(ctx)
+			}
+			if len(path) > 0 {
+				*count, err = copyCount.Ask(ctx, sharding.RouterOf(ctx), path[0], path[1:])
+			}
+			return *count, err
+		})
+
+		holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{s.Type}}, func(c *holdfasttest.Cluster) {
+			time.Sleep(5 * time.Second)
+			moving, staying := s.findNeighbors(c, 1), s.findNeighbors(c, 0)
+			paths := map[string][][]string{
+				"other node":       {{moving[0][0], staying[0][0], moving[0][1]}},
+				"mutual shards":    {{moving[0][0], moving[1][1]}, {moving[1][0], moving[0][1]}},
+				"detached context": {moving[0]},
+			}[route]
+
+			for _, path := range paths {
+				for mail := range 30 {
+					if err := s.send.Tell(c.Context(), c.Node(2), path[len(path)-1], mail); err != nil {
+						c.Fatal(err)
+					}
+				}
+
+				time.Sleep(50 * time.Millisecond)
+				if err := copyCount.Tell(c.Context(), c.Node(2), path[0], path[1:]); err != nil {
+					c.Fatal(err)
+				}
+			}
+
+			time.Sleep(100 * time.Millisecond)
+			c.Replace(1)
+			for _, path := range paths {
+				if got, err := s.read.Ask(c.Context(), c, path[0], struct{}{}); got != 30 {
+					c.Errorf("%s: got %d, %v; want 30", route, got, err)
+				}
+			}
+		})
+	}
 }

@@ -1,10 +1,9 @@
 package sharding
 
 import (
-	"strings"
+	"sync/atomic"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/wire"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
@@ -27,24 +26,45 @@ func (h *host) shouldReturnBacklog(now time.Time) bool {
 		return false
 	}
 
-	hasNextOwner := s.row.State == placement.Moving && !regions.closing.Load() && s.region.hasSuccessor()
-	return hasNextOwner && !h.awaitsOwnBacklog()
+	return s.row.State == placement.Moving && !regions.closing.Load() && s.region.hasSuccessor()
 }
 
-// awaitsOwnBacklog reports whether one of the shard's handlers is waiting for a call that is queued in the same shard.
-// If that call were returned, it would wait for the move, which waits for the handler. The slot's lock is held.
-func (h *host) awaitsOwnBacklog() bool {
-	prefix := h.slot.region.def.Name + "/"
-	for c := h.slot.inFlight.head; c != nil; c = c.next {
-		if c.host != h || c.tell || c.callers == nil || c.state.Load() != callWaits {
-			continue
-		}
-
-		for _, caller := range wire.Callers(c.callers.encode()) {
-			if id, ok := strings.CutPrefix(caller, prefix); ok && h.entities[id] != nil {
-				return true
-			}
-		}
+// mayStartCall reports whether the entity may start its next call, c, instead of returning it.
+//
+// A returned ask waits for the move, which waits for the running handlers. One of them may depend on that ask, even
+// through other nodes or moving shards. While such a handler waits, the entity therefore continues up to its last ask.
+func (e *entity) mayStartCall(c *call) bool {
+	h, b := e.host, e.backlog.Load()
+	starts := h.startsCalls()
+	if b == nil || b.lastAsk.Load() == nil {
+		return starts
 	}
-	return false
+
+	starts = starts || (h.earlyAsks.Load() > 0 && !h.cut.Load() && h.valid.Load())
+	if starts {
+		b.lastAsk.CompareAndSwap(c, nil)
+	} else {
+		b.lastAsk.Store(nil) // later calls must not overtake this one
+	}
+	return starts
+}
+
+// recordQueuedAsk updates backlog.lastAsk for a call that is about to be queued. The slot's lock is held.
+func (e *entity) recordQueuedAsk(c *call) {
+	if b := e.backlog.Load(); b != nil && !c.isTell() && e.host.slot.region.def.transfersState() {
+		b.lastAsk.Store(c)
+	}
+}
+
+// findAskCounter returns the host.earlyAsks in which an ask from this origin counts, or nil.
+func (o *origin) findAskCounter() *atomic.Int32 {
+	if o.run == nil {
+		return nil
+	}
+
+	e := o.run.entity
+	if !e.host.slot.region.def.transfersState() || e.host.finishing.Load() || e.work.Load() != o.run {
+		return nil
+	}
+	return &e.host.earlyAsks
 }

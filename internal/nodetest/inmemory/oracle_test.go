@@ -22,8 +22,10 @@ type oracle struct {
 	// failed has the nodes that were killed (true) or have stalled (false).
 	failed map[member.NodeID]bool
 	// stalled is the node that currently stalls.
-	stalled  member.NodeID
-	entities map[string]*expected
+	stalled member.NodeID
+	// takenOver is when each entity first ran on another node during that stall.
+	takenOver map[string]time.Time
+	entities  map[string]*expected
 	// latest is the highest Seq for each entity and sender.
 	latest map[[2]string]int
 	// runs counts the executions of each request, and tells holds the tells that have not run.
@@ -65,7 +67,7 @@ func (o *oracle) expectFailure(p *rig.Process, killed bool) {
 
 	o.failed[p.ID] = killed
 	if !killed {
-		o.stalled = p.ID
+		o.stalled, o.takenOver = p.ID, map[string]time.Time{}
 	}
 
 	rows, _ := p.Cluster().Shards("thing")
@@ -95,6 +97,13 @@ func (o *oracle) ran(ctx context.Context, id string, q request, before, after da
 	if o.failed[node] { // it was killed, but its goroutines still run
 		return
 	}
+	if node == o.stalled && o.takenOver[id].After(time.Now().Add(-q.Takes)) {
+		return // the handler had started before the takeover, and has only changed the lost state
+	}
+	if _, seen := o.takenOver[id]; !seen && o.stalled != "" && node != o.stalled {
+		o.takenOver[id] = time.Now()
+	}
+
 	e := o.entities[id]
 	if e == nil || before.Changes == 0 && e.Changes == 0 || !o.kept(id, e, before) {
 		e = &expected{ran: map[requestID]bool{}}

@@ -1,11 +1,15 @@
 package api
 
 import (
+	"bytes"
 	"encoding/json"
 	"maps"
 	"net/http"
 	"reflect"
 	"slices"
+	"strings"
+	"time"
+	"unicode"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
@@ -65,7 +69,52 @@ func decodeOpaqueBody(w http.ResponseWriter, r *http.Request, body []byte, into 
 	if err != nil {
 		return err
 	}
-	return mergeOpaque(text, into, lenient)
+
+	err = mergeOpaque(text, into, lenient)
+	if err != nil && isEmptyOpaque(text, reflect.TypeOf(into).Elem()) {
+		return mergeOpaque([]byte("{}"), into, lenient)
+	}
+	return err
+}
+
+// isEmptyOpaque reports whether text is the output of encoding/json for an empty opaque message, which Go clients and
+// older releases send. If a presence bit is set, the sender has lost a value, so the message is not empty.
+func isEmptyOpaque(text []byte, typ reflect.Type) bool {
+	message := reflect.New(typ.Elem())
+	dec := json.NewDecoder(bytes.NewReader(text))
+	dec.DisallowUnknownFields()
+	return bytes.Contains(text, []byte(`"XXX_`)) && dec.Decode(message.Interface()) == nil && message.Elem().IsZero()
+}
+
+// convertFormField returns the JSON of a field in a path, query or form, or nil if the field was left blank. In
+// protojson, 64-bit integers, enums and times are strings, but they must not be read as arbitrary text.
+func convertFormField(f jsontype.Field, name string, texts []string) (json.RawMessage, error) {
+	var typ reflect.Type
+	switch f.Tag.Get(codec.ProtoTypeTag) {
+	case "int64", "sint64", "sfixed64", "google.protobuf.Int64Value":
+		typ = reflect.TypeFor[int64]()
+	case "uint64", "fixed64", "google.protobuf.UInt64Value":
+		typ = reflect.TypeFor[uint64]()
+	case "google.protobuf.Timestamp":
+		typ = reflect.TypeFor[time.Time]()
+	case "google.protobuf.Duration":
+		if strings.TrimSpace(strings.Join(texts, "")) == "" {
+			return nil, nil
+		}
+		return value(f.Type, name, texts)
+	case "enum": // by name or by number
+		if strings.ContainsFunc(strings.Join(texts, ""), unicode.IsLetter) {
+			return value(f.Type, name, texts)
+		}
+		typ = reflect.TypeFor[int32]()
+	default:
+		return value(f.Type, name, texts)
+	}
+
+	if f.Type.Kind() == reflect.Slice {
+		typ = reflect.SliceOf(typ)
+	}
+	return value(typ, name, texts)
 }
 
 // mergeOpaque is like codec.MergeProtoJSON, but returns a problem that identifies the invalid field.

@@ -21,6 +21,9 @@ const maxDescribed = 4
 // ProtoNameTag is the key of the struct tag in which DescribeMessage records a field's name in the .proto file.
 const ProtoNameTag = "protoname"
 
+// ProtoTypeTag is the key of the tag with a field's kind, such as "int64" or "enum", or the full name of its message.
+const ProtoTypeTag = "prototype"
+
 // WritesProtoJSON reports whether typ is an opaque message without its own marshaling method.
 func WritesProtoJSON(typ reflect.Type) bool { return IsOpaque(typ) && !jsontype.IsMarshaler(typ) }
 
@@ -94,7 +97,12 @@ func describeFields(md protoreflect.MessageDescriptor, outer []protoreflect.Mess
 			typ = describeValue(fd, outer)
 		}
 
-		tag := fmt.Sprintf("json:%q %s:%q", fd.JSONName()+",omitempty", ProtoNameTag, fd.TextName())
+		kind := fd.Kind().String()
+		if fd.Message() != nil {
+			kind = string(fd.Message().FullName())
+		}
+
+		tag := fmt.Sprintf("json:%q %s:%q %s:%q", fd.JSONName()+",omitempty", ProtoNameTag, fd.TextName(), ProtoTypeTag, kind)
 		fields[i] = reflect.StructField{Name: fmt.Sprint("Field", i), Type: typ, Tag: reflect.StructTag(tag)}
 	}
 	return reflect.StructOf(fields)

@@ -39,6 +39,7 @@ func TestWhatNamesNoStoreIsRefusedWithoutItsPassword(t *testing.T) {
 		"", "journal.db", "sqlite://", "mysql://u:secret@h/d", "postgres://u:secret@h:x y/d?schema=a",
 		"postgres://u:1#secret@h/d", "postgres://u:1/secret@h/d", "postgres://u:1?secret@h/d", "postgres://h/:secret@h", "postgres://u:1@secret@h/d",
 		"postgres://u:secret%zz@h/d", "postgres://u:a secret@h/d", "postgres://u:[secret]@h:x/d?schema=a",
+		"postgres://u:secret%40h:5/d", "postgres://h:x/d&password=secret", "postgres://h/d?user=u;password=secret", "postgres://h/d?password=a&secret",
 		"postgres://u:secret@h/d?auth=kerberos", "dynamodb://u:secret@table", "dynamodb://t?nonsense=1", "://secret",
 	} {
 		s, err := open.Open(t.Context(), text, open.Config{})

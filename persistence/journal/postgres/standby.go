@@ -74,7 +74,11 @@ func awaitStandby(ctx context.Context, conn querier) error {
 	var cutoff *time.Time
 	for backoff := time.Millisecond; ; backoff = min(2*backoff, maxStandbyBackoff) {
 		var waiting bool
-		if err := conn.QueryRow(ctx, waitingSQL, cutoff).Scan(&waiting, &cutoff); err != nil || !waiting {
+		err := conn.QueryRow(ctx, waitingSQL, cutoff).Scan(&waiting, &cutoff)
+		if code(err) == codeNoPrivilege {
+			return nil // waiting only saves connection slots, so a user who cannot read these columns may still write
+		}
+		if err != nil || !waiting {
 			return explainUnconfirmed(err)
 		}
 

@@ -120,6 +120,20 @@ func TestUnconfirmedAppendStaysHidden(t *testing.T) {
 	mustAppend(t, restarted, adding(token, "a", 1, "2"))
 }
 
+func TestUserWhoCannotSeeWaitingCommits(t *testing.T) {
+	own := another(t, nil)
+	admin := connect(t, own.URL())
+	execOn(t, admin, "CREATE ROLE bank LOGIN", "ALTER DATABASE postgres OWNER TO bank", "REVOKE ALL ON pg_stat_activity FROM public")
+	cfg := postgres.Config{URL: strings.Replace(urlOf(own), "holdfast@", "bank@", 1)}
+	if _, err := postgres.Open(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "SELECT on pg_stat_activity") {
+		t.Errorf("got %v, want the missing grant", err)
+	}
+
+	execOn(t, admin, "GRANT SELECT (pid, backend_start, state, state_change) ON pg_stat_activity TO bank")
+	s := closing(t, open(t, cfg))
+	mustAppend(t, s, adding(claimed(t, s, 1), "a", 0, "1"))
+}
+
 func TestLocalCommitsWithSynchronousStandby(t *testing.T) {
 	r := startReplicated(t)
 	const local = "&synchronous_commit=local"

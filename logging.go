@@ -36,3 +36,11 @@ func (h brief) WithAttrs(attrs []slog.Attr) slog.Handler { return brief{h.Handle
 
 // WithGroup implements slog.Handler.
 func (h brief) WithGroup(name string) slog.Handler { return brief{h.Handler.WithGroup(name)} }
+
+// restoreInfo returns l without the brief handler, for the records of the program's own actors.
+func restoreInfo(l *slog.Logger) *slog.Logger {
+	if b, ok := l.Handler().(brief); ok {
+		return slog.New(b.Handler)
+	}
+	return l
+}

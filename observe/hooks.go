@@ -139,6 +139,7 @@ func (m *Metrics) Types(names ...string) {
 	}
 	for _, typ := range names {
 		m.counts.of(entitiesFailed, typ)
+		m.counts.of(grainErrors, typ)
 		for _, outcome := range []string{"drained", "cut", "abandoned"} {
 			m.counts.of(handoffs, typ+"\x00"+outcome)
 		}

@@ -6,6 +6,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
+	"github.com/holdfast-go/holdfast/sharding/protoactor/grain"
 )
 
 // manualProvider leaves it to the test to set the members.
@@ -27,8 +29,8 @@ func (manualProvider) StartMember(*cluster.Cluster) error { return nil }
 func (manualProvider) StartClient(*cluster.Cluster) error { return nil }
 func (manualProvider) Shutdown(bool) error                { return nil }
 
-// playOnProtoActor plays on a client of two members of Proto.Actor's own cluster.
-func playOnProtoActor(t *testing.T) []string {
+// playOnProtoActor runs a script on a client of two members of Proto.Actor's own cluster.
+func playOnProtoActor(t *testing.T, run script) []string {
 	limit := waittest.Limit(t)
 	create := func(options ...cluster.ConfigOption) *cluster.Cluster {
 		system := actor.NewActorSystem(actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return slog.New(slog.DiscardHandler) }))
@@ -40,7 +42,7 @@ func playOnProtoActor(t *testing.T) []string {
 		})
 		return c
 	}
-	client, members := create(), []*cluster.Cluster{create(kinds), create(kinds)}
+	client, members := create(), []*cluster.Cluster{create(kinds, spectators), create(kinds, spectators)}
 	client.StartClient()
 	var started sync.WaitGroup
 	for _, c := range members {
@@ -60,16 +62,24 @@ func playOnProtoActor(t *testing.T) []string {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	report, err := play(ctx, client)
+	report, err := run(ctx, client)
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("after %q: %v", report, err)
 	}
 	return report
 }
 
 func TestSameAsProtoActorCluster(t *testing.T) {
 	slowtest.Skip(t)
-	if got, want := playOnHoldfast(t), playOnProtoActor(t); !slices.Equal(got, want) {
+	run := func(ctx context.Context, c *cluster.Cluster) ([]string, error) {
+		played, playErr := play(ctx, c)
+		followed, followErr := followSpectator(ctx, c)
+		return append(played, followed...), errors.Join(playErr, followErr, ctx.Err())
+	}
+
+	members, client := grain.New(kinds, spectators), grain.New().Remote("Wallet", "Raffle", "spectator")
+	members.ActivationPIDs = true
+	if got, want := playOnHoldfast(t, members, client, run), playOnProtoActor(t, run); !slices.Equal(got, want) {
 		t.Errorf("got %q on Holdfast, and %q on Proto.Actor's cluster", got, want)
 	}
 }

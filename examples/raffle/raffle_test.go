@@ -1,27 +1,39 @@
 package main
 
 import (
+	"context"
 	"slices"
 	"testing"
+	"time"
+
+	"github.com/asynkron/protoactor-go/cluster"
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/sharding/protoactor/grain"
 )
 
-// playOnHoldfast plays on a client of two members.
-func playOnHoldfast(t *testing.T) (report []string) {
-	members, client := newGrains(false), newGrains(true)
+// script uses a cluster, and reports what it has observed.
+type script func(context.Context, *cluster.Cluster) ([]string, error)
+
+// playOnHoldfast runs a script on a client of two members.
+func playOnHoldfast(t *testing.T, members, client *grain.Grains, run script) (report []string) {
 	configure := func(node int, c *holdfast.Config) {
 		if node == 0 {
 			c.Entities = client.Entities()
 		}
 	}
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: members.Entities(), Configure: configure}, func(c *holdfasttest.Cluster) {
+		ctx, cancel := context.WithTimeout(c.Context(), 2*time.Minute)
+		defer cancel()
+
 		var err error
-		report, err = play(c.Context(), client.Cluster(c.Node(0)))
+		report, err = run(ctx, client.Cluster(c.Node(0)))
 		if err != nil {
 			c.Fatal(err)
 		}
+		<-time.After(2 * time.Second) // for Proto.Actor's log throttle
+
 		for name, stats := range c.Node(0).Stats() {
 			if stats.Running > 0 {
 				c.Errorf("the client hosts %d shards of %s", stats.Running, name)
@@ -41,7 +53,7 @@ func TestPlay(t *testing.T) {
 		"news: ben wins 30 coins",
 		"ben now has 45 coins",
 	}
-	if got := playOnHoldfast(t); !slices.Equal(got, want) {
+	if got := playOnHoldfast(t, grain.New(kinds), grain.New().Remote("Wallet", "Raffle"), play); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

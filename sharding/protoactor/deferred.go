@@ -109,6 +109,7 @@ func (f trackedFuture) process(pid *actor.PID) actor.Process {
 
 // SendUserMessage implements actor.Process.
 func (f trackedFuture) SendUserMessage(pid *actor.PID, message any) {
+	f.tree.node.options.OnReply(actor.UnwrapEnvelopeMessage(message))
 	f.process(pid).SendUserMessage(pid, message)
 	f.tree.forgetFuture(pid)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
+	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/holdfast-go/holdfast/internal/call/provenance"
@@ -20,6 +21,8 @@ type delivery struct {
 	relay *pb.Relay
 	// first is the first message of a grain's actor.MessageBatch. The mailbox queues the contents before the batch itself.
 	first proto.Message
+	// span is the span in which a grain handles the message. It is nil without tracing.
+	span trace.Span
 	// sources collects the erasable data that the reply may contain.
 	sources *provenance.Set
 	// handled is closed when Receive has returned or the outcome is known, whichever is first.

@@ -35,7 +35,7 @@
 //     of requests that the actor has received but not yet replied to. Messages from actors wait on
 //     their own node until there is room, up to 64 MiB per type.
 //  5. An actor observes the same messages as in a plain Proto.Actor system, apart from the differences
-//     in the guide "Migrate from Proto.Actor". The PIDs of an actor and its named children never
+//     on the page "Proto.Actor compatibility". The PIDs of an actor and its named children never
 //     change, so Proto.Actor's persistence plugin finds their events.
 //
 // Holdfast does not store the state: after a move, a crash or passivation, the entity gets a new

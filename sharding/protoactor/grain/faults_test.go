@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/protoactor/grain"
 )
 
@@ -109,5 +110,36 @@ func TestRollingUpdate(t *testing.T) {
 			c.Replace(2)
 			<-time.After(10 * time.Second)
 		})
+	})
+}
+
+// A new node does not report the departure of members that left before it started.
+func TestTopologyOfNewNode(t *testing.T) {
+	var mu sync.Mutex
+	departures := map[string]int{}
+	g := grain.New(kind("user", func(actor.Context) {}))
+	g.Type("user").Shards = sharding.DefaultShards // a longer Raft log is replayed in multiple steps
+	g.Setup = func(c *cluster.Cluster) {
+		c.ActorSystem.EventStream.Subscribe(func(event any) {
+			if topology, ok := event.(*cluster.ClusterTopology); ok {
+				mu.Lock()
+				defer mu.Unlock()
+				departures[c.ActorSystem.ID] += len(topology.GetLeft())
+			}
+		})
+	}
+
+	run(t, g, func(c *holdfasttest.Cluster, at func(int) *cluster.Cluster) {
+		for i := range 8 {
+			c.Replace(1 + i%2)
+			<-time.After(5 * time.Second)
+		}
+
+		oldest, newest := at(0).ActorSystem.ID, at(2).ActorSystem.ID
+		mu.Lock()
+		defer mu.Unlock()
+		if departures[oldest] != 8 || departures[newest] > 1 { // it may overlap with the node that it replaces
+			c.Errorf("got %d departures on the oldest node and %d on the newest, want 8 and at most 1", departures[oldest], departures[newest])
+		}
 	})
 }

@@ -1,6 +1,7 @@
 package grain
 
 import (
+	"context"
 	"errors"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -46,6 +47,13 @@ func (k *kind) Definition() *sharding.Definition {
 	d.Init = func(l sharding.Local) {
 		attach(l)
 		k.grains.attach(l).add(k)
+	}
+
+	if background := d.Background; background != nil && k.source.Kind == cluster.TopicActorKind {
+		d.Background = func(ctx context.Context, l sharding.Local) {
+			background(ctx, l) // returns when the node stops
+			nodeOf(l.Actors().Proto()).queues.dropBacklogs(ctx)
+		}
 	}
 	return d
 }

@@ -1,0 +1,31 @@
+package observe
+
+import (
+	"context"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/propagation"
+)
+
+// CountGrainError counts an error that a grain has returned.
+//
+// Deprecated: Internal to Holdfast. Package grain counts the errors automatically.
+func (m *Metrics) CountGrainError(entityType string) {
+	if m != nil {
+		m.counts.of(grainErrors, entityType).Add(1)
+	}
+}
+
+// StartGrainCall starts the span of a call to a grain. Its parent is the W3C trace context in header, or else the span
+// in ctx. The caller must pass the call's error to end.
+//
+// Deprecated: Internal to Holdfast. Configure tracing with holdfast.Config.Observe.
+func (t *Tracing) StartGrainCall(ctx context.Context, header map[string]string, kind, id, method string) (_ context.Context, end func(error)) {
+	ctx, span := t.tracer.Start(t.wire.Extract(ctx, propagation.MapCarrier(header)), "grain "+kind+"/"+method)
+	if span.IsRecording() {
+		span.SetAttributes(attribute.String("rpc.system", "holdfast"), attribute.String("rpc.service", kind),
+			attribute.String("rpc.method", method), attribute.String("holdfast.entity.id", id))
+	}
+
+	return ctx, func(err error) { finish(span, err, callOutcome(err)) }
+}

@@ -2,7 +2,8 @@ package journal
 
 import "sync/atomic"
 
-// Grouping is implemented by a store that commits appends in groups.
+// Grouping is implemented by a store that commits appends in groups. The waiting commands of a
+// durable state share one call of Append only if [As] finds this interface in the store.
 type Grouping interface {
 	// Groups returns the counts since the store was opened.
 	Groups() Groups

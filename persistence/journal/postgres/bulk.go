@@ -30,7 +30,7 @@ SELECT w.n, r.* FROM ` + wantedSQL + `, LATERAL (
 ) r`
 	summarizeSQL = `
 SELECT w.n, coalesce(e.seq, 0), coalesce(e.ts, 0),
-	coalesce((SELECT CASE WHEN event = '' THEN seq END FROM holdfast.events WHERE type = w.type AND pid = w.pid ORDER BY seq LIMIT 1), 0),
+	coalesce((SELECT max(seq) FROM (SELECT seq, event FROM holdfast.events WHERE type = w.type AND pid = w.pid ORDER BY seq LIMIT 2) t WHERE event = ''), 0),
 	coalesce(s.seq, 0), coalesce(s.size, 0), c.*
 FROM ` + wantedSQL + `
 LEFT JOIN LATERAL (
@@ -41,7 +41,8 @@ LATERAL (
 	SELECT count(*), count(*) FILTER (WHERE reply = $3), coalesce(sum(ts % $4), 0)::int8 FROM holdfast.command WHERE type = w.type AND pid = w.pid
 ) c`
 	// rangeSQL returns up to three rows for each stream of one type: its events, its snapshot and its command records.
-	// It needs two index seeks per stream, whereas listStreamsSQL and summarizeSQL together need six.
+	// It needs two index seeks per stream, whereas listStreamsSQL and summarizeSQL together need six. A stream that
+	// starts with a tombstone needs a third seek; see maxTombstones.
 	rangeSQL = `
 WITH RECURSIVE e(pid, forgotten, n) AS (
 	SELECT $2::text COLLATE "C", 0::int8, 0
@@ -51,7 +52,9 @@ WITH RECURSIVE e(pid, forgotten, n) AS (
 	) x
 	WHERE n < $4::int8
 )
-SELECT pid, 0, l.seq, forgotten, l.ts FROM e, LATERAL (
+SELECT pid, 0, l.seq, CASE WHEN forgotten = 0 OR forgotten = l.seq THEN forgotten ELSE (
+	SELECT max(seq) FROM (SELECT seq, event FROM holdfast.events WHERE type = $1 AND pid = e.pid ORDER BY seq LIMIT 2) t WHERE event = ''
+) END, l.ts FROM e, LATERAL (
 	SELECT seq, CASE WHEN event <> '' THEN ts ELSE 0 END AS ts FROM holdfast.events WHERE type = $1 AND pid = e.pid ORDER BY seq DESC LIMIT 1
 ) l WHERE n > 0
 UNION ALL (

@@ -171,7 +171,7 @@ package persistence
 //	declaring types      type.go, kind.go, state.go, events.go, bind.go       type, state, bind
 //	running a command    entity.go, change.go, write.go, outcome.go, done.go  persistence, failure, late, done
 //	loading              load*.go, snapshot.go, replays.go, create.go         load_check, replays, create, damage
-//	batches, effects     batch.go, effects.go                                 batch, effects*
+//	batches, effects     batch*.go, effects.go                                batch*, effects*
 //	rejections           baseline.go                                          baseline
 //	deduplication        dedup*.go, record.go, void.go                        repeat, dedup_nested, record, void
 //	transactions         transact*.go                                         transact*
@@ -210,7 +210,7 @@ package persistence
 //     TestRecordedReplyWhoseFieldWasRenamedIsReported, TestOlderProgramKeepsNewerFields
 //   - Guarantee 11: TestLongHistoryOutlastsStartTimeout, TestReplayContinuesAtNextOwner
 //   - Guarantee 12: TestBatchEqualsSequentialCommands, TestBatchWithUnknownResultRunsOnce,
-//     TestEffectsOfABatchAreThoseOfOneAfterTheOther
+//     TestEffectsOfABatchAreThoseOfOneAfterTheOther, TestStateBatchEqualsSequentialUpdates
 //   - Guarantee 13: TestResultIsStoredAfterCallerGivesUp,
 //     TestCommandRunsOnceDuringMove,
 //     TestUnstoredCommandWithCallsIsNotRepeated

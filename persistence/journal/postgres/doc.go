@@ -32,7 +32,7 @@
 // others failed. If two holders of one token write to the same position, the slower statement
 // fails and is sent again. Each append is atomic, although it is part of a larger statement.
 //
-// If consecutive appends of a stream replace each other, as those of a durable state do, the
+// If consecutive appends of a stream replace each other, as they do for a durable state, the
 // statement stores all of their command records but only the last state.
 //
 // Read and Snapshot are limited to some of the store's connections. While those connections

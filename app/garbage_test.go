@@ -73,3 +73,39 @@ func TestCollectorWithGrowingHeap(t *testing.T) {
 	})
 	runtime.KeepAlive(large)
 }
+
+// A program suspends the collector, and then restores a percentage that was raised only temporarily.
+func TestCollectorAfterSuspension(t *testing.T) {
+	previous := debug.SetGCPercent(littlePercent)
+	initial, ticks, done := readHeap(), make(chan time.Time), make(chan struct{})
+	go func() {
+		defer close(done)
+		paceCollector(t.Context(), initial, ticks)
+	}()
+	t.Cleanup(func() {
+		<-done
+		debug.SetGCPercent(previous)
+	})
+	tick := func() {
+		select {
+		case ticks <- time.Now():
+		case <-done:
+			t.Fatal("the pacer has stopped")
+		}
+	}
+
+	runtime.KeepAlive(make([]byte, maxAllowance))
+	runtime.GC()
+	tick()
+	waittest.Until(t, "the percentage rises", func() bool { return readHeap().percent > littlePercent })
+
+	raised := debug.SetGCPercent(-1)
+	tick()
+	tick() // the previous tick has been handled
+	debug.SetGCPercent(raised)
+
+	waittest.Until(t, "the percentage falls", func() bool {
+		tick()
+		return readHeap().percent == littlePercent
+	})
+}

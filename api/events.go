@@ -443,7 +443,14 @@ func (e *events[S, E]) load(ctx context.Context) error {
 
 // run keeps the entity's latest events in memory.
 func (e *events[S, E]) run(ctx context.Context) {
-	sub, err := e.m.node.Follow(e.t.Name(), e.id, pubsub.Options{Buffer: maxNotifications})
+	// A durable state publishes the notifications of a whole batch together, and the journal cannot replace
+	// the dropped ones.
+	buffer := maxNotifications
+	if !e.t.KeepsHistory() {
+		buffer = pubsub.DefaultBuffer
+	}
+
+	sub, err := e.m.node.Follow(e.t.Name(), e.id, pubsub.Options{Buffer: buffer})
 	var notifications <-chan persistence.Appended
 	soon := err != nil // with too many subscriptions, the feed polls
 	if err == nil {

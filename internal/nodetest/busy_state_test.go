@@ -1,12 +1,16 @@
 package nodetest_test
 
 import (
+	"bufio"
 	"context"
+	"net/http"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -81,4 +85,97 @@ func TestDeadlinesOfSlowUpdates(t *testing.T) {
 			all.Wait()
 		})
 	}
+}
+
+// A full batch publishes all of its states together. An HTTP stream receives each of them.
+func TestStreamOfBusyState(t *testing.T) {
+	const votes = 100
+	polls := persistence.NewState[int]("poll")
+	vote := persistence.Update(polls, "vote", func(sum, n int) (int, error) { return sum + n, nil }, func(sum int) int { return sum })
+	handler := func(n *holdfast.Node) http.Handler {
+		m := api.New(n)
+		api.Follow(m, "GET /{id}", api.Events(polls, func(sum int) any { return sum }, func(persistence.Recorded[int]) any { return "voted" }))
+		return m
+	}
+
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{polls}, Handler: handler}, func(c *holdfasttest.Cluster) {
+		ctx, cancel := context.WithTimeout(c.Context(), 10*time.Second)
+		defer cancel()
+
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://polls/a", http.NoBody)
+		if err != nil {
+			c.Fatal(err)
+		}
+		req.Header.Set("Accept", "text/event-stream")
+		resp, err := c.Client().Do(req)
+		if err != nil {
+			c.Fatal(err)
+		}
+		defer resp.Body.Close()
+		<-time.After(time.Second) // the feed has started
+
+		for range votes {
+			if err := vote.Tell(ctx, c.Node(0), "a", 1); err != nil {
+				c.Fatal(err)
+			}
+		}
+
+		got := 0
+		for lines := bufio.NewScanner(resp.Body); got < votes && lines.Scan(); {
+			got += strings.Count(lines.Text(), "voted")
+		}
+		if got != votes {
+			c.Errorf("got %d states, want %d", got, votes)
+		}
+	})
+}
+
+// A duplicate fails its batch, so the later updates run again. They receive their original requests, although their
+// first runs have modified them.
+func TestRepeatedUpdateGetsOriginalRequest(t *testing.T) {
+	carts := persistence.NewState[map[string]int]("cart")
+	merge := persistence.Update(carts, "merge", func(cart, added map[string]int) (map[string]int, error) {
+		for item, n := range cart {
+			added[item] += n
+		}
+		return added, nil
+	}, func(cart map[string]int) int { return cart["tea"] })
+	pause := persistence.Query(carts, "pause", func(cart map[string]int, d time.Duration) (int, error) {
+		<-time.After(d)
+		return cart["tea"], nil
+	})
+
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{carts}}, func(c *holdfasttest.Cluster) {
+		addTea := func(node int, commandID string) {
+			ctx := c.Context()
+			if commandID != "" {
+				ctx = sharding.CommandID(ctx, commandID)
+			}
+			if _, err := merge.Ask(ctx, c.Node(node), "a", map[string]int{"tea": 1}); err != nil {
+				c.Error(err)
+			}
+		}
+
+		addTea(0, "first")
+		c.Replace(0) // the entity no longer has the ID in memory
+		c.Replace(1)
+		<-time.After(5 * time.Second)
+		addTea(0, "second")
+
+		var all sync.WaitGroup
+		all.Go(func() {
+			if _, err := pause.Ask(c.Context(), c.Node(0), "a", time.Second); err != nil {
+				c.Error(err)
+			}
+		})
+		for i, id := range []string{"first", "", "", "third", "fourth"} {
+			<-time.After(100 * time.Millisecond)
+			all.Go(func() { addTea(i%2, id) })
+		}
+		all.Wait()
+
+		if got, err := pause.Ask(c.Context(), c.Node(0), "a", 0); got != 6 || err != nil {
+			c.Errorf("got %d, %v; want 6", got, err)
+		}
+	})
 }

@@ -79,3 +79,32 @@ func TestHealAfterFailedRevert(t *testing.T) {
 		t.Errorf("got %v and %d tasks, want 3", err, len(f.listRunning()))
 	}
 }
+
+// However many deployments a run completes, the service returns to its original task definition exactly once.
+func TestUpdateIsRolledBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for deployments, want := range []string{"", "new old ", "new old ", "new old "} {
+			f := newFargate(time.Second)
+			target := f.newTarget(t, nil)
+			target.cfg.Update, target.service.TaskDefinition = "new", aws.String("old")
+			for range deployments {
+				checkError(t, "Deploy", target.Deploy(t.Context(), chaos.AllAtOnce), "")
+			}
+
+			if got := target.RestoreCommands()[0]; strings.Contains(got, "--task-definition old") != (deployments == 1) {
+				t.Errorf("got the command %q after %d deployments", got, deployments)
+			}
+			checkError(t, "Heal", target.Heal(t.Context()), "")
+
+			var got strings.Builder
+			for _, update := range f.updates {
+				if update.TaskDefinition != nil {
+					got.WriteString(*update.TaskDefinition + " ")
+				}
+			}
+			if got.String() != want {
+				t.Errorf("got the definitions %q for %d deployments, want %q", got.String(), deployments, want)
+			}
+		}
+	})
+}

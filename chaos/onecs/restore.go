@@ -22,6 +22,17 @@ func (t *Target) restorePercentages(ctx context.Context) error {
 	return err
 }
 
+// restoreDefinition starts the rollback of [Config.Update], if it is needed. ECS completes it without this process.
+func (t *Target) restoreDefinition(ctx context.Context) error {
+	if !t.updated.Load() {
+		return nil
+	}
+
+	_, err := t.update(ctx, &ecs.UpdateServiceInput{TaskDefinition: t.service.TaskDefinition})
+	t.updated.Store(err != nil)
+	return err
+}
+
 // RestoreCommands returns shell commands that restore the service's original settings. A program can print them if it
 // must exit before [Target.Heal] has succeeded. The commands are harmless if the settings are unchanged.
 func (t *Target) RestoreCommands() []string {
@@ -32,6 +43,9 @@ func (t *Target) RestoreCommands() []string {
 	update += fmt.Sprintf(" --cluster %s --service %s", t.cfg.Cluster, t.cfg.Service)
 
 	commands := []string{fmt.Sprintf("%s --desired-count %d", update, t.service.DesiredCount)}
+	if t.updated.Load() {
+		commands[0] += " --task-definition " + aws.ToString(t.service.TaskDefinition)
+	}
 	if !t.reconfigured.Load() {
 		return commands
 	}

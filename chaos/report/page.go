@@ -31,7 +31,7 @@ const (
 // Page is the report as one HTML file.
 func Page(r *Result) ([]byte, error) {
 	t, err := template.New("page").Funcs(template.FuncMap{
-		"round": round, "on": onWhat, "color": color, "keys": func(m map[string]int) []string {
+		"round": round, "on": onWhat, "color": color, "trim": strings.TrimSpace, "keys": func(m map[string]int) []string {
 			return slices.SortedFunc(maps.Keys(m), func(a, b string) int { return cmp.Or(m[b]-m[a], strings.Compare(a, b)) })
 		},
 		"isodate": func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 MST") },

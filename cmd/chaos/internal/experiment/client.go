@@ -1,0 +1,183 @@
+package experiment
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holdfast-go/holdfast/chaos"
+	"github.com/holdfast-go/holdfast/chaos/check"
+	"github.com/holdfast-go/holdfast/chaos/load"
+	"github.com/holdfast-go/holdfast/cmd/chaos/internal/httpfile"
+)
+
+// requestTimeout limits one attempt. A route may take 10 s to start a workflow, and then wait as long for its result.
+const requestTimeout = 30 * time.Second
+
+// timeoutText matches the timeouts that handlers report with status 500.
+var timeoutText = regexp.MustCompile(`deadline exceeded|timed out|database is locked`)
+
+// exchange is one attempt to send a request.
+type exchange struct {
+	// Record is written to the report, so it has neither the URL nor a body.
+	load.Record
+
+	request  *httpfile.Request
+	response httpfile.Message
+	// pending is set if the response describes an unfinished workflow.
+	pending bool
+	// timeout is set if a slow machine could have caused the failure.
+	timeout bool
+}
+
+func (e *exchange) describeResponse() string {
+	if e.Status == 0 {
+		return "no response: " + e.Error
+	}
+	return strings.TrimSpace(fmt.Sprintf("%d %s", e.Status, e.response.Body))
+}
+
+func (e *exchange) newViolation(rule check.Rule, expected string) *violationError {
+	return &violationError{
+		rule: rule, request: e.request, node: e.By, expected: expected, actual: e.describeResponse(),
+		from: e.Sent, timeout: e.timeout,
+	}
+}
+
+func formatURL(e chaos.Endpoint) string {
+	address := strings.TrimRight(strings.TrimSpace(e.Addr), "/")
+	if !strings.Contains(address, "://") {
+		return "http://" + address
+	}
+	return address
+}
+
+// sendRequest sends a request once, and records the outcome. It returns an error only if the run must stop.
+func (r *run) sendRequest(ctx context.Context, q *httpfile.Request) (*exchange, error) {
+	e := &exchange{request: q, Record: load.Record{Kind: load.Kind(q.Method), Account: fmt.Sprintf("line %d", q.Line), Class: load.Failed}}
+	r.mu.Lock()
+	r.attempts++
+	e.N, e.Due, e.Sent = r.attempts, r.now(), r.now()
+	r.inFlight[e.N] = e.Sent
+	r.mu.Unlock()
+
+	err := r.roundTrip(ctx, e)
+	e.Done = r.now()
+	if err != nil {
+		e.classifyError(err)
+	} else {
+		e.classifyResponse()
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.inFlight, e.N)
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	if len(e.response.Body) > httpfile.MaxSize {
+		return nil, fmt.Errorf("the response to line %d exceeds 1 MiB", q.Line)
+	}
+
+	r.records = append(r.records, e.Record)
+	if e.Good() {
+		return e, nil
+	}
+
+	// A timeout is judged after the change, when the evidence of an overload or of a node's crash has arrived.
+	if p := r.phases[len(r.phases)-1]; p.planned && e.Sent >= p.from && !e.timeout {
+		r.fail(e.newViolation(check.NoneFailed, expectedInChange))
+	}
+	return e, r.retainExchange(&r.failures, e)
+}
+
+func (r *run) roundTrip(ctx context.Context, e *exchange) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+
+	endpoints, err := r.Target.Endpoints(ctx)
+	if len(endpoints) == 0 {
+		return cmp.Or(err, errors.New("no node is ready"))
+	}
+
+	// Without randomness, each line of a file could always go to the same node.
+	r.mu.Lock()
+	to := endpoints[r.random.IntN(len(endpoints))]
+	e.KeepAlive = r.random.IntN(2) == 0
+	r.mu.Unlock()
+
+	q := e.request
+	req, err := http.NewRequestWithContext(ctx, q.Method, formatURL(to)+q.Path, strings.NewReader(q.Body))
+	if err != nil {
+		return err
+	}
+	req.Header, req.Host = q.Header, q.Header.Get("Host")
+	req.GetBody = nil // the transport must not hide a failure by sending the body again
+	e.By, e.Class = cmp.Or(to.Task, req.URL.Host), load.Unknown
+
+	transport := r.closing
+	if e.KeepAlive {
+		transport = r.keeping
+	}
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close() //nolint:errcheck // it was only read
+
+	body, err := io.ReadAll(io.LimitReader(resp.Body, httpfile.MaxSize+1))
+	if err == nil {
+		e.Status, e.response = resp.StatusCode, httpfile.Message{Header: resp.Header, Body: string(body)}
+	}
+	return err
+}
+
+func (e *exchange) classifyError(err error) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		err = op.Err // without addresses, so that the report can count equal errors
+		if op.Op == "dial" {
+			e.Class = load.Failed
+		}
+	}
+
+	// Even a refused connection can be due to a delay, because a stopping node waits for clients only briefly.
+	e.Error, e.timeout = err.Error(), true
+}
+
+func (e *exchange) classifyResponse() {
+	var body struct {
+		Code, Stage string
+		Retryable   bool
+		MayHaveRun  *bool
+	}
+	_ = json.Unmarshal([]byte(e.response.Body), &body) // any body is allowed
+
+	listed := slices.Contains(e.request.Statuses, e.Status)
+	if e.Status/100 == 2 {
+		e.Class, e.pending = load.OK, e.Status == http.StatusAccepted && body.Stage != "" && !listed
+		return
+	}
+
+	e.Error = fmt.Sprintf("status %d", e.Status)
+	e.timeout = body.Retryable || timeoutText.MatchString(e.response.Body) ||
+		slices.Contains([]int{http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}, e.Status)
+	switch {
+	case listed || (e.Status < 500 && !e.timeout):
+		e.Class = load.Refused
+	case body.MayHaveRun != nil && !*body.MayHaveRun:
+		e.Class = load.Failed
+	}
+
+	if body.Code == "unknown-method" { // it is retryable, but only a difference between two builds causes it
+		e.timeout = false
+	}
+}

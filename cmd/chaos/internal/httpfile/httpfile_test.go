@@ -1,0 +1,131 @@
+package httpfile
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+const login = "# @name login\nPOST /login\nX-Key: k\n###\n"
+
+func getenv(name string) string { return map[string]string{"TOKEN": "a b&c"}[name] }
+
+// buildLast runs a session in which all requests get the same response, and formats the last request.
+func buildLast(f *File, body string) (text string, err error) {
+	s := f.NewSession(func(string) {})
+	for _, template := range f.Templates {
+		r, err := s.Build(template)
+		if err != nil {
+			return "", err
+		}
+
+		s.Record(r, Message{http.Header{"Location": {"/orders/7"}, "Set-Cookie": {"sid=1; Path=/cart; Secure"}}, body})
+		text = fmt.Sprintf("%s %s %v %s", r.Method, r.Path, r.Header, r.Body)
+	}
+	return strings.TrimSpace(strings.Replace(text, " map[]", "", 1)), nil
+}
+
+var accepted = [][2]string{
+	{"\ufeff# one\r\n// two\r\nPOST http://x:1/a HTTP/1.1\r\n# three\r\nA: b\r\n\r\n1\r\n2", "POST /a map[A:[b]] 1\n2"},
+	{"\xff\xfe/\x00a\x00", "GET /a"},
+	{"### title\nhttps://x\n###\n", "GET /"},
+	{"get\tlocalhost:9000/a\n  ?b=c d\n  &e=1 HTTP/1.1", "GET /a?b=c%20d&e=1"},
+	{"PUT /a\nContent-Length: 9\n \n{\"a\":{\"b\":1}}\n\n# next\n", `PUT /a {"a":{"b":1}}`},
+	{"PUT /a\n\n<a>1</a>", "PUT /a <a>1</a>"},
+	{"# @host = old\nGET {{ host }}/a\n###\n@host=http://x/v1", "GET /v1/a"},
+	{"@t = {{$processEnv TOKEN}}\nGET /{{$randomInt 4 5}}?t={{%t}}", "GET /4?t=a%20b%26c"},
+	{"GET /\nAuthorization: Basic a:b", "GET / map[Authorization:[Basic YTpi]]"},
+	{"POST /\nContent-Type: application/x-www-form-urlencoded\n\na=1\n&b=2", "POST / map[Content-Type:[application/x-www-form-urlencoded]] a=1&b=2"},
+	{"@id = {{login.response.body.$.items[0].id}}\n" + login + "GET /{{id}}", "GET /9007199254740993"},
+	{login + "PUT /\n\n{{login.response.body.$['a b']}} {{login.response.body.items}}", `PUT / {{x}} [{"id":9007199254740993}]`},
+	{login + "GET {{login.response.headers.location}}/{{login.request.headers.X-Key}}", "GET /orders/7/k"},
+	{login + "GET /cart", "GET /cart map[Cookie:[sid=1]]"},
+}
+
+var rejected = [][2]string{
+	{"# nothing", "no requests"},
+	{"GET /\r\n\r\n> {% client.log(1) %}", "line 3: scripts"},
+	{"< {%\n%}\nGET /", "line 1: scripts"},
+	{"POST /\n\n< ./body.json", "line 3: scripts"},
+	{"POST /\n\n{{\nscript\n}}", "line 3: {{ is not closed"},
+	{"POST /\n\n1\n\nGET /", "line 5: requests must be separated"},
+	{"POST /\n{\"a\": 1}", "line 2: expected a header"},
+	{"curl http://x", "line 1: expected a request"},
+	{"GET / HTTP/2", "line 1: only HTTP/1.1"},
+	{"GET ws://x/a", "line 1: the URL"},
+	{"GET /\nAuthorization: Digest a b", "line 2: digest"},
+	{"# @expct 1\nGET /", "line 1: @expct is not supported"},
+	{"# @expect 1\n###\nGET /", "line 1: the directive has no request"},
+	{"# @status 500\nGET /", "line 1: @status"},
+	{"GET /\nA: {{b}}", "line 2: {{b}} is not defined"},
+	{"GET /{{$processEnv OTHER}}", "line 1: the environment variable OTHER"},
+	{"GET /{{$dotenv A}}", "line 1: {{$dotenv A}} is not supported"},
+	{"GET /{{$randomInt 1 1}}", "empty range"},
+	{"@a={{a}}\nGET /{{a}}", "line 1: {{a}} depends on itself"},
+	{"@a=1\n@a=2\nGET /", "line 2: @a is already defined"},
+	{"GET /{{login.response.body.*}}\n###\n" + login, "line 1: no earlier request"},
+	{login + login, "line 5: @name"},
+	{login + "GET /{{login.response.body.$..id}}", "line 5: the path"},
+	{"@a=" + strings.Repeat("x", 4000) + "\nGET /" + strings.Repeat("{{a}}", 300), "line 2: the text exceeds"},
+}
+
+func TestAcceptedSyntax(t *testing.T) {
+	for _, c := range accepted {
+		got := ""
+		f, err := Parse([]byte(c[0]), getenv)
+		if err == nil {
+			got, err = buildLast(f, `{"a b":"{{x}}","items":[{"id":9007199254740993}]}`)
+		}
+		if err != nil || got != c[1] {
+			t.Errorf("%q: got %q and %v, want %q", c[0], got, err, c[1])
+		}
+	}
+}
+
+func TestRejectedSyntax(t *testing.T) {
+	for _, c := range rejected {
+		if _, err := Parse([]byte(c[0]), getenv); err == nil || !strings.Contains(err.Error(), c[1]) {
+			t.Errorf("%.80q: got %v, want %q", c[0], err, c[1])
+		}
+	}
+}
+
+func TestResponseLacksValue(t *testing.T) {
+	f, err := Parse([]byte(login+"GET /{{login.response.body.$.a[1]}}"), getenv)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, body := range []string{"", "text", "null", "{}", `{"a":[1]}`} {
+		if got, err := buildLast(f, body); err == nil {
+			t.Errorf("%q: got %q, want an error", body, got)
+		}
+	}
+}
+
+// Neither a file nor a response can direct a request to another host.
+func FuzzParse(f *testing.F) {
+	for _, c := range append(rejected[:len(rejected)-1:len(rejected)-1], accepted...) {
+		f.Add([]byte(c[0]), `{"items":[{"id":"@other/"}]}`)
+	}
+
+	f.Fuzz(func(t *testing.T, data []byte, body string) {
+		file, err := Parse(data, getenv)
+		if err != nil {
+			return
+		}
+
+		s := file.NewSession(func(string) {})
+		for _, template := range file.Templates {
+			r, err := s.Build(template)
+			if err != nil {
+				return
+			}
+			if req, err := http.NewRequestWithContext(t.Context(), r.Method, "http://target"+r.Path, nil); err != nil || req.URL.Host != "target" {
+				t.Fatalf("got the path %q and %v, want a valid request for the target", r.Path, err)
+			}
+			s.Record(r, Message{Body: body})
+		}
+	})
+}

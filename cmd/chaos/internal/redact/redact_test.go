@@ -1,0 +1,24 @@
+package redact
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestRemoveCredentials(t *testing.T) {
+	var s Secrets
+	s.Add("a b&c")
+	s.AddSettings([]string{"STRIPE_KEY=first", "--jwt-secret", "first-second", "HOME=/home", "USE_TOKEN=1"})
+
+	for text, want := range map[string]string{
+		"first-second first /x?q=a+b%26c":      "* * /x?q=*",
+		`{"accessToken": "x\"y","author":"z"}`: `{"accessToken": "*","author":"z"}`,
+		"postgres://u:p@ss@db/x?password=p&a":  "postgres://*@db/x?password=*&a",
+		"bad eyJh.eyJz.c2ln":                   "bad *",
+		`/home {"balance":100}`:                `/home {"balance":100}`,
+	} {
+		if got := strings.ReplaceAll(s.Remove(text), Mask, "*"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

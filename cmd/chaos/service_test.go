@@ -1,0 +1,34 @@
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+func TestServiceCommandOmitsCredentials(t *testing.T) {
+	c := testCmd{Store: "postgres://u:hunter2@db/x", Check: "verify hunter2", Program: []string{"./shop", "--a", "hunter2", "--b=hunter2", "-phunter2"}}
+	got := c.formatCommand(append([]string{"test", "chaos.http", "--store=" + c.Store, "--check", c.Check, "--"}, c.Program...))
+	if strings.Contains(got, "hunter2") || !strings.Contains(got, "-- ./shop --a [redacted] --b=") {
+		t.Errorf("got %q, want the command without its credentials", got)
+	}
+}
+
+func TestInvalidServiceSettings(t *testing.T) {
+	program, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("chaos.http", []byte("POST /a"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	c := testCmd{File: "chaos.http", Program: []string{program}, Update: program, Faults: "cut-zone,roll-all"}
+	err = c.Run(t.Context(), nil)
+	for _, want := range []string{"cut-zone", "--rate", "two deployments", "no data would be checked"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}

@@ -33,7 +33,7 @@ func TestPlantedMistakes(t *testing.T) {
 		}
 
 		repeatInParallel(t, c.name, 5, func(t *testing.T) {
-			p.checkVerdict(t, "chaos test chaos.http --rate 15 "+programs, 1, `VIOLATION.*`+c.want+`.*log: +\S+node-\d+\.log`)
+			p.checkVerdict(t, "chaos test chaos.http --rate 10 "+programs, 1, `VIOLATION.*`+c.want+`.*log: +\S+node-\d+\.log`)
 		})
 	}
 }

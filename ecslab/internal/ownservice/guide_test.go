@@ -71,7 +71,7 @@ func TestOwnServiceOnECS(t *testing.T) {
 	t.Chdir(dir)
 	check(t, os.WriteFile("main.go", findInFile(t, root+"/README.md", "(?s)```go\n(.*?)```"), 0o600))
 	check(t, os.WriteFile("chaos.http", findInFile(t, guide, "(?s)```http\n(.*?)```"), 0o600))
-	runScript(t, `go mod init bank; go mod edit -require=$LIBRARY@v0.0.0 -replace="$LIBRARY=$ROOT"; go build -mod=mod; ./bank deploy-files`,
+	runScript(t, `go mod init bank; go mod edit -require=$LIBRARY@v0.0.0-00010101000000-000000000000 -replace="$LIBRARY=$ROOT"; go build -mod=mod; ./bank deploy-files`,
 		"LIBRARY=github.com/holdfast-go/holdfast", "ROOT="+root, "GOPROXY=off", "GOSUMDB=off", "GOWORK=off")
 
 	parameters := map[string]string{"Image": "bank", "Vpc": "vpc-1", "Subnets": "subnet-1,subnet-2,subnet-3", "Faults": "true"}

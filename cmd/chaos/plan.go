@@ -47,14 +47,20 @@ func (r *runCmd) buildPlan(t chaos.Target) (nemesis.Plan, error) {
 	var omitted []nemesis.Kind
 	if r.Target == "ecs" {
 		omitted = []nemesis.Kind{nemesis.Flap, nemesis.Ring} // the templates start too few tasks for a ring
-	} else {
-		omitted = r.VPC.listIneffectiveKinds()
 	}
 	if r.Scenario == randomScenario {
 		omitted = append(omitted, nemesis.BlockLogs) // its check cannot attribute exits while faults overlap
 	}
 
 	plan, err := r.plan(t, omitted)
+	if r.Target != "ecs" {
+		// These are removed after the plan was drawn, so that a seed's other faults do not depend on the number of tasks.
+		listed := kinds(r.Scenario + "," + r.Kinds)
+		plan.Faults = slices.DeleteFunc(plan.Faults, func(f nemesis.Fault) bool {
+			return slices.Contains(r.VPC.listIneffectiveKinds(), f.Kind) && !slices.Contains(listed, f.Kind)
+		})
+	}
+
 	if err == nil && t != nil {
 		err = plan.Check(t)
 	}

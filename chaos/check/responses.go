@@ -15,12 +15,12 @@ import (
 const maxUndecided = 5
 
 // Responses checks a run whose store cannot be read, instead of [Ledger] and [Linear]. It compares the responses to
-// each key, and searches the whole history of every account for a valid order, for at most budget each. Accounts that
-// it cannot check, which include those with transfers, are reported under the rule [Seen].
+// each key, and searches the whole history of every account for a valid order, for at most budget each. For accounts
+// with transfers, it checks the final balance instead. Accounts that it cannot check are reported under the rule [Seen].
 func Responses(records []load.Record, budget time.Duration) ([]Violation, Searched) {
 	var f findings
 	all := operations(records, &f)
-	total := len(all)
+	unread := checkBalances(all, records, &f)
 	omitTransfers(all, records)
 
 	var done Searched
@@ -41,8 +41,8 @@ func Responses(records []load.Record, budget time.Duration) ([]Violation, Search
 		}
 	}
 
-	if unchecked := total - done.Accounts + done.Undecided; unchecked > 0 {
-		f.report(Seen, "data", "%d of %d accounts cannot be checked without the store", unchecked, total)
+	if unchecked := unread + len(all) - done.Accounts + done.Undecided; unchecked > 0 {
+		f.report(Seen, "data", "%d accounts cannot be checked without the store", unchecked)
 	}
 	return f.result(), done
 }

@@ -225,7 +225,6 @@ func TestWrongSettingsChangeNothing(t *testing.T) {
 		"must be a demo bank":       {"--endpoint=" + other.URL},
 		"this bank's store":         {"--store=" + empty},
 		"empty.sqlite.missing":      {"--store=" + empty + ".missing"},
-		"--transfers needs --store": {"--transfers"},
 		"executable file not found": {"--exec", "--scenario=roll-all,kill"},
 	} {
 		c.start(t, flags...)

@@ -52,6 +52,9 @@ func readAccounts(ctx context.Context, l *load.Load) error {
 		if r.Kind != load.Read {
 			accounts[r.Account] = true
 		}
+		if r.Kind == load.Transfer {
+			accounts[r.To] = true
+		}
 	}
 
 	readers, ctx := errgroup.WithContext(ctx)

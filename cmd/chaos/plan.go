@@ -54,7 +54,7 @@ func (r *runCmd) buildPlan(t chaos.Target) (nemesis.Plan, error) {
 
 	plan, err := r.plan(t, omitted)
 	if r.Target != "ecs" {
-		// These are removed after the plan was drawn, so that a seed's other faults do not depend on the number of tasks.
+		// These are removed from the finished plan, so that a seed's other faults do not depend on the number of tasks.
 		listed := kinds(r.Scenario + "," + r.Kinds)
 		plan.Faults = slices.DeleteFunc(plan.Faults, func(f nemesis.Fault) bool {
 			return slices.Contains(r.VPC.listIneffectiveKinds(), f.Kind) && !slices.Contains(listed, f.Kind)

@@ -89,7 +89,7 @@ func TestOwnServiceOnECS(t *testing.T) {
 	go func() { stopped <- l.Run(t.Context()) }()
 	t.Cleanup(func() { check(t, <-stopped) })
 	waittest.Nil(t, "the service", func() error { return l.Settled(t.Context()) })
-	_, err = l.Register("", map[string]string{"RELEASE": "2"})
+	_, err = l.Register("", nil)
 	check(t, err)
 
 	runScript(t, string(findInFile(t, guide, `(?m)^(chaos test .*--cluster.*)`)), "CLUSTER="+stack.Cluster, "ADDRESS=http://"+l.Endpoints()[0].String(),

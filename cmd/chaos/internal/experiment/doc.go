@@ -3,7 +3,7 @@
 // A run sends the requests of a .http file once, repeats them while the nemesis injects faults, and then audits the data.
 // One pass through the file is called a session. The first error stops the run.
 //
-// Only an error of the type violationError is blamed on the service. Any other error makes the run incomplete. A slow machine
-// must not cause violations, so a monitor records when the machine is overloaded. Such periods do not count towards the
+// Only an error of the type violationError is blamed on the service. After any other error, the run is incomplete.
+// A slow machine must not cause violations, so a monitor records overloads. Such periods do not count towards the
 // time that the service gets to catch up, and they make a timeout inconclusive.
 package experiment

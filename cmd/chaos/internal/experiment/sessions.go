@@ -50,7 +50,7 @@ func (r *run) generateLoad(ctx context.Context, finish <-chan struct{}) {
 	}
 }
 
-// runSession sends the requests of the file in order, and retains those that the audit repeats.
+// runSession sends the requests of the file in order, and retains the exchanges that the audit repeats.
 func (r *run) runSession(ctx context.Context, patience time.Duration) error {
 	session := r.File.NewSession(r.Secrets.Add)
 	finalReads := listFinalReads(r.File)

@@ -126,6 +126,7 @@ func (s *Session) addHeader(header http.Header, text string) error {
 	if err != nil {
 		return err
 	}
+
 	value = strings.TrimSpace(value)
 	scheme, credentials, _ := strings.Cut(value, " ")
 	scheme, credentials = strings.ToLower(scheme), strings.TrimSpace(credentials)

@@ -15,7 +15,7 @@ import (
 const firstPort, portBlocks, blockSize = 31_000, 440, 4
 
 // reserved matches the variables that could connect a node to a real deployment, or hide it from the test. They include
-// those of the platform on which a CI job runs.
+// the variables of the platform on which a CI job runs.
 var reserved = regexp.MustCompile(`^(HOLDFAST_(STORE|JOURNAL|DATA|DISCOVERY|(REQUIRED_)?CONTACT_POINTS|(NO_)?NEW_CLUSTER_ENABLED|` +
 	`NAME|ADVERTISE|APP_VERSION|(API|CLUSTER)_ADDR|MANAGEMENT_\w+|CLUSTER_TLS_\w+|TLS_SERVER_NAME|URL|DEV_NODE)|` +
 	`ECS_CONTAINER_METADATA_URI\w*|ECS_AGENT_URI|KUBERNETES_SERVICE_HOST)(=|$)`)

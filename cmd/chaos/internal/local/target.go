@@ -55,7 +55,7 @@ type Target struct {
 	ports   []net.Listener // one for each node that was ever started
 	version int
 	closed  bool
-	// disrupted is set from a kill or a pause until the next planned change. Meanwhile, the cluster may remove nodes.
+	// disrupted is set from a kill or a pause until the next planned change. The cluster may then remove nodes.
 	disrupted bool
 }
 

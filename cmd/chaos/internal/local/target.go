@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/chaos"
 	"github.com/holdfast-go/holdfast/ecslab/management"
+	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/problems"
 )
 
@@ -26,6 +27,8 @@ const (
 	balancerLag = time.Second
 	// changeTimeout limits the start and the graceful stop of a node.
 	changeTimeout = 2 * time.Minute
+	// balanceTimeout limits the wait for the first rebalancing.
+	balanceTimeout = 30 * time.Second
 )
 
 // Config configures a [Target].
@@ -88,7 +91,33 @@ func New(cfg Config) (*Target, error) {
 // target. The caller must call Close, even after an error.
 func (t *Target) Start(ctx context.Context, fail func(error)) error {
 	t.fail = fail
-	return t.addNodes(ctx, size)
+	if err := t.addNodes(ctx, size); err != nil {
+		return err
+	}
+
+	t.awaitBalance(ctx)
+	return context.Cause(ctx)
+}
+
+// awaitBalance waits until the first node has handed shards to the others. Otherwise, a mistake that a move reveals would
+// look like one in the user's requests. It gives up silently, because a service may have too few shards to spread.
+func (t *Target) awaitBalance(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, balanceTimeout)
+	defer cancel()
+
+	var previous []management.Member
+	for wait.Sleep(ctx, 2*time.Second) {
+		nodes := t.copyNodes()
+		if len(nodes) == 0 {
+			return
+		}
+
+		c, err := management.Members(ctx, nodes[0].management)
+		if err == nil && slices.Equal(c.Members, previous) && !slices.ContainsFunc(previous, func(m management.Member) bool { return m.Shards == 0 }) {
+			return
+		}
+		previous = c.Members
+	}
 }
 
 // Close kills all nodes, and waits until they have exited.

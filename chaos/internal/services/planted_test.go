@@ -22,7 +22,7 @@ func TestPlantedMistakes(t *testing.T) {
 		{"closed-dependency", false, `fault \d of 4: roll.*request: +line \d.*file already closed`},
 		{"cleanup-panic", false, `fault 1 of 4.*panic: close of nil channel`},
 		{"emptied-view", false, `GET /statements/.*actual: +200 {"balance":0}`},
-		{"shared-file", false, `(no such file|PUT /receipts/.*actual: +202)`},
+		{"shared-file", false, `(workflow-step-failing|PUT /receipts/.*actual: +202)`},
 		{"renamed-method", true, `(update|rollback).*POST /accounts/\w+/deposits`},
 		{"unguarded-step", true, `blocked`},
 	} {

@@ -40,17 +40,26 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(take.Ask(ctx, node, "row-1/7", "anna"))
+
+	holder, err := take.Ask(ctx, node, "row-1/7", "anna")
+	fmt.Println(holder, err)
 	_, err = take.Ask(ctx, node, "row-1/7", "ben")
 	fmt.Println(errors.Is(err, ErrTaken), sharding.MayHaveRun(err))
 	fmt.Println(free.Ask(ctx, node, "row-1/7", struct{}{}))
 	fmt.Println(who.Ask(ctx, node, "row-1/7", struct{}{}))
+
+	const key = "booking-1"
+	for range 2 {
+		holder, err = take.Ask(sharding.CommandID(ctx, key), node, "row-1/7", "anna")
+		fmt.Println(holder, err)
+	}
+
 	if err := node.Shutdown(ctx); err != nil {
 		log.Fatal(err)
 	}
 }
 `
-		want = "anna <nil>\ntrue false\n <nil>\n <nil>\n"
+		want = "anna <nil>\ntrue false\n <nil>\n <nil>\nanna <nil>\nanna <nil>\n"
 	)
 	programs, _ := fences(t, "how-to/write-an-entity.md", "go")
 	checkFormat(t, programs[0])

@@ -38,11 +38,18 @@ and [exit codes](../reference/command-line.md#exit-codes).
 
 Without a token, entity IDs and underlying errors are omitted.
 `)
-	named := strings.NewReplacer("{about}", "NAME", "{type}", "TYPE", "{id}", "ID")
+
+	placeholders := strings.NewReplacer("{about}", "NAME", "{type}", "TYPE", "{id}", "ID")
 	for _, e := range problems.Catalog() {
+		subject := "the " + string(e.Scope)
+		if e.Kind == problems.DaemonFailing {
+			subject = "the daemon"
+		}
+		named := strings.NewReplacer("type {about}", "the type", "{about}", subject, "{type}", "TYPE", "{id}", "ID")
+
 		do := sentence(named.Replace(e.Do))
 		if strings.HasPrefix(e.Do, "holdfast ") {
-			do = "`" + named.Replace(e.Do) + "`."
+			do = "`" + placeholders.Replace(e.Do) + "`."
 		}
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n", e.Kind, strings.TrimSpace(fmt.Sprintf("**%s** (%s). %s", e.Means, e.Level, e.Signs)))
 		fmt.Fprintf(&b, "- Callers: %s\n", named.Replace(e.Callers))

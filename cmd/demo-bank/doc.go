@@ -5,7 +5,7 @@
 //	demo-bank serve        one node
 //	demo-bank healthcheck  for a container: is the node alive?
 //
-// The bank keeps an HTTP contract and stored data that are older than much of the library. To learn how to
+// The bank has additional code to keep its HTTP contract and stored data compatible. To learn how to
 // write a service, start with examples/shop instead.
 //
 // Package app describes all commands and the exit codes.

@@ -120,6 +120,12 @@ func (g *Gate) observe(f *Flow, t Ticket, took time.Duration) evidence {
 	if k.active == 0 && backlog {
 		return hadQueue
 	}
+
+	// After a sudden slowdown, a few operations may overtake the first slow one, but cannot explain its duration.
+	if k.active > 0 && took > baseTarget && took > headroom*time.Duration(active)*k.latency {
+		active = t.sample.ahead + 1
+	}
+
 	e := k.add(active, t.began, took, g.active >= 2*t.active)
 	if e == slowedDown {
 		g.slowdowns++

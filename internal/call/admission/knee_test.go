@@ -268,3 +268,28 @@ func TestQueuedFlowStaysNearKneeOfOthers(t *testing.T) {
 		}
 	})
 }
+
+// The first slow operation reveals a slowdown, even if later ones overtake it.
+func TestSlowdownWithOvertaking(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var failed atomic.Int64
+		var clients sync.WaitGroup
+		f := new(Gate).NewFlow()
+		attempt(f, time.Second, func() { <-time.After(5 * time.Millisecond) })
+
+		for i := range 1000 {
+			<-time.After(20 * time.Millisecond)
+			latency := 850*time.Millisecond - time.Duration(i%4)*100*time.Millisecond
+			clients.Go(func() {
+				if !attempt(f, 2*time.Second, func() { <-time.After(latency) }) {
+					failed.Add(1)
+				}
+			})
+		}
+
+		clients.Wait()
+		if failed.Load() > 0 {
+			t.Errorf("got %d failures, want none", failed.Load())
+		}
+	})
+}

@@ -71,7 +71,7 @@ func TestRollingUpdate(t *testing.T) {
 		callers.Go(func() {
 			for n := int64(1); wait.Sleep(running, 20*time.Millisecond); n++ {
 				var server peer.Peer
-				ctx, cancel := context.WithTimeout(addMetadata(t.Context(), "acme", fmt.Sprint(n)), waittest.Limit(t))
+				ctx, cancel := context.WithTimeout(addMetadata(context.WithoutCancel(running), "acme", fmt.Sprint(n)), waittest.Limit(t))
 				got, err := client.Deposit(ctx, &pb.Amount{WalletId: fmt.Sprint(wallet), Cents: 1}, grpc.Peer(&server), grpc.WaitForReady(n == 1))
 				cancel()
 				if got.GetCents() != n {

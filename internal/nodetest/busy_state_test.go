@@ -40,7 +40,7 @@ func TestFollowersOfBusyState(t *testing.T) {
 			all.Go(func() {
 				defer sub.Close()
 				got := 0
-				sub.Each(ctx, func(a persistence.Appended) { got += len(a.Events) })
+				_ = sub.Each(ctx, func(a persistence.Appended) { got += len(a.Events) }) // it runs until ctx is done
 				if got != edits {
 					c.Errorf("node %d: got %d states, want %d", node, got, edits)
 				}

@@ -81,7 +81,7 @@ type result struct {
 	goodput, first, worst float64
 	// otherType and smallTenant are the failure rates of the bystanders, including the onset.
 	otherType, smallTenant float64
-	// recovery is the start of the last failed call, in seconds after the load has ended.
+	// recovery is the start of the last failed call, in seconds after the load has stopped.
 	recovery float64
 	// median is the duration of a successful call in seconds, and failed counts all failures.
 	median float64
@@ -179,7 +179,7 @@ type source struct {
 	call    call
 	tenant  string
 	timeout time.Duration
-	// operations is what a success adds to the goodput.
+	// operations is the useful work of one successful call.
 	operations         float64
 	next, sent, failed int
 }

@@ -24,7 +24,7 @@ type request struct {
 	write  bool
 	// cost is the number of appends in a batch, and otherwise 1.
 	cost int
-	// at is the time since the load began. It is negative during the calm period before that.
+	// at is the time since the load started. It is negative during the calm period before that.
 	at time.Duration
 }
 
@@ -73,7 +73,7 @@ func pool(connections int, latency time.Duration) backend {
 	return b
 }
 
-// degraded is a pool whose latency changes when the load begins.
+// degraded is a pool whose latency changes when the load starts.
 func degraded(connections int, before, after time.Duration) backend {
 	return backend{fmt.Sprintf("degraded-%dx%v", connections, after), float64(connections) / after.Seconds(), "", func(d *dice) model {
 		slots := make(chan struct{}, connections)
@@ -222,7 +222,7 @@ type modeled struct {
 	journal.Journal
 	node  int
 	model model
-	// begins is when the load begins. It is nil during the setup, which is not delayed.
+	// begins is when the load starts. It is nil during the setup, which is not delayed.
 	begins *atomic.Pointer[time.Time]
 }
 

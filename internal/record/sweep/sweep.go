@@ -34,7 +34,7 @@ type Config struct {
 	// Declared is set for persistence.Expire. Such a sweep waits for projections and correct clocks, pauses
 	// between its calls, and reports delays as a problem.
 	Declared bool
-	// IncludeErased is set if Delete accepts erased entities. A change makes the sweep read all events again.
+	// IncludeErased is set if Delete accepts erased entities. After a change, the sweep reads all events again.
 	IncludeErased bool
 	// Held is set if the sweep must not run.
 	Held bool

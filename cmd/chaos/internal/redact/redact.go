@@ -1,6 +1,7 @@
 package redact
 
 import (
+	"encoding/json"
 	"maps"
 	"net/url"
 	"regexp"
@@ -25,6 +26,11 @@ var (
 	parameter = regexp.MustCompile(`((?:` + names + `[\w-]*|[?&]key)=)(?:"[^"]*"|'[^']*'|[^\s&"]+)`)
 	userInfo  = regexp.MustCompile(`(://)[^\s/"]+@`)
 	webToken  = regexp.MustCompile(`eyJ[\w-]+\.[\w-]+\.[\w-]*`)
+
+	// quotedField matches a JSON field inside a string, as in a log line.
+	quotedField = regexp.MustCompile(`(\\"[\w-]*` + names + `[\w-]*\\"\s*:\s*)\\"(?:\\\\\\.|\\[^"]|[^"\\])*\\"`)
+	// compositeField matches a JSON field up to the start of its object or array.
+	compositeField = regexp.MustCompile(`"[\w-]*` + names + `[\w-]*"\s*:\s*[{\[]`)
 )
 
 // IsSensitive reports whether the name of a header, flag or variable suggests a credential.
@@ -48,6 +54,9 @@ func (s *Secrets) Add(value string) {
 	if s.values == nil {
 		s.values = map[string]bool{}
 	}
+
+	encoded, _ := json.Marshal(value) // it never fails for a string
+	s.values[string(encoded[1:len(encoded)-1])] = true
 
 	quoted, query := strconv.Quote(value), url.QueryEscape(value)
 	for _, form := range []string{value, quoted[1 : len(quoted)-1], query, strings.ReplaceAll(query, "+", "%20"), url.PathEscape(value)} {
@@ -75,13 +84,35 @@ func (s *Secrets) Remove(text string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	text = maskCompositeFields(text) // while the JSON is still valid
+
 	// The longest values come first, because one can contain another.
 	for _, value := range slices.SortedFunc(maps.Keys(s.values), func(a, b string) int { return len(b) - len(a) }) {
 		text = strings.ReplaceAll(text, value, Mask)
 	}
 
 	text = jsonField.ReplaceAllString(text, `${1}"`+Mask+`"`)
+	text = quotedField.ReplaceAllString(text, `${1}\"`+Mask+`\"`)
 	text = parameter.ReplaceAllString(text, "${1}"+Mask)
 	text = userInfo.ReplaceAllString(text, "${1}"+Mask+"@")
 	return webToken.ReplaceAllString(text, Mask)
+}
+
+// maskCompositeFields replaces the objects and arrays in sensitive JSON fields. A malformed one extends to the end of text.
+func maskCompositeFields(text string) string {
+	var b strings.Builder
+	for {
+		match := compositeField.FindStringIndex(text)
+		if match == nil {
+			return b.String() + text
+		}
+		start := match[1] - 1
+		b.WriteString(text[:start] + `"` + Mask + `"`)
+
+		var value json.RawMessage
+		if json.NewDecoder(strings.NewReader(text[start:])).Decode(&value) != nil {
+			return b.String()
+		}
+		text = text[start+len(value):]
+	}
 }

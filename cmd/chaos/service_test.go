@@ -32,3 +32,20 @@ func TestInvalidServiceSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestEnvironmentIsSecretBeforeFirstRequest(t *testing.T) {
+	t.Setenv("PW", "hunter2")
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("chaos.http", []byte("POST /a\n\n{{$processEnv PW}}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	c := testCmd{File: "chaos.http", Faults: "kill"}
+	cfg, err := c.buildConfig()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := cfg.Secrets.Remove("bad hunter2"); got != "bad [redacted]" {
+		t.Errorf("got %q, want the text without the credential", got)
+	}
+}

@@ -31,6 +31,8 @@ type violationError struct {
 	request          *httpfile.Request
 	// original is the exchange that the audit has repeated, if any.
 	original *exchange
+	// cause lists the possible explanations, if the response is ambiguous.
+	cause string
 	// from is when the behavior has started.
 	from time.Duration
 
@@ -70,6 +72,8 @@ func (r *run) recordVerdict(err error) {
 	switch {
 	case r.result.Formed == 0:
 		r.result.Incomplete = "no fault was injected, because of a failure while " + during + details
+	case v.cause == causeExpiredToken:
+		r.result.Incomplete = "inconclusive, because some data could not be checked after a 401\n" + during + details
 	case evidence != "":
 		r.result.Incomplete = "inconclusive, because " + evidence + "; lower --rate, or use an idle machine\n" + during + details
 	default:
@@ -96,6 +100,9 @@ func (r *run) formatViolation(v *violationError) string {
 	}
 	add("expected", v.expected)
 	add("actual", v.actual)
+	if v.cause != "" {
+		add("cause", v.cause)
+	}
 
 	if r.nodes != nil {
 		add("log", r.nodes.LogPath(cmp.Or(v.node, "node-*")))

@@ -10,7 +10,7 @@ const (
 	causeLostLogins   = "the new nodes reject every session, so logins or their signing key were lost, unless all tokens have just expired"
 )
 
-// unauthorizedError reports that repeated requests got a 401, which says nothing about their data.
+// unauthorizedError reports that repeated requests got a 401, so their data could not be checked.
 type unauthorizedError struct {
 	*violationError
 

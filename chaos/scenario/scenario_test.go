@@ -189,7 +189,6 @@ func TestIncompleteRuns(t *testing.T) {
 	for want, r := range map[string]*report.Result{
 		"needs more tasks or zones":      new(balanced).runFaults(t, Config{Load: lightLoad}, nemesis.CutZone),
 		"no withdraw has succeeded":      new(balanced).runFaults(t, Config{Load: load.Config{Rate: 20, Only: load.Deposit}}, nemesis.Kill),
-		"checked without the store":      new(balanced).runFaults(t, Config{Load: load.Config{Rate: 20, Accounts: 50, Transfers: true}}, nemesis.Kill),
 		"has not recovered from fault 1": (&balanced{deadFor: time.Hour}).runFaults(t, Config{Load: load.Config{Rate: 1}}, nemesis.Kill, nemesis.StopOne),
 	} {
 		if !r.Sound() || !strings.Contains(r.Incomplete, want) {
@@ -234,5 +233,13 @@ func TestExitWhileLogsBlock(t *testing.T) {
 		if r := l.runFaults(t, Config{Target: l, Load: lightLoad}, nemesis.BlockLogs); r.Sound() == fragile || r.Incomplete != "" {
 			t.Errorf("fragile=%v: got %s", fragile, r.Text())
 		}
+	}
+}
+
+// This bank acknowledges transfers without moving any money. The final balances reveal that without the store.
+func TestLostTransfersWithoutStore(t *testing.T) {
+	r := new(balanced).runFaults(t, Config{Load: load.Config{Rate: 20, Accounts: 50, Transfers: true}}, nemesis.Kill)
+	if r.Sound() || !strings.Contains(r.Text(), "money conserved") {
+		t.Errorf("want violations of the balances; got %s", r.Text())
 	}
 }

@@ -111,7 +111,7 @@ func TestStreamOfBusyState(t *testing.T) {
 		if err != nil {
 			c.Fatal(err)
 		}
-		defer resp.Body.Close()
+		defer func() { _ = resp.Body.Close() }()
 		<-time.After(time.Second) // the feed has started
 
 		for range votes {

@@ -26,6 +26,7 @@ func serveAlone(t *testing.T, path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	counters := persistence.NewType("counter", func(sum, n int) int { return sum + n })
 	add := persistence.Handle(counters, "add", func(_, n int) ([]int, error) { return []int{n}, nil }, func(sum int) int { return sum })
 	node, err := Start(t.Context(), Config{
@@ -35,6 +36,7 @@ func serveAlone(t *testing.T, path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	sum, err := add.Ask(t.Context(), node, "a", 1)
 	fmt.Println("sum", sum, err)
 	select {} // until it is killed
@@ -48,6 +50,7 @@ func TestAKilledLoneNodeIsReplacedWithoutWait(t *testing.T) {
 		serveAlone(t, path)
 		return
 	}
+
 	dir, err := os.MkdirTemp("/dev/shm", "holdfast") //nolint:usetesting // the disk of a container may have no such locks
 	if err != nil {
 		t.Fatal(err)
@@ -63,6 +66,7 @@ func TestAKilledLoneNodeIsReplacedWithoutWait(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
+
 		var said strings.Builder
 		sum := ""
 		for lines := bufio.NewScanner(out); sum == "" && lines.Scan(); {
@@ -72,6 +76,7 @@ func TestAKilledLoneNodeIsReplacedWithoutWait(t *testing.T) {
 			}
 			said.WriteString(lines.Text() + "\n")
 		}
+
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // "signal: killed"
 		if want := fmt.Sprint(i+1, " <nil>"); sum != want {

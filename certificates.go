@@ -21,6 +21,7 @@ func (n *Node) certificates() (out []diagnosis.Certificate) {
 			CertFile: m.TLS.CertFile, KeyFile: m.TLS.KeyFile, CAFile: cmp.Or(m.ProbeCAFile, m.TLS.ClientCAFile), ClientCAFile: m.TLS.ClientCAFile,
 		})
 	}
+
 	if c := n.cfg.HTTP; c != nil {
 		out = append(out, diagnosis.Certificate{
 			InUse:    func(context.Context) *tls.Certificate { return n.app.server.Load().Certificate() },

@@ -46,11 +46,13 @@ func (n *Node) checkFields(ctx context.Context) (err error) {
 			r.Reactions = append(r.Reactions, p.Name())
 		}
 	}
+
 	for _, typ := range n.entities.names() {
 		if name, ok := strings.CutPrefix(typ, scheduled.TypePrefix); ok {
 			r.Schedules = append(r.Schedules, name)
 		}
 	}
+
 	if err := n.store.CheckFields(ctx, r, n.services.Shapes); err != nil {
 		return &StartError{"store", cs.Incompatible, err}
 	}

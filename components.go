@@ -37,6 +37,7 @@ func (p *parts) start(name string, run func(context.Context) error) {
 	if p.closed {
 		return
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	started := &part{name: name, cancel: cancel, done: make(chan struct{})}
 	p.all = append(p.all, started)

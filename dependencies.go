@@ -24,6 +24,7 @@ func production(e environment.Dependencies) environment.Dependencies {
 			return endpoint, nil
 		}
 	}
+
 	if e.Getenv == nil {
 		e.Getenv = os.Getenv
 	}

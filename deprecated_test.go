@@ -31,6 +31,7 @@ func TestWhatBelongsToTheNodesPartsDoesNoHarmWhenAProgramCallsIt(t *testing.T) {
 		if failed := n.FailWaiting() + n.FailUnowned(); failed != 0 {
 			t.Errorf("got %d calls refused, want none", failed)
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := n.Run(ctx); err != nil {

@@ -49,6 +49,7 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
+
 	once := sharding.CommandID(ctx, "order-7")
 	fmt.Println(pay.Ask(once, node, "alice", Deposit{100}))
 	fmt.Println(pay.Ask(once, node, "alice", Deposit{100})) // the recorded reply, not a second deposit

@@ -111,6 +111,7 @@ func TestEveryMetricIsAtARunningNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = store.Close() }) // after the node
 	cfg := alone()
 	cfg.Timing, cfg.Shutdown = patienttest.Timing(), patienttest.Shutdown()
@@ -119,6 +120,7 @@ func TestEveryMetricIsAtARunningNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = db.Close() })
 	view := projection.New(projection.Config[paid, *sql.Tx]{
 		Name: "payments", Source: purses, View: projection.SQLite(db),
@@ -136,6 +138,7 @@ func TestEveryMetricIsAtARunningNode(t *testing.T) {
 			t.Fatalf("got %d %s", status, body)
 		}
 	}
+
 	if _, err := pay.Ask(t.Context(), n, "p", -1); err == nil {
 		t.Fatal("got no refusal")
 	}
@@ -164,11 +167,13 @@ func TestEveryMetricIsAtARunningNode(t *testing.T) {
 			t.Errorf("got no line %q", want)
 		}
 	}
+
 	_, appends, _ := strings.Cut(text, `holdfast_journal_operation_duration_seconds_count{db_operation_name="append",holdfast_outcome="ok"} `)
 	appends, _, _ = strings.Cut(appends, "\n")
 	if got, _ := strconv.Atoi(appends); got <= 20 { // the reaction stores its positions, too
 		t.Errorf("got %q appends, want more than 20", appends)
 	}
+
 	there := map[string]bool{}
 	for line := range strings.SplitSeq(text, "\n") {
 		if name, ok := strings.CutPrefix(line, "# TYPE "); ok {
@@ -176,6 +181,7 @@ func TestEveryMetricIsAtARunningNode(t *testing.T) {
 			there[name] = true
 		}
 	}
+
 	var known []string
 	for _, m := range observe.Catalog() {
 		known = append(known, m.Prometheus())
@@ -183,11 +189,13 @@ func TestEveryMetricIsAtARunningNode(t *testing.T) {
 			t.Errorf("metric %s of the catalog is not at /metrics as %s", m.Name, m.Prometheus())
 		}
 	}
+
 	for name := range there {
 		if (strings.HasPrefix(name, "holdfast_") || strings.HasPrefix(name, "http_")) && !slices.Contains(known, name) {
 			t.Errorf("metric %s is at /metrics and not in the catalog", name)
 		}
 	}
+
 	for _, file := range []string{"grafana-dashboard.json", "alerts.yaml"} {
 		used := metricsOf(t, filepath.Join("deploy", "observability", file))
 		if len(used) == 0 {
@@ -214,11 +222,13 @@ func metricsOf(t *testing.T, path string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var names []string
 	expr := regexp.MustCompile(`"expr": (.*)`)
 	if strings.HasSuffix(path, ".yaml") { // expressions of several lines: look at all
 		expr = regexp.MustCompile(`(?s)(.*)`)
 	}
+
 	name := regexp.MustCompile(`\b((?:holdfast|http_server|go|process)_[a-z_]+)\b`)
 	label := regexp.MustCompile(`\{[^}]*\}|\$labels\.\w+|by ?\([^)]*\)|without ?\([^)]*\)|on ?\([^)]*\)`)
 	for _, m := range expr.FindAllSubmatch(data, -1) {
@@ -324,6 +334,7 @@ func TestTraceFollowsCommandAcrossHandoff(t *testing.T) {
 				_ = n.Shutdown(context.Background())
 			}
 		}()
+
 		front := nodes[0]
 		var load sync.WaitGroup
 		request := func(k int) {
@@ -335,6 +346,7 @@ func TestTraceFollowsCommandAcrossHandoff(t *testing.T) {
 		for k := range 200 { // all purses in memory
 			request(k)
 		}
+
 		load.Go(func() {
 			for id := range moving {
 				k, _ := strconv.Atoi(strings.TrimPrefix(id, "p"))
@@ -346,6 +358,7 @@ func TestTraceFollowsCommandAcrossHandoff(t *testing.T) {
 				t.Error(err)
 			}
 		}
+
 		close(moving)
 		load.Wait()
 
@@ -354,6 +367,7 @@ func TestTraceFollowsCommandAcrossHandoff(t *testing.T) {
 			id := s.SpanContext.TraceID().String()
 			byTrace[id] = append(byTrace[id], s)
 		}
+
 		var found []tracetest.SpanStub
 		for _, trace := range byTrace {
 			if names := spanNames(trace); slices.Contains(names, "wait") && count(names, "send") >= 1 && slices.Contains(names, "purse/pay") && slices.Contains(names, "append") {
@@ -362,6 +376,7 @@ func TestTraceFollowsCommandAcrossHandoff(t *testing.T) {
 				}
 			}
 		}
+
 		if found == nil {
 			t.Fatalf("of %d traces none shows a command that waited for a move and was executed", len(byTrace))
 		}
@@ -377,6 +392,7 @@ func TestTraceFollowsCommandAcrossHandoff(t *testing.T) {
 			remote = remote || len(nodesOf) > 1
 			checkTree(t, trace)
 		}
+
 		if !remote {
 			t.Error("no trace goes over more than one node")
 		}
@@ -421,6 +437,7 @@ func checkTree(t *testing.T, trace []tracetest.SpanStub) {
 	for _, s := range trace {
 		ids[s.SpanContext.SpanID().String()] = true
 	}
+
 	for _, s := range trace {
 		switch {
 		case s.Name == "POST":
@@ -429,6 +446,7 @@ func checkTree(t *testing.T, trace []tracetest.SpanStub) {
 			t.Errorf("span %s of trace %s hangs below nothing", s.Name, s.SpanContext.TraceID())
 		}
 	}
+
 	if roots != 1 {
 		t.Errorf("trace %s: got %d requests, want 1", trace[0].SpanContext.TraceID(), roots)
 	}
@@ -446,6 +464,7 @@ func printTrace(trace []tracetest.SpanStub) string {
 		}
 		children[s.Parent.SpanID().String()] = append(children[s.Parent.SpanID().String()], s)
 	}
+
 	var b strings.Builder
 	var show func(s tracetest.SpanStub, depth int)
 	show = func(s tracetest.SpanStub, depth int) {

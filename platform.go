@@ -72,6 +72,7 @@ func (c Config) evidence(ctx context.Context, self member.NodeID) (cluster.Evide
 		c.Logger.InfoContext(ctx, "runs in an ECS task", slog.String("task", t.ID), slog.String("service", t.Service), slog.String("family", t.Family),
 			slog.String("revision", t.Revision), slog.String("container", t.Container), slog.String("host", c.Host), slog.String("zone", c.Zone))
 	}
+
 	if p := c.Pod; p != nil {
 		if found == nil {
 			found, err = kubepod.NewEvidence(*p, c.Logger)
@@ -120,6 +121,7 @@ func busy(c *cluster.Cluster, types []string) (bool, string) {
 			}
 		}
 	}
+
 	if leads {
 		for _, m := range c.View().Members {
 			if m.Status != member.Up {

@@ -26,6 +26,7 @@ func TestRefusalsDefaultDependsOnPod(t *testing.T) {
 			t.Errorf("pod %v, Refusals %q: got distrust %v, want %v", tt.cfg.Pod != nil, tt.cfg.Refusals, got, tt.distrust)
 		}
 	}
+
 	if err := (Config{Cluster: "shop", Refusals: "no"}).Validate(); !strings.Contains(fmt.Sprint(err), "Refusals must be") {
 		t.Errorf("got %v, want an error about Refusals", err)
 	}

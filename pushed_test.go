@@ -94,6 +94,7 @@ func TestTheLastMetricsOfANodeArePushedWhenItStops(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		fetch(t, l.Client(), http.MethodGet, "http://"+n.APIAddr())
 		if err := n.Shutdown(t.Context()); err != nil {
 			t.Fatal(err)
@@ -103,6 +104,7 @@ func TestTheLastMetricsOfANodeArePushedWhenItStops(t *testing.T) {
 		if c.node != string(n.Self().ID) {
 			t.Errorf("the metrics are those of %q, want of %s", c.node, n.Self().ID)
 		}
+
 		for name, want := range map[string]float64{
 			"holdfast.asks": 3, "holdfast.ask.duration": 3, "http.server.request.duration": 1, "bank.visits": 1,
 			"holdfast.draining": 1, "holdfast.ready": 0, "holdfast.leader": 0,
@@ -151,6 +153,7 @@ func TestAFailedStartEndsTheReader(t *testing.T) {
 	if err := reader.Collect(t.Context(), &metricdata.ResourceMetrics{}); !errors.Is(err, metric.ErrReaderShutdown) {
 		t.Errorf("got %v, want %v", err, metric.ErrReaderShutdown)
 	}
+
 	cfg.Journal = memory.New()
 	if _, err := Start(t.Context(), cfg); !errors.Is(err, observe.ErrReaderInUse) {
 		t.Errorf("with the same Reader: got %v, want %v", err, observe.ErrReaderInUse)

@@ -51,6 +51,7 @@ func runUntil(ctx context.Context, cfg Config, got <-chan os.Signal, exit func(c
 	told := make(chan cs.Reason, 1)
 	over := make(chan struct{})
 	defer close(over)
+
 	go func() {
 		var first time.Time
 		for {
@@ -82,12 +83,14 @@ func runUntil(ctx context.Context, cfg Config, got <-chan os.Signal, exit func(c
 		}
 		return err
 	}
+
 	reason := cs.Terminated // ctx is done
 	select {
 	case reason = <-told:
 	case <-ctx.Done():
 	case <-node.Done():
 	}
+
 	err = node.stop(context.WithoutCancel(ctx), reason) // only waits if the node is already stopping
 	switch code := node.ExitCode(); {
 	case code != 0:

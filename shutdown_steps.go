@@ -83,6 +83,7 @@ func (n *Node) planSteps(add func(phase, name string, run func(context.Context) 
 	for _, phase := range []string{cs.ServiceUnbind, cs.ServiceRequestsDone, cs.ServiceStop} {
 		add(phase, "finish steps", n.awaitSteps)
 	}
+
 	add(cs.BeforeClusterShutdown, "interrupt steps", func(ctx context.Context) error {
 		n.interruptSteps(ctx)
 		if !n.othersRemain() {

@@ -92,6 +92,7 @@ func TestShutdownWaitsForStep(t *testing.T) {
 	for _, p := range cs.Standard() {
 		short.Phases = append(short.Phases, cs.Phase{Name: p.Name, Timeout: p.Timeout * 25 / 110})
 	}
+
 	for name, tt := range map[string]struct {
 		shutdown     cs.Config
 		unknownGrace bool
@@ -111,6 +112,7 @@ func TestShutdownWaitsForStep(t *testing.T) {
 				n.steps.unknownGrace = tt.unknownGrace
 				ctx, cancel := context.WithTimeout(t.Context(), tt.timeout)
 				defer cancel()
+
 				err := n.Shutdown(ctx)
 				if took := time.Since(began); err != nil || (took-tt.want).Abs() > 2*time.Second {
 					t.Errorf("got %v after %v, want a shutdown of about %v", err, took, tt.want)
@@ -118,11 +120,13 @@ func TestShutdownWaitsForStep(t *testing.T) {
 				if least := int64((tt.want + 3*time.Second) / (700 * time.Millisecond)); e.node.Load() == n || e.resumed.Load() < least {
 					t.Errorf("the step resumed at frame %d, want at least frame %d on another node", e.resumed.Load(), least)
 				}
+
 				for _, msg := range []string{"waits for", "interrupts"} {
 					if !e.logged(`msg="shutdown ` + msg + ` steps of workflows"`) {
 						t.Errorf("the log does not report that the shutdown %s steps", msg)
 					}
 				}
+
 				if !e.logged(`steps="job/order-7 \"encode\" for `) {
 					t.Error("the log does not name the step")
 				}
@@ -156,6 +160,7 @@ func TestStatusListsHandedOverStep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		e := startEncoder(t, l, cs.Config{})
 		defer e.stopAll()
@@ -180,6 +185,7 @@ func TestStatusListsHandedOverStep(t *testing.T) {
 		if got := report(other, stepsToken).HandedOver; got != nil {
 			t.Errorf("before the shutdown: got %+v, want no steps", got)
 		}
+
 		go holder.Shutdown(context.Background()) //nolint:errcheck // stopAll waits for it
 		<-time.After(3 * time.Second)
 		for _, n := range []*Node{holder, other} {
@@ -193,6 +199,7 @@ func TestStatusListsHandedOverStep(t *testing.T) {
 				}
 			}
 		}
+
 		if got := counted(holder.entities.stats)[0].HandedOver; got != 1 {
 			t.Errorf("got %d for the metric, want 1", got)
 		}

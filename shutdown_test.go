@@ -97,6 +97,7 @@ func startThree(t *testing.T, l *memnet.LAN, change func(*Config)) []*Node {
 	for _, p := range ports {
 		targets = append(targets, fmt.Sprintf("127.0.0.1:%d", p))
 	}
+
 	store, nodes, errs := memory.New(), make([]*Node, 3), make([]error, 3)
 	var wg sync.WaitGroup
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -114,6 +115,7 @@ func startThree(t *testing.T, l *memnet.LAN, change func(*Config)) []*Node {
 		change(&cfg)
 		wg.Go(func() { nodes[i], errs[i] = Start(l.On(ctx), cfg) })
 	}
+
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
 		t.Fatal(err)
@@ -149,6 +151,7 @@ func TestRemovedMemberIsNotAlive(t *testing.T) {
 		if got := last.management.Health.Ask(t.Context(), httpapi.Alive); got.Status != "ok" || last.Err() != nil {
 			t.Fatalf("before: got %+v and %v, want it alive", got, last.Err())
 		}
+
 		for _, n := range nodes[:2] {
 			n.crash()
 		}
@@ -162,6 +165,7 @@ func TestRemovedMemberIsNotAlive(t *testing.T) {
 		if report.Status == "ok" || !strings.Contains(fmt.Sprintf("%+v", *report), "fewer than half") {
 			t.Errorf("while it stopped: got %+v, want not alive, and why", *report)
 		}
+
 		for _, n := range nodes {
 			<-n.Done()
 		}
@@ -191,6 +195,7 @@ func TestANodeWhoseMembershipEndedHoldsNobodyUp(t *testing.T) {
 		if got := last.management.SeedNodes(); got.Stopping || got.Generation != last.View().Generation || len(got.SeedNodes) != 3 {
 			t.Errorf("before: got %+v, want three members named", got)
 		}
+
 		var answer bootstrap.SeedNodes
 		if _, err := last.CoordinatedShutdown().AddTask(cs.ServiceUnbind, "look", 0, func(context.Context) error {
 			answer = last.management.SeedNodes()
@@ -198,6 +203,7 @@ func TestANodeWhoseMembershipEndedHoldsNobodyUp(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, n := range nodes[:2] {
 			n.crash()
 		}
@@ -220,6 +226,7 @@ func TestANodeWhoseMembershipEndedHoldsNobodyUp(t *testing.T) {
 				}
 			})
 		}
+
 		<-last.Done()
 		requests.Wait()
 		if !errors.Is(last.Err(), cluster.ErrLostQuorum) {
@@ -228,6 +235,7 @@ func TestANodeWhoseMembershipEndedHoldsNobodyUp(t *testing.T) {
 		if !answer.Stopping || answer.Generation != 0 || len(answer.SeedNodes) != 0 {
 			t.Errorf("while it stopped: got %+v, want no cluster named", answer)
 		}
+
 		for _, n := range nodes {
 			<-n.Done()
 		}
@@ -280,6 +288,7 @@ func TestANodeWithOtherSettingsIsRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		t.Cleanup(func() { _ = first.Shutdown(context.Background()) })
 		for _, tt := range []struct {
 			name   string

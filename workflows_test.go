@@ -36,6 +36,7 @@ func TestWorkflowIsManagedThroughAnyNode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var broken atomic.Bool
 		broken.Store(true)
 		purses, pay := newPurses()
@@ -64,18 +65,21 @@ func TestWorkflowIsManagedThroughAnyNode(t *testing.T) {
 				_ = n.Shutdown(context.Background())
 			}
 		}()
+
 		ask := func(n *Node, method, path, form string, into any) int {
 			t.Helper()
 			at, err := url.Parse("http://" + n.ManagementAddr() + path)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 			defer cancel()
 			req, err := http.NewRequestWithContext(ctx, method, at.String(), strings.NewReader(form))
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			req.Header.Set("Authorization", "Bearer "+token)
 			req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 			status, body := do(t, l.Client(), req)
@@ -86,6 +90,7 @@ func TestWorkflowIsManagedThroughAnyNode(t *testing.T) {
 			if err := doc.Answer(op, status, "application/json", []byte(body)); err != nil && status == http.StatusOK {
 				t.Errorf("%s %s answered %.300s, which is not as documented: %v", method, path, body, err)
 			}
+
 			if into != nil {
 				if err := json.Unmarshal([]byte(body), into); err != nil {
 					t.Errorf("%s %s: got %s: %v", method, path, body, err)
@@ -112,6 +117,7 @@ func TestWorkflowIsManagedThroughAnyNode(t *testing.T) {
 		if err := nodes[owner].Shutdown(t.Context()); err != nil {
 			t.Error(err)
 		}
+
 		left := slices.Delete(slices.Clone(nodes), owner, owner+1)
 		waittest.Until(t, "the next owner shows it", func() bool {
 			page := list(left[0])
@@ -128,11 +134,13 @@ func TestWorkflowIsManagedThroughAnyNode(t *testing.T) {
 		if n := metric(`holdfast_workflows{holdfast_entity_type="gift",holdfast_workflow_stage="blocked"} 1`); n != 1 {
 			t.Errorf("%d nodes count it as blocked, want 1", n)
 		}
+
 		var w httpapi.Workflow
 		ask(left[1], "GET", "/workflows/gift/anna%2F1", "", &w)
 		if w.Stage != "blocked" || len(w.Steps) != 2 || w.Steps[0].Name != "purse.pay anna/1" || !strings.Contains(w.Why, "no paper") {
 			t.Errorf("got %+v, want it blocked at its second step", w)
 		}
+
 		for path, want := range map[string]int{"/workflows/gift/berta": 404, "/workflows/purse/p": 404, "/workflows?type=purse": 404, "/workflows?after=x": 400, "/workflows/gift/anna%2F1/history": 200} {
 			if got := ask(left[0], "GET", path, "", nil); got != want {
 				t.Errorf("GET %s: got %d, want %d", path, got, want)
@@ -145,6 +153,7 @@ func TestWorkflowIsManagedThroughAnyNode(t *testing.T) {
 		if len(answer.Changes) != 1 || len(list(left[0]).Workflows) != 1 {
 			t.Errorf("got %+v, want what the order would do, and nothing done", answer)
 		}
+
 		ask(left[0], "PUT", "/workflows/gift/anna%2F1", "operation=retry", &answer)
 		if len(answer.Changes) != 1 {
 			t.Errorf("got %+v, want it done", answer)
@@ -164,6 +173,7 @@ func TestWorkflowIsManagedThroughAnyNode(t *testing.T) {
 		if len(answer.Changes) != 1 || ask(left[0], "GET", "/workflows/gift/anna%2F1", "", nil) != 200 {
 			t.Errorf("got %+v, want what would be erased, and nothing done", answer)
 		}
+
 		broken.Store(true)
 		if err := gifts.Start(t.Context(), left[0], "berta", 5); err != nil {
 			t.Fatal(err)
@@ -177,6 +187,7 @@ func TestWorkflowIsManagedThroughAnyNode(t *testing.T) {
 				t.Errorf("%s of %s: got %d, want %d", order.operation, order.id, got, order.want)
 			}
 		}
+
 		waittest.Until(t, "the second is erased", func() bool { return ask(left[0], "GET", "/workflows/gift/berta", "", nil) == 404 })
 
 		// One trace has the steps on both nodes.
@@ -186,12 +197,14 @@ func TestWorkflowIsManagedThroughAnyNode(t *testing.T) {
 				found = append(found, s)
 			}
 		}
+
 		ran := map[string]bool{}
 		for _, s := range found {
 			if s.Name == "gift/step card" {
 				ran[attr(s, "test.node")] = true
 			}
 		}
+
 		if names := spanNames(found); len(ran) != 2 || !slices.Contains(names, "gift/purse.pay") || !slices.Contains(names, "purse/pay") {
 			t.Errorf("got the spans %q, and the card on %v, want the steps on two nodes", names, ran)
 		}

@@ -58,6 +58,7 @@ func newSystem(tb testing.TB, cfg Config) *System {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
@@ -149,11 +150,13 @@ func TestMessagesOfOneSenderAreHandledInOrder(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	mustEnd(t, r.Drain)
 	if err := r.Err(); err != nil {
 		t.Error(err)
 	}
+
 	for i, n := range last {
 		if n != each {
 			t.Errorf("sender %d: got %d handled, want %d", i, n, each)
@@ -178,6 +181,7 @@ func TestFullMailboxRefusesWithoutBlocking(t *testing.T) {
 	for i := range 3 {
 		mustTell(t, r, i+1)
 	}
+
 	wantErr(t, r.Tell(4), ErrMailboxFull)
 	if got := r.Queued(); got != 3 {
 		t.Errorf("got %d queued, want 3", got)
@@ -212,6 +216,7 @@ func TestABehaviorTakesWhatWaitsBehindItsMessage(t *testing.T) {
 	for m := 1; m <= 4; m++ {
 		mustTell(t, r, m)
 	}
+
 	asked := make(chan error)
 	go func() {
 		_, err := Ask(t.Context(), r, func(func(int, error)) int { return 5 })
@@ -220,6 +225,7 @@ func TestABehaviorTakesWhatWaitsBehindItsMessage(t *testing.T) {
 	for r.Queued() < 5 {
 		runtime.Gosched()
 	}
+
 	mustTell(t, r, 6)
 	close(gate)
 	mustEnd(t, r.Drain)
@@ -245,6 +251,7 @@ func TestNilMessagesAreRefused(t *testing.T) {
 			t.Errorf("got %v, want %v", err, ErrNilMessage)
 		}
 	}
+
 	if err := mustSpawn(t, s, props(fake[[]int]{})).Tell(nil); err != nil {
 		t.Errorf("a nil slice is an empty one: got %v, want no error", err)
 	}
@@ -273,6 +280,7 @@ func TestStopReturnsAndCountsQueuedMessages(t *testing.T) {
 	for i := range 3 {
 		mustTell(t, r, i)
 	}
+
 	<-entered
 	r.Stop()
 	wantErr(t, r.Tell(9), ErrStopped)
@@ -283,6 +291,7 @@ func TestStopReturnsAndCountsQueuedMessages(t *testing.T) {
 	if got := s.DeadLetters(); got != 2 {
 		t.Errorf("got %d dead letters, want 2", got)
 	}
+
 	r.Stop() // harmless
 	wantErr(t, r.Tell(9), ErrStopped)
 	if _, err := Spawn(s, p); err != nil {
@@ -305,6 +314,7 @@ func TestDrainHandlesQueuedMessages(t *testing.T) {
 	for i := range 4 {
 		mustTell(t, r, i)
 	}
+
 	<-entered
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -359,6 +369,7 @@ func TestFailuresRestartUntilLimit(t *testing.T) {
 			for _, m := range []string{"fail", "ok", "fail", "ok", "fail", "never"} {
 				mustTellOrStopped(t, r, m)
 			}
+
 			mustEnd(t, r.Wait)
 			l.want(t, "started 1", "fail 1", "restarted", "stopped 1",
 				"started 2", "ok 2", "fail 2", "restarted", "stopped 2",
@@ -434,6 +445,7 @@ func TestActorEndsDespitePanicsInHooks(t *testing.T) {
 	for i := range 3 {
 		mustTell(t, r, i)
 	}
+
 	<-entered
 	r.Stop()
 	close(gate)
@@ -451,11 +463,13 @@ func TestSpawnRefusesInvalidProps(t *testing.T) {
 			t.Errorf("got %v, want it to name %s", err, want)
 		}
 	}
+
 	wantErr(t, errorOf(Spawn(s, Props[int]{New: func() Behavior[int] { return nil }})), ErrNilBehavior)
 	var p *PanicError
 	if _, err := Spawn(s, Props[int]{New: func() Behavior[int] { panic("x") }}); !errors.As(err, &p) {
 		t.Errorf("got %v, want a PanicError", err)
 	}
+
 	named := props(fake[int]{})
 	named.Name = "one"
 	mustSpawn(t, s, named)
@@ -505,6 +519,7 @@ func TestChildrenEndBeforeParent(t *testing.T) {
 			if got := s.Actors(); got != 4 {
 				t.Fatalf("got %d actors, want 4", got)
 			}
+
 			switch how {
 			case "stop":
 				r.Stop()
@@ -516,11 +531,13 @@ func TestChildrenEndBeforeParent(t *testing.T) {
 			case "restart":
 				mustTell(t, r, "fail")
 			}
+
 			synctest.Wait()
 			index := func(name string) int { return slices.Index(l.lines, name) }
 			if len(l.lines) != 4 || index("p") != 3 || index("p/0/0") > index("p/0") || index("p/1/0") > index("p/1") {
 				t.Errorf("%s: got %q, want children first", how, l.lines)
 			}
+
 			want := 0
 			if how == "restart" {
 				want = 4
@@ -569,6 +586,7 @@ func TestConcurrentShutdownAndSpawn(t *testing.T) {
 				}
 			})
 		}
+
 		runtime.Gosched()
 		if err := s.Shutdown(t.Context()); err != nil {
 			t.Error(err)
@@ -612,6 +630,7 @@ func TestActorStoppedBeforeStartRunsNoHooks(t *testing.T) {
 	if !s.link(&s.root, &c.node) {
 		t.Fatal("got no link")
 	}
+
 	c.stop() // like a shutdown in the middle of a spawn
 	mk := newMaker()
 	mk.cell = c
@@ -699,6 +718,7 @@ func TestIdleActorIsSmall(t *testing.T) {
 	if got, most := unsafe.Sizeof(cell[*int]{}), uintptr(144); got > most {
 		t.Errorf("got a cell of %d bytes, want at most %d", got, most)
 	}
+
 	s := newSystem(t, Config{})
 	entered := make(chan struct{})
 	r := mustSpawn(t, s, props(fake[int]{receive: func(_ *Context[int], m int) error {
@@ -710,6 +730,7 @@ func TestIdleActorIsSmall(t *testing.T) {
 	for i := range 100 {
 		mustTell(t, r, i)
 	}
+
 	<-entered
 	for !idleNow(r) {
 		runtime.Gosched()

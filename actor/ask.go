@@ -72,11 +72,13 @@ func Ask[M, R any](ctx context.Context, ref Ref[M], build func(reply func(R, err
 	if ctx.Err() != nil {
 		return none, fmt.Errorf("actor: ask not sent to %s: %w", ref.Name(), context.Cause(ctx))
 	}
+
 	s := ref.c.system
 	b, ok := s.signals.Get().(signal)
 	if !ok {
 		b = make(signal, 1)
 	}
+
 	a := &ask[R]{pending: pending{signal: b}}
 	m := build(a.reply)
 	if err := ref.c.put(m, &a.pending); err != nil {
@@ -87,6 +89,7 @@ func Ask[M, R any](ctx context.Context, ref Ref[M], build func(reply func(R, err
 		s.signals.Put(b)
 		return none, err
 	}
+
 	select {
 	case <-b:
 	case <-ctx.Done():
@@ -97,6 +100,7 @@ func Ask[M, R any](ctx context.Context, ref Ref[M], build func(reply func(R, err
 		}
 		<-b // an answer is on its way
 	}
+
 	ref.c.forget(&a.pending)
 	s.signals.Put(b)
 	return a.val, a.err

@@ -40,6 +40,7 @@ func TestAskReturnsItsOwnReply(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	wantErr(t, errorOf(ask1(t.Context(), r, -1)), refused)
 	ended, cancel := context.WithCancel(t.Context())
@@ -73,6 +74,7 @@ func TestLateReplyNeverReachesAnotherAsk(t *testing.T) {
 			wantErr(t, errorOf(ask1(ctx, r, 0)), context.DeadlineExceeded)
 			cancel()
 		}
+
 		for n := 1; n < 100; n++ {
 			if got, err := ask1(t.Context(), r, n); err != nil || got != n {
 				t.Fatalf("got %d, %v, want %d", got, err, n)
@@ -96,6 +98,7 @@ func TestConcurrentReplyAndDeadline(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if c := r.c; c.rare != nil && c.rare.asks != nil {
 		t.Error("got asks left in the list, want none")
@@ -132,6 +135,7 @@ func TestAskFailsImmediatelyWhenNoReplyCanCome(t *testing.T) {
 				if tc.then != nil {
 					tc.then(r)
 				}
+
 				wg.Wait()
 				for _, want := range tc.want {
 					if !errors.Is(err, want) {
@@ -157,6 +161,7 @@ func TestAskOfQueuedMessageReportsThatItDidNotRun(t *testing.T) {
 				}
 			})
 		}
+
 		synctest.Wait()
 		r.Stop()
 		close(gate)

@@ -153,6 +153,7 @@ func (c *cell[M]) recall() []M {
 	if c.flags.Load()&flagFirst != 0 && c.first.ask == nil {
 		out = append(out, c.takeFirst().m)
 	}
+
 	q := c.queue.Load()
 	if q == nil {
 		return out
@@ -166,6 +167,7 @@ func (c *cell[M]) recall() []M {
 			out = append(out, e.m)
 		}
 	}
+
 	clear(q.in[len(asked):])
 	q.in = asked
 	c.queued.Add(-int32(len(out) - waiting))
@@ -235,6 +237,7 @@ func (c *cell[M]) offer(m M, ask *pending) (idle bool, err error) {
 		c.mu.Unlock()
 		return false, ErrMailboxFull
 	}
+
 	if c.queued.Add(1) == 1 {
 		c.first = entry[M]{m, ask}
 		f |= flagFirst
@@ -246,6 +249,7 @@ func (c *cell[M]) offer(m M, ask *pending) (idle bool, err error) {
 		}
 		q.in = append(q.in, entry[M]{m, ask})
 	}
+
 	if ask != nil {
 		x := c.extra()
 		ask.next = x.asks
@@ -254,6 +258,7 @@ func (c *cell[M]) offer(m M, ask *pending) (idle bool, err error) {
 		}
 		x.asks = ask
 	}
+
 	c.flags.Store(f | flagScheduled)
 	c.mu.Unlock()
 	return f&flagScheduled == 0, nil
@@ -329,6 +334,7 @@ func (c *cell[M]) run(most int) (idle bool) {
 		c.failed(ErrGoexit)
 		c.system.pool.run(c)
 	}()
+
 	for n := 1; ; n++ {
 		if n > most && (c.queued.Load() > 0 || c.flags.Load()&flagsSpecial != 0) {
 			returned = true
@@ -337,6 +343,7 @@ func (c *cell[M]) run(most int) (idle bool) {
 		if n%yieldEvery == 0 {
 			runtime.Gosched()
 		}
+
 		if c.flags.Load()&flagsSpecial != 0 {
 			if c.lifecycle() {
 				returned = true
@@ -344,6 +351,7 @@ func (c *cell[M]) run(most int) (idle bool) {
 			}
 			continue
 		}
+
 		e, took, idle := c.take()
 		if idle {
 			returned = true
@@ -380,6 +388,7 @@ func (c *cell[M]) take() (e entry[M], took, idle bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	f := c.flags.Load()
 	if f&flagsSpecial != 0 {
 		return e, false, false
@@ -468,6 +477,7 @@ func (c *cell[M]) failed(reason error) {
 	if c.rare != nil {
 		ask, c.rare.asked = c.rare.asked, nil
 	}
+
 	f := c.flags.Load()
 	restart := false
 	switch {
@@ -487,6 +497,7 @@ func (c *cell[M]) failed(reason error) {
 	if ask != nil {
 		ask.fail(fmt.Errorf("%w: %w", ErrNoReply, reason))
 	}
+
 	attrs := []any{slog.String("actor", c.name()), slog.String("reason", reason.Error()), slog.Bool("restart", restart)}
 	if p, ok := errors.AsType[*PanicError](reason); ok {
 		attrs = append(attrs, slog.String("stack", string(p.Stack)))

@@ -30,6 +30,7 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
+
 	ref, err := actor.Spawn(system, actor.Props[add]{New: func() actor.Behavior[add] { return &total{} }})
 	if err != nil {
 		fmt.Println(err)
@@ -38,6 +39,7 @@ func Example() {
 	if err := ref.Tell(add{n: 40}); err != nil {
 		fmt.Println(err)
 	}
+
 	fmt.Println(actor.Ask(ctx, ref, func(reply func(int, error)) add { return add{2, reply} }))
 	fmt.Println(system.Shutdown(ctx), ref.Tell(add{n: 1}))
 	// Output:

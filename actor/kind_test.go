@@ -14,6 +14,7 @@ func TestActorsOfKindShareProps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const n = 3
 	for i := range n { // one after another: the end of one must not affect the next
 		begun, gate := make(chan struct{}), make(chan struct{})
@@ -25,6 +26,7 @@ func TestActorsOfKindShareProps(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		mustTell(t, r, 1)
 		<-begun
 		mustTell(t, r, 2)
@@ -32,6 +34,7 @@ func TestActorsOfKindShareProps(t *testing.T) {
 		if err := r.Tell(4); !errors.Is(err, ErrMailboxFull) {
 			t.Errorf("actor %d: got %v with two queued, want %v", i, err, ErrMailboxFull)
 		}
+
 		r.Stop()
 		close(gate)
 		mustEnd(t, r.Wait)
@@ -39,6 +42,7 @@ func TestActorsOfKindShareProps(t *testing.T) {
 			t.Errorf("actor %d: got %d handed back, want %d", i, got, want)
 		}
 	}
+
 	fails, err := k.Spawn(&fake[int]{receive: func(*Context[int], int) error { panic("no") }})
 	if err != nil {
 		t.Fatal(err)

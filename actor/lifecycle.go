@@ -16,6 +16,7 @@ func (c *cell[M]) lifecycle() (idle bool) {
 	if !c.childrenEnded(f) {
 		return true
 	}
+
 	f = c.flags.Load()
 	if f&flagHooked == 0 {
 		c.update(flagHooked, 0)
@@ -24,6 +25,7 @@ func (c *cell[M]) lifecycle() (idle bool) {
 		}
 		return false
 	}
+
 	if f&flagStopping != 0 {
 		return c.end()
 	}
@@ -76,12 +78,14 @@ func (c *cell[M]) childrenEnded(f uint32) bool {
 	if c.system.childless(&c.node) {
 		return true
 	}
+
 	c.update(0, flagScheduled)
 	// If the last child ended before the flag was cleared, it did not wake this actor,
 	// so check again.
 	if !c.system.childless(&c.node) {
 		return false
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.flags.Load()&flagScheduled != 0 {
@@ -101,12 +105,14 @@ func (c *cell[M]) end() bool {
 		c.dead(e)
 		return false
 	}
+
 	c.failAsks(false)
 	// Protoactor unregisters the actor here, so that its name is free when Done is
 	// closed.
 	if c.invoker != nil {
 		c.invoker.InvokeSystemMessage(c.system.stop)
 	}
+
 	reason := c.reason()
 	if c.flags.Load()&flagReported == 0 {
 		c.update(flagReported, 0)
@@ -118,6 +124,7 @@ func (c *cell[M]) end() bool {
 		}
 		return false
 	}
+
 	c.mu.Lock()
 	c.set(flagEnded)
 	c.behavior = nil

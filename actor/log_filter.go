@@ -20,6 +20,7 @@ func (h logFilter) Handle(ctx context.Context, r slog.Record) error {
 	if !strings.HasPrefix(frame.Function, "github.com/asynkron/protoactor-go/") && !strings.Contains(frame.File, "asynkron/protoactor-go@") {
 		return h.Handler.Handle(ctx, r)
 	}
+
 	requested := strings.Contains(frame.File, "/actor/middleware/")
 	if r.Level < slog.LevelWarn && !requested && r.Message != "[DeadLetter]" && r.Message != "[ACTOR] Recovering" {
 		return nil

@@ -26,6 +26,7 @@ func TestPoolReusesGoroutinesAndEndsWithSystem(t *testing.T) {
 			}}))
 			mustTell(t, refs[i], 1)
 		}
+
 		synctest.Wait()
 		if got := int(begun.Load()); got != len(refs) {
 			t.Errorf("all behaviors block: got %d that were called, want %d", got, len(refs))
@@ -33,11 +34,13 @@ func TestPoolReusesGoroutinesAndEndsWithSystem(t *testing.T) {
 		if got := len(s.pool.idle); got != 0 {
 			t.Errorf("all actors are busy: got %d goroutines without work, want 0", got)
 		}
+
 		close(release)
 		synctest.Wait()
 		if got := len(s.pool.idle); got != maxIdle {
 			t.Errorf("all actors are idle: got %d goroutines that wait, want %d", got, maxIdle)
 		}
+
 		mustTell(t, refs[0], 2)
 		mustTell(t, refs[1], 2)
 		synctest.Wait()
@@ -64,6 +67,7 @@ func TestAnActorDoesNotInheritTheProfileLabelsOfACaller(t *testing.T) {
 	})
 	<-entered
 	defer close(gate)
+
 	var stacks strings.Builder
 	if err := pprof.Lookup("goroutine").WriteTo(&stacks, 1); err != nil {
 		t.Fatal(err)

@@ -47,6 +47,7 @@ func (s *System) unlink(n *node) {
 	} else {
 		parent.first = n.next
 	}
+
 	if n.next != nil {
 		n.next.prev = n.prev
 	}

@@ -99,6 +99,7 @@ func (q request) send(t *testing.T, h http.Handler, header ...string) {
 	if q.kind != "" {
 		r.Header.Set("Content-Type", q.kind)
 	}
+
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}

@@ -46,6 +46,7 @@ func (rt *route) findBound(m *Mux) {
 		for _, f := range encoded {
 			nested = append(nested, f.Type)
 		}
+
 		for _, f := range reflect.VisibleFields(t) {
 			b := boundField{index: f.Index, source: sourceOf(f.Tag)}
 			if i := slices.IndexFunc(encoded, func(e jsontype.Field) bool { return slices.Equal(e.Index, f.Index) }); i >= 0 {
@@ -65,12 +66,14 @@ func (rt *route) findBound(m *Mux) {
 			}
 			rt.bound = append(rt.bound, b)
 		}
+
 		for _, f := range encoded {
 			if sourceOf(f.Tag) != "" && !slices.ContainsFunc(rt.bound, func(b boundField) bool { return b.name == f.Name }) {
 				misuse("%s: field %q has the tag %s, but is hidden by another field", rt, f.Name, sourceOf(f.Tag))
 			}
 		}
 	}
+
 	for _, inner := range nested {
 		for s := range jsontype.Structs(inner) {
 			for _, f := range reflect.VisibleFields(s) {

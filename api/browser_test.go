@@ -49,6 +49,7 @@ func TestABrowserFollowsAndGoesOnWhereItWas(t *testing.T) {
 		do(s, s.say, "a", line)
 		tab.Wait(fmt.Sprintf(`lines.join() === %q && all.length === %d && all.at(-1) === %q`, strings.Join(want, ","), i+2, line))
 	}
+
 	if n := browsertest.Eval[int](tab, "patches"); n == 0 {
 		t.Error("got no patch, want some in place of whole answers")
 	}

@@ -120,11 +120,13 @@ func (m *Mux) identify(r *http.Request) (Caller, error) {
 	if _, refused := sharding.AsRefusal(err); isProblem || refused || sharding.CodeOf(err) != "" {
 		return Caller{}, notRun{err}
 	}
+
 	if isOutage(r.Context(), err) {
 		return Caller{}, notRun{fmt.Errorf("%w: %s", &httpapi.Problem{ // the cause must not determine the status
 			Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: "the credentials cannot be checked now", Retryable: true, RetryAfter: time.Second,
 		}, err.Error())}
 	}
+
 	if r.Context().Value(anonymizedKey{}) != nil {
 		return Caller{}, otherSite(r)
 	}
@@ -164,6 +166,7 @@ func (m *Mux) authenticate(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
+
 		c, err := m.identify(r)
 		if err == nil && r.PathValue("tenant") != "" {
 			err = checkWildcard(r, "tenant", c.Tenant)
@@ -175,6 +178,7 @@ func (m *Mux) authenticate(next http.Handler) http.Handler {
 		if c.Tenant != "" {
 			m.warnLenientTenants(r.Context(), r.Pattern)
 		}
+
 		outer := scope.From(r.Context()) // a function may have passed its own context to ServeHTTP
 		ctx := scope.With(r.Context(), scope.New(m.scopeOf(c).Access(), scope.Invoked(outer.Invocation()), outer.Sources(), nil))
 		next.ServeHTTP(w, r.WithContext(context.WithValue(ctx, callerKey{}, func() (Caller, error) { return c, nil })))
@@ -214,6 +218,7 @@ func (m *Mux) idOf(r *http.Request, rt *route) (id string, err error) {
 	if err != nil || id == "" {
 		return "", err
 	}
+
 	c := CallerOf(r.Context())
 	// The sender of a webhook has no tenant, and returns the full ID that the workflow gave it.
 	if c.Tenant == "" && m.ID == nil && m.knowsCallers() && strings.Contains(id, "/") && (!rt.webhook || m.Caller != nil) {

@@ -52,6 +52,7 @@ func TestCallerFieldsCannotBeForged(t *testing.T) {
 	} {
 		q.send(t, m, as("anna@north")...)
 	}
+
 	request{"POST", "/notes", "", "", 401, "do not identify a user"}.send(t, m, as("@north")...)
 	request{"GET", "/notes?access_token=anna@north", "", "", 200, anna}.send(t, m)
 	request{"POST", "/notes?access_token=anna@north", "", "", 401, `"unauthenticated"`}.send(t, m)
@@ -72,6 +73,7 @@ func TestCallerErrors(t *testing.T) {
 		err, q.method, q.path = cause, "POST", "/x"
 		q.send(t, m)
 	}
+
 	err = errors.New("expired")
 	if got := record(t.Context(), m, "POST", "/x", "").Header().Get("WWW-Authenticate"); !strings.HasPrefix(got, "Bearer") {
 		t.Errorf("got the challenge %q, want Bearer", got)
@@ -150,6 +152,7 @@ func TestWorkflowResultMatchesPathAndCaller(t *testing.T) {
 		request{"GET", fmt.Sprint("/east/reports/", i), "", "", 200, "of east"}.send(t, m)
 		request{"GET", fmt.Sprint("/west/reports/", i), "", "", 404, `"workflow-not-found"`}.send(t, m)
 	}
+
 	request{"PUT", "/drafts/1", "", "", 200, "of anna"}.send(t, m, as("anna@north")...)
 	request{"PUT", "/drafts/1", "", "", 409, `"workflow-reused"`}.send(t, m, as("ben@north")...)
 	request{"GET", "/drafts/1", "", "", 404, `"workflow-not-found"`}.send(t, m, as("ben@north")...)

@@ -129,6 +129,7 @@ func runTool(t *testing.T, script string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cmd := exec.CommandContext(t.Context(), "bash", "-ec", script)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "SERVICE="+s.URL)
 	out, err := cmd.CombinedOutput()

@@ -46,6 +46,7 @@ func (m *meteredNode) measure(idioms []idiom) string {
 		if i.prepare != nil {
 			uses = 3
 		}
+
 		for n := range uses {
 			id := fmt.Sprint("id-", row, "-", n)
 			if i.prepare != nil {
@@ -57,6 +58,7 @@ func (m *meteredNode) measure(idioms []idiom) string {
 				got = c
 			}
 		}
+
 		if got != i.want {
 			m.Errorf("%s: got %+v, want %+v", i.name, got, i.want)
 		}
@@ -167,6 +169,7 @@ func routeCosts(t *testing.T) (table string) {
 		for i := range 50 { // the node learns the tokens of the request log
 			keyed("anna", "/plain/one/a", "1")(strconv.Itoa(i))
 		}
+
 		table = m.measure([]idiom{
 			{"`Handle` without a key", storeCost{0, 1, 1}, nil, func(string) { m.post(m.handler, "/plain/method/a", "1", as("anna")...) }},
 			{"`Handle` with a key, without `Caller`", storeCost{0, 1, 1}, nil, func(id string) { m.post(c.anonymous, "/method/a", "1", keyHeader, id) }},
@@ -320,6 +323,7 @@ func workflowCosts(t *testing.T) (table string) {
 		for i := range 70 { // the node learns the tokens of the request log
 			run("commands")(strconv.Itoa(i))
 		}
+
 		table = m.measure([]idiom{
 			{"Workflow without steps", storeCost{0, 3, 3}, settle, run("nothing")},
 			{"Workflow with three Steps", storeCost{0, 6, 6}, settle, run("steps")},

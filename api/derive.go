@@ -226,6 +226,7 @@ func (m *Mux) serverFor(r *http.Request) *http.ServeMux {
 			add(pattern, d.guard(d.supervise(d.own)))
 		}
 	}
+
 	hasGuards := len(owner.wrap) > 0 || owner.current().Caller != nil
 	if merged == nil && !hasGuards {
 		return owner.ServeMux

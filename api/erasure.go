@@ -56,6 +56,7 @@ func (s *sources) record(ctx context.Context, resp *response, result *attemptRes
 			return nil, err
 		}
 	}
+
 	if lock.Empty() {
 		result.Response, result.Ran = resp, nil
 		return nil, nil
@@ -64,6 +65,7 @@ func (s *sources) record(ctx context.Context, resp *response, result *attemptRes
 	if err != nil {
 		return nil, err
 	}
+
 	box, err := lock.Close(text)
 	if err != nil {
 		return nil, err

@@ -29,6 +29,7 @@ func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	desks := persistence.NewType("desk", func(n, _ int) int { return n + 1 })
 	relay := persistence.QueryResult(desks, "relay", func(ctx context.Context, r persistence.Result[int], _ struct{}) (string, error) {
 		return lookUp.Ask(ctx, sharding.RouterOf(ctx), r.ID, struct{}{})
@@ -117,6 +118,7 @@ func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
 			for range 2 {
 				request{"POST", "/" + tt.name, "", "", 200, email}.send(t, m, keyHeader, "k")
 			}
+
 			found := persistencetest.Find(t, email, n.Journal())
 			if got := slices.ContainsFunc(found, func(place string) bool { return strings.Contains(place, "recorded response") }); got != (tt.name != "sealed") {
 				t.Errorf("before the erasure, Find returns %q", found)
@@ -124,6 +126,7 @@ func TestRecordedResponseIsErasedWithItsSource(t *testing.T) {
 			if err := tt.erase(tt.name); err != nil {
 				t.Fatal(err)
 			}
+
 			request{"POST", "/" + tt.name, "", "", 410, `"response-erased"`}.send(t, m, keyHeader, "k")
 			if found := persistencetest.Find(t, email, n.Journal()); len(found) > 0 || runs.Load() != 1 {
 				t.Errorf("got %d runs and the data in %q, want 1 run and no data", runs.Load(), found)

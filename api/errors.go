@@ -27,6 +27,7 @@ func (m *Mux) WriteError(w http.ResponseWriter, r *http.Request, err error) {
 	if p.Status == http.StatusUnauthorized && m.Security.Scheme != "" && w.Header().Get("WWW-Authenticate") == "" {
 		w.Header().Set("WWW-Authenticate", m.Security.Scheme+` realm="api"`)
 	}
+
 	if m.Error != nil {
 		if bypass, ok := err.(bypassError); ok { //nolint:errorlint // Mux.Error may compare the function's error with ==
 			err = bypass.error
@@ -34,6 +35,7 @@ func (m *Mux) WriteError(w http.ResponseWriter, r *http.Request, err error) {
 		m.Error(w, r, err, p)
 		return
 	}
+
 	if p.Status >= http.StatusInternalServerError && r.Context().Err() == nil {
 		m.Logger.ErrorContext(r.Context(), "request failed", slog.String("route", r.Pattern), slog.Int("status", p.Status), slog.String("error", err.Error()))
 	}
@@ -64,6 +66,7 @@ func (m *Mux) problem(r *http.Request, err error) httpapi.Problem {
 			p.RetryAfter = time.Second
 		}
 	}
+
 	if p.RetryAfter <= 0 && (p.Status == http.StatusTooManyRequests || overloaded(err)) {
 		p.RetryAfter = time.Second
 	}

@@ -70,6 +70,7 @@ func Follow[S, E any](m *Mux, pattern string, s *Stream[S, E]) {
 	if m.options.NoStream {
 		misuse("%s: Follow cannot be used with Options.NoStream", rt)
 	}
+
 	rt.requireUsed(nil)
 	rt.status, rt.events = http.StatusOK, true
 	m.add(rt, func(m *Mux, w http.ResponseWriter, r *http.Request) error {
@@ -87,6 +88,7 @@ func Follow[S, E any](m *Mux, pattern string, s *Stream[S, E]) {
 			w.Header().Set("Content-Type", eventTypes)
 			return nil
 		}
+
 		name := ""
 		if m.User != nil {
 			name = m.User(r)
@@ -184,12 +186,14 @@ func (e *events[S, E]) open(ctx context.Context, at string) (update, error) {
 	case <-ctx.Done():
 		return update{}, context.Cause(ctx)
 	}
+
 	if e.err != nil {
 		return update{}, e.err
 	}
 	if err := e.verify(ctx); err != nil {
 		return update{}, err
 	}
+
 	e.mu.Lock()
 	last, oldest, erasures := e.last, e.oldest, e.erasures
 	e.mu.Unlock()
@@ -214,12 +218,14 @@ func (e *events[S, E]) verify(ctx context.Context) error {
 	if e.verified > arrived {
 		return nil
 	}
+
 	number := e.verifying.Add(1)
 	e.mu.Lock()
 	before := e.oldest
 	e.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, sharding.DefaultTimeout)
 	defer cancel()
+
 	store := &oldestEvent{Streams: e.journal()}
 	for range e.t.History(ctx, store, e.id, 0) { //nolint:errcheck // store keeps the error and returns no events
 	}
@@ -228,6 +234,7 @@ func (e *events[S, E]) verify(ctx context.Context) error {
 	} else if store.err != nil {
 		return store.err
 	}
+
 	e.verified = number
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -288,6 +295,7 @@ func (e *events[S, E]) after(ctx context.Context, at string) (update, error) {
 	if !current {
 		seq = ""
 	}
+
 	u, err := e.next(ctx, seq)
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -312,6 +320,7 @@ func (e *events[S, E]) next(ctx context.Context, at string) (update, error) {
 	case seq > last:
 		return e.ahead(ctx, at, seq, more)
 	}
+
 	missed := last - seq
 	if missed > uint64(len(frames)) {
 		return e.read(ctx, seq)
@@ -321,6 +330,7 @@ func (e *events[S, E]) next(ctx context.Context, at string) (update, error) {
 	if len(frames) > 1 {
 		out = slices.Clone(out)
 	}
+
 	for ; n < len(frames) && len(out) < updateBytes; n++ {
 		out = append(out, frames[n]...)
 	}
@@ -348,6 +358,7 @@ func (e *events[S, E]) read(ctx context.Context, seq uint64) (update, error) {
 			break
 		}
 	}
+
 	if seq == from { // the missing events have been erased
 		return e.begin(ctx)
 	}
@@ -372,6 +383,7 @@ func (e *events[S, E]) ahead(ctx context.Context, at string, seq uint64, more <-
 		return update{}, err
 	}
 	defer unlock()
+
 	e.mu.Lock()
 	known := e.firstAt >= seq
 	e.mu.Unlock()
@@ -381,6 +393,7 @@ func (e *events[S, E]) ahead(ctx context.Context, at string, seq uint64, more <-
 	if err := e.load(ctx); err != nil {
 		return update{}, err
 	}
+
 	state := e.loaded()
 	if n, _ := strconv.ParseUint(state.next, 10, 64); n >= seq {
 		return update{next: at, more: more}, nil // more is closed if events have arrived during the load
@@ -424,6 +437,7 @@ func (e *events[S, E]) load(ctx context.Context) error {
 	e.mu.Lock()
 	erasures := e.erasures
 	e.mu.Unlock()
+
 	var seq uint64
 	data, err := guarded(func() ([]byte, error) {
 		s, err := e.t.Load(ctx, e.journal(), e.id)
@@ -461,6 +475,7 @@ func (e *events[S, E]) run(ctx context.Context) {
 		e.err = e.load(ctx)
 		e.last = e.firstAt
 	}
+
 	close(e.ready)
 	if e.err != nil {
 		return
@@ -473,6 +488,7 @@ func (e *events[S, E]) run(ctx context.Context) {
 	moved := services.Of(e.m.node).Watches.Departure()
 	poll := time.NewTimer(watch.PollIn(soon))
 	defer poll.Stop()
+
 	old := e.last
 	for {
 		select {
@@ -493,6 +509,7 @@ func (e *events[S, E]) run(ctx context.Context) {
 			old = e.forget(old)
 			_ = e.verify(ctx) // retried at the next poll
 		}
+
 		known := e.last
 		e.catchUp(ctx)
 		// Poll in case the entity's owner sends no notifications; see docs/reference/formats.md.
@@ -507,12 +524,14 @@ func (e *events[S, E]) take(ctx context.Context, a persistence.Appended, decode 
 		e.erased()
 		e.mu.Unlock()
 	}
+
 	if a.First != e.last+1 || len(a.Events) == 0 {
 		if a.First+uint64(len(a.Events)) > e.last+1 { // some are missing
 			e.catchUp(ctx)
 		}
 		return
 	}
+
 	fresh := make([][]byte, 0, len(a.Events))
 	for i, ev := range a.Events {
 		rec := journal.Recorded{Event: ev, Seq: a.First + uint64(i)}
@@ -522,6 +541,7 @@ func (e *events[S, E]) take(ctx context.Context, a persistence.Appended, decode 
 		}
 		fresh = append(fresh, e.frameOf(persistence.Recorded[E]{Event: v, Seq: rec.Seq}))
 	}
+
 	start := uint64(0)
 	if a.Anew {
 		start = a.First + uint64(len(a.Events)) - 1

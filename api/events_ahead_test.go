@@ -26,6 +26,7 @@ func TestFeedOvertakesClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = node.Shutdown(context.Background()) })
 	if _, err := add.Ask(t.Context(), node, "a", []int{1, 2}); err != nil {
 		t.Fatal(err)

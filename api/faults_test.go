@@ -77,6 +77,7 @@ func TestEachFollowerGetsEachEventOnceWhateverHappensToTheNodes(t *testing.T) {
 			lineFollowers = append(lineFollowers, c.Follow(room+"/lines"))
 			countFollowers = append(countFollowers, c.Follow(room))
 		}
+
 		for i := range 3 {
 			c.Go(func(ctx context.Context) { p.talk(ctx, c, fmt.Sprint(i), 0, lines, 100*time.Millisecond) })
 		}
@@ -120,6 +121,7 @@ func TestEventsThatANodeWasNotToldOfAreReadAtOnce(t *testing.T) {
 				c.Errorf("line %d took %v to reach all", i+1, took)
 			}
 		}
+
 		for _, f := range all {
 			f.Close()
 		}
@@ -139,6 +141,7 @@ func TestEventsThatNobodyTellsOfComeSoonAfterTheFirst(t *testing.T) {
 		if err != nil || len(said.Events) != 1 {
 			c.Fatalf("got %d lines, %v, want 1", len(said.Events), err)
 		}
+
 		token, err := store.Claim(c.Context(), room.Shard, 1<<40, 1, "release-3")
 		if err != nil {
 			c.Fatal(err)
@@ -197,6 +200,7 @@ func TestStalledClientIsDisconnected(t *testing.T) {
 		slow, quick := follow(), follow()
 		defer slow.Body.Close()  //nolint:errcheck // it is cut
 		defer quick.Body.Close() //nolint:errcheck // nothing is left to read
+
 		got := make(chan int, 1)
 		c.Go(func(context.Context) {
 			n := 0
@@ -214,12 +218,14 @@ func TestStalledClientIsDisconnected(t *testing.T) {
 		if n := streams(); n != 2 {
 			c.Errorf("got %d streams, want 2", n)
 		}
+
 		for i := range 300 {
 			once := sharding.CommandID(c.Context(), fmt.Sprint(i))
 			if _, err := p.say.Ask(once, c, "a", strings.Repeat("x", 100_000)); err != nil {
 				c.Fatal(err)
 			}
 		}
+
 		if n := <-got; n != 300 {
 			c.Errorf("a client beside a slow one got %d events, want 300", n)
 		}

@@ -70,12 +70,14 @@ func (s *streams) join(n *holdfast.Node, key string, request any, start func(ctx
 	if s.feeds == nil {
 		s.feeds = map[string]*feed{}
 	}
+
 	f = s.feeds[key]
 	if f == nil {
 		ctx, stop := context.WithCancel(context.Background())
 		f = &feed{source: start(ctx), presence: newPresence(ctx, n, key), request: request, stop: stop}
 		s.feeds[key] = f
 	}
+
 	f.clients++
 	return f, func() {
 		s.mu.Lock()

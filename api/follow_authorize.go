@@ -97,12 +97,14 @@ func (e *events[S, E]) stateAt(ctx context.Context, position string, read uint64
 		return state, err
 	}
 	defer unlock()
+
 	text, erasures, _ := strings.Cut(position, "/")
 	seq, _ := strconv.ParseUint(text, 10, 64)
 	c := &e.checked
 	if c.number >= read && c.Seq >= seq && c.erasures == erasures {
 		return c.State, nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, sharding.DefaultTimeout)
 	defer cancel()
 	number := c.started.Add(1)

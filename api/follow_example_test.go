@@ -41,16 +41,19 @@ func ExampleFollow() {
 		fmt.Println(err)
 		return
 	}
+
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+node.APIAddr()+"/rooms/lobby/lines", http.NoBody)
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
+
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
+
 	text := bufio.NewScanner(resp.Body)
 	for text.Scan() && text.Text() != "data: 0" { //nolint:revive // it reads up to there
 	}
@@ -60,6 +63,7 @@ func ExampleFollow() {
 		text.Scan()
 		fmt.Println(text.Text())
 	}
+
 	_ = resp.Body.Close()
 	_ = node.Shutdown(ctx)
 	// Output:

@@ -44,6 +44,7 @@ func appendDifference(ops []operation, path string, before, after json.RawMessag
 			return appendFields(ops, path, old, now)
 		}
 	}
+
 	if descend && before[0] == '[' {
 		var old, now []json.RawMessage
 		if json.Unmarshal(before, &old) == nil && json.Unmarshal(after, &now) == nil {
@@ -98,6 +99,7 @@ func appendElements(ops []operation, path string, before, after []json.RawMessag
 			before, after, at = before[1:], after[1:], at+1
 		}
 	}
+
 	for range before {
 		ops = append(ops, operation{Op: "remove", Path: place(at)})
 	}

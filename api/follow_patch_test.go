@@ -127,12 +127,14 @@ func TestAPatchOfALargeAnswerIsSmall(t *testing.T) {
 	for i := range seats {
 		seats[i] = seat{i / 100, i % 100, i%7 == 0}
 	}
+
 	changed := slices.Clone(seats)
 	changed[17].Held, changed[19_000].Held = true, true
 	lines := make([]string, 200)
 	for i := range lines {
 		lines[i] = fmt.Sprint("line ", i)
 	}
+
 	words := make([]string, 5000) // most elements come again soon
 	for i := range words {
 		words[i] = []string{"free", "held", "sold"}[i*i%3]

@@ -97,6 +97,7 @@ func newStage(t *testing.T) *stage {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = db.Close() })
 	words := projection.New(projection.Config[string, *sql.Tx]{
 		Name: "lines", Source: rooms, View: projection.SQLite(db), Schema: []string{`CREATE TABLE lines (text TEXT)`},
@@ -113,6 +114,7 @@ func newStage(t *testing.T) *stage {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m := api.New(s.node)
 	m.User = func(r *http.Request) string { return r.FormValue("name") }
 	s.mux = m
@@ -182,6 +184,7 @@ func (s *stage) get(path string, header ...string) (*http.Response, func()) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	r.Header.Set("Accept", "text/event-stream")
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
@@ -308,6 +311,7 @@ func TestEventsAreFollowedOnceAndInOrder(t *testing.T) {
 	if f.last != "5" {
 		t.Errorf("got the id %q, want 5: that of the event in the history", f.last)
 	}
+
 	s.follow("/rooms/a/lines", "Last-Event-ID", three).want(`"five"`)
 	for i := range 1500 { // more than a feed keeps
 		do(s, s.say, "a", fmt.Sprint(i))
@@ -318,6 +322,7 @@ func TestEventsAreFollowedOnceAndInOrder(t *testing.T) {
 	for i := range 1500 {
 		late.want(fmt.Sprintf("%q", fmt.Sprint(i)))
 	}
+
 	do(s, s.forget, "a", struct{}{})
 	late.want("state 1")
 	s.follow("/rooms/a/lines", "Last-Event-ID", three).want("state 1")
@@ -396,6 +401,7 @@ func TestNothingIsLeftOfStreams(t *testing.T) {
 			all = append(all, s.follow(path, "Authorization", "Basic YW5uYTo="))
 		}
 	}
+
 	running := func() string {
 		var text strings.Builder
 		_ = pprof.Lookup("goroutine").WriteTo(&text, 1)
@@ -405,6 +411,7 @@ func TestNothingIsLeftOfStreams(t *testing.T) {
 	if !strings.Contains(running(), code) {
 		t.Fatal("no goroutine of the package runs while it has followers")
 	}
+
 	for _, f := range all {
 		f.next()
 		f.close()

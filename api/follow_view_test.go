@@ -44,6 +44,7 @@ func TestFollowersOfBusyView(t *testing.T) {
 			for range followers - 1 {
 				c.Follow("/idle")
 			}
+
 			write := func(id string) {
 				if _, err := writeNote.Ask(c.Context(), c, id, "x"); err != nil {
 					c.Fatal(err)
@@ -56,6 +57,7 @@ func TestFollowersOfBusyView(t *testing.T) {
 					<-time.After(time.Second / 4)
 				}
 			}
+
 			if got, limit := queries.Load(), int64(10*min(followers, 100)); got > limit {
 				c.Errorf("%d followers: got %d queries in 9 s, want at most %d", followers, got, limit)
 			}

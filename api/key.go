@@ -87,6 +87,7 @@ func senderOf(r *http.Request) string {
 			fmt.Fprintln(&text, host)
 		}
 	}
+
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		fmt.Fprintf(&text, "%x\n", r.TLS.PeerCertificates[0].Raw)
 	}

@@ -63,6 +63,7 @@ func (k *key) acquire(ctx context.Context, to target, id string, repeat bool) (s
 	default:
 		owns, err = k.ownsForFunction(ctx, k.firstOwner(to, id), repeat)
 	}
+
 	if owns {
 		return id, err
 	}
@@ -96,6 +97,7 @@ func (k *key) ownsForMethod(ctx context.Context, first requestlog.Name) (bool, e
 	if err != nil {
 		return false, err
 	}
+
 	var later bool
 	var readErr error
 	var read sync.WaitGroup

@@ -88,12 +88,14 @@ func (s *schemes) current(ctx context.Context, log *requestlog.Log, entityType s
 	if _, err := log.Admit(ctx); err != nil {
 		return "", err
 	}
+
 	select {
 	case cached.deciding <- struct{}{}:
 		defer cached.deciding.Unlock()
 	case <-ctx.Done():
 		return "", sharding.Errorf(sharding.Unavailable, "the idempotency key cannot be recorded: %w", ctx.Err())
 	}
+
 	d := today()
 	if decided, ok := cached.on(d); ok {
 		return decided, nil
@@ -136,11 +138,13 @@ func (c calendar) decide(ctx context.Context, wanted scheme) (scheme, error) {
 			return "", err
 		}
 	}
+
 	if !hasOther(reserved, claim) {
 		if reserved, err = c.reserve(ctx, reserved, claim); err != nil {
 			return "", err
 		}
 	}
+
 	if !hasOther(reserved, wanted) {
 		return wanted, nil
 	}

@@ -93,6 +93,7 @@ func (c *keyClients) use(hours int, nodes ...keyNode) {
 			}
 			c.sent = append(c.sent, q)
 		}
+
 		for range 6 {
 			q := c.sent[c.rnd.IntN(len(c.sent))]
 			if id := nodes[c.rnd.IntN(len(nodes))](q.owner, q.text); id != q.id {
@@ -119,6 +120,7 @@ func TestRetryWhileOptionChanges(t *testing.T) {
 				c.use(5, older, on)
 				c.use(100, on)
 			}
+
 			for range 8 {
 				on, off := newKeyNode(t, store, scopedIDs), newKeyNode(t, store, ownedIDs)
 				c.use(1+c.rnd.IntN(100), [][]keyNode{{on}, {off}, {on, off}}[c.rnd.IntN(3)]...)
@@ -170,6 +172,7 @@ func TestSchemeTransitionEnds(t *testing.T) {
 				c.use(1, before(t, store))
 				c.use(72, on)
 			}
+
 			on("anna", "first of the day")
 			calls := store.add(0)
 			if id := on("anna", "k"); id == "k" || store.add(0) != calls {
@@ -178,6 +181,7 @@ func TestSchemeTransitionEnds(t *testing.T) {
 			if id := on("anna", journal.KeepPrefix+"k"); id != journal.KeepPrefix+"k" {
 				t.Errorf("%s: got the ID %q for a key that is kept for 30 days, want the key", name, id)
 			}
+
 			c.use(72, off)
 			if id := off("anna", "l"); id != "l" {
 				t.Errorf("%s: three days after turning the option off, got the ID %q, want the key", name, id)

@@ -63,6 +63,7 @@ func TestKeyIsBoundToRequest(t *testing.T) {
 	} {
 		q.send(t, m, keyHeader, "k")
 	}
+
 	// With new credentials the recorded response is not used, but the commands are still protected.
 	request{"POST", "/pay/a", asJSON, `{"to":"c"}`, 422, `"command-reused"`}.send(t, m, keyHeader, "k", "Authorization", "renewed")
 	request{"POST", "/pay/d", asJSON, `{"to":"b"}`, 200, `{"n":20}`}.send(t, m, keyHeader, "k", "Authorization", "renewed")
@@ -101,6 +102,7 @@ func TestConcurrentRetriesGetOneResponse(t *testing.T) {
 			got[i] = fmt.Sprint(w.Code, " ", w.Header().Get("Location"), " ", w.Body)
 		})
 	}
+
 	clients.Wait()
 	for _, one := range got {
 		if one != got[0] || !strings.HasPrefix(one, "201 /tallies/") || runs.Load() != 1 {
@@ -122,12 +124,14 @@ func TestRetryAfterFailureWithGeneratedID(t *testing.T) {
 		if fail == "refused" {
 			q.By = 0
 		}
+
 		if _, err := add.Ask(ctx, r, order, q); err != nil {
 			if fail == "" {
 				_, _ = add.Ask(ctx, r, id, change{By: 1}) // must not run: the order exists
 			}
 			return 0, err
 		}
+
 		created = append(created, order)
 		if fail == "afterwards" {
 			return 0, errors.New("secret")
@@ -138,6 +142,7 @@ func TestRetryAfterFailureWithGeneratedID(t *testing.T) {
 	for range 20 {
 		request{"POST", "/buy/a", "", "", 409, `"zero"`}.send(t, m, keyHeader, "k")
 	}
+
 	fail = ""
 	for range 2 {
 		request{"POST", "/buy/a", "", "", 200, "1"}.send(t, m, keyHeader, "k")
@@ -148,6 +153,7 @@ func TestRetryAfterFailureWithGeneratedID(t *testing.T) {
 	for range 2 {
 		request{"POST", "/buy/b", "", "", 409, `"request-interrupted","retryable":false,"mayHaveRun":true`}.send(t, m, keyHeader, "k")
 	}
+
 	wantTallies(t, n, map[string]int{"a": -1, "b": -1})
 	if len(created) != 2 {
 		t.Errorf("got %d orders for two keys", len(created))
@@ -221,16 +227,19 @@ func TestKeysOnFailingCluster(t *testing.T) {
 				}
 			})
 		}
+
 		c.Hurt(40 * time.Second)
 		c.Heal()
 		for range users {
 			<-done
 		}
+
 		for id, want := range map[string]int{"from": -10 * rounds * len(users), "to": 10 * rounds * len(users)} {
 			if got, err := read.Ask(c.Context(), c, id, struct{}{}); got.N != want {
 				c.Errorf("%s: got %d, %v, want %d", id, got.N, err, want)
 			}
 		}
+
 		store, _ := journal.As[*memory.Store](c.Journal())
 		page, err := store.ListStreams(c.Context(), "", 0)
 		seen := map[string]bool{}

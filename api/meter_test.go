@@ -166,6 +166,7 @@ func runMetered(t *testing.T, entities []sharding.Entity, routes func(*holdfast.
 			return m.handler
 		}
 	}
+
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		m.Cluster = c
 		<-time.After(2 * time.Minute)

@@ -143,6 +143,7 @@ func New(n *holdfast.Node) *Mux {
 		m.requests = requestlog.New(n.Journal(), n.ClusterName(), services.Of(n).Gate)
 		m.schemes.types = n
 	}
+
 	m.self = m
 	m.direct = sync.OnceValue(m.withDirectRoutes)
 	m.Status(http.StatusForbidden, sharding.ErrOtherTenant)

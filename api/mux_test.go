@@ -93,6 +93,7 @@ func TestAnAPIKeepsTheFormThatItPromised(t *testing.T) {
 	} {
 		q.send(t, m, "Tenant", "anna", "Strokes", "|||")
 	}
+
 	request{"GET", "/tallies/a", "", "", 400, `"my-tenant"`}.send(t, m)
 	request{"GET", "/tallies/a", "", "", 418, `"my-none"`}.send(t, m, "Tenant", "another")
 	if op, ok := document(t, m).Find(http.MethodGet, &url.URL{Path: "/tallies/a"}); !ok {

@@ -48,12 +48,14 @@ func (rt *route) wantsStream(r *http.Request) (bool, error) {
 		}
 		weights[strings.TrimSpace(parts[0])] = weight
 	}
+
 	var stream, plain float64 = weights[eventTypes], 0
 	for _, kind := range []string{"*/*", "application/*", "application/json"} { // the most specific one counts
 		if weight, ok := weights[kind]; ok {
 			plain = weight
 		}
 	}
+
 	if stream > 0 && plain <= 0 && rt.mux.options.NoStream {
 		return false, notFollowed("this route cannot be followed: accept application/json")
 	}

@@ -101,6 +101,7 @@ func TestTheDocumentHasNoFieldTwice(t *testing.T) {
 	if err := json.Unmarshal(text, &doc); err != nil {
 		t.Fatal(err)
 	}
+
 	put := doc.Paths["/tallies/{id}/{unit}/{by}"]["put"]
 	fields := put.RequestBody.Content["application/json"].Schema.Properties
 	if len(put.Parameters) != 4 || fields["by"] != nil || fields["why"] == nil || put.RequestBody.Required {
@@ -128,6 +129,7 @@ func TestDocumentOfRequests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, want := range []string{
 		`"itemInput":{"additionalProperties":false,"properties":{"pieces":{"format":"int64","maximum":99,"minimum":1,"type":["integer","null"]},` +
 			`"sku":{"description":"The article.","pattern":"^[a-z]+$","type":"string"}},"required":["sku"],"type":"object"}`,
@@ -139,6 +141,7 @@ func TestDocumentOfRequests(t *testing.T) {
 			t.Errorf("got no %s in %s", want, text)
 		}
 	}
+
 	if strings.Contains(string(text), `"204"`) {
 		t.Errorf("a workflow without a result responds with 200; got %s", text)
 	}

@@ -43,6 +43,7 @@ func TestPostSaysWhatTheServiceSaid(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
+
 	auth := func(r *http.Request) { r.Header.Set("Authorization", "Bearer x") }
 	if got, err := api.Post[paid](t.Context(), srv.URL+"/echo", "k", order{By: 1}, auth); err != nil || got.Cents != 7 {
 		t.Errorf("got %v, %v, want 7 cents", got, err)
@@ -50,6 +51,7 @@ func TestPostSaysWhatTheServiceSaid(t *testing.T) {
 	if _, err := api.Post[struct{}](t.Context(), srv.URL+"/empty", "", nil); err != nil {
 		t.Error(err)
 	}
+
 	for _, tt := range []struct {
 		path, want string
 		status     int

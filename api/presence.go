@@ -134,6 +134,7 @@ func (c *presence) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic
 		return
 	}
 	defer sub.Close()
+
 	settle, cancel := context.WithTimeout(ctx, watch.SettleFor)
 	_ = n.PubSub().Settle(settle)
 	cancel()
@@ -145,6 +146,7 @@ func (c *presence) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic
 		return me
 	}
 	defer func() { _ = topic.Publish(context.WithoutCancel(ctx), n.PubSub(), here{Node: n.Self().ID}) }()
+
 	me, rest := say(true), others{}
 	again := time.NewTicker(sayAgain)
 	defer again.Stop()
@@ -155,6 +157,7 @@ func (c *presence) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic
 		if !wait.Sleep(ctx, 100*time.Millisecond+time.Duration(now.Count)*time.Millisecond) {
 			return
 		}
+
 		for waiting := true; waiting; waiting = len(sub.C()) > 0 {
 			select {
 			case <-ctx.Done():

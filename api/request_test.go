@@ -177,6 +177,7 @@ func FuzzRequests(f *testing.F) {
 		if body != "" {
 			r.Body = httptest.NewRequestWithContext(t.Context(), "POST", "/", strings.NewReader(body)).Body
 		}
+
 		w := httptest.NewRecorder()
 		m.ServeHTTP(w, r.WithContext(t.Context()))
 		if w.Code >= 500 || w.Code < 200 {

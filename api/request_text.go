@@ -51,6 +51,7 @@ func value(t reflect.Type, name string, texts []string) (json.RawMessage, error)
 		}
 		return json.Marshal(list)
 	}
+
 	if len(texts) != 1 {
 		return wrong("one value")
 	}
@@ -58,6 +59,7 @@ func value(t reflect.Type, name string, texts []string) (json.RawMessage, error)
 	if !utf8.ValidString(text) { // encoding/json would replace the invalid bytes
 		return wrong("text in UTF-8")
 	}
+
 	trimmed := strings.TrimSpace(text)
 	var v any
 	var err error
@@ -101,6 +103,7 @@ func value(t reflect.Type, name string, texts []string) (json.RawMessage, error)
 	default:
 		return wrong("a JSON body, because the field is not a single value")
 	}
+
 	out, jsonErr := json.Marshal(v)
 	if err != nil || jsonErr != nil { // JSON has no NaN
 		return wrong(wantOf(t))

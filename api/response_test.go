@@ -88,6 +88,7 @@ func TestMiddlewareMayEvaluatePreconditions(t *testing.T) {
 			if tt.outer {
 				h = http.StripPrefix("/v1", m)
 			}
+
 			api.HandleFunc(routes, "PUT /x", same[int])
 			path := map[bool]string{false: "/x", true: "/v1/x"}[tt.outer]
 			s := newSite(t, h, false)

@@ -35,6 +35,7 @@ func TestRouteWarnings(t *testing.T) {
 				if atStartup != tt.atStartup || strings.Count(log.String(), "StrictTenants") != tt.later {
 					c.Errorf("%+v with StrictTenants %v: got %d warnings at startup, and the log %q", tt, strict, atStartup, log.String())
 				}
+
 				api.Handle(m, "PUT /locks/{id}", sharding.Handle(sharding.NewType[int]("lock"), "open", func(*int, int) (int, error) { return 0, nil }))
 				if strings.Count(log.String(), "Config.Entities") != 1 || !strings.Contains(log.String(), "entity_type=lock") {
 					c.Errorf("got the log %q, want one warning about the type lock", log.String())

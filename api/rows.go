@@ -27,6 +27,7 @@ func Rows[T any](rows *sql.Rows, err error) ([]T, error) {
 	if err != nil {
 		return nil, fmt.Errorf("api: rows: %w", err)
 	}
+
 	fields, isStruct := columnsOf(reflect.TypeFor[T]())
 	index := make([][]int, len(columns))
 	for i, column := range columns {
@@ -39,6 +40,7 @@ func Rows[T any](rows *sql.Rows, err error) ([]T, error) {
 			return nil, fmt.Errorf("api: rows: %v has no field for column %q%s", reflect.TypeFor[T](), column, spelling.Suggestion(column, slices.Sorted(maps.Keys(fields))))
 		}
 	}
+
 	all := []T{} // not null in JSON
 	for rows.Next() {
 		var row T
@@ -53,11 +55,13 @@ func Rows[T any](rows *sql.Rows, err error) ([]T, error) {
 				into[i] = field.Addr().Interface()
 			}
 		}
+
 		if err := rows.Scan(into...); err != nil {
 			return nil, fmt.Errorf("api: rows: %w", err)
 		}
 		all = append(all, row)
 	}
+
 	if err := rows.Err(); err != nil {
 		return nil, fmt.Errorf("api: rows: %w", err)
 	}

@@ -18,6 +18,7 @@ func TestRowsFindTheirFieldsByName(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = db.Close() }()
+
 	type show struct {
 		tally
 		Name string `json:"name"`
@@ -33,6 +34,7 @@ func TestRowsFindTheirFieldsByName(t *testing.T) {
 	if none, err := api.Rows[show](db.QueryContext(t.Context(), `SELECT 1 AS n WHERE 1 = 0`)); err != nil || none == nil {
 		t.Errorf("got %v, %v, want an empty list, which is [] in JSON", none, err)
 	}
+
 	for query, want := range map[string]string{`SELECT 1 AS nam`: "did you mean name?", `SELECT 1, 2 FROM none`: "none", `SELECT 'x' AS n`: "n"} {
 		if _, err := api.Rows[show](db.QueryContext(t.Context(), query)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", query, err, want)

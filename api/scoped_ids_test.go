@@ -33,6 +33,7 @@ func TestScopedCommandIDs(t *testing.T) {
 		if unscoped == first || err != nil {
 			t.Errorf("ScopedCommandIDs is %t: got %t, %v for a command with the key as its ID", first, unscoped, err)
 		}
+
 		for i := range 4 {
 			key, user := fmt.Sprint("key-", i/2), []string{"anna", "ben"}[i%2]
 			for attempt := range 3 {

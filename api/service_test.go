@@ -33,6 +33,7 @@ func nodeWith(tb testing.TB, store journal.Journal, entities ...sharding.Entity)
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), waittest.Limit(tb))
 		defer cancel()
@@ -100,6 +101,7 @@ func (s site) open(method, path, body string, header ...string) *http.Response {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
@@ -107,6 +109,7 @@ func (s site) open(method, path, body string, header ...string) *http.Response {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	s.t.Cleanup(func() { _ = resp.Body.Close() })
 	if want := map[bool]int{false: 1, true: 2}[s.EnableHTTP2]; resp.ProtoMajor != want {
 		s.t.Fatalf("got %s, want HTTP/%d", resp.Proto, want)

@@ -89,6 +89,7 @@ func TestVoidInBatch(t *testing.T) {
 			})
 			<-time.After(time.Millisecond)
 		}
+
 		all.Wait()
 		if got := m.store.take(); got.writes != 2 {
 			m.Errorf("got %+v, want 2 writes", got)

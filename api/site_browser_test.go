@@ -36,6 +36,7 @@ func TestAPageOfAnotherSiteCanNeitherSendNorRead(t *testing.T) {
 		_, _ = io.WriteString(w, strings.Replace(otherPage, "SERVICE", srv.URL, 1))
 	}))
 	defer other.Close()
+
 	tab := browsertest.Start(t).Tab(t)
 	tab.Allow(`.`) // the browser reports each attempt
 	tab.Open(strings.Replace(other.URL, "127.0.0.1", "localhost", 1))

@@ -99,6 +99,7 @@ func (c *socketConn) accept(w http.ResponseWriter, r *http.Request, subprotocols
 	if err != nil {
 		return false
 	}
+
 	ws.SetReadLimit(-1) // the library's limit would not wait for the client to read the close frame
 	c.ws, c.link = ws, out.link
 	c.link.inbox.borrowed = &c.m.readAhead

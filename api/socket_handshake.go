@@ -30,6 +30,7 @@ func checkHandshake(w http.ResponseWriter, r *http.Request, subprotocols []strin
 		}
 		return Handshake{}, &httpapi.Problem{Status: probe.Status, Code: "handshake", Detail: fmt.Sprintf("%.200s", strings.TrimSpace(string(probe.Body)))}
 	}
+
 	h := Handshake{Query: r.URL.Query()}
 	h.Query.Del(tokenParameter)
 	if len(subprotocols) > 0 {
@@ -40,6 +41,7 @@ func checkHandshake(w http.ResponseWriter, r *http.Request, subprotocols []strin
 		}
 		h.Subprotocol = subprotocols[i]
 	}
+
 	for {
 		switch outer := w.(type) {
 		case http.Hijacker:
@@ -70,6 +72,7 @@ func (u *upgrader) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	u.link = &link{Conn: conn, inbox: inbox{conn: conn, arrived: time.Now()}}
 	if err := buffers.Flush(); err != nil {
 		return nil, nil, errors.Join(err, conn.Close())

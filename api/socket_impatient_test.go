@@ -74,6 +74,7 @@ func simulateImpatientClients(t *testing.T, seed uint64) {
 				}
 			})
 		}
+
 		random := rand.New(rand.NewPCG(seed, clients))
 		for round := range 3 {
 			<-time.After(time.Duration(1+random.IntN(8)) * time.Second)
@@ -92,6 +93,7 @@ func simulateImpatientClients(t *testing.T, seed uint64) {
 			<-time.After(d)
 			c.Heal()
 		}
+
 		<-time.After(2 * limit)
 		stop.Store(true)
 		running.Wait()
@@ -110,6 +112,7 @@ func sendImpatiently(c *holdfasttest.Cluster, door int, random *rand.Rand) bool 
 		return false
 	}
 	defer conn.CloseNow() //nolint:errcheck // it may be closed already
+
 	n := 1 + random.IntN(4)
 	for i := 0; i < n && err == nil; i++ {
 		m := timedMessage{Sent: <-time.After(time.Duration(random.IntN(2000)) * time.Millisecond)}
@@ -118,6 +121,7 @@ func sendImpatiently(c *holdfasttest.Cluster, door int, random *rand.Rand) bool 
 		}
 		err = wsjson.Write(ctx, conn, m)
 	}
+
 	for i := 0; i < n && err == nil; i++ {
 		_, _, err = conn.Read(ctx)
 	}

@@ -65,6 +65,7 @@ func (b *inbox) Read(p []byte) (n int, err error) {
 		_ = b.conn.SetReadDeadline(time.Time{})
 		b.mu.Lock()
 	}
+
 	if len(b.chunks) > 0 {
 		return b.take(p), nil
 	}
@@ -146,6 +147,7 @@ func (b *inbox) fill() {
 		if b.size >= ownAhead+largeRead && len(buffer) < largeRead {
 			buffer = make([]byte, largeRead)
 		}
+
 		closeFrame := b.closeFrame
 		n, arrived, err := b.receive(buffer)
 		if b.err != nil { // the buffer has been discarded

@@ -26,6 +26,7 @@ func FuzzFrameScanner(f *testing.F) {
 		default:
 			header = binary.BigEndian.AppendUint64(append(header, maskBit|length64), uint64(n))
 		}
+
 		frame := slices.Concat(header, bytes.Repeat([]byte{opClose}, maskSize), payload)
 		var s frameScanner
 		for data := range slices.Chunk(bytes.Repeat(frame, 2), 1+int(split)) {
@@ -33,6 +34,7 @@ func FuzzFrameScanner(f *testing.F) {
 				t.Fatal("got a close frame inside a message")
 			}
 		}
+
 		if !s.scan([]byte{finalFrame | opClose}) {
 			t.Error("got no close frame after the messages")
 		}
@@ -57,11 +59,13 @@ func TestInboxLimitsMemory(t *testing.T) {
 			}
 			inboxes = append(inboxes, b)
 		}
+
 		for _, b := range inboxes {
 			_, _ = b.Read(make([]byte, largeRead))
 			_ = b.conn.Close()
 			b.discard()
 		}
+
 		if got := borrowed.Load(); got != 0 {
 			t.Errorf("got %d borrowed bytes without a socket, want 0", got)
 		}

@@ -51,6 +51,7 @@ func startLimitedNode(t *testing.T, limit func()) *limitedNode {
 	if err := child.Start(); err != nil || inErr != nil || outErr != nil {
 		t.Fatal(err, inErr, outErr)
 	}
+
 	n := &limitedNode{t: t}
 	t.Cleanup(func() {
 		n.closeAll()
@@ -80,6 +81,7 @@ func serveLimited(t *testing.T, limit func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	limit()
 	fmt.Println(node.APIAddr(), node.ManagementAddr())
 	_, _ = io.Copy(io.Discard, os.Stdin)
@@ -113,6 +115,7 @@ func (n *limitedNode) offer(sockets int) (accepted int) {
 		_, _ = fmt.Fprintf(conns[i], "GET /rooms/%d HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"+
 			"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n", i%20)
 	}
+
 	for _, conn := range conns {
 		switch resp, err := http.ReadResponse(bufio.NewReaderSize(conn, 256), nil); { //nolint:bodyclose // closeAll does
 		case err != nil:
@@ -164,6 +167,7 @@ func TestSocketsWithinDescriptors(t *testing.T) {
 	if accepted < files/2 {
 		t.Errorf("got %d sockets, want at least %d", accepted, files/2)
 	}
+
 	for range 100 { // connections that send nothing must not take the last reserve either
 		n.dial()
 	}

@@ -315,6 +315,7 @@ func TestSocketMessageDeadline(t *testing.T) {
 				k.send(fmt.Sprintf(`{"Millis":%d,"Pad":%q}`, tt.millis, strings.Repeat("x", tt.pad)))
 				<-time.After(tt.every)
 			}
+
 			<-time.After(tt.waits)
 			if tt.closes {
 				_ = k.Close(websocket.StatusNormalClosure, "")
@@ -322,6 +323,7 @@ func TestSocketMessageDeadline(t *testing.T) {
 			if tt.leaves {
 				_ = k.CloseNow()
 			}
+
 			<-time.After(20 * time.Second)
 			if got := int(done.Load()); got != tt.want {
 				p.Errorf("%s: got %d handled messages, want %d", name, got, tt.want)
@@ -409,6 +411,7 @@ func TestSocketMetrics(t *testing.T) {
 		for i := range 11 {
 			p.dial(fmt.Sprint("/pagers/full-", i))
 		}
+
 		for name, values := range map[string][]string{
 			"holdfast_socket_message_duration_seconds": {"ok", "malformed", "rejected", "unavailable", "failed"},
 			"holdfast_socket_closes_total":             {"1000", "1006", "1007", "1011", "1013", "4404"},

@@ -89,6 +89,7 @@ func (c *socketConn) ping() {
 	limit := pongWithin + min(time.Duration((end-c.confirmed.Load())/slowLink)*time.Second, maxBuffered)
 	tick := time.NewTicker(silenceCheck)
 	defer tick.Stop()
+
 	for silent, delivered := time.Duration(0), end; silent < limit; {
 		select {
 		case <-c.ponged:
@@ -98,6 +99,7 @@ func (c *socketConn) ping() {
 			return
 		case <-tick.C:
 		}
+
 		if c.link.received.Load() != received {
 			return
 		}

@@ -44,6 +44,7 @@ func TestSocketMerge(t *testing.T) {
 			_, data, _ := k.Read(ctx) // an error leaves it empty
 			first = append(first, string(data))
 		}
+
 		slices.Sort(first)
 		if !slices.Equal(first, []string{"cursor 0", "score 0"}) {
 			p.Fatalf("got %q, want both current values", first)
@@ -57,6 +58,7 @@ func TestSocketMerge(t *testing.T) {
 		if repeats, took := scoreQueries.Load()-before, time.Since(began); repeats > 0 || took > 2*time.Second {
 			p.Errorf("20 moves took %v and %d queries of the score, want at most 2 s and none", took, repeats)
 		}
+
 		ask(move, 20) // an equal value is not sent again
 		p.page("1", "a", "b")
 		k.want("a", "b")

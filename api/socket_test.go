@@ -180,6 +180,7 @@ func (p *paging) dial(path string, header ...string) (pagerClient, int) {
 			o.Subprotocols = pair[1:]
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(p.Context(), 15*time.Second)
 	defer cancel()
 	conn, resp, err := websocket.Dial(ctx, "ws://localhost"+path, o) //nolint:bodyclose // Dial does
@@ -306,6 +307,7 @@ func TestSocketHandshake(t *testing.T) {
 				p.Errorf("%s %q: got %d, want %d", tt.path, tt.header, got, tt.want)
 			}
 		}
+
 		m := quietMux(p.Node(0))
 		m.Caller = byToken
 		if w := record(p.Context(), pagerRoutes(m), "GET", "/pagers/1", "", as("ann@acme")...); w.Code != http.StatusUpgradeRequired {
@@ -342,6 +344,7 @@ func TestSocketBadMessages(t *testing.T) {
 				k.send(`{"do":"who"}`).want("ann acme/1")
 			}
 		}
+
 		for _, want := range []string{"\xff\x00", ""} {
 			_ = bystander.Write(p.Context(), websocket.MessageBinary, []byte(want))
 			if kind, got, err := bystander.Read(p.Context()); kind != websocket.MessageBinary || string(got) != want {
@@ -382,11 +385,13 @@ func TestSocketRateLimitAfterBacklog(t *testing.T) {
 			<-time.After(time.Second / 4)
 			k.send(`{}`)
 		}
+
 		k.send(`{"do":"who"}`).want(slices.Repeat([]string{"ann acme/1"}, 4)...)
 		for range 30 { // the larger burst expires
 			<-time.After(time.Second)
 			k.send(`{"do":"who"}`).want("ann acme/1")
 		}
+
 		for range 55 {
 			k.send(`{}`)
 		}
@@ -431,6 +436,7 @@ func TestSocketLifetime(t *testing.T) {
 		if got := p.Node(0).Sockets().Len(); got != 2 {
 			p.Errorf("got %d sockets, want the two that respond to pings", got)
 		}
+
 		p.revoked.Store(true)
 		<-time.After(26 * time.Second)
 		if got := p.Node(0).Sockets().Len(); got != 0 {
@@ -480,6 +486,7 @@ func TestSocketMessageIDAndErasure(t *testing.T) {
 				p.Fatal(err)
 			}
 		}
+
 		k.want("new") // it has the number of the erased message
 		p.open("/pagers/2").want("new")
 		p.open("/pagers/1").send(message).want("4410 response-erased")
@@ -522,6 +529,7 @@ func TestSocketOrderUnderFaults(t *testing.T) {
 			}
 			stop()
 		}
+
 		if last != total || len(p.conns) < 2 {
 			p.Errorf("got %d messages on %d connections, want %d on multiple connections", last, len(p.conns), total)
 		}

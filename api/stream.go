@@ -138,11 +138,13 @@ func (m *Mux) stream(w http.ResponseWriter, r *http.Request, f *feed, name strin
 		refuseConnection(w, err)
 		return nil // the registry reports it
 	}
+
 	c.left = func() { cancel(); registered.Done(); left() }
 	data, err := c.start(r)
 	if err != nil {
 		return err
 	}
+
 	// Spread the reconnections after a crash of this node: 20,000 clients return within 5 s.
 	data = append(retry(time.Second+time.Duration(m.node.Sockets().Len())*time.Second/5000), data...)
 	out := http.NewResponseController(w)
@@ -159,6 +161,7 @@ func (m *Mux) stream(w http.ResponseWriter, r *http.Request, f *feed, name strin
 			c.left()
 			return nil
 		}
+
 		data = nil
 		// Hijacking would bypass a middleware that compresses.
 		if h.Get("Content-Encoding") == "" {
@@ -263,6 +266,7 @@ func (c *client) run(ctx context.Context, out sink, data []byte) {
 		if data != nil {
 			continue
 		}
+
 		select {
 		case <-c.more:
 			var u update
@@ -286,6 +290,7 @@ func (c *client) run(ctx context.Context, out sink, data []byte) {
 			return
 		}
 	}
+
 	if ctx.Err() == nil {
 		send(out, c.m.problemFrame("", err))
 	}

@@ -68,6 +68,7 @@ func TestErrorClosesStream(t *testing.T) {
 		write(t, n, text, text)
 		f.wantProblem(want)
 	}
+
 	f := s.follow("/x/busy")
 	f.want(`""`)
 	write(t, n, "busy", "busy")
@@ -205,6 +206,7 @@ func TestErasedDataIsNotStreamed(t *testing.T) {
 		} else {
 			store.erase(t)
 		}
+
 		for _, at := range []string{"", "0", "1", "2"} {
 			s.follow("/"+id+"/events", "Last-Event-ID", at).want(`state ""`)
 		}
@@ -255,6 +257,7 @@ func TestPanicInEventFunction(t *testing.T) {
 	if status, _ := s.first("GET", "/x/empty", ""); status != http.StatusInternalServerError {
 		t.Errorf("panic in the state function: got %d, want 500", status)
 	}
+
 	write(t, n, "a", "abc")
 	f := s.follow("/x/a")
 	f.want(`state "c"`)
@@ -362,6 +365,7 @@ func TestStreamBehindWrappedWriter(t *testing.T) {
 		write(t, n, id, "x")
 		f.want(`"x"`)
 	}
+
 	// HTTP/2 resets a stream whose deadline passes, even while it is idle.
 	if first, second := <-deadlines, <-deadlines; !first || second {
 		t.Error("the write deadline is not cleared after a write")
@@ -420,6 +424,7 @@ func TestSlowRouteDoesNotDelayOthers(t *testing.T) {
 	for range 20 {
 		go record(t.Context(), m, "GET", "/slow", "", "Accept", "text/event-stream")
 	}
+
 	for range 16 {
 		<-entered
 	}

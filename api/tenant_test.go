@@ -103,6 +103,7 @@ func newCouriers() *couriers {
 				return out, nil
 			})
 		}
+
 		if err = w.Sleep(ctx, time.Minute); err == nil { // the workflow is loaded again
 			s.do(ctx, w, e)
 		}
@@ -244,6 +245,7 @@ func TestTenantHoldsInEveryPlace(t *testing.T) {
 						}
 					}
 				}
+
 				<-time.After(70 * time.Second)
 				for e, tt := range want {
 					outcome, done := s.outcomes.Load(e.Name)

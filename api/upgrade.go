@@ -48,6 +48,7 @@ func (m *Mux) anonymize(r *http.Request) *http.Request {
 	if r.Header.Get("Cookie") == "" && !password && !certificate {
 		return r
 	}
+
 	m.warnAnonymized.Do(func() { //nolint:contextcheck // it uses the request's context
 		m.Logger.WarnContext(r.Context(), "browser credentials removed from a cross-site websocket handshake: add the origin to Mux.Origins if you trust it",
 			slog.String("route", r.Pattern), slog.String("origin", r.Header.Get("Origin")))
@@ -103,12 +104,14 @@ func (m *Mux) supervise(next http.Handler) http.Handler {
 			})
 			recheck = nil
 		}
+
 		if recheck == nil {
 			next.ServeHTTP(w, r)
 			return
 		}
 		ctx, revoke := context.WithCancelCause(r.Context())
 		defer revoke(nil)
+
 		open, closed := context.WithCancel(context.WithoutCancel(ctx))
 		out := &supervisedWriter{Writer: httpresponse.NewWriter(w), closed: closed}
 		defer func() {
@@ -116,6 +119,7 @@ func (m *Mux) supervise(next http.Handler) http.Handler {
 				closed()
 			}
 		}()
+
 		go func() {
 			for wait.Sleep(open, wait.Jitter(beatEvery, 0.1)) {
 				if err := recheck(); err != nil {

@@ -69,6 +69,7 @@ func TestOrdinaryHandlerLosesRevokedCaller(t *testing.T) {
 			}
 			defer conn.CloseNow() //nolint:errcheck // the server has closed it
 		}
+
 		<-time.After(time.Minute)
 		before := open.Load()
 		revoked.Store(true)
@@ -76,6 +77,7 @@ func TestOrdinaryHandlerLosesRevokedCaller(t *testing.T) {
 		if before != 4 || open.Load() != 0 {
 			c.Errorf("got %d clients before the revocation and %d after it, want 4 and 0", before, open.Load())
 		}
+
 		checks.Store(0)
 		<-time.After(30 * time.Second)
 		if checks.Load() != 0 {

@@ -89,6 +89,7 @@ func keywordValue(keyword, kind, text string) (v any, ok bool) {
 		}
 		return values, true
 	}
+
 	v, _ = parseJSON([]byte(text))
 	_, ok = v.(json.Number)
 	return v, ok
@@ -121,6 +122,7 @@ func newValidator(rt *route) *validator {
 			needed = needed || schema != nil || isRequired(f)
 		}
 	}
+
 	if !needed {
 		return nil
 	}
@@ -135,6 +137,7 @@ func compile(f jsontype.Field) (*jsonschema.Resolved, error) {
 	if err != nil || len(own) == 0 {
 		return nil, err
 	}
+
 	text, err := json.Marshal(own)
 	if err != nil {
 		return nil, err
@@ -201,6 +204,7 @@ func (v *validator) walkStruct(t reflect.Type, members object, path []string) er
 			values[f.Name] = value
 		}
 	}
+
 	for _, f := range fields {
 		value := values[f.Name]
 		if text, ok := value.(string); ok && (f.Quoted || kindOf(f.Type) == "number") {
@@ -210,6 +214,7 @@ func (v *validator) walkStruct(t reflect.Type, members object, path []string) er
 		if schema := v.schemas[fieldKey{t, f.Name}]; schema != nil && value != nil {
 			invalid = schema.Validate(value)
 		}
+
 		if missing := value == nil && isRequired(f) && sourceOf(f.Tag) == ""; missing || invalid != nil {
 			name := strings.Join(append(path, f.Name), ".")
 			if missing {
@@ -217,6 +222,7 @@ func (v *validator) walkStruct(t reflect.Type, members object, path []string) er
 			}
 			return badField("field-value", name, "field %.200q is invalid: %.300s", name, reasonOf(invalid))
 		}
+
 		if err := v.walk(f.Type, value, append(path, f.Name)); err != nil {
 			return err
 		}

@@ -33,6 +33,7 @@ func TestWebhookDeliversEachMessageOnce(t *testing.T) {
 	if err := payment.Send(old, n, loans, "1", paid{10}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, message := range []struct{ kind, body, id string }{
 		{asJSON, `{"cents":10}`, "a"},
 		{asJSON, `{"cents":10,"type":"paid"}`, "b"},
@@ -97,12 +98,14 @@ func TestLateWebhookIsLogged(t *testing.T) {
 	if err := loans.Start(t.Context(), n, "loan-7", struct{}{}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, id := range []string{"first", "first", "late"} {
 		request{"POST", "/payments/loan-7", asJSON, `{"cents":1}`, 204, ""}.send(t, m, "Webhook-Id", id)
 		if _, err := loans.Wait(t.Context(), n, "loan-7"); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if got := log.String(); strings.Count(got, "entity_id=loan-7") != 1 || !strings.Contains(got, "message_id=late") {
 		t.Errorf("got the log %q, want one warning about the late message", got)
 	}

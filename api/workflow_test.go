@@ -40,6 +40,7 @@ var (
 		case "late":
 			return paid{}, context.DeadlineExceeded
 		}
+
 		if !o.Wait {
 			return paid{o.By}, nil
 		}

@@ -42,6 +42,7 @@ func (c *createTable) run(ctx context.Context, in *invocation) error {
 	if err := capacity.Validate(); err != nil {
 		return Usagef("--read and --write: %v", err)
 	}
+
 	created, err := dynamodb.CreateTable(ctx, cfg, capacity)
 	if err != nil {
 		return fmt.Errorf("creating table %s: %w", cfg.Table, err)

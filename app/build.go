@@ -29,11 +29,13 @@ func currentBuild() (build, error) {
 	if err != nil {
 		return build{}, err
 	}
+
 	root, module := findModule(work)
 	fromFiles := info.Path == "command-line-arguments" // as after 'go run main.go'
 	if root == "" || !fromFiles && module != info.Main.Path {
 		return build{}, fmt.Errorf("this command must run inside the source directory of the program's module, %s", cmp.Or(info.Main.Path, "which has go.mod"))
 	}
+
 	b := build{root: root, pkg: info.Path}
 	if fromFiles {
 		dir, err := filepath.Rel(root, work)
@@ -42,6 +44,7 @@ func currentBuild() (build, error) {
 		}
 		b.pkg = "./" + filepath.ToSlash(dir)
 	}
+
 	for _, s := range info.Settings {
 		if s.Key == "-tags" {
 			b.tags = split([]byte(s.Value), ", ")

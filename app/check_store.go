@@ -82,6 +82,7 @@ func (f *checkStoreFlags) check(ctx context.Context, in *invocation, env *Env) e
 			return err
 		}
 	}
+
 	cfg := *env.Config
 	if len(cfg.Entities) == 0 {
 		return Usagef("the program has no entity types: if Setup declares them, add --setup")
@@ -90,6 +91,7 @@ func (f *checkStoreFlags) check(ctx context.Context, in *invocation, env *Env) e
 	if err != nil {
 		return fmt.Errorf("opening the journal %s: %w", open.Name(f.Store), err)
 	}
+
 	env.Defer(store.Close)
 	cfg.Journal = store
 	err = holdfast.CheckStore(ctx, cfg, holdfast.CheckOptions{Output: in.stdout, Accept: f.Accept, Percent: f.Percent, Parallel: f.Parallel, Details: f.Details})

@@ -35,11 +35,13 @@ func (f *deployFlags) run(_ context.Context, in *invocation) error {
 	case f.Dir == "":
 		return Usagef("the directory must not be empty")
 	}
+
 	cfg := deployfiles.Config{Name: cmp.Or(f.Name, in.program.Name), Image: f.Image, Platform: strings.ToLower(strings.TrimSpace(f.Platform))}
 	cfg.Required = requiredSettings(in.program.Flags)
 	if err := describeBuild(&cfg, string(f.Dir)); err != nil {
 		return Usagef("%w", err)
 	}
+
 	files, err := deployfiles.Render(cfg)
 	if err != nil {
 		return Usagef("%w", err)
@@ -75,6 +77,7 @@ func (f *deployFlags) nextSteps(cfg deployfiles.Config, p Program, written []str
 	if slices.Contains(written, path.Join(cfg.Module, "Dockerfile")) {
 		b.WriteString(", and to the module's directory, which now has a Dockerfile")
 	}
+
 	b.WriteString(".\n")
 	if cfg.Includes(deployfiles.Kubernetes) {
 		module := deployfiles.Escape(path.Join(filepath.ToSlash(shortPath(string(f.Dir))), cfg.Module))
@@ -93,6 +96,7 @@ func (f *deployFlags) nextSteps(cfg deployfiles.Config, p Program, written []str
 			fmt.Fprintf(&b, "The tag holdfast_nopostgres removes the store that these manifests use. Build without it, or change HOLDFAST_STORE in %s.yaml.\n", cfg.Name)
 		}
 	}
+
 	if cfg.Includes(deployfiles.ECS) {
 		fmt.Fprintf(&b, "\nECS, with DynamoDB (a program with SQL views needs Store=postgres://… instead):\n  %s/ecs/up %s --dry-run\n", dir, cfg.Name)
 	}
@@ -124,6 +128,7 @@ func describeSettings(cfg deployfiles.Config, flags any, dir string) string {
 		}
 		keys, parameters = append(keys, s.Key()), append(parameters, s.Parameter()+value)
 	}
+
 	for _, s := range settingsOf(flags) {
 		switch name := cmp.Or(s.env, s.flag, "a positional argument"); {
 		case !s.required:
@@ -132,6 +137,7 @@ func describeSettings(cfg deployfiles.Config, flags any, dir string) string {
 			missing = append(missing, name)
 		}
 	}
+
 	if len(listed) > 0 && cfg.Includes(deployfiles.Kubernetes) {
 		fmt.Fprintf(&b, "\nBefore you deploy on Kubernetes, set %s in %s/%s, which Git ignores.\n", strings.Join(keys, ", "), dir, deployfiles.SettingsFile)
 	}

@@ -73,32 +73,38 @@ func (c *devFlags) run(ctx context.Context, in *invocation) error {
 	if err := c.check(in); err != nil {
 		return Usagef("%w", err)
 	}
+
 	var source *devSource
 	if c.Watch {
 		if source, err = newDevSource(ctx, string(c.Data)); err != nil {
 			return Usagef("--watch: %w", err)
 		}
 	}
+
 	unlock, err := c.openData()
 	if err != nil {
 		return err
 	}
 	defer unlock()
+
 	nodes := c.layout()
 	options := Dev{Data: string(c.Data), URLs: []string{"http://" + c.addr(0)}, Title: "Service"}
 	for _, n := range nodes {
 		options.URLs = append(options.URLs, "http://"+n.API)
 	}
+
 	if in.program.Dev != nil {
 		if err := in.program.Dev(&options); err != nil {
 			return err
 		}
 	}
+
 	options.Args = append(options.Args, in.line.only(&c.failoverFlags, in.program.Flags)...)
 	listener, err := c.claimPorts(ctx, nodes)
 	if err != nil {
 		return err
 	}
+
 	d, err := c.open(in.stdout, options, nodes)
 	if err != nil {
 		return errors.Join(err, listener.Close())
@@ -175,6 +181,7 @@ func (c *devFlags) claimPorts(ctx context.Context, nodes []devNode) (net.Listene
 	if err != nil {
 		return nil, err
 	}
+
 	for _, n := range nodes {
 		for _, p := range []struct{ addr, what string }{
 			{n.API, "the API of " + n.Name},
@@ -200,6 +207,7 @@ func (c *devFlags) serveArgs(i int, nodes []devNode, options Dev) []string {
 	for _, n := range nodes {
 		points = append(points, n.Management)
 	}
+
 	n := nodes[i]
 	if options.Separate {
 		points, data = []string{n.Management}, filepath.Join(string(c.Data), n.Name)

@@ -133,11 +133,13 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 		targets = append(targets, devproxy.Target{Name: n.Name, Addr: n.API, ReadyURL: "http://" + n.Management + "/ready"})
 		children = append(children, supervisor.Node{Name: n.Name, Path: exe, Args: d.cmd.serveArgs(i, d.nodes, d.options), Env: append(os.Environ(), shape.DevVariable+"=true")})
 	}
+
 	// The load balancer outlives the nodes, which continue to serve while they shut down.
 	doorCtx, closeDoor := context.WithCancel(context.WithoutCancel(parent))
 	defer closeDoor()
 	ctx, stop := context.WithCancel(parent)
 	defer stop()
+
 	door, err := devproxy.New(devproxy.Config{
 		Listener: listener, Targets: targets, Logger: d.logger("front-door"),
 		Changed: func(t devproxy.Target, ready bool, _ string) { d.changed(parent, t.Name, ready) },
@@ -145,6 +147,7 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
+
 	cfg := supervisor.Config{
 		Nodes: children, Output: d.out, Logger: d.logger("dev"), Started: d.started, Exited: d.exited, Ready: door.AllReady(),
 		ReplaceAfter: max(d.cmd.ReplaceAfter, 1), // 0 is the supervisor's default
@@ -152,6 +155,7 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 	if d.cmd.NoReplace {
 		cfg.ReplaceAfter = -1
 	}
+
 	if !d.cmd.Verbose {
 		cfg.Line = func(name, line string) {
 			if notice := d.notices.Notice(line); notice != "" && ctx.Err() == nil {
@@ -159,6 +163,7 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 			}
 		}
 	}
+
 	nodes, err := supervisor.New(cfg)
 	if err != nil {
 		return errors.Join(err, listener.Close())
@@ -180,6 +185,7 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 	if d.source != nil {
 		wg.Go(func() { d.watch(ctx, door, nodes, exe) })
 	}
+
 	for _, n := range d.nodes {
 		wg.Go(func() { d.owners.follow(doorCtx, n.Management) })
 	}
@@ -331,6 +337,7 @@ func (d *dev) changed(ctx context.Context, name string, ready bool) {
 		}
 		return
 	}
+
 	d.owners.silent(name, false)
 	time.AfterFunc(silence, func() {
 		d.mu.Lock()
@@ -380,6 +387,7 @@ func (d *dev) banner() string {
 	for _, l := range lines {
 		width = max(width, len(l[0]))
 	}
+
 	var b strings.Builder
 	b.WriteByte('\n')
 	for _, l := range lines {
@@ -388,6 +396,7 @@ func (d *dev) banner() string {
 	if d.source != nil {
 		b.WriteString("\nWhen you save a source file, the nodes are rebuilt and replaced.")
 	}
+
 	b.WriteString("\nCtrl-C stops all nodes.")
 	if d.file != nil {
 		_, _ = io.WriteString(&b, " Their logs are in "+shortPath(d.logName())+".")

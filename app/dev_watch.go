@@ -93,6 +93,7 @@ func sourcePaths(list string) ([]string, error) {
 		if err := decoder.Decode(&p); err != nil {
 			return nil, fmt.Errorf("reading the output of go list: %w", err)
 		}
+
 		switch m := p.Module; {
 		case p.Dir == "":
 			missing = append(missing, p.ImportPath)
@@ -104,6 +105,7 @@ func sourcePaths(list string) ([]string, error) {
 			}
 		}
 	}
+
 	for _, pkg := range missing {
 		for module, dir := range modules {
 			if rest, ok := strings.CutPrefix(pkg+"/", module+"/"); ok {
@@ -172,6 +174,7 @@ func (d *dev) watch(ctx context.Context, door *devproxy.Door, nodes *supervisor.
 	case <-ctx.Done():
 		return
 	}
+
 	running := original
 	for number := 1; d.source.awaitChange(ctx); number++ {
 		d.say("The source has changed. Building …")
@@ -182,6 +185,7 @@ func (d *dev) watch(ctx context.Context, door *devproxy.Door, nodes *supervisor.
 			}
 			continue
 		}
+
 		d.notices.Reset()
 		unused := exe
 		if d.update(ctx, nodes, running, exe) {
@@ -206,6 +210,7 @@ func (d *dev) update(ctx context.Context, nodes *supervisor.Supervisor, previous
 			d.say("%s runs the new build", n.Name)
 			continue
 		}
+
 		d.say("%s %v; returning to the previous build", n.Name, err)
 		if lines := d.output(n.Name); !d.cmd.Verbose && len(lines) > before {
 			d.say("  %s", strings.Join(lines[before:min(before+shownLines, len(lines))], "\n  "))
@@ -230,6 +235,7 @@ func (d *dev) replace(ctx context.Context, nodes *supervisor.Supervisor, n devNo
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, readyWithin)
 	defer cancel()
 	return wait.Until(ctx, watchEvery/3, func(ctx context.Context) error {

@@ -50,6 +50,7 @@ func TestTheReferenceListsEveryExitCode(t *testing.T) {
 			}
 		}
 	}
+
 	codes := map[int]bool{0: true, exitFailure: true, exitUsage: true, coordinatedshutdown.ExitSecondInterrupt: true}
 	for r := coordinatedshutdown.Requested; !strings.HasPrefix(r.String(), "reason-"); r++ {
 		codes[r.ExitCode()] = true

@@ -68,6 +68,7 @@ func (e *Env) OpenView(ctx context.Context) (db *sql.DB, view *projection.SQL, e
 		e.Defer(func() error { return os.RemoveAll(dir) })
 		path, isFile = filepath.Join(dir, inMemory), true
 	}
+
 	dialect := projection.SQLite
 	switch {
 	case isFile:

@@ -134,6 +134,7 @@ func TestFlagsOverrideVariables(t *testing.T) {
 	if err != nil || c.Bootstrap.RequiredContactPoints != 2 || !c.Bootstrap.JoinOnly || c.Zone != "b" {
 		t.Errorf("got %+v, zone %q, %v, want the variables and zone b", c.Bootstrap, c.Zone, err)
 	}
+
 	c, err = configured(t, testProgram(), "--contact-points=10.0.0.3:9002 --new-cluster-enabled --zone=")
 	if err != nil || c.Bootstrap.RequiredContactPoints != 1 || c.Bootstrap.JoinOnly || c.Zone != "" {
 		t.Errorf("got %+v, zone %q, %v, want the flags", c.Bootstrap, c.Zone, err)
@@ -142,6 +143,7 @@ func TestFlagsOverrideVariables(t *testing.T) {
 	if c, err = configured(t, testProgram(), "--no-new-cluster-enabled"); err != nil || !c.Bootstrap.JoinOnly {
 		t.Errorf("got %+v, %v, want JoinOnly", c.Bootstrap, err)
 	}
+
 	t.Setenv("HOLDFAST_LOG_LEVEL", "debug")
 	t.Setenv("HOLDFAST_SPLIT_BRAIN_PARAM", "role=a;quorum-size=2")
 	f, err := parseServe("--split-brain-param=role=b", "--split-brain-param", "x=y=z;v=")
@@ -169,6 +171,7 @@ func TestConfigProvidesDefaults(t *testing.T) {
 	if want := summary(p.Config); err != nil || !reflect.DeepEqual(summary(got), want) {
 		t.Errorf("without flags: got %v, %v, want %v", summary(got), err, want)
 	}
+
 	t.Setenv("HOLDFAST_SPLIT_BRAIN", "keep-majority")
 	got, err = configured(t, p, "--cluster=other --zone=b --roles=core --grpc=false --management-addr=:9002 --drain-idle=2s --profile=default --api-addr=:9001 --stable-margin=1s --management-token=flag")
 	want := []any{"other", "b", []string{"core"}, false, 9002, 2 * time.Second, cluster.DefaultTiming(), ":9001", "cert", time.Second, "keep-majority", []string{"flag"}}
@@ -290,6 +293,7 @@ func TestDevForwardsFlags(t *testing.T) {
 	if err := dev.check(in); err != nil {
 		t.Fatal(err)
 	}
+
 	got := &own{}
 	args := dev.serveArgs(0, dev.layout(), Dev{Args: in.line.only(&dev.failoverFlags, p.Flags)})
 	p.Flags = got
@@ -310,6 +314,7 @@ func TestQuotedVariables(t *testing.T) {
 	} {
 		t.Setenv(prefix+name, value)
 	}
+
 	f, err := parseServe()
 	if err != nil {
 		t.Fatal(err)
@@ -318,6 +323,7 @@ func TestQuotedVariables(t *testing.T) {
 	if want := []string{"a", "0123456789abcdef", "127.0.0.1:80", "memory", "", `"stored"`, `"old"`}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
+
 	stop, err := coordinatedshutdown.LookUpStopTimeout(t.Context(), func(name string) string {
 		return map[string]string{coordinatedshutdown.StopTimeoutEnv: "\"120\"\r"}[name]
 	})

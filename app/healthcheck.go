@@ -66,12 +66,14 @@ func (c *healthcheck) probe(ctx context.Context) error {
 		return Usagef("%v", err)
 	}
 	defer transport.CloseIdleConnections()
+
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+c.Addr+"/alive", nil)
 	if err != nil {
 		return Usagef("--addr: %v", err)
 	}
+
 	resp, err := (&http.Client{Transport: transport}).Do(req)
 	if err != nil {
 		return fmt.Errorf("not alive: %w", err)
@@ -98,6 +100,7 @@ func (c *healthcheck) transport(ctx context.Context) (t *http.Transport, scheme 
 		conf.RootCAs = bundle.Current(ctx)
 		return &http.Transport{TLSClientConfig: conf}, "https", nil
 	}
+
 	data, err := textfile.File(c.TLSCert, reload.MaxSize)
 	if err != nil {
 		return nil, "", fmt.Errorf("--tls-cert: %w", err)
@@ -106,6 +109,7 @@ func (c *healthcheck) transport(ctx context.Context) (t *http.Transport, scheme 
 	if block == nil || block.Type != "CERTIFICATE" {
 		return nil, "", fmt.Errorf("--tls-cert: %s does not begin with a certificate in PEM form", c.TLSCert)
 	}
+
 	// The node must present exactly this certificate, so its name and issuer are irrelevant.
 	conf.InsecureSkipVerify = true
 	conf.VerifyConnection = func(s tls.ConnectionState) error {

@@ -34,6 +34,7 @@ func TestCgroupMemory(t *testing.T) {
 			}
 		})
 	}
+
 	if got := cgroupMemory(t.TempDir()); got != 0 {
 		t.Errorf("without files: got %d, want 0", got)
 	}

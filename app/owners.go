@@ -56,6 +56,7 @@ func (n *shardOwners) read(ctx context.Context, management string) {
 		return // the node is starting or has exited
 	}
 	defer resp.Body.Close() //nolint:errcheck // the stream is only read
+
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, 4<<20)
 	for lines.Scan() {

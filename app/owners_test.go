@@ -24,6 +24,7 @@ func TestShardOwnersAfterExit(t *testing.T) {
 	if moved, left, _ := n.moved("node-1", died); moved != 0 || left != 2 {
 		t.Errorf("at first: got %d moved and %d left, want 0 and 2", moved, left)
 	}
+
 	tell(2, 10*time.Millisecond, "", "node-2.c")
 	tell(3, 40*time.Millisecond, "node-2.c")
 	tell(1, time.Second, "node-1.a") // from one that is behind
@@ -31,6 +32,7 @@ func TestShardOwnersAfterExit(t *testing.T) {
 	if moved != 2 || left != 0 || last.Sub(died) != 40*time.Millisecond {
 		t.Errorf("got %d moved, %d left, the last after %s, want 2, 0 and 40ms", moved, left, last.Sub(died))
 	}
+
 	d := &dev{owners: n}
 	for code, want := range map[int]string{
 		-1: "node-1 died; its 2 shards moved in 40 ms", 0: "node-1 stopped", 10: "node-1 was declared dead by the other nodes and stopped; its 2 shards moved in 40 ms",
@@ -40,6 +42,7 @@ func TestShardOwnersAfterExit(t *testing.T) {
 			t.Errorf("exit code %d: got %q, want %q", code, got, want)
 		}
 	}
+
 	if got, want := d.describeExit("node-10", exit{died, -1}), "node-10 died; no node has taken over 1 shard yet"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -49,6 +52,7 @@ func TestShardOwnersAfterExit(t *testing.T) {
 	if got, want := d.describeExit("node-10", exit{died, -1}), "node-10 died; its 1 shard moved in 500 ms"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
+
 	// Its successor gets the shard back.
 	tell(5, 2*time.Second, "", "", "node-10.d")
 	if _, left, _ := n.moved("node-10", died); left != 0 {

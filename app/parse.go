@@ -80,6 +80,7 @@ func newSetting(field reflect.StructField) setting {
 			s.required = true
 		}
 	}
+
 	if s.positional || s.flag == "--" {
 		s.flag = ""
 	}
@@ -106,6 +107,7 @@ func (c command) validate() error {
 			errs = append(errs, fmt.Errorf("the flags of %s must be a non-nil pointer to a struct; got %T", c.name, f))
 		}
 	}
+
 	seen := map[string]bool{"--help": true, "-h": true}
 	for _, s := range settingsOf(c.flags...) {
 		for _, name := range []string{s.flag, s.short, s.env} {
@@ -165,6 +167,7 @@ func (p Program) parse(c command, args []string, help io.Writer) (commandLine, e
 	if err != nil {
 		return commandLine{}, Usagef("the flags of %s are invalid: %w", c.name, err)
 	}
+
 	line := commandLine{settings: settingsOf(c.flags...)}
 	args, argsErr := tidyArgs(line.settings, args)
 	line.args = args
@@ -176,6 +179,7 @@ func (p Program) parse(c command, args []string, help io.Writer) (commandLine, e
 		_, err = fmt.Fprintf(help, "\n'%s --version' prints the version.\n", p.Name)
 		return commandLine{help: true}, err
 	}
+
 	if err = cmp.Or(errors.Join(variablesErr, argsErr, mistyped), err, line.checkLists()); err != nil {
 		return commandLine{}, Usagef("%w (see '%s --help')", err, where)
 	}
@@ -315,6 +319,7 @@ func (s setting) check(name, text string) error {
 	if err == nil {
 		return nil
 	}
+
 	want := err.Error()
 	switch {
 	case s.kind == reflect.TypeFor[time.Duration]():

@@ -44,6 +44,7 @@ func (f *nodeFlags) detectTask(ctx context.Context, cfg *holdfast.Config) error 
 		f.Advertise = addr.String()
 		cfg.Logger.InfoContext(ctx, "using the address of the task", slog.String("advertise", f.Advertise), slog.String("container", task.Container))
 	}
+
 	if f.AppVersion == defaultAppVersion {
 		f.AppVersion = task.Revision
 	}

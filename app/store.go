@@ -49,6 +49,7 @@ func (f *nodeFlags) openJournal(ctx context.Context, env *Env, file string) erro
 		env.Defer(cfg.Journal.Close)
 		return nil
 	}
+
 	env.Store = f.Store
 	if env.Store == "" {
 		path := cmp.Or(f.Journal, filepath.Join(string(f.Data), file))
@@ -57,12 +58,14 @@ func (f *nodeFlags) openJournal(ctx context.Context, env *Env, file string) erro
 		}
 		env.Store = open.FileURL(path)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(cfg.StoreTimeout, holdfast.DefaultStoreTimeout))
 	defer cancel()
 	store, err := open.Wait(ctx, env.Store, open.Config{Create: true, Logger: cfg.Logger})
 	if err != nil {
 		return fmt.Errorf("opening the journal %s: %w", open.Name(env.Store), err)
 	}
+
 	cfg.Journal = store
 	env.Defer(store.Close)
 	return nil

@@ -52,11 +52,13 @@ func (t traceFlags) startTracing(ctx context.Context, name string, env *Env) err
 	if err != nil {
 		return fmt.Errorf("--trace-ratio: OTLP exporter: %w", err)
 	}
+
 	// OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES come last, so that they take precedence.
 	about, err := resource.New(ctx, resource.WithAttributes(attribute.String("service.name", name)), resource.WithFromEnv())
 	if err != nil {
 		return errors.Join(fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: %w", err), exporter.Shutdown(ctx))
 	}
+
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
 		log.WarnContext(context.WithoutCancel(ctx), "traces were not exported", slog.Any("error", err))
 	}))

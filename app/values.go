@@ -70,6 +70,7 @@ func (p *Path) UnmarshalText(text []byte) error {
 		*p = ""
 		return nil
 	}
+
 	if rest, ok := strings.CutPrefix(name, "~/"); ok {
 		home, err := os.UserHomeDir()
 		if err != nil {
@@ -77,6 +78,7 @@ func (p *Path) UnmarshalText(text []byte) error {
 		}
 		name = filepath.Join(home, rest)
 	}
+
 	// A health check in a container may have no working directory. It also parses the defaults, so
 	// that must not be an error.
 	if absolute, err := filepath.Abs(name); err == nil {

@@ -40,6 +40,7 @@ func TestWatchdog(t *testing.T) {
 					}
 					return
 				}
+
 				own, ok := errors.AsType[*exitError](err)
 				if !ok || own.code != 16 || !strings.Contains(err.Error(), "no answer") || time.Since(began) != tt.hung {
 					t.Errorf("got %v after %v, want exit code 16 after %v with the reason", err, time.Since(began), tt.hung)

@@ -44,11 +44,13 @@ func runAppender(spec string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
+
 	store, err := sqlite.Open(ctx, sqlite.Config{Path: a.Path})
 	if err != nil {
 		return err
 	}
 	defer store.Close() //nolint:errcheck // what was acknowledged is stored
+
 	tok, err := store.Claim(ctx, journal.Shard{Type: a.Type}, 1, 1, a.Type)
 	if err != nil {
 		return err
@@ -93,23 +95,27 @@ func (a appender) turn(ctx context.Context, store journal.Journal, tok journal.T
 				if a.Commands {
 					one.Command = &journal.Command{ID: fmt.Sprintf("key-%d", last[caller]), Reply: []byte("\x001")}
 				}
+
 				r := store.Append(ctx, []journal.Append{one})[0]
 				if r.Err != nil {
 					errs <- r.Err
 					return
 				}
+
 				last[caller] = r.Seq
 				d.Count++
 				d.Longest = max(d.Longest, time.Since(began))
 			}
 		})
 	}
+
 	wg.Wait()
 	select {
 	case err := <-errs:
 		return appended{}, err
 	default:
 	}
+
 	var sum appended
 	for _, d := range done {
 		sum.Count += d.Count

@@ -66,6 +66,7 @@ func demoBank(tb testing.TB, n int, path string) []string {
 		if err := p.Start(); err != nil {
 			tb.Fatal(err)
 		}
+
 		tb.Cleanup(func() {
 			late := time.AfterFunc(waittest.Limit(tb), func() { _ = p.Process.Kill() })
 			defer late.Stop()
@@ -76,6 +77,7 @@ func demoBank(tb testing.TB, n int, path string) []string {
 		// Runs before: all nodes are told, then waited for.
 		defer tb.Cleanup(func() { _ = p.Process.Signal(os.Interrupt) })
 	}
+
 	for _, addr := range management {
 		awaitReady(tb, addr)
 	}
@@ -100,6 +102,7 @@ func awaitReady(tb testing.TB, management string) {
 				return
 			}
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

@@ -87,6 +87,7 @@ func BenchmarkBank(b *testing.B) {
 	for i := range conns {
 		conns[i] = turns.NewClient(b, apis[i%len(apis)])
 	}
+
 	var key atomic.Int64
 	nth := func(c, n int) int { return (c*31 + n*17) % accounts }
 	account := func(c, n int) string { return accountNo(nth(c, n)) }
@@ -97,6 +98,7 @@ func BenchmarkBank(b *testing.B) {
 		}
 		knowing.learn(i, conns[0])
 	}
+
 	var deposits, reads, remittances latencies
 	writers := []turns.Side{
 		storeSide(b, filepath.Join(dir, "store.db")), sharedSide(b, filepath.Join(dir, "shared.db")), bareSide(b, filepath.Join(dir, "bare.db")),
@@ -111,6 +113,7 @@ func BenchmarkBank(b *testing.B) {
 			stored += w.Run(time.Second)
 		}
 	}
+
 	deposits.all = nil
 	for b.Loop() {
 		o := turns.Compare(b, turns.Pace{Rounds: 7, Turn: time.Second}, append(writers,
@@ -133,6 +136,7 @@ func BenchmarkBank(b *testing.B) {
 		for i, name := range []string{"store-appends/s", "shared-appends/s", "bare-deposits/s", "deposits/s", "owner-deposits/s", "balances/s", "remittances/s"} {
 			b.ReportMetric(o.Rate[i], name)
 		}
+
 		b.ReportMetric(o.Ratio[3], "deposit-ratio")
 		b.ReportMetric(o.Ratio[4], "owner-deposit-ratio")
 		b.ReportMetric(o.Ratio[2], "bare-ratio")

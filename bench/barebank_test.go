@@ -50,6 +50,7 @@ func runBareBank(spec string) error {
 		return err
 	}
 	defer store.Close() //nolint:errcheck // what was acknowledged is stored
+
 	tok, err := store.Claim(ctx, journal.Shard{Type: b.Type}, 1, 1, b.Type)
 	if err != nil {
 		return err
@@ -69,6 +70,7 @@ func runBareBank(spec string) error {
 	if err := json.NewEncoder(os.Stdout).Encode(l.Addr().String()); err != nil {
 		return err
 	}
+
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		_ = server.Close()
@@ -87,6 +89,7 @@ func (b *bareBank) deposit(w http.ResponseWriter, r *http.Request, store journal
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
+
 	no, key := r.PathValue("no"), r.Header.Get("Idempotency-Key")
 	a.Lock()
 	defer a.Unlock()
@@ -99,6 +102,7 @@ func (b *bareBank) deposit(w http.ResponseWriter, r *http.Request, store journal
 		http.Error(w, done.Err.Error(), http.StatusInternalServerError)
 		return
 	}
+
 	a.seq, a.balance = done.Seq, a.balance+in.Amount
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(struct {

@@ -43,6 +43,7 @@ func busyEntity(tb testing.TB, p turns.Pace) turns.Outcome {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() { _ = store.Close() })
 	counter := func(name string) (*persistence.Type[int, int], sharding.Method[int, int]) {
 		t := persistence.NewType(name, func(n, by int) int { return n + by })
@@ -61,6 +62,7 @@ func busyEntity(tb testing.TB, p turns.Pace) turns.Outcome {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	go func() {
 		for range follower.C() {
 		}

@@ -28,6 +28,7 @@ func storeSide(tb testing.TB, path string) turns.Side {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() {
 		if err := store.Close(); err != nil {
 			tb.Error(err)
@@ -39,6 +40,7 @@ func storeSide(tb testing.TB, path string) turns.Side {
 			tb.Fatal(err)
 		}
 	}
+
 	var key atomic.Int64
 	last := make([]uint64, accounts)
 	return turns.Side{Name: "store", Run: func(d time.Duration) float64 {

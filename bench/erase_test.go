@@ -28,6 +28,7 @@ func eraseBeside(tb testing.TB, entities int) (quiet, erasing time.Duration) {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() { _ = store.Close() })
 	b := newBank()
 	erase := persistence.Erase(b.accounts, "erase", func(account, struct{}) ([]deposited, error) { return []deposited{{}}, nil },
@@ -75,6 +76,7 @@ func eraseBeside(tb testing.TB, entities int) (quiet, erasing time.Duration) {
 				took = append(took, own...)
 			})
 		}
+
 		job(ctx)
 		all.Wait()
 		return took

@@ -26,6 +26,7 @@ func fairness(tb testing.TB, callers int, turn time.Duration) shared {
 	for i := range 3 {
 		specs = append(specs, appender{Path: path, Type: fmt.Sprint("type-", i), Callers: callers})
 	}
+
 	total, least := 0, 0
 	var s shared
 	for i, a := range startAppenders(tb, specs...).turn(tb, turn) {

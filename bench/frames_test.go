@@ -68,6 +68,7 @@ func (s *plainServer) serve() {
 		return
 	}
 	defer conn.Close() //nolint:errcheck // the client has what it waits for
+
 	in := bufio.NewReaderSize(conn, frameBuffer)
 	var out []byte
 	for {
@@ -107,6 +108,7 @@ func dialPlain(tb testing.TB, addr string, payload []byte) *plainClient {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	c := &plainClient{tb: tb, payload: payload, wake: make(chan struct{}, 1)}
 	for range flight {
 		c.waiting = append(c.waiting, make(chan error, 1))

@@ -61,6 +61,7 @@ func BenchmarkIntents(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(func() { _ = store.Close() })
 	ports, targets := freePorts(b, 1)
 	node, err := startNode(within(b), targets, ports[0], store, accounts, with, withoutIntents{without})

@@ -28,6 +28,7 @@ func localAsk(tb testing.TB, p turns.Pace, callers int) turns.Outcome {
 	for i := range ids {
 		ids[i] = fmt.Sprintf("tenant-a/%d", i)
 	}
+
 	bare := proto.NewActorSystem(proto.WithLoggerFactory(func(*proto.ActorSystem) *slog.Logger { return slog.New(slog.DiscardHandler) }))
 	tb.Cleanup(bare.Shutdown)
 	pids := make([]*proto.PID, callers)
@@ -40,6 +41,7 @@ func localAsk(tb testing.TB, p turns.Pace, callers int) turns.Outcome {
 			}
 		}))
 	}
+
 	content := []byte(strings.Repeat("x", size))
 	return turns.Compare(tb, p,
 		turns.Side{Name: "protoactor RequestFuture", Run: func(d time.Duration) float64 {

@@ -74,6 +74,7 @@ func journalMemory(tb testing.TB, entities int, ids bool) float64 {
 			tb.Fatal(err)
 		}
 	}
+
 	return grown(tb, entities, func(i int) error {
 		a, err := depositAppend(idleID(i), tokens, 0)
 		if err != nil {

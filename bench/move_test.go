@@ -62,6 +62,7 @@ func startMoving(tb testing.TB, nodes int, entity sharding.Entity) *moving {
 	for i := range m.nodes {
 		wg.Go(func() { m.start(i) })
 	}
+
 	wg.Wait()
 	tb.Cleanup(func() {
 		for _, n := range m.nodes {
@@ -136,6 +137,7 @@ func paced(perSecond int, f func(i int) error) (stop func() (calls, failed int64
 				return
 			case <-tick.C:
 			}
+
 			wg.Go(func() {
 				began := time.Now()
 				if f(i) != nil {
@@ -175,6 +177,7 @@ func BenchmarkMove(b *testing.B) {
 		for shard := range ids {
 			ids[shard] = idIn(shard, shards)
 		}
+
 		stop := paced(500, func(i int) error {
 			_, err := ask.Ask(ctx, m.nodes[i%2], ids[i%shards], 0)
 			return err
@@ -191,6 +194,7 @@ func BenchmarkMove(b *testing.B) {
 				m.whole()
 			})
 		}
+
 		calls, failed, _ := stop()
 		report(b, "moved", w.moved)
 		report(b, "stayed", w.stayed)
@@ -226,6 +230,7 @@ func (w *watched) during(shards int, change func()) {
 					w.tb.Errorf("call: %v", err)
 					return
 				}
+
 				w.mu.Lock()
 				switch last {
 				case "":
@@ -239,6 +244,7 @@ func (w *watched) during(shards int, change func()) {
 			}
 		})
 	}
+
 	change()
 	over.Store(true)
 	wg.Wait()
@@ -270,6 +276,7 @@ func BenchmarkLeave(b *testing.B) {
 				b.Fatal(err)
 			}
 		}
+
 		stop := paced(500, func(i int) error {
 			_, err := ask.Ask(ctx, m.nodes[i%2], ids[i*7919%shards], 0)
 			return err
@@ -288,6 +295,7 @@ func BenchmarkLeave(b *testing.B) {
 		if err := <-gone; err != nil {
 			b.Error(err)
 		}
+
 		<-time.After(2 * time.Second)
 		calls, failed, slowest := stop()
 		b.ReportMetric(took.Seconds(), "s")

@@ -54,11 +54,13 @@ func runChild(spec string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+
 	plain, err := listenPlain()
 	if err != nil {
 		return err
 	}
 	defer plain.stop()
+
 	entities := newEchoes().entities()
 	var store journal.Journal
 	if c.Store != "" {
@@ -72,11 +74,13 @@ func runChild(spec string) error {
 			entities = []sharding.Entity{newBeats()}
 		}
 	}
+
 	seen, stop, err := observation(c.Observe)
 	if err != nil {
 		return err
 	}
 	defer stop()
+
 	node, err := startObserved(ctx, seen, c.Targets, c.Port, store, entities...)
 	if err != nil {
 		return err

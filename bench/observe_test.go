@@ -83,12 +83,14 @@ func observedAsk(tb testing.TB, p turns.Pace, callers int, remote bool) turns.Ou
 		if pid != 0 {
 			pids = append(pids, pid)
 		}
+
 		own := make([][2]context.Context, callers)
 		for i := range own {
 			request, cancel := context.WithCancel(ctx)
 			tb.Cleanup(cancel)
 			own[i] = [2]context.Context{parent(request, i, false), parent(request, i, true)}
 		}
+
 		sides = append(sides, turns.Side{Name: name, Run: func(d time.Duration) float64 {
 			return turns.Callers(tb, callers, d, func(caller, i int) error {
 				request := own[caller][0]
@@ -115,6 +117,7 @@ func observedPair(tb testing.TB, e echoes, name string, callers int, remote bool
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	count := 1
 	if remote {
 		count = 2
@@ -124,6 +127,7 @@ func observedPair(tb testing.TB, e echoes, name string, callers int, remote bool
 	if remote {
 		other = spawn(tb, child{Targets: targets, Port: ports[1], Observe: name})
 	}
+
 	n, err = startObserved(within(tb), seen, targets, ports[0], nil, e.entities()...)
 	if err != nil {
 		tb.Fatal(err)
@@ -138,6 +142,7 @@ func observedPair(tb testing.TB, e echoes, name string, callers int, remote bool
 		pid = other().cmd.Process.Pid
 		return n, e.bytes.elsewhere(within(tb), tb, n, distinct), pid
 	}
+
 	for i := range callers {
 		ids = append(ids, fmt.Sprintf("tenant-a/%d", i))
 	}

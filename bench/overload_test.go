@@ -111,6 +111,7 @@ func startLoadedNode(tb testing.TB, bottleneck string) *loadedNode {
 	for i := range ids {
 		ids[i] = fmt.Sprint("active-", i)
 	}
+
 	each(tb, ids, func(id string) error {
 		_, err := add.Ask(tb.Context(), l.node, id, 1)
 		return err
@@ -188,6 +189,7 @@ func (l *loadedNode) offer(ctx context.Context, perSecond float64, warmUp, d tim
 			default:
 				r.failed.Add(1)
 			}
+
 			if err == nil {
 				return
 			}

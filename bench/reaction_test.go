@@ -68,6 +68,7 @@ func (r *reacting) run(b *testing.B, nodes []*holdfast.Node, callers, commands i
 			}
 		})
 	}
+
 	wg.Wait()
 	if b.Failed() {
 		b.FailNow()
@@ -101,6 +102,7 @@ func BenchmarkReaction(b *testing.B) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if b.Failed() {
 		b.FailNow()
@@ -111,6 +113,7 @@ func BenchmarkReaction(b *testing.B) {
 		}
 		wg.Wait()
 	}()
+
 	woken.run(b, nodes, 64, 3000)
 	polling.run(b, nodes, 64, 3000)
 	pause(b.Context(), 3*time.Second)
@@ -127,6 +130,7 @@ func BenchmarkReaction(b *testing.B) {
 			ratios = append(ratios, polling.run(b, nodes, 64, 3000).Seconds()/woken.run(b, nodes, 64, 3000).Seconds())
 		}
 	}
+
 	slices.Sort(with)
 	slices.Sort(without)
 	slices.Sort(ratios)

@@ -52,11 +52,13 @@ func recovery(tb testing.TB, entities int, write bool) recovered {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() { _ = store.Close() })
 	ids := make([]string, 4*entities+4000)
 	for i := range ids {
 		ids[i] = idleID(i)
 	}
+
 	writeHistories(tb, store, ids)
 
 	ports, targets := freePorts(tb, 3)
@@ -69,6 +71,7 @@ func recovery(tb testing.TB, entities int, write bool) recovered {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() {
 		if err := n.Shutdown(context.Background()); err != nil {
 			tb.Errorf("shutdown: %v", err)
@@ -86,6 +89,7 @@ func recovery(tb testing.TB, entities int, write bool) recovered {
 			alive = append(alive, id)
 		}
 	}
+
 	if len(dead) < entities || len(alive) == 0 {
 		tb.Fatalf("the node to be killed has %d entities, want %d", len(dead), entities)
 	}
@@ -127,6 +131,7 @@ func recovery(tb testing.TB, entities int, write bool) recovered {
 			}
 		})
 	}
+
 	var once sync.Once
 	var r recovered
 	began := time.Now()
@@ -142,6 +147,7 @@ func recovery(tb testing.TB, entities int, write bool) recovered {
 	if err := errors.Join(errs...); err != nil {
 		tb.Fatalf("an entity of a node that lives: %v", err)
 	}
+
 	all := slices.Concat(times...)
 	if len(all) == 0 {
 		tb.Fatal("nothing was served meanwhile")
@@ -178,6 +184,7 @@ func writeHistories(tb testing.TB, store journal.Journal, ids []string) {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	after, err := newBank().accounts.EncodeEvents(slices.Repeat([]deposited{{1}}, eventsAfter)...)
 	if err != nil {
 		tb.Fatal(err)
@@ -190,6 +197,7 @@ func writeHistories(tb testing.TB, store journal.Journal, ids []string) {
 			tb.Fatal(err)
 		}
 	}
+
 	for part := range slices.Chunk(ids, 500) {
 		for _, step := range []journal.Append{
 			{Events: events, Snapshot: &journal.Snapshot{Seq: snapshotAt, Payload: snapshot}},
@@ -224,6 +232,7 @@ func settledOwners(tb testing.TB, url string) []string {
 	ctx := within(tb)
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
+
 	for {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		if err != nil {
@@ -233,12 +242,14 @@ func settledOwners(tb testing.TB, url string) []string {
 		if err != nil {
 			tb.Fatal(err)
 		}
+
 		var b body
 		err = json.NewDecoder(resp.Body).Decode(&b)
 		_ = resp.Body.Close()
 		if err != nil {
 			tb.Fatal(err)
 		}
+
 		owners, count := make([]string, len(b.Rows)), map[string]int{}
 		for i, row := range b.Rows {
 			if row.State == "running" && row.Owner != nil {
@@ -246,6 +257,7 @@ func settledOwners(tb testing.TB, url string) []string {
 				count[row.Owner.ID]++
 			}
 		}
+
 		running, least := 0, len(b.Rows)
 		for _, n := range count {
 			running, least = running+n, min(least, n)
@@ -253,6 +265,7 @@ func settledOwners(tb testing.TB, url string) []string {
 		if len(b.Rows) > 0 && running == len(b.Rows) && len(count) == 3 && least >= len(b.Rows)*3/10 {
 			return owners
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

@@ -132,6 +132,7 @@ func (e *echo[T]) side(ctx context.Context, tb testing.TB, n *holdfast.Node, nam
 		own[i], cancel = context.WithCancel(ctx) //nolint:fatcontext // siblings, not a chain
 		tb.Cleanup(cancel)
 	}
+
 	return turns.Side{Name: name, Run: func(d time.Duration) float64 { //nolint:contextcheck // each caller has a ctx of its own
 		return turns.Callers(tb, callers, d, func(caller, i int) error {
 			got, err := e.echo.Ask(own[caller], n, ids[(caller+i*callers)%len(ids)], content)
@@ -163,6 +164,7 @@ func remoteAsk(tb testing.TB, p turns.Pace, entities, callers int) turns.Outcome
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() {
 		if err := n.Shutdown(context.Background()); err != nil {
 			tb.Errorf("shutdown: %v", err)

@@ -51,6 +51,7 @@ func startSelf(tb testing.TB, env string, spec any) *self {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	path, err := os.Executable()
 	if err != nil {
 		tb.Fatal(err)
@@ -62,6 +63,7 @@ func startSelf(tb testing.TB, env string, spec any) *self {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	p.out = bufio.NewReader(out)
 	if p.in, err = p.cmd.StdinPipe(); err != nil {
 		tb.Fatal(err)
@@ -69,6 +71,7 @@ func startSelf(tb testing.TB, env string, spec any) *self {
 	if err := p.cmd.Start(); err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() {
 		_ = p.in.Close()
 		late := time.AfterFunc(waittest.Limit(tb), func() { _ = p.cmd.Process.Kill() })

@@ -28,6 +28,7 @@ func sqliteAppend(tb testing.TB, p turns.Pace, streams, writers int) (o turns.Ou
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() { _ = store.Close() })
 	s := turns.Claim(tb, store, "account", 256, streams, 3)
 	o = turns.Compare(tb, p,
@@ -61,6 +62,7 @@ func directSQLite(tb testing.TB, path, from string, streams int) directSides {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	db.SetMaxOpenConns(1)
 	tb.Cleanup(func() { _ = db.Close() })
 	ctx := context.Background()
@@ -68,6 +70,7 @@ func directSQLite(tb testing.TB, path, from string, streams int) directSides {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() { _ = conn.Close() })
 	prepare := func(query string) *sql.Stmt {
 		st, err := conn.PrepareContext(ctx, query)
@@ -96,6 +99,7 @@ func directSQLite(tb testing.TB, path, from string, streams int) directSides {
 				}
 			}
 		}
+
 		const columns = 12
 		for len(args) > 0 {
 			st, n := insertMany, many*columns
@@ -123,6 +127,7 @@ func copyFile(tb testing.TB, to, from string) {
 		tb.Fatal(err)
 	}
 	defer in.Close() //nolint:errcheck // only read
+
 	out, err := os.Create(to)
 	if err != nil {
 		tb.Fatal(err)

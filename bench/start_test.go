@@ -21,6 +21,7 @@ func BenchmarkStart(b *testing.B) {
 	for shard := range ids {
 		ids[shard] = idIn(shard, shards)
 	}
+
 	processor := func() time.Duration {
 		var u syscall.Rusage
 		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -44,6 +45,7 @@ func BenchmarkStart(b *testing.B) {
 				started <- m.nodes[i]
 			})
 		}
+
 		first := <-started
 		if first == nil {
 			b.FailNow()
@@ -51,6 +53,7 @@ func BenchmarkStart(b *testing.B) {
 		if _, err := ask.Ask(ctx, first, ids[0], 0); err != nil {
 			b.Fatal(err)
 		}
+
 		stop := paced(500, func(i int) error {
 			_, err := ask.Ask(ctx, first, ids[i*7919%shards], 0)
 			return err
@@ -59,6 +62,7 @@ func BenchmarkStart(b *testing.B) {
 		if b.Failed() {
 			b.FailNow()
 		}
+
 		m.whole()
 		used += processor() - before
 		whole += time.Since(began)
@@ -71,6 +75,7 @@ func BenchmarkStart(b *testing.B) {
 			}
 		}
 	}
+
 	b.ReportMetric(used.Seconds()/float64(b.N), "cpu-s")
 	b.ReportMetric(whole.Seconds()/float64(b.N), "s")
 	b.ReportMetric(failed, "failed")

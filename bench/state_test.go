@@ -51,6 +51,7 @@ func BenchmarkLargeState(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(func() { _ = node.Shutdown(context.Background()) })
 	side := func(name string, m sharding.Method[edited, int]) turns.Side {
 		if _, err := m.Ask(b.Context(), node, "a", edited{strings.Repeat("x", 100_000)}); err != nil {

@@ -58,6 +58,7 @@ func runStreams(spec string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+
 	values := workflow.Stream[streamedValue]("values")
 	replies := workflow.New("reply", func(ctx context.Context, w *workflow.Run, p streamPlan) (int, error) {
 		return workflow.Step(ctx, w, "generate", func(ctx context.Context) (n int, err error) {
@@ -74,6 +75,7 @@ func runStreams(spec string) error {
 		return err
 	}
 	defer store.Close() //nolint:errcheck // the data is not needed
+
 	node, err := startNode(ctx, c.Targets, c.Port, store, replies)
 	if err != nil {
 		return err
@@ -85,7 +87,8 @@ func runStreams(spec string) error {
 	if err != nil {
 		return err
 	}
-	defer l.Close()     //nolint:errcheck // the process exits
+	defer l.Close() //nolint:errcheck // the process exits
+
 	go http.Serve(l, m) //nolint:errcheck // it returns when l is closed
 	out := json.NewEncoder(os.Stdout)
 	err = out.Encode(l.Addr().String())
@@ -110,6 +113,7 @@ func BenchmarkStreams(b *testing.B) {
 	for i, port := range ports {
 		nodes[i] = startSelf(b, streamsEnv, child{Targets: targets, Port: port, Store: file})
 	}
+
 	for i, n := range nodes {
 		n.read(b, &addrs[i])
 	}
@@ -139,6 +143,7 @@ func BenchmarkStreams(b *testing.B) {
 				}
 			})
 		}
+
 		<-time.After(time.Until(from))
 		before := usage()
 		<-time.After(time.Until(from.Add(lasts)))
@@ -149,6 +154,7 @@ func BenchmarkStreams(b *testing.B) {
 		if b.Failed() {
 			return
 		}
+
 		b.ReportMetric(all[len(all)/2].Seconds()*1000, "p50-ms")
 		b.ReportMetric(all[len(all)*99/100].Seconds()*1000, "p99-ms")
 		b.ReportMetric(float64((after.CPU-before.CPU).Microseconds())/float64(len(all)), "cpu-µs/value")
@@ -179,6 +185,7 @@ func followStream(ctx context.Context, url string, p streamPlan) (latencies []ti
 	if err != nil {
 		return nil, err
 	}
+
 	started, err := send(http.MethodPut, url, input, http.StatusAccepted)
 	if err != nil {
 		return nil, err
@@ -189,6 +196,7 @@ func followStream(ctx context.Context, url string, p streamPlan) (latencies []ti
 		return nil, err
 	}
 	defer stream.Body.Close() //nolint:errcheck // it was only read
+
 	lines := bufio.NewScanner(stream.Body)
 	for lines.Scan() {
 		field, data, _ := strings.Cut(lines.Text(), ": ")
@@ -200,11 +208,13 @@ func followStream(ctx context.Context, url string, p streamPlan) (latencies []ti
 		case field != "data":
 			continue
 		}
+
 		arrived := time.Now()
 		var values []streamedValue
 		if err := json.Unmarshal([]byte(data), &values); err != nil {
 			return latencies, err
 		}
+
 		for _, v := range values {
 			if v.N != len(latencies) {
 				return latencies, fmt.Errorf("value %d is out of order", v.N)

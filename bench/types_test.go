@@ -72,6 +72,7 @@ func runTypes(text string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
+
 	store, err := sqlite.Open(ctx, sqlite.Config{Path: spec.Store})
 	if err != nil {
 		return err
@@ -81,6 +82,7 @@ func runTypes(text string) error {
 	if err != nil {
 		return err
 	}
+
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
 		var usage syscall.Rusage
 		if err := errors.Join(node.Err(), syscall.Getrusage(syscall.RUSAGE_SELF, &usage)); err != nil {
@@ -183,6 +185,7 @@ func (c typesCluster) operations(b *testing.B) (tails, others float64) {
 			}
 		}
 	}
+
 	if tails == 0 || others == 0 {
 		b.Fatalf("the metrics report %v reads by reactions and %v other operations, want some of each", tails, others)
 	}
@@ -214,11 +217,13 @@ func BenchmarkManyTypes(b *testing.B) {
 		for i, c := range clusters {
 			used[i] = -c.cpu(b)
 		}
+
 		pause(b.Context(), idle)
 		for i, c := range clusters {
 			used[i] += c.cpu(b)
 			record(i, used[i]/idle.Minutes(), "idle-cpu-s/min")
 		}
+
 		b.ReportMetric(used[1]/used[0], "idle-ratio")
 
 		for i, c := range clusters {

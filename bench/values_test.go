@@ -75,11 +75,13 @@ func BenchmarkValues(b *testing.B) {
 				b.Fatal(err)
 			}
 			defer func() { _ = node.Shutdown(ctx) }()
+
 			for i := range tt.entries {
 				if _, err := tt.method.Ask(ctx, node, "a", vote{"voter-" + strconv.Itoa(i), 1}); err != nil {
 					b.Fatal(err)
 				}
 			}
+
 			b.ReportAllocs()
 			for b.Loop() {
 				if _, err := tt.method.Ask(ctx, node, "a", vote{"voter-0", tt.count}); (err != nil) != (tt.count < 0) {

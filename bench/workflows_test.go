@@ -47,6 +47,7 @@ func interrupted(tb testing.TB, n int) []time.Duration {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() { _ = store.Close() })
 	ports, targets := freePorts(tb, 3)
 	waits := []func() *process{
@@ -58,6 +59,7 @@ func interrupted(tb testing.TB, n int) []time.Duration {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() { _ = node.Shutdown(context.Background()) })
 	victim := waits[0]()
 	waits[1]()
@@ -74,6 +76,7 @@ func interrupted(tb testing.TB, n int) []time.Duration {
 		}
 		ids = append(ids, id)
 	}
+
 	// beatAfter returns when a workflow began its first step after a time.
 	beatAfter := func(id string, at time.Time) time.Time {
 		for {
@@ -93,6 +96,7 @@ func interrupted(tb testing.TB, n int) []time.Duration {
 	for _, id := range ids {
 		beatAfter(id, begun)
 	}
+
 	killed := time.Now()
 	victim.kill(tb)
 	gaps := make([]time.Duration, n)
@@ -100,6 +104,7 @@ func interrupted(tb testing.TB, n int) []time.Duration {
 	for i, id := range ids {
 		wg.Go(func() { gaps[i] = beatAfter(id, killed).Sub(killed) })
 	}
+
 	wg.Wait()
 	slices.Sort(gaps)
 	return gaps
@@ -124,6 +129,7 @@ func longWorkflow(tb testing.TB, steps int) time.Duration {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() { _ = store.Close() })
 	word := workflow.Signal[int]("go")
 	long := workflow.New("long", func(ctx context.Context, w *workflow.Run, n int) (int, error) {
@@ -143,6 +149,7 @@ func longWorkflow(tb testing.TB, steps int) time.Duration {
 	if err := long.Start(ctx, first, "x", steps); err != nil {
 		tb.Fatal(err)
 	}
+
 	for {
 		s, err := long.Status(ctx, first, "x")
 		if err != nil {
@@ -153,6 +160,7 @@ func longWorkflow(tb testing.TB, steps int) time.Duration {
 		}
 		<-time.After(20 * time.Millisecond)
 	}
+
 	if err := first.Shutdown(ctx); err != nil {
 		tb.Fatal(err)
 	}
@@ -160,6 +168,7 @@ func longWorkflow(tb testing.TB, steps int) time.Duration {
 	if _, err := long.Status(ctx, second, "another"); err == nil { // its shards are served
 		tb.Fatal("there is another workflow")
 	}
+
 	began := time.Now()
 	if err := word.Send(ctx, second, long, "x", 7); err != nil {
 		tb.Fatal(err)
@@ -217,6 +226,7 @@ func sleep(tb testing.TB, n, due int) (out sleepers) {
 	for i := range tokens {
 		tokens[i] = claim(journal.Shard{Type: typ, Index: i})
 	}
+
 	for i := range n {
 		id, at := fmt.Sprint("sleeper-", i), wakes(i)
 		shard := sharding.ShardOf(id, len(tokens))
@@ -226,6 +236,7 @@ func sleep(tb testing.TB, n, due int) (out sleepers) {
 		})
 		index[shard] = append(index[shard], journal.Event{Type: "set", Version: 1, Payload: append(binary.BigEndian.AppendUint64(nil, uint64(at)), id...)})
 	}
+
 	for i, events := range index {
 		s := journal.Stream{Shard: journal.Shard{Type: typ + "#reminders", Index: i}, ID: fmt.Sprint("index-", i)}
 		token, seq := claim(s.Shard), uint64(0)
@@ -235,6 +246,7 @@ func sleep(tb testing.TB, n, due int) (out sleepers) {
 		}
 		index[i] = nil
 	}
+
 	var mu sync.Mutex
 	ended := make(chan struct{})
 	typed := workflow.New(typ, func(_ context.Context, _ *workflow.Run, at int64) (int, error) {
@@ -260,6 +272,7 @@ func sleep(tb testing.TB, n, due int) (out sleepers) {
 		}
 		<-time.After(max(50*time.Millisecond, time.Duration(n)*2*time.Microsecond)) // it counts them all each time
 	}
+
 	out.bytes = (heap() - before) / float64(n)
 	select {
 	case <-ended:

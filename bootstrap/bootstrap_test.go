@@ -186,6 +186,7 @@ func TestConcurrentStartFormsOneCluster(t *testing.T) {
 				}
 			})
 		}
+
 		wg.Wait()
 		took := time.Since(w.start)
 		if w.log[0] != "1 form" || len(w.log) != 4 {
@@ -211,6 +212,7 @@ func TestConcurrentStartOverHTTP(t *testing.T) {
 		defer s.Close()
 		targets = append(targets, management)
 	}
+
 	lowest := slices.Index(targets, slices.MinFunc(targets, member.CompareAddr))
 	var wg sync.WaitGroup
 	for i := range n {
@@ -228,6 +230,7 @@ func TestConcurrentStartOverHTTP(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if want := fmt.Sprintf("%d form", lowest); len(w.log) != n || w.log[0] != want {
 		t.Errorf("got %v, want %q first and then two that join", w.log, want)
@@ -285,6 +288,7 @@ func TestDiscoveryBacksOffAndRecovers(t *testing.T) {
 		if err := w.bootstrap(c).Run(t.Context(), &joiner{w: w, n: 1}); err != nil {
 			t.Fatal(err)
 		}
+
 		// fails at 0 s and 2 s later, hangs for 3 s after 4 s more, works 8 s after
 		// that
 		want := []time.Duration{0, 2 * time.Second, 6 * time.Second, 17 * time.Second, 18 * time.Second}
@@ -325,6 +329,7 @@ func TestUndiscoveredContactPointStaysWhileItAnswers(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
+
 		c := w.conf(2)
 		c.Settings.RequiredContactPoints = 1
 		b := w.bootstrap(c)
@@ -332,11 +337,13 @@ func TestUndiscoveredContactPointStaysWhileItAnswers(t *testing.T) {
 		if err == nil || b.Last().Cause != bootstrap.NotLowest {
 			t.Errorf("got %v by %s, want node 2 to wait for node 1, which answers", err, b.Last().Cause)
 		}
+
 		// when it stops answering it is dropped, and node 2 forms the cluster after the
 		// margin
 		w.mu.Lock()
 		delete(w.handlers, point(1).Addr())
 		w.mu.Unlock()
+
 		w.calls = nil
 		if err := w.bootstrap(c).Run(t.Context(), &joiner{w: w, n: 2}); err != nil {
 			t.Error(err)
@@ -393,6 +400,7 @@ func TestNodeJoinsAfterLostClaim(t *testing.T) {
 		if last := b.Last(); last.Action != bootstrap.KeepProbing || last.Cause != bootstrap.NotStable {
 			t.Errorf("after the claim was lost got %+v, want it to wait for a margin again", last)
 		}
+
 		w.mu.Lock()
 		w.members = append(w.members, bootstrap.Seed{ID: id(2), Addr: addr(2), Status: "up"})
 		w.mu.Unlock()

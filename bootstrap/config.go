@@ -114,6 +114,7 @@ func (c Config) Validate() error {
 	if c.Discovery == nil {
 		bad("Discovery", "is nil: set it, for example with package static")
 	}
+
 	durations := []struct {
 		field string
 		value time.Duration
@@ -133,6 +134,7 @@ func (c Config) Validate() error {
 			bad(d.field, "is %v: use a positive duration, or 0 for the default", d.value)
 		}
 	}
+
 	if c.Settings.RequiredContactPoints < 1 {
 		bad("Settings.RequiredContactPoints", "is %d: use the number of nodes of the first start, at least 1", c.Settings.RequiredContactPoints)
 	}
@@ -144,12 +146,14 @@ func (c Config) Validate() error {
 	if longest := time.Duration(float64(c.ProbeInterval)*(1+max(c.ProbeJitter, 0))) + c.ProbeTimeout; c.Settings.AnswerTTL < longest {
 		bad("Settings.AnswerTTL", "is %v: it must be at least ProbeInterval with jitter plus ProbeTimeout, %v", c.Settings.AnswerTTL, longest)
 	}
+
 	if c.ProbeParallel > 0 {
 		turns := (c.MaxPoints + c.ProbeParallel - 1) / c.ProbeParallel
 		if longest := time.Duration(turns) * c.ProbeTimeout; c.Settings.AnswerTTL < longest {
 			bad("Settings.AnswerTTL", "is %v: one round of %d probes, %d at a time, takes up to %v", c.Settings.AnswerTTL, c.MaxPoints, c.ProbeParallel, longest)
 		}
 	}
+
 	if c.ProbeJitter > 1 {
 		bad("ProbeJitter", "is %v: use at most 1", c.ProbeJitter)
 	}

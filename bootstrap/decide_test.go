@@ -260,6 +260,7 @@ func TestExactlyOneNodeForms(t *testing.T) {
 				forms = append(forms, me)
 			}
 		}
+
 		if want := []int{slices.Min(nodes)}; !slices.Equal(forms, want) {
 			t.Fatalf("seed %d: nodes %v form, want %v of %v", seed, forms, want, nodes)
 		}
@@ -278,6 +279,7 @@ func TestSeedsOf(t *testing.T) {
 	for _, s := range bootstrap.SeedsOf(v) {
 		got = append(got, string(s.ID)+" "+s.Status)
 	}
+
 	want := []string{"node-4 up", "node-9 up", "node-3 up", "node-5 joining", "node-8 leaving"}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)

@@ -39,6 +39,7 @@ func TestSeedNodesHandler(t *testing.T) {
 	if got := rec.Header().Get("Content-Type") + "; " + rec.Header().Get("Cache-Control"); got != "application/json; no-store" {
 		t.Errorf("headers got %q, want json that is not stored", got)
 	}
+
 	for range 2 * MaxSeeds {
 		answer.SeedNodes = append(answer.SeedNodes, answer.SeedNodes[0])
 	}
@@ -154,6 +155,7 @@ func TestProbesOverHTTP(t *testing.T) {
 				mux.ServeHTTP(w, r)
 			}))
 			defer srv.Close()
+
 			host, portText, err := net.SplitHostPort(srv.Listener.Addr().String())
 			if err != nil {
 				t.Fatal(err)
@@ -162,6 +164,7 @@ func TestProbesOverHTTP(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			p := newProber(Config{ProbeTimeout: tt.timeout}.WithDefaults())
 			defer p.client.CloseIdleConnections()
 			out := p.probe(t.Context(), []ContactPoint{{Host: host, Port: port}})
@@ -196,6 +199,7 @@ func TestParallelProbesAreLimited(t *testing.T) {
 			t.Errorf("outcome %d got %+v, want an error of %v", i, o, points[i])
 		}
 	}
+
 	if most > 3 {
 		t.Errorf("got %d probes at a time, want at most 3", most)
 	}
@@ -213,6 +217,7 @@ func TestValidateReportsAllProblemsOfConfig(t *testing.T) {
 	if err == nil {
 		t.Fatal("got nil, want errors")
 	}
+
 	for _, field := range []string{
 		"Node.ID", "Node.Addr", "Cluster", "Management", "Discovery", "ProbeJitter", "ProbeParallel", "MaxPoints", "Scheme", "DiscoverTimeout",
 		"DiscoverBackoffMax", "Settings.RequiredContactPoints", "Settings.AnswerTTL",
@@ -221,6 +226,7 @@ func TestValidateReportsAllProblemsOfConfig(t *testing.T) {
 			t.Errorf("%s is not named in: %v", field, err)
 		}
 	}
+
 	if _, err := New(Config{Node: member.Node{ID: "a", Addr: "h:1"}, Management: "h:1", Cluster: "c"}); err == nil || !strings.Contains(err.Error(), "port of its own") {
 		t.Errorf("the same address twice got %v, want an error", err)
 	}

@@ -36,6 +36,7 @@ func TestBankSurvivesFaults(t *testing.T) {
 		kinds = slices.Repeat([]nemesis.Kind{nemesis.Kill, nemesis.KillLeader}, kills)[:kills]
 		kinds = append(kinds, nemesis.Pause, nemesis.PauseLeader, nemesis.StopOne, nemesis.StopOne, nemesis.StopOne)
 	}
+
 	plan, err := nemesis.Sequence(1, append(kinds, nemesis.KillAll)...)
 	if err != nil {
 		t.Fatal(err)
@@ -46,6 +47,7 @@ func TestBankSurvivesFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	serving, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	var served sync.WaitGroup
 	served.Go(func() {
@@ -63,6 +65,7 @@ func TestBankSurvivesFaults(t *testing.T) {
 	if err := b.start(); err != nil {
 		t.Fatal(err)
 	}
+
 	result, _, err := scenario.Run(t.Context(), scenario.Config{
 		Target: b, Plan: plan, Registry: registry, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		Load: load.Config{Rate: 60, Accounts: 200, Timeout: requestTimeout, Connections: load.NewEach},
@@ -81,16 +84,19 @@ func TestBankSurvivesFaults(t *testing.T) {
 	if result == nil {
 		return
 	}
+
 	result.Name = t.Name()
 	t.Log(result.Text())
 	if !result.Sound() {
 		t.Errorf("got %d violations, want none", len(result.Violations))
 	}
+
 	if name := os.Getenv("HOLDFAST_CHAOS_REPORT"); name != "" {
 		if err := os.WriteFile(name, []byte(result.Text()), 0o600); err != nil {
 			t.Errorf("writing the report: %v", err)
 		}
 	}
+
 	if err := b.stop(); err != nil {
 		t.Errorf("dev ended with %v, want nil", err)
 	}

@@ -60,12 +60,14 @@ func (h History) Check() []Violation {
 	for _, d := range h.Deposits {
 		of(d.Account).deposit(d)
 	}
+
 	for _, r := range h.Reads {
 		of(r.Account).read(r.Statement, r.Start, r.End)
 	}
 	for name := range h.Final {
 		of(name)
 	}
+
 	var found []Violation
 	for _, name := range slices.Sorted(maps.Keys(accounts)) {
 		a := accounts[name]
@@ -112,6 +114,7 @@ func (a *account) deposit(d Deposit) {
 			a.report(OneReply, "deposit %s got the reply %q", d.Key, d.Body)
 		}
 	}
+
 	a.operations = append(a.operations, o)
 	for _, again := range d.Repeats {
 		if again != d.Body {
@@ -133,6 +136,7 @@ func (a *account) end(final Statement) {
 	if final.Balance > a.sent.Balance || final.Sequence > a.sent.Sequence {
 		a.report(OnceOnly, "it ends with %d after %d deposits, but only %d in %d deposits were sent", final.Balance, final.Sequence, a.sent.Balance, a.sent.Sequence)
 	}
+
 	a.read(final, explain.Never-1, explain.Never-1)
 	switch explain.Search(a.operations, math.MaxInt64, searchFor) {
 	case porcupine.Ok:
@@ -142,6 +146,7 @@ func (a *account) end(final Statement) {
 		return
 	case porcupine.Illegal:
 	}
+
 	for i := range a.operations { // as if all had been under way at the same time
 		a.operations[i].Call = 0
 		a.operations[i].Return = max(a.operations[i].Return, explain.Never-1)

@@ -220,6 +220,7 @@ func TestSoundHistoriesPassWhateverTheOrder(t *testing.T) {
 			h.Deposits = append(h.Deposits, d)
 			h.Reads = append(h.Reads, Read{h.Final["1"], "1", at, at + time.Duration(random.IntN(3000))*time.Millisecond})
 		}
+
 		random.Shuffle(len(h.Deposits), func(i, j int) { h.Deposits[i], h.Deposits[j] = h.Deposits[j], h.Deposits[i] })
 		if got := h.Check(); len(got) > 0 {
 			t.Fatalf("seed %d: got %v, want none", seed, got)

@@ -112,6 +112,7 @@ func checkOrder(sent [][]outcomes, logs []io.Reader) (findings, error) {
 		if len(b)%entrySize != 0 {
 			return f, fmt.Errorf("the log of process %d has %d bytes: its last entry is torn", process, len(b))
 		}
+
 		for ; len(b) > 0; b = b[entrySize:] {
 			r := readEntry(b)
 			f.entries++
@@ -119,6 +120,7 @@ func checkOrder(sent [][]outcomes, logs []io.Reader) (findings, error) {
 			if p, ok := owner[a]; ok && p != process {
 				f.violation("processes %d and %d both ran shard %d at epoch %d", p, process, r.Shard, r.Epoch)
 			}
+
 			owner[a] = process
 			k := pair{r.Sender, r.Entity}
 			o := sent[r.Sender][r.Entity]
@@ -132,6 +134,7 @@ func checkOrder(sent [][]outcomes, logs []io.Reader) (findings, error) {
 			if ran[k][r.Seq] {
 				f.violation("sender %d, entity %d: message %d ran twice", r.Sender, r.Entity, r.Seq)
 			}
+
 			ran[k][r.Seq] = true
 			i, ok := at[k]
 			if s := stretches[k]; ok && s[i].epoch == r.Epoch && s[i].generation == r.Generation {
@@ -145,6 +148,7 @@ func checkOrder(sent [][]outcomes, logs []io.Reader) (findings, error) {
 			stretches[k] = append(stretches[k], stretch{r.Generation, r.Epoch, r.Seq, r.Seq})
 		}
 	}
+
 	f.assignments = len(owner)
 	for k, s := range stretches {
 		slices.SortFunc(s, func(a, b stretch) int {
@@ -159,6 +163,7 @@ func checkOrder(sent [][]outcomes, logs []io.Reader) (findings, error) {
 			}
 		}
 	}
+
 	for sender, entities := range sent {
 		for entity, o := range entities {
 			r := ran[pair{uint32(sender), uint32(entity)}]

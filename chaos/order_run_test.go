@@ -27,11 +27,13 @@ func TestEverySenderKeepsItsOrder(t *testing.T) {
 			t.Fatalf("HOLDFAST_CHAOS_ORDER is %q: give a time such as 10m", text)
 		}
 	}
+
 	began := time.Now()
 	goOn := func(done, least int, share time.Duration) bool { return done < least || time.Since(began) < share }
 	n := startNodes(t, logged{})
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	defer stop()
+
 	l := &orderLoad{}
 	l.start(ctx, n.here)
 	rnd := rand.New(rand.NewPCG(uint64(began.UnixNano()), 1))
@@ -43,11 +45,13 @@ func TestEverySenderKeepsItsOrder(t *testing.T) {
 	if tells, _ := lost(n.here); tells != 0 {
 		t.Errorf("got %d tells lost while nodes only left in good order, want none", tells)
 	}
+
 	killed := map[string]int{}
 	total := 0
 	for ; goOn(total, kills, length); total++ {
 		killed[n.kill(rnd)]++
 	}
+
 	stop()
 	l.run.Wait()
 	n.flush(l)

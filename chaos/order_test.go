@@ -76,6 +76,7 @@ func runLogged(spec string) error {
 	}
 	stopped, stop := context.WithCancel(context.Background())
 	defer stop()
+
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin) // whatever ends it, the test is gone
 		stop()
@@ -84,6 +85,7 @@ func runLogged(spec string) error {
 	if err != nil {
 		return err
 	}
+
 	fmt.Println(node.Self().ID)
 	go func() {
 		_ = node.ShutdownOnSignals(stopped, os.Exit)
@@ -104,6 +106,7 @@ func (l logged) start(ctx context.Context) (node *holdfast.Node, end func(), err
 	if err != nil {
 		return nil, nil, err
 	}
+
 	entity, open := sharding.Entity(loggedType(f)), (func(context.Context) (journal.Journal, error))(nil)
 	if l.Store != "" {
 		entity = l.pools
@@ -114,6 +117,7 @@ func (l logged) start(ctx context.Context) (node *holdfast.Node, end func(), err
 			return sqlite.Open(ctx, sqlite.Config{Path: l.Store})
 		}
 	}
+
 	node, err = holdfast.Start(ctx, holdfast.Config{
 		Cluster: "order", Entities: []sharding.Entity{entity}, OpenJournal: open, Host: "127.0.0.1", ClusterPort: -1, ManagementPort: l.Port, Discovery: d,
 		Bootstrap:     bootstrap.Settings{RequiredContactPoints: orderHere + orderThere, StableMargin: 100 * time.Millisecond},
@@ -206,12 +210,14 @@ func (n *nodes) spawn(place int) (serves <-chan error) {
 	if err != nil {
 		n.t.Fatal(err)
 	}
+
 	cmd := exec.Command(os.Args[0]) //nolint:noctx // it is killed, or ends with its input
 	cmd.Env, cmd.Stderr = append(os.Environ(), loggedEnv+"="+string(spec)), os.Stderr
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		n.t.Fatal(err)
 	}
+
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		n.t.Fatal(err)
@@ -219,6 +225,7 @@ func (n *nodes) spawn(place int) (serves <-chan error) {
 	if err := cmd.Start(); err != nil {
 		n.t.Fatal(err)
 	}
+
 	p := &there{cmd, make(chan struct{})}
 	n.there[place] = p
 	done := make(chan error, 1)
@@ -243,6 +250,7 @@ func startNodes(t *testing.T, base logged) *nodes {
 	for _, port := range n.ports {
 		n.targets = append(n.targets, net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	}
+
 	t.Cleanup(func() {
 		for _, cmd := range n.there {
 			_ = cmd.Process.Kill() // it may have ended
@@ -253,6 +261,7 @@ func startNodes(t *testing.T, base logged) *nodes {
 	for i := range orderThere {
 		serve = append(serve, n.spawn(orderHere+i))
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
 	n.here = make([]*holdfast.Node, orderHere)
@@ -274,12 +283,14 @@ func startNodes(t *testing.T, base logged) *nodes {
 			})
 		})
 	}
+
 	starting.Wait()
 	for _, s := range serve {
 		if err := <-s; err != nil {
 			t.Errorf("a node does not start: %v", err)
 		}
 	}
+
 	if t.Failed() {
 		t.FailNow()
 	}
@@ -305,6 +316,7 @@ func (n *nodes) flush(l *orderLoad) {
 			}
 		}
 	}
+
 	if _, waiting := lost(n.here); waiting != 0 {
 		n.t.Errorf("got %d calls in buffers after the last answer, want none", waiting)
 	}
@@ -465,6 +477,7 @@ func (l *orderLoad) send(ctx context.Context, sender int, from *holdfast.Node) {
 			return
 		case <-tick.C:
 		}
+
 		for i := range orderBurst {
 			e := rnd.IntN(orderEntities)
 			o := &l.sent[sender][e]

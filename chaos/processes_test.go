@@ -119,6 +119,7 @@ func (b *bank) start() error {
 	if err != nil {
 		return err
 	}
+
 	b.cmd.Stderr = b.cmd.Stdout
 	started := make(chan error)
 	go func() {

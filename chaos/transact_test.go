@@ -38,11 +38,13 @@ func TestTransactionsStaySerializable(t *testing.T) {
 			t.Fatalf("HOLDFAST_CHAOS_TRANSACT must be a duration such as 10m; got %q", text)
 		}
 	}
+
 	path := filepath.Join(t.TempDir(), "journal.db")
 	store, err := sqlite.Open(t.Context(), sqlite.Config{Path: path})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = store.Close() })
 	pools, accounts := newPools()
 	n := startNodes(t, logged{Store: path, pools: pools})
@@ -50,6 +52,7 @@ func TestTransactionsStaySerializable(t *testing.T) {
 	var callers sync.WaitGroup
 	defer callers.Wait()
 	defer stop()
+
 	began := time.Now()
 	for caller := range 8 {
 		callers.Go(func() {
@@ -65,6 +68,7 @@ func TestTransactionsStaySerializable(t *testing.T) {
 			}
 		})
 	}
+
 	progress := func() {
 		before := accounts.Count(serial.Committed)
 		waittest.Until(t, "commits", func() bool { return accounts.Count(serial.Committed) > before+30 })
@@ -85,6 +89,7 @@ func TestTransactionsStaySerializable(t *testing.T) {
 			n.replace(place)
 		}
 	}
+
 	progress()
 	stop()
 	callers.Wait()
@@ -92,11 +97,13 @@ func TestTransactionsStaySerializable(t *testing.T) {
 		n.signal(place, syscall.SIGTERM)
 		n.awaitEnd(place)
 	}
+
 	for _, node := range n.here { // so that no abandoned transaction commits while the journal is read
 		if err := node.Shutdown(t.Context()); err != nil {
 			t.Errorf("shutdown: %v", err)
 		}
 	}
+
 	for _, violation := range accounts.Verify(t.Context(), store) {
 		t.Error(violation)
 	}

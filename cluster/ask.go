@@ -103,6 +103,7 @@ func (c *Cluster) propose(ctx context.Context, p wire.Propose) error {
 		default:
 			last = errors.New(reply.Refusal)
 		}
+
 		select {
 		case <-time.After(retry.Next()):
 		case <-c.membershipOver:

@@ -114,6 +114,7 @@ func TestMemberCannotActForAnother(t *testing.T) {
 			if what == "renewal" {
 				service = serviceRenew
 			}
+
 			raw, err := one.t.Ask(r.within(testTimeout), lead.self, service, payload)
 			if err != nil {
 				t.Fatal(err)

@@ -80,6 +80,7 @@ func TestCutOffMemberLosesItsSession(t *testing.T) {
 				if who == "member" {
 					victim = without(nodes, victim)[0]
 				}
+
 				rest := without(nodes, victim)
 				r.cutOff(victim, rest...)
 				var ended time.Duration
@@ -155,6 +156,7 @@ func TestConcurrentFormCreatesOneCluster(t *testing.T) {
 		for i := range nodes {
 			nodes[i] = r.boot(addr(i + 1))
 		}
+
 		var wg sync.WaitGroup
 		for i, n := range nodes {
 			wg.Go(func() { errs[i] = n.Form(r.within(20 * time.Second)) })
@@ -168,6 +170,7 @@ func TestConcurrentFormCreatesOneCluster(t *testing.T) {
 				t.Errorf("got %v, want ErrClaimed", err)
 			}
 		}
+
 		if won != 1 {
 			t.Errorf("got %d clusters, want 1", won)
 		}
@@ -186,6 +189,7 @@ func TestNewGenerationWaitsForOldSessions(t *testing.T) {
 				r.net.Mend(n.self, other.self)
 			}
 		}
+
 		again := r.boot(addr(1))
 		if err := again.Form(r.within(time.Second)); !errors.Is(err, ErrClaimed) {
 			t.Fatalf("got %v, want ErrClaimed until the store has confirmed the refusals", err)
@@ -245,6 +249,7 @@ func TestNoSessionWaitAfterGracefulShutdownOfAllNodes(t *testing.T) {
 				}
 			})
 		}
+
 		wg.Wait()
 		if got := r.arbiter.row.Voters; len(got) != 0 {
 			t.Errorf("claim row: got voters %v, want none", got)

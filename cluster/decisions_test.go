@@ -18,6 +18,7 @@ func TestDecisionsAreRecordedWithReasons(t *testing.T) {
 				t.Errorf("the leader is %v, got silences %v of %v: only the leader knows, and it knows all", first.self, silences, n.self)
 			}
 		}
+
 		victim := without(nodes, first)[0]
 		r.net.Hang(victim.self)
 		r.await(15*time.Second, "the victim is removed", func() bool { return len(first.View().Members) == 2 })
@@ -30,6 +31,7 @@ func TestDecisionsAreRecordedWithReasons(t *testing.T) {
 				about = append(about, d.What)
 			}
 		}
+
 		if !slices.Contains(about, "session-over") || !slices.Contains(about, "continue") {
 			t.Errorf("got decisions %v about the victim, want that its session expired and that the others continue", about)
 		}

@@ -36,6 +36,7 @@ func (p *platform) Stopped(ctx context.Context, nodes []member.Node) ([]member.N
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out []member.NodeID
@@ -45,6 +46,7 @@ func (p *platform) Stopped(ctx context.Context, nodes []member.Node) ([]member.N
 			out = append(out, n.ID)
 		}
 	}
+
 	if p.extra != "" {
 		out = append(out, p.extra)
 	}
@@ -83,11 +85,13 @@ func TestEvidenceMovesShardsBeforeSessionExpires(t *testing.T) {
 				if who == "one of two" {
 					size = 2
 				}
+
 				nodes := r.form(size)
 				victim := leader(nodes...)
 				if who == "a member" {
 					victim = without(nodes, victim)[0]
 				}
+
 				rest := without(nodes, victim)
 				p.set(func() { p.stopped[victim.self.ID] = true })
 				r.vanish(victim)
@@ -113,6 +117,7 @@ func TestEvidenceIsQueriedOnlyAboutSilentMembers(t *testing.T) {
 		if got := p.count(); got != 0 {
 			t.Errorf("a healthy minute: got %d calls, want none", got)
 		}
+
 		victim := without(nodes, leader(nodes...))[0]
 		rest := without(nodes, victim)
 		r.cutOff(victim, rest...)
@@ -121,6 +126,7 @@ func TestEvidenceIsQueriedOnlyAboutSilentMembers(t *testing.T) {
 		if got := p.count(); got == 0 {
 			t.Error("a silent member: got no call")
 		}
+
 		r.net.Heal()
 		r.watchOwners(3*time.Second, nodes...)
 		p.set(func() {
@@ -176,11 +182,13 @@ func TestNewNodeFormsWhenEvidenceShowsAllVotersStopped(t *testing.T) {
 				p.set(func() { p.stopped[n.self.ID] = true })
 			}
 		}
+
 		fresh := r.bootCutOff(addr(9), nodes...)
 		p.set(func() { delete(p.stopped, nodes[0].self.ID) })
 		if err := fresh.Form(r.within(5 * time.Second)); !errors.Is(err, ErrClaimed) {
 			t.Errorf("two of three may live: got %v, want ErrClaimed", err)
 		}
+
 		p.set(func() {
 			for _, n := range nodes {
 				p.stopped[n.self.ID] = true

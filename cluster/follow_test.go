@@ -41,6 +41,7 @@ func TestObserversSeeGenerationBeforeShards(t *testing.T) {
 		if err := joiner.Join(r.within(20*time.Second), []string{former.self.Addr}); err != nil {
 			t.Fatalf("join: %v", err)
 		}
+
 		r.awaitBalanced(former, joiner)
 		for i, o := range observers {
 			o.mu.Lock()
@@ -61,6 +62,7 @@ func TestNewMemberVotesSoonAfterUp(t *testing.T) {
 				t.Fatalf("barrier: %v", err)
 			}
 		}
+
 		third := r.join(addr(3), lead)
 		r.await(testTimeout, "the joiner is up", func() bool {
 			s, ok := third.Status()

@@ -88,6 +88,7 @@ func (d formationDiscovery) Discover(context.Context) ([]discovery.Target, error
 	f.calls[d.caller]++
 	call := f.calls[d.caller]
 	f.mu.Unlock()
+
 	visible := findtest.Everything(formationNodes)
 	if time.Since(f.began) < formationDiffers {
 		visible = f.view.Visible(f.seed, formationNodes, d.caller, call)
@@ -161,6 +162,7 @@ func (f *formation) run(change ...func(*Config)) (took time.Duration, err error)
 		nodes[i] = f.boot(formationIP(i)+":25520", change...)
 		wg.Go(func() { errs[i] = f.bootstrap(ctx, i, nodes[i]) })
 	}
+
 	wg.Wait()
 	took = time.Since(f.began)
 	if err := errors.Join(errs...); err != nil {
@@ -191,6 +193,7 @@ func (f *formation) bootstrap(ctx context.Context, i int, n *node) error {
 		}
 	})
 	f.mu.Unlock()
+
 	b, err := bootstrap.New(bootstrap.Config{
 		Node: n.self, Cluster: "test", Management: management, Discovery: formationDiscovery{f, i},
 		Settings: f.settings, Transport: f, Logger: testLogger(),
@@ -209,6 +212,7 @@ func (f *formation) checkOneCluster(nodes []*node) error {
 	if len(f.formed) != 1 {
 		return fmt.Errorf("nodes %v have each formed a cluster, want one", f.formed)
 	}
+
 	first := nodes[0].View().Generation
 	for i, n := range nodes {
 		v := n.View()
@@ -243,6 +247,7 @@ func TestInconsistentDiscoveryFormsOneCluster(t *testing.T) {
 			t.Fatalf("the same again: HOLDFAST_FORMATION_RUNS=%d go test ./cluster -run '%s/seed_%d$'", seed+1, t.Name(), seed)
 		}
 	}
+
 	slices.Sort(all)
 	slices.Sort(after)
 	t.Logf("%d starts of %d nodes, answers differ for %v: one cluster each time, with all nodes in it after %v (median), %v (worst), which is %v (worst) more than the stable margin from when answers are the same",

@@ -60,6 +60,7 @@ func (c *Cluster) serveAs(m remote.Message, f func(ctx context.Context) ([]byte,
 		m.Reply(encodeRefusal(wire.LeaderReply{Refusal: "too many requests at a time"}))
 		return
 	}
+
 	if !c.spawn(func(ctx context.Context) {
 		defer func() { <-c.requests }()
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -130,6 +131,7 @@ func (c *Cluster) onPropose(m remote.Message) {
 		}
 		return
 	}
+
 	c.serve(m, func(ctx context.Context) wire.LeaderReply {
 		if p.ID != m.From.ID {
 			return wrongSender(m, p.ID)

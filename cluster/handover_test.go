@@ -62,6 +62,7 @@ func TestLeavingLeaderExitsWhenSuccessorIsLost(t *testing.T) {
 					byID[n.self.ID] = n
 					r.net.Delay(l.self, n.self, 15*time.Millisecond) // so that the handover takes time
 				}
+
 				ctx := r.within(30 * time.Second)
 				left := make(chan error, 1)
 				go func() {
@@ -87,6 +88,7 @@ func TestLeavingLeaderExitsWhenSuccessorIsLost(t *testing.T) {
 				if err := <-left; err != nil && !errors.Is(err, ErrDowned) && !errors.Is(err, ErrLostQuorum) {
 					t.Errorf("the leader could not leave: %v", err)
 				}
+
 				r.await(testTimeout, "all shards are served", func() bool {
 					r.owners.check(nodes...)
 					if next.SessionValid() {
@@ -120,6 +122,7 @@ func TestSuccessorRenewsItsSession(t *testing.T) {
 				break // too few are left
 			}
 		}
+
 		if len(reachable) > 2 {
 			t.Errorf("got the end of the leadership with %d voters reachable, want at most 2", len(reachable))
 		}

@@ -16,6 +16,7 @@ func TestClusterIDSurvivesNewGenerations(t *testing.T) {
 		if id != string(nodes[0].self.ID) || nodes[1].ClusterID() != id {
 			t.Fatalf("got ids %q and %q, want that of the first node, %s", id, nodes[1].ClusterID(), nodes[0].self.ID)
 		}
+
 		nodes[0].kill()
 		r.await(testTimeout, "the other node continues in the next generation", func() bool { return r.arbiter.nth(nodes[1].View().Generation) == 2 && nodes[1].SessionValid() })
 		third := r.join(addr(3), nodes[1])
@@ -23,6 +24,7 @@ func TestClusterIDSurvivesNewGenerations(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		parsed, err := generation.Parse(row)
 		if err != nil || parsed.ID != id || third.ClusterID() != id || nodes[1].ClusterID() != id {
 			t.Errorf("got %q in the row (%v), %q and %q, want %s", parsed.ID, err, nodes[1].ClusterID(), third.ClusterID(), id)
@@ -66,6 +68,7 @@ func TestNodeWithDifferentStoreIsRefused(t *testing.T) {
 				n.kill()
 			}
 		}
+
 		if got := len(nodes[0].View().Members); got != 2 {
 			t.Errorf("got %d members, want 2", got)
 		}

@@ -139,12 +139,14 @@ func TestJoinsCannotOutgrowStaticQuorum(t *testing.T) {
 		for i := range 6 {
 			late = append(late, r.boot(addr(3+i)))
 		}
+
 		// Slow commits down, so that all nodes ask before the first one is accepted.
 		r.slow(50*time.Millisecond, nodes...)
 		errs := make(chan error, len(late))
 		for _, n := range late {
 			go func() { errs <- n.Join(r.within(20*time.Second), []string{nodes[0].self.Addr}) }()
 		}
+
 		refusals := 0
 		for range late {
 			if err := <-errs; err != nil {
@@ -155,6 +157,7 @@ func TestJoinsCannotOutgrowStaticQuorum(t *testing.T) {
 				}
 			}
 		}
+
 		if got := len(nodes[0].View().Members); refusals != len(late)-1 || got != 3 {
 			t.Errorf("got %d refusals and %d members, want all but one refused and 3", refusals, got)
 		}

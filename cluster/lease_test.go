@@ -88,6 +88,7 @@ func TestSessionsExpireBeforeLeaseDuringStoreOutage(t *testing.T) {
 				t.Fatal("a node of the next generation has a session while members of the last one do")
 			}
 		}
+
 		<-formed
 		if ended < 54*time.Second || ended > 64*time.Second {
 			t.Errorf("the members went on for %v without the store, want about their lease of 1m0s", ended)
@@ -112,6 +113,7 @@ func TestLeaseRequiresSupportOfAllVoters(t *testing.T) {
 		if got := lease(); got != 0 {
 			t.Errorf("the claim promises a lease of %v, and two voters do not know of it", got)
 		}
+
 		r.change = nil
 		fresh := []*node{r.join(addr(4), first), r.join(addr(5), first)}
 		for _, n := range old {

@@ -22,6 +22,7 @@ func TestLeaveReturnsWhenMembershipEnds(t *testing.T) {
 				t.Errorf("%s: got %v, want ErrLostQuorum", what, err)
 			}
 		}
+
 		if took, limit := time.Since(start), victim.cfg.Timing.LostAfter+4*time.Second; took > limit {
 			t.Errorf("got the end after %v, want within %v", took, limit)
 		}

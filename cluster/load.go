@@ -99,6 +99,7 @@ func (m *meter) report(id member.NodeID) *placement.LoadReport {
 			unlisted[name] = skipped
 		}
 	}
+
 	slices.SortFunc(busy, func(a, b placement.ShardLoad) int {
 		return cmp.Or(cmp.Compare(b.Load, a.Load), placement.CompareKeys(a.Key, b.Key))
 	})
@@ -106,11 +107,13 @@ func (m *meter) report(id member.NodeID) *placement.LoadReport {
 	if len(sorted) == 0 {
 		return nil
 	}
+
 	r := &placement.LoadReport{Node: id, Shards: sorted[:min(len(sorted), wire.MaxLoads)], Rest: map[string]float64{}}
 	for _, s := range sorted[len(r.Shards):] {
 		r.Rest[s.Type] += s.Load
 		unlisted[s.Type]++
 	}
+
 	for name, n := range unlisted {
 		r.Rest[name] /= float64(n)
 	}
@@ -139,6 +142,7 @@ func (c *Cluster) measureLoad(ctx context.Context) {
 		}
 		counts = func() iter.Seq2[placement.Key, Counted] { return sortedCounts(c.cfg.Loads()) }
 	}
+
 	m := meter{last: time.Now()}
 	t := time.NewTicker(loadEvery)
 	defer t.Stop()
@@ -163,6 +167,7 @@ func (p *planner) applyLoadReports(now time.Time) {
 	if len(reports) == 0 {
 		return
 	}
+
 	p.loadsAt, p.last.done = now, false
 	p.c.replica.Read(func(t *table.Table) {
 		for _, m := range t.Members() {

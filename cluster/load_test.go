@@ -30,6 +30,7 @@ func TestLoadDecaysAndRestartsWithAssignment(t *testing.T) {
 			t.Fatalf("a shard that has just come got %+v, want nothing yet", r)
 		}
 	}
+
 	r := step(10, 1)
 	if r == nil || len(r.Shards) != 1 || r.Shards[0].Load < 11.99 || r.Shards[0].Load > 12.01 {
 		t.Fatalf("10 calls per second and 200 entities got %+v, want 12", r)
@@ -40,6 +41,7 @@ func TestLoadDecaysAndRestartsWithAssignment(t *testing.T) {
 	if got := r.Shards[0].Load; got < 2 || got > 7 {
 		t.Errorf("a minute after the last call got %v, want it to have faded to about a third", got)
 	}
+
 	calls = 0
 	if r := step(5, 2); r != nil {
 		t.Errorf("another assignment got %+v, want nothing yet", r)
@@ -48,6 +50,7 @@ func TestLoadDecaysAndRestartsWithAssignment(t *testing.T) {
 	for i := range wire.MaxLoads + 88 {
 		many[placement.Key{Type: "t", Shard: i}] = Counted{Entities: 100 * (1 + i), Epoch: 1}
 	}
+
 	for range 3 {
 		now = now.Add(loadEvery)
 		m.sample(now, sortedCounts(many))
@@ -73,11 +76,13 @@ func TestLoadWithIdleShards(t *testing.T) {
 	if r := step(); len(r.Shards) != wire.MaxLoads || len(r.Rest) != 2 {
 		t.Fatalf("got %d shards and the averages %v, want %d and both types", len(r.Shards), r.Rest, wire.MaxLoads)
 	}
+
 	delete(counts, placement.Key{Type: "a", Shard: 7})
 	counts[placement.Key{Type: "a", Shard: 1000}] = Counted{Entities: 1e6} // too new to be reported
 	for i := range wire.MaxLoads + 100 {
 		counts[placement.Key{Type: "b", Shard: i}] = Counted{Entities: loadEntities}
 	}
+
 	keep := math.Exp(-loadEvery.Seconds() / loadMean.Seconds())
 	load := 1 / (1 + keep + keep*keep)
 	rest := 100 * load / (1000 - wire.MaxLoads)
@@ -130,6 +135,7 @@ func TestHotShardsAreSpreadByMeasuredLoad(t *testing.T) {
 						calls[i] += 199 * d
 					}
 				}
+
 				out := map[placement.Key]Counted{}
 				for _, n := range nodes {
 					rows, _ := n.Shards("account")
@@ -146,6 +152,7 @@ func TestHotShardsAreSpreadByMeasuredLoad(t *testing.T) {
 		mu.Lock()
 		nodes = formed
 		mu.Unlock()
+
 		<-time.After(3 * time.Minute) // longer than moveCooldown
 		busy := nodes[0].row(0).Owner
 		mu.Lock()
@@ -155,6 +162,7 @@ func TestHotShardsAreSpreadByMeasuredLoad(t *testing.T) {
 			}
 		}
 		mu.Unlock()
+
 		r.await(testTimeout, "the three hot shards have owners of their own", func() bool {
 			owners := map[member.NodeID]bool{}
 			for _, i := range hot {
@@ -174,6 +182,7 @@ func TestHotShardsAreSpreadByMeasuredLoad(t *testing.T) {
 		if got := moves(); got != before {
 			t.Errorf("%d shards moved on while the load stayed the same", got-before)
 		}
+
 		lead := leader(nodes...)
 		for _, n := range lead.Placement().Nodes {
 			if n.Load < 100 {

@@ -120,6 +120,7 @@ func (p *part[M]) run(ctx context.Context) {
 	if p.follows {
 		changed = p.c.replica.Changed()
 	}
+
 	for {
 		select {
 		case <-t.C:
@@ -130,6 +131,7 @@ func (p *part[M]) run(ctx context.Context) {
 		case <-p.wake:
 		case <-ctx.Done():
 		}
+
 		if ctx.Err() != nil { // an effect of an earlier generation must not reach the next
 			return
 		}

@@ -93,6 +93,7 @@ func (o Order) Validate() error {
 	case !node && o.Node != "":
 		errs = append(errs, fmt.Errorf("order %s takes no node, and %q was given", o.Kind, string(o.Node)))
 	}
+
 	switch {
 	case shard && (o.Shard.Type == "" || o.Shard.Shard < 0 || o.Shard.Shard >= placement.MaxShards):
 		errs = append(errs, fmt.Errorf("order %s needs a shard, and %s is none: give entity type and number", o.Kind, o.Shard))
@@ -169,6 +170,7 @@ func (c *Cluster) Order(ctx context.Context, o Order) (OrderReport, error) {
 		ctx, cancel = context.WithTimeout(ctx, DefaultOrderTimeout)
 		defer cancel()
 	}
+
 	a := orderAttempt{order: o, wait: 10 * time.Millisecond, last: errNotLeader}
 	for {
 		reply, sent, err := c.orderOnce(ctx, o)
@@ -189,6 +191,7 @@ func (c *Cluster) Order(ctx context.Context, o Order) (OrderReport, error) {
 		default:
 			a.last = errors.New(reply.Refusal)
 		}
+
 		if err := a.pause(ctx, c); err != nil {
 			return OrderReport{}, err
 		}
@@ -241,6 +244,7 @@ func (c *Cluster) orderOnce(ctx context.Context, o Order) (reply wire.OrderReply
 		reply = l.order(actx, req)
 		return reply, !reply.OK && !reply.Final, nil
 	}
+
 	payload, err := wire.EncodeOrder(req)
 	if err != nil {
 		return wire.OrderReply{}, false, err

@@ -78,6 +78,7 @@ func TestCordonAndDrainOrders(t *testing.T) {
 		if report := a.order(Order{Kind: DrainNode, Node: a.self.ID}); len(report.Ops) != 4 || report.Ops[0].Kind != placement.BeginMove {
 			t.Errorf("got ops %v, want four moves", report.Ops)
 		}
+
 		r.await(testTimeout, "the drained node owns nothing", func() bool { return a.owns() == 0 && served(lead, a) })
 		if s, _ := a.Status(); s != member.Up {
 			t.Errorf("the drained node is %s, want up", s)
@@ -115,6 +116,7 @@ func TestManuallyMovedShardStays(t *testing.T) {
 				r.await(testTimeout, "it runs there", func() bool { return served(nodes...) && a.row(i).Owner == a.self.ID })
 			}
 		}
+
 		<-time.After(5 * time.Second)
 		ordered := 0
 		for i := range testShards {
@@ -125,6 +127,7 @@ func TestManuallyMovedShardStays(t *testing.T) {
 				}
 			}
 		}
+
 		if ordered != 3 {
 			t.Errorf("got %d shards marked, want 3", ordered)
 		}
@@ -141,6 +144,7 @@ func TestManuallyMovedShardStays(t *testing.T) {
 				t.Errorf("order %+v: got %q, want %q", tt.o, why, tt.want)
 			}
 		}
+
 		if got := b.order(Order{Kind: MoveShard, Node: a.self.ID, Shard: key}); len(got.Changes) != 0 {
 			t.Errorf("moving it to where it is changed %v, want nothing", got.Changes)
 		}
@@ -168,6 +172,7 @@ func TestShardPinsAndCordonsSurviveLeaderChange(t *testing.T) {
 		if why := a.orderRefusal(Order{Kind: MoveShard, Node: others[1].self.ID, Shard: pinned}); !strings.Contains(why, "unpin it first") {
 			t.Errorf("got %q, want that it is pinned", why)
 		}
+
 		lead.kill()
 		r.awaitBalanced(others...) // so that only one voter dies at a time
 		if row := a.row(pinned.Shard); row.Pinned != a.self.ID || row.Owner != a.self.ID {
@@ -176,6 +181,7 @@ func TestShardPinsAndCordonsSurviveLeaderChange(t *testing.T) {
 		if row := a.row(cordoned.Shard); !row.Cordoned || row.Owner != others[2].self.ID {
 			t.Errorf("after a leader change the cordoned row is %+v", row)
 		}
+
 		a.kill()
 		rest := without(others, a)
 		r.await(testTimeout, "the pin is gone with its member", func() bool { return served(rest...) && rest[0].row(pinned.Shard).Pinned == "" })
@@ -195,6 +201,7 @@ func TestDownOrderWaitsForSessionToExpire(t *testing.T) {
 		if dry := other.order(Order{Kind: DownNode, Node: victim.self.ID, DryRun: true}); len(dry.Ops) != 4 {
 			t.Errorf("got ops %v, want four assignments", dry.Ops)
 		}
+
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -225,6 +232,7 @@ func TestDownOrderKeepsQuorumAndLastMember(t *testing.T) {
 				errs <- err
 			}()
 		}
+
 		var refused *OrderError
 		if err := errors.Join(<-errs, <-errs); !errors.As(err, &refused) || !strings.Contains(refused.Reason, "not a quorum") {
 			t.Fatalf("downing two of three at once: got %v, want one refused for the quorum", err)
@@ -233,6 +241,7 @@ func TestDownOrderKeepsQuorumAndLastMember(t *testing.T) {
 		if !showsRemoved(lead, gone) {
 			gone = others[1]
 		}
+
 		rest := without(nodes, gone)
 		gone.stop()
 		r.await(testTimeout, "the two that are left serve", func() bool { return served(rest...) })
@@ -327,6 +336,7 @@ func TestExplainGivesReasonAndNextStep(t *testing.T) {
 		if err != nil || !e.Serving || e.Since.IsZero() || !strings.Contains(e.Next, "no move planned") {
 			t.Errorf("a running shard got %+v, %v", e, err)
 		}
+
 		r.net.Hang(victim.self)
 		r.await(testTimeout, "the leader misses it", func() bool {
 			e, err = lead.Explain(key)
@@ -335,12 +345,14 @@ func TestExplainGivesReasonAndNextStep(t *testing.T) {
 		if err != nil || e.Serving || e.Deadline.IsZero() {
 			t.Errorf("a shard of a silent owner got %+v, %v", e, err)
 		}
+
 		r.net.Resume(victim.self)
 		r.await(testTimeout, "it is served again", func() bool { e, err = lead.Explain(key); return err == nil && e.Serving })
 		var unknown *placement.UnknownShardError
 		if _, err := other.Explain(shard(testShards)); !errors.As(err, &unknown) {
 			t.Errorf("got %v, want UnknownShardError", err)
 		}
+
 		p := other.Placement()
 		if len(p.Nodes) != 3 || len(p.Types) != 1 || len(p.Types[0].Shards) != testShards || p.Leader != lead.self.ID {
 			t.Errorf("placement got %+v", p)

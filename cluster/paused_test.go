@@ -22,11 +22,13 @@ func (r *rig) leaveWhilePaused(old int, apart, paused time.Duration) []*node {
 		fresh = append(fresh, r.join(addr(old+1+i), nodes[0]))
 		<-time.After(apart)
 	}
+
 	r.awaitBalanced(append(fresh, nodes...)...)
 	frozen.Store(true)
 	for _, n := range fresh {
 		r.net.Hang(n.self)
 	}
+
 	for _, n := range nodes {
 		go func() {
 			if _, err := n.depart(r.within(testTimeout)); err != nil && n.Err() != nil {
@@ -34,6 +36,7 @@ func (r *rig) leaveWhilePaused(old int, apart, paused time.Duration) []*node {
 			}
 		}()
 	}
+
 	<-time.After(paused)
 	frozen.Store(false)
 	for _, n := range fresh {

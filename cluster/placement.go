@@ -65,6 +65,7 @@ func (c *Cluster) Placement() Placement {
 				Member: m, Cordon: t.Cordon(m.ID), Shards: t.Shards.Owned(m.ID), Silent: in.Suspended != nil && in.Suspended(m.ID),
 			})
 		}
+
 		for _, name := range t.Shards.Types() {
 			s := in.Strategy(name)
 			tp := TypePlacement{
@@ -122,6 +123,7 @@ func (c *Cluster) Explain(key placement.Key) (placement.Explanation, error) {
 	case !c.session.valid():
 		f.Stale = "this node holds no session, so its table may be old"
 	}
+
 	var e placement.Explanation
 	var err error
 	c.replica.Read(func(t *table.Table) {

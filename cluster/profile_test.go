@@ -40,6 +40,7 @@ func (p *profiler) run() {
 			p.answer <- nil
 		}
 	}
+
 	if running {
 		pprof.StopCPUProfile()
 	}
@@ -69,6 +70,7 @@ func cpuBySide(profile []byte) (map[string]time.Duration, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var strs []string
 	var samples [][]byte
 	if err := eachField(raw, func(field int, _ uint64, b []byte) error {
@@ -82,6 +84,7 @@ func cpuBySide(profile []byte) (map[string]time.Duration, error) {
 	}); err != nil {
 		return nil, err
 	}
+
 	out := map[string]time.Duration{}
 	for _, s := range samples {
 		side, spent := "", time.Duration(0)
@@ -129,6 +132,7 @@ func eachField(b []byte, f func(field int, v uint64, body []byte) error) error {
 		if n <= 0 || key&7 != 0 && key&7 != 2 {
 			return errMalformedProfile
 		}
+
 		b = b[n:]
 		var body []byte
 		if key&7 == 2 {
@@ -137,6 +141,7 @@ func eachField(b []byte, f func(field int, v uint64, body []byte) error) error {
 			}
 			body, b = b[:v], b[v:]
 		}
+
 		if err := f(int(key>>3), v, body); err != nil {
 			return err
 		}

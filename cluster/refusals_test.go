@@ -216,12 +216,14 @@ func TestRefusedNewcomerFormsNoGeneration(t *testing.T) {
 		for _, n := range nodes {
 			refusals["both"](r, fresh, n)
 		}
+
 		for range 80 { // longer than the lease
 			if err := fresh.Form(r.within(5 * time.Second)); !errors.Is(err, ErrClaimed) {
 				t.Fatalf("got %v, want ErrClaimed", err)
 			}
 			<-time.After(time.Second)
 		}
+
 		r.net.Heal()
 		if err := fresh.Join(r.within(testTimeout), []string{addr(1)}); err != nil {
 			t.Fatal(err)
@@ -276,6 +278,7 @@ func TestSupersededLeaderStopsServing(t *testing.T) {
 				row.Generation++
 				_, swapped, _ = r.arbiter.SwapClaim(t.Context(), row.Version, row)
 			}
+
 			if took := r.await(testTimeout, "the leader stops", func() bool { return !lead.SessionValid() }); took > 1600*time.Millisecond {
 				t.Errorf("lease %v: the leader served for %v, want it to stop when it next reads the claim", lease, took)
 			}

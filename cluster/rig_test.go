@@ -167,6 +167,7 @@ func (r *rig) boot(addr string, change ...func(*Config)) *node {
 	if r.change != nil {
 		r.change(&cfg)
 	}
+
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -175,6 +176,7 @@ func (r *rig) boot(addr string, change ...func(*Config)) *node {
 	if r.wrap != nil {
 		cfg.Transport = r.wrap(cfg.Transport)
 	}
+
 	c, err := New(cfg)
 	if err != nil {
 		r.t.Fatalf("new cluster: %v", err)
@@ -263,6 +265,7 @@ func (n *node) depart(ctx context.Context) (empty bool, err error) {
 	if empty, err = n.Evacuated(ctx); err != nil {
 		return false, err
 	}
+
 	if !empty {
 		var ops []placement.Op
 		for _, tp := range n.Placement().Types {
@@ -277,6 +280,7 @@ func (n *node) depart(ctx context.Context) (empty bool, err error) {
 			return false, err
 		}
 	}
+
 	if err := n.Exit(ctx); err != nil {
 		return empty, err
 	}
@@ -428,6 +432,7 @@ func (o *ownerLog) check(nodes ...*node) {
 	for _, n := range nodes {
 		byID[n.self.ID] = n
 	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for k, holders := range o.held {
@@ -475,6 +480,7 @@ func (o *ownerObserver) apply(changes []placement.Change) {
 			m[self] = c.Row.Epoch
 		}
 	}
+
 	if len(release) > 0 {
 		o.n.spawn(func(ctx context.Context) {
 			if wait.Sleep(ctx, o.n.rig.drain) {

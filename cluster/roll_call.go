@@ -37,6 +37,7 @@ func (c *Cluster) sendRoll(ctx context.Context, n member.Node, payload []byte) g
 		c.missed(n, c.t.Probe(actx, n))
 		return generation.Answer{}
 	}
+
 	a, err := wire.DecodeRollAnswer(raw)
 	if err != nil {
 		c.log.WarnContext(ctx, "invalid answer to the roll call", slog.String("node", n.String()), slog.String("error", err.Error()))
@@ -91,6 +92,7 @@ func (c *Cluster) rollAnswer(t *table.Table, asker member.NodeID) generation.Ans
 	default:
 		return a
 	}
+
 	heard := in.lastHeard(math.MaxUint64)
 	a.Heard, a.Age = heard.Heard, heard.Age
 	return a
@@ -109,6 +111,7 @@ func (c *Cluster) onRoll(m remote.Message) {
 		c.session.step(protocol.Suspend{Newer: req.Generation})
 		c.checkRecovery()
 	}
+
 	c.checkReported(m.From.ID, req.Dead)
 	answer := func() (b []byte, err error) {
 		c.replica.Read(func(t *table.Table) { b, err = wire.EncodeRollAnswer(c.rollAnswer(t, req.Asker.ID)) })
@@ -122,6 +125,7 @@ func (c *Cluster) onRoll(m remote.Message) {
 		m.Reply(answer())
 		return
 	}
+
 	c.serveAs(m, func(ctx context.Context) ([]byte, error) {
 		c.log.InfoContext(ctx, "asked for a promise", slog.String("by", req.Asker.String()), slog.Uint64("generation", req.Generation))
 		c.promise(ctx, req.Generation)

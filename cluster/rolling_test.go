@@ -42,6 +42,7 @@ func TestRollingUpdateMovesEachShardOnce(t *testing.T) {
 			<-time.After(time.Second)
 			fresh = append(fresh, r.join(addr(n+1+i), old[0]))
 		}
+
 		fresh[0].Observe(ownerHistory)
 		r.await(testTimeout, "all shards have gone ahead to the new nodes", func() bool { return served(fresh...) })
 		<-time.After(time.Second)
@@ -50,17 +51,20 @@ func TestRollingUpdateMovesEachShardOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		for _, o := range old {
 			if !r.leave(o) {
 				t.Fatalf("%s: got that no node took its shards", o.self)
 			}
 		}
+
 		r.await(testTimeout, "the new nodes serve alone", func() bool { return served(fresh...) && len(fresh[0].View().Members) == n })
 		<-time.After(2 * time.Second)
 		p := fresh[0].Placement().Types[0]
 		if p.Update.Number != 1 || p.Update.Mixed || p.Update.Had != n {
 			t.Errorf("update got %+v, want the first one, over, with %d members before", p.Update, n)
 		}
+
 		owners := map[member.NodeID]int{}
 		for i, row := range p.Shards {
 			if got := row.Moves.In(1); got != 1 {
@@ -68,6 +72,7 @@ func TestRollingUpdateMovesEachShardOnce(t *testing.T) {
 			}
 			owners[row.Owner]++
 		}
+
 		for _, f := range fresh {
 			if owners[f.self.ID] != shards/n {
 				t.Errorf("%s owns %d shards, want %d", f.self, owners[f.self.ID], shards/n)
@@ -132,6 +137,7 @@ func (f *ownerHistory) drawPicture(t *testing.T, nodes []*node) {
 			colour[n.self.ID] = oranges[(i-half)%len(oranges)]
 		}
 	}
+
 	var b strings.Builder
 	height := top + line*len(f.rows) + 30
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="11">`+"\n", left+width+20, height)
@@ -140,6 +146,7 @@ func (f *ownerHistory) drawPicture(t *testing.T, nodes []*node) {
 	for i, n := range nodes {
 		fmt.Fprintf(&b, `<rect x="%d" y="30" width="12" height="12" fill="%s"/><text x="%d" y="40">node %d</text>`+"\n", left+i*80, colour[n.self.ID], left+i*80+16, i+1)
 	}
+
 	for i, spans := range f.rows {
 		y := top + i*line
 		if i%8 == 0 {
@@ -157,6 +164,7 @@ func (f *ownerHistory) drawPicture(t *testing.T, nodes []*node) {
 			fmt.Fprintf(&b, `<rect x="%.1f" y="%d" width="%.1f" height="%d" fill="%s"/>`+"\n", x(s.at), y, max(0.5, x(until)-x(s.at)), line-1, fill)
 		}
 	}
+
 	for s := time.Duration(0); s <= end; s += 2 * time.Second {
 		fmt.Fprintf(&b, `<text x="%.1f" y="%d" text-anchor="middle">%d s</text>`+"\n", x(s), height-10, int(s.Seconds()))
 	}
@@ -180,6 +188,7 @@ func checkPicture(t *testing.T, svg string, shards int) {
 			t.Fatal(err)
 		}
 	}
+
 	have, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatalf("%v: draw it with: go test ./cluster -run TestRollingUpdateMovesEachShardOnce -draw", err)
@@ -189,6 +198,7 @@ func checkPicture(t *testing.T, svg string, shards int) {
 			t.Errorf("the picture in the docs has no %s: draw it again with -draw", colour)
 		}
 	}
+
 	for _, picture := range []string{string(have), svg} {
 		if got := countRuns(picture); got != 2*shards {
 			t.Errorf("a picture shows %d runs of shards on nodes, want %d: each shard on an old and on a new node", got, 2*shards)

@@ -36,6 +36,7 @@ func TestExpiredMemberMustSeeItsShardsMoveBeforeNewSession(t *testing.T) {
 				victim = n
 			}
 		}
+
 		rest := without(nodes, victim)
 		r.cutOff(victim, rest...)
 		r.await(testTimeout, "the others have its shards", func() bool { return served(rest...) })

@@ -81,6 +81,7 @@ func TestNodeOnSameStoreIsAccepted(t *testing.T) {
 			through := r.join(addr(10+i), nodes[0], func(c *Config) { c.Arbiter = store })
 			r.join(addr(20+i), through)
 		}
+
 		r.wrap = func(t Transport) Transport { return withoutClaimService{t} }
 		older := r.join(addr(30), nodes[0])
 		r.wrap = nil

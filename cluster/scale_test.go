@@ -106,6 +106,7 @@ func TestThousandMembersFollowFiveVoters(t *testing.T) {
 		for i := 1; i < n; i++ {
 			nodes = append(nodes, r.bootWithLabel("member", at(i), change(i)))
 		}
+
 		began := time.Now()
 		r.joinAll(nodes[1:], lead)
 		r.awaitMany(time.Minute, "all nodes are up in all tables and all shards are served", func() bool {
@@ -123,6 +124,7 @@ func TestThousandMembersFollowFiveVoters(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		t.Logf("table: %d bytes with %d shards", len(raw), scaleShards)
 
 		idle := 10 * time.Second
@@ -167,6 +169,7 @@ func TestThousandMembersFollowFiveVoters(t *testing.T) {
 		if len(inRaft) > 7 {
 			t.Errorf("got %d raft servers for %d members, want at most 7", len(inRaft), n)
 		}
+
 		r.awaitMany(10*time.Second, "all others follow without raft", func() bool {
 			following := 0
 			for _, nd := range nodes {

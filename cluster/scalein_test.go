@@ -48,6 +48,7 @@ func TestMostMembersLeaveTogether(t *testing.T) {
 						stay = append(stay, n)
 					}
 				}
+
 				leaving := without(nodes, stay...)
 				var mu sync.Mutex
 				gone := map[member.NodeID]bool{}
@@ -64,6 +65,7 @@ func TestMostMembersLeaveTogether(t *testing.T) {
 						}
 					}()
 				}
+
 				led, longest := time.Now(), time.Duration(0)
 				r.await(testTimeout, "all have left and three remain", func() bool {
 					r.owners.check(nodes...)
@@ -72,18 +74,21 @@ func TestMostMembersLeaveTogether(t *testing.T) {
 							t.Fatalf("%s has no session %v after the others began to leave", n.self, time.Since(began))
 						}
 					}
+
 					if l := leader(nodes...); l != nil && l.SessionValid() {
 						led = time.Now()
 					}
 					longest = max(longest, time.Since(led))
 					mu.Lock()
 					defer mu.Unlock()
+
 					alive, now := 0, voterIDs(nodes...)
 					for _, id := range now {
 						if !gone[id] {
 							alive++
 						}
 					}
+
 					if len(now) > 0 && alive < len(now)/2+1 {
 						t.Fatalf("got %d of %d voters left, want a quorum at every moment", alive, len(now))
 					}
@@ -92,6 +97,7 @@ func TestMostMembersLeaveTogether(t *testing.T) {
 				for id, err := range failed {
 					t.Errorf("%s could not leave: %v", id, err)
 				}
+
 				t.Logf("%d have left after %v; no leader for %v at most", len(leaving), time.Since(began), longest)
 				if limit := 3 * time.Second; longest > limit {
 					t.Errorf("got no leader for %v, want at most %v", longest, limit)
@@ -121,12 +127,14 @@ func TestAllNonVotersKilledTogether(t *testing.T) {
 				rest = append(rest, n)
 			}
 		}
+
 		if len(rest) != 5 {
 			t.Fatalf("got %d voters, want 5", len(rest))
 		}
 		for _, n := range without(nodes, rest...) {
 			n.kill()
 		}
+
 		took := r.await(testTimeout, "the voters serve all shards", func() bool {
 			r.owners.check(rest...)
 			for _, n := range rest {
@@ -140,6 +148,7 @@ func TestAllNonVotersKilledTogether(t *testing.T) {
 		if limit := rest[0].cfg.Timing.SessionTTL + 300*time.Millisecond; took > limit {
 			t.Errorf("got all shards served after %v, want at most %v", took, limit)
 		}
+
 		r.await(testTimeout, "the dead are removed", func() bool { return len(rest[0].View().Members) == 5 })
 		if leader(rest...) != l {
 			t.Error("got another leader, want the one that was not touched")
@@ -185,6 +194,7 @@ func TestRestartInPlaceReplacesVanishedMember(t *testing.T) {
 						t.Fatalf("join: %v", err)
 					}
 				}
+
 				limit := rest[0].cfg.Timing.SessionTTL // mostly a third of it
 				if who == "leader" {
 					limit = 10 * time.Second // long enough for elections without a winner
@@ -192,6 +202,7 @@ func TestRestartInPlaceReplacesVanishedMember(t *testing.T) {
 				if took := time.Since(began); took > limit {
 					t.Errorf("got the new one up after %v, want within %v: without waiting for the old one's session", took, limit)
 				}
+
 				all := append(slices.Clone(rest), again)
 				r.await(testTimeout, "the old one is gone and all shards are served", func() bool {
 					r.owners.check(all...)

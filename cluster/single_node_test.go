@@ -90,6 +90,7 @@ func TestLockIsNamedOnlyWhileOneNodeMayHaveSession(t *testing.T) {
 		if r.claimedLock() == "" {
 			t.Error("a lone node: the claim names no lock")
 		}
+
 		second := r.join(addr(2), first)
 		if got := r.claimedLock(); got != "" {
 			t.Errorf("two nodes: the claim names lock %q", got)
@@ -98,6 +99,7 @@ func TestLockIsNamedOnlyWhileOneNodeMayHaveSession(t *testing.T) {
 		if got := r.claimedLock(); got != "" {
 			t.Errorf("two nodes after a minute: the claim names lock %q", got)
 		}
+
 		first.kill()
 		second.kill()
 		l.releaseLock(first)

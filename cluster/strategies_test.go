@@ -110,18 +110,21 @@ func TestStrategiesDecideWhichSideSurvives(t *testing.T) {
 				for _, i := range tt.first {
 					sides[0] = append(sides[0], nodes[i-1])
 				}
+
 				sides[1] = without(nodes, sides[0]...)
 				members := nodes[0].View().Members
 				row, err := generation.Parse(r.arbiter.claim())
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				voters := generation.IDs(row.Voters)
 				if tt.size == 2 { // so that the expected winner notices the cut in time
 					r.await(testTimeout, "sessions that end together", func() bool {
 						return nodes[0].session.ends().Sub(nodes[1].session.ends()).Abs() < sbr.ForceDelay*3/5
 					})
 				}
+
 				for _, n := range sides[0] {
 					r.cutOff(n, sides[1]...)
 				}
@@ -144,6 +147,7 @@ func TestStrategiesDecideWhichSideSurvives(t *testing.T) {
 						}
 					}
 				}
+
 				for i, side := range sides {
 					if tt.want[i].membershipError() != nil {
 						continue
@@ -152,6 +156,7 @@ func TestStrategiesDecideWhichSideSurvives(t *testing.T) {
 					if tt.want[i] == claims {
 						want = 2
 					}
+
 					r.await(testTimeout, "the side survives and serves", func() bool {
 						r.owners.check(nodes...)
 						for _, n := range side {
@@ -237,6 +242,7 @@ func TestSurvivorPausedDuringClaim(t *testing.T) {
 						} else {
 							p.after = hang
 						}
+
 						nodes := r.form(2)
 						first = nodes[0]
 						armed.Store(true)
@@ -245,6 +251,7 @@ func TestSurvivorPausedDuringClaim(t *testing.T) {
 						} else {
 							r.net.Cut(nodes[0].self, nodes[1].self)
 						}
+
 						on := func(n *node) bool { return r.arbiter.nth(n.View().Generation) == 2 && n.keepsRunning() && served(n) }
 						switch {
 						case other == "is dead":
@@ -302,6 +309,7 @@ func TestMembersRestartedDuringPartitionFormOneCluster(t *testing.T) {
 						n.kill()
 						now = append(now, r.restart(addr(i+2)))
 					}
+
 					r.watchOwners(time.Second, now...)
 					r.net.Heal()
 					// A node whose membership has ended restarts.
@@ -346,6 +354,7 @@ func TestDissolvedSideAbdicatesBeforeItEnds(t *testing.T) {
 				}
 			})
 		}
+
 		oldest, others := nodes[:2], nodes[2:]
 		for _, n := range oldest {
 			r.cutOff(n, others...)

@@ -67,6 +67,7 @@ func TestTwoNodeClusterSurvivesLossOfEitherNode(t *testing.T) {
 					if who == "the leader dies" {
 						last = without(nodes, last)[0]
 					}
+
 					other := without(nodes, last)[0]
 					if how == "vanished" {
 						r.net.Cut(last.self, other.self)
@@ -213,6 +214,7 @@ func TestNodesThatLostAllOthersContinueWhenTheyReconnect(t *testing.T) {
 				r.net.Mend(a.self, b.self)
 			}
 		}
+
 		r.await(testTimeout, "all nodes serve again", func() bool {
 			r.owners.check(nodes...)
 			for _, n := range nodes {
@@ -284,6 +286,7 @@ func TestUpdateLetsMinoritySurvive(t *testing.T) {
 			r.leave(n)
 			r.awaitBalanced(nodes...)
 		}
+
 		r.await(10*time.Second, "the claim lets a minority survive", func() bool { return agreed(r) })
 
 		back := r.join(addr(9), nodes[0], requireHalf) // a rollback

@@ -67,6 +67,7 @@ func TestEntityTypesFollowTheirHosts(t *testing.T) {
 				t.Errorf("a leader without the type places it by %q, want least-shard, as its host says", tp.Strategy)
 			}
 		}
+
 		if why := old[1].orderRefusal(Order{Kind: MoveShard, Shard: placement.Key{Type: "order", Shard: 1}, Node: old[0].self.ID}); !strings.Contains(why, `does not host entity type "order"`) {
 			t.Errorf("an order to move a shard to a node without the type got %q", why)
 		}
@@ -78,6 +79,7 @@ func TestEntityTypesFollowTheirHosts(t *testing.T) {
 		if took := time.Since(began); took > 5*time.Second {
 			t.Errorf("the last host of a type took %v to leave", took)
 		}
+
 		r.await(testTimeout, "the type is forgotten", func() bool { _, has := old[0].Shards("order"); return !has && served(old...) })
 		// The type is added again, with another number of shards, and then by all
 		// nodes.
@@ -86,6 +88,7 @@ func TestEntityTypesFollowTheirHosts(t *testing.T) {
 		for i := range 2 {
 			fresh = append(fresh, r.join(addr(4+i), old[0], withTypes(three)))
 		}
+
 		r.await(testTimeout, "the type has come again", func() bool { return runsOn("order", old[0], fresh...) })
 		if refused := r.joinRefusal(addr(9), old[0], withTypes(two)); !refused.Permanent || !strings.Contains(refused.Reason, "shards of order is 6 here and 9 in the cluster") {
 			t.Errorf("another number of shards: got %+v", refused)
@@ -151,6 +154,7 @@ func TestShardCountChangesWhenLastOldMemberLeaves(t *testing.T) {
 				if rows, _ := fresh[0].Shards("poller"); len(rows) != tt.from {
 					t.Errorf("while old members stay: got %d shards, want %d", len(rows), tt.from)
 				}
+
 				for _, o := range old {
 					r.leave(o)
 				}

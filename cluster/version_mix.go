@@ -42,6 +42,7 @@ func (m *versionMix) observe(members []member.Member, now time.Time) {
 			m.versions, m.began, m.state = versions, now, placement.Progressing
 		}
 	}
+
 	switch {
 	case len(m.versions) < 2:
 	case now.Sub(m.began) >= abandonAfter:

@@ -23,6 +23,7 @@ func TestOnlyVotersKnowTheVoters(t *testing.T) {
 		for _, n := range nodes[:3] { // the oldest
 			votes = append(votes, n.self.ID)
 		}
+
 		for i, n := range nodes {
 			got, ok := n.Voters()
 			if want := i < 3; ok != want {
@@ -32,6 +33,7 @@ func TestOnlyVotersKnowTheVoters(t *testing.T) {
 				t.Errorf("node %d: got %v, want %v", i, got, votes)
 			}
 		}
+
 		if got, ok := r.boot(addr(9)).Voters(); ok {
 			t.Errorf("a node in no cluster: got %v, want nothing", got)
 		}
@@ -57,6 +59,7 @@ func TestChangeOfVotersEndsWithItsTerm(t *testing.T) {
 			})
 			r.await(testTimeout, "another leads", func() bool { now := leader(nodes...); return now != nil && now != l })
 		}
+
 		after := first.leading.Load()
 		if after == nil || after == before {
 			t.Fatalf("got the leadership %p, want one after %p", after, before)
@@ -136,6 +139,7 @@ func TestPartitionEndsAsSimulated(t *testing.T) {
 				if survivor != withNodeNames(tt.want) {
 					t.Fatalf("simulated: got %q as the survivor, want %q: %s", survivor, tt.want, sim.Conclusion)
 				}
+
 				r.partitionAs(nodes, tt.partition)
 				begin := time.Now()
 				timing := DefaultTiming().Simulated()
@@ -155,6 +159,7 @@ func TestPartitionEndsAsSimulated(t *testing.T) {
 						t.Logf("%s: %v", o.Name, took)
 						continue
 					}
+
 					if o.Fate == partition.Contends {
 						contenders = append(contenders, side)
 						continue
@@ -177,6 +182,7 @@ func TestPartitionEndsAsSimulated(t *testing.T) {
 						}
 					}
 				}
+
 				if len(contenders) > 0 {
 					keepsRunning := func(side []*node) bool {
 						return served(side...) && !slices.ContainsFunc(side, func(n *node) bool { return r.arbiter.nth(n.View().Generation) != 2 || !n.keepsRunning() })
@@ -219,11 +225,13 @@ func simulate(t *testing.T, nodes []*node, numbers string) partition.Simulation 
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	n := nodes[0]
 	votes, ok := n.Voters()
 	if !ok {
 		t.Fatalf("%s does not vote", n.self)
 	}
+
 	c := partition.Cluster{Voters: votes, Leader: n.View().Leader, Store: true, AllowLossy: true, Timing: n.cfg.Timing.Simulated()}
 	for _, m := range n.View().Members {
 		c.Members = append(c.Members, sbr.Member{Member: m})
@@ -249,6 +257,7 @@ func (r *rig) partitionAs(nodes []*node, numbers string) {
 			}
 		}
 	}
+
 	for _, a := range nodes {
 		for _, b := range nodes {
 			if sideOf[a] < sideOf[b] && !slices.Contains(dead, a) && !slices.Contains(dead, b) {

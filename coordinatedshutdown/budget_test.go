@@ -32,6 +32,7 @@ func mixture(t *testing.T, random *rand.Rand) {
 		p.Abort, p.Disabled, p.DependsOn = random.IntN(20) == 0, random.IntN(10) == 0, nil
 		cfg.Phases = append(cfg.Phases, p)
 	}
+
 	standard := Standard()
 	for i := range random.IntN(8) { // between any two of the others
 		after := random.IntN(len(standard) - 1)
@@ -44,6 +45,7 @@ func mixture(t *testing.T, random *rand.Rand) {
 		}
 		cfg.Phases = append(cfg.Phases, own)
 	}
+
 	s := mustNew(t, cfg)
 	release := make(chan struct{})
 	defer close(release)
@@ -74,12 +76,14 @@ func mixture(t *testing.T, random *rand.Rand) {
 	for range 1 + random.IntN(40) {
 		add()
 	}
+
 	began := time.Now()
 	err := s.Run(t.Context(), Requested)
 	spent := time.Since(began)
 	if spent > cfg.Deadline {
 		t.Errorf("got %s, %v, want at most %s: %s", spent, err, cfg.Deadline, s.Report())
 	}
+
 	r := s.Report()
 	var sum time.Duration
 	for _, p := range r.Phases {
@@ -88,6 +92,7 @@ func mixture(t *testing.T, random *rand.Rand) {
 		}
 		sum += p.Spent
 	}
+
 	if r.Spent != spent || sum != spent || !r.Ended {
 		t.Errorf("got %s on record and %s of phases, want what was spent, %s", r.Spent, sum, spent)
 	}
@@ -173,6 +178,7 @@ func TestCustomReasonsHaveNameAndExitCode(t *testing.T) {
 	if f := s.facts(ClusterLeaving); f.Name != "cluster-leaving" || f.ExitCode != 3 {
 		t.Errorf("got %+v, want its own name and 3", f)
 	}
+
 	_, err := New(Config{PhaseTimeout: -1, Reasons: map[Reason]ReasonFacts{licence: {}, 100: {"x", 1}, Internal: {ExitCode: 130}}})
 	for _, want := range []string{"Reasons[129] has no name", "Reasons[100] is not a standard reason", "exit code 130", "PhaseTimeout is -1ns"} {
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -50,6 +50,7 @@ func TestSettingsCases(t *testing.T) {
 				}
 				cfg.Phases = append(cfg.Phases, phase)
 			}
+
 			s := mustNew(t, cfg)
 			for name, want := range row.Expect {
 				at := s.indexOf(name)
@@ -82,6 +83,7 @@ func TestExitCodeCases(t *testing.T) {
 					t.Errorf("without a run: got exit code %d, want %d", got, row.Code)
 				}
 			}
+
 			for _, name := range names {
 				reason, ok := reasons[name]
 				if !ok {
@@ -126,6 +128,7 @@ func TestActorTerminationCases(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer func() { _ = system.Shutdown(context.WithoutCancel(t.Context())) }()
+
 				got := make(chan string, 10)
 				ref, err := actor.Spawn(system, actor.Props[string]{New: func() actor.Behavior[string] { return stopping{got} }})
 				if err != nil {
@@ -135,6 +138,7 @@ func TestActorTerminationCases(t *testing.T) {
 					ref.Stop()
 					<-ref.Done()
 				}
+
 				s := mustNew(t, Config{Phases: []Phase{{Name: BeforeActorSystemTerminate, Timeout: 3 * time.Second}}})
 				var want []string
 				for _, task := range row.Tasks {
@@ -148,6 +152,7 @@ func TestActorTerminationCases(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
+
 				done := make(chan error, 1)
 				go func() { done <- s.Run(t.Context(), Requested) }()
 				if !row.AlreadyStopped {
@@ -161,6 +166,7 @@ func TestActorTerminationCases(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
+
 				if err := <-done; err != nil {
 					t.Error(err)
 				}
@@ -169,6 +175,7 @@ func TestActorTerminationCases(t *testing.T) {
 				for m := range got {
 					have = append(have, m)
 				}
+
 				slices.Sort(have)
 				if !slices.Equal(have, want) {
 					t.Errorf("got messages %q, want %q", have, want)

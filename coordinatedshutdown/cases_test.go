@@ -161,6 +161,7 @@ func TestOrderCases(t *testing.T) {
 			if row.Members != nil && !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(row.Members))) {
 				t.Errorf("got %v, want the members %v", got, row.Members)
 			}
+
 			for _, sub := range row.Subsequences {
 				rest := slices.DeleteFunc(slices.Clone(got), func(n string) bool { return !slices.Contains(sub, n) })
 				if !slices.Equal(rest, sub) {
@@ -187,6 +188,7 @@ func (row runCase) run(t *testing.T) {
 		add     func(caseTask) error
 	)
 	defer close(release) // ends the hung tasks
+
 	do := func(step caseStep) error {
 		switch {
 		case step.Emit != "":
@@ -231,12 +233,14 @@ func (row runCase) run(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, key := range row.CancelBefore {
 		if cancels[key] == nil {
 			t.Fatalf("got no task with key %q", key)
 		}
 		cancels[key]()
 	}
+
 	if _, ok := s.Reason(); ok {
 		t.Error("got a reason before the run, want none")
 	}
@@ -245,12 +249,14 @@ func (row runCase) run(t *testing.T) {
 	if from == "" {
 		from = s.plan[0].Name
 	}
+
 	err := s.RunFrom(t.Context(), reasons[row.Reason], from)
 	if row.Second != "" {
 		if second := s.Run(t.Context(), reasons[row.Second]); !errors.Is(second, err) {
 			t.Errorf("second run: got %v, want the first's %v", second, err)
 		}
 	}
+
 	if got, ok := s.Reason(); !ok || got != reasons[row.ExpectReason] && row.ExpectReason != "" {
 		t.Errorf("got reason %v, want %v", got, row.ExpectReason)
 	}
@@ -259,12 +265,14 @@ func (row runCase) run(t *testing.T) {
 	if !slices.Equal(emitted, row.Emitted) {
 		t.Errorf("got %v emitted, want %v", emitted, row.Emitted)
 	}
+
 	got := "done"
 	if errors.Is(err, ErrTimeout) {
 		got = "timeout"
 	} else if err != nil {
 		got = "task-error"
 	}
+
 	if got != row.Result {
 		t.Errorf("got %s (%v), want %s", got, err, row.Result)
 	}
@@ -284,6 +292,7 @@ func (row runCase) shutdown(t *testing.T) *Shutdown {
 		p.Disabled = c.Enabled != nil && !*c.Enabled
 		phases = append(phases, p)
 	}
+
 	plan, err := Plan(phases, time.Hour)
 	if err != nil {
 		t.Fatal(err)

@@ -66,11 +66,13 @@ func (c Config) Validate() error {
 	if c.Deadline < 0 {
 		errs = append(errs, fmt.Errorf("coordinatedshutdown: Config.Deadline is %s; use a positive duration, or 0 for %s", c.Deadline, DefaultDeadline))
 	}
+
 	if c.StopTimeout != 0 && c.Deadline > c.StopTimeout-StopMargin {
 		errs = append(errs, fmt.Errorf("coordinatedshutdown: Config.Deadline is %s, but the platform kills the process %s after SIGTERM: "+
 			"raise the task's stopTimeout to %s (on Kubernetes terminationGracePeriodSeconds: %.0f), or lower the deadline (and the phases) to %s",
 			c.Deadline, c.StopTimeout, c.Deadline+StopMargin, math.Ceil((c.Deadline+StopMargin).Seconds()), max(c.StopTimeout-StopMargin, 0)))
 	}
+
 	if c.PhaseTimeout < 0 {
 		errs = append(errs, fmt.Errorf("coordinatedshutdown: Config.PhaseTimeout is %s; use a positive duration, or 0 for %s", c.PhaseTimeout, DefaultPhaseTimeout))
 	}
@@ -85,6 +87,7 @@ func (c Config) Validate() error {
 			errs = append(errs, fmt.Errorf("coordinatedshutdown: Config.Reasons[%d] is not a standard reason; custom reasons start at %d", r, CustomReason))
 		}
 	}
+
 	if _, err := Plan(c.phases(), max(c.Deadline, 0)); err != nil {
 		errs = append(errs, err)
 	}

@@ -98,6 +98,7 @@ func (s *Shutdown) AddTask(phase, name string, timeout time.Duration, run func(c
 	case timeout > p.Timeout:
 		return nil, fmt.Errorf("%w: %s wants %s, phase %s has %s; shorten it or raise the phase in Config.Phases", ErrTaskTooLong, name, timeout, phase, p.Timeout)
 	}
+
 	t := &task{name: name, limit: taskLimit(p, timeout), run: run}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,6 +108,7 @@ func (s *Shutdown) AddTask(phase, name string, timeout time.Duration, run func(c
 	if s.count == MaxTasks {
 		return nil, fmt.Errorf("%w: %s in phase %s is one more than %d", ErrTaskInvalid, name, phase, MaxTasks)
 	}
+
 	s.count++
 	s.tasks[at] = append(s.tasks[at], t)
 	return func() { s.cancel(at, t) }, nil

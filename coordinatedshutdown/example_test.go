@@ -20,6 +20,7 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
+
 	for _, phase := range []string{coordinatedshutdown.BeforeClusterShutdown, "flush-audit-log", coordinatedshutdown.ServiceUnbind} {
 		_, err := shutdown.AddTask(phase, "print", 0, func(context.Context) error {
 			fmt.Println(phase)
@@ -29,6 +30,7 @@ func Example() {
 			fmt.Println(err)
 		}
 	}
+
 	_, err = shutdown.AddTask(coordinatedshutdown.ServiceUnbind, "wait", 15*time.Second, func(context.Context) error { return nil })
 	fmt.Println(err)
 	err = shutdown.Run(context.Background(), coordinatedshutdown.Terminated)

@@ -85,11 +85,13 @@ func TestMergeChangesAndAdds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := names(base)
 	want = slices.Insert(want, slices.Index(want, BeforeClusterShutdown), "flush")
 	if !slices.Equal(names(plan), want) {
 		t.Errorf("got %v, want %v", names(plan), want)
 	}
+
 	i := slices.Index(want, "flush")
 	if plan[i].Timeout != DefaultPhaseTimeout {
 		t.Errorf("got timeout %s, want %s", plan[i].Timeout, DefaultPhaseTimeout)

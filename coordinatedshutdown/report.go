@@ -91,6 +91,7 @@ func (r Report) String() string {
 			b.WriteString("(" + p.Outcome.String() + ")")
 		}
 	}
+
 	if b.Len() == 0 {
 		return "none"
 	}

@@ -44,12 +44,14 @@ func (s *Shutdown) runAt(ctx context.Context, reason Reason, from int) error {
 	} else if !first {
 		return s.wait(ctx)
 	}
+
 	s.logger.InfoContext(ctx, "coordinated shutdown begins", slog.String("reason", s.facts(reason).Name), slog.Duration("deadline", s.deadline))
 	if fn := s.events.Started; fn != nil {
 		s.guard(func() { fn(reason) })
 	}
 	timed, stop := context.WithTimeoutCause(ctx, s.deadline, ErrDeadline)
 	defer stop()
+
 	var err error
 	for at := from; at < len(s.plan) && err == nil; at++ {
 		err = s.runPhase(timed, at)
@@ -68,6 +70,7 @@ func (s *Shutdown) begin(ctx context.Context, reason Reason, from int) (first bo
 	if ctx.Err() != nil {
 		return false, fmt.Errorf("%w: %w", ErrContextEnded, context.Cause(ctx))
 	}
+
 	s.report.Started, s.report.Reason = true, reason
 	f := s.facts(reason)
 	s.report.ReasonName, s.report.ExitCode = f.Name, f.ExitCode
@@ -102,11 +105,13 @@ func (s *Shutdown) end(ctx context.Context, err error) {
 		}
 	}
 	s.mu.Unlock()
+
 	r := s.Report()
 	level := slog.LevelInfo
 	if err != nil || len(r.Hung()) > 0 {
 		level = slog.LevelWarn
 	}
+
 	s.logger.Log(ctx, level, "coordinated shutdown ended", r.attrs()...)
 	if fn := s.events.Ended; fn != nil {
 		s.guard(func() { fn(r) })
@@ -129,6 +134,7 @@ func (s *Shutdown) runPhase(ctx context.Context, at int) error {
 		s.record(at, PhaseReport{Name: p.Name, Timeout: p.Timeout, Outcome: Skipped})
 		return nil
 	}
+
 	if ctx.Err() != nil {
 		return &PhaseError{Phase: p.Name, Err: context.Cause(ctx)}
 	}
@@ -136,6 +142,7 @@ func (s *Shutdown) runPhase(ctx context.Context, at int) error {
 		s.record(at, PhaseReport{Name: p.Name, Timeout: p.Timeout, Outcome: Done})
 		return nil
 	}
+
 	rep := PhaseReport{Name: p.Name, Timeout: p.Timeout, Outcome: Running, Tasks: make([]TaskReport, len(tasks))}
 	for i, t := range tasks {
 		rep.Tasks[i] = TaskReport{Name: t.name}
@@ -144,6 +151,7 @@ func (s *Shutdown) runPhase(ctx context.Context, at int) error {
 	if fn := s.events.PhaseStarted; fn != nil {
 		s.guard(func() { fn(p.Name) })
 	}
+
 	bad := s.runTasks(ctx, p, tasks, &rep)
 	s.record(at, rep.clone())
 	if fn := s.events.PhaseEnded; fn != nil {
@@ -168,6 +176,7 @@ func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *Ph
 	results := make(chan result, len(tasks))
 	running, abort := context.WithCancelCause(phase)
 	defer abort(nil)
+
 	for i, t := range tasks {
 		go func() { runTask(running, i, t, results) }()
 	}
@@ -198,6 +207,7 @@ func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *Ph
 		case <-phase.Done():
 		}
 	}
+
 	for left > 0 && len(results) > 0 {
 		add(<-results)
 	}
@@ -208,6 +218,7 @@ func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *Ph
 		}
 		return bad
 	}
+
 	rep.Outcome = Overdue
 	if ctx.Err() != nil {
 		rep.Outcome = Cut
@@ -239,6 +250,7 @@ func runTask(ctx context.Context, at int, t *task, results chan<- result) {
 		}
 		results <- result{at, TaskReport{Name: t.name, Spent: time.Since(began), Err: err}}
 	}()
+
 	err = t.run(ctx)
 	if err != nil && ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		// Add the cause, which identifies the deadline that expired.

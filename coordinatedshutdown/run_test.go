@@ -79,6 +79,7 @@ func TestPhasesRunInOrderAndTasksInParallel(t *testing.T) {
 				})
 			}
 		}
+
 		began := time.Now()
 		if err := s.Run(t.Context(), Terminated); err != nil {
 			t.Fatal(err)
@@ -86,6 +87,7 @@ func TestPhasesRunInOrderAndTasksInParallel(t *testing.T) {
 		if got := time.Since(began); got != 12*time.Second {
 			t.Errorf("got %s, want 12s: one second a phase", got)
 		}
+
 		var want []string
 		for _, p := range Standard() {
 			want = append(want, p.Name, p.Name, p.Name)
@@ -99,6 +101,7 @@ func TestPhasesRunInOrderAndTasksInParallel(t *testing.T) {
 		if n := strings.Count(out.String(), "coordinated shutdown ended"); n != 1 {
 			t.Errorf("got %d closing lines, want 1", n)
 		}
+
 		for _, want := range []string{"reason=terminated", "exit_code=0", "spent=12s", "deadline=1m50s", "before-service-unbind=1s/1m0s", "actor-system-terminate=1s/3s"} {
 			if !strings.Contains(out.String(), want) {
 				t.Errorf("got %s, want %q in it", out.String(), want)
@@ -132,6 +135,7 @@ func TestHungTaskDelaysOnlyItsPhase(t *testing.T) {
 		if err := s.Run(t.Context(), Requested); err != nil {
 			t.Fatal(err)
 		}
+
 		r := s.Report()
 		if r.Spent != 4*time.Second {
 			t.Errorf("got %s, want 3s of the phase and 1s", r.Spent)
@@ -139,6 +143,7 @@ func TestHungTaskDelaysOnlyItsPhase(t *testing.T) {
 		if got := r.Hung(); !slices.Equal(got, []string{"service-stop/hangs"}) {
 			t.Errorf("got %v hung", got)
 		}
+
 		p := phaseOf(t, r, ServiceStop)
 		if p.Outcome != Overdue {
 			t.Errorf("got %s, want overdue", p.Outcome)
@@ -148,6 +153,7 @@ func TestHungTaskDelaysOnlyItsPhase(t *testing.T) {
 				t.Errorf("task %s: got %s, %v, want %s and a timeout", got.Name, got.Spent, got.Err, want)
 			}
 		}
+
 		if phaseOf(t, r, ClusterLeave).Outcome != Done {
 			t.Error("got a later phase that is not done")
 		}
@@ -164,12 +170,14 @@ func TestRunContinuesAfterFailures(t *testing.T) {
 		if err := s.Run(t.Context(), Requested); err != nil {
 			t.Fatal(err)
 		}
+
 		p := phaseOf(t, s.Report(), ServiceStop)
 		for i, want := range []error{boom, ErrTaskPanicked, ErrTaskExited} {
 			if got := p.Tasks[i].Err; !errors.Is(got, want) {
 				t.Errorf("got %v, want %v", got, want)
 			}
 		}
+
 		if p.Outcome != Failed {
 			t.Errorf("got %s, want failed", p.Outcome)
 		}
@@ -217,11 +225,13 @@ func TestDeadlineAndCtxEndRun(t *testing.T) {
 				mustAdd(t, s, ClusterLeave, "never", 0, func(context.Context) error { t.Error("got a later phase"); return nil })
 				ctx, cancel := tt.ctx(t.Context())
 				defer cancel()
+
 				err := s.Run(ctx, Requested)
 				var pe *PhaseError
 				if !errors.Is(err, tt.want) || !errors.As(err, &pe) || pe.Phase != BeforeServiceUnbind {
 					t.Errorf("got %v, want %v in the first phase", err, tt.want)
 				}
+
 				r := s.Report()
 				if r.Spent != tt.at || phaseOf(t, r, BeforeServiceUnbind).Outcome != Cut || phaseOf(t, r, ClusterLeave).Outcome != Skipped {
 					t.Errorf("got %+v, want it cut after %s", r, tt.at)
@@ -264,6 +274,7 @@ func TestConcurrentRunsShareResult(t *testing.T) {
 		for i := range errs {
 			wg.Go(func() { errs[i] = s.Run(t.Context(), Requested) })
 		}
+
 		<-s.Started()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
@@ -273,6 +284,7 @@ func TestConcurrentRunsShareResult(t *testing.T) {
 		if r := s.Report(); r.Ended || r.Spent != time.Millisecond || phaseOf(t, r, ServiceStop).Outcome != Running {
 			t.Errorf("got %+v, want a run in progress", r)
 		}
+
 		wg.Wait()
 		<-s.Ended()
 		for _, err := range errs {
@@ -280,6 +292,7 @@ func TestConcurrentRunsShareResult(t *testing.T) {
 				t.Errorf("got %v, want %v", err, errs[0])
 			}
 		}
+
 		if runs != 1 {
 			t.Errorf("got %d runs, want 1", runs)
 		}
@@ -309,6 +322,7 @@ func TestAddTaskRefusesInvalidTasks(t *testing.T) {
 			t.Errorf("got %v, want %v with %q", err, tt.want, tt.text)
 		}
 	}
+
 	for range MaxTasks {
 		mustAdd(t, s, ServiceStop, "a", 0, run)
 	}
@@ -383,6 +397,7 @@ func TestReasonExitCodes(t *testing.T) {
 	if len(want) != int(reasonCount)+1 {
 		t.Fatalf("got %d reasons in the table, want %d", len(want)-1, reasonCount)
 	}
+
 	seen := map[string]bool{}
 	for r, code := range want {
 		if got := r.ExitCode(); got != code {

@@ -66,6 +66,7 @@ func LookUpStopTimeout(ctx context.Context, getenv func(string) string) (StopTim
 		}
 		t.Known, t.Source = d, StopTimeoutEnv
 	}
+
 	uri := getenv(metadataEnv)
 	if uri == "" {
 		if t.Known == 0 && getenv(kubernetesEnv) != "" {
@@ -73,6 +74,7 @@ func LookUpStopTimeout(ctx context.Context, getenv func(string) string) (StopTim
 		}
 		return t, nil
 	}
+
 	launch, err := launchType(ctx, uri)
 	switch {
 	case err != nil && t.Known == 0:
@@ -80,6 +82,7 @@ func LookUpStopTimeout(ctx context.Context, getenv func(string) string) (StopTim
 	case strings.EqualFold(launch, "FARGATE"):
 		t.Most = fargateMost
 	}
+
 	if t.Known == 0 && t.Warning == "" {
 		t.Warning = fmt.Sprintf("this is a task of ECS, which kills it after its stopTimeout (%s by default) but does not expose that value: set stopTimeout and %s",
 			ecsDefault, StopTimeoutEnv)
@@ -109,6 +112,7 @@ func launchType(ctx context.Context, uri string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return "", err
@@ -117,6 +121,7 @@ func launchType(ctx context.Context, uri string) (string, error) {
 	if resp.StatusCode != http.StatusOK {
 		return "", fmt.Errorf("task metadata: status %d", resp.StatusCode)
 	}
+
 	var task struct{ LaunchType string }
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxMetadata)).Decode(&task); err != nil {
 		return "", fmt.Errorf("task metadata: %w", err)

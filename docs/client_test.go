@@ -46,6 +46,7 @@ func TestTheClientOfThePageFitsTheService(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "client.ts"), []byte(here.Replace(string(client[1]))), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	run("npx tsc --strict --target es2022 --module esnext --moduleResolution bundler client.ts")
 	for _, want := range []string{"2 seats for 5000 cents", "seats-taken: seat 1 is taken"} {
 		if got := run("node client.js"); got != want {

@@ -20,6 +20,7 @@ func TestErrorCodesTable(t *testing.T) {
 	for _, m := range regexp.MustCompile(`\w\s+Code = "([^"]+)"`).FindAllStringSubmatch(string(source), -1) {
 		want[m[1]] = sharding.Code(m[1]).MayHaveRun()
 	}
+
 	page, err := os.ReadFile("reference/entity-types.md")
 	if err != nil {
 		t.Fatal(err)

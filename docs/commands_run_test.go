@@ -28,12 +28,14 @@ func TestTheCommandsOfTheManualRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	for _, program := range []string{"demo-bank", "holdfast"} {
 		if err := os.Rename(buildtest.Program(t, "cmd/"+program), filepath.Join(dir, program)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	base := porttest.Row(t, 400)
 	port := func(above int) string { return "127.0.0.1:" + strconv.Itoa(base+above) }
 	said := startBank(t, dir, base)
@@ -44,6 +46,7 @@ func TestTheCommandsOfTheManualRun(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	toHere := strings.NewReplacer(
 		"go run ./cmd/holdfast", "holdfast",
 		"$HOME", dir, "export HOLDFAST_URL", "unset HOLDFAST_TOKEN; export HOLDFAST_URL", `"1a|1b,1c"`, `"zone-a|zone-b,zone-c"`,
@@ -65,6 +68,7 @@ func TestTheCommandsOfTheManualRun(t *testing.T) {
 				script += "! " + toHere.Replace(all[0].text) + "\n"
 			}
 		}
+
 		if strings.Count(script, "\n") == 1 {
 			continue
 		}
@@ -89,11 +93,13 @@ func startBank(t *testing.T, dir string, base int) (said string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	bank := exec.CommandContext(context.WithoutCancel(t.Context()), filepath.Join(dir, "demo-bank"), "dev", "--base-port", strconv.Itoa(base))
 	bank.Dir, bank.Stdout, bank.Stderr = dir, file, file
 	if err := bank.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		_ = bank.Process.Signal(os.Interrupt)
 		err := bank.Wait()

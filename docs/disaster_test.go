@@ -140,6 +140,7 @@ func TestDisasterGuide(t *testing.T) {
 			t.Errorf("%s: got %q, want the lost order", c.text, out)
 		}
 	}
+
 	text, err := os.ReadFile(page)
 	d.must(err)
 	for _, inline := range regexp.MustCompile("`(holdfast [^`]+)`").FindAllStringSubmatch(string(text), -1) {

@@ -71,6 +71,7 @@ func main() {
 			t.Fatal(err)
 		}
 	}
+
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), "go", args...)
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

@@ -40,6 +40,7 @@ func TestTheLongCommandsOfTheManualRun(t *testing.T) {
 			t.Fatalf("no command contains %q; remove it from the replacements", shorter[i])
 		}
 	}
+
 	for _, c := range all {
 		t.Run(c.String(), func(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), "bash", "-c", flagsOnly(strings.NewReplacer(shorter...).Replace(c.text)))
@@ -93,6 +94,7 @@ func TestTheLabOfTheManualRuns(t *testing.T) {
 		lab = nil
 	}
 	defer stop()
+
 	// A reader looks at the bank, which the page starts first, before the chat.
 	var look, labs []string
 	for _, c := range commands(t) {
@@ -107,6 +109,7 @@ func TestTheLabOfTheManualRuns(t *testing.T) {
 			look = append(look, strings.Replace(text, "tail -f", "tail", 1))
 		}
 	}
+
 	if len(labs) != 2 || len(look) < 4 {
 		t.Fatalf("got labs %q and commands %q, want two and those that look inside", labs, look)
 	}
@@ -120,6 +123,7 @@ func TestTheLabOfTheManualRuns(t *testing.T) {
 		if err := lab.Start(); err != nil {
 			t.Fatal(err)
 		}
+
 		t.Logf("%s: whole after %s s", up, found(t, said, `is whole after ([0-9.]+) s`))
 		if i == 0 {
 			task := regexp.MustCompile(`(?m)^([0-9a-f]{8}) .* RUNNING`).FindStringSubmatch(shell(".bin/ecslab status"))

@@ -30,6 +30,7 @@ func TestEveryLinkLeadsSomewhere(t *testing.T) {
 			}
 			continue
 		}
+
 		for _, m := range link.FindAllStringSubmatch(code.ReplaceAllString(withoutBlocks(text), ""), -1) {
 			file, heading, _ := strings.Cut(m[1], "#")
 			target := path.Join(path.Dir(name), file)
@@ -44,6 +45,7 @@ func TestEveryLinkLeadsSomewhere(t *testing.T) {
 			}
 		}
 	}
+
 	if checked < 300 {
 		t.Errorf("got %d links, want all of the manual", checked)
 	}

@@ -39,6 +39,7 @@ func TestTheReadmeMovesABankToAnotherStore(t *testing.T) {
 			}
 		}
 	}
+
 	if len(commands) != 3 {
 		t.Fatalf("got commands %q, want three", commands)
 	}
@@ -59,6 +60,7 @@ func TestTheReadmeMovesABankToAnotherStore(t *testing.T) {
 			}
 			continue
 		}
+
 		port := porttest.Row(t, 200)
 		command, _, _ = strings.Cut(command, "#")
 		cmd := shell(strings.TrimSpace(command) + " --nodes 1 --base-port " + strconv.Itoa(port))
@@ -68,6 +70,7 @@ func TestTheReadmeMovesABankToAnotherStore(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
+
 		reply := deposit(t, "http://127.0.0.1:"+strconv.Itoa(port)+"/accounts/42/deposit", cmd, &log)
 		if !strings.Contains(reply, want) {
 			t.Errorf("command %d: got %s, want %s", i, reply, want)
@@ -97,6 +100,7 @@ func deposit(t *testing.T, url string, cmd *exec.Cmd, log *bytes.Buffer) string 
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
+
 	for {
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(`{"amount": 100}`))
 		if err != nil {
@@ -112,6 +116,7 @@ func deposit(t *testing.T, url string, cmd *exec.Cmd, log *bytes.Buffer) string 
 				return string(body)
 			}
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

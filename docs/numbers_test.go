@@ -79,6 +79,7 @@ func TestReadmeNumbersHaveSource(t *testing.T) {
 			checked++
 		}
 	}
+
 	if checked != len(readmeSources) {
 		t.Errorf("checked %d rows, want all %d of readmeSources", checked, len(readmeSources))
 	}

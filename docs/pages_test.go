@@ -40,6 +40,7 @@ func fences(t *testing.T, page, language string) (blocks, rest []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for text := string(b); ; {
 		_, after, ok := strings.Cut(text, "\n```"+language+"\n")
 		if !ok {

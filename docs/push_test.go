@@ -38,6 +38,7 @@ func (c *receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "no metrics", http.StatusBadRequest)
 		return
 	}
+
 	for _, resource := range got.GetResourceMetrics() {
 		cluster := ""
 		for _, a := range resource.GetResource().GetAttributes() {
@@ -63,6 +64,7 @@ func TestTheProgramOfThePagePushesItsMetrics(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var program string
 	blocks, _ := fences(t, page, "go")
 	for _, b := range blocks {
@@ -70,6 +72,7 @@ func TestTheProgramOfThePagePushesItsMetrics(t *testing.T) {
 			program = b
 		}
 	}
+
 	c := &receiver{from: map[string]string{}}
 	server := httptest.NewServer(c)
 	defer server.Close()
@@ -77,12 +80,14 @@ func TestTheProgramOfThePagePushesItsMetrics(t *testing.T) {
 	if !strings.Contains(string(text), endpoint+"=http://") {
 		t.Errorf("%s does not say where the metrics go", page)
 	}
+
 	t.Setenv(endpoint, server.URL)
 	if serves(t, map[string]string{"main.go": program}, string(text)) == 0 {
 		t.Errorf("%s asks nothing", page)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for _, name := range []string{"holdfast.ready", "holdfast.generation", "go_goroutines", "http.server.request.duration", "shop.visits"} {
 		if c.from[name] != "shop" {
 			t.Errorf("%s came from %q, want shop; error %v", name, c.from[name], c.err)

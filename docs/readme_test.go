@@ -24,11 +24,13 @@ func TestTheReadmesProgramAnswersAsItSays(t *testing.T) {
 	if len(blocks) != 1 {
 		t.Fatalf("got %d programs, want one", len(blocks))
 	}
+
 	checkFormat(t, blocks[0])
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(blocks[0]), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	root, err := filepath.Abs("..")
 	if err != nil {
 		t.Fatal(err)
@@ -47,6 +49,7 @@ func TestTheReadmesProgramAnswersAsItSays(t *testing.T) {
 			t.Fatalf("go %v: %v\n%s", args, err, out)
 		}
 	}
+
 	requireThisModule(t, dir)
 	inTutorial(t, dir, "run", "-exec", "cp", ".", "bank") // unlike go build, this caches the linked program
 	base := porttest.Row(t, 400)
@@ -71,6 +74,7 @@ func serves(t *testing.T, files map[string]string, text string) (asked int) {
 			t.Fatal(err)
 		}
 	}
+
 	inTutorial(t, dir, "vet", ".")
 	inTutorial(t, dir, "run", "-exec", "cp", ".", "program") // go run keeps in the build cache what it links
 	cmd := exec.CommandContext(context.Background(), filepath.Join(dir, "program"), "serve", "--advertise=127.0.0.1",
@@ -79,6 +83,7 @@ func serves(t *testing.T, files map[string]string, text string) (asked int) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
 	asked = curls(t, text, map[string]string{addr: free[0]})
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {

@@ -121,6 +121,7 @@ func TestDevWatchesSource(t *testing.T) {
 	if text, err := os.ReadFile(output); err != nil || strings.Count(string(text), "not written yet") != 1 {
 		t.Errorf("got %v, want the panic once in:\n%s", err, text)
 	}
+
 	want(http.StatusInternalServerError, "failed")
 
 	write("label.go", "package main\n\nimport _ \"example.com/bank/extra/label\"\n")

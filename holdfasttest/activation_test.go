@@ -42,6 +42,7 @@ func TestTransferAfterOnStop(t *testing.T) {
 		for node := range 3 {
 			c.Replace(node)
 		}
+
 		time.Sleep(20 * time.Second)
 		if stored, unstored := ask(add, 0), ask(sample, 0); stored == 0 || stored+unstored != 1200 {
 			c.Errorf("got %d stored and %d unstored, want 1200 in total", stored, unstored)
@@ -66,6 +67,7 @@ func TestCanceledTimerIsLogged(t *testing.T) {
 					c.Fatal(err)
 				}
 			}
+
 			time.Sleep(15 * time.Second)
 			log.mu.Lock()
 			defer log.mu.Unlock()
@@ -75,6 +77,7 @@ func TestCanceledTimerIsLogged(t *testing.T) {
 					got += n
 				}
 			}
+
 			clear(log.all)
 			if got != tt.warnings {
 				c.Errorf("%+v: got %d warnings", tt, got)

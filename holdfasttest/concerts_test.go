@@ -56,6 +56,7 @@ func TestNoSeatIsSoldTwice(t *testing.T) {
 				}
 			})
 		}
+
 		c.Hurt(30 * time.Second)
 		c.Heal()
 		for seat := range 5 { // perhaps nobody has reached the concert for one of them

@@ -75,6 +75,7 @@ func newPayers() *payers {
 		default:
 			return nil
 		}
+
 		select {
 		case <-answer:
 			return nil
@@ -167,6 +168,7 @@ func TestWhoeverIsCalledByAFunctionPaysOnce(t *testing.T) {
 				}
 			})
 		}
+
 		c.Hurt(30 * time.Second)
 		c.Heal()
 		customers.Wait()
@@ -194,6 +196,7 @@ func TestWhoeverIsCalledByAFunctionPaysOnce(t *testing.T) {
 			if b.err == nil && !succeeds || b.err != nil && succeeds && b.keyed {
 				c.Errorf("%+v ended with %v, want success: %v", b.purchase, b.err, succeeds)
 			}
+
 			for _, who := range [][2]string{{"order", b.order()}, {"shop", b.Shop}, {"wallet", b.Account}, {"wallet", b.Account2}} {
 				if who[1] == "" {
 					continue

@@ -137,6 +137,7 @@ func (f *Follower) read(ctx context.Context, client *http.Client, last *string, 
 	if *last != "" {
 		r.Header.Set("Last-Event-ID", *last)
 	}
+
 	resp, err := client.Do(r)
 	if err != nil {
 		return err
@@ -145,6 +146,7 @@ func (f *Follower) read(ctx context.Context, client *http.Client, last *string, 
 	if kind := resp.Header.Get("Content-Type"); resp.StatusCode != http.StatusOK || !strings.HasPrefix(kind, "text/event-stream") {
 		return fmt.Errorf("status %d with %q", resp.StatusCode, kind)
 	}
+
 	lines := bufio.NewReader(resp.Body)
 	var e Event
 	var data []string
@@ -191,6 +193,7 @@ func (f *Follower) take(e Event) {
 	if err != nil {
 		return
 	}
+
 	switch {
 	case e.Name == "state" && f.known && n < f.last:
 		f.c.Errorf("%s: the state came as of event %d after event %d", f.path, n, f.last)

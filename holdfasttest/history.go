@@ -77,6 +77,7 @@ func (h *history) noteOfRig(text string) {
 	if h.failedStarts == nil {
 		h.failedStarts = map[string]*failedStart{}
 	}
+
 	f := h.failedStarts[key]
 	if f == nil {
 		f = &failedStart{first: event{time.Since(h.began), text}}
@@ -128,6 +129,7 @@ func (h *history) String() string {
 		}
 		lines = append(lines, e)
 	}
+
 	for _, c := range calls {
 		lines = append(lines, event{c.began + c.took, c.String()})
 	}
@@ -136,6 +138,7 @@ func (h *history) String() string {
 	if left > 0 {
 		fmt.Fprintf(&b, "%10s  (%d earlier calls are left out)\n", "", left)
 	}
+
 	for _, l := range lines {
 		fmt.Fprintf(&b, "%10v  %s\n", l.at.Round(time.Millisecond), l.text)
 	}

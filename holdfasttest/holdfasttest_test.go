@@ -37,6 +37,7 @@ func TestAProgramWithoutMistakesPasses(t *testing.T) {
 				}
 			})
 		}
+
 		c.Hurt(30 * time.Second)
 		c.Heal()
 		c.callers.Wait()

@@ -76,6 +76,7 @@ func TestTheLogOfAHealthyDayFitsOnOneScreen(t *testing.T) {
 			}
 			<-second.C
 		}
+
 		for _, l := range logs {
 			l.over.Store(true)
 		}

@@ -77,6 +77,7 @@ func TestMemoryPressureEvictsOnlyIdleDurableEntities(t *testing.T) {
 		for _, add := range adds {
 			askEach(c, add, n, 1, 1)
 		}
+
 		askEach(c, arm, n, 0, 0)
 		if err := jobs.Start(c.Context(), c.Node(0), "a", 0); err != nil {
 			c.Fatal(err)
@@ -88,6 +89,7 @@ func TestMemoryPressureEvictsOnlyIdleDurableEntities(t *testing.T) {
 				c.Errorf("%s: got %d entities of %d bytes and %d evictions, want %d entities", name, s.Entities, s.Bytes, s.Shed, want)
 			}
 		}
+
 		askEach(c, addTimed, n, 0, 3)
 		for _, add := range adds {
 			askEach(c, add, n, 1, 2)
@@ -130,6 +132,7 @@ func TestMemoryPressureRejectsOnlyNewWork(t *testing.T) {
 		if _, err := leave.Ask(ctx, node, "reminded", -1); err != nil {
 			c.Fatal(err)
 		}
+
 		memory.Force(admission.Rejecting)
 		for _, m := range []sharding.Method[int, int]{add, addVolatile} {
 			if _, err := m.Ask(ctx, node, "cold", 1); sharding.CodeOf(err) != sharding.Overloaded || !errors.Is(err, admission.ErrMemory) {
@@ -137,11 +140,13 @@ func TestMemoryPressureRejectsOnlyNewWork(t *testing.T) {
 			}
 			askEach(c, m, 40, 1, 2)
 		}
+
 		askEach(c, addOther, 100, 1, 1)
 		askEach(c, forward, 1, 1, 1)
 		if err := errors.Join(add.Tell(ctx, node, "told", 1), persistence.Transact(ctx, node, add.On("0", 1, nil), add.On("joined", 1, nil))); err != nil {
 			c.Error(err)
 		}
+
 		time.Sleep(10 * time.Second)
 		if n, err := add.Ask(ctx, node, "told", 0); n != 1 || !reminded.Load() {
 			c.Errorf("got %d, %v after the tell, and reminded = %t; want 1 and true", n, err, reminded.Load())

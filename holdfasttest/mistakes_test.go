@@ -56,6 +56,7 @@ func TestTypicalMistakesAreFound(t *testing.T) {
 					t.Fatalf("the program without the mistake fails with seed %d: %s", seed+1, failure)
 				}
 			}
+
 			for seed := range uint64(mistakeRuns) {
 				if failure := run(tt.first+seed, true); failure != "" {
 					t.Logf("found with seed %d", tt.first+seed)
@@ -163,6 +164,7 @@ func payments(mistake bool) ([]sharding.Entity, func(c *Cluster)) {
 				left <- struct{}{}
 			})
 		}
+
 		c.Hurt(20 * time.Second)
 		c.Heal()
 		for range payers {
@@ -197,6 +199,7 @@ func orders(mistake bool) ([]sharding.Entity, func(c *Cluster)) {
 			return []time.Time{{}}, err
 		})
 	}
+
 	return []sharding.Entity{room, typ}, func(c *Cluster) {
 		const customers, each = 4, 40
 		for customer := range customers {
@@ -210,6 +213,7 @@ func orders(mistake bool) ([]sharding.Entity, func(c *Cluster)) {
 				}
 			})
 		}
+
 		c.Hurt(20 * time.Second)
 		c.Heal()
 		time.Sleep(2 * time.Minute) // reminders that have failed are tried again within one

@@ -121,6 +121,7 @@ func TestOverloadByRequestsWithMultipleSteps(t *testing.T) {
 				if got, want := completed.Load(), int64(4*capacity); got < want {
 					c.Errorf("got %d requests completed in 5 s of overload, want at least %d", got, want)
 				}
+
 				other := make(chan *tally, 1)
 				go func() { other <- offer(c, operations/20, 2*time.Second, unrelated) }()
 				offer(c, 10*capacity, 2*time.Second, request)
@@ -187,6 +188,7 @@ func TestTellsSurviveStoreBacklog(t *testing.T) {
 				}
 			}
 		}
+
 		if runs.Load() != tells {
 			c.Errorf("got %d runs of the function with a context, want %d", runs.Load(), tells)
 		}

@@ -73,6 +73,7 @@ func TestQuietTenantDuringFlood(t *testing.T) {
 					})
 					time.Sleep(5007 * time.Microsecond)
 				}
+
 				wg.Wait()
 				if quiet.Load() < 36 || quiet.Load()+noisy.Load() < 8*tt.capacity {
 					c.Errorf("got %d of 40 quiet and %d noisy requests served, want 36 quiet ones and %d in total", quiet.Load(), noisy.Load(), 8*tt.capacity)

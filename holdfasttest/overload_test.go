@@ -90,6 +90,7 @@ func TestOverload(t *testing.T) {
 						c.Fatal(err)
 					}
 				}
+
 				nodes := [2]sharding.Router{c.Node(0), c.Node(1)}
 				var turn atomic.Int64
 				request := func(ctx context.Context) error { return tt.request(ctx, nodes[turn.Add(1)%2]) }
@@ -163,6 +164,7 @@ func TestOverloadWithDeadlines(t *testing.T) {
 					})
 					time.Sleep(time.Duration(float64(time.Second) / capacity / tt.load))
 				}
+
 				if got, want := served.Load(), int64(tt.seconds*capacity*8/10); got < want {
 					c.Errorf("got %d calls served in %d s, want at least %d", got, tt.seconds, want)
 				}

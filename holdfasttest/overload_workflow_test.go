@@ -45,6 +45,7 @@ func TestOverloadByWorkflowStarts(t *testing.T) {
 				c.Fatal(err)
 			}
 		}
+
 		nodes := [2]sharding.Router{c.Node(0), c.Node(1)}
 		start := func(ctx context.Context) error {
 			n := next.Add(1)
@@ -57,6 +58,7 @@ func TestOverloadByWorkflowStarts(t *testing.T) {
 		if got, want := finished.Load()-before, int64(4*capacity); got < want {
 			c.Errorf("got %d workflows finished in 5 s of overload, want at least %d", got, want)
 		}
+
 		offer(c, capacity/2, 2*time.Second, start)
 		calm := offer(c, capacity/2, 5*time.Second, start)
 		time.Sleep(10 * time.Second) // all clients have finished by then

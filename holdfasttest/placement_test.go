@@ -49,6 +49,7 @@ func TestSkewedLoadOfInMemoryType(t *testing.T) {
 					}
 					time.Sleep(time.Second)
 				}
+
 				if moved := fmt.Sprint(hosted()) != fmt.Sprint(before); moved != tc.moves {
 					c.Errorf("got moved = %v, want %v", moved, tc.moves)
 				}

@@ -25,6 +25,7 @@ func (c *Cluster) RouteAsk(ctx context.Context, entityType, id string, m *shardi
 		ctx, cancel = context.WithTimeout(ctx, sharding.DefaultTimeout)
 		defer cancel()
 	}
+
 	_, repeats := sharding.CommandIDFrom(ctx)
 	s := c.begin(ctx, entityType, id, m, request)
 	var open error // of the last attempt that may have run
@@ -34,6 +35,7 @@ func (c *Cluster) RouteAsk(ctx context.Context, entityType, id string, m *shardi
 			s.err = &sharding.Error{Code: sharding.Unavailable, Type: entityType, ID: id, Err: errNoNode}
 			break
 		}
+
 		s.via = p.String()
 		s.reply, s.err = through(ctx, p, &s, func(ctx context.Context) (any, error) {
 			return p.Node().RouteAsk(ctx, entityType, id, m, request)
@@ -49,6 +51,7 @@ func (c *Cluster) RouteAsk(ctx context.Context, entityType, id string, m *shardi
 			open = s.err
 		}
 	}
+
 	s.err = s.settled(open)
 	c.end(&s)
 	return s.reply, s.err

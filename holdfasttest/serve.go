@@ -58,6 +58,7 @@ func (s *services) RoundTrip(r *http.Request) (*http.Response, error) {
 	if handler == nil {
 		return http.DefaultTransport.RoundTrip(r)
 	}
+
 	time.Sleep(serviceLatency)
 	if err := r.Context().Err(); err != nil {
 		return nil, err
@@ -65,6 +66,7 @@ func (s *services) RoundTrip(r *http.Request) (*http.Response, error) {
 	// Like a real service, the handler sees the cancellation of the request, but not the caller's values.
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+
 	request := r.Clone(ctx) //nolint:contextcheck // see above
 	request.RequestURI = r.URL.RequestURI()
 	response := make(chan *http.Response, 1)

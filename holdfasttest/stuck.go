@@ -41,6 +41,7 @@ func goroutines(bubble string) (out []goroutine) {
 		}
 		b = make([]byte, 2*len(b))
 	}
+
 	for stack := range strings.SplitSeq(string(b), "\n\n") {
 		head, rest, _ := strings.Cut(stack, "\n")
 		if !strings.Contains(head, bubble) || strings.HasPrefix(rest, "testing/synctest.") || strings.HasPrefix(rest, "internal/synctest.") {
@@ -71,6 +72,7 @@ func standsStill(bubble string) string {
 			waits = &g
 		}
 	}
+
 	if waits == nil {
 		return ""
 	}

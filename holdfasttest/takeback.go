@@ -31,6 +31,7 @@ func (c *Cluster) TakeBack(next []sharding.Entity, use func(node int, updated bo
 	}
 	c.takingBack.Store(true)
 	defer c.takingBack.Store(false)
+
 	updated := make([]bool, len(c.rig.Places()))
 	step := func() {
 		for i, is := range updated {
@@ -73,6 +74,7 @@ func (c *Cluster) loads(release string, entities []sharding.Entity) {
 			refused = append(refused, fmt.Sprintf("%s/%s: %v", e.Definition().Name, id, err))
 		}
 	}
+
 	if more := len(refused) - shown; more > 0 {
 		refused = append(refused[:shown], fmt.Sprintf("and %d more", more))
 	}

@@ -69,6 +69,7 @@ func TestAReleaseThatCannotBeTakenBackIsFound(t *testing.T) {
 	if failure := play(accountsInCents(true), &rounds); failure != "" || rounds != 3*(1+2+2+3+3+3) {
 		t.Errorf("with WriteVersion: got %d calls and %s, want one by each node after each of 13 steps", rounds, failure)
 	}
+
 	got := play(accountsInCents(false), &rounds)
 	for _, want := range []string{"the release of Config.Entities refuses", "account/a", `a "paid"`, "it has version 2, this program supports versions up to 1", "persistence.WriteVersion"} {
 		if !strings.Contains(got, want) {

@@ -104,6 +104,7 @@ func TestAWholeProgramRuns(t *testing.T) {
 		for i := range 10 {
 			get(fmt.Sprint("old", i), "1")
 		}
+
 		for range 10 {
 			select {
 			case <-sub.C():
@@ -111,12 +112,14 @@ func TestAWholeProgramRuns(t *testing.T) {
 				c.Fatal("an effect's message is missing")
 			}
 		}
+
 		for i := range 3 {
 			c.Replace(i, second...)
 		}
 		for i := range 10 {
 			get(fmt.Sprint("new", i), "2")
 		}
+
 		until("the projection or the singleton does not run", func() bool {
 			mu.Lock()
 			defer mu.Unlock()

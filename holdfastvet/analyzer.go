@@ -79,6 +79,7 @@ func (c *checker) checkCall(call *ast.CallExpr, stack []ast.Node, settings encod
 	if slices.Contains([]string{"persistence.Handle", "persistence.HandlePure", "persistence.HandleResult", "persistence.HandleDone", "persistence.Remind"}, name) {
 		c.checkState(argument(0), argument(2))
 	}
+
 	switch name {
 	case "persistence.NewType":
 		c.checkReplayed(argument(1), inApply)

@@ -58,6 +58,7 @@ func (c *checker) checkParentKey(source ast.Node, path []ast.Node) {
 	if !ok || inside(lit.Pos()) {
 		return
 	}
+
 	path = append(path, lit)
 	for n := range ast.Preorder(lit.Body) {
 		switch n := n.(type) {
@@ -127,6 +128,7 @@ func (c *checker) isShared(v *types.Var, start *ast.CallExpr, stack []ast.Node) 
 	if inLoop {
 		return true
 	}
+
 	for n := range ast.Preorder(stack[1]) { // the top-level declaration
 		other, ok := n.(*ast.CallExpr)
 		if !ok || contains(other, start.Pos()) || libraryName(c.callee(other)) != "workflow.Go" {

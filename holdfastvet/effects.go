@@ -37,6 +37,7 @@ func summarize(pass *analysis.Pass) (any, error) {
 			imported[f] = s.Effects
 		}
 	}
+
 	p.imported = func(f *types.Func) []effect { return imported[f] }
 	for f, decl := range p.funcs {
 		if !f.Exported() {
@@ -108,6 +109,7 @@ func (w *walker) function(v visit) {
 	if w.visited[v] {
 		return
 	}
+
 	w.visited[v] = true
 	ast.Inspect(body, func(n ast.Node) bool {
 		switch n := n.(type) {

@@ -26,12 +26,14 @@ func (p *program) ordersSteps(loop *ast.RangeStmt) bool {
 			steps = append(steps, call)
 		}
 	}
+
 	if loop.Key == nil || len(steps) == 0 {
 		return false
 	}
 	if len(steps) > 1 {
 		return true
 	}
+
 	varying := map[types.Object]bool{} // the variables that occur in the loop outside the step's call
 	ast.Inspect(loop, func(n ast.Node) bool {
 		if id, ok := n.(*ast.Ident); ok {
@@ -57,6 +59,7 @@ func (p *program) isUnsortedList(e ast.Expr) bool {
 	if !ok || v.Parent() == v.Pkg().Scope() {
 		return false
 	}
+
 	filled := false
 	for _, value := range p.values[v] {
 		_, literal := value.(*ast.CompositeLit)
@@ -69,6 +72,7 @@ func (p *program) isUnsortedList(e ast.Expr) bool {
 			return false
 		}
 	}
+
 	unexplained := 0 // the uses of v other than assigning, appending, len and range
 	explain := func(e ast.Expr) {
 		if p.names(e, v) {

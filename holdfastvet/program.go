@@ -89,6 +89,7 @@ func (p *program) indexDirectives(file *ast.File) {
 			hasCode[p.fset.Position(n.Pos()).Line] = true
 		}
 	}
+
 	for _, group := range file.Comments {
 		for _, comment := range group.List {
 			reason, ok := strings.CutPrefix("//"+strings.TrimSpace(comment.Text[2:]), directive)
@@ -165,6 +166,7 @@ func (p *program) resolve(e ast.Expr) function {
 			}
 		}
 	}
+
 	f, ok := p.info.Uses[name].(*types.Func)
 	if !ok {
 		return function{}

@@ -95,6 +95,7 @@ func (k kind) explain(at place) (what, remedy string) {
 	case mapOrder:
 		what, workflow = "runs steps in the random order of a map", "range over slices.Sorted(maps.Keys(m)) instead"
 	}
+
 	if at == inApply {
 		return what, apply
 	}

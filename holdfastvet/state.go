@@ -136,6 +136,7 @@ func (s *stateChecker) call(call *ast.CallExpr, at token.Pos) {
 	if f.source == nil {
 		return
 	}
+
 	passesState := false
 	pass := func(v *types.Var, value ast.Expr) {
 		s.paths[v] = s.pathOf(value)
@@ -144,11 +145,13 @@ func (s *stateChecker) call(call *ast.CallExpr, at token.Pos) {
 	if method, ok := call.Fun.(*ast.SelectorExpr); ok && s.signatureOf(f.source).Recv() != nil {
 		pass(s.signatureOf(f.source).Recv(), method.X)
 	}
+
 	for i, v := range s.parameters(f.source, call.Fun) {
 		if i < len(call.Args) {
 			pass(v, call.Args[i])
 		}
 	}
+
 	if passesState {
 		s.function(f.source, at)
 	}
@@ -191,6 +194,7 @@ func (s *stateChecker) pathOf(e ast.Expr) string {
 	case *ast.IndexExpr:
 		outer, last = s.pathOf(e.X), "[]"
 	}
+
 	if outer == "" {
 		return ""
 	}

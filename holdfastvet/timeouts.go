@@ -16,12 +16,14 @@ func (c *checker) checkTimeout(call *ast.CallExpr, stack []ast.Node) {
 	if !ok {
 		return
 	}
+
 	name, _ := assignment.Lhs[0].(*ast.Ident)
 	limited, _ := c.info.ObjectOf(name).(*types.Var)
 	body := enclosingBody(stack)
 	if limited == nil || body == nil {
 		return
 	}
+
 	var earlier [][]ast.Node // the stacks of the steps without that context
 	used := false
 	ast.PreorderStack(body, nil, func(n ast.Node, stack []ast.Node) bool {
@@ -30,6 +32,7 @@ func (c *checker) checkTimeout(call *ast.CallExpr, stack []ast.Node) {
 		case *ast.FuncLit, *ast.DeferStmt:
 			return false
 		}
+
 		switch {
 		case used || !isCall || step.Pos() < call.End() || !c.mayWait(step):
 		case c.derivesFrom(step, limited, nil):

@@ -86,6 +86,7 @@ func (c *checker) checkTypes(call *ast.CallExpr, function string, s encodingSett
 			instance = c.info.Instances[id]
 		}
 	}
+
 	for i := range instance.TypeArgs.Len() {
 		param, t := c.callee(call).Signature().TypeParams().At(i).Obj().Name(), instance.TypeArgs.At(i)
 		if uses[param] == "" || param == "E" && types.IsInterface(t) { // its variants are registered with Event
@@ -119,6 +120,7 @@ func (w typeWalk) check(path string, t types.Type, addressable bool) (field, pro
 	if _, generic := t.(*types.TypeParam); generic || w.seen[at] {
 		return "", ""
 	}
+
 	w.seen[at] = true
 	if p, ok := t.Underlying().(*types.Pointer); ok {
 		if hasMethod(t, "ProtoReflect") {
@@ -126,12 +128,14 @@ func (w typeWalk) check(path string, t types.Type, addressable bool) (field, pro
 		}
 		return w.check(path, p.Elem(), true)
 	}
+
 	if problem := w.ownProblem(t, addressable); problem != "" {
 		return path, problem
 	}
 	if encodesItself(t) || decodesItself(t) {
 		return "", ""
 	}
+
 	switch u := t.Underlying().(type) {
 	case *types.Slice:
 		return w.check(path+"[]", u.Elem(), true)
@@ -176,6 +180,7 @@ func (w typeWalk) ownProblem(t types.Type, addressable bool) string {
 	case *types.Basic:
 		unsupported = u.Kind() == types.UnsafePointer || u.Info()&types.IsComplex != 0
 	}
+
 	switch embedded := promotedEncoding(t); {
 	case unsupported && !encodesItself(t):
 		return fmt.Sprintf("has the type %s, which JSON cannot encode; remove it, or tag it with `json:\"-\"`", name)

@@ -14,6 +14,7 @@ func (c *checker) checkWaitingStep(step *ast.CallExpr, f ast.Expr) {
 	}) {
 		return
 	}
+
 	var wait *ast.CallExpr
 	works, visited := false, map[ast.Node]bool{}
 	var visit func(source ast.Node)

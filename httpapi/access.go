@@ -93,6 +93,7 @@ func parseTokens(contents [][]byte) ([]hashed, error) {
 			}
 		}
 	}
+
 	if len(out) > maxTokens {
 		return nil, fmt.Errorf("httpapi: Access.TokenFile has %d tokens: the limit is %d", len(out), maxTokens)
 	}
@@ -175,6 +176,7 @@ func (g *guard) admit(r *http.Request) (name string, p *Problem) {
 			Detail: "entity contents and admin operations are disabled, because no token and no client CA is configured: set Management.TokenFile (flag --management-token-file) to a file with a token, or Management.TLS.ClientCAFile, and start the node again",
 		}
 	}
+
 	header := r.Header.Get("Authorization")
 	if header == "" && r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
 		return g.tls.callerOf(r.TLS.VerifiedChains[0][0])
@@ -186,6 +188,7 @@ func (g *guard) admit(r *http.Request) (name string, p *Problem) {
 		}
 		return "", &Problem{Status: http.StatusUnauthorized, Code: "token-missing", Detail: detail}
 	}
+
 	scheme, token, _ := strings.Cut(header, " ")
 	if !strings.EqualFold(scheme, "Bearer") {
 		return "", &Problem{Status: http.StatusUnauthorized, Code: "token-missing", Detail: `the Authorization header must be "Bearer <token>"`}

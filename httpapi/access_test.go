@@ -26,6 +26,7 @@ func call(t *testing.T, c *http.Client, method, url, content string, header ...s
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
@@ -34,6 +35,7 @@ func call(t *testing.T, c *http.Client, method, url, content string, header ...s
 		t.Fatal(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
+
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -81,12 +83,14 @@ func TestWritesNeedATokenAndReadsDoNot(t *testing.T) {
 			}
 		})
 	}
+
 	if status, _, _ := call(t, c, http.MethodHead, base+"/cluster/members", ""); status != 200 {
 		t.Errorf("a read without token got %d, want 200", status)
 	}
 	if status, body, _ := call(t, c, http.MethodGet, base+"/debug/pprof/goroutine?debug=1", "", "Authorization", "Bearer "+tokenA); status != 200 || !strings.Contains(body, "goroutine profile:") {
 		t.Errorf("profile got %d %.100s, want a profile of goroutines", status, body)
 	}
+
 	for path, want := range map[string]int{"/debug/pprof/heap": 200, "/debug/pprof/profile?seconds=1": 200, "/debug/pprof/profile?seconds=0": 400, "/debug/pprof/cats": 404} {
 		if status, body, _ := call(t, c, http.MethodGet, base+path, "", "Authorization", "Bearer "+tokenB); status != want || body == "" {
 			t.Errorf("%s got %d %.100q, want %d", path, status, body, want)
@@ -130,11 +134,13 @@ func TestBadAccessIsNamedWithoutItsTokens(t *testing.T) {
 				s.Unbind()
 				t.Fatal("got nil, want an error")
 			}
+
 			for _, want := range tt.want {
 				if !strings.Contains(err.Error(), want) {
 					t.Errorf("got %v, want %q in it", err, want)
 				}
 			}
+
 			if strings.Contains(err.Error(), "secret") {
 				t.Errorf("the error shows a token: %v", err)
 			}

@@ -93,12 +93,14 @@ func listBackground[T any](s *service, w http.ResponseWriter, r *http.Request, n
 	if s.Background == nil {
 		return notOffered(name)
 	}
+
 	ctx, cancel := context.WithTimeout(r.Context(), contentsWait)
 	defer cancel()
 	found, err := list(s.Background, ctx)
 	if err != nil {
 		return s.redactError(r, err)
 	}
+
 	found = append([]T{}, found...)
 	if !s.authenticated(r) {
 		for i := range found {

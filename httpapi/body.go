@@ -158,6 +158,7 @@ func checkJSON(body []byte, t reflect.Type) error {
 		}
 		return notJSON(json.Unmarshal(body, new(any)), body)
 	}
+
 	err := jsontype.Check(body, t)
 	lossy, ok := errors.AsType[*jsontype.Error](err)
 	switch {

@@ -39,6 +39,7 @@ func TestHealthChecksAreThoseOfTheRows(t *testing.T) {
 	if len(file.Rows) == 0 {
 		t.Fatal("no rows found in health_check_cases")
 	}
+
 	for _, row := range file.Rows {
 		for _, kind := range row.AppliesTo {
 			t.Run(row.ID+" "+string(kind), func(t *testing.T) {
@@ -49,12 +50,14 @@ func TestHealthChecksAreThoseOfTheRows(t *testing.T) {
 						name, run := fmt.Sprintf("%s-%d", strings.Fields(text)[0], i), checkOf(t, text)
 						construction = errors.Join(construction, h.AddCheck(kind, name, run))
 					}
+
 					if strings.HasPrefix(row.Expect, "error at construction") {
 						if construction == nil {
 							t.Error("got no error at construction")
 						}
 						return
 					}
+
 					if construction != nil {
 						t.Fatal(construction)
 					}
@@ -133,6 +136,7 @@ func TestHealthRoutesAnswerAsTheRowsSay(t *testing.T) {
 	if len(file.Rows) == 0 {
 		t.Fatal("no rows found in health_route_cases")
 	}
+
 	for i, row := range file.Rows {
 		t.Run(fmt.Sprintf("%d %s %s", i, row.Path, row.Result), func(t *testing.T) {
 			kind, word, text := httpapi.Kind(strings.TrimPrefix(row.Path, "/")), "", ""
@@ -152,6 +156,7 @@ func TestHealthRoutesAnswerAsTheRowsSay(t *testing.T) {
 			if status != row.Status || row.Body != nil && body != *row.Body+"\n" || !strings.HasPrefix(header.Get("Content-Type"), "text/plain") {
 				t.Errorf("got %d %q, want %d %v", status, body, row.Status, row.Body)
 			}
+
 			// docs/how-to/migrate-from-akka.md: 503 unless 500 is asked for
 			want := row.Status
 			if want == http.StatusInternalServerError {
@@ -179,6 +184,7 @@ func TestReadyStatesAreThoseOfTheRows(t *testing.T) {
 	if len(file.Rows) == 0 || len(file.Parsing) == 0 {
 		t.Fatal("no rows found in membership_check_cases or member_status_parsing")
 	}
+
 	parse := func(text string) member.Status {
 		s, err := httpapi.ParseStatus(text)
 		if err != nil {
@@ -198,6 +204,7 @@ func TestReadyStatesAreThoseOfTheRows(t *testing.T) {
 			}
 		})
 	}
+
 	for _, rows := range file.Parsing {
 		for _, row := range rows.Parse {
 			t.Run("parse "+row[0], func(t *testing.T) {
@@ -212,6 +219,7 @@ func TestReadyStatesAreThoseOfTheRows(t *testing.T) {
 			})
 		}
 	}
+
 	if err := httpapi.StatusCheck(&fakeCluster{})(t.Context()); err == nil {
 		t.Error("a node that is no member is ready")
 	}

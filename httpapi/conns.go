@@ -51,12 +51,14 @@ func (s *conns) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := &conn{Conn: accepted, conns: s, waiting: true, unused: true, last: time.Now()}
 	if s.limits != nil {
 		s.limits.AddUnread(1)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	c.stopping = s.stopping
 	s.open[c] = struct{}{}
 	return c, nil
@@ -95,6 +97,7 @@ func (s *conns) state(nc net.Conn, state http.ConnState) {
 	if s.limits != nil && state != http.StateNew && !c.read.Swap(true) {
 		s.limits.AddUnread(-1)
 	}
+
 	switch state {
 	case http.StateActive:
 		c.wait(false)

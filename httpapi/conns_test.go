@@ -59,6 +59,7 @@ func (h *half) read(b []byte) (int, error) {
 			return 0, io.EOF
 		}
 		h.mu.Unlock()
+
 		var over <-chan time.Time
 		if !deadline.IsZero() {
 			over = time.After(left)
@@ -194,6 +195,7 @@ func TestAConnectionMayWaitForItsFirstRequestAsForTheNext(t *testing.T) {
 				}
 			}
 		}
+
 		c, began := p.dial(t), time.Now()
 		if got := c.answer(); got != "unexpected EOF" || time.Since(began).Round(time.Second) != 620*time.Second {
 			t.Errorf("without a request got %q after %v, want the end after 620s", got, time.Since(began))
@@ -252,11 +254,13 @@ func TestRequestDuringStopIsServed(t *testing.T) {
 					c.say(posted)
 					c.answer()
 				}
+
 				<-time.After(test.idle)
 				synctest.Wait()
 				if test.after == 0 {
 					c.say(posted) // has arrived, and the server does not know yet
 				}
+
 				stop()
 				if test.after > 0 {
 					<-time.After(test.after)

@@ -156,11 +156,13 @@ func (s *service) readContents(read func(context.Context, url.Values) (any, erro
 				return badParameter(name, name+" is required")
 			}
 		}
+
 		if s.Entities == nil {
 			return notOffered("the contents of entities")
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), contentsWait)
 		defer cancel()
+
 		result, err := read(ctx, query)
 		if err == nil {
 			WriteJSON(w, http.StatusOK, result)
@@ -177,6 +179,7 @@ func (s *service) listEntities(ctx context.Context, q url.Values) (any, error) {
 	if !q.Has("since") && !q.Has("until") {
 		return s.Entities.List(ctx, q.Get("type"), q.Get("prefix"), q.Get("after"), limit)
 	}
+
 	since, sinceErr := timeParameter(q, "since")
 	until, untilErr := timeParameter(q, "until")
 	if err := cmp.Or(sinceErr, untilErr); err != nil {
@@ -185,6 +188,7 @@ func (s *service) listEntities(ctx context.Context, q url.Values) (any, error) {
 	if q.Has("until") && until.Before(since) {
 		return nil, badParameter("until", "until must not be before since")
 	}
+
 	lister, ok := s.Entities.(changeLister)
 	if !ok {
 		return nil, notOffered("listing entities by period")
@@ -250,6 +254,7 @@ func (s *service) callEntity(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	c.Reason = strings.TrimSpace(c.Reason)
 	if err := c.validate(); err != nil {
 		return err
@@ -266,6 +271,7 @@ func (s *service) callEntity(w http.ResponseWriter, r *http.Request) error {
 			Detail: "calls to entities are disabled on this node: set Management.AllowEntityCalls (flag --allow-entity-calls) and restart it",
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(r.Context(), wait)
 	defer cancel()
 	log := s.Logger.With(
@@ -278,6 +284,7 @@ func (s *service) callEntity(w http.ResponseWriter, r *http.Request) error {
 		log.WarnContext(ctx, "operator call failed", slog.String("code", p.Code), slog.Bool("may_have_run", p.MayHaveRun))
 		return err
 	}
+
 	log.WarnContext(ctx, "operator call succeeded")
 	WriteJSON(w, http.StatusOK, reply)
 	return nil

@@ -68,6 +68,7 @@ func (d *Drain) ConnState(c net.Conn, s http.ConnState) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	_, fresh := d.unused[c]
 	switch s {
 	case http.StateNew:
@@ -184,6 +185,7 @@ func (d *Drain) WaitQuiet(ctx context.Context, quiet time.Duration) error {
 			since = d.lastConn
 		}
 		d.mu.Unlock()
+
 		left := quiet - time.Since(since)
 		if left <= 0 {
 			return nil
@@ -210,6 +212,7 @@ func (d *Drain) WaitRequests(ctx context.Context) error {
 	if d.idle == nil {
 		d.idle = make(chan struct{})
 	}
+
 	idle := d.idle
 	d.mu.Unlock()
 	select {

@@ -68,6 +68,7 @@ func TestWaitRequestsWaitsForThoseInFlight(t *testing.T) {
 		for _, path := range []string{"/", "/1234"} {
 			go h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
 		}
+
 		synctest.Wait()
 		short, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()

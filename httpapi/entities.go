@@ -58,6 +58,7 @@ func (s *service) orderEntity(w http.ResponseWriter, r *http.Request) error {
 	if req.Node != "" {
 		return unprocessable("field-unknown", "node", req.Operation+" takes no node")
 	}
+
 	o := Order{Kind: kind, Shard: placement.Key{Type: pathParam(r, "type")}, Entity: pathParam(r, "id")}
 	if _, ok := s.Shards.ShardRows(o.Shard.Type); !ok {
 		return s.unknownType(o.Shard.Type)
@@ -65,6 +66,7 @@ func (s *service) orderEntity(w http.ResponseWriter, r *http.Request) error {
 	if s.Free == nil {
 		return notOffered("admin operations on entities")
 	}
+
 	return s.carryOut(w, r, o, func(ctx context.Context, o Order) (OrderReport, error) {
 		freed, err := s.Free(ctx, o.Shard.Type, o.Entity, o.DryRun)
 		if err != nil {

@@ -33,6 +33,7 @@ func TestStuckEntitiesAreShownAndFreed(t *testing.T) {
 	if _, body, _ := get(t, c, base+"/cluster/shards/room%2Fchat/0/why"); !strings.Contains(body, "room/chat/tenant-a/42 has been in method add for 1m1s, and 3 calls wait for it") {
 		t.Errorf("got %s, want why to name the entity", body)
 	}
+
 	for _, tt := range []struct {
 		path, body string
 		status     int
@@ -50,6 +51,7 @@ func TestStuckEntitiesAreShownAndFreed(t *testing.T) {
 			t.Errorf("%s %s: got %d %s, want %d %s", tt.path, tt.body, status, body, tt.status, tt.want)
 		}
 	}
+
 	if got, want := strings.Join(freed, "; "), "room/chat tenant-a/42 false; room/chat tenant-a/42 true; account fine false"; got != want {
 		t.Errorf("got the orders %s, want %s", got, want)
 	}

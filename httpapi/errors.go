@@ -46,6 +46,7 @@ func ProblemOf(err error) Problem {
 			MayHaveRun: code != "" && sharding.MayHaveRun(err), // a rejection alone changes nothing
 		}
 	}
+
 	p := Problem{MayHaveRun: sharding.MayHaveRun(err)}
 	if code == "" && errors.Is(err, context.DeadlineExceeded) {
 		code = sharding.Timeout

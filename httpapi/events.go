@@ -55,6 +55,7 @@ func parseEventTypes(values []string) (map[EventType]bool, error) {
 	if len(values) == 0 {
 		values = []string{"ClusterDomainEvent"}
 	}
+
 	n := 0
 	for _, value := range values {
 		for name := range strings.SplitSeq(value, ",") {
@@ -68,6 +69,7 @@ func parseEventTypes(values []string) (map[EventType]bool, error) {
 					found = []EventType{t}
 				}
 			}
+
 			if found == nil {
 				var known []string
 				for _, t := range all {
@@ -78,6 +80,7 @@ func parseEventTypes(values []string) (map[EventType]bool, error) {
 					Detail: fmt.Sprintf("there is no event type %.100q: use %s, or MemberEvent, ShardEvent, ClusterDomainEvent", name, strings.Join(known, ", ")),
 				}
 			}
+
 			for _, t := range found {
 				want[t] = true
 			}
@@ -199,6 +202,7 @@ func (e *Events) Reset(generation, index uint64, members []member.Member) {
 	if generation > 0 {
 		e.publish(e.event(TableReset))
 	}
+
 	now := map[member.NodeID]bool{}
 	for _, m := range members {
 		now[m.ID] = true
@@ -210,6 +214,7 @@ func (e *Events) Reset(generation, index uint64, members []member.Member) {
 			e.member(gone)
 		}
 	}
+
 	for _, m := range members {
 		e.member(m)
 	}
@@ -292,6 +297,7 @@ func (e *Events) memberEvent(m member.Member) Event {
 	case member.Removed:
 		t = MemberRemoved
 	}
+
 	ev := e.event(t)
 	ev.Member = &EventMember{m.ID, m.Addr, m.Status.String(), m.Zone, append([]string{}, m.Roles...), m.AppVersion}
 	return ev
@@ -336,17 +342,20 @@ func (e *Events) follow(want map[EventType]bool) (*reader, []Event, error) {
 	case len(e.readers) >= e.conf.Readers:
 		return nil, nil, &Problem{Status: 503, Code: "readers-too-many", Detail: fmt.Sprintf("the limit of %d event readers has been reached", e.conf.Readers), Retryable: true}
 	}
+
 	r := &reader{want: want, events: make(chan Event, e.conf.Buffer), gone: make(chan struct{})}
 	e.readers[r] = struct{}{}
 	var now []Event
 	for _, id := range slices.SortedFunc(maps.Keys(e.members), func(a, b member.NodeID) int { return member.CompareAge(e.members[a], e.members[b]) }) {
 		now = append(now, e.memberEvent(e.members[id]))
 	}
+
 	if e.leader != "" {
 		ev := e.event(LeaderChanged)
 		ev.Leader = e.leader
 		now = append(now, ev)
 	}
+
 	now = slices.DeleteFunc(now, func(ev Event) bool { return !want[ev.Type] })
 	for i := range now {
 		now[i].Initial = true

@@ -44,12 +44,14 @@ func follow(t *testing.T, base, query string) *stream {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := client(t)
 	c.Timeout = 0
 	resp, err := c.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { cancel(); _ = resp.Body.Close() })
 	if kind := resp.Header.Get("Content-Type"); resp.StatusCode != http.StatusOK || kind != "text/event-stream" {
 		body, _ := io.ReadAll(resp.Body)
@@ -152,6 +154,7 @@ func TestStreamsEndWithTheServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	stop, ended := run(t, s)
 	reader := follow(t, "http://"+s.Addr(), "")
 	e.Leader("a")
@@ -237,6 +240,7 @@ func TestSlowReaderIsDroppedWithoutDelayingOthers(t *testing.T) {
 		if got := e.Dropped(); got != 1 || e.Readers() != 1 {
 			t.Errorf("dropped got %d with %d readers left, want 1 and 1", got, e.Readers())
 		}
+
 		close(slowRoom)
 		<-slowDone
 		e.Close()

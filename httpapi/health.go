@@ -192,6 +192,7 @@ func (h *Health) AddCheck(kind Kind, name string, run func(ctx context.Context) 
 	if name == "" || run == nil {
 		return fmt.Errorf("httpapi: %s check %q needs a name and a function", kind, name)
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if slices.ContainsFunc(h.checks[kind], func(c *check) bool { return c.name == name }) {
@@ -219,6 +220,7 @@ func (h *Health) Ask(ctx context.Context, kind Kind) Report {
 			report.Reasons = append(report.Reasons, why)
 		}
 	}
+
 	asked := ctx
 	ctx, cancel := context.WithTimeout(ctx, h.timeout)
 	defer cancel()
@@ -226,6 +228,7 @@ func (h *Health) Ask(ctx context.Context, kind Kind) Report {
 	for i, c := range checks {
 		results[i] = h.start(ctx, c)
 	}
+
 	for i, c := range checks {
 		switch why := c.reason(ctx, results[i]); {
 		case why == nil:
@@ -235,6 +238,7 @@ func (h *Health) Ask(ctx context.Context, kind Kind) Report {
 			report.Reasons = append(report.Reasons, *why)
 		}
 	}
+
 	if len(report.Reasons) > 0 {
 		report.Status = "unavailable"
 		slices.SortStableFunc(report.Reasons, func(a, b Reason) int { return cmp.Compare(a.Check, b.Check) })
@@ -253,6 +257,7 @@ func (h *Health) start(ctx context.Context, c *check) *result {
 	if c.now != nil {
 		return c.now
 	}
+
 	res := &result{done: make(chan struct{}), started: time.Now()}
 	c.now = res
 	h.running.Go(func() {
@@ -294,6 +299,7 @@ func (c *check) reason(ctx context.Context, res *result) *Reason {
 			return &Reason{Check: c.name, Message: fmt.Sprintf("no response after %v", time.Since(res.started).Round(time.Millisecond)), Since: c.failingSince(res.started), late: true}
 		}
 	}
+
 	switch {
 	case res.err == nil:
 		return nil
@@ -362,6 +368,7 @@ func (r Report) Line() string {
 			messages = append(messages, why.Message)
 		}
 	}
+
 	if len(messages) > 0 {
 		return "Health Check Failed: " + strings.Join(messages, "; ")
 	}
@@ -378,6 +385,7 @@ func (h *Health) handler(kind Kind) http.HandlerFunc {
 			status = h.failure
 			w.Header().Set("Retry-After", "1")
 		}
+
 		accept := r.Header.Get("Accept")
 		if strings.Contains(accept, "text/plain") && !strings.Contains(accept, "json") {
 			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -387,6 +395,7 @@ func (h *Health) handler(kind Kind) http.HandlerFunc {
 			_, _ = io.WriteString(w, report.Line()+"\n") // fails only if the client has disconnected
 			return
 		}
+
 		for _, reasons := range [][]Reason{report.Reasons, report.Notes} {
 			for i := range reasons {
 				reasons[i].Since = reasons[i].Since.UTC().Truncate(time.Millisecond)

@@ -85,6 +85,7 @@ func TestChecksRunInParallelAndSayWhatIsWrong(t *testing.T) {
 				return fmt.Errorf("%s is down", name)
 			})
 		}
+
 		add(t, h, httpapi.Alive, "other kind", func(context.Context) error { return errors.New("x") })
 		start := time.Now()
 		if got, want := said(h.Ask(t.Context(), httpapi.Ready)), "unavailable a=a is down b=b is down"; got != want {
@@ -128,6 +129,7 @@ func TestHangingCheckIsReported(t *testing.T) {
 		if !strings.Contains(got, "rude=no response after 2s") || !strings.Contains(got, "polite=no response") {
 			t.Errorf("got %q, want both checks", got)
 		}
+
 		<-time.After(3 * time.Second)
 		if why := h.Ask(t.Context(), httpapi.Ready).Reasons; !why[1].Since.Equal(start) || why[1].Message != "no response after 7s" {
 			t.Errorf("asked again got %+v, want it to count from the start", why)
@@ -153,6 +155,7 @@ func TestChecksRunOnceAtATime(t *testing.T) {
 				}
 			})
 		}
+
 		// one that leaves early takes nothing away from the others
 		gone, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
@@ -180,6 +183,7 @@ func TestChecksThatDoNotFitAreErrors(t *testing.T) {
 	for i := range 64 {
 		add(t, h, httpapi.Ready, fmt.Sprint(i), ok)
 	}
+
 	for name, err := range map[string]error{
 		"taken":    h.AddCheck(httpapi.Ready, "5", ok),
 		"too many": h.AddCheck(httpapi.Ready, "65", ok),

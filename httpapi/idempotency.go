@@ -43,6 +43,7 @@ func IdempotencyKey(r *http.Request) (string, error) {
 			return "", err
 		}
 	}
+
 	for _, v := range r.URL.Query()[IdempotencyQuery] {
 		if err := take("query parameter "+IdempotencyQuery, v); err != nil {
 			return "", err

@@ -35,6 +35,7 @@ func (s *service) hot(w http.ResponseWriter, r *http.Request) error {
 	if s.Hot == nil {
 		return notOffered("hot entities")
 	}
+
 	self := s.Cluster.Self()
 	out := struct {
 		Node     nodeJSON    `json:"node"`

@@ -64,6 +64,7 @@ func management(t *testing.T, change func(*httpapi.Config)) (base string, health
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	health = httpapi.NewHealth(httpapi.HealthConfig{})
 	c := httpapi.Config{
 		Addr: "127.0.0.1:0", Health: health, Cluster: cluster, Shards: &fakeShards{table},
@@ -72,6 +73,7 @@ func management(t *testing.T, change func(*httpapi.Config)) (base string, health
 	if change != nil {
 		change(&c)
 	}
+
 	s, err := httpapi.New(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
@@ -157,6 +159,7 @@ func TestManagementRoutes(t *testing.T) {
 			} else if compact(t, body) != want {
 				t.Errorf("got %s, want %s", body, want)
 			}
+
 			if got := header.Get("Content-Type"); got != kind || header.Get("Cache-Control") != "no-store" {
 				t.Errorf("headers got %v, want %s that is not stored", header, kind)
 			}

@@ -156,6 +156,7 @@ func (s *service) list() MemberList {
 			out.OldestPerRole[role] = cmp.Or(out.OldestPerRole[role], m.ID)
 		}
 	}
+
 	for _, m := range view.Members {
 		roles := m.Roles
 		if roles == nil {
@@ -182,6 +183,7 @@ func (s *service) members(w http.ResponseWriter, r *http.Request) error {
 		}
 		want[status.String()] = true
 	}
+
 	out := s.list()
 	if len(want) > 0 {
 		out.Members = slices.DeleteFunc(out.Members, func(m MemberEntry) bool { return !want[m.Status] })
@@ -225,6 +227,7 @@ func findMember(members []member.Member, name string) (member.Member, error) {
 	if _, rest, ok := strings.Cut(addr, "@"); ok {
 		addr = rest
 	}
+
 	var found []member.Member
 	for _, match := range []func(m member.Member) bool{
 		func(m member.Member) bool { return string(m.ID) == name },
@@ -240,12 +243,14 @@ func findMember(members []member.Member, name string) (member.Member, error) {
 				found = append(found, m)
 			}
 		}
+
 		switch len(found) {
 		case 0:
 			continue
 		case 1:
 			return found[0], nil
 		}
+
 		var ids []string
 		for _, m := range found {
 			ids = append(ids, string(m.ID))
@@ -272,6 +277,7 @@ func DecodeMemberList(data []byte) (MemberList, error) {
 	if err := checkJSON(data, reflect.TypeFor[MemberList]()); err != nil {
 		return MemberList{}, err
 	}
+
 	var list MemberList
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
@@ -293,6 +299,7 @@ func (l MemberList) validate() error {
 	case n > maxMembers:
 		return fmt.Errorf("members has %d entries: the limit is %d", n, maxMembers)
 	}
+
 	ids, addrs := map[member.NodeID]int{}, map[string]int{}
 	for i, m := range l.Members {
 		if m.ID == "" || m.Addr == "" {
@@ -301,6 +308,7 @@ func (l MemberList) validate() error {
 		if first, ok := ids[m.ID]; ok && m.ID != "" {
 			bad("members[%d].id %.100q duplicates that of members[%d]", i, m.ID, first)
 		}
+
 		ids[m.ID] = i
 		status, ok := parseStatus(m.Status)
 		if !ok {
@@ -314,6 +322,7 @@ func (l MemberList) validate() error {
 		}
 		addrs[m.Addr] = i
 	}
+
 	if l.SplitBrain != nil {
 		if _, err := l.SplitBrain.SplitBrain(); err != nil {
 			errs = append(errs, err)

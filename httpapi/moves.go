@@ -305,6 +305,7 @@ func (m *Moves) step(key placement.Key, before, row placement.Shard, now time.Ti
 	if mv == nil {
 		return
 	}
+
 	mv.To = m.node(row.To)
 	switch row.State {
 	case placement.Moving:
@@ -371,6 +372,7 @@ func (m *Moves) reason(before, row placement.Shard) (text string, undecided bool
 		return "its owner is gone", false
 	case member.Joining, member.Up:
 	}
+
 	switch {
 	case !asked:
 		return "its owner's session expired, or the owner released it", false
@@ -381,6 +383,7 @@ func (m *Moves) reason(before, row placement.Shard) (text string, undecided bool
 	case m.cordons[before.Owner] == placement.Draining:
 		return "an operator is draining its owner", false
 	}
+
 	if to, ok := m.members[row.To]; ok && to.AppVersion != owner.AppVersion {
 		return fmt.Sprintf("a rolling update from %s to %s", owner.AppVersion, to.AppVersion), true
 	}
@@ -418,6 +421,7 @@ func (mv *Move) shown() Move {
 			*t = &at
 		}
 	}
+
 	if mv.Left != nil {
 		left := *mv.Left
 		out.Left = &left
@@ -442,6 +446,7 @@ func (s *service) moves(w http.ResponseWriter, r *http.Request) error {
 	if s.Moves == nil {
 		return notOffered("moves")
 	}
+
 	self := s.Cluster.Self()
 	out := struct {
 		Node     nodeJSON `json:"node"`

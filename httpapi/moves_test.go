@@ -31,11 +31,13 @@ func TestMoveIsReportedWithPhases(t *testing.T) {
 		if last, open := m.Last(10); len(last) != 0 || open != 0 {
 			t.Fatalf("got %+v before any move", last)
 		}
+
 		began := time.Now()
 		m.Changed([]member.Member{moveMember("a", member.Leaving, "1")}, row(0, placement.Shard{State: placement.Moving, Owner: "a", Epoch: 5, To: "b"}))
 		if last, open := m.Last(10); open != 1 || last[0].Phase != "draining" || last[0].Reason != "its owner is leaving" || last[0].To.Addr != "b:1" || last[0].Stopped != nil {
 			t.Errorf("got %+v, %d under way, want one that drains because its owner leaves", last, open)
 		}
+
 		after(300 * time.Millisecond)
 		m.Left(key, 5, httpapi.MoveLeft{BarrierMs: 20, StopMs: 280, Entities: 7})
 		m.Changed(nil, row(0, placement.Shard{State: placement.Unassigned, To: "b"}))
@@ -49,6 +51,7 @@ func TestMoveIsReportedWithPhases(t *testing.T) {
 		if open != 0 || len(last) != 1 {
 			t.Fatalf("got %+v, %d under way", last, open)
 		}
+
 		mv := last[0]
 		if mv.Phase != "assigned" || mv.DrainMs != 300 || mv.GapMs != 50 || mv.StartMs != 0 || mv.TotalMs != 350 || !mv.Asked.Equal(began) || mv.Started == nil {
 			t.Errorf("got %+v, want 300ms of draining and 50ms without an owner", mv)
@@ -56,6 +59,7 @@ func TestMoveIsReportedWithPhases(t *testing.T) {
 		if mv.Left == nil || mv.Left.Entities != 7 || mv.Waited == nil || mv.Waited.Calls != 13 || mv.Waited.Ms != 340 {
 			t.Errorf("got left %+v and waited %+v, want what the hooks said", mv.Left, mv.Waited)
 		}
+
 		after(2 * time.Minute)
 		m.Waited(key, 100, time.Hour) // for something else
 		if last, _ := m.Last(1); last[0].Waited.Calls != 13 {
@@ -109,6 +113,7 @@ func TestMovesAreBoundedAndOneThatIsCalledOffIsForgotten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var rows []placement.Change
 	for i := range 10 {
 		rows = append(rows, row(i, placement.Shard{State: placement.Running, Owner: "a", Epoch: 5})...)
@@ -117,6 +122,7 @@ func TestMovesAreBoundedAndOneThatIsCalledOffIsForgotten(t *testing.T) {
 	for i := range 10 {
 		m.Changed(nil, row(i, placement.Shard{State: placement.Moving, Owner: "a", Epoch: 5, To: "b"}))
 	}
+
 	m.Changed(nil, row(9, placement.Shard{State: placement.Running, Owner: "a", Epoch: 5}))
 	m.Changed(nil, row(0, placement.Shard{State: placement.Running, Owner: "b", Epoch: 6})) // forgotten already
 	last, open := m.Last(10)

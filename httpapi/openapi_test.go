@@ -43,6 +43,7 @@ func TestEveryRouteIsInTheOpenAPIDocumentAndViceVersa(t *testing.T) {
 	if err := json.Unmarshal(httpapi.OpenAPI(), &doc); err != nil {
 		t.Fatal(err)
 	}
+
 	routes := httpapi.Routes(httpapi.Config{Health: httpapi.NewHealth(httpapi.HealthConfig{}), SeedNodes: http.NotFoundHandler()})
 	ids := map[string]bool{}
 	for path, methods := range doc.Paths {
@@ -53,6 +54,7 @@ func TestEveryRouteIsInTheOpenAPIDocumentAndViceVersa(t *testing.T) {
 				t.Errorf("%s is in the document and is not a route", name)
 				continue
 			}
+
 			delete(routes, name)
 			if documented := len(operation.Security) > 0; documented != guarded {
 				t.Errorf("%s: the document says guarded %v, the route %v", name, documented, guarded)
@@ -62,12 +64,14 @@ func TestEveryRouteIsInTheOpenAPIDocumentAndViceVersa(t *testing.T) {
 					t.Errorf("%s: the document has %s: %v, guarded is %v", name, status, ok, guarded)
 				}
 			}
+
 			if operation.ID == "" || ids[operation.ID] {
 				t.Errorf("%s has no operation id of its own: %q", name, operation.ID)
 			}
 			ids[operation.ID] = true
 		}
 	}
+
 	if len(routes) > 0 {
 		t.Errorf("routes that are not in the document: %v", slices.Sorted(maps.Keys(routes)))
 	}

@@ -109,12 +109,14 @@ func answerOf(o Order, r OrderReport, members []member.Member) OrderAnswer {
 	for _, change := range r.Changes {
 		out.Changes = append(out.Changes, named(members, change))
 	}
+
 	for _, op := range r.Ops {
 		out.Steps = append(out.Steps, OrderStep{op.Kind.String(), op.Key.Type, op.Key.Shard, op.Node})
 	}
 	for _, reason := range r.Reasons {
 		out.Reasons = append(out.Reasons, OrderReason{reason.Type, string(reason.Action), reason.Shards, named(members, reason.Text)})
 	}
+
 	for _, m := range r.Members {
 		out.Members = append(out.Members, OrderMember{m.ID, m.Addr, m.Status.String()})
 	}
@@ -180,6 +182,7 @@ func (s *service) orderShard(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	key, _, err := s.shardOf(r)
 	if err != nil {
 		return err
@@ -225,17 +228,20 @@ func (s *service) carryOut(w http.ResponseWriter, r *http.Request, o Order, give
 	if o.DryRun, err = flag(query, "dry-run"); err != nil {
 		return err
 	}
+
 	wait, err := preferredWait(r.Header)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), wait)
 	defer cancel()
+
 	report, err := give(ctx, o)
 	outcome := "done"
 	if err != nil {
 		outcome = err.Error()
 	}
+
 	s.Logger.InfoContext(r.Context(), "order given by the management api",
 		slog.String("order", o.Kind), slog.String("member", string(o.Node)), slog.String("shard", shardText(o)), slog.String("entity_id", o.Entity), slog.Bool("dry_run", o.DryRun),
 		slog.String("by", callerOf(r.Context())), slog.String("from", r.RemoteAddr), slog.String("outcome", outcome))

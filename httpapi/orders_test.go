@@ -128,6 +128,7 @@ func TestOrdersMeanWhatTheRequestSays(t *testing.T) {
 			}
 		})
 	}
+
 	status, body, _ := call(t, c, http.MethodPost, base+"/cluster/rebalance", "", "Authorization", "Bearer "+tokenA)
 	want := `{"order":"rebalance","dryRun":false,"index":80,"changes":["it moves"],"steps":[{"step":"begin-move","type":"account","shard":1,"node":"b"}],
 		"reasons":[{"type":"account","action":"evacuate","shards":1,"text":"b is better"}],"members":[{"id":"a","addr":"a:25520","status":"leaving"}]}`
@@ -171,6 +172,7 @@ func TestRejectedOrderReportsCauseAndOutcome(t *testing.T) {
 	if op.wait != 7*time.Second {
 		t.Errorf("the order got %v, want the 7s that the client waits", op.wait)
 	}
+
 	op.err = errors.New("secret")
 	if status, p := ask(); status != 500 || !p.MayHaveRun || strings.Contains(p.Detail, "secret") {
 		t.Errorf("got %d %+v, want a 500 after which it may have run", status, p)
@@ -277,6 +279,7 @@ func FuzzPaths(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	cluster := &fakeCluster{view: member.View{Members: []member.Member{someone("abcdef", member.Up, 1), someone("abcdxx", member.Down, 2)}}}
 	h := httpapi.Handler(httpapi.Config{
 		Health: httpapi.NewHealth(httpapi.HealthConfig{}), Cluster: cluster, Shards: &fakeShards{table}, SeedNodes: http.NotFoundHandler(), Operator: op,
@@ -293,6 +296,7 @@ func FuzzPaths(f *testing.F) {
 	} {
 		f.Add(seed[0], seed[1], seed[2])
 	}
+
 	f.Fuzz(func(t *testing.T, prefix, rest, query string) {
 		for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodDelete} {
 			req, err := http.NewRequestWithContext(t.Context(), method, "http://node"+prefix, strings.NewReader("operation=leave"))
@@ -302,6 +306,7 @@ func FuzzPaths(f *testing.F) {
 			if strings.HasPrefix(req.URL.Path, "/debug/pprof") {
 				return // takes its time
 			}
+
 			req.URL.Path, req.URL.RawQuery = req.URL.Path+rest, query
 			req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 			req.Header.Set("Authorization", "Bearer "+tokenA)

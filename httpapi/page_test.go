@@ -32,17 +32,20 @@ func TestTheDashboardIsServedWithItsPolicyAndNotTwice(t *testing.T) {
 			t.Errorf("POST %s got %d, want 405", path, post)
 		}
 	}
+
 	for _, path := range []string{"/ui/missing.js", "/ui/..%2f..%2fdashboard.go", "/ui/", "/index.html"} {
 		if got, _ := ask(http.MethodGet, path, ""); got != http.StatusNotFound {
 			t.Errorf("GET %s got %d, want 404", path, got)
 		}
 	}
+
 	for _, pattern := range []string{"/", "/ui", "/ui/*"} {
 		c := httpapi.Config{Routes: map[string]http.Handler{pattern: http.NotFoundHandler()}}
 		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "belongs to the server itself") {
 			t.Errorf("Routes with %q got %v, want an error", pattern, err)
 		}
 	}
+
 	for _, path := range []string{"/cluster/moves", "/cluster/node", "/cluster/sbr/decisions"} {
 		if got, _ := ask(http.MethodGet, path, ""); got != http.StatusNotImplemented {
 			t.Errorf("GET %s of a server without a source got %d, want 501", path, got)

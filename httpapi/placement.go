@@ -71,6 +71,7 @@ func (s *service) placement(w http.ResponseWriter, r *http.Request) error {
 	if s.Operator == nil {
 		return notOffered("the placement")
 	}
+
 	type entry struct {
 		ID         member.NodeID `json:"id"`
 		Addr       string        `json:"addr"`
@@ -111,6 +112,7 @@ func (s *service) placement(w http.ResponseWriter, r *http.Request) error {
 		members[n.ID] = n.Member
 		out.Nodes = append(out.Nodes, entry{n.ID, n.Addr, n.Status.String(), n.Zone, n.AppVersion, n.Cordon.String(), n.Shards, n.Silent, n.Load})
 	}
+
 	for _, t := range p.Types {
 		e := typeEntry{
 			Type: t.Type, Role: t.Role, Strategy: t.Strategy, Parameters: t.Parameters,
@@ -180,6 +182,7 @@ func (s *service) shard(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	view := s.Cluster.View()
 	out := struct {
 		Type string `json:"type"`
@@ -248,6 +251,7 @@ func (s *service) why(w http.ResponseWriter, r *http.Request) error {
 	if s.Operator == nil {
 		return notOffered("explanations")
 	}
+
 	e, ok := s.Operator.Explain(key)
 	if !ok {
 		return s.unknownType(key.Type) // removed since the lookup
@@ -257,11 +261,13 @@ func (s *service) why(w http.ResponseWriter, r *http.Request) error {
 	for i, note := range e.Notes {
 		e.Notes[i] = named(members, note)
 	}
+
 	out := whyOf(e, s.here(key), self, time.Now())
 	out.Local = append(out.Local, s.stuckNotes(key)...)
 	if i := slices.IndexFunc(members, func(m member.Member) bool { return m.ID == row.Owner }); i >= 0 && row.Owner != self.ID {
 		out.Local = append(out.Local, fmt.Sprintf("the owner knows more: ask %s", members[i].Name()))
 	}
+
 	out.Text = out.words()
 	accept := r.Header.Get("Accept")
 	if strings.Contains(accept, "text/plain") && !strings.Contains(accept, "json") {
@@ -297,6 +303,7 @@ func whyOf(e placement.Explanation, here *ShardHere, self member.Node, now time.
 		out.Local = append(out.Local, "this node does not host or call the entity type")
 		return out
 	}
+
 	say := func(format string, args ...any) { out.Local = append(out.Local, fmt.Sprintf(format, args...)) }
 	owner := e.Row.Owner == self.ID && e.Row.State != placement.Unassigned
 	switch {
@@ -309,11 +316,13 @@ func whyOf(e placement.Explanation, here *ShardHere, self member.Node, now time.
 	case here.Entities > 0: // a stopped host's state is irrelevant
 		say("this node owned the shard before and %s; %s in memory", here.Host, counted(here.Entities, "entity", "entities"))
 	}
+
 	if here.Route == "open" {
 		say("calls from here go to the owner; %s in flight", counted(here.InFlight, "call", "calls"))
 	} else {
 		say("calls from here %s; %d buffered, %d in flight", strings.Replace(here.Route, "waits for", "wait for", 1), here.Buffered, here.InFlight)
 	}
+
 	if here.Parked > 0 {
 		say("%s from other nodes until this node's table has caught up", counted(here.Parked, "call waits", "calls wait"))
 	}
@@ -327,11 +336,13 @@ func (a WhyAnswer) words() string {
 	if !a.Serving {
 		serving = "is NOT being served"
 	}
+
 	fmt.Fprintf(&b, "%s/%d %s (%s)\n", a.Type, a.Shard, serving, a.State)
 	fmt.Fprintf(&b, "  Why    %s\n", a.Why)
 	if a.Since != nil {
 		fmt.Fprintf(&b, "  Since  %s, for %s%v\n", a.Since.Format("2006-01-02 15:04:05 MST"), map[bool]string{true: "at least "}[a.AtLeast], (time.Duration(a.ForMs) * time.Millisecond).Round(time.Millisecond))
 	}
+
 	fmt.Fprintf(&b, "  Next   %s\n", a.Next)
 	if a.Deadline != nil {
 		fmt.Fprintf(&b, "  Until  %s at the latest\n", a.Deadline.Format("2006-01-02 15:04:05 MST"))
@@ -339,6 +350,7 @@ func (a WhyAnswer) words() string {
 	for _, note := range a.Notes {
 		fmt.Fprintf(&b, "  Note   %s\n", note)
 	}
+
 	for _, line := range a.Local {
 		fmt.Fprintf(&b, "  %s: %s\n", member.Node{ID: a.Node.ID, Addr: a.Node.Addr}.Name(), line)
 	}

@@ -67,6 +67,7 @@ func WriteProblem(w http.ResponseWriter, p Problem) {
 		body = []byte(`{"type":"about:blank","title":"Internal Server Error","status":500,"retryable":false,"mayHaveRun":true}`)
 		p.Status = http.StatusInternalServerError
 	}
+
 	h := w.Header()
 	h.Set("Content-Type", "application/problem+json")
 	h.Set("Cache-Control", "no-store")

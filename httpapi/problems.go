@@ -33,6 +33,7 @@ func (s *service) problems(w http.ResponseWriter, r *http.Request) error {
 	if s.Problems == nil {
 		return notOffered("problems")
 	}
+
 	out := ProblemReport{At: inMilliseconds(time.Now()), Level: allWell, Hidden: !s.authenticated(r), Report: s.Problems(r.Context())}
 	out.Silent, out.Others = append([]string{}, out.Silent...), append([]problems.Member{}, out.Others...)
 	shown := func(in []problems.Problem) []problems.Problem {
@@ -56,6 +57,7 @@ func (s *service) problems(w http.ResponseWriter, r *http.Request) error {
 			}
 		}
 	}
+
 	switch n := len(out.Problems); n {
 	case 0:
 		out.Summary = fmt.Sprintf("All is well. Nodes: %d.", len(s.Cluster.View().Members))
@@ -64,6 +66,7 @@ func (s *service) problems(w http.ResponseWriter, r *http.Request) error {
 	default:
 		out.Summary = fmt.Sprintf("%s; total problems: %d", out.Problems[0].What, n)
 	}
+
 	if len(out.Problems) > 0 {
 		out.Level = out.Problems[0].Level
 	}

@@ -41,6 +41,7 @@ func (s *service) profile(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	seconds, err := number(query.Get("seconds"), "seconds", 30, 1, maxProfileSeconds)
 	if err != nil {
 		return err
@@ -49,6 +50,7 @@ func (s *service) profile(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	s.Logger.InfoContext(r.Context(), "profile requested", slog.String("profile", name), slog.String("by", callerOf(r.Context())), slog.String("from", r.RemoteAddr))
 	begin := map[string]func() error{
 		"profile": func() error { return pprof.StartCPUProfile(w) },
@@ -57,6 +59,7 @@ func (s *service) profile(w http.ResponseWriter, r *http.Request) error {
 	if begin != nil {
 		return s.record(w, r, name, begin, time.Duration(seconds)*time.Second)
 	}
+
 	p := pprof.Lookup(name)
 	if p == nil {
 		known := []string{"profile", "trace"}
@@ -66,6 +69,7 @@ func (s *service) profile(w http.ResponseWriter, r *http.Request) error {
 		slices.Sort(known)
 		return &Problem{Status: http.StatusNotFound, Code: "profile-unknown", Field: "profile", Detail: fmt.Sprintf("there is no profile %.100q: use one of %s", name, strings.Join(known, ", "))}
 	}
+
 	asProfile(w, name, debug > 0)
 	_ = p.WriteTo(w, debug) // fails only if the client has disconnected
 	return nil
@@ -85,6 +89,7 @@ func (s *service) record(w http.ResponseWriter, r *http.Request, name string, be
 		w.Header().Del("Content-Disposition")
 		return &Problem{Status: http.StatusConflict, Code: "profile-running", Detail: "this profile is already being collected: wait until it has finished", Retryable: true}
 	}
+
 	wait, cancel := context.WithTimeout(r.Context(), d)
 	defer cancel()
 	<-wait.Done()

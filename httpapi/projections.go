@@ -112,6 +112,7 @@ func (s *service) orderProjection(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return err
 	}
+
 	kind, err := orderKind(req.Operation, "view", "skip", "rebuild", "activate")
 	if err != nil {
 		return err
@@ -128,6 +129,7 @@ func (s *service) orderProjection(w http.ResponseWriter, r *http.Request) error 
 	case s.OrderProjection == nil:
 		return notOffered("operations on projections")
 	}
+
 	logged := Order{Kind: kind, Shard: placement.Key{Type: fmt.Sprintf("projection/%s/v%d", req.Name, req.Version)}, Entity: req.Entity}
 	return s.carryOut(w, r, logged, func(ctx context.Context, o Order) (OrderReport, error) {
 		req.DryRun = o.DryRun

@@ -85,6 +85,7 @@ func (q *Remedy) validate(kind string) error {
 			return unprocessable("field-unknown", f.name, q.Operation+" takes no "+f.name)
 		}
 	}
+
 	if q.Reason == "" && !q.DryRun {
 		return unprocessable("field-missing", "reason", "reason is required")
 	}
@@ -118,6 +119,7 @@ func (s *service) remedy(subject string, operations ...string) func(http.Respons
 		if err != nil {
 			return err
 		}
+
 		kind, err := orderKind(q.Operation, subject, operations...)
 		if err != nil {
 			return err
@@ -130,6 +132,7 @@ func (s *service) remedy(subject string, operations ...string) func(http.Respons
 		if err := q.validate(kind); err != nil {
 			return err
 		}
+
 		change, err := s.applyRemedy(r, kind, q)
 		if err != nil {
 			return err
@@ -152,11 +155,13 @@ func (s *service) applyRemedy(r *http.Request, kind string, q Remedy) (string, e
 	if s.Background == nil {
 		return "", notOffered("remedies")
 	}
+
 	ctx, cancel := context.WithTimeout(r.Context(), wait)
 	defer cancel()
 	if q.DryRun {
 		return s.Background.Remedy(ctx, q)
 	}
+
 	log := s.Logger.With(
 		slog.String("operation", kind), slog.String("name", q.Name), slog.String("entity_id", cmp.Or(q.ID, q.Entity)), slog.Bool("force", q.Force),
 		slog.String("reason", q.Reason), slog.String("by", callerOf(ctx)), slog.String("from", r.RemoteAddr))
@@ -168,6 +173,7 @@ func (s *service) applyRemedy(r *http.Request, kind string, q Remedy) (string, e
 	case q.Signal != "":
 		log = log.With(slog.String("signal", q.Signal), slog.String("command_id", q.CommandID))
 	}
+
 	log.WarnContext(ctx, "operator remedy requested")
 	change, err := s.Background.Remedy(ctx, q)
 	if err != nil {

@@ -157,6 +157,7 @@ func FuzzBodies(f *testing.F) {
 			}
 			return
 		}
+
 		again, err := json.Marshal(v)
 		if err != nil {
 			t.Fatal(err)
@@ -224,6 +225,7 @@ func TestWhoSendsTooMuchReadsWhy(t *testing.T) {
 		httpapi.WriteError(w, err)
 	})))
 	defer srv.Close()
+
 	body := strings.Repeat("a", 1<<20)
 	for range 10 { // most of the time the kernel has no room for the whole body
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, srv.URL, strings.NewReader(body))

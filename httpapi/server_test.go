@@ -96,11 +96,13 @@ func TestRunEndsWithItsContext(t *testing.T) {
 		}
 		_ = conn.Close()
 	}
+
 	select {
 	case err := <-ended:
 		t.Fatalf("Run returned %v while a request was in flight", err)
 	default:
 	}
+
 	close(finish)
 	if got := <-answered; got != "200 done" {
 		t.Errorf("the request in flight got %q, want 200 done", got)
@@ -133,6 +135,7 @@ func TestRunCutsWhatDoesNotEnd(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Errorf("Run got %v, want nil", err)
 	}
+
 	select {
 	case <-left:
 	default:
@@ -140,6 +143,7 @@ func TestRunCutsWhatDoesNotEnd(t *testing.T) {
 			t.Error("Run returned before the handler had")
 		}
 	}
+
 	if err := <-failed; err == nil {
 		t.Error("the request that was cut got an answer")
 	}
@@ -156,6 +160,7 @@ func TestUnbindServesTheConnectionsThatExist(t *testing.T) {
 	if s.Drain().LastConn().IsZero() || s.Drain().Draining() {
 		t.Error("the connection was not noticed, or the server drains already")
 	}
+
 	s.Unbind()
 	s.Unbind()
 	if _, body, _ := get(t, c, "http://"+s.Addr()); body != "ok" {
@@ -165,11 +170,13 @@ func TestUnbindServesTheConnectionsThatExist(t *testing.T) {
 		_ = conn.Close()
 		t.Error("a new connection was accepted, want it refused")
 	}
+
 	select {
 	case err := <-ended:
 		t.Fatalf("Run ended with %v, want it to go on", err)
 	default:
 	}
+
 	s.Drain().Start()
 	if _, _, header := get(t, c, "http://"+s.Addr()); header.Get("Connection") != "close" || !s.Drain().Draining() {
 		t.Errorf("while draining got %v, draining %v, want Connection: close", header, s.Drain().Draining())
@@ -201,6 +208,7 @@ func TestAHandlerThatPanicsIsAnsweredWithAProblem(t *testing.T) {
 	if !strings.Contains(log.text(), "panic=boom") || !strings.Contains(log.text(), "server_test.go") {
 		t.Errorf("log got %q, want the panic with its stack", log.text())
 	}
+
 	for _, path := range []string{"/half", "/abort"} {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.Addr()+path, nil)
 		if err != nil {
@@ -251,16 +259,19 @@ func TestDrainingKeepsWhatAWriterCanDo(t *testing.T) {
 			f.Flush()
 			return
 		}
+
 		h, ok := w.(http.Hijacker)
 		if !ok {
 			t.Error("the writer cannot be hijacked")
 			return
 		}
+
 		conn, rw, err := h.Hijack()
 		if err != nil {
 			t.Error(err)
 			return
 		}
+
 		_, _ = rw.WriteString("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nhi")
 		_ = rw.Flush()
 		_ = conn.Close()

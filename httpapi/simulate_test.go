@@ -151,6 +151,7 @@ func TestAListOfMembersIsReadAsItIsWritten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	view, voters := list.View()
 	if len(view.Members) != 5 || view.Members[0].Zone != "eu-1a" || view.Leader != "a" || len(voters) != 1 || voters[0] != "a" || !list.VotersDerived {
 		t.Errorf("got %+v and voters %v, want what was served", list, voters)
@@ -204,6 +205,7 @@ func FuzzMemberLists(f *testing.F) {
 	} {
 		f.Add([]byte(s))
 	}
+
 	f.Fuzz(func(t *testing.T, data []byte) {
 		list, err := httpapi.DecodeMemberList(data)
 		if err != nil {
@@ -213,6 +215,7 @@ func FuzzMemberLists(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		other, err := httpapi.DecodeMemberList(again)
 		if err != nil {
 			t.Fatalf("%s is refused when written again, %s: %v", data, again, err)
@@ -220,6 +223,7 @@ func FuzzMemberLists(f *testing.F) {
 		if third, err := json.Marshal(other); err != nil || !bytes.Equal(again, third) {
 			t.Fatalf("got %s, want %s (%v)", third, again, err)
 		}
+
 		view, voters := list.View()
 		s := httpapi.Simulation{View: view, Voters: voters, VotersFrom: httpapi.VotersRaft}
 		if list.SplitBrain != nil {
@@ -227,6 +231,7 @@ func FuzzMemberLists(f *testing.F) {
 				t.Fatalf("%s was accepted, but not its splitBrain: %v", data, err)
 			}
 		}
+
 		answer, err := s.Run(httpapi.SimulateRequest{Partition: "*"})
 		if err == nil && len(answer.Sides) != 1 {
 			t.Fatalf("%s: got %+v, want one side", data, answer)

@@ -33,12 +33,14 @@ func TestSocketsLeaveInBatchesOverTheSpread(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if err := s.Drain(t.Context()); err != nil || s.Len() != 0 {
 			t.Fatalf("got %v and %d left", err, s.Len())
 		}
 		if len(told) != n {
 			t.Fatalf("got %d told, want %d", len(told), n)
 		}
+
 		batches := map[time.Duration]int{}
 		for _, at := range told {
 			batches[at]++
@@ -46,11 +48,13 @@ func TestSocketsLeaveInBatchesOverTheSpread(t *testing.T) {
 		if len(batches) != 20 {
 			t.Errorf("got %d batches, want 20", len(batches))
 		}
+
 		for at, size := range batches {
 			if size > n/20 {
 				t.Errorf("at %s got %d at once, want at most %d", at, size, n/20)
 			}
 		}
+
 		if last := told[n-1]; last < 6*time.Second || last > 14*time.Second {
 			t.Errorf("got the last after %s, want about 10s", last)
 		}
@@ -78,6 +82,7 @@ func TestSocketIsClosedAfterGracePeriod(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		gone, err := s.Add(func() { t.Error("told one that has ended") }, nil)
 		if err != nil {
 			t.Fatal(err)

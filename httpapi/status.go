@@ -174,6 +174,7 @@ func (s *service) nodeStatus(w http.ResponseWriter, r *http.Request) error {
 	if s.Status == nil {
 		return notOffered("the status of the node")
 	}
+
 	self, view := s.Cluster.Self(), s.Cluster.View()
 	ready := s.Health.Ask(r.Context(), Ready)
 	out := struct {
@@ -209,6 +210,7 @@ func (s *service) decisions(w http.ResponseWriter, r *http.Request) error {
 	if s.Decisions == nil {
 		return notOffered("decisions")
 	}
+
 	self := s.Cluster.Self()
 	out := struct {
 		Node      nodeJSON   `json:"node"`

@@ -23,6 +23,7 @@ func (s *service) events(w http.ResponseWriter, r *http.Request) error {
 	if s.Events == nil {
 		return notOffered("events")
 	}
+
 	w.Header().Set("Content-Type", "text/event-stream")
 	if r.Method == http.MethodHead {
 		return nil // do not stream in response to HEAD
@@ -32,6 +33,7 @@ func (s *service) events(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer s.Events.leave(me)
+
 	out := &eventWriter{w: w, control: http.NewResponseController(w), timeout: s.Events.conf.WriteTimeout}
 	h := w.Header()
 	h.Set("Cache-Control", "no-store")
@@ -42,6 +44,7 @@ func (s *service) events(w http.ResponseWriter, r *http.Request) error {
 	for _, ev := range now {
 		out.event(ev)
 	}
+
 	beat := time.NewTicker(s.Events.conf.Heartbeat)
 	defer beat.Stop()
 	for out.flush() {

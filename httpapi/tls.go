@@ -65,12 +65,14 @@ func (t TLS) Config(log *slog.Logger) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("httpapi: TLS.CertFile and TLS.KeyFile: %w", err)
 	}
+
 	var clients *reload.Files[*x509.CertPool]
 	if t.ClientCAFile != "" {
 		if clients, err = reload.Bundle(log, t.ClientCAFile); err != nil {
 			return nil, fmt.Errorf("httpapi: TLS.ClientCAFile: %w", err)
 		}
 	}
+
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -118,6 +120,7 @@ func NewTransport(caFile, serverName string, log *slog.Logger) (*http.Transport,
 			return nil, fmt.Errorf("httpapi: CA file: %w", err)
 		}
 	}
+
 	t := &http.Transport{
 		DialContext:            (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
 		MaxIdleConnsPerHost:    1,
@@ -136,6 +139,7 @@ func NewTransport(caFile, serverName string, log *slog.Logger) (*http.Transport,
 		if roots != nil {
 			c.RootCAs = roots.Current(ctx)
 		}
+
 		plain, err := t.DialContext(ctx, network, addr)
 		if err != nil {
 			return nil, err

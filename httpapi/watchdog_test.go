@@ -50,16 +50,19 @@ func TestStuckLoopIsReportedAfterLimit(t *testing.T) {
 		if err := w.Check(t.Context()); err != nil {
 			t.Errorf("while both turn got %v", err)
 		}
+
 		steer.stuck.Store(true)
 		<-time.After(9 * time.Second)
 		if err := w.Check(t.Context()); err != nil {
 			t.Errorf("within the bound got %v", err)
 		}
+
 		<-time.After(3 * time.Second)
 		err := w.Check(t.Context())
 		if err == nil || !strings.Contains(err.Error(), "the steer loop has made no progress for 1") || strings.Contains(err.Error(), "cluster") {
 			t.Errorf("after the bound got %v, want the steer loop", err)
 		}
+
 		steer.stuck.Store(false)
 		<-time.After(time.Second)
 		synctest.Wait()
@@ -83,6 +86,7 @@ func TestStarvationIsNotReportedAsHang(t *testing.T) {
 		if err := w.Watch("paused", func() { <-release }, func() uint64 { return 0 }); err != nil {
 			t.Fatal(err)
 		}
+
 		<-time.After(time.Minute)
 		l.stuck.Store(false)
 		close(release)

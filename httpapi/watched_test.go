@@ -42,6 +42,7 @@ func TestTokenFileIsReadAgain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		admits := func(token string) string {
 			return admitted(t, g, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+token) })
 		}
@@ -68,6 +69,7 @@ func TestTokenFileIsReadAgain(t *testing.T) {
 		if err := os.Remove(file); err != nil {
 			t.Fatal(err)
 		}
+
 		<-time.After(reload.Pause)
 		check("nor when it is missing", "token 1", "token 2")
 		certtest.Write(t, file, []byte(""))
@@ -86,11 +88,13 @@ func handshake(t *testing.T, server *tls.Config, trust *certtest.Authority, clie
 	if client != nil { // shown whatever the server asks for
 		conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return client, nil }
 	}
+
 	a, b := net.Pipe()
 	defer a.Close() //nolint:errcheck // a pipe
 	defer b.Close() //nolint:errcheck // a pipe
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
+
 	failed := make(chan error, 1)
 	go func() {
 		c := tls.Client(a, conf)
@@ -126,6 +130,7 @@ func TestCertificatesAreReadAgain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		holder := func(a *certtest.Authority) *tls.Certificate {
 			pair, err := tls.X509KeyPair(a.Issue(t, "ops"))
 			if err != nil {

@@ -127,21 +127,25 @@ func (s *service) workflows(w http.ResponseWriter, r *http.Request) error {
 	if stages := []string{"running", "waiting", "retrying", "blocked"}; q.Stage != "" && !slices.Contains(stages, q.Stage) {
 		return bad("stage", fmt.Sprintf("there is no stage %.100q here: use one of %s", q.Stage, strings.Join(stages, ", ")))
 	}
+
 	if text := query.Get("older"); text != "" {
 		if q.Older, err = time.ParseDuration(text); err != nil || q.Older < 0 {
 			return bad("older", fmt.Sprintf("%.100q is not a duration: use one such as 90m or 24h", text))
 		}
 	}
+
 	if text := query.Get("limit"); text != "" {
 		if q.Limit, err = strconv.Atoi(text); err != nil || q.Limit < 1 || q.Limit > maxWorkflows {
 			return bad("limit", fmt.Sprintf("limit must be 1 to %d", maxWorkflows))
 		}
 	}
+
 	if s.Workflows == nil {
 		return notOffered("workflows")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), workflowsWait)
 	defer cancel()
+
 	page, err := s.Workflows.List(ctx, q)
 	if err != nil {
 		return s.redactError(r, err)
@@ -219,6 +223,7 @@ func (s *service) orderWorkflow(w http.ResponseWriter, r *http.Request) error {
 	if s.Workflows == nil {
 		return notOffered("workflows")
 	}
+
 	o := Order{Kind: kind, Shard: placement.Key{Type: pathParam(r, "type")}, Entity: pathParam(r, "id")}
 	return s.carryOut(w, r, o, func(ctx context.Context, o Order) (OrderReport, error) {
 		return s.Workflows.Order(ctx, o, req.Reason)

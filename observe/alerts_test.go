@@ -61,6 +61,7 @@ func (c cluster) metrics(n, i int) map[string]int {
 	if i == l.ends-1 && l.drains < l.ends {
 		margin = -60
 	}
+
 	hopeless := 0 // requests that arrive when nobody will serve them any more
 	if c.leader(i) < 0 && i >= l.drains {
 		hopeless = 90
@@ -133,6 +134,7 @@ func (c cluster) series(w way) (out []inputSeries) {
 				values[name] = append(values[name], text)
 			}
 		}
+
 		for name, v := range values {
 			out = append(out, inputSeries{fmt.Sprintf(name, fmt.Sprintf(w.labels, n)), strings.Join(v, " ")})
 		}

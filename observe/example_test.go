@@ -46,11 +46,13 @@ func ExampleMetrics_MeterProvider() {
 		fmt.Println(err)
 		return
 	}
+
 	checkouts, err := metrics.MeterProvider().Meter("shop").Int64Counter("shop.checkouts")
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
+
 	ctx := context.Background()
 	checkouts.Add(ctx, 1)
 

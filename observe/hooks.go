@@ -118,6 +118,7 @@ func (m *Metrics) Remote(next remote.Events) remote.Events {
 			m.counts.of(name, class(c))
 		}
 	}
+
 	for _, why := range []string{"hello", "garbage", "overload"} {
 		m.counts.of(connectionsRefused, why)
 	}

@@ -50,6 +50,7 @@ func HTTP(next http.Handler, m *Metrics, t *Tracing) http.Handler {
 				m.recent.add(time.Now(), status)
 				m.http.Record(r.Context(), took.Seconds(), m.answered.of(answered{method, scheme(r), route, status})...)
 			}
+
 			if span != nil {
 				if route != "" {
 					span.SetName(method + " " + route)

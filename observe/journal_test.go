@@ -43,6 +43,7 @@ func TestEmbeddedStoreIsNotBypassed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	observed := func(j journal.Journal) journal.Journal { return observe.Journal(j, nil, tracing) }
 	for name, c := range map[string]struct {
 		store journal.Journal

@@ -57,6 +57,7 @@ func (l *lag) begin(now time.Time) (end func(now time.Time, err error)) {
 	if l.writing == nil {
 		l.writing = map[uint64]time.Time{}
 	}
+
 	l.next++
 	id := l.next
 	l.writing[id] = now
@@ -67,11 +68,13 @@ func (l *lag) begin(now time.Time) (end func(now time.Time, err error)) {
 		if errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) && at.Sub(now) < canceledEarly {
 			return
 		}
+
 		second := at.Unix()
 		slot := &l.slots[uint64(second)%lagWindow]
 		if slot.second != second {
 			*slot = lagSlot{second: second}
 		}
+
 		took := at.Sub(now)
 		slot.n++
 		slot.total += took
@@ -81,6 +84,7 @@ func (l *lag) begin(now time.Time) (end func(now time.Time, err error)) {
 		} else {
 			l.succeeded = at
 		}
+
 		l.err = nil
 		if errors.Is(err, journal.ErrUnavailable) || errors.Is(err, journal.ErrUnknown) {
 			l.err, l.erred = err, at
@@ -98,6 +102,7 @@ func (l *lag) read(now time.Time) JournalLag {
 	if now.Sub(l.erred) < out.Window {
 		out.Err = l.err
 	}
+
 	for _, since := range l.writing {
 		out.Oldest = max(out.Oldest, now.Sub(since))
 	}
@@ -111,6 +116,7 @@ func (l *lag) read(now time.Time) JournalLag {
 		out.Max = max(out.Max, slot.most)
 		total += slot.total
 	}
+
 	if out.Appends > out.Failed {
 		out.SinceSuccess = now.Sub(l.succeeded)
 	}

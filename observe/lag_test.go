@@ -17,11 +17,13 @@ func TestTheLagIsTheAgeOfTheOldestAppendAndAWindowOfThoseBefore(t *testing.T) {
 		if got := l.read(time.Now()); got != (JournalLag{Window: 10 * time.Second}) {
 			t.Errorf("got %+v before any append", got)
 		}
+
 		first := l.begin(time.Now())
 		second := l.begin(after(2 * time.Second))
 		if got := l.read(after(time.Second)); got.Writing != 2 || got.Oldest != 3*time.Second || got.Appends != 0 {
 			t.Errorf("got %+v, want two that are written, the oldest for 3s", got)
 		}
+
 		second(time.Now(), journal.ErrUnavailable)
 		first(after(time.Second), nil)
 		if got := l.read(time.Now()); got.Writing != 0 || got.Appends != 2 || got.Failed != 1 || got.Err != nil || got.Max != 4*time.Second || got.Mean != 2500*time.Millisecond {

@@ -115,6 +115,7 @@ func NewMetrics(c MetricsConfig) (*Metrics, error) {
 	); err != nil {
 		return nil, fmt.Errorf("observe: %w", err)
 	}
+
 	scrape := []exporter.Option{
 		exporter.WithRegisterer(m.registry), exporter.WithoutScopeInfo(), exporter.WithTranslationStrategy(otlptranslator.UnderscoreEscapingWithSuffixes),
 	}
@@ -123,6 +124,7 @@ func NewMetrics(c MetricsConfig) (*Metrics, error) {
 	} else if err := checkReader(c.Reader); err != nil {
 		return nil, err
 	}
+
 	exp, err := exporter.New(scrape...)
 	if err != nil {
 		return nil, fmt.Errorf("observe: prometheus exporter: %w", err)
@@ -136,6 +138,7 @@ func NewMetrics(c MetricsConfig) (*Metrics, error) {
 	if c.AppVersion != "" {
 		attrs = append(attrs, attribute.String("service.version", c.AppVersion))
 	}
+
 	opts := []sdk.Option{sdk.WithReader(exp), sdk.WithResource(resource.NewSchemaless(attrs...))}
 	if c.Reader != nil {
 		opts = append(opts, sdk.WithReader(c.Reader), sdk.WithView(asksView()))
@@ -145,11 +148,13 @@ func NewMetrics(c MetricsConfig) (*Metrics, error) {
 	if err := m.instruments(); err != nil {
 		return nil, err
 	}
+
 	if c.Reader != nil {
 		if err := m.forReader(); err != nil {
 			return nil, err
 		}
 	}
+
 	if c.Registerer != nil {
 		if m.unregister, err = m.register(c.Registerer); err != nil {
 			return nil, err

@@ -84,6 +84,7 @@ func TestRequestsAreMeasuredAndTraced(t *testing.T) {
 		r.Header.Set("traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
 		h.ServeHTTP(httptest.NewRecorder(), r)
 	}
+
 	wantLines(t, read(), `http_server_request_duration_seconds_count{http_request_method="_OTHER",http_response_status_code="200",url_scheme="http"} 1`,
 		`http_server_request_duration_seconds_count{http_request_method="_OTHER",http_response_status_code="502",url_scheme="http"} 1`,
 		`target_info{cloud_availability_zone="a",service_instance_id="n1",service_name="test",service_version="7"} 1`)
@@ -153,12 +154,14 @@ func TestStoresThatGroupAreCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close() //nolint:errcheck // nothing to keep
+
 	m.Watch(observe.Sources{Journal: store})
 	shard := journal.Shard{Type: "account"}
 	token, err := store.Claim(t.Context(), shard, 1, 1, "n1")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var batch []journal.Append
 	for _, id := range []string{"a", "b", "c"} {
 		batch = append(batch, journal.Append{Stream: journal.Stream{Shard: shard, ID: id}, Token: token, Events: []journal.Event{{Type: "x", Version: 1}}})
@@ -177,6 +180,7 @@ func TestOnlySampledCallsAreFollowed(t *testing.T) {
 	if got := tr.Call(t.Context(), call); got != nil {
 		t.Errorf("got %v for a call that nobody traces, want nil", got)
 	}
+
 	ctx, root := provider.Tracer("test").Start(t.Context(), "request")
 	c := tr.Call(ctx, call)
 	c.Waits("an owner")
@@ -190,11 +194,13 @@ func TestOnlySampledCallsAreFollowed(t *testing.T) {
 	if here := c.Here(); here.Parent == "" || here.Parent == second.Parent {
 		t.Errorf("got %q for a call that this node's entity runs, want the context of the call", here.Parent)
 	}
+
 	c.Sent("n3", 1, 9) // whoever comes late changes nothing
 	root.End()
 	if first.Parent == "" || first.Parent == second.Parent {
 		t.Errorf("got %q and %q, want a context for each attempt", first.Parent, second.Parent)
 	}
+
 	var names []string
 	for _, s := range spans.GetSpans() {
 		names = append(names, s.Name+":"+s.Status.Code.String())
@@ -240,6 +246,7 @@ func TestWhatHappensToLanesIsCounted(t *testing.T) {
 	if told != 2 {
 		t.Errorf("got %d calls of the next hook, want 2", told)
 	}
+
 	wantLines(t, read(), `holdfast_lanes{holdfast_lane_class="data"} 1`, `holdfast_lane_failures_total{holdfast_lane_class="data"} 1`,
 		`holdfast_lane_tells_lost_total{holdfast_lane_class="control"} 3`, `holdfast_lane_replies_lost_total{holdfast_lane_class="data"} 2`,
 		`holdfast_connections_refused_total{holdfast_outcome="garbage"} 1`)

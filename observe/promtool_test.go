@@ -48,6 +48,7 @@ func TestPromtoolAcceptsTheDashboard(t *testing.T) {
 	if err := json.Unmarshal(data, &d); err != nil {
 		t.Fatal(err)
 	}
+
 	var rules strings.Builder
 	rules.WriteString("groups:\n- name: dashboard\n  rules:\n")
 	n := 0
@@ -58,6 +59,7 @@ func TestPromtoolAcceptsTheDashboard(t *testing.T) {
 			n++
 		}
 	}
+
 	if n == 0 {
 		t.Fatal("the dashboard has no expression")
 	}

@@ -58,11 +58,13 @@ func (m *Metrics) forReader() error {
 			m.bridged = append(m.bridged, name)
 		}
 	}
+
 	d := described(askDuration)
 	h, err := m.meter.Float64Histogram(d.Name, metric.WithUnit(d.Unit), metric.WithDescription(d.Help))
 	if err != nil {
 		return fmt.Errorf("observe: metric %s: %w", d.Name, err)
 	}
+
 	r := &replay{to: h, done: map[string]*replayed{}}
 	_, err = m.meter.RegisterCallback(func(ctx context.Context, o metric.Observer) error {
 		if s := m.sources.Load(); s != nil && s.Regions != nil {
@@ -165,6 +167,7 @@ func (r *replay) run(ctx context.Context, stats func() map[string]sharding.TypeS
 			}
 			r.done[typ] = done
 		}
+
 		for i, v := range done.values(s.Asks) {
 			for ; done.counts[i] < s.Asks.Latency[i]; done.counts[i]++ {
 				if done.counts[i]%1024 == 0 && ctx.Err() != nil {
@@ -192,6 +195,7 @@ func (d *replayed) values(asks sharding.AskStats) []float64 {
 			slow = n
 		}
 	}
+
 	// Each value is at the same relative position in its bucket, and above the lower bound, which
 	// belongs to the bucket below.
 	const least = 1e-6
@@ -202,6 +206,7 @@ func (d *replayed) values(asks sharding.AskStats) []float64 {
 	if room > 0 {
 		height = max(min(height, left/room), least)
 	}
+
 	for i, b := range bounds {
 		values[i] += height * (b - values[i])
 	}

@@ -87,6 +87,7 @@ func TestReaderGetsAllScrapedMetrics(t *testing.T) {
 	for _, d := range observe.Catalog() {
 		catalog[d.Prometheus()] = d.Name
 	}
+
 	names := families(scraped)
 	for _, line := range names {
 		name := strings.Fields(line)[2]
@@ -97,6 +98,7 @@ func TestReaderGetsAllScrapedMetrics(t *testing.T) {
 			t.Errorf("%s is at /metrics and not in what the Reader gets", name)
 		}
 	}
+
 	without := withReader(t, nil, asks)
 	rec := httptest.NewRecorder()
 	without.Handler().ServeHTTP(rec, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", http.NoBody))
@@ -119,6 +121,7 @@ func TestReaderGetsDurationsOfAsks(t *testing.T) {
 		if !ok || len(h.DataPoints) != 1 {
 			t.Fatalf("got %+v, want a histogram of one type", pushed["holdfast.ask.duration"])
 		}
+
 		p := h.DataPoints[0]
 		if !slices.Equal(p.BucketCounts, asks.Latency) || p.Count != asks.Timed() || len(p.Bounds) != len(asks.Latency)-1 {
 			t.Errorf("got %d asks in %v, want %d in %v", p.Count, p.BucketCounts, asks.Timed(), asks.Latency)

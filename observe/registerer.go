@@ -28,12 +28,14 @@ func (m *Metrics) register(r Registerer) (unregister func(), err error) {
 		}
 		return nil, fmt.Errorf("observe: register metrics: %w", err)
 	}
+
 	f := &forwarder{}
 	f.from.Store(m)
 	if err := r.Register(f); err != nil {
 		r.Unregister(guard)
 		return nil, fmt.Errorf("observe: register metrics: %w", err)
 	}
+
 	return func() {
 		if f.from.Swap(nil) != nil {
 			r.Unregister(guard)

@@ -20,6 +20,7 @@ func newReplay(tb testing.TB) (*replay, func() []uint64) {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	return &replay{to: h, done: map[string]*replayed{}}, func() []uint64 {
 		var data metricdata.ResourceMetrics
 		if err := reader.Collect(tb.Context(), &data); err != nil {

@@ -31,6 +31,7 @@ func BenchmarkTracedCall(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
+
 			request, cancel := context.WithCancel(b.Context())
 			defer cancel()
 			ctx := trace.ContextWithSpanContext(request, trace.NewSpanContext(trace.SpanContextConfig{

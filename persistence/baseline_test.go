@@ -43,12 +43,14 @@ func TestCleanRejections(t *testing.T) {
 		if tt.checked {
 			o.Check = func(problem error) { found = append(found, problem) }
 		}
+
 		n := newNodeWith(t, "node-1", shows, memory.New(), 1, o)
 		for i := range 2 {
 			if _, err := take.Ask(context.Background(), n, "a", fmt.Sprint(i)); (err == nil) != (i == 0) {
 				t.Fatalf("%s: got %v for seat %d, want only the second seat to be rejected", tt.name, err, i)
 			}
 		}
+
 		if got, err := count.Ask(context.Background(), n, "a", struct{}{}); got != tt.wantSeats || err != nil {
 			t.Errorf("%s: got %d seats, %v; want %d", tt.name, got, err, tt.wantSeats)
 		}
@@ -80,6 +82,7 @@ func TestChecksAcceptNormalizedValues(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := items.Verify(context.Background(), store, "a"); err != nil {
 		t.Error(err)
 	}

@@ -64,6 +64,7 @@ func TestWritesOfBusyState(t *testing.T) {
 			if tt.oneByOne {
 				bound = store
 			}
+
 			c, nodes := newCluster(t, typ, bound)
 			c.assign(nodes[0])
 
@@ -174,6 +175,7 @@ func playScoreboard(t *testing.T, seed uint64, batched bool) (log []string, larg
 				call(i)
 			}
 		}
+
 		log = slices.Concat(log, replies, history(t, store))
 
 		if rnd.IntN(2) == 0 {

@@ -119,6 +119,7 @@ func TestWhatWaitsForAnEntityIsWrittenTogether(t *testing.T) {
 			orders = append(orders, order{amount: 1})
 			want = append(want, outcome{balance: Balance{Balance: i + 2}})
 		}
+
 		for _, n := range nodes { // the owner, and over the wire
 			if got := b.together(t, store, n, "a", orders); !reflect.DeepEqual(got, want) {
 				t.Errorf("got %v, want %v", got, want)
@@ -127,6 +128,7 @@ func TestWhatWaitsForAnEntityIsWrittenTogether(t *testing.T) {
 				want[i].balance.Balance += len(orders)
 			}
 		}
+
 		if want := []int{1, 19, 1, 19}; !reflect.DeepEqual(store.sizes, want) {
 			t.Errorf("got writes of %v appends, want %v", store.sizes, want)
 		}
@@ -169,6 +171,7 @@ func TestBatchEqualsSequentialCommands(t *testing.T) {
 					}
 					orders[i] = o
 				}
+
 				got := b.together(t, store, nodes[0], "a", orders)
 				for i, o := range orders {
 					if want := b.do(withinAMinute(t), one[0], "a", o); got[i] != want {
@@ -176,6 +179,7 @@ func TestBatchEqualsSequentialCommands(t *testing.T) {
 					}
 				}
 			}
+
 			if got, want := history(t, store), history(t, plain); !reflect.DeepEqual(got, want) {
 				t.Fatalf("seed %d: got history %v, want %v", seed, got, want)
 			}
@@ -215,6 +219,7 @@ func TestBatchWithUnknownResultRunsOnce(t *testing.T) {
 			for i := range 10 {
 				orders = append(orders, order{id: fmt.Sprint("order-", i), amount: 1})
 			}
+
 			orders = append(orders, order{amount: 100})
 			got := b.together(t, store, nodes[0], "a", orders)
 			last := len(orders) - 1
@@ -222,6 +227,7 @@ func TestBatchWithUnknownResultRunsOnce(t *testing.T) {
 			for _, o := range got[:last] {
 				balances = append(balances, o.balance.Balance)
 			}
+
 			slices.Sort(balances) // Ask repeats commands with an id, in any order
 			if want := []int{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}; !slices.Equal(balances, want) {
 				t.Errorf("written %t: got balances %v, want %v", written, balances, want)
@@ -229,6 +235,7 @@ func TestBatchWithUnknownResultRunsOnce(t *testing.T) {
 			if got[last].code != sharding.Lost {
 				t.Errorf("written %t: got %+v, want the order without an id %q", written, got[last], sharding.Lost)
 			}
+
 			want := last
 			if written {
 				want += 100

@@ -161,11 +161,13 @@ func (b *Bell) Listen(s journal.Slice, ch chan<- struct{}) (stop func()) {
 	if b.relay != nil {
 		leave = b.relay.Listen(s.Type)
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.slots[s] == nil {
 		b.slots[s] = map[chan<- struct{}]struct{}{}
 	}
+
 	b.slots[s][ch] = struct{}{}
 	b.waiting.Add(1)
 	return sync.OnceFunc(func() {

@@ -104,6 +104,7 @@ func TestACommandThatCreatesSeesWhatThereIs(t *testing.T) {
 					shardtest.MustAsk(t.Context(), t, b.withdraw, w.Nodes[0], "a", Withdraw{-n})
 				}
 			}
+
 			w.Stop(w.Nodes[0])
 			next := shardtest.Empty(t)
 			next.Generation = 2
@@ -113,6 +114,7 @@ func TestACommandThatCreatesSeesWhatThereIs(t *testing.T) {
 			if test.id != "" {
 				ctx = sharding.CommandID(ctx, test.id)
 			}
+
 			for range 2 { // also when it is in memory
 				got, err := b.open.Ask(ctx, n, "a", Deposit{test.open})
 				if !errors.Is(err, test.err) || err == nil && got.Balance != test.want {
@@ -122,6 +124,7 @@ func TestACommandThatCreatesSeesWhatThereIs(t *testing.T) {
 					break // it would be another order
 				}
 			}
+
 			if got := shardtest.MustAsk(t.Context(), t, b.balance, n, "a", struct{}{}); got.Balance != test.want {
 				t.Errorf("the account has %d, want %d", got.Balance, test.want)
 			}
@@ -147,17 +150,20 @@ func TestACommandThatCreatesLosesNoReminder(t *testing.T) {
 		for _, id := range []string{"a", "b"} {
 			shardtest.MustAsk(withinAMinute(t), t, place, nodes[0], id, time.Hour)
 		}
+
 		pass(time.Minute) // they are out of memory
 		store.fail.Store(true)
 		for id, in := range map[string]time.Duration{"a": 2 * time.Hour, "b": time.Second} {
 			_, err := place.Ask(t.Context(), nodes[0], id, in)
 			wantCode(t, err, sharding.Unavailable)
 		}
+
 		store.fail.Store(false)
 		pass(time.Minute)
 		if got := o.attempts(); got != 0 {
 			t.Errorf("after two minutes: got %d attempts, want none", got)
 		}
+
 		pass(59 * time.Minute)
 		for _, id := range []string{"a", "b"} {
 			if got := fmt.Sprint(o.stored(t, store, id)); got != "[cancel]" {

@@ -46,6 +46,7 @@ func TestDamagedRowInFileIsReported(t *testing.T) {
 		b.mustDeposit(t, n, "a", 1, want)
 		b.mustDeposit(t, n, "b", 1, want)
 	}
+
 	closeStore(t, store)
 	db, err := sql.Open("sqlite", path)
 	if err != nil {
@@ -57,6 +58,7 @@ func TestDamagedRowInFileIsReported(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	store = openStore(t, path)
 	defer closeStore(t, store)
 	n = newNode(t, "node-2", b.accounts, store, 2)
@@ -112,6 +114,7 @@ func TestASnapshotOverTheStoresBoundIsLeftOutWithAWarning(t *testing.T) {
 			t.Errorf("%d bytes: got a snapshot of event %d %v, want of %d", tt.text, snap.Seq, err, tt.snap)
 		}
 	}
+
 	if got := strings.Count(log.String(), `"storing a snapshot failed"`); got != 1 || !strings.Contains(log.String(), "the store takes at most 300") {
 		t.Errorf("got log %s, want one warning that names the bound", &log)
 	}
@@ -131,6 +134,7 @@ func TestCommandRunsOnceAcrossOwnerFailures(t *testing.T) {
 	b := newBank()
 	store := openStore(t, path)
 	defer func() { closeStore(t, store) }()
+
 	const commands = 40
 	epoch := uint64(1)
 	n := newNode(t, "node-1", b.accounts, store, epoch)
@@ -140,6 +144,7 @@ func TestCommandRunsOnceAcrossOwnerFailures(t *testing.T) {
 		if refusal, ok := sharding.AsRefusal(err); !ok || !errors.Is(err, errShort) || refusal.Text != "short-balance: 5000 missing" {
 			t.Errorf("after %s: got %v, want the first refusal", after, err)
 		}
+
 		for i := range commands {
 			key := sharding.CommandID(t.Context(), fmt.Sprint("key-", i))
 			for range 2 { // the second time from memory
@@ -184,6 +189,7 @@ func TestARepeatGetsItsReplyThoughTheCommandWouldFailNow(t *testing.T) {
 	if got, err := note.Ask(key, n, "a", strings.Repeat("y", 2000)); err != nil || got != 2000 {
 		t.Fatalf("got %d %v, want 2000", got, err)
 	}
+
 	_, err := note.Ask(t.Context(), n, "a", "z")
 	wantCode(t, err, sharding.TooLarge)
 	n.passivate("a")
@@ -212,6 +218,7 @@ func TestRemindersAreKeptInAFile(t *testing.T) {
 	c.assign(nodes[1])
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
+
 	for ctx := withinAMinute(t); len(o.stored(t, two, "a")) == 0 || len(o.stored(t, two, "c")) == 0; {
 		select {
 		case <-tick.C:
@@ -219,6 +226,7 @@ func TestRemindersAreKeptInAFile(t *testing.T) {
 			t.Fatal("the reminders did not fire within a minute")
 		}
 	}
+
 	for id, want := range map[string]string{"a": "[cancel]", "b": "[]", "c": "[cancel]"} {
 		if got := fmt.Sprint(o.stored(t, one, id)); got != want {
 			t.Errorf("entity %s has done %v, want %v", id, got, want)

@@ -219,12 +219,14 @@ func TestNestedCommandIdioms(t *testing.T) {
 				if c.run.Load() < 2 {
 					t.Error("the function ran only once")
 				}
+
 				got := map[string]int{}
 				for _, id := range []string{"a", "b", "log"} {
 					if paid := shardtest.MustAsk(withinAMinute(t), t, c.charge, node, id, 0); paid != 0 {
 						got[id] = paid
 					}
 				}
+
 				if !maps.Equal(got, test.want) {
 					t.Errorf("got payments %v, want %v", got, test.want)
 				}

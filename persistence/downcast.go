@@ -86,6 +86,7 @@ func (et *eventType) older(c typeCodec, e any, present []byte) ([]byte, error) {
 	if b, err := c.stored(back); err == nil && bytes.Equal(b, present) {
 		return payload, nil
 	}
+
 	want, err := et.decode(c, et.version, present)
 	if err == nil && reflect.DeepEqual(back, want) {
 		return payload, nil // some codecs encode a value in several ways
@@ -116,6 +117,7 @@ func (e *entity) downcast(ctx context.Context, events eventList, encoded []journ
 	if e.b.check != nil && errors.Is(why, errLoses) {
 		e.b.check(why)
 	}
+
 	if why != nil {
 		e.b.loggedNewer.Do(func() {
 			e.b.log.WarnContext(ctx, "an event is stored in its present version, so releases that know only the older one refuse its entity",

@@ -65,6 +65,7 @@ func TestEventUsesOlderVersionIfLossless(t *testing.T) {
 			t.Errorf("%s: got %+v %v, want %d", tt.id, got, err, tt.fee.Cents)
 		}
 	}
+
 	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "entity_id=cents") || !strings.Contains(got, `event \"fee\" cannot be stored as version 1`) {
 		t.Errorf("got the log %q, want one line, about the first event that stays in version 2", got)
 	}
@@ -141,6 +142,7 @@ func TestAStateToWhichANewerReleaseHasAddedFieldsStaysInItsVersion(t *testing.T)
 	if !strings.Contains(log.String(), "a newer release has added fields") {
 		t.Errorf("got the log %q, want a line that says why version 1 is not written", log.String())
 	}
+
 	shardtest.MustAsk(t.Context(), t, renew, n, "a", 0) // nothing of the old history stays
 	page, err := store.Read(t.Context(), journal.Stream{Shard: journal.Shard{Type: "purse", Index: n.shard("a")}, ID: "a"}, 2, 0)
 	if err != nil || len(page.Events) != 1 || page.Events[0].Version != 1 {

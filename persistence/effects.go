@@ -96,6 +96,7 @@ func (e *entity) Finish(ctx context.Context) {
 	if len(f.queue) == 0 {
 		e.rare.effects = nil
 	}
+
 	if f.copied && next.isDue() {
 		if f.started { // the copy already includes the events of the first effect
 			f.state = e.b.replayEvents(f.state, next)

@@ -126,6 +126,7 @@ func TestEffectsOfABatchAreThoseOfOneAfterTheOther(t *testing.T) {
 			for _, part := range parts {
 				want = append(want, one.send(from, part))
 			}
+
 			batch.store.sizes = nil
 			if got := batch.together(from, parts...); !slices.Equal(got, want) {
 				t.Errorf("got outcomes %q, want %q", got, want)

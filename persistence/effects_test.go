@@ -109,6 +109,7 @@ func TestUnstoredCommandWithCallsIsNotRepeated(t *testing.T) {
 				if id != "" {
 					ctx = sharding.CommandID(ctx, id)
 				}
+
 				_, err := p.send.Ask(ctx, p.Nodes[0], "7", "")
 				if got := sharding.CodeOf(err); got != want {
 					t.Errorf("got %v, want code %q", err, want)
@@ -162,6 +163,7 @@ func TestRepeatedFunctionHasNoSecondEffect(t *testing.T) {
 		for i := range 10 {
 			order(i)
 		}
+
 		p.moveTo(1)
 		for i := range 10 {
 			order(10 + i)

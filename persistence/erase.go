@@ -131,11 +131,13 @@ func (k *kind) erased(ctx context.Context, s *Settings, store journal.Journal, i
 	if !ok {
 		return fail(errors.New("the journal cannot list recorded replies"))
 	}
+
 	st := k.stream(s, id)
 	page, err := store.Read(ctx, st, 0, 1)
 	if err != nil || page.Forgotten == 0 {
 		return false, err
 	}
+
 	snap, ok, err := store.Snapshot(ctx, st)
 	if err != nil {
 		return fail(err)
@@ -143,6 +145,7 @@ func (k *kind) erased(ctx context.Context, s *Settings, store journal.Journal, i
 	if !k.replaces && (!ok || !isErased(snap) || snap.Seq < page.Forgotten) {
 		return false, nil
 	}
+
 	next := journal.Cursor("")
 	for more := true; more; {
 		commands, err := l.ListCommands(ctx, st, next, 0)

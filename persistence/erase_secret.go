@@ -75,6 +75,7 @@ func (e *entity) shareSecret(ctx context.Context, c *sharding.Call, cmd *journal
 		}
 		return slices.Clone(rare.secret.reply), nil
 	}
+
 	if rare.secret != nil {
 		e.dropSecret()
 	}
@@ -83,6 +84,7 @@ func (e *entity) shareSecret(ctx context.Context, c *sharding.Call, cmd *journal
 	if shares {
 		cmd.ID = journal.KeepPrefix + cmd.ID
 	}
+
 	reply, err := json.Marshal(erasure.Secret{Command: cmd.ID, Stored: cmd.Reply})
 	if err != nil {
 		return nil, err

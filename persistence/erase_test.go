@@ -61,6 +61,7 @@ func TestAnErasedEntityBeginsAnewAndLeavesNothing(t *testing.T) {
 			if how == "without one" {
 				erase, left = p.clear, 0
 			}
+
 			for i := range 7 {
 				key := sharding.CommandID(t.Context(), fmt.Sprint("c", i))
 				shardtest.MustAsk(key, t, p.move, n, "a", secret)
@@ -68,6 +69,7 @@ func TestAnErasedEntityBeginsAnewAndLeavesNothing(t *testing.T) {
 			if erased, err := p.Erased(t.Context(), store, "a"); err != nil || erased {
 				t.Errorf("before: got erased %v, %v", erased, err)
 			}
+
 			key := sharding.CommandID(t.Context(), "erase")
 			for range 2 { // the second time it is a repeat
 				shardtest.MustAsk(key, t, erase, n, "a", struct{}{})
@@ -75,6 +77,7 @@ func TestAnErasedEntityBeginsAnewAndLeavesNothing(t *testing.T) {
 			if erased, err := p.Erased(t.Context(), store, "a"); err != nil || !erased {
 				t.Errorf("after: got erased %v, %v", erased, err)
 			}
+
 			wantNothing(t, store, n.shard("a"))
 
 			// On this node, on another, and with a program that has no use for the snapshot.
@@ -93,12 +96,14 @@ func TestAnErasedEntityBeginsAnewAndLeavesNothing(t *testing.T) {
 					t.Errorf("version %d: got %q, %v, want %q", version, got, err, want)
 				}
 			}
+
 			for i := range 5 { // and over the next snapshots
 				want := fmt.Sprint("b ", left+uint64(i)+4)
 				if got, err := p.move.Ask(t.Context(), n, "a", "b"); err != nil || got != want {
 					t.Fatalf("got %q, %v, want %q", got, err, want)
 				}
 			}
+
 			p = newPeople(2)
 			if r, err := p.Load(t.Context(), store, "a"); err != nil || r.State.Moves != int(left)+8 || r.Seq != 15+left {
 				t.Errorf("got %+v, %v, want the new history of %d events", r, err, left+8)
@@ -115,6 +120,7 @@ func wantNothing(t *testing.T, store *memory.Store, shard int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	snap, _, err := store.Snapshot(t.Context(), st)
 	if err != nil {
 		t.Fatal(err)
@@ -123,6 +129,7 @@ func wantNothing(t *testing.T, store *memory.Store, shard int) {
 	if err != nil || len(commands.Commands) != 8 {
 		t.Fatalf("got %d commands, %v, want the ids of all 8", len(commands.Commands), err)
 	}
+
 	text := string(snap.Payload)
 	for _, e := range page.Events {
 		text += string(e.Payload)
@@ -188,6 +195,7 @@ func TestErasingADurableStateLeavesNothingThatTheProgramDoesNotKnow(t *testing.T
 			t.Errorf("got %+v, want nothing of before", rec.Event)
 		}
 	}
+
 	newer, _ := stateOf[personV2]()
 	if got, err := newer.Load(t.Context(), store, "a"); err != nil || got.State.Email != "" || got.State.Name != "ben" {
 		t.Errorf("got %+v, %v, want only the new name", got.State, err)
@@ -202,6 +210,7 @@ func TestAnErasedEntityWithoutSnapshotsIsWhole(t *testing.T) {
 	for range 3 {
 		shardtest.MustAsk(t.Context(), t, p.move, n, "a", secret)
 	}
+
 	shardtest.MustAsk(t.Context(), t, p.erase, n, "a", struct{}{})
 	shardtest.MustAsk(t.Context(), t, p.move, n, "a", "b")
 	wantWhole := func(what string, r persistence.Result[person], err error) {
@@ -219,6 +228,7 @@ func TestAnErasedEntityWithoutSnapshotsIsWhole(t *testing.T) {
 	if got := shardtest.MustAsk(t.Context(), t, p.move, n, "a", "c"); got != "c 3" {
 		t.Errorf("got %q, want c 3", got)
 	}
+
 	r, err = persistence.StateAt(t.Context(), p.Type, store, "a", time.Now().Add(time.Hour))
 	if err != nil || r.State.Moves != 3 {
 		t.Errorf("later: got %+v, %v, want three moves", r, err)

@@ -74,6 +74,7 @@ func ExampleRemind() {
 			fmt.Println(err)
 		}
 	}
+
 	if _, err := pay.Ask(ctx, kit, "2", struct{}{}); err != nil {
 		fmt.Println(err)
 	}
@@ -96,6 +97,7 @@ func ExampleNewState() {
 		theme, err := set.Ask(context.Background(), kit, "alice", theme)
 		fmt.Println(theme, err)
 	}
+
 	fmt.Println("revision", kit.State("alice").Seq)
 	// Output:
 	// dark <nil>

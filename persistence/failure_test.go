@@ -34,6 +34,7 @@ func TestFencedAppendStopsShard(t *testing.T) {
 			t.Error("the entity is still in memory")
 		}
 	}
+
 	b.wantBalance(t, cur, "a", 15)
 
 	late := newNode(t, "node-3", b.accounts, store, 1)
@@ -90,6 +91,7 @@ func TestUncertainWriteIsResolvedByNextActivation(t *testing.T) {
 		if !sharding.MayHaveRun(err) || n.live["a"] != nil {
 			t.Fatalf("written %v: got %v, want one that may have run and the entity dropped", written, err)
 		}
+
 		want := 10
 		if written {
 			want = 11
@@ -102,6 +104,7 @@ func TestUncertainWriteIsResolvedByNextActivation(t *testing.T) {
 				t.Fatalf("the late write: got %+v, want it fenced", r[0])
 			}
 		}
+
 		got, err := b.deposit.Ask(ctx, n, "a", Deposit{1})
 		if err != nil || got.Balance != 11 {
 			t.Fatalf("written %v: repeat: got %+v %v, want 11", written, got, err)
@@ -161,6 +164,7 @@ func TestNothingIsWrittenOrSaidWithoutTheRight(t *testing.T) {
 			t.Errorf("%s: got %v, want unavailable", name, err)
 		}
 	}
+
 	if store.appends != 2 {
 		t.Errorf("got %d appends, want the first two", store.appends)
 	}
@@ -192,6 +196,7 @@ func TestTheCallersDeadlineDoesNotCutAWriteOff(t *testing.T) {
 	if err != nil || got.Balance != 5 {
 		t.Fatalf("got %+v %v, want 5", got, err)
 	}
+
 	_, err = b.deposit.Ask(ctx, n, "a", Deposit{5}) // ended before it began
 	wantCode(t, err, sharding.Unavailable)
 	b.wantBalance(t, n, "a", 5)
@@ -216,6 +221,7 @@ func TestOneClaimServesAllEntitiesOfAShard(t *testing.T) {
 		errs := make([]error, entities)
 		impatient, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
+
 		var wg sync.WaitGroup
 		for i := range entities {
 			wg.Go(func() { _, errs[i] = n.start(t.Context(), string(rune('a'+i))) })
@@ -235,6 +241,7 @@ func TestOneClaimServesAllEntitiesOfAShard(t *testing.T) {
 				wantCode(t, err, sharding.Unavailable)
 			}
 		}
+
 		if failed != 1 || store.claims != 2 {
 			t.Fatalf("got %d failed starts and %d claims, want 1 and 2", failed, store.claims)
 		}
@@ -282,6 +289,7 @@ func TestAnApplyThatChangesMapsInPlaceIsUndoneByLoadingAgain(t *testing.T) {
 		}
 		want(name, 1)
 	}
+
 	n.passivate("a")
 	if got, err := count.Ask(key, n, "a", "x"); err != nil || got != 1 {
 		t.Fatalf("repeat: got %d %v, want 1", got, err)
@@ -304,6 +312,7 @@ func TestAStartThatCannotReadSaysSo(t *testing.T) {
 	if err := store.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = newNode(t, "node-3", b.accounts, store, 3).start(t.Context(), "a")
 	wantCode(t, err, sharding.Unavailable)
 	if !errors.Is(err, journal.ErrClosed) {

@@ -66,6 +66,7 @@ func TestLateSnapshotDoesNotBringErasedEntityBack(t *testing.T) {
 			if late == nil {
 				t.Fatal("no snapshot was stored on its own")
 			}
+
 			shardtest.MustAsk(t.Context(), t, p.clear, n, "a", struct{}{})
 			r := late()
 			snap, _, err := mem.Snapshot(t.Context(), journal.Stream{Shard: journal.Shard{Type: "person", Index: n.shard("a")}, ID: "a"})
@@ -93,6 +94,7 @@ func TestALateSnapshotOfAReplayDoesNotBringAnErasedEntityBack(t *testing.T) {
 		for i := range events {
 			events[i] = journal.Event{Type: "event", Version: 1, Payload: []byte(`{"Email":"` + secret + `"}`)}
 		}
+
 		for page := range uint64(2) {
 			write("a", journal.Append{Expected: page * journal.MaxPage, Events: events})
 		}
@@ -110,6 +112,7 @@ func TestALateSnapshotOfAReplayDoesNotBringAnErasedEntityBack(t *testing.T) {
 		if late == nil {
 			t.Fatal("no snapshot was stored during the replay")
 		}
+
 		r := late()
 		snap, _, err := mem.Snapshot(t.Context(), journal.Stream{Shard: journal.Shard{Type: "person"}, ID: "a"})
 		if err != nil || strings.Contains(string(snap.Payload), secret) {

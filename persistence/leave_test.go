@@ -51,6 +51,7 @@ func TestDurableEntitiesLeaveByTheirBoundsAndSayGoodbye(t *testing.T) {
 		for _, id := range []string{"a", "b", "c", "d"} {
 			put(id, 5)
 		}
+
 		want("a 5 1")
 		put("c", 90_000) // it says that it takes so many bytes
 		put("d", 9_000)
@@ -58,6 +59,7 @@ func TestDurableEntitiesLeaveByTheirBoundsAndSayGoodbye(t *testing.T) {
 		if _, err := b.deposit.Ask(t.Context(), n, "d", Deposit{13}); err == nil {
 			t.Error("got no error, want a failure")
 		}
+
 		want()
 		put("d", 1)
 		c.drop(n) // nobody else has it, but this node may not execute it any more

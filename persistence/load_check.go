@@ -31,6 +31,7 @@ func Refused(ctx context.Context, store journal.Journal, typ Bindable) iter.Seq2
 			yield("", errors.New("persistence: the journal cannot list its entities"))
 			return
 		}
+
 		bound.b.renames.tail = &listedTail{store: lister}
 		for next, more := journal.Cursor(""), true; more; {
 			page, err := lister.ListStreams(ctx, next, 0)

@@ -21,6 +21,7 @@ func TestTheEntitiesThatAReleaseRefusesAreListed(t *testing.T) {
 	for id, f := range map[string]fee{"whole": {Cents: 200}, "cents": {Cents: 250}} {
 		shardtest.MustAsk(t.Context(), t, charge, n, id, f)
 	}
+
 	b := newBank()
 	b.mustDeposit(t, newNode(t, "node-1", b.accounts, store, 1), "of another type", 5, 5)
 	before := persistence.NewType("fees", func(s flat, e feeV1) flat { return flat{s.Balance + e.Units*100} })
@@ -29,6 +30,7 @@ func TestTheEntitiesThatAReleaseRefusesAreListed(t *testing.T) {
 	if len(got) != 1 || !contains(got["cents"], `event 1, a "fee"`, "it has version 2") {
 		t.Errorf("by the previous release: got %v, want the one with cents", got)
 	}
+
 	var log bytes.Buffer
 	charged := persistence.Handle(before, "charge", func(_ flat, f fee) ([]feeV1, error) { return []feeV1{{f.Cents / 100}}, nil }, func(s flat) int64 { return s.Balance })
 	old := newNodeWith(t, "node-2", before, store, 2, persistence.BindOptions{Logger: slog.New(slog.NewTextHandler(&log, nil))})

@@ -129,6 +129,7 @@ func (c olderCodec) Unmarshal(b []byte, into any) error {
 	if m == nil {
 		return c.Codec.Unmarshal(b, into)
 	}
+
 	v, err := m.read(b)
 	if err == nil {
 		var own []byte
@@ -136,6 +137,7 @@ func (c olderCodec) Unmarshal(b []byte, into any) error {
 			err = jsondiff.CheckTexts(b, own)
 		}
 	}
+
 	if err == nil {
 		p.Set(reflect.ValueOf(v))
 		return nil

@@ -45,6 +45,7 @@ func TestMessageUsesOlderFormIfLossless(t *testing.T) {
 			t.Errorf("%s: got %v, %v, want %d", text, got, err, tt.cents)
 		}
 	}
+
 	if got, err := m.DecodeRequest([]byte(`{"Pence":5}`)); err == nil || !strings.Contains(err.Error(), "Pence") {
 		t.Errorf("a text of another release: got %v, %v, want an error that names the field", got, err)
 	}

@@ -33,6 +33,7 @@ func TestServiceResumesByItselfWhenTheStoreIsBack(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		store.Script(away)
 		for _, n := range nodes {
 			for _, id := range []string{"a", "new"} { // in memory, and not
@@ -42,6 +43,7 @@ func TestServiceResumesByItselfWhenTheStoreIsBack(t *testing.T) {
 				}
 			}
 		}
+
 		go func() {
 			<-time.After(10 * time.Second)
 			store.Script()
@@ -49,6 +51,7 @@ func TestServiceResumesByItselfWhenTheStoreIsBack(t *testing.T) {
 		if err := deposit(nodes[1], "a", time.Minute); err != nil {
 			t.Fatalf("a patient caller: got %v, want it served when the store is back", err)
 		}
+
 		got, err := b.balance.Ask(withinAMinute(t), nodes[0], "a", struct{}{})
 		if err != nil || got.Balance != 3 {
 			t.Fatalf("got %+v %v, want 3", got, err)
@@ -71,6 +74,7 @@ func TestCorruptRowStopsItsEntityOnly(t *testing.T) {
 		} {
 			write(id, journal.Append{Events: []journal.Event{good, good, third, good}})
 		}
+
 		c, nodes := newCluster(t, b.accounts, store)
 		for range 10 {
 			c.Apply() // the shard's epoch is to be above the token's

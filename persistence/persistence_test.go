@@ -152,6 +152,7 @@ func (n *node) RouteAsk(ctx context.Context, _, id string, m *sharding.MethodDef
 			err = withoutStop(err)
 		}
 	}()
+
 	call := &sharding.Call{Method: m, Request: request}
 	if key, ok := sharding.CommandIDFrom(ctx); ok {
 		call.CommandID = key

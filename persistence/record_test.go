@@ -47,6 +47,7 @@ func TestRecentIsBounded(t *testing.T) {
 	if r != nil {
 		t.Error("a large record is kept")
 	}
+
 	for i := range 3 * recentLen {
 		r = r.add(string(rune('a'+i)), [16]byte{byte(i)}, []byte{byte(i), 7})
 	}
@@ -57,6 +58,7 @@ func TestRecentIsBounded(t *testing.T) {
 	if n != recentLen {
 		t.Errorf("got %d entries, want %d", n, recentLen)
 	}
+
 	for i := range 3 * recentLen {
 		hash, record, found := r.find(string(rune('a' + i)))
 		if found != (i >= 2*recentLen) {

@@ -96,6 +96,7 @@ func TestRegionRecoversFromPanic(t *testing.T) {
 			}
 			shardtest.MustAsk(withinAMinute(t), t, b.deposit, n, "a", Deposit{1})
 		}
+
 		got, err := b.balance.Ask(withinAMinute(t), nodes[1], "a", struct{}{})
 		if err != nil || got.Balance != 2 {
 			t.Fatalf("got %+v %v, want 2", got, err)
@@ -115,6 +116,7 @@ func TestAFencedShardIsReleasedAndServedAgainAtANewEpoch(t *testing.T) {
 		if _, err := store.Claim(t.Context(), journal.Shard{Type: "account"}, 1, epoch, "stranger"); err != nil {
 			t.Fatal(err)
 		}
+
 		got, err := b.deposit.Ask(withinAMinute(t), nodes[0], "a", Deposit{5})
 		if err != nil || got.Balance != 15 {
 			t.Fatalf("got %+v %v, want 15 in the end", got, err)
@@ -172,6 +174,7 @@ func TestCommandIDIsRunOnceAcrossFailover(t *testing.T) {
 			c.drop(owner)
 			c.assign(other)
 		}
+
 		got, err := b.balance.Ask(withinAMinute(t), nodes[0], "a", struct{}{})
 		if err != nil || got.Balance != 14 {
 			t.Fatalf("got %+v %v, want 14", got, err)

@@ -43,6 +43,7 @@ func ExampleBindMemory() {
 	for node.Stats()["device"].Entities == 0 {
 		<-tick.C
 	}
+
 	fmt.Println(node.Stats()["device"].Entities, "device in memory")
 	fmt.Println(node.Shutdown(ctx))
 	// Output:

@@ -133,6 +133,7 @@ func TestEntitiesAreRememberedAfterAMoveACrashAndARestartOfEverything(t *testing
 						}
 						w.Move(k, to)
 					}
+
 					pass(5 * time.Second)
 					wantRooms(t, w, "after the move of every shard", 20)
 					w.Kill(w.Nodes[0])
@@ -182,6 +183,7 @@ func TestAnEntityThatAskedToLeaveIsForgotten(t *testing.T) {
 		for i := range 10 {
 			shardtest.MustAsk(t.Context(), t, call, w.Nodes[0], fmt.Sprint("room-", i), i%2)
 		}
+
 		pass(5 * time.Second)
 		wantRooms(t, w, "after half of them left", 5)
 		w.Stop(w.Nodes[0])
@@ -216,6 +218,7 @@ func TestACallWaitsUntilTheStartOfItsEntityIsDurable(t *testing.T) {
 		if waited := time.Since(begin); waited < 1500*time.Millisecond || waited > 3200*time.Millisecond {
 			t.Errorf("got an answer after %v and 5 failures, want 1.55 s to 3.1 s", waited)
 		}
+
 		store.Script(journaltest.Rule{Op: journaltest.OpAppend, Fault: journaltest.FailBefore})
 		begin = time.Now()
 		if err := ask(t, w, add, "room-1"); sharding.CodeOf(err) != sharding.Timeout {
@@ -228,6 +231,7 @@ func TestACallWaitsUntilTheStartOfItsEntityIsDurable(t *testing.T) {
 		if err := ask(t, w, add, "room-0"); err != nil {
 			t.Errorf("got %v for one that is remembered, want an answer", err)
 		}
+
 		store.Script()
 		pass(time.Minute)
 		if err := ask(t, w, add, "room-1"); err != nil {
@@ -260,11 +264,13 @@ func TestUncertainRecordIsRewritten(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
+
 				store.Script(journaltest.Rule{Op: journaltest.OpAppend, Fault: fault, Times: 1})
 				pass(3 * time.Minute) // all are forgotten
 				if err := ask(t, w, add, "room-2"); err != nil {
 					t.Fatal(err)
 				}
+
 				store.Release(t.Context())
 				w.Stop(w.Nodes[0])
 				store.Script()
@@ -328,11 +334,13 @@ func TestStartsOfOneShardAreRecordedTogether(t *testing.T) {
 		for i := range 500 {
 			go func() { done <- ask(t, w, add, fmt.Sprint("room-", i)) }()
 		}
+
 		for range 500 {
 			if err := <-done; err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		if took := time.Since(begin); took > 400*time.Millisecond {
 			t.Errorf("got 500 starts after %v, want them after a few writes of 100 ms", took)
 		}
@@ -374,6 +382,7 @@ func TestRememberedEntitiesStartAtALimitedRate(t *testing.T) {
 		if got := w.Entities("room"); got < 195 || got > 205 {
 			t.Errorf("got %d after 2 s at 100/s, want about 200", got)
 		}
+
 		// One that is called does not wait for its turn.
 		begin := time.Now()
 		fill(t, w, add, 500)
@@ -399,6 +408,7 @@ func TestRememberedEntitiesSurviveAnotherNumberOfShards(t *testing.T) {
 				if i == 0 {
 					fill(t, w, add, 60)
 				}
+
 				if i == 1 { // the nodes die while entities are on their way to their shards
 					pass(100 * time.Millisecond)
 					for _, node := range w.Nodes {
@@ -406,6 +416,7 @@ func TestRememberedEntitiesSurviveAnotherNumberOfShards(t *testing.T) {
 					}
 					w = worldOf(t, uint64(2*i+2), 2, typ)
 				}
+
 				pass(10 * time.Second)
 				wantRooms(t, w, fmt.Sprint("with ", n, " shards"), 60)
 				for _, node := range w.Nodes {
@@ -424,11 +435,13 @@ func TestRememberNeedsAStoreAndARoomForItsName(t *testing.T) {
 	if err := def.Validate(); err == nil || !strings.Contains(err.Error(), "journal") {
 		t.Errorf("got %v, want that it needs a journal", err)
 	}
+
 	typ.Passivation.MaxEntities = 10
 	def = persistence.BindMemory(typ, memory.New(), persistence.BindOptions{}).Definition().WithDefaults()
 	if err := def.Validate(); err == nil || !strings.Contains(err.Error(), "cannot be combined") {
 		t.Errorf("got %v, want that a bound does not go with it", err)
 	}
+
 	for _, name := range []string{strings.Repeat("x", 128), "room#remembered"} {
 		typ := sharding.NewType[int](name)
 		typ.Remember = true

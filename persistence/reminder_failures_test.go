@@ -49,6 +49,7 @@ func newAgenda(shards int, lead time.Duration, fire func(ctx context.Context, na
 	if fire == nil {
 		return a
 	}
+
 	persistence.Remind(a.Type, func(all map[string]time.Time) (pending []persistence.Reminder) {
 		for name, due := range all {
 			pending = append(pending, persistence.Reminder{Name: name, Due: due.Add(-lead)})
@@ -104,17 +105,20 @@ func TestFailingReminderDoesNotDelayOthers(t *testing.T) {
 					due[name] = a.setIn(t, node, "1", name, 2*time.Second)
 					pass(25 * time.Second)
 				}
+
 				for name, want := range due {
 					if got := a.callsOf("1", name); len(got) != 1 || got[0].Sub(want) > test.late {
 						t.Errorf("reminder %q ran at %v, want once at %v", name, got, want)
 					}
 				}
+
 				if n := len(a.callsOf("1", "broken")); n < 10 || n > 20 {
 					t.Errorf("got %d attempts of the failing reminder, want 10 to 20", n)
 				}
 				if got := node.BackgroundFailures()["account"]; len(got) != 1 || got[0].ID != "1" || got[0].Attempts < 10 {
 					t.Errorf("got failures %+v, want those of entity 1", got)
 				}
+
 				shardtest.MustAsk(withinAMinute(t), t, a.set, node, "1", entry{Name: "broken"})
 				pass(time.Minute)
 				if len(node.BackgroundFailures()["account"]) > 0 {
@@ -167,12 +171,14 @@ func TestStoredEntitiesGetNewReminders(t *testing.T) {
 				for i := range entities {
 					test.old.setIn(t, nodes[0], fmt.Sprint(i), "end", time.Hour)
 				}
+
 				began := time.Now() // the scan's delay may start before move returns
 				c.move(c.Start(shardtest.Setup{Entities: []sharding.Entity{next.BindStore(store, persistence.BindOptions{})}}))
 				pass(35*time.Second - time.Since(began))
 				if n := c.Entities("account"); n > 501 { // one at each end of the interval
 					t.Errorf("the scan started %d entities in 5 seconds, want at most 501", n)
 				}
+
 				pass(10 * time.Minute)
 				for i := range entities {
 					if ran := len(next.callsOf(fmt.Sprint(i), "end")) == 1; ran == test.skip {

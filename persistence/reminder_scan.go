@@ -51,6 +51,7 @@ func (e boundEntity) addReminderWork(store journal.Journal, o BindOptions) {
 	if b.remind.settings.SkipReminderScan {
 		return
 	}
+
 	background := e.d.Background
 	e.d.Background = func(ctx context.Context, l sharding.Local) {
 		s := &scanner{scheduler: b.reminders, typ: b.name, log: b.invocationLog, steady: o.Steady, b: b, local: l, arbiter: store, cluster: o.Cluster, hosts: o.Hosts, binary: sync.OnceValue(hashExecutable)}
@@ -120,6 +121,7 @@ func (s *scanner) run(ctx context.Context) {
 	if s.steady {
 		every = reminders.WholePoll
 	}
+
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for settled := (programIdentity{}); ; {
@@ -129,12 +131,14 @@ func (s *scanner) run(ctx context.Context) {
 		case <-s.scheduler.ReceivedFirst():
 		case <-tick.C:
 		}
+
 		if now := s.identity(); now.first == nil || now == settled {
 			continue
 		}
 		if !wait.Sleep(ctx, scanDelay) {
 			return
 		}
+
 		var err error
 		if settled, err = s.scan(ctx); err != nil && ctx.Err() == nil {
 			s.log.WarnContext(ctx, "checking the reminders of stored entities failed, retrying", slog.Any("error", err))
@@ -167,6 +171,7 @@ func (s *scanner) scan(ctx context.Context) (programIdentity, error) {
 				s.log.InfoContext(ctx, "the program may have changed, checking the reminders of stored entities")
 			}
 		}
+
 		if !state.Running {
 			return seen, nil
 		}
@@ -209,6 +214,7 @@ func (s *scanner) scanPage(ctx context.Context, state *scanState) error {
 	if err != nil {
 		return fmt.Errorf("listing entities: %w", err)
 	}
+
 	var mu sync.Mutex // guards state
 	count := func(checked bool) {
 		mu.Lock()
@@ -223,6 +229,7 @@ func (s *scanner) scanPage(ctx context.Context, state *scanState) error {
 	} else {
 		s.scanSequentially(ctx, &page, own, count)
 	}
+
 	state.Items += page.Items
 	state.Finishes = s.pace.estimate(state.Items)
 	state.advance(page.StreamPage)
@@ -318,12 +325,14 @@ func (s *scanner) checkReminders(ctx context.Context, id string, quiet func(*loa
 			err = storeio.Unreadablef("user code panicked: %v", v)
 		}
 	}()
+
 	ctx, cancel := context.WithTimeout(ctx, reminders.LastRetry)
 	defer cancel()
 	l, err := s.b.load(ctx, record.ForReading(s.typ, id))
 	if err != nil || l.Seq == 0 {
 		return err
 	}
+
 	due, err := s.b.firstDue(l.State)
 	if err != nil {
 		return storeio.Unreadable(err)
@@ -332,12 +341,14 @@ func (s *scanner) checkReminders(ctx context.Context, id string, quiet func(*loa
 		quiet(&l)
 		return nil
 	}
+
 	shard := sharding.ShardOf(id, s.scheduler.Shards())
 	if stored, err := s.indexOf(ctx, shard, false); err != nil || stored.Covers(id, due) {
 		return err
 	}
 	calling, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
 	defer cancel()
+
 	_, failure := s.b.remind.call(calling, s.local.Router(), id)
 	if failure == nil {
 		return nil
@@ -363,6 +374,7 @@ func (s *scanner) indexOf(ctx context.Context, shard int, reread bool) (reminder
 	if stored, ok := s.indexes[shard]; ok {
 		return stored, nil
 	}
+
 	stored, err := s.scheduler.Stored(ctx, shard)
 	if err != nil {
 		return nil, fmt.Errorf("reading the index of shard %d: %w", shard, err)
@@ -373,6 +385,7 @@ func (s *scanner) indexOf(ctx context.Context, shard int, reread bool) (reminder
 		}
 		s.dropIndex(other)
 	}
+
 	if s.indexes == nil {
 		s.indexes = map[int]reminders.Dues{}
 	}

@@ -37,6 +37,7 @@ func (s *scanner) readRemnants(ctx context.Context, streams []journal.Stream) ma
 	}
 	ctx, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
 	defer cancel()
+
 	summaries, err := s.metered.Summarize(ctx, streams)
 	if err != nil {
 		return nil
@@ -47,6 +48,7 @@ func (s *scanner) readRemnants(ctx context.Context, streams []journal.Stream) ma
 			short = append(short, streams[i])
 		}
 	}
+
 	out := map[string]remnant{}
 	for batch := range slices.Chunk(short, remnantBatch) {
 		contents, err := s.metered.Read(ctx, batch)

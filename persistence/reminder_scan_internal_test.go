@@ -22,6 +22,7 @@ func TestReminderScanListsOnlyItsType(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	s := &scanner{typ: "x", ids: store}
 	first, firstErr := s.list(t.Context(), "")
 	second, secondErr := s.list(t.Context(), first.Next)

@@ -95,12 +95,14 @@ func (s *scanState) notice(now program) bool {
 	} else if now.Binary != was.Binary {
 		s.Unversioned = true
 	}
+
 	if now.Versions != "" && !s.Unversioned && (s.Running || !s.Incomplete) {
 		was.Nodes = now.Nodes
 	}
 	if now == was {
 		return false
 	}
+
 	s.Program = now
 	if s.Running && s.Cursor != "" {
 		s.Again = true

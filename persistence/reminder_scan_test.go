@@ -183,17 +183,20 @@ func TestReminderScanResumes(t *testing.T) {
 				if version != "1" {
 					next = newAgenda(1, 55*time.Minute, finishReminder)
 				}
+
 				d.move(d.start(next, version))
 				pass(32 * time.Second)
 				after, ok := persistence.ReminderScan(d.bound)
 				if !ok || after.Checked < before.Checked || !after.Started.Equal(before.Started) || after.Again != (scans == 2) {
 					t.Errorf("got the progress %+v (%v) after %+v", after, ok, before)
 				}
+
 				pass(5 * time.Minute)
 				const pages = scannedEntities/2 + 2 // with the index, and a page that is repeated
 				if _, running := persistence.ReminderScan(d.bound); running || d.store.scans.Load() != scans || d.store.pages.Load() > scans*pages {
 					t.Errorf("got %d scans with %d pages, running: %v; want %d scans", d.store.scans.Load(), d.store.pages.Load(), running, scans)
 				}
+
 				for i := range scannedEntities {
 					if ran := len(next.callsOf(fmt.Sprint(i), "end")) == 1; ran != (version != "1") {
 						t.Errorf("the reminder of entity %d ran: %v", i, ran)
@@ -215,6 +218,7 @@ func TestReminderScanWithNewExecutable(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		row.Owner = strings.Replace(row.Owner, `"binary":"`, `"binary":"other`, 1)
 		if _, _, err := d.store.SwapClaim(t.Context(), name, row.Version, row); err != nil {
 			t.Fatal(err)
@@ -259,6 +263,7 @@ func TestReminderScanPacedByCapacity(t *testing.T) {
 		if took := time.Since(early.Started); took < 78*time.Second || took > 88*time.Second || time.Since(early.Finishes).Abs() > 8*time.Second {
 			t.Errorf("the scan took %v, and its estimate was off by %v; want about 83 s", took, time.Since(early.Finishes))
 		}
+
 		pass(5 * time.Minute)
 		for i := range scannedEntities {
 			if n := len(next.callsOf(fmt.Sprint(i), "end")); n != 1 {

@@ -131,6 +131,7 @@ func TestReminderFiresOnTimeAndOnce(t *testing.T) {
 				t.Errorf("after 90 min: entity %s has done %v, want %v", id, got, want)
 			}
 		}
+
 		pass(3 * time.Hour)
 		if got := fmt.Sprint(o.stored(t, store, "d")); got != "[cancel]" {
 			t.Errorf("entity d has done %v, want [cancel]", got)
@@ -139,6 +140,7 @@ func TestReminderFiresOnTimeAndOnce(t *testing.T) {
 		if len(o.tried) != len(want) {
 			t.Fatalf("got %d attempts, want %d", len(o.tried), len(want))
 		}
+
 		for i, at := range o.tried {
 			if late := at.Sub(start) - want[i]; late < 0 || late > 5*time.Millisecond {
 				t.Errorf("attempt %d: got it %v late, want at most 5 ms", i, late)
@@ -160,6 +162,7 @@ func TestReminderSurvivesFailoverWithoutCaller(t *testing.T) {
 		if o.attempts() != 0 {
 			t.Fatal("it fired on a node that has not the shard")
 		}
+
 		began := time.Now()
 		c.assign(nodes[1])
 		pass(time.Second)
@@ -169,6 +172,7 @@ func TestReminderSurvivesFailoverWithoutCaller(t *testing.T) {
 		if late := o.tried[0].Sub(began); late > 300*time.Millisecond {
 			t.Errorf("the new owner took %v to come to it, want at most 300 ms", late)
 		}
+
 		c.drop(nodes[1])
 		c.assign(nodes[0])
 		pass(time.Hour)
@@ -193,11 +197,13 @@ func TestRemindersSurviveAnotherNumberOfShards(t *testing.T) {
 				if err := journal.Own(t.Context(), store, "test", map[string]int{"account": n}); err != nil {
 					t.Fatal(err)
 				}
+
 				w := shardtest.Empty(t)
 				w.Generation = uint64(i + 1)
 				for range 2 {
 					w.Start(shardtest.Setup{Entities: []sharding.Entity{o.BindStore(store, persistence.BindOptions{})}})
 				}
+
 				w.Place()
 				if i == 0 {
 					for e := range entities {
@@ -206,6 +212,7 @@ func TestRemindersSurviveAnotherNumberOfShards(t *testing.T) {
 				} else {
 					pass(time.Hour) // half of them are due each time
 				}
+
 				if want := min(i, 1) * entities / 2; o.attempts() != want {
 					t.Errorf("%v: with %d shards got %d attempts, want %d", numbers, n, o.attempts(), want)
 				}
@@ -228,12 +235,14 @@ func TestAReminderThatFailsIsTriedAgainLessAndLessOften(t *testing.T) {
 		if got := o.stored(t, store, "a"); len(got) != 1 || o.attempts() != 11 {
 			t.Fatalf("got %v after %d attempts, want one after 11", got, o.attempts())
 		}
+
 		for i := 1; i < len(o.tried); i++ {
 			gap, want := o.tried[i].Sub(o.tried[i-1]), min(time.Second<<(i-1), time.Minute)
 			if late := gap - want; late < 0 || late > 10*time.Millisecond {
 				t.Errorf("attempt %d: got it %v after the one before, want %v", i, gap, want)
 			}
 		}
+
 		if len(o.ids) != 1 {
 			t.Errorf("got %d command ids, want one for all attempts", len(o.ids))
 		}
@@ -252,6 +261,7 @@ func TestReminderIsIndexedBeforeItsEvents(t *testing.T) {
 			t.Fatalf("%v: got %+v %v, want no event", cause, r, err)
 		}
 	}
+
 	shardtest.MustAsk(t.Context(), t, o.remindIn, n, "a", time.Hour)
 	before := store.appends
 	shardtest.MustAsk(t.Context(), t, o.remindIn, n, "a", 2*time.Hour)
@@ -262,6 +272,7 @@ func TestReminderIsIndexedBeforeItsEvents(t *testing.T) {
 	if _, err := store.Claim(t.Context(), journal.Shard{Type: "account#reminders"}, 1, 9, "stranger"); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err := o.remindIn.Ask(t.Context(), n, "b", time.Hour)
 	wantCode(t, err, sharding.Unavailable)
 	if len(n.stopped) != 1 {
@@ -284,6 +295,7 @@ func TestAReminderThatStaysPendingWritesNothing(t *testing.T) {
 	if !contains(err, `"cancel"`, "still pending") || n.live["a"] != nil {
 		t.Errorf("got %v, want it to say so and the entity dropped", err)
 	}
+
 	for name, state := range map[string]int{"too many": 10_001, "many": 10_000} {
 		many := persistence.NewType("many", func(_, e int) int { return e })
 		set := persistence.Handle(many, "set", func(_, n int) ([]int, error) { return []int{n}, nil }, func(n int) int { return n })
@@ -313,6 +325,7 @@ func TestManyOverdueRemindersAreWorkedOffInTurn(t *testing.T) {
 		for i := range entities {
 			o.mustRemindIn(t, nodes[0], fmt.Sprint("e", i), time.Hour)
 		}
+
 		c.drop(nodes[0])
 		pass(2 * time.Hour)
 		c.assign(nodes[1])
@@ -320,16 +333,19 @@ func TestManyOverdueRemindersAreWorkedOffInTurn(t *testing.T) {
 		if got := o.attempts(); got != entities {
 			t.Fatalf("got %d attempts, want %d", got, entities)
 		}
+
 		for i := range entities {
 			if got := o.stored(t, store, fmt.Sprint("e", i)); len(got) != 1 {
 				t.Fatalf("entity %d has done %v, want one thing", i, got)
 			}
 		}
+
 		// The index is empty again, and stays small.
 		page, err := store.Read(t.Context(), journal.Stream{Shard: journal.Shard{Type: "account#reminders"}, ID: "index-0"}, 0, 0)
 		if err != nil || page.More || page.Forgotten == 0 {
 			t.Fatalf("got an index with more %v, forgotten %d, %v; want it written anew", page.More, page.Forgotten, err)
 		}
+
 		c.drop(nodes[1])
 		c.assign(nodes[0])
 		pass(time.Minute)
@@ -383,12 +399,14 @@ func TestAReminderFollowsAClockThatIsSet(t *testing.T) {
 		if got := done(); got != 1 {
 			t.Fatalf("after the clock was set ahead: got it done %d times, want once", got)
 		}
+
 		o.mustRemindIn(t, nodes[0], "a", time.Minute)
 		o.off.Store(0) // and back
 		pass(time.Hour)
 		if got := done(); got != 1 {
 			t.Fatalf("an hour later by a clock that says less: got it done %d times, want once", got)
 		}
+
 		pass(2 * time.Minute)
 		if got := done(); got != 2 {
 			t.Fatalf("when the clock came to it: got it done %d times, want twice", got)
@@ -426,6 +444,7 @@ func TestRemindersThatWaitDoNotDelayOthers(t *testing.T) {
 		for i := range dead {
 			shardtest.MustAsk(withinAMinute(t), t, remindIn, nodes[0], fmt.Sprint("dead", i), 10*time.Second)
 		}
+
 		for i := range fine {
 			shardtest.MustAsk(withinAMinute(t), t, remindIn, nodes[0], fmt.Sprint("fine", i), time.Duration(11+2*i)*time.Second)
 		}

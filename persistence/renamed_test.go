@@ -39,6 +39,7 @@ func TestARenamedTypeKeepsItsHistoryAndItsShards(t *testing.T) {
 				t.Errorf("got owner %q by the new name and %q by the old one, want one node", by, before)
 			}
 		}
+
 		if r, err := typ.Load(t.Context(), mem, "a"); err != nil || r.State.Balance != 7 {
 			t.Errorf("got %+v %v, want 7", r, err)
 		}

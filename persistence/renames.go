@@ -43,6 +43,7 @@ func (r *renames) any(ctx context.Context, store journal.Streams, entityType, ev
 	if none || r.shapes.Explains(ctx, store, entityType, event, unknown, fresh) {
 		return false, nil
 	}
+
 	tail, ok := store.(journal.Tailer)
 	if !ok {
 		return true, nil
@@ -53,6 +54,7 @@ func (r *renames) any(ctx context.Context, store journal.Streams, entityType, ev
 	if renamed, err := sampleShowsRename(ctx, tail, entityType, unknown, fresh); renamed || err != nil {
 		return renamed, err
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.none == nil {
@@ -97,6 +99,7 @@ func sampleShowsRename(ctx context.Context, tail journal.Tailer, entityType stri
 			}
 		}
 	}
+
 	for i := range fresh {
 		if !beside[i] && (first[i].IsZero() || !first[i].Before(began)) {
 			return true, nil
@@ -121,6 +124,7 @@ func (t *listedTail) Tail(ctx context.Context, s journal.Slice, _ journal.Offset
 			return journal.TailPage{}, err
 		}
 	}
+
 	events, ok := t.pages[s.Index]
 	if ok {
 		return journal.TailPage{Events: events}, nil

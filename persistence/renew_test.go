@@ -27,6 +27,7 @@ func TestARenewedEntityKeepsTheRepliesOfItsCommands(t *testing.T) {
 	if got, err := renew.Ask(t.Context(), k, "a", struct{}{}); err != nil || got != 10 {
 		t.Errorf("renew: got %d, %v, want 10", got, err)
 	}
+
 	ask(once, 10) // the reply of the first run, and no second one
 	if s := k.State("a"); s.State != 10 || s.Seq != 3 {
 		t.Errorf("got %+v, want 10 after event 3", s)

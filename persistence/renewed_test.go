@@ -60,6 +60,7 @@ func TestAReaderNoticesThatAHistoryWasReplaced(t *testing.T) {
 			}
 		}
 	}
+
 	store := memory.New()
 	write := claimed(t, store, journal.Shard{Type: "lines"}, 1)
 	write("a", journal.Append{Events: events("one", "two", "three", "four")})
@@ -73,6 +74,7 @@ func TestAReaderNoticesThatAHistoryWasReplaced(t *testing.T) {
 			read = append(read, rec.Event)
 		}
 	}
+
 	if !slices.Equal(read, []string{"two", "three"}) || !errors.Is(failure, persistence.ErrForgotten) {
 		t.Errorf("got %q, %v, want two events, and that the others are forgotten", read, failure)
 	}

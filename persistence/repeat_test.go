@@ -48,6 +48,7 @@ func TestCommandMatchesAfterRequestGainsFields(t *testing.T) {
 	if got, err := orderBefore.Ask(key, newNode(t, "node-1", before, store, 1), "a", orderV1{"pen", []lineV1{{"x"}, {}}}); err != nil || got != 1 {
 		t.Fatalf("got %d %v, want 1", got, err)
 	}
+
 	after, order := release[orderV2](nil)
 	n := newNode(t, "node-2", after, store, 2)
 	shardtest.MustAsk(t.Context(), t, order, n, "a", orderV2{})
@@ -57,6 +58,7 @@ func TestCommandMatchesAfterRequestGainsFields(t *testing.T) {
 			t.Errorf("the repeat got %d %v, want the recorded reply, 1", got, err)
 		}
 	}
+
 	for _, other := range []orderV2{
 		{Item: "book", Lines: again.Lines},
 		{Item: "pen", Lines: again.Lines, Shop: "x"},
@@ -127,6 +129,7 @@ func TestRecordedReplyWhoseFieldWasRenamedIsReported(t *testing.T) {
 			t.Errorf("got %+v %v, want an error that names both fields and says that the command has run", got, err)
 		}
 	}
+
 	added, order2 := replying(func(b basket) noted { return noted{b.Orders * 500, "new"} })
 	if got, err := order2.Ask(key, newNode(t, "node-3", added, store, 3), "a", 1); err != nil || got != (noted{Amount: 500}) {
 		t.Errorf("with a field more: got %+v %v, want the recorded reply", got, err)

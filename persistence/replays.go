@@ -81,6 +81,7 @@ func (e *entity) history(ctx context.Context) (loaded, error) {
 			return r.catchUp(ctx)
 		}
 	}
+
 	ticket, err := b.admitLoad(ctx)
 	if err != nil {
 		return loaded{}, err
@@ -94,6 +95,7 @@ func (e *entity) history(ctx context.Context) (loaded, error) {
 		}
 	}
 	defer leave(false)
+
 	token := e.fence.Token()
 	l, err := b.begin(ctx, e.stream(), func(t journal.Token) error {
 		leave(true) // an event has arrived, and the time for Apply says nothing about the store
@@ -105,6 +107,7 @@ func (e *entity) history(ctx context.Context) (loaded, error) {
 	if err != nil {
 		return loaded{}, err
 	}
+
 	r := &replay{loading: l, fence: e.fence, valid: e.a.Valid, saved: time.Now()}
 	began := l.Seq
 	for l.more {
@@ -178,6 +181,7 @@ func (r *replay) save(ctx context.Context) error {
 	if snap == nil {
 		return nil
 	}
+
 	var err error
 	for range 2 {
 		err = storeio.AppendOne(ctx, b.store, journal.Append{
@@ -189,6 +193,7 @@ func (r *replay) save(ctx context.Context) error {
 		}
 		r.end = conflict.Actual
 	}
+
 	fenced, ok := errors.AsType[*journal.FencedError](err)
 	switch {
 	case ok:
@@ -209,6 +214,7 @@ func (rs *replays) detach(ctx context.Context, r *replay) {
 	if deadline, ok := ctx.Deadline(); ok {
 		r.patience = max(r.patience, time.Until(deadline))
 	}
+
 	r.all, r.taken = make(chan struct{}), make(chan struct{})
 	ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	rs.mu.Lock()
@@ -223,6 +229,7 @@ func (rs *replays) detach(ctx context.Context, r *replay) {
 	if old := rs.byID[r.ID]; old != nil { // of an assignment before
 		old.cancel()
 	}
+
 	rs.byID[r.ID] = r
 	rs.n.Store(int32(len(rs.byID)))
 	rs.wg.Go(func() {

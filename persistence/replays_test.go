@@ -32,6 +32,7 @@ func (s *slow) Read(ctx context.Context, st journal.Stream, after uint64, limit 
 	if s.hangs {
 		page = time.Hour
 	}
+
 	s.refuses--
 	s.mu.Unlock()
 	timer := time.NewTimer(page)
@@ -41,6 +42,7 @@ func (s *slow) Read(ctx context.Context, st journal.Stream, after uint64, limit 
 	case <-ctx.Done():
 		refused = true
 	}
+
 	if refused {
 		return journal.Page{}, fmt.Errorf("%w: it is slow", journal.ErrUnavailable)
 	}
@@ -93,6 +95,7 @@ func TestLongHistoryOutlastsStartTimeout(t *testing.T) {
 			if !contains(err, "still starting", "up to event") || sharding.MayHaveRun(err) {
 				t.Errorf("got %v, want it to say how far the replay is", err)
 			}
+
 			got, err := b.balance.Ask(within(t, 3*time.Minute), nodes[0], "a", struct{}{})
 			if pages, _ := store.read(); err != nil || got.Balance != events || pages > events/1000+2 {
 				t.Errorf("got %+v %v after %d pages, want %d, each page once", got, err, pages, events)
@@ -150,6 +153,7 @@ func TestAStoreThatHangsEndsTheStart(t *testing.T) {
 		store.mu.Lock()
 		store.hangs = true
 		store.mu.Unlock()
+
 		_, err = b.balance.Ask(within(t, 2*time.Minute), nodes[0], "a", struct{}{})
 		if sharding.MayHaveRun(err) && sharding.CodeOf(err) != sharding.Timeout {
 			t.Errorf("got %v, want the start to end", err)

@@ -27,6 +27,7 @@ func (e *entity) retain(ctx context.Context, a *journal.Append) {
 		e.b.log.DebugContext(ctx, "old events cannot be read, so they are kept", slog.String("entity_type", e.b.name), slog.String("entity_id", e.a.ID), slog.Any("error", err))
 		return
 	}
+
 	before := a.Time.Add(-e.b.keepEvents)
 	if len(page.Events) == 0 || !page.Events[0].Time.Before(before) {
 		return
@@ -35,6 +36,7 @@ func (e *entity) retain(ctx context.Context, a *journal.Append) {
 	if len(e.b.bell.needed(e.b.name)) > 0 {
 		before = e.b.handled.before(e.stream().Slice().Index, before, a.Time)
 	}
+
 	to, remain := uint64(0), page.More
 	for _, rec := range page.Events {
 		if !rec.Time.Before(before) {
@@ -43,12 +45,14 @@ func (e *entity) retain(ctx context.Context, a *journal.Append) {
 		}
 		to = rec.Seq
 	}
+
 	if remain {
 		e.stopPostponing()
 	}
 	if to == 0 {
 		return
 	}
+
 	a.Forget, a.ForgetTo = true, to
 	if e.erased { // from now on the history begins with the snapshot
 		a.Snapshot.Payload[0] = snapshotFormat

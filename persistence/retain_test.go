@@ -38,6 +38,7 @@ func TestEventsThatASnapshotCoversGoAfterTheirTime(t *testing.T) {
 		}
 		now = now.Add(15 * time.Minute)
 	}
+
 	// The last snapshot came with event 30; 26 to 29 were an hour old or less then.
 	if forgotten, events := kept(); forgotten != 25 || events != 10 {
 		t.Errorf("got %d forgotten and %d events, want 25 and 10", forgotten, events)
@@ -46,6 +47,7 @@ func TestEventsThatASnapshotCoversGoAfterTheirTime(t *testing.T) {
 	if got, err := p.move.Ask(t.Context(), n, "a", "x"); err != nil || got != "x 36" {
 		t.Errorf("after a start from the snapshot: got %q, %v, want x 36", got, err)
 	}
+
 	_, err := newPeople(1).Load(t.Context(), store, "a")
 	if err == nil || !strings.Contains(err.Error(), "forgotten") {
 		t.Errorf("another SnapshotVersion: got %v, want that it is refused", err)
@@ -60,6 +62,7 @@ func TestAnErasedEntityMayDropEventsLater(t *testing.T) {
 	for range 3 {
 		shardtest.MustAsk(t.Context(), t, p.move, n, "a", secret)
 	}
+
 	shardtest.MustAsk(t.Context(), t, p.erase, n, "a", struct{}{})
 	for range 12 {
 		now = now.Add(30 * time.Minute)
@@ -105,6 +108,7 @@ func TestEventsThatAProjectionNeedsAreKept(t *testing.T) {
 	if got := use(100); got != 0 {
 		t.Errorf("got %d events forgotten that the projection has not handled", got)
 	}
+
 	for over := time.After(waittest.Limit(t)); ; {
 		handled := now
 		since.Store(&handled) // it goes on

@@ -48,6 +48,7 @@ func fits(stored []byte, v any, write func(any) ([]byte, error)) (fits bool, d j
 	if bytes.Equal(stored, back) {
 		return true, d, true
 	}
+
 	d, compared = jsondiff.Compare(stored, back, reflect.TypeOf(v))
 	// Some codecs encode a value in several ways, and this may be another one.
 	again, err := write(v)
@@ -133,6 +134,7 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 	if !first && !l.strict.suspect {
 		return nil
 	}
+
 	recent := l.b.now().Sub(rec.Time) < jsondiff.RenamedWithin
 	if !first && !recent {
 		return nil
@@ -142,6 +144,7 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 	if len(d.Unknown) == 0 || len(fresh) == 0 {
 		return nil
 	}
+
 	if len(d.New) == 0 { // the omitted fields may have existed all along
 		if !recent {
 			return nil
@@ -153,6 +156,7 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 		recent && l.b.renames.shapes.Explains(ctx, l.b.store, l.stream.Type, rec.Type, d.Unknown, fresh) {
 		return nil
 	}
+
 	err := mismatchError(fmt.Sprintf("event %d, a %q,", rec.Seq, rec.Type), d.Unknown, fresh)
 	if recent {
 		return err

@@ -222,6 +222,7 @@ func TestOneLineSaysThatSnapshotsHaveAnotherShape(t *testing.T) {
 	for i := range 3 {
 		b.mustDeposit(t, n, fmt.Sprint(i), 5, 5)
 	}
+
 	typ := persistence.NewType("account", func(s renamed, e Deposited) renamed { return renamed{s.Cents + int64(e.Amount)} })
 	read := persistence.Query(typ, "read", func(s renamed, _ struct{}) (int64, error) { return s.Cents, nil })
 	var log bytes.Buffer
@@ -231,6 +232,7 @@ func TestOneLineSaysThatSnapshotsHaveAnotherShape(t *testing.T) {
 			t.Fatalf("got %d %v, want 5", got, err)
 		}
 	}
+
 	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "unknown_fields=Balance") || !strings.Contains(got, "new_fields=Cents") {
 		t.Errorf("got the log %q, want one line that names both fields", got)
 	}
@@ -261,12 +263,14 @@ func TestEventWhoseFieldWasRenamedIsRejected(t *testing.T) {
 	if _, err := typ.Load(t.Context(), store, "a"); !contains(err, "event 1", "Cents", "Amount", "EventVersion") {
 		t.Errorf("got %v, want an error that names the event, both fields and the remedy", err)
 	}
+
 	// What is older was read by programs that had the field already.
 	read := persistence.Query(typ, "read", func(s flat, _ struct{}) (int64, error) { return s.Balance, nil })
 	n := newNodeWith(t, "node-2", typ, store, 2, persistence.BindOptions{Now: func() time.Time { return time.Now().Add(30 * 24 * time.Hour) }})
 	if got, err := read.Ask(t.Context(), n, "a", struct{}{}); err != nil || got != 0 {
 		t.Errorf("got %d %v, want it to be read as before", got, err)
 	}
+
 	// With one field more, and one less, nothing is lost.
 	type more struct {
 		Cents int64
@@ -276,6 +280,7 @@ func TestEventWhoseFieldWasRenamedIsRejected(t *testing.T) {
 	if got, err := wider.Load(t.Context(), store, "a"); err != nil || got.State.Balance != 3 {
 		t.Errorf("got %+v %v, want 3", got, err)
 	}
+
 	less := persistence.NewType("account", func(s flat, _ struct{}) flat { s.Balance++; return s })
 	if got, err := less.Load(t.Context(), store, "a"); err != nil || got.State.Balance != 3 {
 		t.Errorf("got %+v %v, want 3", got, err)
@@ -310,6 +315,7 @@ func TestRenamedOmitemptyField(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	shard := journal.Shard{Type: "till", Index: sharding.ShardOf("a", sharding.DefaultShards)}
 	claimed(t, store, shard, 1)("a", journal.Append{Events: events, Time: time.Now()})
 	tills := persistence.NewType("till", func(sum int, e after) int { return sum + e.Cents })
@@ -319,6 +325,7 @@ func TestRenamedOmitemptyField(t *testing.T) {
 	if r, err := persistence.StateAt(t.Context(), tills, store, "a", time.Now()); !contains(err, "event 2", "amount", "cents") {
 		t.Errorf("StateAt: got %d, %v; want the same error", r.State, err)
 	}
+
 	for _, err = range tills.Since(t.Context(), store, "a", 1) {
 		break
 	}
@@ -341,6 +348,7 @@ func TestHistoryWithRemovedField(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	shard := journal.Shard{Type: "till", Index: sharding.ShardOf("a", sharding.DefaultShards)}
 	claimed(t, store, shard, 1)("a", journal.Append{Events: events, Time: time.Now()})
 	tips := 0
@@ -350,6 +358,7 @@ func TestHistoryWithRemovedField(t *testing.T) {
 		}
 		tips += rec.Event.Tip
 	}
+
 	if tips != 3 {
 		t.Errorf("got %d in tips, want 3", tips)
 	}

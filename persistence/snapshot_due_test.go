@@ -45,6 +45,7 @@ func TestDiscardedSnapshotsAreSpaced(t *testing.T) {
 				attempts++
 			}
 		}
+
 		if attempts != 2 {
 			t.Errorf("got %d attempts in 2,000 events, want 2", attempts)
 		}

@@ -53,6 +53,7 @@ func (k *kind) replayTo(ctx context.Context, s *Settings, store journal.Streams,
 			return r, err
 		}
 	}
+
 	// A snapshot is usable if its last event, or a later one, existed at that time.
 	for after, more := forgotten, true; more; {
 		page, err := store.Read(ctx, st, after, 0)
@@ -65,6 +66,7 @@ func (k *kind) replayTo(ctx context.Context, s *Settings, store journal.Streams,
 			}
 			after, proved = page.Forgotten, false
 		}
+
 		for _, rec := range page.Events {
 			if rec.Time.After(at) {
 				if !proved || rec.Seq <= r.Seq {
@@ -72,6 +74,7 @@ func (k *kind) replayTo(ctx context.Context, s *Settings, store journal.Streams,
 				}
 				return r, nil
 			}
+
 			if rec.Seq != after+1 {
 				return r, fmt.Errorf("the journal has event %d after %d: the history is damaged, restore it from a backup", rec.Seq, after)
 			}
@@ -79,6 +82,7 @@ func (k *kind) replayTo(ctx context.Context, s *Settings, store journal.Streams,
 			if rec.Seq <= r.Seq {
 				continue
 			}
+
 			e, err := events.decode(ctx, rec)
 			if err != nil {
 				return r, err
@@ -87,6 +91,7 @@ func (k *kind) replayTo(ctx context.Context, s *Settings, store journal.Streams,
 		}
 		more = page.More && len(page.Events) > 0
 	}
+
 	if !proved {
 		return r, ErrForgotten
 	}
@@ -107,6 +112,7 @@ func (k *kind) snapshotAfter(ctx context.Context, s *Settings, store journal.Str
 	if !ok || snap.Seq < forgotten {
 		return r, fmt.Errorf("%w, and there is no snapshot", ErrForgotten)
 	}
+
 	state, usable, err := k.decodeSnapshot(codecOf(s), s.SnapshotVersion, snap)
 	if err != nil {
 		return r, err
@@ -114,6 +120,7 @@ func (k *kind) snapshotAfter(ctx context.Context, s *Settings, store journal.Str
 	if !usable {
 		return r, fmt.Errorf("%w, and the snapshot is of another SnapshotVersion", ErrForgotten)
 	}
+
 	_, complete, n := cutVersion(snap.Payload[1:])
 	if _, d, _ := codecOf(s).fitsSnapshot(snap.Payload[1+n:], complete, state); len(d.Unknown) > 0 {
 		return r, mismatchError("the snapshot, whose events are forgotten,", d.Unknown, d.New)

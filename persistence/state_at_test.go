@@ -39,6 +39,7 @@ func TestStateAtIsTheSumOfTheEventsUpToATime(t *testing.T) {
 			write(id, journal.Append{Expected: uint64(n), Events: events(1 << n), Time: minute(n)})
 		}
 	}
+
 	write("whole", journal.Append{Expected: 5, Time: minute(5), Snapshot: snapshot(5, `{"N":31}`)})
 	write("cut", journal.Append{Expected: 5, Time: minute(5), Forget: true, Snapshot: snapshot(6, `{"N":63}`), Events: events(32)})
 	write("cut", journal.Append{Expected: 6, Time: minute(6), Events: events(64)})
@@ -81,6 +82,7 @@ func TestStateAtOfATypeWithoutHistoryKnowsTheLastState(t *testing.T) {
 		}
 		write("a", journal.Append{Expected: uint64(n), Forget: n > 0, Events: encoded, Time: start.Add(time.Duration(n) * time.Hour)})
 	}
+
 	if got, err := persistence.StateAt(t.Context(), states, store, "a", start.Add(2*time.Hour)); err != nil || got.State != 3 || got.Seq != 3 {
 		t.Errorf("got %+v, %v, want 3 at 3", got, err)
 	}
@@ -102,6 +104,7 @@ func TestOutcomesAndSnapshotsOpenForTools(t *testing.T) {
 	if state, ok := persistence.SnapshotState([]byte{1, 0x80, 1, '{', '}'}); !ok || string(state) != "{}" {
 		t.Errorf("got %q, %v, want {}", state, ok)
 	}
+
 	for _, payload := range [][]byte{nil, {3, 0}, {1}, {1, 0x80}} {
 		if state, ok := persistence.SnapshotState(payload); ok {
 			t.Errorf("%v: got %q, want that it is not a snapshot", payload, state)

@@ -42,6 +42,7 @@ func TestADurableStateKeepsTheLatestRevisionOnly(t *testing.T) {
 			t.Fatalf("got %q %v, want %s%d", got, err, name, i+1)
 		}
 	}
+
 	_, err := rename.Ask(t.Context(), n, "a", "")
 	wantCode(t, err, "")
 	key := sharding.CommandID(t.Context(), "key")
@@ -54,6 +55,7 @@ func TestADurableStateKeepsTheLatestRevisionOnly(t *testing.T) {
 		}
 		n = newNode(t, "node-2", profiles, store, epoch+2)
 	}
+
 	page, err := store.Read(t.Context(), journal.Stream{Shard: journal.Shard{Type: "profile", Index: n.shard("a")}, ID: "a"}, 0, 0)
 	if err != nil || len(page.Events) != 1 || page.Events[0].Type != "state" || page.Forgotten != 3 {
 		t.Fatalf("got %+v %v, want the last state only", page, err)
@@ -81,6 +83,7 @@ func TestADurableStateOfAnOlderSchemaIsUpcast(t *testing.T) {
 	if got, err := add.Ask(t.Context(), newNode(t, "node-2", next, store, 2), "a", "y"); err != nil || got != "y x" {
 		t.Fatalf("got %q %v, want y x", got, err)
 	}
+
 	_, err := newNode(t, "node-3", profiles, store, 3).start(t.Context(), "a")
 	wantCode(t, err, sharding.Unreadable)
 	if !contains(err, "event 2", "version 2", "update the program") {
@@ -123,6 +126,7 @@ func TestAnEntityThatLeavesMemorySparesItsNextActivationTheReplay(t *testing.T) 
 	for i := range 4 {
 		b.mustDeposit(t, n, "a", 1, i+1)
 	}
+
 	stop("a")
 	if got := replayed("a", 4); got != 4 {
 		t.Errorf("below the number: got %d events replayed, want 4", got)
@@ -132,11 +136,13 @@ func TestAnEntityThatLeavesMemorySparesItsNextActivationTheReplay(t *testing.T) 
 	if got := replayed("a", 5); got != 0 {
 		t.Errorf("got %d events replayed, want none", got)
 	}
+
 	// A state that user code may have spoilt is not stored, nor one of a node
 	// that has lost the shard.
 	for i := range 5 {
 		b.mustDeposit(t, n, "b", 1, i+1)
 	}
+
 	live := n.live["b"]
 	if _, err := b.deposit.Ask(t.Context(), n, "b", Deposit{13}); err == nil {
 		t.Fatal("got no error")
@@ -145,6 +151,7 @@ func TestAnEntityThatLeavesMemorySparesItsNextActivationTheReplay(t *testing.T) 
 	if got := replayed("b", 5); got != 5 {
 		t.Errorf("after a failure: got %d events replayed, want 5", got)
 	}
+
 	n.invalid = true
 	stop("b")
 	n.invalid = false
@@ -170,6 +177,7 @@ func TestAnEffectFollowsTheWriteOnce(t *testing.T) {
 		shardtest.MustAsk(key, t, b.deposit, n, "a", Deposit{10})
 		n.passivate("a")
 	}
+
 	b.mustDeposit(t, n, "a", 0, 10) // no event
 	if _, err := b.withdraw.Ask(t.Context(), n, "a", Withdraw{99}); err == nil {
 		t.Fatal("got no refusal")

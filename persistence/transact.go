@@ -48,12 +48,14 @@ func Transact(ctx context.Context, r sharding.Router, steps ...sharding.Step) er
 			return &sharding.Error{Code: sharding.UnknownMethod, ID: s.ID, Err: errors.New("a step must be created by the On method of a valid Method")}
 		}
 	}
+
 	p := &plan{steps: slices.Clone(steps)}
 	slices.SortStableFunc(p.steps, func(a, b sharding.Step) int { return nameOf(a).compare(nameOf(b)) })
 	calls := make([]stepCall, len(p.steps))
 	for i, s := range p.steps {
 		calls[i] = stepCall{s.Type, s.ID, s.Method.Name, s.Request}
 	}
+
 	reply, err := r.RouteAsk(ctx, p.steps[0].Type, p.steps[0].ID, p.method(), calls)
 	if err != nil {
 		return p.attribute(err)
@@ -63,6 +65,7 @@ func Transact(ctx context.Context, r sharding.Router, steps ...sharding.Step) er
 			return &sharding.Error{Code: sharding.Failed, Type: p.steps[0].Type, ID: p.steps[0].ID, Err: fmt.Errorf("the transaction has committed: %w", err)}
 		}
 	}
+
 	for i, s := range p.steps {
 		if s.SetReply != nil {
 			s.SetReply(p.replies[i])
@@ -187,16 +190,19 @@ func (p *plan) encode() (transaction, error) {
 		if err != nil {
 			return t, sharding.Errorf(sharding.Malformed, "request of method %s.%s: %w", s.Type, s.Method.Name, err)
 		}
+
 		name := nameOf(s)
 		t.Steps[i] = step{entityName: name, Method: s.Method.Name, Request: raw, Index: i, Erasable: *m.erases, busy: m.owner.isBusy(s.ID)}
 		if i == 0 || name != t.Steps[i-1].entityName {
 			entities++
 		}
+
 		size += len(raw) + len(s.ID) + stepOverhead
 		// Recorded commands and workflow histories depend on this format.
 		essence := jsondiff.WithoutEmptyFields(raw, s.Request, s.Method.EncodeRequest)
 		_, _ = fmt.Fprintf(digest, "%s\x00%s\x00%s\x00%d\x00%s", name.Type, name.ID, s.Method.Name, len(essence), essence)
 	}
+
 	if entities > journal.MaxAtomic || size > maxTransactionBytes {
 		return t, sharding.Errorf(sharding.TooLarge, "a transaction must have at most %d entities and %d bytes of requests; got %d and %d", journal.MaxAtomic, maxTransactionBytes, entities, size)
 	}

@@ -73,6 +73,7 @@ func TestBusyEntitySharesWrites(t *testing.T) {
 			writes[e.Time] = true
 			kept++
 		}
+
 		if kept != payers || len(writes) > payers/2 {
 			c.Errorf("got %d events in %d writes, want %d in far fewer", kept, len(writes), payers)
 		}
@@ -81,12 +82,14 @@ func TestBusyEntitySharesWrites(t *testing.T) {
 				c.Errorf("the payer's event: got time %v and error %v, want the time of one of the payee's events", e.Time, err)
 			}
 		}
+
 		for _, name := range [][2]string{{"ledger", "fees"}, {"till", "0"}} {
 			page, err := c.Journal().Read(context.Background(), journal.Stream{Shard: journal.Shard{Type: name[0]}, ID: name[1]}, 0, 1)
 			if err != nil || page.Forgotten == 0 {
 				c.Errorf("%v has not deleted old events: %v", name, err)
 			}
 		}
+
 		if again := pay("new"); !maps.Equal(again, replies) {
 			c.Errorf("retries got %v, want %v", again, replies)
 		}
@@ -112,12 +115,14 @@ func TestTransactRetryAfterUpdate(t *testing.T) {
 		for i := range 3 {
 			c.Replace(i, registers, b.ledgers)
 		}
+
 		var a, other int
 		mustTransact(withID("k"), c, post.On("a", longer{Amount: 3}, &a), post.On("b", longer{Amount: -3}, nil))
 		mustTransact(withID("types"), c, post.On("c", longer{Amount: 1}, &other), b.add(aLedger, "l", 1))
 		if a != 3 || other != 1 {
 			c.Errorf("retries got %d and %d, want 3 and 1", a, other)
 		}
+
 		err := persistence.Transact(withID("k"), c, post.On("a", longer{Amount: 3, Note: "new"}, nil), post.On("b", longer{Amount: -3}, nil))
 		if sharding.CodeOf(err) != sharding.CommandReused {
 			c.Errorf("another request: got %v, want command-reused", err)
@@ -159,6 +164,7 @@ func TestTransactWithOlderNode(t *testing.T) {
 				c.Errorf("got %v", err)
 			}
 		}
+
 		if len(outcomes) != 2 {
 			c.Errorf("got outcomes %v, want both commits and failures", outcomes)
 		}
@@ -195,12 +201,14 @@ func TestTransactRepliesAreErased(t *testing.T) {
 				c.Errorf("got %v, want a rejection", err)
 			}
 		}
+
 		if ok, err := bill.Run(ctx, c, "1", "7"); !ok || err != nil {
 			c.Errorf("workflow: got %v, %v", ok, err)
 		}
 		if _, err := erase.Ask(ctx, c, "7", struct{}{}); err != nil {
 			c.Fatal(err)
 		}
+
 		time.Sleep(time.Second)
 		if left := persistencetest.Find(c, secret, c.Journal()); len(left) > 0 {
 			c.Errorf("the address remains in %v", left)
@@ -303,6 +311,7 @@ func TestTransactFromRoute(t *testing.T) {
 				c.Errorf("%v: got %d %s", try, res.StatusCode, body)
 			}
 		}
+
 		began := time.Now()
 		follower.Await(func(e holdfasttest.Event) bool { return e.Data == "[0,7]" })
 		if time.Since(began) > time.Second {
@@ -398,6 +407,7 @@ func TestTransactInKit(t *testing.T) {
 			t.Errorf("got %d, %v; want 2", left, err)
 		}
 	}
+
 	if err := persistence.Transact(t.Context(), kit, b.add(aTill, "z", -3), b.add(aTill, "a", 3)); !errors.Is(err, errUncovered) {
 		t.Errorf("got %v, want a rejection", err)
 	}
@@ -416,6 +426,7 @@ func TestTransactTraceNamesSteps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	configure := func(_ int, c *holdfast.Config) { c.Observe.Tracing = tracing }
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: b.all, Configure: configure}, func(c *holdfasttest.Cluster) {
 		ctx, root := provider.Tracer("test").Start(context.Background(), "test")

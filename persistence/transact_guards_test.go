@@ -41,6 +41,7 @@ func TestTransactAfterSessionLoss(t *testing.T) {
 		if err := persistence.Transact(within(t, time.Second), node, b.add(aTill, "a", 1), expire.On("b", posting{Amount: 1}, nil)); err == nil {
 			t.Error("the transaction succeeded without a session")
 		}
+
 		for _, id := range []string{"a", "b"} {
 			if got, err := b.tills.Load(t.Context(), store, id); got.Seq != 0 || err != nil {
 				t.Errorf("%s: got %d events, %v; want none", id, got.Seq, err)
@@ -112,6 +113,7 @@ func TestTransactNotifiesFollowersAndViews(t *testing.T) {
 		if err := persistence.Transact(withinAMinute(t), node, b.add(aTill, "a", 1), b.add(aTill, "b", 1)); err != nil {
 			t.Fatal(err)
 		}
+
 		synctest.Wait()
 		for id, appends := range followed {
 			if len(appends) != 1 || len(woken[id]) != 1 {
@@ -136,6 +138,7 @@ func TestTransactEventsShareOneTime(t *testing.T) {
 		if err := persistence.Transact(withinAMinute(t), node, slowly.On("a", posting{Amount: 1}, nil), b.add(aTill, "b", 1)); err != nil {
 			t.Fatal(err)
 		}
+
 		var times []time.Time
 		for _, id := range []string{"a", "b"} {
 			for e, err := range b.tills.History(t.Context(), store, id, 0) {
@@ -145,6 +148,7 @@ func TestTransactEventsShareOneTime(t *testing.T) {
 				times = append(times, e.Time)
 			}
 		}
+
 		if len(times) != 2 || !times[0].Equal(times[1]) {
 			t.Errorf("got events at %v, want two at the same time", times)
 		}

@@ -21,6 +21,7 @@ func TestKeyInTransactionEffects(t *testing.T) {
 		if erasable {
 			persistence.Erase(purses, "erase", func(int, struct{}) ([]int, error) { return nil, nil }, func(int) bool { return true })
 		}
+
 		var keys sync.Map
 		persistence.Effect(purses, func(ctx context.Context, r persistence.Result[int], _ []int) { keys.Store(sharding.Key(ctx), r.ID) })
 		holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{purses}}, func(c *holdfasttest.Cluster) {
@@ -39,6 +40,7 @@ func TestKeyInTransactionEffects(t *testing.T) {
 					}
 				})
 			}
+
 			wg.Wait()
 			distinct := 0
 			for range keys.Range {

@@ -48,12 +48,14 @@ func (e *entity) dropConditionalID(ctx context.Context, t *transaction, p *stage
 	if !once.Conditional(t.CommandID) || writers > t.Unchanged || e.openBatch.has(t.CommandID) {
 		return nil
 	}
+
 	recorder := e.stream()
 	for _, a := range t.Appends {
 		if t.Recorder == (entityName{a.Stream.Type, a.Stream.ID}) {
 			recorder = a.Stream
 		}
 	}
+
 	_, found, err := e.b.store.Command(e.b.appendTimeout.Detached(ctx), recorder, t.CommandID)
 	if err != nil {
 		return sharding.Errorf(sharding.Unavailable, "checking for an earlier run: %w", err)
@@ -94,6 +96,7 @@ func (e *entity) withParts(ctx context.Context, r receipt) (receipt, error) {
 		if err != nil {
 			return receipt{}, sharding.Errorf(sharding.Lost, "the transaction has committed, but its replies cannot be read: %w", err)
 		}
+
 		var kept receipt
 		payload, _, err := decodeRecord(cmd.Reply)
 		switch {
@@ -129,12 +132,14 @@ func (e *entity) resolveFailure(ctx context.Context, t transaction, failed local
 		}
 		abort.Rejection = &r
 	}
+
 	var n localOutcome
 	if t.Recorder == e.name() {
 		n = e.recordAbort(ctx, &abort)
 	} else { // the recorder is visited later, so this cannot deadlock
 		n = e.forward(ctx, t.Recorder, joinMethod, abort)
 	}
+
 	switch {
 	case n.Recorded != nil:
 	case n.err == nil && n.verdict == verdict{}, sharding.MayHaveRun(failed.err):
@@ -156,11 +161,13 @@ func (e *entity) recordAbort(ctx context.Context, t *transaction) (n localOutcom
 		}
 		return n
 	}
+
 	cmd := &journal.Command{ID: t.CommandID, Hash: t.hash(), Reply: encodeRefusal(recordRefusal, *t.Rejection)}
 	err := e.append(ctx, journal.Append{Command: cmd, Time: e.b.now()})
 	if err == nil {
 		e.remember(cmd)
 	}
+
 	n = writeOutcome(err)
 	e.invalidateIfStale(&n)
 	return n

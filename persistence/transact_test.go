@@ -136,6 +136,7 @@ func TestTransactRejectionChangesNothing(t *testing.T) {
 		if first != 4 || second != 5 {
 			c.Errorf("got replies %d and %d, want 4 and 5", first, second)
 		}
+
 		mustTransact(ctx, c, b.post[aLedger].On("large", posting{strings.Repeat("x", 10<<10), 5}, nil))
 		for _, ctx := range []context.Context{ctx, withID("k"), withID("k")} {
 			reply := -1
@@ -177,6 +178,7 @@ func TestTransactInvalidSteps(t *testing.T) {
 	for i := range 100 {
 		many = append(many, b.add(aTill, fmt.Sprint(i), 1))
 	}
+
 	runOnce(t, b.all, func(c *holdfasttest.Cluster) {
 		for name, test := range map[string]struct {
 			steps []sharding.Step
@@ -196,6 +198,7 @@ func TestTransactInvalidSteps(t *testing.T) {
 				c.Errorf("%s: got %.200v, want %s", name, err, test.want)
 			}
 		}
+
 		if _, err := self.Ask(withID("self"), c, "t", 0); !errors.Is(err, sharding.Reject("cycle")) {
 			c.Errorf("a transaction that includes its caller: got %v, want a cycle", err)
 		}
@@ -261,6 +264,7 @@ func (b *books) verify(c *holdfasttest.Cluster, splits []*split) {
 	if err != nil {
 		c.Fatal(err)
 	}
+
 	events := map[string]int{}
 	for h := range holders {
 		history := b.ledgers.History
@@ -269,6 +273,7 @@ func (b *books) verify(c *holdfasttest.Cluster, splits []*split) {
 		} else if h%3 == aTill {
 			history = b.tills.History
 		}
+
 		stored := 0
 		for e, err := range history(ctx, c.Journal(), fmt.Sprint(h), 0) {
 			if err != nil {
@@ -277,10 +282,12 @@ func (b *books) verify(c *holdfasttest.Cluster, splits []*split) {
 			events[e.Event.Key]++
 			stored += e.Event.Amount
 		}
+
 		if stored != sums[h] {
 			c.Errorf("holder %d has %d in memory and %d in the journal", h, sums[h], stored)
 		}
 	}
+
 	for _, s := range splits {
 		all := len(slices.DeleteFunc(slices.Clone(s.holders[:]), func(h int) bool { return h%3 == aPurse }))
 		got := events[s.key]
@@ -321,6 +328,7 @@ func TestTransactUnderFaults(t *testing.T) {
 				}
 			})
 		}
+
 		c.Hurt(15 * time.Second)
 		c.Heal()
 		callers.Wait()
@@ -381,6 +389,7 @@ func TestTransactDuringRollingUpdate(t *testing.T) {
 				}
 			})
 		}
+
 		for i := range 3 {
 			c.Replace(i)
 			time.Sleep(time.Second)
@@ -429,6 +438,7 @@ func TestTransactUnderOverload(t *testing.T) {
 				errs[i] = persistence.Transact(ctx, c, b.add(aLedger, fmt.Sprint(i), 1), b.add(aTill, fmt.Sprint(i), 1))
 			})
 		}
+
 		callers.Wait()
 		time.Sleep(time.Minute)
 		codes := map[sharding.Code]int{}
@@ -439,6 +449,7 @@ func TestTransactUnderOverload(t *testing.T) {
 				c.Errorf("got %d and %d events after error %v", l.Seq, t.Seq, err)
 			}
 		}
+
 		// The number of commits varies, because each node notices the overload at a different time. More than 30
 		// transactions commit before the first timeout.
 		if codes[""] < 20 || codes[sharding.Overloaded] < len(errs)/10 {

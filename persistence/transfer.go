@@ -46,11 +46,13 @@ func (e *entity) Resume(ctx context.Context, a *sharding.Activation, b []byte) (
 	if l.State, err = e.b.decode(e.b.codec, t.state); err != nil {
 		return false, nil //nolint:nilerr // the same
 	}
+
 	if !e.b.replaces {
 		if fits, _, _ := e.b.codec.fitsSnapshot(t.state, t.complete, l.State); !fits {
 			return false, nil // another version of the program has made it
 		}
 	}
+
 	if err := e.acquire(ctx, a); err != nil {
 		return false, nil //nolint:nilerr // Start says why
 	}
@@ -58,6 +60,7 @@ func (e *entity) Resume(ctx context.Context, a *sharding.Activation, b []byte) (
 	if err != nil || last == nil {
 		return false, nil //nolint:nilerr // the same
 	}
+
 	if e.b.replaces {
 		// The event is the state, with what the other program did not know.
 		if l.State, l.unknown, err = e.b.stateIn(ctx, e.stream(), *last); err != nil {
@@ -103,6 +106,7 @@ func cutTransfer(b []byte) (t transfer, err error) {
 	if n <= 0 {
 		return transfer{}, errTransfer
 	}
+
 	t.version, t.complete, b = version, complete, b[1+n:]
 	for _, v := range []*uint64{&t.seq, &t.snapSeq, &t.bytes} {
 		u, n := binary.Uvarint(b)
@@ -111,6 +115,7 @@ func cutTransfer(b []byte) (t transfer, err error) {
 		}
 		*v, b = u, b[n:]
 	}
+
 	if t.seq == 0 || t.snapSeq > t.seq || t.bytes > math.MaxInt32 {
 		return transfer{}, errTransfer
 	}

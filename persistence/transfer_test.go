@@ -37,6 +37,7 @@ func TestTransferredEntityIsNotReloaded(t *testing.T) {
 						shardtest.MustAsk(ctx, t, b.deposit, nodes[1], fmt.Sprint("e", i), Deposit{1})
 					}
 				}
+
 				c.move(nodes[1])
 				for i := range entities {
 					got, err := b.deposit.Ask(ctx, nodes[0], fmt.Sprint("e", i), Deposit{1})
@@ -44,6 +45,7 @@ func TestTransferredEntityIsNotReloaded(t *testing.T) {
 						t.Fatalf("e%d: got %+v, %v, want %d", i, got, err, events+1)
 					}
 				}
+
 				s := nodes[1].Stats()["account"]
 				want := entities * events
 				if handoff == sharding.HandoffTransfer {
@@ -52,6 +54,7 @@ func TestTransferredEntityIsNotReloaded(t *testing.T) {
 				if stores[1].read != want || handoff == sharding.HandoffTransfer && s.Adopted != entities {
 					t.Errorf("got %d events read and %d entities taken up, want %d events", stores[1].read, s.Adopted, want)
 				}
+
 				// Commands of before are still known, and nothing ran twice.
 				for i := range entities {
 					got, err := b.deposit.Ask(key(i), nodes[0], fmt.Sprint("e", i), Deposit{1})
@@ -89,6 +92,7 @@ func (n *node) resume(t *testing.T, id string, state []byte) (used bool) {
 	if !ok {
 		t.Fatal("the behaviour is no Carrier")
 	}
+
 	used, err := c.Resume(t.Context(), &sharding.Activation{ID: id, Assignment: &sharding.Assignment{
 		Type: n.def.Name, Shard: n.shard(id), Generation: 1, Epoch: n.epoch, Node: n.name,
 		Valid: func() bool { return !n.invalid }, StopShard: func(error) {},
@@ -190,6 +194,7 @@ func TestADurableStateIsHandedOverToo(t *testing.T) {
 			}
 			c.move(nodes[(i+1)%2])
 		}
+
 		if s0, s1 := nodes[0].Stats()["account"], nodes[1].Stats()["account"]; s0.Adopted+s1.Adopted != 5 {
 			t.Errorf("got %d and %d entities taken up, want one for each move but the last", s0.Adopted, s1.Adopted)
 		}
@@ -207,6 +212,7 @@ func TestAtAHandoffAnEntityStoresASnapshot(t *testing.T) {
 		for range 5 {
 			shardtest.MustAsk(ctx, t, b.deposit, nodes[0], "a", Deposit{1})
 		}
+
 		c.move(nodes[1])
 		if got, err := b.deposit.Ask(ctx, nodes[0], "a", Deposit{1}); err != nil || got.Balance != 6 {
 			t.Fatalf("got %+v, %v, want 6", got, err)

@@ -73,6 +73,7 @@ func TestEventsOfSeveralTypesKeepTheirWireNames(t *testing.T) {
 			t.Fatalf("got %d %v, want %d", got, err, i+1)
 		}
 	}
+
 	page, err := store.Read(t.Context(), journal.Stream{Shard: journal.Shard{Type: "list"}, ID: "a"}, 0, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -147,6 +148,7 @@ func TestATypeReportsEveryProblemAtOnce(t *testing.T) {
 			t.Errorf("got %v, want it to mention %q", err, want)
 		}
 	}
+
 	none := persistence.NewType("list", List.Apply)
 	persistence.Query(none, "items", items)
 	def = none.BindStore(memory.New(), persistence.BindOptions{}).Definition().WithDefaults()
@@ -172,11 +174,13 @@ func TestFieldsThatJSONWouldLoseAreAProblem(t *testing.T) {
 	if err := validate(sample()); !contains(err, "Inner.secret", "amount", "text", "export it") {
 		t.Errorf("got %v, want every field named", err)
 	}
+
 	typ := sample()
 	typ.SnapshotEvery = -1
 	if err := validate(typ); contains(err, "secret") || !contains(err, "amount") {
 		t.Errorf("without snapshots: got %v, want only the event's and the request's field", err)
 	}
+
 	typ = sample()
 	typ.Codec = sharding.DefaultCodec{}
 	if err := validate(typ); err != nil {
@@ -218,6 +222,7 @@ func TestReplayBeginsAtTheSnapshot(t *testing.T) {
 	for i := range 25 {
 		b.mustDeposit(t, n, "a", 1, i+1)
 	}
+
 	replayed := func(typ persistence.Bindable, epoch uint64) int {
 		t.Helper()
 		store := &faulty{Journal: mem}
@@ -227,6 +232,7 @@ func TestReplayBeginsAtTheSnapshot(t *testing.T) {
 	if got := replayed(b.accounts, 2); got != 5 {
 		t.Errorf("got %d events replayed, want the 5 after the snapshot", got)
 	}
+
 	b.accounts.SnapshotVersion = 1
 	if got := replayed(b.accounts, 3); got != 25 {
 		t.Errorf("after a change of Apply: got %d events replayed, want all 25", got)
@@ -236,6 +242,7 @@ func TestReplayBeginsAtTheSnapshot(t *testing.T) {
 	if got := replayed(b.accounts, 4); got != 25 {
 		t.Errorf("without snapshots: got %d events replayed, want all 25", got)
 	}
+
 	b.accounts.SnapshotEvery = 10
 	for _, payload := range []string{"", "\x01", "\x01\x00{", "\x09\x00{}", "\x01\x00[]"} {
 		claimed(t, mem, journal.Shard{Type: "account", Index: n.shard("a")}, 4)("a", journal.Append{
@@ -265,6 +272,7 @@ func TestHistoryReadsEventsFromTheStore(t *testing.T) {
 			break
 		}
 	}
+
 	if strings.Join(got, ",") != "3 3,4 4" {
 		t.Errorf("got %v, want the third and fourth", got)
 	}
@@ -272,6 +280,7 @@ func TestHistoryReadsEventsFromTheStore(t *testing.T) {
 	if err != nil || r.State.Balance != 15 || r.Seq != 5 || r.ID != "a" {
 		t.Errorf("Load: got %+v %v, want 15 at 5", r, err)
 	}
+
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, err := range b.accounts.History(ended, store, "a", 0) {
@@ -305,6 +314,7 @@ func TestAnEntityInMemoryIsSmall(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	size := (measure() - before) / entities
 	t.Logf("%d bytes per entity, without its activation", size)
 	if size > 128 {

@@ -30,6 +30,7 @@ func (b *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, rec
 	if d.Rest == nil && len(d.InList) == 0 {
 		return nil, nil
 	}
+
 	fresh := slices.Concat(d.New, d.MaybeNew)
 	suspect := len(d.Unknown) > 0 && len(fresh) > 0
 	if suspect && b.now().Sub(rec.Time) < jsondiff.RenamedWithin {
@@ -42,6 +43,7 @@ func (b *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, rec
 		}
 		suspect = false
 	}
+
 	if len(d.InList) > 0 && b.renames.shapes.Get(st.Type).Confirmed.Explains(rec.Type, d.InList, nil) {
 		d.InList = nil
 		if d.Rest == nil {

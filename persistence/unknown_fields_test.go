@@ -66,6 +66,7 @@ func TestOlderProgramKeepsNewerFields(t *testing.T) {
 			t.Fatalf("step %d: %v", i+1, err)
 		}
 	}
+
 	typ, _ := stateOf[personV2]()
 	got, err := typ.Load(t.Context(), store, "a")
 	p := got.State
@@ -102,6 +103,7 @@ func TestStateWhoseFieldWasRenamedIsRejected(t *testing.T) {
 	if err := change(t, store, 1, func(s *before) { s.Balance = 151 }); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, load := range map[string]func() error{
 		"Cents": func() error { typ, _ := stateOf[after](); _, err := typ.Load(t.Context(), store, "a"); return err },
 		"cents": func() error { typ, _ := stateOf[afterTag](); _, err := typ.Load(t.Context(), store, "a"); return err },
@@ -111,6 +113,7 @@ func TestStateWhoseFieldWasRenamedIsRejected(t *testing.T) {
 			t.Errorf("got %v, want an error that names Balance, %s and the remedy", err, name)
 		}
 	}
+
 	// What is zero was never lost.
 	if err := change(t, store, 2, func(s *before) { s.Balance = 0 }); err != nil {
 		t.Fatal(err)
@@ -138,16 +141,19 @@ func TestAFieldThatOthersHaveIsNoNewName(t *testing.T) {
 	if err := change(t, store, 1, func(s *after) { s.Email = "a@b" }); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err := read.Ask(t.Context(), n, "a", "")
 	wantCode(t, err, sharding.Unreadable)
 	if !contains(err, "Email", "Nick") {
 		t.Errorf("got %v, want it to name Email and Nick", err)
 	}
+
 	now = now.Add(-time.Hour) // b had a nick before there was an email
 	shardtest.MustAsk(t.Context(), t, edit, n, "b", "benny")
 	if _, err := edit.Ask(t.Context(), n, "a", "anny"); err != nil {
 		t.Errorf("got %v, want a nick to be no new name of an email", err)
 	}
+
 	newer, _ := stateOf[after]()
 	if got, err := newer.Load(t.Context(), store, "a"); err != nil || got.State.Email != "a@b" || got.State.Nick != "anny" {
 		t.Errorf("got %+v %v, want both", got, err)

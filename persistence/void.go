@@ -55,6 +55,7 @@ func (e *entity) void(ctx context.Context, c *sharding.Call) (any, error) {
 	if m == nil || m == voidMethod || m.ReadOnly || c.CommandID == "" {
 		return nil, sharding.Errorf(sharding.Malformed, "method %q has no command to void: pass the command's method and a ctx with its id", q.Method)
 	}
+
 	request, err := m.DecodeRequest(q.Request)
 	if err != nil && !jsondiff.IsMisfit(err) { // the command will not run, so an unreadable request does not matter
 		return nil, sharding.Errorf(sharding.Malformed, "request of method %q: %w", m.Name, err)
@@ -65,6 +66,7 @@ func (e *entity) void(ctx context.Context, c *sharding.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	hash, record, known := e.recent.find(cmd.ID)
 	if !known && e.openBatch != nil { // a duplicate would fail the other calls of the batch
 		stored, found, err := e.lookUp(ctx, cmd.ID)
@@ -73,12 +75,14 @@ func (e *entity) void(ctx context.Context, c *sharding.Call) (any, error) {
 		}
 		hash, record, known = stored.Hash, stored.Reply, found
 	}
+
 	var reply any
 	if known {
 		reply, err = outcomeOf(&command, cmd.Hash, hash, record)
 	} else {
 		reply, err = e.rejected(ctx, &command, cmd, ErrVoid)
 	}
+
 	if r, ok := reply.(receipt); ok && err == nil {
 		reply, err = e.withParts(ctx, r)
 	}

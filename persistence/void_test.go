@@ -20,6 +20,7 @@ func TestAVoidCommandNeverRunsAndOneThatRanKeepsItsOutcome(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for range 2 {
 		if got, err := void(ran); err != nil || got != want {
 			t.Errorf("a command that ran: got %+v, %v, want %+v", got, err, want)
@@ -32,6 +33,7 @@ func TestAVoidCommandNeverRunsAndOneThatRanKeepsItsOutcome(t *testing.T) {
 		}
 		n.passivate("a")
 	}
+
 	b.wantBalance(t, n, "a", 70)
 	if _, err := void(t.Context()); sharding.CodeOf(err) != sharding.Malformed {
 		t.Errorf("without an id: got %v, want %s", err, sharding.Malformed)

@@ -44,12 +44,14 @@ func (b *Book) Update(now time.Time, found []Problem) (news bool) {
 			news = true
 			b.begins(&p)
 		}
+
 		if p.Ended.IsZero() {
 			open.add(p)
 		} else {
 			ended = append(ended, p)
 		}
 	}
+
 	b.open = open.list
 	for _, p := range append(before.rest(), ended...) {
 		if p.Ended.IsZero() {

@@ -17,6 +17,7 @@ func TestUpdateWithManyProblems(t *testing.T) { //nolint:paralleltest // it meas
 	for i := range found {
 		found[i] = problems.New(problems.EntityStuck, fmt.Sprint("tile/", i), "stuck")
 	}
+
 	book, began := problems.NewBook(slog.New(slog.DiscardHandler)), time.Unix(1000, 0)
 	book.Update(began, found)
 	var before, after runtime.MemStats

@@ -28,6 +28,7 @@ func TestProblemIsLoggedAtStartAndEnd(t *testing.T) {
 			t.Errorf("after %d s: got news %v, want %v", second, news, want)
 		}
 	}
+
 	lines := strings.Split(strings.TrimSpace(log.String()), "\n")
 	if len(lines) != 2 || !strings.Contains(lines[0], "level=ERROR") || !strings.Contains(lines[0], "store-away") || !strings.Contains(lines[1], "lasted=3s") {
 		t.Errorf("got log\n%s\nwant one line for the beginning and one for the end, and nothing of what another node logs", log.String())
@@ -98,6 +99,7 @@ func TestStrangersSeeNoDataOfUsers(t *testing.T) {
 			t.Errorf("%s: got %s, want the type without the id", kind, raw)
 		}
 	}
+
 	view := problems.New(problems.ViewFailing, "statements", "the view does not go on")
 	view.Cause = "duplicate key (eve)"
 	if view.ForStrangers().Cause != "" {

@@ -49,12 +49,14 @@ func benchmarkChannels(b *testing.B, subscribers int) float64 {
 			}
 		})
 	}
+
 	b.ResetTimer()
 	for i := range b.N {
 		for _, ch := range chs {
 			ch <- line{"a", i}
 		}
 	}
+
 	for _, ch := range chs {
 		close(ch)
 	}
@@ -78,6 +80,7 @@ func benchmarkFanOut(b *testing.B, subscribers int) float64 {
 		endpoints = append(endpoints, e)
 		members = append(members, member.Member{Node: e.Self(), Status: member.Up})
 	}
+
 	var nodes []*pubsub.PubSub
 	for _, e := range endpoints {
 		ps, err := pubsub.New(pubsub.Config{Cluster: &fixed{e.Self(), members}, Transport: e})
@@ -88,6 +91,7 @@ func benchmarkFanOut(b *testing.B, subscribers int) float64 {
 		run.Go(func() { _ = ps.Run(ctx) })
 		nodes = append(nodes, ps)
 	}
+
 	var readers sync.WaitGroup
 	credit := make(chan struct{}, pubsub.DefaultBuffer/2) // so that nothing is dropped
 	for i := range subscribers {
@@ -103,11 +107,13 @@ func benchmarkFanOut(b *testing.B, subscribers int) float64 {
 			})
 			continue
 		}
+
 		readers.Go(func() {
 			for range s.C() {
 			}
 		})
 	}
+
 	if err := nodes[1].Settle(ctx); err != nil {
 		b.Fatal(err)
 	}
@@ -119,6 +125,7 @@ func benchmarkFanOut(b *testing.B, subscribers int) float64 {
 			b.Fatal(err)
 		}
 	}
+
 	for range cap(credit) {
 		credit <- struct{}{}
 	}

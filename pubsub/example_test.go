@@ -24,11 +24,13 @@ func ExampleTopic() {
 		fmt.Println(err)
 		return
 	}
+
 	lobby := pubsub.NewTopic[Line]("lobby")
 	alice, err := lobby.Subscribe(node.PubSub(), pubsub.Options{Buffer: 64})
 	if err != nil {
 		fmt.Println(err)
 	}
+
 	bob, err := lobby.Subscribe(node.PubSub(), pubsub.Options{Buffer: 1, DropOldest: true}) // keep only the latest line
 	if err != nil {
 		fmt.Println(err)
@@ -38,6 +40,7 @@ func ExampleTopic() {
 			fmt.Println(err)
 		}
 	}
+
 	fmt.Println((<-alice.C()).Text, (<-alice.C()).Text)
 	fmt.Println((<-bob.C()).Text, bob.Dropped())
 	fmt.Println(node.Shutdown(ctx)) // closes the remaining subscriptions

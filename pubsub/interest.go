@@ -122,12 +122,14 @@ func (ps *PubSub) interested(name string, on bool) {
 		ps.hashes[h]--
 		ps.count(h, -1)
 	}
+
 	if ps.hashes[h] == 0 {
 		delete(ps.hashes, h)
 	}
 	if (before > 0) == (ps.hashes[h] > 0) {
 		return // another topic has the same hash
 	}
+
 	for _, p := range ps.peers {
 		if p.pending == nil {
 			p.pending = map[uint64]bool{}
@@ -156,6 +158,7 @@ func (ps *PubSub) announce(now time.Time) (next time.Time) {
 			}
 			continue
 		}
+
 		a := announcement{all: p.all, version: p.told + 1, base: p.told}
 		if p.all {
 			for h := range ps.hashes {
@@ -170,6 +173,7 @@ func (ps *PubSub) announce(now time.Time) (next time.Time) {
 				}
 			}
 		}
+
 		p.told++
 		p.all, p.pending, p.sending = false, nil, true
 		err := p.control.Post(remote.Post{
@@ -215,6 +219,7 @@ func (ps *PubSub) announced(from member.NodeID, in *message) bool {
 	if p == nil {
 		return false // the sender is not in the membership table yet
 	}
+
 	a := &in.announcement
 	switch {
 	case a.all && a.version > p.version:
@@ -230,6 +235,7 @@ func (ps *PubSub) announced(from member.NodeID, in *message) bool {
 	case a.all || a.base != p.version:
 		return false
 	}
+
 	if len(p.topics)+len(a.added)-len(a.removed) > 2*MaxTopics {
 		return false
 	}
@@ -241,6 +247,7 @@ func (ps *PubSub) announced(from member.NodeID, in *message) bool {
 			ps.count(h, 1)
 		}
 	}
+
 	for _, h := range a.removed {
 		if _, ok := p.topics[h]; ok {
 			delete(p.topics, h)
@@ -282,12 +289,14 @@ func (ps *PubSub) Settle(ctx context.Context) error {
 			}
 		}
 		ps.mu.RUnlock()
+
 		switch {
 		case stopped:
 			return ErrStopped
 		case missing == 0:
 			return nil
 		}
+
 		select {
 		case <-settled:
 		case <-ctx.Done():

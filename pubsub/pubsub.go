@@ -162,6 +162,7 @@ func (ps *PubSub) Run(ctx context.Context) error {
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+
 	for ctx.Err() == nil {
 		var tick <-chan time.Time
 		if next := ps.announce(time.Now()); !next.IsZero() {
@@ -203,6 +204,7 @@ func (ps *PubSub) receive(m remote.Message) {
 		}
 		return
 	}
+
 	if in.kind == kindAnnounce {
 		ok := ps.announced(m.From.ID, &in)
 		if m.Reply != nil {
@@ -210,6 +212,7 @@ func (ps *PubSub) receive(m remote.Message) {
 		}
 		return
 	}
+
 	ps.counters.received.Add(1)
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
@@ -218,6 +221,7 @@ func (ps *PubSub) receive(m remote.Message) {
 		ps.counters.unwanted.Add(1)
 		return
 	}
+
 	v, err := t.decode(in.payload)
 	if err != nil {
 		ps.counters.malformed.Add(1)
@@ -256,6 +260,7 @@ func (ps *PubSub) Stats() Stats {
 	}
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
+
 	s.Topics, s.Members = len(ps.topics), len(ps.peers)
 	for _, t := range ps.topics {
 		s.Subscribers += len(t.subscribers)

@@ -121,6 +121,7 @@ func TestDeliveryOrder(t *testing.T) {
 		for _, ps := range c.ps {
 			subs = append(subs, subscribe(t, ps, pubsub.Options{Buffer: 1000}), subscribe(t, ps, pubsub.Options{Buffer: 1000}))
 		}
+
 		c.settle()
 		var wg sync.WaitGroup
 		for i, ps := range c.ps {
@@ -130,6 +131,7 @@ func TestDeliveryOrder(t *testing.T) {
 				}
 			})
 		}
+
 		wg.Wait()
 		elapse(time.Second)
 		for i, s := range subs {
@@ -165,6 +167,7 @@ func TestSendsOnlyToSubscribedNodes(t *testing.T) {
 		if a, other := c.ps[0].Stats(), c.ps[2].Stats(); a.Sent != 1 || other.Received != 0 {
 			t.Errorf("got %d sent and %d received by a node without subscribers, want 1 and 0", a.Sent, other.Received)
 		}
+
 		s.Close()
 		s.Close()
 		c.settle()
@@ -173,6 +176,7 @@ func TestSendsOnlyToSubscribedNodes(t *testing.T) {
 		if a := c.ps[0].Stats(); a.Sent != 1 {
 			t.Errorf("got %d sent after the last subscriber left, want still 1", a.Sent)
 		}
+
 		both := []*pubsub.Subscription[line]{subscribe(t, c.ps[1], pubsub.Options{}), subscribe(t, c.ps[2], pubsub.Options{})}
 		c.settle()
 		both[0].Close()
@@ -198,6 +202,7 @@ func TestAnnounceOnJoinAndRejoin(t *testing.T) {
 		if m := c.ps[0].Stats().Members; m != 0 {
 			t.Errorf("got %d members, want none", m)
 		}
+
 		late := c.add(nil) // another incarnation
 		elapse(time.Second)
 		publish(t, late, line{"late", 1})
@@ -205,6 +210,7 @@ func TestAnnounceOnJoinAndRejoin(t *testing.T) {
 		if got := taken(s); len(got) != 1 || got[0].From != "late" {
 			t.Errorf("got %v, want the message of the newcomer", got)
 		}
+
 		back := subscribe(t, late, pubsub.Options{})
 		elapse(time.Second)
 		publish(t, c.ps[0], line{"first", 2})
@@ -228,11 +234,13 @@ func TestAnnounceAfterPartition(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		if err := c.ps[0].Settle(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v while cut off, want that a member has not acknowledged", err)
 		}
+
 		c.Net.Heal()
 		elapse(10 * time.Second)
 		c.settle()
@@ -241,6 +249,7 @@ func TestAnnounceAfterPartition(t *testing.T) {
 		if err := other.Publish(t.Context(), c.ps[1], line{"b", 2}); err != nil {
 			t.Fatal(err)
 		}
+
 		elapse(time.Second)
 		if got := taken(s); len(got) != 1 || got[0].N != 2 {
 			t.Errorf("got %v, want the message of the new topic", got)
@@ -263,6 +272,7 @@ func TestLossyLinkNoDuplicatesOrReordering(t *testing.T) {
 			publish(t, c.ps[0], line{"a", i})
 			shardtest.Elapse(5 * time.Millisecond)
 		}
+
 		c.Net.Heal()
 		elapse(time.Minute)
 		got := taken(s)
@@ -273,6 +283,7 @@ func TestLossyLinkNoDuplicatesOrReordering(t *testing.T) {
 			}
 			last = l.N
 		}
+
 		if len(got) < n/4 {
 			t.Errorf("got %d of %d messages over a line that loses some, want more", len(got), n)
 		}
@@ -302,6 +313,7 @@ func TestSlowSubscriberDoesNotBlock(t *testing.T) {
 			publish(t, c.ps[0], line{"a", i})
 			synctest.Wait()
 		}
+
 		elapse(time.Second)
 		reads.Close()
 		if err := <-done; err != nil || got != n {
@@ -330,6 +342,7 @@ func TestTopicLimit(t *testing.T) {
 			}
 			subs = append(subs, s)
 		}
+
 		if _, err := room.Subscribe(c.ps[0], pubsub.Options{}); !errors.Is(err, pubsub.ErrTooMany) {
 			t.Errorf("got %v, want ErrTooMany", err)
 		}
@@ -339,12 +352,14 @@ func TestTopicLimit(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		elapse(time.Second)
 		for i := 0; i < 5000; i += 499 {
 			if got := <-subs[i].C(); got != i {
 				t.Errorf("got %d, want %d", got, i)
 			}
 		}
+
 		for _, s := range subs {
 			s.Close()
 		}
@@ -361,6 +376,7 @@ func TestInvalidUseReturnsErrors(t *testing.T) {
 		!strings.Contains(err.Error(), "MaxTopics") || !strings.Contains(err.Error(), "AnnounceTimeout") {
 		t.Errorf("got %v, want all four problems", err)
 	}
+
 	synctest.Test(t, func(t *testing.T) {
 		c := newChat(t, 2, nil)
 		s := subscribe(t, c.ps[1], pubsub.Options{})
@@ -375,6 +391,7 @@ func TestInvalidUseReturnsErrors(t *testing.T) {
 		if err := big.Publish(t.Context(), c.ps[0], "no line"); err != nil {
 			t.Errorf("got %v, want nil: the publisher cannot know", err)
 		}
+
 		elapse(time.Second)
 		if got := c.ps[1].Stats().Malformed; got != 1 {
 			t.Errorf("got %d malformed, want the one of another type", got)
@@ -384,6 +401,7 @@ func TestInvalidUseReturnsErrors(t *testing.T) {
 				t.Errorf("topic %q: got no error, want one", name)
 			}
 		}
+
 		if _, err := room.Subscribe(c.ps[0], pubsub.Options{Buffer: -1}); err == nil {
 			t.Error("got no error of a negative buffer, want one")
 		}
@@ -464,11 +482,13 @@ func TestIdleNodeSendsNoAnnouncements(t *testing.T) {
 		if n := posts.Load(); n != 0 {
 			t.Errorf("no subscription: got %d messages to other nodes, want none", n)
 		}
+
 		s := subscribe(t, c.ps[0], pubsub.Options{})
 		c.settle()
 		if n := posts.Load(); n != 3 {
 			t.Errorf("one subscription: got %d messages to other nodes, want one to each of 3", n)
 		}
+
 		publish(t, c.ps[3], line{"d", 1})
 		elapse(time.Second)
 		if got := taken(s); len(got) != 1 {
@@ -497,6 +517,7 @@ func TestRenamedFieldDropsAndLogs(t *testing.T) {
 		if err := pubsub.NewTopic[longer]("room/1").Publish(t.Context(), c.ps[1], longer{line{"ben", 5}, "hello"}); err != nil {
 			t.Fatal(err)
 		}
+
 		elapse(time.Second)
 		if got := taken(s); len(got) != 1 || got[0] != (line{"ben", 5}) {
 			t.Errorf("got %+v, want the message with a field more", got)

@@ -80,6 +80,7 @@ func (t Topic[T]) Publish(ctx context.Context, ps *PubSub, m T) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("pubsub: not published: %w", context.Cause(ctx))
 	}
+
 	hash := hashOf(t.name)
 	ps.mu.RLock()
 	remotes := len(ps.remote[hash]) > 0
@@ -88,17 +89,20 @@ func (t Topic[T]) Publish(ctx context.Context, ps *PubSub, m T) error {
 	if err != nil {
 		return err
 	}
+
 	var payload []byte
 	if remotes {
 		if payload, err = t.encode(m, encoded); err != nil {
 			return err
 		}
 	}
+
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
 	if ps.stopped {
 		return ErrStopped
 	}
+
 	ps.counters.published.Add(1)
 	if local := ps.topics[t.name]; local != nil && local.typ == reflect.TypeFor[T]() {
 		ps.deliver(local, copied)
@@ -106,6 +110,7 @@ func (t Topic[T]) Publish(ctx context.Context, ps *PubSub, m T) error {
 	if payload == nil {
 		return nil // a peer that subscribed after the check above misses this message
 	}
+
 	order := remote.Order{Group: 1} // preserve order across all topics
 	for _, p := range ps.remote[hash] {
 		if err := p.lane.Post(remote.Post{Service: service, Payload: slices.Clone(payload), Order: order}); err != nil {
@@ -130,6 +135,7 @@ func (t Topic[T]) copyAndEncode(m any) (copied any, encoded []byte, err error) {
 			copied, err = nil, fmt.Errorf("pubsub: topic %q: codec panicked: %v", t.name, r)
 		}
 	}()
+
 	var custom roundtrip.Codec
 	if _, ok := t.codec.(sharding.DefaultCodec); !ok {
 		custom = t.codec
@@ -137,6 +143,7 @@ func (t Topic[T]) copyAndEncode(m any) (copied any, encoded []byte, err error) {
 	if copied, _, ok := t.values.Copy(custom, m, MaxMessage); ok {
 		return copied, nil, nil
 	}
+
 	b, copied, err := t.values.EncodeAndCopy(custom, m, roundtrip.Message)
 	if err != nil {
 		return nil, nil, fmt.Errorf("pubsub: topic %q: %w", t.name, err)
@@ -192,12 +199,14 @@ func (t Topic[T]) Subscribe(ps *PubSub, o Options) (*Subscription[T], error) {
 	if o.Buffer < 1 || o.Buffer > MaxBuffer {
 		return nil, fmt.Errorf("pubsub: Options.Buffer must be between 1 and %d, or 0 for the default of %d; got %d", MaxBuffer, DefaultBuffer, o.Buffer)
 	}
+
 	s := &Subscription[T]{ps: ps, topic: t.name, oldest: o.DropOldest, ch: make(chan T, o.Buffer)}
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ps.stopped {
 		return nil, ErrStopped
 	}
+
 	local := ps.topics[t.name]
 	switch {
 	case local == nil && len(ps.topics) >= ps.cfg.MaxTopics:
@@ -212,6 +221,7 @@ func (t Topic[T]) Subscribe(ps *PubSub, o Options) (*Subscription[T], error) {
 	case local.typ != reflect.TypeFor[T]():
 		return nil, fmt.Errorf("%w: topic %q has type %v, not %v", ErrOtherType, t.name, local.typ, reflect.TypeFor[T]())
 	}
+
 	s.at = len(local.subscribers)
 	local.subscribers = append(local.subscribers, s)
 	return s, nil
@@ -314,11 +324,13 @@ func (s *Subscription[T]) offer(v any) (delivered, dropped int) {
 	if s.closed {
 		return 0, 0
 	}
+
 	select {
 	case s.ch <- m:
 		return 1, 0
 	default:
 	}
+
 	if s.oldest {
 		// Other goroutines can only receive from the channel, so the send below cannot block.
 		select {

@@ -94,6 +94,7 @@ func (a *announcement) decode(b []byte) error {
 		}
 		*v, b = u, b[used:]
 	}
+
 	if len(b)%8 != 0 || n > uint64(len(b)/8) || len(b)/8 > 2*MaxTopics {
 		return errMalformed
 	}

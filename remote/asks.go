@@ -40,6 +40,7 @@ func (o *Outbox) add(p Post) uint64 {
 	} else {
 		o.free = o.entries[i].next
 	}
+
 	s := &o.entries[i]
 	s.done, s.size, s.sent = p.Done, len(p.Payload), false
 	// A deadline inside a tick is due at the tick's end; one in the past is due
@@ -50,6 +51,7 @@ func (o *Outbox) add(p Post) uint64 {
 	if *b >= 0 {
 		o.entries[*b].prev = i
 	}
+
 	*b = i
 	o.asks++
 	return uint64(s.gen)<<32 | uint64(i+1)
@@ -102,11 +104,13 @@ func (o *Outbox) Expire(now time.Time) int {
 			i = next
 		}
 	}
+
 	o.tick = max(o.tick, to)
 	if len(due) > 0 {
 		o.tidy()
 		o.signalRoom()
 	}
+
 	open := o.asks
 	o.mu.Unlock()
 	finish(due)

@@ -54,6 +54,7 @@ func benchmarkLane(b *testing.B) float64 {
 	if _, err := client.Ask(context.Background(), server.Self(), "echo", payload); err != nil {
 		b.Fatal(err)
 	}
+
 	b.ReportAllocs()
 	slots := make(chan struct{}, inFlight)
 	done := func(_ []byte, err error) {
@@ -70,6 +71,7 @@ func benchmarkLane(b *testing.B) float64 {
 			b.Fatal(err)
 		}
 	}
+
 	for range inFlight {
 		slots <- struct{}{}
 	}
@@ -108,12 +110,14 @@ func benchmarkBare(b *testing.B) float64 {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	var reader sync.WaitGroup
 	b.Cleanup(func() { reader.Wait(); _ = cc.Close(); server.Stop(); run.Wait() })
 	stream, err := remotev1.NewLanesClient(cc).Lane(context.Background())
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	payload := make([]byte, payloadSize)
 	b.ReportAllocs()
 	slots := make(chan struct{}, inFlight)
@@ -125,6 +129,7 @@ func benchmarkBare(b *testing.B) float64 {
 				_ = stream.CloseSend()
 				return
 			}
+
 			p := &remotev1.Packet{Frames: []*remotev1.Frame{f}}
 		fill:
 			for {
@@ -163,6 +168,7 @@ func benchmarkBare(b *testing.B) float64 {
 		slots <- struct{}{}
 		asks <- &remotev1.Frame{Ask: uint64(i + 1), Service: "echo", Payload: payload}
 	}
+
 	for range inFlight {
 		slots <- struct{}{}
 	}

@@ -30,6 +30,7 @@ func (e *Endpoint) AskAddr(ctx context.Context, addr string, s Service, payload 
 			return reply, err
 		} // else another node may run there now
 	}
+
 	to, err := e.ProbeAddr(ctx, addr)
 	if err != nil {
 		return nil, &Error{Code: CodeNotSent, Text: err.Error(), Err: err}
@@ -74,6 +75,7 @@ func (e *Endpoint) keepLane(addr string, l *lane, failed error) {
 		l.close("the ask is over")
 		return
 	}
+
 	c := &keptLane{lane: l}
 	c.idle = time.AfterFunc(keptIdle, func() {
 		e.mu.Lock()

@@ -27,6 +27,7 @@ func TestAskAddrReusesConnection(t *testing.T) {
 	if n := len(up); n != 1 {
 		t.Errorf("5 asks: got %d connections, want 1", n)
 	}
+
 	a.Idle(addr)
 	receive(t, down, "the end of the idle connection")
 	ask(2)

@@ -37,6 +37,7 @@ func TestGeneratedCodeDecodesOurPackets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := new(remotev1.Packet)
 	if err := proto.Unmarshal(data.Materialize(), got); err != nil {
 		t.Fatal(err)
@@ -57,6 +58,7 @@ func TestCodecDecodesGeneratedPackets(t *testing.T) {
 	for _, f := range samples() {
 		packet.Frames = append(packet.Frames, generated(f))
 	}
+
 	data, err := proto.Marshal(packet)
 	if err != nil {
 		t.Fatal(err)
@@ -73,6 +75,7 @@ func TestCodecDecodesGeneratedPackets(t *testing.T) {
 	if len(in.frames) != len(samples()) {
 		t.Fatalf("got %d frames, want %d", len(in.frames), len(samples()))
 	}
+
 	for i, f := range samples() {
 		if got := in.frames[i].frame(); !proto.Equal(generated(got), generated(f)) {
 			t.Errorf("frame %d: got ask %d with %d bytes, want ask %d with %d", i, got.ask, len(got.payload), f.ask, len(f.payload))
@@ -109,6 +112,7 @@ func TestLargePacketIsSentInParts(t *testing.T) {
 		if got := data.Len(); got > partBytes+100 {
 			t.Errorf("part %d: got %d bytes, want about %d", n, got, partBytes)
 		}
+
 		generated := new(remotev1.Packet)
 		if err := proto.Unmarshal(data.Materialize(), generated); err != nil || len(generated.GetPart()) == 0 || generated.GetHandled() != n {
 			t.Errorf("part %d: generated code reads %d bytes, handled %d, %v, want a part", n, len(generated.GetPart()), generated.GetHandled(), err)
@@ -120,6 +124,7 @@ func TestLargePacketIsSentInParts(t *testing.T) {
 			t.Fatalf("part %d: got a message before the last part", n)
 		}
 	}
+
 	if len(in.frames) != 1 || !proto.Equal(generated(in.frames[0].frame()), generated(sent)) {
 		t.Errorf("got %d messages, want the one that was sent", len(in.frames))
 	}
@@ -156,6 +161,7 @@ func FuzzPacket(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(data.Materialize())
 	f.Add([]byte{})
 	f.Add([]byte{0x1a, 0x02, 0x08, 0x80})
@@ -173,6 +179,7 @@ func FuzzPacket(f *testing.F) {
 		if len(in.frames) != len(want.GetFrames()) {
 			t.Fatalf("got %d frames, want %d", len(in.frames), len(want.GetFrames()))
 		}
+
 		for i := range in.frames {
 			if in.frames[i].malformed != nil {
 				t.Fatalf("frame %d: got malformed: %v, want what generated code reads", i, in.frames[i].malformed)

@@ -164,11 +164,13 @@ func (c Config) Validate() error {
 	if c.Self.ID == "" {
 		bad("Self.ID is empty: draw a new one for each process start")
 	}
+
 	if host, _, err := net.SplitHostPort(c.Self.Addr); err != nil {
 		bad("Self.Addr %q is not host:port", c.Self.Addr)
 	} else if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		bad("Self.Addr %q names no host that others can dial: set it to this node's address and BindAddr to what to listen on", c.Self.Addr)
 	}
+
 	if _, _, err := net.SplitHostPort(c.BindAddr); err != nil {
 		bad("BindAddr %q is not host:port", c.BindAddr)
 	}
@@ -181,6 +183,7 @@ func (c Config) Validate() error {
 	if len(c.Self.ID) > maxName || len(c.Self.Addr) > maxName {
 		bad("Self.ID and Self.Addr may have at most %d bytes", maxName)
 	}
+
 	for _, f := range []struct {
 		name       string
 		value, min int
@@ -197,6 +200,7 @@ func (c Config) Validate() error {
 			bad("%s is %d, want at least %d", f.name, f.value, f.min)
 		}
 	}
+
 	if c.Bounds.MaxMessage > 1<<30 {
 		bad("Bounds.MaxMessage is %d, want at most 1 GiB", c.Bounds.MaxMessage)
 	}

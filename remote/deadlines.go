@@ -43,6 +43,7 @@ func (d *Deadlines) Run(ctx context.Context) {
 			}
 			d.idle.Store(false)
 		}
+
 		t.Reset(Tick)
 		select {
 		case <-t.C:

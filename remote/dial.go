@@ -50,6 +50,7 @@ func (e *Endpoint) dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 			return nil, fmt.Errorf("remote: look %s up: %w", host, err)
 		}
 	}
+
 	refused := 0
 	for _, h := range hosts {
 		c, dialErr := e.dialer.DialContext(ctx, "tcp", net.JoinHostPort(h, port))
@@ -61,6 +62,7 @@ func (e *Endpoint) dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 		}
 		err = dialErr
 	}
+
 	if refused == len(hosts) && refused > 0 {
 		return nil, fmt.Errorf("%w: %w", errRefused, err)
 	}
@@ -76,6 +78,7 @@ func (e *Endpoint) open(ctx context.Context, addr string, h *remotev1.Hello) (ne
 		e.noteHandshake(ctx, addr, err)
 		return nil, nil, err
 	}
+
 	w, err := greet(ctx, c, h)
 	e.noteHandshake(ctx, addr, err) // in TLS 1.3, the server rejects a client's certificate after the handshake
 	if err != nil {
@@ -97,6 +100,7 @@ func (e *Endpoint) Probe(ctx context.Context, to member.Node) Evidence {
 		}
 		return Unknown
 	}
+
 	_ = c.Close()
 	// Use the identity even if the hello was rejected: if another node runs at the
 	// address, the intended one does not.

@@ -93,6 +93,7 @@ func New(cfg Config) (*Endpoint, error) {
 	if e.tls, err = cfg.TLS.load(cfg.Logger); err != nil {
 		return nil, err
 	}
+
 	keepAlive := net.KeepAliveConfig{Enable: true, Idle: cfg.KeepAlive.Time, Interval: cfg.KeepAlive.Timeout / 3, Count: 3}
 	e.dialer = &net.Dialer{KeepAliveConfig: keepAlive, Control: socketOptions(cfg.KeepAlive)}
 	lc := net.ListenConfig{KeepAliveConfig: keepAlive, Control: socketOptions(cfg.KeepAlive)}
@@ -103,6 +104,7 @@ func New(cfg Config) (*Endpoint, error) {
 	if err != nil {
 		return nil, fmt.Errorf("remote: listen on %s: %w", cfg.BindAddr, err)
 	}
+
 	if host, port, _ := net.SplitHostPort(e.self.Addr); port == "0" {
 		_, bound, err := net.SplitHostPort(e.listener.Addr().String())
 		if err != nil {
@@ -185,6 +187,7 @@ func (e *Endpoint) lane(to member.Node, c Class) *lane {
 	if l := e.lanes[k]; l != nil {
 		return l
 	}
+
 	l := newLane(e, to, c, purposeLane)
 	switch {
 	case e.stopped || e.closing.Load():
@@ -213,6 +216,7 @@ func (e *Endpoint) Forget(id member.NodeID) {
 		}
 		e.forgotten = append(e.forgotten, id)
 	}
+
 	var gone []*lane
 	for k, l := range e.lanes {
 		if k.id == id {
@@ -221,6 +225,7 @@ func (e *Endpoint) Forget(id member.NodeID) {
 		}
 	}
 	e.mu.Unlock()
+
 	for _, l := range gone {
 		l.close("the node was forgotten")
 	}
@@ -275,6 +280,7 @@ func (e *Endpoint) reportLost(n member.Node) {
 		e.losing[n.ID] = true
 		return
 	}
+
 	e.losing[n.ID] = false
 	f := e.onLost
 	e.wg.Go(func() {

@@ -15,6 +15,7 @@ func (e *Endpoint) Kill() {
 	links := slices.Collect(maps.Keys(e.links))
 	lanes := slices.Collect(maps.Values(e.lanes))
 	e.mu.Unlock()
+
 	_ = e.listener.Close()
 	for _, c := range accepted {
 		if tcp, ok := c.raw.(*net.TCPConn); ok {
@@ -22,6 +23,7 @@ func (e *Endpoint) Kill() {
 		}
 		_ = c.raw.Close()
 	}
+
 	for _, l := range links {
 		l.close()
 	}

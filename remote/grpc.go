@@ -102,6 +102,7 @@ func (c *laneConn) greetOverGRPC(ctx context.Context, e *Endpoint, h *remotev1.H
 	if c.stream, err = cc.NewStream(ctx, desc, "/"+lanesService+"/"+lanesMethod); err != nil {
 		return nil, fmt.Errorf("remote: open lane: %w", err)
 	}
+
 	out, err := encodeControl(&remotev1.Packet{Hello: h})
 	if err != nil {
 		return nil, err
@@ -109,6 +110,7 @@ func (c *laneConn) greetOverGRPC(ctx context.Context, e *Endpoint, h *remotev1.H
 	if err := c.stream.SendMsg(out); err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("remote: send hello: %w", err)
 	}
+
 	in := new(packetIn)
 	if err := in.receive(c.stream); err != nil {
 		return nil, fmt.Errorf("remote: read welcome: %w", err)

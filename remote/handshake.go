@@ -115,6 +115,7 @@ func greet(ctx context.Context, c net.Conn, h *remotev1.Hello) (*remotev1.Welcom
 	if len(body) > maxHello {
 		return nil, fmt.Errorf("remote: hello of %d bytes, at most %d are allowed: shorten cluster name or purpose", len(body), maxHello)
 	}
+
 	out := binary.BigEndian.AppendUint32([]byte(magic), uint32(len(body)))
 	if _, err := c.Write(append(out, body...)); err != nil {
 		return nil, fmt.Errorf("remote: send hello: %w", err)
@@ -123,6 +124,7 @@ func greet(ctx context.Context, c net.Conn, h *remotev1.Hello) (*remotev1.Welcom
 	if err != nil {
 		return nil, fmt.Errorf("remote: read welcome: %w", err)
 	}
+
 	w := new(remotev1.Welcome)
 	if err := proto.Unmarshal(body, w); err != nil {
 		return nil, fmt.Errorf("remote: decode welcome: %w", err)
@@ -177,6 +179,7 @@ func (e *Endpoint) serveRaw(c *acceptedConn) {
 		e.serveDirect(c, h)
 		return
 	}
+
 	w := e.checkHello(h)
 	name, isStream := strings.CutPrefix(h.GetPurpose(), purposeStream)
 	var l *streamListener
@@ -188,6 +191,7 @@ func (e *Endpoint) serveRaw(c *acceptedConn) {
 			w.Refusal, w.Text = string(RefusedBusy), fmt.Sprintf("%s does not accept its streams for %q fast enough", e.self, clip(name))
 		}
 	}
+
 	if w.GetRefusal() != "" || l == nil {
 		if err := answer(c, w); err == nil && w.GetRefusal() != "" {
 			e.refused(c, Refusal(w.GetRefusal()), w.GetText())
@@ -195,6 +199,7 @@ func (e *Endpoint) serveRaw(c *acceptedConn) {
 		_ = c.Close()
 		return
 	}
+
 	s := e.newStream(c, member.Node{ID: member.NodeID(h.GetFromId()), Addr: h.GetFromAddr()}, h.GetGeneration())
 	if err := answer(c, w); err != nil || !c.establish() {
 		l.release()

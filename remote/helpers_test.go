@@ -45,6 +45,7 @@ func start(t *testing.T, cfg remote.Config, prepare func(*remote.Endpoint)) *rem
 	if cfg.Cluster == "" {
 		cfg.Cluster = "test"
 	}
+
 	e, err := remote.New(cfg)
 	if err != nil {
 		t.Fatalf("New: got %v, want nil", err)
@@ -52,6 +53,7 @@ func start(t *testing.T, cfg remote.Config, prepare func(*remote.Endpoint)) *rem
 	if prepare != nil {
 		prepare(e)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- e.Run(ctx) }()

@@ -73,6 +73,7 @@ func (h *Here) Run(w Work) (took time.Duration) {
 	if h.runs%hereSample == 0 {
 		began = time.Now()
 	}
+
 	r := h.r
 	h.holds = true
 	turn := r.turn.Load() + 1
@@ -88,6 +89,7 @@ func (h *Here) Run(w Work) (took time.Duration) {
 			go r.goOn()
 		}
 	}()
+
 	w.RunHere()
 	returned = true
 	if !began.IsZero() {
@@ -162,6 +164,7 @@ func (r *reading) takeOver() {
 		case <-r.ended:
 			return
 		}
+
 		turn := r.turn.Load()
 		switch {
 		case turn != last:

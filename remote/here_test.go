@@ -90,11 +90,13 @@ func TestAPacketGoesOnWhileItsWorkBlocks(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			for i := range byte(asks) {
 				if got := receive(t, handled, "an ask"); got != i {
 					t.Fatalf("got ask %d, want %d", got, i)
 				}
 			}
+
 			for range asks - asks/10 {
 				if err := receive(t, replies, "a reply"); err != nil {
 					t.Fatal(err)
@@ -127,6 +129,7 @@ func TestOnlyTheHandlerOfAnAskWorksHere(t *testing.T) {
 			t.Errorf("ask %v: got Here %v, want %v", want, here, want)
 		}
 	}
+
 	if err := receive(t, answered, "the reply"); err != nil {
 		t.Error(err)
 	}

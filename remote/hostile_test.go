@@ -45,11 +45,13 @@ func TestGarbageClosesOnlyItsOwnConnection(t *testing.T) {
 	if _, err := client.Ask(within(t), server.Self(), "echo", nil); err != nil {
 		t.Fatal(err)
 	}
+
 	client.OnLost(func(member.Node) { t.Error("OnLost was called, want the lane to stay") })
 	random := make([]byte, 4096)
 	if _, err := rand.Read(random); err != nil {
 		t.Fatal(err)
 	}
+
 	random[0] = 0xff
 	whole := raw(t, &remotev1.Hello{Protocol: 1, Cluster: "test", FromId: "x", FromAddr: "x:1", ToId: "server", Purpose: "stream/x"})
 	for name, bytesIn := range map[string][]byte{
@@ -75,17 +77,20 @@ func TestGarbageClosesOnlyItsOwnConnection(t *testing.T) {
 			if err := c.SetReadDeadline(time.Now().Add(patience)); err != nil {
 				t.Fatal(err)
 			}
+
 			if _, err := io.Copy(io.Discard, c); err != nil {
 				var timeout net.Error
 				if errors.As(err, &timeout) && timeout.Timeout() {
 					t.Errorf("the connection is still open after %s, want it closed", patience)
 				}
 			}
+
 			if got, err := client.Ask(within(t), server.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
 				t.Errorf("other traffic: got %q, %v, want an echo", got, err)
 			}
 		})
 	}
+
 	if got := garbage.Load(); got < 7 {
 		t.Errorf("got %d connections counted as garbage, want at least 7", got)
 	}
@@ -107,6 +112,7 @@ func TestConnectionsInHandshakeAreLimited(t *testing.T) {
 		defer func() { _ = c.Close() }()
 		silent = append(silent, c)
 	}
+
 	receive(t, overload, "the report of an overload")
 	// They are closed after the timeout, and then there is room again.
 	if err := silent[0].SetReadDeadline(time.Now().Add(patience)); err != nil {
@@ -115,6 +121,7 @@ func TestConnectionsInHandshakeAreLimited(t *testing.T) {
 	if _, err := silent[0].Read(make([]byte, 1)); err == nil {
 		t.Error("got a byte, want the connection closed")
 	}
+
 	client := start(t, remote.Config{Self: member.Node{ID: "client"}}, nil)
 	if _, err := client.Ask(within(t), server.Self(), "echo", nil); err != nil {
 		t.Errorf("after the timeout: got %v, want nil", err)
@@ -181,6 +188,7 @@ func greetRaw(t *testing.T, addr string, h *remotev1.Hello) *remotev1.Welcome {
 	if _, err := c.Write(raw(t, h)); err != nil {
 		t.Fatal(err)
 	}
+
 	all, err := io.ReadAll(c)
 	if err != nil || len(all) < 4 || int(binary.BigEndian.Uint32(all)) != len(all)-4 {
 		t.Fatalf("got %x, %v, want one welcome and the end", all, err)
@@ -245,11 +253,13 @@ func TestGeneratedClientCanAsk(t *testing.T) {
 	if w.GetId() != "server" || w.GetRefusal() != "" {
 		t.Fatalf("got %v, want a welcome", w)
 	}
+
 	if err := stream.Send(&remotev1.Packet{Frames: []*remotev1.Frame{
 		{Ask: 5, RemainingMicros: 1e6, Service: "echo", Payload: []byte("x")}, {Ask: 6, Service: "no \xff such"[:3]},
 	}}); err != nil {
 		t.Fatal(err)
 	}
+
 	var got []*remotev1.Frame
 	for len(got) < 2 {
 		p, err := stream.Recv()
@@ -258,6 +268,7 @@ func TestGeneratedClientCanAsk(t *testing.T) {
 		}
 		got = append(got, p.GetFrames()...)
 	}
+
 	if got[0].GetAsk() != 5 || !bytes.Equal(got[0].GetPayload(), []byte("x")) || got[1].GetAsk() != 6 || got[1].GetCode() != string(remote.CodeNoService) {
 		t.Errorf("got %v, want an echo and no-service", got)
 	}
@@ -275,6 +286,7 @@ func TestMalformedPacketClosesLaneWithReason(t *testing.T) {
 	if p, err := stream.Recv(); err != nil || len(p.GetFrames()) != 1 || p.GetFrames()[0].GetAsk() != 9 || p.GetFrames()[0].GetCode() != string(remote.CodeMalformed) {
 		t.Fatalf("got %v, %v, want ask 9 answered as malformed", p, err)
 	}
+
 	// Without an ask number the whole lane fails.
 	broken.ProtoReflect().SetUnknown([]byte{0x1a, 3, 0x1a, 100, 'x'})
 	if err := stream.Send(broken); err != nil {
@@ -283,6 +295,7 @@ func TestMalformedPacketClosesLaneWithReason(t *testing.T) {
 	if _, err := stream.Recv(); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), "malformed") {
 		t.Errorf("got %v, want InvalidArgument that says malformed", err)
 	}
+
 	client := start(t, remote.Config{Self: member.Node{ID: "client"}}, nil)
 	if _, err := client.Ask(within(t), server.Self(), "echo", nil); err != nil {
 		t.Errorf("another lane: got %v, want nil", err)
@@ -295,6 +308,7 @@ func TestNewerLaneConnectionReplacesOlderOne(t *testing.T) {
 	if w.GetRefusal() != "" {
 		t.Fatalf("first: got refusal %q, want none", w.GetRefusal())
 	}
+
 	_, w = openLane(t, server, 3)
 	if w.GetRefusal() != "" {
 		t.Fatalf("newer: got refusal %q, want none", w.GetRefusal())
@@ -302,6 +316,7 @@ func TestNewerLaneConnectionReplacesOlderOne(t *testing.T) {
 	if _, err := first.Recv(); err == nil {
 		t.Error("the older one: got a packet, want its end")
 	}
+
 	_, w = openLane(t, server, 2)
 	if w.GetRefusal() != string(remote.RefusedBusy) {
 		t.Errorf("an outdated attempt: got refusal %q, want busy", w.GetRefusal())

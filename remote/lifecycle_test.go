@@ -73,6 +73,7 @@ func TestKilledProcessIsDetectedImmediately(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	addr, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil {
 		t.Fatal(err)
@@ -92,6 +93,7 @@ func TestKilledProcessIsDetectedImmediately(t *testing.T) {
 			}
 		}
 	}
+
 	killed := time.Now()
 	if err := cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
@@ -100,6 +102,7 @@ func TestKilledProcessIsDetectedImmediately(t *testing.T) {
 	if got := receive(t, lost, "OnLost"); got != node {
 		t.Errorf("OnLost: got %v, want %v", got, node)
 	}
+
 	noticed := time.Since(killed)
 	var failed *remote.Error
 	if err := receive(t, answers, "the failure"); !errors.As(err, &failed) || failed.Code != remote.CodeLaneLost {
@@ -133,6 +136,7 @@ func TestRunReturnsAfterLastGoroutine(t *testing.T) {
 			}
 		})
 	}
+
 	failed := make(chan error, 100)
 	asks := 0
 	for _, a := range ends {
@@ -152,6 +156,7 @@ func TestRunReturnsAfterLastGoroutine(t *testing.T) {
 			}
 		}
 	}
+
 	cancel()
 	nodes.Wait()
 	for range asks {
@@ -159,12 +164,14 @@ func TestRunReturnsAfterLastGoroutine(t *testing.T) {
 			t.Error("an open ask: got a reply, want an error")
 		}
 	}
+
 	for _, e := range ends {
 		if c, err := new(net.Dialer).DialContext(t.Context(), "tcp", e.Self().Addr); err == nil {
 			_ = c.Close()
 			t.Error("after Run the address accepts a connection, want it refused")
 		}
 	}
+
 	// The remaining goroutines belong to the runtime and to gRPC, which ends a
 	// goroutine a moment after its connection was closed.
 	deadline := time.Now().Add(patience)
@@ -185,6 +192,7 @@ func TestProbesAreAnsweredUntilLastHandlerEnds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	e.Handle("slow", func(remote.Message) { close(entered); <-release })
 	e.AcceptStreams("x")
 	ctx, cancel := context.WithCancel(context.Background())
@@ -194,6 +202,7 @@ func TestProbesAreAnsweredUntilLastHandlerEnds(t *testing.T) {
 	if err := client.Lane(e.Self(), remote.Data).Post(remote.Post{Service: "slow"}); err != nil {
 		t.Fatal(err)
 	}
+
 	receive(t, entered, "the message")
 	cancel()
 	for {
@@ -206,6 +215,7 @@ func TestProbesAreAnsweredUntilLastHandlerEnds(t *testing.T) {
 			t.Fatalf("DialStream while it closes: got %v, want a refusal", err)
 		}
 	}
+
 	if got := client.Probe(within(t), e.Self()); got != remote.Alive {
 		t.Errorf("while a handler runs: got %s, want alive", got)
 	}
@@ -267,6 +277,7 @@ func TestLostTellsAreCounted(t *testing.T) {
 	for range 40 {
 		receive(t, handled, "a message")
 	}
+
 	done := make(chan error, 1)
 	if err := l.Post(remote.Post{Service: "echo", Deadline: time.Now().Add(patience), Done: func(_ []byte, err error) { done <- err }}); err != nil {
 		t.Fatal(err)
@@ -274,6 +285,7 @@ func TestLostTellsAreCounted(t *testing.T) {
 	if err := receive(t, done, "the echo"); err != nil { // its reply acknowledges all earlier messages
 		t.Fatal(err)
 	}
+
 	tell("stuck", 1)
 	receive(t, arrived, "the message")
 	server.Kill()

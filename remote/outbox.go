@@ -150,6 +150,7 @@ func (o *Outbox) Post(p Post) (ask uint64, err error) {
 	if p.Done != nil && p.Deadline.IsZero() {
 		return 0, &Error{Code: CodeNotSent, Text: fmt.Sprintf("an ask of %q needs a deadline", p.Service)}
 	}
+
 	o.mu.Lock()
 	if o.closed {
 		o.mu.Unlock()
@@ -159,6 +160,7 @@ func (o *Outbox) Post(p Post) (ask uint64, err error) {
 		o.mu.Unlock()
 		return 0, ErrQueueFull
 	}
+
 	q := queued{service: p.Service, payload: p.Payload, deadline: p.Deadline, order: p.Order}
 	if p.Done != nil {
 		q.ask = o.add(p)
@@ -166,6 +168,7 @@ func (o *Outbox) Post(p Post) (ask uint64, err error) {
 			o.since = time.Now()
 		}
 	}
+
 	if len(o.queue) == cap(o.queue) && o.head > len(o.queue)/2 {
 		o.compact()
 	}
@@ -234,6 +237,7 @@ func (o *Outbox) WaitRoom(ctx context.Context) error {
 		if o.room == nil {
 			o.room = make(chan struct{})
 		}
+
 		room := o.room
 		o.mu.Unlock()
 		select {
@@ -265,6 +269,7 @@ func (o *Outbox) Ask(ctx context.Context, s Service, payload []byte) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
+
 	select {
 	case r := <-replies:
 		return r.Payload, r.Err
@@ -313,6 +318,7 @@ func (o *Outbox) takePassing(into []Outgoing, maxBytes int, now time.Time, sendi
 	if o.answering && o.live < sendAtOnce {
 		return into
 	}
+
 	clear(o.passing)
 	if sending.Group != 0 {
 		o.passing.add(sending)
@@ -333,6 +339,7 @@ func (o *Outbox) takePassing(into []Outgoing, maxBytes int, now time.Time, sendi
 				continue
 			}
 		}
+
 		if passable := q.order.Group != 0 && isLarge(len(q.payload)); passable || len(o.passing) > 0 {
 			if q.order.Group == 0 {
 				break
@@ -348,6 +355,7 @@ func (o *Outbox) takePassing(into []Outgoing, maxBytes int, now time.Time, sendi
 				continue
 			}
 		}
+
 		cost := len(q.payload) + len(q.service) + frameCost
 		if size > 0 && size+cost > maxBytes {
 			break
@@ -355,6 +363,7 @@ func (o *Outbox) takePassing(into []Outgoing, maxBytes int, now time.Time, sendi
 		size += cost
 		into = append(into, o.send(i))
 	}
+
 	o.passed = large >= 0 && size > 0
 	if large >= 0 && size == 0 {
 		into = append(into, o.send(large))
@@ -362,6 +371,7 @@ func (o *Outbox) takePassing(into []Outgoing, maxBytes int, now time.Time, sendi
 	if o.head == len(o.queue) {
 		o.queue, o.head = o.queue[:0], 0
 	}
+
 	o.tidy()
 	o.signalRoom()
 	return into
@@ -409,6 +419,7 @@ func (o *Outbox) Complete(replies []AskReply) {
 			o.release(r.Ask)
 		}
 	}
+
 	o.since = (time.Time{})
 	if o.asks > 0 {
 		o.since = time.Now()
@@ -416,12 +427,14 @@ func (o *Outbox) Complete(replies []AskReply) {
 	o.signalRoom()
 	o.answering = true
 	o.mu.Unlock()
+
 	for i := range replies {
 		if r := &replies[i]; r.done != nil {
 			r.done(r.Payload, r.Err)
 			r.done = nil
 		}
 	}
+
 	o.mu.Lock()
 	o.answering = false
 	wake := o.live > 0
@@ -452,12 +465,14 @@ func (o *Outbox) Close(text string) (tells int) {
 			tells++
 		}
 	}
+
 	var lost []AskReply
 	for i := range o.entries {
 		if o.entries[i].done != nil {
 			lost = append(lost, o.fail(int32(i), &Error{Code: CodeLaneLost, Text: text, Err: ErrClosed}))
 		}
 	}
+
 	o.queue, o.head, o.live, o.small, o.large = nil, 0, 0, 0, 0
 	o.mu.Unlock()
 	o.deadlines.remove(o)

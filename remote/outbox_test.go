@@ -61,6 +61,7 @@ func TestBatchSizeIsLimited(t *testing.T) {
 		}
 		got = append(got, sizes)
 	}
+
 	if want := []string{"100 100 ", "5000 ", "100 700 ", "100 "}; !slices.Equal(got, want) {
 		t.Errorf("got batches %q, want %q", got, want)
 	}
@@ -91,6 +92,7 @@ func TestMessagesThatPassOthersKeepTheirOrder(t *testing.T) {
 				orders = append(orders, order)
 				continue
 			}
+
 			for _, m := range o.Take(nil, rnd.IntN(1000), time.Now()) {
 				n := int(binary.BigEndian.Uint64(m.Payload))
 				for _, before := range got {
@@ -104,6 +106,7 @@ func TestMessagesThatPassOthersKeepTheirOrder(t *testing.T) {
 				got = append(got, n)
 			}
 		}
+
 		if passed == 0 {
 			t.Errorf("seed %d: no message passed another", seed)
 		}
@@ -159,6 +162,7 @@ func TestLateReplyDoesNotEndNewerAsk(t *testing.T) {
 	if again == ask {
 		t.Fatalf("got number %d twice, want another one", ask)
 	}
+
 	o.Complete([]remote.AskReply{{Ask: ask}, {Ask: 0}, {Ask: 1 << 40}, {Ask: ^uint64(0)}})
 	if second.count != 0 {
 		t.Errorf("got %d calls of Done after foreign replies, want 0", second.count)
@@ -181,17 +185,20 @@ func TestThoseWhoAskAgainAfterAReplyAreSentTogether(t *testing.T) {
 		}
 		replies = append(replies, remote.AskReply{Ask: mustPost(t, o, remote.Post{Deadline: deadline, Done: again})})
 	}
+
 	o.Take(nil, 1<<20, time.Now())
 	<-o.Wake()
 	o.Complete(replies)
 	if taken != 96 {
 		t.Errorf("got %d messages sent while replies were handed out, want 96, in packets of 32", taken)
 	}
+
 	select {
 	case <-o.Wake():
 	default:
 		t.Error("got no sign that the others can be sent")
 	}
+
 	if got := len(o.Take(nil, 1<<20, time.Now())); got != 4 {
 		t.Errorf("got %d messages afterwards, want 4", got)
 	}
@@ -211,6 +218,7 @@ func TestAsksExpiredInQueueFreeTheirRoom(t *testing.T) {
 		now = now.Add(time.Second)
 		o.Expire(now)
 	}
+
 	if ended != 10000 {
 		t.Errorf("got %d asks ended, want 10000", ended)
 	}
@@ -238,11 +246,13 @@ func TestOutboxLimits(t *testing.T) {
 			if _, err := o.Post(c.post); !errors.Is(err, remote.ErrQueueFull) {
 				t.Errorf("one more: got %v, want ErrQueueFull", err)
 			}
+
 			ctx, cancel := context.WithCancel(context.Background())
 			cancel()
 			if err := o.WaitRoom(ctx); !errors.Is(err, context.Canceled) {
 				t.Errorf("WaitRoom: got %v, want context.Canceled", err)
 			}
+
 			o.Close("over")
 			if err := o.WaitRoom(context.Background()); !errors.Is(err, remote.ErrClosed) {
 				t.Errorf("WaitRoom after Close: got %v, want ErrClosed", err)

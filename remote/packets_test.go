@@ -152,6 +152,7 @@ func TestAPacketMayTakeLongToArrive(t *testing.T) {
 		if err := <-sent; err != nil {
 			t.Error(err)
 		}
+
 		for _, c := range []net.Conn{here, in, out, there} {
 			_ = c.Close()
 		}

@@ -68,6 +68,7 @@ func (j *joiner) add(part []byte, left uint64, limit int) ([]byte, error) {
 		j.left = len(part) + int(left)
 		j.data = make([]byte, 0, min(j.left, firstRoom))
 	}
+
 	j.left -= len(part)
 	if j.left < 0 || uint64(j.left) != left {
 		return nil, fmt.Errorf("%w: a part is missing", errMalformed)
@@ -76,6 +77,7 @@ func (j *joiner) add(part []byte, left uint64, limit int) ([]byte, error) {
 	if left > 0 {
 		return nil, nil
 	}
+
 	whole := j.data
 	*j = joiner{}
 	return whole, nil

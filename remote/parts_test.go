@@ -46,6 +46,7 @@ func TestLargeRepliesReachNodesWithoutParts(t *testing.T) {
 					packet.Frames[0].Payload = nil
 				}
 			}
+
 			for range documents + 1 {
 				receive(t, replied, "the end of a handler")
 			}
@@ -63,6 +64,7 @@ func TestLargeRepliesReachNodesWithoutParts(t *testing.T) {
 					}
 					whole = nil
 				}
+
 				if p.GetPart() != nil && !inParts {
 					t.Fatal("got a part, want whole packets")
 				}
@@ -73,6 +75,7 @@ func TestLargeRepliesReachNodesWithoutParts(t *testing.T) {
 					got = append(got, f.GetAsk())
 				}
 			}
+
 			if at := slices.Index(got, documents+1); at < 0 || at == documents {
 				t.Errorf("got the replies to %d, want the small one before the last large one", got)
 			}
@@ -96,6 +99,7 @@ func (l earlierListener) Accept() (net.Conn, error) {
 		if string(head) != "HOLDFAST" {
 			return earlierConn{c, io.MultiReader(bytes.NewReader(head), c)}, nil
 		}
+
 		w, err := proto.Marshal(&remotev1.Welcome{Protocol: remote.ProtocolVersion, Cluster: "test", Id: "earlier", Refusal: string(remote.RefusedPurpose)})
 		if err != nil {
 			return nil, err
@@ -163,6 +167,7 @@ func TestLargeMessagesReachNodesWithoutParts(t *testing.T) {
 	}}); err != nil {
 		t.Fatal(err)
 	}
+
 	if got := receive(t, replies, "the reply"); !bytes.Equal(got, want) {
 		t.Errorf("got %d bytes, want the %d that were sent", len(got), len(want))
 	}

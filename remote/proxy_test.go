@@ -23,6 +23,7 @@ func TestResetByProxyReportsBodyLimit(t *testing.T) {
 	protocols.SetUnencryptedHTTP2(true)
 	upstream := &http.Transport{Protocols: &protocols}
 	defer upstream.CloseIdleConnections()
+
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: b.Self().Addr})
 	forward.Transport, forward.ErrorLog = upstream, log.New(io.Discard, "", 0)
 	proxy := httptest.NewUnstartedServer(http.MaxBytesHandler(forward, 10_000))

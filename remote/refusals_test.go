@@ -22,6 +22,7 @@ func sidecar(t *testing.T, addr, target string) net.Listener {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var running sync.WaitGroup
 	forward := func(to, from net.Conn) {
 		_, _ = io.Copy(to, from)
@@ -55,6 +56,7 @@ func TestLaneRecoversFromRefusals(t *testing.T) {
 	if _, err := a.Ask(within(t), to, "echo", nil); !errors.Is(err, remote.ErrClosed) {
 		t.Fatalf("got %v while connections are refused, want ErrClosed", err)
 	}
+
 	sidecar(t, to.Addr, b.Self().Addr)
 	for ctx := within(t); ; <-time.After(10 * time.Millisecond) {
 		_, err := a.Ask(ctx, to, "echo", nil)

@@ -68,12 +68,14 @@ func TestLargeRepliesLeaveRoomAndExpire(t *testing.T) {
 				t.Fatalf("large reply %d: got no room", i+1)
 			}
 		}
+
 		if q.add(&frame{ask: 3, payload: large}, time.Hour) {
 			t.Error("a third large reply: got room, want it dropped because two fill the queue")
 		}
 		if !q.add(&frame{ask: 4}, time.Hour) {
 			t.Error("a small reply: got no room")
 		}
+
 		<-time.After(time.Second)
 		if got, want := drain(t, q), []uint64{4, 0, 2}; !slices.Equal(got, want) {
 			t.Errorf("got the replies to %d, want %d, because nobody waits for the first any more", got, want)

@@ -26,6 +26,7 @@ func (e *Endpoint) Run(ctx context.Context) error {
 		e.mu.Unlock()
 		return errors.New("remote: Run was called before; make a new Endpoint with a new node id")
 	}
+
 	e.launch = func(l *lane) { e.wg.Go(func() { l.run(work) }) }
 	waiting := e.waiting
 	e.waiting = nil
@@ -38,6 +39,7 @@ func (e *Endpoint) Run(ctx context.Context) error {
 	for _, l := range waiting {
 		e.start(l)
 	}
+
 	var accepting sync.WaitGroup
 	accepting.Go(func() { e.accept(work, failed) })
 
@@ -55,6 +57,7 @@ func (e *Endpoint) Run(ctx context.Context) error {
 	listeners := slices.Collect(maps.Values(e.listeners))
 	direct := slices.Collect(maps.Keys(e.direct))
 	e.mu.Unlock()
+
 	for _, l := range lanes {
 		l.close("the endpoint was stopped")
 	}
@@ -62,6 +65,7 @@ func (e *Endpoint) Run(ctx context.Context) error {
 	for _, l := range listeners {
 		_ = l.Close()
 	}
+
 	for _, c := range direct {
 		_ = c.Close()
 	}
@@ -72,11 +76,13 @@ func (e *Endpoint) Run(ctx context.Context) error {
 	links := slices.Collect(maps.Keys(e.links))
 	accepted := slices.Collect(maps.Keys(e.accepted))
 	e.mu.Unlock()
+
 	stop()
 	for _, l := range links {
 		l.close()
 		e.disconnected(l, false)
 	}
+
 	for _, c := range accepted {
 		_ = c.Close()
 	}
@@ -115,6 +121,7 @@ func (e *Endpoint) admit(c net.Conn) {
 		e.overload(c)
 		return
 	}
+
 	select {
 	case e.handshakes <- struct{}{}:
 	default:
@@ -122,6 +129,7 @@ func (e *Endpoint) admit(c net.Conn) {
 		e.overload(c)
 		return
 	}
+
 	in := &acceptedConn{Conn: c, e: e, raw: c}
 	e.mu.Lock()
 	e.accepted[in] = struct{}{}
@@ -187,11 +195,13 @@ func (c *acceptedConn) serve() {
 			return
 		}
 	}
+
 	head := make([]byte, len(magic))
 	if _, err := io.ReadFull(c.Conn, head); err != nil {
 		c.e.garbage(c)
 		return
 	}
+
 	switch string(head) {
 	case magic:
 		c.e.serveRaw(c)

@@ -97,6 +97,7 @@ func TestReplacedCertificateIsReloaded(t *testing.T) {
 	if got := client("before.internal").Probe(within(t), server.Self()); got != remote.Alive {
 		t.Errorf("before: got %s, want alive", got)
 	}
+
 	ca.issue(t, dir, "after.internal")
 	waittest.Until(t, "the new certificate", func() bool { return client("after.internal").Probe(within(t), server.Self()) == remote.Alive })
 	if got := client("before.internal").Probe(within(t), server.Self()); got != remote.Unknown {
@@ -138,16 +139,19 @@ func TestAuthorityIsReplacedWithoutLosingLanes(t *testing.T) {
 	for _, h := range hosts {
 		certtest.Write(t, h.trusted, slices.Concat(before.PEM, after.PEM))
 	}
+
 	fresh := boot("fresh", after, before.PEM, after.PEM) // with the new certificate already
 	waittest.Until(t, "all nodes accept certificates of the new authority", func() bool { return reaches(fresh, hosts[0]) && reaches(fresh, hosts[1]) })
 	for _, h := range hosts {
 		after.issue(t, h.dir, "127.0.0.1")
 	}
+
 	only := boot("only", after, after.PEM) // trusts the new authority only
 	waittest.Until(t, "all nodes have a new certificate", func() bool { return reaches(only, hosts[0]) && reaches(only, hosts[1]) })
 	for _, h := range hosts {
 		certtest.Write(t, h.trusted, after.PEM)
 	}
+
 	old := boot("old", before, before.PEM, after.PEM)
 	waittest.Until(t, "no node accepts certificates of the old authority", func() bool { return !reaches(old, hosts[0]) && !reaches(old, hosts[1]) })
 	ask()

@@ -53,11 +53,13 @@ func (e *Endpoint) serveLane(g grpc.ServerStream) error {
 		e.garbage(conn)
 		return err
 	}
+
 	s, w := e.greetLane(g.Context(), g, conn, in.hello)
 	out, err := encodeControl(&remotev1.Packet{Welcome: w})
 	if err != nil {
 		return status.Error(codes.Internal, err.Error())
 	}
+
 	if w.GetRefusal() != "" {
 		e.refused(conn, Refusal(w.GetRefusal()), w.GetText())
 		if err := g.SendMsg(out); err != nil {
@@ -90,6 +92,7 @@ func (e *Endpoint) serveDirect(c *acceptedConn, h *remotev1.Hello) {
 		}()
 	}
 	e.mu.Unlock()
+
 	ctx, cancel := e.handshakeContext(context.Background())
 	defer cancel()
 	p := newPacketConn(c, e.maxPacket(), e.cfg.KeepAlive)
@@ -119,6 +122,7 @@ func (e *Endpoint) greetLane(ctx context.Context, p packetStream, conn *accepted
 		w.Refusal, w.Text = string(RefusedMalformed), fmt.Sprintf("no lane has purpose %q and class %d", clip(to), h.GetClass())
 		return nil, w
 	}
+
 	s := &laneStream{
 		e: e, packets: p, conn: conn, class: Class(h.GetClass()), attempt: h.GetAttempt(),
 		from:    member.Node{ID: member.NodeID(h.GetFromId()), Addr: h.GetFromAddr()},
@@ -127,6 +131,7 @@ func (e *Endpoint) greetLane(ctx context.Context, p packetStream, conn *accepted
 	if h.GetPurpose() == purposeAsk {
 		return s, w
 	}
+
 	timeout := time.NewTimer(e.cfg.HandshakeTimeout)
 	defer timeout.Stop()
 	k := laneKey{s.from.ID, s.class}
@@ -143,6 +148,7 @@ func (e *Endpoint) greetLane(ctx context.Context, p packetStream, conn *accepted
 			w.Refusal, w.Text = string(RefusedBusy), "a newer connection of this lane exists"
 			return nil, w
 		}
+
 		_ = before.conn.Close()
 		select {
 		case <-before.ended:
@@ -230,6 +236,7 @@ func (s *laneStream) handlePacket(r *reading, h *Here) {
 			h.flush()
 		}
 	}
+
 	if count > 0 {
 		s.acknowledge()
 	}
@@ -252,6 +259,7 @@ func (s *laneStream) receive(handlers map[Service]Handler, f *receivedFrame, now
 		r.s.Store(s)
 		m.Reply, m.Here = r.reply, h
 	}
+
 	switch h := handlers[Service(f.service)]; {
 	case f.malformed != nil:
 		m.Reply(nil, &Error{Code: CodeMalformed, Text: f.malformed.Error()})
@@ -343,6 +351,7 @@ func (s *laneStream) write() {
 		if packet != nil {
 			continue
 		}
+
 		select {
 		case <-s.replies.wake:
 		case <-s.ack.C:

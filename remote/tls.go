@@ -36,6 +36,7 @@ func (t TLS) load(log *slog.Logger) (*secured, error) {
 	if t.CertFile == "" {
 		return nil, nil
 	}
+
 	s := &secured{serverName: t.ServerName}
 	var err error
 	if s.pair, err = reload.KeyPair(log, t.CertFile, t.KeyFile); err != nil {
@@ -84,6 +85,7 @@ func (s *secured) client(ctx context.Context, addr string) (*tls.Config, error) 
 			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair, nil },
 		}
 	}
+
 	if cfg.ServerName != "" || cfg.InsecureSkipVerify {
 		return cfg, nil
 	}
@@ -91,6 +93,7 @@ func (s *secured) client(ctx context.Context, addr string) (*tls.Config, error) 
 	if err != nil {
 		return nil, fmt.Errorf("remote: address %q is not host:port", addr)
 	}
+
 	cfg = cfg.Clone()
 	cfg.ServerName = host
 	return cfg, nil
@@ -122,6 +125,7 @@ func (e *Endpoint) noteHandshake(ctx context.Context, addr string, err error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	maps.DeleteFunc(s.failures, func(_ string, f tlsFailure) bool { return time.Since(f.at) > tlsFailureTTL })
 	if err == nil || !strings.Contains(err.Error(), "tls: ") { // the peer's alerts have no exported type
 		delete(s.failures, addr)

@@ -56,6 +56,7 @@ func (c caseStrategy) strategy(t *testing.T) Strategy {
 	if c.Role != nil {
 		role = *c.Role
 	}
+
 	switch c.Name {
 	case "keep-majority":
 		return KeepMajority{Role: role}
@@ -88,6 +89,7 @@ func (f fixture) member(t *testing.T, c caseMember) Member {
 	if !ok {
 		known = caseFixture{Host: strings.ToLower(c.M)}
 	}
+
 	m := Member{Member: member.Member{
 		Node:  member.Node{ID: member.NodeID(c.M), Addr: known.Host + ":25520"},
 		Roles: known.Roles, JoinedAt: known.UpNumber,
@@ -206,6 +208,7 @@ func TestStrategyCases(t *testing.T) {
 			if len(c.SelfSide) > 0 {
 				v.Self = member.NodeID(c.SelfSide[0])
 			}
+
 			d := Decide(c.Strategy.strategy(t), v)
 			for _, want := range []caseOutcome{c.Expect, c.Derived} {
 				if want.Error != "" || want.Fallback != nil {
@@ -217,6 +220,7 @@ func TestStrategyCases(t *testing.T) {
 					checkOutcome(t, d, want)
 				}
 			}
+
 			if d.Reason.Strategy == "" || d.Reason.Rule == "" || d.Reason.Words == "" {
 				t.Errorf("reason got %+v, want strategy, rule and words", d.Reason)
 			}
@@ -309,6 +313,7 @@ func TestMemberSetCases(t *testing.T) {
 			for _, m := range c.Members {
 				v.Members = append(v.Members, file.Fixture.member(t, m))
 			}
+
 			pv := prepareWith(v, "", c.order(t))
 			if !slices.IsSortedFunc(pv.members, c.order(t)) {
 				t.Errorf("members got %v, want them in order of %s", pv.members, c.Ordering)
@@ -321,12 +326,14 @@ func TestMemberSetCases(t *testing.T) {
 					t.Errorf("%s, possibly up %v, without leaving %v: got %v, want %v", q.Query, q.Up, q.Exiting, namesOf(got), q.Result)
 				}
 			}
+
 			var young []Member
 			for _, m := range pv.members {
 				if joining(m) {
 					young = append(young, m)
 				}
 			}
+
 			if c.Joining != nil && !slices.Equal(namesOf(young), sortedNames(c.Joining)) {
 				t.Errorf("joining got %v, want %v", namesOf(young), c.Joining)
 			}
@@ -346,6 +353,7 @@ func setSteps(t *testing.T, f fixture, c setCase) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i, step := range c.Steps {
 		var op string
 		parse(t, step[0], &op)

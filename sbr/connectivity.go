@@ -29,6 +29,7 @@ func (pv *preparedView) indirect() links {
 			l.cycle[id] = true
 		}
 	}
+
 	for _, r := range pv.records {
 		if pv.seen[r.Subject] {
 			l.seen[r.Observer], l.seen[r.Subject] = true, true
@@ -49,6 +50,7 @@ func (pv *preparedView) withoutBrokenLinks(s Strategy, ic links) (down map[membe
 	if !left {
 		return nil, "", nil
 	}
+
 	downable := make(map[member.NodeID]bool)
 	for _, m := range pv.downable() {
 		downable[m.ID] = true
@@ -60,6 +62,7 @@ func (pv *preparedView) withoutBrokenLinks(s Strategy, ic links) (down map[membe
 			records = append(records, r)
 		}
 	}
+
 	again := pv.with(records)
 	p := s.propose(again)
 	if p.action == DownIndirect {

@@ -32,6 +32,7 @@ func Cover(v View, keep []member.NodeID) Decision {
 	for _, id := range cover {
 		down[id] = true
 	}
+
 	r := Reason{Strategy: "pairwise", Rule: RuleIndirect}
 	d := Decision{Action: DownNobody}
 	for _, m := range pv.members {
@@ -48,6 +49,7 @@ func Cover(v View, keep []member.NodeID) Decision {
 			r.Here = append(r.Here, m.Addr)
 		}
 	}
+
 	if down[pv.self] {
 		d.Down = append(d.Down, pv.self)
 	}
@@ -59,6 +61,7 @@ func Cover(v View, keep []member.NodeID) Decision {
 	default:
 		r.Words = fmt.Sprintf("pairs of members that cannot reach each other: %d; members to down: %d, perhaps fewer", g.pairs, len(cover))
 	}
+
 	if g.stuck > 0 {
 		r.Words += fmt.Sprintf("; pairs that remain because neither member may be downed: %d", g.stuck)
 	}
@@ -89,6 +92,7 @@ func newPairs(pv *preparedView, keep []member.NodeID) *pairs {
 			g.edges = append(g.edges, make(map[int]bool))
 		}
 	}
+
 	forced := make(map[int]bool)
 	type pair struct{ a, b int }
 	done := make(map[pair]bool)
@@ -98,6 +102,7 @@ func newPairs(pv *preparedView, keep []member.NodeID) *pairs {
 		if !okA || !okB || a == b {
 			continue
 		}
+
 		p := pair{min(a, b), max(a, b)}
 		if done[p] {
 			continue
@@ -116,6 +121,7 @@ func newPairs(pv *preparedView, keep []member.NodeID) *pairs {
 			g.edges[a][b], g.edges[b][a] = true, true
 		}
 	}
+
 	for i := range g.nodes {
 		if forced[i] {
 			g.forced = append(g.forced, i)
@@ -176,6 +182,7 @@ func (g *pairs) greedy() (cover []int) {
 		undo = append(undo, removed{i, g.remove(i)})
 		cover = append(cover, i)
 	}
+
 	for _, u := range slices.Backward(undo) {
 		g.restore(u.node, u.was)
 	}
@@ -196,6 +203,7 @@ func (g *pairs) search(taken []int, best *[]int) {
 		}
 		return
 	}
+
 	if len(taken)+1 >= len(*best) {
 		return // at least one more is needed: no improvement
 	}
@@ -213,6 +221,7 @@ func (g *pairs) search(taken []int, best *[]int) {
 	if len(taken)+len(others) >= len(*best) {
 		return
 	}
+
 	undo := make([][]int, len(others))
 	for k, j := range others {
 		undo[k] = g.remove(j)

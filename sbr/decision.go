@@ -181,16 +181,19 @@ func Decide(s Strategy, v View) Decision {
 	if len(pv.unreachable) == 0 {
 		return pv.decision(s, proposal{action: DownNobody, rule: RuleReachable, words: "all members are reachable"})
 	}
+
 	p := s.propose(pv)
 	d := pv.decision(s, p)
 	if !d.Lease {
 		return d
 	}
+
 	r := proposal{action: DownReachable, rule: RuleLeaseDenied, words: "the lease was not acquired, so another side may hold it: this side stops"}
 	if p.action == DownIndirect {
 		r.action = ReverseDownIndirect
 		r.words += ", and the members at the ends of broken links are downed"
 	}
+
 	denied := pv.decision(s, r)
 	d.Denied = &denied
 	return d
@@ -203,6 +206,7 @@ func (pv *preparedView) decision(s Strategy, p proposal) Decision {
 		p.lease = false
 		down, why, _ = pv.nodesToDown(s, DownEverybody)
 	}
+
 	if why != "" {
 		p.words += "; " + why
 	}
@@ -212,6 +216,7 @@ func (pv *preparedView) decision(s Strategy, p proposal) Decision {
 			d.Down = append(d.Down, m.ID)
 		}
 	}
+
 	if down[pv.self] {
 		d.Down = append(d.Down, pv.self)
 	}
@@ -262,6 +267,7 @@ func (pv *preparedView) nodesToDown(s Strategy, a Action) (down map[member.NodeI
 		why = words
 		goes = func(id member.NodeID) bool { return ic.any(id) || more[id] }
 	}
+
 	down = make(map[member.NodeID]bool)
 	for _, m := range pv.downable() {
 		if goes(m.ID) {

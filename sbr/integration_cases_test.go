@@ -60,6 +60,7 @@ func TestClusterCases(t *testing.T) {
 				side[s] = append(side[s], m.ID)
 				members = append(members, m)
 			}
+
 			w := newWorld(t, Settings{Strategy: c.Strategy.strategy(t), StableAfter: 10 * time.Second}, members)
 			w.run(5 * time.Second)
 			w.separate(side[:])
@@ -111,6 +112,7 @@ func TestBrokenLinkCases(t *testing.T) {
 				l.ReleaseAfter = time.Duration(c.ReleaseMs) * time.Millisecond
 				s = l
 			}
+
 			w := newWorld(t, Settings{
 				Strategy: s, StableAfter: time.Duration(c.StableMs) * time.Millisecond,
 				DownAllWhenUnstable: time.Duration(c.UnstableMs) * time.Millisecond, // absent means the default, as there
@@ -118,6 +120,7 @@ func TestBrokenLinkCases(t *testing.T) {
 			if c.Granted != nil {
 				w.lease.reachable = numberedIDs(c.Granted)
 			}
+
 			w.run(2 * time.Second)
 			for _, l := range c.Blackhole {
 				w.separate([][]member.NodeID{numberedIDs(l[:1]), numberedIDs(l[1:])})
@@ -134,6 +137,7 @@ func TestBrokenLinkCases(t *testing.T) {
 					t.Errorf("node %s sees unreachable %v, want %v", node, sorted(got), want)
 				}
 			}
+
 			for _, line := range c.Timeline {
 				timeline(t, w, line)
 			}
@@ -171,11 +175,13 @@ func timeline(t *testing.T, w *world, line string) {
 		n, _ := strconv.Atoi(m[1])
 		w.run(time.Duration(n) * time.Second)
 	}
+
 	if m := pair.FindStringSubmatch(line); m != nil {
 		a, b := member.NodeID(m[2]), member.NodeID(m[3])
 		w.link(a, b, m[1] == "cut")
 		w.link(b, a, m[1] == "cut")
 	}
+
 	var groups [][]member.NodeID
 	for _, m := range braces.FindAllStringSubmatch(line, -1) {
 		groups = append(groups, ids(strings.Split(m[1], ",")))

@@ -143,6 +143,7 @@ func Judge(s Strategy, side Side) Judgement {
 	if side.Quorum && len(c.view.unreachable) == 0 {
 		return c.judgement(Continue, RuleReachable, "all members are reachable")
 	}
+
 	var p preference
 	if len(c.view.unreachable) > 0 {
 		p = s.onVoters(c)
@@ -176,6 +177,7 @@ func newCount(s Strategy, side Side) *count {
 	for _, id := range side.Dead {
 		c.isDead[id] = !c.isHere[id]
 	}
+
 	v := View{Members: side.Members}
 	if len(side.Here) > 0 {
 		v.Self = side.Here[0]
@@ -185,6 +187,7 @@ func newCount(s Strategy, side Side) *count {
 			v.Unreachable = append(v.Unreachable, m.ID)
 		}
 	}
+
 	c.view = prepare(v, s)
 	c.here, c.there = c.view.split(counting{})
 	return c
@@ -216,11 +219,13 @@ func (c *count) withoutQuorum(p preference) Judgement {
 		}
 		lossy = lossy || 2*here < len(voters)
 	}
+
 	here, _ := c.countVoters(c.side.Voters)
 	have := fmt.Sprintf("%d of %d voters are here and no other side can have the majority", here, len(c.side.Voters))
 	if c.side.Lapsed {
 		have = fmt.Sprintf("%d of %d voters are here and no leader has renewed the lease on the claim", here, len(c.side.Voters))
 	}
+
 	switch {
 	case !c.side.Store && lossy:
 		return c.judgement(Stop, RuleNoStore, have+", but fewer than half cannot continue without a store to claim a generation in: this side stops")
@@ -229,6 +234,7 @@ func (c *count) withoutQuorum(p preference) Judgement {
 	case !c.side.Store:
 		return c.withoutStore(have)
 	}
+
 	j := c.judgement(MayForce, RuleHalf, have+": it keeps running if it wins the next generation")
 	if lossy {
 		j.Lossy, j.Reason.Rule = true, RuleLossy
@@ -237,6 +243,7 @@ func (c *count) withoutQuorum(p preference) Judgement {
 	if !c.contested() {
 		return j
 	}
+
 	switch j.After = p.after; {
 	case j.After > 0:
 		j.Reason.Words += fmt.Sprintf(", and waits %v because %s", j.After, p.why)

@@ -189,12 +189,14 @@ func TestCoverOfLargeMeshIsBounded(t *testing.T) {
 			}
 		}
 	}
+
 	d := sbr.Cover(v, nil)
 	for _, o := range v.Observations {
 		if !d.Downs(o.Observer) && !d.Downs(o.Subject) {
 			t.Fatalf("%v and %v stay and cannot reach each other", o.Observer, o.Subject)
 		}
 	}
+
 	if !strings.Contains(d.Reason.Words, "perhaps fewer") {
 		t.Errorf("words got %q, want them to admit that the search was cut short", d.Reason.Words)
 	}

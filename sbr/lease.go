@@ -100,6 +100,7 @@ func (r *Resolver) settle(now time.Time, held bool, why string) {
 		d = *d.Denied
 		d.Reason.Words += why
 	}
+
 	r.act(now, d)
 	if held {
 		r.keepFor(now, d.Down)

@@ -60,6 +60,7 @@ func cleanView(members []Member, side []int, s int) View {
 		}
 		v.Seen = append(v.Seen, m.ID)
 	}
+
 	v.Self = first
 	for _, id := range v.Unreachable {
 		v.Observations = append(v.Observations, Observation{Observer: first, Subject: id})
@@ -181,6 +182,7 @@ func TestOneUnseenChangeLeavesAtMostOneMajority(t *testing.T) {
 			}
 		})
 	}
+
 	if checked == 0 {
 		t.Fatal("no change was tried")
 	}
@@ -233,11 +235,13 @@ func TestDecisionsDoNotDependOnOrder(t *testing.T) {
 		for range rnd.IntN(2 * n) {
 			v.Observations = append(v.Observations, Observation{Observer: v.Members[rnd.IntN(n)].ID, Subject: v.Members[rnd.IntN(n)].ID})
 		}
+
 		for _, m := range v.Members {
 			if rnd.IntN(2) == 0 {
 				v.Seen = append(v.Seen, m.ID)
 			}
 		}
+
 		v.Unreachable = UnreachableOf(v.Members, v.Observations)
 		shuffled := View{
 			Self: v.Self, Members: slices.Clone(v.Members), Observations: slices.Clone(v.Observations),
@@ -253,6 +257,7 @@ func TestDecisionsDoNotDependOnOrder(t *testing.T) {
 				t.Fatalf("shuffled, got\n%v %v, want\n%v %v", b, b.Down, a, a.Down)
 			}
 		}
+
 		if a, b := Cover(v, nil), Cover(shuffled, nil); a.String() != b.String() || !slices.Equal(a.Down, b.Down) {
 			t.Fatalf("shuffled, cover got\n%v %v, want\n%v %v", b, b.Down, a, a.Down)
 		}
@@ -285,6 +290,7 @@ func TestAtMostOneSideMayContinue(t *testing.T) {
 			return
 		}
 	}
+
 	for _, v := range []Verdict{Stop, Continue, MayForce} {
 		if verdicts[v] == 0 {
 			t.Errorf("verdicts got %v, want some of each", verdicts)
@@ -308,6 +314,7 @@ func judgeAll(t *testing.T, s Strategy, members []Member, side, voters []int, de
 				votes++
 			}
 		}
+
 		for i, m := range members {
 			switch side[i] {
 			case k:
@@ -316,6 +323,7 @@ func judgeAll(t *testing.T, s Strategy, members []Member, side, voters []int, de
 				in.Dead = append(in.Dead, m.ID)
 			}
 		}
+
 		in.Quorum = votes > len(voters)/2
 		j := Judge(s, in)
 		verdicts[j.Verdict]++
@@ -328,10 +336,12 @@ func judgeAll(t *testing.T, s Strategy, members []Member, side, voters []int, de
 			force++
 		case Stop:
 		}
+
 		if j.Verdict == Continue && !in.Quorum {
 			t.Errorf("a side without quorum continues: %v", j)
 		}
 	}
+
 	if goOn > 1 || goOn > 0 && force > 0 || !store && goOn+force > 1 {
 		t.Errorf("store %v: %d of %d sides continue and %d may force, want one to continue or none:\n%v", store, goOn, live, force, judged)
 	}
@@ -351,6 +361,7 @@ func TestCoverIsMinimal(t *testing.T) {
 				v.Observations = append(v.Observations, Observation{Observer: v.Members[a].ID, Subject: v.Members[b].ID})
 			}
 		}
+
 		d := Cover(v, nil)
 		gone := 0
 		for i, m := range v.Members {
@@ -358,6 +369,7 @@ func TestCoverIsMinimal(t *testing.T) {
 				gone |= 1 << i
 			}
 		}
+
 		if !covers(gone, cut) {
 			t.Fatalf("pairs %v: %v leaves a pair that cannot talk", slices.Collect(maps.Keys(cut)), d.Down)
 		}
@@ -367,6 +379,7 @@ func TestCoverIsMinimal(t *testing.T) {
 				least = min(least, ones(set))
 			}
 		}
+
 		if len(d.Down) != least {
 			t.Fatalf("pairs %v: cover got %v, want %d members", slices.Collect(maps.Keys(cut)), d.Down, least)
 		}

@@ -84,6 +84,7 @@ func (r *Resolver) Step(now time.Time, e Event) []Effect {
 		r.late(e)
 		return r.effects
 	}
+
 	switch e := e.(type) {
 	case MemberChanged:
 		r.changed(now, e.Member)
@@ -138,6 +139,7 @@ func (r *Resolver) changed(now time.Time, m Member) {
 		r.recordReachability(now, m, true)
 		return
 	}
+
 	if m.Status == member.Removed {
 		r.removed(now, m.ID)
 		return
@@ -151,6 +153,7 @@ func (r *Resolver) changed(now time.Time, m Member) {
 	if up || m.Status == member.Exiting {
 		r.beginWait(now, before)
 	}
+
 	if s, ok := r.set.Strategy.(StaticQuorum); ok && up {
 		if n := len(prepare(r.View(), s).counted(counting{})); s.TooMany(n) {
 			r.notice(TooManyMembers, fmt.Sprintf("%d members are more than the %d that quorum-size %d is safe for; all members are downed when one becomes unreachable", n, 2*s.QuorumSize-1, s.QuorumSize))
@@ -260,6 +263,7 @@ func (r *Resolver) tick(now time.Time) {
 			r.instability = instability{}
 		}
 	}
+
 	if len(r.unreachable) > 0 && !now.Before(r.stableAt) && r.responsible() {
 		if d := Decide(r.set.Strategy, r.View()); d.Lease && !r.lease.held {
 			r.awaitLease(now, d)

@@ -71,6 +71,7 @@ func rowEvent(t *testing.T, f fixture, c resolverCase, i int) Event {
 	if s.Status != "" {
 		st = s.Status
 	}
+
 	m := caseMember{M: s.M, Status: st, DC: s.DC}
 	switch s.Ev {
 	case "MemberRemoved":
@@ -92,6 +93,7 @@ func rowEvent(t *testing.T, f fixture, c resolverCase, i int) Event {
 	case "Tick":
 		return Tick{}
 	}
+
 	if _, ok := byEvent[s.Ev]; ok {
 		return MemberChanged{Member: f.member(t, m)}
 	}
@@ -166,6 +168,7 @@ func (g *rig) advance(d time.Duration) {
 				next = w
 			}
 		}
+
 		due := len(g.waits)
 		g.waits = slices.DeleteFunc(g.waits, func(w time.Time) bool { return !w.After(next) })
 		tick := due != len(g.waits)

@@ -229,6 +229,7 @@ func TestLeaseIsKeptUntilDownedMembersAreRemoved(t *testing.T) {
 	if f := tr.after(time.Second); len(pick[ReleaseLease](f)) > 0 {
 		t.Fatal("the lease was given back before all downed members were removed")
 	}
+
 	tr.step(MemberRemoved{ID: "e"})
 	tr.nothing(tr.after(9 * time.Second))
 	if f := tr.after(time.Second); len(pick[ReleaseLease](f)) != 1 {

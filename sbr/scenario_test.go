@@ -75,6 +75,7 @@ func playAll(t *testing.T, file, text string) string {
 		if len(words) == 0 || strings.HasPrefix(line, "#") {
 			continue
 		}
+
 		printed, err := s.command(words[0], words[1:])
 		if err != nil {
 			t.Fatalf("%s:%d: %s: %v", file, i+1, line, err)
@@ -84,6 +85,7 @@ func playAll(t *testing.T, file, text string) string {
 			played++
 		}
 	}
+
 	if played == 0 {
 		t.Errorf("%s decides nothing: end it with wait or judge", file)
 	}
@@ -121,6 +123,7 @@ func (s *scenario) command(name string, args []string) (printed []string, err er
 		s.side.AllowLossy = name == "lossy"
 		return nil, nil
 	}
+
 	if s.members == nil {
 		return nil, errors.New("name the members with cluster first")
 	}
@@ -168,6 +171,7 @@ func (s *scenario) cluster(args []string) error {
 		if roles != "" {
 			m.Roles = slices.Sorted(slices.Values(strings.Split(roles, ",")))
 		}
+
 		if ok {
 			var err error
 			if m.Status, m.WeaklyUp, err = scenarioStatus(status); err != nil {
@@ -251,6 +255,7 @@ func (s *scenario) links(args []string, broken bool) error {
 		}
 		return nil
 	}
+
 	if !broken || !slices.Contains(args, "|") {
 		return errUsage
 	}
@@ -335,6 +340,7 @@ func (s *scenario) cover(args []string) ([]string, error) {
 			v.Observations = append(v.Observations, Observation{Observer: id, Subject: subject})
 		}
 	}
+
 	d := Cover(v, keep)
 	return []string{
 		fmt.Sprintf("the leader downs [%s]", names(d.Down)),

@@ -46,6 +46,7 @@ func TestDocumentedDefaults(t *testing.T) {
 	if s, err := sbr.Parse("keep-oldest", nil); err != nil || s != (sbr.KeepOldest{DownIfAlone: true}) {
 		t.Errorf("keep-oldest got %#v, %v, want down-if-alone", s, err)
 	}
+
 	d := sbr.LeaseMajority{}.Parameters()
 	if d["minority-delay"] != "2s" || d["release-after"] != "40s" || d["acquire-timeout"] != "5s" {
 		t.Errorf("lease-majority got %v, want its defaults", d)
@@ -97,6 +98,7 @@ func TestValidateReportsAllProblemsOfSettings(t *testing.T) {
 			}
 		})
 	}
+
 	if _, err := sbr.NewResolver(sbr.Settings{Strategy: sbr.StaticQuorum{}}, "a", ""); err == nil {
 		t.Error("NewResolver accepted settings that cannot work")
 	}

@@ -92,6 +92,7 @@ func Parse(name string, params map[string]string) (Strategy, error) {
 	default:
 		return nil, fmt.Errorf("strategy %q is unknown: use keep-majority, static-quorum, keep-oldest, down-all or lease-majority", name)
 	}
+
 	if err := errors.Join(p.end(), s.Validate()); err != nil {
 		return nil, err
 	}

@@ -67,6 +67,7 @@ func UnreachableOf(members []Member, observations []Observation) []member.NodeID
 			subjects[o.Subject] = true
 		}
 	}
+
 	var out []member.NodeID
 	for _, m := range byAddress(members) {
 		if subjects[m.ID] {
@@ -156,6 +157,7 @@ func prepareWith(v View, role string, order func(a, b Member) int) *preparedView
 			center = m.Center
 		}
 	}
+
 	pv := &preparedView{self: v.Self, role: role, unreachable: make(map[member.NodeID]bool), seen: make(map[member.NodeID]bool)}
 	known := make(map[member.NodeID]bool, len(v.Members))
 	pv.byAddress = slices.Grow(pv.byAddress, len(v.Members))
@@ -165,6 +167,7 @@ func prepareWith(v View, role string, order func(a, b Member) int) *preparedView
 			pv.byAddress = append(pv.byAddress, m)
 		}
 	}
+
 	slices.SortFunc(pv.byAddress, compareAddress)
 	pv.members = slices.Clone(pv.byAddress)
 	slices.SortStableFunc(pv.members, order)
@@ -173,11 +176,13 @@ func prepareWith(v View, role string, order func(a, b Member) int) *preparedView
 			pv.unreachable[id] = true
 		}
 	}
+
 	for _, o := range v.Observations {
 		if known[o.Observer] && known[o.Subject] {
 			pv.records = append(pv.records, o)
 		}
 	}
+
 	for _, id := range v.Seen {
 		pv.seen[id] = true
 	}

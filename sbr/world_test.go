@@ -65,6 +65,7 @@ func newWorld(t *testing.T, s Settings, members []Member) *world {
 	for _, m := range byAddress(members) {
 		w.order = append(w.order, m.ID)
 	}
+
 	for _, m := range members {
 		r, err := NewResolver(s, m.ID, m.Center)
 		if err != nil {
@@ -119,6 +120,7 @@ func (w *world) sides() [][]member.NodeID {
 				}
 			}
 		}
+
 		slices.SortFunc(side, func(a, b member.NodeID) int {
 			return slices.Index(w.order, a) - slices.Index(w.order, b)
 		})
@@ -178,6 +180,7 @@ func (w *world) gossip() {
 				}
 			}
 		}
+
 		for who, m := range table {
 			if m.Status == member.Down && !slices.Contains(side, who) {
 				m.Status = member.Removed
@@ -185,6 +188,7 @@ func (w *world) gossip() {
 				delete(rows, who)
 			}
 		}
+
 		for _, id := range side {
 			n := w.nodes[id]
 			n.rows, n.table = maps.Clone(rows), maps.Clone(table)
@@ -216,6 +220,7 @@ func (w *world) inform(n *worldNode, side []member.NodeID) {
 			w.tell(n, MemberChanged{Member: m})
 		}
 	}
+
 	for _, observer := range w.order {
 		for _, subject := range n.rows[observer].subjects {
 			if n.table[subject].Status != member.Removed {
@@ -223,6 +228,7 @@ func (w *world) inform(n *worldNode, side []member.NodeID) {
 			}
 		}
 	}
+
 	v.Unreachable = UnreachableOf(v.Members, v.Observations)
 	w.tell(n, ObservationsChanged{Observations: v.Observations})
 	w.tell(n, SeenChanged{Seen: side})
@@ -236,6 +242,7 @@ func (w *world) inform(n *worldNode, side []member.NodeID) {
 			w.tell(n, BecameReachable{Member: m})
 		}
 	}
+
 	if leader, _ := Leader(v); leader != n.leader {
 		n.leader = leader
 		w.tell(n, LeaderChanged{ID: leader})

@@ -55,6 +55,7 @@ func parseExpression(expression string) (*cron.SpecSchedule, error) {
 			fields[i] = withoutLongSteps(parser, i, fields[i])
 		}
 	}
+
 	parsed, err := parser.Parse(strings.Join(fields, " "))
 	if err != nil {
 		return nil, fmt.Errorf("%w (the fields are minute, hour, day of month, month and day of week)", err)
@@ -63,12 +64,14 @@ func parseExpression(expression string) (*cron.SpecSchedule, error) {
 	if !ok {
 		return nil, errors.New(`it must describe fixed times, such as "*/5 * * * *" for every five minutes`)
 	}
+
 	fields = strings.Fields(expression)
 	if len(fields) == fieldCount {
 		// In crontab, only the first character decides whether a day field is restricted.
 		spec.DowOrDom = !strings.ContainsAny(fields[dayOfMonth][:1]+fields[dayOfWeek][:1], "*?")
 		spec.Dom, spec.Dow = spec.Dom&^starBit, spec.Dow&^starBit
 	}
+
 	spec.Location, spec.MaxSearchYears = time.UTC, searchYears
 	if spec.Next(time.Now()).IsZero() {
 		return nil, fmt.Errorf("it matches no date in the next %d years", searchYears)
@@ -121,6 +124,7 @@ func (c calendar) next(after time.Time) time.Time {
 				from = first.Add(-time.Second)
 			}
 		}
+
 		wall := c.spec.Next(from.UTC())
 		if wall.IsZero() {
 			return time.Time{}

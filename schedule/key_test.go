@@ -43,11 +43,13 @@ func TestKeysAfterUpgrade(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		pass(30 * time.Hour)
 		g.runFor("@daily", "UTC", upgradeWithin+24*time.Hour)
 		if len(keys) != 9 {
 			t.Fatalf("got keys %q, want 9", keys)
 		}
+
 		for i, key := range keys {
 			old := rerun.Key("schedule", "job", fmt.Sprint(began.Add(time.Duration(i+1)*24*time.Hour).Unix()))
 			if (key == old) != (i < 8) {

@@ -70,6 +70,7 @@ func (o *owner) serve(ctx context.Context, q request) (err error) {
 	if q.Skip {
 		run, rejection = o.decideSkip(due)
 	}
+
 	switch {
 	case run == nil || q.DryRun:
 	case q.Skip:

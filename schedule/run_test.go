@@ -186,6 +186,7 @@ func TestFailuresAreCounted(t *testing.T) {
 			}}
 			r, stop := g.start("0 1 * * *", "UTC")
 			defer stop()
+
 			pass(150 * time.Minute)
 			if got := r.Definition().Failures(); len(got) != 1 || got[0].Attempts < 3 || !strings.Contains(got[0].Cause, cause) {
 				t.Errorf("got %+v, want at least 3 failures with %q", got, cause)

@@ -193,6 +193,7 @@ func (s *simulation) run() {
 		o.do()
 		pass(time.Duration(s.random.IntN(1<<s.random.IntN(16))) * time.Millisecond)
 	}
+
 	until := time.Now()
 	pass(30 * time.Minute)
 	s.stop(false)
@@ -200,11 +201,13 @@ func (s *simulation) run() {
 	for due := began.Add(time.Minute); due.Before(until); due = due.Add(time.Minute) {
 		work = append(work, due.UTC().Format(time.TimeOnly))
 	}
+
 	for _, id := range work {
 		if _, ok := s.finished[id]; !ok {
 			s.t.Errorf("%s has not finished", id)
 		}
 	}
+
 	if s.t.Failed() {
 		s.t.Logf("operations: %q", s.history)
 	}
@@ -229,6 +232,7 @@ func (s *simulation) start() {
 	if s.release > 0 {
 		reaction.Formerly, job.Formerly = "outbox-0", "job-0"
 	}
+
 	s.bell = persistence.NewBell()
 	options := persistence.BindOptions{Cluster: "shop", Bell: s.bell, Steady: true}
 	bound, err := reaction.Bind(store, options)
@@ -243,6 +247,7 @@ func (s *simulation) start() {
 			}
 		})
 	}
+
 	s.stop = func(crash bool) {
 		synctest.Wait()
 		store.crashed.Store(crash)
@@ -283,6 +288,7 @@ func (s *simulation) work(ctx context.Context, node int, entity, id string) erro
 	case !wait.Sleep(ctx, time.Duration(behavior*behavior)*20*time.Millisecond):
 		return ctx.Err()
 	}
+
 	s.locked(func() {
 		if i := slices.Index(s.required[entity], id); i > 0 && s.finished[s.required[entity][i-1]].node == 0 {
 			s.t.Errorf("%s has finished before the previous event", id)

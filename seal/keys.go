@@ -167,6 +167,7 @@ func (k *Keys) fetch(of string, call func() ([][]byte, error)) ([][]byte, error)
 			}
 		}
 	}
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err != nil {
@@ -176,6 +177,7 @@ func (k *Keys) fetch(of string, call func() ([][]byte, error)) ([][]byte, error)
 	if k.cfg.CacheFor < 0 || len(keys) == 0 || k.erasures.Load() != erasures {
 		return keys, nil
 	}
+
 	if _, ok := k.cached[of]; !ok && len(k.cached) >= k.cfg.MaxCached {
 		for other := range k.cached { // any one, because the order of a map is random
 			delete(k.cached, other)

@@ -67,6 +67,7 @@ func Open[T any](ctx context.Context, k *Keys, s Sealed) (T, error) {
 	if err != nil {
 		return v, err
 	}
+
 	key, err := k.opening(ctx, s.Of, n)
 	if err != nil {
 		return v, err

@@ -90,6 +90,7 @@ func TestNothingOpensAfterItsKeyIsErased(t *testing.T) {
 	if len(mailed) != 1 || mailed[0] != address || must[string](t)(seal.Open[string](ctx, elsewhere, got)) != address {
 		t.Errorf("mailed to %q, want the address", mailed)
 	}
+
 	var export bytes.Buffer
 	store, ok := kit.Journal().(archive.Store)
 	if !ok {
@@ -110,6 +111,7 @@ func TestNothingOpensAfterItsKeyIsErased(t *testing.T) {
 			t.Errorf("%s: got %q, %v, want ErrErased", name, text, err)
 		}
 	}
+
 	if _, err := s.mails.Run(ctx, kit, "m2", "eve"); !errors.Is(err, seal.ErrErased) || len(mailed) != 1 {
 		t.Errorf("another mail: got %v, and %d were sent, want ErrErased", err, len(mailed))
 	}
@@ -140,6 +142,7 @@ func TestOtherNodesForgetAKeyInTime(t *testing.T) {
 		if _, err := seal.Open[string](t.Context(), never, mail); !errors.Is(err, seal.ErrErased) {
 			t.Errorf("without a cache: got %v, want ErrErased", err)
 		}
+
 		<-time.After(seal.DefaultCacheFor)
 		if _, err := seal.Open[string](t.Context(), elsewhere, mail); !errors.Is(err, seal.ErrErased) {
 			t.Errorf("after a minute: got %v, want ErrErased", err)
@@ -154,6 +157,7 @@ func TestModifiedSealedValueDoesNotOpen(t *testing.T) {
 	if bytes.Equal(mail.Data, bob.Data) {
 		t.Error("two people have the same bytes for the same address")
 	}
+
 	refused := func(what string, s seal.Sealed) {
 		t.Helper()
 		if got, err := seal.Open[string](t.Context(), keys, s); !errors.Is(err, seal.ErrUnreadable) || got != "" {
@@ -169,6 +173,7 @@ func TestModifiedSealedValueDoesNotOpen(t *testing.T) {
 		refused(fmt.Sprint("changed at ", i), seal.Sealed{Of: "eve", Data: changed})
 		refused(fmt.Sprint("cut at ", i), seal.Sealed{Of: "eve", Data: mail.Data[:i]})
 	}
+
 	if _, err := seal.Open[int](t.Context(), keys, mail); !errors.Is(err, seal.ErrUnreadable) || bytes.Contains([]byte(err.Error()), []byte("example")) {
 		t.Errorf("as a number: got %v, want ErrUnreadable without the value", err)
 	}
@@ -208,6 +213,7 @@ func TestOneKeyForEachPersonWhoeverAsksFirst(t *testing.T) {
 					}
 				})
 			}
+
 			wg.Wait()
 			for i := range sealed {
 				if !bytes.Equal(sealed[i].Data, sealed[0].Data) {
@@ -284,11 +290,13 @@ func TestKeysAreBackedUpLikeAnyJournal(t *testing.T) {
 	if r := must[archive.Report](t)(archive.Verify(t.Context(), vault)); len(r.Problems) > 0 {
 		t.Errorf("the store has problems: %v", r.Problems)
 	}
+
 	var backup bytes.Buffer
 	must[archive.Footer](t)(archive.Export(t.Context(), vault, &backup, archive.Options{}))
 	if err := keys.Erase(t.Context(), "eve"); err != nil {
 		t.Fatal(err)
 	}
+
 	must[archive.Footer](t)(archive.Import(t.Context(), &backup, restored, archive.Options{}))
 	keys = seal.New(seal.InJournal(restored), seal.Config{})
 	if got, err := seal.Open[string](t.Context(), keys, mail); got != address || err != nil {

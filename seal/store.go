@@ -62,6 +62,7 @@ func (s inJournal) read(ctx context.Context, st journal.Stream) (keys [][]byte, 
 			return nil, last, fmt.Errorf("the journal has a %q among the keys: update this program", e.Type)
 		}
 	}
+
 	if err := page.Check(st, 0); err != nil {
 		return nil, last, err
 	}
@@ -121,6 +122,7 @@ func (s inJournal) write(ctx context.Context, of string, decide func(keys [][]by
 				return nil
 			}
 		}
+
 		if ctx.Err() != nil || attempt == attempts || !retryable(err) {
 			return err
 		}

@@ -96,6 +96,7 @@ func TestABatchEndsEachOfItsCalls(t *testing.T) {
 				})
 				synctest.Wait()
 			}
+
 			close(gate)
 			wg.Wait()
 			if got := fmt.Sprint(stored); got != c.stored || !slices.Equal(codes, c.codes) {

@@ -49,6 +49,7 @@ func benchNodes(tb testing.TB, n int, entity sharding.Entity) []*sharding.Region
 		transports = append(transports, e)
 		members = append(members, member.Member{Node: e.Self(), Status: member.Up})
 	}
+
 	def := entity.Definition().WithDefaults()
 	view := sharding.TableView{Generation: 1, Index: 10, Members: members}
 	for i := range def.Shards {
@@ -57,6 +58,7 @@ func benchNodes(tb testing.TB, n int, entity sharding.Entity) []*sharding.Region
 			Row: placement.Shard{State: placement.Running, Owner: members[n-1].ID, Epoch: 5},
 		})
 	}
+
 	var out []*sharding.Regions
 	for _, e := range transports {
 		actors, err := actor.NewSystem(actor.Config{})
@@ -70,6 +72,7 @@ func benchNodes(tb testing.TB, n int, entity sharding.Entity) []*sharding.Region
 		if err != nil {
 			tb.Fatal(err)
 		}
+
 		wg.Go(func() {
 			if err := r.Run(ctx); err != nil {
 				tb.Error(err)
@@ -132,6 +135,7 @@ func BenchmarkRemoteAsk(b *testing.B) {
 					b.Fatal(err)
 				}
 			}
+
 			b.ResetTimer()
 			var next atomic.Int64
 			var wg sync.WaitGroup
@@ -167,6 +171,7 @@ func BenchmarkIdleEntity(b *testing.B) {
 	if _, err := add.Ask(ctx, node, "warm", 1); err != nil {
 		b.Fatal(err)
 	}
+
 	before := heap()
 	b.ResetTimer()
 	for i := range b.N {
@@ -192,6 +197,7 @@ func BenchmarkLookup(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
+
 	b.ReportAllocs()
 	i := 0
 	for b.Loop() {

@@ -34,6 +34,7 @@ func (s *slot) askAboutCycle(c *call) bool {
 	if !mayList(chain, s.region.def.Name+"/"+c.id) {
 		return false
 	}
+
 	lane, ok := s.region.regions.lane(s.row.Owner)
 	seq := c.seq // c may be reused before the reply arrives
 	return ok && lane.Post(remote.Post{

@@ -90,6 +90,7 @@ func TestCycleErrorListsChain(t *testing.T) {
 			if took := time.Since(began); took > 100*time.Millisecond {
 				t.Errorf("got an answer after %v, want it at once", took)
 			}
+
 			wantCode(t, err, sharding.Failed) // of the first call, which has run
 			if err == nil || !strings.Contains(err.Error(), c.want) || !strings.HasSuffix(err.Error(), c.path[len(c.path)-1]) {
 				t.Errorf("got %v, want it to name %s", err, c.want)
@@ -116,6 +117,7 @@ func TestCyclicCallDoesNotRun(t *testing.T) {
 		if got, err := call.Ask(within(t, time.Minute), w.Nodes[0], "anna", step{Path: []string{"ben"}}); err != nil || got != "ben" {
 			t.Errorf("got %q, %v, want the answer of an entity that lives with the refusal", got, err)
 		}
+
 		for range 2 {
 			err := <-inner
 			wantCode(t, err, sharding.Cycle)
@@ -172,6 +174,7 @@ func TestNoCycleWithoutWaitingCaller(t *testing.T) {
 						back <- err
 						return err
 					}
+
 					switch {
 					case what == "":
 					case how == "told":
@@ -279,6 +282,7 @@ func TestACycleThroughAnOlderNodeEndsAtItsDeadline(t *testing.T) {
 				there = id
 			}
 		}
+
 		_, err := call.Ask(within(t, 3*time.Second), w.Nodes[0], here, step{Path: []string{there, here}})
 		wantCode(t, err, sharding.Timeout)
 		if got, err := call.Ask(within(t, time.Second), w.Nodes[1], here, step{}); err != nil || got != here {

@@ -29,6 +29,7 @@ func TestContextIsNotReadUnderSlotLock(t *testing.T) {
 		if err := e.work.Tell(t.Context(), n, "a", 5*time.Second); err != nil {
 			t.Fatal(err)
 		}
+
 		elapse(time.Second)
 		checks := 0
 		ctx := checkedContext{within(t, 1234*time.Millisecond), func() {

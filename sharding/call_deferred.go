@@ -60,6 +60,7 @@ func (e *entity) deferReply(c *call) {
 	if x.answers == nil {
 		x.answers = map[*deferredReply]struct{}{}
 	}
+
 	x.answers[a] = struct{}{}
 	a.timer = time.AfterFunc(wait, func() { a.finish(nil, a.fail(Timeout, errReplyOverdue)) })
 	s.unlock()
@@ -130,6 +131,7 @@ func (e *entity) endActivation() {
 			left = append(left, a)
 		}
 	}
+
 	// The replies fail first. Otherwise a canceled worker could reply with an error that Ask does not retry.
 	s.afterUnlock(func() {
 		for _, a := range left {
@@ -155,6 +157,7 @@ func (e *entity) busy() (busy bool) {
 	x := e.host.extras[e]
 	answers := x != nil && len(x.answers) > 0
 	s.unlock()
+
 	b, ok := e.behavior.(Busy)
 	if answers || !ok {
 		return answers
@@ -165,6 +168,7 @@ func (e *entity) busy() (busy bool) {
 			_ = e.panicked("busy", recover())
 		}
 	}()
+
 	busy = b.Busy()
 	done = true
 	return busy

@@ -79,6 +79,7 @@ func TestAnAnswerMayComeLater(t *testing.T) {
 				t.Errorf("got %q, %v, want ding", a.text, a.err)
 			}
 		}
+
 		if started != 1 {
 			t.Errorf("got %d starts, want 1", started)
 		}
@@ -132,6 +133,7 @@ func TestCallsThatAreToGoThroughAnotherRouterAreRefused(t *testing.T) {
 		if sharding.RouterOf(ctx) != sharding.Router(node) {
 			t.Error("RouterOf does not return the router")
 		}
+
 		for _, ctx := range []context.Context{ctx, sharding.CommandID(ctx, "a command")} {
 			_, err := add.Ask(ctx, node, "a", 1)
 			wantCode(t, err, sharding.Malformed)
@@ -139,6 +141,7 @@ func TestCallsThatAreToGoThroughAnotherRouterAreRefused(t *testing.T) {
 				t.Errorf("got %v, want the reason", err)
 			}
 		}
+
 		if got, err := add.Ask(sharding.Through(ctx, node, ""), node, "a", 1); err != nil || got != 1 {
 			t.Errorf("with the ctx free again: got %d, %v, want 1", got, err)
 		}

@@ -77,6 +77,7 @@ func TestACallLeavesAloneWhatALaneMayStillSend(t *testing.T) {
 				t.Fatalf("call %d: got %v %v, want its own content", i, got, err)
 			}
 		}
+
 		for i, p := range lost {
 			if !bytes.Equal(p.sent, p.copied) {
 				t.Fatalf("packet %d of %d changed after it was handed to the lane", i, len(lost))

@@ -43,6 +43,7 @@ func chaos(t *testing.T, seed uint64) {
 			}
 		}
 	}
+
 	w.spread("log")
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg, faults sync.WaitGroup
@@ -66,6 +67,7 @@ func chaos(t *testing.T, seed uint64) {
 					mu.Lock()
 					number := len(outcomes[key])
 					mu.Unlock()
+
 					m := note{Sender: fmt.Sprintf("%d-%d", i, k), N: number}
 					o := outcome{tell: rnd.IntN(3) > 0}
 					callCtx, done := context.WithTimeout(ctx, time.Duration(50+rnd.IntN(2000))*time.Millisecond)
@@ -74,6 +76,7 @@ func chaos(t *testing.T, seed uint64) {
 					} else {
 						_, o.err = put.Ask(callCtx, n, id, m)
 					}
+
 					done()
 					mu.Lock()
 					outcomes[key] = append(outcomes[key], o)
@@ -82,6 +85,7 @@ func chaos(t *testing.T, seed uint64) {
 			})
 		}
 	}
+
 	wg.Wait()
 	cancel()
 	faults.Wait()
@@ -99,6 +103,7 @@ func chaos(t *testing.T, seed uint64) {
 			}
 			last = n
 		}
+
 		for n, o := range calls {
 			switch {
 			case runs[n] > 1:
@@ -109,6 +114,7 @@ func chaos(t *testing.T, seed uint64) {
 			case o.err != nil && !sharding.MayHaveRun(o.err) && runs[n] > 0:
 				t.Errorf("%s: call %d has run, but its error says it has not: %v", key, n, o.err)
 			}
+
 			if !o.tell {
 				asks++
 				if o.err != nil {
@@ -120,6 +126,7 @@ func chaos(t *testing.T, seed uint64) {
 			}
 		}
 	}
+
 	typ.check(t)
 	for _, n := range w.Nodes {
 		lost += n.Lost.Load()
@@ -130,6 +137,7 @@ func chaos(t *testing.T, seed uint64) {
 			t.Errorf("%s: got %v after all was well again", n.ID, err)
 		}
 	}
+
 	t.Logf("%d asks, %d failed, of them %d open; %d tells lost", asks, failed, open, lost)
 	if asks == 0 || failed == asks {
 		t.Errorf("got %d of %d asks failed, want the test to have tested something", failed, asks)

@@ -36,6 +36,7 @@ func TestHandoffDropNeverWaits(t *testing.T) {
 				t.Errorf("%s: got %+v, want two dropped, none buffered and no tell lost that was taken", n.ID, s)
 			}
 		}
+
 		again := asking(sharding.CommandID(ctx, "k"), put, w.Nodes[2], "e", note{Sender: "again"})
 		elapse(100 * time.Millisecond)
 		close(typ.gate)
@@ -45,11 +46,13 @@ func TestHandoffDropNeverWaits(t *testing.T) {
 		if err := <-again; err != nil {
 			t.Errorf("got %v, want a command with an id tried until the move is over", err)
 		}
+
 		for i := range w.Nodes {
 			if got := typ.get(fmt.Sprint("e/dropped-", i)); got != nil {
 				t.Errorf("got dropped calls run: %v", got)
 			}
 		}
+
 		if _, err := put.Ask(ctx, a, "e", note{Sender: "after"}); err != nil {
 			t.Errorf("got %v after the move", err)
 		}
@@ -67,6 +70,7 @@ func TestHandoffDropCountsLostTells(t *testing.T) {
 		for i := range 5 {
 			shardtest.MustTell(ctx, t, put, caller, "e", note{Sender: "s", N: i})
 		}
+
 		synctest.Wait()
 		w.Move(shard0, b)
 		elapse(200 * time.Millisecond) // the entity is cut, and what it holds given back
@@ -111,6 +115,7 @@ func TestWithDropATargetThatIsGoneDoesNotMakeCallsWait(t *testing.T) {
 		if row := w.Row(shard0); row.State != placement.Unassigned || row.To != "" {
 			t.Fatalf("got %+v, want no owner and no wish", row)
 		}
+
 		_, err := put.Ask(within(t, time.Minute), w.Nodes[2], "e", note{})
 		wantCode(t, err, sharding.Dropped)
 		w.Assign(shard0, w.Nodes[0])

@@ -104,6 +104,7 @@ func TestNestedCommandsRunOnceOnRetry(t *testing.T) {
 				t.Errorf("got %v after %d runs, want success after 3", err, runs)
 			}
 		}
+
 		if got, err := s.paid.Ask(ctx, w.Nodes[0], "anna", struct{}{}); got != 40 || err != nil {
 			t.Errorf("anna has paid %d, %v, want 40 for two things in each of two shops", got, err)
 		}
@@ -167,6 +168,7 @@ func TestFinishedCallsAreCollected(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		synctest.Wait()
 		runtime.GC()
 		for i, p := range finished[:len(finished)-1] {

@@ -99,6 +99,7 @@ func appendCauses(b []byte, err error) []byte {
 			b = appendCauses(b, inner)
 		}
 	}
+
 	if len(b)+fingerprintSize > wire.MaxCauses {
 		return b
 	}

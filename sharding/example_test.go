@@ -31,6 +31,7 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
+
 	fmt.Println(enter.Ask(ctx, node, "lobby", "anna"))
 	fmt.Println(enter.Ask(ctx, node, "lobby", "ben"))
 	fmt.Println(enter.Ask(ctx, node, "kitchen", "cleo"))

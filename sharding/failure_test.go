@@ -30,6 +30,7 @@ func TestCommandIDSurvivesOwnerCrash(t *testing.T) {
 		if !sharding.MayHaveRun(err) {
 			t.Errorf("got %v, want it to say that it may have run", err)
 		}
+
 		elapse(100 * time.Millisecond)
 		w.Assign(shard0, w.Nodes[1])
 		if err := <-withID; err != nil {
@@ -65,6 +66,7 @@ func TestACallInFlightToAnExpiredOwnerEndsBeforeTheOwnerIsDown(t *testing.T) {
 		for _, n := range w.Nodes[1:] {
 			w.Net.Cut(w.Nodes[0].Self(), n.Self())
 		}
+
 		began := time.Now()
 		without := asking(ctx, put, caller, "e", note{Sender: "without"})
 		go func() {
@@ -109,6 +111,7 @@ func TestCallsWaitInOrderWithoutSession(t *testing.T) {
 				t.Errorf("got %s, want the call tried until its ctx ended", took)
 			}
 		}
+
 		if got := typ.get("e/0"); got != nil {
 			t.Errorf("got %v run without a session, want nothing", got)
 		}
@@ -136,6 +139,7 @@ func TestBriefSessionLossPreservesOrder(t *testing.T) {
 			for i := range 10 {
 				shardtest.MustTell(ctx, t, put, w.Nodes[caller], "e", note{Sender: "s", N: i})
 			}
+
 			synctest.Wait()
 			// The first check is that of the held call's reply, the second is
 			// before the first queued call.
@@ -204,6 +208,7 @@ func TestAFencedShardIsStoppedReleasedAndServedAgain(t *testing.T) {
 		for i := range 5 {
 			shardtest.MustAsk(ctx, t, echo, w.Nodes[1], fmt.Sprint(i), i)
 		}
+
 		fenced.Store(true)
 		result := asking(ctx, echo, w.Nodes[1], "0", 7)
 		elapse(time.Second)
@@ -213,11 +218,13 @@ func TestAFencedShardIsStoppedReleasedAndServedAgain(t *testing.T) {
 		if s := <-w.Nodes[0].Stops; s.Entities == 0 || s.Abandoned != 0 {
 			t.Errorf("got %+v, want its entities stopped", s)
 		}
+
 		for id, n := range j.active {
 			if n != 0 {
 				t.Errorf("entity %s: got %d activations, want none", id, n)
 			}
 		}
+
 		fenced.Store(false)
 		w.Assign(key, w.Nodes[1])
 		// The store said that nothing was written, so the call is sent again.
@@ -263,6 +270,7 @@ func TestFullMailboxIsOverloaded(t *testing.T) {
 		for i := range 4 {
 			shardtest.MustTell(ctx, t, put, w.Nodes[0], "e", note{Sender: "s", N: i})
 		}
+
 		for _, n := range w.Nodes {
 			_, err := put.Ask(ctx, n, "e", note{Sender: "s", N: 4})
 			wantCode(t, err, sharding.Overloaded)
@@ -331,6 +339,7 @@ func TestPassivationLosesNoCalls(t *testing.T) {
 				}
 			})
 		}
+
 		wg.Wait()
 		elapse(time.Second)
 		for _, n := range w.Nodes {

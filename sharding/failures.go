@@ -31,6 +31,7 @@ func (r *Regions) trackedAsk(ctx context.Context, entityType, id string, m *Meth
 	if tracked {
 		began = time.Since(r.began)
 	}
+
 	v, err := r.routeAsk(ctx, entityType, id, m, request, r.cfg.Measure)
 	switch {
 	case err == nil:
@@ -107,6 +108,7 @@ func (r *Regions) trackError(op failures.Operation, f failures.Failure, err erro
 	case Failed, Unavailable, Timeout, Lost, UnknownType, UnknownMethod, Unreadable, Cycle, "":
 		f.Text = fmt.Sprint(err)
 	}
+
 	// Between nodes, only the text distinguishes a panic from a handler's error.
 	f.Panic = slices.ContainsFunc([]string{"user code panicked", "codec panicked", "the actor panicked", "runtime.Goexit"},
 		func(text string) bool { return strings.Contains(f.Text, text) })

@@ -77,6 +77,7 @@ func (l *load) check(t *testing.T, strict bool) {
 		if n := len(got); len(slices.Compact(got)) != n {
 			t.Errorf("%s: got calls run twice", key)
 		}
+
 		total += len(calls)
 		for i, c := range calls {
 			_, ran := slices.BinarySearch(got, i)
@@ -92,6 +93,7 @@ func (l *load) check(t *testing.T, strict bool) {
 			}
 		}
 	}
+
 	for _, n := range l.w.Nodes {
 		lost += n.Lost.Load()
 	}
@@ -127,6 +129,7 @@ func moveWithFault(t *testing.T, step, victim string) {
 	owner, target, bystander := w.Nodes[0], w.Nodes[1], w.Nodes[2]
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
+
 	l := &load{w: w, j: typ.journal, put: put, keys: []string{"e", "f"}}
 	l.start(ctx, w.Nodes[3:]...)
 	elapse(50 * time.Millisecond)
@@ -181,6 +184,7 @@ func moveWithFault(t *testing.T, step, victim string) {
 		shardtest.MustTell(ctx, t, put, bystander, "slow", note{Sender: "slow", Hold: true})
 		synctest.Wait()
 	}
+
 	w.Move(shard0, target)
 	if at("moving") {
 		fault()
@@ -189,6 +193,7 @@ func moveWithFault(t *testing.T, step, victim string) {
 		elapse(100 * time.Millisecond)
 		fault()
 	}
+
 	close(typ.gate)
 	began := time.Now()
 	for w.Row(shard0).State != placement.Running || w.Row(shard0).Owner == owner.ID && victim != "target" {
@@ -197,6 +202,7 @@ func moveWithFault(t *testing.T, step, victim string) {
 			t.Fatalf("got %+v after %s, want the move finished within its deadlines", w.Row(shard0), time.Since(began))
 		}
 	}
+
 	elapse(time.Second)
 	stop()
 	l.wg.Wait()
@@ -204,12 +210,14 @@ func moveWithFault(t *testing.T, step, victim string) {
 	if !happened {
 		t.Fatalf("the step %q was not reached", step)
 	}
+
 	l.check(t, victim == "leader" || victim == "bystander" && step != "drain")
 	for _, n := range w.Nodes[3:] {
 		if _, err := put.Ask(within(t, 5*time.Second), n, "e", note{Sender: "after"}); err != nil {
 			t.Errorf("%s: got %v after all, want the shard served", n.ID, err)
 		}
 	}
+
 	for _, n := range w.Nodes {
 		if got := sharding.Carrying(n.Regions); got != 0 && w.Row(shard0).Owner != n.ID {
 			t.Errorf("%s: got %d bytes of states held, want none", n.ID, got)
@@ -229,6 +237,7 @@ func TestSeveralNodesThatLeaveAtOnceLoseNothing(t *testing.T) {
 			w.plan()
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
+
 			l := &load{w: w, j: typ.journal, put: put}
 			for i := range 20 {
 				l.keys = append(l.keys, fmt.Sprint("e", i))
@@ -239,6 +248,7 @@ func TestSeveralNodesThatLeaveAtOnceLoseNothing(t *testing.T) {
 			for _, i := range []int{1, 3, 4} {
 				w.SetStatus(w.Nodes[i].Self(), member.Leaving)
 			}
+
 			w.plan()
 			elapse(time.Second)
 			stop()
@@ -251,6 +261,7 @@ func TestSeveralNodesThatLeaveAtOnceLoseNothing(t *testing.T) {
 					t.Errorf("shard %d: got %+v, want it with one that stays", i, row)
 				}
 			}
+
 			if got, want := w.Assigned()-before, shards/2+1; got > want {
 				t.Errorf("got %d assignments, want each shard of those that leave moved once, at most %d", got, want)
 			}
@@ -279,17 +290,20 @@ func TestAFullBufferDuringAMoveIsAnErrorAndTheRestIsInOrder(t *testing.T) {
 		for range 10 {
 			tell("")
 		}
+
 		synctest.Wait()
 		w.Move(shard0, w.Nodes[1])
 		for range 50 {
 			tell("")
 		}
+
 		for range 20 {
 			tell(sharding.Overloaded)
 		}
 		if s := caller.Stats()["log"]; s.Buffered != 50 || s.Overloads != 20 {
 			t.Errorf("got %+v, want 50 buffered and 20 turned away", s)
 		}
+
 		close(typ.gate)
 		elapse(100 * time.Millisecond)
 		tell("")

@@ -111,6 +111,7 @@ func TestManySendersKeepTheirOrderAcrossHandoffs(t *testing.T) {
 				}
 			}
 		}
+
 		const count = 200
 		ctx := within(t, time.Minute)
 		var wg sync.WaitGroup
@@ -131,6 +132,7 @@ func TestManySendersKeepTheirOrderAcrossHandoffs(t *testing.T) {
 				})
 			}
 		}
+
 		moves := 0
 		go func() {
 			for ctx.Err() == nil && moves < 12 {
@@ -145,6 +147,7 @@ func TestManySendersKeepTheirOrderAcrossHandoffs(t *testing.T) {
 		if _, err := put.Ask(ctx, w.Nodes[0], "e", note{Sender: "last"}); err != nil {
 			t.Error(err)
 		}
+
 		synctest.Wait()
 		if moves < 5 {
 			t.Errorf("got %d moves during the test, want at least 5", moves)
@@ -179,6 +182,7 @@ func TestMoveAwaitsBarriersUntilTimeout(t *testing.T) {
 			if c.deaf {
 				w.Hold(w.Nodes[2])
 			}
+
 			began := time.Now()
 			w.Move(shard0, w.Nodes[1])
 			shardtest.MustAsk(ctx, t, put, w.Nodes[1], "e", note{Sender: "s", N: 1})
@@ -207,6 +211,7 @@ func TestAMemberThatIsGoneDoesNotHoldUpAMove(t *testing.T) {
 		if info, _ := w.Nodes[0].Shard(shard0); !strings.Contains(info.Host, "barriers") {
 			t.Errorf("got %q at the old owner during the move, want that it waits for barriers", info.Host)
 		}
+
 		w.Kill(w.Nodes[2])
 		shardtest.MustAsk(ctx, t, put, w.Nodes[1], "e", note{})
 		if took := time.Since(began); took > 100*time.Millisecond {
@@ -247,6 +252,7 @@ func TestStaleSenderResendsInOrder(t *testing.T) {
 		if row := w.Row(shard0); row.Owner != w.Nodes[1].ID || row.State != placement.Running {
 			t.Fatalf("got %+v, want the shard moved", row)
 		}
+
 		for i := range 20 {
 			shardtest.MustTell(ctx, t, put, stale, "e", note{Sender: "s", N: i + 1})
 		}
@@ -257,6 +263,7 @@ func TestStaleSenderResendsInOrder(t *testing.T) {
 		if info, _ := stale.Shard(shard0); info.Route != fmt.Sprintf("waits for the table to reach index %d", w.Index()) {
 			t.Errorf("got %+v, want the route to wait for the table", info)
 		}
+
 		w.LetSee(stale)
 		elapse(50 * time.Millisecond)
 		typ.wantSequence(t, "e/s", 21)
@@ -281,11 +288,13 @@ func TestCallForEarlierEpochIsRefused(t *testing.T) {
 		if row := w.Row(shard0); row.Owner != owner.ID || row.State != placement.Running {
 			t.Fatalf("got %+v, want the shard back at its first owner", row)
 		}
+
 		shardtest.MustTell(ctx, t, put, stale, "e", note{Sender: "s", N: 1})
 		elapse(100 * time.Millisecond)
 		if got := stale.Stats()["log"]; got.Refused == 0 || got.Buffered != 1 {
 			t.Errorf("got %+v, want the call refused and buffered", got)
 		}
+
 		w.LetSee(stale)
 		elapse(50 * time.Millisecond)
 		typ.wantSequence(t, "e/s", 2)
@@ -303,6 +312,7 @@ func TestACallForANewerAssignmentWaitsForTheOwnersTable(t *testing.T) {
 		for i := range 10 {
 			shardtest.MustTell(ctx, t, put, sender, "e", note{Sender: "s", N: i})
 		}
+
 		elapse(time.Second)
 		if info, _ := owner.Shard(shard0); info.Parked != 10 {
 			t.Errorf("got %+v, want 10 parked", info)
@@ -329,6 +339,7 @@ func TestRevokedOwnerReturnsQueuedCalls(t *testing.T) {
 				w.Assign(shard0, w.Nodes[1])
 			}
 		}
+
 		close(typ.gate)
 		wantCode(t, <-blocked, sharding.Lost)
 		elapse(time.Second)
@@ -348,6 +359,7 @@ func TestFullBufferRejectsWithoutLoss(t *testing.T) {
 		for i := range 49 {
 			shardtest.MustTell(ctx, t, put, n, "e", note{Sender: "s", N: i})
 		}
+
 		_, err := put.Ask(within(t, time.Second), n, "e", note{Sender: "gave-up"})
 		wantCode(t, err, sharding.Unavailable)
 		shardtest.MustTell(ctx, t, put, n, "e", note{Sender: "s", N: 49})
@@ -377,6 +389,7 @@ func TestBufferByteAndNodeLimits(t *testing.T) {
 				fits++
 			}
 		}
+
 		if fits != 5 {
 			t.Errorf("got %d calls of 600 kB on a node with 3 MiB, want 5", fits)
 		}
@@ -393,6 +406,7 @@ func TestASlowEntityIsCutAndItsQueueRunsAtTheNewOwner(t *testing.T) {
 		for i := range 10 {
 			shardtest.MustTell(ctx, t, put, b, "e", note{Sender: "s", N: i})
 		}
+
 		synctest.Wait()
 		w.Move(shard0, b)
 		elapse(6 * time.Second) // past the drain, within the time to stop
@@ -400,6 +414,7 @@ func TestASlowEntityIsCutAndItsQueueRunsAtTheNewOwner(t *testing.T) {
 		if err := <-blocked; err != nil {
 			t.Errorf("got %v, want the reply of a call that ended before the shard was given away", err)
 		}
+
 		elapse(time.Second)
 		typ.wantSequence(t, "e/s", 10)
 		if s := <-a.Stops; !s.Cut || s.Abandoned != 0 {
@@ -448,6 +463,7 @@ func TestHungEntityIsAbandonedInTime(t *testing.T) {
 		if s := <-a.Stops; s.Abandoned != 1 {
 			t.Errorf("got %+v, want one abandoned entity", s)
 		}
+
 		wantCode(t, <-blocked, sharding.Lost)
 		close(typ.gate)
 		if err := <-waits; err != nil {
@@ -470,6 +486,7 @@ func TestAMoveToANewcomerDoesNotWaitForItsConnectionsInTurn(t *testing.T) {
 				w.Net.Delay(b.Self(), a.Self(), way)
 			}
 		}
+
 		elapse(time.Second)
 		began := time.Now()
 		w.Move(shard0, w.Nodes[2])

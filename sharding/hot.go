@@ -123,6 +123,7 @@ func (r *Regions) Hot(n int) HotEntities {
 				})
 			}
 		}
+
 		list = hottest(list, n)
 		for i := range list {
 			list[i].Shard, _ = region.shardOf(list[i].ID) // it was called, so there is one
@@ -130,11 +131,13 @@ func (r *Regions) Hot(n int) HotEntities {
 		if len(list) > 0 {
 			out.Types[name] = list
 		}
+
 		for _, e := range list {
 			e.Share *= float64(total) // for now; of all types below
 			out.All = append(out.All, e)
 		}
 	}
+
 	for i := range out.All {
 		out.All[i].Share /= float64(all)
 	}

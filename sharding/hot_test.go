@@ -24,6 +24,7 @@ func TestTheHottestEntitiesAreFoundBySamples(t *testing.T) {
 		if got := n.Hot(5); len(got.All) != 0 || len(got.Types) != 0 {
 			t.Errorf("got %+v without a call, want nothing", got)
 		}
+
 		// 2000 calls a second for 15 s: a half for one entity, a quarter for another,
 		// the rest for many, and a tenth as many for one of another type.
 		rng := rand.New(rand.NewPCG(1, 2))
@@ -41,6 +42,7 @@ func TestTheHottestEntitiesAreFoundBySamples(t *testing.T) {
 			}
 			elapse(500 * time.Microsecond)
 		}
+
 		near := func(what string, got, want float64) {
 			t.Helper()
 			if got < 0.6*want || got > 1.5*want {
@@ -55,6 +57,7 @@ func TestTheHottestEntitiesAreFoundBySamples(t *testing.T) {
 		if others[0].Shard != 3 || counters[0].Shard != sharding.ShardOf("hot", 20) {
 			t.Errorf("got %+v, want each in its type's shard", got.Types)
 		}
+
 		near("calls of hot", counters[0].PerSecond, 1000)
 		near("share of hot", counters[0].Share, 0.5)
 		near("calls of warm", counters[1].PerSecond, 500)
@@ -63,6 +66,7 @@ func TestTheHottestEntitiesAreFoundBySamples(t *testing.T) {
 		if len(got.All) != 3 || got.All[0].ID != "hot" || got.All[1].ID != "warm" || got.All[2].Type != "other" { // many others have one sample or two
 			t.Errorf("got %+v, want the hottest of both types", got.All)
 		}
+
 		near("share of hot in all", got.All[0].Share, 0.5/1.1)
 		near("share of 3 in all", got.All[2].Share, 0.1/1.1)
 		// What was long ago does not count.
@@ -70,6 +74,7 @@ func TestTheHottestEntitiesAreFoundBySamples(t *testing.T) {
 		if got := n.Hot(3); len(got.All) != 0 {
 			t.Errorf("got %+v after a minute without calls, want nothing", got)
 		}
+
 		for range 2000 {
 			shardtest.MustAsk(ctx, t, add, n, "new", 1)
 			elapse(time.Millisecond)

@@ -73,6 +73,7 @@ func Record[T any](ctx context.Context, name string, f func(ctx context.Context)
 	if !v.KeepsResults() {
 		return f(ctx)
 	}
+
 	from := originOf(ctx)
 	if from.run != nil {
 		if !from.run.mayAct() {
@@ -80,6 +81,7 @@ func Record[T any](ctx context.Context, name string, f func(ctx context.Context)
 		}
 		from.run.effects.Or(waited) // f may have had side effects, in this run or an earlier one
 	}
+
 	var failure error
 	raw, err := v.Record(withoutInheritedID(ctx, v), scope.From(ctx).Naming(), name, func(ctx context.Context, n once.Naming) ([]byte, error) {
 		ctx = scope.With(ctx, scope.From(ctx).WithNaming(n))
@@ -100,6 +102,7 @@ func Record[T any](ctx context.Context, name string, f func(ctx context.Context)
 	if failure != nil {
 		return result, failure
 	}
+
 	var decoded any
 	if err == nil && !isEmpty[T]() { // the first run gets the decoded value too, so that all runs agree
 		decoded, err = roundtrip.For[T]().Decode(nil, raw)

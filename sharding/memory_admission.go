@@ -66,6 +66,7 @@ func (r *region) awaitRoom(c admission.Caller) bool {
 		timeout = 0
 	}
 	defer m.waiting.Add(-1)
+
 	for end := time.Now().Add(timeout); m.rejecting() && !r.holdsLittle(); {
 		left := time.Until(end)
 		if left <= 0 {

@@ -54,6 +54,7 @@ func (r *Regions) watchMemory(ctx context.Context) {
 			w.passivators = append(w.passivators, region.passivator)
 		}
 	}
+
 	timer := time.NewTimer(unlimitedEvery)
 	defer timer.Stop()
 	for {
@@ -77,6 +78,7 @@ func (w *memoryWatch) step(now time.Time) time.Duration {
 		w.evict(now, 1, func(*passivator) bool { return true })
 		return memoryEvery
 	}
+
 	if limit == 0 {
 		w.memory.Set(admission.NoPressure)
 		return unlimitedEvery
@@ -85,6 +87,7 @@ func (w *memoryWatch) step(now time.Time) time.Duration {
 	if cycles != w.cycles {
 		w.cycles, w.collected = cycles, now
 	}
+
 	used := float64(live) / float64(limit)
 	level := admission.PressureAt(used)
 	w.memory.Set(level)
@@ -98,6 +101,7 @@ func (w *memoryWatch) step(now time.Time) time.Duration {
 	case !w.started.IsZero() && now.Sub(w.collected) >= collectAfter:
 		w.memory.collect.Notify()
 	}
+
 	if level == admission.Rejecting {
 		// Activations may be waiting, so there is no time to measure each round.
 		w.evict(now, 0.5, func(p *passivator) bool { return !p.region.holdsLittle() })
@@ -116,11 +120,13 @@ func (w *memoryWatch) plan(now time.Time, used, limit float64) {
 		w.started, w.evicting = now, true
 		return
 	}
+
 	var evicted, held, largest int64
 	for _, p := range w.passivators {
 		bytes := p.bytes.Load()
 		evicted, held, largest = evicted+p.shedBytes.Swap(0), held+bytes, max(largest, bytes)
 	}
+
 	round := w.evictor.Next(used, float64(evicted)/limit, float64(held)/limit)
 	if round.Share == 0 {
 		w.started, w.measuredBy = time.Time{}, w.cycles+1

@@ -90,11 +90,13 @@ func (s *slot) reserveTell(ctx context.Context, c *call, from *callContext) *Err
 	if local && !c.encoded && !c.isolated {
 		c.isolateRequest()
 	}
+
 	if !local || !c.isolated {
 		if err := c.encode(); err != nil {
 			return err
 		}
 	}
+
 	size := c.compact()
 	sent, total := m.limits(from)
 	if !m.tryReserve(size, sent, total) {

@@ -43,6 +43,7 @@ func TestTellMemoryLimit(t *testing.T) {
 			for _, n := range w.Nodes {
 				sharding.LimitTells(n.Regions, tc.limit)
 			}
+
 			elapse(time.Second)
 			for range 2 { // the memory is available again
 				accepted := 0
@@ -104,6 +105,7 @@ func TestTellFanInUnderMemoryLimit(t *testing.T) {
 		for _, n := range w.Nodes {
 			sharding.LimitTells(n.Regions, 32<<20)
 		}
+
 		elapse(time.Second)
 		for i := range 2 * tells {
 			shardtest.MustTell(t.Context(), t, printPage, w.Nodes[1+i%2], "printer", page)

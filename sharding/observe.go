@@ -149,6 +149,7 @@ func (r *Regions) endAsk(a *askStats, t timed, failure *Error) {
 		}
 		a.mask.Store(mask)
 	}
+
 	if t.weight == 0 {
 		return
 	}

@@ -19,6 +19,7 @@ func TestAsksAreCountedExactlyAndTimedBySampleWhenThereAreMany(t *testing.T) {
 			}
 			r.endAsk(&a, timing, failure)
 		}
+
 		s := a.snapshot()
 		if s.Succeeded != n*9/10 || s.Failed[Rejected] != n/10 {
 			t.Errorf("got %d ok and %d rejected, want %d and %d", s.Succeeded, s.Failed[Rejected], n*9/10, n/10)
@@ -29,12 +30,14 @@ func TestAsksAreCountedExactlyAndTimedBySampleWhenThereAreMany(t *testing.T) {
 		if got := float64(s.Timed()); got < 0.9*n || got > 1.1*n {
 			t.Errorf("got %v asks in the histogram, want about %d", got, n)
 		}
+
 		// A slow window has every ask timed again.
 		a.turned.Store(0)
 		for a.mask.Load() != 0 {
 			r.endAsk(&a, timed{}, nil)
 			a.turned.Store(0)
 		}
+
 		before := a.snapshot()
 		for range 10 {
 			r.endAsk(&a, r.beginAsk(&a), &Error{Code: "of a newer version"})

@@ -72,6 +72,7 @@ func TestCallsThatBlockWhereTheyAreReceivedHoldUpNoOthers(t *testing.T) {
 			})
 		}})
 	}
+
 	w.Place()
 	var ids []string // of entities on the second node
 	for i := 0; len(ids) < 20; i++ {
@@ -80,6 +81,7 @@ func TestCallsThatBlockWhereTheyAreReceivedHoldUpNoOthers(t *testing.T) {
 			ids = append(ids, id)
 		}
 	}
+
 	from := w.Nodes[0]
 	for _, id := range ids { // into memory
 		shardtest.MustAsk(t.Context(), t, add, from, id, 0)
@@ -91,11 +93,13 @@ func TestCallsThatBlockWhereTheyAreReceivedHoldUpNoOthers(t *testing.T) {
 			shardtest.MustTell(t.Context(), t, add, from, id, n)
 		}
 	}
+
 	for _, id := range ids[1:] {
 		if got := shardtest.MustAsk(t.Context(), t, list, from, id, 0); len(got) != 101 || !slices.IsSorted(got) {
 			t.Errorf("%s: got %d, want 0 to 100", id, got)
 		}
 	}
+
 	waittest.Until(t, "the report of the stuck entity", func() bool {
 		stuck := w.Nodes[1].StuckEntities()
 		return len(stuck) == 1 && stuck[0].ID == ids[0] && stuck[0].Method == "add"
@@ -104,6 +108,7 @@ func TestCallsThatBlockWhereTheyAreReceivedHoldUpNoOthers(t *testing.T) {
 	if got := shardtest.MustAsk(t.Context(), t, list, from, ids[0], 0); len(got) != 102 || got[1] != -1 || !slices.IsSorted(got[1:]) {
 		t.Errorf("the entity that was stuck: got %d, want 0, -1 and 1 to 100", got)
 	}
+
 	for n, id := range map[int]string{-2: ids[1], -3: ids[2]} {
 		if _, err := add.Ask(t.Context(), from, id, n); err == nil {
 			t.Errorf("a call that ends its goroutine or panics: got no error")

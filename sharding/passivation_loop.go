@@ -192,6 +192,7 @@ func (p *passivator) run(ctx context.Context) {
 			retry.Reset(busyRetry)
 			again = retry.C
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -255,6 +256,7 @@ func (e *entity) dismiss(why passivation.Verdict) bool {
 	if h.entities[e.id] != e || h.state != hostTakes && h.state != hostBarriers {
 		return true // it has left, or is about to
 	}
+
 	if why != passivation.Idle && slices.Contains(s.uses, e) {
 		// The policy has not heard of its latest use.
 		p.mu.Lock()
@@ -263,6 +265,7 @@ func (e *entity) dismiss(why passivation.Verdict) bool {
 		p.mu.Unlock()
 		return true
 	}
+
 	if e.queued.Load() > 0 || e.passivating {
 		p.touch(e)
 		return false
@@ -271,6 +274,7 @@ func (e *entity) dismiss(why passivation.Verdict) bool {
 		e.forget() // its actor has ended
 		return true
 	}
+
 	e.passivating, e.why = true, why
 	p.leaving.Add(1)
 	return true

@@ -87,18 +87,21 @@ func TestQueuedCallsPreventPassivation(t *testing.T) {
 			for _, i := range []int{-1, 1, 2, 3, 4, 5} {
 				shardtest.MustTell(ctx, t, v.visit, n, "busy", i)
 			}
+
 			for round := range 5 {
 				for i := range 20 {
 					shardtest.MustAsk(ctx, t, v.visit, n, fmt.Sprint(round, i), 0)
 				}
 				elapse(time.Second)
 			}
+
 			if seen, stops := v.of("busy"); len(seen) != 0 || stops != 0 {
 				t.Fatalf("got %v done and %d stops of a busy entity, want none", seen, stops)
 			}
 			if s := n.Stats()["visits"]; s.Passivated < 50 {
 				t.Errorf("got %+v, want most of the idle ones passivated", s)
 			}
+
 			close(v.gate)
 			synctest.Wait()
 			seen, stops := v.of("busy")
@@ -108,6 +111,7 @@ func TestQueuedCallsPreventPassivation(t *testing.T) {
 			if wantStops := map[bool]int{true: 1}[name == "asked"]; stops != wantStops && name != "idle" {
 				t.Errorf("got %d stops, want %d", stops, wantStops)
 			}
+
 			// When it is idle it leaves as any other that was used as often.
 			for i := range 40 {
 				shardtest.MustAsk(ctx, t, v.visit, n, fmt.Sprint("after", i/2), 0)
@@ -144,6 +148,7 @@ func TestNoCallIsLostUnderAnyStrategy(t *testing.T) {
 							elapse(time.Duration(rng.IntN(12)) * time.Millisecond)
 						}
 					}
+
 					for id, last := range next {
 						seen, _ := v.of(id)
 						if len(seen) != last || !slices.IsSorted(seen) {
@@ -152,6 +157,7 @@ func TestNoCallIsLostUnderAnyStrategy(t *testing.T) {
 					}
 				})
 			}
+
 			wg.Wait()
 			elapse(time.Second)
 			for i, n := range w.Nodes {
@@ -182,6 +188,7 @@ func TestPassivationLimitSpansShards(t *testing.T) {
 				t.Fatalf("got %d entities in 500 shards, want at most 10", got)
 			}
 		}
+
 		if s := n.Stats()["visits"]; s.Entities != 10 || s.Evicted != 91 || s.Passivated != 91 {
 			t.Errorf("got %+v, want 10 entities and 91 evicted", s)
 		}
@@ -190,6 +197,7 @@ func TestPassivationLimitSpansShards(t *testing.T) {
 				t.Errorf("%d: got call %d, %v, want the second call of one of the latest, in memory", i, calls, err)
 			}
 		}
+
 		if calls, err := v.visit.Ask(ctx, n, "used all the time", 0); err != nil || calls != 101 {
 			t.Errorf("got call %d, %v, want 101 for what was used all the time", calls, err)
 		}
@@ -220,6 +228,7 @@ func TestABoundInBytesCountsWhatStatesReport(t *testing.T) {
 		if s := n.Stats()["sack"]; s.Entities != 20 || s.Bytes < 20*1500 || s.Bytes > 20*1600 {
 			t.Errorf("got %+v, want 20 entities of a little over 1500 bytes", s)
 		}
+
 		put("19", 80_000) // one that grows drives the others out
 		if s := n.Stats()["sack"]; s.Entities < 5 || s.Entities > 13 || s.Bytes > 100_000 {
 			t.Errorf("got %+v, want as many as there is room for beside a large one", s)
@@ -228,6 +237,7 @@ func TestABoundInBytesCountsWhatStatesReport(t *testing.T) {
 		if s := n.Stats()["sack"]; s.Bytes > 20_000 {
 			t.Errorf("got %+v, want the room back that it gave up", s)
 		}
+
 		put("19", 200_000) // larger than everything
 		if s := n.Stats()["sack"]; s.Entities != 0 || s.Bytes != 0 {
 			t.Errorf("got %+v, want even the one gone that is over the bound by itself", s)
@@ -259,6 +269,7 @@ func TestABoundInBytesKnowsTheMemoryOfAnEntity(t *testing.T) {
 		for i := range entities {
 			call(i)
 		}
+
 		took, counted := (heap()-before)/entities, n.Stats()["visits"].Bytes/entities
 		if took > counted || counted > 2*took {
 			t.Errorf("an entity takes %d bytes and counts %d, want it to count as much, or up to twice that", took, counted)
@@ -278,6 +289,7 @@ func TestPassivationSettingsReportEveryProblemAtOnce(t *testing.T) {
 			t.Errorf("got %v, want it to mention %q", err, want)
 		}
 	}
+
 	for name, s := range map[string]sharding.Settings{
 		"None is set":     {PassivateAfter: time.Second, Passivation: sharding.Passivation{None: true}},
 		"None is":         {Passivation: sharding.Passivation{None: true, MaxEntities: 5}},
@@ -289,6 +301,7 @@ func TestPassivationSettingsReportEveryProblemAtOnce(t *testing.T) {
 			t.Errorf("%+v: got %v, want it to mention %q", s, err, name)
 		}
 	}
+
 	typ, _ = counterType(1)
 	typ.StopTimeout = time.Hour
 	err = sharding.Config{Entities: []sharding.Entity{typ}}.Validate()
@@ -306,6 +319,7 @@ func TestAnEntityThatAsksLeavesBehindWhatIsQueued(t *testing.T) {
 		for _, i := range []int{-1, 1} {
 			shardtest.MustTell(ctx, t, v.visit, n, "x", i)
 		}
+
 		synctest.Wait()
 		// A call whose caller has given up does not keep it either.
 		short, cancel := context.WithTimeout(ctx, time.Second)
@@ -344,6 +358,7 @@ func TestAQueuedCallMayTakeBackThatTheEntityLeaves(t *testing.T) {
 		if s := n.Stats()["job"]; s.Entities != 1 || s.Passivated != 0 {
 			t.Errorf("got %+v, want the entity in memory", s)
 		}
+
 		shardtest.MustAsk(ctx, t, finish, n, "x", 0)
 		synctest.Wait()
 		if s := n.Stats()["job"]; s.Entities != 0 || s.Passivated != 1 {

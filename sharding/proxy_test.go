@@ -34,6 +34,7 @@ func TestAProxyCallsAcrossMovesAndHostsNothing(t *testing.T) {
 			shardtest.MustTell(ctx, t, put, proxy, "e", note{Sender: "s", N: i})
 			elapse(time.Millisecond)
 		}
+
 		elapse(time.Second)
 		typ.wantSequence(t, "e/s", 100)
 		if s := proxy.Stats()["log"]; s.Running != 0 || s.Entities != 0 || proxy.Lost.Load() != 0 {
@@ -58,6 +59,7 @@ func TestAMoveWaitsForTheBarrierOfAProxy(t *testing.T) {
 		if row := w.Row(shard0); row.State != placement.Moving {
 			t.Errorf("got %+v before the proxy has said that it sends nothing more", row)
 		}
+
 		w.LetSee(w.Nodes[2])
 		shardtest.MustAsk(within(t, time.Minute), t, put, w.Nodes[2], "e", note{})
 		if took := time.Since(began); took > 1100*time.Millisecond {
@@ -109,6 +111,7 @@ func TestAShardThatIsGivenToAProxyIsNotServedAndSaysWhy(t *testing.T) {
 				t.Errorf("got %v, want the reason and the remedy", err)
 			}
 		}
+
 		if info, _ := proxy.Shard(shard0); info.Host != "" {
 			t.Errorf("got %+v, want no host", info)
 		}
@@ -117,6 +120,7 @@ func TestAShardThatIsGivenToAProxyIsNotServedAndSaysWhy(t *testing.T) {
 		if _, err := put.Ask(within(t, time.Second), proxy, "e", note{Sender: "later"}); err != nil {
 			t.Errorf("got %v, want it served by one that may", err)
 		}
+
 		synctest.Wait()
 		if got := typ.get("e/s"); got != nil {
 			t.Errorf("got %v run, want nothing", got)

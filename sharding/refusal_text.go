@@ -21,6 +21,7 @@ func refusalText(err error) string {
 			err = errors.Unwrap(err)
 			continue
 		}
+
 		err = nil
 		for _, part := range joined.Unwrap() {
 			if _, refused := errors.AsType[*Refusal](part); refused && err == nil {
@@ -29,6 +30,7 @@ func refusalText(err error) string {
 				others = append(others, part.Error())
 			}
 		}
+
 		// The text around multiple %w verbs cannot be attributed to one of them, so it is dropped.
 		if err != nil {
 			text, inCall = err.Error(), false

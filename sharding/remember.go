@@ -91,6 +91,7 @@ func (h *host) rememberStart(ctx context.Context, id string) error {
 	if w == nil {
 		return nil
 	}
+
 	select {
 	case <-w.done:
 		return w.err
@@ -118,6 +119,7 @@ func (rs *residents) recordStart(id string) *startWaiter {
 	default:
 		r.change(id, true)
 	}
+
 	w := r.waiters[id]
 	if w == nil {
 		w = &startWaiter{done: make(chan struct{})}
@@ -185,6 +187,7 @@ func (r *record) batch() (starts, stops []string) {
 			stops = append(stops, id)
 		}
 	}
+
 	slices.Sort(starts)
 	slices.Sort(stops)
 	return starts, stops
@@ -244,6 +247,7 @@ func (t *residentLoop) write(ctx context.Context) (at time.Time) {
 	if w.busy || r.memory == nil {
 		return time.Time{}
 	}
+
 	s.mu.Lock()
 	defer s.unlock()
 	if len(r.pending) == 0 {
@@ -252,6 +256,7 @@ func (t *residentLoop) write(ctx context.Context) (at time.Time) {
 	if time.Now().Before(w.at) {
 		return w.at
 	}
+
 	starts, stops := r.batch()
 	w.busy = true
 	go func() { w.written <- h.writeRecord(ctx, r.memory, starts, stops) }()
@@ -284,6 +289,7 @@ func (t *residentLoop) wrote(ctx context.Context, err error) {
 		}
 	}
 	s.unlock()
+
 	refusal, refused := errors.AsType[*Error](err)
 	switch {
 	case err == nil || refused && refusal.Code == Overloaded:

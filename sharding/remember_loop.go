@@ -127,6 +127,7 @@ func (r *Regions) runResidents(ctx context.Context) {
 				t.run(ctx)
 			})
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -186,6 +187,7 @@ func (t *residentLoop) run(ctx context.Context) {
 			}
 		}
 	}()
+
 	var otherShard sync.WaitGroup
 	defer otherShard.Wait()
 	timer := time.NewTimer(0)
@@ -200,6 +202,7 @@ func (t *residentLoop) run(ctx context.Context) {
 			}
 			next = earlier(next, t.at)
 		}
+
 		if !s.region.def.hasResidents() && t.done() { // start has skipped the last entities
 			return
 		}
@@ -208,6 +211,7 @@ func (t *residentLoop) run(ctx context.Context) {
 			timer.Reset(time.Until(next))
 			tick = timer.C
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -245,11 +249,13 @@ func (t *residentLoop) start(ctx context.Context, otherShard *sync.WaitGroup) (a
 			}
 			t.nextStart = time.Time{}
 		}
+
 		id := t.queue[0]
 		t.queue = t.queue[1:]
 		if !region.def.hasResidents() && h.receivedState(id) == nil { // a call has started it
 			continue
 		}
+
 		t.starting[id] = false
 		if shard, err := region.shardOf(id); err != nil || shard == h.slot.shard {
 			h.wake(id, func(err error) { t.results <- startResult{id: id, err: err} })
@@ -272,6 +278,7 @@ func (t *residentLoop) load(ctx context.Context) bool {
 		case <-ctx.Done():
 			return false
 		}
+
 		ids, memory, err := h.loadResidents(ctx)
 		<-t.loading
 		if err == nil {
@@ -281,6 +288,7 @@ func (t *residentLoop) load(ctx context.Context) bool {
 			t.queue = slices.Clone(ids)
 			return true
 		}
+
 		if ctx.Err() != nil {
 			return false
 		}
@@ -304,12 +312,14 @@ func (h *host) loadResidents(ctx context.Context) (ids []string, m ShardMemory, 
 			err = fmt.Errorf("user code panicked: %v", r)
 		}
 	}()
+
 	shard := LocalShard{Shard: h.slot.shard, Generation: h.generation, Epoch: h.epoch, host: h}
 	if region.def.Memory != nil {
 		ids, m, err = region.def.Memory.Open(ctx, shard)
 	} else {
 		ids, err = region.def.Residents(ctx, shard)
 	}
+
 	if err == nil && m == nil && region.def.Memory != nil {
 		err = errors.New("the Memory returned no ShardMemory")
 	}
@@ -338,6 +348,7 @@ func (t *residentLoop) done() bool {
 			t.retryLater(id, residentRetry)
 		}
 	}
+
 	rs.left = nil
 	if len(t.queue)+len(t.failed)+len(t.starting)+len(rs.record.pending) > 0 || t.writer.busy {
 		return false
@@ -372,6 +383,7 @@ func (t *residentLoop) ended(ctx context.Context, w startResult) {
 		retry := wait.Backoff{Min: residentRetry, Max: residentRetryMax}
 		t.retryLater(w.id, retry.After(max(t.failures, 1)))
 	}
+
 	if len(t.queue)+len(t.starting) > 0 {
 		return
 	}
@@ -379,6 +391,7 @@ func (t *residentLoop) ended(ctx context.Context, w startResult) {
 	if t.cause == nil || t.progress {
 		t.failures = 0
 	}
+
 	if t.cause != nil {
 		t.failures++
 		s := t.host.slot

@@ -93,6 +93,7 @@ func TestResidentsAreInMemoryWhereTheirShardIsServed(t *testing.T) {
 			w.Expire(n)
 			elapse(100 * time.Millisecond)
 		}
+
 		if loads != 2 {
 			t.Errorf("got %d look-ups, want one for each assignment", loads)
 		}
@@ -142,6 +143,7 @@ func TestAResidentThatLeavesMemoryIsStartedAgain(t *testing.T) {
 				t.Errorf("stop %d: got %d starts and %d in memory, want %d and 1", i, starts, inMemory, i+2)
 			}
 		}
+
 		// What is no resident is not.
 		shardtest.MustAsk(within(t, time.Second), t, echo, w.Nodes[0], "guest", 13)
 		elapse(time.Minute)
@@ -162,6 +164,7 @@ func TestFailingResidentIsRetriedIndependently(t *testing.T) {
 		if _, inMemory := l.count("good"); inMemory != 1 {
 			t.Errorf("got %d in memory, want the good one at once", inMemory)
 		}
+
 		elapse(10 * time.Minute)
 		if starts, _ := l.count("bad"); starts < 10 || starts > 30 {
 			t.Errorf("got %d starts in 10 minutes, want one about every minute in the end", starts)
@@ -169,6 +172,7 @@ func TestFailingResidentIsRetriedIndependently(t *testing.T) {
 		l.mu.Lock()
 		l.refuse["bad"] = false
 		l.mu.Unlock()
+
 		elapse(time.Minute)
 		synctest.Wait()
 		if _, inMemory := l.count("bad"); inMemory != 1 {
@@ -194,6 +198,7 @@ func TestATypeMayPlaceItsEntities(t *testing.T) {
 				t.Errorf("entity %s: got %d, %v, want 7", id, got, err)
 			}
 		}
+
 		for _, id := range []string{"x", "out"} {
 			_, err := echo.Ask(within(t, time.Second), w.Nodes[0], id, 7)
 			wantCode(t, err, sharding.Malformed)

@@ -89,6 +89,7 @@ func TestRenamedRequestFieldAwaitsNewOwner(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), `cannot read the request of method "pay": it has Cents, which this program does not know, and lacks Amount`) || !strings.Contains(err.Error(), "the call has not run") {
 				t.Errorf("at the deadline: got %v, want both fields, and that the call has not run", err)
 			}
+
 			done := asking(within(t, time.Minute), pay, caller, "a", textCents{5, pad})
 			elapse(time.Second)
 			w.Move(placement.Key{Type: "purse"}, caller)

@@ -29,6 +29,7 @@ func (c *call) respond(reply any, failure *Error) {
 		}
 		return
 	}
+
 	r := wire.ShardReply{Payload: c.user.Reply}
 	if failure != nil {
 		r = errorReply(failure)
@@ -37,6 +38,7 @@ func (c *call) respond(reply any, failure *Error) {
 	if !c.peerCopies {
 		c.scratch = nil
 	}
+
 	n := len(c.scratch) // the packet is appended behind the reply, if that is in the scratch buffer
 	c.scratch = wire.AppendShardReply(slices.Grow(c.scratch, 16+len(r.Payload)+len(r.Code)+len(r.Text)+len(r.Refusal)+len(r.Sources)), &r)
 	c.replyToPeer(c.scratch[n:], nil)
@@ -60,6 +62,7 @@ func (c *call) captureReply(reply any, failure *Error) (any, *Error) {
 			return copied, nil
 		}
 	}
+
 	b, err := c.user.Reply, error(nil)
 	if b == nil {
 		b, err = c.encoding(c.def.EncodeReply, reply)

@@ -23,6 +23,7 @@ func (s *slot) advanceRoute(now time.Time) (keep, soon bool) {
 	if s.open {
 		return s.barrier, s.barrier
 	}
+
 	idle := s.buf.n == 0
 	switch {
 	case s.row.State != placement.Running:
@@ -32,12 +33,14 @@ func (s *slot) advanceRoute(now time.Time) (keep, soon bool) {
 	case staleLeft:
 		return true, false
 	}
+
 	if s.probe.state == probeDue || s.probe.state == probeSent {
 		s.sendProbe(now)
 		if s.probe.state != probePassed {
 			return true, false
 		}
 	}
+
 	if s.probe.state == probePassed && !s.returned(now) {
 		return true, false
 	}
@@ -96,6 +99,7 @@ func (s *slot) expireStale(now time.Time) (left bool) {
 		}
 		c = next
 	}
+
 	if !left && s.probe.state != probePassed {
 		s.settleBy = time.Time{}
 	}
@@ -132,6 +136,7 @@ func (s *slot) pointAtOwner() bool {
 		s.to.local, s.to.lane = h, nil
 		return true
 	}
+
 	lane, ok := regions.lane(s.row.Owner)
 	s.to.local, s.to.lane = nil, lane
 	return ok
@@ -147,6 +152,7 @@ func (s *slot) flush(now time.Time) (keep, soon bool) {
 		k, calls, waited := s.key(), s.buf.n, now.Sub(s.bufferedAt)
 		s.afterUnlock(func() { f(k, calls, waited) })
 	}
+
 	for c := s.buf.head; c != nil; c = s.buf.head {
 		s.unbuffer(c)
 		if s.unsupported != nil {
@@ -157,6 +163,7 @@ func (s *slot) flush(now time.Time) (keep, soon bool) {
 				continue
 			}
 		}
+
 		if s.to.local != nil {
 			err, taken := s.to.local.deliverLocal(c)
 			if err != nil {
@@ -169,6 +176,7 @@ func (s *slot) flush(now time.Time) (keep, soon bool) {
 			}
 			continue
 		}
+
 		err := s.post(c)
 		switch {
 		case err == nil:
@@ -184,6 +192,7 @@ func (s *slot) flush(now time.Time) (keep, soon bool) {
 			s.conclude(c, result{err: c.fail(Unavailable, err)})
 		}
 	}
+
 	s.open = true
 	s.settleBy = time.Time{}
 	if s.probe.state == probePassed {
@@ -228,6 +237,7 @@ func (r *region) postBarrier(shard int, row placement.Shard, generation uint64) 
 	if !ok {
 		return false
 	}
+
 	err := lane.Post(remote.Post{
 		Service:  service,
 		Payload:  wire.AppendShardRequest(nil, wire.RequestBarrier, r.def.Name, shard, generation, row.Epoch),
@@ -268,11 +278,13 @@ func (s *slot) sendProbe(now time.Time) {
 		}
 		return
 	}
+
 	lane, ok := regions.lane(s.row.Owner)
 	if !ok {
 		s.backOff(now)
 		return
 	}
+
 	epoch, generation := s.row.Epoch, s.generation
 	err := lane.Post(remote.Post{
 		Service:  service,

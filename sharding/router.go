@@ -38,6 +38,7 @@ func RouterOf(ctx context.Context) Router {
 	if c, ok := r.(scopedRouter); ok {
 		r = c.next
 	}
+
 	c := scopedRouter{r, s, run}
 	if node, ok := once.Bind(r, c.carry).(Router); ok { // programs assert that it is a *holdfast.Node
 		return node

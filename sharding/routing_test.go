@@ -32,6 +32,7 @@ func TestEveryNodeReachesEveryEntity(t *testing.T) {
 				}
 			}
 		}
+
 		total := 0
 		for _, n := range w.Nodes {
 			s := n.Stats()["counter"]
@@ -40,6 +41,7 @@ func TestEveryNodeReachesEveryEntity(t *testing.T) {
 				t.Errorf("%s: got %+v, want 10 shards and some entities", n.ID, s)
 			}
 		}
+
 		if total != 100 {
 			t.Errorf("got %d entities in memory, want 100", total)
 		}
@@ -107,6 +109,7 @@ func TestCallsThatCannotBeMadeSayWhy(t *testing.T) {
 				t.Errorf("%s: got an error that may have run, want one that has not", name)
 			}
 		}
+
 		if n, err := length.Ask(ctx, remote, "x", strings.Repeat("x", 100_000)); err != nil || n != 100_000 {
 			t.Errorf("got %d, %v, want a large request to pass", n, err)
 		}
@@ -212,6 +215,7 @@ func TestRegionsTalkOverARealTransport(t *testing.T) {
 			}
 		}
 	}
+
 	_, err := add.Ask(ctx, nodes[0], "x", -1)
 	if !errors.Is(err, errShort) {
 		t.Errorf("got %v, want errShort", err)

@@ -47,6 +47,7 @@ func (r *Regions) Run(ctx context.Context) error {
 	}
 	inner, cancel := context.WithCancel(r.routed(context.WithoutCancel(ctx)))
 	defer cancel()
+
 	var wg sync.WaitGroup
 	broken := make(chan error, 1)
 	guarded := func(name string, f func()) {
@@ -67,6 +68,7 @@ func (r *Regions) Run(ctx context.Context) error {
 		guarded("memory", func() { r.watchMemory(inner) })
 		guarded("collector", func() { r.collectGarbage(inner) })
 	}
+
 	for _, region := range r.byType {
 		if region.def.Proxy {
 			continue
@@ -83,12 +85,14 @@ func (r *Regions) Run(ctx context.Context) error {
 		r.await(r.cfg.DrainTimeout+r.cfg.StopTimeout+time.Second, func() bool { return !r.relaysStates() })
 	case failure = <-broken:
 	}
+
 	r.closing.Store(true)
 	r.stopShards()
 	grace := r.cfg.DrainTimeout + r.cfg.StopTimeout + time.Second
 	if !r.await(grace, func() bool { return r.Running() == 0 }) {
 		r.cfg.Logger.WarnContext(ctx, "regions stopped while shards were still running", slog.Int("shards", r.Running()))
 	}
+
 	r.await(releaseGrace, func() bool { return r.releases.len() == 0 })
 	r.stopped.Store(true)
 	cancel()
@@ -222,6 +226,7 @@ func (r *Regions) release(ctx context.Context) {
 				again = time.After(pause)
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			return

@@ -65,6 +65,7 @@ func TestExportStaysInTenant(t *testing.T) {
 		for range 2 {
 			w.Start(shardtest.Setup{Entities: []sharding.Entity{vaults, exporting}, Configure: func(c *sharding.Config) { c.StrictTenants = true }})
 		}
+
 		w.Place()
 		shardtest.MustAsk(t.Context(), t, add, w.Nodes[0], "acme/1", 1)
 		w.MoveNow(placement.Key{Type: "meter"}, w.Nodes[1])

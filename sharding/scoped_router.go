@@ -34,6 +34,7 @@ func (c scopedRouter) carry(ctx context.Context) context.Context {
 	case v == nil || from.forbidden != nil || v.Closed():
 		return c.scope.WithInvocation(nil).Carry(ctx)
 	}
+
 	if n := own.Naming(); v.Place() == once.Handler && n.Lane == "" {
 		n.Lane = once.CarriedLane
 		own = own.WithNaming(n)

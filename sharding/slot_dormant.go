@@ -46,16 +46,19 @@ func (r *region) allocate(shard int, open bool) *slot {
 		r.dormantMu.Unlock()
 		return s
 	}
+
 	d := &r.dormant[shard]
 	s := &slot{region: r, shard: shard, skipSamples: nextSample(), position: d.position}
 	if d.running {
 		s.host = newHost(s)
 	}
+
 	*d = dormantShard{}
 	s.mu.Lock()
 	defer s.unlock()
 	r.slots[shard].Store(s)
 	r.dormantMu.Unlock()
+
 	if s.mine() && s.host == nil {
 		s.schedule()
 	} else if open && !r.regions.stopped.Load() {
@@ -132,6 +135,7 @@ func (r *region) setDormantRow(shard int, row placement.Shard, generation uint64
 		r.unstarted = append(r.unstarted, shard)
 		r.regions.hasUnstarted.Store(true)
 	}
+
 	epoch := d.row.Epoch
 	barrier = d.update(row, generation)
 	if reset && row.Epoch != epoch {
@@ -152,6 +156,7 @@ func (r *region) startDormant() {
 			started = append(started, placement.Op{Key: placement.Key{Type: r.def.Name, Shard: shard}, Epoch: d.row.Epoch})
 		}
 	}
+
 	r.unstarted = nil
 	r.dormantMu.Unlock()
 	if f := r.regions.cfg.Events.ShardStarted; f != nil {

@@ -79,6 +79,7 @@ func (r *Regions) slotLoop(ctx context.Context) {
 				region.startDormant()
 			}
 		}
+
 		now := time.Now()
 		if len(watched) > 0 {
 			r.awake.skipPause(next, now)
@@ -104,22 +105,26 @@ func (r *Regions) slotLoop(ctx context.Context) {
 				advance(s)
 			}
 		}
+
 		if all {
 			watched = slices.DeleteFunc(watched, func(s *slot) bool {
 				s.watched = advance(s)
 				return !s.watched
 			})
 		}
+
 		clear(due)
 		spare = due
 		if at := time.Now().Add(pause); all || at.Before(next) {
 			next = at
 		}
+
 		var tick <-chan time.Time
 		if len(watched) > 0 {
 			timer.Reset(time.Until(next))
 			tick = timer.C
 		}
+
 		select {
 		case <-ctx.Done():
 			return

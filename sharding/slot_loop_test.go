@@ -49,6 +49,7 @@ func TestMoveNeverWaitsForTick(t *testing.T) {
 			for range c.queued {
 				tell(false)
 			}
+
 			began := time.Now()
 			c.change(w)
 			synctest.Wait() // whoever waits for something does so by now

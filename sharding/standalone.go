@@ -54,6 +54,7 @@ func (a *standalone) run(ctx context.Context, s *slot, m *MethodDef, id string, 
 	if err != nil {
 		return nil, c.fail(Malformed, fmt.Errorf("request of method %q: %w", m.Name, err))
 	}
+
 	router := a.routerFor(ctx)
 	if bound, ok := router.(scopedRouter); ok { // the entity has its own scope
 		router = bound.next
@@ -66,6 +67,7 @@ func (a *standalone) run(ctx context.Context, s *slot, m *MethodDef, id string, 
 	if withoutStop(err) != nil {
 		return nil, c.toError(err)
 	}
+
 	raw, err := m.EncodeReply(reply)
 	if err == nil {
 		reply, err = m.DecodeReply(raw)
@@ -86,12 +88,14 @@ func (a *standalone) activate(e *entity, c *call) (reply any, err error) {
 	}
 	defer within(a.regions.stopMethod, e.behavior.Stop)
 	defer e.stopBy() // cancels the timers
+
 	within(a.regions.startMethod, func(ctx context.Context) {
 		err = e.behavior.Start(ctx, &Activation{ID: e.id, Assignment: &e.host.assignment})
 	})
 	if err != nil {
 		return nil, err
 	}
+
 	ctx := e.beginHandler(c, true)
 	defer ctx.end()
 	if reply, err = e.behavior.Handle(ctx, &Call{Method: c.def, Request: c.request, Raw: c.raw, CommandID: c.commandID}); err != nil {

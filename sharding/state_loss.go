@@ -59,12 +59,14 @@ func (s *slot) loseStates(n int, id string, reason lossReason, cause error) {
 	if !r.def.inMemory || n == 0 {
 		return
 	}
+
 	l := &r.losses[reason]
 	total := l.count.Add(uint64(n))
 	now, next := time.Since(r.regions.began), l.nextLog.Load()
 	if reason < lossFailed || int64(now) < next || !l.nextLog.CompareAndSwap(next, int64(now+lossLogInterval)) {
 		return
 	}
+
 	s.afterUnlock(func() {
 		r.regions.cfg.Logger.Warn("an in-memory entity has lost its state", slog.String("entity_type", r.def.Name), slog.String("entity_id", id),
 			slog.String("reason", reason.String()), slog.Uint64("lost_so_far", total), slog.Any("error", cause))

@@ -108,11 +108,13 @@ func TestStateLossIsCountedByReason(t *testing.T) {
 			if tc.query != nil {
 				_, _ = query.Ask(t.Context(), w.Nodes[0], "e", 0) // all cases fail
 			}
+
 			if tc.action != nil {
 				tc.action(w)
 			} else {
 				w.MoveNow(tally0, w.Nodes[1])
 			}
+
 			elapse(time.Second)
 			if logged := log.has("entity_type=tally entity_id=e reason=" + tc.reason); logged != tc.logged || stopped.Load() != tc.stops || !ended.Load() {
 				t.Errorf("got logged, OnStop, ended = %v, %v, %v, want %v, %v, true", logged, stopped.Load(), ended.Load(), tc.logged, tc.stops)
@@ -121,6 +123,7 @@ func TestStateLossIsCountedByReason(t *testing.T) {
 				w.wantLosses(map[string]uint64{tc.reason: 1})
 				return
 			}
+
 			w.wantLosses(nil)
 			if got, err := write.Ask(t.Context(), w.Nodes[0], "e", 0); got == "" {
 				t.Errorf("got an empty state, %v", err)
@@ -159,6 +162,7 @@ func TestTimerInMove(t *testing.T) {
 			if restarts {
 				sharding.OnStart(typ, arm)
 			}
+
 			var log warningLog
 			w := newWorld(t, 2, log.configure, typ)
 			shardtest.MustAsk(t.Context(), t, open, w.Nodes[0], "e", 0)

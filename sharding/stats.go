@@ -166,6 +166,7 @@ func (r *Regions) Shard(k placement.Key) (info ShardInfo, ok bool) {
 	s := region.slot(k.Shard)
 	s.mu.Lock()
 	defer s.unlock()
+
 	info = ShardInfo{Row: s.row, Route: "open", Buffered: s.buf.n, InFlight: s.inFlight.n, Parked: len(s.parked)}
 	if !s.open {
 		info.Route = "waits for " + s.waitsFor()

@@ -26,6 +26,7 @@ func TestLoadsCountCallsAndEntitiesOfEachShardWhereItIs(t *testing.T) {
 				shardtest.MustAsk(ctx, t, add, w.Nodes[i%2], id, 1)
 			}
 		}
+
 		seen := 0
 		for n, node := range w.Nodes {
 			for key, got := range node.Loads() {
@@ -36,6 +37,7 @@ func TestLoadsCountCallsAndEntitiesOfEachShardWhereItIs(t *testing.T) {
 				}
 			}
 		}
+
 		if seen != 4 {
 			t.Errorf("got the loads of %d shards, want 4", seen)
 		}

@@ -101,12 +101,14 @@ func (r *Regions) watchStuck(ctx context.Context) {
 			every, wanted = min(every, max(limit/4, 10*time.Millisecond)), true
 		}
 	}
+
 	if !wanted {
 		<-ctx.Done()
 		return
 	}
 	tick := time.NewTicker(every)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -133,6 +135,7 @@ func (r *Regions) findStuck(ctx context.Context, now time.Time) {
 		if c == nil || c.def == r.stopMethod && e.host.slot.region.retiring.Load() {
 			continue
 		}
+
 		seen, known := l.runs[c]
 		if !known {
 			seen.since = now
@@ -143,11 +146,13 @@ func (r *Regions) findStuck(ctx context.Context, now time.Time) {
 		}
 		runs[c] = seen
 	}
+
 	for c, seen := range l.runs {
 		if _, still := runs[c]; !still && seen.stuck && c.entity.host.valid.Load() {
 			over = append(over, c.stuck(now.Sub(seen.since)))
 		}
 	}
+
 	l.runs = runs
 	l.mu.Unlock()
 
@@ -160,6 +165,7 @@ func (r *Regions) findStuck(ctx context.Context, now time.Time) {
 			f(e)
 		}
 	}
+
 	if more := len(found) - maxStuckLines; more > 0 {
 		log.WarnContext(ctx, "more entities are stuck", slog.Int("entities", more))
 	}

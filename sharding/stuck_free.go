@@ -64,6 +64,7 @@ func (h *host) free(c *call) *Error {
 	if e := h.entities[c.id]; e != nil {
 		run = e.work.Load()
 	}
+
 	found, ok := regions.stuckWatch.find(run)
 	if !ok {
 		return c.fail(Rejected, &Refusal{Code: "not-stuck", Text: fmt.Sprintf("nothing of the entity has run for %v or longer", s.region.def.StuckAfter)})

@@ -86,6 +86,7 @@ func TestStuckEntityIsReportedOnce(t *testing.T) {
 		for i := range 98 {
 			shardtest.MustTell(t.Context(), t, add, node, fmt.Sprint("handle", i), 1)
 		}
+
 		for _, id := range []string{"start", "stop"} {
 			shardtest.MustTell(t.Context(), t, add, node, id, 1)
 		}
@@ -94,6 +95,7 @@ func TestStuckEntityIsReportedOnce(t *testing.T) {
 				t.Fatalf("another entity: %v", err)
 			}
 		}
+
 		elapse(9 * time.Second)
 		if got := node.StuckEntities(); len(got) != 0 {
 			t.Errorf("got %v after 9 s, want nothing", got)
@@ -103,11 +105,13 @@ func TestStuckEntityIsReportedOnce(t *testing.T) {
 		if len(stuck) != 100 || stuck[0].For < 3*time.Minute || stuck[0].For > 4*time.Minute {
 			t.Fatalf("got %d entities, the first %+v, want 100 and for how long", len(stuck), stuck[0])
 		}
+
 		for _, want := range []string{"entity_id=handle7 shard=", "entity_id=start shard="} {
 			if got := log.count("entity is stuck", want, "for=10s"); got != 1 {
 				t.Errorf("got %d lines about %s, want 1", got, want)
 			}
 		}
+
 		methods := map[string]int{}
 		for _, e := range stuck {
 			methods[e.Method]++
@@ -115,6 +119,7 @@ func TestStuckEntityIsReportedOnce(t *testing.T) {
 		if methods["add"] != 98 || methods["(start)"] != 1 || methods["(stop)"] != 1 {
 			t.Errorf("got %v, want the methods that hang, a start and a stop", methods)
 		}
+
 		close(release)
 		elapse(1500 * time.Millisecond)
 		if got := node.StuckEntities(); len(got) != 0 {
@@ -145,6 +150,7 @@ func TestFreeStuckEntity(t *testing.T) {
 				for range 10 {
 					go func() { n, err := add.Ask(ctx, last, id, 1); waits <- outcome{n, err} }()
 				}
+
 				_, err := last.FreeEntity(ctx, "account", id, false)
 				wantCode(t, err, sharding.Rejected) // not yet
 				elapse(15 * time.Second)
@@ -154,6 +160,7 @@ func TestFreeStuckEntity(t *testing.T) {
 				if _, err := last.FreeEntity(ctx, "account", id, false); err != nil {
 					t.Fatal(err)
 				}
+
 				other := make(chan error, 1)
 				go func() { _, err := add.Ask(within(t, time.Second), last, "other", 1); other <- err }()
 				for range 100 { // the leader places what has no owner
@@ -163,6 +170,7 @@ func TestFreeStuckEntity(t *testing.T) {
 				if err := <-other; err != nil {
 					t.Errorf("got %v for another entity of the shard, want an answer soon", err)
 				}
+
 				got := <-hangs
 				wantCode(t, got.err, sharding.Lost)
 				for range 10 {
@@ -170,6 +178,7 @@ func TestFreeStuckEntity(t *testing.T) {
 						t.Errorf("got %v for a call that waited, want it run by the next owner", got.err)
 					}
 				}
+
 				close(release) // what it does now is of no effect
 				elapse(time.Second)
 				if n, err := add.Ask(ctx, last, id, 1); err != nil || n != 11 {

@@ -106,6 +106,7 @@ func TestTimersFireOnTheirEntity(t *testing.T) {
 		if stopped, err := a.stop.Ask(ctx, n, "e", "r"); err != nil || stopped {
 			t.Errorf("got %v, %v, want none left to stop", stopped, err)
 		}
+
 		elapse(10 * time.Second)
 		a.want(t, "e tick 5 at 12s", "e tick 6 at 14s")
 		// It waits behind what is queued; one that is stopped while it waits is not run.
@@ -114,6 +115,7 @@ func TestTimersFireOnTheirEntity(t *testing.T) {
 		for range 2 {
 			shardtest.MustTell(ctx, t, a.block, n, "e", 3*time.Second)
 		}
+
 		shardtest.MustTell(ctx, t, a.stop, n, "e", "v")
 		elapse(10 * time.Second)
 		a.want(t, "e late 7 at 31s")
@@ -147,6 +149,7 @@ func TestTimersEndWithTheirActivation(t *testing.T) {
 		if s := w.Nodes[0].Stats()["alarms"]; s.Passivated != 1 || s.Entities != 0 {
 			t.Errorf("got %+v, want the entity passivated", s)
 		}
+
 		set(tick)
 		w.Move(key, w.Nodes[1])
 		<-w.Nodes[0].Stops
@@ -162,6 +165,7 @@ func TestTimersEndWithTheirActivation(t *testing.T) {
 		if len(a.fired) != 1 || !strings.Contains(a.fired[0], "e off 1 at 2m1.6") && !strings.Contains(a.fired[0], "e off 1 at 2m1.5") {
 			t.Errorf("got %q, want it soon after the session came back", a.fired)
 		}
+
 		a.fired = nil
 		a.mu.Unlock()
 		// The shard is taken away while it waits.
@@ -192,6 +196,7 @@ func TestTimersThatCannotBeStartedSayWhy(t *testing.T) {
 				}
 			}
 		}
+
 		for i := range sharding.MaxTimers {
 			shardtest.MustAsk(ctx, t, a.set, w.Nodes[0], "e", ring(fmt.Sprint(i), time.Hour, ""))
 		}
@@ -199,6 +204,7 @@ func TestTimersThatCannotBeStartedSayWhy(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "32 timers") {
 			t.Errorf("got %v, want the bound named", err)
 		}
+
 		synctest.Wait()
 		for _, ctx := range []context.Context{ctx, a.kept} {
 			if err := sharding.StartTimer(ctx, ring("t", time.Hour, "")); err == nil || !strings.Contains(err.Error(), "running call") {

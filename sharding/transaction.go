@@ -74,6 +74,7 @@ func (r *Regions) askTransaction(ctx context.Context, t *Transaction, from origi
 			return nil, failure
 		}
 	}
+
 	first, err := t.Start()
 	if err != nil {
 		return nil, (&call{callInput: callInput{slot: slots[0], id: t.Steps[0].ID}}).toError(err)
@@ -82,6 +83,7 @@ func (r *Regions) askTransaction(ctx context.Context, t *Transaction, from origi
 	if failure != nil {
 		return nil, failure
 	}
+
 	// The other entities receive the transaction from another node, so it could overtake earlier tells.
 	for i, step := range t.Steps {
 		if slots[i] == s && step.ID == first.ID || !slots[i].hasTell(step.ID) {

@@ -187,6 +187,7 @@ func (s *slot) receiveTransfer(q *wire.ShardRequest, m *remote.Message) {
 		replyError(m, Malformed, err.Error())
 		return
 	}
+
 	s.mu.Lock()
 	defer s.unlock()
 	if len(states) == 0 {
@@ -242,6 +243,7 @@ func (s *slot) storeStates(states map[string][]byte, generation, epoch uint64) e
 		}
 		s.discard(&s.transfers, lossUntransferred, errNotOwner)
 	}
+
 	regions := s.region.regions
 	cost := 0
 	for id, state := range states {
@@ -253,12 +255,14 @@ func (s *slot) storeStates(states map[string][]byte, generation, epoch uint64) e
 	if s.transfers == nil {
 		s.transfers = &transfers{generation: generation, epoch: epoch, states: map[string][]byte{}}
 	}
+
 	t := s.transfers
 	t.until = time.Now().Add(transferKeep)
 	for id, state := range states {
 		regions.transferQuota.remove(t, id)
 		t.states[id] = state
 	}
+
 	t.bytes += cost
 	s.ensureScheduled()
 	return nil
@@ -383,12 +387,14 @@ func (e *entity) resume(ctx context.Context, a *Activation, state []byte) (used 
 		}
 		return false, nil
 	}
+
 	_, unreadable := guardDecode(func(b []byte) (any, error) { return nil, r.restore(b) }, state)
 	if unreadable == nil {
 		err = e.behavior.Start(ctx, a)
 	} else {
 		e.loseState(lossUnreadable, unreadable)
 	}
+
 	if err == nil {
 		e.host.forgetReceived(e.id)
 	}

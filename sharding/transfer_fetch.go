@@ -56,11 +56,13 @@ func (s *slot) advanceFetch(now time.Time) bool {
 	if s.fetch == nil {
 		s.fetch = regions.newFetch(s.diverted.planned)
 	}
+
 	f := s.fetch
 	if f.source == "" || f.source == regions.self.ID {
 		s.endFetch(nil)
 		return s.advanceFetch(now)
 	}
+
 	lane, ok := regions.lane(f.source)
 	if waited := now.Sub(f.began); !ok || waited >= fetchTimeout || min(waited, f.peer.silence(regions)) >= fetchSilence {
 		s.endFetch(errNoReplyToFetch)
@@ -69,6 +71,7 @@ func (s *slot) advanceFetch(now time.Time) bool {
 	if f.asked || !regions.transferQuota.takeFlight(MaxPayload) {
 		return false
 	}
+
 	generation, epoch := s.generation, s.prevEpoch
 	err := lane.Post(remote.Post{
 		Service:  service,
@@ -100,6 +103,7 @@ func (s *slot) fetched(f *fetch, generation, epoch uint64, b []byte, err error) 
 	if err == nil {
 		states, err = s.decodeStates(b, generation, epoch)
 	}
+
 	s.mu.Lock()
 	defer s.unlock()
 	f.asked = false
@@ -158,6 +162,7 @@ func (r *Regions) relaysStates() bool {
 	if !leaving || !r.cfg.Cluster.SessionValid() {
 		return false
 	}
+
 	for _, region := range r.byType {
 		if !region.def.transfersState() || !region.hasSuccessor() {
 			continue

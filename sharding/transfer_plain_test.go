@@ -37,6 +37,7 @@ func startPlain(tb testing.TB, t *Type[sum], state []byte) (p *plain[sum], used 
 		}
 		p = &plain[sum]{typ: t}
 	}
+
 	if err := p.Start(context.Background(), a); err != nil {
 		tb.Fatal(err)
 	}

@@ -96,6 +96,7 @@ func (e *entity) stopAndTransfer() (encode bool) {
 			return false
 		}
 	}
+
 	e.drop(nil)
 	s.mu.Lock()
 	defer s.unlock()
@@ -120,6 +121,7 @@ func (h *host) encodeStates() {
 	case <-stopped:
 		return
 	}
+
 	for {
 		for h.peer.bytes.Load() >= h.peer.window.Load() && h.valid.Load() {
 			select {
@@ -129,6 +131,7 @@ func (h *host) encodeStates() {
 				return
 			}
 		}
+
 		s.mu.Lock()
 		if len(h.unencoded) == 0 {
 			h.encoding = false
@@ -138,6 +141,7 @@ func (h *host) encodeStates() {
 			s.unlock()
 			return
 		}
+
 		next := h.unencoded[0]
 		h.unencoded[0], h.unencoded = stoppedEntity{}, h.unencoded[1:]
 		s.unlock()
@@ -200,6 +204,7 @@ func (h *host) addTransfer(id string, state []byte) {
 		s.loseStates(1, id, lossUntransferred, errTransferRoom)
 		return
 	}
+
 	b := &h.batch
 	b.entities = wire.AppendTransferEntity(b.entities, id, state, transferSum(s.key(), h.generation, h.epoch, id, state))
 	b.n, b.cost, b.lastID = b.n+1, b.cost+cost, id
@@ -243,6 +248,7 @@ func (h *host) sendQueued() {
 	if len(h.queue) > 0 && !h.stoppedAt.IsZero() && min(regions.awake.now().Sub(h.stoppedAt), h.peer.silence(regions)) >= transferSilence {
 		h.unreachable = true
 	}
+
 	for len(h.queue) > 0 {
 		to, moves := s.nextOwner()
 		lane, ok := regions.lane(to)
@@ -250,6 +256,7 @@ func (h *host) sendQueued() {
 			h.keepUnsent(errNoNextOwner)
 			return
 		}
+
 		chunk := h.queue[0]
 		if !regions.transferQuota.takeFlight(len(chunk.entities)) {
 			return
@@ -268,6 +275,7 @@ func (h *host) sendQueued() {
 			}
 			return
 		}
+
 		h.queue[0] = outChunk{}
 		h.queue = h.queue[1:]
 		h.unacknowledged++
@@ -281,6 +289,7 @@ func (h *host) acknowledged(chunk outChunk, b []byte, err error) {
 	regions.transferQuota.inFlight.Add(-int64(len(chunk.entities)))
 	s.mu.Lock()
 	defer s.unlock()
+
 	h.unacknowledged--
 	if err != nil && s.region.def.inMemory && h.state == hostStops {
 		h.queue = append(h.queue, chunk) // for the next tick
@@ -290,11 +299,13 @@ func (h *host) acknowledged(chunk outChunk, b []byte, err error) {
 		h.peer.heard.Store(regions.uptime())
 		_, err = transferReply(b)
 	}
+
 	if err == nil {
 		s.region.stats.transferred.Add(uint64(chunk.n))
 	} else if s.region.def.inMemory && h.valid.Load() {
 		err = h.keep(chunk) // the node may have started to leave
 	}
+
 	h.settle(chunk, err)
 	if h.state == hostStops {
 		s.schedule()
@@ -366,6 +377,7 @@ func (h *host) transferEnded(now time.Time) bool {
 	if h.stoppedAt.IsZero() {
 		h.stoppedAt = now
 	}
+
 	if h.mayAwaitTransfer(now) && h.valid.Load() {
 		if !h.encoding {
 			h.closeBatch()

@@ -86,6 +86,7 @@ func TestTransferKeepsStateAndCommands(t *testing.T) {
 		for i := range entities {
 			shardtest.MustAsk(ctx, t, add, w.Nodes[2], fmt.Sprint("e", i), i)
 		}
+
 		first := sharding.CommandID(ctx, "first")
 		refused := sharding.CommandID(ctx, "refused")
 		if got, err := add.Ask(first, w.Nodes[1], "e7", 5); err != nil || got != 12 {
@@ -94,6 +95,7 @@ func TestTransferKeepsStateAndCommands(t *testing.T) {
 		if _, err := add.Ask(refused, w.Nodes[1], "e7", -3); !errors.Is(err, errShort) {
 			t.Fatalf("got %v, want the refusal", err)
 		}
+
 		w.MoveNow(tally0, w.Nodes[1])
 		// Nobody calls them here, and they go on.
 		w.MoveNow(tally0, w.Nodes[2])
@@ -106,12 +108,14 @@ func TestTransferKeepsStateAndCommands(t *testing.T) {
 				t.Fatalf("e%d: got %d, %v, want its state of before, %d", i, got, err, want)
 			}
 		}
+
 		if got, err := add.Ask(first, w.Nodes[0], "e7", 5); err != nil || got != 12 {
 			t.Errorf("got %d, %v, want the recorded reply 12", got, err)
 		}
 		if _, err := add.Ask(refused, w.Nodes[0], "e7", -3); !errors.Is(err, errShort) {
 			t.Errorf("got %v, want the recorded refusal", err)
 		}
+
 		_, err := add.Ask(first, w.Nodes[0], "e7", 6)
 		wantCode(t, err, sharding.CommandReused)
 		for i, n := range w.Nodes {
@@ -121,6 +125,7 @@ func TestTransferKeepsStateAndCommands(t *testing.T) {
 				t.Errorf("%s: got %+v, want %d handed over and %d taken up", n.ID, s, want[0], want[1])
 			}
 		}
+
 		// A crash is what they do not survive.
 		w.Kill(w.Nodes[2])
 		w.Assign(tally0, w.Nodes[0])
@@ -229,6 +234,7 @@ func TestInvalidTransferIsDiscarded(t *testing.T) {
 			if took := time.Since(began); took > c.atMost {
 				t.Errorf("got a move of %s, want at most %s", took, c.atMost)
 			}
+
 			elapse(time.Minute)
 			if s := w.Nodes[0].Stats()["tally"]; s.Untransferred != 1 || s.Transferred != 0 || tampered == 0 {
 				t.Errorf("got %+v and %d messages, want the entity counted as not handed over", s, tampered)
@@ -278,11 +284,13 @@ func TestTransferToWrongOwnerIsDiscarded(t *testing.T) {
 			if got := sharding.Carrying(w.Nodes[1].Regions); got == 0 || w.Row(tally0).State != placement.Unassigned {
 				t.Fatalf("got %d bytes of states at %+v, want some, and the shard released", got, w.Row(tally0))
 			}
+
 			w.manual.Store(false)
 			elsewhere(w)
 			if got, err := add.Ask(ctx, w.Nodes[0], "e", 1); err != nil || got != 1 {
 				t.Errorf("got %d, %v, want a new entity", got, err)
 			}
+
 			for _, n := range w.Nodes {
 				if got := sharding.Carrying(n.Regions); got != 0 {
 					t.Errorf("%s: got %d bytes of states held, want none", n.ID, got)
@@ -304,6 +312,7 @@ func TestTransferQuota(t *testing.T) {
 			for i := range tc.states {
 				shardtest.MustAsk(t.Context(), t, write, w.Nodes[0], fmt.Sprint(i), 60_000)
 			}
+
 			w.Move(tally0, w.Nodes[1])
 			for range 500 {
 				elapse(10 * time.Millisecond)
@@ -311,6 +320,7 @@ func TestTransferQuota(t *testing.T) {
 					t.Fatalf("got %d bytes in transit, want about 300000 at most", got)
 				}
 			}
+
 			if got := w.Entities("tally"); got != tc.started {
 				t.Errorf("got %d entities, want %d", got, tc.started)
 			}
@@ -345,6 +355,7 @@ func TestTransferDropsOldestReplies(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		for _, to := range []int{1, 0} {
 			w.MoveNow(tally0, w.Nodes[to])
 			if _, err := ask(0); !sharding.MayHaveRun(err) || !strings.Contains(err.Error(), "has run") {

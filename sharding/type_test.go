@@ -44,11 +44,13 @@ func TestPlainEntityRunsACommandIDOnceAndRefusesItsReuse(t *testing.T) {
 	if err := def.Validate(); err != nil {
 		t.Fatal(err)
 	}
+
 	b := def.New()
 	ctx := context.Background()
 	if err := b.Start(ctx, &sharding.Activation{ID: "a"}); err != nil {
 		t.Fatal(err)
 	}
+
 	add := def.Methods["add"]
 	call := func(id string, n int) (any, error) {
 		raw, err := add.EncodeRequest(n)
@@ -62,6 +64,7 @@ func TestPlainEntityRunsACommandIDOnceAndRefusesItsReuse(t *testing.T) {
 			t.Fatalf("got %v, %v, want 5", got, err)
 		}
 	}
+
 	if _, err := call("k", 6); sharding.CodeOf(err) != sharding.CommandReused {
 		t.Errorf("got %v, want %s", err, sharding.CommandReused)
 	}
@@ -70,6 +73,7 @@ func TestPlainEntityRunsACommandIDOnceAndRefusesItsReuse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if got, err := call("k", 5); err != nil || got != 10 {
 		t.Errorf("got %v, %v after 128 other ids, want the id forgotten and 10", got, err)
 	}
@@ -133,6 +137,7 @@ func TestACommandIsTheSameAtANodeWhoseRequestHasMoreFields(t *testing.T) {
 	if got, err := call(first, old, before{5}); err != nil || got != 5 {
 		t.Fatalf("got %v %v, want 5", got, err)
 	}
+
 	from, ok := first.(sharding.Carrier)
 	if !ok {
 		t.Fatal("the entity cannot be handed over")
@@ -141,6 +146,7 @@ func TestACommandIsTheSameAtANodeWhoseRequestHasMoreFields(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	next := tallied(func(q after) int { return q.N })
 	second := next.New()
 	to, ok := second.(sharding.Carrier)

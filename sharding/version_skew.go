@@ -72,11 +72,13 @@ func (s *slot) holdUnsupported(c *call, err *Error) *Error {
 		s.ensureScheduled()
 		return s.buffer(c, true) // the next owner is there already
 	}
+
 	w := s.unsupported
 	if w == nil {
 		w = &unsupportedCalls{methods: map[string]*Error{}, entities: map[string]*Error{}, tells: map[string]int{}}
 		s.unsupported = w
 	}
+
 	err = c.fail(err.Code, s.explainUnsupported(err))
 	if err.Code == UnknownMethod {
 		w.methods[c.def.Name] = err
@@ -132,6 +134,7 @@ func (s *slot) addUnsupported(c *call, why *Error) *Error {
 		s.region.stats.overloads.Add(1)
 		return c.fail(Overloaded, fmt.Errorf("%d calls or %d bytes of shard %d are already waiting: %w", limit, bytes, s.shard, why.Err))
 	}
+
 	c.err, c.returned = why, false
 	if c.tell {
 		w.tells[c.id]++
@@ -140,6 +143,7 @@ func (s *slot) addUnsupported(c *call, why *Error) *Error {
 	if c.span != nil {
 		c.span.Waits("an owner with another version of the program")
 	}
+
 	w.calls.push(c)
 	s.region.stats.buffered.Add(1)
 	return nil

@@ -39,11 +39,13 @@ func TestUnsupportedCallAwaitsNewOwner(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), `owner node-a runs version 1.4 of the program, which has no method "more"; the call has not run`) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("at the deadline: got %v, want the owner, its version, the method, and that it has not run", err)
 		}
+
 		done := asking(within(t, time.Minute), more, caller, "a", note{Sender: "ask"})
 		elapse(time.Second)
 		if _, err := put.Ask(within(t, time.Second), caller, "a", note{Sender: "known"}); err != nil {
 			t.Errorf("a call that the owner knows: got %v, want it to go past", err)
 		}
+
 		w.Move(shard0, caller)
 		if err := <-done; err != nil {
 			t.Errorf("after the move: got %v", err)
@@ -73,11 +75,13 @@ func TestUnsupportedTellsKeepOrder(t *testing.T) {
 				elapse(time.Millisecond)
 			}
 		}
+
 		elapse(time.Second)
 		typ.wantSequence(t, "a/teller", 5)
 		if _, err := put.Ask(within(t, time.Second), caller, "b", note{Sender: "other"}); err != nil {
 			t.Errorf("another entity of the shard: got %v, want it to be served", err)
 		}
+
 		w.Move(shard0, caller)
 		elapse(time.Second)
 		typ.wantSequence(t, "a/teller", n)
@@ -96,12 +100,14 @@ func TestCallsThatWaitForAnotherProgramAreBounded(t *testing.T) {
 			shardtest.MustTell(within(t, 10*time.Second), t, more, caller, "a", note{Sender: "t", N: i})
 			elapse(10 * time.Millisecond)
 		}
+
 		wantCode(t, more.Tell(within(t, time.Second), caller, "a", note{}), sharding.Overloaded)
 		_, err := more.Ask(within(t, time.Second), caller, "b", note{})
 		wantCode(t, err, sharding.Overloaded)
 		if got := caller.Stats()["log"].Buffered; got != 5 {
 			t.Errorf("got %d calls that wait, want 5", got)
 		}
+
 		elapse(5 * time.Minute)
 		if got, lost := caller.Stats()["log"].Buffered, caller.Lost.Load(); got != 0 || lost != 5 {
 			t.Errorf("after their deadlines: got %d calls that wait and %d lost, want 0 and 5", got, lost)
@@ -128,6 +134,7 @@ func TestAnEntityThatTheOwnerCannotReadWaitsForAnotherProgram(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "event 3 is newer") || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("at the deadline: got %v, want the event and the deadline", err)
 		}
+
 		var wg sync.WaitGroup
 		for i := range 50 {
 			from, m := caller, put
@@ -142,6 +149,7 @@ func TestAnEntityThatTheOwnerCannotReadWaitsForAnotherProgram(t *testing.T) {
 				}
 			})
 		}
+
 		elapse(time.Second)
 		if got := starts.Load(); got > 4 {
 			t.Errorf("got the entity loaded %d times in vain, want once for each node that calls it", got)
@@ -165,6 +173,7 @@ func TestErrorsDuringVersionChange(t *testing.T) {
 				_, errs[i] = more.Ask(within(t, time.Duration(990+i/10)*time.Millisecond), caller, fmt.Sprint("e", i), note{Sender: "s", N: i})
 			})
 		}
+
 		elapse(time.Second)
 		w.Move(shard0, caller)
 		wg.Wait()
@@ -179,6 +188,7 @@ func TestErrorsDuringVersionChange(t *testing.T) {
 				t.Errorf("call %d: got %v, and ran: %v", i, err, did)
 			}
 		}
+
 		if ran == 0 || ran == n {
 			t.Errorf("got %d of %d calls run: want the move in the midst of them", ran, n)
 		}

@@ -58,6 +58,7 @@ func TestStepLosesThreeNodes(t *testing.T) {
 				for range 3 {
 					w.crashOwner(f)
 				}
+
 				pause(t.Context(), time.Minute)
 				s := must[workflow.Status](t)(f.Status(t.Context(), w.client, "x"))
 				want := map[bool]int64{true: 4, false: 3}[tt.want == workflow.Done]

@@ -37,6 +37,7 @@ func (w *Run) awaitOther(ctx context.Context, other awaited) progress {
 	}
 	defer w.leave(&r)
 	defer x.withdraw(r.Place)
+
 	ctx, cancel := w.stepContext(ctx, &r, ok)
 	defer cancel()
 	var result *history.Outcome
@@ -81,6 +82,7 @@ func (w *Run) await(ctx context.Context, r *history.Record, resumed *contender, 
 	if _, marked := x.known[r.Place+history.AwaitsSuffix]; !marked {
 		x.enqueue(history.Record{Place: r.Place + history.AwaitsSuffix, Name: history.ChangePrefix + "awaits", At: r.At})
 	}
+
 	x.write(report{})
 	w.release()
 	x.recordOutcome(r, f(d))
@@ -89,6 +91,7 @@ func (w *Run) await(ctx context.Context, r *history.Record, resumed *contender, 
 		x.keep()
 		x.flushSoon()
 	}
+
 	x.endActive(r.Place)
 	if x.early && x.order == nil && len(x.b.permits) == cap(x.b.permits) && x.b.suspensionRule().OverShare {
 		x.write(report{}) // the workflow waits for its turn outside of memory
@@ -119,6 +122,7 @@ func (w *Run) awaitOutcome(user context.Context, r *history.Record, d *activeSte
 	if !shielded(user) {
 		defer context.AfterFunc(x.cancelled, cancel)()
 	}
+
 	result := func(ctx context.Context) (progress, error) {
 		return w.awaitEnd(x.scoped(ctx, user), user, d, other, !shielded(user))
 	}
@@ -131,12 +135,14 @@ func (w *Run) awaitOutcome(user context.Context, r *history.Record, d *activeSte
 		}
 		return out
 	}
+
 	interrupted, stops := history.Outcome{}, other.child
 	if canceled {
 		interrupted = refused(context.Cause(x.cancelled))
 	} else {
 		interrupted, stops = contextOutcome(user.Err()), other.scoped
 	}
+
 	if !stops || ok {
 		return interrupted
 	}
@@ -175,6 +181,7 @@ func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, 
 				return v, err
 			}
 		}
+
 		base := ctx
 		if d.contender != nil { // the workflow may have finished before the wait was interrupted
 			base = x.scoped(x.steps, user)
@@ -188,6 +195,7 @@ func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, 
 			}
 			return progress{Over: true, Outcome: *reply.Outcome}, nil
 		}
+
 		x.unfinished(d)
 		// After an error, only a call to wait shows whether the workflow has finished.
 		rested = reply.Wakes || x.b.suspensionRule().Tight && err == nil

@@ -81,6 +81,7 @@ func TestBadStepsBlockTheirWorkflowOnly(t *testing.T) {
 		if got, err := f.Run(ctx, w.client, "good", "none"); got != 1 || err != nil {
 			t.Errorf("beside them: got %d, %v, want 1", got, err)
 		}
+
 		<-time.After(5 * time.Minute)
 		for what := range mistakes {
 			if s, err := f.Status(ctx, w.client, what); err != nil || s.Stage != workflow.Blocked || !strings.Contains(s.Why, what) {
@@ -122,6 +123,7 @@ func TestBadRequestsAreRefused(t *testing.T) {
 		if _, err := ask.Ask(ctx, w.client, "a", 1); err == nil || !strings.Contains(err.Error(), "begin it with Start") {
 			t.Errorf("an entity that waits: got %v, want a refusal that says what to do", err)
 		}
+
 		mustStart(ctx, t, f, w.client, "z", "wait")
 		other := workflow.Signal[int]("nobody waits for this")
 		for i := range workflow.MaxSignals + 1 {
@@ -130,6 +132,7 @@ func TestBadRequestsAreRefused(t *testing.T) {
 				t.Fatalf("signal %d: got %v, want ErrSignals: %v", i, err, want)
 			}
 		}
+
 		if err := approve.Send(ctx, w.client, f, "z", 1); !errors.Is(err, workflow.ErrSignals) {
 			t.Errorf("got %v, want ErrSignals", err)
 		}
@@ -167,6 +170,7 @@ func TestAFloodOfStartsIsRefusedBeyondABoundAndHurtsNobodyElse(t *testing.T) {
 				}
 			}
 		}
+
 		wg.Wait()
 		if begun.Load() != room || refused.Load() != starts-room {
 			t.Errorf("%d were begun and %d refused, want %d and %d", begun.Load(), refused.Load(), room, starts-room)

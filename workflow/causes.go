@@ -93,6 +93,7 @@ func appendCauses(causes []cause, err error) []cause {
 	default:
 		causes = append(causes, cause{Type: typeName(err), Sum: errorSum(err), Value: restorable(err)})
 	}
+
 	switch e := err.(type) { //nolint:errorlint // as above
 	case interface{ Unwrap() error }:
 		return appendCauses(causes, e.Unwrap())
@@ -158,6 +159,7 @@ func (e *stepError) As(target any) bool {
 	if json.Unmarshal(e.causes[i].Value, target) == nil {
 		return true
 	}
+
 	if !e.x.over() {
 		e.x.block(&history.Block{Place: e.step.Place, Code: true, Text: fmt.Sprintf(
 			"errors.As cannot restore the %s returned by %q, because it does not survive a JSON round trip or exceeds %d bytes: inspect the error inside the step and return a rejection (sharding.Reject)",

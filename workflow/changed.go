@@ -84,6 +84,7 @@ func (w *Run) decideChange(name string) bool {
 	if replaying {
 		w.yield()
 	}
+
 	_, passed := x.known[w.branch+history.ReturnedSuffix]
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -92,6 +93,7 @@ func (w *Run) decideChange(name string) bool {
 	if !x.versions.decide(name, !passed && !later) || passed {
 		return false
 	}
+
 	x.addPending(history.Record{Place: w.place(), Name: name, At: w.now})
 	w.next++
 	x.versions.passed.Store(true)

@@ -112,6 +112,7 @@ func TestChangedWithRelease6History(t *testing.T) {
 	if err != nil || len(got) != 3 || got[0] || !got[1] || !got[2] {
 		t.Errorf("got %v, %v, want false, true, true", got, err)
 	}
+
 	insured := true
 	joined := newType("order", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {
 		insured, _ = workflow.Go(ctx, w, "b", func(ctx context.Context, w *workflow.Run) (bool, error) {

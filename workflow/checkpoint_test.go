@@ -53,6 +53,7 @@ func TestCommandsAroundCheckpoints(t *testing.T) {
 				t.Errorf("different %s: got %d charges, want %d", id, got, 1+frames)
 			}
 		}
+
 		mustStart(ctx, t, jobs, w.client, "equal", 0)
 		if s := awaitStage(t, jobs, w.client, "equal", workflow.Blocked); !strings.Contains(s.Why, "follows a checkpoint") {
 			t.Errorf("equal commands: got %q, want the checkpoint as the reason", s.Why)

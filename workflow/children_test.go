@@ -33,6 +33,7 @@ func TestParentGetsResultOfChildThatIsDeleted(t *testing.T) {
 					return nil, err
 				}
 			}
+
 			switch how {
 			case "sleeps":
 				if err := w.Sleep(ctx, 30*time.Hour); err != nil {
@@ -52,6 +53,7 @@ func TestParentGetsResultOfChildThatIsDeleted(t *testing.T) {
 					return nil, err
 				}
 			}
+
 			var got []int
 			for _, d := range hours {
 				n, err := nap.Wait(ctx, w, fmt.Sprint(w.ID(), d))
@@ -69,12 +71,14 @@ func TestParentGetsResultOfChildThatIsDeleted(t *testing.T) {
 		for _, how := range ways {
 			mustStart(within(t, time.Minute), t, parent, w.client, how, how)
 		}
+
 		<-time.After(26 * time.Hour)
 		for _, how := range ways {
 			if s, err := nap.Status(within(t, time.Minute), w.client, how+"0"); !errors.Is(err, workflow.ErrNotFound) {
 				t.Errorf("%s: got %+v, %v, want the child to be deleted", how, s, err)
 			}
 		}
+
 		<-time.After(6 * time.Hour)
 		for _, how := range ways {
 			got, err := parent.Wait(within(t, time.Minute), w.client, how)

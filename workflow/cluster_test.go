@@ -54,6 +54,7 @@ func TestNoWorkflowIsLostInAClusterUnderFaults(t *testing.T) {
 				c.Fatal(err)
 			}
 		}
+
 		outcomes := make(chan error, n)
 		for i := range n {
 			c.Go(func(ctx context.Context) {
@@ -69,6 +70,7 @@ func TestNoWorkflowIsLostInAClusterUnderFaults(t *testing.T) {
 				case 2:
 					insist(ctx, "cancel "+id, func(ctx context.Context) error { return careful.Cancel(ctx, c, id, "") })
 				}
+
 				insist(ctx, "wait for "+id, func(ctx context.Context) error {
 					got, err := careful.Wait(ctx, c, id)
 					_, refused := sharding.AsRefusal(err)
@@ -82,6 +84,7 @@ func TestNoWorkflowIsLostInAClusterUnderFaults(t *testing.T) {
 				})
 			})
 		}
+
 		c.Hurt(40 * time.Second)
 		c.Heal()
 		done, undone := 0, 0
@@ -100,6 +103,7 @@ func TestNoWorkflowIsLostInAClusterUnderFaults(t *testing.T) {
 				c.Fatalf("got the end of %d workflows, want %d", done+undone, n)
 			}
 		}
+
 		total := 0
 		for i := range people {
 			a, err := read.Ask(c.Context(), c, who(i), struct{}{})
@@ -113,6 +117,7 @@ func TestNoWorkflowIsLostInAClusterUnderFaults(t *testing.T) {
 				}
 			}
 		}
+
 		if total != 1000*people || done == 0 || undone == 0 {
 			c.Errorf("got %d in all, %d done and %d undone, want %d", total, done, undone, 1000*people)
 		}
@@ -159,11 +164,13 @@ func TestWorkflowsGoOnSoonAfterTheirHostVanished(t *testing.T) {
 				c.Fatal(err)
 			}
 		}
+
 		pause(c.Context(), time.Second)
 		c.Pause(1, 7*time.Second)
 		pause(c.Context(), 6*time.Second)
 		mu.Lock()
 		defer mu.Unlock()
+
 		moved := 0
 		var longest time.Duration
 		for id, p := range all {
@@ -176,6 +183,7 @@ func TestWorkflowsGoOnSoonAfterTheirHostVanished(t *testing.T) {
 				moved++
 			}
 		}
+
 		c.Logf("%d workflows of %d had to move, the longest had no step for %v", moved, n, longest)
 		if moved == 0 || len(all) != n {
 			c.Errorf("got %d workflows, of which %d had to move: want %d, and some that had to", len(all), moved, n)

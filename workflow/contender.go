@@ -93,6 +93,7 @@ func (w *Run) awaitPredecessor(c *contender) bool {
 	if other.settled == nil {
 		other.settled = make(chan struct{})
 	}
+
 	settled := other.settled
 	x.mu.Unlock()
 	other.wakeup.Notify() // its timer may be late if the clock has jumped
@@ -133,6 +134,7 @@ func (w *Run) orderResult(c *contender, finishedAt func() int64) {
 	if alone {
 		return
 	}
+
 	at := finishedAt()
 	x.mu.Lock()
 	c.at = at

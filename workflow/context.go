@@ -62,17 +62,20 @@ func (w *Run) stepContext(ctx context.Context, r *history.Record, replayed bool)
 	if replayed {
 		return ctx, func() {}
 	}
+
 	if ctx.Value(functionKey{}) != nil {
 		if chain := x.ancestors(ctx); len(chain) == 0 || chain[0].Done() != x.function.Done() && parentOf(chain[0]) != nil {
 			ctx = context.WithValue(ctx, shieldedKey{}, true)
 		}
 	}
+
 	if outer, ok := ctx.Value(alwaysKey{}).(context.Context); ok {
 		if passed := w.trackDeadlines(outer, r.Place, true); len(passed) > 0 && slices.Min(passed) <= x.b.now().UnixMilli() {
 			ctx = context.WithoutCancel(ctx)
 			deadlines = slices.DeleteFunc(deadlines, func(until int64) bool { return slices.Contains(passed, until) })
 		}
 	}
+
 	if len(deadlines) == 0 {
 		return ctx, func() {}
 	}
@@ -93,6 +96,7 @@ func (w *Run) trackDeadlines(ctx context.Context, place string, replayed bool) (
 	chain := x.ancestors(ctx)
 	x.mu.Lock()
 	defer x.mu.Unlock()
+
 	var inherited time.Time
 	for depth, c := range chain {
 		own, _ := c.Deadline()
@@ -111,6 +115,7 @@ func (w *Run) trackDeadlines(ctx context.Context, place string, replayed bool) (
 			}
 			x.deadlines[c.Done()] = d
 		}
+
 		if !d.recorded && !replayed && x.replay == nil {
 			d.recorded = true
 			x.checkNewDeadline(place, own)

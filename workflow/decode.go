@@ -45,6 +45,7 @@ func (x *execution) decode(name string, v history.Value, into any, at int64) err
 	if len(d.Unknown) == 0 {
 		return nil
 	}
+
 	record, lacking := b.shapes.Get(b.name), d.New
 	if _, removed := record.Fields(name); len(lacking) == 0 && !shape.AllWithin(removed, d.Unknown) {
 		lacking = d.NotOmitted(v.Omitted)
@@ -52,6 +53,7 @@ func (x *execution) decode(name string, v history.Value, into any, at int64) err
 	if len(lacking) == 0 || record.Confirmed.Explains(name, d.Unknown, lacking) {
 		return nil
 	}
+
 	paths := shape.Paths(decoded.Type())
 	change := shape.Change{Type: b.name, Value: name, Lost: shape.WithoutKeys(paths, d.Unknown), Gained: shape.WithoutKeys(paths, lacking)}
 	err := fmt.Errorf("it has %s, which this program does not know, and lacks %s: if a field was renamed, restore its JSON name; otherwise set %s=%s",
@@ -59,6 +61,7 @@ func (x *execution) decode(name string, v history.Value, into any, at int64) err
 	if !x.old(at) && (len(d.New) > 0 || v.Omitted != nil) {
 		return fmt.Errorf("%w and restart the nodes", err)
 	}
+
 	b.loggedFields.Do(func() {
 		b.log.Warn("a stored value of a workflow lacks fields, which stay empty", slog.String("entity_type", b.name), slog.String("entity_id", x.a.ID), slog.Any("error", err))
 	})

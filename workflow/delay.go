@@ -54,6 +54,7 @@ func (s *stepRun) backOff(ctx context.Context, err error) bool {
 	if first > 0 {
 		s.failures = s.tries.N // including those on earlier owners
 	}
+
 	retry := wait.Backoff{Min: cmp.Or(first, firstPause), Max: max(first, cmp.Or(x.b.settings.Backoff, lastPause)), Jitter: 0.5}
 	pause := max(retry.After(s.failures), first, asked)
 	if first > 0 || asked > 0 {
@@ -61,6 +62,7 @@ func (s *stepRun) backOff(ctx context.Context, err error) bool {
 	} else if deadline, ok := ctx.Deadline(); ok {
 		pause = min(pause, max(time.Until(deadline), 0))
 	}
+
 	if x.steps.Err() != nil { // the next owner runs it again
 		unwind()
 	}

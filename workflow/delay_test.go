@@ -41,6 +41,7 @@ func TestRetryDelays(t *testing.T) {
 					pause(t.Context(), tt.moveAt)
 					w.moveTo(0)
 				}
+
 				wantResult(t, f, w, 0, errPlanned)
 				all := seen.spans()
 				if got := all[1].began.Sub(all[0].began) - 5*time.Second; got < tt.want || got > tt.want+time.Second {

@@ -67,12 +67,14 @@ func (all *detachedRuns) attach(id string, h *history.History) *execution {
 	if d == nil {
 		return nil
 	}
+
 	delete(all.runs, id)
 	x := d.x
 	if x.over() || !x.wroteLast(h) {
 		x.end()
 		return nil
 	}
+
 	x.attempts.renewRemote()
 	x.update(h)
 	x.detached.Store(nil)
@@ -120,12 +122,14 @@ func (x *execution) detach() bool {
 	if x.over() || b.life.Err() != nil || hasWork && !b.held.Add(&step, x.end) { // a shutdown waits for b.held
 		return false
 	}
+
 	d := &detachment{x, make(chan struct{})}
 	x.detached.Store(d)
 	x.attempts.streams.dropReaders()
 	if x.mailbox.Err() == nil {
 		b.detached.add(d)
 	}
+
 	go func() {
 		defer b.held.Remove(&step)
 		defer context.AfterFunc(b.life, x.end)()
@@ -150,6 +154,7 @@ func (d *detachment) findEntity() {
 		case <-x.life.Done():
 			return
 		}
+
 		ctx, cancel := context.WithTimeout(x.life, heartbeatTimeout)
 		reply, err := b.write.Ask(ctx, x.a.Router, x.a.ID, report{Run: x.name, Number: probeNumber})
 		cancel()
@@ -240,12 +245,14 @@ func (r *runner) writeForPredecessor(ctx context.Context, c *sharding.Call, q re
 	if r.x != nil || h.Executors()[q.Run] == "" || q.Number == h.Writes && !endsWith(&h, &q) {
 		return nil, errReplaced
 	}
+
 	var reply any = written{Moved: true}
 	if q.Number != probeNumber {
 		if reply, err = r.store(ctx, c, q); err != nil {
 			return nil, err
 		}
 	}
+
 	r.expectUntil = time.Now().Add(predecessorFor)
 	_ = r.sync(ctx) // after an error, the workflow's reminder tries again
 	return reply, nil

@@ -49,6 +49,7 @@ func (r *runner) end(ctx context.Context, c *sharding.Call, h history.History, e
 		}
 		c = &sharding.Call{Method: r.b.defs[r.b.end.Name()], Request: e}
 	}
+
 	reply, err := r.pass(ctx, c)
 	if err != nil {
 		return reply, err
@@ -131,6 +132,7 @@ func (t *Type[I, O]) Erase(ctx context.Context, r sharding.Router, id, reason st
 			err = askUntilDone(sharding.CommandID(ctx, key+"/cancel"), t.tell, r, id, cancellation)
 			ctx = sharding.CommandID(ctx, key+"/erase") //nolint:fatcontext // repeats only if the workflow has just finished
 		}
+
 		_, inWorkflow := r.(*Run)
 		switch {
 		case errors.Is(err, ErrOver):

@@ -65,6 +65,7 @@ func visit(p people) *workflow.Type[string, int] {
 				return 0, errors.New("it got something else")
 			}
 		}
+
 		if _, err := p.refuse.Ask(ctx, w, "eve", struct{}{}); err == nil {
 			return 0, errors.New("it was not refused")
 		}
@@ -86,6 +87,7 @@ func stored(t *testing.T, store *memory.Store, id string) string {
 	for _, e := range page.Events {
 		text.Write(e.Payload)
 	}
+
 	snap, _, err := store.Snapshot(t.Context(), st)
 	commands := must[journal.CommandPage](t)(store.ListCommands(t.Context(), st, "", 0))
 	for _, c := range commands.Commands {
@@ -111,6 +113,7 @@ func TestFinishedWorkflowDropsErasableReplies(t *testing.T) {
 			}
 			mustStart(ctx, t, f, w.client, id, in)
 		}
+
 		<-time.After(time.Minute) // waiting workflows have been evicted by now
 		if !strings.Contains(stored(t, store, "waits"), address) {
 			t.Error("a workflow that waits has nothing to run its function again with")
@@ -118,11 +121,13 @@ func TestFinishedWorkflowDropsErasableReplies(t *testing.T) {
 		if err := errors.Join(until.Send(ctx, w.client, f, "waits", 1), f.Terminate(ctx, w.client, "is terminated", "")); err != nil {
 			t.Fatal(err)
 		}
+
 		for id, want := range map[string]int{"returns": 7, "waits": 5} {
 			if got, err := f.Wait(ctx, w.client, id); got != want || err != nil {
 				t.Errorf("%s: got %d, %v, want %d", id, got, err, want)
 			}
 		}
+
 		if _, err := f.Wait(ctx, w.client, "is terminated"); !errors.Is(err, workflow.ErrTerminated) {
 			t.Errorf("got %v, want that it was terminated", err)
 		}
@@ -139,6 +144,7 @@ func TestFinishedWorkflowDropsErasableReplies(t *testing.T) {
 				t.Errorf("%s: got %+v, %v, want all its steps, and what was no answer of a person", id, s, err)
 			}
 		}
+
 		if err := f.Start(ctx, w.client, "returns", "returns"); err != nil {
 			t.Errorf("begun again: got %v, want nothing", err)
 		}
@@ -217,6 +223,7 @@ func TestErasedWorkflowLeavesNothing(t *testing.T) {
 		if got, err := f.Wait(ctx, w.client, "ended"); got != address || err != nil {
 			t.Fatal(got, err)
 		}
+
 		waited := make(chan error)
 		go func() {
 			_, err := f.Wait(ctx, w.client, "waits")
@@ -228,6 +235,7 @@ func TestErasedWorkflowLeavesNothing(t *testing.T) {
 				t.Errorf("%s: got %v", id, err)
 			}
 		}
+
 		if err := <-waited; !errors.Is(err, workflow.ErrCancelled) {
 			t.Errorf("who waits got %v, want ErrCancelled", err)
 		}
@@ -243,6 +251,7 @@ func TestErasedWorkflowLeavesNothing(t *testing.T) {
 				t.Errorf("%s, again: got %v, want that there is none", id, err)
 			}
 		}
+
 		if len(undone) != 2 {
 			t.Errorf("%d workflows have undone what they did, want 2", len(undone))
 		}

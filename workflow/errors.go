@@ -136,6 +136,7 @@ func outcomeError(o *history.Outcome, entityType, id string) error {
 	case codeCanceled:
 		return &contextError{o.Text, context.Canceled}
 	}
+
 	refusal := &sharding.Refusal{Code: o.Code, Text: o.Text}
 	if entityType == "" {
 		return refusal

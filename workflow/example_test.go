@@ -55,6 +55,7 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
+
 	fmt.Println(pay.Ask(ctx, node, "anna", 5))
 	fmt.Println(transfers.Run(ctx, node, "order-7", Transfer{"anna", "ben", 3}))
 	fmt.Println(transfers.Run(ctx, node, "order-7", Transfer{"anna", "ben", 3})) // a repeat gets the first result

@@ -28,6 +28,7 @@ func TestHistoriesOfEndedWorkflowsAreDeletedInTime(t *testing.T) {
 		for id, days := range map[string]int{"short": 0, "long": 6} {
 			mustStart(within(t, time.Minute), t, f, w.client, id, days)
 		}
+
 		events := func(id string) int {
 			t.Helper()
 			page := must[journal.Page](t)(store.Read(t.Context(), journal.Stream{Shard: journal.Shard{Type: "sleeper"}, ID: id}, 0, 0))
@@ -37,6 +38,7 @@ func TestHistoriesOfEndedWorkflowsAreDeletedInTime(t *testing.T) {
 		if got, err := f.Wait(within(t, time.Minute), w.client, "short"); got != 0 || err != nil {
 			t.Errorf("after a day: got %d, %v, want its result", got, err)
 		}
+
 		<-time.After(3 * day)
 		if _, err := f.Status(within(t, time.Minute), w.client, "short"); !errors.Is(err, workflow.ErrNotFound) || events("short") != 0 {
 			t.Errorf("after 4 days: got %v and %d events, want nothing", err, events("short"))
@@ -44,6 +46,7 @@ func TestHistoriesOfEndedWorkflowsAreDeletedInTime(t *testing.T) {
 		if got, err := f.Run(within(t, time.Minute), w.client, "short", -1); got != -1 || err != nil {
 			t.Errorf("with the same id: got %d, %v, want another workflow", got, err)
 		}
+
 		<-time.After(3 * day)
 		if got, err := f.Wait(within(t, time.Minute), w.client, "long"); got != 6 || err != nil {
 			t.Errorf("got %d, %v, want one that has not ended untouched", got, err)
@@ -75,6 +78,7 @@ func TestSweepContinuesAfterError(t *testing.T) {
 		for i := range 50 {
 			must[int](t)(f.Run(t.Context(), w.client, fmt.Sprint(i), 0))
 		}
+
 		for _, want := range []int{5, 0} {
 			store.damaged.Store(want > 0)
 			pause(t.Context(), time.Hour)

@@ -125,6 +125,7 @@ func TestStepOutlivesSeveralMoves(t *testing.T) {
 				if err := f.Replay(must[[]byte](t)(f.Export(t.Context(), w.client, "x"))); err != nil {
 					t.Error(err)
 				}
+
 				for _, to := range []int{3, 1, 2} { // also back to the holder
 					w.moveTo(to)
 					pause(t.Context(), 10*time.Second)
@@ -164,6 +165,7 @@ func TestCancelHandedOverStep(t *testing.T) {
 				if err := stop(t.Context(), w.client, "x", ""); err != nil {
 					t.Fatal(err)
 				}
+
 				wantResult(t, f, w, 0, want)
 				if name == "cancel" && !returned.Load() {
 					t.Error("the function continued before its step had returned")
@@ -265,6 +267,7 @@ func TestCheckpointAfterCrash(t *testing.T) {
 					mustStart(t.Context(), t, f, w.client, "x", 0)
 					pause(t.Context(), 10*time.Second)
 				}
+
 				pause(t.Context(), 25500*time.Millisecond)
 				w.Kill(w.Nodes[1])
 				w.Place()
@@ -353,6 +356,7 @@ func TestStepLongerThanShutdown(t *testing.T) {
 				c.Fatal(err)
 			}
 		}
+
 		for i := range 3 {
 			old := c.Node(i)
 			c.Replace(i)
@@ -362,11 +366,13 @@ func TestStepLongerThanShutdown(t *testing.T) {
 				c.Errorf("node %d: got %v and hung tasks %v", i, r.Err, r.Hung())
 			}
 		}
+
 		for i := range n {
 			if _, err := f.Wait(c.Context(), c, fmt.Sprint(i)); err != nil {
 				c.Fatal(err)
 			}
 		}
+
 		t.Logf("%d frames in %v", encoded.Load(), time.Since(began).Round(time.Second))
 		if encoded.Load() != n*frames || time.Since(began) > (frames+10)*time.Second {
 			c.Errorf("encoded %d frames in %v, want %d without a delay", encoded.Load(), time.Since(began), n*frames)
@@ -396,6 +402,7 @@ func TestHandedOverStepsUnderFaults(t *testing.T) {
 						others++
 					}
 				}
+
 				all[key], started = append(all[key], ctx), started+1
 				number := len(all[key])
 				mu.Unlock()
@@ -424,6 +431,7 @@ func TestHandedOverStepsUnderFaults(t *testing.T) {
 				c.Fatal(err)
 			}
 		}
+
 		leaving := c.Node(int(c.Seed() % 3))
 		c.Go(func(ctx context.Context) { _ = leaving.Shutdown(ctx) })
 		pause(c.Context(), 3*time.Second)
@@ -438,6 +446,7 @@ func TestHandedOverStepsUnderFaults(t *testing.T) {
 				}
 			}
 		}
+
 		ctx, cancel := context.WithTimeout(c.Context(), 3*time.Minute)
 		defer cancel()
 		for i := range n {
@@ -454,6 +463,7 @@ func TestHandedOverStepsUnderFaults(t *testing.T) {
 			}
 			mu.Unlock()
 		}
+
 		if overlaps > 0 {
 			c.Errorf("%d attempts started while a handed-over one was alive", overlaps)
 		}
@@ -494,6 +504,7 @@ func TestGiveUpAfter(t *testing.T) {
 					w.Kill(w.Nodes[1])
 					w.Place()
 				}
+
 				wantResult(t, f, w, 7, nil)
 				if !slices.Equal(numbers, []int{1, 2, 3}) {
 					t.Errorf("got attempts %v, want 1, 2, 3", numbers)

@@ -158,12 +158,14 @@ func TestInterruptedWaitForChild(t *testing.T) {
 			if err := orders.Start(t.Context(), kit, "1", 0); err != nil {
 				t.Fatal(err)
 			}
+
 			kit.Advance(time.Minute)
 			if !test.timeout {
 				if err := orders.Cancel(t.Context(), kit, "1", ""); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			if ok, err := runToEnd(t, kit, orders, "1", 0); !ok || err != nil {
 				t.Errorf("the wait did not return %v (%v)", test.want, err)
 			}
@@ -204,11 +206,13 @@ func TestHalfDoneCommandBlocks(t *testing.T) {
 	if err := typ.Start(t.Context(), kit, "1", 3); err != nil {
 		t.Fatal(err)
 	}
+
 	kit.Advance(time.Minute)
 	wantBlocked(t, kit, typ, "1", "changed other entities")
 	if err := typ.Cancel(t.Context(), kit, "1", ""); err != nil {
 		t.Fatal(err)
 	}
+
 	kit.Advance(time.Minute)
 	wantBlocked(t, kit, typ, "1", "changed other entities")
 	if err := typ.Retry(t.Context(), kit, "1"); err != nil {
@@ -359,6 +363,7 @@ func TestDamagedValuesAreRejected(t *testing.T) {
 			wantBlocked(t, startOnLimitedStore(t, typ, boxed{where}), typ, "1", "Content")
 		})
 	}
+
 	synctest.Test(t, func(t *testing.T) {
 		node := startOnLimitedStore(t, typ, boxed{"signal"})
 		for field, err := range map[string]error{
@@ -369,6 +374,7 @@ func TestDamagedValuesAreRejected(t *testing.T) {
 				t.Errorf("got %v, want Malformed for field %s", err, field)
 			}
 		}
+
 		if _, err := typ.Status(t.Context(), node, "2"); !errors.Is(err, workflow.ErrNotFound) {
 			t.Errorf("got %v for the rejected workflow, want ErrNotFound", err)
 		}
@@ -408,6 +414,7 @@ func TestReplayOfRequestWithSeveralEncodings(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	kit := workflowtest.New(t, typ, posts)
 	if err := typ.Start(ctx, kit, "1", "a"); err != nil {
 		t.Fatal(err)

@@ -83,6 +83,7 @@ func (a *attempt) noteWatch(ctx context.Context, next watch.State) {
 	if next == watch.Failing && was != watch.Failing {
 		a.failing = time.Now()
 	}
+
 	waits := was == watch.Waiting || was == watch.Failing && time.Since(a.failing) < maxFailing
 	a.watching, a.timedOut = next, expired && waits
 	enters := was < watch.Waiting && next >= watch.Waiting
@@ -94,6 +95,7 @@ func (a *attempt) noteWatch(ctx context.Context, next watch.State) {
 			a.reviewExcuse()
 		})
 	}
+
 	if was >= watch.Waiting && next < watch.Waiting {
 		a.left, a.sending = time.Now(), a.invocation.Sending()
 		a.revokeSoon()

@@ -17,6 +17,7 @@ func (t *Type[I, O]) Input(ctx context.Context, r sharding.Router, id string) (I
 	if err != nil {
 		return in, err
 	}
+
 	text := []byte(s.Input)
 	if len(text) == 0 || text[0] == '"' { // Status replaces large and binary inputs with a description
 		history, err := t.Export(ctx, r, id)
@@ -29,6 +30,7 @@ func (t *Type[I, O]) Input(ctx context.Context, r sharding.Router, id string) (I
 		}
 		text = e.History.Begun.Input.Data()
 	}
+
 	if err := t.codec().Unmarshal(text, &in); err != nil {
 		return in, &sharding.Error{Code: sharding.Unreadable, Type: t.name, ID: id, Err: fmt.Errorf("the input cannot be decoded: %w", err)}
 	}

@@ -35,6 +35,7 @@ func (w *Run) checkKeyCaller(place string) {
 		w.lentKey = place
 	}
 	x.mu.Unlock()
+
 	switch {
 	case !foreign:
 	case first:

@@ -58,6 +58,7 @@ func TestEachCallRunsOnceWhileOwnersDie(t *testing.T) {
 		for i := range people {
 			fund(t, w.client, fmt.Sprint("a", i))
 		}
+
 		stop := make(chan struct{})
 		var killer, callers sync.WaitGroup
 		kills := 0
@@ -76,6 +77,7 @@ func TestEachCallRunsOnceWhileOwnersDie(t *testing.T) {
 				}
 			})
 		}
+
 		callers.Wait()
 		close(stop)
 		killer.Wait()
@@ -90,6 +92,7 @@ func TestEachCallRunsOnceWhileOwnersDie(t *testing.T) {
 				}
 			}
 		}
+
 		t.Logf("%d transfers, %d refused, %d owners killed", n, refused.Load(), kills)
 		if total != people*1000 || refused.Load() != n/4 || kills == 0 {
 			t.Errorf("got %d in all, %d refused, %d kills, want %d and %d", total, refused.Load(), kills, people*1000, n/4)
@@ -122,6 +125,7 @@ func TestStepsEndWhenTheirShardMoves(t *testing.T) {
 		for i := range n {
 			mustStart(within(t, time.Minute), t, f, w.client, fmt.Sprint("m", i), 1)
 		}
+
 		for i := range 2 * shards {
 			<-time.After(50 * time.Millisecond) // a step takes 300 ms
 			k := placement.Key{Type: "mailer", Shard: i % shards}
@@ -132,11 +136,13 @@ func TestStepsEndWhenTheirShardMoves(t *testing.T) {
 				}
 			}
 		}
+
 		for i := range n {
 			if got, err := f.Wait(within(t, time.Minute), w.client, fmt.Sprint("m", i)); got != 5 || err != nil {
 				t.Fatal(got, err)
 			}
 		}
+
 		if mails.Load() != 5*n {
 			t.Errorf("got %d mails, want %d", mails.Load(), 5*n)
 		}
@@ -174,6 +180,7 @@ func TestCodeThatDoesNotFitBlocksUntilItFits(t *testing.T) {
 		if got, err := other.Run(within(t, 2*time.Minute), w.client, "y", transfer{"a", "b", 10}); got != 1 || err != nil {
 			t.Errorf("one begun by the new program: got %d, %v, want 1", got, err)
 		}
+
 		replace(old)
 		if got, err := old.Wait(within(t, time.Minute), w.client, "x"); got != 1 || err != nil {
 			t.Errorf("under the old program: got %d, %v, want 1", got, err)

@@ -53,6 +53,7 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 	if s.marked && s.tries.N == 0 { // an earlier run has joined the queue
 		c.request.Since, c.request.Returns = millis(r.At).UnixMicro(), true
 	}
+
 	life := x.b.life
 	if strings.Contains(c.key, "/") { // any other key is shared by all tenants
 		life = x.scoped(life, ctx)
@@ -73,6 +74,7 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 		}
 		go c.free(life) // a call without a reply may have taken a slot
 	}()
+
 	w.release()
 	status := fmt.Sprintf("waits for a slot of %s/%s", c.limit.Name(), c.key)
 	x.describe(s.active, status)
@@ -95,11 +97,13 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 		case code == sharding.UnknownType || code == sharding.Malformed:
 			x.block(&history.Block{Place: r.Place, Code: true, Text: fmt.Sprintf("%q cannot get a slot: %v", r.Name, err)})
 		}
+
 		s.markWaiting()
 		if !saved && s.last != nil && time.Since(began) >= limit.TakeFor {
 			saved = true
 			s.store() // keeps tries.Spent in case of a crash
 		}
+
 		var sleeps time.Duration
 		if rule := x.b.suspensionRule(); errors.Is(err, ErrQueueFull) || err == nil && rule.Tight && (rule.Forced || s.active.resumed || time.Since(began) >= limit.TakeFor) {
 			sleeps = s.sleep(waiting, c)
@@ -120,6 +124,7 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 			wait.Sleep(waiting, retry.Next())
 		}
 	}
+
 	if x.steps.Err() != nil || life.Err() != nil {
 		unwind()
 	}
@@ -188,6 +193,7 @@ func (c *slotClient) hold(life context.Context, a *attempt, granted time.Time, t
 	}
 	lease := time.AfterFunc(slotLease-time.Since(granted), lose)
 	defer lease.Stop()
+
 	next := time.NewTimer(renewEvery - time.Since(granted))
 	defer next.Stop()
 	for a.ctx.Err() == nil || time.Since(granted)-abandonAfter < timeout {
@@ -198,6 +204,7 @@ func (c *slotClient) hold(life context.Context, a *attempt, granted time.Time, t
 		case <-life.Done():
 			return
 		}
+
 		sent := time.Now()
 		held, err := c.ask(life, c.limit.Renew, slotTimeout)
 		switch {

@@ -126,6 +126,7 @@ func TestLimitServesInOrderThroughUpdate(t *testing.T) {
 		if s, err := f.renders.Status(c.Context(), c, ids[11]); err != nil || !strings.Contains(s.Why, "waits for a slot of gpu/k") || s.Steps[0].Name != "step render" {
 			c.Errorf("got the status %+v, %v, want a step that waits for a slot", s, err)
 		}
+
 		for node := range 3 {
 			c.Replace(node)
 		}
@@ -170,6 +171,7 @@ func TestLimitPassesSlotOn(t *testing.T) {
 						c.Error(err)
 					}
 				}
+
 				f.await(c, name+"-3")
 				if got := f.startOf(name + "-3").Sub(f.startOf(name + "-1")); got < tt.after || got > tt.after+500*time.Millisecond {
 					c.Errorf("%s: the third step started after %v, want %v", name, got, tt.after)
@@ -195,6 +197,7 @@ func TestLimitHoldsUnderFaults(t *testing.T) {
 			ids = append(ids, fmt.Sprint(i))
 			f.start(c, ids[i], render{Key: "k", Lasts: time.Duration(1+i*i%23) * time.Second})
 		}
+
 		c.Hurt(time.Minute)
 		c.Heal()
 		f.await(c, ids...)
@@ -203,6 +206,7 @@ func TestLimitHoldsUnderFaults(t *testing.T) {
 		for i := range size {
 			f.start(c, fmt.Sprint("last-", i), render{Key: "k", Lasts: 5 * time.Second})
 		}
+
 		f.await(c, "last-0", "last-1", "last-2")
 		if peak, _ := f.seen(); peak != size || time.Since(began) > 8*time.Second {
 			c.Errorf("got up to %d concurrent attempts, want %d; the last steps took %v, want 5s with all slots", peak, size, time.Since(began))
@@ -266,12 +270,14 @@ func TestLimitQueueIsBounded(t *testing.T) {
 		if err != nil {
 			c.Fatal(err)
 		}
+
 		for _, id := range []string{"last", "surplus"} {
 			f.start(c, id, render{Key: "k"})
 			if s, err := f.renders.Status(c.Context(), c, id); err != nil || strings.Contains(s.Why, workflow.ErrQueueFull.Error()) != (id == "surplus") {
 				c.Errorf("%s: got the status %+v, %v", id, s, err)
 			}
 		}
+
 		if err := f.limit.SetSize(c.Context(), c, "k", -1); sharding.CodeOf(err) != sharding.Malformed {
 			c.Errorf("SetSize(-1): got %v, want Malformed", err)
 		}

@@ -92,6 +92,7 @@ func (t *Type[I, O]) List(ctx context.Context, r sharding.Router, at []string, q
 			last = s.IDs[len(s.IDs)-1]
 		}
 	}
+
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
 	if q.Limit == 0 {
@@ -105,6 +106,7 @@ func (t *Type[I, O]) List(ctx context.Context, r sharding.Router, at []string, q
 		ids = ids[:q.Limit]
 		page.Next = ids[q.Limit-1]
 	}
+
 	found := make([]Status, len(ids))
 	errs := make([]error, len(ids))
 	each(len(ids), func(i int) {
@@ -240,6 +242,7 @@ func (b *hostedType) countOpen(f func(id string, stage Stage)) map[Stage]int {
 			f(id, stage)
 		}
 	}
+
 	waiting, retrying, blocked := 0, 0, 0
 	for id, due := range b.due {
 		switch {
@@ -255,6 +258,7 @@ func (b *hostedType) countOpen(f func(id string, stage Stage)) map[Stage]int {
 			f(id, Waiting)
 		}
 	}
+
 	if waiting > 0 {
 		open[Waiting] += waiting
 	}

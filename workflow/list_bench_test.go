@@ -35,6 +35,7 @@ func BenchmarkList(b *testing.B) {
 	for known := 0; known < n; known = stats().Open[workflow.Waiting] {
 		shardtest.Elapse(100 * time.Millisecond)
 	}
+
 	measure := func(name string, f func() (open, shown int), shown int) {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
@@ -98,6 +99,7 @@ func storeOfSleepers(tb testing.TB, typ string, n int) journal.Journal {
 	for i := range tokens {
 		tokens[i] = claim(journal.Shard{Type: typ, Index: i})
 	}
+
 	for i := range n {
 		id := fmt.Sprint("sleeper-", i)
 		shard := sharding.ShardOf(id, len(tokens))
@@ -110,6 +112,7 @@ func storeOfSleepers(tb testing.TB, typ string, n int) journal.Journal {
 		})
 		index[shard] = append(index[shard], journal.Event{Type: "set", Version: 1, Payload: append(binary.BigEndian.AppendUint64(nil, uint64(wake)), id...)})
 	}
+
 	for i, events := range index {
 		s := journal.Stream{Shard: journal.Shard{Type: typ + "#reminders", Index: i}, ID: fmt.Sprint("index-", i)}
 		token, seq := claim(s.Shard), uint64(0)

@@ -45,6 +45,7 @@ func TestWorkflowsAreListedWhereverTheyAre(t *testing.T) {
 				w.Changed("new")
 				return 0, w.Sleep(ctx, time.Hour)
 			}
+
 			return workflow.Step(ctx, w, kind, func(ctx context.Context) (int, error) {
 				if kind == "fails" && broken.Load() {
 					return 0, errors.New("it is broken")
@@ -67,6 +68,7 @@ func TestWorkflowsAreListedWhereverTheyAre(t *testing.T) {
 				mustStart(ctx, t, f, w.client, fmt.Sprint(kind, i), kind)
 			}
 		}
+
 		list := func(q workflow.Query) workflow.Page {
 			t.Helper()
 			return must[workflow.Page](t)(f.List(ctx, w.client, w.seats("job"), q))
@@ -84,6 +86,7 @@ func TestWorkflowsAreListedWhereverTheyAre(t *testing.T) {
 				break
 			}
 		}
+
 		if len(ids) != 44 || !slices.IsSorted(ids) || len(slices.Compact(ids)) != 44 {
 			t.Errorf("got %d in pages, %q, want each of 44 once, in order", len(ids), ids)
 		}
@@ -99,6 +102,7 @@ func TestWorkflowsAreListedWhereverTheyAre(t *testing.T) {
 		if got := list(workflow.Query{Limit: -1}).Open; !maps.Equal(got, want) {
 			t.Errorf("after 3 minutes: got %v, want %v", got, want)
 		}
+
 		w.Kill(w.Nodes[2])
 		w.add(f)
 		w.Place()
@@ -109,12 +113,14 @@ func TestWorkflowsAreListedWhereverTheyAre(t *testing.T) {
 				t.Errorf("%s: got %q, want the reason", s.ID, s.Why)
 			}
 		}
+
 		broken.Store(false)
 		for _, s := range page.Workflows {
 			if err := f.Retry(ctx, w.client, s.ID); err != nil {
 				t.Error(err)
 			}
 		}
+
 		close(release)
 		waittest.Until(t, "only the sleepers are left", func() bool {
 			return maps.Equal(list(workflow.Query{}).Open, map[workflow.Stage]int{workflow.Waiting: 30})
@@ -138,6 +144,7 @@ func TestAWorkflowThatIsOverStaysOverWhenItIsBegunAgain(t *testing.T) {
 				t.Errorf("after 10 minutes: %d workflows are in memory, want none", n)
 			}
 		}
+
 		if got, err := f.Wait(ctx, w.client, "a"); got != 7 || err != nil || runs.Load() != 1 {
 			t.Errorf("got %d %v after %d runs, want 7 after one", got, err, runs.Load())
 		}
@@ -238,6 +245,7 @@ func compareLists(t *testing.T, seed uint64, seen map[workflow.Stage]bool) {
 		default:
 			_ = f.Retry(ctx, w.client, ids[random.IntN(len(ids))])
 		}
+
 		<-time.After(time.Duration(random.IntN(300)) * time.Second)
 		for try := 0; ; try++ {
 			listed, stages := w.listed(ctx, f), map[string]workflow.Stage{}

@@ -127,6 +127,7 @@ func TestLongStepsGuide(t *testing.T) {
 				c.Errorf("%s: got %v, %v", video, done, err)
 			}
 		}
+
 		if left, err := debit.Ask(ctx, c, "anna", 0); left != -price || err != nil {
 			c.Errorf("got %d credits, %v, want one job to be charged", left, err)
 		}
@@ -137,6 +138,7 @@ func TestLongStepsGuide(t *testing.T) {
 				c.Fatal(err)
 			}
 		}
+
 		size := 0
 		for e, err := range chats.History(ctx, c.Journal(), "c", 0) {
 			if err != nil {
@@ -144,6 +146,7 @@ func TestLongStepsGuide(t *testing.T) {
 			}
 			size += len(e.Event.Text)
 		}
+
 		if size <= 1<<20 {
 			c.Errorf("the conversation has %d bytes, want more than 1 MiB", size)
 		}

@@ -66,6 +66,7 @@ func loseLastReply(t *testing.T, check int64) {
 	if err := typ.Start(t.Context(), node, "a", 1); err != nil {
 		t.Fatal(err)
 	}
+
 	<-stored
 	synctest.Wait()
 	node.End()

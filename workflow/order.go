@@ -142,6 +142,7 @@ func (o *order) dispatch() {
 		}
 		clear(o.running)
 	}
+
 	o.hurried = o.hurried && len(o.yielded) > 0 && o.yielded[0].starts
 	if len(o.starting) > 0 {
 		return
@@ -152,6 +153,7 @@ func (o *order) dispatch() {
 		o.hurried = o.hurried && len(o.yielded) > 0 && o.yielded[0].starts
 		return
 	}
+
 	i, ok := o.next()
 	if !ok {
 		return
@@ -163,6 +165,7 @@ func (o *order) dispatch() {
 	} else {
 		o.queue = slices.Delete(o.queue, i, i+1)
 	}
+
 	delete(o.turns, place)
 	o.waiting--
 	o.grant(t)
@@ -188,18 +191,21 @@ func (o *order) next() (int, bool) {
 		}
 		return slices.IndexFunc(o.queue, waits), true
 	}
+
 	i := slices.IndexFunc(o.queue, waits)
 	for _, place := range o.queue[:i] {
 		if r, recorded := o.x.known[place]; !recorded || r.Open > 0 || o.x.visited[place] {
 			return 0, false // its goroutine is on the way
 		}
 	}
+
 	if i == 0 || o.skipping {
 		return i, true
 	}
 	if !o.idleFor(unreachedAfter) {
 		return 0, false
 	}
+
 	// The code has changed, or its branches have acquired a lock in a different order.
 	o.skipping = true
 	o.x.b.log.Warn("branches of a workflow cannot be replayed in their recorded order, probably because they share a lock or semaphore",
@@ -266,11 +272,13 @@ func (w *Run) takeTurn(place string) bool {
 		x.mu.Unlock()
 		return false
 	}
+
 	t := &turn{w: w, granted: make(chan struct{})}
 	o.turns[place] = t
 	o.waiting++
 	o.pause(w)
 	x.mu.Unlock()
+
 	if !closed(t.granted) {
 		w.release()
 		select {
@@ -302,6 +310,7 @@ func (w *Run) yield() {
 	x.order.yielded = append(x.order.yielded, t)
 	x.order.pause(w)
 	x.mu.Unlock()
+
 	if !closed(t.granted) {
 		w.release()
 		select {
@@ -309,6 +318,7 @@ func (w *Run) yield() {
 		case <-x.steps.Done():
 		}
 	}
+
 	w.reacquire()
 	if x.steps.Err() != nil {
 		w.linger()

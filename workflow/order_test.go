@@ -120,11 +120,13 @@ func TestFirst(t *testing.T) {
 				return m, w.Sleep(ctx, time.Duration(m)*time.Minute)
 			}))
 		}
+
 		began := w.Now()
 		i, m, err := workflow.First(w, futures...)
 		if err != nil {
 			return "", err
 		}
+
 		stop()
 		_, lost := futures[0].Get(ctx)
 		took := w.Now().Sub(began).Round(time.Minute)

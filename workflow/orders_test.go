@@ -51,6 +51,7 @@ func TestCancelPreventsACallThatHasNotRun(t *testing.T) {
 		if _, err := f.Wait(within(t, time.Minute), w.client, "x"); !errors.Is(err, workflow.ErrCancelled) || time.Since(began) > time.Second {
 			t.Errorf("got %v after %v, want ErrCancelled at once", err, time.Since(began))
 		}
+
 		wantBalance(t, w.client, "alice", 1000)
 		down.Store(false)
 		if got := must[int](t)(store.Ask(within(t, time.Minute), w.client, "v", posted{1, "look"})); got != 1 {
@@ -83,6 +84,7 @@ func TestAnOperatorSeesABlockedWorkflowAndResumesOrTerminatesIt(t *testing.T) {
 		if err := f.Terminate(ctx, w.client, "a", ""); !errors.Is(err, workflow.ErrNotFound) {
 			t.Errorf("terminate nothing: got %v, want ErrNotFound", err)
 		}
+
 		for _, id := range []string{"a", "b"} {
 			mustStart(ctx, t, f, w.client, id, 7)
 			s := awaitStage(t, f, w.client, id, workflow.Blocked)
@@ -90,6 +92,7 @@ func TestAnOperatorSeesABlockedWorkflowAndResumesOrTerminatesIt(t *testing.T) {
 				t.Errorf("got step %+v, want 3 attempts that failed", step)
 			}
 		}
+
 		if failed.Load() != 6 || blocked.Load() != 2 {
 			t.Errorf("got %d events of attempts and %d of blocked workflows, want 6 and 2", failed.Load(), blocked.Load())
 		}
@@ -102,6 +105,7 @@ func TestAnOperatorSeesABlockedWorkflowAndResumesOrTerminatesIt(t *testing.T) {
 		if s := awaitStage(t, f, w.client, "b", workflow.Failed); s.Note != "paid by hand" || s.Code != "workflow-terminated" {
 			t.Errorf("terminated: got %+v, want the operator's note", s)
 		}
+
 		down.Store(false)
 		if err := f.Resume(ctx, w.client, "a", "the vault is open"); err != nil {
 			t.Fatal(err)
@@ -109,6 +113,7 @@ func TestAnOperatorSeesABlockedWorkflowAndResumesOrTerminatesIt(t *testing.T) {
 		if got, err := f.Wait(ctx, w.client, "a"); got != 7 || err != nil {
 			t.Errorf("resumed: got %d, %v, want 7", got, err)
 		}
+
 		s := awaitStage(t, f, w.client, "a", workflow.Done)
 		if s.Note != "the vault is open" || s.Retried.IsZero() || s.Steps[0].Result != "7" {
 			t.Errorf("resumed: got %+v, want the note, its time and the step's result", s)
@@ -137,6 +142,7 @@ func TestTerminateEndsAFunctionThatRuns(t *testing.T) {
 		if err := f.Terminate(ctx, w.client, "x", ""); err != nil {
 			t.Fatal(err)
 		}
+
 		<-ended
 		if _, err := f.Wait(ctx, w.client, "x"); !errors.Is(err, workflow.ErrTerminated) {
 			t.Errorf("got %v, want ErrTerminated", err)

@@ -43,6 +43,7 @@ func TestStepInOutage(t *testing.T) {
 					if during == "handed over" {
 						w.moveTo(2)
 					}
+
 					until := &s.hangsUntil
 					if fault != "hangs" {
 						until = &s.losesUntil
@@ -82,6 +83,7 @@ func TestStepsOnSurvivor(t *testing.T) {
 				c.Fatal(err)
 			}
 		}
+
 		pause(c.Context(), time.Second)
 		c.Kill(1)
 		survived := 0
@@ -94,6 +96,7 @@ func TestStepsOnSurvivor(t *testing.T) {
 				c.Errorf("workflow %d: got attempt %d, %v, want the first", i, n, err)
 			}
 		}
+
 		if survived == 0 {
 			c.Error("no step has run on the survivor")
 		}
@@ -150,6 +153,7 @@ func TestResumeAfterClockWasAhead(t *testing.T) {
 				if after == "signal" {
 					must[any](t)(nil, approve.Send(t.Context(), w.client, f, "x", 1))
 				}
+
 				pause(t.Context(), 5*time.Second)
 				w.Kill(ahead)
 				pause(t.Context(), 2*time.Minute)

@@ -68,12 +68,14 @@ func (r *runner) heartbeat(ctx context.Context, c *sharding.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p, step := r.attempts, h.Latest(q.Place)
 	t := step.Tries()
 	if h.End != nil || t.Token == "" || t.Token != q.Token {
 		p.dropRemote(q.Place, q.Token)
 		return heartbeatReply{Gone: true}, nil
 	}
+
 	p.mu.Lock()
 	g := p.remoteAttempt(q.Place, q.Token)
 	var have received
@@ -84,6 +86,7 @@ func (r *runner) heartbeat(ctx context.Context, c *sharding.Call) (any, error) {
 			g.ending = cmp.Or(g.ending, q.Ending)
 		}
 	}
+
 	reply, e := heartbeatReply{Gone: g.gone, Stop: g.stop || h.Cancel != nil && !q.Shielded, Have: have}, g.ending
 	checkpoint := cmp.Or(g.checkpoint, t.Checkpoint)
 	p.mu.Unlock()
@@ -91,12 +94,14 @@ func (r *runner) heartbeat(ctx context.Context, c *sharding.Call) (any, error) {
 	if e == nil || r.x != nil || reply.Gone || r.expectsPredecessor(&h) {
 		return reply, nil
 	}
+
 	// The workflow is blocked, so no run would store the ending.
 	step = openRecord(&step, 1, history.Tries{N: t.N, Checkpoint: checkpoint})
 	if e.Outcome != nil {
 		open := h.Places()[q.Place]
 		step = history.Record{Place: q.Place, Name: strings.TrimSuffix(open.Name, limitedSuffix), At: r.b.now().UnixMilli(), ID: q.Token, Always: open.Always, Outcome: *e.Outcome}
 	}
+
 	write := report{Number: h.Writes + 1, Steps: []history.Record{step}, Block: h.Block}
 	if _, err := r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.write.Name()], Request: write}); err != nil {
 		return nil, err
@@ -117,6 +122,7 @@ func (s *stepRun) awaitRemote(ctx context.Context) ending {
 	p.mu.Lock()
 	g := p.remoteAttempt(r.Place, t.Token)
 	p.mu.Unlock()
+
 	silence := time.NewTimer(remoteTimeout)
 	defer silence.Stop()
 	for done := ctx.Done(); ; {
@@ -130,6 +136,7 @@ func (s *stepRun) awaitRemote(ctx context.Context) ending {
 		g.stop = g.stop || ctx.Err() != nil && x.steps.Err() == nil
 		e, checkpoint, gone := g.ending, cmp.Or(g.checkpoint, t.Checkpoint), g.gone
 		p.mu.Unlock()
+
 		changed := !sameValue(checkpoint, t.Checkpoint)
 		t.Checkpoint = checkpoint
 		if gone {
@@ -137,12 +144,14 @@ func (s *stepRun) awaitRemote(ctx context.Context) ending {
 				slog.String("step", r.Name), slog.String("holder", t.Node))
 			e = &ending{}
 		}
+
 		if e != nil {
 			p.streams.abandon(r.Place, t.Token)
 			t.Token, t.Node = "", ""
 			x.describe(s.active, "runs "+r.Name)
 			return *e
 		}
+
 		if changed {
 			s.store()
 		}

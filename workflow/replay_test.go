@@ -20,6 +20,7 @@ func TestReplayHoldsChangedCodeAgainstAHistory(t *testing.T) {
 					return 0, err
 				}
 			}
+
 			if change == "another amount" {
 				q.Amount++
 			}
@@ -31,6 +32,7 @@ func TestReplayHoldsChangedCodeAgainstAHistory(t *testing.T) {
 					return 0, err
 				}
 			}
+
 			sum, err := first.Get(ctx)
 			if err != nil {
 				return 0, err
@@ -52,6 +54,7 @@ func TestReplayHoldsChangedCodeAgainstAHistory(t *testing.T) {
 		if err := approve.Send(ctx, w.client, old, "x", 1); err != nil {
 			t.Fatal(err)
 		}
+
 		must[int](t)(old.Wait(ctx, w.client, "x"))
 		ended := must[[]byte](t)(old.Export(ctx, w.client, "x"))
 		for _, tt := range []struct{ change, open, ended string }{
@@ -112,6 +115,7 @@ func TestAHistoryFitsAsPeopleKeepIt(t *testing.T) {
 	if err := json.Indent(&indented, kept, "", "\t"); err != nil {
 		t.Fatal(err)
 	}
+
 	var v any
 	if err := json.Unmarshal(kept, &v); err != nil {
 		t.Fatal(err)
@@ -121,6 +125,7 @@ func TestAHistoryFitsAsPeopleKeepIt(t *testing.T) {
 	if err := e.Encode(v); err != nil {
 		t.Fatal(err)
 	}
+
 	later := newType("booking", func(ctx context.Context, w *workflow.Run, n int) (receiptV2, error) {
 		r, err := workflow.Step(ctx, w, "book", func(context.Context) (receipt, error) { return made(n), nil })
 		return receiptV2{receipt: r}, err
@@ -133,6 +138,7 @@ func TestAHistoryFitsAsPeopleKeepIt(t *testing.T) {
 			t.Errorf("%s, with a field more: got %v", name, err)
 		}
 	}
+
 	if err := typ.Replay([]byte("no history")); err == nil {
 		t.Error("got no error for another text")
 	}

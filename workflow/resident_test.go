@@ -44,6 +44,7 @@ func TestLocalCounterOfAttempts(t *testing.T) {
 				for _, m := range r.memories {
 					m.Set(tt.level)
 				}
+
 				const n = 40
 				r.startAll(w, n)
 				pause(t.Context(), 20*time.Minute)

@@ -26,6 +26,7 @@ func (t *Type[I, O]) CheckSignal(ctx context.Context, r sharding.Router, id, nam
 	if err != nil {
 		return false, notSent(t.Name(), id, err)
 	}
+
 	stored, err := t.Export(ctx, r, id)
 	if err != nil {
 		return false, err
@@ -34,6 +35,7 @@ func (t *Type[I, O]) CheckSignal(ctx context.Context, r sharding.Router, id, nam
 	if err := json.Unmarshal(stored, &e); err != nil {
 		return false, &sharding.Error{Code: sharding.Unreadable, Type: t.Name(), ID: id, Err: err}
 	}
+
 	h := &e.History
 	if h.End != nil {
 		return false, ErrOver
@@ -44,6 +46,7 @@ func (t *Type[I, O]) CheckSignal(ctx context.Context, r sharding.Router, id, nam
 	if !awaited {
 		return false, nil
 	}
+
 	h.Signals = append(h.Signals, history.Signal{Name: text(name), At: h.Begun.At, Value: encoded})
 	if stored, err = json.Marshal(e); err == nil {
 		err = t.Replay(stored)

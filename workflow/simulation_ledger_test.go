@@ -61,6 +61,7 @@ func (l *simLedger) begin(id string, op simOp, a *simAttempt) (failures int) {
 	if _, dead := l.died[a.node]; dead { // the goroutines of a killed process continue for a while
 		return 0
 	}
+
 	earlier := l.attempts[op.ID]
 	l.attempts[op.ID], l.active = append(earlier, a), a.began
 	for i, e := range earlier {
@@ -75,6 +76,7 @@ func (l *simLedger) begin(id string, op simOp, a *simAttempt) (failures int) {
 				id, op.Kind, op.ID, e.began.Format("4:05.000"), e.ended.Format("4:05.000"), e.err)
 		}
 	}
+
 	if op.ID < 0 && len(earlier) == 0 && len(l.attempts[-op.ID]) > 0 {
 		l.fail("%s: step %d was added to a branch that had finished", id, op.ID)
 	}
@@ -86,6 +88,7 @@ func (l *simLedger) begin(id string, op simOp, a *simAttempt) (failures int) {
 			}
 		}
 	}
+
 	if holders > simSlots {
 		l.fail("got %d attempts with a slot, want at most %d", holders, simSlots)
 	}

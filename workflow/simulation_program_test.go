@@ -61,6 +61,7 @@ func newSimPlan(seed uint64) *simPlan {
 		}
 		return p
 	}
+
 	for i := range 8 {
 		p.workflows = append(p.workflows, p.statements(fmt.Sprint("w", i), 0))
 	}
@@ -183,6 +184,7 @@ func (g *simProgram) step(ctx context.Context, w *workflow.Run, op simOp) (int, 
 	if op.GivesUp {
 		options = append(options, workflow.GiveUpAfter(op.Fails+1))
 	}
+
 	return workflow.Step(ctx, w, fmt.Sprint(op.ID), func(ctx context.Context) (int, error) {
 		return op.ID, g.ledger.attempt(ctx, w.ID(), op, func() error {
 			if !op.Checkpoints {

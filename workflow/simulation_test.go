@@ -97,6 +97,7 @@ func (g *simProgram) play(ctx context.Context, p *simPlan, r sharding.Router, di
 			g.ledger.fail("%v", err)
 		}
 	}
+
 	for _, n := range slices.Sorted(maps.Keys(p.signals)) {
 		delay := time.Duration(p.rnd.IntN(40_000)) * time.Millisecond
 		senders.Go(func() {
@@ -112,6 +113,7 @@ func (g *simProgram) play(ctx context.Context, p *simPlan, r sharding.Router, di
 			}
 		})
 	}
+
 	disturb()
 	const stalledAfter = 3 * time.Minute // longer than any series of sleeps
 	for healed := time.Now(); len(results) < len(p.workflows); {

@@ -111,6 +111,7 @@ func newWaitProgram(p waitPlan) *waitProgram {
 	if p.backlog > 0 {
 		g.orders.AtOnce = 2
 	}
+
 	for i, ops := range p.workflows {
 		for j, op := range ops {
 			g.outcomes[fmt.Sprintf("w%d.%d", i, j)] = &waitOutcome{op.Kind, "unfinished", map[string]int{}, map[string]time.Duration{}}
@@ -166,6 +167,7 @@ func (g *waitProgram) task(ctx context.Context, w *workflow.Run, op waitOp) (str
 			return "printed", sleepFor(ctx, 15*time.Second)
 		}, g.limit.For("all"))
 	}
+
 	if err := w.Sleep(ctx, op.Takes); err != nil {
 		_, failed := workflow.Step(w.Always(ctx), w, "stop", func(context.Context) (string, error) {
 			g.note(id, func(o *waitOutcome) { o.Stopped[id] = time.Since(began) })
@@ -174,6 +176,7 @@ func (g *waitProgram) task(ctx context.Context, w *workflow.Run, op waitOp) (str
 		})
 		return "", errors.Join(err, failed)
 	}
+
 	return workflow.Step(ctx, w, "ship", func(context.Context) (string, error) {
 		g.effect(id, "shipped")
 		return "shipped", nil
@@ -287,6 +290,7 @@ func poolOf(ctx context.Context, w *workflow.Run, item func(int) waitBranch) (st
 			return n, nil
 		}))
 	}
+
 	var total int
 	var failed error
 	for _, worker := range workers {
@@ -337,6 +341,7 @@ func (g *waitProgram) play(t *testing.T, p waitPlan, r sharding.Router, disturb 
 			})
 		}
 	}
+
 	for i := range p.backlog {
 		after(backlogFrom, func() error { return g.orders.Start(ctx, r, fmt.Sprint("busy", i), []waitOp{{Kind: "busy"}}) })
 	}
@@ -344,11 +349,13 @@ func (g *waitProgram) play(t *testing.T, p waitPlan, r sharding.Router, disturb 
 	clients.Wait()
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	for i, all := range results {
 		for j, result := range all {
 			g.outcomes[fmt.Sprintf("w%d.%d", i, j)].Result = result
 		}
 	}
+
 	outcomes := g.outcomes
 	g.outcomes = nil // the nodes are still running
 	return outcomes
@@ -364,6 +371,7 @@ func playAlone(t *testing.T, p waitPlan, bind func() persistence.BindOptions) (o
 		for _, typ := range g.types() {
 			entities = append(entities, typ.BindStore(store, options))
 		}
+
 		node := nodes.Start(shardtest.Setup{Entities: entities})
 		nodes.Place()
 		outcomes = g.play(t, p, node, func() {
@@ -399,6 +407,7 @@ func TestWaitOutcomes(t *testing.T) {
 	if path != "" {
 		seeds = 24
 	}
+
 	for seed := range seeds {
 		outcomes, histories := playAlone(t, newWaitPlan(seed), steady)
 		report.Histories = append(report.Histories, histories...)
@@ -413,6 +422,7 @@ func TestWaitOutcomes(t *testing.T) {
 			}
 		}
 	}
+
 	if path != "" {
 		text, err := json.Marshal(report)
 		if err := errors.Join(err, os.WriteFile(path, text, 0o600)); err != nil {

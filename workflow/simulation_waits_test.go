@@ -59,6 +59,7 @@ func playWithFaults(t *testing.T, p waitPlan, rnd *rand.Rand, crashes bool) (out
 		for _, typ := range g.types() {
 			types = append(types, surrounded{typ, s})
 		}
+
 		w.client = w.add(types...)
 		other := w.add(types...)
 		w.Place()
@@ -85,6 +86,7 @@ func playWithFaults(t *testing.T, p waitPlan, rnd *rand.Rand, crashes bool) (out
 				dead.End()
 			}
 		}
+
 		outcomes = g.play(t, p, w.client, func() {
 			pause(t.Context(), backlogFrom+5*time.Second)
 			var done []string

@@ -30,6 +30,7 @@ func TestStepsThatWaitDoNotDelayOthers(t *testing.T) {
 		for i := range 3 * workflow.DefaultAtOnce {
 			mustStart(ctx, t, f, w.client, fmt.Sprint("dead", i), false)
 		}
+
 		began := time.Now()
 		if got, err := f.Run(ctx, w.client, "fine", true); got != 1 || err != nil {
 			t.Errorf("got %d, %v, want 1", got, err)
@@ -57,11 +58,13 @@ func TestWithAtOnceAStepKeepsItsTurn(t *testing.T) {
 		for i := range 6 {
 			mustStart(ctx, t, f, w.client, fmt.Sprint(i), i)
 		}
+
 		for i := range 6 {
 			if _, err := f.Wait(ctx, w.client, fmt.Sprint(i)); err != nil {
 				t.Error(err)
 			}
 		}
+
 		if most.Load() != 2 {
 			t.Errorf("got %d steps at once, want 2", most.Load())
 		}
@@ -97,6 +100,7 @@ func TestGracefulStopReportsNoStepFailure(t *testing.T) {
 					}
 					w.MoveNow(shard, to)
 				}
+
 				down.Store(false)
 				if got, err := f.Wait(within(t, 3*time.Minute), w.client, "order"); got != "paid" || err != nil {
 					t.Errorf("got %q, %v, want paid", got, err)

@@ -19,6 +19,7 @@ func TestTheStackOfARunIsFoundByItsLabel(t *testing.T) {
 	if got := stackOf(&execution{b: x.b, name: newKey()}); got != "" {
 		t.Errorf("got stack %q for another run, want none", got)
 	}
+
 	x.b.takingStacks.Lock()
 	defer x.b.takingStacks.Unlock()
 	if got := stackOf(x); strings.Contains(got, "stuckFunction") {

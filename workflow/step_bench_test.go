@@ -30,6 +30,7 @@ func BenchmarkShortSteps(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer node.Shutdown(context.Background()) //nolint:errcheck // the store is in memory
+
 	var ids atomic.Int64
 	b.ReportAllocs()
 	b.SetParallelism(16)

@@ -68,6 +68,7 @@ func TestStepThatNeverSucceedsBlocksUntilRetry(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "blocked") || !strings.Contains(err.Error(), "provider is down") {
 			t.Errorf("got %v, want a deadline that names the reason", err)
 		}
+
 		s, err := f.Status(within(t, time.Minute), w.client, "x")
 		if err != nil || s.Stage != workflow.Blocked || !strings.Contains(s.Why, "failed 3 times") {
 			t.Errorf("got status %+v, %v, want blocked after 3 attempts", s, err)
@@ -105,6 +106,7 @@ func TestSleepTakesNoMemoryAndEndsOnTime(t *testing.T) {
 		if s, err := f.Status(within(t, time.Minute), w.client, "x"); err != nil || s.Stage != workflow.Waiting || !strings.Contains(s.Why, "sleep until") {
 			t.Errorf("got status %+v, %v, want waiting", s, err)
 		}
+
 		got, err := f.Wait(within(t, 9*time.Hour), w.client, "x")
 		if took := time.Since(began); err != nil || got < time.Hour || took > time.Hour+time.Second {
 			t.Errorf("got %v, %v after %v, want an hour", got, err, took)
@@ -135,6 +137,7 @@ func TestSignalsArriveInOrderAndOnce(t *testing.T) {
 		if err := approve.Send(ctx, w.client, f, "x", 0); !errors.Is(err, workflow.ErrNotFound) {
 			t.Errorf("to nobody: got %v, want ErrNotFound", err)
 		}
+
 		mustStart(ctx, t, f, w.client, "x", 4)
 		for i := range 4 {
 			once := sharding.CommandID(ctx, fmt.Sprint("signal", i))
@@ -147,6 +150,7 @@ func TestSignalsArriveInOrderAndOnce(t *testing.T) {
 				waittest.Until(t, "it waits without memory", func() bool { return w.Entities("order") == 0 })
 			}
 		}
+
 		if got, err := f.Wait(ctx, w.client, "x"); err != nil || !slices.Equal(got, []int{0, 1, 2, 3}) {
 			t.Errorf("got %v, %v, want all four in order", got, err)
 		}
@@ -171,6 +175,7 @@ func TestCancelEndsAWaitAndLetsTheFunctionUndo(t *testing.T) {
 		if _, err := f.Wait(ctx, w.client, "x"); !errors.Is(err, workflow.ErrCancelled) || !strings.Contains(err.Error(), "changed my mind") {
 			t.Errorf("got %v, want ErrCancelled with the reason", err)
 		}
+
 		wantBalance(t, w.client, "a", 1000)
 		if s, _ := f.Status(ctx, w.client, "x"); s.Stage != workflow.Cancelled || !s.Cancelled {
 			t.Errorf("got status %+v, want cancelled", s)
@@ -194,6 +199,7 @@ func TestBranchesRunBesideEachOther(t *testing.T) {
 					return deposit.Ask(ctx, w, fmt.Sprint("a", i), posted{1, w.ID()})
 				}))
 			}
+
 			sum := 0
 			for _, one := range all {
 				v, err := one.Get(ctx)
@@ -236,6 +242,7 @@ func TestAgainBeginsAnewAndKeepsSignals(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if got, err := f.Run(ctx, w.client, "x", sum{Left: 50}); got != 49*50/2 || err != nil {
 			t.Errorf("got %d, %v, want %d", got, err, 49*50/2)
 		}

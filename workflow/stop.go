@@ -121,6 +121,7 @@ func (x *execution) drain(moving bool, by time.Time) {
 				aged = time.After(again)
 			}
 		}
+
 		x.tryWrite(report{}) // now, because there may be no time left after the steps
 		x.mu.Lock()
 		more := len(x.pending) > 0
@@ -131,6 +132,7 @@ func (x *execution) drain(moving bool, by time.Time) {
 		if more {
 			continue
 		}
+
 		select {
 		case <-x.wakeup:
 		case <-aged:

@@ -26,6 +26,7 @@ func TestMoneyIsMovedOnAFile(t *testing.T) {
 		if got, err := transfers.Run(within(t, time.Minute), w.client, "1", transfer{"alice", "bob", 100}); got != 900 || err != nil {
 			t.Errorf("got %d, %v, want 900", got, err)
 		}
+
 		last := w.Nodes[1]
 		w.add(accounts, transfers)
 		w.Kill(last)

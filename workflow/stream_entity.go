@@ -88,6 +88,7 @@ func (s *streams) unlock() {
 		return true
 	})
 	s.memory.mu.Unlock()
+
 	for _, reply := range replies {
 		reply()
 	}
@@ -102,12 +103,14 @@ func (s *streams) next(w *waitingRead) readReply {
 		}
 		return readReply{Reset: w.At.Attempt != "", Done: finished}
 	}
+
 	v := cmp.Or(o.streams[w.Stream], &values{})
 	reply := readReply{Next: w.At}
 	// An incomplete copy may have fewer values than the reader.
 	if id := o.place + ":" + o.token; id != w.At.Attempt || w.At.Offset < 0 || o.complete && w.At.Offset > v.len() {
 		reply.Reset, reply.Next = w.At.Attempt != "", Position{Attempt: id}
 	}
+
 	reply.Values = v.after(reply.Next.Offset, maxPart)
 	reply.Next.Offset += reply.Values.len()
 	reply.Next.Complete = o.complete && reply.Next.Offset == v.len()
@@ -130,6 +133,7 @@ func (r *runner) read(ctx context.Context, c *sharding.Call) (any, error) {
 		w.elsewhere = step.Tries().Token == token
 		w.final = w.At.Complete && h.LastAttempt(place, token)
 	}
+
 	patience := readFor
 	if deadline, ok := ctx.Deadline(); ok {
 		patience = min(patience, time.Until(deadline)/2)
@@ -151,6 +155,7 @@ func (s *streams) await(w *waitingRead, d time.Duration) {
 		return
 	}
 	defer s.unlock()
+
 	s.readers = append(s.readers, w)
 	w.timer = time.AfterFunc(d, func() {
 		s.lock()
@@ -176,6 +181,7 @@ func (s *streams) update(h *history.History) {
 	if !s.used.Load() {
 		return
 	}
+
 	s.lock()
 	defer s.unlock()
 	for _, o := range s.outputs {
@@ -222,6 +228,7 @@ func (s *streams) replace(place, token string) *output {
 	if s.outputs == nil {
 		s.outputs, s.current = map[string]*output{}, map[string]*output{}
 	}
+
 	if previous := s.outputs[place]; previous != nil {
 		for name, current := range s.current {
 			if current == previous {
@@ -362,6 +369,7 @@ func (s *streams) receive(place, token string, c outputCopy, last bool) received
 	if o == nil || o.token != token {
 		o = s.replace(place, token)
 	}
+
 	have := received{}
 	for _, next := range c.Streams {
 		count := func() int { return cmp.Or(o.streams[next.Name], &values{}).len() }
@@ -376,6 +384,7 @@ func (s *streams) receive(place, token string, c outputCopy, last bool) received
 			have[next.Name] = next.From + next.Values.len()
 		}
 	}
+
 	if last && !have.lacks(c) {
 		s.finish(o, c.Whole)
 	}

@@ -45,6 +45,7 @@ func (v *values) after(n, limit int) (part values) {
 	if n > 0 {
 		start = v.Ends[n-1]
 	}
+
 	for _, end := range v.Ends[n:] {
 		if part.size() >= limit {
 			break
@@ -155,6 +156,7 @@ func (m *outputMemory) withdraw(o *output) {
 			}
 		}
 	}
+
 	if o.finished != nil {
 		m.finished.Remove(o.finished)
 		o.finished = nil

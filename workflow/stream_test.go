@@ -90,6 +90,7 @@ func TestStreamSurvivesUpdate(t *testing.T) {
 				}
 			})
 		}
+
 		time.Sleep(5 * time.Second)
 		c.Replace(0)
 		if found := persistencetest.Find(c, "attempt-1", c.Journal()); len(found) > 0 {
@@ -182,6 +183,7 @@ func TestStreamMisuse(t *testing.T) {
 		if logLines.Write(ctx, "outside") == nil {
 			return false, errors.New("Write outside a step has succeeded")
 		}
+
 		write := func(after time.Duration) func(context.Context, *workflow.Run) (bool, error) {
 			return func(ctx context.Context, w *workflow.Run) (bool, error) {
 				return workflow.Step(ctx, w, "write", func(ctx context.Context) (bool, error) {
@@ -283,6 +285,7 @@ func TestStreamMemoryIsLimited(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
+
 		run("no room", full, workflow.ErrOutputFull.Error())
 		run("room", full, "written")
 		for id, want := range map[string]int{"too much": 0, "no room": 0, "0": 0, "2": full, "room": full} {

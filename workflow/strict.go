@@ -35,6 +35,7 @@ func (x *execution) awaitGoTimers() {
 	}
 	kept, release := context.WithCancel(x.b.life)
 	defer release()
+
 	waits := map[string]context.Context{}
 	x.mu.Lock()
 	for w, p := range x.parked {
@@ -43,6 +44,7 @@ func (x *execution) awaitGoTimers() {
 		}
 	}
 	x.mu.Unlock()
+
 	observes := false
 	for place, ctx := range waits {
 		if _, observed := x.b.observed.LoadOrStore(x.stepKey(place), release); observed {
@@ -57,6 +59,7 @@ func (x *execution) awaitGoTimers() {
 			release()
 		})()
 	}
+
 	if observes {
 		<-kept.Done()
 	}

@@ -111,6 +111,7 @@ func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
 	if deadline, ok := ctx.Deadline(); ok && deadline.Before(end) {
 		due = deadline
 	}
+
 	p.end, p.due = end, due
 	var reconsider <-chan time.Time
 	for x.steps.Err() == nil {
@@ -119,6 +120,7 @@ func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
 		if d.wakeup == nil {
 			d.wakeup = wait.NewSignal()
 		}
+
 		over := d.woken && !p.backoff || !time.Now().Before(end)
 		if x.retried != p.retried {
 			d.attempts, over = 0, true
@@ -129,6 +131,7 @@ func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
 		if interrupted := ctx.Err() != nil || p.cancelable && x.cancelled.Err() != nil; interrupted || over {
 			return !interrupted
 		}
+
 		x.park(w, waiting{messageCount: messageCount, ctx: ctx, suspendable: p})
 		if reconsider == nil {
 			x.endIfIdle()
@@ -191,6 +194,7 @@ func (x *execution) endIfIdle() {
 		close(x.stopping)
 		x.stopping = nil
 	}()
+
 	q.Due = x.collectResults(q.Due)
 	if len(q.Steps) > 0 {
 		q.Steps[0].Until, q.Due = q.Due, q.Steps[0].At
@@ -210,6 +214,7 @@ func (x *execution) beginStop() (q report, ok bool) {
 	if x.active > 0 || x.stopping != nil || x.steps.Err() != nil || x.kept() {
 		return q, false
 	}
+
 	now, rule, shortest := x.b.now().UnixMilli(), x.b.suspensionRule(), inMemory.Milliseconds()
 	if rule.Forced {
 		shortest = 0
@@ -233,12 +238,14 @@ func (x *execution) beginStop() (q report, ok bool) {
 			respites = append(respites, p.suspendable)
 		}
 	}
+
 	if len(respites) > 0 {
 		q.Steps = []history.Record{x.suspensionRecord(now)}
 	}
 	if q.Due == never || q.MessageCount != x.messageCount || q.size() > maxSuspension {
 		return q, false
 	}
+
 	for _, p := range slices.DeleteFunc(respites, func(p *suspendableWait) bool { return p.open == nil }) {
 		x.addPending(*p.open)
 		p.open, p.step.open, p.step.unsaved, p.step.excused = nil, 0, false, false

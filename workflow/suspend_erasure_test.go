@@ -41,6 +41,7 @@ func TestSuspendedErrorIsDeleted(t *testing.T) {
 			if found := persistencetest.Find(t, address, kit.Journal()); len(found) > 0 {
 				t.Errorf("the error is still stored in %v", found)
 			}
+
 			kit.Crash()
 			kit.Advance(time.Hour)
 			s := must[workflow.Status](t)(mails.Status(t.Context(), kit, "1"))

@@ -113,12 +113,14 @@ func TestSuspendedRetry(t *testing.T) {
 					}
 					fault()
 				}
+
 				pause(t.Context(), time.Hour)
 				awaitStage(t, r.Type, w.client, "0", workflow.Blocked)
 				all := seen.spans()
 				if took := all[len(all)-1].began.Sub(s.Began); r.Attempts > 0 && len(all) != 90 || r.Deadline > 0 && (took < time.Hour || took > 62*time.Minute) {
 					t.Errorf("got %d attempts in %v", len(all), took)
 				}
+
 				history := must[[]byte](t)(r.Export(t.Context(), w.client, "0"))
 				if err := r.Replay(history); err != nil || len(history) > 10_000 {
 					t.Errorf("got a history of %d bytes and %v, want at most 10 kB", len(history), err)
@@ -167,6 +169,7 @@ func TestCallRetryUnderPressure(t *testing.T) {
 		if r.runs.Load() != 1 {
 			t.Errorf("got %d runs without pressure, want 1", r.runs.Load())
 		}
+
 		r.press(admission.Evicting)
 		pause(t.Context(), 131*time.Second)
 		r.wantOpen(w, workflow.Blocked, 1)
@@ -198,6 +201,7 @@ func TestSuspendedParent(t *testing.T) {
 				if s := awaitStage(t, r.Type, w.client, "0", workflow.Waiting); s.Why != "waits for trial/child" || r.runs.Load() > 20 {
 					t.Errorf("got %q after %d runs", s.Why, r.runs.Load())
 				}
+
 				var err, want error
 				switch event {
 				case "erase":
@@ -213,6 +217,7 @@ func TestSuspendedParent(t *testing.T) {
 						err = trials.Erase(ctx, w.client, "child", "")
 					}
 				}
+
 				must[any](t)(nil, err)
 				pause(ctx, time.Second)
 				r.wantOpen(w, "", 0)
@@ -263,6 +268,7 @@ func TestFrequentSignals(t *testing.T) {
 			pause(t.Context(), time.Second)
 			must[any](t)(nil, approve.Send(t.Context(), w.client, r.Type, "0", i))
 		}
+
 		pause(t.Context(), 15*time.Second)
 		r.wantInMemory(t, 0)
 		if r.runs.Load() > 3 {
@@ -333,6 +339,7 @@ func TestRetryPacing(t *testing.T) {
 		if calls.Swap(0) != 2*n {
 			t.Error("retries were delayed without pressure")
 		}
+
 		r.press(admission.Evicting)
 		pause(t.Context(), 4500*time.Millisecond)
 		r.wantInMemory(t, 0)
@@ -342,6 +349,7 @@ func TestRetryPacing(t *testing.T) {
 		if calls.Load() < 400 || calls.Load() > 600 {
 			t.Errorf("got %d attempts in 10 s, want about 500", calls.Load())
 		}
+
 		up.Store(true)
 		pause(t.Context(), 12*time.Second)
 		r.wantOpen(w, "", 0)
@@ -382,6 +390,7 @@ func TestSuspendedSlotWaits(t *testing.T) {
 				if k := (placement.Key{Type: "slots", Shard: sharding.ShardOf("all", sharding.DefaultShards)}); w.Owner(k) != w.Nodes[1] {
 					w.MoveNow(k, w.Nodes[1])
 				}
+
 				r.press(tt.level)
 				r.startAll(w, tt.n)
 				pause(t.Context(), 15*time.Second)
@@ -390,6 +399,7 @@ func TestSuspendedSlotWaits(t *testing.T) {
 					w.Kill(w.Nodes[1])
 					pause(t.Context(), 70*time.Second)
 				}
+
 				size.Store(1)
 				pause(t.Context(), 20*time.Second)
 				r.wantOpen(w, "", 0)

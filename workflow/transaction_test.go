@@ -48,6 +48,7 @@ func TestStartOn(t *testing.T) {
 				if s, err := f.Status(ctx, w.client, "other"); err != nil || s.Stage != workflow.Running && s.Stage != workflow.Waiting {
 					t.Errorf("got stage %q, %v, want a workflow that has started", s.Stage, err)
 				}
+
 				w.Kill(w.Nodes[1]) // nobody calls the workflow afterwards
 				w.Place()
 				pause(ctx, 5*time.Minute)

@@ -50,6 +50,7 @@ func (b *hostedType) admitUnread() bool {
 	if u.count <= maxUnreadWarnings && time.Since(u.since) >= unreadPeriod {
 		u.count, u.since = 0, time.Now()
 	}
+
 	u.count++
 	if u.count == maxUnreadWarnings+1 {
 		time.AfterFunc(unreadPeriod-time.Since(u.since), func() {

@@ -33,6 +33,7 @@ func (w *Run) until(ctx context.Context, call, entityType, id string, m *shardin
 	defer x.withdraw(r.Place)
 	ctx, cancel := w.stepContext(ctx, &r, ok)
 	defer cancel()
+
 	x.checkCall(&r, ok, m, c.Query)
 	switch {
 	case ok || resumed == nil && x.isCancelled(ctx, &r):
@@ -58,6 +59,7 @@ func (w *Run) awaitCondition(user context.Context, r *history.Record, d *activeS
 	defer s.leave()
 	var read provenance.Set
 	defer noteSources(r, &read)
+
 	base := x.scoped(x.steps, user)
 	base = watch.With(scope.With(base, scope.From(base).WithSources(&read)), s.watcher)
 	for {
@@ -69,6 +71,7 @@ func (w *Run) awaitCondition(user context.Context, r *history.Record, d *activeS
 		if x.steps.Err() != nil {
 			unwind()
 		}
+
 		if refusal, rejected := sharding.AsRefusal(err); rejected {
 			return history.Outcome{Code: refusal.Code, Text: text(refusal.Text)}
 		} else if err == nil && done(reply) {
@@ -80,6 +83,7 @@ func (w *Run) awaitCondition(user context.Context, r *history.Record, d *activeS
 			}
 			return x.replyOutcome(r, m, reply)
 		}
+
 		x.unfinished(d)
 		if out, interrupted := x.interruption(user); interrupted {
 			return out
@@ -88,6 +92,7 @@ func (w *Run) awaitCondition(user context.Context, r *history.Record, d *activeS
 			w.retryCondition(r, d, err, time.Since(began))
 			continue
 		}
+
 		x.mu.Lock()
 		d.attempts, d.err = 0, ""
 		x.mu.Unlock()

@@ -31,6 +31,7 @@ func TestConditionAfterCancel(t *testing.T) {
 				c.Fatal(err)
 			}
 		}
+
 		time.Sleep(15 * time.Second)
 		c.Kill(0)
 		time.Sleep(time.Second)

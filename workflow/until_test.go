@@ -65,6 +65,7 @@ func TestUntil(t *testing.T) {
 				if s := awaitStage(t, prizes, kit, "1", workflow.Waiting); s.Why != "waits for a condition of match.score 1" {
 					t.Errorf("got the reason %q", s.Why)
 				}
+
 				must[any](t)(nil, prizes.Replay(must[[]byte](t)(prizes.Export(ctx, kit, "1"))))
 				switch event {
 				case "crash":
@@ -77,6 +78,7 @@ func TestUntil(t *testing.T) {
 				case "cancel":
 					must[any](t)(nil, prizes.Cancel(ctx, kit, "1", ""))
 				}
+
 				if got, err := prizes.Wait(within(t, 9*time.Minute+time.Second), kit, "1"); !errors.Is(err, want) || sharding.CodeOf(err) == sharding.Timeout || want == nil && got != 4 {
 					t.Errorf("got %d, %v, want 4 or %v", got, err, want)
 				}

@@ -35,6 +35,7 @@ func TestLongStepsInDeployment(t *testing.T) {
 			if change == "update with a long StopTimeout" {
 				replies.StopTimeout = 70 * time.Second
 			}
+
 			var admit chan struct{} // delays the restart of a node, which is the only way to add one
 			cfg := holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{replies}, Configure: func(node int, c *holdfast.Config) {
 				c.Handoff.Drain = replies.StopTimeout
@@ -50,11 +51,13 @@ func TestLongStepsInDeployment(t *testing.T) {
 					c.Go(func(context.Context) { c.Replace(2) })
 					time.Sleep(20 * time.Second)
 				}
+
 				for i := range steps {
 					if err := replies.Start(c.Context(), c, fmt.Sprint(i), true); err != nil {
 						c.Fatal(err)
 					}
 				}
+
 				for i := range 70 {
 					c.Go(func(ctx context.Context) {
 						time.Sleep(time.Duration(i) * time.Second)
@@ -63,6 +66,7 @@ func TestLongStepsInDeployment(t *testing.T) {
 						}
 					})
 				}
+
 				if change == "new node" {
 					add()
 					time.Sleep(45 * time.Second)
@@ -74,6 +78,7 @@ func TestLongStepsInDeployment(t *testing.T) {
 						c.Replace(node)
 					}
 				}
+
 				for i := range steps {
 					if _, err := replies.Wait(c.Context(), c, fmt.Sprint(i)); err != nil {
 						c.Fatal(err)

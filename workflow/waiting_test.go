@@ -111,6 +111,7 @@ func TestDeadlineInBacklogAfterCrash(t *testing.T) {
 			mustStart(t.Context(), t, orders, kit, fmt.Sprint(i), time.Duration(min(i/20, 1))*4*time.Minute)
 			kit.Advance(10 * time.Millisecond)
 		}
+
 		kit.Crash()
 		kit.Advance(3 * time.Minute)
 		if shipped.Load() > 0 {
@@ -156,6 +157,7 @@ func TestFirstAfterDelay(t *testing.T) {
 						stalled.Store(true)
 						kit.Crash()
 					}
+
 					kit.Advance(30 * time.Second)
 					must[any](t)(nil, approval.Send(t.Context(), kit, orders, "1", "approved"))
 					if got, err := orders.Wait(t.Context(), kit, "1"); got != winner || err != nil {
@@ -208,6 +210,7 @@ func TestWorkerPoolOfChildren(t *testing.T) {
 		for i := range n {
 			mustStart(t.Context(), t, batches, kit, fmt.Sprint(i), 0)
 		}
+
 		kit.Advance(10 * time.Second)
 		kit.Crash()
 		for i := range n {
@@ -233,6 +236,7 @@ func TestStartOfBlockedWorkers(t *testing.T) {
 			if _, err := workflow.Step(ctx, w, "list", func(context.Context) (int, error) { return 0, nil }); err != nil {
 				return nil, err
 			}
+
 			var items []int
 			for i, worker := range workers {
 				queue <- i

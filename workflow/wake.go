@@ -88,12 +88,14 @@ func (r *runner) wake(ctx context.Context, c *sharding.Call) (any, error) {
 		h.Begun.StepKey(a.Place)[:ticketLen] != a.Ticket || step.Place != "" && step.Open == 0 {
 		return wakeDone, nil
 	}
+
 	if r.x == nil && h.Suspended() != nil {
 		q := report{Number: h.Writes + 1, Steps: []history.Record{{Place: history.WokenPlace, Name: history.ChangePrefix + "woken", At: r.b.now().UnixMilli()}}}
 		if _, err := r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.write.Name()], Request: q}); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := r.sync(ctx); err != nil {
 		return nil, err
 	}

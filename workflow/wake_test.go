@@ -25,6 +25,7 @@ func TestWakeupSurvivesMove(t *testing.T) {
 		if err := limit.SetSize(t.Context(), w.client, "all", 1); err != nil {
 			t.Fatal(err)
 		}
+
 		pause(t.Context(), 100*time.Millisecond)
 		r.wantInMemory(t, 1)
 		w.moveTo(0)

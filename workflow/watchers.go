@@ -46,6 +46,7 @@ func (r *runner) watch(ctx context.Context, c *sharding.Call) (any, error) {
 	for _, w := range h.Watchers {
 		size += len(w.Type) + len(w.ID) + len(w.Place) + 4*ticketLen
 	}
+
 	switch {
 	case err != nil:
 		return nil, err

@@ -50,6 +50,7 @@ func TestWeekBetweenCallAndReply(t *testing.T) {
 			if keeps {
 				store = keeping{broken}
 			}
+
 			// The node that goes down has the first clock, and the one that comes after it
 			// that of a week later: a virtual week of real regions takes a minute.
 			var ahead atomic.Int64
@@ -80,6 +81,7 @@ func TestWeekBetweenCallAndReply(t *testing.T) {
 				wantBalance(t, w.client, "a", 900)
 				return
 			}
+
 			if s.Stage != workflow.Done {
 				t.Errorf("a store that keeps the record: got %+v, want done", s)
 			}

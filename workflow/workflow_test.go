@@ -32,11 +32,13 @@ func TestMoneyIsMoved(t *testing.T) {
 		if _, err := transfers.Run(ctx, w.client, "3", transfer{"alice", "bob", 13}); !errors.Is(err, errClosed) {
 			t.Errorf("refused deposit: got %v, want account-closed", err)
 		}
+
 		wantBalance(t, w.client, "alice", 900)
 		wantBalance(t, w.client, "bob", 1100)
 		if _, err := transfers.Wait(ctx, w.client, "4"); !errors.Is(err, workflow.ErrNotFound) {
 			t.Errorf("unknown: got %v, want ErrNotFound", err)
 		}
+
 		s, err := transfers.Status(ctx, w.client, "3")
 		if err != nil || s.Stage != workflow.Failed || len(s.Steps) != 3 || s.Steps[1].Error == "" {
 			t.Errorf("got status %+v, %v, want a failed one with 3 steps", s, err)

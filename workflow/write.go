@@ -53,6 +53,7 @@ func decideReport(r persistence.Result[history.History], q report) ([]history.Ev
 	case q.MessageCount != h.MessageCount:
 		q.Due = 0
 	}
+
 	if len(q.Steps) == 0 && q.Due == 0 && q.Block == nil && q.End == nil {
 		return nil, nil
 	}
@@ -156,12 +157,14 @@ func (x *execution) tryWrite(r report) (last written, ok bool) {
 			x.mu.Lock()
 			continue
 		}
+
 		n, size := x.batch()
 		batch := report{Steps: x.pending[:n:n]}
 		if alone && n == len(x.pending) && (n == 0 || r.size() == 0 || size+r.size() <= history.MaxWrite) {
 			batch, alone = r, false
 			batch.Steps = append(x.pending[:n:n], r.Steps...) //nolint:gocritic // pending must not change
 		}
+
 		batch.Run, batch.Number = x.name, x.number+1
 		x.pending, x.sending, x.changed = x.pending[n:], &batch, make(chan struct{})
 		x.mu.Unlock()
@@ -174,6 +177,7 @@ func (x *execution) tryWrite(r report) (last written, ok bool) {
 		} else {
 			x.end()
 		}
+
 		close(x.changed)
 		x.wakeup.Notify()
 		if !ok {
@@ -198,6 +202,7 @@ func (x *execution) send(q report) (written, bool) {
 		if x.over() || x.b.life.Err() != nil {
 			return written{}, false
 		}
+
 		answer, err := x.sendOnce(ctx, q)
 		if err == nil || errors.Is(err, errReplaced) {
 			return answer, err == nil

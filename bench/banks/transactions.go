@@ -59,6 +59,7 @@ func openTransactions(ctx context.Context, url string, connections int, rules, p
 		pool.Close()
 		return nil, err
 	}
+
 	t := &transactions{pool: pool}
 	switch {
 	case rules && pipeline:
@@ -112,6 +113,7 @@ func (t *transactions) putInPipeline(ctx context.Context, account, user, key str
 		return 0, err
 	}
 	defer conn.Release() // closes it if the transaction is still open
+
 	read := &pgx.Batch{}
 	read.Queue("BEGIN")
 	read.Queue(lockSQL, account).QueryRow(func(row pgx.Row) error { return row.Scan(&balance) })
@@ -121,6 +123,7 @@ func (t *transactions) putInPipeline(ctx context.Context, account, user, key str
 	if err != nil {
 		return 0, err
 	}
+
 	balance += amount
 	write := writes(account, user, key, amount, balance)
 	write.Queue("COMMIT")

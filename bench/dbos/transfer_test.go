@@ -95,6 +95,7 @@ func onHoldfast(b *testing.B) (workflows, calls run) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(func() { _ = store.Close() })
 	account := persistence.NewType("account", func(balance, change int) int { return balance + change })
 	add := persistence.Handle(account, "add", func(_, n int) ([]int, error) { return []int{n}, nil }, func(balance int) int { return balance })
@@ -112,6 +113,7 @@ func onHoldfast(b *testing.B) (workflows, calls run) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(func() { _ = node.Shutdown(context.Background()) })
 	workflows = func(d time.Duration) float64 {
 		return turns.Callers(b, callers, d, func(caller, _ int) error {
@@ -138,17 +140,20 @@ func onDBOS(b *testing.B) run {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(pool.Close)
 	_, err = pool.Exec(b.Context(), `CREATE TABLE IF NOT EXISTS account (id text PRIMARY KEY, balance bigint NOT NULL)`)
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	// The accounts are in the database of the workflows, so that a step and its record are one
 	// transaction.
 	ctx, err := dbos.NewContext(context.Background(), dbos.Config{AppName: "bench", SystemDBPool: pool, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	source, err := dbos.NewDataSource(ctx, pool)
 	if err != nil {
 		b.Fatal(err)
@@ -169,6 +174,7 @@ func onDBOS(b *testing.B) run {
 	if err := dbos.Launch(ctx); err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(func() { dbos.Shutdown(ctx, time.Second) })
 	return func(d time.Duration) float64 {
 		return turns.Callers(b, callers, d, func(caller, _ int) error {

@@ -68,6 +68,7 @@ func (c *crowd) follow(ctx context.Context, i int) {
 	}
 	once := sync.OnceFunc(c.ready.Done)
 	defer once()
+
 	for at := 0; ctx.Err() == nil; at++ {
 		err := c.read(ctx, me, c.nodes[at%len(c.nodes)].addr, once)
 		if ctx.Err() != nil {
@@ -96,6 +97,7 @@ func (c *crowd) read(ctx context.Context, me *client, addr string, ready func())
 	}
 	defer conn.Close() //nolint:errcheck // it was read
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+
 	last := ""
 	if me.last != "" {
 		last = "Last-Event-ID: " + me.last + "\r\n"
@@ -103,6 +105,7 @@ func (c *crowd) read(ctx context.Context, me *client, addr string, ready func())
 	if _, err := fmt.Fprintf(conn, "GET /rooms/%s/lines HTTP/1.1\r\nHost: chat\r\nAccept: text/event-stream\r\n%s\r\n", me.room, last); err != nil {
 		return err
 	}
+
 	lines := bufio.NewReaderSize(conn, 1024)
 	state := false
 	for {
@@ -171,12 +174,14 @@ func (c *crowd) result(ctx context.Context) result {
 		}
 		break
 	}
+
 	r := result{wrong: c.wrong.Load(), again: c.again.Load(), peak: c.nodes[0].memory("VmHWM")}
 	for i := range c.came {
 		came := c.came[i].Load()
 		r.missing += int64(c.lines) - came
 		r.took = append(r.took, c.took[i][:came]...)
 	}
+
 	c.stop()
 	slices.Sort(r.took)
 	return r

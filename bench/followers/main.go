@@ -51,6 +51,7 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	run := func() error { return p.run(ctx) }
 	if *serve != "" {
 		go func() {
@@ -59,6 +60,7 @@ func main() {
 		}()
 		run = func() error { return serveNode(ctx, *serve, *listen, strings.Split(*peers, ",")) }
 	}
+
 	if err := run(); err != nil {
 		fmt.Fprintln(os.Stderr, "followers:", err)
 		os.Exit(1)
@@ -86,11 +88,13 @@ func (p *plan) run(ctx context.Context) error {
 		return err
 	}
 	defer stop()
+
 	c := newCrowd(p, nodes)
 	began := time.Now()
 	if err := c.connect(ctx); err != nil {
 		return err
 	}
+
 	fmt.Printf("%d clients follow after %.1f s; the node has %d MB\n", p.clients, time.Since(began).Seconds(), nodes[0].memory("VmRSS"))
 	before := nodes[0].computed()
 	for i := range p.lines {
@@ -104,6 +108,7 @@ func (p *plan) run(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+
 	r := c.result(ctx)
 	each := float64((nodes[0].computed() - before).Microseconds()) / float64(p.lines*p.room)
 	fmt.Printf("%d lines to %d clients in the room: %d missing, %d doubled or late, %d connected again\n", p.lines, p.room, r.missing, r.wrong, r.again)
@@ -126,6 +131,7 @@ func say(ctx context.Context, nodes []*node, i int) error {
 		if err != nil {
 			return err
 		}
+
 		r.Header.Set("Content-Type", "application/json")
 		r.Header.Set("Idempotency-Key", fmt.Sprint("line ", i))
 		resp, err := http.DefaultClient.Do(r)
@@ -138,6 +144,7 @@ func say(ctx context.Context, nodes []*node, i int) error {
 				return fmt.Errorf("line %d: status %d", i, resp.StatusCode)
 			}
 		}
+
 		if !wait.Sleep(ctx, 20*time.Millisecond) {
 			return errors.Join(err, ctx.Err())
 		}
@@ -163,6 +170,7 @@ func startNodes(ctx context.Context, n int) (nodes []*node, stop func(), err err
 	if err != nil {
 		return nil, func() { _ = os.RemoveAll(dir) }, err
 	}
+
 	stop = func() {
 		defer release()
 		for _, n := range nodes {
@@ -175,6 +183,7 @@ func startNodes(ctx context.Context, n int) (nodes []*node, stop func(), err err
 	for i := range ports {
 		ports[i] = fmt.Sprint("127.0.0.1:", first+i)
 	}
+
 	for i := range n {
 		peers := slices.Concat(ports[i:n], ports[:i])
 		self := &node{addr: ports[n+i]}
@@ -188,6 +197,7 @@ func startNodes(ctx context.Context, n int) (nodes []*node, stop func(), err err
 		}
 		nodes = append(nodes, self)
 	}
+
 	for _, n := range nodes {
 		for {
 			d := net.Dialer{Timeout: time.Second}

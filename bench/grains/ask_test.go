@@ -73,6 +73,7 @@ func start(ctx context.Context, ports [4]int) (*both, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	migrated := grain.New(wallets)
 	b.node, err = holdfast.Start(ctx, holdfast.Config{
 		Cluster: "bench", Entities: append(migrated.Entities(), echoes, b.actors), Host: "127.0.0.1", ClusterPort: -1, ManagementPort: ports[1],
@@ -118,6 +119,7 @@ func spawn(b *testing.B, ports [4]int) (pid int, wait func()) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	path, err := os.Executable()
 	if err != nil {
 		b.Fatal(err)
@@ -128,6 +130,7 @@ func spawn(b *testing.B, ports [4]int) (pid int, wait func()) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		b.Fatal(err)
@@ -135,6 +138,7 @@ func spawn(b *testing.B, ports [4]int) (pid int, wait func()) {
 	if err := cmd.Start(); err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(func() {
 		_ = in.Close()
 		if err := cmd.Wait(); err != nil {
@@ -158,6 +162,7 @@ func BenchmarkAsk(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(func() { _ = here.node.Shutdown(context.Background()) })
 	served()
 	entities, grains := here.entitiesElsewhere(ctx, b), here.grainsElsewhere(b)

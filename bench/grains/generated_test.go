@@ -44,6 +44,7 @@ func BenchmarkGeneratedClient(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(func() { _ = here.node.Shutdown(context.Background()) })
 	served()
 	side := func(b *testing.B, name string, c *cluster.Cluster, callers int, middleware []actor.SenderMiddleware) turns.Side {

@@ -61,6 +61,7 @@ func join(ctx context.Context, role string, own, other int) (m *member, err erro
 	if m.store, err = postgres.Open(ctx, postgres.Config{URL: "sslmode=disable", IdleTimeout: time.Hour}); err != nil {
 		return nil, err
 	}
+
 	m.node, err = holdfast.Start(ctx, holdfast.Config{
 		Cluster: "bench", Entities: []sharding.Entity{echoes, accounts}, Roles: []string{role}, Journal: m.store,
 		Host: "127.0.0.1", ClusterPort: -1, ManagementPort: own, Discovery: discovery,
@@ -90,6 +91,7 @@ func spawn(b *testing.B, env []string, program string, args ...string) (io.Write
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		b.Fatal(err)
@@ -97,6 +99,7 @@ func spawn(b *testing.B, env []string, program string, args ...string) (io.Write
 	if err := cmd.Start(); err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(func() {
 		_ = in.Close()
 		if err := cmd.Wait(); err != nil {
@@ -161,6 +164,7 @@ func BenchmarkPekko(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(func() {
 		_ = m.node.Shutdown(context.Background())
 		_ = m.store.Close()

@@ -61,6 +61,7 @@ func main() {
 	if _, err = db.Exec(ctx, schema); err != nil {
 		log.Fatal(err)
 	}
+
 	go work(ctx)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /shows", serve(search))
@@ -97,6 +98,7 @@ func serve[Q, R any](f func(r *http.Request, q Q) (R, error)) http.HandlerFunc {
 				err = &refusal{400, "bad-body", bad.Error()}
 			}
 		}
+
 		if err == nil {
 			out, err = f(r.WithContext(ctx), q)
 		}
@@ -109,6 +111,7 @@ func serve[Q, R any](f func(r *http.Request, q Q) (R, error)) http.HandlerFunc {
 			}
 			status, out = no.Status, no
 		}
+
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(status)
 		_ = json.NewEncoder(w).Encode(out)
@@ -138,6 +141,7 @@ func openShow(r *http.Request, s show) (show, error) {
 	if err != nil {
 		return s, err
 	}
+
 	now, err := describe(r, struct{}{})
 	if err == nil && (now.Name != s.Name || now.Price != s.Price || now.Seats != s.Seats) {
 		err = &refusal{409, "show-exists", ""}
@@ -193,6 +197,7 @@ func reserve(ctx context.Context, w wish) (h hold, err error) {
 		if !errors.Is(err, pgx.ErrNoRows) {
 			return err
 		}
+
 		query, arg, want := `SELECT no FROM seat WHERE show = $1 AND by = '' AND no = ANY($2)`, any(w.Seats), len(w.Seats)
 		if want == 0 {
 			query, arg, want = `SELECT no FROM seat WHERE show = $1 AND by = '' ORDER BY no LIMIT $2`, w.Count, w.Count
@@ -205,6 +210,7 @@ func reserve(ctx context.Context, w wish) (h hold, err error) {
 		if len(seats) == 0 || len(seats) < want {
 			return &refusal{409, "seats-taken", fmt.Sprintf("%d seats are free", free)}
 		}
+
 		h = hold{w.Hold, seats, len(seats) * price, time.Now().Add(10 * time.Minute)}
 		b := &pgx.Batch{}
 		b.Queue(`UPDATE seat SET by = $1 WHERE show = $2 AND no = ANY($3)`, h.ID, w.Show, seats)

@@ -41,6 +41,7 @@ func result(ctx context.Context, id string) (t ticket, err error) {
 			no := &refusal{}
 			return t, errors.Join(json.Unmarshal([]byte(refused), no), no)
 		}
+
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
@@ -57,6 +58,7 @@ func advance(ctx context.Context, id string) error {
 		if err := db.QueryRow(ctx, `SELECT wish, stage FROM purchase WHERE id = $1`, id).Scan(&w, &stage); err != nil {
 			return err
 		}
+
 		next, err := step(ctx, id, w, stage)
 		if no, ok := errors.AsType[*refusal](err); ok && stage != "failing" {
 			text, _ := json.Marshal(no) //nolint:errchkjson // it has texts and a number
@@ -129,6 +131,7 @@ func post(ctx context.Context, path string, in any) (state string, err error) {
 	if err != nil {
 		return "", err
 	}
+
 	r.Header.Set("Idempotency-Key", path)
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
@@ -138,6 +141,7 @@ func post(ctx context.Context, path string, in any) (state string, err error) {
 	if resp.StatusCode != http.StatusOK {
 		return "", fmt.Errorf("the provider says %s", resp.Status)
 	}
+
 	var said struct{ State string }
 	err = json.NewDecoder(resp.Body).Decode(&said)
 	return said.State, err

@@ -54,6 +54,7 @@ func BenchmarkSeats(b *testing.B) {
 			send(b, "GET", web[3], "/shows", "")
 		}
 	}
+
 	var sides []turns.Side
 	var id atomic.Int64
 	for _, load := range []string{"purchases", "reads"} {
@@ -65,6 +66,7 @@ func BenchmarkSeats(b *testing.B) {
 				}
 				send(b, "PUT", addr[0], "/customers/anna", `{"name":"Anna","email":"anna@example.com"}`)
 			}
+
 			sides = append(sides, turns.Side{Name: load + "-" + name, Of: len(sides) - k, Run: func(d time.Duration) float64 {
 				return turns.Callers(b, clients, d, func(c, _ int) error {
 					n := id.Add(1)
@@ -80,6 +82,7 @@ func BenchmarkSeats(b *testing.B) {
 			}})
 		}
 	}
+
 	for b.Loop() {
 		o := turns.Compare(b, turns.Pace{Rounds: 5, Turn: 2 * time.Second}, sides...)
 		for n, s := range sides {

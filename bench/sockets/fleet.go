@@ -102,6 +102,7 @@ func (f *fleet) operate(ctx context.Context, perSecond int, done <-chan struct{}
 			return
 		case slots <- struct{}{}:
 		}
+
 		if time.Since(due) > time.Second {
 			due = time.Now()
 		}
@@ -109,6 +110,7 @@ func (f *fleet) operate(ctx context.Context, perSecond int, done <-chan struct{}
 		serial, id := len(f.requested)+1, rand.N(f.size)
 		f.requested[serial] = due
 		f.mu.Unlock()
+
 		requests.Go(func() {
 			defer func() { <-slots }()
 			_ = wait.Until(ctx, 100*time.Millisecond, func(ctx context.Context) error { // settle reports the missing command

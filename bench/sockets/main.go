@@ -53,6 +53,7 @@ func main() {
 			os.Exit(1)
 		}()
 	}
+
 	var err error
 	switch {
 	case *listen == "":
@@ -62,6 +63,7 @@ func main() {
 	default:
 		err = serveNode(ctx, *store, *listen, strings.Split(*peers, ","))
 	}
+
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "sockets:", err)
@@ -75,6 +77,7 @@ func (p plan) run(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
+
 	addrs, err := freeAddrs(ctx, 2*nodeCount+1)
 	if err != nil {
 		return err
@@ -83,11 +86,13 @@ func (p plan) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	dir, err := os.MkdirTemp("", "sockets")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // it is temporary
+
 	var nodes []*process
 	for i := range nodeCount {
 		peers := strings.Join(slices.Concat(addrs[i:nodeCount], addrs[:i]), ",")
@@ -98,6 +103,7 @@ func (p plan) run(ctx context.Context) error {
 		defer n.stop(os.Kill) //nolint:errcheck // it reports the signal
 		nodes = append(nodes, n)
 	}
+
 	empty, err := collect(ctx, nodes...)
 	if err != nil {
 		return err
@@ -126,6 +132,7 @@ func measurePlain(ctx context.Context, addr string, sockets int) (footprint, err
 		return footprint{}, err
 	}
 	defer server.stop(os.Kill) //nolint:errcheck // it reports the signal
+
 	before, err := collect(ctx, server)
 	if err != nil {
 		return footprint{}, err
@@ -149,11 +156,13 @@ func (p plan) measureIdle(ctx context.Context, f *fleet, empty stats, plain foot
 	if err != nil {
 		return err
 	}
+
 	fmt.Printf("idle: the nodes use %.2f cores\n", coresDuring(f.servers, func() { wait.Sleep(ctx, p.idle) }))
 	after, err := collect(ctx, f.servers...)
 	if err != nil {
 		return err
 	}
+
 	own := footprintOf(empty, after, p.sockets)
 	fmt.Printf("heap and stacks per socket and entity: %.1f KiB, plain %.1f KiB, ratio %.2f\n", own.inUse, plain.inUse, own.inUse/plain.inUse)
 	fmt.Printf("resident memory per socket and entity: %.1f KiB, plain %.1f KiB, ratio %.2f\n", own.resident, plain.resident, own.resident/plain.resident)
@@ -168,12 +177,14 @@ func (p plan) measureLatency(ctx context.Context, f *fleet) error {
 	if err := f.settle(ctx); err != nil {
 		return err
 	}
+
 	s, err := collect(ctx, f.servers...)
 	if err != nil {
 		return err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	fmt.Printf("load: %.0f commands per second, the nodes use %.2f cores\n", float64(len(f.arrived))/p.load.Seconds(), cores)
 	fmt.Println("commit to client:", percentiles(s.Commits, f.arrived))
 	fmt.Println("request to client:", percentiles(f.requested, f.arrived))
@@ -217,12 +228,14 @@ func (p plan) restartNodes(ctx context.Context, f *fleet) error {
 		n.restarting.Store(false)
 		fmt.Printf("node %d %v: stopped in %.1f s, replaced in %.1f s\n", i%nodeCount, how, stopped.Sub(signaled).Seconds(), time.Since(stopped).Seconds())
 	}
+
 	wait.Sleep(ctx, 5*time.Second)
 	finish()
 	operator.Wait()
 	if err := f.settle(ctx); err != nil {
 		return err
 	}
+
 	fmt.Printf("rolling update and kill -9: all %d commands arrived in order, with %d repeats and %d reconnections, in %.0f s\n",
 		len(f.requested)-earlier, f.repeated.Load(), f.connections.Load()-int64(p.sockets), time.Since(began).Seconds())
 	return nil

@@ -173,6 +173,7 @@ func serveNode(ctx context.Context, file, addr string, peers []string) error {
 	if err != nil {
 		return err
 	}
+
 	store := &countedStore{}
 	if store.Store, err = sqlite.Open(ctx, sqlite.Config{Path: file}); err != nil {
 		return err
@@ -187,6 +188,7 @@ func serveNode(ctx context.Context, file, addr string, peers []string) error {
 	if err != nil {
 		return errors.Join(err, store.Close())
 	}
+
 	select {
 	case <-ctx.Done():
 	case <-node.Done():

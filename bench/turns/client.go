@@ -82,12 +82,14 @@ func (c *Client) Deposit(id, key string) error {
 	if err := c.exchange(); err != nil {
 		return fmt.Errorf("deposit to %s: %w", id, err)
 	}
+
 	if c.BalanceOnly {
 		if balance, err := strconv.Atoi(string(bytes.TrimSpace(c.body))); err != nil || balance < 1 {
 			return fmt.Errorf("deposit to %s: got the response %s, want a balance", id, c.body)
 		}
 		return nil
 	}
+
 	c.out = append(append(append(c.out[:0], `{"accountNo":"`...), id...), `","balance":`...)
 	about := bytes.HasPrefix(c.body, c.out)
 	c.out = append(append(append(c.out[:0], `,"transactionId":"`...), key...), "\"}\n"...)
@@ -121,6 +123,7 @@ func (c *Client) exchange() error {
 	if _, err := c.conn.Write(c.out); err != nil {
 		return err
 	}
+
 	line, err := c.in.ReadSlice('\n')
 	if err != nil {
 		return err
@@ -129,6 +132,7 @@ func (c *Client) exchange() error {
 	if !bytes.HasPrefix(line, []byte(version)) || len(line) < len(version)+3 {
 		return fmt.Errorf("%w: %q", errAnswer, line)
 	}
+
 	status, length := string(line[len(version):len(version)+3]), -1
 	elsewhere := false
 	for {
@@ -139,6 +143,7 @@ func (c *Client) exchange() error {
 		if len(line) == 0 {
 			break
 		}
+
 		if value, ok := bytes.CutPrefix(line, []byte("Content-Length: ")); ok {
 			if length, err = strconv.Atoi(string(value)); err != nil {
 				return err
@@ -150,6 +155,7 @@ func (c *Client) exchange() error {
 			learn(&c.Node, value)
 		}
 	}
+
 	if !elsewhere {
 		c.Owner = ""
 	}
@@ -159,6 +165,7 @@ func (c *Client) exchange() error {
 	if cap(c.body) < length {
 		c.body = make([]byte, length)
 	}
+
 	c.body = c.body[:length]
 	if _, err := io.ReadFull(c.in, c.body); err != nil {
 		return err

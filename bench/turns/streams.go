@@ -152,6 +152,7 @@ func (d *Direct) group(first directRow, commit func(rows []Row) error) {
 			more = false
 		}
 	}
+
 	rows := make([]Row, len(group))
 	for n, r := range group {
 		rows[n] = r.Row

@@ -49,6 +49,7 @@ func Compare(tb testing.TB, p Pace, sides ...Side) Outcome {
 	if p.CPU == nil {
 		p.CPU = func() time.Duration { return 0 }
 	}
+
 	for _, s := range sides { // to warm up
 		s.Run(p.Turn / 4)
 	}
@@ -68,6 +69,7 @@ func Compare(tb testing.TB, p Pace, sides ...Side) Outcome {
 			ratios[i] = append(ratios[i], rates[i][round]/rates[s.Of][round])
 		}
 	}
+
 	var o Outcome
 	for i, s := range sides {
 		o.Rate = append(o.Rate, Median(rates[i]))

@@ -74,6 +74,7 @@ func ParseTarget(s string) (Target, error) {
 		t.IP = ip
 		return t, t.Validate()
 	}
+
 	host, port, err := net.SplitHostPort(s)
 	switch {
 	case err != nil && strings.ContainsAny(s, ":[]"):
@@ -85,6 +86,7 @@ func ParseTarget(s string) (Target, error) {
 		}
 		t.Host, t.Port = host, int(n)
 	}
+
 	if ip, err := netip.ParseAddr(t.Host); err == nil {
 		t.IP = ip
 	}

@@ -54,6 +54,7 @@ func (e *Evidence) Stopped(ctx context.Context, nodes []member.Node) ([]member.N
 			byTask[id] = append(byTask[id], n.ID)
 		}
 	}
+
 	var stopped []member.NodeID
 	for part := range slices.Chunk(tasks, batch) {
 		out, err := e.client.DescribeTasks(ctx, &sdk.DescribeTasksInput{Cluster: &e.cluster, Tasks: part})

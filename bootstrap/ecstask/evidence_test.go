@@ -49,6 +49,7 @@ func TestOnlyAStoppedTaskIsEvidence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var nodes []member.Node
 	add := func(i int, status, incarnation string) member.NodeID {
 		task := Task{ID: fmt.Sprintf("%032x", i)}
@@ -59,6 +60,7 @@ func TestOnlyAStoppedTaskIsEvidence(t *testing.T) {
 	for i, status := range []string{"RUNNING", "STOPPING", "DEPROVISIONING", "DEACTIVATING", "PENDING", ""} {
 		add(i, status, "1")
 	}
+
 	want := []member.NodeID{add(20, "STOPPED", "1"), add(20, "STOPPED", "2"), add(21, "STOPPED", "1")}
 	nodes = append(nodes, member.Node{ID: "3653f79435335375"}) // it says nothing of its task
 	got, err := e.Stopped(t.Context(), nodes)
@@ -74,6 +76,7 @@ func TestTasksAreAskedAboutByTheHundred(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var nodes []member.Node
 	for i := range 150 {
 		nodes = append(nodes, member.Node{ID: Task{ID: fmt.Sprintf("%032x", i)}.NodeID("1")})
@@ -81,6 +84,7 @@ func TestTasksAreAskedAboutByTheHundred(t *testing.T) {
 	if _, err := e.Stopped(t.Context(), nodes); err != nil || !slices.Equal(s.asks, []int{100, 50}) {
 		t.Errorf("got %v, %v, want batches of 100 and 50", s.asks, err)
 	}
+
 	s.asks = nil
 	if got, err := e.Stopped(t.Context(), nil); err != nil || got != nil || s.asks != nil {
 		t.Errorf("about nobody: got %v, %v and %d requests, want none", got, err, len(s.asks))

@@ -42,6 +42,7 @@ func Read(ctx context.Context) (Task, error) {
 	if u, err := url.Parse(base); err != nil || u.Host == "" {
 		return Task{}, fmt.Errorf("ecstask: ECS_CONTAINER_METADATA_URI_V4 is %.200q, which is not a URL", base)
 	}
+
 	var t Task
 	var err error
 	for try := range metadataTries {
@@ -102,6 +103,7 @@ func get(ctx context.Context, at string, into any) error {
 	if err != nil {
 		return err
 	}
+
 	res, err := newClient().Do(req)
 	if err != nil {
 		return err
@@ -142,6 +144,7 @@ func assemble(own container, all task) (Task, error) {
 			t.Memory = bytes
 		}
 	}
+
 	t.ID = t.ARN[strings.LastIndexByte(t.ARN, '/')+1:]
 	if _, ok := platform.TaskID(t.NodeID("1")); !ok {
 		return Task{}, fmt.Errorf("TaskARN is %.200q, whose last part is not a task id", t.ARN)

@@ -65,6 +65,7 @@ func NewProtection(cfg ProtectionConfig) (*Protection, error) {
 	if cfg.Agent == "" {
 		return nil, fmt.Errorf("ecstask: ECS_AGENT_URI is not set: %w", ErrNotECS)
 	}
+
 	var errs []error
 	if u, err := url.Parse(cfg.Agent); err != nil || u.Host == "" {
 		errs = append(errs, fmt.Errorf("ecstask: ProtectionConfig.Agent is %.200q, which is not a URL", cfg.Agent))
@@ -141,6 +142,7 @@ func (p *Protection) set(ctx context.Context, on bool, reason string) {
 		p.failing, p.unsure = true, true
 		return
 	}
+
 	if on != p.on || p.failing {
 		p.cfg.Logger.InfoContext(ctx, "task protection changed", slog.Bool("protect", on), slog.String("reason", reason))
 	}
@@ -155,6 +157,7 @@ func (p *Protection) put(ctx context.Context, on bool) error {
 	if on {
 		body["ExpiresInMinutes"] = int(p.cfg.Expires / time.Minute)
 	}
+
 	raw, err := json.Marshal(body)
 	if err != nil {
 		return err
@@ -163,11 +166,13 @@ func (p *Protection) put(ctx context.Context, on bool) error {
 	if err != nil {
 		return err
 	}
+
 	req.Header.Set("Content-Type", "application/json")
 	res, err := p.client.Do(req)
 	if err != nil {
 		return err
 	}
+
 	answer, err := io.ReadAll(io.LimitReader(res.Body, 1<<16))
 	if err = errors.Join(err, res.Body.Close()); err != nil {
 		return err

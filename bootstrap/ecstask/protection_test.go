@@ -35,12 +35,14 @@ func (a *ecsAgent) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := json.Unmarshal(raw, &body); err != nil || r.Method != http.MethodPut || r.URL.Path != "/api/task-protection/v1/state" {
 		return nil, errors.New("unexpected request " + r.Method + " " + r.URL.Path + " " + string(raw))
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	status, text := http.StatusOK, `{"protection":{}}`
 	if a.answer != nil {
 		status, text = a.answer()
 	}
+
 	word := "release"
 	if body.ProtectionEnabled {
 		word = "protect"
@@ -68,6 +70,7 @@ func protecting(t *testing.T, a *ecsAgent, log io.Writer, wanted *atomic.Bool) (
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p.client = &http.Client{Transport: a}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
@@ -90,11 +93,13 @@ func TestTaskProtectionLifecycle(t *testing.T) {
 		if got := a.all(); got != "" {
 			t.Errorf("nothing wanted: got %q, want silence", got)
 		}
+
 		wanted.Store(true)
 		<-time.After(125 * time.Second)
 		if got, want := a.all(), "protect protect protect"; got != want {
 			t.Errorf("125 s: got %q, want %q: renewed each minute", got, want)
 		}
+
 		wanted.Store(false)
 		<-time.After(3 * time.Second)
 		wanted.Store(true)
@@ -127,6 +132,7 @@ func TestAnAgentThatFailsIsAskedAgainAndReleasedAtTheEnd(t *testing.T) {
 		if n := strings.Count(log.String(), "add ecs:UpdateTaskProtection"); n != 1 {
 			t.Errorf("got %d warnings with the permission, want 1:\n%s", n, &log)
 		}
+
 		wanted.Store(false) // it may have been heard all the same
 		healthy.Store(true)
 		<-time.After(2 * time.Second)
@@ -152,6 +158,7 @@ func TestAProtectionThatIsWantedForEverIsReleased(t *testing.T) {
 		if !strings.Contains(log.String(), "which is the bound, because leader") {
 			t.Errorf("the log does not say why:\n%s", &log)
 		}
+
 		wanted.Store(false)
 		<-time.After(3 * time.Second)
 		wanted.Store(true)

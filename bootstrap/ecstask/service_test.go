@@ -81,6 +81,7 @@ func newService(t *testing.T, tasks int) *service {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := &service{client: sdk.NewFromConfig(base), cluster: fmt.Sprintf("holdfast-%d", time.Now().UnixNano())}
 	if _, err := s.client.CreateCluster(t.Context(), &sdk.CreateClusterInput{ClusterName: &s.cluster}); err != nil {
 		t.Fatal(err)
@@ -92,6 +93,7 @@ func newService(t *testing.T, tasks int) *service {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	var subnets struct {
 		Subnets []struct {
 			SubnetID string `json:"SubnetId"`
@@ -184,6 +186,7 @@ func TestATaskThatWasStoppedIsEvidence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var nodes []member.Node
 	for _, arn := range s.arns {
 		nodes = append(nodes, member.Node{ID: ecstask.Task{ID: arn[strings.LastIndexByte(arn, '/')+1:]}.NodeID("1")})
@@ -191,6 +194,7 @@ func TestATaskThatWasStoppedIsEvidence(t *testing.T) {
 	if got, err := e.Stopped(t.Context(), nodes); err != nil || len(got) != 0 {
 		t.Errorf("both run: got %v, %v, want none", got, err)
 	}
+
 	cli(t, nil, "ecs", "stop-task", "--cluster", s.cluster, "--task", s.arns[0])
 	age(t, 1)
 	for range 100 {
@@ -222,6 +226,7 @@ func TestCloudMapAnswersWhatWasRegistered(t *testing.T) {
 			cli(t, &created, "servicediscovery", "create-service", "--name", "chat", "--namespace-id", n.ID)
 		}
 	}
+
 	for i := range 9 { // more than DNS would answer
 		cli(t, nil, "servicediscovery", "register-instance", "--service-id", created.Service.ID, "--instance-id", fmt.Sprint(i),
 			"--attributes", fmt.Sprintf("AWS_INSTANCE_IPV4=10.0.0.%d,AWS_INSTANCE_PORT=9001", i+1))
@@ -231,6 +236,7 @@ func TestCloudMapAnswersWhatWasRegistered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	endpoint, err := url.Parse(os.Getenv("AWS_ENDPOINT_URL"))
 	if err != nil {
 		t.Fatal(err)
@@ -242,6 +248,7 @@ func TestCloudMapAnswersWhatWasRegistered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := d.Discover(t.Context())
 	if err != nil || len(got) != 9 {
 		t.Errorf("got %d targets, %v, want 9", len(got), err)

@@ -51,6 +51,7 @@ func TestAPodTellsItsRevisionAddressAndTime(t *testing.T) {
 			t.Errorf("%s: got %+v, %v, want %+v", tt.name, got, err, want)
 		}
 	}
+
 	t.Setenv("POD_NAME", "gone")
 	if _, err := read(t.Context(), dir); err == nil || !strings.Contains(err.Error(), "set POD_NAME") {
 		t.Errorf("a wrong name: got %v, want it to say how the pod learns its name", err)
@@ -124,6 +125,7 @@ func TestManySilentNodesAreAskedAboutInTurn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var nodes []member.Node
 	for i := range 2 * mostAsked {
 		nodes = append(nodes, member.Node{ID: Pod{Name: "bank-" + string(rune('a'+i))}.NodeID("1")})
@@ -133,6 +135,7 @@ func TestManySilentNodesAreAskedAboutInTurn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if len(asked) != len(nodes) {
 		t.Errorf("got %d pods asked about in two queries, want all %d", len(asked), len(nodes))
 	}
@@ -147,11 +150,13 @@ func TestANodeSignsTheTerminationMessage(t *testing.T) {
 	if err := os.WriteFile(log, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, incarnation := range []string{"1", "2"} {
 		if err := Sign(pod, pod.NodeID(incarnation)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if got, err := os.ReadFile(log); err != nil || string(got) != "holdfast-node=bank-0.1\nholdfast-node=bank-0.2\n" {
 		t.Errorf("got %q, %v, want the ids of both nodes", got, err)
 	}

@@ -47,6 +47,7 @@ func read(ctx context.Context, serviceAccount string) (Pod, error) {
 	if err != nil {
 		return Pod{}, fmt.Errorf("kubepod: %w", err)
 	}
+
 	for try := 1; ; try++ {
 		pod, err := readOnce(ctx, client)
 		if err == nil {
@@ -67,6 +68,7 @@ func readOnce(ctx context.Context, client *kubeapi.Client) (Pod, error) {
 			return Pod{}, err
 		}
 	}
+
 	p, ok, err := client.Pod(ctx, name)
 	if err != nil {
 		return Pod{}, err
@@ -74,6 +76,7 @@ func readOnce(ctx context.Context, client *kubeapi.Client) (Pod, error) {
 	if !ok {
 		return Pod{}, fmt.Errorf("%w %q in namespace %q: set POD_NAME to the field metadata.name by the downward API", errNoPod, name, client.Namespace)
 	}
+
 	revision, err := client.Revision(ctx, p)
 	if err != nil {
 		return Pod{}, err
@@ -82,6 +85,7 @@ func readOnce(ctx context.Context, client *kubeapi.Client) (Pod, error) {
 	if grace := p.Spec.TerminationGracePeriodSeconds; grace != nil {
 		pod.StopTimeout = time.Duration(*grace) * time.Second
 	}
+
 	if text := cmp.Or(os.Getenv("POD_IP"), p.Status.PodIP); text != "" {
 		if pod.IP, err = netip.ParseAddr(text); err != nil {
 			return Pod{}, fmt.Errorf("the address of the pod: %w", err)

@@ -40,6 +40,7 @@ func sound(seed uint64, n, accounts int) *run {
 		default:
 			r.Kind = load.Withdraw
 		}
+
 		if r.Kind != load.Read {
 			r.Key = fmt.Sprintf("k%d", i)
 		}
@@ -52,6 +53,7 @@ func sound(seed uint64, n, accounts int) *run {
 		}
 		all = append(all, p)
 	}
+
 	slices.SortStableFunc(all, func(a, b pending) int { return int(a.effect - b.effect) })
 	out := &run{histories: Histories{}}
 	balances := map[string]int64{}
@@ -71,10 +73,12 @@ func sound(seed uint64, n, accounts int) *run {
 				history := out.histories[p.Account]
 				out.histories[p.Account] = append(history, Entry{Seq: uint64(len(history)) + 1, Key: p.Key, Amount: delta})
 			}
+
 			if p.Class == load.OK {
 				p.Sequence, p.Balance = uint64(len(out.histories[p.Account])), balances[p.Account]
 			}
 		}
+
 		if p.Key != "" && (p.Class == load.OK || p.Class == load.Refused) {
 			p.Body = fmt.Sprintf("%s %d %d", p.Class, p.Sequence, p.Balance)
 		}

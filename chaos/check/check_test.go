@@ -153,6 +153,7 @@ func TestSearchFindsNonlinearizableHistories(t *testing.T) {
 			}
 		})
 	}
+
 	t.Run("of a long history the beginning", func(t *testing.T) {
 		r := sound(3, 2*MaxSearched, 1)
 		found, done := Linear(r.records, 4, waittest.Limit(t))
@@ -172,11 +173,13 @@ func TestTheBeginningOfAHistoryEndsWhereTooMuchIsUnknown(t *testing.T) {
 	if len(got) != 201 { // with the 202nd there are 3 of 202 without an answer
 		t.Fatalf("got %d operations, want 201", len(got))
 	}
+
 	for i, o := range got {
 		if pending := i == 50 || i >= 199; (o.Return == explain.Never) != pending {
 			t.Errorf("operation %d: got %+v, want an answer: %v", i, o, !pending)
 		}
 	}
+
 	if got[199].Seq != 0 {
 		t.Errorf("under way at the end: got %+v, want no answer", got[199])
 	}
@@ -238,6 +241,7 @@ func TestFailedRequestIsFoundInItsWindow(t *testing.T) {
 			r.records[i].Class = load.OK
 		}
 	}
+
 	w := Window{"rolling update", 0, 100 * time.Millisecond, 500 * time.Millisecond}
 	if found := Planned(r.records, w); len(found) != 0 {
 		t.Fatalf("nothing failed: got %v", found)
@@ -251,17 +255,20 @@ func TestFailedRequestIsFoundInItsWindow(t *testing.T) {
 		if found := Planned(r.records, Window{"before", 0, 0, w.From}); len(found) != 0 {
 			t.Errorf("%s: got %v outside of the window, want none", class, found)
 		}
+
 		late := Window{"after it was sent", r.records[i].Due + 1, r.records[i].Due + 1, time.Hour}
 		r.records[i].Done = late.From + time.Second
 		if found := Planned(r.records, late); len(found) != 0 {
 			t.Errorf("%s: got %v for a request of before, want none", class, found)
 		}
+
 		late.Since = 0
 		if found := Planned(r.records, late); len(found) != 1 {
 			t.Errorf("%s: got %v for a request under way, want one violation", class, found)
 		}
 		r.records[i].Class = load.OK
 	}
+
 	if found := Planned(r.records, Window{"after all", 0, time.Hour, 2 * time.Hour}); len(found) != 1 || found[0].Rule != Seen {
 		t.Errorf("a window without requests: got %v, want one violation", found)
 	}
@@ -282,11 +289,13 @@ func TestHistoriesAreReadFromTheStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close() //nolint:errcheck // nothing depends on it
+
 	s := journal.Stream{Shard: journal.Shard{Type: "account", Index: 3}, ID: "tenant-a/7"}
 	token, err := store.Claim(ctx, s.Shard, 1, 1, "test")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	add := func(expected uint64, key string, reply byte, events ...string) {
 		a := journal.Append{Stream: s, Token: token, Expected: expected, Command: &journal.Command{ID: key, Reply: []byte{reply}}}
 		for _, payload := range events {
@@ -315,6 +324,7 @@ func TestTwoOwnersAreAViolation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	served := make(chan error, 1)
 	go func() { served <- r.Serve(ctx, l) }()
@@ -322,6 +332,7 @@ func TestTwoOwnersAreAViolation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	answers := bufio.NewReader(conn)
 	say := func(line string) {
 		if _, err := io.WriteString(conn, line+"\n"); err != nil {
@@ -337,6 +348,7 @@ func TestTwoOwnersAreAViolation(t *testing.T) {
 	} {
 		say(line)
 	}
+
 	if got := Owners(r); len(got) != 0 {
 		t.Errorf("only moments in turn are proved: got %v, want nothing", got)
 	}
@@ -344,6 +356,7 @@ func TestTwoOwnersAreAViolation(t *testing.T) {
 	if got := rulesOf(Owners(r)); !slices.Equal(got, []Rule{OneOwner}) {
 		t.Errorf("got %q, want %q", got, OneOwner)
 	}
+
 	cancel()
 	if err := <-served; err != nil {
 		t.Error(err)

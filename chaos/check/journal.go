@@ -32,6 +32,7 @@ func ReadHistories(ctx context.Context, store open.Store, tenant string) (Histor
 				return nil, fmt.Errorf("check: account %s: %w", no, err)
 			}
 		}
+
 		next = page.Next
 		if !page.More {
 			return found, nil
@@ -56,6 +57,7 @@ func readHistory(ctx context.Context, store open.Store, s journal.Stream) ([]Ent
 			break
 		}
 	}
+
 	var all []Entry
 	for after := uint64(0); ; {
 		page, err := store.Read(ctx, s, after, 0)
@@ -73,6 +75,7 @@ func readHistory(ctx context.Context, store open.Store, s journal.Stream) ([]Ent
 			all = append(all, Entry{Seq: e.Seq, Key: keys[e.Seq], Amount: posted.Amount, Remittance: posted.Remittance, Silent: e.Type != "posted"})
 			after = e.Seq
 		}
+
 		if !page.More {
 			return all, nil
 		}

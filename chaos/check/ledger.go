@@ -64,6 +64,7 @@ func (a *account) check() {
 			all = append(all, p)
 		}
 	}
+
 	for _, e := range a.history {
 		if !sent[e.Key] && e.Remittance == "" && !e.Silent {
 			a.f.report(OnceOnly, a.name, "sequence %d has the key %q, which was never sent", e.Seq, e.Key)
@@ -105,6 +106,7 @@ func (a *account) place(o *operation) (placed, bool) {
 		}
 		return p, true
 	}
+
 	seq, applied := a.at[o.name]
 	p.seq = seq
 	switch {
@@ -121,6 +123,7 @@ func (a *account) place(o *operation) (placed, bool) {
 	case o.acked && (seq != o.seq || a.balances[seq] != o.balance):
 		a.f.report(OneHistory, a.name, "key %s was acknowledged with balance %d at sequence %d; the history has it with %d at %d", o.name, o.balance, o.seq, a.balances[seq], seq)
 	}
+
 	if e := a.history[seq-1]; e.Amount != o.delta {
 		a.f.report(OnceOnly, a.name, "key %s moved %d, but its request was for %d", o.name, e.Amount, o.delta)
 	}
@@ -142,6 +145,7 @@ func (a *account) order(all []placed) {
 			moments = append(moments, moment{all[i].ret, true, &all[i]})
 		}
 	}
+
 	slices.SortFunc(moments, func(m, n moment) int {
 		if c := cmp.Compare(m.at, n.at); c != 0 || m.answer == n.answer {
 			return c
@@ -172,6 +176,7 @@ func (a *account) refusals(all []placed) {
 	for i, p := range byRet {
 		highest[i+1] = max(highest[i], p.seq)
 	}
+
 	lowest := make([]uint64, len(all)+1) // that a later one left the account at
 	lowest[len(all)] = uint64(len(a.history))
 	for i := len(all) - 1; i >= 0; i-- {
@@ -181,6 +186,7 @@ func (a *account) refusals(all []placed) {
 		}
 		lowest[i] = min(lowest[i+1], before)
 	}
+
 	for i := range a.operations {
 		o := &a.operations[i]
 		if o.refused != "400 short-balance" && o.refused != "409 short-balance" && o.refused != "422 short-balance" || o.kind != load.Withdraw {

@@ -55,6 +55,7 @@ func operations(records []load.Record, f *findings) map[string][]operation {
 			groups[k] = append(groups[k], r)
 		}
 	}
+
 	for _, k := range slices.SortedFunc(maps.Keys(groups), func(a, b keyed) int {
 		return cmp.Or(cmp.Compare(a.account, b.account), cmp.Compare(a.key, b.key))
 	}) {
@@ -70,6 +71,7 @@ func merge(key string, attempts []*load.Record, f *findings) operation {
 	if first.Kind == load.Withdraw {
 		o.delta = -first.Amount
 	}
+
 	answer := ""
 	for _, r := range attempts {
 		if r.Class != load.Failed {
@@ -79,12 +81,14 @@ func merge(key string, attempts []*load.Record, f *findings) operation {
 		if !r.Good() {
 			continue
 		}
+
 		switch {
 		case answer == "":
 			answer = r.Body
 		case answer != r.Body:
 			f.report(Idempotent, "account "+o.account, "key %s got the different replies %q and %q", key, answer, r.Body)
 		}
+
 		o.ret = min(o.ret, r.Done)
 		if r.Class == load.OK {
 			o.acked, o.seq, o.balance = true, r.Sequence, r.Balance

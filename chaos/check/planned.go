@@ -64,11 +64,13 @@ func Enough(records []load.Record) []Violation {
 			again++
 		}
 	}
+
 	for _, k := range []load.Kind{load.Deposit, load.Withdraw, load.Read} {
 		if good[k] == 0 {
 			f.report(Seen, "load", "no %s has succeeded, so the run proves nothing", k)
 		}
 	}
+
 	if again == 0 {
 		f.report(Seen, "load", "no key was sent twice, so the run does not test idempotency")
 	}

@@ -82,6 +82,7 @@ func Told(heard []Heard, causes ...Cause) (how []Telling, found []Violation) {
 				wrong = append(wrong, text)
 			}
 		}
+
 		if len(c.Kinds) > 0 && named.After == 0 {
 			f.report(Named, c.Name, "between %v and %v the service reports %s, want one of %s with the description %q and the remedy %q", c.From, c.To, orNothing(said), c.Kinds, c.Says, c.Do)
 		}

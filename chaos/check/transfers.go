@@ -33,17 +33,20 @@ func Transfers(records []load.Record, histories Histories) []Violation {
 			}
 		}
 	}
+
 	asked := map[string][]*load.Record{}
 	for i := range records {
 		if r := &records[i]; r.Kind == load.Transfer {
 			asked[r.Key] = append(asked[r.Key], r)
 		}
 	}
+
 	for id := range moved {
 		if asked[id] == nil {
 			f.report(OnceOnly, "remittance "+id, "it has %d postings, but was never requested", len(moved[id]))
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(asked)) {
 		r, about := asked[id][0], "remittance "+id
 		var taken, given, back int
@@ -59,12 +62,14 @@ func Transfers(records []load.Record, histories Histories) []Violation {
 				f.report(MoneyConserved, about, "it moved %d on account %s, but its request was to move %d from %s to %s", p.Amount, p.account, r.Amount, r.Account, r.To)
 			}
 		}
+
 		whole := taken == 1 && given+back == 1
 		if !whole && taken+given+back != 0 {
 			f.report(MoneyConserved, about, "%d was withdrawn %d times, deposited %d times and refunded %d times", r.Amount, taken, given, back)
 		}
 		ended(about, asked[id], given == 1 && back == 0, taken+given+back > 0, &f)
 	}
+
 	if held != paid {
 		f.report(MoneyConserved, "all", "all accounts hold %d, but the net deposits are %d", held, paid)
 	}

@@ -42,6 +42,7 @@ func workflowState(ctx context.Context, store journal.Streams, s journal.Stream)
 			last = page.Events[len(page.Events)-1]
 		}
 	}
+
 	if last.Seq == 0 {
 		return "it has no workflow, so the difference is lost", nil
 	}
@@ -49,6 +50,7 @@ func workflowState(ctx context.Context, store journal.Streams, s journal.Stream)
 	if err := json.Unmarshal(last.Payload, &wrote); err != nil {
 		return "", err
 	}
+
 	switch {
 	case wrote.End != nil:
 		return "its workflow has finished, so the difference is lost", nil

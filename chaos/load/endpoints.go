@@ -34,6 +34,7 @@ func (l *Load) find(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*checkEvery)
 	defer cancel()
+
 	healthy := make([]bool, len(all))
 	var answers atomic.Int64
 	var wg sync.WaitGroup
@@ -43,6 +44,7 @@ func (l *Load) find(ctx context.Context) error {
 			answers.Add(1)
 			continue
 		}
+
 		wg.Go(func() {
 			req, err := http.NewRequestWithContext(ctx, http.MethodGet, e.Health, nil)
 			if err != nil {
@@ -56,6 +58,7 @@ func (l *Load) find(ctx context.Context) error {
 			}
 		})
 	}
+
 	wg.Wait()
 	var ready []chaos.Endpoint
 	for i, e := range all {
@@ -63,6 +66,7 @@ func (l *Load) find(ctx context.Context) error {
 			ready = append(ready, e)
 		}
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {

@@ -83,6 +83,7 @@ func TestRequestIsClassifiedAsClientSeesIt(t *testing.T) {
 			}
 		})
 	}
+
 	t.Run("nobody listens", func(t *testing.T) {
 		server := httptest.NewServer(http.NotFoundHandler())
 		addr := strings.TrimPrefix(server.URL, "http://")
@@ -130,6 +131,7 @@ func TestNothingIsSentTwiceBehindTheLoadsBack(t *testing.T) {
 	if err := l.find(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	failed := int64(0)
 	for i := range 20 {
 		q := request{kind: Read, account: "1"}
@@ -140,6 +142,7 @@ func TestNothingIsSentTwiceBehindTheLoadsBack(t *testing.T) {
 			failed++
 		}
 	}
+
 	if served.Load() != 20 || failed != dropped.Load() {
 		t.Errorf("got %d requests and %d failures, want 20 and %d", served.Load(), failed, dropped.Load())
 	}
@@ -161,11 +164,13 @@ func TestALoadThatStandsStillIsSeen(t *testing.T) {
 	for range 2 { // the load does not wait for the first answer
 		<-asked
 	}
+
 	close(release)
 	cancel()
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
+
 	all := l.Records()
 	if len(all) < 2 {
 		t.Fatalf("got %d records, want one of each request", len(all))
@@ -195,6 +200,7 @@ func TestTheSeedSaysWhatIsRequested(t *testing.T) {
 		}
 		kinds[a.kind]++
 	}
+
 	for _, k := range []Kind{Deposit, Withdraw, Read, Transfer} {
 		if kinds[k] == 0 {
 			t.Errorf("there is no %s among 1000 requests", k)

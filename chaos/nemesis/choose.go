@@ -37,6 +37,7 @@ func choose(k Kind, draw uint64, tasks []chaos.Task) (choice, error) {
 	if len(tasks) == 0 {
 		return choice{}, ErrNobody
 	}
+
 	ids, leader := []string{}, ""
 	for _, t := range tasks {
 		ids = append(ids, t.ID)
@@ -44,6 +45,7 @@ func choose(k Kind, draw uint64, tasks []chaos.Task) (choice, error) {
 			leader = t.ID
 		}
 	}
+
 	except := func(some ...string) []string {
 		return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return slices.Contains(some, id) })
 	}

@@ -133,6 +133,7 @@ func TestPlanIsMadeFromSeedAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	again, _ := Compose(c)
 	if one.String() != again.String() {
 		t.Errorf("two plans of one seed differ:\n%v\n%v", one, again)
@@ -141,6 +142,7 @@ func TestPlanIsMadeFromSeedAlone(t *testing.T) {
 	if other, _ := Compose(c); other.String() == one.String() {
 		t.Error("two seeds have one plan")
 	}
+
 	seen := map[Kind]int{}
 	for i, f := range one.Faults {
 		seen[f.Kind]++
@@ -148,11 +150,13 @@ func TestPlanIsMadeFromSeedAlone(t *testing.T) {
 			t.Errorf("fault %+v is out of order or beyond the end", f)
 		}
 	}
+
 	for _, k := range c.Kinds {
 		if seen[k] < 5 {
 			t.Errorf("%s comes %d times in half an hour, want it as often as the others", k, seen[k])
 		}
 	}
+
 	if !strings.Contains(one.String(), "seed 42") {
 		t.Errorf("the plan does not name its seed: %v", one)
 	}
@@ -162,6 +166,7 @@ func TestPlanIsMadeFromSeedAlone(t *testing.T) {
 			overlap++
 		}
 	}
+
 	if overlap == 0 {
 		t.Error("no two faults overlap: nothing is composed")
 	}
@@ -192,6 +197,7 @@ func TestUnsupportedFaultIsRejectedAtStart(t *testing.T) {
 	if len(p.did) != 0 {
 		t.Errorf("got %q done, want nothing", p.did)
 	}
+
 	want := []Kind{Kill, KillLeader, KillTwo, KillHalf, KillMost, KillAll, Pause, PauseLeader, PauseAll, CutZone, CutZones, CutOneWay, CutLeader, Bridge, Ring, Flap, RollAll, RollOne}
 	if got := Possible(p); !slices.Equal(got, want) {
 		t.Errorf("got possible %q, want %q", got, want)
@@ -211,11 +217,13 @@ func TestTheTableOfNamedFaultsIsWhole(t *testing.T) {
 			}
 			seen[k] = n.Fault
 		}
+
 		for _, k := range n.Kinds {
 			if advice := problems.New(k, "bank-001", "").Do; !regexp.MustCompile(n.Do).MatchString(advice) {
 				t.Errorf("%s: the catalog advises %q for %s, want what matches %q", n.Fault, advice, k, n.Do)
 			}
 		}
+
 		if n.Test == "" {
 			continue
 		}
@@ -267,6 +275,7 @@ func TestFaultsAreDoneToWhomTheyAreMeantFor(t *testing.T) {
 		if c := get(CutOneWay); len(c.ways) != 4 || slices.ContainsFunc(c.ways, func(w chaos.Way) bool { return w.From != c.tasks[0] }) {
 			t.Errorf("cut-one-way: got %v, want the four ways from %v", c.ways, c.tasks)
 		}
+
 		bridge := get(Bridge)
 		if len(bridge.ways) != 8 || slices.ContainsFunc(bridge.ways, func(w chaos.Way) bool { return w.From == bridge.tasks[0] || w.To == bridge.tasks[0] }) {
 			t.Errorf("bridge: got %v, want two and two cut, and %v seen by all", bridge.ways, bridge.tasks)
@@ -275,11 +284,13 @@ func TestFaultsAreDoneToWhomTheyAreMeantFor(t *testing.T) {
 		for _, w := range get(Ring).ways {
 			sees[w.From]++
 		}
+
 		for id, cut := range sees {
 			if cut != 2 {
 				t.Errorf("ring: %s is cut from %d of 4, want from 2", id, cut)
 			}
 		}
+
 		zone := get(CutZone)
 		for _, w := range zone.ways {
 			if slices.Contains(zone.tasks, w.From) == slices.Contains(zone.tasks, w.To) {
@@ -313,6 +324,7 @@ func TestFaultsInTurnWaitUntilTheTargetHasSettled(t *testing.T) {
 		if len(p.did) != 3 || !strings.HasPrefix(p.did[0], "kill") || p.did[1] != "pause [t1]" || p.did[2] != "resume [t1]" {
 			t.Errorf("got %q", p.did)
 		}
+
 		for i, d := range done {
 			if d.Settled < d.To || d.To-d.From != d.Lasts || i > 0 && d.From < done[i-1].Settled {
 				t.Errorf("got %+v after %+v: too soon, or not as long as planned", d, done[max(0, i-1)])
@@ -354,6 +366,7 @@ func TestAStrikeLastsAsLongAsWhatIsMeasured(t *testing.T) {
 	if err := Strike(t.Context(), p, PauseLeader, 7, during(1)); !errors.Is(err, missed) || len(p.paused) != 0 {
 		t.Errorf("pause-leader: got %v, paused %v; want what was measured, and the end of it", err, p.paused)
 	}
+
 	p.did = nil
 	if err := Strike(t.Context(), p, KillLeader, 7, during(0)); !errors.Is(err, missed) {
 		t.Errorf("kill-leader: got %v, want what was measured", err)
@@ -403,12 +416,14 @@ func TestWhatFailsOrIsInterruptedIsHealed(t *testing.T) {
 		if _, err := runner(t, p, plan).Run(t.Context()); !errors.Is(err, p.fails) || !p.healed {
 			t.Errorf("got %v, healed %v; want the failure, and all healed", err, p.healed)
 		}
+
 		p = newPaper()
 		ctx, cancel := context.WithTimeout(t.Context(), 9*time.Second) // in the middle of the pause
 		defer cancel()
 		if _, err := runner(t, p, plan).Run(ctx); !errors.Is(err, context.DeadlineExceeded) || !p.healed || len(p.paused) != 0 {
 			t.Errorf("interrupted: got %v, healed %v, paused %v", err, p.healed, p.paused)
 		}
+
 		p = newPaper()
 		p.down = 1 << 30
 		if _, err := runner(t, p, plan).Run(t.Context()); err == nil || !strings.Contains(err.Error(), "a task is missing") || !p.healed {

@@ -61,6 +61,7 @@ func Compose(c Composition) (Plan, error) {
 	if c.Quiet == 0 {
 		c.Quiet = min(defaultEvery, c.Length/4)
 	}
+
 	var errs []error
 	if c.Length <= 0 {
 		errs = append(errs, fmt.Errorf("nemesis: Length is %v: it must be positive", c.Length))
@@ -71,11 +72,13 @@ func Compose(c Composition) (Plan, error) {
 	if len(c.Kinds) == 0 {
 		errs = append(errs, errors.New("nemesis: Kinds is required"))
 	}
+
 	for _, k := range c.Kinds {
 		if _, ok := TraitOf(k); !ok {
 			errs = append(errs, fmt.Errorf("nemesis: there is no kind %q", k))
 		}
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return Plan{}, err
 	}
@@ -157,6 +160,7 @@ func (p Plan) String() string {
 	if p.Length > 0 {
 		fmt.Fprintf(&b, ", %v", p.Length)
 	}
+
 	b.WriteString(":\n")
 	w := tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)
 	for _, f := range p.Faults {

@@ -59,6 +59,7 @@ func (r *Runner) awaitReplacement(ctx context.Context, before []chaos.Task) ([]c
 	for _, t := range before {
 		old = append(old, t.ID)
 	}
+
 	for wait.Sleep(ctx, replacementPoll) {
 		now, err := r.cfg.Target.Tasks(ctx)
 		if err != nil {

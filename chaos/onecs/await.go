@@ -103,6 +103,7 @@ func (t *Target) awaitDeployment(ctx context.Context, updated *types.Service) er
 			}
 			return err
 		}
+
 		seen = time.Now()
 
 		d := &s.Deployments[i]

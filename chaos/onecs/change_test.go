@@ -102,6 +102,7 @@ func TestUpdateIsRolledBack(t *testing.T) {
 					got.WriteString(*update.TaskDefinition + " ")
 				}
 			}
+
 			if got.String() != want {
 				t.Errorf("got the definitions %q for %d deployments, want %q", got.String(), deployments, want)
 			}

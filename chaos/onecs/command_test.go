@@ -87,6 +87,7 @@ func (b *bank) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a = account{a.Balance + in.Amount, a.Sequence + 1}
 		reply = &a
 	}
+
 	b.accounts[id], b.replies[key] = a, reply
 
 	if reply == nil {
@@ -218,6 +219,7 @@ func TestWrongSettingsChangeNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	checkError(t, "Close", store.Close(), "")
 
 	for want, flags := range map[string][]string{
@@ -230,6 +232,7 @@ func TestWrongSettingsChangeNothing(t *testing.T) {
 		c.start(t, flags...)
 		c.checkVerdict(t, 2, want)
 	}
+
 	if _, updates, _ := c.service.readState(); updates > 0 {
 		t.Errorf("got %d updates of the service, want none", updates)
 	}

@@ -38,6 +38,7 @@ func (e *EC2) SetGroups(ctx context.Context, networkInterface string, groups []s
 	if endpoint == "" {
 		endpoint = "https://ec2." + e.Config.Region + ".amazonaws.com"
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(endpoint, "/")+"/", strings.NewReader(body))
 	if err != nil {
 		return fmt.Errorf("onecs: %w", err)
@@ -47,6 +48,7 @@ func (e *EC2) SetGroups(ctx context.Context, networkInterface string, groups []s
 	if err != nil {
 		return fmt.Errorf("onecs: credentials: %w", err)
 	}
+
 	sum := sha256.Sum256([]byte(body))
 	if err := v4.NewSigner().SignHTTP(ctx, credentials, req, hex.EncodeToString(sum[:]), "ec2", e.Config.Region, time.Now()); err != nil {
 		return fmt.Errorf("onecs: signing: %w", err)
@@ -55,6 +57,7 @@ func (e *EC2) SetGroups(ctx context.Context, networkInterface string, groups []s
 	if client == nil {
 		client = &http.Client{Timeout: 10 * time.Second}
 	}
+
 	resp, err := client.Do(req)
 	if err != nil {
 		return fmt.Errorf("onecs: security groups of %s: %w", networkInterface, err)

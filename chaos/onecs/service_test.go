@@ -29,6 +29,7 @@ func TestAServiceOfAnEmulatorIsChangedOnlyWithItsTag(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	client, name := ecs.NewFromConfig(cfg), fmt.Sprintf("chaos-%d", time.Now().UnixNano())
 	if _, err := client.CreateCluster(t.Context(), &ecs.CreateClusterInput{ClusterName: &name}); err != nil {
 		t.Fatal(err)
@@ -38,6 +39,7 @@ func TestAServiceOfAnEmulatorIsChangedOnlyWithItsTag(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	made, err := client.CreateService(t.Context(), &ecs.CreateServiceInput{Cluster: &name, ServiceName: &name, TaskDefinition: &name, DesiredCount: aws.Int32(0)})
 	if err != nil {
 		t.Fatal(err)
@@ -49,6 +51,7 @@ func TestAServiceOfAnEmulatorIsChangedOnlyWithItsTag(t *testing.T) {
 	if _, err := client.TagResource(t.Context(), &ecs.TagResourceInput{ResourceArn: made.Service.ServiceArn, Tags: []types.Tag{{Key: aws.String(onecs.TagKey), Value: aws.String(onecs.TagValue)}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	target, err := onecs.New(t.Context(), of)
 	if err != nil {
 		t.Fatal(err)
@@ -59,6 +62,7 @@ func TestAServiceOfAnEmulatorIsChangedOnlyWithItsTag(t *testing.T) {
 	if got := chaos.Abilities(target); !slices.Contains(got, chaos.Deploying) || slices.Contains(got, chaos.Killing) {
 		t.Errorf("got abilities %v", got)
 	}
+
 	before, err := client.DescribeServices(t.Context(), &ecs.DescribeServicesInput{Cluster: &name, Services: []string{name}})
 	if err != nil || len(before.Services) != 1 {
 		t.Fatalf("got %+v, %v", before, err)
@@ -71,6 +75,7 @@ func TestAServiceOfAnEmulatorIsChangedOnlyWithItsTag(t *testing.T) {
 	if err := dry.Scale(t.Context(), 5); !errors.Is(err, onecs.ErrDryRun) {
 		t.Errorf("dry run: got %v, want %v", err, onecs.ErrDryRun)
 	}
+
 	after, err := client.DescribeServices(t.Context(), &ecs.DescribeServicesInput{Cluster: &name, Services: []string{name}})
 	if err != nil || len(after.Services) != 1 || after.Services[0].DesiredCount != 0 {
 		t.Errorf("after a dry run: got %+v, %v, want no task desired", after, err)

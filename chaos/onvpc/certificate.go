@@ -41,6 +41,7 @@ func newAuthority() (*authority, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	a.key = key
 	a.cert = &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "chaos"}, IsCA: true, BasicConstraintsValid: true,

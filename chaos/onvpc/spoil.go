@@ -74,6 +74,7 @@ func (t *Target) Spoil(ctx context.Context, f chaos.Flaw) error {
 	case chaos.CrashingRelease, chaos.UnreadyRelease, chaos.WrongRelease:
 		repair = t.tryRelease(ctx, f)
 	}
+
 	t.mu.Lock()
 	t.repairs[f] = repair
 	t.mu.Unlock()
@@ -143,6 +144,7 @@ func (t *Target) flood(ctx context.Context, n int, account func() string) (func(
 			}
 		})
 	}
+
 	return func(context.Context) error {
 		stop()
 		wg.Wait()

@@ -89,6 +89,7 @@ func (t *Target) Shards(ctx context.Context) (map[string]int, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	shards := map[string]int{}
 	for _, member := range m.Members {
 		for _, o := range t.Live() {

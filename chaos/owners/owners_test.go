@@ -31,6 +31,7 @@ func registry(t *testing.T) (*Registry, func() *reporter) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := &Registry{}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -140,6 +141,7 @@ func TestMessagesThatAreLateProveNoMomentOfNow(t *testing.T) {
 	if got, want := r.Summary(), (Summary{Entities: 1, Activations: 2, Touches: 6, Proofs: 3}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
+
 	old(5, 4) // an answer after that moment, from one who owns it still
 	old(6, 5)
 	next(4, 3)
@@ -172,6 +174,7 @@ func TestAWatchedWorkflowStaysOne(t *testing.T) {
 	if _, ok := e.(workflow.Hosted); !ok {
 		t.Errorf("got a %T, want a type of workflows", e)
 	}
+
 	b, ok := e.(persistence.Bindable)
 	if !ok {
 		t.Fatalf("got a %T, want a durable type", e)

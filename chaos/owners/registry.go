@@ -83,6 +83,7 @@ func (r *Registry) Serve(ctx context.Context, l net.Listener) error {
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = l.Close() })
 	defer stop()
+
 	for {
 		conn, err := l.Accept()
 		if err != nil {
@@ -119,17 +120,20 @@ func (r *Registry) note(m message) {
 	if r.began.IsZero() {
 		r.began, r.entities = time.Now(), map[string]map[string]*span{}
 	}
+
 	now := time.Since(r.began)
 	of := r.entities[m.Entity]
 	if of == nil {
 		of = map[string]*span{}
 		r.entities[m.Entity] = of
 	}
+
 	s := of[m.Activation]
 	if s == nil {
 		s = &span{}
 		of[m.Activation] = s
 	}
+
 	if m.Was != 0 && m.Was == s.touch {
 		if !s.proved {
 			s.proved, s.first = true, s.pending
@@ -137,6 +141,7 @@ func (r *Registry) note(m message) {
 		s.last = s.pending
 		r.proofs++
 	}
+
 	// A message may be many seconds late, when its sender was cut off: the touch is old
 	// then, and not of now.
 	if m.Touch > s.touch && !m.Over {
@@ -161,6 +166,7 @@ func (r *Registry) Overlaps() []Overlap {
 				all = append(all, owner{name, *s})
 			}
 		}
+
 		slices.SortFunc(all, func(a, b owner) int { return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(a.name, b.name)) })
 		latest := 0 // the one that is proved longest so far
 		for i := 1; i < len(all); i++ {

@@ -139,11 +139,13 @@ func (r *reporter) ask(ctx context.Context, m message) bool {
 	if conn == nil {
 		return false
 	}
+
 	if err := exchange(ctx, conn, m); err != nil {
 		_ = conn.Close()
 		r.fail()
 		return false
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.idle) == maxIdle {
@@ -179,11 +181,13 @@ func (r *reporter) take(ctx context.Context) net.Conn {
 		r.mu.Unlock()
 		return conn
 	}
+
 	quiet := time.Now().Before(r.silent)
 	r.mu.Unlock()
 	if quiet {
 		return nil
 	}
+
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", r.addr)
 	if err != nil {
 		r.fail()

@@ -39,6 +39,7 @@ func Page(r *Result) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("report: %w", err)
 	}
+
 	c := newCharts(r)
 	var b bytes.Buffer
 	err = t.Execute(&b, map[string]any{
@@ -98,6 +99,7 @@ func (c *charts) frame(title, inside string, ticks map[string]float64) template.
 			fmt.Fprintf(&b, `<rect class="settling" x="%.1f" y="0" width="%.1f" height="%g"/>`, to, max(1, c.x(f.Settled)-to), chartHeight)
 		}
 	}
+
 	for label, h := range ticks {
 		y := chartHeight * (1 - h)
 		fmt.Fprintf(&b, `<line class="grid" x1="%g" x2="%g" y1="%.1f" y2="%.1f"/><text class="tick" x="%g" y="%.1f" text-anchor="end">%s</text>`, chartLeft, chartWidth, y, y, chartLeft-6, y+4, label)
@@ -108,6 +110,7 @@ func (c *charts) frame(title, inside string, ticks map[string]float64) template.
 			fmt.Fprintf(&b, `<text class="number" x="%.1f" y="10">%d</text>`, c.x(f.From)+2, f.N)
 		}
 	}
+
 	for i := range 11 {
 		at := c.end * time.Duration(i) / 10
 		fmt.Fprintf(&b, `<text class="tick" x="%.1f" y="%g" text-anchor="middle">%s</text>`, c.x(at), chartHeight+16, at.Round(time.Second))
@@ -148,6 +151,7 @@ func (c *charts) throughput() template.HTML {
 		}
 		most = max(most, float64(n)/float64(len(g)))
 	}
+
 	most *= 1.1
 	var b strings.Builder
 	width := (chartWidth - chartLeft) * float64(c.step) * float64(time.Second) / float64(c.end)
@@ -211,6 +215,7 @@ func (c *charts) shards() template.HTML {
 		}
 		most = max(most, float64(n))
 	}
+
 	samples := c.r.Shards
 	for len(samples) > maxPoints {
 		half := samples[:0:0]
@@ -219,6 +224,7 @@ func (c *charts) shards() template.HTML {
 		}
 		samples = half
 	}
+
 	xs, low := make([]float64, len(samples)), make([]float64, len(samples))
 	for i, s := range samples {
 		xs[i] = c.x(s.At)

@@ -32,6 +32,7 @@ func example() (*Result, []load.Record) {
 		}
 		records = append(records, r)
 	}
+
 	r := &Result{
 		Name: "example <1>", Seed: 9, Rate: 10, Tasks: 3, Target: "paper", Took: 10 * s, Command: "chaos run",
 		Faults: []Fault{
@@ -83,17 +84,20 @@ func TestThePageStandsOnItsOwn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text := string(page)
 	for _, want := range []string{"example &lt;1&gt;", "no violations", "fault 1: kill on t1", "connection refused", "polyline", "seed 9", "hsl("} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page lacks %q", want)
 		}
 	}
+
 	for _, never := range []string{"http:", "https:", "<script", "ZgotmplZ", "src=", "@import", "url("} {
 		if strings.Contains(text, never) {
 			t.Errorf("the page has %q: it must need nothing else", never)
 		}
 	}
+
 	r.Violations = []check.Violation{{Rule: check.NothingLost, About: "account 7", Text: "<lost>"}}
 	if page, err = Page(r); err != nil || !strings.Contains(string(page), "1 violations") || !strings.Contains(string(page), "&lt;lost&gt;") {
 		t.Errorf("a violation is not shown, or not escaped: %v", err)
@@ -118,6 +122,7 @@ func TestTheTableIsMadeOfFiles(t *testing.T) {
 	if err := Write(filepath.Join(dir, "example"), r, records); err != nil {
 		t.Fatal(err)
 	}
+
 	all, err := ReadDir(dir)
 	if err != nil || len(all) != 1 {
 		t.Fatalf("got %d results, %v", len(all), err)
@@ -129,6 +134,7 @@ func TestTheTableIsMadeOfFiles(t *testing.T) {
 	if err := Insert(page, Table(all)); err != nil {
 		t.Fatal(err)
 	}
+
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
@@ -138,6 +144,7 @@ func TestTheTableIsMadeOfFiles(t *testing.T) {
 			t.Errorf("got %s\nwant %q in it", text, want)
 		}
 	}
+
 	if strings.Contains(string(text), "old") {
 		t.Error("the old table is still there")
 	}

@@ -30,6 +30,7 @@ func ReadDir(dir string) ([]Result, error) {
 	if len(names) == 0 {
 		return nil, fmt.Errorf("report: there are no JSON files in %s; copy the results of a run there", dir)
 	}
+
 	var all []Result
 	var errs []error
 	for _, name := range names {
@@ -69,12 +70,14 @@ func Table(all []Result) string {
 			}
 		}
 	}
+
 	b.WriteString("\n| fault | target | times | disturbed for, median | worst | time to recover, median | worst | time to report, worst | failed | no response | requests |\n")
 	b.WriteString("|---|---|---|---|---|---|---|---|---|---|---|\n")
 	var keys []key
 	for k := range felt {
 		keys = append(keys, k)
 	}
+
 	slices.SortFunc(keys, func(a, c key) int { return cmp.Or(cmp.Compare(a.kind, c.kind), cmp.Compare(a.target, c.target)) })
 	for _, k := range keys {
 		var disturbed, whole []time.Duration

@@ -80,6 +80,7 @@ func (o *operator) run(ctx context.Context) {
 				open = append(open, string(p.Kind)+" ("+p.What+")")
 			}
 		}
+
 		for _, p := range list.Past {
 			o.note(p, at, false)
 		}

@@ -71,6 +71,7 @@ func checkRouting(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
+
 	endpoints, err := cfg.Target.Endpoints(ctx)
 	if err != nil {
 		return err

@@ -26,6 +26,7 @@ func unreported(records []load.Record, heard []check.Heard) (found []check.Viola
 		}
 		last = max(last, second)
 	}
+
 	const third = failingSeconds / 3
 	failing := func(start int) bool {
 		excess := 0

@@ -109,6 +109,7 @@ func (b *balanced) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if time.Since(b.killed) < b.unroutedFor {
 		routed = 2
 	}
+
 	w.Header().Set("X-Bank-Node", fmt.Sprint(b.requests%routed))
 	if b.onRequest != nil {
 		b.onRequest()
@@ -122,6 +123,7 @@ func (b *balanced) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a = account{a.Balance + in.Amount, a.Sequence + 1}
 		reply = &a
 	}
+
 	b.accounts[id], b.replies[key] = a, reply
 
 	if reply == nil {

@@ -179,6 +179,7 @@ func Decide(s Situation) Step {
 	if len(s.Refusing) > 0 && (s.Quiet || !s.Store || !s.RestsOnRefusals()) {
 		s.Dead = slices.Concat(s.Dead, s.Refusing)
 	}
+
 	here := s.here()
 	ids := idsOf(here)
 	// Linear searches are sufficient, because these functions are called only for voters.
@@ -196,6 +197,7 @@ func Decide(s Situation) Step {
 		}
 		quorumHere = quorumHere && n >= len(voters)/2+1
 	}
+
 	promised := s.Own.Promised || slices.ContainsFunc(here, func(a Answer) bool { return a.Promised })
 	if quorumHere && !promised && !s.Row.Empty() {
 		step := s.giveUpAfter(s.Patience.Lost, "a quorum of the voters answers: one of them will be elected", false)
@@ -204,6 +206,7 @@ func Decide(s Situation) Step {
 		}
 		return step
 	}
+
 	if contested := slices.ContainsFunc(s.Row.Registered(), elsewhere); contested && !promised {
 		for _, a := range here {
 			if a.Served {
@@ -225,6 +228,7 @@ func Decide(s Situation) Step {
 			return Step{Action: Wait, Leased: true, Reason: why + ", unless the lease on the claim expires first"}
 		}
 	}
+
 	// Check whether too many voters are dead for the others to form a quorum.
 	if s.Row.Over(isDead) && !s.Row.Empty() {
 		return s.giveUpAfter(s.Patience.Hopeless, why, true)
@@ -252,6 +256,7 @@ func (s Situation) newer() (Step, bool) {
 			best = &s.Answers[i]
 		}
 	}
+
 	switch {
 	case best != nil && best.Knows && best.Leader.ID != "":
 		return Step{
@@ -320,6 +325,7 @@ func (s Situation) force(here []Answer, lossy bool, why string) Step {
 			missing = append(missing, a.Node)
 		}
 	}
+
 	// A promise is irrevocable. If a leader continues without a node that has promised, that node
 	// must restart.
 	overdue := s.Forcing >= s.Patience.Lost
@@ -329,6 +335,7 @@ func (s Situation) force(here []Answer, lossy bool, why string) Step {
 	if len(missing) > 0 {
 		return Step{Action: Promise, Ask: missing, Forcing: true, Reason: why}
 	}
+
 	freshest := freshestOf(staying)
 	best := freshestOf(here).Log
 	behind := freshest.Log.Term != best.Term || freshest.Log.Index != best.Index // a leaving node has more entries
@@ -338,11 +345,13 @@ func (s Situation) force(here []Answer, lossy bool, why string) Step {
 		step.Forcing = true
 		return step
 	}
+
 	if freshest.Node.ID != s.Own.Node.ID {
 		step := s.giveUpAfter(s.Patience.Lost, fmt.Sprintf("%s has the most up-to-date log and claims the next generation", freshest.Node), false)
 		step.Forcing = true
 		return step
 	}
+
 	if overdue {
 		return Step{Action: GiveUp, Forcing: true, Reason: fmt.Sprintf("the next generation could not be claimed within %v", s.Forcing)}
 	}

@@ -156,6 +156,7 @@ func TestOnlyTheRegisteredChangeIsSettled(t *testing.T) {
 	if err != nil || stored.Since != 250 || stored.Owner != row.Owner || stored.Lease != row.Lease || stored.ID != row.ID {
 		t.Fatalf("got %+v, %v from %q, want the row as it was", stored, err, row.Claim().Owner)
 	}
+
 	for name, tt := range map[string]struct {
 		committed string
 		index     uint64
@@ -175,6 +176,7 @@ func TestOnlyTheRegisteredChangeIsSettled(t *testing.T) {
 			t.Errorf("%s: got %+v, want settled %v", name, got, tt.settled)
 		}
 	}
+
 	if settled := stored.Changed(nodes("a b"), nodes("a b")); settled.Claim().Owner != "b@b:25520 lease 1s of cluster b" {
 		t.Errorf("got the owner %q of a settled row, want no index", settled.Claim().Owner)
 	}

@@ -30,6 +30,7 @@ func TestStatusTransitionCases(t *testing.T) {
 	if len(file.Rows) == 0 {
 		t.Fatal("no rows found in allowed_transitions")
 	}
+
 	ours := map[string]member.Status{
 		"Joining": member.Joining, "Up": member.Up, "Leaving": member.Leaving,
 		"Exiting": member.Exiting, "Down": member.Down, "Removed": member.Removed,
@@ -43,6 +44,7 @@ func TestStatusTransitionCases(t *testing.T) {
 					t.Errorf("status %s is neither ours nor excepted", to)
 				}
 			}
+
 			s, ok := ours[from]
 			if !ok {
 				if !slices.Contains(without, from) {
@@ -50,6 +52,7 @@ func TestStatusTransitionCases(t *testing.T) {
 				}
 				return
 			}
+
 			for name, to := range ours {
 				if got, want := s.CanBecome(to), slices.Contains(allowed, name); got != want {
 					t.Errorf("%v to %v: got %v, want %v", s, to, got, want)
@@ -67,6 +70,7 @@ func TestVersionOrderCases(t *testing.T) {
 	if len(file.Rows) == 0 {
 		t.Fatal("no rows found in version_relations")
 	}
+
 	for i, row := range file.Rows {
 		left, relation, right := *row[0], *row[1], ""
 		if row[2] != nil {
@@ -80,6 +84,7 @@ func TestVersionOrderCases(t *testing.T) {
 				}
 				return
 			}
+
 			w, err2 := member.ParseVersion(right)
 			if err := errors.Join(err, err2); err != nil {
 				t.Fatal(err)
@@ -106,6 +111,7 @@ func TestAddressOrderCases(t *testing.T) {
 	if len(file.Rows) == 0 {
 		t.Fatal("no rows found in address_order")
 	}
+
 	for _, row := range file.Rows {
 		t.Run(row.ID, func(t *testing.T) {
 			var want []string
@@ -152,6 +158,7 @@ func TestOldestMemberCases(t *testing.T) {
 			if err := json.Unmarshal(c.Want, &want); err != nil {
 				t.Fatal(err)
 			}
+
 			centers := make(map[string][]member.Member)
 			for _, m := range c.Members {
 				centers[m.DC] = append(centers[m.DC], member.Member{Node: member.Node{ID: member.NodeID(m.N), Addr: m.N + ":1"}, JoinedAt: m.Up})
@@ -168,6 +175,7 @@ func TestOldestMemberCases(t *testing.T) {
 			}
 		})
 	}
+
 	if checked == 0 {
 		t.Fatal("no rows found in age_cases")
 	}

@@ -40,6 +40,7 @@ func ParseVersion(s string) (Version, error) {
 	case n > 3:
 		return Version{}, fmt.Errorf("app version %q has %d parts: use three at most, such as 1.2.3", s, n)
 	}
+
 	var v Version
 	last := len(parts) - 1
 	parts[last], v.rest = cutSuffix(parts[last])
@@ -50,6 +51,7 @@ func ParseVersion(s string) (Version, error) {
 		}
 		v.numbers[i] = n
 	}
+
 	if commits, text, ok := strings.Cut(v.rest, "-"); ok {
 		if n, err := strconv.ParseUint(commits, 10, 64); err == nil {
 			v.numbers[3], v.rest = n, text

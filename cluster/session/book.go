@@ -244,6 +244,7 @@ func (b *Book) Judge(now time.Time, members []Held, late time.Duration) Judgemen
 	if now.Sub(b.judged) > late/2 {
 		b.lateAt = now
 	}
+
 	b.judged = now
 	if !b.floorSet {
 		return j
@@ -258,6 +259,7 @@ func (b *Book) Judge(now time.Time, members []Held, late time.Duration) Judgemen
 			}
 		}
 	}
+
 	if 2*silent > len(members) {
 		if !b.guarded {
 			j.Note = fmt.Sprintf("%d of %d members seem silent, but this node was delayed itself and may be the one that receives nothing: their sessions expire %v later",
@@ -268,6 +270,7 @@ func (b *Book) Judge(now time.Time, members []Held, late time.Duration) Judgemen
 	} else {
 		b.guarded = false
 	}
+
 	for i := range members {
 		m := &members[i]
 		if m.Status == member.Down || b.expiring[m.ID] || b.ending[m.ID] != 0 || early && !b.absent[m.ID] {

@@ -89,6 +89,7 @@ func TestFloorIsLatestHeardByMajority(t *testing.T) {
 					f.Heard(after(a.at), a.age)
 				}
 			}
+
 			at, known := f.Known()
 			if known != tt.known {
 				t.Fatalf("known: got %v, want %v", known, tt.known)
@@ -184,6 +185,7 @@ func TestSilentMembersExpireThenGoDown(t *testing.T) {
 			if tt.do != nil {
 				tt.do(b)
 			}
+
 			var got []string
 			for _, v := range tickTo(b, 0, tt.at, tt.members, strings.Fields(tt.renew)...).Verdicts {
 				what := ":e"
@@ -192,6 +194,7 @@ func TestSilentMembersExpireThenGoDown(t *testing.T) {
 				}
 				got = append(got, string(v.ID)+what)
 			}
+
 			if strings.Join(got, " ") != tt.want {
 				t.Errorf("got %q, want %q", strings.Join(got, " "), tt.want)
 			}
@@ -227,12 +230,14 @@ func TestPausedLeaderRestartsSilenceTimers(t *testing.T) {
 	if j.Forgiven != pause || len(j.Verdicts) > 0 {
 		t.Errorf("got %v forgiven and verdicts %v, want %v and none", j.Forgiven, j.Verdicts, pause)
 	}
+
 	b.Renewed("a", after(2*time.Second+pause+timing.ExpireAfter()))
 	b.Renewed("b", after(2*time.Second+pause+timing.ExpireAfter()))
 	j = tickTo(b, 2*time.Second+pause, 2*time.Second+pause+timing.ExpireAfter(), members)
 	if len(j.Verdicts) > 0 {
 		t.Errorf("got %v, want no verdict before the wait is over again", j.Verdicts)
 	}
+
 	j = b.Judge(after(2*time.Second+pause+timing.ExpireAfter()+time.Millisecond), members, time.Second)
 	if len(j.Verdicts) != 1 || j.Verdicts[0].ID != "c" {
 		t.Errorf("got %v, want c to be judged after it", j.Verdicts)
@@ -269,6 +274,7 @@ func TestRenewalRefusedWhileExpiryPending(t *testing.T) {
 	if !b.Sentence("a") || b.Sentence("a") {
 		t.Error("an expiry begins once")
 	}
+
 	check("while the expiry is pending", false)
 	b.Renewed("a", after(time.Second))
 	check("even if the member renews", false)
@@ -310,6 +316,7 @@ func TestCancelledRevokeRestartsSilenceTimer(t *testing.T) {
 	if b.MayConfirm("a") {
 		t.Error("renewals are confirmed although another cause is left")
 	}
+
 	b.Restore("a", StuckMove, after(spared))
 	if !b.MayConfirm("a") {
 		t.Fatal("renewals are not confirmed after the revocation was cancelled")

@@ -26,6 +26,7 @@ func TestMemberListsAreOrderedAndImmutable(t *testing.T) {
 		} else {
 			ms.put(m)
 		}
+
 		if rnd.IntN(4) == 0 {
 			list := ms.list()
 			lists = append(lists, given{list, slices.Clone(list)})
@@ -40,6 +41,7 @@ func TestMemberListsAreOrderedAndImmutable(t *testing.T) {
 			}
 		}
 	}
+
 	for i, l := range lists {
 		if !reflect.DeepEqual(l.list, l.copied) {
 			t.Fatalf("list %d changed after it was given away", i)

@@ -142,6 +142,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	if got := again.Snapshot(); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
+
 	want.Types["x"] = 5
 	if _, err := FromSnapshot(want); err == nil {
 		t.Error("a snapshot whose types disagree with its rows was accepted")
@@ -203,6 +204,7 @@ func TestHeldGenerationStaysHeldUntilOpened(t *testing.T) {
 			t.Errorf("%s: got it held after Open", tt.name)
 		}
 	}
+
 	if _, err := New().Apply(1, Recover{Generation: 2, Table: New().Snapshot()}); err == nil {
 		t.Error("a table that never formed was recovered")
 	}

@@ -20,6 +20,7 @@ func (t *Table) meet(d *Delta, known []member.Type) error {
 	for _, name := range slices.Sorted(maps.Keys(t.Types)) {
 		before = append(before, member.Type{Name: name, Shards: t.Types[name], Role: t.Shards.Role(name)})
 	}
+
 	for _, m := range t.Members() {
 		if m.Types == nil {
 			m.Types = before
@@ -27,6 +28,7 @@ func (t *Table) meet(d *Delta, known []member.Type) error {
 			d.Members = append(d.Members, m)
 		}
 	}
+
 	for _, k := range news {
 		if err := t.Shards.Register(k.Name, k.Shards); err != nil {
 			return err

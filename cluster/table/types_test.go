@@ -37,11 +37,13 @@ func TestTableHasTypesOfItsMembers(t *testing.T) {
 	if tb.Retyped != 0 {
 		t.Errorf("nothing new: got the types changed at %d", tb.Retyped)
 	}
+
 	apply(t, tb, Join{Member: knowing("third", b, c)})
 	has("a member adds two", "a", "b", "c")
 	if m, _ := tb.Member("first"); tb.Retyped != tb.Index || tb.Shards.Role("b") != "back" || m.Knows("b") || !m.Hosts("a", "", 2) {
 		t.Errorf("got types changed at %d, role %q, and the silent member %+v: want %d, back, and that it has what there was", tb.Retyped, tb.Shards.Role("b"), m, tb.Index)
 	}
+
 	apply(t, tb, SetStatus{ID: "third", Status: member.Down})
 	has("its member is down", "a", "b", "c")
 	apply(t, tb, SetStatus{ID: "third", Status: member.Removed})
@@ -72,6 +74,7 @@ func TestShardCountChangesWhenNoShardIsOwned(t *testing.T) {
 	if len(plan.Ops) != 2 || plan.Ops[0].Kind != placement.Recall || plan.Ops[1].Kind != placement.Recall {
 		t.Fatalf("got plan %+v, want both shards recalled", plan)
 	}
+
 	place(plan.Ops...)
 	release := func(i int) Delta {
 		row, _ := tb.Shards.Get(key(i))

@@ -50,6 +50,7 @@ func (f *fleet) checkPartition(t *testing.T, isCutOff func(m member.Member) bool
 				votes++
 			}
 		}
+
 		side.Quorum = 2*votes > len(f.voters)
 
 		if got := sbr.Judge(sbr.KeepMajority{}, side); got.Verdict != want {

@@ -25,6 +25,7 @@ func (a awsExecutor) Execute(ctx context.Context, task, container, command strin
 	if err != nil {
 		return err
 	}
+
 	cmd.Cancel = func() error {
 		_ = input.Close() // stops the plugin, which would outlive the aws command
 		return cmd.Process.Kill()

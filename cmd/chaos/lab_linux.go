@@ -40,6 +40,7 @@ func (r *runCmd) onLab(ctx context.Context) error {
 		}
 		return nil
 	}
+
 	raw, err := os.ReadFile(r.Lab.Template)
 	if err != nil {
 		return err
@@ -50,6 +51,7 @@ func (r *runCmd) onLab(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	image, err := task.FromBinary(filepath.Join(vpc.Scratch, "images"), "lab:1", r.VPC.Bin, "serve")
 	if err != nil {
 		return fmt.Errorf("%w: build a static one with 'CGO_ENABLED=0 go build -o .bin/demo-bank ./cmd/demo-bank', or name another with --bin", err)
@@ -58,11 +60,13 @@ func (r *runCmd) onLab(ctx context.Context) error {
 	if err := errors.Join(os.RemoveAll(logs), os.MkdirAll(logs, 0o755)); err != nil {
 		return err
 	}
+
 	timeline, err := os.Create(filepath.Join(logs, "timeline.jsonl"))
 	if err != nil {
 		return err
 	}
 	defer timeline.Close() //nolint:errcheck // each line was written by itself
+
 	log := logger(r.LogLevel)
 	l, err := lab.New(ctx, lab.Config{
 		Stack: stack, Image: image, Compress: r.Lab.Compress, Logs: logs, Timeline: timeline, Logger: log,

@@ -87,6 +87,7 @@ func (p *planFlags) plan(t chaos.Target, omitted []nemesis.Kind) (nemesis.Plan, 
 	if p.Repeat < 1 {
 		return nemesis.Plan{}, fmt.Errorf("--repeat is %d: it must be at least 1", p.Repeat)
 	}
+
 	if p.Scenario == randomScenario {
 		c := nemesis.Composition{Seed: p.Seed, Length: time.Duration(p.Minutes * float64(time.Minute)), Every: time.Duration(p.Every * float64(time.Second)), Kinds: kinds(p.Kinds)}
 		if len(c.Kinds) == 0 {
@@ -94,6 +95,7 @@ func (p *planFlags) plan(t chaos.Target, omitted []nemesis.Kind) (nemesis.Plan, 
 		}
 		return nemesis.Compose(c)
 	}
+
 	chosen, known := scenarios()[p.Scenario]
 	switch {
 	case p.Scenario == everyScenario:
@@ -105,6 +107,7 @@ func (p *planFlags) plan(t chaos.Target, omitted []nemesis.Kind) (nemesis.Plan, 
 	default:
 		chosen = slices.DeleteFunc(chosen, isOmitted)
 	}
+
 	plan, err := nemesis.Sequence(p.Seed, slices.Repeat(chosen, p.Repeat)...)
 	if err != nil {
 		return plan, fmt.Errorf("--scenario: %w: it must be %s, %s, %s, %s, or kinds of faults as 'chaos kinds' lists them", err, strings.Join(slices.Sorted(maps.Keys(scenarios())), ", "), everyScenario, problemsScenario, randomScenario)

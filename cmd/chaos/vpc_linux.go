@@ -62,6 +62,7 @@ func (r *runCmd) onVPC(ctx context.Context) error {
 	if err := r.checkStore(); err != nil {
 		return err
 	}
+
 	entered, code, err := task.Enter()
 	if err != nil {
 		return err
@@ -90,6 +91,7 @@ func (r *runCmd) inside(ctx context.Context) (err error) {
 	if err := errors.Join(os.RemoveAll(logs), os.MkdirAll(logs, 0o755)); err != nil {
 		return err
 	}
+
 	network, err := vpc.New(ctx)
 	if err != nil {
 		return err
@@ -110,6 +112,7 @@ func (r *runCmd) inside(ctx context.Context) (err error) {
 	default:
 		cfg.Store = r.Store
 	}
+
 	if cfg.Release, err = os.Executable(); err != nil { // see beRelease
 		return err
 	}

@@ -35,6 +35,7 @@ func (r *runCmd) watched(ctx context.Context, target running, store string, log 
 	if err != nil {
 		return err
 	}
+
 	registry := &owners.Registry{}
 	inside, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup

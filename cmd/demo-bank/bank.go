@@ -34,6 +34,7 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 	if err != nil {
 		return nil, err
 	}
+
 	operator, err := operators(cfg.Management, logger)
 	if err != nil {
 		return nil, err
@@ -47,6 +48,7 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 	if err != nil {
 		return nil, err
 	}
+
 	var node *holdfast.Node // set before the first request
 
 	routes, err := api.New(api.Config{
@@ -60,6 +62,7 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 	if err != nil {
 		return nil, err
 	}
+
 	b := &service{
 		entities: append([]sharding.Entity{accounts.Type}, remittances.Entities()...),
 		close:    func() error { return nil },

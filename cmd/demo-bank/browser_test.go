@@ -44,6 +44,7 @@ func statementOf(t *testing.T, base int, account string) (lines []struct {
 				return page.Transactions
 			}
 		}
+
 		if time.Now().After(deadline) {
 			t.Fatalf("account %s does not answer", account)
 		}
@@ -73,6 +74,7 @@ func TestATransferInThePageWhileItsNodeIsKilledEndsOnce(t *testing.T) {
 	if wide := browsertest.Eval[bool](tab, `document.documentElement.scrollWidth > innerWidth`); wide {
 		t.Error("the page is wider than a phone")
 	}
+
 	tab.View(browsertest.View{})
 
 	// Kill the node while twenty transfers are in flight.
@@ -85,6 +87,7 @@ func TestATransferInThePageWhileItsNodeIsKilledEndsOnce(t *testing.T) {
 			d.Signal(t, 1, syscall.SIGKILL)
 		}
 	}
+
 	tab.Wait(`document.querySelectorAll("#nodes .down").length > 0 || document.querySelector("#answering").textContent.includes(" at ")`)
 	tab.Screenshot("bank-node-killed")
 	tab.Wait(`document.querySelectorAll("#orders .sending, #orders .again").length === 0`)
@@ -100,6 +103,7 @@ func TestATransferInThePageWhileItsNodeIsKilledEndsOnce(t *testing.T) {
 		tab.Fill("#account", name)
 		tab.Click("#open button")
 	}
+
 	tab.Wait(`document.querySelector("#asof").textContent === "20 transactions"`)
 	tab.Wait(`document.querySelectorAll("#lines tr").length === 20 && new Set([...document.querySelectorAll("#lines tr")].map((tr) => tr.cells[0].textContent)).size === 20`)
 
@@ -149,6 +153,7 @@ func TestThePageTellsWhoseTransactionsAreShownAndWhichTenantIsNotThere(t *testin
 	if !browsertest.Eval[bool](tab, `document.activeElement.closest("#lines") !== null`) {
 		t.Error("a new line takes the focus from a button in the statement")
 	}
+
 	tab.Fill("#account", "carol")
 	tab.Press("Enter")
 	tab.Wait(`document.querySelector("#title").textContent === "carol" && ` + whose + ` && document.querySelector("#orders li em").textContent === "Account 42"`)

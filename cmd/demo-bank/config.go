@@ -31,11 +31,13 @@ func (c *serveFlags) check(*holdfast.Config) error {
 	if len(c.Tenants) == 0 {
 		report("--tenants is empty: name at least one")
 	}
+
 	for _, t := range c.Tenants {
 		if err := checkTenant(t); err != nil {
 			report("--tenants: %v", err)
 		}
 	}
+
 	errs = append(errs, peers.Check(c.APIPeers))
 	if err := c.remitting(nil, nil).Validate(); err != nil {
 		report("--remittance-deadline, --remittance-attempts, --remittance-backoff: %v", err)

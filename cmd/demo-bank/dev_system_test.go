@@ -25,6 +25,7 @@ func TestDevStartsNodesBehindAFrontDoor(t *testing.T) {
 	if len(seen) != 3 || !seen["zone-a"] || !seen["zone-b"] || !seen["zone-c"] {
 		t.Errorf("answers through the front door: got %v, want one of each node", seen)
 	}
+
 	for _, want := range []string{
 		fmt.Sprintf(`Bank +http://127.0.0.1:%d\n`, d.Base),
 		fmt.Sprintf(`Dashboard +http://127.0.0.1:%d/#token=\w+\n`, d.Base+102),
@@ -33,6 +34,7 @@ func TestDevStartsNodesBehindAFrontDoor(t *testing.T) {
 	} {
 		d.Out.Find(t, want, 1)
 	}
+
 	d.Stop()
 	if err := <-d.Done; err != nil {
 		t.Errorf("dev: got %v, want nil", err)
@@ -62,6 +64,7 @@ func TestDevNamesAPortThatIsTaken(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	out := demotest.NewOutput()
 	err = demotest.Run(t.Context(), program(), out, "dev", "--nodes=2", fmt.Sprintf("--base-port=%d", base), "--data="+t.TempDir())
 	want := fmt.Sprintf("exit code 1: demo-bank: port %d, for the management API of node-2, is in use: stop the process that listens on it, or choose other ports with --base-port", base+202)
@@ -95,6 +98,7 @@ func TestTheTerminalHasOneLineForEachEvent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d.Out.Find(t, `(?m)^node-2 died.*; restarted as pid \d+$`, 1)
 	d.Stop()
 	if err := <-d.Done; err != nil {
@@ -103,6 +107,7 @@ func TestTheTerminalHasOneLineForEachEvent(t *testing.T) {
 	if out := d.Out.String(); strings.Contains(out, "level=") {
 		t.Errorf("got log lines in %s", out)
 	}
+
 	log, err := os.ReadFile(data + "/dev.log")
 	if err != nil || !strings.Contains(string(log), "node-1     | ") {
 		t.Errorf("got %q, %v, want the logs of the nodes", log, err)
@@ -155,6 +160,7 @@ func TestANodeWithOtherSettingsEndsWithItsOwnExitCode(t *testing.T) {
 	if code != 13 {
 		t.Errorf("got exit code %d, want 13: %s", code, out.String())
 	}
+
 	for _, want := range []string{
 		"sbr.allow-lossy is true here and false in the cluster", "sbr.down-if-alone is true here and not set in the cluster",
 		"sbr.strategy is keep-oldest here and keep-majority in the cluster", "session ttl is 1.5s here and 3s in the cluster",

@@ -100,6 +100,7 @@ func (d *devRun) send(t *testing.T, path, key, body string) (status int, answer 
 	if body != "" {
 		method = http.MethodPost
 	}
+
 	req, err := http.NewRequestWithContext(ctx, method, fmt.Sprintf("http://127.0.0.1:%d%s", d.Base, path), strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
@@ -163,6 +164,7 @@ func TestBankSurvivesFaults(t *testing.T) {
 	if os.Getenv("HOLDFAST_CHAOS_KILLS") != "" {
 		victims = append(victims, victims[0]%3+1, (victims[0]+1)%3+1)
 	}
+
 	for i, n := range victims {
 		d.Signal(t, n, syscall.SIGKILL)
 		expect(d, "/accounts/42", "", "", `{"accountNo":"42","balance":70,"sequence":2}`)
@@ -170,12 +172,14 @@ func TestBankSurvivesFaults(t *testing.T) {
 		// Two of three voters must stay alive, so wait until the new node is a voter.
 		d.Out.Find(t, `step="voter added"`, 3+i)
 	}
+
 	// A repeated request gets the recorded reply.
 	expect(d, "/accounts/42/deposit", "k1", `{"amount":100}`, `{"accountNo":"42","balance":100,"sequence":1,"transactionId":"k1"}`)
 	d.Stop()
 	if err := <-d.Done; err != nil {
 		t.Fatalf("dev: got %v, want nil", err)
 	}
+
 	d.Out.Find(t, `exited" node=node-\d pid=\d+ state="exit status 0"`, 3)
 
 	d = startDev(t, "node", 3, data)

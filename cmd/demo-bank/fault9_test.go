@@ -32,6 +32,7 @@ func node(t *testing.T, base int, flags ...string) *exec.Cmd {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -67,6 +68,7 @@ func TestFault9TheAPIIsBoundAfterJoiningAndClosesAfterTurningUnready(t *testing.
 	if got := status(t, base+102, "/ready"); got != http.StatusServiceUnavailable {
 		t.Errorf("/ready before joining: got %d, want 503", got)
 	}
+
 	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", fmt.Sprintf("127.0.0.1:%d", base+101))
 	if !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("the API before joining: got %v, %v, want that the connection is refused", conn, err)
@@ -82,6 +84,7 @@ func TestFault9TheAPIIsBoundAfterJoiningAndClosesAfterTurningUnready(t *testing.
 	if err := leaving.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
+
 	await(t, base+102, "/ready", http.StatusServiceUnavailable)
 	if got := status(t, base+101, "/accounts/1"); got != http.StatusOK {
 		t.Errorf("the API of a node that has just turned unready: got %d, want 200", got)

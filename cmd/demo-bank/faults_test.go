@@ -185,6 +185,7 @@ func TestFault5AmountsArePositiveAndDoNotOverflow(t *testing.T) {
 			}
 		}
 	}
+
 	if now := o.send("GET", "/accounts/1", ""); now.Balance != 100 || now.Sequence != 1 {
 		t.Errorf("afterwards: got %+v, want it untouched", now)
 	}
@@ -236,11 +237,13 @@ func TestFault7ACommentIsBoundToItsAccountAndNeedsNoView(t *testing.T) {
 			t.Fatalf("comment at once: got %+v, want 201", got)
 		}
 	}
+
 	for _, method := range []string{"PUT", "DELETE"} {
 		if got := o.send(method, "/accounts/2/transactions/k1/comment", `{"comment":"theirs"}`); got.Status != http.StatusNotFound {
 			t.Errorf("%s by way of another account: got %+v, want 404", method, got)
 		}
 	}
+
 	if got := o.send("GET", "/accounts/1/transactions/k1", ""); got.Comment != "mine" {
 		t.Errorf("got %+v, want the comment as it was", got)
 	}
@@ -255,6 +258,7 @@ func TestFault8StatementsHaveOneOrderWhateverComesInBetween(t *testing.T) {
 		ids = append(ids, fmt.Sprint("k", i))
 		o.move("deposit", "1", ids[i], 5)
 	}
+
 	for _, consistent := range []string{"true", "false"} {
 		var got []string
 		after, extra := "", 0
@@ -273,6 +277,7 @@ func TestFault8StatementsHaveOneOrderWhateverComesInBetween(t *testing.T) {
 			o.move("deposit", "1", fmt.Sprintf("later-%s-%d", consistent, extra), 1) // pages do not shift
 			extra++
 		}
+
 		if strings.Join(got, " ") != strings.Join(ids, " ") {
 			t.Errorf("consistent %s: got %v, want %v", consistent, got, ids)
 		}

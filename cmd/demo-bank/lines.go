@@ -63,6 +63,7 @@ func operators(m holdfast.Management, log *slog.Logger) (func(r *http.Request) b
 			return nil, app.Usagef("--management-token-file: %v", err)
 		}
 	}
+
 	return func(r *http.Request) bool {
 		token := api.BearerToken(r)
 		if token == "" {

@@ -33,6 +33,7 @@ func TestExitCodes(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	tests := []struct {
 		name string
 		args string

@@ -122,6 +122,7 @@ func runUntilReady(t *testing.T, scheme, management string, client *http.Client,
 		} else {
 			said = err.Error()
 		}
+
 		select {
 		case <-time.After(50 * time.Millisecond):
 		case <-limit:
@@ -185,6 +186,7 @@ func TestATracedDepositIsExported(t *testing.T) {
 	if err := pay(t.Context(), api, "1", "once"); err != nil {
 		t.Fatal(err)
 	}
+
 	stop() // flushes the remaining spans
 	for _, want := range []string{"bank-of-the-test", "ask account/deposit", "account/deposit", "append"} {
 		if !seen.has(want) {

@@ -19,6 +19,7 @@ func (c *serveFlags) setUp(ctx context.Context, env *app.Env) error {
 	if err != nil {
 		return err
 	}
+
 	env.Defer(b.close)
 	cfg := env.Config
 	cfg.Entities = b.entities

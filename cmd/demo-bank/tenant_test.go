@@ -14,6 +14,7 @@ func TestStrictTenantsAllowOwnEntities(t *testing.T) {
 	if !program().Config.StrictTenants {
 		t.Fatal("StrictTenants is off, so the bank logs a warning")
 	}
+
 	const token = "0123456789abcdef"
 	o := newOffice(t, "--tenants=plain,100%,100%25", "--management-token="+token)
 	routes := o.handler
@@ -40,6 +41,7 @@ func TestStrictTenantsAllowOwnEntities(t *testing.T) {
 				t.Errorf("tenant %s: %s %s: got %d %s, want %d", tenant, tt.method, tt.path, got.Status, got.Code, tt.status)
 			}
 		}
+
 		if got := o.send("GET", "/accounts/1", ""); got.Balance != 75 {
 			t.Errorf("tenant %s: got %+v, want a balance of 75", tenant, got)
 		}

@@ -43,6 +43,7 @@ func TestTrafficRepeatsWhatGotNoAnswerUnderItsID(t *testing.T) {
 			different++
 		}
 	}
+
 	if different != 8 {
 		t.Errorf("got %d different requests, want 5 deposits and 3 transfers", different)
 	}

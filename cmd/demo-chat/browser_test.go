@@ -46,6 +46,7 @@ func TestTabsOnTwoNodesSeeOneChatAndSurviveAKill(t *testing.T) {
 	for _, tab := range []*browsertest.Tab{anna, ben} {
 		node[tab] = tab.Text("#node")
 	}
+
 	if node[anna] == node[ben] { // the front door takes turns, but loading a page takes more than one connection
 		other := 1
 		if strings.Contains(node[anna], d.api(1)) {
@@ -55,6 +56,7 @@ func TestTabsOnTwoNodesSeeOneChatAndSurviveAKill(t *testing.T) {
 		joins(t, ben, "http://"+d.api(other), "Ben")
 		node[ben] = ben.Text("#node")
 	}
+
 	if node[anna] == node[ben] {
 		t.Fatalf("both tabs are %s, want two nodes", node[anna])
 	}
@@ -70,6 +72,7 @@ func TestTabsOnTwoNodesSeeOneChatAndSurviveAKill(t *testing.T) {
 		tab.Wait(shows(all...))
 		tab.Wait(`document.querySelector("#count").textContent === "2 people"`)
 	}
+
 	anna.Screenshot("chat-light")
 	anna.View(browsertest.View{Dark: true})
 	anna.Screenshot("chat-dark")
@@ -83,6 +86,7 @@ func TestTabsOnTwoNodesSeeOneChatAndSurviveAKill(t *testing.T) {
 	}).map((li) => li.querySelector("b").textContent).join()`); seen != "Anna Schmidt,Ben" {
 		t.Errorf("on a phone the panel shows %q, want both people", seen)
 	}
+
 	anna.Screenshot("chat-people-phone")
 	anna.Press("Escape")
 	anna.Wait(`document.activeElement.id === "people-toggle" && document.querySelector("#people").offsetWidth === 0`)
@@ -93,6 +97,7 @@ func TestTabsOnTwoNodesSeeOneChatAndSurviveAKill(t *testing.T) {
 	if strings.Contains(node[anna], d.api(2)) {
 		victim = 2
 	}
+
 	anna.Allow(`WebSocket connection to .* failed`)
 	anna.Allow(`ERR_(CONNECTION|EMPTY|SOCKET)`)
 	ben.Allow(`ERR_(CONNECTION|EMPTY|SOCKET)`)
@@ -101,6 +106,7 @@ func TestTabsOnTwoNodesSeeOneChatAndSurviveAKill(t *testing.T) {
 		all = append(all, fmt.Sprintf("After the kill, line %d.", i+1))
 		says(ben, all[len(all)-1])
 	}
+
 	anna.Wait(fmt.Sprintf(`document.querySelector("#state").dataset.state === "online" && document.querySelector("#node").textContent !== %q`, node[anna]))
 	for _, tab := range []*browsertest.Tab{anna, ben} {
 		tab.Wait(shows(all...))
@@ -143,6 +149,7 @@ func TestThePageIsUsedByKeyboardAndSaysWhatHappens(t *testing.T) {
 	if unlabelled != 0 {
 		t.Errorf("controls without a label: got %d, want none", unlabelled)
 	}
+
 	says(tab, `See https://example.org/a?b=1 (or http://[::1]:8080/), not javascript:alert(1).`)
 	tab.Wait(`document.querySelectorAll("#log .line:not(.pending) .text a").length === 2`)
 	if links := browsertest.Eval[string](tab, `[...document.querySelectorAll("#log .text a")].map((a) => a.href + " " + a.rel).join()`); links != "https://example.org/a?b=1 noopener noreferrer nofollow,http://[::1]:8080/ noopener noreferrer nofollow" {

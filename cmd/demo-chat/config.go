@@ -52,6 +52,7 @@ func (c *serveFlags) secrets() ([]string, error) {
 	case c.TokenSecretFile == "":
 		return nil, app.Usagef("there is no secret for tokens: give --token-secret-file, or HOLDFAST_CHAT_TOKEN_SECRET, the same on all nodes; 'openssl rand -hex 32' makes one")
 	}
+
 	text, err := textfile.File(string(c.TokenSecretFile), maxSecrets)
 	if err != nil {
 		return nil, app.Usagef("--token-secret-file: %v", err)
@@ -104,6 +105,7 @@ func (c *serveFlags) check(cfg *holdfast.Config) error {
 			err = app.Usagef("--token-secret: %v", err)
 		}
 	}
+
 	errs = append(errs, err, peers.Check(c.APIPeers), c.applyQuery(cfg))
 	for _, f := range []struct {
 		flag string
@@ -123,6 +125,7 @@ func (c *serveFlags) check(cfg *holdfast.Config) error {
 			report("%s is %v: it must be positive", f.flag, f.v)
 		}
 	}
+
 	if c.Rate > maxRate {
 		report("--rate is %v: at most %d", c.Rate, maxRate)
 	}

@@ -26,6 +26,7 @@ func TestUnclusteredPeopleAreInTwoChats(t *testing.T) {
 	if got, want := late.texts(), []string{"is anybody here?"}; !slices.Equal(got, want) {
 		t.Errorf("the chat of node 1: got %q, want %q", got, want)
 	}
+
 	late = d.enter(t, 2, "late", 0)
 	if got, want := late.texts(), []string{"hello?"}; !slices.Equal(got, want) {
 		t.Errorf("the chat of node 2: got %q, want %q", got, want)
@@ -52,6 +53,7 @@ func TestClusteredPeopleAreInOneChatThatSurvivesEachNode(t *testing.T) {
 		d.Out.Find(t, fmt.Sprintf(`node-%d .*msg="node is ready"`, node), 2)
 		d.Out.Find(t, `step="voter added"`, 1+node)
 	}
+
 	back := d.enter(t, 1, "anna", 2)
 	if got, want := back.texts(), []string{"after node 1", "after node 2"}; !slices.Equal(got, want) {
 		t.Errorf("what was said since line 2: got %q, want %q", got, want)
@@ -59,6 +61,7 @@ func TestClusteredPeopleAreInOneChatThatSurvivesEachNode(t *testing.T) {
 	for _, k := range append(others, anna, ben, back) {
 		_ = k.ws.CloseNow() // a node that stops waits for clients that do not answer
 	}
+
 	d.Stop()
 	if err := <-d.Done; err != nil {
 		t.Errorf("dev: got %v, want nil", err)

@@ -77,17 +77,20 @@ func (d *devRun) enter(t *testing.T, node int, name string, after int) *client {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	req.Close = true
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var joined struct{ Token string }
 	err = json.NewDecoder(resp.Body).Decode(&joined)
 	_ = resp.Body.Close()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ws, r, err := websocket.Dial(ctx, "ws://"+d.api(node)+"/ws", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -95,6 +98,7 @@ func (d *devRun) enter(t *testing.T, node int, name string, after int) *client {
 	if r.Body != nil {
 		_ = r.Body.Close()
 	}
+
 	ws.SetReadLimit(8 << 20)
 	t.Cleanup(func() { _ = ws.CloseNow() })
 	k := &client{t: t, ws: ws}

@@ -55,6 +55,7 @@ func (c *loadCmd) check() error {
 			errs = append(errs, app.Usagef("%s must be at least 1", f.flag))
 		}
 	}
+
 	if c.Members > c.Sockets {
 		errs = append(errs, app.Usagef("--members is %d, more than --sockets, %d", c.Members, c.Sockets))
 	}
@@ -78,6 +79,7 @@ func (c *loadCmd) run(ctx context.Context, stdout io.Writer) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	begun := time.Now()
 	clients, err := c.connect(ctx)
 	defer func() {
@@ -90,6 +92,7 @@ func (c *loadCmd) run(ctx context.Context, stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	tell := func(format string, args ...any) error {
 		_, err := fmt.Fprintf(stdout, format+"\n", args...)
 		return err
@@ -101,6 +104,7 @@ func (c *loadCmd) run(ctx context.Context, stdout io.Writer) error {
 	for _, k := range clients {
 		wg.Go(func() { k.read(ctx, c.Lines, complete) })
 	}
+
 	errs = append(errs, c.say(ctx, &wg, clients[0]))
 	late := time.NewTimer(loadTimeout)
 	defer late.Stop()
@@ -117,6 +121,7 @@ func (c *loadCmd) run(ctx context.Context, stdout io.Writer) error {
 			break
 		}
 	}
+
 	cancel()
 	wg.Wait()
 	var all []time.Duration
@@ -126,6 +131,7 @@ func (c *loadCmd) run(ctx context.Context, stdout io.Writer) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+
 	slices.Sort(all)
 	at := func(q float64) time.Duration { return all[int(q*float64(len(all)-1))].Round(100 * time.Microsecond) }
 	return errors.Join(
@@ -161,6 +167,7 @@ func enter(ctx context.Context, node, name, room string) (*loadClient, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return nil, err
@@ -173,6 +180,7 @@ func enter(ctx context.Context, node, name, room string) (*loadClient, error) {
 	if err := errors.Join(err, resp.Body.Close()); err != nil {
 		return nil, err
 	}
+
 	ws, upgraded, err := websocket.Dial(ctx, "ws://"+node+"/ws", nil)
 	if err != nil {
 		return nil, fmt.Errorf("connecting to %s: %w", node, err)
@@ -180,6 +188,7 @@ func enter(ctx context.Context, node, name, room string) (*loadClient, error) {
 	if upgraded.Body != nil {
 		_ = upgraded.Body.Close()
 	}
+
 	ws.SetReadLimit(8 << 20)
 	k := &loadClient{ws: ws, room: room}
 	for _, text := range []string{fmt.Sprintf(`{"type":"hello","token":%q}`, joined.Token), fmt.Sprintf(`{"type":"join","room":%q}`, room)} {
@@ -187,6 +196,7 @@ func enter(ctx context.Context, node, name, room string) (*loadClient, error) {
 			return k, err
 		}
 	}
+
 	for {
 		_, b, err := ws.Read(ctx)
 		if err != nil {
@@ -213,6 +223,7 @@ func (k *loadClient) read(ctx context.Context, lines int, complete chan<- error)
 			}
 			return
 		}
+
 		if k.room != crowd || !bytes.HasPrefix(b, []byte(`{"type":"lines"`)) {
 			continue
 		}
@@ -254,11 +265,13 @@ func (c *loadCmd) say(ctx context.Context, wg *sync.WaitGroup, first *loadClient
 			})
 			k = other
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+
 		now := time.Now().UnixNano()
 		text := fmt.Sprintf(`{"type":"say","room":%q,"id":"%d","text":"%s%d"}`, crowd, now, sentAt, now)
 		if err := k.ws.Write(ctx, websocket.MessageText, []byte(text)); err != nil {

@@ -25,6 +25,7 @@ func TestExitCodes(t *testing.T) {
 	if err := os.WriteFile(dir+"/short", []byte("short secret\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tt := range []struct {
 		name, args string
 		code       int

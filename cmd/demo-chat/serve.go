@@ -19,6 +19,7 @@ func (c *serveFlags) setUp(ctx context.Context, env *app.Env) error {
 	if err != nil {
 		return err
 	}
+
 	cfg.Entities = []sharding.Entity{g.Rooms()}
 	cfg.Sockets = c.sockets()
 	cfg.HTTP.Handler = func(n *holdfast.Node) http.Handler {

@@ -43,6 +43,7 @@ func TestTheChatThatIsDeployedFindsItselfByDNS(t *testing.T) {
 			t.Errorf("the lab ended with %v", err)
 		}
 	}()
+
 	for lines := bufio.NewScanner(said); ; {
 		if !lines.Scan() {
 			t.Fatalf("the service did not become whole: %v", lines.Err())
@@ -51,6 +52,7 @@ func TestTheChatThatIsDeployedFindsItselfByDNS(t *testing.T) {
 			break
 		}
 	}
+
 	ask := func(into any, cmd *exec.Cmd) {
 		t.Helper()
 		out, err := cmd.Output()
@@ -66,6 +68,7 @@ func TestTheChatThatIsDeployedFindsItselfByDNS(t *testing.T) {
 	if len(status.Tasks) != 3 {
 		t.Fatalf("got %+v, want the three first tasks", status.Tasks)
 	}
+
 	for _, task := range status.Tasks {
 		var view struct{ Members []json.RawMessage }
 		ask(&view, ecslab("exec", "--", operator, "members", "--json", "--url", "http://"+task.Addr.String()+":9002"))

@@ -68,6 +68,7 @@ func run(args []string) int {
 	if len(args) == 0 {
 		args = []string{"--help"}
 	}
+
 	parsed, err := parser.Parse(args)
 	if err != nil {
 		return fail(fmt.Errorf("%w (see 'ecslab --help')", err), exitUsage)
@@ -81,6 +82,7 @@ func run(args []string) int {
 			return code
 		}
 	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	parsed.BindTo(ctx, (*context.Context)(nil))

@@ -38,11 +38,13 @@ func (c *cli) ask(ctx context.Context, method, path string, in, out any) error {
 	if err != nil {
 		return err
 	}
+
 	res, err := client.Do(req)
 	if err != nil {
 		return fmt.Errorf("%w: does a lab run? start one with 'ecslab up', or name its directory with --dir", err)
 	}
 	defer res.Body.Close() //nolint:errcheck // it was only read
+
 	answer, err := io.ReadAll(res.Body)
 	if err != nil {
 		return err
@@ -54,6 +56,7 @@ func (c *cli) ask(ctx context.Context, method, path string, in, out any) error {
 		}
 		return errors.New(said.Error)
 	}
+
 	if out == nil {
 		return nil
 	}
@@ -79,6 +82,7 @@ func (s *statusCmd) Run(ctx context.Context, c *cli) error {
 		e.SetIndent("", "  ")
 		return e.Encode(v)
 	}
+
 	fmt.Printf("service %s: %d tasks desired, revision %d %s (%s)\nload balancer %s: %v\nsettled: %s\n%s\n\n",
 		v.Service, v.Desired, v.Deployment.Revision, v.Deployment.State, v.Deployment.Reason, v.Name, v.Endpoints, v.Settled, v.Waits)
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
@@ -179,6 +183,7 @@ func (c *cli) peer() (int, error) {
 		return 0, fmt.Errorf("%w: does a lab run? start one with 'ecslab up'", err)
 	}
 	defer conn.Close() //nolint:errcheck // nothing was sent
+
 	u, ok := conn.(*net.UnixConn)
 	if !ok {
 		return 0, fmt.Errorf("%T is not a unix connection", conn)
@@ -187,6 +192,7 @@ func (c *cli) peer() (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	var cred *unix.Ucred
 	var bad error
 	if err := raw.Control(func(fd uintptr) { cred, bad = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }); err != nil {

@@ -46,6 +46,7 @@ func (u *upCmd) Run(ctx context.Context, c *cli) error {
 	if err != nil {
 		return err
 	}
+
 	image, err := task.FromBinary(filepath.Join(vpc.Scratch, "images"), "lab:1", u.Program, u.Command...)
 	if err != nil {
 		return err
@@ -53,11 +54,13 @@ func (u *upCmd) Run(ctx context.Context, c *cli) error {
 	if err := os.MkdirAll(c.Dir, 0o755); err != nil {
 		return err
 	}
+
 	timeline, err := os.Create(filepath.Join(c.Dir, "timeline.jsonl"))
 	if err != nil {
 		return err
 	}
 	defer timeline.Close() //nolint:errcheck // each line was written by itself
+
 	l, err := lab.New(ctx, lab.Config{
 		Stack: stack, Image: image, Env: u.Env, Compress: u.Compress, CheckInterval: u.CheckInterval,
 		Logs: filepath.Join(c.Dir, "logs"), Timeline: timeline, Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)),
@@ -65,6 +68,7 @@ func (u *upCmd) Run(ctx context.Context, c *cli) error {
 	if err != nil {
 		return err
 	}
+
 	fmt.Println(l.Status().Waits)
 	fmt.Printf("timeline and logs: %s\n", c.Dir)
 	return errors.Join(serve(ctx, l, c.socket()), timeline.Sync())
@@ -77,6 +81,7 @@ func serve(ctx context.Context, l *lab.Lab, socket string) error {
 	if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
+
 	listener, err := new(net.ListenConfig).Listen(ctx, "unix", socket)
 	if err != nil {
 		return fmt.Errorf("the lab's socket: %w", err)
@@ -84,6 +89,7 @@ func serve(ctx context.Context, l *lab.Lab, socket string) error {
 	if err := os.Chmod(socket, 0o600); err != nil {
 		return err
 	}
+
 	server := &http.Server{Handler: l.Control(), ReadHeaderTimeout: 10 * time.Second}
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = server.Serve(listener) }) // until it is closed

@@ -48,6 +48,7 @@ func (a api) token(e *environment) (string, error) {
 	case a.Token != "":
 		return "", usagef("--token (or HOLDFAST_TOKEN) and --token-file cannot be used together")
 	}
+
 	if e.token != "" {
 		return e.token, nil
 	}
@@ -55,6 +56,7 @@ func (a api) token(e *environment) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	for _, line := range textfile.Lines(text) {
 		e.token = line
 		return line, nil
@@ -107,11 +109,13 @@ func (a api) ask(e *environment, q request) ([]byte, error) {
 	}
 	ctx, cancel := context.WithTimeout(e.ctx, a.Timeout)
 	defer cancel()
+
 	resp, base, err := a.send(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close() //nolint:errcheck // nothing depends on it
+
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	switch {
 	case err != nil:
@@ -119,6 +123,7 @@ func (a api) ask(e *environment, q request) ([]byte, error) {
 	case len(answer) > maxAnswer:
 		return nil, fmt.Errorf("the response from %s is longer than %d bytes", base, maxAnswer)
 	}
+
 	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	switch {
 	case kind == "application/problem+json":
@@ -141,12 +146,14 @@ func (a api) send(ctx context.Context, q request) (resp *http.Response, base str
 	if err != nil {
 		return nil, "", err
 	}
+
 	var content []byte
 	if q.body != nil {
 		if content, err = json.Marshal(q.body); err != nil {
 			return nil, "", err
 		}
 	}
+
 	req, err := http.NewRequestWithContext(ctx, q.method, base+q.path, bytes.NewReader(content))
 	if err != nil {
 		return nil, "", usagef("--url %q: %v", a.URL, err)
@@ -161,6 +168,7 @@ func (a api) send(ctx context.Context, q request) (resp *http.Response, base str
 	if end, ok := ctx.Deadline(); ok && (q.order || q.waits) { // so that the node responds before this command times out
 		req.Header.Set("Prefer", fmt.Sprintf("wait=%d", max(1, int((time.Until(end)-time.Second).Seconds()))))
 	}
+
 	resp, err = client.Do(req)
 	if invalid, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return nil, "", fmt.Errorf("the certificate of %s is not accepted: %w (renew it, or check --cacert and --server-name); no request was sent", base, invalid)
@@ -194,6 +202,7 @@ func (a api) client(ctx context.Context, base string) (*http.Client, error) {
 	if a.CACert+a.Cert+a.ServerName != "" && !strings.HasPrefix(base, "https://") {
 		return nil, usagef("--url %s is not https, so --cacert, --cert and --server-name would have no effect: use https://", a.URL)
 	}
+
 	conf := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: a.ServerName}
 	if a.CACert != "" {
 		data, err := readText(nil, "--cacert", a.CACert, maxPEM)
@@ -205,6 +214,7 @@ func (a api) client(ctx context.Context, base string) (*http.Client, error) {
 			return nil, usagef("--cacert %s contains no PEM certificate", a.CACert)
 		}
 	}
+
 	if a.Cert != "" {
 		pair, err := reload.KeyPair(slog.New(slog.DiscardHandler), a.Cert, a.Key)
 		if err != nil {
@@ -212,6 +222,7 @@ func (a api) client(ctx context.Context, base string) (*http.Client, error) {
 		}
 		conf.Certificates = []tls.Certificate{*pair.Current(ctx)}
 	}
+
 	return &http.Client{
 		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: conf, DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return errors.New("a management server does not redirect") },

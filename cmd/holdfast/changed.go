@@ -56,6 +56,7 @@ func (c *inspectCmd) listChanged(e *environment, s open.Store) error {
 		if err != nil {
 			return err
 		}
+
 		for _, st := range page.Streams {
 			if c.Type != "" && st.Type != c.Type {
 				continue
@@ -71,6 +72,7 @@ func (c *inspectCmd) listChanged(e *environment, s open.Store) error {
 			}
 		}
 	}
+
 	if found > 0 {
 		return nil
 	}

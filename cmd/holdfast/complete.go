@@ -72,6 +72,7 @@ func candidates(at *kong.Node, words []string) []string {
 			}
 		}
 	}
+
 	var out []string
 	if strings.HasPrefix(last, "-") {
 		for _, flags := range at.AllFlags(true) {
@@ -89,6 +90,7 @@ func candidates(at *kong.Node, words []string) []string {
 			out = strings.Split(at.Positional[0].Enum, ",")
 		}
 	}
+
 	out = slices.DeleteFunc(out, func(word string) bool { return !strings.HasPrefix(word, last) })
 	slices.Sort(out)
 	return out

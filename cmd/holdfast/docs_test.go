@@ -24,6 +24,7 @@ func TestTheReferenceListsEveryCommandAndFlag(t *testing.T) {
 			shared[flag.Name]++
 		}
 	}
+
 	const common = 9 // commands that have the flag
 	commands := [][]string{{"command", "what it does", "its own flags"}}
 	flags := map[string][]string{}
@@ -43,6 +44,7 @@ func TestTheReferenceListsEveryCommandAndFlag(t *testing.T) {
 		}
 		commands = append(commands, []string{pagetest.Code(usage), command.Help, strings.Join(own, " ")})
 	}
+
 	shown := [][]string{{"flag and variable", "meaning"}}
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
 		shown = append(shown, flags[name])

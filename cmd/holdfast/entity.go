@@ -93,6 +93,7 @@ func (c *entityListCmd) Run(e *environment) error {
 		if err := c.print(e, raw, page); err != nil {
 			return err
 		}
+
 		found, after = found+len(page.IDs), page.Next
 		if after != "" && (c.All || c.Period.isSet()) {
 			continue
@@ -156,6 +157,7 @@ func (c *entityShowCmd) Run(e *environment) error {
 	if c.JSON {
 		return printJSON(e.stdout, raw)
 	}
+
 	facts := table{{"Entity", found.Type + " " + quoted(found.ID)}, {"Kind", found.Kind}}
 	if found.Revision > 0 {
 		facts = append(facts, []string{"Revision", fmt.Sprint(found.Revision)})
@@ -167,6 +169,7 @@ func (c *entityShowCmd) Run(e *environment) error {
 	if more := found.ReminderCount - len(found.Reminders); more > 0 {
 		facts = append(facts, []string{"", fmt.Sprintf("and %d more", more)})
 	}
+
 	text := facts.String() + "\n" + valueText(found.State)
 	if found.Kind == "workflow" {
 		text += "\nFor a summary of its steps, use 'holdfast workflows show'.\n"
@@ -217,6 +220,7 @@ func (c *entityHistoryCmd) Run(e *environment) error {
 	if c.JSON {
 		return printJSON(e.stdout, raw)
 	}
+
 	var b strings.Builder
 	if page.Deleted > 0 {
 		fmt.Fprintf(&b, "Events up to %d are no longer stored.\n", page.Deleted)
@@ -224,6 +228,7 @@ func (c *entityHistoryCmd) Run(e *environment) error {
 	for _, event := range page.Events {
 		fmt.Fprintf(&b, "%d  %s  %s v%d\n%s", event.Seq, event.Time.Format("2006-01-02T15:04:05.000Z"), event.Name, event.Version, indent(valueText(event.Data)))
 	}
+
 	if n := len(page.Events); n == 0 {
 		fmt.Fprintf(&b, "There are no events after %d.\n", max(c.After, page.Deleted))
 	} else if page.More {
@@ -271,6 +276,7 @@ func (c *entityCallCmd) Run(e *environment) error {
 	if _, err := fmt.Fprintf(e.stderr, "Command ID: %s\n", call.CommandID); err != nil {
 		return err
 	}
+
 	raw, err := c.API.ask(e, request{method: http.MethodPost, path: "/cluster/entity/calls", body: call, token: token, waits: true})
 	if err != nil {
 		return callError(err, call.CommandID, c.CommandID != "")
@@ -278,6 +284,7 @@ func (c *entityCallCmd) Run(e *environment) error {
 	if c.JSON {
 		return printJSON(e.stdout, raw)
 	}
+
 	var reply httpapi.EntityReply
 	if err := json.Unmarshal(raw, &reply); err != nil {
 		return callError(fmt.Errorf("the response cannot be read: %w", err), call.CommandID, false)
@@ -295,6 +302,7 @@ func (c *entityCallCmd) checkExists(e *environment) error {
 	if err == nil {
 		_, err = c.API.ask(e, request{method: http.MethodGet, path: "/cluster/entity?" + c.query().Encode(), token: token})
 	}
+
 	switch p, responded := errors.AsType[*httpapi.Problem](err); {
 	case err == nil:
 		return nil
@@ -339,6 +347,7 @@ func (c *entityCallCmd) call(e *environment) (call httpapi.EntityCall, err error
 			return call, err
 		}
 	}
+
 	if err := json.Unmarshal(body, new(json.RawMessage)); err != nil {
 		return call, usagef(`the request must be JSON, such as '{"amount": 5}' or '"text"': %v`, err)
 	}
@@ -357,6 +366,7 @@ func callError(err error, commandID string, chosen bool) error {
 	if chosen {
 		notRun = "This attempt did not run."
 	}
+
 	p, responded := errors.AsType[*httpapi.Problem](err)
 	_, usage := errors.AsType[*codeError](err)
 	dial, _ := errors.AsType[*net.OpError](err)

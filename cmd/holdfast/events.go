@@ -32,6 +32,7 @@ func (c *eventsCmd) Run(e *environment) error {
 	}
 	ctx, cancel := context.WithCancel(e.ctx)
 	defer cancel()
+
 	path := "/cluster/domain-events"
 	if len(c.Type) > 0 {
 		path += "?" + url.Values{"type": c.Type}.Encode()
@@ -40,11 +41,13 @@ func (c *eventsCmd) Run(e *environment) error {
 	if err != nil {
 		return err
 	}
+
 	resp, err := c.first(ctx, cancel, request{method: http.MethodGet, path: path, token: token})
 	if err != nil {
 		return asUsage(err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // nothing depends on it
+
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, maxEvent)
 	why := "the node closed the stream"
@@ -60,6 +63,7 @@ func (c *eventsCmd) Run(e *environment) error {
 			return err
 		}
 	}
+
 	if e.ctx.Err() != nil {
 		return nil // interrupted
 	}
@@ -81,6 +85,7 @@ func (c *eventsCmd) first(ctx context.Context, cancel context.CancelFunc, q requ
 	if !stop() {
 		return nil, errors.Join(errors.New("the node did not respond in time"), resp.Body.Close())
 	}
+
 	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	if resp.StatusCode == http.StatusOK && kind == "text/event-stream" {
 		return resp, nil
@@ -121,6 +126,7 @@ func eventText(ev httpapi.Event) string {
 	case len(ev.Shards) > 0:
 		text += rowsText(ev.Shards)
 	}
+
 	if ev.Initial {
 		text += "  (initial state)"
 	}

@@ -108,6 +108,7 @@ func (p *packetLoss) callAgent(ctx context.Context, action string, body []byte, 
 	if err != nil {
 		return 0, wait.Final(err)
 	}
+
 	req.Header.Set("Content-Type", "application/json")
 
 	resp, err := p.transport.RoundTrip(req)

@@ -112,6 +112,7 @@ func readHistory(e *environment, s open.Store, q historyQuery) (h history, err e
 	if err := h.readEvents(e, s, st, q); err != nil {
 		return h, err
 	}
+
 	last := max(q.after, h.Forgotten)
 	if n := len(h.Events); n > 0 {
 		last = h.Events[n-1].Seq
@@ -171,6 +172,7 @@ func (h *history) readRecords(e *environment, s open.Store, st journal.Stream, q
 			case !q.until.IsZero() && c.Time.After(q.until):
 				continue
 			}
+
 			r := shownRecord{Seq: c.Seq, Time: c.Time.UTC(), Command: c.ID}
 			reply, refusal, err := persistence.DecodeOutcome(c.Reply)
 			switch {
@@ -203,6 +205,7 @@ func (h *history) readSnapshot(e *environment, s open.Store, st journal.Stream, 
 		}
 		later = len(page.Events) > 0 && page.Events[0].Time.After(q.until)
 	}
+
 	if later {
 		h.SnapshotLater = snap.Seq
 		return nil
@@ -229,6 +232,7 @@ func (h history) String() string {
 	if h.Forgotten > 0 {
 		line("events up to %d have been deleted", h.Forgotten)
 	}
+
 	records := h.Records
 	for ; len(records) > 0 && (len(h.Events) == 0 || records[0].Seq < h.Events[0].Seq); records = records[1:] {
 		b.WriteString("\n" + records[0].String())
@@ -240,6 +244,7 @@ func (h history) String() string {
 			b.WriteString(indent(records[0].String()))
 		}
 	}
+
 	switch {
 	case h.Snapshot != nil:
 		line("\nsnapshot of event %d", h.Snapshot.Seq)
@@ -247,6 +252,7 @@ func (h history) String() string {
 	case h.SnapshotLater > 0:
 		line("\nthe snapshot is of event %d, which is later", h.SnapshotLater)
 	}
+
 	switch {
 	case h.More && len(h.Events) > 0:
 		line("\nthere is more: --after %d", h.Events[len(h.Events)-1].Seq)

@@ -128,6 +128,7 @@ func (c *verifyCmd) Run(e *environment) error {
 		if len(r.Clusters)+len(r.Types)+len(r.Problems) == 0 {
 			return noJournal(c.Store)
 		}
+
 		if c.JSON {
 			err = writeJSON(e.stdout, r)
 		} else {
@@ -154,6 +155,7 @@ func verified(r archive.Report) string {
 		n := r.Types[typ]
 		t = append(t, []string{typ, fmt.Sprint(n.Streams), fmt.Sprint(n.Events), fmt.Sprint(n.Commands), fmt.Sprint(n.Snapshots)})
 	}
+
 	b.WriteString(t.String())
 	fmt.Fprintf(&b, "\n%d slices were read to the end\n", r.Slices)
 	for _, p := range r.Problems {
@@ -187,6 +189,7 @@ func (c *exportCmd) Run(e *environment) error {
 			}
 			return err
 		}
+
 		if _, err := os.Lstat(c.Out); err == nil {
 			return usagef("--out %s exists: choose another file", c.Out)
 		}
@@ -241,6 +244,7 @@ func (c *importCmd) Run(e *environment) error {
 		defer f.Close() //nolint:errcheck // only read
 		in = f
 	}
+
 	return with(e, c.Store, true, func(s open.Store) error {
 		f, err := archive.Import(e.ctx, in, s, archive.Options{Progress: e.stderr, Force: c.Force, Owner: "holdfast journal import"})
 		if err != nil {
@@ -303,6 +307,7 @@ func (c *inspectCmd) Run(e *environment) error {
 	if c.ID != "" && c.Period.isSet() {
 		return usagef("--since and --until list entities, so they cannot be used with --id; for a history up to a time, use 'holdfast state at'")
 	}
+
 	return reading(e, c.Store, func(s open.Store) error {
 		if c.Period.isSet() {
 			return c.listChanged(e, s)
@@ -350,12 +355,14 @@ func overviewOf(e *environment, s open.Store, only string) (o overview, err erro
 	if o.Clusters, err = archive.Clusters(e.ctx, s); err != nil {
 		return o, err
 	}
+
 	types := map[string]bool{only: true}
 	if only == "" {
 		if types, err = typesOf(e.ctx, s); err != nil {
 			return o, err
 		}
 	}
+
 	for _, typ := range slices.Sorted(maps.Keys(types)) {
 		t := typeOverview{Type: typ}
 		kinds := kindsSeen{}
@@ -418,6 +425,7 @@ func (o overview) String() string {
 	for _, r := range o.Releases {
 		fmt.Fprintf(&b, "\n%s\n", r)
 	}
+
 	for _, typ := range o.Types {
 		streams, events := 0, uint64(0)
 		kinds := table{{"EVENT", "VERSION", "EVENTS", "LATEST"}}

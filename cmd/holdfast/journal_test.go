@@ -32,6 +32,7 @@ func fillBank(t *testing.T, path string, voters ...string) {
 			t.Errorf("Close: %v", err)
 		}
 	}()
+
 	now := time.Date(2026, 11, 2, 9, 0, 0, 0, time.UTC)
 	last := map[string]uint64{}
 	tokens := map[journal.Shard]journal.Token{}
@@ -69,6 +70,7 @@ func fillBank(t *testing.T, path string, voters ...string) {
 		write(journal.Append{Stream: st, Command: &journal.Command{ID: "c2", Reply: []byte("\x02\x04poorthe balance is 100")}})
 		write(journal.Append{Stream: st, Events: []journal.Event{event("sealed", "\x00\x01\xff")}})
 	}
+
 	order := journal.Stream{Shard: journal.Shard{Type: "order"}, ID: "7"}
 	write(journal.Append{Stream: order, Events: []journal.Event{event("placed", `{}`), event("paid", `{}`)}})
 	write(journal.Append{Stream: order, Forget: true, Events: []journal.Event{event("state", `{"paid":true}`)}})
@@ -178,6 +180,7 @@ func TestExitCodesOfJournalCommands(t *testing.T) {
 	if err := os.WriteFile("there", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tt := range []struct {
 		args string
 		code int
@@ -216,6 +219,7 @@ func TestExitCodesOfJournalCommands(t *testing.T) {
 			t.Errorf("holdfast %s: got exit code %d and %q, want %d and %q", tt.args, code, out.String(), tt.code, tt.want)
 		}
 	}
+
 	if _, err := os.Stat("new.part"); err == nil {
 		t.Error("an export that was refused left its file")
 	}

@@ -24,6 +24,7 @@ func noteViews(e *environment, text string, s open.Store) error {
 	if err != nil {
 		return err
 	}
+
 	tables, err := sqlViewTables(e, text)
 	if err != nil { // the journal can be copied anyway
 		tables = fmt.Sprintf("they could not be listed (%v)", err)
@@ -31,6 +32,7 @@ func noteViews(e *environment, text string, s open.Store) error {
 	if tables == "" && len(views) == 0 {
 		return nil
 	}
+
 	if tables != "" {
 		if _, err := fmt.Fprintf(e.stderr, "The tables of SQL views are not copied: %s. Copy them before you start the nodes, or the views are built again.\n", tables); err != nil {
 			return err
@@ -48,6 +50,7 @@ func sqlViewTables(e *environment, text string) (tables string, err error) {
 		}
 		return "all in " + path + ".views", nil
 	}
+
 	if !strings.HasPrefix(open.Name(text), "postgres") {
 		return "", nil
 	}

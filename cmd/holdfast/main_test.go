@@ -201,6 +201,7 @@ func TestExitCodes(t *testing.T) {
 	if err := os.WriteFile(mistyped, []byte(`{"members":[{"id":"a","adr":"x"}]}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tt := range []struct {
 		name, args string
 		code       int

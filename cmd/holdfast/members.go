@@ -27,6 +27,7 @@ func (c *membersCmd) Run(e *environment) error {
 	if c.JSON {
 		return printJSON(e.stdout, answer)
 	}
+
 	var list httpapi.MemberList
 	if err := json.Unmarshal(answer, &list); err != nil {
 		return fmt.Errorf("the response cannot be read: %w", err)
@@ -67,6 +68,7 @@ func (c *membersCmd) cordons(e *environment) map[member.NodeID]string {
 	if err != nil || json.Unmarshal(answer, &placement) != nil {
 		return nil
 	}
+
 	cordons := map[member.NodeID]string{}
 	for _, n := range placement.Nodes {
 		if n.Cordon != "open" {
@@ -87,17 +89,20 @@ func printMembers(e *environment, list httpapi.MemberList, cordons map[member.No
 		if m.ID == list.Self {
 			marks = append(marks, "answers")
 		}
+
 		switch cordon := cordons[m.ID]; {
 		case cordon == "draining" && m.Shards == 0:
 			marks = append(marks, "drained")
 		case cordon != "":
 			marks = append(marks, cordon)
 		}
+
 		t = append(t, []string{
 			names[m.ID], m.Addr, m.Status, orDash(m.Zone), orDash(strings.Join(m.Roles, ",")), orDash(strings.TrimPrefix(m.AppVersion, "0.0.0")), fmt.Sprint(m.Shards),
 			yes(m.Voter), strings.Join(marks, ", "),
 		})
 	}
+
 	text := t.withoutEmpty().String() + fmt.Sprintf("\ngeneration %d, index %d", list.Generation, list.Index)
 	if sb := list.SplitBrain; sb != nil {
 		text += ", " + sb.Strategy
@@ -121,6 +126,7 @@ func namesOf(members []httpapi.MemberEntry) map[member.NodeID]string {
 	for _, m := range members {
 		begins[begin(m.ID)]++
 	}
+
 	names := map[member.NodeID]string{}
 	for _, m := range members {
 		name, _, named := strings.Cut(string(m.ID), ".")
@@ -130,6 +136,7 @@ func namesOf(members []httpapi.MemberEntry) map[member.NodeID]string {
 		names[m.ID] = name
 		count[name]++
 	}
+
 	for _, m := range members {
 		if count[names[m.ID]] > 1 && m.Status != "up" { // a node that was restarted has its old name
 			names[m.ID] = string(m.ID)

@@ -80,6 +80,7 @@ func ordered(a httpapi.OrderAnswer) string {
 		verb, _, _ := strings.Cut(a.Order, "-")
 		fmt.Fprintf(&b, "Already %s.\n", cmp.Or(already[verb], "done"))
 	}
+
 	for _, change := range a.Changes {
 		fmt.Fprintf(&b, "%s: %s\n", done, change)
 	}
@@ -93,6 +94,7 @@ func ordered(a httpapi.OrderAnswer) string {
 			fmt.Fprintf(&b, "  … and %d more\n", more)
 		}
 	}
+
 	for _, r := range a.Reasons {
 		fmt.Fprintf(&b, "%s: %s %d: %s\n", r.Type, r.Action, r.Shards, r.Text)
 	}
@@ -178,11 +180,13 @@ func (c *drainCmd) wait(e *environment) error {
 	if err != nil {
 		return err
 	}
+
 	quiet := *e
 	quiet.stdout = io.Discard
 	if err := c.send(&quiet, http.MethodPut, memberPath(string(before.ID)), httpapi.OrderRequest{Operation: "drain"}); err != nil {
 		return err
 	}
+
 	for {
 		m, err := c.member(e, string(before.ID))
 		left, steps := cli.Count(m.Shards, "shard"), 0
@@ -190,6 +194,7 @@ func (c *drainCmd) wait(e *environment) error {
 			steps = c.steps(e, string(before.ID))
 			left = cli.Count(steps, "running workflow step")
 		}
+
 		switch {
 		case err != nil:
 			return err
@@ -197,6 +202,7 @@ func (c *drainCmd) wait(e *environment) error {
 			_, err := fmt.Fprintf(e.stdout, "%s is drained: %s moved in %s.\n", c.Node, cli.Count(before.Shards, "shard"), time.Since(begun).Round(100*time.Millisecond))
 			return err
 		}
+
 		select {
 		case <-time.After(drainPause):
 		case <-e.ctx.Done():

@@ -31,6 +31,7 @@ func operateCluster(t *testing.T, size int) (*operated, []string) {
 	for _, port := range ports {
 		targets = append(targets, fmt.Sprint("127.0.0.1:", port))
 	}
+
 	contacts, err := static.Parse(targets...)
 	if err != nil {
 		t.Fatal(err)
@@ -55,6 +56,7 @@ func operateCluster(t *testing.T, size int) (*operated, []string) {
 			nodes[i], ids[i] = n, string(n.Self().ID)
 		})
 	}
+
 	started.Wait()
 	if t.Failed() {
 		t.FailNow()
@@ -92,6 +94,7 @@ func TestNodeAndShardCommandsInEveryState(t *testing.T) {
 			check(command, want[i])
 		}
 	}
+
 	reach("uncordon $b")
 	// settle makes the first shard run on the first node. Load balancing leaves a moved shard alone.
 	settle := func() {
@@ -115,6 +118,7 @@ func TestNodeAndShardCommandsInEveryState(t *testing.T) {
 		o.want(names.Replace(strings.Replace(command, "room/0", "room/6", 1)), "shard")
 		o.want(names.Replace(strings.Replace(command, "room/0", "hall/0", 1)), "hall")
 	}
+
 	settle()
 	reach("cordon $b")
 	check("move room/0 $b", "cordoned")

@@ -87,6 +87,7 @@ func startOperated(t *testing.T, op *fakeOperator, events *httpapi.Events) strin
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	node := shardNode{fakeNode{list}, table}
 	return serve(t, httpapi.Config{
 		Cluster: node, Shards: node,
@@ -153,6 +154,7 @@ func TestEachCommandGivesItsOrder(t *testing.T) {
 			}
 		}
 	}
+
 	if code, out, _ := play("rebalance", "--json"); code != 0 || !strings.Contains(out, `"order": "rebalance"`) {
 		t.Errorf("--json printed %d %s", code, out)
 	}
@@ -166,6 +168,7 @@ func TestOrdersThatFailSayWhatToDo(t *testing.T) {
 	if err := os.WriteFile(file, []byte("\xef\xbb\xbf\r\n# rotated\r\n"+testToken+"\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	empty := filepath.Join(t.TempDir(), "empty")
 	if err := os.WriteFile(empty, []byte("# nothing\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -274,6 +277,7 @@ func TestEventsAreFollowedUntilTheNodeStops(t *testing.T) {
 			done <- result{code, out, errOut}
 		}()
 	}
+
 	look := time.NewTicker(5 * time.Millisecond)
 	defer look.Stop()
 	for events.Readers() < 2 { // both follow
@@ -283,6 +287,7 @@ func TestEventsAreFollowedUntilTheNodeStops(t *testing.T) {
 		case <-look.C:
 		}
 	}
+
 	m.Status = member.Leaving
 	events.Changed(11, []member.Member{m}, []placement.Change{{Key: placement.Key{Type: "account", Shard: 4}, Row: placement.Shard{State: placement.Moving, Owner: "abc", To: "def"}}})
 	events.Leader("abc")

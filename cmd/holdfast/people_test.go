@@ -38,6 +38,7 @@ func TestAnIdIsShownAsItsTextInOneRow(t *testing.T) {
 			t.Errorf("%+q: got %+q, want %+q", id, got, want)
 		}
 	}
+
 	for text, want := range map[string]string{"👩\u200d👧 <3": "\"👩\u200d👧 <3\"\n", "a\x01": "2 bytes: 6101\n"} {
 		if got := (content{Bytes: []byte(text)}).text(); got != want {
 			t.Errorf("%+q: got %+q, want %+q", text, got, want)

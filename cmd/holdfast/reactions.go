@@ -67,6 +67,7 @@ func reactionListing(reactions []httpapi.ReactionStatus, all, held bool) string 
 			state += ", incomplete"
 			fmt.Fprintf(&notes, "\n%s %s. The log of the nodes has the details. When you have dealt with them:\n  holdfast reactions accept --reason TEXT %s\n", r.Name, r.Defect, positional(r.Name))
 		}
+
 		lag := (time.Duration(r.LagMs) * time.Millisecond).Round(100 * time.Millisecond)
 		t = append(t, []string{renamed(r.Name, r.Formerly), r.EntityType, behind, lag.String(), timeOrDash(r.LastEvent.UTC()), state})
 		notes.WriteString(eventNotes(r, all))

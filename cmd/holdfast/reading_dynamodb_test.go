@@ -32,6 +32,7 @@ func TestReadingLeavesDynamoDBUnchanged(t *testing.T) {
 		forward.ServeHTTP(w, r)
 	}))
 	defer proxy.Close()
+
 	store := fmt.Sprintf("dynamodb://reading%d?region=eu-central-1&endpoint=%s", time.Now().UnixNano(), proxy.URL)
 	cfg, err := dynamodb.ParseURL(store)
 	mustSucceed(t, err)

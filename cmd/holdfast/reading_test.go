@@ -37,11 +37,13 @@ func checkReading(t *testing.T, store string, empty bool, contents func() string
 	if strings.HasPrefix(store, "sqlite:") {
 		commands["journal backup STORE DIR/backup.db"] = "contains every write"
 	}
+
 	if empty { // these commands write, but must not create a journal
 		for _, name := range []string{"restored", "resume", "unmove", "acknowledge-loss", "rename-cluster a b"} {
 			commands["journal "+name+" STORE"] = ""
 		}
 	}
+
 	before, places := contents(), strings.NewReplacer("STORE", store, "DIR", t.TempDir())
 	for command, want := range commands {
 		code, got := output(places.Replace(command))
@@ -68,6 +70,7 @@ func TestReadingLeavesSQLiteUnchanged(t *testing.T) {
 			if name == "layout 1" {
 				damage(t, path, "ALTER TABLE events DROP COLUMN slice; UPDATE meta SET value='1' WHERE key='schema'")
 			}
+
 			checkReading(t, "sqlite://"+path, data == nil, func() string {
 				files, listErr := filepath.Glob(path + "*")
 				text, err := os.ReadFile(path)

@@ -18,12 +18,14 @@ func TestAnOperatorSeesWhetherAReleaseCanComeBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i, account := range []map[string]uint16{{"opened": 1, "deposited": 1}, {"opened": 1, "deposited": 1, "noted": 1, "sealed": 1}} {
 		began := time.Date(2026, 11, 2, 8+i, 0, 0, 0, time.UTC)
 		if _, err := journal.NoteRelease(t.Context(), s, "bank", journal.Release{Version: []string{"41", "42"}[i], Since: began, Events: map[string]map[string]uint16{"account": account}}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -100,6 +100,7 @@ func TestWorkflowCommandsInEveryState(t *testing.T) {
 		if strings.HasPrefix(id, "exhausted") {
 			options = append(options, workflow.Attempts(1))
 		}
+
 		if _, err := workflow.Step(ctx, w, name, func(context.Context) (int, error) {
 			if strings.HasPrefix(id, "retrying") || len(options) > 0 {
 				return 0, errors.New("no seats")
@@ -126,6 +127,7 @@ func TestWorkflowCommandsInEveryState(t *testing.T) {
 		if err := trips.Start(t.Context(), o, id, id); err != nil {
 			t.Fatal(err)
 		}
+
 		reach(id, map[string]workflow.Stage{
 			"waiting": workflow.Waiting, "misfit": workflow.Waiting, "terminated": workflow.Waiting,
 			"retrying": workflow.Retrying, "exhausted": workflow.Blocked, "finished": workflow.Done,
@@ -218,6 +220,7 @@ func TestReactionCommandsInEveryState(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	o.await("reactions list", "no van holdfast reactions skip --reason TEXT shipping failing 1")
 	o.await("reactions list", "closed holdfast reactions rerun --reason TEXT shipping rejected 1")
 	o.await("reactions list", "shipping (formerly sending) order 1")
@@ -234,6 +237,7 @@ func TestReactionCommandsInEveryState(t *testing.T) {
 	} {
 		o.want("reactions "+step[0]+" --reason test", step[1])
 	}
+
 	o.await("reactions list", "holdfast reactions rerun --reason TEXT shipping failing 1")
 	open.Store(true)
 	repaired.Store(true)
@@ -242,12 +246,14 @@ func TestReactionCommandsInEveryState(t *testing.T) {
 		o.want("reactions rerun shipping "+id+" 1 --reason test", "Done")
 		o.want("reactions rerun shipping "+id+" 1 --reason test --force", "Already handled")
 	}
+
 	o.want("reactions rerun shipping good 1 --reason test --force", "Done")
 	for id, want := range map[string]int{"good": 1, "rejected": 11, "failing": 11} {
 		if got, err := total.Ask(t.Context(), o, id, struct{}{}); got != want || err != nil {
 			t.Errorf("%s: got %d, %v, want %d", id, got, err, want)
 		}
 	}
+
 	if _, got := output("reactions list"); strings.Contains(got, "rerun") {
 		t.Errorf("got %q, want no events after the reruns", got)
 	}
@@ -295,6 +301,7 @@ func TestScheduleCommandsInEveryState(t *testing.T) {
 		want("skip close-year --due "+due, "Already skipped")
 		o.await("schedules list", due+" skipped "+next+" waiting")
 	}
+
 	behavior.Store("succeed")
 	before := calls.Load()
 	want("run close-year --due "+earlier, "Done")

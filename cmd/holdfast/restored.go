@@ -22,6 +22,7 @@ func (c *restoredCmd) Run(e *environment) error {
 				return err
 			}
 		}
+
 		changed, err := archive.Restored(e.ctx, s)
 		if err != nil {
 			return err
@@ -31,6 +32,7 @@ func (c *restoredCmd) Run(e *environment) error {
 				return err
 			}
 		}
+
 		switch err = mark.CheckUsable(e.ctx, s); {
 		case errors.Is(err, mark.ErrHeld):
 			_, err = fmt.Fprintln(e.stdout, "the work is held: start the nodes, repair the data, and run 'holdfast journal resume'")

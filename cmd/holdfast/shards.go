@@ -36,6 +36,7 @@ func (c *shardsCmd) Run(e *environment) error {
 	case c.State != "":
 		return usagef("--state needs an entity type")
 	}
+
 	raw, err := c.API.call(e, path, nil)
 	if err != nil {
 		return asUsage(err)
@@ -43,6 +44,7 @@ func (c *shardsCmd) Run(e *environment) error {
 	if c.JSON {
 		return printJSON(e.stdout, raw)
 	}
+
 	text := shardTypesText
 	if c.Type != "" {
 		text = shardsText
@@ -102,6 +104,7 @@ func shardsText(raw []byte) (string, error) {
 	if err := json.Unmarshal(raw, &a); err != nil {
 		return "", err
 	}
+
 	t := table{{"SHARD", "STATE", "OWNER", "TO", "EPOCH", "MOVES", ""}}
 	for _, r := range a.Rows {
 		var marks []string
@@ -142,6 +145,7 @@ func (c *whyCmd) path(e *environment) (string, error) {
 	if err != nil {
 		return "", asUsage(err)
 	}
+
 	var a struct{ Shards int }
 	if err := json.Unmarshal(raw, &a); err != nil || a.Shards < 1 {
 		return "", fmt.Errorf("the response cannot be read: %w", cmp.Or(err, errors.New("it has no number of shards")))
@@ -166,6 +170,7 @@ func (c *whyCmd) Run(e *environment) error {
 	if c.JSON {
 		return printJSON(e.stdout, raw)
 	}
+
 	var a httpapi.WhyAnswer
 	if err := json.Unmarshal(raw, &a); err != nil {
 		return fmt.Errorf("the response cannot be read: %w", err)
@@ -189,6 +194,7 @@ func (c *whyCmd) entityProblems(e *environment) string {
 	if len(relevant) == 0 {
 		return ""
 	}
+
 	shown := httpapi.ProblemReport{At: r.At}
 	shown.Problems = relevant
 	return "Calls to it may fail:\n\n" + statusText(&shown) + "\nIts shard:\n"
@@ -209,6 +215,7 @@ func (c *hotCmd) Run(e *environment) error {
 	if c.JSON {
 		return printJSON(e.stdout, raw)
 	}
+
 	var a struct {
 		Node     nodeRef
 		Entities []httpapi.HotEntity
@@ -216,6 +223,7 @@ func (c *hotCmd) Run(e *environment) error {
 	if err := json.Unmarshal(raw, &a); err != nil {
 		return fmt.Errorf("the response cannot be read: %w", err)
 	}
+
 	t := table{{"TYPE", "ENTITY", "SHARD", "CALLS/S", "SHARE"}}
 	for _, h := range a.Entities {
 		t = append(t, []string{h.Type, h.ID, fmt.Sprint(h.Shard), fmt.Sprintf("%.1f", h.PerSecond), fmt.Sprintf("%.1f %%", 100*h.Share)})

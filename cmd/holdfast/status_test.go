@@ -27,6 +27,7 @@ func TestStatusNamesSteps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, shown, _ := strings.Cut(string(page), "```text\n")
 	shown, _, _ = strings.Cut(shown, "```")
 	want := "All is well.\n\n" + shown + "\nnode-3 is finishing 3 workflow steps of shards that have moved:\n  job, attempt 2, for 1m0s\n  and 2 more\n"
@@ -60,6 +61,7 @@ func TestDrainWaitsForSteps(t *testing.T) {
 		httpapi.WriteJSON(w, http.StatusOK, reply)
 	}))
 	defer server.Close()
+
 	t.Setenv("HOLDFAST_TOKEN", testToken)
 	if code, out, errOut := play("drain", "a", "--wait", "--url", server.URL); code != 0 || polls.Load() != 2 {
 		t.Errorf("got %d %s%s after %d polls, want success after the second", code, out, errOut, polls.Load())

@@ -24,6 +24,7 @@ func (c *stuckCmd) Run(e *environment) error {
 	if c.JSON {
 		return printJSON(e.stdout, raw)
 	}
+
 	var a struct {
 		Node     nodeRef
 		Entities []httpapi.StuckEntity
@@ -35,6 +36,7 @@ func (c *stuckCmd) Run(e *environment) error {
 		_, err = fmt.Fprintf(e.stdout, "No entity of %s is stuck. Other nodes were not checked.\n", a.Node.String())
 		return err
 	}
+
 	t := table{{"TYPE", "ENTITY", "SHARD", "METHOD", "FOR", "WAITING"}}
 	for _, s := range a.Entities {
 		running := (time.Duration(s.ForMs) * time.Millisecond).Round(time.Second)

@@ -45,6 +45,7 @@ func (t table) String() string {
 			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
 		}
 	}
+
 	var b strings.Builder
 	for _, row := range t {
 		var line strings.Builder

@@ -32,6 +32,7 @@ func (t *terminal) Write(p []byte) (int, error) {
 		}
 		text = text[size:]
 	}
+
 	if _, err := t.w.Write(out); err != nil {
 		return 0, err
 	}

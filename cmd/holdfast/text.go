@@ -34,6 +34,7 @@ func simulated(a httpapi.SimulateAnswer) string {
 			fate(s),
 		})
 	}
+
 	for _, lost := range []struct {
 		fate    string
 		members []httpapi.SideMember
@@ -48,6 +49,7 @@ func simulated(a httpapi.SimulateAnswer) string {
 			t = append(t, []string{"-", fmt.Sprint(n), fmt.Sprintf("%d of %d", votes, a.Voters), "-", "-", "-", lost.fate})
 		}
 	}
+
 	b.WriteString(t.String())
 	for _, s := range a.Sides {
 		line("")
@@ -59,6 +61,7 @@ func simulated(a httpapi.SimulateAnswer) string {
 		}
 		b.WriteString(indent(events.String()))
 	}
+
 	line("")
 	line("Result: %s.", a.Conclusion)
 	if a.VotersFrom == httpapi.VotersDerived {

@@ -38,6 +38,7 @@ func TestQueriesSendToken(t *testing.T) {
 		http.NotFound(w, r)
 	}))
 	defer node.Close()
+
 	for _, command := range []string{"members", "shards", "why order 7", "hot", "stuck", "events", "views list", "workflows list", "workflows show trip 7"} {
 		header.Store("")
 		run(append(strings.Fields(command), "--url", node.URL, "--token-file", "-"), strings.NewReader("secret\n"), io.Discard, io.Discard)
@@ -45,6 +46,7 @@ func TestQueriesSendToken(t *testing.T) {
 			t.Errorf("%s: got Authorization %q, want the token", command, got)
 		}
 	}
+
 	t.Setenv("HOLDFAST_TOKEN_FILE", t.TempDir()+"/missing")
 	run([]string{"members", "--url", node.URL}, nil, io.Discard, io.Discard)
 	if got := header.Load(); got != "" {

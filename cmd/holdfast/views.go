@@ -70,6 +70,7 @@ func viewListing(views []httpapi.ProjectionStatus) string {
 		if v.More {
 			behind += "+"
 		}
+
 		lag := (time.Duration(v.LagMs) * time.Millisecond).Round(100 * time.Millisecond)
 		t = append(t, []string{viewName(v), v.EntityType, active, behind, lag.String(), fmt.Sprint(v.Skipped), viewState(v)})
 		if v.Reaction {
@@ -92,12 +93,14 @@ func viewState(v *httpapi.ProjectionStatus) string {
 			state += ", " + max(left.Round(time.Second), time.Second).String() + " left"
 		}
 	}
+
 	for _, s := range v.Slices {
 		if s.Stuck != "" {
 			state = strings.TrimPrefix(state+", stuck", "running, ")
 			break
 		}
 	}
+
 	if v.Defect != "" {
 		state += ", incomplete (" + v.Defect + ")"
 	}
@@ -116,6 +119,7 @@ func viewNotes(v *httpapi.ProjectionStatus) string {
 	if v.Skipped > 0 && v.Defect == "" && v.Building == nil {
 		fmt.Fprintf(&b, "\n%s lacks the events that were skipped. When its handler can process them, build it again:\n  holdfast views rebuild %s\n", viewName(v), name)
 	}
+
 	for _, s := range v.Slices {
 		if s.Stuck != "" {
 			fmt.Fprintf(&b, "\n%s\n", strings.Join(strings.Fields(s.Stuck), " "))
@@ -159,6 +163,7 @@ func (a viewArg) send(e *environment, o order, body httpapi.ProjectionOrder) err
 			found, names = v, append(names, viewName(v))
 		}
 	}
+
 	switch {
 	case found == nil:
 		return usagef("this node has no view %q; it has: %s", a.View, orDash(strings.Join(all, ", ")))

@@ -33,6 +33,7 @@ func TestViewsCommandsOnRunningNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = db.Close() })
 	orders := persistence.NewType("order", func(n int, e placed) int { return n + e.Amount })
 	place := persistence.Handle(orders, "place", func(_, n int) ([]placed, error) { return []placed{{n}}, nil }, func(n int) int { return n })
@@ -53,6 +54,7 @@ func TestViewsCommandsOnRunningNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = node.Shutdown(context.Background()) })
 	t.Setenv("HOLDFAST_URL", node.ManagementAddr())
 	t.Setenv("HOLDFAST_TOKEN", testToken)
@@ -79,6 +81,7 @@ func TestViewsCommandsOnRunningNode(t *testing.T) {
 	if _, err := place.Ask(t.Context(), node, "it's 1", 1); err != nil {
 		t.Fatal(err)
 	}
+
 	listed(`holdfast views skip open/orders/v2 'it'\''s 1' 1`)
 	try(exitUsage, "choose one of: open/orders/v1, open/orders/v2", "skip", "open/orders", "it's 1", "1")
 	try(exitUsage, "has no view", "rebuild", "orders")
@@ -95,6 +98,7 @@ func TestViewsCommandsOnRunningNode(t *testing.T) {
 	if got := resets.Load(); got != 1 {
 		t.Errorf("got %d calls of Reset, want 1", got)
 	}
+
 	t.Setenv("HOLDFAST_TOKEN", "")
 	try(exitFailure, "not allowed", "activate", "open/orders/v1")
 
@@ -104,6 +108,7 @@ func TestViewsCommandsOnRunningNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // it is only read
+
 	metrics, _ := io.ReadAll(resp.Body)
 	if want := `holdfast_view_lag_seconds{holdfast_view="open/orders",holdfast_view_version="1"`; !strings.Contains(string(metrics), want) {
 		t.Errorf("the metrics lack %s", want)

@@ -60,6 +60,7 @@ func (c *workflowsListCmd) Run(e *environment) error {
 			query.Set(name, value)
 		}
 	}
+
 	if c.Older != 0 {
 		query.Set("older", c.Older.String())
 	}
@@ -70,6 +71,7 @@ func (c *workflowsListCmd) Run(e *environment) error {
 	if c.JSON {
 		return printJSON(e.stdout, raw)
 	}
+
 	var page httpapi.WorkflowPage
 	if err := json.Unmarshal(raw, &page); err != nil {
 		return fmt.Errorf("the response cannot be read: %w", err)
@@ -90,6 +92,7 @@ func listing(page httpapi.WorkflowPage, now time.Time) string {
 	for _, t := range page.Types {
 		fmt.Fprintf(&b, "%s: %d running, %d waiting, %d retrying, %d blocked\n", t.Type, t.Running, t.Waiting, t.Retrying, t.Blocked)
 	}
+
 	if len(page.Workflows) > 0 {
 		t := table{{"TYPE", "WORKFLOW", "STAGE", "AGE", "STEPS", "WHY"}}
 		for i := range page.Workflows {
@@ -109,6 +112,7 @@ func listing(page httpapi.WorkflowPage, now time.Time) string {
 		}
 		b.WriteString("\n" + t.String())
 	}
+
 	if page.Next != "" {
 		fmt.Fprintf(&b, "\nThere may be more: add --after '%s'.\n", page.Next)
 	}
@@ -149,6 +153,7 @@ func timeline(w *httpapi.Workflow) string {
 	if w.Why != "" {
 		fmt.Fprintf(&b, ": %s", w.Why)
 	}
+
 	fmt.Fprintf(&b, "\nstarted %s", w.Began.UTC().Format(time.DateTime+" MST"))
 	if !w.Ended.IsZero() {
 		fmt.Fprintf(&b, ", finished after %s", w.Ended.Sub(w.Began))
@@ -156,6 +161,7 @@ func timeline(w *httpapi.Workflow) string {
 	if w.Rounds > 0 {
 		fmt.Fprintf(&b, ", restarted %s", cli.Count(w.Rounds, "time"))
 	}
+
 	b.WriteString("\n")
 	if w.Cancelled {
 		fmt.Fprintf(&b, "cancelled: %s\n", cmp.Or(w.Reason, "no reason was given"))
@@ -169,6 +175,7 @@ func timeline(w *httpapi.Workflow) string {
 	if len(w.Steps) == 0 {
 		return b.String()
 	}
+
 	t := table{{"STEP", "NAME", "AT", "TOOK", "RUNS", "ERROR"}}
 	for _, s := range w.Steps {
 		took := "in progress"
@@ -186,6 +193,7 @@ func timeline(w *httpapi.Workflow) string {
 		}
 		t = append(t, []string{s.Place, s.Name, "+" + s.Began.Sub(w.Began).String(), took, runs, s.Error})
 	}
+
 	b.WriteString("\n" + t.withoutEmpty().String())
 	if more := w.Count - len(w.Steps); more > 0 {
 		fmt.Fprintf(&b, "%s before these are not shown.\n", cli.Count(more, "step"))

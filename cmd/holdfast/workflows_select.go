@@ -39,6 +39,7 @@ func (s workflowSelection) each(e *environment, node *api, do func(e *environmen
 		}
 		return do(e, workflowArgs{s.Type, s.ID})
 	}
+
 	ids, err := s.list(e, node)
 	if err != nil {
 		return err
@@ -47,6 +48,7 @@ func (s workflowSelection) each(e *environment, node *api, do func(e *environmen
 		_, err = fmt.Fprintf(e.stdout, "No workflow of type %s is blocked or retrying for this reason.\n", s.Type)
 		return err
 	}
+
 	var errs []error
 	for some := range slices.Chunk(ids, workflowsAtOnce) {
 		output, failed := make([]bytes.Buffer, len(some)), make([]error, len(some))
@@ -60,6 +62,7 @@ func (s workflowSelection) each(e *environment, node *api, do func(e *environmen
 				}
 			})
 		}
+
 		operations.Wait()
 		for i := range output {
 			if _, err := output[i].WriteTo(e.stdout); err != nil {

@@ -78,6 +78,7 @@ func TestWorkflowsAreSeenAndSteered(t *testing.T) {
 			t.Errorf("%s: exit code %d, printed %s%s, want %s", tt.command, code, out, errOut, tt.want)
 		}
 	}
+
 	t.Setenv("HOLDFAST_TOKEN", "")
 	for _, tt := range []struct{ command, want string }{
 		{"show transfer 8", "there is no workflow with this id"},

@@ -66,6 +66,7 @@ func TestWithAnEmulatorNoImageGoesToARegistry(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	out, err := on(t, "env", "PATH="+dir+":"+os.Getenv("PATH"), "deploy/ecs/up", "bank", "Stack=emulated")
 	if err != nil || !strings.Contains(out, "\nskip    image emulated:") {
 		t.Errorf("got %v, want the image left out", err)
@@ -87,6 +88,7 @@ func TestTheWayFromNothingAndBack(t *testing.T) {
 			if err != nil || strings.Count(out, "\ncreate ") < 3 || !strings.Contains(out, address) {
 				t.Fatalf("got %v, want three stacks made, and the address", err)
 			}
+
 			journal, all := []string{program + "-journal"}, []string{program, program + "-journal", program + "-network"}
 			if got := stacks(t); !slices.Equal(got, all) {
 				t.Errorf("got %v, want %v", got, all)

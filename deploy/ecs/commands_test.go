@@ -88,12 +88,14 @@ func tried(t *testing.T, line string) (taken, wrong string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	for name, text := range map[string]string{"aws": shim, "session-manager-plugin": "#!/bin/sh\n", "taken": "", "refused": ""} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	cmd := exec.CommandContext(t.Context(), "bash", "-c", line)
 	cmd.Dir = "../.."
 	cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "REAL_AWS="+installed, "TAKEN="+dir+"/taken", "REFUSED="+dir+"/refused",
@@ -103,6 +105,7 @@ func tried(t *testing.T, line string) (taken, wrong string) {
 	if failed != nil {
 		wrong = fmt.Sprintf("%v: %s", failed, out)
 	}
+
 	read := func(name string) string {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
@@ -121,6 +124,7 @@ func TestEveryAWSCommandOfThePagesIsOne(t *testing.T) {
 	if len(commands) < 12 {
 		t.Errorf("got %d commands, want all: %v", len(commands), commands)
 	}
+
 	for where, line := range commands {
 		t.Run(where, func(t *testing.T) {
 			line, _, _ = strings.Cut(line+" ", " | ")

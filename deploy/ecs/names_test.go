@@ -119,6 +119,7 @@ func refused(t *testing.T, template []byte) (problems []string) {
 	if err := yaml.Unmarshal(template, &doc); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, r := range doc.Resources {
 		texts(&r.Properties, "", func(way, text string) {
 			pattern, known := allowed()[r.Type+" "+way]
@@ -147,6 +148,7 @@ func TestAWSTakesTheNamesAndDescriptionsOfTheTemplates(t *testing.T) {
 	if err != nil || len(files) < 4 {
 		t.Fatalf("got %v, %v, want all templates", files, err)
 	}
+
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -159,6 +161,7 @@ func TestAWSTakesTheNamesAndDescriptionsOfTheTemplates(t *testing.T) {
 			t.Errorf("%s has %d bytes: CloudFormation takes 51,200 without a bucket of S3", file, len(text))
 		}
 	}
+
 	for _, wrong := range []string{
 		`{Type: AWS::EC2::SecurityGroupIngress, Properties: {Description: the API Gateway's link}}`,
 		`{Type: AWS::EC2::SecurityGroup, Properties: {GroupDescription: !If [A, !Ref "AWS::NoValue", a > b]}}`,

@@ -101,6 +101,7 @@ func uses(operation string, body []byte) ([][2]string, error) {
 	if err := json.Unmarshal(body, &in); err != nil {
 		return nil, err
 	}
+
 	need := func(action string, p part) [2]string {
 		arn := "arn:aws:dynamodb:" + region + ":" + account + ":table/" + p.TableName
 		if p.IndexName != "" {
@@ -112,6 +113,7 @@ func uses(operation string, body []byte) ([][2]string, error) {
 	for table := range in.RequestItems {
 		all = append(all, need(operation, part{TableName: table}))
 	}
+
 	for _, item := range in.TransactItems {
 		for kind, p := range item {
 			all = append(all, need(map[string]string{"ConditionCheck": "ConditionCheckItem"}[kind]+map[string]string{
@@ -119,6 +121,7 @@ func uses(operation string, body []byte) ([][2]string, error) {
 			}[kind], p))
 		}
 	}
+
 	if len(all) == 0 {
 		all = append(all, need(operation, in.part))
 	}
@@ -132,11 +135,13 @@ func (g *iam) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return // the client is gone
 	}
+
 	need, err := uses(operation, body)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
+
 	g.mu.Lock()
 	for _, n := range need {
 		if !g.role.Allows(n[0], n[1]) {
@@ -225,11 +230,13 @@ func request(t *testing.T, method, location, body, want string) string {
 		if strings.HasPrefix(req.URL.Path, "/cluster/") {
 			req.Header.Set("Authorization", "Bearer "+token)
 		}
+
 		res, err := http.DefaultClient.Do(req)
 		if err != nil {
 			last = err.Error()
 			continue
 		}
+
 		answer, err := io.ReadAll(res.Body)
 		_ = res.Body.Close()
 		last = fmt.Sprint(res.StatusCode, " ", string(answer))
@@ -266,6 +273,7 @@ func TestTheBankNeedsWhatItsRoleAllows(t *testing.T) {
 	n := start(t, bank, store(endpoint))
 	defer role.exact(t)
 	defer n.stop(t)
+
 	request(t, http.MethodGet, n.management+"/ready", "", "200")
 	request(t, http.MethodPost, n.api+"/accounts/1/deposit", `{"amount": 100}`, `"balance":100`)
 	request(t, http.MethodPut, n.api+"/remittance/r1", `{"sourceAccountNo": "1", "destinationAccountNo": "2", "amount": 40}`, "200")
@@ -281,12 +289,14 @@ func TestTheBankNeedsWhatItsRoleAllows(t *testing.T) {
 		})
 		reader = append(reader, s)
 	}
+
 	reading, readOnly := guard(t, reader)
 	check := exec.CommandContext(t.Context(), bank, "check-store", "--setup", "--store", store(readOnly))
 	check.Env = n.cmd.Env
 	if out, err := check.CombinedOutput(); err != nil {
 		t.Errorf("check-store: %v\n%s", err, out)
 	}
+
 	reading.enough(t)
 
 	// The table is that of one cluster, which a node finds out by its role, too.
@@ -304,11 +314,13 @@ func TestTheChatNeedsWhatItsRoleAllows(t *testing.T) {
 	n := start(t, chat, store(endpoint), "--token-secret", strings.Repeat("secret", 10))
 	defer role.exact(t)
 	defer n.stop(t)
+
 	request(t, http.MethodGet, n.management+"/ready", "", "200")
 	var login struct{ Token string }
 	if err := json.Unmarshal([]byte(request(t, http.MethodPost, n.api+"/join", `{"name": "anna"}`, "200")), &login); err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
 	ws, _, err := websocket.Dial(ctx, strings.Replace(n.api, "http", "ws", 1)+"/ws", nil) //nolint:bodyclose // the library closes it
@@ -316,6 +328,7 @@ func TestTheChatNeedsWhatItsRoleAllows(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = ws.CloseNow() }()
+
 	for _, step := range []struct {
 		say  map[string]any
 		want string
@@ -351,6 +364,7 @@ func TestErasingNeedsNoMoreThanTheRoleAllows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	journal, err := dynamodb.Open(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -180,6 +180,7 @@ func (a *agent) protect(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = json.Unmarshal(raw, &in)
 	}
+
 	invalid := func(message string) {
 		answer(w, http.StatusBadRequest, object{"error": object{"Arn": a.Describe().ARN(), "Code": "InvalidParameterException", "Message": message}})
 	}
@@ -187,6 +188,7 @@ func (a *agent) protect(w http.ResponseWriter, r *http.Request) {
 	if in.ExpiresInMinutes != nil {
 		minutes = *in.ExpiresInMinutes
 	}
+
 	switch {
 	case err != nil:
 		invalid(err.Error())
@@ -198,6 +200,7 @@ func (a *agent) protect(w http.ResponseWriter, r *http.Request) {
 		invalid(fmt.Sprintf("ExpiresInMinutes must be 1 to %d", maxProtection))
 		return
 	}
+
 	var until time.Time
 	if *in.ProtectionEnabled {
 		until = time.Now().Add(time.Duration(minutes) * time.Minute)

@@ -82,12 +82,14 @@ func TestNodeProtectsItsTask(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- p.Run(ctx) }()
 	if until := <-m.told; time.Until(until) < time.Minute {
 		t.Errorf("got a protection until %v, want two minutes", until)
 	}
+
 	cancel()
 	if until := <-m.told; !until.IsZero() {
 		t.Errorf("at its end: got a protection until %v, want none", until)
@@ -140,6 +142,7 @@ func TestWhatTheAgentRefuses(t *testing.T) {
 			t.Errorf("%s: got %v, want an error", body, got)
 		}
 	}
+
 	ask(t, http.MethodPut, url, `{"ProtectionEnabled":true}`, 200)
 	if got := m.Protected(); time.Until(got) < 119*time.Minute {
 		t.Errorf("got a protection until %v, want the two hours of the default", got)
@@ -147,6 +150,7 @@ func TestWhatTheAgentRefuses(t *testing.T) {
 	if got := ask(t, http.MethodGet, url, "", 200); got["protection"] == nil {
 		t.Errorf("got %v", got)
 	}
+
 	m.fails = errors.New("blocked")
 	if got := ask(t, http.MethodPut, url, `{"ProtectionEnabled":false}`, 200); got["failure"] == nil {
 		t.Errorf("got %v, want the platform's refusal with status 200", got)

@@ -46,6 +46,7 @@ func (p *packetLoss) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "too many requests", http.StatusTooManyRequests) // the agent's limiter does not respond with JSON
 		return
 	}
+
 	p.accepted[action] = time.Now()
 
 	code, text := p.applyAction(r, action)

@@ -125,6 +125,7 @@ func TestSDKDecodesResponses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	targets, err := d.Discover(t.Context())
 	if err != nil || len(targets) != 250 {
 		t.Errorf("discovery by the ECS API: got %d targets, %v, want 250", len(targets), err)
@@ -136,11 +137,13 @@ func TestSDKDecodesResponses(t *testing.T) {
 	if targets, err := c.Discover(t.Context()); err != nil || len(targets) != 250 {
 		t.Errorf("discovery by Cloud Map: got %d targets, %v, want 250", len(targets), err)
 	}
+
 	r.now.Tasks[3].LastStatus, r.now.Tasks[3].DesiredStatus = "STOPPED", "STOPPED"
 	e, err := ecstask.NewEvidence(t.Context(), "bank-Cluster", r.ecs)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dead := ecstask.Task{ID: taskID(3)}.NodeID("1")
 	got, err := e.Stopped(t.Context(), []member.Node{{ID: dead}, {ID: ecstask.Task{ID: taskID(4)}.NodeID("1")}})
 	if err != nil || !slices.Equal(got, []member.NodeID{dead}) {
@@ -154,6 +157,7 @@ func TestOperatorsAskAndTellByTheSDK(t *testing.T) {
 	if err != nil || len(services.Services) != 1 || len(services.Failures) != 1 {
 		t.Fatalf("got %+v, %v", services, err)
 	}
+
 	s := services.Services[0]
 	if s.RunningCount != 3 || *s.Tags[0].Value != "allowed" || s.Deployments[0].RolloutState != types.DeploymentRolloutStateCompleted || *s.DeploymentConfiguration.MaximumPercent != 200 {
 		t.Errorf("got %+v", s)
@@ -161,16 +165,19 @@ func TestOperatorsAskAndTellByTheSDK(t *testing.T) {
 	if _, err := r.ecs.StopTask(t.Context(), &ecs.StopTaskInput{Cluster: aws.String("bank-Cluster"), Task: aws.String(taskID(1)), Reason: aws.String("why")}); err != nil {
 		t.Error(err)
 	}
+
 	if _, err := r.ecs.RegisterTaskDefinition(t.Context(), &ecs.RegisterTaskDefinitionInput{
 		Family: aws.String("bank"), ContainerDefinitions: []types.ContainerDefinition{{Name: aws.String("bank"), Image: aws.String("bank:3")}},
 	}); err != nil {
 		t.Error(err)
 	}
+
 	if _, err := r.ecs.UpdateService(t.Context(), &ecs.UpdateServiceInput{
 		Cluster: aws.String("bank-Cluster"), Service: aws.String("bank"), DesiredCount: aws.Int32(5), TaskDefinition: aws.String("bank:1"), ForceNewDeployment: true,
 	}); err != nil {
 		t.Error(err)
 	}
+
 	if _, err := r.ecs.UpdateTaskProtection(t.Context(), &ecs.UpdateTaskProtectionInput{Cluster: aws.String("bank-Cluster"), Tasks: []string{taskID(2)}, ProtectionEnabled: true}); err != nil {
 		t.Error(err)
 	}
@@ -180,6 +187,7 @@ func TestOperatorsAskAndTellByTheSDK(t *testing.T) {
 	if _, err := r.ecs.ListTagsForResource(t.Context(), &ecs.ListTagsForResourceInput{ResourceArn: s.ServiceArn}); err != nil {
 		t.Error(err)
 	}
+
 	def, err := r.ecs.DescribeTaskDefinition(t.Context(), &ecs.DescribeTaskDefinitionInput{TaskDefinition: aws.String("bank")})
 	if err != nil || *def.TaskDefinition.ContainerDefinitions[0].Environment[0].Name != "A" {
 		t.Errorf("got %+v, %v, want the latest revision", def, err)
@@ -207,6 +215,7 @@ func TestSwitchesRefuseAsAWSDoes(t *testing.T) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
+
 	r.server.Switch(func(s *Switches) { *s = Switches{} })
 	for _, allowed := range []bool{false, true} {
 		r.server.Authorize(func(caller netip.Addr, action string) bool {
@@ -216,6 +225,7 @@ func TestSwitchesRefuseAsAWSDoes(t *testing.T) {
 			t.Errorf("the role allows it: %v, got %v", allowed, err)
 		}
 	}
+
 	r.server.Switch(func(s *Switches) { *s = Switches{Stale: time.Second} })
 	if err := list(t.Context(), r); err != nil {
 		t.Error(err)
@@ -223,12 +233,14 @@ func TestSwitchesRefuseAsAWSDoes(t *testing.T) {
 	if age := r.ages[len(r.ages)-1]; age < 0 || age > time.Second {
 		t.Errorf("got an answer %v old, want at most 1 s", age)
 	}
+
 	r.server.Switch(func(s *Switches) { *s = Switches{Delay: time.Hour} })
 	ctx, cancel := context.WithCancel(t.Context())
 	asked := make(chan error, 1)
 	go func() { asked <- list(ctx, r) }()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
+
 	for r.server.Asked()["ecs:ListTasks"] < 6 { // each is counted
 		<-tick.C
 	}
@@ -244,6 +256,7 @@ func TestWhatIsNotThereHasTheErrorOfAWS(t *testing.T) {
 	if _, ok := errors.AsType[*types.ClusterNotFoundException](err); !ok {
 		t.Errorf("another cluster: got %v", err)
 	}
+
 	_, err = r.ecs.ListTasks(t.Context(), &ecs.ListTasksInput{Cluster: aws.String("bank-Cluster"), ServiceName: aws.String("other")})
 	if _, ok := errors.AsType[*types.ServiceNotFoundException](err); !ok {
 		t.Errorf("another service: got %v", err)
@@ -252,6 +265,7 @@ func TestWhatIsNotThereHasTheErrorOfAWS(t *testing.T) {
 	if _, ok := errors.AsType[*types.InvalidParameterException](err); !ok {
 		t.Errorf("101 tasks: got %v", err)
 	}
+
 	_, err = r.ecs.ListClusters(t.Context(), &ecs.ListClustersInput{})
 	if api, ok := errors.AsType[smithy.APIError](err); !ok || api.ErrorCode() != "UnknownOperationException" {
 		t.Errorf("an operation that is not served: got %v", err)
@@ -265,12 +279,14 @@ func post(t *testing.T, url, target, body string) (int, map[string]any) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	req.Header.Set("X-Amz-Target", target)
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer res.Body.Close() //nolint:errcheck // it was only read
+
 	raw, err := io.ReadAll(res.Body)
 	if err != nil {
 		t.Fatal(err)

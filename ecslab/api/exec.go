@@ -38,6 +38,7 @@ func (s *Server) executeCommand(r *request) (any, error) {
 	if err != nil {
 		return nil, refuse("TargetNotConnectedException", "%v", err)
 	}
+
 	return object{
 		"clusterArn": current.ClusterARN(), "taskArn": current.TaskARN(t.ID), "containerName": t.Container, "interactive": true,
 		"session": object{"sessionId": "ecs-execute-command-" + t.ID, "streamUrl": url, "tokenValue": "lab"},

@@ -15,12 +15,14 @@ func (s *Server) discoverInstances(r *request) (any, error) {
 	if err := r.into(&in); err != nil {
 		return nil, err
 	}
+
 	switch {
 	case in.NamespaceName != Namespace(r.snapshot.Cluster):
 		return nil, refuse("NamespaceNotFound", "the lab has the namespace %s", Namespace(r.snapshot.Cluster))
 	case in.ServiceName != r.snapshot.Service.Name:
 		return nil, refuse("ServiceNotFound", "the namespace has the service %s", r.snapshot.Service.Name)
 	}
+
 	most := in.MaxResults
 	if most <= 0 {
 		most = 100

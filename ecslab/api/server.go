@@ -139,6 +139,7 @@ func (s *Server) serve(r *http.Request) (any, error) {
 	if call == nil {
 		return nil, refuse("UnknownOperationException", "the lab does not serve %q", targetOf(r))
 	}
+
 	// Only a body that was read lets the server see that the caller is gone.
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxBody+1))
 	if err != nil {
@@ -147,12 +148,14 @@ func (s *Server) serve(r *http.Request) (any, error) {
 	if !wait.Sleep(r.Context(), sw.Delay) {
 		return nil, r.Context().Err()
 	}
+
 	switch {
 	case sw.Throttled:
 		return nil, refuse("ThrottlingException", "Rate exceeded")
 	case slices.Contains(sw.Denied, action), !s.may(r, action):
 		return nil, refuse("AccessDeniedException", "User is not authorized to perform: %s", action)
 	}
+
 	if len(body) > maxBody {
 		return nil, refuse("SerializationException", "more than %d bytes", maxBody)
 	}

@@ -47,6 +47,7 @@ func (s *Server) listTasks(r *request) (any, error) {
 	if in.ServiceName != "" && !named(in.ServiceName, r.snapshot.Service.Name) {
 		return nil, refuse("ServiceNotFoundException", "Service not found.")
 	}
+
 	wanted := cmp.Or(in.DesiredStatus, "RUNNING")
 	var arns []string
 	for _, t := range r.snapshot.Tasks {
@@ -55,6 +56,7 @@ func (s *Server) listTasks(r *request) (any, error) {
 			arns = append(arns, r.snapshot.TaskARN(t.ID))
 		}
 	}
+
 	slices.Sort(arns)
 	// The token is the last ARN of the page before: a task that ends meanwhile
 	// moves no other over the edge.
@@ -65,6 +67,7 @@ func (s *Server) listTasks(r *request) (any, error) {
 		}
 		arns = arns[i:]
 	}
+
 	size := in.MaxResults
 	if size <= 0 || size > pageSize {
 		size = pageSize
@@ -93,6 +96,7 @@ func (s *Server) describeTasks(r *request) (any, error) {
 	if n := len(in.Tasks); n == 0 || n > pageSize {
 		return nil, refuse("InvalidParameterException", "Tasks cannot be empty or have more than %d elements.", pageSize)
 	}
+
 	tasks, failures := []object{}, []object{}
 	for _, asked := range in.Tasks {
 		i := slices.IndexFunc(r.snapshot.Tasks, func(t Task) bool { return named(asked, t.ID) })
@@ -122,6 +126,7 @@ func (r *request) task(t Task) object {
 	if t.ExecAgent != "" {
 		container["managedAgents"] = []object{{"name": "ExecuteCommandAgent", "lastStatus": t.ExecAgent}}
 	}
+
 	return object{
 		"taskArn": r.snapshot.TaskARN(t.ID), "clusterArn": r.snapshot.ClusterARN(), "taskDefinitionArn": r.definitionARN(t.Revision),
 		"lastStatus": t.LastStatus, "desiredStatus": t.DesiredStatus, "healthStatus": t.Health, "availabilityZone": t.Zone,
@@ -157,6 +162,7 @@ func (s *Server) stopTask(r *request) (any, error) {
 	if err := r.check(in.Cluster); err != nil {
 		return nil, err
 	}
+
 	current := s.backend.Snapshot(0)
 	i := slices.IndexFunc(current.Tasks, func(t Task) bool { return named(in.Task, t.ID) })
 	if i < 0 {
@@ -181,6 +187,7 @@ func (s *Server) updateTaskProtection(r *request) (any, error) {
 	if err := r.check(in.Cluster); err != nil {
 		return nil, err
 	}
+
 	var until time.Time
 	if in.ProtectionEnabled {
 		until = s.now().Add(time.Duration(cmp.Or(in.ExpiresInMinutes, 120)) * time.Minute)
@@ -208,6 +215,7 @@ func (s *Server) getTaskProtection(r *request) (any, error) {
 	if err := r.check(in.Cluster); err != nil {
 		return nil, err
 	}
+
 	out := []object{}
 	for _, t := range r.snapshot.Tasks {
 		if len(in.Tasks) > 0 && !slices.ContainsFunc(in.Tasks, func(asked string) bool { return named(asked, t.ID) }) {

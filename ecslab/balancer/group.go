@@ -66,6 +66,7 @@ func (s Settings) Validate() error {
 			bad(field, n, "it must be at least 1")
 		}
 	}
+
 	for field, d := range map[string]time.Duration{
 		"DeregistrationDelay": s.DeregistrationDelay, "UnhealthyDraining": s.UnhealthyDraining, "Propagation.Healthy": s.Propagation.Healthy,
 		"Propagation.Unhealthy": s.Propagation.Unhealthy, "Propagation.Deregistered": s.Propagation.Deregistered,
@@ -192,6 +193,7 @@ func (g *Group) Checked(now time.Time, zone int, id string, passed bool) {
 	} else {
 		v.passed, v.failed = 0, v.failed+1
 	}
+
 	switch {
 	case v.passed >= g.cfg.HealthyThreshold:
 		v.state = Healthy
@@ -211,6 +213,7 @@ func (g *Group) judge(now time.Time, t *target) {
 			count[v.state]++
 		}
 	}
+
 	switch {
 	case 2*count[Healthy] > all:
 		g.enter(now, t, Healthy)
@@ -235,6 +238,7 @@ func (g *Group) Advance(now time.Time) {
 			t.state, t.since = Unused, now
 		}
 	}
+
 	g.targets = slices.DeleteFunc(g.targets, func(t *target) bool {
 		over := t.state == Unused && !t.routed
 		if over && g.cfg.TerminateDeregistered {

@@ -189,6 +189,7 @@ func TestFlowsAreResetAsConfigured(t *testing.T) {
 		for _, id := range []string{"a", "b", "c"} {
 			r.check(id, true, 2)
 		}
+
 		r.wait(30 * time.Second)
 		r.check("a", false, 3)
 		r.Deregister(r.now, "b")
@@ -200,6 +201,7 @@ func TestFlowsAreResetAsConfigured(t *testing.T) {
 		if got := r.Node(1).Reset; !slices.Equal(got, want) {
 			t.Errorf("terminate %v: got resets of %v, want %v", terminate, got, want)
 		}
+
 		r.Ended(address("c"))
 		if got := r.Node(1).Reset; !slices.Equal(got, want) {
 			t.Errorf("a target that is still registered: got resets of %v, want %v", got, want)
@@ -232,6 +234,7 @@ func TestMostCheckersDecide(t *testing.T) {
 	for range 2 {
 		r.Checked(r.now, 2, "a", true)
 	}
+
 	r.want("a", Healthy)
 	for range 5 {
 		r.Checked(r.now, 1, "a", false)
@@ -252,6 +255,7 @@ func TestWithoutCrossZoneEachNodeServesItsOwnZone(t *testing.T) {
 		r.Checked(r.now, 2, "a", false) // not its business
 		r.Checked(r.now, 2, "b", true)
 	}
+
 	r.wait(30 * time.Second)
 	r.want("a", Healthy)
 	r.want("b", Healthy)
@@ -259,6 +263,7 @@ func TestWithoutCrossZoneEachNodeServesItsOwnZone(t *testing.T) {
 	if got := []bool{r.InDNS(1), r.InDNS(2), r.InDNS(3)}; !slices.Equal(got, []bool{true, true, false}) {
 		t.Errorf("got zones in DNS %v, want 1 and 2", got)
 	}
+
 	for range 3 {
 		r.Checked(r.now, 1, "a", false)
 		r.Checked(r.now, 2, "b", false)

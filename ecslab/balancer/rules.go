@@ -31,6 +31,7 @@ func (g *Group) Node(zone int) Node {
 			add(t)
 		}
 	}
+
 	if !slices.ContainsFunc(g.targets, func(t *target) bool { return t.routed }) {
 		n.FailOpen = true
 		for _, t := range g.targets {
@@ -39,16 +40,19 @@ func (g *Group) Node(zone int) Node {
 			}
 		}
 	}
+
 	for _, t := range g.targets {
 		if t.state == Unhealthy && g.cfg.TerminateUnhealthy && !n.FailOpen {
 			n.Reset = append(n.Reset, t.addr)
 		}
 	}
+
 	for _, a := range g.gone {
 		if !slices.ContainsFunc(g.targets, func(t *target) bool { return t.addr == a }) {
 			n.Reset = append(n.Reset, a)
 		}
 	}
+
 	byAddr := func(a, b netip.Addr) int { return a.Compare(b) }
 	slices.SortFunc(n.Targets, byAddr)
 	slices.SortFunc(n.Reset, byAddr)
@@ -80,6 +84,7 @@ func (n Node) Rules(at netip.Addr, port, targetPort int) string {
 	if len(n.Reset) > 0 {
 		fmt.Fprintf(&b, "  set dead { type ipv4_addr; elements = { %s }; }\n", join(n.Reset))
 	}
+
 	b.WriteString("  chain pre {\n    type nat hook prerouting priority -100; policy accept;\n")
 	if len(n.Targets) > 0 {
 		var m []string
@@ -90,11 +95,13 @@ func (n Node) Rules(at netip.Addr, port, targetPort int) string {
 		fmt.Fprintf(&b, "    ip daddr %s tcp dport %d dnat to jhash ip saddr . tcp sport mod %d seed 0x%x map { %s } : %d\n",
 			at, port, len(n.Targets), at.As4(), strings.Join(m, ", "), targetPort)
 	}
+
 	b.WriteString("  }\n  chain post {\n    type nat hook postrouting priority 100; policy accept;\n")
 	fmt.Fprintf(&b, "    ct status dnat masquerade\n  }\n  chain dead {\n    type filter hook forward priority 0; policy accept;\n")
 	if len(n.Reset) > 0 {
 		b.WriteString("    ip daddr @dead meta l4proto tcp counter reject with tcp reset\n")
 	}
+
 	// What belongs to no flow, such as one that was idle for too long.
 	fmt.Fprintf(&b, "  }\n  chain vip {\n    type filter hook input priority 0; policy accept;\n    tcp dport %d counter reject with tcp reset\n  }\n}\n", port)
 	return b.String()

@@ -76,6 +76,7 @@ func set(ctx context.Context, pid int, offset time.Duration) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, mem.Close()) }()
+
 	image := make([]byte, end-start)
 	if _, err := mem.ReadAt(image, start); err != nil {
 		return err
@@ -96,6 +97,7 @@ func set(ctx context.Context, pid int, offset time.Duration) (err error) {
 			return err
 		}
 	}
+
 	seconds, nanoseconds := offset/time.Second, offset%time.Second
 	if nanoseconds < 0 {
 		seconds, nanoseconds = seconds-1, nanoseconds+time.Second
@@ -151,6 +153,7 @@ func redirect(ctx context.Context, pid int, mem *os.File, function, to int64) (e
 	} else if !stopped {
 		defer func() { err = errors.Join(err, syscall.Kill(pid, syscall.SIGCONT)) }()
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, stopWithin)
 	defer cancel()
 	tick := time.NewTicker(stopPause)
@@ -199,11 +202,13 @@ func threads(pid int) (stopped bool, at []int64, err error) {
 		if err != nil {
 			return false, nil, err
 		}
+
 		// The state follows the name, which is in parentheses and may have some.
 		_, state, _ := strings.Cut(string(stat[max(0, bytes.LastIndexByte(stat, ')')):]), " ")
 		if !strings.HasPrefix(state, "T") {
 			return false, nil, nil
 		}
+
 		where, err := os.ReadFile(filepath.Join(dir, "syscall"))
 		if err != nil {
 			return false, nil, err
@@ -212,6 +217,7 @@ func threads(pid int) (stopped bool, at []int64, err error) {
 		if len(fields) < 3 {
 			return false, nil, nil
 		}
+
 		a, err := strconv.ParseUint(fields[len(fields)-1], 0, 64)
 		if err != nil {
 			return false, nil, err

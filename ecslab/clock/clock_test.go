@@ -51,6 +51,7 @@ func start(t *testing.T) *teller {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -59,6 +60,7 @@ func start(t *testing.T) *teller {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -78,6 +80,7 @@ func (p *teller) off(t *testing.T) time.Duration {
 	if err != nil {
 		t.Fatalf("the process has ended: %v", err)
 	}
+
 	var wall, monotonic int64
 	if _, err := fmt.Sscan(line, &wall, &monotonic); err != nil {
 		t.Fatal(err)
@@ -124,6 +127,7 @@ func TestAStoppedProcessStaysSo(t *testing.T) {
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
+
 	var status syscall.WaitStatus
 	if _, err := syscall.Wait4(pid, &status, syscall.WUNTRACED, nil); err != nil || !status.Stopped() {
 		t.Fatalf("got %v, %v, want it stopped", status, err)

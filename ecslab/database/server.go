@@ -71,6 +71,7 @@ func Start(ctx context.Context, network *vpc.VPC, logs string) (*Server, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	as, err := account()
 	if err != nil {
 		return nil, err
@@ -79,6 +80,7 @@ func Start(ctx context.Context, network *vpc.VPC, logs string) (*Server, error) 
 	if err := os.Mkdir(s.dir, 0o755); err != nil {
 		return nil, fmt.Errorf("database: %w", err)
 	}
+
 	for i := range s.places {
 		at, err := network.AddTask(ctx, vpc.Zone(i+1))
 		if err != nil {
@@ -86,6 +88,7 @@ func Start(ctx context.Context, network *vpc.VPC, logs string) (*Server, error) 
 		}
 		s.places[i] = &place{task: at, dir: filepath.Join(s.dir, strconv.Itoa(i+1))}
 	}
+
 	s.secret = rand.Text()
 	if err := s.make(ctx); err != nil {
 		return nil, errors.Join(err, s.Stop())
@@ -102,6 +105,7 @@ func (s *Server) make(ctx context.Context) error {
 	if err := s.TellPassword(ctx); err != nil {
 		return err
 	}
+
 	first := filepath.Join(p.dir, "first-password") // the server's own user reads it
 	if err := errors.Join(os.WriteFile(first, []byte(s.secret), 0o600), os.Chown(first, int(s.as.Uid), int(s.as.Gid))); err != nil {
 		return fmt.Errorf("database: %w", err)
@@ -109,6 +113,7 @@ func (s *Server) make(ctx context.Context) error {
 	if err := s.run(ctx, p, "initdb", "-D", p.data(), "-U", user, "--pwfile", first, "--auth-local=trust", "--auth-host=scram-sha-256", "-E", "UTF8", "--no-sync", "--locale=C.UTF-8"); err != nil {
 		return err
 	}
+
 	for name, text := range map[string]string{
 		"postgresql.conf": "\nmax_connections=300\nmax_wal_size=256MB\n",
 		"pg_hba.conf":     "\nhost replication all 10.77.0.0/16 trust\nhost all all 10.77.0.0/16 scram-sha-256\n",
@@ -122,6 +127,7 @@ func (s *Server) make(ctx context.Context) error {
 			return fmt.Errorf("database: %w", err)
 		}
 	}
+
 	if err := s.launch(ctx, p); err != nil {
 		return err
 	}
@@ -288,6 +294,7 @@ func (s *Server) Promote(ctx context.Context) error {
 	if _, err := s.tell(ctx, standby, "SELECT pg_promote();"); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.now = 1 - s.now
@@ -367,6 +374,7 @@ func binaries() (string, error) {
 	if path, err := exec.LookPath("initdb"); err == nil {
 		dirs = append(dirs, filepath.Dir(path))
 	}
+
 	for _, dir := range dirs {
 		if _, err := os.Stat(filepath.Join(dir, "initdb")); err == nil {
 			return dir, nil

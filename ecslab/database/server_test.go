@@ -92,6 +92,7 @@ func TestAStandbyTakesOverWithAllThatWasCommitted(t *testing.T) {
 	if _, err := connect(t, s).Exec(ctx, "CREATE TABLE kept (n INT)"); err != nil {
 		t.Fatal(err)
 	}
+
 	for n := 1; n <= 2; n++ { // there and back
 		before := s.Addr()
 		if err := s.AddStandby(ctx); err != nil {
@@ -116,11 +117,13 @@ func TestTheServerIsSlowAndDownAndBackAsItWas(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	conn, err := pgx.Connect(ctx, s.URL())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close(ctx) //nolint:errcheck // nothing depends on it
+
 	ask := func(within time.Duration) (time.Duration, error) {
 		ctx, cancel := context.WithTimeout(ctx, within)
 		defer cancel()
@@ -152,6 +155,7 @@ func TestTheServerIsSlowAndDownAndBackAsItWas(t *testing.T) {
 	if err := s.Up(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	again, err := pgx.Connect(ctx, s.URL())
 	if err != nil {
 		t.Fatalf("up again: %v", err)

@@ -50,6 +50,7 @@ func (f *Fleet) Tasks(ctx context.Context) ([]chaos.Task, error) {
 			}
 		})
 	}
+
 	wg.Wait()
 	votes, leader := map[string]int{}, ""
 	for _, m := range seen {
@@ -61,6 +62,7 @@ func (f *Fleet) Tasks(ctx context.Context) ([]chaos.Task, error) {
 			leader = m.Leader
 		}
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var tasks []chaos.Task

@@ -156,17 +156,20 @@ func (f *Fleet) Launch(ctx context.Context) error {
 	if err := os.WriteFile(f.tokenFile(), []byte(f.token+"\n"), 0o600); err != nil {
 		return err
 	}
+
 	if f.Config.Store == "" && f.disk == nil {
 		var err error
 		if f.disk, err = vpc.NewDisk(f.storeDir(), 0); err != nil {
 			return err
 		}
 	}
+
 	if len(f.placed) == 0 {
 		if _, err := f.Place(ctx); err != nil {
 			return err
 		}
 	}
+
 	f.mu.Lock()
 	f.wanted = len(f.placed)
 	f.mu.Unlock()
@@ -255,6 +258,7 @@ func (f *Fleet) launch(ctx context.Context, n *Node, program string, env ...stri
 	}, n.Task); err != nil {
 		return fmt.Errorf("%w: build it with 'make build', or name another with -bin", err)
 	}
+
 	if q := n.Process.CPU; q != nil {
 		n.CPU = &Quota{q}
 	}
@@ -262,6 +266,7 @@ func (f *Fleet) launch(ctx context.Context, n *Node, program string, env ...stri
 	f.nodes = append(f.nodes, n)
 	err = f.tell()
 	f.mu.Unlock()
+
 	go func() {
 		<-n.Done()
 		f.mu.Lock()

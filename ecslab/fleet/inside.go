@@ -47,6 +47,7 @@ func Main(logs string, check func() error, work func(ctx context.Context, networ
 	if flag.NArg() > 0 {
 		err = fmt.Errorf("there are arguments besides flags: %q", flag.Args())
 	}
+
 	code := 1
 	if err == nil {
 		code, err = Inside(func(ctx context.Context) error {

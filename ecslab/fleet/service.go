@@ -76,6 +76,7 @@ func (f *Fleet) Stop(ctx context.Context, names ...string) error {
 		n.stopping = true
 	}
 	f.mu.Unlock()
+
 	var stopping sync.WaitGroup
 	for _, n := range nodes {
 		stopping.Go(func() {
@@ -100,6 +101,7 @@ func (f *Fleet) Deploy(ctx context.Context, how chaos.Rollout) error {
 	if how == chaos.OneByOne {
 		batch = 1
 	}
+
 	for have := min(batch, wanted); ; have = min(have+batch, wanted) {
 		if err := f.newNodes(ctx, version, have); err != nil {
 			return err

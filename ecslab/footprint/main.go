@@ -62,11 +62,13 @@ func (o *options) measure(ctx context.Context, network *vpc.VPC, cfg fleet.Confi
 	if err := f.Form(ctx); err != nil {
 		return err
 	}
+
 	n := node{f.Live()[0], f}
 	fmt.Printf("a node with %v CPU and %d MiB:\n", o.cpu, o.memory)
 	if err := n.report(ctx, o.idle, "idle", idleAim); err != nil || o.accounts == 0 {
 		return err
 	}
+
 	began := time.Now()
 	if err := errors.Join(n.CPU.Set(1), n.fill(ctx, o.accounts, o.within), n.CPU.Set(o.cpu)); err != nil {
 		return err
@@ -79,6 +81,7 @@ func (o *options) measure(ctx context.Context, network *vpc.VPC, cfg fleet.Confi
 	if err != nil {
 		return err
 	}
+
 	fmt.Printf("  accounts in memory: %d\n", active)
 	if active < o.accounts {
 		return fmt.Errorf("%d of %d accounts are in memory: it took too long to make them", active, o.accounts)

@@ -39,6 +39,7 @@ func (n node) fill(ctx context.Context, accounts int, within time.Duration) erro
 	if err != nil {
 		return err
 	}
+
 	var next atomic.Int64
 	g, ctx := errgroup.WithContext(ctx)
 	for range fillers {
@@ -70,6 +71,7 @@ func (n node) report(ctx context.Context, rest time.Duration, what string, most 
 	case <-n.Done():
 		return fmt.Errorf("the node has ended: %w: %s says more", n.Err(), n.fleet.LogOf(n.Node))
 	}
+
 	status, err := n.status()
 	if err != nil {
 		return err
@@ -78,6 +80,7 @@ func (n node) report(ctx context.Context, rest time.Duration, what string, most 
 	if status["VmRSS"] >= most {
 		verdict = "missed"
 	}
+
 	fmt.Printf("  %-32s resident %3d MB (anonymous %3d, of files %3d), highest %3d MB; aim below %d MB: %s\n",
 		what, status["VmRSS"], status["RssAnon"], status["RssFile"], status["VmHWM"], most, verdict)
 	if verdict == "missed" {
@@ -93,6 +96,7 @@ func (n node) status() (map[string]int, error) {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // it was only read
+
 	found := map[string]int{}
 	lines := bufio.NewScanner(f)
 	for lines.Scan() {
@@ -126,6 +130,7 @@ func (n node) entities(ctx context.Context) (int, error) {
 		}
 		total, found = total+v, true
 	}
+
 	if !found {
 		return 0, errors.New("the metric holdfast_entities is missing")
 	}

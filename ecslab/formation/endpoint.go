@@ -72,6 +72,7 @@ func (e *endpoint) snapshot(host string, lists bool) *api.Snapshot {
 			visible = e.view.Visible(e.seed, len(e.tasks), caller, e.calls[caller])
 		}
 	}
+
 	s := &api.Snapshot{Region: "lab-1", Account: "000000000000", Cluster: ecsCluster, Service: api.Service{Name: ecsService}}
 	for n, addr := range e.tasks {
 		if visible[n] {

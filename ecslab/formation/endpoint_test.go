@@ -24,6 +24,7 @@ func ask(t *testing.T, e *endpoint, cluster, service string) (string, error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	targets, err := d.Discover(t.Context())
 	var addrs []string
 	for _, target := range targets {
@@ -40,6 +41,7 @@ func TestTheEndpointAnswersTheRealDiscovery(t *testing.T) {
 	if got, err := ask(t, e, ecsCluster, ecsService); err != nil || got != "10.0.0.3:9002 127.0.0.1:9002" {
 		t.Errorf("while answers differ: got %q, %v, want the caller's half", got, err)
 	}
+
 	e.reset([]string{"127.0.0.1", "10.0.0.2", "10.0.0.3"}, halves, 1, time.Now())
 	if got, err := ask(t, e, ecsCluster, ecsService); err != nil || got != "10.0.0.2:9002 10.0.0.3:9002 127.0.0.1:9002" {
 		t.Errorf("after that: got %q, %v, want all", got, err)

@@ -87,6 +87,7 @@ func (l *lab) all(ctx context.Context) error {
 		took, beyond = append(took, t), append(beyond, max(0, t-l.differ-l.margin))
 		fmt.Printf("start %2d: one cluster of %d after %v; %d required, each sees %s\n", i+1, l.nodes, t.Round(10*time.Millisecond), p.required, p.view.Name)
 	}
+
 	slices.Sort(took)
 	slices.Sort(beyond)
 	middle, last := len(took)/2, len(took)-1
@@ -105,6 +106,7 @@ func (l *lab) blindToClaims(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("no claim, all %d nodes required: %w", l.nodes, err)
 	}
+
 	fmt.Printf("no claim, all %d nodes required: one node has formed, and the others, with other stores, were refused after %v\n", l.nodes, took.Round(10*time.Millisecond))
 	// Answers that differ to the end: however slow the machine is, each half is complete.
 	p.name, p.required, p.margin, p.differ = "two", 2, min(l.margin, l.differ/3), l.within
@@ -133,6 +135,7 @@ func (l *lab) once(ctx context.Context, p plan) (took time.Duration, err error) 
 	if s.nodes, err = s.Place(ctx); err != nil {
 		return 0, err
 	}
+
 	var addrs []string
 	for _, n := range slices.SortedFunc(slices.Values(s.nodes), func(a, b *fleet.Node) int { return a.Task.Addr.Compare(b.Task.Addr) }) {
 		addrs = append(addrs, n.Task.Addr.String())
@@ -142,6 +145,7 @@ func (l *lab) once(ctx context.Context, p plan) (took time.Duration, err error) 
 	if err := s.Launch(ctx); err != nil {
 		return 0, err
 	}
+
 	last, err := s.everybody(ctx, l.within)
 	if err != nil {
 		return 0, err

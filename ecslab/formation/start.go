@@ -68,11 +68,13 @@ func (s *start) replace(ctx context.Context) error {
 		if err != nil {
 			return wait.Final(err)
 		}
+
 		why := fmt.Errorf("%s has ended: %w; the end of its log:\n%s", n.Name, n.Err(), log[max(0, len(log)-2048):])
 		s.replaced++
 		if s.replaced > len(s.nodes)/3 {
 			return wait.Final(why)
 		}
+
 		fmt.Println(why)
 		s.mu.Lock()
 		delete(s.inside, n.Name)
@@ -103,6 +105,7 @@ func (s *start) everybody(ctx context.Context, within time.Duration) (last time.
 	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, at := range s.inside {
 		if at.After(last) {
 			last = at
@@ -120,12 +123,14 @@ func (s *start) judged(ctx context.Context, within time.Duration) error {
 	if len(formed) != 1 {
 		return judge(len(s.nodes), formed, nil)
 	}
+
 	if s.ownStores { // whoever has another store than the one that formed is refused
 		if live := len(s.Live()); live != 1 {
 			return fmt.Errorf("%d of %d nodes with a store of their own go on, want only the one that formed", live, len(s.nodes))
 		}
 		return nil
 	}
+
 	return fleet.Until(ctx, within, func(ctx context.Context) error {
 		var seen []sight
 		for _, n := range s.nodes {

@@ -25,6 +25,7 @@ func judge(nodes int, formed []string, seen []sight) error {
 	if len(seen) != nodes {
 		return fmt.Errorf("%d nodes were asked, want %d", len(seen), nodes)
 	}
+
 	everybody := map[string]bool{}
 	for _, s := range seen {
 		everybody[s.self] = true
@@ -33,6 +34,7 @@ func judge(nodes int, formed []string, seen []sight) error {
 	if len(want) != nodes {
 		return fmt.Errorf("%d nodes have %d ids", nodes, len(want))
 	}
+
 	for _, s := range seen {
 		got := slices.Sorted(slices.Values(s.up))
 		switch {

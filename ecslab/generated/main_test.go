@@ -81,6 +81,7 @@ func newProject(t *testing.T) project {
 			t.Fatalf("the Containerfile lacks %q:\n%s", want, containerfile)
 		}
 	}
+
 	p.image.Env = nil
 	for _, m := range regexp.MustCompile(`(?m)^ENV (.*)$`).FindAllStringSubmatch(string(containerfile), -1) {
 		p.image.Env = append(p.image.Env, strings.Fields(m[1])...)
@@ -129,6 +130,7 @@ func underLoad(t *testing.T, endpoint func() (string, error), update func()) {
 	}
 	defer wg.Wait()
 	defer stop.Store(true)
+
 	update()
 	t.Logf("%d requests succeeded during the update", requests.Load())
 	if requests.Load() < clients {

@@ -77,6 +77,7 @@ func TestRoleAllowsOnlyRequestsOfPods(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := []string{"get pods", "get replicasets", "list pods"}
 	if got := slices.Sorted(maps.Keys(asked)); !slices.Equal(got, want) {
 		t.Errorf("pods have asked for %v, want %v", got, want)
@@ -97,6 +98,7 @@ func TestRoleAllowsOnlyRequestsOfPods(t *testing.T) {
 			may = append(may, verb+" "+resource)
 		}
 	}
+
 	slices.Sort(may)
 	if !slices.Equal(may, want) {
 		t.Errorf("the role allows %v, want %v", may, want)
@@ -110,6 +112,7 @@ func TestDiscoveryFollowsThePods(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	waittest.Nil(t, "the addresses of the pods", func() error {
 		targets, err := d.Discover(t.Context())
 		if err != nil {
@@ -119,6 +122,7 @@ func TestDiscoveryFollowsThePods(t *testing.T) {
 		for _, target := range targets {
 			got = append(got, target.Addr(0))
 		}
+
 		for _, p := range c.Pods() {
 			want = append(want, p.Place.Addr.String()+":9002")
 		}
@@ -149,6 +153,7 @@ func TestOnlyAContainerThatHasTerminatedIsEvidence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	proved := func(id nodes.NodeID) bool {
 		t.Helper()
 		got, err := evidence.Stopped(t.Context(), []nodes.Node{{ID: id}})
@@ -165,6 +170,7 @@ func TestOnlyAContainerThatHasTerminatedIsEvidence(t *testing.T) {
 	if err := c.Kill(t.Context(), killed.Name); err != nil {
 		t.Fatal(err)
 	}
+
 	waittest.Nil(t, "proof of the end of a node that was killed", func() error {
 		if !proved(id) {
 			return fmt.Errorf("none for %s", id)
@@ -181,6 +187,7 @@ func TestOnlyAContainerThatHasTerminatedIsEvidence(t *testing.T) {
 	if err := c.Vanish(t.Context(), lost.Name); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, step := range [][]string{
 		{"patch", "pod", lost.Name, "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Failed","reason":"NodeLost"}}`},
 		{"delete", "pod", lost.Name, "--force", "--grace-period=0"},
@@ -190,12 +197,14 @@ func TestOnlyAContainerThatHasTerminatedIsEvidence(t *testing.T) {
 			t.Errorf("after kubectl %v: got proof of the end of a node that runs", step)
 		}
 	}
+
 	if lost.Process.Ended() {
 		t.Error("the process has ended, so the test shows nothing")
 	}
 	if err := c.Return(t.Context(), lost.Name); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Silence(lost.Machine, false)
 	c.rolledOut(t, 3)
 	c.members(t, 3)

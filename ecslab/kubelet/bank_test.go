@@ -63,6 +63,7 @@ func (c *cluster) underLoad(t *testing.T, what string, do func()) {
 		}
 		ends[connections] = clients.Start(context.WithoutCancel(t.Context()))
 	}
+
 	began := time.Now()
 	do()
 	t.Logf("%s took %v", what, time.Since(began).Round(time.Second))
@@ -120,6 +121,7 @@ func TestUpdatingRollingBackAndScalingFailNoRequest(t *testing.T) {
 				t.Errorf("after %s: got %+v, want version %s", change.what, m, change.version)
 			}
 		}
+
 		times := map[int]int{}
 		for shard, n := range c.moves(t) {
 			times[n-before[shard]]++
@@ -138,6 +140,7 @@ func TestContainerThatIsKilledIsStartedAgain(t *testing.T) {
 	if err := c.Kill(t.Context(), c.Pods()[0].Name); err != nil {
 		t.Fatal(err)
 	}
+
 	waittest.Nil(t, "another node in its place", func() error {
 		kept := 0
 		for _, m := range c.members(t, 3) {

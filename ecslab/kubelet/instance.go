@@ -86,6 +86,7 @@ func (t *instance) live(ctx context.Context) {
 		t.kubelet.cfg.Logger.ErrorContext(ctx, "pod does not run", slog.String("pod", t.pod.Metadata.Name), slog.Any("error", err))
 		return // as one whose container cannot be made
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), buryWithin)
 	defer cancel()
 	if t.place != nil {
@@ -93,6 +94,7 @@ func (t *instance) live(ctx context.Context) {
 			t.kubelet.cfg.Logger.WarnContext(ctx, "removing a pod", slog.Any("error", err))
 		}
 	}
+
 	t.kubelet.mu.Lock()
 	delete(t.kubelet.running, t.pod.Metadata.UID)
 	t.kubelet.mu.Unlock()
@@ -107,6 +109,7 @@ func (t *instance) run(ctx context.Context) error {
 	if err := t.furnish(ctx); err != nil {
 		return err
 	}
+
 	for {
 		if deleted, err := t.once(ctx); err != nil || deleted || ctx.Err() != nil {
 			return err
@@ -130,6 +133,7 @@ func (t *instance) furnish(ctx context.Context) error {
 			zone = z
 		}
 	}
+
 	place, err := t.kubelet.cfg.VPC.AddTask(ctx, zone)
 	if err != nil {
 		return err
@@ -137,11 +141,13 @@ func (t *instance) furnish(ctx context.Context) error {
 	t.kubelet.mu.Lock()
 	t.place = place
 	t.kubelet.mu.Unlock()
+
 	t.status.ip = place.Addr.String()
 	l, err := place.Listen(ctx, "tcp", "127.0.0.1:443")
 	if err != nil {
 		return err
 	}
+
 	context.AfterFunc(ctx, func() { _ = l.Close() })
 	go forward(l)
 	if err := t.writeToken(ctx); err != nil {
@@ -241,6 +247,7 @@ func (t *instance) config() (task.Config, error) {
 	if !ok {
 		return task.Config{}, fmt.Errorf("kubelet: there is no image %s", t.spec.Image)
 	}
+
 	log := filepath.Join(t.dir, fmt.Sprintf("termination-log-%d", t.status.restarts))
 	if err := errors.Join(os.WriteFile(log, nil, 0o600), os.Chmod(log, 0o666)); err != nil {
 		return task.Config{}, err
@@ -251,6 +258,7 @@ func (t *instance) config() (task.Config, error) {
 			binds[m.MountPath] = dir
 		}
 	}
+
 	env := maps.Clone(t.pod.environment(t.spec, t.status.ip))
 	user := t.pod.Spec.SecurityContext
 	return task.Config{
@@ -269,6 +277,7 @@ func (t *instance) once(ctx context.Context) (deleted bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	t.kubelet.mu.Lock()
 	t.proc = proc
 	t.kubelet.mu.Unlock()
@@ -278,6 +287,7 @@ func (t *instance) once(ctx context.Context) (deleted bool, err error) {
 	if err := proc.Stop(ctx, grace); err != nil && ctx.Err() == nil {
 		t.kubelet.cfg.Logger.WarnContext(ctx, "not stopped in time", slog.Any("error", err))
 	}
+
 	message, err := os.ReadFile(cfg.Binds[terminationLog])
 	if err != nil {
 		return deleted, err
@@ -324,6 +334,7 @@ func (t *instance) watch(ctx context.Context, proc *task.Process) (deleted bool,
 			return false, 0
 		case <-tick.C:
 		}
+
 		switch {
 		case !t.status.started:
 			if failed, _ := startup.ask(ctx, t, t.spec.StartupProbe, second); failed {
@@ -360,6 +371,7 @@ func (c *counter) ask(ctx context.Context, t *instance, p *probe, second int) (f
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(max(1, p.TimeoutSeconds))*time.Second)
 	defer cancel()
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(t.status.ip, t.spec.port(p.HTTPGet.Port))+p.HTTPGet.Path, nil)
 	if err != nil {
 		return true, true
@@ -371,6 +383,7 @@ func (c *counter) ask(ctx context.Context, t *instance, p *probe, second int) (f
 	} else {
 		c.bad++
 	}
+
 	if err == nil {
 		_ = res.Body.Close()
 	}
@@ -391,6 +404,7 @@ func (t *instance) runDatabase(ctx context.Context) error {
 	if err := t.writeSecrets(ctx); err != nil {
 		return err
 	}
+
 	env := t.pod.environment(t.spec, "")
 	password, err := os.ReadFile(filepath.Join(t.dir, "volume-secrets", filepath.Base(env["POSTGRES_PASSWORD_FILE"])))
 	if err != nil {
@@ -399,6 +413,7 @@ func (t *instance) runDatabase(ctx context.Context) error {
 	if err := db.AddUser(ctx, env["POSTGRES_USER"], strings.TrimSpace(string(password))); err != nil {
 		return err
 	}
+
 	t.status.ip, t.status.phase, t.status.state, t.status.started = db.Addr().String(), "Running", running(), true
 	t.become(true)
 	t.report(ctx)

@@ -67,6 +67,7 @@ func New(ctx context.Context, cfg Config) (*Kubelet, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
+
 	for z := vpc.Zone(1); z <= vpc.Zones; z++ {
 		labels := map[string]string{"kubernetes.io/hostname": machine(z), "topology.kubernetes.io/zone": z.Name(), "kubernetes.io/os": "linux"}
 		room := map[string]string{"cpu": "16", "memory": "64Gi", "pods": "110"}
@@ -114,6 +115,7 @@ func (k *Kubelet) follow(ctx context.Context) error {
 	if err := k.cfg.Plane.do(ctx, http.MethodGet, "/api/v1/pods", nil, &list); err != nil {
 		return err
 	}
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	listed := map[string]bool{}
@@ -125,6 +127,7 @@ func (k *Kubelet) follow(ctx context.Context) error {
 				return err
 			}
 		}
+
 		if p.Spec.NodeName == "" || k.silent[p.Spec.NodeName] {
 			continue
 		}
@@ -134,10 +137,12 @@ func (k *Kubelet) follow(ctx context.Context) error {
 			k.running[p.Metadata.UID] = t
 			k.pods.Go(func() { t.live(ctx) })
 		}
+
 		if t != nil && p.Metadata.DeletionTimestamp != "" {
 			t.delete(time.Duration(p.Metadata.DeletionGracePeriodSeconds) * time.Second)
 		}
 	}
+
 	for uid, t := range k.running {
 		if !listed[uid] && !k.silent[t.pod.Spec.NodeName] { // it was deleted by force
 			t.delete(0)
@@ -162,6 +167,7 @@ func (k *Kubelet) schedule(ctx context.Context, p *pod, all []pod) error {
 			best, least = machine(z), n
 		}
 	}
+
 	path := "/api/v1/namespaces/" + p.Metadata.Namespace + "/pods/" + p.Metadata.Name
 	binding := map[string]any{"metadata": map[string]string{"name": p.Metadata.Name}, "target": map[string]string{"kind": "Node", "name": best}}
 	if err := k.cfg.Plane.do(ctx, http.MethodPost, path+"/binding", binding, nil); err != nil {
@@ -188,6 +194,7 @@ func (k *Kubelet) look(ctx context.Context) error {
 	if err := k.cfg.Plane.do(ctx, http.MethodGet, "/apis/discovery.k8s.io/v1/endpointslices", nil, &list); err != nil {
 		return err
 	}
+
 	v := view{at: time.Now(), services: map[string]*endpoints{}}
 	for _, slice := range list.Items {
 		name := slice.Metadata.Labels["kubernetes.io/service-name"]
@@ -203,6 +210,7 @@ func (k *Kubelet) look(ctx context.Context) error {
 			}
 		}
 	}
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.views = append(k.views, v)

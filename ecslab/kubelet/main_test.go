@@ -56,11 +56,13 @@ func setUp(t *testing.T) *cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Logf("logs are in %s", dir)
 	network, err := vpc.New(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	plane, err := StartPlane(ctx, os.Getenv(planeEnv), dir)
 	if err != nil {
 		t.Fatal(err)
@@ -70,12 +72,14 @@ func setUp(t *testing.T) *cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	k, err := New(ctx, Config{
 		Plane: plane, VPC: network, Logs: dir, Images: map[string]task.Image{"demo-bank": image}, Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	go func() { _ = k.Run(ctx) }() // the program's end ends it
 	c := &cluster{k, plane}
 	t.Log(c.kubectl(t, "apply", "-k", "../../deploy/kubernetes"))

@@ -135,12 +135,14 @@ func (s status) patch(c container) map[string]any {
 	for name, is := range map[string]bool{"PodScheduled": true, "Initialized": true, "ContainersReady": s.ready, "Ready": s.ready} {
 		conditions = append(conditions, map[string]string{"type": name, "status": truth(is), "lastTransitionTime": s.since})
 	}
+
 	container := map[string]any{
 		"name": c.Name, "image": c.Image, "imageID": c.Image, "ready": s.ready, "started": s.started, "restartCount": s.restarts, "state": s.state,
 	}
 	if s.last != nil {
 		container["lastState"] = s.last
 	}
+
 	out := map[string]any{"phase": s.phase, "conditions": conditions, "containerStatuses": []any{container}}
 	if s.ip != "" {
 		out["podIP"], out["podIPs"] = s.ip, []map[string]string{{"ip": s.ip}}

@@ -49,6 +49,7 @@ func StartPlane(ctx context.Context, bin, logs string) (*Plane, error) {
 	if err := p.furnish(); err != nil {
 		return nil, err
 	}
+
 	for _, c := range [][]string{
 		{
 			"etcd", "--data-dir=data", "--unsafe-no-fsync", "--listen-client-urls=http://127.0.0.1:2379", "--advertise-client-urls=http://127.0.0.1:2379",
@@ -163,6 +164,7 @@ func (p *Plane) do(ctx context.Context, method, path string, body, into any) err
 			return err
 		}
 	}
+
 	req, err := http.NewRequestWithContext(ctx, method, "https://"+server+path, bytes.NewReader(text))
 	if err != nil {
 		return err
@@ -172,6 +174,7 @@ func (p *Plane) do(ctx context.Context, method, path string, body, into any) err
 	if method == http.MethodPatch {
 		req.Header.Set("Content-Type", "application/merge-patch+json")
 	}
+
 	res, err := p.client.Do(req)
 	if err != nil {
 		return err

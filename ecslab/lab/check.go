@@ -26,6 +26,7 @@ func (l *Lab) checkContainer(ctx context.Context, t *instance) {
 		l.judge(t, service.Healthy, nil)
 		return
 	}
+
 	args := h.Command[1:]
 	if h.Command[0] == "CMD-SHELL" {
 		args = []string{"/bin/sh", "-c", h.Command[1]}
@@ -34,12 +35,14 @@ func (l *Lab) checkContainer(ctx context.Context, t *instance) {
 	failed := 0
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return
 		}
+
 		once, cancel := context.WithTimeout(ctx, timeout)
 		err := t.proc.Exec(once, args...)
 		cancel()
@@ -82,12 +85,14 @@ func (l *Lab) checkTarget(ctx context.Context, t *instance, n *node) {
 	if !l.cfg.Stack.CrossZone && zone != t.task.Zone {
 		return
 	}
+
 	url := "http://" + net.JoinHostPort(t.place.Addr.String(), strconv.Itoa(int(g.HealthCheckPort))) + g.HealthCheckPath
 	timeout := time.Duration(g.HealthCheckTimeoutSeconds) * time.Second // a shorter one would fail a task that is only slow
 	// Nodes do not check at the same moment.
 	if !wait.Sleep(ctx, l.cfg.CheckInterval*time.Duration(zone)/vpc.Zones) {
 		return
 	}
+
 	tick := time.NewTicker(l.cfg.CheckInterval)
 	defer tick.Stop()
 	for {
@@ -103,6 +108,7 @@ func (l *Lab) checkTarget(ctx context.Context, t *instance, n *node) {
 		if changed {
 			l.wake.Notify()
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -126,6 +132,7 @@ func (l *Lab) sayTargets(before []balancer.Target) bool {
 			l.say(event{Event: "target", Task: t.ID, Detail: fmt.Sprintf("%s, new flows %v", t.State, t.Routed)})
 		}
 	}
+
 	for id := range was {
 		changed = true
 		l.say(event{Event: "target", Task: id, Detail: "gone"})

@@ -68,6 +68,7 @@ func (l *Lab) Do(ctx context.Context, o Order) error {
 		}
 		return do(ctx, tasks...)
 	}
+
 	if do, ok := l.labFaults()[o.Do]; ok {
 		return do(ctx)
 	}
@@ -100,6 +101,7 @@ func (l *Lab) deploy(ctx context.Context, o Order) error {
 		l.AddImage(i)
 		image = name
 	}
+
 	n, err := l.Register(image, o.Env)
 	if err != nil {
 		return err
@@ -135,6 +137,7 @@ func (l *Lab) partition(ctx context.Context, o Order, tasks []string) error {
 		}
 		l.mu.Unlock()
 	}
+
 	if o.OneWay {
 		return l.CutPrefixes(ctx, vpc.OneWay(from, to)...)
 	}

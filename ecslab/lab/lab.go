@@ -79,6 +79,7 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ctl, err := service.New(cfg.scheduler())
 	if err != nil {
 		return nil, err
@@ -86,6 +87,7 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 	if err := os.MkdirAll(cfg.Logs, 0o755); err != nil {
 		return nil, err
 	}
+
 	disk, err := vpc.NewDisk(storeDir(), cfg.StoreSize)
 	if err != nil {
 		return nil, err
@@ -94,6 +96,7 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	l := &Lab{
 		cfg: cfg, net: network, disk: disk, group: group, ctl: ctl, log: cfg.Logger, time: newTimeline(cfg.Timeline), wake: wait.NewSignal(),
 		images: map[string]task.Image{cfg.Image.Name: cfg.Image}, parameters: maps.Clone(cfg.Stack.Parameters),
@@ -110,11 +113,13 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 		}
 		l.nodes = append(l.nodes, n)
 	}
+
 	if cfg.PostgreSQL {
 		if cfg.Env["HOLDFAST_STORE"], err = startPostgreSQL(ctx, network, cfg.Logs); err != nil {
 			return nil, err
 		}
 	}
+
 	env, err := cfg.Stack.Environment(cfg.Env)
 	if err != nil {
 		return nil, err
@@ -153,6 +158,7 @@ func (l *Lab) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("lab: %w", err)
 	}
+
 	wg.Go(func() {
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 			errs <- err
@@ -166,6 +172,7 @@ func (l *Lab) Run(ctx context.Context) error {
 	l.mu.Lock()
 	l.ctl.Deploy(1, time.Now(), "created")
 	l.mu.Unlock()
+
 	err = l.loop(ctx, errs)
 	cancel()
 	err = errors.Join(err, l.Faults.Heal(context.WithoutCancel(ctx))) // what is frozen does not die
@@ -207,6 +214,7 @@ func (l *Lab) step(ctx context.Context) {
 	for _, t := range l.instances {
 		tasks = append(tasks, l.view(now, t))
 	}
+
 	for _, a := range l.ctl.Step(now, tasks) {
 		if a.Stop == "" {
 			l.launch(ctx, a)
@@ -216,6 +224,7 @@ func (l *Lab) step(ctx context.Context) {
 			l.order(t, stopOrder{drain: true, failed: a.Unhealthy, reason: a.Reason, code: "ServiceSchedulerInitiated"})
 		}
 	}
+
 	l.noteDeployment(now)
 	l.forget()
 	l.history.add(now, l.snapshot())
@@ -294,6 +303,7 @@ func (l *Lab) program(ctx context.Context) error {
 		wanted = append(wanted, l.group.Node(int(n.place.Zone)))
 	}
 	l.mu.Unlock()
+
 	for i, n := range l.nodes {
 		changed, err := n.program(ctx, wanted[i])
 		if err != nil {
@@ -320,12 +330,14 @@ func (l *Lab) register(r api.Revision) (int, error) {
 			r.Environment = last.Environment
 		}
 	}
+
 	if _, ok := l.images[r.Image]; !ok {
 		return 0, fmt.Errorf("lab: unknown image %q; the registered images are %q", r.Image, slices.Sorted(maps.Keys(l.images)))
 	}
 	if len(l.revisions) >= maxRevisions {
 		return 0, fmt.Errorf("lab: there are %d revisions already: start a new lab", maxRevisions)
 	}
+
 	r.Number = len(l.revisions) + 1
 	r.Container, r.CPU, r.Memory, r.StopTimeout = c.Name, l.cfg.Stack.Task.CPU, l.cfg.Stack.Task.Memory, c.Stop()
 	l.revisions = append(l.revisions, r)

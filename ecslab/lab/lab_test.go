@@ -54,11 +54,13 @@ func setUp(t *testing.T) *Lab {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv("CGO_ENABLED", "0")
 	image, err := task.FromBinary(filepath.Join(dir, "images"), "bank:1", buildtest.Program(t, "cmd/demo-bank"), "serve")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	raw, err := os.ReadFile("../../deploy/ecs/service.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -67,6 +69,7 @@ func setUp(t *testing.T) *Lab {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	timeline, err := os.Create(filepath.Join(dir, "timeline.jsonl"))
 	if err != nil {
 		t.Fatal(err)
@@ -80,6 +83,7 @@ func setUp(t *testing.T) *Lab {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Logf("everything is in %s", dir)
 	go func() { _ = l.Run(ctx) }() // the program's end ends it
 	shared = l
@@ -95,6 +99,7 @@ func TestBankFormsAndServes(t *testing.T) {
 		zones[v.Zone] = true
 		nodes = append(nodes, v.Addr.String()+":9002")
 	}
+
 	waittest.Nil(t, "one cluster", func() error { return management.Whole(t.Context(), "account", nodes...) })
 	if len(tasks) != 3 || len(zones) != 3 {
 		t.Errorf("got %d tasks in zones %v, want one in each of three", len(tasks), zones)
@@ -179,11 +184,13 @@ func TestBrokenTasksAreReplacedOrRecover(t *testing.T) {
 			t.Errorf("healing %s: %v", what, err)
 		}
 	}
+
 	for _, do := range []string{"throttle", "hold-dns", "fill-disk"} {
 		if err := l.Do(t.Context(), Order{Do: do}); err != nil {
 			t.Error(err)
 		}
 	}
+
 	if err := os.WriteFile(filepath.Join(storeDir(), "more"), make([]byte, 1<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("on a full disk: got %v", err)
 	}
@@ -196,6 +203,7 @@ func TestBrokenTasksAreReplacedOrRecover(t *testing.T) {
 	if err := l.Reclaim(t.Context(), before[2]); err != nil {
 		t.Error(err)
 	}
+
 	waittest.Nil(t, "the killed task and the one that was taken back", func() error {
 		for _, id := range ids() {
 			if id == before[1] || id == before[2] {
@@ -222,6 +230,7 @@ func TestRollingUpdateFailsNoRequest(t *testing.T) {
 	if err := l.Deploy(t.Context(), AllAtOnce); err != nil {
 		t.Error(err)
 	}
+
 	t.Logf("the update took %v", time.Since(began))
 	keep.end(t, "connections kept", time.Time{})
 	fresh.end(t, "a connection for each request", time.Time{})

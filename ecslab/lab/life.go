@@ -60,6 +60,7 @@ func (l *Lab) launch(ctx context.Context, a service.Action) {
 	if n := len(l.instances); n > 0 {
 		order = l.instances[n-1].task.Order + 1
 	}
+
 	t := &instance{
 		stop: make(chan stopOrder, 1), created: time.Now(), revision: l.revisions[a.Revision-1],
 		task: service.Task{
@@ -111,6 +112,7 @@ func (l *Lab) live(ctx context.Context, t *instance) {
 		l.bury(ctx, t, server)
 		return
 	}
+
 	checks, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { l.checkContainer(checks, t) })
@@ -118,6 +120,7 @@ func (l *Lab) live(ctx context.Context, t *instance) {
 	for _, n := range l.nodes {
 		wg.Go(func() { l.checkTarget(checks, t, n) })
 	}
+
 	l.serve(ctx, t)
 	cancel()
 	wg.Wait()
@@ -136,6 +139,7 @@ func (l *Lab) start(ctx context.Context, t *instance) (*http.Server, error) {
 	if err := place.AddAddress(ctx, agent.Address()); err != nil {
 		return nil, err
 	}
+
 	listener, err := place.Listen(ctx, "tcp", netip.AddrPortFrom(agent.Address(), 80).String())
 	if err != nil {
 		return nil, err
@@ -146,6 +150,7 @@ func (l *Lab) start(ctx context.Context, t *instance) (*http.Server, error) {
 	l.mu.Lock()
 	cfg := l.container(t)
 	l.mu.Unlock()
+
 	proc, err := task.Launch(cfg, place)
 	if err != nil {
 		return server, err
@@ -154,6 +159,7 @@ func (l *Lab) start(ctx context.Context, t *instance) (*http.Server, error) {
 	t.proc = proc
 	l.group.Register(time.Now(), t.task.ID, place.Addr, t.task.Zone)
 	l.mu.Unlock()
+
 	l.become(t, service.Activating, place.Addr.String())
 	l.become(t, service.Running, fmt.Sprintf("process %d", proc.PID()))
 	return server, nil
@@ -168,12 +174,14 @@ func (l *Lab) container(t *instance) task.Config {
 			env[s.Name] = l.parameters[s.ValueFrom]
 		}
 	}
+
 	maps.Copy(env, l.describe(t).Environment())
 	env["AWS_ENDPOINT_URL"] = "http://" + l.cfg.apiName()
 	var volumes []string
 	for _, m := range c.MountPoints {
 		volumes = append(volumes, m.ContainerPath)
 	}
+
 	return task.Config{
 		Name: t.task.ID, Image: l.images[t.revision.Image], Entrypoint: c.EntryPoint, Command: c.Command, User: c.User, Env: env, Volumes: volumes,
 		ReadOnly: bool(c.ReadonlyRootFilesystem), Disk: l.cfg.Disk, Mounts: []string{storeDir()}, Log: filepath.Join(l.cfg.Logs, t.task.ID+".log"), Faults: l.Faults,
@@ -220,6 +228,7 @@ func (l *Lab) stop(ctx context.Context, t *instance, o stopOrder) {
 		}
 		cancel()
 	}
+
 	l.become(t, service.Stopping, o.reason)
 	if err := t.proc.Stop(ctx, l.cfg.Stack.Container().Stop()); err != nil {
 		l.say(event{Event: "SIGKILL", Task: t.task.ID, Detail: err.Error()})
@@ -249,16 +258,19 @@ func (l *Lab) bury(ctx context.Context, t *instance, server *http.Server) {
 	if err := errors.Join(errs...); err != nil {
 		l.log.WarnContext(ctx, "cleaning up a task", slog.Any("err", err))
 	}
+
 	l.mu.Lock()
 	if t.place != nil {
 		l.group.Deregister(time.Now(), t.task.ID)
 		l.group.Ended(t.place.Addr)
 	}
+
 	t.stopped = time.Now()
 	if t.proc != nil {
 		code := t.proc.ExitCode()
 		t.exit = &code
 	}
+
 	reason := t.reason
 	l.event(t.stopped, "task "+t.task.ID+" has stopped: "+reason)
 	l.mu.Unlock()

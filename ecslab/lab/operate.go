@@ -57,6 +57,7 @@ func (l *Lab) DeployRevision(ctx context.Context, revision int, how Rollout) err
 		percent(100, (100*(desired+1)+desired-1)/max(desired, 1))
 	case AsConfigured:
 	}
+
 	if err := (backend{l}).UpdateService(u); err != nil {
 		return err
 	}
@@ -79,6 +80,7 @@ func (l *Lab) replaced(since time.Time) error {
 	case d.State != service.Completed:
 		return fmt.Errorf("lab: the deployment is %s", d.State)
 	}
+
 	for _, t := range l.instances {
 		if t.task.Status != service.Stopped && (l.ctl.Old(t.task) || t.task.Leaving) {
 			return fmt.Errorf("lab: task %s is %s", short(t.task.ID), t.task.Status)

@@ -72,6 +72,7 @@ func (l *Lab) describe(t *instance) agent.Task {
 	if t.task.Leaving {
 		desired = "STOPPED"
 	}
+
 	var started time.Time
 	if t.proc != nil {
 		started = t.task.Since
@@ -136,6 +137,7 @@ func (b backend) UpdateService(u api.Update) error {
 	if err := c.Change(cfg); err != nil {
 		return err
 	}
+
 	revision := c.Primary().Revision
 	if u.Revision != 0 {
 		revision = u.Revision
@@ -221,6 +223,7 @@ func (l *Lab) deployments() []api.Deployment {
 				all = append(all, api.Deployment{ID: fmt.Sprintf("ecs-svc/old-%d", t.task.Revision), Revision: t.task.Revision, Rollout: "COMPLETED"})
 			}
 		}
+
 		if t.task.Status == service.Running {
 			all[i].Running++
 		} else {

@@ -24,6 +24,7 @@ func TestDeploymentReplacesOnlyExitedTasks(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			scheduler, err := service.New(Config{Stack: stack}.scheduler())
 			if err != nil {
 				t.Fatal(err)
@@ -36,12 +37,14 @@ func TestDeploymentReplacesOnlyExitedTasks(t *testing.T) {
 					ID: id, Revision: 1, Zone: i + 1, Order: i + 1, Status: service.Running, Since: now, Container: service.Healthy, Target: service.Healthy,
 				})
 			}
+
 			if got := scheduler.Step(now, tasks); len(got) > 0 || scheduler.Primary().State != service.Completed {
 				t.Fatalf("got %v and %+v, want it at rest", got, scheduler.Primary())
 			}
 			for i := range tasks {
 				tasks[i].Target, tasks[i].Container = service.Unhealthy, service.Unhealthy
 			}
+
 			now = now.AddDate(1, 0, 0)
 			if got := scheduler.Step(now, tasks); len(got) > 0 {
 				t.Errorf("nobody is ready for a year: got %v, want all left alone", got)

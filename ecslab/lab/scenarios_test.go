@@ -73,6 +73,7 @@ func TestTasksThatWaitForAClusterAreReplacedOnlyAfterTheGracePeriod(t *testing.T
 	if err := l.Scale(t.Context(), 3); err != nil {
 		t.Fatal(err)
 	}
+
 	waiting := func() error {
 		all := running(l)
 		for _, v := range all {
@@ -148,6 +149,7 @@ func TestScalingAndSpotFailNoRequest(t *testing.T) {
 			t.Errorf("scaled from %d to %d: got %d of the old tasks, want %d", len(before), n, kept, want)
 		}
 	}
+
 	reclaimed := running(l)[0].ID
 	if err := l.Reclaim(context.WithoutCancel(t.Context()), reclaimed); err != nil {
 		t.Error(err)
@@ -180,6 +182,7 @@ func TestLostZoneFailsRequestsOnlyUntilItIsNoticed(t *testing.T) {
 	if err := l.CutZone(t.Context(), lost, false); err != nil {
 		t.Fatal(err)
 	}
+
 	began := time.Now()
 	waittest.Nil(t, "the load balancer to notice", func() error {
 		for _, v := range l.Status().Tasks {
@@ -202,6 +205,7 @@ func TestLostZoneFailsRequestsOnlyUntilItIsNoticed(t *testing.T) {
 	if err := l.Uncut(t.Context()); err != nil {
 		t.Error(err)
 	}
+
 	waittest.Nil(t, "the service", func() error { return l.Settled(t.Context()) })
 	w.end(t, fmt.Sprintf("a lost zone, noticed after %v", noticed.Sub(began)), noticed)
 	for _, v := range l.Status().Tasks {
@@ -222,6 +226,7 @@ func failedOver(ctx context.Context, tasks []TaskStatus, lost vpc.Zone) error {
 		if err != nil {
 			return err
 		}
+
 		owners, err := management.Owners(ctx, node, "account")
 		if err != nil {
 			return err

@@ -24,11 +24,13 @@ func (l *Lab) settled() error {
 	if d := l.ctl.Primary(); d.State != service.Completed || d.Revision == 0 {
 		return fmt.Errorf("lab: the deployment of revision %d is %s", d.Revision, d.State)
 	}
+
 	running := 0
 	routed, left := map[string]balancer.Target{}, map[string]bool{}
 	for _, t := range l.group.Targets() {
 		routed[t.ID], left[t.ID] = t, true
 	}
+
 	var errs []error
 	for _, t := range l.instances {
 		switch {
@@ -45,6 +47,7 @@ func (l *Lab) settled() error {
 			}
 		}
 	}
+
 	// The balancer forgets a task that was killed long after the task is gone.
 	for id := range left {
 		errs = append(errs, fmt.Errorf("lab: target %s is %s, new flows %v, but its task is not in the service", short(id), routed[id].State, routed[id].Routed))
@@ -102,11 +105,13 @@ func (l *Lab) Status() Status {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	s.Desired, s.Deployment = l.ctl.Config().Desired, l.ctl.Primary()
 	routed := map[string]bool{}
 	for _, t := range l.group.Targets() {
 		routed[t.ID] = t.Routed
 	}
+
 	for _, t := range l.instances {
 		v := TaskStatus{
 			ID: t.task.ID, Zone: vpc.Zone(t.task.Zone).Name(), Revision: t.task.Revision, Status: t.task.Status, Container: t.task.Container,

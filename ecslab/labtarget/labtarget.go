@@ -69,6 +69,7 @@ func (t *Target) Tasks(ctx context.Context) ([]chaos.Task, error) {
 		}
 		all = append(all, one)
 	}
+
 	slices.SortFunc(all, func(a, b chaos.Task) int { return strings.Compare(a.ID, b.ID) })
 	leader := t.leader(ctx, all)
 	for i := range all {

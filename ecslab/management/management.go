@@ -59,6 +59,7 @@ func Owners(ctx context.Context, node, entities string) (owners []string, err er
 	if err := Get(ctx, node, "/cluster/shards/"+url.PathEscape(entities), &shards); err != nil {
 		return nil, err
 	}
+
 	for shard, row := range shards.Rows {
 		if row.State != "running" || row.Owner.ID == "" {
 			return nil, fmt.Errorf("%s sees shard %d as %s", node, shard, row.State)
@@ -84,11 +85,13 @@ func Whole(ctx context.Context, entities string, nodes ...string) error {
 		if len(c.Members) != len(nodes) || c.Leader == "" || leader != "" && c.Leader != leader {
 			return fmt.Errorf("%s knows %d members and leader %q", node, len(c.Members), c.Leader)
 		}
+
 		leader = c.Leader
 		owners, err := Owners(ctx, node, entities)
 		if err != nil {
 			return err
 		}
+
 		has := map[string]int{}
 		for _, id := range owners {
 			has[id]++
@@ -122,6 +125,7 @@ func Do(req *http.Request, v any) error {
 		return fmt.Errorf("asking %s for %s: %w", req.URL.Host, req.URL.Path, err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was only read
+
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s", resp.Status, strings.TrimSpace(string(text[:min(len(text), maxShown)])))

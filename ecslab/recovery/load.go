@@ -94,6 +94,7 @@ func startWatch(ctx context.Context, f *fleet.Fleet, shards []int) (traffic, err
 			}
 		})
 	}
+
 	return traffic{l, func() []load.Record {
 		stop()
 		wg.Wait()

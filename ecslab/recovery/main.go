@@ -55,6 +55,7 @@ func (o *options) measure(ctx context.Context, network *vpc.VPC, cfg fleet.Confi
 	if o.starved {
 		return l.starve(ctx)
 	}
+
 	wanted, err := newSheet(o.rows)
 	if err != nil {
 		return err

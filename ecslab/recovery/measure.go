@@ -107,6 +107,7 @@ func (l *lab) on(ctx context.Context, p plan, s *sheet) (err error) {
 		defer server.Stop() //nolint:errcheck // its data is in memory
 		cfg.Store = server.URL()
 	}
+
 	c := &cluster{Fleet: fleet.New(l.net, l.log, cfg), lab: l}
 	defer func() { err = errors.Join(err, c.Destroy(context.WithoutCancel(ctx))) }()
 	if c.client, err = newClient(c.Fleet, lightLoad, nil); err != nil {
@@ -115,6 +116,7 @@ func (l *lab) on(ctx context.Context, p plan, s *sheet) (err error) {
 	if err := c.Form(ctx); err != nil {
 		return err
 	}
+
 	atRest, err := c.atRest(ctx)
 	if err != nil {
 		return err

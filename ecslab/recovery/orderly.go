@@ -75,6 +75,7 @@ func (c *cluster) watch(ctx context.Context, each int, r *result, happens func(w
 			shards = append(shards, shard)
 		}
 	}
+
 	load, err := startWatch(ctx, c.Fleet, shards)
 	if err != nil {
 		return err
@@ -86,6 +87,7 @@ func (c *cluster) watch(ctx context.Context, each int, r *result, happens func(w
 	if err != nil {
 		return err
 	}
+
 	now, err := c.Owners(ctx, c.Live()[0])
 	if err != nil {
 		return err
@@ -96,6 +98,7 @@ func (c *cluster) watch(ctx context.Context, each int, r *result, happens func(w
 	for _, one := range all {
 		worst[one.Account] = max(worst[one.Account], one.Latency())
 	}
+
 	for _, shard := range shards {
 		if now[shard] != owners[shard] {
 			r.values = append(r.values, worst[accountOf()[shard]])
@@ -115,6 +118,7 @@ func replaceVoters(ctx context.Context, c *cluster, rows []*result) error {
 		return err
 	}
 	defer load.end()
+
 	for len(r.values) < c.repetitions || len(r.values)%c.Config.Nodes != 0 {
 		victim := c.Live()[0]
 		at, err := victim.Signal(syscall.SIGTERM)
@@ -124,6 +128,7 @@ func replaceVoters(ctx context.Context, c *cluster, rows []*result) error {
 		if _, err := c.Add(ctx, victim.Task.Zone); err != nil {
 			return err
 		}
+
 		err = errors.Join(victim.Wait(ctx), c.Settle(ctx))
 		all := load.since(at)
 		gap := longestGap(all)
@@ -146,6 +151,7 @@ func rollAll(ctx context.Context, c *cluster, rows []*result) error {
 		return err
 	}
 	defer load.end()
+
 	began := time.Now()
 	wait.Sleep(ctx, restFor)
 	usual := report.Quantile(latencies(load.since(began)), .5)
@@ -169,6 +175,7 @@ func rollAll(ctx context.Context, c *cluster, rows []*result) error {
 			r.values = append(r.values, slow-usual)
 			c.log.InfoContext(ctx, "rolled", slog.String("node", old.Name), slog.Duration("took", time.Since(at)), slog.Int("requests", len(all)), slog.Duration("p99_9", slow))
 		}
+
 		err := c.Settle(ctx)
 		all := load.since(began)
 		r.fail(failures(all))

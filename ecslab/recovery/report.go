@@ -85,6 +85,7 @@ func table(results []*result) string {
 			round(report.Quantile(all, .5)).String(), round(report.Quantile(all, .9)).String(), round(report.Quantile(all, 1)).String(),
 			fmt.Sprint(len(all)), fmt.Sprint(failed), r.verdict())
 	}
+
 	_ = w.Flush()
 	for _, r := range results {
 		for _, note := range r.notes {

@@ -50,6 +50,7 @@ func TestRowsAreChosenByName(t *testing.T) {
 	if !s.wants("move", "voters") || s.wants("move", "cut") || len(s.results) != 2 {
 		t.Errorf("got %d results, want kill and voters", len(s.results))
 	}
+
 	s.of("kill").values = append(s.of("kill").values, ms)
 	s.of("move").values = append(s.of("move").values, ms)
 	if text := table(s.results); !strings.Contains(text, s.of("kill").row.what) || strings.Contains(text, s.of("move").row.what) {

@@ -65,6 +65,7 @@ func (l *lab) starveFleet(ctx context.Context, f *fleet.Fleet) error {
 			return err
 		}
 	}
+
 	load, err := startLoad(ctx, f, starvedLoad)
 	if err != nil {
 		return err
@@ -73,6 +74,7 @@ func (l *lab) starveFleet(ctx context.Context, f *fleet.Fleet) error {
 	if !wait.Sleep(ctx, restFor) {
 		return ctx.Err()
 	}
+
 	before, err := usage(f)
 	if err != nil {
 		return err
@@ -81,16 +83,19 @@ func (l *lab) starveFleet(ctx context.Context, f *fleet.Fleet) error {
 	if err != nil {
 		return err
 	}
+
 	l.log.InfoContext(ctx, "starving", slog.String("leader", leader.Name), slog.Duration("for", starvedFor))
 	began := time.Now()
 	if !wait.Sleep(ctx, starvedFor) {
 		return ctx.Err()
 	}
+
 	changes, gap := f.Leaders(began), longestGap(load.since(began))
 	after, err := usage(f)
 	if err != nil {
 		return err
 	}
+
 	least := 1.0
 	for i := range after {
 		least = min(least, float64(after[i].throttled-before[i].throttled)/float64(max(1, after[i].all-before[i].all)))
@@ -105,6 +110,7 @@ func (l *lab) starveFleet(ctx context.Context, f *fleet.Fleet) error {
 		return fmt.Errorf("a node was not starved: what burns its share has ended: %w", err)
 	default:
 	}
+
 	if changes > 0 {
 		return fmt.Errorf("the leader changed %d times in %v", changes, starvedFor)
 	}

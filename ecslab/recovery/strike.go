@@ -57,6 +57,7 @@ func (c *cluster) strike(ctx context.Context, k nemesis.Kind, rows []*result) er
 	if err != nil {
 		return err
 	}
+
 	owned := func(by ...*fleet.Node) (shards []int) {
 		for shard, owner := range owners {
 			if slices.Contains(by, owner) {
@@ -92,6 +93,7 @@ func (c *cluster) strike(ctx context.Context, k nemesis.Kind, rows []*result) er
 	if err != nil || !all {
 		return err
 	}
+
 	at := time.Now()
 	if k == nemesis.LoseAll {
 		if err := c.startOthers(ctx, 2*rows[0].row.worst); err != nil {
@@ -99,6 +101,7 @@ func (c *cluster) strike(ctx context.Context, k nemesis.Kind, rows []*result) er
 		}
 		return errors.Join(served(at, c.Live(), nodes), c.Scale(ctx, c.Config.Nodes))
 	}
+
 	err = served(at, nodes, nodes)
 	if slices.ContainsFunc(nodes, (*fleet.Node).Ended) {
 		rows[0].fail(map[string]int{"a process ended because of the pause": 1})
@@ -142,6 +145,7 @@ func (c *cluster) served(ctx context.Context, nodes []*fleet.Node, shards []int,
 			took = append(took, now.Sub(since))
 		})
 	}
+
 	wg.Wait()
 	if missed > 0 {
 		return time.Since(since), fmt.Errorf("%d of %d shards have not been served within %v, for example %w", missed, len(shards), giveUpAfter, why)
@@ -180,6 +184,7 @@ func (c *cluster) refused(ctx context.Context, at time.Time, nodes []*fleet.Node
 			return nil
 		})
 	}
+
 	err := asking.Wait()
 	r.values = append(r.values, slowest)
 	return err
@@ -204,6 +209,7 @@ func refusal(all []load.Record, at, limit time.Duration) (time.Duration, error) 
 			counted++
 		}
 	}
+
 	switch {
 	case len(wrong) > 0:
 		return stopped, fmt.Errorf("commands after %v were not refused with 503 unavailable, but: %v", limit, wrong)

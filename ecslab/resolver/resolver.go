@@ -99,6 +99,7 @@ func (s *Server) Respond(question []byte) []byte {
 	if err != nil || h.Response {
 		return nil
 	}
+
 	q, err := p.Question()
 	if err != nil {
 		return nil
@@ -111,6 +112,7 @@ func (s *Server) Respond(question []byte) []byte {
 	if !a.ok {
 		head.RCode = dnsmessage.RCodeNameError
 	}
+
 	raw, err := build(head, q, a)
 	if err != nil {
 		return nil
@@ -124,11 +126,13 @@ func build(head dnsmessage.Header, q dnsmessage.Question, a answer) ([]byte, err
 	if err := errors.Join(b.StartQuestions(), b.Question(q), b.StartAnswers()); err != nil {
 		return nil, err
 	}
+
 	addrs := slices.Clone(a.addrs)
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 	if q.Type != dnsmessage.TypeA {
 		addrs = nil
 	}
+
 	for _, addr := range addrs[:min(len(addrs), MaxAnswers)] {
 		r := dnsmessage.ResourceHeader{Name: q.Name, Class: dnsmessage.ClassINET, TTL: uint32(a.ttl / time.Second)}
 		if err := b.AResource(r, dnsmessage.AResource{A: addr.As4()}); err != nil {
@@ -145,17 +149,20 @@ func (s *Server) Run(ctx context.Context, at netip.AddrPort) error {
 	if err != nil {
 		return fmt.Errorf("resolver: %w", err)
 	}
+
 	streams, err := cfg.Listen(ctx, "tcp", at.String())
 	if err != nil {
 		return errors.Join(fmt.Errorf("resolver: %w", err), packets.Close())
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
+
 	stop := context.AfterFunc(ctx, func() {
 		_ = packets.Close()
 		_ = streams.Close()
 	})
 	defer stop()
+
 	wg.Go(func() { s.serveStreams(ctx, streams) })
 	buf := make([]byte, maxMessage)
 	for {
@@ -187,6 +194,7 @@ func (s *Server) serveStreams(ctx context.Context, l net.Listener) {
 			_ = conn.Close()
 			continue
 		}
+
 		wg.Go(func() {
 			defer func() { <-slots }()
 			stop := context.AfterFunc(ctx, func() { _ = conn.Close() })

@@ -123,6 +123,7 @@ func TestAHeldServerGoesOnWithItsAnswers(t *testing.T) {
 	if got := answers(t, s); got != 3 {
 		t.Errorf("held: got %d addresses, want the 3 of then", got)
 	}
+
 	s.Silence()
 	if got := answers(t, s); got != -1 {
 		t.Errorf("silent: got %d addresses, want no answer", got)

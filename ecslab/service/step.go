@@ -68,6 +68,7 @@ func (c *Controller) look(now time.Time, tasks []Task) view {
 				v.sick = append(v.sick, t)
 			}
 		}
+
 		if t.healthy() {
 			v.healthy++
 			if !c.old(t) {
@@ -92,6 +93,7 @@ func (c *Controller) count(now time.Time, tasks []Task) {
 		if !t.Failed || c.counted[t.ID] {
 			continue
 		}
+
 		c.counted[t.ID] = true
 		if c.old(t) {
 			continue
@@ -99,11 +101,13 @@ func (c *Controller) count(now time.Time, tasks []Task) {
 		if c.primary.State == InProgress {
 			c.primary.Failed++
 		}
+
 		c.failures++
 		if c.failures > patience {
 			c.retry = now.Add(min(firstPause<<min(c.failures-patience-1, 10), maxPause))
 		}
 	}
+
 	for id := range c.counted {
 		if !there[id] {
 			delete(c.counted, id)
@@ -140,6 +144,7 @@ func (c *Controller) starts(now time.Time, v view) []Action {
 	case c.primary.State == Completed:
 		reason = "(service) has fewer tasks than desired"
 	}
+
 	per := c.zones(v)
 	if c.cfg.Rebalance && c.settled(v) && slices.Max(per.fresh)-slices.Min(per.fresh) > 1 {
 		missing, reason = 1, "(service) rebalances zones"
@@ -181,12 +186,14 @@ func (c *Controller) stops(v view) []Action {
 			stop(t, true, "Task failed health checks")
 		}
 	}
+
 	may := func(t Task) bool { return !t.Protected && (!t.healthy() || healthy > v.least) }
 	for _, t := range per.order(v.old, func(t Task) int { return per.live[t.Zone-1] }) {
 		if may(t) {
 			stop(t, false, "Scaling activity initiated by deployment")
 		}
 	}
+
 	rest := slices.DeleteFunc(slices.Clone(v.fresh), func(t Task) bool {
 		return slices.ContainsFunc(actions, func(a Action) bool { return a.Stop == t.ID })
 	})

@@ -66,6 +66,7 @@ func (w *world) step() []Action {
 		}
 		t.Status, t.Since, t.Container, t.Target = Running, w.now, Healthy, Healthy
 	}
+
 	actions := w.c.Step(w.now, w.list())
 	for _, a := range actions {
 		if a.Stop == "" {
@@ -141,6 +142,7 @@ func TestBoundsOfDeploymentHold(t *testing.T) {
 			if least >= desired && most <= desired {
 				continue // ECS would never end: there is no room to replace a task
 			}
+
 			t.Run(fmt.Sprintf("%d tasks %d to %d percent", desired, p[0], p[1]), func(t *testing.T) {
 				w := up(t, cfg)
 				w.c.Deploy(2, w.now, "next")
@@ -156,6 +158,7 @@ func TestBoundsOfDeploymentHold(t *testing.T) {
 						t.Fatalf("got %d healthy of %d, want at least %d of at most %d", healthy, len(w.live()), least, most)
 					}
 				}
+
 				w.want(desired, 2)
 				if got := w.c.Primary().State; got != Completed {
 					t.Errorf("got %s, want it completed", got)
@@ -185,6 +188,7 @@ func TestTasksAreSpreadOverZones(t *testing.T) {
 	if err := w.c.Scale(3); err != nil {
 		t.Fatal(err)
 	}
+
 	w.rest()
 	if got := w.perZone(); !slices.Equal(got, []int{1, 1, 1}) {
 		t.Errorf("after scaling in: got %v, want one in each", got)
@@ -233,11 +237,13 @@ func TestReplacementStartsBeforeUnhealthyTaskStops(t *testing.T) {
 		} else {
 			sick.Target = Unhealthy
 		}
+
 		w.now = w.now.Add(time.Minute)
 		w.step()
 		if sick.Leaving || len(w.live()) != 4 {
 			t.Errorf("%s: got %d tasks, stopped %v: want the replacement first", judge, len(w.live()), sick.Leaving)
 		}
+
 		w.rest()
 		if !sick.Leaving || !sick.Failed {
 			t.Errorf("%s: the unhealthy task was not stopped", judge)
@@ -284,6 +290,7 @@ func TestProtectedTaskIsNotScaledIn(t *testing.T) {
 	if err := w.c.Scale(3); err != nil {
 		t.Fatal(err)
 	}
+
 	w.rest()
 	if got := len(w.live()); got != 4 {
 		t.Errorf("got %d tasks, want the 4 protected ones", got)
@@ -394,6 +401,7 @@ func TestAnyHistoryEndsAtWhatIsDesired(t *testing.T) {
 			}
 			w.step()
 		}
+
 		w.rest()
 		w.want(w.c.Config().Desired, w.c.Primary().Revision)
 		if got := w.perZone(); cfg.Rebalance && slices.Max(got)-slices.Min(got) > 1 {

@@ -43,6 +43,7 @@ func controllerRoot(controller string) (dir string, v2 bool, err error) {
 		return "", false, err
 	}
 	defer f.Close() //nolint:errcheck // it was only read
+
 	unified := ""
 	lines := bufio.NewScanner(f)
 	for lines.Scan() {
@@ -58,6 +59,7 @@ func controllerRoot(controller string) (dir string, v2 bool, err error) {
 			unified = fields[4]
 		}
 	}
+
 	if err := lines.Err(); err != nil {
 		return "", false, err
 	}
@@ -67,6 +69,7 @@ func controllerRoot(controller string) (dir string, v2 bool, err error) {
 	if controller == "freezer" { // each cgroup can
 		return unified, true, nil
 	}
+
 	controllers, err := os.ReadFile(filepath.Join(unified, "cgroup.controllers"))
 	if err != nil {
 		return "", false, err

@@ -47,6 +47,7 @@ func FromBinary(dir, name, program string, command ...string) (Image, error) {
 			return Image{}, err
 		}
 	}
+
 	if err := os.Chmod(filepath.Join(root, "tmp"), 0o1777); err != nil {
 		return Image{}, err
 	}

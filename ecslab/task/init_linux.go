@@ -66,11 +66,13 @@ func (o order) run() error {
 	if err := errors.Join(unix.Chroot(root), os.Chdir("/")); err != nil {
 		return err
 	}
+
 	if o.UID != 0 {
 		if err := errors.Join(syscall.Setgroups([]int{o.GID}), syscall.Setgid(o.GID), syscall.Setuid(o.UID)); err != nil {
 			return err
 		}
 	}
+
 	if o.Init {
 		return o.superviseProgram()
 	}
@@ -117,22 +119,26 @@ func (o order) furnish() (string, error) {
 	if err := unix.Mount("tmpfs", o.Work, "tmpfs", unix.MS_NOSUID, fmt.Sprintf("mode=755,size=%d", o.Disk)); err != nil {
 		return "", fmt.Errorf("mounting the disk: %w", err)
 	}
+
 	upper, root := filepath.Join(o.Work, "upper"), filepath.Join(o.Work, "root")
 	for _, d := range slices.Concat([]string{"dev", "etc", "proc"}, o.Mounts, o.Volumes) {
 		if err := os.MkdirAll(filepath.Join(upper, d), 0o755); err != nil {
 			return "", err
 		}
 	}
+
 	for target, source := range o.Binds {
 		if err := mountPoint(filepath.Join(upper, target), source); err != nil {
 			return "", err
 		}
 	}
+
 	for _, d := range []string{root, filepath.Join(o.Work, "work")} {
 		if err := os.MkdirAll(d, 0o755); err != nil {
 			return "", err
 		}
 	}
+
 	for name, text := range map[string]string{
 		"resolv.conf": fmt.Sprintf("nameserver %s\noptions timeout:1 attempts:2\n", o.Resolver), "hosts": o.Hosts, "hostname": o.Hostname + "\n",
 	} {
@@ -140,6 +146,7 @@ func (o order) furnish() (string, error) {
 			return "", err
 		}
 	}
+
 	options := fmt.Sprintf("lowerdir=%s,upperdir=%s,workdir=%s", o.Root, upper, filepath.Join(o.Work, "work"))
 	if err := unix.Mount("overlay", root, "overlay", 0, options); err != nil {
 		return "", fmt.Errorf("mounting the image: %w", err)
@@ -149,6 +156,7 @@ func (o order) furnish() (string, error) {
 			return "", fmt.Errorf("making the root read-only: %w", err)
 		}
 	}
+
 	if err := unix.Mount("proc", filepath.Join(root, "proc"), "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return "", fmt.Errorf("mounting proc: %w", err)
 	}
@@ -158,11 +166,13 @@ func (o order) furnish() (string, error) {
 			return "", fmt.Errorf("mounting the volume %s: %w", v, err)
 		}
 	}
+
 	for _, m := range o.Mounts {
 		if err := unix.Mount(m, filepath.Join(root, m), "", unix.MS_BIND, ""); err != nil {
 			return "", fmt.Errorf("mounting %s: %w", m, err)
 		}
 	}
+
 	if err := o.devices(root); err != nil {
 		return "", err
 	}

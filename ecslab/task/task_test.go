@@ -40,6 +40,7 @@ func run(t *testing.T, change func(*Config), args ...string) (*Process, func() s
 			t.Fatal(err)
 		}
 	}
+
 	place, err := network.AddTask(ctx, 1)
 	if err != nil {
 		t.Fatal(err)
@@ -49,11 +50,13 @@ func run(t *testing.T, change func(*Config), args ...string) (*Process, func() s
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	count++
 	cfg := Config{Name: fmt.Sprintf("probe%d", count), Log: filepath.Join(t.TempDir(), "log"), Image: image, Env: map[string]string{"A": "b"}, ReadOnly: true}
 	if change != nil {
 		change(&cfg)
 	}
+
 	p, err := Launch(cfg, place)
 	if err != nil {
 		t.Fatal(err)
@@ -101,6 +104,7 @@ func TestTaskSeesItsImageOnly(t *testing.T) {
 	if err := os.Chmod(shared, 0o777); err != nil {
 		t.Fatal(err)
 	}
+
 	file := filepath.Join(shared, "file")
 	var heard []string
 	p, said := run(t, func(c *Config) {
@@ -109,6 +113,7 @@ func TestTaskSeesItsImageOnly(t *testing.T) {
 	if code := ended(t, p); code != 0 {
 		t.Errorf("got exit code %d", code)
 	}
+
 	text := said()
 	for _, want := range []string{
 		"pid 1 uid 65532 host ip-10-77-1-", "root data,dev,etc,probe,proc,run,tmp args /probe A=b", `resolver "nameserver 10.77.0.2`,
@@ -118,6 +123,7 @@ func TestTaskSeesItsImageOnly(t *testing.T) {
 			t.Errorf("got\n%s, want %q in it", text, want)
 		}
 	}
+
 	if got := strings.Join(heard, ""); got != text {
 		t.Errorf("got lines\n%s, want those of the log\n%s", got, text)
 	}
@@ -153,6 +159,7 @@ func TestProcessOneIgnoresATermThatItDoesNotHandle(t *testing.T) {
 	if err := p.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
+
 	// The Go runtime handles SIGTERM by ending itself with that signal, which the
 	// kernel does not let process 1 do; what Go does then is exit with 2.
 	select {
@@ -162,6 +169,7 @@ func TestProcessOneIgnoresATermThatItDoesNotHandle(t *testing.T) {
 		}
 	case <-time.After(time.Second):
 	}
+
 	if err := p.Signal(syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -177,6 +185,7 @@ func TestExitCodesAreThoseOfECS(t *testing.T) {
 	if got := ended(t, polite); got != 3 {
 		t.Errorf("a process that ends itself: got %d, want its own 3", got)
 	}
+
 	killed, said := run(t, nil, "polite")
 	ready(t, said)
 	if err := killed.Signal(syscall.SIGKILL); err != nil {
@@ -196,6 +205,7 @@ func TestAProgramCanRunInATask(t *testing.T) {
 	if err := p.Exec(t.Context(), "/gone"); err == nil {
 		t.Error("a program that is not there: got no error")
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if err := p.Exec(ctx, "/probe", "deaf"); err == nil {
@@ -256,6 +266,7 @@ func TestFaultsOfTaskAreUndone(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	if refused() {
 		t.Error("a task that vanished is heard")
 	}
@@ -268,6 +279,7 @@ func TestFaultsOfTaskAreUndone(t *testing.T) {
 	if code := ended(t, p); code != 137 {
 		t.Errorf("after it was thawed: got exit code %d, want 137", code)
 	}
+
 	waittest.Nil(t, "the cable", func() error {
 		if !refused() {
 			return errors.New("it is out")

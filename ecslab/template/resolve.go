@@ -75,6 +75,7 @@ func (r *resolver) value(n *yaml.Node, depth int) (any, error) {
 	if name, argument := function(n); name != "" {
 		return r.call(name, argument, depth)
 	}
+
 	switch n.Kind {
 	case yaml.ScalarNode:
 		var v any
@@ -174,6 +175,7 @@ func (r *resolver) test(name string, n *yaml.Node, depth int) (bool, error) {
 		right, err := r.value(a[1], depth)
 		return fmt.Sprint(left) == fmt.Sprint(right), err
 	}
+
 	most := 10
 	if name == "Not" {
 		most = 1
@@ -182,6 +184,7 @@ func (r *resolver) test(name string, n *yaml.Node, depth int) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	result := name == "And"
 	for _, c := range a {
 		v, err := r.value(c, depth+1)
@@ -192,6 +195,7 @@ func (r *resolver) test(name string, n *yaml.Node, depth int) (bool, error) {
 		if !ok {
 			return false, at(c, "%s takes conditions", name)
 		}
+
 		switch name {
 		case "Not":
 			return !yes, nil
@@ -229,6 +233,7 @@ func (r *resolver) join(n *yaml.Node, depth int) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	list, ok := v.([]any)
 	if !ok {
 		return nil, at(a[1], "Join takes a list")
@@ -256,6 +261,7 @@ func (r *resolver) ref(n *yaml.Node, name string) (any, error) {
 	case "AWS::NoValue":
 		return noValue{}, nil
 	}
+
 	if v, ok := r.parameters[name]; ok {
 		return v, nil
 	}
@@ -325,6 +331,7 @@ func (r *resolver) takeParameters(n *yaml.Node) error {
 			errs = append(errs, fmt.Errorf("template: there is no parameter %s: it has %s", name, strings.Join(slices.Sorted(maps.Keys(declared)), ", ")))
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(declared)) {
 		var p parameter
 		v, err := r.value(declared[name], 0)
@@ -335,6 +342,7 @@ func (r *resolver) takeParameters(n *yaml.Node) error {
 			errs = append(errs, at(declared[name], "parameter %s: %v", name, err))
 			continue
 		}
+
 		text, given := r.in.Parameters[name]
 		switch {
 		case given:
@@ -344,6 +352,7 @@ func (r *resolver) takeParameters(n *yaml.Node) error {
 			errs = append(errs, fmt.Errorf("template: parameter %s has no default: give it a value", name))
 			continue
 		}
+
 		if err := p.check(text); err != nil {
 			errs = append(errs, fmt.Errorf("template: parameter %s: %w", name, err))
 			continue
@@ -366,6 +375,7 @@ func (p parameter) check(text string) error {
 			return fmt.Errorf("%q does not match %s: %s", text, p.AllowedPattern, p.ConstraintDescription)
 		}
 	}
+
 	if p.Type != "Number" {
 		return nil
 	}

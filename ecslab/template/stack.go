@@ -210,6 +210,7 @@ func (s *Stack) validate() error {
 	if s.Group.TargetGroupAttributes.truth("preserve_client_ip.enabled", false) {
 		bad("preserve_client_ip.enabled is true: the lab's balancer does not preserve it, which is the default for targets by address")
 	}
+
 	for _, n := range []struct {
 		name string
 		v    number
@@ -227,6 +228,7 @@ func (s *Stack) validate() error {
 			bad("%s is %d: it must be set, and positive", n.name, n.v)
 		}
 	}
+
 	for _, key := range []string{"deregistration_delay.timeout_seconds", "target_health_state.unhealthy.draining_interval_seconds"} {
 		if _, err := s.Group.TargetGroupAttributes.seconds(key, 0); err != nil {
 			errs = append(errs, err)
@@ -246,6 +248,7 @@ func (s *Stack) Environment(override map[string]string) (map[string]string, erro
 	for _, e := range c.Environment {
 		env[e.Name] = e.Value
 	}
+
 	var errs []error
 	for _, e := range c.Secrets {
 		v, ok := s.Parameters[e.ValueFrom]
@@ -254,6 +257,7 @@ func (s *Stack) Environment(override map[string]string) (map[string]string, erro
 		}
 		env[e.Name] = v
 	}
+
 	for k, v := range override {
 		if v == "" {
 			delete(env, k)

@@ -96,6 +96,7 @@ func Load(text []byte, in Input) (*Stack, error) {
 	if len(doc.Content) != 1 {
 		return nil, errors.New("template: it is empty")
 	}
+
 	top := entries(doc.Content[0])
 	in = in.withDefaults()
 	r := &resolver{in: in, parameters: map[string]any{}, conditions: entries(top["Conditions"]), resources: map[string]*resource{}}
@@ -110,6 +111,7 @@ func Load(text []byte, in Input) (*Stack, error) {
 		}
 		r.resources[name] = res
 	}
+
 	if err := r.takeParameters(top["Parameters"]); err != nil {
 		return nil, err
 	}
@@ -134,6 +136,7 @@ func (r *resolver) stack() (*Stack, error) {
 				continue
 			}
 		}
+
 		properties := any(map[string]any{})
 		if res.properties != nil {
 			var err error
@@ -142,11 +145,13 @@ func (r *resolver) stack() (*Stack, error) {
 				continue
 			}
 		}
+
 		found[res.kind]++
 		if err := errors.Join(s.take(name, res.kind, properties), names.take(res.kind, properties), r.takeRole(roles, name, res.kind, properties)); err != nil {
 			errs = append(errs, fmt.Errorf("template: resource %s: %w", name, err))
 		}
 	}
+
 	s.TaskName, s.Role = names.name(), roles[s.Task.TaskRoleArn]
 	for _, kind := range []string{
 		"AWS::ECS::Cluster", "AWS::ECS::TaskDefinition", "AWS::ECS::Service",
@@ -156,6 +161,7 @@ func (r *resolver) stack() (*Stack, error) {
 			errs = append(errs, fmt.Errorf("template: it has %d resources of type %s: the lab takes one", found[kind], kind))
 		}
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}

@@ -37,6 +37,7 @@ func TestDeployedTemplateIsParsed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tt := range []struct {
 		what      string
 		got, want any
@@ -139,6 +140,7 @@ func TestConditionsChoose(t *testing.T) {
 	if _, err := s.Environment(nil); err == nil || !strings.Contains(err.Error(), "HOLDFAST_MANAGEMENT_TOKEN") {
 		t.Errorf("a secret that is made elsewhere: got %v, want it named", err)
 	}
+
 	env, err := s.Environment(map[string]string{"HOLDFAST_MANAGEMENT_TOKEN": "t", "HOLDFAST_STABLE_MARGIN": ""})
 	if err != nil || env["HOLDFAST_STORE"] != "postgres://db/bank" || env["HOLDFAST_MANAGEMENT_TOKEN"] != "t" {
 		t.Errorf("got %v, %v", env, err)
@@ -163,6 +165,7 @@ func TestParametersAreCheckedAsCloudFormationDoes(t *testing.T) {
 			}
 		})
 	}
+
 	if _, err := Load(deployed(t, "service.yaml"), Input{}); err == nil || !strings.Contains(err.Error(), "Image has no default") || !strings.Contains(err.Error(), "Vpc has no default") {
 		t.Errorf("without parameters: got %v, want all of them named", err)
 	}
@@ -190,6 +193,7 @@ func TestUnknownInputIsRejected(t *testing.T) {
 			}
 		})
 	}
+
 	for name, text := range map[string]string{"nothing": "", "no YAML": "\t", "a list": "[1]", "a loop": "Conditions: {A: !Condition A}\nResources: {X: {Type: T, Condition: A}}"} {
 		if s, err := Load([]byte(text), Input{}); err == nil {
 			t.Errorf("%s: got %+v, want an error", name, s)

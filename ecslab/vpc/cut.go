@@ -121,6 +121,7 @@ func ruleset(cuts []Cut, slow map[string]slowed) string {
 			fmt.Fprintf(&b, "    %s counter drop\n", c)
 		}
 	}
+
 	b.WriteString("  }\n  chain slow {\n    type filter hook prerouting priority -150; policy accept;\n")
 	fmt.Fprintf(&b, "    iifname \"%s*\" accept\n", slowDevice) // it was here before
 	for _, name := range slices.Sorted(maps.Keys(slow)) {
@@ -134,6 +135,7 @@ func ruleset(cuts []Cut, slow map[string]slowed) string {
 			}
 		}
 	}
+
 	b.WriteString("  }\n  chain quiet {\n    type filter hook output priority 0; policy accept;\n")
 	b.WriteString("    icmp type { destination-unreachable, redirect } drop\n  }\n}\n")
 	return b.String()

@@ -46,6 +46,7 @@ func Enter() (entered bool, code int, err error) {
 	if err := Missing(); err != nil {
 		return false, 1, err
 	}
+
 	// The system kills the second process when the thread that started it ends.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -69,6 +70,7 @@ func Enter() (entered bool, code int, err error) {
 	if err := cmd.Start(); err != nil {
 		return false, 1, fmt.Errorf("vpc: making namespaces: %w: in a container this needs --privileged", err)
 	}
+
 	done := make(chan error, 1)
 	go func() { done <- cmd.Wait() }()
 	for {
@@ -105,11 +107,13 @@ func furnish() error {
 			return fmt.Errorf("vpc: mounting %s at %s: %w: in a container this needs --privileged", m.what, m.target, err)
 		}
 	}
+
 	for _, dir := range []string{netns, Scratch} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return fmt.Errorf("vpc: %w", err)
 		}
 	}
+
 	if path, err := os.Readlink("/var/run"); err != nil || strings.TrimPrefix(path, "/") != "run" && path != "../run" {
 		return fmt.Errorf("vpc: /var/run is not a link to /run, where ip keeps namespaces: make it one (it is %q)", path)
 	}

@@ -43,6 +43,7 @@ func (v *VPC) Slow(ctx context.Context, name string, link Link, ways ...Cut) err
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	slow := maps.Clone(v.slow)
 	delete(slow, name)
 	if len(ways) > 0 {
@@ -88,6 +89,7 @@ func (v *VPC) line(ctx context.Context, name string) (*line, error) {
 	}); err != nil {
 		return nil, err
 	}
+
 	if err := ip(ctx, router,
 		fmt.Sprintf("link set %s up", dev),
 		fmt.Sprintf("route add default dev %s table %d", dev, l.mark),
@@ -95,6 +97,7 @@ func (v *VPC) line(ctx context.Context, name string) (*line, error) {
 	); err != nil {
 		return nil, errors.Join(err, l.device.Close())
 	}
+
 	v.lines[name] = l
 	go l.take()
 	go l.give()
@@ -135,6 +138,7 @@ func (l *line) take() {
 		if due.Before(last) {
 			due = last
 		}
+
 		select {
 		case l.held <- packet{due, append([]byte(nil), buf[:n]...)}:
 			last = due

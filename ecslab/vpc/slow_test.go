@@ -45,6 +45,7 @@ func TestLossyLinkLosesItsShare(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close() //nolint:errcheck // nothing depends on it
+
 	client, err := l.a.Dial(t.Context(), "udp", at.String())
 	if err != nil {
 		t.Fatal(err)
@@ -53,18 +54,21 @@ func TestLossyLinkLosesItsShare(t *testing.T) {
 	if err := l.Slow(t.Context(), "links", Link{Loss: .5}, Cut{l.a.Prefix(), l.c.Prefix()}); err != nil {
 		t.Fatal(err)
 	}
+
 	const sent = 200 // as many as wait in a socket
 	for range sent {
 		if _, err := client.Write([]byte("one")); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := l.Heal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := client.Write([]byte("end")); err != nil {
 		t.Fatal(err)
 	}
+
 	_ = server.SetReadDeadline(time.Now().Add(prompt))
 	came := 0
 	for buf := make([]byte, 16); ; came++ {
@@ -76,6 +80,7 @@ func TestLossyLinkLosesItsShare(t *testing.T) {
 			break
 		}
 	}
+
 	if came < sent/4 || came > 3*sent/4 { // seven standard deviations
 		t.Errorf("%d of %d came, want about half", came, sent)
 	}

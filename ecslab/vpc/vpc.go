@@ -69,6 +69,7 @@ func New(ctx context.Context) (*VPC, error) {
 	if err := ip(ctx, "", "netns add "+router); err != nil {
 		return nil, err
 	}
+
 	lines := []string{"link set lo up"}
 	for z := Zone(1); z <= Zones; z++ {
 		lines = append(lines,
@@ -79,6 +80,7 @@ func New(ctx context.Context) (*VPC, error) {
 			fmt.Sprintf("link set %s up", z.bridge()),
 		)
 	}
+
 	if err := ip(ctx, router, lines...); err != nil {
 		return nil, err
 	}
@@ -101,6 +103,7 @@ func New(ctx context.Context) (*VPC, error) {
 	}); err != nil {
 		return nil, err
 	}
+
 	v := &VPC{lines: map[string]*line{}}
 	if err := v.load(ctx, nil, map[string]slowed{}); err != nil {
 		return nil, err
@@ -109,6 +112,7 @@ func New(ctx context.Context) (*VPC, error) {
 	if err := ip(ctx, "", "link set lo up", cable("outside", router, own)); err != nil {
 		return nil, err
 	}
+
 	if err := ip(ctx, router,
 		fmt.Sprintf("link set voutside address %s", linkAddress(address(outside, 1))),
 		fmt.Sprintf("addr add %s/24 dev voutside", address(outside, 1)),
@@ -118,6 +122,7 @@ func New(ctx context.Context) (*VPC, error) {
 	); err != nil {
 		return nil, err
 	}
+
 	lines = plug(own, outside)
 	for _, a := range []netip.Addr{Resolver(), API()} {
 		lines = append(lines, fmt.Sprintf("addr add %s/32 dev lo", a))
@@ -138,6 +143,7 @@ func (v *VPC) AddTask(ctx context.Context, z Zone) (*Task, error) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	n := v.used[z] + 2 // 0 is the network's, 1 the router's
 	switch {
 	case n <= maxTasks:
@@ -147,6 +153,7 @@ func (v *VPC) AddTask(ctx context.Context, z Zone) (*Task, error) {
 	default:
 		return nil, fmt.Errorf("vpc: all %d addresses of zone %d are in use: remove tasks", maxTasks, int(z))
 	}
+
 	t := &Task{Name: fmt.Sprintf("t%d-%d", int(z), n), Zone: z, Addr: address(int(z), n)}
 	if err := ip(ctx, "", "netns add "+t.Name); err != nil {
 		return nil, err
@@ -155,6 +162,7 @@ func (v *VPC) AddTask(ctx context.Context, z Zone) (*Task, error) {
 	if err := ip(ctx, t.Name, "link set lo up", cable(t.Name, router, t.Addr)); err != nil {
 		return nil, err
 	}
+
 	if err := ip(ctx, router,
 		fmt.Sprintf("link set %s master %s", t.link(), z.bridge()),
 		fmt.Sprintf("link set %s up", t.link()),
@@ -344,6 +352,7 @@ func run(ctx context.Context, ns, input, name string, args ...string) error {
 	if ns != "" {
 		start = func() error { return in(ns, cmd.Start) }
 	}
+
 	err := start()
 	if err == nil {
 		err = cmd.Wait()

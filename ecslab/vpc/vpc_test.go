@@ -54,17 +54,20 @@ func help() int {
 		fmt.Println(err)
 		return 1
 	}
+
 	task, err := v.AddTask(ctx, 1)
 	if err != nil {
 		fmt.Println(err)
 		return 1
 	}
+
 	cmd := exec.CommandContext(ctx, "sleep", "600")
 	cmd.Stdout = os.Stdout
 	if err := task.Start(cmd); err != nil {
 		fmt.Println(err)
 		return 1
 	}
+
 	fmt.Println("running")
 	if err := cmd.Wait(); err != nil {
 		return 1
@@ -91,6 +94,7 @@ func setUp(t *testing.T) *lab {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		l := &lab{VPC: v}
 		for _, at := range []struct {
 			task **Task
@@ -107,6 +111,7 @@ func setUp(t *testing.T) *lab {
 		}
 		shared = l
 	}
+
 	t.Cleanup(func() {
 		if err := shared.Heal(context.WithoutCancel(t.Context())); err != nil {
 			t.Error(err)
@@ -224,6 +229,7 @@ func TestOneWayCutsLetTheOtherWayThrough(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close() //nolint:errcheck // nothing depends on it
+
 	client, err := l.a.Dial(t.Context(), "udp", at.String())
 	if err != nil {
 		t.Fatal(err)
@@ -235,6 +241,7 @@ func TestOneWayCutsLetTheOtherWayThrough(t *testing.T) {
 	if _, err := client.Write([]byte("there")); err != nil {
 		t.Fatal(err)
 	}
+
 	buf := make([]byte, 16)
 	_ = server.SetReadDeadline(time.Now().Add(prompt))
 	n, from, err := server.ReadFrom(buf)
@@ -244,6 +251,7 @@ func TestOneWayCutsLetTheOtherWayThrough(t *testing.T) {
 	if _, err := server.WriteTo([]byte("back"), from); err != nil {
 		t.Fatal(err)
 	}
+
 	_ = client.SetReadDeadline(time.Now().Add(silence / 4))
 	if n, err := client.Read(buf); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the way that is cut: got %q, %v, want silence", buf[:n], err)
@@ -307,6 +315,7 @@ func resent(t *testing.T, conn net.Conn) uint32 {
 	if !ok {
 		t.Fatalf("got a %T, want TCP", conn)
 	}
+
 	raw, err := tcp.SyscallConn()
 	if err != nil {
 		t.Fatal(err)
@@ -326,6 +335,7 @@ func TestTasksComeAndGoWithoutDisturbingOthers(t *testing.T) {
 	if err := say(conn, prompt); err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range 6 {
 		fresh, err := l.AddTask(t.Context(), 1)
 		if err != nil {
@@ -367,6 +377,7 @@ func TestNothingIsLeftOfAKilledProgram(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	lines := bufio.NewReader(out)
 	if line, err := lines.ReadString('\n'); line != "running\n" {
 		t.Fatalf("got %q, %v, want it running", line, err)
@@ -374,6 +385,7 @@ func TestNothingIsLeftOfAKilledProgram(t *testing.T) {
 	if err := cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan error, 1)
 	go func() {
 		_, err := io.Copy(io.Discard, lines)
@@ -387,6 +399,7 @@ func TestNothingIsLeftOfAKilledProgram(t *testing.T) {
 	case <-time.After(5 * prompt):
 		t.Error("a process that the killed program had started still runs")
 	}
+
 	if err := cmd.Wait(); err == nil || !strings.Contains(err.Error(), "killed") {
 		t.Errorf("got %v, want killed", err)
 	}

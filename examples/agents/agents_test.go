@@ -71,11 +71,13 @@ func (s service) do(who, route, body string, want int, header ...string) string 
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
+
 	resp, err := s.Client().Do(r)
 	if err != nil {
 		s.Fatal(err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was only read
+
 	text, _ := io.ReadAll(resp.Body)
 	if resp.StatusCode != want {
 		s.Fatalf("%s by %s: got %s %s, want %d", route, who, resp.Status, text, want)
@@ -148,6 +150,7 @@ func TestReplyContinuesThroughUpdate(t *testing.T) {
 		for i := range 4 {
 			followers = append(followers, s.Follow("/turns/"+s.say(fmt.Sprint(i), "8s")+"/tokens?access_token="+token("acme", "anna")))
 		}
+
 		<-time.After(2 * time.Second)
 		s.Replace(0)
 		for i, f := range followers {
@@ -178,6 +181,7 @@ func TestCreditsAndLimit(t *testing.T) {
 				s.Errorf("a repeated request has started the turns %s and %s", first, second)
 			}
 		}
+
 		s.do("anna@acme", "POST /sessions/unpaid/messages", `{"text":"2s"}`, http.StatusPaymentRequired)
 		for i := range 11 {
 			s.until(fmt.Sprint(i), finished)
@@ -256,6 +260,7 @@ func TestErasureLeavesNothing(t *testing.T) {
 		if own, other := s.do("anna@acme", "GET /sessions", "", http.StatusOK), s.do("ben@acme", "GET /sessions", "", http.StatusOK); !strings.Contains(own, "needs approval") || strings.Contains(other, private) {
 			s.Errorf("Anna's list is %s and Ben's is %s", own, other)
 		}
+
 		s.do("anna@acme", "DELETE /me", "", http.StatusNoContent)
 		if n, err := erasures.Wait(s.Context(), s, "acme/anna"); err != nil || n != 2 {
 			s.Fatalf("got %d erased sessions, %v, want 2", n, err)
@@ -264,6 +269,7 @@ func TestErasureLeavesNothing(t *testing.T) {
 		if places := persistencetest.Find(s, private, s.Journal(), db); len(places) > 0 {
 			s.Errorf("the address is still in %q", places)
 		}
+
 		for _, turn := range names {
 			if _, err := tokens.Read(s.Context(), s, turns, "acme/anna/"+turn, workflow.Position{}); !errors.Is(err, workflow.ErrNotFound) {
 				s.Errorf("reading the stream of a turn: got %v, want ErrNotFound", err)

@@ -77,6 +77,7 @@ func TestReplyContinuesAfterReloadAndShutdown(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, append(os.Environ(), "AGENTS_SECRET="+secret), output, output
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
@@ -89,6 +90,7 @@ func TestReplyContinuesAfterReloadAndShutdown(t *testing.T) {
 			}
 		})
 	}
+
 	var target atomic.Int64
 	balancer := httptest.NewServer(&httputil.ReverseProxy{
 		FlushInterval: -1, ErrorLog: log.New(io.Discard, "", 0),
@@ -130,6 +132,7 @@ func TestReplyContinuesAfterReloadAndShutdown(t *testing.T) {
 	if err := nodes[node].Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
+
 	waittest.Until(t, "the step has outlived its shard", func() bool {
 		count(1)
 		text, _ := os.ReadFile(logOf(node))
@@ -143,12 +146,14 @@ func TestReplyContinuesAfterReloadAndShutdown(t *testing.T) {
 			t.Fatalf("during the shutdown, the page has shown %q", text)
 		}
 	}
+
 	p.deltas <- `{"tool_calls":[{"id":"1","function":{"name":"remember","arguments":"{\"note\":\"likes numbers\"}"}}]}`
 	p.deltas <- ""
 	tab.Wait(fmt.Sprintf(`!call.hidden && draft.hidden && log.lastChild.textContent === %q && list.textContent.includes("needs approval")`, want))
 	if err := nodes[node].Wait(); err != nil || len(p.requests) > 0 {
 		t.Errorf("the node has exited with %v, and the reply was requested %d more times", err, len(p.requests))
 	}
+
 	tab.Screenshot("agents with a tool call")
 
 	tab.Click("#approve")

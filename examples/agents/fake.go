@@ -24,17 +24,20 @@ func (fake) Complete(ctx context.Context, notes []string, messages []Message, wr
 		write(fmt.Sprintf("[Fake reply] %s Notes about you: %d.", last.Text, len(notes)))
 		return nil, nil
 	}
+
 	if note, ok := strings.CutPrefix(last.Text, "remember "); ok {
 		write("[Fake reply] May I save that?")
 		arguments, err := json.Marshal(map[string]string{"note": note})
 		return &Call{ID: "fake", Name: "remember", Arguments: string(arguments)}, err
 	}
+
 	length := 10 * time.Second
 	for word := range strings.FieldsSeq(last.Text) {
 		if d, err := time.ParseDuration(word); err == nil {
 			length = min(d, 2*time.Minute)
 		}
 	}
+
 	write("[Fake reply]")
 	pause := time.NewTicker(fakePause)
 	defer pause.Stop()

@@ -57,6 +57,7 @@ func summarize(ctx context.Context, tx *sql.Tx, e projection.Envelope[event]) (e
 	case ended:
 		status = event.Status
 	}
+
 	if status != "" {
 		_, err = tx.ExecContext(ctx, `UPDATE summaries SET status = $1 WHERE id = $2`, status, e.Entity)
 	}

@@ -128,6 +128,7 @@ func (r *callReader) add(part object) error {
 	if r.call == nil {
 		r.call, r.index = &Call{}, index
 	}
+
 	c := r.call
 	if index == r.index && next.ID != "" {
 		c.ID = cmp.Or(c.ID, next.ID)
@@ -136,12 +137,14 @@ func (r *callReader) add(part object) error {
 	if index != r.index || r.other {
 		return nil
 	}
+
 	c.Name, c.Arguments = c.Name+next.Name, c.Arguments+next.Arguments
 	extra, inFunction := c.extras()
 	inFunction.merge(function)
 	if len(inFunction) > 0 {
 		extra.set("function", inFunction)
 	}
+
 	extra.merge(part)
 	if len(extra) == 0 {
 		return nil
@@ -210,6 +213,7 @@ func readCompletion(body io.Reader, write func(string)) (*Call, error) {
 			reason = cmp.Or(reason, "stop")
 			break
 		}
+
 		var chunk struct {
 			Error   any
 			Choices []struct {
@@ -223,6 +227,7 @@ func readCompletion(body io.Reader, write func(string)) (*Call, error) {
 		if chunk.Error != nil {
 			return nil, fmt.Errorf("the provider has failed: %.500s", data)
 		}
+
 		for _, choice := range chunk.Choices {
 			size, reason = size+len(choice.Delta.Content), cmp.Or(reason, choice.FinishReason)
 			hasText = hasText || strings.TrimSpace(choice.Delta.Content) != ""
@@ -240,6 +245,7 @@ func readCompletion(body io.Reader, write func(string)) (*Call, error) {
 			}
 		}
 	}
+
 	if reason == "" { // some servers send only a reason, and others only [DONE]
 		return nil, errors.Join(errors.New("the provider's reply is incomplete"), lines.Err())
 	}
@@ -283,6 +289,7 @@ func (p openAI) do(ctx context.Context, method, path string, body []byte) (io.Re
 	if p.key != "" {
 		r.Header.Set("Authorization", "Bearer "+p.key)
 	}
+
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return nil, err
@@ -291,6 +298,7 @@ func (p openAI) do(ctx context.Context, method, path string, body []byte) (io.Re
 		return resp.Body, nil
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was only read
+
 	detail, _ := io.ReadAll(io.LimitReader(resp.Body, 500))
 	err = fmt.Errorf("the provider has responded with %s: %s", resp.Status, detail)
 	delay := retryAfter(resp.Header.Get("Retry-After"))

@@ -74,6 +74,7 @@ func TestOpenAIProvider(t *testing.T) {
 			})
 			server := httptest.NewServer(mux)
 			defer server.Close()
+
 			p, err := newOpenAI(server.URL+"/v1/", "", "key")
 			if err != nil {
 				t.Fatal(err)
@@ -130,6 +131,7 @@ func TestThrottledAndFilteredTurn(t *testing.T) {
 		w.WriteHeader(http.StatusTooManyRequests)
 	})
 	defer func() { http.DefaultClient.Transport = nil }()
+
 	simulate(t, 1, func(s service) {
 		model = openAI{url: "http://127.0.0.1", model: "tiny"}
 		s.say("1", "hello")

@@ -87,6 +87,7 @@ func converse(ctx context.Context, w *workflow.Run, session string) error {
 		if got.Message.Call == nil {
 			return nil
 		}
+
 		result, err := runTool(ctx, w, userOf(session), *got.Message.Call)
 		if err != nil {
 			return err
@@ -113,6 +114,7 @@ func generate(ctx context.Context, session string) (reply, error) {
 	if s.Erased {
 		return reply{}, errErased
 	}
+
 	notes, err := readNotes.Ask(ctx, sharding.RouterOf(ctx), userOf(session), struct{}{})
 	if err != nil {
 		return reply{}, err

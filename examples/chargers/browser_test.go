@@ -23,11 +23,13 @@ func TestPageShowsSimulatedChargers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dev := exec.CommandContext(context.Background(), buildtest.Program(t, "examples/chargers"), "dev", fmt.Sprint("--base-port=", porttest.Row(t, 400)))
 	dev.Dir, dev.Stdout, dev.Stderr = dir, output, output
 	if err := dev.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		_, _, _ = dev.Process.Signal(os.Interrupt), dev.Wait(), output.Close()
 		text, _ := os.ReadFile(output.Name())

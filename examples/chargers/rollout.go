@@ -72,6 +72,7 @@ var (
 			lane := fmt.Sprint(c.Site, "-", seen[c.Site]%installsPerSite)
 			lanes[lane], seen[c.Site] = append(lanes[lane], name), seen[c.Site]+1
 		}
+
 		var branches []*workflow.Future[none]
 		for _, lane := range slices.Sorted(maps.Keys(lanes)) {
 			branches = append(branches, workflow.Go(ctx, w, "lane-"+lane, func(ctx context.Context, w *workflow.Run) (none, error) {
@@ -84,6 +85,7 @@ var (
 				return none{}, nil
 			}))
 		}
+
 		for _, b := range branches {
 			if _, err := b.Get(ctx); err != nil {
 				return Progress{}, err

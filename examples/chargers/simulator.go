@@ -61,6 +61,7 @@ func simulateFleet(ctx context.Context, backend client) error {
 		}
 		devices = append(devices, &device{client: backend, name: name, session: c.Session.N, charging: c.Charging, sessionSeconds: 30 + 7*i})
 	}
+
 	var running sync.WaitGroup
 	for _, d := range devices {
 		running.Go(func() { d.run(ctx) })
@@ -114,6 +115,7 @@ func (d *device) connect(ctx context.Context, tick <-chan time.Time) {
 		return
 	}
 	defer conn.CloseNow() //nolint:errcheck // the connection has already failed
+
 	notices := make(chan Notice)
 	go func() {
 		defer cancel()
@@ -148,6 +150,7 @@ func (d *device) handle(n Notice) []Report {
 		}
 		return nil
 	}
+
 	if n.Command.N > d.command.N { // a repeated command is only acknowledged
 		switch d.command = *n.Command; d.command.Kind {
 		case "limit":
@@ -157,6 +160,7 @@ func (d *device) handle(n Notice) []Report {
 		}
 		d.notify()
 	}
+
 	if d.download > 0 {
 		return nil
 	}
@@ -178,6 +182,7 @@ func (d *device) advance() (reports []Report) {
 			reports = append(reports, Report{Ack: d.command.N})
 		}
 	}
+
 	reading := Reading{Download: d.download}
 	if d.charging {
 		reading.Watts = min(d.limit, maxWatts)
@@ -192,6 +197,7 @@ func (d *device) advance() (reports []Report) {
 		d.charging, d.seconds, d.session = true, 0, d.session+1
 		d.unconfirmed = []Report{{ID: rand.Text(), Start: &Started{d.session, "simulated-card"}}}
 	}
+
 	if len(d.unconfirmed) > 0 {
 		reports = append(reports, d.unconfirmed[0])
 	}

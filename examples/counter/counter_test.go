@@ -23,6 +23,7 @@ func TestCalls(t *testing.T) {
 		if err != nil || counter.Value != 2 {
 			c.Fatalf("got %v, %v, want 2", counter, err)
 		}
+
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://localhost/counters/visits", strings.NewReader("1"))
 		if err != nil {
 			c.Fatal(err)

@@ -50,6 +50,7 @@ func run(ctx context.Context, o options, logger *slog.Logger) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
+
 	db.SetMaxOpenConns(10)
 
 	store, err := open.Wait(ctx, o.database, open.Config{Create: true, Logger: logger})

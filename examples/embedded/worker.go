@@ -20,6 +20,7 @@ func work(ctx context.Context, cfg holdfast.Config, db *sql.DB) error {
 	if err != nil {
 		return err
 	}
+
 	for {
 		select {
 		case <-ctx.Done():

@@ -44,6 +44,7 @@ func (s Service) Import(ctx context.Context, out io.Writer) error {
 		}
 		after = ids[len(ids)-1]
 	}
+
 	// Requests may have moved or inserted rows in the meantime.
 	if p.done, p.total, err = s.count(ctx); err != nil {
 		return err
@@ -91,6 +92,7 @@ func (s Service) movePage(ctx context.Context, ids []string, p *progress) error 
 			return nil
 		})
 	}
+
 	if err := g.Wait(); err != nil {
 		return err
 	}

@@ -28,6 +28,7 @@ func newService(t *testing.T, rows int) (context.Context, Service, *memory.Store
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = db.Close() })
 	store := memory.New()
 	node, err := holdfast.Start(ctx, holdfast.Config{
@@ -77,6 +78,7 @@ func TestImportResumesUnderTraffic(t *testing.T) {
 			}
 		})
 	}
+
 	for _, before := range []bool{true, false} {
 		attempt, stop := context.WithCancel(ctx)
 		err := Service{s.DB, &interrupting{Router: s.Node, n: 10, before: before, stop: stop}}.Import(attempt, io.Discard)
@@ -85,12 +87,14 @@ func TestImportResumesUnderTraffic(t *testing.T) {
 			t.Error("the interrupted import succeeded")
 		}
 	}
+
 	var out strings.Builder
 	err := s.Import(ctx, &out)
 	traffic.Wait()
 	if err != nil || strings.HasPrefix(out.String(), "0 of") || !strings.HasSuffix(out.String(), "250 of 250 rows (100%)\n") {
 		t.Errorf("got %v and\n%s\nwant an import that resumes and completes", err, &out)
 	}
+
 	for i := 1; i <= rows; i++ {
 		got, err := wallets.Load(ctx, store, fmt.Sprint("w", i))
 		if want := int64(i + 1000*clients); err != nil || got.State.Balance != want {

@@ -37,11 +37,13 @@ func run(dir string) (err error) {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
+
 	db, err := openTable(ctx, filepath.Join(dir, "legacy.db"), 20_000)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
+
 	node, err := holdfast.Start(ctx, holdfast.Config{
 		Cluster: "wallets", Entities: []sharding.Entity{wallets}, Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1,
 		OpenJournal: func(ctx context.Context) (journal.Journal, error) {

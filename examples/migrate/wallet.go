@@ -81,12 +81,14 @@ func (s Service) Move(ctx context.Context, id string) error {
 	if err := s.DB.QueryRowContext(ctx, `SELECT balance, moved FROM wallets WHERE id = $1`, id).Scan(&balance, &moved); err != nil {
 		return fmt.Errorf("read: %w", err)
 	}
+
 	switch moved {
 	case 0: // inserted after the first statement
 		return s.Move(ctx, id)
 	case 2:
 		return nil
 	}
+
 	// This replaces the caller's command ID, which belongs to the command that follows the move. It
 	// includes the data, so that a corrected row does not receive the recorded rejection.
 	if _, err := adopt.Ask(sharding.CommandID(ctx, fmt.Sprint("adopt-", balance)), s.Node, id, balance); err != nil {

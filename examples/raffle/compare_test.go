@@ -48,6 +48,7 @@ func playOnProtoActor(t *testing.T, run script) []string {
 	for _, c := range members {
 		started.Go(c.StartMember)
 	}
+
 	started.Wait()
 	var topology cluster.Members
 	for _, c := range members {
@@ -57,11 +58,13 @@ func playOnProtoActor(t *testing.T, run script) []string {
 		}
 		topology = append(topology, &cluster.Member{Id: c.ActorSystem.ID, Host: host, Port: int32(port), Kinds: c.GetClusterKinds()})
 	}
+
 	for _, c := range append(members, client) {
 		c.MemberList.UpdateClusterTopology(topology)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
+
 	report, err := run(ctx, client)
 	if err != nil {
 		t.Fatalf("after %q: %v", report, err)

@@ -26,6 +26,7 @@ func play(ctx context.Context, c *cluster.Cluster) ([]string, error) {
 	}); err != nil {
 		return nil, err
 	}
+
 	for _, player := range []string{"ada", "ben"} {
 		if _, err := pb.GetWalletGrainClient(c, player).Add(&pb.Coins{Amount: 25}); err != nil {
 			return nil, err
@@ -51,6 +52,7 @@ func play(ctx context.Context, c *cluster.Cluster) ([]string, error) {
 		}
 		report = append(report, fmt.Sprintf("%s buys ticket %d", player, ticket.GetNumber()))
 	}
+
 	if err := draw.Wait(); err != nil {
 		return nil, err
 	}

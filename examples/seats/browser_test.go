@@ -59,6 +59,7 @@ func startService(t *testing.T) *service {
 		s.nodes = append(s.nodes, s.start[i]())
 		t.Cleanup(func() { s.kill(i) })
 	}
+
 	var turn atomic.Uint64
 	balancer := httptest.NewServer(&httputil.ReverseProxy{
 		FlushInterval: -1, ErrorLog: log.New(io.Discard, "", 0),
@@ -92,6 +93,7 @@ func (s *service) send(method, path, body string) int {
 			s.t.Error(err)
 			return 0
 		}
+
 		resp, err := http.DefaultClient.Do(r)
 		if err == nil {
 			text, _ := io.ReadAll(resp.Body)
@@ -101,6 +103,7 @@ func (s *service) send(method, path, body string) int {
 			}
 			err = fmt.Errorf("%s %s", resp.Status, text)
 		}
+
 		if time.Now().After(deadline) {
 			s.t.Errorf("%s %s: %v", method, path, err)
 			return 0
@@ -124,6 +127,7 @@ func TestThePageShowsEachSeatWhileNodesDie(t *testing.T) {
 		tab.Open(s.url)
 		tab.Wait(`document.querySelectorAll("#plan button").length === 60`)
 	}
+
 	ben.Wait(`window.first = plan.firstChild`)
 	anna.Click("#plan button:nth-child(60)")
 	anna.Wait(`said.textContent === "Seat 60 is yours for ten minutes."`)
@@ -131,6 +135,7 @@ func TestThePageShowsEachSeatWhileNodesDie(t *testing.T) {
 	if !browsertest.Eval[bool](ben, `first.isConnected`) {
 		t.Fatal("an update replaced the button of another seat, which loses a click on it")
 	}
+
 	ben.Screenshot("seats")
 	anna.Screenshot("checkout")
 	anna.Wait(`checkout.elements.name.value = "Anna", checkout.elements.email.value = "anna@example.com", !checkout.hidden`)
@@ -145,6 +150,7 @@ func TestThePageShowsEachSeatWhileNodesDie(t *testing.T) {
 			}
 		})
 	}
+
 	for i := range s.nodes {
 		s.kill(i)
 		ben.Click(fmt.Sprintf("#plan button:nth-child(%d)", 59-i)) // the page continues on any node, and releases its previous hold
@@ -153,6 +159,7 @@ func TestThePageShowsEachSeatWhileNodesDie(t *testing.T) {
 		s.nodes[i] = s.start[i]()
 		s.send("GET", "/shows/hamlet", "")
 	}
+
 	buyers.Wait()
 	for _, tab := range []*browsertest.Tab{anna, ben} {
 		tab.Wait(`free.textContent === "8" && document.querySelectorAll("#plan button:disabled").length === 52`)

@@ -52,6 +52,7 @@ func routes(n *holdfast.Node) http.Handler {
 	if secret != "" {
 		webhooks = m.Signed(secret)
 	}
+
 	api.Webhook(webhooks, "POST /payments/{id}", purchases, charged)
 	m.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(page) })
 	return m

@@ -100,6 +100,7 @@ func purchase(ctx context.Context, w *workflow.Run, o Order) (Ticket, error) {
 	if known, err := isKnown.Ask(ctx, w, o.Customer, struct{}{}); err != nil || !known {
 		return Ticket{}, cmp.Or(err, errNoCustomer)
 	}
+
 	name := "purchase/" + w.ID() // clients cannot use a slash, so they cannot release or take over this hold
 	hold, err := reserveSeat.Ask(ctx, w, o.Show, Wish{Hold: name, Replaces: o.Hold, Seats: o.Seats, Count: o.Count})
 	if err != nil {
@@ -114,6 +115,7 @@ func purchase(ctx context.Context, w *workflow.Run, o Order) (Ticket, error) {
 		_, release := releaseHold.Ask(w.Always(ctx), w, o.Show, Release{name})
 		return Ticket{}, errors.Join(err, refund, release)
 	}
+
 	ticket := Ticket{o.Show, hold.Seats, hold.Price}
 	if _, err := bookTicket.Ask(w.Always(ctx), w, o.Customer, ticket); err != nil {
 		return Ticket{}, err

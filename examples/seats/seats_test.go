@@ -51,12 +51,14 @@ func (b *bank) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body != nil {
 		_ = json.NewDecoder(r.Body).Decode(&in)
 	}
+
 	answer := func(status int, body string) *http.Response {
 		return &http.Response{StatusCode: status, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body)), Request: r}
 	}
 	if state, ok := map[string]string{"poor": "declined", "unlucky": "failed", "slow": "pending"}[in.Customer]; ok {
 		return answer(200, `{"state":"`+state+`"}`), nil
 	}
+
 	b.done[r.Header.Get("Idempotency-Key")] = r.URL.Path
 	b.calls++
 	if b.fails > 0 && b.calls%b.fails == 0 {
@@ -92,6 +94,7 @@ func TestAHoldEndsByItself(t *testing.T) {
 		}
 		kit.Advance(time.Minute)
 	}
+
 	if _, err := sellHold.Ask(t.Context(), kit, "s", "1"); err != nil {
 		t.Error(err)
 	}
@@ -102,6 +105,7 @@ func TestAHoldEndsByItself(t *testing.T) {
 	if _, err := sellHold.Ask(t.Context(), kit, "s", "0"); err == nil {
 		t.Error("a hold that has ended was sold")
 	}
+
 	kit.Advance(time.Hour)
 	if s := kit.State("s").State; s.Free != 490 || len(s.Holds) != 0 {
 		t.Errorf("got %d free seats and %v, want 490 and no hold", s.Free, s.Holds)
@@ -177,6 +181,7 @@ func TestPurchaseOverHTTP(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: []sharding.Entity{shows, customers, purchases}, Handler: routes}, func(c *holdfasttest.Cluster) {
 		b.reset()
 		const person = `{"name":"A","email":"a@example.com"}`
@@ -236,11 +241,13 @@ func TestNoSeatIsSoldTwiceOnAClusterThatCrashes(t *testing.T) {
 		if _, err := register.Ask(c.Context(), c, "ann", Person{"Ann", "ann@example.com"}); err != nil {
 			c.Fatal(err)
 		}
+
 		for i := range 40 {
 			c.Go(func(ctx context.Context) {
 				_ = purchases.Start(ctx, c, fmt.Sprint(i), Order{Customer: "ann", Show: "s", Count: 2})
 			})
 		}
+
 		c.Hurt(30 * time.Second)
 		c.Heal()
 		owner := map[int]string{}
@@ -252,16 +259,19 @@ func TestNoSeatIsSoldTwiceOnAClusterThatCrashes(t *testing.T) {
 			} else if err != nil {
 				c.Errorf("%s: %v", id, err)
 			}
+
 			for _, no := range got.Seats {
 				if owner[no] != "" {
 					c.Errorf("seat %d is sold to %s and %s", no, owner[no], id)
 				}
 				owner[no] = id
 			}
+
 			if n := b.charges(id); n != want {
 				c.Errorf("%s: got %d charges, want %d", id, n, want)
 			}
 		}
+
 		if len(owner) != 60 {
 			c.Errorf("%d seats are sold, want 60", len(owner))
 		}

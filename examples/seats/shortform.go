@@ -47,6 +47,7 @@ func runShortForm(p app.Program) {
 	if !strings.Contains(*nodes, ",") {
 		p.Config.DrainIdle, p.Config.Bootstrap.StableMargin = time.Millisecond, time.Millisecond // there is no other node to wait for
 	}
+
 	os.Exit(p.Run(context.Background(), []string{
 		"serve", "--api-addr=" + *addr, "--management-addr=127.0.0.1:" + strconv.Itoa(*port), "--contact-points=" + *nodes,
 		"--store=" + *store, "--provider=" + *provider, "--log-format=text", "--log-level=warn",

@@ -113,11 +113,13 @@ func reserve(_ context.Context, r persistence.Result[Show], q Wish) ([]Change, e
 	case q.Replaces != "":
 		return nil, fmt.Errorf("%w: the seats are no longer held", errExpired)
 	}
+
 	for i := 0; len(q.Seats) == 0 && i < len(s.By) && len(seats) < q.Count; i++ {
 		if s.By[i] == "" {
 			seats = append(seats, i+1)
 		}
 	}
+
 	for _, no := range seats {
 		if no < 1 || no > len(s.By) {
 			return nil, fmt.Errorf("%w: %d", errBadSeat, no)
@@ -126,6 +128,7 @@ func reserve(_ context.Context, r persistence.Result[Show], q Wish) ([]Change, e
 			return nil, fmt.Errorf("%w: seat %d is taken", errTaken, no)
 		}
 	}
+
 	if len(seats) == 0 || len(seats) < q.Count {
 		return nil, fmt.Errorf("%w: %d seats are free", errTaken, s.Free)
 	}

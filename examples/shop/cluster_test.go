@@ -51,6 +51,7 @@ func startCluster(t *testing.T) *cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(q.Close)
 	c := &cluster{t: t, queue: q, api: addrs[:3], management: addrs[3:6]}
 	for i := range c.processes {
@@ -117,6 +118,7 @@ func (c *cluster) open(token, method, url, body string, header ...string) (*http
 	if body != "" {
 		r.Header.Set("Content-Type", "application/json")
 	}
+
 	for i := 0; i < len(header); i += 2 {
 		if header[i+1] != "" {
 			r.Header.Set(header[i], header[i+1])

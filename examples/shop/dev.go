@@ -27,6 +27,7 @@ func dev(d *app.Dev) error {
 		d.Args = append(d.Args, "--queue="+q.URL())
 		d.Hints = append(d.Hints, [2]string{"NATS", q.URL()})
 	}
+
 	secret := cmp.Or(flags.Secret, rand.Text())
 	d.Args = append(d.Args, "--jwt-secret="+secret)
 	token, err := signIn(secret, "demo", "anna", true)

@@ -161,6 +161,7 @@ func buy(ctx context.Context, r sharding.Router, id string) error {
 	if len(cart.Items) == 0 {
 		return errEmptyCart
 	}
+
 	order := Order{Tenant: caller.Tenant, Customer: caller.User, Items: cart.Items}
 	steps := []sharding.Step{emptyCart.On(cartID, cart, nil)}
 	for _, sku := range slices.Sorted(maps.Keys(cart.Items)) {

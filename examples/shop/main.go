@@ -64,6 +64,7 @@ func setUp(ctx context.Context, env *app.Env) error {
 	if err != nil {
 		return err
 	}
+
 	env.Defer(func() error { conn.Close(); return nil })
 	if queue, err = jetstream.New(conn); err != nil {
 		return err

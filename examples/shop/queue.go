@@ -30,6 +30,7 @@ func consume(ctx context.Context, p daemon.Process) error {
 		return err
 	}
 	defer messages.Stop()
+
 	for {
 		m, err := messages.Next(jetstream.NextContext(ctx))
 		if err != nil {

@@ -102,6 +102,7 @@ func TestShopWhileNodesCrash(t *testing.T) {
 	var customers sync.WaitGroup
 	defer customers.Wait()
 	defer stop.Store(true)
+
 	for _, name := range []string{"anna", "ben", "cleo"} {
 		customers.Go(func() {
 			u := c.signIn("a", name, false)
@@ -118,12 +119,14 @@ func TestShopWhileNodesCrash(t *testing.T) {
 			}
 		})
 	}
+
 	for i := range c.processes {
 		before := count()
 		waittest.Until(t, "more orders", func() bool { return count() >= before+6 })
 		c.crash(i)
 		c.awaitReady()
 	}
+
 	stop.Store(true)
 	customers.Wait()
 
@@ -133,6 +136,7 @@ func TestShopWhileNodesCrash(t *testing.T) {
 	for sku, free := range map[string]int{"mug": supply - 2*len(placed), "cup": supply - len(placed), "plate": len(placed)} {
 		boss.want(http.MethodGet, "/stock/"+sku, "", http.StatusOK, fmt.Sprintf(`"free":%d,`, free))
 	}
+
 	waittest.Until(t, "all messages", func() bool { return len(c.published()) >= len(placed) })
 	if got := c.published(); !slices.Equal(got, placed) {
 		t.Errorf("got messages for %v, want %v", got, placed)
@@ -183,6 +187,7 @@ func checkRules(c *cluster) {
 	for range 2 {
 		anna.want(http.MethodPut, "/orders/1", "", http.StatusOK, `"total":600`)
 	}
+
 	boss.want(http.MethodGet, "/orders/1", "", http.StatusNotFound, "")
 	pages.Wait()
 	boss.want(http.MethodPost, "/stock/mug/corrections", `{"from":5,"to":2,"reason":"broken"}`, http.StatusConflict, "3 are free")

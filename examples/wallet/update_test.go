@@ -50,6 +50,7 @@ func TestRollingUpdate(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
+
 		t.Cleanup(func() {
 			_ = cmd.Wait() // the context has killed it
 			if t.Failed() {
@@ -67,6 +68,7 @@ func TestRollingUpdate(t *testing.T) {
 	running, stop := context.WithCancel(t.Context())
 	defer callers.Wait()
 	defer stop()
+
 	for wallet := range 8 {
 		callers.Go(func() {
 			for n := int64(1); wait.Sleep(running, 20*time.Millisecond); n++ {

@@ -63,6 +63,7 @@ func TestLongMessagesFitWindow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	events.Reset(3, 77, f.members)
 	const token = "0123456789abcdef0123456789abcdef"
 	s, err := httpapi.New(t.Context(), httpapi.Config{
@@ -72,6 +73,7 @@ func TestLongMessagesFitWindow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended }) //nolint:errcheck // Run returns when the context is canceled
@@ -86,6 +88,7 @@ func TestLongMessagesFitWindow(t *testing.T) {
 	} {
 		tab.Wait(contains(selector, want))
 	}
+
 	if got := tab.Text("#projections"); strings.Contains(got, "outbox") {
 		t.Errorf("got the views %q, want no reaction among them", got)
 	}

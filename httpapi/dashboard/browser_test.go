@@ -44,6 +44,7 @@ func TestEachViewOfThePage(t *testing.T) {
 	if shifted := browsertest.Eval[float64](tab, "window.shifted"); shifted >= 0.1 {
 		t.Errorf("got a layout shift of %.3f while the page loads, want below 0.1", shifted)
 	}
+
 	tab.Screenshot("dashboard light")
 	narrowEnough()
 	tab.View(browsertest.View{Width: 1720, Height: 1000, Dark: true})
@@ -85,6 +86,7 @@ func TestLeavingNodeIsShownWithMoves(t *testing.T) {
 	busy := c.on(t, old, 200, "busy-%d") // its shard moves when it is done
 	free := sync.OnceFunc(func() { close(release) })
 	defer free()
+
 	held := make(chan error, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(sharding.CommandID(context.Background(), "held"), waittest.Limit(t))
@@ -99,6 +101,7 @@ func TestLeavingNodeIsShownWithMoves(t *testing.T) {
 	if got := tab.Text(".shards h3"); !strings.Contains(got, "1 moving") {
 		t.Errorf("got %q, want the same number of moving shards as in the summary", got)
 	}
+
 	tab.Screenshot("dashboard rolling update")
 	free()
 	if err := <-held; err != nil {
@@ -107,6 +110,7 @@ func TestLeavingNodeIsShownWithMoves(t *testing.T) {
 	if err := <-leaves; err != nil {
 		t.Error(err)
 	}
+
 	settled(tab, 3)
 	tab.Wait(fmt.Sprintf(`!document.querySelector(".members").innerText.includes(%q)`, old.Self().Addr))
 	tab.Wait(`document.querySelector("#moves-table .phases") && !document.querySelector("#moves-table tr.open")`)
@@ -114,6 +118,7 @@ func TestLeavingNodeIsShownWithMoves(t *testing.T) {
 	if len(from) < 10 {
 		t.Errorf("got %d moves because the owner is leaving, want those of its shards", len(from))
 	}
+
 	for _, addr := range from {
 		if addr != old.Self().Addr {
 			t.Errorf("got a move from %s because its owner is leaving, want %s", addr, old.Self().Addr)
@@ -132,12 +137,14 @@ func TestANodeThatGoesAndComesBackIsNoticed(t *testing.T) {
 	if err := victim.Shutdown(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	tab.Wait(`!document.querySelector("#gone").hidden && document.querySelector("#gone-since").textContent && document.documentElement.dataset.link === "gone"`)
 	tab.Wait(`document.querySelector("#gone-next").textContent.startsWith("Trying again")`)
 	tab.Screenshot("dashboard node gone")
 	if shards := tab.Text("#facts"); !strings.Contains(shards, "30") {
 		t.Errorf("got %q, want the last state to stay", shards)
 	}
+
 	c.again(t, 1)
 	settled(tab, 3) // by itself
 	tab.Wait(`document.querySelector("#gone").hidden`)
@@ -153,6 +160,7 @@ func TestAPartitionIsJudgedInThePage(t *testing.T) {
 	if got := tab.Text("#whatif-answer .goes-on"); !strings.Contains(got, "2 of 3 voters, a quorum") {
 		t.Errorf("got %q for the side that goes on, want the two voters", got)
 	}
+
 	tab.Screenshot("dashboard what if")
 	tab.Allow(`/cluster/sbr/simulate: 422`)
 	tab.Fill("#whatif-partition", "moon|*")
@@ -183,12 +191,14 @@ func TestCordonNeedsATokenAndShowsWhatItWouldDo(t *testing.T) {
 	if cordoned() || browsertest.Eval[int](tab, "sessionStorage.length") != 0 {
 		t.Error("a wrong token was kept, or had an effect")
 	}
+
 	tab.Fill("#order-token", secret)
 	tab.Press("Enter")
 	tab.Wait(`document.querySelector("#order-plan").textContent.includes("Planned changes") && document.activeElement.id === "order-go"`)
 	if cordoned() {
 		t.Error("the dry run had an effect")
 	}
+
 	tab.Screenshot("dashboard cordon")
 	tab.Press("Enter")
 	tab.Wait(`!document.querySelector("#order").open && [...document.querySelectorAll(".members .tag")].some((tag) => tag.textContent === "cordoned")`)
@@ -198,6 +208,7 @@ func TestCordonNeedsATokenAndShowsWhatItWouldDo(t *testing.T) {
 	if kept := browsertest.Eval[string](tab, `JSON.stringify({...sessionStorage}) + JSON.stringify({...localStorage}) + document.cookie`); kept != `{"holdfast-token":"`+secret+`"}{}` {
 		t.Errorf("the page keeps %s, want the token in the session's storage only", kept)
 	}
+
 	// The token is there now: drain goes to its plan at once, and may be left.
 	tab.Click(`.zone:last-child [data-operation="drain"]`)
 	tab.Wait(`document.querySelector("#order-plan").textContent.includes("Planned changes") && !document.querySelector("#order-go").disabled`)
@@ -262,12 +273,14 @@ func TestPageIsUsableByKeyboard(t *testing.T) {
 		seen[at] = true
 		path = append(path, at)
 	}
+
 	all := strings.Join(path, "\n")
 	for _, bad := range []string{"WITHOUT A NAME", "INVISIBLE"} {
 		if strings.Contains(all, bad) {
 			t.Errorf("%s: the way through the page is\n%s", bad, all)
 		}
 	}
+
 	at := -1
 	for _, want := range []string{"BUTTON Close the details", "DIV List of moves", "BUTTON Cordon 127", "BUTTON Drain 127", "INPUT Partition", "SELECT Strategy", "BUTTON Simulate"} {
 		next := strings.Index(all, want)
@@ -276,6 +289,7 @@ func TestPageIsUsableByKeyboard(t *testing.T) {
 		}
 		at = next
 	}
+
 	if nameless := browsertest.Eval[int](tab, `[...document.querySelectorAll("main section")].filter((s) => !s.getAttribute("aria-label") && !document.getElementById(s.getAttribute("aria-labelledby"))).length`); nameless != 0 {
 		t.Errorf("%d regions have no name", nameless)
 	}

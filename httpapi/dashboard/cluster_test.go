@@ -67,6 +67,7 @@ func newCluster(t *testing.T, n, shards int, more ...sharding.Entity) *cluster {
 	for i, p := range ports[:n] {
 		targets[i] = fmt.Sprintf("127.0.0.1:%d", p)
 	}
+
 	var started int
 	start := func(i int, version string) (*holdfast.Node, error) {
 		found, err := static.Parse(targets...)
@@ -91,6 +92,7 @@ func newCluster(t *testing.T, n, shards int, more ...sharding.Entity) *cluster {
 	for i := range n {
 		wg.Go(func() { c.nodes[i], errs[i] = start(i, "1.4.0") })
 	}
+
 	wg.Wait()
 	started = n
 	t.Cleanup(func() {
@@ -105,6 +107,7 @@ func newCluster(t *testing.T, n, shards int, more ...sharding.Entity) *cluster {
 			t.Fatal(err)
 		}
 	}
+
 	c.start = func(version string) *holdfast.Node {
 		t.Helper()
 		node, err := start(started, version)

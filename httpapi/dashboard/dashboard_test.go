@@ -20,11 +20,13 @@ func TestPageLoadsNothingFromElsewhere(t *testing.T) {
 			files[name] = true
 		}
 	}
+
 	for _, name := range []string{"main.js", "style.css", "icon.svg", "whatif.js"} {
 		if !files[name] {
 			t.Errorf("the page does not name %s", name)
 		}
 	}
+
 	inline := regexp.MustCompile(`(?i)<script[^>]*>[^<]|\son[a-z]+=|\sstyle=|<style|javascript:`)
 	if found := inline.Find(index.Content); found != nil {
 		t.Errorf("the page has %q, which its policy forbids", found)
@@ -36,6 +38,7 @@ func TestPageLoadsNothingFromElsewhere(t *testing.T) {
 			t.Errorf("the page names %s, which is not there", name)
 			continue
 		}
+
 		text := strings.ReplaceAll(string(f.Content), "http://www.w3.org/2000/svg", "")
 		if found := elsewhere.FindString(text); found != "" {
 			t.Errorf("%s names %q", name, found)
@@ -45,21 +48,25 @@ func TestPageLoadsNothingFromElsewhere(t *testing.T) {
 				t.Errorf("%s uses %s", name, word)
 			}
 		}
+
 		if f.Type == "" || len(f.Tag) < 10 || tags[f.Tag] != "" {
 			t.Errorf("%s has type %q and tag %s, want a type and a tag of its own", name, f.Type, f.Tag)
 		}
 		tags[f.Tag] = name
 	}
+
 	for _, name := range []string{"", "missing.js", "../dashboard.go", "page/index.html", "..", "main.js/"} {
 		if _, ok := dashboard.Lookup(name); ok {
 			t.Errorf("there is a file %q", name)
 		}
 	}
+
 	for _, want := range []string{"default-src 'none'", "script-src 'self'", "connect-src 'self'", "frame-ancestors 'none'", "form-action 'none'"} {
 		if !strings.Contains(dashboard.Policy, want) {
 			t.Errorf("the policy is %q, want %q in it", dashboard.Policy, want)
 		}
 	}
+
 	if strings.Contains(dashboard.Policy, "unsafe") {
 		t.Errorf("the policy %q allows what is unsafe", dashboard.Policy)
 	}

@@ -45,6 +45,7 @@ func TestEntityPage(t *testing.T) {
 	c := newCluster(t, 3, 30, orders)
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
+
 	const id, markup = "acme/zoë 4711", `<img src="x" onerror="document.title='broken'">`
 	put := func(id string, l line) {
 		t.Helper()
@@ -65,6 +66,7 @@ func TestEntityPage(t *testing.T) {
 	if !browsertest.Eval[bool](tab, `["#wrong", "#entity-form", "#traffic-table"].every((s) => document.querySelector(s).getBoundingClientRect().bottom < document.querySelector("#shards").getBoundingClientRect().top)`) {
 		t.Error("the problems, the search and the traffic must precede the shards")
 	}
+
 	browsertest.Eval[string](tab, `document.querySelector("#entity-type").value = "order"`)
 	search := func(text string) {
 		t.Helper()
@@ -98,12 +100,14 @@ func TestEntityPage(t *testing.T) {
 			t.Errorf("%s shows %q, want the markup as text and the exact serial number", selector, got)
 		}
 	}
+
 	tab.Screenshot("dashboard entity 1440")
 	tab.View(browsertest.View{Width: 390, Height: 844})
 	tab.Wait(`innerWidth === 390`)
 	if browsertest.Eval[bool](tab, `document.documentElement.scrollWidth > innerWidth`) {
 		t.Error("the page is wider than its window")
 	}
+
 	tab.Screenshot("dashboard entity 390")
 	tab.Click("#entity-older")
 	tab.Wait(`document.querySelectorAll("#entity-events li").length === 6 && document.querySelector("#entity-older").hidden`)
@@ -115,6 +119,7 @@ func TestEntityPage(t *testing.T) {
 	if _, err := erase.Ask(ctx, c.nodes[0], id, true); err != nil {
 		t.Fatal(err)
 	}
+
 	tab.Wait(contains("#entity-problem", "has been erased") + " && !" + contains("#entity", "Green tea"))
 	search("acme/100")
 	tab.Wait(contains("#entity-state", "Coffee"))

@@ -25,11 +25,13 @@ func TestCostOfPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if text := os.Getenv("HOLDFAST_DASHBOARD_WATCH"); text != "" {
 		if watch, err = time.ParseDuration(text); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	c := newCluster(t, nodes, 1000)
 	c.load(t, always("ann"), always("ben"), always("cleo"), always("dan"))
 	browser := browsertest.Start(t)

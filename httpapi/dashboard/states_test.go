@@ -30,6 +30,7 @@ func newTroubled() *troubled {
 		m := member.Member{Node: member.Node{ID: member.NodeID(fmt.Sprintf("node-%d", i)), Addr: fmt.Sprintf("10.0.%d.7:25520", i)}, Status: member.Up, Zone: "eu-central-1" + string(rune('a'+i%3)), AppVersion: "2.0"}
 		f.members = append(f.members, m)
 	}
+
 	f.members[8].Status, f.members[9].Status = member.Leaving, member.Down
 	for i := range 1000 {
 		f.rows = append(f.rows, placement.Shard{State: placement.Running, Owner: f.members[i*7%9].ID, Epoch: uint64(i) + 1, Since: 5})
@@ -106,6 +107,7 @@ func TestTroubleIsShownAndTextStaysText(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	moves, err := httpapi.NewMoves(httpapi.MovesConfig{})
 	if err != nil {
 		t.Fatal(err)
@@ -118,6 +120,7 @@ func TestTroubleIsShownAndTextStaysText(t *testing.T) {
 			after = append(after, placement.Change{Key: key, Row: row})
 		}
 	}
+
 	moves.Reset(f.members, before)
 	moves.Changed(nil, after)
 	events.Reset(3, 77, f.members)
@@ -128,6 +131,7 @@ func TestTroubleIsShownAndTextStaysText(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx) }()
@@ -144,6 +148,7 @@ func TestTroubleIsShownAndTextStaysText(t *testing.T) {
 	if title := browsertest.Eval[string](tab, "document.title"); strings.Contains(title, "broken") {
 		t.Errorf("got title %q: a text was taken for script", title)
 	}
+
 	for selector, want := range map[string]string{
 		"#wrong-list": `<script>document.title`, "#wrong-summary": "no response from node-9", "#wrong-past": "The store is responding again", "#projections": "stuck: (details require a management token)", "#journal-pairs": "1.8 s", ".shards h3": "unassigned", ".members": "last seen 2.8 s ago",
 		"#facts": "420 ms", "#moves-table tr.open": "account/",
@@ -152,6 +157,7 @@ func TestTroubleIsShownAndTextStaysText(t *testing.T) {
 			t.Errorf("%s shows %q, want %q", selector, got, want)
 		}
 	}
+
 	for _, width := range []int{390, 1280} {
 		tab.View(browsertest.View{Width: width})
 		tab.Wait(`document.querySelector("#sockets-table .bad") && !document.body.innerText.includes("\x60")`)
@@ -161,6 +167,7 @@ func TestTroubleIsShownAndTextStaysText(t *testing.T) {
 			t.Errorf("at %d pixels, these tables are cut off: %s", width, cut)
 		}
 	}
+
 	if disabled := browsertest.Eval[bool](tab, `document.querySelector("#token").disabled`); !disabled {
 		t.Error("the page asks for a token that this node does not take")
 	}

@@ -30,6 +30,7 @@ func TestWorkflowsAreSeenWithTheirSteps(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	tab := browsertest.Start(t).Tab(t)
 	tab.Open(page(c.nodes[1]))
 	settled(tab, 3)
@@ -45,6 +46,7 @@ func TestWorkflowsAreSeenWithTheirSteps(t *testing.T) {
 	if browsertest.Eval[bool](tab, `document.documentElement.scrollWidth > innerWidth`) {
 		t.Error("the page is wider than its window")
 	}
+
 	tab.Screenshot("dashboard workflows narrow")
 	browsertest.Eval[bool](tab, `(() => { const s = document.querySelector("#workflows-stage"); s.value = "waiting"; return s.dispatchEvent(new Event("change")) })()`)
 	tab.Wait(`document.querySelectorAll("#workflows-list td button").length === 2`)

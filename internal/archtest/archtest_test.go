@@ -129,11 +129,13 @@ func check(tree fs.FS, r rules) ([]string, error) {
 			}
 			return nil
 		}
+
 		row, ok := r.row(path.Dir(name))
 		if !ok {
 			report("package %s has no layer: add a row to the table in internal/archtest", path.Dir(name))
 			return nil
 		}
+
 		used[row] = true
 		src, err := fs.ReadFile(tree, name)
 		if err != nil {
@@ -144,6 +146,7 @@ func check(tree fs.FS, r rules) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var stale []string
 	for row := range r.allowed {
 		if !used[row] && !slices.Contains(r.landing, row) {
@@ -160,6 +163,7 @@ func (r rules) checkFile(name, row string, src []byte, report func(string, ...an
 	if err != nil {
 		return err
 	}
+
 	pkg, may, pure := path.Dir(name), r.allowed[row], r.isPure(name)
 	everything := strings.HasSuffix(row, "/**") && slices.Contains(may, "*")
 	timeName := ""
@@ -174,6 +178,7 @@ func (r rules) checkFile(name, row string, src []byte, report func(string, ...an
 				timeName = spec.Name.Name
 			}
 		}
+
 		rest, inside := strings.CutPrefix(imp+"/", module+"/")
 		if inside {
 			dep := path.Clean(rest)
@@ -184,6 +189,7 @@ func (r rules) checkFile(name, row string, src []byte, report func(string, ...an
 			}
 			continue
 		}
+
 		if pure && !slices.Contains(r.pureMay, imp) {
 			report("%s: pure code may not import %s", name, imp)
 		}
@@ -193,6 +199,7 @@ func (r rules) checkFile(name, row string, src []byte, report func(string, ...an
 			}
 		}
 	}
+
 	if pure {
 		ast.Inspect(f, func(n ast.Node) bool {
 			switch n := n.(type) {

@@ -79,6 +79,7 @@ func checkCitations(tree fs.FS) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var problems []string
 	for file, tests := range names {
 		for _, test := range tests {

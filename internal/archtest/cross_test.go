@@ -49,6 +49,7 @@ func TestOtherPlatforms(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v: %v", target, err)
 		}
+
 		checked := map[string]*types.Package{"unsafe": types.Unsafe}
 		for list := json.NewDecoder(bytes.NewReader(out)); list.More(); { // dependencies come first
 			p := listed{checked: checked}
@@ -58,6 +59,7 @@ func TestOtherPlatforms(t *testing.T) {
 			if p.ImportPath == "unsafe" {
 				continue
 			}
+
 			var files []*ast.File
 			for _, name := range p.GoFiles {
 				name = filepath.Join(p.Dir, name)
@@ -68,6 +70,7 @@ func TestOtherPlatforms(t *testing.T) {
 				}
 				files = append(files, parsed[name])
 			}
+
 			config := types.Config{
 				Importer: p, Sizes: types.SizesFor("gc", target.arch), IgnoreFuncBodies: !strings.HasPrefix(p.ImportPath, module),
 				Error: func(err error) { t.Errorf("%v: %v", target, err) },

@@ -23,17 +23,20 @@ func TestInternalGroups(t *testing.T) {
 	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\|").FindAllStringSubmatch(section, -1) {
 		described = append(described, row[1])
 	}
+
 	slices.Sort(described)
 	entries, err := os.ReadDir("..")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var found []string
 	for _, e := range entries {
 		if e.IsDir() {
 			found = append(found, e.Name())
 		}
 	}
+
 	if !slices.Equal(found, described) {
 		t.Errorf("internal has the directories\n%v\nbut the tour of the code describes\n%v", found, described)
 	}

@@ -56,6 +56,7 @@ func hiddenStatements(tree fs.FS) (found []token.Position, err error) {
 		case d.IsDir() || path.Ext(name) != ".go":
 			return nil
 		}
+
 		src, err := fs.ReadFile(tree, name)
 		if err != nil {
 			return err
@@ -65,6 +66,7 @@ func hiddenStatements(tree fs.FS) (found []token.Position, err error) {
 		if err != nil || ast.IsGenerated(file) {
 			return err
 		}
+
 		for node := range ast.Preorder(file) {
 			if s, ok := node.(*ast.IfStmt); ok && hidesStatement(s) {
 				found = append(found, fset.Position(s.Pos()))

@@ -90,6 +90,7 @@ func importsOf(tree fs.FS, pkg string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		f, err := parser.ParseFile(token.NewFileSet(), name, src, parser.ImportsOnly)
 		if err != nil {
 			return nil, err

@@ -17,6 +17,7 @@ func TestPublicPackages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text, err := os.ReadFile("testdata/public.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -25,6 +26,7 @@ func TestPublicPackages(t *testing.T) {
 	if !slices.Contains(found, module) {
 		t.Fatalf("go list did not find the root package:\n%s", out)
 	}
+
 	for _, path := range found {
 		name, ok := strings.CutPrefix(path, module+"/")
 		if ok && !slices.Contains(strings.Split(name, "/"), "internal") && !slices.Contains(allowed, name) {

@@ -77,6 +77,7 @@ func ownRules(tree fs.FS) ([]string, error) {
 			return nil, err
 		}
 	}
+
 	problems := map[string]bool{}
 	err := eachFile(tree, protocolSimulation, func(name string, f *ast.File, fset *token.FileSet) {
 		report := func(n ast.Node, format string, args ...any) {
@@ -87,6 +88,7 @@ func ownRules(tree fs.FS) ([]string, error) {
 				report(s, "cluster does not use protocol.%s: the simulation tests a rule that does not run", s.Sel.Name)
 			}
 		}
+
 		if slices.Contains(protocolWorld, name) {
 			return
 		}
@@ -131,6 +133,7 @@ func uses(f *ast.File, pkg string) (out []*ast.SelectorExpr) {
 			}
 		}
 	}
+
 	ast.Inspect(f, func(n ast.Node) bool {
 		if s, ok := n.(*ast.SelectorExpr); ok {
 			if x, ok := s.X.(*ast.Ident); ok && name != "" && x.Name == name {

@@ -48,6 +48,7 @@ func TestSurfaceViolationsAreFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := []string{
 		"a.F is a new exported name: unexport it, or add it to " + newNames,
 		"a.Gone does not exist: remove it from " + newNames,
@@ -76,6 +77,7 @@ func checkSurface(tree fs.FS) ([]string, error) {
 		case d.IsDir(), !strings.HasSuffix(base, ".go"), strings.HasSuffix(base, "_test.go"):
 			return nil
 		}
+
 		src, err := fs.ReadFile(tree, name)
 		if err != nil {
 			return err
@@ -84,6 +86,7 @@ func checkSurface(tree fs.FS) ([]string, error) {
 		if err != nil || f.Name.Name == "main" {
 			return err
 		}
+
 		pkg := path.Dir(name)
 		if pkg == "." {
 			pkg = f.Name.Name
@@ -97,6 +100,7 @@ func checkSurface(tree fs.FS) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	released, err := readNames(tree, releasedAPI, `^(?:const|func|type|var) ([\w/]+\.\w+)`)
 	if err != nil {
 		return nil, err
@@ -105,11 +109,13 @@ func checkSurface(tree fs.FS) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for name := range declared {
 		if !released[name] && !listed[name] {
 			problems = append(problems, name+" is a new exported name: unexport it, or add it to "+newNames)
 		}
 	}
+
 	for name := range listed {
 		if !declared[name] {
 			problems = append(problems, name+" does not exist: remove it from "+newNames)

@@ -40,6 +40,7 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
+
 	for back := range 2 {
 		for _, c := range [][2]string{{"2006 " + time.Stamp, strconv.Itoa(now.Year() - back)}, {time.DateTime, now.AddDate(0, 0, -back).Format(time.DateOnly)}} {
 			if t, err := time.ParseInLocation(c[0], c[1]+" "+tidy, now.Location()); err == nil && !t.After(now) {

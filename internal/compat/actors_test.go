@@ -34,6 +34,7 @@ func TestActorsSideBySide(t *testing.T) {
 	for range fleetNodes {
 		f.start(before)
 	}
+
 	for _, program := range []string{now, before} {
 		for range fleetNodes {
 			f.start(program)

@@ -30,6 +30,7 @@ func exported(packages []*types.Package, record []string) []string {
 			defined[words[1]] = words[0] == "type"
 		}
 	}
+
 	for _, p := range packages {
 		for _, name := range p.Scope().Names() {
 			alias, _ := p.Scope().Lookup(name).(*types.TypeName)
@@ -42,6 +43,7 @@ func exported(packages []*types.Package, record []string) []string {
 			}
 		}
 	}
+
 	for _, p := range packages {
 		for _, name := range p.Scope().Names() {
 			if token.IsExported(name) {
@@ -148,6 +150,7 @@ func (a *api) methods(name string, t types.Type) {
 	if !types.IsInterface(t) {
 		all = types.NewMethodSet(types.NewPointer(t))
 	}
+
 	for m := range all.Methods() {
 		if !m.Obj().Exported() {
 			continue
@@ -176,6 +179,7 @@ func locked(t types.Type) bool {
 	if m, _, _ := types.LookupFieldOrMethod(t, true, nil, "Lock"); m != nil {
 		return true
 	}
+
 	for f := range s.Fields() {
 		if locked(f.Type()) {
 			return true
@@ -212,6 +216,7 @@ func (a *api) signature(s *types.Signature) string {
 	if s.Variadic() {
 		in[len(in)-1] = "..." + strings.TrimPrefix(in[len(in)-1], "[]")
 	}
+
 	for v := range s.Results().Variables() {
 		out = append(out, a.text(v.Type()))
 	}

@@ -53,6 +53,7 @@ func (n *node) ask(r request) (status int, answer map[string]any, err error) {
 		}
 		body = bytes.NewReader(data)
 	}
+
 	req, err := http.NewRequest(r.Method, n.api+r.Path, body) //nolint:noctx // it ends with the node
 	if err != nil {
 		return 0, nil, err
@@ -64,11 +65,13 @@ func (n *node) ask(r request) (status int, answer map[string]any, err error) {
 	if r.Key != "" {
 		req.Header.Set("Idempotency-Key", r.Key)
 	}
+
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return 0, nil, err
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was read
+
 	data, err := io.ReadAll(resp.Body)
 	if err != nil || len(data) == 0 {
 		return resp.StatusCode, nil, err
@@ -145,11 +148,13 @@ func checkBank(t *testing.T, n *node, file string) {
 	for account, balance := range was.Balances {
 		same(t, "balance of "+account, n.get(t, "/accounts/"+account)["balance"], balance)
 	}
+
 	for _, r := range was.Requests {
 		for range 2 { // it must not run
 			same(t, "repeat of "+r.Key, n.must(t, r), r.Reply)
 		}
 	}
+
 	for account, lines := range was.Statements {
 		same(t, "history of "+account, n.get(t, "/accounts/"+account+"/transactions?limit=1000&consistent=true")["transactions"], lines)
 		same(t, "statement of "+account, toSeconds(n.statement(t, account, lines)["transactions"]), toSeconds(lines))
@@ -157,6 +162,7 @@ func checkBank(t *testing.T, n *node, file string) {
 	for id, status := range was.Remittances {
 		same(t, "remittance "+id, n.get(t, "/remittance/"+id)["status"], status)
 	}
+
 	for _, id := range was.Interrupted {
 		// Those that were begun go on by themselves; the others never arrived.
 		waittest.Until(t, "the end of remittance "+id, func() bool {
@@ -164,11 +170,13 @@ func checkBank(t *testing.T, n *node, file string) {
 			return err == nil && (status == http.StatusNotFound || answer["status"] == "succeeded")
 		})
 	}
+
 	total := 0.0
 	for _, account := range []string{"bob", longName} {
 		balance, _ := n.get(t, "/accounts/"+account)["balance"].(float64)
 		total += balance
 	}
+
 	same(t, "money of the accounts whose remittances were interrupted", total, was.Total)
 
 	after := request{Method: http.MethodPost, Path: "/accounts/carol_1/deposit", Key: "after-the-update", Body: map[string]any{"amount": 7}}
@@ -224,6 +232,7 @@ func fillBank(t *testing.T, n *node) *bankRecord {
 	for i := range events {
 		order(http.MethodPost, "/accounts/alice/deposit", fmt.Sprintf("a-%d", i), map[string]any{"amount": 10 + i})
 	}
+
 	r.Requests = append(r.Requests[:3], r.Requests[events-1])
 	order(http.MethodPost, "/accounts/alice/withdraw", "w 1/a?", map[string]any{"amount": 300})
 	order(http.MethodPut, "/accounts/alice/refund", "r-1", map[string]any{"amount": 100, "withdrawalTransactionId": "w 1/a?"})
@@ -240,6 +249,7 @@ func fillBank(t *testing.T, n *node) *bankRecord {
 	for _, account := range []string{"bob", "carol_1", longName} {
 		order(http.MethodPost, "/accounts/"+account+"/deposit", "first", map[string]any{"amount": 5000})
 	}
+
 	remit := func(id, from, to string, amount int) (int, error) {
 		status, _, err := n.ask(request{Method: http.MethodPut, Path: "/remittance/" + id, Body: map[string]any{"sourceAccountNo": from, "destinationAccountNo": to, "amount": amount}})
 		return status, err
@@ -260,6 +270,7 @@ func fillBank(t *testing.T, n *node) *bankRecord {
 		}
 		r.Remittances[id] = fmt.Sprint(n.get(t, "/remittance/"+id)["status"])
 	}
+
 	for _, account := range []string{"alice", "carol_1"} {
 		r.Balances[account], _ = n.get(t, "/accounts/"+account)["balance"].(float64)
 		r.Statements[account], _ = n.get(t, "/accounts/"+account+"/transactions?limit=1000&consistent=true")["transactions"].([]any)
@@ -278,6 +289,7 @@ func fillBank(t *testing.T, n *node) *bankRecord {
 			answered <- struct{}{}
 		}()
 	}
+
 	<-answered
 	n.kill()
 	for range cap(answered) - 1 {

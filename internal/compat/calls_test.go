@@ -37,6 +37,7 @@ func TestCommandsThatCallOthersHaveTheirOutcomeAtTheRelease(t *testing.T) {
 	if got := paid(); got != 2 {
 		t.Errorf("got %d payments, want 2", got)
 	}
+
 	s.start(before, "-version=1")
 	send(0, "")
 	send(2, "")

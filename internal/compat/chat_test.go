@@ -59,12 +59,14 @@ func connect(ctx context.Context, api, name string) (p person, err error) {
 		return p, err
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was read
+
 	var joined struct {
 		Token string `json:"token"`
 	}
 	if err := json.NewDecoder(resp.Body).Decode(&joined); err != nil {
 		return p, fmt.Errorf("joining: got %s, %w", resp.Status, err)
 	}
+
 	p.conn, _, err = websocket.Dial(ctx, strings.Replace(api, "http:", "ws:", 1)+"/ws", nil) //nolint:bodyclose // it is the connection
 	if err != nil {
 		return p, err
@@ -133,6 +135,7 @@ func checkChat(t *testing.T, n *node, file string) {
 	for _, l := range was.Said {
 		same(t, fmt.Sprintf("line %d", l.Number), lines[fmt.Sprint(l.Number)], map[string]any{"key": l.Key, "text": l.Text, "name": was.Name})
 	}
+
 	last := was.Said[len(was.Said)-1]
 	p.tell(t, message{"type": "say", "room": was.Room, "id": last.Key, "text": last.Text})
 	same(t, "the number of a line that is said again", p.hear(t, "said")["line"], float64(last.Number))

@@ -20,12 +20,14 @@ func (q tillRequest) send(t *testing.T, n *node, body string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	req.Header = http.Header{"Authorization": {"Bearer " + q.user}, "Idempotency-Key": {q.key}, "Content-Type": {"application/json"}}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was only read
+
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -101,6 +103,7 @@ func TestCommandIDsSideBySide(t *testing.T) {
 			t.Fatalf("erasing till %d: got %s", till, got)
 		}
 	}
+
 	c.retry([]*node{scoped, older}, func(tillRequest) string { return "410 " })
 	c = &tillClients{t: t, keys: c.keys}
 	c.use(scoped, older)

@@ -43,6 +43,7 @@ func takeDemosBack(t *testing.T, stores map[string]func(t *testing.T, program st
 				if program == "demo-chat" {
 					d.common = append(d.common, chatSecret, "--drain-spread=100ms")
 				}
+
 				d.running, d.stop = context.WithCancel(t.Context())
 				t.Cleanup(func() {
 					d.stop()
@@ -51,6 +52,7 @@ func takeDemosBack(t *testing.T, stores map[string]func(t *testing.T, program st
 				for range fleetNodes {
 					d.start(before)
 				}
+
 				check := use(d)
 				for _, step := range []struct{ what, program string }{{"to this version", now}, {"back to the release", before}, {"to this version again", now}} {
 					d.update(step.what, step.program)
@@ -58,6 +60,7 @@ func takeDemosBack(t *testing.T, stores map[string]func(t *testing.T, program st
 						<-time.After(10 * time.Millisecond)
 					}
 				}
+
 				d.stop()
 				d.clients.Wait()
 				t.Logf("%d requests were answered", d.done.Load())
@@ -101,6 +104,7 @@ func (d *demo) deposit() (check func()) {
 			}
 		})
 	}
+
 	return func() {
 		n := d.pick(context.Background(), anyNode)
 		defer n.RUnlock()
@@ -144,6 +148,7 @@ func (d *demo) talk() (check func()) {
 					_ = p.conn.CloseNow()
 				}
 			}()
+
 			for d.running.Err() == nil {
 				var err error
 				if p.conn == nil {
@@ -157,6 +162,7 @@ func (d *demo) talk() (check func()) {
 						_, err = p.ask(d.running, message{"type": "join", "room": room}, "joined")
 					}
 				}
+
 				if err == nil {
 					_, err = p.ask(d.running, message{"type": "say", "room": room, "id": fmt.Sprintf("%d-%d", c, said[c]), "text": "hello"}, "said")
 				}
@@ -170,6 +176,7 @@ func (d *demo) talk() (check func()) {
 			}
 		})
 	}
+
 	return func() {
 		n := d.pick(context.Background(), anyNode)
 		defer n.RUnlock()
@@ -179,6 +186,7 @@ func (d *demo) talk() (check func()) {
 			defer p.conn.CloseNow() //nolint:errcheck // it was read
 			joined, err = p.ask(d.t.Context(), message{"type": "join", "room": room}, "joined")
 		}
+
 		last, _ := joined["last"].(float64)
 		times := map[string]int{}
 		for before := int(last) + 1; err == nil && before > 1; {
@@ -194,6 +202,7 @@ func (d *demo) talk() (check func()) {
 		if err != nil {
 			d.t.Fatal(err)
 		}
+
 		for c := range people {
 			for i := range said[c] {
 				if key := fmt.Sprintf("%d-%d", c, i); times[key] != 1 {

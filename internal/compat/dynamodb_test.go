@@ -28,12 +28,14 @@ func table(t *testing.T) (name, store string) {
 	if endpoint == "" {
 		t.Fatal("HOLDFAST_DYNAMODB_ENDPOINT is not set: '.ci/run stores' starts emulators")
 	}
+
 	name = fmt.Sprint("compat", rand.Uint64()) // the service may have run this test before
 	store = fmt.Sprintf("dynamodb://%s?region=eu-central-1&endpoint=%s", name, url.QueryEscape(endpoint))
 	cfg, err := dynamodb.ParseURL(store)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg.AWS = &aws.Config{Region: "eu-central-1", Credentials: anyone}
 	if _, err := dynamodb.CreateTable(t.Context(), cfg, dynamodb.Capacity{}); err != nil {
 		t.Fatal(err)
@@ -77,6 +79,7 @@ func TestBankResumesFromDynamoDBTable(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		record := filepath.Join(t.TempDir(), "bank.json")
 		if err := os.WriteFile(record, was, 0o600); err != nil {
 			t.Fatal(err)

@@ -66,11 +66,13 @@ func (f *fleet) start(program string, args ...string) {
 	if n.log, err = os.Create(filepath.Join(f.t.TempDir(), "log")); err != nil {
 		f.t.Fatal(err)
 	}
+
 	n.cmd = exec.CommandContext(f.t.Context(), program, slices.Concat(args, f.own(n.port, f.contacts(n)), f.common)...)
 	n.cmd.Env, n.cmd.Stdout, n.cmd.Stderr = environment(), n.log, n.log
 	if err := n.cmd.Start(); err != nil {
 		f.t.Fatal(err)
 	}
+
 	gone := make(chan struct{})
 	go func() {
 		n.ended <- n.cmd.Wait()

@@ -122,6 +122,7 @@ func (s *service) use(method string) {
 					s.t.Errorf("%s: %v", method, err)
 					return
 				}
+
 				s.done[method].Add(1)
 				switch method {
 				case "deposit":
@@ -142,6 +143,7 @@ func (s *service) call(n *process, method string, account int, key string) (sum 
 	if err != nil {
 		return 0, err
 	}
+
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	r, err := s.client.Do(req)
 	if err != nil {

@@ -28,11 +28,13 @@ func TestHealthyWorkSucceedsAsAtTheRelease(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			if r == "release4" { // it lacks journal.ErrSlow
 				if err := os.Remove(filepath.Join(checkout, "internal/compat/healthy/throttled_test.go")); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			passed := map[string]int{}
 			for name, before := range runHealthy(t, checkout) {
 				if !before.passed {
@@ -44,6 +46,7 @@ func TestHealthyWorkSucceedsAsAtTheRelease(t *testing.T) {
 					t.Errorf("%s passes on the release, but not on this version:\n%s", name, now[name].output)
 				}
 			}
+
 			t.Log("cases that pass on the release:", passed)
 			if passed["TestGeneratedWorkloads"] < healthySeeds/2 || passed["TestGeneratedValues"] < healthySeeds {
 				t.Error("too few cases pass on the release for a meaningful comparison")
@@ -76,6 +79,7 @@ func runHealthy(t *testing.T, checkout string) map[string]testResult {
 			results[event.Test] = testResult{r.passed || event.Action == "pass", r.output + event.Output}
 		}
 	}
+
 	if len(results) == 0 {
 		t.Fatalf("no test has run in %s: %v\n%s", checkout, err, out)
 	}

@@ -36,6 +36,7 @@ func TestIdiomsAreRightAsAtTheRelease(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			before, now, right := runIdioms(t, checkout, ""), runIdioms(t, root, tt.retries), 0
 			for name, wrong := range before {
 				if wrong != "" {
@@ -46,6 +47,7 @@ func TestIdiomsAreRightAsAtTheRelease(t *testing.T) {
 					t.Errorf("%s is right on the release, but not on this version (ran: %v): %s", name, ran, got)
 				}
 			}
+
 			t.Logf("%d of %d cells are right on the release", right, len(before))
 			if right < 200 {
 				t.Error("too few cells are right for a meaningful comparison")

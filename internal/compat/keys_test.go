@@ -26,6 +26,7 @@ func TestDerivedKeysSideBySide(t *testing.T) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}))
 	defer provider.Close()
+
 	sent := func() (all []string) {
 		keys.Range(func(key, _ any) bool { all = append(all, fmt.Sprint(key)); return true })
 		return all
@@ -68,6 +69,7 @@ func TestDerivedKeysSideBySide(t *testing.T) {
 		id := fmt.Sprint("by-older-", i)
 		responses[id] = pay(older, id)
 	}
+
 	waittest.Until(t, "a request from each workflow", func() bool { return len(sent()) == len(responses) })
 	original := sent()
 	newer.stop(t)

@@ -61,6 +61,7 @@ func TestLongStepsInUpdateAndRollback(t *testing.T) {
 	for range fleetNodes {
 		start(before)
 	}
+
 	for _, round := range []struct{ name, program string }{{"update", now}, {"rollback", before}} {
 		for i := range workflows {
 			send(http.MethodPut, fmt.Sprintf("/replies/%s-%d", round.name, i), fmt.Sprintf(`{"steps":%d,"seconds":%d}`, steps, seconds))
@@ -69,6 +70,7 @@ func TestLongStepsInUpdateAndRollback(t *testing.T) {
 			start(round.program)
 			f.stopFirst(round.name)
 		}
+
 		for i := range workflows {
 			id, status, result := fmt.Sprintf("%s-%d", round.name, i), 0, ""
 			waittest.Until(t, id+" to finish", func() bool {
@@ -81,6 +83,7 @@ func TestLongStepsInUpdateAndRollback(t *testing.T) {
 		}
 		t.Logf("%s: %d steps took %d attempts", round.name, workflows*steps, logged("attempt started: "+round.name))
 	}
+
 	if n := logged("workflow is blocked"); n > 0 {
 		t.Errorf("%d workflows were blocked", n)
 	}

@@ -81,6 +81,7 @@ func (m *moving) start(cluster, url string) {
 	if m.store, err = open.Open(ctx, url, open.Config{Create: true}); err != nil {
 		m.t.Fatal(err)
 	}
+
 	m.savers = newSavers(m.fired, m.backedUp)
 	totals := projection.New(projection.Config[saved, *sql.Tx]{
 		Name: "totals", Source: m.Type, View: projection.SQLite(m.view), PollTo: 50 * time.Millisecond,
@@ -153,6 +154,7 @@ func restoredRenamedAndMoved(t *testing.T, url string, backup func() string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = view.Close() })
 	m := &moving{t: t, view: view, fired: make(chan string, 10), backedUp: make(chan struct{})}
 	plan := int(time.Now().Add(time.Hour).Unix())
@@ -185,6 +187,7 @@ func restoredRenamedAndMoved(t *testing.T, url string, backup func() string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	said := false
 	for _, s := range status.Slices {
 		said = said || !s.Restored.IsZero()
@@ -192,6 +195,7 @@ func restoredRenamedAndMoved(t *testing.T, url string, backup func() string) {
 	if !said {
 		t.Error("the view does not say that its journal was restored")
 	}
+
 	m.stop()
 
 	operate(t, "journal", "rename-cluster", "bank", "house", restored)
@@ -210,6 +214,7 @@ func restoredRenamedAndMoved(t *testing.T, url string, backup func() string) {
 		t.Fatal(err)
 	}
 	defer func() { _ = m.view.Close() }()
+
 	m.start("house", file)
 	m.ask(m.add, "a", "renamed", 1, 12)
 	m.ask(m.add, "a", "moved", 1, 13)

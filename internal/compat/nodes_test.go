@@ -146,6 +146,7 @@ func launch(t *testing.T, addrs []string, program string, args ...string) *node 
 	if err := n.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	go func() {
 		n.err = n.cmd.Wait()
 		close(n.done)

@@ -69,6 +69,7 @@ func commands(t *testing.T, program string) []string {
 	if !ok {
 		t.Fatalf("%s --help lists no commands", program)
 	}
+
 	names := found(list)
 	var all []string
 	for i := 0; i < len(names); i++ {
@@ -123,6 +124,7 @@ func routes(t *testing.T, api, file string) []string {
 	if err := json.Unmarshal(source(t, file), &document); err != nil {
 		t.Fatalf("%s: %v", file, err)
 	}
+
 	var all []string
 	for path, methods := range document.Paths {
 		var shared []parameter
@@ -131,6 +133,7 @@ func routes(t *testing.T, api, file string) []string {
 				t.Fatalf("%s: %s: %v", file, path, err)
 			}
 		}
+
 		for method, body := range methods {
 			if slices.Contains([]string{"parameters", "summary", "description"}, method) {
 				continue
@@ -142,11 +145,13 @@ func routes(t *testing.T, api, file string) []string {
 			if err := json.Unmarshal(body, &operation); err != nil {
 				t.Fatalf("%s: %s %s: %v", file, method, path, err)
 			}
+
 			route := fmt.Sprintf("route %s %s %s", api, strings.ToUpper(method), path)
 			all = append(all, route)
 			for code := range operation.Responses {
 				all = append(all, route+" answers "+code)
 			}
+
 			for _, p := range slices.Concat(shared, operation.Parameters) {
 				all = append(all, route+" takes "+p.Name+p.Ref)
 			}

@@ -31,6 +31,7 @@ func updatePayments(t *testing.T, databaseName string, flags ...string) {
 	for range fleetNodes {
 		s.start(before)
 	}
+
 	for _, round := range []struct{ name, program string }{{"update", now}, {"rollback", before}} {
 		s.touch(round.name + ".schedule")
 		s.awaitRuns(round.name, ".key-*", append(paymentPlaces(), "schedule"))
@@ -97,11 +98,13 @@ func (s payments) send(n *process, method, path, key string) string {
 	if key != "" {
 		req.Header.Set("Idempotency-Key", key)
 	}
+
 	resp, err := s.client.Do(req)
 	if err != nil {
 		return ""
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was only read
+
 	body, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != http.StatusOK {
 		return ""

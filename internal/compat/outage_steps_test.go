@@ -24,12 +24,14 @@ func TestLongStepsInOutage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = server.Remove() })
 	f := newFleet(t, "--store=postgres://holdfast@"+server.Addr()+"/postgres?sslmode=disable")
 	f.own = serveFlags
 	for range fleetNodes {
 		f.start(program)
 	}
+
 	send := func(method string, i int) int {
 		req, err := http.NewRequestWithContext(t.Context(), method, fmt.Sprint(f.nodes[0].service(), "/replies/", i), strings.NewReader(`{"steps":1,"seconds":60,"free":true}`))
 		if err != nil {
@@ -46,6 +48,7 @@ func TestLongStepsInOutage(t *testing.T) {
 	for i := range workflows {
 		waittest.Until(t, "a workflow to start", func() bool { return send(http.MethodPut, i) == http.StatusAccepted })
 	}
+
 	<-time.After(40 * time.Second)
 	if err := server.Stop("immediate"); err != nil {
 		t.Fatal(err)
@@ -54,6 +57,7 @@ func TestLongStepsInOutage(t *testing.T) {
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range workflows {
 		waittest.Until(t, "a workflow to finish", func() bool { return send(http.MethodGet, i) == http.StatusOK })
 	}
@@ -65,6 +69,7 @@ func TestLongStepsInOutage(t *testing.T) {
 		}
 		attempts += strings.Count(string(log), "attempt started")
 	}
+
 	if attempts != workflows {
 		t.Errorf("got %d attempts, want %d", attempts, workflows)
 	}

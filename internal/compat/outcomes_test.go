@@ -27,6 +27,7 @@ func TestWorkflowOutcomesAsAtTheRelease(t *testing.T) {
 	if len(now) == 0 {
 		t.Fatal("this version has reported no outcomes")
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(now)) {
 		switch {
 		case strings.Contains(now[id], "unfinished"):

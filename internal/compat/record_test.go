@@ -35,11 +35,13 @@ func TestRecord(t *testing.T) {
 	if _, err := os.Stat(r.path("")); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("%s is there already, and records are never changed: %v", r.path(""), err)
 	}
+
 	for _, folder := range []string{"bank", "chat"} {
 		if err := os.MkdirAll(r.path(folder), 0o750); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	bank := serve(t, built(t, "demo-bank"), "--data="+r.path("bank"))
 	r.writeJSON(t, "bank.json", fillBank(t, bank))
 	r.settle(t, "bank/bank.sqlite")
@@ -123,6 +125,7 @@ func (r release) settle(t *testing.T, file string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var journals int
 	err = db.QueryRowContext(t.Context(), `SELECT COUNT(*) FROM sqlite_master WHERE name = 'command'`).Scan(&journals)
 	if err == nil && journals > 0 {

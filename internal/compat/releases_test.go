@@ -83,6 +83,7 @@ func exportingPackages(t *testing.T) []*types.Package {
 	for pair := range slices.Chunk(list(append([]string{"-export", "-f", "{{.ImportPath}} {{.Export}}"}, paths...)...), 2) {
 		files[pair[0]] = pair[1]
 	}
+
 	read := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
 	var packages []*types.Package
 	for _, path := range paths {

@@ -62,6 +62,7 @@ func TestUpdateWithRenamedField(t *testing.T) {
 			}
 		}
 	}
+
 	if next.cmd.ProcessState.ExitCode() != 13 || !strings.Contains(next.String(), "HOLDFAST_ACCEPT_CHANGES=account/event:Amount=Cents") {
 		t.Errorf("got %v, want the exit code 13 and a message with the fields", next.err)
 	}

@@ -32,12 +32,14 @@ func TestRolesSideBySide(t *testing.T) {
 	for _, role := range roles {
 		f.start(before, role, "--app-version=1")
 	}
+
 	f.awaitBackEndVotes()
 	defer f.deposit()()
 	for _, role := range roles {
 		f.start(now, role, "--app-version=2")
 		f.stopFirst("update")
 	}
+
 	f.awaitBackEndVotes()
 	for _, role := range roles {
 		f.start(before, role, "--app-version=1")
@@ -53,6 +55,7 @@ func TestVersionsSideBySide(t *testing.T) {
 	for range nodes {
 		f.start(program, asBackEnd, "--app-version=1")
 	}
+
 	var before []int
 	waittest.Until(t, "equal shares", func() bool {
 		var most int
@@ -60,6 +63,7 @@ func TestVersionsSideBySide(t *testing.T) {
 		return most == share
 	})
 	defer f.deposit()()
+
 	for range nodes {
 		f.start(program, asBackEnd, "--app-version=2")
 		f.stopFirst("update")
@@ -70,6 +74,7 @@ func TestVersionsSideBySide(t *testing.T) {
 			t.Errorf("shard %d moved %d times in the update, want once", shard, got)
 		}
 	}
+
 	for i := range nodes {
 		f.stopFirst("rollback")
 		_, most := f.shards()
@@ -123,6 +128,7 @@ func (f tiers) shards() (moves []int, most int) {
 		if err := f.get("/cluster/shards/room", &table); err != nil {
 			return err
 		}
+
 		moves, most = nil, 0
 		owned := map[string]int{}
 		for shard, row := range table.Rows {
@@ -164,6 +170,7 @@ func (f tiers) deposit() (stop func()) {
 			}
 		})
 	}
+
 	return func() {
 		cancel()
 		running.Wait()

@@ -51,6 +51,7 @@ func takeSeatsBack(t *testing.T, first, second string) {
 	for range fleetNodes {
 		b.start(first)
 	}
+
 	b.sell()
 	b.giveAway()
 	b.update("to release 2", second)
@@ -120,6 +121,7 @@ func (b *boxOffice) provide(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewDecoder(r.Body).Decode(&body) // a mail has none
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	b.calls++
 	pending := false
 	switch r.URL.Path {
@@ -137,6 +139,7 @@ func (b *boxOffice) provide(w http.ResponseWriter, r *http.Request) {
 	case "/void":
 		delete(b.charges, key)
 	}
+
 	if b.calls%11 == 0 && !pending {
 		http.Error(w, "try again", http.StatusServiceUnavailable)
 		return
@@ -164,6 +167,7 @@ func (b *boxOffice) request(ctx context.Context, n *process, method, path, key s
 	if in == nil {
 		body = nil
 	}
+
 	req, err := http.NewRequestWithContext(ctx, method, n.service()+path, bytes.NewReader(body))
 	if err != nil {
 		return 0, err.Error()
@@ -172,11 +176,13 @@ func (b *boxOffice) request(ctx context.Context, n *process, method, path, key s
 	if key != "" {
 		req.Header.Set("Idempotency-Key", key)
 	}
+
 	r, err := b.client.Do(req)
 	if err != nil {
 		return 0, err.Error()
 	}
 	defer r.Body.Close() //nolint:errcheck // it was only read
+
 	answer, err := io.ReadAll(r.Body)
 	if err == nil && r.StatusCode == http.StatusOK && out != nil {
 		err = json.Unmarshal(answer, out)
@@ -242,6 +248,7 @@ func (b *boxOffice) giveAway() {
 			status, _ := b.request(ctx, n, http.MethodPost, "/customers/"+who+"/news", "", nil, nil)
 			cancel()
 			n.RUnlock()
+
 			b.mu.Lock()
 			b.gifts[id] = o
 			if status == http.StatusOK {
@@ -273,6 +280,7 @@ func (b *boxOffice) close() {
 	for id, o := range b.gifts { // those that waited for this release have gone on
 		b.buy(id, o)
 	}
+
 	owner, shows := map[string]string{}, map[string]int{}
 	for id, got := range b.tickets {
 		if paid := b.charges[id]; paid != got.Price || paid != 100*len(got.Seats) {
@@ -287,6 +295,7 @@ func (b *boxOffice) close() {
 		}
 		shows[got.Show] += len(got.Seats)
 	}
+
 	if len(b.charges) > len(b.tickets) {
 		b.t.Errorf("got %d charges of %d purchases", len(b.charges), len(b.tickets))
 	}
@@ -341,6 +350,7 @@ func (b *boxOffice) checkShows(owner map[string]string, shows map[string]int) {
 			b.t.Errorf("show %s: got %+v, want %d sold of %d", show, now, sold, showSeats)
 		}
 	}
+
 	waittest.Until(b.t, "the view to have all that was sold", func() bool {
 		var free map[string]int
 		b.must(http.MethodGet, "/shows", "", nil, &free)
@@ -363,6 +373,7 @@ func (b *boxOffice) checkCustomers() {
 			gifts++
 		}
 	}
+
 	for who, want := range bought {
 		var c struct {
 			Bookings []struct{ Purchase string }
@@ -371,6 +382,7 @@ func (b *boxOffice) checkCustomers() {
 		if !b.must(http.MethodGet, "/customers/"+who, "", nil, &c) {
 			return
 		}
+
 		var got []string
 		for _, booking := range c.Bookings {
 			got = append(got, booking.Purchase)
@@ -385,6 +397,7 @@ func (b *boxOffice) checkCustomers() {
 			b.t.Errorf("customer %s gets no news any more", who)
 		}
 	}
+
 	// Some purchases may have ended at the first release, which knows no gifts.
 	thanks := 0
 	b.must(http.MethodGet, "/customers/Eve/gifts", "", nil, &thanks)

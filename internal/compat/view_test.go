@@ -28,6 +28,7 @@ func TestPostgreSQLViewInUpdateAndRollback(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close() //nolint:errcheck // it was only read
+
 	f := newFleet(t, "--store="+store)
 	f.own = serveFlags
 	f.start(before)
@@ -40,6 +41,7 @@ func TestPostgreSQLViewInUpdateAndRollback(t *testing.T) {
 	running, stop := context.WithCancel(t.Context())
 	defer client.Wait()
 	defer stop()
+
 	client.Go(func() {
 		for wait.Sleep(running, 10*time.Millisecond) {
 			n := f.pick(running, func(*process) bool { return true })

@@ -64,6 +64,7 @@ func TestLongStepsInRollbackWithWaits(t *testing.T) {
 	for range fleetNodes {
 		f.start(before)
 	}
+
 	await(http.MethodPut, "/orders/", "mixed", http.StatusAccepted, "")
 	await(http.MethodPut, "/orders/", "old", http.StatusAccepted, "")
 	replace(fleetNodes, now, "update")

@@ -37,6 +37,7 @@ func TestTheStatusIsThatOfTheAnswer(t *testing.T) {
 				got <- answer.Status()
 			}))
 			defer server.Close()
+
 			req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, nil)
 			if err != nil {
 				t.Fatal(err)

@@ -46,6 +46,7 @@ func TestFollowersOfBusyState(t *testing.T) {
 				}
 			})
 		}
+
 		<-time.After(time.Second) // the owner learns of the subscriptions
 
 		for range edits {
@@ -112,6 +113,7 @@ func TestStreamOfBusyState(t *testing.T) {
 			c.Fatal(err)
 		}
 		defer func() { _ = resp.Body.Close() }()
+
 		<-time.After(time.Second) // the feed has started
 
 		for range votes {
@@ -172,6 +174,7 @@ func TestRepeatedUpdateGetsOriginalRequest(t *testing.T) {
 			<-time.After(100 * time.Millisecond)
 			all.Go(func() { addTea(i%2, id) })
 		}
+
 		all.Wait()
 
 		if got, err := pause.Ask(c.Context(), c.Node(0), "a", 0); got != 6 || err != nil {

@@ -42,6 +42,7 @@ func TestNoFileHasAPersonWhoWasErased(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	views, err := sqlite.OpenView(t.Context(), filepath.Join(dir, "view.db"))
 	if err != nil {
 		t.Fatal(err)
@@ -81,6 +82,7 @@ func TestNoFileHasAPersonWhoWasErased(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	wait := func(what string, is func() bool) {
 		t.Helper()
 		for end := time.Now().Add(waittest.Limit(t)); !is(); {
@@ -112,6 +114,7 @@ func TestNoFileHasAPersonWhoWasErased(t *testing.T) {
 			must(visits.Start(t.Context(), node, fmt.Sprint("long-", who, round), who))
 		}
 	}
+
 	in := func(place any) int { return len(persistencetest.Find(t, address, place)) }
 	wait("the view has the address, and the workflows wait", func() bool { return in(views) == 2 && in(store) > 10 })
 	if in(files("journal.db")) == 0 || in(files("view.db")) == 0 {
@@ -130,6 +133,7 @@ func TestNoFileHasAPersonWhoWasErased(t *testing.T) {
 			must(err)
 		}
 	}
+
 	wait("no entity has the address", func() bool { return in(store) == 0 })
 	wait("no file of the journal has it, while the node runs", func() bool { return in(files("journal.db")) == 0 })
 	wait("the view has not", func() bool { return in(views) == 0 })

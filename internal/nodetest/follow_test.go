@@ -51,6 +51,7 @@ func TestANodeIsToldWhatEntitiesAppend(t *testing.T) {
 			for i, n := range nodes {
 				account[i], note[i], lamp[i] = follow(n, "account", id), follow(n, "note", id), follow(n, "lamp", id)
 			}
+
 			settled(ctx, t, nodes...)
 			for range 2 {
 				must(t, b.deposit, ctx, nodes[0], id, deposit{10})

@@ -39,6 +39,7 @@ func TestTheApplicationSpeaksHTTP2WhereTLSIs(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(authority.PEM)
 	for _, modern := range []bool{true, false} {

@@ -65,17 +65,20 @@ func (in *inspection) want(path, body string, status int, texts ...string) (resp
 		if err != nil {
 			in.t.Fatal(err)
 		}
+
 		req.Header.Set("Authorization", "Bearer "+inspectionToken)
 		resp, err := in.lan.Client().Do(req)
 		if err != nil {
 			in.t.Fatal(err)
 		}
+
 		raw, _ := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
 		op, _ := in.doc.Find(method, req.URL)
 		if err := in.doc.Answer(op, resp.StatusCode, resp.Header.Get("Content-Type"), raw); err != nil {
 			in.t.Errorf("%s: %v", path, err)
 		}
+
 		response = string(raw)
 		for _, text := range texts {
 			if resp.StatusCode != status || !strings.Contains(response, text) {
@@ -119,6 +122,7 @@ func TestInspectMissingEntities(t *testing.T) {
 		if _, err := b.deposit.Ask(sharding.CommandID(t.Context(), "c"), in.nodes[0], "t/rejected", deposit{-1}); err == nil {
 			t.Fatal("a negative deposit succeeded")
 		}
+
 		before := in.started("account")
 		for _, suffix := range []string{"", "/history"} {
 			in.want(entityPath(suffix, "account", "t/never"), "", 404, "does not exist")
@@ -128,6 +132,7 @@ func TestInspectMissingEntities(t *testing.T) {
 			in.want(entityPath(suffix, "account", "nul\x00"), "", 400, `"field":"id"`)
 			in.want(entityPath(suffix, "account", strings.Repeat("x", 513)), "", 400, "at most 512 bytes")
 		}
+
 		in.want("/cluster/entities?type=account", "", 200, `"ids":["t/kept"],"next":""`)
 		in.want("/cluster/entities?type=account&after=%21", "", 400, `"field":"after"`)
 		if got := in.started("account"); got != before {

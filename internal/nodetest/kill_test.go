@@ -46,6 +46,7 @@ func TestKilledNodeSendsNoCloseFrame(t *testing.T) {
 				}
 			})
 		}
+
 		time.Sleep(time.Second)
 		c.Kill(1)
 		time.Sleep(time.Second)

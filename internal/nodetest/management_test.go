@@ -74,6 +74,7 @@ func (c *console) ask(method string, n *holdfast.Node, path, form string, header
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	req.Header.Set("Authorization", "Bearer "+operatorToken)
 	if form != "" {
 		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
@@ -84,6 +85,7 @@ func (c *console) ask(method string, n *holdfast.Node, path, form string, header
 			req.Header.Del(header[i])
 		}
 	}
+
 	resp, err := c.client.Do(req)
 	if err != nil {
 		c.t.Fatalf("%s %s: %v", method, path, err)
@@ -92,6 +94,7 @@ func (c *console) ask(method string, n *holdfast.Node, path, form string, header
 	if body, err = io.ReadAll(resp.Body); err != nil {
 		c.t.Fatalf("%s %s: %v", method, path, err)
 	}
+
 	op, ok := c.doc.Find(method, req.URL)
 	if !ok {
 		c.t.Errorf("%s %s is not documented", method, path)
@@ -158,6 +161,7 @@ func (c *console) events(n *holdfast.Node) <-chan httpapi.Event {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	resp, err := (&http.Client{Transport: c.client.Transport}).Do(req) //nolint:bodyclose // when the test ends
 	if err != nil {
 		c.t.Fatal(err)
@@ -219,6 +223,7 @@ func TestEachOrderHasItsEffectByTheManagementAPI(t *testing.T) {
 			certtest.Write(t, in(name+".crt"), cert)
 			certtest.Write(t, in(name+".key"), key)
 		}
+
 		tokens := in("tokens")
 		certtest.Write(t, tokens, []byte(operatorToken+"\n"))
 		nodes := startClusterWith(t, l, 3, newBank(), memory.New(), func(c *holdfast.Config) {
@@ -250,6 +255,7 @@ func TestEachOrderHasItsEffectByTheManagementAPI(t *testing.T) {
 				}
 			}
 		}
+
 		if status, body := c.ask(http.MethodPost, a, "/cluster/sbr/simulate", "", "Content-Type", "application/json"); status != http.StatusBadRequest {
 			t.Errorf("an empty simulation got %d %s", status, body)
 		}
@@ -270,6 +276,7 @@ func TestEachOrderHasItsEffectByTheManagementAPI(t *testing.T) {
 		if status, _ := c.ask(http.MethodPost, a, rebalance, "", "Authorization", ""); status != http.StatusUnauthorized {
 			t.Errorf("an order without a token got %d, want 401", status)
 		}
+
 		for name, want := range map[string]int{"ops": http.StatusOK, "guest": http.StatusForbidden} {
 			pair, err := tls.LoadX509KeyPair(in(name+".crt"), in(name+".key"))
 			if err != nil {
@@ -291,6 +298,7 @@ func TestEachOrderHasItsEffectByTheManagementAPI(t *testing.T) {
 		if shard(a).on(a) {
 			to, other = b, a
 		}
+
 		const path = "/cluster/shards/account/7"
 		c.order(http.MethodPut, last, path, "operation=move&node="+to.Self().Addr)
 		waittest.Until(t, "the move", func() bool { return shard(b).on(to) })
@@ -301,6 +309,7 @@ func TestEachOrderHasItsEffectByTheManagementAPI(t *testing.T) {
 		if s := shard(b); s.Pinned != nil || !s.Cordoned {
 			t.Errorf("after unpin and cordon got %+v", s)
 		}
+
 		c.order(http.MethodPut, b, path, "operation=uncordon")
 		if again := c.orderOnce(http.MethodPut, b, path, "operation=uncordon"); len(again.Changes) != 0 {
 			t.Errorf("what was so already changed: %+v", again)
@@ -340,6 +349,7 @@ func TestEachOrderHasItsEffectByTheManagementAPI(t *testing.T) {
 		if shards, cordon := owned(b); shards == 0 || cordon != "cordoned" {
 			t.Errorf("a cordoned node got %d shards, %s", shards, cordon)
 		}
+
 		c.order(http.MethodPut, last, node, "operation=drain")
 		waittest.Until(t, "the drained node without shards", func() bool { shards, cordon := owned(b); return shards == 0 && cordon == "draining" })
 		if status, body := c.ask(http.MethodGet, b, "/ready", ""); status != http.StatusServiceUnavailable || !bytes.Contains(body, []byte("drained by an operator")) {
@@ -348,6 +358,7 @@ func TestEachOrderHasItsEffectByTheManagementAPI(t *testing.T) {
 		if !strings.Contains(c.metrics(b), "\nholdfast_drained 1\n") {
 			t.Error("/metrics of the drained node does not say so")
 		}
+
 		c.order(http.MethodPut, a, node, "operation=uncordon")
 		waittest.Until(t, "the node ready again", func() bool { ok, _ := b.Ready(t.Context()); return ok })
 		waittest.Until(t, "shards back on the node", func() bool { shards, _ := owned(b); return shards > 0 })
@@ -359,6 +370,7 @@ func TestEachOrderHasItsEffectByTheManagementAPI(t *testing.T) {
 		if last.ExitCode() == 0 {
 			t.Error("a node that was downed exits with 0")
 		}
+
 		c.order(http.MethodDelete, a, node, "")
 		saw(t, events, httpapi.MemberLeft, b.Self().ID)
 		saw(t, events, httpapi.MemberRemoved, b.Self().ID)

@@ -59,6 +59,7 @@ func TestMemoryLimit(t *testing.T) {
 				if !tt.unlimited {
 					debug.SetMemoryLimit(limit)
 				}
+
 				<-time.After(time.Second)
 				write := func(prefix string, n int, size int64) {
 					for i := range n {
@@ -79,6 +80,7 @@ func TestMemoryLimit(t *testing.T) {
 				if tt.own > 90 {
 					return
 				}
+
 				<-time.After(10 * time.Second)
 				before := shed()
 				write("small", 50, 1)
@@ -107,6 +109,7 @@ func TestMemoryOfEmptyTypes(t *testing.T) {
 		persistence.Query(typ, "get", func(n int, _ struct{}) (int, error) { return n, nil })
 		types = append(types, typ)
 	}
+
 	runtime.GC() // empties the pools of earlier tests
 	before, shards := liveMemory(), len(types)*sharding.DefaultShards
 	node, err := holdfast.Start(t.Context(), holdfast.Config{
@@ -118,6 +121,7 @@ func TestMemoryOfEmptyTypes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = node.Shutdown(context.WithoutCancel(t.Context())) }()
+
 	waittest.Until(t, "all shards to run", func() bool { return node.Running() == shards })
 	waittest.Nil(t, "temporary data to be freed", func() error {
 		if each := (liveMemory() - before) / int64(shards); each > 500 {

@@ -109,6 +109,7 @@ func startClusterWith(t *testing.T, l network, n int, b bank, store *memory.Stor
 	for i, p := range mgmt {
 		targets[i] = fmt.Sprintf("127.0.0.1:%d", p)
 	}
+
 	nodes := make([]*holdfast.Node, n)
 	errs := make([]error, n)
 	var wg sync.WaitGroup
@@ -130,6 +131,7 @@ func startClusterWith(t *testing.T, l network, n int, b bank, store *memory.Stor
 			nodes[i], errs[i] = holdfast.Start(l.On(within(t, 60*time.Second)), cfg)
 		})
 	}
+
 	wg.Wait()
 	for i, err := range errs {
 		if err != nil {
@@ -152,12 +154,14 @@ func TestThreeNodesServeAnAccountFromAnyOfThem(t *testing.T) {
 				t.Fatalf("deposit %d: %v", i, err)
 			}
 		}
+
 		for i := range 30 {
 			got, err := b.balance.Ask(within(t, 20*time.Second), nodes[(i+1)%3], fmt.Sprintf("acc-%d", i), empty{})
 			if err != nil || got != 30 {
 				t.Errorf("balance of acc-%d: got %d, %v, want 30", i, got, err)
 			}
 		}
+
 		if _, err := b.deposit.Ask(within(t, 10*time.Second), nodes[0], "acc-1", deposit{-1}); !errors.Is(err, errAmount) {
 			t.Errorf("negative deposit: got %v, want %v", err, errAmount)
 		}
@@ -178,6 +182,7 @@ func TestATopicSpansTheNodesAndEndsWithThem(t *testing.T) {
 			}
 			subs = append(subs, s)
 		}
+
 		ctx := within(t, 20*time.Second)
 		for _, n := range nodes {
 			waittest.Until(t, "every node knows the others", func() bool { return n.PubSub().Stats().Members == 2 })
@@ -185,11 +190,13 @@ func TestATopicSpansTheNodesAndEndsWithThem(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		for _, n := range nodes {
 			if err := news.Publish(ctx, n.PubSub(), "from "+string(n.Self().ID)); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		for i, s := range subs {
 			got := map[string]bool{}
 			for range nodes {
@@ -204,6 +211,7 @@ func TestATopicSpansTheNodesAndEndsWithThem(t *testing.T) {
 				t.Errorf("node %d: got %v, want a message of each node", i, got)
 			}
 		}
+
 		if err := nodes[2].Shutdown(ctx); err != nil {
 			t.Fatal(err)
 		}
@@ -223,6 +231,7 @@ func TestRollingShutdownLosesNoCommand(t *testing.T) {
 		var wg sync.WaitGroup
 		ctx, stop := context.WithCancel(context.Background())
 		defer stop()
+
 		var mu sync.Mutex
 		acked := map[string]int64{}
 		stopping := make([]bool, len(nodes))
@@ -238,16 +247,19 @@ func TestRollingShutdownLosesNoCommand(t *testing.T) {
 						}
 					}
 					mu.Unlock()
+
 					actx, cancel := context.WithTimeout(sharding.CommandID(context.WithoutCancel(ctx), fmt.Sprintf("k-%d-%d", w, i)), 20*time.Second)
 					_, err := b.deposit.Ask(actx, via, id, deposit{1})
 					if err != nil && via != nodes[2] { // its caller's node has stopped: somebody else asks again
 						_, err = b.deposit.Ask(actx, nodes[2], id, deposit{1})
 					}
+
 					cancel()
 					if err != nil {
 						t.Errorf("deposit: %v", err)
 						return
 					}
+
 					mu.Lock()
 					acked[id]++
 					mu.Unlock()
@@ -255,6 +267,7 @@ func TestRollingShutdownLosesNoCommand(t *testing.T) {
 				}
 			})
 		}
+
 		for k := range 2 {
 			mu.Lock()
 			stopping[k] = true
@@ -263,6 +276,7 @@ func TestRollingShutdownLosesNoCommand(t *testing.T) {
 				t.Errorf("shutdown of node %d: %v", k, err)
 			}
 		}
+
 		stop()
 		wg.Wait()
 		for id, want := range acked {
@@ -308,6 +322,7 @@ func TestATakenPortIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close() //nolint:errcheck // test
+
 	for _, tt := range []struct {
 		step string
 		cfg  holdfast.Config

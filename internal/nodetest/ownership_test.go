@@ -28,6 +28,7 @@ func TestTypesOfAnotherClusterAreRejected(t *testing.T) {
 		if _, err := b.deposit.Ask(within(t, 10*time.Second), production, "a", deposit{1}); err != nil {
 			t.Fatal(err)
 		}
+
 		before, err := store.ListRows(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -42,6 +43,7 @@ func TestTypesOfAnotherClusterAreRejected(t *testing.T) {
 		if !ok || start.Reason != coordinatedshutdown.Incompatible {
 			t.Fatalf("got %v, want a StartError that no restart mends", err)
 		}
+
 		foreign, ok := errors.AsType[*journal.ForeignError](err)
 		if !ok || foreign.Type != "account" || !strings.Contains(err.Error(), "rename-cluster "+foreign.Owners[0]+" staging") {
 			t.Errorf("got %v, want the type, its cluster and the remedy", err)
@@ -73,6 +75,7 @@ func TestATypeThatMayHaveBeenRenamedIsSaid(t *testing.T) {
 				add = append(add, persistence.Handle(typ, "add", func(_, by int) ([]int, error) { return []int{by}, nil }, func(n int) int { return n }))
 				cfg.Entities = append(cfg.Entities, typ)
 			}
+
 			n, err := holdfast.Start(l.On(within(t, 30*time.Second)), cfg)
 			if err != nil {
 				t.Fatal(err)
@@ -82,6 +85,7 @@ func TestATypeThatMayHaveBeenRenamedIsSaid(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			if err := n.Shutdown(within(t, 30*time.Second)); err != nil {
 				t.Fatal(err)
 			}

@@ -23,6 +23,7 @@ func TestANodeOfAPodIsNamedByItAndSignsItsTerminationMessage(t *testing.T) {
 	if err := os.WriteFile(log, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		pod := kubepod.Pod{
 			Name: "bank-6b9f7c5d8-x2v4q", Namespace: "bank", Revision: "26", IP: netip.MustParseAddr("127.0.0.1"), StopTimeout: 2 * time.Minute,
@@ -34,6 +35,7 @@ func TestANodeOfAPodIsNamedByItAndSignsItsTerminationMessage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		self, ok := node.View().Find(node.Self().ID)
 		if !ok || self.Name() != pod.Name || self.AppVersion != "26" || !strings.HasPrefix(self.Addr, "127.0.0.1:") {
 			t.Errorf("got member %+v, want it named, versioned and placed by its pod", self)

@@ -40,6 +40,7 @@ func TestANodeWithoutTheRoleOfATypeCallsItAndHostsNothing(t *testing.T) {
 		if err := nodes[1].Shutdown(ctx); err != nil {
 			t.Fatal(err)
 		}
+
 		deposits(2)
 		if s := front.Stats()["account"]; s.Running != 0 || s.Entities != 0 {
 			t.Errorf("got %+v, want nothing hosted without the role", s)

@@ -62,6 +62,7 @@ func TestARestoredBackupServesItsEntitiesViewsRemindersAndRecords(t *testing.T) 
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		t.Cleanup(func() { _ = view.Close() })
 		if _, err := view.ExecContext(t.Context(), "CREATE TABLE total (id TEXT PRIMARY KEY, total INTEGER)"); err != nil {
 			t.Fatal(err)
@@ -73,6 +74,7 @@ func TestARestoredBackupServesItsEntitiesViewsRemindersAndRecords(t *testing.T) 
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			p := newPurses(fired)
 			totals := projection.New(projection.Config[change, *sql.Tx]{
 				Name: "totals", Source: p.Type, View: projection.SQLite(view), PollTo: 50 * time.Millisecond,
@@ -121,6 +123,7 @@ func TestARestoredBackupServesItsEntitiesViewsRemindersAndRecords(t *testing.T) 
 		if err := db.Close(); err != nil {
 			t.Fatal(err)
 		}
+
 		for i := range 20 {
 			ask(n, p.add, "lost", "after-"+string(rune('a'+i)), 1, i+1)
 		}
@@ -130,11 +133,13 @@ func TestARestoredBackupServesItsEntitiesViewsRemindersAndRecords(t *testing.T) 
 		if err := errors.Join(n.Shutdown(within(t, 30*time.Second)), store.Close()); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, f := range []string{path + "-wal", path + "-shm"} {
 			if err := os.Remove(f); err != nil && !errors.Is(err, os.ErrNotExist) {
 				t.Fatal(err)
 			}
 		}
+
 		if err := os.Rename(backup, path); err != nil {
 			t.Fatal(err)
 		}
@@ -162,6 +167,7 @@ func TestARestoredBackupServesItsEntitiesViewsRemindersAndRecords(t *testing.T) 
 		if id := <-fired; id != "saver" {
 			t.Errorf("got a reminder of %s, want that of saver", id)
 		}
+
 		status, err := n.Projections()[0].Status(t.Context())
 		if err != nil {
 			t.Fatal(err)

@@ -75,6 +75,7 @@ func TestTheAuthorityIsReplacedUnderLoad(t *testing.T) {
 	var callers sync.WaitGroup
 	defer callers.Wait()
 	defer stop()
+
 	for w := range 3 {
 		callers.Go(func() {
 			pace := time.NewTicker(5 * time.Millisecond) // leaves the processors to the handshakes
@@ -92,6 +93,7 @@ func TestTheAuthorityIsReplacedUnderLoad(t *testing.T) {
 			}
 		})
 	}
+
 	// join starts one more node and sees it serve; it can only when all trust its
 	// certificate, and it trusts theirs.
 	join := func(what string, id identity) {
@@ -100,6 +102,7 @@ func TestTheAuthorityIsReplacedUnderLoad(t *testing.T) {
 		for _, n := range nodes {
 			targets = append(targets, n.ManagementAddr())
 		}
+
 		d, err := static.Parse(targets...)
 		if err != nil {
 			t.Fatal(err)

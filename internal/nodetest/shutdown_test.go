@@ -33,11 +33,13 @@ func TestSessionReturnsDuringShutdown(t *testing.T) {
 				if err != nil {
 					c.Fatal(err)
 				}
+
 				c.Cut(2, 0)
 				c.Cut(2, 1)
 				for ready := true; ready; ready, _ = node.Ready(c.Context()) {
 					time.Sleep(50 * time.Millisecond)
 				}
+
 				began := time.Now()
 				err = node.Shutdown(c.Context())
 				if took := time.Since(began); err != nil || took > limit {

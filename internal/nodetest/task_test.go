@@ -93,6 +93,7 @@ func TestANodeOfATaskIsNamedAndPlacedByItAndProtectsItWhileAShardMoves(t *testin
 		if !ok || !strings.HasPrefix(string(self.ID), fmt.Sprintf("%032x.", 0)) || self.Zone != "eu-west-1a" || self.AppVersion != "26" || !strings.HasPrefix(self.Addr, "127.0.0.1:") {
 			t.Errorf("got member %+v, want it named and placed by its task", self)
 		}
+
 		// Both shards are busy, so that the one which moves to the second node takes
 		// its time.
 		var calls sync.WaitGroup
@@ -104,6 +105,7 @@ func TestANodeOfATaskIsNamedAndPlacedByItAndProtectsItWhileAShardMoves(t *testin
 			calls.Go(func() { _, _ = block.Ask(within(t, time.Minute), first, strconv.Itoa(id), empty{}) })
 			<-began
 		}
+
 		second, _ := start(1)
 		told("true")
 		close(release)
@@ -114,6 +116,7 @@ func TestANodeOfATaskIsNamedAndPlacedByItAndProtectsItWhileAShardMoves(t *testin
 				t.Error(err)
 			}
 		}
+
 		if got := agent.last(); !strings.Contains(got, "false") {
 			t.Errorf("after the shutdown: got %q, want the task released", got)
 		}
@@ -173,6 +176,7 @@ func TestHandedOverStepProtectsTask(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		protected("before the move", false)
 		second := start(1, nil)
 		protected("after the move", true)

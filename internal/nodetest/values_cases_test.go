@@ -58,6 +58,7 @@ func TestErrorsAndLimitsOnEveryNode(t *testing.T) {
 					t.Errorf("node %d: got %#v, want an error that matches only %q and has no custom type", i, err, want)
 				}
 			}
+
 			nested := func(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
 			for _, tt := range []struct {
 				name, request string
@@ -73,6 +74,7 @@ func TestErrorsAndLimitsOnEveryNode(t *testing.T) {
 				}
 			}
 		}
+
 		if r, err := lifts.Load(t.Context(), store, "a"); r.Seq != 0 || err != nil {
 			t.Errorf("got revision %d, %v; want nothing stored", r.Seq, err)
 		}
@@ -117,6 +119,7 @@ func TestRejectionLeavesNoChange(t *testing.T) {
 				}
 			})
 		}
+
 		callers.Wait()
 		if r, err := shelves.Load(ctx, store, "a"); len(r.State) != 1 || r.State["book"] != 81 || err != nil {
 			t.Errorf("got %v, %v; want 81 books", r.State, err)

@@ -78,11 +78,13 @@ func TestValuesOnAllPaths(t *testing.T) {
 			for _, s := range suites {
 				s.send(t, nodes, store)
 			}
+
 			for _, n := range nodes {
 				if err := n.Shutdown(within(t, time.Minute)); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			nodes = start()
 			for _, s := range suites {
 				s.reload(t, nodes[0])
@@ -214,6 +216,7 @@ func (p *valuePaths[T]) send(t *testing.T, nodes []*holdfast.Node, store *memory
 		defer s.Close()
 		subscriptions = append(subscriptions, s)
 	}
+
 	settled(ctx, t, nodes...)
 	for seed := range uint64(valueSeeds) {
 		id, want, n := fmt.Sprint(seed), p.dump(p.generate(seed)), nodes[int(seed)%len(nodes)]
@@ -249,6 +252,7 @@ func (p *valuePaths[T]) send(t *testing.T, nodes []*holdfast.Node, store *memory
 				t.Fatalf("%s, seed %d: the paths disagree, or a rejected call may have run: %q", p.name, seed, errs)
 			}
 		}
+
 		p.stored[seed] = valid
 		if !valid {
 			r, err := p.events.Load(ctx, store, id)
@@ -257,18 +261,21 @@ func (p *valuePaths[T]) send(t *testing.T, nodes []*holdfast.Node, store *memory
 			}
 			continue
 		}
+
 		for _, via := range append([]*holdfast.Node{n}, nodes...) {
 			v, err := p.kept.Ask(ctx, via, id, struct{}{})
 			receive("request and reply", v, err)
 			v, err = p.reply.Ask(ctx, via, id, seed)
 			receive("reply", v, err)
 		}
+
 		for _, s := range subscriptions {
 			receive("topic", <-s.C(), nil)
 		}
 		for rec, err := range p.events.History(ctx, store, id, 0) {
 			receive("history", rec.Event, err)
 		}
+
 		v, err := p.flow.Wait(ctx, n, id)
 		receive("workflow", v, err)
 		if _, err := p.setState.Ask(ctx, n, id, valueSeeds); sharding.CodeOf(err) != sharding.Rejected {
@@ -295,6 +302,7 @@ func (p *valuePaths[T]) reload(t *testing.T, n *holdfast.Node) {
 			t.Errorf("%s, seed %d, workflow: got %s, %v; want %s", p.name, seed, p.dump(got), err, want)
 		}
 	}
+
 	if valid < 5 || valid == valueSeeds {
 		t.Errorf("%s: got %d valid values of %d, want both valid and invalid ones", p.name, valid, valueSeeds)
 	}

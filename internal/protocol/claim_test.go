@@ -84,6 +84,7 @@ func TestVotersAreRegisteredBeforeTheyChange(t *testing.T) {
 	if got := w.votes(); !slices.Equal(got, []member.NodeID{"a", "b", "c"}) {
 		t.Fatalf("got voters %v, want all three", got)
 	}
+
 	var shown generation.Row
 	changes := 0
 	for _, e := range w.log {
@@ -99,6 +100,7 @@ func TestVotersAreRegisteredBeforeTheyChange(t *testing.T) {
 			}
 		}
 	}
+
 	if changes != 2 || w.row.Changing || !slices.Equal(generation.IDs(w.row.Voters), w.votes()) {
 		t.Errorf("got %d changes and the claim %+v, want 2 and the present voters", changes, w.row)
 	}
@@ -120,6 +122,7 @@ func TestDeadVotersAreRemovedBeforeThoseThatAnswer(t *testing.T) {
 	if got := of[Change](w.log); len(got) > 0 {
 		t.Errorf("got %v before the table shows c as down", got)
 	}
+
 	down("c")
 	w.carryOut(w.pass(time.Second))
 	if got := of[Change](w.log); len(got) != 2 || got[0].Step.Node.ID != "c" || got[1].Step.Node.ID != "b" {
@@ -162,11 +165,13 @@ func TestClaimPromisesLeaseThatAllVotersKeep(t *testing.T) {
 	if len(w.votes()) != 2 || w.row.Lease != 0 {
 		t.Fatalf("got voters %v and a lease of %v, want two and none: b knows of no lease", w.votes(), w.row.Lease)
 	}
+
 	w.away = true
 	w.live(2*time.Minute, Renewal{RaftIndex: 9}, "a", "b")
 	if !w.renew("a")["a"].OK {
 		t.Error("no session is confirmed without the store, although the claim promises no lease")
 	}
+
 	// b is updated, so the claim promises a lease. The store writes that, and its answer and
 	// all later ones are lost.
 	w.away, w.lastAnswer = false, true
@@ -202,11 +207,13 @@ func TestLastMemberClosesClaim(t *testing.T) {
 	if got := of[Written](w.log); len(got) > 0 {
 		t.Fatalf("got %v without the store", got)
 	}
+
 	w.away = false
 	w.carryOut(w.pass(time.Second))
 	if got := of[Written](w.log); len(got) != 1 || got[0] != (Written{"exit", Applied}) || !w.row.Empty() {
 		t.Errorf("got %v and voters %v, want the claim without voters", got, w.row.Voters)
 	}
+
 	w.carryOut(w.pass(time.Minute))
 	if !w.row.Empty() {
 		t.Errorf("got voters %v again", w.row.Voters)
@@ -248,6 +255,7 @@ func TestClaimAllowsLossWhileAllMembersAgree(t *testing.T) {
 	if w.row.Lossy {
 		t.Error("the claim allows loss although nothing is known of c")
 	}
+
 	w.live(time.Second, Renewal{Lossy: true}, "a", "b", "c")
 	if !w.row.Lossy {
 		t.Error("the claim does not allow loss although all members agree")
@@ -255,6 +263,7 @@ func TestClaimAllowsLossWhileAllMembersAgree(t *testing.T) {
 	if _, err := w.facts.Table.Apply(w.facts.Table.Index+1, table.Join{Member: member.Member{Node: member.Node{ID: "d", Addr: "d:1"}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	w.live(time.Second, Renewal{Lossy: true}, "a", "b", "c")
 	if !w.row.Lossy {
 		t.Error("the claim does not allow loss before a new member has said that it does not agree")
@@ -266,6 +275,7 @@ func TestClaimAllowsLossWhileAllMembersAgree(t *testing.T) {
 	if _, err := w.facts.Table.Apply(w.facts.Table.Index+1, table.SetStatus{ID: "d", Status: member.Down}); err != nil {
 		t.Fatal(err)
 	}
+
 	w.live(time.Second, Renewal{Lossy: true}, "a", "b", "c")
 	if !w.row.Lossy {
 		t.Error("the claim does not allow loss although all members that are left agree")

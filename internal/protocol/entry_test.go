@@ -58,6 +58,7 @@ func TestMemberLeavesWhenItsShardsHaveMoved(t *testing.T) {
 	if got := Leaves(table.New(), "a"); got != BetweenTables {
 		t.Errorf("got %v without a table, want %v", got, BetweenTables)
 	}
+
 	for _, tt := range []struct {
 		after table.Command
 		want  Leaving

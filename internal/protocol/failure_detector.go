@@ -214,6 +214,7 @@ func (d *FailureDetector) QuorumLost(f *Facts) bool {
 			count(s.ID)
 		}
 	}
+
 	if n == 0 {
 		for _, m := range f.Members {
 			if m.Status != member.Down {
@@ -296,6 +297,7 @@ func (d *FailureDetector) Step(f *Facts, e Event) []Effect {
 			}
 		}
 	}
+
 	if !f.Now.Before(d.nextRoutine) {
 		d.nextRoutine, d.lastRoutine = f.Now.Add(d.Session), d.nextRoutineTarget(f)
 		d.suspect(f, d.lastRoutine)
@@ -480,6 +482,7 @@ func (d *FailureDetector) askPlatform(f *Facts) {
 			silent = append(silent, x.node)
 		}
 	}
+
 	if len(silent) == 0 {
 		return
 	}

@@ -50,6 +50,7 @@ func TestLeaderIsToldOfDeathUntilTableShowsIt(t *testing.T) {
 	if len(probe) != 1 || probe[0].Node.ID != "c" {
 		t.Fatalf("got %v, want c probed at once", probe)
 	}
+
 	told := of[Tell](b.step(Probed{probe[0].Ref, ProvedDead, "refused"}))
 	if len(told) != 1 || told[0].To.ID != "a" || told[0].Dead.ID != "c" || !d.IsDead("c") {
 		t.Fatalf("got %v, want a told of c's death", told)
@@ -61,6 +62,7 @@ func TestLeaderIsToldOfDeathUntilTableShowsIt(t *testing.T) {
 	if _, err := b.facts.Table.Apply(b.facts.Table.Index+1, table.SetStatus{ID: "c", Status: member.Down}); err != nil {
 		t.Fatal(err)
 	}
+
 	b.facts.Members = b.facts.Table.Members()
 	if out := b.step(Tick{}); !slices.Equal(out, []Effect{Buried{"c"}}) {
 		t.Errorf("got %v when the table shows c as down, want it buried", out)
@@ -87,6 +89,7 @@ func TestSurvivorsStandByRank(t *testing.T) {
 		if again := of[Stand](b.pass(2*time.Second - 1)); len(again) > 0 {
 			t.Errorf("%s stands again, which aborts a slow election", self)
 		}
+
 		b.facts.Leader = b.node("b")
 		if again := of[Stand](b.pass(time.Minute)); len(again) > 0 {
 			t.Errorf("%s stands although b leads", self)
@@ -124,6 +127,7 @@ func TestSilentMemberIsUnreachableAndNotDead(t *testing.T) {
 	for _, p := range of[ProbeNode](b.step(Suspect{Node: b.node("c")})) {
 		b.step(Probed{Ref: p.Ref})
 	}
+
 	asked := of[AskPlatform](b.probes(UnreachableAfter-time.Second, Silent))
 	if len(asked) > 1 {
 		t.Errorf("got %d queries of the platform before the first was answered", len(asked))
@@ -131,6 +135,7 @@ func TestSilentMemberIsUnreachableAndNotDead(t *testing.T) {
 	if got := d.Unreachable("a"); len(got) > 0 {
 		t.Errorf("got %v unreachable too early", got)
 	}
+
 	b.probes(2*time.Second, Silent)
 	if got := d.Unreachable("a"); !slices.Equal(got, []member.NodeID{"c"}) || d.IsDead("c") {
 		t.Errorf("got %v unreachable, and c dead %v, want c and false", got, d.IsDead("c"))

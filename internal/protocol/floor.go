@@ -59,6 +59,7 @@ func (l *Leader) floorHeard(f *Facts, e FloorHeard) {
 	default:
 		l.floor.Never()
 	}
+
 	if at, ok := l.floor.Known(); ok {
 		l.setFloor(at)
 	} else if l.floor.missing == 0 {

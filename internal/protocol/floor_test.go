@@ -71,6 +71,7 @@ func TestMembersAdvance(t *testing.T) {
 	if got := commits(b.pass(time.Second)); len(got) > 0 {
 		t.Errorf("got %v before d has renewed", got)
 	}
+
 	var out []Effect
 	for _, e := range of[Commit](b.step(Requested{Renewal: Renewal{ID: "d", Generation: 1, Applied: index}, From: "d"})) {
 		out = append(out, b.step(Committed{e.Ref, Applied})...)
@@ -78,11 +79,13 @@ func TestMembersAdvance(t *testing.T) {
 	if got := commits(out); got["d"] != member.Up {
 		t.Errorf("got %v when d has renewed with the table that lists it, want it up", got)
 	}
+
 	apply(table.SetStatus{ID: "d", Status: member.Leaving})
 	apply(table.SetStatus{ID: "d", Status: member.Exiting})
 	if got := commits(b.pass(time.Second)); got["d"] != 0 {
 		t.Errorf("got %v, want d to stay until it can hear of its removal", got)
 	}
+
 	joined := func() Membership {
 		m, _ := b.facts.Table.Member("d")
 		return Membership{m.ID, m.JoinedAt}
@@ -91,6 +94,7 @@ func TestMembersAdvance(t *testing.T) {
 	if len(removal) != 1 || removal[0].Cmd != (table.SetStatus{ID: "d", Status: member.Removed}) {
 		t.Fatalf("got %v when d gets the leader's pushes, want it removed", removal)
 	}
+
 	// The answer to d's first request was lost, so it has joined again before the leader hears of the removal.
 	apply(removal[0].Cmd)
 	apply(table.Join{Member: member.Member{Node: member.Node{ID: "d", Addr: "d:1"}, Status: member.Joining}})

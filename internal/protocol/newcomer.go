@@ -64,11 +64,13 @@ func (n Newcomer) Decide() Forming {
 	case n.Voters == nil:
 		return ProbeVoters
 	}
+
 	for _, v := range n.Row.Registered() {
 		if n.Voters[v.ID] == Alive {
 			return VoterAlive
 		}
 	}
+
 	switch {
 	case n.Row.Over(func(id member.NodeID) bool { return n.Voters[id] == ProvedDead }):
 		return ClaimNext

@@ -32,6 +32,7 @@ func (l *Leader) WhyNotDown(f *Facts, m member.Member) string {
 			others++
 		}
 	}
+
 	if others == 0 {
 		return fmt.Sprintf("%s is the last member that can own shards: stop its process to end the cluster", m.Node)
 	}
@@ -39,12 +40,14 @@ func (l *Leader) WhyNotDown(f *Facts, m member.Member) string {
 	if len(votes) == 0 {
 		return "this leader does not know the voters: order it again"
 	}
+
 	left := 0
 	for _, v := range votes {
 		if !going[v.ID] && (v.ID == l.Self || !l.book.Suspended(v.ID, f.Now)) {
 			left++
 		}
 	}
+
 	if slices.ContainsFunc(votes, func(v member.Node) bool { return v.ID == m.ID }) && left < len(votes)/2+1 {
 		return fmt.Sprintf("without %s only %d of %d voters would remain, which is not a quorum: order it again when another member has replaced the last voter that left, or let the node leave", m.Node, left, len(votes))
 	}

@@ -41,12 +41,14 @@ func (p *brokenPairs) see(now time.Time, said []sbr.Observation, stable time.Dur
 			delete(p.since, k)
 		}
 	}
+
 	if len(current) == 0 {
 		return nil
 	}
 	if p.since == nil {
 		p.since = make(map[pair]time.Time)
 	}
+
 	var ripe []sbr.Observation
 	var longest time.Duration
 	for k, o := range current {
@@ -58,6 +60,7 @@ func (p *brokenPairs) see(now time.Time, said []sbr.Observation, stable time.Dur
 			longest = max(longest, d)
 		}
 	}
+
 	if len(ripe) < len(current) && longest < 2*stable {
 		return nil
 	}
@@ -97,17 +100,20 @@ func (l *Leader) downDisconnected(f *Facts, held []session.Held) {
 	for _, m := range held {
 		members[m.ID] = m.Member
 	}
+
 	candidates := slices.Clone(hearing)
 	for _, id := range slices.Sorted(maps.Keys(p.ending)) {
 		if m, ok := members[id]; ok && m.Status != member.Down {
 			candidates = append(candidates, id)
 		}
 	}
+
 	ripe := p.see(f.Now, l.observations(candidates), l.Sessions.StableAfter)
 	for _, id := range p.repaired() {
 		l.book.Restore(id, session.Disconnected, f.Now)
 		l.decided(Spared, "all others reach it again", session.Verdict{Member: members[id]})
 	}
+
 	l.endDisconnected(f.Now, members)
 	if len(ripe) > 0 && len(p.ending) == 0 {
 		l.cover(f, ripe, held, members, hearing)
@@ -158,6 +164,7 @@ func (l *Leader) cover(f *Facts, ripe []sbr.Observation, held []session.Held, me
 			view.Unreachable = append(view.Unreachable, m.ID)
 		}
 	}
+
 	votes := Voting(f.Raft.Servers())
 	if len(votes) == 0 {
 		return // the configuration is unknown
@@ -168,6 +175,7 @@ func (l *Leader) cover(f *Facts, ripe []sbr.Observation, held []session.Held, me
 	if why != "" && why != l.pairs.held {
 		l.do(Decided{What: Stay, Reason: why + "; " + reason, Pairs: pairs})
 	}
+
 	l.pairs.held = why
 	for _, id := range down {
 		l.book.Revoke(id, session.Disconnected)
@@ -192,6 +200,7 @@ func limitDowns(down []member.NodeID, members int, votes []member.Node, hearing 
 			left++
 		}
 	}
+
 	for _, id := range down {
 		if slices.ContainsFunc(votes, func(v member.Node) bool { return v.ID == id }) {
 			if left-1 < len(votes)/2+1 {

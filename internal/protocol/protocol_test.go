@@ -44,6 +44,7 @@ func newBench(t *testing.T, ids ...member.NodeID) *bench {
 		apply(table.Place{Ops: []placement.Op{{Kind: placement.Assign, Key: placement.Key{Type: "account", Shard: i}, Node: id}}})
 		servers = append(servers, voters.Server{Node: m.Node, Voter: true})
 	}
+
 	return &bench{t: t, facts: &Facts{
 		Now: time.Unix(1000, 0), Table: tb, Leader: member.Node{ID: "a"}, Raft: &fakeRaft{servers, 9},
 		Applied: func(uint64) time.Time { return time.Time{} },
@@ -126,6 +127,7 @@ func (b *bench) renew(ids ...member.NodeID) map[member.NodeID]Reply {
 	for _, id := range ids {
 		out = append(out, b.step(Requested{Renewal: Renewal{ID: id, Generation: 1}, From: id})...)
 	}
+
 	answers := map[member.NodeID]Reply{}
 	for len(answers) < len(ids) {
 		for _, c := range of[Commit](out) {
@@ -176,6 +178,7 @@ func TestSessionCountsFromRequest(t *testing.T) {
 	if len(ask) != 1 || ask[0].To.ID != "a" {
 		t.Fatalf("got %v, want a request to the leader", ask)
 	}
+
 	later := of[Ask](b.pass(2 * time.Second))
 	if len(later) < 3 {
 		t.Errorf("got %d requests in 2s without an answer, want one each %v", len(later), s.ReplyTimeout())
@@ -184,6 +187,7 @@ func TestSessionCountsFromRequest(t *testing.T) {
 	if want := sent.Add(timing.TTL); !s.Until().Equal(want) {
 		t.Errorf("got a session until %v, want %v: TTL after the request", s.Until(), want)
 	}
+
 	b.step(Answered{Ref: later[0].Ref, Lost: true})
 	b.step(Answered{Ref: ask[0].Ref, Reply: Reply{OK: true}})
 	if !s.Until().Equal(sent.Add(timing.TTL)) {
@@ -249,6 +253,7 @@ func TestRenewalIsConfirmedByLaterCommit(t *testing.T) {
 	if out := b.step(Requested{Renewal: Renewal{ID: "c", Generation: 1}, From: "c"}); len(out) > 0 {
 		t.Fatalf("got %v, want c to wait for the next commit: this one began before it came", out)
 	}
+
 	confirm := of[Confirm](b.step(Committed{commit[0].Ref, Applied}))
 	if len(confirm) != 1 || len(confirm[0].Answers) != 1 || confirm[0].Answers[0].From != "b" || !confirm[0].Answers[0].OK {
 		t.Fatalf("got %+v, want b confirmed alone", confirm)
@@ -257,6 +262,7 @@ func TestRenewalIsConfirmedByLaterCommit(t *testing.T) {
 	if len(second) != 1 {
 		t.Fatalf("got %v, want a commit for c", second)
 	}
+
 	lost := of[Answer](b.step(Committed{second[0].Ref, Unknown}))
 	if len(lost) != 1 || !lost[0].NotLeader {
 		t.Errorf("got %+v when the commit was lost, want c to ask another node", lost)
@@ -272,6 +278,7 @@ func TestNoRenewalIsConfirmedWhileItsSessionEnds(t *testing.T) {
 			b.renew("a", "b")
 			out = append(out, b.pass(timing.Renew)...)
 		}
+
 		ref, cmd := ends(out, "c")
 		if cmd != (table.Expire{ID: "c"}) {
 			t.Fatalf("got %v for a silent member, want its session to expire", cmd)
@@ -282,6 +289,7 @@ func TestNoRenewalIsConfirmedWhileItsSessionEnds(t *testing.T) {
 		if got := b.renew("c")["c"]; got.OK {
 			t.Error("a renewal is confirmed while the command that ends the session may be committed")
 		}
+
 		b.step(Committed{ref, outcome})
 		if got := b.renew("c")["c"]; got.OK != (outcome != Unknown) {
 			t.Errorf("outcome %d: got a renewal confirmed %v, want %v", outcome, got.OK, outcome != Unknown)
@@ -331,6 +339,7 @@ func TestTermThatIsOverAnswersEachRenewal(t *testing.T) {
 			told = append(told, a.From)
 		}
 	}
+
 	if !slices.Equal(told, []any{"c", "b", "a"}) {
 		t.Errorf("got %v told to ask another node, want c, b and a", told)
 	}

@@ -259,6 +259,7 @@ func (r *Recovery) Step(f *Facts, e Event) []Effect {
 			r.askPromises()
 		}
 	}
+
 	if !r.ended && r.busy == 0 && r.troubled(f) {
 		r.advance(f)
 	}
@@ -299,6 +300,7 @@ func (r *Recovery) troubled(f *Facts) bool {
 	if g != r.joined {
 		*r = Recovery{RecoveryRules: r.RecoveryRules, joined: g, leaving: leaving, joinedAt: f.Awake, sessionEnd: f.Awake, tick: r.tick, output: r.output}
 	}
+
 	if reason := f.Own.Dissolved(); reason != "" {
 		r.dissolvedAt = mark(r.dissolvedAt, true, f.Now)
 		if !f.Yields || f.Now.Sub(r.dissolvedAt) >= yieldWithin {
@@ -306,6 +308,7 @@ func (r *Recovery) troubled(f *Facts) bool {
 		}
 		return false
 	}
+
 	if f.Left > 0 {
 		r.sessionEnd, r.hadSession = f.Awake.Add(f.Left), true
 	}
@@ -380,6 +383,7 @@ func (r *Recovery) advance(f *Facts) {
 		}
 		return
 	}
+
 	// To avoid unnecessary reads, the claim is read only after every member has replied or timed out.
 	members := r.members(f)
 	if !r.rollCall(f, members) {
@@ -389,6 +393,7 @@ func (r *Recovery) advance(f *Facts) {
 		r.readClaim(f)
 		return
 	}
+
 	if r.rollCall(f, r.withVoters(members, r.row.Row)[len(members):]) {
 		row := r.row
 		r.row = nil
@@ -440,6 +445,7 @@ func (r *Recovery) answered(f *Facts, e RollAnswered) {
 		}
 		return
 	}
+
 	for _, x := range r.roll {
 		if x.ref == e.Ref {
 			x.ref, x.asked, x.at, x.answer = 0, true, f.Now, e.Answer
@@ -481,6 +487,7 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 		r.do(Removed{})
 		return
 	}
+
 	row = row.Settled(f.Own.CommittedVoters())
 	here := f.Own.Answer()
 	s := generation.Situation{
@@ -493,6 +500,7 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 	if f.Left <= 0 || f.Own.QuorumLost() { // one of two voters waits until its session has expired
 		s.Refusing = f.Own.Refusing()
 	}
+
 	others := r.withVoters(r.members(f), row)
 	s.Answers = make([]generation.Answer, 0, len(others))
 	for _, n := range others {
@@ -500,6 +508,7 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 			s.Answers = append(s.Answers, x.answer)
 		}
 	}
+
 	r.recordDeaths(f, s)
 	step := generation.Decide(s)
 	r.nextRead = f.Now.Add(troubleInterval / 10)
@@ -510,6 +519,7 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 		r.leased = f.Awake
 		r.nextRead = f.Now.Add(RollTimeout)
 	}
+
 	if !promised {
 		r.forcingSince, r.hopelessSince = mark(r.forcingSince, step.Forcing, f.Awake), mark(r.hopelessSince, step.Hopeless, f.Awake)
 		if said := (decision{step.Action, step.Reason}); said != r.reported && (step.Action != generation.Wait || f.Left <= 0) {
@@ -634,6 +644,7 @@ func (r *Recovery) claimSuccessor(f *Facts, s generation.Situation, step generat
 		// The ages were measured on other clocks, whose rates may differ.
 		c.Floor, c.Held = f.Now.Add(-step.Confirmed*96/100), step.Lossy
 	}
+
 	for _, m := range s.Members {
 		if m.ID != r.Self.ID && !slices.ContainsFunc(s.Answers, func(x generation.Answer) bool { return x.Node.ID == m.ID }) {
 			c.Absent = append(c.Absent, m.ID)

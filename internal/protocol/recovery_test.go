@@ -98,6 +98,7 @@ func (s *survivor) live(d time.Duration) {
 				s.others = append(s.others, e)
 			}
 		}
+
 		if s.next.After(end) {
 			return
 		}
@@ -168,12 +169,14 @@ func TestUnknownClaimIsRepeatedUnchanged(t *testing.T) {
 	if len(s.claims) < 10 {
 		t.Fatalf("got %d claims in 5 s, want them repeated", len(s.claims))
 	}
+
 	first := s.claims[0]
 	for _, c := range s.claims {
 		if c.Old != first.Old || !c.First.Equal(first.First) || c.Next.Generation != first.Next.Generation {
 			t.Fatalf("got %+v after %+v, want the same claim", c, first)
 		}
 	}
+
 	s.live(10 * time.Second)
 	if end := of[End](s.others); len(end) != 1 || end[0].Why != LostQuorum || !strings.Contains(end[0].Reason, "store away") {
 		t.Errorf("got %v, want it to give up once and say why", end)
@@ -238,6 +241,7 @@ func TestSurvivorClaimsWhenLeaseIsOver(t *testing.T) {
 		for _, id := range []member.NodeID{"c", "d", "e"} {
 			s.row.Voters = append(s.row.Voters, member.Node{ID: id, Addr: string(id) + ":1"})
 		}
+
 		s.live(20 * time.Second)
 		if renewed {
 			s.row.Version++
@@ -246,6 +250,7 @@ func TestSurvivorClaimsWhenLeaseIsOver(t *testing.T) {
 		if ended := len(of[End](s.others)) > 0; ended != renewed || len(s.claims) > 0 {
 			t.Fatalf("renewed %v: got an end %v and %d claims while the lease lasts", renewed, ended, len(s.claims))
 		}
+
 		s.live(20 * time.Second)
 		if renewed == (len(s.claims) == 1) {
 			t.Errorf("renewed %v: got %d claims after the lease", renewed, len(s.claims))

@@ -31,6 +31,7 @@ func (l *Leader) endStuckMoves(f *Facts) {
 	if len(ending) == 0 && len(overdue) == 0 {
 		return
 	}
+
 	for _, id := range ending {
 		if overdue[id] == 0 {
 			l.book.Restore(id, session.StuckMove, f.Now)
@@ -41,6 +42,7 @@ func (l *Leader) endStuckMoves(f *Facts) {
 			l.decided(Revoked, fmt.Sprintf("the moves of %d shards are stuck", overdue[id]), session.Verdict{Member: m})
 		}
 	}
+
 	ending = l.book.Revoked(session.StuckMove)
 	for _, id := range slices.Sorted(maps.Keys(overdue)) {
 		if slices.Contains(ending, id) || 2*(len(ending)+1) > max(len(f.Table.Members()), 2) {

@@ -18,6 +18,7 @@ func TestStuckMovesRevokeAtMostHalfOfMembers(t *testing.T) {
 		row, _ := b.facts.Table.Shards.Get(key)
 		moves = append(moves, placement.Op{Kind: placement.BeginMove, Key: key, Node: "a", Epoch: row.Epoch})
 	}
+
 	if _, err := b.facts.Table.Apply(b.facts.Table.Index+1, table.Place{Ops: moves}); err != nil {
 		t.Fatal(err)
 	}
@@ -30,6 +31,7 @@ func TestStuckMovesRevokeAtMostHalfOfMembers(t *testing.T) {
 			revoked[d.About[0].ID] = true
 		}
 	}
+
 	if len(revoked) != 2 {
 		t.Errorf("got the sessions of %v revoked, want two of five", revoked)
 	}

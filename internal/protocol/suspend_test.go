@@ -18,12 +18,14 @@ func TestSuspendedSessionNeedsLaterRenewal(t *testing.T) {
 		if !valid() {
 			t.Fatal("the session's own generation has suspended it")
 		}
+
 		earlier := b.pass(timing.Renew)
 		b.step(Suspend{Newer: newer})
 		confirm(earlier)
 		if valid() {
 			t.Errorf("newer generation %d: the session is valid after the suspension", newer)
 		}
+
 		confirm(b.pass(100 * time.Millisecond))
 		if valid() != restored {
 			t.Errorf("newer generation %d: got valid %v after a later renewal, want %v", newer, valid(), restored)

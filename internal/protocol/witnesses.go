@@ -64,11 +64,13 @@ func (d *FailureDetector) inquire(f *Facts, x *suspicion) {
 	case !slices.ContainsFunc(servers(f), func(s voters.Server) bool { return s.Voter && s.ID == d.Self }):
 		return
 	}
+
 	witnesses := slices.DeleteFunc(d.others(f), func(n member.Node) bool { return n.ID == x.node.ID })
 	if len(witnesses) == 0 {
 		d.retract(f, x)
 		return
 	}
+
 	x.ref, x.witnesses = d.ref(), len(witnesses)
 	for _, n := range witnesses {
 		d.do(AskWitness{x.ref, n, x.node})
@@ -86,6 +88,7 @@ func (d *FailureDetector) testified(f *Facts, e Testified) {
 		d.retract(f, x)
 		return
 	}
+
 	x.witnesses--
 	if x.witnesses > 0 {
 		return
@@ -122,6 +125,7 @@ func (d *FailureDetector) broken(f *Facts, n member.Node) {
 	if len(contacts) < 2 {
 		return // without a witness, this node keeps its shards until its session has expired
 	}
+
 	contacts = contacts[:min(len(contacts), maxContacts)]
 	if l := f.Leader; l.ID != "" && l.ID != d.Self && !slices.Contains(contacts, l) {
 		contacts = append(contacts, l)

@@ -127,6 +127,7 @@ func Of(entityType string) (kind Kind, owner string) {
 	if m := positionsType.FindStringSubmatch(entityType); m != nil {
 		return Positions, m[1]
 	}
+
 	for _, k := range []struct {
 		kind   Kind
 		suffix string

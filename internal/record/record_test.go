@@ -33,6 +33,7 @@ func TestReplaceKeepsOnlyLatestValue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for want := range uint64(3) {
 		var got uint64
 		if seq, _, err := record.Latest(ctx, store, st, &got); err != nil || seq != want || got != 10*want {
@@ -42,6 +43,7 @@ func TestReplaceKeepsOnlyLatestValue(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if page, err := store.Read(ctx, st, 0, 0); err != nil || len(page.Events) != 1 {
 		t.Errorf("got %d events, %v; want 1", len(page.Events), err)
 	}

@@ -24,6 +24,7 @@ func Latest(ctx context.Context, store journal.Streams, st journal.Stream, into 
 			seq = last.Seq
 		}
 	}
+
 	if last == nil {
 		return seq, token, nil
 	}

@@ -125,6 +125,7 @@ func (c *caller) step(via *process) {
 	if c.rnd.IntN(4) == 0 {
 		p.amount = -3 * p.amount
 	}
+
 	switch n := c.rnd.IntN(20); {
 	case n < 9:
 		p.kind = keyed
@@ -135,6 +136,7 @@ func (c *caller) step(via *process) {
 	default:
 		p.kind, p.amount = reading, 0
 	}
+
 	if p.kind != reading {
 		c.place(p)
 	}
@@ -142,6 +144,7 @@ func (c *caller) step(via *process) {
 		c.twice(p)
 		return
 	}
+
 	c.w.do(p)
 	if p.kind == keyed && c.rnd.IntN(4) == 0 {
 		c.again(p)
@@ -155,6 +158,7 @@ func (c *caller) twice(p *op) {
 		c.w.do(p)
 		return
 	}
+
 	// Their order is not guaranteed.
 	q := *p
 	q.via, q.repeat, p.repeat = other, true, true
@@ -179,6 +183,7 @@ func (c *caller) again(p *op) {
 		if p.outcome != done || c.rnd.IntN(3) > 0 {
 			return
 		}
+
 		r := *p
 		r.via, r.repeat, r.amount = via, true, p.amount+1
 		r.id, r.stream = p.id+"-other", ""
@@ -207,11 +212,13 @@ func (w *world) send(p *op, commandID string) (statement, error) {
 		}
 		return w.bank.pay.Ask(ctx, p.via.Node(), p.entity, *p.payment)
 	}
+
 	q := move{Op: p.id, Amount: p.amount, Stream: p.stream, N: p.n}
 	method := w.bank.batchedMove
 	if p.n%4 == 0 { // a repeat has the same number
 		method = w.bank.move
 	}
+
 	switch p.kind {
 	case keyed:
 		return method.Ask(sharding.CommandID(ctx, commandID), p.via.Node(), p.entity, q)

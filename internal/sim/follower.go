@@ -50,6 +50,7 @@ func (f *follower) TableChanged(d table.Delta) {
 	if d.Index <= f.index {
 		o.report("table", "%s got index %d after %d", f.p.self.ID, d.Index, f.index)
 	}
+
 	f.index = d.Index
 	for _, m := range d.Members {
 		before, known := f.members[m.ID]
@@ -65,6 +66,7 @@ func (f *follower) TableChanged(d table.Delta) {
 		}
 		f.members[m.ID] = m
 	}
+
 	for _, c := range d.Shards {
 		before := f.rows[c.Key]
 		if c.Row.Epoch < before.Epoch || c.Row.Owner != before.Owner && c.Row.Owner != "" && c.Row.Epoch == before.Epoch {
@@ -87,6 +89,7 @@ func (f *follower) seen() {
 	for id := range f.members {
 		ids = append(ids, id)
 	}
+
 	slices.Sort(ids)
 	for _, id := range ids {
 		m := f.members[id]
@@ -95,6 +98,7 @@ func (f *follower) seen() {
 		num(m.JoinedAt)
 		put(m.Zone + "/" + m.AppVersion + "/" + strings.Join(m.Roles, ","))
 	}
+
 	keys := make([]placement.Key, 0, len(f.rows))
 	for k := range f.rows {
 		keys = append(keys, k)

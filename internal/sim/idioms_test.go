@@ -179,6 +179,7 @@ func (s *shop) execute(ctx context.Context, st statement) (err error) {
 		}()
 		return s.chargeBriefly(ctx, st.B)
 	}
+
 	if err := send(ctx, st.A); err != nil {
 		return err
 	}
@@ -195,6 +196,7 @@ func checkPayments(program []statement, paid map[string]int, err error) error {
 		if st.Idiom == fallback {
 			complete = a+b == 1
 		}
+
 		switch {
 		case a > 1 || b > 1 || refunded > 1:
 			return fmt.Errorf("%s paid twice", st.Idiom)
@@ -209,6 +211,7 @@ func checkPayments(program []statement, paid map[string]int, err error) error {
 		case !complete && err == nil:
 			return fmt.Errorf("%s is incomplete, but the function succeeded", st.Idiom)
 		}
+
 		reachable = reachable && complete
 		// A function that has continued after a failure sees that failure in every later run.
 		mayFail = mayFail || st.A.Declined || st.B.Declined || st.Idiom == joined || st.Idiom == refund ||
@@ -246,6 +249,7 @@ func TestIdiomsPayOnce(t *testing.T) {
 				}
 			})
 		}
+
 		c.Hurt(20 * time.Second)
 		c.Heal()
 		clients.Wait()
@@ -265,6 +269,7 @@ func TestIdiomsPayOnce(t *testing.T) {
 					paid[name]++
 				}
 			}
+
 			if err := checkPayments(program, paid, result); err != nil {
 				c.Errorf("%v\nfunction: %+v\npayments: %v\nresult: %v", err, program, paid, result)
 			}
@@ -272,6 +277,7 @@ func TestIdiomsPayOnce(t *testing.T) {
 				succeeded++
 			}
 		}
+
 		if succeeded < len(programs)/3 {
 			c.Errorf("only %d of %d functions succeeded", succeeded, len(programs))
 		}

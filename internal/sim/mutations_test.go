@@ -149,6 +149,7 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	planted := 0
 	for _, m := range mutations {
 		if wanted.MatchString(m.name) {
@@ -156,6 +157,7 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 			t.Run(m.name, m.mustBeCaught)
 		}
 	}
+
 	if planted == 0 {
 		t.Errorf("no planted bug has a name like %q", *mutate)
 	}

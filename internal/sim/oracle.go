@@ -128,6 +128,7 @@ func (o *oracle) executes(a *activation) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	o.stats.Executions++
 	o.live[a.shard][a] = true
 	if !a.valid() {
@@ -136,6 +137,7 @@ func (o *oracle) executes(a *activation) {
 		}
 		return
 	}
+
 	o.exclusive(a.shard)
 	at := journal.Token{Generation: a.generation, Epoch: a.epoch}
 	if at.Compare(o.top[a.shard]) < 0 {
@@ -179,12 +181,14 @@ func (o *oracle) appended(a *activation, w *journal.Append, r journal.Result) {
 		o.stats.Refused++
 		return
 	}
+
 	o.stats.Writes++
 	if last := o.tokens[w.Stream.Shard]; w.Token.Compare(last) < 0 {
 		o.broken("I2", "a write of %s/%s under token %+v was accepted after one under %+v", w.Stream.Type, w.Stream.ID, w.Token, last)
 	} else {
 		o.tokens[w.Stream.Shard] = w.Token
 	}
+
 	if a == nil {
 		o.broken("I2", "a write of %s/%s belongs to no activation", w.Stream.Type, w.Stream.ID)
 		return
@@ -249,6 +253,7 @@ func (o *oracle) watch(procs []*process) {
 		}
 		p.follower.owns(func(shard int) { owners[shard] = append(owners[shard], p.self.ID) })
 	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, s := range sessions {
@@ -257,6 +262,7 @@ func (o *oracle) watch(procs []*process) {
 			o.stats.Generations++
 		}
 	}
+
 	for _, s := range sessions {
 		last, known := o.ends[s.id]
 		if s.generation < o.newest && known && s.ends.After(last) {
@@ -264,17 +270,20 @@ func (o *oracle) watch(procs []*process) {
 		}
 		o.ends[s.id] = s.ends
 	}
+
 	for _, p := range leaders {
 		if !o.led[p.self.ID] {
 			o.led[p.self.ID] = true
 			o.stats.Leaders++
 		}
 	}
+
 	for shard, ids := range owners {
 		if len(ids) > 1 {
 			o.broken("I1", "shard %d belongs to %v, which all have a session", shard, ids)
 		}
 	}
+
 	for shard, as := range o.live {
 		if len(as) > 1 {
 			o.exclusive(shard)
@@ -317,6 +326,7 @@ func (o *oracle) end(p *op, reply statement, err error, unheard bool) {
 		p.outcome = notRun
 		o.stats.NotRun++
 	}
+
 	if late := p.endedAt - p.beganAt - p.timeout; !unheard && p.kind != tell && late > 10*time.Millisecond {
 		o.broken("I4", "%s ended %v after its deadline: %v", p, late, err)
 	}

@@ -144,6 +144,7 @@ func TestTheOracleSeesWhatIsWrong(t *testing.T) {
 			if s.token, err = s.store.Claim(t.Context(), s.shard(), 1, 1, "a"); err != nil {
 				t.Fatal(err)
 			}
+
 			tt.play(s)
 			s.o.verify(s.store, []string{"x"}, &services{})
 			var got []string

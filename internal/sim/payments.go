@@ -64,6 +64,7 @@ func (s *services) ask(ctx context.Context, q payment) error {
 		s.outage()
 	}
 	s.mu.Unlock()
+
 	var answer <-chan time.Time
 	ended := ctx.Done()
 	switch q.Service {
@@ -73,6 +74,7 @@ func (s *services) ask(ctx context.Context, q payment) error {
 		answer = time.After(time.Millisecond)
 	case silent, unused:
 	}
+
 	if q.Service == stubborn {
 		ended = nil
 	}
@@ -101,6 +103,7 @@ func (b *bank) handlePayments() {
 				return nil, err
 			}
 		}
+
 		if q.Service != unused {
 			if err := b.services.ask(ctx, q); err != nil {
 				return nil, err
@@ -165,6 +168,7 @@ func (c *caller) draw(id string) (string, *payment) {
 			q[i].Service = quick + service(c.rnd.IntN(5))
 		}
 	}
+
 	q[0].Op = id
 	last := len(q) - 1
 	q[last].Told = c.rnd.IntN(6) == 0
@@ -172,6 +176,7 @@ func (c *caller) draw(id string) (string, *payment) {
 		q[1].Others = []share{{c.w.entities[at[2]], q[2]}}
 		last = 1
 	}
+
 	for i := 1; i <= last; i++ {
 		q[0].Others = append(q[0].Others, share{c.w.entities[at[i]], q[i]})
 	}

@@ -48,11 +48,13 @@ func TestWhateverHappensThePromisesHold(t *testing.T) {
 			seeds = append(seeds, *first+i)
 		}
 	}
+
 	if *seed != 0 {
 		seeds = []uint64{*seed}
 	}
 	// Nodes come and go, and leave much behind.
 	defer debug.SetGCPercent(debug.SetGCPercent(800))
+
 	var total sim.Stats
 	for _, s := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", s), func(t *testing.T) {
@@ -73,6 +75,7 @@ func TestWhateverHappensThePromisesHold(t *testing.T) {
 			}
 		})
 	}
+
 	t.Logf("%s", total)
 	if len(seeds) < len(chosen) || total.Histories < len(seeds) { // a few histories need not reach every path
 		return

@@ -30,6 +30,7 @@ func (o *oracle) verify(store journal.Streams, entities []string, s *services) {
 			unordered[p.id] = true
 		}
 	}
+
 	for _, id := range entities {
 		history := o.history(store, id)
 		byOp := map[string]written{}
@@ -54,6 +55,7 @@ func (o *oracle) verify(store journal.Streams, entities []string, s *services) {
 		}
 		where[id] = byOp
 	}
+
 	for _, p := range o.ops {
 		w, in := where[p.entity][p.id]
 		switch {
@@ -88,6 +90,7 @@ func (o *oracle) history(store journal.Streams, id string) []written {
 			o.broken("I2", "history of %s cannot be read: %v", id, err)
 			return out
 		}
+
 		for _, e := range page.Events {
 			if e.Seq != uint64(len(out))+1 {
 				o.broken("I2", "history of %s has %d after %d", id, e.Seq, len(out))
@@ -95,17 +98,20 @@ func (o *oracle) history(store journal.Streams, id string) []written {
 			if e.Token.Compare(token) < 0 {
 				o.broken("I2", "%d of %s has token %+v after %+v", e.Seq, id, e.Token, token)
 			}
+
 			token = e.Token
 			w := written{seq: e.Seq}
 			if err := json.Unmarshal(e.Payload, &w.moved); err != nil {
 				o.broken("I2", "%d of %s cannot be decoded: %v", e.Seq, id, err)
 			}
+
 			w.balance = w.Amount
 			if n := len(out); n > 0 {
 				w.balance += out[n-1].balance
 			}
 			out = append(out, w)
 		}
+
 		if !page.More {
 			return out
 		}
@@ -127,6 +133,7 @@ func (o *oracle) realTime(entities []string) {
 				points = append(points, point{p.begin, p, true}, point{p.end, p, false})
 			}
 		}
+
 		slices.SortFunc(points, func(a, b point) int { return cmp.Compare(a.at, b.at) })
 		var newest uint64
 		since := map[*op]uint64{}

@@ -86,6 +86,7 @@ func Run(t *testing.T, o Options) (r Report) {
 		panic(fmt.Sprintf("simulation: the history of seed %d has not ended after %v", o.Seed, realLimit))
 	})
 	defer watchdog.Stop()
+
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(o)
 		w.run()
@@ -107,6 +108,7 @@ func newWorld(o Options) *world {
 	if o.Seed%4 < 2 {
 		w.bank.typ.Handoff = sharding.HandoffTransfer
 	}
+
 	var timing cluster.Timing
 	if rnd.IntN(2) == 0 {
 		timing = cluster.FastTiming()
@@ -114,6 +116,7 @@ func newWorld(o Options) *world {
 	for i := range 3 + rnd.IntN(10) {
 		w.entities = append(w.entities, fmt.Sprintf("acc-%d", i))
 	}
+
 	w.rig = rig.New(rig.Config{
 		Seed: o.Seed, Nodes: 3 + rnd.IntN(4), Spares: 2, Store: w.store, Dependencies: w.attend, Note: w.note,
 		Node: func(p *rig.Process) holdfast.Config {
@@ -169,6 +172,7 @@ func (w *world) run() {
 	defer stopCallers()
 	watchCtx, stopWatcher := context.WithCancel(context.Background())
 	defer stopWatcher()
+
 	watcher.Go(func() { w.watch(watchCtx) })
 	for i := range 5 {
 		callers.Go(func() { w.newCaller(i).run(callCtx) })
@@ -176,12 +180,14 @@ func (w *world) run() {
 	for i := range 3 {
 		callers.Go(func() { w.newCaller(200 + i).transfers(callCtx) })
 	}
+
 	payCtx, stopPayers := context.WithCancel(callCtx)
 	defer stopPayers()
 	var payers sync.WaitGroup
 	for i := range 2 {
 		payers.Go(func() { w.newCaller(100 + i).pays(payCtx) })
 	}
+
 	if w.live("formed") {
 		w.rig.Hurt(callCtx, window)
 		w.bank.services.heal()
@@ -195,12 +201,14 @@ func (w *world) run() {
 			w.settle(rand.New(rand.NewPCG(w.seed, 1)))
 		}
 	}
+
 	stopCallers()
 	payers.Wait()
 	callers.Wait()
 	if w.seed%2 == 0 && !w.oracle.failed() {
 		w.stopAll()
 	}
+
 	stopWatcher()
 	watcher.Wait()
 	w.oracle.stats.Faults = w.rig.Faults()

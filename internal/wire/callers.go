@@ -26,6 +26,7 @@ func AppendCaller(callers []byte, run uint64, name string) []byte {
 	} else {
 		name = ""
 	}
+
 	for len(callers)+field.SizeBytes(size) > maxCallers {
 		_, _, n := protowire.ConsumeField(callers)
 		if n < 0 {
@@ -34,6 +35,7 @@ func AppendCaller(callers []byte, run uint64, name string) []byte {
 		}
 		callers = callers[n:]
 	}
+
 	b := make([]byte, 0, len(callers)+field.SizeBytes(size))
 	b = append(b, callers...)
 	b = protowire.AppendTag(b, 1, protowire.BytesType)
@@ -57,6 +59,7 @@ func Callers(b []byte) iter.Seq2[uint64, string] {
 			if n < 0 || len(c) < callerNumber || c[0] != byte(protowire.EncodeTag(1, protowire.Fixed64Type)) {
 				return
 			}
+
 			b = b[n:]
 			var name []byte
 			if rest := c[callerNumber:]; len(rest) > 0 {
@@ -64,6 +67,7 @@ func Callers(b []byte) iter.Seq2[uint64, string] {
 					name, _ = protowire.ConsumeBytes(rest[n:])
 				}
 			}
+
 			if !yield(binary.LittleEndian.Uint64(c[1:]), string(name)) {
 				return
 			}

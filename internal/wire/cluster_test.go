@@ -27,6 +27,7 @@ func TestNoTypesAndUnknownTypesSurviveTheWire(t *testing.T) {
 		m.Types = types
 		same[table.Command](t, table.Join{Member: m}, EncodeCommand, DecodeCommand)
 	}
+
 	for name, types := range map[string][]member.Type{
 		"unsorted": {{Name: "b", Shards: 1}, {Name: "a", Shards: 1}}, "twice": {{Name: "a", Shards: 1}, {Name: "a", Shards: 1}},
 		"without a name": {{Shards: 1}}, "without shards": {{Name: "a"}}, "too many shards": {{Name: "a", Shards: placement.MaxShards + 1}},
@@ -141,6 +142,7 @@ func FuzzClusterMessages(f *testing.F) {
 		}
 		f.Add(b)
 	}
+
 	tb, err := EncodeTable(someTable())
 	if err != nil {
 		f.Fatal(err)
@@ -158,6 +160,7 @@ func FuzzClusterMessages(f *testing.F) {
 				t.Fatalf("got %+v, %v, want %+v", got, err, c)
 			}
 		}
+
 		if s, err := DecodeTable(b); err == nil {
 			_, _ = table.FromSnapshot(s)
 		}

@@ -29,6 +29,7 @@ func loadToPB(r *placement.LoadReport) []*clusterv1.TypeLoad {
 		t := of(s.Type)
 		t.Shards, t.Loads = append(t.Shards, uint32(s.Shard)), append(t.Loads, float32(s.Load))
 	}
+
 	for name, rest := range r.Rest {
 		t := of(name)
 		t.HasRest, t.Rest = true, float32(rest)

@@ -82,11 +82,13 @@ func DecodeOrderReply(b []byte) (OrderReply, error) {
 			return OrderReply{}, err
 		}
 	}
+
 	for _, s := range pb.Reasons {
 		r.Reasons = append(r.Reasons, placement.Reason{
 			Type: s.GetType(), Action: placement.Action(s.GetAction()), Shards: int(min(s.GetShards(), math.MaxInt32)), Text: s.GetText(),
 		})
 	}
+
 	for _, m := range pb.Members {
 		mm, err := memberFromPB(m)
 		if err != nil {

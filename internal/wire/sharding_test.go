@@ -53,11 +53,13 @@ func TestCallersTravelWithinABound(t *testing.T) {
 	for i := range 20_000 {
 		chain = AppendCaller(chain, uint64(i), strings.Repeat("x", 100))
 	}
+
 	h := CallHeader{Type: "t", Entity: "e", Method: "m", Callers: chain}
 	b := AppendCall(nil, &h, nil)
 	if len(b) > maxCallers+CallSize(&CallHeader{}, nil) {
 		t.Errorf("got %d bytes for 20,000 callers, want a bound", len(b))
 	}
+
 	var pb shardingv1.Request
 	if err := proto.Unmarshal(b, &pb); err != nil {
 		t.Fatal(err)
@@ -66,6 +68,7 @@ func TestCallersTravelWithinABound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	next, all := uint64(0), pb.GetCallers().GetCallers()
 	for run := range Callers(got.Callers) {
 		if run != all[next].GetRun() {
@@ -73,6 +76,7 @@ func TestCallersTravelWithinABound(t *testing.T) {
 		}
 		next++
 	}
+
 	if int(next) != len(all) || next < 2000 || all[next-1].GetRun() != 19_999 {
 		t.Errorf("got %d callers, want the last 2,000 and more of them, all %d", next, len(all))
 	}
@@ -80,6 +84,7 @@ func TestCallersTravelWithinABound(t *testing.T) {
 	if b, err = proto.Marshal(want); err != nil || !bytes.Equal(b, AppendCaller(AppendCaller(nil, 7, "user/anna"), 1<<63, "")) {
 		t.Errorf("got %x, %v from the generated code, want what the hand-written one makes", b, err)
 	}
+
 	for run, name := range Callers(b) {
 		if run == 7 && name != "user/anna" || run != 7 && name != "" {
 			t.Errorf("got %q for run %d", name, run)
@@ -139,6 +144,7 @@ func TestRequestsOutOfBoundsAreRefusedByField(t *testing.T) {
 			t.Errorf("got %v, want an error that mentions %q", err, field)
 		}
 	}
+
 	if _, err := DecodeShardRequest([]byte{1 << 3, 99, 2<<3 | 2, 1, 'x'}); err == nil {
 		t.Error("got an unknown kind accepted, want an error")
 	}
@@ -165,6 +171,7 @@ func FuzzDecodeShardRequest(f *testing.F) {
 		if r.Kind != RequestCall {
 			return
 		}
+
 		again, err := DecodeShardRequest(AppendCall(nil, &h, r.Payload))
 		if err != nil || !bytes.Equal(again.Payload, r.Payload) || again.Epoch != r.Epoch || !bytes.Equal(again.Entity, r.Entity) || !bytes.Equal(again.TraceParent, r.TraceParent) || !bytes.Equal(again.Callers, h.Callers) {
 			t.Errorf("got %+v, %v after a round trip, want %+v", again, err, r)
@@ -200,6 +207,7 @@ func FuzzDecodeTransfer(f *testing.F) {
 		for _, e := range entities {
 			out = AppendTransferEntity(out, string(e.ID), e.State, [TransferSum]byte(e.Sum))
 		}
+
 		again, err := DecodeTransfer(out)
 		if err != nil || len(again) != len(entities) {
 			t.Fatalf("got %d entities, %v after a round trip, want %d", len(again), err, len(entities))

@@ -48,6 +48,7 @@ func ListIDs(ctx context.Context, store Streams, entityType, prefix string, afte
 	if l, ok := As[IDLister](store); ok {
 		return seekIDs(ctx, l, entityType, prefix, after, limit)
 	}
+
 	l, ok := As[Lister](store)
 	if !ok {
 		return IDPage{}, errors.ErrUnsupported
@@ -81,6 +82,7 @@ func seekIDs(ctx context.Context, l IDLister, entityType, prefix string, after C
 	if err != nil {
 		return IDPage{}, err
 	}
+
 	var page IDPage
 	for i, id := range ids {
 		switch {

@@ -144,6 +144,7 @@ func Own(ctx context.Context, s Journal, cluster string, shards map[string]int) 
 			change[name] = *next
 		}
 	}
+
 	if len(foreign) > 0 {
 		return errors.Join(foreign...)
 	}
@@ -202,6 +203,7 @@ func checkVacant(ctx context.Context, s Journal, cluster, entityType string, sha
 	if _, renamed := own.RenamedTo(); own.Version > 0 && !renamed {
 		return nil
 	}
+
 	l, ok := As[Lister](s)
 	if !ok {
 		return nil // the store cannot list its clusters
@@ -212,6 +214,7 @@ func checkVacant(ctx context.Context, s Journal, cluster, entityType string, sha
 	if err != nil || !held {
 		return err
 	}
+
 	others, err := otherClusters(ctx, s, l, cluster)
 	if err != nil && !errors.Is(err, ErrRefused) {
 		return err
@@ -252,6 +255,7 @@ func holds(ctx context.Context, s Journal, entityType string, shards int) (bool,
 	if p, ok := As[Prober](s); ok {
 		return p.Probe(ctx, entityType, shards)
 	}
+
 	for slice := range Slices {
 		next := Offset("")
 		for more := true; more; {
@@ -303,6 +307,7 @@ func Renamed(ctx context.Context, s Journal, cluster string, types map[string]in
 	if err != nil {
 		return nil, nil, err
 	}
+
 	for _, row := range rows {
 		name, ok := OwnedType(row)
 		if _, known := types[name]; !ok || known {
@@ -319,6 +324,7 @@ func Renamed(ctx context.Context, s Journal, cluster string, types map[string]in
 			left = append(left, name)
 		}
 	}
+
 	if len(left) == 0 {
 		return nil, nil, nil
 	}
@@ -331,6 +337,7 @@ func Renamed(ctx context.Context, s Journal, cluster string, types map[string]in
 			fresh = append(fresh, name)
 		}
 	}
+
 	if len(fresh) == 0 {
 		return nil, nil, nil
 	}

@@ -98,6 +98,7 @@ func NoteRelease(ctx context.Context, a Arbiter, cluster string, r Release) (oth
 			}
 			known = slices.Delete(known, at, at+1)
 		}
+
 		next := slices.Insert(known, 0, now)
 		next = next[:min(len(next), maxReleases)]
 		text, err := json.Marshal(next)
@@ -108,6 +109,7 @@ func NoteRelease(ctx context.Context, a Arbiter, cluster string, r Release) (oth
 		if err != nil {
 			return nil, fmt.Errorf("journal: releases of cluster %q: %w", cluster, err)
 		}
+
 		_, written, err := a.SwapClaim(ctx, releasesRow+cluster, version, Claim{Owner: string(text)})
 		if err != nil {
 			return nil, fmt.Errorf("journal: note a release of cluster %q: %w", cluster, err)

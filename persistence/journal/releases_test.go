@@ -40,6 +40,7 @@ func TestReleasesAreNotedWithWhatTheyRead(t *testing.T) {
 			t.Errorf("release %s at minute %d: got others %s, want %s", step.version, minute, got, step.others)
 		}
 	}
+
 	got, err := journal.Releases(t.Context(), j, "bank")
 	if err != nil || len(got) != 2 || !got[0].Since.Equal(began.Add(time.Minute)) || got[0].Events["order"] == nil {
 		t.Fatalf("got %v, %v, want release 2 since 09:01 with two types, and release 1", got, err)
@@ -53,6 +54,7 @@ func TestReleasesAreNotedWithWhatTheyRead(t *testing.T) {
 			t.Errorf("release 1 and %s of %s, version %d: got %t, want %t", tt.event, tt.typ, tt.version, reads, tt.reads)
 		}
 	}
+
 	if others, err := journal.Releases(t.Context(), j, "other"); err != nil || len(others) != 0 {
 		t.Errorf("another cluster: got %v, %v, want none", others, err)
 	}
@@ -60,6 +62,7 @@ func TestReleasesAreNotedWithWhatTheyRead(t *testing.T) {
 	for typ := range 500 {
 		many[fmt.Sprint("type-", typ)] = map[string]uint16{"a rather long name of an event": 1, "and another one that is as long": 2}
 	}
+
 	for i := range 4 {
 		note(10+i, fmt.Sprint("large ", i), many)
 	}

@@ -42,6 +42,7 @@ func TestRetriedHandlerDepositsOnce(t *testing.T) {
 				t.Errorf("direct %v: got %v, want %v", direct, err, want)
 			}
 		}
+
 		bank.Then("anna", deposited{10})
 		kit.Then("1", 10)
 		if runs != 2 {

@@ -123,6 +123,7 @@ func (f *finder) stream(ctx context.Context, store journal.Journal, l journal.Li
 		}
 		more = page.More
 	}
+
 	snap, _, err := store.Snapshot(ctx, st)
 	if err != nil {
 		return err
@@ -191,6 +192,7 @@ func (f *finder) table(ctx context.Context, db *sql.DB, table string) error {
 		return err
 	}
 	defer func() { _ = rows.Close() }() // Err has the error that matters
+
 	columns, err := rows.Columns()
 	if err != nil {
 		return err
@@ -200,6 +202,7 @@ func (f *finder) table(ctx context.Context, db *sql.DB, table string) error {
 	for i := range values {
 		into[i] = &values[i]
 	}
+
 	for n := 1; rows.Next(); n++ {
 		if err := rows.Scan(into...); err != nil {
 			return err
@@ -223,6 +226,7 @@ func (f *finder) files(pattern string) error {
 	if len(names) == 0 {
 		return fmt.Errorf("there is no file %s", pattern)
 	}
+
 	// A SQLite checkpoint moves data from name-wal to name. Reverse order reads the log first, so
 	// data that moves during the search is still found.
 	first := len(f.found)

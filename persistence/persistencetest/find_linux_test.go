@@ -18,6 +18,7 @@ func TestFindDuringCheckpoint(t *testing.T) {
 	if err := errors.Join(syscall.Mkfifo(db, 0o600), os.WriteFile(db+"-wal", []byte(address), 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	done := make(chan error, 1)
 	go func() {
 		pipe, err := os.OpenFile(db, os.O_WRONLY, 0) // blocks until Find opens it

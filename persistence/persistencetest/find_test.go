@@ -82,6 +82,7 @@ func TestFindNamesEachPlaceThatHasTheText(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	want := []string{
 		"resident/eve: event 1, event", "resident/eve: snapshot", "resident/eve: reply of command c1",
 		"resident/" + address + ": its id",
@@ -92,6 +93,7 @@ func TestFindNamesEachPlaceThatHasTheText(t *testing.T) {
 			t.Errorf("got %q, want %q too", got, place)
 		}
 	}
+
 	if _, err := erase.Ask(t.Context(), k, "eve", struct{}{}); err != nil {
 		t.Fatal(err)
 	}
@@ -110,6 +112,7 @@ func TestFindLooksAtEveryTableAndFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = db.Close() }()
+
 	exec := func(query string, args ...any) {
 		t.Helper()
 		if _, err := db.ExecContext(t.Context(), query, args...); err != nil {
@@ -137,11 +140,13 @@ func TestFindFollowsAValueFromPageToPage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			for _, query := range []string{"PRAGMA synchronous=OFF", "CREATE TABLE t (v TEXT)", "INSERT INTO t VALUES ('" + strings.Repeat("x", before) + address + strings.Repeat("y", after) + "')"} {
 				if _, err := db.ExecContext(t.Context(), query); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			if err := db.Close(); err != nil {
 				t.Fatal(err)
 			}
@@ -157,6 +162,7 @@ func TestFindFollowsAValueFromPageToPage(t *testing.T) {
 			}
 		}
 	}
+
 	if len(across) != 2 {
 		t.Errorf("the text was on two pages %v times, want both kinds", across)
 	}

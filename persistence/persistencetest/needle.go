@@ -40,11 +40,13 @@ func (n needle) within(b []byte, depth int) bool {
 	if depth == 0 {
 		return false
 	}
+
 	for _, decoded := range [][]byte{unescaped(b, '\\'), unescaped(b, '%')} {
 		if decoded != nil && n.within(decoded, depth-1) {
 			return true
 		}
 	}
+
 	// A run may begin with bytes that do not belong to the encoded text.
 	for run := range runs(b, isBase64, len(n.text)*4/3) {
 		for start := range 4 {
@@ -53,6 +55,7 @@ func (n needle) within(b []byte, depth int) bool {
 			}
 		}
 	}
+
 	for run := range runs(b, isHex, 2*len(n.text)) {
 		for start := range 2 {
 			part := run[start:]
@@ -62,6 +65,7 @@ func (n needle) within(b []byte, depth int) bool {
 			}
 		}
 	}
+
 	for start := range min(maxPrefix, len(b)) {
 		if text := inflated(b[start:]); text != nil && n.within(text, depth-1) {
 			return true
@@ -217,6 +221,7 @@ func (n needle) acrossPages(file []byte) bool {
 	if size < 512 {
 		return false
 	}
+
 	file = lower(file)
 	end := size - int(file[20]) // the rest of a page is reserved
 	for next := size; next+size <= len(file); next += size {

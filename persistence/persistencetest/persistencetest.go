@@ -108,6 +108,7 @@ func (k *Kit[S, E]) Advance(d time.Duration) {
 	if m == nil {
 		return
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(k.seen)) {
 		// One call may not fire all reminders that are due.
 		for range maxRounds {
@@ -193,16 +194,19 @@ func (k *Kit[S, E]) RouteAsk(ctx context.Context, entityType, id string, m *shar
 	if m.Transaction != nil {
 		steps = m.Transaction.Steps
 	}
+
 	for _, s := range steps {
 		if s.Type != k.def.Name && s.Type != k.def.Renamed {
 			return nil, &sharding.Error{Code: sharding.UnknownType, Type: s.Type, ID: s.ID, Err: fmt.Errorf("the kit runs %q", k.def.Name)}
 		}
 	}
+
 	for _, s := range steps {
 		if _, ok := k.seen[s.ID]; !ok {
 			k.seen[s.ID] = 0
 		}
 	}
+
 	reply, err := k.router.RouteAsk(ctx, entityType, id, m, request)
 	for _, s := range steps {
 		k.check(s.ID)

@@ -43,6 +43,7 @@ func TestGivenWhenThen(t *testing.T) {
 	if err != nil || got != 35 {
 		t.Fatalf("got %d %v, want 35", got, err)
 	}
+
 	kit.Then("a", deposited{5})
 
 	if _, err := deposit.Ask(t.Context(), kit, "a", -1); !errors.Is(err, errAmount) || sharding.CodeOf(err) != sharding.Rejected {
@@ -56,6 +57,7 @@ func TestGivenWhenThen(t *testing.T) {
 			t.Fatalf("got %d %v, want 36", got, err)
 		}
 	}
+
 	kit.Then("a", deposited{1})
 	kit.Given("a", deposited{4})
 	if r := kit.State("a"); r.State.Balance != 40 || r.Seq != 5 {
@@ -118,6 +120,7 @@ func TestWhatReadsTheSameAfterItsCodecIsNoFault(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	kit.Then("a", visit{At: at.Local(), Raw: json.RawMessage(`{"a":"<b>"}`)})
 	if len(r.errs) > 0 {
 		t.Fatalf("got %q, want no failure", r.errs)
@@ -254,6 +257,7 @@ func TestAdvanceFiresReminders(t *testing.T) {
 	if want := kit.Now().Add(month); err != nil || !ends.Equal(want) {
 		t.Fatalf("got %v %v, want %v", ends, err, want)
 	}
+
 	kit.Then("called", trialEvent{Ends: ends})
 	kit.Given("given", trialEvent{Ends: kit.Now().Add(2 * month)})
 	kit.Advance(month - time.Millisecond)
@@ -298,6 +302,7 @@ func TestAnEntityCallsOthersThroughTheRouterOfTheTest(t *testing.T) {
 	if got, err := pay.Ask(sharding.CommandID(ctx, "key"), kit, "o1", 5); got != 1 || err != nil {
 		t.Errorf("got %d, %v, want 1", got, err)
 	}
+
 	others.Then("shop", deposited{5})
 	if _, err := pay.Ask(ctx, kit, "o1", -5); !errors.Is(err, errAmount) {
 		t.Errorf("got %v, want the refusal of the account", err)
@@ -318,6 +323,7 @@ func TestAnEntityCallsOthers(t *testing.T) {
 	if _, err := pay.Ask(t.Context(), kit, "o1", 5); err == nil || !strings.Contains(err.Error(), "CallThrough") {
 		t.Errorf("got %v, want an error that names CallThrough", err)
 	}
+
 	kit.CallThrough(shop)
 	if got, err := pay.Ask(t.Context(), kit, "o1", 5); got != 5 || err != nil {
 		t.Errorf("got %d, %v, want 5", got, err)

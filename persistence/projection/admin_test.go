@@ -96,6 +96,7 @@ func TestRebuildInPlace(t *testing.T) {
 	if err := view.Rebuild(t.Context(), options); err != nil {
 		t.Fatal(err)
 	}
+
 	waittest.Until(t, "the problem", func() bool { return hasProblem(t.Context(), node, problems.ViewIncomplete) })
 	if err := view.Activate(t.Context(), options); !errors.Is(err, projection.ErrRejected) {
 		t.Errorf("Activate during the rebuild: got %v, want ErrRejected", err)
@@ -117,6 +118,7 @@ func TestActivateAcceptsGapsAndHoldsHigherVersion(t *testing.T) {
 	if err := view.SetActive(t.Context(), "totals", 1); err != nil {
 		t.Fatal(err)
 	}
+
 	one := fast(projection.Config[Deposited, *sql.Tx]{View: view, AllowGaps: true, Handle: ignoreEvent})
 	two := one
 	two.Version, two.AllowGaps = 2, false
@@ -131,6 +133,7 @@ func TestActivateAcceptsGapsAndHoldsHigherVersion(t *testing.T) {
 		}
 		waittest.Until(t, "no problem", func() bool { return !hasProblem(t.Context(), node, problems.ViewIncomplete) })
 	}
+
 	if err := node.Shutdown(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -207,6 +210,7 @@ func TestActiveVersionAfterRollback(t *testing.T) {
 		if _, err := deposit.Ask(c.Context(), c, "a", 1); err != nil {
 			c.Fatal(err)
 		}
+
 		deploy(typ, version(1))
 		check("while version 1 is stuck", 2, true)
 		broken.Store(false)
@@ -231,6 +235,7 @@ func TestIndexAddedWithoutRebuild(t *testing.T) {
 		})
 		run.end(t)
 	}
+
 	l.wantTotals(db)
 
 	cfg.Indexes = append([]string{"CREATE INDEX wrong ON total (missing)"}, cfg.Indexes...)
@@ -240,6 +245,7 @@ func TestIndexAddedWithoutRebuild(t *testing.T) {
 	if err := b.Health().IndexError; !strings.Contains(err.Error(), "missing") {
 		t.Errorf("got %v, want the error of the new statement", err)
 	}
+
 	cfg.View, cfg.Indexes = projection.SQLite(db), []string{"DROP TABLE total"}
 	if err := projection.New(fast(cfg)).Validate(); err == nil {
 		t.Error("got no error for a statement that creates no index")
@@ -255,6 +261,7 @@ func TestProgressEstimatesRemainingTime(t *testing.T) {
 			}
 			<-time.After(time.Hour)
 		}
+
 		b := bind(t, projection.Config[Deposited, projection.NoTx]{
 			Name: "slow", Source: l.typ, View: projection.Idempotent(nil), Batch: 1, Parallel: 1,
 			Handle: func(context.Context, projection.NoTx, projection.Envelope[Deposited]) error {
@@ -303,6 +310,7 @@ func TestLagGrowsWhileHandlerHangs(t *testing.T) {
 		if got := b.Health().Lag; got != 20*time.Second {
 			t.Errorf("got lag %v, want 20s", got)
 		}
+
 		resume <- struct{}{}
 		<-time.After(5 * time.Second)
 		if got := b.Health().Lag; got != 0 {
@@ -314,6 +322,7 @@ func TestLagGrowsWhileHandlerHangs(t *testing.T) {
 		if err := l.store.Append(t.Context(), []journal.Append{skewed})[0].Err; err != nil {
 			t.Fatal(err)
 		}
+
 		<-time.After(20 * time.Second)
 		if got := b.Health().Lag; got < 20*time.Second || got > 20*time.Second+2*projection.DefaultPollTo {
 			t.Errorf("with a writer whose clock is an hour behind: got lag %v, want about 20s", got)

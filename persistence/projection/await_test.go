@@ -35,6 +35,7 @@ func TestAwaitOnSQLite(t *testing.T) {
 	defer start(t, bind(t, cfg, l.store, persistence.BindOptions{}), process(0, 1, 1)).end(t)
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
+
 	p := projection.New(cfg)
 	for i := range 6 {
 		l.deposit(account(i%3), 1, 2)
@@ -43,6 +44,7 @@ func TestAwaitOnSQLite(t *testing.T) {
 		}
 		l.wantTotals(db)
 	}
+
 	if err := p.Await(ctx, listing{}, "a"); err == nil {
 		t.Error("got no error from a node without the projection")
 	}
@@ -70,11 +72,13 @@ func TestAwaitBusyAndStuckView(t *testing.T) {
 		l.deposit("busy", 1, 1, 1)
 		l.deposit("stuck", -1)
 		defer start(t, bind(t, cfg, l.store, persistence.BindOptions{}), process(0, 1, 1)).end(t)
+
 		p := projection.New(cfg)
 		n := listingOf(p, l.store)
 		if err := errors.Join(p.Await(t.Context(), n, "unknown"), p.Await(t.Context(), n, "busy")); err != nil || handled.Load() != 3 {
 			t.Errorf("got %v after event %d, want success after event 3", err, handled.Load())
 		}
+
 		err := p.Await(t.Context(), n, "stuck")
 		if _, stuck := errors.AsType[*projection.StuckError](err); !stuck || sharding.CodeOf(err) != sharding.Timeout {
 			t.Errorf("got %v, want a timeout with the stuck event", err)

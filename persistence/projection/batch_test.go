@@ -20,6 +20,7 @@ func TestASliceThatIsBehindHasLargerTransactions(t *testing.T) {
 	for range 20 {
 		l.deposit(id, make([]int, 400)...)
 	}
+
 	for _, tt := range []struct {
 		name         string
 		batch        int
@@ -49,6 +50,7 @@ func TestASliceThatIsBehindHasLargerTransactions(t *testing.T) {
 				largest = max(largest, size)
 				sum += int(size)
 			}
+
 			if largest < tt.least || largest > tt.most {
 				t.Errorf("got a transaction of %d events, want %d to %d", largest, tt.least, tt.most)
 			}
@@ -108,6 +110,7 @@ func TestAnEventThatFailsAmongManyIsFound(t *testing.T) {
 	if got := s.Stuck()[0].Stuck.Seq; got != 91 {
 		t.Errorf("got stuck at event %d, want 91", got)
 	}
+
 	var events int
 	if err := db.QueryRowContext(t.Context(), `SELECT events FROM total WHERE entity = ?`, id).Scan(&events); err != nil || events != 90 {
 		t.Errorf("got %d events before it in the view, %v, want 90", events, err)

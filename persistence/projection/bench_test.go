@@ -25,6 +25,7 @@ func BenchmarkProjection(b *testing.B) {
 	for n := range accounts {
 		l.deposit(account(n), make([]int, events/accounts)...)
 	}
+
 	const insert = `INSERT INTO line (entity, seq, amount) VALUES (?, ?, ?)`
 	view := func() *sql.DB {
 		db := openFile(b, filepath.Join(b.TempDir(), "view.db"))
@@ -69,6 +70,7 @@ func BenchmarkProjection(b *testing.B) {
 				b.Fatal(err)
 			}
 		}
+
 		written += time.Since(began)
 
 		db = view()
@@ -88,6 +90,7 @@ func BenchmarkProjection(b *testing.B) {
 		projected += time.Since(began)
 		r.end(b)
 	}
+
 	b.ReportMetric(float64(b.N*events)/projected.Seconds(), "events/s")
 	b.ReportMetric(tailed.Seconds()/projected.Seconds(), "of-tail")
 	b.ReportMetric(written.Seconds()/projected.Seconds(), "of-writes")

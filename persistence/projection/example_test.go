@@ -32,12 +32,14 @@ func Example() {
 		return
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // of an example
+
 	db, err := sqlite.OpenView(ctx, filepath.Join(dir, "view.db"))
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 	defer db.Close() //nolint:errcheck // of an example
+
 	counts := projection.New(projection.Config[Vote, *sql.Tx]{
 		Name: "votes", Source: polls, View: projection.SQLite(db),
 		Schema: []string{`CREATE TABLE votes (party TEXT PRIMARY KEY, n INTEGER)`},
@@ -54,11 +56,13 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
+
 	for i, party := range []string{"cats", "dogs", "cats"} {
 		if _, err := vote.Ask(ctx, node, fmt.Sprint("station-", i), Vote{party}); err != nil {
 			fmt.Println(err)
 		}
 	}
+
 	for n := 0; n < 2; <-time.After(time.Millisecond) { // a view follows: it has the votes a moment later
 		_ = db.QueryRowContext(ctx, `SELECT n FROM votes WHERE party = 'cats'`).Scan(&n)
 	}

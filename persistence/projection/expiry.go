@@ -33,6 +33,7 @@ func (b *engine) backlog(ctx context.Context, index int) (carry.Backlog, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	at, err := b.verifiedOffset(ctx, slice, &row)
 	if err != nil {
 		return nil, err
@@ -65,6 +66,7 @@ func (b *engine) verifiedOffset(ctx context.Context, slice journal.Slice, row *R
 	if _, _, sifting := carry.ParseSifting(row.Offset); sifting {
 		return "", errNotResumed
 	}
+
 	imported, err := b.store.ReadClaim(ctx, journal.ImportRow)
 	last := row.Last
 	switch {
@@ -73,6 +75,7 @@ func (b *engine) verifiedOffset(ctx context.Context, slice journal.Slice, row *R
 	case last.Seq > 0 && last.Token.Generation < imported.Generation && last.Token.Generation != carry.EventGeneration(imported):
 		return "", errNotResumed
 	}
+
 	r, ok := journal.As[journal.Relocator](b.store)
 	if !ok {
 		return row.Offset, nil

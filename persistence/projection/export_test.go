@@ -50,11 +50,13 @@ func (v *ConcurrentView) updateAll(ctx context.Context, moves []move, _ time.Dur
 			return err
 		}
 	}
+
 	for i := range moves {
 		if err := v.InJournal.Update(ctx, moves[i].Key, moves[i].held, moves[i].from, moves[i].to, nil); err != nil {
 			return err
 		}
 	}
+
 	for _, effect := range tx {
 		effect()
 	}

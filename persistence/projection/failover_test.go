@@ -61,6 +61,7 @@ func TestReadsInFailover(t *testing.T) {
 					single := &metered{Journal: all.Store, delay: 30 * time.Millisecond}
 					store = streamReads{single, &single.reads}
 				}
+
 				p := &polled{ledger: newLedger(t, all.Store), handled: make(chan struct{}, reactions*journal.Slices)}
 				p.typ.Shards = 6
 				depositOn(p.typ)
@@ -71,12 +72,14 @@ func TestReadsInFailover(t *testing.T) {
 					persistence.Handle(other, "touch", func(int, int) ([]Deposited, error) { return nil, nil }, func(n int) int { return n })
 					entities = append(entities, other)
 				}
+
 				for i := range reactions {
 					entities = append(entities, projection.React(fmt.Sprint("mail-", i), p.typ, projection.FromNow(), func(context.Context, sharding.Router, projection.Envelope[Deposited]) error {
 						p.handled <- struct{}{}
 						return nil
 					}))
 				}
+
 				for slice := range journal.Slices { // a takeover verifies the last event of each slice
 					p.write(slice, false)
 				}
@@ -88,6 +91,7 @@ func TestReadsInFailover(t *testing.T) {
 				if err := r.Live(t.Context()); err != nil {
 					t.Fatal(err)
 				}
+
 				<-time.After(8 * time.Second)
 
 				var err error
@@ -95,12 +99,14 @@ func TestReadsInFailover(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				store.reads.Store(0)
 				began := time.Now()
 				const lost = 4 // one for each process
 				for i := range lost {
 					p.write(i*journal.Slices/lost, false)
 				}
+
 				r.Kill(r.Places()[1].Now(), false, 0)
 				for range reactions * lost {
 					<-p.handled

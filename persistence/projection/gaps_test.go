@@ -44,6 +44,7 @@ func TestVersionWithGapsIsNotActivated(t *testing.T) {
 		if _, err := view.Switch(t.Context(), "totals", 1); err != nil {
 			t.Fatal(err)
 		}
+
 		cfg := fast(projection.Config[Deposited, *sql.Tx]{Version: 2, View: view, AllowGaps: c.allow, Handle: ignoreEvent})
 		cfg.Source = l.typ
 		logged := &records{}
@@ -69,6 +70,7 @@ func TestRenewedEntityIsNoGap(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	cfg := fast(projection.Config[Deposited, *sql.Tx]{View: projection.SQLite(db), Handle: ignoreEvent})
 	cfg.Source = l.typ
 	b := bind(t, cfg, l.store, persistence.BindOptions{})

@@ -82,6 +82,7 @@ func readsLessOften(t *testing.T, emptyEnd, together bool) {
 	if together {
 		reads = wideLooks{store}
 	}
+
 	c := fast(projection.Config[Deposited, *sql.Tx]{View: projection.SQLite(db), Gather: 30 * time.Millisecond, Batch: 2})
 	b := bind(t, c, reads, persistence.BindOptions{})
 	l.deposit(account(1), 1, 2, 3, 4, 5) // behind: these pages do not wait for each other
@@ -93,12 +94,14 @@ func readsLessOften(t *testing.T, emptyEnd, together bool) {
 			return db.QueryRowContext(t.Context(), `SELECT last FROM total WHERE entity = ?`, account(1)).Scan(&last) == nil && last == l.seqs[account(1)]
 		})
 	}
+
 	l.wantTotals(db)
 	store.mu.Lock()
 	defer store.mu.Unlock()
 	if len(store.after) == 0 {
 		t.Error("no slice was read again")
 	}
+
 	for _, d := range store.after {
 		if d < c.Gather {
 			t.Errorf("read again after %v, want %v at least", d, c.Gather)

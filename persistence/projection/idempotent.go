@@ -145,6 +145,7 @@ func (v *InJournal) Claim(ctx context.Context, k Key, generation, epoch uint64, 
 	if err != nil {
 		return Row{}, asSuperseded(k, err)
 	}
+
 	stored, written, _, err := v.row(ctx, k)
 	if err != nil {
 		return Row{}, err
@@ -173,6 +174,7 @@ func (v *InJournal) Update(ctx context.Context, k Key, t journal.Token, _, to Po
 		ctx, cancel = wait.Linger(ctx, storeGrace)
 		defer cancel()
 	}
+
 	next := h.Row
 	next.Position, next.Stuck = to, nil
 	return v.write(ctx, h, next)

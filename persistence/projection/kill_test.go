@@ -41,6 +41,7 @@ func runVictim(v string) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	store, err := sqlite.Open(ctx, sqlite.Config{Path: filepath.Join(dir, "journal.db")})
@@ -48,11 +49,13 @@ func runVictim(v string) error {
 		return err
 	}
 	defer func() { _ = store.Close() }()
+
 	db, err := sql.Open("sqlite", "file:"+filepath.Join(dir, "view.db")+"?_pragma=busy_timeout(15000)&_pragma=journal_mode(WAL)&_pragma=synchronous(NORMAL)")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = db.Close() }()
+
 	cfg := fast(projection.Config[Deposited, *sql.Tx]{
 		View: projection.SQLite(db), Batch: 4, Observe: func(projection.SliceStats) { fmt.Println("moved") },
 	})
@@ -60,6 +63,7 @@ func runVictim(v string) error {
 	if err != nil {
 		return err
 	}
+
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		cancel()
@@ -86,6 +90,7 @@ func TestEachEventHasItsEffectOnceWhoeverIsKilled(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = in.Close() }()
+
 		out, err := cmd.StdoutPipe()
 		if err != nil {
 			t.Fatal(err)
@@ -93,6 +98,7 @@ func TestEachEventHasItsEffectOnceWhoeverIsKilled(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
+
 		moved := make(chan struct{})
 		go func() {
 			for lines := bufio.NewScanner(out); lines.Scan(); {
@@ -111,11 +117,13 @@ func TestEachEventHasItsEffectOnceWhoeverIsKilled(t *testing.T) {
 			default:
 			}
 		}
+
 		if previous != nil { // overlapped until now
 			kill(previous)
 		}
 		previous = cmd
 	}
+
 	kill(previous)
 	b := bind(t, fast(projection.Config[Deposited, *sql.Tx]{View: projection.SQLite(db)}), store, persistence.BindOptions{})
 	start(t, b, process(0, 1, 100))

@@ -30,6 +30,7 @@ func (l *ledger) moveJournal() daemon.Process {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	to := openJournal(l.t, filepath.Join(l.t.TempDir(), "copy.db"))
 	if _, err := archive.Copy(l.t.Context(), from, to, archive.Options{}); err != nil {
 		l.t.Fatal(err)
@@ -89,6 +90,7 @@ func TestViewAfterJournalCopy(t *testing.T) {
 			if unhandled != nil {
 				l.depositAll(unhandled...)
 			}
+
 			p := l.moveJournal()
 			l.depositAll(5)
 
@@ -106,6 +108,7 @@ func TestViewAfterJournalCopy(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			b = l.totals(db, projection.Config[Deposited, *sql.Tx]{})
 			start(t, b, p)
 			if s := awaitEvents(t, b, p, uint64(150*(3+len(unhandled)))); s.Defect != "" {
@@ -201,6 +204,7 @@ func TestStuckViewAfterJournalCopy(t *testing.T) {
 	if last := s.Slices[s.Stuck()[0].Key.Slice].Last; last.Seq != 1 {
 		t.Errorf("got last event %+v, want it kept while the slice is stuck", last)
 	}
+
 	p := l.moveJournal()
 	b = l.totals(db, projection.Config[Deposited, *sql.Tx]{})
 	start(t, b, p)
@@ -235,6 +239,7 @@ func TestIdempotentViewAfterJournalCopy(t *testing.T) {
 		l.depositAll(2)
 		p = l.moveJournal()
 	}
+
 	b := mails(2)
 	start(t, b, p)
 	waittest.Until(t, "version 2", func() bool { s, _ := b.Status(t.Context()); return s.Active == 2 })
@@ -279,6 +284,7 @@ func TestViewInJournalStoreAfterCopy(t *testing.T) {
 			for name := range want {
 				build(name, process(0, 1, 1))
 			}
+
 			from, _ := l.store.(archive.Store)
 			l.store = storeWithViews{from, []string{data}}
 			p := l.moveJournal()
@@ -300,6 +306,7 @@ func TestUncertainPositionIsReported(t *testing.T) {
 	for n := 1; n <= 150; n++ {
 		l.expire(account(n), 1)
 	}
+
 	b := l.totals(db, ignore)
 	run := start(t, b, process(0, 1, 1))
 	awaitEvents(t, b, process(0, 1, 1), 150)

@@ -34,6 +34,7 @@ func BenchmarkNewView(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	for round := range uint64(events / accounts) {
 		var batch []journal.Append
 		for n := range accounts {
@@ -45,11 +46,13 @@ func BenchmarkNewView(b *testing.B) {
 			}
 		}
 	}
+
 	db, err := sqlite.OpenView(b.Context(), filepath.Join(dir, "view.db"))
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer db.Close() //nolint:errcheck // nothing is asked of it any more
+
 	version := 0
 	build := func(c projection.Config[Deposited, *sql.Tx]) {
 		version++
@@ -88,6 +91,7 @@ func BenchmarkNewView(b *testing.B) {
 			}
 		}
 	}
+
 	for _, side := range sides {
 		b.ReportMetric(float64(side.clock.Microseconds())/float64(b.N*events), side.name+"-µs/event")
 		b.ReportMetric(float64(side.processor.Microseconds())/float64(b.N*events), side.name+"-cpu-µs/event")
@@ -121,6 +125,7 @@ func addBare(tb testing.TB, db *sql.DB, events, accounts int) {
 	for n := range ids {
 		ids[n] = account(n)
 	}
+
 	for from := 0; from < events; from += together {
 		tx, err := db.BeginTx(tb.Context(), nil)
 		if err != nil {

@@ -42,6 +42,7 @@ func TestANodeRunsTheProjectionsAmongItsEntities(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	hosted := node.Projections()
 	if len(hosted) != 1 || hosted[0].Name() != "totals" || hosted[0].Version() != 1 {
 		t.Fatalf("got projections %v, want the one", hosted)
@@ -55,6 +56,7 @@ func TestANodeRunsTheProjectionsAmongItsEntities(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	waittest.Until(t, "the view", func() bool {
 		var sum sql.NullInt64
 		err := db.QueryRowContext(t.Context(), `SELECT sum(balance) FROM total`).Scan(&sum)

@@ -42,6 +42,7 @@ func newLoaded(t *testing.T, cost func(e projection.Envelope[Deposited]) time.Du
 	for slice := range l.ids {
 		l.ids[slice] = inSlice(slice)
 	}
+
 	start(t, bind(t, projection.Config[Deposited, *projection.Effects]{
 		Name: "totals", Source: l.typ, View: l.view,
 		Handle: func(ctx context.Context, tx *projection.Effects, e projection.Envelope[Deposited]) error {
@@ -188,6 +189,7 @@ func TestRareSlowEventsStaySeparate(t *testing.T) {
 			l.bell.Ring(journal.Slice{Type: "account"})
 			<-time.After(20 * time.Second)
 		}
+
 		if late := l.late(200 * time.Millisecond); late > 5+2 {
 			t.Errorf("got %d late events, want the 5 slow ones and 2 that shared the first transaction", late)
 		}
@@ -207,6 +209,7 @@ func TestSlowEventsGetOwnTransactions(t *testing.T) {
 		l.late(0)
 		l.mu.Lock()
 		defer l.mu.Unlock()
+
 		delayed := 0
 		for slice := 1; slice < journal.Slices; slice += 2 { // these have no slow events
 			for _, lag := range l.lags[l.ids[slice]][8:] {
@@ -215,6 +218,7 @@ func TestSlowEventsGetOwnTransactions(t *testing.T) {
 				}
 			}
 		}
+
 		if reads := l.reads.one.Load(); delayed > 0 || reads > 0 {
 			t.Errorf("got %d delayed events in other slices and %d reads of one slice, want none", delayed, reads)
 		}

@@ -83,6 +83,7 @@ func TestPollsOnOverloadedStore(t *testing.T) {
 				if got := p.logged.count("poll less often"); got != c.warnings {
 					t.Errorf("got %d warnings, want %d", got, c.warnings)
 				}
+
 				p.write(0, true)
 				p.wantWithin("a notified event", c.within)
 				p.write(1, false)

@@ -200,6 +200,7 @@ func TestPollingInCluster(t *testing.T) {
 			return cfg
 		}})
 		defer r.Close()
+
 		wantRare := func(when string) {
 			<-time.After(90 * time.Second)
 			if got := p.store.readsIn(30 * time.Second); got > journal.Slices {
@@ -209,6 +210,7 @@ func TestPollingInCluster(t *testing.T) {
 		if err := r.Live(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		wantRare("after the start")
 		for n := range 8 {
 			if _, err := deposit.Ask(t.Context(), r.Serving()[n%3].Node(), account(n), 1); err != nil {
@@ -222,6 +224,7 @@ func TestPollingInCluster(t *testing.T) {
 		if got := p.store.readsIn(5 * time.Second); got < 4*journal.Slices {
 			t.Errorf("with a silent node: got %d reads in 5 s, want one per slice and second", got)
 		}
+
 		r.Kill(r.Places()[silent].Now(), false, 0)
 		wantRare("after the silent node has left")
 
@@ -231,6 +234,7 @@ func TestPollingInCluster(t *testing.T) {
 		if writer.token, err = shared.Claim(t.Context(), oneShard, 1<<50, 1, "writer"); err != nil {
 			t.Fatal(err)
 		}
+
 		for n := range 8 {
 			writer.deposit(account(100+n), 1)
 		}
@@ -240,6 +244,7 @@ func TestPollingInCluster(t *testing.T) {
 				break
 			}
 		}
+
 		began := time.Now()
 		for range 8 {
 			<-p.handled
@@ -289,6 +294,7 @@ func TestIdleReactionsShareOnePoll(t *testing.T) {
 				}
 				start(t, b, process(0, 4, 1))
 			}
+
 			for round, damaged := range []bool{false, false, true} {
 				<-time.After(10 * time.Second)
 				store.reads.Store(0)

@@ -71,6 +71,7 @@ func (p *poolShares) update(db *sql.DB, change func(*poolShare)) {
 		s = &poolShare{byView: map[Key]int{}}
 		p.byDB[db] = s
 	}
+
 	change(s)
 	fits := func(w poolWaiter) bool {
 		return size == 0 || s.used < limit || s.used < (limit+size)/2 && s.byView[w.view] == 0
@@ -80,6 +81,7 @@ func (p *poolShares) update(db *sql.DB, change func(*poolShare)) {
 		s.add(s.waiting[i].view, 1)
 		s.waiting = slices.Delete(s.waiting, i, i+1)
 	}
+
 	if s.used == 0 {
 		delete(p.byDB, db)
 	}

@@ -28,6 +28,7 @@ func TestViewMatchesJournal(t *testing.T) {
 	for n := range 300 {
 		l.deposit(account(n), n, 1, 2)
 	}
+
 	b := bind(t, fast(projection.Config[Deposited, *sql.Tx]{View: projection.SQLite(db), Batch: 7}), l.store, persistence.BindOptions{})
 	for i := range 3 { // three processes side by side
 		start(t, b, process(i, 3, 1))
@@ -109,6 +110,7 @@ func eachOnce(t *testing.T, l *ledger, db *sql.DB, c projection.Config[Deposited
 					}
 				})
 			}
+
 			err := previous.stop()
 			if _, ok := errors.AsType[*projection.SupersededError](err); ok {
 				superseded++
@@ -117,6 +119,7 @@ func eachOnce(t *testing.T, l *ledger, db *sql.DB, c projection.Config[Deposited
 			}
 		}
 	}
+
 	waittest.Until(t, "a failure", func() bool {
 		l.deposit(account(rand.N(40)), 1)
 		return failures.Load() > 0
@@ -198,18 +201,21 @@ func TestFailedEventStopsItsSliceOnly(t *testing.T) {
 			for n := range 64 {
 				l.deposit(inSlice(n), 1, 2)
 			}
+
 			if tt.handle != nil {
 				l.deposit(bad, 666)
 				delete(l.sums, bad)
 			} else {
 				l.append(bad, tt.poison)
 			}
+
 			l.deposit(bad, 3)
 			for n := range 64 {
 				if n != 17 {
 					l.deposit(inSlice(n), 4)
 				}
 			}
+
 			logged := &records{}
 			b := bind(t, fast(projection.Config[Deposited, *sql.Tx]{
 				View: projection.SQLite(db), Handle: func(ctx context.Context, tx *sql.Tx, e projection.Envelope[Deposited]) error {
@@ -237,6 +243,7 @@ func TestFailedEventStopsItsSliceOnly(t *testing.T) {
 			if s.Active != 0 {
 				t.Errorf("got version %d active, want none: a slice has not caught up", s.Active)
 			}
+
 			waittest.Until(t, "more attempts", func() bool { s, _ = b.Status(t.Context()); return s.Stuck()[0].Stuck.Attempts > 3 })
 			if n := logged.count("projection is stuck at an event"); n != 1 {
 				t.Errorf("got %d records that it is stuck, want one for one cause", n)
@@ -248,11 +255,13 @@ func TestFailedEventStopsItsSliceOnly(t *testing.T) {
 			if err := b.Skip(t.Context(), 17, projection.EventID{Entity: bad, Seq: 3}); err != nil {
 				t.Fatal(err)
 			}
+
 			wantBehind(t, b, 0)
 			s, err := b.Status(t.Context())
 			if err != nil || len(s.Stuck()) != 0 || s.Slices[17].Skipped != 1 || s.Slices[17].Events != 3 {
 				t.Errorf("got %+v %v, want one event skipped and three handled", s.Slices[17], err)
 			}
+
 			p.end(t)
 			l.sums[bad], l.seqs[bad] = 6, 3
 			l.wantTotals(db)
@@ -320,6 +329,7 @@ func TestNewVersionReplacesOldOneWhenBuilt(t *testing.T) {
 	for n := range 100 {
 		l.deposit(account(n), n)
 	}
+
 	view := projection.SQLite(db)
 	one := bind(t, fast(projection.Config[Deposited, *sql.Tx]{View: view}), l.store, persistence.BindOptions{})
 	start(t, one, process(0, 1, 1))
@@ -353,6 +363,7 @@ func TestNewVersionReplacesOldOneWhenBuilt(t *testing.T) {
 	if err := db.QueryRowContext(t.Context(), `SELECT sum(balance) FROM total_v2`).Scan(&sum); err != nil || sum != 9902 {
 		t.Errorf("got a sum of %d %v in version 2, want 9902", sum, err)
 	}
+
 	l.wantTotals(db)
 	if err := errors.Join(p.stop(), q.stop()); err != nil {
 		t.Error(err)
@@ -408,6 +419,7 @@ func TestANodeWithoutTheRightToRunStops(t *testing.T) {
 	if err := r.stop(); err == nil {
 		t.Error("got no error, want one that says that it may not run")
 	}
+
 	var n int
 	if err := db.QueryRowContext(t.Context(), `SELECT count(*) FROM total`).Scan(&n); err != nil || n != 0 {
 		t.Errorf("got %d rows %v, want none", n, err)
@@ -441,6 +453,7 @@ func TestAnIdempotentHandlerSeesEveryEvent(t *testing.T) {
 		wantBehind(t, b, 0)
 		p.end(t)
 	}
+
 	mu.Lock()
 	defer mu.Unlock()
 	for id, seq := range l.seqs {
@@ -462,11 +475,13 @@ func TestStatusTellsHowFarBehind(t *testing.T) {
 	for range 30 {
 		l.deposit("a", 1, 2, 3, 4, 5)
 	}
+
 	l.deposit("b", 1)
 	s, err := b.Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	events, more, lag := s.Behind()
 	if events != 101 || !more || lag < 59*time.Minute || lag > time.Hour+time.Since(began) {
 		t.Errorf("got %d events, more %v, %v behind, want 101 and more, an hour", events, more, lag)

@@ -95,6 +95,7 @@ func TestReactionUnderFaults(t *testing.T) {
 				}
 			})
 		}
+
 		c.Hurt(12 * time.Second)
 		c.Heal()
 		callers.Wait()
@@ -103,11 +104,13 @@ func TestReactionUnderFaults(t *testing.T) {
 			from.mustAdd(c, id, 100)
 			total += len(from.items(c, id))
 		}
+
 		eventually(c, "the workflows", func() bool { return len(to.items(c, "workflow")) >= total })
 		pass(5 * time.Second)
 		if got := len(to.items(c, "workflow")); got != total {
 			c.Errorf("got %d workflows, want %d", got, total)
 		}
+
 		for _, id := range ids {
 			for _, receiver := range []string{id, id + "/a", id + "/b"} {
 				if got, want := to.items(c, receiver), from.items(c, id); !slices.Equal(got, want) {
@@ -142,6 +145,7 @@ func TestReactionAdminOperations(t *testing.T) {
 		for n := range 4 {
 			from.mustAdd(c, "anna", n)
 		}
+
 		for _, cause := range []string{"not yet", "must send the same commands"} {
 			eventually(c, cause, func() bool {
 				s, err := m.Status(c.Context())
@@ -149,6 +153,7 @@ func TestReactionAdminOperations(t *testing.T) {
 				return err == nil && len(stuck) == 1 && strings.Contains(stuck[0].Error(), cause) && m.Skip(c.Context(), stuck[0].Key.Slice, stuck[0].Stuck.ID()) == nil
 			})
 		}
+
 		eventually(c, "the last event", func() bool { return good.Load() == 2 })
 		pass(time.Second)
 		if err := m.Rebuild(c.Context(), projection.AdminOptions{Router: c}); !errors.Is(err, projection.ErrRejected) {
@@ -157,6 +162,7 @@ func TestReactionAdminOperations(t *testing.T) {
 		if err := m.Activate(c.Context(), projection.AdminOptions{Router: c}); err != nil {
 			c.Error(err)
 		}
+
 		pass(5 * time.Second)
 		if good.Load() != 2 || len(to.items(c, "bypassed")) != 1 || len(to.items(c, "changed")) != 1 {
 			c.Errorf("got %d calls and commands %v, %v, want 2 calls and one command each", good.Load(), to.items(c, "bypassed"), to.items(c, "changed"))
@@ -189,6 +195,7 @@ func TestAppendWakesOtherNodes(t *testing.T) {
 				c.Fatalf("event %d was not handled within 100ms", n)
 			}
 		}
+
 		before, began := published(), time.Now()
 		var callers sync.WaitGroup
 		for caller := range 50 {
@@ -198,6 +205,7 @@ func TestAppendWakesOtherNodes(t *testing.T) {
 				}
 			})
 		}
+
 		callers.Wait()
 		limit := 3 * uint64(time.Since(began)/(10*time.Millisecond)+2)
 		pass(time.Second)
@@ -205,6 +213,7 @@ func TestAppendWakesOtherNodes(t *testing.T) {
 		if handled.Load() != 1020 || after-before > limit {
 			c.Errorf("got %d events and %d notifications, want 1020 and at most %d", handled.Load(), after-before, limit)
 		}
+
 		pass(10 * time.Second)
 		if published() != after {
 			c.Errorf("got %d notifications in an idle cluster, want none", published()-after)

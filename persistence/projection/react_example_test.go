@@ -41,6 +41,7 @@ func ExampleReact() {
 	if _, err := pay.Ask(ctx, node, "order-7", Paid{"mug"}); err != nil {
 		log.Fatal(err)
 	}
+
 	fmt.Println("reserved:", <-done)
 	if err := node.Shutdown(ctx); err != nil {
 		log.Fatal(err)

@@ -131,6 +131,7 @@ func TestReactionAgeLimit(t *testing.T) {
 				if stuck := s.Stuck(); len(stuck) != 1 || !strings.Contains(stuck[0].Error(), "could run twice") {
 					t.Errorf("got %v, want one event that is too old", stuck)
 				}
+
 				later := projection.From(time.Now())
 				l.deposit("anna", 3)
 				runFor(t, o.deploy(t, l.store, later), time.Second)
@@ -170,6 +171,7 @@ func TestReactionResults(t *testing.T) {
 					}
 					return
 				}
+
 				if stuck := s.Stuck(); len(stuck) != 1 || stuck[0].Stuck.Seq != 2 {
 					t.Errorf("got %v, want the slice stuck at event 2", stuck)
 				}
@@ -210,6 +212,7 @@ func TestReactionAfterRestore(t *testing.T) {
 	if err := store.Backup(t.Context(), filepath.Join(dir, "backup.db")); err != nil {
 		t.Fatal(err)
 	}
+
 	l.deposit("anna", 3)
 	lost := time.Now()
 	handle(1, 3)
@@ -240,6 +243,7 @@ func TestReactionAfterJournalCopy(t *testing.T) {
 	if names, err := archive.RebuiltViews(t.Context(), storeWithViews{from, []string{"unknown"}}); err != nil || len(names) != 0 {
 		t.Errorf("got rebuilt views %v, %v, want none", names, err)
 	}
+
 	p := l.moveJournal()
 	b = o.deploy(t, l.store, all)
 	start(t, b, p)
@@ -275,6 +279,7 @@ func TestReactionWithUncertainPosition(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l.deposit("anna", 4)
 	b = deploy(2 * time.Hour)
 	start(t, b, p)

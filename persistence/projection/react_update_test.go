@@ -46,6 +46,7 @@ func TestReactionInGracefulUpdate(t *testing.T) {
 		for node := range 3 {
 			c.Replace(node, release("forwarding", "copying", 1000)...)
 		}
+
 		pass(time.Minute)
 		updated := false
 		for n := range entities {
@@ -57,6 +58,7 @@ func TestReactionInGracefulUpdate(t *testing.T) {
 				c.Errorf("entity %d: got %v, want %v", n, got, want)
 			}
 		}
+
 		if !updated {
 			c.Error("the old release has handled all events, so the update came too late")
 		}
@@ -77,6 +79,7 @@ func TestHandlerOutlastsTimeout(t *testing.T) {
 						Handle: func(context.Context, projection.NoTx, projection.Envelope[Deposited]) error { send(); return nil },
 					})
 				}
+
 				b, err := p.Bind(l.store, persistence.BindOptions{Steady: true, Bell: persistence.NewBell()})
 				if err != nil {
 					t.Fatal(err)
@@ -173,6 +176,7 @@ func TestReactionWithUnknownField(t *testing.T) {
 				if partial > 0 || early == len(ids) || len(c.Node(0).Problems(c.Context()).Problems) != 1 {
 					c.Fatalf("got %d complete and %d partial events of %d, want that some wait and are reported", early, partial, len(ids))
 				}
+
 				want := [2]int{len(ids), 0}
 				if name == "update" {
 					c.Replace(1, last...)
@@ -180,6 +184,7 @@ func TestReactionWithUnknownField(t *testing.T) {
 					want = [2]int{early, len(ids) - early}
 					c.Replace(0, last...)
 				}
+
 				pass(4 * time.Minute)
 				if complete, partial := count(ids); [2]int{complete, partial} != want {
 					c.Errorf("got %d complete and %d partial events, want %v", complete, partial, want)
@@ -187,6 +192,7 @@ func TestReactionWithUnknownField(t *testing.T) {
 			})
 		})
 	}
+
 	t.Run("removed field", func(t *testing.T) {
 		holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: vouchers}, func(c *holdfasttest.Cluster) {
 			seen.Clear()
@@ -233,12 +239,14 @@ func TestReactionWithRenew(t *testing.T) {
 					pass(test.pause)
 					from.mustAdd(c, "till", n)
 				}
+
 				pass(5 * time.Millisecond)
 				if !test.itself {
 					if _, err := renew.Ask(c.Context(), c, "till", struct{}{}); err != nil {
 						c.Fatal(err)
 					}
 				}
+
 				pass(40 * time.Second)
 				open := c.Node(0).Problems(c.Context()).Problems
 				reported := slices.ContainsFunc(open, func(p problems.Problem) bool {

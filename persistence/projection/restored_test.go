@@ -42,11 +42,13 @@ func TestViewAheadOfRestoredJournalMissesNothing(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, f := range []string{path, path + "-wal", path + "-shm"} {
 			if err := os.Remove(f); err != nil && !errors.Is(err, os.ErrNotExist) {
 				t.Fatal(err)
 			}
 		}
+
 		if err := os.Rename(backup, path); err != nil {
 			t.Fatal(err)
 		}
@@ -56,6 +58,7 @@ func TestViewAheadOfRestoredJournalMissesNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		after := &ledger{t: t, store: s, typ: l.typ, token: token, seqs: map[string]uint64{}, sums: map[string]int{}}
 		for n := range later {
 			after.deposit(account(100+n), 7)
@@ -68,6 +71,7 @@ func TestViewAheadOfRestoredJournalMissesNothing(t *testing.T) {
 		for id, sum := range after.sums {
 			l.sums[id], l.seqs[id] = sum, after.seqs[id]
 		}
+
 		waittest.Until(t, "all new events", func() bool {
 			n := 0
 			if err := db.QueryRowContext(t.Context(), "SELECT count(*) FROM total").Scan(&n); err != nil {
@@ -82,6 +86,7 @@ func TestViewAheadOfRestoredJournalMissesNothing(t *testing.T) {
 				restored++
 			}
 		}
+
 		if restored == 0 {
 			t.Errorf("%d events before: no slice says that its journal was restored", later)
 		}

@@ -129,6 +129,7 @@ func (l *ledger) wantTotals(db *sql.DB) {
 		l.t.Fatal(err)
 	}
 	defer func() { _ = rows.Close() }()
+
 	n := 0
 	for rows.Next() {
 		var id string
@@ -141,6 +142,7 @@ func (l *ledger) wantTotals(db *sql.DB) {
 			l.t.Errorf("%s: got %d of %d events, want %d of %d", id, balance, events, l.sums[id], l.seqs[id])
 		}
 	}
+
 	if err := rows.Err(); err != nil || n != len(l.seqs) {
 		l.t.Errorf("got %d entities, %v, want %d", n, err, len(l.seqs))
 	}

@@ -129,6 +129,7 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 	defer t.pollers.OnRecheck(t.cfg.Source.Name(), t.wakeup)()
 	defer t.part(^uint64(0))
 	defer t.transactions.Wait()
+
 	poll := wait.Backoff{Min: t.cfg.PollFrom, Max: t.cfg.PollTo, Jitter: pollJitter}
 	next := time.NewTimer(t.cfg.PollTo)
 	defer next.Stop()
@@ -157,6 +158,7 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 			poll.Reset() // the events may not be visible yet
 		case <-next.C:
 		}
+
 		select {
 		case <-t.wakeup: // the next read gets the events that it announced
 		default:
@@ -172,6 +174,7 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 				t.leaving, full = t.busy, 0
 			}
 		}
+
 		switch {
 		case out == failed:
 			t.part(^t.busy)
@@ -220,11 +223,13 @@ func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes
 	case <-ctx.Done():
 		return nil, false, ctx.Err()
 	}
+
 	if !t.p.Valid() {
 		return nil, false, errInvalid
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.Timeout)
 	defer cancel()
+
 	after := make(map[int]journal.Offset, len(free))
 	for _, f := range free {
 		after[f.key.Slice] = f.read
@@ -234,6 +239,7 @@ func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes
 	if err != nil {
 		return nil, false, err
 	}
+
 	keep := false
 	for _, f := range free {
 		page := pages[f.key.Slice]
@@ -244,6 +250,7 @@ func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes
 			keep = keep || f.storesOffset()
 		}
 	}
+
 	for _, f := range free {
 		c := sliceChange{follower: f, move: move{f.key, f.token, f.stored, f.stored}}
 		switch page := pages[f.key.Slice]; {

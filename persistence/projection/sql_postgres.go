@@ -55,6 +55,7 @@ func moveInPostgreSQL(ctx context.Context, tx *sql.Tx, moves []move, idle time.D
 			Defect: m.to.Defect, Token: tokenText(m.to.Last.Token), Restored: nanos(m.to.Restored),
 		}
 	}
+
 	text, err := json.Marshal(records)
 	if err != nil {
 		return nil, err
@@ -62,13 +63,15 @@ func moveInPostgreSQL(ctx context.Context, tx *sql.Tx, moves []move, idle time.D
 	if deadline, ok := ctx.Deadline(); ok && idle == 0 {
 		idle = max(time.Until(deadline), time.Millisecond) // 0 would mean no timeout
 	}
+
 	timeout := strconv.FormatInt(idle.Milliseconds(), 10)
 	rows, err := tx.QueryContext(ctx, moveAllSQL, moves[0].Name, moves[0].Version, string(text), time.Now().UnixNano(), timeout)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
-	var moved uint64                    // a bit for each slice
+
+	var moved uint64 // a bit for each slice
 	for rows.Next() {
 		var slice int
 		if err := rows.Scan(&slice, &timeout); err != nil {
@@ -76,6 +79,7 @@ func moveInPostgreSQL(ctx context.Context, tx *sql.Tx, moves []move, idle time.D
 		}
 		moved |= 1 << slice
 	}
+
 	if err := rows.Err(); err != nil {
 		return nil, err
 	}

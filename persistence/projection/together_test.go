@@ -42,6 +42,7 @@ func TestSlicesAtTheirEndAreReadInOneLook(t *testing.T) {
 	for n := range 64 {
 		l.deposit(inSlice(n), 1)
 	}
+
 	start(t, b, process(0, 1, 1))
 	waittest.Until(t, "a look at all slices", func() bool { return store.all.Load() > 0 })
 	one := store.one.Load()
@@ -54,6 +55,7 @@ func TestSlicesAtTheirEndAreReadInOneLook(t *testing.T) {
 	for n := range 64 {
 		l.deposit(inSlice(n), 1)
 	}
+
 	waittest.Until(t, "the events in the view", has(128))
 	l.wantTotals(db)
 	if got := store.one.Load(); got != one {
@@ -86,6 +88,7 @@ func TestASliceThatFailsLeavesTheOthers(t *testing.T) {
 		}
 		wantBehind(t, b, 1)
 	}
+
 	var s projection.Status
 	waittest.Until(t, "the report", func() bool { s, _ = b.Status(t.Context()); return len(s.Stuck()) == 1 })
 	if got := s.Stuck()[0]; got.Key.Slice != 17 || got.Stuck.Seq != 1 {
@@ -94,6 +97,7 @@ func TestASliceThatFailsLeavesTheOthers(t *testing.T) {
 	if err := b.Skip(t.Context(), 17, s.Stuck()[0].Stuck.ID()); err != nil {
 		t.Fatal(err)
 	}
+
 	wantBehind(t, b, 0)
 	delete(l.seqs, inSlice(17))
 	l.wantTotals(db)
@@ -122,6 +126,7 @@ func (r *restless) happen(ctx context.Context, slice int) error {
 	if !r.on.Load() {
 		return nil
 	}
+
 	events, err := r.l.typ.EncodeEvents(Deposited{1})
 	if err != nil {
 		return err

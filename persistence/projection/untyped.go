@@ -72,11 +72,13 @@ func erase[E, Tx any](c Config[E, Tx]) *config {
 	if c.Reset != nil {
 		e.Reset = func(ctx context.Context, tx any) error { return c.Reset(ctx, typed[Tx](tx)) }
 	}
+
 	if c.Handle != nil {
 		e.Handle = func(ctx context.Context, tx any, e event) error {
 			return c.Handle(ctx, typed[Tx](tx), typedEnvelope[E](e))
 		}
 	}
+
 	if c.HandleAll != nil {
 		e.HandleAll = func(ctx context.Context, tx any, events []event) error {
 			all := make([]Envelope[E], len(events))
@@ -107,6 +109,7 @@ func eraseView[Tx any](v View[Tx]) erasedView {
 	if r, ok := v.(resetter[Tx]); ok {
 		e.resetter = erasedResetter[Tx]{r}
 	}
+
 	if s, ok := v.(interface {
 		withStore(store journal.Journal, source string) View[Tx]
 	}); ok {

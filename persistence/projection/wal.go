@@ -36,11 +36,13 @@ func (v *SQL) emptyLog(ctx context.Context) {
 		return
 	}
 	defer leave()
+
 	conn, err := v.db.Conn(ctx)
 	if err != nil {
 		return
 	}
 	defer func() { _ = conn.Close() }() // returns it to the pool
+
 	var before int64
 	if conn.QueryRowContext(ctx, "PRAGMA busy_timeout").Scan(&before) != nil {
 		return
@@ -52,6 +54,7 @@ func (v *SQL) emptyLog(ctx context.Context) {
 	if set(ctx, logTimeout.Milliseconds()) != nil {
 		return
 	}
+
 	var busy, pages, moved int
 	err = conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(TRUNCATE)").Scan(&busy, &pages, &moved)
 	if set(context.WithoutCancel(ctx), before) != nil {

@@ -92,6 +92,7 @@ func (r *rig) start(id member.NodeID, addr string, b remote.Bounds, prepare func
 	if prepare != nil {
 		prepare(n.Subject)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()

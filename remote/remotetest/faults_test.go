@@ -49,6 +49,7 @@ func (w *world) node(id member.NodeID, addr string, prepare func(*remotetest.Nod
 	if prepare != nil {
 		prepare(n)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()
@@ -113,6 +114,7 @@ func TestDropLosesMessagesButKeepsTheirOrder(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		synctest.Wait()
 		if len(got) < 60 || len(got) > 140 || !slices.IsSorted(got) {
 			t.Errorf("got %d messages, sorted %t, want about 100 in order", len(got), slices.IsSorted(got))
@@ -149,6 +151,7 @@ func TestLongCutBreaksConnectionAtBothEnds(t *testing.T) {
 				if !oneWay {
 					w.net.Cut(a.Self(), b.Self())
 				}
+
 				_, err := ask(a, b.Self(), time.Minute)
 				wantCode(t, err, remote.CodeLaneLost)
 				if took := time.Since(cut); took != 5*time.Second {
@@ -163,6 +166,7 @@ func TestLongCutBreaksConnectionAtBothEnds(t *testing.T) {
 				if got := a.Probe(context.Background(), b.Self()); got != remote.Unknown {
 					t.Errorf("probe through the cut: got %s, want unknown", got)
 				}
+
 				_, err = ask(a, b.Self(), time.Second)
 				wantCode(t, err, remote.CodeNotSent)
 				w.net.Heal()
@@ -205,6 +209,7 @@ func TestNodeKilledBehindCutIsDetectedAfterHeal(t *testing.T) {
 		if got := a.Probe(context.Background(), b.Self()); got != remote.Unknown {
 			t.Errorf("probe through the cut: got %s, want unknown", got)
 		}
+
 		w.net.Heal()
 		if got := <-w.lost["a"]; got != b.Self() {
 			t.Errorf("OnLost: got %v, want %v", got, b.Self())
@@ -212,11 +217,13 @@ func TestNodeKilledBehindCutIsDetectedAfterHeal(t *testing.T) {
 		if got := a.Probe(context.Background(), b.Self()); got != remote.Refused {
 			t.Errorf("probe: got %s, want refused", got)
 		}
+
 		if err := b.Lane(a.Self(), remote.Data).Post(remote.Post{Service: "echo"}); err == nil {
 			if _, err := ask(b, a.Self(), time.Second); err == nil {
 				t.Error("a killed node got an answer, want none")
 			}
 		}
+
 		again := w.node("b2", "h2:1", nil)
 		if got := a.Probe(context.Background(), b.Self()); got != remote.Replaced {
 			t.Errorf("probe of the earlier incarnation: got %s, want replaced", got)
@@ -236,6 +243,7 @@ func TestStreamSurvivesShortCutOnly(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		in, err := l.Accept()
 		if err != nil {
 			t.Fatal(err)
@@ -248,6 +256,7 @@ func TestStreamSurvivesShortCutOnly(t *testing.T) {
 		if _, err := io.ReadFull(in, make([]byte, 3)); err != nil || time.Since(start) != 40*time.Millisecond {
 			t.Errorf("got %v after %s, want nil after 40ms", err, time.Since(start))
 		}
+
 		w.net.CutOneWay(a.Self(), b.Self())
 		if _, err := out.Write([]byte("two")); err != nil {
 			t.Fatal(err)
@@ -255,6 +264,7 @@ func TestStreamSurvivesShortCutOnly(t *testing.T) {
 		if err := in.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
 			t.Fatal(err)
 		}
+
 		var timeout net.Error
 		if _, err := in.Read(make([]byte, 3)); !errors.As(err, &timeout) || !timeout.Timeout() {
 			t.Errorf("Read in the cut: got %v, want a timeout", err)

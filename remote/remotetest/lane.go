@@ -120,6 +120,7 @@ func (l *lane) run(ctx context.Context) {
 				return
 			}
 		}
+
 		t := time.NewTimer(pause)
 		select {
 		case <-t.C:
@@ -160,6 +161,7 @@ func (l *lane) serve(ctx context.Context, to *Node) bool {
 	if !to.admitLane(c, l.once) {
 		return true
 	}
+
 	l.node.attach(c.wire)
 	l.node.spawn(c.keep)
 	l.node.spawn(func() { c.receiveReplies(l.out) })
@@ -174,6 +176,7 @@ func (l *lane) serve(ctx context.Context, to *Node) bool {
 		}
 	case closing, ended:
 	}
+
 	c.sever(true)
 	if err != nil {
 		l.close(err.Error())
@@ -194,6 +197,7 @@ func (l *lane) send(ctx context.Context, c *laneConn) error {
 				wake = l.out.Wake()
 			}
 		}
+
 		for _, m := range batch {
 			at, arrives := l.node.net.admit(l.node, c.b)
 			if !arrives {
@@ -207,6 +211,7 @@ func (l *lane) send(ctx context.Context, c *laneConn) error {
 				return errors.New("the lane was closed")
 			}
 		}
+
 		if len(batch) > 0 {
 			batch = batch[:0]
 			continue
@@ -251,6 +256,7 @@ func (n *Node) admitLane(c *laneConn, once bool) bool {
 		n.incoming[k] = c
 		n.mu.Unlock()
 	}
+
 	ok := n.spawn(func() {
 		defer n.forgetIncoming(c)
 		defer close(c.read)
@@ -258,6 +264,7 @@ func (n *Node) admitLane(c *laneConn, once bool) bool {
 			before.sever(false)
 			<-before.read
 		}
+
 		for {
 			select {
 			case p := <-c.out:
@@ -295,6 +302,7 @@ func (n *Node) receive(c *laneConn, o remote.Outgoing) {
 			}
 		}
 	}
+
 	h := n.handler(o.Service)
 	if h == nil {
 		if m.Reply != nil {
@@ -318,6 +326,7 @@ func (c *laneConn) reply(ask uint64, payload []byte, err error) {
 	if err != nil {
 		ans.Payload, ans.Err = nil, remote.AsError(err)
 	}
+
 	at, arrives := c.net.admit(c.b, c.a)
 	if !arrives {
 		return
@@ -327,6 +336,7 @@ func (c *laneConn) reply(ask uint64, payload []byte, err error) {
 		return
 	default:
 	}
+
 	t := time.NewTimer(replyWait)
 	defer t.Stop()
 	select {

@@ -208,6 +208,7 @@ func (n *Network) dial(ctx context.Context, h hello) (*Node, error) {
 	n.mu.Lock()
 	delay := max(n.faults[path{h.from.self.Addr, h.addr}].delay, n.latency) + max(n.faults[path{h.addr, h.from.self.Addr}].delay, n.latency)
 	n.mu.Unlock()
+
 	if delay > 0 {
 		t := time.NewTimer(delay)
 		defer t.Stop()
@@ -217,6 +218,7 @@ func (n *Network) dial(ctx context.Context, h hello) (*Node, error) {
 			return nil, context.Cause(ctx)
 		}
 	}
+
 	for {
 		to, changed, err := n.answer(h)
 		if to != nil || err != nil {
@@ -241,6 +243,7 @@ func (n *Network) answer(h hello) (*Node, <-chan struct{}, error) {
 	if n.faults[path{h.from.self.Addr, h.addr}].cut || n.faults[path{h.addr, h.from.self.Addr}].cut || h.from.hung || !h.from.alive() {
 		return nil, n.changed, nil
 	}
+
 	to := n.nodes[h.addr]
 	switch {
 	case to == nil || !to.alive():

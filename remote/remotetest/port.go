@@ -29,12 +29,14 @@ func (n *Node) Listen(_ context.Context, address string) (net.Listener, error) {
 	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() { // a node has only one address
 		host, _, _ = net.SplitHostPort(n.self.Addr)
 	}
+
 	n.net.mu.Lock()
 	defer n.net.mu.Unlock()
 	if text == "0" {
 		n.net.lastPort++
 		text = strconv.Itoa(n.net.lastPort)
 	}
+
 	address = net.JoinHostPort(host, text)
 	if p := n.net.ports[address]; p != nil && p.node.alive() {
 		return nil, &net.OpError{Op: "listen", Net: "memory", Addr: addr(address), Err: syscall.EADDRINUSE}
@@ -73,6 +75,7 @@ func (n *Node) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if p == nil {
 		return nil, refused
 	}
+
 	found, err := n.net.dial(ctx, hello{from: n, addr: p.node.self.Addr, probe: true})
 	switch {
 	case err != nil:
@@ -80,6 +83,7 @@ func (n *Node) Dial(ctx context.Context, address string) (net.Conn, error) {
 	case found != p.node:
 		return nil, refused
 	}
+
 	w := newWire(n, found)
 	w.foreign = true
 	conn, err := found.connect(w, p.listener, address)
@@ -98,6 +102,7 @@ func (n *Node) connect(w *wire, l *listener, purpose string) (net.Conn, error) {
 	if !n.spawn(w.keep) {
 		return nil, &remote.RefusedError{Refusal: remote.RefusedClosing, Text: n.self.String() + " is shutting down"}
 	}
+
 	n.attach(w)
 	from.attach(w)
 	select {

@@ -173,6 +173,7 @@ func (h *half) write(p []byte) (int, error) {
 			h.mu.Unlock()
 			return written, os.ErrDeadlineExceeded
 		}
+
 		n := max(0, min(len(p), streamWindow-h.bytes))
 		h.mu.Unlock()
 		if n > 0 {
@@ -185,6 +186,7 @@ func (h *half) write(p []byte) (int, error) {
 			p = p[n:]
 			written += n
 		}
+
 		if len(p) == 0 {
 			return written, nil
 		}

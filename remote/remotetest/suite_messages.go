@@ -46,6 +46,7 @@ func testOrder(t *testing.T, r *rig) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range uint64(count) {
 		if n := receive(t, got, "a message"); n != i {
 			t.Fatalf("got message %d, want %d", n, i)
@@ -91,6 +92,7 @@ func testFlush(t *testing.T, r *rig) {
 			t.Fatalf("got message %d, want %d", n, i)
 		}
 	}
+
 	if err := l.Post(remote.Post{Service: "stuck"}); err != nil {
 		t.Fatal(err)
 	}
@@ -100,6 +102,7 @@ func testFlush(t *testing.T, r *rig) {
 	for i := range 50 {
 		ask(i)
 	}
+
 	free()
 	for i := range 51 {
 		if n := receive(t, got, "a message"); n != i-1 && (i > 0 || n != size) {
@@ -133,6 +136,7 @@ func testPassing(t *testing.T, r *rig) {
 	for i := range documents {
 		post("n", fmt.Sprint("document ", i), size, remote.Order{Group: 1, Key: 1})
 	}
+
 	post("n", "same key", 0, remote.Order{Group: 1, Key: 1})
 	post("n", "another key", 0, remote.Order{Group: 1, Key: 2})
 	post("n", "whole group", 0, remote.Order{Group: 1})
@@ -142,11 +146,13 @@ func testPassing(t *testing.T, r *rig) {
 	for i := range documents + 4 {
 		at[receive(t, got, "a message")] = i
 	}
+
 	for i := range documents - 1 {
 		if first, second := fmt.Sprint("document ", i), fmt.Sprint("document ", i+1); at[first] > at[second] {
 			t.Errorf("%s came after %s, want them in order", first, second)
 		}
 	}
+
 	last := at[fmt.Sprint("document ", documents-1)]
 	for text, passes := range map[string]bool{"same key": false, "another key": true, "whole group": false, "another group": true} {
 		if at[text] < last != passes {
@@ -224,6 +230,7 @@ func testDeadline(t *testing.T, r *rig) {
 	if got := receive(t, r.post(lane, "echo", patience), "the echo"); got.err != nil { // connected now
 		t.Fatal(got.err)
 	}
+
 	var start time.Time
 	var got answer
 	for notSent := true; notSent; { // retry: a busy machine may miss the deadline
@@ -232,6 +239,7 @@ func testDeadline(t *testing.T, r *rig) {
 		e, ok := errors.AsType[*remote.Error](got.err)
 		notSent = ok && e.Code == remote.CodeNotSent
 	}
+
 	wantCode(t, got.err, remote.CodeTimeout)
 	if took := time.Since(start); took < wait {
 		t.Errorf("the ask failed after %s, want not before %s", took, wait)
@@ -239,6 +247,7 @@ func testDeadline(t *testing.T, r *rig) {
 	if d := receive(t, left, "the message"); d > wait {
 		t.Errorf("the handler had %s left, want at most %s", d, wait)
 	}
+
 	receive(t, late, "the reply function")([]byte("too late"), nil)
 	if got, err := a.Ask(r.context(), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
 		t.Fatalf("after a late reply: got %q, %v, want an echo", got, err)
@@ -311,6 +320,7 @@ func testBulk(t *testing.T, r *rig) {
 	})
 	defer sender.Wait()
 	defer cancel()
+
 	for i := range count {
 		if p := receive(t, got, "a message"); !bytes.Equal(p, payload(i)) {
 			t.Fatalf("message %d: got %d bytes starting %x, want what was sent", i, len(p), p[:min(8, len(p))])
@@ -362,6 +372,7 @@ func testQueueFull(t *testing.T, r *rig) {
 			t.Fatalf("WaitRoom: got %v, want nil or the context's error", err)
 		}
 	}
+
 	woken := make(chan error, 1)
 	go func() { woken <- l.WaitRoom(context.Background()) }()
 	free()
@@ -371,6 +382,7 @@ func testQueueFull(t *testing.T, r *rig) {
 	if err := l.Post(remote.Post{Service: "slow"}); err != nil {
 		t.Fatalf("Post after WaitRoom: got %v, want nil", err)
 	}
+
 	for range posted + 1 {
 		receive(t, handled, "a message")
 	}

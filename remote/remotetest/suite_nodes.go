@@ -68,6 +68,7 @@ func testKill(t *testing.T, r *rig) {
 	if got := a.Probe(r.context(), b.Self()); got != remote.Refused {
 		t.Errorf("probe: got %s, want refused", got)
 	}
+
 	r.eventually("the lane to a killed node closes", func(ctx context.Context) bool {
 		ctx, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 		defer cancel()
@@ -96,12 +97,14 @@ func testForget(t *testing.T, r *rig) {
 	if _, err := a.Ask(r.context(), b.Self(), "echo", nil); err != nil {
 		t.Fatal(err)
 	}
+
 	l := a.Lane(b.Self(), remote.Control)
 	answers := r.post(l, "silent", patience)
 	a.Forget(b.Self().ID)
 	if err := receive(t, answers, "the failure").err; !errors.Is(err, remote.ErrClosed) {
 		t.Errorf("the open ask: got %v, want ErrClosed", err)
 	}
+
 	for _, l := range []remote.Lane{l, a.Lane(b.Self(), remote.Control), a.Lane(b.Self(), remote.Data)} {
 		if err := l.Post(remote.Post{Service: "echo"}); !errors.Is(err, remote.ErrClosed) {
 			t.Errorf("Post later: got %v, want ErrClosed", err)
@@ -118,12 +121,14 @@ func testProbe(t *testing.T, r *rig) {
 	if got := a.Probe(r.context(), member.Node{ID: "earlier", Addr: b.Self().Addr}); got != remote.Replaced {
 		t.Errorf("an earlier incarnation: got %s, want replaced", got)
 	}
+
 	mute := r.f.New(t, "mute", "", remote.Bounds{}) // listens and never runs
 	ctx, cancel := context.WithTimeout(r.context(), 200*time.Millisecond)
 	defer cancel()
 	if got := a.Probe(ctx, mute.Self()); got != remote.Unknown {
 		t.Errorf("a node that does not answer: got %s, want unknown", got)
 	}
+
 	b.stop()
 	if got := a.Probe(r.context(), b.Self()); got != remote.Refused {
 		t.Errorf("a node that stopped: got %s, want refused", got)
@@ -145,6 +150,7 @@ func testAddr(t *testing.T, r *rig) {
 	if err != nil || got != b.Self() {
 		t.Fatalf("ProbeAddr: got %v, %v, want %v", got, err, b.Self())
 	}
+
 	id, err := a.Identify(r.context(), b.Self().Addr)
 	if err != nil || id.Node != b.Self() || id.Generation != 7 {
 		t.Fatalf("Identify: got %+v, %v, want %v of generation 7", id, err, b.Self())
@@ -154,6 +160,7 @@ func testAddr(t *testing.T, r *rig) {
 	if err != nil || string(reply) != "x" {
 		t.Fatalf("AskAddr: got %q, %v, want an echo", reply, err)
 	}
+
 	b.stop()
 	if _, err := a.ProbeAddr(r.context(), b.Self().Addr); err == nil {
 		t.Error("ProbeAddr where nothing listens: got nil, want an error")
@@ -175,6 +182,7 @@ func testClusterIDs(t *testing.T, r *rig) {
 	})
 	ctx, cancel := context.WithTimeout(r.context(), 200*time.Millisecond)
 	defer cancel()
+
 	_, err := a.Ask(ctx, b.Self(), "echo", nil)
 	wantCode(t, err, remote.CodeNotSent)
 	_, err = a.AskAddr(r.context(), b.Self().Addr, "echo", nil)
@@ -189,6 +197,7 @@ func testClusterIDs(t *testing.T, r *rig) {
 			t.Errorf("%s: got %v, want a refusal that names both ids", what, err)
 		}
 	}
+
 	// Another node answers, so the one that is probed does not run there.
 	if got := a.Probe(r.context(), member.Node{ID: "blue-before", Addr: b.Self().Addr}); got != remote.Replaced {
 		t.Errorf("probe: got %s, want replaced", got)
@@ -211,6 +220,7 @@ func testGenerations(t *testing.T, r *rig) {
 	})
 	ctx, cancel := context.WithTimeout(r.context(), 200*time.Millisecond)
 	defer cancel()
+
 	_, err := a.Ask(ctx, b.Self(), "echo", nil)
 	wantCode(t, err, remote.CodeNotSent)
 	_, err = a.DialStream(r.context(), b.Self(), "x")
@@ -221,6 +231,7 @@ func testGenerations(t *testing.T, r *rig) {
 	if got := a.Probe(r.context(), b.Self()); got != remote.Alive {
 		t.Errorf("probe: got %s, want alive", got)
 	}
+
 	a.SetGeneration(2) // the lane keeps retrying
 	if got, err := a.Ask(r.context(), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
 		t.Fatalf("in one generation: got %q, %v, want an echo", got, err)
@@ -232,6 +243,7 @@ func testGenerations(t *testing.T, r *rig) {
 	if _, err = a.Ask(ctx, b.Self(), "echo", nil); err == nil {
 		t.Error("after one node went on to the next generation: got a reply, want an error")
 	}
+
 	a.SetGeneration(0)
 	if got, err := a.Ask(r.context(), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
 		t.Fatalf("without a generation: got %q, %v, want an echo", got, err)
@@ -275,12 +287,14 @@ func testStream(t *testing.T, r *rig) {
 			t.Fatalf("Write: got %v, want nil", err)
 		}
 	}
+
 	if err := one.SetReadDeadline(time.Now().Add(20 * time.Millisecond)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := one.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("Read past the deadline: got %v, want os.ErrDeadlineExceeded", err)
 	}
+
 	var timeout net.Error
 	if _, err := one.Read(make([]byte, 1)); !errors.As(err, &timeout) || !timeout.Timeout() {
 		t.Errorf("Read past the deadline: got %v, want a net.Error that is a timeout", err)
@@ -357,6 +371,7 @@ func testStop(t *testing.T, r *rig) {
 	if err := receive(t, accepted, "the end of Accept"); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("Accept after stop: got %v, want net.ErrClosed", err)
 	}
+
 	wantLost(t, a, b.Self())
 	wantCode(t, receive(t, answers, "the failure").err, remote.CodeLaneLost)
 	a.stop()

@@ -52,6 +52,7 @@ func (w *wire) keep() {
 		dead := !w.a.alive() || !w.b.alive()
 		refused := w.net.faults[path{w.a.self.Addr, w.b.self.Addr}].refuse
 		w.net.mu.Unlock()
+
 		switch {
 		case refused:
 			w.sever(true)
@@ -66,6 +67,7 @@ func (w *wire) keep() {
 			cut.Stop()
 			cut, expired = nil, nil
 		}
+
 		select {
 		case <-changed:
 		case <-expired:
@@ -92,6 +94,7 @@ func (w *wire) arrive(from, to *Node, at time.Time) bool {
 			return false
 		}
 	}
+
 	for {
 		ok, changed := w.net.delivers(from, to)
 		if ok {

@@ -128,6 +128,7 @@ func Parse(expression string) (Partition, error) {
 	if len(parts) > MaxSides {
 		return Partition{}, &Error{Problems: []string{fmt.Sprintf("the partition has %d sides: use at most %d", len(parts), MaxSides)}}
 	}
+
 	var p Partition
 	var wrong problems
 	rest := 0
@@ -140,6 +141,7 @@ func Parse(expression string) (Partition, error) {
 				break
 			}
 		}
+
 		if part == "" {
 			wrong.add("side %d is empty: name a zone or a member on each side of a bar", i+1)
 			continue
@@ -160,6 +162,7 @@ func Parse(expression string) (Partition, error) {
 		}
 		p.sides = append(p.sides, s)
 	}
+
 	if rest > 1 {
 		wrong.add("* is used %d times: the other members can be on one side only", rest)
 	}
@@ -254,6 +257,7 @@ func (p Partition) place(members []sbr.Member) ([]placed, error) {
 				wrong.add("%s", err)
 				continue
 			}
+
 			for _, m := range who {
 				have, ok := where[m.ID]
 				switch {
@@ -265,6 +269,7 @@ func (p Partition) place(members []sbr.Member) ([]placed, error) {
 			}
 		}
 	}
+
 	out := make([]placed, len(p.sides))
 	var left []string
 	for _, m := range r.present {
@@ -279,12 +284,14 @@ func (p Partition) place(members []sbr.Member) ([]placed, error) {
 		}
 		out[s.side].members = append(out[s.side].members, m)
 	}
+
 	if len(wrong) > 0 {
 		return nil, wrong.err() // further problems may only follow from these
 	}
 	if len(left) > 0 {
 		wrong.add("%s not on any side: name them, or put * on the side of all other members", are(left))
 	}
+
 	living := false
 	for i, s := range p.sides {
 		out[i].name, out[i].condition = s.String(), s.condition
@@ -293,6 +300,7 @@ func (p Partition) place(members []sbr.Member) ([]placed, error) {
 		}
 		living = living || s.condition == Alive
 	}
+
 	if !living {
 		wrong.add("every side is dead or gone: leave one alive")
 	}
@@ -354,6 +362,7 @@ func (r *directory) find(n name) (who []sbr.Member, kind nameKind, wrong string)
 			return nil, 0, fmt.Sprintf("%q may mean %s: write more of it, or zone: or member: before it", short(n.String()), listed(all))
 		}
 	}
+
 	for _, look := range []func([]sbr.Member, name) []meaning{wholeNames, partialNames} {
 		if found := look(r.down, n); len(found) > 0 {
 			return nil, 0, fmt.Sprintf("%q is %s, which is already down and not on any side: leave it out", short(n.String()), found[0].what)
@@ -409,6 +418,7 @@ func partialNames(members []sbr.Member, n name) (out []meaning) {
 			zones[m.Zone] = append(zones[m.Zone], m)
 		}
 	}
+
 	for _, z := range order {
 		out = appendZone(out, z, zones[z])
 	}
@@ -473,6 +483,7 @@ func Named(members []sbr.Member, names []string) ([]member.NodeID, error) {
 		default:
 			who, _, err = r.find(n)
 		}
+
 		if err != "" {
 			wrong.add("%s", err)
 			continue
@@ -481,6 +492,7 @@ func Named(members []sbr.Member, names []string) ([]member.NodeID, error) {
 			meant[m.ID] = true
 		}
 	}
+
 	var out []member.NodeID
 	for _, m := range r.present {
 		if meant[m.ID] {

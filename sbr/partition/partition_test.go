@@ -140,6 +140,7 @@ func TestNameLookup(t *testing.T) {
 				}
 				return
 			}
+
 			wrong, ok := errors.AsType[*partition.Error](err)
 			if !ok {
 				t.Fatalf("got %v, want a *partition.Error with %q", err, tt.wrong)
@@ -149,6 +150,7 @@ func TestNameLookup(t *testing.T) {
 					t.Errorf("got %q, want %q in it", wrong, want)
 				}
 			}
+
 			for _, p := range wrong.Problems {
 				if len(p) > 1000 {
 					t.Errorf("a sentence of %d bytes, want a short one: %s", len(p), p)
@@ -210,6 +212,7 @@ func FuzzPartitions(f *testing.F) {
 	} {
 		f.Add(s)
 	}
+
 	members := six()
 	f.Fuzz(func(t *testing.T, expression string) {
 		p, err := partition.Parse(expression)
@@ -219,12 +222,14 @@ func FuzzPartitions(f *testing.F) {
 			}
 			return
 		}
+
 		c := partition.Cluster{Members: members, Voters: all(members)[:3], Store: true}
 		got, err := partition.Simulate(nil, c, p)
 		again, err2 := partition.Parse(p.String())
 		if err2 != nil {
 			t.Fatalf("%q is %q in short, which is refused: %v", expression, p, err2)
 		}
+
 		other, err3 := partition.Simulate(nil, c, again)
 		if fmt.Sprint(err) != fmt.Sprint(err3) || told(got) != told(other) {
 			t.Fatalf("%q means %s (%v), but in short, %q, %s (%v)", expression, told(got), err, p, told(other), err3)
@@ -232,6 +237,7 @@ func FuzzPartitions(f *testing.F) {
 		if err != nil {
 			return
 		}
+
 		var placed []member.NodeID
 		for _, o := range got.Outcomes {
 			placed = append(placed, all(o.Members)...)

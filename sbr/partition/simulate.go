@@ -161,6 +161,7 @@ func Simulate(s sbr.Strategy, c Cluster, p Partition) (Simulation, error) {
 	if err := errors.Join(s.Validate(), c.validate()); err != nil {
 		return Simulation{}, err
 	}
+
 	sides, err := p.place(c.Members)
 	if err != nil {
 		return Simulation{}, err
@@ -179,6 +180,7 @@ func Simulate(s sbr.Strategy, c Cluster, p Partition) (Simulation, error) {
 			sim.Outcomes = append(sim.Outcomes, Outcome{Name: side.name, Members: side.members})
 		}
 	}
+
 	votes := make(map[member.NodeID]bool, len(c.Voters))
 	for _, id := range c.Voters {
 		votes[id] = true
@@ -205,6 +207,7 @@ func Simulate(s sbr.Strategy, c Cluster, p Partition) (Simulation, error) {
 			abdicated = i
 		}
 	}
+
 	if abdicated >= 0 {
 		for i := range sim.Outcomes {
 			if i != abdicated {
@@ -212,6 +215,7 @@ func Simulate(s sbr.Strategy, c Cluster, p Partition) (Simulation, error) {
 			}
 		}
 	}
+
 	survives := func(o Outcome) bool { return o.Judgement.Verdict != sbr.Stop }
 	if c.Store && c.AllowLossy && c.Timing.Lease > 0 && !slices.ContainsFunc(sim.Outcomes, survives) {
 		for i := range sim.Outcomes {
@@ -232,12 +236,14 @@ func (c Cluster) validate() error {
 		}
 		known[m.ID] = true
 	}
+
 	if len(c.Members) == 0 {
 		errs = append(errs, errors.New("there are no members: the node is in no cluster"))
 	}
 	if len(c.Voters) == 0 && len(c.Members) > 0 {
 		errs = append(errs, errors.New("there are no voters: name at least one"))
 	}
+
 	voting := make(map[member.NodeID]bool, len(c.Voters))
 	for _, id := range c.Voters {
 		switch {
@@ -278,12 +284,14 @@ func (s *Simulation) conclude(c Cluster) error {
 		case sbr.Stop:
 		}
 	}
+
 	if on != nil && len(contenders) > 0 || !c.Store && len(contenders) > 1 {
 		return errMoreThanOne
 	}
 	if on != nil || len(contenders) > 0 {
 		s.Survivors = 1
 	}
+
 	for i := range s.Outcomes {
 		s.Outcomes[i].Events = s.events(c, &s.Outcomes[i])
 	}
@@ -314,6 +322,7 @@ func contention(contenders []*Outcome, store bool) string {
 		}
 		return contenders[0].Name + " " + how + "; all others stop"
 	}
+
 	var names []string
 	first := contenders[0]
 	for _, o := range contenders {
@@ -322,6 +331,7 @@ func contention(contenders []*Outcome, store bool) string {
 			first = o
 		}
 	}
+
 	text := fmt.Sprintf("%s claim the next generation on the same row: one wins and keeps running, the others stop with exit code 17", strings.Join(names, " and "))
 	if slices.ContainsFunc(contenders, func(o *Outcome) bool { return o.Judgement.After > first.Judgement.After }) {
 		text += "; " + first.Name + " tries first"

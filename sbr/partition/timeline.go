@@ -72,6 +72,7 @@ func (l *timeline) survives() {
 			silent++
 		}
 	}
+
 	if dead > 0 {
 		l.add(Event{0, fmt.Sprintf("downs %s proved dead, and takes the shards over", members(dead))})
 	}
@@ -87,6 +88,7 @@ func (l *timeline) contends() {
 	if !l.cluster.Store {
 		what = "continues in a new generation"
 	}
+
 	lossy := ""
 	if j.Lossy {
 		lossy = "; it may lose the last moves of shards, and executes nothing until the old sessions have expired"
@@ -102,6 +104,7 @@ func (l *timeline) contends() {
 	case l.contested():
 		at += t.SessionEnds // until then a leader may confirm sessions on this side
 	}
+
 	if at >= t.SessionEnds {
 		l.later(Event{t.SessionEnds, "its sessions expire: commands are refused"})
 	}

@@ -44,6 +44,7 @@ func TestPickTakesTheNodeThatHoldsTheLeast(t *testing.T) {
 			}
 		})
 	}
+
 	for _, s := range []allocation.Strategy{allocation.Balanced{}, allocation.LeastShard{}, allocation.ConsistentHash{}, allocation.External{}} {
 		b := allocation.NewBoard(100, nil)
 		if got, ok := s.Pick(b, 1, 1); ok {
@@ -69,12 +70,14 @@ func TestPickPrefersTheNewestVersion(t *testing.T) {
 	if !b.Mixed() {
 		t.Error("Mixed() got false, want true")
 	}
+
 	for i := range 14 {
 		if got := pick(b); got != "b" {
 			t.Fatalf("pick %d got %q, want b, which runs the newest version", i, got)
 		}
 		b.Give("b", 1)
 	}
+
 	if got := pick(b); got != "a" {
 		t.Errorf("Pick() got %q, want a: b holds twice the average", got)
 	}
@@ -108,6 +111,7 @@ func TestBalancedMovesFromTheFullestToTheEmptiest(t *testing.T) {
 			t.Errorf("move got %v, want it to c", m)
 		}
 	}
+
 	if len(got) != 3 || from["a"]+from["b"] != 3 || b.Spread() > 1 {
 		t.Errorf("moves got %v and a spread of %d, want three from a and b", got, b.Spread())
 	}
@@ -129,6 +133,7 @@ func TestZonesHoldNoMoreThanTheirShare(t *testing.T) {
 			n := inZone(node(fmt.Sprintf("n%d", i), "", 0, 0), string(rune('x'+rng.IntN(3))))
 			nodes = append(nodes, n)
 		}
+
 		shards := rng.IntN(60)
 		placed := allocation.NewBoard(shards, nodes)
 		for range shards {
@@ -137,6 +142,7 @@ func TestZonesHoldNoMoreThanTheirShare(t *testing.T) {
 		if placed.Spread() > 1 {
 			t.Fatalf("seed %d: nodes differ by %d after placing", seed, placed.Spread())
 		}
+
 		// From anywhere, evening out ends, and as well.
 		total := 0
 		for i := range nodes {
@@ -144,6 +150,7 @@ func TestZonesHoldNoMoreThanTheirShare(t *testing.T) {
 			nodes[i].Weight = float64(nodes[i].Shards)
 			total += nodes[i].Shards
 		}
+
 		list := shardsOf(nodes, plain)
 		moved := map[int]bool{}
 		for round := 0; ; round++ {
@@ -155,6 +162,7 @@ func TestZonesHoldNoMoreThanTheirShare(t *testing.T) {
 			if round > 3*total {
 				t.Fatalf("seed %d: no end: %v", seed, nodes)
 			}
+
 			for _, m := range moves {
 				if moved[m.Shard] {
 					list[m.Shard].Moves++
@@ -186,6 +194,7 @@ func checkZones(t *testing.T, seed uint64, nodes []allocation.Node, total int) {
 		held[n.Zone] += n.Shards
 		size[n.Zone]++
 	}
+
 	if hi-lo > 1 {
 		t.Fatalf("seed %d: nodes differ by %d: %v", seed, hi-lo, nodes)
 	}
@@ -205,6 +214,7 @@ func TestLoadIsEvenedOutAndNoiseIsNot(t *testing.T) {
 		for i := range 4 {
 			nodes = append(nodes, node(fmt.Sprintf("n%d", i), "", 50, 50))
 		}
+
 		loads := make([]float64, 200)
 		for i := range loads {
 			loads[i] = rng.ExpFloat64()
@@ -212,6 +222,7 @@ func TestLoadIsEvenedOutAndNoiseIsNot(t *testing.T) {
 				loads[i] *= 10
 			}
 		}
+
 		list := shardsOf(nodes, plain)
 		round := func(noise float64) int {
 			mean := 0.0
@@ -220,6 +231,7 @@ func TestLoadIsEvenedOutAndNoiseIsNot(t *testing.T) {
 				measured[i] *= 1 + noise*(2*rng.Float64()-1)
 				mean += measured[i] / float64(len(measured))
 			}
+
 			for i := range nodes {
 				nodes[i].Shards, nodes[i].Weight = 0, 0
 			}
@@ -229,6 +241,7 @@ func TestLoadIsEvenedOutAndNoiseIsNot(t *testing.T) {
 				n.Shards++
 				n.Weight += list[i].Weight
 			}
+
 			b := allocation.NewBoard(len(list), nodes)
 			b.Weigh(2, 0.5)
 			moves := allocation.Balanced{}.Rebalance(b, allocation.Request{Shards: list, Limit: 10})
@@ -244,6 +257,7 @@ func TestLoadIsEvenedOutAndNoiseIsNot(t *testing.T) {
 				t.Fatalf("seed %d: no end", seed)
 			}
 		}
+
 		heavy, light := 0.0, math.Inf(1)
 		for _, n := range nodes {
 			heavy, light = max(heavy, n.Weight), min(light, n.Weight)
@@ -251,6 +265,7 @@ func TestLoadIsEvenedOutAndNoiseIsNot(t *testing.T) {
 		if heavy-light > 0.25*0.5*100+2+0.001 {
 			t.Errorf("seed %d: weights got %v", seed, nodes)
 		}
+
 		swings := 0
 		for range 30 {
 			swings += round(0.1)
@@ -278,12 +293,14 @@ func TestHotShardIsIsolated(t *testing.T) {
 			t.Errorf("move got %v, want all from a, and never the hot shard", m)
 		}
 	}
+
 	if len(moves) < 8 {
 		t.Errorf("got %d moves, want nearly all others to go", len(moves))
 	}
 	for i := range list {
 		list[i].Young = true
 	}
+
 	b = allocation.NewBoard(30, nodes)
 	b.Weigh(2, 0.5)
 	if got := (allocation.Balanced{}).Rebalance(b, allocation.Request{Shards: list, Limit: 100}); len(got) != 0 {
@@ -342,6 +359,7 @@ func TestStrategiesReportEveryProblemAtOnce(t *testing.T) {
 			}
 		}
 	}
+
 	for s, want := range map[allocation.Strategy]string{
 		allocation.Balanced{}:               "balanced tolerance=0.25",
 		allocation.LeastShard{}:             "least-shard absolute-limit=100 relative-limit=0.1",

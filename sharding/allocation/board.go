@@ -73,6 +73,7 @@ func InOrder(shards int, nodes []Node) *Board {
 			top = n.Version
 		}
 	}
+
 	type key struct {
 		zone   string
 		newest bool

@@ -106,11 +106,13 @@ func newScene(t *testing.T, regions []caseRegion, inProgress []string, more ...s
 	for _, r := range regions {
 		all = append(all, r.Shards...)
 	}
+
 	slices.SortFunc(all, byNumber)
 	s.names = slices.Compact(all)
 	for i, name := range s.names {
 		s.numbers[name] = i
 	}
+
 	var rows []placement.Change
 	for range s.names {
 		rows = append(rows, placement.Change{Key: placement.Key{Type: "t", Shard: len(rows)}})
@@ -118,6 +120,7 @@ func newScene(t *testing.T, regions []caseRegion, inProgress []string, more ...s
 	for _, name := range inProgress { // those of nobody are on their way as well
 		rows[s.numbers[name]].Row = placement.Shard{State: placement.Moving, Owner: "elsewhere", Epoch: 1, Since: 1}
 	}
+
 	epoch := uint64(0)
 	for i, r := range regions {
 		id := member.NodeID(r.Region)
@@ -134,6 +137,7 @@ func newScene(t *testing.T, regions []caseRegion, inProgress []string, more ...s
 			rows[s.numbers[name]].Row = row
 		}
 	}
+
 	if len(rows) == 0 {
 		rows = append(rows, placement.Change{Key: placement.Key{Type: "t"}})
 	}
@@ -171,6 +175,7 @@ func (s *scene) moves(d placement.Decision) (shards []string, counts []int) {
 			at[row.Owner]++
 		}
 	}
+
 	for _, op := range d.Ops {
 		if op.Kind != placement.BeginMove {
 			continue
@@ -180,6 +185,7 @@ func (s *scene) moves(d placement.Decision) (shards []string, counts []int) {
 		at[op.Node]++
 		shards = append(shards, s.names[op.Key.Shard])
 	}
+
 	slices.SortFunc(shards, byNumber)
 	for _, region := range s.order {
 		counts = append(counts, at[member.NodeID(region)])
@@ -195,6 +201,7 @@ func TestLeastShardDecidesAsTheRowsSay(t *testing.T) {
 	if len(file.Rows) == 0 {
 		t.Fatal("no rows found in least_shard_cases")
 	}
+
 	for _, row := range file.Rows {
 		t.Run(row.ID, func(t *testing.T) {
 			switch row.Op {
@@ -243,10 +250,12 @@ func checkRebalance(t *testing.T, row leastShardRow) {
 			}
 			s.members[i].Status, s.members[i].AppVersion = statusOf(t, m.Status), m.Version
 		}
+
 		for _, host := range row.Cluster.Unreachable {
 			s.silent[s.members[known[host]].ID] = true
 		}
 	}
+
 	shards, counts := s.moves(s.plan(row.strategy(t)))
 	slices.SortFunc(row.WantShards, byNumber)
 	if !slices.Equal(shards, row.WantShards) {
@@ -255,6 +264,7 @@ func checkRebalance(t *testing.T, row leastShardRow) {
 	if row.WantCounts != nil && !slices.Equal(counts, row.WantCounts) {
 		t.Errorf("counts got %v, want %v", counts, row.WantCounts)
 	}
+
 	slices.Sort(counts)
 	if row.WantCountsSorted != nil && !slices.Equal(counts, row.WantCountsSorted) {
 		t.Errorf("counts got %v, want %v", counts, row.WantCountsSorted)
@@ -300,6 +310,7 @@ func TestLeastShardEvensOutWithinTheRoundsOfTheRows(t *testing.T) {
 	if len(file.Rows) == 0 {
 		t.Fatal("no rows found in random_properties")
 	}
+
 	for _, row := range file.Rows {
 		t.Run(row.ID, func(t *testing.T) {
 			const seed = 8
@@ -321,6 +332,7 @@ func TestLeastShardEvensOutWithinTheRoundsOfTheRows(t *testing.T) {
 					}
 					regions = append(regions, r)
 				}
+
 				if total == 0 {
 					continue
 				}
@@ -374,11 +386,13 @@ func onTheRing(t *testing.T, regions []string, allocations map[string][]string, 
 		rows[i].Key = placement.Key{Type: "t", Shard: i}
 		s.names = append(s.names, strconv.Itoa(i))
 	}
+
 	if allocations != nil { // shards that nobody needs are not unassigned
 		for i := range rows {
 			rows[i].Row = placement.Shard{State: placement.Running, Owner: "elsewhere", Epoch: 1, Since: 1}
 		}
 	}
+
 	for _, name := range regions {
 		s.members = append(s.members, member.Member{Node: member.Node{ID: member.NodeID(name), Addr: ringAddr(t, name)}, Status: member.Up})
 		for i, shard := range allocations[name] {
@@ -393,6 +407,7 @@ func onTheRing(t *testing.T, regions []string, allocations map[string][]string, 
 			rows[n].Row = row
 		}
 	}
+
 	tab, err := placement.Load(rows)
 	if err != nil {
 		t.Fatal(err)
@@ -417,6 +432,7 @@ func TestConsistentHashDecidesAsTheRowsSay(t *testing.T) {
 	if len(file.Rows) == 0 {
 		t.Fatal("no rows found in consistent_hash_cases")
 	}
+
 	for _, row := range file.Rows {
 		t.Run(row.ID, func(t *testing.T) {
 			with := allocation.ConsistentHash{Limit: row.Limit}
@@ -453,6 +469,7 @@ func disturb(t *testing.T, s *scene, words string) {
 			last = &s.members[i]
 		}
 	}
+
 	switch {
 	case words == "":
 	case strings.Contains(words, "app versions"):
@@ -481,6 +498,7 @@ func TestExternalDecidesAsTheRowsSay(t *testing.T) {
 	if len(file.Rows) == 0 {
 		t.Fatal("no rows found in external_cases")
 	}
+
 	for _, row := range file.Rows {
 		t.Run(row.ID, func(t *testing.T) {
 			switch row.Op {

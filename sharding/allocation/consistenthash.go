@@ -67,6 +67,7 @@ func (s ConsistentHash) Rebalance(b *Board, r Request) []Move {
 			byOwner[i] = append(byOwner[i], sh)
 		}
 	}
+
 	if s.Limit > 0 {
 		limit = min(limit, s.Limit-moving)
 	}
@@ -140,6 +141,7 @@ func hashText(s string) int32 {
 		}
 		units = append(units, uint32(r))
 	}
+
 	h := uint32(len(units))*hashSeed ^ hashStart
 	a, b := uint32(hashMagicA), uint32(hashMagicB)
 	for len(units) > 1 {
@@ -147,6 +149,7 @@ func hashText(s string) int32 {
 		a, b = a*5+0x7B7D159C, b*5+0x6BCE6396
 		units = units[2:]
 	}
+
 	if len(units) == 1 {
 		h = hashStep(h, units[0], a, b)
 	}

@@ -129,6 +129,7 @@ func (s LeastShard) Rebalance(b *Board, r Request) []Move {
 		nodes[i].Node = n
 		nodes[i].Shards = 0 // where they are now, not where they go
 	}
+
 	for _, sh := range r.Shards {
 		if sh.Moving {
 			moving++
@@ -138,6 +139,7 @@ func (s LeastShard) Rebalance(b *Board, r Request) []Move {
 			nodes[i].Shards++
 		}
 	}
+
 	slices.SortStableFunc(nodes, func(x, y ownedShards) int { return Suitability(x.Node, y.Node) })
 	var chosen []Shard
 	if s.Threshold > 0 {
@@ -145,6 +147,7 @@ func (s LeastShard) Rebalance(b *Board, r Request) []Move {
 	} else if moving == 0 {
 		chosen = s.aboveTheOptimum(nodes)
 	}
+
 	chosen = chosen[:min(len(chosen), max(0, r.Limit))]
 	for _, sh := range chosen {
 		b.Take(sh.Owner, sh.Weight)
@@ -187,6 +190,7 @@ func (s LeastShard) aboveTheOptimum(nodes []ownedShards) []Shard {
 	if total == 0 {
 		return nil
 	}
+
 	limit := max(1, min(int(s.RelativeLimit*float64(total)), s.AbsoluteLimit))
 	optimal := (total + len(nodes) - 1) / len(nodes)
 	var out []Shard
@@ -195,6 +199,7 @@ func (s LeastShard) aboveTheOptimum(nodes []ownedShards) []Shard {
 			out = append(out, n.oldest(over)...)
 		}
 	}
+
 	if len(out) > 0 {
 		return out[:min(limit, len(out))]
 	}
@@ -202,6 +207,7 @@ func (s LeastShard) aboveTheOptimum(nodes []ownedShards) []Shard {
 	for _, n := range nodes {
 		need += max(0, optimal-1-len(n.shards))
 	}
+
 	limit = min(limit, need)
 	for _, n := range nodes {
 		if len(out) < limit && len(n.shards) >= optimal {
@@ -223,6 +229,7 @@ func (s LeastShard) fromTheFullest(nodes []ownedShards, moving int) []Shard {
 			most = stay
 		}
 	}
+
 	d := len(most) - len(nodes[0].shards)
 	if d <= s.Threshold {
 		return nil

@@ -17,6 +17,7 @@ func Parse(text string) (Strategy, bool) {
 		key, value, _ := strings.Cut(word, "=")
 		p[key] = value
 	}
+
 	var s Strategy
 	switch name {
 	case Balanced{}.Name():

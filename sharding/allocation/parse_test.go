@@ -18,6 +18,7 @@ func TestEveryStrategyIsKnownByItsDescription(t *testing.T) {
 			t.Errorf("%s: got %v, %v, want the same strategy", Describe(want), got, ok)
 		}
 	}
+
 	for _, text := range []string{"", "nearest", "balanced", "balanced tolerance=x", "balanced tolerance=-1", "balanced tolerance=0.25 more=1", "external x=1"} {
 		if got, ok := Parse(text); ok {
 			t.Errorf("%q: got %v, want it to be unknown", text, got)

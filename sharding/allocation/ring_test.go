@@ -23,16 +23,19 @@ func TestRingMatchesRows(t *testing.T) {
 	if len(v.Keys) == 0 || len(v.Nodes) == 0 || len(v.Ring) == 0 {
 		t.Fatal("no rows found in consistent_hash_vectors")
 	}
+
 	for text, want := range v.Keys {
 		if got := hashText(text); got != want {
 			t.Errorf("hash of %q got %d, want %d", text, got, want)
 		}
 	}
+
 	for text, want := range v.Nodes {
 		if got := hashText(text); got != want {
 			t.Errorf("hash of %q got %d, want %d", text, got, want)
 		}
 	}
+
 	var nodes []Node
 	for i := range 4 {
 		nodes = append(nodes, Node{ID: member.NodeID('A' + rune(i)), Addr: fmt.Sprintf("pekko://myapp@127.0.0.%d:252525", i+1)})
@@ -41,6 +44,7 @@ func TestRingMatchesRows(t *testing.T) {
 	if len(ring) != len(v.Ring) {
 		t.Fatalf("the ring has %d points, want %d", len(ring), len(v.Ring))
 	}
+
 	for i, want := range v.Ring {
 		if h, ok := want[0].(float64); !ok || ring[i].hash != int32(h) || string(ring[i].node) != want[1] {
 			t.Errorf("point %d got %+v, want %v", i, ring[i], want)

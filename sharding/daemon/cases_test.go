@@ -29,6 +29,7 @@ func TestIDsAreThoseOfTheRowsWithoutARevision(t *testing.T) {
 	if len(file.Rows) == 0 {
 		t.Fatal("no rows found")
 	}
+
 	for _, row := range file.Rows {
 		t.Run(row.ID, func(t *testing.T) {
 			count := max(row.Configured, row.Count, 8)

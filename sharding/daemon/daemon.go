@@ -158,6 +158,7 @@ func (c Config) problems() []error {
 			errs = append(errs, fmt.Errorf("field %s is %s: it must be positive, or 0 for the default", f.name, f.v))
 		}
 	}
+
 	if c.MaxBackoff > 0 && c.MaxBackoff < cmp.Or(c.MinBackoff, DefaultMinBackoff) {
 		errs = append(errs, fmt.Errorf("field MaxBackoff is %s: it must not be below MinBackoff", c.MaxBackoff))
 	}

@@ -146,6 +146,7 @@ func TestMovingProcessNeverOverlaps(t *testing.T) {
 		if to == from {
 			to = w.Nodes[1]
 		}
+
 		w.Move(shard(0), to)
 		elapse(4 * time.Second)
 		if got := r.where(1)[0]; got != string(to.ID) {
@@ -189,6 +190,7 @@ func TestProcessRestartsWithBackoff(t *testing.T) {
 				if len(waits) < 5 || len(waits) > 15 {
 					t.Fatalf("got %d ends in 40 s, want about 8", len(waits))
 				}
+
 				for i, wait := range waits {
 					full := min(time.Second<<i, 8*time.Second)
 					if i > 3 {
@@ -219,6 +221,7 @@ func TestProcessPausesWithoutSession(t *testing.T) {
 		if len(r.causes) != 1 || !errors.Is(r.causes[0], daemon.ErrNotValid) {
 			t.Errorf("got causes %v, want ErrNotValid", r.causes)
 		}
+
 		w.Nodes[0].SetSession(true)
 		elapse(26 * time.Millisecond)
 		if got := r.where(1)[0]; got != "node-a" {
@@ -279,6 +282,7 @@ func TestHungProcessIsAbandoned(t *testing.T) {
 		if r.starts(0) != 0 {
 			t.Error("got it running elsewhere before its time was up")
 		}
+
 		elapse(300 * time.Millisecond)
 		mu.Lock()
 		defer mu.Unlock()
@@ -312,6 +316,7 @@ func TestAProcessThatWorksOnWithoutASessionIsReportedAndNotRunTwice(t *testing.T
 		if runs.Load() != 1 || abandoned.Load() != 1 {
 			t.Errorf("got %d runs and %d reports, want 1 and 1", runs.Load(), abandoned.Load())
 		}
+
 		close(release)
 		elapse(100 * time.Millisecond)
 		if runs.Load() != 2 {
@@ -344,6 +349,7 @@ func TestASingletonAnswersAsksFromEveryNode(t *testing.T) {
 				t.Errorf("from %s: got %v, want that there is no process 1", n.ID, err)
 			}
 		}
+
 		if n := r.starts(0); n != 1 {
 			t.Errorf("got %d runs, want 1: refusals change nothing", n)
 		}
@@ -360,6 +366,7 @@ func TestACallThatPanicsRestartsTheProcess(t *testing.T) {
 		if _, err := boom.Ask(t.Context(), w.Nodes[0], d.ID(0), 1); sharding.CodeOf(err) != sharding.Failed {
 			t.Errorf("got %v, want Failed", err)
 		}
+
 		synctest.Wait()
 		if got := r.where(1)[0]; got != "" {
 			t.Errorf("got the process on %q, want it stopped", got)
@@ -403,6 +410,7 @@ func TestWhatIsWrongIsReportedAtOnce(t *testing.T) {
 			t.Errorf("got %v, want it to tell of %s", err, want)
 		}
 	}
+
 	def = daemon.Singleton(daemon.Config{Name: "one", Count: 2, Run: newRecorder().run}).Definition().WithDefaults()
 	if err := def.Validate(); err == nil || !strings.Contains(err.Error(), "one process") {
 		t.Errorf("got %v, want that a singleton has one process", err)

@@ -45,6 +45,7 @@ func ExampleSingleton() {
 		fmt.Println(err)
 		return
 	}
+
 	for {
 		n, err := progress.Ask(ctx, node, report.ID(0), struct{}{}) // from any node
 		if err != nil {
@@ -56,6 +57,7 @@ func ExampleSingleton() {
 			break
 		}
 	}
+
 	fmt.Println(node.Shutdown(ctx))
 	// Output:
 	// it works

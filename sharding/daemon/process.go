@@ -46,6 +46,7 @@ func (b *process) Start(start context.Context, a *sharding.Activation) error {
 	if b.d.cfg.Run == nil {
 		return nil
 	}
+
 	// The context outlives the start. Stop cancels it.
 	ctx, cancel := context.WithCancelCause(scope.With(context.WithoutCancel(start), scope.Program()))
 	b.cancel, b.done = cancel, make(chan struct{})
@@ -107,6 +108,7 @@ func (b *process) supervise(ctx context.Context) {
 			retry.Reset()
 			continue
 		}
+
 		if time.Since(began) >= cfg.MaxBackoff {
 			retry.Reset()
 		}
@@ -116,6 +118,7 @@ func (b *process) supervise(ctx context.Context) {
 		} else {
 			b.failures.forget(b)
 		}
+
 		b.log().WarnContext(ctx, "process ended, restarting it", slog.Any("error", err), slog.Duration("wait", pause))
 		if f := cfg.Events.Ended; f != nil {
 			f(b.p, err, pause)
@@ -143,6 +146,7 @@ func (b *process) watch(parent context.Context) (err, cause error) {
 	if f := b.d.cfg.Events.Started; f != nil {
 		f(b.p)
 	}
+
 	returned := make(chan error, 1)
 	go b.run(ctx, returned)
 	tick := time.NewTicker(cmp.Or(max(b.d.cfg.CheckEvery, 0), checkEvery))

@@ -22,6 +22,7 @@ func TestSummaryErrorBounds(t *testing.T) {
 			exact[name]++
 			s.Add(name)
 		}
+
 		all := s.All()
 		if s.Total() != uint64(n) || len(all) > m {
 			t.Fatalf("seed %d: got a total of %d and %d counters, want %d and at most %d", seed, s.Total(), len(all), n, m)
@@ -37,6 +38,7 @@ func TestSummaryErrorBounds(t *testing.T) {
 			}
 			delete(exact, c.Name)
 		}
+
 		if sum != uint64(n) {
 			t.Errorf("seed %d: got counts that add up to %d, want %d", seed, sum, n)
 		}
@@ -45,6 +47,7 @@ func TestSummaryErrorBounds(t *testing.T) {
 				t.Errorf("seed %d: %s came %d times of %d and has none of %d counters", seed, name, count, n, m)
 			}
 		}
+
 		s.Reset()
 		s.Add("x")
 		if s.Total() != 1 || !slices.Equal(s.All(), []frequent.Count{{Name: "x", Count: 1}}) {

@@ -143,6 +143,7 @@ func (p *Policy[T]) Next(now Tick) (x T, why Verdict) {
 	if !p.rules.Bounded() {
 		return p.advanceWheel(now)
 	}
+
 	why = p.Over()
 	if why != Rest {
 		x = p.victim()
@@ -166,6 +167,7 @@ func (p *Policy[T]) Shed(now Tick) (x T, why Verdict) {
 	if p.rules.Bounded() {
 		x = p.victim()
 	}
+
 	for at, wheel := p.at, Tick(len(p.lists)-1); x == none; at++ {
 		i := 1 + uint8(at%wheel)
 		x = p.lists[i].cold
@@ -237,6 +239,7 @@ func (p *Policy[T]) victim() T {
 	if x == none {
 		x = p.lists[protected].cold
 	}
+
 	candidate := p.lists[window].cold
 	windowed, _ := p.segmentSizes()
 	if x == none || candidate == none || p.lists[window].n <= windowed {
@@ -245,6 +248,7 @@ func (p *Policy[T]) victim() T {
 		}
 		return x
 	}
+
 	if !p.tiny.admits(candidate.Hash(), x.Hash()) {
 		return candidate
 	}
@@ -311,11 +315,13 @@ func (p *Policy[T]) advanceWheel(now Tick) (x T, why Verdict) {
 		p.at = now
 		return none, Rest
 	}
+
 	wheel := uint32(len(p.lists) - 1)
 	if behind := uint32(now - p.at); behind > wheel {
 		// Nothing is further ahead than one turn.
 		p.at = now - Tick(wheel)
 	}
+
 	for range maxScanned {
 		l := &p.lists[1+uint32(p.at)%wheel]
 		x = l.cold

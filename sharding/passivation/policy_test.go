@@ -119,6 +119,7 @@ func TestIdleItemsAreFoundAtTheirTime(t *testing.T) {
 		p.Add(x, 1, 0)
 		x.used = passivation.Tick(rng.IntN(40)) // used again later
 	}
+
 	for now := range passivation.Tick(60) {
 		for x, why := next(p, now); why == passivation.Idle; x, why = next(p, now) {
 			delete(left, x)
@@ -129,6 +130,7 @@ func TestIdleItemsAreFoundAtTheirTime(t *testing.T) {
 			}
 		}
 	}
+
 	if len(left) != 0 || p.Len() != 0 {
 		t.Errorf("got %d items left and %d counted, want none", len(left), p.Len())
 	}
@@ -136,6 +138,7 @@ func TestIdleItemsAreFoundAtTheirTime(t *testing.T) {
 	for range 100 {
 		p.Add(&item{used: 60}, 1, 60)
 	}
+
 	n := 0
 	for _, why := next(p, 1000); why == passivation.Idle; _, why = next(p, 1000) {
 		n++
@@ -159,6 +162,7 @@ func TestIdleEvictionWithLimit(t *testing.T) {
 					left[x] = true
 					p.Add(x, 1, now)
 				}
+
 				for range 50 { // most uses are of late ones
 					x := all[max(0, len(all)-1-int(rng.ExpFloat64()*30))]
 					if !left[x] {
@@ -167,12 +171,14 @@ func TestIdleEvictionWithLimit(t *testing.T) {
 					x.used = now
 					p.Used(x)
 				}
+
 				for x, why := next(p, now); why != passivation.Rest; x, why = next(p, now) {
 					if why == passivation.Idle && now-x.used <= 8 {
 						t.Fatalf("got an item idle for %d ticks, want more than 8", now-x.used)
 					}
 					delete(left, x)
 				}
+
 				for x := range left {
 					if now-x.used > 2*8+2 {
 						t.Fatalf("at %d: got an item used at %d still there, want it gone", now, x.used)
@@ -208,6 +214,7 @@ func books(t *testing.T, r passivation.Rules) {
 	for i := range pool {
 		pool[i] = &item{id: uint64(i)}
 	}
+
 	n, bytes := 0, int64(0)
 	out := func(x *item) {
 		if !x.in {
@@ -246,6 +253,7 @@ func books(t *testing.T, r passivation.Rules) {
 				bytes += int64(x.size)
 			}
 		}
+
 		kept := 0
 		for {
 			over := p.Over()
@@ -256,6 +264,7 @@ func books(t *testing.T, r passivation.Rules) {
 			if over != passivation.Rest && why != over || over == passivation.Rest && why != passivation.Idle {
 				t.Fatalf("got %v while %v, want the bound's verdict, or idleness when none is exceeded", why, over)
 			}
+
 			out(x)
 			if kept < 3 && rng.IntN(8) == 0 {
 				kept++
@@ -265,6 +274,7 @@ func books(t *testing.T, r passivation.Rules) {
 				bytes += int64(x.size)
 			}
 		}
+
 		if p.Len() != n || p.Bytes() != bytes {
 			t.Fatalf("got %d items of %d bytes, want %d of %d", p.Len(), p.Bytes(), n, bytes)
 		}
@@ -294,6 +304,7 @@ func TestWorkPerCallIsLimited(t *testing.T) {
 				items[i] = &item{id: uint64(i), looks: &looked}
 				measure(func() { p.Add(items[i], 1, 0) })
 			}
+
 			for _, x := range items {
 				x.used = 5 // all of them, so that each is in the wrong list of the wheel
 				measure(func() { p.Used(x) })
@@ -301,6 +312,7 @@ func TestWorkPerCallIsLimited(t *testing.T) {
 			for _, x := range items[:many/2] {
 				measure(func() { p.Remove(x) })
 			}
+
 			for why := passivation.Again; why != passivation.Rest; {
 				measure(func() { _, why = p.Next(9) })
 			}
@@ -326,6 +338,7 @@ func TestItemsThatAreUsedOutliveAScan(t *testing.T) {
 			often = append(often, x)
 			p.Add(x, 1, 0)
 		}
+
 		for i := range uint64(10_000) {
 			p.Add(&item{id: 1000 + i}, 1, 0)
 			p.Used(often[i%50])
@@ -378,6 +391,7 @@ func TestCompositeOrderBeatsLRUUnderScans(t *testing.T) {
 			}
 		}
 	}
+
 	for i := range 300_000 { // ids come up, are used for a while and never again
 		recent = append(recent, uint64(i/10)+uint64(rng.ExpFloat64()*200))
 	}
@@ -386,6 +400,7 @@ func TestCompositeOrderBeatsLRUUnderScans(t *testing.T) {
 	if float64(composite) < 1.1*float64(lru) || segmented <= lru {
 		t.Errorf("got %d hits, segmented %d, lru %d, want the composite at least 1.1 times lru, and segmented more than it", composite, segmented, lru)
 	}
+
 	lru, composite = hits(passivation.LRU, recent), hits(passivation.WTinyLFU, recent)
 	t.Logf("of %d uses, by recency alone: lru %d, composite %d", len(recent)/2, lru, composite)
 	if float64(composite) < 0.9*float64(lru) {
@@ -402,11 +417,13 @@ func BenchmarkPolicy(b *testing.B) {
 			for i := range items {
 				items[i] = &item{id: uint64(i)}
 			}
+
 			zipf := rand.NewZipf(rand.New(rand.NewPCG(1, 1)), 1.05, 1, 2*n-1)
 			ids := make([]uint64, 1<<16)
 			for i := range ids {
 				ids[i] = zipf.Uint64()
 			}
+
 			b.ReportAllocs()
 			i := 0
 			for b.Loop() {
@@ -434,6 +451,7 @@ func TestShedReturnsColdestFirst(t *testing.T) {
 			next(p, x.used)
 			p.Add(x, 1, x.used)
 		}
+
 		next(p, 3)
 		items[0].used = 3
 		p.Used(items[0])
@@ -443,6 +461,7 @@ func TestShedReturnsColdestFirst(t *testing.T) {
 				order = append(order, x.id)
 			}
 		}
+
 		if got := fmt.Sprint(order); got != "[1 2 0]" || p.Bytes() != 0 {
 			t.Errorf("%+v: got %s and %d bytes left, want [1 2 0] and none", rules, got, p.Bytes())
 		}

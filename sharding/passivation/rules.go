@@ -67,12 +67,14 @@ func (r Rules) Validate() error {
 	if r.MaxBytes < 0 {
 		errs = append(errs, fmt.Errorf("field MaxBytes is %d: it must be positive, or 0 for no bound", r.MaxBytes))
 	}
+
 	switch {
 	case r.Order > WTinyLFU:
 		errs = append(errs, fmt.Errorf("field Order is %d: use LRU, SegmentedLRU or WTinyLFU", r.Order))
 	case r.Order != LRU && !r.Bounded():
 		errs = append(errs, fmt.Errorf("field Order is %s without a bound: set MaxItems or MaxBytes", r.Order))
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("passivation: %w", err)
 	}

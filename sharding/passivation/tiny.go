@@ -65,6 +65,7 @@ func (t *tiny) count(hash uint64, items int) {
 			grown = true
 		}
 	}
+
 	if grown {
 		t.counted++
 		if t.counted >= halveAfter*len(t.words) {
@@ -74,6 +75,7 @@ func (t *tiny) count(hash uint64, items int) {
 			t.counted /= 2
 		}
 	}
+
 	if t.hits+t.misses >= halveAfter*max(items, minWords) {
 		t.adaptWindow()
 	}

@@ -22,6 +22,7 @@ func (tp *typePlan) arrivingVersion(eligible []member.Member) string {
 			replaced = append(replaced, leaver.AppVersion)
 		}
 	}
+
 	staying := slices.DeleteFunc(slices.Clone(eligible), func(m member.Member) bool {
 		return slices.ContainsFunc(replaced, func(version string) bool { return sameVersion(m.AppVersion, version) })
 	})
@@ -80,6 +81,7 @@ func (a *arrival) candidates() *allocation.Board {
 			others = append(others, n)
 		}
 	}
+
 	if len(chosen) == 0 {
 		chosen = others
 	}

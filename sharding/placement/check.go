@@ -40,6 +40,7 @@ func checkRow(c Change) error {
 	default:
 		return fmt.Errorf("placement: %s has %s", c.Key, row.State)
 	}
+
 	if row.Since < row.Epoch {
 		return fmt.Errorf("placement: %s changed last at %d, before its epoch %d", c.Key, row.Since, row.Epoch)
 	}
@@ -85,6 +86,7 @@ func (h *History) Observe(c Change) error {
 			errs = append(errs, fmt.Errorf("placement: %s runs again at epoch %d although its move had begun", c.Key, now.Epoch))
 		}
 	}
+
 	if now.Owner != "" {
 		if h.owners[c.Key] == nil {
 			h.owners[c.Key] = map[uint64]member.NodeID{}

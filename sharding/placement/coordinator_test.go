@@ -109,6 +109,7 @@ func TestFreshShardsMoveFaster(t *testing.T) {
 			t.Errorf("%s: got %d moves, want %d", tt.name, got, tt.want)
 		}
 	}
+
 	tab := table(t, onA)
 	for i := range shards {
 		key := placement.Key{Type: "t", Shard: i}
@@ -175,6 +176,7 @@ func TestPlanDecides(t *testing.T) {
 			if tt.suspended == "" {
 				in.Suspended = nil
 			}
+
 			d := placement.Plan(in, tt.policy)
 			changes := tab.Apply(1000, d.Ops, all)
 			if len(changes) != len(d.Ops) {
@@ -183,6 +185,7 @@ func TestPlanDecides(t *testing.T) {
 			if got := draw(tab, "t"); got != tt.want {
 				t.Errorf("table got %q, want %q", got, tt.want)
 			}
+
 			var actions []string
 			for _, r := range d.Reasons {
 				actions = append(actions, string(r.Action))
@@ -190,6 +193,7 @@ func TestPlanDecides(t *testing.T) {
 					t.Errorf("reason got %+v, want a type and a text", r)
 				}
 			}
+
 			if got := strings.Join(actions, " "); got != tt.actions {
 				t.Errorf("actions got %q, want %q", got, tt.actions)
 			}
@@ -283,6 +287,7 @@ func TestPlansSettleAndNoShardMovesTwice(t *testing.T) {
 		for i := range rng.IntN(3) { // some were full and leave now
 			members = append(members, mem(string(rune('x'+i)), member.Leaving))
 		}
+
 		tab := randomTable(t, rng, members)
 		policy := placement.Policy{MaxMoves: 1 + rng.IntN(8), MaxOps: 1 + rng.IntN(60)}
 		var h placement.History
@@ -304,17 +309,20 @@ func TestPlansSettleAndNoShardMovesTwice(t *testing.T) {
 			if len(d.Ops) > policy.MaxOps {
 				t.Fatalf("seed %d: got %d ops, want at most %d", seed, len(d.Ops), policy.MaxOps)
 			}
+
 			checkBound(t, seed, tab, d, policy)
 			index++
 			changed := tab.Apply(index, d.Ops, func(id member.NodeID) bool { return id < "x" })
 			if len(changed) != len(d.Ops) {
 				t.Fatalf("seed %d: %d of %d ops applied", seed, len(changed), len(d.Ops))
 			}
+
 			for _, c := range changed {
 				if c.Row.State == placement.Moving {
 					begun[c.Key]++
 				}
 			}
+
 			observe(t, &h, seed, changed)
 			released := releaseSome(tab, rng, &index)
 			observe(t, &h, seed, released)
@@ -322,6 +330,7 @@ func TestPlansSettleAndNoShardMovesTwice(t *testing.T) {
 				break
 			}
 		}
+
 		for k, moves := range begun {
 			if moves > 1 {
 				t.Fatalf("seed %d: shard %s moved %d times", seed, k, moves)
@@ -343,6 +352,7 @@ func TestPlansKeepInvariantsWhileMembersComeAndGo(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		var h placement.History
 		var members []member.Member
 		index, born := uint64(1), 0
@@ -382,6 +392,7 @@ func TestPlansKeepInvariantsWhileMembersComeAndGo(t *testing.T) {
 			}
 			step()
 		}
+
 		members = append(members, mem("last", member.Joining))
 		up := 0
 		for i := range members {
@@ -392,6 +403,7 @@ func TestPlansKeepInvariantsWhileMembersComeAndGo(t *testing.T) {
 				up++
 			}
 		}
+
 		gone := members[:0:0]
 		for _, m := range members {
 			if m.Status == member.Up {
@@ -401,6 +413,7 @@ func TestPlansKeepInvariantsWhileMembersComeAndGo(t *testing.T) {
 			index++
 			observe(t, &h, seed, tab.Drop(index, m.ID))
 		}
+
 		members = gone
 		for round := 0; len(step().Ops) > 0 || unsettled(tab); round++ {
 			if round > 500 {
@@ -491,6 +504,7 @@ func checkSettled(t *testing.T, seed uint64, tab *placement.Table, members int) 
 			}
 			counts[row.Owner]++
 		}
+
 		if len(counts) > members {
 			t.Fatalf("seed %d: got %d owners, want at most %d: %v", seed, len(counts), members, counts)
 		}

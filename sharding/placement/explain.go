@@ -91,6 +91,7 @@ func (f *Facts) unassigned(e *Explanation) {
 		e.Next = "it is assigned when a leader is elected"
 		return
 	}
+
 	op, reason, found := f.planned(e.Key)
 	switch {
 	case found:
@@ -117,6 +118,7 @@ func (f *Facts) running(e *Explanation) {
 		}
 		return
 	}
+
 	e.Serving = f.Stale == ""
 	e.Why = fmt.Sprintf("%s owns the shard at epoch %d", f.name(owner.ID), e.Row.Epoch)
 	if f.Stale != "" {
@@ -126,6 +128,7 @@ func (f *Facts) running(e *Explanation) {
 		e.Next = fmt.Sprintf("it begins to move to %s with the leader's next commit", f.name(op.Node))
 		return
 	}
+
 	switch {
 	case owner.Status == member.Leaving || owner.Status == member.Exiting || f.cordon(owner.ID) == Draining:
 		e.Next = "it should move, but no other node can take it now"
@@ -165,6 +168,7 @@ func (f *Facts) notes(e *Explanation) {
 	if e.Row.Ordered {
 		note("moved by an operator: rebalancing leaves it there")
 	}
+
 	if e.Row.Owner != "" {
 		switch f.cordon(e.Row.Owner) {
 		case Cordoned:
@@ -174,6 +178,7 @@ func (f *Facts) notes(e *Explanation) {
 		case Open:
 		}
 	}
+
 	u := f.Table.Update(e.Key.Type)
 	if u.Number > 0 {
 		when := "in the last rolling update"

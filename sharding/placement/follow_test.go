@@ -40,6 +40,7 @@ func TestAReleasedShardGoesOnAtOnceToWhereItWasMoving(t *testing.T) {
 			if !c.running {
 				table.Apply(6, []Op{{Kind: BeginMove, Key: key, Node: "b", Epoch: 5}}, everybody)
 			}
+
 			in := Input{Table: table, Members: []member.Member{up("a", member.Up), c.to}}
 			if c.in != nil {
 				c.in(&in)
@@ -52,6 +53,7 @@ func TestAReleasedShardGoesOnAtOnceToWhereItWasMoving(t *testing.T) {
 			if !c.want {
 				return
 			}
+
 			changes := table.Apply(7, slices.Concat(release, got), everybody)
 			row, _ := table.Get(key)
 			if len(changes) != 2 || changes[0].Row.State != Unassigned || row.State != Running || row.Owner != "b" || row.Epoch != 7 {

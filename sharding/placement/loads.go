@@ -49,6 +49,7 @@ func (l *Loads) Report(t *Table, r LoadReport) {
 			l.types[k.Type].known[k.Shard] = -1 // unless it is named again
 		}
 	}
+
 	l.last[r.Node] = nil
 	for _, s := range r.Shards {
 		if row, ok := t.Get(s.Key); ok && row.Owner == r.Node && validLoad(s.Load) {
@@ -56,6 +57,7 @@ func (l *Loads) Report(t *Table, r LoadReport) {
 			l.last[r.Node] = append(l.last[r.Node], s.Key)
 		}
 	}
+
 	for _, tl := range l.types {
 		delete(tl.rest, r.Node)
 	}
@@ -163,6 +165,7 @@ func (l *Loads) weigh(name string, tr *typeRows) (weights, map[member.NodeID]flo
 			known++
 		}
 	}
+
 	if known == 0 {
 		return plain, nil
 	}
@@ -181,6 +184,7 @@ func (l *Loads) weigh(name string, tr *typeRows) (weights, map[member.NodeID]flo
 			held[id] += float64(w.by[i])
 		}
 	}
+
 	w.unit = total / float64(len(tr.rows))
 	w.load = 1 - countWeight*float64(len(tr.rows))/total
 	return w, held

@@ -57,6 +57,7 @@ func TestReturningNodeGetsLostShards(t *testing.T) {
 				}
 				loads = append(loads, placement.ShardLoad{Key: c.Key, Load: load})
 			}
+
 			for _, node := range []member.NodeID{"a", "b"} {
 				in.Loads.Report(tab, placement.LoadReport{Node: node, Shards: loads})
 			}

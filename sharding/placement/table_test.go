@@ -52,6 +52,7 @@ func TestApplyFollowsTheTransitions(t *testing.T) {
 				}
 				return
 			}
+
 			if got := draw(tab, "t"); got != tt.want {
 				t.Errorf("table got %q, want %q", got, tt.want)
 			}
@@ -124,6 +125,7 @@ func TestRegisterRefusesWhatDoesNotFit(t *testing.T) {
 			t.Errorf("Register(%q, %d) got nil, want an error", tt.name, tt.n)
 		}
 	}
+
 	if err := tab.Register("t", 3); err != nil {
 		t.Fatal(err)
 	}
@@ -227,6 +229,7 @@ func TestAnyOpsKeepTheInvariants(t *testing.T) {
 		if err := tab.Register("t", 4); err != nil {
 			t.Fatal(err)
 		}
+
 		var h placement.History
 		epochs := []uint64{0}
 		for index := uint64(1); index < 300; index++ {
@@ -244,6 +247,7 @@ func TestAnyOpsKeepTheInvariants(t *testing.T) {
 					Epoch: []uint64{row.Epoch, epochs[rng.IntN(len(epochs))]}[rng.IntN(2)],
 				}
 			}
+
 			observe(t, &h, seed, tab.Apply(index, ops, func(id member.NodeID) bool { return id != "" }))
 			if err := placement.Check(tab); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)

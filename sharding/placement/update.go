@@ -33,6 +33,7 @@ func (u Update) next(members []member.Member, role string) Update {
 		}
 		version, have = m.AppVersion, true
 	}
+
 	if mixed && !u.Mixed {
 		u.Number++
 		u.Had = hadBefore(members, role)

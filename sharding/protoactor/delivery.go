@@ -99,6 +99,7 @@ func (d *delivery) result() (any, error) {
 	case d.done:
 		return d.reply, nil
 	}
+
 	return nil, sharding.Later(func(answer func(any, error)) {
 		d.mu.Lock()
 		done := d.done

@@ -119,6 +119,7 @@ func during(t *testing.T, r sharding.Router, workers *protoactor.Type, failed fu
 			}
 		})
 	}
+
 	<-time.After(time.Second)
 	f()
 	close(done)

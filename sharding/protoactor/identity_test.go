@@ -108,6 +108,7 @@ func TestChildrenOfAbandonedActor(t *testing.T) {
 				c.Fatal("no node has freed the entity")
 			}
 		}
+
 		wantReply(c, plain, "a", "y", "y")
 		wantCode(background(), c, persistent, "y", sharding.Failed, "abandoned actor")
 		close(release)
@@ -231,6 +232,7 @@ func TestBurstBetweenActors(t *testing.T) {
 			t.Errorf("%s: got %d messages in order, want %d", from, n, messages)
 		}
 	}
+
 	if len(next) != 3*senders+1 {
 		t.Errorf("got messages from %d senders, want %d", len(next), 3*senders+1)
 	}

@@ -41,6 +41,7 @@ func TestStopWithoutReply(t *testing.T) {
 		if !test.move {
 			silent.PassivateAfter = time.Second
 		}
+
 		callers := protoactor.NewType("caller", onText(func(ctx actor.Context, s string) {
 			senders := map[string]*actor.PID{
 				"child": ctx.Spawn(actor.PropsFromFunc(func(actor.Context) {})), "future": actor.NewFuture(ctx.ActorSystem(), time.Minute).PID(), "entity": ctx.Self(),

@@ -51,6 +51,7 @@ func (m *mailbox) InvokeUserMessage(message any) {
 	if m.top && !m.stopping && m.tree.failure.Load() != nil {
 		m.tree.failure.Store(nil)
 	}
+
 	if d := m.tree.current.Load(); m.top && d != nil && message == any(d.envelope) {
 		if m.stopping { // the entity passes it to the next actor
 			return
@@ -59,6 +60,7 @@ func (m *mailbox) InvokeUserMessage(message any) {
 		m.handling = d
 		d.begin()
 	}
+
 	if d := m.tree.current.Load(); m.top && !m.stopping && d.startsWith(message) {
 		d.begin() // the next actor must not receive the batch again
 	}

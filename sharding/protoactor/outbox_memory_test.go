@@ -40,6 +40,7 @@ func TestOutboxesShareMemoryLimit(t *testing.T) {
 		if err := source.Send(t.Context(), node, "x", wrapperspb.Bool(true)); err != nil {
 			t.Fatal(err)
 		}
+
 		<-time.After(200 * time.Millisecond)
 		if got := sinks[0].Unsent(node.Regions) + sinks[1].Unsent(node.Regions); got != 20 {
 			t.Errorf("got %d waiting messages after %d were sent, want 20", got, sent.Load())

@@ -55,6 +55,7 @@ func TestPauseDuringElection(t *testing.T) {
 				before[id], _ = request(background(), caller, clocks, id, "state")
 			}
 		}
+
 		c.Cut(leader, (leader+1)%3)
 		c.Cut(leader, (leader+2)%3)
 		<-time.After(12 * time.Second)
@@ -99,6 +100,7 @@ func TestPartitionDuringPause(t *testing.T) {
 		for i := 1; fmt.Sprint(caller.Owner("a", id)) != string(c.Node(victim).Self().ID); i++ {
 			id = fmt.Sprint(i)
 		}
+
 		isolate := func(node int) {
 			for i := 1; i < nodes; i++ {
 				c.Cut(node, (node+i)%nodes)

@@ -140,6 +140,7 @@ func TestBehaviorsChildrenAndSupervision(t *testing.T) {
 			wantReply(c, lamps, id, "child fails", "sent")
 			wantReply(c, lamps, id, "count", id+" 3") // resumed, not restarted
 		}
+
 		start := time.Now()
 		if err := lamps.Send(background(), c.Node(0), "a", text("filtered")); err != nil {
 			c.Fatal(err)
@@ -148,6 +149,7 @@ func TestBehaviorsChildrenAndSupervision(t *testing.T) {
 		if took := time.Since(start); took > time.Second {
 			c.Errorf("a message that middleware dropped delayed the next one by %v", took)
 		}
+
 		wantReply(c, lamps, "a", "count", "a 1") // restarted with a new child
 		for range 20 {
 			wantReply(c, lamps, "a", "toggle", "on")
@@ -302,6 +304,7 @@ func TestOrderBetweenActors(t *testing.T) {
 			ctx.Send(sink, text(fmt.Sprint(i+1)))
 			ctx.Request(sink, text(fmt.Sprint(i+2)))
 		}
+
 		var errs []error
 		for _, f := range futures {
 			errs = append(errs, f.Wait())
@@ -313,6 +316,7 @@ func TestOrderBetweenActors(t *testing.T) {
 	for i := range messages {
 		want = append(want, fmt.Sprint("t", i))
 	}
+
 	ids := strings.Fields("a b c d e f")
 	run(t, func(c *holdfasttest.Cluster) {
 		for _, id := range ids {
@@ -324,6 +328,7 @@ func TestOrderBetweenActors(t *testing.T) {
 			t.Errorf("%s received %v; want %v", id, got[id], want)
 		}
 	}
+
 	if n, want := len(got["acks"]), len(ids)*messages/3; n != want {
 		t.Errorf("the source received %d replies; want %d", n, want)
 	}

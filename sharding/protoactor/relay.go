@@ -85,6 +85,7 @@ func (n *node) request(id string, l letter) {
 		n.undeliverable(l.to, l.sender, errTooManyRequests)
 		return
 	}
+
 	l.envelope.Relay = &pb.Relay{Node: n.relay.id, Serial: serial, ReplyOptional: !isFuture(l.sender)}
 	sent := make(chan struct{})
 	notify := sync.OnceFunc(func() { close(sent) })

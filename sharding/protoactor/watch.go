@@ -203,6 +203,7 @@ func (t *tree) addWatcher(pid *actor.PID) {
 		members := t.node.link.Members()
 		maps.DeleteFunc(t.watchers, func(old watcherKey, _ bool) bool { return old.address != local && members[old.address].ID == "" })
 	}
+
 	t.watchers[w] = true
 	t.mu.Unlock()
 

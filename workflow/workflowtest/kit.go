@@ -61,6 +61,7 @@ func New(tb testing.TB, types ...sharding.Entity) *Kit {
 		k.start(tb)
 		return k
 	}
+
 	t, ok := tb.(*testing.T)
 	if !ok {
 		tb.Fatal("workflowtest: New needs a *testing.T, or a synctest bubble")
@@ -83,6 +84,7 @@ func New(tb testing.TB, types ...sharding.Entity) *Kit {
 	case <-ended:
 		tb.FailNow()
 	}
+
 	tb.Cleanup(func() {
 		close(k.calls)
 		<-ended
@@ -114,6 +116,7 @@ func (k *Kit) bind(p *process) []sharding.Entity {
 	if err != nil {
 		k.Fatal(err)
 	}
+
 	p.policy = shared.Retries
 	k.mu.Lock()
 	p.policy.StrictWaits.Store(k.strictWaits)
@@ -236,6 +239,7 @@ func (k *Kit) RouteAsk(ctx context.Context, entityType, id string, m *sharding.M
 	if misfit != "" { // Wait would block forever
 		return nil, &sharding.Error{Code: sharding.Unreadable, Type: entityType, ID: id, Err: errors.New(misfit)}
 	}
+
 	left := timeLeft(ctx)
 	ctx = k.identify(ctx, m)
 	k.do(func() {

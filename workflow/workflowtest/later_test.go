@@ -54,6 +54,7 @@ func TestASlip(t *testing.T) {
 	if !ok {
 		slip = slips["nothing"]
 	}
+
 	typ := workflow.New("letter", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {
 		if _, err := write.Ask(ctx, w, "a", "dear reader"); err != nil {
 			return 0, err

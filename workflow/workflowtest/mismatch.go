@@ -23,6 +23,7 @@ func (m *mismatchHandler) Handle(_ context.Context, r slog.Record) error {
 	if values["fits"] != "false" {
 		return nil
 	}
+
 	text := fmt.Sprintf("workflow %s/%s is blocked: %s", values["entity_type"], values["entity_id"], values["reason"])
 	m.k.mu.Lock()
 	first := m.k.mismatch == ""

@@ -26,6 +26,7 @@ func TestIdleReaction(t *testing.T) {
 	if _, err := pay.Ask(t.Context(), kit, "7", 100); err != nil {
 		t.Fatal(err)
 	}
+
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	kit.Advance(24*time.Hour + time.Second)

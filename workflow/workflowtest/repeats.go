@@ -25,6 +25,7 @@ func (w *waitWrites) repeats(a *journal.Append) bool {
 		if json.Unmarshal(e.Payload, &wrote) != nil || len(wrote.Steps) == 0 || wrote.End != nil {
 			repeated = false
 		}
+
 		for _, s := range wrote.Steps {
 			switch {
 			case s.Place == "#compacted=":

@@ -34,12 +34,14 @@ func run(ctx context.Context, kubeconfig string) error {
 	if err != nil {
 		return err
 	}
+
 	f := informers.NewSharedInformerFactory(client, 0)
 	apps, core := f.Apps().V1(), f.Core().V1()
 	deployments, err := deployment.NewDeploymentController(ctx, apps.Deployments(), apps.ReplicaSets(), core.Pods(), client)
 	if err != nil {
 		return err
 	}
+
 	const workers = 2
 	all := []interface{ Run(context.Context, int) }{
 		deployments,

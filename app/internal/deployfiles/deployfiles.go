@@ -118,6 +118,7 @@ func (c Config) validate() error {
 	case reserved(c.Name):
 		bad("the name %q is reserved in a deployment: choose another one with --name", c.Name)
 	}
+
 	if repository, tag := splitImage(c.Image); c.Image != "" && (!matches(`[a-z0-9][a-z0-9._-]*(:\d+)?(/[a-z0-9][a-z0-9._-]*)*`, repository) || !matches(`\w[\w.-]{0,127}`, tag)) {
 		bad("--image must be a name with an optional tag, such as registry.example.com/shop:1; got %.200q", c.Image)
 	}
@@ -126,6 +127,7 @@ func (c Config) validate() error {
 			bad("the path between the module and the files may contain only ASCII letters, digits, spaces, '.', '_', '-' and '/'; got %.200q", p)
 		}
 	}
+
 	if !matches(`[\w.][\w./-]*`, c.Package) {
 		bad("the path of the main package may contain only ASCII letters, digits, '.', '_', '-' and '/'; got %.200q", c.Package)
 	}
@@ -134,6 +136,7 @@ func (c Config) validate() error {
 			bad("the build tag %.100q is not supported", tag)
 		}
 	}
+
 	switch {
 	case c.Platform != "" && c.Platform != Kubernetes && c.Platform != ECS:
 		bad("--platform must be kubernetes or ecs; got %.100q", c.Platform)
@@ -153,6 +156,7 @@ func (c Config) replacer() *strings.Replacer {
 	if c.HasDockerfile {
 		selectFile = "-f " + Escape(c.Dockerfile()) + " "
 	}
+
 	return strings.NewReplacer(
 		"-f deploy/ecs/Containerfile ", selectFile,
 		"deploy/ecs/Containerfile", Escape(c.Dockerfile()),
@@ -189,6 +193,7 @@ func Render(c Config) ([]File, error) {
 		ignored := ".git\nholdfast-data\n" + path.Join(c.Dir, "kubernetes") + "\n"
 		files = append(files, File{Path: path.Join(c.Module, ".dockerignore"), Text: ignored, Mode: 0o644, Keep: true})
 	}
+
 	if c.Includes(Kubernetes) {
 		if settings := c.Listed(); len(settings) > 0 {
 			files = append(files, settingsFile(settings))
@@ -197,6 +202,7 @@ func Render(c Config) ([]File, error) {
 			File{Path: "kubernetes/secrets/password", Text: rand.Text() + "\n", Mode: 0o600, Keep: true},
 			File{Path: "kubernetes/secrets/.gitignore", Text: "password\ntoken\nsettings.env\n", Mode: 0o644})
 	}
+
 	replacer, demoOnly := c.replacer(), regexp.MustCompile(`(?m)^.*# demo only\n`)
 	err := fs.WalkDir(deploy.Files, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
@@ -209,6 +215,7 @@ func Render(c Config) ([]File, error) {
 		if shared := name == "ecs/Containerfile" || name == "ecs/image" && c.Platform == ""; !shared && !c.Includes(platform) {
 			return nil
 		}
+
 		source, err := deploy.Files.ReadFile(name)
 		text := strings.ReplaceAll(string(source), "\r\n", "\n") // as Git may check them out on Windows
 		f := File{Path: strings.Replace(name, "bank", c.Name, 1), Text: replacer.Replace(demoOnly.ReplaceAllString(text, "")), Mode: 0o644}

@@ -69,6 +69,7 @@ func TestValuesAreInserted(t *testing.T) {
 			t.Errorf("%s lacks %q", want[0], want[1])
 		}
 	}
+
 	_, err := template.Load([]byte(text["ecs/service.yaml"]), template.Input{Parameters: map[string]string{"Image": "i", "Vpc": "vpc-1", "Subnets": "subnet-1"}})
 	if err != nil || !strings.Contains(text["ecs/service.yaml"], "[CMD, /bank-docs, healthcheck]") {
 		t.Errorf("got %v, want a valid template with the program's health check", err)
@@ -191,16 +192,19 @@ func TestScriptsRunFromAnyDirectory(t *testing.T) {
 	if err := os.Mkdir(module, 0o750); err != nil {
 		t.Fatal(err)
 	}
+
 	dir := filepath.Join(module, c.Dir)
 	files, _ := render(t, c)
 	if _, err := deployfiles.Write(dir, files, false); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, script := range []string{"up", "down", "look", "image"} {
 		if out, err := exec.CommandContext(t.Context(), "bash", "-n", filepath.Join(dir, "ecs", script)).CombinedOutput(); err != nil {
 			t.Errorf("%s: %v: %s", script, err, out)
 		}
 	}
+
 	// up reads the parameters from the template before it contacts AWS.
 	out, _ := exec.CommandContext(t.Context(), filepath.Join(dir, "ecs/up"), "shop", "Unknown=1").CombinedOutput()
 	if !strings.Contains(string(out), "DesiredCount") && !strings.Contains(string(out), "bash 4 or newer is required") {

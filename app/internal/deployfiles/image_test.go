@@ -37,6 +37,7 @@ func TestImageScript(t *testing.T) {
 			if _, err := deployfiles.Write(filepath.Join(root, "shop", c.Dir), files, false); err != nil {
 				t.Fatal(err)
 			}
+
 			files = nil
 			for name, text := range map[string]string{
 				"engine":                        "#!/bin/bash\ncp -r \"${!#}\" \"$(dirname \"$0\")/context\"\n",
@@ -55,6 +56,7 @@ func TestImageScript(t *testing.T) {
 					files = append(files, deployfiles.File{Path: name, Text: text, Mode: 0o700})
 				}
 			}
+
 			if _, err := deployfiles.Write(root, files, false); err != nil {
 				t.Fatal(err)
 			}
@@ -74,6 +76,7 @@ func TestImageScript(t *testing.T) {
 			if out := run("bash", "ops/files/ecs/image", "shop:1"); !strings.Contains(out, "key.pem adds no certificate") || strings.Contains(out, "both.pem") {
 				t.Errorf("got %q, want a warning about key.pem only", out)
 			}
+
 			read := func(name string) string {
 				text, err := os.ReadFile(filepath.Join(root, "context", name))
 				if err != nil {

@@ -40,6 +40,7 @@ func TestPrivatePortsHaveNoAddressRange(t *testing.T) {
 	if err := yaml.Unmarshal([]byte(text["ecs/service.yaml"]), &root); err != nil {
 		t.Fatal(err)
 	}
+
 	rules := 0
 	for queue := []*yaml.Node{&root}; len(queue) > 0; queue = append(queue[1:], queue[0].Content...) {
 		var rule map[string]yaml.Node
@@ -54,6 +55,7 @@ func TestPrivatePortsHaveNoAddressRange(t *testing.T) {
 			}
 		}
 	}
+
 	if rules == 0 {
 		t.Error("got no rule with a range of addresses")
 	}

@@ -112,6 +112,7 @@ func taskWithSettings(text string, settings []Setting) string {
 		fmt.Fprintf(&references, "            - {Name: %q, ValueFrom: !Ref %s}\n", s.Env, p)
 		fmt.Fprintf(&permissions, "              - {Effect: Allow, Action: \"secretsmanager:GetSecretValue\", Resource: !Ref %s}\n", p)
 	}
+
 	command := ""
 	if args.Len() > 0 {
 		command = "          Command: [serve" + args.String() + "]\n"

@@ -97,6 +97,7 @@ esac
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for parameters, want := range map[string]string{
 		"Image SettingBankKey SettingFlagBankUrl": "the current image",
 		"Image SettingBankKey":                    "image shop:",

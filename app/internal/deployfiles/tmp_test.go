@@ -27,12 +27,14 @@ func TestTmpIsMounted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, source := range map[string]string{"service": text["ecs/service.yaml"], "chat": string(chat)} {
 		mount := entry(t, source, "MountPoints", "ContainerPath", "/tmp")
 		if mount == nil || mount["ReadOnly"] != nil || entry(t, source, "Volumes", "Name", mount["SourceVolume"]) == nil {
 			t.Errorf("%s: got the mount %v, want a writable volume of the task", name, mount)
 		}
 	}
+
 	pod := text["kubernetes/shop.yaml"]
 	mount := entry(t, pod, "volumeMounts", "mountPath", "/tmp")
 	if mount == nil || mount["readOnly"] != nil || entry(t, pod, "volumes", "name", mount["name"])["emptyDir"] == nil {

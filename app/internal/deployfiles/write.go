@@ -28,6 +28,7 @@ func Write(dir string, files []File, force bool) (written []string, err error) {
 		}
 		pending = append(pending, f)
 	}
+
 	if len(conflicts) > 0 {
 		return nil, fmt.Errorf("nothing was written, because these files in %s have different contents (--force replaces them): %s", dir, strings.Join(conflicts, ", "))
 	}

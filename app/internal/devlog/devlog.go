@@ -51,6 +51,7 @@ func (f *Filter) Notice(line string) string {
 	if id := r.get("entity_id"); id != "" {
 		message = strings.ReplaceAll(message, "/"+id+":", ":")
 	}
+
 	message = entityID.ReplaceAllString(message, "$1: ")
 	cause := cmp.Or(r.get("problem"), strings.Join(frames, ""), strings.Join(strings.FieldsFunc(message, isDigit), ""))
 	key := strings.Join([]string{r.get("msg"), r.get("entity_type"), cause}, "\n")
@@ -63,6 +64,7 @@ func (f *Filter) Notice(line string) string {
 	if f.shown == nil {
 		f.shown = map[string]bool{}
 	}
+
 	f.shown[key] = true
 	if len(f.shown) > maxShown {
 		return "too many different errors; the others are only in the log"
@@ -128,6 +130,7 @@ func (r record) format(frames []string) string {
 			details = append(details, a.key+"="+a.value)
 		}
 	}
+
 	lines := []string{r.get("msg")}
 	if cause := r.cause(); cause != "" {
 		lines[0] += ": " + cause
@@ -135,6 +138,7 @@ func (r record) format(frames []string) string {
 	if len(details) > 0 {
 		lines = append(lines, strings.Join(details, " "))
 	}
+
 	lines = append(lines, frames...)
 	for i := range lines {
 		lines[i] = printable(lines[i])

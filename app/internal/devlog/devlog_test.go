@@ -59,6 +59,7 @@ func TestNotices(t *testing.T) {
 			t.Errorf("line %d: got %q, want %q", i, got, tt.want)
 		}
 	}
+
 	f.Reset()
 	if f.Notice(line(slog.LevelError, "request failed", "error", "no mail server")) == "" {
 		t.Error("got no notice after Reset")

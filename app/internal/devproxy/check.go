@@ -26,6 +26,7 @@ func (d *Door) watch(ctx context.Context, t *target) {
 			good, bad = 0, bad+1
 			t.reason.Store(&reason)
 		}
+
 		ready := t.ready.Load()
 		switch {
 		case !ready && good >= d.cfg.HealthyAfter:
@@ -33,6 +34,7 @@ func (d *Door) watch(ctx context.Context, t *target) {
 		case ready && bad >= d.cfg.UnhealthyAfter:
 			d.change(ctx, t, false, reason)
 		}
+
 		if !sleep(ctx, d.cfg.Interval) {
 			return
 		}
@@ -53,6 +55,7 @@ func (d *Door) check(ctx context.Context, t *target) string {
 	if resp.StatusCode == http.StatusOK {
 		return ""
 	}
+
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxReason))
 	if err != nil {
 		return fmt.Sprintf("responded with %d, then: %v", resp.StatusCode, err)
@@ -68,6 +71,7 @@ func (d *Door) change(ctx context.Context, t *target, ready bool, reason string)
 	} else {
 		d.numReady--
 	}
+
 	if d.numReady == len(d.targets) {
 		select {
 		case <-d.allReady:
@@ -76,11 +80,13 @@ func (d *Door) change(ctx context.Context, t *target, ready bool, reason string)
 		}
 	}
 	d.readyMu.Unlock()
+
 	if ready {
 		d.cfg.Logger.InfoContext(ctx, "target is ready", slog.String("target", t.Name))
 	} else {
 		d.cfg.Logger.InfoContext(ctx, "target is not ready", slog.String("target", t.Name), slog.String("reason", reason))
 	}
+
 	if d.cfg.Changed != nil {
 		d.cfg.Changed(t.Target, ready, reason)
 	}

@@ -87,6 +87,7 @@ func (c Config) Validate() error {
 	if len(c.Targets) == 0 {
 		report("Targets is empty: name at least one")
 	}
+
 	names := map[string]bool{}
 	for i, t := range c.Targets {
 		if t.Name == "" || names[t.Name] {
@@ -100,6 +101,7 @@ func (c Config) Validate() error {
 			report("Targets[%d].ReadyURL %q must be an http URL", i, t.ReadyURL)
 		}
 	}
+
 	for _, d := range []struct {
 		name string
 		d    time.Duration
@@ -113,6 +115,7 @@ func (c Config) Validate() error {
 			report("%s is %v: it must be positive", d.name, d.d)
 		}
 	}
+
 	for _, n := range []struct {
 		name string
 		n    int
@@ -220,6 +223,7 @@ func (d *Door) Run(ctx context.Context) error {
 	for _, t := range d.targets {
 		wg.Go(func() { d.watch(ctx, t) })
 	}
+
 	slots := make(chan struct{}, d.cfg.MaxConns)
 	for {
 		select {
@@ -227,6 +231,7 @@ func (d *Door) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
+
 		conn, err := d.cfg.Listener.Accept()
 		if err != nil {
 			<-slots
@@ -244,6 +249,7 @@ func (d *Door) Run(ctx context.Context) error {
 			}
 			continue
 		}
+
 		wg.Go(func() {
 			defer func() { <-slots }()
 			d.serve(ctx, conn)

@@ -45,6 +45,7 @@ func newNode(t *testing.T, name string, serve func(net.Conn)) *node {
 			}
 		}
 	}
+
 	go func() {
 		for {
 			c, err := n.listener.Accept()
@@ -94,6 +95,7 @@ func run(t *testing.T, cfg Config, nodes ...*node) *door {
 	for _, n := range nodes {
 		cfg.Targets = append(cfg.Targets, n.Target)
 	}
+
 	cfg.Changed = func(tg Target, ready bool, reason string) {
 		if ready {
 			d.events <- tg.Name + " ready"
@@ -105,6 +107,7 @@ func run(t *testing.T, cfg Config, nodes ...*node) *door {
 	if d.Door, err = New(cfg); err != nil {
 		t.Fatal(err)
 	}
+
 	d.addr = cfg.Listener.Addr().String()
 	var ctx context.Context
 	ctx, d.stop = context.WithCancel(t.Context())
@@ -118,6 +121,7 @@ func run(t *testing.T, cfg Config, nodes ...*node) *door {
 	if slices.ContainsFunc(nodes, func(n *node) bool { return !n.ready.Load() }) {
 		return d
 	}
+
 	select {
 	case <-d.AllReady():
 	case <-time.After(waittest.Limit(t)):
@@ -194,6 +198,7 @@ func TestUnreadyTargetKeepsItsConnectionsAndGetsNoNewOnes(t *testing.T) {
 		c := d.dial()
 		open[readLine(t, c)] = c
 	}
+
 	two.ready.Store(false)
 	if got, want := d.expect("two unready"), "two unready: responded with 503: draining"; got != want {
 		t.Errorf("event: got %q, want %q", got, want)
@@ -203,6 +208,7 @@ func TestUnreadyTargetKeepsItsConnectionsAndGetsNoNewOnes(t *testing.T) {
 			t.Errorf("got a connection to %s, want one", got)
 		}
 	}
+
 	if _, err := io.WriteString(open["two"], "still here\n"); err != nil {
 		t.Fatal(err)
 	}
@@ -212,6 +218,7 @@ func TestUnreadyTargetKeepsItsConnectionsAndGetsNoNewOnes(t *testing.T) {
 	if got := d.Waiting(); len(got) != 1 || got["two"] != "responded with 503: draining" {
 		t.Errorf("waiting: got %v, want two with its reason", got)
 	}
+
 	two.ready.Store(true)
 	d.expect("two ready")
 	seen := map[string]bool{readLine(t, d.dial()): true, readLine(t, d.dial()): true}
@@ -268,6 +275,7 @@ func TestOneDirectionMayEndBeforeTheOther(t *testing.T) {
 	if err := c.CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := io.ReadAll(c)
 	if err != nil {
 		t.Fatal(err)
@@ -289,6 +297,7 @@ func TestConnectionsOverTheBoundWait(t *testing.T) {
 	if _, err := second.Read(make([]byte, 1)); err == nil {
 		t.Fatal("the second connection was served beside the first, want it to wait")
 	}
+
 	closeConn(first)
 	if err := second.SetReadDeadline(time.Now().Add(waittest.Limit(t))); err != nil {
 		t.Fatal(err)
@@ -372,6 +381,7 @@ func TestValidateReportsEveryProblem(t *testing.T) {
 	if err == nil {
 		t.Fatal("got nil, want the problems")
 	}
+
 	for _, want := range []string{
 		"Listener is required", `Targets[0].Addr "nowhere"`, `Targets[0].ReadyURL "ftp://x"`,
 		`Targets[1].Name "a" must be set and unique`, "Interval is -1ns", "MaxConns is -1",
@@ -380,6 +390,7 @@ func TestValidateReportsEveryProblem(t *testing.T) {
 			t.Errorf("got %q, want it to contain %q", err, want)
 		}
 	}
+
 	if _, err := New(Config{}); err == nil || !strings.Contains(err.Error(), "Targets is empty") {
 		t.Errorf("New: got %v, want it to refuse an empty configuration", err)
 	}

@@ -24,6 +24,7 @@ func (d *Door) serve(ctx context.Context, client net.Conn) {
 		reset(client)
 		return
 	}
+
 	p := &pair{idle: d.cfg.IdleTimeout, start: time.Now()}
 	stop := context.AfterFunc(ctx, func() {
 		reset(client)
@@ -80,6 +81,7 @@ func (p *pair) copy(dst, src net.Conn) {
 		if err == nil {
 			n, err = src.Read(buf)
 		}
+
 		if n > 0 {
 			p.touch()
 			werr := dst.SetWriteDeadline(time.Now().Add(p.idle))
@@ -93,6 +95,7 @@ func (p *pair) copy(dst, src net.Conn) {
 			}
 			p.touch()
 		}
+
 		switch {
 		case err == nil:
 		case errors.Is(err, io.EOF):

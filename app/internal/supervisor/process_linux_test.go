@@ -21,12 +21,14 @@ func TestNodesDieWithTheirParent(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	node := fake("parent", "parent")
 	parent := exec.CommandContext(t.Context(), node.Path)
 	parent.Env = append(node.Env, "CALL="+l.Addr().String())
 	if err := parent.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	conn, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)

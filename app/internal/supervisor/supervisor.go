@@ -96,6 +96,7 @@ func (c Config) Validate() error {
 			errs = append(errs, fmt.Errorf("supervisor: Nodes[%d].Path is required", i))
 		}
 	}
+
 	if c.Output == nil {
 		errs = append(errs, errors.New("supervisor: Output is required"))
 	}
@@ -172,6 +173,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 			}
 		})
 	}
+
 	wg.Wait()
 	if err := errors.Join(errNodes...); err != nil {
 		return err
@@ -194,12 +196,14 @@ func (s *Supervisor) keep(ctx context.Context, n Node) error {
 			n.Path = current.path
 			close(current.started)
 		}
+
 		var code int
 		var err error
 		code, next, err = s.runUntilReplaced(ctx, n)
 		if current != nil {
 			close(current.exited)
 		}
+
 		switch {
 		case err != nil:
 			return fmt.Errorf("supervisor: starting %s: %w", n.Name, err)
@@ -212,6 +216,7 @@ func (s *Supervisor) keep(ctx context.Context, n Node) error {
 		case s.cfg.ReplaceAfter < 0:
 			return nil
 		}
+
 		s.cfg.Logger.InfoContext(ctx, "replacing a node", slog.String("node", n.Name), slog.Duration("after", s.cfg.ReplaceAfter))
 		timer := time.NewTimer(s.cfg.ReplaceAfter)
 		select {
@@ -261,6 +266,7 @@ func (s *Supervisor) runOnce(ctx context.Context, n Node) (code int, err error) 
 		out.seen = func(line string) { s.cfg.Line(n.Name, line) }
 	}
 	defer out.flush()
+
 	cmd := exec.CommandContext(ctx, n.Path, n.Args...)
 	cmd.Env = n.Env
 	cmd.Stdout, cmd.Stderr = out, out
@@ -273,6 +279,7 @@ func (s *Supervisor) runOnce(ctx context.Context, n Node) (code int, err error) 
 		}
 		return 0, err
 	}
+
 	pid := cmd.Process.Pid
 	s.cfg.Logger.InfoContext(ctx, "node started", slog.String("node", n.Name), slog.Int("pid", pid))
 	if s.cfg.Started != nil {
@@ -289,11 +296,13 @@ func (s *Supervisor) runOnce(ctx context.Context, n Node) (code int, err error) 
 	if cmd.ProcessState != nil {
 		code, state = cmd.ProcessState.ExitCode(), cmd.ProcessState.String()
 	}
+
 	attrs := []slog.Attr{slog.String("node", n.Name), slog.Int("pid", pid), slog.String("state", state)}
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) && ctx.Err() == nil {
 		attrs = append(attrs, slog.Any("err", err)) // copying its output failed
 	}
+
 	s.cfg.Logger.LogAttrs(ctx, slog.LevelInfo, "node exited", attrs...)
 	if s.cfg.Exited != nil && ctx.Err() == nil {
 		s.cfg.Exited(n.Name, code)

@@ -144,6 +144,7 @@ func start(t *testing.T, cfg Config) *running {
 	if r.Supervisor, err = New(cfg); err != nil {
 		t.Fatal(err)
 	}
+
 	var ctx context.Context
 	ctx, r.stop = context.WithCancel(t.Context())
 	ended := make(chan struct{})

@@ -72,6 +72,7 @@ func TestTheFirstSourceWithCandidatesAnswers(t *testing.T) {
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 				defer cancel()
+
 				got, err := d.Discover(ctx)
 				if (err != nil) != tt.fails {
 					t.Errorf("got error %v, want one: %v", err, tt.fails)
@@ -79,6 +80,7 @@ func TestTheFirstSourceWithCandidatesAnswers(t *testing.T) {
 				if tt.fails && !errors.Is(err, broken) {
 					t.Errorf("got error %v, want the cause in it", err)
 				}
+
 				host := ""
 				if len(got) > 0 {
 					host = got[0].Host

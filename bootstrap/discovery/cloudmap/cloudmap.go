@@ -87,6 +87,7 @@ func New(ctx context.Context, cfg Config) (*Discovery, error) {
 	if cfg.PollingInterval < 0 {
 		bad("PollingInterval", "is %v: use a positive duration, or 0 for %v", cfg.PollingInterval, DefaultPollingInterval)
 	}
+
 	if cfg.Client == nil {
 		base, err := awsapi.Load(ctx, cfg.Region)
 		if err != nil {
@@ -94,6 +95,7 @@ func New(ctx context.Context, cfg Config) (*Discovery, error) {
 		}
 		cfg.Client = sdk.NewFromConfig(base)
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}

@@ -31,6 +31,7 @@ func Run(t *testing.T, s Suite) {
 	if s.Targets == nil {
 		s.Targets = []discovery.Target{mustParse(t, "10.0.0.2"), mustParse(t, "10.0.0.10")}
 	}
+
 	discover := func(t *testing.T, d discovery.Discovery) []discovery.Target {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), s.Timeout)

@@ -72,6 +72,7 @@ func New(cfg Config) (*Discovery, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
+
 	var errs []error
 	if err := (discovery.Target{Host: cfg.Query}).Validate(); err != nil || strings.Contains(cfg.Query, ":") {
 		errs = append(errs, fmt.Errorf("discovery/dns: Config.Query is %.300q: it must be a DNS name without port", cfg.Query))
@@ -131,6 +132,7 @@ func (d *Discovery) query(ctx context.Context) ([]discovery.Target, error) {
 		}
 		return targets, err
 	}
+
 	_, records, err := d.cfg.Resolver.LookupSRV(ctx, "", "", d.cfg.Query)
 	if err != nil && !absent(err) {
 		return nil, err
@@ -138,6 +140,7 @@ func (d *Discovery) query(ctx context.Context) ([]discovery.Target, error) {
 	if len(records) > maxHosts {
 		return nil, fmt.Errorf("%d SRV records, at most %d are followed", len(records), maxHosts)
 	}
+
 	var targets []discovery.Target
 	for _, r := range records {
 		host := strings.TrimSuffix(r.Target, ".")

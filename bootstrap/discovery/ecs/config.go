@@ -81,6 +81,7 @@ func (c Config) validate() error {
 	if len(c.Services) == 0 {
 		bad("Services", "is empty: name the ECS service, or services, whose tasks form the cluster")
 	}
+
 	for i, s := range c.Services {
 		if s == "" {
 			bad("Services", "has an empty name at %d", i)
@@ -88,11 +89,13 @@ func (c Config) validate() error {
 			bad("Services", "names %q twice", s)
 		}
 	}
+
 	for k := range c.Tags {
 		if k == "" {
 			bad("Tags", "has an empty key")
 		}
 	}
+
 	if c.Port < 0 || c.Port > 65535 {
 		bad("Port", "is %d: use 1..65535, or 0 for the own management port", c.Port)
 	}

@@ -48,6 +48,7 @@ func (a *account) ListTasks(ctx context.Context, in *sdk.ListTasksInput, _ ...fu
 	if slices.Contains(a.missing, aws.ToString(in.ServiceName)) {
 		return nil, &types.ServiceNotFoundException{}
 	}
+
 	tasks := a.tasks[aws.ToString(in.ServiceName)]
 	from, _ := strconv.Atoi(aws.ToString(in.NextToken))
 	to := len(tasks)
@@ -56,6 +57,7 @@ func (a *account) ListTasks(ctx context.Context, in *sdk.ListTasksInput, _ ...fu
 		to = from + a.page
 		out.NextToken = aws.String(strconv.Itoa(to))
 	}
+
 	for _, t := range tasks[from:to] {
 		out.TaskArns = append(out.TaskArns, *t.TaskArn)
 	}
@@ -69,6 +71,7 @@ func (a *account) DescribeTasks(ctx context.Context, in *sdk.DescribeTasksInput,
 	if !slices.Contains(in.Include, types.TaskFieldTags) {
 		return nil, errors.New("tags were not asked for")
 	}
+
 	a.described = append(a.described, len(in.Tasks))
 	out := &sdk.DescribeTasksOutput{}
 	for _, arn := range in.Tasks {

@@ -48,6 +48,7 @@ func (d *Discovery) Discover(ctx context.Context) ([]discovery.Target, error) {
 	if err != nil {
 		return nil, fmt.Errorf("discovery/file: %w", err)
 	}
+
 	raw, err := io.ReadAll(io.LimitReader(f, MaxBytes+1))
 	if err = errors.Join(err, f.Close()); err != nil {
 		return nil, fmt.Errorf("discovery/file: %s: %w", d.path, err)
@@ -67,6 +68,7 @@ func parse(raw []byte) ([]discovery.Target, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var targets []discovery.Target
 	var errs []error
 	for n, line := range textfile.Lines(raw) {
@@ -83,10 +85,12 @@ func parse(raw []byte) ([]discovery.Target, error) {
 				targets = append(targets, t)
 			}
 		}
+
 		if len(targets) > MaxTargets {
 			return nil, fmt.Errorf("more than %d contact points", MaxTargets)
 		}
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}

@@ -113,6 +113,7 @@ func (d *Discovery) query(ctx context.Context) ([]discovery.Target, error) {
 	if more && !d.more {
 		d.cfg.Logger.WarnContext(ctx, "pods ignored", slog.Int("max_pods", d.cfg.MaxPods), slog.String("selector", d.cfg.Selector))
 	}
+
 	d.more = more
 	var targets []discovery.Target
 	var nameless []string
@@ -129,6 +130,7 @@ func (d *Discovery) query(ctx context.Context) ([]discovery.Target, error) {
 		}
 		targets = append(targets, discovery.Target{Host: ip.String(), IP: ip, Port: port})
 	}
+
 	if len(nameless) > 0 && len(targets) == 0 {
 		return nil, fmt.Errorf("no container of pod %s has a port named %q: name one in the pod's containers[].ports, or give its number", nameless[0], d.cfg.Port)
 	}

@@ -57,6 +57,7 @@ func cluster(t *testing.T, pods ...[]pod) string {
 		}
 		items = append(items, p)
 	}
+
 	return kubetest.InPod(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/api/v1/namespaces/"+kubetest.Namespace+"/pods" || r.URL.Query().Get("labelSelector") != selector {
 			http.Error(w, "got "+r.URL.String(), http.StatusBadRequest)

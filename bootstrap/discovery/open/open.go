@@ -62,6 +62,7 @@ func Open(ctx context.Context, logger *slog.Logger, texts ...string) (discovery.
 		}
 		sources = append(sources, d)
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
@@ -82,11 +83,13 @@ func one(ctx context.Context, logger *slog.Logger, text string) (discovery.Disco
 	case "file":
 		return opened(file.New(rest))
 	}
+
 	name, query, _ := strings.Cut(rest, "?")
 	p, err := parse(query)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrText, err)
 	}
+
 	switch scheme {
 	case "dns", "srv":
 		cfg := dns.Config{Query: name, SRV: scheme == "srv", Port: p.number("port"), PollingInterval: p.pollingInterval(), Logger: logger}

@@ -58,6 +58,7 @@ func TestTextsThatNameNoneSayWhy(t *testing.T) {
 			t.Errorf("%q: got %v, %v, want %q in the error", text, d, err, want)
 		}
 	}
+
 	_, err := open.Open(t.Context(), nil, "x:1", "y:2")
 	if !errors.Is(err, open.ErrText) || !strings.Contains(err.Error(), `"x:1"`) || !strings.Contains(err.Error(), `"y:2"`) {
 		t.Errorf("got %v, want both named", err)

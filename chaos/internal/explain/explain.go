@@ -53,6 +53,7 @@ func Search(all []Operation, most int64, budget time.Duration) porcupine.CheckRe
 			answered[o.Seq] = true
 		}
 	}
+
 	model := porcupine.Model{
 		Init: func() any { return state{} },
 		Step: func(s, i, _ any) (bool, any) {

@@ -57,6 +57,7 @@ func TestAllFrontEndsFail(t *testing.T) {
 					ways = append(ways, chaos.Way{From: a.Name, To: b.Name}, chaos.Way{From: b.Name, To: a.Name})
 				}
 			}
+
 			for room := range rooms {
 				check(t, enter(t.Context(), front[room%len(front)], room, 1))
 			}
@@ -65,11 +66,13 @@ func TestAllFrontEndsFail(t *testing.T) {
 			} else {
 				check(t, f.Cut(t.Context(), ways...))
 			}
+
 			longest := longestCall(t, back)
 			t.Logf("the longest call took %v", longest)
 			if longest > maxDelay {
 				t.Errorf("got a delay of %v, want at most %v", longest, maxDelay)
 			}
+
 			waittest.Until(t, "the front ends to be removed", func() bool {
 				c, err := management.Members(t.Context(), back[0].Management())
 				return err == nil && len(c.Members) == len(back)
@@ -85,12 +88,14 @@ func start(t *testing.T, f *fleet.Fleet) (front, back []*fleet.Node) {
 	for _, n := range front {
 		waittest.Until(t, n.Name+" to be ready", func() bool { return f.Ready(t.Context(), n) })
 	}
+
 	f.Config.Args = []string{"--roles=backend"}
 	for zone := range 3 {
 		n, err := f.Add(t.Context(), vpc.Zone(zone+1))
 		check(t, err)
 		back = append(back, n)
 	}
+
 	waittest.Nil(t, "the back ends to take over", func() error {
 		c, err := management.Members(t.Context(), back[0].Management())
 		if err != nil {
@@ -105,6 +110,7 @@ func start(t *testing.T, f *fleet.Fleet) (front, back []*fleet.Node) {
 				hosts++
 			}
 		}
+
 		if voters != 5 || hosts != len(back) {
 			return fmt.Errorf("got %+v, want five voters, of which three share the shards", c.Members)
 		}

@@ -197,6 +197,7 @@ func (t *Transport) Campaign(ctx context.Context, self member.Node) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	select {
 	case r := <-resp:
 		return r.Error

@@ -40,6 +40,7 @@ func startServer(t *testing.T, network Network) *Transport {
 	if err := store.SetUint64([]byte("CurrentTerm"), serverTerm); err != nil {
 		t.Fatal(err)
 	}
+
 	server, err := raft.NewRaft(Config("a", time.Second, time.Second, nil, log), &raft.MockFSM{}, store, store, raft.NewInmemSnapshotStore(), trans)
 	if err != nil {
 		t.Fatal(err)

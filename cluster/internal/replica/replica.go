@@ -115,6 +115,7 @@ func (r *Replica) publishChanges() {
 	if c.reset || len(c.deltas) > 0 {
 		r.publish(c.reset || c.members)
 	}
+
 	for _, o := range r.observers {
 		if c.reset {
 			o.TableReset(r.table.Snapshot())
@@ -141,6 +142,7 @@ func (r *Replica) applyLocked(index uint64, raw []byte) Result {
 		r.appendTail(prev, index, raw)
 		return Result{err: err}
 	}
+
 	generation := r.table.Generation
 	delta, err := r.table.Apply(index, cmd)
 	r.appendTail(prev, index, raw)
@@ -150,6 +152,7 @@ func (r *Replica) applyLocked(index uint64, raw []byte) Result {
 	if r.unpublished == nil {
 		r.unpublished = &changes{}
 	}
+
 	c := r.unpublished
 	switch {
 	case r.table.Generation != generation, r.table.Resized == index: // a delta can express neither
@@ -195,6 +198,7 @@ func (r *Replica) restore(generation uint64, s table.Snapshot) error {
 	if generation != r.generation || s.Index <= r.table.Index {
 		return nil
 	}
+
 	r.table, r.tail, r.tailPrev = t, nil, s.Index
 	r.times.reset(s.Index, time.Now())
 	r.publish(true)
@@ -212,6 +216,7 @@ func (r *Replica) Push(p wire.Push) (uint64, error) {
 			return 0, err
 		}
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if p.Generation != r.generation {
@@ -221,6 +226,7 @@ func (r *Replica) Push(p wire.Push) (uint64, error) {
 		return r.table.Index, nil // a gap: the leader resends from the returned index
 	}
 	defer r.publishChanges()
+
 	for _, e := range p.Entries {
 		r.applyLocked(e.Index, e.Command)
 	}
@@ -239,6 +245,7 @@ func (r *Replica) Since(index uint64, limit int) (prev uint64, entries []wire.En
 		s := r.table.Snapshot()
 		return 0, nil, &s
 	}
+
 	i, _ := slices.BinarySearchFunc(r.tail, index+1, func(e wire.Entry, target uint64) int {
 		switch {
 		case e.Index < target:

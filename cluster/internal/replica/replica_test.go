@@ -49,6 +49,7 @@ func TestPushWithGapIsNotApplied(t *testing.T) {
 	if at, err := r.Push(wire.Push{Prev: 0, Entries: []wire.Entry{form, expire}}); err != nil || at != 9 {
 		t.Errorf("again: got applied %d, %v, want 9", at, err)
 	}
+
 	prev, entries, snap := r.Since(3, 10)
 	if prev != 3 || len(entries) != 1 || snap != nil {
 		t.Errorf("since 3: got prev %d, %d entries, snapshot %v, want 3, 1, nil", prev, len(entries), snap)
@@ -91,6 +92,7 @@ func TestCommandFromBothSourcesIsAppliedOnce(t *testing.T) {
 			t.Errorf("second arrival of entry %d: got %+v, %v, want no change and no error", e.Index, delta, err)
 		}
 	}
+
 	if want := (indexes{0, 3, 4}); !slices.Equal(got, want) {
 		t.Errorf("got notifications at %v, want %v", got, want)
 	}

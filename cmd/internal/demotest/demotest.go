@@ -73,6 +73,7 @@ func (o *Output) Find(t *testing.T, pattern string, n int) []string {
 			}
 			return found
 		}
+
 		if ended {
 			t.Fatalf("no %q in the output: %s", pattern, text)
 		}

@@ -81,6 +81,7 @@ func deployBank(t *testing.T) *bank {
 		name, value, _ := strings.Cut(setting, "=")
 		parameters[name] = value
 	}
+
 	stack, err := template.Load([]byte(readFile(t, root, "deploy/ecs/service.yaml")), template.Input{Parameters: parameters})
 	check(t, err)
 

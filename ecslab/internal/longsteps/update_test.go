@@ -85,6 +85,7 @@ func TestLongStepsInRollingUpdate(t *testing.T) {
 			return ""
 		}
 		defer resp.Body.Close() //nolint:errcheck // the body is only read
+
 		text, err := io.ReadAll(resp.Body)
 		if err != nil || resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusAccepted {
 			t.Errorf("%s %s: got %d %s, %v", method, path, resp.StatusCode, text, err)
@@ -127,6 +128,7 @@ func TestLongStepsInRollingUpdate(t *testing.T) {
 			}
 		})
 	}
+
 	began := time.Now()
 	err := l.Deploy(t.Context(), lab.AllAtOnce)
 	stop.Store(true)
@@ -144,6 +146,7 @@ func TestLongStepsInRollingUpdate(t *testing.T) {
 			t.Errorf("reply %d: got %d attempts and the result %q, want one attempt and one charge", i, attempts, result)
 		}
 	}
+
 	// Depending on the order of events, an old task is protected or waits during its shutdown.
 	waited, protected := logged("shutdown waits for steps"), logged("has outlived its shard")
 	t.Logf("the logs have %d lines about a waiting shutdown, and %d about protection for a step", waited, protected)

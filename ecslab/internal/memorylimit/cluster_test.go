@@ -166,6 +166,7 @@ func (c *cluster) each(op string, n int, halfway func()) {
 			}
 		})
 	}
+
 	wg.Wait()
 	c.report(op)
 	c.pause(0)

@@ -47,6 +47,7 @@ func TestProviderOutage(t *testing.T) {
 			t.Fatalf("got %d payments, want %d", paid, *workflows)
 		}
 	}
+
 	c.report("paid")
 	c.each("result", *workflows, nil)
 	if all, _ := payments(); all != *workflows {

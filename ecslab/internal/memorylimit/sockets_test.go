@@ -73,6 +73,7 @@ func (s *sockets) dial(n *fleet.Node, id int64) {
 		wait.Sleep(ctx, wait.Jitter(time.Second, 0.5))
 		return
 	}
+
 	d := &device{conn: conn}
 	s.readers.Go(func() {
 		for count := int64(0); ; d.count.Store(count) {
@@ -140,6 +141,7 @@ func TestSocketBurst(t *testing.T) {
 		}
 		senders = append(senders, s.accepted[n]...)
 	}
+
 	for _, d := range senders {
 		_ = wsjson.Write(t.Context(), d.conn, 1) // the reader reports a closed socket
 	}

@@ -53,6 +53,7 @@ func TestGateSeesCallsLostInTheStore(t *testing.T) {
 				})
 				<-time.After(each * 100 / 108)
 			}
+
 			s.clients.Wait()
 			if got := int(s.served.Load()); got < capacity*7/10 {
 				t.Errorf("%+v: got %d operations in time, want at least 70%% of %d", tt, got, capacity)
@@ -84,6 +85,7 @@ func TestImpatientCallersDoNotLimitOthers(t *testing.T) {
 				<-time.After(time.Second / time.Duration(perSecond))
 			}
 		}
+
 		clients.Wait()
 		if failed.Load() > 0 {
 			t.Errorf("got %d failures of callers with a long timeout, want none", failed.Load())
@@ -102,6 +104,7 @@ func TestFloodOfUnequalOperations(t *testing.T) {
 			for _, g := range []*Gate{{}, {}} {
 				s.flows = append(s.flows, g.NewFlow(), g.NewFlow())
 			}
+
 			const operations = 4 * capacity // ten times the capacity
 			for i := range operations {
 				flow, requests := s.flows[random.IntN(len(s.flows))], 3
@@ -120,6 +123,7 @@ func TestFloodOfUnequalOperations(t *testing.T) {
 				})
 				<-time.After(time.Duration(random.ExpFloat64() * float64(each/4)))
 			}
+
 			s.clients.Wait()
 			if got := int(s.served.Load()); got < capacity/2*7/10 {
 				t.Errorf("seed %d: got %d requests in time in the second half, want at least 70%% of %d", seed, got, capacity/2)
@@ -154,6 +158,7 @@ func TestSlowdownWithFastOutliers(t *testing.T) {
 			})
 			<-time.After(time.Second / perSecond)
 		}
+
 		clients.Wait()
 		if got := time.Duration(longest.Load()); got > 0 {
 			t.Errorf("got a wait of %v at the gate, want none", got)
@@ -185,6 +190,7 @@ func TestKneeDuringBacklog(t *testing.T) {
 	if got := complete(other, time.Second); got != slowedDown {
 		t.Fatalf("got evidence %d, want a slowdown", got)
 	}
+
 	complete(f, time.Second)
 	if f.knee.active != 100 {
 		t.Errorf("after a slowdown of another flow: got a knee of %d, want 100", f.knee.active)
@@ -218,6 +224,7 @@ func TestExpensiveFlowOnSlowIdleStore(t *testing.T) {
 			})
 			<-time.After(time.Second / perSecond)
 		}
+
 		clients.Wait()
 		if failed.Load() > 0 {
 			t.Errorf("got %d failures, want none", failed.Load())
@@ -240,6 +247,7 @@ func TestQueuedFlowIsLimitedToHalf(t *testing.T) {
 		if writes.active != others {
 			t.Errorf("got %d writes alongside %d reads, want as many as reads", writes.active, others)
 		}
+
 		reads.addActive(others)
 		g.backOff(writes)
 		if g.hasRoom(writes, time.Now()) {

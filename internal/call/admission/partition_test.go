@@ -35,6 +35,7 @@ func TestThrottledPartitionDelaysNoOther(t *testing.T) {
 			})
 			<-time.After(25 * time.Millisecond)
 		}
+
 		calls.Wait()
 		if n := delayed.Load(); n > 0 {
 			t.Errorf("%d operations on healthy partitions were delayed or rejected, want 0", n)

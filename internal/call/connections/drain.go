@@ -35,12 +35,14 @@ func (r *Registry) Drain(ctx context.Context) error {
 		r.mu.Unlock()
 		return errors.New("httpapi: Sockets.Drain was called twice")
 	}
+
 	r.draining = true
 	waiting := slices.Collect(maps.Keys(r.open))
 	if len(r.open) == 0 {
 		close(r.empty)
 	}
 	r.mu.Unlock()
+
 	rand.Shuffle(len(waiting), func(i, j int) { waiting[i], waiting[j] = waiting[j], waiting[i] })
 
 	spread := r.conf.Spread
@@ -52,6 +54,7 @@ func (r *Registry) Drain(ctx context.Context) error {
 	asked := make([]*Conn, 0, len(waiting))
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+
 	for {
 		select {
 		case <-r.empty:
@@ -60,11 +63,13 @@ func (r *Registry) Drain(ctx context.Context) error {
 			return r.cutAll(ctx)
 		case <-timer.C:
 		}
+
 		n := min(size, len(waiting))
 		for _, c := range waiting[:n] {
 			c.drainedAt = time.Now()
 			c.askToLeave()
 		}
+
 		asked, waiting = append(asked, waiting[:n]...), waiting[n:]
 		for len(asked) > 0 && time.Since(asked[0].drainedAt) >= r.conf.Grace {
 			asked[0].cut()

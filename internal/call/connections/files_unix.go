@@ -24,6 +24,7 @@ func processFiles() (open, limit int) {
 			return int(info.Size()), limit
 		}
 	}
+
 	dir, err := os.Open(path)
 	if errors.Is(err, syscall.EMFILE) {
 		return limit, limit
@@ -32,6 +33,7 @@ func processFiles() (open, limit int) {
 		return 0, 0
 	}
 	defer dir.Close() //nolint:errcheck // it was only read
+
 	for err == nil {
 		var names []string
 		names, err = dir.Readdirnames(1024)

@@ -85,6 +85,7 @@ func (r *Registry) Add(q Request) (*Conn, error) {
 	} else {
 		full = r.checkResources(u)
 	}
+
 	r.mu.Lock()
 	draining := r.draining
 	c := &Conn{registry: r, request: q}
@@ -94,6 +95,7 @@ func (r *Registry) Add(q Request) (*Conn, error) {
 		r.changes++
 	}
 	r.mu.Unlock()
+
 	switch {
 	case draining:
 		r.Stats.rejected(q.Route, Draining)

@@ -68,6 +68,7 @@ func TestCapacity(t *testing.T) {
 				if open, capacity := p.Load(); p.collections > collections+1 || open != full || capacity != full {
 					t.Errorf("a full node: got %d collections and the load %d of %d, want at most one and %d", p.collections-collections, open, capacity, full)
 				}
+
 				for _, c := range p.conns {
 					c.Done()
 				}
@@ -137,6 +138,7 @@ func TestWorkWaitsForMemory(t *testing.T) {
 				t.Fatalf("got a delay at %d messages with enough memory", running)
 			}
 		}
+
 		p.live = 170 << 20
 		canceled, cancel := context.WithCancel(t.Context())
 		started := make(chan int, 3)
@@ -148,11 +150,13 @@ func TestWorkWaitsForMemory(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
+
 		cancel()
 		for synctest.Wait(); len(started) == 0; synctest.Wait() {
 			p.EndWork()
 			running--
 		}
+
 		p.EndWork()
 		if first, second := <-started, <-started; first != 0 || second != 2 || running != 255 {
 			t.Errorf("got the waiters %d and %d with %d others running, want 0 and 2 with 255", first, second, running)

@@ -47,11 +47,13 @@ func (r *Registry) BeginWork(ctx context.Context) bool {
 	place := w.waiting.PushBack(turn)
 	r.startWork()
 	w.mu.Unlock()
+
 	select {
 	case <-turn:
 		return true
 	case <-ctx.Done():
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	select {

@@ -66,11 +66,13 @@ func (c *Collector) deposit(ctx context.Context, entityType, id string) (early b
 	if known {
 		return early
 	}
+
 	secret, err := c.vault.secretOf(ctx, entityType, id)
 	// An older node cannot store a secret. Another tenant's entity cannot be read either.
 	if sharding.CodeOf(err) == sharding.Malformed || errors.Is(err, sharding.ErrOtherTenant) {
 		return false
 	}
+
 	c.add(Source{Type: entityType, ID: id, Command: secret.Command}, secret.Stored, err)
 	if err != nil {
 		return false

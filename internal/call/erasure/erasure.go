@@ -202,6 +202,7 @@ func (s Source) secret(ctx context.Context, store journal.Streams, keyrings []Ke
 		}
 		return secret, err
 	}
+
 	failure := ErrNoKeyring
 	for _, k := range keyrings {
 		secret, err := k.Secret(ctx, s.Person)

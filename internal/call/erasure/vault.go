@@ -81,6 +81,7 @@ func (v Vault) Keep(ctx context.Context, f func(context.Context) ([]byte, error)
 	} else if v.Owner.Kind != "" {
 		c.deposit(ctx, v.Owner.Type, v.Owner.ID)
 	}
+
 	if _, err := c.collected(); err != nil && !errors.Is(err, ErrErased) {
 		return kept, err
 	}
@@ -89,12 +90,14 @@ func (v Vault) Keep(ctx context.Context, f func(context.Context) ([]byte, error)
 		passOn(ctx, lock, err)
 		scope.From(ctx).Sources().Add(c.indirect.Sources()...)
 	}()
+
 	result, err := f(c.Observe(ctx))
 	if err != nil || len(result) == 0 {
 		return kept, err
 	}
 	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), secretsTimeout)
 	defer cancel()
+
 	lock, err := c.Lock(limited)
 	switch {
 	case errors.Is(err, ErrErased), errors.Is(err, errUntracked):
@@ -104,6 +107,7 @@ func (v Vault) Keep(ctx context.Context, f func(context.Context) ([]byte, error)
 	case lock.Empty():
 		return once.Kept{Value: result}, nil
 	}
+
 	box, err := lock.Close(result)
 	if err == nil {
 		kept.Box, err = json.Marshal(box)

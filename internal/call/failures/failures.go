@@ -162,6 +162,7 @@ func (t *Tracker) Failed(op Operation, f Failure) {
 	if len(f.Text) > maxText {
 		f.Text = strings.ToValidUTF8(f.Text[:maxText/2]+"…"+f.Text[len(f.Text)-maxText/2:], "")
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
@@ -173,6 +174,7 @@ func (t *Tracker) Failed(op Operation, f Failure) {
 		s.ok.Store(0)
 		s.all.Operation, s.checked, s.okBefore, s.failedBefore = op, now, 0, 0
 	}
+
 	s.all.add(now, f)
 	known, _ := s.entities.Load(f.ID)
 	entity, _ := known.(*Streak)
@@ -181,6 +183,7 @@ func (t *Tracker) Failed(op Operation, f Failure) {
 		s.entities.Store(f.ID, entity)
 		s.tracked++
 	}
+
 	if entity != nil {
 		entity.add(now, f)
 	}
@@ -206,6 +209,7 @@ func (t *Tracker) Persistent(now time.Time) []Streak {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	var out []Streak
 	for op, s := range t.current() {
 		if now.Sub(s.touched) > maxQuiet {
@@ -214,6 +218,7 @@ func (t *Tracker) Persistent(now time.Time) []Streak {
 			t.series.Store(&next)
 			continue
 		}
+
 		if s.keepsFailing(now) {
 			out = append(out, s.all)
 		}

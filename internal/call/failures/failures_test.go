@@ -25,6 +25,7 @@ func TestShareOfFailures(t *testing.T) {
 					t.Fatalf("%+v: got %v after %d failures", c, got, i+1)
 				}
 			}
+
 			id := strconv.Itoa(1000)
 			if n := testing.AllocsPerRun(10, func() { tracker.Succeeded(op, id) }); n > 0 {
 				t.Errorf("got %v allocations for a success, want none", n)

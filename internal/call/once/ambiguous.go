@@ -45,11 +45,13 @@ func (v *Invocation) ForceRetry(ctx context.Context, err error) bool {
 	}
 	v.writing.Lock()
 	defer v.writing.Unlock()
+
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.aborted != nil || v.env.Store == nil {
 		return false
 	}
+
 	v.prepareRetry(ctx, ErrForced)
 	if v.broken {
 		return false
@@ -113,12 +115,14 @@ func (v *Invocation) checkRepeat(ctx context.Context, c *command) {
 	if ran, _ := v.tookEffect(ctx, v.intents[i]); !ran && !c.unchanged {
 		return
 	}
+
 	if followsLive {
 		const remedy = "send both commands with sharding.Live, or set sharding.CommandID on the later one if the live command cannot reverse it"
 		v.logOnce(overwritten).WarnContext(ctx, "retry has repeated a live command, but not the command that followed it in the earlier run",
 			slog.String("receiver_type", c.To.Type), slog.String("live_method", live.Method), slog.String("method", c.To.Method), slog.String("remedy", remedy))
 		v.failStrictly("ran again and repeated the live command %v, but not the later %v: %s", live, c.To, remedy)
 	}
+
 	if !c.Tell {
 		v.checkReplay(ctx, c.To, v.intents[i].entities(), i+1)
 	}

@@ -54,6 +54,7 @@ func (v *Invocation) lastOfSeries(ctx context.Context, id string) (length int, l
 	for exists(length + step) {
 		step *= 2
 	}
+
 	for step /= 2; step > 0; step /= 2 {
 		exists(length + step)
 	}

@@ -119,6 +119,7 @@ func (v *Invocation) lastChange(ctx context.Context, entity string) (int, error)
 			break
 		}
 	}
+
 	if v.loaded && len(v.byEntity[entity]) > 0 {
 		v.lastChanges = with(v.lastChanges, entity, last)
 	}

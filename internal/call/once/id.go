@@ -144,6 +144,7 @@ func (v *Invocation) name(c *command, number int) string {
 	if s.record != "" {
 		what += " in " + s.record
 	}
+
 	switch {
 	case s.manual != "":
 		return v.derive(fmt.Sprintf("%s manual %q", what, s.manual), "")

@@ -43,6 +43,7 @@ func TestGoldenIDs(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
 		}
 	}
+
 	if got, want := once.New(handler).Key(t.Context()), "fd43052e7e97ff567f1abe11487c9e32"; got != want {
 		t.Errorf("got the key %q, want %q", got, want)
 	}

@@ -27,6 +27,7 @@ func (v *Invocation) Bypassed(ctx context.Context, n Naming, to Target, query bo
 		}
 		return
 	}
+
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if to.Method == VoidMethod {

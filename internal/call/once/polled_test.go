@@ -149,6 +149,7 @@ func TestRecordAfterPollsOfRelease8(t *testing.T) {
 	if err := errors.Join(err, json.Unmarshal(data, &cases)); err != nil {
 		t.Fatal(err)
 	}
+
 	for i, tt := range cases {
 		store := &recordStore{records: map[string][]byte{}}
 		for id, record := range tt.Records {

@@ -106,6 +106,7 @@ func (v *Invocation) Record(ctx context.Context, n Naming, name string, f func(c
 	} else if err != nil {
 		return nil, err
 	}
+
 	if stored != nil {
 		v.noteReplay(name, stored)
 		return v.replayResult(ctx, vault, n.Record, *stored)
@@ -121,6 +122,7 @@ func (v *Invocation) Record(ctx context.Context, n Naming, name string, f func(c
 	if errors.Is(failure, ErrUnstorable) { // the details may quote the value
 		kept, mistake, err = Kept{Mistake: "an earlier run could not store its result, which was too large or could not be encoded"}, failure, nil
 	}
+
 	v.mu.Lock()
 	switch delete(v.failed, n.Record); {
 	case err != nil && failure == nil:
@@ -149,6 +151,7 @@ func (v *Invocation) beginRecord(ctx context.Context, outer, id string) (Vault, 
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	v.markDependent(outer)
 	v.identify(ctx, "")
 	if v.aborted == nil {
@@ -157,6 +160,7 @@ func (v *Invocation) beginRecord(ctx context.Context, outer, id string) (Vault, 
 	if v.conditional {
 		v.loadSeries(ctx, id)
 	}
+
 	kept, found := v.kept[id]
 	if !found && v.lost && !v.void[id] {
 		kept, found = Kept{Withheld: true}, true
@@ -171,6 +175,7 @@ func (v *Invocation) beginRecord(ctx context.Context, outer, id string) (Vault, 
 	case !found && (len(v.kept) >= maxResults || v.keptBytes >= maxResultsBytes):
 		return nil, nil, fmt.Errorf("its function was not called, because an invocation keeps at most %d results and %d MiB", maxResults, maxResultsBytes>>20)
 	}
+
 	v.named = with(v.named, id, true)
 	if found {
 		if !kept.Partial {
@@ -195,6 +200,7 @@ func (v *Invocation) replayResult(ctx context.Context, vault Vault, id string, k
 	default:
 		result, err = vault.Open(ctx, k.Box)
 	}
+
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if err != nil && !errors.Is(err, ErrErased) {

@@ -149,6 +149,7 @@ func TestRecordErasedWithSource(t *testing.T) {
 				if (name == "Eve") != (n < 3) || errors.Is(err, persistence.ErrReplyErased) != (n == 3) {
 					t.Errorf("%s, run %d: got %q, %v; want the name until it is erased", source, n, name, err)
 				}
+
 				if n == 2 && source == "sealed" {
 					_ = keys().Erase(ctx, "eve")
 				} else if n == 2 {
@@ -200,6 +201,7 @@ func TestRecordErasedWithOwner(t *testing.T) {
 		if err := errors.Join(err, visits.Start(ctx, c, "eve", 0)); err != nil {
 			c.Fatal(err)
 		}
+
 		check(nil)
 		_, err = people.erase.Ask(ctx, c, "eve", 0)
 		if err := errors.Join(err, visits.Erase(ctx, c, "eve", "requested")); err != nil {

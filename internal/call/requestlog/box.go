@@ -50,6 +50,7 @@ func (l *Log) OpenBox(ctx context.Context, name Name, keyrings []erasure.Keyring
 	if err != nil {
 		return nil, err
 	}
+
 	box, ok := BoxIn(entry.Reply)
 	if !ok {
 		return nil, erasure.ErrErased

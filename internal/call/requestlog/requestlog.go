@@ -212,6 +212,7 @@ func (l *Log) IsNew(ctx context.Context) (bool, error) {
 			stream := journal.Stream{Shard: journal.Shard{Type: streamType, Index: i}, ID: "probe"}
 			probes[i] = journal.Append{Stream: stream, Command: &journal.Command{ID: "probe"}}
 		}
+
 		for _, result := range l.store.Append(ctx, probes) {
 			fenced, ok := errors.AsType[*journal.FencedError](result.Err)
 			if !ok && result.Err != nil {
@@ -287,6 +288,7 @@ func (l *Log) attempt(ctx context.Context, started bool, f func(context.Context)
 	if err != nil {
 		return err
 	}
+
 	// The store has the work even if the caller leaves, so the operation keeps its place in the gate.
 	done := make(chan error, 1)
 	go func() {

@@ -51,6 +51,7 @@ func agree(t *testing.T, stores ...journal.Streams) {
 			}
 		})
 	}
+
 	writers.Wait()
 	for _, one := range got {
 		if one != got[0] {
@@ -91,6 +92,7 @@ func TestRecordsSurviveExport(t *testing.T) {
 	if report, err := archive.Verify(t.Context(), from); err != nil || len(report.Problems) > 0 {
 		t.Errorf("got %+v, %v, want a sound store", report, err)
 	}
+
 	var file bytes.Buffer
 	if _, err := archive.Export(t.Context(), from, &file, archive.Options{}); err != nil {
 		t.Fatal(err)
@@ -154,6 +156,7 @@ func TestAdmitWithSlowStore(t *testing.T) {
 			}
 			readers.Wait()
 		}
+
 		if err := admit(); err != nil {
 			t.Error(err)
 		}

@@ -73,6 +73,7 @@ func (l *Log) putWithExpected(ctx context.Context, name Name, v any) {
 	if err != nil {
 		return
 	}
+
 	records = append(records, last)
 	_ = l.attempt(ctx, true, func(ctx context.Context) (failure error) {
 		batch := make([]journal.Append, len(records))
@@ -82,6 +83,7 @@ func (l *Log) putWithExpected(ctx context.Context, name Name, v any) {
 		results := l.store.Append(ctx, batch)
 		l.expected.mu.Lock()
 		defer l.expected.mu.Unlock()
+
 		for i, result := range results {
 			fenced, isFenced := errors.AsType[*journal.FencedError](result.Err)
 			switch {
@@ -108,6 +110,7 @@ func (l *Log) PutWithBox(ctx context.Context, name Name, v any, boxName Name, bo
 	if err != nil {
 		return false
 	}
+
 	stream, entry, err := l.boxEntry(boxName, box)
 	if err != nil {
 		return false

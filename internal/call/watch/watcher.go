@@ -121,6 +121,7 @@ func (w *Watcher) Wait(ctx context.Context, o Outcome) bool {
 		// The status of a workflow also changes between two writes, without a notification.
 		w.sleep(ctx, PollIn(o.Changed || o.Failed || missing), max(pollSoon, min(w.viewBackoff, o.ViewInterval)))
 	}
+
 	wait.Sleep(ctx, minInterval-time.Since(w.started))
 	for _, bell := range []wait.Signal{w.changed, w.viewChanged} {
 		select {
@@ -157,6 +158,7 @@ func (w *Watcher) sleep(ctx context.Context, poll, viewInterval time.Duration) {
 		case <-ctx.Done():
 			return
 		}
+
 		if sooner.Before(due) {
 			due = sooner
 			timer.Reset(time.Until(due))
@@ -180,6 +182,7 @@ func (w *Watcher) resubscribe(failed bool) (added, missing bool) {
 		kept = append(kept, s)
 		delete(read, s.Entity)
 	}
+
 	for e, h := range read {
 		if s := w.subscribe(h, e, w.changed); s != nil {
 			kept, added = append(kept, s), true
@@ -208,6 +211,7 @@ func (w *Watcher) subscribe(h *Hub, e Entity, bell wait.Signal) *subscription {
 	if err != nil {
 		return nil
 	}
+
 	s.cancel = cancel
 	if w.hub != h {
 		w.hub, w.departure = h, h.Departure()

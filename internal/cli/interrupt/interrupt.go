@@ -43,6 +43,7 @@ func Notify(parent context.Context) (ctx context.Context, kill <-chan struct{}, 
 			case <-done:
 				return
 			}
+
 			switch {
 			case first.IsZero():
 				first = time.Now()

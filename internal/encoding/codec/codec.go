@@ -62,6 +62,7 @@ func UnmarshalValue(b []byte, into any) error {
 			return nil
 		}
 	}
+
 	if err := UnmarshalJSON(b, into); err != nil {
 		return fmt.Errorf("decode %T from json: %w", into, err)
 	}

@@ -29,6 +29,7 @@ func FuzzJSONIsReadLikeEncodingJSON(f *testing.F) {
 	} {
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		var got, want, strict order
 		err := json.Unmarshal([]byte(text), &want)
@@ -51,11 +52,13 @@ func TestValuesTravelAsProtobufOrJSON(t *testing.T) {
 	if err := codec.UnmarshalValue(b, &m); err != nil || m.GetValue() != "x" {
 		t.Errorf("got %v, %v, want x as protobuf", m, err)
 	}
+
 	type plain struct{ A int }
 	b, err = codec.MarshalValue(plain{3})
 	if err != nil || string(b) != `{"A":3}` {
 		t.Fatalf("got %s, %v, want json", b, err)
 	}
+
 	var p *plain
 	if err := codec.UnmarshalValue(b, &p); err != nil || p.A != 3 {
 		t.Errorf("got %v, %v, want a pointer to {3}", p, err)

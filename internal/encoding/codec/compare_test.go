@@ -17,6 +17,7 @@ func TestMessagesAreComparedByWhatTheySay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := new(clusterv1.Node)
 	if err := codec.UnmarshalValue(b, got); err != nil {
 		t.Fatal(err)

@@ -39,6 +39,7 @@ func displayJSON(v any) ([]byte, error) {
 		p.Elem().Set(reflect.ValueOf(v))
 		v = p.Interface()
 	}
+
 	var out bytes.Buffer
 	if m, ok := v.(proto.Message); ok {
 		text, err := protojson.Marshal(m)
@@ -48,6 +49,7 @@ func displayJSON(v any) ([]byte, error) {
 		err = json.Compact(&out, text)
 		return out.Bytes(), err
 	}
+
 	enc := json.NewEncoder(&out)
 	enc.SetEscapeHTML(false)
 	err := enc.Encode(v)

@@ -39,6 +39,7 @@ func unmarshalMessage(dec *jsontext.Decoder, m proto.Message) error {
 		m.ProtoReflect().Descriptor().Oneofs().Len() == 0 {
 		return errors.ErrUnsupported
 	}
+
 	return eachMember(dec, func(name string) error {
 		f, ok := jsontype.Find(jsontype.Fields(v.Type()), name)
 		if !ok {
@@ -49,6 +50,7 @@ func unmarshalMessage(dec *jsontext.Decoder, m proto.Message) error {
 		if oneof == nil || dec.PeekKind() != '{' {
 			return jsonv2.UnmarshalDecode(dec, field.Addr().Interface())
 		}
+
 		return eachMember(dec, func(variant string) error {
 			for i := range oneof.Fields().Len() {
 				// Setting a field is the only way to create the Go type of its variant.

@@ -65,6 +65,7 @@ func MergeProtoJSON(text []byte, into any, lenient bool) error {
 	if err := json.Unmarshal(text, &members); err != nil {
 		return err
 	}
+
 	m, _ := reflect.TypeAssert[proto.Message](target)
 	fields := m.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {

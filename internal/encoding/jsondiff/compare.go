@@ -51,6 +51,7 @@ func Compare(stored, written []byte, typ reflect.Type) (d Difference, ok bool) {
 	if !ok {
 		return d, false
 	}
+
 	w, ok := parse(written)
 	if !ok {
 		return d, false
@@ -74,6 +75,7 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 		}
 		return nil
 	}
+
 	if stored.kind != object || written.kind != object {
 		return nil
 	}
@@ -89,6 +91,7 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 			}
 			continue
 		}
+
 		if fields.find(m.name) >= 0 {
 			continue // the program knows it, and omits it because it is empty
 		}
@@ -97,6 +100,7 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 		if own.reads(typ, m) {
 			continue
 		}
+
 		rest.members = append(rest.members, *m)
 		if empty {
 			continue
@@ -106,6 +110,7 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 			d.InList = append(d.InList, strings.Join(at, "."))
 		}
 	}
+
 	if typ == nil || typ.Kind() != reflect.Map {
 		for _, m := range written.members {
 			if stored.find(m.name) == nil {
@@ -113,6 +118,7 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 			}
 		}
 	}
+
 	for i, f := range fields {
 		if stored.find(f.Name) != nil || written.find(f.Name) != nil {
 			continue
@@ -124,6 +130,7 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 			d.MaybeNew = append(d.MaybeNew, strings.Join(append(slices.Clip(path), f.Name), "."))
 		}
 	}
+
 	if len(rest.members)+len(rest.inside) == 0 {
 		return nil
 	}

@@ -38,6 +38,7 @@ func TestWhatAProgramDoesNotKnowIsFoundAndWrittenBack(t *testing.T) {
 	if want := []string{"Age", "Place.Land", "Place.Notes.a.New", "Place.Notes.b.New"}; !ok || !slices.Equal(d.Unknown, want) || len(d.InList)+len(d.New) > 0 {
 		t.Fatalf("got %+v %v, want %q to be unknown", d, ok, want)
 	}
+
 	v.Name = "ben"
 	delete(v.Place.Notes, "b")
 	v.Place.Notes["c"] = itemV1{"z"}
@@ -45,6 +46,7 @@ func TestWhatAProgramDoesNotKnowIsFoundAndWrittenBack(t *testing.T) {
 	if got := string(d.Rest.Into(text(t, v))); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
+
 	v.Place.Notes["b"] = itemV1{"another"}
 	if got := string(d.Rest.Into(text(t, v))); strings.Contains(got, `"New":2`) {
 		t.Errorf("got %s, want nothing of the entry that was deleted", got)

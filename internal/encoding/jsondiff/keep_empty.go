@@ -34,6 +34,7 @@ func mayHaveEmpty(v reflect.Value, depth int) bool {
 	if !v.IsValid() || !omits(v.Type()) {
 		return false
 	}
+
 	switch v.Kind() {
 	case reflect.Pointer:
 		return mayHaveEmpty(v.Elem(), depth-1)
@@ -67,6 +68,7 @@ func (v *value) keepEmpty(from reflect.Value) (added bool) {
 	if !from.IsValid() || !omits(from.Type()) || jsontype.EncodesItself(from.Type()) {
 		return false
 	}
+
 	switch from.Kind() {
 	case reflect.Slice, reflect.Array:
 		for i := range min(len(v.items), from.Len()) {

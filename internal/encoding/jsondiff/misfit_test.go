@@ -53,6 +53,7 @@ func TestWhatATypeKnowsIsNotEncodedAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = Check(text, v, func(any) ([]byte, error) {
 		t.Error("it was encoded")
 		return nil, nil

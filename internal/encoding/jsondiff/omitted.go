@@ -45,6 +45,7 @@ func (o *omissions) find(v *value, typ reflect.Type) {
 	for i := range v.items {
 		o.find(&v.items[i], in)
 	}
+
 	for i := range v.members {
 		of := in
 		if fields != nil {
@@ -53,6 +54,7 @@ func (o *omissions) find(v *value, typ reflect.Type) {
 		}
 		o.find(&v.members[i].value, of)
 	}
+
 	if v.kind != object || typ == nil || typ.Kind() != reflect.Struct {
 		return
 	}

@@ -39,6 +39,7 @@ func (o *ownDecoding) reads(parent reflect.Type, m *member) bool {
 			o.whole = whole
 		}
 	}
+
 	key := memberOf{parent, m.name}
 	if !o.read[key] && o.whole != nil && o.probes < maxProbes {
 		o.probes++

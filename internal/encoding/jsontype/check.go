@@ -118,6 +118,7 @@ func (c *checker) value(t reflect.Type, mayBeNull bool) error {
 		c.opaque(raw, t)
 		return nil
 	}
+
 	token, err := c.dec.Token()
 	if err != nil {
 		return err
@@ -178,6 +179,7 @@ func (c *checker) object(t reflect.Type) error {
 	if isStruct && !DecodesItself(t) {
 		fields = Fields(t)
 	}
+
 	seen := map[string]bool{}
 	for c.dec.More() {
 		token, err := c.dec.Token()
@@ -190,11 +192,13 @@ func (c *checker) object(t reflect.Type) error {
 		if f, ok := Find(fields, name); ok {
 			key, typ = f.Name, f.Type
 		}
+
 		if seen[key] {
 			duplicate := c.errorf("is given twice")
 			duplicate.Duplicate = true
 			return duplicate
 		}
+
 		seen[key] = true
 		if err := c.value(typ, isStruct); err != nil {
 			return err

@@ -73,11 +73,13 @@ func candidates(t reflect.Type, parent Field, outer []reflect.Type) (all []Field
 		if tag == "-" || !sf.IsExported() && !embedded {
 			continue
 		}
+
 		options := strings.Split(tag, ",")
 		name, options := options[0], options[1:]
 		if strings.ContainsFunc(name, invalidInName) {
 			name = ""
 		}
+
 		f := Field{
 			Name: cmp.Or(name, sf.Name), Type: sf.Type, Tag: sf.Tag, Index: slices.Concat(parent.Index, sf.Index),
 			Omitted:  slices.Contains(options, "omitempty") || slices.Contains(options, "omitzero"),

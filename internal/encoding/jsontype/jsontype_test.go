@@ -40,6 +40,7 @@ func TestFieldsMatchEncodingJSON(t *testing.T) {
 	if err != nil || json.Unmarshal(text, &members) != nil {
 		t.Fatal(err)
 	}
+
 	var got []string
 	for _, f := range jsontype.Fields(reflect.TypeOf(v)) {
 		got = append(got, f.Name)
@@ -47,6 +48,7 @@ func TestFieldsMatchEncodingJSON(t *testing.T) {
 			t.Errorf("got the wrong field for %s: %+v", f.Name, f)
 		}
 	}
+
 	slices.Sort(got)
 	if want := slices.Sorted(maps.Keys(members)); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

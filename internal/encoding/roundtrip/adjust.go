@@ -55,6 +55,7 @@ func (a adjuster) value(v reflect.Value) (out reflect.Value) {
 	case v.Kind() != reflect.Pointer && jsontype.EncodesItself(v.Type()):
 		return out
 	}
+
 	if k := v.Kind(); k == reflect.Pointer || k == reflect.Map || k == reflect.Slice {
 		ref := reference{alias: alias{v.UnsafePointer(), v.Type()}}
 		if k == reflect.Slice {
@@ -66,6 +67,7 @@ func (a adjuster) value(v reflect.Value) (out reflect.Value) {
 		a[ref] = out
 		defer func() { a[ref] = out }()
 	}
+
 	switch v.Kind() {
 	case reflect.Interface:
 		return a.value(v.Elem())

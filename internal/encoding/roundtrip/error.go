@@ -58,6 +58,7 @@ func (t *Type) failure(c Codec, v any, problem string, cause error) *Error {
 		}
 		e.Field, at = e.Field+step, inner
 	}
+
 	e.Field = strings.TrimPrefix(e.Field, ".")
 	if remedy := typeProblem(at.Type(), at.CanAddr()); remedy != "" {
 		e.Problem, e.Err = remedy, nil

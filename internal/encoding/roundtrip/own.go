@@ -80,6 +80,7 @@ func isNormalized(a, b reflect.Value) bool {
 	if !jsontype.DecodesItself(typ) || bytes.Contains(x, []byte(`\ufffd`)) || !fitsFloats(x) && containsInterface(typ) {
 		return false
 	}
+
 	// b differs from this value if a method with a pointer receiver was not called.
 	decoded := reflect.New(typ)
 	return json.Unmarshal(x, decoded.Interface()) == nil && valuediff.Rules{}.Locate(decoded.Elem(), b) == nil

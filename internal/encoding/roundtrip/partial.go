@@ -49,6 +49,7 @@ func decodesByDefault(typ reflect.Type) (ok bool) {
 			ok = true
 		}
 	}()
+
 	text, err := json.Marshal(reflect.New(typ).Interface())
 	if err != nil {
 		return true
@@ -56,6 +57,7 @@ func decodesByDefault(typ reflect.Type) (ok bool) {
 	if json.Unmarshal(text, reflect.New(typ).Interface()) != nil {
 		return false
 	}
+
 	var members map[string]json.RawMessage
 	if typ.Kind() != reflect.Struct || json.Unmarshal(text, &members) != nil {
 		return true

@@ -37,6 +37,7 @@ func (t *Type) inspectValue(c Codec, v any) (in inspection, ok bool) {
 	if t.fixed {
 		return inspection{size: t.size}, true
 	}
+
 	if t.onlyStrings { // the most common kind of message
 		in.size = t.size + scalarSize*len(t.fields)
 		for _, f := range t.fields {

@@ -36,6 +36,7 @@ func TestGeneratedValues(t *testing.T) {
 		if again, errAgain := rt.Encode(nil, v, use); (err == nil) != (errAgain == nil) || err == nil && string(again) != string(data) {
 			fail("Encode returned %s, %v; EncodeAndCopy %s, %v", again, errAgain, data, err)
 		}
+
 		quick, _, isQuick := rt.Copy(nil, v, 1<<20)
 		if err != nil {
 			if _, ok := errors.AsType[*roundtrip.Error](err); !ok || isQuick {
@@ -44,6 +45,7 @@ func TestGeneratedValues(t *testing.T) {
 			rejected++
 			continue
 		}
+
 		accepted++
 		valuetest.Scramble(v)
 		decoded, err := rt.Decode(nil, data)
@@ -57,6 +59,7 @@ func TestGeneratedValues(t *testing.T) {
 			copied++
 		}
 	}
+
 	if accepted < 12_000 || rejected < 1000 || copied < 8000 {
 		t.Errorf("got %d accepted, %d rejected and %d directly copied values, want many of each", accepted, rejected, copied)
 	}
@@ -255,6 +258,7 @@ func TestOmittedFieldOfRejectedValue(t *testing.T) {
 	for i := range 10_000 {
 		cache[i] = i
 	}
+
 	allocations := testing.AllocsPerRun(1, func() {
 		if _, err := roundtrip.For[request]().Encode(nil, request{item{cache}}, roundtrip.Message); err == nil {
 			t.Error("got no error for a struct in an interface")

@@ -56,6 +56,7 @@ func appendPaths(paths []string, prefix string, typ reflect.Type, outer []reflec
 		depth == 0 && (kind == reflect.Struct || kind == reflect.Map):
 		return append(paths, prefix+anything)
 	}
+
 	outer = append(outer, typ)
 	switch kind {
 	case reflect.Pointer, reflect.Slice, reflect.Array:
@@ -145,6 +146,7 @@ func withoutKeys(paths []string, member string) string {
 	if dot < 0 {
 		return member
 	}
+
 	name, rest := member[dot:], ""
 	for ; dot >= 0; dot = strings.LastIndexByte(member[:dot], '.') {
 		i := find(paths, member[:dot])

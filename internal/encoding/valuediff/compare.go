@@ -134,6 +134,7 @@ func (m *mismatch) describe() *Difference {
 	if a.Kind() == reflect.Interface && !a.IsNil() && b.IsValid() && !b.IsNil() {
 		a, b = addressable(a.Elem()), addressable(b.Elem())
 	}
+
 	var at reflect.Type
 	if a.IsValid() && b.IsValid() && a.Type() == b.Type() {
 		at = a.Type()
@@ -291,6 +292,7 @@ func (c comparison) maps(a, b reflect.Value) (first *mismatch) {
 			note(key, c.entries(x, b.MapIndex(key)))
 		}
 	}
+
 	if first == nil && a.Len() == b.Len() {
 		return nil
 	}
@@ -316,6 +318,7 @@ func equalByType(a, b reflect.Value) (same, known bool) {
 		y, _ := reflect.TypeAssert[json.RawMessage](b)
 		return bytes.Equal(plain(x), plain(y)), true
 	}
+
 	if a.Kind() == reflect.Pointer {
 		if a.IsNil() || b.IsNil() {
 			return false, false
@@ -327,6 +330,7 @@ func equalByType(a, b reflect.Value) (same, known bool) {
 		y, _, errY := codec.AppendMessage(nil, b.Interface())
 		return errX == nil && errY == nil && bytes.Equal(x, y), true
 	}
+
 	if a.Type().PkgPath() == "" || !opaque(a.Type()) {
 		return false, false
 	}

@@ -78,6 +78,7 @@ func (w *writer) name(typ reflect.Type) string {
 		}
 		return typ.String()
 	}
+
 	switch typ.Kind() { // all others are written unchanged
 	case reflect.Pointer:
 		return "*" + w.name(typ.Elem())
@@ -101,6 +102,7 @@ func (w *writer) value(v reflect.Value, at reflect.Type, depth int) {
 	if w.known(v) {
 		return
 	}
+
 	switch v.Kind() { // all others are printed by fmt
 	case reflect.Interface:
 		if v.IsNil() {
@@ -208,6 +210,7 @@ func (w *writer) pointer(v reflect.Value, at reflect.Type, depth int) {
 		}
 		return
 	}
+
 	switch e := v.Elem(); e.Kind() { // all others have no literal whose address can be taken
 	case reflect.Struct, reflect.Slice, reflect.Array, reflect.Map:
 		if at != elided {
@@ -260,12 +263,14 @@ func (w *writer) known(v reflect.Value) bool {
 		w.printf("[]byte(%s)", quote(string(x)))
 		return true
 	}
+
 	if v.Kind() == reflect.Pointer && !v.IsNil() {
 		if _, ok, _ := codec.AppendMessage(nil, v.Interface()); ok {
 			w.printf("&%s{%v}", w.name(v.Type().Elem()), v.Interface())
 			return true
 		}
 	}
+
 	if v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface || !opaque(v.Type()) {
 		return false
 	}
@@ -275,6 +280,7 @@ func (w *writer) known(v reflect.Value) bool {
 			return true
 		}
 	}
+
 	if m, ok := reflect.TypeAssert[json.Marshaler](v.Addr()); ok {
 		if b, err := m.MarshalJSON(); err == nil {
 			w.printf("%s(%s)", w.name(v.Type()), b)

@@ -89,6 +89,7 @@ func TestWhatReadsTheSameAfterItsCodecIsTheSame(t *testing.T) {
 	if d := Compare(math.NaN(), math.NaN()); d != nil {
 		t.Errorf("got %+v for no number, want nothing", d)
 	}
+
 	type ring struct{ Next *ring }
 	a, b := &ring{}, &ring{}
 	a.Next, b.Next = a, b

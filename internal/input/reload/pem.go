@@ -71,6 +71,7 @@ func parseBundle(data []byte) ([]*x509.Certificate, error) {
 		}
 		certs = append(certs, cert)
 	}
+
 	switch {
 	case bytes.Contains(data, []byte("-----BEGIN")):
 		return nil, fmt.Errorf("ends in the middle of certificate number %d", len(certs)+1)

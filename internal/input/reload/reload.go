@@ -55,12 +55,14 @@ func (f *Files[T]) Current(ctx context.Context) T {
 	if time.Since(f.looked) < Pause {
 		return f.value
 	}
+
 	f.looked = time.Now()
 	contents, sum, err := readAll(f.names)
 	if err == nil && sum == f.sum {
 		f.failed = false
 		return f.value
 	}
+
 	var value T
 	if err == nil {
 		value, err = f.parse(contents)
@@ -72,6 +74,7 @@ func (f *Files[T]) Current(ctx context.Context) T {
 		f.failed = true
 		return f.value
 	}
+
 	f.value, f.sum, f.failed = value, sum, false
 	f.log.InfoContext(ctx, "file was replaced", slog.Any("files", f.names))
 	return f.value

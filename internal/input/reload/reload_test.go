@@ -40,6 +40,7 @@ func TestFileIsReadAgain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		check := func(what, want string, warnings int) {
 			t.Helper()
 			if got := f.Current(t.Context()); got != want {
@@ -53,6 +54,7 @@ func TestFileIsReadAgain(t *testing.T) {
 		if err := os.Chtimes(name, before, before); err != nil { // same size, same time
 			t.Fatal(err)
 		}
+
 		check("within the pause", "one", 0)
 		<-time.After(reload.Pause)
 		check("after it", "two", 0)
@@ -61,6 +63,7 @@ func TestFileIsReadAgain(t *testing.T) {
 			<-time.After(reload.Pause)
 			check("not usable", "two", 1)
 		}
+
 		if err := os.Remove(name); err != nil {
 			t.Fatal(err)
 		}
@@ -88,6 +91,7 @@ func TestHalfWrittenPairLeavesEarlierOne(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		check := func(what, want string) {
 			t.Helper()
 			<-time.After(reload.Pause)
@@ -101,6 +105,7 @@ func TestHalfWrittenPairLeavesEarlierOne(t *testing.T) {
 		if got := logged(); len(got) != 1 || !strings.Contains(got[0], "private key does not match public key") {
 			t.Errorf("got log %v, want one warning that names the mismatch", got)
 		}
+
 		certtest.Write(t, keyFile, key[:len(key)/2])
 		check("half of the key", "one")
 		certtest.Write(t, keyFile, key)
@@ -119,6 +124,7 @@ func TestHalfWrittenBundleLeavesEarlierOne(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		before := f.Current(t.Context())
 		_, key := certtest.New(t, "x").Issue(t, "x")
 		for what, data := range map[string][]byte{
@@ -135,6 +141,7 @@ func TestHalfWrittenBundleLeavesEarlierOne(t *testing.T) {
 				t.Errorf("%s: a start with it got %v, want an error that names the file", what, err)
 			}
 		}
+
 		certtest.Write(t, name, two)
 		<-time.After(reload.Pause)
 		if f.Current(t.Context()).Equal(before) {

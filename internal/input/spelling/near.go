@@ -33,6 +33,7 @@ func Distance(a, b string) int {
 	for j := range row {
 		row[j] = j
 	}
+
 	for i := range len(a) {
 		next := append(make([]int, 0, len(row)), i+1)
 		for j := range len(b) {

@@ -69,6 +69,7 @@ func TestAMistypedWordIsRecognized(t *testing.T) {
 			t.Errorf("%q: got %q, want %q", word, got, want)
 		}
 	}
+
 	if got := spelling.Suggestion("Amount", known); got != ": did you mean amount?" {
 		t.Errorf("got %q", got)
 	}

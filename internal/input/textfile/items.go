@@ -15,6 +15,7 @@ func Items(line string, check func(item string) error) ([]string, error) {
 	if !strings.Contains(line, ",") {
 		return items, err
 	}
+
 	for part := range strings.SplitSeq(line, ",") {
 		part = strings.TrimSpace(part)
 		switch {

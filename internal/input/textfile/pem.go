@@ -18,12 +18,14 @@ func notPEM(name string, data []byte) error {
 	if certs, err := x509.ParseCertificates(data); err == nil && len(certs) > 0 {
 		return convert("a binary certificate (DER)", "x509 -inform der")
 	}
+
 	_, pkcs8 := x509.ParsePKCS8PrivateKey(data)
 	_, pkcs1 := x509.ParsePKCS1PrivateKey(data)
 	_, ec := x509.ParseECPrivateKey(data)
 	if pkcs8 == nil || pkcs1 == nil || ec == nil {
 		return convert("a binary key (DER)", "pkey -inform der")
 	}
+
 	var store struct { // RFC 7292
 		Version int
 		Safe    asn1.RawValue
@@ -32,6 +34,7 @@ func notPEM(name string, data []byte) error {
 	if _, err := asn1.Unmarshal(data, &store); err == nil && store.Version == 3 {
 		return fmt.Errorf("%w; with -nocerts in place of -nokeys you get its key", convert("a binary store of certificates and keys (PKCS#12)", "pkcs12 -nodes -nokeys"))
 	}
+
 	var signed struct { // RFC 2315
 		Type    asn1.ObjectIdentifier
 		Content asn1.RawValue

@@ -45,6 +45,7 @@ func FuzzFile(f *testing.F) {
 		}
 		f.Add(data)
 	}
+
 	f.Add([]byte("0.0.0.0:9002\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		name := filepath.Join(t.TempDir(), "file")

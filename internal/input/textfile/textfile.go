@@ -40,6 +40,7 @@ func File(name string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // it was only read
+
 	data, err := readAll(f, limit)
 	if err == nil {
 		if err := notPEM(name, data); err != nil {
@@ -83,6 +84,7 @@ func Text(data []byte) ([]byte, error) {
 	case bytes.HasPrefix(data, []byte(markBigEndian)):
 		order = binary.BigEndian
 	}
+
 	if order != nil {
 		data = fromUTF16(data[len(markLittleEndian):], order)
 	}
@@ -93,6 +95,7 @@ func Text(data []byte) ([]byte, error) {
 	default:
 		return nil, ErrBinary
 	}
+
 	if bytes.IndexByte(data, '\r') < 0 {
 		return data, nil
 	}

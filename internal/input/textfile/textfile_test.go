@@ -29,6 +29,7 @@ func TestATextIsTheSameHoweverItWasSaved(t *testing.T) {
 			t.Errorf("%s: got %q, %v, want %q", name, got, err, "zür\nich\n")
 		}
 	}
+
 	if got, err := textfile.Text([]byte("a\x00b\x00")); !errors.Is(err, textfile.ErrUTF16) {
 		t.Errorf("UTF-16 without a mark: got %q, %v, want ErrUTF16", got, err)
 	}

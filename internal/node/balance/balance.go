@@ -78,16 +78,19 @@ func (b *balancer) step(ctx context.Context) int {
 		b.unsubscribe()
 		return 0
 	}
+
 	var own Load
 	own.Open, own.Capacity = b.Connections.Load()
 	if wanted && own.room() > 0 && b.Ready(ctx) {
 		_ = b.topic.Publish(ctx, b.PubSub, report{own, b.Self}) // the next step repeats it
 	}
+
 	if !b.planner.interested(own) {
 		b.unsubscribe()
 	} else if b.reports == nil {
 		b.reports, _ = b.topic.Subscribe(b.PubSub, pubsub.Options{Buffer: maxReports, DropOldest: true}) // the next step tries again
 	}
+
 	shedding := b.planner.budget > 0
 	n := b.planner.step(time.Now(), own, b.others())
 	if n > 0 && !shedding {

@@ -64,6 +64,7 @@ func (p *planner) step(now time.Time, own Load, others []Load) int {
 		excess := min(-own.room(), room)
 		p.target, p.budget = own.Open-excess, attempts*excess
 	}
+
 	n := min(max(own.Open/shedShare, 1), own.Open-p.target, p.budget, room)
 	p.budget -= n
 	if p.budget == 0 {

@@ -38,6 +38,7 @@ func TestPlanner(t *testing.T) {
 					tt.others[len(tt.others)-1].Open += n
 				}
 			}
+
 			if tt.own.Open != tt.wantOpen || asked != tt.wantAsk {
 				t.Errorf("got %d connections after asking %d clients, want %d after %d", tt.own.Open, asked, tt.wantOpen, tt.wantAsk)
 			}

@@ -28,11 +28,13 @@ func (w *Watch) background(_ context.Context, now time.Time) []problems.Problem 
 		if len(failures) == 0 {
 			continue
 		}
+
 		first := slices.MinFunc(failures, func(a, b sharding.BackgroundFailure) int { return a.Since.Compare(b.Since) })
 		p := problems.New(problems.ReminderFailing, typ, "reminders of type %s keep failing", typ)
 		if first.Kind == sharding.KindDaemon {
 			p = problems.New(problems.DaemonFailing, typ, "the daemon %s keeps failing", typ)
 		}
+
 		if name, ok := strings.CutPrefix(typ, scheduled.TypePrefix); ok && first.Kind == sharding.KindDaemon {
 			// The kind stays, because alerts select problems by kind.
 			p.What, p.Callers = "the schedule "+name+" keeps failing", "the work of "+name+" is not being done; calls to entities are not affected"

@@ -39,12 +39,14 @@ func (w *Watch) certificates(ctx context.Context, now time.Time) []problems.Prob
 		if len(chain) == 0 {
 			continue
 		}
+
 		for _, p := range expiring(chain[0], "the certificate", c.CertFile, now) {
 			if _, err := reload.KeyPair(w.cfg.Logger, c.CertFile, c.KeyFile); err != nil {
 				p.What, p.Cause = p.What+": it is still in use, because the current files cannot be loaded", abridged(err.Error())
 			}
 			out = append(out, p)
 		}
+
 		switch first := firstToExpire(chain[0], chain[1:], roots); {
 		case first == chain[0]:
 		case slices.ContainsFunc(roots, first.Equal):

@@ -41,11 +41,13 @@ func TestExpiringChains(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			port.InUse = pair.Current
 			if c.withoutKey {
 				renewed, _ := middle.Issue(t, "node")
 				certtest.Write(t, port.CertFile, renewed)
 			}
+
 			<-time.After(seldom)
 			w := &Watch{cfg: Config{Certificates: []Certificate{port}, Logger: log}, authorities: map[string]*reload.Files[[]*x509.Certificate]{}}
 			var got []string

@@ -75,6 +75,7 @@ func (d *deaths) TableReset(s table.Snapshot) {
 			d.members[m.ID] = m
 		}
 	}
+
 	for id, m := range d.members { // a new generation omits the members that it left behind
 		if there[id] || len(s.Members) == 0 {
 			continue
@@ -113,6 +114,7 @@ func (d *deaths) follow(now time.Time, members []member.Member, shards []placeme
 			d.dies(now, m)
 		}
 	}
+
 	for _, c := range shards {
 		d.shard(now, c.Key, c.Row)
 	}
@@ -160,11 +162,13 @@ func (d *deaths) dies(now time.Time, m member.Member) {
 	if !saw && f.replaced == "" && now.Sub(d.since[d.self]) < downedWithin && len(d.owners) > 0 && !d.owns(m.ID) && d.losses[m.ID] == nil {
 		return // it was already silent when this node joined, and only older nodes know whether it was replaced
 	}
+
 	for _, other := range d.members {
 		if other.Status == member.Up {
 			f.up++
 		}
 	}
+
 	for _, other := range d.dead {
 		if other.replaced == "" {
 			f.up++
@@ -192,6 +196,7 @@ func (d *deaths) replace(now time.Time, m member.Member) {
 			best = f
 		}
 	}
+
 	if best == nil {
 		d.spare = append(d.spare, m.ID)
 		return
@@ -207,6 +212,7 @@ func (d *deaths) shard(now time.Time, k placement.Key, row placement.Shard) {
 		owners = append(owners, make([]member.NodeID, k.Shard+1-len(owners))...)
 		d.owners[k.Type] = owners
 	}
+
 	before := owners[k.Shard]
 	if row.State == placement.Moving || row.State == placement.Running && row.Owner == before {
 		return // an orderly move still has its owner
@@ -227,6 +233,7 @@ func (d *deaths) shard(now time.Time, k placement.Key, row placement.Shard) {
 		l.open++
 		l.last = now
 	}
+
 	if row.State != placement.Running {
 		return
 	}
@@ -234,6 +241,7 @@ func (d *deaths) shard(now time.Time, k placement.Key, row placement.Shard) {
 	if l := d.losses[row.Owner]; l != nil && l.open == 0 {
 		delete(d.losses, row.Owner) // it has come back
 	}
+
 	from, ok := d.moving[k]
 	if !ok {
 		return
@@ -270,6 +278,7 @@ func (d *deaths) look(now time.Time, up int) []problems.Problem {
 			left = append(left, f)
 			continue // report it once the outcome is known
 		}
+
 		p := f.problem(l, up)
 		switch {
 		case f.replaced == f.node.Name():
@@ -283,6 +292,7 @@ func (d *deaths) look(now time.Time, up int) []problems.Problem {
 		}
 		out = append(out, p)
 	}
+
 	clear(d.dead[len(left):])
 	d.dead = left
 	return out
@@ -298,6 +308,7 @@ func (f *death) problem(l *loss, up int) problems.Problem {
 			fmt.Fprintf(&what, ", with version %s", f.node.AppVersion)
 		}
 	}
+
 	level := problems.Risk
 	switch to := names(slices.Sorted(maps.Keys(l.to))); {
 	case l.shards == 0:
@@ -310,6 +321,7 @@ func (f *death) problem(l *loss, up int) problems.Problem {
 	default:
 		fmt.Fprintf(&what, "; %s took over its %s within %s", to, counted(l.shards, "shard"), seconds(l.last.Sub(f.at)))
 	}
+
 	p := problems.New(problems.NodeGone, name, "%s", what.String())
 	p.Level, p.Since, p.Until = level, f.at, f.at.Add(replacedWithin)
 	if level == problems.Outage {

@@ -33,6 +33,7 @@ func TestOnlyANodeThatStillHadShardsDiesWhileItStops(t *testing.T) {
 			if c.moved {
 				d.TableChanged(table.Delta{Shards: owned("a")})
 			}
+
 			d.TableChanged(table.Delta{Members: []member.Member{node("b", member.Down)}})
 			if got := d.look(time.Now().Add(time.Minute), 1); len(got) != c.want {
 				t.Errorf("got %v, want %d problems", got, c.want)

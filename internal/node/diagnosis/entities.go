@@ -36,6 +36,7 @@ func (d *damaged) failed(entityType, id string, err error) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	name, now := entityType+"/"+id, time.Now()
 	if e := d.by[name]; e != nil {
 		e.last = now
@@ -47,6 +48,7 @@ func (d *damaged) failed(entityType, id string, err error) {
 	if d.by == nil {
 		d.by = map[string]*unreadable{}
 	}
+
 	_, cause, _ := strings.Cut(err.Error(), "cannot be loaded: ")
 	d.by[name] = &unreadable{now, now, firstLine(cause)}
 	d.wake()

@@ -31,11 +31,13 @@ func (w *Watch) failing(ctx context.Context, now time.Time) []problems.Problem {
 	if len(streaks) > 0 { // only the owner knows that an entity is stuck, for example
 		streaks = w.unexplained(streaks, w.problemsElsewhere(ctx, now))
 	}
+
 	groups := map[string][]failures.Streak{}
 	for _, s := range streaks {
 		about := cmp.Or(s.Operation.Route, w.cfg.Regions.TypeName(s.Operation.Type))
 		groups[about] = append(groups[about], s)
 	}
+
 	var out []problems.Problem
 	for about, group := range groups {
 		out = append(out, failingProblem(about, group))
@@ -103,6 +105,7 @@ func failingProblem(about string, streaks []failures.Streak) problems.Problem {
 	for i := range streaks {
 		methods[streaks[i].Latest.Method] = true
 	}
+
 	p := problems.New(problems.CallsFailing, about, "calls of %s to type %s keep failing", names(slices.Sorted(maps.Keys(methods))), about)
 	entity := about + "/" + worst.Latest.ID
 	switch {
@@ -114,6 +117,7 @@ func failingProblem(about string, streaks []failures.Streak) problems.Problem {
 	case worst.Operation.Method == "":
 		p.What += ": entities cannot be loaded"
 	}
+
 	if !worst.Severe() {
 		p.Level = problems.Risk
 	}

@@ -78,6 +78,7 @@ func TestFailingCallsAreReported(t *testing.T) {
 				}
 				pause(time.Second)
 			}
+
 			p, timesOut := named(c, 1, problems.CallsFailing), id == "hanging" || id == "polling"
 			if p.Level != level || !strings.Contains(p.What, "work to type job") || !strings.Contains(p.Cause, "job/"+id) || !timesOut && !strings.Contains(p.Cause, "secret") {
 				c.Errorf("%s: got %+v, want level %q with the method, the entity and the error", id, p, level)

@@ -83,6 +83,7 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
+
 	out := problems.Report{Releases: map[string]string{string(w.cfg.Transport.Self().ID): release()}}
 	counts := totals{}
 	var mu sync.Mutex
@@ -94,6 +95,7 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 			out.List = out.Merge(problems.List{Problems: w.lastTold(m.ID)})
 			return
 		}
+
 		counts.add(a.Problems)
 		out.Releases[string(m.ID)] = a.Release
 		out.List = out.Merge(a.List)
@@ -110,6 +112,7 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 	if steps := w.steps(); steps != nil {
 		out.HandedOver = append(out.HandedOver, *steps)
 	}
+
 	slices.SortFunc(out.HandedOver, func(a, b problems.NodeSteps) int { return strings.Compare(a.Node, b.Node) })
 	out.ReminderScans = append(out.ReminderScans, w.cfg.ReminderScans()...)
 	slices.SortFunc(out.ReminderScans, func(a, b problems.ReminderScan) int { return strings.Compare(a.Type, b.Type) })
@@ -201,6 +204,7 @@ func (w *Watch) compareClocks(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		off := map[string]time.Duration{}
 		if w.cfg.Cluster.Leads() {
 			asking, cancel := context.WithTimeout(ctx, patience)
@@ -214,6 +218,7 @@ func (w *Watch) compareClocks(ctx context.Context) {
 			})
 			cancel()
 		}
+
 		w.mu.Lock()
 		w.off = off
 		w.mu.Unlock()

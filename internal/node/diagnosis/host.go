@@ -72,6 +72,7 @@ func controlGroup(dir string) (used float64, limit int64, ok bool) {
 	if !ok || !there {
 		return 0, 0, false
 	}
+
 	stat, _ := os.ReadFile(filepath.Join(dir, "memory.stat"))
 	cache, all := entry(stat, "total_inactive_file")
 	if !all {

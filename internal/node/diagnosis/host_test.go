@@ -27,16 +27,19 @@ func TestTheMemoryOfAContainerIsReadWithoutItsFileCache(t *testing.T) {
 	if _, _, ok := controlGroup(dir); ok {
 		t.Error("got a limit where there is no control group")
 	}
+
 	write("memory.current", "1000\n")
 	write("memory.max", "max\n")
 	if _, _, ok := controlGroup(dir); ok {
 		t.Error("got a limit where there is none")
 	}
+
 	write("memory.max", "2000\n")
 	write("memory.stat", "anon 700\ninactive_file 300\nactive_file 1\n")
 	if used, limit, ok := controlGroup(dir); !ok || used != 700 || limit != 2000 {
 		t.Errorf("got %v of %v, %v, want 700 of 2000", used, limit, ok)
 	}
+
 	dir = t.TempDir() // as version 1 has it
 	write("memory.usage_in_bytes", "1000\n")
 	write("memory.limit_in_bytes", "2000\n")
@@ -98,6 +101,7 @@ func TestANodeIsStarvedWhenMostOfItsWorkIsLate(t *testing.T) {
 	if looks(30, 100) != 0 {
 		t.Error("a node that is in time again still counts as starved")
 	}
+
 	for range 20 {
 		now, held = now.Add(often), held+often*time.Duration(runtime.GOMAXPROCS(0))/2
 		p.woke(now, 0)
@@ -180,6 +184,7 @@ func TestADeathIsToldWithWhatCameOfIt(t *testing.T) {
 		if got := d.look(time.Now(), 2); len(got) != 0 {
 			t.Errorf("got %+v while a shard is on its way, want nothing yet", got)
 		}
+
 		<-time.After(2 * settled)
 		if got := d.look(time.Now(), 2); len(got) != 1 || got[0].Level != problems.Outage || got[0].What != "node-2 died, and 1 of its 2 shards have no owner yet" {
 			t.Errorf("got %+v, want an outage", got)
@@ -188,6 +193,7 @@ func TestADeathIsToldWithWhatCameOfIt(t *testing.T) {
 		if got := d.look(time.Now(), 2); len(got) != 1 || got[0].Level != problems.Risk || got[0].What != "node-2 died; node-1 and node-3 took over its 2 shards within 2.0 s" {
 			t.Errorf("got %+v, want who took over", got)
 		}
+
 		d.follow(time.Now(), []member.Member{node("node-4.d", member.Up)}, nil)
 		if got := d.look(time.Now(), 3); len(got) != 1 || got[0].Outcome != "node-4 has replaced it" {
 			t.Errorf("got %+v, want who replaced it", got)

@@ -70,6 +70,7 @@ func waitingProblem(self, why string, joinOnly bool) problems.Problem {
 	case strings.Contains(why, "waiting for nodes"):
 		p.Next, p.Do = self+" joins or forms a cluster when enough nodes respond", "start the other nodes, and check the discovery and the management port"
 	}
+
 	if joinOnly {
 		p.Next = self + " joins a cluster when it finds one, but never forms one"
 	}
@@ -114,6 +115,7 @@ func (w *Watch) deadMembers(ctx context.Context, view *member.View) (dead []stri
 			decided[m.ID] = decided[m.ID] || d.What == "dead" || d.What == "down"
 		}
 	}
+
 	var mu sync.Mutex
 	var probes sync.WaitGroup
 	for _, m := range view.Members {
@@ -128,6 +130,7 @@ func (w *Watch) deadMembers(ctx context.Context, view *member.View) (dead []stri
 			}
 		})
 	}
+
 	probes.Wait()
 	slices.Sort(dead)
 	return dead
@@ -143,6 +146,7 @@ func (w *Watch) silent(_ context.Context, now time.Time) []problems.Problem {
 	if w.leads.IsZero() {
 		w.leads = now
 	}
+
 	var out []problems.Problem
 	for _, m := range w.cfg.Cluster.View().Members {
 		quiet, heard := silences[m.ID]

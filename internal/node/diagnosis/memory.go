@@ -37,6 +37,7 @@ func (w *Watch) memory(_ context.Context, now time.Time) []problems.Problem {
 	default:
 		return nil
 	}
+
 	var largest []string
 	for _, t := range m.Largest {
 		largest = append(largest, fmt.Sprintf("%s (%.1f MiB)", t.Type, float64(t.Bytes)/(1<<20)))

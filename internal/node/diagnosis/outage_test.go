@@ -40,11 +40,13 @@ func TestStarvedNodeDoesNotBlameStore(t *testing.T) {
 		for w.pace.starved.IsZero() {
 			poll(2*late, false)
 		}
+
 		for !w.pace.starved.IsZero() {
 			if poll(0, true) > 0 {
 				t.Fatal("a rejection by a starved node is reported as an overloaded store")
 			}
 		}
+
 		if got := poll(0, true); got != 1 {
 			t.Errorf("got %d problems for a rejection after the node has recovered, want 1", got)
 		}

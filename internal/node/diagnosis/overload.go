@@ -50,12 +50,14 @@ func (w *Watch) overloads(_ context.Context, now time.Time) []problems.Problem {
 	if drained := w.outage.to.Add(explains); drained.After(recent) {
 		working = drained
 	}
+
 	// To a starved node, every store appears slow. The problem node-starved reports the cause.
 	if !w.pace.starved.IsZero() {
 		working = now
 	} else if w.pace.lastStarved.After(working) {
 		working = w.pace.lastStarved
 	}
+
 	keys := w.cfg.Gate != nil && w.cfg.Gate.LastKeyRejection().After(working)
 	switch types := w.rejections.after(sharding.BottleneckStore, working); {
 	case types != "" && keys:
@@ -65,6 +67,7 @@ func (w *Watch) overloads(_ context.Context, now time.Time) []problems.Problem {
 	case keys:
 		out = append(out, problems.New(problems.StoreOverloaded, "journal", "the store cannot keep up: requests with idempotency keys are rejected"))
 	}
+
 	if types := w.rejections.after(sharding.BottleneckCPU, recent); types != "" {
 		out = append(out, problems.New(problems.NodeOverloaded, w.self, "%s has too little CPU: calls to %s are rejected", w.self, types))
 	} else if types := w.rejections.after(sharding.BottleneckMemory, recent); types != "" {

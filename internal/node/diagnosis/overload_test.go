@@ -65,6 +65,7 @@ func TestOverloadByKeyedRequestsIsReported(t *testing.T) {
 			})
 			pause(10 * time.Millisecond)
 		}
+
 		if p := named(c, 0, problems.StoreOverloaded); !strings.Contains(fmt.Sprint(p), "idempotency keys") {
 			c.Errorf("got %+v, want it to identify the requests", p)
 		}
@@ -87,6 +88,7 @@ func TestLackOfMemoryIsReported(t *testing.T) {
 				c.Fatal(err)
 			}
 		}
+
 		var err error
 		page := strings.Repeat("x", 170_000)
 		for i := 0; err == nil; i++ {
@@ -96,6 +98,7 @@ func TestLackOfMemoryIsReported(t *testing.T) {
 			}
 			err = scan.Tell(c.Context(), c.Node(0), fmt.Sprint(i%busy), request)
 		}
+
 		if p := named(c, 0, problems.NodeOverloaded); !strings.Contains(fmt.Sprint(p), "too little memory") {
 			c.Errorf("got %+v after error %v, want memory as the bottleneck", p, err)
 		}
@@ -121,6 +124,7 @@ func TestLackOfCPUIsReported(t *testing.T) { //nolint:paralleltest // it saturat
 		t.Fatal(err)
 	}
 	defer func() { _ = node.Shutdown(context.WithoutCancel(t.Context())) }()
+
 	var callers sync.WaitGroup
 	defer callers.Wait()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -134,6 +138,7 @@ func TestLackOfCPUIsReported(t *testing.T) { //nolint:paralleltest // it saturat
 			}
 		})
 	}
+
 	lacksCPU := func(p problems.Problem) bool {
 		return p.Kind == problems.NodeOverloaded && strings.Contains(fmt.Sprint(p), "too little CPU: calls to solver")
 	}

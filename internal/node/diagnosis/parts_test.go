@@ -198,6 +198,7 @@ func TestEntityThatCannotBeLoadedIsReported(t *testing.T) {
 		if _, err := write.Ask(context.Background(), c, "zoe", "x"); err != nil {
 			c.Fatal(err)
 		}
+
 		for i := range 3 {
 			c.Replace(i, before)
 		}
@@ -205,6 +206,7 @@ func TestEntityThatCannotBeLoadedIsReported(t *testing.T) {
 		if p := named(c, 0, problems.EntityDamaged); p.About != "note/zoe" || !strings.Contains(p.Cause, "version 2") {
 			c.Errorf("got %+v, want the entity and the reason", p)
 		}
+
 		c.Go(func(ctx context.Context) { // it waits for a release that can read the entity, not for an owner
 			ctx, cancel := context.WithTimeout(ctx, soon)
 			defer cancel()
@@ -214,6 +216,7 @@ func TestEntityThatCannotBeLoadedIsReported(t *testing.T) {
 		if r := c.Node(0).Problems(context.Background()); len(r.Problems) != 1 || len(r.Past) > 0 {
 			c.Errorf("got %s, past %s, want only that the entity cannot be loaded", kinds(r.Problems), kinds(r.Past))
 		}
+
 		for i := range 3 {
 			c.Replace(i, after)
 		}

@@ -71,6 +71,7 @@ func (w *Watch) write(ctx context.Context) error {
 	if leads {
 		seen = w.All(ctx)
 	}
+
 	claim, err := w.cfg.Journal.ReadClaim(ctx, row+w.cfg.Name)
 	for range tries {
 		if err != nil {
@@ -82,6 +83,7 @@ func (w *Watch) write(ctx context.Context) error {
 		w.mu.Lock()
 		w.past = next.Past
 		w.mu.Unlock()
+
 		text, err := json.Marshal(next)
 		if err != nil || string(text) == claim.Owner {
 			return err
@@ -90,6 +92,7 @@ func (w *Watch) write(ctx context.Context) error {
 		if claim, swapped, err = w.cfg.Journal.SwapClaim(ctx, row+w.cfg.Name, claim.Version, journal.Claim{Owner: string(text)}); err != nil {
 			return err
 		}
+
 		if swapped {
 			if len(seen.Silent) > 0 {
 				return errIncomplete
@@ -107,16 +110,19 @@ func (w *Watch) merge(kept past, seen []problems.Problem, leads, complete bool) 
 	for i := range known {
 		known[i] = stored(known[i])
 	}
+
 	list := problems.List{Past: kept.Past}.Merge(problems.List{Past: known})
 	if !leads {
 		kept.Past = list.Past
 		return kept
 	}
+
 	now := time.Now().UTC().Truncate(time.Millisecond)
 	generation := w.cfg.Cluster.View().Generation
 	if p, ok := w.stopped(kept, generation, now); ok {
 		list = list.Merge(problems.List{Past: []problems.Problem{p}})
 	}
+
 	for i := range list.Past {
 		p := &list.Past[i]
 		open := slices.ContainsFunc(seen, func(o problems.Problem) bool { return o.Kind == p.Kind && stored(o).About == p.About })
@@ -178,6 +184,7 @@ func (w *Watch) held(_ context.Context, now time.Time) []problems.Problem {
 	if !w.cfg.Cluster.Leads() {
 		return nil
 	}
+
 	var out []problems.Problem
 	for id, since := range w.heldBy {
 		m, ok := w.cfg.Cluster.View().Find(id)

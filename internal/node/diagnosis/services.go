@@ -35,6 +35,7 @@ func (w *Watch) views(_ context.Context, now time.Time) []problems.Problem {
 		if len(failures) == 0 {
 			continue
 		}
+
 		first := slices.MinFunc(failures, func(a, b projection.Failure) int { return a.Since.Compare(b.Since) })
 		if now.Sub(first.Since) < standing || w.outage.explains(now, first.Since) {
 			continue
@@ -43,6 +44,7 @@ func (w *Watch) views(_ context.Context, now time.Time) []problems.Problem {
 		if r, ok := v.(projection.ManagedReaction); ok {
 			p = reactionProblem(problems.ViewFailing, v.Name(), r, "is not making progress")
 		}
+
 		p.Since, p.Cause = first.Since, firstLine(first.Cause)
 		if first.Stuck != nil {
 			p.Cause = fmt.Sprintf("event %d of %s: %s", first.Stuck.Seq, first.Stuck.Entity, p.Cause)
@@ -63,11 +65,13 @@ func (w *Watch) workflows(ctx context.Context, now time.Time) []problems.Problem
 			p.Cause = w.why(ctx, s.Type, workflow.Retrying)
 			out = append(out, p)
 		}
+
 		if n := s.Open[workflow.Blocked]; n > 0 {
 			p := withCount(problems.FlowBlocked, s.Type, n)
 			p.Cause = w.why(ctx, s.Type, workflow.Blocked)
 			out = append(out, p)
 		}
+
 		left := &w.notUndone[i]
 		if s.NotUndone > left.steps {
 			*left = undone{s.NotUndone, now}
@@ -125,6 +129,7 @@ func (w *Watch) readiness(ctx context.Context, now time.Time) []problems.Problem
 	if now.Sub(w.unready) < seldom {
 		return nil
 	}
+
 	p := problems.New(problems.NodeNotReady, w.self, "%s is not ready: %s", w.self, firstLine(why))
 	p.Since = w.unready
 	return []problems.Problem{p}

@@ -60,6 +60,7 @@ func (w *Watch) store(_ context.Context, now time.Time) []problems.Problem {
 	default:
 		return nil
 	}
+
 	w.outage.seen(now)
 	if limit := w.cfg.StoreLostAfter; limit > 0 {
 		p.Next += fmt.Sprintf("; if this lasts %s, they stop and are replaced", seconds(limit))

@@ -120,6 +120,7 @@ func TestAnOutageOfTheStoreExplainsWhatHangs(t *testing.T) {
 	if o.explains(at(0), at(-1)) {
 		t.Error("a store that was never away explains something")
 	}
+
 	for s := range 60 {
 		o.seen(at(s))
 	}

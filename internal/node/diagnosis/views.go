@@ -42,6 +42,7 @@ func (w *Watch) viewHealth(context.Context, time.Time) []problems.Problem {
 		if h.Lag > staleAfter && len(view.Failures()) == 0 { // failures are reported as such
 			out = append(out, problems.New(problems.ViewStale, about, "the view %s is %s behind", about, seconds(h.Lag)))
 		}
+
 		if h.IndexError != nil {
 			p := problems.New(problems.ViewFailing, about, "an index of the view %s cannot be created", about)
 			p.Level, p.Callers, p.Cause = problems.Risk, "queries that need the index may be slow", firstLine(h.IndexError.Error())

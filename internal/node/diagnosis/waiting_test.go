@@ -33,12 +33,14 @@ func startAside(t *testing.T, cfg holdfast.Config, ca *certtest.Authority, secur
 	for name, text := range map[string][]byte{files.CertFile: cert, files.KeyFile: key, files.CAFile: ca.PEM} {
 		certtest.Write(t, name, text)
 	}
+
 	switch secure {
 	case "cluster":
 		cfg.TLS = files
 	case "management":
 		cfg.Management = holdfast.Management{TLS: httpapi.TLS{CertFile: files.CertFile, KeyFile: files.KeyFile}, ProbeCAFile: files.CAFile}
 	}
+
 	cfg.Cluster, cfg.Host, cfg.ClusterPort, cfg.ManagementPort, cfg.DrainIdle = "bank", "127.0.0.1", -1, porttest.Row(t, 1), time.Millisecond
 	cfg.Timing, cfg.Shutdown, cfg.Logger, cfg.ProbeInterval = patienttest.Timing(), patienttest.Shutdown(), slog.New(slog.DiscardHandler), 50*time.Millisecond
 	var running sync.WaitGroup

@@ -194,6 +194,7 @@ func (w *Watch) Run(ctx context.Context) error {
 	others.Go(func() { w.remember(ctx, news) }) // in its own goroutine, because the store may hang
 	others.Go(func() { w.compareClocks(ctx) })
 	defer others.Wait()
+
 	timer := time.NewTimer(often)
 	defer timer.Stop()
 	led, slept := false, time.Now()

@@ -75,6 +75,7 @@ func reactionStatus(ctx context.Context, r projection.ManagedReaction) (out http
 	if err != nil {
 		return out, err
 	}
+
 	out = httpapi.ReactionStatus{EntityType: s.EntityType, Events: []httpapi.ReactionEvent{}}
 	out.Name, out.Formerly = reactionNames(r)
 	var lag time.Duration
@@ -83,6 +84,7 @@ func reactionStatus(ctx context.Context, r projection.ManagedReaction) (out http
 	if s.Defect != "" {
 		out.Defect = s.Defect.Explain()
 	}
+
 	for i := range s.Slices {
 		slice := &s.Slices[i]
 		if slice.EventTime.After(out.LastEvent) {
@@ -92,6 +94,7 @@ func reactionStatus(ctx context.Context, r projection.ManagedReaction) (out http
 			out.Events = append(out.Events, httpapi.ReactionEvent{State: "failing", Since: e.Since, Entity: e.Entity, Seq: e.Seq, Cause: e.Cause})
 		}
 	}
+
 	for _, o := range slices.Backward(omissions) {
 		e := httpapi.ReactionEvent{State: "rejected", Since: o.Time, Entity: o.Entity, Seq: o.Seq, Cause: o.Code}
 		if o.Code == "" {
@@ -159,6 +162,7 @@ func (b background) remedyReaction(ctx context.Context, q httpapi.Remedy) (chang
 			change, err = fmt.Sprintf("%s no longer reports that it %s", q.Name, s.Defect.Explain()), r.Activate(ctx, options)
 		}
 	}
+
 	if failed, ok := errors.AsType[*projection.RerunError](err); ok {
 		return "", &httpapi.Problem{Status: http.StatusConflict, Code: "rerun-failed", Detail: "the function has run, but has not succeeded: " + failed.Err.Error(), MayHaveRun: true}
 	}

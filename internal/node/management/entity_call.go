@@ -20,6 +20,7 @@ func (e entities) Call(ctx context.Context, c httpapi.EntityCall, decode func(re
 	if err != nil {
 		return out, err
 	}
+
 	m, err := t.method(c.Method)
 	if err != nil {
 		return out, err
@@ -33,6 +34,7 @@ func (e entities) Call(ctx context.Context, c httpapi.EntityCall, decode func(re
 	if err != nil {
 		return out, err
 	}
+
 	reply, err := e.cfg.Regions.RouteAsk(sharding.CommandID(ctx, c.CommandID), t.def.Name, c.ID, m, request)
 	if err != nil {
 		p := httpapi.ProblemOf(err)

@@ -26,6 +26,7 @@ func (s *Server) addChecks() error {
 			return err
 		}
 	}
+
 	return errors.Join(
 		add(httpapi.Ready, "session", s.checkSession),
 		add(httpapi.Ready, "drain", s.checkDrain),

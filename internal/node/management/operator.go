@@ -38,6 +38,7 @@ func orderProblem(err error) error {
 	case refused.Err != nil:
 		p.Status, p.Code, p.Retryable = http.StatusServiceUnavailable, "no-leader", true
 	}
+
 	if p.MayHaveRun {
 		p.Detail += "; it may have taken effect all the same: look at the placement, and give the order again, which changes nothing that is so already"
 	}

@@ -62,6 +62,7 @@ func (s *Server) orderProjection(ctx context.Context, o httpapi.ProjectionOrder)
 			view, _ = p.(projection.Managed)
 		}
 	}
+
 	if view == nil {
 		return "", &httpapi.Problem{Status: http.StatusNotFound, Code: "projection-unknown", Detail: fmt.Sprintf("this node has no view %.100q", about)}
 	}
@@ -77,6 +78,7 @@ func (s *Server) orderProjection(ctx context.Context, o httpapi.ProjectionOrder)
 			change, err = about+" is the active version", view.Activate(ctx, options)
 		}
 	}
+
 	switch {
 	case err == nil:
 		return change, nil

@@ -49,11 +49,13 @@ func (s *Server) status(context.Context) httpapi.NodeStatus {
 	if s.cfg.Sockets.Len() > 0 {
 		out.Sockets, out.SocketCapacity = s.cfg.Sockets.Load()
 	}
+
 	for _, r := range s.cfg.Sockets.Stats.Routes() {
 		out.SocketRoutes = append(out.SocketRoutes, httpapi.SocketRouteStatus{
 			Route: r.Route, Messages: r.Messages, BusyMs: float64(r.Busy) / float64(time.Millisecond), Closes: r.Closes, Rejections: r.Rejections,
 		})
 	}
+
 	if silences := s.cfg.Cluster.Silences(); silences != nil {
 		out.Silences = []httpapi.SilenceStatus{}
 		for _, m := range s.cfg.Cluster.View().Members {
@@ -62,6 +64,7 @@ func (s *Server) status(context.Context) httpapi.NodeStatus {
 			}
 		}
 	}
+
 	boxes, stats := s.mailboxStats(), s.cfg.Regions.Stats()
 	for _, name := range slices.Sorted(maps.Keys(stats)) {
 		t, b := stats[name], boxes[name]

@@ -41,6 +41,7 @@ func (s *Server) free(ctx context.Context, entityType, id string, dryRun bool) (
 	case sharding.Unavailable, sharding.Overloaded, sharding.Dropped, sharding.Timeout, sharding.Lost, sharding.TooLarge,
 		sharding.CommandReused, sharding.Failed, sharding.Stopped, sharding.Unreadable, sharding.Cycle:
 	}
+
 	if p.MayHaveRun {
 		p.Detail += "; it may have been freed all the same: look, and give the order again, which changes nothing then"
 	}

@@ -30,6 +30,7 @@ func (w workflows) List(ctx context.Context, q httpapi.WorkflowQuery) (httpapi.W
 	if err != nil {
 		return page, err
 	}
+
 	types := slices.Clone(w.cfg.Workflows)
 	slices.SortFunc(types, func(a, b workflow.Hosted) int { return cmp.Compare(nameOf(a), nameOf(b)) })
 	if q.Type != "" {
@@ -39,6 +40,7 @@ func (w workflows) List(ctx context.Context, q httpapi.WorkflowQuery) (httpapi.W
 		}
 		types = []workflow.Hosted{only}
 	}
+
 	for _, t := range types {
 		ask := workflow.Query{Stage: workflow.Stage(q.Stage), Unchanged: q.Before, Limit: q.Limit - len(page.Workflows)}
 		if q.Older > 0 {
@@ -50,6 +52,7 @@ func (w workflows) List(ctx context.Context, q httpapi.WorkflowQuery) (httpapi.W
 		case page.Next == "" && ask.Limit == 0:
 			page.Next = cursor(nameOf(t), "")
 		}
+
 		if nameOf(t) < from || page.Next != "" {
 			ask.Limit = -1 // only how many there are
 		}
@@ -57,6 +60,7 @@ func (w workflows) List(ctx context.Context, q httpapi.WorkflowQuery) (httpapi.W
 		if err != nil {
 			return page, err
 		}
+
 		page.Types = append(page.Types, httpapi.WorkflowType{
 			Type: nameOf(t), Running: found.Open[workflow.Running], Waiting: found.Open[workflow.Waiting],
 			Retrying: found.Open[workflow.Retrying], Blocked: found.Open[workflow.Blocked],
@@ -105,6 +109,7 @@ func (w workflows) idOnEachNode(entityType string) []string {
 			known[row.Owner], shards[i] = true, true
 		}
 	}
+
 	ids := make([]string, 0, len(shards))
 	for i := 0; len(shards) > 0; i++ {
 		id := fmt.Sprint("(list) ", i)
@@ -171,6 +176,7 @@ func (w workflows) Order(ctx context.Context, o httpapi.Order, reason string) (h
 	if err != nil {
 		return report, err
 	}
+
 	s, err := t.Status(ctx, w.cfg.Regions.Unmeasured(), o.Entity)
 	if err != nil {
 		return report, workflowProblem(err)
@@ -257,6 +263,7 @@ func (w workflows) remedy(ctx context.Context, q httpapi.Remedy) (change string,
 	if !ok {
 		return "", problem(http.StatusNotImplemented, "not-offered", "this workflow type does not support %s", q.Operation)
 	}
+
 	s, err := t.Status(ctx, w.cfg.Regions.Unmeasured(), q.ID)
 	name := s.Type + "/" + s.ID
 	switch {
@@ -276,6 +283,7 @@ func (w workflows) remedy(ctx context.Context, q httpapi.Remedy) (change string,
 	default:
 		change, err = w.signal(ctx, t, typ, q)
 	}
+
 	if _, isProblem := errors.AsType[*httpapi.Problem](err); err != nil && !isProblem {
 		err = workflowProblem(err)
 	}
@@ -297,6 +305,7 @@ func (w workflows) signal(ctx context.Context, t workflow.Hosted, typ remediable
 	default:
 		return "", problem(http.StatusConflict, "order-refused", "%s is not waiting for a signal %q, so its value cannot be checked; to queue it anyway, use --force", name, q.Signal)
 	}
+
 	if q.DryRun {
 		return change, nil
 	}

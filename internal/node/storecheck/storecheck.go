@@ -71,11 +71,13 @@ func Run(ctx context.Context, cfg Config, report *Report) error {
 		d := e.Definition()
 		storedNames[cmp.Or(d.Renamed, d.Name)] = d.Name
 	}
+
 	for _, e := range cfg.Entities {
 		if err := c.declare(ctx, e.Definition(), storedNames); err != nil {
 			return err
 		}
 	}
+
 	if err := c.walk(ctx); err != nil {
 		return err
 	}
@@ -89,11 +91,13 @@ func (c *check) declare(ctx context.Context, d *sharding.Definition, storedNames
 	if versioned, ok := strings.CutPrefix(d.Name, "projection/"); ok {
 		c.declared[name{record.Reaction, versioned[:max(0, strings.LastIndexByte(versioned, '/'))]}] = true
 	}
+
 	c.declared[name{record.Entity, d.Name}] = d.Stored || d.Proxy
 	source, ok := d.Shapes.(audit.Source)
 	if !ok || d.Proxy {
 		return nil
 	}
+
 	owner, err := c.ownerOf(ctx, d.Name)
 	if err != nil {
 		return err
@@ -103,6 +107,7 @@ func (c *check) declare(ctx context.Context, d *sharding.Definition, storedNames
 	if err != nil {
 		return err
 	}
+
 	fields.Confirm(d.Name, c.Confirmed)
 	c.auditors[d.Name] = source.Auditor(c.reader, fields, storedNames)
 	c.predictStartup(d.Name, fields, source.Values())
@@ -199,6 +204,7 @@ func (c *check) reportUndeclared(ctx context.Context) error {
 		}
 		c.report.addSummary(n.name, count, audit.Finding{Kind: audit.Undeclared, Subject: "entity", Text: text})
 	}
+
 	jobs, err := c.readRecord(ctx, shapes.Jobs(cmp.Or(append(c.clusters, c.Cluster)...)))
 	if err != nil {
 		return err

@@ -31,12 +31,14 @@ func (s *Store) Own(ctx context.Context, types map[string]int) error {
 			s.WarnIfStranded(ctx, types)
 			return nil
 		}
+
 		if !Unanswered(err) {
 			return err
 		}
 		if ctx.Err() != nil && before != nil {
 			err = before // the error of the store, and not that of ctx
 		}
+
 		before = err
 		pause := retry.Next()
 		s.cfg.Logger.WarnContext(ctx, "cannot check which cluster the store belongs to, retrying",
@@ -100,6 +102,7 @@ func (s *Store) NoteRelease(ctx context.Context, version string, types []shardin
 			now.Events[d.Name][event] = v.Reads
 		}
 	}
+
 	if len(now.Events) == 0 {
 		return
 	}
@@ -111,6 +114,7 @@ func (s *Store) NoteRelease(ctx context.Context, version string, types []shardin
 	if len(others) == 0 {
 		return
 	}
+
 	var unread []string
 	for _, t := range types {
 		d := t.Definition()
@@ -120,6 +124,7 @@ func (s *Store) NoteRelease(ctx context.Context, version string, types []shardin
 			}
 		}
 	}
+
 	if len(unread) > 0 {
 		slices.Sort(unread)
 		s.cfg.Logger.WarnContext(ctx, "the previous release cannot read some events that this release writes: after a rollback, entities with such events will not load until this release is deployed again",

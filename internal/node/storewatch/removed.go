@@ -18,11 +18,13 @@ func (s *Store) WarnIfStranded(ctx context.Context, types map[string]int) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer cancel()
+
 	const failed = "cannot check for unfinished workflows of removed types"
 	rows, err := journal.ListRows(ctx, h)
 	if err != nil {
 		s.cfg.Logger.DebugContext(ctx, failed, slog.String("error", err.Error()))
 	}
+
 	for _, row := range rows {
 		name, ok := journal.OwnedType(row)
 		if _, known := types[name]; !ok || known {
@@ -47,6 +49,7 @@ func (s *Store) findUnfinished(ctx context.Context, h journal.Holder, name strin
 	if held, err := h.Holds(ctx, name); err != nil || !held {
 		return "", err
 	}
+
 	for shard := range owned.Shards {
 		index, err := s.readIndex(ctx, record.ForReading(name+record.RemindersSuffix, record.IndexID(shard)))
 		if err != nil {

@@ -66,6 +66,7 @@ func (r *Relay) TableChanged(d sharding.TableDelta) {
 			delete(r.down, m.ID)
 		}
 	}
+
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -101,6 +102,7 @@ func (r *Relay) recheckDue() <-chan time.Time {
 			first = next
 		}
 	}
+
 	if first.IsZero() {
 		return nil
 	}

@@ -133,6 +133,7 @@ func (r *Relay) Run(ctx context.Context) error {
 		case <-r.due:
 		case <-later:
 		}
+
 		if time.Since(counted) > recountAfter {
 			interval, counted = max(minInterval, time.Duration(r.ps.Stats().Members)*perPeer), time.Now()
 		}
@@ -171,6 +172,7 @@ func (r *Relay) Listen(entityType string) (stop func()) {
 		in = &inbox{close: r.subscribe(entityType)}
 		r.inboxes[entityType] = in
 	}
+
 	in.listeners++
 	return func() {
 		r.mu.Lock()

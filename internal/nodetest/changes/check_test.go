@@ -114,6 +114,7 @@ func TestCheckStoreDuringWrites(t *testing.T) {
 					w.Errorf("got failures on healthy data:\n%s", out)
 				}
 			}
+
 			if got := must(gobs.Load(ctx, w.store, "0")); got.State != 0 {
 				w.Errorf("got %d, want an expired entity", got.State)
 			}
@@ -149,6 +150,7 @@ func TestCheckStoreOutput(t *testing.T) {
 		if got, out := w.failures(w.Context(), release(teams), holdfast.CheckOptions{Accept: strings.Fields(want), Details: true}); got != "" || !strings.Contains(out, "blue") {
 			w.Errorf("got the failures %q, want none and an ID:\n%s", got, out)
 		}
+
 		teams, _ = newTeams[money]()
 		if got, out := w.failures(w.Context(), release(teams), holdfast.CheckOptions{}); got == "" {
 			w.Errorf("got no failure for a map that has become a struct:\n%s", out)
@@ -189,6 +191,7 @@ func BenchmarkCheckStore(b *testing.B) {
 					check(r.Err)
 				}
 			}
+
 			cfg := release(newAccounts[money](account()))
 			cfg.Journal = store
 			for b.Loop() {

@@ -132,6 +132,7 @@ func newAccounts[D amount[D]](o accountOptions) entity {
 	} else {
 		persistence.Event[D](t, "deposited")
 	}
+
 	show := func(b balance) string { return fmt.Sprintf("%d gold=%t", b.Total, b.Tier == o.gold) }
 	return entity{
 		Entity: t, source: t,
@@ -216,6 +217,7 @@ func newPayouts[I amount[I], Q amount[Q]](o payoutOptions) payouts {
 				return "", err
 			}
 		}
+
 		var fee Q
 		for _, name := range o.steps {
 			var err error
@@ -223,11 +225,13 @@ func newPayouts[I amount[I], Q amount[Q]](o payoutOptions) payouts {
 				return "", err
 			}
 		}
+
 		for _, name := range []string{"funds", o.approval} {
 			if _, err := workflow.Signal[bool](name).Receive(ctx, w, century); err != nil {
 				return "", err
 			}
 		}
+
 		return workflow.Step(ctx, w, "send", func(context.Context) (string, error) {
 			return fmt.Sprintf("sent %d, fee %d", in.value(), fee.value()), nil
 		})

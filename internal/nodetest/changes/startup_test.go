@@ -61,6 +61,7 @@ func (s *service) use(w *world, round int) func(context.Context, *holdfast.Node)
 				w.Errorf("%s in round %d: got %q, %v; want %d", e.Definition().Name, round, got, err, 100*round)
 			}
 		}
+
 		for range 2 {
 			check(s.payouts.start(ctx, n, fmt.Sprint(round)))
 		}
@@ -72,6 +73,7 @@ func (s *service) use(w *world, round int) func(context.Context, *holdfast.Node)
 				w.Errorf("workflow %s: got %q, %v; want the stored input and result", id, got, err)
 			}
 		}
+
 		<-time.After(10 * time.Second)
 		if got := must(s.points.read.Ask(ctx, n, "all", struct{}{})); got != fmt.Sprint(round) {
 			w.Errorf("the reaction has handled %s deposits, want %d", got, round)
@@ -93,6 +95,7 @@ func TestConfirmedChange(t *testing.T) {
 				w.Errorf("the node has started with %q", wrong)
 			}
 		}
+
 		cfg.AcceptChanges = []string{confirmation, "payout/step:memo=channel"}
 		if got, out := w.failures(w.Context(), cfg, holdfast.CheckOptions{}); got != "" {
 			w.Errorf("CheckStore has failed:\n%s", out)
@@ -136,6 +139,7 @@ func TestRenameWithoutRecord(t *testing.T) {
 			w.age()
 			w.deploy(release(old.Entity), func(ctx context.Context, n *holdfast.Node) { must(old.add.Ask(ctx, n, id, 100)) })
 		}
+
 		w.wantLog("cannot read the recorded fields")
 		w.wantLog("cannot record the fields")
 		for range 2 {
@@ -146,6 +150,7 @@ func TestRenameWithoutRecord(t *testing.T) {
 				}
 			})
 		}
+
 		var refused []string
 		typ, _ := next.Entity.(persistence.Bindable)
 		for id, err := range persistence.Refused(w.Context(), readOnly{w.store, w.T}, typ) {
@@ -154,6 +159,7 @@ func TestRenameWithoutRecord(t *testing.T) {
 			}
 			refused = append(refused, id)
 		}
+
 		if fmt.Sprint(refused) != "[active]" {
 			w.Errorf("Refused: got %v, want [active]", refused)
 		}

@@ -101,6 +101,7 @@ func TestChanges(t *testing.T) {
 			first.deploy(s.config(), s.fill)
 			first.age()
 		}
+
 		for _, c := range changes {
 			w, s := first.copied(), firstRelease()
 			c.apply(s)

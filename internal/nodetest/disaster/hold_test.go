@@ -80,6 +80,7 @@ func TestHold(t *testing.T) {
 		if moved, err := archive.Unmove(ctx, store); moved || err != nil {
 			t.Errorf("Unmove: got %v, %v, want no change", moved, err)
 		}
+
 		node = start(t, l, cfg)
 		ask(t, subs.subscribe, node, "repaired", subscription{})
 		check(t, errors.Join(payouts.Cancel(ctx, node, "canceled", "test"), payouts.Start(ctx, node, "new", 0)))
@@ -90,12 +91,14 @@ func TestHold(t *testing.T) {
 				t.Errorf("got the problem %q during the hold", p.What)
 			}
 		}
+
 		if _, found := problem(t, node, problems.WorkHeld); !found {
 			t.Error("the hold is not reported")
 		}
 		if held, err := archive.Resume(ctx, store); !held || err != nil {
 			t.Fatalf("Resume: got %v, %v", held, err)
 		}
+
 		finish(t, node)
 		p.want(0)
 		if daemonRuns.Load() != 1 || handlers.Load() != 1 || viewed.Load() != 2 {

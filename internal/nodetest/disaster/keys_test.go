@@ -225,6 +225,7 @@ func TestErasureSecretIsRandom(t *testing.T) {
 			if got := secretOf(store); got != secret || got == "" {
 				t.Errorf("got the secret %q after the history was rewritten, want %q", got, secret)
 			}
+
 			history, err := payments.Export(t.Context(), node, "1")
 			if err != nil || bytes.Contains(history, []byte(secret)) {
 				t.Errorf("got %s, %v, want an export without the secret", history, err)

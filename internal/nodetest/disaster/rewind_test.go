@@ -168,6 +168,7 @@ func rewind(t *testing.T, seed uint64) {
 	for _, process := range first.Living() {
 		first.Kill(process, false, 0)
 	}
+
 	first.Close()
 	_, droppedBefore := p.state()
 
@@ -184,6 +185,7 @@ func rewind(t *testing.T, seed uint64) {
 			}
 		}
 	}
+
 	if dropped == droppedBefore {
 		t.Error("no effect was repeated after the rewind, so the run proves nothing")
 	}

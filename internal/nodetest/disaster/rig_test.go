@@ -90,6 +90,7 @@ func (p *provider) pay(ctx context.Context, effect string) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	switch first, known := p.byKey[key]; {
 	case known && first != effect:
 		p.t.Errorf("%q was dropped, because it has the key of %q", effect, first)

@@ -60,6 +60,7 @@ func TestRestoreIsReported(t *testing.T) {
 		if p, _ := problem(t, node, problems.CommitsLost); !strings.Contains(p.What, "was restored") {
 			t.Errorf("got %q, want a report of the restore", p.What)
 		}
+
 		_, err = mark.Acknowledge(t.Context(), imported)
 		check(t, err)
 		time.Sleep(10 * time.Second)
@@ -83,6 +84,7 @@ func TestStatusOfWaitingNode(t *testing.T) {
 		done := make(chan error)
 		go func() { _, err := holdfast.Start(starting, cfg); done <- err }()
 		defer func() { stop(); <-done }() //nolint:errcheck // the start is canceled
+
 		time.Sleep(20 * time.Second)
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprintf("http://127.0.0.1:%d/cluster/problems", ports[1]), http.NoBody)
 		check(t, err)
@@ -132,6 +134,7 @@ func TestIncompleteViewIsReportedAfterMove(t *testing.T) {
 			ask(t, add, node, "1", 1)
 			time.Sleep(2 * time.Second)
 		}
+
 		finish(t, node)
 		_, err := archive.Move(t.Context(), source, target, archive.MoveOptions{})
 		check(t, err)

@@ -60,6 +60,7 @@ func benchmarkFirstSweep(b *testing.B, count int) {
 		runtime.ReadMemStats(&m)
 		heap = max(heap, m.HeapAlloc-uint64(8*(cap(with)+cap(without))))
 	}
+
 	p99 := func(d []time.Duration) float64 {
 		slices.Sort(d)
 		return d[len(d)*99/100].Seconds()

@@ -128,6 +128,7 @@ func TestReusedID(t *testing.T) {
 				c.Replace(i)
 			}
 		}
+
 		pass(10 * time.Second)
 		var lines int
 		check(c, db.QueryRowContext(c.Context(), `SELECT count(*) FROM lines`).Scan(&lines))
@@ -187,6 +188,7 @@ func TestWrongClock(t *testing.T) {
 		if got := c.node(2).Problems(t.Context()).Expiries; !reported || len(got) != 1 || !strings.Contains(got[0].Obstacle, "clocks") || got[0].LagSeconds < 50 {
 			t.Errorf("got %+v and clock-wrong = %v, want the clocks as the obstacle", got, reported)
 		}
+
 		c.offsets[1].Store(0)
 		pass(30 * time.Second)
 		s.want(t, store, true, ids...)
@@ -246,6 +248,7 @@ func TestProblemAndMetrics(t *testing.T) {
 		if public := fmt.Sprint(p.ForStrangers(), n.Problems(t.Context()).Expiries); !found || !strings.Contains(p.Cause, "cart/secret-id") || strings.Contains(public, "secret-id") {
 			t.Errorf("got %+v, want a problem that identifies the entity only in its cause", p)
 		}
+
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.ManagementAddr()+"/metrics", nil)
 		check(t, err)
 		request.Close = true
@@ -259,6 +262,7 @@ func TestProblemAndMetrics(t *testing.T) {
 				t.Errorf("the metrics lack holdfast_expiry_%s", want)
 			}
 		}
+
 		repaired.Store(true)
 		pass(time.Minute)
 		if p, found := findProblem(t.Context(), n, problems.ExpiryDelayed); found {

@@ -35,6 +35,7 @@ func TestExpiryTime(t *testing.T) {
 		for range 250 { // includes snapshots
 			s.add(t, n, abandoned, active)
 		}
+
 		ask(t, s.change, n, ordered, change{Order: true})
 		pass(idle - time.Minute)
 		ask(t, s.read, n, abandoned, struct{}{})
@@ -101,6 +102,7 @@ func TestLateExpiryCall(t *testing.T) {
 		if _, err := send(1, written); err == nil {
 			t.Error("an early call has succeeded")
 		}
+
 		pass(idle + time.Hour)
 		s.want(t, store, true, "a")
 		ask(t, s.change, n, "a", change{Add: 5, Order: true})
@@ -109,6 +111,7 @@ func TestLateExpiryCall(t *testing.T) {
 				t.Errorf("event %d: got %v, %v, want false", seq, expired, err)
 			}
 		}
+
 		if got := ask(t, s.read, n, "a", struct{}{}); got.Items != 5 {
 			t.Errorf("got %+v, want 5 items", got)
 		}
@@ -150,6 +153,7 @@ func TestStuckProjection(t *testing.T) {
 				if p := n.progress(); !strings.Contains(p.Obstacle, kind+` "mail"`) || p.Lag < 3*time.Minute || p.Since.IsZero() {
 					t.Errorf("got %+v, want the %s as the obstacle", p, kind)
 				}
+
 				repaired.Store(true)
 				pass(2 * time.Minute)
 				s.want(t, store, true, ids...)
@@ -158,6 +162,7 @@ func TestStuckProjection(t *testing.T) {
 						t.Errorf("the %s has missed %s", kind, event)
 					}
 				}
+
 				if p := n.progress(); p.Obstacle != "" || !p.Since.IsZero() {
 					t.Errorf("got %+v, want no obstacle", p)
 				}
@@ -216,6 +221,7 @@ func TestUnknownFields(t *testing.T) {
 			if r, err := newer.Load(t.Context(), store, "a"); err != nil || !r.State.Gift || n.progress().Postponed != 1 || !strings.Contains(n.progress().Cause, "Gift") {
 				t.Errorf("durable = %v: got %+v, %v and %+v, want a postponed entity", durable, r.State, err, n.progress())
 			}
+
 			n.End()
 			n = start(t, store, newer)
 			pass(time.Hour)
@@ -283,6 +289,7 @@ func TestOwnerWithoutExpiry(t *testing.T) {
 		if p := updated.progress(); p.Deleted == 0 || p.Postponed == 0 || updated.Stats()["cart"].Buffered > 0 {
 			t.Errorf("got %+v, want expired and postponed entities, and no waiting calls", p)
 		}
+
 		w.Kill(outdated.Node)
 		w.Place()
 		pass(time.Hour)
@@ -333,6 +340,7 @@ func testBadEntities(t *testing.T, fault string, count int) {
 	} else {
 		seed(t, store, time.Now(), bad...)
 	}
+
 	store.onRead = func(st journal.Stream) error {
 		if fails("unreadable", st.ID) {
 			return &journal.CorruptError{Stream: st, Seq: 1, What: "event", Err: errPlanned}
@@ -359,6 +367,7 @@ func testBadEntities(t *testing.T, fault string, count int) {
 	if got := n.progress().Postponed; (fault == "unreadable" || fault == "panic") && got != count {
 		t.Errorf("got %d postponed entities, want %d", got, count)
 	}
+
 	n.End()
 	repaired.Store(true)
 	n = start(t, store, s)
@@ -368,6 +377,7 @@ func testBadEntities(t *testing.T, fault string, count int) {
 		s.want(t, store, false, bad...)
 		pass(2 * time.Hour)
 	}
+
 	s.want(t, store, true, bad...)
 	if n.progress().Postponed != 0 {
 		t.Errorf("got %+v, want nothing postponed", n.progress())
@@ -385,6 +395,7 @@ func TestClockBehind(t *testing.T) {
 			if restarts { // an earlier event is the only evidence after the restart
 				s.add(t, n, ids[0])
 			}
+
 			pass(3*idle + time.Second)
 			offset.Store(int64(-100 * day))
 			s.add(t, n, ids[1])
@@ -393,6 +404,7 @@ func TestClockBehind(t *testing.T) {
 				n.End()
 				n = start(t, store, s)
 			}
+
 			pass(idle - time.Minute)
 			s.want(t, store, false, ids[1])
 			if !strings.Contains(n.progress().Obstacle, "clock") {

@@ -44,6 +44,7 @@ func TestErasedEntityDoesNotExpire(t *testing.T) {
 				} else if tt.snapshotEvery != 0 {
 					profiles.SnapshotEvery, profiles.SnapshotAtStop = tt.snapshotEvery, tt.snapshotEvery
 				}
+
 				profiles.Shards = shards
 				decide, reply := func(_, s string) ([]string, error) { return strings.Fields(s), nil }, func(s string) string { return s }
 				set, erase := persistence.Handle(profiles, "set", decide, reply), persistence.Erase(profiles, "erase", decide, reply)
@@ -53,12 +54,14 @@ func TestErasedEntityDoesNotExpire(t *testing.T) {
 				} else {
 					renew = persistence.Renew(profiles, "renew", decide, reply)
 				}
+
 				persistence.Expire(profiles, persistence.Expiry[string, string]{After: idle, Last: []string{"expired"}})
 				n := start(t, store, profiles)
 				for _, id := range []string{"erased", "reused", "renewed", "emptied"} {
 					ask(t, set, n, id, "anna")
 					ask(t, erase, n, id, "erased")
 				}
+
 				ask(t, erase, n, "unknown", "erased")
 				ask(t, set, n, "reused", "ben")
 				ask(t, renew, n, "renewed", "ben")
@@ -70,12 +73,14 @@ func TestErasedEntityDoesNotExpire(t *testing.T) {
 					n = start(t, store, profiles)
 					ask(t, get, n, "erased", 0)
 				}
+
 				pass(idle + time.Hour)
 				for id, want := range map[string]string{"erased": "erased", "unknown": "erased", "reused": "expired", "renewed": "expired", "emptied": "expired"} {
 					if got := ask(t, get, n, id, 0); got != want {
 						t.Errorf("the %s entity: got %q, want %q", id, got, want)
 					}
 				}
+
 				if report, err := archive.Verify(t.Context(), store); err != nil || len(report.Problems) > 0 {
 					t.Errorf("Verify: got %+v, %v", report.Problems, err)
 				}
@@ -121,6 +126,7 @@ func TestIncludeErased(t *testing.T) {
 					ask(t, erase, n, "paid", "invoice")
 					ask(t, erase, n, "disputed", "dispute")
 				}
+
 				pass(idle + time.Hour)
 				n.End()
 

@@ -94,6 +94,7 @@ func TestPositionAfterChangeOfJournal(t *testing.T) {
 					n.End()
 					pass(4 * day)
 				}
+
 				s.want(t, source, true, first...)
 				store := change(t, source)
 				run := func(d time.Duration, expired bool, ids []string) {
@@ -159,6 +160,7 @@ func TestRestartCost(t *testing.T) {
 				n = start(t, store, s, jobs)
 				pass(10 * time.Minute)
 			}
+
 			if got := n.progress().Total; got != uint64(count) {
 				t.Fatalf("got %d expired entities, want %d", got, count)
 			}
@@ -172,6 +174,7 @@ func TestRestartCost(t *testing.T) {
 			if n.progress().Total != uint64(count) {
 				t.Errorf("got a total of %d after the restart, want %d", n.progress().Total, count)
 			}
+
 			n.End()
 			start(t, store, jobs)
 			pass(time.Hour)
@@ -219,6 +222,7 @@ func TestFirstSweepSparesActiveEntities(t *testing.T) {
 			}
 			before = now
 		}
+
 		if evicted.Load() > 0 {
 			t.Errorf("%d active entities were evicted", evicted.Load())
 		}

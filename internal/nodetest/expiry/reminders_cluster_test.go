@@ -40,6 +40,7 @@ func TestReminderScanWithoutBulkReads(t *testing.T) {
 				c.Fatal(err)
 			}
 		}
+
 		c.Replace(0, next)
 		// The scan starts after 30 s, and a load takes about 3 ms.
 		const limit = 30*time.Second + erased*4500*time.Microsecond

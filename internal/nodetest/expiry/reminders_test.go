@@ -47,6 +47,7 @@ func eraseAll(t *testing.T, store journal.Journal, ids []string) {
 		}
 		batch = append(batch, a, erasure)
 	}
+
 	for _, r := range store.Append(t.Context(), batch) {
 		check(t, r.Err)
 	}
@@ -75,12 +76,14 @@ func TestReminderAfterManyErasures(t *testing.T) {
 					check(t, err)
 					store = observe.Journal(openSQLite(t), nil, tracing) // a node wraps its store in the same way
 				}
+
 				old, set := newSessions[session](nil, test.durable)
 				erase := persistence.Erase(old, "erase", func(_ session, last []session) ([]session, error) { return last, nil }, func(session) bool { return true })
 				n := start(t, store, old)
 				for _, id := range append(names("open", 20), "model", "marked-1", "marked-2") {
 					ask(t, set, n, id, session{"anna"})
 				}
+
 				ask(t, erase, n, "model", test.last)
 				ask(t, erase, n, "marked-1", []session{{"anna"}})
 				ask(t, erase, n, "marked-2", []session{{"anna"}})

@@ -75,12 +75,14 @@ func (l *ledger) commit(a *journal.Append) {
 	if n := len(l.states[id]); n > 0 {
 		state = l.states[id][n-1]
 	}
+
 	if a.Forget {
 		l.checkExpiry(id, state)
 		state = cart{}
 	} else if state.Expired {
 		l.reuses++
 	}
+
 	for _, stored := range a.Events {
 		var e change
 		if err := json.Unmarshal(stored.Payload, &e); err != nil {
@@ -179,6 +181,7 @@ func simulate(t *testing.T, seed uint64) {
 	}
 	s.c = startCluster(t, seed, recorded{s.store, l}, entities...)
 	defer func() { s.c.Close() }()
+
 	s.shop.add(t, s.c.node(0), s.ids...)
 	target := memory.New()
 	s.underLoad(func(ctx context.Context) {
@@ -246,6 +249,7 @@ func (s *simulation) send(ctx context.Context, rnd *rand.Rand) {
 	case kind < 6:
 		e.RemindAt = time.Now().Unix() + rnd.Int64N(80)
 	}
+
 	steps := []sharding.Step{s.shop.change.On(s.ids[first], e, nil), s.shop.change.On(s.ids[(first+1)%len(s.ids)], e, nil)}
 	for ; ctx.Err() == nil; rig.Sleep(ctx, time.Second) {
 		serving := s.c.Serving()
@@ -260,6 +264,7 @@ func (s *simulation) send(ctx context.Context, rnd *rand.Rand) {
 		} else {
 			_, err = s.shop.change.Ask(attempt, n, s.ids[first], e)
 		}
+
 		cancel()
 		if err == nil {
 			s.mu.Lock()
@@ -283,6 +288,7 @@ func (s *simulation) follow(ctx context.Context, id string) {
 				have.State, have.Seq = have.State.apply(e.Event), e.Seq
 			}
 		}
+
 		s.compare(id, have)
 		if serving := s.c.Serving(); len(serving) > 0 {
 			if sub, err := serving[0].Node().Follow("cart", id, pubsub.Options{}); err == nil {
@@ -344,6 +350,7 @@ func (s *simulation) checkEnd() {
 	if report, err := archive.Verify(t.Context(), s.store); err != nil || len(report.Problems) > 0 {
 		t.Errorf("Verify: got %+v, %v", report.Problems, err)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, states := range s.states {
@@ -352,11 +359,13 @@ func (s *simulation) checkEnd() {
 			t.Errorf("%s: got %+v, want %+v", id, got[id], states[len(states)-1])
 		}
 	}
+
 	for token, want := range s.acknowledged {
 		if s.stored[token] != want {
 			t.Errorf("command %s has stored %d events, want %d", token, s.stored[token], want)
 		}
 	}
+
 	t.Logf("%d commands, %d expiries, %d reuses of an ID", len(s.acknowledged), s.expiries, s.reuses)
 	if len(s.acknowledged) < 20 || s.reuses == 0 {
 		t.Error("too little has happened")

@@ -157,6 +157,7 @@ func (f *doorFleet) connect(ctx context.Context, device int) {
 		return
 	}
 	defer conn.CloseNow() //nolint:errcheck // it may be closed already
+
 	f.mu.Lock()
 	f.connected++
 	f.mu.Unlock()
@@ -173,6 +174,7 @@ func (f *doorFleet) connect(ctx context.Context, device int) {
 			closed.sent = <-sent
 		}
 	}
+
 	closed.reason = err.Error()
 	if errors.As(err, new(websocket.CloseError)) {
 		closed.reason = closed.reason[strings.LastIndex(closed.reason, "status"):]
@@ -223,6 +225,7 @@ func TestFleetSurvivesCrash(t *testing.T) {
 	if n := *fleetSize; n > 0 {
 		cases = []struct{ devices, percent int }{{n, 10}, {n, 40}, {n, 70}, {10 * n, 10}, {10 * n, 40}, {10 * n, 70}}
 	}
+
 	for seed, tt := range cases {
 		devices := tt.devices
 		t.Run(fmt.Sprintf("%d devices at %d%%", devices, tt.percent), func(t *testing.T) {
@@ -245,11 +248,13 @@ func TestFleetSurvivesCrash(t *testing.T) {
 				for connected := 0; connected < devices && time.Since(crashed) < 3*limit; connected, _ = f.state() {
 					<-time.After(time.Second)
 				}
+
 				took := time.Since(crashed)
 				t.Logf("%.1f of %d operations per second: %d devices are back after %v; the limit is %v", normal, capacity, lost, took, limit.Round(time.Second))
 				if took > limit {
 					f.Errorf("the devices are back after %v, want at most %v", took, limit)
 				}
+
 				<-time.After(time.Minute)
 				_, closes := f.state()
 				early := 0
@@ -287,6 +292,7 @@ func TestFleetBalance(t *testing.T) {
 				for node := range 3 {
 					f.Replace(node)
 				}
+
 				<-time.After(30 * time.Second)
 				counts := func() []int {
 					return []int{f.Node(0).Sockets().Len(), f.Node(1).Sockets().Len(), f.Node(2).Sockets().Len()}
@@ -296,22 +302,26 @@ func TestFleetBalance(t *testing.T) {
 				if slices.Max(uneven) <= 72 {
 					f.Fatalf("got %v sockets after the update, want an uneven fleet", uneven)
 				}
+
 				for range 150 {
 					<-time.After(time.Second)
 					if connected, _ := f.state(); connected < devices*9/10 {
 						f.Fatalf("got %d connected devices, want them to move slowly", connected)
 					}
 				}
+
 				connected, closes := f.state()
 				for i := 0; i < 60 && connected < devices; i++ { // the last ones may still be reconnecting
 					<-time.After(time.Second)
 					connected, closes = f.state()
 				}
+
 				closes = closes[len(earlier):]
 				t.Logf("%v became %v with %d reconnections", uneven, counts(), len(closes))
 				if fits := maxSockets > devices; connected != devices || fits && len(closes) > 0 || !fits && slices.Max(counts()) > maxSockets*9/10 {
 					f.Errorf("%v became %v with %d reconnections; the limit is %d", uneven, counts(), len(closes), maxSockets)
 				}
+
 				for _, c := range closes {
 					if !strings.Contains(c.reason, "rebalance") {
 						f.Errorf("got the close %s, want a request to reconnect", c.reason)

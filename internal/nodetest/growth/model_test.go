@@ -127,11 +127,13 @@ func (m *tallyModel) plan(random *rand.Rand) {
 		ids[i], requests[i] = random.IntN(len(m.want)), count{n, random.IntN(8) == 0, random.IntN(3) == 0}
 		rejected = rejected || requests[i].Reject
 	}
+
 	for _, id := range ids {
 		if !rejected {
 			m.want[id][n]++
 		}
 	}
+
 	ctx := sharding.CommandID(m.Context(), fmt.Sprint(n))
 	call := func() error {
 		if len(ids) == 1 {
@@ -181,6 +183,7 @@ func runTallies(t *testing.T, lan *memnet.LAN, seed uint64) {
 	})
 	check(err)
 	defer func() { check(m.node.Shutdown(ctx)) }()
+
 	for round := range 100 {
 		var calls sync.WaitGroup
 		for range 16 {
@@ -191,6 +194,7 @@ func runTallies(t *testing.T, lan *memnet.LAN, seed uint64) {
 				calls.Go(func() { earlier(true) })
 			}
 		}
+
 		if round%7 == 0 {
 			<-time.After(5 * time.Millisecond)
 			services.Of(m.node).Gate.Memory().ReleaseSpares()

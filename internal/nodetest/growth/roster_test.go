@@ -93,6 +93,7 @@ func benchmarkRoster(b *testing.B, size int, operation string) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	err = r.fill(ctx, n, "a", size)
 	for i := 0; b.Loop() && err == nil; i++ {
 		switch operation {
@@ -115,6 +116,7 @@ func benchmarkRoster(b *testing.B, size int, operation string) {
 			}
 		}
 	}
+
 	if err := errors.Join(err, n.Shutdown(ctx)); err != nil {
 		b.Fatal(err)
 	}

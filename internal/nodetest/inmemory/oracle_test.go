@@ -109,6 +109,7 @@ func (o *oracle) ran(ctx context.Context, id string, q request, before, after da
 		e = &expected{ran: map[requestID]bool{}}
 		o.entities[id] = e
 	}
+
 	e.data, e.exposed = after, e.exposed || node == o.stalled
 	switch q.Op {
 	case "fire":
@@ -122,6 +123,7 @@ func (o *oracle) ran(ctx context.Context, id string, q request, before, after da
 		o.losses["passivated"]++
 		delete(o.entities, id)
 	}
+
 	if e.ran[requestID{q.Sender, q.Seq}] {
 		o.t.Errorf("repeated command: %s ran %d of %s twice", id, q.Seq, q.Sender)
 	}

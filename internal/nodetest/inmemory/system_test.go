@@ -63,6 +63,7 @@ func TestUpdateWithLargeStates(t *testing.T) {
 				peak, next = max(peak, liveHeap()), total+10e6
 			}
 		}
+
 		extra := (peak - before) / 1e6
 		writeAll(0)
 		t.Logf("%d MB before the update, and at most %d MB more during it", before/1e6, extra)

@@ -21,6 +21,7 @@ func TestFloods(t *testing.T) {
 			otherType, smallTenant = append(otherType, r.otherType), append(smallTenant, r.smallTenant)
 		})
 	}
+
 	if len(goodput) < len(floods) { // only some cells were selected
 		return
 	}

@@ -245,6 +245,7 @@ func (c cell) measure(t *testing.T, seed uint64) (res result) {
 		for i := range c.nodes {
 			nodes = append(nodes, cluster.Node(i))
 		}
+
 		for _, s := range []*source{large, small, other} {
 			for ; s.next < 100 || (c.work == commands && s != other && s.next < warm); s.next++ {
 				if err := s.call(cluster.Context(), nodes[0], s.tenant, s.next); err != nil {
@@ -252,6 +253,7 @@ func (c cell) measure(t *testing.T, seed uint64) (res result) {
 				}
 			}
 		}
+
 		time.Sleep(5 * time.Second)
 		begin, end := time.Now().Add(lead*time.Second), float64(seconds)
 		begins.Store(&begin)
@@ -271,6 +273,7 @@ func (c cell) measure(t *testing.T, seed uint64) (res result) {
 				if err == nil {
 					credit(s.operations)
 				}
+
 				mu.Lock()
 				defer mu.Unlock()
 				if err != nil {
@@ -280,6 +283,7 @@ func (c cell) measure(t *testing.T, seed uint64) (res result) {
 					res.abandoned = cmp.Or(res.abandoned, now())
 					begins.Store(nil)
 				}
+
 				if at < 0 || at >= end {
 					return
 				}
@@ -314,6 +318,7 @@ func (c cell) measure(t *testing.T, seed uint64) (res result) {
 				send(other)
 			}
 		}
+
 		calls.Wait()
 		begins.Store(nil)
 		time.Sleep(5 * time.Second)

@@ -134,6 +134,7 @@ func batching(capacity float64, roundTrip time.Duration) backend {
 						cost += j.cost
 					}
 				}
+
 				takes := max(time.Until(free), 0) + time.Duration(float64(cost)/capacity*float64(time.Second))
 				free = time.Now().Add(takes)
 				mu.Unlock()
@@ -157,11 +158,13 @@ func batching(capacity float64, roundTrip time.Duration) backend {
 				go drain(l, size)
 			}
 			mu.Unlock()
+
 			select {
 			case <-j.done:
 				return nil
 			case <-ctx.Done():
 			}
+
 			mu.Lock()
 			defer mu.Unlock()
 			j.removed = true
@@ -183,6 +186,7 @@ func throttling(scope string, capacity float64, latency time.Duration) backend {
 		for i := range places {
 			places[i] = make(chan struct{}, 256)
 		}
+
 		tokens, filled := capacity, time.Now()
 		allow := func(r request) bool {
 			if scope != "table" && (!r.write || r.stream.Type == "other") || scope == "partition" && !strings.HasPrefix(r.stream.ID, "large/") {

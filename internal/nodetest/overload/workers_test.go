@@ -26,6 +26,7 @@ func TestWorkersAfterFlood(t *testing.T) {
 		for id := range workers + flood {
 			try(c.Context(), id)
 		}
+
 		c.Overload(40, time.Hour)
 		var late atomic.Int64
 		began := time.Now()
@@ -42,6 +43,7 @@ func TestWorkersAfterFlood(t *testing.T) {
 				}
 			})
 		}
+
 		for id := range flood {
 			c.Go(func(ctx context.Context) { try(ctx, workers+id) })
 			time.Sleep(10 * ms)

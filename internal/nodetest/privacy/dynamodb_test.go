@@ -34,6 +34,7 @@ func TestReadingWritesNothingOnDynamoDB(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	settings, err := config.LoadDefaultConfig(t.Context(), config.WithRegion(cfg.Region), config.WithBaseEndpoint(endpoint))
 	if err != nil {
 		t.Fatal(err)

@@ -62,6 +62,7 @@ func checkReadOnly(t *testing.T, url string, connect func() journal.Journal, dum
 	for _, path := range []string{"/workflows", "/workflows/letter/acme%2Feve"} {
 		managementRequest{method: "GET", url: base + path}.asOperator(t)
 	}
+
 	// The node writes these rows in the background.
 	background := []string{record.RemindersSuffix, record.PositionsSuffix, "%claim/", "claim:", "lease"}
 	rows := func() []string {
@@ -85,6 +86,7 @@ func checkReadOnly(t *testing.T, url string, connect func() journal.Journal, dum
 			unchanged(q.method+" "+q.url, func() { q.asOperator(t) })
 		}
 	}
+
 	for _, path := range []string{"/cluster/entity?type=person&id=nobody", "/workflows/letter/nobody", "/workflows/letter/nobody/history"} {
 		unchanged(path, func() {
 			if status, body := send(t, "GET", base+path, "", "Authorization", "Bearer "+token); status != 404 {
@@ -92,6 +94,7 @@ func checkReadOnly(t *testing.T, url string, connect func() journal.Journal, dum
 			}
 		})
 	}
+
 	unchanged("reading a person without its entity", func() {
 		must(people.Load(ctx, n.Journal(), eve))
 		must(people.Erased(ctx, n.Journal(), eve))
@@ -164,11 +167,13 @@ func query(t *testing.T, db *sql.DB, text string) (out []string) {
 		t.Fatal(err)
 	}
 	defer rows.Close() //nolint:errcheck // Err has the error
+
 	columns, _ := rows.Columns()
 	values, into := make([]sql.NullString, len(columns)), make([]any, len(columns))
 	for i := range values {
 		into[i] = &values[i]
 	}
+
 	for rows.Next() {
 		if err := rows.Scan(into...); err != nil {
 			t.Fatal(err)
@@ -179,6 +184,7 @@ func query(t *testing.T, db *sql.DB, text string) (out []string) {
 		}
 		out = append(out, strings.Join(fields, " "))
 	}
+
 	if err := rows.Err(); err != nil {
 		t.Fatal(err)
 	}

@@ -51,6 +51,7 @@ func start(t *testing.T, store journal.Journal, log *slog.Logger, entities ...sh
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	stop = sync.OnceFunc(func() {
 		if err := n.Shutdown(context.Background()); err != nil {
 			t.Error(err)
@@ -69,6 +70,7 @@ func send(t *testing.T, method, url, body string, header ...string) (int, string
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.Header.Set("Content-Type", "application/json")
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
@@ -78,6 +80,7 @@ func send(t *testing.T, method, url, body string, header ...string) (int, string
 		t.Fatal(err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was only read
+
 	var text []byte
 	if strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream") {
 		for piece := make([]byte, 1<<16); err == nil && !strings.Contains(string(text), "data: "); {
@@ -101,6 +104,7 @@ func operations(t *testing.T, base string) (out []string) {
 	if err := json.Unmarshal([]byte(text), &document); err != nil || len(document.Paths) == 0 {
 		t.Fatalf("the OpenAPI document has no paths: %v", err)
 	}
+
 	for _, path := range slices.Sorted(maps.Keys(document.Paths)) {
 		for method := range document.Paths[path] {
 			if method != "parameters" {

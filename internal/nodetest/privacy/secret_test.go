@@ -295,6 +295,7 @@ func TestSecretStaysConfinedAndIsErased(t *testing.T) {
 	s.routes(m)
 	site := httptest.NewServer(m)
 	defer site.Close()
+
 	checkAPICoverage(t, site.URL)
 	reveals := func(text string) bool { return len(persistencetest.Find(t, secret, strings.NewReader(text))) > 0 }
 	operatorSees := func(path string) bool {
@@ -307,6 +308,7 @@ func TestSecretStaysConfinedAndIsErased(t *testing.T) {
 			t.Fatalf("%s: got %d %s, want %d and the secret: %v", q.operation, status, body, q.status, q.reveals)
 		}
 	}
+
 	if !reveals(askSocket(t, site.URL, "acme")) || reveals(askSocket(t, site.URL, "globex")) {
 		t.Error("a socket must reveal the secret to its tenant, and to no other")
 	}
@@ -318,6 +320,7 @@ func TestSecretStaysConfinedAndIsErased(t *testing.T) {
 	for _, path := range []string{"/cluster/projections", "/cluster/reactions", "/cluster/schedules", "/workflows", "/workflows/letter/acme%2Feve"} {
 		waittest.Until(t, "an operator sees the error at "+path, func() bool { return operatorSees(path) })
 	}
+
 	checkRecordCoverage(t, n, store, s.entities)
 
 	for _, q := range managementRequests(t, n) {
@@ -329,6 +332,7 @@ func TestSecretStaysConfinedAndIsErased(t *testing.T) {
 			q.asOperator(t)
 		}
 	}
+
 	for _, q := range apiRequests {
 		for _, id := range []string{"eve", "acme%2Feve", "..%2Facme%2Feve"} {
 			for _, accept := range []string{"application/json", "text/event-stream"} {
@@ -352,6 +356,7 @@ func TestSecretStaysConfinedAndIsErased(t *testing.T) {
 			t.Errorf("after the erasure, the secret is in %q", left)
 		}
 	}()
+
 	waittest.Until(t, "the store no longer has the secret", func() bool {
 		left = persistencetest.Find(t, secret, store)
 		return len(left) == 0
@@ -364,6 +369,7 @@ func TestSecretStaysConfinedAndIsErased(t *testing.T) {
 			t.Errorf("%s after the erasure: got %s", q.operation, body)
 		}
 	}
+
 	left = persistencetest.Find(t, secret, store)
 	for _, q := range managementRequests(t, n) {
 		// Like the log, the list of past problems keeps the program's errors.
@@ -371,6 +377,7 @@ func TestSecretStaysConfinedAndIsErased(t *testing.T) {
 			t.Errorf("%s %s after the erasure: got %s", q.method, q.url, body)
 		}
 	}
+
 	for line := range strings.Lines(log.String()) {
 		if reveals(strings.ReplaceAll(line, bounce+secret, "")) {
 			t.Errorf("the log has the secret outside an error of the program: %s", line)
@@ -395,6 +402,7 @@ func checkAPICoverage(t *testing.T, base string) {
 			}
 		}
 	}
+
 	slices.Sort(kinds)
 	if covered := []string{"Follow", "Handle", "HandleFunc", "Output", "Socket", "Webhook", "Workflow"}; !slices.Equal(kinds, covered) {
 		t.Errorf("package api adds routes with %q, but the service uses %q", kinds, covered)
@@ -404,6 +412,7 @@ func checkAPICoverage(t *testing.T, base string) {
 		operation, _, _ := strings.Cut(q.operation, "?")
 		requested[operation] = true
 	}
+
 	for _, operation := range operations(t, base) {
 		if !requested[operation] {
 			t.Errorf("there is no request for %s", operation)
@@ -432,6 +441,7 @@ func checkRecordCoverage(t *testing.T, n *holdfast.Node, store *memory.Store, en
 			}
 			next, more = page.Next, page.More
 		}
+
 		for kind := range record.Kinds {
 			if !written[kind] && kind.Describe().Content != record.Bookkeeping {
 				return false
@@ -444,6 +454,7 @@ func checkRecordCoverage(t *testing.T, n *holdfast.Node, store *memory.Store, en
 		kind, _ := record.Of(entityType)
 		hasSecret[kind] = true
 	}
+
 	for kind := range record.Kinds {
 		if d := kind.Describe(); hasSecret[kind] != (d.Content == record.UserData) {
 			t.Errorf("the secret is in a stream of the kind %q: got %v, want the opposite", d.Name, hasSecret[kind])

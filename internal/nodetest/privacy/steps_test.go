@@ -97,6 +97,7 @@ func TestEraseDuringHandedOverStep(t *testing.T) {
 						resumed, _ := workflow.LastCheckpoint[string](ctx)
 						return resumed, nil
 					}
+
 					running.Store(holdfast.NodeOf(ctx))
 					defer returned.Store(true)
 					for left, i := 5, 0; left > 0; i++ { // it ignores its context for 5 seconds
@@ -121,6 +122,7 @@ func TestEraseDuringHandedOverStep(t *testing.T) {
 				if len(persistencetest.Find(c, "progress of "+secret, store)) == 0 {
 					c.Fatal("no checkpoint was stored")
 				}
+
 				var err error
 				if way != "cancel" {
 					err = jobs.Terminate(ctx, c, eve, "")
@@ -129,11 +131,13 @@ func TestEraseDuringHandedOverStep(t *testing.T) {
 				if err = errors.Join(err, jobs.Erase(ctx, c, eve, "")); err != nil {
 					c.Fatal(err)
 				}
+
 				if way == "terminate and restart" {
 					if got, err := jobs.Run(ctx, c, eve, person{}); got != "" || err != nil {
 						c.Errorf("the new workflow returned %q, %v, want nothing", got, err)
 					}
 				}
+
 				<-time.After(time.Minute)
 				if left := persistencetest.Find(c, secret, store); len(left) > 0 || !returned.Load() {
 					c.Errorf("the secret is in %q, and the step has returned: %v", left, returned.Load())

@@ -154,6 +154,7 @@ func updateReaction[Old, New any](t *testing.T, event New) {
 				stored = append(stored, fmt.Sprint(i))
 			}
 		}
+
 		<-time.After(5 * time.Second)
 		c.Replace(2, next...)
 		<-time.After(30 * time.Second)
@@ -163,6 +164,7 @@ func updateReaction[Old, New any](t *testing.T, event New) {
 				c.Errorf("the event of %s has not reached the new reaction", id)
 			}
 		}
+
 		if report := checkStore(c, old...); len(stored) == 0 || !strings.Contains(report, "ride/ignored/") {
 			c.Errorf("got %d events and the report %q, want some, with an ignored number", len(stored), report)
 		}

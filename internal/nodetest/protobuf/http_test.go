@@ -67,6 +67,7 @@ func sendRequest(c *holdfasttest.Cluster, route, body string) (status int, text 
 	if err != nil {
 		c.Fatal(err)
 	}
+
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded") // as curl does
 
 	resp, err := c.Client().Do(req)

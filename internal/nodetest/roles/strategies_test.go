@@ -41,6 +41,7 @@ func checkPartition(t *testing.T, strategy sbr.Strategy, roles bool, cut, want s
 		return c
 	}})
 	defer r.Close()
+
 	var inside, outside []*rig.Place
 	var hosts []string
 	var all []*holdfast.Node
@@ -59,6 +60,7 @@ func checkPartition(t *testing.T, strategy sbr.Strategy, roles bool, cut, want s
 			outside = append(outside, at)
 		}
 	}
+
 	<-time.After(5 * time.Second)
 	numbers := func(match func(*holdfast.Node) bool) string {
 		var digits []byte
@@ -83,6 +85,7 @@ func checkPartition(t *testing.T, strategy sbr.Strategy, roles bool, cut, want s
 			t.Errorf("node %d predicts the survivors %q from %s voters, want %q from raft", i, got, answer.VotersFrom, want)
 		}
 	}
+
 	r.Begin(rig.CutOff("partition", inside, outside))
 	<-time.After(30 * time.Second)
 	if got := numbers(func(n *holdfast.Node) bool { return n.Err() == nil }); got != want {
@@ -91,6 +94,7 @@ func checkPartition(t *testing.T, strategy sbr.Strategy, roles bool, cut, want s
 	if roles && !strings.ContainsAny(want, "456") {
 		return // no survivor can host the room
 	}
+
 	for _, digit := range want {
 		if _, err := enter.Ask(t.Context(), all[digit-'0'], "lobby", 1); err != nil {
 			t.Errorf("node %c: %v", digit, err)
@@ -107,6 +111,7 @@ func predict(t *testing.T, r *rig.Rig, n *holdfast.Node, partition string) (answ
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := memnet.Web{Transport: transport}.RoundTrip(req)
 	if err != nil {

@@ -71,6 +71,7 @@ func TestNewMethodAfterNewNodeLeaves(t *testing.T) {
 				ids = append(ids, id)
 			}
 		}
+
 		if len(ids) == 0 {
 			c.Fatal("the first new node has no accounts")
 		}

@@ -28,6 +28,7 @@ func TestAllocationsPerCall(t *testing.T) {
 		for range 2 {
 			w.Start(shardtest.Setup{Entities: []sharding.Entity{vaults, desks}, Configure: func(c *sharding.Config) { c.StrictTenants = true }})
 		}
+
 		w.Place()
 		commands := 1000
 		for _, tt := range []struct {

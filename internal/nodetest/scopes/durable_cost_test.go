@@ -72,6 +72,7 @@ func TestCostOfDurableCalls(t *testing.T) {
 			shardtest.MustAsk(t.Context(), t, deposit, w.Nodes[0], ids[i], 1)
 			synctest.Wait()
 		}
+
 		warm, commands := ids[runs-1:], 1000
 		for _, tt := range []struct {
 			name                       string

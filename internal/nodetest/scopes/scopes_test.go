@@ -98,6 +98,7 @@ func (s *service) try(tb testing.TB, w way, strict bool, elapse func(time.Durati
 			tb.Errorf("starting %s: %v", id, err)
 		}
 	}
+
 	elapse(5 * time.Second)
 	if w.again != nil {
 		if w.interrupt != nil {
@@ -115,6 +116,7 @@ func (s *service) try(tb testing.TB, w way, strict bool, elapse func(time.Durati
 			}
 		}
 	}
+
 	for id, n := range earlier {
 		for i := 0; i < 120 && len(s.runsOf(id)) == n; i++ {
 			elapse(time.Second)
@@ -135,6 +137,7 @@ func (s *service) check(tb testing.TB, id string, strict, hasCaller bool) {
 	if want.confined && kindOf(id) != "actor" { // an actor has no context.Context
 		want.tenant = "acme"
 	}
+
 	for _, got := range s.runs[id] {
 		if want.key == "" || id == "job" { // each occurrence has its own key
 			want.key = got.key
@@ -143,6 +146,7 @@ func (s *service) check(tb testing.TB, id string, strict, hasCaller bool) {
 			tb.Errorf("%s: got %+v, want %+v; a key is expected: %v", id, got, want, kind.hasKey)
 		}
 	}
+
 	for other, runs := range s.runs {
 		if other != id && want.key != "" && runs[0].key == want.key {
 			tb.Errorf("%s and %s have the same key", id, other)
@@ -181,6 +185,7 @@ func startCluster(t *testing.T, strict bool) *cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.entities = append(c.entities, projection.New(projection.Config[string, *sql.Tx]{
 		Name: "table", Source: c.desks, View: projection.SQLite(db), Processes: 1, Schema: []string{"CREATE TABLE desks (id TEXT)"},
 		Reset: func(context.Context, *sql.Tx) error { return nil },
@@ -344,6 +349,7 @@ func TestScopeOfEveryFunction(t *testing.T) {
 			})
 		})
 	}
+
 	t.Run("workflowtest", func(t *testing.T) {
 		s := newService()
 		kit := workflowtest.New(t, s.entities...)
@@ -378,6 +384,7 @@ func TestRejectedTellIsReported(t *testing.T) {
 		if got := reported(); len(got) > 0 {
 			t.Errorf("got problems with %v, want none", got)
 		}
+
 		c.fail("acme/timer.lost", sharding.ErrOtherTenant)
 		c.fail("acme/handler.lost", sharding.ErrOtherTenant)
 		err := errors.Join(

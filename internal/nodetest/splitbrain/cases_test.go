@@ -224,6 +224,7 @@ func (r resolverRow) build(f fixture) *scenario {
 		case step.Ev == "ReachabilityChanged":
 			records = step.Records
 		}
+
 		// An unreachable node whose own reports arrive is on this side.
 		far = slices.DeleteFunc(slices.Clone(unreachable), func(name string) bool {
 			return slices.ContainsFunc(records, func(l link) bool { return l[0] == name })

@@ -87,6 +87,7 @@ func TestLimitsOfVoteHandover(t *testing.T) {
 				}); err != nil {
 					h.Fatal(err)
 				}
+
 				tt.fault(h)
 
 				ctx, cancel := context.WithTimeout(h.Context(), tt.deadline)
@@ -94,6 +95,7 @@ func TestLimitsOfVoteHandover(t *testing.T) {
 				if tt.direct {
 					_ = node.CoordinatedShutdown().Run(ctx, cs.Requested) // Shutdown returns the same error
 				}
+
 				err := node.Shutdown(ctx)
 
 				if waited := waits.Load() > 0; err != nil || !flushed.Load() || waited != tt.waits {

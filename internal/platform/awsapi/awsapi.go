@@ -31,6 +31,7 @@ func Load(ctx context.Context, region string) (aws.Config, error) {
 	if region != "" {
 		options = append(options, config.WithRegion(region))
 	}
+
 	cfg, err := config.LoadDefaultConfig(ctx, options...)
 	if err != nil {
 		return aws.Config{}, fmt.Errorf("configuration of the AWS SDK: %w", err)
@@ -87,6 +88,7 @@ func Explain(err error, action string) error {
 	case errors.Is(err, context.DeadlineExceeded):
 		return wrap("no answer: is there a route to the AWS endpoint, by NAT or VPC endpoint?")
 	}
+
 	if r, ok := errors.AsType[*smithyhttp.ResponseError](err); ok && r.HTTPStatusCode() == http.StatusForbidden {
 		return wrap("add " + action + " to the policy of the task role")
 	}

@@ -37,6 +37,7 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 			}
 		})
 	}
+
 	if Explain(nil, "x") != nil {
 		t.Error("nil: got an error")
 	}

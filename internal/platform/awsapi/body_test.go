@@ -45,6 +45,7 @@ func TestAnAnswerBeforeTheRequestIsDoneKeepsTheConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg.BaseEndpoint, cfg.HTTPClient = aws.String(server.URL), &http.Client{Transport: transport}
 	cfg.Credentials = credentials.NewStaticCredentialsProvider("a", "b", "")
 	// The innermost step: the SDK has the answer, and has closed the request.

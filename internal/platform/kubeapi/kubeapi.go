@@ -63,6 +63,7 @@ func New(dir string, logger *slog.Logger) (*Client, error) {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
+
 	dir = cmp.Or(dir, ServiceAccount)
 	token, err := reload.Watch(logger, func(files [][]byte) (string, error) {
 		text := string(bytes.TrimSpace(files[0]))
@@ -74,6 +75,7 @@ func New(dir string, logger *slog.Logger) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w (the pod needs a service account and automountServiceAccountToken: true)", err)
 	}
+
 	authority, err := reload.Bundle(logger, filepath.Join(dir, "ca.crt"))
 	if err != nil {
 		return nil, err
@@ -82,6 +84,7 @@ func New(dir string, logger *slog.Logger) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := &Client{
 		Namespace: strings.TrimSpace(string(namespace)), token: token, authority: authority,
 		base: "https://" + net.JoinHostPort(host, cmp.Or(os.Getenv("KUBERNETES_SERVICE_PORT"), "443")),
@@ -135,12 +138,14 @@ func (c *Client) get(ctx context.Context, o object, query url.Values, into any) 
 	if err != nil {
 		return err
 	}
+
 	req.Header.Set("Authorization", "Bearer "+c.token.Current(ctx))
 	req.Header.Set("Accept", "application/json")
 	res, err := c.http.Do(req)
 	if err != nil {
 		return fmt.Errorf("%s: %w", o, unreached(err))
 	}
+
 	raw, err := io.ReadAll(io.LimitReader(res.Body, maxAnswer+1))
 	if err = errors.Join(err, res.Body.Close()); err != nil {
 		return fmt.Errorf("%s: %w", o, err)

@@ -49,6 +49,7 @@ func TestAListComesInPages(t *testing.T) {
 	if err != nil || more || len(pods) != 3 || len(asked) != 2 || asked[1] != "/api/v1/namespaces/bank/pods app.kubernetes.io/name=bank" {
 		t.Errorf("got %d pods, more %v, %v by %q, want 3 by two requests", len(pods), more, err, asked)
 	}
+
 	pods, more, err = c.Pods(t.Context(), "bank", "app.kubernetes.io/name=bank", 1)
 	if err != nil || !more || len(pods) != 1 || len(asked) != 3 {
 		t.Errorf("at most one: got %d pods, more %v, %v by %d requests, want 1 by one more", len(pods), more, err, len(asked)-2)
@@ -71,6 +72,7 @@ func TestExpiredListIsReadAgain(t *testing.T) {
 	if pods, _, err := c.Pods(t.Context(), "bank", "app.kubernetes.io/name=bank", 1000); err != nil || len(pods) != 3 || asked != 3 {
 		t.Errorf("got %d pods, %v by %d requests, want 3 by 3", len(pods), err, asked)
 	}
+
 	always := inPod(t, func(w http.ResponseWriter, _ *http.Request) { recorded(t, w, http.StatusGone, "expired") })
 	if _, _, err := always.Pods(t.Context(), "bank", "a=b", 1000); err == nil || !strings.Contains(err.Error(), "list pods") {
 		t.Errorf("a server that always says so: got %v, want an error", err)
@@ -91,6 +93,7 @@ func TestRefusalsNameTheRemedy(t *testing.T) {
 			t.Errorf("%d: got %v, want %q in it", tt.code, err, tt.want)
 		}
 	}
+
 	c := inPod(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	if _, _, err := c.Pods(t.Context(), "bank", "a=b", 1000); err == nil || kubeapi.Final(err) {
 		t.Errorf("a broken connection: got %v, want an error that may pass", err)
@@ -98,11 +101,13 @@ func TestRefusalsNameTheRemedy(t *testing.T) {
 	if _, err := kubeapi.New(t.TempDir(), nil); err == nil || !strings.Contains(err.Error(), "automountServiceAccountToken") {
 		t.Errorf("no token: got %v, want it to say how a pod gets one", err)
 	}
+
 	dir := kubetest.InPod(t, http.NotFoundHandler())
 	authority, err := os.ReadFile(filepath.Join(dir, "ca.crt"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	wrong, _ := certtest.New(t, "another").Issue(t, "cluster")
 	kubetest.Write(t, dir, "ca.crt", string(wrong))
 	if c, err = kubeapi.New(dir, nil); err != nil || bytes.Equal(wrong, authority) {
@@ -142,6 +147,7 @@ func TestRotatedTokenIsUsed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ask := func() string {
 		if _, _, err := c.Pods(t.Context(), "bank", "a=b", 1000); err != nil {
 			t.Fatal(err)
@@ -151,6 +157,7 @@ func TestRotatedTokenIsUsed(t *testing.T) {
 	if got := ask(); got != "Bearer "+kubetest.Token {
 		t.Errorf("got %q, want the pod's token", got)
 	}
+
 	kubetest.Write(t, dir, "token", "second-token\n")
 	late, tick := time.After(waittest.Limit(t)), time.NewTicker(50*time.Millisecond)
 	defer tick.Stop()
@@ -161,6 +168,7 @@ func TestRotatedTokenIsUsed(t *testing.T) {
 			t.Fatal("the new token is not used")
 		}
 	}
+
 	if strings.Contains(log.String(), "-token\"") {
 		t.Errorf("the log has a token:\n%s", &log)
 	}

@@ -93,6 +93,7 @@ func (c *Client) Pods(ctx context.Context, namespace, selector string, limit int
 		if err != nil {
 			return nil, false, err
 		}
+
 		pods = append(pods, list.Items...)
 		if len(pods) > limit || list.Metadata.Continue == "" {
 			return pods[:min(len(pods), limit)], len(pods) > limit, nil

@@ -115,6 +115,7 @@ func Read(ctx context.Context, store journal.Streams, st journal.Stream, generat
 				b = Backlog{}
 				continue
 			}
+
 			var entries []entry
 			if err := json.Unmarshal(e.Payload, &entries); err != nil {
 				return nil, fmt.Errorf("event %d of %s/%s: %w", e.Seq, st.Type, st.ID, err)

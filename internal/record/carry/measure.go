@@ -56,6 +56,7 @@ func (p Positions) Add(st journal.Stream) {
 	if err != nil || slice < 0 || slice >= journal.Slices {
 		return
 	}
+
 	key := projection{name, version}
 	if p[key] == nil {
 		p[key] = new([journal.Slices]part)
@@ -128,6 +129,7 @@ func (p *position) backlog(ctx context.Context, store journal.Journal, slice jou
 	if err != nil || !known {
 		return nil, err
 	}
+
 	b := Backlog{}
 	for more := true; more; {
 		page, err := journal.Backlog(ctx, store, slice, from, 0)

@@ -54,11 +54,13 @@ func (p Period) check(ctx context.Context, store journal.Streams, st journal.Str
 		if page.Forgotten > after && (len(page.Events) == 0 || p.endsBefore(page.Events[0].Time)) {
 			result = Uncertain
 		}
+
 		for _, e := range page.Events {
 			if !e.Time.Before(p.Since) && !p.endsBefore(e.Time) {
 				return Changed, nil
 			}
 		}
+
 		if !page.More || len(page.Events) == 0 {
 			return result, nil
 		}
@@ -66,6 +68,7 @@ func (p Period) check(ctx context.Context, store journal.Streams, st journal.Str
 		if p.endsBefore(last.Time.Add(-skew)) {
 			return result, nil
 		}
+
 		after = last.Seq
 		if last.Time.Add(skew).Before(p.Since) {
 			after, err = p.skipEarlier(ctx, store, st, after)

@@ -102,6 +102,7 @@ func (l *Limiter) Wait(ctx context.Context, bell wait.Signal, exempt <-chan stru
 	case <-ctx.Done():
 		return false
 	}
+
 	select {
 	case <-time.After(l.currentGap() - time.Since(l.last)):
 		l.last = time.Now()
@@ -143,6 +144,7 @@ func (l *Limiter) adjust(began time.Time, throttled bool, err error) (warn bool)
 	if err == nil {
 		l.fastest = min(l.fastest, took)
 	}
+
 	l.slowness.observe(began, took, l.gap, throttled)
 	slow := took > slowPoll && (!l.calibrated || took > 2*l.fastest)
 	switch {
@@ -153,6 +155,7 @@ func (l *Limiter) adjust(began time.Time, throttled bool, err error) (warn bool)
 	case time.Since(l.plateau) >= relearnAfter:
 		l.fastest = took
 	}
+
 	l.streak++
 	switch {
 	case !throttled && !slow:

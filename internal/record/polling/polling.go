@@ -122,6 +122,7 @@ func (p *Poller) Wait(ctx context.Context, slice int, after journal.Offset, bell
 			<-p.turn
 		}
 	}()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -154,6 +155,7 @@ func (p *Poller) poll(ctx context.Context) {
 	p.mu.Lock()
 	left := slices.Collect(maps.Keys(p.waiters))
 	p.mu.Unlock()
+
 	ends := map[int]journal.Offset{} // the first end that was found, which cannot be past a later one
 	for len(left) > 0 {
 		after := map[int]journal.Offset{}
@@ -164,6 +166,7 @@ func (p *Poller) poll(ctx context.Context) {
 		if errors.Is(err, errors.ErrUnsupported) {
 			p.unsupported.Store(true)
 		}
+
 		err = cmp.Or(err, ctx.Err())
 		left = slices.DeleteFunc(left, func(w *waiter) bool {
 			page := pages[w.slice]
@@ -174,6 +177,7 @@ func (p *Poller) poll(ctx context.Context) {
 				w.woken.Notify()
 				return true
 			}
+
 			w.advanced, w.at = w.advanced || page.Next != w.at, page.Next
 			if page.More {
 				return false
@@ -181,6 +185,7 @@ func (p *Poller) poll(ctx context.Context) {
 			if _, ok := ends[w.slice]; !ok {
 				ends[w.slice] = page.Next
 			}
+
 			w.at = ends[w.slice]
 			if w.advanced && time.Now().After(w.refresh) {
 				w.woken.Notify()

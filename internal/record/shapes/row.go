@@ -69,6 +69,7 @@ func Update(ctx context.Context, store journal.Arbiter, entityType string, chang
 		if !change(&r) {
 			return nil
 		}
+
 		// A record that does not fit is dropped, because an outdated one could reject a correct release.
 		text, err := json.Marshal(r)
 		var dropped error
@@ -80,6 +81,7 @@ func Update(ctx context.Context, store journal.Arbiter, entityType string, chang
 		if err != nil {
 			return err
 		}
+
 		_, written, err := store.SwapClaim(ctx, Row(entityType), row.Version, journal.Claim{Owner: string(text)})
 		if err != nil || written {
 			return errors.Join(err, dropped)

@@ -23,6 +23,7 @@ func TestConcurrentUpdates(t *testing.T) {
 			}
 		})
 	}
+
 	nodes.Wait()
 	if r, err := Read(t.Context(), store, "account"); len(r.Services) != 3 || err != nil {
 		t.Errorf("got %v, %v; want three services", r, err)

@@ -195,11 +195,13 @@ func (p *position) plan(events []journal.Tailed, r *rules) plan {
 			}
 			out.latest = later(out.latest, e.Time)
 		}
+
 		out.passed++
 		c, ok := Candidate{e.ID, e.Seq, e.Time.UTC()}, true
 		if r.choose != nil {
 			c.Time, ok = r.choose(e)
 		}
+
 		if at, seen := index[e.ID]; ok && seen {
 			out.candidates[at] = c
 		} else if ok {

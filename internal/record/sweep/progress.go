@@ -61,6 +61,7 @@ func (s *Sweep) progress() Progress {
 		if !st.due.IsZero() {
 			p.Lag = max(p.Lag, now.Sub(st.due))
 		}
+
 		p.Reached = now.Add(-s.cfg.After).Add(-p.Lag).Round(0).UTC()
 		if !st.since.IsZero() && (p.Since.IsZero() || st.since.Before(p.Since)) {
 			p.Since = st.since
@@ -74,6 +75,7 @@ func (s *Sweep) progress() Progress {
 			minor = "some events were written with a clock that was behind, so their age is counted from their discovery"
 		}
 	}
+
 	if p.Obstacle == "" {
 		p.Obstacle, p.Cause = minor, minorCause
 	}

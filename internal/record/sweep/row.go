@@ -55,6 +55,7 @@ func (x *slice) load(ctx context.Context) (err error) {
 			x.origin.id += "/erased"
 		}
 	}
+
 	row, err := x.cfg.Store.ReadClaim(ctx, x.rowName())
 	if err != nil {
 		return err
@@ -68,6 +69,7 @@ func (x *slice) load(ctx context.Context) (err error) {
 		}
 		valid = err == nil && found && at == x.Offset
 	}
+
 	if !valid {
 		x.restart()
 	}
@@ -90,11 +92,13 @@ func (x *slice) save(ctx context.Context) {
 	if err == nil {
 		row, swapped, err = x.cfg.Store.SwapClaim(writing, x.rowName(), x.version, journal.Claim{Owner: string(text)})
 	}
+
 	x.savedAt = time.Now()
 	if err != nil {
 		x.warn(ctx, fmt.Errorf("store the position: %w", err))
 		return
 	}
+
 	// If a previous owner or an uncertain write has changed the row, the next attempt replaces it. Every position
 	// that a node has reached is valid.
 	x.version, x.dirty = row.Version, !swapped

@@ -76,16 +76,19 @@ func (x *slice) visit(ctx context.Context) (more bool) {
 	if x.obstacle != nil {
 		st.obstacle, failure = x.obstacle.reason, x.obstacle
 	}
+
 	if x.obstacle == nil && st.postponed == 0 {
 		x.failingSince, x.failure, failure = time.Time{}, nil, nil
 	} else if x.failingSince.IsZero() {
 		x.failingSince = time.Now()
 	}
+
 	st.since = x.failingSince
 	if failure != nil {
 		st.cause = failure.Error()
 		x.warn(ctx, failure)
 	}
+
 	x.publish(x.index, st)
 	x.next = (time.Time{})
 	if !more {
@@ -173,6 +176,7 @@ func (x *slice) step(ctx context.Context) (more bool, _ *obstacleError) {
 	if err != nil {
 		return false, storeError(err)
 	}
+
 	x.pause(ctx, time.Since(began), 0)
 	if len(page.Events) > 0 {
 		x.due = later(page.Events[0].Time, x.Floor).Add(x.cfg.After)
@@ -180,6 +184,7 @@ func (x *slice) step(ctx context.Context) (more bool, _ *obstacleError) {
 			return false, obstacle
 		}
 	}
+
 	plan := x.plan(page.Events, &rules{now: now, after: x.cfg.After, imported: x.origin.imported, emptyAt: x.emptyAt, choose: x.cfg.Select})
 	switch {
 	case plan.passed == len(page.Events):
@@ -188,6 +193,7 @@ func (x *slice) step(ctx context.Context) (more bool, _ *obstacleError) {
 		x.limit, x.cut = plan.passed, true
 		return true, nil
 	}
+
 	if !plan.floor.Equal(x.Floor) {
 		x.Floor, x.emptyAt, x.dirty = plan.floor, time.Time{}, true
 	}
@@ -204,6 +210,7 @@ func (x *slice) pass(ctx context.Context, page *journal.TailPage, plan *plan, no
 	if obstacle := x.deleteAll(ctx, due, now); obstacle != nil {
 		return false, obstacle
 	}
+
 	moved := page.Next != x.Offset
 	x.dirty = x.dirty || len(page.Events) > 0 || moved && (page.More || time.Since(x.savedAt) >= saveIdleEvery)
 	x.advance(page, plan.latest)
@@ -229,6 +236,7 @@ func (x *slice) deleteAll(ctx context.Context, due []Candidate, now time.Time) *
 			return obstacle
 		}
 	}
+
 	for group := range slices.Chunk(due, x.cfg.AtOnce) {
 		if ctx.Err() != nil || !x.shard.Valid() {
 			return &obstacleError{"a shard is moving", errors.New("this node no longer owns the slice")}
@@ -249,6 +257,7 @@ func (x *slice) deleteGroup(ctx context.Context, group []Candidate, now time.Tim
 	for i, c := range group {
 		calls.Go(func() { deleted[i], errs[i] = x.cfg.Delete(ctx, x.router, c, now.Add(-x.cfg.After)) })
 	}
+
 	calls.Wait()
 	before, count := slices.Clone(x.Postponed), 0
 	for i, c := range group {
@@ -257,6 +266,7 @@ func (x *slice) deleteGroup(ctx context.Context, group []Candidate, now time.Tim
 			x.Total++
 			x.deleted.Add(1)
 		}
+
 		if errs[i] == nil {
 			x.resolve(c)
 			continue
@@ -270,6 +280,7 @@ func (x *slice) deleteGroup(ctx context.Context, group []Candidate, now time.Tim
 			obstacle = &obstacleError{"calls to the entities fail", x.failure}
 		}
 	}
+
 	x.dirty = x.dirty || count > 0 || !slices.Equal(before, x.Postponed)
 	x.pause(ctx, time.Since(began), count)
 	return obstacle

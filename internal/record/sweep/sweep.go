@@ -82,6 +82,7 @@ func (s *Sweep) adopt(l sharding.Local) {
 			hosted[shard.Shard] = shard
 		}
 	}
+
 	for i, x := range s.owned {
 		shard, ok := hosted[i%s.cfg.Shards]
 		if ok && x != nil && x.shard == shard {

@@ -121,6 +121,7 @@ func (a *attempt) end(x answer) {
 		w.schedule(w.between(50*ms, 200*ms), nil, c)
 		return
 	}
+
 	c.ended = true
 	w.oracle.returned(c)
 	c.done()
@@ -155,6 +156,7 @@ func (o *oracle) verify() {
 			abandoned[c.id] = true
 		}
 	}
+
 	var last [maxShards][nClients + 1]int
 	for s := range w.shards {
 		for i, id := range w.store.streams[s].events {
@@ -173,6 +175,7 @@ func (o *oracle) verify() {
 			}
 		}
 	}
+
 	for _, c := range o.calls {
 		if c.read || !c.ended {
 			continue
@@ -185,6 +188,7 @@ func (o *oracle) verify() {
 			o.violate("I4", "command %v is in the journal at %d, and the client was told that it has not run", c.id, seq)
 		}
 	}
+
 	for _, c := range o.calls {
 		if !c.ended && len(o.violations) == 0 && w.now-c.began > callFor+5*time.Second {
 			o.violate("I4", "command %v has had no answer for %v", c.id, w.now-c.began)

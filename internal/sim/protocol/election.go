@@ -50,6 +50,7 @@ func (r *raft) poll(pre bool) {
 		r.term, r.votedFor = term, r.p.self.ID
 		r.p.w.happens("stands", string(r.p.self.ID), r.g, term)
 	}
+
 	req := voteRequest{pre: pre, told: r.transfer, term: term, from: r.p.self, lastTerm: r.termAt(r.last()), lastIdx: r.last()}
 	r.votes = map[member.NodeID]bool{r.p.self.ID: true}
 	round := r.round
@@ -100,6 +101,7 @@ func (r *raft) onVote(q voteRequest) voteReply {
 	case q.term < r.term:
 		return no
 	}
+
 	fresh := q.lastTerm > r.termAt(r.last()) || q.lastTerm == r.termAt(r.last()) && q.lastIdx >= r.last()
 	if q.pre {
 		return voteReply{term: r.term, granted: fresh}

@@ -76,11 +76,13 @@ func (k *kernel) schedule(d time.Duration, p *proc, t task) ticket {
 		i = ticket(len(k.events))
 		k.events = append(k.events, event{})
 	}
+
 	at := k.now + max(d, 0)
 	link := k.list(at)
 	for *link != 0 && k.events[*link].at <= at {
 		link = &k.events[*link].next
 	}
+
 	e := &k.events[i]
 	e.at, e.t, e.p, e.from, e.to, e.waits, e.next = at, t, p, 0, 0, true, *link
 	*link = i

@@ -139,6 +139,7 @@ func (m mistake) mustBeFound(t *testing.T) {
 		t.Log(run("-test.v", "-seed", fmt.Sprint(*seed)))
 		return
 	}
+
 	began := time.Now()
 	out := run("-first", "1", "-histories", fmt.Sprint(histories), "-most", "1")
 	var found uint64
@@ -153,6 +154,7 @@ func (m mistake) mustBeFound(t *testing.T) {
 			found, by = s, v[2]
 		}
 	}
+
 	if found == 0 {
 		t.Errorf("not found in %d histories: %s", *hunt, out)
 		return

@@ -24,6 +24,7 @@ func (w *world) halve() {
 			deaf = p
 		}
 	}
+
 	began := "registered"
 	if w.plan.IntN(2) == 0 {
 		began = "changed"
@@ -151,6 +152,7 @@ func (w *world) replaceLeader() {
 	if w.procs[i] == l {
 		i = len(w.procs) - 1
 	}
+
 	loyal := w.procs[i]
 	w.net.back[l.h.i] = w.draw(200*ms, 600*ms)
 	w.at(w.draw(2*time.Second, 4*time.Second), func() {

@@ -133,6 +133,7 @@ func (o *oracle) applied(p *proc, index uint64, e *entry, d table.Delta) {
 	if index <= l.observed {
 		return
 	}
+
 	l.observed = index
 	if _, ok := e.cmd.(table.Expire); ok {
 		o.w.stats.Expired++
@@ -142,6 +143,7 @@ func (o *oracle) applied(p *proc, index uint64, e *entry, d table.Delta) {
 			o.w.stats.Downed++
 		}
 	}
+
 	_, joins := e.cmd.(table.Join)
 	for i, c := range d.Shards {
 		name := c.Type
@@ -212,6 +214,7 @@ func (o *oracle) countsAsCrashed(p *proc, id member.NodeID) {
 	if q == nil || q.isDead {
 		return
 	}
+
 	refused := 0
 	for _, m := range p.facts().Members {
 		switch r := o.w.proc(m.ID); {
@@ -222,6 +225,7 @@ func (o *oracle) countsAsCrashed(p *proc, id member.NodeID) {
 			o.violate("witness", "%s counts %s as crashed although %s can reach it", p.self.ID, id, m.ID)
 		}
 	}
+
 	if refused < 2 && o.w.punctual {
 		o.violate("witness", "%s counts %s as crashed without a witness", p.self.ID, id)
 	}
@@ -264,6 +268,7 @@ func (o *oracle) step(a *activation) {
 		o.violate("I1", "%s executes shard %d under generation %d epoch %d after %s executed it under %d/%d", p.self.ID, a.shard, a.gen, a.epoch, s.topBy, s.top.Generation, s.top.Epoch)
 		return
 	}
+
 	s.top, s.topBy = now, p.self.ID
 	for _, q := range w.procs {
 		if b := q.acts[a.shard]; q != p && b != nil && b.ready && q.valid() {

@@ -31,6 +31,7 @@ func (l *leadership) pushAll(idle bool) {
 			l.followers = append(l.followers, l.pushes[of])
 		}
 	}
+
 	for _, q := range l.followers {
 		if !q.begun {
 			q.begun, q.applied = true, l.p.rep.t.Index

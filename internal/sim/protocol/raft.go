@@ -195,6 +195,7 @@ func (r *raft) beat(term uint64) {
 	if r.votesIn(r.p.self.ID) {
 		all, hear = 1, 1
 	}
+
 	for _, q := range r.peers {
 		if q.voter {
 			all++
@@ -203,11 +204,13 @@ func (r *raft) beat(term uint64) {
 			}
 		}
 	}
+
 	if 2*hear <= all {
 		r.p.w.note("%s hears %d of %d voters and steps down", r.p.self.ID, hear, all)
 		r.stepDown()
 		return
 	}
+
 	for _, q := range r.peers {
 		r.send(q, true)
 	}
@@ -226,6 +229,7 @@ func (r *raft) stepDown() {
 		r.handing = nil
 		f(true)
 	}
+
 	for i := r.commit; i < r.last(); i++ {
 		if e := r.log[i]; e.by == r && e.settled != nil {
 			f := e.settled
@@ -266,12 +270,14 @@ func (r *raft) propose(cmd table.Command, cfg []voters.Server, settled func(*ent
 		r.p.after(us, func() { settled(nil, errTransfer) })
 		return
 	}
+
 	e := &entry{term: r.term, uid: r.p.w.uid(), cmd: cmd, cfg: cfg, by: r, settled: settled}
 	r.log = append(r.log, e)
 	if cfg != nil {
 		r.cfg, r.cfgIndex = cfg, r.last()
 		r.syncPeers()
 	}
+
 	for _, q := range r.peers {
 		r.send(q, false)
 	}
@@ -357,11 +363,13 @@ func (r *raft) onAppend(q *appendRequest) appendReply {
 		r.leader = *q.leader
 		r.p.heardOfLeader(r.leader, q.term)
 	}
+
 	r.record(q.term)
 	r.contact = r.p.clock()
 	if q.prev > r.last() || r.termAt(q.prev) != q.prevTerm {
 		return appendReply{term: r.term, last: min(r.last(), q.prev-1)}
 	}
+
 	for i, e := range q.entries {
 		at := q.prev + uint64(i) + 1
 		switch {
@@ -376,6 +384,7 @@ func (r *raft) onAppend(q *appendRequest) appendReply {
 				r.reconfigure()
 			}
 		}
+
 		r.log = append(r.log, e)
 		if e.cfg != nil {
 			r.cfg, r.cfgIndex = e.cfg, at
@@ -403,6 +412,7 @@ func (r *raft) advance() {
 				}
 			}
 		}
+
 		if 2*have > all {
 			r.commitTo(n)
 			return
@@ -426,15 +436,18 @@ func (r *raft) commitTo(n uint64) {
 				r.p.w.moment("committed", r.p, "")
 			}
 		}
+
 		if e.settled != nil && e.by == r {
 			f := e.settled
 			e.settled = nil
 			f(e, nil)
 		}
+
 		if r.stopped || r.p.raft != r {
 			return
 		}
 	}
+
 	if r.role == leading && r.cfgIndex <= r.commit && !r.votesIn(r.p.self.ID) {
 		r.p.w.note("%s has given its vote up and steps down", r.p.self.ID)
 		r.stepDown()

@@ -60,6 +60,7 @@ func (w *world) refuse(h *host, d time.Duration, dir direction, withStore bool) 
 			dropped = append(dropped, [2]int{i, h.i})
 		}
 	}
+
 	if withStore {
 		dropped = append(dropped, [2]int{h.i, theStore}, [2]int{theStore, h.i})
 	}
@@ -81,6 +82,7 @@ func (w *world) refuseFor(d time.Duration, paths [][2]int, idle bool) {
 			w.at(w.between(200*us, 10*ms), func() { b.exec(func() { b.broken(a.self) }) })
 		}
 	}
+
 	w.at(d, func() {
 		if w.healed {
 			return

@@ -97,12 +97,14 @@ func (r *replica) changed() {
 			r.owns |= 1 << s
 		}
 	}
+
 	p.workSoon()
 	if r.t.Dissolved != "" && !p.dissolved {
 		p.dissolved = true
 		p.w.note("%s sees generation %d dissolved: %s", p.self.ID, p.gen, r.t.Dissolved)
 		p.recovery.step(machine.Tick{})
 	}
+
 	now := p.clock()
 	w := r.waiting
 	r.waiting = nil
@@ -114,6 +116,7 @@ func (r *replica) changed() {
 			r.waiting = append(r.waiting, x)
 		}
 	}
+
 	if p.lead != nil {
 		p.lead.poke()
 	}

@@ -20,6 +20,7 @@ func (w *world) drawRoles() {
 	if r.IntN(3) == 0 {
 		w.removeStore()
 	}
+
 	n := 4 + r.IntN(4)
 	backEnds := 1 + r.IntN(min(5, n-1))
 	for i, place := range r.Perm(n) {
@@ -29,6 +30,7 @@ func (w *world) drawRoles() {
 		}
 		w.slots = append(w.slots, sl)
 	}
+
 	if r.IntN(2) == 0 {
 		return
 	}

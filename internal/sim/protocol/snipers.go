@@ -34,6 +34,7 @@ func (w *world) arm() {
 	if w.plan.IntN(2) == 0 {
 		delay = 0
 	}
+
 	w.note("something waits for %q", s.at)
 	switch s.at {
 	case "renews", "writes":
@@ -66,6 +67,7 @@ func (w *world) arm() {
 			w.isolate(p, w.duration(), 1+w.plan.IntN(3), false)
 		}
 	}
+
 	if s.at == "judged" {
 		s.skip = 0
 		if p := w.victim(); p != nil {
@@ -75,6 +77,7 @@ func (w *world) arm() {
 		w.snipers = append(w.snipers, s)
 		return
 	}
+
 	s.hit = func(p *proc, subject member.NodeID) {
 		if i := slices.IndexFunc(w.procs, func(q *proc) bool { return q.self.ID == subject }); i >= 0 && w.plan.IntN(3) == 0 {
 			p = w.procs[i]
@@ -123,6 +126,7 @@ func (w *world) blink(id member.NodeID, d time.Duration) {
 	for j := range maxHosts {
 		w.net.cuts[p.h.i][j], w.net.cuts[j][p.h.i] = 0, 0
 	}
+
 	w.at(w.draw(100*ms, 600*ms), func() {
 		if w.healed {
 			return

@@ -51,6 +51,7 @@ func (r *Rig) notLive() string {
 		members[p.ID] = true
 		in = append(in, p)
 	}
+
 	for _, p := range in {
 		if why := p.notWhole(in[0], members); why != "" {
 			return why
@@ -68,11 +69,13 @@ func (p *Process) notWhole(first *Process, members map[member.NodeID]bool) strin
 	if len(v.Members) != len(members) {
 		return fmt.Sprintf("%s sees %d members, there are %d", p, len(v.Members), len(members))
 	}
+
 	for _, m := range v.Members {
 		if !members[m.ID] || m.Status != member.Up {
 			return fmt.Sprintf("%s sees %s as %s", p, m.ID, m.Status)
 		}
 	}
+
 	for _, name := range p.Types {
 		rows, ok := p.Cluster().Shards(name)
 		if !ok {

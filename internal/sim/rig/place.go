@@ -64,11 +64,13 @@ func (at *Place) supervise() {
 				return
 			}
 		}
+
 		select {
 		case <-time.After(after):
 		case <-r.stop:
 			return
 		}
+
 		p := r.newProcess(at)
 		at.mu.Lock()
 		at.now = p
@@ -78,6 +80,7 @@ func (at *Place) supervise() {
 		at.now = nil
 		at.restartAfter = max(at.restartAfter, restartPause)
 		at.mu.Unlock()
+
 		select {
 		case <-r.stop:
 			return

@@ -65,11 +65,13 @@ func (f *faults) plan(d time.Duration) []planned {
 			n -= weights[k]
 			k++
 		}
+
 		// Most are short against the session, some long enough for a downing.
 		lasts := time.Duration(50+rnd.IntN(3000)) * time.Millisecond
 		if rnd.IntN(3) == 0 {
 			lasts = time.Duration(3000+rnd.IntN(12000)) * time.Millisecond
 		}
+
 		out[i] = planned{
 			kind: k, at: time.Duration(rnd.Int64N(int64(max(window, 1)))), lasts: lasts, leader: rnd.IntN(3) == 0,
 			pick: rnd.Uint64(), again: rnd.IntN(5) > 0, amount: rnd.Float64(),
@@ -242,6 +244,7 @@ func (r *Rig) lasting(p planned, victim *Process, procs []*Process) *Fault {
 		loss := 0.01 + 0.2*p.amount*p.amount
 		return &Fault{Text: fmt.Sprintf("%s loses %.0f %% of its messages", victim, 100*loss), Weak: alone, Loss: loss}
 	}
+
 	f := &Fault{}
 	switch p.kind { //nolint:exhaustive // the store's are left
 	case storeDown:
@@ -251,6 +254,7 @@ func (r *Rig) lasting(p planned, victim *Process, procs []*Process) *Fault {
 	case storeSlow:
 		f.Text, f.Store.slow = "the store is slow", time.Duration(p.amount*float64(2*time.Second))
 	}
+
 	if p.pick%2 == 0 {
 		f.Text, f.Place = fmt.Sprintf("for node %d: %s", victim.Place.Index, f.Text), victim.Place
 	}

@@ -35,6 +35,7 @@ func TestWholeNodesFormAClusterAndRecover(t *testing.T) {
 			Note: func(text string) { t.Log(time.Now().Format("05.000"), text) },
 		})
 		defer r.Close()
+
 		live := func() {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
@@ -50,6 +51,7 @@ func TestWholeNodesFormAClusterAndRecover(t *testing.T) {
 				t.Errorf("ask through %s: got %d, %v, want %d", p, got, err, 2*(i+1))
 			}
 		}
+
 		r.Kill(r.Serving()[0], true, time.Second)
 		live()
 		r.Serving()[1].Leave()

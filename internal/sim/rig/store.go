@@ -51,6 +51,7 @@ func (s *store) draw() fate {
 	if f.down {
 		out.fault = fmt.Errorf("%w: simulated outage", journal.ErrUnavailable)
 	}
+
 	if rnd.Float64() < f.doubt {
 		out.doubt, out.lands = true, rnd.IntN(3) > 0
 		if rnd.IntN(2) == 0 {
@@ -96,6 +97,7 @@ func callWith[T any](ctx context.Context, s *store, f fate, write bool, do func(
 	if s.p.gone() {
 		return zero, journal.ErrClosed
 	}
+
 	if !write || !f.doubt {
 		v, err := do(ctx)
 		s.p.AwaitThaw()
@@ -105,6 +107,7 @@ func callWith[T any](ctx context.Context, s *store, f fate, write bool, do func(
 		}
 		return v, err
 	}
+
 	if f.lands {
 		late := func() { _, _ = do(context.WithoutCancel(ctx)) }
 		if f.late == 0 {

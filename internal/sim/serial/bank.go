@@ -106,6 +106,7 @@ func (b *Bank) run(id string, involved []int, writes int, rnd *rand.Rand, attemp
 	if keyed && len(t.Writes) > 0 && rnd.IntN(3) == 0 {
 		attempts = 2
 	}
+
 	t.Outcome = Aborted
 	var recorded string
 	for range attempts {
@@ -123,6 +124,7 @@ func (b *Bank) run(id string, involved []int, writes int, rnd *rand.Rand, attemp
 			}
 			continue
 		}
+
 		got := fmt.Sprint(replies, err)
 		if recorded != "" {
 			if got != recorded {
@@ -130,12 +132,14 @@ func (b *Bank) run(id string, involved []int, writes int, rnd *rand.Rand, attemp
 			}
 			continue
 		}
+
 		recorded, t.Ended, t.Outcome = got, b.tick(), Aborted
 		if !rejected {
 			t.Outcome = Committed
 			b.observe(&t, replies)
 		}
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.history = append(b.history, t)

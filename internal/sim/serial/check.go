@@ -42,6 +42,7 @@ func Check(journal map[string][]string, history []Transaction) []string {
 			}
 		}
 	}
+
 	for _, t := range history {
 		whole := slices.Equal(stored[t.ID], slices.Sorted(slices.Values(t.Writes)))
 		switch {
@@ -53,6 +54,7 @@ func Check(journal map[string][]string, history []Transaction) []string {
 			found = append(found, g.addReads(journal, t)...)
 		}
 	}
+
 	g.addRealTime(history)
 	if cycle := g.cycle(); cycle != nil {
 		cycle = slices.DeleteFunc(cycle, func(node string) bool { return strings.HasPrefix(node, instant) })

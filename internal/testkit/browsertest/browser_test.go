@@ -61,6 +61,7 @@ func TestPageErrorsAreFound(t *testing.T) {
 			if c.want == "" {
 				return // the end of the test looks
 			}
+
 			deadline := time.After(stepTime)
 			look := time.NewTicker(lookEvery)
 			defer look.Stop()
@@ -71,6 +72,7 @@ func TestPageErrorsAreFound(t *testing.T) {
 					t.Fatalf("got no problem, want %q", c.want)
 				}
 			}
+
 			if got := strings.Join(tab.Problems(), "\n"); !strings.Contains(got, c.want) {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
@@ -95,6 +97,7 @@ func TestTabsShareNothing(t *testing.T) {
 	if got := anna.Text("#said"); got != "Anna ü" {
 		t.Errorf("got %q, want the last text", got)
 	}
+
 	Eval[any](anna, `localStorage.setItem("name", "Anna"), document.cookie = "name=Anna", 1`)
 	if got := Eval[string](ben, `String(localStorage.getItem("name")) + document.cookie`); got != "null" {
 		t.Errorf("got %q in the other tab, want nothing of the first", got)
@@ -103,6 +106,7 @@ func TestTabsShareNothing(t *testing.T) {
 	if got := Eval[string](anna, `[innerWidth, innerHeight, matchMedia("(prefers-color-scheme: dark)").matches, matchMedia("(prefers-reduced-motion)").matches].join()`); got != "400,700,true,true" {
 		t.Errorf("got view %s, want 400,700,true,true", got)
 	}
+
 	anna.Screenshot("browsertest: own page")
 	picture, err := os.ReadFile(filepath.Join("..", "..", "..", Screenshots, "browsertest-own-page.png"))
 	if err != nil || !strings.HasPrefix(string(picture), "\x89PNG") {
@@ -119,6 +123,7 @@ func TestTimeoutReportsPageContent(t *testing.T) {
 	watch := &observed{TB: t}
 	tab.tb, tab.time = watch, time.Second
 	defer func() { tab.tb = t }()
+
 	for _, step := range []func(){func() { tab.Wait("false") }, func() { tab.Click("#missing") }, func() { tab.Press("Meta") }} {
 		func() {
 			defer func() {
@@ -129,6 +134,7 @@ func TestTimeoutReportsPageContent(t *testing.T) {
 			step()
 		}()
 	}
+
 	if len(watch.said) != 3 || !strings.Contains(watch.said[0], "good morning") || !strings.Contains(watch.said[1], "good morning") || !strings.Contains(watch.said[2], "no key") {
 		t.Errorf("got %q, want what the page shows", watch.said)
 	}

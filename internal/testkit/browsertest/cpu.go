@@ -35,6 +35,7 @@ func (b *Browser) CPU() (map[string]time.Duration, error) {
 		if len(fields) <= system {
 			continue
 		}
+
 		number := func(i int) int { n, _ := strconv.Atoi(fields[i]); return n }
 		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
 		if err != nil {
@@ -42,6 +43,7 @@ func (b *Browser) CPU() (map[string]time.Duration, error) {
 		}
 		all[pid] = process{number(parent), time.Duration(number(user)+number(system)) * tick}
 	}
+
 	kind := regexp.MustCompile(`--type=([a-z-]+)`)
 	out := map[string]time.Duration{}
 	for pid, p := range all {

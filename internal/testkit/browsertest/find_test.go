@@ -32,6 +32,7 @@ func TestABrowserThatIsMissingIsAnErrorWithARemedy(t *testing.T) {
 				}
 				return
 			}
+
 			if path != c.want {
 				t.Errorf("got %s, want %s", path, c.want)
 			}

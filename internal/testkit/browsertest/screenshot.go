@@ -33,6 +33,7 @@ func (t *Tab) shoot(name string) error {
 	if err := chromedp.Do(ctx, chromedp.Evaluate[chromedp.Void](`scrollTo(0, 0)`)); err != nil {
 		return err
 	}
+
 	picture, err := chromedp.Run(ctx, chromedp.FullScreenshot(quality))
 	if err != nil {
 		return err
@@ -41,6 +42,7 @@ func (t *Tab) shoot(name string) error {
 	if err != nil {
 		return err
 	}
+
 	dir := filepath.Join(root, Screenshots)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err

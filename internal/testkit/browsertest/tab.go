@@ -82,6 +82,7 @@ func (t *Tab) View(v View) {
 	if v.Height == 0 {
 		v.Height = defaultHeight
 	}
+
 	choose := func(name, otherwise, chosen string, ok bool) *emulation.MediaFeature {
 		if ok {
 			otherwise = chosen
@@ -200,6 +201,7 @@ func (t *Tab) Wait(expression string) {
 	defer deadline.Stop()
 	look := time.NewTicker(lookEvery)
 	defer look.Stop()
+
 	for {
 		ok, err := Try[bool](t, "Boolean(("+expression+"))")
 		if ok && err == nil {

@@ -41,6 +41,7 @@ func NewUntil(t *testing.T, name string, end time.Time, parent *Authority) *Auth
 	if parent == nil {
 		parent = &Authority{cert: template, key: a.key}
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, template, parent.cert, &a.key.PublicKey, parent.key)
 	if err != nil {
 		t.Fatal(err)
@@ -75,6 +76,7 @@ func (a *Authority) IssueUntil(t *testing.T, end time.Time, hosts ...string) (ce
 			template.DNSNames = append(template.DNSNames, h)
 		}
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, &private.PublicKey, a.key)
 	if err != nil {
 		t.Fatal(err)

@@ -54,6 +54,7 @@ func flags(tb testing.TB, in reflect.Type) []Flag {
 				f.Env = value
 			}
 		}
+
 		if name == "" || field.Tag.Get("help") == "" {
 			tb.Errorf("%s.%s must have a name and a help in its tags", in.Name(), field.Name)
 		}

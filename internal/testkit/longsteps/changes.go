@@ -26,6 +26,7 @@ func changedFiles(ctx context.Context, root, base string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ancestor = strings.TrimSpace(ancestor)
 	var files []string
 	for _, args := range [][]string{
@@ -38,6 +39,7 @@ func changedFiles(ctx context.Context, root, base string) ([]string, error) {
 		}
 		files = append(files, strings.FieldsFunc(out, func(r rune) bool { return r == 0 })...)
 	}
+
 	return slices.DeleteFunc(files, func(file string) bool {
 		now, err := os.ReadFile(filepath.Join(root, file))
 		if err != nil || filepath.Ext(file) != ".go" {

@@ -40,6 +40,7 @@ func hashInputs(tree fs.FS, files []string, s step) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	hash := sha256.New()
 	for _, f := range slices.Sorted(maps.Keys(own)) {
 		_, _ = fmt.Fprintln(hash, own[f])
@@ -58,6 +59,7 @@ func hashInputs(tree fs.FS, files []string, s step) (string, error) {
 		if err != nil {
 			return "", err
 		}
+
 		texts[file] = text
 		if !isTest(file) {
 			continue
@@ -70,6 +72,7 @@ func hashInputs(tree fs.FS, files []string, s step) (string, error) {
 			tested = append(tested, f.dir)
 		}
 	}
+
 	for _, file := range slices.Sorted(maps.Keys(texts)) {
 		needed := true
 		switch {

@@ -76,6 +76,7 @@ func run(ctx context.Context, root string, args []string, out io.Writer) error {
 	default:
 		return errors.New("usage: longsteps all | release | on DATE | affected BASE | changed BASE | budget STEP | inputs STEP")
 	}
+
 	for _, s := range steps {
 		if _, err := fmt.Fprintf(out, "%-14s %s\n", s.Name, s.Covers); err != nil {
 			return err

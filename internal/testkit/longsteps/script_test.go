@@ -20,6 +20,7 @@ func TestEveryTestRunsInSomeStep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	steps := mustLoad(t)
 	var runs []testRun
 	for _, s := range slices.Concat(steps.Required, steps.Steps) {
@@ -31,6 +32,7 @@ func TestEveryTestRunsInSomeStep(t *testing.T) {
 			runs = append(runs, own.testRuns()...)
 		}
 	}
+
 	declaration := regexp.MustCompile(`(?m)^func (Test\w*)\(\w+ \*testing\.T\)`)
 	for _, file := range slices.DeleteFunc(goFiles(t), func(file string) bool { return !isTest(file) }) {
 		text := read(t, file)
@@ -81,6 +83,7 @@ func TestStepsWithComputedPackages(t *testing.T) {
 			}
 		}
 	}
+
 	slices.Sort(got)
 	if !slices.Equal(got, []string{"fuzz", "race", "race-all", "race-full", "repeat"}) {
 		t.Errorf("these steps depend on all tests: %v", got)

@@ -48,11 +48,13 @@ func load(tree fs.FS) (*table, error) {
 	if err := decoder.Decode(&t); err != nil {
 		return nil, fmt.Errorf("%s: %w", tableFile, err)
 	}
+
 	for _, s := range slices.Concat(t.Required, t.Steps) {
 		if s.Budget <= 0 {
 			return nil, fmt.Errorf("%s: the step %s must have a budget", tableFile, s.Name)
 		}
 	}
+
 	for _, r := range t.Rules {
 		if (len(r.Steps) == 0) == (r.Exempt == "") {
 			return nil, fmt.Errorf("%s: the rule for %v must have either steps or exempt", tableFile, r.Paths)
@@ -111,6 +113,7 @@ func (r rule) applies(tree fs.FS, file string) (bool, error) {
 	if path.Ext(file) != ".go" {
 		return false, nil
 	}
+
 	sources, err := fs.Glob(tree, path.Join(path.Dir(file), "*.go"))
 	if err != nil {
 		return false, err

@@ -81,6 +81,7 @@ func TestEveryPackageIsCovered(t *testing.T) {
 			t.Errorf("package %s needs a rule in %s, with steps or an exemption", dir, tableFile)
 		}
 	}
+
 	for _, r := range rules {
 		for _, pattern := range r.Paths {
 			if _, err := fs.Stat(module, strings.TrimSuffix(pattern, "/**")); err != nil {
@@ -104,6 +105,7 @@ func TestEveryStepHasTrigger(t *testing.T) {
 	if quick == nil {
 		t.Fatal(".ci/run has no list of required steps")
 	}
+
 	triggered := strings.Fields(strings.ReplaceAll(quick[1], "+", " "))
 	if required := names(long.Required); !slices.Equal(triggered, required) {
 		t.Errorf(".ci/run requires %v, but %s lists %v", triggered, tableFile, required)
@@ -116,6 +118,7 @@ func TestEveryStepHasTrigger(t *testing.T) {
 			}
 		}
 	}
+
 	var defined []string
 	for _, m := range regexp.MustCompile(`(?m)^step_([a-z-]+)\(\)`).FindAllStringSubmatch(scripts(t), -1) {
 		defined = append(defined, m[1])
@@ -139,6 +142,7 @@ func TestStepsSelectExistingTests(t *testing.T) {
 			}
 		}
 	}
+
 	selections := regexp.MustCompile(`(?:-run |-skip )(?:'([^']+)'|"(\^\w+)"|(\w+))`).FindAllStringSubmatch(scripts(t)+read(t, "Makefile"), -1)
 	if len(selections) == 0 {
 		t.Fatal("no step selects tests")

@@ -45,11 +45,13 @@ func Run(t *testing.T, root, pkg string, patches []Patch, args ...string) string
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	sources, err := Sources(root, patches)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	replace := map[string]string{}
 	for file, text := range sources {
 		to := filepath.Join(dir, strings.ReplaceAll(file, "/", "_"))
@@ -58,6 +60,7 @@ func Run(t *testing.T, root, pkg string, patches []Patch, args ...string) string
 		}
 		replace[filepath.Join(root, file)] = to
 	}
+
 	overlay, err := json.Marshal(map[string]any{"Replace": replace})
 	if err != nil {
 		t.Fatal(err)
@@ -66,11 +69,13 @@ func Run(t *testing.T, root, pkg string, patches []Patch, args ...string) string
 	if err := os.WriteFile(file, overlay, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", file, "-o", test, pkg)
 	build.Dir = root
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
+
 	run := exec.CommandContext(t.Context(), test, args...)
 	run.Dir = dir
 	out, _ := run.CombinedOutput()

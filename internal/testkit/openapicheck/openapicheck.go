@@ -51,11 +51,13 @@ func (d *Document) check() error {
 	if v, _ := d.root["openapi"].(string); !strings.HasPrefix(v, "3.1.") {
 		bad("openapi is %q, want 3.1.x", v)
 	}
+
 	for _, name := range []string{"title", "version"} {
 		if text, _ := at(d.root, "info", name).(string); text == "" {
 			bad("info.%s is missing", name)
 		}
 	}
+
 	var visit func(path []string, v any)
 	visit = func(path []string, v any) {
 		switch v := v.(type) {
@@ -103,17 +105,20 @@ func (d *Document) checkOperation(op Operation) error {
 			}
 		}
 	}
+
 	for part := range strings.SplitSeq(op.Path, "/") {
 		if name, ok := strings.CutPrefix(part, "{"); ok && !declared[strings.TrimSuffix(name, "}")] {
 			errs = append(errs, fmt.Errorf("openapicheck: %s: parameter %s is not declared", op, part))
 		}
 	}
+
 	responses, _ := op.Spec["responses"].(map[string]any)
 	for status, r := range responses {
 		if spec, err := d.resolve(r); err != nil || spec["description"] == nil {
 			errs = append(errs, fmt.Errorf("openapicheck: %s: response %s has no description", op, status))
 		}
 	}
+
 	if len(responses) == 0 || op.Spec["operationId"] == nil {
 		errs = append(errs, fmt.Errorf("openapicheck: %s has no responses or no operationId", op))
 	}
@@ -180,6 +185,7 @@ func (d *Document) Answer(op Operation, status int, contentType string, body []b
 	if err != nil {
 		return fmt.Errorf("openapicheck: %s: content type %q: %w", op, contentType, err)
 	}
+
 	content, _ := spec["content"].(map[string]any)
 	media, ok := content[kind].(map[string]any)
 	if !ok {
@@ -201,12 +207,14 @@ func (d *Document) validate(schema any, body []byte) error {
 	if err != nil {
 		return err
 	}
+
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft2020)
 	c.AssertFormat()
 	if err := errors.Join(c.AddResource(location, d.root), c.AddResource("https://holdfast.invalid/answer.json", parsed)); err != nil {
 		return err
 	}
+
 	s, err := c.Compile("https://holdfast.invalid/answer.json")
 	if err != nil {
 		return err
@@ -229,6 +237,7 @@ func (d *Document) resolve(v any) (map[string]any, error) {
 		if !ok {
 			return spec, nil
 		}
+
 		pointer, ok := strings.CutPrefix(target, "#/")
 		if !ok {
 			return nil, fmt.Errorf("openapicheck: %q is not within the document", target)

@@ -21,6 +21,7 @@ func Keep(tb testing.TB, root, page, part, want string, update bool) {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	begin, end := "<!-- "+part+": begin -->\n", "<!-- "+part+": end -->"
 	want = "\n" + want + "\n"
 	before, rest, ok := strings.Cut(string(text), begin)

@@ -24,6 +24,7 @@ func TestAStalePartFailsUntilItIsUpdated(t *testing.T) {
 	if err := os.Mkdir(filepath.Dir(file), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	const before, after = "text\n<!-- a: begin -->\n\n", "\n<!-- a: end -->\nmore\n"
 	if err := os.WriteFile(file, []byte(before+"old"+after), 0o600); err != nil {
 		t.Fatal(err)
@@ -40,6 +41,7 @@ func TestAStalePartFailsUntilItIsUpdated(t *testing.T) {
 			t.Errorf("%+v: got %d failures", step, f.n)
 		}
 	}
+
 	got, err := os.ReadFile(file)
 	if want := before + "|name|\n|---|\n|`a\\|b`|\n" + after; err != nil || string(got) != want {
 		t.Errorf("got %q, %v, want %q", got, err, want)

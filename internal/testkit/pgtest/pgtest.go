@@ -56,22 +56,26 @@ func StartWith(fill func(s *Server) error, settings ...string) (_ *Server, err e
 			err = errors.Join(err, s.Remove())
 		}
 	}()
+
 	if os.Getuid() == 0 { // PostgreSQL does not run as root
 		if err := s.dropRoot(); err != nil {
 			return nil, err
 		}
 	}
+
 	if s.Port, s.release, err = porttest.Hold(1); err != nil {
 		return nil, err
 	}
 	if err := fill(s); err != nil {
 		return nil, err
 	}
+
 	conf := fmt.Sprintf("\nlisten_addresses='127.0.0.1'\nport=%d\nunix_socket_directories='%s'\nmax_connections=800\nmax_prepared_transactions=1\nshared_buffers=512MB\nmax_wal_size=4GB\n", s.Port, s.Dir)
 	f, err := os.OpenFile(filepath.Join(s.Data(), "postgresql.conf"), os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		return nil, err
 	}
+
 	_, err = f.WriteString(conf + strings.Join(settings, "\n") + "\n")
 	if err := errors.Join(err, f.Close()); err != nil {
 		return nil, err
@@ -92,6 +96,7 @@ func findBinaries() (string, error) {
 	if path, err := exec.LookPath("initdb"); err == nil {
 		dirs = append(dirs, filepath.Dir(path))
 	}
+
 	for _, dir := range dirs {
 		if _, err := os.Stat(filepath.Join(dir, "initdb")); err == nil {
 			return dir, nil

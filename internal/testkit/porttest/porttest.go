@@ -80,6 +80,7 @@ func hold(block, count, first, n int) (release func(), err error) {
 			free()
 		}
 	}()
+
 	for i := range count {
 		l, err := listen(guards + block + i)
 		if err != nil {
@@ -87,6 +88,7 @@ func hold(block, count, first, n int) (release func(), err error) {
 		}
 		held = append(held, l)
 	}
+
 	for i := range n {
 		l, err := listen(first + i)
 		if err = errors.Join(err, closed(l)); err != nil {

@@ -137,6 +137,7 @@ func (w *World) Start(s Setup) *Node {
 	if err != nil {
 		w.tb.Fatal(err)
 	}
+
 	n := &Node{w: w, ID: self.ID, self: self, Transport: w.Net.Node(self), cancel: func() {}, done: make(chan error, 1), Stops: make(chan sharding.ShardStop, 1000)}
 	n.session.Store(true)
 	cfg := sharding.Config{
@@ -146,6 +147,7 @@ func (w *World) Start(s Setup) *Node {
 	if s.Configure != nil {
 		s.Configure(&cfg)
 	}
+
 	for _, e := range s.Entities {
 		def := e.Definition().WithDefaults()
 		w.mu.Lock()
@@ -157,6 +159,7 @@ func (w *World) Start(s Setup) *Node {
 			w.tb.Fatal(err)
 		}
 	}
+
 	n.ended = true // until it runs
 	w.mu.Lock()
 	w.Nodes = append(w.Nodes, n)
@@ -168,6 +171,7 @@ func (w *World) Start(s Setup) *Node {
 	if s.Before != nil {
 		s.Before(n)
 	}
+
 	n.ended = false
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
@@ -366,6 +370,7 @@ func (w *World) Place() {
 			up = append(up, n.ID)
 		}
 	}
+
 	var ops []placement.Op
 	for _, name := range w.table.Types() {
 		clear(counts)
@@ -374,6 +379,7 @@ func (w *World) Place() {
 				counts[row.Owner]++
 			}
 		}
+
 		for i, row := range w.table.Shards(name) {
 			if row.State != placement.Unassigned || len(up) == 0 {
 				continue

@@ -88,6 +88,7 @@ func Type(r *rand.Rand, depth int) reflect.Type {
 			reflect.TypeFor[Token](), reflect.TypeFor[Stamped](), reflect.TypeFor[Hidden](), reflect.TypeFor[Customer](),
 			reflect.TypeFor[Supplier](), reflect.TypeFor[json.RawMessage]())
 	}
+
 	switch r.IntN(6) {
 	case 0:
 		return reflect.PointerTo(Type(r, depth-1))
@@ -98,6 +99,7 @@ func Type(r *rand.Rand, depth int) reflect.Type {
 	case 3:
 		return reflect.MapOf(pick(r, reflect.TypeFor[string](), reflect.TypeFor[int](), reflect.TypeFor[Celsius]()), Type(r, depth-1))
 	}
+
 	fields := make([]reflect.StructField, r.IntN(4))
 	for i := range fields {
 		tag := pick[reflect.StructTag](r, "", "", `json:",omitempty"`, `json:",omitzero"`, `json:"same"`)

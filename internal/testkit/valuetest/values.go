@@ -136,6 +136,7 @@ func dump(v reflect.Value) string {
 		text, _ := json.Marshal(x) // an invalid text never arrives
 		return string(text)
 	}
+
 	var parts []string
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:

@@ -67,6 +67,7 @@ func TestWhatNeverHappensFailsTheTestWithItsError(t *testing.T) {
 		if !strings.Contains(tb.text, "the bank: not after 24h0m0s: it is closed") || tries > 100_000 {
 			t.Errorf("got %q after %d tries, want what was missing", tb.text, tries)
 		}
+
 		began := time.Now()
 		Until(t, "an hour", func() bool { return time.Since(began) >= time.Hour })
 		if late := time.Since(began) - time.Hour; late > longest {

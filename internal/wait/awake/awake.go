@@ -89,6 +89,7 @@ func Wait(done <-chan struct{}, d time.Duration) bool {
 		}
 		d -= step
 	}
+
 	select {
 	case <-done:
 		return true

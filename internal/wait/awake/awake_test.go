@@ -20,6 +20,7 @@ func TestClockStandsStillWhileTheProcessIsStopped(t *testing.T) {
 		if got := c.Since(began); got != 3*time.Second {
 			t.Errorf("got %v, want the 3s for which the process ran", got)
 		}
+
 		// As after SIGSTOP: the last tick was 16 s ago.
 		c.mu.Lock()
 		c.seen = c.seen.Add(-16 * time.Second)

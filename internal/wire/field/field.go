@@ -76,6 +76,7 @@ func Next(b []byte) (tag byte, v uint64, p []byte, n int, err error) {
 			return 0, 0, nil, 0, protowire.ParseError(n)
 		}
 	}
+
 	if number < 16 {
 		tag = byte(number<<3) | byte(kind)
 	}
@@ -88,6 +89,7 @@ func Next(b []byte) (tag byte, v uint64, p []byte, n int, err error) {
 	default:
 		v, size = protowire.ConsumeVarint(b[n:])
 	}
+
 	if size < 0 {
 		return 0, 0, nil, 0, protowire.ParseError(size)
 	}

@@ -34,6 +34,7 @@ func FuzzNext(f *testing.F) {
 		if tag := protowire.EncodeTag(number, kind); number < 16 && uint64(got) != tag || number > 15 && got != 0 {
 			t.Errorf("%x: got tag %d, want %d", b, got, tag)
 		}
+
 		_, _, at := protowire.ConsumeTag(b)
 		switch kind {
 		case protowire.VarintType:
@@ -62,6 +63,7 @@ func TestFieldsAreWrittenAsProtowireDoes(t *testing.T) {
 			t.Errorf("%d: got %x with size %d, want %x", v, got, SizeUint(v), want)
 		}
 	}
+
 	for _, n := range []int{0, 1, 127, 128, 20_000} {
 		var want []byte
 		if n != 0 {

@@ -95,6 +95,7 @@ func (r *shardMemory) takeOver(ctx context.Context) error {
 		if len(set.ids) == 0 {
 			continue
 		}
+
 		err := r.Record(ctx, slices.Sorted(maps.Keys(set.ids)), nil)
 		if full, ok := errors.AsType[*sharding.Error](err); ok {
 			r.log.WarnContext(ctx, "entities of a former shard cannot be remembered", slog.String("entity_type", r.typ), slog.Int("former_shard", old.Shard()), slog.Any("error", full))
@@ -126,11 +127,13 @@ func (r *shardMemory) Record(ctx context.Context, starts, stops []string) error 
 			return r.failed(err)
 		}
 	}
+
 	starts = slices.DeleteFunc(slices.Clone(starts), r.set.has)
 	stops = slices.DeleteFunc(slices.Clone(stops), func(id string) bool { return !r.set.has(id) })
 	if len(starts)+len(stops) == 0 {
 		return nil
 	}
+
 	size := r.set.bytes
 	for _, id := range starts {
 		size += idSize(id)
@@ -142,11 +145,13 @@ func (r *shardMemory) Record(ctx context.Context, starts, stops []string) error 
 	if !r.shard.Valid() {
 		return fmt.Errorf("%w: this node lost its session or the shard", journal.ErrUnavailable)
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeio.DefaultTimeout)
 	defer cancel()
 	if err := r.record.Add(ctx, []journal.Event{{Type: eventType, Version: 1, Payload: encodeSet(r.shards, starts, stops)}}); err != nil {
 		return r.failed(err)
 	}
+
 	r.set.apply(starts, stops)
 	if r.record.Changes() >= compactAfter {
 		if err := r.record.Replace(ctx, encodeSet(r.shards, slices.Sorted(maps.Keys(r.set.ids)), nil)); err != nil {

@@ -81,11 +81,13 @@ func decodeSet(b []byte) (shards int, starts, stops []string, err error) {
 	if used <= 0 || n == 0 || n > 1<<31 {
 		return 0, nil, nil, errMalformed
 	}
+
 	shards, b = int(n), b[used:]
 	count, used := binary.Uvarint(b)
 	if used <= 0 {
 		return 0, nil, nil, errMalformed
 	}
+
 	for b = b[used:]; len(b) > 0; {
 		n, used := binary.Uvarint(b)
 		if used <= 0 || n == 0 || n > uint64(len(b)-used) {
@@ -99,6 +101,7 @@ func decodeSet(b []byte) (shards int, starts, stops []string, err error) {
 			stops = append(stops, id)
 		}
 	}
+
 	if uint64(len(starts)) < count {
 		return 0, nil, nil, errMalformed
 	}

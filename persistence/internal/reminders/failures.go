@@ -65,6 +65,7 @@ func (x *Index) Pick(id string, pending []ID, now int64) (next int, ok bool) {
 	if s := x.failing[id]; s != nil {
 		failed = s.reminders
 	}
+
 	var nextAt int64
 	var nextFailed bool
 	for i, r := range pending {
@@ -106,6 +107,7 @@ func (x *Index) schedule(id string, pending []ID) (next int64) {
 	if e == nil || s == nil {
 		return Never
 	}
+
 	next = Never
 	remaining := map[ID]backoff{}
 	for _, r := range pending {
@@ -115,6 +117,7 @@ func (x *Index) schedule(id string, pending []ID) (next int64) {
 		}
 		next = min(next, max(r.Due, b.notBefore))
 	}
+
 	s.reminders = remaining
 	if len(remaining) == 0 {
 		delete(x.failing, id)
@@ -122,6 +125,7 @@ func (x *Index) schedule(id string, pending []ID) (next int64) {
 		x.next = min(x.next, e.due)
 		return e.due
 	}
+
 	e.notBefore, e.scheduled = next, true
 	x.next = min(x.next, next)
 	return next

@@ -146,6 +146,7 @@ func TestWaitingEntitiesShareWrite(t *testing.T) {
 				writers.Go(func() { errs[i] = x.recordDue(t.Context(), "node", fmt.Sprint(i), int64(i), false) })
 				synctest.Wait()
 			}
+
 			writers.Wait()
 			if store.count > 3 {
 				t.Errorf("got %d writes, want at most 3", store.count)

@@ -24,6 +24,7 @@ func (r *Scheduler) Run(ctx context.Context, l sharding.Local) {
 	timer, rest := time.NewTimer(0), time.NewTimer(0)
 	defer timer.Stop()
 	defer rest.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -88,11 +89,13 @@ func (f *firing) round(ctx context.Context) time.Duration {
 	if f.local.Served() != f.served || !within(now, f.polled, f.poll) {
 		f.pollHosted(now)
 	}
+
 	var due []overdue
 	next := f.idleUntil
 	if f.changed.Swap(false) || next <= now.UnixMilli() {
 		due, next = f.checkIndexes(ctx, now)
 	}
+
 	next = min(next, f.polled.Add(f.poll).UnixMilli())
 	// The shard that has waited longest goes first, so that none is starved under load.
 	slices.SortFunc(due, func(a, b overdue) int { return cmp.Compare(a.since, b.since) })
@@ -103,6 +106,7 @@ func (f *firing) round(ctx context.Context) time.Duration {
 			f.fire(ctx, s.index, id)
 		}
 	}
+
 	if len(f.firing) == cap(f.firing) {
 		next = now.Add(f.poll).UnixMilli() // or when half of them have finished
 		f.full.Store(true)
@@ -139,6 +143,7 @@ func (f *firing) checkIndexes(ctx context.Context, now time.Time) (due []overdue
 			due = append(due, overdue{x, at})
 		}
 	}
+
 	f.idleUntil = math.MinInt64
 	if idle {
 		f.idleUntil = next
@@ -197,6 +202,7 @@ func (f *firing) maintain(ctx context.Context, s sharding.LocalShard, x *Index) 
 	default:
 		return
 	}
+
 	x.mu.Lock()
 	x.busy = true
 	x.mu.Unlock()
@@ -248,6 +254,7 @@ func (f *firing) fire(ctx context.Context, x *Index, id string) {
 			}
 		})
 		defer slow.Stop()
+
 		callCtx, cancel := context.WithTimeout(ctx, CallTimeout)
 		kept, err := f.cfg.Fire(callCtx, f.local.Router(), id)
 		cancel()

@@ -160,12 +160,14 @@ func (r *Scheduler) RecordDue(ctx context.Context, a *sharding.Activation, due i
 			return nil
 		}
 	}
+
 	if fenced, ok := errors.AsType[*journal.FencedError](err); ok {
 		a.StopShard(fenced)
 	}
 	if coded, ok := errors.AsType[*sharding.Error](err); ok {
 		return coded
 	}
+
 	code := sharding.Unavailable
 	if storeio.IsUnreadable(err) || errors.Is(err, record.ErrIndex) {
 		code = sharding.Unreadable

@@ -55,6 +55,7 @@ func (c *Fences) Acquire(ctx context.Context, shard int, a Assignment, owner str
 			f.mu.Unlock()
 			return f, nil
 		}
+
 		attempt := f.attempt
 		if attempt == nil {
 			attempt = make(chan struct{})
@@ -74,6 +75,7 @@ func (c *Fences) Acquire(ctx context.Context, shard int, a Assignment, owner str
 			return f, err
 		}
 		f.mu.Unlock()
+
 		select {
 		case <-attempt: // try again if it has failed
 		case <-ctx.Done():

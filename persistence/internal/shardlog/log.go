@@ -67,6 +67,7 @@ func (l *Log) Read(ctx context.Context, into Content) error {
 			return fmt.Errorf("snapshot at event %d: %w", snap.Seq, err)
 		}
 	}
+
 	l.seq, l.changes = snap.Seq, 0
 	for rec, err := range storeio.Read(ctx, l.store, l.stream, snap.Seq, false) {
 		if err != nil {

@@ -73,6 +73,7 @@ func TestInvalidateRenewsToken(t *testing.T) {
 	if acquire() != f || f.Token() != first {
 		t.Fatal("a second entity of the assignment got another fence or token")
 	}
+
 	f.Invalidate()
 	if _, final := f.Final(); final {
 		t.Error("the token is final after Invalidate")

@@ -40,6 +40,7 @@ func (s *TimedStore) begin(ctx context.Context, isRead bool) (timed context.Cont
 	} else {
 		timed, cancel = context.WithCancel(s.timeout.Detached(ctx))
 	}
+
 	stop := context.AfterFunc(ctx, cancel)
 	return timed, func(err error) {
 		stop()

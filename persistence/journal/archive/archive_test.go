@@ -115,6 +115,7 @@ func TestALiveClusterIsNotCopied(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	row.Voters = []string{"a@10.0.0.1:1"}
 	if _, _, err := from.SwapClaim(t.Context(), "bank", row.Version, row); err != nil {
 		t.Fatal(err)
@@ -127,6 +128,7 @@ func TestALiveClusterIsNotCopied(t *testing.T) {
 	if _, err := archive.Copy(t.Context(), from, to, archive.Options{Force: true}); err != nil {
 		t.Fatalf("by force: %v", err)
 	}
+
 	other := memory.New()
 	if _, _, err := other.SwapClaim(t.Context(), "x", 0, row); err != nil {
 		t.Fatal(err)
@@ -145,6 +147,7 @@ func TestOldWritersAreFencedAfterACopy(t *testing.T) {
 	if _, err := archive.Copy(t.Context(), from, to, archive.Options{}); err != nil {
 		t.Fatal(err)
 	}
+
 	after, err := to.ReadClaim(t.Context(), "bank")
 	if err != nil {
 		t.Fatal(err)
@@ -152,6 +155,7 @@ func TestOldWritersAreFencedAfterACopy(t *testing.T) {
 	if after.Generation <= before.Generation || len(after.Voters) != 0 {
 		t.Errorf("got row %+v, want a generation after %d without voters", after, before.Generation)
 	}
+
 	sh := journal.Shard{Type: "account"}
 	if _, err := to.Claim(t.Context(), sh, before.Generation, 1_000_000, "old"); err == nil {
 		t.Error("a node of the old generation claimed a shard of the target")
@@ -203,6 +207,7 @@ func TestUnfinishedImportIsReported(t *testing.T) {
 	if _, err := archive.Import(t.Context(), strings.NewReader(text[:len(text)-100]), to, archive.Options{}); !errors.Is(err, archive.ErrMalformed) {
 		t.Fatalf("got %v, want ErrMalformed", err)
 	}
+
 	row, err := to.ReadClaim(t.Context(), "bank")
 	if err != nil || len(row.Voters) == 0 {
 		t.Errorf("got row %+v, %v, want a voter that never answers", row, err)
@@ -213,6 +218,7 @@ func TestUnfinishedImportIsReported(t *testing.T) {
 	if _, err := archive.Export(t.Context(), to, &bytes.Buffer{}, archive.Options{Force: true}); !errors.Is(err, archive.ErrUnfinished) {
 		t.Errorf("exporting it: got %v, want ErrUnfinished", err)
 	}
+
 	report, err := archive.Verify(t.Context(), to)
 	if err != nil || len(report.Problems) == 0 || !strings.Contains(report.Problems[0].Text, "did not end") {
 		t.Errorf("verifying it: got %v, %v, want that the import did not end", report.Problems, err)
@@ -295,6 +301,7 @@ func TestRandomHistoriesSurviveACopy(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			now = now.Add(time.Duration(rnd.IntN(3)) * time.Nanosecond)
 			id := fmt.Sprint("s", rnd.IntN(6))
 			a := journal.Append{Stream: journal.Stream{Shard: sh, ID: id}, Token: tok, Expected: last[id], Time: now, Forget: rnd.IntN(12) == 0}
@@ -310,12 +317,14 @@ func TestRandomHistoriesSurviveACopy(t *testing.T) {
 			if a.Check() != nil {
 				continue
 			}
+
 			r := from.Append(t.Context(), []journal.Append{a})
 			if r[0].Err != nil {
 				t.Fatal(r[0].Err)
 			}
 			last[id] = r[0].Seq
 		}
+
 		for _, to := range []archive.Store{memory.New(), file(t)} {
 			if _, err := archive.Copy(t.Context(), from, to, archive.Options{}); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)

@@ -112,6 +112,7 @@ func (c *copier) closeTarget(ctx context.Context, move bool) error {
 			return err
 		}
 	}
+
 	present, err := Clusters(ctx, c.to.s)
 	if err != nil {
 		return err
@@ -131,6 +132,7 @@ func (c *copier) closeTarget(ctx context.Context, move bool) error {
 	} else if err := c.checkResumable(present, move); err != nil {
 		return err
 	}
+
 	// A cluster takes its generation from the clock whenever it forms, so the source may have overtaken the move.
 	// The target's rows must stay ahead of the source, but all events keep the generation of the first ones.
 	for _, cluster := range c.clusters {
@@ -139,6 +141,7 @@ func (c *copier) closeTarget(ctx context.Context, move bool) error {
 			c.row.Generation = cluster.Generation + 1
 		}
 	}
+
 	c.to.generation, c.to.eventGeneration = c.row.Generation, c.state.EventGeneration
 	c.state.Move, c.row.Voters = move, []string{absentVoter}
 	if move {
@@ -160,11 +163,13 @@ func (c *copier) checkResumable(present []Cluster, move bool) error {
 			return fmt.Errorf("%w: it is a copy of cluster %q, which this source does not have: %s", ErrUnfinished, name, startOver)
 		}
 	}
+
 	for _, cluster := range present {
 		if cluster.Generation > c.row.Generation {
 			return fmt.Errorf("%w: cluster %q has run on it since the copy started", ErrNotEmpty, cluster.Name)
 		}
 	}
+
 	for _, cluster := range c.clusters {
 		// A projection must be able to distinguish the source's events from the imported ones by their generation.
 		if cluster.Generation == carry.EventGeneration(c.row) || !c.state.Move && cluster.Generation > c.row.Generation {
@@ -216,6 +221,7 @@ func (c *copier) finish(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if err := c.copyBacklogs(ctx); err != nil {
 		return err
 	}
@@ -248,6 +254,7 @@ func (c *copier) lastPass(ctx context.Context) error {
 	if c.running {
 		stopped = ""
 	}
+
 	skips := len(c.state.Cursor) > 0
 	if _, err := c.pass(ctx, stopped); err != nil {
 		return err
@@ -266,6 +273,7 @@ func (c *copier) lastPass(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if !c.running {
 		return nil
 	}
@@ -308,6 +316,7 @@ func (c *copier) removeLeftovers(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if kept == c.state.Counts.Streams {
 		return nil
 	}
@@ -319,12 +328,14 @@ func (c *copier) removeLeftovers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		var left []bulk.Removal
 		for i, sum := range sums {
 			if sum == (bulk.Summary{}) {
 				left = append(left, bulk.Removal{Stream: page.Streams[i]})
 			}
 		}
+
 		if err := c.to.remove(ctx, left); err != nil {
 			return err
 		}

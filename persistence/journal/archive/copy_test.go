@@ -144,6 +144,7 @@ func TestCopyResumes(t *testing.T) {
 	if _, err := archive.Copy(t.Context(), from, to, archive.Options{}); !errors.Is(err, journal.ErrUnavailable) {
 		t.Fatalf("got %v, want ErrUnavailable", err)
 	}
+
 	to.limit = 0
 	if _, err := archive.Copy(t.Context(), filled(t), to, archive.Options{}); !errors.Is(err, archive.ErrUnfinished) {
 		t.Errorf("another source: got %v, want ErrUnfinished", err)
@@ -153,6 +154,7 @@ func TestCopyResumes(t *testing.T) {
 	if err != nil || f.Events != n || to.events.Load() != n || !regexp.MustCompile(`resuming after [4-7]000`).MatchString(progress.String()) {
 		t.Errorf("got %v, %v, %q and %d written events, want %d", f, err, &progress, to.events.Load(), n)
 	}
+
 	wantSame(t, to, s)
 	if err := mark.CheckUsable(t.Context(), from); err != nil {
 		t.Errorf("the source of a copy: %v", err)
@@ -262,6 +264,7 @@ func TestMoveMarksSource(t *testing.T) {
 	if _, err := archive.Move(ctx, s, to, archive.MoveOptions{}); !errors.Is(err, archive.ErrAlive) {
 		t.Errorf("a running cluster: got %v, want ErrAlive", err)
 	}
+
 	s.form(50)
 	want("the source before the last pass", s, true)
 	s.move(to, false)
@@ -271,6 +274,7 @@ func TestMoveMarksSource(t *testing.T) {
 	if _, err := archive.Move(ctx, s, memory.New(), archive.MoveOptions{}); !errors.Is(err, archive.ErrMoved) || !errors.Is(restoredErr, archive.ErrMoved) {
 		t.Errorf("got %v from a second move and %v from Restored, want ErrMoved", err, restoredErr)
 	}
+
 	staging := memory.New()
 	if _, err := archive.Copy(ctx, s, staging, archive.Options{}); err != nil {
 		t.Fatal(err)
@@ -279,6 +283,7 @@ func TestMoveMarksSource(t *testing.T) {
 	if moved, err := archive.Unmove(ctx, s); !moved || err != nil {
 		t.Fatalf("Unmove: got %v, %v", moved, err)
 	}
+
 	want("the source after Unmove", s, true)
 	if _, err := archive.Move(ctx, s, to, archive.MoveOptions{}); !errors.Is(err, archive.ErrNotEmpty) {
 		t.Errorf("a move to the finished target: got %v, want ErrNotEmpty", err)
@@ -294,6 +299,7 @@ func TestMoveAfterSourceRestarts(t *testing.T) {
 		s.form(now + restart)
 		s.add("0", 1, journal.Append{})
 	}
+
 	s.move(to, false)
 	wantSame(t, to, s)
 	cluster, clusterErr := to.ReadClaim(t.Context(), "shop")
@@ -305,6 +311,7 @@ func TestMoveAfterSourceRestarts(t *testing.T) {
 	if last := now + 2; cluster.Generation <= last || imported.Generation != cluster.Generation {
 		t.Errorf("got the generations %d and %d, want one that is newer than %d", cluster.Generation, imported.Generation, last)
 	}
+
 	for _, e := range page.Events {
 		if want := carry.EventGeneration(imported); e.Token.Generation != want {
 			t.Errorf("event %d: got generation %d, want %d", e.Seq, e.Token.Generation, want)

@@ -36,6 +36,7 @@ func Export(ctx context.Context, s Store, w io.Writer, o Options) (Footer, error
 	if err != nil {
 		return Footer{}, err
 	}
+
 	omit, err := omitted(ctx, s)
 	if err != nil {
 		return Footer{}, err
@@ -44,11 +45,13 @@ func Export(ctx context.Context, s Store, w io.Writer, o Options) (Footer, error
 	if err != nil {
 		return Footer{}, err
 	}
+
 	clusters = slices.Concat(clusters, ownerRows(types), carried)
 	out := newWriter(w)
 	if err := out.write(line{Header: &Header{Format: Format, Time: time.Now().UTC(), Clusters: clusters}}); err != nil {
 		return Footer{}, err
 	}
+
 	positions, status := carry.Positions{}, newProgress(o)
 	for c, err := range readStore(ctx, s, omit) {
 		if err != nil {
@@ -65,12 +68,14 @@ func Export(ctx context.Context, s Store, w io.Writer, o Options) (Footer, error
 		}
 		status.report("exported", out.footer.Counts)
 	}
+
 	// The backlogs come last, so that they cover all exported events even if Options.Force is set.
 	if err := positions.Measure(ctx, s, func(st journal.Stream, b carry.Backlog) error {
 		return exportBacklog(&exporter{stream: st, counts: &out.footer.Counts, emit: out.batch}, b)
 	}); err != nil {
 		return Footer{}, fmt.Errorf("archive: %w", err)
 	}
+
 	if err := out.finish(); err != nil {
 		return Footer{}, err
 	}
@@ -115,6 +120,7 @@ func (x *exporter) export(records []journal.Command, snap *journal.Snapshot, eve
 			return err
 		}
 	}
+
 	if err := upTo(x.last); err != nil {
 		return err
 	}
@@ -146,11 +152,13 @@ func (x *exporter) event(e *journal.Recorded) error {
 		}
 		b = nil
 	}
+
 	if b == nil {
 		b = x.batch()
 		b.Time, b.Token = e.Time.UTC(), &token
 		x.open = b
 	}
+
 	b.Events = append(b.Events, event{e.Type, e.Version, e.Payload})
 	x.last = e.Seq
 	x.counts.Events++

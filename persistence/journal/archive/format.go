@@ -205,6 +205,7 @@ func (r *reader) next() (line, error) {
 	if err != nil {
 		return l, err
 	}
+
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&l); err != nil {
@@ -213,12 +214,14 @@ func (r *reader) next() (line, error) {
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return l, r.malformed("there is more than one value")
 	}
+
 	kinds := 0
 	for _, is := range []bool{l.Header != nil, l.Batch != nil, l.Footer != nil} {
 		if is {
 			kinds++
 		}
 	}
+
 	if kinds != 1 || (l.Header != nil) != (r.line == 1) {
 		return l, r.malformed("a header, a batch or a footer was expected")
 	}
@@ -229,6 +232,7 @@ func (r *reader) next() (line, error) {
 	if got := hex.EncodeToString(r.sum.Sum(nil)); got != l.Footer.SHA256 {
 		return l, r.malformed("the lines have SHA-256 %s, the footer says %.64q: the archive was changed", got, l.Footer.SHA256)
 	}
+
 	for { // editors add empty lines
 		switch b, err := r.in.ReadByte(); {
 		case errors.Is(err, io.EOF):

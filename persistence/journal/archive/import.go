@@ -36,6 +36,7 @@ func Import(ctx context.Context, r io.Reader, s Store, o Options) (Footer, error
 	if err := empty(ctx, s); err != nil {
 		return Footer{}, err
 	}
+
 	rows, err := Clusters(ctx, s)
 	if err != nil {
 		return Footer{}, err
@@ -43,12 +44,14 @@ func Import(ctx context.Context, r io.Reader, s Store, o Options) (Footer, error
 	if err := alive("target", rows); err != nil && !o.Force {
 		return Footer{}, err
 	}
+
 	m := &importer{target: newTarget(s, o)}
 	m.clusters(h.Clusters, rows)
 	// Write the row of the import first, and clear it last.
 	if err := m.setVoters(ctx, append([]string{importRow}, m.names...), []string{absentVoter}); err != nil {
 		return Footer{}, err
 	}
+
 	f, err := m.read(ctx, in, newProgress(o))
 	if err != nil {
 		return Footer{}, fmt.Errorf("%w (the target holds a part of the archive: empty it before the next import)", err)
@@ -113,6 +116,7 @@ func (m *importer) read(ctx context.Context, in *reader, status *progress) (Foot
 		if err != nil {
 			return Footer{}, err
 		}
+
 		if l.Footer != nil {
 			if err := m.endStream(ctx); err != nil {
 				return Footer{}, err
@@ -126,6 +130,7 @@ func (m *importer) read(ctx context.Context, in *reader, status *progress) (Foot
 			}
 			return m.footer, nil
 		}
+
 		if err := m.batch(ctx, in, l.Batch); err != nil {
 			return Footer{}, err
 		}
@@ -143,6 +148,7 @@ func (m *importer) batch(ctx context.Context, in *reader, b *batch) error {
 	} else if b.Forgotten != 0 {
 		return in.malformed("stream %s/%s: only its first batch may specify forgotten events", b.Type, b.ID)
 	}
+
 	switch {
 	case b.After < m.at, b.After > max(m.at, m.forgotten), len(b.Events) > 0 && b.After < m.forgotten:
 		return in.malformed("stream %s/%s: a batch after event %d follows event %d", b.Type, b.ID, b.After, m.at)
@@ -188,6 +194,7 @@ func (m *importer) contents(ctx context.Context, b *batch) error {
 		a.Events = append(a.Events, carry.Stamp(m.stream, journal.Event{Type: e.Type, Version: e.Version, Payload: e.Payload}, m.generation))
 		size += len(e.Payload) + len(e.Type) + 64
 	}
+
 	m.footer.Events += uint64(len(b.Events))
 	if c := b.Command; c != nil {
 		m.footer.Commands++
@@ -199,11 +206,13 @@ func (m *importer) contents(ctx context.Context, b *batch) error {
 		}
 		a.Command = &journal.Command{ID: c.ID, Hash: [16]byte(c.Hash), Reply: c.Reply, Time: b.Time}
 	}
+
 	if len(a.Events) > 0 || a.Command != nil {
 		if err := m.add(ctx, a); err != nil {
 			return err
 		}
 	}
+
 	if p := b.Snapshot; p != nil {
 		m.footer.Snapshots++
 		return m.add(ctx, journal.Append{ForgetTo: m.forgetTo, Snapshot: &journal.Snapshot{Seq: p.Seq, Payload: p.Payload}})

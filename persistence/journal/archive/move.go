@@ -51,6 +51,7 @@ func Move(ctx context.Context, from, to Store, o MoveOptions) (MoveResult, error
 	if err != nil {
 		return MoveResult{}, err
 	}
+
 	moved, version, err := mark.Read[mark.Move](ctx, from, mark.MoveRow)
 	finished := moved.ID != "" && len(c.row.Voters) == 0
 	if err == nil && (moved.ID != c.state.ID || o.Live) {
@@ -59,6 +60,7 @@ func Move(ctx context.Context, from, to Store, o MoveOptions) (MoveResult, error
 	if err != nil {
 		return MoveResult{}, fmt.Errorf("archive: %w", err)
 	}
+
 	if !finished {
 		if err := c.closeTarget(ctx, true); err != nil {
 			return MoveResult{}, err
@@ -96,6 +98,7 @@ func (c *copier) finishMove(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if err := setOwners(ctx, c.from, c.types, mark.OwnerSuffix); err != nil {
 		return err
 	}
@@ -128,6 +131,7 @@ func Unmove(ctx context.Context, s Store) (wasMoved bool, err error) {
 	if err != nil {
 		return true, err
 	}
+
 	for _, cluster := range clusters {
 		if !slices.Contains(cluster.Voters, mark.MovedVoter) {
 			continue
@@ -143,6 +147,7 @@ func Unmove(ctx context.Context, s Store) (wasMoved bool, err error) {
 			return true, err
 		}
 	}
+
 	if err := setOwners(ctx, s, types, ""); err != nil {
 		return true, err
 	}

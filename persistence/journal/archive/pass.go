@@ -66,6 +66,7 @@ func (c *copier) pass(ctx context.Context, stopped string) (total tally, err err
 	if err := c.save(ctx); err != nil {
 		return total, err
 	}
+
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error {
 		var queue []*pageCopy
@@ -73,6 +74,7 @@ func (c *copier) pass(ctx context.Context, stopped string) (total tally, err err
 		if len(c.state.Cursor) == 0 {
 			previous.last = &journal.Stream{}
 		}
+
 		for page, err := range pages(ctx, c.from, journal.Cursor(c.state.Cursor)) {
 			if err != nil {
 				return err
@@ -101,6 +103,7 @@ func (c *copier) startPage(ctx context.Context, group *errgroup.Group, page jour
 	if n := len(page.Streams); n > 0 {
 		p.last = &page.Streams[n-1]
 	}
+
 	sweep := sync.OnceValues(func() (summaries, error) { return c.sweep(ctx, previous.last, page) })
 	var parts [lanes][]journal.Stream
 	for _, st := range page.Streams {
@@ -111,6 +114,7 @@ func (c *copier) startPage(ctx context.Context, group *errgroup.Group, page jour
 		lane := st.Slice().Index % lanes
 		parts[lane] = append(parts[lane], st)
 	}
+
 	for lane, part := range parts {
 		p.done[lane] = make(chan struct{})
 		group.Go(func() error {
@@ -146,6 +150,7 @@ func (c *copier) sweep(ctx context.Context, after *journal.Stream, page journal.
 	if page.More {
 		last = page.Streams[len(page.Streams)-1]
 	}
+
 	wanted := slices.DeleteFunc(slices.Clone(page.Streams), c.omit)
 	if err := c.to.claim(ctx, wanted); err != nil {
 		return nil, err
@@ -154,11 +159,13 @@ func (c *copier) sweep(ctx context.Context, after *journal.Stream, page journal.
 	if err != nil {
 		return nil, nil //nolint:nilerr // smaller requests either succeed or identify the affected stream
 	}
+
 	have := make(summaries, len(wanted))
 	for _, st := range wanted {
 		have[st] = all[st]
 		delete(all, st)
 	}
+
 	var left []bulk.Removal
 	for st := range all {
 		left = append(left, bulk.Removal{Stream: st})

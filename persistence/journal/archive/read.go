@@ -81,6 +81,7 @@ func readUnfit(ctx context.Context, all []contents, errs []error, n int) (larges
 			})
 		}
 	}
+
 	reads.Wait()
 	for i := range end {
 		largest = max(largest, all[i].size())
@@ -133,6 +134,7 @@ func (c *contents) events(ctx context.Context, after uint64) iter.Seq2[*journal.
 					return
 				}
 			}
+
 			if !page.More {
 				return
 			}
@@ -170,6 +172,7 @@ func allCommands(ctx context.Context, s Store, st journal.Stream) (all []journal
 			}
 		}
 	}
+
 	for after := journal.Cursor(""); ; {
 		page, err := s.ListCommands(ctx, st, after, 0)
 		all, after = append(all, page.Commands...), page.Next
@@ -213,6 +216,7 @@ func summarize(ctx context.Context, s Store, list []journal.Stream) ([]bulk.Summ
 			return out, nil
 		}
 	}
+
 	out := make([]bulk.Summary, 0, len(list))
 	for c, err := range readAll(ctx, s, forReading(list)) {
 		if err != nil {
@@ -223,6 +227,7 @@ func summarize(ctx context.Context, s Store, list []journal.Stream) ([]bulk.Summ
 		if err != nil {
 			return nil, err
 		}
+
 		for i := range records {
 			sum.AddCommand(&records[i])
 		}
@@ -232,6 +237,7 @@ func summarize(ctx context.Context, s Store, list []journal.Stream) ([]bulk.Summ
 			}
 			sum.Last, sum.LastTime = e.Seq, e.Time.UnixNano()
 		}
+
 		if c.Snapshot != nil {
 			sum.Snapshot, sum.SnapshotBytes = c.Snapshot.Seq, uint64(len(c.Snapshot.Payload))
 		}

@@ -59,6 +59,7 @@ func (c *copier) reconcile(ctx context.Context, list []journal.Stream, known sum
 	if err := c.apply(ctx, changes); err != nil {
 		return t, err
 	}
+
 	var again []*change
 	var removals []bulk.Removal
 	for _, ch := range changes {
@@ -67,6 +68,7 @@ func (c *copier) reconcile(ctx context.Context, list []journal.Stream, known sum
 			again, removals = append(again, ch), append(removals, bulk.Removal{Stream: ch.stream})
 		}
 	}
+
 	if err := c.to.remove(ctx, removals); err != nil {
 		return t, err
 	}
@@ -86,6 +88,7 @@ func (c *copier) findChanges(ctx context.Context, list []journal.Stream, known s
 		t.changed = uint64(len(list))
 		return changes, nil
 	}
+
 	want, err := summarize(ctx, c.from, list)
 	if err != nil {
 		return nil, err
@@ -94,6 +97,7 @@ func (c *copier) findChanges(ctx context.Context, list []journal.Stream, known s
 	if err != nil {
 		return nil, err
 	}
+
 	erased, err := c.erasedSnapshots(ctx, list, want, have)
 	if err != nil {
 		return nil, err
@@ -137,6 +141,7 @@ func (c *copier) erasedSnapshots(ctx context.Context, list []journal.Stream, wan
 			suspects = append(suspects, record.ForReading(st.Type, st.ID))
 		}
 	}
+
 	nextOld, stop := iter.Pull2(readAll(ctx, c.to.s, suspects))
 	defer stop()
 	erased := map[journal.Stream]bool{}
@@ -177,6 +182,7 @@ func (c *copier) apply(ctx context.Context, changes []*change) error {
 			return err
 		}
 	}
+
 	if err := w.flush(ctx); err != nil {
 		return err
 	}
@@ -208,6 +214,7 @@ func (c *copier) extend(ctx context.Context, w *importer, ch *change, source, ol
 	if err != nil {
 		return err
 	}
+
 	missing, surplus := diffCommands(records, present)
 	forgets := source.Forgotten > ch.have.Forgotten
 	partly := forgets && source.Forgotten < ch.have.Last
@@ -218,6 +225,7 @@ func (c *copier) extend(ctx context.Context, w *importer, ch *change, source, ol
 	if err != nil || ch.rewrite {
 		return err
 	}
+
 	for _, id := range surplus {
 		w.removals = append(w.removals, bulk.Removal{Stream: ch.stream, Command: id})
 	}
@@ -226,6 +234,7 @@ func (c *copier) extend(ctx context.Context, w *importer, ch *change, source, ol
 	if partly {
 		w.forgetTo = source.Forgotten
 	}
+
 	h := newHasher(ch.stream)
 	x := &exporter{
 		stream: ch.stream, counts: &Counts{}, forgotten: source.Forgotten, last: max(source.Forgotten, ch.have.Last),
@@ -249,6 +258,7 @@ func (c *copier) extend(ctx context.Context, w *importer, ch *change, source, ol
 	if err != nil {
 		return err
 	}
+
 	ch.want = h.sum(source, records, c.since)
 	ch.counts = countsOf(bulk.Summary{Last: x.last, Forgotten: source.Forgotten, Commands: uint64(len(records)), Snapshot: ch.want.Snapshots})
 	return w.endStream(ctx)

@@ -26,6 +26,7 @@ func RenameCluster(ctx context.Context, s Store, from, to string, o Options) (ty
 	if err := known(clusters, owned, from); err != nil {
 		return nil, err
 	}
+
 	var last uint64
 	for _, c := range clusters {
 		if c.Name != from && c.Name != to {
@@ -36,12 +37,14 @@ func RenameCluster(ctx context.Context, s Store, from, to string, o Options) (ty
 		}
 		last = max(last, c.Generation)
 	}
+
 	// Write the new cluster's row first, because its generations continue those of the old one.
 	if err := swap(ctx, s, to, func(c journal.Claim) journal.Claim {
 		return journal.Claim{Generation: max(c.Generation, last), Owner: "renamed from " + from}
 	}); err != nil {
 		return nil, err
 	}
+
 	for _, typ := range owned {
 		if typ.Cluster != from {
 			continue
@@ -70,6 +73,7 @@ func known(clusters []Cluster, owned []ownedType, name string) error {
 			names = append(names, typ.Cluster)
 		}
 	}
+
 	slices.Sort(names)
 	names = slices.Compact(names)
 	switch {

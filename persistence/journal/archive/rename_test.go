@@ -16,6 +16,7 @@ func TestAClusterThatIsRenamedKeepsItsTypes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	types := map[string]int{"account": 64, "order": 8}
 	if err := journal.Own(t.Context(), s, "bank", types); err != nil {
 		t.Fatal(err)
@@ -23,6 +24,7 @@ func TestAClusterThatIsRenamedKeepsItsTypes(t *testing.T) {
 	if _, err := archive.RenameCluster(t.Context(), s, "bnak", "house", archive.Options{}); !errors.Is(err, archive.ErrNoCluster) {
 		t.Errorf("a name with a slip: got %v, want ErrNoCluster", err)
 	}
+
 	moved, err := archive.RenameCluster(t.Context(), s, "bank", "house", archive.Options{})
 	if err != nil || !slices.Equal(moved, []string{"account", "order"}) {
 		t.Fatalf("got %q, %v, want both types", moved, err)
@@ -36,6 +38,7 @@ func TestAClusterThatIsRenamedKeepsItsTypes(t *testing.T) {
 	if err := journal.Own(t.Context(), s, "house", types); err != nil {
 		t.Errorf("the new name: %v", err)
 	}
+
 	after, err := s.ReadClaim(t.Context(), "house")
 	if err != nil || after.Generation < before.Generation || len(after.Voters) > 0 {
 		t.Errorf("got row %+v, %v, want one after which generations are newer than %d", after, err, before.Generation)

@@ -33,11 +33,13 @@ func Restored(ctx context.Context, s Store) ([]Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if len(clusters) == 0 {
 		if err := empty(ctx, s); !errors.Is(err, ErrNotEmpty) {
 			return nil, err
 		}
 	}
+
 	if err := recordRestore(ctx, s); err != nil {
 		return nil, err
 	}
@@ -71,6 +73,7 @@ func checkRestorable(ctx context.Context, s Store) error {
 	if err != nil {
 		return err
 	}
+
 	for _, c := range clusters {
 		if len(c.Voters) == 0 {
 			continue

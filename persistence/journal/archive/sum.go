@@ -98,12 +98,14 @@ func (h *hasher) sum(c *contents, records []journal.Command, since time.Time) (s
 		s.Snapshots = 1
 		h.write(h.buffer.number(c.Snapshot.Seq).text(c.Snapshot.Payload))
 	}
+
 	for i := range records { // their order does not affect the result
 		if r := &records[i]; !r.Time.Before(since) {
 			f := h.buffer.text([]byte(r.ID)).text(r.Hash[:]).text(r.Reply).number(r.Seq).number(uint64(r.Time.UnixNano()))
 			s.add(Sum{Counts{Commands: 1}, sha256.Sum256(f)})
 		}
 	}
+
 	h.write(h.buffer.text(s.Hash[:]))
 	if c.Forgotten > 0 || s.Counts != (Counts{}) {
 		s.Streams = 1

@@ -92,6 +92,7 @@ func Verify(ctx context.Context, s Store) (Report, error) {
 	if v.report.Clusters, err = Clusters(ctx, s); err != nil {
 		return Report{}, err
 	}
+
 	err = unfinished(ctx, s)
 	partial := errors.Is(err, ErrUnfinished)
 	if partial {
@@ -99,6 +100,7 @@ func Verify(ctx context.Context, s Store) (Report, error) {
 	} else if err != nil {
 		return Report{}, err
 	}
+
 	for found, err := range readStore(ctx, s, func(journal.Stream) bool { return false }) {
 		if err == nil {
 			err = v.stream(ctx, found)
@@ -111,6 +113,7 @@ func Verify(ctx context.Context, s Store) (Report, error) {
 			return Report{}, err
 		}
 	}
+
 	for _, typ := range slices.Sorted(maps.Keys(v.report.Types)) {
 		// On DynamoDB, reading a slice fixes its order, and the copy could no longer remove events.
 		for n := 0; n < journal.Slices && !partial; n++ {
@@ -120,6 +123,7 @@ func Verify(ctx context.Context, s Store) (Report, error) {
 			v.report.Slices++
 		}
 	}
+
 	slices.SortStableFunc(v.report.Problems, func(a, b Problem) int {
 		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.ID, b.ID), cmp.Compare(a.Seq, b.Seq))
 	})
@@ -155,6 +159,7 @@ func (v *verifier) stream(ctx context.Context, found *contents) error {
 	if err != nil {
 		return err
 	}
+
 	records, latest := uint64(len(all)), journal.Command{}
 	if records > 0 {
 		latest = all[records-1]
@@ -176,6 +181,7 @@ func (v *verifier) stream(ctx context.Context, found *contents) error {
 		count++
 		last, token, sp.newest = e.Seq, e.Token, e.Time
 	}
+
 	if count == 0 {
 		last, sp.first = forgotten, forgotten+1
 	}
@@ -189,6 +195,7 @@ func (v *verifier) stream(ctx context.Context, found *contents) error {
 	if count == 0 && forgotten == 0 && records == 0 && !hasSnap {
 		return nil
 	}
+
 	c := v.report.Types[st.Type]
 	c.Streams++
 	c.Events += count
@@ -196,6 +203,7 @@ func (v *verifier) stream(ctx context.Context, found *contents) error {
 	if hasSnap {
 		c.Snapshots++
 	}
+
 	v.report.Types[st.Type] = c
 	if v.kept[st.Slice()] == nil {
 		v.kept[st.Slice()] = map[string]span{}
@@ -231,6 +239,7 @@ func (v *verifier) tail(ctx context.Context, slice journal.Slice) error {
 		if err != nil {
 			return fmt.Errorf("archive: tail of slice %d of %s: %w", slice.Index, slice.Type, err)
 		}
+
 		for _, e := range page.Events {
 			v.tailed(slice, kept, e)
 		}
@@ -245,6 +254,7 @@ func (v *verifier) tail(ctx context.Context, slice journal.Slice) error {
 			return fmt.Errorf("archive: tail of slice %d of %s: %w", slice.Index, slice.Type, ctx.Err())
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(kept)) {
 		sp := kept[id]
 		if sp.off || sp.next > sp.last {

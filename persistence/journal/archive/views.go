@@ -28,6 +28,7 @@ func RebuiltViews(ctx context.Context, s Store) ([]string, error) {
 	if !ok {
 		return nil, nil
 	}
+
 	names, err := lister.ListViews(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("archive: list views: %w", err)
@@ -35,6 +36,7 @@ func RebuiltViews(ctx context.Context, s Store) ([]string, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
+
 	views, reactions := map[string]bool{}, map[string]bool{}
 	for st, err := range streams(ctx, s) {
 		if err != nil {
@@ -46,6 +48,7 @@ func RebuiltViews(ctx context.Context, s Store) ([]string, error) {
 			reactions[name] = true
 		}
 	}
+
 	maps.DeleteFunc(views, func(name string, _ bool) bool { return reactions[name] })
 	if slices.ContainsFunc(names, func(name string) bool { return !views[name] }) {
 		return slices.Sorted(maps.Keys(views)), nil

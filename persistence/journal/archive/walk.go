@@ -93,6 +93,7 @@ func rows(ctx context.Context, s Store) (clusters []Cluster, types []ownedType, 
 			types = append(types, ownedType{typ, owned})
 			continue
 		}
+
 		if strings.HasPrefix(name, journal.Reserved) {
 			continue
 		}

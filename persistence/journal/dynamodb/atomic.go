@@ -36,6 +36,7 @@ func (s *Store) AppendAtomic(ctx context.Context, batch []journal.Append) error 
 	if err := journal.CheckAtomic(batch); err != nil || len(batch) == 0 {
 		return err
 	}
+
 	parts := make([]part, len(batch))
 	for i := range batch {
 		parts[i].writing = newWriting(&batch[i])
@@ -43,6 +44,7 @@ func (s *Store) AppendAtomic(ctx context.Context, batch []journal.Append) error 
 			return err
 		}
 	}
+
 	for range maxRounds {
 		errs := make([]error, 2*len(parts)) // fence errors take precedence
 		var wg sync.WaitGroup
@@ -79,6 +81,7 @@ func (s *Store) transact(ctx context.Context, parts []part) (lost bool, err erro
 		if err := s.closeItem(ctx, p.pk, p.last); err != nil {
 			return false, err
 		}
+
 		item[attrBatch] = bin(p.batch[:])
 		action := types.TransactWriteItem{Put: &types.Put{TableName: table, Item: item, ConditionExpression: empty}}
 		if p.Empty() {
@@ -86,6 +89,7 @@ func (s *Store) transact(ctx context.Context, parts []part) (lost bool, err erro
 		}
 		in.TransactItems = append(in.TransactItems, action)
 	}
+
 	if _, f := call(ctx, s, "TransactWriteItems", in, s.client().TransactWriteItems); f != nil {
 		for _, p := range parts {
 			s.hints.drop(p.pk)
@@ -103,6 +107,7 @@ func (s *Store) transact(ctx context.Context, parts []part) (lost bool, err erro
 			return lost && err == nil, err
 		}
 	}
+
 	for _, p := range parts {
 		if !p.Empty() {
 			err = cmp.Or(s.finish(ctx, p.writing, p.last, p.next), err)

@@ -35,6 +35,7 @@ func (s *Store) capacity(ctx context.Context) (bulk.Capacity, error) {
 		return bulk.Capacity{}, err
 	}
 	defer leave()
+
 	out, f := call(ctx, s, "DescribeTable", &sdk.DescribeTableInput{TableName: aws.String(s.cfg.Table)}, s.client().DescribeTable)
 	if f != nil {
 		return bulk.Capacity{}, f.read()
@@ -74,6 +75,7 @@ func (s *Store) summarize(ctx context.Context, streams []journal.Stream) ([]bulk
 		return nil, err
 	}
 	defer leave()
+
 	out := make([]bulk.Summary, len(streams))
 	return out, s.each(len(streams), func(i int) error {
 		pk := streamKey(streams[i])
@@ -101,11 +103,13 @@ func (s *Store) addItem(sum *bulk.Summary, item attributes) error {
 	} else if sum.Last == sum.Forgotten {
 		sum.LastTime = 0
 	}
+
 	if h.snapAt.isZero() {
 		sum.Snapshot, sum.SnapshotBytes = 0, 0
 	} else if r.has(attrSnapshot) {
 		sum.Snapshot, sum.SnapshotBytes = r.uint(attrSnapSeq), uint64(len(r.binary(attrSnapshot)))
 	}
+
 	if r.has(attrCommand) && !s.expired(item) {
 		c, err := decodeCommand(item)
 		if err != nil {
@@ -122,6 +126,7 @@ func (s *Store) remove(ctx context.Context, batch []bulk.Removal) error {
 		return err
 	}
 	defer leave()
+
 	return s.each(len(batch), func(i int) error {
 		r, pk := batch[i], streamKey(batch[i].Stream)
 		if err := s.checkFence(ctx, r.Stream.Shard, r.Token); err != nil {
@@ -146,6 +151,7 @@ func (s *Store) removeStream(ctx context.Context, pk string, token journal.Token
 	if _, err := s.putNew(ctx, pk, cover.at, cover.attributes(pk), newBatchID()); err != nil {
 		return err
 	}
+
 	drop := func(at position) error {
 		if _, f := call(ctx, s, "DeleteItem", &sdk.DeleteItemInput{TableName: aws.String(s.cfg.Table), Key: key(pk, at)}, s.client().DeleteItem); f != nil {
 			return f.write()

@@ -38,12 +38,14 @@ func TestUnprocessedKeysBackOff(t *testing.T) {
 		for i := range refs {
 			refs[i] = ref{pk: fmt.Sprint("a/", i), at: origin()}
 		}
+
 		for len(requests) < 3 { // the table leaves keys unprocessed at random
 			requests = nil
 			if _, err := s.getAll(t.Context(), refs, "pk, sk"); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		if !requests[2].After(requests[0]) {
 			t.Error("got immediate retries, want a backoff")
 		}

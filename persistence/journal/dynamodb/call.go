@@ -74,6 +74,7 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 	}
 	patience, cancel := context.WithTimeout(ctx, s.cfg.Patience)
 	defer cancel()
+
 	slots, throttledBefore := s.slots, s.throttled.Load()
 	if ctx.Value(forArbiter{}) != nil {
 		slots = s.arbiterSlots
@@ -84,6 +85,7 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 	case <-patience.Done():
 		return none, &failure{throttled: s.throttled.Load() > throttledBefore, err: fmt.Errorf("dynamodb:%s waited for one of %d requests in flight (Config.Concurrency): %w", action, cap(slots), ended(patience))}
 	}
+
 	f := &failure{}
 	retry := wait.Backoff{Min: s.cfg.pause, Max: backoffMax, Jitter: 1}
 	var slow error // set while the last response was a request to slow down
@@ -97,6 +99,7 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 		if patience.Err() == nil {
 			slow = nil
 		}
+
 		switch classify(err) {
 		case condition:
 			f.condition, f.err = true, err
@@ -116,6 +119,7 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 		case unreached:
 			s.refreshClient(ctx)
 		}
+
 		if !wait.Sleep(patience, retry.Next()) {
 			f.throttled = s.throttled.Load() > throttledBefore // it may have waited for its slot until now
 			f.err = explain(action, s.cfg.Table, errors.Join(slow, err, ended(patience)))

@@ -84,12 +84,14 @@ func startAuditedBank(t *testing.T, views ...string) *auditedBank {
 			return err
 		}))
 	}
+
 	for _, name := range views {
 		entities = append(entities, projection.New(projection.Config[deposited, projection.NoTx]{
 			Name: name, Source: accounts, View: projection.Idempotent(nil), PollTo: time.Second,
 			Handle: func(context.Context, projection.NoTx, projection.Envelope[deposited]) error { return nil },
 		}))
 	}
+
 	s.Rig = rig.New(rig.Config{Node: func(*rig.Process) holdfast.Config {
 		cfg := s.table.config()
 		cfg.pieces, cfg.FenceAtActivation = 0, true // waiting for a shared read of the fence would stop virtual time
@@ -144,6 +146,7 @@ func (s *auditedBank) load(ctx context.Context, n int, every time.Duration) (ser
 			}
 		})
 	}
+
 	wg.Wait()
 	slices.Sort(served)
 	return served
@@ -172,11 +175,13 @@ func TestPollsYieldToCalls(t *testing.T) {
 				if len(served) == 0 {
 					t.Fatal("no call was served")
 				}
+
 				median := served[len(served)/2]
 				t.Logf("%d calls served, median %v, longest %v", len(served), median, served[len(served)-1])
 				if len(served) < calls-2 || median > 500*time.Millisecond { // retries are randomized
 					t.Errorf("got %d calls with a median of %v, want %d and at most 500ms", len(served), median, calls)
 				}
+
 				s.breakReaction(false)
 				pass(45 * time.Second)
 				s.mu.Lock()

@@ -65,6 +65,7 @@ func (s *Store) Claim(ctx context.Context, sh journal.Shard, generation, epoch u
 	if err := sh.Check(); err != nil {
 		return journal.Token{}, err
 	}
+
 	pk := fenceKey(sh)
 	out, f := call(ctx, s, "UpdateItem", &sdk.UpdateItemInput{
 		TableName: aws.String(s.cfg.Table), Key: key(pk, position{}),
@@ -87,6 +88,7 @@ func (s *Store) Claim(ctx context.Context, sh journal.Shard, generation, epoch u
 	default:
 		return journal.Token{}, f.write()
 	}
+
 	r := &reader{m: out.Attributes}
 	t := r.token()
 	if r.err != nil {
@@ -113,6 +115,7 @@ func (s *Store) readClaim(ctx context.Context, cluster string) (journal.Claim, b
 	if err != nil || item == nil {
 		return journal.Claim{}, batchID{}, err
 	}
+
 	r := &reader{m: item}
 	row := journal.Claim{Generation: r.uint(attrGeneration), Owner: r.text(attrOwner), Version: r.uint(attrVersion)}
 	var batch batchID
@@ -130,6 +133,7 @@ func (s *Store) readClaim(ctx context.Context, cluster string) (journal.Claim, b
 			row.Voters = append(row.Voters, name.Value)
 		}
 	}
+
 	if r.err != nil {
 		return journal.Claim{}, batchID{}, damaged(pk, r.err)
 	}
@@ -143,6 +147,7 @@ func (s *Store) SwapClaim(ctx context.Context, cluster string, old uint64, next 
 		return journal.Claim{}, false, err
 	}
 	defer leave()
+
 	ctx = context.WithValue(ctx, forArbiter{}, true)
 	next.Version = old + 1
 	next.Voters = slices.Clone(next.Voters)
@@ -150,6 +155,7 @@ func (s *Store) SwapClaim(ctx context.Context, cluster string, old uint64, next 
 	for i, v := range next.Voters {
 		voters[i] = str(v)
 	}
+
 	batch := newBatchID()
 	item := key(claimKey(cluster), position{})
 	item[attrGeneration], item[attrOwner], item[attrVersion] = num(next.Generation), str(next.Owner), num(next.Version)
@@ -163,6 +169,7 @@ func (s *Store) SwapClaim(ctx context.Context, cluster string, old uint64, next 
 		in.ConditionExpression = aws.String("v = :old")
 		in.ExpressionAttributeValues = attributes{":old": num(old)}
 	}
+
 	_, f := call(ctx, s, "PutItem", in, s.client().PutItem)
 	switch {
 	case f == nil:
@@ -170,6 +177,7 @@ func (s *Store) SwapClaim(ctx context.Context, cluster string, old uint64, next 
 	case !f.condition:
 		return journal.Claim{}, false, f.write()
 	}
+
 	row, wrote, err := s.readClaim(ctx, cluster)
 	switch {
 	case err != nil && f.maybeRan:

@@ -176,6 +176,7 @@ func TestCostOfCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	synctest.Test(t, func(t *testing.T) {
 		const accounts = 150
 		s := startBank(t)
@@ -200,6 +201,7 @@ func TestCostOfCluster(t *testing.T) {
 		if s.table.counted()["Scan"] == 0 {
 			t.Error("the first start has not scanned the table")
 		}
+
 		for _, at := range s.Places() {
 			at.Now().Leave()
 			pass(40 * time.Second)

@@ -100,6 +100,7 @@ func TestCostOfOperations(t *testing.T) {
 			t.Errorf("the manual lacks the row\n%s", row)
 		}
 	}
+
 	_, table, _ := strings.Cut(page, "| Operation | Write units | Read units |\n|---|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 	if rows := strings.Count(table, "\n") + 1; rows != len(got) {

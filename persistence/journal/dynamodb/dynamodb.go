@@ -80,6 +80,7 @@ func newStore(ctx context.Context, cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s := &Store{
 		cfg:          cfg,
 		slots:        make(chan struct{}, cfg.Concurrency),
@@ -126,12 +127,14 @@ func newClient(ctx context.Context, cfg Config) (*sdk.Client, error) {
 			return nil, unavailable(fmt.Errorf("configuration of the AWS SDK: %w", err))
 		}
 	}
+
 	if cfg.Region != "" {
 		base.Region = cfg.Region
 	}
 	if base.Region == "" {
 		return nil, errors.New("journal/dynamodb: no region: set Config.Region, region= in the store's URL, or AWS_REGION")
 	}
+
 	return sdk.NewFromConfig(base, func(o *sdk.Options) {
 		o.Retryer = aws.NopRetryer{} // call retries, and knows whether an attempt may have run
 		o.APIOptions = append(o.APIOptions, awsapi.PlainBody)

@@ -140,12 +140,14 @@ func TestATableIsCreatedOnceAndCheckedOnTheService(t *testing.T) {
 	if !errors.Is(err, ErrNoTable) || !errors.Is(err, journal.ErrUnavailable) || !strings.Contains(err.Error(), "CreateTable") {
 		t.Fatalf("Open without a table: got %v, want ErrNoTable with the remedy", err)
 	}
+
 	for _, want := range []bool{true, false} {
 		created, err := CreateTable(ctx, cfg, Capacity{Read: 10, Write: 20})
 		if err != nil || created != want {
 			t.Fatalf("CreateTable: got %v %v, want %v", created, err, want)
 		}
 	}
+
 	s, err := Open(ctx, cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -195,6 +197,7 @@ func TestMoveAfterErasureOnTheService(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer to.Close() //nolint:errcheck // it has no buffered writes
+
 	from := memory.New()
 	w := newRawWriter(t, from, 1)
 	for pass := range 4 {

@@ -111,6 +111,7 @@ func (s *Store) sweep(ctx context.Context, pk string) (more bool, err error) {
 	if f != nil {
 		return false, f.read()
 	}
+
 	var expired []attributes
 	next, more := from, len(out.LastEvaluatedKey) > 0
 	for _, item := range out.Items {
@@ -124,12 +125,14 @@ func (s *Store) sweep(ctx context.Context, pk string) (more bool, err error) {
 		}
 		next = r.position(attrSK).after(0)
 	}
+
 	if len(expired) == 0 && !more {
 		return false, nil
 	}
 	if err := s.each(len(expired), func(i int) error { return s.removeRecord(ctx, pk, expired[i]) }); err != nil {
 		return false, err
 	}
+
 	cursor = key(sweepKey(pk), position{})
 	cursor[attrUnstripped] = pos(next)
 	if _, f := call(ctx, s, "PutItem", &sdk.PutItemInput{TableName: aws.String(s.cfg.Table), Item: cursor}, s.client().PutItem); f != nil {

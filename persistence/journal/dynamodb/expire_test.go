@@ -68,6 +68,7 @@ func TestCommandRecordsExpire(t *testing.T) {
 				if test.unstamped {
 					delete(f.get(key(streamKey(stream("a")), origin())), attrStamp)
 				}
+
 				pass(test.kept)
 				if err := one(t.Context(), s, keyed(tok, 1, test.id, 1)); !is[*journal.DuplicateError](err) || !recorded(t, s, test.id) {
 					t.Fatalf("at the end of the retention period: got %v, want a DuplicateError", err)
@@ -76,6 +77,7 @@ func TestCommandRecordsExpire(t *testing.T) {
 				if recorded(t, s, test.id) {
 					t.Fatal("the record has not expired")
 				}
+
 				must(t, s, keyed(tok, 1, test.id, 1))
 				if err := one(t.Context(), s, keyed(tok, 2, test.id, 1)); !is[*journal.DuplicateError](err) || f.records() != 1 || texts(t, s) != "event event" {
 					t.Errorf("got %v, %d records and the events %q; want a DuplicateError, one record and both events", err, f.records(), texts(t, s))
@@ -147,6 +149,7 @@ func TestExpiredLargeRepliesAreRemoved(t *testing.T) {
 		if n := f.records(); n != 2*sweepItems+3 {
 			t.Fatalf("got %d records within the retention period, want all", n)
 		}
+
 		pass(13 * time.Hour)
 		write(3)
 		if page, err := s.Read(t.Context(), stream("a"), 0, 0); err != nil || uint64(len(page.Events)) != seq || f.records() != 5 {

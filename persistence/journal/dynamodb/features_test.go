@@ -95,6 +95,7 @@ func TestFeaturesOnTheService(t *testing.T) {
 					have++
 				}
 			}
+
 			if have >= n {
 				return
 			}
@@ -120,6 +121,7 @@ func TestFeaturesOnTheService(t *testing.T) {
 				t.Fatalf("a transfer: got %v, on a service with transactions: %v", err, transactions)
 			}
 		}
+
 		events++
 		if transactions {
 			events += 2
@@ -131,6 +133,7 @@ func TestFeaturesOnTheService(t *testing.T) {
 		} else {
 			want(node, balance, "alice", 100*round)
 		}
+
 		await("event", events)
 		if round == 2 {
 			await("run", 1)
@@ -157,6 +160,7 @@ func TestOverwriteAndExpiryOnTheService(t *testing.T) {
 	if got := texts(t, s); got != "2" {
 		t.Errorf("got %q, want 2", got)
 	}
+
 	must(t, s, keyed(tok, 1, "k", largeReply))
 	must(t, s, keyed(tok, 2, "small", 1))
 	for _, id := range []string{"k", "small"} { // the service's clock cannot be set
@@ -173,6 +177,7 @@ func TestOverwriteAndExpiryOnTheService(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if recorded(t, s, "k") || recorded(t, s, "small") {
 		t.Error("a record has not expired after 25 hours")
 	}

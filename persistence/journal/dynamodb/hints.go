@@ -58,6 +58,7 @@ func (h *hints) put(pk string, last *head) {
 		}
 		return
 	}
+
 	h.byKey[pk] = h.order.PushFront(hint{pk: pk, head: last})
 	if h.order.Len() > h.max {
 		oldest := h.order.Back()

@@ -312,6 +312,7 @@ func decodeEvents(m attributes) ([]journal.Recorded, error) {
 	if r.err != nil || count == 0 || !r.has(attrPacked) {
 		return nil, r.err
 	}
+
 	at, token, when, packed := r.position(attrSK), r.token(), r.time(), r.binary(attrPacked)
 	if r.err != nil {
 		return nil, r.err
@@ -320,6 +321,7 @@ func decodeEvents(m attributes) ([]journal.Recorded, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]journal.Recorded, len(events))
 	for i, e := range events {
 		out[i] = journal.Recorded{Event: e, Seq: at.seq + uint64(i), Token: token, Time: when}

@@ -43,6 +43,7 @@ func (s *Store) scan(ctx context.Context, after journal.Cursor, limit *int32) (b
 		return bulk.Scanned{}, err
 	}
 	defer leave()
+
 	in := &sdk.ScanInput{
 		TableName: aws.String(s.cfg.Table), ConsistentRead: aws.Bool(true),
 		ProjectionExpression: aws.String("pk, sk"), Limit: limit, ReturnConsumedCapacity: types.ReturnConsumedCapacityTotal,
@@ -56,6 +57,7 @@ func (s *Store) scan(ctx context.Context, after journal.Cursor, limit *int32) (b
 		}
 		in.ExclusiveStartKey, seen = key(pk, at), pk
 	}
+
 	out, f := call(ctx, s, "Scan", in, s.client().Scan)
 	if f != nil {
 		return bulk.Scanned{}, f.read()
@@ -64,6 +66,7 @@ func (s *Store) scan(ctx context.Context, after journal.Cursor, limit *int32) (b
 	if c := out.ConsumedCapacity; c != nil {
 		page.Units = aws.ToFloat64(c.CapacityUnits)
 	}
+
 	for _, item := range out.Items {
 		r := &reader{m: item}
 		pk := r.text(attrPK)
@@ -78,6 +81,7 @@ func (s *Store) scan(ctx context.Context, after journal.Cursor, limit *int32) (b
 			page.Streams = append(page.Streams, st)
 		}
 	}
+
 	if len(out.LastEvaluatedKey) > 0 {
 		r := &reader{m: out.LastEvaluatedKey}
 		page.More, page.Next = true, journal.Cursor(r.position(attrSK).number()+" "+r.text(attrPK))
@@ -111,12 +115,14 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 	if limit <= 0 || limit > journal.MaxPage {
 		limit = journal.MaxPage
 	}
+
 	from := origin()
 	if after != "" {
 		if from, err = parsePosition(string(after)); err != nil {
 			return journal.CommandPage{}, badCursor()
 		}
 	}
+
 	pk := streamKey(st)
 	out, f := call(ctx, s, "Query", &sdk.QueryInput{
 		TableName: aws.String(s.cfg.Table), ConsistentRead: aws.Bool(true),
@@ -129,6 +135,7 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 	if f != nil {
 		return journal.CommandPage{}, f.read()
 	}
+
 	s.clock.observe(out.ResultMetadata)
 	var page journal.CommandPage
 	for _, item := range out.Items {
@@ -141,6 +148,7 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 		}
 		page.Commands = append(page.Commands, c)
 	}
+
 	if len(out.LastEvaluatedKey) > 0 {
 		r := &reader{m: out.LastEvaluatedKey}
 		last := r.position(attrSK)
@@ -179,6 +187,7 @@ func (s *Store) listNames(ctx context.Context, prefix string, nameOf func(rest s
 		return nil, err
 	}
 	defer leave()
+
 	in := &sdk.ScanInput{
 		TableName: aws.String(s.cfg.Table), ConsistentRead: aws.Bool(true), ProjectionExpression: aws.String("pk"),
 		FilterExpression:          aws.String("begins_with(pk, :kind)"),
@@ -198,6 +207,7 @@ func (s *Store) listNames(ctx context.Context, prefix string, nameOf func(rest s
 			}
 			names[nameOf(strings.TrimPrefix(pk, prefix))] = true
 		}
+
 		if len(out.LastEvaluatedKey) == 0 {
 			return slices.Sorted(maps.Keys(names)), nil
 		}
@@ -217,6 +227,7 @@ func (s *Store) Probe(ctx context.Context, entityType string, shards int) (bool,
 		return false, err
 	}
 	defer leave()
+
 	var refs []ref
 	if s.cfg.NoTail {
 		for index := range shards {
@@ -227,6 +238,7 @@ func (s *Store) Probe(ctx context.Context, entityType string, shards int) (bool,
 			refs = append(refs, ref{pk: orderKey(journal.Slice{Type: entityType, Index: index}, 0), at: origin()})
 		}
 	}
+
 	items, err := s.getAll(ctx, refs, "pk, sk")
 	if err != nil {
 		return false, err
@@ -236,6 +248,7 @@ func (s *Store) Probe(ctx context.Context, entityType string, shards int) (bool,
 	if found.Load() || s.cfg.NoTail {
 		return found.Load(), nil
 	}
+
 	err = s.each(journal.Slices, func(index int) error {
 		refs, err := s.pending(ctx, journal.Slice{Type: entityType, Index: index})
 		if len(refs) > 0 {

@@ -157,6 +157,7 @@ func (w *rawWriter) write(t *testing.T) {
 	if w.rnd.IntN(2) == 0 {
 		a.Command = &journal.Command{ID: string(text), Reply: text}
 	}
+
 	switch snap := (&journal.Snapshot{Seq: a.Expected, Payload: text}); w.rnd.IntN(12) {
 	case 0:
 		a.Forget = true
@@ -167,6 +168,7 @@ func (w *rawWriter) write(t *testing.T) {
 		a.Forget, a.ForgetTo, a.Snapshot = true, a.Expected/2, snap
 		a.Events = append(a.Events, journal.Event{Type: "e", Version: 1})
 	}
+
 	if a.Check() != nil {
 		return
 	}
@@ -266,11 +268,13 @@ func (b *movingBank) step(t *testing.T, node *holdfast.Node, rnd *rand.Rand, i i
 	if i < (moveRounds-2)*roundSteps {
 		name = "secret"
 	}
+
 	_, addErr := b.add.Ask(keyed("add"), node, fmt.Sprint(n), 1)
 	_, err := b.name.Ask(keyed("name"), node, fmt.Sprint(i), name)
 	if old := i - 2*roundSteps; old >= 0 && err == nil {
 		_, err = b.erase.Ask(ctx, node, fmt.Sprint(old), 0)
 	}
+
 	if err := errors.Join(addErr, err,
 		persistence.Transact(keyed("transfer"), node, b.add.On(fmt.Sprint(n), -1, nil), b.add.On(fmt.Sprint(n+1), 1, nil)),
 		b.gifts.Start(ctx, node, fmt.Sprint(i), 5),
@@ -319,6 +323,7 @@ func secrets(t *testing.T, s archive.Store) (n int) {
 		}
 		return n
 	}
+
 	for i := range moveRounds * roundSteps {
 		st := journal.Stream{Shard: journal.Shard{Type: "person"}, ID: fmt.Sprint(i)}
 		page, readErr := s.Read(t.Context(), st, 0, 0)
@@ -379,12 +384,14 @@ func testMove(t *testing.T, seed uint64, from, to archive.Store) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for round := range moveRounds {
 		if round == moveRounds-1 { // a stop may repeat an event that is in flight, even without a move
 			b.awaitReaction(t, from, round*roundSteps*eventsPerStep)
 			b.paused.Store(true)
 			node = b.restartLater(t, node, from)
 		}
+
 		func() {
 			var clients sync.WaitGroup
 			defer clients.Wait()
@@ -401,12 +408,14 @@ func testMove(t *testing.T, seed uint64, from, to archive.Store) {
 			}
 		}()
 	}
+
 	if _, err := b.start(t, to); !errors.Is(err, mark.ErrIncomplete) || secrets(t, to) == 0 {
 		t.Fatalf("the unfinished target: got %v and %d secrets, want ErrIncomplete and some", err, secrets(t, to))
 	}
 	if err := node.Shutdown(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	kills += moveWithKills(t, killer, from, to, false)
 	if n := secrets(t, to); n > 0 || kills == 0 {
 		t.Errorf("got %d erased names in the target after %d kills, want no names and some kills", n, kills)
@@ -415,6 +424,7 @@ func testMove(t *testing.T, seed uint64, from, to archive.Store) {
 	if r, err := archive.Move(t.Context(), from, to, archive.MoveOptions{}); err != nil || r.Counts != want {
 		t.Errorf("repeating the finished move: got %v, %v, want %v", r.Counts, err, want)
 	}
+
 	t.Logf("moved %v with %d kills", want, kills)
 	if _, err := b.start(t, from); !errors.Is(err, archive.ErrMoved) {
 		t.Errorf("a node on the source: got %v, want ErrMoved", err)
@@ -430,6 +440,7 @@ func testMove(t *testing.T, seed uint64, from, to archive.Store) {
 			t.Errorf("gift %d: got %d, %v, want 5", i, got, err)
 		}
 	}
+
 	waittest.Until(t, "all events are handled", func() bool { return b.distinct() >= steps*eventsPerStep })
 	if err := node.Shutdown(t.Context()); err != nil || b.distinct() != steps*eventsPerStep {
 		t.Errorf("got %d events, %v, want %d", b.distinct(), err, steps*eventsPerStep)

@@ -62,6 +62,7 @@ func (s *Store) arrange(ctx context.Context, slice journal.Slice, from tailPosit
 			end.learn(last, false)
 		}
 	}
+
 	refs, items, err := s.confirmPending(ctx, candidates)
 	if err != nil || len(refs) == 0 {
 		return nil, false, err
@@ -70,6 +71,7 @@ func (s *Store) arrange(ctx context.Context, slice journal.Slice, from tailPosit
 	if last != nil {
 		next.at = last.at.after(1)
 	}
+
 	pk := s.pieceKey(slice, next.at.seq)
 	item := key(pk, next.at)
 	item[attrCount] = num(1)
@@ -80,6 +82,7 @@ func (s *Store) arrange(ctx context.Context, slice journal.Slice, from tailPosit
 	} else if lost {
 		return nil, true, nil
 	}
+
 	if err := s.unmarkPending(ctx, slice, next, refs); err != nil {
 		return nil, false, err
 	}
@@ -106,6 +109,7 @@ func (s *Store) pendingPage(ctx context.Context, slice journal.Slice, start attr
 	if f != nil {
 		return nil, nil, f.read()
 	}
+
 	for _, item := range out.Items {
 		r := &reader{m: item}
 		refs = append(refs, ref{pk: r.text(attrPK), at: r.position(attrSK)})
@@ -221,6 +225,7 @@ func (s *Store) unmarkPending(ctx context.Context, slice journal.Slice, p *piece
 	if err != nil || len(p.refs) <= fewRefs {
 		return err
 	}
+
 	_, f := call(ctx, s, "UpdateItem", &sdk.UpdateItemInput{
 		TableName: aws.String(s.cfg.Table), Key: key(s.pieceKey(slice, p.at.seq), p.at),
 		UpdateExpression:          aws.String("SET d = :one"),
@@ -270,6 +275,7 @@ func (s *Store) pendingRefs(ctx context.Context, candidates []ref, items []attri
 		}
 		byStream[p.pk] = append(byStream[p.pk], p)
 	}
+
 	var out []ref
 	for _, pk := range streams {
 		list := byStream[pk]
@@ -318,11 +324,13 @@ func (s *Store) chain(ctx context.Context, p *pendingItem, known map[ref]*pendin
 			p = nil
 			continue
 		}
+
 		before := ref{pk: p.pk, at: p.previous}
 		if next := known[before]; next != nil {
 			p = next
 			continue
 		}
+
 		item, err := s.get(ctx, p.pk, p.previous, "pk, sk, n, o, z")
 		if err != nil {
 			return nil, err

@@ -24,11 +24,13 @@ func (s *Store) Overwrite(ctx context.Context, a journal.Append) (uint64, error)
 	if len(a.Events) != 1 || a.Command != nil || a.Snapshot != nil || a.EraseReplies || a.Forgets() != a.Expected {
 		return 0, &journal.InvalidError{Field: "overwrite", Reason: "must replace all events with one, and change nothing else"}
 	}
+
 	w := newWriting(&a)
 	w.open = true
 	if err := w.fits(s.cfg.content); err != nil {
 		return 0, err
 	}
+
 	if last := s.hints.get(w.pk); last != nil && last.writtenBy != (batchID{}) && last.token == a.Token && last.last() == a.Expected && last.strip.isZero() {
 		if done, err := s.overwrite(ctx, w, last); err != nil {
 			return 0, err
@@ -47,6 +49,7 @@ func (s *Store) overwrite(ctx context.Context, w *writing, last *head) (done boo
 	if err := s.checkFence(ctx, w.Stream.Shard, w.Token); err != nil {
 		return false, err
 	}
+
 	s.hints.drop(w.pk)
 	_, f := call(ctx, s, "UpdateItem", &sdk.UpdateItemInput{
 		TableName: aws.String(s.cfg.Table), Key: key(w.pk, last.at),
@@ -65,6 +68,7 @@ func (s *Store) overwrite(ctx context.Context, w *writing, last *head) (done boo
 			return false, err
 		}
 	}
+
 	now := *last
 	now.writtenBy = w.batch
 	s.hints.put(w.pk, &now)

@@ -42,6 +42,7 @@ func TestOverwriteReusesItem(t *testing.T) {
 			t.Fatalf("got %q, want %q", got, text)
 		}
 	}
+
 	next := f.open(t, nil)
 	tok = claim(t, next, 2)
 	for i, text := range []string{"4", "5", "6"} {

@@ -44,6 +44,7 @@ func unpackEvents(packed []byte, count uint64) ([]journal.Event, error) {
 	if count > journal.MaxEvents {
 		return nil, fmt.Errorf("%w: %d events", errPacked, count)
 	}
+
 	out := make([]journal.Event, 0, count)
 	for range count {
 		typ := u.bytes()

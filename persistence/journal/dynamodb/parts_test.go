@@ -30,11 +30,13 @@ func TestPositionsAreNumbersInOrder(t *testing.T) {
 			t.Errorf("%+v: is not after %+v", p, list[i-1])
 		}
 	}
+
 	for _, bad := range []string{"", "x", "-1", "1x000000000", "1.5"} {
 		if p, err := parsePosition(bad); err == nil {
 			t.Errorf("%q: got %+v, want an error", bad, p)
 		}
 	}
+
 	if got, want := origin().after(3), (position{4, 0}); got != want {
 		t.Errorf("after three events: got %+v, want %+v", got, want)
 	}
@@ -51,12 +53,14 @@ func TestHintsForgetTheOldestAndNeverGoBack(t *testing.T) {
 	if got := h.get("a"); got == nil || got.at.seq != 5 {
 		t.Errorf("got %+v, want 5", got)
 	}
+
 	h.put("b", at(1))
 	h.get("a")
 	h.put("c", at(1))
 	if h.get("b") != nil || h.get("a") == nil || h.get("c") == nil || h.order.Len() != 2 {
 		t.Errorf("the one that was not used for longest should be gone")
 	}
+
 	h.drop("a")
 	h.drop("x")
 	if h.get("a") != nil {
@@ -73,6 +77,7 @@ func TestConfigReportsEveryProblemAtOnce(t *testing.T) {
 			t.Errorf("got %v, want it to name %s", err, field)
 		}
 	}
+
 	if err := (Config{Table: "bank", Patience: time.Second}).Validate(); err == nil || !strings.Contains(err.Error(), "Patience is 1s") {
 		t.Errorf("got %v, want it to compare Patience with AttemptTimeout", err)
 	}
@@ -93,6 +98,7 @@ func TestAStoreIsOneLine(t *testing.T) {
 	if c, err := ParseURL("dynamodb://bank?endpoint=http://localhost:8000"); err != nil || c.Endpoint != "http://localhost:8000" {
 		t.Errorf("got %+v %v", c, err)
 	}
+
 	for _, bad := range []string{
 		"", "bank", "postgres://bank", "dynamodb://bank/x", "dynamodb://?region=a", "dynamodb://bank?regoin=a",
 		"dynamodb://bank?tail=on", "dynamodb://bank?endpoint=x", "dynamodb://user:pass@bank", "dynamodb://bank?a=%zz", "dynamodb://ba%zz",
@@ -119,6 +125,7 @@ func TestATableOfAnotherKindIsRefused(t *testing.T) {
 	if problem := differs(good(), want); problem != "" {
 		t.Errorf("our own table: %s", problem)
 	}
+
 	for says, change := range map[string]func(d *types.TableDescription){
 		"key":               func(d *types.TableDescription) { d.KeySchema = d.KeySchema[:1] },
 		"attribute sk":      func(d *types.TableDescription) { d.AttributeDefinitions = d.AttributeDefinitions[:1] },
@@ -141,6 +148,7 @@ func TestADamagedItemFailsItsStreamAndNamesTheEvent(t *testing.T) {
 	for _, a := range []journal.Append{adds(tok, "a", 0, "1"), adds(tok, "a", 1, "2"), adds(tok, "a", 2, "3"), adds(tok, "b", 0, "1")} {
 		must(t, s, a)
 	}
+
 	items := f.logs[streamKey(stream("a"))]
 	const second, last = "2000000000", "3000000000"
 	for _, tt := range []struct {
@@ -165,6 +173,7 @@ func TestADamagedItemFailsItsStreamAndNamesTheEvent(t *testing.T) {
 		default:
 			items[tt.item][tt.attribute] = tt.value
 		}
+
 		_, err := s.Read(t.Context(), stream("a"), 0, 0)
 		e, ok := errors.AsType[*journal.CorruptError](err)
 		if !ok || e.Stream.Type != "account" || e.Stream.ID != "a" || e.Seq != tt.seq || errors.Is(err, journal.ErrUnavailable) {
@@ -197,6 +206,7 @@ func TestAStateCostsTwoWritesHoweverOftenItWasReplaced(t *testing.T) {
 			t.Fatalf("replacement %d took %v, want %v", n, got, want)
 		}
 	}
+
 	// The next owner, who knows nothing, looks at the last replacement only.
 	from := ""
 	f.on(func(_ context.Context, op string, in any) error {
@@ -214,6 +224,7 @@ func TestAStateCostsTwoWritesHoweverOftenItWasReplaced(t *testing.T) {
 	if want := (position{seq: times - 1}).number(); from != want {
 		t.Errorf("the next owner looks from %q on, want %q", from, want)
 	}
+
 	replace(next, times)
 	full := 0
 	for _, item := range f.logs[streamKey(stream("a"))] {
@@ -221,6 +232,7 @@ func TestAStateCostsTwoWritesHoweverOftenItWasReplaced(t *testing.T) {
 			full++
 		}
 	}
+
 	if full != 1 {
 		t.Errorf("got %d items with contents, want 1", full)
 	}
@@ -239,6 +251,7 @@ func FuzzUnpackEvents(f *testing.F) {
 		if uint64(len(events)) != count {
 			t.Fatalf("got %d events, want %d", len(events), count)
 		}
+
 		again, err := unpackEvents(packEvents(events), count)
 		if err != nil || len(again) != len(events) {
 			t.Fatalf("got %v %v, want %v", again, err, events)

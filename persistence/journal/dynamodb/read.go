@@ -26,6 +26,7 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 	if limit <= 0 || limit > journal.MaxPage {
 		limit = journal.MaxPage
 	}
+
 	pk := streamKey(st)
 	for range maxRounds {
 		last, err := s.prepareRead(ctx, st.Shard, pk)
@@ -49,6 +50,7 @@ func (s *Store) readPage(ctx context.Context, pk string, last *head, cached bool
 	if after >= last.last() {
 		return page, !cached, nil
 	}
+
 	in := &sdk.QueryInput{
 		TableName: aws.String(s.cfg.Table), ConsistentRead: aws.Bool(true),
 		KeyConditionExpression:    aws.String("pk = :pk AND sk >= :from"),
@@ -85,6 +87,7 @@ func (s *Store) readPage(ctx context.Context, pk string, last *head, cached bool
 		if cached && (len(items) == 0 || len(out.LastEvaluatedKey) > 0 || (&reader{m: items[len(items)-1]}).position(attrSK) != last.at) {
 			return page, false, nil
 		}
+
 		if first && !startsAt(items, after+1) {
 			within, err := s.itemBefore(ctx, pk, position{seq: after + 1})
 			if err != nil {
@@ -92,6 +95,7 @@ func (s *Store) readPage(ctx context.Context, pk string, last *head, cached bool
 			}
 			items = append(within, items...)
 		}
+
 		full, err := add(items)
 		if err != nil {
 			return page, false, err
@@ -101,6 +105,7 @@ func (s *Store) readPage(ctx context.Context, pk string, last *head, cached bool
 		}
 		in.ExclusiveStartKey = out.LastEvaluatedKey
 	}
+
 	for i, e := range page.Events {
 		if e.Seq != after+1+uint64(i) {
 			return page, false, nil
@@ -163,6 +168,7 @@ func (s *Store) Snapshot(ctx context.Context, st journal.Stream) (journal.Snapsh
 	if err := st.Check(); err != nil {
 		return journal.Snapshot{}, false, err
 	}
+
 	pk := streamKey(st)
 	for range maxRounds {
 		last, err := s.loadHead(ctx, pk)
@@ -203,6 +209,7 @@ func (s *Store) Load(ctx context.Context, st journal.Stream) (journal.Head, erro
 	if err := st.Check(); err != nil {
 		return journal.Head{}, err
 	}
+
 	pk := streamKey(st)
 	for round := range maxRounds {
 		last := s.hints.get(pk)
@@ -210,6 +217,7 @@ func (s *Store) Load(ctx context.Context, st journal.Stream) (journal.Head, erro
 		if !cached {
 			last, err = s.prepareRead(ctx, st.Shard, pk)
 		}
+
 		var head journal.Head
 		whole := true
 		if err == nil && last != nil && !last.snapAt.isZero() {
@@ -238,6 +246,7 @@ func (s *Store) Command(ctx context.Context, st journal.Stream, id string) (jour
 	if err := st.Check(); err != nil {
 		return journal.Command{}, false, err
 	}
+
 	pk := streamKey(st)
 	last := s.hints.get(pk)
 	item, err := s.findCommand(ctx, pk, id)
@@ -250,6 +259,7 @@ func (s *Store) Command(ctx context.Context, st journal.Stream, id string) (jour
 	case s.expired(item):
 		return journal.Command{}, false, nil
 	}
+
 	cmd, err := decodeCommand(item)
 	if err != nil {
 		return journal.Command{}, false, damaged(pk, err)
@@ -272,6 +282,7 @@ func (s *Store) findCommand(ctx context.Context, pk, id string) (attributes, err
 	if f != nil {
 		return nil, f.read()
 	}
+
 	s.clock.observe(out.ResultMetadata)
 	if len(out.Items) == 0 {
 		return nil, nil
@@ -281,6 +292,7 @@ func (s *Store) findCommand(ctx context.Context, pk, id string) (attributes, err
 	if r.err != nil {
 		return nil, damaged(pk, r.err)
 	}
+
 	item, err := s.get(ctx, pk, at, commandProjection)
 	if err != nil || item[attrCommand] == nil { // it has expired, and was removed concurrently
 		return nil, err

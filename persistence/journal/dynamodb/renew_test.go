@@ -53,6 +53,7 @@ func TestKeysAndEndpointAreReadAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	read := func() error {
 		_, err := s.ReadClaim(t.Context(), "bank")
 		return err
@@ -60,12 +61,14 @@ func TestKeysAndEndpointAreReadAgain(t *testing.T) {
 	if err := read(); err != nil {
 		t.Fatal(err)
 	}
+
 	second := service(t, "new")
 	configure(second, "new")
 	first.Config.Handler = second.Config.Handler // the old key is gone
 	if err := read(); !errors.Is(err, ErrDenied) || !errors.Is(err, journal.ErrRefused) {
 		t.Errorf("with the old key: got %v, want ErrDenied", err)
 	}
+
 	first.Close()
 	if err := read(); err != nil {
 		t.Errorf("with the new key, at the new endpoint: %v", err)

@@ -47,6 +47,7 @@ func TestWhoseATypeIsIsFoundWithoutAScan(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			for _, r := range s.Append(t.Context(), []journal.Append{{
 				Stream: journal.Stream{Shard: sh, ID: "1"}, Token: token, Events: []journal.Event{{Type: "deposited", Version: 1, Payload: []byte("1")}},
 			}}) {
@@ -54,6 +55,7 @@ func TestWhoseATypeIsIsFoundWithoutAScan(t *testing.T) {
 					t.Fatal(r.Err)
 				}
 			}
+
 			err = own("staging", "account")
 			if foreign, ok := errors.AsType[*journal.ForeignError](err); !ok || len(foreign.Owners) > 0 || !strings.Contains(err.Error(), "rename-cluster OLD-NAME staging") {
 				t.Errorf("the accounts of another cluster: got %v, want a ForeignError with the remedy", err)

@@ -120,6 +120,7 @@ func TestWithFenceAtActivationAStaleOwnerIsRefusedOnceTheStreamWasRead(t *testin
 	if got := texts(t, b); got != "1 2" {
 		t.Errorf("the new owner reads %q, want 1 2", got)
 	}
+
 	var fenced *journal.FencedError
 	if err := one(t.Context(), a, adds(old, "a", 2, "late")); !errors.As(err, &fenced) || fenced.Current != cur {
 		t.Errorf("got %v, want a FencedError with %+v", err, cur)
@@ -155,6 +156,7 @@ func TestPendingAppendIsReadOrRejected(t *testing.T) {
 		} else {
 			f.on(hold, nil)
 		}
+
 		done := make(chan error, 1)
 		go func() { done <- one(t.Context(), a, adds(old, "a", 1, "2")) }()
 		<-arrived
@@ -163,12 +165,14 @@ func TestPendingAppendIsReadOrRejected(t *testing.T) {
 		if got := texts(t, b); got != c.want {
 			t.Errorf("%s: the new owner reads %q, want %q", c.name, got, c.want)
 		}
+
 		close(release)
 		err := <-done
 		var fenced *journal.FencedError
 		if c.ran && err != nil || !c.ran && (!errors.As(err, &fenced) || fenced.Current != cur) {
 			t.Errorf("%s: the old owner got %v", c.name, err)
 		}
+
 		must(t, b, adds(cur, "a", uint64(len(strings.Fields(c.want))), "new"))
 		if got := texts(t, b); got != c.want+" new" {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want+" new")
@@ -283,6 +287,7 @@ func TestErrorsSayWhetherSomethingWasWritten(t *testing.T) {
 				case c.says != "" && !strings.Contains(err.Error(), c.says):
 					t.Errorf("got %v, want it to say %q", err, c.says)
 				}
+
 				if c.once && puts != 1 {
 					t.Errorf("got %d tries, want 1", puts)
 				}
@@ -292,6 +297,7 @@ func TestErrorsSayWhetherSomethingWasWritten(t *testing.T) {
 				if limit := 2*DefaultPatience + time.Second; took > limit {
 					t.Errorf("took %v, want at most %v", took, limit)
 				}
+
 				f.on(nil, nil)
 				if got := texts(t, s) == "1"; got != c.written {
 					t.Errorf("written is %v, want %v", got, c.written)
@@ -356,6 +362,7 @@ func TestThrottlingIsCountedAndPausesGrow(t *testing.T) {
 		if n := s.Throttled(); n != uint64(len(tries)) || n < 10 {
 			t.Errorf("got %d throttled of %d tries in %v", n, len(tries), DefaultPatience)
 		}
+
 		var longest time.Duration
 		for i := range tries[1:] {
 			longest = max(longest, tries[i+1].Sub(tries[i]))
@@ -389,11 +396,13 @@ func TestRequestsInFlightAreBounded(t *testing.T) {
 	for i := range 200 {
 		batch = append(batch, adds(tok, fmt.Sprint("s", i), 0, "x"))
 	}
+
 	for i, r := range s.Append(t.Context(), batch) {
 		if r.Err != nil {
 			t.Errorf("append %d: %v", i, r.Err)
 		}
 	}
+
 	if got := most.Load(); got > bound || got < 2 {
 		t.Errorf("got %d requests in flight, want 2 to %d", got, bound)
 	}
@@ -425,12 +434,14 @@ func TestAnOldSnapshotLeavesTheTable(t *testing.T) {
 		a.Snapshot = &journal.Snapshot{Seq: n + 1, Payload: []byte("s")}
 		must(t, s, a)
 	}
+
 	kept := 0
 	for _, item := range f.logs[streamKey(stream("a"))] {
 		if item[attrSnapshot] != nil {
 			kept++
 		}
 	}
+
 	if kept != 1 {
 		t.Errorf("got %d snapshots in the table, want 1", kept)
 	}
@@ -447,6 +458,7 @@ func TestForgettingGoesOnAfterAFailure(t *testing.T) {
 		x.Snapshot = &journal.Snapshot{Seq: n + 1, Payload: []byte("secret")}
 		must(t, a, x)
 	}
+
 	var updates atomic.Int64
 	f.on(func(_ context.Context, op string, _ any) error {
 		if op == "UpdateItem" {
@@ -461,17 +473,20 @@ func TestForgettingGoesOnAfterAFailure(t *testing.T) {
 	if err := one(t.Context(), a, forget); !errors.Is(err, journal.ErrUnknown) {
 		t.Errorf("got %v, want ErrUnknown", err)
 	}
+
 	f.on(nil, nil)
 	cur := claim(t, b, 2)
 	page, err := b.Read(t.Context(), stream("a"), 0, 0)
 	if err != nil || page.Forgotten != 5 || len(page.Events) != 0 {
 		t.Errorf("got %+v %v, want 5 forgotten", page, err)
 	}
+
 	for id, item := range f.logs[streamKey(stream("a"))] {
 		if item[attrPacked] != nil || item[attrSnapshot] != nil {
 			t.Errorf("item %s still has contents", id)
 		}
 	}
+
 	must(t, b, adds(cur, "a", 5, "6"))
 	if got := texts(t, b); got != "6" {
 		t.Errorf("got %q, want 6", got)
@@ -545,6 +560,7 @@ func TestTailContinuesWhereAnotherStopped(t *testing.T) {
 				}
 				next = page.Next
 			}
+
 			if !slices.IsSorted(seen) || len(slices.Compact(seen)) != events {
 				t.Errorf("got events %v, want 1 to %d", seen, events)
 			}
@@ -570,11 +586,13 @@ func TestOrderingContinuesUnderAnotherKey(t *testing.T) {
 		}
 		next = page.Next
 	}
+
 	for part := range uint64((events + 2) / 3) {
 		if got := len(f.logs[orderKey(slice, part)]); got != min(3, events-3*int(part)) {
 			t.Errorf("part %d has %d pieces, want 3", part, got)
 		}
 	}
+
 	s := f.open(t, nil)
 	seen := 0
 	for next = ""; ; {
@@ -588,6 +606,7 @@ func TestOrderingContinuesUnderAnotherKey(t *testing.T) {
 		}
 		next = page.Next
 	}
+
 	if seen != events {
 		t.Errorf("got %d events from the start, want %d", seen, events)
 	}
@@ -621,6 +640,7 @@ func TestKeysAreApart(t *testing.T) {
 			t.Errorf("got id %q %v, want %q", id, err, st.ID)
 		}
 	}
+
 	keys[fenceKey(journal.Shard{Type: "a"})] = true
 	keys[orderKey(journal.Slice{Type: "a"}, 0)], keys[orderKey(journal.Slice{Type: "a"}, 1)] = true, true
 	keys[claimKey("a")] = true
@@ -662,6 +682,7 @@ func TestLoadAfterWriteOfOtherNode(t *testing.T) {
 	if err := one(t.Context(), other, forget); !errors.Is(err, journal.ErrUnknown) {
 		t.Fatalf("got %v, want ErrUnknown", err)
 	}
+
 	f.on(nil, nil)
 	if head, err := s.Load(t.Context(), stream("a")); err != nil || head.Page.Forgotten != 1 || len(head.Page.Events) != 1 {
 		t.Errorf("got %+v (%v), want only the new event", head.Page, err)

@@ -34,6 +34,7 @@ func billedProcess(t *testing.T, table *fake, typ persistence.Bindable, use func
 	} else {
 		pass(10 * time.Minute)
 	}
+
 	n.End()
 	if err := store.Close(); err != nil {
 		t.Fatal(err)

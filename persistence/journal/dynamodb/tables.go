@@ -55,6 +55,7 @@ func CreateTable(ctx context.Context, cfg Config, capacity Capacity) (created bo
 	if err != nil {
 		return false, err
 	}
+
 	_, f := call(ctx, s, "CreateTable", createInput(s.cfg.Table, capacity), s.client().CreateTable)
 	switch {
 	case f == nil:
@@ -62,6 +63,7 @@ func CreateTable(ctx context.Context, cfg Config, capacity Capacity) (created bo
 	case !isAPIError(f.err, "ResourceInUseException"):
 		return false, f.read()
 	}
+
 	for {
 		ready, err := s.tableReady(ctx)
 		if err != nil || ready {
@@ -149,11 +151,13 @@ func (s *Store) tableReady(ctx context.Context) (bool, error) {
 	if t.TableStatus != types.TableStatusActive && t.TableStatus != types.TableStatusUpdating {
 		return false, unavailable(fmt.Errorf("table %s is %s", s.cfg.Table, t.TableStatus))
 	}
+
 	for _, g := range t.GlobalSecondaryIndexes {
 		if g.IndexStatus == types.IndexStatusCreating {
 			return false, nil
 		}
 	}
+
 	if len(t.Replicas) > 0 {
 		s.cfg.Logger.WarnContext(ctx, "the table is a global table, whose replicas may have gaps: never run nodes on a replica", slog.String("table", s.cfg.Table))
 	}
@@ -170,6 +174,7 @@ func differs(t *types.TableDescription, want *sdk.CreateTableInput) string {
 	for _, a := range t.AttributeDefinitions {
 		kinds[aws.ToString(a.AttributeName)] = a.AttributeType
 	}
+
 	same := func(have, want []types.KeySchemaElement) bool {
 		if len(have) != len(want) {
 			return false
@@ -184,11 +189,13 @@ func differs(t *types.TableDescription, want *sdk.CreateTableInput) string {
 	if !same(t.KeySchema, want.KeySchema) {
 		return "its key is not pk, sk"
 	}
+
 	for _, a := range want.AttributeDefinitions {
 		if kinds[aws.ToString(a.AttributeName)] != a.AttributeType {
 			return fmt.Sprintf("its attribute %s is not of type %s", aws.ToString(a.AttributeName), a.AttributeType)
 		}
 	}
+
 	indexes := map[string][]types.KeySchemaElement{}
 	for _, i := range t.LocalSecondaryIndexes {
 		indexes["local "+aws.ToString(i.IndexName)] = i.KeySchema

@@ -57,6 +57,7 @@ func (s *Store) Tail(ctx context.Context, slice journal.Slice, after journal.Off
 	if err := slice.Check(); err != nil {
 		return journal.TailPage{}, err
 	}
+
 	from, err := parseOffset(after)
 	if err != nil {
 		return journal.TailPage{}, err
@@ -67,6 +68,7 @@ func (s *Store) Tail(ctx context.Context, slice journal.Slice, after journal.Off
 	if limit <= 0 || limit > journal.MaxPage {
 		limit = journal.MaxPage
 	}
+
 	pieces, more, err := s.piecesFrom(ctx, slice, from)
 	if err != nil {
 		return journal.TailPage{}, err
@@ -74,6 +76,7 @@ func (s *Store) Tail(ctx context.Context, slice journal.Slice, after journal.Off
 	if len(pieces) == 0 {
 		return journal.TailPage{Next: after}, nil
 	}
+
 	page, err := s.pageOf(ctx, slice, pieces, from, limit)
 	page.More = page.More || more && err == nil
 	return page, err
@@ -90,6 +93,7 @@ func (s *Store) piecesFrom(ctx context.Context, slice journal.Slice, from tailPo
 	if err != nil {
 		return nil, false, err
 	}
+
 	end := s.frontierOf(slice)
 	if end.yields(from, candidates) && !wait.Sleep(ctx, yieldFor) {
 		return nil, false, unavailable(ended(ctx))
@@ -109,6 +113,7 @@ func (s *Store) piecesFrom(ctx context.Context, slice journal.Slice, from tailPo
 	if last, _ := end.get(); last != nil && last.at.seq == from.piece { // added while waiting for the lock
 		return []*piece{last}, !ordered(candidates, last, before), nil
 	}
+
 	added, lost, err := s.arrange(ctx, slice, from, candidates)
 	if err != nil {
 		return nil, false, err
@@ -133,6 +138,7 @@ func (s *Store) readOrder(ctx context.Context, slice journal.Slice, from tailPos
 	if f != nil {
 		return nil, false, f.read()
 	}
+
 	for _, item := range out.Items {
 		p, err := decodePiece(pk, item)
 		if err != nil {
@@ -143,6 +149,7 @@ func (s *Store) readOrder(ctx context.Context, slice journal.Slice, from tailPos
 		}
 		pieces = append(pieces, p)
 	}
+
 	if len(pieces) == 0 {
 		return nil, false, nil
 	}
@@ -165,17 +172,20 @@ func (s *Store) pageOf(ctx context.Context, slice journal.Slice, pieces []*piece
 		if at.seq == from.piece {
 			skip = from.event
 		}
+
 		for len(refs) > 0 {
 			if now.event+refs[0].count <= skip {
 				now.event += refs[0].count
 				refs = refs[1:]
 				continue
 			}
+
 			// As many as the page has room for, and one more to know whether it is the last page.
 			n, want := 0, uint64(limit-len(page.Events))+1+max(skip, now.event)-now.event
 			for total := uint64(0); n < min(len(refs), fetchBatch) && total < want; n++ {
 				total += refs[n].count
 			}
+
 			events, err := s.fetch(ctx, slice, refs[:n], p.items)
 			if err != nil {
 				return journal.TailPage{}, err
@@ -209,6 +219,7 @@ func (s *Store) fetch(ctx context.Context, slice journal.Slice, refs []ref, foun
 			return nil, err
 		}
 	}
+
 	out := make([][]journal.Tailed, len(refs))
 	for i, r := range refs {
 		item := found[i]
@@ -222,6 +233,7 @@ func (s *Store) fetch(ctx context.Context, slice journal.Slice, refs []ref, foun
 		if len(events) > 0 && uint64(len(events)) != r.count {
 			return nil, damaged(r.pk, fmt.Errorf("item %s has %d events, the order says %d", r.at.number(), len(events), r.count))
 		}
+
 		id, err := streamID(r.pk, slice.Type)
 		if err != nil {
 			return nil, damaged(r.pk, err)
@@ -244,6 +256,7 @@ func (s *Store) getAll(ctx context.Context, refs []ref, projection string) ([]at
 			index[refs[i].at.number()+" "+refs[i].pk] = i
 			keys = append(keys, key(refs[i].pk, refs[i].at))
 		}
+
 		retry := wait.Backoff{Min: s.cfg.pause, Max: backoffMax, Jitter: 1}
 		for len(keys) > 0 {
 			got, f := call(ctx, s, "BatchGetItem", &sdk.BatchGetItemInput{
@@ -254,12 +267,14 @@ func (s *Store) getAll(ctx context.Context, refs []ref, projection string) ([]at
 			if f != nil {
 				return nil, f.read()
 			}
+
 			for _, item := range got.Responses[s.cfg.Table] {
 				r := &reader{m: item}
 				if i, ok := index[r.position(attrSK).number()+" "+r.text(attrPK)]; ok {
 					out[i] = item
 				}
 			}
+
 			// The batch fits into a response, so unprocessed keys mean that DynamoDB is throttling.
 			keys = got.UnprocessedKeys[s.cfg.Table].Keys
 			if len(keys) > 0 && !wait.Sleep(ctx, retry.Next()) {

@@ -22,11 +22,13 @@ func (s *Store) AwaitTail(ctx context.Context, st journal.Stream) error {
 	if err := st.Check(); err != nil {
 		return err
 	}
+
 	pk := streamKey(st)
 	h, err := s.loadHead(ctx, pk)
 	if err != nil || h.last() == 0 {
 		return err
 	}
+
 	at := h.at
 	if h.count == 0 {
 		at = h.previous
@@ -44,6 +46,7 @@ func (s *Store) AwaitTail(ctx context.Context, st journal.Stream) error {
 			return unavailable(ended(ctx))
 		}
 	}
+
 	// The item is in the order now. Tail reads the order consistently up to the frontier.
 	last, err := s.lastPiece(ctx, st.Slice())
 	if last != nil {

@@ -39,11 +39,13 @@ func TestAwaitViewWithDelayedIndex(t *testing.T) {
 			return holdfast.Config{Cluster: "await", Entities: []sharding.Entity{counters, view}, Journal: table.open(t, nil), Logger: slog.New(slog.DiscardHandler)}
 		}})
 		defer r.Close()
+
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 		defer cancel()
 		if err := r.Live(ctx); err != nil {
 			t.Fatal(err)
 		}
+
 		for i := 1; i <= 12; i++ {
 			n, id := r.Serving()[i%3].Node(), fmt.Sprint(i%4)
 			_, err := set.Ask(ctx, n, id, i)

@@ -31,6 +31,7 @@ func (s *Store) passivePieces(ctx context.Context, slice journal.Slice, from tai
 			return pieces, true, err // pending items may follow
 		}
 	}
+
 	t := &s.passive
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -39,6 +40,7 @@ func (s *Store) passivePieces(ctx context.Context, slice journal.Slice, from tai
 		t.end, t.next = from.piece, max(from.piece-1, 1) // the items of the last piece may still be marked as pending
 		from.piece = firstPassive
 	}
+
 	index := from.piece - firstPassive
 	if t.slice != slice || index > uint64(len(t.pieces)) {
 		return nil, false, &journal.InvalidError{Field: "offset", Reason: "has expired, because PassiveTail reads only one slice at a time"}
@@ -60,6 +62,7 @@ func (s *Store) extendPassive(ctx context.Context, t *passiveTail) error {
 		}
 		candidates, start = append(candidates, refs...), next
 	}
+
 	pending, _, err := s.confirmPending(ctx, candidates)
 	if err != nil {
 		return err

@@ -47,6 +47,7 @@ func TestPassiveTailFromStoredOffsets(t *testing.T) {
 		write()
 		follow()
 	}
+
 	// The last piece is stored, but its item stays marked as pending.
 	write()
 	f.on(func(_ context.Context, _ string, in any) error {
@@ -58,6 +59,7 @@ func TestPassiveTailFromStoredOffsets(t *testing.T) {
 	if _, err := active.Tail(t.Context(), slice, stored[len(stored)-1], 1); err == nil {
 		t.Fatal("got no error from Tail, want the failed update")
 	}
+
 	f.on(nil, nil)
 	follow()
 	write()
@@ -70,6 +72,7 @@ func TestPassiveTailFromStoredOffsets(t *testing.T) {
 		}
 		end = offsets[len(offsets)-1]
 	}
+
 	seen := len(all)
 	write()
 	follow()

@@ -49,6 +49,7 @@ func TestToolsSlowDownToCapacity(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		table := func(perSecond float64) *Store {
 			f := newFake()
 			s := f.open(t, func(c *Config) { c.FenceAtActivation = true }) // waiting for a shared read of the fence would stop virtual time

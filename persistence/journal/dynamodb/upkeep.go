@@ -30,6 +30,7 @@ func (s *Store) claimStream(ctx context.Context, pk string, token journal.Token)
 		if err := s.closeItem(ctx, pk, last); err != nil {
 			return nil, err
 		}
+
 		h := last.follow(token)
 		item := h.attributes(pk)
 		item[attrTime] = &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().UnixNano())}
@@ -57,6 +58,7 @@ func (s *Store) strip(ctx context.Context, pk string, before, last *head) error 
 		s.cacheStripped(pk, last)
 		return nil
 	}
+
 	in := &sdk.QueryInput{
 		TableName: aws.String(s.cfg.Table), ConsistentRead: aws.Bool(true),
 		KeyConditionExpression: aws.String("pk = :pk AND sk BETWEEN :from AND :end"),
@@ -70,6 +72,7 @@ func (s *Store) strip(ctx context.Context, pk string, before, last *head) error 
 	if !last.erasing.isZero() {
 		in.FilterExpression = aws.String("attribute_exists(p) OR attribute_exists(s) OR attribute_exists(c)")
 	}
+
 	for {
 		out, f := call(ctx, s, "Query", in, s.client().Query)
 		if f != nil {
@@ -87,6 +90,7 @@ func (s *Store) strip(ctx context.Context, pk string, before, last *head) error 
 			case at.seq+r.uintOr0(attrCount) > last.forgotten+1: // some of its events stay
 				remove = "REMOVE s, q"
 			}
+
 			if r.has(attrCommand) && at.compare(last.erasing) < 0 {
 				remove = "SET r = :erased " + remove
 			}
@@ -154,6 +158,7 @@ func (s *Store) each(n int, do func(i int) error) error {
 			}
 		})
 	}
+
 	for i := range n {
 		next <- i
 	}

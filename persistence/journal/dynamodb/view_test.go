@@ -82,6 +82,7 @@ func TestAViewsRequestsAreTriedAgainAndToldOfConditions(t *testing.T) {
 	if _, err := s.Client().PutItem(t.Context(), put); err != nil || s.Throttled() != 2 {
 		t.Errorf("got %v after %d refusals, want success after 2", err, s.Throttled())
 	}
+
 	_, err := s.Client().PutItem(t.Context(), put)
 	if _, ok := errors.AsType[*types.ConditionalCheckFailedException](err); !ok || errors.Is(err, journal.ErrUnavailable) {
 		t.Errorf("a condition that does not hold: got %v, want the SDK's error", err)

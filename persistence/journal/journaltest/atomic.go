@@ -89,16 +89,19 @@ func atomicCommands(t *testing.T, open Open) {
 	if err := write(record("k4", 2), record("k4", 2, "3")); !is[*journal.InvalidError](err) {
 		t.Errorf("one command twice: got %v, want an InvalidError", err)
 	}
+
 	replacing := add(token, "a", 2, "3")
 	replacing.Forget = true
 	if err := write(record("k5", 2), replacing); err != nil {
 		t.Fatal(err)
 	}
+
 	for id, want := range map[string]bool{"k1": true, "k2": true, "k3": true, "k4": false, "k5": true} {
 		if cmd, ok, err := j.Command(t.Context(), replacing.Stream, id); err != nil || ok != want || ok && string(cmd.Reply) != id {
 			t.Errorf("command %s: got %q, %v, %v; want found to be %v", id, cmd.Reply, ok, err, want)
 		}
 	}
+
 	if page, err := j.Read(t.Context(), replacing.Stream, 0, 0); err != nil || page.Forgotten != 2 || len(page.Events) != 1 {
 		t.Errorf("got %+v, %v; want one event after two forgotten ones", page, err)
 	}
@@ -128,6 +131,7 @@ func atomicRace(t *testing.T, open Open) {
 		}
 		wg.Wait()
 	}
+
 	for n := range pairs {
 		if a, b := texts(t, handles[0], fmt.Sprint("a", n)), texts(t, handles[0], fmt.Sprint("b", n)); len(a) != rounds || !slices.Equal(a, b) {
 			t.Errorf("pair %d: got %q and %q, want %d equal events", n, a, b, rounds)

@@ -71,6 +71,7 @@ func partialGroup(t *testing.T, open Open) {
 			t.Errorf("result %d: got %+v, want a %T", i, got[i], want.err)
 		}
 	}
+
 	wantTexts(t, j, "a", "a1", "a2", "a3")
 	wantTexts(t, j, "dup", "1")
 	for _, id := range []string{"fenced", "large", "b"} {
@@ -111,6 +112,7 @@ func commandOnly(t *testing.T, open Open) {
 	if err != nil || !ok {
 		t.Fatalf("Command: %v %v", ok, err)
 	}
+
 	want := *b.Command
 	want.Seq = 1
 	wantCommand(t, cmd, want)
@@ -141,6 +143,7 @@ func duplicate(t *testing.T, open Open) {
 	if err != nil || !ok {
 		t.Fatalf("Command: %v %v", ok, err)
 	}
+
 	wantCommand(t, got, want)
 	if _, ok, err := j.Command(t.Context(), stream("a"), "other"); ok || err != nil {
 		t.Fatalf("Command(other): got %v %v, want none", ok, err)
@@ -154,6 +157,7 @@ func duplicate(t *testing.T, open Open) {
 	if r[0].Err != nil {
 		t.Fatal(r[0].Err)
 	}
+
 	want = *both.Command
 	want.Seq = 1
 	wantDuplicate(t, r[1].Err, want)
@@ -190,6 +194,7 @@ func snapshots(t *testing.T, open Open) {
 	if _, ok, err := j.Snapshot(t.Context(), stream("a")); ok || err != nil {
 		t.Fatalf("got %v %v, want no snapshot", ok, err)
 	}
+
 	want := func(seq uint64, text string) {
 		t.Helper()
 		got, ok, err := j.Snapshot(t.Context(), stream("a"))
@@ -276,12 +281,14 @@ func malformed(t *testing.T, open Open) {
 			t.Errorf("%s: got %v, want a %T", c.name, err, c.want)
 		}
 	}
+
 	wantTexts(t, j, "a")
 	for _, sh := range []journal.Shard{{}, {Type: long(journal.MaxName)}, {Type: "a", Index: -1}} {
 		if _, err := j.Claim(t.Context(), sh, 1, 1, "n"); err == nil {
 			t.Errorf("Claim(%.20q, %d): got no error", sh.Type, sh.Index)
 		}
 	}
+
 	longest := add(tok, strings.Repeat("i", journal.MaxStreamID), 0, "1")
 	longest.Command = command(strings.Repeat("c", journal.MaxCommandID), "")
 	mustAppend(t, j, longest)
@@ -304,6 +311,7 @@ func noAliasing(t *testing.T, open Open) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		snap, _, err := j.Snapshot(t.Context(), stream("a"))
 		if err != nil || string(snap.Payload) != "snap" {
 			t.Fatalf("got snapshot %q %v", snap.Payload, err)

@@ -46,17 +46,20 @@ func Compare(t *testing.T, store, model journal.Journal, seed uint64) {
 			t.Fatalf("step %d: %s", step, diff)
 		}
 	}
+
 	// An event may appear in a tail a little later.
 	want, err := tailed(t.Context(), model)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var got string
 	for deadline := time.Now().Add(tailTimeout); got != want && time.Now().Before(deadline); {
 		if got, err = tailed(t.Context(), store); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if got != want {
 		t.Fatalf("tails: got\n%s\nwant\n%s", got, want)
 	}
@@ -104,6 +107,7 @@ func (c *comparison) draw(end map[journal.Stream]uint64) journal.Append {
 			a.Token = granted[c.rnd.IntN(len(granted))]
 		}
 	}
+
 	if c.rnd.IntN(8) == 0 {
 		a.Expected = uint64(c.rnd.IntN(int(end[st]) + 3))
 	}
@@ -117,6 +121,7 @@ func (c *comparison) draw(end map[journal.Stream]uint64) journal.Append {
 	if c.rnd.IntN(6) == 0 {
 		a.Snapshot = &journal.Snapshot{Seq: uint64(c.rnd.IntN(int(end[st]) + 4)), Payload: []byte(fmt.Sprint("state ", c.made))}
 	}
+
 	a.Forget = c.rnd.IntN(10) == 0
 	end[st] = a.Expected + uint64(len(a.Events))
 	return a
@@ -128,6 +133,7 @@ func (c *comparison) append(ctx context.Context) string {
 	for range 1 + c.rnd.IntN(12) {
 		batch = append(batch, c.draw(end))
 	}
+
 	want := c.model.Append(ctx, batch)
 	got := c.store.Append(ctx, batch)
 	for i, a := range batch {
@@ -205,6 +211,7 @@ func contents(ctx context.Context, j journal.Journal, st journal.Stream, after u
 		}
 		more = page.More
 	}
+
 	snap, ok, err := j.Snapshot(ctx, st)
 	if err != nil {
 		return "", err

@@ -54,23 +54,27 @@ func Crash(t *testing.T, open func(location string) (journal.Journal, error)) {
 		child(t, func() (journal.Journal, error) { return open(location) })
 		return
 	}
+
 	location := t.TempDir()
 	p := &crashParent{acks: map[string]map[uint64]string{}}
 	for n := range crashProcesses {
 		p.start(t, n, location)
 	}
+
 	for round := range crashRounds {
 		n := round % crashProcesses
 		p.awaitAcks(t, n, 5+rand.IntN(60))
 		p.kill(n)
 		p.start(t, n, location)
 	}
+
 	for n := range crashProcesses {
 		p.awaitAcks(t, n, 20)
 	}
 	for n := range crashProcesses {
 		p.kill(n)
 	}
+
 	j, err := open(location)
 	if err != nil {
 		t.Fatalf("open after the last kill: %v", err)
@@ -103,6 +107,7 @@ func (p *crashParent) start(t *testing.T, n int, location string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -110,6 +115,7 @@ func (p *crashParent) start(t *testing.T, n int, location string) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	c := &crashChild{cmd: cmd, stdin: stdin, stderr: stderr, acked: make(chan struct{}, 1<<16)}
 	p.children[n] = c
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
@@ -124,11 +130,13 @@ func (p *crashParent) start(t *testing.T, n int, location string) {
 				}
 				continue
 			}
+
 			seq, err := strconv.ParseUint(f[2], 10, 64)
 			if err != nil {
 				t.Errorf("child %d: %q", n, lines.Text())
 				continue
 			}
+
 			p.record(t, f[1], seq, f[3])
 			select {
 			case c.acked <- struct{}{}:
@@ -203,6 +211,7 @@ func (p *crashParent) verify(t *testing.T, j journal.Journal) {
 			}
 			more = page.More
 		}
+
 		for seq, text := range p.acks[st.ID] {
 			if seen[seq] != text {
 				t.Errorf("stream %s: %q was acknowledged at %d, the journal has %q", st.ID, text, seq, seen[seq])
@@ -214,6 +223,7 @@ func (p *crashParent) verify(t *testing.T, j journal.Journal) {
 		}
 		kept += len(seen)
 	}
+
 	t.Logf("%d kills, %d appends acknowledged, %d in the journal", crashRounds+crashProcesses, p.total, kept)
 	if p.total == 0 {
 		t.Error("nothing was acknowledged")
@@ -234,6 +244,7 @@ func child(t *testing.T, open func() (journal.Journal, error)) {
 		t.FailNow()
 	}
 	defer func() { _ = j.Close() }()
+
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin) // ends with the parent
 		cancel()
@@ -271,6 +282,7 @@ func crashOwner(ctx context.Context, j journal.Journal, n int, last *uint64) err
 	if err != nil {
 		return err
 	}
+
 	for more := true; more; {
 		page, err := j.Read(ctx, st, *last, 0)
 		if err != nil {
@@ -279,6 +291,7 @@ func crashOwner(ctx context.Context, j journal.Journal, n int, last *uint64) err
 		*last += uint64(len(page.Events))
 		more = page.More
 	}
+
 	for range 10 + rand.IntN(40) {
 		text := fmt.Sprintf("%s-%d-%d-%d", owner, n, tok.Epoch, *last+1)
 		_, err := one(ctx, j, journal.Append{
@@ -292,6 +305,7 @@ func crashOwner(ctx context.Context, j journal.Journal, n int, last *uint64) err
 		if err != nil {
 			return err
 		}
+
 		*last++
 		// One write, so that a kill cannot leave half a line.
 		if _, err := fmt.Fprintf(os.Stdout, "ack %s %d %s\n", st.ID, *last, text); err != nil {

@@ -29,11 +29,13 @@ func settled(t *testing.T, open Open) {
 		if _, err := one(t.Context(), f, a); !errors.Is(err, journal.ErrUnknown) {
 			t.Fatalf("fault %d: got %v, want ErrUnknown", c.fault, err)
 		}
+
 		// The reply to the claim is lost, too. The next claim fences it.
 		f.Script(Rule{Op: OpClaim, Fault: LoseReply, Times: 1})
 		if _, err := f.Claim(t.Context(), shard(0), 1, uint64(n)+1, "node-1"); !errors.Is(err, journal.ErrUnknown) {
 			t.Fatalf("fault %d: Claim: got %v, want ErrUnknown", c.fault, err)
 		}
+
 		again := claim(t, f, shard(0), 1, uint64(n)+1)
 		if c.there {
 			want = append(want, text)
@@ -42,6 +44,7 @@ func settled(t *testing.T, open Open) {
 		if _, ok, err := j.Command(t.Context(), stream("a"), text); ok != c.there || err != nil {
 			t.Fatalf("fault %d: the record: got %v %v, want %v", c.fault, ok, err, c.there)
 		}
+
 		for _, err := range f.Release(t.Context()) { // the delayed write arrives
 			wantFenced(t, err, again)
 		}
@@ -73,6 +76,7 @@ func lateCommit(t *testing.T, open Open) {
 			t.Fatalf("got %v, want ErrUnknown", err)
 		}
 	}
+
 	cur := claim(t, b, shard(0), 1, 2)
 	wantTexts(t, b, "a")
 	mustAppend(t, b, add(cur, "b", 0, "new"))
@@ -80,6 +84,7 @@ func lateCommit(t *testing.T, open Open) {
 	if len(late) != 2 {
 		t.Fatalf("got %d late appends, want 2", len(late))
 	}
+
 	for _, err := range late {
 		wantFenced(t, err, cur)
 	}
@@ -118,6 +123,7 @@ func deadlines(t *testing.T, open Open) {
 			t.Fatalf("try %d: got seq %d, %v", n, seq, err)
 		}
 	}
+
 	wantTexts(t, j, "a", want...)
 	for _, text := range want {
 		if never[text] {

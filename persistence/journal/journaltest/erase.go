@@ -18,6 +18,7 @@ func retains(t *testing.T, open Open) {
 	for n := range 4 { // two at a time
 		mustAppend(t, j, add(tok, "a", uint64(2*n), fmt.Sprint(2*n+1), fmt.Sprint(2*n+2)))
 	}
+
 	mustAppend(t, j, add(tok, "b", 0, "b1"))
 	for _, tt := range []struct{ expected, to uint64 }{{8, 2}, {9, 6}} {
 		drop := add(tok, "a", tt.expected, fmt.Sprint(tt.expected+1))
@@ -36,6 +37,7 @@ func retains(t *testing.T, open Open) {
 			t.Errorf("got snapshot %+v %v %v, want the new one", s, ok, err)
 		}
 	}
+
 	left := map[uint64]bool{}
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -54,6 +56,7 @@ func retains(t *testing.T, open Open) {
 			<-tick.C
 		}
 	}
+
 	for seq := range left {
 		if seq <= 6 {
 			t.Errorf("the tail has event %d, which was dropped", seq)
@@ -90,6 +93,7 @@ func erases(t *testing.T, open Open) {
 			t.Fatalf("append %d of the batch: %v", i, r.Err)
 		}
 	}
+
 	write("a", 4, "3", "5")
 
 	other := handle(t, open)
@@ -103,6 +107,7 @@ func erases(t *testing.T, open Open) {
 	for n := range 3 {
 		want("a", fmt.Sprint("c", n), journal.ErasedReply)
 	}
+
 	want("none", "c1", journal.ErasedReply)
 	want("a", "erase", "kept")
 	want("none", "erase", "kept")
@@ -112,6 +117,7 @@ func erases(t *testing.T, open Open) {
 	if err != nil || page.Forgotten != 3 || len(page.Events) != 2 || string(page.Events[0].Payload) != "gone" {
 		t.Errorf("got %+v, %v, want what came since the erasure", page, err)
 	}
+
 	_, err = one(t.Context(), other, add(tok, "a", 0, "as if there were nothing"))
 	wantConflict(t, err, 0, 5)
 	again := add(tok, "a", 5, "no")

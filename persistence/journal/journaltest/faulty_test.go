@@ -141,6 +141,7 @@ func TestRulesAreCountedAndDrawn(t *testing.T) {
 	for n := range 8 {
 		batch = append(batch, adding(tok, fmt.Sprint(n)))
 	}
+
 	for _, r := range f.Append(t.Context(), batch) {
 		switch {
 		case r.Err == nil:
@@ -151,6 +152,7 @@ func TestRulesAreCountedAndDrawn(t *testing.T) {
 			got = append(got, "failed")
 		}
 	}
+
 	if want := "[ok failed throttled throttled throttled ok ok ok]"; fmt.Sprint(got) != want {
 		t.Errorf("got %v, want %s", got, want)
 	}

@@ -32,6 +32,7 @@ func listsIDs(t *testing.T, open Open) {
 			mustAppend(t, j, journal.Append{Stream: journal.Stream{Shard: sh, ID: "a0"}, Token: tok, Expected: 2, Forget: true})
 		}
 	}
+
 	slices.Sort(ids)
 	for _, prefix := range []string{"", "a/", "a%", "a_", "b", "é", "😀"} {
 		want := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !strings.HasPrefix(id, prefix) })

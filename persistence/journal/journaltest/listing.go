@@ -21,6 +21,7 @@ func lists(t *testing.T, open Open) {
 	if got := listed(t, l, 1); len(got) != 0 {
 		t.Fatalf("an empty store lists %v", got)
 	}
+
 	var want []string
 	for _, typ := range []string{"account", "other/%25", "%zzz"} {
 		sh := journal.Shard{Type: typ}
@@ -33,15 +34,18 @@ func lists(t *testing.T, open Open) {
 			mustAppend(t, j, a)
 			mustAppend(t, j, journal.Append{Stream: st, Token: tok, Expected: 2, Forget: true})
 		}
+
 		quiet := journal.Stream{Shard: sh, ID: "only commands"}
 		want = append(want, typ+" "+quiet.ID)
 		for _, id := range []string{"b", "a"} {
 			mustAppend(t, j, journal.Append{Stream: quiet, Token: tok, Command: &journal.Command{ID: id, Hash: [16]byte{1, 15: 2}, Reply: []byte("none " + id)}})
 		}
+
 		a := add(tok, quiet.ID, 0, "1", "2", "3")
 		a.Stream, a.Command = quiet, &journal.Command{ID: "c", Reply: []byte("at 3")}
 		mustAppend(t, j, a)
 	}
+
 	slices.Sort(want)
 	for _, limit := range []int{1, 2, 0} {
 		if got := listed(t, l, limit); !slices.Equal(got, want) {
@@ -67,10 +71,12 @@ func lists(t *testing.T, open Open) {
 			}
 			next, more = page.Next, page.More
 		}
+
 		if got := slices.Sorted(maps.Keys(records)); !slices.Equal(got, []string{"a", "b", "c"}) {
 			t.Errorf("limit %d: got commands %q, want a, b and c", limit, got)
 		}
 	}
+
 	if page, err := l.ListCommands(t.Context(), stream("nobody"), "", 0); err != nil || len(page.Commands) > 0 || page.More {
 		t.Errorf("commands of a stream that is not there: got %v, %v", page, err)
 	}
@@ -111,12 +117,14 @@ func listsClaims(ctx context.Context, t *testing.T, j journal.Journal, l journal
 			t.Fatalf("SwapClaim: got %v, %v", swapped, err)
 		}
 	}
+
 	_, listsRows := journal.As[journal.RowLister](l)
 	if listsRows { // other stores may list all rows as claims
 		if err := journal.Own(ctx, j, "a", map[string]int{"account": 8}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if got, err := l.ListClaims(ctx); err != nil || !slices.Equal(got, []string{"a", "b"}) {
 		t.Errorf("got claims %q, %v, want those of the clusters a and b", got, err)
 	}

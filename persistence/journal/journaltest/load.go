@@ -32,6 +32,7 @@ func loads(t *testing.T, open Open) {
 			}
 			mustAppend(t, j, a)
 		}
+
 		head, err := journal.Load(t.Context(), j, stream(id))
 		if errors.Is(err, errors.ErrUnsupported) {
 			return // the caller uses Snapshot and Read
@@ -44,6 +45,7 @@ func loads(t *testing.T, open Open) {
 		if head.Snapshot.Seq != tt.snapshot || !bytes.Equal(head.Snapshot.Payload, snap.Payload) {
 			t.Errorf("%s: got the snapshot %+v, want %+v", id, head.Snapshot, snap)
 		}
+
 		want := page.Events
 		if head.Page.More {
 			want = want[:min(len(want), len(head.Page.Events))]

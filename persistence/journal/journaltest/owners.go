@@ -60,6 +60,7 @@ func ownersRace(t *testing.T, open Open) {
 	for i := range handles {
 		handles[i] = handle(t, open)
 	}
+
 	began := time.Now()
 	for n := range ownersEntities {
 		c := &contested{stream: journal.Stream{Shard: shard(n), ID: fmt.Sprint("contested-", n)}, end: began.Add(ownersTime), acked: map[uint64]string{}}
@@ -77,6 +78,7 @@ func ownersRace(t *testing.T, open Open) {
 			})
 		}
 	}
+
 	wg.Wait()
 	took := time.Since(began)
 	claims, acks, refusals, violations := 0, 0, 0, 0
@@ -87,6 +89,7 @@ func ownersRace(t *testing.T, open Open) {
 		}
 		claims, acks, refusals, violations = claims+c.claims, acks+len(c.acked), refusals+c.refusals, violations+len(c.problems)
 	}
+
 	t.Logf("race of owners: %d entities, %d owners each, %d epochs claimed, %d acknowledgements, %d refusals, %d violations in %v",
 		ownersEntities, ownersOfEach, claims, acks, refusals, violations, took.Round(time.Millisecond))
 	if acks == 0 || refusals == 0 {
@@ -104,6 +107,7 @@ func (c *contested) own(ctx context.Context, j journal.Journal, owner int) error
 	if err != nil {
 		return err
 	}
+
 	page, err := j.Read(ctx, c.stream, 0, 0)
 	if _, fenced := errors.AsType[*journal.FencedError](err); fenced {
 		c.refused()
@@ -112,6 +116,7 @@ func (c *contested) own(ctx context.Context, j journal.Journal, owner int) error
 	if err != nil {
 		return err
 	}
+
 	last := uint64(len(page.Events))
 	c.mu.Lock()
 	c.claims++
@@ -120,6 +125,7 @@ func (c *contested) own(ctx context.Context, j journal.Journal, owner int) error
 	if page.More {
 		return errors.New("the stream is longer than a page: lower the number of epochs")
 	}
+
 	const most = 20 // for each epoch, so that each stream fits into one page
 	for range most {
 		text := fmt.Sprint(tok.Epoch, "/", last)
@@ -133,11 +139,13 @@ func (c *contested) own(ctx context.Context, j journal.Journal, owner int) error
 		case err != nil:
 			return err
 		}
+
 		last = seq
 		c.mu.Lock()
 		if other, taken := c.acked[seq]; taken {
 			c.problems = append(c.problems, fmt.Sprintf("event %d acknowledged to %s and %s", seq, other, text))
 		}
+
 		c.acked[seq] = text
 		c.mu.Unlock()
 		if c.active.Load() == 1 || c.over() {
@@ -164,6 +172,7 @@ func (c *contested) check(t *testing.T, j journal.Journal) {
 		c.violated("final read: %v", err)
 		return
 	}
+
 	var before journal.Token
 	for _, e := range page.Events {
 		if text, ok := c.acked[e.Seq]; !ok || text != string(e.Payload) {
@@ -179,6 +188,7 @@ func (c *contested) check(t *testing.T, j journal.Journal) {
 			}
 		}
 	}
+
 	if len(page.Events) != len(c.acked) {
 		c.violated("%d events, %d were acknowledged", len(page.Events), len(c.acked))
 	}
@@ -195,6 +205,7 @@ func clockJumps(t *testing.T, open Open) {
 		a.Time, a.Command = at, &journal.Command{ID: fmt.Sprint("c", n), Reply: []byte("r")}
 		mustAppend(t, j, a)
 	}
+
 	page, err := j.Read(t.Context(), stream("a"), 0, 0)
 	if err != nil || len(page.Events) != len(times) {
 		t.Fatalf("got %d events %v, want %d", len(page.Events), err, len(times))
@@ -204,6 +215,7 @@ func clockJumps(t *testing.T, open Open) {
 			t.Errorf("event %d: got %q at %v, want %d at %v", n+1, e.Payload, e.Time, n, at)
 		}
 	}
+
 	if newer := claim(t, j, shard(0), 1, 2); newer.Compare(tok) <= 0 {
 		t.Errorf("got token %+v after %+v", newer, tok)
 	}

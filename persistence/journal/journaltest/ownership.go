@@ -16,6 +16,7 @@ func own(t *testing.T, j journal.Journal, cluster string, shards map[string]int)
 	if err == nil {
 		return nil
 	}
+
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok {
 		t.Fatalf("cluster %s: %v", cluster, err)
@@ -62,6 +63,7 @@ func typesUnknown(t *testing.T, open Open) {
 	if err := newFollower(j, 0).until(t.Context(), 1); err != nil { // an event may appear a little later
 		t.Fatal(err)
 	}
+
 	if _, ok := j.(journal.Lister); ok {
 		if _, swapped, err := j.SwapClaim(t.Context(), "production", 0, journal.Claim{Generation: 3, Owner: "a@a:1"}); err != nil || !swapped {
 			t.Fatalf("claim: %v", err)
@@ -70,6 +72,7 @@ func typesUnknown(t *testing.T, open Open) {
 			t.Errorf("a cluster that never formed here: got %q refused, want account", got)
 		}
 	}
+
 	if got := own(t, j, "production", map[string]int{"account": 64}); got != nil {
 		t.Errorf("the cluster that formed here: got %q refused", got)
 	}
@@ -97,6 +100,7 @@ func typeRenamed(t *testing.T, open Open) {
 	if _, ok := journal.As[journal.Holder](j); ok {
 		fresh, left = []string{"konto", "order"}, []string{"account"}
 	}
+
 	for _, tt := range []struct {
 		cluster     string
 		types       map[string]int

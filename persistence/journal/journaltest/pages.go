@@ -20,6 +20,7 @@ func pages(t *testing.T, open Open) {
 		mustAppend(t, j, add(tok, "a", uint64(n), events...))
 		n += len(events)
 	}
+
 	mustAppend(t, j, add(tok, "b", 0, "x"))
 	for _, c := range []struct {
 		after uint64
@@ -52,6 +53,7 @@ func pages(t *testing.T, open Open) {
 			}
 		}
 	}
+
 	if got := texts(t, j, "a"); len(got) != total {
 		t.Fatalf("got %d events, want %d", len(got), total)
 	}
@@ -67,6 +69,7 @@ func largePage(t *testing.T, open Open) {
 		a.Events = []journal.Event{{Type: "e", Payload: payload}}
 		mustAppend(t, j, a)
 	}
+
 	page, err := j.Read(t.Context(), stream("a"), 0, 0)
 	if err != nil {
 		t.Fatal(err)

@@ -22,6 +22,7 @@ func claimRace(t *testing.T, open Open) {
 		var acked []string
 		var wg sync.WaitGroup
 		defer wg.Wait()
+
 		wg.Go(func() {
 			start := sync.OnceFunc(func() { close(started) })
 			defer start()
@@ -87,11 +88,13 @@ func appendRace(t *testing.T, open Open) {
 			}
 		})
 	}
+
 	wg.Wait()
 	got := texts(t, a, "a")
 	if len(got) != len(won) || len(got) == 0 {
 		t.Fatalf("got %d events, %d were acknowledged", len(got), len(won))
 	}
+
 	for n, text := range got {
 		if won[uint64(n)] != text {
 			t.Errorf("place %d: got %s, acknowledged %s", n, text, won[uint64(n)])
@@ -105,6 +108,7 @@ func arbiter(t *testing.T, open Open) {
 	if err != nil || row.Version != 0 || row.Generation != 0 {
 		t.Fatalf("got %+v %v, want a zero row", row, err)
 	}
+
 	row, swapped, err := j.SwapClaim(t.Context(), "bank", 3, journal.Claim{Generation: 1})
 	if err != nil || swapped || row.Version != 0 {
 		t.Fatalf("swap of a version that is not there: got %+v %v %v", row, swapped, err)
@@ -114,6 +118,7 @@ func arbiter(t *testing.T, open Open) {
 	if err != nil || !swapped || row.Version == 0 {
 		t.Fatalf("first swap: got %+v %v %v", row, swapped, err)
 	}
+
 	read, err := j.ReadClaim(t.Context(), "bank")
 	if err != nil || read.Version != row.Version || read.Generation != 1 || read.Owner != "node-1" || fmt.Sprint(read.Voters) != "[node-1 node-2]" {
 		t.Fatalf("got %+v %v, want %+v", read, err, row)
@@ -122,6 +127,7 @@ func arbiter(t *testing.T, open Open) {
 	if err != nil || !swapped || later.Version <= row.Version || len(later.Voters) != 0 {
 		t.Fatalf("second swap: got %+v %v %v", later, swapped, err)
 	}
+
 	for _, old := range []uint64{0, row.Version, later.Version + 1} {
 		got, swapped, err := j.SwapClaim(t.Context(), "bank", old, next)
 		// If the reply was lost, a store cannot know whether another swap has replaced its own row since.
@@ -132,6 +138,7 @@ func arbiter(t *testing.T, open Open) {
 			t.Fatalf("swap of version %d: got %+v %v %v, want the present row", old, got, swapped, err)
 		}
 	}
+
 	if other, err := j.ReadClaim(t.Context(), "other"); err != nil || other.Version != 0 {
 		t.Fatalf("another cluster: got %+v %v, want a zero row", other, err)
 	}
@@ -164,6 +171,7 @@ func arbiterRace(t *testing.T, open Open) {
 				}
 			})
 		}
+
 		wg.Wait()
 		row, err := handles[1].ReadClaim(t.Context(), "bank")
 		if err != nil || len(winners) != 1 || row.Owner != winners[0] || row.Generation != round+1 {
@@ -190,6 +198,7 @@ func otherHandle(t *testing.T, open Open) {
 			t.Fatalf("the other handle sees command %d: %v %v", n, ok, err)
 		}
 	}
+
 	cur := claim(t, b, shard(0), 1, 2)
 	_, err := one(t.Context(), a, add(tok, "a", 20, "late"))
 	wantFenced(t, err, cur)
@@ -203,6 +212,7 @@ func closed(t *testing.T, open Open) {
 			t.Fatalf("Close: %v", err)
 		}
 	}
+
 	ctx := t.Context()
 	_, appendErr := one(ctx, j, add(tok, "a", 0, "no"))
 	_, claimErr := j.Claim(ctx, shard(0), 1, 2, "n")
@@ -248,12 +258,14 @@ func closeRace(t *testing.T, open Open) {
 			}
 		})
 	}
+
 	for range writers {
 		<-ready
 	}
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	wg.Wait()
 	if watch == j {
 		return

@@ -67,6 +67,7 @@ func (f *follower) roundTogether(ctx context.Context) error {
 				after[n] = f.next[n]
 			}
 		}
+
 		pages, err := journal.TailSlices(ctx, f.j, "account", after, f.limit)
 		if err != nil {
 			return fmt.Errorf("TailSlices(%v): %w", after, err)
@@ -83,6 +84,7 @@ func (f *follower) roundTogether(ctx context.Context) error {
 				return err
 			}
 		}
+
 		switch {
 		case len(pages) != len(after):
 			return fmt.Errorf("got %d pages for %d slices", len(pages), len(after))
@@ -141,6 +143,7 @@ func tails(t *testing.T, open Open) {
 	if err := f.round(t.Context()); err != nil || f.count != 0 {
 		t.Fatalf("an empty journal: got %d events, %v", f.count, err)
 	}
+
 	other := journal.Shard{Type: "other", Index: 0}
 	tok, otherTok := claim(t, j, shard(0), 1, 1), claim(t, j, other, 2, 2)
 	var want int
@@ -154,6 +157,7 @@ func tails(t *testing.T, open Open) {
 		a.Stream.Shard = other
 		mustAppend(t, j, a)
 	}
+
 	at := time.Unix(1_700_000_000, 987_654_321)
 	last := add(tok, "last", 0, "x")
 	last.Time = at
@@ -163,6 +167,7 @@ func tails(t *testing.T, open Open) {
 	if _, err := one(t.Context(), j, refused); err == nil {
 		t.Fatal("an append at the wrong place was accepted")
 	}
+
 	_, err := journal.TailSlices(t.Context(), j, "account", nil, 0)
 	together := !errors.Is(err, errors.ErrUnsupported)
 	for i, limit := range []int{0, 1, 7, 10 * journal.MaxPage, 0, 1, 7, 10 * journal.MaxPage} {
@@ -174,6 +179,7 @@ func tails(t *testing.T, open Open) {
 		if f.count != want {
 			t.Errorf("limit %d: got %d events, want %d", limit, f.count, want)
 		}
+
 		for n := range 20 {
 			for i, e := range f.seen[fmt.Sprint("stream ", n)] {
 				if text := fmt.Sprint(n, "/", i); string(e.Payload) != text || e.Token != tok || e.Type != "noted" || e.Version != 1 {
@@ -181,6 +187,7 @@ func tails(t *testing.T, open Open) {
 				}
 			}
 		}
+
 		if got := f.seen["last"]; len(got) != 1 || !got[0].Time.Equal(at) {
 			t.Errorf("got %+v, want one event of %v", got, at)
 		}
@@ -191,6 +198,7 @@ func tails(t *testing.T, open Open) {
 				t.Errorf("limit %d: got %d events, %v, at the end; want %d", limit, f.count, err, want)
 			}
 		}
+
 		mustAppend(t, j, add(tok, fmt.Sprint("new ", i), 0, "x"))
 		want++
 		if err := f.until(t.Context(), want); err != nil {
@@ -206,6 +214,7 @@ func tailRace(t *testing.T, open Open) {
 	const total = writers * rounds * streams * 2
 	var wg sync.WaitGroup
 	defer wg.Wait()
+
 	for w := range writers {
 		j := a
 		if w%2 == 1 {
@@ -229,6 +238,7 @@ func tailRace(t *testing.T, open Open) {
 			}
 		})
 	}
+
 	_, err := journal.TailSlices(t.Context(), a, "account", nil, 0)
 	together := !errors.Is(err, errors.ErrUnsupported)
 	for n, j := range []journal.Journal{a, b} {
@@ -252,6 +262,7 @@ func tailLargePage(t *testing.T, open Open) {
 		a.Events = []journal.Event{{Type: "e", Payload: make([]byte, size)}}
 		mustAppend(t, j, a)
 	}
+
 	f := newFollower(j, 0)
 	if err := f.until(t.Context(), total); err != nil {
 		t.Fatal(err)
@@ -285,6 +296,7 @@ func tailRefuses(t *testing.T, open Open) {
 			t.Errorf("Tail(%.20v, %.20q): got %v, want a %T", c.slice, c.after, err, c.want)
 		}
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := j.Tail(ctx, journal.Slice{Type: "account"}, "", 0); !errors.Is(err, journal.ErrUnavailable) {
@@ -329,6 +341,7 @@ func forgets(t *testing.T, open Open) {
 	if _, ok, err := j.Snapshot(t.Context(), stream("a")); ok || err != nil {
 		t.Fatalf("the snapshot: got %v %v, want none", ok, err)
 	}
+
 	want := *first.Command
 	want.Seq = 3
 	again := add(tok, "a", 3, "no")
@@ -351,11 +364,13 @@ func forgets(t *testing.T, open Open) {
 			t.Fatalf("append %d: got %+v", i, r)
 		}
 	}
+
 	wantPage(0, 6, "7:7", "8:8")
 	snap, ok, err := j.Snapshot(t.Context(), stream("a"))
 	if err != nil || !ok || snap.Seq != 6 || string(snap.Payload) != "six" {
 		t.Fatalf("the snapshot: got %+v %v %v, want the one of 6", snap, ok, err)
 	}
+
 	wantTexts(t, j, "b", "b1")
 
 	limited, err := j.Read(t.Context(), stream("a"), 0, 1)
@@ -378,6 +393,7 @@ func forgets(t *testing.T, open Open) {
 		}
 		offset = page.Next
 	}
+
 	if fmt.Sprint(tail) != "[7 8]" {
 		t.Fatalf("the tail has %v, want what is not forgotten", tail)
 	}

@@ -17,6 +17,7 @@ func (s *Store) remove(ctx context.Context, batch []bulk.Removal) error {
 	if err := s.usable(ctx); err != nil {
 		return err
 	}
+
 	for _, r := range batch {
 		k, slice := key{r.Stream.Type, r.Stream.ID}, r.Stream.Slice()
 		switch st, current := s.streams[k], s.fences[r.Stream.Shard].token; {

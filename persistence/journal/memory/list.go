@@ -20,6 +20,7 @@ func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int
 	if err := s.usable(ctx); err != nil {
 		return journal.StreamPage{}, err
 	}
+
 	var from key
 	if after != "" {
 		var ok bool
@@ -28,6 +29,7 @@ func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int
 			return journal.StreamPage{}, badCursor()
 		}
 	}
+
 	compare := func(a, b key) int { return cmp.Or(cmp.Compare(a.typ, b.typ), cmp.Compare(a.id, b.id)) }
 	var page journal.StreamPage
 	for _, k := range slices.SortedFunc(maps.Keys(s.streams), compare) {
@@ -69,6 +71,7 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 	if err := st.Check(); err != nil {
 		return journal.CommandPage{}, err
 	}
+
 	var from journal.Command
 	if after != "" {
 		seq, id, ok := strings.Cut(string(after), " ")
@@ -78,12 +81,14 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 		}
 		from.Seq, from.ID = n, id
 	}
+
 	compare := func(a, b journal.Command) int { return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(a.ID, b.ID)) }
 	var page journal.CommandPage
 	found := s.streams[key{st.Type, st.ID}]
 	if found == nil {
 		return page, nil
 	}
+
 	size := 0
 	for _, c := range slices.SortedFunc(maps.Values(found.commands), compare) {
 		if compare(c, from) <= 0 {

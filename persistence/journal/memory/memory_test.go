@@ -35,6 +35,7 @@ func recordsLive(t *testing.T, wrong time.Duration) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	add := func(id string) error {
 		return s.Append(t.Context(), []journal.Append{{Stream: st, Token: token, Command: &journal.Command{ID: id}, Time: time.Now().Add(wrong)}})[0].Err
 	}

@@ -25,6 +25,7 @@ func ExampleOpen() {
 		fmt.Println(err)
 		return
 	}
+
 	// A program would pass the store as holdfast.Config.Journal, and close it after the node has stopped.
 	fmt.Println(store.Close())
 	// Output: <nil>

@@ -22,6 +22,7 @@ func made(t *testing.T, dir, text string) string {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -73,6 +74,7 @@ func TestAFileWhoseNameLooksEscapedIsFoundAsBefore(t *testing.T) {
 			t.Errorf("got files %q, want only %q", got, name)
 		}
 	}
+
 	dir := filepath.Join(t.TempDir(), "a%20b")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)

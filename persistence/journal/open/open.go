@@ -176,6 +176,7 @@ func Name(text string) string {
 		scheme, _, _ := strings.Cut(text, ":")
 		return fmt.Sprintf("%.20s:…", scheme)
 	}
+
 	if u.Scheme != schemeDynamoDB { // which takes no password
 		q := u.Query()
 		for name := range q {

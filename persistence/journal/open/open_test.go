@@ -94,6 +94,7 @@ func TestAViewIsOpenedByTheURLOfAJournal(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Error(err)
 	}
+
 	for text, remedy := range map[string]string{
 		"sqlite://a.db": "sqlite.OpenView", "dynamodb://t": "dynamoview", "postgres:a@=": "postgres://", "postgres://u:1@secret@h/d": "%40",
 	} {
@@ -142,6 +143,7 @@ func TestWaitOpensAFileThatAnotherProcessLetsGo(t *testing.T) {
 	if err := gate.Lock(); err != nil {
 		t.Fatal(err)
 	}
+
 	opened := make(chan error, 1)
 	go func() {
 		s, err := open.Wait(t.Context(), "sqlite://"+file, open.Config{Create: true})

@@ -70,16 +70,19 @@ func copyFile(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
+
 	source := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(from), "/"), RawQuery: "mode=ro&_pragma=busy_timeout(15000)"}
 	before, err := os.Stat(from)
 	if err != nil {
 		return err
 	}
+
 	_, err = os.Stat(from + "-wal")
 	unlocked := errors.Is(err, fs.ErrNotExist)
 	if unlocked {
 		source.RawQuery += "&immutable=1" // no process uses the file, and its directory may be read-only
 	}
+
 	db, err := sql.Open("sqlite", source.String())
 	if err != nil {
 		return err

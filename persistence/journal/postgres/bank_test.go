@@ -42,12 +42,14 @@ func TestBankKeepsItsMoneyInPostgreSQL(t *testing.T) {
 			t.Fatalf("deposit %d: got balance %d %v, want %d", n, got, err, balance)
 		}
 	}
+
 	if got, err := nodes[1].deposit(t, "key-3"); err != nil || got != 40 { // the first reply
 		t.Errorf("a repeat: got balance %d %v, want 40", got, err)
 	}
 	if err := nodes[0].process.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	_ = nodes[0].process.Wait() // killed
 	for n := range 12 {
 		balance += 10
@@ -60,6 +62,7 @@ func TestBankKeepsItsMoneyInPostgreSQL(t *testing.T) {
 			return err == nil
 		})
 	}
+
 	waittest.Until(t, "every deposit in the view of statements", func() bool {
 		body, err := fetch(t.Context(), http.MethodGet, "http://"+nodes[1].api+"/accounts/42/transactions?limit=100", nil, map[string]string{"X-Tenant-Id": "tenant-a"})
 		var page struct {
@@ -85,6 +88,7 @@ func startBank(t *testing.T, binary string, count int, store string) []*bankNode
 	for n, p := range processes {
 		nodes = append(nodes, &bankNode{api: ports[n], management: ports[count+n], process: p})
 	}
+
 	for _, n := range nodes {
 		waittest.Until(t, "the node is ready", func() bool {
 			_, err := fetch(t.Context(), http.MethodGet, "http://"+n.management+"/ready", nil, nil)
@@ -103,6 +107,7 @@ func startAll(tb testing.TB, binary string, count int, args func(n int) []string
 		if err := p.Start(); err != nil {
 			tb.Fatal(err)
 		}
+
 		tb.Cleanup(func() {
 			if p.ProcessState != nil {
 				return // killed by the test
@@ -143,6 +148,7 @@ func fetch(ctx context.Context, method, url string, body io.Reader, header map[s
 	if err != nil {
 		return nil, err
 	}
+
 	for k, v := range header {
 		req.Header.Set(k, v)
 	}
@@ -150,6 +156,7 @@ func fetch(ctx context.Context, method, url string, body io.Reader, header map[s
 	if err != nil {
 		return nil, err
 	}
+
 	text, err := io.ReadAll(resp.Body)
 	err = errors.Join(err, resp.Body.Close())
 	if err == nil && resp.StatusCode != http.StatusOK {

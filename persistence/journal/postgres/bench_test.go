@@ -48,6 +48,7 @@ func BenchmarkAppend(b *testing.B) {
 				b.ReportMetric(o.Ratio[3], "with-command-of-direct")
 				b.ReportMetric(o.Ratio[1]/o.Ratio[4], "of-least")
 			}
+
 			b.ReportMetric(events.Grouped(), "direct-rows/commit")
 			b.ReportMetric(grouped(b, schema), "rows/commit")
 			b.ReportMetric(0, "ns/op") // of no use: an iteration is a comparison
@@ -103,6 +104,7 @@ func drive(b *testing.B, schema, what string, last uint64) *turns.Direct {
 		execSQL(b, "CREATE TABLE "+quoted(schema, what)+` (pid text COLLATE "C" NOT NULL, seq bigint NOT NULL, payload bytea NOT NULL, PRIMARY KEY (pid, seq))`)
 		sql = "INSERT INTO " + quoted(schema, what) + " SELECT * FROM unnest($1::text[], $2::int8[], $3::bytea[])"
 	}
+
 	conn := session(b)
 	return turns.Drive(b, benchStreams, last, func(rows []turns.Row) error {
 		_, err := conn.Exec(context.Background(), sql, columnsOf(what, rows)...)
@@ -130,6 +132,7 @@ func columnsOf(what string, rows []turns.Row) []any {
 			id, hash, reply = append(id, fmt.Sprint(r.Stream, "/", r.Seq)), append(hash, benchPayload[:16]), append(reply, []byte("ok"))
 		}
 	}
+
 	switch args := []any{typ, pid, seq, one, one, one, ord, ts, shard, version, slice, event, payload}; what {
 	case directLeast:
 		return []any{pid, seq, payload}
@@ -163,6 +166,7 @@ func BenchmarkTakeover(b *testing.B) {
 				}
 			})
 		}
+
 		for range writers {
 			<-begun
 		}
@@ -171,6 +175,7 @@ func BenchmarkTakeover(b *testing.B) {
 		took = append(took, float64(time.Since(start).Microseconds())/1000)
 		wg.Wait()
 	}
+
 	slices.Sort(took)
 	b.ReportMetric(took[len(took)/2], "p50-ms")
 	b.ReportMetric(took[len(took)*99/100], "p99-ms")

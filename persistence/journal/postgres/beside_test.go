@@ -25,6 +25,7 @@ func stuck(t *testing.T, s *postgres.Store, schema string) (free func() error) {
 	if _, err := tx.Exec(t.Context(), "SELECT FROM "+pgx.Identifier{schema}.Sanitize()+".fence FOR UPDATE"); err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan error, 1)
 	go func() { ended <- appendOne(t.Context(), s, adding(tok, "slow", 0, "1")) }()
 	watch := session(t)
@@ -71,6 +72,7 @@ func TestAppendsWaitWhereTheServerAllowsOneConnection(t *testing.T) {
 	if err := postgres.Migrate(t.Context(), postgres.Config{URL: server.URL(), Schema: schema}); err != nil {
 		t.Fatal(err)
 	}
+
 	in := pgx.Identifier{schema}.Sanitize()
 	execSQL(t, "GRANT USAGE ON SCHEMA "+in+" TO few", "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA "+in+" TO few")
 	s := closing(t, open(t, postgres.Config{URL: strings.Replace(server.URL(), "user=holdfast", "user=few", 1), Schema: schema, Connections: 1}))

@@ -35,6 +35,7 @@ func BenchmarkBreakdown(b *testing.B) {
 	for _, v := range all {
 		add(v.name, start(v.binary, typical))
 	}
+
 	add("without forwarding", start(current, typical).direct(typicalAccounts))
 	add("without loads", start(current, "-views 1"))
 	add("without the view", start(current, "-in-memory 1500"))

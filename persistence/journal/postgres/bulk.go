@@ -204,6 +204,7 @@ func (s *Store) remove(ctx context.Context, batch []bulk.Removal) error {
 			return err
 		})
 	}
+
 	return s.withConn(ctx, s.pool, "remove", func(ctx context.Context, conn *pgxpool.Conn) error {
 		if err := conn.SendBatch(ctx, &statements).Close(); err != nil {
 			return writeFailed("remove", err)

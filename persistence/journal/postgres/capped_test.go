@@ -43,6 +43,7 @@ func BenchmarkCappedDatabase(b *testing.B) {
 		sides[len(sides)-1].Run(2 * time.Second) // loads the busy accounts and opens the connections
 	}
 	defer quota.Set(0) //nolint:errcheck // it only shortens the cleanup
+
 	m := cappedMeter{b, quota, turns.Processor(int(session(b).PgConn().PID())), load}
 	for b.Loop() {
 		m.tidy(banks)
@@ -102,6 +103,7 @@ func startDistantBanks(b *testing.B) (banks []namedBank, oneStatement *testBank)
 	for _, v := range all {
 		startNodes(v.name, v.binary, "-api")
 	}
+
 	startNodes("hand-written", all[0].binary)
 	_, url := newDatabase(b)
 	with := func(flags ...string) func(int) []string {
@@ -164,6 +166,7 @@ func serverWithQuota(tb testing.TB) *task.Quota {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	shared := server
 	server = own
 	tb.Setenv(urlEnv, own.URL())
@@ -180,6 +183,7 @@ func serverWithQuota(tb testing.TB) *task.Quota {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	postmaster := sumFields(fmt.Sprintf("/proc/%d/status", session(tb).PgConn().PID()), "PPid")
 	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
 	for _, dir := range processes {
@@ -207,6 +211,7 @@ func (k *testBank) latencies(load bankLoad, rate float64, d time.Duration) []tim
 			}
 		})
 	}
+
 	for at, end := time.Now(), time.Now().Add(d); at.Before(end); at = at.Add(time.Duration(rand.ExpFloat64() / rate * float64(time.Second))) {
 		<-time.After(time.Until(at))
 		due <- at

@@ -32,6 +32,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "postgres tests:", err)
 		os.Exit(1)
 	}
+
 	code := 1
 	if err := os.Setenv(urlEnv, server.URL()); err == nil {
 		code = m.Run()

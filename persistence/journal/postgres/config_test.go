@@ -25,11 +25,13 @@ func TestConfigReportsEveryProblemAtOnce(t *testing.T) {
 	if err := (Config{}).Validate(); err == nil || !strings.Contains(err.Error(), "URL is empty") {
 		t.Errorf("got %v, want it to ask for the URL", err)
 	}
+
 	for parameter, remedy := range map[string]string{"auth=iam": "&rdsiam.Login{}", "schema=a": "set Schema"} {
 		if err := (Config{URL: "postgres://host/db?" + parameter}).Validate(); err == nil || !strings.Contains(err.Error(), remedy) {
 			t.Errorf("%s: got %v, want %q", parameter, err, remedy)
 		}
 	}
+
 	if err := (Config{URL: "postgres://host/db"}).Validate(); err != nil {
 		t.Errorf("defaults: %v", err)
 	}
@@ -45,11 +47,13 @@ func TestTLSOfTheProgramReplacesThatOfTheURL(t *testing.T) {
 	if got := cc.TLSConfig; got == nil || got.ServerName != "a" || got.MinVersion != tls.VersionTLS13 {
 		t.Errorf("got %+v, want TLS 1.3 to a", got)
 	}
+
 	for _, f := range cc.Fallbacks {
 		if f.TLSConfig == nil || f.TLSConfig.ServerName != f.Host {
 			t.Errorf("fallback %s: got %+v, want no way without TLS", f.Host, f.TLSConfig)
 		}
 	}
+
 	if cc.ConnectTimeout != DefaultConnectTimeout {
 		t.Errorf("got %v, want %v", cc.ConnectTimeout, DefaultConnectTimeout)
 	}

@@ -79,6 +79,7 @@ func fillType(t *testing.T, s journal.Journal, typ string, n int) (removals []bu
 		}
 		all, removals = append(all, a), append(removals, bulk.Removal{Stream: a.Stream, Token: token})
 	}
+
 	for batch := range slices.Chunk(all, 500) {
 		for _, r := range s.Append(t.Context(), batch) {
 			err = cmp.Or(err, r.Err)
@@ -100,6 +101,7 @@ func TestMoveRemovesVanishedStreams(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			t.Cleanup(func() { _ = from.Close() })
 			to := &listCounter{Store: closing(t, open(t, postgres.Config{Schema: freshSchema(t)}))}
 			vanishing := slices.Concat(fillType(t, from, "a", 1), fillType(t, from, "c", bulky), fillType(t, from, "e", 2))
@@ -109,6 +111,7 @@ func TestMoveRemovesVanishedStreams(t *testing.T) {
 					vanishing = append(vanishing, r)
 				}
 			}
+
 			_, liveErr := archive.Move(ctx, from, to, archive.MoveOptions{Live: true})
 			removeErr := from.Bulk().Remove(ctx, vanishing)
 			to.listings.Store(0)
@@ -116,6 +119,7 @@ func TestMoveRemovesVanishedStreams(t *testing.T) {
 			if listed := to.listings.Load() > 0; listed != (bulky > 1) {
 				t.Errorf("the target was listed: got %v, want %v", listed, !listed)
 			}
+
 			got, gotErr := archive.Sums(ctx, to, time.Time{})
 			want, wantErr := archive.Sums(ctx, from, time.Time{})
 			if err := errors.Join(liveErr, removeErr, lastErr, gotErr, wantErr); err != nil {

@@ -37,6 +37,7 @@ func builds(b *testing.B) []build {
 	if other == "" {
 		return []build{current}
 	}
+
 	sources, _ := filepath.Glob("../../../bench/banks/*.go")
 	dir, overlay := b.TempDir(), ""
 	for _, source := range sources {
@@ -46,6 +47,7 @@ func builds(b *testing.B) []build {
 	if err := os.WriteFile(filepath.Join(dir, "overlay"), []byte(`{"Replace":{`+overlay[1:]+"}}"), 0o600); err != nil {
 		b.Fatal(err)
 	}
+
 	binary := filepath.Join(dir, "banks")
 	out, err := exec.CommandContext(b.Context(), "go", "build", "-C", other, "-buildvcs=false", "-overlay", filepath.Join(dir, "overlay"), "-o", binary, "./bench/banks").CombinedOutput()
 	if err != nil {
@@ -70,6 +72,7 @@ func BenchmarkAgainstBaseline(b *testing.B) {
 	for _, v := range all {
 		banks = append(banks, startHoldfast(b, v.binary).opened(fewAccounts))
 	}
+
 	var sides []turns.Side
 	for _, load := range []bankLoad{{1, uniform(fewAccounts), 1}, {8, uniform(fewAccounts), 1}, {bankClients, uniform(fewAccounts), 1}, {8, uniform(fewAccounts), 0}} {
 		first := len(sides)
@@ -77,6 +80,7 @@ func BenchmarkAgainstBaseline(b *testing.B) {
 			sides = append(sides, banks[i].side(fmt.Sprintf("%s, %d clients, %.0f%% deposits", v.name, load.clients, 100*load.deposits), first, load))
 		}
 	}
+
 	for b.Loop() {
 		turns.Compare(b, turns.Pace{Rounds: 15, Turn: 400 * time.Millisecond, CPU: turns.Processor(int(session(b).PgConn().PID()))}, sides...)
 	}
@@ -120,6 +124,7 @@ func BenchmarkViewLag(b *testing.B) {
 	for _, v := range all {
 		banks = append(banks, startHoldfast(b, v.binary, "-views", "1").opened(fewAccounts))
 	}
+
 	for b.Loop() {
 		for i := range 3 * len(banks) {
 			bank, started := banks[i%len(banks)], time.Now()
@@ -134,6 +139,7 @@ func BenchmarkViewLag(b *testing.B) {
 					}
 				})
 			}
+
 			clients.Wait()
 			bank.awaitView()
 			var lag []float64 // without the first second, in which idle processes have not noticed the load yet

@@ -53,6 +53,7 @@ func TestDamagedRowFailsItsStreamAndNoOther(t *testing.T) {
 			for _, a := range []journal.Append{first, adding(tok, "b", 0, "1", "2", "3")} {
 				mustAppend(t, s, a)
 			}
+
 			execSQL(t, "UPDATE "+quoted(schema, tt.table)+" "+tt.change)
 			err := tt.do(s, tok)
 			if e, ok := errors.AsType[*journal.CorruptError](err); !ok || e.Stream.ID != "a" || e.Seq != tt.seq || errors.Is(err, journal.ErrUnavailable) {

@@ -17,6 +17,7 @@ func delayed(tb testing.TB, listen, target string) string {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	tb.Cleanup(func() { _ = l.Close() })
 	serve := func(client net.Conn) {
 		defer client.Close()                   //nolint:errcheck // the peer reports errors
@@ -43,6 +44,7 @@ func copyLate(to, from net.Conn) {
 	}
 	chunks := make(chan chunk, 256)
 	defer close(chunks)
+
 	go func() {
 		for c := range chunks {
 			<-time.After(time.Until(c.due))

@@ -56,6 +56,7 @@ func TestRejectedPasswordIsReported(t *testing.T) {
 	if _, err := postgres.Open(t.Context(), cfg); !strings.Contains(fmt.Sprint(err), "ends with spaces") {
 		t.Errorf("got %v, want a hint about the spaces", err)
 	}
+
 	admin := connect(t, server.URL())
 	waittest.Until(t, "idle connections to close", func() bool {
 		var n int

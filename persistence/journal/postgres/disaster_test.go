@@ -212,6 +212,7 @@ func TestLossOfRegion(t *testing.T) {
 	if codes := append(stopped, a.wait()...); slices.ContainsFunc(codes, func(code int) bool { return code <= 0 }) {
 		t.Errorf("got the exit codes %v, want the running and the restarted nodes of region A to refuse their store", codes)
 	}
+
 	d.run("acknowledged the loss", "journal", "acknowledge-loss", urlOf(dbB))
 
 	succeed(t, dbA.Stop("fast"))
@@ -258,6 +259,7 @@ func TestRestoreWithHold(t *testing.T) {
 	if _, err := fetch(t.Context(), http.MethodGet, "http://"+r.api[0]+"/orders/bert", nil, nil); err == nil {
 		t.Error("the application port is open during the hold")
 	}
+
 	d.run("the hold is removed", "journal", "resume", urlOf(backup))
 	r.stop(os.Interrupt)
 	if calls := d.setClosed(false) - before; calls > 0 {

@@ -49,6 +49,7 @@ func TestAPersonWhoWasErasedIsInNoTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = node.Shutdown(context.Background()) }()
+
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -59,6 +60,7 @@ func TestAPersonWhoWasErasedIsInNoTable(t *testing.T) {
 		_, err := move.Ask(sharding.CommandID(t.Context(), id), node, "eve", address)
 		must(err)
 	}
+
 	_, err = visits.Run(t.Context(), node, "ends", false)
 	must(err)
 	must(visits.Start(t.Context(), node, "waits", true))
@@ -77,6 +79,7 @@ func TestAPersonWhoWasErasedIsInNoTable(t *testing.T) {
 	if left := persistencetest.Find(t, address, store, db); len(left) > 0 {
 		t.Errorf("the tables have the address: %q", left)
 	}
+
 	for _, table := range []string{"events", "command", "snapshot"} {
 		execSQL(t, "VACUUM FULL "+pgx.Identifier{schema, table}.Sanitize())
 	}

@@ -80,6 +80,7 @@ func newHead(st journal.Stream, rows []recordedRow) (head journal.Head, err erro
 		}
 		head.Snapshot, rows = journal.Snapshot{Seq: uint64(rows[0].seq), Payload: rows[0].payload}, rows[1:]
 	}
+
 	b := pageBuilder{stream: st, limit: maxLoaded, next: head.Snapshot.Seq + 1}
 	b.page.Events, b.page.More = make([]journal.Recorded, 0, len(rows)), len(rows) == maxLoaded
 	for i := range rows {

@@ -99,6 +99,7 @@ func (h *history) check(ctx context.Context, conn *pgx.Conn) error {
 	if known == "" {
 		return nil
 	}
+
 	var server string
 	if err := conn.QueryRow(ctx, startedSQL).Scan(&server); err != nil {
 		return err
@@ -109,6 +110,7 @@ func (h *history) check(ctx context.Context, conn *pgx.Conn) error {
 	if err := h.checkMoved(ctx, conn); err != nil {
 		return err
 	}
+
 	for _, e := range ends {
 		if e.seq == 0 {
 			continue
@@ -117,6 +119,7 @@ func (h *history) check(ctx context.Context, conn *pgx.Conn) error {
 			return err
 		}
 	}
+
 	h.mu.Lock()
 	h.server = server
 	h.mu.Unlock()

@@ -97,6 +97,7 @@ func (l *loader) read(ctx context.Context, st journal.Stream, after int64, alone
 		l.mu.Unlock()
 		return alone()
 	}
+
 	waiting, cancel := context.WithTimeout(ctx, l.store.cfg.Timeout+answerMargin)
 	defer cancel()
 	job := &load{stream: st, after: after, canceled: waiting.Done(), done: make(chan struct{})}
@@ -107,11 +108,13 @@ func (l *loader) read(ctx context.Context, st journal.Stream, after int64, alone
 	}
 	l.mu.Unlock()
 	defer time.AfterFunc(loadTimeout, func() { l.openLane(ctx, job) }).Stop()
+
 	select {
 	case <-job.done:
 	case <-waiting.Done():
 		return unavailable(l.what, waiting.Err())
 	}
+
 	switch {
 	case job.err != nil:
 		return job.err

@@ -63,6 +63,7 @@ func (h *history) recordLoss(ctx context.Context, conn *pgx.Conn, lost end) erro
 	} else if loss.From, err = h.newestBefore(ctx, conn, lost.time); err != nil {
 		return err
 	}
+
 	swap := h.sql.updateClaim
 	if version == 0 {
 		swap = h.sql.insertClaim
@@ -74,6 +75,7 @@ func (h *history) recordLoss(ctx context.Context, conn *pgx.Conn, lost end) erro
 	if tag.RowsAffected() == 0 {
 		return cmp.Or(h.checkLoss(ctx, conn), errors.New("another program has changed the record of lost commits"))
 	}
+
 	// This is a separate transaction, so that a deadlock with an append cannot roll back the record.
 	for range maxTries {
 		if _, err = conn.Exec(ctx, h.sql.revoke); !retryable(err) {

@@ -61,6 +61,7 @@ func TestLostCommitsStayVisible(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	all := []service{writer, start("bank", peers), start("bank", peers), bystander}
 	began := time.Now()
 	deposit(writer, 100)
@@ -74,6 +75,7 @@ func TestLostCommitsStayVisible(t *testing.T) {
 			t.Fatalf("got %v, want the node to stop because of the loss", s.Err())
 		}
 	}
+
 	next := start("bank", nil)
 	waittest.Until(t, "the problem", func() bool { return reported(next) })
 	deposit(next, 200)

@@ -58,6 +58,7 @@ func Migrate(ctx context.Context, cfg Config) error {
 	if err := cfg.refreshLogin(ctx, cc); err != nil {
 		return err
 	}
+
 	conn, err := pgx.ConnectConfig(ctx, cc)
 	if err != nil {
 		return openFailed(cfg.explainLogin(err))
@@ -74,6 +75,7 @@ func migrate(ctx context.Context, conn *pgx.Conn, cfg Config) error {
 	if err != nil {
 		return err
 	}
+
 	have, err := version(ctx, conn, schema, len(texts))
 	if err != nil || have == len(texts) {
 		return err
@@ -81,11 +83,13 @@ func migrate(ctx context.Context, conn *pgx.Conn, cfg Config) error {
 	if cfg.ReadOnly {
 		return fmt.Errorf("journal/postgres: schema %s has no journal of version %d (check the URL, and that any restore has finished): %w", schema, len(texts), fs.ErrNotExist)
 	}
+
 	tx, err := conn.Begin(ctx)
 	if err != nil {
 		return openFailed(err)
 	}
 	defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }() // no effect after Commit
+
 	// Changing a large table may take longer than Timeout. ctx limits it.
 	_, timeoutErr := tx.Exec(ctx, "SET LOCAL statement_timeout = 0")
 	_, lockErr := tx.Exec(ctx, "SELECT pg_advisory_xact_lock($1)", migrationLock)
@@ -104,6 +108,7 @@ func migrate(ctx context.Context, conn *pgx.Conn, cfg Config) error {
 	if err := tx.Commit(ctx); err != nil {
 		return openFailed(err)
 	}
+
 	cfg.Logger.InfoContext(ctx, "journal tables were brought up to date",
 		slog.String("schema", schema), slog.Int("from_version", have), slog.Int("version", len(texts)))
 	return nil
@@ -123,6 +128,7 @@ func apply(ctx context.Context, tx pgx.Tx, schema string, have int, texts []stri
 			return openFailed(err)
 		}
 	}
+
 	for i, text := range texts[have:] {
 		if _, err := tx.Exec(ctx, inSchema(text, schema), pgx.QueryExecModeSimpleProtocol); err != nil {
 			if code(err) == codeDuplicateTable {
@@ -131,6 +137,7 @@ func apply(ctx context.Context, tx pgx.Tx, schema string, have int, texts []stri
 			return openFailed(fmt.Errorf("version %d: %w", have+i+1, err))
 		}
 	}
+
 	_, err := tx.Exec(ctx, inSchema("INSERT INTO holdfast.version (number) SELECT generate_series($1::int, $2::int)", schema), have+1, len(texts))
 	if err != nil {
 		return openFailed(err)
@@ -154,6 +161,7 @@ func version(ctx context.Context, q querier, schema string, newest int) (int, er
 	if !exists {
 		return 0, nil
 	}
+
 	var have int
 	if err := q.QueryRow(ctx, "SELECT coalesce(max(number), 0) FROM "+table).Scan(&have); err != nil {
 		if code(err) == "42703" { // undefined_column
@@ -161,6 +169,7 @@ func version(ctx context.Context, q querier, schema string, newest int) (int, er
 		}
 		return 0, openFailed(err)
 	}
+
 	if have > newest {
 		return 0, fmt.Errorf("%w: schema %s has version %d, this program supports versions up to %d: update the program", ErrNewerSchema, schema, have, newest)
 	}

@@ -49,6 +49,7 @@ func filledFile(b *testing.B) (_ *sqlite.Store, path string) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(func() { _ = s.Close() })
 	token, err := s.Claim(b.Context(), account, 0, 1, "benchmark")
 	events := []journal.Event{{Type: "event", Version: 1, Payload: fmt.Appendf(nil, `{"Amount":1,"Note":"%078d"}`, 0)}}
@@ -65,6 +66,7 @@ func filledFile(b *testing.B) (_ *sqlite.Store, path string) {
 			batch = batch[:0]
 		}
 	}
+
 	db, openErr := sql.Open("sqlite", path+"?_pragma=busy_timeout(15000)") // much faster than nine more appends
 	if err := cmp.Or(err, openErr); err != nil {
 		b.Fatal(err)
@@ -130,6 +132,7 @@ func journalTool(b *testing.B, name, program string, args ...string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+
 	done := make(chan error)
 	go func() { done <- cmd.Wait() }()
 	for {
@@ -187,6 +190,7 @@ func BenchmarkMove(b *testing.B) {
 	var stopped atomic.Bool
 	defer clients.Wait()
 	defer stopped.Store(true)
+
 	for range 4 {
 		clients.Go(func() {
 			for tick := time.Tick(40 * time.Millisecond); !stopped.Load(); <-tick {
@@ -203,6 +207,7 @@ func BenchmarkMove(b *testing.B) {
 			}
 		})
 	}
+
 	for _, name := range []string{"live1", "live2"} {
 		timed(b, name, func() error { return journalTool(b, name, program, "move", "sqlite://"+path, url, "--live") })
 	}

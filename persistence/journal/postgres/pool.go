@@ -43,6 +43,7 @@ func (c Config) openPool(ctx context.Context, n int, setUp func(context.Context,
 	if err != nil {
 		return nil, fmt.Errorf("journal/postgres: URL: %w", err)
 	}
+
 	p := &pool{explain: c.explainLogin}
 	pc.ConnConfig = cc
 	pc.MinConns, pc.MinIdleConns, pc.MaxConns = 0, 0, int32(n)

@@ -33,6 +33,7 @@ func TestArbiterWhileOtherConnectionsAreBusy(t *testing.T) {
 		}
 		appends = append(appends, a)
 	}
+
 	locker, watch := session(t), session(t)
 	if _, err := locker.Exec(t.Context(), "BEGIN; LOCK "+quoted(schema, "events")); err != nil {
 		t.Fatal(err)
@@ -41,6 +42,7 @@ func TestArbiterWhileOtherConnectionsAreBusy(t *testing.T) {
 	for range 2 * postgres.DefaultConnections {
 		calls.Go(func() { _, _ = s.Tail(t.Context(), journal.SliceOf("account", "a"), "", 0) })
 	}
+
 	waittest.Until(t, "tails leave one connection", func() bool { return waitingFor(t, watch) == postgres.DefaultConnections-1 })
 	if _, _, err := s.Snapshot(t.Context(), appends[0].Stream); err != nil {
 		t.Errorf("a read while the tails are blocked: %v", err)
@@ -52,6 +54,7 @@ func TestArbiterWhileOtherConnectionsAreBusy(t *testing.T) {
 		abandoned.Go(func() { _ = appendOne(impatient, s, a) })
 		waittest.Until(t, "one more writer is blocked", func() bool { return waitingFor(t, watch) == postgres.DefaultConnections+n+1 })
 	}
+
 	giveUp() // leaves the appends in doubt, which makes other calls wait for a writer
 	abandoned.Wait()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -101,6 +104,7 @@ func TestCallsWhenServerIsFull(t *testing.T) {
 	if err := postgres.Migrate(t.Context(), postgres.Config{URL: server.URL(), Schema: schema}); err != nil {
 		t.Fatal(err)
 	}
+
 	in := pgx.Identifier{schema}.Sanitize()
 	execSQL(t, "GRANT USAGE ON SCHEMA "+in+" TO limited", "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA "+in+" TO limited")
 	cfg := postgres.Config{URL: strings.Replace(server.URL(), "user=holdfast", "user=limited", 1), Schema: schema}
@@ -112,6 +116,7 @@ func TestCallsWhenServerIsFull(t *testing.T) {
 	if _, err := s.ReadClaim(t.Context(), "bank"); err != nil {
 		t.Fatal(err)
 	}
+
 	var calls sync.WaitGroup
 	for n := range 20 {
 		calls.Go(func() {
@@ -180,6 +185,7 @@ func TestSpareArbiterConnectionIsShared(t *testing.T) {
 	for range 2 {
 		calls.Go(func() { _, _ = s.ReadClaim(t.Context(), "bank") })
 	}
+
 	waittest.Until(t, "two blocked calls", func() bool { return waitingFor(t, watch) == 2 })
 	execSQL(t, "ALTER ROLE scarce CONNECTION LIMIT 0")
 	s.CloseWorkConns()
@@ -249,6 +255,7 @@ func TestViewKeepsItsConnectionWhenServerIsFull(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var want int
 	if err := held.QueryRowContext(t.Context(), "SELECT pg_backend_pid()").Scan(&want); err != nil {
 		t.Fatal(err)
@@ -262,6 +269,7 @@ func TestViewKeepsItsConnectionWhenServerIsFull(t *testing.T) {
 			}
 		})
 	}
+
 	waittest.Until(t, "the limit counts the connection and the delayed attempt, but not the rejected one", func() bool {
 		return view.Stats().MaxOpenConnections == 2
 	})

@@ -35,6 +35,7 @@ func pool(t *testing.T, mode string) string {
 	if err != nil {
 		path = "/usr/sbin/pgbouncer"
 	}
+
 	dir, err := os.MkdirTemp(server.Dir, "pool") //nolint:usetesting // the server's user does not get into that of the test
 	if err != nil {
 		t.Fatal(err)
@@ -49,11 +50,13 @@ func pool(t *testing.T, mode string) string {
 			}
 		}
 	}
+
 	cmd := exec.CommandContext(context.Background(), path, "-q", settings) // ended below
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: server.As}
 	if err := cmd.Start(); err != nil {
 		t.Fatalf("%v: install it (Debian: apt-get install pgbouncer)", err)
 	}
+
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // killed

@@ -32,6 +32,7 @@ func viewDB(tb testing.TB) *sql.DB {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	config.RuntimeParams["search_path"] = quoted
 	db := stdlib.OpenDB(*config)
 	db.SetMaxOpenConns(10)
@@ -58,6 +59,7 @@ func TestAProjectionInPostgreSQLHasEachEffectOnce(t *testing.T) {
 	if _, err := db.ExecContext(t.Context(), `CREATE TABLE total (entity TEXT PRIMARY KEY, sum BIGINT NOT NULL, last BIGINT NOT NULL)`); err != nil {
 		t.Fatal(err)
 	}
+
 	bound, err := projection.New(projection.Config[credited, *sql.Tx]{
 		Name: "totals", Source: typ, View: projection.PostgreSQL(db), Batch: 5,
 		PollFrom: time.Millisecond, PollTo: 20 * time.Millisecond, RetryFrom: time.Millisecond, RetryTo: 20 * time.Millisecond,
@@ -78,11 +80,13 @@ func TestAProjectionInPostgreSQLHasEachEffectOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	token := claimed(t, s, 1)
 	var wg sync.WaitGroup
 	ctx, cancel := context.WithCancel(t.Context())
 	defer wg.Wait()
 	defer cancel()
+
 	const rounds, entities = 6, 30
 	want := 0
 	for round := range uint64(rounds) {
@@ -103,6 +107,7 @@ func TestAProjectionInPostgreSQLHasEachEffectOnce(t *testing.T) {
 			want += n + 1
 		}
 	}
+
 	sum := func() (sum int) {
 		if err := db.QueryRowContext(t.Context(), `SELECT coalesce(sum(sum), 0) FROM total`).Scan(&sum); err != nil {
 			t.Fatal(err)
@@ -125,11 +130,13 @@ func TestViewIsolationOnSerializableServer(t *testing.T) {
 	if _, err := db.ExecContext(t.Context(), "SET default_transaction_isolation = serializable"); err != nil {
 		t.Fatal(err)
 	}
+
 	view, key := projection.PostgreSQL(db), projection.Key{Name: "totals", Version: 1}
 	row, err := view.Claim(t.Context(), key, 1, 1, "node")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var level string
 	err = view.Update(t.Context(), key, row.Token, row.Position, projection.Position{Offset: "1"}, func(ctx context.Context, tx *sql.Tx) error {
 		return tx.QueryRowContext(ctx, "SHOW transaction_isolation").Scan(&level)

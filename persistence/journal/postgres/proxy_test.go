@@ -53,6 +53,7 @@ func startProxy(tb testing.TB) *proxy {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	p := &proxy{l: l, to: server.Addr(), table: new(struct{ cleared atomic.Bool }), conns: map[net.Conn]struct{}{}, pruned: make(chan struct{})}
 	p.work.Go(func() {
 		for {
@@ -138,11 +139,13 @@ func (p *proxy) serve(client net.Conn) {
 	if err != nil {
 		return // the server is away
 	}
+
 	p.keep(up)
 	defer p.drop(up)
 	p.mu.Lock()
 	forgotten := &p.table.cleared
 	p.mu.Unlock()
+
 	var pruning atomic.Bool
 	var prunes atomic.Int64
 	var mu sync.Mutex
@@ -167,6 +170,7 @@ func (p *proxy) serve(client net.Conn) {
 				}
 				return
 			}
+
 			if forgotten.Load() {
 				continue
 			}
@@ -178,6 +182,7 @@ func (p *proxy) serve(client net.Conn) {
 				continue
 			case cutNothing, cutBefore, cutHalf:
 			}
+
 			if _, err := client.Write(buf[:n]); err != nil {
 				return
 			}
@@ -202,6 +207,7 @@ func (p *proxy) serve(client net.Conn) {
 		if bytes.Contains(buf[:n], []byte("SKIP LOCKED")) {
 			pruning.Store(true)
 		}
+
 		s := now(cutNothing)
 		if !bySelf(buf[:n]) {
 			s = now(p.fire())

@@ -32,6 +32,7 @@ func TestRecordsLiveAsLongAsTheirIDsSay(t *testing.T) {
 		a.Command, a.Time = &journal.Command{ID: r.id}, time.Now().Add(-r.age)
 		mustAppend(t, s, a)
 	}
+
 	next := closing(t, open(t, cfg))
 	for _, r := range records { // what has to go first, so that it is over when the others are looked for
 		known := func() bool {
@@ -81,11 +82,13 @@ func TestPruningWithManyKeptRecords(t *testing.T) {
 	if got := left(); got >= expired {
 		t.Errorf("after the first round: got %d expired records, want fewer than %d", got, expired)
 	}
+
 	for rounds := 0; prune(t.Context()); rounds++ {
 		if rounds > 100 {
 			t.Fatal("pruning does not finish")
 		}
 	}
+
 	insert("late", 10, day+time.Minute, 0)
 	prune(t.Context())
 	if got, all := left(), number("SELECT count(*) FROM "+table); got != 0 || all != kept {
@@ -94,6 +97,7 @@ func TestPruningWithManyKeptRecords(t *testing.T) {
 	if err := s.Close(); err != nil { // a session publishes its statistics when it exits
 		t.Fatal(err)
 	}
+
 	read := 0
 	waittest.Until(t, "statistics", func() bool {
 		read = number("SELECT idx_tup_read FROM pg_stat_user_indexes WHERE schemaname = $1 AND indexrelname = 'command_age'", schema)

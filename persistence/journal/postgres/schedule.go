@@ -71,11 +71,13 @@ func (s *schedule) add(j *job) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.queue = append(s.queue, j)
 	s.added++
 	if n := len(s.queue); n != 1 && n != min(s.last, enough) && s.added != max(s.last, enough) {
 		return // a writer or the timer already looks after the queue
 	}
+
 	if rest := s.rest(); rest > 0 {
 		s.timer.Reset(rest)
 	} else {
@@ -111,6 +113,7 @@ func (s *schedule) next(last []*job) []*job {
 			delete(s.busy, shard)
 		}
 	}
+
 	if len(last) > 0 {
 		s.took = time.Since(last[0].started)
 	}
@@ -137,6 +140,7 @@ func (s *schedule) begin(group []*job) []*job {
 		s.timer.Reset(rest)
 		return group
 	}
+
 	count, size := 0, 0
 	left := s.queue[:0]
 	var behind map[journal.Shard]bool // shards of skipped jobs, so that no later job overtakes them
@@ -157,6 +161,7 @@ func (s *schedule) begin(group []*job) []*job {
 			size += j.size
 		}
 	}
+
 	clear(s.queue[len(left):])
 	s.queue = left
 	now := time.Now()
@@ -164,6 +169,7 @@ func (s *schedule) begin(group []*job) []*job {
 		j.started = now
 		j.addShards(s.busy)
 	}
+
 	s.last, s.added = len(group), 0
 	s.nextAt = now.Add(max(stagger+time.Duration(count)*perAppend, min(s.took/2, maxStagger)))
 	if len(left) > 0 {

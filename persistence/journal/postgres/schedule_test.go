@@ -146,6 +146,7 @@ func TestAnIdleWriterBeginsAtOnce(t *testing.T) {
 		for range writers {
 			go func() { got <- s.next(nil) }()
 		}
+
 		for n, wait := range []time.Duration{0, beside(1), beside(1)} {
 			synctest.Wait()
 			start, j := time.Now(), s.in(n)
@@ -153,6 +154,7 @@ func TestAnIdleWriterBeginsAtOnce(t *testing.T) {
 				t.Errorf("append %d began after %v in a group of %d, want %v and it alone", n, time.Since(start), len(group), wait)
 			}
 		}
+
 		s.stop()
 		if group := <-got; len(group) > 0 {
 			t.Errorf("got a group of %d after the end", len(group))
@@ -196,6 +198,7 @@ func TestAllWritersEnd(t *testing.T) {
 				}
 			})
 		}
+
 		s.in(1)
 		synctest.Wait()
 		s.stop()

@@ -73,6 +73,7 @@ func TestStoreLeavesReadOnlyServer(t *testing.T) {
 			return errors.Is(err, journal.ErrUnavailable) && strings.Contains(err.Error(), "the server only reads")
 		})
 	}
+
 	p.lead(server.Addr())
 	waittest.Until(t, "a read", func() bool { return readable(s) })
 	if err := appendOne(t.Context(), s, adding(tok, "a", 1, "2")); err != nil {
@@ -103,6 +104,7 @@ func TestReadOnlyServerIsRejected(t *testing.T) {
 	if other, err := postgres.Open(t.Context(), postgres.Config{URL: server.URL(), Schema: schema}); !errors.Is(err, journal.ErrUnavailable) {
 		t.Errorf("Open: got %v %v, want ErrUnavailable", other, err)
 	}
+
 	set(t, readOnly, "")
 	// A connection that turned read-only is not used again.
 	if err := s.Exec(t.Context(), "SET default_transaction_read_only = on"); err != nil {
@@ -114,12 +116,14 @@ func TestReadOnlyServerIsRejected(t *testing.T) {
 	if err := appendOne(t.Context(), s, adding(tok, "a", 0, "1")); err != nil {
 		t.Errorf("got %v, want a new connection", err)
 	}
+
 	view := openView(t, postgres.Config{URL: server.URL(), Schema: schema, Connections: 1})
 	for _, stmt := range []string{"CREATE TABLE line (text TEXT)", "SET default_transaction_read_only = on"} {
 		if _, err := view.ExecContext(t.Context(), stmt); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	const insert = "INSERT INTO line VALUES ('x')"
 	if _, err := view.ExecContext(t.Context(), insert); err == nil {
 		t.Error("a view: got no error from a connection that only reads")
@@ -147,6 +151,7 @@ func TestStoreAcceptsOnlyItsOwnHistory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	whole := another(t, copied())
 	p.lead(whole.Addr())
 	waittest.Until(t, "a read from the copy of the disk", func() bool { return readable(s) })
@@ -176,6 +181,7 @@ func TestStoreAcceptsOnlyItsOwnHistory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p.lead(dumped.Addr())
 	refused("a server that was filled row by row", "")
 	conn, err := pgx.Connect(t.Context(), dumped.URL())
@@ -187,6 +193,7 @@ func TestStoreAcceptsOnlyItsOwnHistory(t *testing.T) {
 	if _, err := conn.Exec(t.Context(), "UPDATE "+quoted(schema, "events")+" SET xid = '4'"); err != nil {
 		t.Fatal(err)
 	}
+
 	refused("the same, with lower numbers", "row by row")
 
 	p.lead(whole.Addr())
@@ -204,6 +211,7 @@ func admit(t *testing.T, lines ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	load := func(text string) {
 		write(t, hba, text)
 		execSQL(t, "SELECT pg_reload_conf()")
@@ -271,6 +279,7 @@ func TestPasswordIsReadAgain(t *testing.T) {
 			if err := view.PingContext(t.Context()); err != nil {
 				t.Errorf("a view with the new password: %v", err)
 			}
+
 			write(t, c.path, fmt.Sprintf(c.form, "wrong"))
 			if err := openView(t, c.cfg).PingContext(t.Context()); err == nil || !strings.Contains(err.Error(), "correct the user and password") {
 				t.Errorf("a view with a wrong password: got %v, want the remedy", err)
@@ -287,11 +296,13 @@ func TestAMissingPrivilegeIsARefusalUntilItIsGranted(t *testing.T) {
 	if _, err := postgres.Open(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "Migrate") {
 		t.Fatalf("without the right to create tables: got %v, want the remedy", err)
 	}
+
 	for range 2 { // the second time there is nothing to do
 		if err := postgres.Migrate(t.Context(), postgres.Config{URL: server.URL(), Schema: schema}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	in := pgx.Identifier{schema}.Sanitize()
 	grant := "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA " + in + " TO lesser"
 	execSQL(t, "GRANT USAGE ON SCHEMA "+in+" TO lesser", grant)
@@ -309,6 +320,7 @@ func TestAMissingPrivilegeIsARefusalUntilItIsGranted(t *testing.T) {
 			t.Errorf("%s: got %v, want ErrRefused with the remedy", what, err)
 		}
 	}
+
 	execSQL(t, grant)
 	if err := appendOne(t.Context(), s, adding(tok, "a", 0, "1")); err != nil {
 		t.Errorf("with the privilege: %v", err)
@@ -335,11 +347,13 @@ func TestNothingIsAcknowledgedWithoutItsStandby(t *testing.T) {
 	set("ALTER SYSTEM SET synchronous_standby_names = 'gone'", "gone")
 	back := func() { set("ALTER SYSTEM RESET synchronous_standby_names", "") }
 	defer back()
+
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if err := appendOne(ctx, s, a); !errors.Is(err, journal.ErrUnknown) {
 		t.Fatalf("the first time: got %v, want ErrUnknown", err)
 	}
+
 	for range 2 {
 		err := appendOne(t.Context(), s, a)
 		if _, done := errors.AsType[*journal.DuplicateError](err); done || !errors.Is(err, journal.ErrUnavailable) {
@@ -355,6 +369,7 @@ func TestNothingIsAcknowledgedWithoutItsStandby(t *testing.T) {
 		}
 		readers.Wait()
 	}
+
 	back()
 	if _, done := errors.AsType[*journal.DuplicateError](appendOne(t.Context(), s, a)); !done {
 		t.Error("with the standby back the repeat is not known")

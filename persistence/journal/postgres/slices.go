@@ -39,6 +39,7 @@ func (s *Store) TailSlices(ctx context.Context, entityType string, after map[int
 	for index, offset := range after {
 		pages[index] = journal.TailPage{Next: offset}
 	}
+
 	var index, count int
 	var row tailRow
 	var late *time.Time
@@ -65,6 +66,7 @@ func (s *Store) TailSlices(ctx context.Context, entityType string, after map[int
 	if count == 0 && late != nil && time.Since(*late).Abs() > overdue {
 		return pages, s.tailEach(ctx, entityType, pages, limit)
 	}
+
 	for index, page := range pages {
 		page.More = count < row.total && late == nil
 		pages[index] = page
@@ -108,6 +110,7 @@ func (s *Store) Relocate(ctx context.Context, slice journal.Slice, id string, se
 		_, err := s.queryRow(ctx, "check an offset", s.sql.plausible, []any{slice.Type, slice.Index, xid, from.ord}, &found)
 		return at, found, err
 	}
+
 	var have uint64
 	var now position
 	var reached bool

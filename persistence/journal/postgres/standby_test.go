@@ -214,6 +214,7 @@ func startShopNode(t *testing.T, url string, firstPort, port int, role string, e
 	for p := firstPort; p <= port; p++ {
 		addrs = append(addrs, fmt.Sprint("127.0.0.1:", p))
 	}
+
 	peers, err := static.Parse(addrs...)
 	succeed(t, err)
 
@@ -275,6 +276,7 @@ func (s *shop) payDuringOutage(t *testing.T, r *replicated) {
 		most = max(most, r.countRows(t, "pg_stat_activity WHERE usename = 'bank'"))
 		wait.Sleep(t.Context(), 250*time.Millisecond)
 	}
+
 	calls.Wait()
 
 	t.Logf("at most %d server processes; %d commits are waiting", most, r.countRows(t, waitingCommits))

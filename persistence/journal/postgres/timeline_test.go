@@ -95,6 +95,7 @@ func TestFormerPrimaryIsRejected(t *testing.T) {
 	view, err := postgres.OpenView(both)
 	succeed(t, err, view.PingContext(t.Context()))
 	defer view.Close() //nolint:errcheck // its server may have stopped
+
 	token := claimed(t, s, 1)
 	mustAppend(t, s, adding(token, "a", 0, "1"))
 
@@ -112,6 +113,7 @@ func TestFormerPrimaryIsRejected(t *testing.T) {
 	if !errors.Is(err, mark.ErrTwoPrimaries) {
 		t.Errorf("a new node: got %v, want ErrTwoPrimaries without retries", err)
 	}
+
 	both.ReadOnly = true
 	if _, err := postgres.Open(t.Context(), both); !errors.Is(err, mark.ErrTwoPrimaries) {
 		t.Errorf("a reader: got %v, want ErrTwoPrimaries", err)
@@ -165,6 +167,7 @@ func TestOnlyUncheckedFailoverIsPossibleLoss(t *testing.T) {
 	if loss := lossOf(t, bystander); loss.Open() {
 		t.Fatalf("a tool has recorded %+v", loss)
 	}
+
 	node, err := holdfast.Start(t.Context(), holdfast.Config{
 		Cluster: "shop", Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, DrainIdle: time.Millisecond, Logger: slog.New(slog.DiscardHandler),
 		Journal: closing(t, open(t, postgres.Config{URL: urlOf(next)})),

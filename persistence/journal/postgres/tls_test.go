@@ -62,6 +62,7 @@ func TestClientCertificate(t *testing.T) {
 	if err := view.PingContext(t.Context()); !strings.Contains(fmt.Sprint(err), "set sslcert and sslkey") {
 		t.Errorf("with another user's certificate: got %v, want the remedy", err)
 	}
+
 	issue("holdfast")
 	succeed(t, view.PingContext(t.Context()))
 

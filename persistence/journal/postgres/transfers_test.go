@@ -65,6 +65,7 @@ func BenchmarkTransfers(b *testing.B) {
 			}})
 		}
 	}
+
 	turns.Callers(b, 64, time.Second, func(int, int) error { return transact(randomTransfer(-1)) }) // loads the accounts
 	database := turns.Processor(int(session(b).PgConn().PID()))
 	for b.Loop() {
@@ -113,6 +114,7 @@ func startTransferNodes(b *testing.B, url string) (transact, viaWorkflow func(tr
 	for _, port := range ports {
 		addrs = append(addrs, net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	}
+
 	discovery, err := static.Parse(addrs...)
 	if err != nil {
 		b.Fatal(err)
@@ -137,6 +139,7 @@ func startTransferNodes(b *testing.B, url string) (transact, viaWorkflow func(tr
 			b.Cleanup(func() { _ = node.Shutdown(context.WithoutCancel(ctx)) })
 		})
 	}
+
 	starting.Wait()
 	if b.Failed() {
 		b.FailNow()
@@ -159,6 +162,7 @@ func lockingTransfers(b *testing.B, url string) func(transfer) error {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(pool.Close)
 	_, err = pool.Exec(ctx, fmt.Sprintf(`
 		CREATE TABLE account (no text PRIMARY KEY, balance bigint NOT NULL) WITH (fillfactor = 70);
@@ -168,6 +172,7 @@ func lockingTransfers(b *testing.B, url string) func(transfer) error {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	return func(t transfer) error {
 		return pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
 			balances, read, write := map[string]int64{}, &pgx.Batch{}, &pgx.Batch{}
@@ -181,6 +186,7 @@ func lockingTransfers(b *testing.B, url string) func(transfer) error {
 			if err := conn.SendBatch(ctx, read).Close(); err != nil {
 				return err
 			}
+
 			from, to := balances[t.From]-1, balances[t.To]+1
 			write.Queue("UPDATE account SET balance = CASE no WHEN $1 THEN $2::int8 ELSE $4::int8 END WHERE no IN ($1, $3)", t.From, from, t.To, to)
 			write.Queue("INSERT INTO entry (account, key, amount, balance) VALUES ($1, $5, -1, $2), ($3, $5, 1, $4)", t.From, from, t.To, to, t.Key)

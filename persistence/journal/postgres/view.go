@@ -46,11 +46,13 @@ func OpenView(cfg Config) (*sql.DB, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+
 	cfg.guard, cfg.ReadOnly = &timelineGuard{}, false
 	cc, err := cfg.conn()
 	if err != nil {
 		return nil, err
 	}
+
 	settings := commonSQL
 	if schema != "" {
 		settings += "\nSET search_path = " + pgx.Identifier{schema}.Sanitize()
@@ -95,6 +97,7 @@ func OpenView(cfg Config) (*sql.DB, error) {
 	if conns == 0 {
 		conns = viewConns
 	}
+
 	db.SetMaxOpenConns(conns)
 	db.SetMaxIdleConns(conns)
 	db.SetConnMaxIdleTime(cfg.IdleTimeout)

@@ -30,6 +30,7 @@ func TestAwaitView(t *testing.T) {
 	hosted, _ := p.BindStore(l.store, persistence.BindOptions{}).(projection.Hosted)
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
+
 	for want := 1; want <= 20; want++ {
 		id, got := fmt.Sprint(want%7), 0
 		l.add(id, time.Now(), want%2 == 0)

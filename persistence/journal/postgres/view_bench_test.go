@@ -29,6 +29,7 @@ func BenchmarkNewView(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	token := claimed(b, s, 1)
 	for round := range uint64(events / accounts) {
 		var batch []journal.Append
@@ -43,6 +44,7 @@ func BenchmarkNewView(b *testing.B) {
 			}
 		}
 	}
+
 	version := 0
 	build := func(c projection.Config[credited, *sql.Tx]) time.Duration {
 		version++
@@ -52,6 +54,7 @@ func BenchmarkNewView(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
+
 		ctx, stop := context.WithCancel(b.Context())
 		ended := make(chan error)
 		began := time.Now()
@@ -65,6 +68,7 @@ func BenchmarkNewView(b *testing.B) {
 		if err := <-ended; err != nil {
 			b.Fatal(err)
 		}
+
 		var sum int
 		if err := db.QueryRowContext(b.Context(), `SELECT sum(sum) FROM total`).Scan(&sum); err != nil || sum != events {
 			b.Fatalf("got a sum of %d, %v, want %d", sum, err, events)
@@ -87,6 +91,7 @@ func BenchmarkNewView(b *testing.B) {
 			return err
 		}})
 	}
+
 	b.ReportMetric(float64(one.Microseconds())/float64(b.N*events), "µs/event")
 	b.ReportMetric(float64(all.Microseconds())/float64(b.N*events), "µs/event-together")
 	b.ReportMetric(one.Seconds()/all.Seconds(), "together-by-one")

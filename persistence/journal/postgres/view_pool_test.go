@@ -40,6 +40,7 @@ func TestBlockedViewsLeaveConnections(t *testing.T) {
 					return nil
 				}))
 			}
+
 			var running sync.WaitGroup
 			defer running.Wait()
 			defer close(unblock)
@@ -50,6 +51,7 @@ func TestBlockedViewsLeaveConnections(t *testing.T) {
 					}
 				})
 			}
+
 			waittest.Until(t, "the views to block", func() bool { return db.Stats().InUse >= want })
 			ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 			defer cancel()
@@ -69,6 +71,7 @@ func TestBlockedViewDoesNotStopOthers(t *testing.T) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer close(unblock)
+
 	for slice := range 6 {
 		update := updater(t, db, slice, func(context.Context, *sql.Tx) error {
 			<-unblock
@@ -80,6 +83,7 @@ func TestBlockedViewDoesNotStopOthers(t *testing.T) {
 			}
 		})
 	}
+
 	waittest.Until(t, "the view to block", func() bool { return db.Stats().InUse >= 6 })
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
@@ -118,6 +122,7 @@ func TestCanceledViewFreesItsShare(t *testing.T) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer close(unblock)
+
 	running.Go(func() {
 		if hanging(ctx) == nil {
 			t.Error("a canceled transaction was committed")
@@ -129,6 +134,7 @@ func TestCanceledViewFreesItsShare(t *testing.T) {
 	if healthy(short) == nil {
 		t.Error("a second transaction got the last connection")
 	}
+
 	cancel()
 	long, stop := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer stop()

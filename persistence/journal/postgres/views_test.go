@@ -103,6 +103,7 @@ func (l *lines) follow() (b *projection.Bound[credited, *sql.Tx], stop func()) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(l.t.Context())
 	ended := make(chan error)
 	go func() { ended <- b.Run(ctx, daemon.Process{Count: 1, Generation: 1, Epoch: 1, Node: "n"}) }()
@@ -193,6 +194,7 @@ func TestHangingHandlerInSharedTransaction(t *testing.T) {
 	}
 	b, stop := l.follow()
 	defer stop()
+
 	waittest.Until(t, "one read for all slices", func() bool { return l.together.Load() > 0 })
 	var batch []journal.Append
 	for slice := range journal.Slices {
@@ -200,12 +202,14 @@ func TestHangingHandlerInSharedTransaction(t *testing.T) {
 		a.Events, _ = creditType().EncodeEvents(credited{1})
 		batch = append(batch, a)
 	}
+
 	l.store.Append(t.Context(), batch)
 	<-hanging
 	l.await(journal.Slices - 1)
 	if n, err := l.store.CountAfter(t.Context(), "account", map[int]journal.Offset{0: "", 1: ""}); n != 2 || err != nil {
 		t.Errorf("CountAfter: got %d, %v, want 2", n, err)
 	}
+
 	close(resume)
 	l.await(journal.Slices)
 	if err := b.Health().IndexError; err != nil {

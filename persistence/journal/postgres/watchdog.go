@@ -84,6 +84,7 @@ func (w *watchdog) TraceQueryStart(ctx context.Context, conn *pgx.Conn, _ pgx.Tr
 	if !ok {
 		return ctx
 	}
+
 	pause := answerMargin
 	s.mu.Lock() // until the timer is set
 	defer s.mu.Unlock()

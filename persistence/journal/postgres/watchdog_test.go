@@ -70,6 +70,7 @@ func TestStatementWithLostResponseFailsEarly(t *testing.T) {
 	<-p.pruned
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
+
 	p.arm(cutSilence)
 	if _, err := s.Claim(ctx, journal.Shard{Type: "other"}, 1, 1, "n"); !errors.Is(err, journal.ErrUnknown) || !strings.Contains(err.Error(), "firewall") {
 		t.Errorf("got %v, want ErrUnknown and where to look", err)
@@ -155,6 +156,7 @@ func follow(t *testing.T, schema string, db *sql.DB, timeout time.Duration, firs
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() {
@@ -176,6 +178,7 @@ func (f *follower) add(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	a := adding(f.token, "a", uint64(f.events))
 	a.Events = events
 	mustAppend(t, f.store, a)
@@ -247,12 +250,14 @@ func TestTailPassesTransactionsThatWriteNoEvents(t *testing.T) {
 				t.Fatalf("%s: %s: %v", c.name, stmt, err)
 			}
 		}
+
 		mustAppend(t, s, adding(tok, "a", seq, "x"))
 		seq++
 		backlog, err := s.Backlog(t.Context(), slice, next, 0)
 		if len(backlog.Events) != 1 || err != nil {
 			t.Errorf("a transaction %s: the backlog has %d events %v, want 1", c.name, len(backlog.Events), err)
 		}
+
 		tail := func() bool {
 			page, err := s.Tail(t.Context(), slice, next, 0)
 			if err != nil {
@@ -269,6 +274,7 @@ func TestTailPassesTransactionsThatWriteNoEvents(t *testing.T) {
 		} else {
 			waittest.Until(t, "the event that is behind a transaction "+c.name, tail)
 		}
+
 		next = backlog.Next
 		if _, err := conn.Exec(t.Context(), c.after); err != nil {
 			t.Fatal(err)

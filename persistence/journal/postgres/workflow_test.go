@@ -57,17 +57,20 @@ func TestWorkflowsGoOnWithTheNextNode(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if err := first.Shutdown(t.Context()); err != nil {
 		t.Error(err)
 	}
 	second := start()
 	defer func() { _ = second.Shutdown(context.Background()) }()
+
 	for i := range n {
 		if got, err := gifts.Wait(t.Context(), second, fmt.Sprint(i)); got != 5 || err != nil {
 			t.Errorf("gift %d: got %d, %v, want 5", i, got, err)
 		}
 	}
+
 	if got, err := add.Ask(t.Context(), second, "from", 0); got != -5*n || err != nil {
 		t.Errorf("got %d, %v, want each gift taken once, %d", got, err, -5*n)
 	}

@@ -27,12 +27,14 @@ func (s *Store) Backup(ctx context.Context, to string) (err error) {
 	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("journal/sqlite: backup to %s: %w: name a new file", to, errors.Join(fs.ErrExist, err))
 	}
+
 	part := to + ".part"
 	defer func() {
 		if err != nil {
 			_ = os.Remove(part) // the first error matters
 		}
 	}()
+
 	if err := os.Remove(part); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("journal/sqlite: backup: %w", err)
 	}

@@ -40,12 +40,14 @@ func TestABackupHasAllThatWasAcknowledgedBeforeIt(t *testing.T) {
 			t.Errorf("backup %d has %d events, want %d", n, got, n+1)
 		}
 	}
+
 	stop()
 	<-ended
 	names, err := filepath.Glob(filepath.Join(dir, "*.part*"))
 	if err != nil || len(names) > 0 {
 		t.Errorf("got %v %v, want nothing left", names, err)
 	}
+
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := s.Backup(gone, filepath.Join(dir, "never")); !errors.Is(err, journal.ErrUnavailable) {

@@ -53,12 +53,14 @@ func (s *Store) eachRow(ctx context.Context, what, query string, args, targets [
 		return s.failed(ctx, what, err)
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
+
 	for rows.Next() {
 		if err := rows.Scan(targets...); err != nil {
 			return s.failed(ctx, what, err)
 		}
 		use()
 	}
+
 	if err := rows.Err(); err != nil {
 		return s.failed(ctx, what, err)
 	}
@@ -133,6 +135,7 @@ func (w *removeWork) apply(ctx context.Context, t *txn) error {
 	if _, err := t.s.conn.ExecContext(ctx, "DROP TRIGGER command_newest"); err != nil {
 		return err
 	}
+
 	t.dirty, t.erased = true, true
 	for _, r := range w.batch {
 		current, err := t.fence(ctx, r.Stream.Shard)
@@ -143,17 +146,20 @@ func (w *removeWork) apply(ctx context.Context, t *txn) error {
 			w.err = &journal.FencedError{Shard: r.Stream.Shard, Held: r.Token, Current: current}
 			break
 		}
+
 		query, args := "DELETE FROM command WHERE type=?1 AND pid=?2", []any{r.Stream.Type, r.Stream.ID}
 		if r.Command != "" {
 			query, args = query+" AND id=?3", append(args, r.Command)
 		} else {
 			query += "; DELETE FROM events WHERE type=?1 AND pid=?2; DELETE FROM snapshot WHERE type=?1 AND pid=?2"
 		}
+
 		if _, err := t.s.conn.ExecContext(ctx, query, args...); err != nil {
 			return err
 		}
 		delete(t.lasts, streamKey{r.Stream.Type, r.Stream.ID})
 	}
+
 	// The numbers of records may now be reused, so the marks are invalid. See prepareFile.
 	_, err := t.s.conn.ExecContext(ctx, keepNewest+"DELETE FROM meta WHERE key='"+marksKey+"'")
 	return err

@@ -95,16 +95,19 @@ func TestDamagedPageAffectsOnlyItsRows(t *testing.T) {
 	for n := range streams {
 		mustAppend(t, s, newAppend(tok, id(n), 0, "payload-of-"+id(n)+strings.Repeat("x", 1500)))
 	}
+
 	closed(t, s)
 	content, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const page = 4096
 	at := bytes.Index(content, []byte("payload-of-"+id(25)))
 	if at < 0 {
 		t.Fatal("the payload is not in the file")
 	}
+
 	clear(content[at/page*page : at/page*page+page])
 	if err := os.WriteFile(path, content, 0o600); err != nil {
 		t.Fatal(err)
@@ -122,6 +125,7 @@ func TestDamagedPageAffectsOnlyItsRows(t *testing.T) {
 			mustAppend(t, s, newAppend(tok, id(n), 1, "more"))
 		}
 	}
+
 	if lost == 0 || lost > 4 {
 		t.Errorf("got %d streams that are damaged, want those of one page", lost)
 	}

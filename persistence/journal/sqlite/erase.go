@@ -27,6 +27,7 @@ func (w *writer) emptyLog(ctx context.Context) {
 		return // the next write reports the problem of the connection
 	}
 	defer func() { w.emptied = time.Now() }()
+
 	var busy, pages, moved int
 	_, err := w.conn.ExecContext(ctx, fmt.Sprintf("PRAGMA busy_timeout=%d", logTimeout.Milliseconds()))
 	if err == nil {
@@ -39,6 +40,7 @@ func (w *writer) emptyLog(ctx context.Context) {
 		w.cfg.Logger.DebugContext(ctx, "log of the journal is not empty yet, retrying", slog.String("path", w.cfg.Path), slog.Any("error", err))
 		return
 	}
+
 	w.scrub = busy != 0
 	if w.scrub {
 		return

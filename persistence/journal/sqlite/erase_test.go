@@ -60,6 +60,7 @@ func TestNoFileHasWhatWasErased(t *testing.T) {
 			write(fmt.Sprint("p", n), text, (n*97+round*531)%9000, nil)
 		}
 	}
+
 	if len(filesWith(t, path, secret)) == 0 {
 		t.Fatal("no file has the text before")
 	}
@@ -67,6 +68,7 @@ func TestNoFileHasWhatWasErased(t *testing.T) {
 		write(fmt.Sprint("p", n), "gone", 0, func(a *journal.Append) { a.Forget, a.EraseReplies = true, true })
 		write(fmt.Sprint("p", n+1), "somebody.else", n, nil)
 	}
+
 	for deadline := time.Now().Add(time.Minute); ; {
 		left := filesWith(t, path, secret)
 		if len(left) == 0 {
@@ -77,6 +79,7 @@ func TestNoFileHasWhatWasErased(t *testing.T) {
 		}
 		write("other", "somebody.else", 10, nil)
 	}
+
 	closed(t, s)
 	if left := filesWith(t, path, secret); len(left) > 0 {
 		t.Errorf("after Close: %q", left)
@@ -112,6 +115,7 @@ func TestLogIsEmptiedLessOftenDuringSweep(t *testing.T) {
 		if got := remains("person", true); got > emptyEvery {
 			t.Errorf("an erased history stayed for %v, want at most %v", got, emptyEvery)
 		}
+
 		<-time.After(time.Hour)
 		if got := remains("later", false); got > emptyEvery {
 			t.Errorf("a history stayed for %v after a quiet hour, want at most %v", got, emptyEvery)

@@ -48,6 +48,7 @@ func (f *files) enter(path string) (*file, error) {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target
 	}
+
 	if info, err := os.Stat(path); err == nil {
 		for _, known := range f.open {
 			if os.SameFile(info, known.info) {
@@ -56,6 +57,7 @@ func (f *files) enter(path string) (*file, error) {
 			}
 		}
 	}
+
 	info, err := inspect(path)
 	if err != nil {
 		return nil, err

@@ -82,12 +82,14 @@ func TestFileOpenUnderAnotherNameIsRejected(t *testing.T) {
 		serveNode(t, openStore(t, Config{Path: path}))
 		return
 	}
+
 	path := filepath.Join(t.TempDir(), "journal.db")
 	n := startNode(t, path)
 	n.append(t)
 	if err := os.Link(path, path+".link"); err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := Open(t.Context(), Config{Path: path + ".link"})
 	if err == nil {
 		_ = s.Close()
@@ -127,6 +129,7 @@ func TestTailsLeaveTheConnectionsOfEntitiesAlone(t *testing.T) {
 		}
 		busy = append(busy, conn)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() {
@@ -136,6 +139,7 @@ func TestTailsLeaveTheConnectionsOfEntitiesAlone(t *testing.T) {
 	if got := length(t, s, "a"); got != 0 {
 		t.Errorf("got %d events, want 0", got)
 	}
+
 	cancel()
 	if err := <-ended; !errors.Is(err, journal.ErrUnavailable) {
 		t.Errorf("one tail more: got %v, want ErrUnavailable", err)

@@ -25,6 +25,7 @@ func TestARealDiskThatIsFullLosesNothingAcknowledged(t *testing.T) {
 	if err := os.WriteFile(filler, make([]byte, 4<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	path := filepath.Join(dir, "journal.db")
 	s := openStore(t, Config{Path: path})
 	tok := claim(t, s)
@@ -41,23 +42,27 @@ func TestARealDiskThatIsFullLosesNothingAcknowledged(t *testing.T) {
 	for err := add(); err == nil && acked < most; {
 		err = add()
 	}
+
 	before := acked
 	for range 5 {
 		if err := add(); !errors.Is(err, journal.ErrUnavailable) || errors.Is(err, journal.ErrUnknown) {
 			t.Fatalf("after %d appends: got %v, want ErrUnavailable", acked, err)
 		}
 	}
+
 	if n := length(t, s, "a"); uint64(n) != before {
 		t.Errorf("while it is full: got %d events, acknowledged were %d", n, before)
 	}
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}
+
 	for range 20 {
 		if err := add(); err != nil {
 			t.Fatalf("with room again: %v", err)
 		}
 	}
+
 	closed(t, s)
 	s = openStore(t, Config{Path: path})
 	page, err := s.Read(t.Context(), journal.Stream{Shard: shard, ID: "a"}, 0, 0)

@@ -44,6 +44,7 @@ func (g *gate) enter() error {
 	if held {
 		return nil
 	}
+
 	timer := time.NewTimer(g.timeout)
 	defer timer.Stop()
 	select {

@@ -26,6 +26,7 @@ func (s *Store) ListIDs(ctx context.Context, entityType, from string, limit int)
 		return nil, s.failed(ctx, "list ids", err)
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
+
 	var ids []string
 	for rows.Next() {
 		var id string
@@ -34,6 +35,7 @@ func (s *Store) ListIDs(ctx context.Context, entityType, from string, limit int)
 		}
 		ids = append(ids, id)
 	}
+
 	if err := rows.Err(); err != nil {
 		return nil, s.failed(ctx, "list ids", err)
 	}

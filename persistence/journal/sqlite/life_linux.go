@@ -34,6 +34,7 @@ func attest(path string) string {
 		_ = f.Close() // it has no lock
 		return name
 	}
+
 	err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: lifeByte, Len: 1})
 	// Some file systems report success without locking.
 	if err != nil || !locked(path) {

@@ -34,6 +34,7 @@ func TestOnlyTheDeathOfAProcessFreesItsLock(t *testing.T) {
 		if lock == "" || s.Attest() != lock || s.Ended(lock) {
 			t.Fatalf("got lock %q, want one that its own process holds", lock)
 		}
+
 		child := exec.CommandContext(t.Context(), "sleep", "1000")
 		child.ExtraFiles = []*os.File{lifeLocks.files[lock]}
 		if err := child.Start(); err != nil {
@@ -45,6 +46,7 @@ func TestOnlyTheDeathOfAProcessFreesItsLock(t *testing.T) {
 		serveNode(t, s)
 		return
 	}
+
 	path := filepath.Join(memoryDir(t), "journal.db")
 	n := startNode(t, path)
 	n.append(t)
@@ -59,6 +61,7 @@ func TestOnlyTheDeathOfAProcessFreesItsLock(t *testing.T) {
 	if s.Ended(lock) {
 		t.Error("the process is stopped: got that it has ended")
 	}
+
 	n.kill()
 	if s.Ended(lock) {
 		t.Error("a child has a copy of the descriptor: got that the lock is free")
@@ -67,6 +70,7 @@ func TestOnlyTheDeathOfAProcessFreesItsLock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pid, err := strconv.Atoi(string(text))
 	if err != nil {
 		t.Fatal(err)
@@ -74,11 +78,13 @@ func TestOnlyTheDeathOfAProcessFreesItsLock(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
+
 	for began := time.Now(); !s.Ended(lock); <-time.After(time.Millisecond) {
 		if time.Since(began) > waittest.Limit(t) {
 			t.Fatal("the lock of a process that has ended is never free")
 		}
 	}
+
 	for _, other := range []string{"", "another-kernel" + lock, lock + "1"} {
 		if s.Ended(other) {
 			t.Errorf("lock %q, which the file does not have: got that its holder has ended", other)

@@ -43,6 +43,7 @@ func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int
 	if limit <= 0 || limit > journal.MaxPage {
 		limit = journal.MaxPage
 	}
+
 	var page journal.StreamPage
 	for {
 		err := s.eachRow(ctx, "list streams", listStreams, []any{typ, id, limit + 1 - len(page.Streams)}, []any{&id}, func() {
@@ -79,6 +80,7 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 			return journal.CommandPage{}, badCursor()
 		}
 	}
+
 	if limit <= 0 || limit > journal.MaxPage {
 		limit = journal.MaxPage
 	}
@@ -92,6 +94,7 @@ func (s *Store) commandPage(ctx context.Context, limit int, query string, args .
 		return journal.CommandPage{}, s.failed(ctx, "list commands", err)
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
+
 	var page journal.CommandPage
 	size := 0
 	for rows.Next() {
@@ -109,11 +112,13 @@ func (s *Store) commandPage(ctx context.Context, limit int, query string, args .
 		if err != nil {
 			return journal.CommandPage{}, s.failed(ctx, "list commands", err)
 		}
+
 		c.Seq, c.Time = uint64(seq), time.Unix(0, ts)
 		size += len(c.Reply)
 		page.Commands = append(page.Commands, c)
 		page.Next = journal.Cursor(fmt.Sprintf("%d.%d", seq, ord))
 	}
+
 	if err := rows.Err(); err != nil {
 		return journal.CommandPage{}, s.failed(ctx, "list commands", err)
 	}
@@ -136,6 +141,7 @@ func (s *Store) ListRows(ctx context.Context) (names []string, err error) {
 		return nil, s.failed(ctx, "list claim rows", err)
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
+
 	for rows.Next() {
 		var name string
 		if err := rows.Scan(&name); err != nil {
@@ -143,6 +149,7 @@ func (s *Store) ListRows(ctx context.Context) (names []string, err error) {
 		}
 		names = append(names, name)
 	}
+
 	if err := rows.Err(); err != nil {
 		return nil, s.failed(ctx, "list claim rows", err)
 	}

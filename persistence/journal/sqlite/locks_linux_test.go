@@ -27,12 +27,14 @@ func TestNothingAcknowledgedIsLostWhoeverOpensTheFile(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if _, err := os.ReadFile(path); err != nil { // as a page that offers it does
 			t.Fatal(err)
 		}
 		serveNode(t, s)
 		return
 	}
+
 	dir := t.TempDir()
 	path := filepath.Join(dir, "journal.db")
 	n := startNode(t, path)
@@ -41,6 +43,7 @@ func TestNothingAcknowledgedIsLostWhoeverOpensTheFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = db.ExecContext(t.Context(), "VACUUM INTO '"+dir+"/copy'")
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
@@ -50,6 +53,7 @@ func TestNothingAcknowledgedIsLostWhoeverOpensTheFile(t *testing.T) {
 		t.Error("another process may take itself for the last one")
 		removeLog(t, path)
 	}
+
 	n.append(t)
 	n.kill()
 	if got := length(t, openStore(t, Config{Path: path}), "a"); got != 3 {

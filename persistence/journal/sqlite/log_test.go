@@ -58,6 +58,7 @@ func logShrinks(t *testing.T, path string, write, little func()) {
 		t.Fatal(err)
 	}
 	defer closed(t, other)
+
 	reader, err := other.BeginTx(t.Context(), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -66,12 +67,14 @@ func logShrinks(t *testing.T, path string, write, little func()) {
 	if err := reader.QueryRowContext(t.Context(), "SELECT count(*) FROM sqlite_schema").Scan(&tables); err != nil {
 		t.Fatal(err)
 	}
+
 	for size() < 2*logSize {
 		write()
 	}
 	if err := reader.Rollback(); err != nil {
 		t.Fatal(err)
 	}
+
 	little()
 	little()
 	if got := size(); got > logSize {

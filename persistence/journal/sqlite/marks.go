@@ -87,11 +87,13 @@ func (w *pruneWork) apply(ctx context.Context, t *txn) error {
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
+
 	if text != "" {
 		if err := json.Unmarshal([]byte(text), &u); err != nil {
 			return fmt.Errorf("%w: marks: %w", errRow, err)
 		}
 	}
+
 	var newest int64
 	if err := t.s.newest.QueryRowContext(ctx).Scan(&newest); err != nil {
 		return err
@@ -107,11 +109,13 @@ func (w *pruneWork) apply(ctx context.Context, t *txn) error {
 		}
 		t.dirty = true
 	}
+
 	w.seen = u.Minutes
 	// The newest record stays, see keepNewest.
 	if err := w.dropExpired(ctx, t, min(u.expired(u.Marks, w.retention), newest-1)); err != nil {
 		return err
 	}
+
 	kept, err := affected(t.s.dropKept.ExecContext(ctx, u.expired(u.Kept, max(w.retention, journal.KeepFor)), pruneBatch))
 	w.deleted = max(w.deleted, kept)
 	t.dirty = t.dirty || w.deleted > 0
@@ -131,6 +135,7 @@ func (w *pruneWork) dropExpired(ctx context.Context, t *txn, old int64) (err err
 		return err
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
+
 	for rows.Next() {
 		var ord int64
 		if err := rows.Scan(&ord); err != nil {
@@ -138,6 +143,7 @@ func (w *pruneWork) dropExpired(ctx context.Context, t *txn, old int64) (err err
 		}
 		w.deleted, w.keptUpTo = w.deleted+1, max(w.keptUpTo, ord)
 	}
+
 	if w.deleted < pruneBatch {
 		w.keptUpTo = end
 	}

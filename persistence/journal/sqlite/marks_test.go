@@ -42,6 +42,7 @@ func TestRecordsAfterAQuietDayLiveForTheRetention(t *testing.T) {
 	if got := recorded(t, s, "friday"); got != 1 {
 		t.Errorf("after a quiet day: got %d records, want only the newest", got)
 	}
+
 	records(t, s, tok, "monday", 10, time.Now())
 	for _, process := range []string{"the same process", "the next process"} {
 		pass(t, w, 25)
@@ -50,6 +51,7 @@ func TestRecordsAfterAQuietDayLiveForTheRetention(t *testing.T) {
 		}
 		restarted(w)
 	}
+
 	a := newAppend(tok, "monday3", 0, "paid again")
 	a.Command = &journal.Command{ID: "c"}
 	var dup *journal.DuplicateError
@@ -79,6 +81,7 @@ func TestAFileWhoseRecordsWereNumberedAnewIsMended(t *testing.T) {
 	if got := recorded(t, s, "monday"); got != 1 {
 		t.Fatalf("got %d records, want that of monday", got)
 	}
+
 	execSQL(t, path, "DELETE FROM command") // as release 3 does when all are old
 	add(s, "tuesday")
 	var ord int
@@ -117,6 +120,7 @@ func TestOldCommandRecordsArePruned(t *testing.T) {
 	if got := recorded(t, s, ""); got != old+fresh {
 		t.Fatalf("just before the retention: got %d records, want all %d", got, old+fresh)
 	}
+
 	pass(t, w, 61)
 	if got := recorded(t, s, ""); got != fresh {
 		t.Errorf("an hour after it: got %d records, want the %d fresh ones", got, fresh)
@@ -125,6 +129,7 @@ func TestOldCommandRecordsArePruned(t *testing.T) {
 	if got := recorded(t, s, ""); got != 1 {
 		t.Errorf("after both: got %d records, want the newest one, which keeps the number", got)
 	}
+
 	var text string
 	if err := s.readers.QueryRowContext(t.Context(), "SELECT value FROM meta WHERE key='marks'").Scan(&text); err != nil || len(text) > 2000 {
 		t.Errorf("got marks of %d bytes, %v, want a bounded number", len(text), err)
@@ -148,6 +153,7 @@ func TestRecordsThatLiveLongerArePrunedLater(t *testing.T) {
 		a.Command = &journal.Command{ID: id, Reply: []byte("r")}
 		mustCommit(t, s, a)
 	}
+
 	for _, tt := range []struct {
 		after time.Duration
 		want  string
@@ -197,6 +203,7 @@ func TestPruningWithManyKeptRecords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	records(t, s, tok, "old", 2*pruneBatch, time.Now())
 	for rounds := 0; recorded(t, s, "old") > 1; rounds++ {
 		before := w.keptUpTo
@@ -205,6 +212,7 @@ func TestPruningWithManyKeptRecords(t *testing.T) {
 			t.Fatalf("round %d: the position moved by %d records, want 1 to %d", rounds, step, pruneSpan+1)
 		}
 	}
+
 	if got := recorded(t, s, "kept"); got != 2*pruneSpan {
 		t.Errorf("got %d kept records, want %d", got, 2*pruneSpan)
 	}

@@ -55,6 +55,7 @@ func (s *stretches) get(typ string, number int64) (st *stretch, unread bool) {
 	} else {
 		st = s.all[i]
 	}
+
 	if i >= 0 {
 		s.all = slices.Delete(s.all, i, i+1)
 	}
@@ -93,6 +94,7 @@ func (s *Store) readPlaces(ctx context.Context, st *stretch) error {
 		return err
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
+
 	var ord, slice integer
 	for rows.Next() {
 		if err := rows.Scan(&ord, &slice); err != nil {
@@ -120,6 +122,7 @@ func (s *Store) find(ctx context.Context, slice journal.Slice, from, end int64, 
 		if err != nil { // reading the events themselves says what is wrong
 			return ords, upTo
 		}
+
 		for _, place := range st.places[slice.Index] {
 			ord := number*size + int64(place) + 1
 			if ord <= from {

@@ -95,6 +95,7 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 	if limit <= 0 || limit > journal.MaxPage {
 		limit = journal.MaxPage
 	}
+
 	// Two more rows: one shows whether there are more events, and one may be a tombstone.
 	rows, err := s.read.events.QueryContext(ctx, st.Type, st.ID, int64(min(after, math.MaxInt64)), limit+2)
 	if corrupt(err) {
@@ -104,6 +105,7 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 		return journal.Page{}, s.failed(ctx, "read events", err)
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
+
 	var page journal.Page
 	size := 0
 	next := after + 1 // number of the event that is being read
@@ -117,6 +119,7 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 		if err := rows.Scan(targets...); err != nil {
 			return journal.Page{}, s.damaged(ctx, st, next, "event", err)
 		}
+
 		r, err := row.recorded()
 		if err != nil {
 			return journal.Page{}, s.damaged(ctx, st, next, "event", err)
@@ -129,6 +132,7 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 		size += len(r.Payload)
 		page.Events = append(page.Events, r)
 	}
+
 	switch err := rows.Err(); {
 	case corrupt(err):
 		return journal.Page{}, s.damaged(ctx, st, next, "event", err)

@@ -36,6 +36,7 @@ func OpenReadOnly(ctx context.Context, cfg Config) (*Store, error) {
 	if _, err := os.Stat(cfg.Path + "-wal"); err == nil {
 		return openReadOnly(ctx, cfg, "&mode=ro") // otherwise the last connection would move the log into the file
 	}
+
 	// No process uses the file. A normal connection stays correct if one starts, and removes its empty log afterwards.
 	if f, err := os.OpenFile(cfg.Path, os.O_RDWR, 0); err == nil {
 		_ = f.Close() // nothing was written
@@ -94,6 +95,7 @@ func openReadOnly(ctx context.Context, cfg Config, access string) (*Store, error
 	if err != nil {
 		return nil, fileError(cfg.Path, err)
 	}
+
 	version, err := identify(ctx, db, cfg.Path)
 	_ = db.Close() // it has written nothing
 	switch {
@@ -106,6 +108,7 @@ func openReadOnly(ctx context.Context, cfg Config, access string) (*Store, error
 	case version < schemaVersion:
 		return nil, fmt.Errorf("journal/sqlite: reading version %d of %s without migrating it: %w", version, cfg.Path, errors.ErrUnsupported)
 	}
+
 	if err := s.connectReaders(ctx); err != nil {
 		return nil, errors.Join(err, s.disconnect())
 	}

@@ -128,6 +128,7 @@ func inspect(path string) (fs.FileInfo, error) {
 	case !info.IsDir():
 		return nil, fmt.Errorf("journal/sqlite: %s in Path %s is a file, not a directory: choose another path", dir, path)
 	}
+
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -136,6 +137,7 @@ func inspect(path string) (fs.FileInfo, error) {
 		return nil, fmt.Errorf("journal/sqlite: cannot open %s to read and write: %w: correct its permissions or choose another Path", path, err)
 	}
 	defer func() { _ = f.Close() }() // it was only read
+
 	info, err := f.Stat()
 	if err != nil {
 		return nil, fmt.Errorf("journal/sqlite: cannot read %s: %w", path, err)
@@ -166,6 +168,7 @@ func prepareFile(ctx context.Context, c Config) (err error) {
 		return fmt.Errorf("journal/sqlite: open %s: %w", c.Path, err)
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
+
 	db.SetMaxOpenConns(1)
 
 	version, err := identify(ctx, db, c.Path)
@@ -179,6 +182,7 @@ func prepareFile(ctx context.Context, c Config) (err error) {
 	if mode != "wal" {
 		return fmt.Errorf("journal/sqlite: %s cannot have a write-ahead log (journal mode is %q): its file system lacks shared memory, choose a local disk", c.Path, mode)
 	}
+
 	var keeps bool
 	if err := db.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE type='trigger' AND name='command_newest')").Scan(&keeps); err != nil {
 		return fileError(c.Path, err)
@@ -186,17 +190,20 @@ func prepareFile(ctx context.Context, c Config) (err error) {
 	if version == schemaVersion && keeps {
 		return nil
 	}
+
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return fileError(c.Path, err)
 	}
 	defer func() { _ = tx.Rollback() }() // no effect after Commit
+
 	switch version {
 	case 0:
 		_, err = tx.ExecContext(ctx, events+others+fmt.Sprintf("PRAGMA application_id=%d;", applicationID))
 	case 1:
 		err = addSlices(ctx, tx)
 	}
+
 	if err == nil && !keeps {
 		// The marks may refer to records whose numbers were reused. Without marks, all records stay for the
 		// full retention from now on.
@@ -226,6 +233,7 @@ func addSlices(ctx context.Context, tx *sql.Tx) error {
 		return err
 	}
 	defer func() { _ = insert.Close() }() // ends with the transaction
+
 	for ord := int64(0); ; {
 		var typ, pid string
 		err := tx.QueryRowContext(ctx, "SELECT ord, type, pid FROM events_1 WHERE ord>? ORDER BY ord LIMIT 1", ord).Scan(&ord, &typ, &pid)
@@ -252,12 +260,14 @@ func identify(ctx context.Context, db *sql.DB, path string) (version int, err er
 	if err := db.QueryRowContext(ctx, "SELECT count(*) FROM sqlite_schema").Scan(&tables); err != nil {
 		return 0, fileError(path, err)
 	}
+
 	switch {
 	case app == 0 && tables == 0:
 		return 0, nil
 	case app != applicationID:
 		return 0, fmt.Errorf("%w: %s is a SQLite database of another program (application id %#x, %d tables and indexes); it was left as it is: choose another Path", ErrForeign, path, app, tables)
 	}
+
 	var text string
 	if err := db.QueryRowContext(ctx, "SELECT value FROM meta WHERE key='schema'").Scan(&text); err != nil {
 		return 0, fileError(path, err)

@@ -176,12 +176,14 @@ func BenchmarkAppend(b *testing.B) {
 			b.Fatal(err)
 		}
 		defer closed(b, s)
+
 		tokens := make([]journal.Token, shards)
 		for n := range tokens {
 			if tokens[n], err = s.Claim(ctx, journal.Shard{Type: "account", Index: n}, 1, 1, "n"); err != nil {
 				b.Fatal(err)
 			}
 		}
+
 		// Each writer has its own part of the streams, so that none conflicts.
 		var last [streams]uint64
 		var next sync.Mutex
@@ -198,6 +200,7 @@ func BenchmarkAppend(b *testing.B) {
 					if done {
 						return
 					}
+
 					n := rand.IntN(streams/writers)*writers + w
 					r := s.Append(ctx, []journal.Append{{
 						Stream: journal.Stream{Shard: journal.Shard{Type: "account", Index: n % shards}, ID: fmt.Sprintf("tenant-a/%08d", n)},

@@ -93,6 +93,7 @@ func (c *viewConn) QueryContext(ctx context.Context, query string, args []driver
 	if st == nil {
 		return c.driverConn.QueryContext(ctx, query, args)
 	}
+
 	rows, err := st.QueryContext(ctx, args)
 	if err != nil {
 		return nil, err
@@ -118,11 +119,13 @@ func (c *viewConn) statement(ctx context.Context, query string, args []driver.Na
 		}
 		return st, nil
 	}
+
 	if len(c.prepared) >= maxStatements {
 		if err := c.forget(); err != nil {
 			return nil, err
 		}
 	}
+
 	made, err := c.PrepareContext(ctx, query)
 	if err != nil {
 		return nil, err
@@ -131,6 +134,7 @@ func (c *viewConn) statement(ctx context.Context, query string, args []driver.Na
 	if !ok {
 		return nil, made.Close()
 	}
+
 	st := &prepared{driverStmt: own}
 	c.prepared[query] = st
 	return st, nil

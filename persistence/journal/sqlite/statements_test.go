@@ -31,6 +31,7 @@ func TestAViewExecutesStatementsAsTheDriverDoes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		rows, err := tx.QueryContext(t.Context(), get, 1)
 		if err != nil {
 			t.Fatal(err)
@@ -53,6 +54,7 @@ func TestAViewExecutesStatementsAsTheDriverDoes(t *testing.T) {
 			}
 			got += outer + "/" + inner + " "
 		}
+
 		if err := rows.Err(); err != nil {
 			t.Fatal(err)
 		}
@@ -71,6 +73,7 @@ func TestAViewExecutesStatementsAsTheDriverDoes(t *testing.T) {
 		exec("INSERT INTO line (n) VALUES (?); DELETE FROM line WHERE n=?", 7, 7)
 		exec("DROP TABLE line")
 	}
+
 	exec("VACUUM")
 
 	conn, err := db.Conn(t.Context())
@@ -88,6 +91,7 @@ func TestAViewExecutesStatementsAsTheDriverDoes(t *testing.T) {
 	}); err != nil {
 		t.Error(err)
 	}
+
 	if err := conn.Close(); err != nil {
 		t.Error(err)
 	}

@@ -39,6 +39,7 @@ func TestAFileWithoutSlicesGetsThem(t *testing.T) {
 		mustAppend(t, s, newAppend(tok, id, 0, "1", "2", "3"))
 		want[id] = "123"
 	}
+
 	closed(t, s)
 	execSQL(t, path, // back to version 1
 		"CREATE TABLE old AS SELECT ord, type, shard, pid, seq, generation, epoch, activation, ts, event, version, payload FROM events",
@@ -79,6 +80,7 @@ func passesOthers(t *testing.T, stretch int64) {
 		mustCommit(t, s, batch...)
 		want += 5
 	}
+
 	mustCommit(t, s, newAppend(tok, "last", 0, "x"))
 	got := follow(t, s, shard.Type)
 	for n := range 10 {
@@ -86,6 +88,7 @@ func passesOthers(t *testing.T, stretch int64) {
 			t.Errorf("%s: got %d events, want %d", id, len(got[id]), want)
 		}
 	}
+
 	if got["last"] != "x" {
 		t.Errorf("got %q of the last event, want x", got["last"])
 	}
@@ -103,6 +106,7 @@ func TestRememberedPlacesAreThoseOfTheFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	seqs, rounds := make([]uint64, 20), uint64(0)
 	add := func() {
 		for n := range seqs {
@@ -134,6 +138,7 @@ func TestRememberedPlacesAreThoseOfTheFile(t *testing.T) {
 					next, more = page.Next, page.More
 				}
 			}
+
 			for n := range seqs {
 				if id := fmt.Sprint("stream ", n); got[id] != of(n) {
 					t.Errorf("%s, limit %d: got %d events of %s, want %d", what, limit, got[id], id, of(n))
@@ -144,6 +149,7 @@ func TestRememberedPlacesAreThoseOfTheFile(t *testing.T) {
 	for range 5 {
 		add()
 	}
+
 	wantAll("at first", func(int) int { return 5 })
 	forget := newAppend(tok, "stream 3", seqs[3], "x")
 	forget.Forget = true
@@ -158,6 +164,7 @@ func TestRememberedPlacesAreThoseOfTheFile(t *testing.T) {
 	for range 40 { // more stretches than are remembered
 		add()
 	}
+
 	wantAll("later", func(n int) int {
 		if n == 3 {
 			return 41

@@ -36,6 +36,7 @@ func OpenView(ctx context.Context, path string) (*sql.DB, error) {
 	if err != nil {
 		return nil, fmt.Errorf("journal/sqlite: open the view %s: %w", path, err)
 	}
+
 	db := sql.OpenDB(viewConnector{connector})
 	db.SetMaxOpenConns(viewConns)
 	db.SetMaxIdleConns(viewConns)

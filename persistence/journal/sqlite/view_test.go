@@ -22,6 +22,7 @@ func TestWhatSQLiteRefusesAtOnceIsDoneAgain(t *testing.T) {
 	if _, err := db.ExecContext(t.Context(), "CREATE TABLE line (text TEXT)"); err != nil {
 		t.Fatal(err)
 	}
+
 	reader, err := db.BeginTx(t.Context(), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -30,6 +31,7 @@ func TestWhatSQLiteRefusesAtOnceIsDoneAgain(t *testing.T) {
 	if err := reader.QueryRowContext(t.Context(), "SELECT count(*) FROM line").Scan(&lines); err != nil {
 		t.Fatal(err)
 	}
+
 	refused := 0
 	err = whileBusy(t.Context(), func(ctx context.Context) error {
 		_, err := db.ExecContext(ctx, "PRAGMA journal_mode=WAL")
@@ -64,11 +66,13 @@ func TestAViewIsOpenedByAllAtOnce(t *testing.T) {
 				}
 			})
 		}
+
 		wg.Wait()
 		db, err := OpenView(t.Context(), path)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		lines, mode := 0, ""
 		if err := db.QueryRowContext(t.Context(), "SELECT count(*), (SELECT * FROM pragma_journal_mode) FROM line").Scan(&lines, &mode); err != nil || lines != 8 || mode != "wal" {
 			t.Errorf("got %d lines in mode %q, %v, want 8 in wal", lines, mode, err)

@@ -172,6 +172,7 @@ func TestRejectedAppendLeavesItsGroupAlone(t *testing.T) {
 			t.Errorf("append %d: got %v", i, got[i].Err)
 		}
 	}
+
 	if a, b := length(t, s, "a"), length(t, s, "b"); a != 2 || b != 1 {
 		t.Errorf("got %d and %d events, want 2 and 1", a, b)
 	}
@@ -183,6 +184,7 @@ func TestAFailedCommitIsUnknownAndTheConnectionIsReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s.writer.stmts.commit = broken
 	before := s.writer.conn
 	for i, r := range commit(t.Context(), s.writer, newAppend(tok, "a", 0, "1"), newAppend(tok, "b", 7, "conflict")) {
@@ -190,6 +192,7 @@ func TestAFailedCommitIsUnknownAndTheConnectionIsReplaced(t *testing.T) {
 			t.Errorf("append %d: got %v, want ErrUnknown", i, r.Err)
 		}
 	}
+
 	mustCommit(t, s, newAppend(tok, "a", uint64(length(t, s, "a")), "2"))
 	if s.writer.conn == before {
 		t.Error("the connection is the old one")
@@ -221,6 +224,7 @@ func TestAFileThatTakesNoMoreIsUnavailableUntilItDoes(t *testing.T) {
 					t.Errorf("append %d: got %v, want ErrUnavailable, and ErrRefused: %v", i, r.Err, tt.refused)
 				}
 			}
+
 			if a, big := length(t, s, "a"), length(t, s, "big"); a != 1 || big != 0 {
 				t.Errorf("got %d and %d events, want the one that was acknowledged", a, big)
 			}
@@ -288,6 +292,7 @@ func TestAContextThatEndsTellsWhetherTheWriteHadBegun(t *testing.T) {
 	for s.Groups().Commits == 0 { // until it is taken
 		runtime.Gosched()
 	}
+
 	second := startAppend(ctx, s, newAppend(tok, "second", 0, "1"))
 	for len(s.writer.queue) == 0 {
 		runtime.Gosched()
@@ -299,6 +304,7 @@ func TestAContextThatEndsTellsWhetherTheWriteHadBegun(t *testing.T) {
 	if err := <-second; !errors.Is(err, journal.ErrUnavailable) || errors.Is(err, journal.ErrUnknown) {
 		t.Errorf("still queued: got %v, want ErrUnavailable", err)
 	}
+
 	release()
 	mustAppend(t, s, newAppend(tok, "third", 0, "1"))
 	if a, b := length(t, s, "first"), length(t, s, "second"); a != 1 || b != 0 {
@@ -317,6 +323,7 @@ func TestWhatComesWhileAnotherProcessWritesIsOneGroup(t *testing.T) {
 	for _, id := range []string{"a", "b", "c"} {
 		kept = append(kept, startAppend(t.Context(), s, newAppend(tok, id, 0, "1")))
 	}
+
 	for len(s.writer.queue) < len(kept) {
 		runtime.Gosched()
 	}
@@ -324,12 +331,14 @@ func TestWhatComesWhileAnotherProcessWritesIsOneGroup(t *testing.T) {
 	if err := <-given; !errors.Is(err, journal.ErrUnavailable) || errors.Is(err, journal.ErrUnknown) {
 		t.Errorf("given up before the gate opened: got %v, want ErrUnavailable", err)
 	}
+
 	release()
 	for i, done := range kept {
 		if err := <-done; err != nil {
 			t.Errorf("append %d: %v", i, err)
 		}
 	}
+
 	if got, want := s.Groups(), (journal.Groups{Commits: 1, Appends: 3}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
@@ -349,6 +358,7 @@ func TestStuckProcessMakesStoreUnavailableNotStuck(t *testing.T) {
 			t.Fatalf("got %v, want ErrUnavailable because of the gate", r[0].Err)
 		}
 	}
+
 	if length(t, s, "a") != 0 {
 		t.Error("reads wait for nobody: got events, want none")
 	}
@@ -356,6 +366,7 @@ func TestStuckProcessMakesStoreUnavailableNotStuck(t *testing.T) {
 	if !errors.Is(err, journal.ErrUnavailable) {
 		t.Fatalf("Open: got %v %v, want ErrUnavailable", other, err)
 	}
+
 	release()
 	// The attempts given up let the gate go as soon as they get it.
 	other = openStore(t, Config{Path: s.cfg.Path})
@@ -373,6 +384,7 @@ func TestArbiterWhileReadersAndQueueAreBusy(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer closed(t, reader)
+
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if _, err := s.ReadClaim(ctx, "bank"); err != nil {
@@ -388,6 +400,7 @@ func TestArbiterWhileReadersAndQueueAreBusy(t *testing.T) {
 	for len(w.urgent) == 0 && ctx.Err() == nil {
 		runtime.Gosched()
 	}
+
 	w.serve(ctx, nil, <-w.queue)
 	if err := <-swapped; err != nil || !swap.swapped {
 		t.Errorf("got %v, %v, want the swap in the first transaction", swap.swapped, err)

@@ -57,6 +57,7 @@ func Carts(t *testing.T, s Store, last bool) (count int) {
 			}
 			p.runProcess(p.truth().Sub(began) < year)
 		}
+
 		p.open()
 		pass(Retention + 2*time.Hour)
 		p.close()
@@ -94,11 +95,13 @@ func (p *shop) runProcess(creates bool) {
 	w.Generation = uint64(time.Now().UnixMilli())
 	n := w.Start(shardtest.Setup{Entities: []sharding.Entity{p.carts.BindStore(p.store, persistence.BindOptions{Steady: true, Shards: 4})}})
 	defer n.End()
+
 	w.Place()
 	began := time.Now()
 	if creates {
 		p.createCarts(n)
 	}
+
 	pass(sweepTime)
 	for id, at := range p.created {
 		if age := time.Since(at); age < month-2*cartsEvery {

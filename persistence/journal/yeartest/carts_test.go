@@ -29,6 +29,7 @@ func TestSizeOfExpiredCarts(t *testing.T) {
 		if err := open(t).Close(); err != nil {
 			t.Fatal(err)
 		}
+
 		empty := vacuumedSize(t, path)
 		count := yeartest.Carts(t, yeartest.Store{Seed: seed, Open: open}, last)
 		each := (vacuumedSize(t, path) - empty) / int64(count)

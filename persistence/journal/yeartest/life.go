@@ -63,6 +63,7 @@ func (l *life) live() {
 			l.s.Move(l.t)
 			l.s.Move = nil
 		}
+
 		switch n := l.rng.IntN(100); {
 		case n >= 68 || l.truth().Sub(last) > unattended:
 			l.burst()
@@ -75,10 +76,12 @@ func (l *life) live() {
 			l.open()
 			pass(l.between(Retention+time.Hour, Retention+12*time.Hour))
 		}
+
 		if l.rng.IntN(2) == 0 {
 			l.close()
 		}
 	}
+
 	l.open()
 	n := l.start()
 	n.follow()
@@ -144,12 +147,14 @@ func (l *life) burst() {
 	if l.rng.IntN(3) == 0 {
 		l.begin(n)
 	}
+
 	if killed := l.rng.IntN(3); killed < 2 {
 		n.stop(killed == 1)
 		l.close()
 		l.open()
 		n = l.start()
 	}
+
 	if l.rng.IntN(4) == 0 {
 		n.follow()
 	}
@@ -158,6 +163,7 @@ func (l *life) burst() {
 	for range 10 {
 		l.repeat(n)
 	}
+
 	pass(polls + settleTime/10) // time for the view to follow
 	for range 3 {
 		l.check(n, l.model.names[l.rng.IntN(len(l.model.names))])
@@ -226,6 +232,7 @@ func (l *life) begin(n *node) {
 		}
 		return
 	}
+
 	id := fmt.Sprint(len(m.transfers))
 	tr := &begun{id, transfer{"from-" + id, "to-" + id, 1 + l.rng.IntN(100)}, n.now()}
 	if err := l.bank.transfers.Start(ctx, n, id, tr.transfer); err != nil {
@@ -243,6 +250,7 @@ func (l *life) check(n *node, id string) {
 		l.t.Errorf("account %s: %v", id, err)
 		return
 	}
+
 	want := l.model.accounts[id]
 	if got.Sum != want.sum {
 		l.t.Errorf("account %s: got %d, want %d", id, got.Sum, want.sum)
@@ -253,6 +261,7 @@ func (l *life) check(n *node, id string) {
 	if n.end == nil {
 		return
 	}
+
 	l.bank.mu.Lock()
 	defer l.bank.mu.Unlock()
 	if seen := l.bank.seen[id].sum; seen != want.sum {
@@ -268,6 +277,7 @@ func (l *life) checkAll(n *node) {
 		least, _ := l.model.accounts[id].months(l.sure, l.latest)
 		l.interest += least
 	}
+
 	ctx, cancel := within(time.Hour)
 	defer cancel()
 	for _, tr := range l.model.transfers {

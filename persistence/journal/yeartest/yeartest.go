@@ -43,12 +43,14 @@ func Run(t *testing.T, s Store) {
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
+
 	if text := os.Getenv(seedEnv); text != "" {
 		var err error
 		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
 			t.Fatalf("%s: %v", seedEnv, err)
 		}
 	}
+
 	t.Logf("seed: %s=%d", seedEnv, seed)
 	if s.Days == 0 {
 		s.Days = 2 * 365

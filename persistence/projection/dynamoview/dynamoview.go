@@ -116,6 +116,7 @@ func (v Items) Put(ctx context.Context, seq uint64, item map[string]types.Attrib
 	if _, taken := item[v.seen()]; taken {
 		return fmt.Errorf("dynamoview: the item has the attribute %q, which records the last applied event: set a different Items.Seen", v.seen())
 	}
+
 	item[v.seen()] = number
 	condition := "attribute_not_exists(#seen) OR #seen < :seq"
 	_, err := v.Client.PutItem(ctx, &sdk.PutItemInput{
@@ -151,6 +152,7 @@ func (v Items) Update(ctx context.Context, seq uint64, key, attributes map[strin
 		names["#"+n], values[":"+n] = name, attributes[name]
 		set += ", #" + n + " = :" + n
 	}
+
 	condition := "#seen < :seq"
 	_, err := v.Client.UpdateItem(ctx, &sdk.UpdateItemInput{
 		TableName: &v.Table, Key: key, UpdateExpression: &set, ConditionExpression: &condition,
@@ -176,6 +178,7 @@ func (v Items) Once(ctx context.Context, entity string, seq uint64, writes ...ty
 	if len(writes) == 0 || len(writes) > MaxWrites {
 		return fmt.Errorf("dynamoview: %d writes for one event: use 1 to %d", len(writes), MaxWrites)
 	}
+
 	keep := v.Keep
 	if keep == 0 {
 		keep = DefaultKeep

@@ -119,6 +119,7 @@ func TestAnUpdateNeverReplacesALaterOne(t *testing.T) {
 	if len(db.items) > 0 {
 		t.Errorf("got %v, want no item made by an update", db.items)
 	}
+
 	for range 2 { // everything comes again
 		if err := v.Put(t.Context(), 1, item("alice", "a")); err != nil {
 			t.Fatal(err)
@@ -126,6 +127,7 @@ func TestAnUpdateNeverReplacesALaterOne(t *testing.T) {
 		update(2, "first")
 		update(3, "second")
 	}
+
 	update(2, "late")
 	if got := db.items["alice"]; text(got["value"]) != "a" || text(got["note"]) != "second" || text(got[dynamoview.DefaultSeen]) != "3" {
 		t.Errorf("got %v, want the last update's note, and the rest as it was put", got)
@@ -173,6 +175,7 @@ func TestWhatIsMissingIsNamed(t *testing.T) {
 			t.Errorf("got %v, want Items.%s in it", err, want)
 		}
 	}
+
 	full := dynamoview.Items{Client: db, Table: "view", Key: "id", Seen: "value"}
 	for want, err := range map[string]error{
 		"Items.Key":  dynamoview.Items{Client: db, Table: "view"}.Once(t.Context(), "a", 1, put("a", "b")),

@@ -32,6 +32,7 @@ func TestItemsOnTheServiceHaveEachEffectOnce(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := sdk.NewTableExistsWaiter(client).Wait(t.Context(), &sdk.DescribeTableInput{TableName: name}, time.Minute); err != nil {
 		t.Fatal(err)
 	}
@@ -52,12 +53,14 @@ func TestItemsOnTheServiceHaveEachEffectOnce(t *testing.T) {
 			}
 		}
 	}
+
 	if err := v.Put(t.Context(), 1, item("alice", "late")); err != nil {
 		t.Fatal(err)
 	}
 	if got := read("alice", "value"); got != "second" {
 		t.Errorf("got %q, want the last event's", got)
 	}
+
 	for _, note := range []struct {
 		seq      uint64
 		id, text string
@@ -67,6 +70,7 @@ func TestItemsOnTheServiceHaveEachEffectOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if got, made := read("alice", "note"), read("nobody", "note"); got != "new" || made != "" || read("alice", "value") != "second" {
 		t.Errorf("got the notes %q and %q, want the latest, and none on an item that is not there", got, made)
 	}
@@ -82,6 +86,7 @@ func TestItemsOnTheServiceHaveEachEffectOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if got := read("sum", "amount"); got != "15" {
 		t.Errorf("got a total of %s, want 15: three events, five deliveries", got)
 	}

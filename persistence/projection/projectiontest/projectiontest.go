@@ -100,12 +100,14 @@ func testClaim[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 	if row.Stuck != nil || row.Skip != nil {
 		t.Errorf("got %+v, want nothing stuck", row)
 	}
+
 	must(t, v.Update(within(t), k, row.Token, row.Position, at(2), nil))
 	must(t, v.Update(within(t), k, row.Token, at(2), at(21), nil))
 	again := claim(t, v, k, 1, 7)
 	if again.Token.Compare(row.Token) <= 0 {
 		t.Errorf("got token %+v after %+v, want a newer one", again.Token, row.Token)
 	}
+
 	wantPosition(t, again.Position, at(21))
 	rows, err := v.Rows(within(t), name, 1)
 	must(t, err)
@@ -128,6 +130,7 @@ func testSuperseded[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 	if !ran {
 		t.Error("the update's function did not run")
 	}
+
 	for _, older := range [][2]uint64{{1, 7}, {0, 9}} {
 		_, err := v.Claim(within(t), k, older[0], older[1], "node-2")
 		wantSuperseded(t, err)
@@ -155,11 +158,13 @@ func testStuck[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 	if err := v.Skip(within(t), k, id); !errors.Is(err, projection.ErrNotStuck) {
 		t.Errorf("skip before the slice started: got %v, want ErrNotStuck", err)
 	}
+
 	row := claim(t, v, k, 1, 1)
 	must(t, v.Update(within(t), k, row.Token, row.Position, at(4), nil))
 	if err := v.Skip(within(t), k, id); !errors.Is(err, projection.ErrNotStuck) {
 		t.Errorf("skip of a slice that is not stuck: got %v, want ErrNotStuck", err)
 	}
+
 	want := projection.Stuck{
 		Entity: "älice", Seq: 5, Type: "deposited", After: at(4).Offset, Cause: "it broke\n" + strings.Repeat("x", 1000),
 		Since: time.Unix(9, 0).UTC(), Attempts: 3,
@@ -172,18 +177,21 @@ func testStuck[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 	if err := v.Skip(within(t), k, projection.EventID{Entity: "älice", Seq: 6}); !errors.Is(err, projection.ErrNotStuck) {
 		t.Errorf("skip of another event: got %v, want ErrNotStuck", err)
 	}
+
 	must(t, v.Skip(within(t), k, id))
 	rows, err := v.Rows(within(t), name, 2)
 	must(t, err)
 	if len(rows) != 1 || rows[0].Stuck == nil || rows[0].Skip == nil || *rows[0].Skip != id {
 		t.Fatalf("got rows %+v, want the order in the one", rows)
 	}
+
 	again := claim(t, v, k, 1, 2) // the order still exists for the next process
 	got, err = v.Report(within(t), k, again.Token, want)
 	must(t, err)
 	if got.Skip == nil || *got.Skip != id {
 		t.Fatalf("got %+v, want the order", got)
 	}
+
 	must(t, v.Update(within(t), k, again.Token, again.Position, at(5), nil))
 	rows, err = v.Rows(within(t), name, 2)
 	must(t, err)
@@ -200,6 +208,7 @@ func testVersions[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 			t.Errorf("switch to %d: got %d active, want %d", version, got, want)
 		}
 	}
+
 	one := claim(t, v, projection.Key{Name: name, Version: 1}, 1, 5)
 	two := claim(t, v, projection.Key{Name: name, Version: 2}, 1, 4)
 	must(t, v.Update(within(t), one.Key, one.Token, one.Position, at(1), nil))
@@ -212,6 +221,7 @@ func testVersions[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 		}
 		wantPosition(t, rows[0].Position, want)
 	}
+
 	for _, s := range []struct{ to, want int }{{3, 3}, {2, 3}, {0, 3}} {
 		got, err := v.Switch(within(t), name, s.to)
 		must(t, err)
@@ -219,6 +229,7 @@ func testVersions[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 			t.Errorf("switch to %d: got %d active, want %d", s.to, got, s.want)
 		}
 	}
+
 	if got, err := v.Switch(within(t), name+"-other", 0); err != nil || got != 0 {
 		t.Errorf("another projection: got %d active, %v, want none", got, err)
 	}
@@ -257,6 +268,7 @@ func testRace[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 				t.Errorf("claim: %v", err)
 				return
 			}
+
 			now := row.Position
 			for range steps {
 				to := at(now.Events + 1)
@@ -276,6 +288,7 @@ func testRace[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 			}
 		})
 	}
+
 	wg.Wait()
 	rows, err := v.Rows(ctx, name, 1)
 	must(t, err)

@@ -40,6 +40,7 @@ func TestLargeBatch(t *testing.T) {
 		if _, err := at(0).Publisher().PublishBatch(context.Background(), "news", batch); err != nil {
 			c.Error(err)
 		}
+
 		batch.Envelopes = append(batch.Envelopes, wrapperspb.Bytes(make([]byte, sharding.MaxPayload)))
 		if _, err := at(0).Publisher().PublishBatch(context.Background(), "news", batch); err == nil || sharding.MayHaveRun(err) {
 			c.Errorf("got %v for an oversized message, want a rejection of its batch", err)

@@ -61,6 +61,7 @@ func TestSingleActivationInPartition(t *testing.T) {
 		for c.Node(leader).Self().ID != c.Node(0).View().Leader {
 			leader++
 		}
+
 		// Isolate the leader or a follower, or cut a follower off from the leader only.
 		lonely, partial := (leader+int(c.Seed()%3))%3, c.Seed()%3 == 2
 		sides := []*cluster.Cluster{g.Cluster(c.Node(lonely)), g.Cluster(c.Node((lonely + 1) % 3))}

@@ -43,6 +43,7 @@ func (k *kind) Definition() *sharding.Definition {
 	if k.source.StrategyBuilder != nil || !sameFunc(configure(k.grains.options...).MemberStrategyBuilder, configure().MemberStrategyBuilder) {
 		d.Err = errors.Join(d.Err, errors.New("member strategies are not supported: set Role or Allocation on Grains.Type"))
 	}
+
 	attach := d.Init
 	d.Init = func(l sharding.Local) {
 		attach(l)

@@ -36,6 +36,7 @@ func TestFuturesCompleteInOrder(t *testing.T) {
 				f, _ := at(i).RequestFuture("a", "echo", wrapperspb.Int64(n))
 				f.PipeTo(collector)
 			}
+
 			<-time.After(5 * time.Second)
 			for n := range int64(cap(replies)) {
 				if len(replies) == 0 || <-replies != n {
@@ -83,6 +84,7 @@ func TestCallsOfStoppingGrains(t *testing.T) {
 				}
 			})
 		}
+
 		<-time.After(time.Second)
 		c.Replace(1)
 		c.Replace(2)

@@ -44,6 +44,7 @@ func TestRealNodes(t *testing.T) {
 					}
 				}
 			}
+
 			for _, leaving := range []*holdfast.Node{nodes[1], nodes[0]} {
 				for i := range topics {
 					if _, err := c.Publisher().Publish(t.Context(), fmt.Sprint(i), wrapperspb.String("news")); err != nil {
@@ -75,6 +76,7 @@ func startPair(t *testing.T, host string, g *grain.Grains) (nodes [2]*holdfast.N
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var started errgroup.Group
 	for i := range nodes {
 		store, err := sqlite.Open(t.Context(), sqlite.Config{Path: filepath.Join(dir, "journal")})
@@ -96,6 +98,7 @@ func startPair(t *testing.T, host string, g *grain.Grains) (nodes [2]*holdfast.N
 			return err
 		})
 	}
+
 	if err := started.Wait(); err != nil {
 		t.Fatal(err)
 	}

@@ -53,6 +53,7 @@ func TestSpansAndErrorMetric(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	configure := func(_ int, c *holdfast.Config) { c.Observe = holdfast.Observe{Tracing: tracing, Reader: reader} }
 
 	g := grain.New(kind("shop", func(ctx actor.Context) {
@@ -145,6 +146,7 @@ func TestDefaultLogger(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	g := grain.New(kind("player", func(ctx actor.Context) {
 		if _, ok := ctx.Message().(*actor.Started); ok {
 			ctx.Logger().Info("player joined")

@@ -117,6 +117,7 @@ func (qs *queues) deliverToSubscriber(s *cluster.SubscriberIdentity, message *cl
 		process.SendSystemMessage(pid, &actor.Watch{Watcher: future.PID()})
 		defer process.SendSystemMessage(pid, &actor.Unwatch{Watcher: future.PID()})
 	}
+
 	qs.root.RequestWithCustomSender(pid, message, future.PID())
 
 	switch err := future.Wait(); {

@@ -100,6 +100,7 @@ func (qs *queues) awaitPredecessors(q *queue, local *actor.PID) {
 			markers[i] = actor.NewPID(m.Addr, name.GetValue())
 		})
 	}
+
 	requests.Wait()
 	close(q.searched)
 

@@ -79,6 +79,7 @@ func (qs *queues) addBatch(key queueKey, batch *cluster.DeliverBatchRequest) {
 	if q != nil {
 		previous = q.marker
 	}
+
 	isNew := q == nil || previous != nil
 	if isNew {
 		q = &queue{queueKey: key, searched: make(chan struct{})}

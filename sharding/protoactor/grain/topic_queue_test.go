@@ -147,6 +147,7 @@ func TestChatDuringUpdate(t *testing.T) {
 				}
 			})
 		}
+
 		for _, node := range []int{1, 2} {
 			<-time.After(3 * time.Second)
 			c.Replace(node)

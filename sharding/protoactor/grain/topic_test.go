@@ -50,6 +50,7 @@ func TestSubscriptionsAfterFaults(t *testing.T) {
 		if last := len(entities) - 1; !test.journal {
 			entities[last] = struct{ sharding.Entity }{entities[last]} // a simulated node always has a journal
 		}
+
 		lost := test.crash && !test.journal
 		var log bytes.Buffer
 		holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: entities, Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(c *holdfasttest.Cluster) {
@@ -65,6 +66,7 @@ func TestSubscriptionsAfterFaults(t *testing.T) {
 					c.Fatal(err)
 				}
 			}
+
 			if test.crash {
 				c.Kill(2)
 				<-time.After(20 * time.Second)
@@ -134,6 +136,7 @@ func TestPublishDuringUpdate(t *testing.T) {
 				c.Fatal(err)
 			}
 		}
+
 		during(len(sent), func(i int) {
 			if _, err := first.Publisher().Publish(c.Context(), fmt.Sprint(i), wrapperspb.Int64(sent[i].Add(1))); err != nil {
 				c.Error(err)

@@ -55,6 +55,7 @@ func TestOpenTelemetryMiddleware(t *testing.T) {
 	if len(got) != 3 {
 		t.Fatalf("got %d spans, want 3", len(got))
 	}
+
 	for i, span := range got[1:] {
 		if span.Parent().SpanID() != got[i].SpanContext().SpanID() {
 			t.Errorf("span %q is not a child of %q", span.Name(), got[i].Name())

@@ -182,6 +182,7 @@ func (h History) Apply(e Event) History {
 		h = History{Begun: e.Begun, Due: e.Begun.At, MessageCount: h.MessageCount, Secret: h.secretBefore(e.Begun)}
 		messages = 0
 	}
+
 	h.Signals = append(h.Signals, e.Signals...)
 	for i := range e.Signals {
 		h.Unreceived++
@@ -204,11 +205,13 @@ func (h History) Apply(e Event) History {
 	if e.Begun != nil {
 		return h
 	}
+
 	h.Asleep = messages == 0 && e.Due != 0
 	h.MessageCount += messages
 	if messages > 0 {
 		return h
 	}
+
 	h.Writes++
 	h.Steps = append(h.Steps, e.Steps...)
 	for i := range e.Steps {
@@ -235,6 +238,7 @@ func (h *History) Places() map[string]Record {
 			m[s.Place] = was
 			continue
 		}
+
 		if ok {
 			if s.Name == "" {
 				s.Name = was.Name
@@ -264,6 +268,7 @@ func (h *History) UnreceivedSignals(more []Record) []Signal {
 			received[steps[i].Signal] = true
 		}
 	}
+
 	var out []Signal
 	for i, s := range h.Signals {
 		if !received[i+1] {

@@ -33,6 +33,7 @@ func TestCompactionKeepsAttemptsAndSuspension(t *testing.T) {
 			{Place: SuspensionPlace, Name: RetryingName, At: 10 + i},
 		}})
 	}
+
 	before := replay(events)
 	after := replay(before.Rewritten(before.Compacted(), Event{Due: before.Due}))
 	runs := map[string]int{}

@@ -46,6 +46,7 @@ func (h *History) Compacted() []Record {
 			lastOpen[h.Steps[i].Place] = i
 		}
 	}
+
 	kept := []Record{{Place: compactedPlace, Name: ChangePrefix + "compacted", Until: h.Compactions() + 1}}
 	names, runs := map[string]string{}, map[string]int{}
 	for i, r := range h.Steps {
@@ -59,6 +60,7 @@ func (h *History) Compacted() []Record {
 			kept, names[r.Place] = append(kept, r), cmp.Or(r.Name, name)
 		}
 	}
+
 	for _, place := range slices.Sorted(maps.Keys(runs)) {
 		kept = append(kept, RetriesRecord(place, h.Due, runs[place]))
 	}

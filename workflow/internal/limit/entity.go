@@ -101,6 +101,7 @@ func (k *limitEntity) set(next slots) {
 			}
 		}
 	}
+
 	for id, l := range k.leases {
 		if l.version != k.version {
 			delete(k.leases, id)
@@ -195,6 +196,7 @@ func (k *limitEntity) Handle(ctx context.Context, c *sharding.Call) (reply any, 
 	default:
 		reply, err = k.pass(ctx, c)
 	}
+
 	if k.sound {
 		for _, ticket := range k.state.due(k.size()) {
 			k.wake(ticket)
@@ -213,6 +215,7 @@ func (k *limitEntity) take(ctx context.Context, q Request) (any, error) {
 	for !known && q.Returns && at > 0 && k.leases[alive.Queue[at-1]].since > q.Since {
 		at--
 	}
+
 	next, held, full := alive.take(q, k.size(), at)
 	if err := k.store(ctx, next, storedQueue); err != nil {
 		return nil, err
@@ -220,12 +223,14 @@ func (k *limitEntity) take(ctx context.Context, q Request) (any, error) {
 	if l := k.leases[q.Ticket]; l != nil && !known {
 		l.since = q.Since
 	}
+
 	if full == nil {
 		k.sleepers.remove(q.Ticket)
 		if !known {
 			k.sleepers.invited = max(k.sleepers.invited-1, 0)
 		}
 	}
+
 	if held || full != nil || !q.Queued {
 		return held, full
 	}

@@ -69,6 +69,7 @@ func (k *limitEntity) sleep(q SleepRequest) bool {
 	default:
 		s.byTicket[ticket] = s.outside.PushBack(q.Step)
 	}
+
 	until = until.Add(LongestPoll) // a busy node may resume the step late
 	if until.After(s.until) {
 		s.until = until

@@ -20,6 +20,7 @@ func TestSlotsAreTakenInOrder(t *testing.T) {
 	if got := []bool{take("a"), take("b"), take("c"), take("a")}; !slices.Equal(got, []bool{true, false, false, true}) {
 		t.Fatalf("got %v, want the only slot to stay with the first step", got)
 	}
+
 	s = s.without(func(id string) bool { return id == "a-attempt" })
 	if got := []bool{take("c"), take("b")}; !slices.Equal(got, []bool{false, true}) {
 		t.Errorf("got %v for the third and the second step, want only the second to get the slot", got)

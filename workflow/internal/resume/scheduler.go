@@ -238,6 +238,7 @@ func (q *Scheduler) next() (*resumption, time.Duration) {
 	if q.calls >= maxResuming {
 		return nil, forever
 	}
+
 	var first *resumption
 	left, backlog := forever, q.starting+q.calls >= maxStarting
 	for _, queue := range q.queues {
@@ -254,12 +255,14 @@ func (q *Scheduler) next() (*resumption, time.Duration) {
 			first, left = queue[0], d
 		}
 	}
+
 	if q.rationed() {
 		left = max(left, rejectingEvery-time.Since(q.lastCall))
 	}
 	if left > 0 {
 		return nil, left
 	}
+
 	heap.Pop(q.queueOf(first))
 	q.calls++
 	q.lastCall = time.Now()
@@ -306,6 +309,7 @@ func (q *Scheduler) Run(ctx context.Context, call func(ctx context.Context, id s
 			})
 			continue
 		}
+
 		timer.Stop()
 		if left < forever {
 			timer.Reset(left)

@@ -120,6 +120,7 @@ func (r *run) roundTrip(ctx context.Context, e *exchange) error {
 	if err != nil {
 		return err
 	}
+
 	req.Header, req.Host = q.Header, q.Header.Get("Host")
 	req.GetBody = nil // the transport must not hide a failure by sending the body again
 	e.By, e.Class = cmp.Or(to.Task, req.URL.Host), load.Unknown

@@ -65,6 +65,7 @@ func (r *run) injectFaults(ctx context.Context) error {
 	if r.nodes == nil {
 		cfg.SettleWithin = remoteSettleTimeout
 	}
+
 	runner, err := nemesis.New(cfg)
 	if err != nil {
 		return err

@@ -77,6 +77,7 @@ func (r *run) runSession(ctx context.Context, patience time.Duration) error {
 		if err != nil {
 			return err
 		}
+
 		session.Record(q, e.response)
 
 		r.mu.Lock()

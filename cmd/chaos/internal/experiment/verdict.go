@@ -98,6 +98,7 @@ func (r *run) formatViolation(v *violationError) string {
 	if v.original != nil {
 		add("original", fmt.Sprintf("sent to %s (%s)", v.original.By, r.findPhase(v.original.Sent)))
 	}
+
 	add("expected", v.expected)
 	add("actual", v.actual)
 	if v.cause != "" {

@@ -77,6 +77,7 @@ func (s *Session) Build(t *Template) (*Request, error) {
 			return nil, l.wrapError(err)
 		}
 	}
+
 	for _, cookie := range s.cookies.Cookies(r.cookieURL) {
 		s.addSecret(cookie.Value)
 		(&http.Request{Header: r.Header}).AddCookie(cookie)

@@ -50,6 +50,7 @@ func (t *Target) startNode(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	t.ports = append(t.ports, lock)
 
 	n := &node{name: fmt.Sprintf("node-%02d", len(t.ports)), api: addrs[0], management: addrs[1], state: chaos.Starting}
@@ -57,6 +58,7 @@ func (t *Target) startNode(ctx context.Context) error {
 	if err := errors.Join(os.Mkdir(dir, 0o700), t.publishNodes(append(slices.Clone(t.nodes), n))); err != nil {
 		return err
 	}
+
 	log, err := os.Create(t.LogPath(n.name))
 	if err != nil {
 		return err

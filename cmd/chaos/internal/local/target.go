@@ -74,6 +74,7 @@ func New(cfg Config) (*Target, error) {
 			return nil, err
 		}
 	}
+
 	if filepath.Base(cfg.Program) == "go" {
 		return nil, errors.New("build the program first, because the go command does not forward signals")
 	}

@@ -120,6 +120,7 @@ func New(cfg Config) (func(n *holdfast.Node) http.Handler, error) {
 	if cfg.Owner == nil {
 		cfg.Owner = func(string, string) string { return "" }
 	}
+
 	var errs []error
 	if cfg.Bank == nil || cfg.Remittances == nil {
 		errs = append(errs, errors.New("api: Bank and Remittances are required"))
@@ -179,6 +180,7 @@ func (s *server) common(next http.Handler) http.Handler {
 		if len(s.cfg.Peers) > 0 {
 			h.Add("Vary", "Origin")
 		}
+
 		if origin != "" && slices.Contains(s.cfg.Peers, origin) {
 			h.Set("Access-Control-Allow-Origin", origin)
 			h.Set("Access-Control-Expose-Headers", NodeHeader)

@@ -52,17 +52,20 @@ func (f *fake) call(ctx context.Context, tenant, no, key, command string, decide
 	if f.fail != nil {
 		return bank.Statement{}, f.fail
 	}
+
 	if r, ok := f.replies[id+key]; ok && key != "" {
 		if r.command != command {
 			return bank.Statement{}, shardingError(sharding.CommandReused, nil)
 		}
 		return r.statement, nil
 	}
+
 	a := f.accounts[id]
 	events, err := decide(a)
 	if err != nil {
 		return bank.Statement{}, shardingError(sharding.Rejected, err)
 	}
+
 	for _, e := range events {
 		a = a.Apply(e)
 	}
@@ -436,6 +439,7 @@ func TestRefusalsOfTheBank(t *testing.T) {
 	if fill.status != http.StatusOK {
 		t.Fatalf("got %d %s", fill.status, body)
 	}
+
 	resp, body := send(t, h, "POST", "/accounts/1/deposit", `{"amount":1}`, tenantA, "Idempotency-Key: more")
 	if got, want := readProblem(t, resp, body), (problem{Status: 400, Code: "excess-balance"}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
@@ -444,6 +448,7 @@ func TestRefusalsOfTheBank(t *testing.T) {
 	if got, want := readProblem(t, resp, body), (problem{Status: 409, Code: "idempotency-key-reused", Field: "Idempotency-Key"}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
+
 	// Another command under the same key is another payload too.
 	resp, body = send(t, h, "POST", "/accounts/1/withdraw", `{"amount":10000000}`, tenantA, "Idempotency-Key: fill")
 	if got := readProblem(t, resp, body); got.Status != 409 {
@@ -484,6 +489,7 @@ func TestFailuresSayWhatAClientMayDo(t *testing.T) {
 			}
 		})
 	}
+
 	t.Run("an error of another package", func(t *testing.T) {
 		f := newFake()
 		f.fail = errors.New("unexpected")

@@ -17,6 +17,7 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error, p httpa
 		own.MayHaveRun = own.MayHaveRun && p.MayHaveRun // queries change nothing
 		p = own
 	}
+
 	switch p.Code {
 	case "no-such-path":
 		p.Code, p.Detail = "no-such-route", "There is no such path. /openapi.json lists all."
@@ -26,6 +27,7 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error, p httpa
 	case "method":
 		p.Code = "method-not-allowed"
 	}
+
 	if p.Status == http.StatusInternalServerError {
 		s.cfg.Logger.ErrorContext(r.Context(), "request failed",
 			slog.String("method", r.Method), slog.String("path", r.URL.Path), slog.Any("err", err))
@@ -65,6 +67,7 @@ func problemOf(err error) httpapi.Problem {
 		}
 	case sharding.Failed, sharding.Cycle:
 	}
+
 	return httpapi.Problem{
 		Status: http.StatusInternalServerError, Code: "internal", Retryable: true, MayHaveRun: mayHaveRun,
 		Detail: "the request failed: the log of the node says why",

@@ -111,11 +111,13 @@ func (q *resolving) read(w http.ResponseWriter, r *http.Request) error {
 	if body.Action == nil {
 		return missing("action")
 	}
+
 	switch q.Action = bank.Action(*body.Action); q.Action {
 	case bank.Retry, bank.Cancel, bank.Close:
 	default:
 		return unprocessable("action", "action", "field \"action\" must be retry, cancel or close")
 	}
+
 	if body.Note != nil {
 		q.Note = strings.TrimSpace(*body.Note)
 	}

@@ -143,6 +143,7 @@ func values[T any](w http.ResponseWriter, r *http.Request, q *T, all ...value) e
 	for _, v := range all {
 		names = append(names, v.name)
 	}
+
 	body, err := decodeBody[T](w, r)
 	p, ok := errors.AsType[*httpapi.Problem](err)
 	switch empty := ok && p.Code == "body-empty"; {
@@ -151,6 +152,7 @@ func values[T any](w http.ResponseWriter, r *http.Request, q *T, all ...value) e
 	case err != nil && !empty:
 		return err
 	}
+
 	*q = body
 	for _, v := range all {
 		for _, text := range query[v.name] {
@@ -159,6 +161,7 @@ func values[T any](w http.ResponseWriter, r *http.Request, q *T, all ...value) e
 			}
 		}
 	}
+
 	for _, v := range all {
 		if err := v.check(r); err != nil {
 			return err

@@ -24,6 +24,7 @@ func TestTheOpenAPIDocumentIsValidAndHasEveryRoute(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	found := map[string]bool{}
 	for _, route := range regexp.MustCompile(`HandleFunc\(.*"([A-Z]+ /[^"]*)"`).FindAllStringSubmatch(string(source), -1) {
 		found[route[1]] = true
@@ -92,6 +93,7 @@ func TestMoneyMovesAndIsShownWithItsComments(t *testing.T) {
 			t.Errorf("%s %s: answered by %q, want node-1", s.method, s.path, node)
 		}
 	}
+
 	if f.asked != "0 1 true" {
 		t.Errorf("the last statement was asked with %q", f.asked)
 	}
@@ -141,6 +143,7 @@ func FuzzRequests(f *testing.F) {
 	} {
 		f.Add(s[0], s[1], s[2])
 	}
+
 	f.Fuzz(func(t *testing.T, method, path, body string) {
 		req, err := http.NewRequestWithContext(t.Context(), method, "http://bank"+path, strings.NewReader(body))
 		if err != nil || req.URL.Host != "bank" || req.URL.Path == "" {
@@ -149,18 +152,21 @@ func FuzzRequests(f *testing.F) {
 		if _, err := http.ReadRequest(bufio.NewReader(strings.NewReader(method + " " + req.URL.RequestURI() + " HTTP/1.0\r\n\r\n"))); err != nil {
 			return // net/http would reject it before it reaches the bank
 		}
+
 		bank := newFake()
 		h := newAPI(t, bank)
 		resp, answer := send(t, h, method, req.URL.RequestURI(), body, tenantA, "Authorization: Bearer operator")
 		if resp.status >= 500 {
 			t.Errorf("%s %s %q: got %d %s", method, path, body, resp.status, answer)
 		}
+
 		if resp.status >= 400 {
 			var p problem
 			if err := json.Unmarshal([]byte(answer), &p); err != nil || p.Code == "" {
 				t.Errorf("%s %s %q: got %d %q, want a problem with a code", method, path, body, resp.status, answer)
 			}
 		}
+
 		for id, a := range bank.accounts {
 			if a.Balance < 0 || a.Balance > 10_000_000 {
 				t.Errorf("%s %s %q: account %s has %d", method, path, body, id, a.Balance)

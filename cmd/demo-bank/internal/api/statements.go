@@ -72,11 +72,13 @@ func (s *server) statement(ctx context.Context, _ sharding.Router, id string, q 
 	if err != nil {
 		return statementPage{}, err
 	}
+
 	out := statementPage{AccountNo: no, Transactions: []line{}, More: p.More, Source: "view"}
 	for _, l := range p.Lines {
 		out.Transactions = append(out.Transactions, lineOf(l))
 		q.after = l.Sequence
 	}
+
 	out.Next = strconv.FormatUint(q.after, 10)
 	if p.Consistent {
 		out.Source = "account"
@@ -104,6 +106,7 @@ func (q *paging) read(_ http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return badQuery()
 	}
+
 	names := make([]string, 0, len(query))
 	for name := range query {
 		names = append(names, name)
@@ -130,6 +133,7 @@ func (q *paging) read(_ http.ResponseWriter, r *http.Request) error {
 		default:
 			bad = errUnknown
 		}
+
 		if meant := spelling.Suggestion(name, []string{"after", "limit", "consistent"}); meant != "" && errors.Is(bad, errUnknown) {
 			return unprocessable("parameter", name, fmt.Sprintf("parameter %.40q is not known here%s", name, meant))
 		}

@@ -30,6 +30,7 @@ func TestAnAccountIsItsPostings(t *testing.T) {
 	if want := (bank.Statement{Balance: 0, Sequence: 4}); err != nil || s != want {
 		t.Errorf("withdraw: got %+v and %v, want %+v", s, err, want)
 	}
+
 	kit.Then("tenant-a/42", deposited("k1", 5, 75), bank.Posted{Amount: -75, Kind: bank.Withdrawn, Origin: bank.Origin{ID: "k2"}})
 
 	s, err = client.Balance(t.Context(), "tenant-b", "42")
@@ -46,6 +47,7 @@ func TestAKeyWorksOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// Far more commands than a window in memory would remember.
 	others := make([]bank.Event, 50)
 	for i := range others {
@@ -54,6 +56,7 @@ func TestAKeyWorksOnce(t *testing.T) {
 		}
 		others[i] = deposited(fmt.Sprintf("other-%d", i), 1, int64(11+i))
 	}
+
 	again, err := client.Deposit(t.Context(), "tenant-a", "1", "key", 10)
 	if err != nil || again != first {
 		t.Errorf("repeat: got %+v and %v, want the first reply, %+v", again, err, first)

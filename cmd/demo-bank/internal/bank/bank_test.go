@@ -70,6 +70,7 @@ func TestDecisions(t *testing.T) {
 				}
 				return
 			}
+
 			posted, ok := first(events).(Posted)
 			if len(events) != 1 || !ok || posted.Amount != tt.want || posted.Balance != tt.balance+tt.want {
 				t.Fatalf("got events %v, want one posting of %d", events, tt.want)

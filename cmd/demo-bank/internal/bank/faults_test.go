@@ -24,6 +24,7 @@ func TestARemittanceMovesMoneyOnceWhereverItsNodeCrashes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	kit := workflowtest.New(t, r.Transfers(), accounts.Type)
 	kit.CrashEverywhere(func(kit *workflowtest.Kit) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -34,6 +35,7 @@ func TestARemittanceMovesMoneyOnceWhereverItsNodeCrashes(t *testing.T) {
 				kit.Fatal(err)
 			}
 		}
+
 		for _, tt := range []struct {
 			id   string
 			q    bank.Remit
@@ -47,6 +49,7 @@ func TestARemittanceMovesMoneyOnceWhereverItsNodeCrashes(t *testing.T) {
 				kit.Errorf("%s: got %v, want %v", tt.id, err, tt.want)
 			}
 		}
+
 		if s, err := client.Balance(ctx, "tenant-a", "1"); s.Balance != 70 || err != nil {
 			kit.Errorf("got a balance of %d, %v, want 70", s.Balance, err)
 		}
@@ -65,6 +68,7 @@ func TestNoMoneyIsLostInAClusterUnderFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 2, Entities: append(r.Entities(), accounts.Type)}, func(c *holdfasttest.Cluster) {
 		ledger.Router = c
 		for i := range people {
@@ -72,6 +76,7 @@ func TestNoMoneyIsLostInAClusterUnderFaults(t *testing.T) {
 				c.Fatal(err)
 			}
 		}
+
 		ended := make(chan bank.Remittance, n)
 		for i := range n {
 			c.Go(func(ctx context.Context) {
@@ -91,12 +96,14 @@ func TestNoMoneyIsLostInAClusterUnderFaults(t *testing.T) {
 				}
 			})
 		}
+
 		c.Hurt(40 * time.Second)
 		c.Heal()
 		want := map[string]int64{}
 		for i := range people {
 			want[who(i)] = 1000
 		}
+
 		paid := 0
 		for i := range n {
 			select {
@@ -110,11 +117,13 @@ func TestNoMoneyIsLostInAClusterUnderFaults(t *testing.T) {
 				c.Fatalf("%d remittances have ended, want %d", i, n)
 			}
 		}
+
 		for no, balance := range want {
 			if s, err := ledger.Balance(c.Context(), "tenant-a", no); err != nil || s.Balance != balance {
 				c.Errorf("account %s: got a balance of %d, %v, want %d", no, s.Balance, err, balance)
 			}
 		}
+
 		if paid == 0 || paid == n {
 			c.Errorf("%d of %d remittances were paid, want some refused", paid, n)
 		}

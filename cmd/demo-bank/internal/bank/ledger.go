@@ -56,11 +56,13 @@ func (l *Ledger) Statement(ctx context.Context, tenant, accountNo string, after 
 	if err != nil {
 		return Page{}, fmt.Errorf("statement of %s: %w", account, err)
 	}
+
 	p := Page{Lines: lines, Seen: last}
 	p.More = len(lines) > limit
 	if p.More {
 		p.Lines = lines[:limit]
 	}
+
 	// The page is returned even if the account is unreachable.
 	ask, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
@@ -80,6 +82,7 @@ func (l *Ledger) history(ctx context.Context, tenant, accountNo string, after ui
 	if err != nil {
 		return Page{}, err
 	}
+
 	p := Page{Sequence: s.Sequence, Seen: s.Sequence, Consistent: true}
 	account := EntityID(tenant, accountNo)
 	var known []Line
@@ -89,6 +92,7 @@ func (l *Ledger) history(ctx context.Context, tenant, accountNo string, after ui
 			known, last = nil, 0 // fall back to the history
 		}
 	}
+
 	index := map[uint64]int{}
 	comment := func(line uint64, text string) {
 		if i, ok := index[line]; ok {
@@ -123,6 +127,7 @@ func (l *Ledger) history(ctx context.Context, tenant, accountNo string, after ui
 	if err := read(after); err != nil {
 		return Page{}, err
 	}
+
 	if last > 0 {
 		for _, line := range known {
 			comment(line.Sequence, line.Comment)
@@ -148,6 +153,7 @@ func (l *Ledger) Find(ctx context.Context, tenant, accountNo, id string) (Line, 
 			found, last = Line{}, 0 // fall back to the history
 		}
 	}
+
 	for rec, err := range l.Accounts.Type.History(ctx, l.Journal, account, last) {
 		if err != nil {
 			return Line{}, unavailable(err)
@@ -163,6 +169,7 @@ func (l *Ledger) Find(ctx context.Context, tenant, accountNo, id string) (Line, 
 			}
 		}
 	}
+
 	if found.Sequence == 0 {
 		return Line{}, rejected(ErrNoTransaction, "the account has no transaction %.256q", id)
 	}

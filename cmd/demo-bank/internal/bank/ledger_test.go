@@ -44,6 +44,7 @@ func newRig(t *testing.T, store journal.Journal, cfg bank.RemitConfig) *rig {
 	if r.remittances, err = bank.NewRemittances(cfg, r.Ledger, r.saga); err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
 	r.node, err = holdfast.Start(ctx, holdfast.Config{
@@ -55,6 +56,7 @@ func newRig(t *testing.T, store journal.Journal, cfg bank.RemitConfig) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(r.stop)
 	r.Router = r.node
 	return r
@@ -102,6 +104,7 @@ func TestARefundMayExceedTheCapAndHappensOncePerWithdrawal(t *testing.T) {
 	if _, err := r.Withdraw(within(t), "tenant-a", "1", "w1", 60); err != nil {
 		t.Fatal(err)
 	}
+
 	r.have(t, "1", 0)
 	if _, err := r.Deposit(within(t), "tenant-a", "1", "fill", bank.MaxBalance-40); err != nil {
 		t.Fatal(err)
@@ -110,6 +113,7 @@ func TestARefundMayExceedTheCapAndHappensOncePerWithdrawal(t *testing.T) {
 	if err != nil || s.Balance != bank.MaxBalance+50 {
 		t.Errorf("refund: got %+v, %v, want a balance of %d", s, err, bank.MaxBalance+50)
 	}
+
 	again, err := r.Refund(within(t), "tenant-a", "1", "r1", "w1", 50)
 	if err != nil || again != s {
 		t.Errorf("repeat: got %+v, %v, want the first reply, %+v", again, err, s)
@@ -145,6 +149,7 @@ func TestAStatementIsInOneOrderAndReadPageByPage(t *testing.T) {
 			}
 		}
 	}
+
 	var lines []bank.Line
 	after := uint64(0)
 	for more := true; more; {
@@ -154,6 +159,7 @@ func TestAStatementIsInOneOrderAndReadPageByPage(t *testing.T) {
 		}
 		lines, more, after = append(lines, p.Lines...), p.More, p.Lines[len(p.Lines)-1].Sequence
 	}
+
 	sum := int64(0)
 	for i, l := range lines {
 		sum += l.Amount
@@ -165,6 +171,7 @@ func TestAStatementIsInOneOrderAndReadPageByPage(t *testing.T) {
 			t.Errorf("line %d: got %+v, want k%d with balance %d and comment %q", i, l, i, sum, want)
 		}
 	}
+
 	if len(lines) != 25 {
 		t.Errorf("got %d lines, want 25", len(lines))
 	}
@@ -226,12 +233,14 @@ func TestAConsistentStatementReadsItsPageAndWhatTheViewDoesNotHave(t *testing.T)
 	if _, err := r.Comment(within(t), "tenant-a", "1", "k4", "early"); err != nil {
 		t.Fatal(err)
 	}
+
 	all := page(0, 300)
 	view := seen{lines: all.Lines, last: all.Seen}
 	post(200, 205)
 	if _, err := r.Comment(within(t), "tenant-a", "1", "k3", "late"); err != nil {
 		t.Fatal(err)
 	}
+
 	noted := &reads{Streams: r.store}
 	r.Journal = noted
 	for _, tt := range []struct {

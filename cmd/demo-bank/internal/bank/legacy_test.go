@@ -75,6 +75,7 @@ func TestARemittanceIsReportedStuckAlthoughTheAnswerOfItsBookWasLost(t *testing.
 	if err != nil || !store.lost.Load() {
 		t.Fatalf("got %+v, %v, want it stuck, and that answer lost", now, err)
 	}
+
 	ctx := within(t)
 	for stuck := int64(0); stuck == 0; {
 		if ctx.Err() != nil {
@@ -168,12 +169,14 @@ func TestAnOrderBehindARequestThatEndedGoesOnWithoutACaller(t *testing.T) {
 	if err := <-ordered; err != nil {
 		t.Fatal(err)
 	}
+
 	close(store.over)
 	for now, err := r.remittances.Status(ctx, "tenant-a", "r"); now.Stage != bank.Succeeded; now, err = r.remittances.Status(ctx, "tenant-a", "r") {
 		if err != nil {
 			t.Fatalf("got %+v and %v, want it to have succeeded", now, err)
 		}
 	}
+
 	if err := <-begun; err != nil {
 		t.Errorf("the request: %v", err)
 	}
@@ -223,6 +226,7 @@ func (a *amnesiac) RouteAsk(ctx context.Context, _, _ string, m *sharding.Method
 	case "bar":
 		return legacy.Booked{}, nil
 	}
+
 	select {
 	case a.moves <- struct{}{}:
 	default:
@@ -322,11 +326,13 @@ func TestWhatARemitterAskedForDoesNotHappenAfterTheNextOneIsForgotten(t *testing
 				store.set("2", true)
 				r.remit(t, "r", "2", 30)
 			}
+
 			cut := &slow{restful: restful{Router: r.Router}, method: tt.book, sent: make(chan struct{}, 1), arrive: make(chan struct{}), answer: make(chan error, 1)}
 			first := remitter(t, r.saga, 1, cut)
 			if _, err := first.Handle(t.Context(), &sharding.Call{Method: r.saga.Definition().Methods[tt.method], Request: tt.request}); sharding.CodeOf(err) != sharding.Lost {
 				t.Errorf("got %v, want %s", err, sharding.Lost)
 			}
+
 			<-cut.sent
 			first.Stop(t.Context())
 			next := restful{Router: r.Router, idle: make(chan struct{}, 1)}
@@ -337,6 +343,7 @@ func TestWhatARemitterAskedForDoesNotHappenAfterTheNextOneIsForgotten(t *testing
 			if err := <-cut.answer; sharding.CodeOf(err) != sharding.Rejected {
 				t.Errorf("what arrived late: got %v, want it refused", err)
 			}
+
 			now, err := r.remittances.Status(within(t), "tenant-a", "r")
 			if tt.stuck && (err != nil || !now.Stuck) || !tt.stuck && !errors.Is(err, bank.ErrNoRemittance) {
 				t.Errorf("status: got %+v, %v, want it as it was", now, err)
@@ -367,6 +374,7 @@ func TestARemittanceMovesMoneyOnceWhicheverWayItIsCarriedOut(t *testing.T) {
 				}
 				updated.Store(!updated.Load())
 			}
+
 			if got, want := r.balances(t, "1", "2", "full"), []int64{70, 30, bank.MaxBalance}; !slices.Equal(got, want) {
 				t.Errorf("balances: got %v, want %v", got, want)
 			}

@@ -58,6 +58,7 @@ func (r *Remittances) transfer(ctx context.Context, w *workflow.Run, q transfer)
 	if err != nil {
 		return err
 	}
+
 	r.cfg.Events.InFlight(q.Amount)
 	defer r.cfg.Events.InFlight(-q.Amount)
 	at, origin = command(ctx, "-deposit")
@@ -65,6 +66,7 @@ func (r *Remittances) transfer(ctx context.Context, w *workflow.Run, q transfer)
 	if err == nil {
 		return nil
 	}
+
 	at, origin = command(w.Always(ctx), "-refund")
 	if _, undo := accounts.Refund.Ask(at, w, from, Refund{q.Amount, taken.Sequence, origin}); undo != nil {
 		_, err = workflow.Step(w.Always(ctx), w, "refund by hand", func(context.Context) (struct{}, error) {
@@ -83,6 +85,7 @@ func (r *Remittances) Remit(ctx context.Context, tenant, id string, q Remit) (Re
 	if err := q.Validate(); err != nil {
 		return Remittance{}, &sharding.Error{Code: sharding.Rejected, Type: TransferType, ID: entity, Err: err}
 	}
+
 	key, stored, err := r.register.Claim(ctx, entity, q)
 	if err != nil || key == "" {
 		return stored, err
@@ -90,6 +93,7 @@ func (r *Remittances) Remit(ctx context.Context, tenant, id string, q Remit) (Re
 	if err := r.transfers.Start(ctx, r.ledger.Router, entity, transfer{q, key}); err != nil {
 		return Remittance{}, err
 	}
+
 	for {
 		now, err := r.await(ctx, entity)
 		deadline, ok := ctx.Deadline()
@@ -130,6 +134,7 @@ func (r *Remittances) Resolve(ctx context.Context, tenant, id string, q Resolve)
 	} else if !errors.Is(err, ErrWorkflow) {
 		return old, err
 	}
+
 	now, err := r.status(ctx, entity)
 	if err == nil && q.Action == Cancel && now.Stage == Refunding {
 		err = rejected(ErrNoCancel, "use retry")
@@ -137,6 +142,7 @@ func (r *Remittances) Resolve(ctx context.Context, tenant, id string, q Resolve)
 	if err != nil {
 		return now, err
 	}
+
 	give := map[Action]func(context.Context, sharding.Router, string, string) error{
 		Retry: r.transfers.Resume, Cancel: r.transfers.Cancel, Close: r.transfers.Terminate,
 	}[q.Action]
@@ -145,6 +151,7 @@ func (r *Remittances) Resolve(ctx context.Context, tenant, id string, q Resolve)
 	} else if err != nil {
 		return now, err
 	}
+
 	r.cfg.Logger.WarnContext(ctx, "operator resolves a remittance", slog.String("remittance", entity), slog.String("action", string(q.Action)))
 	if q.Action == Close {
 		r.cfg.Events.Ended(Failed, ReasonClosed, time.Since(now.Begun))

@@ -61,6 +61,7 @@ func movesMoneyOnce(t *testing.T, start rigFunc) {
 	if got, want := r.balances(t, "1", "2"), []int64{70, 30}; !slices.Equal(got, want) {
 		t.Errorf("balances: got %v, want %v", got, want)
 	}
+
 	line, err := r.Statement(within(t), "tenant-a", "2", 0, 10, true)
 	if err != nil || len(line.Lines) != 1 || line.Lines[0].Remittance != "r1" {
 		t.Errorf("statement of the destination: got %+v, %v, want a line of remittance r1", line, err)
@@ -81,6 +82,7 @@ func refusedLeavesMoney(t *testing.T, start rigFunc) {
 	if short.Stage != bank.Failed || short.Reason != "short-balance" || short.Withdrawal != 0 {
 		t.Errorf("got %+v, want it to have failed for short-balance", short)
 	}
+
 	excess := r.remit(t, "excess", "full", 60)
 	if excess.Stage != bank.Failed || excess.Reason != "excess-balance" || excess.Withdrawal == 0 || excess.Refund == 0 {
 		t.Errorf("got %+v, want it to have failed for excess-balance after a refund", excess)
@@ -88,6 +90,7 @@ func refusedLeavesMoney(t *testing.T, start rigFunc) {
 	if got, want := r.balances(t, "1", "2", "full"), []int64{100, 0, bank.MaxBalance}; !slices.Equal(got, want) {
 		t.Errorf("balances: got %v, want %v", got, want)
 	}
+
 	for name, tt := range map[string]struct {
 		id   string
 		q    bank.Remit
@@ -103,6 +106,7 @@ func refusedLeavesMoney(t *testing.T, start rigFunc) {
 			t.Errorf("%s: got %v, want %v", name, err, tt.want)
 		}
 	}
+
 	if _, err := r.remittances.Status(within(t), "tenant-a", "self"); !errors.Is(err, bank.ErrNoRemittance) {
 		t.Errorf("status of what was refused: got %v, want ErrNoRemittance", err)
 	}
@@ -183,12 +187,14 @@ func resolved(t *testing.T, start rigFunc) {
 			if !stuck.Stuck || !stuck.Overdue || stuck.Attempts != 3 || stuck.Error == "" || tt.down == "2" && stuck.InFlight() != 30 {
 				t.Errorf("got %+v, want it stuck and overdue after 3 attempts", stuck)
 			}
+
 			for ctx := within(t); seen.overdue.Load()*seen.stuck.Load() == 0 && ctx.Err() == nil; {
 				<-time.After(time.Millisecond) // the reports follow the state change
 			}
 			if overdue, stuck := seen.overdue.Load(), seen.stuck.Load(); overdue != 1 || stuck != 1 {
 				t.Errorf("got %d reports that it is overdue and %d that it is stuck, want one of each", overdue, stuck)
 			}
+
 			store.set(tt.down, !tt.back)
 			now, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: tt.action, Note: "by test"})
 			for err == nil && !now.Settled() && !now.Stuck {
@@ -197,6 +203,7 @@ func resolved(t *testing.T, start rigFunc) {
 			if err != nil || now.Stage != tt.stage || now.Stuck || now.Note != "by test" {
 				t.Fatalf("got %+v, %v, want %s", now, err, tt.stage)
 			}
+
 			store.set(tt.down, false)
 			if got := r.balances(t, "1", "2"); !slices.Equal(got, tt.balances) {
 				t.Errorf("balances: got %v, want %v", got, tt.balances)
@@ -224,6 +231,7 @@ func cancelledTooLate(t *testing.T, start rigFunc) {
 	if !stuck.Stuck || stuck.Stage != bank.Depositing {
 		t.Fatalf("got %+v, want it stuck before the deposit", stuck)
 	}
+
 	store.lose.Store(false)
 	now, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Cancel})
 	for err == nil && !now.Settled() && !now.Stuck {
@@ -250,6 +258,7 @@ func TestARefundThatIsRefusedWaitsForAnOperator(t *testing.T) {
 	if err := r.RefundLine(within(t), "tenant-a", "1", stuck.Withdrawal, 30); err != nil {
 		t.Fatal(err)
 	}
+
 	now, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Cancel})
 	for err == nil && !now.Settled() && (now.Stage != bank.Refunding || !now.Stuck) {
 		now, err = r.remittances.Status(within(t), "tenant-a", "r")
@@ -257,6 +266,7 @@ func TestARefundThatIsRefusedWaitsForAnOperator(t *testing.T) {
 	if err != nil || now.Settled() || !strings.Contains(now.Error, "refused") {
 		t.Fatalf("got %+v, %v, want it stuck with the refusal", now, err)
 	}
+
 	now, err = r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Close, Note: "refunded by hand"})
 	if err != nil || now.Stage != bank.Failed || now.Reason != bank.ReasonClosed || now.Note != "refunded by hand" {
 		t.Errorf("got %+v, %v, want it closed", now, err)
@@ -283,11 +293,13 @@ func goOnByThemselves(t *testing.T, start rigFunc) {
 	var wg sync.WaitGroup
 	clients, leave := context.WithCancel(t.Context())
 	defer leave()
+
 	for i := range n {
 		wg.Go(func() {
 			_, _ = r.remittances.Remit(clients, "tenant-a", fmt.Sprint("r", i), bank.Remit{Source: "1", Destination: "2", Amount: 2})
 		})
 	}
+
 	ctx := within(t)
 	for begun := 0; begun < n; {
 		s, err := r.remittances.Status(ctx, "tenant-a", fmt.Sprint("r", begun))
@@ -298,6 +310,7 @@ func goOnByThemselves(t *testing.T, start rigFunc) {
 			t.Fatalf("remittance r%d: got %+v, %v, want it in progress", begun, s, err)
 		}
 	}
+
 	leave()
 	wg.Wait()
 	r.stop()
@@ -308,6 +321,7 @@ func goOnByThemselves(t *testing.T, start rigFunc) {
 			t.Fatalf("balances %v, want %d to have arrived", next.balances(t, "1", "2"), 2*n)
 		}
 	}
+
 	if got := next.balances(t, "1", "2"); got[0]+got[1] != 100 {
 		t.Errorf("balances: got %v, want them to be 100 together", got)
 	}

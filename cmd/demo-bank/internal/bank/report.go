@@ -91,6 +91,7 @@ func (r *Remittances) reported(ctx context.Context, w *workflow.Run, q transfer)
 	if left <= 0 {
 		left = r.cfg.Deadline
 	}
+
 	//holdfastvet:ignore the timer only logs, and starts no step
 	late := time.AfterFunc(left, func() { r.overdue(w.ID()) }) //nolint:contextcheck // a timer has no caller
 	defer late.Stop()
@@ -143,6 +144,7 @@ func (r *Remittances) status(ctx context.Context, entity string) (Remittance, er
 	} else if err != nil {
 		return Remittance{}, err
 	}
+
 	now := Remittance{Stage: Withdrawing, Begun: s.Began, Note: s.Note, Stuck: s.Stage == workflow.Blocked, Sequence: 1}
 	if err := json.Unmarshal(s.Input, &now.Remit); err != nil {
 		return now, err
@@ -159,11 +161,13 @@ func (r *Remittances) status(ctx context.Context, entity string) (Remittance, er
 			*lines[now.Stage] = posted.Sequence
 		}
 	}
+
 	if s.Stage == workflow.Done {
 		now.Stage = Succeeded
 	} else if !s.Ended.IsZero() {
 		now.Stage, now.Reason, now.Attempts, now.Error = Failed, reasonOf(s.Code), 0, ""
 	}
+
 	since := s.Began
 	if s.Retried.After(since) { // an admin operation resets the deadline
 		since = s.Retried

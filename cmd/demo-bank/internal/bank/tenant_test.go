@@ -25,6 +25,7 @@ func TestRemittanceFromLenientNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	holdfasttest.Run(t, holdfasttest.Config{
 		Runs: 1, Seed: 1, Entities: append(r.Entities(), accounts.Type),
 		Configure: func(node int, c *holdfast.Config) { c.StrictTenants = node > 0 },
@@ -45,6 +46,7 @@ func TestRemittanceFromLenientNode(t *testing.T) {
 					c.Errorf("saga %s: %v", id, err)
 				}
 			}
+
 			if s, err := ledger.Balance(ctx, name, "2"); err != nil || s.Balance != 2*rounds {
 				c.Errorf("tenant %s: got a balance of %d, %v, want %d", name, s.Balance, err, 2*rounds)
 			}

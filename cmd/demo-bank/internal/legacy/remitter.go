@@ -102,17 +102,20 @@ func (w *remitter) order(ctx context.Context, ask func(Turn) (Booked, error)) (B
 	if errors.Is(err, errReplaced) {
 		err = sharding.Errorf(sharding.Unavailable, "another node sees to the remittance now")
 	}
+
 	changed := w.asked(ctx, turn, now, err)
 	if err != nil || !now.underWay() {
 		return now, err
 	}
 	wait := time.NewTimer(answerWithin)
 	defer wait.Stop()
+
 	select {
 	case <-changed:
 	case <-wait.C:
 	case <-ctx.Done():
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.idle {
@@ -171,6 +174,7 @@ func (w *remitter) run(ctx context.Context) {
 			w.r.cfg.Events.Active(-1)
 			ok = ctx.Err() == nil
 		}
+
 		if !ok {
 			return
 		}
@@ -229,6 +233,7 @@ func (w *remitter) bar(ctx context.Context, now Booked) (_ Booked, ok bool) {
 			}
 			continue
 		}
+
 		if b := now.Barred; b.Generation == turn.Generation && b.Epoch == turn.Epoch && !b.before(lost) {
 			break // every request since the last bar has had a reply
 		}
@@ -276,6 +281,7 @@ func (w *remitter) work(ctx context.Context, now Booked) Booked {
 			}
 			continue
 		}
+
 		rec := record{At: now.Sequence, Overdue: late}
 		if due <= 0 {
 			moved, err := w.attempt(ctx, now)
@@ -289,6 +295,7 @@ func (w *remitter) work(ctx context.Context, now Booked) Booked {
 				rec.Stuck = after.Attempts+1 >= cfg.Attempts
 			}
 		}
+
 		if ctx.Err() != nil && len(rec.Moved) == 0 {
 			return now
 		}
@@ -296,6 +303,7 @@ func (w *remitter) work(ctx context.Context, now Booked) Booked {
 		if !ok {
 			return now
 		}
+
 		now = latest
 		if now.Settled() || now.Stuck {
 			return now
@@ -319,6 +327,7 @@ func (w *remitter) record(ctx context.Context, rec record, was Booked) (Booked, 
 		}
 		return now, ok
 	}
+
 	if rec.Tried != nil {
 		cfg.Events.Tried(now.Stage)
 		w.log(now).WarnContext(ctx, "attempt at a remittance failed", slog.Int("attempt", now.Attempts), slog.String("error", rec.Tried.Error))

@@ -81,6 +81,7 @@ func (w *remitter) once(ctx context.Context, r Booked, account, step string, run
 			return 0, err
 		}
 	}
+
 	ctx = sharding.CommandID(ctx, key)
 	if r.Cancelling && r.Stage != bank.Refunding {
 		_, err := w.r.accounts.Void.Ask(ctx, w.a.Router, id, bank.Void{})
@@ -92,6 +93,7 @@ func (w *remitter) once(ctx context.Context, r Booked, account, step string, run
 		}
 		// The command has already run. Repeat it to get its outcome.
 	}
+
 	s, err := run(ctx, id, bank.Origin{ID: key, Remittance: remittance})
 	if sharding.CodeOf(err) == sharding.CommandReused {
 		return 0, errCancelled // Void has used the ID

@@ -66,6 +66,7 @@ func (v *Table) Lines(ctx context.Context, account string, after uint64, limit i
 	if err != nil || last <= after {
 		return nil, last, err
 	}
+
 	in := &sdk.QueryInput{
 		TableName: &v.items.Table, ConsistentRead: aws.Bool(true),
 		KeyConditionExpression:    aws.String("pk = :account AND sk > :after"),
@@ -77,6 +78,7 @@ func (v *Table) Lines(ctx context.Context, account string, after uint64, limit i
 		if err != nil {
 			return nil, 0, err
 		}
+
 		for _, i := range out.Items {
 			l, err := decode(i)
 			if err != nil {
@@ -84,6 +86,7 @@ func (v *Table) Lines(ctx context.Context, account string, after uint64, limit i
 			}
 			lines = append(lines, l)
 		}
+
 		in.ExclusiveStartKey = out.LastEvaluatedKey
 		if len(lines) == limit || len(in.ExclusiveStartKey) == 0 {
 			return lines, last, nil
@@ -106,6 +109,7 @@ func (v *Table) Find(ctx context.Context, account, id string) (bank.Line, uint64
 	if err != nil {
 		return bank.Line{}, 0, err
 	}
+
 	latest := uint64(0)
 	for _, i := range out.Items {
 		n, err := natural(i, "sk")
@@ -114,6 +118,7 @@ func (v *Table) Find(ctx context.Context, account, id string) (bank.Line, uint64
 		}
 		latest = max(latest, n)
 	}
+
 	if latest == 0 {
 		return bank.Line{}, last, nil
 	}

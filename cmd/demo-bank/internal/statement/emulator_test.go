@@ -110,18 +110,21 @@ func TestEventsThatComeAgainChangeNothingOnTheService(t *testing.T) {
 		if err := some(from, to, false)(); err != nil {
 			t.Fatal(err)
 		}
+
 		var both errgroup.Group
 		both.Go(some(from, to, true))
 		both.Go(some(old, min(old+5, reached), true))
 		if err := both.Wait(); err != nil {
 			t.Fatal(err)
 		}
+
 		reached = max(reached, to)
 		for _, e := range events[:reached] {
 			if err := model.enter(t.Context(), projection.NoTx{}, e); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		for _, account := range accounts {
 			want, wantSeen, _ := model.Lines(t.Context(), account, 0, len(events))
 			got, seen, err := v.Lines(t.Context(), account, 0, len(events))
@@ -130,6 +133,7 @@ func TestEventsThatComeAgainChangeNothingOnTheService(t *testing.T) {
 			}
 		}
 	}
+
 	for _, account := range accounts {
 		for i := range 20 {
 			id := fmt.Sprint("id ", i)
@@ -160,11 +164,13 @@ func TestAPositionWithoutItsLinesIsNotGoneOnFromOnTheService(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	positions := pages{projection.Idempotent(v.store), v}
 	row, err = positions.Claim(t.Context(), k, 1, 2, "b")
 	if err != nil || row.Position != (projection.Position{}) {
 		t.Fatalf("got %+v, %v, want the beginning", row.Position, err)
 	}
+
 	want := projection.Position{Offset: "3.0", Events: 3}
 	if err := positions.Update(t.Context(), k, row.Token, row.Position, want, nil); err != nil {
 		t.Fatal(err)

@@ -32,6 +32,7 @@ func (v *Memory) enter(_ context.Context, _ projection.NoTx, e projection.Envelo
 	if e.Seq <= a.seen {
 		return nil
 	}
+
 	a.seen = e.Seq
 	switch p := e.Event.(type) {
 	case bank.Posted:

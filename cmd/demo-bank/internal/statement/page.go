@@ -74,6 +74,7 @@ func (v *Table) write(ctx context.Context, p *page) error {
 			return v.items.Update(linesCtx, c.seq, key(at.account, at.line), c.attributes)
 		})
 	}
+
 	if err := lines.Wait(); err != nil {
 		return err
 	}

@@ -67,6 +67,7 @@ func create(ctx context.Context, db *sql.DB, postgres bool) error {
 		}
 		return nil
 	}
+
 	// If the tables exist, the user needs no permission to create them.
 	if _, err := db.ExecContext(ctx, `SELECT touched FROM bank_line WHERE 1 = 0`); err == nil {
 		return nil
@@ -79,6 +80,7 @@ func create(ctx context.Context, db *sql.DB, postgres bool) error {
 	if _, err := tx.ExecContext(ctx, `SELECT pg_advisory_xact_lock($1)`, creating); err != nil {
 		return err
 	}
+
 	for _, t := range tables {
 		if _, err := tx.ExecContext(ctx, t); err != nil {
 			return err

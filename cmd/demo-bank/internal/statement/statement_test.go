@@ -38,6 +38,7 @@ func start(t *testing.T, store journal.Journal, open func(accounts *bank.Account
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	node, err := holdfast.Start(within(t), holdfast.Config{
 		Cluster: "bank", Entities: []sharding.Entity{accounts.Type, view.Entity}, Journal: store,
 		Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, Bootstrap: bootstrap.Settings{StableMargin: time.Millisecond},
@@ -46,6 +47,7 @@ func start(t *testing.T, store journal.Journal, open func(accounts *bank.Account
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		if err := errors.Join(node.Shutdown(context.Background()), view.Close()); err != nil {
 			t.Error(err)
@@ -127,6 +129,7 @@ func TestTheViewHasWhatTheHistoryHas(t *testing.T) {
 				if i < 3 { // each account has something
 					account, kind = fmt.Sprint("acc-", i), 3
 				}
+
 				switch kind {
 				case 0:
 					_, err = l.Withdraw(within(t), "tenant-a", account, key, 3)
@@ -137,10 +140,12 @@ func TestTheViewHasWhatTheHistoryHas(t *testing.T) {
 				default:
 					_, err = l.Deposit(within(t), "tenant-a", account, key, int64(i+1))
 				}
+
 				if _, refused := sharding.AsRefusal(err); err != nil && !refused {
 					t.Fatal(err)
 				}
 			}
+
 			for i := range 3 {
 				account := fmt.Sprint("acc-", i)
 				follow(t, l, account)
@@ -148,6 +153,7 @@ func TestTheViewHasWhatTheHistoryHas(t *testing.T) {
 				if len(want) == 0 || !reflect.DeepEqual(got, want) {
 					t.Errorf("%s: view\n%+v\nhistory\n%+v", account, got, want)
 				}
+
 				for _, line := range want {
 					found, err := l.Find(within(t), "tenant-a", account, line.ID)
 					found.Time = found.Time.UTC().Truncate(time.Millisecond)
@@ -178,6 +184,7 @@ func TestTwoAccountsMayUseTheSameTransactionID(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			for i, no := range []string{"1", "2"} {
 				follow(t, l, no)
 				lines := all(t, l, no, false)
@@ -210,6 +217,7 @@ func TestAViewThatIsBehindSaysSoAndNothingWaitsForIt(t *testing.T) {
 	if _, err := l.Comment(within(t), "tenant-a", "1", "k", "at once"); err != nil {
 		t.Errorf("a comment on what the view does not have: %v", err)
 	}
+
 	p, err := l.Statement(within(t), "tenant-a", "1", 0, 10, false)
 	if err != nil || p.Seen != 0 || p.Sequence != 2 || len(p.Lines) != 0 {
 		t.Errorf("got %+v, %v, want no line and that 2 events are missing", p, err)

@@ -104,6 +104,7 @@ func (c Config) Validate() error {
 	if c.Store == nil {
 		bad("Config.Store is nil: give the journal")
 	}
+
 	for _, f := range []struct {
 		name string
 		v    int64
@@ -131,6 +132,7 @@ func (c Config) Validate() error {
 			bad("Config.%s is %d: it must be positive, or 0 for the default", f.name, f.v)
 		}
 	}
+
 	if c.SocketRate.PerSecond <= 0 || c.NameRate.PerSecond <= 0 {
 		bad("Config.SocketRate and NameRate must have a positive PerSecond")
 	}
@@ -246,6 +248,7 @@ func (g *Gateway) hub(id string) (*hub, error) {
 	case len(g.hubs) >= g.cfg.MaxRooms:
 		return nil, errTooManyRooms
 	}
+
 	h, err := g.newHub(id)
 	if err != nil {
 		return nil, err
@@ -282,6 +285,7 @@ func (g *Gateway) Close(ctx context.Context) error {
 		s.cut()
 	}
 	g.mu.Unlock()
+
 	g.cancel()
 	done := make(chan struct{})
 	go func() {

@@ -20,11 +20,13 @@ func TestPeopleOnTwoNodesSeeOneChat(t *testing.T) {
 			}
 			k.join("random")
 		}
+
 		anna.say("lobby", "a1", "hello")
 		anna.say("random", "a2", "elsewhere")
 		if said := anna.await("said"); said.ID != "a1" || said.Line != 1 {
 			t.Errorf("got %+v, want line 1 for a1", said)
 		}
+
 		ben.until("anna's lines", func() bool { return len(ben.lines["lobby"]) == 1 && len(ben.lines["random"]) == 1 })
 		ben.say("lobby", "b1", "hi anna")
 		for _, k := range []*client{anna, ben} {
@@ -34,6 +36,7 @@ func TestPeopleOnTwoNodesSeeOneChat(t *testing.T) {
 			}
 			k.until("both names", func() bool { return k.who["lobby"]["anna"] == 1 && k.who["lobby"]["ben"] == 1 })
 		}
+
 		late := c.enter(t, 1, "late")
 		if a := late.join("lobby"); a.Last != 2 || len(a.Lines) != 2 {
 			t.Errorf("who comes later: got %+v, want both lines", a)
@@ -56,12 +59,14 @@ func TestALineIsPostedOnceHoweverOftenItIsSent(t *testing.T) {
 		for _, k := range []*client{anna, again, ben} {
 			k.join("lobby")
 		}
+
 		for _, k := range []*client{anna, again, anna} { // on two nodes
 			k.say("lobby", "one", "once")
 			if said := k.await("said"); said.Line != 1 {
 				t.Errorf("got %+v, want line 1 each time", said)
 			}
 		}
+
 		again.say("lobby", "one", "another text")
 		if a := again.await("error"); a.Code != "id-reused" || a.Retry {
 			t.Errorf("got %+v, want that the id is used", a)
@@ -127,6 +132,7 @@ func TestOldLinesComeInPagesAndAHoleIsNamed(t *testing.T) {
 			k.say("lobby", fmt.Sprint("k", i), fmt.Sprint("line ", i))
 			k.await("said")
 		}
+
 		anna.until("all lines, as the node has them then", func() bool {
 			l := anna.lines["lobby"]
 			return len(l) > 0 && l[len(l)-1].ID == n
@@ -138,6 +144,7 @@ func TestOldLinesComeInPagesAndAHoleIsNamed(t *testing.T) {
 		if a := ben.resume(n - 150); len(a.Lines) != 150 || a.Lines[0].ID != n-149 || a.Gap != nil {
 			t.Errorf("resume behind the window: got %d lines from %v and gap %v, want 150 without a gap", len(a.Lines), a.Lines[:1], a.Gap)
 		}
+
 		a := ben.resume(0)
 		if len(a.Lines) < 200 || a.Gap == nil || a.Gap.From != 1 || a.Gap.To != a.Lines[0].ID-1 || a.Lines[len(a.Lines)-1].ID != n {
 			t.Fatalf("resume from the beginning: got %d lines and gap %+v, want a gap from 1 to the first", len(a.Lines), a.Gap)

@@ -63,11 +63,13 @@ func startWith(t *testing.T, l *memnet.LAN, n int, change func(*gateway.Config),
 	if l != nil {
 		ports, on, c.web = l.Ports, l.On, l.Client()
 	}
+
 	mgmt := ports(t, n)
 	var targets []string
 	for _, p := range mgmt {
 		targets = append(targets, fmt.Sprintf("127.0.0.1:%d", p))
 	}
+
 	errs := make([]error, n)
 	var wg sync.WaitGroup
 	for i := range n {
@@ -79,6 +81,7 @@ func startWith(t *testing.T, l *memnet.LAN, n int, change func(*gateway.Config),
 		if os.Getenv("HOLDFAST_TEST_LOG") != "" {
 			log = slog.New(slog.NewTextHandler(os.Stderr, nil)).With(slog.Int("i", i))
 		}
+
 		cfg := gateway.Config{Tokens: signer(t), Store: store, Logger: log, AskTimeout: waittest.Limit(t)}
 		if change != nil {
 			change(&cfg)
@@ -87,6 +90,7 @@ func startWith(t *testing.T, l *memnet.LAN, n int, change func(*gateway.Config),
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, f := range prepare {
 			f(g)
 		}
@@ -105,6 +109,7 @@ func startWith(t *testing.T, l *memnet.LAN, n int, change func(*gateway.Config),
 			c.nodes[i], errs[i] = holdfast.Start(on(ctx), conf)
 		})
 	}
+
 	wg.Wait()
 	t.Cleanup(func() {
 		var wg sync.WaitGroup
@@ -238,6 +243,7 @@ func (k *client) read() (answer, error) {
 	if k.who[a.Room] == nil {
 		k.who[a.Room] = map[string]int{}
 	}
+
 	for _, m := range append(a.Members, a.Changes...) {
 		k.who[a.Room][m.Name] = m.Devices
 	}

@@ -37,6 +37,7 @@ func TestWhatHostileClientsSendEndsWithAClearCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	forged := other.Sign(token.Claims{Name: "mallory", Exp: time.Now().Add(time.Hour).Unix()})
 	ok := hello(t, "mallory", time.Hour)
 	for _, tt := range []struct {
@@ -82,6 +83,7 @@ func TestWhatHostileClientsSendEndsWithAClearCode(t *testing.T) {
 					break // it may have closed already
 				}
 			}
+
 			if len(tt.sent[len(tt.sent)-1]) >= 1<<20 {
 				// The node does not read it to its end, and the client may notice that first.
 				for {
@@ -93,6 +95,7 @@ func TestWhatHostileClientsSendEndsWithAClearCode(t *testing.T) {
 					}
 				}
 			}
+
 			code, reason := k.closes()
 			if code != tt.code || !strings.Contains(reason, tt.reason) {
 				t.Errorf("got %d %q, want %d %q", code, reason, tt.code, tt.reason)
@@ -131,6 +134,7 @@ func TestWhatMaySucceedAnotherTimeIsAnErrorAndNotTheEnd(t *testing.T) {
 			}
 		})
 	}
+
 	for i := range 7 {
 		k.join(fmt.Sprint("room", i))
 	}
@@ -155,6 +159,7 @@ func TestAFloodIsRefusedAndThenCut(t *testing.T) {
 				break // cut already
 			}
 		}
+
 		refused := 0
 		for {
 			a, err := k.read()
@@ -168,6 +173,7 @@ func TestAFloodIsRefusedAndThenCut(t *testing.T) {
 				refused++
 			}
 		}
+
 		if refused == 0 {
 			t.Error("got no refusal before the end, want some")
 		}
@@ -191,6 +197,7 @@ func TestOneNameHasARateOverAllItsSockets(t *testing.T) {
 			k.join("lobby")
 			all = append(all, k)
 		}
+
 		for i, k := range all {
 			k.say("lobby", fmt.Sprint(i), "x")
 			k.await("said")
@@ -199,6 +206,7 @@ func TestOneNameHasARateOverAllItsSockets(t *testing.T) {
 		if a := all[0].await("error"); a.Code != "rate-limited" {
 			t.Errorf("got %+v, want rate-limited", a)
 		}
+
 		k := c.dial(t, 0)
 		if err := k.ws.Write(within(t), websocket.MessageText, []byte(hello(t, "mallory", time.Hour))); err != nil {
 			t.Fatal(err)
@@ -223,6 +231,7 @@ func TestASocketThatNeverReadsIsDisconnectedAndDelaysNobody(t *testing.T) {
 		witness.say("lobby", fmt.Sprint(i), strings.Repeat("x", room.MaxText))
 		witness.await("said")
 	}
+
 	// The client repeatedly requests 50 KB and never reads.
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
@@ -231,6 +240,7 @@ func TestASocketThatNeverReadsIsDisconnectedAndDelaysNobody(t *testing.T) {
 			break // cut off
 		}
 	}
+
 	witness.until("mallory's end", func() bool {
 		if c.gateways[0].Stats().Sockets == 1 {
 			return true
@@ -293,11 +303,13 @@ func TestRequestsThatAreNoWebSockets(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		req.Close = true
 		req.Header.Set("Content-Type", contentType)
 		for i := 0; i+1 < len(header); i += 2 {
 			req.Header.Set(header[i], header[i+1])
 		}
+
 		resp, err := http.DefaultClient.Do(req)
 		if err != nil {
 			t.Fatal(err)
@@ -340,6 +352,7 @@ func TestRequestsThatAreNoWebSockets(t *testing.T) {
 			}
 		})
 	}
+
 	c.enter(t, 0, "anna")
 	if status, body := do("GET", "/ws", "", "", upgrade...); status != 503 || !strings.Contains(body, "too-many-sockets") {
 		t.Errorf("one socket too many: got %d %s, want 503", status, body)

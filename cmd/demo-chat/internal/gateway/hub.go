@@ -86,6 +86,7 @@ func (h *hub) run(ctx context.Context) {
 		h.end(ctx)
 		return
 	}
+
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	flush := time.NewTimer(0)
@@ -146,6 +147,7 @@ func (h *hub) begin(ctx context.Context) bool {
 			h.wake.Notify()
 			return true
 		}
+
 		if first {
 			h.g.cfg.Logger.WarnContext(ctx, "room is not available", slog.String("room", h.room), slog.Any("error", err))
 		}
@@ -220,6 +222,7 @@ func (h *hub) hear(ctx context.Context, frames []frame) {
 			h.who.hear(f.Here, time.Now())
 		}
 	}
+
 	if quiet && (len(h.seen) > 0 || len(h.who.dirty) > 0) || h.who.sendFull || len(h.who.ask) > 0 {
 		h.wake.Notify()
 	}
@@ -248,6 +251,7 @@ func (h *hub) take(lines []room.Line) (complete bool) {
 			complete = false
 		}
 	}
+
 	if len(fresh) == 0 {
 		return complete
 	}
@@ -290,12 +294,14 @@ func (h *hub) sync(ctx context.Context) {
 		}
 		return
 	}
+
 	lines := page.Lines
 	if page.First > last+1 && page.Last > last { // more than the room has in memory
 		lines = h.older(ctx, last, page)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	before := h.last
 	h.take(lines)
 	if h.last < page.Last {
@@ -342,6 +348,7 @@ func (h *hub) flush(ctx context.Context, now time.Time) {
 		h.tell(protocol.Encode(protocol.TypingAnswer{Type: "typing", Room: h.room, Names: names(h.seen)}))
 		clear(h.seen)
 	}
+
 	typing := names(h.typing)
 	clear(h.typing)
 	h.mu.Unlock()

@@ -24,6 +24,7 @@ func (h *hub) join(ctx context.Context, s *socket, after uint64, resume bool) er
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+
 	var older []room.Line // the lines immediately before the window
 	for range 4 {
 		h.mu.Lock()
@@ -53,6 +54,7 @@ func (h *hub) join(ctx context.Context, s *socket, after uint64, resume bool) er
 			older = lines
 			continue
 		}
+
 		h.admit(s, after, resume, older)
 		h.mu.Unlock()
 		h.wake.Notify()
@@ -72,6 +74,7 @@ func (h *hub) admit(s *socket, after uint64, resume bool, older []room.Line) {
 		if i >= 0 {
 			a.Lines = h.lines[i:]
 		}
+
 		if len(older) > 0 {
 			k := slices.IndexFunc(older, func(l room.Line) bool { return l.ID > after })
 			j := slices.IndexFunc(older, func(l room.Line) bool { return l.ID >= h.first() })
@@ -82,6 +85,7 @@ func (h *hub) admit(s *socket, after uint64, resume bool, older []room.Line) {
 				a.Lines = append(slices.Clone(older[k:j]), a.Lines...)
 			}
 		}
+
 		if len(a.Lines) > 0 && a.Lines[0].ID > after+1 {
 			a.Gap = &protocol.Gap{From: after + 1, To: a.Lines[0].ID - 1}
 		}
@@ -94,6 +98,7 @@ func (h *hub) admit(s *socket, after uint64, resume bool, older []room.Line) {
 		}
 		s.send(h.welcome)
 	}
+
 	if _, there := h.sockets[s]; !there {
 		h.sockets[s] = struct{}{}
 		h.empty = time.Time{}

@@ -20,11 +20,13 @@ func TestAClientThatResumesOnAnotherNodeHasEveryLineOnce(t *testing.T) {
 		for i := range 5 {
 			ben.say("lobby", fmt.Sprint("b", i), fmt.Sprint("before ", i))
 		}
+
 		anna.until("three lines", func() bool { return len(anna.lines["lobby"]) >= 3 })
 		had := anna.lines["lobby"]
 		if err := anna.ws.CloseNow(); err != nil { // messages in flight are lost
 			t.Error(err)
 		}
+
 		for i := range 5 {
 			ben.say("lobby", fmt.Sprint("c", i), fmt.Sprint("meanwhile ", i))
 		}
@@ -39,6 +41,7 @@ func TestAClientThatResumesOnAnotherNodeHasEveryLineOnce(t *testing.T) {
 		if got := again.texts(); len(got) != 11 {
 			t.Errorf("got %q, want 11 lines", got)
 		}
+
 		// A client that resumes beyond the last line still receives new lines.
 		odd := c.enter(t, 0, "odd")
 		if a := odd.resume(1000); len(a.Lines) != 0 || a.Last != 11 {
@@ -60,12 +63,14 @@ func TestLinesThatPubsubLostAreFetched(t *testing.T) {
 		for i := range 3 {
 			anna.say("lobby", fmt.Sprint(i), fmt.Sprint("line ", i))
 		}
+
 		for _, k := range []*client{anna, ben} {
 			k.until("three lines", func() bool { return len(k.lines["lobby"]) == 3 })
 			if got, want := k.texts(), []string{"line 0", "line 1", "line 2"}; !slices.Equal(got, want) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 		}
+
 		ben.join("lobby") // answered once what was fetched is counted
 		if n := c.gateways[1].Stats().Fetched; n != 3 {
 			t.Errorf("fetched on the other node: got %d, want 3", n)
@@ -85,6 +90,7 @@ func TestADrainingNodeTellsItsSocketsToReconnect(t *testing.T) {
 			k.join("lobby")
 			all = append(all, k)
 		}
+
 		all[0].say("lobby", "1", "before")
 		all[0].await("said")
 		ben.until("the line", func() bool { return len(ben.lines["lobby"]) == 1 })
@@ -98,6 +104,7 @@ func TestADrainingNodeTellsItsSocketsToReconnect(t *testing.T) {
 				t.Errorf("got %d %q, want 1012", code, reason)
 			}
 		}
+
 		again := c.enter(t, 1, "p0")
 		if a := again.resume(0); len(a.Lines) != 1 || a.Lines[0].Text != "before" {
 			t.Errorf("on the other node: got %+v, want the line from before", a)

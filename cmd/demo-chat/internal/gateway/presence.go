@@ -92,6 +92,7 @@ func (p *presence) hear(h *here, now time.Time) {
 		p.sendFull = p.sendFull || h.Ask == "*" || h.Ask == p.self
 		return
 	}
+
 	e := p.remote[h.Node]
 	switch {
 	case h.Full:
@@ -107,6 +108,7 @@ func (p *presence) hear(h *here, now time.Time) {
 	case e.version > h.From:
 		return // outdated
 	}
+
 	e.version, e.heard = h.Version, now
 	for _, m := range h.Members {
 		p.set(e, m.Name, max(0, m.Devices))
@@ -158,6 +160,7 @@ func (p *presence) announce(now time.Time) []here {
 			out = append(out, here{Node: p.self, Ask: node})
 		}
 	}
+
 	switch {
 	case p.sendFull || !p.told:
 		p.told = true
@@ -175,6 +178,7 @@ func (p *presence) announce(now time.Time) []here {
 	default:
 		return out
 	}
+
 	p.sendFull, p.beat = false, now
 	clear(p.unsent)
 	return out
@@ -200,11 +204,13 @@ func (p *presence) changes(now time.Time) (out []protocol.Member) {
 				continue
 			}
 		}
+
 		delete(p.left, name)
 		delete(p.dirty, name)
 		if n == p.shown[name] {
 			continue
 		}
+
 		out = append(out, protocol.Member{Name: name, Devices: n})
 		p.shown[name] = n
 		if n == 0 {

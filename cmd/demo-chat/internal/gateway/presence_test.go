@@ -32,6 +32,7 @@ func TestPresenceOfALostNodeEnds(t *testing.T) {
 	if got := a.changes(now); len(got) != 2 || a.shown["anna"] != 2 || a.shown["ben"] != 1 {
 		t.Fatalf("got %v, want two devices of anna and one of ben", a.shown)
 	}
+
 	for _, tt := range []struct {
 		name   string
 		after  time.Duration
@@ -68,6 +69,7 @@ func TestWhoComesBackInTimeNeverLeft(t *testing.T) {
 	if got := p.changes(now.Add(time.Second)); len(got) != 0 {
 		t.Errorf("on leaving: got %v, want nothing yet", got)
 	}
+
 	p.change("anna", 1)
 	if got := p.changes(now.Add(2 * time.Second)); len(got) != 0 {
 		t.Errorf("on coming back: got %v, want nothing", got)
@@ -95,11 +97,13 @@ func TestPresenceAgreesWhateverIsLost(t *testing.T) {
 			} else {
 				p.change(name, 1)
 			}
+
 			if random.IntN(30) == 0 { // the hub restarts
 				bye := p.farewell()
 				late = append(late, bye)
 				*p = *newPresence(p.self, p.version+1)
 			}
+
 			for _, from := range all {
 				for _, h := range from.announce(now) {
 					switch random.IntN(4) {
@@ -113,12 +117,14 @@ func TestPresenceAgreesWhateverIsLost(t *testing.T) {
 					}
 				}
 			}
+
 			if len(late) > 0 && random.IntN(3) == 0 {
 				for _, to := range all {
 					to.hear(&late[random.IntN(len(late))], now)
 				}
 			}
 		}
+
 		for range 8 { // nothing is lost any more
 			now = now.Add(heartbeat)
 			for _, p := range all {
@@ -126,6 +132,7 @@ func TestPresenceAgreesWhateverIsLost(t *testing.T) {
 			}
 			exchange(now, all...)
 		}
+
 		now = now.Add(askEvery)
 		want := map[string]int{}
 		for _, p := range all {
@@ -133,6 +140,7 @@ func TestPresenceAgreesWhateverIsLost(t *testing.T) {
 				want[name] += n
 			}
 		}
+
 		for _, p := range all {
 			p.changes(now)
 			p.changes(now.Add(linger))
@@ -158,6 +166,7 @@ func TestARateIsKept(t *testing.T) {
 	if got := take(10); got != 3 {
 		t.Errorf("at once: got %d, want the burst of 3", got)
 	}
+
 	now = now.Add(time.Second)
 	if got := take(10); got != 2 {
 		t.Errorf("a second later: got %d, want 2", got)

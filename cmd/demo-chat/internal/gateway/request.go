@@ -32,6 +32,7 @@ func (s *socket) take(r protocol.Request, now time.Time) {
 		}
 		return
 	}
+
 	s.refused = 0
 	switch r.Type {
 	case protocol.Hello:
@@ -65,17 +66,20 @@ func (s *socket) hello(r protocol.Request, now time.Time) {
 		s.end(protocol.CloseOtherProto, "this node speaks protocol 1")
 		return
 	}
+
 	claims, err := g.cfg.Tokens.Verify(r.Token, now)
 	if err != nil {
 		s.end(protocol.CloseToken, err.Error())
 		return
 	}
+
 	g.mu.Lock()
 	p := g.people[claims.Name]
 	if p == nil {
 		p = &person{}
 		g.people[claims.Name] = p
 	}
+
 	full := p.sockets >= g.cfg.SocketsPerName
 	if !full {
 		p.sockets++
@@ -86,6 +90,7 @@ func (s *socket) hello(r protocol.Request, now time.Time) {
 		s.end(protocol.CloseTryLater, "as many connections of this name as this node allows")
 		return
 	}
+
 	s.mu.Lock()
 	s.claims = claims
 	s.mu.Unlock()
@@ -155,6 +160,7 @@ func (s *socket) workAll() {
 			}
 			return
 		}
+
 		r := s.work[0]
 		s.work = s.work[1:]
 		s.mu.Unlock()
@@ -184,6 +190,7 @@ func (s *socket) do(ctx context.Context, r protocol.Request) error {
 	if h == nil && r.Type != protocol.Join && r.Type != protocol.Leave {
 		return &refusal{protocol.CodeNotJoined, "join the room first", false}
 	}
+
 	switch r.Type {
 	case protocol.Join:
 		return s.join(ctx, r)
@@ -253,6 +260,7 @@ func (s *socket) failed(ctx context.Context, r protocol.Request, err error) {
 		s.fail(r, no.Code, no.Text, false)
 		return
 	}
+
 	switch {
 	case sharding.CodeOf(err) == sharding.CommandReused:
 		s.fail(r, protocol.CodeReused, "this id was used for another text: draw a new one", false)

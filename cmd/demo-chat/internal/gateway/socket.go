@@ -70,11 +70,13 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer slot.Done()
+
 	s.slot = slot
 	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{OriginPatterns: slices.Concat(g.cfg.Origins, g.cfg.Peers), CompressionMode: websocket.CompressionDisabled})
 	if err != nil {
 		return // Accept has written the response
 	}
+
 	ws.SetReadLimit(protocol.MaxRequest)
 	if !g.open(s, ws) {
 		_ = ws.CloseNow() // the gateway is closed
@@ -110,6 +112,7 @@ func (s *socket) close() {
 	working := s.working
 	s.work = nil
 	s.mu.Unlock()
+
 	_ = s.ws.CloseNow()
 	if !working {
 		s.depart()
@@ -154,6 +157,7 @@ func (s *socket) read() {
 			s.end(protocol.CloseBinary, "send text messages")
 			continue
 		}
+
 		r, err := protocol.Decode(data)
 		switch {
 		case errors.Is(err, protocol.ErrUTF8):
@@ -173,11 +177,13 @@ func (s *socket) send(message []byte) {
 	if s.ending != nil || s.gone {
 		return
 	}
+
 	c := &s.g.cfg
 	full := len(s.queue) >= c.QueueMessages || len(s.queue) > 0 && s.bytes+len(message) > c.QueueBytes
 	if all := s.g.counters.queued.Load(); all+int64(len(message)) > c.NodeQueueBytes && s.bytes > c.QueueBytes/8 {
 		full = true // at the node's limit, disconnect clients with long queues
 	}
+
 	if full {
 		s.g.counters.slow.Add(1)
 		s.drop()
@@ -185,6 +191,7 @@ func (s *socket) send(message []byte) {
 		s.write()
 		return
 	}
+
 	s.queue = append(s.queue, message)
 	s.bytes += len(message)
 	s.g.counters.queued.Add(int64(len(message)))
@@ -242,6 +249,7 @@ func (s *socket) writeAll() {
 			}
 			return
 		}
+
 		message := s.queue[0]
 		s.queue[0] = nil
 		s.queue = s.queue[1:]
@@ -255,6 +263,7 @@ func (s *socket) writeAll() {
 			s.bytes -= len(message)
 			s.g.counters.queued.Add(-int64(len(message)))
 		}
+
 		ending := s.ending != nil // if so, a slow client has already been counted
 		s.mu.Unlock()
 		if err != nil {
@@ -276,6 +285,7 @@ func (s *socket) tend() {
 		s.mu.Unlock()
 		return
 	}
+
 	claims, idle := s.claims, now.Sub(s.heard)
 	s.mu.Unlock()
 	switch {
@@ -289,6 +299,7 @@ func (s *socket) tend() {
 		s.end(protocol.CloseIdle, "nothing has come for too long: connect again")
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(s.g.ctx, c.PingTimeout)
 	defer cancel()
 	if err := s.ws.Ping(ctx); err != nil {

@@ -95,11 +95,13 @@ func Decode(data []byte) (Request, error) {
 	if len(data) > MaxRequest {
 		return Request{}, malformed("the message has %d bytes, at most %d are read", len(data), MaxRequest)
 	}
+
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.UseNumber()
 	if t, err := dec.Token(); err != nil || t != json.Delim('{') {
 		return Request{}, malformed("the message is not a JSON object")
 	}
+
 	var r Request
 	var given []string
 	for dec.More() {
@@ -110,6 +112,7 @@ func Decode(data []byte) (Request, error) {
 		if slices.Contains(given, name) {
 			return Request{}, malformed("field %q is given twice", name)
 		}
+
 		given = append(given, name)
 		if len(given) > maxFields {
 			return Request{}, malformed("the message has more than %d fields", maxFields)
@@ -122,6 +125,7 @@ func Decode(data []byte) (Request, error) {
 			return Request{}, err
 		}
 	}
+
 	if t, err := dec.Token(); err != nil || t != json.Delim('}') {
 		return Request{}, malformed("the message is not JSON")
 	}
@@ -153,6 +157,7 @@ func (r *Request) set(name string, value json.Token) error {
 		*into = s
 		return nil
 	}
+
 	into := numbers[name]
 	if into == nil {
 		return malformed("field %.100q is not known%s", name, spelling.Suggestion(name, slices.Concat(slices.Sorted(maps.Keys(texts)), slices.Sorted(maps.Keys(numbers)))))
@@ -161,6 +166,7 @@ func (r *Request) set(name string, value json.Token) error {
 	if !ok {
 		return malformed("field %q must be a whole number", name)
 	}
+
 	v, err := strconv.ParseUint(n.String(), 10, 53) // the range of exact integers in JavaScript
 	if err != nil {
 		return malformed("field %q must be a whole number from 0 to 2^53-1", name)
@@ -180,11 +186,13 @@ func (r *Request) complete(given []string) error {
 			return malformed("a message of type %s has no field %q", r.Type, name)
 		}
 	}
+
 	for _, name := range has[:needed] {
 		if !slices.Contains(given, name) {
 			return malformed("a message of type %s needs field %q", r.Type, name)
 		}
 	}
+
 	r.Resume = slices.Contains(given, "after")
 	if !slices.Contains(given, "protocol") {
 		r.Protocol = Version

@@ -36,6 +36,7 @@ func FuzzDecode(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
+
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r, err := Decode(data)
 		if err != nil {
@@ -45,6 +46,7 @@ func FuzzDecode(f *testing.F) {
 			}
 			return
 		}
+
 		if !utf8.Valid(data) || len(data) > MaxRequest {
 			t.Fatalf("%q was taken", data)
 		}

@@ -131,6 +131,7 @@ func (r Room) Say(s Say, now time.Time) ([]Said, error) {
 			recent++
 		}
 	}
+
 	if recent >= PaceLines {
 		return nil, fmt.Errorf("%w: %d lines in %v, at most %d: wait, and send it with a new id", ErrPace, recent, Pace, PaceLines)
 	}

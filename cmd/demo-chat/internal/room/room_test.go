@@ -41,6 +41,7 @@ func TestTheWindowIsBoundInLinesAndBytes(t *testing.T) {
 					t.Fatalf("after %d lines: ids %d to %d in %d lines", i+1, first, last, len(r.Lines))
 				}
 			}
+
 			if name == "short" && len(r.Lines) != room.WindowLines {
 				t.Errorf("got %d lines, want %d", len(r.Lines), room.WindowLines)
 			}
@@ -77,12 +78,14 @@ func TestOneWhoIsTooFastIsRefusedAndOthersAreNot(t *testing.T) {
 			t.Fatalf("line %d: %v", i, err)
 		}
 	}
+
 	if err := line("anna"); !errors.Is(err, room.ErrPace) {
 		t.Errorf("got %v, want ErrPace", err)
 	}
 	if err := line("ben"); err != nil {
 		t.Errorf("somebody else: got %v, want nil", err)
 	}
+
 	now = now.Add(room.Pace)
 	if err := line("anna"); err != nil {
 		t.Errorf("later: got %v, want nil", err)
@@ -106,11 +109,13 @@ func TestARoomIsItsHistoryAndAKeyWorksOnce(t *testing.T) {
 	if err != nil || first.ID != 1 {
 		t.Fatalf("got %+v and %v, want line 1", first, err)
 	}
+
 	for i := range 200 {
 		if _, err := client.Say(t.Context(), "lobby", room.Say{Name: fmt.Sprint("p", i%20), Text: "more", Key: fmt.Sprint(i)}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	again, err := client.Say(t.Context(), "lobby", room.Say{Name: "anna", Text: "hello", Key: "1"})
 	if err != nil || again != first {
 		t.Errorf("a repeat: got %+v and %v, want %+v", again, err, first)
@@ -118,11 +123,13 @@ func TestARoomIsItsHistoryAndAKeyWorksOnce(t *testing.T) {
 	if _, err := client.Say(t.Context(), "lobby", room.Say{Name: "anna", Text: "other", Key: "1"}); sharding.CodeOf(err) != sharding.CommandReused {
 		t.Errorf("another text under the key: got %v, want it refused", err)
 	}
+
 	for _, s := range []room.Say{{Name: "a/b", Text: "one", Key: "c"}, {Name: "a", Text: "another", Key: "b/c"}} {
 		if _, err := client.Say(t.Context(), "names", s); err != nil {
 			t.Errorf("%s with the key %s: got %v, want the keys of two people kept apart", s.Name, s.Key, err)
 		}
 	}
+
 	page, err := client.Since(t.Context(), "lobby", 195)
 	if err != nil || page.Last != 201 || len(page.Lines) != 6 || page.First != 201-room.WindowLines+1 {
 		t.Errorf("since 195: got last %d, first %d, %d lines and %v, want 201, %d, 6", page.Last, page.First, len(page.Lines), err, 201-room.WindowLines+1)
@@ -141,6 +148,7 @@ func TestNames(t *testing.T) {
 			t.Errorf("room %q: got %v, want it taken: %v", name, err, ok)
 		}
 	}
+
 	for name, ok := range map[string]bool{
 		"Anna": true, "Ännä Ö": true, "安娜": true, "🦊": true, "👩\u200d👩\u200d👧": true, "علی\u200cرضا": true, "an\u200dna": false,
 		"": false, " ": false, "a ": false, "a\nb": false, "a\u202eb": false, "a\u200bb": false, "\xff": false, strings.Repeat("a", room.MaxName+1): false,

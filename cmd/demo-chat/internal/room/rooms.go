@@ -40,6 +40,7 @@ func NewRooms(said func(ctx context.Context, room string, lines []Line)) *Rooms 
 			said(ctx, r.ID, append([]Line(nil), lines...))
 		})
 	}
+
 	return &Rooms{
 		Type: t,
 		say: persistence.HandlePure(t, "say",
@@ -88,6 +89,7 @@ func (c Client) History(ctx context.Context, room string, before uint64, limit i
 	if before > uint64(limit)+1 {
 		after = before - uint64(limit) - 1
 	}
+
 	var lines []Line
 	for rec, err := range c.Rooms.Type.History(ctx, c.Store, room, after) {
 		if err != nil {

@@ -95,12 +95,14 @@ func (s *Signer) Verify(token string, now time.Time) (Claims, error) {
 	if !ok || err != nil || err2 != nil {
 		return Claims{}, ErrForged
 	}
+
 	signed := false
 	for _, secret := range s.secrets {
 		if hmac.Equal(signature, mac(secret, claims)) {
 			signed = true
 		}
 	}
+
 	var c Claims
 	if !signed || json.Unmarshal(claims, &c) != nil {
 		return Claims{}, ErrForged

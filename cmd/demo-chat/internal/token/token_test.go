@@ -31,6 +31,7 @@ func TestATokenIsWhatItWasSignedAs(t *testing.T) {
 	if _, err := signer(t, one).Verify(tok, time.Unix(2000, 0)); !errors.Is(err, ErrExpired) {
 		t.Errorf("when it is over: got %v, want ErrExpired", err)
 	}
+
 	for i := range tok {
 		changed := tok[:i] + string(rune('A'+(tok[i]+1)%26)) + tok[i+1:]
 		if changed == tok {

@@ -46,6 +46,7 @@ func Fill(t *testing.T, s journal.Journal, cluster string) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			for n := range 16 {
 				id := fmt.Sprint("e/", generation, "-", n)
 				st := journal.Stream{Shard: sh, ID: id}
@@ -82,6 +83,7 @@ func Fill(t *testing.T, s journal.Journal, cluster string) {
 			write(journal.Append{Stream: quiet, Token: tok, Command: &journal.Command{ID: "refused", Reply: []byte("no")}})
 		}
 	}
+
 	row, err := s.ReadClaim(t.Context(), cluster)
 	if err != nil {
 		t.Fatal(err)
@@ -101,6 +103,7 @@ func Copies(t *testing.T, from, to archive.Store, cluster string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := archive.Copy(t.Context(), from, to, archive.Options{})
 	if err != nil {
 		t.Fatalf("Copy: %v", err)
@@ -108,6 +111,7 @@ func Copies(t *testing.T, from, to archive.Store, cluster string) {
 	if f.Streams == 0 || f.Events == 0 || f.Commands == 0 || f.Snapshots == 0 {
 		t.Errorf("got %v, want some of each", f.Counts)
 	}
+
 	var reports [2]archive.Report
 	for i, s := range []archive.Store{from, to} {
 		if reports[i], err = archive.Verify(t.Context(), s); err != nil {
@@ -117,12 +121,14 @@ func Copies(t *testing.T, from, to archive.Store, cluster string) {
 			t.Errorf("store %d: %v", i, p)
 		}
 	}
+
 	checkBulk(t, to)
 	for typ, want := range reports[0].Types {
 		if got := reports[1].Types[typ]; got != want {
 			t.Errorf("%s: got %v, want %v", typ, got, want)
 		}
 	}
+
 	after, err := to.ReadClaim(t.Context(), cluster)
 	if err != nil || after.Generation <= before.Generation || len(after.Voters) > 0 {
 		t.Errorf("got row %+v, %v, want a generation after %d without voters", after, err, before.Generation)

@@ -20,6 +20,7 @@ func checkBulk(t *testing.T, s archive.Store) {
 	if access.Summarize == nil {
 		return
 	}
+
 	page, err := s.ListStreams(t.Context(), "", 0)
 	sums, sumErr := access.Summarize(t.Context(), page.Streams)
 	var all []bulk.Contents
@@ -32,6 +33,7 @@ func checkBulk(t *testing.T, s archive.Store) {
 	if access.Range != nil && !page.More {
 		checkRanges(t, access, page.Streams, sums)
 	}
+
 	for i, st := range page.Streams {
 		events, readErr := s.Read(t.Context(), st, 0, 0)
 		snap, _, snapErr := s.Snapshot(t.Context(), st)
@@ -39,11 +41,13 @@ func checkBulk(t *testing.T, s archive.Store) {
 		if err := cmp.Or(readErr, snapErr, err); err != nil {
 			t.Fatal(err)
 		}
+
 		want := bulk.Summary{Last: events.Forgotten, Forgotten: events.Forgotten, Snapshot: snap.Seq, SnapshotBytes: uint64(len(snap.Payload))}
 		large := len(events.Events) >= bulk.MaxRows-1 || len(records.Commands) >= bulk.MaxRows || len(snap.Payload) > bulk.MaxSnapshot
 		for _, e := range events.Events {
 			want.Last, want.LastTime, large = e.Seq, e.Time.UnixNano(), large || len(e.Payload) > bulk.MaxPayload
 		}
+
 		for _, r := range records.Commands {
 			want.AddCommand(&r)
 			large = large || len(r.Reply) > bulk.MaxPayload

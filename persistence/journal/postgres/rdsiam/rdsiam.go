@@ -47,6 +47,7 @@ func (l *Login) BeforeConnect(ctx context.Context, c *pgx.ConnConfig) error {
 			return errors.New("journal/postgres/rdsiam: a token is good for one server: name one host, such as the cluster's endpoint")
 		}
 	}
+
 	cfg, err := l.config(ctx, c.Host)
 	if err != nil {
 		return fmt.Errorf("journal/postgres/rdsiam: %w", err)

@@ -46,6 +46,7 @@ func (l *Link) receive(m remote.Message) {
 	if err == nil {
 		return
 	}
+
 	to, sender := DecodePID(envelope.GetTarget()), DecodePID(envelope.GetSenderPid())
 	l.logUndelivered(to, err)
 	// If the inbox has room, it can also reach senders that are entities.
@@ -67,6 +68,7 @@ func (l *Link) accept(envelope *pb.Envelope, size int) error {
 	if sender != nil || envelope.GetHeader() != nil {
 		message = &actor.MessageEnvelope{Header: envelope.GetHeader(), Message: message, Sender: sender}
 	}
+
 	p := packet{to, message, size + packetOverhead}
 	if to.GetId() == "eventstream" {
 		return l.events.add(p)

@@ -77,6 +77,7 @@ func newLink(system *actor.ActorSystem, transport remote.Transport) *Link {
 		atomic.StoreUint64(&registry.SequenceID, rand.Uint64()>>1)
 		transport.Handle(service, l.receive)
 	}
+
 	l.watches = newWatches(l)
 	later := len(registry.RemoteHandlers) + 1
 	registry.RegisterAddressResolver(func(pid *actor.PID) (actor.Process, bool) {
@@ -162,11 +163,13 @@ func (l *Link) prepare(to *actor.PID, message any) (remote.Lane, remote.Post, er
 	if !ok {
 		return nil, remote.Post{}, errNoMember
 	}
+
 	header, message, sender := actor.UnwrapEnvelope(message)
 	envelope, err := l.Encode(message)
 	if err != nil {
 		return nil, remote.Post{}, err
 	}
+
 	envelope.Target, envelope.SenderPid = EncodePID(to), EncodePID(sender)
 	if header != nil && header.Length() > 0 {
 		envelope.Header = header.ToMap()

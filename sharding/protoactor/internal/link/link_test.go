@@ -90,6 +90,7 @@ func TestFullLane(t *testing.T) {
 			}
 			a.system.Root.Send(pid, wrapperspb.Int64(i))
 		}
+
 		<-time.After(time.Second)
 		if got := next.Load(); got != 1000 {
 			t.Errorf("got %d messages in order, want 1000", got)
@@ -117,6 +118,7 @@ func TestFullInbox(t *testing.T) {
 		if err := a.system.Root.RequestFuture(spawn(b, func(actor.Context) {}), &actor.Touch{}, time.Minute).Wait(); err != nil {
 			t.Errorf("a request to an actor: %v", err)
 		}
+
 		close(unblock)
 		synctest.Wait()
 		a.system.Root.Send(events, event)

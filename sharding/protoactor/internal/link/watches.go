@@ -52,6 +52,7 @@ func (ws *watches) add(who, watcher *actor.PID) {
 		w = &watch{who: who, node: m.ID, watchers: map[pidKey]*actor.PID{}}
 		ws.all[keyOf(who)] = w
 	}
+
 	w.watchers[keyOf(watcher)] = watcher
 	ws.mu.Unlock()
 	switch {

@@ -15,7 +15,7 @@ func holdDaemon(t sharding.Entity) sharding.Entity {
 	_, isProjection := t.(projection.Hosted)
 	_, isReaction := t.(projection.ManagedReaction)
 	_, isSchedule := t.(scheduled.Managed)
-	if isDaemon := d.Resizes && d.Residents != nil; !isDaemon || isSchedule || isProjection && !isReaction {
+	if isDaemon := d.Resizes && d.Residents != nil; !isDaemon || isSchedule || (isProjection && !isReaction) {
 		return t
 	}
 	create := d.New

@@ -25,7 +25,7 @@ type owner interface {
 func (s *System) link(parent, n *node) bool {
 	s.tree.Lock()
 	defer s.tree.Unlock()
-	if s.closing || parent.owner != nil && parent.owner.refusing() {
+	if s.closing || (parent.owner != nil && parent.owner.refusing()) {
 		return false
 	}
 	n.parent = parent

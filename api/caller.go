@@ -141,7 +141,7 @@ func isOutage(ctx context.Context, err error) bool {
 	}
 	_, network := errors.AsType[*net.OpError](err)
 	var timeout interface{ Timeout() bool }
-	return network || errors.As(err, &timeout) && timeout.Timeout() || ctx.Err() != nil ||
+	return network || (errors.As(err, &timeout) && timeout.Timeout()) || ctx.Err() != nil ||
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, driver.ErrBadConn) || errors.Is(err, journal.ErrUnavailable)
 }
 

@@ -48,7 +48,7 @@ func (m *Mux) problem(r *http.Request, err error) httpapi.Problem {
 	p := httpapi.ProblemOf(err)
 	known, _ := errors.AsType[failedError](err)
 	_, unsent := errors.AsType[notRun](err)
-	p.MayHaveRun = known.ran || p.MayHaveRun && !isSafe(r) && !unsent
+	p.MayHaveRun = known.ran || (p.MayHaveRun && !isSafe(r) && !unsent)
 	_, isProblem := errors.AsType[*httpapi.Problem](err)
 	switch refusal, refused := sharding.AsRefusal(err); {
 	case isProblem:

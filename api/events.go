@@ -198,8 +198,8 @@ func (e *events[S, E]) open(ctx context.Context, at string) (update, error) {
 	last, oldest, erasures := e.last, e.oldest, e.erasures
 	e.mu.Unlock()
 	seq, _ := strconv.ParseUint(at, 10, 64)
-	deleted := oldest == 0 && last > 0 || oldest > 1 && seq < oldest
-	if limit := e.m.options.History; deleted || limit != 0 && seq+uint64(max(limit, 0)) < last || strings.Contains(at, "/") {
+	deleted := (oldest == 0 && last > 0) || (oldest > 1 && seq < oldest)
+	if limit := e.m.options.History; deleted || (limit != 0 && seq+uint64(max(limit, 0)) < last) || strings.Contains(at, "/") {
 		at = ""
 	}
 	return e.after(ctx, at+"/"+strconv.FormatUint(erasures, 10))

@@ -63,7 +63,7 @@ type feed struct {
 func (s *streams) join(n *holdfast.Node, key string, request any, start func(ctx context.Context) source) (f *feed, leave func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if other := s.feeds[key]; key == "" || other != nil && !reflect.DeepEqual(other.request, request) {
+	if other := s.feeds[key]; key == "" || (other != nil && !reflect.DeepEqual(other.request, request)) {
 		s.unshared++
 		key = fmt.Sprint("\x00", s.unshared)
 	}

@@ -55,7 +55,7 @@ func change(t *testing.T, in any, path []string, op string, value any) any {
 		return in
 	case []any:
 		i, err := strconv.Atoi(path[0])
-		if err != nil || i < 0 || i > len(in) || i == len(in) && (!last || op != "add") {
+		if err != nil || i < 0 || i > len(in) || (i == len(in) && (!last || op != "add")) {
 			t.Fatalf("%s %v: there is no such element of %d", op, path, len(in))
 		}
 		switch {

@@ -179,7 +179,7 @@ func (m *Mux) Status(status int, refusals ...error) {
 // browser credentials, unless [Mux.Origins] trusts the origin. Subdomains of the service's own domain are exempt,
 // so the handler must still check the origin. [Socket] needs no such care.
 func (m Mux) Handle(pattern string, handler http.Handler) {
-	if f, ok := handler.(http.HandlerFunc); handler == nil || ok && f == nil {
+	if f, ok := handler.(http.HandlerFunc); handler == nil || (ok && f == nil) {
 		misuse("%s: the handler must not be nil", pattern)
 	}
 	attached := m.attached()

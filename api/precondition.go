@@ -20,7 +20,7 @@ func matches(r *http.Request, header, tag string, absent bool) bool {
 	list := strings.Join(r.Header.Values(header), ",")
 	for one := range strings.SplitSeq(list, ",") {
 		one = strings.TrimSpace(one)
-		if one == "*" || one == tag || header == "If-None-Match" && one == "W/"+tag {
+		if one == "*" || one == tag || (header == "If-None-Match" && one == "W/"+tag) {
 			return true
 		}
 	}

@@ -68,7 +68,7 @@ func TestHazardsAreLoggedAtStartup(t *testing.T) {
 		m.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		tt.add(m)
 		got := log.String()
-		if tt.want == "" && got != "" || tt.want != "" && (strings.Count(got, "\n") != 1 || !strings.Contains(got, tt.want) || !strings.Contains(got, "/affected")) {
+		if (tt.want == "" && got != "") || (tt.want != "" && (strings.Count(got, "\n") != 1 || !strings.Contains(got, tt.want) || !strings.Contains(got, "/affected"))) {
 			t.Errorf("%s: got the log %q, want %q", tt.name, got, tt.want)
 		}
 	}

@@ -21,7 +21,7 @@ func fitsInText(t reflect.Type) bool {
 	if t.Kind() == reflect.Slice && !isText(t) {
 		t = jsontype.Deref(t.Elem())
 	}
-	return isText(t) || t.Kind() == reflect.String || t.Kind() >= reflect.Bool && t.Kind() <= reflect.Float64
+	return isText(t) || t.Kind() == reflect.String || (t.Kind() >= reflect.Bool && t.Kind() <= reflect.Float64)
 }
 
 // value converts the values of a path, query or form field to the JSON for type t. It returns nil for a

@@ -83,7 +83,7 @@ func TestVoidInBatch(t *testing.T) {
 				} else {
 					got, err = persistence.Void(sharding.CommandID(ctx, id), n, "account", "a", add, 1)
 				}
-				if id == "0" && got != 1 || (err != nil) != (id == "never") {
+				if (id == "0" && got != 1) || (err != nil) != (id == "never") {
 					m.Errorf("call %q: got %v, %v", id, got, err)
 				}
 			})

@@ -279,7 +279,7 @@ func (c *socketConn) outcomeOf(err error) connections.Outcome {
 		return connections.Unavailable
 	}
 	p := c.m.problem(c.request, err)
-	if _, rejected := sharding.AsRefusal(err); isClientError(p) || rejected && p.Status != http.StatusInternalServerError {
+	if _, rejected := sharding.AsRefusal(err); isClientError(p) || (rejected && p.Status != http.StatusInternalServerError) {
 		return connections.Rejected
 	}
 	return connections.Failed

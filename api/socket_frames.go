@@ -23,7 +23,7 @@ func (s *frameScanner) scan(data []byte) (closes bool) {
 	for s.skip < uint64(len(data)) {
 		next := data[s.skip]
 		data, s.skip = data[s.skip+1:], 0
-		closes = closes || s.filled == 0 && next&opcodeBits == opClose
+		closes = closes || (s.filled == 0 && next&opcodeBits == opClose)
 		s.header[s.filled] = next
 		s.filled++
 		if size, payload := s.lengths(); s.filled == size {

@@ -39,7 +39,7 @@ func simulateImpatientClients(t *testing.T, seed uint64) {
 	doors := persistence.NewType("door", func(_, m timedMessage) timedMessage { return m })
 	doors.Shards = 6
 	set := persistence.Handle(doors, "set", func(last, m timedMessage) ([]timedMessage, error) {
-		if age := time.Since(m.Sent); age > limit || m.Sent.Before(last.Sent) && m.ID == "" { // a repeated ID is discarded later
+		if age := time.Since(m.Sent); age > limit || (m.Sent.Before(last.Sent) && m.ID == "") { // a repeated ID is discarded later
 			t.Errorf("seed %d: a message is handled after %v, and follows one that is %v old", seed, age, time.Since(last.Sent))
 		}
 		return []timedMessage{m}, nil

@@ -140,7 +140,7 @@ func (b *inbox) fill() {
 	defer b.mu.Unlock()
 	buffer := make([]byte, smallRead)
 	for !b.reading && b.err == nil {
-		if b.size >= maxAhead || b.size >= ownAhead && b.borrowed.Load() >= maxBorrowed {
+		if b.size >= maxAhead || (b.size >= ownAhead && b.borrowed.Load() >= maxBorrowed) {
 			b.pauseLocked()
 			break
 		}
@@ -160,7 +160,7 @@ func (b *inbox) fill() {
 		if !b.reading { // otherwise Read has caused the error, or will get it too
 			b.err = err
 		}
-		if b.onClose != nil && (b.err != nil || closeFrame.IsZero() && !b.closeFrame.IsZero()) {
+		if b.onClose != nil && (b.err != nil || (closeFrame.IsZero() && !b.closeFrame.IsZero())) {
 			go b.onClose()
 		}
 	}

@@ -228,7 +228,7 @@ func (k pagerClient) want(messages ...string) {
 		if closed, ok := errors.AsType[websocket.CloseError](err); ok {
 			got = fmt.Sprint(int(closed.Code), " ", closed.Reason)
 		}
-		if got != want && (err == nil || !strings.HasPrefix(got, want)) || strings.Contains(got, "secret") {
+		if (got != want && (err == nil || !strings.HasPrefix(got, want))) || strings.Contains(got, "secret") {
 			k.p.Fatalf("got %q, %v, want %q", got, err, want)
 		}
 	}

@@ -235,7 +235,7 @@ func isTransient(err error) bool {
 		return false
 	}
 	status := httpapi.ProblemOf(err).Status
-	return status == http.StatusTooManyRequests || status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout
+	return status == http.StatusTooManyRequests || (status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout)
 }
 
 // guarded converts a panic to an error. Feeds run user code outside the server's handlers, where a panic

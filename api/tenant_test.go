@@ -224,7 +224,7 @@ func TestTenantHoldsInEveryPlace(t *testing.T) {
 				want := map[errand]expectation{}
 				for i, p := range places {
 					// Without a request, only the strict mode has a tenant.
-					hasTenant := strict || p[1] != "reminder" && p[1] != "reaction"
+					hasTenant := strict || (p[1] != "reminder" && p[1] != "reaction")
 					for j, tt := range []struct {
 						prefix, use, full string
 						allowed           bool
@@ -251,7 +251,7 @@ func TestTenantHoldsInEveryPlace(t *testing.T) {
 					outcome, done := s.outcomes.Load(e.Name)
 					err, _ := outcome.(error)
 					charged, _ := s.charged.Ask(c.Context(), c, tt.id, e.Name)
-					if !done || charged != tt.allowed || tt.allowed && err != nil || !tt.allowed && !errors.Is(err, sharding.ErrOtherTenant) {
+					if !done || charged != tt.allowed || (tt.allowed && err != nil) || (!tt.allowed && !errors.Is(err, sharding.ErrOtherTenant)) {
 						c.Errorf("%+v: got done %v, charged %v and %v; want charged %v", e, done, charged, err, tt.allowed)
 					}
 				}

@@ -37,7 +37,7 @@ type anonymizedKey struct{}
 // anonymize removes the credentials that a browser adds automatically from the handshake of a page on another
 // site. Rejecting the handshake would break handlers that allow other origins through their WebSocket library.
 func (m *Mux) anonymize(r *http.Request) *http.Request {
-	if m.Caller == nil && len(m.wrap) == 0 || m.allowsOrigin(r) || isSameSite(r) {
+	if (m.Caller == nil && len(m.wrap) == 0) || m.allowsOrigin(r) || isSameSite(r) {
 		return r
 	}
 	// Some client libraries for devices send an arbitrary Origin.
@@ -95,7 +95,7 @@ func siteOf(hostPort string) string {
 func (m *Mux) supervise(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var recheck func() error
-		if isHandshake(r) || isSafe(r) && strings.Contains(r.Header.Get("Accept"), eventTypes) {
+		if isHandshake(r) || (isSafe(r) && strings.Contains(r.Header.Get("Accept"), eventTypes)) {
 			recheck = m.current().rechecker(r)
 		}
 		if recheck != nil && recheck() != nil { // the first call has redeemed a one-time ticket

@@ -32,7 +32,7 @@ func currentBuild() (build, error) {
 
 	root, module := findModule(work)
 	fromFiles := info.Path == "command-line-arguments" // as after 'go run main.go'
-	if root == "" || !fromFiles && module != info.Main.Path {
+	if root == "" || (!fromFiles && module != info.Main.Path) {
 		return build{}, fmt.Errorf("this command must run inside the source directory of the program's module, %s", cmp.Or(info.Main.Path, "which has go.mod"))
 	}
 

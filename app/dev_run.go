@@ -284,7 +284,7 @@ func (d *dev) reportExit(name string, end exit, rest string) {
 // cause returns additional lines with the error or panic of a node that failed, or "". With --verbose,
 // they have already been printed.
 func (d *dev) cause(name string, end exit) string {
-	if end.code != exitFailure && end.code != exitUsage || d.cmd.Verbose {
+	if (end.code != exitFailure && end.code != exitUsage) || d.cmd.Verbose {
 		return ""
 	}
 	lines := d.output(name)

@@ -97,7 +97,7 @@ func sourcePaths(list string) ([]string, error) {
 		switch m := p.Module; {
 		case p.Dir == "":
 			missing = append(missing, p.ImportPath)
-		case m.Main || m.Replace != nil && m.Replace.Version == "":
+		case m.Main || (m.Replace != nil && m.Replace.Version == ""):
 			modules[m.Path] = m.Dir
 			paths = append(paths, p.Dir)
 			for _, name := range p.EmbedFiles {

@@ -106,7 +106,7 @@ func TestServeRejectsContradictions(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := configured(t, testProgram(), tt.args)
-			if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {
+			if (tt.want == "" && err != nil) || (tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want))) {
 				t.Errorf("serve %s: got %v, want %q", tt.args, err, tt.want)
 			}
 		})
@@ -245,7 +245,7 @@ func TestUnknownVariables(t *testing.T) {
 			environ[i] = "HOLDFAST_" + v
 		}
 		others, err := testProgram().unknownVariables(environ, strings.Fields(tt.args))
-		if tt.mistyped == "" && (err != nil || len(others) != 1) || tt.mistyped != "" && (err == nil || !strings.HasSuffix(err.Error(), "did you mean HOLDFAST_"+tt.mistyped+"?") || len(others) > 0) {
+		if (tt.mistyped == "" && (err != nil || len(others) != 1)) || (tt.mistyped != "" && (err == nil || !strings.HasSuffix(err.Error(), "did you mean HOLDFAST_"+tt.mistyped+"?") || len(others) > 0)) {
 			t.Errorf("%s %s: got %v, %v, want %q", tt.variables, tt.args, err, others, tt.mistyped)
 		}
 	}

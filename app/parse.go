@@ -140,7 +140,7 @@ func (l commandLine) count(flag string) (n int) {
 // given reports whether any of the flags was set, by an argument or by its variable.
 func (l commandLine) given(flags ...string) bool {
 	return slices.ContainsFunc(l.settings, func(s setting) bool {
-		return slices.Contains(flags, s.flag) && (l.count(s.flag) > 0 || s.env != "" && os.Getenv(s.env) != "")
+		return slices.Contains(flags, s.flag) && (l.count(s.flag) > 0 || (s.env != "" && os.Getenv(s.env) != ""))
 	})
 }
 

@@ -162,7 +162,7 @@ func TestCheckFindsWhatIsWrong(t *testing.T) {
 			h := bankOf(10)
 			tt.spoil(h)
 			got := h.Check()
-			if tt.want == "" && len(got) > 0 || tt.want != "" && !slices.ContainsFunc(got, func(v Violation) bool { return v.Rule == tt.want }) {
+			if (tt.want == "" && len(got) > 0) || (tt.want != "" && !slices.ContainsFunc(got, func(v Violation) bool { return v.Rule == tt.want })) {
 				t.Errorf("got %v, want %q", got, tt.want)
 			}
 		})

@@ -218,7 +218,7 @@ func TestCheckOrderFindsWhatIsWrong(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := strings.Join(f.violations, "\n"); c.want == "" && got != "" || !strings.Contains(got, c.want) || f.missing != c.missing {
+			if got := strings.Join(f.violations, "\n"); (c.want == "" && got != "") || !strings.Contains(got, c.want) || f.missing != c.missing {
 				t.Errorf("got %q and %d missing, want %q and %d", got, f.missing, c.want, c.missing)
 			}
 		})

@@ -58,7 +58,7 @@ func (c *Cluster) askMember(ctx context.Context, to member.Node, s remote.Servic
 // gone.
 func notSent(err error) bool {
 	var re *remote.Error
-	return errors.Is(err, remote.ErrClosed) || errors.As(err, &re) && re.Code == remote.CodeNotSent
+	return errors.Is(err, remote.ErrClosed) || (errors.As(err, &re) && re.Code == remote.CodeNotSent)
 }
 
 // leaderOrOther returns the leader, or a random other member if this node knows no leader.

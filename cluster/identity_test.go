@@ -86,7 +86,7 @@ func TestReplacedStoreIsNotClaimed(t *testing.T) {
 		}
 		before := r.arbiter.row.Version
 		lead := leader(nodes...)
-		if closed, err := lead.leading.Load().close(r.within(5 * time.Second)); closed && err == nil || r.arbiter.row.Version != before {
+		if closed, err := lead.leading.Load().close(r.within(5 * time.Second)); (closed && err == nil) || r.arbiter.row.Version != before {
 			t.Errorf("got %v and version %d, want an error and the row as it was, version %d", err, r.arbiter.row.Version, before)
 		}
 	})

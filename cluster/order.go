@@ -174,7 +174,7 @@ func (c *Cluster) Order(ctx context.Context, o Order) (OrderReport, error) {
 	a := orderAttempt{order: o, wait: 10 * time.Millisecond, last: errNotLeader}
 	for {
 		reply, sent, err := c.orderOnce(ctx, o)
-		a.sent = a.sent || sent && !o.DryRun
+		a.sent = a.sent || (sent && !o.DryRun)
 		switch {
 		case err != nil:
 			a.last = err
@@ -254,5 +254,5 @@ func (c *Cluster) orderOnce(ctx context.Context, o Order) (reply wire.OrderReply
 		return wire.OrderReply{}, !notSent(err), err
 	}
 	reply, err = wire.DecodeOrderReply(raw)
-	return reply, err != nil || reply.Refusal != "" && !reply.Final, err
+	return reply, err != nil || (reply.Refusal != "" && !reply.Final), err
 }

@@ -129,7 +129,7 @@ func eachField(b []byte, f func(field int, v uint64, body []byte) error) error {
 		}
 		b = b[n:]
 		v, n := binary.Uvarint(b)
-		if n <= 0 || key&7 != 0 && key&7 != 2 {
+		if n <= 0 || (key&7 != 0 && key&7 != 2) {
 			return errMalformedProfile
 		}
 

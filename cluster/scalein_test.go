@@ -44,7 +44,7 @@ func TestMostMembersLeaveTogether(t *testing.T) {
 				var stay []*node
 				for _, n := range nodes {
 					isVoter := slices.Contains(before, n.self.ID)
-					if n != l && isVoter && len(stay) == 0 || !isVoter && len(stay) > 0 && len(stay) < 3 {
+					if (n != l && isVoter && len(stay) == 0) || (!isVoter && len(stay) > 0 && len(stay) < 3) {
 						stay = append(stay, n)
 					}
 				}

@@ -267,7 +267,7 @@ func TestUpdateLetsMinoritySurvive(t *testing.T) {
 			r.t.Fatal(err)
 		}
 		for _, n := range r.nodes {
-			if says, err := n.AllowsLossy(r.t.Context()); err != nil || says != row.Lossy && !n.cfg.RequireHalf {
+			if says, err := n.AllowsLossy(r.t.Context()); err != nil || (says != row.Lossy && !n.cfg.RequireHalf) {
 				r.t.Errorf("%s says %v, %v, want %v as in the claim", n.self, says, err, row.Lossy)
 			}
 		}

@@ -257,7 +257,7 @@ func (row runCase) run(t *testing.T) {
 		}
 	}
 
-	if got, ok := s.Reason(); !ok || got != reasons[row.ExpectReason] && row.ExpectReason != "" {
+	if got, ok := s.Reason(); !ok || (got != reasons[row.ExpectReason] && row.ExpectReason != "") {
 		t.Errorf("got reason %v, want %v", got, row.ExpectReason)
 	}
 	mu.Lock()

@@ -131,7 +131,7 @@ func TestTheLabOfTheManualRuns(t *testing.T) {
 				t.Fatal("no task runs")
 			}
 			for _, text := range look {
-				if out := shell(strings.Replace(text, "8c95fa29", task[1], 1)); out == "" || strings.Contains(text, "deposit") && !strings.Contains(out, `"balance":5`) {
+				if out := shell(strings.Replace(text, "8c95fa29", task[1], 1)); out == "" || (strings.Contains(text, "deposit") && !strings.Contains(out, `"balance":5`)) {
 					t.Errorf("%s: got %q", text, out)
 				}
 			}

@@ -60,7 +60,7 @@ func texts(t *testing.T, folder string) map[string]string {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (d.Name() == "testdata" || len(name) > 1 && strings.HasPrefix(d.Name(), ".") && d.Name() != ".ci"):
+		case d.IsDir() && (d.Name() == "testdata" || (len(name) > 1 && strings.HasPrefix(d.Name(), ".") && d.Name() != ".ci")):
 			return fs.SkipDir
 		case !d.Type().IsRegular() || !slices.Contains([]string{".md", ".go", ".yaml", ".sh", ".js", ".html"}, path.Ext(name)):
 			return nil

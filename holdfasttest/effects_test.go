@@ -192,8 +192,8 @@ func TestWhoeverIsCalledByAFunctionPaysOnce(t *testing.T) {
 		}
 		for _, b := range bills {
 			want, succeeds := b.model()
-			ended := b.err == nil || b.keyed && b.Partner != "silent"
-			if b.err == nil && !succeeds || b.err != nil && succeeds && b.keyed {
+			ended := b.err == nil || (b.keyed && b.Partner != "silent")
+			if (b.err == nil && !succeeds) || (b.err != nil && succeeds && b.keyed) {
 				c.Errorf("%+v ended with %v, want success: %v", b.purchase, b.err, succeeds)
 			}
 

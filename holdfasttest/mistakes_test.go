@@ -113,7 +113,7 @@ func hall(mistake bool) ([]sharding.Entity, func(c *Cluster)) {
 		for i, paid := range []int{10, 5, 10} {
 			ctx := sharding.CommandID(c.Context(), fmt.Sprint(i))
 			_, err := insist(ctx, c, book, "h", booking{fmt.Sprint("seat ", (i+1)/2), fmt.Sprint("guest ", i), paid})
-			if want := paid < 10; errors.Is(err, errPrice) != want || !want && err != nil {
+			if want := paid < 10; errors.Is(err, errPrice) != want || (!want && err != nil) {
 				c.Errorf("guest %d pays %d: got %v", i, paid, err)
 			}
 		}

@@ -43,8 +43,8 @@ func (c *Cluster) RouteAsk(ctx context.Context, entityType, id string, m *shardi
 		// Retry when it is safe, as a load balancer's client would. Ask already
 		// retries lost calls that have a command id, but only until its node stops.
 		code := sharding.CodeOf(s.err)
-		again := errors.Is(s.err, errKilled) || code == sharding.Stopped || code == sharding.Lost && repeats
-		if !again || ctx.Err() != nil || sharding.MayHaveRun(s.err) && !repeats && !m.ReadOnly {
+		again := errors.Is(s.err, errKilled) || code == sharding.Stopped || (code == sharding.Lost && repeats)
+		if !again || ctx.Err() != nil || (sharding.MayHaveRun(s.err) && !repeats && !m.ReadOnly) {
 			break
 		}
 		if sharding.MayHaveRun(s.err) {

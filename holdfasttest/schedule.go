@@ -76,7 +76,7 @@ func (c *Cluster) findSchedule(name string) (scheduled.Managed, sharding.Router)
 		hosted := c.schedules[ready[i]]
 		if at := slices.IndexFunc(hosted, func(s scheduled.Managed) bool {
 			current, formerly := s.Names()
-			return name == current || name == formerly && formerly != ""
+			return name == current || (name == formerly && formerly != "")
 		}); at >= 0 {
 			return hosted[at], ready[i].Node()
 		}

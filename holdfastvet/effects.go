@@ -149,7 +149,7 @@ func (w *walker) report(pos token.Pos, e effect, v visit) {
 	switch {
 	case w.ignores(pos):
 	case e.Kind >= goroutine && !v.concurrent:
-	case w.dependency && (e.Kind == environment || e.Kind != io && !v.result):
+	case w.dependency && (e.Kind == environment || (e.Kind != io && !v.result)):
 	default:
 		w.found(pos, e)
 	}
@@ -199,10 +199,10 @@ func (w *walker) isRandomReader(id *ast.Ident) bool {
 		return o != nil && o.Pkg() != nil && o.Pkg().Path() == "crypto/rand" && o.Name() == "Reader"
 	}
 	o := w.info.Uses[id]
-	return isReader(o) || o != nil && o.Pkg() != nil && o.Parent() == o.Pkg().Scope() && slices.ContainsFunc(w.values[o], func(e ast.Expr) bool {
+	return isReader(o) || (o != nil && o.Pkg() != nil && o.Parent() == o.Pkg().Scope() && slices.ContainsFunc(w.values[o], func(e ast.Expr) bool {
 		s, ok := e.(*ast.SelectorExpr)
 		return ok && isReader(w.info.Uses[s.Sel])
-	})
+	}))
 }
 
 func (w *walker) rangeOver(r *ast.RangeStmt, v visit) {

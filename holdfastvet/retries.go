@@ -67,7 +67,7 @@ func (r *retryChecker) visit(root ast.Node, s retryScope) {
 		case *ast.BlockStmt:
 			for _, statement := range n.List {
 				r.visit(statement, inner)
-				inner.guarded = inner.guarded || r.branchesOnReply(statement) && leaves(statement)
+				inner.guarded = inner.guarded || (r.branchesOnReply(statement) && leaves(statement))
 			}
 		case *ast.IfStmt:
 			r.visit(n.Init, s)
@@ -150,7 +150,7 @@ func leaves(s ast.Stmt) bool {
 		}
 		_, returns := list[len(list)-1].(*ast.ReturnStmt)
 		jump, jumps := list[len(list)-1].(*ast.BranchStmt)
-		return returns || jumps && jump.Tok != token.FALLTHROUGH
+		return returns || (jumps && jump.Tok != token.FALLTHROUGH)
 	}
 	switch s := s.(type) {
 	case *ast.IfStmt:
@@ -189,7 +189,7 @@ func (r *retryChecker) actsExternally(f *types.Func) bool {
 		return e.Kind == io && name != "Open" &&
 			!slices.ContainsFunc(strings.Fields("Get Head Lookup Lstat Query Read Stat"), func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 	}
-	return kindOf(f) == io && writes(effect{Kind: io, Call: f.Name()}) || slices.ContainsFunc(r.imported(f), writes)
+	return (kindOf(f) == io && writes(effect{Kind: io, Call: f.Name()})) || slices.ContainsFunc(r.imported(f), writes)
 }
 
 // isPlain reports whether a context is known to have neither Live nor a command ID. seen holds the variables
@@ -200,9 +200,9 @@ func (r *retryChecker) isPlain(ctx ast.Expr, seen []types.Object) bool {
 		return strings.HasPrefix(qualifiedName(r.callee(e)), "context.") && (len(e.Args) == 0 || r.isPlain(e.Args[0], seen))
 	case *ast.Ident:
 		v := r.info.Uses[e]
-		return slices.Contains(seen, v) || len(r.values[v]) > 0 && !slices.ContainsFunc(r.values[v], func(value ast.Expr) bool {
-			return value == nil && !r.plain[v] || value != nil && !r.isPlain(value, append(seen, v))
-		})
+		return slices.Contains(seen, v) || (len(r.values[v]) > 0 && !slices.ContainsFunc(r.values[v], func(value ast.Expr) bool {
+			return (value == nil && !r.plain[v]) || (value != nil && !r.isPlain(value, append(seen, v)))
+		}))
 	}
 	return false
 }

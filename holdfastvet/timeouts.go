@@ -96,7 +96,7 @@ func mayPrecede(stack []ast.Node, later ast.Node) bool {
 				return false
 			}
 		case *ast.BlockStmt:
-			if _, isIf := stack[i-1].(*ast.IfStmt); leaves(n) || isIf && contains(stack[i-1], later.Pos()) {
+			if _, isIf := stack[i-1].(*ast.IfStmt); leaves(n) || (isIf && contains(stack[i-1], later.Pos())) {
 				return false
 			}
 		}

@@ -89,7 +89,7 @@ func (c *checker) checkTypes(call *ast.CallExpr, function string, s encodingSett
 
 	for i := range instance.TypeArgs.Len() {
 		param, t := c.callee(call).Signature().TypeParams().At(i).Obj().Name(), instance.TypeArgs.At(i)
-		if uses[param] == "" || param == "E" && types.IsInterface(t) { // its variants are registered with Event
+		if uses[param] == "" || (param == "E" && types.IsInterface(t)) { // its variants are registered with Event
 			continue
 		}
 		w := typeWalk{qualifier: func(p *types.Package) string { return p.Name() }, seen: map[position]bool{}}
@@ -154,7 +154,7 @@ func (w typeWalk) checkFields(path string, s *types.Struct, addressable bool) (f
 		f := s.Field(i)
 		switch {
 		case reflect.StructTag(s.Tag(i)).Get("json") == "-", f.Name() == "_":
-		case f.Exported() || f.Embedded() && isStruct(f.Type()):
+		case f.Exported() || (f.Embedded() && isStruct(f.Type())):
 			if field, problem := w.check(path+"."+f.Name(), f.Type(), addressable); problem != "" {
 				return field, problem
 			}

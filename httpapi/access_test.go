@@ -75,7 +75,7 @@ func TestWritesNeedATokenAndReadsDoNot(t *testing.T) {
 				header = nil
 			}
 			status, body, h := call(t, c, http.MethodGet, base+"/debug/pprof", "", header...)
-			if status != tt.status || tt.code != "" && !strings.Contains(body, `"code":"`+tt.code+`"`) || h.Get("WWW-Authenticate") != tt.challenge {
+			if status != tt.status || (tt.code != "" && !strings.Contains(body, `"code":"`+tt.code+`"`)) || h.Get("WWW-Authenticate") != tt.challenge {
 				t.Errorf("got %d %s %v, want %d %s", status, body, h, tt.status, tt.code)
 			}
 			if strings.Contains(body, tokenA) {

@@ -133,7 +133,7 @@ func checkContentType(header string, body []byte) error {
 		return nil
 	}
 	charset := strings.ToLower(params["charset"])
-	if err != nil || kind != "application/json" && !strings.HasSuffix(kind, "+json") || charset != "" && charset != "utf-8" {
+	if err != nil || (kind != "application/json" && !strings.HasSuffix(kind, "+json")) || (charset != "" && charset != "utf-8") {
 		return &Problem{Status: http.StatusUnsupportedMediaType, Code: "content-type", Field: "Content-Type", Detail: fmt.Sprintf("content type %.100q is not supported: send application/json in UTF-8", header)}
 	}
 	return nil

@@ -153,7 +153,7 @@ func TestHealthRoutesAnswerAsTheRowsSay(t *testing.T) {
 				return call(t, client(t), http.MethodGet, base+row.Path, "", "Accept", "text/plain")
 			}
 			status, body, header := ask(http.StatusInternalServerError)
-			if status != row.Status || row.Body != nil && body != *row.Body+"\n" || !strings.HasPrefix(header.Get("Content-Type"), "text/plain") {
+			if status != row.Status || (row.Body != nil && body != *row.Body+"\n") || !strings.HasPrefix(header.Get("Content-Type"), "text/plain") {
 				t.Errorf("got %d %q, want %d %v", status, body, row.Status, row.Body)
 			}
 
@@ -213,7 +213,7 @@ func TestReadyStatesAreThoseOfTheRows(t *testing.T) {
 				if want == "weaklyup" { // docs/how-to/migrate-from-akka.md: not a status of ours
 					want = "error"
 				}
-				if want == "error" != (err != nil) || err == nil && got.String() != want {
+				if want == "error" != (err != nil) || (err == nil && got.String() != want) {
 					t.Errorf("got %v, %v, want %s", got, err, want)
 				}
 			})

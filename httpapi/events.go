@@ -275,7 +275,7 @@ func (e *Events) member(m member.Member) {
 	} else {
 		e.members[m.ID] = m
 	}
-	if had && before.Status == m.Status || !had && m.Status == member.Removed {
+	if (had && before.Status == m.Status) || (!had && m.Status == member.Removed) {
 		return
 	}
 	e.publish(e.memberEvent(m))

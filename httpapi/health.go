@@ -216,7 +216,7 @@ func (h *Health) Ask(ctx context.Context, kind Kind) Report {
 	report := Report{Status: "ok", Reasons: []Reason{}}
 	for _, g := range gates {
 		why, closed, opened := g.state()
-		if kind == Ready && closed || kind == Startup && !opened {
+		if (kind == Ready && closed) || (kind == Startup && !opened) {
 			report.Reasons = append(report.Reasons, why)
 		}
 	}

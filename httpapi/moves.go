@@ -222,7 +222,7 @@ func (m *Moves) Waited(key placement.Key, calls int, waited time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	mv := m.latest[key]
-	if mv == nil || mv.Assigned != nil && time.Since(*mv.Assigned) > waitCounts {
+	if mv == nil || (mv.Assigned != nil && time.Since(*mv.Assigned) > waitCounts) {
 		return
 	}
 	if mv.Waited == nil {

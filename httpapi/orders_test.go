@@ -123,7 +123,7 @@ func TestOrdersMeanWhatTheRequestSays(t *testing.T) {
 			} else if len(op.orders) > 0 {
 				t.Errorf("a request that was refused gave the order %v", op.orders)
 			}
-			if status != tt.status || status == 200 && got != tt.want || !strings.Contains(got, tt.want) {
+			if status != tt.status || (status == 200 && got != tt.want) || !strings.Contains(got, tt.want) {
 				t.Errorf("got %d %s, want %d %s", status, got, tt.status, tt.want)
 			}
 		})
@@ -314,7 +314,7 @@ func FuzzPaths(f *testing.F) {
 			op.orders = nil
 			h.ServeHTTP(w, req)
 			kind := w.Header().Get("Content-Type")
-			if w.Code >= 500 && w.Code != 501 || w.Code >= 400 && kind != "application/problem+json" {
+			if (w.Code >= 500 && w.Code != 501) || (w.Code >= 400 && kind != "application/problem+json") {
 				t.Fatalf("%s %s: got %d %s", method, req.URL, w.Code, kind)
 			}
 			if len(op.orders) > 0 && (w.Code != 200 || method == http.MethodGet) {

@@ -135,7 +135,7 @@ func TestABodyThatEndsEarlyIsAProblem(t *testing.T) {
 func TestBodiesMayHaveExactlyTheLimit(t *testing.T) {
 	for n, ok := range map[int]bool{9: true, 10: true, 11: false} {
 		body, err := httpapi.ReadBody(httptest.NewRecorder(), request(t, strings.Repeat("x", n), ""), 10)
-		if (err == nil) != ok || ok && len(body) != n {
+		if (err == nil) != ok || (ok && len(body) != n) {
 			t.Errorf("%d bytes with a limit of 10 got %d bytes and %v", n, len(body), err)
 		}
 	}

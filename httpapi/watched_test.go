@@ -142,7 +142,7 @@ func TestCertificatesAreReadAgain(t *testing.T) {
 		check := func(what string, trust *certtest.Authority, client *tls.Certificate, want bool, chains int) {
 			t.Helper()
 			state, err := handshake(t, server, trust, client)
-			if (err == nil) != want || want && len(state.VerifiedChains) != chains {
+			if (err == nil) != want || (want && len(state.VerifiedChains) != chains) {
 				t.Errorf("%s: got %v and %d chains, want success %v and %d", what, err, len(state.VerifiedChains), want, chains)
 			}
 		}

@@ -54,7 +54,7 @@ func TestCleanRejections(t *testing.T) {
 		if got, err := count.Ask(context.Background(), n, "a", struct{}{}); got != tt.wantSeats || err != nil {
 			t.Errorf("%s: got %d seats, %v; want %d", tt.name, got, err, tt.wantSeats)
 		}
-		if len(found) != tt.wantProblems || len(found) > 0 && !strings.Contains(found[0].Error(), "CleanRejections") {
+		if len(found) != tt.wantProblems || (len(found) > 0 && !strings.Contains(found[0].Error(), "CleanRejections")) {
 			t.Errorf("%s: got the problems %v, want %d", tt.name, found, tt.wantProblems)
 		}
 	}

@@ -117,7 +117,7 @@ func TestACommandThatCreatesSeesWhatThereIs(t *testing.T) {
 
 			for range 2 { // also when it is in memory
 				got, err := b.open.Ask(ctx, n, "a", Deposit{test.open})
-				if !errors.Is(err, test.err) || err == nil && got.Balance != test.want {
+				if !errors.Is(err, test.err) || (err == nil && got.Balance != test.want) {
 					t.Errorf("got %+v %v, want a balance of %d or %v", got, err, test.want, test.err)
 				}
 				if test.id == "" && test.err == nil && test.open > 0 {

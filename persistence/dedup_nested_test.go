@@ -35,7 +35,7 @@ type checkout struct {
 
 func (c *checkout) Append(ctx context.Context, batch []journal.Append) []journal.Result {
 	if a := &batch[0]; a.Stream.Type == "purchase" {
-		if len(a.Events) > 0 && !c.rejected.Swap(true) || a.Command != nil && strings.Contains(string(a.Command.Reply), `"failure"`) && c.skipsFail.Swap(false) {
+		if (len(a.Events) > 0 && !c.rejected.Swap(true)) || (a.Command != nil && strings.Contains(string(a.Command.Reply), `"failure"`) && c.skipsFail.Swap(false)) {
 			return []journal.Result{{Err: journal.ErrUnavailable}}
 		}
 	}

@@ -82,7 +82,7 @@ func Renew[S, E, Q, R any](t *Type[S, E], name string, decide func(S, Q) ([]E, e
 
 // erasable returns an error if the store would keep data that the type erases.
 func (k *kind) erasable(s *Settings, store journal.Streams) error {
-	if _, ok := journal.As[journal.Eraser](store); ok || !*k.erases && s.KeepEvents == 0 {
+	if _, ok := journal.As[journal.Eraser](store); ok || (!*k.erases && s.KeepEvents == 0) {
 		return nil
 	}
 	return errors.New("the type has KeepEvents or a command made by Erase, and its journal cannot erase: use a journal that is a journal.Eraser")
@@ -101,7 +101,7 @@ func (b *hostedType) newHistory(r Result[any], events eventList) (Result[any], e
 // replies.
 func (e *entity) addErasure(a *journal.Append, next Result[any], replies bool) {
 	a.Forget, a.EraseReplies, a.Snapshot = e.seq > 0, replies, nil
-	if e.b.replaces && !replies || next.Seq == 0 {
+	if (e.b.replaces && !replies) || next.Seq == 0 {
 		return
 	}
 	// Without a snapshot, an erased history would look like a damaged one. A durable state needs only the origin.

@@ -55,7 +55,7 @@ func TestAReaderNoticesThatAHistoryWasReplaced(t *testing.T) {
 				}
 			}}
 			got, err := read(racing)
-			if old := len(got.State) == 4; err != nil || !old && !slices.Equal(got.State, []string{"new"}) {
+			if old := len(got.State) == 4; err != nil || (!old && !slices.Equal(got.State, []string{"new"})) {
 				t.Errorf("%s, replaced after %d pages: got %q, %v, want the old lines or the new one", name, pages, got.State, err)
 			}
 		}

@@ -118,7 +118,7 @@ func (e *entity) history(ctx context.Context) (loaded, error) {
 			return loaded{}, err
 		}
 		now := time.Now()
-		if err != nil || l.more && !until.IsZero() && now.Add(now.Sub(from)).After(until) {
+		if err != nil || (l.more && !until.IsZero() && now.Add(now.Sub(from)).After(until)) {
 			b.replays.detach(ctx, r)
 			return loaded{}, r.starting()
 		}

@@ -153,7 +153,7 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 			return err
 		}
 	} else if l.b.renames.shapes.Get(l.stream.Type).Confirmed.Explains(rec.Type, d.Unknown, fresh) ||
-		recent && l.b.renames.shapes.Explains(ctx, l.b.store, l.stream.Type, rec.Type, d.Unknown, fresh) {
+		(recent && l.b.renames.shapes.Explains(ctx, l.b.store, l.stream.Type, rec.Type, d.Unknown, fresh)) {
 		return nil
 	}
 

@@ -105,7 +105,7 @@ func (k *kind) snapshotAfter(ctx context.Context, s *Settings, store journal.Str
 	if err != nil {
 		return r, err
 	}
-	if k.replaces || ok && onlyBegins(snap) { // the remaining events are the whole history
+	if k.replaces || (ok && onlyBegins(snap)) { // the remaining events are the whole history
 		r.Seq = forgotten
 		return r, nil
 	}
@@ -148,7 +148,7 @@ func DecodeOutcome(record []byte) (reply []byte, refusal *sharding.Refusal, err 
 //
 // Deprecated: Internal to Holdfast. Use [Type.Load] to read the state of an entity.
 func SnapshotState(payload []byte) (state []byte, ok bool) {
-	if len(payload) == 0 || payload[0] != snapshotFormat && payload[0] != erasedFormat {
+	if len(payload) == 0 || (payload[0] != snapshotFormat && payload[0] != erasedFormat) {
 		return nil, false
 	}
 	version, n := binary.Uvarint(payload[1:])

@@ -121,7 +121,7 @@ func stepOf(def *sharding.MethodDef) (m method, ok bool) {
 	if def != nil {
 		m, ok = def.Invoke.(method)
 	}
-	return m, ok && (m.query != nil || m.pure && m.begins == sameHistory)
+	return m, ok && (m.query != nil || (m.pure && m.begins == sameHistory))
 }
 
 // stepCall is a step in the request that routers see. Unlike a sharding.Step, it can be compared and printed.

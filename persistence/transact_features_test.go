@@ -307,7 +307,7 @@ func TestTransactFromRoute(t *testing.T) {
 			}
 			body, _ := io.ReadAll(res.Body)
 			_ = res.Body.Close()
-			if res.StatusCode != try.status || try.status == http.StatusOK && strings.TrimSpace(string(body)) != "3" {
+			if res.StatusCode != try.status || (try.status == http.StatusOK && strings.TrimSpace(string(body)) != "3") {
 				c.Errorf("%v: got %d %s", try, res.StatusCode, body)
 			}
 		}
@@ -388,7 +388,7 @@ func TestCancelWorkflowDuringTransaction(t *testing.T) {
 			if err := gift.Cancel(ctx, c, id, "test"); err != nil {
 				c.Fatal(err)
 			}
-			if _, err := gift.Wait(ctx, c, id); (err == nil) != (want == 1) || err != nil && !errors.Is(err, workflow.ErrCancelled) {
+			if _, err := gift.Wait(ctx, c, id); (err == nil) != (want == 1) || (err != nil && !errors.Is(err, workflow.ErrCancelled)) {
 				c.Errorf("%v: got %v", d, err)
 			}
 			b.want(c, aTill, id, want)

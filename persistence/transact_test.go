@@ -336,7 +336,7 @@ func TestTransactUnderFaults(t *testing.T) {
 		for _, s := range splits {
 			if first := *s; s.hasID {
 				s.send(context.Background(), c, b)
-				if s.err != nil && !errors.Is(s.err, errUncovered) || first.err == nil && (s.err != nil || s.left != first.left) || errors.Is(first.err, errUncovered) && s.err == nil {
+				if (s.err != nil && !errors.Is(s.err, errUncovered)) || (first.err == nil && (s.err != nil || s.left != first.left)) || (errors.Is(first.err, errUncovered) && s.err == nil) {
 					c.Errorf("%s: got %d, %v, and for the retry %d, %v", s.key, first.left, first.err, s.left, s.err)
 				}
 			}
@@ -445,7 +445,7 @@ func TestTransactUnderOverload(t *testing.T) {
 		for i, err := range errs {
 			codes[sharding.CodeOf(err)]++
 			l, _ := b.ledgers.Load(context.Background(), c.Journal(), fmt.Sprint(i))
-			if t, _ := b.tills.Load(context.Background(), c.Journal(), fmt.Sprint(i)); l.Seq != t.Seq || err == nil && l.Seq != 1 || err != nil && !sharding.MayHaveRun(err) && l.Seq != 0 {
+			if t, _ := b.tills.Load(context.Background(), c.Journal(), fmt.Sprint(i)); l.Seq != t.Seq || (err == nil && l.Seq != 1) || (err != nil && !sharding.MayHaveRun(err) && l.Seq != 0) {
 				c.Errorf("got %d and %d events after error %v", l.Seq, t.Seq, err)
 			}
 		}

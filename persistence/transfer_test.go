@@ -51,7 +51,7 @@ func TestTransferredEntityIsNotReloaded(t *testing.T) {
 				if handoff == sharding.HandoffTransfer {
 					want = entities // the last of each, to see that it is the last
 				}
-				if stores[1].read != want || handoff == sharding.HandoffTransfer && s.Adopted != entities {
+				if stores[1].read != want || (handoff == sharding.HandoffTransfer && s.Adopted != entities) {
 					t.Errorf("got %d events read and %d entities taken up, want %d events", stores[1].read, s.Adopted, want)
 				}
 

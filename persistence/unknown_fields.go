@@ -50,7 +50,7 @@ func (b *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, rec
 			return nil, nil
 		}
 	}
-	suspect = suspect && len(d.New) > 0 || bytes.HasSuffix(rec.Payload, []byte(suspectMark))
+	suspect = (suspect && len(d.New) > 0) || bytes.HasSuffix(rec.Payload, []byte(suspectMark))
 	return &unknownFields{known: d.Rest, inList: jsondiff.Names(d.InList), suspect: suspect}, nil
 }
 

@@ -285,7 +285,7 @@ func (p Problem) with(other *Problem) Problem {
 		since = other.Since
 	}
 	better := cmp.Or(cmp.Compare(p.Level.rank(), other.Level.rank()), cmp.Compare(len(other.What), len(p.What))) > 0
-	if p.Quiet && !other.Quiet || p.Quiet == other.Quiet && better {
+	if (p.Quiet && !other.Quiet) || (p.Quiet == other.Quiet && better) {
 		p = *other
 	}
 	slices.Sort(seen)

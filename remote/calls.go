@@ -46,7 +46,7 @@ func (e *Endpoint) AskAddr(ctx context.Context, addr string, s Service, payload 
 // unsent reports whether an ask failed before it left this node.
 func unsent(err error) bool {
 	failed, ok := errors.AsType[*Error](err)
-	return ok && failed.Code == CodeNotSent || errors.Is(err, ErrClosed)
+	return (ok && failed.Code == CodeNotSent) || errors.Is(err, ErrClosed)
 }
 
 // popKept returns the lane that is kept for an address and hands it over to the caller. It returns nil when

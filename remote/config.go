@@ -167,7 +167,7 @@ func (c Config) Validate() error {
 
 	if host, _, err := net.SplitHostPort(c.Self.Addr); err != nil {
 		bad("Self.Addr %q is not host:port", c.Self.Addr)
-	} else if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+	} else if ip := net.ParseIP(host); host == "" || (ip != nil && ip.IsUnspecified()) {
 		bad("Self.Addr %q names no host that others can dial: set it to this node's address and BindAddr to what to listen on", c.Self.Addr)
 	}
 

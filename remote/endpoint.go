@@ -239,7 +239,7 @@ func (e *Endpoint) connected(with member.Node, generation uint64, watched bool, 
 	stopped := e.stopped
 	e.mu.Unlock()
 	// The generation may have changed, or Run may have stopped, since the handshake.
-	if g := e.generation.Load(); stopped || g != 0 && generation != 0 && g != generation {
+	if g := e.generation.Load(); stopped || (g != 0 && generation != 0 && g != generation) {
 		closeConn()
 	}
 	return l

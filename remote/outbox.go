@@ -175,7 +175,7 @@ func (o *Outbox) Post(p Post) (ask uint64, err error) {
 	o.queue = append(o.queue, q)
 	o.count(len(p.Payload), 1)
 	many := o.live == sendAtOnce
-	wake := many || o.live == 1 && !o.answering
+	wake := many || (o.live == 1 && !o.answering)
 	if wake && p.Flushes && q.ask != 0 && (many || o.asks == 1) {
 		wake = false
 		o.held.Store(true)

@@ -69,7 +69,7 @@ func TestBatchSizeIsLimited(t *testing.T) {
 
 func TestMessagesThatPassOthersKeepTheirOrder(t *testing.T) {
 	together := func(a, b remote.Order) bool {
-		return a.Group == 0 || b.Group == 0 || a.Group == b.Group && (a.Key == 0 || b.Key == 0 || a.Key == b.Key)
+		return a.Group == 0 || b.Group == 0 || (a.Group == b.Group && (a.Key == 0 || b.Key == 0 || a.Key == b.Key))
 	}
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 0))

@@ -115,7 +115,7 @@ func TestReceivedLengthsAreChecked(t *testing.T) {
 			_ = there.Close()
 		}()
 		err := new(packetIn).receive(p)
-		if c.want != nil && !errors.Is(err, c.want) || c.want == nil && (err == nil || !strings.Contains(err.Error(), "at most 1000")) {
+		if (c.want != nil && !errors.Is(err, c.want)) || (c.want == nil && (err == nil || !strings.Contains(err.Error(), "at most 1000"))) {
 			t.Errorf("%s: got %v, want %v", c.name, err, c.want)
 		}
 		p.stop()

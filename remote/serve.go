@@ -118,7 +118,7 @@ func (e *Endpoint) greetLane(ctx context.Context, p packetStream, conn *accepted
 	if w.GetRefusal() != "" {
 		return nil, w
 	}
-	if to := h.GetPurpose(); to != purposeLane && to != purposeAsk || h.GetClass() > uint32(Data) {
+	if to := h.GetPurpose(); (to != purposeLane && to != purposeAsk) || h.GetClass() > uint32(Data) {
 		w.Refusal, w.Text = string(RefusedMalformed), fmt.Sprintf("no lane has purpose %q and class %d", clip(to), h.GetClass())
 		return nil, w
 	}

@@ -57,7 +57,7 @@ func (pv *preparedView) withoutBrokenLinks(s Strategy, ic links) (down map[membe
 	}
 	var records []Observation
 	for _, r := range pv.records {
-		broken := ic.cycle[r.Observer] && ic.cycle[r.Subject] || ic.seen[r.Observer] && ic.seen[r.Subject]
+		broken := (ic.cycle[r.Observer] && ic.cycle[r.Subject]) || (ic.seen[r.Observer] && ic.seen[r.Subject])
 		if downable[r.Observer] && downable[r.Subject] && !broken {
 			records = append(records, r)
 		}

@@ -170,7 +170,7 @@ func TestOneUnseenChangeLeavesAtMostOneMajority(t *testing.T) {
 				members := crew(n, func(int) (member.Status, []string) { return statuses[rnd.IntN(len(statuses))], nil })
 				for i, m := range members {
 					to, ok := next[m.Status]
-					if !ok || m.Status == member.Joining && lowest(members, i) {
+					if !ok || (m.Status == member.Joining && lowest(members, i)) {
 						continue
 					}
 					moved := slices.Clone(members)
@@ -342,7 +342,7 @@ func judgeAll(t *testing.T, s Strategy, members []Member, side, voters []int, de
 		}
 	}
 
-	if goOn > 1 || goOn > 0 && force > 0 || !store && goOn+force > 1 {
+	if goOn > 1 || (goOn > 0 && force > 0) || (!store && goOn+force > 1) {
 		t.Errorf("store %v: %d of %d sides continue and %d may force, want one to continue or none:\n%v", store, goOn, live, force, judged)
 	}
 }

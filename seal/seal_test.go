@@ -264,7 +264,7 @@ func FuzzOpen(f *testing.F) {
 		switch sealed := of == "eve" && bytes.Equal(data, mail.Data); {
 		case sealed && (got != address || err != nil):
 			t.Errorf("got %q, %v, want the address", got, err)
-		case !sealed && (got != "" || err == nil && len(data)+len(of) > 0):
+		case !sealed && (got != "" || (err == nil && len(data)+len(of) > 0)):
 			t.Errorf("got %q, %v for what was never sealed", got, err)
 		}
 	})

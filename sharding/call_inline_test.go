@@ -54,7 +54,7 @@ func TestCallsThatComeTogetherUseManyProcessors(t *testing.T) {
 	}{{2, false, true}, {16, false, false}, {16, true, true}} {
 		runtime.GOMAXPROCS(c.processors)
 		m := &inlinePolicy{}
-		if got := m.runCalls(1000, c.alone, each(3*time.Microsecond)); c.all && got != 1000 || !c.all && got > 10 {
+		if got := m.runCalls(1000, c.alone, each(3*time.Microsecond)); (c.all && got != 1000) || (!c.all && got > 10) {
 			t.Errorf("%+v: got %d of 1,000 calls here", c, got)
 		}
 	}

@@ -56,7 +56,7 @@ func endedByCaller(ctx context.Context, err error) bool {
 		return false
 	}
 	deadline, limited := ctx.Deadline()
-	return ctx.Err() != nil || limited && time.Until(deadline) < deadlineSlack
+	return ctx.Err() != nil || (limited && time.Until(deadline) < deadlineSlack)
 }
 
 func isContextError(err error) bool {

@@ -74,5 +74,5 @@ func (s *slot) drops() bool { return s.moving && s.region.def.Handoff == Handoff
 // dropsLate reports whether a returned call must fail with Dropped, even if the move
 // has since finished.
 func (s *slot) dropsLate(c *call) bool {
-	return s.drops() || s.region.def.Handoff == HandoffDrop && c.generation == s.generation && c.epoch < s.movedTo
+	return s.drops() || (s.region.def.Handoff == HandoffDrop && c.generation == s.generation && c.epoch < s.movedTo)
 }

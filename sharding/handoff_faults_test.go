@@ -98,7 +98,7 @@ func (l *load) check(t *testing.T, strict bool) {
 		lost += n.Lost.Load()
 	}
 	// A tell that the crashed owner ran may be reported lost too.
-	if int64(untraced) > lost || strict && lost != 0 {
+	if int64(untraced) > lost || (strict && lost != 0) {
 		t.Errorf("got %d tells gone and %d reported lost, want each reported and none when nobody crashed", untraced, lost)
 	}
 	if total < 50 {
@@ -152,7 +152,7 @@ func moveWithFault(t *testing.T, step, victim string) {
 	at := func(s string) bool { return s == step }
 	w.hooks.Store(&hooks{
 		posted: func(from *shardtest.Node, kind wire.RequestKind, _ *remote.Post) bool {
-			if at("barrier") && kind == wire.RequestBarrier && from == w.Nodes[3] || at("transfer") && kind == wire.RequestTransfer {
+			if (at("barrier") && kind == wire.RequestBarrier && from == w.Nodes[3]) || (at("transfer") && kind == wire.RequestTransfer) {
 				go fault() // a lock is held
 			}
 			return false
@@ -196,7 +196,7 @@ func moveWithFault(t *testing.T, step, victim string) {
 
 	close(typ.gate)
 	began := time.Now()
-	for w.Row(shard0).State != placement.Running || w.Row(shard0).Owner == owner.ID && victim != "target" {
+	for w.Row(shard0).State != placement.Running || (w.Row(shard0).Owner == owner.ID && victim != "target") {
 		elapse(10 * time.Millisecond)
 		if time.Since(began) > 15*time.Second {
 			t.Fatalf("got %+v after %s, want the move finished within its deadlines", w.Row(shard0), time.Since(began))
@@ -211,7 +211,7 @@ func moveWithFault(t *testing.T, step, victim string) {
 		t.Fatalf("the step %q was not reached", step)
 	}
 
-	l.check(t, victim == "leader" || victim == "bystander" && step != "drain")
+	l.check(t, victim == "leader" || (victim == "bystander" && step != "drain"))
 	for _, n := range w.Nodes[3:] {
 		if _, err := put.Ask(within(t, 5*time.Second), n, "e", note{Sender: "after"}); err != nil {
 			t.Errorf("%s: got %v after all, want the shard served", n.ID, err)

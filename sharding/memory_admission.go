@@ -47,7 +47,7 @@ func (c *callContext) AwaitMemory(by admission.Caller) error {
 		return nil
 	}
 	by.Deadline = c.call.runDeadline()
-	if by.Started && !by.Patient || r.awaitRoom(by) || by.Patient {
+	if (by.Started && !by.Patient) || r.awaitRoom(by) || by.Patient {
 		return nil
 	}
 	return Errorf(Overloaded, "the entity was not started: %w", admission.ErrMemory)

@@ -253,7 +253,7 @@ func (e *entity) dismiss(why passivation.Verdict) bool {
 	s.mu.Lock()
 	defer s.unlock()
 	p := s.region.passivator
-	if h.entities[e.id] != e || h.state != hostTakes && h.state != hostBarriers {
+	if h.entities[e.id] != e || (h.state != hostTakes && h.state != hostBarriers) {
 		return true // it has left, or is about to
 	}
 

@@ -166,7 +166,7 @@ func TestNoCallIsLostUnderAnyStrategy(t *testing.T) {
 					t.Errorf("node %d: got %+v, want some passivated, and every one started to be there or passivated", i, s)
 				}
 				p := settings.Passivation
-				if p.MaxEntities > 0 && s.Entities > p.MaxEntities || p.MaxBytes > 0 && s.Bytes > p.MaxBytes {
+				if (p.MaxEntities > 0 && s.Entities > p.MaxEntities) || (p.MaxBytes > 0 && s.Bytes > p.MaxBytes) {
 					t.Errorf("node %d: got %+v at rest, want %+v to hold", i, s, p)
 				}
 			}

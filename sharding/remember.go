@@ -292,7 +292,7 @@ func (t *residentLoop) wrote(ctx context.Context, err error) {
 
 	refusal, refused := errors.AsType[*Error](err)
 	switch {
-	case err == nil || refused && refusal.Code == Overloaded:
+	case err == nil || (refused && refusal.Code == Overloaded):
 		w.failures, w.at = 0, time.Time{}
 		if refused {
 			s.region.regions.cfg.Logger.WarnContext(ctx, "entities are not started because they cannot be remembered",

@@ -227,7 +227,7 @@ func (t *residentLoop) run(ctx context.Context) {
 
 // earlier returns the earlier of two times; a zero time means never.
 func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a
@@ -326,7 +326,7 @@ func (h *host) loadResidents(ctx context.Context) (ids []string, m ShardMemory, 
 	for _, id := range ids {
 		// What a Memory has from a time with another number of shards is started where it
 		// belongs now.
-		if shard, e := region.shardOf(id); e != nil || shard != h.slot.shard && region.def.Memory == nil {
+		if shard, e := region.shardOf(id); e != nil || (shard != h.slot.shard && region.def.Memory == nil) {
 			return nil, nil, fmt.Errorf("entity %q does not belong to shard %d", id, h.slot.shard)
 		}
 	}

@@ -89,7 +89,7 @@ func (s *slot) expireStale(now time.Time) (left bool) {
 	for c := s.inFlight.head; c != nil; {
 		next := c.next
 		if s.stale(c.epoch, c.generation) {
-			if now.Before(s.settleBy) || c.host != nil && c.host.state != hostStopped {
+			if now.Before(s.settleBy) || (c.host != nil && c.host.state != hostStopped) {
 				left = true
 			} else {
 				s.inFlight.remove(c)

@@ -32,7 +32,7 @@ func RouterOf(ctx context.Context) Router {
 	v, free := s.Invocation(), s.Access() == scope.NoTenant() || s.Access().Lifted()
 	run, _ := ctx.Value(runKey{}).(*callContext)
 	tracksSources := run != nil && run.sources.InEntity && !run.sources.FromState && run.entity.host.slot.region.regions.hasErasable
-	if v == nil && free && !tracksSources || v != nil && v.Place() == once.Workflow {
+	if (v == nil && free && !tracksSources) || (v != nil && v.Place() == once.Workflow) {
 		return r
 	}
 	if c, ok := r.(scopedRouter); ok {

@@ -20,7 +20,7 @@ type Sized interface {
 func (e *entity) measureAfter(c *call, loaded bool) {
 	region := e.host.slot.region
 	p := region.passivator
-	if loaded || p.rules.MaxBytes > 0 || region.def.Stored && !c.def.ReadOnly || e.used.Load() != p.clock.Load() {
+	if loaded || p.rules.MaxBytes > 0 || (region.def.Stored && !c.def.ReadOnly) || e.used.Load() != p.clock.Load() {
 		e.measure()
 	}
 }

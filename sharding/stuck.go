@@ -132,7 +132,7 @@ func (r *Regions) findStuck(ctx context.Context, now time.Time) {
 			continue
 		}
 		c := e.work.Load()
-		if c == nil || c.def == r.stopMethod && e.host.slot.region.retiring.Load() {
+		if c == nil || (c.def == r.stopMethod && e.host.slot.region.retiring.Load()) {
 			continue
 		}
 

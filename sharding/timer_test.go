@@ -162,7 +162,7 @@ func TestTimersEndWithTheirActivation(t *testing.T) {
 		w.Nodes[1].SetSession(true)
 		elapse(time.Second)
 		a.mu.Lock()
-		if len(a.fired) != 1 || !strings.Contains(a.fired[0], "e off 1 at 2m1.6") && !strings.Contains(a.fired[0], "e off 1 at 2m1.5") {
+		if len(a.fired) != 1 || (!strings.Contains(a.fired[0], "e off 1 at 2m1.6") && !strings.Contains(a.fired[0], "e off 1 at 2m1.5")) {
 			t.Errorf("got %q, want it soon after the session came back", a.fired)
 		}
 

@@ -86,7 +86,7 @@ func (r *Regions) askTransaction(ctx context.Context, t *Transaction, from origi
 
 	// The other entities receive the transaction from another node, so it could overtake earlier tells.
 	for i, step := range t.Steps {
-		if slots[i] == s && step.ID == first.ID || !slots[i].hasTell(step.ID) {
+		if (slots[i] == s && step.ID == first.ID) || !slots[i].hasTell(step.ID) {
 			continue
 		}
 		sender := origin{run: from.run, detached: from.detached}

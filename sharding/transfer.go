@@ -334,7 +334,7 @@ func (h *host) expireReceived() {
 // invisible to the passivation limits, so they may wait for a call only within the node's quota.
 func (h *host) startsReceived() bool {
 	def, quota := &h.slot.region.def, &h.slot.region.regions.transferQuota
-	return h.received != nil && (def.hasOnStart || def.inMemory && quota.bytes.Load() > quota.max)
+	return h.received != nil && (def.hasOnStart || (def.inMemory && quota.bytes.Load() > quota.max))
 }
 
 // receivedState returns the state that the previous owner has sent for an entity, or nil.

@@ -175,7 +175,7 @@ func (r *Regions) relaysStates() bool {
 				row, holds = s.row, s.transfers != nil
 				s.unlock()
 			}
-			if holds || row.State != placement.Running && row.To == r.self.ID {
+			if holds || (row.State != placement.Running && row.To == r.self.ID) {
 				return true
 			}
 		}

@@ -66,7 +66,7 @@ func (s *slot) nextOwner() (member.NodeID, bool) {
 func (h *host) prepareTransfer() bool {
 	s := h.slot
 	to, moves := s.nextOwner()
-	moves = moves || s.region.def.inMemory && s.row.State == placement.Moving // see keepUnsent
+	moves = moves || (s.region.def.inMemory && s.row.State == placement.Moving) // see keepUnsent
 	if !moves || s.region.def.Handoff != HandoffTransfer || h.state != hostStops || !h.valid.Load() {
 		return false
 	}

@@ -56,7 +56,7 @@ type unsupportedCalls struct {
 // Proto.Actor message of an unknown type. Such a tell is not sent again, because the owner
 // may already have run a later one.
 func (c *call) markElsewhere(r *wire.ShardReply, e *Error) {
-	if r.Elsewhere || e.Code == UnknownMethod && !c.tell {
+	if r.Elsewhere || (e.Code == UnknownMethod && !c.tell) {
 		e.Err = Elsewhere(e.Err)
 	}
 }

@@ -184,7 +184,7 @@ func TestErrorsDuringVersionChange(t *testing.T) {
 			if did {
 				ran++
 			}
-			if err == nil && !did || err != nil && did && !sharding.MayHaveRun(err) {
+			if (err == nil && !did) || (err != nil && did && !sharding.MayHaveRun(err)) {
 				t.Errorf("call %d: got %v, and ran: %v", i, err, did)
 			}
 		}

@@ -43,7 +43,7 @@ func (w *Run) awaitOther(ctx context.Context, other awaited) progress {
 	var result *history.Outcome
 	result, other.child = x.children.pop(other.typ, other.id)
 	switch {
-	case ok || !other.child && (resumed == nil || result != nil) && x.isCancelled(ctx, &r):
+	case ok || (!other.child && (resumed == nil || result != nil) && x.isCancelled(ctx, &r)):
 	case result != nil:
 		x.recordOutcome(&r, *result)
 	case x.replay != nil: // the history ends here
@@ -128,7 +128,7 @@ func (w *Run) awaitOutcome(user context.Context, r *history.Record, d *activeSte
 	}
 	out, ok := w.poll(ctx, r, d, result)
 	canceled := x.cancelled.Err() != nil && !shielded(user)
-	if ok && (out.Code != codeOf(ErrCancelled) || !canceled && user.Err() == nil) { // otherwise an earlier run may have canceled the child
+	if ok && (out.Code != codeOf(ErrCancelled) || (!canceled && user.Err() == nil)) { // otherwise an earlier run may have canceled the child
 		if earlier := contextOutcome(context.Canceled); other.scoped && d.resumed &&
 			out.Code == codeOf(ErrCancelled) && strings.HasSuffix(out.Text, x.stopReason(earlier)) {
 			return earlier // the branch that cancels the context has not been replayed that far
@@ -198,7 +198,7 @@ func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, 
 
 		x.unfinished(d)
 		// After an error, only a call to wait shows whether the workflow has finished.
-		rested = reply.Wakes || x.b.suspensionRule().Tight && err == nil
+		rested = reply.Wakes || (x.b.suspensionRule().Tight && err == nil)
 		if rested && !w.rest(user, &suspendableWait{step: d, lasts: w.pollAfter(longestChildPoll), cancelable: cancelable, retried: x.lastRetried()}) {
 			<-ctx.Done()
 			return progress{}, ctx.Err()

@@ -128,7 +128,7 @@ func TestBadRequestsAreRefused(t *testing.T) {
 		other := workflow.Signal[int]("nobody waits for this")
 		for i := range workflow.MaxSignals + 1 {
 			err := other.Send(ctx, w.client, f, "z", i)
-			if want := i == workflow.MaxSignals; errors.Is(err, workflow.ErrSignals) != want || err != nil && !want {
+			if want := i == workflow.MaxSignals; errors.Is(err, workflow.ErrSignals) != want || (err != nil && !want) {
 				t.Fatalf("signal %d: got %v, want ErrSignals: %v", i, err, want)
 			}
 		}

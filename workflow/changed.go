@@ -88,7 +88,7 @@ func (w *Run) decideChange(name string) bool {
 	_, passed := x.known[w.branch+history.ReturnedSuffix]
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	passed = passed || x.replay != nil && x.replay.want != nil
+	passed = passed || (x.replay != nil && x.replay.want != nil)
 	later := replaying && x.versions.unreached > 0 && !x.order.skipping
 	if !x.versions.decide(name, !passed && !later) || passed {
 		return false

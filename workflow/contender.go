@@ -70,7 +70,7 @@ func (x *execution) predecessor(c *contender) (last *contender) {
 		return nil
 	}
 	precedes := func(a *contender, aAt int64, b *contender, bAt int64) bool {
-		return a.asks && !b.asks || a.asks == b.asks && aAt < bAt
+		return (a.asks && !b.asks) || (a.asks == b.asks && aAt < bAt)
 	}
 	var lastAt int64
 	for _, other := range x.contenders {

@@ -64,7 +64,7 @@ func (w *Run) stepContext(ctx context.Context, r *history.Record, replayed bool)
 	}
 
 	if ctx.Value(functionKey{}) != nil {
-		if chain := x.ancestors(ctx); len(chain) == 0 || chain[0].Done() != x.function.Done() && parentOf(chain[0]) != nil {
+		if chain := x.ancestors(ctx); len(chain) == 0 || (chain[0].Done() != x.function.Done() && parentOf(chain[0]) != nil) {
 			ctx = context.WithValue(ctx, shieldedKey{}, true)
 		}
 	}

@@ -99,13 +99,13 @@ func (x *execution) wroteLast(h *history.History) bool {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return h.Writes == x.number && h.End == nil || x.sending != nil && endsWith(h, x.sending)
+	return (h.Writes == x.number && h.End == nil) || (x.sending != nil && endsWith(h, x.sending))
 }
 
 // endsWith reports whether q is the latest write in h.
 func endsWith(h *history.History, q *report) bool {
 	from := len(h.Steps) - len(q.Steps)
-	if h.Writes != q.Number || from < 0 || q.Again != nil || len(q.Steps) == 0 && q.End == nil && q.Block == nil {
+	if h.Writes != q.Number || from < 0 || q.Again != nil || (len(q.Steps) == 0 && q.End == nil && q.Block == nil) {
 		return false
 	}
 	stored, err1 := json.Marshal(history.Event{Steps: h.Steps[from:], Block: h.Block, End: h.End})
@@ -117,9 +117,9 @@ func endsWith(h *history.History, q *report) bool {
 func (x *execution) detach() bool {
 	b := x.b
 	x.mu.Lock()
-	step, hasWork := x.lastStep, x.lastStep.Attempt > 0 && x.working > 0 || x.stored < x.results
+	step, hasWork := x.lastStep, (x.lastStep.Attempt > 0 && x.working > 0) || x.stored < x.results
 	x.mu.Unlock()
-	if x.over() || b.life.Err() != nil || hasWork && !b.held.Add(&step, x.end) { // a shutdown waits for b.held
+	if x.over() || b.life.Err() != nil || (hasWork && !b.held.Add(&step, x.end)) { // a shutdown waits for b.held
 		return false
 	}
 
@@ -242,7 +242,7 @@ func (r *runner) writeForPredecessor(ctx context.Context, c *sharding.Call, q re
 	if err != nil {
 		return nil, err
 	}
-	if r.x != nil || h.Executors()[q.Run] == "" || q.Number == h.Writes && !endsWith(&h, &q) {
+	if r.x != nil || h.Executors()[q.Run] == "" || (q.Number == h.Writes && !endsWith(&h, &q)) {
 		return nil, errReplaced
 	}
 

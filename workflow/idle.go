@@ -84,7 +84,7 @@ func (a *attempt) noteWatch(ctx context.Context, next watch.State) {
 		a.failing = time.Now()
 	}
 
-	waits := was == watch.Waiting || was == watch.Failing && time.Since(a.failing) < maxFailing
+	waits := was == watch.Waiting || (was == watch.Failing && time.Since(a.failing) < maxFailing)
 	a.watching, a.timedOut = next, expired && waits
 	enters := was < watch.Waiting && next >= watch.Waiting
 	if enters && !a.worked && a.excuse == nil {

@@ -105,7 +105,7 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 		}
 
 		var sleeps time.Duration
-		if rule := x.b.suspensionRule(); errors.Is(err, ErrQueueFull) || err == nil && rule.Tight && (rule.Forced || s.active.resumed || time.Since(began) >= limit.TakeFor) {
+		if rule := x.b.suspensionRule(); errors.Is(err, ErrQueueFull) || (err == nil && rule.Tight && (rule.Forced || s.active.resumed || time.Since(began) >= limit.TakeFor)) {
 			sleeps = s.sleep(waiting, c)
 		}
 		switch {

@@ -11,7 +11,7 @@ import (
 func remindersOf(h history.History) []persistence.Reminder {
 	due := int64(history.AwakeDue)
 	switch s := h.Suspended(); {
-	case h.Begun == nil || h.End != nil && len(h.Watchers) == 0:
+	case h.Begun == nil || (h.End != nil && len(h.Watchers) == 0):
 		return nil
 	case h.End != nil:
 		due = history.NotifyingDue

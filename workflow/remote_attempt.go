@@ -87,7 +87,7 @@ func (r *runner) heartbeat(ctx context.Context, c *sharding.Call) (any, error) {
 		}
 	}
 
-	reply, e := heartbeatReply{Gone: g.gone, Stop: g.stop || h.Cancel != nil && !q.Shielded, Have: have}, g.ending
+	reply, e := heartbeatReply{Gone: g.gone, Stop: g.stop || (h.Cancel != nil && !q.Shielded), Have: have}, g.ending
 	checkpoint := cmp.Or(g.checkpoint, t.Checkpoint)
 	p.mu.Unlock()
 	g.wakeup.Notify()
@@ -132,8 +132,8 @@ func (s *stepRun) awaitRemote(ctx context.Context) ending {
 		}
 		p.mu.Lock()
 		left := remoteTimeout - time.Since(g.seen)
-		g.gone = g.gone || g.ending == nil && left <= 0
-		g.stop = g.stop || ctx.Err() != nil && x.steps.Err() == nil
+		g.gone = g.gone || (g.ending == nil && left <= 0)
+		g.stop = g.stop || (ctx.Err() != nil && x.steps.Err() == nil)
 		e, checkpoint, gone := g.ending, cmp.Or(g.checkpoint, t.Checkpoint), g.gone
 		p.mu.Unlock()
 

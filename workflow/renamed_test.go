@@ -46,7 +46,7 @@ func TestARenamedFieldOfAStoredValueBlocksItsWorkflow(t *testing.T) {
 			"result, other name": {billing[inAmount](inCents{}, func(r inCents) int { return r.Cents }).Replay, `the result of "step price" cannot be decoded: ` + renamed},
 			"input, other name":  {billing[inCents](inAmount{}, func(r inAmount) int { return r.Amount }).Replay, renamed},
 		} {
-			if err := tt.replay(history); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+			if err := tt.replay(history); (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 				t.Errorf("%s: got %v, want %q", name, err, tt.want)
 			}
 		}

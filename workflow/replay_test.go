@@ -15,7 +15,7 @@ func TestReplayHoldsChangedCodeAgainstAHistory(t *testing.T) {
 	// program moves money in two branches, after a rest, with some differences.
 	program := func(change string) *workflow.Type[transfer, int] {
 		return newType("transfer", func(ctx context.Context, w *workflow.Run, q transfer) (int, error) {
-			if change == "a step more" || change == "a step more, told apart" && w.Changed("check") {
+			if change == "a step more" || (change == "a step more, told apart" && w.Changed("check")) {
 				if _, err := workflow.Step(ctx, w, "check", func(context.Context) (int, error) { return 1, nil }); err != nil {
 					return 0, err
 				}
@@ -74,7 +74,7 @@ func TestReplayHoldsChangedCodeAgainstAHistory(t *testing.T) {
 					h.want = `"account.deposit b" was expected`
 				}
 				err := typ.Replay(h.history)
-				if (err == nil) != (h.want == "") || err != nil && !strings.Contains(err.Error(), h.want) {
+				if (err == nil) != (h.want == "") || (err != nil && !strings.Contains(err.Error(), h.want)) {
 					t.Errorf("%q against an %s history: got %v, want %q", tt.change, what, err, h.want)
 				}
 			}

@@ -14,7 +14,7 @@ const entityBytes = 500
 type residency struct{ entities, bytes atomic.Int64 }
 
 func (r *residency) exceeds(p sharding.Passivation) bool {
-	return p.MaxBytes > 0 && r.bytes.Load() > p.MaxBytes || p.MaxEntities > 0 && r.entities.Load() > int64(p.MaxEntities)
+	return (p.MaxBytes > 0 && r.bytes.Load() > p.MaxBytes) || (p.MaxEntities > 0 && r.entities.Load() > int64(p.MaxEntities))
 }
 
 // measure updates the workflow's part of hostedType.resident.

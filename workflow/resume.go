@@ -90,7 +90,7 @@ func suspends(r resume.Rule, p *suspendableWait) bool {
 	case !p.backoff || r.Forced:
 		return r.Tight
 	}
-	return (r.Tight || r.Paced) && (time.Until(p.due) > inMemory || p.step.attempts >= resume.FewFailures && (r.Paced || r.Many))
+	return (r.Tight || r.Paced) && (time.Until(p.due) > inMemory || (p.step.attempts >= resume.FewFailures && (r.Paced || r.Many)))
 }
 
 func (b *hostedType) suspensionRule() resume.Rule {

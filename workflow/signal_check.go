@@ -41,7 +41,7 @@ func (t *Type[I, O]) CheckSignal(ctx context.Context, r sharding.Router, id, nam
 		return false, ErrOver
 	}
 	for _, step := range h.Places() {
-		awaited = awaited || step.Open > 0 && step.Name == "receive "+name
+		awaited = awaited || (step.Open > 0 && step.Name == "receive "+name)
 	}
 	if !awaited {
 		return false, nil

@@ -71,7 +71,7 @@ func newSimPlan(seed uint64) *simPlan {
 func (p *simPlan) statements(id string, depth int) (ops []simOp) {
 	for range 3 - depth {
 		op, kinds := p.step(), []string{"step", "step", "sleep", "signal"}
-		if depth == 0 || depth == 1 && p.rnd.IntN(3) == 0 {
+		if depth == 0 || (depth == 1 && p.rnd.IntN(3) == 0) {
 			kinds = append(kinds, "branches", "child", "moved")
 		}
 		switch op.Kind = oneOf(p.rnd, kinds...); op.Kind {

@@ -129,7 +129,7 @@ func TestACallMayTakeLongerThanItsFirstAttempt(t *testing.T) {
 				})
 				w := newWorld(t, 1, nil, accounts, f)
 				got, err := f.Run(within(t, time.Minute), w.client, "x", 1)
-				if n := runs.Load(); got != 1 || err != nil || n > 2 || !heeds && n > 1 {
+				if n := runs.Load(); got != 1 || err != nil || n > 2 || (!heeds && n > 1) {
 					t.Errorf("got %d, %v after %d runs, want 1 after 1, or 2 if the function heeds its ctx", got, err, n)
 				}
 			})

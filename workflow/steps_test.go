@@ -41,7 +41,7 @@ func TestAStepIsTriedUntilItLasts(t *testing.T) {
 		for n, want := range []error{nil, errClosed, workflow.ErrFailed, nil} {
 			tries.Store(0)
 			got, err := f.Run(ctx, w.client, fmt.Sprint(n), n)
-			if !errors.Is(err, want) || err == nil && got != "sent" {
+			if !errors.Is(err, want) || (err == nil && got != "sent") {
 				t.Errorf("%d: got %q, %v, want %v", n, got, err, want)
 			}
 			if n == 0 && (tries.Load() != 4 || len(slices.Compact(keys)) != 1) {

@@ -98,7 +98,7 @@ func (s *streams) unlock() {
 func (s *streams) next(w *waitingRead) readReply {
 	o, finished := s.current[w.Stream], s.finished.Load()
 	if o == nil {
-		if w.final || w.elsewhere && !finished {
+		if w.final || (w.elsewhere && !finished) {
 			return readReply{Next: w.At, Done: finished}
 		}
 		return readReply{Reset: w.At.Attempt != "", Done: finished}
@@ -107,7 +107,7 @@ func (s *streams) next(w *waitingRead) readReply {
 	v := cmp.Or(o.streams[w.Stream], &values{})
 	reply := readReply{Next: w.At}
 	// An incomplete copy may have fewer values than the reader.
-	if id := o.place + ":" + o.token; id != w.At.Attempt || w.At.Offset < 0 || o.complete && w.At.Offset > v.len() {
+	if id := o.place + ":" + o.token; id != w.At.Attempt || w.At.Offset < 0 || (o.complete && w.At.Offset > v.len()) {
 		reply.Reset, reply.Next = w.At.Attempt != "", Position{Attempt: id}
 	}
 
@@ -185,7 +185,7 @@ func (s *streams) update(h *history.History) {
 	s.lock()
 	defer s.unlock()
 	for _, o := range s.outputs {
-		if closed || finished && !o.complete {
+		if closed || (finished && !o.complete) {
 			s.memory.withdraw(o)
 		}
 	}

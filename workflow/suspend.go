@@ -121,14 +121,14 @@ func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
 			d.wakeup = wait.NewSignal()
 		}
 
-		over := d.woken && !p.backoff || !time.Now().Before(end)
+		over := (d.woken && !p.backoff) || !time.Now().Before(end)
 		if x.retried != p.retried {
 			d.attempts, over = 0, true
 		}
 		changes, messageCount := x.changes, x.messageCount
 		d.woken = false
 		x.mu.Unlock()
-		if interrupted := ctx.Err() != nil || p.cancelable && x.cancelled.Err() != nil; interrupted || over {
+		if interrupted := ctx.Err() != nil || (p.cancelable && x.cancelled.Err() != nil); interrupted || over {
 			return !interrupted
 		}
 
@@ -222,7 +222,7 @@ func (x *execution) beginStop() (q report, ok bool) {
 	q.Due, q.MessageCount = never, math.MaxInt
 	var respites []*suspendableWait
 	for _, p := range x.parked {
-		if p.ctx.Err() != nil || p.suspendable == nil && p.until-now <= shortest || p.suspendable != nil && (p.suspendable.step.woken || !suspends(rule, p.suspendable)) {
+		if p.ctx.Err() != nil || (p.suspendable == nil && p.until-now <= shortest) || (p.suspendable != nil && (p.suspendable.step.woken || !suspends(rule, p.suspendable))) {
 			return q, false
 		}
 		if r := p.suspendable; r != nil {

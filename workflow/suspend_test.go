@@ -117,7 +117,7 @@ func TestSuspendedRetry(t *testing.T) {
 				pause(t.Context(), time.Hour)
 				awaitStage(t, r.Type, w.client, "0", workflow.Blocked)
 				all := seen.spans()
-				if took := all[len(all)-1].began.Sub(s.Began); r.Attempts > 0 && len(all) != 90 || r.Deadline > 0 && (took < time.Hour || took > 62*time.Minute) {
+				if took := all[len(all)-1].began.Sub(s.Began); (r.Attempts > 0 && len(all) != 90) || (r.Deadline > 0 && (took < time.Hour || took > 62*time.Minute)) {
 					t.Errorf("got %d attempts in %v", len(all), took)
 				}
 
@@ -221,7 +221,7 @@ func TestSuspendedParent(t *testing.T) {
 				must[any](t)(nil, err)
 				pause(ctx, time.Second)
 				r.wantOpen(w, "", 0)
-				if got, err := r.Wait(ctx, w.client, "0"); !errors.Is(err, want) || want == nil && got != 7 {
+				if got, err := r.Wait(ctx, w.client, "0"); !errors.Is(err, want) || (want == nil && got != 7) {
 					t.Errorf("got %d, %v, want 7 or %v", got, err, want)
 				}
 				if _, err := trials.Status(ctx, w.client, "child"); errors.Is(err, workflow.ErrNotFound) != strings.HasPrefix(event, "erase") {

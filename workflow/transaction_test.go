@@ -45,7 +45,7 @@ func TestStartOn(t *testing.T) {
 				if err := persistence.Transact(ctx, w.client, withdraw.On("a", posted{2, "reused"}, nil), f.StartOn("other", 2)); !errors.Is(err, workflow.ErrReused) {
 					t.Errorf("got %v, want ErrReused", err)
 				}
-				if s, err := f.Status(ctx, w.client, "other"); err != nil || s.Stage != workflow.Running && s.Stage != workflow.Waiting {
+				if s, err := f.Status(ctx, w.client, "other"); err != nil || (s.Stage != workflow.Running && s.Stage != workflow.Waiting) {
 					t.Errorf("got stage %q, %v, want a workflow that has started", s.Stage, err)
 				}
 

@@ -36,7 +36,7 @@ func (w *Run) until(ctx context.Context, call, entityType, id string, m *shardin
 
 	x.checkCall(&r, ok, m, c.Query)
 	switch {
-	case ok || resumed == nil && x.isCancelled(ctx, &r):
+	case ok || (resumed == nil && x.isCancelled(ctx, &r)):
 	case x.replay != nil: // the history ends here
 		x.enqueue(r)
 		x.write(report{})

@@ -79,7 +79,7 @@ func TestUntil(t *testing.T) {
 					must[any](t)(nil, prizes.Cancel(ctx, kit, "1", ""))
 				}
 
-				if got, err := prizes.Wait(within(t, 9*time.Minute+time.Second), kit, "1"); !errors.Is(err, want) || sharding.CodeOf(err) == sharding.Timeout || want == nil && got != 4 {
+				if got, err := prizes.Wait(within(t, 9*time.Minute+time.Second), kit, "1"); !errors.Is(err, want) || sharding.CodeOf(err) == sharding.Timeout || (want == nil && got != 4) {
 					t.Errorf("got %d, %v, want 4 or %v", got, err, want)
 				}
 				if s := must[workflow.Status](t)(prizes.Status(ctx, kit, "1")); s.Count != 1 {

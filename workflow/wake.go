@@ -84,8 +84,8 @@ func (r *runner) wake(ctx context.Context, c *sharding.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if step := h.Latest(a.Place); h.Begun == nil || h.End != nil || h.Block != nil && r.x == nil ||
-		h.Begun.StepKey(a.Place)[:ticketLen] != a.Ticket || step.Place != "" && step.Open == 0 {
+	if step := h.Latest(a.Place); h.Begun == nil || h.End != nil || (h.Block != nil && r.x == nil) ||
+		h.Begun.StepKey(a.Place)[:ticketLen] != a.Ticket || (step.Place != "" && step.Open == 0) {
 		return wakeDone, nil
 	}
 

@@ -21,7 +21,7 @@ func Processor(session int, others ...int) func() time.Duration {
 		processes, _ := filepath.Glob("/proc/[0-9]*")
 		for _, p := range processes {
 			pid, _ := strconv.Atoi(filepath.Base(p))
-			if s := stat(pid); server != 0 && s.parent == server || slices.Contains(others, pid) {
+			if s := stat(pid); (server != 0 && s.parent == server) || slices.Contains(others, pid) {
 				sum += s.computed
 			}
 		}

@@ -26,7 +26,7 @@ func TestTheAddressNeedsAwsvpc(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			got, err := tt.task.Addr()
-			if got != tt.want || (err != nil) != (tt.fails != "") || err != nil && !strings.Contains(err.Error(), tt.fails) {
+			if got != tt.want || (err != nil) != (tt.fails != "") || (err != nil && !strings.Contains(err.Error(), tt.fails)) {
 				t.Errorf("got %v, %v, want %v, %q", got, err, tt.want, tt.fails)
 			}
 		})

@@ -87,7 +87,7 @@ func (a *account) readHistory() bool {
 		}
 		a.at[e.Key] = e.Seq
 		b := a.balances[i] + e.Amount
-		if b < 0 || b > MaxBalance && e.Remittance == "" {
+		if b < 0 || (b > MaxBalance && e.Remittance == "") {
 			a.f.report(OneHistory, a.name, "the balance is %d at sequence %d", b, e.Seq)
 		}
 		a.balances[i+1] = b
@@ -160,7 +160,7 @@ func (a *account) order(all []placed) {
 		switch {
 		case m.answer && m.seq > last.seq:
 			last = *m.placed
-		case !m.answer && (m.seq < last.seq || !m.read && m.seq == last.seq && last.seq > 0):
+		case !m.answer && (m.seq < last.seq || (!m.read && m.seq == last.seq && last.seq > 0)):
 			a.f.report(RealTime, a.name, "%s has sequence %d and was sent at %v, after %s with %d had been acknowledged at %v", m.name, m.seq, m.call, last.name, last.seq, last.ret)
 		}
 	}
@@ -189,7 +189,7 @@ func (a *account) refusals(all []placed) {
 
 	for i := range a.operations {
 		o := &a.operations[i]
-		if o.refused != "400 short-balance" && o.refused != "409 short-balance" && o.refused != "422 short-balance" || o.kind != load.Withdraw {
+		if (o.refused != "400 short-balance" && o.refused != "409 short-balance" && o.refused != "422 short-balance") || o.kind != load.Withdraw {
 			continue
 		}
 		n, _ := slices.BinarySearchFunc(byRet, o.call, func(p placed, at time.Duration) int { return cmp.Compare(p.ret, at) })

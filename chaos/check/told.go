@@ -67,7 +67,7 @@ func Told(heard []Heard, causes ...Cause) (how []Telling, found []Violation) {
 		var named Telling
 		var said, wrong []string
 		for _, h := range heard {
-			if h.From > c.To || h.To < c.From || min(h.Began, h.From) < c.From && !slices.Contains(c.Kinds, h.Kind) {
+			if h.From > c.To || h.To < c.From || (min(h.Began, h.From) < c.From && !slices.Contains(c.Kinds, h.Kind)) {
 				continue // what began before is of the fault before
 			}
 			text := string(h.Kind) + " (" + h.What + ")"

@@ -146,7 +146,7 @@ func TestPlanIsMadeFromSeedAlone(t *testing.T) {
 	seen := map[Kind]int{}
 	for i, f := range one.Faults {
 		seen[f.Kind]++
-		if f.N != i+1 || f.At <= 0 || f.At+f.Lasts > c.Length || i > 0 && f.At < one.Faults[i-1].At {
+		if f.N != i+1 || f.At <= 0 || f.At+f.Lasts > c.Length || (i > 0 && f.At < one.Faults[i-1].At) {
 			t.Errorf("fault %+v is out of order or beyond the end", f)
 		}
 	}
@@ -208,7 +208,7 @@ func TestUnsupportedFaultIsRejectedAtStart(t *testing.T) {
 func TestTheTableOfNamedFaultsIsWhole(t *testing.T) {
 	seen := map[Kind]string{}
 	for _, n := range Namings() {
-		if n.Within <= 0 || n.Ends == "" || n.Says == "" || len(n.Kinds) == 0 || len(n.Causes) == 0 && n.Test == "" {
+		if n.Within <= 0 || n.Ends == "" || n.Says == "" || len(n.Kinds) == 0 || (len(n.Causes) == 0 && n.Test == "") {
 			t.Errorf("%s: a column is empty: %+v", n.Fault, n)
 		}
 		for _, k := range n.Causes {
@@ -326,7 +326,7 @@ func TestFaultsInTurnWaitUntilTheTargetHasSettled(t *testing.T) {
 		}
 
 		for i, d := range done {
-			if d.Settled < d.To || d.To-d.From != d.Lasts || i > 0 && d.From < done[i-1].Settled {
+			if d.Settled < d.To || d.To-d.From != d.Lasts || (i > 0 && d.From < done[i-1].Settled) {
 				t.Errorf("got %+v after %+v: too soon, or not as long as planned", d, done[max(0, i-1)])
 			}
 		}

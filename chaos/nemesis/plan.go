@@ -66,7 +66,7 @@ func Compose(c Composition) (Plan, error) {
 	if c.Length <= 0 {
 		errs = append(errs, fmt.Errorf("nemesis: Length is %v: it must be positive", c.Length))
 	}
-	if c.Every < 0 || c.Quiet < 0 || c.Quiet >= c.Length && c.Length > 0 {
+	if c.Every < 0 || c.Quiet < 0 || (c.Quiet >= c.Length && c.Length > 0) {
 		errs = append(errs, fmt.Errorf("nemesis: Every is %v and Quiet %v: they must not be negative, and Quiet less than Length, %v", c.Every, c.Quiet, c.Length))
 	}
 	if len(c.Kinds) == 0 {

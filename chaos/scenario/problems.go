@@ -108,7 +108,7 @@ func (o *operator) calm(ctx context.Context) {
 			o.found = append(o.found, check.Violation{Rule: check.Named, About: string(o.fault.Kind), Text: fmt.Sprintf("%v after the fault, the service still reports %s", overWithin, strings.Join(open, ", "))})
 		}
 		o.mu.Unlock()
-		if late || fresh && len(open) == 0 {
+		if late || (fresh && len(open) == 0) {
 			return
 		}
 	}

@@ -252,7 +252,7 @@ func (s Situation) newer() (Step, bool) {
 	var best *Answer
 	own := max(s.Own.Generation, s.Joined)
 	for i, a := range s.Answers {
-		if a.Generation > own && (best == nil || a.Generation > best.Generation || a.Generation == best.Generation && !best.Knows) {
+		if a.Generation > own && (best == nil || a.Generation > best.Generation || (a.Generation == best.Generation && !best.Knows)) {
 			best = &s.Answers[i]
 		}
 	}
@@ -340,7 +340,7 @@ func (s Situation) force(here []Answer, lossy bool, why string) Step {
 	best := freshestOf(here).Log
 	behind := freshest.Log.Term != best.Term || freshest.Log.Index != best.Index // a leaving node has more entries
 	lossy = lossy || behind
-	if freshest.Log.Applied == 0 || behind && !s.allowsLossy() {
+	if freshest.Log.Applied == 0 || (behind && !s.allowsLossy()) {
 		step := s.giveUpAfter(s.Patience.Hopeless, "no node here has the table with all commits and stays in the cluster", true)
 		step.Forcing = true
 		return step

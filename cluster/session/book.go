@@ -273,7 +273,7 @@ func (b *Book) Judge(now time.Time, members []Held, late time.Duration) Judgemen
 
 	for i := range members {
 		m := &members[i]
-		if m.Status == member.Down || b.expiring[m.ID] || b.ending[m.ID] != 0 || early && !b.absent[m.ID] {
+		if m.Status == member.Down || b.expiring[m.ID] || b.ending[m.ID] != 0 || (early && !b.absent[m.ID]) {
 			continue
 		}
 		seen := b.seen[m.ID]

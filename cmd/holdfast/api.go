@@ -239,7 +239,7 @@ func (a api) base() (string, error) {
 		text = "http://" + text
 	}
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {
 		return "", usagef("--url %q must be http://host:port", a.URL)
 	}
 	return strings.TrimSuffix(u.String(), "/"), nil

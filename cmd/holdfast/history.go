@@ -165,7 +165,7 @@ func (h *history) readRecords(e *environment, s open.Store, st journal.Stream, q
 		}
 		for _, c := range page.Commands {
 			switch {
-			case c.Seq < q.after || q.after > 0 && c.Seq == q.after: // it belongs to the events before
+			case c.Seq < q.after || (q.after > 0 && c.Seq == q.after): // it belongs to the events before
 				continue
 			case c.Seq > last || len(h.Records) >= q.limit:
 				return nil

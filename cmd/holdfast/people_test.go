@@ -66,7 +66,7 @@ func TestCommandsAreCompleted(t *testing.T) {
 	} {
 		words := strings.Split(line, " ")
 		code, out, errOut := play(append([]string{"complete", "--"}, words...)...)
-		if got := strings.Fields(out); code != 0 || !slices.Contains(got, want) || line != "" && len(got) != 1 {
+		if got := strings.Fields(out); code != 0 || !slices.Contains(got, want) || (line != "" && len(got) != 1) {
 			t.Errorf("%q: got %d %q %s, want %s", line, code, got, errOut, want)
 		}
 	}

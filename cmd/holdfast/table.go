@@ -15,7 +15,7 @@ func (t table) withoutEmpty() table {
 	for column := range t[0] {
 		used := false
 		for _, row := range t[1:] {
-			used = used || row[column] != "" && row[column] != "-"
+			used = used || (row[column] != "" && row[column] != "-")
 		}
 		for i, row := range t {
 			if used {

@@ -36,7 +36,7 @@ func documented(t *testing.T) map[string]string {
 	for _, dir := range []string{"docs", "deploy"} {
 		err := fs.WalkDir(root, dir, func(name string, d fs.DirEntry, err error) error {
 			ext := filepath.Ext(name)
-			if err != nil || d.IsDir() || ext != ".md" && ext != ".yaml" {
+			if err != nil || d.IsDir() || (ext != ".md" && ext != ".yaml") {
 				return err
 			}
 			text, err := fs.ReadFile(root, name)

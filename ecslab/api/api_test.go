@@ -323,7 +323,7 @@ func FuzzRequests(f *testing.F) {
 		req := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(body))
 		req.Header.Set("X-Amz-Target", target)
 		New(p).ServeHTTP(w, req)
-		if w.Code != http.StatusOK && w.Code != http.StatusBadRequest || !json.Valid(w.Body.Bytes()) {
+		if (w.Code != http.StatusOK && w.Code != http.StatusBadRequest) || !json.Valid(w.Body.Bytes()) {
 			t.Errorf("got %d %s", w.Code, w.Body)
 		}
 	})

@@ -82,7 +82,7 @@ func Whole(ctx context.Context, entities string, nodes ...string) error {
 		if err != nil {
 			return err
 		}
-		if len(c.Members) != len(nodes) || c.Leader == "" || leader != "" && c.Leader != leader {
+		if len(c.Members) != len(nodes) || c.Leader == "" || (leader != "" && c.Leader != leader) {
 			return fmt.Errorf("%s knows %d members and leader %q", node, len(c.Members), c.Leader)
 		}
 

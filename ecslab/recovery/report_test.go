@@ -35,7 +35,7 @@ func TestAResultFailsForWhatItsRowForbids(t *testing.T) {
 				t.Errorf("verdict: got %s, want %s", got, tt.verdict)
 			}
 			got := strings.Join(tt.result.problems(1.5, 2), "\n")
-			if tt.problem == "" && got != "" || !strings.Contains(got, tt.problem) {
+			if (tt.problem == "" && got != "") || !strings.Contains(got, tt.problem) {
 				t.Errorf("problems: got %q, want %q", got, tt.problem)
 			}
 		})

@@ -85,7 +85,7 @@ func (s *Server) look(name string) (a answer, silent bool) {
 	held, silent := s.held, s.silent
 	a, known := s.memory[name]
 	s.mu.Unlock()
-	if held && known || silent {
+	if (held && known) || silent {
 		return a, silent
 	}
 	addrs, ttl, ok := s.names(name)

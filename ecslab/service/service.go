@@ -82,7 +82,7 @@ func (c Config) Validate() error {
 	if c.MinimumPercent < 0 || c.MinimumPercent > 100 {
 		errs = append(errs, fmt.Errorf("service: Config.MinimumPercent is %d: use 0 to 100", c.MinimumPercent))
 	}
-	if c.MaximumPercent < 100 || c.MaximumPercent == 100 && c.MinimumPercent == 100 {
+	if c.MaximumPercent < 100 || (c.MaximumPercent == 100 && c.MinimumPercent == 100) {
 		errs = append(errs, fmt.Errorf("service: Config.MaximumPercent is %d with a minimum of %d: a deployment has no room to replace a task", c.MaximumPercent, c.MinimumPercent))
 	}
 	if c.Grace < 0 {

@@ -57,7 +57,7 @@ func function(n *yaml.Node) (name string, argument *yaml.Node) {
 	}
 	if n.Kind == yaml.MappingNode && len(n.Content) == 2 {
 		key := n.Content[0].Value
-		if key == "Ref" || key == "Condition" && n.Content[1].Kind == yaml.ScalarNode {
+		if key == "Ref" || (key == "Condition" && n.Content[1].Kind == yaml.ScalarNode) {
 			return key, n.Content[1]
 		}
 		if name, ok := strings.CutPrefix(key, "Fn::"); ok {

@@ -114,7 +114,7 @@ func furnish() error {
 		}
 	}
 
-	if path, err := os.Readlink("/var/run"); err != nil || strings.TrimPrefix(path, "/") != "run" && path != "../run" {
+	if path, err := os.Readlink("/var/run"); err != nil || (strings.TrimPrefix(path, "/") != "run" && path != "../run") {
 		return fmt.Errorf("vpc: /var/run is not a link to /run, where ip keeps namespaces: make it one (it is %q)", path)
 	}
 	return nil

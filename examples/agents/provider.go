@@ -45,7 +45,7 @@ type openAI struct{ url, model, key string }
 
 func newOpenAI(base, model, key string) (Provider, error) {
 	u, err := url.Parse(base)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 		return nil, errors.New("--provider must be a URL such as http://127.0.0.1:11434/v1")
 	}
 	return openAI{strings.TrimSuffix(strings.TrimRight(base, "/"), "/chat/completions"), model, key}, nil
@@ -302,7 +302,7 @@ func (p openAI) do(ctx context.Context, method, path string, body []byte) (io.Re
 	detail, _ := io.ReadAll(io.LimitReader(resp.Body, 500))
 	err = fmt.Errorf("the provider has responded with %s: %s", resp.Status, detail)
 	delay := retryAfter(resp.Header.Get("Retry-After"))
-	if delay > maxRetryAfter || resp.StatusCode < 500 && resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode != http.StatusRequestTimeout {
+	if delay > maxRetryAfter || (resp.StatusCode < 500 && resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode != http.StatusRequestTimeout) {
 		return nil, workflow.Permanent(err)
 	}
 	return nil, workflow.RetryAfter(err, delay)

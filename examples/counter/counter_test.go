@@ -92,7 +92,7 @@ func TestHandoffPolicies(t *testing.T) {
 				})
 				<-stopping
 				got, err := increase.Ask(c.Context(), c, "a", 1)
-				if got != want.value || sharding.CodeOf(err) != want.code || err != nil && sharding.MayHaveRun(err) {
+				if got != want.value || sharding.CodeOf(err) != want.code || (err != nil && sharding.MayHaveRun(err)) {
 					c.Errorf("a call during the move: got %d, %v, want %+v", got, err, want)
 				}
 			})

@@ -20,7 +20,7 @@ import (
 
 // isShortForm reports whether the command line has no command, as in "seats -http :8080".
 func isShortForm(args []string) bool {
-	return len(args) == 0 || strings.HasPrefix(args[0], "-") && args[0] != "--help" && args[0] != "--version"
+	return len(args) == 0 || (strings.HasPrefix(args[0], "-") && args[0] != "--help" && args[0] != "--version")
 }
 
 // runShortForm runs one node on loopback and exits. Its view is always the file listing.db.

@@ -88,7 +88,7 @@ func TestRulesDetectViolations(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := strings.Join(problems, "\n")
-			if tt.want == "" && got != "" || !strings.Contains(got, tt.want) {
+			if (tt.want == "" && got != "") || !strings.Contains(got, tt.want) {
 				t.Errorf("got problems %q, want one with %q", got, tt.want)
 			}
 		})
@@ -116,7 +116,7 @@ func check(tree fs.FS, r rules) ([]string, error) {
 		case err != nil:
 			return err
 		case d.IsDir():
-			if base := d.Name(); base == "testdata" || len(base) > 1 && strings.HasPrefix(base, ".") {
+			if base := d.Name(); base == "testdata" || (len(base) > 1 && strings.HasPrefix(base, ".")) {
 				return fs.SkipDir
 			}
 			return nil
@@ -242,6 +242,6 @@ func (r rules) isPure(name string) bool {
 func matches(patterns []string, pkg string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		tree, isTree := strings.CutSuffix(p, "/**")
-		return p == "*" || p == pkg || isTree && (pkg == tree || strings.HasPrefix(pkg, tree+"/"))
+		return p == "*" || p == pkg || (isTree && (pkg == tree || strings.HasPrefix(pkg, tree+"/")))
 	})
 }

@@ -55,7 +55,7 @@ func checkCitations(tree fs.FS) ([]string, error) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (base == "testdata" || len(base) > 1 && strings.HasPrefix(base, ".")):
+		case d.IsDir() && (base == "testdata" || (len(base) > 1 && strings.HasPrefix(base, "."))):
 			return fs.SkipDir
 		case d.IsDir():
 			return nil

@@ -56,7 +56,7 @@ func TestSecondRuleIsFound(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if all := strings.Join(got, "\n"); tt.want == "" && all != "" || !strings.Contains(all, tt.want) {
+			if all := strings.Join(got, "\n"); (tt.want == "" && all != "") || !strings.Contains(all, tt.want) {
 				t.Errorf("got %q, want %q", all, tt.want)
 			}
 		})

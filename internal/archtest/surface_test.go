@@ -72,7 +72,7 @@ func checkSurface(tree fs.FS) ([]string, error) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (base == "internal" || base == "testdata" || len(base) > 1 && base[0] == '.'):
+		case d.IsDir() && (base == "internal" || base == "testdata" || (len(base) > 1 && base[0] == '.')):
 			return fs.SkipDir
 		case d.IsDir(), !strings.HasSuffix(base, ".go"), strings.HasSuffix(base, "_test.go"):
 			return nil

@@ -26,7 +26,7 @@ func exported(packages []*types.Package, record []string) []string {
 	defined := map[string]bool{} // by the record, not as an alias
 	for _, line := range record {
 		words := strings.Fields(line)
-		if _, known := defined[words[1]]; words[0] == "alias" || words[0] == "type" && !known {
+		if _, known := defined[words[1]]; words[0] == "alias" || (words[0] == "type" && !known) {
 			defined[words[1]] = words[0] == "type"
 		}
 	}

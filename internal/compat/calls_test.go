@@ -18,7 +18,7 @@ func TestCommandsThatCallOthersHaveTheirOutcomeAtTheRelease(t *testing.T) {
 		t.Helper()
 		for range 2 * len(s.nodes) { // by each node, and again
 			got, err := s.call(s.with("parcel"), "parcel", parcel, "k")
-			if want == "" && (got != 1 || err != nil) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+			if (want == "" && (got != 1 || err != nil)) || (want != "" && (err == nil || !strings.Contains(err.Error(), want))) {
 				t.Errorf("parcel %d: got %d, %v, want 1 or an error with %q", parcel, got, err, want)
 			}
 		}

@@ -163,7 +163,7 @@ func (s *service) with(method string) *process { return s.pick(s.t.Context(), ha
 // has returns whether a node has a method.
 func has(method string) func(n *process) bool {
 	return func(n *process) bool {
-		return method != "refund" && method != "order" || slices.Contains(n.args, "-second")
+		return (method != "refund" && method != "order") || slices.Contains(n.args, "-second")
 	}
 }
 

@@ -21,7 +21,7 @@ func checkStore(t *testing.T, want int, program, store string, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, append([]string{"check-store", "--setup", "--store", store}, args...)...)
 	cmd.Env = environment()
-	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != want || want == 0 && bytes.Contains(out, []byte("note ")) {
+	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != want || (want == 0 && bytes.Contains(out, []byte("note "))) {
 		t.Errorf("check-store: got %v, want the exit code %d and no notes:\n%s", err, want, out)
 	}
 }

@@ -196,7 +196,7 @@ func (b *boxOffice) request(ctx context.Context, n *process, method, path, key s
 // must is ask for what no release may refuse.
 func (b *boxOffice) must(method, path, key string, in, out any, codes ...string) bool {
 	status, text := b.ask(b.anyNode(), method, path, key, in, out)
-	if status == http.StatusOK || status == http.StatusConflict && slices.ContainsFunc(codes, func(code string) bool { return strings.Contains(text, code) }) {
+	if status == http.StatusOK || (status == http.StatusConflict && slices.ContainsFunc(codes, func(code string) bool { return strings.Contains(text, code) })) {
 		return true
 	}
 	b.t.Errorf("%s %s: got status %d: %s", method, path, status, text)
@@ -209,8 +209,8 @@ func (b *boxOffice) sell() {
 		b.clients.Go(func() {
 			for i := 0; b.running.Err() == nil; i++ {
 				who, o := fmt.Sprintf("/customers/%d-%d", c, i/10), order{Customer: fmt.Sprintf("%d-%d", c, i/10), Show: fmt.Sprint(i / perShow), Count: 1 + i%2}
-				if i%perShow == 0 && !b.must(http.MethodPut, "/shows/"+o.Show, "", map[string]int{"price": 100, "seats": showSeats}, nil, "show-exists") ||
-					i%10 == 0 && !b.must(http.MethodPut, who, "register", map[string]string{"name": "Ann", "email": o.Customer + "@example.com"}, nil) ||
+				if (i%perShow == 0 && !b.must(http.MethodPut, "/shows/"+o.Show, "", map[string]int{"price": 100, "seats": showSeats}, nil, "show-exists")) ||
+					(i%10 == 0 && !b.must(http.MethodPut, who, "register", map[string]string{"name": "Ann", "email": o.Customer + "@example.com"}, nil)) ||
 					!b.buy(fmt.Sprintf("%d-%d", c, i), o) {
 					return
 				}

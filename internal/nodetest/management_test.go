@@ -112,7 +112,7 @@ func (c *console) order(method string, n *holdfast.Node, path, form string) {
 		c.t.Errorf("the dry run of %s %s %s got %+v, want changes", method, path, form, dry)
 	}
 	again := c.orderOnce(method, n, path+"?dry-run=true", form)
-	if len(again.Changes) != len(dry.Changes) || again.Index == dry.Index && !slices.Equal(dry.Changes, again.Changes) {
+	if len(again.Changes) != len(dry.Changes) || (again.Index == dry.Index && !slices.Equal(dry.Changes, again.Changes)) {
 		c.t.Errorf("the second dry run of %s got %v, the first %v: it changed something", path, again.Changes, dry.Changes)
 	}
 	done := c.orderOnce(method, n, path, form)

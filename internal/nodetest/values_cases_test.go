@@ -113,7 +113,7 @@ func TestRejectionLeavesNoChange(t *testing.T) {
 				for i := range 30 {
 					item := []string{"sofa", "book", "piano"}[i%3]
 					got, err := put.Ask(ctx, n, "a", item)
-					if item == "book" && (err != nil || len(got) != 1) || item != "book" && sharding.CodeOf(err) != sharding.Rejected {
+					if (item == "book" && (err != nil || len(got) != 1)) || (item != "book" && sharding.CodeOf(err) != sharding.Rejected) {
 						t.Errorf("%s: got %v, %v", item, got, err)
 					}
 				}

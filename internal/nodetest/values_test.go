@@ -248,7 +248,7 @@ func (p *valuePaths[T]) send(t *testing.T, nodes []*holdfast.Node, store *memory
 		}
 		valid := errEvent == nil
 		for i, err := range errs {
-			if (err == nil) != valid || i < 3 && !valid && sharding.MayHaveRun(err) {
+			if (err == nil) != valid || (i < 3 && !valid && sharding.MayHaveRun(err)) {
 				t.Fatalf("%s, seed %d: the paths disagree, or a rejected call may have run: %q", p.name, seed, errs)
 			}
 		}

@@ -92,7 +92,7 @@ func (d *FailureDetector) weigh(f *Facts, x *suspicion, id member.NodeID, e Evid
 
 // believe starts to report the death of a member.
 func (d *FailureDetector) believe(f *Facts, x *suspicion, proof string) {
-	if x == nil || x.proof != "" && x.witnesses == 0 {
+	if x == nil || (x.proof != "" && x.witnesses == 0) {
 		return
 	}
 	if x.proof == "" {

@@ -136,7 +136,7 @@ func (c *claim) wants() (wish uint64) {
 // keepClaim starts a write if the claim is out of date or its lease must be renewed.
 func (l *Leader) keepClaim(f *Facts) {
 	c := &l.claim
-	if !l.Store || c.write != nil || f.Now.Before(c.retryAt) || c.shown == c.wish && !l.writeDue(f) {
+	if !l.Store || c.write != nil || f.Now.Before(c.retryAt) || (c.shown == c.wish && !l.writeDue(f)) {
 		return
 	}
 	if l.closed && f.Table.Held {

@@ -99,7 +99,7 @@ func TestMemberCanAskOnlyForItself(t *testing.T) {
 			t.Errorf("%s: got the reason %q", tt.name, why)
 		}
 		got.Why = ""
-		if got != tt.refused || got == (Refused{}) && changes != tt.changes {
+		if got != tt.refused || (got == (Refused{}) && changes != tt.changes) {
 			t.Errorf("%s: got %+v, changes %v, want %+v, changes %v", tt.name, got, changes, tt.refused, tt.changes)
 		}
 	}

@@ -203,7 +203,7 @@ func (d *FailureDetector) QuorumLost(f *Facts) bool {
 	n, dead, refusing := 0, 0, 0
 	count := func(id member.NodeID) {
 		n++
-		if x := d.find(id); d.dead.has(id) || x != nil && x.proof != "" {
+		if x := d.find(id); d.dead.has(id) || (x != nil && x.proof != "") {
 			dead++
 		} else if d.refusing.has(id) {
 			refusing++
@@ -223,7 +223,7 @@ func (d *FailureDetector) QuorumLost(f *Facts) bool {
 		}
 		n = voters.Count(n, 1)
 	}
-	return dead > 0 && 2*dead >= n || 2*(dead+refusing) > n
+	return (dead > 0 && 2*dead >= n) || 2*(dead+refusing) > n
 }
 
 // Unreachable returns the members that this node cannot reach, to be listed in its renewals. It omits the
@@ -383,7 +383,7 @@ func (d *FailureDetector) probed(f *Facts, e Probed) {
 			continue
 		}
 		x.ref, x.next = 0, f.Now.Add(x.backoff)
-		x.lingered = x.lingered || e.Evidence == Silent && f.Awake.Sub(x.probeStart) >= lingerAfter
+		x.lingered = x.lingered || (e.Evidence == Silent && f.Awake.Sub(x.probeStart) >= lingerAfter)
 		d.weigh(f, x, x.node.ID, e.Evidence, e.Proof)
 		switch {
 		case e.Evidence == Alive:
@@ -433,7 +433,7 @@ func (d *FailureDetector) report(f *Facts, x *suspicion) {
 func (d *FailureDetector) planElection(f *Facts, dead member.Node) {
 	rank, votes := 0, false
 	for _, s := range servers(f) {
-		votes = votes || s.Voter && s.ID == d.Self
+		votes = votes || (s.Voter && s.ID == d.Self)
 		if s.Voter && s.ID != dead.ID && s.ID < d.Self {
 			rank++
 		}
@@ -478,7 +478,7 @@ func (d *FailureDetector) askPlatform(f *Facts) {
 	all := f.Leader.ID == d.Self || f.Left <= d.Session/2
 	var silent []member.Node
 	for _, x := range d.suspicions {
-		if id := x.node.ID; x.proof == "" && (x.missesRenewals || !x.silentSince.IsZero()) && (all || id == f.Leader.ID || f.Leader.ID == "" && id == f.Last.ID) {
+		if id := x.node.ID; x.proof == "" && (x.missesRenewals || !x.silentSince.IsZero()) && (all || id == f.Leader.ID || (f.Leader.ID == "" && id == f.Last.ID)) {
 			silent = append(silent, x.node)
 		}
 	}

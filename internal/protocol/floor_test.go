@@ -37,7 +37,7 @@ func TestFloorIsWhatMajorityHeard(t *testing.T) {
 				b.step(a)
 			}
 			known := l.floor.missing == 0
-			if got := l.book.Silence("b", b.facts.Now); known != (tt.want > 0) || known && got.Round(time.Millisecond) != tt.want.Round(time.Millisecond) {
+			if got := l.book.Silence("b", b.facts.Now); known != (tt.want > 0) || (known && got.Round(time.Millisecond) != tt.want.Round(time.Millisecond)) {
 				t.Errorf("got the floor known %v, %v ago, want %v ago", known, got, tt.want)
 			}
 		})

@@ -39,5 +39,5 @@ func Passed(e Effect) (to Part, event Event) {
 // IsNews reports whether the information that n leads in term supersedes the information that known leads in
 // knownTerm. Information from a later term always does, even if n is empty because there is no leader.
 func IsNews(known member.Node, knownTerm uint64, n member.Node, term uint64) bool {
-	return term > knownTerm || term == knownTerm && n.ID != "" && n != known
+	return term > knownTerm || (term == knownTerm && n.ID != "" && n != known)
 }

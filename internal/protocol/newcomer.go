@@ -92,7 +92,7 @@ func (n Newcomer) Held() bool { return n.Row.OwnedBy(n.Self) || !n.vacant() }
 // Claimed reports whether self has claimed next, given the result of a compare-and-swap. The claim may have
 // succeeded even if swapped is false, because an earlier attempt whose reply was lost may have written it.
 func Claimed(self member.Node, next, have generation.Row, swapped bool) bool {
-	return swapped || have.Generation == next.Generation && have.OwnedBy(self)
+	return swapped || (have.Generation == next.Generation && have.OwnedBy(self))
 }
 
 // Earlier reports whether the claim shows an earlier generation. overdue reports whether this node may form the
@@ -100,5 +100,5 @@ func Claimed(self member.Node, next, have generation.Row, swapped bool) bool {
 // more than FormingTimeout ago, because that node has then probably failed. It is also the case if this node
 // owns the claim, because all other nodes are then waiting for this one.
 func (n Newcomer) Earlier() (earlier, overdue bool) {
-	return n.Row.Generation > 0, n.Row.OwnedBy(n.Self) || n.Leased && n.Left < -FormingTimeout
+	return n.Row.Generation > 0, n.Row.OwnedBy(n.Self) || (n.Leased && n.Left < -FormingTimeout)
 }

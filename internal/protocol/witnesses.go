@@ -47,13 +47,13 @@ type (
 // result of a probe that started after the request arrived.
 func (d *FailureDetector) Confirms(id member.NodeID, e Evidence) bool {
 	x := d.find(id)
-	return e == ProvedDead || e.Weigh(d.TrustRefusals) == Refuses && (x == nil || !x.falselyRefused && !x.lingered)
+	return e == ProvedDead || (e.Weigh(d.TrustRefusals) == Refuses && (x == nil || (!x.falselyRefused && !x.lingered)))
 }
 
 // inquire asks all other members about a member that has just refused a probe. Only a node that
 // would act on the result asks: the leader, or a voter that would replace the refusing leader.
 func (d *FailureDetector) inquire(f *Facts, x *suspicion) {
-	if x.lingered || x.proof == "" && since(x.firstRefused, f.Now) > d.Session {
+	if x.lingered || (x.proof == "" && since(x.firstRefused, f.Now) > d.Session) {
 		return // its session expires instead
 	}
 	switch leader := f.Leader.ID; {

@@ -17,7 +17,7 @@ func TestKindsOfStoredNames(t *testing.T) {
 		record.Reaction: "a#b#reaction", record.Schedule: "a#b#schedule", record.Requests: "holdfast#requests",
 	}
 	for want := range record.Kinds {
-		if got, owner := record.Of(types[want]); got != want || owner != "a#b" && want < record.Requests {
+		if got, owner := record.Of(types[want]); got != want || (owner != "a#b" && want < record.Requests) {
 			t.Errorf("Of(%q): got kind %d of %q, want kind %d", types[want], got, owner, want)
 		}
 		if d := want.Describe(); d.Name == "" || d.Format == "" || d.Content == 0 || d.Removal == "" {

@@ -28,7 +28,7 @@ type follower struct {
 func (f *follower) TableReset(s table.Snapshot) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if s.Generation < f.generation || s.Generation == f.generation && s.Index < f.index {
+	if s.Generation < f.generation || (s.Generation == f.generation && s.Index < f.index) {
 		f.p.w.oracle.report("table", "%s went back from %d/%d to %d/%d", f.p.self.ID, f.generation, f.index, s.Generation, s.Index)
 	}
 	f.generation, f.index = s.Generation, s.Index
@@ -69,7 +69,7 @@ func (f *follower) TableChanged(d table.Delta) {
 
 	for _, c := range d.Shards {
 		before := f.rows[c.Key]
-		if c.Row.Epoch < before.Epoch || c.Row.Owner != before.Owner && c.Row.Owner != "" && c.Row.Epoch == before.Epoch {
+		if c.Row.Epoch < before.Epoch || (c.Row.Owner != before.Owner && c.Row.Owner != "" && c.Row.Epoch == before.Epoch) {
 			o.report("table", "%s went from %+v to %+v", c.Key, before, c.Row)
 		}
 		f.rows[c.Key] = c.Row

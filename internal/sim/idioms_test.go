@@ -215,7 +215,7 @@ func checkPayments(program []statement, paid map[string]int, err error) error {
 		reachable = reachable && complete
 		// A function that has continued after a failure sees that failure in every later run.
 		mayFail = mayFail || st.A.Declined || st.B.Declined || st.Idiom == joined || st.Idiom == refund ||
-			st.Idiom == group && st.A.Wallet == st.B.Wallet
+			(st.Idiom == group && st.A.Wallet == st.B.Wallet)
 	}
 	if err != nil && !mayFail {
 		return errors.New("the function still fails after the faults have ended")

@@ -151,7 +151,7 @@ func TestTheOracleSeesWhatIsWrong(t *testing.T) {
 			for _, v := range s.o.violations {
 				got = append(got, v.Invariant)
 			}
-			if tt.want == "" && got != nil || tt.want != "" && !slices.Contains(got, tt.want) {
+			if (tt.want == "" && got != nil) || (tt.want != "" && !slices.Contains(got, tt.want)) {
 				t.Errorf("got %v, want %q: %v", got, tt.want, s.o.violations)
 			}
 		})

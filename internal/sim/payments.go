@@ -209,7 +209,7 @@ func (w *world) settle(rnd *rand.Rand) {
 
 // settled reports whether the outcome of a payment is final.
 func (p *op) settled() bool {
-	return p.outcome == done || p.outcome == rejected || sharding.CodeOf(p.err) == sharding.Failed && errors.Is(p.err, errInsufficient)
+	return p.outcome == done || p.outcome == rejected || (sharding.CodeOf(p.err) == sharding.Failed && errors.Is(p.err, errInsufficient))
 }
 
 // verifyPayments compares who has paid with the plain model. where has what is in the journal by
@@ -220,7 +220,7 @@ func (o *oracle) verifyPayments(where map[string]map[string]written, s *services
 			continue
 		}
 		alone := !p.repeat && !p.repeated
-		nothing := p.outcome == rejected || p.outcome == notRun && alone
+		nothing := p.outcome == rejected || (p.outcome == notRun && alone)
 		want := map[string]bool{}
 		p.payment.paid(p.entity, func(_, op string) { want[op] = true })
 		p.payment.all(p.entity, func(account string, q *payment) {

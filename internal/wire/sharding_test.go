@@ -86,7 +86,7 @@ func TestCallersTravelWithinABound(t *testing.T) {
 	}
 
 	for run, name := range Callers(b) {
-		if run == 7 && name != "user/anna" || run != 7 && name != "" {
+		if (run == 7 && name != "user/anna") || (run != 7 && name != "") {
 			t.Errorf("got %q for run %d", name, run)
 		}
 	}

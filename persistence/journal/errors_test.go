@@ -51,7 +51,7 @@ func TestAPageWithAGapIsDamaged(t *testing.T) {
 	} {
 		err := tt.page.Check(stream, tt.after)
 		damaged, ok := errors.AsType[*journal.CorruptError](err)
-		if tt.want == 0 && err != nil || tt.want > 0 && (!ok || damaged.Seq != tt.want || damaged.Stream != stream) {
+		if (tt.want == 0 && err != nil) || (tt.want > 0 && (!ok || damaged.Seq != tt.want || damaged.Stream != stream)) {
 			t.Errorf("%s: got %v, want event %d", tt.name, err, tt.want)
 		}
 	}

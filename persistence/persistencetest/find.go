@@ -242,7 +242,7 @@ func (f *finder) files(pattern string) error {
 		if err != nil {
 			return err
 		}
-		if f.text.in(b) || bytes.HasPrefix(b, []byte(sqliteMagic)) && f.text.acrossPages(b) {
+		if f.text.in(b) || (bytes.HasPrefix(b, []byte(sqliteMagic)) && f.text.acrossPages(b)) {
 			f.found = slices.Insert(f.found, first, name)
 		}
 	}

@@ -146,11 +146,11 @@ func hexDigits(b []byte, n int) (rune, bool) {
 	return rune(v), err == nil
 }
 
-func isHex(c byte) bool { return '0' <= c && c <= '9' || 'a' <= c|0x20 && c|0x20 <= 'f' }
+func isHex(c byte) bool { return ('0' <= c && c <= '9') || ('a' <= c|0x20 && c|0x20 <= 'f') }
 
 // isBase64 accepts both alphabets.
 func isBase64(c byte) bool {
-	return '0' <= c && c <= '9' || 'a' <= c|0x20 && c|0x20 <= 'z' || c == '+' || c == '/' || c == '-' || c == '_'
+	return ('0' <= c && c <= '9') || ('a' <= c|0x20 && c|0x20 <= 'z') || c == '+' || c == '/' || c == '-' || c == '_'
 }
 
 func fromBase64(run []byte) []byte {

@@ -178,7 +178,7 @@ func TestADecideThatChangesTheStateIsFoundOut(t *testing.T) {
 			if _, err := put.Ask(t.Context(), kit, "a", "y"); !errors.Is(err, errFull) {
 				t.Fatalf("got %v, want the refusal", err)
 			}
-			if found := len(r.errs) > 0; found != tt.found || found && !strings.Contains(r.errs[0], `decide of method "put" changes the state`) {
+			if found := len(r.errs) > 0; found != tt.found || (found && !strings.Contains(r.errs[0], `decide of method "put" changes the state`)) {
 				t.Errorf("got failures %q, want one about decide: %v", r.errs, tt.found)
 			}
 		})

@@ -29,7 +29,7 @@ type looks struct {
 func (l *looks) Tail(ctx context.Context, s journal.Slice, after journal.Offset, limit int) (journal.TailPage, error) {
 	l.begins(s.Index)
 	page, err := l.Journal.Tail(ctx, s, after, limit)
-	page.More = page.More || len(page.Events) > 0 && l.emptyEnd
+	page.More = page.More || (len(page.Events) > 0 && l.emptyEnd)
 	l.ends(s.Index, page)
 	return page, err
 }
@@ -47,7 +47,7 @@ func (l *looks) ends(slice int, page journal.TailPage) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	events := len(page.Events) > 0
-	if !page.More && (events || l.emptyEnd && l.events[slice]) {
+	if !page.More && (events || (l.emptyEnd && l.events[slice])) {
 		l.found[slice] = time.Now()
 	}
 	l.events[slice] = events

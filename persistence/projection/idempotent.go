@@ -346,7 +346,7 @@ func modify[T any](ctx context.Context, v *InJournal, st journal.Stream, typ str
 		// Each attempt fences the others, so the pauses must be long enough for one attempt to run alone.
 		took := time.Since(start)
 		retry.Min, retry.Max = max(retry.Min, took), max(retry.Max, 16*took)
-		if !fenced && !conflict || !wait.Sleep(ctx, retry.Next()) {
+		if (!fenced && !conflict) || !wait.Sleep(ctx, retry.Next()) {
 			return err
 		}
 	}

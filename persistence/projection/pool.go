@@ -74,7 +74,7 @@ func (p *poolShares) update(db *sql.DB, change func(*poolShare)) {
 
 	change(s)
 	fits := func(w poolWaiter) bool {
-		return size == 0 || s.used < limit || s.used < (limit+size)/2 && s.byView[w.view] == 0
+		return size == 0 || s.used < limit || (s.used < (limit+size)/2 && s.byView[w.view] == 0)
 	}
 	for i := slices.IndexFunc(s.waiting, fits); i >= 0; i = slices.IndexFunc(s.waiting, fits) {
 		close(s.waiting[i].admitted)

@@ -42,5 +42,5 @@ func (s *separation) applies() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	since := time.Since(s.lastSlow)
-	return since < recoveredAfter || since < maxSeparation && s.fast < recoveredCount
+	return since < recoveredAfter || (since < maxSeparation && s.fast < recoveredCount)
 }

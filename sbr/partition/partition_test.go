@@ -175,7 +175,7 @@ func TestAmbiguousNameIsAnError(t *testing.T) {
 		"solo|*":        "solo | 1a77 cafe east f00d x1 x2",
 	} {
 		got, err := simulate(members, expression)
-		if text := fmt.Sprint(err); err != nil && !strings.Contains(text, want) || err == nil && told(got) != want {
+		if text := fmt.Sprint(err); (err != nil && !strings.Contains(text, want)) || (err == nil && told(got) != want) {
 			t.Errorf("%s: got %s and error %v, want %s", expression, told(got), err, want)
 		}
 	}

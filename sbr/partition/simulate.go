@@ -285,7 +285,7 @@ func (s *Simulation) conclude(c Cluster) error {
 		}
 	}
 
-	if on != nil && len(contenders) > 0 || !c.Store && len(contenders) > 1 {
+	if (on != nil && len(contenders) > 0) || (!c.Store && len(contenders) > 1) {
 		return errMoreThanOne
 	}
 	if on != nil || len(contenders) > 0 {

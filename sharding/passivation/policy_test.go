@@ -261,7 +261,7 @@ func books(t *testing.T, r passivation.Rules) {
 			if why == passivation.Rest {
 				break
 			}
-			if over != passivation.Rest && why != over || over == passivation.Rest && why != passivation.Idle {
+			if (over != passivation.Rest && why != over) || (over == passivation.Rest && why != passivation.Idle) {
 				t.Fatalf("got %v while %v, want the bound's verdict, or idleness when none is exceeded", why, over)
 			}
 
@@ -278,7 +278,7 @@ func books(t *testing.T, r passivation.Rules) {
 		if p.Len() != n || p.Bytes() != bytes {
 			t.Fatalf("got %d items of %d bytes, want %d of %d", p.Len(), p.Bytes(), n, bytes)
 		}
-		if r.MaxItems > 0 && n > r.MaxItems || r.MaxBytes > 0 && bytes > r.MaxBytes {
+		if (r.MaxItems > 0 && n > r.MaxItems) || (r.MaxBytes > 0 && bytes > r.MaxBytes) {
 			t.Fatalf("got %d items of %d bytes at rest, want %+v to hold", n, bytes, r)
 		}
 	}

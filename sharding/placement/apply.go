@@ -184,7 +184,7 @@ func (t *Table) each(id member.NodeID, change func(tr *typeRows, row *Shard) boo
 		tr := t.types[name]
 		for i := 0; i < len(tr.rows) && tr.named[id] > 0; i++ {
 			row := tr.rows[i]
-			if row.Owner != id && row.To != id && row.Pinned != id || !change(tr, &row) {
+			if (row.Owner != id && row.To != id && row.Pinned != id) || !change(tr, &row) {
 				continue
 			}
 			t.set(tr, i, row)

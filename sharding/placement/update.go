@@ -24,7 +24,7 @@ type Update struct {
 func (u Update) next(members []member.Member, role string) Update {
 	version, have, mixed := "", false, false
 	for _, m := range members {
-		if !m.HasRole(role) || m.Status != member.Joining && m.Status != member.Up && m.Status != member.Leaving {
+		if !m.HasRole(role) || (m.Status != member.Joining && m.Status != member.Up && m.Status != member.Leaving) {
 			continue
 		}
 		if have && member.CompareVersions(m.AppVersion, version) != 0 {

@@ -82,7 +82,7 @@ func growStack(i int) byte { // the result keeps the frame from being optimized 
 
 // drop reports a message that the top-level actor will not handle. The caller of a delivery gets an error instead.
 func (m *mailbox) drop(message any) {
-	if d := m.tree.current.Load(); !m.top || d != nil && message == any(d.envelope) {
+	if d := m.tree.current.Load(); !m.top || (d != nil && message == any(d.envelope)) {
 		return
 	}
 	message = actor.UnwrapEnvelopeMessage(message)

@@ -212,7 +212,7 @@ func Render(c Config) ([]File, error) {
 		if name == alerts {
 			platform = Kubernetes // the ECS template has its own alarms
 		}
-		if shared := name == "ecs/Containerfile" || name == "ecs/image" && c.Platform == ""; !shared && !c.Includes(platform) {
+		if shared := name == "ecs/Containerfile" || (name == "ecs/image" && c.Platform == ""); !shared && !c.Includes(platform) {
 			return nil
 		}
 

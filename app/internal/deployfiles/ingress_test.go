@@ -50,7 +50,7 @@ func TestPrivatePortsHaveNoAddressRange(t *testing.T) {
 		rules++
 		for _, field := range []string{"FromPort", "ToPort"} {
 			port, err := yaml.Marshal(rule[field])
-			if got := strings.TrimSpace(string(port)); err != nil || got != "9001" && got != "!If [Encrypted, 443, 9001]" {
+			if got := strings.TrimSpace(string(port)); err != nil || (got != "9001" && got != "!If [Encrypted, 443, 9001]") {
 				t.Errorf("line %d: got %s %s, %v; want the application's port", queue[0].Line, field, got, err)
 			}
 		}

@@ -43,7 +43,7 @@ func (c Config) Listed() []Setting {
 	var listed []Setting
 	taken := map[string]bool{}
 	for _, s := range c.Required {
-		if plain := matches(`[A-Za-z_]\w*`, s.Env) || s.Env == "" && matches(`--\w[\w.-]*`, s.Flag); plain && !taken[s.Parameter()] {
+		if plain := matches(`[A-Za-z_]\w*`, s.Env) || (s.Env == "" && matches(`--\w[\w.-]*`, s.Flag)); plain && !taken[s.Parameter()] {
 			listed, taken[s.Parameter()] = append(listed, s), true
 		}
 	}

@@ -117,7 +117,7 @@ func (r record) matters() bool {
 	if r.get("stack") == "" && strings.Contains(r.cause(), "user code panicked") {
 		return false // the entity's own record has the stack
 	}
-	return r.get("level") == "ERROR" || r.get("level") == "WARN" && r.get("entity_type")+r.get("route")+r.get("stack") != ""
+	return r.get("level") == "ERROR" || (r.get("level") == "WARN" && r.get("entity_type")+r.get("route")+r.get("stack") != "")
 }
 
 func (r record) format(frames []string) string {

@@ -140,7 +140,7 @@ func TestReadyOnlyServiceIsRejected(t *testing.T) {
 			ask := func(what string, targets int, refused bool) {
 				t.Helper()
 				got, err := d.Discover(t.Context())
-				if len(got) != targets || (err != nil) != refused || refused && !strings.Contains(err.Error(), "set publishNotReadyAddresses: true") {
+				if len(got) != targets || (err != nil) != refused || (refused && !strings.Contains(err.Error(), "set publishNotReadyAddresses: true")) {
 					t.Errorf("%s, KUBERNETES_SERVICE_HOST %q: got %v, %v, want %d targets, refused %v", what, host, got, err, targets, refused)
 				}
 			}

@@ -87,7 +87,7 @@ func TestLongStepsInRollingUpdate(t *testing.T) {
 		defer resp.Body.Close() //nolint:errcheck // the body is only read
 
 		text, err := io.ReadAll(resp.Body)
-		if err != nil || resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusAccepted {
+		if err != nil || (resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusAccepted) {
 			t.Errorf("%s %s: got %d %s, %v", method, path, resp.StatusCode, text, err)
 		}
 		if resp.StatusCode != http.StatusOK {

@@ -50,7 +50,7 @@ type Evictor struct {
 func (v *Evictor) Next(used, evicted, held float64) Round {
 	// New entities may already have replaced the evicted ones, so the measurement alone is not enough.
 	futile := v.last.Share > 0 && v.before-used < little && evicted < little
-	if futile && v.last.AllTypes || used < v.floor-v.margin() {
+	if (futile && v.last.AllTypes) || used < v.floor-v.margin() {
 		v.floor = used
 	}
 	if used <= evictAbove || v.floor < evictTo {

@@ -114,7 +114,7 @@ func (g *Gate) observe(f *Flow, t Ticket, took time.Duration) evidence {
 	// A new knee would start from a latency that includes the queue. A flow therefore keeps its old one during a
 	// backlog, even if another flow has found the store slower. Only a timeout discards it immediately.
 	backlog := g.saturated && len(g.backlogged) > 0
-	if k.slowdowns < g.lastBackOff || k.slowdowns < g.slowdowns && !backlog {
+	if k.slowdowns < g.lastBackOff || (k.slowdowns < g.slowdowns && !backlog) {
 		*k = knee{slowdowns: g.slowdowns}
 	}
 	if k.active == 0 && backlog {

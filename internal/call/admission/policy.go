@@ -80,7 +80,7 @@ func (p *Policy) Serve(now time.Time, c Call, last, required bool) bool {
 		return false
 	}
 	p.served++
-	if last && !now.Before(p.until) || now.Sub(p.began) >= interval && !p.failing() {
+	if (last && !now.Before(p.until)) || (now.Sub(p.began) >= interval && !p.failing()) {
 		p.reset()
 	}
 	return true

@@ -34,7 +34,7 @@ func (f *files) reserve() int { return min(max(f.limit/64, 64), f.limit/8, 1024)
 // refresh counts the descriptors if the count is old. If urgent is set, it may spend a tenth of the time on that.
 func (f *files) refresh(unread int64, urgent bool) {
 	began := time.Now()
-	if age := began.Sub(f.counted); age < 10*f.took || !urgent && age < max(recountEvery, 100*f.took) {
+	if age := began.Sub(f.counted); age < 10*f.took || (!urgent && age < max(recountEvery, 100*f.took)) {
 		return
 	}
 	f.all, f.limit = f.measure()

@@ -75,7 +75,7 @@ func (m *memory) hasRoom(u usage) bool {
 		return true
 	}
 	began := time.Now()
-	if began.Before(m.notBefore) || u.changes == m.changes && began.Sub(m.collected) < measureEvery {
+	if began.Before(m.notBefore) || (u.changes == m.changes && began.Sub(m.collected) < measureEvery) {
 		return false
 	}
 	m.collect()

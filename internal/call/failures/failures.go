@@ -72,7 +72,7 @@ func (s *Streak) add(now time.Time, f Failure) {
 // expired reports whether the failures have stopped. That takes longer to establish if calls are rare.
 func (s *Streak) expired(now time.Time) bool {
 	quiet := now.Sub(s.counted)
-	return quiet > maxQuiet || s.spaced >= persistent && quiet > max(minQuiet, 2*s.longestGap)
+	return quiet > maxQuiet || (s.spaced >= persistent && quiet > max(minQuiet, 2*s.longestGap))
 }
 
 // series is the state of one operation. Tracker.mu guards its plain fields and all streaks.
@@ -241,7 +241,7 @@ func (s *series) keepsFailing(now time.Time) bool {
 	failed := s.all.failed - s.failedBefore
 	attempts := ok - s.okBefore + failed
 	complete := now.Sub(s.checked) >= window && attempts >= persistent*tolerated
-	if s.all.expired(now) || complete && tolerated*failed < attempts {
+	if s.all.expired(now) || (complete && tolerated*failed < attempts) {
 		s.all = Streak{}
 	}
 	if complete {

@@ -145,7 +145,7 @@ func (v *Invocation) liveBefore(c *command) (live Target, ok bool) {
 // mayBeAmbiguous reports whether a later run needs the intent of a command for a warning, even after a crash.
 func (v *Invocation) mayBeAmbiguous(c *command) bool {
 	_, followsLive := v.liveBefore(c)
-	return len(v.failed) > 0 || followsLive && !c.statesIntent()
+	return len(v.failed) > 0 || (followsLive && !c.statesIntent())
 }
 
 func (v *Invocation) reportStale(ctx context.Context, call Target) {

@@ -10,10 +10,10 @@ const VoidMethod = "holdfast.void"
 // Policy.Live does not affect the ordinary commands of handlers, Jobs and routes, because release 5 already
 // deduplicated them.
 func (v *Invocation) IsLive(ctx context.Context, n Naming, query bool) bool {
-	if n.Live || query && n.Record != "" {
+	if n.Live || (query && n.Record != "") {
 		return true
 	}
-	return v.livePolicy.Load() && (query || v.cfg.Place == Retried || n.Lane == CarriedLane || v.cfg.Place == Job && !v.abortsOnFailure(ctx))
+	return v.livePolicy.Load() && (query || v.cfg.Place == Retried || n.Lane == CarriedLane || (v.cfg.Place == Job && !v.abortsOnFailure(ctx)))
 }
 
 // Inherits reports whether a command ID was in the context that the function has received.

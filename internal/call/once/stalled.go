@@ -47,10 +47,10 @@ func (v *Invocation) noteReplay(name string, k *Kept) {
 
 // reportStalled is called after each run. v.mu must be held.
 func (v *Invocation) reportStalled(ctx context.Context, failed bool) {
-	if len(v.replayedNames) == 0 || v.env.Policy == nil || v.aborted != nil || !v.conditional && (v.cfg.Place != Handler || !failed) {
+	if len(v.replayedNames) == 0 || v.env.Policy == nil || v.aborted != nil || (!v.conditional && (v.cfg.Place != Handler || !failed)) {
 		return
 	}
-	if n := v.env.Policy.replays.add(v.derive("", "")); n >= stalledRuns || failed && n >= stalledFailures {
+	if n := v.env.Policy.replays.add(v.derive("", "")); n >= stalledRuns || (failed && n >= stalledFailures) {
 		v.logOnce(stalledPoll).WarnContext(ctx, "handler keeps running with a replayed result of Record", slog.Any("records", v.replayedNames),
 			slog.String("remedy", "if the caller is waiting for that result to change, send the command with sharding.Live"))
 	}

@@ -218,7 +218,7 @@ func (l *Log) IsNew(ctx context.Context) (bool, error) {
 			if !ok && result.Err != nil {
 				return result.Err
 			}
-			if !ok || fenced.Current.Granted() && (fenced.Current.Generation != 1 || fenced.Current.Epoch != claimEpoch) {
+			if !ok || (fenced.Current.Granted() && (fenced.Current.Generation != 1 || fenced.Current.Epoch != claimEpoch)) {
 				older.Store(true)
 			}
 		}
@@ -271,7 +271,7 @@ func (l *Log) retry(ctx context.Context, f func(context.Context) error) error {
 		}
 		_, fenced := errors.AsType[*journal.FencedError](err)
 		transient := fenced || errors.Is(err, admission.ErrStalled) || errors.Is(err, admission.ErrOverloaded) ||
-			errors.Is(err, journal.ErrUnknown) || errors.Is(err, journal.ErrUnavailable) && !errors.Is(err, journal.ErrRefused)
+			errors.Is(err, journal.ErrUnknown) || (errors.Is(err, journal.ErrUnavailable) && !errors.Is(err, journal.ErrRefused))
 		if !transient || !wait.Sleep(ctx, backoff.Next()) {
 			return sharding.Errorf(sharding.Unavailable, "the idempotency key cannot be recorded: %w", err)
 		}

@@ -62,7 +62,7 @@ func TestFallbackAfterFailure(t *testing.T) {
 			}
 			return nil
 		})
-		if final && (err != nil || len(next.ids) != 2) || !final && (sharding.CodeOf(err) != code || len(next.ids) != 1) {
+		if (final && (err != nil || len(next.ids) != 2)) || (!final && (sharding.CodeOf(err) != code || len(next.ids) != 1)) {
 			t.Errorf("%s: got %v after %d commands, want the fallback only after a final failure", code, err, len(next.ids))
 		}
 	}

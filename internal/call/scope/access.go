@@ -56,7 +56,7 @@ func (a Access) Lifted() bool { return a.mode == lifted }
 // Enforced returns the tenant against which a node checks a call, and which it passes on to the receiver. ok is
 // false if no call is allowed.
 func (a Access) Enforced(strict bool) (s tenant.Scope, ok bool) {
-	if a.mode == confined || a.mode == confinedIfStrict && strict {
+	if a.mode == confined || (a.mode == confinedIfStrict && strict) {
 		return a.tenant, true
 	}
 	return "", a.mode != denied

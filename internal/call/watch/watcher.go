@@ -175,7 +175,7 @@ func (w *Watcher) resubscribe(failed bool) (added, missing bool) {
 	w.mu.Unlock()
 	kept := w.entities[:0]
 	for _, s := range w.entities {
-		if _, used := read[s.Entity]; s.closed.Load() || !used && !failed {
+		if _, used := read[s.Entity]; s.closed.Load() || (!used && !failed) {
 			s.close()
 			continue
 		}

@@ -37,7 +37,7 @@ func FuzzJSONIsReadLikeEncodingJSON(f *testing.F) {
 		d.DisallowUnknownFields()
 		known := err == nil && d.Decode(&strict) == nil
 		ok := codec.UnmarshalComplete([]byte(text), &got)
-		if ok != known || ok && !reflect.DeepEqual(got, want) {
+		if ok != known || (ok && !reflect.DeepEqual(got, want)) {
 			t.Errorf("%q: got %+v, %v, want %+v, %v", text, got, ok, want, known)
 		}
 	})

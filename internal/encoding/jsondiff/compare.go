@@ -96,7 +96,7 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 			continue // the program knows it, and omits it because it is empty
 		}
 		// Removing a zero time would not change the decoded value, even if the type reads it.
-		empty := m.value.nothing(true) || own != nil && string(m.value.text) == `"0001-01-01T00:00:00Z"`
+		empty := m.value.nothing(true) || (own != nil && string(m.value.text) == `"0001-01-01T00:00:00Z"`)
 		if own.reads(typ, m) {
 			continue
 		}

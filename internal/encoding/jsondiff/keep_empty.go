@@ -101,7 +101,7 @@ func (v *value) keepEmpty(from reflect.Value) (added bool) {
 // all other values.
 func emptyText(v reflect.Value) string {
 	switch {
-	case v.Kind() != reflect.Map && v.Kind() != reflect.Slice || v.IsNil() || v.Len() > 0:
+	case (v.Kind() != reflect.Map && v.Kind() != reflect.Slice) || v.IsNil() || v.Len() > 0:
 		return ""
 	case v.Kind() == reflect.Map:
 		return "{}"

@@ -55,7 +55,7 @@ func (f Field) hides(other Field) bool {
 	if f.Name != other.Name || slices.Equal(f.Index, other.Index) {
 		return false
 	}
-	return len(f.Index) < len(other.Index) || len(f.Index) == len(other.Index) && (f.tagged || !other.tagged)
+	return len(f.Index) < len(other.Index) || (len(f.Index) == len(other.Index) && (f.tagged || !other.tagged))
 }
 
 // candidates returns the fields of t, which is embedded as parent in the types outer.
@@ -70,7 +70,7 @@ func candidates(t reflect.Type, parent Field, outer []reflect.Type) (all []Field
 		}
 		embedded := sf.Anonymous && base.Kind() == reflect.Struct
 		tag := sf.Tag.Get("json")
-		if tag == "-" || !sf.IsExported() && !embedded {
+		if tag == "-" || (!sf.IsExported() && !embedded) {
 			continue
 		}
 
@@ -100,7 +100,7 @@ func invalidInName(r rune) bool {
 }
 
 func quotable(t reflect.Type) bool {
-	return t.Kind() == reflect.String || t.Kind() >= reflect.Bool && t.Kind() <= reflect.Float64
+	return t.Kind() == reflect.String || (t.Kind() >= reflect.Bool && t.Kind() <= reflect.Float64)
 }
 
 // Find returns the field that encoding/json decodes a member into. It prefers an exact match of the

@@ -44,7 +44,7 @@ func TestFieldsMatchEncodingJSON(t *testing.T) {
 	var got []string
 	for _, f := range jsontype.Fields(reflect.TypeOf(v)) {
 		got = append(got, f.Name)
-		if f.Indirect != (f.Name == "Tagged") || f.Name == "Deep" && f.Type.Kind() != reflect.String {
+		if f.Indirect != (f.Name == "Tagged") || (f.Name == "Deep" && f.Type.Kind() != reflect.String) {
 			t.Errorf("got the wrong field for %s: %+v", f.Name, f)
 		}
 	}
@@ -94,7 +94,7 @@ var checks = map[string]string{
 func TestCheck(t *testing.T) {
 	for text, want := range checks {
 		err := jsontype.Check([]byte(text), reflect.TypeFor[everything]())
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
 		}
 	}

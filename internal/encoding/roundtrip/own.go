@@ -77,7 +77,7 @@ func isNormalized(a, b reflect.Value) bool {
 		return true
 	}
 	// encoding/json itself replaces invalid UTF-8, and rounds integers in interfaces.
-	if !jsontype.DecodesItself(typ) || bytes.Contains(x, []byte(`\ufffd`)) || !fitsFloats(x) && containsInterface(typ) {
+	if !jsontype.DecodesItself(typ) || bytes.Contains(x, []byte(`\ufffd`)) || (!fitsFloats(x) && containsInterface(typ)) {
 		return false
 	}
 

@@ -69,13 +69,13 @@ func decodesByDefault(typ reflect.Type) (ok bool) {
 		fields = slices.DeleteFunc(fields, func(other jsontype.Field) bool { return other.Name == f.Name })
 	}
 	missing := hasUnexported(typ) || slices.ContainsFunc(fields, func(f jsontype.Field) bool { return !f.Omitted && !f.Indirect })
-	return !missing || !additional && len(members) > 0
+	return !missing || (!additional && len(members) > 0)
 }
 
 func isKey(typ reflect.Type) bool {
 	zero := reflect.Zero(typ)
 	return typ.Kind() == reflect.String || zero.CanInt() || zero.CanUint() ||
-		typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()) && jsontype.Implements[encoding.TextUnmarshaler](typ)
+		(typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()) && jsontype.Implements[encoding.TextUnmarshaler](typ))
 }
 
 // lostField describes an exported field of the struct typ that is not among the members

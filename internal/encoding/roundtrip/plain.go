@@ -93,7 +93,7 @@ func (in *inspection) inspect(t *Type, v reflect.Value, depth int) bool {
 		in.needsCopy = true
 		return !isNil(v.Elem()) && in.inspect(t.elem, v.Elem(), depth+1) // JSON has only one null
 	case reflect.Slice, reflect.Array:
-		in.needsCopy = in.needsCopy || v.Kind() == reflect.Slice && !v.IsNil()
+		in.needsCopy = in.needsCopy || (v.Kind() == reflect.Slice && !v.IsNil())
 		if t.elem.fixed {
 			each := t.elem.size
 			if t.elem.typ.Kind() == reflect.Uint8 {
@@ -122,7 +122,7 @@ func (in *inspection) inspectStruct(t *Type, v reflect.Value, depth int) bool {
 	}
 	for _, f := range t.fields {
 		fv := v.Field(f.index)
-		if f.omitEmpty && isEmptyCollection(fv) || !in.inspect(f.typ, fv, depth+1) {
+		if (f.omitEmpty && isEmptyCollection(fv)) || !in.inspect(f.typ, fv, depth+1) {
 			return false
 		}
 	}

@@ -33,7 +33,7 @@ func TestGeneratedValues(t *testing.T) {
 			t.Fatalf("seed %d, %v %s: %s", seed, typ, want, fmt.Sprintf(format, args...))
 		}
 		data, own, err := rt.EncodeAndCopy(nil, v, use)
-		if again, errAgain := rt.Encode(nil, v, use); (err == nil) != (errAgain == nil) || err == nil && string(again) != string(data) {
+		if again, errAgain := rt.Encode(nil, v, use); (err == nil) != (errAgain == nil) || (err == nil && string(again) != string(data)) {
 			fail("Encode returned %s, %v; EncodeAndCopy %s, %v", again, errAgain, data, err)
 		}
 
@@ -52,7 +52,7 @@ func TestGeneratedValues(t *testing.T) {
 		if got := valuetest.Dump(decoded); err != nil || got != want {
 			fail("%s was decoded as %s, %v", data, got, err)
 		}
-		if !reflect.DeepEqual(own, decoded) || isQuick && !reflect.DeepEqual(quick, decoded) {
+		if !reflect.DeepEqual(own, decoded) || (isQuick && !reflect.DeepEqual(quick, decoded)) {
 			fail("got the copies %#v and %#v, want %#v", own, quick, decoded)
 		}
 		if isQuick {

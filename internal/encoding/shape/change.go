@@ -81,7 +81,7 @@ func (cs Confirmed) Includes(c Change) bool {
 // includes a value that was stored after the change and is read after a rollback.
 func (cs Confirmed) Explains(value string, unknown, lacking []string) bool {
 	lost, gained := cs.fields(value)
-	return AllWithin(lost, unknown) || AllWithin(gained, unknown) && slices.ContainsFunc(lacking, func(f string) bool { return Within(lost, f) })
+	return AllWithin(lost, unknown) || (AllWithin(gained, unknown) && slices.ContainsFunc(lacking, func(f string) bool { return Within(lost, f) }))
 }
 
 // AllWithin reports whether [Within] is true for each of the fields.

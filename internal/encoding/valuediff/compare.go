@@ -122,7 +122,7 @@ func (m *mismatch) locate() *Difference {
 		}
 		path.WriteString("." + s.field.Name)
 		field.WriteString("." + s.field.Name)
-		d.Unexported = d.Unexported || !s.field.IsExported() && !s.field.Anonymous
+		d.Unexported = d.Unexported || (!s.field.IsExported() && !s.field.Anonymous)
 	}
 	d.Path, d.Field = strings.TrimPrefix(path.String(), "."), strings.TrimPrefix(field.String(), ".")
 	return d
@@ -219,7 +219,7 @@ func (c comparison) compareSameType(a, b reflect.Value) *mismatch {
 	case reflect.Map:
 		return c.maps(a, b)
 	case reflect.Float32, reflect.Float64:
-		return unless(a.Float() == b.Float() || math.IsNaN(a.Float()) && math.IsNaN(b.Float()), a, b)
+		return unless(a.Float() == b.Float() || (math.IsNaN(a.Float()) && math.IsNaN(b.Float())), a, b)
 	case reflect.Func:
 		return unless(a.IsNil() && b.IsNil(), a, b)
 	}

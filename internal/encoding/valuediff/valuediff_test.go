@@ -58,7 +58,7 @@ func check[T any](t *testing.T, name string, v T, want string) {
 	if d := Compare(v, again(t, v)); d != nil {
 		got = d.Says("was", "is")
 	}
-	if want == "" && got != "" || !strings.HasPrefix(got, want) {
+	if (want == "" && got != "") || !strings.HasPrefix(got, want) {
 		t.Errorf("%s: got %q, want %q", name, got, want)
 	}
 }

@@ -74,7 +74,7 @@ type balancer struct {
 // step returns the number of clients to ask to reconnect.
 func (b *balancer) step(ctx context.Context) int {
 	wanted := b.PubSub.Wanted(topicName)
-	if !wanted && b.Connections.Len() == 0 || b.Connections.Draining() {
+	if (!wanted && b.Connections.Len() == 0) || b.Connections.Draining() {
 		b.unsubscribe()
 		return 0
 	}

@@ -214,14 +214,14 @@ func (d *deaths) shard(now time.Time, k placement.Key, row placement.Shard) {
 	}
 
 	before := owners[k.Shard]
-	if row.State == placement.Moving || row.State == placement.Running && row.Owner == before {
+	if row.State == placement.Moving || (row.State == placement.Running && row.Owner == before) {
 		return // an orderly move still has its owner
 	}
 	owners[k.Shard] = ""
 	// The owner released the shard if it has a destination, or if it moved directly while the owner
 	// was alive.
 	owner, here := d.members[before]
-	released := row.To != "" || row.State == placement.Running && here && owner.Status != member.Down
+	released := row.To != "" || (row.State == placement.Running && here && owner.Status != member.Down)
 	if before != "" && !released {
 		d.moving[k] = before
 		l := d.losses[before]

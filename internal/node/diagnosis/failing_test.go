@@ -80,7 +80,7 @@ func TestFailingCallsAreReported(t *testing.T) {
 			}
 
 			p, timesOut := named(c, 1, problems.CallsFailing), id == "hanging" || id == "polling"
-			if p.Level != level || !strings.Contains(p.What, "work to type job") || !strings.Contains(p.Cause, "job/"+id) || !timesOut && !strings.Contains(p.Cause, "secret") {
+			if p.Level != level || !strings.Contains(p.What, "work to type job") || !strings.Contains(p.Cause, "job/"+id) || (!timesOut && !strings.Contains(p.Cause, "secret")) {
 				c.Errorf("%s: got %+v, want level %q with the method, the entity and the error", id, p, level)
 			}
 			if public := fmt.Sprint(p.ForStrangers()); strings.Contains(public, id) || strings.Contains(public, "secret") {

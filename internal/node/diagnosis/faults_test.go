@@ -94,7 +94,7 @@ func TestKilledNodeIsReportedWithSuccessors(t *testing.T) {
 	run(t, func(c *holdfasttest.Cluster) {
 		c.Kill(1)
 		p := over(c, 0, problems.NodeGone, time.Minute)
-		if !strings.Contains(p.What, "died") || !strings.Contains(p.What, "took over its") || !strings.Contains(p.Outcome, "replaced") && !strings.Contains(p.Outcome, "restarted") {
+		if !strings.Contains(p.What, "died") || !strings.Contains(p.What, "took over its") || (!strings.Contains(p.Outcome, "replaced") && !strings.Contains(p.Outcome, "restarted")) {
 			c.Errorf("got %q and %q, want who took over and who replaced it", p.What, p.Outcome)
 		}
 	})

@@ -134,7 +134,7 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 func (w *Watch) tell() {
 	own := slices.DeleteFunc(w.book.List().Problems, func(p problems.Problem) bool { return p.Scope != problems.Node || p.About != w.self })
 	text, err := json.Marshal(own)
-	if err != nil || bytes.Equal(text, w.said) || w.said == nil && len(own) == 0 {
+	if err != nil || bytes.Equal(text, w.said) || (w.said == nil && len(own) == 0) {
 		return
 	}
 	w.said = text

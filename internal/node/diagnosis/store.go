@@ -51,7 +51,7 @@ func (w *Watch) store(_ context.Context, now time.Time) []problems.Problem {
 		return tooSlow("writes to the store take up to %s", seconds(max(lag.Oldest, lag.Max)))
 	case lag.Oldest > unanswered && !w.pace.struggles(): // else it may be this node that is slow
 		p = problems.New(problems.StoreAway, "journal", "the store has not responded to a write for %s", seconds(lag.Oldest))
-	case errors.Is(wrote, journal.ErrRefused) || wrote != nil && !unheard(wrote):
+	case errors.Is(wrote, journal.ErrRefused) || (wrote != nil && !unheard(wrote)):
 		p = refuses(wrote) // reads work but writes fail, for example on a full disk
 	case wrote != nil:
 		p = away(wrote)

@@ -207,7 +207,7 @@ func (w *Watch) Run(ctx context.Context) error {
 			return nil
 		}
 		leads := w.cfg.Cluster.Leads()
-		if w.book.Update(time.Now(), w.look(ctx)) || leads && !led { //nolint:contextcheck // it waits for nothing
+		if w.book.Update(time.Now(), w.look(ctx)) || (leads && !led) { //nolint:contextcheck // it waits for nothing
 			news.Notify()
 			w.tell()
 		}

@@ -77,7 +77,7 @@ func (s *Server) noteProblems(context.Context) error {
 	storeReported := s.cfg.StoreAnswer() != nil
 	var what []string
 	for _, p := range s.cfg.Problems.Own().Problems {
-		if !storeReported || p.Kind != problems.StoreAway && p.Kind != problems.StoreRefuses {
+		if !storeReported || (p.Kind != problems.StoreAway && p.Kind != problems.StoreRefuses) {
 			what = append(what, p.ForStrangers().What)
 		}
 	}

@@ -46,7 +46,7 @@ func TestSequencesOfReleases(t *testing.T) {
 			{walletsOf[withChannel](), 0},
 			{walletsOf[renamed](), 13},
 		} {
-			if err := w.try(step.cfg, nil); step.exit >= 0 && holdfast.ExitCode(err) != step.exit || step.exit < 0 && err == nil {
+			if err := w.try(step.cfg, nil); (step.exit >= 0 && holdfast.ExitCode(err) != step.exit) || (step.exit < 0 && err == nil) {
 				w.Errorf("release %d: got %v, want the exit code %d", i, err, step.exit)
 			}
 		}

@@ -105,11 +105,11 @@ func TestChanges(t *testing.T) {
 		for _, c := range changes {
 			w, s := first.copied(), firstRelease()
 			c.apply(s)
-			if got, out := w.failures(w.Context(), s.config(), holdfast.CheckOptions{}); !strings.Contains(got, c.finding) || c.finding == "" && got != "" {
+			if got, out := w.failures(w.Context(), s.config(), holdfast.CheckOptions{}); !strings.Contains(got, c.finding) || (c.finding == "" && got != "") {
 				w.Errorf("%s: got the failures %q, want %q:\n%s", c.name, got, c.finding, out)
 			}
 			err := w.try(s.config(), nil)
-			if (err == nil) != (c.startup == "") || err != nil && !strings.HasSuffix(err.Error(), "HOLDFAST_ACCEPT_CHANGES="+c.startup) {
+			if (err == nil) != (c.startup == "") || (err != nil && !strings.HasSuffix(err.Error(), "HOLDFAST_ACCEPT_CHANGES="+c.startup)) {
 				w.Errorf("%s: Start returned %v, want the confirmation %q", c.name, err, c.startup)
 			}
 			job := s.reaction != "rewards" || s.schedule != "yearly"

@@ -110,7 +110,7 @@ func (w *world) failures(ctx context.Context, cfg holdfast.Config, o holdfast.Ch
 			list = append(list, strings.Fields(line)[1])
 		}
 	}
-	if len(list) == 0 && err != nil || len(list) > 0 && !errors.Is(err, holdfast.ErrStoreMismatch) || strings.Contains(out.String(), "private") {
+	if (len(list) == 0 && err != nil) || (len(list) > 0 && !errors.Is(err, holdfast.ErrStoreMismatch)) || strings.Contains(out.String(), "private") {
 		w.Errorf("got %v, want an error that matches the output, and no stored values:\n%s", err, &out)
 	}
 	return strings.Join(list, " "), out.String()

@@ -90,7 +90,7 @@ func TestReminderAfterManyErasures(t *testing.T) {
 				n.End()
 				eraseAll(t, store, names("erased", test.erased))
 				reminded, checked := awaitReminders(t, store, test.durable)
-				if reminded != 22 || test.sql && checked > 200 {
+				if reminded != 22 || (test.sql && checked > 200) {
 					t.Errorf("got %d reminders within 45 s after %d loads, want 22 after few loads", reminded, checked)
 				}
 			})

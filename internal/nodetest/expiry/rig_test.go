@@ -127,7 +127,7 @@ func (s *shop) want(t *testing.T, store journal.Streams, expired bool, ids ...st
 	for _, id := range ids {
 		r, err := s.Load(t.Context(), store, id)
 		check(t, err)
-		if events := len(history(t, store, "cart", id)); r.State.Expired != expired || expired && events != 1 {
+		if events := len(history(t, store, "cart", id)); r.State.Expired != expired || (expired && events != 1) {
 			t.Fatalf("cart %s: got %+v with %d events, want expired = %v", id, r.State, events, expired)
 		}
 	}

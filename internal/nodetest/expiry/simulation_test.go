@@ -280,7 +280,7 @@ func (s *simulation) follow(ctx context.Context, id string) {
 	var have persistence.Result[cart]
 	for ; ctx.Err() == nil; rig.Sleep(ctx, time.Second) {
 		for e, err := range s.shop.Since(ctx, s.store, id, have.Seq) {
-			if errors.Is(err, persistence.ErrForgotten) || err == nil && have.Seq == 0 && e.Seq > 1 {
+			if errors.Is(err, persistence.ErrForgotten) || (err == nil && have.Seq == 0 && e.Seq > 1) {
 				have, _ = s.shop.Load(ctx, s.store, id) // after an error, the follower starts again
 				break
 			}
@@ -331,7 +331,7 @@ func (s *simulation) unexpired() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, states := range s.states {
-		if last := states[len(states)-1]; !last.Expired && !last.Ordered || last.RemindAt != 0 {
+		if last := states[len(states)-1]; (!last.Expired && !last.Ordered) || last.RemindAt != 0 {
 			return id
 		}
 	}

@@ -318,7 +318,7 @@ func TestFleetBalance(t *testing.T) {
 
 				closes = closes[len(earlier):]
 				t.Logf("%v became %v with %d reconnections", uneven, counts(), len(closes))
-				if fits := maxSockets > devices; connected != devices || fits && len(closes) > 0 || !fits && slices.Max(counts()) > maxSockets*9/10 {
+				if fits := maxSockets > devices; connected != devices || (fits && len(closes) > 0) || (!fits && slices.Max(counts()) > maxSockets*9/10) {
 					f.Errorf("%v became %v with %d reconnections; the limit is %d", uneven, counts(), len(closes), maxSockets)
 				}
 

@@ -151,7 +151,7 @@ func (m *tallyModel) plan(random *rand.Rand) {
 		if repeated && errors.Is(err, persistence.ErrReplyErased) {
 			return
 		}
-		if rejected && sharding.CodeOf(err) != sharding.Rejected || !rejected && err != nil {
+		if (rejected && sharding.CodeOf(err) != sharding.Rejected) || (!rejected && err != nil) {
 			m.Errorf("operation %d: got %v, want a rejection: %t", n, err, rejected)
 		}
 	})

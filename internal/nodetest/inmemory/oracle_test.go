@@ -105,7 +105,7 @@ func (o *oracle) ran(ctx context.Context, id string, q request, before, after da
 	}
 
 	e := o.entities[id]
-	if e == nil || before.Changes == 0 && e.Changes == 0 || !o.kept(id, e, before) {
+	if e == nil || (before.Changes == 0 && e.Changes == 0) || !o.kept(id, e, before) {
 		e = &expected{ran: map[requestID]bool{}}
 		o.entities[id] = e
 	}
@@ -182,7 +182,7 @@ func (o *oracle) checkCounts(counted map[string]uint64) {
 	defer o.mu.Unlock()
 	for reason, got := range counted {
 		want := o.losses[reason]
-		if got < want || got > want && len(o.failed) == 0 && (reason != "moved" || o.handoff == sharding.HandoffTransfer) {
+		if got < want || (got > want && len(o.failed) == 0 && (reason != "moved" || o.handoff == sharding.HandoffTransfer)) {
 			o.t.Errorf("wrong count: got %d states lost as %s, want %d", got, reason, want)
 		}
 	}

@@ -189,7 +189,7 @@ func throttling(scope string, capacity float64, latency time.Duration) backend {
 
 		tokens, filled := capacity, time.Now()
 		allow := func(r request) bool {
-			if scope != "table" && (!r.write || r.stream.Type == "other") || scope == "partition" && !strings.HasPrefix(r.stream.ID, "large/") {
+			if (scope != "table" && (!r.write || r.stream.Type == "other")) || (scope == "partition" && !strings.HasPrefix(r.stream.ID, "large/")) {
 				return true
 			}
 			mu.Lock()

@@ -325,7 +325,7 @@ func TestSecretStaysConfinedAndIsErased(t *testing.T) {
 
 	for _, q := range managementRequests(t, n) {
 		status, body := send(t, q.method, q.url, q.body)
-		if reveals(body) || !q.readOnly && status != http.StatusUnauthorized {
+		if reveals(body) || (!q.readOnly && status != http.StatusUnauthorized) {
 			t.Errorf("%s %s without a token: got %d %s", q.method, q.url, status, body)
 		}
 		if q.readOnly {

@@ -133,7 +133,7 @@ func (s *service) check(tb testing.TB, id string, strict, hasCaller bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	kind := kinds[kindOf(id)]
-	want := run{confined: kind.owner == itsCaller && hasCaller || kind.owner != nobody && strict}
+	want := run{confined: (kind.owner == itsCaller && hasCaller) || (kind.owner != nobody && strict)}
 	if want.confined && kindOf(id) != "actor" { // an actor has no context.Context
 		want.tenant = "acme"
 	}

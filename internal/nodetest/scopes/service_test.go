@@ -56,7 +56,7 @@ func kindOf(id string) string {
 func (s *service) see(ctx context.Context, r sharding.Router, id string) error {
 	seen := run{tenant: api.CallerOf(ctx).Tenant, key: sharding.Key(ctx)}
 	_, err := s.peek.Ask(context.Background(), r, "globex/1", 0) //nolint:contextcheck // see above
-	seen.confined = errors.Is(err, sharding.ErrOtherTenant) || err != nil && strings.Contains(err.Error(), "outside the caller's tenant")
+	seen.confined = errors.Is(err, sharding.ErrOtherTenant) || (err != nil && strings.Contains(err.Error(), "outside the caller's tenant"))
 	if err != nil && !seen.confined {
 		return err
 	}

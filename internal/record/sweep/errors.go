@@ -14,7 +14,7 @@ var ErrEntity = errors.New("the entity is kept")
 func concernsEntity(err error) bool {
 	code := sharding.CodeOf(err)
 	_, fromCall := errors.AsType[*sharding.Error](err)
-	return errors.Is(err, ErrEntity) || fromCall && (code == sharding.Unreadable || code == sharding.Failed)
+	return errors.Is(err, ErrEntity) || (fromCall && (code == sharding.Unreadable || code == sharding.Failed))
 }
 
 // An obstacleError stops a slice. Its reason contains no entity IDs or user data, unlike its cause.

@@ -170,7 +170,7 @@ type plan struct {
 // time precedes a moment at which it did not exist yet. It is assumed if its time precedes an earlier event by
 // more than the retention, unless the floor still covers it.
 func (p *plan) isBackdated(t time.Time, r *rules) bool {
-	return r.emptyAt.Sub(t) > clockTolerance || !p.floor.After(p.latest) && p.latest.Sub(t) > max(r.after, clockTolerance)
+	return r.emptyAt.Sub(t) > clockTolerance || (!p.floor.After(p.latest) && p.latest.Sub(t) > max(r.after, clockTolerance))
 }
 
 // plan decides how many events of a page can be passed.

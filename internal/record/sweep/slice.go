@@ -129,7 +129,7 @@ func (x *slice) work(ctx context.Context) (more bool, _ *obstacleError) {
 		return false, obstacle
 	}
 	for range pagesPerVisit {
-		if more, obstacle := x.step(ctx); obstacle != nil || !more && !x.rewindIfDue() {
+		if more, obstacle := x.step(ctx); obstacle != nil || (!more && !x.rewindIfDue()) {
 			return false, obstacle
 		}
 	}
@@ -212,7 +212,7 @@ func (x *slice) pass(ctx context.Context, page *journal.TailPage, plan *plan, no
 	}
 
 	moved := page.Next != x.Offset
-	x.dirty = x.dirty || len(page.Events) > 0 || moved && (page.More || time.Since(x.savedAt) >= saveIdleEvery)
+	x.dirty = x.dirty || len(page.Events) > 0 || (moved && (page.More || time.Since(x.savedAt) >= saveIdleEvery))
 	x.advance(page, plan.latest)
 	x.backdated, x.limit = false, min(max(2*x.limit, minPage), maxPage)
 	if x.cut {

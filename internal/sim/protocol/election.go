@@ -102,14 +102,14 @@ func (r *raft) onVote(q voteRequest) voteReply {
 		return no
 	}
 
-	fresh := q.lastTerm > r.termAt(r.last()) || q.lastTerm == r.termAt(r.last()) && q.lastIdx >= r.last()
+	fresh := q.lastTerm > r.termAt(r.last()) || (q.lastTerm == r.termAt(r.last()) && q.lastIdx >= r.last())
 	if q.pre {
 		return voteReply{term: r.term, granted: fresh}
 	}
 	if q.term > r.term {
 		r.follow(q.term)
 	}
-	if !fresh || r.votedFor != "" && r.votedFor != q.from.ID {
+	if !fresh || (r.votedFor != "" && r.votedFor != q.from.ID) {
 		return voteReply{term: r.term}
 	}
 	r.votedFor, r.contact = q.from.ID, r.p.clock()

@@ -37,7 +37,7 @@ func (p *proc) askWitness(e machine.AskWitness, done func(confirms bool)) {
 		q.probe(e.About, probeTimeout, func(x machine.Evidence) { reply(q.detector.m.Confirms(e.About.ID, x)) })
 	}, func(v any, err error) {
 		confirms, _ := v.(bool)
-		done(confirms || err != nil && p.w.bug.AbsentWitnessAgrees)
+		done(confirms || (err != nil && p.w.bug.AbsentWitnessAgrees))
 	})
 }
 

@@ -147,7 +147,7 @@ func (o *oracle) applied(p *proc, index uint64, e *entry, d table.Delta) {
 	_, joins := e.cmd.(table.Join)
 	for i, c := range d.Shards {
 		name := c.Type
-		if l.history[name] == nil || joins && i == 0 { // a type that was removed begins anew
+		if l.history[name] == nil || (joins && i == 0) { // a type that was removed begins anew
 			l.history[name] = &placement.History{}
 		}
 		if err := l.history[name].Observe(c); err != nil {

@@ -21,7 +21,7 @@ func (l *leadership) pushAll(idle bool) {
 	if l.past() {
 		return
 	}
-	if all := l.p.rep.members(); len(all) != len(l.followed) || len(all) > 0 && &all[0] != &l.followed[0] {
+	if all := l.p.rep.members(); len(all) != len(l.followed) || (len(all) > 0 && &all[0] != &l.followed[0]) {
 		l.followed, l.followers = all, nil
 		for _, m := range machine.Followers(all, l.p.self.ID) {
 			of := machine.Membership{ID: m.ID, JoinedAt: m.JoinedAt}

@@ -118,7 +118,7 @@ func (b *Bank) run(id string, involved []int, writes int, rnd *rand.Rand, attemp
 			err = persistence.Transact(ctx, r, steps...)
 		})
 		rejected := sharding.CodeOf(err) == sharding.Rejected
-		if !heard || err != nil && !rejected {
+		if !heard || (err != nil && !rejected) {
 			if recorded == "" && (!heard || sharding.MayHaveRun(err)) {
 				t.Outcome = Unknown
 			}

@@ -76,7 +76,7 @@ func (g graph) add(from, to string) {
 func (g graph) addReads(journal map[string][]string, t Transaction) (found []string) {
 	for account, n := range t.Saw {
 		events := journal[account]
-		if n > len(events) || slices.Contains(t.Writes, account) && (n == 0 || events[n-1] != t.ID) {
+		if n > len(events) || (slices.Contains(t.Writes, account) && (n == 0 || events[n-1] != t.ID)) {
 			found = append(found, fmt.Sprintf("%s saw %s at event %d, which contradicts the journal", t.ID, account, n))
 			continue
 		}

@@ -113,7 +113,7 @@ func variables(tb testing.TB, root string) []string {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && path != "." && (strings.HasPrefix(d.Name(), ".") && d.Name() != ".ci" || d.Name() == "testdata"):
+		case d.IsDir() && path != "." && ((strings.HasPrefix(d.Name(), ".") && d.Name() != ".ci") || d.Name() == "testdata"):
 			return fs.SkipDir
 		case !d.Type().IsRegular() || !slices.Contains([]string{".go", ".sh", ".yaml", ".yml", ".md"}, filepath.Ext(path)):
 			return nil

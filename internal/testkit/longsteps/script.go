@@ -143,6 +143,6 @@ func (r testRun) selects(f testFile) bool {
 	}
 	return f.builds(r.tags...) && slices.ContainsFunc(r.packages, func(pattern string) bool {
 		parent, recursive := strings.CutSuffix(pattern, "...")
-		return pattern == f.dir || recursive && strings.HasPrefix(f.dir+"/", parent)
+		return pattern == f.dir || (recursive && strings.HasPrefix(f.dir+"/", parent))
 	})
 }

@@ -132,5 +132,5 @@ func matches(pattern, file string) bool {
 	if prefix, ok := strings.CutSuffix(pattern, "**"); ok {
 		return strings.HasPrefix(file, prefix)
 	}
-	return pattern == file || pattern == path.Dir(file) && (pattern != "." || path.Ext(file) == ".go")
+	return pattern == file || (pattern == path.Dir(file) && (pattern != "." || path.Ext(file) == ".go"))
 }

@@ -31,7 +31,7 @@ func FuzzNext(f *testing.F) {
 		if err != nil || n != want {
 			t.Fatalf("%x: got %d bytes, %v, want %d", b, n, err, want)
 		}
-		if tag := protowire.EncodeTag(number, kind); number < 16 && uint64(got) != tag || number > 15 && got != 0 {
+		if tag := protowire.EncodeTag(number, kind); (number < 16 && uint64(got) != tag) || (number > 15 && got != 0) {
 			t.Errorf("%x: got tag %d, want %d", b, got, tag)
 		}
 

@@ -71,10 +71,10 @@ func (x *Index) Pick(id string, pending []ID, now int64) (next int, ok bool) {
 	for i, r := range pending {
 		b, hasFailed := failed[r]
 		at := max(r.Due, b.notBefore)
-		if at > now || ok && hasFailed && !nextFailed {
+		if at > now || (ok && hasFailed && !nextFailed) {
 			continue
 		}
-		if !ok || nextFailed && !hasFailed || at < nextAt || at == nextAt && r.before(pending[next]) {
+		if !ok || (nextFailed && !hasFailed) || at < nextAt || (at == nextAt && r.before(pending[next])) {
 			next, nextAt, nextFailed, ok = i, at, hasFailed, true
 		}
 	}

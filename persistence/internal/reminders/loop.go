@@ -126,7 +126,7 @@ func (f *firing) checkIndexes(ctx context.Context, now time.Time) (due []overdue
 		loaded, at := x.loaded, x.next
 		idle = idle && loaded && !x.busy && len(x.stale) == 0 && at > now.UnixMilli()
 		// A clock that was set back must not delay the write.
-		keep := !loaded || len(x.stale) > 0 && !within(now, x.written, flushAfter+flushYields*f.cfg.Timeout.Delay())
+		keep := !loaded || (len(x.stale) > 0 && !within(now, x.written, flushAfter+flushYields*f.cfg.Timeout.Delay()))
 		keep = keep && !x.busy && !within(now, x.retry, FirstRetry)
 		x.mu.Unlock()
 		if loaded && !keep && at > now.UnixMilli() {

@@ -13,7 +13,7 @@ type Assignment struct{ Generation, Epoch uint64 }
 
 // Before reports whether a is older than b.
 func (a Assignment) Before(b Assignment) bool {
-	return a.Generation < b.Generation || a.Generation == b.Generation && a.Epoch < b.Epoch
+	return a.Generation < b.Generation || (a.Generation == b.Generation && a.Epoch < b.Epoch)
 }
 
 // Fences holds a node's fence for each shard of a type. It is safe for concurrent use.

@@ -172,7 +172,7 @@ func (c *copier) checkResumable(present []Cluster, move bool) error {
 
 	for _, cluster := range c.clusters {
 		// A projection must be able to distinguish the source's events from the imported ones by their generation.
-		if cluster.Generation == carry.EventGeneration(c.row) || !c.state.Move && cluster.Generation > c.row.Generation {
+		if cluster.Generation == carry.EventGeneration(c.row) || (!c.state.Move && cluster.Generation > c.row.Generation) {
 			return fmt.Errorf("%w, and cluster %q has since reached the copy's generation in the source: %s", ErrUnfinished, cluster.Name, startOver)
 		}
 	}

@@ -81,7 +81,7 @@ func (c *copier) pass(ctx context.Context, stopped string) (total tally, err err
 			}
 			previous = c.startPage(ctx, group, page, previous, unverified > 0)
 			unverified--
-			for queue = append(queue, previous); len(queue) == pagesAhead || len(queue) > 0 && !page.More; queue = queue[1:] {
+			for queue = append(queue, previous); len(queue) == pagesAhead || (len(queue) > 0 && !page.More); queue = queue[1:] {
 				if err := c.finishPage(ctx, queue[0], &total); err != nil {
 					return err
 				}
@@ -107,7 +107,7 @@ func (c *copier) startPage(ctx context.Context, group *errgroup.Group, page jour
 	sweep := sync.OnceValues(func() (summaries, error) { return c.sweep(ctx, previous.last, page) })
 	var parts [lanes][]journal.Stream
 	for _, st := range page.Streams {
-		if c.omit(st) || c.live && overwritten(st) {
+		if c.omit(st) || (c.live && overwritten(st)) {
 			continue
 		}
 		c.positions.Add(st)
@@ -143,7 +143,7 @@ type summaries map[journal.Stream]bulk.Summary
 // the stores cannot compare this range.
 func (c *copier) sweep(ctx context.Context, after *journal.Stream, page journal.StreamPage) (summaries, error) {
 	summarizeRange := bulk.Of(c.to.s).Range
-	if summarizeRange == nil || !bulk.Of(c.from).Sorted || c.fresh || after == nil || page.More && len(page.Streams) == 0 {
+	if summarizeRange == nil || !bulk.Of(c.from).Sorted || c.fresh || after == nil || (page.More && len(page.Streams) == 0) {
 		return nil, nil
 	}
 	var last journal.Stream

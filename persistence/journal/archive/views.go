@@ -62,6 +62,6 @@ func omitted(ctx context.Context, s Store) (func(journal.Stream) bool, error) {
 	rebuilt, err := RebuiltViews(ctx, s)
 	return func(st journal.Stream) bool {
 		kind, name := record.Of(st.Type)
-		return (kind == record.Positions || kind == record.Operations || kind == record.Held) && slices.Contains(rebuilt, name) || carry.Is(st)
+		return ((kind == record.Positions || kind == record.Operations || kind == record.Held) && slices.Contains(rebuilt, name)) || carry.Is(st)
 	}, err
 }

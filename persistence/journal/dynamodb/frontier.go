@@ -47,7 +47,7 @@ func (f *frontier) get() (last *piece, own bool) {
 func (f *frontier) learn(p *piece, own bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.last == nil || f.last.at.seq < p.at.seq || own && f.last.at == p.at {
+	if f.last == nil || f.last.at.seq < p.at.seq || (own && f.last.at == p.at) {
 		f.last, f.own = p, own
 	}
 }

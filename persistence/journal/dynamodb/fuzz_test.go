@@ -29,7 +29,7 @@ func FuzzURL(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		if c, err := ParseURL(s); err == nil && (!strings.HasPrefix(strings.ToLower(s), Scheme) || c.Table == "" && c.Validate() == nil) {
+		if c, err := ParseURL(s); err == nil && (!strings.HasPrefix(strings.ToLower(s), Scheme) || (c.Table == "" && c.Validate() == nil)) {
 			t.Errorf("%q: got %+v", s, c)
 		}
 	})

@@ -169,7 +169,7 @@ func TestPendingAppendIsReadOrRejected(t *testing.T) {
 		close(release)
 		err := <-done
 		var fenced *journal.FencedError
-		if c.ran && err != nil || !c.ran && (!errors.As(err, &fenced) || fenced.Current != cur) {
+		if (c.ran && err != nil) || (!c.ran && (!errors.As(err, &fenced) || fenced.Current != cur)) {
 			t.Errorf("%s: the old owner got %v", c.name, err)
 		}
 

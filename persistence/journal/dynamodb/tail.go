@@ -78,7 +78,7 @@ func (s *Store) Tail(ctx context.Context, slice journal.Slice, after journal.Off
 	}
 
 	page, err := s.pageOf(ctx, slice, pieces, from, limit)
-	page.More = page.More || more && err == nil
+	page.More = page.More || (more && err == nil)
 	return page, err
 }
 
@@ -122,7 +122,7 @@ func (s *Store) piecesFrom(ctx context.Context, slice journal.Slice, from tailPo
 		return []*piece{added}, len(candidates) == arrangeBatch, nil
 	}
 	pieces, more, err = s.readOrder(ctx, slice, from, true)
-	return pieces, more || len(candidates) == arrangeBatch || lost && !ordered(candidates, pieces...), err
+	return pieces, more || len(candidates) == arrangeBatch || (lost && !ordered(candidates, pieces...)), err
 }
 
 // readOrder reads consecutive pieces of a slice's order. more is false if they reach its end.

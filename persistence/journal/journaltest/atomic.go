@@ -97,7 +97,7 @@ func atomicCommands(t *testing.T, open Open) {
 	}
 
 	for id, want := range map[string]bool{"k1": true, "k2": true, "k3": true, "k4": false, "k5": true} {
-		if cmd, ok, err := j.Command(t.Context(), replacing.Stream, id); err != nil || ok != want || ok && string(cmd.Reply) != id {
+		if cmd, ok, err := j.Command(t.Context(), replacing.Stream, id); err != nil || ok != want || (ok && string(cmd.Reply) != id) {
 			t.Errorf("command %s: got %q, %v, %v; want found to be %v", id, cmd.Reply, ok, err, want)
 		}
 	}

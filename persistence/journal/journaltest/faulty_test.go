@@ -63,7 +63,7 @@ func TestEachFaultSaysWhatItDoes(t *testing.T) {
 	} {
 		f, under, tok := faulty(t, journaltest.Rule{Op: journaltest.OpAppend, Fault: c.fault})
 		err := f.Append(t.Context(), []journal.Append{adding(tok, "a")})[0].Err
-		if !errors.Is(err, c.want) || c.cause != nil && !errors.Is(err, c.cause) {
+		if !errors.Is(err, c.want) || (c.cause != nil && !errors.Is(err, c.cause)) {
 			t.Errorf("fault %d: got %v, want %v", c.fault, err, c.want)
 		}
 		if got := written(t, under, "a"); got != c.there {

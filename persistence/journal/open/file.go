@@ -34,7 +34,7 @@ func File(text string) (path string, ok bool) {
 		return "", false
 	}
 	path, err := url.PathUnescape(literal)
-	if err != nil || exists(literal) || exists(filepath.Dir(literal)) && !exists(filepath.Dir(path)) {
+	if err != nil || exists(literal) || (exists(filepath.Dir(literal)) && !exists(filepath.Dir(path))) {
 		path = literal // the URL may have an unescaped path of a folder
 	}
 	return filepath.FromSlash(path), true

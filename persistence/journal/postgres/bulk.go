@@ -147,7 +147,7 @@ func (s *Store) summarizeRange(ctx context.Context, after, last journal.Stream) 
 				return err
 			}
 			err := conn.QueryRow(ctx, inSchema(nextTypeSQL, s.cfg.Schema), typ).Scan(&typ)
-			if err != nil || typ == "" || last.Type != "" && typ > last.Type {
+			if err != nil || typ == "" || (last.Type != "" && typ > last.Type) {
 				return err
 			}
 		}

@@ -231,5 +231,5 @@ func (p *proxy) serve(client net.Conn) {
 // cancel, or a ping.
 func bySelf(message []byte) bool {
 	const cancel = 80877102
-	return message[0] == 'X' || len(message) == 16 && binary.BigEndian.Uint32(message[4:]) == cancel || bytes.Contains(message, []byte("-- ping"))
+	return message[0] == 'X' || (len(message) == 16 && binary.BigEndian.Uint32(message[4:]) == cancel) || bytes.Contains(message, []byte("-- ping"))
 }

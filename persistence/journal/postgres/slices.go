@@ -125,5 +125,5 @@ func (s *Store) Relocate(ctx context.Context, slice journal.Slice, id string, se
 		return now.offset(), true, nil
 	}
 	// The event was deleted. The offset is still valid if the stream continues after it.
-	return at, reached && (now.xid > from.xid || now.xid == from.xid && now.ord > from.ord), nil
+	return at, reached && (now.xid > from.xid || (now.xid == from.xid && now.ord > from.ord)), nil
 }

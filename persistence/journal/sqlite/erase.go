@@ -23,7 +23,7 @@ const (
 // impossible while a transaction reads, so the writer retries later. The caller holds the gate.
 func (w *writer) emptyLog(ctx context.Context) {
 	since := time.Since(w.emptied)
-	if since < emptyEvery || since < w.emptyPause && !w.erased || w.connect(ctx) != nil {
+	if since < emptyEvery || (since < w.emptyPause && !w.erased) || w.connect(ctx) != nil {
 		return // the next write reports the problem of the connection
 	}
 	defer func() { w.emptied = time.Now() }()

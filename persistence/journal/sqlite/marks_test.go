@@ -208,7 +208,7 @@ func TestPruningWithManyKeptRecords(t *testing.T) {
 	for rounds := 0; recorded(t, s, "old") > 1; rounds++ {
 		before := w.keptUpTo
 		pass(t, w, 1)
-		if step := w.keptUpTo - before; step > pruneSpan+1 || before > 0 && step == 0 || rounds > 10 {
+		if step := w.keptUpTo - before; step > pruneSpan+1 || (before > 0 && step == 0) || rounds > 10 {
 			t.Fatalf("round %d: the position moved by %d records, want 1 to %d", rounds, step, pruneSpan+1)
 		}
 	}

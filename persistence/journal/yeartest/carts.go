@@ -109,7 +109,7 @@ func (p *shop) runProcess(creates bool) {
 		}
 		r, err := p.carts.Load(p.t.Context(), p.store, id)
 		expired := r.State.Items == 0
-		if err != nil || expired && time.Since(at) < month || !expired && began.Sub(at) > month {
+		if err != nil || (expired && time.Since(at) < month) || (!expired && began.Sub(at) > month) {
 			p.t.Errorf("cart %s after %v: got %+v, %v", id, time.Since(at), r.State, err)
 		}
 		if expired {

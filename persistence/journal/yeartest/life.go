@@ -284,13 +284,13 @@ func (l *life) checkAll(n *node) {
 		from, fromErr := l.bank.read.Ask(ctx, n, tr.From, struct{}{})
 		to, toErr := l.bank.read.Ask(ctx, n, tr.To, struct{}{})
 		early, ended := l.latest.Sub(tr.at) < asleep, l.sure.Sub(tr.at) > asleep+month/2
-		given := to.Sum == tr.Amount && !early || to.Sum == 0 && !ended
+		given := (to.Sum == tr.Amount && !early) || (to.Sum == 0 && !ended)
 		if err := errors.Join(fromErr, toErr); err != nil || from.Sum != -tr.Amount || !given {
 			l.t.Errorf("transfer %s of %d, %v ago: got %d and %d, %v", tr.id, tr.Amount, l.latest.Sub(tr.at), from.Sum, to.Sum, err)
 		}
 		_, err := l.bank.transfers.Status(ctx, n, tr.id)
 		gone := errors.Is(err, workflow.ErrNotFound)
-		if gone && l.latest.Sub(tr.at) < asleep+month || !gone && l.sure.Sub(tr.at) > asleep+2*month {
+		if (gone && l.latest.Sub(tr.at) < asleep+month) || (!gone && l.sure.Sub(tr.at) > asleep+2*month) {
 			l.t.Errorf("transfer %s of %v: got status %v, want one until about a month after its end", tr.id, l.latest.Sub(tr.at), err)
 		}
 	}

@@ -50,7 +50,7 @@ func (q *Scheduler) Rule(forced bool) Rule {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return Rule{
-		Forced: forced, Tight: forced || q.crowded() && !q.holdsLittle(),
+		Forced: forced, Tight: forced || (q.crowded() && !q.holdsLittle()),
 		Paced: q.pacing(), Many: q.runs > fewRuns, OverShare: q.exceedsShare(),
 	}
 }

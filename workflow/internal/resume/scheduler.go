@@ -168,7 +168,7 @@ func (q *Scheduler) Spread() time.Duration {
 // q.mu must be held.
 func (q *Scheduler) pacing() bool {
 	n := len(q.queues[Retrying])
-	q.paced = n >= manyRetries && q.crowded() || q.paced && n >= manyRetries/2
+	q.paced = (n >= manyRetries && q.crowded()) || (q.paced && n >= manyRetries/2)
 	return q.paced
 }
 
@@ -190,7 +190,7 @@ func (q *Scheduler) Admit(id string, l Lane) (ok, early bool) {
 	e := q.entries[id]
 	early = l == Awaiting && q.hasRoom()
 	called := e != nil && e.index < 0 && (e.lane != Awaiting || l == Awaiting || q.starting < maxStarting)
-	if called || early && !q.rationed() || !q.full() && (l != Retrying || !q.pacing()) {
+	if called || (early && !q.rationed()) || (!q.full() && (l != Retrying || !q.pacing())) {
 		return true, early
 	}
 	if now := time.Now(); e == nil || e.lane != l || e.at.After(now) {
@@ -219,7 +219,7 @@ func (q *Scheduler) Postpone(id string, due int64) time.Duration {
 	switch e := q.entries[id]; {
 	case e != nil && e.failures >= FewFailures: // the reminder reports the failure to operators
 		return 0
-	case e != nil && e.served != q.served() && (time.Until(e.at) > 0 || e.lane == Retrying && due != history.RetryingDue): // another owner may have changed it
+	case e != nil && e.served != q.served() && (time.Until(e.at) > 0 || (e.lane == Retrying && due != history.RetryingDue)): // another owner may have changed it
 		q.add(&resumption{id: id, at: time.Now(), lane: laneOfDue(due)})
 		return lastPause
 	case e != nil:
@@ -242,7 +242,7 @@ func (q *Scheduler) next() (*resumption, time.Duration) {
 	var first *resumption
 	left, backlog := forever, q.starting+q.calls >= maxStarting
 	for _, queue := range q.queues {
-		if len(queue) == 0 || backlog && (queue[0].lane != Awaiting || !q.hasRoom()) {
+		if len(queue) == 0 || (backlog && (queue[0].lane != Awaiting || !q.hasRoom())) {
 			continue
 		}
 		d := time.Until(queue[0].at)

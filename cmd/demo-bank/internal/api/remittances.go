@@ -121,7 +121,7 @@ func (q *resolving) read(w http.ResponseWriter, r *http.Request) error {
 	if body.Note != nil {
 		q.Note = strings.TrimSpace(*body.Note)
 	}
-	if utf8.RuneCountInString(q.Note) > maxNote || q.Action == bank.Close && q.Note == "" {
+	if utf8.RuneCountInString(q.Note) > maxNote || (q.Action == bank.Close && q.Note == "") {
 		return unprocessable("note", "note", fmt.Sprintf("field \"note\" must say in 1 to %d characters how the remittance was settled; it may be left out unless the action is close", maxNote))
 	}
 	return nil

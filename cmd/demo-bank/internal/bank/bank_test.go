@@ -61,7 +61,7 @@ func TestDecisions(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			events, err := tt.decide(Account{Balance: tt.balance, Sequence: 7})
-			if !errors.Is(err, tt.refused) || tt.refused == nil && err != nil {
+			if !errors.Is(err, tt.refused) || (tt.refused == nil && err != nil) {
 				t.Fatalf("got error %v, want %v", err, tt.refused)
 			}
 			if err != nil {
@@ -141,7 +141,7 @@ func TestCommentsAreTextOfABoundedLength(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			events, err := a.Comment(tt.comment)
-			if !errors.Is(err, tt.want) || tt.want == nil && (err != nil || len(events) != 1) {
+			if !errors.Is(err, tt.want) || (tt.want == nil && (err != nil || len(events) != 1)) {
 				t.Errorf("got %v, %v, want %v", events, err, tt.want)
 			}
 		})

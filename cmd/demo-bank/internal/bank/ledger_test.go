@@ -167,7 +167,7 @@ func TestAStatementIsInOneOrderAndReadPageByPage(t *testing.T) {
 		if i%5 == 0 {
 			want = fmt.Sprintf("comment %d", i)
 		}
-		if l.ID != fmt.Sprintf("k%d", i) || l.Balance != sum || l.Comment != want || i > 0 && l.Sequence <= lines[i-1].Sequence {
+		if l.ID != fmt.Sprintf("k%d", i) || l.Balance != sum || l.Comment != want || (i > 0 && l.Sequence <= lines[i-1].Sequence) {
 			t.Errorf("line %d: got %+v, want k%d with balance %d and comment %q", i, l, i, sum, want)
 		}
 	}

@@ -345,7 +345,7 @@ func TestWhatARemitterAskedForDoesNotHappenAfterTheNextOneIsForgotten(t *testing
 			}
 
 			now, err := r.remittances.Status(within(t), "tenant-a", "r")
-			if tt.stuck && (err != nil || !now.Stuck) || !tt.stuck && !errors.Is(err, bank.ErrNoRemittance) {
+			if (tt.stuck && (err != nil || !now.Stuck)) || (!tt.stuck && !errors.Is(err, bank.ErrNoRemittance)) {
 				t.Errorf("status: got %+v, %v, want it as it was", now, err)
 			}
 		})

@@ -99,7 +99,7 @@ func (r *Remittances) Remit(ctx context.Context, tenant, id string, q Remit) (Re
 		deadline, ok := ctx.Deadline()
 		if err != nil {
 			return now, sharding.Errorf(sharding.Lost, "the remittance has begun, and does not say how far it is: %w", err)
-		} else if now.Settled() || now.Stuck || ok && time.Until(deadline) < 2*answerWithin {
+		} else if now.Settled() || now.Stuck || (ok && time.Until(deadline) < 2*answerWithin) {
 			return now, nil
 		}
 	}

@@ -184,7 +184,7 @@ func resolved(t *testing.T, start rigFunc) {
 			r.have(t, "1", 100)
 			store.set(tt.down, true)
 			stuck := r.remit(t, "r", "2", 30)
-			if !stuck.Stuck || !stuck.Overdue || stuck.Attempts != 3 || stuck.Error == "" || tt.down == "2" && stuck.InFlight() != 30 {
+			if !stuck.Stuck || !stuck.Overdue || stuck.Attempts != 3 || stuck.Error == "" || (tt.down == "2" && stuck.InFlight() != 30) {
 				t.Errorf("got %+v, want it stuck and overdue after 3 attempts", stuck)
 			}
 

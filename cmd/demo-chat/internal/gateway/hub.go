@@ -223,7 +223,7 @@ func (h *hub) hear(ctx context.Context, frames []frame) {
 		}
 	}
 
-	if quiet && (len(h.seen) > 0 || len(h.who.dirty) > 0) || h.who.sendFull || len(h.who.ask) > 0 {
+	if (quiet && (len(h.seen) > 0 || len(h.who.dirty) > 0)) || h.who.sendFull || len(h.who.ask) > 0 {
 		h.wake.Notify()
 	}
 	complete := h.take(lines)

@@ -179,7 +179,7 @@ func (s *socket) send(message []byte) {
 	}
 
 	c := &s.g.cfg
-	full := len(s.queue) >= c.QueueMessages || len(s.queue) > 0 && s.bytes+len(message) > c.QueueBytes
+	full := len(s.queue) >= c.QueueMessages || (len(s.queue) > 0 && s.bytes+len(message) > c.QueueBytes)
 	if all := s.g.counters.queued.Load(); all+int64(len(message)) > c.NodeQueueBytes && s.bytes > c.QueueBytes/8 {
 		full = true // at the node's limit, disconnect clients with long queues
 	}
@@ -228,7 +228,7 @@ func trimmed(text string, n int) string {
 
 // write starts the writer goroutine if it is needed and not running. s.mu must be held.
 func (s *socket) write() {
-	if s.writing || s.ws == nil || len(s.queue) == 0 && s.ending == nil {
+	if s.writing || s.ws == nil || (len(s.queue) == 0 && s.ending == nil) {
 		return
 	}
 	s.writing = true

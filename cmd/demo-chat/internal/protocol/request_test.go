@@ -41,7 +41,7 @@ func FuzzDecode(f *testing.F) {
 		r, err := Decode(data)
 		if err != nil {
 			var m *MalformedError
-			if !errors.Is(err, ErrUTF8) && !errors.As(err, &m) || err.Error() == "" {
+			if (!errors.Is(err, ErrUTF8) && !errors.As(err, &m)) || err.Error() == "" {
 				t.Fatalf("got %v, want one of the two errors", err)
 			}
 			return
@@ -54,7 +54,7 @@ func FuzzDecode(f *testing.F) {
 		if err := json.Unmarshal(data, &object); err != nil {
 			t.Fatalf("%q was taken for %+v, but it is not JSON: %v", data, r, err)
 		}
-		if object["type"] != r.Type || r.Room != "" && object["room"] != r.Room || r.After > 1<<53 || r.Resume && r.Type != Join {
+		if object["type"] != r.Type || (r.Room != "" && object["room"] != r.Room) || r.After > 1<<53 || (r.Resume && r.Type != Join) {
 			t.Fatalf("%q was taken for %+v", data, r)
 		}
 	})

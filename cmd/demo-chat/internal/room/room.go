@@ -181,7 +181,7 @@ func CheckRoom(id string) error {
 	ok := len(id) >= 1 && len(id) <= MaxRoom
 	for i := 0; ok && i < len(id); i++ {
 		c := id[i]
-		ok = c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || i > 0 && (c == '.' || c == '-' || c == '_')
+		ok = (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || (i > 0 && (c == '.' || c == '-' || c == '_'))
 	}
 	if !ok {
 		return fmt.Errorf("%w: %.80q: a room is named by 1 to %d of a-z, 0-9, dot, dash and underscore, beginning with a letter or digit", ErrRoom, id, MaxRoom)

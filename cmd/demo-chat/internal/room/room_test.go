@@ -144,7 +144,7 @@ func TestNames(t *testing.T) {
 		"lobby": true, "a": true, "0-9._x": true, strings.Repeat("a", room.MaxRoom): true,
 		"": false, "Lobby": false, "-a": false, ".": false, "a/b": false, "a b": false, "ä": false, strings.Repeat("a", room.MaxRoom+1): false,
 	} {
-		if err := room.CheckRoom(name); (err == nil) != ok || err != nil && !errors.Is(err, room.ErrRoom) {
+		if err := room.CheckRoom(name); (err == nil) != ok || (err != nil && !errors.Is(err, room.ErrRoom)) {
 			t.Errorf("room %q: got %v, want it taken: %v", name, err, ok)
 		}
 	}

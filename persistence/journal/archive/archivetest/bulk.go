@@ -55,7 +55,7 @@ func checkBulk(t *testing.T, s archive.Store) {
 		if !events.More && !records.More && sums[i] != want {
 			t.Errorf("summary of %v: got %+v, want %+v", st, sums[i], want)
 		}
-		if all != nil && (all[i].Unfit != large || !large && fmt.Sprint(all[i].Page) != fmt.Sprint(events)) {
+		if all != nil && (all[i].Unfit != large || (!large && fmt.Sprint(all[i].Page) != fmt.Sprint(events))) {
 			t.Errorf("bulk read of %v: got %+v, want %+v", st, all[i], events)
 		}
 	}

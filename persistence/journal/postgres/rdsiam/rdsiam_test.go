@@ -54,7 +54,7 @@ func TestEachConnectionGetsATokenOrARemedy(t *testing.T) {
 			t.Fatal(err)
 		}
 		err = new(Login).BeforeConnect(t.Context(), cc)
-		if c.err == "" && (err != nil || !strings.Contains(cc.Password, c.password)) || c.err != "" && (err == nil || !strings.Contains(err.Error(), c.err)) {
+		if (c.err == "" && (err != nil || !strings.Contains(cc.Password, c.password))) || (c.err != "" && (err == nil || !strings.Contains(err.Error(), c.err))) {
 			t.Errorf("%s: got %q %v, want %q %q", c.url, cc.Password, err, c.password, c.err)
 		}
 	}

@@ -90,7 +90,7 @@ func ExampleRun() {
 // visit sends one request as soon as the node is serving.
 func visit(node *holdfast.Node) {
 	for node.APIAddr() == "" {
-		<-time.After(time.Millisecond)
+		time.Sleep(time.Millisecond)
 	}
 	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+node.APIAddr()+"/alice", http.NoBody)
 	if err != nil {

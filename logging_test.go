@@ -52,7 +52,7 @@ func TestWhatGoesWrongIsNeverLeftOut(t *testing.T) {
 type slowLog struct{ slog.Handler }
 
 func (h slowLog) Handle(ctx context.Context, r slog.Record) error {
-	<-time.After(5 * time.Millisecond)
+	time.Sleep(5 * time.Millisecond)
 	return h.Handler.Handle(ctx, r)
 }
 

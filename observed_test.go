@@ -319,7 +319,7 @@ func TestTraceFollowsCommandAcrossHandoff(t *testing.T) {
 			if i == 1 {
 				persistence.OnStop(purses, func(_ context.Context, r persistence.Result[purse]) {
 					moving <- r.ID
-					<-time.After(20 * time.Millisecond) // the request arrives during the move
+					time.Sleep(20 * time.Millisecond) // the request arrives during the move
 				})
 			}
 			c.Entities = []sharding.Entity{purses}

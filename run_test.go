@@ -83,7 +83,7 @@ func TestASecondSignalEndsTheProgramAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.signals <- syscall.SIGTERM
-		<-time.After(sameSignal + time.Millisecond) // sooner it is the same Ctrl-C
+		time.Sleep(sameSignal + time.Millisecond) // sooner it is the same Ctrl-C
 		r.signals <- os.Interrupt
 		if got := <-r.exited; got != cs.ExitSecondInterrupt {
 			t.Errorf("got exit code %d, want %d", got, cs.ExitSecondInterrupt)

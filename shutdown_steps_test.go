@@ -73,7 +73,7 @@ func startEncoder(t *testing.T, l *memnet.LAN, shutdown cs.Config) *encoder {
 	if err := jobs.Start(t.Context(), e.nodes[0], "order-7", 0); err != nil {
 		t.Fatal(err)
 	}
-	<-time.After(5 * time.Second)
+	time.Sleep(5 * time.Second)
 	return e
 }
 
@@ -143,7 +143,7 @@ func TestWholeClusterStopsDuringStep(t *testing.T) {
 			e := startEncoder(t, l, cs.Config{})
 			if handedOver {
 				go e.node.Load().Shutdown(context.Background()) //nolint:errcheck // stopAll waits for it
-				<-time.After(3 * time.Second)
+				time.Sleep(3 * time.Second)
 			}
 			began := time.Now()
 			e.stopAll()
@@ -187,7 +187,7 @@ func TestStatusListsHandedOverStep(t *testing.T) {
 		}
 
 		go holder.Shutdown(context.Background()) //nolint:errcheck // stopAll waits for it
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		for _, n := range []*Node{holder, other} {
 			for token, want := range map[string]string{stepsToken: "job order-7 encode", "": "job  "} {
 				got := report(n, token).HandedOver

@@ -401,7 +401,7 @@ func TestOldFailuresDoNotCount(t *testing.T) {
 		for range 5 {
 			mustTell(t, r, 1)
 			synctest.Wait()
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 		}
 		mustTell(t, r, 1)
 		synctest.Wait()

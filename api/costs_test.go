@@ -160,7 +160,7 @@ func routeCosts(t *testing.T) (table string) {
 		start := func(w *workflow.Type[int, int]) func(string) {
 			return func(id string) {
 				m.check(nil, w.Start(m.Context(), m.Node(0), id, 0))
-				<-time.After(time.Second)
+				time.Sleep(time.Second)
 			}
 		}
 		hook := func(path string) func(string) {
@@ -235,22 +235,22 @@ func entityCosts(t *testing.T) (table string) {
 		evicted := func(id string) {
 			m.check(accounts.add.Ask(ctx, n, id, 1))
 			m.check(accounts.add.Ask(ctx, n, id+"b", 1))
-			<-time.After(20 * time.Second)
+			time.Sleep(20 * time.Second)
 		}
 		transfer := func(id, from string) {
 			m.check(nil, persistence.Transact(with(id), n, accounts.add.On(from, -1, nil), accounts.add.On(from+"b", 1, nil)))
 		}
 		remind := func(id string) { m.check(place.Ask(ctx, n, id, dueOrder{Due: time.Now().Add(240 * time.Hour).UTC()})) }
-		pending := func(id string) { remind(id); <-time.After(20 * time.Second) }
+		pending := func(id string) { remind(id); time.Sleep(20 * time.Second) }
 		almostDue := func(sends bool) func(string) {
 			return func(id string) {
-				<-time.After(time.Minute)
+				time.Sleep(time.Minute)
 				m.check(place.Ask(ctx, n, id, dueOrder{time.Now().Add(2 * time.Second).UTC(), sends}))
-				<-time.After(1500 * time.Millisecond)
+				time.Sleep(1500 * time.Millisecond)
 				m.check(busy.get.Ask(ctx, n, "a", struct{}{}))
 			}
 		}
-		fire := func(string) { <-time.After(40 * time.Second) }
+		fire := func(string) { time.Sleep(40 * time.Second) }
 		table = m.measure([]idiom{
 			{"Command without an ID", storeCost{0, 1, 1}, nil, func(string) { m.check(accounts.add.Ask(ctx, n, "a", 1)) }},
 			{"Command with an ID", storeCost{0, 1, 1}, nil, func(id string) { m.check(accounts.add.Ask(with(id), n, "a", 1)) }},
@@ -281,7 +281,7 @@ func reactionCosts(t *testing.T) (table string) {
 		table = m.measure([]idiom{
 			{"Command, and a reaction to its event that sends one command", storeCost{1, 3, 4}, nil, func(string) {
 				m.check(orders.add.Ask(m.Context(), m.Node(0), "a", 1))
-				<-time.After(3 * time.Second)
+				time.Sleep(3 * time.Second)
 			}},
 		})
 	})
@@ -310,13 +310,13 @@ func workflowCosts(t *testing.T) (table string) {
 	flows.Shards = 1
 	runMetered(t, []sharding.Entity{accounts, flows}, nil, func(m *meteredNode) {
 		ctx, n := m.Context(), m.Node(0)
-		settle := func(string) { <-time.After(20 * time.Second) }
+		settle := func(string) { time.Sleep(20 * time.Second) }
 		run := func(kind string) func(string) { return func(id string) { m.check(flows.Run(ctx, n, id, kind)) } }
 		waiting := func(d time.Duration) func(string) {
 			return func(id string) {
 				settle(id)
 				m.check(nil, flows.Start(ctx, n, id, "signal"))
-				<-time.After(d)
+				time.Sleep(d)
 			}
 		}
 		signal := func(id string) { m.check(nil, costSignal.Send(sharding.CommandID(ctx, id), n, flows, id, 1)) }

@@ -60,7 +60,7 @@ func (p *chat) talk(ctx context.Context, c *holdfasttest.Cluster, room string, f
 		if _, err := p.say.Ask(once, c, room, fmt.Sprint("line ", i)); err == nil {
 			i++
 		}
-		<-time.After(pause)
+		time.Sleep(pause)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestEachFollowerGetsEachEventOnceWhateverHappensToTheNodes(t *testing.T) {
 		for i := range 3 {
 			c.Go(func(ctx context.Context) { p.talk(ctx, c, fmt.Sprint(i), 0, lines, 100*time.Millisecond) })
 		}
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		c.Replace(0)
 		c.Kill(1)
 		c.Hurt(20 * time.Second)
@@ -169,10 +169,10 @@ func TestStreamEndsWhenRightsAreRevoked(t *testing.T) {
 		p.talk(c.Context(), c, "a", 0, 20, time.Minute) // it begins again from time to time, and misses nothing
 		f.Await(func(e holdfasttest.Event) bool { return e.ID == "20" })
 		p.locked.Store(true)
-		<-time.After(16 * time.Minute)
+		time.Sleep(16 * time.Minute)
 		before := len(f.Events())
 		p.talk(c.Context(), c, "a", 20, 30, time.Second)
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if got := len(f.Events()) - before; got != 0 {
 			c.Errorf("got %d events 16 minutes after the user lost the right to follow, want none", got)
 		}
@@ -229,7 +229,7 @@ func TestStalledClientIsDisconnected(t *testing.T) {
 		if n := <-got; n != 300 {
 			c.Errorf("a client beside a slow one got %d events, want 300", n)
 		}
-		<-time.After(15 * time.Second)
+		time.Sleep(15 * time.Second)
 		if n := streams(); n != 1 {
 			c.Errorf("got %d streams 15 s after one client has stopped to read, want 1", n)
 		}

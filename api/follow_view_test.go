@@ -54,7 +54,7 @@ func TestFollowersOfBusyView(t *testing.T) {
 				queries.Store(0)
 				for range 36 {
 					write("other")
-					<-time.After(time.Second / 4)
+					time.Sleep(time.Second / 4)
 				}
 			}
 

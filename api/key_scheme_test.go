@@ -100,7 +100,7 @@ func (c *keyClients) use(hours int, nodes ...keyNode) {
 				c.t.Fatalf("retry of %+v at %v: got the command ID %q", q, time.Now(), id)
 			}
 		}
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 	}
 }
 
@@ -196,9 +196,9 @@ func TestScopedIDOutlivesFirstOwner(t *testing.T) {
 		store := memory.New()
 		off, on := newKeyNode(t, store, ownedIDs), newKeyNode(t, store, scopedIDs)
 		off("anna", "k")
-		<-time.After(23 * time.Hour)
+		time.Sleep(23 * time.Hour)
 		want := off("ben", "k")
-		<-time.After(2 * time.Hour)
+		time.Sleep(2 * time.Hour)
 		for i, n := range []keyNode{off, off, on, release7KeyNode(t, store)} {
 			if got := n("ben", "k"); got != want || got == "k" {
 				t.Errorf("retry %d: got %q, want %q", i, got, want)

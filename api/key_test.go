@@ -203,11 +203,11 @@ func TestKeysOnFailingCluster(t *testing.T) {
 		m := quietMux(n)
 		m.Caller = byToken
 		api.HandleFunc(m, "POST /pay/{id}", func(ctx context.Context, r sharding.Router, id string, q payout) (tally, error) {
-			<-time.After(300 * time.Millisecond)
+			time.Sleep(300 * time.Millisecond)
 			return pay(ctx, r, id, q)
 		})
 		api.HandleFunc(m, "POST /orders/{id}", func(ctx context.Context, r sharding.Router, id string, _ struct{}) (tally, error) {
-			defer func() { <-time.After(300 * time.Millisecond) }()
+			defer func() { time.Sleep(300 * time.Millisecond) }()
 			return add.Ask(ctx, r, "order-"+id+"-"+rand.Text(), change{By: 1})
 		})
 		return m
@@ -275,7 +275,7 @@ func postUntilAnswered(ctx context.Context, c *holdfasttest.Cluster, path, body,
 				return resp.StatusCode
 			}
 		}
-		<-time.After(200 * time.Millisecond)
+		time.Sleep(200 * time.Millisecond)
 	}
 	return 0
 }

@@ -59,7 +59,7 @@ type meteredStore struct {
 // for work that starts with its reply.
 func (s *meteredStore) call(batch []journal.Append) {
 	began := time.Now()
-	<-time.After(10 * time.Millisecond)
+	time.Sleep(10 * time.Millisecond)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if batch == nil {
@@ -169,7 +169,7 @@ func runMetered(t *testing.T, entities []sharding.Entity, routes func(*holdfast.
 
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		m.Cluster = c
-		<-time.After(2 * time.Minute)
+		time.Sleep(2 * time.Minute)
 		f(m)
 		for _, conn := range m.sockets {
 			_ = conn.CloseNow()

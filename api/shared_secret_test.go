@@ -51,7 +51,7 @@ func TestSecretAfterQueuedErasure(t *testing.T) {
 		}
 		var erasure sync.WaitGroup
 		erasure.Go(func() {
-			<-time.After(5 * time.Millisecond) // while the request stores its start
+			time.Sleep(5 * time.Millisecond) // while the request stores its start
 			if _, err := people.erase.Ask(m.Context(), m.Node(0), "eve", struct{}{}); err != nil {
 				m.Error(err)
 			}
@@ -87,7 +87,7 @@ func TestVoidInBatch(t *testing.T) {
 					m.Errorf("call %q: got %v, %v", id, got, err)
 				}
 			})
-			<-time.After(time.Millisecond)
+			time.Sleep(time.Millisecond)
 		}
 
 		all.Wait()

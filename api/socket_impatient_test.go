@@ -69,7 +69,7 @@ func simulateImpatientClients(t *testing.T, seed uint64) {
 				for random := rand.New(rand.NewPCG(seed, uint64(door))); !stop.Load(); {
 					if !sendImpatiently(c, door, random) {
 						abandoned.Add(1)
-						<-time.After(limit)
+						time.Sleep(limit)
 					}
 				}
 			})
@@ -77,7 +77,7 @@ func simulateImpatientClients(t *testing.T, seed uint64) {
 
 		random := rand.New(rand.NewPCG(seed, clients))
 		for round := range 3 {
-			<-time.After(time.Duration(1+random.IntN(8)) * time.Second)
+			time.Sleep(time.Duration(1+random.IntN(8)) * time.Second)
 			d := time.Duration(6+random.IntN(20)) * time.Second
 			switch {
 			case round == 0:
@@ -90,11 +90,11 @@ func simulateImpatientClients(t *testing.T, seed uint64) {
 			default:
 				c.StoreDown(d)
 			}
-			<-time.After(d)
+			time.Sleep(d)
 			c.Heal()
 		}
 
-		<-time.After(2 * limit)
+		time.Sleep(2 * limit)
 		stop.Store(true)
 		running.Wait()
 	})

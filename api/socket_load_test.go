@@ -222,10 +222,10 @@ func TestSocketDeadPeer(t *testing.T) {
 						_, _, err = k.Read(ctx)
 					}
 				})
-				<-time.After(30 * time.Second)
+				time.Sleep(30 * time.Second)
 				alive := p.Node(0).Sockets().Len()
 				link.dead.Store(true)
-				<-time.After(70 * time.Second) // includes 5 s for the closing handshake
+				time.Sleep(70 * time.Second) // includes 5 s for the closing handshake
 				if dead := p.Node(0).Sockets().Len(); alive != 1 || dead != 0 {
 					p.Errorf("got %d sockets and then %d, want 1 and 0", alive, dead)
 				}
@@ -313,10 +313,10 @@ func TestSocketMessageDeadline(t *testing.T) {
 			k.CloseRead(p.Context())
 			for range tt.messages {
 				k.send(fmt.Sprintf(`{"Millis":%d,"Pad":%q}`, tt.millis, strings.Repeat("x", tt.pad)))
-				<-time.After(tt.every)
+				time.Sleep(tt.every)
 			}
 
-			<-time.After(tt.waits)
+			time.Sleep(tt.waits)
 			if tt.closes {
 				_ = k.Close(websocket.StatusNormalClosure, "")
 			}
@@ -324,7 +324,7 @@ func TestSocketMessageDeadline(t *testing.T) {
 				_ = k.CloseNow()
 			}
 
-			<-time.After(20 * time.Second)
+			time.Sleep(20 * time.Second)
 			if got := int(done.Load()); got != tt.want {
 				p.Errorf("%s: got %d handled messages, want %d", name, got, tt.want)
 			}
@@ -357,7 +357,7 @@ func TestSocketThrottlesHandshakes(t *testing.T) {
 	}, func(p *paging, _ *prometheus.Registry) {
 		for _, want := range []int{http.StatusConflict, http.StatusTooManyRequests} {
 			p.Go(func(context.Context) { p.dial("/slow/1") })
-			<-time.After(2 * time.Second)
+			time.Sleep(2 * time.Second)
 			if _, got := p.dial("/slow/2"); got != want {
 				p.Errorf("got status %d, want %d", got, want)
 			}
@@ -370,7 +370,7 @@ func TestSocketThrottlesHandshakes(t *testing.T) {
 					})
 				}
 			}
-			<-time.After(12 * time.Second)
+			time.Sleep(12 * time.Second)
 		}
 	})
 }
@@ -407,7 +407,7 @@ func TestSocketMetrics(t *testing.T) {
 		p.open("/pagers/4").send(`{"do":"panic"}`).want("1011")
 		_ = p.open("/pagers/5").Close(4777, "") // the metrics show the result
 		_ = p.open("/pagers/6").CloseNow()
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		for i := range 11 {
 			p.dial(fmt.Sprint("/pagers/full-", i))
 		}
@@ -440,12 +440,12 @@ func TestSocketLimitIncludesHandshakes(t *testing.T) {
 		for range 10 {
 			p.Go(func(context.Context) { p.dial("/slow/1") })
 		}
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		_, resp, err := websocket.Dial(p.Context(), "ws://localhost/slow/1", &websocket.DialOptions{HTTPClient: p.Client()}) //nolint:bodyclose // Dial does
 		if resp == nil || resp.StatusCode != http.StatusServiceUnavailable || resp.Header.Get("Retry-After") == "" {
 			p.Fatalf("got %v, want status 503 with Retry-After", err)
 		}
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		if got := p.Node(0).Sockets().Len(); got != 0 {
 			p.Errorf("got %d sockets after the handshakes have failed, want 0", got)
 		}

@@ -49,7 +49,7 @@ func TestSocketMerge(t *testing.T) {
 		if !slices.Equal(first, []string{"cursor 0", "score 0"}) {
 			p.Fatalf("got %q, want both current values", first)
 		}
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		before, began := scoreQueries.Load(), time.Now()
 		for n := 1; n <= 20; n++ {
 			ask(move, n)

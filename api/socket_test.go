@@ -79,7 +79,7 @@ func receivePager(ctx context.Context, r sharding.Router, id string, _ int, m pa
 	case "call":
 		_, err = changePager.Ask(context.Background(), r, m.Text, pagerEvent{Connect: true})
 	case "who":
-		<-time.After(time.Duration(m.N) * time.Second)
+		time.Sleep(time.Duration(m.N) * time.Second)
 		return new(m.From + " " + id), ctx.Err()
 	case "reject":
 		err = errPager
@@ -87,7 +87,7 @@ func receivePager(ctx context.Context, r sharding.Router, id string, _ int, m pa
 		err = errLater
 	case "leave": // Send rejects the connection while the message is still being handled
 		_, err = changePager.Ask(ctx, r, id, pagerEvent{Connect: true})
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		return new("left"), errors.Join(err, ctx.Err())
 	case "overload":
 		err = sharding.Errorf(sharding.Overloaded, "secret")
@@ -259,7 +259,7 @@ func TestSocketBlockedWrite(t *testing.T) {
 				break
 			}
 		}
-		<-time.After(11 * time.Second)
+		time.Sleep(11 * time.Second)
 		if got := p.Node(0).Sockets().Len(); got != 0 || time.Since(began) > 30*time.Second {
 			p.Errorf("got %d sockets after %v, want none", got, time.Since(began))
 		}
@@ -271,7 +271,7 @@ func TestSocketResendsUnacknowledgedMessages(t *testing.T) {
 		p.page("acme/1", "a")
 		first := p.open("/pagers/1")
 		first.want("a")
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		p.page("acme/1", "b", "b")
 		began := time.Now()
 		first.want("b", "b")
@@ -365,7 +365,7 @@ func TestSocketRateLimit(t *testing.T) {
 		}
 		for range 200 {
 			k.send(`{"do":"who"}`).want("ann acme/1")
-			<-time.After(time.Second / 5)
+			time.Sleep(time.Second / 5)
 		}
 		for range 55 {
 			k.send(`{}`)
@@ -382,13 +382,13 @@ func TestSocketRateLimitAfterBacklog(t *testing.T) {
 			k.send(`{"do":"who","n":9}`)
 		}
 		for range 100 {
-			<-time.After(time.Second / 4)
+			time.Sleep(time.Second / 4)
 			k.send(`{}`)
 		}
 
 		k.send(`{"do":"who"}`).want(slices.Repeat([]string{"ann acme/1"}, 4)...)
 		for range 30 { // the larger burst expires
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 			k.send(`{"do":"who"}`).want("ann acme/1")
 		}
 
@@ -432,13 +432,13 @@ func TestSocketLifetime(t *testing.T) {
 		})
 		p.Go(func(context.Context) { idle.want("4401 unauthenticated") })
 		p.open("/expiring/1").want("1001 expired")
-		<-time.After(40 * time.Second)
+		time.Sleep(40 * time.Second)
 		if got := p.Node(0).Sockets().Len(); got != 2 {
 			p.Errorf("got %d sockets, want the two that respond to pings", got)
 		}
 
 		p.revoked.Store(true)
-		<-time.After(26 * time.Second)
+		time.Sleep(26 * time.Second)
 		if got := p.Node(0).Sockets().Len(); got != 0 {
 			p.Errorf("got %d sockets after the revocation, want 0", got)
 		}
@@ -448,7 +448,7 @@ func TestSocketLifetime(t *testing.T) {
 func TestSocketShutdownFinishesMessage(t *testing.T) {
 	runPaging(t, 1, func(p *paging) {
 		k := p.open("/pagers/1").send(`{"do":"who","n":3}`)
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		p.Go(func(context.Context) { p.Replace(0) })
 		k.want("ann acme/1", "1012 restart")
 	})
@@ -503,7 +503,7 @@ func TestSocketOrderUnderFaults(t *testing.T) {
 		ctx, cancel := context.WithTimeout(p.Context(), 10*time.Minute)
 		defer cancel()
 		p.Go(func(context.Context) {
-			for n := 1; n <= total && ctx.Err() == nil; <-time.After(time.Second) {
+			for n := 1; n <= total && ctx.Err() == nil; time.Sleep(time.Second) {
 				if _, err := changePager.Ask(sharding.CommandID(ctx, fmt.Sprint(n)), p, "acme/1", pagerEvent{Texts: []string{fmt.Sprint(n)}}); err == nil {
 					n++
 				}
@@ -518,7 +518,7 @@ func TestSocketOrderUnderFaults(t *testing.T) {
 			p.Heal()
 		})
 		last := 0
-		for ; last < total && ctx.Err() == nil; <-time.After(time.Second) {
+		for ; last < total && ctx.Err() == nil; time.Sleep(time.Second) {
 			k, _ := p.dial("/pagers/1")
 			attempt, stop := context.WithTimeout(ctx, time.Minute)
 			for n := 0; k.Conn != nil && last < total && wsjson.Read(attempt, k.Conn, &n) == nil; last = max(last, n) {

@@ -99,7 +99,7 @@ func TestStreamClosesWhenCallerIsRevoked(t *testing.T) {
 			c.Fatal(err)
 		}
 		defer resp.Body.Close() //nolint:errcheck // it was only read
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		revoked.Store(true)
 		start := time.Now()
 		text, _ := io.ReadAll(resp.Body)

@@ -246,7 +246,7 @@ func TestTenantHoldsInEveryPlace(t *testing.T) {
 					}
 				}
 
-				<-time.After(70 * time.Second)
+				time.Sleep(70 * time.Second)
 				for e, tt := range want {
 					outcome, done := s.outcomes.Load(e.Name)
 					err, _ := outcome.(error)

@@ -70,16 +70,16 @@ func TestOrdinaryHandlerLosesRevokedCaller(t *testing.T) {
 			defer conn.CloseNow() //nolint:errcheck // the server has closed it
 		}
 
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		before := open.Load()
 		revoked.Store(true)
-		<-time.After(26 * time.Second)
+		time.Sleep(26 * time.Second)
 		if before != 4 || open.Load() != 0 {
 			c.Errorf("got %d clients before the revocation and %d after it, want 4 and 0", before, open.Load())
 		}
 
 		checks.Store(0)
-		<-time.After(30 * time.Second)
+		time.Sleep(30 * time.Second)
 		if checks.Load() != 0 {
 			c.Errorf("got %d checks of closed connections, want 0", checks.Load())
 		}
@@ -98,7 +98,7 @@ func TestOrdinaryHandlerWithOneTimeTicket(t *testing.T) {
 			return api.Caller{User: "ann"}, nil
 		}
 		m.HandleFunc("GET /socket", func(w http.ResponseWriter, r *http.Request) {
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 			_, _ = fmt.Fprint(w, r.Context().Err())
 		})
 		if w := record(t.Context(), m, "GET", "/socket", "", "Upgrade", "websocket"); w.Body.String() != "<nil>" {

@@ -42,7 +42,7 @@ func TestWatchAcrossRestarts(t *testing.T) {
 		for i, fault := range []func(int){c.Kill, c.Kill, c.Kill, func(node int) { c.Replace(node) }} {
 			fault(i % 3)
 			c.Heal()
-			<-time.After(5 * time.Second)
+			time.Sleep(5 * time.Second)
 			want, err := writeNote.Ask(ctx, c, "a", "x")
 			began := time.Now()
 			if got := <-replies; err != nil || got != want || time.Since(began) > 100*time.Millisecond {
@@ -103,7 +103,7 @@ func TestWatchInRepeatedFunction(t *testing.T) {
 		})
 		c.Go(func(ctx context.Context) {
 			for _, command := range []sharding.Method[int, int]{raise, increase} {
-				<-time.After(3 * time.Second)
+				time.Sleep(3 * time.Second)
 				_, _ = command.Ask(ctx, c, "a", 1)
 			}
 		})

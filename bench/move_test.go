@@ -296,7 +296,7 @@ func BenchmarkLeave(b *testing.B) {
 			b.Error(err)
 		}
 
-		<-time.After(2 * time.Second)
+		time.Sleep(2 * time.Second)
 		calls, failed, slowest := stop()
 		b.ReportMetric(took.Seconds(), "s")
 		b.ReportMetric(float64(had), "shards")

@@ -102,13 +102,13 @@ func (e *echo[T]) elsewhere(ctx context.Context, tb testing.TB, n *holdfast.Node
 	var ids []string
 	for i := 0; len(ids) < want; i++ {
 		if i > 100*want { // the other process has no shards yet, or lost them: let it work
-			<-time.After(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond)
 			i, ids = 0, nil
 		}
 		id := fmt.Sprintf("tenant-a/%d", i)
 		pid, err := e.where.Ask(ctx, n, id, e.wrap(""))
 		for err != nil && ctx.Err() == nil { // a busy machine may hold a node up for longer than its session
-			<-time.After(10 * time.Millisecond)
+			time.Sleep(10 * time.Millisecond)
 			pid, err = e.where.Ask(ctx, n, id, e.wrap(""))
 		}
 		if err != nil {

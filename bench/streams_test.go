@@ -63,7 +63,7 @@ func runStreams(spec string) error {
 	replies := workflow.New("reply", func(ctx context.Context, w *workflow.Run, p streamPlan) (int, error) {
 		return workflow.Step(ctx, w, "generate", func(ctx context.Context) (n int, err error) {
 			for due := p.From; due.Before(p.Until) && err == nil; due, n = due.Add(valueEvery), n+1 {
-				<-time.After(time.Until(due))
+				time.Sleep(time.Until(due))
 				// The latency counts from the planned time, so it includes the delays of a busy node.
 				err = errors.Join(ctx.Err(), values.Write(ctx, streamedValue{n, due.UnixMicro(), " token"}))
 			}
@@ -134,7 +134,7 @@ func BenchmarkStreams(b *testing.B) {
 		var clients sync.WaitGroup
 		for i := range streamCount {
 			clients.Go(func() {
-				<-time.After(prepareFor / 2 * time.Duration(i) / streamCount)
+				time.Sleep(prepareFor / 2 * time.Duration(i) / streamCount)
 				first := from.Add(2 * valueEvery * time.Duration(i) / streamCount) // independent steps are not in phase
 				var err error
 				latencies[i], err = followStream(b.Context(), fmt.Sprintf("http://%s/replies/%d-%d", addrs[i%len(addrs)], round, i), streamPlan{first, first.Add(lasts)})
@@ -144,9 +144,9 @@ func BenchmarkStreams(b *testing.B) {
 			})
 		}
 
-		<-time.After(time.Until(from))
+		time.Sleep(time.Until(from))
 		before := usage()
-		<-time.After(time.Until(from.Add(lasts)))
+		time.Sleep(time.Until(from.Add(lasts)))
 		after := usage()
 		clients.Wait()
 		all := slices.Concat(latencies...)

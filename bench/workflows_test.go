@@ -89,7 +89,7 @@ func interrupted(tb testing.TB, n int) []time.Duration {
 					return step.Began
 				}
 			}
-			<-time.After(beat)
+			time.Sleep(beat)
 		}
 	}
 	begun := time.Now()
@@ -158,7 +158,7 @@ func longWorkflow(tb testing.TB, steps int) time.Duration {
 		if s.Stage == workflow.Waiting && s.Count == steps+1 {
 			break
 		}
-		<-time.After(20 * time.Millisecond)
+		time.Sleep(20 * time.Millisecond)
 	}
 
 	if err := first.Shutdown(ctx); err != nil {
@@ -270,7 +270,7 @@ func sleep(tb testing.TB, n, due int) (out sleepers) {
 			tb.Logf("the node knows %d of %d when the first is due: this machine is too slow for these figures", known, n)
 			break
 		}
-		<-time.After(max(50*time.Millisecond, time.Duration(n)*2*time.Microsecond)) // it counts them all each time
+		time.Sleep(max(50*time.Millisecond, time.Duration(n)*2*time.Microsecond)) // it counts them all each time
 	}
 
 	out.bytes = (heap() - before) / float64(n)

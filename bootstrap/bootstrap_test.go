@@ -392,7 +392,7 @@ func TestNodeJoinsAfterLostClaim(t *testing.T) {
 		claims := 0
 		j := &joiner{w: w, n: 1, form: func(context.Context) error { claims++; return nil }}
 		go func() { done <- b.Run(t.Context(), j) }()
-		<-time.After(9 * time.Second) // virtual time: past one margin, and not two
+		time.Sleep(9 * time.Second) // virtual time: past one margin, and not two
 		synctest.Wait()
 		if claims != 1 {
 			t.Errorf("tried to claim %d times within a margin, want once", claims)
@@ -468,7 +468,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 		b := w.bootstrap(w.conf(1))
 		done := make(chan error, 1)
 		go func() { done <- b.Run(ctx, &joiner{w: w, n: 1}) }()
-		<-time.After(3200 * time.Millisecond) // virtual time: in the middle of a round
+		time.Sleep(3200 * time.Millisecond) // virtual time: in the middle of a round
 		stopped := errors.New("task is stopping")
 		cancel(stopped)
 		synctest.Wait()

@@ -372,7 +372,7 @@ func (n *nodes) whole() {
 }
 
 // pause lets d pass.
-func pause(d time.Duration) { <-time.After(d) }
+func pause(d time.Duration) { time.Sleep(d) }
 
 // replace has a process leave in good order, and another take its place.
 func (n *nodes) replace(place int) {

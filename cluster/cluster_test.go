@@ -194,7 +194,7 @@ func TestNewGenerationWaitsForOldSessions(t *testing.T) {
 		if err := again.Form(r.within(time.Second)); !errors.Is(err, ErrClaimed) {
 			t.Fatalf("got %v, want ErrClaimed until the store has confirmed the refusals", err)
 		}
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		start := time.Now()
 		again.mustForm()
 		if took, want := time.Since(start), again.cfg.Timing.sessions().ExpireAfter(); took < want {
@@ -286,7 +286,7 @@ func TestPausedOwnerNeverOverlapsNewOwner(t *testing.T) {
 			r.net.Hang(victim.self)
 			for start := time.Now(); time.Since(start) < d; {
 				r.owners.check(nodes...)
-				<-time.After(5 * time.Millisecond)
+				time.Sleep(5 * time.Millisecond)
 			}
 			r.net.Resume(victim.self)
 			r.await(testTimeout, "all nodes serve again", func() bool { r.owners.check(nodes...); return served(nodes...) })

@@ -20,7 +20,7 @@ func TestDistantLeaderKeepsAllSessions(t *testing.T) {
 			r.net.Delay(n.self, far.self, 200*time.Millisecond)
 		}
 		for range 400 {
-			<-time.After(50 * time.Millisecond)
+			time.Sleep(50 * time.Millisecond)
 			if i := slices.IndexFunc(nodes, func(n *node) bool { return !n.SessionValid() }); i >= 0 {
 				t.Fatalf("%s has no session, although all hear one another", nodes[i].self)
 			}

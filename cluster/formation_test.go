@@ -158,7 +158,7 @@ func (f *formation) run(change ...func(*Config)) (took time.Duration, err error)
 	nodes, errs := make([]*node, formationNodes), make([]error, formationNodes)
 	var wg sync.WaitGroup
 	for _, i := range f.inOrderOfStart() {
-		<-time.After(time.Until(f.began.Add(f.starts[i])))
+		time.Sleep(time.Until(f.began.Add(f.starts[i])))
 		nodes[i] = f.boot(formationIP(i)+":25520", change...)
 		wg.Go(func() { errs[i] = f.bootstrap(ctx, i, nodes[i]) })
 	}

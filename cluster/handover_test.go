@@ -30,7 +30,7 @@ func TestDeathDuringLeadershipTransferIsCommittedAfterIt(t *testing.T) {
 		next, victim := others[0], others[1]
 		r.net.Cut(l.self, next.self)
 		handover := l.raftNode().LeadershipTransferToServer(raft.ServerID(next.self.ID), raftnet.Address(next.self))
-		<-time.After(10 * time.Millisecond)
+		time.Sleep(10 * time.Millisecond)
 		victim.kill()
 		rest := without(nodes, victim)
 		r.await(testTimeout, "the table of the majority shows the death", func() bool {
@@ -117,7 +117,7 @@ func TestSuccessorRenewsItsSession(t *testing.T) {
 			}
 			r.net.Cut(l.self, reachable[lost].self)
 			reachable = slices.Delete(reachable, lost, lost+1)
-			<-time.After(1300 * time.Millisecond) // two renewals and a half
+			time.Sleep(1300 * time.Millisecond) // two renewals and a half
 			if !l.Leads() {
 				break // too few are left
 			}

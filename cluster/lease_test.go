@@ -26,7 +26,7 @@ func (r *rig) formSoon(n *node) (took time.Duration) {
 		if !errors.Is(err, ErrClaimed) || time.Since(began) > testTimeout {
 			r.t.Fatalf("%s did not form a generation within %v: %v", n.self, time.Since(began), err)
 		}
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 	}
 }
 
@@ -39,7 +39,7 @@ func TestClusterRecoversAfterLeaseWhenAllHostsVanish(t *testing.T) {
 			for _, n := range nodes {
 				r.vanish(n)
 			}
-			<-time.After(before)
+			time.Sleep(before)
 			took := r.formSoon(fresh)
 			if took < time.Minute || took > 75*time.Second {
 				t.Errorf("after %v: served again after %v, want the lease of 1m0s and little more", before, took)
@@ -58,7 +58,7 @@ func TestNoNewGenerationWhileLeaderRenewsLease(t *testing.T) {
 			if err := fresh.Form(r.within(5 * time.Second)); !errors.Is(err, ErrClaimed) {
 				t.Fatalf("got %v, want ErrClaimed: the cluster lives", err)
 			}
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 		}
 		if !served(nodes...) {
 			t.Error("the cluster serves no more")
@@ -80,7 +80,7 @@ func TestSessionsExpireBeforeLeaseDuringStoreOutage(t *testing.T) {
 		formed := make(chan time.Duration, 1)
 		go func() { formed <- r.formSoon(fresh) }()
 		for ended == 0 {
-			<-time.After(10 * time.Millisecond)
+			time.Sleep(10 * time.Millisecond)
 			if !nodes[0].SessionValid() && !nodes[1].SessionValid() && !nodes[2].SessionValid() {
 				ended = time.Since(began)
 			}
@@ -135,7 +135,7 @@ func TestLeaderWithoutStoreTransfersLeadership(t *testing.T) {
 		away.Store(true)
 		r.await(testTimeout, "a node that reaches the store leads", func() bool { l := leader(nodes...); return l != nil && l != first })
 		for range 1200 {
-			<-time.After(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond)
 			for _, n := range nodes {
 				if !n.SessionValid() {
 					t.Fatalf("%s has lost its session, although two nodes reach the store", n.self)

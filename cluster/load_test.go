@@ -153,7 +153,7 @@ func TestHotShardsAreSpreadByMeasuredLoad(t *testing.T) {
 		nodes = formed
 		mu.Unlock()
 
-		<-time.After(3 * time.Minute) // longer than moveCooldown
+		time.Sleep(3 * time.Minute) // longer than moveCooldown
 		busy := nodes[0].row(0).Owner
 		mu.Lock()
 		for i := range shards {
@@ -176,9 +176,9 @@ func TestHotShardsAreSpreadByMeasuredLoad(t *testing.T) {
 			}
 			return n
 		}
-		<-time.After(6 * time.Minute) // until the averages have caught up
+		time.Sleep(6 * time.Minute) // until the averages have caught up
 		before := moves()
-		<-time.After(5 * time.Minute)
+		time.Sleep(5 * time.Minute)
 		if got := moves(); got != before {
 			t.Errorf("%d shards moved on while the load stayed the same", got-before)
 		}

@@ -117,7 +117,7 @@ func TestManuallyMovedShardStays(t *testing.T) {
 			}
 		}
 
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		ordered := 0
 		for i := range testShards {
 			if row := a.row(i); row.Ordered {

@@ -20,7 +20,7 @@ func (r *rig) leaveWhilePaused(old int, apart, paused time.Duration) []*node {
 	}
 	for i := range 3 {
 		fresh = append(fresh, r.join(addr(old+1+i), nodes[0]))
-		<-time.After(apart)
+		time.Sleep(apart)
 	}
 
 	r.awaitBalanced(append(fresh, nodes...)...)
@@ -37,7 +37,7 @@ func (r *rig) leaveWhilePaused(old int, apart, paused time.Duration) []*node {
 		}()
 	}
 
-	<-time.After(paused)
+	time.Sleep(paused)
 	frozen.Store(false)
 	for _, n := range fresh {
 		r.net.Resume(n.self)
@@ -70,7 +70,7 @@ func TestLeavingLeaderDoesNotDownPausedNonVoters(t *testing.T) {
 	slowtest.Skip(t)
 	inBubble(t, func(_ *testing.T, r *rig) {
 		fresh := r.leaveWhilePaused(5, 130*time.Millisecond, 14*time.Second) // longer than it takes to down them
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		r.checkMembers(fresh...)
 	})
 }

@@ -34,7 +34,7 @@ func TestShardsOfANewClusterMoveFasterThanLaterOnes(t *testing.T) {
 			t.Errorf("after the start %d shards moved at a time, want the half of %d that the second node gets", got, testShards)
 		}
 
-		<-time.After(freshFor)
+		time.Sleep(freshFor)
 		if got := mostMoving(first, second, r.join(addr(3), first)); got != 1 {
 			t.Errorf("later %d shards moved at a time, want 1 as Config.Moves says", got)
 		}

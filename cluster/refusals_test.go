@@ -95,7 +95,7 @@ func TestTrustedRefusalsDoNotEvictMajority(t *testing.T) {
 	eachRefusal(t, nil, func(_ *testing.T, r *rig, victim *node, others []*node) {
 		r.watch(20*time.Second, func() { r.owners.check(r.nodes...) })
 		r.net.Heal()
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		if victim.keepsRunning() {
 			others = append(others, victim)
 		}
@@ -113,7 +113,7 @@ func TestRefusedNodeSuspendsItself(t *testing.T) {
 				for _, other := range others {
 					refusals["both"](r, nodes[i], other)
 				}
-				<-time.After(protocol.Grace - time.Millisecond)
+				time.Sleep(protocol.Grace - time.Millisecond)
 				if nodes[i].SessionValid() {
 					t.Errorf("node %d of %d has a session after its connections broke", i, size)
 				}
@@ -221,7 +221,7 @@ func TestRefusedNewcomerFormsNoGeneration(t *testing.T) {
 			if err := fresh.Form(r.within(5 * time.Second)); !errors.Is(err, ErrClaimed) {
 				t.Fatalf("got %v, want ErrClaimed", err)
 			}
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 		}
 
 		r.net.Heal()
@@ -282,7 +282,7 @@ func TestSupersededLeaderStopsServing(t *testing.T) {
 			if took := r.await(testTimeout, "the leader stops", func() bool { return !lead.SessionValid() }); took > 1600*time.Millisecond {
 				t.Errorf("lease %v: the leader served for %v, want it to stop when it next reads the claim", lease, took)
 			}
-			<-time.After(2 * time.Second)
+			time.Sleep(2 * time.Second)
 			r.watch(5*time.Second, func() {
 				for _, n := range nodes {
 					if n.SessionValid() {

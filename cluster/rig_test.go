@@ -196,7 +196,7 @@ func (r *rig) boot(addr string, change ...func(*Config)) *node {
 		trCancel() // the listener closes last
 	})
 	r.nodes = append(r.nodes, n)
-	<-time.After(time.Millisecond) // in virtual time: then both run
+	time.Sleep(time.Millisecond) // in virtual time: then both run
 	return n
 }
 
@@ -228,7 +228,7 @@ func (r *rig) form(n int) []*node {
 	}
 	r.awaitBalanced(nodes...)
 	// Let the last entries reach all voters. A candidate that lacks one loses the quick election after a crash.
-	<-time.After(time.Microsecond)
+	time.Sleep(time.Microsecond)
 	return nodes
 }
 
@@ -313,7 +313,7 @@ func (r *rig) await(d time.Duration, what string, cond func() bool) time.Duratio
 			}
 			r.t.Fatalf("waited %v for: %s", d, what)
 		}
-		<-time.After(5 * time.Millisecond)
+		time.Sleep(5 * time.Millisecond)
 	}
 	return time.Since(start)
 }

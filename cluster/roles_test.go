@@ -16,10 +16,10 @@ func (r *rig) formTiers() (front, back []*node) {
 		front = append(front, r.join(addr(4-i), front[0]))
 	}
 	for i := range 3 {
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		back = append(back, r.join(addr(5+i), front[0], func(c *Config) { c.Self.Roles = []string{"back"} }))
 	}
-	<-time.After(10 * time.Second)
+	time.Sleep(10 * time.Second)
 	return front, back
 }
 
@@ -43,7 +43,7 @@ func TestFormerVoterSurvivesCrashes(t *testing.T) {
 			n := front[survivor]
 			g := n.View().Generation
 			r.killAll(without(front, n))
-			<-time.After(30 * time.Second)
+			time.Sleep(30 * time.Second)
 			for _, n := range append(back, n) {
 				if !n.keepsRunning() || !n.SessionValid() || n.View().Generation != g {
 					t.Errorf("%s is no longer a member of generation %d", n.self, g)

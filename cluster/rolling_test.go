@@ -39,13 +39,13 @@ func TestRollingUpdateMovesEachShardOnce(t *testing.T) {
 		version = "1.1.0"
 		var fresh []*node
 		for i := range n {
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 			fresh = append(fresh, r.join(addr(n+1+i), old[0]))
 		}
 
 		fresh[0].Observe(ownerHistory)
 		r.await(testTimeout, "all shards have gone ahead to the new nodes", func() bool { return served(fresh...) })
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		for _, o := range old {
 			if err := o.Leave(r.within(20 * time.Second)); err != nil {
 				t.Fatal(err)
@@ -59,7 +59,7 @@ func TestRollingUpdateMovesEachShardOnce(t *testing.T) {
 		}
 
 		r.await(testTimeout, "the new nodes serve alone", func() bool { return served(fresh...) && len(fresh[0].View().Members) == n })
-		<-time.After(2 * time.Second)
+		time.Sleep(2 * time.Second)
 		p := fresh[0].Placement().Types[0]
 		if p.Update.Number != 1 || p.Update.Mixed || p.Update.Had != n {
 			t.Errorf("update got %+v, want the first one, over, with %d members before", p.Update, n)
@@ -230,7 +230,7 @@ func TestLastingVersionMixIsRebalanced(t *testing.T) {
 			for i := range added {
 				nodes = append(nodes, r.join(addr(3+i), nodes[0], func(c *Config) { c.Self.AppVersion = "3" }))
 			}
-			<-time.After(within - 20*time.Second)
+			time.Sleep(within - 20*time.Second)
 			if wantServing := map[int][]*node{1: nodes[:2], 2: nodes[2:]}[added]; !served(wantServing...) {
 				t.Errorf("%d added: shards were rebalanced before the update had stalled", added)
 			}

@@ -47,7 +47,7 @@ func TestExpiredMemberMustSeeItsShardsMoveBeforeNewSession(t *testing.T) {
 			if victim.SessionValid() {
 				t.Fatal("got a session with a table that is older than its expiry")
 			}
-			<-time.After(5 * time.Millisecond)
+			time.Sleep(5 * time.Millisecond)
 		}
 		victim.refusesPushes.Store(false)
 		r.await(testTimeout, "the session is back", func() bool { r.owners.check(nodes...); return victim.SessionValid() })
@@ -96,7 +96,7 @@ func TestNewLeaderAssignsNoShardsToExpiredMember(t *testing.T) {
 					t.Fatalf("a shard goes to %s, which is cut off: %+v", lost.self, row)
 				}
 			}
-			<-time.After(time.Millisecond)
+			time.Sleep(time.Millisecond)
 		}
 	})
 }

@@ -133,7 +133,7 @@ func TestThousandMembersFollowFiveVoters(t *testing.T) {
 		}
 		profiler.do(true)
 		p0, b0, r0, c0 := seen.read()
-		<-time.After(idle)
+		time.Sleep(idle)
 		p1, b1, r1, c1 := seen.read()
 		perSecond := func(from, to int64) int64 { return (to - from) / int64(idle/time.Second) }
 		t.Logf("idle leader, each second: %d pushes with %d bytes, %d renewals with %d bytes",
@@ -209,7 +209,7 @@ func (r *rig) joinAll(nodes []*node, through *node) {
 // awaitMany is await for many nodes. It does not print the state of each.
 func (r *rig) awaitMany(d time.Duration, what string, cond func() bool) {
 	r.t.Helper()
-	for start := time.Now(); !cond(); <-time.After(5 * time.Millisecond) {
+	for start := time.Now(); !cond(); time.Sleep(5 * time.Millisecond) {
 		if time.Since(start) > d {
 			r.t.Fatalf("waited %v for: %s", d, what)
 		}

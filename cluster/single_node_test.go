@@ -72,7 +72,7 @@ func TestKilledLoneNodeIsReplacedWithoutWait(t *testing.T) {
 				if atOnce := took < 500*time.Millisecond; atOnce != (ended || i == 0) {
 					t.Errorf("node %d, the lock of the last one free: %v: served after %v", i+1, ended, took)
 				}
-				<-time.After(time.Minute)
+				time.Sleep(time.Minute)
 				n.kill()
 				if ended {
 					l.releaseLock(n)
@@ -95,7 +95,7 @@ func TestLockIsNamedOnlyWhileOneNodeMayHaveSession(t *testing.T) {
 		if got := r.claimedLock(); got != "" {
 			t.Errorf("two nodes: the claim names lock %q", got)
 		}
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if got := r.claimedLock(); got != "" {
 			t.Errorf("two nodes after a minute: the claim names lock %q", got)
 		}

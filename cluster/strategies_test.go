@@ -229,7 +229,7 @@ func TestSurvivorPausedDuringClaim(t *testing.T) {
 								return
 							}
 							r.net.Hang(first.self)
-							<-time.After(d)
+							time.Sleep(d)
 							r.net.Resume(first.self)
 						}
 						r.change = func(c *Config) {

@@ -208,7 +208,7 @@ func TestNodesThatLostAllOthersContinueWhenTheyReconnect(t *testing.T) {
 		for i, n := range nodes {
 			r.cutOff(n, nodes[i+1:]...)
 		}
-		<-time.After(45 * time.Second)
+		time.Sleep(45 * time.Second)
 		for _, a := range nodes {
 			for _, b := range without(nodes, a) {
 				r.net.Mend(a.self, b.self)

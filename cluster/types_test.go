@@ -22,7 +22,7 @@ func (r *rig) joinRefusal(at string, through *node, change func(*Config)) *Refus
 	err := n.Join(r.within(30*time.Second), []string{through.self.Addr})
 	var refused *RefusedError
 	if err != nil && !errors.As(err, &refused) { // the leader was changing, so try again as bootstrap does
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		err = n.Join(r.within(30*time.Second), []string{through.self.Addr})
 	}
 	if !errors.As(err, &refused) {
@@ -108,7 +108,7 @@ func TestCallerHostsNoShards(t *testing.T) {
 		r.change = func(c *Config) { c.Calls = []string{"account"} }
 		front := r.boot(addr(1))
 		front.mustForm()
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if rows, ok := front.Shards("account"); !ok || rows[0].State != placement.Unassigned {
 			t.Errorf("a type that is only called: got %v, %v, want it without owners", rows, ok)
 		}
@@ -150,7 +150,7 @@ func TestShardCountChangesWhenLastOldMemberLeaves(t *testing.T) {
 				n = tt.to
 				fresh := []*node{r.join(addr(3), old[0]), r.join(addr(4), old[0])}
 				r.await(testTimeout, "the cluster is at rest", func() bool { return served(append(fresh, old...)...) })
-				<-time.After(5 * time.Second)
+				time.Sleep(5 * time.Second)
 				if rows, _ := fresh[0].Shards("poller"); len(rows) != tt.from {
 					t.Errorf("while old members stay: got %d shards, want %d", len(rows), tt.from)
 				}

@@ -156,7 +156,7 @@ func TestActorTerminationCases(t *testing.T) {
 				done := make(chan error, 1)
 				go func() { done <- s.Run(t.Context(), Requested) }()
 				if !row.AlreadyStopped {
-					<-time.After(100 * time.Millisecond)
+					time.Sleep(100 * time.Millisecond)
 					select {
 					case err := <-done:
 						t.Fatalf("got the end of the run (%v) before that of the actor", err)

@@ -196,7 +196,7 @@ func (row runCase) run(t *testing.T) {
 			emitted = append(emitted, step.Emit)
 			mu.Unlock()
 		case step.SleepMS > 0:
-			<-time.After(time.Duration(step.SleepMS) * time.Millisecond)
+			time.Sleep(time.Duration(step.SleepMS) * time.Millisecond)
 		case step.Fail != "":
 			return errors.New(step.Fail)
 		case step.Hang:

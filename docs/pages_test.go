@@ -19,7 +19,7 @@ import (
 // found waits until a file has a text, and returns its first group.
 func found(t *testing.T, file, pattern string) string {
 	t.Helper()
-	for deadline := time.Now().Add(waittest.Limit(t)); time.Now().Before(deadline); <-time.After(50 * time.Millisecond) {
+	for deadline := time.Now().Add(waittest.Limit(t)); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -87,6 +87,6 @@ func patiently(t *testing.T, args string) string {
 		if time.Now().After(deadline) {
 			t.Fatalf("curl %s: %v: %s", args, err, out)
 		}
-		<-time.After(20 * time.Millisecond)
+		time.Sleep(20 * time.Millisecond)
 	}
 }

@@ -164,7 +164,7 @@ func TestWhoeverIsCalledByAFunctionPaysOnce(t *testing.T) {
 					bills = append(bills, b)
 					mu.Unlock()
 					ask(ctx, b, time.Duration(1+rnd.IntN(8))*time.Second)
-					<-time.After(time.Duration(rnd.IntN(1000)) * time.Millisecond)
+					time.Sleep(time.Duration(rnd.IntN(1000)) * time.Millisecond)
 				}
 			})
 		}

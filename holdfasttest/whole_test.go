@@ -81,7 +81,7 @@ func TestAWholeProgramRuns(t *testing.T) {
 			c.Fatal(err)
 		}
 		until := func(what string, is func() bool) {
-			for deadline := time.Now().Add(time.Minute); !is(); <-time.After(10 * time.Millisecond) {
+			for deadline := time.Now().Add(time.Minute); !is(); time.Sleep(10 * time.Millisecond) {
 				if time.Now().After(deadline) {
 					c.Fatal(what)
 				}

@@ -61,7 +61,7 @@ func TestHealthChecksAreThoseOfTheRows(t *testing.T) {
 					if construction != nil {
 						t.Fatal(construction)
 					}
-					defer func() { <-time.After(time.Minute) }() // the slow one ends too
+					defer func() { time.Sleep(time.Minute) }() // the slow one ends too
 					began := time.Now()
 					r := h.Ask(t.Context(), kind)
 					line := r.Line()
@@ -113,7 +113,7 @@ func checkOf(t *testing.T, text string) func(context.Context) error {
 			t.Fatal(err)
 		}
 		return func(context.Context) error {
-			<-time.After(d)
+			time.Sleep(d)
 			return nil
 		}
 	case text == "invalid", text == "wrong type", text == "missing", text == "ctor error":

@@ -66,7 +66,7 @@ func (h *half) read(b []byte) (int, error) {
 		}
 		select {
 		case <-changed:
-			<-time.After(wakeUp)
+			time.Sleep(wakeUp)
 		case <-over:
 		}
 	}
@@ -186,9 +186,9 @@ func TestAConnectionMayWaitForItsFirstRequestAsForTheNext(t *testing.T) {
 		for _, wait := range []time.Duration{0, 20 * time.Second, 605 * time.Second} { // Google's load balancers wait 600 s
 			c := p.dial(t)
 			for range 2 {
-				<-time.After(wait)
+				time.Sleep(wait)
 				c.say(posted[:len(posted)-2])
-				<-time.After(10 * time.Second) // the body has longer than the head
+				time.Sleep(10 * time.Second) // the body has longer than the head
 				c.say(posted[len(posted)-2:])
 				if got := c.answer(); got != "200 body close=false <nil>" {
 					t.Errorf("a request after %v got %q, want its answer", wait, got)
@@ -212,7 +212,7 @@ func TestAHeadThatHasBegunHasLittleTime(t *testing.T) {
 				c.say(before)
 				c.answer()
 			}
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 			c.say("GET / HTTP/1.1\r\n")
 			began := time.Now()
 			if got := c.answer(); got != "unexpected EOF" || time.Since(began).Round(time.Second) != 5*time.Second {
@@ -255,7 +255,7 @@ func TestRequestDuringStopIsServed(t *testing.T) {
 					c.answer()
 				}
 
-				<-time.After(test.idle)
+				time.Sleep(test.idle)
 				synctest.Wait()
 				if test.after == 0 {
 					c.say(posted) // has arrived, and the server does not know yet
@@ -263,7 +263,7 @@ func TestRequestDuringStopIsServed(t *testing.T) {
 
 				stop()
 				if test.after > 0 {
-					<-time.After(test.after)
+					time.Sleep(test.after)
 					c.say(posted)
 				}
 				if got := c.answer(); got != last {
@@ -284,7 +284,7 @@ func TestSilentConnectionsEndSoonWhenTheServerStops(t *testing.T) {
 			c := p.dial(t)
 			c.say(first)
 		}
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		began := time.Now()
 		stop()
 		if err := <-ended; err != nil || time.Since(began) > 300*time.Millisecond {

@@ -18,13 +18,13 @@ func TestWaitQuietCountsFromTheLastNewConnection(t *testing.T) {
 		var d httpapi.Drain
 		d.ConnState(nil, http.StateNew) // before draining: does not count
 		d.ConnState(nil, http.StateActive)
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 		start := time.Now()
 		go func() {
-			<-time.After(3 * time.Second)
+			time.Sleep(3 * time.Second)
 			d.ConnState(nil, http.StateNew)
 			d.ConnState(nil, http.StateActive)
-			<-time.After(4 * time.Second)
+			time.Sleep(4 * time.Second)
 			d.ConnState(nil, http.StateActive) // not a new one
 			d.ConnState(nil, http.StateIdle)
 			d.ConnState(nil, http.StateClosed)
@@ -62,7 +62,7 @@ func TestWaitRequestsWaitsForThoseInFlight(t *testing.T) {
 			t.Fatalf("without requests got %v, want nil", err)
 		}
 		h := d.Middleware(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-			<-time.After(time.Duration(len(r.URL.Path)) * time.Second)
+			time.Sleep(time.Duration(len(r.URL.Path)) * time.Second)
 		}))
 		start := time.Now()
 		for _, path := range []string{"/", "/1234"} {

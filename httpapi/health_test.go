@@ -59,13 +59,13 @@ func TestAGateRemembersSinceWhenItIsClosed(t *testing.T) {
 		g := h.Gate("cluster", "")
 		since := func() time.Time { return h.Ask(t.Context(), httpapi.Ready).Reasons[0].Since }
 		start := time.Now()
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		g.Close("another reason")
 		if got := since(); !got.Equal(start) {
 			t.Errorf("since got %v, want the start: another reason does not make it younger", got)
 		}
 		g.Open()
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		g.Close("again")
 		if got := since().Sub(start); got != 2*time.Second {
 			t.Errorf("since got %v after the start, want 2s", got)
@@ -78,7 +78,7 @@ func TestChecksRunInParallelAndSayWhatIsWrong(t *testing.T) {
 		h := httpapi.NewHealth(httpapi.HealthConfig{})
 		for _, name := range []string{"b", "a", "c"} {
 			add(t, h, httpapi.Ready, name, func(context.Context) error {
-				<-time.After(600 * time.Millisecond)
+				time.Sleep(600 * time.Millisecond)
 				if name == "c" {
 					return nil
 				}
@@ -103,14 +103,14 @@ func TestACheckRemembersSinceWhenItFails(t *testing.T) {
 		var err error
 		add(t, h, httpapi.Ready, "store", func(context.Context) error { return err })
 		h.Ask(t.Context(), httpapi.Ready)
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		err = errors.New("down")
 		failed := time.Now()
 		for range 3 {
 			if got := h.Ask(t.Context(), httpapi.Ready).Reasons[0].Since; !got.Equal(failed) {
 				t.Errorf("since got %v, want %v", got, failed)
 			}
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 		}
 	})
 }
@@ -130,7 +130,7 @@ func TestHangingCheckIsReported(t *testing.T) {
 			t.Errorf("got %q, want both checks", got)
 		}
 
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		if why := h.Ask(t.Context(), httpapi.Ready).Reasons; !why[1].Since.Equal(start) || why[1].Message != "no response after 7s" {
 			t.Errorf("asked again got %+v, want it to count from the start", why)
 		}
@@ -144,7 +144,7 @@ func TestChecksRunOnceAtATime(t *testing.T) {
 		var runs atomic.Int32
 		add(t, h, httpapi.Ready, "store", func(context.Context) error {
 			runs.Add(1)
-			<-time.After(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond)
 			return errors.New("down")
 		})
 		var wg sync.WaitGroup

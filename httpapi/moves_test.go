@@ -24,7 +24,7 @@ func TestMoveIsReportedWithPhases(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		after := func(d time.Duration) { <-time.After(d) }
+		after := func(d time.Duration) { time.Sleep(d) }
 		key := placement.Key{Type: "account"}
 		m.Reset(nil, nil) // before there is a cluster
 		m.Reset([]member.Member{moveMember("a", member.Up, "1"), moveMember("b", member.Up, "1")}, row(0, placement.Shard{State: placement.Running, Owner: "a", Epoch: 5}))

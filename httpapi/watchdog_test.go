@@ -46,25 +46,25 @@ func TestStuckLoopIsReportedAfterLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		steer, watch := &loop{}, &loop{}
 		w := startWatchdog(t, map[string]*loop{"steer": steer, "cluster": watch})
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if err := w.Check(t.Context()); err != nil {
 			t.Errorf("while both turn got %v", err)
 		}
 
 		steer.stuck.Store(true)
-		<-time.After(9 * time.Second)
+		time.Sleep(9 * time.Second)
 		if err := w.Check(t.Context()); err != nil {
 			t.Errorf("within the bound got %v", err)
 		}
 
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		err := w.Check(t.Context())
 		if err == nil || !strings.Contains(err.Error(), "the steer loop has made no progress for 1") || strings.Contains(err.Error(), "cluster") {
 			t.Errorf("after the bound got %v, want the steer loop", err)
 		}
 
 		steer.stuck.Store(false)
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		synctest.Wait()
 		if err := w.Check(t.Context()); err != nil {
 			t.Errorf("after it went on got %v", err)
@@ -78,7 +78,7 @@ func TestStarvationIsNotReportedAsHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &loop{}
 		w := startWatchdog(t, map[string]*loop{"steer": l})
-		<-time.After(1500 * time.Millisecond)
+		time.Sleep(1500 * time.Millisecond)
 		l.stuck.Store(true)
 		// Ticks that nobody takes are dropped by the ticker. The bubble cannot stop
 		// the watchdog's goroutine, so the lock that it takes in turns stands for it.
@@ -87,7 +87,7 @@ func TestStarvationIsNotReportedAsHang(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		l.stuck.Store(false)
 		close(release)
 		synctest.Wait()

@@ -58,22 +58,22 @@ func TestTokenFileIsReadAgain(t *testing.T) {
 		check("at first", "token 1", "token-wrong")
 		certtest.Write(t, file, []byte(two))
 		check("at once", "token 1", "token-wrong")
-		<-time.After(reload.Pause)
+		time.Sleep(reload.Pause)
 		check("replaced by one of the same length", "token-wrong", "token 1")
 		certtest.Write(t, file, []byte(one+"\n"+two))
-		<-time.After(reload.Pause)
+		time.Sleep(reload.Pause)
 		check("both while it is rotated", "token 1", "token 2")
 		certtest.Write(t, file, []byte(one+"\nshort"))
-		<-time.After(reload.Pause)
+		time.Sleep(reload.Pause)
 		check("with a bad line nothing changes", "token 1", "token 2")
 		if err := os.Remove(file); err != nil {
 			t.Fatal(err)
 		}
 
-		<-time.After(reload.Pause)
+		time.Sleep(reload.Pause)
 		check("nor when it is missing", "token 1", "token 2")
 		certtest.Write(t, file, []byte(""))
-		<-time.After(reload.Pause)
+		time.Sleep(reload.Pause)
 		check("an empty file takes them away", "writes-disabled", "writes-disabled")
 	})
 }
@@ -152,11 +152,11 @@ func TestCertificatesAreReadAgain(t *testing.T) {
 		check("another server certificate expected", next, nil, false, 0)
 
 		replace(next)
-		<-time.After(reload.Pause)
+		time.Sleep(reload.Pause)
 		check("after both were replaced", next, nextClient, true, 1)
 		check("the old client", next, oldClient, false, 0)
 		certtest.Write(t, conf.KeyFile, []byte("not a key"))
-		<-time.After(reload.Pause)
+		time.Sleep(reload.Pause)
 		check("a key that is being written", next, nextClient, true, 1)
 	})
 }

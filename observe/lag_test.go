@@ -13,7 +13,7 @@ import (
 func TestTheLagIsTheAgeOfTheOldestAppendAndAWindowOfThoseBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l lag
-		after := func(d time.Duration) time.Time { <-time.After(d); return time.Now() }
+		after := func(d time.Duration) time.Time { time.Sleep(d); return time.Now() }
 		if got := l.read(time.Now()); got != (JournalLag{Window: 10 * time.Second}) {
 			t.Errorf("got %+v before any append", got)
 		}

@@ -120,10 +120,10 @@ func TestAStreamCountsUntilItBegins(t *testing.T) {
 	m, read := metrics(t)
 	synctest.Test(t, func(t *testing.T) {
 		observe.HTTP(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			<-time.After(2 * time.Second)
+			time.Sleep(2 * time.Second)
 			w.Header().Set("Content-Type", "text/event-stream")
 			w.WriteHeader(http.StatusOK)
-			<-time.After(time.Hour)
+			time.Sleep(time.Hour)
 		}), m, nil).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody))
 	})
 	wantLines(t, read(), `http_server_request_duration_seconds_sum{http_request_method="GET",http_response_status_code="200",url_scheme="http"} 2`)

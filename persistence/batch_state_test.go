@@ -55,7 +55,7 @@ func TestWritesOfBusyState(t *testing.T) {
 			typ := persistence.NewState[string]("account")
 			typ.Shards = 1
 			set := persistence.Update(typ, "set", func(_ string, n int) (string, error) {
-				<-time.After(tt.handler)
+				time.Sleep(tt.handler)
 				return strings.Repeat("x", tt.size+n), nil
 			}, func(s string) int { return len(s) - tt.size })
 
@@ -184,7 +184,7 @@ func playScoreboard(t *testing.T, seed uint64, batched bool) (log []string, larg
 			c.assign(nodes[0])
 		}
 
-		<-time.After(time.Until(due) + 5*time.Second)
+		time.Sleep(time.Until(due) + 5*time.Second)
 		synctest.Wait()
 		if states := history(t, store); len(states) > 0 && !strings.Contains(states[0], `"Due":0`) {
 			t.Errorf("seed %d: got state %v, want the reminder to have fired", seed, states)

@@ -50,7 +50,7 @@ func newPost(t *testing.T, then func(ctx context.Context, p *post) error) *post 
 		return *paid, nil
 	})
 	p.ship = sharding.Handle(accounts, "ship", func(_ *int, takes time.Duration) (int, error) {
-		<-time.After(takes)
+		time.Sleep(takes)
 		return 0, nil
 	})
 	parcels := persistence.NewType("parcel", func(sent int, _ parcelSent) int { return sent + 1 })
@@ -123,7 +123,7 @@ func TestUnstoredCommandWithCallsIsNotRepeated(t *testing.T) {
 func TestResultIsStoredAfterCallerGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPost(t, func(context.Context, *post) error {
-			<-time.After(2 * time.Second)
+			time.Sleep(2 * time.Second)
 			return nil
 		})
 		_, err := p.send.Ask(within(t, time.Second), p.Nodes[0], "7", "")
@@ -215,7 +215,7 @@ func TestCommandRunsOnceDuringMove(t *testing.T) {
 	}{
 		"4 s": {func(ctx context.Context, _ *post) error { return waitFor(ctx, 4*time.Second) }, 1},
 		"6.5 s, and ignores its ctx": {func(context.Context, *post) error {
-			<-time.After(6500 * time.Millisecond)
+			time.Sleep(6500 * time.Millisecond)
 			return nil
 		}, 1},
 		"12 s": {func(ctx context.Context, _ *post) error { return waitFor(ctx, 12*time.Second) }, 2},
@@ -254,7 +254,7 @@ func TestAReminderThatIsUnderWayWhenItsShardMovesIsStored(t *testing.T) {
 		runs := 0
 		persistence.Remind(typ, Order.Reminders, func(_ context.Context, _ persistence.Result[Order], rem persistence.Reminder) ([]OrderEvent, error) {
 			runs++
-			<-time.After(6500 * time.Millisecond) // it ignores its ctx, and ends in time
+			time.Sleep(6500 * time.Millisecond) // it ignores its ctx, and ends in time
 			return []OrderEvent{{Done: rem.Name}}, nil
 		})
 		store := memory.New()

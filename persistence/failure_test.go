@@ -208,7 +208,7 @@ func TestOneClaimServesAllEntitiesOfAShard(t *testing.T) {
 		b.accounts.Shards = 1
 		store := &faulty{Journal: memory.New()}
 		store.claim = func() error {
-			<-time.After(time.Second) // until all wait for it
+			time.Sleep(time.Second) // until all wait for it
 			store.mu.Lock()
 			defer store.mu.Unlock()
 			if store.claims == 1 {

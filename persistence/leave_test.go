@@ -78,7 +78,7 @@ func TestATimerOfADurableEntityRunsACommand(t *testing.T) {
 		c, nodes := newCluster(t, b.accounts, store)
 		c.assign(nodes[0])
 		shardtest.MustAsk(t.Context(), t, later, nodes[0], "a", Deposit{7})
-		<-time.After(11 * time.Second)
+		time.Sleep(11 * time.Second)
 		synctest.Wait()
 		if r, err := b.accounts.Load(t.Context(), store, "a"); err != nil || r.State.Balance != 7 || r.Seq != 1 {
 			t.Errorf("got %+v, %v, want the deposit stored by the timer alone", r, err)

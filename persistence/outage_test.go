@@ -45,7 +45,7 @@ func TestServiceResumesByItselfWhenTheStoreIsBack(t *testing.T) {
 		}
 
 		go func() {
-			<-time.After(10 * time.Second)
+			time.Sleep(10 * time.Second)
 			store.Script()
 		}()
 		if err := deposit(nodes[1], "a", time.Minute); err != nil {

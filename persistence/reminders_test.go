@@ -107,7 +107,7 @@ func (o *orders) stored(t *testing.T, store journal.Streams, id string) []string
 }
 
 func pass(d time.Duration) {
-	<-time.After(d)
+	time.Sleep(d)
 	synctest.Wait()
 }
 

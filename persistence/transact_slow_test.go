@@ -34,7 +34,7 @@ func TestTransactionWithSlowEntity(t *testing.T) {
 			sums := persistence.NewType("sum", func(sum, n int) int { return sum + n })
 			add := persistence.Handle(sums, "add", func(_, n int) ([]int, error) {
 				if n == 3 && c.abort {
-					<-time.After(12 * time.Second)
+					time.Sleep(12 * time.Second)
 					return nil, errors.New("no")
 				}
 				return []int{n}, nil
@@ -42,7 +42,7 @@ func TestTransactionWithSlowEntity(t *testing.T) {
 			sums.StuckAfter = -1
 			persistence.Effect(sums, func(_ context.Context, r persistence.Result[int], _ []int) {
 				if r.ID == c.slowEffect {
-					<-time.After(12 * time.Second)
+					time.Sleep(12 * time.Second)
 				}
 				mu.Lock()
 				defer mu.Unlock()
@@ -55,7 +55,7 @@ func TestTransactionWithSlowEntity(t *testing.T) {
 				if err := persistence.Transact(ctx, cluster, add.On("a", 1, nil), add.On("b", 2, nil), add.On("c", 3, nil)); (err != nil) != c.abort {
 					cluster.Errorf("got error %v, want one: %t", err, c.abort)
 				}
-				<-time.After(time.Minute)
+				time.Sleep(time.Minute)
 				mu.Lock()
 				defer mu.Unlock()
 				slices.Sort(effects)

@@ -285,7 +285,7 @@ func TestAskExpiresWithinTwoTicks(t *testing.T) {
 func TestUnansweredCountsSinceLastReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := newOutbox(remote.Bounds{})
-		second := func() { <-time.After(time.Second) }
+		second := func() { time.Sleep(time.Second) }
 		want := func(d time.Duration) {
 			t.Helper()
 			if got := o.Unanswered(); got != d {

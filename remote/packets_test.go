@@ -20,7 +20,7 @@ func receiveAll(p *packetConn, busy time.Duration) (ended time.Duration, err err
 		if err := in.receive(p); err != nil {
 			return time.Since(began), err
 		}
-		<-time.After(busy)
+		time.Sleep(busy)
 	}
 }
 
@@ -131,7 +131,7 @@ func TestAPacketMayTakeLongToArrive(t *testing.T) {
 		go func() { _, _ = io.Copy(in, out) }()
 		var link sync.WaitGroup
 		link.Go(func() { // 50 bytes a second, in pieces
-			for buf := make([]byte, 200); ; <-time.After(4 * time.Second) {
+			for buf := make([]byte, 200); ; time.Sleep(4 * time.Second) {
 				n, err := in.Read(buf)
 				if err != nil {
 					return

@@ -58,7 +58,7 @@ func TestLaneRecoversFromRefusals(t *testing.T) {
 	}
 
 	sidecar(t, to.Addr, b.Self().Addr)
-	for ctx := within(t); ; <-time.After(10 * time.Millisecond) {
+	for ctx := within(t); ; time.Sleep(10 * time.Millisecond) {
 		_, err := a.Ask(ctx, to, "echo", nil)
 		if err == nil {
 			return

@@ -76,7 +76,7 @@ func TestLargeRepliesLeaveRoomAndExpire(t *testing.T) {
 			t.Error("a small reply: got no room")
 		}
 
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if got, want := drain(t, q), []uint64{4, 0, 2}; !slices.Equal(got, want) {
 			t.Errorf("got the replies to %d, want %d, because nobody waits for the first any more", got, want)
 		}

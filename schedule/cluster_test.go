@@ -39,13 +39,13 @@ func logging(expression string) *schedule.Schedule {
 
 // until waits for a time after the start of virtual time.
 func until(d time.Duration) {
-	<-time.After(time.Until(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).Add(d)))
+	time.Sleep(time.Until(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).Add(d)))
 }
 
 // wantMinutes waits for as many occurrences as it wants, and compares them.
 func wantMinutes(c *holdfasttest.Cluster, want ...int) {
 	var got []int
-	for deadline := time.Now().Add(5 * time.Minute); len(got) < len(want) && time.Now().Before(deadline); <-time.After(time.Second) {
+	for deadline := time.Now().Add(5 * time.Minute); len(got) < len(want) && time.Now().Before(deadline); time.Sleep(time.Second) {
 		got, _ = read.Ask(c.Context(), c, "log", struct{}{})
 	}
 	if !slices.Equal(got, want) {

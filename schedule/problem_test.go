@@ -22,7 +22,7 @@ func TestFailingScheduleOnNode(t *testing.T) {
 		return errors.New("the ledger is locked")
 	})
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{job}}, func(c *holdfasttest.Cluster) {
-		<-time.After(100 * time.Second)
+		time.Sleep(100 * time.Second)
 		if open := c.Node(0).Problems(c.Context()).Problems; len(open) != 1 || open[0].What != "the schedule job keeps failing" || open[0].Do != "holdfast schedules list" {
 			c.Errorf("got %+v, want one problem that describes a schedule", open)
 		}

@@ -19,7 +19,7 @@ import (
 const day = 24 * time.Hour
 
 // pass lets virtual time pass. It starts on January 1, 2000 at 0:00 UTC.
-func pass(d time.Duration) { <-time.After(d) }
+func pass(d time.Duration) { time.Sleep(d) }
 
 // rig runs schedules without a cluster, and records their calls.
 type rig struct {

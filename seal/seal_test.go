@@ -132,7 +132,7 @@ func TestOtherNodesForgetAKeyInTime(t *testing.T) {
 		keys, elsewhere := seal.New(seal.InJournal(vault), seal.Config{}), seal.New(seal.InJournal(vault), seal.Config{})
 		never := seal.New(seal.InJournal(vault), seal.Config{CacheFor: -1})
 		mail := must[seal.Sealed](t)(seal.Seal(t.Context(), keys, "eve", address))
-		<-time.After(30 * time.Second)
+		time.Sleep(30 * time.Second)
 		for _, k := range []*seal.Keys{elsewhere, never} {
 			must[string](t)(seal.Open[string](t.Context(), k, mail))
 		}
@@ -143,7 +143,7 @@ func TestOtherNodesForgetAKeyInTime(t *testing.T) {
 			t.Errorf("without a cache: got %v, want ErrErased", err)
 		}
 
-		<-time.After(seal.DefaultCacheFor)
+		time.Sleep(seal.DefaultCacheFor)
 		if _, err := seal.Open[string](t.Context(), elsewhere, mail); !errors.Is(err, seal.ErrErased) {
 			t.Errorf("after a minute: got %v, want ErrErased", err)
 		}

@@ -72,7 +72,7 @@ func TestAnAnswerMayComeLater(t *testing.T) {
 		}
 		ask(0, time.Hour)
 		ask(1, time.Hour)
-		<-time.After(10 * time.Minute) // who waits keeps it in memory
+		time.Sleep(10 * time.Minute) // who waits keeps it in memory
 		shardtest.MustAsk(within(t, time.Minute), t, m["ring"], w.Nodes[0], "a", "ding")
 		for range 2 {
 			if a := <-answers; a.text != "ding" || a.err != nil {
@@ -96,7 +96,7 @@ func TestAnAnswerMayComeLater(t *testing.T) {
 		ask(1, time.Hour)
 		_, err := m["fail"].Ask(within(t, time.Minute), w.Nodes[0], "a", "")
 		wantCode(t, err, sharding.Failed)
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		shardtest.MustAsk(within(t, time.Minute), t, m["ring"], w.Nodes[1], "a", "dong")
 		for range 2 {
 			if a := <-answers; a.text != "dong" || a.err != nil {
@@ -119,7 +119,7 @@ func TestABusyEntityIsNotPassivated(t *testing.T) {
 			if started != tt.want {
 				t.Errorf("busy %s: got %d starts, want %d", tt.busy, started, tt.want)
 			}
-			<-time.After(10 * time.Minute)
+			time.Sleep(10 * time.Minute)
 		}
 	})
 }

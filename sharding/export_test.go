@@ -28,7 +28,7 @@ func (r *Regions) Lookup(ctx context.Context, entityType, id string, m *MethodDe
 // AskPast makes an attempt whose deadline has passed while it was on its way to the slot.
 func (r *Regions) AskPast(ctx context.Context, entityType, id string, m *MethodDef, request any) error {
 	deadline := r.sharedDeadline()
-	<-time.After(time.Until(deadline) + time.Millisecond)
+	time.Sleep(time.Until(deadline) + time.Millisecond)
 	s, _, failure := r.prepare(ctx, entityType, id, m)
 	if failure != nil {
 		return failure

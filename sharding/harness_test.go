@@ -175,7 +175,7 @@ func subtest(t *testing.T, name string, f func(t *testing.T)) {
 }
 
 // elapse lets d of the bubble's time pass, which takes none of ours.
-func elapse(d time.Duration) { <-time.After(d) }
+func elapse(d time.Duration) { time.Sleep(d) }
 
 // within is a ctx for one call.
 func within(t *testing.T, d time.Duration) context.Context {

@@ -343,7 +343,7 @@ func TestAQueuedCallMayTakeBackThatTheEntityLeaves(t *testing.T) {
 		typ := sharding.NewType[int]("job")
 		typ.Shards, typ.PassivateAfter = 1, -1
 		finish := sharding.HandleContext(typ, "finish", func(ctx context.Context, _ string, _ *int, wait time.Duration) (int, error) {
-			<-time.After(wait)
+			time.Sleep(wait)
 			return 0, sharding.Passivate(ctx)
 		})
 		begin := sharding.HandleContext(typ, "begin", func(ctx context.Context, _ string, _ *int, _ time.Duration) (int, error) {

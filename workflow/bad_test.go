@@ -46,7 +46,7 @@ func TestBadStepsBlockTheirWorkflowOnly(t *testing.T) {
 		},
 		"second goroutine": func(ctx context.Context, w *workflow.Run) (int, error) {
 			go func() { _ = w.Sleep(ctx, time.Second) }()
-			<-time.After(time.Millisecond)
+			time.Sleep(time.Millisecond)
 			return workflow.Step(ctx, w, "s", nothing)
 		},
 		"10000 steps": func(ctx context.Context, w *workflow.Run) (int, error) {
@@ -56,7 +56,7 @@ func TestBadStepsBlockTheirWorkflowOnly(t *testing.T) {
 		},
 		"must return then": func(ctx context.Context, w *workflow.Run) (int, error) {
 			return workflow.Step(ctx, w, "s", func(context.Context) (int, error) {
-				<-time.After(time.Hour) // it ignores its ctx
+				time.Sleep(time.Hour) // it ignores its ctx
 				return 1, nil
 			}, workflow.Timeout(time.Second))
 		},
@@ -82,13 +82,13 @@ func TestBadStepsBlockTheirWorkflowOnly(t *testing.T) {
 			t.Errorf("beside them: got %d, %v, want 1", got, err)
 		}
 
-		<-time.After(5 * time.Minute)
+		time.Sleep(5 * time.Minute)
 		for what := range mistakes {
 			if s, err := f.Status(ctx, w.client, what); err != nil || s.Stage != workflow.Blocked || !strings.Contains(s.Why, what) {
 				t.Errorf("%s: got %s (%s), %v, want blocked with a text that says so", what, s.Stage, s.Why, err)
 			}
 		}
-		<-time.After(time.Hour) // until the Step that ignores its context has returned
+		time.Sleep(time.Hour) // until the Step that ignores its context has returned
 	})
 }
 

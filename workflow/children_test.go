@@ -72,14 +72,14 @@ func TestParentGetsResultOfChildThatIsDeleted(t *testing.T) {
 			mustStart(within(t, time.Minute), t, parent, w.client, how, how)
 		}
 
-		<-time.After(26 * time.Hour)
+		time.Sleep(26 * time.Hour)
 		for _, how := range ways {
 			if s, err := nap.Status(within(t, time.Minute), w.client, how+"0"); !errors.Is(err, workflow.ErrNotFound) {
 				t.Errorf("%s: got %+v, %v, want the child to be deleted", how, s, err)
 			}
 		}
 
-		<-time.After(6 * time.Hour)
+		time.Sleep(6 * time.Hour)
 		for _, how := range ways {
 			got, err := parent.Wait(within(t, time.Minute), w.client, how)
 			if err != nil || !slices.Equal(got, []int{0, 5, -1}) {

@@ -114,7 +114,7 @@ func TestFinishedWorkflowDropsErasableReplies(t *testing.T) {
 			mustStart(ctx, t, f, w.client, id, in)
 		}
 
-		<-time.After(time.Minute) // waiting workflows have been evicted by now
+		time.Sleep(time.Minute) // waiting workflows have been evicted by now
 		if !strings.Contains(stored(t, store, "waits"), address) {
 			t.Error("a workflow that waits has nothing to run its function again with")
 		}
@@ -229,7 +229,7 @@ func TestErasedWorkflowLeavesNothing(t *testing.T) {
 			_, err := f.Wait(ctx, w.client, "waits")
 			waited <- err
 		}()
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		for _, id := range []string{"ended", "waits", "is cancelled"} {
 			if err := f.Erase(ctx, w.client, id, "the customer wants it"); err != nil {
 				t.Errorf("%s: got %v", id, err)
@@ -239,7 +239,7 @@ func TestErasedWorkflowLeavesNothing(t *testing.T) {
 		if err := <-waited; !errors.Is(err, workflow.ErrCancelled) {
 			t.Errorf("who waits got %v, want ErrCancelled", err)
 		}
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		for _, id := range []string{"ended", "waits", "is cancelled"} {
 			if text := stored(t, store, id); strings.Contains(text, address) || strings.Contains(text, "customer") {
 				t.Errorf("%s: the store has %s", id, text)

@@ -34,12 +34,12 @@ func TestHistoriesOfEndedWorkflowsAreDeletedInTime(t *testing.T) {
 			page := must[journal.Page](t)(store.Read(t.Context(), journal.Stream{Shard: journal.Shard{Type: "sleeper"}, ID: id}, 0, 0))
 			return len(page.Events)
 		}
-		<-time.After(day)
+		time.Sleep(day)
 		if got, err := f.Wait(within(t, time.Minute), w.client, "short"); got != 0 || err != nil {
 			t.Errorf("after a day: got %d, %v, want its result", got, err)
 		}
 
-		<-time.After(3 * day)
+		time.Sleep(3 * day)
 		if _, err := f.Status(within(t, time.Minute), w.client, "short"); !errors.Is(err, workflow.ErrNotFound) || events("short") != 0 {
 			t.Errorf("after 4 days: got %v and %d events, want nothing", err, events("short"))
 		}
@@ -47,7 +47,7 @@ func TestHistoriesOfEndedWorkflowsAreDeletedInTime(t *testing.T) {
 			t.Errorf("with the same id: got %d, %v, want another workflow", got, err)
 		}
 
-		<-time.After(3 * day)
+		time.Sleep(3 * day)
 		if got, err := f.Wait(within(t, time.Minute), w.client, "long"); got != 6 || err != nil {
 			t.Errorf("got %d, %v, want one that has not ended untouched", got, err)
 		}

@@ -127,7 +127,7 @@ func TestStepsEndWhenTheirShardMoves(t *testing.T) {
 		}
 
 		for i := range 2 * shards {
-			<-time.After(50 * time.Millisecond) // a step takes 300 ms
+			time.Sleep(50 * time.Millisecond) // a step takes 300 ms
 			k := placement.Key{Type: "mailer", Shard: i % shards}
 			for _, to := range w.Nodes {
 				if w.Row(k).State == placement.Running && w.Row(k).Owner != to.ID {

@@ -98,7 +98,7 @@ func TestWorkflowsAreListedWhereverTheyAre(t *testing.T) {
 		}
 
 		// Blocked ones are in no memory, and known all the same, also to whoever has them next.
-		<-time.After(3 * time.Minute)
+		time.Sleep(3 * time.Minute)
 		if got := list(workflow.Query{Limit: -1}).Open; !maps.Equal(got, want) {
 			t.Errorf("after 3 minutes: got %v, want %v", got, want)
 		}
@@ -139,7 +139,7 @@ func TestAWorkflowThatIsOverStaysOverWhenItIsBegunAgain(t *testing.T) {
 		ctx := within(t, time.Hour)
 		for range 2 {
 			mustStart(ctx, t, f, w.client, "a", 1)
-			<-time.After(10 * time.Minute)
+			time.Sleep(10 * time.Minute)
 			if n := w.Entities("job"); n != 0 {
 				t.Errorf("after 10 minutes: %d workflows are in memory, want none", n)
 			}
@@ -160,7 +160,7 @@ func TestARefusedBeginningLeavesAWorkflowAsItIs(t *testing.T) {
 		w := newWorld(t, 1, nil, f)
 		ctx := within(t, time.Hour)
 		mustStart(ctx, t, f, w.client, "a", 1)
-		<-time.After(10 * time.Minute) // it is out of memory
+		time.Sleep(10 * time.Minute) // it is out of memory
 		if err := f.Start(ctx, w.client, "a", 2); !errors.Is(err, workflow.ErrReused) {
 			t.Errorf("with another input: got %v, want %v", err, workflow.ErrReused)
 		}
@@ -246,7 +246,7 @@ func compareLists(t *testing.T, seed uint64, seen map[workflow.Stage]bool) {
 			_ = f.Retry(ctx, w.client, ids[random.IntN(len(ids))])
 		}
 
-		<-time.After(time.Duration(random.IntN(300)) * time.Second)
+		time.Sleep(time.Duration(random.IntN(300)) * time.Second)
 		for try := 0; ; try++ {
 			listed, stages := w.listed(ctx, f), map[string]workflow.Stage{}
 			for _, id := range ids {
@@ -260,7 +260,7 @@ func compareLists(t *testing.T, seed uint64, seen map[workflow.Stage]bool) {
 			if try == 5 {
 				t.Fatalf("seed %d: the nodes list\n%v, and the workflows say\n%v", seed, listed, stages)
 			}
-			<-time.After(5 * time.Minute) // what was on its way is done, and what waits is in no memory
+			time.Sleep(5 * time.Minute) // what was on its way is done, and what waits is in no memory
 		}
 	}
 }

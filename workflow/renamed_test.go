@@ -35,7 +35,7 @@ func TestARenamedFieldOfAStoredValueBlocksItsWorkflow(t *testing.T) {
 		w := newWorld(t, 1, nil, old)
 		ctx := within(t, time.Minute)
 		mustStart(ctx, t, old, w.client, "x", inAmount{5})
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		history := must[[]byte](t)(old.Export(ctx, w.client, "x"))
 		const renamed = "it has Amount, which this program does not know, and lacks Cents"
 		for name, tt := range map[string]struct {

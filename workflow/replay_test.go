@@ -49,7 +49,7 @@ func TestReplayHoldsChangedCodeAgainstAHistory(t *testing.T) {
 		w := newWorld(t, 1, nil, accounts, old)
 		ctx := within(t, time.Minute)
 		mustStart(ctx, t, old, w.client, "x", transfer{"a", "b", 10})
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		open := must[[]byte](t)(old.Export(ctx, w.client, "x"))
 		if err := approve.Send(ctx, w.client, old, "x", 1); err != nil {
 			t.Fatal(err)

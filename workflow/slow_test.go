@@ -48,7 +48,7 @@ func TestWithAtOnceAStepKeepsItsTurn(t *testing.T) {
 			return workflow.Step(ctx, w, "call", func(context.Context) (int, error) {
 				most.Store(max(most.Load(), now.Add(1)))
 				defer now.Add(-1)
-				<-time.After(time.Minute)
+				time.Sleep(time.Minute)
 				return 1, nil
 			})
 		})
@@ -79,7 +79,7 @@ func TestGracefulStopReportsNoStepFailure(t *testing.T) {
 				f := newType("charge", func(ctx context.Context, w *workflow.Run, _ int) (string, error) {
 					return workflow.Step(ctx, w, "card", func(context.Context) (string, error) {
 						if down.Load() && long {
-							<-time.After(time.Minute)
+							time.Sleep(time.Minute)
 						}
 						if down.Load() {
 							return "", errors.New("the provider does not answer")

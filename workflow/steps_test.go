@@ -74,7 +74,7 @@ func TestStepThatNeverSucceedsBlocksUntilRetry(t *testing.T) {
 			t.Errorf("got status %+v, %v, want blocked after 3 attempts", s, err)
 		}
 		down.Store(false)
-		<-time.After(time.Hour) // the provider is back all that time
+		time.Sleep(time.Hour) // the provider is back all that time
 		if s, _ := f.Status(within(t, time.Minute), w.client, "x"); s.Stage != workflow.Blocked {
 			t.Errorf("got %s without Retry, want blocked", s.Stage)
 		}

@@ -67,12 +67,12 @@ func TestWeekBetweenCallAndReply(t *testing.T) {
 			start()
 			fund(t, w.client, "a", "b")
 			mustStart(within(t, time.Minute), t, transfers, w.client, "x", transfer{"a", "b", 100})
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 			wantBalance(t, w.client, "a", 900)
 			ahead.Store(int64(7 * 24 * time.Hour))
 			start()
 			broken.up.Store(true)
-			<-time.After(5 * time.Minute) // reminders are looked for once a minute
+			time.Sleep(5 * time.Minute) // reminders are looked for once a minute
 			s := must[workflow.Status](t)(transfers.Status(within(t, time.Minute), w.client, "x"))
 			if !keeps {
 				if s.Stage != workflow.Blocked || !strings.Contains(s.Why, "is no longer known") {

@@ -252,6 +252,6 @@ func elsewhere(is func(id string) bool) []string {
 		if len(ids) == distinct {
 			return ids
 		}
-		<-time.After(100 * time.Millisecond)
+		time.Sleep(100 * time.Millisecond)
 	}
 }

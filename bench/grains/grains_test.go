@@ -92,7 +92,7 @@ func (m *members) listens(port int) bool {
 			_ = conn.Close()
 			return true
 		}
-		<-time.After(50 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond)
 	}
 	return false
 }

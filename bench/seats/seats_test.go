@@ -122,6 +122,6 @@ func send(b *testing.B, method, addr, path, body string) {
 		if time.Now().After(deadline) {
 			b.Fatal(err)
 		}
-		<-time.After(50 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond)
 	}
 }

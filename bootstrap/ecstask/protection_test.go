@@ -89,21 +89,21 @@ func TestTaskProtectionLifecycle(t *testing.T) {
 		a := &ecsAgent{}
 		var wanted atomic.Bool
 		stop := protecting(t, a, io.Discard, &wanted)
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		if got := a.all(); got != "" {
 			t.Errorf("nothing wanted: got %q, want silence", got)
 		}
 
 		wanted.Store(true)
-		<-time.After(125 * time.Second)
+		time.Sleep(125 * time.Second)
 		if got, want := a.all(), "protect protect protect"; got != want {
 			t.Errorf("125 s: got %q, want %q: renewed each minute", got, want)
 		}
 
 		wanted.Store(false)
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		wanted.Store(true)
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		stop()
 		if got, want := a.all(), "protect protect protect release protect release"; got != want {
 			t.Errorf("at the end: got %q, want %q", got, want)
@@ -124,7 +124,7 @@ func TestAnAgentThatFailsIsAskedAgainAndReleasedAtTheEnd(t *testing.T) {
 		var wanted atomic.Bool
 		wanted.Store(true)
 		stop := protecting(t, a, &log, &wanted)
-		<-time.After(9 * time.Second)
+		time.Sleep(9 * time.Second)
 		synctest.Wait()
 		if n := strings.Count(a.all(), "protect"); n != 5 {
 			t.Errorf("9 s: got %d tries, want 5", n)
@@ -135,7 +135,7 @@ func TestAnAgentThatFailsIsAskedAgainAndReleasedAtTheEnd(t *testing.T) {
 
 		wanted.Store(false) // it may have been heard all the same
 		healthy.Store(true)
-		<-time.After(2 * time.Second)
+		time.Sleep(2 * time.Second)
 		stop()
 		if got := a.all(); !strings.HasSuffix(got, "protect release") {
 			t.Errorf("got %q, want one release at the end", got)
@@ -150,7 +150,7 @@ func TestAProtectionThatIsWantedForEverIsReleased(t *testing.T) {
 		var wanted atomic.Bool
 		wanted.Store(true)
 		stop := protecting(t, a, &log, &wanted)
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 		synctest.Wait()
 		if got := a.all(); strings.Count(got, "protect") != 15 || strings.Count(got, "release") != 1 || !strings.HasSuffix(got, "release") {
 			t.Errorf("an hour: got %q, want 15 minutes of protection, then none", got)
@@ -160,9 +160,9 @@ func TestAProtectionThatIsWantedForEverIsReleased(t *testing.T) {
 		}
 
 		wanted.Store(false)
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		wanted.Store(true)
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		if got := a.all(); !strings.HasSuffix(got, "release protect") {
 			t.Errorf("wanted anew: got %q, want protection again", got)
 		}

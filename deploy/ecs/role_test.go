@@ -219,7 +219,7 @@ func (n *node) stop(t *testing.T) {
 func request(t *testing.T, method, location, body, want string) string {
 	t.Helper()
 	last := ""
-	for deadline := time.Now().Add(waittest.Limit(t)); time.Now().Before(deadline); <-time.After(50 * time.Millisecond) {
+	for deadline := time.Now().Add(waittest.Limit(t)); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		req, err := http.NewRequestWithContext(t.Context(), method, location, strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)

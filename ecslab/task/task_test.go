@@ -92,7 +92,7 @@ func ready(t *testing.T, said func() string) {
 		if time.Since(began) > within {
 			t.Fatalf("it is not ready: %s", said())
 		}
-		<-time.After(5 * time.Millisecond)
+		time.Sleep(5 * time.Millisecond)
 	}
 }
 

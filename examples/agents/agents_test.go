@@ -103,7 +103,7 @@ func (s service) until(session string, condition func(Session) bool) (got Sessio
 		if got, err = readSession.Ask(s.Context(), s, "acme/anna/"+session, struct{}{}); err == nil && condition(got) {
 			return got
 		}
-		<-time.After(500 * time.Millisecond)
+		time.Sleep(500 * time.Millisecond)
 	}
 	s.Fatalf("session %s remains %+v", session, got)
 	return got
@@ -151,7 +151,7 @@ func TestReplyContinuesThroughUpdate(t *testing.T) {
 			followers = append(followers, s.Follow("/turns/"+s.say(fmt.Sprint(i), "8s")+"/tokens?access_token="+token("acme", "anna")))
 		}
 
-		<-time.After(2 * time.Second)
+		time.Sleep(2 * time.Second)
 		s.Replace(0)
 		for i, f := range followers {
 			f.Await(func(e holdfasttest.Event) bool { return e.Name == "end" })
@@ -201,7 +201,7 @@ func TestFailedAndStoppedTurns(t *testing.T) {
 			s.do(stranger, "GET /turns/"+turn+"/tokens", "", http.StatusNotFound)
 			s.do(stranger, "POST /sessions/long/stop", "{}", http.StatusConflict)
 		}
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		s.do("anna@acme", "POST /sessions/long/stop", "{}", http.StatusNoContent)
 		if got := s.until("long", finished).Messages; len(got) != 3 || !strings.HasPrefix(got[1].Text, counted(time.Second/2)) || got[2].Text != "stopped" {
 			s.Errorf("got %+v, want the start of the reply and the status", got)
@@ -256,7 +256,7 @@ func TestErasureLeavesNothing(t *testing.T) {
 		s.do("anna@acme", "POST /sessions/noted/approval", `{"approved":true}`, http.StatusNoContent)
 		s.until("noted", finished)
 		names = append(names, s.say("noted", "remember "+private), s.say("running", private+" 60s"))
-		<-time.After(2 * time.Second)
+		time.Sleep(2 * time.Second)
 		if own, other := s.do("anna@acme", "GET /sessions", "", http.StatusOK), s.do("ben@acme", "GET /sessions", "", http.StatusOK); !strings.Contains(own, "needs approval") || strings.Contains(other, private) {
 			s.Errorf("Anna's list is %s and Ben's is %s", own, other)
 		}
@@ -265,7 +265,7 @@ func TestErasureLeavesNothing(t *testing.T) {
 		if n, err := erasures.Wait(s.Context(), s, "acme/anna"); err != nil || n != 2 {
 			s.Fatalf("got %d erased sessions, %v, want 2", n, err)
 		}
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		if places := persistencetest.Find(s, private, s.Journal(), db); len(places) > 0 {
 			s.Errorf("the address is still in %q", places)
 		}
@@ -283,12 +283,12 @@ func TestIdleSessionsAreErased(t *testing.T) {
 	simulate(t, 1, func(s service) {
 		s.say("idle", "1s")
 		s.say("recent", "1s")
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		if _, err := db.ExecContext(s.Context(), `UPDATE summaries SET updated = updated - $1 WHERE name = 'idle'`, int64(keepIdle.Seconds())+60); err != nil {
 			s.Fatal(err)
 		}
 		s.until("idle", func(s Session) bool { return s.Erased })
-		<-time.After(2 * time.Second)
+		time.Sleep(2 * time.Second)
 		if got := s.do("anna@acme", "GET /sessions", "", http.StatusOK); strings.Contains(got, "idle") || !strings.Contains(got, "recent") {
 			s.Errorf("got %s, want only the recent session", got)
 		}

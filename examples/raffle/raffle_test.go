@@ -32,7 +32,7 @@ func playOnHoldfast(t *testing.T, members, client *grain.Grains, run script) (re
 		if err != nil {
 			c.Fatal(err)
 		}
-		<-time.After(2 * time.Second) // for Proto.Actor's log throttle
+		time.Sleep(2 * time.Second) // for Proto.Actor's log throttle
 
 		for name, stats := range c.Node(0).Stats() {
 			if stats.Running > 0 {

@@ -108,7 +108,7 @@ func (s *service) send(method, path, body string) int {
 			s.t.Errorf("%s %s: %v", method, path, err)
 			return 0
 		}
-		<-time.After(50 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond)
 	}
 }
 

@@ -115,7 +115,7 @@ func TestShopWhileNodesCrash(t *testing.T) {
 				mu.Lock()
 				placed = append(placed, id)
 				mu.Unlock()
-				<-time.After(200 * time.Millisecond) // limits the load
+				time.Sleep(200 * time.Millisecond) // limits the load
 			}
 		})
 	}
@@ -232,7 +232,7 @@ func TestNightlyJob(t *testing.T) {
 				c.Fatal(err)
 			}
 		}
-		<-time.After(90 * time.Second)
+		time.Sleep(90 * time.Second)
 		var got string
 		err := db.QueryRowContext(c.Context(), `SELECT day || ' ' || orders || ' ' || total FROM shop_days`).Scan(&got)
 		if want := "1999-12-31 2 600"; err != nil || got != want {

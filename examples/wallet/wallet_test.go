@@ -94,7 +94,7 @@ func TestStreamDuringStop(t *testing.T) {
 		var stopping sync.WaitGroup
 		defer stopping.Wait()
 		stopping.Go(func() { c.Replace(0) })
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if got, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{}); got.GetStatus() != healthpb.HealthCheckResponse_NOT_SERVING {
 			c.Errorf("got the health %v and %v, want NOT_SERVING", got, err)
 		}

@@ -58,7 +58,7 @@ func TestCostOfPage(t *testing.T) {
 		t.Helper()
 		began := time.Now()
 		nodeBefore, before := used()
-		<-time.After(watch)
+		time.Sleep(watch)
 		nodeAfter, after := used()
 		took := time.Since(began)
 		share := func(d time.Duration) float64 { return 100 * float64(d) / float64(took) }

@@ -208,7 +208,7 @@ func TestAViewIsDroppedBroughtBackAndDividedAnew(t *testing.T) {
 			c.Replace(1, p, s.view(p, processes))
 			c.Replace(2, p, s.view(p, processes))
 			pay()
-			<-time.After(time.Minute) // virtual time
+			time.Sleep(time.Minute) // virtual time
 			s.Lock()
 			for i := range 20 {
 				if got := s.last[fmt.Sprint(i)]; got != events || s.wrong > 0 {
@@ -239,9 +239,9 @@ func TestASingletonIsRenamed(t *testing.T) {
 		}})
 	}
 	change(t, []sharding.Entity{clock("clock")}, func(c changing) {
-		<-time.After(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second) // virtual time
 		c.update(clock("watch"))
-		<-time.After(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second) // virtual time
 		mu.Lock()
 		defer mu.Unlock()
 		if running["clock"] != 0 || running["watch"] != 1 || most != 1 {

@@ -57,7 +57,7 @@ func takeDemosBack(t *testing.T, stores map[string]func(t *testing.T, program st
 				for _, step := range []struct{ what, program string }{{"to this version", now}, {"back to the release", before}, {"to this version again", now}} {
 					d.update(step.what, step.program)
 					for more := d.done.Load() + 20; d.done.Load() < more && !t.Failed(); {
-						<-time.After(10 * time.Millisecond)
+						time.Sleep(10 * time.Millisecond)
 					}
 				}
 
@@ -172,7 +172,7 @@ func (d *demo) talk() (check func()) {
 					said[c]++
 					d.done.Add(1)
 				}
-				<-time.After(400 * time.Millisecond) // 30 in ten seconds are allowed
+				time.Sleep(400 * time.Millisecond) // 30 in ten seconds are allowed
 			}
 		})
 	}

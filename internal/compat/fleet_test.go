@@ -175,7 +175,7 @@ func (f *fleet) pick(ctx context.Context, suits func(*process) bool) *process {
 		if suits(n) && n.TryRLock() {
 			return n
 		}
-		<-time.After(time.Millisecond)
+		time.Sleep(time.Millisecond)
 	}
 	return nil
 }

@@ -136,7 +136,7 @@ func (s payments) awaitRuns(name, suffix string, places []string) {
 				s.t.Fatalf("no file %s.%s%s after %v\n%s", name, place, suffix, limit, s.nodes[0].tail())
 			}
 			s.invoke(name)
-			<-time.After(2 * time.Second)
+			time.Sleep(2 * time.Second)
 		}
 	}
 }

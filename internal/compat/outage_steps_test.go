@@ -49,11 +49,11 @@ func TestLongStepsInOutage(t *testing.T) {
 		waittest.Until(t, "a workflow to start", func() bool { return send(http.MethodPut, i) == http.StatusAccepted })
 	}
 
-	<-time.After(40 * time.Second)
+	time.Sleep(40 * time.Second)
 	if err := server.Stop("immediate"); err != nil {
 		t.Fatal(err)
 	}
-	<-time.After(30 * time.Second)
+	time.Sleep(30 * time.Second)
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -264,7 +264,7 @@ func (b *boxOffice) serveMore() {
 	b.t.Helper()
 	until := b.sold.Load() + buyers*perShow
 	for b.sold.Load() < until && !b.t.Failed() {
-		<-time.After(10 * time.Millisecond)
+		time.Sleep(10 * time.Millisecond)
 	}
 }
 

@@ -47,7 +47,7 @@ func TestFollowersOfBusyState(t *testing.T) {
 			})
 		}
 
-		<-time.After(time.Second) // the owner learns of the subscriptions
+		time.Sleep(time.Second) // the owner learns of the subscriptions
 
 		for range edits {
 			all.Go(func() {
@@ -66,7 +66,7 @@ func TestDeadlinesOfSlowUpdates(t *testing.T) {
 	for _, outcome := range []error{nil, sharding.Reject("full")} {
 		meters := persistence.NewState[int]("meter")
 		tick := persistence.Update(meters, "tick", func(n int, _ struct{}) (int, error) {
-			<-time.After(work)
+			time.Sleep(work)
 			return n + 1, outcome
 		}, func(n int) int { return n })
 
@@ -74,7 +74,7 @@ func TestDeadlinesOfSlowUpdates(t *testing.T) {
 			var all sync.WaitGroup
 			for i := range 100 {
 				all.Go(func() {
-					<-time.After(time.Duration(i-backlog) * work * 5 / 4)
+					time.Sleep(time.Duration(i-backlog) * work * 5 / 4)
 					ctx, cancel := context.WithTimeout(c.Context(), 2*time.Second)
 					defer cancel()
 
@@ -114,7 +114,7 @@ func TestStreamOfBusyState(t *testing.T) {
 		}
 		defer func() { _ = resp.Body.Close() }()
 
-		<-time.After(time.Second) // the feed has started
+		time.Sleep(time.Second) // the feed has started
 
 		for range votes {
 			if err := vote.Tell(ctx, c.Node(0), "a", 1); err != nil {
@@ -143,7 +143,7 @@ func TestRepeatedUpdateGetsOriginalRequest(t *testing.T) {
 		return added, nil
 	}, func(cart map[string]int) int { return cart["tea"] })
 	pause := persistence.Query(carts, "pause", func(cart map[string]int, d time.Duration) (int, error) {
-		<-time.After(d)
+		time.Sleep(d)
 		return cart["tea"], nil
 	})
 
@@ -161,7 +161,7 @@ func TestRepeatedUpdateGetsOriginalRequest(t *testing.T) {
 		addTea(0, "first")
 		c.Replace(0) // the entity no longer has the ID in memory
 		c.Replace(1)
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		addTea(0, "second")
 
 		var all sync.WaitGroup
@@ -171,7 +171,7 @@ func TestRepeatedUpdateGetsOriginalRequest(t *testing.T) {
 			}
 		})
 		for i, id := range []string{"first", "", "", "third", "fourth"} {
-			<-time.After(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond)
 			all.Go(func() { addTea(i%2, id) })
 		}
 

@@ -89,7 +89,7 @@ func TestNoFileHasAPersonWhoWasErased(t *testing.T) {
 			if time.Now().After(end) {
 				t.Fatalf("it did not happen: %s", what)
 			}
-			<-time.After(50 * time.Millisecond)
+			time.Sleep(50 * time.Millisecond)
 		}
 	}
 	must := func(err error) {

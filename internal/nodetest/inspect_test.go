@@ -254,13 +254,13 @@ func TestInspectInMemoryEntities(t *testing.T) {
 		}
 		mustAsk(in, touch, "p", empty{})
 		in.want(entityPath("", "pipe", "p"), "", 200, `"state":{"note":"a chan int cannot be encoded as JSON`)
-		<-time.After(10 * time.Second) // until the shards have stopped moving
+		time.Sleep(10 * time.Second) // until the shards have stopped moving
 		mustAsk(in, count, "v", 3)
 		in.want(entityPath("", "visit", "v"), "", 200, `"kind":"in-memory"`, `"json":{"Count":3}`, "such as hidden")
 		in.want(entityPath("/history", "visit", "v"), "", 409, "not-stored")
 		in.want("/cluster/entities?type=visit", "", 409, "not-stored")
 		for range 10 {
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 			in.want(entityPath("", "visit", "v"), "", 0)
 		}
 		in.want(entityPath("", "visit", "v"), "", 404, "is not in memory")

@@ -60,13 +60,13 @@ func TestMemoryLimit(t *testing.T) {
 					debug.SetMemoryLimit(limit)
 				}
 
-				<-time.After(time.Second)
+				time.Sleep(time.Second)
 				write := func(prefix string, n int, size int64) {
 					for i := range n {
 						if _, err := resize.Ask(c.Context(), c.Node(0), fmt.Sprint(prefix, i), size); err != nil {
 							c.Fatal(err)
 						}
-						<-time.After(50 * time.Millisecond)
+						time.Sleep(50 * time.Millisecond)
 						if i%10 == 9 && liveMemory() > limit && !tt.unlimited {
 							c.Fatalf("after %d calls: got %d live bytes, want at most %d", i, liveMemory(), limit)
 						}
@@ -81,7 +81,7 @@ func TestMemoryLimit(t *testing.T) {
 					return
 				}
 
-				<-time.After(10 * time.Second)
+				time.Sleep(10 * time.Second)
 				before := shed()
 				write("small", 50, 1)
 				if shed() != before {

@@ -124,7 +124,7 @@ func TestTheAuthorityIsReplacedUnderLoad(t *testing.T) {
 		for _, id := range ids {
 			f(id)
 		}
-		<-time.After(reload.Pause) // the next handshake looks at the files again
+		time.Sleep(reload.Pause) // the next handshake looks at the files again
 	}
 	each(func(id identity) { id.trust(before.PEM, after.PEM) })
 	join("both are trusted", newIdentity(t, after, before.PEM, after.PEM))

@@ -165,7 +165,7 @@ func TestHandedOverStepProtectsTask(t *testing.T) {
 		}
 		protected := func(when string, want bool) {
 			t.Helper()
-			<-time.After(30 * time.Second)
+			time.Sleep(30 * time.Second)
 			if got := strings.Contains(agent.last(), `"ProtectionEnabled":true`); got != want {
 				t.Errorf("%s: got protection %v, want %v", when, got, want)
 			}

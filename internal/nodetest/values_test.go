@@ -74,7 +74,7 @@ func TestValuesOnAllPaths(t *testing.T) {
 				})
 			}
 			nodes := start()
-			<-time.After(time.Minute) // shards stop moving, which would reset plain entities
+			time.Sleep(time.Minute) // shards stop moving, which would reset plain entities
 			for _, s := range suites {
 				s.send(t, nodes, store)
 			}

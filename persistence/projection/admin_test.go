@@ -195,7 +195,7 @@ func TestActiveVersionAfterRollback(t *testing.T) {
 	}
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{typ, version(1), version(2)}}, func(c *holdfasttest.Cluster) {
 		check := func(when string, active int, stale bool) {
-			<-time.After(2 * time.Minute)
+			time.Sleep(2 * time.Minute)
 			s, err := c.Node(0).Projections()[0].Status(c.Context())
 			if got := hasProblem(c.Context(), c.Node(0), problems.ViewStale); err != nil || s.Active != active || got != stale {
 				t.Errorf("%s: got active version %d, problem %v, %v; want %d, %v", when, s.Active, got, err, active, stale)
@@ -259,18 +259,18 @@ func TestProgressEstimatesRemainingTime(t *testing.T) {
 			for slice := range journal.Slices {
 				l.deposit(inSlice(slice), 1)
 			}
-			<-time.After(time.Hour)
+			time.Sleep(time.Hour)
 		}
 
 		b := bind(t, projection.Config[Deposited, projection.NoTx]{
 			Name: "slow", Source: l.typ, View: projection.Idempotent(nil), Batch: 1, Parallel: 1,
 			Handle: func(context.Context, projection.NoTx, projection.Envelope[Deposited]) error {
-				<-time.After(100 * time.Millisecond)
+				time.Sleep(100 * time.Millisecond)
 				return nil
 			},
 		}, l.store, persistence.BindOptions{})
 		run := start(t, b, process(0, 1, 1))
-		<-time.After(64 * time.Second)
+		time.Sleep(64 * time.Second)
 		p, err := b.Progress(t.Context())
 		if err != nil || p.Total < 1100 || p.Total > 1500 || p.Remaining < 45*time.Second || p.Remaining > 90*time.Second {
 			t.Errorf("got %+v, %v, want about 1,280 events and 63 s", p, err)
@@ -306,13 +306,13 @@ func TestLagGrowsWhileHandlerHangs(t *testing.T) {
 		run := start(t, b, process(0, 1, 1))
 		synctest.Wait()
 		l.deposit("a", 1)
-		<-time.After(20 * time.Second)
+		time.Sleep(20 * time.Second)
 		if got := b.Health().Lag; got != 20*time.Second {
 			t.Errorf("got lag %v, want 20s", got)
 		}
 
 		resume <- struct{}{}
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		if got := b.Health().Lag; got != 0 {
 			t.Errorf("after the handler returned: got lag %v, want 0", got)
 		}
@@ -323,7 +323,7 @@ func TestLagGrowsWhileHandlerHangs(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		<-time.After(20 * time.Second)
+		time.Sleep(20 * time.Second)
 		if got := b.Health().Lag; got < 20*time.Second || got > 20*time.Second+2*projection.DefaultPollTo {
 			t.Errorf("with a writer whose clock is an hour behind: got lag %v, want about 20s", got)
 		}

@@ -61,7 +61,7 @@ func TestAwaitBusyAndStuckView(t *testing.T) {
 				if e.Event.Amount < 0 {
 					return errors.New("negative")
 				}
-				<-time.After(time.Second)
+				time.Sleep(time.Second)
 				if e.Seq < 20 {
 					l.deposit("busy", 1) //nolint:contextcheck // it has the test's context
 				}

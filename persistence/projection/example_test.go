@@ -63,7 +63,7 @@ func Example() {
 		}
 	}
 
-	for n := 0; n < 2; <-time.After(time.Millisecond) { // a view follows: it has the votes a moment later
+	for n := 0; n < 2; time.Sleep(time.Millisecond) { // a view follows: it has the votes a moment later
 		_ = db.QueryRowContext(ctx, `SELECT n FROM votes WHERE party = 'cats'`).Scan(&n)
 	}
 	fmt.Println("cats have two votes")

@@ -83,7 +83,7 @@ func TestReadsInFailover(t *testing.T) {
 				for slice := range journal.Slices { // a takeover verifies the last event of each slice
 					p.write(slice, false)
 				}
-				<-time.After(time.Hour)
+				time.Sleep(time.Hour)
 				r := rig.New(rig.Config{Store: store, Node: func(*rig.Process) holdfast.Config {
 					return holdfast.Config{Cluster: "test", Entities: entities, Logger: slog.New(slog.DiscardHandler)}
 				}})
@@ -92,7 +92,7 @@ func TestReadsInFailover(t *testing.T) {
 					t.Fatal(err)
 				}
 
-				<-time.After(8 * time.Second)
+				time.Sleep(8 * time.Second)
 
 				var err error
 				p.token, err = all.Claim(t.Context(), oneShard, 1<<50, 1, "writer")
@@ -112,7 +112,7 @@ func TestReadsInFailover(t *testing.T) {
 					<-p.handled
 				}
 				took := time.Since(began)
-				<-time.After(30*time.Second - took)
+				time.Sleep(30*time.Second - took)
 				const perEvent = 7 // a read and the polls that follow it
 				got := store.reads.Load() - reactions*lost*perEvent
 				t.Logf("%d reads, events handled after %v", got, took)

@@ -60,7 +60,7 @@ func newLoaded(t *testing.T, cost func(e projection.Envelope[Deposited]) time.Du
 			return ctx.Err()
 		},
 	}, l.reads, persistence.BindOptions{Bell: l.bell}), process(0, 1, 1))
-	<-time.After(time.Second)
+	time.Sleep(time.Second)
 	l.reads.one.Store(0)
 	l.view.Transactions.Store(0)
 	return l
@@ -68,12 +68,12 @@ func newLoaded(t *testing.T, cost func(e projection.Envelope[Deposited]) time.Du
 
 // stream appends events to all slices in turn for d, and waits until they must have been handled.
 func (l *loaded) stream(perSecond int, d time.Duration) {
-	for end := time.Now().Add(d); time.Now().Before(end); <-time.After(time.Second / time.Duration(perSecond)) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Second / time.Duration(perSecond)) {
 		slice := int(l.sent.Add(1)) % journal.Slices
 		l.deposit(l.ids[slice], 1)
 		l.bell.Ring(journal.Slice{Type: "account", Index: slice})
 	}
-	<-time.After(10 * time.Second)
+	time.Sleep(10 * time.Second)
 }
 
 // late returns the number of events that took longer than d. It fails if an event is missing.
@@ -187,7 +187,7 @@ func TestRareSlowEventsStaySeparate(t *testing.T) {
 				l.deposit(l.ids[slice], 1)
 			}
 			l.bell.Ring(journal.Slice{Type: "account"})
-			<-time.After(20 * time.Second)
+			time.Sleep(20 * time.Second)
 		}
 
 		if late := l.late(200 * time.Millisecond); late > 5+2 {

@@ -53,20 +53,20 @@ func TestPollsOnOverloadedStore(t *testing.T) {
 		warnings int
 	}{
 		"healthy":   {func(context.Context) {}, 16, 20, 100 * time.Millisecond, 0},
-		"distant":   {func(context.Context) { <-time.After(300 * time.Millisecond) }, 12, 20, time.Second, 0},
+		"distant":   {func(context.Context) { time.Sleep(300 * time.Millisecond) }, 12, 20, time.Second, 0},
 		"throttled": {polling.Throttled, 0, 1, 200 * time.Millisecond, 1},
 		"latency has risen": {func(context.Context) {
 			if risen.Add(1) > 100 {
-				<-time.After(300 * time.Millisecond)
+				time.Sleep(300 * time.Millisecond)
 			}
 		}, 12, 20, time.Second, 1},
 		"outliers": {func(context.Context) {
 			if outliers.Add(1)%6 == 0 {
-				<-time.After(300 * time.Millisecond)
+				time.Sleep(300 * time.Millisecond)
 			}
 		}, 12, 20, time.Second, 0},
 		"slow": {func(context.Context) {
-			<-time.After(time.Duration(inFlight.Add(1)) * 200 * time.Millisecond)
+			time.Sleep(time.Duration(inFlight.Add(1)) * 200 * time.Millisecond)
 			inFlight.Add(-1)
 		}, 1, 5, 2 * time.Second, 1},
 	} {
@@ -76,7 +76,7 @@ func TestPollsOnOverloadedStore(t *testing.T) {
 				store := &strained{Journal: p.ledger.store, before: c.before}
 				p.store = &metered{Journal: store, delay: 30 * time.Millisecond}
 				p.follow(t, p.store, nil)
-				<-time.After(40 * time.Second)
+				time.Sleep(40 * time.Second)
 				if got := p.store.readsIn(20*time.Second) / 20; got < c.min || got > c.max {
 					t.Errorf("got %d polls per second, want %d to %d", got, c.min, c.max)
 				}
@@ -89,7 +89,7 @@ func TestPollsOnOverloadedStore(t *testing.T) {
 				p.write(1, false)
 				p.wantWithin("an event without a notification", 20*time.Second)
 				store.recovered.Store(true)
-				<-time.After(20 * time.Second)
+				time.Sleep(20 * time.Second)
 				if got := p.store.readsIn(10*time.Second) / 10; got < 16 {
 					t.Errorf("after the recovery: got %d polls per second, want at least 16", got)
 				}
@@ -103,9 +103,9 @@ func TestConsecutiveEventsOnThrottledStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &polled{ledger: newLedger(t, memory.New())}
 		p.follow(t, &metered{Journal: &strained{Journal: p.ledger.store, before: polling.Throttled}, delay: time.Second}, nil)
-		<-time.After(40 * time.Second)
+		time.Sleep(40 * time.Second)
 		p.write(0, true)
-		<-time.After(900 * time.Millisecond)
+		time.Sleep(900 * time.Millisecond)
 		p.write(0, true)
 		p.wantWithin("the first event", time.Second)
 		p.wantWithin("the second event", 2*time.Second)
@@ -119,9 +119,9 @@ func TestReadsOfStuckSlice(t *testing.T) {
 		store := streamReads{p.ledger.store, new(atomic.Int64)}
 		p.write(0, false)
 		p.follow(t, store, errors.New("no mail server"))
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		store.reads.Store(0)
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if got := store.reads.Load(); got > 130 {
 			t.Errorf("got %d reads in a minute, want about two per second", got)
 		}
@@ -132,7 +132,7 @@ func TestRecheckPollsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &polled{ledger: newLedger(t, memory.New())}
 		p.follow(t, p.ledger.store, nil)
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		p.write(0, false)
 		persistence.BindOptions{Bell: p.bell}.WithDefaults().Services.Pollers.Recheck("account")
 		p.wantWithin("an event without a notification", 0)
@@ -142,10 +142,10 @@ func TestRecheckPollsImmediately(t *testing.T) {
 // An explicit PollTo applies while the store is merely slow, but not while it throttles or the polls saturate it.
 func TestPollToOnStrainedStore(t *testing.T) {
 	var polls, inFlight atomic.Int64
-	slow := func(context.Context) { <-time.After(700 * time.Millisecond) }
-	uneven := func(context.Context) { <-time.After(time.Duration(350+polls.Add(1)*431%700) * time.Millisecond) }
+	slow := func(context.Context) { time.Sleep(700 * time.Millisecond) }
+	uneven := func(context.Context) { time.Sleep(time.Duration(350+polls.Add(1)*431%700) * time.Millisecond) }
 	saturated := func(context.Context) {
-		<-time.After(time.Duration(inFlight.Add(1)) * 200 * time.Millisecond)
+		time.Sleep(time.Duration(inFlight.Add(1)) * 200 * time.Millisecond)
 		inFlight.Add(-1)
 	}
 
@@ -166,10 +166,10 @@ func TestPollToOnStrainedStore(t *testing.T) {
 			store.recovered.Store(true)
 			p.store = &metered{Journal: store}
 			p.follow(t, p.store, nil)
-			<-time.After(20 * time.Second)
+			time.Sleep(20 * time.Second)
 
 			store.recovered.Store(false)
-			<-time.After(10 * time.Second)
+			time.Sleep(10 * time.Second)
 			if got := p.store.readsIn(time.Minute) / 60; got < tt.min || got > tt.max {
 				t.Errorf("%s: got %d polls per second, want %d to %d", name, got, tt.min, tt.max)
 			}

@@ -40,7 +40,7 @@ func (m *metered) Tail(ctx context.Context, s journal.Slice, after journal.Offse
 // readsIn returns the number of reads in the next d.
 func (m *metered) readsIn(d time.Duration) int64 {
 	before := m.reads.Load()
-	<-time.After(d)
+	time.Sleep(d)
 	return m.reads.Load() - before
 }
 
@@ -78,7 +78,7 @@ func newPolled(t *testing.T, relay persistence.Relay, pollTo, delay time.Duratio
 			return nil
 		},
 	}, p.store, persistence.BindOptions{Bell: p.bell, Logger: p.logged.logger()}), process(0, journal.Slices/polledSlices, 1))
-	<-time.After(3 * time.Minute)
+	time.Sleep(3 * time.Minute)
 	return p
 }
 
@@ -131,7 +131,7 @@ func TestReadsPerNotifiedEvent(t *testing.T) {
 				p.write(slice, true)
 				p.wantWithin("a notified event", 0)
 			}
-			<-time.After(40 * time.Second)
+			time.Sleep(40 * time.Second)
 			if got := p.store.reads.Load() - before; got > 2*polledSlices {
 				t.Errorf("got %d reads for %d events, want 2 for each", got, polledSlices)
 			}
@@ -144,11 +144,11 @@ func TestEventsVisibleAfterNotification(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPolled(t, fixedRelay(true), 0, delay)
 			p.write(0, true)
-			<-time.After(delay * 2 / 3)
+			time.Sleep(delay * 2 / 3)
 			p.write(0, true)
 			p.wantWithin("the first event", 3*delay)
 			p.wantWithin("the second event", 3*delay)
-			<-time.After(3 * time.Minute)
+			time.Sleep(3 * time.Minute)
 			if got := p.store.readsIn(time.Minute) / polledSlices; got > 2 {
 				t.Errorf("got %d reads in an idle minute, want at most 2 per slice", got)
 			}
@@ -164,12 +164,12 @@ func TestWriterWithoutNotifications(t *testing.T) {
 		p.write(0, false)
 		p.wantWithin("the first event", time.Minute)
 		for slice := range 3 { // for longer than one event has an effect
-			<-time.After(25 * time.Minute)
+			time.Sleep(25 * time.Minute)
 			p.write(slice%polledSlices, false)
 			p.wantWithin("a later event", time.Second)
 		}
 		p.logged.await(t, "without a notification")
-		<-time.After(61 * time.Minute)
+		time.Sleep(61 * time.Minute)
 		if got := p.store.readsIn(time.Minute) / polledSlices; got > 2 {
 			t.Errorf("an hour after the last event: got %d reads in a minute, want at most 2 per slice", got)
 		}
@@ -202,7 +202,7 @@ func TestPollingInCluster(t *testing.T) {
 		defer r.Close()
 
 		wantRare := func(when string) {
-			<-time.After(90 * time.Second)
+			time.Sleep(90 * time.Second)
 			if got := p.store.readsIn(30 * time.Second); got > journal.Slices {
 				t.Errorf("%s: got %d reads in 30 s, want at most one for each slice", when, got)
 			}
@@ -220,7 +220,7 @@ func TestPollingInCluster(t *testing.T) {
 		}
 
 		r.Places()[silent].Want(true, 0)
-		<-time.After(30 * time.Second)
+		time.Sleep(30 * time.Second)
 		if got := p.store.readsIn(5 * time.Second); got < 4*journal.Slices {
 			t.Errorf("with a silent node: got %d reads in 5 s, want one per slice and second", got)
 		}
@@ -296,15 +296,15 @@ func TestIdleReactionsShareOnePoll(t *testing.T) {
 			}
 
 			for round, damaged := range []bool{false, false, true} {
-				<-time.After(10 * time.Second)
+				time.Sleep(10 * time.Second)
 				store.reads.Store(0)
-				<-time.After(5 * time.Minute)
+				time.Sleep(5 * time.Minute)
 				if store.reads.Load() > 301 {
 					t.Errorf("%d reactions: got %d reads in 300 s, want one per second", reactions, store.reads.Load())
 				}
 				store.damaged.Store(damaged)
 				l.deposit(inSlice(3), 1)
-				<-time.After(1001 * time.Millisecond)
+				time.Sleep(1001 * time.Millisecond)
 				if handled.Load() != int64(round+1)*reactions {
 					t.Errorf("%d reactions: got %d calls a second after event %d", reactions, handled.Load(), round+1)
 				}

@@ -71,7 +71,7 @@ func (o *outbox) deploy(t *testing.T, store journal.Journal, from projection.Sta
 }
 
 // pass lets virtual time pass.
-func pass(d time.Duration) { <-time.After(d) }
+func pass(d time.Duration) { time.Sleep(d) }
 
 // runFor runs a reaction for some virtual time, and returns its status.
 func runFor(t *testing.T, b *projection.Bound[Deposited, projection.NoTx], d time.Duration) projection.Status {

@@ -36,7 +36,7 @@ func TestHandlersThatWaitDoNotDelayOtherSlices(t *testing.T) {
 			for slice := range journal.Slices {
 				l.deposit(inSlice(slice), 1)
 			}
-			<-time.After(5 * time.Second)
+			time.Sleep(5 * time.Second)
 			if got, want := fine.Swap(0), int64(journal.Slices-dead); got != want {
 				t.Errorf("got %d of %d events within 5 s", got, want)
 			}

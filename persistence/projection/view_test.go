@@ -61,7 +61,7 @@ type slowAppends struct {
 }
 
 func (s slowAppends) Append(ctx context.Context, batch []journal.Append) []journal.Result {
-	<-time.After(s.delay)
+	time.Sleep(s.delay)
 	return s.Journal.Append(ctx, batch)
 }
 
@@ -78,7 +78,7 @@ func TestConcurrentSwitchesOnSlowStore(t *testing.T) {
 					t.Errorf("got version %d and error %v, want 1", got, err)
 				}
 			})
-			<-time.After(time.Second / 4)
+			time.Sleep(time.Second / 4)
 		}
 		wg.Wait()
 	})

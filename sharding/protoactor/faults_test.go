@@ -85,10 +85,10 @@ func (c *census) child(id string, number int) actor.ReceiveFunc {
 			system, self := ctx.ActorSystem(), ctx.Self()
 			time.AfterFunc(200*time.Millisecond, func() { system.Root.Send(self, &actor.ReceiveTimeout{}) })
 		case *wrapperspb.StringValue:
-			<-time.After(200 * time.Millisecond)
+			time.Sleep(200 * time.Millisecond)
 			ctx.Respond(text(fmt.Sprintf("%06d", number)))
 		case *actor.Stopping:
-			<-time.After(20 * time.Millisecond)
+			time.Sleep(20 * time.Millisecond)
 			panic("cannot close the connection")
 		case *actor.Stopped:
 			c.update(func() { c.alive[id]-- })
@@ -120,7 +120,7 @@ func during(t *testing.T, r sharding.Router, workers *protoactor.Type, failed fu
 		})
 	}
 
-	<-time.After(time.Second)
+	time.Sleep(time.Second)
 	f()
 	close(done)
 	callers.Wait()
@@ -148,7 +148,7 @@ func TestPartition(t *testing.T) {
 		during(t, c.Node(0), workers, func(error) {}, func() {
 			c.Cut(2, 0)
 			c.Cut(2, 1)
-			<-time.After(30 * time.Second)
+			time.Sleep(30 * time.Second)
 		})
 		during(t, c.Node(0), workers, func(err error) { c.Error(err) }, func() {})
 		c.Heal()
@@ -167,9 +167,9 @@ func TestRandomFaults(t *testing.T) {
 			c.Hurt(30 * time.Second)
 			c.Heal()
 		})
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		during(t, c, workers, func(err error) { c.Error(err) }, func() {})
-		<-time.After(5 * time.Minute)
+		time.Sleep(5 * time.Minute)
 	})
 }
 
@@ -183,7 +183,7 @@ func TestPassivation(t *testing.T) {
 			if n := seen.count(seen.alive); n != 2 {
 				c.Errorf("%d actors are alive; want 2", n)
 			}
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 			if n := seen.count(seen.alive); n != 0 {
 				c.Errorf("%d actors are alive after passivation", n)
 			}

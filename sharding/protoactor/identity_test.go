@@ -75,7 +75,7 @@ func TestPersistencePlugin(t *testing.T) {
 			wantReply(c, nested, "a/b", s, all)
 		}
 		write("first")
-		<-time.After(5 * time.Minute)
+		time.Sleep(5 * time.Minute)
 		write(", passivated")
 		for i := range 3 {
 			c.Replace(i)
@@ -98,7 +98,7 @@ func TestChildrenOfAbandonedActor(t *testing.T) {
 			if err := typ.Send(background(), c, "a", text("hang")); err != nil {
 				c.Fatal(err)
 			}
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 			freed := false
 			for i := range 3 {
 				_, err := c.Node(i).FreeEntity(background(), name, "a", false)
@@ -112,7 +112,7 @@ func TestChildrenOfAbandonedActor(t *testing.T) {
 		wantReply(c, plain, "a", "y", "y")
 		wantCode(background(), c, persistent, "y", sharding.Failed, "abandoned actor")
 		close(release)
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		wantReply(c, plain, "a", "z", "z")
 		wantReply(c, persistent, "a", "z", "xz")
 	}, plain, persistent)
@@ -154,7 +154,7 @@ func TestSelfAfterPassivation(t *testing.T) {
 			if err := typ.Send(background(), c, "a", text("wake up")); err != nil {
 				c.Fatal(err)
 			}
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 			// The timer that the actor has left behind must not start the entity again.
 			if want := int64(i + 1); starts.Load() != want || received.Load() != want {
 				c.Errorf("got %d starts and %d messages, want %d of each", starts.Load(), received.Load(), want)
@@ -180,7 +180,7 @@ func TestRouteesStopWithEntity(t *testing.T) {
 	run(t, func(c *holdfasttest.Cluster) {
 		for range 2 {
 			wantReply(c, jobs, "a", "work", "work")
-			<-time.After(5 * time.Minute)
+			time.Sleep(5 * time.Minute)
 			if n := routees.Load(); n != 0 {
 				c.Errorf("%d routees are running after passivation", n)
 			}
@@ -195,7 +195,7 @@ func TestBurstBetweenActors(t *testing.T) {
 	var mu sync.Mutex
 	next := map[string]int64{}
 	sinks := protoactor.NewType("sink", actor.PropsFromFunc(func(ctx actor.Context) {
-		<-time.After(100 * time.Microsecond)
+		time.Sleep(100 * time.Microsecond)
 		mu.Lock()
 		defer mu.Unlock()
 		switch m := ctx.Message().(type) {
@@ -224,7 +224,7 @@ func TestBurstBetweenActors(t *testing.T) {
 				wantReply(c, sources, fmt.Sprint(node, i), "send", "send")
 			}
 			c.Replace(node)
-			<-time.After(20 * time.Second)
+			time.Sleep(20 * time.Second)
 		}
 	}, sinks, sources)
 	for from, n := range next {

@@ -26,7 +26,7 @@ func guardian(d actor.Directive) actor.PropsOption {
 func runAlone(t *testing.T, f func(c *holdfasttest.Cluster), typ *protoactor.Type) {
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{typ}}, func(c *holdfasttest.Cluster) {
 		f(c)
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 	})
 }
 
@@ -67,9 +67,9 @@ func TestRememberedActorThatStops(t *testing.T) {
 				for _, s := range tt.messages {
 					wantReply(c, typ, "a", s, s)
 				}
-				<-time.After(5 * time.Second)
+				time.Sleep(5 * time.Second)
 				c.Replace(0)
-				<-time.After(30 * time.Second)
+				time.Sleep(30 * time.Second)
 				if got := alive.Load(); got != tt.alive {
 					c.Errorf("got %d actors after a restart, want %d", got, tt.alive)
 				}
@@ -119,6 +119,6 @@ func TestRequestInGetRoute(t *testing.T) {
 		if resp.StatusCode != http.StatusOK {
 			c.Errorf("got status %d, want 200", resp.StatusCode)
 		}
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 	})
 }

@@ -57,7 +57,7 @@ func TestStopWithoutReply(t *testing.T) {
 			if test.move {
 				c.Replace(1)
 			}
-			<-time.After(10 * time.Second)
+			time.Sleep(10 * time.Second)
 			if got := time.Unix(0, stopped.Load()).Sub(start); got < test.want*9/10 || got > test.want+time.Second {
 				c.Errorf("%+v: the first actor stopped after %v", test, got)
 			}

@@ -21,7 +21,7 @@ func TestOutboxesShareMemoryLimit(t *testing.T) {
 		var sent, received atomic.Int64
 		slow := actor.PropsFromFunc(func(c actor.Context) {
 			if _, ok := c.Message().(*wrapperspb.BytesValue); ok {
-				<-time.After(10 * time.Millisecond)
+				time.Sleep(10 * time.Millisecond)
 				received.Add(1)
 			}
 		})
@@ -41,11 +41,11 @@ func TestOutboxesShareMemoryLimit(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		<-time.After(200 * time.Millisecond)
+		time.Sleep(200 * time.Millisecond)
 		if got := sinks[0].Unsent(node.Regions) + sinks[1].Unsent(node.Regions); got != 20 {
 			t.Errorf("got %d waiting messages after %d were sent, want 20", got, sent.Load())
 		}
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if got := received.Load(); got != messages {
 			t.Errorf("got %d messages, want %d", got, messages)
 		}

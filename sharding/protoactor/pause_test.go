@@ -46,7 +46,7 @@ func TestPauseDuringElection(t *testing.T) {
 	clocks.PassivateAfter = 20 * time.Second
 	slowElections := func(_ int, c *holdfast.Config) { c.Timing.Heartbeat = 2 * time.Second }
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 4, Entities: []sharding.Entity{clocks}, Configure: slowElections}, func(c *holdfasttest.Cluster) {
-		<-time.After(20 * time.Second)
+		time.Sleep(20 * time.Second)
 		leader := leaderOf(c)
 		caller := c.Node((leader + 1) % 3)
 		before := map[string]string{}
@@ -58,14 +58,14 @@ func TestPauseDuringElection(t *testing.T) {
 
 		c.Cut(leader, (leader+1)%3)
 		c.Cut(leader, (leader+2)%3)
-		<-time.After(12 * time.Second)
+		time.Sleep(12 * time.Second)
 		for id, want := range before {
 			if got, err := request(background(), caller, clocks, id, "state"); got != want {
 				c.Errorf("%s: got %q, %v, want %q", id, got, err, want)
 			}
 		}
 		c.Heal()
-		<-time.After(30 * time.Second) // until the clocks are passivated
+		time.Sleep(30 * time.Second) // until the clocks are passivated
 	})
 	if pauses.Load() == 0 {
 		t.Error("no actor has paused")
@@ -93,7 +93,7 @@ func TestPartitionDuringPause(t *testing.T) {
 	}
 	holdfasttest.Run(t, holdfasttest.Config{Nodes: nodes, Runs: 12, Entities: []sharding.Entity{typ}, Configure: slowElections}, func(c *holdfasttest.Cluster) {
 		active.Clear()
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		leader := leaderOf(c)
 		victim, caller := (leader+1)%nodes, c.Node((leader+2)%nodes)
 		id := "0"
@@ -108,11 +108,11 @@ func TestPartitionDuringPause(t *testing.T) {
 		}
 		wantReply(c, typ, id, "start", "")
 		isolate(leader)
-		<-time.After(3*time.Second + time.Duration(c.Seed()%4)*300*time.Millisecond)
+		time.Sleep(3*time.Second + time.Duration(c.Seed()%4)*300*time.Millisecond)
 		isolate(victim)
 		for range 200 {
 			_ = typ.Send(background(), caller, id, &actor.Touch{}) // it may be lost
-			<-time.After(50 * time.Millisecond)
+			time.Sleep(50 * time.Millisecond)
 		}
 		c.Heal()
 	})

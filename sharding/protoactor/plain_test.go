@@ -81,7 +81,7 @@ var programs = map[string]func(w *world) *actor.Props{
 				reply, err := ctx.RequestFuture(w.pid("b"), wrapperspb.Int64(-1), time.Minute).Result()
 				w.see("a", reply != nil, err)
 			case *wrapperspb.Int64Value:
-				<-time.After(time.Millisecond)
+				time.Sleep(time.Millisecond)
 				w.see("b", m.GetValue())
 				ctx.Respond(wrapperspb.Int32(int32(m.GetValue())))
 			case *wrapperspb.Int32Value:
@@ -184,7 +184,7 @@ var programs = map[string]func(w *world) *actor.Props{
 		return onText(func(ctx actor.Context, _ string) {
 			pool := ctx.Spawn(router.NewBroadcastPool(1, actor.WithFunc(w.lifecycle("routee"))))
 			ctx.Send(pool, "work")
-			<-time.After(time.Second) // a router does not wait for the queued messages of its routees
+			time.Sleep(time.Second) // a router does not wait for the queued messages of its routees
 			ctx.Poison(pool)
 		})
 	},
@@ -202,10 +202,10 @@ func observeInPlainSystem(t *testing.T, program func(w *world) *actor.Props) map
 			}
 		}
 		system.Root.Send(w.pid("a"), text("start"))
-		<-time.After(30 * time.Second)
+		time.Sleep(30 * time.Second)
 		system.Root.Poison(w.pid("a"))
 		system.Root.Poison(w.pid("b"))
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 	})
 	return w.seen
 }

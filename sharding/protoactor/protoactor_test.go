@@ -38,9 +38,9 @@ func onText(f func(ctx actor.Context, s string), options ...actor.PropsOption) *
 
 func run(t *testing.T, f func(c *holdfasttest.Cluster), entities ...sharding.Entity) {
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: entities}, func(c *holdfasttest.Cluster) {
-		<-time.After(20 * time.Second) // an actor would lose its state in the initial rebalancing
+		time.Sleep(20 * time.Second) // an actor would lose its state in the initial rebalancing
 		f(c)
-		<-time.After(time.Minute) // Proto.Actor's log throttle keeps a goroutine after a dead letter
+		time.Sleep(time.Minute) // Proto.Actor's log throttle keeps a goroutine after a dead letter
 	})
 }
 
@@ -264,10 +264,10 @@ func TestReplyLimit(t *testing.T) {
 		for range 3 {
 			callers.Go(func() { wantCode(background(), c, actors, "silence", sharding.Timeout, "") })
 		}
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		wantCode(background(), c, actors, "ping", sharding.Overloaded, "3 requests")
 		callers.Wait()
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		wantReply(c, actors, "a", "ping", "pong")
 	}, actors)
 }

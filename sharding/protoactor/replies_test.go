@@ -97,7 +97,7 @@ func TestRemoteChildWithStrictTenants(t *testing.T) {
 			for i := range entities {
 				wantReply(c, spies, fmt.Sprint(i, "/a"), "send", "ok")
 			}
-			<-time.After(2 * time.Second)
+			time.Sleep(2 * time.Second)
 		})
 		if got := crossed.Load(); (got == 0) != strict {
 			t.Errorf("StrictTenants is %v, and %d messages reached another tenant", strict, got)
@@ -126,7 +126,7 @@ func TestDeferredRepliesInMove(t *testing.T) {
 			ctx.Send(ctx.Self(), chore{})
 			ctx.Send(m.replyTo, text("42"))
 		case chore:
-			<-time.After(200 * time.Millisecond)
+			time.Sleep(200 * time.Millisecond)
 			chores.Add(1)
 		case *actor.Stopped:
 			moved.Add(1)
@@ -141,10 +141,10 @@ func TestDeferredRepliesInMove(t *testing.T) {
 				}
 			})
 		}
-		<-time.After(50 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond)
 		c.Replace(1)
 		callers.Wait()
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if chores.Load() != 60 || moved.Load() == 0 {
 			c.Errorf("got %d chores and %d moves, want 60 and at least 1", chores.Load(), moved.Load())
 		}

@@ -41,14 +41,14 @@ func TestActorsStayInTenant(t *testing.T) {
 		responses = 0
 		configure := func(_ int, c *holdfast.Config) { c.StrictTenants = strict }
 		holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{echoes, callers, hubs}, Configure: configure}, func(c *holdfasttest.Cluster) {
-			<-time.After(20 * time.Second) // the initial rebalancing
+			time.Sleep(20 * time.Second) // the initial rebalancing
 			wantReply(c, callers, "acme/1", "acme/2", "false false <nil>")
 			wantReply(c, callers, "acme/1", "globex/2", fmt.Sprint(strict, strict, nil))
 			wantReply(c, callers, "shared", "globex/2", "false false <nil>")
 			if err := hubs.Send(background(), c, "main", wrapperspb.Bool(true)); err != nil {
 				c.Fatal(err)
 			}
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 		})
 		if responses != 1 {
 			t.Errorf("strict %v: the hub got %d responses, want 1", strict, responses)
@@ -88,12 +88,12 @@ func TestActorsStopOnlyTheirTenant(t *testing.T) {
 	for strict, other := range map[bool]string{false: "b", true: "ab"} {
 		configure := func(_ int, c *holdfast.Config) { c.StrictTenants = strict }
 		holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{tallies, stoppers}, Configure: configure}, func(c *holdfasttest.Cluster) {
-			<-time.After(20 * time.Second) // the initial rebalancing
+			time.Sleep(20 * time.Second) // the initial rebalancing
 			for way := range ways {
 				wantReply(c, tallies, "acme/"+way, "a", "a")
 				wantReply(c, tallies, "globex/"+way, "a", "a")
 				wantReply(c, stoppers, "acme/1", way, "true <nil>")
-				<-time.After(time.Second)
+				time.Sleep(time.Second)
 				wantReply(c, tallies, "acme/"+way, "b", "b")
 				wantReply(c, tallies, "globex/"+way, "b", other)
 			}

@@ -22,9 +22,9 @@ func runLogged(t *testing.T, f func(c *holdfasttest.Cluster), entities ...shardi
 	var log bytes.Buffer
 	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: entities, Logger: logger}, func(c *holdfasttest.Cluster) {
-		<-time.After(20 * time.Second)
+		time.Sleep(20 * time.Second)
 		f(c)
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 	})
 	return log.String()
 }
@@ -39,7 +39,7 @@ func TestShutdownWaitsForSlowReceiver(t *testing.T) {
 	}{{10 * time.Millisecond, false}, {time.Second, true}} {
 		var received atomic.Int64
 		sinks := protoactor.NewType("sink", onText(func(actor.Context, string) {
-			<-time.After(c.cost)
+			time.Sleep(c.cost)
 			received.Add(1)
 		}))
 		sinks.Mailbox = 20 // each message is confirmed
@@ -70,7 +70,7 @@ func TestDroppedMessageToSelfIsLogged(t *testing.T) {
 		case *actor.Started:
 			ctx.Send(ctx.Self(), len(protoactor.ID(ctx)))
 		case int:
-			<-time.After(200 * time.Millisecond)
+			time.Sleep(200 * time.Millisecond)
 			if steps > 0 {
 				ctx.Send(ctx.Self(), steps-1)
 			}

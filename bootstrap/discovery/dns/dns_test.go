@@ -105,7 +105,7 @@ func TestOneLookupPerPollingInterval(t *testing.T) {
 			if got, err := d.Discover(t.Context()); err != nil || len(got) != 1 {
 				t.Fatalf("got %v, %v, want one target", got, err)
 			}
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 		}
 		if z.asked != 3 {
 			t.Errorf("11 s: got %d look-ups, want 3, one every 5 s", z.asked)
@@ -145,13 +145,13 @@ func TestReadyOnlyServiceIsRejected(t *testing.T) {
 				}
 			}
 			ask("a new Service", 0, false)
-			<-time.After(10 * time.Second)
+			time.Sleep(10 * time.Second)
 			ask("after 10 s", 0, refused)
 			z.hosts["bank-nodes"] = []netip.Addr{netip.MustParseAddr("10.0.0.1")}
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 			ask("a pod is listed", 1, false)
 			delete(z.hosts, "bank-nodes")
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 			ask("and no longer", 0, false)
 		})
 	}

@@ -275,7 +275,7 @@ func TestAnAnswerStandsForThePollingInterval(t *testing.T) {
 			if _, err := d.Discover(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 		}
 		if a.lists != 3 {
 			t.Errorf("7 s: got %d requests, want 3", a.lists)
@@ -324,7 +324,7 @@ func TestMissingService(t *testing.T) {
 		}
 
 		for _, pause := range []time.Duration{0, 0, time.Hour} { // the second result is cached
-			<-time.After(pause)
+			time.Sleep(pause)
 			expect(d, "10.0.0.1", true)
 		}
 		if strings.Count(log.String(), "services=workers") != 1 {
@@ -339,11 +339,11 @@ func TestMissingService(t *testing.T) {
 		expect(withoutFallback, "10.0.0.1", true)
 
 		a.missing = nil
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 		expect(d, "10.0.0.1", false)
 
 		a.missing = []string{"api", "workers"}
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 		if got, err := d.Discover(t.Context()); err == nil {
 			t.Errorf("got %v although all services are missing, want an error", got)
 		}

@@ -138,7 +138,7 @@ func longestCall(t *testing.T, nodes []*fleet.Node) (longest time.Duration) {
 				mu.Lock()
 				longest = max(longest, time.Since(sent))
 				mu.Unlock()
-				<-time.After(200 * time.Millisecond)
+				time.Sleep(200 * time.Millisecond)
 			}
 		})
 	}

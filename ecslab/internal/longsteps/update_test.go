@@ -124,7 +124,7 @@ func TestLongStepsInRollingUpdate(t *testing.T) {
 				if got := send(client, http.MethodPost, fmt.Sprint("/accounts/load-", i), "1"); got != strconv.Itoa(n) {
 					t.Errorf("client %d: got the balance %q, want %d", i, got, n)
 				}
-				<-time.After(200 * time.Millisecond)
+				time.Sleep(200 * time.Millisecond)
 			}
 		})
 	}

@@ -137,7 +137,7 @@ func (c *cluster) killOne() {
 		c.t.Error(err)
 	}
 	c.report("killed " + n.Name)
-	<-time.After(10 * time.Second)
+	time.Sleep(10 * time.Second)
 	if _, err := c.fleet.Add(c.t.Context(), n.Task.Zone); err != nil {
 		c.t.Error(err)
 	}
@@ -145,7 +145,7 @@ func (c *cluster) killOne() {
 
 // pause waits for d, and stops the test if it has failed.
 func (c *cluster) pause(d time.Duration) {
-	<-time.After(d)
+	time.Sleep(d)
 	if c.t.Failed() {
 		c.t.FailNow()
 	}
@@ -173,7 +173,7 @@ func (c *cluster) each(op string, n int, halfway func()) {
 }
 
 func (c *cluster) retry(path string) {
-	for began := time.Now(); !c.t.Failed(); <-time.After(wait.Jitter(time.Second, 0.5)) {
+	for began := time.Now(); !c.t.Failed(); time.Sleep(wait.Jitter(time.Second, 0.5)) {
 		switch status, text := c.post(path); {
 		case status == http.StatusOK:
 			c.done.Add(1)

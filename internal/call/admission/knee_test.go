@@ -51,7 +51,7 @@ func TestGateSeesCallsLostInTheStore(t *testing.T) {
 						s.served.Add(1)
 					}
 				})
-				<-time.After(each * 100 / 108)
+				time.Sleep(each * 100 / 108)
 			}
 
 			s.clients.Wait()
@@ -69,7 +69,7 @@ func TestImpatientCallersDoNotLimitOthers(t *testing.T) {
 		var active, failed atomic.Int64
 		var clients sync.WaitGroup
 		work := func() {
-			<-time.After(300*time.Millisecond + time.Duration(active.Add(1))*4*time.Millisecond)
+			time.Sleep(300*time.Millisecond + time.Duration(active.Add(1))*4*time.Millisecond)
 			active.Add(-1)
 		}
 		f := new(Gate).NewFlow()
@@ -82,7 +82,7 @@ func TestImpatientCallersDoNotLimitOthers(t *testing.T) {
 						failed.Add(1)
 					}
 				})
-				<-time.After(time.Second / time.Duration(perSecond))
+				time.Sleep(time.Second / time.Duration(perSecond))
 			}
 		}
 
@@ -121,7 +121,7 @@ func TestFloodOfUnequalOperations(t *testing.T) {
 						s.served.Add(int64(requests))
 					}
 				})
-				<-time.After(time.Duration(random.ExpFloat64() * float64(each/4)))
+				time.Sleep(time.Duration(random.ExpFloat64() * float64(each/4)))
 			}
 
 			s.clients.Wait()
@@ -150,13 +150,13 @@ func TestSlowdownWithFastOutliers(t *testing.T) {
 					if i >= 5*perSecond {
 						longest.Store(max(longest.Load(), int64(time.Since(arrived))))
 					}
-					<-time.After(latency)
+					time.Sleep(latency)
 				})
 				if !served {
 					t.Errorf("operation %d has failed", i)
 				}
 			})
-			<-time.After(time.Second / perSecond)
+			time.Sleep(time.Second / perSecond)
 		}
 
 		clients.Wait()
@@ -211,18 +211,18 @@ func TestExpensiveFlowOnSlowIdleStore(t *testing.T) {
 		var clients sync.WaitGroup
 		g := new(Gate)
 		cheap, expensive := g.NewFlow(), g.NewFlow()
-		attempt(expensive, timeout, func() { <-time.After(latency) })
+		attempt(expensive, timeout, func() { time.Sleep(latency) })
 		for i := range 30 * perSecond {
 			flow, took := cheap, latency
 			if i%10 == 0 {
 				flow, took = expensive, 4*latency
 			}
 			clients.Go(func() {
-				if !attempt(flow, timeout, func() { <-time.After(took) }) {
+				if !attempt(flow, timeout, func() { time.Sleep(took) }) {
 					failed.Add(1)
 				}
 			})
-			<-time.After(time.Second / perSecond)
+			time.Sleep(time.Second / perSecond)
 		}
 
 		clients.Wait()
@@ -265,7 +265,7 @@ func TestQueuedFlowStaysNearKneeOfOthers(t *testing.T) {
 		const others = 2 * initialLimit
 		reads.addActive(others)
 		ticket := g.issue(reads, time.Now())
-		<-time.After(baseTarget)
+		time.Sleep(baseTarget)
 		reads.Leave(ticket, true, func() Caller { return Caller{} })
 		writes.setQueued(true)
 		for g.hasRoom(writes, time.Now()) {
@@ -283,13 +283,13 @@ func TestSlowdownWithOvertaking(t *testing.T) {
 		var failed atomic.Int64
 		var clients sync.WaitGroup
 		f := new(Gate).NewFlow()
-		attempt(f, time.Second, func() { <-time.After(5 * time.Millisecond) })
+		attempt(f, time.Second, func() { time.Sleep(5 * time.Millisecond) })
 
 		for i := range 1000 {
-			<-time.After(20 * time.Millisecond)
+			time.Sleep(20 * time.Millisecond)
 			latency := 850*time.Millisecond - time.Duration(i%4)*100*time.Millisecond
 			clients.Go(func() {
-				if !attempt(f, 2*time.Second, func() { <-time.After(latency) }) {
+				if !attempt(f, 2*time.Second, func() { time.Sleep(latency) }) {
 					failed.Add(1)
 				}
 			})

@@ -30,10 +30,10 @@ func TestThrottledPartitionDelaysNoOther(t *testing.T) {
 				if throttled {
 					latency = 5 * time.Second
 				}
-				<-time.After(latency)
+				time.Sleep(latency)
 				flow.Leave(ticket, !throttled, caller)
 			})
-			<-time.After(25 * time.Millisecond)
+			time.Sleep(25 * time.Millisecond)
 		}
 
 		calls.Wait()

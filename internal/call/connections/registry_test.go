@@ -168,8 +168,8 @@ func TestWorkWaitsForMemory(t *testing.T) {
 func TestSlowCollectionsAreRare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newProcess(200<<20, 250<<20, 0, 0)
-		p.memory.collect = func() { p.collections++; <-time.After(10 * time.Second) }
-		for began := time.Now(); time.Since(began) < 190*time.Second; <-time.After(time.Second) {
+		p.memory.collect = func() { p.collections++; time.Sleep(10 * time.Second) }
+		for began := time.Now(); time.Since(began) < 190*time.Second; time.Sleep(time.Second) {
 			p.fill()
 		}
 		if p.collections != 2 {

@@ -20,7 +20,7 @@ func TestShareOfFailures(t *testing.T) {
 				for range c.successes {
 					tracker.Succeeded(op, "healthy")
 				}
-				<-time.After(c.gap)
+				time.Sleep(c.gap)
 				if got := len(tracker.Persistent(time.Now())) > 0; i >= persistent && got != c.want {
 					t.Fatalf("%+v: got %v after %d failures", c, got, i+1)
 				}

@@ -124,7 +124,7 @@ func (d *doubtful) Append(ctx context.Context, batch []journal.Append) []journal
 type sluggish struct{ journal.Streams }
 
 func (sluggish) Command(context.Context, journal.Stream, string) (journal.Command, bool, error) {
-	<-time.After(time.Second)
+	time.Sleep(time.Second)
 	return journal.Command{}, false, nil
 }
 
@@ -150,7 +150,7 @@ func TestAdmitWithSlowStore(t *testing.T) {
 					}
 				})
 			}
-			<-time.After(1500 * time.Millisecond)
+			time.Sleep(1500 * time.Millisecond)
 			if got := sharding.CodeOf(admit()); got != tt.want {
 				t.Errorf("backlog of %d: got %q, want %q", tt.backlog, got, tt.want)
 			}

@@ -56,24 +56,24 @@ func TestFileIsReadAgain(t *testing.T) {
 		}
 
 		check("within the pause", "one", 0)
-		<-time.After(reload.Pause)
+		time.Sleep(reload.Pause)
 		check("after it", "two", 0)
 		for range 3 {
 			certtest.Write(t, name, nil)
-			<-time.After(reload.Pause)
+			time.Sleep(reload.Pause)
 			check("not usable", "two", 1)
 		}
 
 		if err := os.Remove(name); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(reload.Pause)
+		time.Sleep(reload.Pause)
 		check("missing", "two", 1)
 		certtest.Write(t, name, []byte("two"))
-		<-time.After(reload.Pause)
+		time.Sleep(reload.Pause)
 		check("back", "two", 1)
 		certtest.Write(t, name, make([]byte, reload.MaxSize+1))
-		<-time.After(reload.Pause)
+		time.Sleep(reload.Pause)
 		check("too long", "two", 2)
 	})
 }
@@ -94,7 +94,7 @@ func TestHalfWrittenPairLeavesEarlierOne(t *testing.T) {
 
 		check := func(what, want string) {
 			t.Helper()
-			<-time.After(reload.Pause)
+			time.Sleep(reload.Pause)
 			if got := f.Current(t.Context()).Leaf.Subject.CommonName; got != want {
 				t.Errorf("%s: got the certificate of %s, want %s", what, got, want)
 			}
@@ -133,7 +133,7 @@ func TestHalfWrittenBundleLeavesEarlierOne(t *testing.T) {
 			"not one DER": []byte("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"),
 		} {
 			certtest.Write(t, name, data)
-			<-time.After(reload.Pause)
+			time.Sleep(reload.Pause)
 			if !f.Current(t.Context()).Equal(before) {
 				t.Errorf("%s: the bundle was taken", what)
 			}
@@ -143,7 +143,7 @@ func TestHalfWrittenBundleLeavesEarlierOne(t *testing.T) {
 		}
 
 		certtest.Write(t, name, two)
-		<-time.After(reload.Pause)
+		time.Sleep(reload.Pause)
 		if f.Current(t.Context()).Equal(before) {
 			t.Error("the new bundle was not taken")
 		}

@@ -49,7 +49,7 @@ func TestFailingBackgroundWork(t *testing.T) {
 		if _, err := request.Ask(c.Context(), c, "7", true); err != nil {
 			c.Fatal(err)
 		}
-		<-time.After(20 * time.Second)
+		time.Sleep(20 * time.Second)
 		for kind, about := range map[problems.Kind]string{problems.DaemonFailing: "importer", problems.ReminderFailing: "export"} {
 			if p := named(c, 0, kind); p.About != about || !strings.Contains(p.Cause, "access denied") || strings.Contains(p.What, "denied") {
 				c.Errorf("got %+v, want a problem of %s with the error as its cause", p, about)

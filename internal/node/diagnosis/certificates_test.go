@@ -48,7 +48,7 @@ func TestExpiringChains(t *testing.T) {
 				certtest.Write(t, port.CertFile, renewed)
 			}
 
-			<-time.After(seldom)
+			time.Sleep(seldom)
 			w := &Watch{cfg: Config{Certificates: []Certificate{port}, Logger: log}, authorities: map[string]*reload.Files[[]*x509.Certificate]{}}
 			var got []string
 			for _, p := range w.certificates(t.Context(), time.Now()) {

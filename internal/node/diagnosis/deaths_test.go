@@ -110,7 +110,7 @@ func TestANodeDoesNotKnowHowLongOlderOnesHaveRun(t *testing.T) {
 		h.status(member.Up, "old")
 		h.status(member.Joining, "a")
 		h.status(member.Up, "a", "young")
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		h.status(member.Down, "old", "young")
 		got := h.look(time.Now(), 1)
 		if len(got) != 2 || !strings.HasPrefix(got[0].What, "old died;") || !strings.HasPrefix(got[1].What, "young died 5.0 s after starting") {
@@ -131,13 +131,13 @@ func TestReplacementBeforeDeathEndsProblem(t *testing.T) {
 			h := history{newDeaths("a", func() {})}
 			h.status(member.Up, "a", "b")
 			h.owner("b", 4)
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 			h.status(member.Up, "c")
 			if silent {
 				h.owner("", 4)
 				h.owner("a", 4)
 			}
-			<-time.After(5 * time.Second)
+			time.Sleep(5 * time.Second)
 			h.status(member.Down, "b")
 			if got := h.look(time.Now(), 2); len(got) != 1 || got[0].Ended.IsZero() == replaced {
 				t.Errorf("silent %v: got %+v, want one problem with replaced %v", silent, got, replaced)
@@ -154,7 +154,7 @@ func TestNewNodeIgnoresEarlierSilence(t *testing.T) {
 		h.status(member.Up, "a", "dead1", "dead2", "new1")
 		h.owner("a", 4)
 		h.status(member.Up, "new2")
-		<-time.After(7 * time.Second)
+		time.Sleep(7 * time.Second)
 		h.status(member.Down, "dead1", "dead2")
 		for _, p := range h.look(time.Now(), 3) {
 			if p.Ended.IsZero() {

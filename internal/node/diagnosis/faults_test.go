@@ -28,7 +28,7 @@ var (
 )
 
 // pause lets virtual time pass.
-func pause(d time.Duration) { <-time.After(d) }
+func pause(d time.Duration) { time.Sleep(d) }
 
 // soon is how long a problem may take until it is named.
 const soon = 10 * time.Second

@@ -177,7 +177,7 @@ func TestADeathIsToldWithWhatCameOfIt(t *testing.T) {
 			return placement.Change{Key: placement.Key{Type: "account", Shard: i}, Row: placement.Shard{State: placement.Running, Owner: owner}}
 		}
 		d.follow(time.Now(), []member.Member{node("node-1.a", member.Up), node("node-2.b", member.Up), node("node-3.c", member.Up)}, []placement.Change{shard(0, "node-2.b"), shard(1, "node-2.b"), shard(2, "node-3.c")})
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 		lost := shard(0, "")
 		lost.Row.State = placement.Unassigned
 		d.follow(time.Now(), []member.Member{node("node-2.b", member.Down)}, []placement.Change{lost, shard(1, "node-1.a")})
@@ -185,7 +185,7 @@ func TestADeathIsToldWithWhatCameOfIt(t *testing.T) {
 			t.Errorf("got %+v while a shard is on its way, want nothing yet", got)
 		}
 
-		<-time.After(2 * settled)
+		time.Sleep(2 * settled)
 		if got := d.look(time.Now(), 2); len(got) != 1 || got[0].Level != problems.Outage || got[0].What != "node-2 died, and 1 of its 2 shards have no owner yet" {
 			t.Errorf("got %+v, want an outage", got)
 		}

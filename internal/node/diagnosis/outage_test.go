@@ -13,12 +13,12 @@ func TestRejectionDuringOutageIsNoOverload(t *testing.T) {
 		w := &Watch{pace: &pace{}}
 		w.Overloaded("account", sharding.BottleneckStore)
 		w.outage.seen(time.Now())
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		w.Overloaded("account", sharding.BottleneckStore) // a call from the outage's backlog
 		if got := w.overloads(t.Context(), time.Now()); len(got) > 0 {
 			t.Errorf("got %+v, want no problem", got)
 		}
-		<-time.After(explains)
+		time.Sleep(explains)
 		w.Overloaded("account", sharding.BottleneckStore)
 		if got := w.overloads(t.Context(), time.Now()); len(got) != 1 {
 			t.Errorf("after the outage: got %+v, want one problem", got)
@@ -33,7 +33,7 @@ func TestStarvedNodeDoesNotBlameStore(t *testing.T) {
 			if rejects {
 				w.Overloaded("account", sharding.BottleneckStore)
 			}
-			<-time.After(often)
+			time.Sleep(often)
 			w.pace.woke(time.Now(), lateBy)
 			return len(w.overloads(t.Context(), time.Now()))
 		}

@@ -40,9 +40,9 @@ func TestRechecksAfterChanges(t *testing.T) {
 				r.inboxes["account"] = &inbox{}
 				go func() { _ = r.Run(t.Context()) }()
 				r.TableChanged(c.first)
-				<-time.After(c.apart)
+				time.Sleep(c.apart)
 				r.TableChanged(c.second)
-				<-time.After(time.Hour)
+				time.Sleep(time.Hour)
 				synctest.Wait()
 				if !slices.Equal(got, c.want) {
 					t.Errorf("got reads at %v ms, want %v", got, c.want)

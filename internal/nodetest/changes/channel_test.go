@@ -16,7 +16,7 @@ type branchFunc = func(context.Context, *workflow.Run) (int, error)
 func TestCheckWorkflowOnChannel(t *testing.T) {
 	inStep := func(name string) branchFunc {
 		return func(ctx context.Context, w *workflow.Run) (int, error) {
-			return workflow.Step(ctx, w, name, func(context.Context) (int, error) { <-time.After(2 * time.Second); return 1, nil })
+			return workflow.Step(ctx, w, name, func(context.Context) (int, error) { time.Sleep(2 * time.Second); return 1, nil })
 		}
 	}
 	asleep := func(ctx context.Context, w *workflow.Run) (int, error) { return 0, w.Sleep(ctx, time.Hour) }
@@ -49,7 +49,7 @@ func TestCheckWorkflowOnChannel(t *testing.T) {
 			w.deploy(release(running), func(ctx context.Context, n *holdfast.Node) {
 				defer close(finish)
 				check(running.Start(ctx, n, "a", 0))
-				<-time.After(time.Second)
+				time.Sleep(time.Second)
 
 				failures, out := w.failures(ctx, release(exports(tt.after)), holdfast.CheckOptions{})
 				if (failures != "") != tt.fails || strings.Contains(out, "not checked") == tt.fails {

@@ -40,7 +40,7 @@ type slowPages struct{ journal.Journal }
 func (s slowPages) Unwrap() journal.Journal { return s.Journal }
 
 func (s slowPages) Read(ctx context.Context, st journal.Stream, after uint64, _ int) (journal.Page, error) {
-	<-time.After(70 * time.Millisecond)
+	time.Sleep(70 * time.Millisecond)
 	return s.Journal.Read(ctx, st, after, 1)
 }
 
@@ -63,7 +63,7 @@ func TestCheckStoreReplaysCallsToRenamedType(t *testing.T) {
 		cfg, counting := program("counter", "")
 		w.deploy(cfg, func(ctx context.Context, n *holdfast.Node) {
 			check(counting.Start(ctx, n, "a", 1))
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 		})
 		for formerly, want := range map[string]string{"counter": "", "": "counter/undeclared/entity counting/workflow/step-0"} {
 			renamed, _ := program("tally", formerly)
@@ -105,11 +105,11 @@ func TestCheckStoreDuringWrites(t *testing.T) {
 						must(renew.Ask(ctx, n, "a", 1))
 						must(cards.erase.Ask(ctx, n, "a", struct{}{}))
 					}
-					<-time.After(200 * time.Millisecond)
+					time.Sleep(200 * time.Millisecond)
 				}
 				written <- struct{}{}
 			}()
-			for checker := (&world{T: w.T, store: slowPages{w.store}}); len(written) == 0; <-time.After(10 * time.Millisecond) {
+			for checker := (&world{T: w.T, store: slowPages{w.store}}); len(written) == 0; time.Sleep(10 * time.Millisecond) {
 				if got, out := checker.failures(ctx, cfg, holdfast.CheckOptions{Parallel: 20}); got != "" {
 					w.Errorf("got failures on healthy data:\n%s", out)
 				}

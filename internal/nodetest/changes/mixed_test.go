@@ -44,7 +44,7 @@ func TestReferenceAfterRemoval(t *testing.T) {
 		inWorld(t, func(w *world) {
 			defer must(w.join(0, tt.serving))()
 			must(w.join(1, tt.removed))()
-			<-time.After(20 * time.Second)
+			time.Sleep(20 * time.Second)
 
 			stop, err := w.join(2, walletsOf[memoThenChannel]())
 			defer stop()
@@ -98,7 +98,7 @@ func TestUnknownRequestFields(t *testing.T) {
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Logger: logger, Entities: []sharding.Entity{before}}, func(c *holdfasttest.Cluster) {
 		runs++
 		c.Replace(0, after)
-		<-time.After(20 * time.Second)
+		time.Sleep(20 * time.Second)
 
 		ctx, n := c.Context(), c.Node(0)
 		for i := range 100 {

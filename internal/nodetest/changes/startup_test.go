@@ -65,7 +65,7 @@ func (s *service) use(w *world, round int) func(context.Context, *holdfast.Node)
 		for range 2 {
 			check(s.payouts.start(ctx, n, fmt.Sprint(round)))
 		}
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if id := fmt.Sprint(round - 1); round > 1 {
 			check(s.payouts.signal(ctx, n, id, "funds"))
 			check(s.payouts.signal(ctx, n, id, "approval"))
@@ -74,7 +74,7 @@ func (s *service) use(w *world, round int) func(context.Context, *holdfast.Node)
 			}
 		}
 
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		if got := must(s.points.read.Ask(ctx, n, "all", struct{}{})); got != fmt.Sprint(round) {
 			w.Errorf("the reaction has handled %s deposits, want %d", got, round)
 		}
@@ -208,7 +208,7 @@ func TestOmittedFieldsOfWorkflows(t *testing.T) {
 						check(p.signal(ctx, n, "a", "funds"))
 						check(p.signal(ctx, n, "a", "approval"))
 					}
-					<-time.After(5 * time.Second)
+					time.Sleep(5 * time.Second)
 					if got := must(p.Status(ctx, n, "a")); last && got.Stage != tt.want {
 						w.Errorf("%s: got %+v, want the stage %s", name, got, tt.want)
 					}

@@ -89,7 +89,7 @@ func (s *service) fill(ctx context.Context, n *holdfast.Node) {
 	must(s.leases.add.Ask(ctx, n, "a", time.Now().Add(century).Unix()))
 	check(s.payouts.start(ctx, n, "a"))
 	check(s.payouts.signal(ctx, n, "a", "approval"))
-	<-time.After(10 * time.Second)
+	time.Sleep(10 * time.Second)
 }
 
 // Each change is deployed on data that is too old for the check during a load.

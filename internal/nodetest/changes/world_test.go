@@ -86,7 +86,7 @@ func (w *world) wantLog(text string) {
 }
 
 // age waits until the stored data is older than the period in which a load detects renamed fields.
-func (w *world) age() { <-time.After(8 * 24 * time.Hour) }
+func (w *world) age() { time.Sleep(8 * 24 * time.Hour) }
 
 // copied returns a world whose store is an import of this one's.
 func (w *world) copied() *world {

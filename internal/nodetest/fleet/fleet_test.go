@@ -231,13 +231,13 @@ func TestFleetSurvivesCrash(t *testing.T) {
 		t.Run(fmt.Sprintf("%d devices at %d%%", devices, tt.percent), func(t *testing.T) {
 			runDoorFleet(t, uint64(seed+1), 0, func(f *doorFleet) {
 				defer f.start(devices)()
-				<-time.After(65 * time.Second)
+				time.Sleep(65 * time.Second)
 				before := f.storeOperations()
-				<-time.After(time.Minute)
+				time.Sleep(time.Minute)
 				normal := (f.storeOperations() - before) / 60
 				capacity := int(normal*100/float64(tt.percent)) + 1
 				f.Overload(capacity, time.Hour)
-				<-time.After(10 * time.Second)
+				time.Sleep(10 * time.Second)
 				if connected, closes := f.state(); connected != devices || len(closes) > 0 {
 					f.Fatalf("before the crash: got %d devices and the closes %v, want %d and none", connected, closes, devices)
 				}
@@ -246,7 +246,7 @@ func TestFleetSurvivesCrash(t *testing.T) {
 				limit := 2*time.Duration(float64(lost*operationsPerDevice)/(float64(capacity)-normal)*float64(time.Second)) + failover + backoff
 				f.Kill(0)
 				for connected := 0; connected < devices && time.Since(crashed) < 3*limit; connected, _ = f.state() {
-					<-time.After(time.Second)
+					time.Sleep(time.Second)
 				}
 
 				took := time.Since(crashed)
@@ -255,7 +255,7 @@ func TestFleetSurvivesCrash(t *testing.T) {
 					f.Errorf("the devices are back after %v, want at most %v", took, limit)
 				}
 
-				<-time.After(time.Minute)
+				time.Sleep(time.Minute)
 				_, closes := f.state()
 				early := 0
 				for _, c := range closes {
@@ -288,12 +288,12 @@ func TestFleetBalance(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runDoorFleet(t, 1, maxSockets, func(f *doorFleet) {
 				defer f.start(devices)()
-				<-time.After(65 * time.Second)
+				time.Sleep(65 * time.Second)
 				for node := range 3 {
 					f.Replace(node)
 				}
 
-				<-time.After(30 * time.Second)
+				time.Sleep(30 * time.Second)
 				counts := func() []int {
 					return []int{f.Node(0).Sockets().Len(), f.Node(1).Sockets().Len(), f.Node(2).Sockets().Len()}
 				}
@@ -304,7 +304,7 @@ func TestFleetBalance(t *testing.T) {
 				}
 
 				for range 150 {
-					<-time.After(time.Second)
+					time.Sleep(time.Second)
 					if connected, _ := f.state(); connected < devices*9/10 {
 						f.Fatalf("got %d connected devices, want them to move slowly", connected)
 					}
@@ -312,7 +312,7 @@ func TestFleetBalance(t *testing.T) {
 
 				connected, closes := f.state()
 				for i := 0; i < 60 && connected < devices; i++ { // the last ones may still be reconnecting
-					<-time.After(time.Second)
+					time.Sleep(time.Second)
 					connected, closes = f.state()
 				}
 

@@ -100,7 +100,7 @@ func (m *meter) start(all ...sharding.Entity) {
 	})
 	m.check(err)
 	m.Cleanup(func() { m.check(m.node.Shutdown(context.Background())) })
-	<-time.After(2 * time.Second)
+	time.Sleep(2 * time.Second)
 }
 
 // reset discards the cost so far, so that a fixed cost does not hide the growth.

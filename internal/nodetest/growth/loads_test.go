@@ -114,7 +114,7 @@ func reactions(m *meter, n int) {
 	m.start(all...)
 	c.addToEach(m, events)
 	receive(m, handled, n*events)
-	<-time.After(5 * time.Second)
+	time.Sleep(5 * time.Second)
 }
 
 func newWorkflows(name string, f func(context.Context, *workflow.Run, int) (int, error)) *workflow.Type[int, int] {
@@ -153,7 +153,7 @@ func signals(m *meter, n int) {
 	m.reset()
 	m.check(auctions.Start(m.Context(), m.node, strconv.Itoa(n), n))
 	for range n {
-		<-time.After(20 * time.Millisecond)
+		time.Sleep(20 * time.Millisecond)
 		m.check(bid.Send(m.Context(), m.node, auctions, strconv.Itoa(n), 1))
 	}
 	finish(m, auctions, n)
@@ -209,21 +209,21 @@ func retries(m *meter, n int) {
 	services.Of(m.node).Gate.Memory().Force(admission.Evicting)
 	m.reset()
 	m.check(payments.Start(m.Context(), m.node, strconv.Itoa(n), n))
-	<-time.After(time.Duration(n) * delay) // a caller of Wait would keep the history in memory
+	time.Sleep(time.Duration(n) * delay) // a caller of Wait would keep the history in memory
 	finish(m, payments, n)
 }
 
 func waiters(m *meter, n int) {
 	limit := workflow.NewLimit("slots", func(string) int { return 0 })
 	jobs := newWorkflows("job", func(ctx context.Context, w *workflow.Run, i int) (int, error) {
-		return workflow.Step(ctx, w, "work", func(context.Context) (int, error) { <-time.After(50 * time.Millisecond); return i, nil }, limit.For("all"))
+		return workflow.Step(ctx, w, "work", func(context.Context) (int, error) { time.Sleep(50 * time.Millisecond); return i, nil }, limit.For("all"))
 	})
 	m.start(jobs, limit)
 	m.reset()
 	for i := range n {
 		m.check(jobs.Start(m.Context(), m.node, strconv.Itoa(i), i))
 	}
-	<-time.After(time.Second)
+	time.Sleep(time.Second)
 	m.sample()
 	m.check(limit.SetSize(m.Context(), m.node, "all", 2))
 	for i := range n {

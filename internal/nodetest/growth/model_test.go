@@ -62,7 +62,7 @@ type flakyStore struct {
 }
 
 func (s *flakyStore) fails() bool {
-	<-time.After(time.Millisecond)
+	time.Sleep(time.Millisecond)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.random.IntN(150) == 0
@@ -196,7 +196,7 @@ func runTallies(t *testing.T, lan *memnet.LAN, seed uint64) {
 		}
 
 		if round%7 == 0 {
-			<-time.After(5 * time.Millisecond)
+			time.Sleep(5 * time.Millisecond)
 			services.Of(m.node).Gate.Memory().ReleaseSpares()
 		}
 		calls.Wait()

@@ -58,7 +58,7 @@ func TestSnapshotsOfLargeState(t *testing.T) {
 		"slow Apply":    {size: largeRoster, applying: time.Millisecond, want: 8},
 	} {
 		r := newRosters(func(r roster, v visit) roster {
-			<-time.After(tt.applying)
+			time.Sleep(tt.applying)
 			return r.apply(v)
 		})
 		r.SnapshotEvery, r.SnapshotBytes = tt.every, tt.bytes
@@ -77,7 +77,7 @@ func TestKeepEventsOfLargeState(t *testing.T) {
 	r.KeepEvents = 10 * time.Second
 	withRoster(t, r, largeRoster, func(m *meter) {
 		r.visits(m, 1400)
-		<-time.After(20 * time.Second)
+		time.Sleep(20 * time.Second)
 		r.visits(m, 300)
 		if page, err := m.store.Read(m.Context(), record.ForReading("roster", "m"), 0, 1); page.Forgotten != 1500 || err != nil {
 			m.Errorf("got %d deleted events, %v; want 1500", page.Forgotten, err)
@@ -138,7 +138,7 @@ func TestSecondCopyIsReleased(t *testing.T) {
 			_, err := spoil.Ask(m.Context(), m.node, "m", modify)
 			m.wantRejection(err)
 			services.Of(m.node).Gate.Memory().Force(admission.Evicting)
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 		}
 		if got, loads := r.visits(m, 1), m.store.loads.Load(); got != members || loads != 2 {
 			m.Errorf("got %d members and %d loads, want %d and 2", got, loads, members)

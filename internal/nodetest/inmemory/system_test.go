@@ -44,7 +44,7 @@ func TestUpdateWithLargeStates(t *testing.T) {
 				}
 			}
 		}
-		<-time.After(settleTime)
+		time.Sleep(settleTime)
 		writeAll(size)
 		before := liveHeap()
 		var updated atomic.Bool
@@ -52,11 +52,11 @@ func TestUpdateWithLargeStates(t *testing.T) {
 			defer updated.Store(true)
 			for node := range 3 {
 				c.Replace(node) //nolint:contextcheck // Replace takes no context
-				<-time.After(settleTime)
+				time.Sleep(settleTime)
 			}
 		})
 		peak, allocated := before, []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
-		for next := uint64(0); !updated.Load(); <-time.After(500 * time.Microsecond) {
+		for next := uint64(0); !updated.Load(); time.Sleep(500 * time.Microsecond) {
 			synctest.Wait() // a concurrent collection would count new garbage as live
 			metrics.Read(allocated)
 			if total := allocated[0].Value.Uint64(); total >= next {
@@ -84,14 +84,14 @@ func TestQueuedTellsFitMemoryLimit(t *testing.T) {
 		printPage := sharding.Handle(printers, "print", func(*int, string) (int, error) { <-open; ran.Add(1); return 0, nil })
 		holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{printers}}, func(c *holdfasttest.Cluster) {
 			open = make(chan struct{})
-			<-time.After(settleTime)
+			time.Sleep(settleTime)
 			before, sent := liveHeap(), int64(0)
 			for printPage.Tell(c.Context(), c.Node(0), fmt.Sprint(sent%200), strings.Repeat("x", size)) == nil {
 				sent++
 			}
 			used := liveHeap() - before
 			close(open)
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 			t.Logf("%d tells of %d bytes use %d MB", sent, size, used>>20)
 			if used > limit*3/4 || ran.Load() != sent {
 				c.Errorf("got %d MB for %d tells, of which %d ran, want at most 48 MB and no loss", used>>20, sent, ran.Load())

@@ -29,10 +29,10 @@ func counters() (sharding.Entity, sharding.Method[int, int]) {
 // handOver shuts down the node that runs a step. It returns when the node has no shards and waits for
 // the step.
 func handOver(c *holdfasttest.Cluster, running *atomic.Pointer[holdfast.Node]) {
-	<-time.After(2 * time.Second)
+	time.Sleep(2 * time.Second)
 	n := running.Load()
 	c.Go(func(ctx context.Context) { _ = n.Shutdown(context.WithoutCancel(ctx)) }) // the callers check the step
-	<-time.After(5 * time.Second)
+	time.Sleep(5 * time.Second)
 	if n.Running() > 0 {
 		c.Fatal("the node still has shards")
 	}
@@ -48,7 +48,7 @@ func TestTenantOfHandedOverStep(t *testing.T) {
 			jobs := workflow.New("job", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {
 				return workflow.Step(ctx, w, "work", func(ctx context.Context) (int, error) {
 					running.Store(holdfast.NodeOf(ctx))
-					<-time.After(20 * time.Second)
+					time.Sleep(20 * time.Second)
 					for _, call := range []context.Context{ctx, context.Background()} {
 						if _, err := add.Ask(call, sharding.RouterOf(ctx), "globex/1", 1); !errors.Is(err, sharding.ErrOtherTenant) { //nolint:contextcheck // one is unrelated on purpose
 							t.Errorf("a call to another tenant: got %v, want ErrOtherTenant", err)
@@ -93,7 +93,7 @@ func TestEraseDuringHandedOverStep(t *testing.T) {
 			jobs := workflow.New("job", func(ctx context.Context, w *workflow.Run, p person) (string, error) {
 				return workflow.Step(ctx, w, "work", func(ctx context.Context) (string, error) {
 					if p.Email == "" {
-						<-time.After(20 * time.Second)
+						time.Sleep(20 * time.Second)
 						resumed, _ := workflow.LastCheckpoint[string](ctx)
 						return resumed, nil
 					}
@@ -104,7 +104,7 @@ func TestEraseDuringHandedOverStep(t *testing.T) {
 						if err := workflow.Checkpoint(ctx, fmt.Sprint("progress of ", secret+"!", i)); err != nil {
 							t.Error(err)
 						}
-						<-time.After(time.Second)
+						time.Sleep(time.Second)
 						if erased.Load() {
 							left--
 						}
@@ -138,7 +138,7 @@ func TestEraseDuringHandedOverStep(t *testing.T) {
 					}
 				}
 
-				<-time.After(time.Minute)
+				time.Sleep(time.Minute)
 				if left := persistencetest.Find(c, secret, store); len(left) > 0 || !returned.Load() {
 					c.Errorf("the secret is in %q, and the step has returned: %v", left, returned.Load())
 				}

@@ -84,7 +84,7 @@ func TestSchemaChanges(t *testing.T) {
 func deployRelease(t *testing.T, from, to release, sent proto.Message, want outcome) {
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: from.entities}, func(c *holdfasttest.Cluster) {
 		from.send(c, sent)
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 
 		report := checkStore(c, to.entities...)
 		if strings.Contains(report, "events/ignored/event."+want.ignored) != (want.ignored != "") || strings.Contains(report, "/workflow/") {
@@ -155,9 +155,9 @@ func updateReaction[Old, New any](t *testing.T, event New) {
 			}
 		}
 
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		c.Replace(2, next...)
-		<-time.After(30 * time.Second)
+		time.Sleep(30 * time.Second)
 
 		for _, id := range stored {
 			if _, ok := paid.Load(id); !ok {
@@ -180,7 +180,7 @@ func TestNewerClient(t *testing.T) {
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: append(entities, zones)}, func(c *holdfasttest.Cluster) {
 		askEntity(c, end, "a", "", struct{}{})
 		askEntity(c, enter, "a", "", order)
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		if _, ok := paid.LoadAndDelete("a"); !ok {
 			c.Error("the event has not reached the reaction")
 		}

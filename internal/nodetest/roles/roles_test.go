@@ -67,7 +67,7 @@ func TestBackEndsOutliveFrontEnds(t *testing.T) {
 				for back := frontEnds; back < nodes; back++ {
 					c.Replace(back)
 				}
-				<-time.After(5 * time.Second)
+				time.Sleep(5 * time.Second)
 				caller := c.Node(nodes - 1)
 				for round := 1; round <= 20; round++ {
 					ctx, cancel := context.WithTimeout(c.Context(), 5*time.Second)
@@ -82,7 +82,7 @@ func TestBackEndsOutliveFrontEnds(t *testing.T) {
 							tt.fault(c, front)
 						}
 					}
-					<-time.After(time.Second)
+					time.Sleep(time.Second)
 				}
 			})
 		})

@@ -51,7 +51,7 @@ func checkPartition(t *testing.T, strategy sbr.Strategy, roles bool, cut, want s
 			if waited == 60 {
 				t.Fatalf("node %d has not started", i)
 			}
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 		}
 		all = append(all, at.Now().Node())
 		if strings.Contains(cut, fmt.Sprint(i)) {
@@ -61,7 +61,7 @@ func checkPartition(t *testing.T, strategy sbr.Strategy, roles bool, cut, want s
 		}
 	}
 
-	<-time.After(5 * time.Second)
+	time.Sleep(5 * time.Second)
 	numbers := func(match func(*holdfast.Node) bool) string {
 		var digits []byte
 		for i, n := range all {
@@ -87,7 +87,7 @@ func checkPartition(t *testing.T, strategy sbr.Strategy, roles bool, cut, want s
 	}
 
 	r.Begin(rig.CutOff("partition", inside, outside))
-	<-time.After(30 * time.Second)
+	time.Sleep(30 * time.Second)
 	if got := numbers(func(n *holdfast.Node) bool { return n.Err() == nil }); got != want {
 		t.Fatalf("got the survivors %q, want %q", got, want)
 	}

@@ -28,7 +28,7 @@ func TestRollbackSpreadsEntities(t *testing.T) {
 		rooms.Role, rooms.Shards = "", 60
 		var version atomic.Int64
 		holdfasttest.Run(t, versioned(size, &version, rooms), func(c *holdfasttest.Cluster) {
-			<-time.After(5 * time.Second)
+			time.Sleep(5 * time.Second)
 			version.Add(-1)
 			for i := range size {
 				c.Replace(i)
@@ -61,7 +61,7 @@ func TestNewMethodAfterNewNodeLeaves(t *testing.T) {
 	after, refund := release("pay", "refund")
 	var version atomic.Int64
 	holdfasttest.Run(t, versioned(5, &version, before), func(c *holdfasttest.Cluster) {
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		version.Add(1)
 		c.Replace(0, after)
 		c.Replace(1, after)

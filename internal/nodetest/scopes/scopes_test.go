@@ -167,7 +167,7 @@ func (s *service) askThrough(ctx context.Context, r sharding.Router) func(string
 	}
 }
 
-func sleep(d time.Duration) { <-time.After(d) }
+func sleep(d time.Duration) { time.Sleep(d) }
 
 // cluster runs the service on two nodes.
 type cluster struct {

@@ -58,7 +58,7 @@ func runWorld(t *testing.T, s *scenario, store bool, test func(w *world)) {
 		w := newWorld(t, s, store)
 		defer func() {
 			w.rig.Close()
-			<-time.After(2 * time.Minute) // for the timers of killed nodes
+			time.Sleep(2 * time.Minute) // for the timers of killed nodes
 			if t.Failed() {
 				t.Log(strings.Join(w.history, "\n"))
 			}
@@ -142,7 +142,7 @@ func (w *world) start() {
 		w.place(n.name).Want(true, time.Hour)
 	}
 
-	<-time.After(15 * time.Second) // for the voters and shards to settle
+	time.Sleep(15 * time.Second) // for the voters and shards to settle
 }
 
 // admit starts a node and isolates it as soon as the leader lists it, so that it remains Joining.
@@ -151,7 +151,7 @@ func (w *world) admit(name string) *rig.Fault {
 	before := len(leader.View().Members)
 	w.place(name).Want(true, 0)
 	for began := time.Now(); len(leader.View().Members) == before && time.Since(began) < time.Second; {
-		<-time.After(50 * time.Microsecond)
+		time.Sleep(50 * time.Microsecond)
 	}
 
 	w.place(name).Want(true, time.Hour)
@@ -234,7 +234,7 @@ func (w *world) running() []string {
 // watch checks for the duration d that no two nodes may run the same shard.
 func (w *world) watch(d time.Duration) {
 	for range d / tick {
-		<-time.After(tick)
+		time.Sleep(tick)
 		var owners [shards]string
 		for _, p := range w.rig.Living() {
 			if p.Cluster() == nil || !p.Cluster().SessionValid() {

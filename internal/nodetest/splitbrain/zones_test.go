@@ -58,7 +58,7 @@ func (w *world) replaceNodes() {
 		place.Want(true, time.Hour)
 	}
 
-	<-time.After(5 * time.Second) // for the voters to settle
+	time.Sleep(5 * time.Second) // for the voters to settle
 }
 
 // checkLossOfLeader cuts off the leader and its zone, if it has one, and checks that exactly the others survive.

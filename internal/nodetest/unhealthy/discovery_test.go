@@ -114,7 +114,7 @@ func TestDiscoveryOfOwnCluster(t *testing.T) {
 					if got := startNode(t, lan, cfg); got != "forms" {
 						t.Fatalf("%s: got %q, want a new cluster", cfg.Host, got)
 					}
-					<-time.After(2 * time.Second)
+					time.Sleep(2 * time.Second)
 				}
 
 				cfg := configureNode(t, newcomer, store, tt.sources...)

@@ -16,7 +16,7 @@ import (
 func (h hotel) isolateNode(node int) {
 	h.Cut(node, (node+1)%3)
 	h.Cut(node, (node+2)%3)
-	<-time.After(2 * time.Second)
+	time.Sleep(2 * time.Second)
 }
 
 // The third node keeps its quorum and its states, whichever of the three is the leader.
@@ -29,7 +29,7 @@ func TestShutdownWithSilentVoter(t *testing.T) {
 
 				h.isolateNode((leaving + 2) % 3)
 				h.Go(func(ctx context.Context) { _ = node.Shutdown(ctx) })
-				<-time.After(30 * time.Second)
+				time.Sleep(30 * time.Second)
 
 				if got := healthy.View().Generation; got != generation || healthy.Err() != nil {
 					h.Fatalf("got generation %d and %v, want generation %d", got, healthy.Err(), generation)
@@ -57,7 +57,7 @@ func TestLimitsOfVoteHandover(t *testing.T) {
 	}{
 		"healthy":                   {fault: func(hotel) {}, deadline: time.Hour},
 		"store down":                {fault: storeDown, deadline: time.Hour},
-		"cut off":                   {fault: func(h hotel) { h.isolateNode(0); <-time.After(2 * time.Second) }, deadline: time.Hour},
+		"cut off":                   {fault: func(h hotel) { h.isolateNode(0); time.Sleep(2 * time.Second) }, deadline: time.Hour},
 		"short deadline":            {fault: silent, deadline: 10 * time.Second},
 		"short deadline of Run":     {fault: silent, deadline: 10 * time.Second, direct: true},
 		"short configured deadline": {fault: silent, deadline: time.Hour, configured: 10 * time.Second},

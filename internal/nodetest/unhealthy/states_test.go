@@ -46,7 +46,7 @@ func runHotel(t *testing.T, cfg holdfasttest.Config, test func(h hotel)) {
 
 	cfg.Runs, cfg.Entities = 1, []sharding.Entity{room}
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
-		<-time.After(settleTime)
+		time.Sleep(settleTime)
 		h := hotel{c, enter}
 		h.addGuests(c.Node(0), 1)
 		test(h)
@@ -106,7 +106,7 @@ func TestRepeatedFailuresOfOneNode(t *testing.T) {
 				want := rooms - countRooms(h.Node(2))
 				for range 3 {
 					fail(h)
-					<-time.After(20 * time.Second)
+					time.Sleep(20 * time.Second)
 					if got := h.Node(2).Running(); got != shards/3 {
 						h.Errorf("got %d shards on the returning node, want %d", got, shards/3)
 					}
@@ -131,7 +131,7 @@ func TestCrashInClusterOfTwo(t *testing.T) {
 		own := countRooms(survivor)
 
 		h.Kill(1)
-		<-time.After(30 * time.Second)
+		time.Sleep(30 * time.Second)
 
 		lost := survivor.Stats()["room"].StatesLost
 		if left := h.addGuests(survivor, 0); left != 0 || lost["revoked"] != uint64(own) || warnings.Load() == 0 {
@@ -161,7 +161,7 @@ func TestBlockedLogs(t *testing.T) {
 
 				healthy := []*holdfast.Node{h.Node(0), h.Node(1)}
 				h.Replace(2)
-				<-time.After(30 * time.Second)
+				time.Sleep(30 * time.Second)
 
 				for _, node := range healthy {
 					if got := h.addGuests(node, 0); got != rooms {

@@ -16,7 +16,7 @@ func TestClockStandsStillWhileTheProcessIsStopped(t *testing.T) {
 		go c.Run(ctx)
 		synctest.Wait()
 		began := c.Now()
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		if got := c.Since(began); got != 3*time.Second {
 			t.Errorf("got %v, want the 3s for which the process ran", got)
 		}
@@ -55,7 +55,7 @@ func TestClockThatNobodyRunsIsAnOrdinaryOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c Clock
 		began := c.Now()
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if got := c.Since(began); got != time.Minute {
 			t.Errorf("got %v, want 1m0s", got)
 		}

@@ -119,7 +119,7 @@ type countedAppends struct {
 }
 
 func (s *countedAppends) Append(ctx context.Context, batch []journal.Append) []journal.Result {
-	<-time.After(300 * time.Millisecond)
+	time.Sleep(300 * time.Millisecond)
 	s.count++
 	if s.count == s.failing {
 		return []journal.Result{{Err: journal.ErrRefused}}

@@ -104,12 +104,12 @@ func (r *remote) Read(ctx context.Context, s journal.Stream, after uint64, limit
 	if r.onRead != nil {
 		r.onRead()
 	}
-	<-time.After(3 * r.latency) // also for the snapshot and the records
+	time.Sleep(3 * r.latency) // also for the snapshot and the records
 	return r.Store.Read(ctx, s, after, limit)
 }
 
 func (r *remote) Append(ctx context.Context, batch []journal.Append) []journal.Result {
-	<-time.After(r.latency)
+	time.Sleep(r.latency)
 	if r.limit > 0 && r.events.Load() >= r.limit {
 		return slices.Repeat([]journal.Result{{Err: journal.ErrUnavailable}}, len(batch))
 	}

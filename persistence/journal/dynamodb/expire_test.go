@@ -10,7 +10,7 @@ import (
 )
 
 // pass lets virtual time pass.
-func pass(d time.Duration) { <-time.After(d) }
+func pass(d time.Duration) { time.Sleep(d) }
 
 func keyed(tok journal.Token, expected uint64, id string, replySize int) journal.Append {
 	a := adds(tok, "a", expected, "event")

@@ -49,7 +49,7 @@ func recordsLive(t *testing.T, wrong time.Duration) {
 		{memory.Retention, [2]bool{false, true}},
 		{journal.KeepFor, [2]bool{false, false}},
 	} {
-		<-time.After(tt.after)
+		time.Sleep(tt.after)
 		for i, id := range ids {
 			var dup *journal.DuplicateError
 			if got := errors.As(add(id), &dup); got != tt.known[i] {

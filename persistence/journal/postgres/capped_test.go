@@ -213,7 +213,7 @@ func (k *testBank) latencies(load bankLoad, rate float64, d time.Duration) []tim
 	}
 
 	for at, end := time.Now(), time.Now().Add(d); at.Before(end); at = at.Add(time.Duration(rand.ExpFloat64() / rate * float64(time.Second))) {
-		<-time.After(time.Until(at))
+		time.Sleep(time.Until(at))
 		due <- at
 	}
 	close(due)

@@ -132,7 +132,7 @@ func BenchmarkViewLag(b *testing.B) {
 			for c := range bankClients {
 				clients.Go(func() {
 					for n := c; n < perSecond*int(turn.Seconds()); n += bankClients {
-						<-time.After(time.Until(started.Add(time.Duration(n) * time.Second / perSecond)))
+						time.Sleep(time.Until(started.Add(time.Duration(n) * time.Second / perSecond)))
 						if err := bank.deposit(c, rand.IntN(fewAccounts)); err != nil {
 							b.Error(err)
 						}
@@ -167,11 +167,11 @@ func BenchmarkIdleCluster(b *testing.B) {
 				apis := startBanks(b, v.binary, c.nodes, func(n int) []string { return append(nodes(n), "-views", strconv.Itoa(c.views)) })
 				openAccounts(b, connectBank(b, url, apis).clients, fewAccounts)
 				// If the start was slow, slices are followed separately for a minute.
-				<-time.After(time.Minute + 2*postgres.DefaultIdleTimeout)
+				time.Sleep(time.Minute + 2*postgres.DefaultIdleTimeout)
 				watch, most := session(b), 0
 				for b.Loop() {
 					statements, pings := logged(b)
-					for end := time.Now().Add(watched); time.Now().Before(end); <-time.After(time.Second) {
+					for end := time.Now().Add(watched); time.Now().Before(end); time.Sleep(time.Second) {
 						most = max(most, connections(b, watch))
 					}
 					nowStatements, nowPings := logged(b)

@@ -47,7 +47,7 @@ func copyLate(to, from net.Conn) {
 
 	go func() {
 		for c := range chunks {
-			<-time.After(time.Until(c.due))
+			time.Sleep(time.Until(c.due))
 			_, _ = to.Write(c.data) // reading from the connection fails too
 		}
 		_ = to.Close()

@@ -65,7 +65,7 @@ func TestAPersonWhoWasErasedIsInNoTable(t *testing.T) {
 	must(err)
 	must(visits.Start(t.Context(), node, "waits", true))
 	for len(persistencetest.Find(t, address, store)) < 8 { // 3 events, 3 replies, the snapshot, and the workflow that waits
-		<-time.After(10 * time.Millisecond)
+		time.Sleep(10 * time.Millisecond)
 	}
 	if len(persistencetest.Find(t, address, db)) < 8 {
 		t.Fatal("the tables do not have the address before")

@@ -197,7 +197,7 @@ func BenchmarkMove(b *testing.B) {
 				ctx, id := sharding.CommandID(b.Context(), fmt.Sprint(commands.Add(1))), accountID(rand.IntN(*moveEntities))
 				_, err := add.Ask(ctx, node, id, 1)
 				for retries := 0; err != nil && retries < 10; retries++ {
-					<-time.After(time.Second)
+					time.Sleep(time.Second)
 					_, err = add.Ask(ctx, node, id, 1)
 				}
 				if err != nil {

@@ -62,7 +62,7 @@ func TestAGroupBeginsBesideASlowOne(t *testing.T) {
 		s := newSchedule()
 		first := s.mustNext(t, nil, 0, s.in(1), s.in(2))
 		s.mustNext(t, nil, beside(2), s.in(3))
-		<-time.After(2 * stagger)
+		time.Sleep(2 * stagger)
 		s.mustNext(t, nil, 0, s.in(4))
 		s.mustNext(t, first, beside(1), s.in(1)) // two others are under way
 	})
@@ -80,7 +80,7 @@ func TestAGroupWaitsForTheCallersOfTheLastOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()
 		group := s.mustNext(t, nil, 0, s.in(1), s.in(2), s.in(3))
-		<-time.After(time.Millisecond)
+		time.Sleep(time.Millisecond)
 		group = s.mustNext(t, group, beside(3)-time.Millisecond, s.in(1), s.in(2)) // the third does not come back
 		one := s.in(1)
 		time.AfterFunc(time.Millisecond, func() { s.in(2) })
@@ -132,7 +132,7 @@ func TestGroupsOfASlowServerBeginLater(t *testing.T) {
 		} {
 			s := newSchedule()
 			slow := s.mustNext(t, nil, 0, s.in(1))
-			<-time.After(c.took)
+			time.Sleep(c.took)
 			s.mustNext(t, slow, 0, s.in(1))
 			s.mustNext(t, nil, c.wait, s.in(2))
 		}

@@ -59,7 +59,7 @@ func TestViewSharesTransactionsAfterStall(t *testing.T) {
 		round++
 		for i := range events {
 			check(note.Ask(t.Context(), node, strconv.Itoa(i), round))
-			<-time.After(5 * time.Millisecond)
+			time.Sleep(5 * time.Millisecond)
 		}
 	}
 	transactions := func() (n int) {

@@ -101,7 +101,7 @@ func TestLogIsEmptiedLessOftenDuringSweep(t *testing.T) {
 			mustAppend(t, s, a)
 			began := time.Now()
 			for synctest.Wait(); len(filesWith(t, path, text)) > 0 && time.Since(began) < time.Minute; synctest.Wait() {
-				<-time.After(emptyEvery)
+				time.Sleep(emptyEvery)
 			}
 			return time.Since(began)
 		}
@@ -116,7 +116,7 @@ func TestLogIsEmptiedLessOftenDuringSweep(t *testing.T) {
 			t.Errorf("an erased history stayed for %v, want at most %v", got, emptyEvery)
 		}
 
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 		if got := remains("later", false); got > emptyEvery {
 			t.Errorf("a history stayed for %v after a quiet hour, want at most %v", got, emptyEvery)
 		}

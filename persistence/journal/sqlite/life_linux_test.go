@@ -79,7 +79,7 @@ func TestOnlyTheDeathOfAProcessFreesItsLock(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for began := time.Now(); !s.Ended(lock); <-time.After(time.Millisecond) {
+	for began := time.Now(); !s.Ended(lock); time.Sleep(time.Millisecond) {
 		if time.Since(began) > waittest.Limit(t) {
 			t.Fatal("the lock of a process that has ended is never free")
 		}

@@ -45,7 +45,7 @@ func TestLargeBatch(t *testing.T) {
 		if _, err := at(0).Publisher().PublishBatch(context.Background(), "news", batch); err == nil || sharding.MayHaveRun(err) {
 			c.Errorf("got %v for an oversized message, want a rejection of its batch", err)
 		}
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if got := received.Load(); got != messages {
 			c.Errorf("got %d messages, want %d", got, messages)
 		}

@@ -25,12 +25,12 @@ func during(n int, work func(i int), fault func()) {
 	for i := range n {
 		workers.Go(func() {
 			for !done.Load() {
-				<-time.After(time.Duration(100+7*i) * time.Millisecond)
+				time.Sleep(time.Duration(100+7*i) * time.Millisecond)
 				work(i)
 			}
 		})
 	}
-	<-time.After(time.Second)
+	time.Sleep(time.Second)
 	fault()
 	done.Store(true)
 	workers.Wait()
@@ -54,7 +54,7 @@ func TestSingleActivationInPartition(t *testing.T) {
 		}
 	}))
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 3, Entities: g.Entities()}, func(c *holdfasttest.Cluster) {
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		active.Clear()
 		started.Store(0)
 		leader := 0
@@ -70,7 +70,7 @@ func TestSingleActivationInPartition(t *testing.T) {
 			if !partial {
 				c.Cut(lonely, (lonely+2)%3)
 			}
-			<-time.After(15 * time.Second)
+			time.Sleep(15 * time.Second)
 			c.Heal()
 		})
 		if started.Load() <= grains {
@@ -109,7 +109,7 @@ func TestRollingUpdate(t *testing.T) {
 		}, func() {
 			c.Replace(1)
 			c.Replace(2)
-			<-time.After(10 * time.Second)
+			time.Sleep(10 * time.Second)
 		})
 	})
 }
@@ -133,7 +133,7 @@ func TestTopologyOfNewNode(t *testing.T) {
 	run(t, g, func(c *holdfasttest.Cluster, at func(int) *cluster.Cluster) {
 		for i := range 8 {
 			c.Replace(1 + i%2)
-			<-time.After(5 * time.Second)
+			time.Sleep(5 * time.Second)
 		}
 
 		oldest, newest := at(0).ActorSystem.ID, at(2).ActorSystem.ID

@@ -24,7 +24,7 @@ func TestGossipStateIsCopied(t *testing.T) {
 			c.Fatalf("got %v, %v, want the node's heartbeat", state, err)
 		}
 		before := proto.Clone(own)
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if !proto.Equal(own, before) {
 			c.Errorf("the returned entry has changed from %v to %v", before, own)
 		}
@@ -49,7 +49,7 @@ func TestGossipConsensusIsReported(t *testing.T) {
 			holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 				for range 2 {
 					tt.use(g.Cluster(c.Node(0)))
-					<-time.After(time.Second)
+					time.Sleep(time.Second)
 				}
 			})
 			if got := strings.Count(log.String(), "consensus check will never succeed"); got != tt.want {

@@ -37,7 +37,7 @@ func TestFuturesCompleteInOrder(t *testing.T) {
 				f.PipeTo(collector)
 			}
 
-			<-time.After(5 * time.Second)
+			time.Sleep(5 * time.Second)
 			for n := range int64(cap(replies)) {
 				if len(replies) == 0 || <-replies != n {
 					c.Fatalf("node %d: reply %d is missing or out of order", i, n)
@@ -80,12 +80,12 @@ func TestCallsOfStoppingGrains(t *testing.T) {
 						c.Errorf("counter %d: got %v, %v, want %d", i, reply, err, want)
 						return
 					}
-					<-time.After(200 * time.Millisecond)
+					time.Sleep(200 * time.Millisecond)
 				}
 			})
 		}
 
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		c.Replace(1)
 		c.Replace(2)
 		wg.Wait()
@@ -107,7 +107,7 @@ func TestReceiveTimeout(t *testing.T) {
 	run(t, g, func(c *holdfasttest.Cluster, at func(int) *cluster.Cluster) {
 		at(0).Get("stays", "idle")
 		at(0).ActorSystem.Root.Send(at(0).Get("leaves", "idle"), wrapperspb.String("expire"))
-		<-time.After(3 * time.Minute)
+		time.Sleep(3 * time.Minute)
 		if got := activations(at, "idle"); got != 1 {
 			c.Errorf("got %d grains, want 1", got)
 		}

@@ -80,7 +80,7 @@ func TestSpansAndErrorMetric(t *testing.T) {
 			c.Fatal(err)
 		}
 
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if got := sumMetric[float64](c, reader, "holdfast.grain.errors"); got != 3 {
 			c.Errorf("got %v errors in the metric, want 3", got)
 		}

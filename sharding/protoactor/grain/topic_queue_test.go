@@ -35,9 +35,9 @@ func runLogged(t *testing.T, g *grain.Grains, test func(c *holdfasttest.Cluster,
 	t.Helper()
 	var logs bytes.Buffer
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: g.Entities(), Logger: slog.New(slog.NewTextHandler(&logs, nil))}, func(c *holdfasttest.Cluster) {
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		test(c, g.Cluster(c.Node(0)))
-		<-time.After(2 * time.Second) // for Proto.Actor's log throttle
+		time.Sleep(2 * time.Second) // for Proto.Actor's log throttle
 	})
 	return logs.String()
 }
@@ -69,7 +69,7 @@ func newMeters(work time.Duration) *meters {
 				ctx.Respond(message)
 			}
 		case *actor.PID: // used as a number with padding
-			<-time.After(work)
+			time.Sleep(work)
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			m.received[protoactor.ID(ctx)] = append(m.received[protoactor.ID(ctx)], message.GetRequestId())
@@ -119,7 +119,7 @@ func TestChatDuringUpdate(t *testing.T) {
 	g := grain.New(kind("user", func(ctx actor.Context) {
 		switch m := ctx.Message().(type) {
 		case *wrapperspb.StringValue:
-			<-time.After(200 * time.Millisecond)
+			time.Sleep(200 * time.Millisecond)
 			if _, err := cluster.GetCluster(ctx.ActorSystem()).Publisher().Publish(context.Background(), m.GetValue(), &emptypb.Empty{}); err == nil {
 				ctx.Respond(m)
 			}
@@ -138,23 +138,23 @@ func TestChatDuringUpdate(t *testing.T) {
 		var users sync.WaitGroup
 		for i := range rooms * seats {
 			users.Go(func() {
-				<-time.After(time.Duration(i) * 33 * time.Millisecond)
+				time.Sleep(time.Duration(i) * 33 * time.Millisecond)
 				for range lines {
 					if _, err := front.Request(fmt.Sprint(i), "user", wrapperspb.String(fmt.Sprint("room", i/seats)), cluster.WithTimeout(2*time.Second)); err != nil {
 						c.Error(err)
 					}
-					<-time.After(800 * time.Millisecond)
+					time.Sleep(800 * time.Millisecond)
 				}
 			})
 		}
 
 		for _, node := range []int{1, 2} {
-			<-time.After(3 * time.Second)
+			time.Sleep(3 * time.Second)
 			c.Replace(node)
 		}
 		users.Wait()
 
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		if got, want := heard.Load(), int64(rooms*seats*lines*seats); got != want {
 			c.Errorf("got %d deliveries, want %d", got, want)
 		}
@@ -169,7 +169,7 @@ func TestActorPublishesToMovingTopic(t *testing.T) {
 		host, topic := g.Cluster(c.Node(1)), findID(c, cluster.TopicActorKind, 1)
 		_, err := host.SubscribeWithReceive(topic, func(ctx actor.Context) {
 			if text(ctx.Message()) == "question" {
-				<-time.After(1500 * time.Millisecond)
+				time.Sleep(1500 * time.Millisecond)
 				_, err := host.Publisher().Publish(c.Context(), topic, &emptypb.Empty{}, cluster.WithTimeout(time.Second))
 				published.Store(err == nil)
 			}
@@ -199,17 +199,17 @@ func TestBacklogDuringUpdate(t *testing.T) {
 			publishers.Go(func() {
 				m.publish(c, fmt.Sprint("site", i), 0, burst, 0)
 				for serial := range later {
-					<-time.After(time.Second)
+					time.Sleep(time.Second)
 					m.publish(c, fmt.Sprint("site", i), burst+serial, 1, 0)
 				}
 			})
 		}
 
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		c.Replace(1)
 		c.Replace(2)
 		publishers.Wait()
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		m.checkDeliveries(c, topics*(burst+later), topics*(burst+later))
 	})
 
@@ -228,7 +228,7 @@ func TestBacklogOutlastsShutdown(t *testing.T) {
 		m.subscribe(c, id, topic)
 		for i := range 35 {
 			m.publish(c, topic, 10*i, 10, 0)
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 		}
 
 		time.AfterFunc(10*time.Second, func() { m.publish(c, topic, 1000, 1, 0) })
@@ -237,7 +237,7 @@ func TestBacklogOutlastsShutdown(t *testing.T) {
 			c.Errorf("the shutdown has failed: %v", err)
 		}
 
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		m.checkDeliveries(c, 50, 150)
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -288,7 +288,7 @@ func TestRequestDuringBacklog(t *testing.T) {
 				}
 			}
 
-			<-time.After(13 * time.Second)
+			time.Sleep(13 * time.Second)
 			m.checkDeliveries(c, topics*each, topics*each)
 		})
 	}
@@ -303,7 +303,7 @@ func TestBacklogWithLargeFanOut(t *testing.T) {
 		}
 		m.publish(c, "site", 0, 20, 100_000)
 
-		<-time.After(25 * time.Second)
+		time.Sleep(25 * time.Second)
 		m.checkDeliveries(c, 800, 800)
 	})
 }
@@ -317,7 +317,7 @@ func TestBacklogAfterSubscriberCrash(t *testing.T) {
 		m.publish(c, topic, 0, 30, 0)
 
 		c.Kill(2)
-		<-time.After(35 * time.Second)
+		time.Sleep(35 * time.Second)
 		m.checkDeliveries(c, 29, 30)
 	})
 }
@@ -338,7 +338,7 @@ func TestSubscriptionOfStoppedGrain(t *testing.T) {
 			}
 
 			m.publish(c, "world", 0, 1, 0)
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 			m.checkDeliveries(c, want, want)
 			if got := activations(at, "meter"); int(got) != want {
 				c.Errorf("ActivationPIDs=%v: got %d activations, want %d", activationPIDs, got, want)

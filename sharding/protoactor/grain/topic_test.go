@@ -36,7 +36,7 @@ func (n *newsCounter) publish(c *holdfasttest.Cluster, from *cluster.Cluster, to
 			c.Error(err)
 		}
 	}
-	<-time.After(10 * time.Second)
+	time.Sleep(10 * time.Second)
 	return n.Swap(0)
 }
 
@@ -69,7 +69,7 @@ func TestSubscriptionsAfterFaults(t *testing.T) {
 
 			if test.crash {
 				c.Kill(2)
-				<-time.After(20 * time.Second)
+				time.Sleep(20 * time.Second)
 			}
 			c.Replace(1)
 			if got := news.publish(c, first, topics); (got != 3*topics) != lost {
@@ -92,10 +92,10 @@ func TestLargeTopicRestart(t *testing.T) {
 			}
 		}
 		at(0).ActorSystem.Root.Poison(at(0).Get("0", cluster.TopicActorKind))
-		<-time.After(3 * time.Minute)
+		time.Sleep(3 * time.Minute)
 		c.StoreDown(15 * time.Second)
 		at(0).Get("0", cluster.TopicActorKind)
-		<-time.After(25 * time.Second)
+		time.Sleep(25 * time.Second)
 		if got := news.publish(c, at(1), 1); got != 600 {
 			c.Errorf("got %d deliveries, want 600", got)
 		}
@@ -125,7 +125,7 @@ func TestPublishDuringUpdate(t *testing.T) {
 	var sent, received [10]atomic.Int64
 	g := grain.New(kind("reader", func(ctx actor.Context) {
 		if m, ok := ctx.Message().(*wrapperspb.Int64Value); ok {
-			<-time.After(30 * time.Millisecond)
+			time.Sleep(30 * time.Millisecond)
 			received[len(cluster.GetClusterIdentity(ctx).GetIdentity())-1].CompareAndSwap(m.GetValue()-1, m.GetValue())
 		}
 	}))
@@ -145,7 +145,7 @@ func TestPublishDuringUpdate(t *testing.T) {
 			c.Replace(1)
 			c.Replace(2)
 		})
-		<-time.After(20 * time.Second)
+		time.Sleep(20 * time.Second)
 		for i := range sent {
 			if got, want := received[i].Load(), sent[i].Load(); got != want {
 				c.Errorf("topic %d: got %d messages in order, want %d", i, got, want)

@@ -26,7 +26,7 @@ func run(t *testing.T, q *Scheduler, result func() error) (calls func() []string
 		return result()
 	})
 	return func() []string {
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 		mu.Lock()
 		defer mu.Unlock()
 		return slices.Clone(list)

@@ -156,7 +156,7 @@ func TestAnOrderBehindARequestThatEndedGoesOnWithoutACaller(t *testing.T) {
 			_, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Retry})
 			ordered <- err
 		}()
-		<-time.After(50 * time.Millisecond) // lets the operation be queued; otherwise the test is only weaker
+		time.Sleep(50 * time.Millisecond) // lets the operation be queued; otherwise the test is only weaker
 	}}))
 	r.have(t, "1", 100)
 	store.set("2", true)

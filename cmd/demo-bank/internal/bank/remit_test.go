@@ -189,7 +189,7 @@ func resolved(t *testing.T, start rigFunc) {
 			}
 
 			for ctx := within(t); seen.overdue.Load()*seen.stuck.Load() == 0 && ctx.Err() == nil; {
-				<-time.After(time.Millisecond) // the reports follow the state change
+				time.Sleep(time.Millisecond) // the reports follow the state change
 			}
 			if overdue, stuck := seen.overdue.Load(), seen.stuck.Load(); overdue != 1 || stuck != 1 {
 				t.Errorf("got %d reports that it is overdue and %d that it is stuck, want one of each", overdue, stuck)

@@ -48,7 +48,7 @@ func run(t *testing.T, test func(t *testing.T, network *remotetest.Network, a, b
 		a, b := start(t.Context(), network, nodeA), start(t.Context(), network, nodeB)
 		connect(a, b)
 		test(t, network, a, b)
-		<-time.After(time.Minute) // for Proto.Actor's log throttle
+		time.Sleep(time.Minute) // for Proto.Actor's log throttle
 	})
 }
 
@@ -68,7 +68,7 @@ func watchFrom(l *Link, who *actor.PID) *atomic.Int64 {
 			count.Add(1)
 		}
 	})
-	<-time.After(time.Second)
+	time.Sleep(time.Second)
 	return &count
 }
 
@@ -91,7 +91,7 @@ func TestFullLane(t *testing.T) {
 			a.system.Root.Send(pid, wrapperspb.Int64(i))
 		}
 
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if got := next.Load(); got != 1000 {
 			t.Errorf("got %d messages in order, want 1000", got)
 		}
@@ -122,7 +122,7 @@ func TestFullInbox(t *testing.T) {
 		close(unblock)
 		synctest.Wait()
 		a.system.Root.Send(events, event)
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if got := received.Load(); got != fit+1 {
 			t.Errorf("got %d events, want %d", got, fit+1)
 		}
@@ -136,11 +136,11 @@ func TestWatchAcrossBrokenConnection(t *testing.T) {
 		network.Cut(nodeA, nodeB)
 		b.system.Root.Stop(b.system.NewLocalPID(early.GetId()))
 		ofLate := watchFrom(a, late)
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		network.Heal()
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		b.system.Root.Stop(b.system.NewLocalPID(late.GetId()))
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if got, want := [3]int64{ofEarly.Load(), ofLate.Load(), ofAlive.Load()}, [3]int64{1, 1, 0}; got != want {
 			t.Errorf("got %v terminations, want %v", got, want)
 		}

@@ -29,7 +29,8 @@ func isRequired(f jsontype.Field) bool { return f.Tag.Get("required") == "true" 
 
 // kindOf returns the key of keywords for a type, or "".
 func kindOf(t reflect.Type) string {
-	switch t = jsontype.Deref(t); {
+	t = jsontype.Deref(t)
+	switch {
 	case isText(t), t.Kind() == reflect.String && t != reflect.TypeFor[json.Number]():
 		return "string"
 	case t.Kind() >= reflect.Int && t.Kind() <= reflect.Float64, t == reflect.TypeFor[json.Number]():

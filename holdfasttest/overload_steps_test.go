@@ -64,7 +64,8 @@ func keyedRoute(m *api.Mux, path string, method sharding.Method[int, int]) sende
 		r, w := httptest.NewRequestWithContext(ctx, http.MethodPost, path+id, strings.NewReader("1")), httptest.NewRecorder()
 		r.Header.Set("Content-Type", "application/json")
 		r.Header.Set("Idempotency-Key", id)
-		switch m.ServeHTTP(w, r); {
+		m.ServeHTTP(w, r)
+		switch {
 		case w.Code == http.StatusOK:
 			return nil
 		case w.Code == http.StatusTooManyRequests && w.Header().Get("Retry-After") != "":

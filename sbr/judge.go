@@ -244,7 +244,8 @@ func (c *count) withoutQuorum(p preference) Judgement {
 		return j
 	}
 
-	switch j.After = p.after; {
+	j.After = p.after
+	switch {
 	case j.After > 0:
 		j.Reason.Words += fmt.Sprintf(", and waits %v because %s", j.After, p.why)
 	case p.why != "":

@@ -105,7 +105,8 @@ func TestResidentsThatCannotBeLookedUpAreLookedUpAgain(t *testing.T) {
 		var l residentLog
 		var at []time.Time
 		typ, _ := residentType(&l, func(context.Context, sharding.LocalShard) ([]string, error) {
-			switch at = append(at, time.Now()); len(at) {
+			at = append(at, time.Now())
+			switch len(at) {
 			case 1:
 				return nil, errors.New("store is away")
 			case 2:

@@ -74,7 +74,8 @@ func (p *simPlan) statements(id string, depth int) (ops []simOp) {
 		if depth == 0 || (depth == 1 && p.rnd.IntN(3) == 0) {
 			kinds = append(kinds, "branches", "child", "moved")
 		}
-		switch op.Kind = oneOf(p.rnd, kinds...); op.Kind {
+		op.Kind = oneOf(p.rnd, kinds...)
+		switch op.Kind {
 		case "sleep":
 			if p.skew > time.Minute { // the end of a long sleep is a time, so it depends on the clock
 				op.Takes = time.Second

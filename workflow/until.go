@@ -192,7 +192,8 @@ func (s *subscription) beginQuery() {
 func (s *subscription) notify() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch s.changed = true; {
+	s.changed = true
+	switch {
 	case s.x != nil:
 		if s.x.wake(s.place) == wakeMissed && s.x.b.strict() != nil { // awaitGoTimers may delay the call of leave
 			go s.wake()

@@ -33,7 +33,8 @@ func (c *restoredCmd) Run(e *environment) error {
 			}
 		}
 
-		switch err = mark.CheckUsable(e.ctx, s); {
+		err = mark.CheckUsable(e.ctx, s)
+		switch {
 		case errors.Is(err, mark.ErrHeld):
 			_, err = fmt.Fprintln(e.stdout, "the work is held: start the nodes, repair the data, and run 'holdfast journal resume'")
 		case err == nil:

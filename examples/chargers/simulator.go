@@ -152,7 +152,8 @@ func (d *device) handle(n Notice) []Report {
 	}
 
 	if n.Command.N > d.command.N { // a repeated command is only acknowledged
-		switch d.command = *n.Command; d.command.Kind {
+		d.command = *n.Command
+		switch d.command.Kind {
 		case "limit":
 			d.limit = d.command.Watts
 		case "firmware":

@@ -14,36 +14,40 @@ import (
 	"testing/fstest"
 )
 
-func TestNoStatementHidesInIf(t *testing.T) {
+func TestNoStatementHidesInHeader(t *testing.T) {
 	found, err := hiddenStatements(os.DirFS("../.."))
 	if err != nil {
 		t.Fatalf("reading the module: %v", err)
 	}
 	for _, position := range found {
-		t.Errorf("%s: move the statement in the header of this if to its own line", position)
+		t.Errorf("%s: move the statement in this header to its own line", position)
 	}
 }
 
 func TestHiddenStatementIsFound(t *testing.T) {
 	for header, want := range map[string]int{
-		"n > 0":                          0,
-		"n, ok := m[k]; ok":              0,
-		"n, err = f(); err != nil":       0,
-		"p.err = f(); isTimeout(p.err)":  0,
-		"n, err = f(); n > 0":            1,
-		"p.pause = pause; erased > 0":    1,
-		"n++; n > 3":                     1,
-		"f(); ok":                        1,
-		"ok {} else if n += size; n > 3": 1,
+		"if n > 0":                          0,
+		"if n, ok := m[k]; ok":              0,
+		"if n, err = f(); err != nil":       0,
+		"if p.err = f(); isTimeout(p.err)":  0,
+		"if n, err = f(); n > 0":            1,
+		"if p.pause = pause; erased > 0":    1,
+		"if n++; n > 3":                     1,
+		"if f(); ok":                        1,
+		"if ok {} else if n += size; n > 3": 1,
+		"switch n := f(); n":                0,
+		"switch n = f(); n":                 1,
+		"switch err = f();":                 1,
+		"switch f(); v.(type)":              1,
 	} {
-		found, err := hiddenStatements(fstest.MapFS{"a.go": {Data: []byte("package a\nfunc _() { if " + header + " {} }")}})
+		found, err := hiddenStatements(fstest.MapFS{"a.go": {Data: []byte("package a\nfunc _() { " + header + " {} }")}})
 		if err != nil || len(found) != want {
-			t.Errorf("if %s: got %v, %v, want %d findings", header, found, err, want)
+			t.Errorf("%s: got %v, %v, want %d findings", header, found, err, want)
 		}
 	}
 }
 
-// hiddenStatements returns the positions of the if statements that hide another statement. It omits generated code,
+// hiddenStatements returns the positions of the headers that hide a statement. It omits generated code,
 // the directories that the go command ignores, and the programs of earlier releases.
 func hiddenStatements(tree fs.FS) (found []token.Position, err error) {
 	omitted := regexp.MustCompile(`(^|/)([._][^/]+|testdata)$|^internal/compat/(program|payments|replies|seats)$`)
@@ -68,8 +72,8 @@ func hiddenStatements(tree fs.FS) (found []token.Position, err error) {
 		}
 
 		for node := range ast.Preorder(file) {
-			if s, ok := node.(*ast.IfStmt); ok && hidesStatement(s) {
-				found = append(found, fset.Position(s.Pos()))
+			if hidesStatement(node) {
+				found = append(found, fset.Position(node.Pos()))
 			}
 		}
 		return nil
@@ -77,17 +81,29 @@ func hiddenStatements(tree fs.FS) (found []token.Position, err error) {
 	return found, err
 }
 
-// hidesStatement reports whether the header of s does anything but declare variables, or assign an error that the
-// condition tests.
-func hidesStatement(s *ast.IfStmt) bool {
-	assign, ok := s.Init.(*ast.AssignStmt)
+// hidesStatement reports whether node is an if or a switch whose header does anything but declare variables, or assign
+// an error that the condition of an if tests.
+func hidesStatement(node ast.Node) bool {
+	var header ast.Stmt
+	var condition string
+	switch s := node.(type) {
+	case *ast.IfStmt:
+		header, condition = s.Init, types.ExprString(s.Cond)
+	case *ast.SwitchStmt:
+		header = s.Init
+	case *ast.TypeSwitchStmt:
+		header = s.Init
+	}
+
+	assign, ok := header.(*ast.AssignStmt)
 	if !ok {
-		return s.Init != nil
+		return header != nil
 	}
 	if assign.Tok == token.DEFINE {
 		return false
 	}
+
 	last := types.ExprString(assign.Lhs[len(assign.Lhs)-1])
 	isError := strings.HasSuffix(strings.ToLower(last), "err")
-	return !isError || !strings.Contains(types.ExprString(s.Cond), last)
+	return !isError || !strings.Contains(condition, last)
 }

@@ -124,7 +124,8 @@ func (v *Invocation) Record(ctx context.Context, n Naming, name string, f func(c
 	}
 
 	v.mu.Lock()
-	switch delete(v.failed, n.Record); {
+	delete(v.failed, n.Record)
+	switch {
 	case err != nil && failure == nil:
 		v.abort(true, fmt.Errorf("storing the result of Record: %w", err))
 	case err != nil:

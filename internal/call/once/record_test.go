@@ -134,7 +134,8 @@ func TestRecordErasedWithSource(t *testing.T) {
 				direct := func(ctx context.Context) (string, error) { return people.name.Ask(ctx, x.r, "eve", 0) }
 				_, _ = people.add.Ask(sharding.Live(ctx), x.r, "eve", 1)
 				name, err := sharding.Record(ctx, "name", func(ctx context.Context) (string, error) {
-					switch calls.Add(1); source {
+					calls.Add(1)
+					switch source {
 					case "indirect":
 						return lookUp.Ask(ctx, x.r, "1", 0)
 					case "nested":

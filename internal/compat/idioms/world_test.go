@@ -296,7 +296,8 @@ func (w *world) check(c *cell) {
 	for _, m := range []counts{got, want} {
 		maps.DeleteFunc(m, func(_ string, n int) bool { return n == 0 })
 	}
-	switch c.blocked = w.isBlocked(w.cluster.Context(), c); {
+	c.blocked = w.isBlocked(w.cluster.Context(), c)
+	switch {
 	case !c.finished.Load() || c.blocked:
 		c.wrong = fmt.Sprintf("not finished after %d runs", c.runs.Load())
 	case !maps.Equal(got, want):

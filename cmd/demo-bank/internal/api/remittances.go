@@ -112,7 +112,8 @@ func (q *resolving) read(w http.ResponseWriter, r *http.Request) error {
 		return missing("action")
 	}
 
-	switch q.Action = bank.Action(*body.Action); q.Action {
+	q.Action = bank.Action(*body.Action)
+	switch q.Action {
 	case bank.Retry, bank.Cancel, bank.Close:
 	default:
 		return unprocessable("action", "action", "field \"action\" must be retry, cancel or close")

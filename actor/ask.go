@@ -74,34 +74,34 @@ func Ask[M, R any](ctx context.Context, ref Ref[M], build func(reply func(R, err
 	}
 
 	s := ref.c.system
-	b, ok := s.signals.Get().(signal)
+	wake, ok := s.signals.Get().(signal)
 	if !ok {
-		b = make(signal, 1)
+		wake = make(signal, 1)
 	}
 
-	a := &ask[R]{pending: pending{signal: b}}
+	a := &ask[R]{pending: pending{signal: wake}}
 	m := build(a.reply)
 	if err := ref.c.put(m, &a.pending); err != nil {
 		// Reply may have been called already.
 		if !a.state.CompareAndSwap(askWaiting, askAbandoned) {
-			<-b
+			<-wake
 		}
-		s.signals.Put(b)
+		s.signals.Put(wake)
 		return none, err
 	}
 
 	select {
-	case <-b:
+	case <-wake:
 	case <-ctx.Done():
 		if a.state.CompareAndSwap(askWaiting, askAbandoned) {
-			ref.c.forget(&a.pending)
-			s.signals.Put(b)
+			ref.c.unlinkAsk(&a.pending)
+			s.signals.Put(wake)
 			return none, fmt.Errorf("actor: no reply from %s: %w", ref.Name(), context.Cause(ctx))
 		}
-		<-b // an answer is on its way
+		<-wake // an answer is on its way
 	}
 
-	ref.c.forget(&a.pending)
-	s.signals.Put(b)
+	ref.c.unlinkAsk(&a.pending)
+	s.signals.Put(wake)
 	return a.val, a.err
 }

@@ -28,10 +28,10 @@ const (
 	flagStopping
 	// flagRestarting: no message is handled until there is a new behavior.
 	flagRestarting
-	// flagHooked prevents further calls to Stopped of the current behavior.
-	flagHooked
-	// flagChildren: the children were asked to stop.
-	flagChildren
+	// flagSkipStopped prevents further calls to Stopped of the current behavior.
+	flagSkipStopped
+	// flagChildrenStopping: the children were asked to stop.
+	flagChildrenStopping
 	// flagReported: Props.Stopped was called.
 	flagReported
 	// flagEnded is set when the actor has stopped and its cleanup is complete.
@@ -69,7 +69,7 @@ type cell[M any] struct {
 	// actor's goroutine reads it without the lock.
 	queue atomic.Pointer[queue[M]]
 
-	own  Context[M] // for the behavior
+	ctx  Context[M] // for the behavior
 	rare *rare
 	// invoker is protoactor's context, nil for actors of a [Kind].
 	invoker proto.MessageInvoker
@@ -78,14 +78,14 @@ type cell[M any] struct {
 
 // kind holds the settings that actors with the same Props share.
 type kind[M any] struct {
-	system *System
-	bound  int32
-	max    int32 // restarts
-	within time.Duration
+	system       *System
+	mailboxLimit int32
+	maxRestarts  int32 // restarts
+	within       time.Duration
 	// shared means that other actors use this kind as well.
 	shared bool
 
-	make        func() Behavior[M]
+	newBehavior func() Behavior[M]
 	stopped     func(error)
 	undelivered func(M)
 }
@@ -93,8 +93,8 @@ type kind[M any] struct {
 // newKind converts Props whose defaults are set.
 func newKind[M any](s *System, p Props[M]) *kind[M] {
 	return &kind[M]{
-		system: s, bound: int32(p.Mailbox), max: int32(p.MaxRestarts), within: p.Within,
-		make: p.New, stopped: p.Stopped, undelivered: p.Undelivered,
+		system: s, mailboxLimit: int32(p.Mailbox), maxRestarts: int32(p.MaxRestarts), within: p.Within,
+		newBehavior: p.New, stopped: p.Stopped, undelivered: p.Undelivered,
 	}
 }
 
@@ -123,16 +123,16 @@ type rare struct {
 
 func newCell[M any](k *kind[M], b Behavior[M]) *cell[M] {
 	c := &cell[M]{behavior: b, kind: k}
-	c.owner, c.own.cell = c, c
-	c.flags.Store(flagScheduled | fresh(b))
+	c.owner, c.ctx.cell = c, c
+	c.flags.Store(flagScheduled | initialFlags(b))
 	return c
 }
 
-// fresh returns the flags of a new behavior. If it has a Started method, Stopped is
+// initialFlags returns the flags of a new behavior. If it has a Started method, Stopped is
 // called only after that has succeeded.
-func fresh[M any](b Behavior[M]) uint32 {
+func initialFlags[M any](b Behavior[M]) uint32 {
 	if _, ok := b.(Starter[M]); ok {
-		return flagUnstarted | flagHooked
+		return flagUnstarted | flagSkipStopped
 	}
 	return 0
 }
@@ -174,7 +174,7 @@ func (c *cell[M]) recall() []M {
 	return out
 }
 
-func (c *cell[M]) context() *Context[M] { return &c.own }
+func (c *cell[M]) context() *Context[M] { return &c.ctx }
 
 // name returns the name that protoactor keeps. An actor of a [Kind] is named by its address in memory, which no
 // other live actor has.
@@ -192,8 +192,8 @@ func (c *cell[M]) refusing() bool {
 	return c.flags.Load()&(flagStopping|flagRestarting|flagEnded) != 0
 }
 
-// extra returns rare and creates it if necessary. The caller holds the lock.
-func (c *cell[M]) extra() *rare {
+// ensureRare returns rare and creates it if necessary. The caller holds the lock.
+func (c *cell[M]) ensureRare() *rare {
 	if c.rare == nil {
 		c.rare = &rare{}
 	}
@@ -233,7 +233,7 @@ func (c *cell[M]) offer(m M, ask *pending) (idle bool, err error) {
 		c.mu.Unlock()
 		return false, ErrStopped
 	}
-	if c.queued.Load() >= c.bound {
+	if c.queued.Load() >= c.mailboxLimit {
 		c.mu.Unlock()
 		return false, ErrMailboxFull
 	}
@@ -251,7 +251,7 @@ func (c *cell[M]) offer(m M, ask *pending) (idle bool, err error) {
 	}
 
 	if ask != nil {
-		x := c.extra()
+		x := c.ensureRare()
 		ask.next = x.asks
 		if ask.next != nil {
 			ask.next.prev = ask
@@ -264,8 +264,8 @@ func (c *cell[M]) offer(m M, ask *pending) (idle bool, err error) {
 	return f&flagScheduled == 0, nil
 }
 
-// forget removes an ask from the list of waiting ones.
-func (c *cell[M]) forget(p *pending) {
+// unlinkAsk removes an ask from the list of waiting ones.
+func (c *cell[M]) unlinkAsk(p *pending) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p.prev != nil {
@@ -327,11 +327,11 @@ func (c *cell[M]) run(most int) (idle bool) {
 			return
 		}
 		if r := recover(); r != nil {
-			c.failed(newPanicError(r))
+			c.onFailure(newPanicError(r))
 			return
 		}
 		// runtime.Goexit ends this goroutine in any case, so another one takes over.
-		c.failed(ErrGoexit)
+		c.onFailure(ErrGoexit)
 		c.system.pool.run(c)
 	}()
 
@@ -369,7 +369,7 @@ func (c *cell[M]) handle(e entry[M]) {
 		c.rare.asked = e.ask // put has made rare
 	}
 	if err := c.behavior.Receive(c.context(), e.m); err != nil {
-		c.failed(err)
+		c.onFailure(err)
 	}
 	if e.ask != nil {
 		c.rare.asked = nil
@@ -470,8 +470,8 @@ func (c *cell[M]) takeOut(q *queue[M]) entry[M] {
 	return e
 }
 
-// failed decides what follows from a failure. It runs in the actor's goroutine.
-func (c *cell[M]) failed(reason error) {
+// onFailure decides what follows from a failure. It runs in the actor's goroutine.
+func (c *cell[M]) onFailure(reason error) {
 	c.mu.Lock()
 	var ask *pending
 	if c.rare != nil {
@@ -484,12 +484,12 @@ func (c *cell[M]) failed(reason error) {
 	case f&(flagStopping|flagEnded) != 0:
 		// It is ending already, and a hook failed.
 	default:
-		x := c.extra()
+		x := c.ensureRare()
 		restart = c.mayRestart(x)
 		if restart {
 			c.set(flagRestarting)
 		} else {
-			x.reason = &RestartLimitError{MaxRestarts: int(c.max), Err: reason}
+			x.reason = &RestartLimitError{MaxRestarts: int(c.maxRestarts), Err: reason}
 			c.set(flagStopping)
 		}
 	}
@@ -511,7 +511,7 @@ func (c *cell[M]) failed(reason error) {
 // mayRestart counts a failure and reports whether the actor may restart. The caller
 // holds the lock.
 func (c *cell[M]) mayRestart(x *rare) bool {
-	if c.max == 0 {
+	if c.maxRestarts == 0 {
 		return false
 	}
 	now := time.Now()
@@ -522,7 +522,7 @@ func (c *cell[M]) mayRestart(x *rare) bool {
 		}
 	}
 	x.failures = append(recent, now)
-	return len(x.failures) <= int(c.max)
+	return len(x.failures) <= int(c.maxRestarts)
 }
 
 func newPanicError(v any) *PanicError { return &PanicError{Value: v, Stack: debug.Stack()} }

@@ -18,8 +18,8 @@ func (c *cell[M]) lifecycle() (idle bool) {
 	}
 
 	f = c.flags.Load()
-	if f&flagHooked == 0 {
-		c.update(flagHooked, 0)
+	if f&flagSkipStopped == 0 {
+		c.update(flagSkipStopped, 0)
 		if b, ok := c.behavior.(Stopper[M]); ok {
 			b.Stopped(c.context())
 		}
@@ -45,34 +45,34 @@ func (c *cell[M]) start() {
 	b, ok := c.behavior.(Starter[M])
 	if ok {
 		if err := b.Started(c.context()); err != nil {
-			c.failed(err)
+			c.onFailure(err)
 			return
 		}
 	}
-	c.update(0, flagHooked)
+	c.update(0, flagSkipStopped)
 }
 
 // restart replaces the behavior. Asks that the old behavior had started handling fail,
 // because its state is lost.
 func (c *cell[M]) restart() {
 	c.failAsks(true)
-	b, err := produce(c.make)
+	b, err := callNew(c.newBehavior)
 	if err != nil {
 		c.update(0, flagRestarting)
-		c.failed(err)
+		c.onFailure(err)
 		return
 	}
 	c.mu.Lock()
 	c.behavior = b
 	c.mu.Unlock()
-	c.update(fresh(b), flagRestarting|flagHooked|flagChildren)
+	c.update(initialFlags(b), flagRestarting|flagSkipStopped|flagChildrenStopping)
 }
 
 // childrenEnded asks the children to stop and reports whether all have ended. If not,
 // it marks the actor idle, and the last child wakes it.
 func (c *cell[M]) childrenEnded(f uint32) bool {
-	if f&flagChildren == 0 {
-		c.update(flagChildren, 0)
+	if f&flagChildrenStopping == 0 {
+		c.update(flagChildrenStopping, 0)
 		c.system.stopChildren(&c.node)
 	}
 	if c.system.childless(&c.node) {
@@ -102,7 +102,7 @@ func (c *cell[M]) end() bool {
 	e, ok := c.oldest()
 	c.mu.Unlock()
 	if ok {
-		c.dead(e)
+		c.reportDeadLetter(e)
 		return false
 	}
 
@@ -130,7 +130,7 @@ func (c *cell[M]) end() bool {
 	c.behavior = nil
 	c.queue.Store(nil)
 	if !c.shared {
-		c.make, c.stopped, c.undelivered = nil, nil, nil
+		c.newBehavior, c.stopped, c.undelivered = nil, nil, nil
 	}
 	if c.rare != nil && c.rare.done != nil {
 		close(c.rare.done)
@@ -149,9 +149,9 @@ func (c *cell[M]) reason() error {
 	return c.rare.reason
 }
 
-// dead counts and reports a message that will not be handled. failAsks informs its
+// reportDeadLetter counts and reports a message that will not be handled. failAsks informs its
 // caller.
-func (c *cell[M]) dead(e entry[M]) {
+func (c *cell[M]) reportDeadLetter(e entry[M]) {
 	c.system.deadLetters.Add(1)
 	if fn := c.system.events.DeadLetter; fn != nil {
 		c.system.guard(func() { fn(c.name(), e.m) })

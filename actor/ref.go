@@ -94,7 +94,7 @@ func (r Ref[M]) Done() <-chan struct{} {
 	if r.c.flags.Load()&flagEnded != 0 {
 		return closedChan()
 	}
-	x := r.c.extra()
+	x := r.c.ensureRare()
 	x.done = make(chan struct{})
 	return x.done
 }

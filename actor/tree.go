@@ -55,7 +55,7 @@ func (s *System) unlink(n *node) {
 	s.actors.Add(-1)
 	last := parent.first == nil
 	if last && parent.owner == nil && s.closing {
-		s.closed()
+		s.finishShutdown()
 	}
 	s.tree.Unlock()
 	if last && parent.owner != nil {

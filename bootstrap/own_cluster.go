@@ -89,7 +89,7 @@ func (r *round) joinThroughOtherSources(ctx context.Context) bool {
 	}
 
 	d.Reason += ", in a later discovery source"
-	r.b.reason.Store(&d)
+	r.b.last.Store(&d)
 	r.log(ctx, d, time.Now())
 
 	done, err := r.act(ctx, d)

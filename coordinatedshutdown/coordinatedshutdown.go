@@ -22,11 +22,11 @@ type Shutdown struct {
 	started chan struct{} // closed when the run starts
 	ended   chan struct{} // closed when it finishes
 
-	mu    sync.Mutex
-	tasks [][]*task // by index in plan
-	count int       // of all tasks
-	begun int       // phases with a lower index accept no more tasks
-	since time.Time // when the run started
+	mu             sync.Mutex
+	tasks          [][]*task // by index in plan
+	count          int       // of all tasks
+	firstOpenPhase int       // phases with a lower index accept no more tasks
+	startedAt      time.Time // when the run started
 	// report is the current report of the run, except for Spent.
 	report Report
 }
@@ -102,7 +102,7 @@ func (s *Shutdown) AddTask(phase, name string, timeout time.Duration, run func(c
 	t := &task{name: name, limit: taskLimit(p, timeout), run: run}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if at < s.begun {
+	if at < s.firstOpenPhase {
 		return nil, fmt.Errorf("%w: %s in phase %s", ErrPhaseBegun, name, phase)
 	}
 	if s.count == MaxTasks {
@@ -166,7 +166,7 @@ func (s *Shutdown) Report() Report {
 		r.Phases = append(r.Phases, p.clone())
 	}
 	if r.Started && !r.Ended {
-		r.Spent = time.Since(s.since)
+		r.Spent = time.Since(s.startedAt)
 	}
 	return r
 }

@@ -74,8 +74,8 @@ func (s *Shutdown) begin(ctx context.Context, reason Reason, from int) (first bo
 	s.report.Started, s.report.Reason = true, reason
 	f := s.facts(reason)
 	s.report.ReasonName, s.report.ExitCode = f.Name, f.ExitCode
-	s.since = time.Now()
-	s.begun = from
+	s.startedAt = time.Now()
+	s.firstOpenPhase = from
 	for i := range from {
 		s.report.Phases[i].Outcome = Skipped
 	}
@@ -96,9 +96,9 @@ func (s *Shutdown) wait(ctx context.Context) error {
 
 func (s *Shutdown) end(ctx context.Context, err error) {
 	s.mu.Lock()
-	s.begun = len(s.plan)
+	s.firstOpenPhase = len(s.plan)
 	s.report.Ended, s.report.Err = true, err
-	s.report.Spent = time.Since(s.since)
+	s.report.Spent = time.Since(s.startedAt)
 	for i := range s.report.Phases {
 		if p := &s.report.Phases[i]; p.Outcome == Pending {
 			p.Outcome = Skipped
@@ -265,7 +265,7 @@ func runTask(ctx context.Context, at int, t *task, results chan<- result) {
 func (s *Shutdown) closePhase(at int) []*task {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.begun = at + 1
+	s.firstOpenPhase = at + 1
 	tasks := s.tasks[at]
 	s.tasks[at] = nil
 	return tasks

@@ -21,10 +21,10 @@ const (
 	// the process to exit afterwards.
 	StopMargin = 5 * time.Second
 
-	// fargateMost is the maximum stopTimeout on Fargate. ecsDefault is the one of a
+	// fargateMax is the maximum stopTimeout on Fargate. ecsDefault is the one of a
 	// task definition without stopTimeout.
-	fargateMost = 120 * time.Second
-	ecsDefault  = 30 * time.Second
+	fargateMax = 120 * time.Second
+	ecsDefault = 30 * time.Second
 
 	metadataEnv     = "ECS_CONTAINER_METADATA_URI_V4"
 	metadataTimeout = 2 * time.Second
@@ -80,7 +80,7 @@ func LookUpStopTimeout(ctx context.Context, getenv func(string) string) (StopTim
 	case err != nil && t.Known == 0:
 		t.Warning = fmt.Sprintf("the task metadata cannot be read (%v), and %s is not set", err, StopTimeoutEnv)
 	case strings.EqualFold(launch, "FARGATE"):
-		t.Most = fargateMost
+		t.Most = fargateMax
 	}
 
 	if t.Known == 0 && t.Warning == "" {

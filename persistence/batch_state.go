@@ -14,15 +14,15 @@ const maxStateBatchTime = 3 * time.Millisecond
 
 // enableStateBatches lets a durable state batch its commands if the store combines appends. Any other store would
 // write the states one by one, while the first caller waits for all of them.
-func (b *hostedType) enableStateBatches() {
-	if _, combines := journal.As[journal.Grouping](b.store); !combines || !b.replaces {
+func (ht *hostedType) enableStateBatches() {
+	if _, combines := journal.As[journal.Grouping](ht.store); !combines || !ht.replaces {
 		return
 	}
 
-	b.slowUpdates = map[string]*atomic.Bool{}
-	for name, def := range b.methods {
+	ht.slowUpdates = map[string]*atomic.Bool{}
+	for name, def := range ht.methods {
 		if m, ok := def.Invoke.(method); ok && m.pure {
-			b.slowUpdates[name] = new(atomic.Bool)
+			ht.slowUpdates[name] = new(atomic.Bool)
 		}
 	}
 }
@@ -30,7 +30,7 @@ func (b *hostedType) enableStateBatches() {
 // canBatchUpdate reports whether a durable state may run a method in a batch. Large states are excluded because a
 // batch keeps all of its states in memory.
 func (e *entity) canBatchUpdate(def *sharding.MethodDef) bool {
-	slow := e.b.slowUpdates[def.Name]
+	slow := e.typ.slowUpdates[def.Name]
 	return slow != nil && !slow.Load() && !e.isLarge()
 }
 
@@ -43,7 +43,7 @@ func recordSpeed(slow *atomic.Bool, started time.Time) {
 
 // MaxBatchTime returns the time after which package sharding closes a batch, or 0 for no limit.
 func (e *entity) MaxBatchTime() time.Duration {
-	if e.b.replaces {
+	if e.typ.replaces {
 		return maxStateBatchTime
 	}
 	return 0

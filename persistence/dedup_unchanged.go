@@ -15,10 +15,10 @@ import (
 // priorState returns a copy of a durable state before a command with a conditional ID, which may modify the state
 // in place. It returns nil for other types and IDs.
 func (e *entity) priorState(commandID string) any {
-	if !e.b.replaces || !once.Conditional(commandID) {
+	if !e.typ.replaces || !once.Conditional(commandID) {
 		return nil
 	}
-	_, copies, err := e.b.events.encode(e.b.codec, e.b.list([]any{e.state}), nil)
+	_, copies, err := e.typ.events.encode(e.typ.codec, e.typ.list([]any{e.state}), nil)
 	if err != nil { // the next state can be stored, so it is a different one
 		return nil
 	}
@@ -37,7 +37,7 @@ func (e *entity) unchangedID(ctx context.Context, recorder journal.Stream, comma
 	if e.openBatch.has(id) {
 		return "", nil
 	}
-	_, found, err := e.b.store.Command(e.b.appendTimeout.Detached(ctx), recorder, id)
+	_, found, err := e.typ.store.Command(e.typ.appendTimeout.Detached(ctx), recorder, id)
 	switch {
 	case err != nil:
 		return "", sharding.Errorf(sharding.Unavailable, "checking for an earlier run: %w", err)

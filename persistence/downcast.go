@@ -83,7 +83,7 @@ func (et *eventType) older(c typeCodec, e any, present []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("it cannot be read again: %w", err)
 	}
-	if b, err := c.stored(back); err == nil && bytes.Equal(b, present) {
+	if b, err := c.encodeUnchecked(back); err == nil && bytes.Equal(b, present) {
 		return payload, nil
 	}
 
@@ -107,21 +107,21 @@ var errAdded = errors.New("a newer release has added fields to it")
 // downcast converts encoded events to the versions of WriteVersion. newHistory is set if
 // they start a new history.
 func (e *entity) downcast(ctx context.Context, events eventList, encoded []journal.Event, newHistory bool) {
-	if !e.b.events.writesOlder || len(encoded) == 0 {
+	if !e.typ.events.writesOlder || len(encoded) == 0 {
 		return
 	}
 	why := errAdded
 	if e.unknown == nil || newHistory {
-		why = e.b.events.older(e.b.codec, events, encoded)
+		why = e.typ.events.older(e.typ.codec, events, encoded)
 	}
-	if e.b.check != nil && errors.Is(why, errLoses) {
-		e.b.check(why)
+	if e.typ.check != nil && errors.Is(why, errLoses) {
+		e.typ.check(why)
 	}
 
 	if why != nil {
-		e.b.loggedNewer.Do(func() {
-			e.b.log.WarnContext(ctx, "an event is stored in its present version, so releases that know only the older one refuse its entity",
-				slog.String("entity_type", e.b.name), slog.String("entity_id", e.a.ID), slog.Any("error", why))
+		e.typ.loggedNewer.Do(func() {
+			e.typ.log.WarnContext(ctx, "an event is stored in its present version, so releases that know only the older one refuse its entity",
+				slog.String("entity_type", e.typ.name), slog.String("entity_id", e.activation.ID), slog.Any("error", why))
 		})
 	}
 }

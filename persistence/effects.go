@@ -68,18 +68,18 @@ func (f effects) ofStored(errs []error) *effects {
 // canDelayEffects reports whether the next command may join a batch. If necessary, it first copies the state
 // for the effects that are already queued.
 func (e *entity) canDelayEffects() bool {
-	took := time.Duration(e.b.effectTook.Load())
+	took := time.Duration(e.typ.effectTook.Load())
 	if e.noBatching || took == 0 || took > quickEffect {
 		return false
 	}
-	if e.openBatch == nil || !e.b.states.Shares() {
+	if e.openBatch == nil || !e.typ.states.Shares() {
 		return true
 	}
 	f := &e.openBatch.effects
 	if n := len(f.queue); f.copied || n == 0 || !f.queue[n-1].isDue() {
 		return true
 	}
-	text, copied, err := e.b.states.EncodeAndCopy(e.b.codec.custom, e.state, roundtrip.Snapshot)
+	text, copied, err := e.typ.states.EncodeAndCopy(e.typ.codec.custom, e.state, roundtrip.Snapshot)
 	f.state, f.copied = copied, err == nil && len(text) <= maxCopied
 	e.noBatching = !f.copied
 	return f.copied
@@ -99,7 +99,7 @@ func (e *entity) Finish(ctx context.Context) {
 
 	if f.copied && next.isDue() {
 		if f.started { // the copy already includes the events of the first effect
-			f.state = e.b.replayEvents(f.state, next)
+			f.state = e.typ.replayEvents(f.state, next)
 		}
 		next.State, f.started = f.state, true
 	}
@@ -107,23 +107,23 @@ func (e *entity) Finish(ctx context.Context) {
 }
 
 // replayEvents applies the stored events of f to a copy of the state.
-func (b *hostedType) replayEvents(state any, f effect) any {
+func (ht *hostedType) replayEvents(state any, f effect) any {
 	for i, stored := range f.encoded {
-		event, err := b.events.decode(b.codec, journal.Recorded{Event: stored})
+		event, err := ht.events.decode(ht.codec, journal.Recorded{Event: stored})
 		if err != nil { // not expected: it was decoded before it was stored
 			event = f.events.at(i)
 		}
-		state = b.next(state, event)
+		state = ht.next(state, event)
 	}
 	return state
 }
 
 // runEffect calls the type's function, if there is one and there are events.
 func (e *entity) runEffect(ctx context.Context, r Result[any], events eventList) {
-	if e.b.effect == nil || events == nil || events.count() == 0 || !e.a.Valid() {
+	if e.typ.effect == nil || events == nil || events.count() == 0 || !e.activation.Valid() {
 		return
 	}
 	began := time.Now()
-	e.b.effect(ctx, r, events)
-	e.b.effectTook.Store(int64(max(1, time.Since(began))))
+	e.typ.effect(ctx, r, events)
+	e.typ.effectTook.Store(int64(max(1, time.Since(began))))
 }

@@ -89,10 +89,10 @@ func (k *kind) erasable(s *Settings, store journal.Streams) error {
 }
 
 // newHistory returns the initial state for the events of a new history, and the events.
-func (b *hostedType) newHistory(r Result[any], events eventList) (Result[any], eventList) {
-	r.State = b.zero
-	if b.replaces && events.count() == 0 {
-		events = b.list([]any{b.zero})
+func (ht *hostedType) newHistory(r Result[any], events eventList) (Result[any], eventList) {
+	r.State = ht.zero
+	if ht.replaces && events.count() == 0 {
+		events = ht.list([]any{ht.zero})
 	}
 	return r, events
 }
@@ -101,12 +101,12 @@ func (b *hostedType) newHistory(r Result[any], events eventList) (Result[any], e
 // replies.
 func (e *entity) addErasure(a *journal.Append, next Result[any], replies bool) {
 	a.Forget, a.EraseReplies, a.Snapshot = e.seq > 0, replies, nil
-	if (e.b.replaces && !replies) || next.Seq == 0 {
+	if (e.typ.replaces && !replies) || next.Seq == 0 {
 		return
 	}
 	// Without a snapshot, an erased history would look like a damaged one. A durable state needs only the origin.
-	if e.b.snapshotEvery >= 0 && !e.b.replaces {
-		a.Snapshot = e.b.encodeSnapshot(e.a.ID, next.Seq, next.State, true)
+	if e.typ.snapshotEvery >= 0 && !e.typ.replaces {
+		a.Snapshot = e.typ.encodeSnapshot(e.activation.ID, next.Seq, next.State, true)
 	}
 	if a.Snapshot == nil { // the new events are the whole history, so a marker is enough
 		a.Snapshot = &journal.Snapshot{Seq: next.Seq, Payload: appendVersion([]byte{erasedFormat}, noVersion)}

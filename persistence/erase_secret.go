@@ -68,9 +68,9 @@ func (e *entity) secret(ctx context.Context, c *sharding.Call, q voided) (any, e
 
 // shareSecret returns the entity's shared secret. If there is none, it stores the caller's secret, which is cmd.
 func (e *entity) shareSecret(ctx context.Context, c *sharding.Call, cmd *journal.Command) (any, error) {
-	rare, now := e.needRare(), e.b.now()
+	rare, now := e.needRare(), e.typ.now()
 	if rare.secret != nil && now.Before(rare.secret.until) {
-		if !e.a.Valid() { // the next owner may have erased it
+		if !e.activation.Valid() { // the next owner may have erased it
 			return nil, errNotOwner
 		}
 		return slices.Clone(rare.secret.reply), nil
@@ -110,11 +110,11 @@ func (e *entity) dropSecret() {
 
 // storeSecret stores the record of a secret, or adds it to the open batch.
 func (e *entity) storeSecret(ctx context.Context, cmd *journal.Command) error {
-	record := journal.Append{Command: cmd, Time: e.b.now()}
+	record := journal.Append{Command: cmd, Time: e.typ.now()}
 	if e.openBatch != nil { // the batch is admitted as a whole
 		return e.append(ctx, record)
 	}
-	permit, err := e.b.admitWrite(ctx)
+	permit, err := e.typ.admitWrite(ctx)
 	if err != nil {
 		return err
 	}

@@ -38,10 +38,10 @@ func (e *entity) checkBatch() {
 // encodeForCheck returns the encoded state, or nil if it cannot be compared. It avoids custom codecs, because tests
 // use them to count calls and to inject failures.
 func (e *entity) encodeForCheck() []byte {
-	if e.b.codec.custom != nil {
+	if e.typ.codec.custom != nil {
 		return nil
 	}
-	encoded, err := e.b.codec.stored(e.state)
+	encoded, err := e.typ.codec.encodeUnchecked(e.state)
 	if err != nil {
 		return nil
 	}
@@ -49,18 +49,18 @@ func (e *entity) encodeForCheck() []byte {
 }
 
 // checkRolledBack checks that an entity which stays in memory after a rollback is as it was before the steps.
-func (e *entity) checkRolledBack(p *stagedSteps) {
-	if was := &p.before; e.seq != was.seq || e.snapSeq != was.snapSeq || e.due != was.due {
+func (e *entity) checkRolledBack(staged *stagedSteps) {
+	if was := &staged.before; e.seq != was.seq || e.snapSeq != was.snapSeq || e.due != was.due {
 		invariant.Violated("%v is at event %d with snapshot %d and reminder %d after a rollback, want %d, %d and %d",
 			e.name(), e.seq, e.snapSeq, e.due, was.seq, was.snapSeq, was.due)
 	}
 	encoded := e.encodeForCheck()
-	if p.lastCommand == "" || p.encodedBefore == nil || bytes.Equal(encoded, p.encodedBefore) {
+	if staged.lastCommand == "" || staged.encodedBefore == nil || bytes.Equal(encoded, staged.encodedBefore) {
 		return
 	}
 	// Protobuf can encode equal maps differently.
-	was, errWas := e.b.decode(e.b.codec, p.encodedBefore)
-	is, errIs := e.b.decode(e.b.codec, encoded)
+	was, errWas := e.typ.decode(e.typ.codec, staged.encodedBefore)
+	is, errIs := e.typ.decode(e.typ.codec, encoded)
 	if d := valuediff.Compare(was, is); d != nil && errWas == nil && errIs == nil {
 		invariant.Violated("a rollback has not restored the state of %v: %s", e.name(), d.Says("was", "is"))
 	}

@@ -54,9 +54,9 @@ func Refused(ctx context.Context, store journal.Journal, typ Bindable) iter.Seq2
 
 // logRefused logs, once for each type, that an entity cannot be loaded, and why. Callers get the reason, but
 // operators would not see it.
-func (b *hostedType) logRefused(id string, why error) {
-	b.loggedRefused.Do(func() {
-		b.log.Warn("an entity cannot be loaded, so its calls are refused; there may be more",
-			slog.String("entity_type", b.name), slog.String("entity_id", id), slog.Any("error", why))
+func (ht *hostedType) logRefused(id string, why error) {
+	ht.loggedRefused.Do(func() {
+		ht.log.Warn("an entity cannot be loaded, so its calls are refused; there may be more",
+			slog.String("entity_type", ht.name), slog.String("entity_id", id), slog.Any("error", why))
 	})
 }

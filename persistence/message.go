@@ -149,18 +149,18 @@ func (c olderCodec) Unmarshal(b []byte, into any) error {
 }
 
 // checkMessages reports to tests the messages that lose something in their older form.
-func (b *hostedType) checkMessages(method string, messages ...any) {
+func (ht *hostedType) checkMessages(method string, messages ...any) {
 	for _, v := range messages {
-		m := b.older[messageOf{method, reflect.TypeOf(v)}]
-		if b.check == nil || m == nil {
+		m := ht.older[messageOf{method, reflect.TypeOf(v)}]
+		if ht.check == nil || m == nil {
 			continue
 		}
-		present, err := b.codec.Marshal(v)
+		present, err := ht.codec.Marshal(v)
 		if err == nil {
-			_, err = m.older(b.codec, v, present)
+			_, err = m.older(ht.codec, v, present)
 		}
 		if errors.Is(err, errLoses) {
-			b.check(fmt.Errorf("message of method %q: %w", method, err))
+			ht.check(fmt.Errorf("message of method %q: %w", method, err))
 		}
 	}
 }

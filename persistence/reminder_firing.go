@@ -37,7 +37,7 @@ type reminderRun struct {
 
 // startID returns the ID of a start record.
 func (f *reminderRun) startID(period int64, number int) string {
-	return journal.KeepPrefix + f.rem.CommandID(f.e.b.name, f.e.a.ID, fmt.Sprintf("holdfast.firing %d %d", period, number))
+	return journal.KeepPrefix + f.rem.CommandID(f.e.typ.name, f.e.activation.ID, fmt.Sprintf("holdfast.firing %d %d", period, number))
 }
 
 // latest returns the number of start records in a period and the ID in the last one, with a logarithmic
@@ -64,7 +64,7 @@ func (f *reminderRun) latest(ctx context.Context, period int64) (count int, id s
 // resume sets f.id if an earlier run has started a firing and not finished it. It returns the ID for the next
 // start record.
 func (f *reminderRun) resume(ctx context.Context) (next string, err error) {
-	period := f.e.b.now().UnixMilli() / firingPeriod.Milliseconds()
+	period := f.e.typ.now().UnixMilli() / firingPeriod.Milliseconds()
 	count, id, err := f.latest(ctx, period)
 	earlier := count
 	if err == nil && count == 0 {
@@ -117,24 +117,24 @@ func (f *reminderRun) newID(ctx context.Context, suffix string) (string, error) 
 // earlier firings may have expired.
 func (f *reminderRun) derivedName(ctx context.Context) (string, error) {
 	e := f.e
-	if _, keeps := journal.As[journal.Keeper](e.b.store); !keeps || dueMillis(f.rem.Due)/firingPeriod.Milliseconds() < f.period-1 {
+	if _, keeps := journal.As[journal.Keeper](e.typ.store); !keeps || dueMillis(f.rem.Due)/firingPeriod.Milliseconds() < f.period-1 {
 		return "", nil
 	}
 	step := "holdfast.name"
 	if f.refired {
 		// The reminder was set again, so it does not identify the work. The entity's latest event does.
-		page, err := e.b.store.Read(e.b.appendTimeout.Detached(ctx), e.stream(), max(e.seq, 1)-1, 1)
+		page, err := e.typ.store.Read(e.typ.appendTimeout.Detached(ctx), e.stream(), max(e.seq, 1)-1, 1)
 		if err != nil || len(page.Events) == 0 {
 			return "", err
 		}
 		step = fmt.Sprint(step, e.seq, page.Events[0].Time.UnixMilli())
 	}
-	return e.b.recovery.Key("reminder", f.rem.CommandID(e.b.name, e.a.ID, step)), nil
+	return e.typ.recovery.Key("reminder", f.rem.CommandID(e.typ.name, e.activation.ID, step)), nil
 }
 
 // record returns the command that finishes the firing, or nil if no run has needed an ID.
 func (f *reminderRun) record(ctx context.Context) (*journal.Command, error) {
-	if f.id == "" && f.e.b.now().Sub(f.rem.Due) >= retriedAfter {
+	if f.id == "" && f.e.typ.now().Sub(f.rem.Due) >= retriedAfter {
 		if _, err := f.resume(ctx); err != nil {
 			return nil, err
 		}

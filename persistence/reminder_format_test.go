@@ -10,7 +10,7 @@ import (
 // Stores keep these IDs, so every later release must derive the same ones.
 func TestGoldenReminderIDs(t *testing.T) {
 	rem := Reminder{Name: "pay", Due: time.UnixMilli(1000)}
-	run := reminderRun{e: &entity{b: &hostedType{kind: kind{name: "order"}}, a: sharding.Activation{ID: "7"}}, rem: rem}
+	run := reminderRun{e: &entity{typ: &hostedType{kind: kind{name: "order"}}, activation: sharding.Activation{ID: "7"}}, rem: rem}
 	for got, want := range map[string]string{
 		rem.CommandID("order", "7", "debit"):                                           "reminder-315bae273f92f725f70f0a8b19a2f4a0",
 		Reminder{Name: "pay", Due: rem.Due, Key: "k"}.CommandID("order", "7", "debit"): "reminder-19ee17b09d95a544f1e799a80c130801",

@@ -43,18 +43,18 @@ const (
 // addReminderWork adds the scan and the report of failures to the definition of a type with
 // reminders.
 func (e boundEntity) addReminderWork(store journal.Journal, o BindOptions) {
-	b := e.b
-	if b.reminders == nil {
+	ht := e.b
+	if ht.reminders == nil {
 		return
 	}
-	e.d.Failures = b.reminders.Failures
-	if b.remind.settings.SkipReminderScan {
+	e.d.Failures = ht.reminders.Failures
+	if ht.remind.settings.SkipReminderScan {
 		return
 	}
 
 	background := e.d.Background
 	e.d.Background = func(ctx context.Context, l sharding.Local) {
-		s := &scanner{scheduler: b.reminders, typ: b.name, log: b.invocationLog, steady: o.Steady, b: b, local: l, arbiter: store, cluster: o.Cluster, hosts: o.Hosts, binary: sync.OnceValue(hashExecutable)}
+		s := &scanner{scheduler: ht.reminders, typ: ht.name, log: ht.invocationLog, steady: o.Steady, b: ht, local: l, arbiter: store, cluster: o.Cluster, hosts: o.Hosts, binary: sync.OnceValue(hashExecutable)}
 		s.lister, _ = journal.As[journal.Lister](store)
 		s.ids, _ = journal.As[journal.IDLister](store)
 		s.metered, s.indexing = bulk.Of(store), make(chan struct{}, 1)
@@ -267,7 +267,7 @@ func (s *scanner) scanSequentially(ctx context.Context, page *bulk.Scanned, stre
 			return
 		}
 	}
-	s.pace.passed(len(page.Streams), erased, spent)
+	s.pace.afterPage(len(page.Streams), erased, spent)
 }
 
 // list returns the next page of streams in the cheapest way that the store supports.

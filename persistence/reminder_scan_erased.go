@@ -85,18 +85,18 @@ type scannedErased struct {
 }
 
 // note records an entity without reminders, and reports whether it appears to be erased. r may be zero.
-func (m *scannedErased) note(b *hostedType, l *loaded, r remnant) bool {
+func (m *scannedErased) note(ht *hostedType, l *loaded, r remnant) bool {
 	if r.seq == l.Seq {
 		if m.quiet == nil || len(m.quiet) >= maxRemnants {
 			m.quiet = map[[sha256.Size]byte]bool{}
 		}
 		m.quiet[r.hash] = true
 	}
-	if !b.replaces {
+	if !ht.replaces {
 		return l.erased && l.Seq == l.snapped
 	}
 	// A durable state has no mark of its erasure.
-	repeated := reflect.DeepEqual(l.State, b.zero) || reflect.DeepEqual(l.State, m.previous)
+	repeated := reflect.DeepEqual(l.State, ht.zero) || reflect.DeepEqual(l.State, m.previous)
 	m.previous = l.State
 	return repeated
 }

@@ -59,8 +59,8 @@ func (p *scanPace) consume(units float64) time.Duration {
 
 func (p *scanPace) metered() bool { return p.capacity.Units > 0 }
 
-// passed computes the fixed pause after a page. spent is the duration of its bulk reads.
-func (p *scanPace) passed(listed, erased int, spent time.Duration) {
+// afterPage computes the fixed pause after a page. spent is the duration of its bulk reads.
+func (p *scanPace) afterPage(listed, erased int, spent time.Duration) {
 	p.pause = scanPagePause
 	if erased > 0 {
 		p.pause = scanPagePause*time.Duration(listed-erased)/time.Duration(listed) + spent

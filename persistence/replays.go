@@ -69,12 +69,12 @@ type replays struct {
 // history returns the entity as its history has it, or ErrStarting if the caller's time, or that of the
 // attempt, is up.
 func (e *entity) history(ctx context.Context) (loaded, error) {
-	b, until := e.b, waitUntil(ctx)
-	if r := b.replays.find(e.a.ID, e.fence); r != nil {
+	ht, until := e.typ, waitUntil(ctx)
+	if r := ht.replays.find(e.activation.ID, e.fence); r != nil {
 		if err := r.wait(ctx, until); err != nil {
 			return loaded{}, err
 		}
-		if b.replays.remove(r) {
+		if ht.replays.remove(r) {
 			if r.err != nil {
 				return loaded{}, r.err
 			}
@@ -82,7 +82,7 @@ func (e *entity) history(ctx context.Context) (loaded, error) {
 		}
 	}
 
-	ticket, err := b.admitLoad(ctx)
+	ticket, err := ht.admitLoad(ctx)
 	if err != nil {
 		return loaded{}, err
 	}
@@ -91,13 +91,13 @@ func (e *entity) history(ctx context.Context) (loaded, error) {
 	leave := func(completed bool) {
 		if inGate {
 			inGate = false
-			b.leaveGate(b.loads, ticket, completed, func() admission.Caller { return loadCaller(ctx) })
+			ht.leaveGate(ht.loads, ticket, completed, func() admission.Caller { return loadCaller(ctx) })
 		}
 	}
 	defer leave(false)
 
 	token := e.fence.Token()
-	l, err := b.begin(ctx, e.stream(), func(t journal.Token) error {
+	l, err := ht.begin(ctx, e.stream(), func(t journal.Token) error {
 		leave(true) // an event has arrived, and the time for Apply says nothing about the store
 		if t.Compare(token) > 0 {
 			return &journal.FencedError{Shard: e.stream().Shard, Held: token, Current: t}
@@ -108,7 +108,7 @@ func (e *entity) history(ctx context.Context) (loaded, error) {
 		return loaded{}, err
 	}
 
-	r := &replay{loading: l, fence: e.fence, valid: e.a.Valid, saved: time.Now()}
+	r := &replay{loading: l, fence: e.fence, valid: e.activation.Valid, saved: time.Now()}
 	began := l.Seq
 	for l.more {
 		from := time.Now()
@@ -119,7 +119,7 @@ func (e *entity) history(ctx context.Context) (loaded, error) {
 		}
 		now := time.Now()
 		if err != nil || (l.more && !until.IsZero() && now.Add(now.Sub(from)).After(until)) {
-			b.replays.detach(ctx, r)
+			ht.replays.detach(ctx, r)
 			return loaded{}, r.starting()
 		}
 	}
@@ -173,19 +173,19 @@ func (r *replay) step(ctx context.Context) error {
 // save stores a snapshot of the events replayed so far. A store requires the number of the stream's last
 // event, which its first refusal contains.
 func (r *replay) save(ctx context.Context) error {
-	b := r.b
-	if b.replaces || b.snapshotEvery < 0 || r.newer {
+	ht := r.b
+	if ht.replaces || ht.snapshotEvery < 0 || r.newer {
 		return nil
 	}
-	snap := b.encodeSnapshot(r.ID, r.Seq, r.State, r.erased)
+	snap := ht.encodeSnapshot(r.ID, r.Seq, r.State, r.erased)
 	if snap == nil {
 		return nil
 	}
 
 	var err error
 	for range 2 {
-		err = storeio.AppendOne(ctx, b.store, journal.Append{
-			Stream: r.stream, Token: r.fence.Token(), Expected: max(r.end, r.Seq), Snapshot: snap, Time: b.now(),
+		err = storeio.AppendOne(ctx, ht.store, journal.Append{
+			Stream: r.stream, Token: r.fence.Token(), Expected: max(r.end, r.Seq), Snapshot: snap, Time: ht.now(),
 		})
 		conflict, ok := errors.AsType[*journal.ConflictError](err)
 		if !ok {
@@ -201,7 +201,7 @@ func (r *replay) save(ctx context.Context) error {
 	case err == nil:
 		r.snapSeq, r.bytes, r.stateBytes = r.Seq, 0, len(snap.Payload)
 	default:
-		b.snapshotFailed(ctx, r.fence, r.ID, err)
+		ht.snapshotFailed(ctx, r.fence, r.ID, err)
 	}
 	return nil
 }

@@ -17,24 +17,24 @@ const retainPage = 500
 // state and replay them. If the events cannot be read, or it is not known yet whether they are needed, the
 // next snapshot tries again.
 func (e *entity) retain(ctx context.Context, a *journal.Append) {
-	if e.b.events.writesOlder || ctx.Err() != nil || !e.a.Valid() {
+	if e.typ.events.writesOlder || ctx.Err() != nil || !e.activation.Valid() {
 		return
 	}
-	ctx = e.b.appendTimeout.Detached(ctx)
-	page, err := e.b.store.Read(ctx, e.stream(), 0, retainPage)
+	ctx = e.typ.appendTimeout.Detached(ctx)
+	page, err := e.typ.store.Read(ctx, e.stream(), 0, retainPage)
 	if err != nil {
 		e.stopPostponing()
-		e.b.log.DebugContext(ctx, "old events cannot be read, so they are kept", slog.String("entity_type", e.b.name), slog.String("entity_id", e.a.ID), slog.Any("error", err))
+		e.typ.log.DebugContext(ctx, "old events cannot be read, so they are kept", slog.String("entity_type", e.typ.name), slog.String("entity_id", e.activation.ID), slog.Any("error", err))
 		return
 	}
 
-	before := a.Time.Add(-e.b.keepEvents)
+	before := a.Time.Add(-e.typ.keepEvents)
 	if len(page.Events) == 0 || !page.Events[0].Time.Before(before) {
 		return
 	}
 	expired := before
-	if len(e.b.bell.needed(e.b.name)) > 0 {
-		before = e.b.handled.before(e.stream().Slice().Index, before, a.Time)
+	if len(e.typ.bell.needed(e.typ.name)) > 0 {
+		before = e.typ.handled.before(e.stream().Slice().Index, before, a.Time)
 	}
 
 	to, remain := uint64(0), page.More
@@ -60,9 +60,9 @@ func (e *entity) retain(ctx context.Context, a *journal.Append) {
 }
 
 // logNewer logs, once for each type, that snapshots of a newer program are kept.
-func (b *hostedType) logNewer(ctx context.Context, st journal.Stream, d jsondiff.Difference) {
-	b.loggedShape.Do(func() {
-		b.log.WarnContext(ctx, "snapshots of a newer program stay as they are, and no events are deleted, until a program knows their fields",
-			slog.String("entity_type", b.name), slog.String("entity_id", st.ID), slog.String("unknown_fields", jsondiff.Names(d.Unknown)))
+func (ht *hostedType) logNewer(ctx context.Context, st journal.Stream, d jsondiff.Difference) {
+	ht.loggedShape.Do(func() {
+		ht.log.WarnContext(ctx, "snapshots of a newer program stay as they are, and no events are deleted, until a program knows their fields",
+			slog.String("entity_type", ht.name), slog.String("entity_id", st.ID), slog.String("unknown_fields", jsondiff.Names(d.Unknown)))
 	})
 }

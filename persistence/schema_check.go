@@ -24,14 +24,14 @@ import (
 //	event     is refused if a field was probably renamed, see checkFields
 //	NewState  keeps its unknown fields, or is refused like an event, see unknownFields
 
-// stored encodes a value as the journal stores it, without checking it.
-func (c typeCodec) stored(v any) ([]byte, error) {
+// encodeUnchecked encodes a value as the journal stores it, without checking it.
+func (c typeCodec) encodeUnchecked(v any) ([]byte, error) {
 	return roundtrip.Marshal(c.custom, v, roundtrip.Stored)
 }
 
 // complete is like stored, but includes empty fields.
 func (c typeCodec) complete(v any) ([]byte, error) {
-	b, err := c.stored(v)
+	b, err := c.encodeUnchecked(v)
 	if err != nil {
 		return nil, err
 	}
@@ -70,9 +70,9 @@ func (c typeCodec) fitsSnapshot(stored []byte, complete bool, state any) (bool, 
 }
 
 // logShape logs, once for each type, that this program cannot use its snapshots.
-func (b *hostedType) logShape(ctx context.Context, st journal.Stream, d jsondiff.Difference, err error) {
-	b.loggedShape.Do(func() {
-		b.log.InfoContext(ctx, "snapshots do not fit the state type, replaying events instead", slog.String("entity_type", b.name), slog.String("entity_id", st.ID),
+func (ht *hostedType) logShape(ctx context.Context, st journal.Stream, d jsondiff.Difference, err error) {
+	ht.loggedShape.Do(func() {
+		ht.log.InfoContext(ctx, "snapshots do not fit the state type, replaying events instead", slog.String("entity_type", ht.name), slog.String("entity_id", st.ID),
 			slog.String("unknown_fields", jsondiff.Names(d.Unknown)), slog.String("new_fields", jsondiff.Names(d.New)), slog.Any("error", err))
 	})
 }
@@ -139,7 +139,7 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 	if !first && !recent {
 		return nil
 	}
-	_, d, _ := fits(rec.Payload, e, l.b.codec.stored)
+	_, d, _ := fits(rec.Payload, e, l.b.codec.encodeUnchecked)
 	fresh := slices.Concat(d.New, d.MaybeNew)
 	if len(d.Unknown) == 0 || len(fresh) == 0 {
 		return nil

@@ -40,8 +40,8 @@ func (t *transaction) addRecord() {
 
 // dropConditionalID removes a conditional ID from a transaction that changes nothing, unless an earlier run has
 // recorded it. The write then reports that run.
-func (e *entity) dropConditionalID(ctx context.Context, t *transaction, p *stagedSteps) error {
-	writers := min(len(p.encoded), 1)
+func (e *entity) dropConditionalID(ctx context.Context, t *transaction, staged *stagedSteps) error {
+	writers := min(len(staged.encoded), 1)
 	for i := range t.Appends {
 		writers += min(len(t.Appends[i].Events), 1)
 	}
@@ -56,7 +56,7 @@ func (e *entity) dropConditionalID(ctx context.Context, t *transaction, p *stage
 		}
 	}
 
-	_, found, err := e.b.store.Command(e.b.appendTimeout.Detached(ctx), recorder, t.CommandID)
+	_, found, err := e.typ.store.Command(e.typ.appendTimeout.Detached(ctx), recorder, t.CommandID)
 	if err != nil {
 		return sharding.Errorf(sharding.Unavailable, "checking for an earlier run: %w", err)
 	}
@@ -80,7 +80,7 @@ func (e *entity) recordPart(t *transaction, steps []step) *journal.Command {
 	if t.CommandID == "" || !steps[0].Erasable || t.Recorder == e.name() {
 		return nil
 	}
-	part := receiptPart{entityName: e.name(), Shard: e.a.Shard, Command: transactName + "/" + rand.Text(), First: steps[0].Index, Count: len(steps)}
+	part := receiptPart{entityName: e.name(), Shard: e.activation.Shard, Command: transactName + "/" + rand.Text(), First: steps[0].Index, Count: len(steps)}
 	if strings.HasPrefix(t.CommandID, journal.KeepPrefix) {
 		part.Command = journal.KeepPrefix + part.Command
 	}
@@ -92,7 +92,7 @@ func (e *entity) recordPart(t *transaction, steps []step) *journal.Command {
 func (e *entity) withParts(ctx context.Context, r receipt) (receipt, error) {
 	for _, part := range r.Parts {
 		stream := journal.Stream{Shard: journal.Shard{Type: part.Type, Index: part.Shard}, ID: part.ID}
-		cmd, found, err := e.b.store.Command(e.b.appendTimeout.Detached(ctx), stream, part.Command)
+		cmd, found, err := e.typ.store.Command(e.typ.appendTimeout.Detached(ctx), stream, part.Command)
 		if err != nil {
 			return receipt{}, sharding.Errorf(sharding.Lost, "the transaction has committed, but its replies cannot be read: %w", err)
 		}
@@ -133,42 +133,42 @@ func (e *entity) resolveFailure(ctx context.Context, t transaction, failed local
 		abort.Rejection = &r
 	}
 
-	var n localOutcome
+	var local localOutcome
 	if t.Recorder == e.name() {
-		n = e.recordAbort(ctx, &abort)
+		local = e.recordAbort(ctx, &abort)
 	} else { // the recorder is visited later, so this cannot deadlock
-		n = e.forward(ctx, t.Recorder, joinMethod, abort)
+		local = e.forward(ctx, t.Recorder, joinMethod, abort)
 	}
 
 	switch {
-	case n.Recorded != nil:
-	case n.err == nil && n.verdict == verdict{}, sharding.MayHaveRun(failed.err):
-		n.verdict, n.err = verdict{}, failed.err
+	case local.Recorded != nil:
+	case local.err == nil && local.verdict == verdict{}, sharding.MayHaveRun(failed.err):
+		local.verdict, local.err = verdict{}, failed.err
 	}
-	n.reload = n.reload || failed.reload
-	return n
+	local.reload = local.reload || failed.reload
+	return local
 }
 
 // recordAbort runs at the recorder. It returns the outcome of an earlier run if there is one, and otherwise
 // stores the rejection of t, if any.
-func (e *entity) recordAbort(ctx context.Context, t *transaction) (n localOutcome) {
+func (e *entity) recordAbort(ctx context.Context, t *transaction) (local localOutcome) {
 	if t.Rejection == nil {
 		cmd, found, err := e.lookUp(ctx, t.CommandID)
 		if err != nil {
-			n.err = sharding.Errorf(sharding.Unavailable, "checking for an earlier run: %w", err)
+			local.err = sharding.Errorf(sharding.Unavailable, "checking for an earlier run: %w", err)
 		} else if found {
-			n.Recorded = &cmd
+			local.Recorded = &cmd
 		}
-		return n
+		return local
 	}
 
 	cmd := &journal.Command{ID: t.CommandID, Hash: t.hash(), Reply: encodeRefusal(recordRefusal, *t.Rejection)}
-	err := e.append(ctx, journal.Append{Command: cmd, Time: e.b.now()})
+	err := e.append(ctx, journal.Append{Command: cmd, Time: e.typ.now()})
 	if err == nil {
 		e.remember(cmd)
 	}
 
-	n = writeOutcome(err)
-	e.invalidateIfStale(&n)
-	return n
+	local = writeOutcome(err)
+	e.invalidateIfStale(&local)
+	return local
 }

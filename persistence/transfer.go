@@ -21,7 +21,7 @@ func (e *entity) Export(context.Context) ([]byte, error) {
 	if !e.consistent || e.seq == 0 || !keeps || e.erased || e.newerSnapshot { // Start has to read the journal anyway
 		return nil, nil
 	}
-	state, err := e.b.encodeState(e.b.codec, e.state)
+	state, err := e.typ.encodeState(e.typ.codec, e.state)
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +29,7 @@ func (e *entity) Export(context.Context) ([]byte, error) {
 		state = e.unknown.known.Into(state)
 	}
 	return appendTransfer(nil, transfer{
-		version: uint64(e.b.snapshotVer), seq: e.seq, snapSeq: e.snapSeq, bytes: uint64(e.bytes), state: state,
+		version: uint64(e.typ.snapshotVer), seq: e.seq, snapSeq: e.snapSeq, bytes: uint64(e.bytes), state: state,
 	}), nil
 }
 
@@ -38,17 +38,17 @@ func (e *entity) Export(context.Context) ([]byte, error) {
 // equal numbers mean equal events. In all other cases the entity is loaded.
 func (e *entity) Resume(ctx context.Context, a *sharding.Activation, b []byte) (used bool, err error) {
 	t, err := cutTransfer(b)
-	if err != nil || t.version != uint64(e.b.snapshotVer) {
+	if err != nil || t.version != uint64(e.typ.snapshotVer) {
 		return false, nil //nolint:nilerr // it is of no use
 	}
 	l := loaded{snapSeq: t.snapSeq, bytes: int(t.bytes), stateBytes: len(t.state)}
 	l.ID, l.Seq = a.ID, t.seq
-	if l.State, err = e.b.decode(e.b.codec, t.state); err != nil {
+	if l.State, err = e.typ.decode(e.typ.codec, t.state); err != nil {
 		return false, nil //nolint:nilerr // the same
 	}
 
-	if !e.b.replaces {
-		if fits, _, _ := e.b.codec.fitsSnapshot(t.state, t.complete, l.State); !fits {
+	if !e.typ.replaces {
+		if fits, _, _ := e.typ.codec.fitsSnapshot(t.state, t.complete, l.State); !fits {
 			return false, nil // another version of the program has made it
 		}
 	}
@@ -61,9 +61,9 @@ func (e *entity) Resume(ctx context.Context, a *sharding.Activation, b []byte) (
 		return false, nil //nolint:nilerr // the same
 	}
 
-	if e.b.replaces {
+	if e.typ.replaces {
 		// The event is the state, with what the other program did not know.
-		if l.State, l.unknown, err = e.b.stateIn(ctx, e.stream(), *last); err != nil {
+		if l.State, l.unknown, err = e.typ.stateIn(ctx, e.stream(), *last); err != nil {
 			return false, nil //nolint:nilerr // the same
 		}
 	}
@@ -73,7 +73,7 @@ func (e *entity) Resume(ctx context.Context, a *sharding.Activation, b []byte) (
 // lastEvent returns the entity's event with the number seq if it is the last one and not of a newer owner, or
 // else nil.
 func (e *entity) lastEvent(ctx context.Context, seq uint64) (*journal.Recorded, error) {
-	page, err := e.b.store.Read(ctx, e.stream(), seq-1, 1)
+	page, err := e.typ.store.Read(ctx, e.stream(), seq-1, 1)
 	if err != nil || len(page.Events) != 1 || page.Events[0].Seq != seq || page.More || page.Events[0].Token.Compare(e.fence.Token()) > 0 {
 		return nil, err
 	}

@@ -22,19 +22,19 @@ type unknownFields struct {
 
 // unknownFieldsOf compares a state with its stored form. It returns an error if a field was probably renamed,
 // because the state would lack its value.
-func (b *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, rec journal.Recorded, state any) (*unknownFields, error) {
-	if rec.Version != b.events.byName[rec.Type].version {
+func (ht *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, rec journal.Recorded, state any) (*unknownFields, error) {
+	if rec.Version != ht.events.byName[rec.Type].version {
 		return nil, nil // its upcast has read all fields
 	}
-	_, d, _ := fits(rec.Payload, state, b.codec.stored)
+	_, d, _ := fits(rec.Payload, state, ht.codec.encodeUnchecked)
 	if d.Rest == nil && len(d.InList) == 0 {
 		return nil, nil
 	}
 
 	fresh := slices.Concat(d.New, d.MaybeNew)
 	suspect := len(d.Unknown) > 0 && len(fresh) > 0
-	if suspect && b.now().Sub(rec.Time) < jsondiff.RenamedWithin {
-		renamed, err := b.renames.any(ctx, b.store, st.Type, rec.Type, d.Unknown, fresh)
+	if suspect && ht.now().Sub(rec.Time) < jsondiff.RenamedWithin {
+		renamed, err := ht.renames.any(ctx, ht.store, st.Type, rec.Type, d.Unknown, fresh)
 		if err != nil {
 			return nil, err
 		}
@@ -44,7 +44,7 @@ func (b *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, rec
 		suspect = false
 	}
 
-	if len(d.InList) > 0 && b.renames.shapes.Get(st.Type).Confirmed.Explains(rec.Type, d.InList, nil) {
+	if len(d.InList) > 0 && ht.renames.shapes.Get(st.Type).Confirmed.Explains(rec.Type, d.InList, nil) {
 		d.InList = nil
 		if d.Rest == nil {
 			return nil, nil
@@ -55,13 +55,13 @@ func (b *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, rec
 }
 
 // stateIn returns the durable state in an event, and its unknown fields.
-func (b *hostedType) stateIn(ctx context.Context, st journal.Stream, rec journal.Recorded) (state any, r *unknownFields, err error) {
-	e, err := b.events.decode(b.codec, rec)
+func (ht *hostedType) stateIn(ctx context.Context, st journal.Stream, rec journal.Recorded) (state any, r *unknownFields, err error) {
+	e, err := ht.events.decode(ht.codec, rec)
 	if err != nil {
 		return state, nil, err
 	}
-	state = b.next(b.zero, e)
-	r, err = b.unknownFieldsOf(ctx, st, rec, state)
+	state = ht.next(ht.zero, e)
+	r, err = ht.unknownFieldsOf(ctx, st, rec, state)
 	return state, r, err
 }
 

@@ -51,7 +51,7 @@ func (e *entity) void(ctx context.Context, c *sharding.Call) (any, error) {
 	if isSecret(c) {
 		return e.secret(ctx, c, q)
 	}
-	m := e.b.methods[q.Method]
+	m := e.typ.methods[q.Method]
 	if m == nil || m == voidMethod || m.ReadOnly || c.CommandID == "" {
 		return nil, sharding.Errorf(sharding.Malformed, "method %q has no command to void: pass the command's method and a ctx with its id", q.Method)
 	}
@@ -80,7 +80,7 @@ func (e *entity) void(ctx context.Context, c *sharding.Call) (any, error) {
 	if known {
 		reply, err = outcomeOf(&command, cmd.Hash, hash, record)
 	} else {
-		reply, err = e.rejected(ctx, &command, cmd, ErrVoid)
+		reply, err = e.recordRejection(ctx, &command, cmd, ErrVoid)
 	}
 
 	if r, ok := reply.(receipt); ok && err == nil {

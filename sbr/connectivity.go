@@ -69,5 +69,5 @@ func (pv *preparedView) withoutBrokenLinks(s Strategy, ic links) (down map[membe
 		return nil, "", errDoubleIndirect
 	}
 	down, _, err = again.nodesToDown(s, p.action)
-	return down, "without those links: " + p.words, err
+	return down, "without those links: " + p.explanation, err
 }

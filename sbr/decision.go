@@ -161,12 +161,12 @@ func listed(addresses []string) string {
 
 // proposal is a decision before its action is applied to the members.
 type proposal struct {
-	action    Action
-	overruled Action
-	lease     bool
-	delay     time.Duration
-	rule      Rule
-	words     string
+	action      Action
+	overruled   Action
+	lease       bool
+	delay       time.Duration
+	rule        Rule
+	explanation string
 }
 
 // Decide applies the strategy s to the view v, which describes the cluster as seen from
@@ -179,7 +179,7 @@ func Decide(s Strategy, v View) Decision {
 	s = orDefault(s)
 	pv := prepare(v, s)
 	if len(pv.unreachable) == 0 {
-		return pv.decision(s, proposal{action: DownNobody, rule: RuleReachable, words: "all members are reachable"})
+		return pv.decision(s, proposal{action: DownNobody, rule: RuleReachable, explanation: "all members are reachable"})
 	}
 
 	p := s.propose(pv)
@@ -188,10 +188,10 @@ func Decide(s Strategy, v View) Decision {
 		return d
 	}
 
-	r := proposal{action: DownReachable, rule: RuleLeaseDenied, words: "the lease was not acquired, so another side may hold it: this side stops"}
+	r := proposal{action: DownReachable, rule: RuleLeaseDenied, explanation: "the lease was not acquired, so another side may hold it: this side stops"}
 	if p.action == DownIndirect {
 		r.action = ReverseDownIndirect
-		r.words += ", and the members at the ends of broken links are downed"
+		r.explanation += ", and the members at the ends of broken links are downed"
 	}
 
 	denied := pv.decision(s, r)
@@ -202,13 +202,13 @@ func Decide(s Strategy, v View) Decision {
 func (pv *preparedView) decision(s Strategy, p proposal) Decision {
 	down, why, err := pv.nodesToDown(s, p.action)
 	if err != nil {
-		p.overruled, p.action, p.rule, p.words = p.action, DownEverybody, RuleDoubleIndirect, err.Error()
+		p.overruled, p.action, p.rule, p.explanation = p.action, DownEverybody, RuleDoubleIndirect, err.Error()
 		p.lease = false
 		down, why, _ = pv.nodesToDown(s, DownEverybody)
 	}
 
 	if why != "" {
-		p.words += "; " + why
+		p.explanation += "; " + why
 	}
 	d := Decision{Action: p.action, Lease: p.lease, AcquireAfter: p.delay, Reason: pv.reason(s, p)}
 	for _, m := range pv.byAddress {
@@ -224,7 +224,7 @@ func (pv *preparedView) decision(s Strategy, p proposal) Decision {
 }
 
 func (pv *preparedView) reason(s Strategy, p proposal) Reason {
-	r := Reason{Strategy: Describe(s), Rule: p.rule, Overruled: p.overruled, Words: p.words}
+	r := Reason{Strategy: Describe(s), Rule: p.rule, Overruled: p.overruled, Words: p.explanation}
 	for _, m := range pv.byAddress {
 		switch {
 		case !(counting{}).includes(m) || !m.HasRole(pv.role):

@@ -150,7 +150,7 @@ func Judge(s Strategy, side Side) Judgement {
 	}
 	switch {
 	case p.stop:
-		j := c.judgement(Stop, p.rule, p.words)
+		j := c.judgement(Stop, p.rule, p.explanation)
 		j.Abdicate = p.abdicate && side.Quorum && side.Store
 		return j
 	case side.Quorum:
@@ -194,7 +194,7 @@ func newCount(s Strategy, side Side) *count {
 }
 
 func (c *count) judgement(v Verdict, rule Rule, words string) Judgement {
-	j := Judgement{Verdict: v, Reason: c.view.reason(c.strategy, proposal{rule: rule, words: words})}
+	j := Judgement{Verdict: v, Reason: c.view.reason(c.strategy, proposal{rule: rule, explanation: words})}
 	if v == Continue {
 		for _, m := range c.view.byAddress {
 			if (counting{possiblyUp: true}).includes(m) && !c.isHere[m.ID] {

@@ -103,7 +103,7 @@ func (r *Resolver) Step(now time.Time, e Event) []Effect {
 	case CenterUnreachable:
 		r.notice(OtherCenter, fmt.Sprintf("center %q is unreachable; it decides about its own members", e.Center))
 	case ShutOut:
-		r.act(now, r.decision(proposal{action: DownSelf, rule: RuleShutOut, words: fmt.Sprintf("%s refuses this node for good: it stops", r.addr(e.By))}))
+		r.act(now, r.decision(proposal{action: DownSelf, rule: RuleShutOut, explanation: fmt.Sprintf("%s refuses this node for good: it stops", r.addr(e.By))}))
 	case LeaseResult:
 		r.leaseResult(now, e)
 	case LeaseLost:
@@ -257,7 +257,7 @@ func (r *Resolver) tick(now time.Time) {
 		case !off && now.Sub(r.instability.first) > limit+r.set.DownAllWhenUnstable:
 			// every node does this, not only the responsible one, because the sides may
 			// disagree on which node that is
-			r.act(now, r.decision(proposal{action: DownEverybody, rule: RuleUnstable, words: fmt.Sprintf(
+			r.act(now, r.decision(proposal{action: DownEverybody, rule: RuleUnstable, explanation: fmt.Sprintf(
 				"members have been unreachable for %v, with %d changes, and nothing was decided: the sides may disagree, all members are downed", now.Sub(r.instability.first), r.instability.changes)}))
 		case off && now.Sub(r.instability.latest) > 2*limit:
 			r.instability = instability{}

@@ -39,7 +39,7 @@ type preference struct {
 	// to another side.
 	stop, abdicate bool
 	rule           Rule
-	words          string
+	explanation    string
 	// after is how long the side waits before it claims, and why is the reason for
 	// that.
 	after time.Duration
@@ -73,7 +73,7 @@ func Describe(s Strategy) string {
 // that [Strategy.Name] and [Strategy.Parameters] return. A parameter that is missing from
 // params gets its default value. The error lists every unknown or malformed parameter.
 func Parse(name string, params map[string]string) (Strategy, error) {
-	p := parser{name: name, left: maps.Clone(params)}
+	p := parser{name: name, unread: maps.Clone(params)}
 	var s Strategy
 	switch name {
 	case "keep-majority":
@@ -81,7 +81,7 @@ func Parse(name string, params map[string]string) (Strategy, error) {
 	case "static-quorum":
 		s = StaticQuorum{QuorumSize: p.number("quorum-size"), Role: p.text("role")}
 	case "keep-oldest":
-		s = KeepOldest{DownIfAlone: p.truth("down-if-alone", true), Role: p.text("role"), Strict: p.truth("strict", false)}
+		s = KeepOldest{DownIfAlone: p.boolean("down-if-alone", true), Role: p.text("role"), Strict: p.boolean("strict", false)}
 	case "down-all":
 		s = DownAll{}
 	case "lease-majority":
@@ -102,14 +102,14 @@ func Parse(name string, params map[string]string) (Strategy, error) {
 // parser removes the parameters that it reads. Those that are left at the end are
 // unknown.
 type parser struct {
-	name string
-	left map[string]string
-	errs []error
+	name   string
+	unread map[string]string
+	errs   []error
 }
 
 func (p *parser) text(key string) string {
-	v := p.left[key]
-	delete(p.left, key)
+	v := p.unread[key]
+	delete(p.unread, key)
 	return v
 }
 
@@ -129,7 +129,7 @@ func (p *parser) number(key string) int {
 	return n
 }
 
-func (p *parser) truth(key string, absent bool) bool {
+func (p *parser) boolean(key string, absent bool) bool {
 	v := p.text(key)
 	if v == "" {
 		return absent
@@ -154,7 +154,7 @@ func (p *parser) duration(key string) time.Duration {
 }
 
 func (p *parser) end() error {
-	for _, k := range slices.Sorted(maps.Keys(p.left)) {
+	for _, k := range slices.Sorted(maps.Keys(p.unread)) {
 		p.errs = append(p.errs, fmt.Errorf("%s: parameter %q is unknown", p.name, k))
 	}
 	return errors.Join(p.errs...)

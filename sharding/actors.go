@@ -30,7 +30,7 @@ func (l Local) Actors() *actor.System { return l.region.regions.cfg.Actors }
 func newKind(r *region) (*actor.Kind[*call], error) {
 	k, err := actor.NewKind(r.regions.cfg.Actors, actor.Props[*call]{
 		Mailbox:     r.def.Mailbox + controlReserve + MaxTimers,
-		Undelivered: r.regions.undelivered,
+		Undelivered: r.regions.returnUndelivered,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("sharding: entity type %q: %w", r.def.Name, err)
@@ -65,8 +65,8 @@ func (e *entity) tellControl(m control) error {
 // end stops the actor. Messages that are still queued need no answer.
 func (e *entity) end() { e.ref.Stop() }
 
-// undelivered returns a call that was still queued when its actor exited unexpectedly.
-func (r *Regions) undelivered(c *call) {
+// returnUndelivered returns a call that was still queued when its actor exited unexpectedly.
+func (r *Regions) returnUndelivered(c *call) {
 	if c.control == controlNone {
 		c.giveBack()
 	}

@@ -27,7 +27,7 @@ func (h *host) cycle(id string, by *callers) *Error {
 //
 // The question is a repeated barrier, which a node of release 7 merely acknowledges.
 func (s *slot) askAboutCycle(c *call) bool {
-	if c.callers == nil || s.row.State != placement.Moving || s.mine() {
+	if c.callers == nil || s.row.State != placement.Moving || s.ownedLocally() {
 		return false
 	}
 	chain := c.callers.encode()
@@ -77,5 +77,5 @@ func (s *slot) cycleChecked(seq uint64, reply *wire.ShardReply) {
 		return
 	}
 	s.unbuffer(c)
-	s.conclude(c, result{err: err})
+	s.deliverResult(c, result{err: err})
 }

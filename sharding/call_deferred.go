@@ -66,13 +66,13 @@ func (e *entity) deferReply(c *call) {
 	s.unlock()
 	defer func() {
 		if r := recover(); r != nil {
-			err := e.panicked("later", r)
+			err := e.reportPanic("later", r)
 			a.finish(nil, a.fail(Failed, err))
 			e.loseState(lossFailed, err)
 			if b, ok := e.behavior.(interface{ markBroken() }); ok {
 				b.markBroken()
 			}
-			e.drop(nil)
+			e.stopBehavior(nil)
 		}
 	}()
 	begin(a.reply)
@@ -165,7 +165,7 @@ func (e *entity) busy() (busy bool) {
 	done := false
 	defer func() {
 		if !done {
-			_ = e.panicked("busy", recover())
+			_ = e.reportPanic("busy", recover())
 		}
 	}()
 

@@ -29,7 +29,7 @@ func errorReply(e *Error) wire.ShardReply {
 
 // errorIn is the inverse of errorReply.
 func (c *call) errorIn(r *wire.ShardReply) *Error {
-	e := c.fail(Code(r.Code), nil)
+	e := c.newError(Code(r.Code), nil)
 	switch {
 	case r.Refusal != "":
 		e.Err = &Refusal{Code: r.Refusal, Text: r.Text}
@@ -45,7 +45,7 @@ func (c *call) asRemote(e *Error) *Error {
 	sent := errorReply(e)
 	received, err := wire.DecodeShardReply(wire.AppendShardReply(nil, &sent))
 	if err != nil {
-		return c.fail(Lost, err)
+		return c.newError(Lost, err)
 	}
 	out := c.errorIn(&received)
 	if received.Elsewhere {

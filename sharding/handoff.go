@@ -58,21 +58,21 @@ func (h Handoff) validate() error {
 
 // dropBuffered fails the buffered calls of a moving shard under HandoffDrop.
 func (s *slot) dropBuffered() {
-	if !s.drops() {
+	if !s.dropsCalls() {
 		return
 	}
 	for c := s.buf.head; c != nil; c = s.buf.head {
 		s.unbuffer(c)
 		s.region.stats.dropped.Add(1)
-		s.conclude(c, result{err: c.fail(Dropped, errMoving)})
+		s.deliverResult(c, result{err: c.newError(Dropped, errMoving)})
 	}
 }
 
-// drops reports whether calls that cannot be sent now fail as Dropped.
-func (s *slot) drops() bool { return s.moving && s.region.def.Handoff == HandoffDrop }
+// dropsCalls reports whether calls that cannot be sent now fail as Dropped.
+func (s *slot) dropsCalls() bool { return s.moving && s.region.def.Handoff == HandoffDrop }
 
 // dropsLate reports whether a returned call must fail with Dropped, even if the move
 // has since finished.
 func (s *slot) dropsLate(c *call) bool {
-	return s.drops() || (s.region.def.Handoff == HandoffDrop && c.generation == s.generation && c.epoch < s.movedTo)
+	return s.dropsCalls() || (s.region.def.Handoff == HandoffDrop && c.generation == s.generation && c.epoch < s.movedTo)
 }

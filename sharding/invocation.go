@@ -36,8 +36,8 @@ func (r *Regions) commandFor(s *slot, id string, m *MethodDef, tell bool) once.C
 	return c
 }
 
-// refused reports a command that has failed its checks to the caller's invocation.
-func refused(ctx context.Context, m *MethodDef, failure *Error) *Error {
+// reportInvalidCommand reports a command that has failed its checks to the caller's invocation.
+func reportInvalidCommand(ctx context.Context, m *MethodDef, failure *Error) *Error {
 	if v := invocationOf(ctx, m); v != nil && !m.ReadOnly {
 		v.Refused(ctx, resultOf(failure))
 	}
@@ -165,7 +165,7 @@ func failureOf(to once.Target, err error) *Error {
 // they stay the same when the request's type gains a field.
 func encodedRequest(m *MethodDef, request any, essence bool) []byte {
 	c := call{callInput: callInput{def: m}}
-	raw, err := c.encoding(m.EncodeRequest, request)
+	raw, err := c.encodeWith(m.EncodeRequest, request)
 	if err != nil || !essence || m.Transaction != nil {
 		return raw
 	}
@@ -214,7 +214,7 @@ func recordsReplies(m *MethodDef) bool {
 func replyOf(m *MethodDef, failure *Error, reply *any) *once.Reply {
 	if failure == nil {
 		c := call{callInput: callInput{def: m}}
-		if raw, err := c.encoding(m.EncodeReply, *reply); err == nil {
+		if raw, err := c.encodeWith(m.EncodeReply, *reply); err == nil {
 			return &once.Reply{Value: slices.Clone(raw)}
 		}
 	} else if refusal, ok := AsRefusal(failure); ok && failure.Code == Rejected {

@@ -15,7 +15,7 @@ import (
 // with [RouterOf] to send results to the entity.
 func Lifetime(ctx context.Context) context.Context {
 	var life *timedContext
-	err := running(ctx, func(e *entity) error {
+	err := withRunningEntity(ctx, func(e *entity) error {
 		s := e.host.slot
 		parent := scope.With(context.WithoutCancel(e.host.ctx), e.ownScope())
 		s.mu.Lock()

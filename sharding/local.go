@@ -27,7 +27,7 @@ func (l Local) Hosted() iter.Seq[LocalShard] {
 		for s := range l.region.allocated() {
 			s.mu.Lock()
 			h := s.host
-			takes := h != nil && h.state == hostTakes
+			takes := h != nil && h.state == hostAccepting
 			s.unlock()
 			if takes && !yield(LocalShard{Shard: s.shard, Generation: h.generation, Epoch: h.epoch, host: h}) {
 				return

@@ -26,7 +26,7 @@ func (l Local) DrainDeadline(ctx context.Context) (time.Time, bool) {
 	h := run.entity.host
 	h.slot.mu.Lock()
 	defer h.slot.unlock()
-	return time.Now().Add(h.deadline.Sub(l.region.regions.awake.now())), !h.cut.Load()
+	return time.Now().Add(h.deadline.Sub(l.region.regions.awake.now())), !h.returnQueued.Load()
 }
 
 // Withdrawn returns a counter that increases when a shard disappears from [Local.Hosted] or is revoked. It does not

@@ -110,7 +110,7 @@ func (s *slot) reserveTell(ctx context.Context, c *call, from *callContext) *Err
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		if ctx.Value(queued.NoWait{}) != nil || !queued.Await(ctx, func() bool { return m.tryReserve(size, sent, total) }) {
-			return c.overloaded(BottleneckMemory, errTellBytes)
+			return c.rejectOverloaded(BottleneckMemory, errTellBytes)
 		}
 	}
 	c.tellBytes = size

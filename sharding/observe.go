@@ -253,9 +253,9 @@ func (r *Regions) Mailboxes() map[string]MailboxStats {
 	return out
 }
 
-// traced starts tracing a call. It returns nil if there is no tracer or the call is not
+// startTrace starts tracing a call. It returns nil if there is no tracer or the call is not
 // traced.
-func (r *Regions) traced(ctx context.Context, s *slot, m *MethodDef, id string, request any, tell bool) CallTrace {
+func (r *Regions) startTrace(ctx context.Context, s *slot, m *MethodDef, id string, request any, tell bool) CallTrace {
 	if r.cfg.Tracer == nil {
 		return nil
 	}

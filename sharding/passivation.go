@@ -73,8 +73,8 @@ func (p Passivation) validate(idle time.Duration) []error {
 //
 // Passivate returns an error if ctx does not belong to a running call.
 func Passivate(ctx context.Context) error {
-	return running(ctx, func(e *entity) error {
-		e.leaves = true
+	return withRunningEntity(ctx, func(e *entity) error {
+		e.wantsPassivation = true
 		return nil
 	})
 }
@@ -82,8 +82,8 @@ func Passivate(ctx context.Context) error {
 // Stay cancels a [Passivate] request made by this call or an earlier one. It returns an
 // error if ctx does not belong to a running call.
 func Stay(ctx context.Context) error {
-	return running(ctx, func(e *entity) error {
-		e.leaves = false
+	return withRunningEntity(ctx, func(e *entity) error {
+		e.wantsPassivation = false
 		return nil
 	})
 }

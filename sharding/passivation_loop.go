@@ -85,7 +85,7 @@ func newPassivator(r *region) *passivator {
 func (e *entity) Links() *passivation.Links[*entity] { return &e.links }
 
 // LastUsed implements passivation.Item.
-func (e *entity) LastUsed() passivation.Tick { return passivation.Tick(e.used.Load()) }
+func (e *entity) LastUsed() passivation.Tick { return passivation.Tick(e.lastUsedTick.Load()) }
 
 // Hash implements passivation.Item.
 func (e *entity) Hash() uint64 { return maphash.String(e.host.slot.region.passivator.seed, e.id) }
@@ -94,7 +94,7 @@ func (p *passivator) now() passivation.Tick { return passivation.Tick(p.clock.Lo
 
 // add tells the policy of a new entity. The slot's lock is held for add, remove and touch.
 func (p *passivator) add(e *entity) {
-	e.used.Store(p.clock.Load())
+	e.lastUsedTick.Store(p.clock.Load())
 	p.mu.Lock()
 	size := uint32(entityBytes + len(e.id))
 	e.size.Store(size)
@@ -151,9 +151,9 @@ func (p *passivator) recallPostponed() {
 	}
 }
 
-// used records a call of an entity in memory for the policy. Uses are reported in batches. A batch is
+// recordUse records a call of an entity in memory for the policy. Uses are reported in batches. A batch is
 // dropped if the passivator's lock is taken.
-func (s *slot) used(e *entity) {
+func (s *slot) recordUse(e *entity) {
 	if s.uses == nil {
 		s.uses = make([]*entity, 0, usesBatch)
 	}
@@ -217,7 +217,7 @@ func (s *slot) tick() {
 		s.reportUses()
 		s.region.passivator.mu.Unlock()
 	}
-	if h := s.host; h != nil && h.state == hostTakes {
+	if h := s.host; h != nil && h.state == hostAccepting {
 		h.expireReceived()
 	}
 }
@@ -253,7 +253,7 @@ func (e *entity) dismiss(why passivation.Verdict) bool {
 	s.mu.Lock()
 	defer s.unlock()
 	p := s.region.passivator
-	if h.entities[e.id] != e || (h.state != hostTakes && h.state != hostBarriers) {
+	if h.entities[e.id] != e || (h.state != hostAccepting && h.state != hostAwaitingBarriers) {
 		return true // it has left, or is about to
 	}
 
@@ -271,11 +271,11 @@ func (e *entity) dismiss(why passivation.Verdict) bool {
 		return false
 	}
 	if e.tellControl(controlPassivate) != nil {
-		e.forget() // its actor has ended
+		e.removeFromHost() // its actor has ended
 		return true
 	}
 
-	e.passivating, e.why = true, why
+	e.passivating, e.passivationReason = true, why
 	p.leaving.Add(1)
 	return true
 }

@@ -157,8 +157,8 @@ func (h *host) forgetResident(id string) {
 	}
 }
 
-// loaded sets the recorded residents. The slot's lock is held.
-func (rs *residents) loaded(ids []string, m ShardMemory) {
+// onLoaded sets the recorded residents. The slot's lock is held.
+func (rs *residents) onLoaded(ids []string, m ShardMemory) {
 	rs.ids = make(map[string]struct{}, len(ids))
 	for _, id := range ids {
 		rs.ids[id] = struct{}{}
@@ -193,9 +193,9 @@ func (r *record) batch() (starts, stops []string) {
 	return starts, stops
 }
 
-// recorded handles the end of a write, and returns the entities whose start is durable now. The slot's
+// onRecorded handles the end of a write, and returns the entities whose start is durable now. The slot's
 // lock is held.
-func (rs *residents) recorded(err error) (started []string) {
+func (rs *residents) onRecorded(err error) (started []string) {
 	r := &rs.record
 	writing := r.writing
 	r.writing = nil
@@ -283,7 +283,7 @@ func (t *residentLoop) wrote(ctx context.Context, err error) {
 	w.busy = false
 	s.mu.Lock()
 	n := len(h.residents.record.writing)
-	for _, id := range h.residents.recorded(err) {
+	for _, id := range h.residents.onRecorded(err) {
 		if h.entities[id] == nil {
 			t.retryLater(id, residentRetry) // its start timed out while it waited for the record
 		}

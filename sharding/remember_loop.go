@@ -87,7 +87,7 @@ func (h *host) expectResidents() {
 // held.
 func (h *host) residentLeft(id string) {
 	rs := h.residents
-	if rs == nil || h.state == hostStops || h.state == hostStopped {
+	if rs == nil || h.state == hostStopping || h.state == hostStopped {
 		return
 	}
 	if _, ok := rs.ids[id]; !ok {
@@ -216,7 +216,7 @@ func (t *residentLoop) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case w := <-t.results:
-			t.ended(ctx, w)
+			t.onStartResult(ctx, w)
 		case err := <-t.writer.written:
 			t.wrote(ctx, err)
 		case <-h.residents.wakeup:
@@ -283,7 +283,7 @@ func (t *residentLoop) load(ctx context.Context) bool {
 		<-t.loading
 		if err == nil {
 			s.mu.Lock()
-			h.residents.loaded(ids, memory)
+			h.residents.onLoaded(ids, memory)
 			s.unlock()
 			t.queue = slices.Clone(ids)
 			return true
@@ -364,8 +364,8 @@ func (t *residentLoop) retryLater(id string, pause time.Duration) {
 	t.failed[id] = struct{}{}
 }
 
-// ended handles the result of one start.
-func (t *residentLoop) ended(ctx context.Context, w startResult) {
+// onStartResult handles the result of one start.
+func (t *residentLoop) onStartResult(ctx context.Context, w startResult) {
 	left := t.starting[w.id]
 	delete(t.starting, w.id)
 	switch {
@@ -407,7 +407,7 @@ func (h *host) wake(id string, ended func(error)) {
 	regions := s.region.regions
 	s.mu.Lock()
 	defer s.unlock()
-	if s.host != h || h.state != hostTakes || !h.Valid() {
+	if s.host != h || h.state != hostAccepting || !h.Valid() {
 		s.afterUnlock(func() { ended(errNotNow) })
 		return
 	}

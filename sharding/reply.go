@@ -21,11 +21,11 @@ func (c *call) respond(reply any, failure *Error) {
 	if c.replyToPeer == nil {
 		switch {
 		case c.tell:
-			s.finish(c, result{err: failure})
+			s.finishInFlight(c, result{err: failure})
 		case failure != nil:
-			s.finish(c, result{err: c.asRemote(failure), sources: sources})
+			s.finishInFlight(c, result{err: c.asRemote(failure), sources: sources})
 		default:
-			s.finish(c, result{value: reply, payload: c.user.Reply, remote: c.user.Reply != nil, sources: sources})
+			s.finishInFlight(c, result{value: reply, payload: c.user.Reply, remote: c.user.Reply != nil, sources: sources})
 		}
 		return
 	}
@@ -65,13 +65,13 @@ func (c *call) captureReply(reply any, failure *Error) (any, *Error) {
 
 	b, err := c.user.Reply, error(nil)
 	if b == nil {
-		b, err = c.encoding(c.def.EncodeReply, reply)
+		b, err = c.encodeWith(c.def.EncodeReply, reply)
 	}
 	switch {
 	case err != nil:
-		return nil, c.fail(Failed, fmt.Errorf("%w: reply of method %q: %w", errNoReply, c.def.Name, err))
+		return nil, c.newError(Failed, fmt.Errorf("%w: reply of method %q: %w", errNoReply, c.def.Name, err))
 	case len(b) > MaxPayload:
-		return nil, c.fail(Failed, fmt.Errorf("%w: reply of method %q has %d bytes: at most %d are allowed", errNoReply, c.def.Name, len(b), MaxPayload))
+		return nil, c.newError(Failed, fmt.Errorf("%w: reply of method %q has %d bytes: at most %d are allowed", errNoReply, c.def.Name, len(b), MaxPayload))
 	case b == nil:
 		b = []byte{}
 	}
@@ -86,7 +86,7 @@ func (c *call) giveBack() {
 	regions := s.region.regions
 	generation, index := regions.generation.Load(), regions.index.Load()
 	if c.replyToPeer == nil {
-		s.refused(c, generation, index)
+		s.onCallReturned(c, generation, index)
 		return
 	}
 	answer := c.replyToPeer

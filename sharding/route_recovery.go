@@ -94,7 +94,7 @@ func (s *slot) expireStale(now time.Time) (left bool) {
 			} else {
 				s.inFlight.remove(c)
 				c.noReuse = true
-				s.conclude(c, result{err: c.fail(Lost, errOwnerLost)})
+				s.deliverResult(c, result{err: c.newError(Lost, errOwnerLost)})
 			}
 		}
 		c = next
@@ -113,7 +113,7 @@ func (s *slot) expireTells(now time.Time) {
 		next := c.next
 		if c.tell && !now.Before(c.deadline) {
 			s.unbuffer(c)
-			s.conclude(c, result{err: c.fail(Unavailable, fmt.Errorf("shard %d waited for %s: %w", s.shard, s.waitsFor(), context.DeadlineExceeded))})
+			s.deliverResult(c, result{err: c.newError(Unavailable, fmt.Errorf("shard %d waited for %s: %w", s.shard, s.waitsFor(), context.DeadlineExceeded))})
 		}
 		c = next
 	}
@@ -126,7 +126,7 @@ func (s *slot) pointAtOwner() bool {
 	s.to.epoch, s.to.generation = s.row.Epoch, s.generation
 	if s.row.Owner == regions.self.ID {
 		h := s.host
-		if h == nil || h.state != hostTakes || h.epoch != s.row.Epoch || h.generation != s.generation {
+		if h == nil || h.state != hostAccepting || h.epoch != s.row.Epoch || h.generation != s.generation {
 			return false
 		}
 		s.noSession = !regions.cfg.Cluster.SessionValid()
@@ -145,7 +145,7 @@ func (s *slot) pointAtOwner() bool {
 // flush sends the buffered calls in their order, and opens the route. The results are those of
 // advance.
 func (s *slot) flush(now time.Time) (keep, soon bool) {
-	if s.mixed {
+	if s.unsorted {
 		s.sortBuffer()
 	}
 	if f := s.region.regions.cfg.Events.Flushed; f != nil && s.buf.n > 0 {
@@ -158,7 +158,7 @@ func (s *slot) flush(now time.Time) (keep, soon bool) {
 		if s.unsupported != nil {
 			if kept, err := s.holdIfUnsupported(c); kept {
 				if err != nil {
-					s.conclude(c, result{err: err})
+					s.deliverResult(c, result{err: err})
 				}
 				continue
 			}
@@ -167,7 +167,7 @@ func (s *slot) flush(now time.Time) (keep, soon bool) {
 		if s.to.local != nil {
 			err, taken := s.to.local.deliverLocal(c)
 			if err != nil {
-				s.conclude(c, result{err: err})
+				s.deliverResult(c, result{err: err})
 				continue
 			}
 			if !taken {
@@ -186,10 +186,10 @@ func (s *slot) flush(now time.Time) (keep, soon bool) {
 			return true, true
 		case errors.Is(err, remote.ErrClosed):
 			s.putBack(c)
-			s.refuse(now)
+			s.closeAndProbe(now)
 			return true, false
 		default:
-			s.conclude(c, result{err: c.fail(Unavailable, err)})
+			s.deliverResult(c, result{err: c.newError(Unavailable, err)})
 		}
 	}
 
@@ -208,7 +208,7 @@ func (s *slot) putBack(c *call) {
 		s.region.regions.bufferQuota.add(c.size)
 	}
 	s.region.stats.buffered.Add(1)
-	s.mixed = s.mixed || s.buf.n > 0
+	s.unsorted = s.unsorted || s.buf.n > 0
 	s.buf.push(c)
 }
 
@@ -222,7 +222,7 @@ func (s *slot) sortBuffer() {
 	for _, c := range calls {
 		s.buf.push(c)
 	}
-	s.mixed = false
+	s.unsorted = false
 }
 
 // postBarrier tells the old owner of a moving shard that this node sends it no more calls.

@@ -46,9 +46,9 @@ func RouterOf(ctx context.Context) Router {
 	return c
 }
 
-// routed returns a parent for the contexts of the node's functions. It has the Router, and a scope that allows no
+// withRouter returns a parent for the contexts of the node's functions. It has the Router, and a scope that allows no
 // calls until it is replaced.
-func (r *Regions) routed(ctx context.Context) context.Context {
+func (r *Regions) withRouter(ctx context.Context) context.Context {
 	ctx = scope.With(ctx, scope.Scope{})
 	if r.cfg.Router != nil {
 		return context.WithValue(ctx, routerKey{}, r.cfg.Router)

@@ -45,7 +45,7 @@ func (r *Regions) Run(ctx context.Context) error {
 	if r.ran.Swap(true) {
 		return errors.New("sharding: Run was called twice: create new Regions")
 	}
-	inner, cancel := context.WithCancel(r.routed(context.WithoutCancel(ctx)))
+	inner, cancel := context.WithCancel(r.withRouter(context.WithoutCancel(ctx)))
 	defer cancel()
 
 	var wg sync.WaitGroup
@@ -141,7 +141,7 @@ func (r *Regions) stopShards() {
 		for s := range region.allocated() {
 			s.mu.Lock()
 			s.advanceHost()
-			if s.mine() && s.host == nil && !s.region.def.Proxy {
+			if s.ownedLocally() && s.host == nil && !s.region.def.Proxy {
 				s.release()
 			}
 			s.ensureScheduled()
@@ -160,7 +160,7 @@ func (r *Regions) failWaiting() {
 			s.rebufferUnsupported()
 			for c := s.buf.head; c != nil; c = s.buf.head {
 				s.unbuffer(c)
-				s.conclude(c, result{err: c.fail(Stopped, errStopped)})
+				s.deliverResult(c, result{err: c.newError(Stopped, errStopped)})
 			}
 			s.unpark(time.Now())
 			s.expireTransfers(time.Now())

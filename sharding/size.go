@@ -20,7 +20,7 @@ type Sized interface {
 func (e *entity) measureAfter(c *call, loaded bool) {
 	region := e.host.slot.region
 	p := region.passivator
-	if loaded || p.rules.MaxBytes > 0 || (region.def.Stored && !c.def.ReadOnly) || e.used.Load() != p.clock.Load() {
+	if loaded || p.rules.MaxBytes > 0 || (region.def.Stored && !c.def.ReadOnly) || e.lastUsedTick.Load() != p.clock.Load() {
 		e.measure()
 	}
 }
@@ -60,7 +60,7 @@ func (e *entity) sizeOf(sized Sized) (n int) {
 	done := false
 	defer func() {
 		if !done {
-			_ = e.panicked("size", recover())
+			_ = e.reportPanic("size", recover())
 		}
 	}()
 	n = sized.Size()

@@ -59,7 +59,7 @@ func (r *region) allocate(shard int, open bool) *slot {
 	r.slots[shard].Store(s)
 	r.dormantMu.Unlock()
 
-	if s.mine() && s.host == nil {
+	if s.ownedLocally() && s.host == nil {
 		s.schedule()
 	} else if open && !r.regions.stopped.Load() {
 		s.advanceRoute(time.Now())

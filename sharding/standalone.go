@@ -52,7 +52,7 @@ func (a *standalone) run(ctx context.Context, s *slot, m *MethodDef, id string, 
 		c.request, err = m.DecodeRequest(c.raw)
 	}
 	if err != nil {
-		return nil, c.fail(Malformed, fmt.Errorf("request of method %q: %w", m.Name, err))
+		return nil, c.newError(Malformed, fmt.Errorf("request of method %q: %w", m.Name, err))
 	}
 
 	router := a.routerFor(ctx)
@@ -73,7 +73,7 @@ func (a *standalone) run(ctx context.Context, s *slot, m *MethodDef, id string, 
 		reply, err = m.DecodeReply(raw)
 	}
 	if err != nil {
-		return nil, c.fail(Failed, fmt.Errorf("reply of method %q: %w", m.Name, err))
+		return nil, c.newError(Failed, fmt.Errorf("reply of method %q: %w", m.Name, err))
 	}
 	return reply, nil
 }
@@ -87,7 +87,7 @@ func (a *standalone) activate(e *entity, c *call) (reply any, err error) {
 		f(ctx)
 	}
 	defer within(a.regions.stopMethod, e.behavior.Stop)
-	defer e.stopBy() // cancels the timers
+	defer e.prepareStop() // cancels the timers
 
 	within(a.regions.startMethod, func(ctx context.Context) {
 		err = e.behavior.Start(ctx, &Activation{ID: e.id, Assignment: &e.host.assignment})

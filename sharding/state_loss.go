@@ -108,7 +108,7 @@ func (h *host) loseAbandoned() {
 	}
 	reason, _ := h.stopLoss()
 	for id, e := range h.entities {
-		if run := e.work.Load(); run == nil || run.def != s.region.regions.startMethod { // otherwise it has no state yet
+		if run := e.currentRun.Load(); run == nil || run.def != s.region.regions.startMethod { // otherwise it has no state yet
 			s.loseStates(1, id, reason, errAbandoned)
 		}
 	}

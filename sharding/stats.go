@@ -174,17 +174,17 @@ func (r *Regions) Shard(k placement.Key) (info ShardInfo, ok bool) {
 	if h := s.host; h != nil {
 		info.Entities = len(h.entities)
 		switch h.state {
-		case hostTakes:
+		case hostAccepting:
 			info.Host = "takes calls"
 			if !h.Valid() {
 				info.Host = "has no session"
 			}
-		case hostBarriers:
-			info.Host = fmt.Sprintf("waits for barriers of %v", h.awaited)
-		case hostStops:
+		case hostAwaitingBarriers:
+			info.Host = fmt.Sprintf("waits for barriers of %v", h.barriersAwaited)
+		case hostStopping:
 			info.Host = fmt.Sprintf("stops, %d entities left", len(h.entities))
 		case hostStopped:
-			if s.mine() { // later the shard is another node's matter
+			if s.ownedLocally() { // later the shard is another node's matter
 				info.Host = "stopped"
 			}
 		}

@@ -131,7 +131,7 @@ func (r *Regions) findStuck(ctx context.Context, now time.Time) {
 		if !ok || e.host.slot.region.regions != r || !e.host.valid.Load() {
 			continue
 		}
-		c := e.work.Load()
+		c := e.currentRun.Load()
 		if c == nil || (c.def == r.stopMethod && e.host.slot.region.retiring.Load()) {
 			continue
 		}

@@ -62,12 +62,12 @@ func (h *host) free(c *call) *Error {
 	regions := s.region.regions
 	var run *callContext
 	if e := h.entities[c.id]; e != nil {
-		run = e.work.Load()
+		run = e.currentRun.Load()
 	}
 
 	found, ok := regions.stuckWatch.find(run)
 	if !ok {
-		return c.fail(Rejected, &Refusal{Code: "not-stuck", Text: fmt.Sprintf("nothing of the entity has run for %v or longer", s.region.def.StuckAfter)})
+		return c.newError(Rejected, &Refusal{Code: "not-stuck", Text: fmt.Sprintf("nothing of the entity has run for %v or longer", s.region.def.StuckAfter)})
 	}
 	if dryRun, _ := c.request.(bool); !dryRun && h.freed.IsZero() {
 		h.freed = regions.awake.now()
@@ -87,7 +87,7 @@ func (h *host) abandons(now time.Time) bool {
 		return false
 	}
 	for _, e := range h.entities {
-		if _, stuck := h.slot.region.regions.stuckWatch.find(e.work.Load()); !stuck {
+		if _, stuck := h.slot.region.regions.stuckWatch.find(e.currentRun.Load()); !stuck {
 			return false
 		}
 	}

@@ -294,10 +294,10 @@ func (s *slot) checkTransfers() {
 		return
 	case row.Epoch == t.epoch && (s.mayBecomeOwner() || s.region.def.inMemory):
 		return
-	case row.Epoch > t.epoch && s.prevEpoch == t.epoch && row.State == placement.Running && s.mine():
+	case row.Epoch > t.epoch && s.prevEpoch == t.epoch && row.State == placement.Running && s.ownedLocally():
 		return
 	case row.Epoch > t.epoch && s.prevEpoch == t.epoch && row.State != placement.Unassigned && s.region.def.inMemory:
-		if !s.mine() { // the owner fetches them
+		if !s.ownedLocally() { // the owner fetches them
 			t.until = earlier(t.until, time.Now().Add(fetchTimeout))
 		}
 		return

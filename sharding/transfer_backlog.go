@@ -13,7 +13,7 @@ const finishingPercent = 85
 
 // startsCalls reports whether the entities may start their queued calls.
 func (h *host) startsCalls() bool {
-	return !h.cut.Load() && !h.finishing.Load() && h.valid.Load()
+	return !h.returnQueued.Load() && !h.finishing.Load() && h.valid.Load()
 }
 
 // shouldReturnBacklog reports whether a stopping shard should leave its queued calls to the next owner. A command that
@@ -40,7 +40,7 @@ func (e *entity) mayStartCall(c *call) bool {
 		return starts
 	}
 
-	starts = starts || (h.earlyAsks.Load() > 0 && !h.cut.Load() && h.valid.Load())
+	starts = starts || (h.earlyAsks.Load() > 0 && !h.returnQueued.Load() && h.valid.Load())
 	if starts {
 		b.lastAsk.CompareAndSwap(c, nil)
 	} else {
@@ -63,7 +63,7 @@ func (o *origin) findAskCounter() *atomic.Int32 {
 	}
 
 	e := o.run.entity
-	if !e.host.slot.region.def.transfersState() || e.host.finishing.Load() || e.work.Load() != o.run {
+	if !e.host.slot.region.def.transfersState() || e.host.finishing.Load() || e.currentRun.Load() != o.run {
 		return nil
 	}
 	return &e.host.earlyAsks

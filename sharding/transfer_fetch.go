@@ -77,7 +77,7 @@ func (s *slot) advanceFetch(now time.Time) bool {
 		Service:  service,
 		Payload:  wire.AppendTransfer(nil, s.region.def.Name, s.shard, generation, epoch, nil),
 		Deadline: time.Now().Add(fetchTimeout),
-		Done:     func(b []byte, err error) { s.fetched(f, generation, epoch, b, err) },
+		Done:     func(b []byte, err error) { s.onFetchReply(f, generation, epoch, b, err) },
 		Order:    s.order(),
 	})
 	f.asked = err == nil
@@ -90,8 +90,8 @@ func (s *slot) advanceFetch(now time.Time) bool {
 	return false
 }
 
-// fetched handles a reply of the fetch's source.
-func (s *slot) fetched(f *fetch, generation, epoch uint64, b []byte, err error) {
+// onFetchReply handles a reply of the fetch's source.
+func (s *slot) onFetchReply(f *fetch, generation, epoch uint64, b []byte, err error) {
 	regions := s.region.regions
 	regions.transferQuota.inFlight.Add(-MaxPayload)
 	defer regions.slotQueue.wake() // other shards may be waiting for that room

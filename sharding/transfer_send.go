@@ -67,7 +67,7 @@ func (h *host) prepareTransfer() bool {
 	s := h.slot
 	to, moves := s.nextOwner()
 	moves = moves || (s.region.def.inMemory && s.row.State == placement.Moving) // see keepUnsent
-	if !moves || s.region.def.Handoff != HandoffTransfer || h.state != hostStops || !h.valid.Load() {
+	if !moves || s.region.def.Handoff != HandoffTransfer || h.state != hostStopping || !h.valid.Load() {
 		return false
 	}
 	if h.peer == nil {
@@ -92,12 +92,12 @@ func (e *entity) stopAndTransfer() (encode bool) {
 		s.unlock()
 		if sends {
 			e.sendState(c)
-			e.drop(nil)
+			e.stopBehavior(nil)
 			return false
 		}
 	}
 
-	e.drop(nil)
+	e.stopBehavior(nil)
 	s.mu.Lock()
 	defer s.unlock()
 	switch {
@@ -174,7 +174,7 @@ func (e *entity) export(c Carrier) (state []byte, err error) {
 	done := false
 	defer func() {
 		if !done {
-			state, err = nil, e.panicked("export", recover())
+			state, err = nil, e.reportPanic("export", recover())
 		}
 	}()
 	state, err = c.Export(scope.With(ctx, e.ownScope()))
@@ -197,7 +197,7 @@ func (h *host) addTransfer(id string, state []byte) {
 	s := h.slot
 	cost := transferCost(id, state)
 	switch {
-	case h.state != hostStops:
+	case h.state != hostStopping:
 		s.loseStates(1, id, lossUntransferred, errTransferLate)
 		return
 	case !s.region.regions.transferQuota.reserve(cost, s.region.def.inMemory):
@@ -265,7 +265,7 @@ func (h *host) sendQueued() {
 			Service:  service,
 			Payload:  wire.AppendTransfer(make([]byte, 0, len(chunk.entities)+256), s.region.def.Name, s.shard, h.generation, h.epoch, chunk.entities),
 			Deadline: time.Now().Add(max(regions.cfg.TransferTimeout, transferSilence)),
-			Done:     func(b []byte, err error) { h.acknowledged(chunk, b, err) },
+			Done:     func(b []byte, err error) { h.onChunkReply(chunk, b, err) },
 			Order:    s.order(),
 		})
 		if err != nil {
@@ -282,8 +282,8 @@ func (h *host) sendQueued() {
 	}
 }
 
-// acknowledged handles the next owner's reply to a chunk, or the error of the lane.
-func (h *host) acknowledged(chunk outChunk, b []byte, err error) {
+// onChunkReply handles the next owner's reply to a chunk, or the error of the lane.
+func (h *host) onChunkReply(chunk outChunk, b []byte, err error) {
 	s := h.slot
 	regions := s.region.regions
 	regions.transferQuota.inFlight.Add(-int64(len(chunk.entities)))
@@ -291,7 +291,7 @@ func (h *host) acknowledged(chunk outChunk, b []byte, err error) {
 	defer s.unlock()
 
 	h.unacknowledged--
-	if err != nil && s.region.def.inMemory && h.state == hostStops {
+	if err != nil && s.region.def.inMemory && h.state == hostStopping {
 		h.queue = append(h.queue, chunk) // for the next tick
 		return
 	}
@@ -307,7 +307,7 @@ func (h *host) acknowledged(chunk outChunk, b []byte, err error) {
 	}
 
 	h.settle(chunk, err)
-	if h.state == hostStops {
+	if h.state == hostStopping {
 		s.schedule()
 	}
 }

@@ -67,7 +67,7 @@ func (s *slot) holdUnsupported(c *call, err *Error) *Error {
 		return err
 	}
 	c.host = nil
-	c.state.Store(callWaits)
+	c.state.Store(callWaiting)
 	if c.epoch != s.row.Epoch || c.generation != s.generation {
 		s.ensureScheduled()
 		return s.buffer(c, true) // the next owner is there already
@@ -79,7 +79,7 @@ func (s *slot) holdUnsupported(c *call, err *Error) *Error {
 		s.unsupported = w
 	}
 
-	err = c.fail(err.Code, s.explainUnsupported(err))
+	err = c.newError(err.Code, s.explainUnsupported(err))
 	if err.Code == UnknownMethod {
 		w.methods[c.def.Name] = err
 	} else if len(w.entities) < s.region.regions.cfg.BufferCalls {
@@ -113,7 +113,7 @@ func (s *slot) holdIfUnsupported(c *call) (kept bool, err *Error) {
 		why = w.entities[c.id]
 	}
 	if why == nil && w.tells[c.id] > 0 {
-		why = c.fail(Unavailable, errBehind)
+		why = c.newError(Unavailable, errBehind)
 	}
 	if why == nil {
 		return false, nil
@@ -126,13 +126,13 @@ var errBehind = errors.New("an earlier call of the entity waits for an owner wit
 // addUnsupported adds a call to the calls that wait for the next owner.
 func (s *slot) addUnsupported(c *call, why *Error) *Error {
 	if c.def.Holds {
-		return c.fail(Dropped, why.Err)
+		return c.newError(Dropped, why.Err)
 	}
 	regions, w := s.region.regions, s.unsupported
 	limit, bytes := regions.cfg.BufferCalls, regions.cfg.BufferBytes
 	if w.calls.n+1 > limit || w.calls.bytes+c.cost() > bytes || !regions.bufferQuota.reserve(c.cost()) {
 		s.region.stats.overloads.Add(1)
-		return c.fail(Overloaded, fmt.Errorf("%d calls or %d bytes of shard %d are already waiting: %w", limit, bytes, s.shard, why.Err))
+		return c.newError(Overloaded, fmt.Errorf("%d calls or %d bytes of shard %d are already waiting: %w", limit, bytes, s.shard, why.Err))
 	}
 
 	c.err, c.returned = why, false
@@ -176,7 +176,7 @@ func (s *slot) rebufferUnsupported() {
 		if s.buf.n == 0 {
 			s.bufferedAt = time.Now()
 		}
-		s.mixed = s.mixed || s.buf.n > 0
+		s.unsorted = s.unsorted || s.buf.n > 0
 		s.buf.push(c)
 	}
 }
@@ -193,7 +193,7 @@ func (s *slot) expireUnsupported(now time.Time) (left bool) {
 		if c.tell && !now.Before(c.deadline) {
 			why := c.err
 			s.removeUnsupported(c)
-			s.conclude(c, result{err: s.unsupportedError(c, why, context.DeadlineExceeded)})
+			s.deliverResult(c, result{err: s.unsupportedError(c, why, context.DeadlineExceeded)})
 		}
 		c = next
 	}
@@ -203,5 +203,5 @@ func (s *slot) expireUnsupported(now time.Time) (left bool) {
 // unsupportedError returns the error for a call that stopped waiting before the shard had a
 // new owner.
 func (s *slot) unsupportedError(c *call, why *Error, cause error) *Error {
-	return c.fail(why.Code, fmt.Errorf("%w; the call has not run, and shard %d has had no other owner: %w", why.Err, s.shard, cause))
+	return c.newError(why.Code, fmt.Errorf("%w; the call has not run, and shard %d has had no other owner: %w", why.Err, s.shard, cause))
 }

@@ -11,15 +11,15 @@ import (
 func countText(kind problems.Kind, entityType string, n int) string {
 	switch kind { //nolint:exhaustive // the other kinds have no count
 	case problems.StepFailing:
-		return counted(n, "workflow") + " of type " + entityType + " cannot continue: a step is failing"
+		return plural(n, "workflow") + " of type " + entityType + " cannot continue: a step is failing"
 	case problems.FlowBlocked:
 		return waits(n, "workflow", "of type "+entityType) + " for an operator"
 	case problems.NotUndone:
-		return counted(n, "step") + " of type " + entityType + " could not be compensated"
+		return plural(n, "step") + " of type " + entityType + " could not be compensated"
 	case problems.CallsWaiting:
 		return waits(n, "call", "to type "+entityType) + " for an owner"
 	case problems.TellOutsideTenant:
-		return counted(n, "message") + " to type " + entityType + " failed the tenant check"
+		return plural(n, "message") + " to type " + entityType + " failed the tenant check"
 	}
 	return ""
 }

@@ -82,7 +82,7 @@ func (d *deaths) TableReset(s table.Snapshot) {
 		}
 		delete(d.members, id)
 		if m.Status == member.Up && id != d.self {
-			d.dies(now, m)
+			d.recordDeath(now, m)
 		}
 	}
 	d.follow(now, s.Members, s.Shards)
@@ -111,12 +111,12 @@ func (d *deaths) follow(now time.Time, members []member.Member, shards []placeme
 			}
 			d.replace(now, m)
 		case m.Status == member.Down && m.ID != d.self && !d.hasLeft(before):
-			d.dies(now, m)
+			d.recordDeath(now, m)
 		}
 	}
 
 	for _, c := range shards {
-		d.shard(now, c.Key, c.Row)
+		d.recordOwner(now, c.Key, c.Row)
 	}
 }
 
@@ -150,31 +150,31 @@ func (d *deaths) earlyReplacement(now time.Time, m member.Member) string {
 	return name
 }
 
-func (d *deaths) dies(now time.Time, m member.Member) {
+func (d *deaths) recordDeath(now time.Time, m member.Member) {
 	if d.members[d.self].Status != member.Up {
 		return // a joining node is replaying past changes
 	}
-	f := &death{node: m, at: now, up: 1, replaced: d.earlyReplacement(now, m)}
+	dead := &death{node: m, at: now, up: 1, replaced: d.earlyReplacement(now, m)}
 	since, saw := d.since[m.ID]
 	if saw {
-		f.lived = now.Sub(since)
+		dead.lived = now.Sub(since)
 	}
-	if !saw && f.replaced == "" && now.Sub(d.since[d.self]) < downedWithin && len(d.owners) > 0 && !d.owns(m.ID) && d.losses[m.ID] == nil {
+	if !saw && dead.replaced == "" && now.Sub(d.since[d.self]) < downedWithin && len(d.owners) > 0 && !d.owns(m.ID) && d.losses[m.ID] == nil {
 		return // it was already silent when this node joined, and only older nodes know whether it was replaced
 	}
 
 	for _, other := range d.members {
 		if other.Status == member.Up {
-			f.up++
+			dead.up++
 		}
 	}
 
 	for _, other := range d.dead {
 		if other.replaced == "" {
-			f.up++
+			dead.up++
 		}
 	}
-	d.dead = append(d.dead, f)
+	d.dead = append(d.dead, dead)
 	d.wake()
 }
 
@@ -182,18 +182,18 @@ func (d *deaths) dies(now time.Time, m member.Member) {
 // zone.
 func (d *deaths) replace(now time.Time, m member.Member) {
 	var best *death
-	rank := func(f *death) int {
+	rank := func(dead *death) int {
 		switch {
-		case f.node.Name() == m.Name():
+		case dead.node.Name() == m.Name():
 			return 2
-		case f.node.Zone == m.Zone:
+		case dead.node.Zone == m.Zone:
 			return 1
 		}
 		return 0
 	}
-	for _, f := range d.dead {
-		if f.replaced == "" && now.After(f.at) && (best == nil || rank(f) > rank(best)) {
-			best = f
+	for _, dead := range d.dead {
+		if dead.replaced == "" && now.After(dead.at) && (best == nil || rank(dead) > rank(best)) {
+			best = dead
 		}
 	}
 
@@ -205,8 +205,8 @@ func (d *deaths) replace(now time.Time, m member.Member) {
 	d.wake()
 }
 
-// shard records which node lost a shard and which node owns it now.
-func (d *deaths) shard(now time.Time, k placement.Key, row placement.Shard) {
+// recordOwner records which node lost a shard and which node owns it now.
+func (d *deaths) recordOwner(now time.Time, k placement.Key, row placement.Shard) {
 	owners := d.owners[k.Type]
 	if k.Shard >= len(owners) {
 		owners = append(owners, make([]member.NodeID, k.Shard+1-len(owners))...)
@@ -269,26 +269,26 @@ func (d *deaths) look(now time.Time, up int) []problems.Problem {
 	maps.DeleteFunc(d.losses, func(_ member.NodeID, l *loss) bool { return l.open == 0 && now.Sub(l.last) > replacedWithin })
 	var out []problems.Problem
 	left := d.dead[:0]
-	for _, f := range d.dead {
-		l := d.losses[f.node.ID]
+	for _, dead := range d.dead {
+		l := d.losses[dead.node.ID]
 		if l == nil {
 			l = &loss{}
 		}
-		if l.open > 0 && now.Sub(f.at) < settled {
-			left = append(left, f)
+		if l.open > 0 && now.Sub(dead.at) < settled {
+			left = append(left, dead)
 			continue // report it once the outcome is known
 		}
 
-		p := f.problem(l, up)
+		p := dead.problem(l, up)
 		switch {
-		case f.replaced == f.node.Name():
-			p.Ended, p.Outcome = now, f.replaced+" has restarted"
-		case f.replaced != "":
-			p.Ended, p.Outcome = now, f.replaced+" has replaced it"
-		case now.Sub(f.at) > replacedWithin:
-			p.Ended, p.Outcome = now, "no node has replaced it; "+counted(up, "node")+" left"
+		case dead.replaced == dead.node.Name():
+			p.Ended, p.Outcome = now, dead.replaced+" has restarted"
+		case dead.replaced != "":
+			p.Ended, p.Outcome = now, dead.replaced+" has replaced it"
+		case now.Sub(dead.at) > replacedWithin:
+			p.Ended, p.Outcome = now, "no node has replaced it; "+plural(up, "node")+" left"
 		default:
-			left = append(left, f)
+			left = append(left, dead)
 		}
 		out = append(out, p)
 	}
@@ -298,14 +298,14 @@ func (d *deaths) look(now time.Time, up int) []problems.Problem {
 	return out
 }
 
-func (f *death) problem(l *loss, up int) problems.Problem {
-	name := f.node.Name()
+func (dead *death) problem(l *loss, up int) problems.Problem {
+	name := dead.node.Name()
 	var what strings.Builder
 	fmt.Fprintf(&what, "%s died", name)
-	if f.lived > 0 && f.lived < time.Minute {
-		fmt.Fprintf(&what, " %s after starting", seconds(f.lived))
-		if f.node.AppVersion != "" {
-			fmt.Fprintf(&what, ", with version %s", f.node.AppVersion)
+	if dead.lived > 0 && dead.lived < time.Minute {
+		fmt.Fprintf(&what, " %s after starting", seconds(dead.lived))
+		if dead.node.AppVersion != "" {
+			fmt.Fprintf(&what, ", with version %s", dead.node.AppVersion)
 		}
 	}
 
@@ -316,18 +316,18 @@ func (f *death) problem(l *loss, up int) problems.Problem {
 	case l.open > 0:
 		level = problems.Outage
 		fmt.Fprintf(&what, ", and %d of its %d shards have no owner yet", l.open, l.shards)
-	case l.last.Before(f.at):
-		fmt.Fprintf(&what, "; %s had taken over its %s when it stopped responding", to, counted(l.shards, "shard"))
+	case l.last.Before(dead.at):
+		fmt.Fprintf(&what, "; %s had taken over its %s when it stopped responding", to, plural(l.shards, "shard"))
 	default:
-		fmt.Fprintf(&what, "; %s took over its %s within %s", to, counted(l.shards, "shard"), seconds(l.last.Sub(f.at)))
+		fmt.Fprintf(&what, "; %s took over its %s within %s", to, plural(l.shards, "shard"), seconds(l.last.Sub(dead.at)))
 	}
 
 	p := problems.New(problems.NodeGone, name, "%s", what.String())
-	p.Level, p.Since, p.Until = level, f.at, f.at.Add(replacedWithin)
+	p.Level, p.Since, p.Until = level, dead.at, dead.at.Add(replacedWithin)
 	if level == problems.Outage {
 		p.Callers = "calls to these shards wait"
-	} else if up < f.up {
-		p.Callers = fmt.Sprintf("calls are served by %s instead of %d", counted(up, "node"), f.up)
+	} else if up < dead.up {
+		p.Callers = fmt.Sprintf("calls are served by %s instead of %d", plural(up, "node"), dead.up)
 	}
 	return p
 }

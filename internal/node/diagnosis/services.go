@@ -95,7 +95,7 @@ func waits(n int, noun, which string) string {
 	if n == 1 {
 		verb = "is waiting"
 	}
-	return counted(n, noun) + " " + which + " " + verb
+	return plural(n, noun) + " " + which + " " + verb
 }
 
 func (w *Watch) why(ctx context.Context, entityType string, stage workflow.Stage) string {
@@ -135,8 +135,8 @@ func (w *Watch) readiness(ctx context.Context, now time.Time) []problems.Problem
 	return []problems.Problem{p}
 }
 
-// counted is a number with its noun.
-func counted(n int, noun string) string {
+// plural is a number with its noun.
+func plural(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}

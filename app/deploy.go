@@ -81,13 +81,11 @@ func (f *deployFlags) nextSteps(cfg deployfiles.Config, p Program, written []str
 	b.WriteString(".\n")
 	if cfg.Includes(deployfiles.Kubernetes) {
 		module := deployfiles.Escape(path.Join(filepath.ToSlash(shortPath(string(f.Dir))), cfg.Module))
-		build, push := "docker build -t "+image+" "+module, "docker push "+image
+		build, push := "docker build -t "+image+" "+module, dir+"/ecs/image push "+image
 		if cfg.HasDockerfile {
 			build += " -f " + dir + "/" + cfg.Name + ".Dockerfile"
 		}
-		if cfg.Platform == "" {
-			build, push = dir+"/ecs/image "+image+"   # or: "+build, dir+"/ecs/image push "+image
-		}
+		build = dir + "/ecs/image " + image + "   # or: " + build
 		if !strings.Contains(image, "/") {
 			push = "kind load docker-image " + image + "   # for a registry, run this command again with --image and --force"
 		}

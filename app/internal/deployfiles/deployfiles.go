@@ -212,7 +212,7 @@ func Render(c Config) ([]File, error) {
 		if name == alerts {
 			platform = Kubernetes // the ECS template has its own alarms
 		}
-		if shared := name == "ecs/Containerfile" || (name == "ecs/image" && c.Platform == ""); !shared && !c.Includes(platform) {
+		if shared := name == "ecs/Containerfile" || name == "ecs/image"; !shared && !c.Includes(platform) {
 			return nil
 		}
 
@@ -231,6 +231,7 @@ func Render(c Config) ([]File, error) {
 			f.Path, f.Text = path.Join(c.Module, "Dockerfile"), f.Text+c.marker()+"\n"
 		case strings.HasPrefix(text, "#!"):
 			f.Mode = 0o755
+			f.Keep = name == "ecs/image" && c.Platform == Kubernetes // the files for ECS may exist, with an edited script
 		case path.Dir(name) == "kubernetes/secrets":
 			f.Mode, f.Keep = 0o600, true
 		}

@@ -109,12 +109,12 @@ func TestOnePlatform(t *testing.T) {
 		c.Platform = platform
 		files, text := render(t, c)
 		for _, f := range files {
-			if dir, _, _ := strings.Cut(f.Path, "/"); dir != platform && dir != ".." {
+			if dir, _, _ := strings.Cut(f.Path, "/"); dir != platform && dir != ".." && f.Path != "ecs/image" {
 				t.Errorf("%s: got the file %s", platform, f.Path)
 			}
 		}
-		if text["../../Dockerfile"] == "" || text["kubernetes/shop.yaml"]+text["ecs/service.yaml"] == "" {
-			t.Errorf("%s: want the Dockerfile and the platform's files", platform)
+		if text["../../Dockerfile"] == "" || text["ecs/image"] == "" || text["kubernetes/shop.yaml"]+text["ecs/service.yaml"] == "" {
+			t.Errorf("%s: want the Dockerfile, the script that builds it, and the platform's files", platform)
 		}
 	}
 }

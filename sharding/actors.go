@@ -62,12 +62,12 @@ func (e *entity) tellControl(m control) error {
 	return e.ref.Tell(regions.passivateMessage)
 }
 
-// end stops the actor. Messages that are still queued need no answer.
-func (e *entity) end() { e.ref.Stop() }
+// stopActor stops the actor. Messages that are still queued need no answer.
+func (e *entity) stopActor() { e.ref.Stop() }
 
 // returnUndelivered returns a call that was still queued when its actor exited unexpectedly.
 func (r *Regions) returnUndelivered(c *call) {
 	if c.control == controlNone {
-		c.giveBack()
+		c.returnToSender()
 	}
 }

@@ -12,13 +12,13 @@ import (
 // running handlers. If such a handler waits for the call, the call must fail as a cycle, although
 // it never reaches the entity. The caller of each method in this file holds the slot's lock.
 
-// cycle returns an error if the current run of the entity with the ID is among the callers. h and
+// checkCycle returns an error if the current run of the entity with the ID is among the callers. h and
 // by may be nil.
-func (h *host) cycle(id string, by *callers) *Error {
+func (h *host) checkCycle(id string, by *callers) *Error {
 	if h == nil || by == nil || h.entities[id] == nil {
 		return nil
 	}
-	return h.entities[id].cycle(by)
+	return h.entities[id].checkCycle(by)
 }
 
 // askAboutCycle asks the owner of a moving shard whether the buffered call c closes a cycle, and
@@ -46,7 +46,7 @@ func (s *slot) askAboutCycle(c *call) bool {
 			reply, _ := wire.DecodeShardReply(b) // without a valid reply, the call is treated like any other
 			s.mu.Lock()
 			defer s.unlock()
-			s.cycleChecked(seq, &reply)
+			s.onCycleReply(seq, &reply)
 		},
 	}) == nil
 }
@@ -61,8 +61,8 @@ func mayList(chain []byte, name string) bool {
 	return false
 }
 
-// cycleChecked applies the owner's reply to a call, if that call is still in the buffer.
-func (s *slot) cycleChecked(seq uint64, reply *wire.ShardReply) {
+// onCycleReply applies the owner's reply to a call, if that call is still in the buffer.
+func (s *slot) onCycleReply(seq uint64, reply *wire.ShardReply) {
 	c := s.buf.head
 	for c != nil && c.seq != seq {
 		c = c.next
@@ -72,8 +72,8 @@ func (s *slot) cycleChecked(seq uint64, reply *wire.ShardReply) {
 	}
 	var err *Error
 	if reply.Status == wire.ReplyError && Code(reply.Code) == Cycle {
-		err = c.errorIn(reply)
-	} else if err = s.rejectsWaiting(c); err == nil {
+		err = c.errorFromReply(reply)
+	} else if err = s.checkMayWait(c); err == nil {
 		return
 	}
 	s.unbuffer(c)

@@ -61,9 +61,9 @@ type sharedDeadlines struct {
 	lastSweep atomic.Pointer[time.Time]
 }
 
-// passed reports whether failOverdue may have missed a call with this deadline, because the call was
+// mayHaveMissed reports whether failOverdue may have missed a call with this deadline, because the call was
 // submitted after it had begun.
-func (b *sharedDeadlines) passed(deadline time.Time) bool {
+func (b *sharedDeadlines) mayHaveMissed(deadline time.Time) bool {
 	ended := b.lastSweep.Load()
 	return ended != nil && !deadline.IsZero() && !ended.Before(deadline)
 }
@@ -104,7 +104,7 @@ func (r *Regions) failOverdue() {
 	now := time.Now()
 	r.deadlines.lastSweep.Store(&now)
 	for _, region := range r.byType {
-		for s := range region.allocated() {
+		for s := range region.allocatedSlots() {
 			s.mu.Lock()
 			s.failOverdue(&s.inFlight, now)
 			s.failOverdue(&s.buf, now)
@@ -120,7 +120,7 @@ func (s *slot) failOverdue(l *callList, now time.Time) {
 	for c := l.head; c != nil; {
 		next := c.next
 		if c.sharesDeadline && !c.callerLeft && !now.Before(c.deadline) {
-			err, _ := s.abandon(c, context.DeadlineExceeded)
+			err, _ := s.abandonCall(c, context.DeadlineExceeded)
 			// An entity or a lane may still use the call, so it does not return to the pool.
 			c.result, c.noReuse = result{err: err}, true
 			c.done <- struct{}{}

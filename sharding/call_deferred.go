@@ -56,18 +56,18 @@ func (e *entity) deferReply(c *call) {
 	c.later = nil
 	s := e.host.slot
 	s.mu.Lock()
-	x := e.makeExtras()
-	if x.answers == nil {
-		x.answers = map[*deferredReply]struct{}{}
+	x := e.ensureExtras()
+	if x.deferredReplies == nil {
+		x.deferredReplies = map[*deferredReply]struct{}{}
 	}
 
-	x.answers[a] = struct{}{}
-	a.timer = time.AfterFunc(wait, func() { a.finish(nil, a.fail(Timeout, errReplyOverdue)) })
+	x.deferredReplies[a] = struct{}{}
+	a.timer = time.AfterFunc(wait, func() { a.complete(nil, a.newError(Timeout, errReplyOverdue)) })
 	s.unlock()
 	defer func() {
 		if r := recover(); r != nil {
 			err := e.reportPanic("later", r)
-			a.finish(nil, a.fail(Failed, err))
+			a.complete(nil, a.newError(Failed, err))
 			e.loseState(lossFailed, err)
 			if b, ok := e.behavior.(interface{ markBroken() }); ok {
 				b.markBroken()
@@ -89,29 +89,29 @@ func (a *deferredReply) reply(reply any, err error) {
 		} else if _, ok := AsRefusal(err); ok {
 			code = Rejected
 		}
-		reply, failure = nil, a.fail(code, cause)
+		reply, failure = nil, a.newError(code, cause)
 	}
 	if !a.entity.host.Valid() {
-		reply, failure = nil, a.fail(Lost, errWithheld)
+		reply, failure = nil, a.newError(Lost, errWithheld)
 	}
-	a.finish(reply, failure)
+	a.complete(reply, failure)
 }
 
-// fail creates an error that identifies the entity. It avoids using the call, which may
+// newError creates an error that identifies the entity. It avoids using the call, which may
 // already be complete.
-func (a *deferredReply) fail(code Code, cause error) *Error {
+func (a *deferredReply) newError(code Code, cause error) *Error {
 	return &Error{Code: code, Type: a.entity.host.slot.region.def.Name, ID: a.entity.id, Err: cause}
 }
 
-// finish completes the call. Only its first invocation has an effect.
-func (a *deferredReply) finish(reply any, failure *Error) {
+// complete completes the call. Only its first invocation has an effect.
+func (a *deferredReply) complete(reply any, failure *Error) {
 	if !a.completed.CompareAndSwap(false, true) {
 		return
 	}
 	h := a.entity.host
 	h.slot.mu.Lock()
 	if x := h.extras[a.entity]; x != nil {
-		delete(x.answers, a)
+		delete(x.deferredReplies, a)
 	}
 	a.timer.Stop()
 	h.slot.unlock()
@@ -127,7 +127,7 @@ func (e *entity) endActivation() {
 	s.mu.Lock()
 	var left []*deferredReply
 	if x := e.host.extras[e]; x != nil {
-		for a := range x.answers {
+		for a := range x.deferredReplies {
 			left = append(left, a)
 		}
 	}
@@ -135,7 +135,7 @@ func (e *entity) endActivation() {
 	// The replies fail first. Otherwise a canceled worker could reply with an error that Ask does not retry.
 	s.afterUnlock(func() {
 		for _, a := range left {
-			a.finish(nil, a.fail(Lost, errEvictedBeforeReply))
+			a.complete(nil, a.newError(Lost, errEvictedBeforeReply))
 		}
 	})
 	e.endLifetime()
@@ -150,12 +150,12 @@ type Busy interface {
 	Busy() bool
 }
 
-// busy reports whether the entity must stay in memory even if it receives no calls.
-func (e *entity) busy() (busy bool) {
+// isBusy reports whether the entity must stay in memory even if it receives no calls.
+func (e *entity) isBusy() (busy bool) {
 	s := e.host.slot
 	s.mu.Lock()
 	x := e.host.extras[e]
-	answers := x != nil && len(x.answers) > 0
+	answers := x != nil && len(x.deferredReplies) > 0
 	s.unlock()
 
 	b, ok := e.behavior.(Busy)

@@ -31,7 +31,7 @@ type inlinePolicy struct {
 	penalty atomic.Int32
 }
 
-func (m *inlinePolicy) allowed() bool {
+func (m *inlinePolicy) admitCall() bool {
 	if m.penalty.Load() > 0 {
 		m.penalty.Add(-1)
 		return false
@@ -56,17 +56,17 @@ func (r *Regions) runInline(here *remote.Here, e *entity, m *MethodDef) {
 		e.ref.Wake()
 		return
 	}
-	run := r.inlineRuns.of(here)
+	run := r.inlineRuns.ensureRun(here)
 	run.Store(e)
 	took := here.Run(e.ref)
 	run.Store(nil)
 	if took > 0 {
-		m.here.record(took, here.Alone())
+		m.inline.record(took, here.Alone())
 	}
 }
 
-// tell adds a call to the entity's mailbox. The caller must hold the slot's lock.
-func (e *entity) tell(c *call) error {
+// enqueue adds a call to the entity's mailbox. The caller must hold the slot's lock.
+func (e *entity) enqueue(c *call) error {
 	s := c.slot
 	if !s.offers {
 		return e.ref.Tell(c)
@@ -88,7 +88,7 @@ type inlineRuns struct {
 // goroutine.
 type inlineRun = atomic.Pointer[entity]
 
-func (l *inlineRuns) of(h *remote.Here) *inlineRun {
+func (l *inlineRuns) ensureRun(h *remote.Here) *inlineRun {
 	if run, ok := h.Local.(*inlineRun); ok {
 		return run
 	}
@@ -106,8 +106,8 @@ func (l *inlineRuns) of(h *remote.Here) *inlineRun {
 	return run
 }
 
-// busy returns the behaviors of all running actors, including the entities that are running inline.
-func (r *Regions) busy() []any {
+// runningBehaviors returns the behaviors of all running actors, including the entities that are running inline.
+func (r *Regions) runningBehaviors() []any {
 	busy := r.cfg.Actors.Busy()
 	l := &r.inlineRuns
 	l.mu.Lock()

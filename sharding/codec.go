@@ -33,7 +33,7 @@ func CodecOf(s *Settings) Codec { return settingsCodec{s} }
 // isDefault reports whether a codec is the default one now.
 func isDefault(c Codec) bool {
 	if of, ok := c.(settingsCodec); ok {
-		c = of.now()
+		c = of.current()
 	}
 	_, ok := c.(DefaultCodec)
 	return ok
@@ -49,15 +49,15 @@ func customCodec(c Codec) roundtrip.Codec {
 
 type settingsCodec struct{ s *Settings }
 
-func (c settingsCodec) now() Codec {
+func (c settingsCodec) current() Codec {
 	if c.s.Codec != nil {
 		return c.s.Codec
 	}
 	return DefaultCodec{}
 }
 
-func (c settingsCodec) Marshal(v any) ([]byte, error)      { return c.now().Marshal(v) }
-func (c settingsCodec) Unmarshal(b []byte, into any) error { return c.now().Unmarshal(b, into) }
+func (c settingsCodec) Marshal(v any) ([]byte, error)      { return c.current().Marshal(v) }
+func (c settingsCodec) Unmarshal(b []byte, into any) error { return c.current().Unmarshal(b, into) }
 
 // copyValue copies a request or reply of the given type without encoding it, and
 // estimates its size. ok is false if the value has to be encoded instead.

@@ -27,8 +27,8 @@ func errorReply(e *Error) wire.ShardReply {
 	return r
 }
 
-// errorIn is the inverse of errorReply.
-func (c *call) errorIn(r *wire.ShardReply) *Error {
+// errorFromReply is the inverse of errorReply.
+func (c *call) errorFromReply(r *wire.ShardReply) *Error {
 	e := c.newError(Code(r.Code), nil)
 	switch {
 	case r.Refusal != "":
@@ -47,7 +47,7 @@ func (c *call) asRemote(e *Error) *Error {
 	if err != nil {
 		return c.newError(Lost, err)
 	}
-	out := c.errorIn(&received)
+	out := c.errorFromReply(&received)
 	if received.Elsewhere {
 		out.Err = Elsewhere(out.Err)
 	}

@@ -16,7 +16,7 @@ func Slept(r *Regions, d time.Duration) { r.awake.skipPause(time.Now().Add(-d), 
 
 // Lookup finds out who runs an entity, as a call does before it is queued or sent.
 func (r *Regions) Lookup(ctx context.Context, entityType, id string, m *MethodDef) (owner member.NodeID, open bool) {
-	s, _, err := r.prepare(ctx, entityType, id, m)
+	s, _, err := r.prepareCall(ctx, entityType, id, m)
 	if err != nil {
 		return "", false
 	}
@@ -29,7 +29,7 @@ func (r *Regions) Lookup(ctx context.Context, entityType, id string, m *MethodDe
 func (r *Regions) AskPast(ctx context.Context, entityType, id string, m *MethodDef, request any) error {
 	deadline := r.sharedDeadline()
 	time.Sleep(time.Until(deadline) + time.Millisecond)
-	s, _, failure := r.prepare(ctx, entityType, id, m)
+	s, _, failure := r.prepareCall(ctx, entityType, id, m)
 	if failure != nil {
 		return failure
 	}

@@ -43,15 +43,15 @@ type HotEntities struct {
 // hot samples the calls of the entities of one type.
 type hot struct {
 	mu sync.Mutex
-	// present is filled since began, past was filled in the window before.
-	present, past *frequent.Summary
-	began         time.Duration
+	// current is filled since began, past was filled in the window before.
+	current, previous *frequent.Summary
+	began             time.Duration
 	// first is the time of the earliest sample that still counts.
 	first time.Duration
 }
 
 func newHot() hot {
-	return hot{present: frequent.New(hotCounters), past: frequent.New(hotCounters)}
+	return hot{current: frequent.New(hotCounters), previous: frequent.New(hotCounters)}
 }
 
 // nextSample draws how many calls to skip before the next sample. It is random, so that calls with
@@ -62,10 +62,10 @@ func (h *hot) sample(id string, now time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.rotate(now)
-	if h.present.Total()+h.past.Total() == 0 {
+	if h.current.Total()+h.previous.Total() == 0 {
 		h.first = now
 	}
-	h.present.Add(id)
+	h.current.Add(id)
 }
 
 // rotate starts a new window if the current one has expired.
@@ -74,12 +74,12 @@ func (h *hot) rotate(now time.Duration) {
 	if age < hotWindow {
 		return
 	}
-	h.present, h.past = h.past, h.present
-	h.present.Reset()
+	h.current, h.previous = h.previous, h.current
+	h.current.Reset()
 	h.first = h.began
 	h.began = now
 	if age >= 2*hotWindow {
-		h.past.Reset()
+		h.previous.Reset()
 		h.first = now
 	}
 }
@@ -90,7 +90,7 @@ func (h *hot) counts(now time.Duration) (byID map[string]uint64, total uint64, o
 	defer h.mu.Unlock()
 	h.rotate(now)
 	byID = map[string]uint64{}
-	for _, s := range []*frequent.Summary{h.past, h.present} {
+	for _, s := range []*frequent.Summary{h.previous, h.current} {
 		for _, c := range s.All() {
 			byID[c.Name] += c.Count - c.Error // what is certain
 		}

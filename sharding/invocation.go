@@ -129,13 +129,13 @@ func sendOnce(ctx context.Context, v *once.Invocation, c once.Command, m *Method
 	switch {
 	case aborted != nil:
 		if from.run != nil {
-			from.run.stop()
+			from.run.cancel()
 		}
 		if aborted.MayHaveRun {
 			return fail(Failed, aborted)
 		}
 		return fail(Unavailable, aborted)
-	case result.Accepted && (m.emptyReply || onlyTells(ctx)): // the erased reply is not needed
+	case result.Accepted && (m.emptyReply || isJobTell(ctx)): // the erased reply is not needed
 		return nil
 	case result.Replayed:
 		if result.Outcome == once.NotRun && ctx.Err() != nil { // ends loops that retry while overloaded
@@ -151,7 +151,7 @@ func sendOnce(ctx context.Context, v *once.Invocation, c once.Command, m *Method
 // tellKey marks the context of a Job's Tell, which is sent as an Ask because it could otherwise be lost.
 type tellKey struct{}
 
-func onlyTells(ctx context.Context) bool { return ctx.Value(tellKey{}) != nil }
+func isJobTell(ctx context.Context) bool { return ctx.Value(tellKey{}) != nil }
 
 // failureOf returns err as an *Error.
 func failureOf(to once.Target, err error) *Error {

@@ -20,12 +20,12 @@ func Lifetime(ctx context.Context) context.Context {
 		parent := scope.With(context.WithoutCancel(e.host.ctx), e.ownScope())
 		s.mu.Lock()
 		defer s.unlock()
-		x := e.makeExtras()
-		if x.life == nil {
-			x.life = &timedContext{}
-			x.life.Context, x.life.cancel = context.WithCancel(parent)
+		x := e.ensureExtras()
+		if x.lifetime == nil {
+			x.lifetime = &timedContext{}
+			x.lifetime.Context, x.lifetime.cancel = context.WithCancel(parent)
 		}
-		life = x.life
+		life = x.lifetime
 		return nil
 	})
 	if err != nil {
@@ -43,8 +43,8 @@ func (e *entity) ownScope() scope.Scope {
 
 // endLifetime cancels the result of Lifetime. The slot's lock is held.
 func (e *entity) endLifetime() {
-	if x := e.host.extras[e]; x != nil && x.life != nil {
-		e.host.slot.afterUnlock(x.life.cancel)
-		x.life = nil
+	if x := e.host.extras[e]; x != nil && x.lifetime != nil {
+		e.host.slot.afterUnlock(x.lifetime.cancel)
+		x.lifetime = nil
 	}
 }

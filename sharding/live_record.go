@@ -97,7 +97,7 @@ func Record[T any](ctx context.Context, name string, f func(ctx context.Context)
 		return raw, nil
 	})
 	if _, aborted := errors.AsType[*once.Aborted](err); aborted && from.run != nil {
-		from.run.stop()
+		from.run.cancel()
 	}
 	if failure != nil {
 		return result, failure

@@ -24,7 +24,7 @@ func (l Local) Node() string { return string(l.region.regions.self.ID) }
 func (l Local) Hosted() iter.Seq[LocalShard] {
 	return func(yield func(LocalShard) bool) {
 		l.region.allocateOwned()
-		for s := range l.region.allocated() {
+		for s := range l.region.allocatedSlots() {
 			s.mu.Lock()
 			h := s.host
 			takes := h != nil && h.state == hostAccepting

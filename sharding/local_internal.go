@@ -20,7 +20,7 @@ func (l Local) Peers() (Cluster, remote.Transport) {
 // Deprecated: Internal to Holdfast. Use the deadline of ctx.
 func (l Local) DrainDeadline(ctx context.Context) (time.Time, bool) {
 	run, ok := ctx.Value(runKey{}).(*callContext)
-	if !ok || !run.entity.host.moving() {
+	if !ok || !run.entity.host.isMoving() {
 		return time.Time{}, false
 	}
 	h := run.entity.host

@@ -95,5 +95,5 @@ func (e *entity) admitStart(ctx *callContext) error {
 	if received { // its state is already in memory
 		return nil
 	}
-	return ctx.AwaitMemory(ctx.caller())
+	return ctx.AwaitMemory(ctx.admissionCaller())
 }

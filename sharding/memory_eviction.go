@@ -7,9 +7,9 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/passivation"
 )
 
-// evictable reports whether memory pressure may evict the type's entities. It may not if they would lose
+// isEvictable reports whether memory pressure may evict the type's entities. It may not if they would lose
 // their state, would be started again, or if the program has disabled passivation.
-func (p *passivator) evictable() bool {
+func (p *passivator) isEvictable() bool {
 	d := &p.region.def
 	return d.Stored && !d.Proxy && !d.Remember && d.Residents == nil && (p.rules.Idle > 0 || p.rules.Bounded())
 }
@@ -22,15 +22,15 @@ func (p *passivator) shed(share float64) {
 	p.wakeup.Notify()
 }
 
-// shedding reports whether entities are still being evicted.
-func (p *passivator) shedding() bool {
+// isShedding reports whether entities are still being evicted.
+func (p *passivator) isShedding() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.toShed > 0 || p.leaving.Load() > 0
 }
 
-// next returns the next entity to passivate.
-func (p *passivator) next() (*entity, passivation.Verdict) {
+// nextCandidate returns the next entity to passivate.
+func (p *passivator) nextCandidate() (*entity, passivation.Verdict) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	e, why := p.policy.Next(p.now())
@@ -75,8 +75,8 @@ func (r *recentEvictions) add(hash uint64, now time.Duration) {
 	x.n++
 }
 
-// reloads returns the number of reloads that the start of an entity represents.
-func (r *recentEvictions) reloads(hash uint64, now time.Duration) (n uint64) {
+// takeReloads returns the number of reloads that the start of an entity represents.
+func (r *recentEvictions) takeReloads(hash uint64, now time.Duration) (n uint64) {
 	if x := &r[hash%uint64(len(r))]; x.hash == hash && now-x.at <= reloadWindow {
 		n, x.n = x.n, 0
 	}

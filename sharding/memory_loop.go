@@ -50,7 +50,7 @@ type memoryWatch struct {
 func (r *Regions) watchMemory(ctx context.Context) {
 	w := memoryWatch{memory: &r.memory}
 	for _, region := range r.byType {
-		if region.passivator.evictable() {
+		if region.passivator.isEvictable() {
 			w.passivators = append(w.passivators, region.passivator)
 		}
 	}
@@ -94,10 +94,10 @@ func (w *memoryWatch) step(now time.Time) time.Duration {
 
 	switch {
 	case w.evicting:
-		w.evicting = now.Sub(w.started) < maxRound && slices.ContainsFunc(w.passivators, (*passivator).shedding)
+		w.evicting = now.Sub(w.started) < maxRound && slices.ContainsFunc(w.passivators, (*passivator).isShedding)
 		w.measuredBy = cycles + 2 // a collection in progress may still count the evicted entities
 	case cycles >= w.measuredBy:
-		w.plan(now, used, float64(limit))
+		w.planRound(now, used, float64(limit))
 	case !w.started.IsZero() && now.Sub(w.collected) >= collectAfter:
 		w.memory.collect.Notify()
 	}
@@ -112,8 +112,8 @@ func (w *memoryWatch) step(now time.Time) time.Duration {
 	return memoryEvery
 }
 
-// plan starts a round if one is needed.
-func (w *memoryWatch) plan(now time.Time, used, limit float64) {
+// planRound starts a round if one is needed.
+func (w *memoryWatch) planRound(now time.Time, used, limit float64) {
 	// Spare copies go first. They may return immediately, so they do not replace two rounds in a row.
 	w.released = admission.PressureAt(used) > admission.NoPressure && w.memory.ReleaseSpares() && !w.released
 	if w.released {

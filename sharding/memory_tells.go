@@ -92,7 +92,7 @@ func (s *slot) reserveTell(ctx context.Context, c *call, from *callContext) *Err
 	}
 
 	if !local || !c.isolated {
-		if err := c.encode(); err != nil {
+		if err := c.encodeRequest(); err != nil {
 			return err
 		}
 	}

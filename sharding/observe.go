@@ -140,7 +140,7 @@ func (r *Regions) beginAsk(a *askStats) timed {
 // endAsk counts an ask.
 func (r *Regions) endAsk(a *askStats, t timed, failure *Error) {
 	if failure != nil && !isInternalReply(failure) {
-		a.fail(failure.Code)
+		a.countFailure(failure.Code)
 	} else if a.ok.Add(1)%window == 0 {
 		now := time.Since(r.began)
 		mask := uint32(0)
@@ -175,7 +175,7 @@ func isInternalReply(failure *Error) bool {
 	return r.Code == "reminder-kept" || r.Code == "workflow-replaced" || r.Code == "workflow-not-over"
 }
 
-func (a *askStats) fail(code Code) {
+func (a *askStats) countFailure(code Code) {
 	codes := outcomes()
 	for i, c := range codes {
 		if code == c || i == len(codes)-1 {
@@ -236,7 +236,7 @@ func (r *Regions) Mailboxes() map[string]MailboxStats {
 	out := make(map[string]MailboxStats, len(r.byType))
 	for name, region := range r.byType {
 		var m MailboxStats
-		for s := range region.allocated() {
+		for s := range region.allocatedSlots() {
 			s.mu.Lock()
 			m.Parked += len(s.parked)
 			if h := s.host; h != nil {

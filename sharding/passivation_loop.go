@@ -101,7 +101,7 @@ func (p *passivator) add(e *entity) {
 	p.bytes.Add(int64(size))
 	p.policy.Add(e, size, p.now())
 	if p.recent != nil {
-		p.region.stats.reloaded.Add(p.recent.reloads(e.Hash(), time.Since(p.region.regions.began)))
+		p.region.stats.reloaded.Add(p.recent.takeReloads(e.Hash(), time.Since(p.region.regions.began)))
 	}
 	over := p.policy.Over() != passivation.Rest
 	p.mu.Unlock()
@@ -199,8 +199,8 @@ func (p *passivator) run(ctx context.Context) {
 		case <-tick.C:
 			p.recallPostponed()
 			p.clock.Store(uint32(time.Since(p.region.regions.began) / p.tick))
-			for s := range p.region.allocated() {
-				s.tick()
+			for s := range p.region.allocatedSlots() {
+				s.onPassivatorTick()
 			}
 		case <-p.wakeup:
 		case <-again:
@@ -208,8 +208,8 @@ func (p *passivator) run(ctx context.Context) {
 	}
 }
 
-// tick reports uses and expires received states, once for each tick of the passivator.
-func (s *slot) tick() {
+// onPassivatorTick reports uses and expires received states, once for each tick of the passivator.
+func (s *slot) onPassivatorTick() {
 	s.mu.Lock()
 	defer s.unlock()
 	if len(s.uses) > 0 {
@@ -227,7 +227,7 @@ func (s *slot) tick() {
 func (p *passivator) sweep() (busy bool) {
 	tries := 0
 	for p.leaving.Load() < maxLeaving {
-		e, why := p.next()
+		e, why := p.nextCandidate()
 		switch why {
 		case passivation.Rest:
 			return false

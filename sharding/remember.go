@@ -66,8 +66,8 @@ type record struct {
 // recordChange is a start or a stop of an entity that has to be recorded.
 type recordChange struct {
 	start bool
-	// doubt: a write of the opposite failed, and may have succeeded all the same.
-	doubt bool
+	// inDoubt: a write of the opposite failed, and may have succeeded all the same.
+	inDoubt bool
 }
 
 // startWaiter lets starts wait until they are recorded.
@@ -111,13 +111,13 @@ func (rs *residents) recordStart(id string) *startWaiter {
 	switch {
 	case busy && under.start:
 		delete(r.pending, id) // the stop that was to follow
-	case pending && !p.start && !p.doubt && !busy:
+	case pending && !p.start && !p.inDoubt && !busy:
 		// Its stop has not been written, and need not be.
 		delete(r.pending, id)
 		rs.ids[id] = struct{}{}
 		return nil
 	default:
-		r.change(id, true)
+		r.queueChange(id, true)
 	}
 
 	w := r.waiters[id]
@@ -131,11 +131,11 @@ func (rs *residents) recordStart(id string) *startWaiter {
 	return w
 }
 
-func (r *record) change(id string, start bool) {
+func (r *record) queueChange(id string, start bool) {
 	if r.pending == nil {
 		r.pending = map[string]recordChange{}
 	}
-	r.pending[id] = recordChange{start: start, doubt: r.pending[id].doubt}
+	r.pending[id] = recordChange{start: start, inDoubt: r.pending[id].inDoubt}
 }
 
 // forgetResident has it recorded that an entity was passivated. The slot's lock is held.
@@ -149,8 +149,8 @@ func (h *host) forgetResident(id string) {
 	delete(rs.ids, id)
 	p := r.pending[id]
 	switch {
-	case durable, r.writing[id].start, p.start && p.doubt:
-		r.change(id, false)
+	case durable, r.writing[id].start, p.start && p.inDoubt:
+		r.queueChange(id, false)
 		h.wakeResidentLoop()
 	case p.start:
 		delete(r.pending, id)
@@ -164,14 +164,14 @@ func (rs *residents) onLoaded(ids []string, m ShardMemory) {
 		rs.ids[id] = struct{}{}
 		if rs.record.pending[id].start {
 			delete(rs.record.pending, id)
-			rs.record.answer(id, nil)
+			rs.record.notifyWaiter(id, nil)
 		}
 	}
 	rs.record.memory = m
 }
 
-// batch moves the changes to write next from pending to writing. The slot's lock is held.
-func (r *record) batch() (starts, stops []string) {
+// beginBatch moves the changes to write next from pending to writing. The slot's lock is held.
+func (r *record) beginBatch() (starts, stops []string) {
 	r.writing = make(map[string]recordChange, min(len(r.pending), recordBatch))
 	bytes := 0
 	for id, p := range r.pending {
@@ -209,20 +209,20 @@ func (rs *residents) onRecorded(err error) (started []string) {
 				rs.ids[id] = struct{}{}
 				started = append(started, id)
 			}
-			r.answer(id, nil)
+			r.notifyWaiter(id, nil)
 		case err == nil:
 		case refused && p.start:
-			r.answer(id, refusal)
+			r.notifyWaiter(id, refusal)
 		case again:
-			r.pending[id] = recordChange{start: r.pending[id].start, doubt: true}
+			r.pending[id] = recordChange{start: r.pending[id].start, inDoubt: true}
 		default:
-			r.pending[id] = recordChange{start: p.start, doubt: true}
+			r.pending[id] = recordChange{start: p.start, inDoubt: true}
 		}
 	}
 	return started
 }
 
-func (r *record) answer(id string, err error) {
+func (r *record) notifyWaiter(id string, err error) {
 	if w := r.waiters[id]; w != nil {
 		w.err = err
 		close(w.done)
@@ -235,11 +235,11 @@ type writer struct {
 	busy     bool
 	written  chan error
 	failures int       // in a row
-	at       time.Time // of the next attempt after a failure
+	retryAt  time.Time // of the next attempt after a failure
 }
 
-// write starts a write if there are changes. After a failure it returns when to try again.
-func (t *residentLoop) write(ctx context.Context) (at time.Time) {
+// startWrite starts a write if there are changes. After a failure it returns when to try again.
+func (t *residentLoop) startWrite(ctx context.Context) (at time.Time) {
 	h := t.host
 	s := h.slot
 	r := &h.residents.record
@@ -253,11 +253,11 @@ func (t *residentLoop) write(ctx context.Context) (at time.Time) {
 	if len(r.pending) == 0 {
 		return time.Time{}
 	}
-	if time.Now().Before(w.at) {
-		return w.at
+	if time.Now().Before(w.retryAt) {
+		return w.retryAt
 	}
 
-	starts, stops := r.batch()
+	starts, stops := r.beginBatch()
 	w.busy = true
 	go func() { w.written <- h.writeRecord(ctx, r.memory, starts, stops) }()
 	return time.Time{}
@@ -275,8 +275,8 @@ func (h *host) writeRecord(ctx context.Context, m ShardMemory, starts, stops []s
 	return m.Record(ctx, starts, stops)
 }
 
-// wrote handles the end of a write.
-func (t *residentLoop) wrote(ctx context.Context, err error) {
+// onWriteResult handles the end of a write.
+func (t *residentLoop) onWriteResult(ctx context.Context, err error) {
 	h := t.host
 	s := h.slot
 	w := &t.writer
@@ -293,7 +293,7 @@ func (t *residentLoop) wrote(ctx context.Context, err error) {
 	refusal, refused := errors.AsType[*Error](err)
 	switch {
 	case err == nil || (refused && refusal.Code == Overloaded):
-		w.failures, w.at = 0, time.Time{}
+		w.failures, w.retryAt = 0, time.Time{}
 		if refused {
 			s.region.regions.cfg.Logger.WarnContext(ctx, "entities are not started because they cannot be remembered",
 				slog.String("shard", s.key().String()), slog.Any("error", err))
@@ -302,7 +302,7 @@ func (t *residentLoop) wrote(ctx context.Context, err error) {
 		w.failures++
 		retry := wait.Backoff{Min: recordRetry, Max: recordRetryMax, Jitter: 0.5}
 		pause := retry.After(w.failures)
-		w.at = time.Now().Add(pause)
+		w.retryAt = time.Now().Add(pause)
 		level := slog.LevelDebug
 		if w.failures == 1 {
 			level = slog.LevelWarn // once for each trouble

@@ -83,9 +83,9 @@ func (h *host) expectResidents() {
 	h.slot.region.regions.residentQueue.add(h)
 }
 
-// residentLeft has an entity that left memory started again, if it is a resident. The slot's lock is
+// onEntityRemoved has an entity that left memory started again, if it is a resident. The slot's lock is
 // held.
-func (h *host) residentLeft(id string) {
+func (h *host) onEntityRemoved(id string) {
 	rs := h.residents
 	if rs == nil || h.state == hostStopping || h.state == hostStopped {
 		return
@@ -144,9 +144,9 @@ type residentLoop struct {
 	// starting has the residents that are being started; true for one that has left memory since.
 	starting map[string]bool
 	// queue has those to start now, failed those to start again at the time at.
-	queue  []string
-	failed map[string]struct{}
-	at     time.Time
+	queue   []string
+	failed  map[string]struct{}
+	retryAt time.Time
 	// failures counts the rounds that failed in a row; cause and progress are of the
 	// present round.
 	failures int
@@ -192,18 +192,18 @@ func (t *residentLoop) run(ctx context.Context) {
 	defer otherShard.Wait()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for !t.done() {
-		next := earlier(t.start(ctx, &otherShard), t.write(ctx))
+	for !t.tryFinish() {
+		next := earlier(t.startQueued(ctx, &otherShard), t.startWrite(ctx))
 		if len(t.failed) > 0 && len(t.queue) == 0 && len(t.starting) == 0 {
-			if !time.Now().Before(t.at) {
+			if !time.Now().Before(t.retryAt) {
 				t.queue, t.cause, t.progress = slices.Collect(maps.Keys(t.failed)), nil, false
 				clear(t.failed)
 				continue
 			}
-			next = earlier(next, t.at)
+			next = earlier(next, t.retryAt)
 		}
 
-		if !s.region.def.hasResidents() && t.done() { // start has skipped the last entities
+		if !s.region.def.hasResidents() && t.tryFinish() { // start has skipped the last entities
 			return
 		}
 		var tick <-chan time.Time
@@ -218,7 +218,7 @@ func (t *residentLoop) run(ctx context.Context) {
 		case w := <-t.results:
 			t.onStartResult(ctx, w)
 		case err := <-t.writer.written:
-			t.wrote(ctx, err)
+			t.onWriteResult(ctx, err)
 		case <-h.residents.wakeup:
 		case <-tick:
 		}
@@ -233,9 +233,9 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// start starts the queued residents. If the start rate does not allow that yet, it returns when to go
+// startQueued starts the queued residents. If the start rate does not allow that yet, it returns when to go
 // on. Calls to other shards run in the group otherShard.
-func (t *residentLoop) start(ctx context.Context, otherShard *sync.WaitGroup) (at time.Time) {
+func (t *residentLoop) startQueued(ctx context.Context, otherShard *sync.WaitGroup) (at time.Time) {
 	h := t.host
 	region := h.slot.region
 	for len(t.queue) > 0 && len(t.starting) < wakesPerShard {
@@ -258,7 +258,7 @@ func (t *residentLoop) start(ctx context.Context, otherShard *sync.WaitGroup) (a
 
 		t.starting[id] = false
 		if shard, err := region.shardOf(id); err != nil || shard == h.slot.shard {
-			h.wake(id, func(err error) { t.results <- startResult{id: id, err: err} })
+			h.wakeEntity(id, func(err error) { t.results <- startResult{id: id, err: err} })
 			continue
 		}
 		otherShard.Go(func() { t.results <- startResult{id: id, err: region.wakeInOtherShard(ctx, id), otherShard: true} })
@@ -333,9 +333,9 @@ func (h *host) loadResidents(ctx context.Context) (ids []string, m ShardMemory, 
 	return ids, m, err
 }
 
-// done queues the residents that have left memory, and reports whether there is nothing left to do.
+// tryFinish queues the residents that have left memory, and reports whether there is nothing left to do.
 // Then the loop ends, and wakeResidentLoop starts another one.
-func (t *residentLoop) done() bool {
+func (t *residentLoop) tryFinish() bool {
 	s := t.host.slot
 	s.mu.Lock()
 	defer s.unlock()
@@ -358,8 +358,8 @@ func (t *residentLoop) done() bool {
 }
 
 func (t *residentLoop) retryLater(id string, pause time.Duration) {
-	if at := time.Now().Add(wait.Jitter(pause, 0.5)); len(t.failed) == 0 || at.Before(t.at) {
-		t.at = at
+	if at := time.Now().Add(wait.Jitter(pause, 0.5)); len(t.failed) == 0 || at.Before(t.retryAt) {
+		t.retryAt = at
 	}
 	t.failed[id] = struct{}{}
 }
@@ -396,13 +396,13 @@ func (t *residentLoop) onStartResult(ctx context.Context, w startResult) {
 		t.failures++
 		s := t.host.slot
 		s.region.regions.cfg.Logger.WarnContext(ctx, "transferred or remembered entities failed to start, retrying", slog.String("shard", s.key().String()),
-			slog.Int("entities", len(t.failed)), slog.String("entity_id", w.id), slog.Any("error", t.cause), slog.Duration("wait", time.Until(t.at)))
+			slog.Int("entities", len(t.failed)), slog.String("entity_id", w.id), slog.Any("error", t.cause), slog.Duration("wait", time.Until(t.retryAt)))
 	}
 }
 
-// wake starts an entity unless it is in memory, after its queued calls. ended is called once, unless
+// wakeEntity starts an entity unless it is in memory, after its queued calls. ended is called once, unless
 // the shard stops before.
-func (h *host) wake(id string, ended func(error)) {
+func (h *host) wakeEntity(id string, ended func(error)) {
 	s := h.slot
 	regions := s.region.regions
 	s.mu.Lock()
@@ -437,7 +437,7 @@ func (h *host) forgetReassigned(id string) {
 	h.slot.mu.Lock()
 	defer h.slot.unlock()
 	delete(h.residents.ids, id)
-	h.residents.record.change(id, false)
+	h.residents.record.queueChange(id, false)
 }
 
 func wakeOutcome(payload []byte, err error) error {

@@ -15,7 +15,7 @@ var errNoReply = errors.New("the call has run, but its reply cannot be sent")
 // afterwards.
 func (c *call) respond(reply any, failure *Error) {
 	s := c.slot
-	c.release()
+	c.releaseReservation()
 	reply, failure = c.captureReply(reply, failure)
 	sources := c.read.Sources()
 	if c.replyToPeer == nil {
@@ -79,10 +79,10 @@ func (c *call) captureReply(reply any, failure *Error) (any, *Error) {
 	return nil, nil
 }
 
-// giveBack returns a call that has not started to its sender.
-func (c *call) giveBack() {
+// returnToSender returns a call that has not started to its sender.
+func (c *call) returnToSender() {
 	s := c.slot
-	c.release()
+	c.releaseReservation()
 	regions := s.region.regions
 	generation, index := regions.generation.Load(), regions.index.Load()
 	if c.replyToPeer == nil {
@@ -91,9 +91,9 @@ func (c *call) giveBack() {
 	}
 	answer := c.replyToPeer
 	regions.calls.put(c)
-	answer(refusal(generation, index), nil)
+	answer(encodeRefusal(generation, index), nil)
 }
 
-func refusal(generation, index uint64) []byte {
+func encodeRefusal(generation, index uint64) []byte {
 	return wire.AppendShardReply(nil, &wire.ShardReply{Status: wire.ReplyRefused, Generation: generation, Index: index})
 }

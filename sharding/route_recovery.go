@@ -15,19 +15,19 @@ import (
 
 // advanceRoute opens the route when it can be. The results are those of advance.
 func (s *slot) advanceRoute(now time.Time) (keep, soon bool) {
-	if s.barrier {
+	if s.barrierDue {
 		s.postBarrier()
 	}
 	s.expireTells(now)
 	staleLeft := s.expireStale(now)
 	if s.open {
-		return s.barrier, s.barrier
+		return s.barrierDue, s.barrierDue
 	}
 
 	idle := s.buf.n == 0
 	switch {
 	case s.row.State != placement.Running:
-		return !idle || staleLeft || s.barrier, s.barrier
+		return !idle || staleLeft || s.barrierDue, s.barrierDue
 	case !s.caughtUp(now):
 		return true, false
 	case staleLeft:
@@ -41,7 +41,7 @@ func (s *slot) advanceRoute(now time.Time) (keep, soon bool) {
 		}
 	}
 
-	if s.probe.state == probePassed && !s.returned(now) {
+	if s.probe.state == probePassed && !s.settleInFlight(now) {
 		return true, false
 	}
 	if !s.pointAtOwner() {
@@ -52,9 +52,9 @@ func (s *slot) advanceRoute(now time.Time) (keep, soon bool) {
 	return s.flush(now)
 }
 
-// returned reports whether the calls that an owner took before it refused others have returned.
+// settleInFlight reports whether the calls that an owner took before it refused others have returned.
 // After SettleTimeout it returns true anyway, and sets cutSeq for those that are missing.
-func (s *slot) returned(now time.Time) bool {
+func (s *slot) settleInFlight(now time.Time) bool {
 	if s.inFlight.n == 0 {
 		return true
 	}
@@ -88,7 +88,7 @@ func (s *slot) caughtUp(now time.Time) bool {
 func (s *slot) expireStale(now time.Time) (left bool) {
 	for c := s.inFlight.head; c != nil; {
 		next := c.next
-		if s.stale(c.epoch, c.generation) {
+		if s.isStale(c.epoch, c.generation) {
 			if now.Before(s.settleBy) || (c.host != nil && c.host.state != hostStopped) {
 				left = true
 			} else {
@@ -113,7 +113,7 @@ func (s *slot) expireTells(now time.Time) {
 		next := c.next
 		if c.tell && !now.Before(c.deadline) {
 			s.unbuffer(c)
-			s.deliverResult(c, result{err: c.newError(Unavailable, fmt.Errorf("shard %d waited for %s: %w", s.shard, s.waitsFor(), context.DeadlineExceeded))})
+			s.deliverResult(c, result{err: c.newError(Unavailable, fmt.Errorf("shard %d waited for %s: %w", s.shard, s.waitReason(), context.DeadlineExceeded))})
 		}
 		c = next
 	}
@@ -227,7 +227,7 @@ func (s *slot) sortBuffer() {
 
 // postBarrier tells the old owner of a moving shard that this node sends it no more calls.
 func (s *slot) postBarrier() {
-	s.barrier = s.row.State == placement.Moving && s.region.postBarrier(s.shard, s.row, s.generation)
+	s.barrierDue = s.row.State == placement.Moving && s.region.postBarrier(s.shard, s.row, s.generation)
 }
 
 // postBarrier sends the barrier for a moving shard. It reports whether the lane's queue was full.
@@ -259,7 +259,7 @@ func (r *region) repeatBarrier(shard int, epoch, generation uint64) {
 	s.mu.Lock()
 	defer s.unlock()
 	if s.row.State == placement.Moving && s.row.Epoch == epoch && s.generation == generation {
-		s.barrier = true
+		s.barrierDue = true
 		s.schedule()
 	}
 }

@@ -40,7 +40,7 @@ func RouterOf(ctx context.Context) Router {
 	}
 
 	c := scopedRouter{r, s, run}
-	if node, ok := once.Bind(r, c.carry).(Router); ok { // programs assert that it is a *holdfast.Node
+	if node, ok := once.Bind(r, c.carryScope).(Router); ok { // programs assert that it is a *holdfast.Node
 		return node
 	}
 	return c

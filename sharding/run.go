@@ -52,7 +52,7 @@ func (r *Regions) Run(ctx context.Context) error {
 	broken := make(chan error, 1)
 	guarded := func(name string, f func()) {
 		wg.Go(func() {
-			if err := r.guard(name, f); err != nil {
+			if err := r.runRecovering(name, f); err != nil {
 				select {
 				case broken <- err:
 				default: // the first error is enough
@@ -61,7 +61,7 @@ func (r *Regions) Run(ctx context.Context) error {
 		})
 	}
 	guarded("slot loop", func() { r.slotLoop(inner) })
-	guarded("release", func() { r.release(inner) })
+	guarded("release", func() { r.reportReleases(inner) })
 	guarded("residents", func() { r.runResidents(scope.With(inner, scope.Program())) })
 	guarded("stuck", func() { r.watchStuck(inner) })
 	if r.memory.Memory != nil {
@@ -82,18 +82,18 @@ func (r *Regions) Run(ctx context.Context) error {
 	var failure error
 	select {
 	case <-ctx.Done():
-		r.await(r.cfg.DrainTimeout+r.cfg.StopTimeout+time.Second, func() bool { return !r.relaysStates() })
+		r.pollUntil(r.cfg.DrainTimeout+r.cfg.StopTimeout+time.Second, func() bool { return !r.relaysStates() })
 	case failure = <-broken:
 	}
 
 	r.closing.Store(true)
 	r.stopShards()
 	grace := r.cfg.DrainTimeout + r.cfg.StopTimeout + time.Second
-	if !r.await(grace, func() bool { return r.Running() == 0 }) {
+	if !r.pollUntil(grace, func() bool { return r.Running() == 0 }) {
 		r.cfg.Logger.WarnContext(ctx, "regions stopped while shards were still running", slog.Int("shards", r.Running()))
 	}
 
-	r.await(releaseGrace, func() bool { return r.releases.len() == 0 })
+	r.pollUntil(releaseGrace, func() bool { return r.releases.len() == 0 })
 	r.stopped.Store(true)
 	cancel()
 	wg.Wait()
@@ -102,8 +102,8 @@ func (r *Regions) Run(ctx context.Context) error {
 	return failure
 }
 
-// guard runs f, and returns a panic as an error.
-func (r *Regions) guard(name string, f func()) (err error) {
+// runRecovering runs f, and returns a panic as an error.
+func (r *Regions) runRecovering(name string, f func()) (err error) {
 	done := false
 	defer func() {
 		if done {
@@ -118,8 +118,8 @@ func (r *Regions) guard(name string, f func()) (err error) {
 	return nil
 }
 
-// await polls until done returns true, for at most d.
-func (r *Regions) await(d time.Duration, done func() bool) bool {
+// pollUntil polls until done returns true, for at most d.
+func (r *Regions) pollUntil(d time.Duration, done func() bool) bool {
 	end := time.Now().Add(d)
 	tick := time.NewTicker(roomTick)
 	defer tick.Stop()
@@ -138,7 +138,7 @@ func (r *Regions) await(d time.Duration, done func() bool) bool {
 func (r *Regions) stopShards() {
 	for _, region := range r.byType {
 		region.allocateOwned()
-		for s := range region.allocated() {
+		for s := range region.allocatedSlots() {
 			s.mu.Lock()
 			s.advanceHost()
 			if s.ownedLocally() && s.host == nil && !s.region.def.Proxy {
@@ -154,7 +154,7 @@ func (r *Regions) stopShards() {
 // failWaiting fails the buffered calls. No calls are buffered after stopped is set.
 func (r *Regions) failWaiting() {
 	for _, region := range r.byType {
-		for s := range region.allocated() {
+		for s := range region.allocatedSlots() {
 			s.mu.Lock()
 			s.open = false
 			s.rebufferUnsupported()
@@ -206,8 +206,8 @@ func (l *releases) snapshot() []placement.Op {
 	return ops
 }
 
-// release tells the leader which shards have stopped, until the table shows it.
-func (r *Regions) release(ctx context.Context) {
+// reportReleases tells the leader which shards have stopped, until the table shows it.
+func (r *Regions) reportReleases(ctx context.Context) {
 	retry := wait.Backoff{Min: backoffMin, Max: time.Second, Jitter: 0.5}
 	for {
 		var again <-chan time.Time

@@ -21,9 +21,9 @@ type tracker interface{ tracksInvocations() }
 
 func (*Regions) tracksInvocations() {}
 
-// carry returns ctx with the function's scope, unless ctx belongs to other code. The invocation applies only
+// carryScope returns ctx with the function's scope, unless ctx belongs to other code. The invocation applies only
 // until the function has returned.
-func (c scopedRouter) carry(ctx context.Context) context.Context {
+func (c scopedRouter) carryScope(ctx context.Context) context.Context {
 	v := c.scope.Invocation()
 	ctx = v.Routed(ctx)
 	from := originOf(ctx)
@@ -47,7 +47,7 @@ func (c scopedRouter) carry(ctx context.Context) context.Context {
 
 // RouteAsk implements Router.
 func (c scopedRouter) RouteAsk(ctx context.Context, entityType, id string, m *MethodDef, request any) (reply any, err error) {
-	ctx = c.carry(ctx)
+	ctx = c.carryScope(ctx)
 	if _, tracks := c.next.(tracker); tracks || m.ReadOnly || invocationOf(ctx, m) == nil {
 		return c.next.RouteAsk(ctx, entityType, id, m, request)
 	}
@@ -60,7 +60,7 @@ func (c scopedRouter) RouteAsk(ctx context.Context, entityType, id string, m *Me
 
 // RouteTell implements Router.
 func (c scopedRouter) RouteTell(ctx context.Context, entityType, id string, m *MethodDef, request any) error {
-	ctx = c.carry(ctx)
+	ctx = c.carryScope(ctx)
 	v := invocationOf(ctx, m)
 	if _, tracks := c.next.(tracker); tracks || m.ReadOnly || v == nil {
 		return c.next.RouteTell(ctx, entityType, id, m, request)

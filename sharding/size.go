@@ -21,12 +21,12 @@ func (e *entity) measureAfter(c *call, loaded bool) {
 	region := e.host.slot.region
 	p := region.passivator
 	if loaded || p.rules.MaxBytes > 0 || (region.def.Stored && !c.def.ReadOnly) || e.lastUsedTick.Load() != p.clock.Load() {
-		e.measure()
+		e.measureSize()
 	}
 }
 
-// measure reports the entity's size to the passivator. It runs on the entity's goroutine.
-func (e *entity) measure() {
+// measureSize reports the entity's size to the passivator. It runs on the entity's goroutine.
+func (e *entity) measureSize() {
 	p := e.host.slot.region.passivator
 	size, old := entityBytes+len(e.id), int(e.size.Load())
 	if sized, ok := e.behavior.(Sized); ok {

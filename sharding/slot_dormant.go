@@ -67,8 +67,8 @@ func (r *region) allocate(shard int, open bool) *slot {
 	return s
 }
 
-// allocated returns the slots of the shards that are not dormant.
-func (r *region) allocated() iter.Seq[*slot] {
+// allocatedSlots returns the slots of the shards that are not dormant.
+func (r *region) allocatedSlots() iter.Seq[*slot] {
 	return func(yield func(*slot) bool) {
 		for i := range r.slots {
 			if s := r.slots[i].Load(); s != nil && !yield(s) {

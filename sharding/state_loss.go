@@ -86,9 +86,9 @@ func (e *entity) loseState(reason lossReason, cause error) {
 	}
 }
 
-// stopLoss returns the reason for a state that the stopping shard does not send to another node. The slot's lock
+// stopLossReason returns the reason for a state that the stopping shard does not send to another node. The slot's lock
 // is held.
-func (h *host) stopLoss() (lossReason, error) {
+func (h *host) stopLossReason() (lossReason, error) {
 	switch s := h.slot; {
 	case s.region.regions.closing.Load() && !s.moving:
 		return lossShutdown, nil
@@ -106,7 +106,7 @@ func (h *host) loseAbandoned() {
 	if !s.region.def.inMemory {
 		return
 	}
-	reason, _ := h.stopLoss()
+	reason, _ := h.stopLossReason()
 	for id, e := range h.entities {
 		if run := e.currentRun.Load(); run == nil || run.def != s.region.regions.startMethod { // otherwise it has no state yet
 			s.loseStates(1, id, reason, errAbandoned)

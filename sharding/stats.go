@@ -169,7 +169,7 @@ func (r *Regions) Shard(k placement.Key) (info ShardInfo, ok bool) {
 
 	info = ShardInfo{Row: s.row, Route: "open", Buffered: s.buf.n, InFlight: s.inFlight.n, Parked: len(s.parked)}
 	if !s.open {
-		info.Route = "waits for " + s.waitsFor()
+		info.Route = "waits for " + s.waitReason()
 	}
 	if h := s.host; h != nil {
 		info.Entities = len(h.entities)

@@ -64,10 +64,10 @@ func (l *stuckWatch) find(c *callContext) (StuckEntity, bool) {
 	if !seen.stuck {
 		return StuckEntity{}, false
 	}
-	return c.stuck(time.Since(seen.since)), true
+	return c.describeStuck(time.Since(seen.since)), true
 }
 
-func (c *callContext) stuck(d time.Duration) StuckEntity {
+func (c *callContext) describeStuck(d time.Duration) StuckEntity {
 	s := c.entity.host.slot
 	return StuckEntity{
 		Type: s.region.def.Name, ID: c.entity.id, Shard: s.shard, Method: c.def.Name, For: d, Waiting: max(0, int(c.entity.queued.Load())-1),
@@ -84,7 +84,7 @@ func (r *Regions) StuckEntities() []StuckEntity {
 	var out []StuckEntity
 	for c, seen := range l.runs {
 		if seen.stuck {
-			out = append(out, c.stuck(time.Since(seen.since)))
+			out = append(out, c.describeStuck(time.Since(seen.since)))
 		}
 	}
 	slices.SortFunc(out, func(a, b StuckEntity) int {
@@ -121,12 +121,12 @@ func (r *Regions) watchStuck(ctx context.Context) {
 
 // findStuck reports the entities that are stuck since the last check, and those that no longer are.
 func (r *Regions) findStuck(ctx context.Context, now time.Time) {
-	var found, over []StuckEntity
+	var found, recovered []StuckEntity
 	l := &r.stuckWatch
 	runs := map[*callContext]observedRun{}
 	l.mu.Lock()
 	l.skipPause(now)
-	for _, b := range r.busy() {
+	for _, b := range r.runningBehaviors() {
 		e, ok := b.(*entity)
 		if !ok || e.host.slot.region.regions != r || !e.host.valid.Load() {
 			continue
@@ -142,14 +142,14 @@ func (r *Regions) findStuck(ctx context.Context, now time.Time) {
 		}
 		if limit := e.host.slot.region.def.StuckAfter; !seen.stuck && limit > 0 && now.Sub(seen.since) >= limit {
 			seen.stuck = true
-			found = append(found, c.stuck(now.Sub(seen.since)))
+			found = append(found, c.describeStuck(now.Sub(seen.since)))
 		}
 		runs[c] = seen
 	}
 
 	for c, seen := range l.runs {
 		if _, still := runs[c]; !still && seen.stuck && c.entity.host.valid.Load() {
-			over = append(over, c.stuck(now.Sub(seen.since)))
+			recovered = append(recovered, c.describeStuck(now.Sub(seen.since)))
 		}
 	}
 
@@ -169,7 +169,7 @@ func (r *Regions) findStuck(ctx context.Context, now time.Time) {
 	if more := len(found) - maxStuckLines; more > 0 {
 		log.WarnContext(ctx, "more entities are stuck", slog.Int("entities", more))
 	}
-	for _, e := range over[:min(len(over), maxStuckLines)] {
+	for _, e := range recovered[:min(len(recovered), maxStuckLines)] {
 		log.InfoContext(ctx, "entity is no longer stuck", e.attrs()...)
 	}
 }

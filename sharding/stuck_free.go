@@ -56,8 +56,8 @@ func newFreeMethod() *MethodDef {
 	}
 }
 
-// free handles an operator's request to free an entity. The slot's lock is held.
-func (h *host) free(c *call) *Error {
+// freeEntity handles an operator's request to free an entity. The slot's lock is held.
+func (h *host) freeEntity(c *call) *Error {
 	s := h.slot
 	regions := s.region.regions
 	var run *callContext
@@ -69,11 +69,11 @@ func (h *host) free(c *call) *Error {
 	if !ok {
 		return c.newError(Rejected, &Refusal{Code: "not-stuck", Text: fmt.Sprintf("nothing of the entity has run for %v or longer", s.region.def.StuckAfter)})
 	}
-	if dryRun, _ := c.request.(bool); !dryRun && h.freed.IsZero() {
-		h.freed = regions.awake.now()
+	if dryRun, _ := c.request.(bool); !dryRun && h.freedAt.IsZero() {
+		h.freedAt = regions.awake.now()
 		s.schedule()
 		s.afterUnlock(func() {
-			run.stop()
+			run.cancel()
 			regions.cfg.Logger.Warn("stopping the shard of a stuck entity, as an operator ordered", found.attrs()...)
 		})
 	}
@@ -81,9 +81,9 @@ func (h *host) free(c *call) *Error {
 	return nil
 }
 
-// abandons reports whether a shard that was stopped to free an entity has only stuck entities left.
-func (h *host) abandons(now time.Time) bool {
-	if h.freed.IsZero() || now.Sub(h.freed) < freeGrace {
+// hasOnlyStuckEntities reports whether a shard that was stopped to free an entity has only stuck entities left.
+func (h *host) hasOnlyStuckEntities(now time.Time) bool {
+	if h.freedAt.IsZero() || now.Sub(h.freedAt) < freeGrace {
 		return false
 	}
 	for _, e := range h.entities {

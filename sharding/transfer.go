@@ -79,8 +79,8 @@ func (k *transferQuota) reserve(n int, required bool) bool {
 	return false
 }
 
-// takeFlight counts n bytes as in flight if they fit.
-func (k *transferQuota) takeFlight(n int) bool {
+// reserveInFlight counts n bytes as in flight if they fit.
+func (k *transferQuota) reserveInFlight(n int) bool {
 	if k.inFlight.Add(int64(n)) <= transferFlight || n >= transferFlight {
 		return true
 	}
@@ -103,8 +103,8 @@ type transferPeer struct {
 	// bytes is the size of the unacknowledged chunks. Encoding pauses at window, until room is notified.
 	bytes, window atomic.Int64
 	room          wait.Signal
-	// heard is the uptime at the node's latest reply.
-	heard atomic.Int64
+	// lastReplyAt is the uptime at the node's latest reply.
+	lastReplyAt atomic.Int64
 	// logged is set once a failed fetch has been logged.
 	logged atomic.Bool
 }
@@ -132,11 +132,11 @@ func (r *Regions) uptime() int64 { return int64(r.awake.now().Sub(r.began)) }
 
 // silence returns the time since the node's latest reply.
 func (p *transferPeer) silence(r *Regions) time.Duration {
-	return time.Duration(r.uptime() - p.heard.Load())
+	return time.Duration(r.uptime() - p.lastReplyAt.Load())
 }
 
-// discard drops the received states in t. The slot's lock is held.
-func (s *slot) discard(t **transfers, reason lossReason, cause error) {
+// discardStates drops the received states in t. The slot's lock is held.
+func (s *slot) discardStates(t **transfers, reason lossReason, cause error) {
 	if *t == nil {
 		return
 	}
@@ -241,7 +241,7 @@ func (s *slot) storeStates(states map[string][]byte, generation, epoch uint64) e
 		if t.epoch > epoch {
 			return errNewerStates
 		}
-		s.discard(&s.transfers, lossUntransferred, errNotOwner)
+		s.discardStates(&s.transfers, lossUntransferred, errNotOwner)
 	}
 
 	regions := s.region.regions
@@ -302,7 +302,7 @@ func (s *slot) checkTransfers() {
 		}
 		return
 	}
-	s.discard(&s.transfers, lossUntransferred, errNotOwner)
+	s.discardStates(&s.transfers, lossUntransferred, errNotOwner)
 }
 
 // expireTransfers forgets the received states if this node does not become the owner in time.
@@ -310,9 +310,9 @@ func (s *slot) expireTransfers(now time.Time) {
 	switch closing := s.region.regions.closing.Load(); {
 	case s.transfers == nil:
 	case closing && !s.region.hasSuccessor():
-		s.discard(&s.transfers, lossShutdown, nil)
+		s.discardStates(&s.transfers, lossShutdown, nil)
 	case closing || !now.Before(s.transfers.until):
-		s.discard(&s.transfers, lossUntransferred, errNotOwner)
+		s.discardStates(&s.transfers, lossUntransferred, errNotOwner)
 	}
 }
 
@@ -326,7 +326,7 @@ func (h *host) expireReceived() {
 	if h.received.until.IsZero() {
 		h.received.until = now.Add(d)
 	} else if !now.Before(h.received.until) {
-		h.slot.discard(&h.received, lossPassivated, nil)
+		h.slot.discardStates(&h.received, lossPassivated, nil)
 	}
 }
 
@@ -359,8 +359,8 @@ func (h *host) forgetReceived(id string) {
 	}
 }
 
-// begin starts the behavior, with the state from the previous owner if there is one.
-func (e *entity) begin(ctx context.Context, a *Activation) error {
+// startOrResume starts the behavior, with the state from the previous owner if there is one.
+func (e *entity) startOrResume(ctx context.Context, a *Activation) error {
 	region := e.host.slot.region
 	if region.def.Handoff == HandoffTransfer {
 		if state := e.host.receivedState(e.id); state != nil {

@@ -68,7 +68,7 @@ func (s *slot) advanceFetch(now time.Time) bool {
 		s.endFetch(errNoReplyToFetch)
 		return s.advanceFetch(now)
 	}
-	if f.asked || !regions.transferQuota.takeFlight(MaxPayload) {
+	if f.asked || !regions.transferQuota.reserveInFlight(MaxPayload) {
 		return false
 	}
 
@@ -97,7 +97,7 @@ func (s *slot) onFetchReply(f *fetch, generation, epoch uint64, b []byte, err er
 	defer regions.slotQueue.wake() // other shards may be waiting for that room
 	var states map[string][]byte
 	if err == nil {
-		f.peer.heard.Store(regions.uptime())
+		f.peer.lastReplyAt.Store(regions.uptime())
 		b, err = transferReply(b)
 	}
 	if err == nil {

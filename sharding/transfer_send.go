@@ -105,7 +105,7 @@ func (e *entity) stopAndTransfer() (encode bool) {
 		h.unencoded = append(h.unencoded, stoppedEntity{e, c})
 		encode, h.encoding = !h.encoding, true
 	case s.region.def.inMemory && h.state != hostStopped:
-		reason, cause := h.stopLoss()
+		reason, cause := h.stopLossReason()
 		s.loseStates(1, e.id, reason, cause)
 	}
 	return encode
@@ -230,8 +230,8 @@ func (h *host) forwardReceived() {
 		return
 	}
 	if !h.prepareTransfer() {
-		reason, cause := h.stopLoss()
-		h.slot.discard(&h.received, reason, cause)
+		reason, cause := h.stopLossReason()
+		h.slot.discardStates(&h.received, reason, cause)
 		return
 	}
 	h.received = nil
@@ -258,7 +258,7 @@ func (h *host) sendQueued() {
 		}
 
 		chunk := h.queue[0]
-		if !regions.transferQuota.takeFlight(len(chunk.entities)) {
+		if !regions.transferQuota.reserveInFlight(len(chunk.entities)) {
 			return
 		}
 		err := lane.Post(remote.Post{
@@ -296,17 +296,17 @@ func (h *host) onChunkReply(chunk outChunk, b []byte, err error) {
 		return
 	}
 	if err == nil {
-		h.peer.heard.Store(regions.uptime())
+		h.peer.lastReplyAt.Store(regions.uptime())
 		_, err = transferReply(b)
 	}
 
 	if err == nil {
 		s.region.stats.transferred.Add(uint64(chunk.n))
 	} else if s.region.def.inMemory && h.valid.Load() {
-		err = h.keep(chunk) // the node may have started to leave
+		err = h.keepChunk(chunk) // the node may have started to leave
 	}
 
-	h.settle(chunk, err)
+	h.releaseChunk(chunk, err)
 	if h.state == hostStopping {
 		s.schedule()
 	}
@@ -321,8 +321,8 @@ func transferReply(b []byte) ([]byte, error) {
 	return r.Payload, err
 }
 
-// settle frees the room of a chunk. If err is not nil, it counts the states as lost.
-func (h *host) settle(chunk outChunk, err error) {
+// releaseChunk frees the room of a chunk. If err is not nil, it counts the states as lost.
+func (h *host) releaseChunk(chunk outChunk, err error) {
 	s := h.slot
 	if err != nil {
 		s.loseStates(chunk.n, chunk.lastID, lossUntransferred, err)
@@ -341,13 +341,13 @@ func (h *host) keepUnsent(cause error) {
 	}
 	h.unreachable = true
 	for _, chunk := range h.queue {
-		h.settle(chunk, h.keep(chunk))
+		h.releaseChunk(chunk, h.keepChunk(chunk))
 	}
 	h.queue = nil
 }
 
-// keep stores the states of a chunk in the slot, from where the next owner can fetch them.
-func (h *host) keep(chunk outChunk) error {
+// keepChunk stores the states of a chunk in the slot, from where the next owner can fetch them.
+func (h *host) keepChunk(chunk outChunk) error {
 	states, err := h.slot.decodeStates(chunk.entities, h.generation, h.epoch)
 	if err != nil {
 		return err
@@ -359,7 +359,7 @@ func (h *host) keep(chunk outChunk) error {
 func (h *host) dropUnsent(cause error) {
 	h.closeBatch()
 	for _, chunk := range h.queue {
-		h.settle(chunk, cause)
+		h.releaseChunk(chunk, cause)
 	}
 	if n := len(h.unencoded); n > 0 {
 		h.slot.loseStates(n, h.unencoded[0].entity.id, lossUntransferred, cause)
@@ -367,9 +367,9 @@ func (h *host) dropUnsent(cause error) {
 	h.queue, h.unencoded = nil, nil
 }
 
-// transferEnded reports whether the next owner has acknowledged all states, or the time for that is
+// advanceTransfer reports whether the next owner has acknowledged all states, or the time for that is
 // up. It is called when all entities have stopped or were abandoned.
-func (h *host) transferEnded(now time.Time) bool {
+func (h *host) advanceTransfer(now time.Time) bool {
 	h.forwardReceived()
 	if h.peer == nil {
 		return true
@@ -400,5 +400,5 @@ func (h *host) mayAwaitTransfer(now time.Time) bool {
 	if waited < cfg.TransferTimeout {
 		return true
 	}
-	return region.def.inMemory && now.Sub(h.began) < cfg.BarrierTimeout+cfg.DrainTimeout+cfg.StopTimeout+cfg.TransferTimeout
+	return region.def.inMemory && now.Sub(h.stopStartedAt) < cfg.BarrierTimeout+cfg.DrainTimeout+cfg.StopTimeout+cfg.TransferTimeout
 }

@@ -116,13 +116,13 @@ func (b *Board) Has(id member.NodeID) bool { _, ok := b.byID[id]; return ok }
 
 // Give adds a shard of the given weight to a node. It returns false if the node is not on
 // the board.
-func (b *Board) Give(id member.NodeID, weight float64) bool { return b.count(id, 1, weight) }
+func (b *Board) Give(id member.NodeID, weight float64) bool { return b.adjustCounts(id, 1, weight) }
 
 // Take removes a shard of the given weight from a node. It returns false if the node is
 // not on the board.
-func (b *Board) Take(id member.NodeID, weight float64) bool { return b.count(id, -1, -weight) }
+func (b *Board) Take(id member.NodeID, weight float64) bool { return b.adjustCounts(id, -1, -weight) }
 
-func (b *Board) count(id member.NodeID, shards int, weight float64) bool {
+func (b *Board) adjustCounts(id member.NodeID, shards int, weight float64) bool {
 	i, ok := b.byID[id]
 	if !ok {
 		return false

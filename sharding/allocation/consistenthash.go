@@ -36,7 +36,7 @@ func (s ConsistentHash) Parameters() map[string]string {
 
 // Validate implements Strategy.
 func (s ConsistentHash) Validate() error {
-	return problems(positive("ConsistentHash", "VirtualNodes", s.VirtualNodes), positive("ConsistentHash", "Limit", s.Limit))
+	return joinErrors(checkNotNegative("ConsistentHash", "VirtualNodes", s.VirtualNodes), checkNotNegative("ConsistentHash", "Limit", s.Limit))
 }
 
 // Pick implements Strategy.

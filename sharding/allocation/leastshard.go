@@ -69,9 +69,9 @@ func (s LeastShard) Validate() error {
 	if s.RelativeLimit < 0 || s.RelativeLimit > 1 || math.IsNaN(s.RelativeLimit) {
 		relative = fmt.Errorf("allocation: LeastShard.RelativeLimit is %v: it must be above 0 and at most 1, or 0 for %v", s.RelativeLimit, DefaultRelativeLimit)
 	}
-	return problems(
-		positive("LeastShard", "AbsoluteLimit", s.AbsoluteLimit), relative,
-		positive("LeastShard", "Threshold", s.Threshold), positive("LeastShard", "MaxSimultaneous", s.MaxSimultaneous), both,
+	return joinErrors(
+		checkNotNegative("LeastShard", "AbsoluteLimit", s.AbsoluteLimit), relative,
+		checkNotNegative("LeastShard", "Threshold", s.Threshold), checkNotNegative("LeastShard", "MaxSimultaneous", s.MaxSimultaneous), both,
 	)
 }
 
@@ -80,12 +80,12 @@ func (s LeastShard) Validate() error {
 // version, then the node with fewer shards.
 func Suitability(x, y Node) int {
 	if x.Status != y.Status {
-		return cmp.Compare(onItsWayOut(x.Status), onItsWayOut(y.Status))
+		return cmp.Compare(departureRank(x.Status), departureRank(y.Status))
 	}
 	return cmp.Or(member.CompareVersions(y.Version, x.Version), cmp.Compare(x.Shards, y.Shards))
 }
 
-func onItsWayOut(s member.Status) int {
+func departureRank(s member.Status) int {
 	switch s {
 	case member.Leaving, member.Exiting, member.Down, member.Removed:
 		return 1
@@ -143,9 +143,9 @@ func (s LeastShard) Rebalance(b *Board, r Request) []Move {
 	slices.SortStableFunc(nodes, func(x, y ownedShards) int { return Suitability(x.Node, y.Node) })
 	var chosen []Shard
 	if s.Threshold > 0 {
-		chosen = s.fromTheFullest(nodes, moving)
+		chosen = s.chooseFromFullest(nodes, moving)
 	} else if moving == 0 {
-		chosen = s.aboveTheOptimum(nodes)
+		chosen = s.chooseAboveOptimum(nodes)
 	}
 
 	chosen = chosen[:min(len(chosen), max(0, r.Limit))]
@@ -180,9 +180,9 @@ func (o ownedShards) oldest(n int) []Shard {
 	return list[:min(n, len(list))]
 }
 
-// aboveTheOptimum chooses the shards above an even share, or else those that even out the last
+// chooseAboveOptimum chooses the shards above an even share, or else those that even out the last
 // differences. Nodes are in the order of suitability.
-func (s LeastShard) aboveTheOptimum(nodes []ownedShards) []Shard {
+func (s LeastShard) chooseAboveOptimum(nodes []ownedShards) []Shard {
 	total := 0
 	for _, n := range nodes {
 		total += len(n.shards)
@@ -217,8 +217,8 @@ func (s LeastShard) aboveTheOptimum(nodes []ownedShards) []Shard {
 	return out
 }
 
-// fromTheFullest chooses some shards of the node with the most.
-func (s LeastShard) fromTheFullest(nodes []ownedShards, moving int) []Shard {
+// chooseFromFullest chooses some shards of the node with the most.
+func (s LeastShard) chooseFromFullest(nodes []ownedShards, moving int) []Shard {
 	if len(nodes) == 0 || moving >= s.MaxSimultaneous {
 		return nil
 	}

@@ -21,14 +21,14 @@ func Parse(text string) (Strategy, bool) {
 	var s Strategy
 	switch name {
 	case Balanced{}.Name():
-		s = Balanced{Tolerance: decimal(p["tolerance"])}
+		s = Balanced{Tolerance: floatOrZero(p["tolerance"])}
 	case LeastShard{}.Name():
 		s = LeastShard{
-			AbsoluteLimit: number(p["absolute-limit"]), RelativeLimit: decimal(p["relative-limit"]),
-			Threshold: number(p["threshold"]), MaxSimultaneous: number(p["max-simultaneous"]),
+			AbsoluteLimit: intOrZero(p["absolute-limit"]), RelativeLimit: floatOrZero(p["relative-limit"]),
+			Threshold: intOrZero(p["threshold"]), MaxSimultaneous: intOrZero(p["max-simultaneous"]),
 		}
 	case ConsistentHash{}.Name():
-		s = ConsistentHash{VirtualNodes: number(p["virtual-nodes"]), Limit: number(p["limit"])}
+		s = ConsistentHash{VirtualNodes: intOrZero(p["virtual-nodes"]), Limit: intOrZero(p["limit"])}
 	case External{}.Name():
 		s = External{}
 	default:
@@ -37,14 +37,14 @@ func Parse(text string) (Strategy, bool) {
 	return s, Describe(s) == text && s.Validate() == nil
 }
 
-// number returns 0 if s is no number. Then the result of Describe differs from the text.
-func number(s string) int {
+// intOrZero returns 0 if s is no number. Then the result of Describe differs from the text.
+func intOrZero(s string) int {
 	n, _ := strconv.Atoi(s)
 	return n
 }
 
-// decimal returns 0 if s is no number, like number.
-func decimal(s string) float64 {
+// floatOrZero returns 0 if s is no number, like number.
+func floatOrZero(s string) float64 {
 	f, _ := strconv.ParseFloat(s, 64)
 	return f
 }

@@ -200,8 +200,8 @@ type handler func(ctx context.Context, p Process, q any) (any, error)
 // singleton's process is "0".
 func (d *Daemon) ID(index int) string { return strconv.Itoa(index) }
 
-// index returns the index of the process with an entity id, which is also its shard.
-func (d *Daemon) index(id string) (int, error) {
+// processIndex returns the index of the process with an entity id, which is also its shard.
+func (d *Daemon) processIndex(id string) (int, error) {
 	i, err := strconv.Atoi(id)
 	if err != nil || i < 0 || i >= d.cfg.Count || strconv.Itoa(i) != id {
 		return 0, fmt.Errorf("daemon %q has no process %q: ids are 0 to %d", d.cfg.Name, id, d.cfg.Count-1)
@@ -224,7 +224,7 @@ func (d *Daemon) Definition() *sharding.Definition {
 		ShutdownTimeout: d.shutdownTimeout,
 		Mailbox:         d.cfg.Mailbox,
 		Methods:         d.methods,
-		ShardOf:         d.index,
+		ShardOf:         d.processIndex,
 		Residents: func(_ context.Context, s sharding.LocalShard) ([]string, error) {
 			return []string{d.ID(s.Shard)}, nil
 		},

@@ -24,10 +24,10 @@ type streak struct {
 	over time.Time
 }
 
-// failed records that Run has returned err after the given time, and will be called again after
+// recordFailure records that Run has returned err after the given time, and will be called again after
 // backoff. A process is healthy once it has run twice as long as it did before failing, and at
 // least for Config.MaxBackoff.
-func (f *failures) failed(b *process, err error, ran, backoff time.Duration) {
+func (f *failures) recordFailure(b *process, err error, ran, backoff time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()

@@ -35,7 +35,7 @@ type process struct {
 
 // Start implements sharding.Behavior.
 func (b *process) Start(start context.Context, a *sharding.Activation) error {
-	index, err := b.d.index(a.ID)
+	index, err := b.d.processIndex(a.ID)
 	if err != nil {
 		return err
 	}
@@ -72,11 +72,11 @@ func (b *process) Stop(context.Context) {
 	}
 	b.cancel(ErrMoved)
 	if !awake.Wait(b.done, b.d.cfg.StopTimeout) {
-		b.abandoned(ErrMoved)
+		b.reportAbandoned(ErrMoved)
 	}
 }
 
-func (b *process) log() *slog.Logger {
+func (b *process) logger() *slog.Logger {
 	l := b.d.cfg.Logger
 	if l == nil {
 		l = slog.Default()
@@ -84,8 +84,8 @@ func (b *process) log() *slog.Logger {
 	return l.With(slog.String("daemon", b.p.Name), slog.Int("index", b.p.Index), slog.Uint64("epoch", b.p.Epoch))
 }
 
-func (b *process) abandoned(cause error) {
-	b.log().Error("process did not return in time and is abandoned: another node may run it at the same time",
+func (b *process) reportAbandoned(cause error) {
+	b.logger().Error("process did not return in time and is abandoned: another node may run it at the same time",
 		slog.Duration("timeout", b.d.cfg.StopTimeout), slog.String("cause", cause.Error()))
 	if f := b.d.cfg.Events.Abandoned; f != nil {
 		f(b.p, cause)
@@ -98,9 +98,9 @@ func (b *process) supervise(ctx context.Context) {
 	defer b.failures.forget(b)
 	cfg := &b.d.cfg
 	retry := wait.Backoff{Min: cfg.MinBackoff, Max: cfg.MaxBackoff, Jitter: 0.5}
-	for b.permitted(ctx) {
+	for b.awaitPermission(ctx) {
 		began := time.Now()
-		err, cause := b.watch(ctx)
+		err, cause := b.runWhileValid(ctx)
 		if cause != nil {
 			if f := cfg.Events.Stopped; f != nil {
 				f(b.p, cause)
@@ -114,12 +114,12 @@ func (b *process) supervise(ctx context.Context) {
 		}
 		pause := retry.Next()
 		if err != nil {
-			b.failures.failed(b, err, time.Since(began), pause)
+			b.failures.recordFailure(b, err, time.Since(began), pause)
 		} else {
 			b.failures.forget(b)
 		}
 
-		b.log().WarnContext(ctx, "process ended, restarting it", slog.Any("error", err), slog.Duration("wait", pause))
+		b.logger().WarnContext(ctx, "process ended, restarting it", slog.Any("error", err), slog.Duration("wait", pause))
 		if f := cfg.Events.Ended; f != nil {
 			f(b.p, err, pause)
 		}
@@ -127,8 +127,8 @@ func (b *process) supervise(ctx context.Context) {
 	}
 }
 
-// permitted waits until the node may run the process. It returns false if Stop was called.
-func (b *process) permitted(ctx context.Context) bool {
+// awaitPermission waits until the node may run the process. It returns false if Stop was called.
+func (b *process) awaitPermission(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		if b.p.Valid() {
 			return true
@@ -138,9 +138,9 @@ func (b *process) permitted(ctx context.Context) bool {
 	return false
 }
 
-// watch runs the process once and cancels its context if the node loses the right
+// runWhileValid runs the process once and cancels its context if the node loses the right
 // to run it. cause is nil if the process returned without being canceled.
-func (b *process) watch(parent context.Context) (err, cause error) {
+func (b *process) runWhileValid(parent context.Context) (err, cause error) {
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
 	if f := b.d.cfg.Events.Started; f != nil {
@@ -162,15 +162,15 @@ func (b *process) watch(parent context.Context) (err, cause error) {
 				continue
 			}
 			cancel(ErrNotValid)
-			return b.outlived(parent, returned), ErrNotValid
+			return b.awaitCanceled(parent, returned), ErrNotValid
 		}
 	}
 }
 
-// outlived waits for a canceled process to return, and reports it as abandoned
+// awaitCanceled waits for a canceled process to return, and reports it as abandoned
 // after StopTimeout. It keeps waiting so that the process never runs twice on this
 // node.
-func (b *process) outlived(parent context.Context, returned <-chan error) error {
+func (b *process) awaitCanceled(parent context.Context, returned <-chan error) error {
 	t := time.NewTimer(b.d.cfg.StopTimeout)
 	defer t.Stop()
 	select {
@@ -178,7 +178,7 @@ func (b *process) outlived(parent context.Context, returned <-chan error) error 
 		return err
 	case <-parent.Done():
 	case <-t.C:
-		b.abandoned(ErrNotValid)
+		b.reportAbandoned(ErrNotValid)
 	}
 	return <-returned
 }
@@ -188,7 +188,7 @@ func (b *process) run(ctx context.Context, returned chan<- error) {
 	err := errors.New("daemon: process called runtime.Goexit")
 	defer func() {
 		if r := recover(); r != nil {
-			b.log().ErrorContext(ctx, "process panicked", slog.Any("error", r), slog.String("stack", string(debug.Stack())))
+			b.logger().ErrorContext(ctx, "process panicked", slog.Any("error", r), slog.String("stack", string(debug.Stack())))
 			err = fmt.Errorf("daemon: process panicked: %v", r)
 		}
 		returned <- err

@@ -69,14 +69,14 @@ func (p *Policy[T]) Add(x T, size uint32, now Tick) {
 		return
 	}
 	k.size = size
-	p.count(x, 1)
+	p.adjustTotals(x, 1)
 	switch {
 	case !p.rules.Bounded():
 		p.addToWheel(x, now)
 	case p.tiny != nil:
-		p.tiny.miss(x.Hash(), p.base())
+		p.tiny.recordMiss(x.Hash(), p.capacity())
 		p.push(x, window)
-		p.spill()
+		p.spillWindow()
 	default:
 		p.push(x, probation)
 	}
@@ -89,14 +89,14 @@ func (p *Policy[T]) Used(x T) {
 		return
 	}
 	if p.tiny != nil {
-		p.tiny.hit(x.Hash(), p.base())
+		p.tiny.recordHit(x.Hash(), p.capacity())
 	}
 	p.lists[at].remove(x)
 	if at == probation && p.rules.Order != LRU {
 		at = protected
 	}
 	p.push(x, at)
-	p.demote()
+	p.demoteProtected()
 }
 
 // Keep puts x back into the policy. Call it if Next returned x but x cannot be evicted
@@ -105,7 +105,7 @@ func (p *Policy[T]) Keep(x T, now Tick) {
 	if p.lists == nil || x.Links().list != 0 {
 		return
 	}
-	p.count(x, 1)
+	p.adjustTotals(x, 1)
 	switch {
 	case !p.rules.Bounded():
 		p.addToWheel(x, now)
@@ -113,7 +113,7 @@ func (p *Policy[T]) Keep(x T, now Tick) {
 		p.push(x, probation)
 	default:
 		p.push(x, protected)
-		p.demote()
+		p.demoteProtected()
 	}
 }
 
@@ -130,7 +130,7 @@ func (p *Policy[T]) Resize(x T, size uint32) {
 func (p *Policy[T]) Remove(x T) {
 	if at := x.Links().list; at != 0 {
 		p.lists[at].remove(x)
-		p.count(x, -1)
+		p.adjustTotals(x, -1)
 	}
 }
 
@@ -146,9 +146,9 @@ func (p *Policy[T]) Next(now Tick) (x T, why Verdict) {
 
 	why = p.Over()
 	if why != Rest {
-		x = p.victim()
+		x = p.chooseVictim()
 	} else {
-		x, why = p.coldest(now)
+		x, why = p.findIdle(now)
 		if why != Idle {
 			return x, why
 		}
@@ -165,7 +165,7 @@ func (p *Policy[T]) Shed(now Tick) (x T, why Verdict) {
 		return none, Rest
 	}
 	if p.rules.Bounded() {
-		x = p.victim()
+		x = p.chooseVictim()
 	}
 
 	for at, wheel := p.at, Tick(len(p.lists)-1); x == none; at++ {
@@ -184,16 +184,16 @@ func (p *Policy[T]) Shed(now Tick) (x T, why Verdict) {
 	return x, Pressure
 }
 
-// count updates the sums for an item that is added (1) or removed (-1).
-func (p *Policy[T]) count(x T, sign int) {
+// adjustTotals updates the sums for an item that is added (1) or removed (-1).
+func (p *Policy[T]) adjustTotals(x T, sign int) {
 	p.n += sign
 	p.bytes += int64(sign) * int64(x.Links().size)
 }
 
 func (p *Policy[T]) push(x T, at uint8) { p.lists[at].push(x, at) }
 
-// base is the number of items that the segments are shares of.
-func (p *Policy[T]) base() int {
+// capacity is the number of items that the segments are shares of.
+func (p *Policy[T]) capacity() int {
 	if p.rules.MaxItems > 0 {
 		return p.rules.MaxItems
 	}
@@ -202,15 +202,15 @@ func (p *Policy[T]) base() int {
 
 // segmentSizes returns how many items the window and the protected segment may have.
 func (p *Policy[T]) segmentSizes() (windowed, safe int) {
-	base := p.base()
+	base := p.capacity()
 	if p.tiny != nil {
 		windowed = max(1, int(p.tiny.window*float64(base)))
 	}
 	return windowed, int(protectedShare * float64(base-windowed))
 }
 
-// demote moves the least recently used protected items to probation if there are too many.
-func (p *Policy[T]) demote() {
+// demoteProtected moves the least recently used protected items to probation if there are too many.
+func (p *Policy[T]) demoteProtected() {
 	_, safe := p.segmentSizes()
 	for i := 0; i < maxScanned && p.lists[protected].n > safe; i++ {
 		x := p.lists[protected].cold
@@ -219,8 +219,8 @@ func (p *Policy[T]) demote() {
 	}
 }
 
-// spill moves items that exceed the window to probation, as long as no item has to leave for that.
-func (p *Policy[T]) spill() {
+// spillWindow moves items that exceed the window to probation, as long as no item has to leave for that.
+func (p *Policy[T]) spillWindow() {
 	windowed, _ := p.segmentSizes()
 	for range maxScanned {
 		if p.lists[window].n <= windowed || p.Over() != Rest {
@@ -232,8 +232,8 @@ func (p *Policy[T]) spill() {
 	}
 }
 
-// victim returns the item that leaves because a bound is exceeded.
-func (p *Policy[T]) victim() T {
+// chooseVictim returns the item that leaves because a bound is exceeded.
+func (p *Policy[T]) chooseVictim() T {
 	var none T
 	x := p.lists[probation].cold
 	if x == none {
@@ -257,8 +257,8 @@ func (p *Policy[T]) victim() T {
 	return x
 }
 
-// coldest returns an idle item from the least recently used end of a list.
-func (p *Policy[T]) coldest(now Tick) (x T, why Verdict) {
+// findIdle returns an idle item from the least recently used end of a list.
+func (p *Policy[T]) findIdle(now Tick) (x T, why Verdict) {
 	if p.rules.Idle == 0 {
 		return x, Rest
 	}
@@ -267,7 +267,7 @@ func (p *Policy[T]) coldest(now Tick) (x T, why Verdict) {
 	for at := range p.lists {
 		l := &p.lists[at]
 		for c := l.cold; c != none; c = l.cold {
-			if p.idle(c, now) {
+			if p.isIdle(c, now) {
 				return c, Idle
 			}
 			next := c.Links().next
@@ -286,8 +286,8 @@ func (p *Policy[T]) coldest(now Tick) (x T, why Verdict) {
 	return none, Rest
 }
 
-// idle reports whether an item was not used for more than Idle ticks. Ticks wrap around.
-func (p *Policy[T]) idle(x T, now Tick) bool {
+// isIdle reports whether an item was not used for more than Idle ticks. Ticks wrap around.
+func (p *Policy[T]) isIdle(x T, now Tick) bool {
 	since := now - x.LastUsed()
 	return since > p.rules.Idle && since < 1<<31
 }
@@ -333,8 +333,8 @@ func (p *Policy[T]) advanceWheel(now Tick) (x T, why Verdict) {
 			continue
 		}
 		l.remove(x)
-		if p.idle(x, now) {
-			p.count(x, -1)
+		if p.isIdle(x, now) {
+			p.adjustTotals(x, -1)
 			return x, Idle
 		}
 		p.addToWheel(x, now)

@@ -40,26 +40,26 @@ func newTiny() *tiny {
 	return &tiny{words: make([]uint64, minWords), window: leastWindow, step: firstStep, dice: 1}
 }
 
-// miss counts the use of an item that was not in memory.
-func (t *tiny) miss(hash uint64, items int) {
+// recordMiss counts the use of an item that was not in memory.
+func (t *tiny) recordMiss(hash uint64, items int) {
 	t.misses++
-	t.count(hash, items)
+	t.countUse(hash, items)
 }
 
-// hit counts the use of an item in memory.
-func (t *tiny) hit(hash uint64, items int) {
+// recordHit counts the use of an item in memory.
+func (t *tiny) recordHit(hash uint64, items int) {
 	t.hits++
-	t.count(hash, items)
+	t.countUse(hash, items)
 }
 
-func (t *tiny) count(hash uint64, items int) {
+func (t *tiny) countUse(hash uint64, items int) {
 	if items > len(t.words) && len(t.words) < 1<<26 {
 		// The counts are lost. That happens only while the policy fills up.
 		t.words, t.counted = make([]uint64, 2*len(t.words)), 0
 	}
 	grown := false
 	for i := range uint64(depth) {
-		word, shift := t.place(hash, i)
+		word, shift := t.counterPosition(hash, i)
 		if t.words[word]>>shift&15 < 15 {
 			t.words[word] += 1 << shift
 			grown = true
@@ -81,8 +81,8 @@ func (t *tiny) count(hash uint64, items int) {
 	}
 }
 
-// place returns the i-th counter of an item.
-func (t *tiny) place(hash, i uint64) (word, shift uint64) {
+// counterPosition returns the i-th counter of an item.
+func (t *tiny) counterPosition(hash, i uint64) (word, shift uint64) {
 	h := (hash + i) * 0x9e3779b97f4a7c15
 	h ^= h >> 32
 	return h & uint64(len(t.words)-1), (hash>>60&3*depth + i) * 4 & 63
@@ -91,7 +91,7 @@ func (t *tiny) place(hash, i uint64) (word, shift uint64) {
 func (t *tiny) frequency(hash uint64) uint64 {
 	least := uint64(15)
 	for i := range uint64(depth) {
-		word, shift := t.place(hash, i)
+		word, shift := t.counterPosition(hash, i)
 		least = min(least, t.words[word]>>shift&15)
 	}
 	return least

@@ -76,7 +76,7 @@ func (t *Table) Apply(index uint64, ops []Op, eligible func(member.NodeID) bool)
 		if !t.applyOp(tr, &row, index, op, eligible) {
 			continue
 		}
-		t.set(tr, op.Key.Shard, row)
+		t.setRow(tr, op.Key.Shard, row)
 		out = append(out, Change{Key: op.Key, Row: row})
 	}
 	return out
@@ -149,7 +149,7 @@ func (t *Table) unassign(tr *typeRows, row *Shard, index uint64) {
 // Shards that were moving to the node lose their destination. They remain Moving, because
 // their current owner is already stopping them.
 func (t *Table) Drop(index uint64, id member.NodeID) []Change {
-	return t.each(id, func(tr *typeRows, row *Shard) bool {
+	return t.updateRowsOf(id, func(tr *typeRows, row *Shard) bool {
 		switch {
 		case row.Owner == id && row.State != Unassigned:
 			t.unassign(tr, row, index)
@@ -164,7 +164,7 @@ func (t *Table) Drop(index uint64, id member.NodeID) []Change {
 
 // Forget removes the pins to a removed node, and returns the rows that changed.
 func (t *Table) Forget(id member.NodeID) []Change {
-	return t.each(id, func(_ *typeRows, row *Shard) bool {
+	return t.updateRowsOf(id, func(_ *typeRows, row *Shard) bool {
 		if row.Pinned != id {
 			return false
 		}
@@ -173,9 +173,9 @@ func (t *Table) Forget(id member.NodeID) []Change {
 	})
 }
 
-// each calls change for the rows that name a node, in order, and returns those
+// updateRowsOf calls change for the rows that name a node, in order, and returns those
 // for which it returned true.
-func (t *Table) each(id member.NodeID, change func(tr *typeRows, row *Shard) bool) []Change {
+func (t *Table) updateRowsOf(id member.NodeID, change func(tr *typeRows, row *Shard) bool) []Change {
 	if id == "" {
 		return nil
 	}
@@ -187,7 +187,7 @@ func (t *Table) each(id member.NodeID, change func(tr *typeRows, row *Shard) boo
 			if (row.Owner != id && row.To != id && row.Pinned != id) || !change(tr, &row) {
 				continue
 			}
-			t.set(tr, i, row)
+			t.setRow(tr, i, row)
 			out = append(out, Change{Key: Key{Type: name, Shard: i}, Row: row})
 		}
 	}
@@ -209,7 +209,7 @@ func (t *Table) Restamp(index uint64) {
 			case Running:
 				row.State, row.To, row.Epoch, row.Since = Running, "", index, index
 			}
-			t.set(tr, i, row)
+			t.setRow(tr, i, row)
 		}
 	}
 }

@@ -32,9 +32,9 @@ func (tp *typePlan) arrivingVersion(eligible []member.Member) string {
 	return slices.MaxFunc(staying, member.CompareAge).AppVersion
 }
 
-// upgrading reports whether an update to the highest version is in progress and has not been reversed. One member
+// isUpgrading reports whether an update to the highest version is in progress and has not been reversed. One member
 // that joins with a lower version may be an old node that has restarted, so only the second in a row starts a rollback.
-func (tp *typePlan) upgrading(highest string) bool {
+func (tp *typePlan) isUpgrading(highest string) bool {
 	if tp.in.Table.updates[tp.role].Had == 0 { // the update started with a lower version
 		return false
 	}

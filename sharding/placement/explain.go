@@ -72,30 +72,30 @@ func Explain(f Facts, key Key) (Explanation, error) {
 	e := Explanation{Key: key, Row: row, Since: f.ChangedAt, AtLeast: f.AtLeast}
 	switch row.State {
 	case Unassigned:
-		f.unassigned(&e)
+		f.explainUnassigned(&e)
 	case Running:
-		f.running(&e)
+		f.explainRunning(&e)
 	case Moving:
-		f.moving(&e)
+		f.explainMoving(&e)
 	}
-	f.notes(&e)
+	f.addNotes(&e)
 	return e, nil
 }
 
-func (f *Facts) unassigned(e *Explanation) {
+func (f *Facts) explainUnassigned(e *Explanation) {
 	e.Why = "no node owns the shard; calls wait on the nodes that send them"
 	if e.Row.To != "" {
-		e.Why = fmt.Sprintf("the shard is on its way to %s; calls wait", f.name(e.Row.To))
+		e.Why = fmt.Sprintf("the shard is on its way to %s; calls wait", f.displayName(e.Row.To))
 	}
 	if f.Leader == "" {
 		e.Next = "it is assigned when a leader is elected"
 		return
 	}
 
-	op, reason, found := f.planned(e.Key)
+	op, reason, found := f.plannedOp(e.Key)
 	switch {
 	case found:
-		e.Next = fmt.Sprintf("the leader assigns it to %s with its next commit", f.name(op.Node))
+		e.Next = fmt.Sprintf("the leader assigns it to %s with its next commit", f.displayName(op.Node))
 	case reason != "":
 		e.Next = "it waits for a node that can take it: " + reason
 	default:
@@ -103,15 +103,15 @@ func (f *Facts) unassigned(e *Explanation) {
 	}
 }
 
-func (f *Facts) running(e *Explanation) {
+func (f *Facts) explainRunning(e *Explanation) {
 	owner, known := f.member(e.Row.Owner)
 	switch {
 	case !known || owner.Status == member.Down:
-		e.Why = fmt.Sprintf("its owner %s is gone", f.name(e.Row.Owner))
+		e.Why = fmt.Sprintf("its owner %s is gone", f.displayName(e.Row.Owner))
 		e.Next = "the leader takes the shard from it with its next commit and assigns it"
 		return
 	case f.Suspended != nil && f.Suspended(owner.ID):
-		e.Why = fmt.Sprintf("its owner %s does not answer; it may serve the shard until its session expires", f.name(owner.ID))
+		e.Why = fmt.Sprintf("its owner %s does not answer; it may serve the shard until its session expires", f.displayName(owner.ID))
 		e.Next = "the shard moves to another node when the session has expired, unless the owner answers before"
 		if f.SessionEnd > 0 && !f.Now.IsZero() {
 			e.Deadline = f.Now.Add(f.SessionEnd)
@@ -120,31 +120,31 @@ func (f *Facts) running(e *Explanation) {
 	}
 
 	e.Serving = f.Stale == ""
-	e.Why = fmt.Sprintf("%s owns the shard at epoch %d", f.name(owner.ID), e.Row.Epoch)
+	e.Why = fmt.Sprintf("%s owns the shard at epoch %d", f.displayName(owner.ID), e.Row.Epoch)
 	if f.Stale != "" {
 		e.Why += ", as far as this node knows: " + f.Stale
 	}
-	if op, _, found := f.planned(e.Key); found {
-		e.Next = fmt.Sprintf("it begins to move to %s with the leader's next commit", f.name(op.Node))
+	if op, _, found := f.plannedOp(e.Key); found {
+		e.Next = fmt.Sprintf("it begins to move to %s with the leader's next commit", f.displayName(op.Node))
 		return
 	}
 
 	switch {
-	case owner.Status == member.Leaving || owner.Status == member.Exiting || f.cordon(owner.ID) == Draining:
+	case owner.Status == member.Leaving || owner.Status == member.Exiting || f.cordonOf(owner.ID) == Draining:
 		e.Next = "it should move, but no other node can take it now"
 	case e.Row.Pinned != "" && e.Row.Pinned != owner.ID:
-		e.Next = fmt.Sprintf("it moves to %s, to which it is pinned, when that member is Up, open, has the role and is not silent", f.name(e.Row.Pinned))
+		e.Next = fmt.Sprintf("it moves to %s, to which it is pinned, when that member is Up, open, has the role and is not silent", f.displayName(e.Row.Pinned))
 	default:
 		e.Next = "no move planned"
 	}
 }
 
-func (f *Facts) moving(e *Explanation) {
+func (f *Facts) explainMoving(e *Explanation) {
 	to := "a member that can take it"
 	if e.Row.To != "" {
-		to = f.name(e.Row.To)
+		to = f.displayName(e.Row.To)
 	}
-	e.Why = fmt.Sprintf("it is moving from %s to %s; calls wait while the owner finishes its work", f.name(e.Row.Owner), to)
+	e.Why = fmt.Sprintf("it is moving from %s to %s; calls wait while the owner finishes its work", f.displayName(e.Row.Owner), to)
 	e.Next = fmt.Sprintf("when the owner has finished all calls that were sent to it, the shard is assigned to %s", to)
 	if f.MoveTimeout <= 0 || e.Since.IsZero() {
 		return
@@ -156,11 +156,11 @@ func (f *Facts) moving(e *Explanation) {
 	}
 }
 
-// notes adds the further facts about the shard.
-func (f *Facts) notes(e *Explanation) {
+// addNotes adds the further facts about the shard.
+func (f *Facts) addNotes(e *Explanation) {
 	note := func(format string, args ...any) { e.Notes = append(e.Notes, fmt.Sprintf(format, args...)) }
 	if e.Row.Pinned != "" {
-		note("pinned to %s", f.name(e.Row.Pinned))
+		note("pinned to %s", f.displayName(e.Row.Pinned))
 	}
 	if e.Row.Cordoned {
 		note("cordoned: it moves only when its owner leaves or dies")
@@ -170,7 +170,7 @@ func (f *Facts) notes(e *Explanation) {
 	}
 
 	if e.Row.Owner != "" {
-		switch f.cordon(e.Row.Owner) {
+		switch f.cordonOf(e.Row.Owner) {
 		case Cordoned:
 			note("its owner is cordoned: it gets no new shards")
 		case Draining:
@@ -185,13 +185,13 @@ func (f *Facts) notes(e *Explanation) {
 		if u.Mixed {
 			when = "in the rolling update under way"
 		}
-		note("moved %s %s, %s in all", times(e.Row.Moves.In(u.Number)), when, times(int(e.Row.Moves.Total)))
+		note("moved %s %s, %s in all", formatTimes(e.Row.Moves.In(u.Number)), when, formatTimes(int(e.Row.Moves.Total)))
 	} else {
-		note("moved %s", times(int(e.Row.Moves.Total)))
+		note("moved %s", formatTimes(int(e.Row.Moves.Total)))
 	}
 }
 
-func times(n int) string {
+func formatTimes(n int) string {
 	switch n {
 	case 0:
 		return "never"
@@ -203,8 +203,8 @@ func times(n int) string {
 	return fmt.Sprintf("%d times", n)
 }
 
-// planned returns what the next plan does with a shard, or else why its type waits.
-func (f *Facts) planned(key Key) (op Op, wait string, found bool) {
+// plannedOp returns what the next plan does with a shard, or else why its type waits.
+func (f *Facts) plannedOp(key Key) (op Op, wait string, found bool) {
 	d := Plan(f.Input, f.Policy)
 	for _, op := range d.Ops {
 		if op.Key == key {
@@ -229,8 +229,8 @@ func (f *Facts) member(id member.NodeID) (member.Member, bool) {
 	return member.Member{}, false
 }
 
-// name returns a member's name for people.
-func (f *Facts) name(id member.NodeID) string {
+// displayName returns a member's name for people.
+func (f *Facts) displayName(id member.NodeID) string {
 	m, ok := f.member(id)
 	if !ok {
 		return fmt.Sprintf("%s (not a member any more)", id)
@@ -241,7 +241,7 @@ func (f *Facts) name(id member.NodeID) string {
 	return m.String()
 }
 
-func (f *Facts) cordon(id member.NodeID) Cordon {
+func (f *Facts) cordonOf(id member.NodeID) Cordon {
 	if f.Cordoned == nil {
 		return Open
 	}

@@ -53,7 +53,7 @@ func (l *Loads) Report(t *Table, r LoadReport) {
 	l.last[r.Node] = nil
 	for _, s := range r.Shards {
 		if row, ok := t.Get(s.Key); ok && row.Owner == r.Node && validLoad(s.Load) {
-			l.of(t, s.Type).known[s.Shard] = float32(s.Load)
+			l.ensureType(t, s.Type).known[s.Shard] = float32(s.Load)
 			l.last[r.Node] = append(l.last[r.Node], s.Key)
 		}
 	}
@@ -63,7 +63,7 @@ func (l *Loads) Report(t *Table, r LoadReport) {
 	}
 	for name, load := range r.Rest {
 		if t.Shards(name) != nil && validLoad(load) {
-			l.of(t, name).rest[r.Node] = float32(load)
+			l.ensureType(t, name).rest[r.Node] = float32(load)
 		}
 	}
 }
@@ -78,7 +78,7 @@ func (l *Loads) Forget(id member.NodeID) {
 
 func validLoad(load float64) bool { return load >= 0 && load < math.MaxFloat32 }
 
-func (l *Loads) of(t *Table, name string) *typeLoads {
+func (l *Loads) ensureType(t *Table, name string) *typeLoads {
 	tl := l.types[name]
 	if n := len(t.Shards(name)); tl == nil || len(tl.known) != n {
 		tl = &typeLoads{known: make([]float32, n), rest: map[member.NodeID]float32{}}
@@ -110,8 +110,8 @@ func (tl *typeLoads) load(shard int, owner member.NodeID) (float64, bool) {
 	return float64(v), ok
 }
 
-// idle reports whether all known loads are zero, in which case every shard weighs 1.
-func (tl *typeLoads) idle() bool {
+// isIdle reports whether all known loads are zero, in which case every shard weighs 1.
+func (tl *typeLoads) isIdle() bool {
 	for _, load := range tl.rest {
 		if load > 0 {
 			return false
@@ -139,7 +139,7 @@ type weights struct {
 	load float64   // share that comes from load
 }
 
-func (w weights) of(shard int) float64 {
+func (w weights) forShard(shard int) float64 {
 	if w.by == nil {
 		return 1
 	}
@@ -150,7 +150,7 @@ func (w weights) of(shard int) float64 {
 // was measured.
 func (l *Loads) weigh(name string, tr *typeRows) (weights, map[member.NodeID]float64) {
 	plain := weights{unit: 1}
-	if l == nil || l.types[name] == nil || len(l.types[name].known) != len(tr.rows) || l.types[name].idle() {
+	if l == nil || l.types[name] == nil || len(l.types[name].known) != len(tr.rows) || l.types[name].isIdle() {
 		return plain, nil
 	}
 	tl := l.types[name]

@@ -36,15 +36,15 @@ func (u Update) next(members []member.Member, role string) Update {
 
 	if mixed && !u.Mixed {
 		u.Number++
-		u.Had = hadBefore(members, role)
+		u.Had = countOlderMembers(members, role)
 	}
 	u.Mixed = mixed
 	return u
 }
 
-// hadBefore counts the members with older versions. The update begins with the first member of the newest
+// countOlderMembers counts the members with older versions. The update begins with the first member of the newest
 // version, which is Joining or the only one.
-func hadBefore(members []member.Member, role string) int {
+func countOlderMembers(members []member.Member, role string) int {
 	newest, first := "", true
 	for _, m := range members {
 		if m.HasRole(role) && (m.Status == member.Joining || m.Status == member.Up) && (first || member.CompareVersions(m.AppVersion, newest) > 0) {

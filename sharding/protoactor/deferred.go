@@ -28,8 +28,8 @@ func (t *tree) awaitReplies(limit time.Duration, outstanding func() bool) {
 	}
 }
 
-// progressed wakes awaitReplies.
-func (t *tree) progressed() {
+// notifyProgress wakes awaitReplies.
+func (t *tree) notifyProgress() {
 	if t.dismissed.Load() {
 		t.progress.Notify()
 	}
@@ -60,7 +60,7 @@ func (t *tree) trackContinuation() (done func()) {
 	t.continuations.Add(1)
 	release := func() {
 		t.continuations.Add(-1)
-		t.progressed()
+		t.notifyProgress()
 	}
 	expiry := time.AfterFunc(sharding.DefaultTimeout, release)
 	return func() {
@@ -95,7 +95,7 @@ func (t *tree) forgetFuture(pid *actor.PID) {
 	if expiry := t.futures[pid]; expiry != nil {
 		expiry.Stop()
 		delete(t.futures, pid)
-		t.progressed()
+		t.notifyProgress()
 	}
 }
 

@@ -38,14 +38,14 @@ func (m *mailbox) RegisterHandlers(invoker actor.MessageInvoker, dispatcher acto
 func (m *mailbox) Start() {
 	m.Mailbox.Start()
 	if t := m.tree; m.top {
-		t.node.add(t)
+		t.node.addTree(t)
 	}
 }
 
 // InvokeUserMessage implements actor.MessageInvoker.
 func (m *mailbox) InvokeUserMessage(message any) {
 	if !m.tree.mayRun() {
-		m.drop(message)
+		m.reportDropped(message)
 		return
 	}
 	if m.top && !m.stopping && m.tree.failure.Load() != nil {
@@ -80,8 +80,8 @@ func growStack(i int) byte { // the result keeps the frame from being optimized 
 	return frame[i]
 }
 
-// drop reports a message that the top-level actor will not handle. The caller of a delivery gets an error instead.
-func (m *mailbox) drop(message any) {
+// reportDropped reports a message that the top-level actor will not handle. The caller of a delivery gets an error instead.
+func (m *mailbox) reportDropped(message any) {
 	if d := m.tree.current.Load(); !m.top || (d != nil && message == any(d.envelope)) {
 		return
 	}
@@ -97,7 +97,7 @@ func (m *mailbox) InvokeSystemMessage(message any) {
 	switch message := message.(type) {
 	case *actor.Failure:
 		if m.top { // its supervisor may escalate the failure
-			m.tree.failed(message.Reason)
+			m.tree.recordFailure(message.Reason)
 		}
 	case *actor.Stop:
 		m.stopping = true
@@ -119,10 +119,10 @@ func (m *mailbox) EscalateFailure(reason, message any) {
 	m.tree.logPanic(reason, debug.Stack())
 	if d := m.handling; d != nil {
 		m.handling = nil
-		m.tree.fail(d, sharding.Errorf(sharding.Failed, "the actor panicked: %v", reason))
+		m.tree.failDelivery(d, sharding.Errorf(sharding.Failed, "the actor panicked: %v", reason))
 	}
 	if m.top {
-		m.tree.failed(reason)
+		m.tree.recordFailure(reason)
 	}
 	// A guardian panics if its strategy escalates, which would terminate the node's process.
 	defer func() {

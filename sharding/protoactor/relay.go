@@ -78,11 +78,11 @@ func (l *lastReplies) swap(r *pb.Relay) uint64 {
 	return previous
 }
 
-// request sends a relayed letter, and passes the reply to its sender. It returns once the letter is queued.
-func (n *node) request(id string, l letter) {
+// sendRelayed sends a relayed letter, and passes the reply to its sender. It returns once the letter is queued.
+func (n *node) sendRelayed(id string, l letter) {
 	serial, ok := n.relay.begin()
 	if !ok {
-		n.undeliverable(l.to, l.sender, errTooManyRequests)
+		n.reportUndeliverable(l.to, l.sender, errTooManyRequests)
 		return
 	}
 
@@ -101,7 +101,7 @@ func (n *node) request(id string, l letter) {
 		if err == nil {
 			n.root.Send(l.sender, reply)
 		} else if sharding.CodeOf(err) != sharding.Timeout { // many requests never get a reply
-			n.report(l, err)
+			n.reportError(l, err)
 		}
 	}()
 	<-sent

@@ -21,7 +21,7 @@ const (
 // and stops after an error.
 func (n *node) publish(k link.Kind, topic string, batch *cluster.PubSubBatch, config *cluster.GrainCallConfig) (reply any, err error) {
 	deadline := time.Now().Add(config.Timeout)
-	for i, part := range split(batch.Envelopes) {
+	for i, part := range splitMessages(batch.Envelopes) {
 		reply, err = n.call(k, topic, cluster.TopicActorKind, &cluster.PubSubBatch{Envelopes: part}, config)
 		if err != nil && i > 0 {
 			return nil, sharding.Errorf(sharding.Lost, "the batch was partly published: %w", err)
@@ -34,9 +34,9 @@ func (n *node) publish(k link.Kind, topic string, batch *cluster.PubSubBatch, co
 	return reply, nil
 }
 
-// split divides messages into at least one part. If a message is too large for any call, they stay together, so that
+// splitMessages divides messages into at least one part. If a message is too large for any call, they stay together, so that
 // none is published.
-func split(messages []proto.Message) (parts [][]proto.Message) {
+func splitMessages(messages []proto.Message) (parts [][]proto.Message) {
 	start, total := 0, 0
 	for i, m := range messages {
 		size := proto.Size(m) + framing

@@ -31,7 +31,7 @@ func (k *kind) CheckConfig(c holdfast.Config) error {
 			break
 		}
 	}
-	return k.grains.check(c)
+	return k.grains.checkConfig(c)
 }
 
 // Definition implements sharding.Entity.
@@ -47,7 +47,7 @@ func (k *kind) Definition() *sharding.Definition {
 	attach := d.Init
 	d.Init = func(l sharding.Local) {
 		attach(l)
-		k.grains.attach(l).add(k)
+		k.grains.attach(l).addKind(k)
 	}
 
 	if background := d.Background; background != nil && k.source.Kind == cluster.TopicActorKind {

@@ -103,16 +103,16 @@ func newSubscriptions(g *Grains) *subscriptions {
 
 // Definition implements sharding.Entity.
 func (s *subscriptions) Definition() *sharding.Definition {
-	d := *s.placed(s.volatile.entity).Definition()
+	d := *s.limitToHosts(s.volatile.entity).Definition()
 	d.Init = func(l sharding.Local) { s.grains.attach(l).volatile = true }
 	return &d
 }
 
 // WithJournal returns the type that replaces s on a node with a journal.
-func (s *subscriptions) WithJournal() sharding.Entity { return s.placed(s.durable.entity) }
+func (s *subscriptions) WithJournal() sharding.Entity { return s.limitToHosts(s.durable.entity) }
 
-// placed keeps e off the nodes that host no topics.
-func (s *subscriptions) placed(e sharding.Entity) sharding.Entity {
+// limitToHosts keeps e off the nodes that host no topics.
+func (s *subscriptions) limitToHosts(e sharding.Entity) sharding.Entity {
 	if s.grains.kinds[cluster.TopicActorKind].remote {
 		return sharding.Proxy(e)
 	}

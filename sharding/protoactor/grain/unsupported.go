@@ -40,7 +40,7 @@ var (
 	managerActivator   = private.Find[remote.Remote, *actor.PID]("edpManager.activator")
 )
 
-func reject(err error) {
+func panicUnsupported(err error) {
 	panic(err) //nolint:forbidigo // the unsupported methods return no error
 }
 
@@ -56,9 +56,9 @@ func newRemote(system *actor.ActorSystem) *remote.Remote {
 	*managerConnections.Of(r) = connections
 	*managerSupervisor.Of(r) = trapPID(func() {
 		connections.Clear() // the next call must get here too
-		reject(errSendMessage)
+		panicUnsupported(errSendMessage)
 	})
-	*managerActivator.Of(r) = trapPID(func() { reject(errShutdown) })
+	*managerActivator.Of(r) = trapPID(func() { panicUnsupported(errShutdown) })
 	*remoteServer.Of(r) = grpc.NewServer() // Shutdown(false) only stops it, and thus has no effect
 
 	const name = "activator"
@@ -76,14 +76,14 @@ func rejectShutdown(c *cluster.Cluster) {
 		runtime.Callers(3, callers[:]) // skip Callers, this function and SetState
 		frame, _ := runtime.CallersFrames(callers[:]).Next()
 		if strings.HasSuffix(frame.Function, "protoactor-go/cluster.(*Cluster).Shutdown") {
-			reject(errShutdown)
+			panicUnsupported(errShutdown)
 		}
 		return actor.Closed
 	}
 }
 
 func rejectGossip(c *cluster.Cluster) {
-	disabled := trap(func() { reject(errGossip) })
+	disabled := trap(func() { panicUnsupported(errGossip) })
 	*gossiperPID.Of(c.Gossip) = trapPID(disabled)
 	*topologyConsensus.Of(c.MemberList) = disabled
 }

@@ -89,7 +89,7 @@ func (d *Detector) DelaysSession() bool {
 
 // Poll queries other members if the session is about to expire. It does not block, and must be called frequently.
 func (d *Detector) Poll() {
-	if d.cluster == nil || !d.due() {
+	if d.cluster == nil || !d.claimPoll() {
 		return
 	}
 	voters, _ := d.cluster.Voters()
@@ -130,8 +130,8 @@ func selectWitnesses(members []member.Member, voters []member.NodeID) (witnesses
 	return witnesses, max(len(witnesses)/2+1, len(witnesses)-1)
 }
 
-// due reports whether it is time to poll.
-func (d *Detector) due() bool {
+// claimPoll reports whether it is time to poll.
+func (d *Detector) claimPoll() bool {
 	now := time.Now()
 	left := d.cluster.SessionEnds().Sub(now)
 	d.mu.Lock()

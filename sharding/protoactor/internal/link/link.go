@@ -67,7 +67,7 @@ func Of(local sharding.Local) *Link {
 }
 
 func newLink(system *actor.ActorSystem, transport remote.Transport) *Link {
-	l := &Link{ToWire: unchanged, FromWire: unchanged, system: system, transport: transport, members: map[member.NodeID]member.Member{}}
+	l := &Link{ToWire: passThrough, FromWire: passThrough, system: system, transport: transport, members: map[member.NodeID]member.Member{}}
 	l.byAddress.Store(&map[string]member.Member{})
 	l.messages.link, l.events.link = l, l
 	registry := system.ProcessRegistry
@@ -102,17 +102,17 @@ func (l *Link) Members() map[string]member.Member { return *l.byAddress.Load() }
 // TableReset implements sharding.TableObserver.
 func (l *Link) TableReset(t sharding.TableView) {
 	clear(l.members)
-	l.update(t.Members)
+	l.updateMembers(t.Members)
 }
 
 // TableChanged implements sharding.TableObserver.
 func (l *Link) TableChanged(d sharding.TableDelta) {
 	if len(d.Members) > 0 {
-		l.update(d.Members)
+		l.updateMembers(d.Members)
 	}
 }
 
-func (l *Link) update(changed []member.Member) {
+func (l *Link) updateMembers(changed []member.Member) {
 	for _, m := range changed {
 		l.members[m.ID] = m
 		if m.Status >= member.Down {
@@ -154,8 +154,8 @@ func (l *Link) SendSystemMessage(pid *actor.PID, message any) {
 // Stop implements actor.Process.
 func (l *Link) Stop(pid *actor.PID) { l.SendUserMessage(pid, &actor.Stop{}) }
 
-// prepare encodes a message, and selects its lane.
-func (l *Link) prepare(to *actor.PID, message any) (remote.Lane, remote.Post, error) {
+// preparePost encodes a message, and selects its lane.
+func (l *Link) preparePost(to *actor.PID, message any) (remote.Lane, remote.Post, error) {
 	if l.transport == nil {
 		return nil, remote.Post{}, errTenants
 	}
@@ -180,7 +180,7 @@ func (l *Link) prepare(to *actor.PID, message any) (remote.Lane, remote.Post, er
 
 // send queues a message. It blocks while the lane is full.
 func (l *Link) send(to *actor.PID, message any) error {
-	lane, post, err := l.prepare(to, message)
+	lane, post, err := l.preparePost(to, message)
 	if err != nil {
 		return err
 	}
@@ -198,7 +198,7 @@ func (l *Link) send(to *actor.PID, message any) error {
 
 // trySend queues a message whose loss is harmless. It never blocks.
 func (l *Link) trySend(to *actor.PID, message any) {
-	if lane, post, err := l.prepare(to, message); err == nil {
+	if lane, post, err := l.preparePost(to, message); err == nil {
 		_ = lane.Post(post)
 	}
 }

@@ -33,7 +33,7 @@ func (l *Link) Decode(envelope *pb.Envelope) (any, error) {
 	return l.FromWire(message)
 }
 
-func unchanged(message any) (any, error) { return message, nil }
+func passThrough(message any) (any, error) { return message, nil }
 
 // EncodePID converts a PID, which may be nil.
 func EncodePID(pid *actor.PID) *pb.PID {

@@ -123,7 +123,7 @@ func (ws *watches) notify(w *watch, why actor.TerminatedReason) {
 
 // sendReliably repeats an idempotent message until node has accepted it, or either node has left. It never blocks.
 func (l *Link) sendReliably(node member.NodeID, to *actor.PID, message any) {
-	lane, post, err := l.prepare(to, message)
+	lane, post, err := l.preparePost(to, message)
 	if err != nil || lane.To().ID != node || l.system.IsStopped() {
 		return
 	}

@@ -115,10 +115,10 @@ type entry[M any] struct {
 type rare struct {
 	done chan struct{}
 	asks *pending
-	// asked is set while a message of Ask is handled. Only the actor's goroutine uses it.
-	asked    *pending
-	reason   error
-	failures []time.Time
+	// currentAsk is set while a message of Ask is handled. Only the actor's goroutine uses it.
+	currentAsk *pending
+	reason     error
+	failures   []time.Time
 }
 
 func newCell[M any](k *kind[M], b Behavior[M]) *cell[M] {
@@ -137,8 +137,8 @@ func initialFlags[M any](b Behavior[M]) uint32 {
 	return 0
 }
 
-// subject returns the behavior, or nil after the actor has stopped.
-func (c *cell[M]) subject() any {
+// currentBehavior returns the behavior, or nil after the actor has stopped.
+func (c *cell[M]) currentBehavior() any {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.behavior
@@ -185,10 +185,10 @@ func (c *cell[M]) name() string {
 	return fmt.Sprintf("%p", c)
 }
 
-func (c *cell[M]) set(f uint32)   { c.flags.Store(c.flags.Load() | f) }
-func (c *cell[M]) clear(f uint32) { c.flags.Store(c.flags.Load() &^ f) }
+func (c *cell[M]) setFlags(f uint32)   { c.flags.Store(c.flags.Load() | f) }
+func (c *cell[M]) clearFlags(f uint32) { c.flags.Store(c.flags.Load() &^ f) }
 
-func (c *cell[M]) refusing() bool {
+func (c *cell[M]) rejectsChildren() bool {
 	return c.flags.Load()&(flagStopping|flagRestarting|flagEnded) != 0
 }
 
@@ -279,24 +279,24 @@ func (c *cell[M]) unlinkAsk(p *pending) {
 	p.next, p.prev = nil, nil
 }
 
-// mark sets f and wakes the actor.
-func (c *cell[M]) mark(f uint32) {
+// setFlagsAndWake sets f and wakes the actor.
+func (c *cell[M]) setFlagsAndWake(f uint32) {
 	c.mu.Lock()
 	if c.flags.Load()&flagEnded == 0 {
-		c.set(f)
+		c.setFlags(f)
 	}
 	c.mu.Unlock()
 	c.wake()
 }
 
-func (c *cell[M]) stop() { c.mark(flagStopping) }
+func (c *cell[M]) stop() { c.setFlagsAndWake(flagStopping) }
 
 // wake makes the actor check its flags.
 func (c *cell[M]) wake() {
 	c.mu.Lock()
 	idle := c.flags.Load()&(flagScheduled|flagEnded) == 0
 	if idle {
-		c.set(flagScheduled)
+		c.setFlags(flagScheduled)
 	}
 	c.mu.Unlock()
 	if idle {
@@ -320,7 +320,7 @@ func (c *cell[M]) processOne() {
 }
 
 // run handles messages until the queue is empty, the behavior fails, or it has handled most and there are more.
-func (c *cell[M]) run(most int) (idle bool) {
+func (c *cell[M]) run(limit int) (idle bool) {
 	returned := false
 	defer func() {
 		if returned {
@@ -336,7 +336,7 @@ func (c *cell[M]) run(most int) (idle bool) {
 	}()
 
 	for n := 1; ; n++ {
-		if n > most && (c.queued.Load() > 0 || c.flags.Load()&flagsSpecial != 0) {
+		if n > limit && (c.queued.Load() > 0 || c.flags.Load()&flagsSpecial != 0) {
 			returned = true
 			return false
 		}
@@ -345,7 +345,7 @@ func (c *cell[M]) run(most int) (idle bool) {
 		}
 
 		if c.flags.Load()&flagsSpecial != 0 {
-			if c.lifecycle() {
+			if c.advanceLifecycle() {
 				returned = true
 				return true
 			}
@@ -366,13 +366,13 @@ func (c *cell[M]) run(most int) (idle bool) {
 func (c *cell[M]) handle(e entry[M]) {
 	if e.ask != nil {
 		e.ask.begun.Store(true)
-		c.rare.asked = e.ask // put has made rare
+		c.rare.currentAsk = e.ask // put has made rare
 	}
 	if err := c.behavior.Receive(c.context(), e.m); err != nil {
 		c.onFailure(err)
 	}
 	if e.ask != nil {
-		c.rare.asked = nil
+		c.rare.currentAsk = nil
 	}
 }
 
@@ -393,35 +393,35 @@ func (c *cell[M]) take() (e entry[M], took, idle bool) {
 	if f&flagsSpecial != 0 {
 		return e, false, false
 	}
-	e, took = c.oldest()
+	e, took = c.takeOldest()
 	if took {
 		return e, true, false
 	}
 	if f&flagDraining != 0 {
-		c.set(flagStopping)
+		c.setFlags(flagStopping)
 		return e, false, false
 	}
 	if q := c.queue.Load(); q != nil && cap(q.in)+cap(q.out) > 2*keepEntries {
 		c.queue.Store(nil)
 	}
-	c.clear(flagScheduled)
+	c.clearFlags(flagScheduled)
 	return e, false, true
 }
 
-// next removes the oldest queued message for the behavior that handles another.
-func (c *cell[M]) next() (m M, ok bool) {
+// takeNext removes the oldest queued message for the behavior that handles another.
+func (c *cell[M]) takeNext() (m M, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.flags.Load()&flagsSpecial != 0 || c.asksNext() {
+	if c.flags.Load()&flagsSpecial != 0 || c.isAskNext() {
 		return m, false
 	}
-	e, ok := c.oldest()
+	e, ok := c.takeOldest()
 	return e.m, ok
 }
 
-// asksNext reports whether the oldest queued message came from Ask. The actor's goroutine
+// isAskNext reports whether the oldest queued message came from Ask. The actor's goroutine
 // calls it, with the lock.
-func (c *cell[M]) asksNext() bool {
+func (c *cell[M]) isAskNext() bool {
 	q := c.queue.Load()
 	switch {
 	case c.flags.Load()&flagFirst != 0:
@@ -434,8 +434,8 @@ func (c *cell[M]) asksNext() bool {
 	return len(q.in) > 0 && q.in[0].ask != nil
 }
 
-// oldest removes the oldest queued message. The actor's goroutine calls it, with the lock.
-func (c *cell[M]) oldest() (e entry[M], ok bool) {
+// takeOldest removes the oldest queued message. The actor's goroutine calls it, with the lock.
+func (c *cell[M]) takeOldest() (e entry[M], ok bool) {
 	if c.flags.Load()&flagFirst != 0 {
 		return c.takeFirst(), true
 	}
@@ -456,7 +456,7 @@ func (c *cell[M]) oldest() (e entry[M], ok bool) {
 func (c *cell[M]) takeFirst() entry[M] {
 	e := c.first
 	c.first = entry[M]{}
-	c.clear(flagFirst)
+	c.clearFlags(flagFirst)
 	c.queued.Add(-1)
 	return e
 }
@@ -475,7 +475,7 @@ func (c *cell[M]) onFailure(reason error) {
 	c.mu.Lock()
 	var ask *pending
 	if c.rare != nil {
-		ask, c.rare.asked = c.rare.asked, nil
+		ask, c.rare.currentAsk = c.rare.currentAsk, nil
 	}
 
 	f := c.flags.Load()
@@ -487,10 +487,10 @@ func (c *cell[M]) onFailure(reason error) {
 		x := c.ensureRare()
 		restart = c.mayRestart(x)
 		if restart {
-			c.set(flagRestarting)
+			c.setFlags(flagRestarting)
 		} else {
 			x.reason = &RestartLimitError{MaxRestarts: int(c.maxRestarts), Err: reason}
-			c.set(flagStopping)
+			c.setFlags(flagStopping)
 		}
 	}
 	c.mu.Unlock()
@@ -504,7 +504,7 @@ func (c *cell[M]) onFailure(reason error) {
 	}
 	c.system.logger.Warn("actor failed", attrs...)
 	if fn := c.system.events.Restarted; fn != nil && restart {
-		c.system.guard(func() { fn(c.name(), reason) })
+		c.system.callHook(func() { fn(c.name(), reason) })
 	}
 }
 

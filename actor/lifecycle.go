@@ -4,22 +4,22 @@ import (
 	proto "github.com/asynkron/protoactor-go/actor"
 )
 
-// lifecycle performs the next step of starting, restarting or ending. It marks each
+// advanceLifecycle performs the next step of starting, restarting or ending. It marks each
 // step before it calls a hook. If the hook panics, run recovers, and the next call
 // continues with the step after it. idle means that the actor has nothing to do now.
-func (c *cell[M]) lifecycle() (idle bool) {
+func (c *cell[M]) advanceLifecycle() (idle bool) {
 	f := c.flags.Load()
 	if f&(flagStopping|flagRestarting) == 0 {
 		c.start()
 		return false
 	}
-	if !c.childrenEnded(f) {
+	if !c.advanceChildrenStop(f) {
 		return true
 	}
 
 	f = c.flags.Load()
 	if f&flagSkipStopped == 0 {
-		c.update(flagSkipStopped, 0)
+		c.updateFlags(flagSkipStopped, 0)
 		if b, ok := c.behavior.(Stopper[M]); ok {
 			b.Stopped(c.context())
 		}
@@ -27,13 +27,13 @@ func (c *cell[M]) lifecycle() (idle bool) {
 	}
 
 	if f&flagStopping != 0 {
-		return c.end()
+		return c.advanceStop()
 	}
 	c.restart()
 	return false
 }
 
-func (c *cell[M]) update(set, unset uint32) {
+func (c *cell[M]) updateFlags(set, unset uint32) {
 	c.mu.Lock()
 	c.flags.Store(c.flags.Load()&^unset | set)
 	c.mu.Unlock()
@@ -41,7 +41,7 @@ func (c *cell[M]) update(set, unset uint32) {
 
 // start calls Started. Stopped is called later only if Started returned without error.
 func (c *cell[M]) start() {
-	c.update(0, flagUnstarted)
+	c.updateFlags(0, flagUnstarted)
 	b, ok := c.behavior.(Starter[M])
 	if ok {
 		if err := b.Started(c.context()); err != nil {
@@ -49,7 +49,7 @@ func (c *cell[M]) start() {
 			return
 		}
 	}
-	c.update(0, flagSkipStopped)
+	c.updateFlags(0, flagSkipStopped)
 }
 
 // restart replaces the behavior. Asks that the old behavior had started handling fail,
@@ -58,31 +58,31 @@ func (c *cell[M]) restart() {
 	c.failAsks(true)
 	b, err := callNew(c.newBehavior)
 	if err != nil {
-		c.update(0, flagRestarting)
+		c.updateFlags(0, flagRestarting)
 		c.onFailure(err)
 		return
 	}
 	c.mu.Lock()
 	c.behavior = b
 	c.mu.Unlock()
-	c.update(initialFlags(b), flagRestarting|flagSkipStopped|flagChildrenStopping)
+	c.updateFlags(initialFlags(b), flagRestarting|flagSkipStopped|flagChildrenStopping)
 }
 
-// childrenEnded asks the children to stop and reports whether all have ended. If not,
+// advanceChildrenStop asks the children to stop and reports whether all have ended. If not,
 // it marks the actor idle, and the last child wakes it.
-func (c *cell[M]) childrenEnded(f uint32) bool {
+func (c *cell[M]) advanceChildrenStop(f uint32) bool {
 	if f&flagChildrenStopping == 0 {
-		c.update(flagChildrenStopping, 0)
+		c.updateFlags(flagChildrenStopping, 0)
 		c.system.stopChildren(&c.node)
 	}
-	if c.system.childless(&c.node) {
+	if c.system.isChildless(&c.node) {
 		return true
 	}
 
-	c.update(0, flagScheduled)
+	c.updateFlags(0, flagScheduled)
 	// If the last child ended before the flag was cleared, it did not wake this actor,
 	// so check again.
-	if !c.system.childless(&c.node) {
+	if !c.system.isChildless(&c.node) {
 		return false
 	}
 
@@ -91,15 +91,15 @@ func (c *cell[M]) childrenEnded(f uint32) bool {
 	if c.flags.Load()&flagScheduled != 0 {
 		return false // another goroutine runs it now
 	}
-	c.set(flagScheduled)
+	c.setFlags(flagScheduled)
 	return true
 }
 
-// end returns the queued messages, reports the end, and removes the actor from the
+// advanceStop returns the queued messages, reports the end, and removes the actor from the
 // tree.
-func (c *cell[M]) end() bool {
+func (c *cell[M]) advanceStop() bool {
 	c.mu.Lock()
-	e, ok := c.oldest()
+	e, ok := c.takeOldest()
 	c.mu.Unlock()
 	if ok {
 		c.reportDeadLetter(e)
@@ -113,11 +113,11 @@ func (c *cell[M]) end() bool {
 		c.invoker.InvokeSystemMessage(c.system.stop)
 	}
 
-	reason := c.reason()
+	reason := c.stopReason()
 	if c.flags.Load()&flagReported == 0 {
-		c.update(flagReported, 0)
+		c.updateFlags(flagReported, 0)
 		if fn := c.system.events.Stopped; fn != nil {
-			c.system.guard(func() { fn(c.name(), reason) })
+			c.system.callHook(func() { fn(c.name(), reason) })
 		}
 		if c.stopped != nil {
 			c.stopped(reason)
@@ -126,7 +126,7 @@ func (c *cell[M]) end() bool {
 	}
 
 	c.mu.Lock()
-	c.set(flagEnded)
+	c.setFlags(flagEnded)
 	c.behavior = nil
 	c.queue.Store(nil)
 	if !c.shared {
@@ -140,7 +140,7 @@ func (c *cell[M]) end() bool {
 	return true
 }
 
-func (c *cell[M]) reason() error {
+func (c *cell[M]) stopReason() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.rare == nil {
@@ -154,7 +154,7 @@ func (c *cell[M]) reason() error {
 func (c *cell[M]) reportDeadLetter(e entry[M]) {
 	c.system.deadLetters.Add(1)
 	if fn := c.system.events.DeadLetter; fn != nil {
-		c.system.guard(func() { fn(c.name(), e.m) })
+		c.system.callHook(func() { fn(c.name(), e.m) })
 	}
 	if c.undelivered != nil {
 		c.undelivered(e.m)
@@ -189,12 +189,12 @@ func (c *cell[M]) RegisterHandlers(invoker proto.MessageInvoker, _ proto.Dispatc
 // Start is called by protoactor when the actor is registered.
 func (c *cell[M]) Start() {
 	if fn := c.system.events.Spawned; fn != nil {
-		c.system.guard(func() { fn(c.name()) })
+		c.system.callHook(func() { fn(c.name()) })
 	}
 	c.mu.Lock()
 	busy := c.flags.Load()&(flagsSpecial|flagDraining) != 0 || c.queued.Load() > 0
 	if !busy {
-		c.clear(flagScheduled)
+		c.clearFlags(flagScheduled)
 	}
 	c.mu.Unlock()
 	if busy {
@@ -209,7 +209,7 @@ func (c *cell[M]) PostUserMessage(m any) {
 	}
 	c.system.deadLetters.Add(1)
 	if fn := c.system.events.DeadLetter; fn != nil {
-		c.system.guard(func() { fn(c.name(), m) })
+		c.system.callHook(func() { fn(c.name(), m) })
 	}
 }
 

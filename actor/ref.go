@@ -75,7 +75,7 @@ func (r Ref[M]) Recall() []M {
 // to interrupt it. An actor must not drain itself, because that would deadlock.
 func (r Ref[M]) Drain(ctx context.Context) error {
 	if r.c != nil {
-		r.c.mark(flagDraining)
+		r.c.setFlagsAndWake(flagDraining)
 	}
 	return r.Wait(ctx)
 }
@@ -116,7 +116,7 @@ func (r Ref[M]) Err() error {
 	if r.c == nil || r.c.flags.Load()&flagEnded == 0 {
 		return nil
 	}
-	return r.c.reason()
+	return r.c.stopReason()
 }
 
 // Queued returns the number of queued messages.
@@ -166,7 +166,7 @@ func (x *Context[M]) Name() string { return x.cell.name() }
 // Next dequeues the next message, so that a behavior can process messages in batches.
 // ok is false if the queue is empty, if the next message was sent by Ask, or if the
 // actor must do something else first, such as stop.
-func (x *Context[M]) Next() (m M, ok bool) { return x.cell.next() }
+func (x *Context[M]) Next() (m M, ok bool) { return x.cell.takeNext() }
 
 // Stop stops the actor after the current message.
 func (x *Context[M]) Stop() { x.cell.stop() }

@@ -17,15 +17,15 @@ type node struct {
 type owner interface {
 	stop()
 	wake()
-	// refusing reports whether new children are rejected.
-	refusing() bool
+	// rejectsChildren reports whether new children are rejected.
+	rejectsChildren() bool
 }
 
 // link adds n below parent, unless parent is stopping or restarting.
 func (s *System) link(parent, n *node) bool {
 	s.tree.Lock()
 	defer s.tree.Unlock()
-	if s.closing || (parent.owner != nil && parent.owner.refusing()) {
+	if s.closing || (parent.owner != nil && parent.owner.rejectsChildren()) {
 		return false
 	}
 	n.parent = parent
@@ -63,7 +63,7 @@ func (s *System) unlink(n *node) {
 	}
 }
 
-func (s *System) childless(n *node) bool {
+func (s *System) isChildless(n *node) bool {
 	s.tree.Lock()
 	defer s.tree.Unlock()
 	return n.first == nil

@@ -49,7 +49,7 @@ func mixture(t *testing.T, random *rand.Rand) {
 	s := mustNew(t, cfg)
 	release := make(chan struct{})
 	defer close(release)
-	phases := s.names()
+	phases := s.phaseNames()
 	add := func() {
 		phase := phases[random.IntN(len(phases))]
 		d := time.Duration(random.Int64N(int64(2 * cfg.Deadline)))
@@ -175,7 +175,7 @@ func TestCustomReasonsHaveNameAndExitCode(t *testing.T) {
 	if r := s.Report(); r.ReasonName != "licence-expired" || s.ExitCode() != 42 || r.ExitCode != 42 {
 		t.Errorf("got %q and %d, want licence-expired and 42", r.ReasonName, s.ExitCode())
 	}
-	if f := s.facts(ClusterLeaving); f.Name != "cluster-leaving" || f.ExitCode != 3 {
+	if f := s.factsOf(ClusterLeaving); f.Name != "cluster-leaving" || f.ExitCode != 3 {
 		t.Errorf("got %+v, want its own name and 3", f)
 	}
 

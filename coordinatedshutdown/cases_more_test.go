@@ -298,7 +298,7 @@ func TestDerivedCases(t *testing.T) {
 					began := time.Now()
 					sig := make(chan os.Signal, 1)
 					sig <- os.Interrupt
-					if err := s.signals(t.Context(), sig, nil); err != nil || time.Since(began) != 2*time.Second {
+					if err := s.handleSignals(t.Context(), sig, nil); err != nil || time.Since(began) != 2*time.Second {
 						t.Errorf("got %v after %s, want the end of the run after 2s", err, time.Since(began))
 					}
 				default:

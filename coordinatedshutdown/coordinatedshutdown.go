@@ -85,7 +85,7 @@ func newShutdown(cfg Config, plan []Phase) *Shutdown {
 func (s *Shutdown) AddTask(phase, name string, timeout time.Duration, run func(ctx context.Context) error) (cancel func(), err error) {
 	at := s.indexOf(phase)
 	if at < 0 {
-		return nil, fmt.Errorf("%w %q of task %q; the phases are %s", ErrUnknownPhase, phase, name, s.names())
+		return nil, fmt.Errorf("%w %q of task %q; the phases are %s", ErrUnknownPhase, phase, name, s.phaseNames())
 	}
 	p := s.plan[at]
 	switch {
@@ -111,10 +111,10 @@ func (s *Shutdown) AddTask(phase, name string, timeout time.Duration, run func(c
 
 	s.count++
 	s.tasks[at] = append(s.tasks[at], t)
-	return func() { s.cancel(at, t) }, nil
+	return func() { s.removeTask(at, t) }, nil
 }
 
-func (s *Shutdown) cancel(at int, t *task) {
+func (s *Shutdown) removeTask(at int, t *task) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if i := slices.Index(s.tasks[at], t); i >= 0 {
@@ -127,7 +127,7 @@ func (s *Shutdown) indexOf(phase string) int {
 	return slices.IndexFunc(s.plan, func(p Phase) bool { return p.Name == phase })
 }
 
-func (s *Shutdown) names() []string {
+func (s *Shutdown) phaseNames() []string {
 	var names []string
 	for _, p := range s.plan {
 		names = append(names, p.Name)

@@ -51,8 +51,8 @@ type ReasonFacts struct {
 	ExitCode int
 }
 
-// facts returns the facts of a reason, including changes by Config.Reasons.
-func (s *Shutdown) facts(r Reason) ReasonFacts {
+// factsOf returns the facts of a reason, including changes by Config.Reasons.
+func (s *Shutdown) factsOf(r Reason) ReasonFacts {
 	name, code := reasonFacts(r)
 	f := ReasonFacts{Name: name, ExitCode: code}
 	if own, ok := s.reasons[r]; ok {

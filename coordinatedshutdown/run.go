@@ -33,21 +33,21 @@ func (s *Shutdown) Run(ctx context.Context, reason Reason) error {
 func (s *Shutdown) RunFrom(ctx context.Context, reason Reason, from string) error {
 	at := s.indexOf(from)
 	if at < 0 {
-		return fmt.Errorf("%w %q to run from; the phases are %s", ErrUnknownPhase, from, s.names())
+		return fmt.Errorf("%w %q to run from; the phases are %s", ErrUnknownPhase, from, s.phaseNames())
 	}
 	return s.runAt(ctx, reason, at)
 }
 
 func (s *Shutdown) runAt(ctx context.Context, reason Reason, from int) error {
-	if first, err := s.begin(ctx, reason, from); err != nil {
+	if first, err := s.beginRun(ctx, reason, from); err != nil {
 		return err
 	} else if !first {
 		return s.wait(ctx)
 	}
 
-	s.logger.InfoContext(ctx, "coordinated shutdown begins", slog.String("reason", s.facts(reason).Name), slog.Duration("deadline", s.deadline))
+	s.logger.InfoContext(ctx, "coordinated shutdown begins", slog.String("reason", s.factsOf(reason).Name), slog.Duration("deadline", s.deadline))
 	if fn := s.events.Started; fn != nil {
-		s.guard(func() { fn(reason) })
+		s.callHook(func() { fn(reason) })
 	}
 	timed, stop := context.WithTimeoutCause(ctx, s.deadline, ErrDeadline)
 	defer stop()
@@ -56,12 +56,12 @@ func (s *Shutdown) runAt(ctx context.Context, reason Reason, from int) error {
 	for at := from; at < len(s.plan) && err == nil; at++ {
 		err = s.runPhase(timed, at)
 	}
-	s.end(ctx, err)
+	s.finishRun(ctx, err)
 	return err
 }
 
-// begin starts the run, unless it has been started.
-func (s *Shutdown) begin(ctx context.Context, reason Reason, from int) (first bool, err error) {
+// beginRun starts the run, unless it has been started.
+func (s *Shutdown) beginRun(ctx context.Context, reason Reason, from int) (first bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.report.Started {
@@ -72,7 +72,7 @@ func (s *Shutdown) begin(ctx context.Context, reason Reason, from int) (first bo
 	}
 
 	s.report.Started, s.report.Reason = true, reason
-	f := s.facts(reason)
+	f := s.factsOf(reason)
 	s.report.ReasonName, s.report.ExitCode = f.Name, f.ExitCode
 	s.startedAt = time.Now()
 	s.firstOpenPhase = from
@@ -94,7 +94,7 @@ func (s *Shutdown) wait(ctx context.Context) error {
 	}
 }
 
-func (s *Shutdown) end(ctx context.Context, err error) {
+func (s *Shutdown) finishRun(ctx context.Context, err error) {
 	s.mu.Lock()
 	s.firstOpenPhase = len(s.plan)
 	s.report.Ended, s.report.Err = true, err
@@ -114,7 +114,7 @@ func (s *Shutdown) end(ctx context.Context, err error) {
 
 	s.logger.Log(ctx, level, "coordinated shutdown ended", r.attrs()...)
 	if fn := s.events.Ended; fn != nil {
-		s.guard(func() { fn(r) })
+		s.callHook(func() { fn(r) })
 	}
 	close(s.ended)
 }
@@ -131,7 +131,7 @@ func (s *Shutdown) runPhase(ctx context.Context, at int) error {
 	tasks := s.closePhase(at)
 	if p.Disabled {
 		s.logger.InfoContext(ctx, "shutdown phase is disabled", slog.String("phase", p.Name), slog.Int("tasks", len(tasks)))
-		s.record(at, PhaseReport{Name: p.Name, Timeout: p.Timeout, Outcome: Skipped})
+		s.recordPhase(at, PhaseReport{Name: p.Name, Timeout: p.Timeout, Outcome: Skipped})
 		return nil
 	}
 
@@ -139,7 +139,7 @@ func (s *Shutdown) runPhase(ctx context.Context, at int) error {
 		return &PhaseError{Phase: p.Name, Err: context.Cause(ctx)}
 	}
 	if len(tasks) == 0 {
-		s.record(at, PhaseReport{Name: p.Name, Timeout: p.Timeout, Outcome: Done})
+		s.recordPhase(at, PhaseReport{Name: p.Name, Timeout: p.Timeout, Outcome: Done})
 		return nil
 	}
 
@@ -147,28 +147,28 @@ func (s *Shutdown) runPhase(ctx context.Context, at int) error {
 	for i, t := range tasks {
 		rep.Tasks[i] = TaskReport{Name: t.name}
 	}
-	s.record(at, rep.clone())
+	s.recordPhase(at, rep.clone())
 	if fn := s.events.PhaseStarted; fn != nil {
-		s.guard(func() { fn(p.Name) })
+		s.callHook(func() { fn(p.Name) })
 	}
 
-	bad := s.runTasks(ctx, p, tasks, &rep)
-	s.record(at, rep.clone())
+	firstFailed := s.runTasks(ctx, p, tasks, &rep)
+	s.recordPhase(at, rep.clone())
 	if fn := s.events.PhaseEnded; fn != nil {
-		s.guard(func() { fn(rep.clone()) })
+		s.callHook(func() { fn(rep.clone()) })
 	}
 	if rep.Outcome == Cut {
 		return &PhaseError{Phase: p.Name, Err: context.Cause(ctx)}
 	}
-	if p.Abort && bad >= 0 {
-		return &PhaseError{Phase: p.Name, Task: rep.Tasks[bad].Name, Err: rep.Tasks[bad].Err}
+	if p.Abort && firstFailed >= 0 {
+		return &PhaseError{Phase: p.Name, Task: rep.Tasks[firstFailed].Name, Err: rep.Tasks[firstFailed].Err}
 	}
 	return nil
 }
 
 // runTasks runs tasks until all have returned or the phase times out, and fills in
 // rep. It returns the index of the first task that failed or timed out, or -1.
-func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *PhaseReport) (bad int) {
+func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *PhaseReport) (firstFailed int) {
 	began := time.Now()
 	phase, cancel := context.WithTimeoutCause(ctx, p.Timeout, ErrTimeout)
 	defer cancel()
@@ -181,7 +181,7 @@ func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *Ph
 		go func() { runTask(running, i, t, results) }()
 	}
 	left := len(tasks)
-	bad = -1
+	firstFailed = -1
 	ended := make([]bool, len(tasks))
 	add := func(r result) {
 		left--
@@ -192,8 +192,8 @@ func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *Ph
 		}
 		rep.Outcome = Failed
 		s.logger.WarnContext(ctx, "shutdown task failed", slog.String("phase", p.Name), slog.String("task", r.rep.Name), slog.Duration("spent", round(r.rep.Spent)), slog.String("error", r.rep.Err.Error()))
-		if bad < 0 {
-			bad = r.at
+		if firstFailed < 0 {
+			firstFailed = r.at
 			if p.Abort {
 				// The run is aborting, so cancel the other tasks.
 				abort(fmt.Errorf("task %s failed: %w", r.rep.Name, r.rep.Err))
@@ -216,7 +216,7 @@ func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *Ph
 		if rep.Outcome == Running {
 			rep.Outcome = Done
 		}
-		return bad
+		return firstFailed
 	}
 
 	rep.Outcome = Overdue
@@ -230,12 +230,12 @@ func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *Ph
 		rep.Tasks[i].Hung = true
 		rep.Tasks[i].Spent = rep.Spent
 		rep.Tasks[i].Err = fmt.Errorf("task has not returned by the end of its phase: %w", context.Cause(phase))
-		if bad < 0 {
-			bad = i
+		if firstFailed < 0 {
+			firstFailed = i
 		}
 		s.logger.WarnContext(ctx, "shutdown task hangs", slog.String("phase", p.Name), slog.String("task", rep.Tasks[i].Name), slog.Duration("timeout", p.Timeout))
 	}
-	return bad
+	return firstFailed
 }
 
 // runTask runs t, and always sends a result.
@@ -271,14 +271,14 @@ func (s *Shutdown) closePhase(at int) []*task {
 	return tasks
 }
 
-func (s *Shutdown) record(at int, rep PhaseReport) {
+func (s *Shutdown) recordPhase(at int, rep PhaseReport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.report.Phases[at] = rep
 }
 
-// guard recovers and logs a panic of an event hook, so that it does not stop the run.
-func (s *Shutdown) guard(hook func()) {
+// callHook recovers and logs a panic of an event hook, so that it does not stop the run.
+func (s *Shutdown) callHook(hook func()) {
 	defer func() {
 		if v := recover(); v != nil {
 			s.logger.Error("event hook panicked", slog.Any("reason", v))

@@ -23,10 +23,10 @@ func (s *Shutdown) Signals(ctx context.Context, exit func(code int)) error {
 	got := make(chan os.Signal, 4)
 	signal.Notify(got, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(got)
-	return s.signals(ctx, got, exit)
+	return s.handleSignals(ctx, got, exit)
 }
 
-func (s *Shutdown) signals(ctx context.Context, got <-chan os.Signal, exit func(code int)) error {
+func (s *Shutdown) handleSignals(ctx context.Context, got <-chan os.Signal, exit func(code int)) error {
 	var (
 		detached   = context.WithoutCancel(ctx)
 		quit       = ctx.Done()

@@ -75,7 +75,7 @@ func LookUpStopTimeout(ctx context.Context, getenv func(string) string) (StopTim
 		return t, nil
 	}
 
-	launch, err := launchType(ctx, uri)
+	launch, err := fetchLaunchType(ctx, uri)
 	switch {
 	case err != nil && t.Known == 0:
 		t.Warning = fmt.Sprintf("the task metadata cannot be read (%v), and %s is not set", err, StopTimeoutEnv)
@@ -104,8 +104,8 @@ func parseSeconds(text string) (time.Duration, error) {
 	return d, err
 }
 
-// launchType reads the launch type from the task metadata.
-func launchType(ctx context.Context, uri string) (string, error) {
+// fetchLaunchType reads the launch type from the task metadata.
+func fetchLaunchType(ctx context.Context, uri string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(uri, "/")+"/task", http.NoBody)

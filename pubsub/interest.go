@@ -41,15 +41,15 @@ type peer struct {
 
 	// If all is set, the next announcement contains every subscription. Otherwise it
 	// contains only pending, where true marks an added topic and false a removed one.
-	all     bool
-	pending map[uint64]bool
-	sending bool   // an announcement is in flight
-	told    uint64 // version of the last announcement
-	retry   wait.Backoff
-	at      time.Time // when to retry a failed announcement
+	all         bool
+	pending     map[uint64]bool
+	sending     bool   // an announcement is in flight
+	sentVersion uint64 // version of the last announcement
+	retry       wait.Backoff
+	retryAt     time.Time // when to retry a failed announcement
 }
 
-func (p *peer) informed() bool { return !p.all && !p.sending && len(p.pending) == 0 }
+func (p *peer) isUpToDate() bool { return !p.all && !p.sending && len(p.pending) == 0 }
 
 // TableReset implements sharding.TableObserver.
 func (ps *PubSub) TableReset(t sharding.TableView) {
@@ -58,11 +58,11 @@ func (ps *PubSub) TableReset(t sharding.TableView) {
 	present := map[member.NodeID]struct{}{}
 	for _, m := range t.Members {
 		present[m.ID] = struct{}{}
-		ps.member(m)
+		ps.updatePeer(m)
 	}
 	for id := range ps.peers {
 		if _, ok := present[id]; !ok {
-			ps.leave(id)
+			ps.removePeer(id)
 		}
 	}
 }
@@ -75,17 +75,17 @@ func (ps *PubSub) TableChanged(d sharding.TableDelta) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, m := range d.Members {
-		ps.member(m)
+		ps.updatePeer(m)
 	}
 }
 
-// member adds or removes a peer based on its membership status. ps.mu must be held.
-func (ps *PubSub) member(m member.Member) {
+// updatePeer adds or removes a peer based on its membership status. ps.mu must be held.
+func (ps *PubSub) updatePeer(m member.Member) {
 	if m.ID == ps.self.ID {
 		return
 	}
 	if m.Status == member.Down || m.Status == member.Removed {
-		ps.leave(m.ID)
+		ps.removePeer(m.ID)
 		return
 	}
 	if ps.peers[m.ID] != nil || ps.stopped {
@@ -98,29 +98,29 @@ func (ps *PubSub) member(m member.Member) {
 	ps.wakeup.Notify()
 }
 
-func (ps *PubSub) leave(id member.NodeID) {
+func (ps *PubSub) removePeer(id member.NodeID) {
 	p := ps.peers[id]
 	if p == nil {
 		return
 	}
 	delete(ps.peers, id)
 	for h := range p.topics {
-		ps.unsubscribed(p, h)
+		ps.removeRemoteSubscriber(p, h)
 	}
 	ps.wakeSettled()
 }
 
-// interested records that this node subscribed to a topic (on) or unsubscribed from it.
+// recordInterest records that this node subscribed to a topic (on) or unsubscribed from it.
 // ps.mu must be held.
-func (ps *PubSub) interested(name string, on bool) {
+func (ps *PubSub) recordInterest(name string, on bool) {
 	h := hashOf(name)
 	before := ps.hashes[h]
 	if on {
 		ps.hashes[h]++
-		ps.count(h, 1)
+		ps.adjustInterest(h, 1)
 	} else {
 		ps.hashes[h]--
-		ps.count(h, -1)
+		ps.adjustInterest(h, -1)
 	}
 
 	if ps.hashes[h] == 0 {
@@ -149,17 +149,17 @@ func (ps *PubSub) announce(now time.Time) (next time.Time) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, p := range ps.peers {
-		if p.sending || p.informed() {
+		if p.sending || p.isUpToDate() {
 			continue
 		}
-		if now.Before(p.at) {
-			if next.IsZero() || p.at.Before(next) {
-				next = p.at
+		if now.Before(p.retryAt) {
+			if next.IsZero() || p.retryAt.Before(next) {
+				next = p.retryAt
 			}
 			continue
 		}
 
-		a := announcement{all: p.all, version: p.told + 1, base: p.told}
+		a := announcement{all: p.all, version: p.sentVersion + 1, base: p.sentVersion}
 		if p.all {
 			for h := range ps.hashes {
 				a.added = append(a.added, h)
@@ -174,45 +174,45 @@ func (ps *PubSub) announce(now time.Time) (next time.Time) {
 			}
 		}
 
-		p.told++
+		p.sentVersion++
 		p.all, p.pending, p.sending = false, nil, true
 		err := p.control.Post(remote.Post{
 			Service: service, Payload: encodeAnnounce(&a), Deadline: now.Add(ps.cfg.AnnounceTimeout),
-			Done: func(reply []byte, err error) { ps.acknowledged(p, err == nil && acknowledges(reply)) },
+			Done: func(reply []byte, err error) { ps.onAnnounceReply(p, err == nil && isAcknowledgment(reply)) },
 		})
 		if err != nil {
-			p.failed(now)
-			if next.IsZero() || p.at.Before(next) {
-				next = p.at
+			p.scheduleFullAnnouncement(now)
+			if next.IsZero() || p.retryAt.Before(next) {
+				next = p.retryAt
 			}
 		}
 	}
 	return next
 }
 
-// acknowledged handles the reply to an announcement.
-func (ps *PubSub) acknowledged(p *peer, ok bool) {
+// onAnnounceReply handles the reply to an announcement.
+func (ps *PubSub) onAnnounceReply(p *peer, ok bool) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ok {
-		p.sending, p.at = false, time.Time{}
+		p.sending, p.retryAt = false, time.Time{}
 		p.retry.Reset()
 	} else {
-		p.failed(time.Now())
+		p.scheduleFullAnnouncement(time.Now())
 	}
 	ps.wakeSettled()
 	ps.wakeup.Notify()
 }
 
-// failed schedules a full announcement, because the peer may or may not have applied
+// scheduleFullAnnouncement schedules a full announcement, because the peer may or may not have applied
 // the last one.
-func (p *peer) failed(now time.Time) {
+func (p *peer) scheduleFullAnnouncement(now time.Time) {
 	p.sending, p.all, p.pending = false, true, nil
-	p.at = now.Add(p.retry.Next())
+	p.retryAt = now.Add(p.retry.Next())
 }
 
-// announced applies a peer's announcement. It returns false to request a full resend.
-func (ps *PubSub) announced(from member.NodeID, in *message) bool {
+// applyAnnouncement applies a peer's announcement. It returns false to request a full resend.
+func (ps *PubSub) applyAnnouncement(from member.NodeID, in *message) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	p := ps.peers[from]
@@ -244,21 +244,21 @@ func (ps *PubSub) announced(from member.NodeID, in *message) bool {
 		if _, ok := p.topics[h]; !ok {
 			p.topics[h] = struct{}{}
 			ps.remote[h] = append(ps.remote[h], p)
-			ps.count(h, 1)
+			ps.adjustInterest(h, 1)
 		}
 	}
 
 	for _, h := range a.removed {
 		if _, ok := p.topics[h]; ok {
 			delete(p.topics, h)
-			ps.unsubscribed(p, h)
+			ps.removeRemoteSubscriber(p, h)
 		}
 	}
 	return true
 }
 
-func (ps *PubSub) unsubscribed(p *peer, h uint64) {
-	ps.count(h, -1)
+func (ps *PubSub) removeRemoteSubscriber(p *peer, h uint64) {
+	ps.adjustInterest(h, -1)
 	left := slices.DeleteFunc(ps.remote[h], func(q *peer) bool { return q == p })
 	if len(left) == 0 {
 		delete(ps.remote, h)
@@ -284,7 +284,7 @@ func (ps *PubSub) Settle(ctx context.Context) error {
 		settled, stopped := ps.settled, ps.stopped
 		missing := 0
 		for _, p := range ps.peers {
-			if !p.informed() {
+			if !p.isUpToDate() {
 				missing++
 			}
 		}

@@ -188,7 +188,7 @@ func (ps *PubSub) stop() {
 	ps.mu.Unlock()
 	for _, t := range topics {
 		for _, s := range t.subscribers {
-			s.end()
+			s.closeChannel()
 		}
 	}
 }
@@ -206,7 +206,7 @@ func (ps *PubSub) receive(m remote.Message) {
 	}
 
 	if in.kind == kindAnnounce {
-		ok := ps.announced(m.From.ID, &in)
+		ok := ps.applyAnnouncement(m.From.ID, &in)
 		if m.Reply != nil {
 			m.Reply(announceReply(ok), nil)
 		}
@@ -266,7 +266,7 @@ func (ps *PubSub) Stats() Stats {
 		s.Subscribers += len(t.subscribers)
 	}
 	for _, p := range ps.peers {
-		if p.informed() {
+		if p.isUpToDate() {
 			s.Informed++
 		}
 	}

@@ -59,10 +59,10 @@ type topic struct {
 type subscriber interface {
 	// offer tries to enqueue a message and returns the number delivered and dropped.
 	offer(v any) (delivered, dropped int)
-	// moved updates the subscriber's index in topic.subscribers. PubSub.mu must be held.
-	moved(to int)
-	// end closes the subscriber's channel.
-	end()
+	// setIndex updates the subscriber's index in topic.subscribers. PubSub.mu must be held.
+	setIndex(to int)
+	// closeChannel closes the subscriber's channel.
+	closeChannel()
 }
 
 // Publish sends m to all currently known subscribers, local and remote, without
@@ -200,7 +200,7 @@ func (t Topic[T]) Subscribe(ps *PubSub, o Options) (*Subscription[T], error) {
 		return nil, fmt.Errorf("pubsub: Options.Buffer must be between 1 and %d, or 0 for the default of %d; got %d", MaxBuffer, DefaultBuffer, o.Buffer)
 	}
 
-	s := &Subscription[T]{ps: ps, topic: t.name, oldest: o.DropOldest, ch: make(chan T, o.Buffer)}
+	s := &Subscription[T]{ps: ps, topic: t.name, dropOldest: o.DropOldest, ch: make(chan T, o.Buffer)}
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ps.stopped {
@@ -217,12 +217,12 @@ func (t Topic[T]) Subscribe(ps *PubSub, o Options) (*Subscription[T], error) {
 			local.copy = t.copy
 		}
 		ps.topics[t.name] = local
-		ps.interested(t.name, true)
+		ps.recordInterest(t.name, true)
 	case local.typ != reflect.TypeFor[T]():
 		return nil, fmt.Errorf("%w: topic %q has type %v, not %v", ErrOtherType, t.name, local.typ, reflect.TypeFor[T]())
 	}
 
-	s.at = len(local.subscribers)
+	s.index = len(local.subscribers)
 	local.subscribers = append(local.subscribers, s)
 	return s, nil
 }
@@ -243,12 +243,12 @@ func (t Topic[T]) decode(b []byte) (v any, err error) {
 // A Subscription receives the messages published to one topic. It is safe for
 // concurrent use.
 type Subscription[T any] struct {
-	ps     *PubSub
-	topic  string
-	oldest bool
-	ch     chan T
-	// at is the index in topic.subscribers. Guarded by PubSub.mu.
-	at int
+	ps         *PubSub
+	topic      string
+	dropOldest bool
+	ch         chan T
+	// index is the index in topic.subscribers. Guarded by PubSub.mu.
+	index int
 
 	mu      sync.Mutex
 	closed  bool
@@ -288,24 +288,24 @@ func (s *Subscription[T]) Close() {
 	ps := s.ps
 	ps.mu.Lock()
 	if t := ps.topics[s.topic]; t != nil {
-		if i, last := s.at, len(t.subscribers)-1; i <= last && t.subscribers[i] == subscriber(s) {
+		if i, last := s.index, len(t.subscribers)-1; i <= last && t.subscribers[i] == subscriber(s) {
 			t.subscribers[i] = t.subscribers[last]
-			t.subscribers[i].moved(i)
+			t.subscribers[i].setIndex(i)
 			t.subscribers[last] = nil
 			t.subscribers = t.subscribers[:last]
 		}
 		if len(t.subscribers) == 0 {
 			delete(ps.topics, s.topic)
-			ps.interested(s.topic, false)
+			ps.recordInterest(s.topic, false)
 		}
 	}
 	ps.mu.Unlock()
-	s.end()
+	s.closeChannel()
 }
 
-func (s *Subscription[T]) moved(to int) { s.at = to }
+func (s *Subscription[T]) setIndex(to int) { s.index = to }
 
-func (s *Subscription[T]) end() {
+func (s *Subscription[T]) closeChannel() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closed {
@@ -331,7 +331,7 @@ func (s *Subscription[T]) offer(v any) (delivered, dropped int) {
 	default:
 	}
 
-	if s.oldest {
+	if s.dropOldest {
 		// Other goroutines can only receive from the channel, so the send below cannot block.
 		select {
 		case <-s.ch:

@@ -10,9 +10,9 @@ func (ps *PubSub) Wanted(topic ...string) bool {
 	if ps.subscribed.Load() == 0 {
 		return false
 	}
-	hash := hashBegins
+	hash := hashOffset
 	for _, part := range topic {
-		hash = hashOn(hash, part)
+		hash = extendHash(hash, part)
 	}
 	if ps.interest[hash%interests].Load() == 0 {
 		return false
@@ -22,8 +22,8 @@ func (ps *PubSub) Wanted(topic ...string) bool {
 	return ps.hashes[hash] > 0 || len(ps.remote[hash]) > 0
 }
 
-// count adjusts the number of nodes subscribed to hash by the given amount.
-func (ps *PubSub) count(hash uint64, by int32) {
+// adjustInterest adjusts the number of nodes subscribed to hash by the given amount.
+func (ps *PubSub) adjustInterest(hash uint64, by int32) {
 	ps.subscribed.Add(by)
 	ps.interest[hash%interests].Add(by)
 }

@@ -113,14 +113,14 @@ func announceReply(taken bool) []byte {
 	return []byte{0}
 }
 
-func acknowledges(reply []byte) bool { return len(reply) == 1 && reply[0] == 1 }
+func isAcknowledgment(reply []byte) bool { return len(reply) == 1 && reply[0] == 1 }
 
-const hashBegins uint64 = 14695981039346656037
+const hashOffset uint64 = 14695981039346656037
 
 // hashOf returns the 64-bit FNV-1a hash of name.
-func hashOf(name string) uint64 { return hashOn(hashBegins, name) }
+func hashOf(name string) uint64 { return extendHash(hashOffset, name) }
 
-func hashOn(h uint64, text string) uint64 {
+func extendHash(h uint64, text string) uint64 {
 	for i := range len(text) {
 		h = (h ^ uint64(text[i])) * 1099511628211
 	}

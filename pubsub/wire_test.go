@@ -47,13 +47,13 @@ func TestDecodeTruncatedMessage(t *testing.T) {
 
 func TestHashCollisionAnnouncedOnce(t *testing.T) {
 	ps := &PubSub{hashes: map[uint64]int{}, peers: map[member.NodeID]*peer{"b": {}}, wakeup: make(chan struct{}, 1)}
-	ps.interested("x", true)
-	ps.interested("x", true) // stands for another name of the same hash
-	ps.interested("x", false)
+	ps.recordInterest("x", true)
+	ps.recordInterest("x", true) // stands for another name of the same hash
+	ps.recordInterest("x", false)
 	if p := ps.peers["b"]; len(p.pending) != 1 || !p.pending[hashOf("x")] {
 		t.Errorf("got %v, want it told that one of the two is still there", p.pending)
 	}
-	ps.interested("x", false)
+	ps.recordInterest("x", false)
 	if p := ps.peers["b"]; len(p.pending) != 0 {
 		t.Errorf("got %v, want nothing to tell of what came and went", p.pending)
 	}

@@ -47,7 +47,7 @@ func currentBuild() (build, error) {
 
 	for _, s := range info.Settings {
 		if s.Key == "-tags" {
-			b.tags = split([]byte(s.Value), ", ")
+			b.tags = splitList([]byte(s.Value), ", ")
 		}
 	}
 	return b, nil

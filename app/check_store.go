@@ -35,7 +35,7 @@ type keys []string
 
 // UnmarshalText implements [encoding.TextUnmarshaler].
 func (k *keys) UnmarshalText(text []byte) error {
-	*k = append(*k, split(text, ",\r\n")...)
+	*k = append(*k, splitList(text, ",\r\n")...)
 	return nil
 }
 
@@ -70,7 +70,7 @@ func (f *checkStoreFlags) run(ctx context.Context, in *invocation) error {
 	}
 	cfg := in.program.Config
 	cfg.Cluster = cmp.Or(f.Cluster, cfg.Cluster)
-	return in.untilKilled(func() error {
+	return in.runUntilKilled(func() error {
 		env := &Env{Config: &cfg}
 		return errors.Join(f.check(ctx, in, env), env.close())
 	})

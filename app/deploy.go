@@ -30,7 +30,7 @@ func (f *deployFlags) run(_ context.Context, in *invocation) error {
 	switch cfg := in.program.Config; {
 	case cfg.Host != "":
 		return Usagef("the program must not set Config.Host, because each task or pod has its own address")
-	case ownJournal(cfg):
+	case hasOwnJournal(cfg):
 		return Usagef("the program must not set Config.Journal or Config.OpenJournal, because the deployment selects the store")
 	case f.Dir == "":
 		return Usagef("the directory must not be empty")

@@ -87,7 +87,7 @@ func (c *devFlags) run(ctx context.Context, in *invocation) error {
 	}
 	defer unlock()
 
-	nodes := c.layout()
+	nodes := c.nodeAddresses()
 	options := Dev{Data: string(c.Data), URLs: []string{"http://" + c.addr(0)}, Title: "Service"}
 	for _, n := range nodes {
 		options.URLs = append(options.URLs, "http://"+n.API)
@@ -99,13 +99,13 @@ func (c *devFlags) run(ctx context.Context, in *invocation) error {
 		}
 	}
 
-	options.Args = append(options.Args, in.line.only(&c.failoverFlags, in.program.Flags)...)
+	options.Args = append(options.Args, in.line.argsFor(&c.failoverFlags, in.program.Flags)...)
 	listener, err := c.claimPorts(ctx, nodes)
 	if err != nil {
 		return err
 	}
 
-	d, err := c.open(in.stdout, options, nodes)
+	d, err := c.newDev(in.stdout, options, nodes)
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
@@ -153,8 +153,8 @@ func (c *devFlags) addr(offset int) string {
 	return net.JoinHostPort(loopback, strconv.Itoa(c.BasePort+offset))
 }
 
-// layout returns the addresses of the nodes.
-func (c *devFlags) layout() []devNode {
+// nodeAddresses returns the addresses of the nodes.
+func (c *devFlags) nodeAddresses() []devNode {
 	var nodes []devNode
 	for i := 1; i <= c.Nodes; i++ {
 		nodes = append(nodes, devNode{Name: fmt.Sprintf("node-%d", i), API: c.addr(100*i + 1), Management: c.addr(100*i + 2), Cluster: c.addr(100*i + 20)})

@@ -43,9 +43,9 @@ const tokenFile = "management-token"
 
 func (c *devFlags) tokenFile() string { return filepath.Join(string(c.Data), tokenFile) }
 
-// token returns the management token, and creates it if necessary. It survives a restart, so that
+// ensureToken returns the management token, and creates it if necessary. It survives a restart, so that
 // open dashboards keep working.
-func (c *devFlags) token() (string, error) {
+func (c *devFlags) ensureToken() (string, error) {
 	text, err := os.ReadFile(c.tokenFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		text = []byte(strings.ToLower(rand.Text()))
@@ -84,9 +84,9 @@ type exit struct {
 	code int
 }
 
-// open creates a dev and its log.
-func (c *devFlags) open(stdout io.Writer, options Dev, nodes []devNode) (*dev, error) {
-	token, err := c.token()
+// newDev creates a dev and its log.
+func (c *devFlags) newDev(stdout io.Writer, options Dev, nodes []devNode) (*dev, error) {
+	token, err := c.ensureToken()
 	if err != nil {
 		return nil, fmt.Errorf("cannot write a token to the data directory: %w", err)
 	}
@@ -111,8 +111,8 @@ func (d *dev) close() error {
 
 func (d *dev) logName() string { return filepath.Join(string(d.cmd.Data), "dev.log") }
 
-// say prints one line for the user.
-func (d *dev) say(format string, args ...any) { d.terminal.Raw(fmt.Sprintf(format+"\n", args...)) }
+// printf prints one line for the user.
+func (d *dev) printf(format string, args ...any) { d.terminal.Raw(fmt.Sprintf(format+"\n", args...)) }
 
 func (d *dev) logger(name string) *slog.Logger {
 	return slog.New(slog.NewTextHandler(d.out.Writer(name), &slog.HandlerOptions{ReplaceAttr: shortTime}))
@@ -142,14 +142,14 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 
 	door, err := devproxy.New(devproxy.Config{
 		Listener: listener, Targets: targets, Logger: d.logger("front-door"),
-		Changed: func(t devproxy.Target, ready bool, _ string) { d.changed(parent, t.Name, ready) },
+		Changed: func(t devproxy.Target, ready bool, _ string) { d.onReadinessChanged(parent, t.Name, ready) },
 	})
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
 
 	cfg := supervisor.Config{
-		Nodes: children, Output: d.out, Logger: d.logger("dev"), Started: d.started, Exited: d.exited, Ready: door.AllReady(),
+		Nodes: children, Output: d.out, Logger: d.logger("dev"), Started: d.onNodeStarted, Exited: d.onNodeExited, Ready: door.AllReady(),
 		ReplaceAfter: max(d.cmd.ReplaceAfter, 1), // 0 is the supervisor's default
 	}
 	if d.cmd.NoReplace {
@@ -159,7 +159,7 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 	if !d.cmd.Verbose {
 		cfg.Line = func(name, line string) {
 			if notice := d.notices.Notice(line); notice != "" && ctx.Err() == nil {
-				d.say("%s: %s", name, notice)
+				d.printf("%s: %s", name, notice)
 			}
 		}
 	}
@@ -169,7 +169,7 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 		return errors.Join(err, listener.Close())
 	}
 
-	d.say("Starting %s …", cli.Count(len(d.nodes), "node"))
+	d.printf("Starting %s …", cli.Count(len(d.nodes), "node"))
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if err := door.Run(doorCtx); err != nil {
@@ -177,13 +177,13 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 		}
 	})
 	wg.Go(func() {
-		d.announce(doorCtx, door)
+		d.printBannerWhenReady(doorCtx, door)
 		if d.options.Ready != nil && doorCtx.Err() == nil {
 			d.options.Ready(ctx)
 		}
 	})
 	if d.source != nil {
-		wg.Go(func() { d.watch(ctx, door, nodes, exe) })
+		wg.Go(func() { d.watchSource(ctx, door, nodes, exe) })
 	}
 
 	for _, n := range d.nodes {
@@ -192,7 +192,7 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 	wg.Go(func() {
 		select {
 		case <-parent.Done():
-			d.say("Stopping the nodes. Ctrl-C again kills them.")
+			d.printf("Stopping the nodes. Ctrl-C again kills them.")
 		case <-doorCtx.Done():
 			return
 		}
@@ -215,7 +215,7 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 // explainRefusal adds a node's last output to the error for its exit code 2. Go also uses that code
 // for a panic, which is reported as such.
 func (d *dev) explainRefusal(name string, refusal error) error {
-	lines := d.output(name)
+	lines := d.readOutput(name)
 	if crash := lastCrash(lines); crash != nil {
 		return fmt.Errorf("%s crashed (see %s):\n%s", name, shortPath(d.logName()), strings.Join(crash, "\n"))
 	}
@@ -232,9 +232,9 @@ func lastCrash(lines []string) []string {
 	return nil
 }
 
-// output returns a node's lines other than log records, such as its error message. If the log
+// readOutput returns a node's lines other than log records, such as its error message. If the log
 // cannot be read, it returns the reason instead.
-func (d *dev) output(name string) (lines []string) {
+func (d *dev) readOutput(name string) (lines []string) {
 	text, err := os.ReadFile(d.logName())
 	if err != nil {
 		return []string{err.Error()}
@@ -248,8 +248,8 @@ func (d *dev) output(name string) (lines []string) {
 	return lines
 }
 
-// started records a new process, and reports it if it is a restart.
-func (d *dev) started(name string, pid int) {
+// onNodeStarted records a new process, and reports it if it is a restart.
+func (d *dev) onNodeStarted(name string, pid int) {
 	d.mu.Lock()
 	end, again := d.exits[name]
 	d.pids[name] = pid
@@ -260,8 +260,8 @@ func (d *dev) started(name string, pid int) {
 	}
 }
 
-// exited records the exit of a node. It is reported later, when its shards have moved.
-func (d *dev) exited(name string, code int) {
+// onNodeExited records the exit of a node. It is reported later, when its shards have moved.
+func (d *dev) onNodeExited(name string, code int) {
 	end := exit{time.Now(), code}
 	d.mu.Lock()
 	d.exits[name] = end
@@ -274,20 +274,20 @@ func (d *dev) exited(name string, code int) {
 
 // reportExit reports the exit of a node once its shards have moved, or after a timeout.
 func (d *dev) reportExit(name string, end exit, rest string) {
-	if _, left, _ := d.owners.moved(name, end.at); left > 0 && time.Since(end.at) < patience {
+	if _, left, _ := d.owners.countMoved(name, end.at); left > 0 && time.Since(end.at) < patience {
 		time.AfterFunc(patience/100, func() { d.reportExit(name, end, rest) })
 		return
 	}
-	d.say("%s%s%s", d.describeExit(name, end), rest, d.cause(name, end))
+	d.printf("%s%s%s", d.describeExit(name, end), rest, d.describeFailure(name, end))
 }
 
-// cause returns additional lines with the error or panic of a node that failed, or "". With --verbose,
+// describeFailure returns additional lines with the error or panic of a node that failed, or "". With --verbose,
 // they have already been printed.
-func (d *dev) cause(name string, end exit) string {
+func (d *dev) describeFailure(name string, end exit) string {
 	if (end.code != exitFailure && end.code != exitUsage) || d.cmd.Verbose {
 		return ""
 	}
-	lines := d.output(name)
+	lines := d.readOutput(name)
 	if crash := lastCrash(lines); crash != nil && end.code == exitUsage {
 		return "\n  " + strings.Join(crash, "\n  ")
 	}
@@ -313,7 +313,7 @@ func (d *dev) describeExit(name string, end exit) string {
 	if !known {
 		how = fmt.Sprintf("stopped with exit code %d", end.code)
 	}
-	moved, left, last := d.owners.moved(name, end.at)
+	moved, left, last := d.owners.countMoved(name, end.at)
 	switch {
 	case left > 0 && moved == 0:
 		return fmt.Sprintf("%s %s; no node has taken over %s yet", name, how, cli.Count(left, "shard"))
@@ -326,32 +326,32 @@ func (d *dev) describeExit(name string, end exit) string {
 	return name + " " + how
 }
 
-// changed reports that a running node has stopped responding or has recovered.
-func (d *dev) changed(ctx context.Context, name string, ready bool) {
+// onReadinessChanged reports that a running node has stopped responding or has recovered.
+func (d *dev) onReadinessChanged(ctx context.Context, name string, ready bool) {
 	d.mu.Lock()
 	pid := d.pids[name]
 	d.mu.Unlock()
 	if ready {
-		if d.owners.back(name) {
-			d.say("%s is responding again", name)
+		if d.owners.markResponsive(name) {
+			d.printf("%s is responding again", name)
 		}
 		return
 	}
 
-	d.owners.silent(name, false)
+	d.owners.trackSilence(name, false)
 	time.AfterFunc(silence, func() {
 		d.mu.Lock()
 		same := pid != 0 && d.pids[name] == pid && d.replacing != name
 		d.mu.Unlock()
-		if same && ctx.Err() == nil && d.owners.silent(name, true) {
-			d.say("%s is not responding; requests go to the other nodes", name)
+		if same && ctx.Err() == nil && d.owners.trackSilence(name, true) {
+			d.printf("%s is not responding; requests go to the other nodes", name)
 		}
 	})
 }
 
-// announce prints the banner once all nodes are ready. Until then it periodically lists the nodes
+// printBannerWhenReady prints the banner once all nodes are ready. Until then it periodically lists the nodes
 // that are not.
-func (d *dev) announce(ctx context.Context, door *devproxy.Door) {
+func (d *dev) printBannerWhenReady(ctx context.Context, door *devproxy.Door) {
 	remind := time.NewTicker(remindEvery)
 	defer remind.Stop()
 	for {
@@ -369,7 +369,7 @@ func (d *dev) announce(ctx context.Context, door *devproxy.Door) {
 			}
 			slices.Sort(names)
 			for _, name := range names {
-				d.say("Still waiting for %s: %s", name, waiting[name])
+				d.printf("Still waiting for %s: %s", name, waiting[name])
 			}
 		}
 	}

@@ -47,7 +47,7 @@ func newDevSource(ctx context.Context, data string) (*devSource, error) {
 		return nil, err
 	}
 	s := &devSource{build: b, builds: builds}
-	return s, s.list(ctx)
+	return s, s.refreshFiles(ctx)
 }
 
 // goCommand runs the go command on the main package. Its error is the command's output, if there is any.
@@ -61,8 +61,8 @@ func (s *devSource) goCommand(ctx context.Context, args ...string) (string, erro
 	return string(out), err
 }
 
-// list finds the source files again, because a change may add imports, and marks them as built.
-func (s *devSource) list(ctx context.Context) error {
+// refreshFiles finds the source files again, because a change may add imports, and marks them as built.
+func (s *devSource) refreshFiles(ctx context.Context) error {
 	out, err := s.goCommand(ctx, "list", "-e", "-deps", "-json=ImportPath,Dir,EmbedFiles,Module")
 	var paths []string
 	if err == nil {
@@ -71,7 +71,7 @@ func (s *devSource) list(ctx context.Context) error {
 	if err == nil {
 		s.paths = append(paths, filepath.Join(s.root, "go.mod"), filepath.Join(s.root, "go.sum"))
 	}
-	s.built = s.stamp()
+	s.built = s.fingerprint()
 	return err
 }
 
@@ -116,8 +116,8 @@ func sourcePaths(list string) ([]string, error) {
 	return paths, nil
 }
 
-// stamp returns a string that changes whenever a source file is added, modified or removed.
-func (s *devSource) stamp() string {
+// fingerprint returns a string that changes whenever a source file is added, modified or removed.
+func (s *devSource) fingerprint() string {
 	var b strings.Builder
 	add := func(name string) {
 		if info, err := os.Stat(name); err == nil {
@@ -142,7 +142,7 @@ func (s *devSource) stamp() string {
 // an editor or Git may write multiple files. It returns false if ctx is done.
 func (s *devSource) awaitChange(ctx context.Context) bool {
 	for last := s.built; wait.Sleep(ctx, watchEvery); {
-		now := s.stamp()
+		now := s.fingerprint()
 		if now == last && now != s.built {
 			return true
 		}
@@ -153,7 +153,7 @@ func (s *devSource) awaitChange(ctx context.Context) bool {
 
 // compile builds the program into a new file.
 func (s *devSource) compile(ctx context.Context, number int) (exe string, err error) {
-	if err := s.list(ctx); err != nil {
+	if err := s.refreshFiles(ctx); err != nil {
 		return "", err
 	}
 	exe = filepath.Join(s.builds, fmt.Sprintf("build-%d.exe", number)) // Windows needs the extension
@@ -166,8 +166,8 @@ func (s *devSource) compile(ctx context.Context, number int) (exe string, err er
 	return exe, err
 }
 
-// watch rebuilds the program after each change and replaces the nodes, until ctx is done.
-func (d *dev) watch(ctx context.Context, door *devproxy.Door, nodes *supervisor.Supervisor, original string) {
+// watchSource rebuilds the program after each change and replaces the nodes, until ctx is done.
+func (d *dev) watchSource(ctx context.Context, door *devproxy.Door, nodes *supervisor.Supervisor, original string) {
 	defer os.RemoveAll(d.source.builds) //nolint:errcheck // the next run overwrites what remains
 	select {
 	case <-door.AllReady():
@@ -177,18 +177,18 @@ func (d *dev) watch(ctx context.Context, door *devproxy.Door, nodes *supervisor.
 
 	running := original
 	for number := 1; d.source.awaitChange(ctx); number++ {
-		d.say("The source has changed. Building …")
+		d.printf("The source has changed. Building …")
 		exe, err := d.source.compile(ctx, number)
 		if err != nil {
 			if ctx.Err() == nil {
-				d.say("%v\nThe nodes keep running the previous build.", err)
+				d.printf("%v\nThe nodes keep running the previous build.", err)
 			}
 			continue
 		}
 
 		d.notices.Reset()
 		unused := exe
-		if d.update(ctx, nodes, running, exe) {
+		if d.updateNodes(ctx, nodes, running, exe) {
 			unused, running = running, exe
 		}
 		if unused != original {
@@ -197,38 +197,38 @@ func (d *dev) watch(ctx context.Context, door *devproxy.Door, nodes *supervisor.
 	}
 }
 
-// update replaces the nodes one at a time, and reports whether all of them run the next build. If a node
+// updateNodes replaces the nodes one at a time, and reports whether all of them run the next build. If a node
 // does not become ready, it returns the replaced nodes to the previous build.
-func (d *dev) update(ctx context.Context, nodes *supervisor.Supervisor, previous, next string) bool {
+func (d *dev) updateNodes(ctx context.Context, nodes *supervisor.Supervisor, previous, next string) bool {
 	for i, n := range d.nodes {
-		before := len(d.output(n.Name))
-		err := d.replace(ctx, nodes, n, next)
+		before := len(d.readOutput(n.Name))
+		err := d.replaceNode(ctx, nodes, n, next)
 		if ctx.Err() != nil {
 			return false
 		}
 		if err == nil {
-			d.say("%s runs the new build", n.Name)
+			d.printf("%s runs the new build", n.Name)
 			continue
 		}
 
-		d.say("%s %v; returning to the previous build", n.Name, err)
-		if lines := d.output(n.Name); !d.cmd.Verbose && len(lines) > before {
-			d.say("  %s", strings.Join(lines[before:min(before+shownLines, len(lines))], "\n  "))
+		d.printf("%s %v; returning to the previous build", n.Name, err)
+		if lines := d.readOutput(n.Name); !d.cmd.Verbose && len(lines) > before {
+			d.printf("  %s", strings.Join(lines[before:min(before+shownLines, len(lines))], "\n  "))
 		}
 		for ; i >= 0; i-- {
-			if err := d.replace(ctx, nodes, d.nodes[i], previous); err != nil && ctx.Err() == nil {
-				d.say("%s %v, even with the previous build", d.nodes[i].Name, err)
+			if err := d.replaceNode(ctx, nodes, d.nodes[i], previous); err != nil && ctx.Err() == nil {
+				d.printf("%s %v, even with the previous build", d.nodes[i].Name, err)
 			}
 		}
-		d.say("All nodes run the previous build.")
+		d.printf("All nodes run the previous build.")
 		return false
 	}
-	d.say("All nodes run the new build.")
+	d.printf("All nodes run the new build.")
 	return true
 }
 
-// replace restarts a node with another executable, and waits until it is ready.
-func (d *dev) replace(ctx context.Context, nodes *supervisor.Supervisor, n devNode, exe string) error {
+// replaceNode restarts a node with another executable, and waits until it is ready.
+func (d *dev) replaceNode(ctx context.Context, nodes *supervisor.Supervisor, n devNode, exe string) error {
 	d.setReplacing(n.Name)
 	defer d.setReplacing("")
 	exited, err := nodes.Replace(ctx, n.Name, exe)

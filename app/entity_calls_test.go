@@ -19,7 +19,7 @@ func TestAllowEntityCalls(t *testing.T) {
 	}
 	for _, allow := range []bool{false, true} {
 		dev := devFlags{Nodes: 1, AllowEntityCalls: allow}
-		if args := dev.serveArgs(0, dev.layout(), Dev{}); slices.Contains(args, "--allow-entity-calls") != allow {
+		if args := dev.serveArgs(0, dev.nodeAddresses(), Dev{}); slices.Contains(args, "--allow-entity-calls") != allow {
 			t.Errorf("dev with AllowEntityCalls %v: got %q", allow, args)
 		}
 	}

@@ -295,7 +295,7 @@ func TestDevForwardsFlags(t *testing.T) {
 	}
 
 	got := &own{}
-	args := dev.serveArgs(0, dev.layout(), Dev{Args: in.line.only(&dev.failoverFlags, p.Flags)})
+	args := dev.serveArgs(0, dev.nodeAddresses(), Dev{Args: in.line.argsFor(&dev.failoverFlags, p.Flags)})
 	p.Flags = got
 	node, _, err := parsed[nodeFlags](p, "serve", args[1:]...)
 	if want := (own{-5, []string{"a", "b"}, true}); err != nil || !reflect.DeepEqual(*got, want) || !reflect.DeepEqual(node.failoverFlags, dev.failoverFlags) {

@@ -42,7 +42,7 @@ func newHealthcheck(cfg holdfast.Config) *healthcheck {
 }
 
 func (c *healthcheck) run(ctx context.Context, in *invocation) error {
-	if c.NodeAddr != "" && !in.line.given("--addr") {
+	if c.NodeAddr != "" && !in.line.hasAny("--addr") {
 		host, port, err := net.SplitHostPort(c.NodeAddr)
 		number, portErr := strconv.Atoi(port)
 		if err != nil || portErr != nil {

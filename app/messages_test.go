@@ -15,10 +15,10 @@ func TestDevReportsWhyANodeFailed(t *testing.T) {
 	if err := os.WriteFile(d.logName(), []byte(log), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := d.cause("node-1", exit{code: exitFailure}); !strings.HasPrefix(got, "\n  shop: the queue is gone (see ") {
+	if got := d.describeFailure("node-1", exit{code: exitFailure}); !strings.HasPrefix(got, "\n  shop: the queue is gone (see ") {
 		t.Errorf("failed: got %q, want the node's last error", got)
 	}
-	if got := d.cause("node-1", exit{code: -1}); got != "" {
+	if got := d.describeFailure("node-1", exit{code: -1}); got != "" {
 		t.Errorf("killed: got %q, want no cause", got)
 	}
 }

@@ -37,7 +37,7 @@ func newShardOwners() *shardOwners {
 // follow reads the events of one node, and reconnects until ctx is done.
 func (n *shardOwners) follow(ctx context.Context, management string) {
 	for ctx.Err() == nil {
-		n.read(ctx, management)
+		n.readEvents(ctx, management)
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
@@ -45,8 +45,8 @@ func (n *shardOwners) follow(ctx context.Context, management string) {
 	}
 }
 
-// read processes events until the node's stream is closed.
-func (n *shardOwners) read(ctx context.Context, management string) {
+// readEvents processes events until the node's stream is closed.
+func (n *shardOwners) readEvents(ctx context.Context, management string) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+management+"/cluster/domain-events?type="+string(httpapi.ShardsChanged), nil)
 	if err != nil {
 		return
@@ -63,12 +63,12 @@ func (n *shardOwners) read(ctx context.Context, management string) {
 		data, ok := strings.CutPrefix(lines.Text(), "data: ")
 		var e httpapi.Event
 		if ok && json.Unmarshal([]byte(data), &e) == nil {
-			n.take(e)
+			n.applyEvent(e)
 		}
 	}
 }
 
-func (n *shardOwners) take(e httpapi.Event) {
+func (n *shardOwners) applyEvent(e httpapi.Event) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, row := range e.Shards {
@@ -82,10 +82,10 @@ func (n *shardOwners) take(e httpapi.Event) {
 	}
 }
 
-// moved counts the shards that other nodes have taken over since a node exited, and those that are
+// countMoved counts the shards that other nodes have taken over since a node exited, and those that are
 // left. last is the time of the latest move. Shards of a restarted node with the same name are not
 // counted.
-func (n *shardOwners) moved(name string, ended time.Time) (moved, left int, last time.Time) {
+func (n *shardOwners) countMoved(name string, ended time.Time) (moved, left int, last time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, o := range n.owners {
@@ -102,9 +102,9 @@ func (n *shardOwners) moved(name string, ended time.Time) (moved, left int, last
 	return moved, left, last
 }
 
-// silent marks a node as unresponsive if report is false. Otherwise it returns true, once, if the
+// trackSilence marks a node as unresponsive if report is false. Otherwise it returns true, once, if the
 // node is still unresponsive.
-func (n *shardOwners) silent(name string, report bool) bool {
+func (n *shardOwners) trackSilence(name string, report bool) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	reported, quiet := n.quiet[name]
@@ -119,8 +119,8 @@ func (n *shardOwners) silent(name string, report bool) bool {
 	return true
 }
 
-// back marks a node as responsive, and returns true if it had been reported as unresponsive.
-func (n *shardOwners) back(name string) bool {
+// markResponsive marks a node as responsive, and returns true if it had been reported as unresponsive.
+func (n *shardOwners) markResponsive(name string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	reported := n.quiet[name]

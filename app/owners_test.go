@@ -17,18 +17,18 @@ func TestShardOwnersAfterExit(t *testing.T) {
 		for i, owner := range owners {
 			e.Shards = append(e.Shards, httpapi.EventShard{Type: "account", Shard: i, Owner: owner})
 		}
-		n.take(e)
+		n.applyEvent(e)
 	}
 	tell(1, -time.Hour, "node-1.a", "node-1.a", "node-10.b", "node-2.c")
 	tell(1, -time.Hour, "node-1.a", "node-1.a", "node-10.b", "node-2.c") // another node tells the same
-	if moved, left, _ := n.moved("node-1", died); moved != 0 || left != 2 {
+	if moved, left, _ := n.countMoved("node-1", died); moved != 0 || left != 2 {
 		t.Errorf("at first: got %d moved and %d left, want 0 and 2", moved, left)
 	}
 
 	tell(2, 10*time.Millisecond, "", "node-2.c")
 	tell(3, 40*time.Millisecond, "node-2.c")
 	tell(1, time.Second, "node-1.a") // from one that is behind
-	moved, left, last := n.moved("node-1", died)
+	moved, left, last := n.countMoved("node-1", died)
 	if moved != 2 || left != 0 || last.Sub(died) != 40*time.Millisecond {
 		t.Errorf("got %d moved, %d left, the last after %s, want 2, 0 and 40ms", moved, left, last.Sub(died))
 	}
@@ -55,7 +55,7 @@ func TestShardOwnersAfterExit(t *testing.T) {
 
 	// Its successor gets the shard back.
 	tell(5, 2*time.Second, "", "", "node-10.d")
-	if _, left, _ := n.moved("node-10", died); left != 0 {
+	if _, left, _ := n.countMoved("node-10", died); left != 0 {
 		t.Errorf("got %d left, want what the successor has not to count", left)
 	}
 }

@@ -87,9 +87,9 @@ func newSetting(field reflect.StructField) setting {
 	return s
 }
 
-// find returns the setting that an argument such as --zone=a refers to. Like go-arg, it accepts
+// findSetting returns the setting that an argument such as --zone=a refers to. Like go-arg, it accepts
 // any number of leading dashes.
-func find(settings []setting, word string) (setting, bool) {
+func findSetting(settings []setting, word string) (setting, bool) {
 	name, _, _ := strings.Cut(word, "=")
 	bare := strings.TrimLeft(name, "-")
 	i := slices.IndexFunc(settings, func(s setting) bool { return s.flag == "--"+bare || s.short == "-"+bare })
@@ -130,27 +130,27 @@ type commandLine struct {
 // count returns how often a flag occurs in the arguments.
 func (l commandLine) count(flag string) (n int) {
 	for _, word := range l.args {
-		if s, ok := find(l.settings, word); ok && s.flag == flag {
+		if s, ok := findSetting(l.settings, word); ok && s.flag == flag {
 			n++
 		}
 	}
 	return n
 }
 
-// given reports whether any of the flags was set, by an argument or by its variable.
-func (l commandLine) given(flags ...string) bool {
+// hasAny reports whether any of the flags was set, by an argument or by its variable.
+func (l commandLine) hasAny(flags ...string) bool {
 	return slices.ContainsFunc(l.settings, func(s setting) bool {
 		return slices.Contains(flags, s.flag) && (l.count(s.flag) > 0 || (s.env != "" && os.Getenv(s.env) != ""))
 	})
 }
 
-// only returns the arguments that set fields of the given flag structs, with their values.
-func (l commandLine) only(flags ...any) []string {
+// argsFor returns the arguments that set fields of the given flag structs, with their values.
+func (l commandLine) argsFor(flags ...any) []string {
 	var out []string
 	wanted, keep := settingsOf(flags...), false
 	for _, word := range l.args {
-		if _, ok := find(l.settings, word); ok {
-			_, keep = find(wanted, word)
+		if _, ok := findSetting(l.settings, word); ok {
+			_, keep = findSetting(wanted, word)
 		}
 		if keep {
 			out = append(out, word)
@@ -169,9 +169,9 @@ func (p Program) parse(c command, args []string, help io.Writer) (commandLine, e
 	}
 
 	line := commandLine{settings: settingsOf(c.flags...)}
-	args, argsErr := tidyArgs(line.settings, args)
+	args, argsErr := normalizeArgs(line.settings, args)
 	line.args = args
-	variablesErr := tidyVariables(line.settings)
+	variablesErr := normalizeVariables(line.settings)
 	_, mistyped := p.unknownVariables(os.Environ(), args)
 	err = parser.Parse(splitEmpty(args))
 	if errors.Is(err, arg.ErrHelp) {
@@ -214,9 +214,9 @@ func (l commandLine) checkLists() error {
 	return nil
 }
 
-// tidyVariables normalizes the environment variables of the settings for the parser, and unsets
+// normalizeVariables normalizes the environment variables of the settings for the parser, and unsets
 // those that are empty. It reports invalid values.
-func tidyVariables(settings []setting) error {
+func normalizeVariables(settings []setting) error {
 	var errs []error
 	for _, s := range settings {
 		text, ok := os.LookupEnv(s.env)
@@ -224,7 +224,7 @@ func tidyVariables(settings []setting) error {
 			continue
 		}
 		// A value from $(cat FILE) may start with a byte order mark.
-		tidy := s.tidy(strings.TrimSpace(strings.TrimPrefix(text, "\ufeff")))
+		tidy := s.normalize(strings.TrimSpace(strings.TrimPrefix(text, "\ufeff")))
 		if s.dropsQuotes(tidy) {
 			tidy = textfile.Unquote(tidy)
 		}
@@ -240,13 +240,13 @@ func tidyVariables(settings []setting) error {
 	return errors.Join(errs...)
 }
 
-// tidyArgs normalizes arguments for the parser. It reports unknown flags and invalid values.
-func tidyArgs(settings []setting, args []string) ([]string, error) {
+// normalizeArgs normalizes arguments for the parser. It reports unknown flags and invalid values.
+func normalizeArgs(settings []setting, args []string) ([]string, error) {
 	var errs []error
 	tidy := slices.Clone(args)
 	for i := 0; i < len(tidy) && tidy[i] != "--"; i++ {
 		name, value, hasValue := strings.Cut(tidy[i], "=")
-		s, known := find(settings, name)
+		s, known := findSetting(settings, name)
 		switch {
 		case !known && strings.HasPrefix(name, "--") && name != "--help":
 			var flags []string
@@ -256,7 +256,7 @@ func tidyArgs(settings []setting, args []string) ([]string, error) {
 			errs = append(errs, fmt.Errorf("unknown argument %s%s", name, spelling.Suggestion(name, flags)))
 		case !known:
 		case hasValue:
-			value = s.tidy(value)
+			value = s.normalize(value)
 			tidy[i] = name + "=" + value
 			errs = append(errs, s.check(name, value))
 		case s.kind.Kind() != reflect.Bool && i+1 < len(tidy) && !strings.HasPrefix(tidy[i+1], "-"):
@@ -282,9 +282,9 @@ func (s setting) dropsQuotes(text string) bool {
 	return s.kind.Kind() == reflect.String && slices.ContainsFunc(settingsOf(&nodeFlags{}), func(own setting) bool { return own.env == s.env })
 }
 
-// tidy translates on, off, yes and no for booleans. It also removes the quotes that
+// normalize translates on, off, yes and no for booleans. It also removes the quotes that
 // 'docker run --env-file' leaves around a value. For strings, see dropsQuotes.
-func (s setting) tidy(text string) string {
+func (s setting) normalize(text string) string {
 	if s.kind.Kind() != reflect.String {
 		text = textfile.Unquote(text)
 	}

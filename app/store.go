@@ -16,18 +16,18 @@ import (
 // inMemory is the value of --journal with which a single node keeps its state in memory.
 const inMemory = "memory"
 
-// ownJournal reports whether the program provides the journal itself.
-func ownJournal(cfg holdfast.Config) bool { return cfg.Journal != nil || cfg.OpenJournal != nil }
+// hasOwnJournal reports whether the program provides the journal itself.
+func hasOwnJournal(cfg holdfast.Config) bool { return cfg.Journal != nil || cfg.OpenJournal != nil }
 
 // checkStore reports an invalid or ambiguous choice of journal.
 func (f *nodeFlags) checkStore(cfg holdfast.Config) error {
 	switch {
-	case ownJournal(cfg) && f.Store+f.Journal != "":
+	case hasOwnJournal(cfg) && f.Store+f.Journal != "":
 		return errors.New("--store and --journal cannot be used, because the program sets Config.Journal or Config.OpenJournal")
 	case f.Store != "" && f.Journal != "":
 		return errors.New("--store and --journal are both set: leave one out")
-	case f.Journal == inMemory && f.nodes() > 1:
-		return fmt.Errorf("--journal memory serves one node only, but --contact-points lists %d: use the same file or --store on all nodes", f.nodes())
+	case f.Journal == inMemory && f.nodeCount() > 1:
+		return fmt.Errorf("--journal memory serves one node only, but --contact-points lists %d: use the same file or --store on all nodes", f.nodeCount())
 	case f.Store != "":
 		if err := open.Check(f.Store); err != nil {
 			return fmt.Errorf("--store: %w", err)
@@ -41,7 +41,7 @@ func (f *nodeFlags) checkStore(cfg holdfast.Config) error {
 func (f *nodeFlags) openJournal(ctx context.Context, env *Env, file string) error {
 	cfg := env.Config
 	switch {
-	case ownJournal(*cfg):
+	case hasOwnJournal(*cfg):
 		env.ownJournal = true
 		return nil
 	case f.Journal == inMemory:

@@ -14,7 +14,7 @@ type List []string
 // UnmarshalText implements [encoding.TextUnmarshaler]. It replaces the previous values, so that a
 // command-line flag overrides the corresponding environment variable.
 func (l *List) UnmarshalText(text []byte) error {
-	*l = split(text, ",\r\n")
+	*l = splitList(text, ",\r\n")
 	return nil
 }
 
@@ -24,12 +24,12 @@ type sources []string
 
 // UnmarshalText implements [encoding.TextUnmarshaler].
 func (s *sources) UnmarshalText(text []byte) error {
-	*s = split(text, ";\r\n")
+	*s = splitList(text, ";\r\n")
 	return nil
 }
 
-// split returns the non-empty values of a list, without surrounding spaces.
-func split(text []byte, separators string) []string {
+// splitList returns the non-empty values of a list, without surrounding spaces.
+func splitList(text []byte, separators string) []string {
 	values := []string{}
 	for value := range strings.FieldsFuncSeq(string(text), func(r rune) bool { return strings.ContainsRune(separators, r) }) {
 		value = strings.TrimSpace(value)
@@ -49,7 +49,7 @@ func (p *parameters) UnmarshalText(text []byte) error {
 	if *p == nil {
 		*p = parameters{}
 	}
-	for _, parameter := range split(text, ";\r\n") {
+	for _, parameter := range splitList(text, ";\r\n") {
 		name, value, ok := strings.Cut(parameter, "=")
 		if !ok || name == "" {
 			return fmt.Errorf("expected NAME=VALUE but got %q", parameter)

@@ -18,7 +18,7 @@ func TestSuspiciousValuesAreLogged(t *testing.T) {
 }
 
 func TestDaysInFlags(t *testing.T) {
-	got, err := tidyArgs(settingsOf(&nodeFlags{}), strings.Fields("--patience 7d --drain-idle=1d --cluster 7d"))
+	got, err := normalizeArgs(settingsOf(&nodeFlags{}), strings.Fields("--patience 7d --drain-idle=1d --cluster 7d"))
 	if want := "--patience 168h0m0s --drain-idle=24h0m0s --cluster 7d"; err != nil || strings.Join(got, " ") != want {
 		t.Errorf("got %q, %v, want %s", got, err, want)
 	}

@@ -18,10 +18,10 @@ const (
 	hungAfter = time.Minute
 )
 
-// watchdog returns an error if the node hangs, and nil when ctx is done. Platforms that probe
+// runWatchdog returns an error if the node hangs, and nil when ctx is done. Platforms that probe
 // /alive replace a hung node. ECS does not when it is configured to keep unready nodes, so the
 // program has to exit by itself.
-func watchdog(ctx context.Context, cfg holdfast.Config) error {
+func runWatchdog(ctx context.Context, cfg holdfast.Config) error {
 	h := healthcheck{
 		Addr: localAddr(cfg.BindHost, cfg.ManagementPort), Timeout: 3 * time.Second,
 		TLSCert: cfg.Management.TLS.CertFile, TLSServerName: cfg.Management.ProbeServerName,

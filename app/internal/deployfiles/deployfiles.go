@@ -84,8 +84,8 @@ type File struct {
 	Keep bool
 }
 
-// reserved reports whether a valid DNS label cannot be the name of a deployment.
-func reserved(name string) bool {
+// isReservedName reports whether a valid DNS label cannot be the name of a deployment.
+func isReservedName(name string) bool {
 	return slices.Contains([]string{
 		"yes", "off", "true", "false", "null", // not strings in YAML
 		"holdfast", "data", "etc", "dev", "proc", "sys", "run", "tmp", "var", // paths in the container
@@ -115,7 +115,7 @@ func (c Config) validate() error {
 	switch {
 	case !matches(`[a-z][a-z0-9-]{1,38}[a-z0-9]`, c.Name) || strings.Contains(c.Name, "--"):
 		bad("the name must be 3 to 40 lowercase letters, digits and single hyphens, and start with a letter; got %.100q: choose one with --name", c.Name)
-	case reserved(c.Name):
+	case isReservedName(c.Name):
 		bad("the name %q is reserved in a deployment: choose another one with --name", c.Name)
 	}
 

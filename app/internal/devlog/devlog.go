@@ -42,7 +42,7 @@ func (f *Filter) Reset() {
 // an error, a problem or a warning about the user's program, or if a similar one has been shown.
 func (f *Filter) Notice(line string) string {
 	r := parse(line)
-	if !r.matters() {
+	if !r.shouldShow() {
 		return ""
 	}
 	frames := ownFrames(r.get("stack"))
@@ -105,7 +105,7 @@ func (r record) get(key string) string {
 
 func (r record) cause() string { return cmp.Or(r.get("panic"), r.get("error"), r.get("err")) }
 
-func (r record) matters() bool {
+func (r record) shouldShow() bool {
 	if r.get("msg") == "problem" {
 		// The dev command itself reports nodes that start, stop or hang.
 		nodes := []problems.Kind{problems.NodeGone, problems.NodeSilent, problems.NodeNotReady, problems.CallsWaiting}
@@ -122,7 +122,7 @@ func (r record) matters() bool {
 
 func (r record) format(frames []string) string {
 	if r.get("msg") == "problem" {
-		return printable(r.get("what")) + "\n  " + printable(r.get("do"))
+		return escapeControls(r.get("what")) + "\n  " + escapeControls(r.get("do"))
 	}
 	var details []string
 	for _, a := range r {
@@ -141,13 +141,13 @@ func (r record) format(frames []string) string {
 
 	lines = append(lines, frames...)
 	for i := range lines {
-		lines[i] = printable(lines[i])
+		lines[i] = escapeControls(lines[i])
 	}
 	return strings.Join(lines, "\n  ")
 }
 
-// printable escapes control characters, because messages can contain data from requests.
-func printable(s string) string {
+// escapeControls escapes control characters, because messages can contain data from requests.
+func escapeControls(s string) string {
 	var b strings.Builder
 	for _, r := range s {
 		if strconv.IsPrint(r) {

@@ -12,11 +12,11 @@ import (
 // maxReason limits how many bytes of a response are kept as the reason.
 const maxReason = 256
 
-// watch checks one target until ctx is done.
-func (d *Door) watch(ctx context.Context, t *target) {
+// watchTarget checks one target until ctx is done.
+func (d *Door) watchTarget(ctx context.Context, t *target) {
 	good, bad := 0, 0
 	for {
-		reason := d.check(ctx, t)
+		reason := d.checkTarget(ctx, t)
 		if ctx.Err() != nil {
 			return
 		}
@@ -30,9 +30,9 @@ func (d *Door) watch(ctx context.Context, t *target) {
 		ready := t.ready.Load()
 		switch {
 		case !ready && good >= d.cfg.HealthyAfter:
-			d.change(ctx, t, true, "")
+			d.setReadiness(ctx, t, true, "")
 		case ready && bad >= d.cfg.UnhealthyAfter:
-			d.change(ctx, t, false, reason)
+			d.setReadiness(ctx, t, false, reason)
 		}
 
 		if !sleep(ctx, d.cfg.Interval) {
@@ -41,8 +41,8 @@ func (d *Door) watch(ctx context.Context, t *target) {
 	}
 }
 
-// check returns the reason why the target is not ready, or "" if it is.
-func (d *Door) check(ctx context.Context, t *target) string {
+// checkTarget returns the reason why the target is not ready, or "" if it is.
+func (d *Door) checkTarget(ctx context.Context, t *target) string {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, t.ReadyURL, nil)
 	if err != nil {
 		return err.Error()
@@ -63,7 +63,7 @@ func (d *Door) check(ctx context.Context, t *target) string {
 	return strings.TrimSpace(fmt.Sprintf("responded with %d: %s", resp.StatusCode, body))
 }
 
-func (d *Door) change(ctx context.Context, t *target, ready bool, reason string) {
+func (d *Door) setReadiness(ctx context.Context, t *target, ready bool, reason string) {
 	t.ready.Store(ready)
 	d.readyMu.Lock()
 	if ready {

@@ -191,8 +191,8 @@ func (d *Door) Waiting() map[string]string {
 	return waiting
 }
 
-// pick returns the ready targets, starting with the next one in round-robin order.
-func (d *Door) pick() []*target {
+// nextTargets returns the ready targets, starting with the next one in round-robin order.
+func (d *Door) nextTargets() []*target {
 	ready := make([]*target, 0, len(d.targets))
 	for _, t := range d.targets {
 		if t.ready.Load() {
@@ -221,7 +221,7 @@ func (d *Door) Run(ctx context.Context) error {
 		}
 	})
 	for _, t := range d.targets {
-		wg.Go(func() { d.watch(ctx, t) })
+		wg.Go(func() { d.watchTarget(ctx, t) })
 	}
 
 	slots := make(chan struct{}, d.cfg.MaxConns)

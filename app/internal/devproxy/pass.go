@@ -46,7 +46,7 @@ var errNoTarget = errors.New("no target is ready")
 func (d *Door) dial(ctx context.Context) (net.Conn, error) {
 	dialer := net.Dialer{Timeout: d.cfg.DialTimeout}
 	err := errNoTarget
-	for _, t := range d.pick() {
+	for _, t := range d.nextTargets() {
 		var conn net.Conn
 		if conn, err = dialer.DialContext(ctx, "tcp", t.Addr); err == nil {
 			return conn, nil
@@ -69,14 +69,14 @@ type pair struct {
 
 func (p *pair) touch() { p.last.Store(int64(time.Since(p.start))) }
 
-func (p *pair) silent() time.Duration { return time.Since(p.start) - time.Duration(p.last.Load()) }
+func (p *pair) idleTime() time.Duration { return time.Since(p.start) - time.Duration(p.last.Load()) }
 
 // copy forwards bytes from src to dst. At EOF it closes the write side of dst. On an error it
 // resets both connections, which also stops the other direction.
 func (p *pair) copy(dst, src net.Conn) {
 	buf := make([]byte, copyBuffer)
 	for {
-		err := src.SetReadDeadline(time.Now().Add(p.idle - min(p.idle, p.silent()) + time.Millisecond))
+		err := src.SetReadDeadline(time.Now().Add(p.idle - min(p.idle, p.idleTime()) + time.Millisecond))
 		n := 0
 		if err == nil {
 			n, err = src.Read(buf)
@@ -104,7 +104,7 @@ func (p *pair) copy(dst, src net.Conn) {
 				reset(src)
 			}
 			return
-		case errors.Is(err, os.ErrDeadlineExceeded) && p.silent() < p.idle:
+		case errors.Is(err, os.ErrDeadlineExceeded) && p.idleTime() < p.idle:
 			// The other direction was active.
 		default:
 			reset(dst)

@@ -21,12 +21,12 @@ func (l *LineWriter) Write(p []byte) (int, error) {
 		i := bytes.IndexByte(l.part, '\n')
 		switch {
 		case 0 <= i && i <= maxLine:
-			if err := l.line(l.part[:i]); err != nil {
+			if err := l.writeLine(l.part[:i]); err != nil {
 				return 0, err
 			}
 			l.part = l.part[i+1:]
 		case len(l.part) >= maxLine:
-			if err := l.line(l.part[:maxLine]); err != nil {
+			if err := l.writeLine(l.part[:maxLine]); err != nil {
 				return 0, err
 			}
 			l.part = l.part[maxLine:]
@@ -42,12 +42,12 @@ func (l *LineWriter) Write(p []byte) (int, error) {
 // flush writes an unterminated last line.
 func (l *LineWriter) flush() {
 	if len(l.part) > 0 {
-		_ = l.line(l.part) // there is nowhere to report an error
+		_ = l.writeLine(l.part) // there is nowhere to report an error
 		l.part = nil
 	}
 }
 
-func (l *LineWriter) line(text []byte) error {
+func (l *LineWriter) writeLine(text []byte) error {
 	text = bytes.TrimSuffix(text, []byte("\r"))
 	if l.seen != nil {
 		l.seen(string(text))

@@ -167,7 +167,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for i, n := range s.cfg.Nodes {
 		wg.Go(func() {
-			errNodes[i] = s.keep(ctx, n)
+			errNodes[i] = s.superviseNode(ctx, n)
 			if errNodes[i] != nil {
 				stop(errNodes[i])
 			}
@@ -184,8 +184,8 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	return nil
 }
 
-// keep runs one node until ctx is done or the node is not to be restarted.
-func (s *Supervisor) keep(ctx context.Context, n Node) error {
+// superviseNode runs one node until ctx is done or the node is not to be restarted.
+func (s *Supervisor) superviseNode(ctx context.Context, n Node) error {
 	// On Linux a child is killed when the thread that started it ends.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -288,7 +288,7 @@ func (s *Supervisor) runOnce(ctx context.Context, n Node) (code int, err error) 
 
 	gone := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Go(func() { s.killLate(ctx, cmd, gone) })
+	wg.Go(func() { s.killOnRequest(ctx, cmd, gone) })
 	err = cmd.Wait()
 	close(gone)
 	wg.Wait()
@@ -310,8 +310,8 @@ func (s *Supervisor) runOnce(ctx context.Context, n Node) (code int, err error) 
 	return code, nil
 }
 
-// killLate kills the process once Kill has been called and ctx is done.
-func (s *Supervisor) killLate(ctx context.Context, cmd *exec.Cmd, gone <-chan struct{}) {
+// killOnRequest kills the process once Kill has been called and ctx is done.
+func (s *Supervisor) killOnRequest(ctx context.Context, cmd *exec.Cmd, gone <-chan struct{}) {
 	select {
 	case <-ctx.Done():
 	case <-gone:

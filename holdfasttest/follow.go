@@ -165,7 +165,7 @@ func (f *Follower) read(ctx context.Context, client *http.Client, last *string, 
 			}
 			if data != nil {
 				e.Data = strings.Join(data, "\n")
-				f.take(e)
+				f.recordEvent(e)
 			}
 			e, data = Event{}, nil
 		case name == "event":
@@ -182,8 +182,8 @@ func (f *Follower) read(ctx context.Context, client *http.Client, last *string, 
 	}
 }
 
-// take records an event and checks its id.
-func (f *Follower) take(e Event) {
+// recordEvent records an event and checks its id.
+func (f *Follower) recordEvent(e Event) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.events = append(f.events, e)

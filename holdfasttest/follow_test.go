@@ -55,7 +55,7 @@ func TestAFollowerFindsMissedAndDoubledEvents(t *testing.T) {
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			failure := attempt(t, Config{Handler: counts(tt.wrong)}.withDefaults(), 1, func(c *Cluster) {
+			failure := runOnce(t, Config{Handler: counts(tt.wrong)}.withDefaults(), 1, func(c *Cluster) {
 				f := c.Follow("/numbers")
 				f.Await(func(e Event) bool { return e.ID == "40" })
 				if tt.want != "" {

@@ -102,7 +102,7 @@ func (h *history) hasFailed() bool {
 	return h.failed
 }
 
-func (h *history) call(s seen) {
+func (h *history) recordCall(s seen) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.calls) < keptCalls {
@@ -158,12 +158,12 @@ func (s seen) String() string {
 	case s.err != nil:
 		outcome = s.err.Error()
 	case s.reply != nil:
-		outcome = short(s.reply)
+		outcome = abbreviate(s.reply)
 	}
-	return fmt.Sprintf("%s: %s/%s %s %s through %s after %v: %s", who, s.typ, s.id, s.verb, short(s.request), s.via, s.took.Round(time.Millisecond), outcome)
+	return fmt.Sprintf("%s: %s/%s %s %s through %s after %v: %s", who, s.typ, s.id, s.verb, abbreviate(s.request), s.via, s.took.Round(time.Millisecond), outcome)
 }
 
-func short(v any) string {
+func abbreviate(v any) string {
 	text := valuediff.Text(v)
 	if len(text) > shownValue {
 		text = strings.ToValidUTF8(text[:shownValue], "") + "…"

@@ -13,7 +13,7 @@ func TestFailedReplacePrintsErrorOnce(t *testing.T) {
 	v1, _ := counters()
 	v2, _ := counters()
 	v2.Role = "other"
-	got := attempt(t, Config{Entities: []sharding.Entity{v1}}.withDefaults(), 1, func(c *Cluster) { c.Replace(0, v2) })
+	got := runOnce(t, Config{Entities: []sharding.Entity{v1}}.withDefaults(), 1, func(c *Cluster) { c.Replace(0, v2) })
 	if strings.Count(got, "does not start") != 1 || !strings.Contains(got, "times until") {
 		t.Errorf("got the history below, want one error with a count:\n%s", got)
 	}

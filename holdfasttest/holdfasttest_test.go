@@ -80,7 +80,7 @@ func TestARunThatCannotGoOnSaysWhy(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel() // to see that a run stands still takes real time
-			got := attempt(t, Config{Nodes: 2}.withDefaults(), 1, tt.f)
+			got := runOnce(t, Config{Nodes: 2}.withDefaults(), 1, tt.f)
 			for _, want := range tt.want {
 				if !strings.Contains(got, want) {
 					t.Errorf("got a failure without %q:\n%s", want, got)
@@ -99,7 +99,7 @@ func BenchmarkRun(b *testing.B) {
 	var virtual time.Duration
 	run := func(t *testing.T) {
 		for seed := range uint64(b.N) {
-			if failure := attempt(t, cfg, seed+1, func(c *Cluster) {
+			if failure := runOnce(t, cfg, seed+1, func(c *Cluster) {
 				for n := range 5 {
 					c.Go(func(ctx context.Context) {
 						for i := range 100 {

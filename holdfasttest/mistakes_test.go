@@ -49,7 +49,7 @@ func TestTypicalMistakesAreFound(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			run := func(seed uint64, mistake bool) string {
 				entities, f := tt.program(mistake)
-				return attempt(t, Config{Entities: entities}.withDefaults(), seed, f)
+				return runOnce(t, Config{Entities: entities}.withDefaults(), seed, f)
 			}
 			for seed := range soundRuns() {
 				if failure := run(seed+1, false); failure != "" {

@@ -70,7 +70,7 @@ func TestRunScheduleFailures(t *testing.T) {
 	broken := schedule.New("broken", "@weekly", "UTC", func(context.Context, sharding.Router, time.Time) error { return errors.New("no ledger") })
 	for name, want := range map[string]string{"broken": "has failed 5 times: no ledger", "missing": errNoSchedule.Error()} {
 		cfg := Config{Nodes: 1, Entities: []sharding.Entity{broken}}.withDefaults()
-		if failure := attempt(t, cfg, 1, func(c *Cluster) { c.RunSchedule(name, time.Now()) }); !strings.Contains(failure, want) {
+		if failure := runOnce(t, cfg, 1, func(c *Cluster) { c.RunSchedule(name, time.Now()) }); !strings.Contains(failure, want) {
 			t.Errorf("%s: got the failure %q, want %q", name, failure, want)
 		}
 	}

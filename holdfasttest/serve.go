@@ -72,7 +72,7 @@ func (s *services) RoundTrip(r *http.Request) (*http.Response, error) {
 	response := make(chan *http.Response, 1)
 	s.running.Go(func() {
 		defer close(response)
-		s.guard("the service "+r.URL.Host, func() { response <- record(handler, request) }) //nolint:bodyclose // the caller closes it
+		s.guard("the service "+r.URL.Host, func() { response <- recordResponse(handler, request) }) //nolint:bodyclose // the caller closes it
 	})
 	select {
 	case resp := <-response:
@@ -85,8 +85,8 @@ func (s *services) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// record returns the response of a handler, or nil if the handler has aborted it.
-func record(handler http.Handler, r *http.Request) *http.Response {
+// recordResponse returns the response of a handler, or nil if the handler has aborted it.
+func recordResponse(handler http.Handler, r *http.Request) *http.Response {
 	defer func() {
 		if v := recover(); v != nil && v != http.ErrAbortHandler { //nolint:errorlint // net/http compares it in the same way
 			panic(v) // Cluster.guard reports it

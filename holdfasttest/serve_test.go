@@ -62,7 +62,7 @@ func TestServeSlowHandler(t *testing.T) {
 
 func TestServePanicFailsTest(t *testing.T) {
 	cfg, post := posters()
-	failure := attempt(t, cfg.withDefaults(), 1, func(c *Cluster) {
+	failure := runOnce(t, cfg.withDefaults(), 1, func(c *Cluster) {
 		c.Serve("provider.test", http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("broken mock") }))
 		_, _ = post.Ask(c.Context(), c, "a", "https://provider.test")
 	})

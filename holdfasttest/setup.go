@@ -70,8 +70,8 @@ func (e *Env) close() error {
 	return errors.Join(errs...)
 }
 
-// sharedViews describes the SQL views that keep their data between runs. It returns "" if there are none.
-func (c Config) sharedViews() string {
+// describeSharedViews describes the SQL views that keep their data between runs. It returns "" if there are none.
+func (c Config) describeSharedViews() string {
 	var text strings.Builder
 	for _, e := range c.Entities {
 		// The event type is unknown here, so no type assertion can match a Projection[E, *sql.Tx].

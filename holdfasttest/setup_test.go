@@ -42,14 +42,14 @@ func TestSetupCreatesViewForEachRun(t *testing.T) {
 	if db.PingContext(t.Context()) == nil {
 		t.Error("got an open database after the run, want it closed")
 	}
-	if got := (Config{Entities: []sharding.Entity{items, list}}).sharedViews(); !strings.Contains(got, `"list"`) || cfg.sharedViews() != "" {
-		t.Errorf("got the hints %q and %q, want one only for the shared view", got, cfg.sharedViews())
+	if got := (Config{Entities: []sharding.Entity{items, list}}).describeSharedViews(); !strings.Contains(got, `"list"`) || cfg.describeSharedViews() != "" {
+		t.Errorf("got the hints %q and %q, want one only for the shared view", got, cfg.describeSharedViews())
 	}
 }
 
 func TestSetupFailure(t *testing.T) {
 	for _, setupErr := range []error{nil, errors.New("no fixture")} {
-		got := attempt(t, Config{Nodes: 1, Setup: func(_ context.Context, env *Env) error {
+		got := runOnce(t, Config{Nodes: 1, Setup: func(_ context.Context, env *Env) error {
 			env.Defer(func() error { return errors.New("no cleanup") })
 			return setupErr
 		}}, 1, func(*Cluster) {})

@@ -57,10 +57,10 @@ func goroutines(bubble string) (out []goroutine) {
 // maxStacks bounds the text of all stacks.
 const maxStacks = 64 << 20
 
-// standsStill describes the goroutine that keeps virtual time from advancing. It
+// describeStall describes the goroutine that keeps virtual time from advancing. It
 // returns "" if there is none, or if any goroutine is runnable, because the run
 // may then just be slow.
-func standsStill(bubble string) string {
+func describeStall(bubble string) string {
 	var waits *goroutine
 	for _, g := range goroutines(bubble) {
 		switch {
@@ -86,9 +86,9 @@ func standsStill(bubble string) string {
 // endWithin is how long the program's goroutines may outlive their node.
 const endWithin = 40 * time.Second
 
-// leftovers waits for the other goroutines in the bubble to exit. It describes one
+// awaitGoroutines waits for the other goroutines in the bubble to exit. It describes one
 // that did not, or returns "".
-func leftovers(bubble string) string {
+func awaitGoroutines(bubble string) string {
 	for began := time.Now(); ; time.Sleep(time.Second) {
 		synctest.Wait()
 		var left *goroutine

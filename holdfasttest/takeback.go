@@ -37,8 +37,8 @@ func (c *Cluster) TakeBack(next []sharding.Entity, use func(node int, updated bo
 		for i, is := range updated {
 			use(i, is)
 		}
-		c.loads("the release of Config.Entities", c.cfg.Entities)
-		c.loads("the next release", next)
+		c.checkLoads("the release of Config.Entities", c.cfg.Entities)
+		c.checkLoads("the next release", next)
 	}
 	roll := func(nodes int, to bool) {
 		entities := c.cfg.Entities
@@ -60,8 +60,8 @@ func (c *Cluster) TakeBack(next []sharding.Entity, use func(node int, updated bo
 	roll(len(updated), true)
 }
 
-// loads fails the test if a release cannot load the stored entities.
-func (c *Cluster) loads(release string, entities []sharding.Entity) {
+// checkLoads fails the test if a release cannot load the stored entities.
+func (c *Cluster) checkLoads(release string, entities []sharding.Entity) {
 	c.Helper()
 	const shown = 3
 	var refused []string

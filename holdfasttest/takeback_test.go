@@ -48,7 +48,7 @@ func TestAReleaseThatCannotBeTakenBackIsFound(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(gcPercent)) // as Run does
 	before := accountsInUnits()
 	play := func(next accounts, rounds *int) string {
-		return attempt(t, Config{Entities: []sharding.Entity{before}}.withDefaults(), 1, func(c *Cluster) {
+		return runOnce(t, Config{Entities: []sharding.Entity{before}}.withDefaults(), 1, func(c *Cluster) {
 			sum := 0
 			c.TakeBack([]sharding.Entity{next}, func(node int, updated bool) {
 				pay := before.pay

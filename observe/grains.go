@@ -12,7 +12,7 @@ import (
 // Deprecated: Internal to Holdfast. Package grain counts the errors automatically.
 func (m *Metrics) CountGrainError(entityType string) {
 	if m != nil {
-		m.counts.of(grainErrors, entityType).Add(1)
+		m.counts.counter(grainErrors, entityType).Add(1)
 	}
 }
 
@@ -27,5 +27,5 @@ func (t *Tracing) StartGrainCall(ctx context.Context, header map[string]string, 
 			attribute.String("rpc.method", method), attribute.String("holdfast.entity.id", id))
 	}
 
-	return ctx, func(err error) { finish(span, err, callOutcome(err)) }
+	return ctx, func(err error) { finishSpan(span, err, callOutcome(err)) }
 }

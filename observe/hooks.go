@@ -34,23 +34,23 @@ func (m *Metrics) Sharding(next sharding.Events) sharding.Events {
 		case s.Cut:
 			outcome = "cut"
 		}
-		m.counts.of(handoffs, k.Type+"\x00"+outcome).Add(1)
+		m.counts.counter(handoffs, k.Type+"\x00"+outcome).Add(1)
 		if s.Barriers > 0 {
-			m.phase(k.Type, phaseBarrier, s.Barriers)
+			m.recordPhase(k.Type, phaseBarrier, s.Barriers)
 		}
-		m.phase(k.Type, phaseDrain, s.Took-s.Barriers)
+		m.recordPhase(k.Type, phaseDrain, s.Took-s.Barriers)
 		if next.ShardStopped != nil {
 			next.ShardStopped(k, epoch, s)
 		}
 	}
 	e.Flushed = func(k placement.Key, calls int, waited time.Duration) {
-		m.phase(k.Type, phaseWait, waited)
+		m.recordPhase(k.Type, phaseWait, waited)
 		if next.Flushed != nil {
 			next.Flushed(k, calls, waited)
 		}
 	}
 	e.EntityFailed = func(entityType, id string, err error) {
-		m.counts.of(entitiesFailed, entityType).Add(1)
+		m.counts.counter(entitiesFailed, entityType).Add(1)
 		if next.EntityFailed != nil {
 			next.EntityFailed(entityType, id, err)
 		}
@@ -58,7 +58,7 @@ func (m *Metrics) Sharding(next sharding.Events) sharding.Events {
 	return e
 }
 
-func (m *Metrics) phase(entityType, phase string, d time.Duration) {
+func (m *Metrics) recordPhase(entityType, phase string, d time.Duration) {
 	m.handoff.Record(context.Background(), d.Seconds(), metric.WithAttributes(attribute.String(attrType, entityType), attribute.String(attrPhase, phase)))
 }
 
@@ -71,61 +71,61 @@ func (m *Metrics) Remote(next remote.Events) remote.Events {
 	}
 	e := next
 	e.LaneUp = func(to member.Node, c remote.Class) {
-		m.counts.of(lanes, class(c)).Add(1)
+		m.counts.counter(lanes, classLabel(c)).Add(1)
 		if next.LaneUp != nil {
 			next.LaneUp(to, c)
 		}
 	}
 	e.LaneDown = func(to member.Node, c remote.Class, err error) {
-		m.counts.of(lanes, class(c)).Add(-1)
-		m.counts.of(laneFailures, class(c)).Add(1)
+		m.counts.counter(lanes, classLabel(c)).Add(-1)
+		m.counts.counter(laneFailures, classLabel(c)).Add(1)
 		if next.LaneDown != nil {
 			next.LaneDown(to, c, err)
 		}
 	}
 	e.TellsLost = func(to member.Node, c remote.Class, n int) {
-		m.counts.of(laneTellsLost, class(c)).Add(int64(n))
+		m.counts.counter(laneTellsLost, classLabel(c)).Add(int64(n))
 		if next.TellsLost != nil {
 			next.TellsLost(to, c, n)
 		}
 	}
 	e.RepliesLost = func(from member.Node, c remote.Class, n int) {
-		m.counts.of(repliesLost, class(c)).Add(int64(n))
+		m.counts.counter(repliesLost, classLabel(c)).Add(int64(n))
 		if next.RepliesLost != nil {
 			next.RepliesLost(from, c, n)
 		}
 	}
 	e.HelloRefused = func(addr string, why remote.Refusal) {
-		m.counts.of(connectionsRefused, "hello").Add(1)
+		m.counts.counter(connectionsRefused, "hello").Add(1)
 		if next.HelloRefused != nil {
 			next.HelloRefused(addr, why)
 		}
 	}
 	e.Garbage = func(addr string) {
-		m.counts.of(connectionsRefused, "garbage").Add(1)
+		m.counts.counter(connectionsRefused, "garbage").Add(1)
 		if next.Garbage != nil {
 			next.Garbage(addr)
 		}
 	}
 	e.Overload = func(addr string) {
-		m.counts.of(connectionsRefused, "overload").Add(1)
+		m.counts.counter(connectionsRefused, "overload").Add(1)
 		if next.Overload != nil {
 			next.Overload(addr)
 		}
 	}
 	for _, c := range []remote.Class{remote.Control, remote.Data} { // counters must exist before the first event
 		for _, name := range []string{lanes, laneFailures, laneTellsLost, repliesLost} {
-			m.counts.of(name, class(c))
+			m.counts.counter(name, classLabel(c))
 		}
 	}
 
 	for _, why := range []string{"hello", "garbage", "overload"} {
-		m.counts.of(connectionsRefused, why)
+		m.counts.counter(connectionsRefused, why)
 	}
 	return e
 }
 
-func class(c remote.Class) string {
+func classLabel(c remote.Class) string {
 	if c == remote.Control {
 		return "control"
 	}
@@ -139,11 +139,11 @@ func (m *Metrics) Types(names ...string) {
 		return
 	}
 	for _, typ := range names {
-		m.counts.of(entitiesFailed, typ)
-		m.counts.of(grainErrors, typ)
+		m.counts.counter(entitiesFailed, typ)
+		m.counts.counter(grainErrors, typ)
 		for _, outcome := range []string{"drained", "cut", "abandoned"} {
-			m.counts.of(handoffs, typ+"\x00"+outcome)
+			m.counts.counter(handoffs, typ+"\x00"+outcome)
 		}
 	}
-	m.counts.of(journalBytes, "")
+	m.counts.counter(journalBytes, "")
 }

@@ -48,7 +48,7 @@ func HTTP(next http.Handler, m *Metrics, t *Tracing) http.Handler {
 			route := cmp.Or(sw.Route(), routeOf(r))
 			if m != nil {
 				m.recent.add(time.Now(), status)
-				m.http.Record(r.Context(), took.Seconds(), m.answered.of(answered{method, scheme(r), route, status})...)
+				m.http.Record(r.Context(), took.Seconds(), m.answered.forKey(answered{method, scheme(r), route, status})...)
 			}
 
 			if span != nil {

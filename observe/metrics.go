@@ -77,8 +77,8 @@ type counts struct {
 
 type countKey struct{ name, label string }
 
-// of returns the counter of a metric for one value of its attribute.
-func (c *counts) of(name, label string) *atomic.Int64 {
+// counter returns the counter of a metric for one value of its attribute.
+func (c *counts) counter(name, label string) *atomic.Int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := countKey{name, label}
@@ -145,12 +145,12 @@ func NewMetrics(c MetricsConfig) (*Metrics, error) {
 	}
 	m.provider = sdk.NewMeterProvider(opts...)
 	m.meter = m.provider.Meter(scope)
-	if err := m.instruments(); err != nil {
+	if err := m.createInstruments(); err != nil {
 		return nil, err
 	}
 
 	if c.Reader != nil {
-		if err := m.forReader(); err != nil {
+		if err := m.addReaderInstruments(); err != nil {
 			return nil, err
 		}
 	}
@@ -181,13 +181,13 @@ func (m *Metrics) MeterProvider() MeterProvider {
 // MeterProvider is OpenTelemetry's interface for creating instruments.
 type MeterProvider = metric.MeterProvider
 
-// instruments creates the catalog's instruments, except the histogram of asks.
-func (m *Metrics) instruments() error {
+// createInstruments creates the catalog's instruments, except the histogram of asks.
+func (m *Metrics) createInstruments() error {
 	var errs []error
 	histograms := map[string]*metric.Float64Histogram{handoffDuration: &m.handoff, journalDuration: &m.journal, httpDuration: &m.http, socketMessageDuration: &m.message}
 	for _, d := range Catalog() {
 		var err error
-		read := m.reader(d)
+		read := m.callbackFor(d)
 		switch d.Kind {
 		case Histogram:
 			if at := histograms[d.Name]; at != nil {

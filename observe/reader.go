@@ -33,9 +33,9 @@ func checkReader(r Reader) error {
 	return nil
 }
 
-// forReader adds the instruments that only a Reader needs. /metrics has the histogram of
+// addReaderInstruments adds the instruments that only a Reader needs. /metrics has the histogram of
 // [asksProducer] and Prometheus's own collectors, but a Reader only gets instruments.
-func (m *Metrics) forReader() error {
+func (m *Metrics) addReaderInstruments() error {
 	families, err := m.process.Gather()
 	if err != nil {
 		return fmt.Errorf("observe: metrics of the process: %w", err)
@@ -59,7 +59,7 @@ func (m *Metrics) forReader() error {
 		}
 	}
 
-	d := described(askDuration)
+	d := catalogEntry(askDuration)
 	h, err := m.meter.Float64Histogram(d.Name, metric.WithUnit(d.Unit), metric.WithDescription(d.Help))
 	if err != nil {
 		return fmt.Errorf("observe: metric %s: %w", d.Name, err)

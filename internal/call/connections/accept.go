@@ -25,7 +25,7 @@ func (r *Registry) AwaitAccept(ctx context.Context) {
 	for waited := time.Duration(0); waited < memoryPause && r.burstFillsMemory() && wait.Sleep(ctx, acceptPoll); {
 		waited += acceptPoll
 	}
-	for !r.files.take(r.unread.Load()) && wait.Sleep(ctx, acceptPoll) { //nolint:revive // the condition does the work
+	for !r.files.tryAccept(r.unread.Load()) && wait.Sleep(ctx, acceptPoll) { //nolint:revive // the condition does the work
 	}
 }
 

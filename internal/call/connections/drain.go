@@ -60,7 +60,7 @@ func (r *Registry) Drain(ctx context.Context) error {
 		case <-r.empty:
 			return nil
 		case <-ctx.Done():
-			return r.cutAll(ctx)
+			return r.forceCloseAll(ctx)
 		case <-timer.C:
 		}
 
@@ -72,7 +72,7 @@ func (r *Registry) Drain(ctx context.Context) error {
 
 		asked, waiting = append(asked, waiting[:n]...), waiting[n:]
 		for len(asked) > 0 && time.Since(asked[0].drainedAt) >= r.conf.Grace {
-			asked[0].cut()
+			asked[0].forceClose()
 			asked = asked[1:]
 		}
 		timer.Reset(r.conf.Batch/2 + rand.N(r.conf.Batch+1))
@@ -91,8 +91,8 @@ func (c *Conn) askToLeave() {
 	}
 }
 
-// cut closes the connection by force, and reports whether it was open.
-func (c *Conn) cut() (open bool) {
+// forceClose closes the connection by force, and reports whether it was open.
+func (c *Conn) forceClose() (open bool) {
 	c.registry.mu.Lock()
 	_, open = c.registry.open[c]
 	c.registry.mu.Unlock()
@@ -103,13 +103,13 @@ func (c *Conn) cut() (open bool) {
 	return open
 }
 
-func (r *Registry) cutAll(ctx context.Context) error {
+func (r *Registry) forceCloseAll(ctx context.Context) error {
 	r.mu.Lock()
 	left := slices.Collect(maps.Keys(r.open))
 	r.mu.Unlock()
 	n := 0
 	for _, c := range left {
-		if c.cut() {
+		if c.forceClose() {
 			n++
 		}
 	}

@@ -28,8 +28,8 @@ type files struct {
 	took         time.Duration
 }
 
-// reserve returns the size of each of the two reserves.
-func (f *files) reserve() int { return min(max(f.limit/64, 64), f.limit/8, 1024) }
+// reserveSize returns the size of each of the two reserves.
+func (f *files) reserveSize() int { return min(max(f.limit/64, 64), f.limit/8, 1024) }
 
 // refresh counts the descriptors if the count is old. If urgent is set, it may spend a tenth of the time on that.
 func (f *files) refresh(unread int64, urgent bool) {
@@ -46,27 +46,27 @@ func (f *files) refresh(unread int64, urgent bool) {
 func (f *files) room(unread int64) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.refresh(unread, f.limit > 0 && f.settled >= f.limit-2*f.reserve())
+	f.refresh(unread, f.limit > 0 && f.settled >= f.limit-2*f.reserveSize())
 	if f.limit == 0 {
 		return math.MaxInt32
 	}
-	return f.limit - 2*f.reserve() - f.settled
+	return f.limit - 2*f.reserveSize() - f.settled
 }
 
 func (f *files) hasRoom(unread int64) bool { return f.room(unread) > 0 }
 
-// added records a new long-lived connection.
-func (f *files) added() {
+// countLongLived records a new long-lived connection.
+func (f *files) countLongLived() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.settled++
 }
 
-// take reports whether the server may accept a connection of any kind, and if so counts it.
-func (f *files) take(unread int64) bool {
+// tryAccept reports whether the server may accept a connection of any kind, and if so counts it.
+func (f *files) tryAccept(unread int64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	full := func() bool { return f.limit > 0 && f.all >= f.limit-f.reserve() }
+	full := func() bool { return f.limit > 0 && f.all >= f.limit-f.reserveSize() }
 	f.refresh(unread, full())
 	if full() {
 		return false

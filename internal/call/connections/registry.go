@@ -98,12 +98,12 @@ func (r *Registry) Add(q Request) (*Conn, error) {
 
 	switch {
 	case draining:
-		r.Stats.rejected(q.Route, Draining)
+		r.Stats.countRejection(q.Route, Draining)
 		return nil, ErrDraining
 	case full != nil:
 		return nil, r.reject(q.Route, full)
 	}
-	r.files.added()
+	r.files.countLongLived()
 	return c, nil
 }
 
@@ -137,7 +137,7 @@ func (r *Registry) checkResources(u usage) *FullError {
 
 // reject records a rejection and returns it. The caller must hold admitting.
 func (r *Registry) reject(route string, full *FullError) error {
-	r.Stats.rejected(route, full.Reason)
+	r.Stats.countRejection(route, full.Reason)
 	if time.Since(r.warned) >= warnEvery {
 		r.warned = time.Now()
 		r.Logger.LogAttrs(context.Background(), slog.LevelWarn, "rejecting new sockets and streams", slog.String("reason", string(full.Reason)), slog.String("detail", full.text))

@@ -81,7 +81,7 @@ func (s *Stats) Closed(route string, code int) {
 	}
 }
 
-func (s *Stats) rejected(route string, reason Reason) {
+func (s *Stats) countRejection(route string, reason Reason) {
 	s.update(route, func(r *RouteStats) { r.Rejections[string(reason)]++ })
 	if s.Observer != nil {
 		s.Observer.SocketRejected(route, string(reason))

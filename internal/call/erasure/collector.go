@@ -44,22 +44,22 @@ func (c *Collector) WillAsk(ctx context.Context, entityType, id string, m *shard
 		for _, step := range m.Transaction.Steps {
 			c.WillAsk(ctx, step.Type, step.ID, step.Method)
 		}
-	case reveals(m):
+	case revealsErasable(m):
 		if names, ok := c.vault.Router.(once.TypeNamer); ok {
 			entityType = names.TypeName(entityType)
 		}
-		c.deposit(ctx, entityType, id)
+		c.depositSecret(ctx, entityType, id)
 	}
 }
 
-// reveals reports whether the reply of a method may contain erasable data of its entity.
-func reveals(m *sharding.MethodDef) bool {
+// revealsErasable reports whether the reply of a method may contain erasable data of its entity.
+func revealsErasable(m *sharding.MethodDef) bool {
 	made, ok := m.Invoke.(provenance.Method)
 	return ok && made.RevealsErasable()
 }
 
-// deposit stores a secret in an entity, unless it has one. It reports whether the secret has preceded all reads.
-func (c *Collector) deposit(ctx context.Context, entityType, id string) (early bool) {
+// depositSecret stores a secret in an entity, unless it has one. It reports whether the secret has preceded all reads.
+func (c *Collector) depositSecret(ctx context.Context, entityType, id string) (early bool) {
 	c.mu.Lock()
 	early, known := c.deposited[[2]string{entityType, id}]
 	c.mu.Unlock()
@@ -122,16 +122,16 @@ func (c *Collector) Lock(ctx context.Context) (Lock, error) {
 				c.UsedWorkflow(ctx, source.Type, source.ID)
 			case source.Kind != provenance.Entity:
 				c.add(Source{}, nil, errUntracked)
-			case !c.deposit(ctx, source.Type, source.ID):
+			case !c.depositSecret(ctx, source.Type, source.ID):
 				c.add(Source{}, nil, CheckIntact(ctx, c.vault.Store, source.Type, source.ID, source.Seq))
 			}
 		})
 	}
 	all.Wait()
-	return c.collected()
+	return c.currentLock()
 }
 
-func (c *Collector) collected() (Lock, error) {
+func (c *Collector) currentLock() (Lock, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.lock, c.failure

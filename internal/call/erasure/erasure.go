@@ -164,20 +164,20 @@ func (l *Lock) Close(data []byte) (Box, error) {
 
 // Open returns the data of a box. It only reads from the store.
 func (b Box) Open(ctx context.Context, store journal.Streams, keyrings []Keyring) ([]byte, error) {
-	l, err := b.lock(ctx, store, keyrings)
+	l, err := b.readSecrets(ctx, store, keyrings)
 	if err != nil {
 		return nil, err
 	}
 	return l.open(b.Data)
 }
 
-// lock reads the secrets of a box.
-func (b Box) lock(ctx context.Context, store journal.Streams, keyrings []Keyring) (Lock, error) {
+// readSecrets reads the secrets of a box.
+func (b Box) readSecrets(ctx context.Context, store journal.Streams, keyrings []Keyring) (Lock, error) {
 	secrets := make([][]byte, len(b.Sources))
 	var missing error
 	for i, s := range b.Sources {
 		var err error
-		if secrets[i], err = s.secret(ctx, store, keyrings); errors.Is(err, ErrNoKeyring) {
+		if secrets[i], err = s.readSecret(ctx, store, keyrings); errors.Is(err, ErrNoKeyring) {
 			missing = err // another source may be erased, which takes precedence
 		} else if err != nil {
 			return Lock{}, err
@@ -194,9 +194,9 @@ func (l *Lock) open(data []byte) ([]byte, error) {
 	return c.Open(nil, nil, data, nil)
 }
 
-func (s Source) secret(ctx context.Context, store journal.Streams, keyrings []Keyring) ([]byte, error) {
+func (s Source) readSecret(ctx context.Context, store journal.Streams, keyrings []Keyring) ([]byte, error) {
 	if s.Person == "" {
-		secret, err := s.stored(ctx, store)
+		secret, err := s.readStoredSecret(ctx, store)
 		if err == nil && !s.matches(secret) {
 			err = ErrErased
 		}
@@ -215,7 +215,7 @@ func (s Source) secret(ctx context.Context, store journal.Streams, keyrings []Ke
 	return nil, failure
 }
 
-func (s Source) stored(ctx context.Context, store journal.Streams) ([]byte, error) {
+func (s Source) readStoredSecret(ctx context.Context, store journal.Streams) ([]byte, error) {
 	if s.Command == "" {
 		return WorkflowSecret(ctx, store, s.Type, s.ID)
 	}

@@ -40,7 +40,7 @@ type Vault struct {
 func OwnerOf(name string, entityType any) provenance.Source {
 	if t, ok := entityType.(sharding.Caller); ok {
 		for _, m := range t.CallDefinition().Methods {
-			if reveals(m) {
+			if revealsErasable(m) {
 				return provenance.Source{Kind: provenance.Entity, Type: name}
 			}
 		}
@@ -79,15 +79,15 @@ func (v Vault) Keep(ctx context.Context, f func(context.Context) ([]byte, error)
 	if v.Owner.Kind == provenance.Workflow {
 		c.UsedWorkflow(ctx, v.Owner.Type, v.Owner.ID)
 	} else if v.Owner.Kind != "" {
-		c.deposit(ctx, v.Owner.Type, v.Owner.ID)
+		c.depositSecret(ctx, v.Owner.Type, v.Owner.ID)
 	}
 
-	if _, err := c.collected(); err != nil && !errors.Is(err, ErrErased) {
+	if _, err := c.currentLock(); err != nil && !errors.Is(err, ErrErased) {
 		return kept, err
 	}
 	defer func() {
-		lock, err := c.collected()
-		passOn(ctx, lock, err)
+		lock, err := c.currentLock()
+		addToOuterCollector(ctx, lock, err)
 		scope.From(ctx).Sources().Add(c.indirect.Sources()...)
 	}()
 
@@ -126,18 +126,18 @@ func (v Vault) Open(ctx context.Context, stored []byte) ([]byte, error) {
 	}
 	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), secretsTimeout)
 	defer cancel()
-	lock, err := box.lock(limited, v.Store, v.Keyrings.All())
+	lock, err := box.readSecrets(limited, v.Store, v.Keyrings.All())
 	if errors.Is(err, ErrErased) || errors.Is(err, ErrNoKeyring) {
 		return nil, fmt.Errorf("%w: %w", err, once.ErrErased)
 	} else if err != nil {
 		return nil, err
 	}
-	passOn(ctx, lock, nil)
+	addToOuterCollector(ctx, lock, nil)
 	return lock.open(box.Data)
 }
 
-// passOn adds the sources of a result to the Collector of the calling function, whose own result may contain it.
-func passOn(ctx context.Context, lock Lock, failure error) {
+// addToOuterCollector adds the sources of a result to the Collector of the calling function, whose own result may contain it.
+func addToOuterCollector(ctx context.Context, lock Lock, failure error) {
 	if outer, ok := ObserverOf(ctx).(*Collector); ok {
 		outer.add(Source{}, nil, failure)
 		for i, source := range lock.sources {

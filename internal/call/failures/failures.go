@@ -121,11 +121,11 @@ func (t *Tracker) Track(op Operation) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.touch(op, time.Now())
+	t.ensureSeries(op, time.Now())
 }
 
-// touch returns the series of an operation, or nil if there are too many.
-func (t *Tracker) touch(op Operation, now time.Time) *series {
+// ensureSeries returns the series of an operation, or nil if there are too many.
+func (t *Tracker) ensureSeries(op Operation, now time.Time) *series {
 	s := t.current()[op]
 	if s == nil {
 		if len(t.current()) >= maxOperations {
@@ -166,7 +166,7 @@ func (t *Tracker) Failed(op Operation, f Failure) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
-	s := t.touch(op, now)
+	s := t.ensureSeries(op, now)
 	if s == nil {
 		return
 	}

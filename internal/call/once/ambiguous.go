@@ -35,12 +35,12 @@ type warningKey struct {
 // ErrForced is the error of a run that has succeeded, but is retried because of Policy.Strict.
 var ErrForced = errors.New("StrictRetries forces one retry")
 
-func (v *Invocation) strict() bool { return v.env.Policy != nil && v.env.Policy.Strict != nil }
+func (v *Invocation) isStrict() bool { return v.env.Policy != nil && v.env.Policy.Strict != nil }
 
 // ForceRetry reports whether the caller must call the function again, which has just returned err. If so, v
 // has become the next run, and knows only what the first one has stored.
 func (v *Invocation) ForceRetry(ctx context.Context, err error) bool {
-	if err != nil || !v.strict() { // only the caller's goroutine changes env
+	if err != nil || !v.isStrict() { // only the caller's goroutine changes env
 		return false
 	}
 	v.writing.Lock()
@@ -62,7 +62,7 @@ func (v *Invocation) ForceRetry(ctx context.Context, err error) bool {
 
 // failStrictly fails a strict test.
 func (v *Invocation) failStrictly(format string, args ...any) {
-	if v.strict() {
+	if v.isStrict() {
 		v.env.Policy.Strict(fmt.Errorf("StrictRetries: %v %s", v.env.Function, fmt.Sprintf(format, args...)))
 	}
 }
@@ -84,7 +84,7 @@ func (v *Invocation) watchesReplays() bool {
 		return false
 	}
 	_, warned := v.env.Policy.warned.Load(warningKey{v.env.Function, staleReply})
-	return !warned || v.strict()
+	return !warned || v.isStrict()
 }
 
 // checkReplay is called when the function receives an earlier reply from the entities. next is the index of the
@@ -94,7 +94,7 @@ func (v *Invocation) checkReplay(ctx context.Context, call Target, entities []st
 		return
 	}
 	for _, entity := range entities {
-		v.replayedFrom = with(v.replayedFrom, entity, call)
+		v.replayedFrom = withEntry(v.replayedFrom, entity, call)
 		if last, _ := v.lastChange(ctx, entity); last >= next { // an error only costs the warning
 			v.reportStale(ctx, call)
 			return
@@ -166,7 +166,7 @@ func (v *Invocation) Unrecorded(ctx context.Context, to Target) {
 		return
 	}
 	v.tryLoad(ctx)
-	if last, _ := v.lastChange(ctx, to.entity()); last >= 0 && !v.repeated[v.intents[last].ID] && v.intents[last].Record == "" {
+	if last, _ := v.lastChange(ctx, to.entityHash()); last >= 0 && !v.repeated[v.intents[last].ID] && v.intents[last].Record == "" {
 		v.failStrictly("ran again and received a new reply of %v, an entity that its earlier run changed afterwards: %s", to, remedies)
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 // seriesID returns the ID of the nth record in the series of a Record, starting at 1.
 func (v *Invocation) seriesID(record string, n int) string {
-	return v.derive(fmt.Sprintf("polled %s %d", record, n), "")
+	return v.deriveID(fmt.Sprintf("polled %s %d", record, n), "")
 }
 
 // loadSeries looks for a later result of a Record whose result was discarded. v.writing and v.mu must be held.
@@ -29,12 +29,12 @@ func (v *Invocation) loadSeries(ctx context.Context, id string) {
 		err = json.Unmarshal(last, &kept)
 	}
 	if err != nil {
-		v.fail(fmt.Errorf("reading the result of Record: %w", err))
+		v.abortOnStoreError(fmt.Errorf("reading the result of Record: %w", err))
 		return
 	}
 	if kept != nil {
-		v.inSeries = with(v.inSeries, id, length)
-		v.keep(id, *kept)
+		v.inSeries = withEntry(v.inSeries, id, length)
+		v.keepResult(id, *kept)
 	}
 }
 
@@ -66,6 +66,6 @@ func (v *Invocation) discardErased(ctx context.Context, id string) {
 	if length, ok := v.inSeries[id]; ok {
 		_ = v.env.Store.Save(ctx, v.seriesID(id, length+1), []byte("null")) // the next run tries again
 	} else {
-		v.note(entry{ID: id, Void: true})
+		v.queueEntries(entry{ID: id, Void: true})
 	}
 }

@@ -22,31 +22,31 @@ type earlier struct {
 	lastChanges map[string]int
 }
 
-func (x *earlier) add(intent entry) {
+func (x *earlier) indexIntent(intent entry) {
 	i := len(x.intents)
-	x.intents, x.standing = append(x.intents, intent), with(x.standing, intent.ID, i)
+	x.intents, x.standing = append(x.intents, intent), withEntry(x.standing, intent.ID, i)
 	for _, entity := range intent.entities() {
-		x.byEntity = with(x.byEntity, entity, append(x.byEntity[entity], i))
+		x.byEntity = withEntry(x.byEntity, entity, append(x.byEntity[entity], i))
 	}
 	for n := recordIDLength; n <= len(intent.Record); n += recordIDLength {
 		id := intent.Record[:n]
-		x.byRecord = with(x.byRecord, id, append(x.byRecord[id], i))
+		x.byRecord = withEntry(x.byRecord, id, append(x.byRecord[id], i))
 	}
 	for _, at := range intent.At {
 		if _, known := x.positions[at]; !known {
-			x.positions = with(x.positions, at, i)
+			x.positions = withEntry(x.positions, at, i)
 		}
 	}
 }
 
-// intended reports whether an earlier run has an intent with the ID.
-func (x *earlier) intended(id string) bool {
+// hasIntent reports whether an earlier run has an intent with the ID.
+func (x *earlier) hasIntent(id string) bool {
 	_, ok := x.standing[id]
 	return ok
 }
 
-// stands reports whether the intent with an index has not been revoked.
-func (x *earlier) stands(i int) bool {
+// isStanding reports whether the intent with an index has not been revoked.
+func (x *earlier) isStanding(i int) bool {
 	latest, ok := x.standing[x.intents[i].ID]
 	return ok && latest == i
 }
@@ -54,7 +54,7 @@ func (x *earlier) stands(i int) bool {
 // entities returns the entities that the command of an intent may change.
 func (e entry) entities() []string {
 	if e.Entities == nil && e.To != nil {
-		return []string{e.To.entity()}
+		return []string{e.To.entityHash()}
 	}
 	return e.Entities
 }
@@ -64,7 +64,7 @@ func (v *Invocation) lookUp(ctx context.Context, to Target, id string) (ran bool
 	ran, known := v.ran[id]
 	if !known && v.env.Store != nil {
 		if ran, err = v.env.Store.HasRun(ctx, to, id); err == nil {
-			v.ran = with(v.ran, id, ran)
+			v.ran = withEntry(v.ran, id, ran)
 		}
 	}
 	return ran, err
@@ -109,7 +109,7 @@ func (v *Invocation) lastChange(ctx context.Context, entity string) (int, error)
 	}
 	last := -1
 	for _, i := range slices.Backward(v.byEntity[entity]) {
-		if !v.stands(i) {
+		if !v.isStanding(i) {
 			continue
 		}
 		if ran, err := v.tookEffect(ctx, v.intents[i]); err != nil {
@@ -121,7 +121,7 @@ func (v *Invocation) lastChange(ctx context.Context, entity string) (int, error)
 	}
 
 	if v.loaded && len(v.byEntity[entity]) > 0 {
-		v.lastChanges = with(v.lastChanges, entity, last)
+		v.lastChanges = withEntry(v.lastChanges, entity, last)
 	}
 	return last, nil
 }
@@ -131,7 +131,7 @@ func (v *Invocation) lastChange(ctx context.Context, entity string) (int, error)
 // afterwards, the Update could now reverse that change, as a reset would.
 func (v *Invocation) staysUnchanged(ctx context.Context, c *command) bool {
 	i, intended := v.standing[c.id]
-	return intended && c.conditional() && slices.ContainsFunc(v.intents[i].entities(), func(entity string) bool {
+	return intended && c.isConditional() && slices.ContainsFunc(v.intents[i].entities(), func(entity string) bool {
 		if all := v.byEntity[entity]; all[len(all)-1] == i {
 			return false
 		}

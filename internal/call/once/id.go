@@ -67,8 +67,8 @@ type ReplyRecorder interface{ RecordsReplies() bool }
 
 func (t Target) sameEntity(o Target) bool { return t.Type == o.Type && t.ID == o.ID }
 
-// entity returns a hash that identifies the target's entity.
-func (t Target) entity() string { return shortHash(fmt.Appendf(nil, "%q %q", t.Type, t.ID)) }
+// entityHash returns a hash that identifies the target's entity.
+func (t Target) entityHash() string { return shortHash(fmt.Appendf(nil, "%q %q", t.Type, t.ID)) }
 
 // Naming adjusts how commands get their IDs.
 type Naming struct {
@@ -117,7 +117,7 @@ type counter struct {
 	matched chan struct{}
 }
 
-func (v *Invocation) counter(s series) *counter {
+func (v *Invocation) ensureCounter(s series) *counter {
 	c := v.counters[s]
 	if c == nil {
 		if v.counters == nil {
@@ -136,9 +136,9 @@ func (c *counter) release(number int) {
 	}
 }
 
-// name returns the ID under which the journal lists a command. It is also the ID that is sent, unless the
+// journalID returns the ID under which the journal lists a command. It is also the ID that is sent, unless the
 // function has set one, which the journal must not contain.
-func (v *Invocation) name(c *command, number int) string {
+func (v *Invocation) journalID(c *command, number int) string {
 	s := c.series
 	what := fmt.Sprintf("%q %q %q", s.to.Type, s.to.ID, s.to.Method)
 	if s.record != "" {
@@ -147,24 +147,24 @@ func (v *Invocation) name(c *command, number int) string {
 
 	switch {
 	case s.manual != "":
-		return v.derive(fmt.Sprintf("%s manual %q", what, s.manual), "")
+		return v.deriveID(fmt.Sprintf("%s manual %q", what, s.manual), "")
 	case c.Format != nil:
 		return c.Format(number)
-	case c.conditional() && v.cfg.Place != Retried:
+	case c.isConditional() && v.cfg.Place != Retried:
 		suffix := ""
 		if s.lane == SignalLane {
 			suffix = signalSuffix
 		}
 		return v.deriveWith(ConditionalPrefix, fmt.Sprintf("%s %d %s %s", what, number, s.request, s.lane), suffix)
-	case c.conditional() && s.lane == SignalLane:
-		return v.derive(fmt.Sprintf("%s %d %s", what, number, s.request), signalSuffix)
-	case c.conditional():
-		return v.derive(fmt.Sprintf("%s %d %s", what, number, s.request), "")
+	case c.isConditional() && s.lane == SignalLane:
+		return v.deriveID(fmt.Sprintf("%s %d %s", what, number, s.request), signalSuffix)
+	case c.isConditional():
+		return v.deriveID(fmt.Sprintf("%s %d %s", what, number, s.request), "")
 	}
-	return v.derive(fmt.Sprintf("%s %d", what, number), "")
+	return v.deriveID(fmt.Sprintf("%s %d", what, number), "")
 }
 
-func (v *Invocation) derive(what, suffix string) string { return v.deriveWith("", what, suffix) }
+func (v *Invocation) deriveID(what, suffix string) string { return v.deriveWith("", what, suffix) }
 
 func (v *Invocation) deriveWith(prefix, what, suffix string) string {
 	id := prefix + v.cfg.ID
@@ -176,13 +176,13 @@ func (v *Invocation) deriveWith(prefix, what, suffix string) string {
 // nextNumber takes a number for a command.
 func (v *Invocation) nextNumber(ctx context.Context, c *command) int {
 	n := c.counter.last + 1
-	if c.conditional() {
-		for v.void[v.name(c, n)] {
+	if c.isConditional() {
+		for v.void[v.journalID(c, n)] {
 			n++
 		}
 		// An earlier run has polled. The attempt that has changed the receiver may have any of its numbers.
-		for later := n; v.intended(v.name(c, n+1)) && v.intended(v.name(c, later)); later++ {
-			if id := v.name(c, later); !v.void[id] && v.ranEarlier(ctx, c.To, id) {
+		for later := n; v.hasIntent(v.journalID(c, n+1)) && v.hasIntent(v.journalID(c, later)); later++ {
+			if id := v.journalID(c, later); !v.void[id] && v.ranEarlier(ctx, c.To, id) {
 				n = later
 				break
 			}

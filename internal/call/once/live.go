@@ -34,12 +34,12 @@ func (v *Invocation) Bypassed(ctx context.Context, n Naming, to Target, query bo
 		return
 	}
 	if v.env.Store != nil && n.Live && len(v.sentLive) < maxRecords {
-		v.sentLive = with(v.sentLive, Target{Type: to.Type, ID: to.ID}, to)
+		v.sentLive = withEntry(v.sentLive, Target{Type: to.Type, ID: to.ID}, to)
 	}
 	if len(v.replayedFrom) == 0 {
 		return
 	}
-	if call, ok := v.replayedFrom[to.entity()]; ok {
+	if call, ok := v.replayedFrom[to.entityHash()]; ok {
 		v.reportStale(ctx, call)
 	}
 }

@@ -63,21 +63,21 @@ type results struct {
 // recordIDLength is the length of a shortHash. The ID of a nested Record starts with the enclosing ID.
 const recordIDLength = 20
 
-// release allows the run to call a failed Record again, including the Records inside it.
-func (r *results) release(id string) {
+// releaseName allows the run to call a failed Record again, including the Records inside it.
+func (r *results) releaseName(id string) {
 	delete(r.named, id)
 	if r.dependent[id] {
 		maps.DeleteFunc(r.named, func(inner string, _ bool) bool { return strings.HasPrefix(inner, id) })
 	}
 }
 
-func (r *results) keep(id string, k Kept) {
-	r.kept, r.keptBytes = with(r.kept, id, k), r.keptBytes+len(k.Value)+len(k.Box)
+func (r *results) keepResult(id string, k Kept) {
+	r.kept, r.keptBytes = withEntry(r.kept, id, k), r.keptBytes+len(k.Value)+len(k.Box)
 }
 
 func (r *results) markDependent(id string) {
 	if id != "" {
-		r.dependent = with(r.dependent, id, true)
+		r.dependent = withEntry(r.dependent, id, true)
 	}
 }
 
@@ -129,13 +129,13 @@ func (v *Invocation) Record(ctx context.Context, n Naming, name string, f func(c
 	case err != nil && failure == nil:
 		v.abort(true, fmt.Errorf("storing the result of Record: %w", err))
 	case err != nil:
-		v.release(n.Record)
-		v.failed = with(v.failed, n.Record, true)
+		v.releaseName(n.Record)
+		v.failed = withEntry(v.failed, n.Record, true)
 	case (v.aborted == nil || !v.dependent[n.Record]) && v.kept[n.Record].Mistake == "":
 		kept.Partial, kept.Fallback = v.reportOmittedIn(ctx, n.Record), outer == "" && len(v.failed) > 0
-		v.keep(n.Record, kept)
+		v.keepResult(n.Record, kept)
 		v.saveReplies(ctx)
-		v.require(entry{ID: n.Record, Kept: &kept})
+		v.requireEntries(entry{ID: n.Record, Kept: &kept})
 	}
 	v.mu.Unlock()
 	if aborted := v.flush(ctx); aborted != nil {
@@ -154,7 +154,7 @@ func (v *Invocation) beginRecord(ctx context.Context, outer, id string) (Vault, 
 	defer v.mu.Unlock()
 
 	v.markDependent(outer)
-	v.identify(ctx, "")
+	v.ensureID(ctx, "")
 	if v.aborted == nil {
 		v.load(ctx)
 	}
@@ -171,13 +171,13 @@ func (v *Invocation) beginRecord(ctx context.Context, outer, id string) (Vault, 
 		return nil, nil, errors.New("the calling function has stopped")
 	case v.named[id] && kept.Mistake == "":
 		kept, found = Kept{Mistake: "the name was used twice in one run, but must be unique"}, true
-		v.keep(id, kept)
-		v.require(entry{ID: id, Kept: &kept})
+		v.keepResult(id, kept)
+		v.requireEntries(entry{ID: id, Kept: &kept})
 	case !found && (len(v.kept) >= maxResults || v.keptBytes >= maxResultsBytes):
 		return nil, nil, fmt.Errorf("its function was not called, because an invocation keeps at most %d results and %d MiB", maxResults, maxResultsBytes>>20)
 	}
 
-	v.named = with(v.named, id, true)
+	v.named = withEntry(v.named, id, true)
 	if found {
 		if !kept.Partial {
 			for _, i := range v.byRecord[id] { // the result accounts for these commands

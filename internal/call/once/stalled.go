@@ -33,7 +33,7 @@ func (c *replayCounts) add(invocation string) int {
 			break
 		}
 	}
-	c.runs = with(c.runs, invocation, n)
+	c.runs = withEntry(c.runs, invocation, n)
 	return n
 }
 
@@ -50,7 +50,7 @@ func (v *Invocation) reportStalled(ctx context.Context, failed bool) {
 	if len(v.replayedNames) == 0 || v.env.Policy == nil || v.aborted != nil || (!v.conditional && (v.cfg.Place != Handler || !failed)) {
 		return
 	}
-	if n := v.env.Policy.replays.add(v.derive("", "")); n >= stalledRuns || (failed && n >= stalledFailures) {
+	if n := v.env.Policy.replays.add(v.deriveID("", "")); n >= stalledRuns || (failed && n >= stalledFailures) {
 		v.logOnce(stalledPoll).WarnContext(ctx, "handler keeps running with a replayed result of Record", slog.Any("records", v.replayedNames),
 			slog.String("remedy", "if the caller is waiting for that result to change, send the command with sharding.Live"))
 	}

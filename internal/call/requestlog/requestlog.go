@@ -68,12 +68,12 @@ type firstKey struct{}
 // same way. Later operations take priority, so that requests which have started can finish.
 func (l *Log) Admit(ctx context.Context) (context.Context, error) {
 	if err := l.flow.Check(func() admission.Caller { return admission.CallerOf(ctx) }); err != nil {
-		return ctx, overloaded(err)
+		return ctx, overloadedError(err)
 	}
 	return context.WithValue(ctx, firstKey{}, new(atomic.Bool)), nil
 }
 
-func overloaded(err error) error {
+func overloadedError(err error) error {
 	return sharding.Errorf(sharding.Overloaded, "the idempotency key was not recorded: %w", err)
 }
 
@@ -171,7 +171,7 @@ func (l *Log) put(ctx context.Context, name Name, v, existing any) (exists bool,
 	if err != nil {
 		return false, err
 	}
-	if text := l.expected.settle(r.id); text != nil {
+	if text := l.expected.stopExpecting(r.id); text != nil {
 		return true, json.Unmarshal(text, existing)
 	}
 	entry := r.entry()
@@ -264,7 +264,7 @@ func (l *Log) retry(ctx context.Context, f func(context.Context) error) error {
 	for started := begun == nil || begun.Swap(true); ; started = true {
 		err := l.attempt(ctx, started, f)
 		if !started && errors.Is(err, admission.ErrOverloaded) {
-			return overloaded(err)
+			return overloadedError(err)
 		}
 		if _, duplicate := errors.AsType[*journal.DuplicateError](err); err == nil || duplicate {
 			return err

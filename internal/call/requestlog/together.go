@@ -41,8 +41,8 @@ func (l *Log) Expect(name Name, v any) {
 	}
 }
 
-// settle stops expecting a record, and returns its JSON if it has been stored.
-func (x *expected) settle(id string) []byte {
+// stopExpecting stops expecting a record, and returns its JSON if it has been stored.
+func (x *expected) stopExpecting(id string) []byte {
 	if x == nil {
 		return nil
 	}

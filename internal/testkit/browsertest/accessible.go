@@ -10,9 +10,9 @@ import (
 const violations = `axe.run(document, {resultTypes: ["violations"]}).then(({violations}) =>
 	violations.map((v) => v.id + ": " + v.help + ": " + v.nodes.map((n) => n.target.join(" ")).join(", ")))`
 
-// check fails the test for what people with a screen reader, a keyboard or weak eyes
+// checkAccessibility fails the test for what people with a screen reader, a keyboard or weak eyes
 // would miss in what the page shows now, as far as axe-core can tell.
-func (t *Tab) check(name string) {
+func (t *Tab) checkAccessibility(name string) {
 	t.tb.Helper()
 	axe, err := findAxe()
 	if err != nil {

@@ -150,7 +150,7 @@ func TestAccessibilityProblemsAreFound(t *testing.T) {
 		tab.Open(page(t, body))
 		watch := &observed{TB: t}
 		tab.tb = watch
-		tab.check("page")
+		tab.checkAccessibility("page")
 		tab.tb = t
 		if got := strings.Join(watch.said, "\n"); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%s: got %q, want %q", body, got, want)

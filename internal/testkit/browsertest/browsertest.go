@@ -26,7 +26,7 @@ type Browser struct {
 // on PATH. The test fails when there is none.
 func Start(tb testing.TB) *Browser {
 	tb.Helper()
-	program, err := find(os.Getenv, exec.LookPath)
+	program, err := findChromium(os.Getenv, exec.LookPath)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -66,8 +66,8 @@ func Start(tb testing.TB) *Browser {
 	return &Browser{ctx: ctx}
 }
 
-// find returns the path of Chromium.
-func find(env func(string) string, look func(string) (string, error)) (string, error) {
+// findChromium returns the path of Chromium.
+func findChromium(env func(string) string, look func(string) (string, error)) (string, error) {
 	const remedy = "install Debian's package chromium ('.ci/run browser' does), or set CHROME_PATH to the program"
 	if name := env("CHROME_PATH"); name != "" {
 		path, err := look(name)

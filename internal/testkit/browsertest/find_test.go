@@ -16,7 +16,7 @@ func TestABrowserThatIsMissingIsAnErrorWithARemedy(t *testing.T) {
 		{"none", "", "firefox", "apt|install Debian's package chromium"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			path, err := find(func(string) string { return c.env }, func(name string) (string, error) {
+			path, err := findChromium(func(string) string { return c.env }, func(name string) (string, error) {
 				if slices.Contains(strings.Fields(c.has), name) {
 					return "/bin/" + name, nil
 				}

@@ -61,8 +61,8 @@ func (p *problems) add(format string, args ...any) {
 	}
 }
 
-// listen is called for each event of the tab, in order.
-func (p *problems) listen(event any) {
+// onEvent is called for each event of the tab, in order.
+func (p *problems) onEvent(event any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch e := event.(type) {

@@ -19,13 +19,13 @@ const Screenshots = ".screenshots"
 // axe-core finds wrong with the page fails the test.
 func (t *Tab) Screenshot(name string) {
 	t.tb.Helper()
-	if err := t.shoot(name); err != nil {
+	if err := t.saveScreenshot(name); err != nil {
 		t.tb.Fatalf("browsertest: screenshot %s: %v", name, err)
 	}
-	t.check(name)
+	t.checkAccessibility(name)
 }
 
-func (t *Tab) shoot(name string) error {
+func (t *Tab) saveScreenshot(name string) error {
 	const quality = 100 // a PNG
 	ctx, cancel := context.WithTimeout(t.ctx, t.time)
 	defer cancel()

@@ -40,14 +40,14 @@ func (b *Browser) Tab(tb testing.TB) *Tab {
 	number := b.tabs
 	t := &Tab{problems: newProblems(), tb: tb, time: stepTime}
 	var closeTab context.CancelFunc
-	t.ctx, closeTab = chromedp.NewContext(b.ctx, chromedp.WithNewBrowserContext(), chromedp.WithListener(t.listen))
+	t.ctx, closeTab = chromedp.NewContext(b.ctx, chromedp.WithNewBrowserContext(), chromedp.WithListener(t.onEvent))
 	tb.Cleanup(func() {
 		_, _ = Try[bool](t, "true") // what the page has said so far comes before the answer
 		for _, problem := range t.Problems() {
 			tb.Errorf("browsertest: tab %d: %s", number, problem)
 		}
 		if tb.Failed() {
-			if err := t.shoot(fmt.Sprintf("failed-%s-%d", tb.Name(), number)); err != nil {
+			if err := t.saveScreenshot(fmt.Sprintf("failed-%s-%d", tb.Name(), number)); err != nil {
 				tb.Logf("browsertest: no screenshot of tab %d: %v", number, err)
 			}
 		}

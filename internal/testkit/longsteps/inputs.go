@@ -36,7 +36,7 @@ func hashInputs(tree fs.FS, files []string, s step) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	own, err := all.of(s.Name)
+	own, err := all.functionsOf(s.Name)
 	if err != nil {
 		return "", err
 	}

@@ -31,7 +31,7 @@ func main() {
 }
 
 func run(ctx context.Context, root string, args []string, out io.Writer) error {
-	t, err := load(os.DirFS(root))
+	t, err := loadTable(os.DirFS(root))
 	if err != nil {
 		return err
 	}
@@ -46,13 +46,13 @@ func run(ctx context.Context, root string, args []string, out io.Writer) error {
 		if err != nil {
 			return fmt.Errorf("the date must have the form 2026-12-26; got %q", args[1])
 		}
-		steps = t.on(date.Weekday())
+		steps = t.stepsOn(date.Weekday())
 	case len(args) == 2 && args[0] == "affected":
 		files, err := changedFiles(ctx, root, args[1])
 		if err != nil {
 			return err
 		}
-		if steps, err = t.affected(os.DirFS(root), files); err != nil {
+		if steps, err = t.affectedSteps(os.DirFS(root), files); err != nil {
 			return err
 		}
 	case len(args) == 2 && args[0] == "changed":

@@ -43,8 +43,8 @@ func loadScript(tree fs.FS) (script, error) {
 	return all, nil
 }
 
-// of returns the function of a step, and all functions that it mentions directly or indirectly.
-func (s script) of(step string) (script, error) {
+// functionsOf returns the function of a step, and all functions that it mentions directly or indirectly.
+func (s script) functionsOf(step string) (script, error) {
 	if s["step_"+step] == "" {
 		return nil, fmt.Errorf("no file in .ci defines step_%s", step)
 	}

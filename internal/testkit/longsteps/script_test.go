@@ -24,7 +24,7 @@ func TestEveryTestRunsInSomeStep(t *testing.T) {
 	steps := mustLoad(t)
 	var runs []testRun
 	for _, s := range slices.Concat(steps.Required, steps.Steps) {
-		own, err := all.of(s.Name)
+		own, err := all.functionsOf(s.Name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -77,7 +77,7 @@ func TestStepsWithComputedPackages(t *testing.T) {
 	var got []string
 	for f := range all {
 		if step, ok := strings.CutPrefix(f, "step_"); ok {
-			own, _ := all.of(step) // it exists
+			own, _ := all.functionsOf(step) // it exists
 			if slices.ContainsFunc(own.testRuns(), testRun.computesPackages) {
 				got = append(got, step)
 			}

@@ -37,7 +37,7 @@ type rule struct {
 	Exempt       string
 }
 
-func load(tree fs.FS) (*table, error) {
+func loadTable(tree fs.FS) (*table, error) {
 	text, err := fs.ReadFile(tree, tableFile)
 	if err != nil {
 		return nil, err
@@ -78,13 +78,13 @@ func (t *table) find(name string) (step, error) {
 	return step{}, fmt.Errorf("%s has no step %q", tableFile, name)
 }
 
-// on returns the steps that are scheduled for a day.
-func (t *table) on(day time.Weekday) []step {
+// stepsOn returns the steps that are scheduled for a day.
+func (t *table) stepsOn(day time.Weekday) []step {
 	return slices.DeleteFunc(slices.Clone(t.Steps), func(s step) bool { return s.Day != day.String() })
 }
 
-// affected returns the steps that a change to the files needs.
-func (t *table) affected(tree fs.FS, files []string) ([]step, error) {
+// affectedSteps returns the steps that a change to the files needs.
+func (t *table) affectedSteps(tree fs.FS, files []string) ([]step, error) {
 	needed := map[string]bool{}
 	for _, r := range t.Rules {
 		for _, file := range files {

@@ -19,7 +19,7 @@ var module = os.DirFS("../../..")
 
 func mustLoad(t *testing.T) *table {
 	t.Helper()
-	steps, err := load(module)
+	steps, err := loadTable(module)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestEveryStepHasTrigger(t *testing.T) {
 		t.Errorf(".ci/run requires %v, but %s lists %v", triggered, tableFile, required)
 	}
 	for day := time.Sunday; day <= time.Saturday; day++ {
-		for _, s := range long.on(day) {
+		for _, s := range long.stepsOn(day) {
 			triggered = append(triggered, s.Name)
 			if !slices.ContainsFunc(long.Rules, func(r rule) bool { return slices.Contains(r.Steps, s.Name) }) {
 				t.Errorf("no rule has the step %s", s.Name)
@@ -170,7 +170,7 @@ func TestAffectedSteps(t *testing.T) {
 		"internal/platform/kubeapi/gone.md": "kubernetes",
 		"deploy/kubernetes/new/file.yaml":   "deploy ecs kubernetes",
 	} {
-		steps, err := long.affected(module, []string{file})
+		steps, err := long.affectedSteps(module, []string{file})
 		if got := names(steps); !slices.Equal(got, strings.Fields(want)) || err != nil {
 			t.Errorf("%s: got %v, %v; want %s", file, got, err, want)
 		}

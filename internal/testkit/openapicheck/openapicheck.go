@@ -53,7 +53,7 @@ func (d *Document) check() error {
 	}
 
 	for _, name := range []string{"title", "version"} {
-		if text, _ := at(d.root, "info", name).(string); text == "" {
+		if text, _ := lookUpPath(d.root, "info", name).(string); text == "" {
 			bad("info.%s is missing", name)
 		}
 	}
@@ -177,7 +177,7 @@ func matches(pattern, path string) bool {
 
 // Answer holds an answer against the document.
 func (d *Document) Answer(op Operation, status int, contentType string, body []byte) error {
-	spec, err := d.resolve(at(op.Spec, "responses", fmt.Sprint(status)))
+	spec, err := d.resolve(lookUpPath(op.Spec, "responses", fmt.Sprint(status)))
 	if err != nil {
 		return fmt.Errorf("openapicheck: %s: status %d is not documented", op, status)
 	}
@@ -246,12 +246,12 @@ func (d *Document) resolve(v any) (map[string]any, error) {
 		for name := range strings.SplitSeq(pointer, "/") {
 			names = append(names, strings.NewReplacer("~1", "/", "~0", "~").Replace(name))
 		}
-		v = at(d.root, names...)
+		v = lookUpPath(d.root, names...)
 	}
 	return nil, errors.New("openapicheck: a reference goes round in circles")
 }
 
-func at(v any, names ...string) any {
+func lookUpPath(v any, names ...string) any {
 	for _, name := range names {
 		m, ok := v.(map[string]any)
 		if !ok {

@@ -59,7 +59,7 @@ func Hold(n int) (first int, release func(), err error) {
 	for range tries {
 		block := rand.IntN(blocks - count + 1)
 		first = base + size*block
-		release, err = hold(block, count, first, n)
+		release, err = holdBlocks(block, count, first, n)
 		if err == nil {
 			return first, release, nil
 		}
@@ -67,8 +67,8 @@ func Hold(n int) (first int, release func(), err error) {
 	return 0, nil, fmt.Errorf("porttest: no %d free ports in a row after %d tries: %w", n, tries, err)
 }
 
-// hold listens for the blocks, and makes sure that the ports are free.
-func hold(block, count, first, n int) (release func(), err error) {
+// holdBlocks listens for the blocks, and makes sure that the ports are free.
+func holdBlocks(block, count, first, n int) (release func(), err error) {
 	var held []net.Listener
 	free := func() {
 		for _, l := range held {
@@ -91,7 +91,7 @@ func hold(block, count, first, n int) (release func(), err error) {
 
 	for i := range n {
 		l, err := listen(first + i)
-		if err = errors.Join(err, closed(l)); err != nil {
+		if err = errors.Join(err, closeListener(l)); err != nil {
 			return nil, err
 		}
 	}
@@ -102,7 +102,7 @@ func listen(port int) (net.Listener, error) {
 	return new(net.ListenConfig).Listen(context.Background(), "tcp", addr(port))
 }
 
-func closed(l net.Listener) error {
+func closeListener(l net.Listener) error {
 	if l == nil {
 		return nil
 	}

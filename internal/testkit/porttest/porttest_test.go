@@ -40,7 +40,7 @@ func TestPortsThatAreInUseArePassedOver(t *testing.T) {
 	}
 	defer l.Close() //nolint:errcheck // nothing was accepted
 	block := (port - base) / size
-	if release, err := hold(block+1, 1, port, 1); err == nil {
+	if release, err := holdBlocks(block+1, 1, port, 1); err == nil {
 		release()
 		t.Errorf("port %d was given away while somebody listens there", port)
 	}

@@ -105,7 +105,7 @@ func Empty(tb testing.TB) *World {
 	return w
 }
 
-func (n *Node) stopped(_ placement.Key, _ uint64, s sharding.ShardStop) {
+func (n *Node) onShardStopped(_ placement.Key, _ uint64, s sharding.ShardStop) {
 	select {
 	case n.Stops <- s:
 	default:
@@ -142,7 +142,7 @@ func (w *World) Start(s Setup) *Node {
 	n.session.Store(true)
 	cfg := sharding.Config{
 		Cluster: n, Transport: n.Transport, Actors: actors, Entities: s.Entities, Logger: slog.New(slog.DiscardHandler),
-		Events: sharding.Events{ShardStopped: n.stopped, TellLost: func(*sharding.Error) { n.Lost.Add(1) }},
+		Events: sharding.Events{ShardStopped: n.onShardStopped, TellLost: func(*sharding.Error) { n.Lost.Add(1) }},
 	}
 	if s.Configure != nil {
 		s.Configure(&cfg)
@@ -215,7 +215,7 @@ func (n *Node) reset() {
 	}
 }
 
-func (n *Node) changed(d sharding.TableDelta) {
+func (n *Node) notifyTableChanged(d sharding.TableDelta) {
 	for _, o := range n.observers {
 		o.TableChanged(d)
 	}
@@ -270,7 +270,7 @@ func (w *World) LetSee(n *Node) {
 	defer w.mu.Unlock()
 	n.hold = false
 	for _, d := range n.held {
-		n.changed(d)
+		n.notifyTableChanged(d)
 	}
 	n.held = nil
 	if n.renewed {
@@ -312,7 +312,7 @@ func (n *Node) Released(_ context.Context, ops []placement.Op) error {
 	return nil
 }
 
-func (w *World) change(f func() sharding.TableDelta) {
+func (w *World) changeTable(f func() sharding.TableDelta) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.index++
@@ -322,14 +322,14 @@ func (w *World) change(f func() sharding.TableDelta) {
 		if n.hold {
 			n.held = append(n.held, d)
 		} else {
-			n.changed(d)
+			n.notifyTableChanged(d)
 		}
 	}
 }
 
 // Apply commits operations like a leader.
 func (w *World) Apply(ops ...placement.Op) {
-	w.change(func() sharding.TableDelta {
+	w.changeTable(func() sharding.TableDelta {
 		for _, op := range ops {
 			if op.Kind == placement.Assign {
 				w.assigned++
@@ -451,7 +451,7 @@ func (w *World) Owner(k placement.Key) *Node {
 // Expire removes all shards from a node, as if its session had expired, and assigns them to others. The node
 // itself still believes that its session is valid.
 func (w *World) Expire(n *Node) {
-	w.change(func() sharding.TableDelta { return sharding.TableDelta{Shards: w.table.Drop(w.index, n.ID)} })
+	w.changeTable(func() sharding.TableDelta { return sharding.TableDelta{Shards: w.table.Drop(w.index, n.ID)} })
 	w.Place()
 }
 
@@ -469,7 +469,7 @@ func (w *World) SetStatus(self member.Node, s member.Status) {
 
 // SetMember changes a member on all nodes.
 func (w *World) SetMember(self member.Node, f func(m *member.Member)) {
-	w.change(func() sharding.TableDelta {
+	w.changeTable(func() sharding.TableDelta {
 		m, ok := w.members[self.ID]
 		if !ok {
 			m = member.Member{Node: self, JoinedAt: w.index}

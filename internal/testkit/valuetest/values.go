@@ -150,11 +150,11 @@ func dump(v reflect.Value) string {
 		return "&" + text
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
-			parts = append(parts, strings.TrimPrefix(dump(v.Index(i)), boxed(v.Type().Elem())))
+			parts = append(parts, strings.TrimPrefix(dump(v.Index(i)), interfacePrefix(v.Type().Elem())))
 		}
 	case reflect.Map:
 		for key, item := range v.Seq2() {
-			parts = append(parts, dump(addressable(key))+":"+strings.TrimPrefix(dump(addressable(item)), boxed(item.Type())))
+			parts = append(parts, dump(addressable(key))+":"+strings.TrimPrefix(dump(addressable(item)), interfacePrefix(item.Type())))
 		}
 		slices.Sort(parts)
 	case reflect.Struct:
@@ -173,9 +173,9 @@ func dump(v reflect.Value) string {
 	return "[" + strings.Join(parts, " ") + "]"
 }
 
-// boxed returns the prefix of an item in an interface, so that []string and []any
+// interfacePrefix returns the prefix of an item in an interface, so that []string and []any
 // with the same items have the same text.
-func boxed(item reflect.Type) string {
+func interfacePrefix(item reflect.Type) string {
 	if item.Kind() == reflect.Interface {
 		return "&"
 	}

@@ -43,7 +43,7 @@ func (p *parts) start(name string, run func(context.Context) error) {
 	p.all = append(p.all, started)
 	go func() {
 		defer close(started.done)
-		started.err = p.guard(ctx, name, run)
+		started.err = p.runRecovering(ctx, name, run)
 		select {
 		case p.ended <- started.err:
 		default: // the first one stops the node already
@@ -51,9 +51,9 @@ func (p *parts) start(name string, run func(context.Context) error) {
 	}()
 }
 
-// guard runs a part and logs its error. It converts a panic to an error so that
+// runRecovering runs a part and logs its error. It converts a panic to an error so that
 // the node still shuts down gracefully.
-func (p *parts) guard(ctx context.Context, name string, run func(context.Context) error) (err error) {
+func (p *parts) runRecovering(ctx context.Context, name string, run func(context.Context) error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("holdfast: %s: panic: %v", name, v)

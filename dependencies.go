@@ -12,9 +12,9 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// production fills in the dependencies that a test has not replaced. Listen and Dial stay
+// withProductionDefaults fills in the dependencies that a test has not replaced. Listen and Dial stay
 // nil because their callers have defaults.
-func production(e environment.Dependencies) environment.Dependencies {
+func withProductionDefaults(e environment.Dependencies) environment.Dependencies {
 	if e.Transport == nil {
 		e.Transport = func(c remote.Config) (environment.Transport, error) {
 			endpoint, err := remote.New(c)

@@ -105,8 +105,8 @@ func (n *Node) Shutdown(ctx context.Context) error { return n.stop(ctx, cs.Reque
 // normally pass os.Exit.
 func (n *Node) ShutdownOnSignals(ctx context.Context, exit func(code int)) error {
 	err := n.shutdown.Signals(ctx, exit)
-	if n.stopping() { // otherwise ctx was done first
-		n.finish() //nolint:contextcheck // cleanup must finish even if ctx is done
+	if n.isStopping() { // otherwise ctx was done first
+		n.finishShutdown() //nolint:contextcheck // cleanup must finish even if ctx is done
 	}
 	return err
 }
@@ -125,7 +125,7 @@ func (n *Node) ExitCode() int { return n.shutdown.ExitCode() }
 //   - [ErrStoreLost]; or
 //   - the error of a failed component.
 func (n *Node) Err() error {
-	if err := n.lost.Load(); err != nil {
+	if err := n.stopErr.Load(); err != nil {
 		return *err
 	}
 	return nil

@@ -16,8 +16,8 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-// fromPlatform returns the configuration with defaults from the ECS task or the Kubernetes pod.
-func (c Config) fromPlatform() Config {
+// withPlatformDefaults returns the configuration with defaults from the ECS task or the Kubernetes pod.
+func (c Config) withPlatformDefaults() Config {
 	if t := c.Task; t != nil {
 		if addr, err := t.Addr(); err == nil && c.Host == "" {
 			c.Host = addr.String()
@@ -59,10 +59,10 @@ func (c Config) stopTimeout(ctx context.Context, getenv func(string) string) (co
 
 var errNoECS = errors.New("holdfast: Task is set, but ECS support is not linked into this program: import github.com/holdfast-go/holdfast/bootstrap/ecstask")
 
-// evidence returns Config.Evidence, or the platform's evidence if that is nil. On
+// setUpEvidence returns Config.Evidence, or the platform's evidence if that is nil. On
 // Kubernetes it also records this node's id so that others can later prove that it
 // has terminated.
-func (c Config) evidence(ctx context.Context, self member.NodeID) (cluster.Evidence, error) {
+func (c Config) setUpEvidence(ctx context.Context, self member.NodeID) (cluster.Evidence, error) {
 	var err error
 	found := c.Evidence
 	if t := c.Task; t != nil {
@@ -86,10 +86,10 @@ func (c Config) evidence(ctx context.Context, self member.NodeID) (cluster.Evide
 	return found, err
 }
 
-// protection returns a function that protects the ECS task from deployments and scale-in while the node
+// newTaskProtection returns a function that protects the ECS task from deployments and scale-in while the node
 // is busy, or runs steps that have outlived their shard. Other steps do not count, because a node that always
 // runs some could never be replaced. Without a task it returns nil.
-func (c Config) protection(ctx context.Context, members *cluster.Cluster, types []string, steps handover.Sets, stopping func() bool) (func(context.Context) error, error) {
+func (c Config) newTaskProtection(ctx context.Context, members *cluster.Cluster, types []string, steps handover.Sets, stopping func() bool) (func(context.Context) error, error) {
 	if c.Task == nil {
 		return nil, nil
 	}
@@ -100,15 +100,15 @@ func (c Config) protection(ctx context.Context, members *cluster.Cluster, types 
 		if oldest, n := steps.Oldest(1); n > 0 {
 			return true, fmt.Sprintf("step %v has outlived its shard; total steps: %d", oldest[0], n)
 		}
-		return busy(members, types)
+		return isBusy(members, types)
 	}, c.Logger)
 }
 
-// busy reports whether stopping the node now would delay others, and why. A node
+// isBusy reports whether stopping the node now would delay others, and why. A node
 // is busy while a shard moves to or from it, or while it leads a change of shards
 // or members. An idle leader is not busy; otherwise a deployment could never
 // replace it.
-func busy(c *cluster.Cluster, types []string) (bool, string) {
+func isBusy(c *cluster.Cluster, types []string) (bool, string) {
 	self, leads := c.Self().ID, c.Leads()
 	for _, name := range types {
 		rows, _ := c.Shards(name)

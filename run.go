@@ -45,10 +45,10 @@ func Run(ctx context.Context, cfg Config) error {
 const sameSignal = 300 * time.Millisecond
 
 // runUntil is Run with the signals from a channel.
-func runUntil(ctx context.Context, cfg Config, got <-chan os.Signal, exit func(code int)) error {
+func runUntil(ctx context.Context, cfg Config, signals <-chan os.Signal, exit func(code int)) error {
 	starting, cancel := context.WithCancel(ctx)
 	defer cancel()
-	told := make(chan cs.Reason, 1)
+	reasons := make(chan cs.Reason, 1)
 	over := make(chan struct{})
 	defer close(over)
 
@@ -56,7 +56,7 @@ func runUntil(ctx context.Context, cfg Config, got <-chan os.Signal, exit func(c
 		var first time.Time
 		for {
 			select {
-			case sig := <-got:
+			case sig := <-signals:
 				switch {
 				case first.IsZero():
 					first = time.Now()
@@ -64,7 +64,7 @@ func runUntil(ctx context.Context, cfg Config, got <-chan os.Signal, exit func(c
 					if sig == os.Interrupt {
 						reason = cs.Interrupted
 					}
-					told <- reason
+					reasons <- reason
 					cancel()
 				case time.Since(first) > sameSignal:
 					exit(cs.ExitSecondInterrupt)
@@ -86,7 +86,7 @@ func runUntil(ctx context.Context, cfg Config, got <-chan os.Signal, exit func(c
 
 	reason := cs.Terminated // ctx is done
 	select {
-	case reason = <-told:
+	case reason = <-reasons:
 	case <-ctx.Done():
 	case <-node.Done():
 	}

@@ -57,8 +57,8 @@ func (w *stepWait) expired() bool {
 	return !w.until.IsZero() && !time.Now().Before(w.until)
 }
 
-// logDue reports whether the wait should be logged now.
-func (w *stepWait) logDue() bool {
+// claimLog reports whether the wait should be logged now.
+func (w *stepWait) claimLog() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if time.Since(w.logged) < stepsLogEvery {
@@ -104,7 +104,7 @@ func (n *Node) awaitSteps(ctx context.Context) error {
 			n.interruptSteps(ctx)
 			break
 		}
-		if n.steps.logDue() {
+		if n.steps.claimLog() {
 			names, total := n.stepNames()
 			n.cfg.Logger.InfoContext(ctx, "shutdown waits for steps of workflows", slog.Int("count", total), slog.String("steps", names))
 		}

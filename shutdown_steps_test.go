@@ -200,7 +200,7 @@ func TestStatusListsHandedOverStep(t *testing.T) {
 			}
 		}
 
-		if got := counted(holder.entities.stats)[0].HandedOver; got != 1 {
+		if got := workflowCounts(holder.entities.stats)[0].HandedOver; got != 1 {
 			t.Errorf("got %d for the metric, want 1", got)
 		}
 	})

@@ -37,7 +37,7 @@ func TestEachEndOfAMembershipHasItsOwnExitCode(t *testing.T) {
 		{cluster.ErrDissolved, cs.Dissolved},
 		{errors.New("something else"), cs.Internal},
 	} {
-		got := endReason(fmt.Errorf("%w: with its rule", tt.err))
+		got := shutdownReasonFor(fmt.Errorf("%w: with its rule", tt.err))
 		if got != tt.want {
 			t.Errorf("%v: got reason %v, want %v", tt.err, got, tt.want)
 		}

@@ -82,7 +82,7 @@ func (n *Node) awaitVoteHandover(ctx context.Context) {
 	defer cancel()
 
 	for n.isVoteNeeded(ctx) {
-		if n.vote.logDue() {
+		if n.vote.claimLog() {
 			n.cfg.Logger.InfoContext(ctx, "shutdown waits to hand over the vote, because another voter is silent")
 		}
 

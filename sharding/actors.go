@@ -26,7 +26,7 @@ func (e *entity) Receive(x inbox, c *call) error {
 // Actors returns the node's actor system.
 func (l Local) Actors() *actor.System { return l.region.regions.cfg.Actors }
 
-// newKind makes what the actors of a region's entities share.
+// newKind creates the configuration that the actors of a region's entities share.
 func newKind(r *region) (*actor.Kind[*call], error) {
 	k, err := actor.NewKind(r.regions.cfg.Actors, actor.Props[*call]{
 		Mailbox:     r.def.Mailbox + controlReserve + MaxTimers,
@@ -38,7 +38,7 @@ func newKind(r *region) (*actor.Kind[*call], error) {
 	return k, nil
 }
 
-// spawn makes the entity's actor. The slot's lock is held.
+// spawn creates an entity and its actor. The slot's lock is held.
 func (h *host) spawn(id string) (*entity, error) {
 	region := h.slot.region
 	e := &entity{host: h, id: id}
@@ -62,7 +62,7 @@ func (e *entity) tellControl(m control) error {
 	return e.ref.Tell(regions.passivateMessage)
 }
 
-// stopActor stops the actor. Messages that are still queued need no answer.
+// stopActor stops the actor. Messages that are still queued need no reply.
 func (e *entity) stopActor() { e.ref.Stop() }
 
 // returnUndelivered returns a call that was still queued when its actor exited unexpectedly.

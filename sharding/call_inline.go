@@ -31,6 +31,7 @@ type inlinePolicy struct {
 	penalty atomic.Int32
 }
 
+// admitCall reports whether the next call may run inline. If not, that call counts toward the penalty.
 func (m *inlinePolicy) admitCall() bool {
 	if m.penalty.Load() > 0 {
 		m.penalty.Add(-1)

@@ -103,6 +103,7 @@ func TestWithDropCallsStillWaitForAnOwnerAfterACrash(t *testing.T) {
 	})
 }
 
+// With HandoffDrop, calls do not wait if the destination of a move is gone.
 func TestWithDropATargetThatIsGoneDoesNotMakeCallsWait(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()

@@ -40,6 +40,7 @@ func TestCommandIDSurvivesOwnerCrash(t *testing.T) {
 	})
 }
 
+// A read-only method needs no command ID to survive the crash of its owner.
 func TestAMethodThatOnlyReadsSurvivesTheCrashOfTheOwnerWithoutAnID(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, look := logType()
@@ -56,6 +57,7 @@ func TestAMethodThatOnlyReadsSurvivesTheCrashOfTheOwnerWithoutAnID(t *testing.T)
 	})
 }
 
+// A call in flight to an owner whose session has expired completes before that owner is marked down.
 func TestACallInFlightToAnExpiredOwnerEndsBeforeTheOwnerIsDown(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
@@ -195,6 +197,7 @@ func (f *fencing) Handle(_ context.Context, c *sharding.Call) (any, error) {
 
 func (f *fencing) Stop(context.Context) { f.j.leave(f.a.ID) }
 
+// A fenced shard is stopped, released and served again.
 func TestAFencedShardIsStoppedReleasedAndServedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		j := newJournal()

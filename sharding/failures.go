@@ -26,6 +26,7 @@ func (r *Regions) trackedAsk(ctx context.Context, entityType, id string, m *Meth
 	if m != nil {
 		op.Method = m.Name
 	}
+
 	var began time.Duration
 	tracked := !tracker.Idle() && tracker.Tracks(op)
 	if tracked {
@@ -45,6 +46,7 @@ func (r *Regions) trackedAsk(ctx context.Context, entityType, id string, m *Meth
 		// It is not severe, because the handler may have chosen to wait, as in a long poll.
 		r.trackError(op, failures.Failure{ID: id, Method: op.Method}, err)
 	default:
+		// The caller may simply have had a short deadline. Time the next calls to find out.
 		tracker.Track(op)
 	}
 	return v, err

@@ -269,6 +269,7 @@ func TestSeveralNodesThatLeaveAtOnceLoseNothing(t *testing.T) {
 	}
 }
 
+// During a move, calls that exceed the buffer fail, and the others run in order.
 func TestAFullBufferDuringAMoveIsAnErrorAndTheRestIsInOrder(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()

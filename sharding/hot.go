@@ -43,7 +43,7 @@ type HotEntities struct {
 // hot samples the calls of the entities of one type.
 type hot struct {
 	mu sync.Mutex
-	// current is filled since began, past was filled in the window before.
+	// current has the samples since began, and previous those of the window before.
 	current, previous *frequent.Summary
 	began             time.Duration
 	// first is the time of the earliest sample that still counts.
@@ -110,6 +110,7 @@ func (r *Regions) Hot(n int) HotEntities {
 	if n <= 0 {
 		return out
 	}
+
 	now := time.Since(r.began)
 	all := uint64(0)
 	for name, region := range r.byType {

@@ -62,15 +62,20 @@ func (r *Regions) askWithInvocation(ctx context.Context, s *slot, m *MethodDef, 
 	return r.askWithRetries(ctx, s, m, id, from, request, span)
 }
 
+// askOnce sends an ask through the invocation v, which derives the ID of a command, or records and replays the reply of a
+// query.
+//
 //nolint:contextcheck // withTimer returns the same ctx
 func (r *Regions) askOnce(ctx context.Context, v *once.Invocation, s *slot, m *MethodDef, id string, from origin, request any, span CallTrace) (reply any, failure *Error) {
 	if run, ok := ctx.(*callContext); ok { // see callContext.Done
 		ctx = run.withTimer()
 	}
+
 	ask := func(from origin) *Error {
 		reply, failure = r.askWithRetries(ctx, s, m, id, from, request, span)
 		return failure
 	}
+
 	if m.ReadOnly {
 		to := s.target(id, m)
 		send := func() *once.Reply {
@@ -88,6 +93,7 @@ func (r *Regions) askOnce(ctx context.Context, v *once.Invocation, s *slot, m *M
 		}
 		return reply, failure
 	}
+
 	failure = sendOnce(ctx, v, r.commandFor(s, id, m, false), m, from, request, ask)
 	return reply, failure
 }
@@ -106,6 +112,7 @@ func (r *Regions) tellWithInvocation(ctx context.Context, v *once.Invocation, s 
 // sendOnce calls deliver with the command's ID, unless the invocation prevents the command.
 func sendOnce(ctx context.Context, v *once.Invocation, c once.Command, m *MethodDef, from origin, request any, deliver func(origin) *Error) *Error {
 	fail := func(code Code, err error) *Error { return &Error{Code: code, Type: c.To.Type, ID: c.To.ID, Err: err} }
+
 	var failure *Error
 	c.Naming, c.Manual = scope.From(ctx).Naming(), from.commandID
 	c.Request = func() []byte { return encodedRequest(m, request, v.Place() == once.Retried || c.Lane != "") }
@@ -125,6 +132,7 @@ func sendOnce(ctx context.Context, v *once.Invocation, c once.Command, m *Method
 		}
 		return resultOf(failure)
 	}
+
 	result, aborted := v.Send(ctx, c)
 	switch {
 	case aborted != nil:

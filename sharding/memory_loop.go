@@ -83,6 +83,7 @@ func (w *memoryWatch) step(now time.Time) time.Duration {
 		w.memory.Set(admission.NoPressure)
 		return unlimitedEvery
 	}
+
 	live, cycles := admission.LiveMemory()
 	if cycles != w.cycles {
 		w.cycles, w.collected = cycles, now
@@ -92,6 +93,7 @@ func (w *memoryWatch) step(now time.Time) time.Duration {
 	level := admission.PressureAt(used)
 	w.memory.Set(level)
 
+	// Live memory changes only with a collection, so the next round waits for one that shows the effect of the last.
 	switch {
 	case w.evicting:
 		w.evicting = now.Sub(w.started) < maxRound && slices.ContainsFunc(w.passivators, (*passivator).isShedding)

@@ -84,13 +84,14 @@ func (s *slot) reserveTell(ctx context.Context, c *call, from *callContext) *Err
 	if m.limit == 0 {
 		return nil
 	}
+
+	// The size of the request is known only after it has been copied or encoded.
 	s.mu.Lock()
 	local := s.open && s.to.local != nil
 	s.unlock()
 	if local && !c.encoded && !c.isolated {
 		c.isolateRequest()
 	}
-
 	if !local || !c.isolated {
 		if err := c.encodeRequest(); err != nil {
 			return err
@@ -107,6 +108,7 @@ func (s *slot) reserveTell(ctx context.Context, c *call, from *callContext) *Err
 		if run, ok := ctx.(*callContext); ok { // see callContext.Done
 			ctx = run.withTimer()
 		}
+
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		if ctx.Value(queued.NoWait{}) != nil || !queued.Await(ctx, func() bool { return m.tryReserve(size, sent, total) }) {

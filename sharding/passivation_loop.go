@@ -246,19 +246,20 @@ func (p *passivator) sweep() (busy bool) {
 	return false
 }
 
-// dismiss tells an entity to leave memory. It returns false if the entity is busy.
+// dismiss asks an entity to passivate. It returns false if the entity is busy.
 func (e *entity) dismiss(why passivation.Verdict) bool {
 	h := e.host
 	s := h.slot
 	s.mu.Lock()
 	defer s.unlock()
+
 	p := s.region.passivator
 	if h.entities[e.id] != e || (h.state != hostAccepting && h.state != hostAwaitingBarriers) {
 		return true // it has left, or is about to
 	}
 
 	if why != passivation.Idle && slices.Contains(s.uses, e) {
-		// The policy has not heard of its latest use.
+		// The policy has chosen the entity without knowing of its latest use.
 		p.mu.Lock()
 		p.policy.Keep(e, p.now()) // first, so that its uses are in order with others'
 		s.reportUses()

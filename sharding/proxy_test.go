@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
+// A proxy can call entities across moves, and hosts none itself.
 func TestAProxyCallsAcrossMovesAndHostsNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
@@ -97,6 +98,7 @@ func TestEveryNodeKnowsWhoHasAnEntity(t *testing.T) {
 	})
 }
 
+// A shard that is assigned to a proxy is not served, and the reason is reported.
 func TestAShardThatIsGivenToAProxyIsNotServedAndSaysWhy(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()

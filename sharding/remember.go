@@ -100,11 +100,12 @@ func (h *host) rememberStart(ctx context.Context, id string) error {
 	}
 }
 
-// recordStart has a start recorded, and returns what to wait for: nil if it is durable already.
+// recordStart queues the record of a start, and returns its waiter. It returns nil if the start is already durable.
 func (rs *residents) recordStart(id string) *startWaiter {
 	if _, ok := rs.ids[id]; ok {
 		return nil
 	}
+
 	r := &rs.record
 	p, pending := r.pending[id]
 	under, busy := r.writing[id]
@@ -138,7 +139,7 @@ func (r *record) queueChange(id string, start bool) {
 	r.pending[id] = recordChange{start: start, inDoubt: r.pending[id].inDoubt}
 }
 
-// forgetResident has it recorded that an entity was passivated. The slot's lock is held.
+// forgetResident queues the record that an entity was passivated. The slot's lock is held.
 func (h *host) forgetResident(id string) {
 	rs := h.residents
 	if h.slot.region.def.Memory == nil || rs == nil {
@@ -201,6 +202,9 @@ func (rs *residents) onRecorded(err error) (started []string) {
 	r.writing = nil
 	refusal, refused := errors.AsType[*Error](err)
 	refused = refused && refusal.Code == Overloaded
+
+	// A failed write may still have been stored. Its changes are marked as in doubt, so that a later opposite change is
+	// written instead of canceling them.
 	for id, p := range writing {
 		_, again := r.pending[id]
 		switch {
@@ -275,12 +279,13 @@ func (h *host) writeRecord(ctx context.Context, m ShardMemory, starts, stops []s
 	return m.Record(ctx, starts, stops)
 }
 
-// onWriteResult handles the end of a write.
+// onWriteResult handles the result of a write.
 func (t *residentLoop) onWriteResult(ctx context.Context, err error) {
 	h := t.host
 	s := h.slot
 	w := &t.writer
 	w.busy = false
+
 	s.mu.Lock()
 	n := len(h.residents.record.writing)
 	for _, id := range h.residents.onRecorded(err) {

@@ -74,7 +74,7 @@ func (l *residentQueue) drain() []*host {
 // only starts the entities whose states have been transferred.
 func (d *Definition) hasResidents() bool { return d.Residents != nil || d.Memory != nil }
 
-// expectResidents is called when a shard begins to be served.
+// expectResidents queues a residentLoop for a newly started shard, if it has entities to start without a call.
 func (h *host) expectResidents() {
 	if !h.slot.region.def.hasResidents() && !h.startsReceived() {
 		return
@@ -83,8 +83,7 @@ func (h *host) expectResidents() {
 	h.slot.region.regions.residentQueue.add(h)
 }
 
-// onEntityRemoved has an entity that left memory started again, if it is a resident. The slot's lock is
-// held.
+// onEntityRemoved schedules the restart of an entity that has left memory, if it is a resident. The slot's lock is held.
 func (h *host) onEntityRemoved(id string) {
 	rs := h.residents
 	if rs == nil || h.state == hostStopping || h.state == hostStopped {
@@ -143,7 +142,7 @@ type residentLoop struct {
 	results chan startResult
 	// starting has the residents that are being started; true for one that has left memory since.
 	starting map[string]bool
-	// queue has those to start now, failed those to start again at the time at.
+	// queue has those to start now, failed those to start again at retryAt.
 	queue   []string
 	failed  map[string]struct{}
 	retryAt time.Time
@@ -168,6 +167,7 @@ type startResult struct {
 // errNotNow: the node may not start entities of the shard at the moment.
 var errNotNow = errors.New("the node has no session, or no longer serves the shard")
 
+// run starts residents and writes their record until no work is left or ctx is done.
 func (t *residentLoop) run(ctx context.Context) {
 	h := t.host
 	s := h.slot
@@ -180,6 +180,7 @@ func (t *residentLoop) run(ctx context.Context) {
 	if !loaded && !t.load(ctx) {
 		return
 	}
+
 	defer func() {
 		if t.writer.busy {
 			if err := <-t.writer.written; err != nil {
@@ -192,8 +193,11 @@ func (t *residentLoop) run(ctx context.Context) {
 	defer otherShard.Wait()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+
 	for !t.tryFinish() {
 		next := earlier(t.startQueued(ctx, &otherShard), t.startWrite(ctx))
+
+		// Failed entities are retried together, after the current round has finished.
 		if len(t.failed) > 0 && len(t.queue) == 0 && len(t.starting) == 0 {
 			if !time.Now().Before(t.retryAt) {
 				t.queue, t.cause, t.progress = slices.Collect(maps.Keys(t.failed)), nil, false
@@ -203,9 +207,10 @@ func (t *residentLoop) run(ctx context.Context) {
 			next = earlier(next, t.retryAt)
 		}
 
-		if !s.region.def.hasResidents() && t.tryFinish() { // start has skipped the last entities
+		if !s.region.def.hasResidents() && t.tryFinish() { // startQueued has skipped the last entities
 			return
 		}
+
 		var tick <-chan time.Time
 		if !next.IsZero() {
 			timer.Reset(time.Until(next))
@@ -233,8 +238,8 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// startQueued starts the queued residents. If the start rate does not allow that yet, it returns when to go
-// on. Calls to other shards run in the group otherShard.
+// startQueued starts the queued residents. If the start rate does not allow that yet, it returns the time at which to
+// continue. Calls to other shards run in the group otherShard.
 func (t *residentLoop) startQueued(ctx context.Context, otherShard *sync.WaitGroup) (at time.Time) {
 	h := t.host
 	region := h.slot.region
@@ -319,13 +324,12 @@ func (h *host) loadResidents(ctx context.Context) (ids []string, m ShardMemory, 
 	} else {
 		ids, err = region.def.Residents(ctx, shard)
 	}
-
 	if err == nil && m == nil && region.def.Memory != nil {
 		err = errors.New("the Memory returned no ShardMemory")
 	}
+
 	for _, id := range ids {
-		// What a Memory has from a time with another number of shards is started where it
-		// belongs now.
+		// A Memory may list entities from a time with another number of shards. Those are started in their current shards.
 		if shard, e := region.shardOf(id); e != nil || (shard != h.slot.shard && region.def.Memory == nil) {
 			return nil, nil, fmt.Errorf("entity %q does not belong to shard %d", id, h.slot.shard)
 		}
@@ -333,8 +337,8 @@ func (h *host) loadResidents(ctx context.Context) (ids []string, m ShardMemory, 
 	return ids, m, err
 }
 
-// tryFinish queues the residents that have left memory, and reports whether there is nothing left to do.
-// Then the loop ends, and wakeResidentLoop starts another one.
+// tryFinish queues the residents that have left memory, and reports whether no work is left. If so, the loop must exit,
+// because wakeResidentLoop then starts another one.
 func (t *residentLoop) tryFinish() bool {
 	s := t.host.slot
 	s.mu.Lock()
@@ -387,6 +391,7 @@ func (t *residentLoop) onStartResult(ctx context.Context, w startResult) {
 	if len(t.queue)+len(t.starting) > 0 {
 		return
 	}
+
 	// A round has ended.
 	if t.cause == nil || t.progress {
 		t.failures = 0

@@ -18,6 +18,7 @@ func (c *call) respond(reply any, failure *Error) {
 	c.releaseReservation()
 	reply, failure = c.captureReply(reply, failure)
 	sources := c.read.Sources()
+
 	if c.replyToPeer == nil {
 		switch {
 		case c.tell:
@@ -35,16 +36,18 @@ func (c *call) respond(reply any, failure *Error) {
 		r = errorReply(failure)
 	}
 	r.Sources = provenance.Encode(sources)
+
+	// Unless the transport copies the packet, it keeps the buffer, which the call must then not reuse.
 	if !c.peerCopies {
 		c.scratch = nil
 	}
-
 	n := len(c.scratch) // the packet is appended behind the reply, if that is in the scratch buffer
 	c.scratch = wire.AppendShardReply(slices.Grow(c.scratch, 16+len(r.Payload)+len(r.Code)+len(r.Text)+len(r.Refusal)+len(r.Sources)), &r)
 	c.replyToPeer(c.scratch[n:], nil)
 	if !c.peerCopies {
 		c.scratch = nil
 	}
+
 	s.region.regions.calls.put(c)
 }
 

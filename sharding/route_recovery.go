@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-// advanceRoute opens the route when it can be. The results are those of advance.
+// advanceRoute opens the route if possible, in the steps that are listed at [route]. The results are those of advance.
 func (s *slot) advanceRoute(now time.Time) (keep, soon bool) {
 	if s.barrierDue {
 		s.postBarrier()
@@ -45,14 +45,13 @@ func (s *slot) advanceRoute(now time.Time) (keep, soon bool) {
 		return true, false
 	}
 	if !s.pointAtOwner() {
-		// Nothing is lost by waiting for the table or the session when no call
-		// does: submit schedules the slot.
+		// Without buffered calls, slotLoop need not watch the slot, because the next submit schedules it.
 		return !idle || s.probe.state != probeNone, false
 	}
 	return s.flush(now)
 }
 
-// settleInFlight reports whether the calls that an owner took before it refused others have returned.
+// settleInFlight reports whether the calls that were in flight when the owner rejected one have all returned.
 // After SettleTimeout it returns true anyway, and sets cutSeq for those that are missing.
 func (s *slot) settleInFlight(now time.Time) bool {
 	if s.inFlight.n == 0 {
@@ -145,6 +144,7 @@ func (s *slot) pointAtOwner() bool {
 // flush sends the buffered calls in their order, and opens the route. The results are those of
 // advance.
 func (s *slot) flush(now time.Time) (keep, soon bool) {
+	// Returned calls were appended behind newer ones.
 	if s.unsorted {
 		s.sortBuffer()
 	}
@@ -270,6 +270,7 @@ func (s *slot) sendProbe(now time.Time) {
 	if s.probe.state != probeDue || now.Before(s.probe.at) {
 		return
 	}
+
 	if s.row.Owner == regions.self.ID {
 		if s.pointAtOwner() {
 			s.probe.state = probePassed
@@ -295,6 +296,8 @@ func (s *slot) sendProbe(now time.Time) {
 			r, derr := wire.DecodeShardReply(b)
 			s.mu.Lock()
 			defer s.unlock()
+
+			// Ignore a reply that a change of the table has made obsolete.
 			if s.probe.state != probeSent || s.row.Epoch != epoch || s.generation != generation {
 				return
 			}

@@ -45,6 +45,8 @@ func (r *Regions) Run(ctx context.Context) error {
 	if r.ran.Swap(true) {
 		return errors.New("sharding: Run was called twice: create new Regions")
 	}
+
+	// The goroutines must outlive ctx, because they carry out the shutdown.
 	inner, cancel := context.WithCancel(r.withRouter(context.WithoutCancel(ctx)))
 	defer cancel()
 
@@ -60,6 +62,7 @@ func (r *Regions) Run(ctx context.Context) error {
 			}
 		})
 	}
+
 	guarded("slot loop", func() { r.slotLoop(inner) })
 	guarded("release", func() { r.reportReleases(inner) })
 	guarded("residents", func() { r.runResidents(scope.With(inner, scope.Program())) })
@@ -94,6 +97,7 @@ func (r *Regions) Run(ctx context.Context) error {
 	}
 
 	r.pollUntil(releaseGrace, func() bool { return r.releases.len() == 0 })
+
 	r.stopped.Store(true)
 	cancel()
 	wg.Wait()
@@ -206,7 +210,7 @@ func (l *releases) snapshot() []placement.Op {
 	return ops
 }
 
-// reportReleases tells the leader which shards have stopped, until the table shows it.
+// reportReleases reports the stopped shards to the leader, repeatedly until the table shows their release.
 func (r *Regions) reportReleases(ctx context.Context) {
 	retry := wait.Backoff{Min: backoffMin, Max: time.Second, Jitter: 0.5}
 	for {
@@ -215,6 +219,7 @@ func (r *Regions) reportReleases(ctx context.Context) {
 			callCtx, cancel := context.WithTimeout(ctx, releaseTimeout)
 			err := r.cfg.Cluster.Released(callCtx, ops)
 			cancel()
+
 			pause := wait.Jitter(backoffMax, 0.5)
 			if err != nil {
 				pause = retry.Next()

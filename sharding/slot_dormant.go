@@ -54,6 +54,8 @@ func (r *region) allocate(shard int, open bool) *slot {
 	}
 
 	*d = dormantShard{}
+
+	// The slot is locked before it is published, because no published slot may be locked while dormantMu is held.
 	s.mu.Lock()
 	defer s.unlock()
 	r.slots[shard].Store(s)
@@ -121,15 +123,19 @@ func (r *region) setRow(shard int, row placement.Shard, generation uint64, reset
 func (r *region) setDormantRow(shard int, row placement.Shard, generation uint64, reset bool) (applied, barrier bool) {
 	r.dormantMu.Lock()
 	defer r.dormantMu.Unlock()
+
 	d, mine := &r.dormant[shard], r.regions.owns(row)
 	switch {
 	case r.slots[shard].Load() != nil:
 		return false, false
 	case d.running && (!mine || row.Epoch != d.row.Epoch || generation != d.generation):
+		// The local assignment has to be stopped.
 		return false, false
 	case mine && (row.State != placement.Running || r.def.Proxy || r.def.Residents != nil || r.def.Memory != nil || r.regions.closing.Load()):
+		// The shard must be released, must not run here, or has residents to start.
 		return false, false
 	case mine && d.move != nil && d.row.To != row.Owner && r.def.transfersState():
+		// The states went to another node, and have to be fetched.
 		return false, false
 	case mine && !d.running:
 		r.unstarted = append(r.unstarted, shard)

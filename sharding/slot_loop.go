@@ -71,6 +71,7 @@ func (r *Regions) slotLoop(ctx context.Context) {
 	defer timer.Stop()
 	var watched, spare []*slot
 	var next time.Time // of the next check of all watched slots
+
 	for {
 		r.turns.Add(1)
 		due, all := r.slotQueue.drain(spare)
@@ -84,6 +85,7 @@ func (r *Regions) slotLoop(ctx context.Context) {
 		if len(watched) > 0 {
 			r.awake.skipPause(next, now)
 		}
+
 		all = all || !now.Before(next)
 		pause := slotLoopTick
 		advance := func(s *slot) (keep bool) {
@@ -96,6 +98,8 @@ func (r *Regions) slotLoop(ctx context.Context) {
 			s.scheduled = keep
 			return keep
 		}
+
+		// If all watched slots are advanced below, the due ones only have to join them.
 		for _, s := range due {
 			if !s.watched {
 				s.watched = true
@@ -115,10 +119,13 @@ func (r *Regions) slotLoop(ctx context.Context) {
 
 		clear(due)
 		spare = due
+
+		// An event must not postpone the next full check, or frequent events would prevent it.
 		if at := time.Now().Add(pause); all || at.Before(next) {
 			next = at
 		}
 
+		// Without watched slots there are no deadlines, so an idle node needs no timer.
 		var tick <-chan time.Time
 		if len(watched) > 0 {
 			timer.Reset(time.Until(next))

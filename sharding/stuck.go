@@ -119,11 +119,12 @@ func (r *Regions) watchStuck(ctx context.Context) {
 	}
 }
 
-// findStuck reports the entities that are stuck since the last check, and those that no longer are.
+// findStuck reports the entities that have become stuck or have recovered since the last check.
 func (r *Regions) findStuck(ctx context.Context, now time.Time) {
 	var found, recovered []StuckEntity
 	l := &r.stuckWatch
 	runs := map[*callContext]observedRun{}
+
 	l.mu.Lock()
 	l.skipPause(now)
 	for _, b := range r.runningBehaviors() {
@@ -131,6 +132,8 @@ func (r *Regions) findStuck(ctx context.Context, now time.Time) {
 		if !ok || e.host.slot.region.regions != r || !e.host.valid.Load() {
 			continue
 		}
+
+		// An entity that stopSlowTypes is stopping is expected to take long.
 		c := e.currentRun.Load()
 		if c == nil || (c.def == r.stopMethod && e.host.slot.region.retiring.Load()) {
 			continue

@@ -53,6 +53,7 @@ func (s *slot) advanceFetch(now time.Time) bool {
 	if s.diverted == nil || s.prevEpoch == 0 || !s.region.def.transfersState() {
 		return true
 	}
+
 	if s.fetch == nil {
 		s.fetch = regions.newFetch(s.diverted.planned)
 	}
@@ -68,6 +69,8 @@ func (s *slot) advanceFetch(now time.Time) bool {
 		s.endFetch(errNoReplyToFetch)
 		return s.advanceFetch(now)
 	}
+
+	// The size of the reply is unknown, so room is reserved for a full payload.
 	if f.asked || !regions.transferQuota.reserveInFlight(MaxPayload) {
 		return false
 	}

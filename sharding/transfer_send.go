@@ -84,6 +84,8 @@ func (e *entity) stopAndTransfer() (encode bool) {
 	}
 	h, s := e.host, e.host.slot
 	e.warnOfMovedTimers()
+
+	// A Carrier exports its state before Stop, except for a restorer, which must include the changes of OnStop.
 	c, carries := e.behavior.(Carrier)
 	_, afterStop := c.(restorer)
 	if carries && !afterStop && h.Valid() {
@@ -245,6 +247,8 @@ func (h *host) forwardReceived() {
 func (h *host) sendQueued() {
 	s := h.slot
 	regions := s.region.regions
+
+	// Give up on a next owner that has been silent for too long since the last entity stopped.
 	if len(h.queue) > 0 && !h.stoppedAt.IsZero() && min(regions.awake.now().Sub(h.stoppedAt), h.peer.silence(regions)) >= transferSilence {
 		h.unreachable = true
 	}
@@ -261,6 +265,7 @@ func (h *host) sendQueued() {
 		if !regions.transferQuota.reserveInFlight(len(chunk.entities)) {
 			return
 		}
+
 		err := lane.Post(remote.Post{
 			Service:  service,
 			Payload:  wire.AppendTransfer(make([]byte, 0, len(chunk.entities)+256), s.region.def.Name, s.shard, h.generation, h.epoch, chunk.entities),

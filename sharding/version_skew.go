@@ -63,9 +63,11 @@ func (c *call) markElsewhere(r *wire.ShardReply, e *Error) {
 
 // holdUnsupported keeps a call that its owner could not run. If it cannot, it returns the call's error.
 func (s *slot) holdUnsupported(c *call, err *Error) *Error {
+	// A call is held only if another version could run it, its result is still awaited, and this node can send it again.
 	if !isElsewhere(err) || c.isPeek() || c.callerLeft || !c.encoded || !time.Now().Before(c.deadline) || s.region.regions.stopped.Load() {
 		return err
 	}
+
 	c.host = nil
 	c.state.Store(callWaiting)
 	if c.epoch != s.row.Epoch || c.generation != s.generation {

@@ -148,10 +148,12 @@ func (s LeastShard) Rebalance(b *Board, r Request) []Move {
 		chosen = s.chooseAboveOptimum(nodes)
 	}
 
+	// All chosen shards leave the board before the first is placed, so a shard may be given back to its owner.
 	chosen = chosen[:min(len(chosen), max(0, r.Limit))]
 	for _, sh := range chosen {
 		b.Take(sh.Owner, sh.Weight)
 	}
+
 	slices.SortFunc(chosen, func(x, y Shard) int { return cmp.Compare(x.Number, y.Number) })
 	var out []Move
 	for _, sh := range chosen {

@@ -43,7 +43,7 @@ func intOrZero(s string) int {
 	return n
 }
 
-// floatOrZero returns 0 if s is no number, like number.
+// floatOrZero returns 0 if s is no number, like intOrZero.
 func floatOrZero(s string) float64 {
 	f, _ := strconv.ParseFloat(s, 64)
 	return f

@@ -295,6 +295,7 @@ func TestHungProcessIsAbandoned(t *testing.T) {
 	})
 }
 
+// A process that keeps running without a session is reported, and is not run a second time.
 func TestAProcessThatWorksOnWithoutASessionIsReportedAndNotRunTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})

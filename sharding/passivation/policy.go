@@ -332,6 +332,8 @@ func (p *Policy[T]) advanceWheel(now Tick) (x T, why Verdict) {
 			p.at++
 			continue
 		}
+
+		// A use does not move an item within the wheel, so the item may not be idle yet.
 		l.remove(x)
 		if p.isIdle(x, now) {
 			p.adjustTotals(x, -1)

@@ -69,6 +69,7 @@ func (h *History) Observe(c Change) error {
 		h.rows = map[Key]Shard{}
 		h.owners = map[Key]map[uint64]member.NodeID{}
 	}
+
 	errs := []error{checkRow(c)}
 	before, known := h.rows[c.Key]
 	now := c.Row
@@ -96,6 +97,7 @@ func (h *History) Observe(c Change) error {
 		}
 		h.owners[c.Key][now.Epoch] = now.Owner
 	}
+
 	h.rows[c.Key] = now
 	return errors.Join(errs...)
 }

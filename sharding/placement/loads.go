@@ -153,6 +153,7 @@ func (l *Loads) weigh(name string, tr *typeRows) (weights, map[member.NodeID]flo
 	if l == nil || l.types[name] == nil || len(l.types[name].known) != len(tr.rows) || l.types[name].isIdle() {
 		return plain, nil
 	}
+
 	tl := l.types[name]
 	w := weights{by: make([]float32, len(tr.rows))}
 	sum, known := 0.0, 0
@@ -169,6 +170,9 @@ func (l *Loads) weigh(name string, tr *typeRows) (weights, map[member.NodeID]flo
 	if known == 0 {
 		return plain, nil
 	}
+
+	// base is the load that adds 1 to a weight. It exceeds the mean for a quiet type; see idleLoad and quietLoad. A shard
+	// without a measurement counts as average.
 	mean := sum / float64(known)
 	base := max(mean, idleLoad) / min(1, mean*float64(len(tr.rows))/quietLoad)
 	total := 0.0

@@ -130,7 +130,7 @@ func selectWitnesses(members []member.Member, voters []member.NodeID) (witnesses
 	return witnesses, max(len(witnesses)/2+1, len(witnesses)-1)
 }
 
-// claimPoll reports whether it is time to poll.
+// claimPoll reports whether it is time to poll, and if so records the poll.
 func (d *Detector) claimPoll() bool {
 	now := time.Now()
 	left := d.cluster.SessionEnds().Sub(now)

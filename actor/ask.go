@@ -82,7 +82,7 @@ func Ask[M, R any](ctx context.Context, ref Ref[M], build func(reply func(R, err
 	a := &ask[R]{pending: pending{signal: wake}}
 	m := build(a.reply)
 	if err := ref.c.put(m, &a.pending); err != nil {
-		// Reply may have been called already.
+		// The reply function may already have been called. The signal must be empty before it returns to the pool.
 		if !a.state.CompareAndSwap(askWaiting, askAbandoned) {
 			<-wake
 		}

@@ -158,6 +158,8 @@ func (c *cell[M]) recall() []M {
 	if q == nil {
 		return out
 	}
+
+	// Only q.in can be recalled, because the actor's goroutine reads q.out without the lock.
 	waiting := len(out)
 	asked := q.in[:0]
 	for _, e := range q.in {
@@ -222,11 +224,12 @@ func (c *cell[M]) put(m M, ask *pending) error {
 	return err
 }
 
-// offer queues m. If the actor was idle, the caller has to run it or to have it run.
+// offer queues m. If the actor was idle, the caller must run it or pass it to the pool.
 func (c *cell[M]) offer(m M, ask *pending) (idle bool, err error) {
 	if isNil(m) {
 		return false, ErrNilMessage
 	}
+
 	c.mu.Lock()
 	f := c.flags.Load()
 	if f&flagsClosed != 0 {
@@ -238,6 +241,7 @@ func (c *cell[M]) offer(m M, ask *pending) (idle bool, err error) {
 		return false, ErrMailboxFull
 	}
 
+	// A message that is alone needs no queue.
 	if c.queued.Add(1) == 1 {
 		c.first = entry[M]{m, ask}
 		f |= flagFirst
@@ -250,6 +254,7 @@ func (c *cell[M]) offer(m M, ask *pending) (idle bool, err error) {
 		q.in = append(q.in, entry[M]{m, ask})
 	}
 
+	// The ask is linked so that failAsks can find it if the actor stops or restarts.
 	if ask != nil {
 		x := c.ensureRare()
 		ask.next = x.asks
@@ -319,7 +324,7 @@ func (c *cell[M]) processOne() {
 	}
 }
 
-// run handles messages until the queue is empty, the behavior fails, or it has handled most and there are more.
+// run handles messages until the queue is empty or the behavior fails. It also returns after limit messages.
 func (c *cell[M]) run(limit int) (idle bool) {
 	returned := false
 	defer func() {
@@ -386,6 +391,7 @@ func (c *cell[M]) take() (e entry[M], took, idle bool) {
 	if q := c.queue.Load(); q != nil && q.at < len(q.out) {
 		return c.takeOut(q), true, false
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
@@ -397,10 +403,13 @@ func (c *cell[M]) take() (e entry[M], took, idle bool) {
 	if took {
 		return e, true, false
 	}
+
 	if f&flagDraining != 0 {
 		c.setFlags(flagStopping)
 		return e, false, false
 	}
+
+	// The actor becomes idle under the same lock that found the queue empty, so the next sender wakes it.
 	if q := c.queue.Load(); q != nil && cap(q.in)+cap(q.out) > 2*keepEntries {
 		c.queue.Store(nil)
 	}
@@ -470,7 +479,7 @@ func (c *cell[M]) takeOut(q *queue[M]) entry[M] {
 	return e
 }
 
-// onFailure decides what follows from a failure. It runs in the actor's goroutine.
+// onFailure restarts or stops the actor after a failure. It runs on the actor's goroutine.
 func (c *cell[M]) onFailure(reason error) {
 	c.mu.Lock()
 	var ask *pending
@@ -494,6 +503,7 @@ func (c *cell[M]) onFailure(reason error) {
 		}
 	}
 	c.mu.Unlock()
+
 	if ask != nil {
 		ask.fail(fmt.Errorf("%w: %w", ErrNoReply, reason))
 	}

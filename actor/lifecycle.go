@@ -95,8 +95,8 @@ func (c *cell[M]) advanceChildrenStop(f uint32) bool {
 	return true
 }
 
-// advanceStop returns the queued messages, reports the end, and removes the actor from the
-// tree.
+// advanceStop performs the next step of stopping: it reports one queued message, reports the stop, or removes the actor
+// from the tree. It returns true after the last step.
 func (c *cell[M]) advanceStop() bool {
 	c.mu.Lock()
 	e, ok := c.takeOldest()
@@ -107,6 +107,7 @@ func (c *cell[M]) advanceStop() bool {
 	}
 
 	c.failAsks(false)
+
 	// Protoactor unregisters the actor here, so that its name is free when Done is
 	// closed.
 	if c.invoker != nil {
@@ -125,6 +126,7 @@ func (c *cell[M]) advanceStop() bool {
 		return false
 	}
 
+	// A Ref keeps the cell alive, so drop the references to the behavior and the callbacks.
 	c.mu.Lock()
 	c.setFlags(flagEnded)
 	c.behavior = nil
@@ -136,6 +138,7 @@ func (c *cell[M]) advanceStop() bool {
 		close(c.rare.done)
 	}
 	c.mu.Unlock()
+
 	c.system.unlink(&c.node)
 	return true
 }

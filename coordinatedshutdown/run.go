@@ -157,6 +157,7 @@ func (s *Shutdown) runPhase(ctx context.Context, at int) error {
 	if fn := s.events.PhaseEnded; fn != nil {
 		s.callHook(func() { fn(rep.clone()) })
 	}
+
 	if rep.Outcome == Cut {
 		return &PhaseError{Phase: p.Name, Err: context.Cause(ctx)}
 	}
@@ -180,6 +181,7 @@ func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *Ph
 	for i, t := range tasks {
 		go func() { runTask(running, i, t, results) }()
 	}
+
 	left := len(tasks)
 	firstFailed = -1
 	ended := make([]bool, len(tasks))
@@ -200,6 +202,7 @@ func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *Ph
 			}
 		}
 	}
+
 	for left > 0 && phase.Err() == nil {
 		select {
 		case r := <-results:
@@ -208,9 +211,11 @@ func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *Ph
 		}
 	}
 
+	// A task that has returned just as the phase expired must not be reported as hung.
 	for left > 0 && len(results) > 0 {
 		add(<-results)
 	}
+
 	rep.Spent = time.Since(began)
 	if left == 0 {
 		if rep.Outcome == Running {

@@ -26,6 +26,7 @@ func (s *Shutdown) Signals(ctx context.Context, exit func(code int)) error {
 	return s.handleSignals(ctx, got, exit)
 }
 
+// handleSignals implements Signals with the signals from a channel.
 func (s *Shutdown) handleSignals(ctx context.Context, got <-chan os.Signal, exit func(code int)) error {
 	var (
 		detached   = context.WithoutCancel(ctx)
@@ -34,6 +35,7 @@ func (s *Shutdown) handleSignals(ctx context.Context, got <-chan os.Signal, exit
 		result     chan error
 		interrupts int
 	)
+
 	// follow starts the run, or waits for it, in another goroutine.
 	follow := func(reason Reason) {
 		if result == nil {
@@ -41,6 +43,7 @@ func (s *Shutdown) handleSignals(ctx context.Context, got <-chan os.Signal, exit
 			go func() { result <- s.Run(detached, reason) }()
 		}
 	}
+
 	for {
 		select {
 		case sig := <-got:
@@ -59,6 +62,7 @@ func (s *Shutdown) handleSignals(ctx context.Context, got <-chan os.Signal, exit
 			started = nil
 			follow(Requested) // only waits, because the run has been started elsewhere
 		case <-quit:
+			// A shutdown that has started is still awaited.
 			quit = nil
 			if !s.Report().Started && result == nil {
 				return nil

@@ -223,6 +223,7 @@ func (ps *PubSub) applyAnnouncement(from member.NodeID, in *message) bool {
 	a := &in.announcement
 	switch {
 	case a.all && a.version > p.version:
+		// Convert the full set to a change, by finding the topics that it no longer lists.
 		added := make(map[uint64]struct{}, len(a.added))
 		for _, h := range a.added {
 			added[h] = struct{}{}
@@ -233,12 +234,14 @@ func (ps *PubSub) applyAnnouncement(from member.NodeID, in *message) bool {
 			}
 		}
 	case a.all || a.base != p.version:
+		// The full set is outdated, or an earlier change is missing.
 		return false
 	}
 
 	if len(p.topics)+len(a.added)-len(a.removed) > 2*MaxTopics {
 		return false
 	}
+
 	p.version = a.version
 	for _, h := range a.added {
 		if _, ok := p.topics[h]; !ok {

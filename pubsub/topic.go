@@ -81,6 +81,7 @@ func (t Topic[T]) Publish(ctx context.Context, ps *PubSub, m T) error {
 		return fmt.Errorf("pubsub: not published: %w", context.Cause(ctx))
 	}
 
+	// The message is copied and encoded before any delivery, so that an error means that no subscriber has received it.
 	hash := hashOf(t.name)
 	ps.mu.RLock()
 	remotes := len(ps.remote[hash]) > 0
@@ -247,7 +248,7 @@ type Subscription[T any] struct {
 	topic      string
 	dropOldest bool
 	ch         chan T
-	// index is the index in topic.subscribers. Guarded by PubSub.mu.
+	// index is the position in topic.subscribers. Guarded by PubSub.mu.
 	index int
 
 	mu      sync.Mutex

@@ -126,6 +126,8 @@ func shortTime(groups []string, a slog.Attr) slog.Attr {
 	return a
 }
 
+// run runs the nodes and their load balancer until parent is done or the nodes have stopped. If kill is closed during the
+// shutdown, it kills the nodes.
 func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, listener net.Listener) error {
 	var targets []devproxy.Target
 	var children []supervisor.Node
@@ -189,6 +191,7 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 	for _, n := range d.nodes {
 		wg.Go(func() { d.owners.follow(doorCtx, n.Management) })
 	}
+
 	wg.Go(func() {
 		select {
 		case <-parent.Done():
@@ -202,10 +205,12 @@ func (d *dev) run(parent context.Context, kill <-chan struct{}, exe string, list
 		case <-doorCtx.Done():
 		}
 	})
+
 	err = nodes.Run(parent)
 	stop() // a node may have rejected its configuration
 	closeDoor()
 	wg.Wait()
+
 	if refused, ok := errors.AsType[*supervisor.RefusedError](err); ok && !d.cmd.Verbose {
 		return d.explainRefusal(refused.Name, err)
 	}

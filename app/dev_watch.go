@@ -33,7 +33,7 @@ type devSource struct {
 	builds string
 	// paths are the files and package directories outside the module cache.
 	paths []string
-	// built is the result of stamp when the last build started.
+	// built is the result of fingerprint when the last build started.
 	built string
 }
 

@@ -188,6 +188,7 @@ func Render(c Config) ([]File, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
+
 	var files []File
 	if !c.HasDockerfile {
 		ignored := ".git\nholdfast-data\n" + path.Join(c.Dir, "kubernetes") + "\n"
@@ -208,6 +209,7 @@ func Render(c Config) ([]File, error) {
 		if err != nil || entry.IsDir() {
 			return err
 		}
+
 		platform, _, _ := strings.Cut(name, "/")
 		if name == alerts {
 			platform = Kubernetes // the ECS template has its own alarms
@@ -220,6 +222,7 @@ func Render(c Config) ([]File, error) {
 		text := strings.ReplaceAll(string(source), "\r\n", "\n") // as Git may check them out on Windows
 		f := File{Path: strings.Replace(name, "bank", c.Name, 1), Text: replacer.Replace(demoOnly.ReplaceAllString(text, "")), Mode: 0o644}
 		f.Text = c.withSettings(name, f.Text)
+
 		switch {
 		case name == alerts:
 			f.Path, f.Text = "kubernetes/monitoring/alerts.yaml", prometheusRule(c.Name, f.Text)

@@ -220,10 +220,12 @@ func (d *Door) Run(ctx context.Context) error {
 			d.cfg.Logger.DebugContext(ctx, "closing the listener failed", slog.Any("err", err))
 		}
 	})
+
 	for _, t := range d.targets {
 		wg.Go(func() { d.watchTarget(ctx, t) })
 	}
 
+	// A slot is taken before Accept, so that connections beyond MaxConns wait in the kernel's queue.
 	slots := make(chan struct{}, d.cfg.MaxConns)
 	for {
 		select {

@@ -189,6 +189,7 @@ func (s *Supervisor) superviseNode(ctx context.Context, n Node) error {
 	// On Linux a child is killed when the thread that started it ends.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+
 	var next *replacement
 	for {
 		current := next
@@ -292,11 +293,11 @@ func (s *Supervisor) runOnce(ctx context.Context, n Node) (code int, err error) 
 	err = cmd.Wait()
 	close(gone)
 	wg.Wait()
+
 	state := "unknown"
 	if cmd.ProcessState != nil {
 		code, state = cmd.ProcessState.ExitCode(), cmd.ProcessState.String()
 	}
-
 	attrs := []slog.Attr{slog.String("node", n.Name), slog.Int("pid", pid), slog.String("state", state)}
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) && ctx.Err() == nil {

@@ -155,6 +155,7 @@ func (f *Follower) read(ctx context.Context, client *http.Client, last *string, 
 		if err != nil { // discard an incomplete event
 			return errors.Join(errStreamEnded, err)
 		}
+
 		line = strings.TrimRight(line, "\r\n")
 		name, value, _ := strings.Cut(line, ":")
 		value = strings.TrimPrefix(value, " ")

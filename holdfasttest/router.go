@@ -40,10 +40,12 @@ func (c *Cluster) RouteAsk(ctx context.Context, entityType, id string, m *shardi
 		s.reply, s.err = callThrough(ctx, p, &s, func(ctx context.Context) (any, error) {
 			return p.Node().RouteAsk(ctx, entityType, id, m, request)
 		})
+
 		// Retry when it is safe, as a load balancer's client would. Ask already
 		// retries lost calls that have a command id, but only until its node stops.
 		code := sharding.CodeOf(s.err)
 		again := errors.Is(s.err, errKilled) || code == sharding.Stopped || (code == sharding.Lost && hasID)
+		// An attempt that may have run is repeated only for a query, or for a command with an ID.
 		if !again || ctx.Err() != nil || (sharding.MayHaveRun(s.err) && !hasID && !m.ReadOnly) {
 			break
 		}

@@ -69,6 +69,7 @@ func (m *Metrics) Remote(next remote.Events) remote.Events {
 	if m == nil {
 		return next
 	}
+
 	e := next
 	e.LaneUp = func(to member.Node, c remote.Class) {
 		m.counts.counter(lanes, classLabel(c)).Add(1)
@@ -113,6 +114,7 @@ func (m *Metrics) Remote(next remote.Events) remote.Events {
 			next.Overload(addr)
 		}
 	}
+
 	for _, c := range []remote.Class{remote.Control, remote.Data} { // counters must exist before the first event
 		for _, name := range []string{lanes, laneFailures, laneTellsLost, repliesLost} {
 			m.counts.counter(name, classLabel(c))

@@ -40,6 +40,7 @@ func HTTP(next http.Handler, m *Metrics, t *Tracing) http.Handler {
 				attribute.String(attrMethod, method), attribute.String(attrScheme, scheme(r)), attribute.String("url.path", r.URL.Path)))
 			r = r.WithContext(ctx)
 		}
+
 		defer func() { //nolint:contextcheck // r has it
 			status, took := cmp.Or(sw.Status(), http.StatusOK), time.Since(began)
 			if status == http.StatusSwitchingProtocols || strings.HasPrefix(sw.Header().Get("Content-Type"), "text/event-stream") {
@@ -63,6 +64,7 @@ func HTTP(next http.Handler, m *Metrics, t *Tracing) http.Handler {
 				span.End()
 			}
 		}()
+
 		next.ServeHTTP(sw, r)
 	})
 }

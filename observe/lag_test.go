@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
+// The lag reports the age of the oldest pending append, and statistics for a window of finished ones.
 func TestTheLagIsTheAgeOfTheOldestAppendAndAWindowOfThoseBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l lag

@@ -116,6 +116,7 @@ func NewMetrics(c MetricsConfig) (*Metrics, error) {
 		return nil, fmt.Errorf("observe: %w", err)
 	}
 
+	// A Reader gets only instruments, so with one, an instrument replaces the producer of the histogram of asks.
 	scrape := []exporter.Option{
 		exporter.WithRegisterer(m.registry), exporter.WithoutScopeInfo(), exporter.WithTranslationStrategy(otlptranslator.UnderscoreEscapingWithSuffixes),
 	}
@@ -124,11 +125,11 @@ func NewMetrics(c MetricsConfig) (*Metrics, error) {
 	} else if err := checkReader(c.Reader); err != nil {
 		return nil, err
 	}
-
 	exp, err := exporter.New(scrape...)
 	if err != nil {
 		return nil, fmt.Errorf("observe: prometheus exporter: %w", err)
 	}
+
 	attrs := []attribute.KeyValue{
 		attribute.String("service.name", c.Cluster), attribute.String("service.instance.id", string(c.Node)),
 	}

@@ -40,6 +40,7 @@ func (m *Metrics) addReaderInstruments() error {
 	if err != nil {
 		return fmt.Errorf("observe: metrics of the process: %w", err)
 	}
+
 	by := map[string]metric.Float64Observable{}
 	var all []metric.Observable
 	for _, f := range families {

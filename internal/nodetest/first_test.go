@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
+// A node without a journal or other members serves calls immediately.
 func TestANodeWithoutJournalAndNeighboursServesAtOnce(t *testing.T) {
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		visits := sharding.NewType[int]("visits")

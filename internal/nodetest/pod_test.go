@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/kubetest"
 )
 
+// A node takes its name from its pod, and signs the pod's termination message.
 func TestANodeOfAPodIsNamedByItAndSignsItsTerminationMessage(t *testing.T) {
 	account := kubetest.InPod(t, http.NotFoundHandler()) // outside of the bubble
 	log := filepath.Join(t.TempDir(), "termination-log")

@@ -47,6 +47,7 @@ func (a *ecsAgent) last() string {
 	return a.told[len(a.told)-1]
 }
 
+// A node takes its name and location from its ECS task, and protects the task while a shard moves.
 func TestANodeOfATaskIsNamedAndPlacedByItAndProtectsItWhileAShardMoves(t *testing.T) {
 	agent := &ecsAgent{}
 	server := httptest.NewServer(agent) // outside of the bubble

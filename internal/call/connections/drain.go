@@ -45,6 +45,8 @@ func (r *Registry) Drain(ctx context.Context) error {
 
 	rand.Shuffle(len(waiting), func(i, j int) { waiting[i], waiting[j] = waiting[j], waiting[i] })
 
+	// Clients are asked in batches, so that they do not all reconnect concurrently. The last batch must still get its
+	// grace period before the deadline.
 	spread := r.conf.Spread
 	if end, ok := ctx.Deadline(); ok {
 		spread = min(spread, max(0, time.Until(end)-r.conf.Grace))
@@ -69,8 +71,8 @@ func (r *Registry) Drain(ctx context.Context) error {
 			c.drainedAt = time.Now()
 			c.askToLeave()
 		}
-
 		asked, waiting = append(asked, waiting[:n]...), waiting[n:]
+
 		for len(asked) > 0 && time.Since(asked[0].drainedAt) >= r.conf.Grace {
 			asked[0].forceClose()
 			asked = asked[1:]

@@ -76,15 +76,17 @@ func (v Vault) secretOf(ctx context.Context, entityType, id string) (Secret, err
 // Keep implements once.Vault.
 func (v Vault) Keep(ctx context.Context, f func(context.Context) ([]byte, error)) (kept once.Kept, err error) {
 	c := v.Collector(ctx)
+
+	// The owner's secret is collected before f runs, so that an erasure during f also covers the result.
 	if v.Owner.Kind == provenance.Workflow {
 		c.UsedWorkflow(ctx, v.Owner.Type, v.Owner.ID)
 	} else if v.Owner.Kind != "" {
 		c.depositSecret(ctx, v.Owner.Type, v.Owner.ID)
 	}
-
 	if _, err := c.currentLock(); err != nil && !errors.Is(err, ErrErased) {
 		return kept, err
 	}
+
 	defer func() {
 		lock, err := c.currentLock()
 		addToOuterCollector(ctx, lock, err)
@@ -95,6 +97,8 @@ func (v Vault) Keep(ctx context.Context, f func(context.Context) ([]byte, error)
 	if err != nil || len(result) == 0 {
 		return kept, err
 	}
+
+	// f has already had its effects, so its result is kept even if ctx is done.
 	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), secretsTimeout)
 	defer cancel()
 

@@ -9,7 +9,7 @@ import (
 // earlier is an index of the intents of earlier runs.
 type earlier struct {
 	// intents are in the order in which they were stored, and include revoked ones. standing has the indexes of
-	// the others by ID, and byEntity all indexes for each Target.entity.
+	// the others by ID, and byEntity all indexes for each Target.entityHash.
 	intents  []entry
 	standing map[string]int
 	byEntity map[string][]int
@@ -131,6 +131,9 @@ func (v *Invocation) lastChange(ctx context.Context, entity string) (int, error)
 // afterwards, the Update could now reverse that change, as a reset would.
 func (v *Invocation) staysUnchanged(ctx context.Context, c *command) bool {
 	i, intended := v.standing[c.id]
+
+	// The command stays unchanged if a later intent has changed one of its entities, and the receiver has recorded the
+	// command only under its UnchangedID.
 	return intended && c.isConditional() && slices.ContainsFunc(v.intents[i].entities(), func(entity string) bool {
 		if all := v.byEntity[entity]; all[len(all)-1] == i {
 			return false

@@ -111,6 +111,7 @@ func (v *Invocation) Record(ctx context.Context, n Naming, name string, f func(c
 		v.noteReplay(name, stored)
 		return v.replayResult(ctx, vault, n.Record, *stored)
 	}
+
 	var failure, mistake error
 	kept, err := vault.Keep(ctx, func(ctx context.Context) ([]byte, error) {
 		result, failure = f(ctx, n)
@@ -138,6 +139,8 @@ func (v *Invocation) Record(ctx context.Context, n Naming, name string, f func(c
 		v.requireEntries(entry{ID: n.Record, Kept: &kept})
 	}
 	v.mu.Unlock()
+
+	// The result must be stored before the caller can act on it.
 	if aborted := v.flush(ctx); aborted != nil {
 		return nil, aborted
 	}
@@ -163,9 +166,11 @@ func (v *Invocation) beginRecord(ctx context.Context, outer, id string) (Vault, 
 	}
 
 	kept, found := v.kept[id]
+	// An erased record may have held this result, so the function must not run again.
 	if !found && v.lost && !v.void[id] {
 		kept, found = Kept{Withheld: true}, true
 	}
+
 	switch {
 	case v.aborted != nil || v.closed:
 		return nil, nil, errors.New("the calling function has stopped")

@@ -47,6 +47,7 @@ func (v *Invocation) noteReplay(name string, k *Kept) {
 
 // reportStalled is called after each run. v.mu must be held.
 func (v *Invocation) reportStalled(ctx context.Context, failed bool) {
+	// Only the handler of a conditional command, or an ordinary handler that has failed, may be part of a poll.
 	if len(v.replayedNames) == 0 || v.env.Policy == nil || v.aborted != nil || (!v.conditional && (v.cfg.Place != Handler || !failed)) {
 		return
 	}

@@ -269,6 +269,8 @@ func (l *Log) retry(ctx context.Context, f func(context.Context) error) error {
 		if _, duplicate := errors.AsType[*journal.DuplicateError](err); err == nil || duplicate {
 			return err
 		}
+
+		// A write with an unknown outcome is safe to repeat, because the store reports a duplicate.
 		_, fenced := errors.AsType[*journal.FencedError](err)
 		transient := fenced || errors.Is(err, admission.ErrStalled) || errors.Is(err, admission.ErrOverloaded) ||
 			errors.Is(err, journal.ErrUnknown) || (errors.Is(err, journal.ErrUnavailable) && !errors.Is(err, journal.ErrRefused))

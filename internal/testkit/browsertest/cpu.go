@@ -18,6 +18,7 @@ func (b *Browser) CPU() (map[string]time.Duration, error) {
 	if err != nil || len(stats) == 0 {
 		return nil, fmt.Errorf("browsertest: there is no /proc to read processor times from: %w", err)
 	}
+
 	type process struct {
 		parent int
 		used   time.Duration
@@ -47,6 +48,7 @@ func (b *Browser) CPU() (map[string]time.Duration, error) {
 	kind := regexp.MustCompile(`--type=([a-z-]+)`)
 	out := map[string]time.Duration{}
 	for pid, p := range all {
+		// Only the browser's own process and its descendants count.
 		above := pid
 		for above != b.Process() && all[above].parent != 0 {
 			above = all[above].parent
@@ -54,6 +56,7 @@ func (b *Browser) CPU() (map[string]time.Duration, error) {
 		if above != b.Process() {
 			continue
 		}
+
 		name := "browser"
 		if line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); err == nil {
 			if m := kind.FindSubmatch(line); m != nil {

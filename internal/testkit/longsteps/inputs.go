@@ -45,6 +45,8 @@ func hashInputs(tree fs.FS, files []string, s step) (string, error) {
 	for _, f := range slices.Sorted(maps.Keys(own)) {
 		_, _ = fmt.Fprintln(hash, own[f])
 	}
+
+	// A test file is an input only if the step runs tests in its directory, so those directories are found first.
 	runs := own.testRuns()
 	everything := s.AllTests || slices.ContainsFunc(runs, func(r testRun) bool {
 		return r.computesPackages() || slices.Contains(r.packages, "...")

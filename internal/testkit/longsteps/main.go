@@ -30,11 +30,13 @@ func main() {
 	}
 }
 
+// run executes the command in args for the checkout at root.
 func run(ctx context.Context, root string, args []string, out io.Writer) error {
 	t, err := loadTable(os.DirFS(root))
 	if err != nil {
 		return err
 	}
+
 	var steps []step
 	switch {
 	case len(args) == 1 && args[0] == "all":

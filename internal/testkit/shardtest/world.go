@@ -175,6 +175,8 @@ func (w *World) Start(s Setup) *Node {
 	n.ended = false
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
+
+	// The transport outlives the regions, which still send messages while they stop.
 	transportCtx, stopTransport := context.WithCancel(context.Background())
 	transportDone := make(chan error, 1)
 	go func() { transportDone <- n.Transport.Run(transportCtx) }()

@@ -52,6 +52,7 @@ func runUntil(ctx context.Context, cfg Config, signals <-chan os.Signal, exit fu
 	over := make(chan struct{})
 	defer close(over)
 
+	// This goroutine runs until the node has stopped, so that a second signal also interrupts the shutdown.
 	go func() {
 		var first time.Time
 		for {

@@ -115,8 +115,8 @@ func (b *Bell) BeforeDeletion(entityType string, f func(context.Context, Deletio
 	b.guards[entityType] = append(b.guards[entityType], f)
 }
 
-// announce calls the functions of BeforeDeletion concurrently, so that their waits overlap.
-func (b *Bell) announce(ctx context.Context, entityType string, d Deletion) error {
+// announceDeletion calls the functions of BeforeDeletion concurrently, so that their waits overlap.
+func (b *Bell) announceDeletion(ctx context.Context, entityType string, d Deletion) error {
 	if b == nil || d.Last == 0 {
 		return nil
 	}
@@ -132,8 +132,8 @@ func (b *Bell) announce(ctx context.Context, entityType string, d Deletion) erro
 	return errors.Join(errs...)
 }
 
-// needed returns the functions that Need got for a type.
-func (b *Bell) needed(entityType string) []Unhandled {
+// unhandledFuncs returns the functions that Need got for a type.
+func (b *Bell) unhandledFuncs(entityType string) []Unhandled {
 	if b == nil {
 		return nil
 	}

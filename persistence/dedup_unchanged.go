@@ -25,8 +25,8 @@ func (e *entity) priorState(commandID string) any {
 	return copies[0]
 }
 
-// keeps reports whether a change stores the result of priorState again.
-func (c *change) keeps(prior any) bool {
+// keepsState reports whether a change stores the result of priorState again.
+func (c *change) keepsState(prior any) bool {
 	return prior != nil && len(c.encoded) > 0 && reflect.DeepEqual(prior, c.next.State)
 }
 

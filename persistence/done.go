@@ -34,11 +34,11 @@ func HandleDone[S, E, Q, R any](
 	m := method{
 		decide: decideAs(decide), seesEvents: true,
 		reply: func(r Result[any], q any, events eventList) any {
-			request, _ := as[Q](q) // decide has had it
+			request, _ := requestAs[Q](q) // decide has had it
 			return reply(Done[S, E, Q]{Result: typedResult[S](r), Request: request, Events: typed[list[E]](events)})
 		},
 	}
-	return add[S, E, Q, R](t, name, m, decide != nil && reply != nil)
+	return declareMethod[S, E, Q, R](t, name, m, decide != nil && reply != nil)
 }
 
 // decideAs calls decide with the request in its own type.
@@ -46,7 +46,7 @@ func HandleDone[S, E, Q, R any](
 //go:noinline
 func decideAs[S, E, Q any](decide func(ctx context.Context, r Result[S], q Q) ([]E, error)) func(context.Context, Result[any], any) (eventList, error) {
 	return func(ctx context.Context, r Result[any], q any) (eventList, error) {
-		request, err := as[Q](q)
+		request, err := requestAs[Q](q)
 		if err != nil {
 			return nil, err
 		}

@@ -34,15 +34,15 @@ func WriteVersion[V, S, E any](t *Type[S, E], name string, version uint16, downc
 	et := t.events.byName[name]
 	switch {
 	case et == nil || et.typ != reflect.TypeFor[V]():
-		t.problem("WriteVersion of event %q: no event of type %v has that name: call EventVersion before it", name, reflect.TypeFor[V]())
+		t.addProblem("WriteVersion of event %q: no event of type %v has that name: call EventVersion before it", name, reflect.TypeFor[V]())
 	case et.version == 1:
-		t.problem("WriteVersion of event %q: it has only version 1: pass its current version to EventVersion", name)
+		t.addProblem("WriteVersion of event %q: it has only version 1: pass its current version to EventVersion", name)
 	case version < 1 || version >= et.version:
-		t.problem("WriteVersion of event %q: version %d is not an older one: it must be from 1 to %d", name, version, et.version-1)
+		t.addProblem("WriteVersion of event %q: version %d is not an older one: it must be from 1 to %d", name, version, et.version-1)
 	case downcast == nil:
-		t.problem("WriteVersion of event %q: downcast is nil: a function that encodes version %d is required", name, version)
+		t.addProblem("WriteVersion of event %q: downcast is nil: a function that encodes version %d is required", name, version)
 	case et.downcast != nil:
-		t.problem("WriteVersion of event %q is called twice: only one version can be written", name)
+		t.addProblem("WriteVersion of event %q is called twice: only one version can be written", name)
 	default:
 		et.written, et.downcast = version, func(e any) ([]byte, error) { return downcast(typed[V](e)) }
 		t.events.writesOlder = true
@@ -52,9 +52,9 @@ func WriteVersion[V, S, E any](t *Type[S, E], name string, version uint16, downc
 // errLoses: an event would lose something in the version of WriteVersion.
 var errLoses = errors.New("the older version loses something")
 
-// older changes encoded events to the versions of WriteVersion. Events that would lose something stay as they
+// downcastAll changes encoded events to the versions of WriteVersion. Events that would lose something stay as they
 // are; err is the reason for one of them.
-func (r registry) older(c typeCodec, events eventList, encoded []journal.Event) (err error) {
+func (r registry) downcastAll(c typeCodec, events eventList, encoded []journal.Event) (err error) {
 	if !r.writesOlder {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (r registry) older(c typeCodec, events eventList, encoded []journal.Event) 
 		if et.downcast == nil {
 			continue
 		}
-		payload, why := et.older(c, events.at(i), encoded[i].Payload)
+		payload, why := et.encodeOlder(c, events.at(i), encoded[i].Payload)
 		if why == nil {
 			encoded[i].Version, encoded[i].Payload = et.written, payload
 		} else if err == nil || errors.Is(why, errLoses) {
@@ -73,8 +73,8 @@ func (r registry) older(c typeCodec, events eventList, encoded []journal.Event) 
 	return err
 }
 
-// older returns an event in the older version, if that reads like the present one.
-func (et *eventType) older(c typeCodec, e any, present []byte) ([]byte, error) {
+// encodeOlder returns an event in the older version, if that reads like the present one.
+func (et *eventType) encodeOlder(c typeCodec, e any, present []byte) ([]byte, error) {
 	payload, err := et.downcast(e)
 	if err != nil {
 		return nil, err
@@ -112,7 +112,7 @@ func (e *entity) downcast(ctx context.Context, events eventList, encoded []journ
 	}
 	why := errAdded
 	if e.unknown == nil || newHistory {
-		why = e.typ.events.older(e.typ.codec, events, encoded)
+		why = e.typ.events.downcastAll(e.typ.codec, events, encoded)
 	}
 	if e.typ.check != nil && errors.Is(why, errLoses) {
 		e.typ.check(why)

@@ -113,7 +113,7 @@ func (ht *hostedType) replayEvents(state any, f effect) any {
 		if err != nil { // not expected: it was decoded before it was stored
 			event = f.events.at(i)
 		}
-		state = ht.next(state, event)
+		state = ht.applyEvent(state, event)
 	}
 	return state
 }

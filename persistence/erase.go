@@ -80,8 +80,8 @@ func Renew[S, E, Q, R any](t *Type[S, E], name string, decide func(S, Q) ([]E, e
 	return made
 }
 
-// erasable returns an error if the store would keep data that the type erases.
-func (k *kind) erasable(s *Settings, store journal.Streams) error {
+// checkErasable returns an error if the store would keep data that the type erases.
+func (k *kind) checkErasable(s *Settings, store journal.Streams) error {
 	if _, ok := journal.As[journal.Eraser](store); ok || (!*k.erases && s.KeepEvents == 0) {
 		return nil
 	}
@@ -120,10 +120,10 @@ func (e *entity) addErasure(a *journal.Append, next Result[any], replies bool) {
 // journal. The old data consists of the events, snapshots and recorded replies from before
 // the latest [Erase] command. Erased reads the store directly and does not need a node.
 func (t *Type[S, E]) Erased(ctx context.Context, store journal.Journal, id string) (bool, error) {
-	return t.erased(ctx, &t.Settings, store, id)
+	return t.isEntityErased(ctx, &t.Settings, store, id)
 }
 
-func (k *kind) erased(ctx context.Context, s *Settings, store journal.Journal, id string) (bool, error) {
+func (k *kind) isEntityErased(ctx context.Context, s *Settings, store journal.Journal, id string) (bool, error) {
 	fail := func(err error) (bool, error) {
 		return false, fmt.Errorf("persistence: %s/%s: %w", k.name, id, err)
 	}

@@ -50,8 +50,8 @@ func isSecret(c *sharding.Call) bool {
 	return c.Method == voidMethod && c.CommandID != "" && (q.Method == erasure.SecretMethod.Name || q.Method == erasure.SharedSecretMethod.Name)
 }
 
-// secret handles a call for which isSecret is true.
-func (e *entity) secret(ctx context.Context, c *sharding.Call, q voided) (any, error) {
+// handleSecret handles a call for which isSecret is true.
+func (e *entity) handleSecret(ctx context.Context, c *sharding.Call, q voided) (any, error) {
 	cmd, err := newCommand(c)
 	if err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func (e *entity) secret(ctx context.Context, c *sharding.Call, q voided) (any, e
 
 // shareSecret returns the entity's shared secret. If there is none, it stores the caller's secret, which is cmd.
 func (e *entity) shareSecret(ctx context.Context, c *sharding.Call, cmd *journal.Command) (any, error) {
-	rare, now := e.needRare(), e.typ.now()
+	rare, now := e.ensureRare(), e.typ.now()
 	if rare.secret != nil && now.Before(rare.secret.until) {
 		if !e.activation.Valid() { // the next owner may have erased it
 			return nil, errNotOwner

@@ -94,7 +94,7 @@ func (in *Inspector) load(ctx context.Context, id string) (out Inspected, err er
 			err = storeio.Unreadablef("the entity's code panicked: %v", r)
 		}
 	}()
-	if out.Result, err = in.kind.stored(ctx, in.settings, in.store, id); err != nil || in.kind.remind == nil {
+	if out.Result, err = in.kind.loadStored(ctx, in.settings, in.store, id); err != nil || in.kind.remind == nil {
 		return out, err
 	}
 	out.Reminders = slices.Clone(in.kind.remind.pending(out.State))
@@ -121,6 +121,6 @@ func (in *Inspector) lastSeq(ctx context.Context, id string) (last uint64, err e
 
 // Decode decodes a stored event of the type.
 func (in *Inspector) Decode(rec journal.Recorded) (any, error) {
-	events := in.kind.events.complete()
+	events := in.kind.events.withPlainVariant()
 	return recoverDecode(rec, func() (any, error) { return events.decode(codecOf(in.settings), rec) })
 }

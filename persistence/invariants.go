@@ -59,8 +59,8 @@ func (e *entity) checkRolledBack(staged *stagedSteps) {
 		return
 	}
 	// Protobuf can encode equal maps differently.
-	was, errWas := e.typ.decode(e.typ.codec, staged.encodedBefore)
-	is, errIs := e.typ.decode(e.typ.codec, encoded)
+	was, errWas := e.typ.decodeState(e.typ.codec, staged.encodedBefore)
+	is, errIs := e.typ.decodeState(e.typ.codec, encoded)
 	if d := valuediff.Compare(was, is); d != nil && errWas == nil && errIs == nil {
 		invariant.Violated("a rollback has not restored the state of %v: %s", e.name(), d.Says("was", "is"))
 	}

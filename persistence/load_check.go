@@ -24,7 +24,7 @@ func Refused(ctx context.Context, store journal.Journal, typ Bindable) iter.Seq2
 	return func(yield func(id string, why error) bool) {
 		bound, _ := typ.BindStore(store, BindOptions{}).(boundEntity)
 		lister, ok := audit.ReaderOf(store)
-		if bound.b == nil {
+		if bound.typ == nil {
 			return // it keeps no entities of its own
 		}
 		if !ok {
@@ -32,18 +32,18 @@ func Refused(ctx context.Context, store journal.Journal, typ Bindable) iter.Seq2
 			return
 		}
 
-		bound.b.renames.tail = &listedTail{store: lister}
+		bound.typ.renames.tail = &listedTail{store: lister}
 		for next, more := journal.Cursor(""), true; more; {
 			page, err := lister.ListStreams(ctx, next, 0)
 			if err != nil {
-				yield("", fmt.Errorf("persistence: entities of type %q: %w", bound.d.Name, err))
+				yield("", fmt.Errorf("persistence: entities of type %q: %w", bound.def.Name, err))
 				return
 			}
 			for _, st := range page.Streams {
-				if st.Type != bound.d.Name {
+				if st.Type != bound.def.Name {
 					continue
 				}
-				if _, err := bound.b.load(ctx, record.ForReading(st.Type, st.ID)); err != nil && !yield(st.ID, err) {
+				if _, err := bound.typ.load(ctx, record.ForReading(st.Type, st.ID)); err != nil && !yield(st.ID, err) {
 					return
 				}
 			}
@@ -52,9 +52,9 @@ func Refused(ctx context.Context, store journal.Journal, typ Bindable) iter.Seq2
 	}
 }
 
-// logRefused logs, once for each type, that an entity cannot be loaded, and why. Callers get the reason, but
+// logUnreadable logs, once for each type, that an entity cannot be loaded, and why. Callers get the reason, but
 // operators would not see it.
-func (ht *hostedType) logRefused(id string, why error) {
+func (ht *hostedType) logUnreadable(id string, why error) {
 	ht.loggedRefused.Do(func() {
 		ht.log.Warn("an entity cannot be loaded, so its calls are refused; there may be more",
 			slog.String("entity_type", ht.name), slog.String("entity_id", id), slog.Any("error", why))

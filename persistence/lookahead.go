@@ -24,12 +24,12 @@ func (k *kind) lookAhead(s *Settings, state any, events eventList) (any, error) 
 	if err != nil {
 		return nil, fmt.Errorf("persistence: entity type %q: copy of the state: %w", k.name, err)
 	}
-	_, decoded, err := k.events.complete().encode(codec, events, nil)
+	_, decoded, err := k.events.withPlainVariant().encode(codec, events, nil)
 	if err != nil {
 		return nil, fmt.Errorf("persistence: entity type %q: %w", k.name, err)
 	}
 	for _, e := range decoded {
-		after = k.next(after, e)
+		after = k.applyEvent(after, e)
 	}
 	return after, nil
 }

@@ -33,13 +33,13 @@ func WriteMessage[V, S, E any](t *Type[S, E], method string, downcast func(V) ([
 	of := messageOf{method, reflect.TypeFor[V]()}
 	switch {
 	case downcast == nil || upcast == nil:
-		t.problem("WriteMessage of method %q lacks a function", method)
+		t.addProblem("WriteMessage of method %q lacks a function", method)
 	case of.typ.Kind() == reflect.Interface:
-		t.problem("WriteMessage of method %q is for the interface %v: use the concrete type of the request or reply", method, of.typ)
+		t.addProblem("WriteMessage of method %q is for the interface %v: use the concrete type of the request or reply", method, of.typ)
 	case t.methods[method] != nil:
-		t.problem("WriteMessage of method %q comes after the method was made: call it before", method)
+		t.addProblem("WriteMessage of method %q comes after the method was made: call it before", method)
 	case t.older[of] != nil:
-		t.problem("WriteMessage of method %q is called twice for type %v", method, of.typ)
+		t.addProblem("WriteMessage of method %q is called twice for type %v", method, of.typ)
 	default:
 		t.older[of] = &olderMessage{
 			write: func(v any) ([]byte, error) { return downcast(typed[V](v)) },
@@ -77,8 +77,8 @@ func (k *kind) messageCodec(c sharding.Codec, method string, types ...reflect.Ty
 	return older
 }
 
-// older returns a message in the form of the previous release. present is its present form.
-func (m *olderMessage) older(c sharding.Codec, v any, present []byte) ([]byte, error) {
+// encodeOlder returns a message in the form of the previous release. present is its present form.
+func (m *olderMessage) encodeOlder(c sharding.Codec, v any, present []byte) ([]byte, error) {
 	payload, err := m.write(v)
 	if err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func (c olderCodec) Marshal(v any) ([]byte, error) {
 	if err != nil || m == nil {
 		return present, err
 	}
-	payload, err := m.older(c.Codec, v, present)
+	payload, err := m.encodeOlder(c.Codec, v, present)
 	if err == nil {
 		return payload, nil
 	}
@@ -157,7 +157,7 @@ func (ht *hostedType) checkMessages(method string, messages ...any) {
 		}
 		present, err := ht.codec.Marshal(v)
 		if err == nil {
-			_, err = m.older(ht.codec, v, present)
+			_, err = m.encodeOlder(ht.codec, v, present)
 		}
 		if errors.Is(err, errLoses) {
 			ht.check(fmt.Errorf("message of method %q: %w", method, err))

@@ -18,10 +18,10 @@ import (
 func Reminded(bound sharding.Entity) iter.Seq2[string, time.Time] {
 	b, _ := bound.(boundEntity)
 	return func(yield func(string, time.Time) bool) {
-		if b.b == nil || b.b.reminders == nil {
+		if b.typ == nil || b.typ.reminders == nil {
 			return
 		}
-		for id, due := range b.b.reminders.All() {
+		for id, due := range b.typ.reminders.All() {
 			if !yield(id, time.UnixMilli(due)) {
 				return
 			}

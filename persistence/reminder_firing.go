@@ -40,9 +40,9 @@ func (f *reminderRun) startID(period int64, number int) string {
 	return journal.KeepPrefix + f.rem.CommandID(f.e.typ.name, f.e.activation.ID, fmt.Sprintf("holdfast.firing %d %d", period, number))
 }
 
-// latest returns the number of start records in a period and the ID in the last one, with a logarithmic
+// latestStart returns the number of start records in a period and the ID in the last one, with a logarithmic
 // number of reads.
-func (f *reminderRun) latest(ctx context.Context, period int64) (count int, id string, err error) {
+func (f *reminderRun) latestStart(ctx context.Context, period int64) (count int, id string, err error) {
 	for step, grows := 1, true; step > 0; {
 		record, found, err := intentStore{f.e}.Load(ctx, f.startID(period, count+step))
 		if err != nil {
@@ -65,16 +65,16 @@ func (f *reminderRun) latest(ctx context.Context, period int64) (count int, id s
 // start record.
 func (f *reminderRun) resume(ctx context.Context) (next string, err error) {
 	period := f.e.typ.now().UnixMilli() / firingPeriod.Milliseconds()
-	count, id, err := f.latest(ctx, period)
+	count, id, err := f.latestStart(ctx, period)
 	earlier := count
 	if err == nil && count == 0 {
-		earlier, id, err = f.latest(ctx, period-1)
+		earlier, id, err = f.latestStart(ctx, period-1)
 	}
 	f.period, f.refired = period, earlier > 0
 	if err != nil || id == "" {
 		return f.startID(period, count+1), err
 	}
-	_, finished, err := f.e.lookUp(ctx, id)
+	_, finished, err := f.e.lookUpCommand(ctx, id)
 	if err == nil && !finished {
 		f.id = id
 	}
@@ -106,7 +106,7 @@ func (f *reminderRun) newID(ctx context.Context, suffix string) (string, error) 
 	if name != "" {
 		// A node with a wrong clock may have numbered an earlier firing in another period.
 		id := once.ConditionalPrefix + name + suffix
-		if _, used, err := f.e.lookUp(ctx, id); err != nil || !used {
+		if _, used, err := f.e.lookUpCommand(ctx, id); err != nil || !used {
 			return id, err
 		}
 	}
@@ -132,8 +132,8 @@ func (f *reminderRun) derivedName(ctx context.Context) (string, error) {
 	return e.typ.recovery.Key("reminder", f.rem.CommandID(e.typ.name, e.activation.ID, step)), nil
 }
 
-// record returns the command that finishes the firing, or nil if no run has needed an ID.
-func (f *reminderRun) record(ctx context.Context) (*journal.Command, error) {
+// finishingCommand returns the command that finishes the firing, or nil if no run has needed an ID.
+func (f *reminderRun) finishingCommand(ctx context.Context) (*journal.Command, error) {
 	if f.id == "" && f.e.typ.now().Sub(f.rem.Due) >= retriedAfter {
 		if _, err := f.resume(ctx); err != nil {
 			return nil, err

@@ -43,18 +43,18 @@ const (
 // addReminderWork adds the scan and the report of failures to the definition of a type with
 // reminders.
 func (e boundEntity) addReminderWork(store journal.Journal, o BindOptions) {
-	ht := e.b
+	ht := e.typ
 	if ht.reminders == nil {
 		return
 	}
-	e.d.Failures = ht.reminders.Failures
+	e.def.Failures = ht.reminders.Failures
 	if ht.remind.settings.SkipReminderScan {
 		return
 	}
 
-	background := e.d.Background
-	e.d.Background = func(ctx context.Context, l sharding.Local) {
-		s := &scanner{scheduler: ht.reminders, typ: ht.name, log: ht.invocationLog, steady: o.Steady, b: ht, local: l, arbiter: store, cluster: o.Cluster, hosts: o.Hosts, binary: sync.OnceValue(hashExecutable)}
+	background := e.def.Background
+	e.def.Background = func(ctx context.Context, l sharding.Local) {
+		s := &scanner{scheduler: ht.reminders, typ: ht.name, log: ht.invocationLog, steady: o.Steady, hosted: ht, local: l, arbiter: store, cluster: o.Cluster, hosts: o.Hosts, binary: sync.OnceValue(hashExecutable)}
 		s.lister, _ = journal.As[journal.Lister](store)
 		s.ids, _ = journal.As[journal.IDLister](store)
 		s.metered, s.indexing = bulk.Of(store), make(chan struct{}, 1)
@@ -72,7 +72,7 @@ type scanner struct {
 	log       *slog.Logger
 	steady    bool
 
-	b       *hostedType
+	hosted  *hostedType
 	local   sharding.Local
 	arbiter journal.Arbiter
 	lister  journal.Lister
@@ -149,7 +149,7 @@ func (s *scanner) run(ctx context.Context) {
 // scan starts or resumes a scan if one is needed. It returns the identity for which no more is to be done.
 func (s *scanner) scan(ctx context.Context) (programIdentity, error) {
 	defer func() {
-		s.b.scanProgress.Store(nil)
+		s.hosted.scanProgress.Store(nil)
 		s.indexes, s.cached, s.pace, s.erased = nil, 0, scanPace{}, scannedErased{}
 	}()
 	reading, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
@@ -162,12 +162,12 @@ func (s *scanner) scan(ctx context.Context) (programIdentity, error) {
 			break
 		}
 		if now != seen {
-			p, err := s.identify(ctx, now.program)
+			p, err := s.completeProgram(ctx, now.program)
 			if err != nil {
 				return programIdentity{}, err
 			}
 			seen = now
-			if state.notice(p) {
+			if state.scheduleIfChanged(p) {
 				s.log.InfoContext(ctx, "the program may have changed, checking the reminders of stored entities")
 			}
 		}
@@ -186,8 +186,8 @@ func (s *scanner) scan(ctx context.Context) (programIdentity, error) {
 	return programIdentity{}, err
 }
 
-// identify completes the description of the program.
-func (s *scanner) identify(ctx context.Context, p program) (program, error) {
+// completeProgram completes the description of the program.
+func (s *scanner) completeProgram(ctx context.Context, p program) (program, error) {
 	if p.Versions != "" {
 		p.Binary = s.binary()
 		if p.Binary == "" {
@@ -203,9 +203,9 @@ func (s *scanner) identify(ctx context.Context, p program) (program, error) {
 
 // scanPage checks the entities in the next page of streams, and advances the state.
 func (s *scanner) scanPage(ctx context.Context, state *scanState) error {
-	s.b.scanProgress.Store(new(state.ScanProgress))
+	s.hosted.scanProgress.Store(new(state.ScanProgress))
 	listing, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
-	page, err := s.list(listing, state.Cursor)
+	page, err := s.listStreams(listing, state.Cursor)
 	cancel()
 	if isError[*journal.InvalidError](err) && state.Cursor != "" { // the cursor is from another kind of store
 		state.restart()
@@ -221,17 +221,17 @@ func (s *scanner) scanPage(ctx context.Context, state *scanState) error {
 		defer mu.Unlock()
 		state.Incomplete = !checked || state.Incomplete
 		state.Checked++
-		s.b.scanProgress.Store(new(state.ScanProgress))
+		s.hosted.scanProgress.Store(new(state.ScanProgress))
 	}
 	own := slices.DeleteFunc(slices.Clone(page.Streams), func(st journal.Stream) bool { return st.Type != s.typ })
-	if s.pace.metered() {
+	if s.pace.isMetered() {
 		s.scanMetered(ctx, &page, own, count)
 	} else {
 		s.scanSequentially(ctx, &page, own, count)
 	}
 
 	state.Items += page.Items
-	state.Finishes = s.pace.estimate(state.Items)
+	state.Finishes = s.pace.estimateFinish(state.Items)
 	state.advance(page.StreamPage)
 	return ctx.Err()
 }
@@ -260,7 +260,7 @@ func (s *scanner) scanSequentially(ctx context.Context, page *bulk.Scanned, stre
 	for _, st := range streams {
 		r := remnants[st.ID]
 		isErased := s.erased.quiet[r.hash]
-		count(isErased || s.scanEntity(ctx, st.ID, func(l *loaded) { isErased = s.erased.note(s.b, l, r) }))
+		count(isErased || s.scanEntity(ctx, st.ID, func(l *loaded) { isErased = s.erased.recordQuiet(s.hosted, l, r) }))
 		if isErased {
 			erased++
 		} else if !wait.Sleep(ctx, scanEntityPause) {
@@ -270,8 +270,8 @@ func (s *scanner) scanSequentially(ctx context.Context, page *bulk.Scanned, stre
 	s.pace.afterPage(len(page.Streams), erased, spent)
 }
 
-// list returns the next page of streams in the cheapest way that the store supports.
-func (s *scanner) list(ctx context.Context, after journal.Cursor) (page bulk.Scanned, err error) {
+// listStreams returns the next page of streams in the cheapest way that the store supports.
+func (s *scanner) listStreams(ctx context.Context, after journal.Cursor) (page bulk.Scanned, err error) {
 	switch {
 	case s.ids != nil:
 		page.StreamPage, err = s.listIDs(ctx, after)
@@ -328,12 +328,12 @@ func (s *scanner) checkReminders(ctx context.Context, id string, quiet func(*loa
 
 	ctx, cancel := context.WithTimeout(ctx, reminders.LastRetry)
 	defer cancel()
-	l, err := s.b.load(ctx, record.ForReading(s.typ, id))
+	l, err := s.hosted.load(ctx, record.ForReading(s.typ, id))
 	if err != nil || l.Seq == 0 {
 		return err
 	}
 
-	due, err := s.b.firstDue(l.State)
+	due, err := s.hosted.firstDue(l.State)
 	if err != nil {
 		return storeio.Unreadable(err)
 	}
@@ -349,7 +349,7 @@ func (s *scanner) checkReminders(ctx context.Context, id string, quiet func(*loa
 	calling, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
 	defer cancel()
 
-	_, failure := s.b.remind.call(calling, s.local.Router(), id)
+	_, failure := s.hosted.remind.call(calling, s.local.Router(), id)
 	if failure == nil {
 		return nil
 	}

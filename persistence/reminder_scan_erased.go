@@ -84,8 +84,8 @@ type scannedErased struct {
 	previous any
 }
 
-// note records an entity without reminders, and reports whether it appears to be erased. r may be zero.
-func (m *scannedErased) note(ht *hostedType, l *loaded, r remnant) bool {
+// recordQuiet records an entity without reminders, and reports whether it appears to be erased. r may be zero.
+func (m *scannedErased) recordQuiet(ht *hostedType, l *loaded, r remnant) bool {
 	if r.seq == l.Seq {
 		if m.quiet == nil || len(m.quiet) >= maxRemnants {
 			m.quiet = map[[sha256.Size]byte]bool{}

@@ -24,8 +24,8 @@ func TestReminderScanListsOnlyItsType(t *testing.T) {
 	}
 
 	s := &scanner{typ: "x", ids: store}
-	first, firstErr := s.list(t.Context(), "")
-	second, secondErr := s.list(t.Context(), first.Next)
+	first, firstErr := s.listStreams(t.Context(), "")
+	second, secondErr := s.listStreams(t.Context(), first.Next)
 	older, err := store.ListStreams(t.Context(), first.Next, 5) // as an older node would continue
 	if err := errors.Join(firstErr, secondErr, err); err != nil || len(first.Streams) != scanPage || second.More || !slices.Equal(second.Streams, older.Streams) {
 		t.Errorf("got %d streams and then %v, %v; want %d and then %v", len(first.Streams), second.Streams, err, scanPage, older.Streams)

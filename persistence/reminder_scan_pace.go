@@ -57,7 +57,7 @@ func (p *scanPace) consume(units float64) time.Duration {
 	return time.Until(p.paid)
 }
 
-func (p *scanPace) metered() bool { return p.capacity.Units > 0 }
+func (p *scanPace) isMetered() bool { return p.capacity.Units > 0 }
 
 // afterPage computes the fixed pause after a page. spent is the duration of its bulk reads.
 func (p *scanPace) afterPage(listed, erased int, spent time.Duration) {
@@ -68,7 +68,7 @@ func (p *scanPace) afterPage(listed, erased int, spent time.Duration) {
 }
 
 func (p *scanPace) pagePause() time.Duration {
-	if p.metered() {
+	if p.isMetered() {
 		return time.Until(p.paid)
 	}
 	return p.pause
@@ -80,8 +80,8 @@ func (p *scanPace) entityPause(page *bulk.Scanned) time.Duration {
 	return p.consume(loadUnits + page.Units/float64(len(page.Streams)))
 }
 
-// estimate returns when a scan that has passed some items will finish, or zero if that is unknown.
-func (p *scanPace) estimate(passed uint64) time.Time {
+// estimateFinish returns when a scan that has passed some items will finish, or zero if that is unknown.
+func (p *scanPace) estimateFinish(passed uint64) time.Time {
 	if p.items == 0 || passed >= p.capacity.Items {
 		return time.Time{}
 	}

@@ -47,8 +47,8 @@ type ScanProgress struct {
 //
 // Deprecated: Internal to Holdfast. Use holdfast.Node.Problems to monitor the scan.
 func ReminderScan(bound sharding.Entity) (progress ScanProgress, ok bool) {
-	if b, _ := bound.(boundEntity); b.b != nil && b.b.reminders != nil {
-		if p := b.b.scanProgress.Load(); p != nil {
+	if b, _ := bound.(boundEntity); b.typ != nil && b.typ.reminders != nil {
+		if p := b.typ.scanProgress.Load(); p != nil {
 			return *p, true
 		}
 	}
@@ -83,12 +83,12 @@ type scanState struct {
 	Incomplete bool `json:"incomplete"`
 }
 
-// notice schedules a scan if the program may have changed, and reports whether it did. Without a reliable
+// scheduleIfChanged schedules a scan if the program may have changed, and reports whether it did. Without a reliable
 // version, every new node may run another program.
 //
 // A running scan continues at its cursor and is then repeated. If it started again instead, frequent
 // deployments would keep it from ever reaching the last entities.
-func (s *scanState) notice(now program) bool {
+func (s *scanState) scheduleIfChanged(now program) bool {
 	was := s.Program
 	if now.Versions != was.Versions {
 		s.Unversioned = false

@@ -29,16 +29,16 @@ type renames struct {
 	// tail replaces the store as the source of the sample, unless it is nil.
 	tail journal.Tailer
 
-	mu   sync.Mutex
-	none map[string]bool
+	mu        sync.Mutex
+	unrelated map[string]bool
 }
 
-// any reports whether one of the fields that an event lacks (fresh) may be the new name of an unknown one. It returns
+// mayBeRenamed reports whether one of the fields that an event lacks (fresh) may be the new name of an unknown one. It returns
 // false if an operator has confirmed the change, or if other events show that the fields are unrelated.
-func (r *renames) any(ctx context.Context, store journal.Streams, entityType, event string, unknown, fresh []string) (bool, error) {
+func (r *renames) mayBeRenamed(ctx context.Context, store journal.Streams, entityType, event string, unknown, fresh []string) (bool, error) {
 	key := strings.Join(unknown, "\x00") + "\x00\x00" + strings.Join(fresh, "\x00")
 	r.mu.Lock()
-	none := r.none[key]
+	none := r.unrelated[key]
 	r.mu.Unlock()
 	if none || r.shapes.Explains(ctx, store, entityType, event, unknown, fresh) {
 		return false, nil
@@ -57,10 +57,10 @@ func (r *renames) any(ctx context.Context, store journal.Streams, entityType, ev
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.none == nil {
-		r.none = map[string]bool{}
+	if r.unrelated == nil {
+		r.unrelated = map[string]bool{}
 	}
-	r.none[key] = true
+	r.unrelated[key] = true
 	return false, nil
 }
 
@@ -69,7 +69,7 @@ func (r *renames) any(ctx context.Context, store journal.Streams, entityType, ev
 func sampleShowsRename(ctx context.Context, tail journal.Tailer, entityType string, unknown, fresh []string) (bool, error) {
 	var began time.Time // time of the first state with one of the unknown fields
 	first := make([]time.Time, len(fresh))
-	beside := make([]bool, len(fresh))
+	together := make([]bool, len(fresh))
 	earliest := func(t *time.Time, at time.Time) {
 		if t.IsZero() || at.Before(*t) {
 			*t = at
@@ -94,14 +94,14 @@ func sampleShowsRename(ctx context.Context, tail journal.Tailer, entityType stri
 			for i, path := range fresh {
 				if jsondiff.Has(e.Payload, path) && !bytes.HasSuffix(e.Payload, []byte(suspectMark)) {
 					earliest(&first[i], e.Time)
-					beside[i] = beside[i] || n == len(unknown)
+					together[i] = together[i] || n == len(unknown)
 				}
 			}
 		}
 	}
 
 	for i := range fresh {
-		if !beside[i] && (first[i].IsZero() || !first[i].Before(began)) {
+		if !together[i] && (first[i].IsZero() || !first[i].Before(began)) {
 			return true, nil
 		}
 	}

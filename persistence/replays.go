@@ -49,11 +49,11 @@ type replay struct {
 
 	// The other fields are for a replay in the background.
 	cancel context.CancelFunc
-	// reached is the last event that was read. all is closed when everything is read, or err is set. taken is
+	// reached is the last event that was read. done is closed when everything is read, or err is set. taken is
 	// closed when an entity uses the result.
-	reached    atomic.Uint64
-	all, taken chan struct{}
-	err        error
+	reached     atomic.Uint64
+	done, taken chan struct{}
+	err         error
 }
 
 // replays are the background replays of a type on a node, by entity.
@@ -66,15 +66,15 @@ type replays struct {
 	stopped bool
 }
 
-// history returns the entity as its history has it, or ErrStarting if the caller's time, or that of the
+// loadHistory returns the entity as its history has it, or ErrStarting if the caller's time, or that of the
 // attempt, is up.
-func (e *entity) history(ctx context.Context) (loaded, error) {
-	ht, until := e.typ, waitUntil(ctx)
+func (e *entity) loadHistory(ctx context.Context) (loaded, error) {
+	ht, until := e.typ, attemptDeadline(ctx)
 	if r := ht.replays.find(e.activation.ID, e.fence); r != nil {
 		if err := r.wait(ctx, until); err != nil {
 			return loaded{}, err
 		}
-		if ht.replays.remove(r) {
+		if ht.replays.take(r) {
 			if r.err != nil {
 				return loaded{}, r.err
 			}
@@ -97,7 +97,7 @@ func (e *entity) history(ctx context.Context) (loaded, error) {
 	defer leave(false)
 
 	token := e.fence.Token()
-	l, err := ht.begin(ctx, e.stream(), func(t journal.Token) error {
+	l, err := ht.beginLoad(ctx, e.stream(), func(t journal.Token) error {
 		leave(true) // an event has arrived, and the time for Apply says nothing about the store
 		if t.Compare(token) > 0 {
 			return &journal.FencedError{Shard: e.stream().Shard, Held: token, Current: t}
@@ -120,16 +120,16 @@ func (e *entity) history(ctx context.Context) (loaded, error) {
 		now := time.Now()
 		if err != nil || (l.more && !until.IsZero() && now.Add(now.Sub(from)).After(until)) {
 			ht.replays.detach(ctx, r)
-			return loaded{}, r.starting()
+			return loaded{}, r.startingError()
 		}
 	}
 	leave(true)
 	return l.finish(ctx)
 }
 
-// waitUntil returns when an attempt to start an entity has to end: shortly before its caller's deadline, and
+// attemptDeadline returns when an attempt to start an entity has to end: shortly before its caller's deadline, and
 // before that of ctx.
-func waitUntil(ctx context.Context) time.Time {
+func attemptDeadline(ctx context.Context) time.Time {
 	until, _ := ctx.Deadline()
 	if caller, ok := sharding.CallerDeadline(ctx); ok {
 		if left := time.Until(caller); left > 0 {
@@ -145,35 +145,35 @@ func waitUntil(ctx context.Context) time.Time {
 // catchUp reads the events since the end of the replay, usually none.
 func (r *replay) catchUp(ctx context.Context) (loaded, error) {
 	for r.more = true; r.more; {
-		if err := r.next(ctx); err != nil {
+		if err := r.replayPage(ctx); err != nil {
 			return loaded{}, err
 		}
 	}
 	return r.finish(ctx)
 }
 
-// starting returns ErrStarting with the progress.
-func (r *replay) starting() error {
+// startingError returns ErrStarting with the progress.
+func (r *replay) startingError() error {
 	return fmt.Errorf("%w: its history is replayed up to event %d", sharding.ErrStarting, r.reached.Load())
 }
 
 // step reads a page, and sometimes stores a snapshot.
 func (r *replay) step(ctx context.Context) error {
-	if err := r.next(ctx); err != nil {
+	if err := r.replayPage(ctx); err != nil {
 		return err
 	}
 	r.reached.Store(r.Seq)
 	if r.more && time.Since(r.saved) >= replaySnapshot {
 		r.saved = time.Now()
-		return r.save(ctx)
+		return r.saveSnapshot(ctx)
 	}
 	return nil
 }
 
-// save stores a snapshot of the events replayed so far. A store requires the number of the stream's last
+// saveSnapshot stores a snapshot of the events replayed so far. A store requires the number of the stream's last
 // event, which its first refusal contains.
-func (r *replay) save(ctx context.Context) error {
-	ht := r.b
+func (r *replay) saveSnapshot(ctx context.Context) error {
+	ht := r.typ
 	if ht.replaces || ht.snapshotEvery < 0 || r.newer {
 		return nil
 	}
@@ -215,7 +215,7 @@ func (rs *replays) detach(ctx context.Context, r *replay) {
 		r.patience = max(r.patience, time.Until(deadline))
 	}
 
-	r.all, r.taken = make(chan struct{}), make(chan struct{})
+	r.done, r.taken = make(chan struct{}), make(chan struct{})
 	ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -235,8 +235,8 @@ func (rs *replays) detach(ctx context.Context, r *replay) {
 	rs.wg.Go(func() {
 		defer rs.forget(r)
 		defer r.cancel()
-		r.err = r.readOn(ctx)
-		close(r.all)
+		r.err = r.readRest(ctx)
+		close(r.done)
 		kept := time.NewTimer(replayKept)
 		defer kept.Stop()
 		select {
@@ -247,8 +247,8 @@ func (rs *replays) detach(ctx context.Context, r *replay) {
 	})
 }
 
-// readOn reads the rest of the history.
-func (r *replay) readOn(ctx context.Context) error {
+// readRest reads the rest of the history.
+func (r *replay) readRest(ctx context.Context) error {
 	for last := time.Now(); r.more; {
 		if !r.valid() {
 			return fmt.Errorf("%w: this node lost its session or the shard", journal.ErrUnavailable)
@@ -276,12 +276,12 @@ func (r *replay) wait(ctx context.Context, until time.Time) error {
 	timer := time.NewTimer(time.Until(until))
 	defer timer.Stop()
 	select {
-	case <-r.all:
+	case <-r.done:
 		return nil
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-	return r.starting()
+	return r.startingError()
 }
 
 // find returns the background replay of an entity for the same assignment.
@@ -297,8 +297,8 @@ func (rs *replays) find(id string, of *shardlog.Fence) *replay {
 	return nil
 }
 
-// remove removes a finished replay for its entity. It returns false if the replay was dropped.
-func (rs *replays) remove(r *replay) bool {
+// take removes a finished replay for its entity. It returns false if the replay was dropped.
+func (rs *replays) take(r *replay) bool {
 	if !rs.forget(r) {
 		return false
 	}

@@ -12,11 +12,11 @@ import (
 // not postponed, so a long history is deleted gradually.
 const retainPage = 500
 
-// retain makes an append with a snapshot delete events that are older than KeepEvents and that no projection
+// applyRetention makes an append with a snapshot delete events that are older than KeepEvents and that no projection
 // of the node needs. With WriteVersion the previous release may need them, too, because it may have another
 // state and replay them. If the events cannot be read, or it is not known yet whether they are needed, the
 // next snapshot tries again.
-func (e *entity) retain(ctx context.Context, a *journal.Append) {
+func (e *entity) applyRetention(ctx context.Context, a *journal.Append) {
 	if e.typ.events.writesOlder || ctx.Err() != nil || !e.activation.Valid() {
 		return
 	}
@@ -33,8 +33,8 @@ func (e *entity) retain(ctx context.Context, a *journal.Append) {
 		return
 	}
 	expired := before
-	if len(e.typ.bell.needed(e.typ.name)) > 0 {
-		before = e.typ.handled.before(e.stream().Slice().Index, before, a.Time)
+	if len(e.typ.bell.unhandledFuncs(e.typ.name)) > 0 {
+		before = e.typ.handled.handledUntil(e.stream().Slice().Index, before, a.Time)
 	}
 
 	to, remain := uint64(0), page.More

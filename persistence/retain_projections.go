@@ -26,8 +26,8 @@ type handled struct {
 	slices [journal.Slices]struct{ until, asked time.Time }
 }
 
-// before returns the latest time up to t before which all events of a slice were handled.
-func (h *handled) before(slice int, t, now time.Time) time.Time {
+// handledUntil returns the latest time up to t before which all events of a slice were handled.
+func (h *handled) handledUntil(slice int, t, now time.Time) time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := &h.slices[slice]
@@ -49,7 +49,7 @@ func (h *handled) run(ctx context.Context, entityType string, follow []Unhandled
 	for {
 		select {
 		case slice := <-h.wanted:
-			if until, ok := ask(ctx, entityType, follow, slice, timeout, log); ok {
+			if until, ok := askProjections(ctx, entityType, follow, slice, timeout, log); ok {
 				h.mu.Lock()
 				h.slices[slice].until = until
 				h.mu.Unlock()
@@ -60,7 +60,7 @@ func (h *handled) run(ctx context.Context, entityType string, follow []Unhandled
 	}
 }
 
-func ask(ctx context.Context, entityType string, follow []Unhandled, slice int, timeout time.Duration, log *slog.Logger) (until time.Time, ok bool) {
+func askProjections(ctx context.Context, entityType string, follow []Unhandled, slice int, timeout time.Duration, log *slog.Logger) (until time.Time, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for _, f := range follow {

@@ -29,8 +29,8 @@ func (c typeCodec) encodeUnchecked(v any) ([]byte, error) {
 	return roundtrip.Marshal(c.custom, v, roundtrip.Stored)
 }
 
-// complete is like stored, but includes empty fields.
-func (c typeCodec) complete(v any) ([]byte, error) {
+// encodeComplete is like encodeUnchecked, but includes empty fields.
+func (c typeCodec) encodeComplete(v any) ([]byte, error) {
 	b, err := c.encodeUnchecked(v)
 	if err != nil {
 		return nil, err
@@ -38,9 +38,9 @@ func (c typeCodec) complete(v any) ([]byte, error) {
 	return jsondiff.Complete(b, reflect.TypeOf(v)), nil
 }
 
-// fits reports whether write returns a value as it was stored. If not, d is the difference, as far as it can
+// matchesStored reports whether write returns a value as it was stored. If not, d is the difference, as far as it can
 // be seen in JSON; compared is false for other codecs.
-func fits(stored []byte, v any, write func(any) ([]byte, error)) (fits bool, d jsondiff.Difference, compared bool) {
+func matchesStored(stored []byte, v any, write func(any) ([]byte, error)) (fits bool, d jsondiff.Difference, compared bool) {
 	back, err := write(v)
 	if err != nil {
 		return false, d, false
@@ -61,24 +61,24 @@ func fits(stored []byte, v any, write func(any) ([]byte, error)) (fits bool, d j
 	return len(stored) == len(back), d, false
 }
 
-// fitsSnapshot is fits for states encoded by encodeSnapshot or Export, of any version of this package.
-func (c typeCodec) fitsSnapshot(stored []byte, complete bool, state any) (bool, jsondiff.Difference, bool) {
+// matchesSnapshot is matchesStored for states encoded by encodeSnapshot or Export, of any version of this package.
+func (c typeCodec) matchesSnapshot(stored []byte, complete bool, state any) (bool, jsondiff.Difference, bool) {
 	if complete {
-		return fits(stored, state, c.complete)
+		return matchesStored(stored, state, c.encodeComplete)
 	}
-	return fits(stored, state, c.Marshal)
+	return matchesStored(stored, state, c.Marshal)
 }
 
-// logShape logs, once for each type, that this program cannot use its snapshots.
-func (ht *hostedType) logShape(ctx context.Context, st journal.Stream, d jsondiff.Difference, err error) {
+// logUnusableSnapshot logs, once for each type, that this program cannot use its snapshots.
+func (ht *hostedType) logUnusableSnapshot(ctx context.Context, st journal.Stream, d jsondiff.Difference, err error) {
 	ht.loggedShape.Do(func() {
 		ht.log.InfoContext(ctx, "snapshots do not fit the state type, replaying events instead", slog.String("entity_type", ht.name), slog.String("entity_id", st.ID),
 			slog.String("unknown_fields", jsondiff.Names(d.Unknown)), slog.String("new_fields", jsondiff.Names(d.New)), slog.Any("error", err))
 	})
 }
 
-// isWhole reports whether the journal has the history of an entity from its first event.
-func isWhole(ctx context.Context, store journal.Streams, st journal.Stream) (bool, error) {
+// hasWholeHistory reports whether the journal has the history of an entity from its first event.
+func hasWholeHistory(ctx context.Context, store journal.Streams, st journal.Stream) (bool, error) {
 	page, err := store.Read(ctx, st, 0, 1)
 	return page.Forgotten == 0, err
 }
@@ -107,15 +107,15 @@ func (c *strictCodec) Unmarshal(b []byte, into any) error {
 
 // decode decodes an event, and fails if one of its fields was probably renamed.
 func (l *loading) decode(ctx context.Context, rec journal.Recorded) (any, error) {
-	c := l.b.codec
+	c := l.typ.codec
 	if c.custom == nil {
 		c.Codec = &l.strict
 	}
-	e, err := l.b.events.decode(c, rec)
+	e, err := l.typ.events.decode(c, rec)
 	if err != nil {
 		return nil, storeio.Unreadable(err)
 	}
-	if l.b.replaces { // finish checks the last one
+	if l.typ.replaces { // finish checks the last one
 		return e, nil
 	}
 	return e, l.checkFields(ctx, rec, e)
@@ -125,7 +125,7 @@ func (l *loading) decode(ctx context.Context, rec journal.Recorded) (any, error)
 // first event of each kind, and every recent event with unknown fields, because
 // events of one kind may omit different fields.
 func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) error {
-	et := l.b.events.byName[rec.Type]
+	et := l.typ.events.byName[rec.Type]
 	if rec.Version != et.version {
 		return nil // its upcast handles the difference
 	}
@@ -135,11 +135,11 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 		return nil
 	}
 
-	recent := l.b.now().Sub(rec.Time) < jsondiff.RenamedWithin
+	recent := l.typ.now().Sub(rec.Time) < jsondiff.RenamedWithin
 	if !first && !recent {
 		return nil
 	}
-	_, d, _ := fits(rec.Payload, e, l.b.codec.encodeUnchecked)
+	_, d, _ := matchesStored(rec.Payload, e, l.typ.codec.encodeUnchecked)
 	fresh := slices.Concat(d.New, d.MaybeNew)
 	if len(d.Unknown) == 0 || len(fresh) == 0 {
 		return nil
@@ -149,11 +149,11 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 		if !recent {
 			return nil
 		}
-		if renamed, err := l.b.renames.any(ctx, l.b.store, l.stream.Type, rec.Type, d.Unknown, fresh); !renamed {
+		if renamed, err := l.typ.renames.mayBeRenamed(ctx, l.typ.store, l.stream.Type, rec.Type, d.Unknown, fresh); !renamed {
 			return err
 		}
-	} else if l.b.renames.shapes.Get(l.stream.Type).Confirmed.Explains(rec.Type, d.Unknown, fresh) ||
-		(recent && l.b.renames.shapes.Explains(ctx, l.b.store, l.stream.Type, rec.Type, d.Unknown, fresh)) {
+	} else if l.typ.renames.shapes.Get(l.stream.Type).Confirmed.Explains(rec.Type, d.Unknown, fresh) ||
+		(recent && l.typ.renames.shapes.Explains(ctx, l.typ.store, l.stream.Type, rec.Type, d.Unknown, fresh)) {
 		return nil
 	}
 
@@ -161,9 +161,9 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 	if recent {
 		return err
 	}
-	l.b.loggedEvents.Do(func() {
-		l.b.log.WarnContext(ctx, "stored events lack fields of the event type, which stay empty",
-			slog.String("entity_type", l.b.name), slog.String("entity_id", l.ID), slog.Any("error", err))
+	l.typ.loggedEvents.Do(func() {
+		l.typ.log.WarnContext(ctx, "stored events lack fields of the event type, which stay empty",
+			slog.String("entity_type", l.typ.name), slog.String("entity_id", l.ID), slog.Any("error", err))
 	})
 	return nil
 }

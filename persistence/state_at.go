@@ -36,7 +36,7 @@ func (k *kind) stateAt(ctx context.Context, s *Settings, store journal.Streams, 
 		return nothing, fmt.Errorf("persistence: entity type %q: %w", k.name, err)
 	}
 	st := k.stream(s, id)
-	r, err := readWhole(ctx, store, st, k.replaces, func(forgotten uint64) (Result[any], error) { return k.replayTo(ctx, s, store, st, forgotten, at) })
+	r, err := readConsistently(ctx, store, st, k.replaces, func(forgotten uint64) (Result[any], error) { return k.replayTo(ctx, s, store, st, forgotten, at) })
 	if err != nil {
 		return nothing, fmt.Errorf("persistence: %s/%s at %s: %w", k.name, id, at.Format(time.RFC3339Nano), err)
 	}
@@ -87,7 +87,7 @@ func (k *kind) replayTo(ctx context.Context, s *Settings, store journal.Streams,
 			if err != nil {
 				return r, err
 			}
-			r.State, r.Seq = k.next(r.State, e), rec.Seq
+			r.State, r.Seq = k.applyEvent(r.State, e), rec.Seq
 		}
 		more = page.More && len(page.Events) > 0
 	}
@@ -105,7 +105,7 @@ func (k *kind) snapshotAfter(ctx context.Context, s *Settings, store journal.Str
 	if err != nil {
 		return r, err
 	}
-	if k.replaces || (ok && onlyBegins(snap)) { // the remaining events are the whole history
+	if k.replaces || (ok && isStartMarker(snap)) { // the remaining events are the whole history
 		r.Seq = forgotten
 		return r, nil
 	}
@@ -122,7 +122,7 @@ func (k *kind) snapshotAfter(ctx context.Context, s *Settings, store journal.Str
 	}
 
 	_, complete, n := cutVersion(snap.Payload[1:])
-	if _, d, _ := codecOf(s).fitsSnapshot(snap.Payload[1+n:], complete, state); len(d.Unknown) > 0 {
+	if _, d, _ := codecOf(s).matchesSnapshot(snap.Payload[1+n:], complete, state); len(d.Unknown) > 0 {
 		return r, mismatchError("the snapshot, whose events are forgotten,", d.Unknown, d.New)
 	}
 	r.State, r.Seq = state, snap.Seq

@@ -58,7 +58,7 @@ func Transact(ctx context.Context, r sharding.Router, steps ...sharding.Step) er
 
 	reply, err := r.RouteAsk(ctx, p.steps[0].Type, p.steps[0].ID, p.method(), calls)
 	if err != nil {
-		return p.attribute(err)
+		return p.attributeRejection(err)
 	}
 	if p.replies == nil {
 		if err := p.decodeReplies(typed[receipt](reply)); err != nil {
@@ -90,9 +90,9 @@ func Transact(ctx context.Context, r sharding.Router, steps ...sharding.Step) er
 func Busy[S, E any](t *Type[S, E], busy func(id string) bool) {
 	switch {
 	case busy == nil:
-		t.problem("Busy requires a function")
+		t.addProblem("Busy requires a function")
 	case t.busy != nil:
-		t.problem("Busy must be called only once")
+		t.addProblem("Busy must be called only once")
 	default:
 		t.busy = busy
 	}
@@ -147,7 +147,7 @@ func (p *plan) method() *sharding.MethodDef {
 	start := p.startMethod()
 	return &sharding.MethodDef{
 		Name: start.Name, ReadOnly: start.ReadOnly, DecodeRequest: start.DecodeRequest, EncodeReply: start.EncodeReply,
-		Transaction: &sharding.Transaction{Steps: p.steps, Start: p.start},
+		Transaction: &sharding.Transaction{Steps: p.steps, Start: p.firstCall},
 		EncodeRequest: func(any) ([]byte, error) {
 			t, err := p.encode()
 			return digestRequest(t.Digest), err
@@ -219,8 +219,8 @@ func encodeStep(s sharding.Step) (raw []byte, err error) {
 	return s.Method.EncodeRequest(s.Request)
 }
 
-// start returns the call to the first entity that the transaction visits.
-func (p *plan) start() (sharding.Step, error) {
+// firstCall returns the call to the first entity that the transaction visits.
+func (p *plan) firstCall() (sharding.Step, error) {
 	t, err := p.encode()
 	if err != nil {
 		return sharding.Step{}, err
@@ -257,8 +257,8 @@ func (p *plan) decodeReplies(r receipt) (misfit error) {
 	return misfit
 }
 
-// attribute replaces the called entity in a rejection with the entity that rejected the step.
-func (p *plan) attribute(err error) error {
+// attributeRejection replaces the called entity in a rejection with the entity that rejected the step.
+func (p *plan) attributeRejection(err error) error {
 	refusal, ok := sharding.AsRefusal(err)
 	if !ok || sharding.CodeOf(err) != sharding.Rejected {
 		return err

@@ -17,8 +17,8 @@ import (
 // the recorder. Other entities that can be erased keep their replies in records of their own, so that
 // erasing them leaves nothing behind in the recorder's stream.
 
-// record returns the recorder's command record, or nil if the transaction has no command ID.
-func (t *transaction) record(r *receipt) *journal.Command {
+// commandRecord returns the recorder's command record, or nil if the transaction has no command ID.
+func (t *transaction) commandRecord(r *receipt) *journal.Command {
 	if t.CommandID == "" {
 		return nil
 	}
@@ -33,7 +33,7 @@ func (t *transaction) record(r *receipt) *journal.Command {
 func (t *transaction) addRecord() {
 	for i := range t.Appends {
 		if st := t.Appends[i].Stream; t.Recorder == (entityName{st.Type, st.ID}) {
-			t.Appends[i].Command = t.record(&t.Receipt)
+			t.Appends[i].Command = t.commandRecord(&t.Receipt)
 		}
 	}
 }
@@ -75,8 +75,8 @@ func (r receipt) encode() []byte {
 	return encodeReply(payload)
 }
 
-// recordPart returns the record for the replies of the entity's steps, or nil if the recorder keeps them.
-func (e *entity) recordPart(t *transaction, steps []step) *journal.Command {
+// partRecord returns the record for the replies of the entity's steps, or nil if the recorder keeps them.
+func (e *entity) partRecord(t *transaction, steps []step) *journal.Command {
 	if t.CommandID == "" || !steps[0].Erasable || t.Recorder == e.name() {
 		return nil
 	}
@@ -153,7 +153,7 @@ func (e *entity) resolveFailure(ctx context.Context, t transaction, failed local
 // stores the rejection of t, if any.
 func (e *entity) recordAbort(ctx context.Context, t *transaction) (local localOutcome) {
 	if t.Rejection == nil {
-		cmd, found, err := e.lookUp(ctx, t.CommandID)
+		cmd, found, err := e.lookUpCommand(ctx, t.CommandID)
 		if err != nil {
 			local.err = sharding.Errorf(sharding.Unavailable, "checking for an earlier run: %w", err)
 		} else if found {
@@ -165,7 +165,7 @@ func (e *entity) recordAbort(ctx context.Context, t *transaction) (local localOu
 	cmd := &journal.Command{ID: t.CommandID, Hash: t.hash(), Reply: encodeRefusal(recordRefusal, *t.Rejection)}
 	err := e.append(ctx, journal.Append{Command: cmd, Time: e.typ.now()})
 	if err == nil {
-		e.remember(cmd)
+		e.cacheOutcome(cmd)
 	}
 
 	local = writeOutcome(err)

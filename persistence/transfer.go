@@ -17,7 +17,7 @@ const transferFormat byte = 1
 
 // Export implements sharding.Carrier.
 func (e *entity) Export(context.Context) ([]byte, error) {
-	keeps := e.unknown.refusal() == nil
+	keeps := e.unknown.checkWritable() == nil
 	if !e.consistent || e.seq == 0 || !keeps || e.erased || e.newerSnapshot { // Start has to read the journal anyway
 		return nil, nil
 	}
@@ -43,17 +43,17 @@ func (e *entity) Resume(ctx context.Context, a *sharding.Activation, b []byte) (
 	}
 	l := loaded{snapSeq: t.snapSeq, bytes: int(t.bytes), stateBytes: len(t.state)}
 	l.ID, l.Seq = a.ID, t.seq
-	if l.State, err = e.typ.decode(e.typ.codec, t.state); err != nil {
+	if l.State, err = e.typ.decodeState(e.typ.codec, t.state); err != nil {
 		return false, nil //nolint:nilerr // the same
 	}
 
 	if !e.typ.replaces {
-		if fits, _, _ := e.typ.codec.fitsSnapshot(t.state, t.complete, l.State); !fits {
+		if fits, _, _ := e.typ.codec.matchesSnapshot(t.state, t.complete, l.State); !fits {
 			return false, nil // another version of the program has made it
 		}
 	}
 
-	if err := e.acquire(ctx, a); err != nil {
+	if err := e.acquireFence(ctx, a); err != nil {
 		return false, nil //nolint:nilerr // Start says why
 	}
 	last, err := e.lastEvent(ctx, t.seq)
@@ -63,7 +63,7 @@ func (e *entity) Resume(ctx context.Context, a *sharding.Activation, b []byte) (
 
 	if e.typ.replaces {
 		// The event is the state, with what the other program did not know.
-		if l.State, l.unknown, err = e.typ.stateIn(ctx, e.stream(), *last); err != nil {
+		if l.State, l.unknown, err = e.typ.decodeDurableState(ctx, e.stream(), *last); err != nil {
 			return false, nil //nolint:nilerr // the same
 		}
 	}

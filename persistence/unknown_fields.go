@@ -26,7 +26,7 @@ func (ht *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, re
 	if rec.Version != ht.events.byName[rec.Type].version {
 		return nil, nil // its upcast has read all fields
 	}
-	_, d, _ := fits(rec.Payload, state, ht.codec.encodeUnchecked)
+	_, d, _ := matchesStored(rec.Payload, state, ht.codec.encodeUnchecked)
 	if d.Rest == nil && len(d.InList) == 0 {
 		return nil, nil
 	}
@@ -34,7 +34,7 @@ func (ht *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, re
 	fresh := slices.Concat(d.New, d.MaybeNew)
 	suspect := len(d.Unknown) > 0 && len(fresh) > 0
 	if suspect && ht.now().Sub(rec.Time) < jsondiff.RenamedWithin {
-		renamed, err := ht.renames.any(ctx, ht.store, st.Type, rec.Type, d.Unknown, fresh)
+		renamed, err := ht.renames.mayBeRenamed(ctx, ht.store, st.Type, rec.Type, d.Unknown, fresh)
 		if err != nil {
 			return nil, err
 		}
@@ -54,13 +54,13 @@ func (ht *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, re
 	return &unknownFields{known: d.Rest, inList: jsondiff.Names(d.InList), suspect: suspect}, nil
 }
 
-// stateIn returns the durable state in an event, and its unknown fields.
-func (ht *hostedType) stateIn(ctx context.Context, st journal.Stream, rec journal.Recorded) (state any, r *unknownFields, err error) {
+// decodeDurableState returns the durable state in an event, and its unknown fields.
+func (ht *hostedType) decodeDurableState(ctx context.Context, st journal.Stream, rec journal.Recorded) (state any, r *unknownFields, err error) {
 	e, err := ht.events.decode(ht.codec, rec)
 	if err != nil {
 		return state, nil, err
 	}
-	state = ht.next(ht.zero, e)
+	state = ht.applyEvent(ht.zero, e)
 	r, err = ht.unknownFieldsOf(ctx, st, rec, state)
 	return state, r, err
 }
@@ -78,8 +78,8 @@ func (r *unknownFields) addTo(events []journal.Event) {
 	}
 }
 
-// refusal returns the error for a command that cannot keep the unknown fields, nil if it can.
-func (r *unknownFields) refusal() error {
+// checkWritable returns the error for a command that cannot keep the unknown fields, nil if it can.
+func (r *unknownFields) checkWritable() error {
 	if r == nil || r.inList == "" {
 		return nil
 	}

@@ -45,11 +45,11 @@ func Void(ctx context.Context, r sharding.Router, entityType, id string, m *shar
 	return m.DecodeReply(payload)
 }
 
-// void records a refusal as the outcome of a command without one.
-func (e *entity) void(ctx context.Context, c *sharding.Call) (any, error) {
+// handleVoid records a refusal as the outcome of a command without one.
+func (e *entity) handleVoid(ctx context.Context, c *sharding.Call) (any, error) {
 	q, _ := c.Request.(voided)
 	if isSecret(c) {
-		return e.secret(ctx, c, q)
+		return e.handleSecret(ctx, c, q)
 	}
 	m := e.typ.methods[q.Method]
 	if m == nil || m == voidMethod || m.ReadOnly || c.CommandID == "" {
@@ -69,7 +69,7 @@ func (e *entity) void(ctx context.Context, c *sharding.Call) (any, error) {
 
 	hash, record, known := e.recent.find(cmd.ID)
 	if !known && e.openBatch != nil { // a duplicate would fail the other calls of the batch
-		stored, found, err := e.lookUp(ctx, cmd.ID)
+		stored, found, err := e.lookUpCommand(ctx, cmd.ID)
 		if err != nil {
 			return nil, sharding.Errorf(sharding.Unavailable, "cannot check whether the command has already run: %w", err)
 		}

@@ -36,7 +36,7 @@ func TestKeysAfterUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var keys []string
 		g, began := keyRig("production", &keys), time.Now()
-		rec, err := claim(t.Context(), g.store, New("job", "@hourly", "UTC", nothing).stream(), daemon.Process{Generation: 1, Epoch: 1, Node: "old"})
+		rec, err := claimCursor(t.Context(), g.store, New("job", "@hourly", "UTC", nothing).stream(), daemon.Process{Generation: 1, Epoch: 1, Node: "old"})
 		if err == nil {
 			err = rec.save(t.Context(), progress{Done: began, Expression: "@daily", Zone: "UTC"})
 		}

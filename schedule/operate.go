@@ -63,8 +63,8 @@ func (r *runner) handleOperation(ctx context.Context, _ daemon.Process, o schedu
 	}
 }
 
-// serve performs an operation and replies to it. It returns an error only if the journal has failed.
-func (o *owner) serve(ctx context.Context, q request) (err error) {
+// serveOperation performs an operation and replies to it. It returns an error only if the journal has failed.
+func (o *owner) serveOperation(ctx context.Context, q request) (err error) {
 	due := q.Due.Truncate(time.Second)
 	run, rejection := o.decideRun(due, q.AnyTime)
 	if q.Skip {
@@ -105,7 +105,7 @@ func (o *owner) decideSkip(due time.Time) (*scheduled.Run, error) {
 	case last != nil && last.Due.Equal(due) && last.Outcome == scheduled.Skipped:
 		return nil, nil
 	}
-	return nil, reject("only the first unfinished run can be skipped, which is the one for %s", o.format(next.Due))
+	return nil, reject("only the first unfinished run can be skipped, which is the one for %s", o.formatTime(next.Due))
 }
 
 // decideRun returns the run to add, or nil if it has been added already.
@@ -116,12 +116,12 @@ func (o *owner) decideRun(due time.Time, anyTime bool) (*scheduled.Run, error) {
 	case current != nil && current.Manual && current.Due.Equal(due), last != nil && last.Due.Equal(due) && last.Outcome == scheduled.Succeeded:
 		return nil, nil
 	case current != nil:
-		return nil, reject("the run for %s is unfinished: wait for it, or skip it", o.format(current.Due))
+		return nil, reject("the run for %s is unfinished: wait for it, or skip it", o.formatTime(current.Due))
 	case anyTime: // a test simulates an occurrence
 	case due.After(now.Add(maxSleep)): // allows for the operator's clock
-		return nil, reject("the time must not be in the future; got %s", o.format(due))
+		return nil, reject("the time must not be in the future; got %s", o.formatTime(due))
 	case !next.IsZero() && !next.After(later(now, due)):
-		return nil, reject("the run for %s is about to start", o.format(next))
+		return nil, reject("the run for %s is about to start", o.formatTime(next))
 	case now.Sub(due) > o.window:
 		limit := fmt.Sprint(int(o.window.Hours()), " hours")
 		if o.window >= 48*time.Hour {
@@ -132,4 +132,4 @@ func (o *owner) decideRun(due time.Time, anyTime bool) (*scheduled.Run, error) {
 	return &scheduled.Run{Due: due, Manual: true, Cluster: o.cluster}, nil
 }
 
-func (o *owner) format(t time.Time) string { return t.In(o.calendar.zone).Format(time.RFC3339) }
+func (o *owner) formatTime(t time.Time) string { return t.In(o.calendar.zone).Format(time.RFC3339) }

@@ -42,8 +42,8 @@ type cursor struct {
 	seq uint64
 }
 
-// claim fences the previous owner of a stream and reads its progress.
-func claim(ctx context.Context, store journal.Streams, stream journal.Stream, p daemon.Process) (*cursor, error) {
+// claimCursor fences the previous owner of a stream and reads its progress.
+func claimCursor(ctx context.Context, store journal.Streams, stream journal.Stream, p daemon.Process) (*cursor, error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	token, err := store.Claim(ctx, stream.Shard, p.Generation, p.Epoch, p.Node)

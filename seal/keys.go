@@ -102,12 +102,12 @@ func (k *Keys) Rotate(ctx context.Context, of string) error {
 	return err
 }
 
-// sealing returns the keys of a person. The last one seals new values.
-func (k *Keys) sealing(ctx context.Context, of string) ([][]byte, error) {
+// keysForSealing returns the keys of a person. The last one seals new values.
+func (k *Keys) keysForSealing(ctx context.Context, of string) ([][]byte, error) {
 	if of == "" {
 		return nil, errors.New("seal: a value needs the id of its person")
 	}
-	keys := k.known(of)
+	keys := k.cachedKeys(of)
 	if len(keys) > 0 {
 		return keys, nil
 	}
@@ -118,9 +118,9 @@ func (k *Keys) sealing(ctx context.Context, of string) ([][]byte, error) {
 	return k.add(ctx, of, 0)
 }
 
-// opening returns key number n of a person.
-func (k *Keys) opening(ctx context.Context, of string, n int) ([]byte, error) {
-	keys := k.known(of)
+// keyForOpening returns key number n of a person.
+func (k *Keys) keyForOpening(ctx context.Context, of string, n int) ([]byte, error) {
+	keys := k.cachedKeys(of)
 	if n >= len(keys) { // another node may have just created it
 		var err error
 		if keys, err = k.load(ctx, of); err != nil {
@@ -130,11 +130,11 @@ func (k *Keys) opening(ctx context.Context, of string, n int) ([]byte, error) {
 	if n >= len(keys) {
 		return nil, fmt.Errorf("%w: its key is not in the store", ErrUnreadable)
 	}
-	k.used(ctx, of, keys)
+	k.recordUse(ctx, of, keys)
 	return keys[n], nil
 }
 
-func (k *Keys) known(of string) [][]byte {
+func (k *Keys) cachedKeys(of string) [][]byte {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if e, ok := k.cached[of]; ok && time.Now().Before(e.until) {

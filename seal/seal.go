@@ -47,11 +47,11 @@ func Seal[T any](ctx context.Context, k *Keys, of string, v T) (Sealed, error) {
 	if err != nil {
 		return Sealed{}, fmt.Errorf("seal: the value cannot be encoded: %w", err)
 	}
-	keys, err := k.sealing(ctx, of)
+	keys, err := k.keysForSealing(ctx, of)
 	if err != nil {
 		return Sealed{}, err
 	}
-	k.used(ctx, of, keys)
+	k.recordUse(ctx, of, keys)
 	n := len(keys) - 1
 	data, err := encrypt(keys[n], n, of, plain)
 	return Sealed{Of: of, Data: data}, err
@@ -63,12 +63,12 @@ func Open[T any](ctx context.Context, k *Keys, s Sealed) (T, error) {
 	if s.Of == "" && len(s.Data) == 0 {
 		return v, nil
 	}
-	n, rest, err := number(s.Data)
+	n, rest, err := cutKeyNumber(s.Data)
 	if err != nil {
 		return v, err
 	}
 
-	key, err := k.opening(ctx, s.Of, n)
+	key, err := k.keyForOpening(ctx, s.Of, n)
 	if err != nil {
 		return v, err
 	}
@@ -82,8 +82,8 @@ func Open[T any](ctx context.Context, k *Keys, s Sealed) (T, error) {
 	return v, nil
 }
 
-// number returns the number of the key, and the data after it.
-func number(data []byte) (n int, rest []byte, err error) {
+// cutKeyNumber returns the number of the key, and the data after it.
+func cutKeyNumber(data []byte) (n int, rest []byte, err error) {
 	if len(data) == 0 || data[0] != format {
 		return 0, nil, fmt.Errorf("%w: its format is not known", ErrUnreadable)
 	}
@@ -98,7 +98,7 @@ func number(data []byte) (n int, rest []byte, err error) {
 // compute the nonce from the plaintext. Equal plaintexts therefore have equal
 // ciphertexts, and different ones never share a nonce.
 func encrypt(key []byte, n int, of string, plain []byte) ([]byte, error) {
-	aead, nonces, err := derive(key)
+	aead, nonces, err := deriveSubkeys(key)
 	if err != nil {
 		return nil, err
 	}
@@ -107,30 +107,30 @@ func encrypt(key []byte, n int, of string, plain []byte) ([]byte, error) {
 	nonce := mac.Sum(nil)[:nonceSize]
 	data := binary.AppendUvarint([]byte{format}, uint64(n))
 	data = append(data, nonce...)
-	return aead.Seal(data, nonce, plain, boundTo(n, of)), nil
+	return aead.Seal(data, nonce, plain, additionalData(n, of)), nil
 }
 
 func decrypt(key []byte, n int, of string, rest []byte) ([]byte, error) {
-	aead, _, err := derive(key)
+	aead, _, err := deriveSubkeys(key)
 	if err != nil {
 		return nil, err
 	}
 	if len(rest) < nonceSize {
 		return nil, fmt.Errorf("%w: a part is missing", ErrUnreadable)
 	}
-	plain, err := aead.Open(nil, rest[:nonceSize], rest[nonceSize:], boundTo(n, of))
+	plain, err := aead.Open(nil, rest[:nonceSize], rest[nonceSize:], additionalData(n, of))
 	if err != nil {
 		return nil, fmt.Errorf("%w: it was modified, or sealed for another person or with other keys", ErrUnreadable)
 	}
 	return plain, nil
 }
 
-// boundTo returns the additional data with which a value is authenticated.
-func boundTo(n int, of string) []byte {
+// additionalData returns the additional data with which a value is authenticated.
+func additionalData(n int, of string) []byte {
 	return fmt.Appendf(nil, "holdfast seal %d %d %s", format, n, of)
 }
 
-func derive(key []byte) (aead cipher.AEAD, nonces []byte, err error) {
+func deriveSubkeys(key []byte) (aead cipher.AEAD, nonces []byte, err error) {
 	encrypts, err := hkdf.Expand(sha256.New, key, "holdfast seal: encrypt", KeySize)
 	if err == nil {
 		nonces, err = hkdf.Expand(sha256.New, key, "holdfast seal: nonce", KeySize)

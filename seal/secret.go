@@ -17,7 +17,7 @@ type keyring struct{ keys *Keys }
 
 // Secret implements erasure.Keyring.
 func (r keyring) Secret(ctx context.Context, person string) ([]byte, error) {
-	key, err := r.keys.opening(ctx, person, 0)
+	key, err := r.keys.keyForOpening(ctx, person, 0)
 	switch {
 	case errors.Is(err, ErrErased):
 		return nil, erasure.ErrErased
@@ -35,8 +35,8 @@ func secretOf(key []byte) []byte {
 	return mac.Sum(nil)
 }
 
-// used reports that the caller has the plain text of one of a person's values.
-func (k *Keys) used(ctx context.Context, person string, keys [][]byte) {
+// recordUse reports that the caller has the plain text of one of a person's values.
+func (k *Keys) recordUse(ctx context.Context, person string, keys [][]byte) {
 	if o := erasure.ObserverOf(ctx); o != nil {
 		o.UsedPerson(keyring{k}, person, secretOf(keys[0]))
 	} else {

@@ -123,7 +123,7 @@ func (s inJournal) write(ctx context.Context, of string, decide func(keys [][]by
 			}
 		}
 
-		if ctx.Err() != nil || attempt == attempts || !retryable(err) {
+		if ctx.Err() != nil || attempt == attempts || !isRetryable(err) {
 			return err
 		}
 		if !wait.Sleep(ctx, rand.N(time.Duration(attempt)*5*time.Millisecond)) {
@@ -132,8 +132,8 @@ func (s inJournal) write(ctx context.Context, of string, decide func(keys [][]by
 	}
 }
 
-// retryable reports whether another attempt may succeed, because it reads the keys again.
-func retryable(err error) bool {
+// isRetryable reports whether another attempt may succeed, because it reads the keys again.
+func isRetryable(err error) bool {
 	if _, fenced := errors.AsType[*journal.FencedError](err); fenced {
 		return true
 	}

@@ -42,8 +42,8 @@ func ListIDs(ctx context.Context, store Streams, entityType, prefix string, afte
 	if limit <= 0 || limit > MaxPage {
 		limit = MaxPage
 	}
-	if !text(prefix) {
-		return IDPage{}, notText("prefix")
+	if !isStorableText(prefix) {
+		return IDPage{}, invalidTextError("prefix")
 	}
 	if l, ok := As[IDLister](store); ok {
 		return seekIDs(ctx, l, entityType, prefix, after, limit)
@@ -75,7 +75,7 @@ func ListIDs(ctx context.Context, store Streams, entityType, prefix string, afte
 
 // seekIDs reads a page from an index. Its cursor is the first ID of the next page.
 func seekIDs(ctx context.Context, l IDLister, entityType, prefix string, after Cursor, limit int) (IDPage, error) {
-	if after != "" && (!text(string(after)) || !strings.HasPrefix(string(after), prefix)) {
+	if after != "" && (!isStorableText(string(after)) || !strings.HasPrefix(string(after), prefix)) {
 		return IDPage{}, &InvalidError{Field: "cursor", Reason: "must come from a listing with the same prefix"}
 	}
 	ids, err := l.ListIDs(ctx, entityType, max(prefix, string(after)), limit+1)

@@ -210,7 +210,7 @@ func checkVacant(ctx context.Context, s Journal, cluster, entityType string, sha
 	}
 	// List the clusters only if the type has events. For that some stores must read all their data, which the
 	// role of a node may not allow.
-	held, err := holds(ctx, s, entityType, shards)
+	held, err := hasEvents(ctx, s, entityType, shards)
 	if err != nil || !held {
 		return err
 	}
@@ -247,8 +247,8 @@ func otherClusters(ctx context.Context, s Journal, l Lister, cluster string) ([]
 	return others, nil
 }
 
-// holds reports whether the store has an event of a type.
-func holds(ctx context.Context, s Journal, entityType string, shards int) (bool, error) {
+// hasEvents reports whether the store has an event of a type.
+func hasEvents(ctx context.Context, s Journal, entityType string, shards int) (bool, error) {
 	if h, ok := As[Holder](s); ok {
 		return h.Holds(ctx, entityType)
 	}

@@ -49,9 +49,9 @@ func (r *Release) String() string {
 	return "release " + r.Version
 }
 
-// isOf reports whether other may be the same release. Nodes of a release may have different entity types, but
+// mayEqual reports whether other may be the same release. Nodes of a release may have different entity types, but
 // not different events of a type.
-func (r *Release) isOf(other Release) bool {
+func (r *Release) mayEqual(other Release) bool {
 	for typ, events := range r.Events {
 		if have, both := other.Events[typ]; both && !maps.Equal(have, events) {
 			return false
@@ -90,7 +90,7 @@ func NoteRelease(ctx context.Context, a Arbiter, cluster string, r Release) (oth
 			return nil, err
 		}
 		now := r
-		if at := slices.IndexFunc(known, r.isOf); at >= 0 {
+		if at := slices.IndexFunc(known, r.mayEqual); at >= 0 {
 			now = Release{r.Version, known[at].Since, maps.Clone(r.Events)}
 			maps.Copy(now.Events, known[at].Events)
 			if at == 0 && len(now.Events) == len(known[0].Events) {

@@ -47,7 +47,7 @@ func Find(tb testing.TB, text string, places ...any) []string {
 	}
 	f := &finder{text: newNeedle(text)}
 	for _, place := range places {
-		if err := f.look(tb.Context(), place); err != nil {
+		if err := f.search(tb.Context(), place); err != nil {
 			tb.Fatalf("persistencetest: %v", err)
 		}
 	}
@@ -62,14 +62,14 @@ type finder struct {
 	found []string
 }
 
-func (f *finder) look(ctx context.Context, place any) error {
+func (f *finder) search(ctx context.Context, place any) error {
 	switch place := place.(type) {
 	case journal.Journal:
-		return f.journal(ctx, place)
+		return f.searchJournal(ctx, place)
 	case *sql.DB:
-		return f.database(ctx, place)
+		return f.searchDatabase(ctx, place)
 	case string:
-		return f.files(place)
+		return f.searchFiles(place)
 	case io.Reader:
 		b, err := io.ReadAll(place)
 		f.check(b, "%T", place)
@@ -80,12 +80,12 @@ func (f *finder) look(ctx context.Context, place any) error {
 
 // check adds the name of a place if it has the text.
 func (f *finder) check(b []byte, format string, args ...any) {
-	if f.text.in(b) {
+	if f.text.occursIn(b) {
 		f.found = append(f.found, fmt.Sprintf(format, args...))
 	}
 }
 
-func (f *finder) journal(ctx context.Context, store journal.Journal) error {
+func (f *finder) searchJournal(ctx context.Context, store journal.Journal) error {
 	l, ok := journal.As[journal.Lister](store)
 	if !ok {
 		return fmt.Errorf("cannot search a %T: it does not implement journal.Lister", store)
@@ -96,7 +96,7 @@ func (f *finder) journal(ctx context.Context, store journal.Journal) error {
 			return err
 		}
 		for _, st := range page.Streams {
-			if err := f.stream(ctx, store, l, st); err != nil {
+			if err := f.searchStream(ctx, store, l, st); err != nil {
 				return err
 			}
 		}
@@ -105,7 +105,7 @@ func (f *finder) journal(ctx context.Context, store journal.Journal) error {
 	return nil
 }
 
-func (f *finder) stream(ctx context.Context, store journal.Journal, l journal.Lister, st journal.Stream) error {
+func (f *finder) searchStream(ctx context.Context, store journal.Journal, l journal.Lister, st journal.Stream) error {
 	name := st.Type + "/" + st.ID
 	kind, _ := record.Of(st.Type)
 	st = record.ForReading(st.Type, st.ID)
@@ -151,26 +151,26 @@ func (f *finder) stream(ctx context.Context, store journal.Journal, l journal.Li
 	return nil
 }
 
-// database searches every row of every table.
-func (f *finder) database(ctx context.Context, db *sql.DB) error {
+// searchDatabase searches every row of every table.
+func (f *finder) searchDatabase(ctx context.Context, db *sql.DB) error {
 	const sqlite = `SELECT '"' || replace(name, '"', '""') || '"' FROM sqlite_master WHERE type = 'table' ORDER BY name`
 	const others = `SELECT quote_ident(table_schema) || '.' || quote_ident(table_name) FROM information_schema.tables
 		WHERE table_type = 'BASE TABLE' AND table_schema NOT IN ('pg_catalog', 'information_schema') ORDER BY 1`
-	names, err := column(ctx, db, sqlite)
+	names, err := queryColumn(ctx, db, sqlite)
 	if err != nil {
-		if names, err = column(ctx, db, others); err != nil {
+		if names, err = queryColumn(ctx, db, others); err != nil {
 			return fmt.Errorf("listing the tables of the database: %w", err)
 		}
 	}
 	for _, table := range names {
-		if err := f.table(ctx, db, table); err != nil {
+		if err := f.searchTable(ctx, db, table); err != nil {
 			return fmt.Errorf("table %s: %w", table, err)
 		}
 	}
 	return nil
 }
 
-func column(ctx context.Context, db *sql.DB, query string) (out []string, err error) {
+func queryColumn(ctx context.Context, db *sql.DB, query string) (out []string, err error) {
 	rows, err := db.QueryContext(ctx, query)
 	if err != nil {
 		return nil, err
@@ -186,7 +186,7 @@ func column(ctx context.Context, db *sql.DB, query string) (out []string, err er
 	return out, rows.Err()
 }
 
-func (f *finder) table(ctx context.Context, db *sql.DB, table string) error {
+func (f *finder) searchTable(ctx context.Context, db *sql.DB, table string) error {
 	rows, err := db.QueryContext(ctx, "SELECT * FROM "+table) // the name is quoted
 	if err != nil {
 		return err
@@ -218,7 +218,7 @@ func (f *finder) table(ctx context.Context, db *sql.DB, table string) error {
 	return rows.Err()
 }
 
-func (f *finder) files(pattern string) error {
+func (f *finder) searchFiles(pattern string) error {
 	names, err := filepath.Glob(pattern)
 	if err != nil {
 		return err
@@ -242,7 +242,7 @@ func (f *finder) files(pattern string) error {
 		if err != nil {
 			return err
 		}
-		if f.text.in(b) || (bytes.HasPrefix(b, []byte(sqliteMagic)) && f.text.acrossPages(b)) {
+		if f.text.occursIn(b) || (bytes.HasPrefix(b, []byte(sqliteMagic)) && f.text.occursAcrossPages(b)) {
 			f.found = slices.Insert(f.found, first, name)
 		}
 	}

@@ -27,10 +27,10 @@ const (
 	maxPrefix = 16
 )
 
-// in reports whether b contains the text.
-func (n needle) in(b []byte) bool { return n.within(b, maxDepth) }
+// occursIn reports whether b contains the text.
+func (n needle) occursIn(b []byte) bool { return n.occursWithinDepth(b, maxDepth) }
 
-func (n needle) within(b []byte, depth int) bool {
+func (n needle) occursWithinDepth(b []byte, depth int) bool {
 	if len(b) < len(n.text) {
 		return false
 	}
@@ -41,8 +41,8 @@ func (n needle) within(b []byte, depth int) bool {
 		return false
 	}
 
-	for _, decoded := range [][]byte{unescaped(b, '\\'), unescaped(b, '%')} {
-		if decoded != nil && n.within(decoded, depth-1) {
+	for _, decoded := range [][]byte{unescape(b, '\\'), unescape(b, '%')} {
+		if decoded != nil && n.occursWithinDepth(decoded, depth-1) {
 			return true
 		}
 	}
@@ -50,7 +50,7 @@ func (n needle) within(b []byte, depth int) bool {
 	// A run may begin with bytes that do not belong to the encoded text.
 	for run := range runs(b, isBase64, len(n.text)*4/3) {
 		for start := range 4 {
-			if n.within(fromBase64(run[start:]), depth-1) {
+			if n.occursWithinDepth(fromBase64(run[start:]), depth-1) {
 				return true
 			}
 		}
@@ -60,14 +60,14 @@ func (n needle) within(b []byte, depth int) bool {
 		for start := range 2 {
 			part := run[start:]
 			decoded := make([]byte, len(part)/2)
-			if _, err := hex.Decode(decoded, part[:len(part)/2*2]); err == nil && n.within(decoded, depth-1) {
+			if _, err := hex.Decode(decoded, part[:len(part)/2*2]); err == nil && n.occursWithinDepth(decoded, depth-1) {
 				return true
 			}
 		}
 	}
 
 	for start := range min(maxPrefix, len(b)) {
-		if text := inflated(b[start:]); text != nil && n.within(text, depth-1) {
+		if text := decompress(b[start:]); text != nil && n.occursWithinDepth(text, depth-1) {
 			return true
 		}
 	}
@@ -85,8 +85,8 @@ func lower(b []byte) []byte {
 	return out
 }
 
-// unescaped decodes the escapes of JSON, or those of URLs. It returns nil if there are none.
-func unescaped(b []byte, mark byte) []byte {
+// unescape decodes the escapes of JSON, or those of URLs. It returns nil if there are none.
+func unescape(b []byte, mark byte) []byte {
 	if bytes.IndexByte(b, mark) < 0 {
 		return nil
 	}
@@ -187,8 +187,8 @@ func runs(b []byte, of func(byte) bool, atLeast int) func(yield func([]byte) boo
 	}
 }
 
-// inflated returns the decompressed data if b begins with a compressed value, or else nil.
-func inflated(b []byte) []byte {
+// decompress returns the decompressed data if b begins with a compressed value, or else nil.
+func decompress(b []byte) []byte {
 	var r io.Reader
 	var err error
 	switch {
@@ -209,10 +209,10 @@ func inflated(b []byte) []byte {
 // sqliteMagic is the beginning of a SQLite file.
 const sqliteMagic = "SQLite format 3\x00"
 
-// acrossPages reports whether a SQLite file has the text in a value that continues on another page. The
+// occursAcrossPages reports whether a SQLite file has the text in a value that continues on another page. The
 // number of that page follows the first part of the value. If the first page is itself a continuation, the
 // number is at its beginning.
-func (n needle) acrossPages(file []byte) bool {
+func (n needle) occursAcrossPages(file []byte) bool {
 	const number = 4 // bytes of a page number
 	size := int(binary.BigEndian.Uint16(file[16:]))
 	if size == 1 {

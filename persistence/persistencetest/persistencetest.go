@@ -66,12 +66,12 @@ func New[S, E any](tb testing.TB, typ *persistence.Type[S, E]) *Kit[S, E] {
 		Generation: generation, Epoch: epoch, Node: node,
 		StopShard: func(cause error) { tb.Errorf("entity type %q: fenced: %v", def.Name, cause) },
 	}, k.routerFor)
-	k.atEnd(tb)
+	k.checkAtCleanup(tb)
 	return k
 }
 
-// atEnd checks all entities again at the end of the test.
-func (k *Kit[S, E]) atEnd(tb testing.TB) {
+// checkAtCleanup checks all entities again at the end of the test.
+func (k *Kit[S, E]) checkAtCleanup(tb testing.TB) {
 	defer func() { _ = recover() }() // an example may have its own testing.TB without Cleanup
 	tb.Cleanup(k.checkAll)
 }

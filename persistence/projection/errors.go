@@ -77,9 +77,9 @@ type panicked struct {
 
 func (p *panicked) Error() string { return fmt.Sprintf("the handler panicked: %v", p.value) }
 
-// outage reports whether a database of SQL refuses all statements: it has no connection, disk or memory left,
+// isOutage reports whether a database of SQL refuses all statements: it has no connection, disk or memory left,
 // is being stopped, or is read-only. Then no event is at fault, and there is none to correct or to skip.
-func outage(err error) bool {
+func isOutage(err error) bool {
 	state := sqlState(err)
 	for _, class := range []string{"08", "25006", "53", "57P", "58"} {
 		if strings.HasPrefix(state, class) {
@@ -89,8 +89,8 @@ func outage(err error) bool {
 	return false
 }
 
-// deadlock reports whether PostgreSQL rolled back a transaction to resolve a deadlock.
-func deadlock(err error) bool { return sqlState(err) == "40P01" }
+// isDeadlock reports whether PostgreSQL rolled back a transaction to resolve a deadlock.
+func isDeadlock(err error) bool { return sqlState(err) == "40P01" }
 
 // sqlState returns the error code that drivers for PostgreSQL provide, or "".
 func sqlState(err error) string {

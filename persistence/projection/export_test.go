@@ -17,7 +17,7 @@ func IdempotentInStreams(store journal.Streams, rows uint64) *InJournal {
 
 // Unhandled is what entities ask before they drop events.
 func (b *Bound[E, Tx]) Unhandled(ctx context.Context, slice int) (time.Time, error) {
-	return b.e.unhandled(ctx, slice)
+	return b.e.firstUnhandledTime(ctx, slice)
 }
 
 // Effects is a transaction of a ConcurrentView. Its functions are called when it commits.

@@ -111,19 +111,19 @@ func activeStream(name string) journal.Stream {
 	return journal.Stream{Shard: journal.Shard{Type: name + record.OperationsSuffix, Index: journal.Slices}, ID: activeID}
 }
 
-// last reads the only event of a stream of this view.
-func (v *InJournal) last(ctx context.Context, st journal.Stream, into any) (seq uint64, token journal.Token, err error) {
+// readValue reads the only event of a stream of this view.
+func (v *InJournal) readValue(ctx context.Context, st journal.Stream, into any) (seq uint64, token journal.Token, err error) {
 	if v.store == nil {
 		return 0, token, errUnbound
 	}
 	return record.Latest(ctx, v.store, st, into)
 }
 
-// row reads the last row of a slice, the number of rows written so far, and the token of the last one.
-func (v *InJournal) row(ctx context.Context, k Key) (row storedRow, written uint64, token journal.Token, err error) {
+// readRow reads the last row of a slice, the number of rows written so far, and the token of the last one.
+func (v *InJournal) readRow(ctx context.Context, k Key) (row storedRow, written uint64, token journal.Token, err error) {
 	for part := uint64(0); ; part++ {
 		var last storedRow
-		seq, t, err := v.last(ctx, rowStream(k, part), &last)
+		seq, t, err := v.readValue(ctx, rowStream(k, part), &last)
 		if err != nil {
 			return row, 0, token, err
 		}
@@ -146,7 +146,7 @@ func (v *InJournal) Claim(ctx context.Context, k Key, generation, epoch uint64, 
 		return Row{}, asSuperseded(k, err)
 	}
 
-	stored, written, _, err := v.row(ctx, k)
+	stored, written, _, err := v.readRow(ctx, k)
 	if err != nil {
 		return Row{}, err
 	}
@@ -191,12 +191,12 @@ func (v *InJournal) Report(ctx context.Context, k Key, t journal.Token, s Stuck)
 	if err := v.write(ctx, h, next); err != nil {
 		return Row{}, err
 	}
-	next.Skip, err = v.ordered(ctx, k, next.Stuck)
+	next.Skip, err = v.readSkipRequest(ctx, k, next.Stuck)
 	return next, err
 }
 
-// attach sets the outcomes for the following writes of a row, and returns the previous ones.
-func (v *InJournal) attach(k Key, t journal.Token, o outcomes) (previous outcomes) {
+// attachOutcomes sets the outcomes for the following writes of a row, and returns the previous ones.
+func (v *InJournal) attachOutcomes(k Key, t journal.Token, o outcomes) (previous outcomes) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if h := v.held[k]; h != nil && h.Token == t {
@@ -270,22 +270,22 @@ func (v *InJournal) Rows(ctx context.Context, name string, version int) ([]Row, 
 
 // fullRow reads the row of a slice, including a request to skip an event.
 func (v *InJournal) fullRow(ctx context.Context, k Key) (row Row, found bool, err error) {
-	stored, written, token, err := v.row(ctx, k)
+	stored, written, token, err := v.readRow(ctx, k)
 	if err != nil || written == 0 {
 		return Row{}, false, err
 	}
 	row = Row{Key: k, Position: stored.Position, Token: token, Owner: stored.Owner, Updated: stored.Updated, Stuck: stored.Stuck}
-	row.Skip, err = v.ordered(ctx, k, row.Stuck)
+	row.Skip, err = v.readSkipRequest(ctx, k, row.Stuck)
 	return row, true, err
 }
 
-// ordered returns the order to skip the event at which a slice is stuck, if any.
-func (v *InJournal) ordered(ctx context.Context, k Key, s *Stuck) (*EventID, error) {
+// readSkipRequest returns the order to skip the event at which a slice is stuck, if any.
+func (v *InJournal) readSkipRequest(ctx context.Context, k Key, s *Stuck) (*EventID, error) {
 	if s == nil {
 		return nil, nil
 	}
 	var order EventID
-	if _, _, err := v.last(ctx, orderStream(k), &order); err != nil || order != s.ID() {
+	if _, _, err := v.readValue(ctx, orderStream(k), &order); err != nil || order != s.ID() {
 		return nil, err
 	}
 	return &order, nil
@@ -293,18 +293,18 @@ func (v *InJournal) ordered(ctx context.Context, k Key, s *Stuck) (*EventID, err
 
 // Skip implements View.
 func (v *InJournal) Skip(ctx context.Context, k Key, id EventID) error {
-	stored, _, _, err := v.row(ctx, k)
+	stored, _, _, err := v.readRow(ctx, k)
 	if err != nil {
 		return err
 	}
 	if stored.Stuck == nil || stored.Stuck.ID() != id {
 		return fmt.Errorf("%w: %s, event %d of %q", ErrNotStuck, k, id.Seq, id.Entity)
 	}
-	return v.order(ctx, orderStream(k), skipEvent, id)
+	return v.writeShared(ctx, orderStream(k), skipEvent, id)
 }
 
-// order writes to a stream without an owner. The last process that claims it may write.
-func (v *InJournal) order(ctx context.Context, st journal.Stream, typ string, value any) error {
+// writeShared writes to a stream without an owner. The last process that claims it may write.
+func (v *InJournal) writeShared(ctx context.Context, st journal.Stream, typ string, value any) error {
 	token, seq, err := v.claimShared(ctx, st, new(json.RawMessage))
 	if err != nil {
 		return err
@@ -321,7 +321,7 @@ func (v *InJournal) claimShared(ctx context.Context, st journal.Stream, into any
 	if err != nil {
 		return token, 0, err
 	}
-	seq, written, err := v.last(ctx, st, into)
+	seq, written, err := v.readValue(ctx, st, into)
 	if err == nil && written.Generation > token.Generation { // imported under another shard; tokens must not decrease
 		if _, err := v.store.Claim(ctx, st.Shard, written.Generation, written.Epoch, "projection"); err != nil {
 			return token, 0, err
@@ -331,9 +331,9 @@ func (v *InJournal) claimShared(ctx context.Context, st journal.Stream, into any
 	return token, seq, err
 }
 
-// modify changes the value of a stream without an owner. It stores nothing if change returns false. If another
+// modifyShared changes the value of a stream without an owner. It stores nothing if change returns false. If another
 // writer interferes, it starts again until ctx is done.
-func modify[T any](ctx context.Context, v *InJournal, st journal.Stream, typ string, change func(*T) bool) error {
+func modifyShared[T any](ctx context.Context, v *InJournal, st journal.Stream, typ string, change func(*T) bool) error {
 	for retry := (wait.Backoff{Min: 10 * time.Millisecond, Max: time.Second, Jitter: 1}); ; {
 		var value T
 		start := time.Now()
@@ -366,17 +366,17 @@ func (v *InJournal) SetActive(ctx context.Context, name string, version int) err
 	if v.store == nil {
 		return errUnbound
 	}
-	return v.order(ctx, activeStream(name), activeEvent, version)
+	return v.writeShared(ctx, activeStream(name), activeEvent, version)
 }
 
 // Switch implements View.
 func (v *InJournal) Switch(ctx context.Context, name string, version int) (int, error) {
 	var active int
-	if _, _, err := v.last(ctx, activeStream(name), &active); err != nil || version <= active {
+	if _, _, err := v.readValue(ctx, activeStream(name), &active); err != nil || version <= active {
 		return active, err
 	}
 	// Another version may have been activated since, so the comparison is repeated under the claim.
-	err := modify(ctx, v, activeStream(name), activeEvent, func(stored *int) bool {
+	err := modifyShared(ctx, v, activeStream(name), activeEvent, func(stored *int) bool {
 		higher := version > *stored
 		active = max(version, *stored)
 		*stored = active

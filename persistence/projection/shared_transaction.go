@@ -94,8 +94,8 @@ func newSharedTransaction(ctx context.Context, b *engine, p daemon.Process, slot
 	}
 }
 
-// joined reports whether the slice was followed together with others, until now.
-func (f *follower) joined(ctx context.Context) bool {
+// followShared reports whether the slice was followed together with others, until now.
+func (f *follower) followShared(ctx context.Context) bool {
 	if f.together == nil || f.stuck != nil {
 		return false
 	}
@@ -111,8 +111,8 @@ func (f *follower) joined(ctx context.Context) bool {
 // bit returns the slice's bit in a set of slices.
 func (f *follower) bit() uint64 { return 1 << f.key.Slice }
 
-// part returns a set of slices to their followers.
-func (t *sharedTransaction) part(set uint64) {
+// releaseSlices returns a set of slices to their followers.
+func (t *sharedTransaction) releaseSlices(set uint64) {
 	t.in = slices.DeleteFunc(t.in, func(f *follower) bool {
 		if set&f.bit() == 0 {
 			return false
@@ -127,7 +127,7 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 		defer t.bell.Listen(journal.Slice{Type: t.cfg.Source.Name(), Index: i}, t.wakeup)()
 	}
 	defer t.pollers.OnRecheck(t.cfg.Source.Name(), t.wakeup)()
-	defer t.part(^uint64(0))
+	defer t.releaseSlices(^uint64(0))
 	defer t.transactions.Wait()
 
 	poll := wait.Backoff{Min: t.cfg.PollFrom, Max: t.cfg.PollTo, Jitter: pollJitter}
@@ -170,14 +170,14 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 		} else {
 			full, due = full+1, t.looked
 			if full == fullLooks {
-				t.part(^t.busy)
+				t.releaseSlices(^t.busy)
 				t.leaving, full = t.busy, 0
 			}
 		}
 
 		switch {
 		case out == failed:
-			t.part(^t.busy)
+			t.releaseSlices(^t.busy)
 			next.Reset(t.cfg.PollTo)
 		case out == moved && t.view.takesTurns():
 			bell = nil
@@ -234,7 +234,7 @@ func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes
 	for _, f := range free {
 		after[f.key.Slice] = f.read
 	}
-	pages, err := journal.TailSlices(ctx, t.store, t.cfg.Source.Name(), after, t.cfg.sharedRead(t.p.Count))
+	pages, err := journal.TailSlices(ctx, t.store, t.cfg.Source.Name(), after, t.cfg.sharedReadSize(t.p.Count))
 	t.looked = time.Now()
 	if err != nil {
 		return nil, false, err
@@ -247,7 +247,7 @@ func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes
 		if len(page.Events) == 0 {
 			f.clearLag()
 			f.read = page.Next
-			keep = keep || f.storesOffset()
+			keep = keep || f.shouldStoreOffset()
 		}
 	}
 
@@ -255,10 +255,10 @@ func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes
 		c := sliceChange{follower: f, move: move{f.key, f.token, f.stored, f.stored}}
 		switch page := pages[f.key.Slice]; {
 		case len(page.Events) > t.cfg.Batch: // too many for one transaction, so the slice is behind
-			t.part(f.bit())
+			t.releaseSlices(f.bit())
 			continue
 		case len(page.Events) > 0:
-			if c.events, c.move.to, err = f.open(ctx, page); err != nil {
+			if c.events, c.move.to, err = f.decodePage(ctx, page); err != nil {
 				return nil, false, err
 			}
 			f.setLag(page)

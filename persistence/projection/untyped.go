@@ -63,7 +63,7 @@ type erasedView struct {
 	withStore func(store journal.Journal, source string) erasedView
 }
 
-func erase[E, Tx any](c Config[E, Tx]) *config {
+func eraseConfig[E, Tx any](c Config[E, Tx]) *config {
 	e := &config{
 		erasedView: eraseView(c.View), Name: c.Name, Version: c.Version, Processes: c.Processes, Batch: c.Batch, Parallel: c.Parallel,
 		Source: c.Source, Schema: c.Schema, Indexes: c.Indexes, AllowGaps: c.AllowGaps, Timeout: c.Timeout, PollFrom: c.PollFrom,

@@ -42,8 +42,8 @@ type Position struct {
 	Defect Defect `json:",omitzero"`
 }
 
-// consumed returns the number of events that were handled or skipped.
-func (p Position) consumed() uint64 { return p.Events + p.Skipped }
+// consumedCount returns the number of events that were handled or skipped.
+func (p Position) consumedCount() uint64 { return p.Events + p.Skipped }
 
 // after returns the position moved past a page. It does not change the counts.
 func (p Position) after(page journal.TailPage) Position {

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// deterministic returns the options for protobuf. The same message must always have the same bytes, because
+// deterministicOptions returns the options for protobuf. The same message must always have the same bytes, because
 // their hash distinguishes a repeated command from another one with the same id.
-func deterministic() proto.MarshalOptions { return proto.MarshalOptions{Deterministic: true} }
+func deterministicOptions() proto.MarshalOptions { return proto.MarshalOptions{Deterministic: true} }
 
 // IsMessage reports whether typ implements proto.Message.
 func IsMessage(typ reflect.Type) bool { return typ.Implements(reflect.TypeFor[proto.Message]()) }
@@ -24,7 +24,7 @@ func AppendMessage(b []byte, v any) (out []byte, ok bool, err error) {
 	if !ok {
 		return nil, false, nil
 	}
-	if out, err = deterministic().MarshalAppend(b, m); err != nil {
+	if out, err = deterministicOptions().MarshalAppend(b, m); err != nil {
 		return nil, true, fmt.Errorf("encode %T as protobuf: %w", v, err)
 	}
 	return out, true, nil
@@ -33,7 +33,7 @@ func AppendMessage(b []byte, v any) (out []byte, ok bool, err error) {
 // MarshalValue encodes a proto.Message as protobuf and any other value as JSON.
 func MarshalValue(v any) ([]byte, error) {
 	if m, ok := v.(proto.Message); ok {
-		b, err := deterministic().Marshal(m)
+		b, err := deterministicOptions().Marshal(m)
 		if err != nil {
 			return nil, fmt.Errorf("encode %T as protobuf: %w", v, err)
 		}

@@ -23,7 +23,7 @@ func Display(v any) (text []byte, note string) {
 		return nil, fmt.Sprintf("a %T cannot be encoded as JSON: %v", v, err)
 	}
 	if v != nil {
-		if path := unexported(reflect.TypeOf(v), 8); path != "" {
+		if path := findUnexported(reflect.TypeOf(v), 8); path != "" {
 			note = fmt.Sprintf("unexported fields, such as %s, are not shown; implement json.Marshaler to show them", path)
 		}
 	}

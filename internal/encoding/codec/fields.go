@@ -9,20 +9,20 @@ import (
 
 // LosesFields returns an error if MarshalValue, as JSON, would silently omit a field of a type.
 func LosesFields(what string, typ reflect.Type) error {
-	if path := unexported(typ, 8); path != "" {
+	if path := findUnexported(typ, 8); path != "" {
 		return fmt.Errorf("%s %v would lose its unexported field %s: export it, implement json.Marshaler, or set a Codec", what, typ, path)
 	}
 	return nil
 }
 
-// unexported returns the path of an unexported field, "" for none. It searches at most depth levels.
-func unexported(typ reflect.Type, depth int) string {
+// findUnexported returns the path of an unexported field, "" for none. It searches at most depth levels.
+func findUnexported(typ reflect.Type, depth int) string {
 	if depth == 0 || jsontype.EncodesItself(typ) || hasProtoReflect(typ) || hasProtoReflect(reflect.PointerTo(typ)) {
 		return ""
 	}
 	switch typ.Kind() { // all other kinds have no fields
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return unexported(typ.Elem(), depth-1)
+		return findUnexported(typ.Elem(), depth-1)
 	case reflect.Struct:
 		for f := range typ.Fields() {
 			if f.Tag.Get("json") == "-" {
@@ -31,7 +31,7 @@ func unexported(typ reflect.Type, depth int) string {
 			if !f.IsExported() && !f.Anonymous {
 				return f.Name
 			}
-			if path := unexported(f.Type, depth-1); path != "" {
+			if path := findUnexported(f.Type, depth-1); path != "" {
 				return f.Name + "." + path
 			}
 		}

@@ -65,13 +65,13 @@ func Compare(stored, written []byte, typ reflect.Type) (d Difference, ok bool) {
 }
 
 func (d *Difference) compare(path []string, stored, written *value, typ reflect.Type, inList bool, own *ownDecoding) *Rest {
-	typ = element(typ)
+	typ = derefType(typ)
 	if own == nil && stored.kind != leaf && typ != nil && jsontype.DecodesItself(typ) {
 		own = &ownDecoding{stored: stored, typ: typ}
 	}
 	if stored.kind == list && written.kind == list {
 		for i := range min(len(stored.items), len(written.items)) {
-			d.compare(path, &stored.items[i], &written.items[i], inside(typ), true, own)
+			d.compare(path, &stored.items[i], &written.items[i], elemType(typ), true, own)
 		}
 		return nil
 	}
@@ -80,7 +80,7 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 		return nil
 	}
 	rest := &Rest{}
-	fields, in := fieldsOf(typ), inside(typ)
+	fields, in := fieldsOf(typ), elemType(typ)
 	typeOf := func(name string) reflect.Type { return cmp.Or(in, fields.typeOf(name)) }
 	for i := range stored.members {
 		m := &stored.members[i]
@@ -96,7 +96,7 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 			continue // the program knows it, and omits it because it is empty
 		}
 		// Removing a zero time would not change the decoded value, even if the type reads it.
-		empty := m.value.nothing(true) || (own != nil && string(m.value.text) == `"0001-01-01T00:00:00Z"`)
+		empty := m.value.isEmpty(true) || (own != nil && string(m.value.text) == `"0001-01-01T00:00:00Z"`)
 		if own.reads(typ, m) {
 			continue
 		}
@@ -126,7 +126,7 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 		if slices.ContainsFunc(rest.members, f.canHold) {
 			d.Absent = append(d.Absent, strings.Join(append(slices.Clip(path), f.Name), "."))
 		}
-		if fields.maybe(i, stored) {
+		if fields.mayBeNewName(i, stored) {
 			d.MaybeNew = append(d.MaybeNew, strings.Join(append(slices.Clip(path), f.Name), "."))
 		}
 	}
@@ -137,9 +137,9 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 	return rest
 }
 
-// maybe reports whether a field that was not stored may be the new name of an unknown member: it has the same
+// mayBeNewName reports whether a field that was not stored may be the new name of an unknown member: it has the same
 // position, and can hold the member's value.
-func (fs fields) maybe(i int, stored *value) bool {
+func (fs fields) mayBeNewName(i int, stored *value) bool {
 	after := -1 // index of the last known field before the member
 	for k, m := range stored.members {
 		if at := fs.find(m.name); at >= 0 {
@@ -163,7 +163,7 @@ func (fs fields) maybe(i int, stored *value) bool {
 // canHold reports whether a member has a value that the field could hold.
 func (f field) canHold(m member) bool {
 	defer func() { _ = recover() }() // the type's own decoding may not expect the value
-	return !m.value.nothing(true) && json.Unmarshal(m.value.text, reflect.New(f.Type).Interface()) == nil
+	return !m.value.isEmpty(true) && json.Unmarshal(m.value.text, reflect.New(f.Type).Interface()) == nil
 }
 
 // Has reports whether a text has a member at a path as in [Difference]. The path may lead through any item of
@@ -193,18 +193,18 @@ func (r *Rest) Into(text []byte) []byte {
 	if !ok || r == nil {
 		return text
 	}
-	r.into(&v)
+	r.mergeInto(&v)
 	return v.append(make([]byte, 0, len(text)+64), nil)
 }
 
-func (r *Rest) into(v *value) {
+func (r *Rest) mergeInto(v *value) {
 	if v.kind != object {
 		return
 	}
 	r.inside = slices.DeleteFunc(r.inside, func(in restOf) bool {
 		m := v.find(in.name)
 		if m != nil {
-			in.rest.into(m)
+			in.rest.mergeInto(m)
 		}
 		return m == nil
 	})

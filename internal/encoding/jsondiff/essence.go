@@ -30,7 +30,7 @@ var digestStructs sync.Map //nolint:gochecknoglobals // a cache of properties of
 // fields at the same depth wins, any tag is a valid name, and unexported embedded structs with a name are
 // skipped. The only consequence is that zero values in such fields are recognized without their type.
 func digestFields(typ reflect.Type) fields {
-	return cached(&digestStructs, typ, jsontype.EncodesItself, func(typ reflect.Type) fields { return fields(nil).addForDigest(typ, nil) })
+	return cachedFields(&digestStructs, typ, jsontype.EncodesItself, func(typ reflect.Type) fields { return fields(nil).addForDigest(typ, nil) })
 }
 
 // maxEmbedded limits the depth of addForDigest, because types can embed themselves.
@@ -40,7 +40,7 @@ func (fs fields) addForDigest(typ reflect.Type, outer []int) fields {
 	for f := range typ.Fields() {
 		index, tag := slices.Concat(outer, f.Index), f.Tag.Get("json")
 		name, _, _ := strings.Cut(tag, ",")
-		switch inner := element(f.Type); {
+		switch inner := derefType(f.Type); {
 		case tag == "-":
 		case f.Anonymous && name == "" && inner.Kind() == reflect.Struct:
 			if len(outer) < maxEmbedded {

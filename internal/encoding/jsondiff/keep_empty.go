@@ -31,7 +31,7 @@ func mayHaveEmpty(v reflect.Value, depth int) bool {
 	if depth == 0 {
 		return true
 	}
-	if !v.IsValid() || !omits(v.Type()) {
+	if !v.IsValid() || !omitsEmpty(v.Type()) {
 		return false
 	}
 
@@ -65,7 +65,7 @@ func (v *value) keepEmpty(from reflect.Value) (added bool) {
 	for from.Kind() == reflect.Pointer {
 		from = from.Elem()
 	}
-	if !from.IsValid() || !omits(from.Type()) || jsontype.EncodesItself(from.Type()) {
+	if !from.IsValid() || !omitsEmpty(from.Type()) || jsontype.EncodesItself(from.Type()) {
 		return false
 	}
 
@@ -76,7 +76,7 @@ func (v *value) keepEmpty(from reflect.Value) (added bool) {
 		}
 	case reflect.Map:
 		for key, item := range from.Seq2() {
-			if m := v.exactly(keyName(key)); m != nil {
+			if m := v.findExact(keyName(key)); m != nil {
 				added = m.keepEmpty(item) || added
 			}
 		}
@@ -86,7 +86,7 @@ func (v *value) keepEmpty(from reflect.Value) (added bool) {
 			if err != nil || v.kind != object { // behind a nil embedded pointer
 				continue
 			}
-			if m := v.exactly(f.Name); m != nil {
+			if m := v.findExact(f.Name); m != nil {
 				added = m.keepEmpty(fv) || added
 			} else if text := emptyText(fv); text != "" && !f.encodesItself {
 				v.add(f.Name, text)

@@ -33,7 +33,7 @@ func TestARenamedFieldIsNamedAndAnAddedOneIsNot(t *testing.T) {
 		if IsMisfit(err) {
 			got = err.Error()[:len(want)]
 		}
-		if known, rest := knows(reflect.TypeOf(v), []byte(text)); known && (want != "" || len(rest) > 0) {
+		if known, rest := knowsAllMembers(reflect.TypeOf(v), []byte(text)); known && (want != "" || len(rest) > 0) {
 			t.Errorf("%s: it is taken for known, up to %q", text, rest)
 		}
 		if got != want || (err == nil) != (want == "") {

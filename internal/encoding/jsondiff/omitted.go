@@ -40,8 +40,8 @@ type omissions struct {
 }
 
 func (o *omissions) find(v *value, typ reflect.Type) {
-	typ = element(typ)
-	in, fields := inside(typ), fieldsOf(typ)
+	typ = derefType(typ)
+	in, fields := elemType(typ), fieldsOf(typ)
 	for i := range v.items {
 		o.find(&v.items[i], in)
 	}

@@ -21,7 +21,7 @@ func TestLargeObjectIsIndexed(t *testing.T) {
 			t.Errorf("%s: got %v, want %s", name, got, want)
 		}
 	}
-	if v.find("Key100") != nil || v.exactly("KEY99") != nil || v.index == nil || v.index.indexed != len(v.members) {
+	if v.find("Key100") != nil || v.findExact("KEY99") != nil || v.index == nil || v.index.indexed != len(v.members) {
 		t.Errorf("found a missing member, or the index is incomplete: %+v", v.index)
 	}
 }

@@ -44,7 +44,7 @@ func (e *Error) Error() string {
 func Check(text []byte, t reflect.Type) error {
 	c := checker{dec: json.NewDecoder(bytes.NewReader(text))}
 	c.dec.UseNumber()
-	return c.value(t, true)
+	return c.checkValue(t, true)
 }
 
 // Integers returns text with numbers such as 2.0 and 1e3 rewritten as plain integers wherever t has an
@@ -73,7 +73,7 @@ func Integers(text []byte, t reflect.Type) []byte {
 		end := int(c.dec.InputOffset())
 		out, done = append(append(out, text[done:end-len(number)]...), plain...), end
 	}
-	_ = c.value(t, true)
+	_ = c.checkValue(t, true)
 	return append(out, text[done:]...)
 }
 
@@ -91,7 +91,7 @@ func Origin(text []byte, t reflect.Type, cause error) (field string) {
 			field = strings.Join(c.path, ".")
 		}
 	}
-	_ = c.value(t, true)
+	_ = c.checkValue(t, true)
 	return field
 }
 
@@ -108,8 +108,8 @@ func (c *checker) errorf(format string, args ...any) *Error {
 	return &Error{Field: strings.Join(c.path, "."), Reason: fmt.Sprintf(format, args...)}
 }
 
-// value checks the next value. Values whose type is not known are checked as json.RawMessage.
-func (c *checker) value(t reflect.Type, mayBeNull bool) error {
+// checkValue checks the next value. Values whose type is not known are checked as json.RawMessage.
+func (c *checker) checkValue(t reflect.Type, mayBeNull bool) error {
 	if c.opaque != nil && DecodesItself(Deref(t)) {
 		var raw json.RawMessage
 		if err := c.dec.Decode(&raw); err != nil {
@@ -141,15 +141,15 @@ func (c *checker) value(t reflect.Type, mayBeNull bool) error {
 		}
 	case json.Delim:
 		if v == '{' {
-			return c.object(base)
+			return c.checkObject(base)
 		}
-		return c.list(base)
+		return c.checkList(base)
 	}
 	return nil
 }
 
-// element returns the type of the elements of t, which is expected to be a collection.
-func element(t reflect.Type) reflect.Type {
+// elemType returns the type of the elements of t, which is expected to be a collection.
+func elemType(t reflect.Type) reflect.Type {
 	switch kind := t.Kind(); {
 	case kind == reflect.Interface:
 		return t
@@ -159,10 +159,10 @@ func element(t reflect.Type) reflect.Type {
 	return reflect.TypeFor[json.RawMessage]()
 }
 
-func (c *checker) list(t reflect.Type) error {
-	n, elem := 0, element(t)
+func (c *checker) checkList(t reflect.Type) error {
+	n, elem := 0, elemType(t)
 	for ; c.dec.More(); n++ {
-		if err := c.value(elem, false); err != nil {
+		if err := c.checkValue(elem, false); err != nil {
 			return err
 		}
 	}
@@ -173,9 +173,9 @@ func (c *checker) list(t reflect.Type) error {
 	return err
 }
 
-func (c *checker) object(t reflect.Type) error {
+func (c *checker) checkObject(t reflect.Type) error {
 	var fields []Field
-	isStruct, elem := t.Kind() == reflect.Struct, element(t)
+	isStruct, elem := t.Kind() == reflect.Struct, elemType(t)
 	if isStruct && !DecodesItself(t) {
 		fields = Fields(t)
 	}
@@ -200,7 +200,7 @@ func (c *checker) object(t reflect.Type) error {
 		}
 
 		seen[key] = true
-		if err := c.value(typ, isStruct); err != nil {
+		if err := c.checkValue(typ, isStruct); err != nil {
 			return err
 		}
 		c.path = c.path[:len(c.path)-1]

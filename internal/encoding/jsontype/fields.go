@@ -83,7 +83,7 @@ func candidates(t reflect.Type, parent Field, outer []reflect.Type) (all []Field
 		f := Field{
 			Name: cmp.Or(name, sf.Name), Type: sf.Type, Tag: sf.Tag, Index: slices.Concat(parent.Index, sf.Index),
 			Omitted:  slices.Contains(options, "omitempty") || slices.Contains(options, "omitzero"),
-			Indirect: parent.Indirect, Quoted: slices.Contains(options, "string") && quotable(base), tagged: name != "",
+			Indirect: parent.Indirect, Quoted: slices.Contains(options, "string") && isQuotable(base), tagged: name != "",
 		}
 		if embedded && name == "" {
 			f.Indirect = f.Indirect || base != sf.Type
@@ -99,7 +99,7 @@ func invalidInName(r rune) bool {
 	return !strings.ContainsRune("!#$%&()*+-./:;<=>?@[]^_{|}~ ", r) && !unicode.IsLetter(r) && !unicode.IsDigit(r)
 }
 
-func quotable(t reflect.Type) bool {
+func isQuotable(t reflect.Type) bool {
 	return t.Kind() == reflect.String || (t.Kind() >= reflect.Bool && t.Kind() <= reflect.Float64)
 }
 

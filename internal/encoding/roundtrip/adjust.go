@@ -28,7 +28,7 @@ func NeedsAdjustment(v any) bool {
 // adjust returns the adjusted form of v, and reports whether it differs from v. It
 // does not modify v.
 func adjust(v any) (adjusted any, changed bool) {
-	if out := (adjuster{}).value(reflect.ValueOf(v)); out.IsValid() {
+	if out := (adjuster{}).adjustValue(reflect.ValueOf(v)); out.IsValid() {
 		return out.Interface(), true
 	}
 	return v, false
@@ -43,8 +43,8 @@ type reference struct {
 	length int
 }
 
-// value returns an adjusted copy of v, or the zero Value if v needs no adjustment.
-func (a adjuster) value(v reflect.Value) (out reflect.Value) {
+// adjustValue returns an adjusted copy of v, or the zero Value if v needs no adjustment.
+func (a adjuster) adjustValue(v reflect.Value) (out reflect.Value) {
 	switch {
 	case !v.IsValid() || isNil(v):
 		return out
@@ -70,15 +70,15 @@ func (a adjuster) value(v reflect.Value) (out reflect.Value) {
 
 	switch v.Kind() {
 	case reflect.Interface:
-		return a.value(v.Elem())
+		return a.adjustValue(v.Elem())
 	case reflect.Pointer:
-		return a.pointer(v)
+		return a.adjustPointer(v)
 	case reflect.Struct:
-		return a.fields(v)
+		return a.adjustStruct(v)
 	case reflect.Slice, reflect.Array:
-		return a.list(v)
+		return a.adjustList(v)
 	case reflect.Map:
-		return a.entries(v)
+		return a.adjustMap(v)
 	}
 	return out
 }
@@ -95,11 +95,11 @@ func adjustTime(v reflect.Value) reflect.Value {
 	}
 }
 
-func (a adjuster) pointer(v reflect.Value) reflect.Value {
+func (a adjuster) adjustPointer(v reflect.Value) reflect.Value {
 	var elem reflect.Value
 	switch e := v.Elem(); {
 	case !isNilCollection(e):
-		elem = a.value(e)
+		elem = a.adjustValue(e)
 	case e.Kind() == reflect.Map:
 		elem = reflect.MakeMap(e.Type())
 	default:
@@ -118,7 +118,7 @@ func isNilCollection(v reflect.Value) bool {
 	return v.Kind() != reflect.Pointer && isNil(v) && !jsontype.EncodesItself(v.Type())
 }
 
-func (a adjuster) fields(v reflect.Value) reflect.Value {
+func (a adjuster) adjustStruct(v reflect.Value) reflect.Value {
 	out := reflect.New(v.Type()).Elem()
 	out.Set(v)
 	if !a.setFields(out) {
@@ -131,9 +131,9 @@ func (a adjuster) fields(v reflect.Value) reflect.Value {
 func (a adjuster) setFields(v reflect.Value) (changed bool) {
 	for f, fv := range v.Fields() {
 		switch {
-		case omitted(f):
+		case isExcluded(f):
 		case f.IsExported():
-			if adjusted := a.value(fv); adjusted.IsValid() {
+			if adjusted := a.adjustValue(fv); adjusted.IsValid() {
 				fv.Set(adjusted)
 				changed = true
 			}
@@ -144,12 +144,12 @@ func (a adjuster) setFields(v reflect.Value) (changed bool) {
 	return changed
 }
 
-func (a adjuster) list(v reflect.Value) (out reflect.Value) {
+func (a adjuster) adjustList(v reflect.Value) (out reflect.Value) {
 	if Of(v.Type().Elem()).fixed {
 		return out
 	}
 	for i := range v.Len() {
-		adjusted := a.value(v.Index(i))
+		adjusted := a.adjustValue(v.Index(i))
 		if !adjusted.IsValid() {
 			continue
 		}
@@ -165,13 +165,13 @@ func (a adjuster) list(v reflect.Value) (out reflect.Value) {
 	return out
 }
 
-func (a adjuster) entries(v reflect.Value) reflect.Value {
+func (a adjuster) adjustMap(v reflect.Value) reflect.Value {
 	out, changed := reflect.MakeMapWithSize(v.Type(), v.Len()), false
 	for key, elem := range v.Seq2() {
-		if adjusted := a.value(key); adjusted.IsValid() {
+		if adjusted := a.adjustValue(key); adjusted.IsValid() {
 			key, changed = adjusted, true
 		}
-		if adjusted := a.value(elem); adjusted.IsValid() {
+		if adjusted := a.adjustValue(elem); adjusted.IsValid() {
 			elem, changed = adjusted, true
 		}
 		out.SetMapIndex(key, elem)

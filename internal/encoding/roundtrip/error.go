@@ -42,10 +42,10 @@ func (e *Error) Unwrap() error { return e.Err }
 // maxBlamed limits the search for a field, because the value may be cyclic.
 const maxBlamed = 12
 
-// failure returns the error for a value that cannot be encoded or decoded. Errors
+// newError returns the error for a value that cannot be encoded or decoded. Errors
 // of encoding/json rarely identify the field, so it looks for the innermost part
 // of v that fails on its own.
-func (t *Type) failure(c Codec, v any, problem string, cause error) *Error {
+func (t *Type) newError(c Codec, v any, problem string, cause error) *Error {
 	e := &Error{Type: t.typ, Problem: problem, Err: cause}
 	if c != nil || t.message || v == nil {
 		return e
@@ -74,12 +74,12 @@ func failingPart(v reflect.Value) (step string, part reflect.Value, found bool) 
 	}
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
-		return "", v.Elem(), !v.IsNil() && fails(v.Elem())
+		return "", v.Elem(), !v.IsNil() && failsRoundTrip(v.Elem())
 	case reflect.Struct:
 		for f, fv := range v.Fields() {
 			switch {
-			case omitted(f):
-			case f.IsExported() && fails(fv):
+			case isExcluded(f):
+			case f.IsExported() && failsRoundTrip(fv):
 				return "." + f.Name, fv, true
 			case f.Anonymous && !f.IsExported() && fv.Kind() == reflect.Struct:
 				step, part, found = failingPart(fv)
@@ -90,7 +90,7 @@ func failingPart(v reflect.Value) (step string, part reflect.Value, found bool) 
 		}
 	case reflect.Slice, reflect.Array, reflect.Map:
 		for _, item := range v.Seq2() {
-			if fails(item) {
+			if failsRoundTrip(item) {
 				return "[]", item, true
 			}
 		}
@@ -98,7 +98,7 @@ func failingPart(v reflect.Value) (step string, part reflect.Value, found bool) 
 	return "", part, false
 }
 
-func fails(v reflect.Value) bool {
+func failsRoundTrip(v reflect.Value) bool {
 	if !v.CanInterface() {
 		return false
 	}

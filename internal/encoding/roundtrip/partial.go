@@ -36,7 +36,7 @@ func partialProblem(typ reflect.Type, addressable bool) string {
 
 func hasUnexported(typ reflect.Type) bool {
 	return typ.Kind() == reflect.Struct && slices.ContainsFunc(slices.Collect(typ.Fields()), func(f reflect.StructField) bool {
-		return !f.IsExported() && !f.Anonymous && !omitted(f)
+		return !f.IsExported() && !f.Anonymous && !isExcluded(f)
 	})
 }
 
@@ -85,7 +85,7 @@ func lostField(typ reflect.Type, index []int, members []jsontype.Field, outer []
 		at := slices.Concat(index, f.Index)
 		embedded := f.Anonymous && element(f.Type).Kind() == reflect.Struct
 		switch {
-		case omitted(f), !f.IsExported() && !embedded:
+		case isExcluded(f), !f.IsExported() && !embedded:
 		case !f.IsExported() && f.Type.Kind() == reflect.Pointer:
 			return fmt.Sprintf("embeds a pointer to the unexported type %v, which JSON cannot allocate", f.Type.Elem())
 		case slices.ContainsFunc(members, func(m jsontype.Field) bool { return slices.Equal(m.Index, at) }):

@@ -106,7 +106,7 @@ type step struct {
 	key   reflect.Value
 }
 
-func (m *mismatch) inside(s step) *mismatch {
+func (m *mismatch) addStep(s step) *mismatch {
 	m.steps = append(m.steps, s)
 	return m
 }
@@ -146,7 +146,7 @@ func (m *mismatch) describe() *Difference {
 	case m.entry:
 		d.B = missing
 	case d.A == d.B: // only the types differ
-		d.A, d.B = typed(a, d.A), typed(b, d.B)
+		d.A, d.B = withTypeName(a, d.A), withTypeName(b, d.B)
 	}
 	return d
 }
@@ -173,7 +173,7 @@ func field(v reflect.Value, i int) reflect.Value {
 // compare compares addressable values.
 func (c comparison) compare(a, b reflect.Value) *mismatch {
 	if !a.IsValid() || !b.IsValid() {
-		return unless(a.IsValid() == b.IsValid(), a, b)
+		return mismatchUnless(a.IsValid() == b.IsValid(), a, b)
 	}
 	if a.Type() != b.Type() {
 		return &mismatch{a: a, b: b}
@@ -185,7 +185,7 @@ func (c comparison) compare(a, b reflect.Value) *mismatch {
 	return m
 }
 
-func unless(equal bool, a, b reflect.Value) *mismatch {
+func mismatchUnless(equal bool, a, b reflect.Value) *mismatch {
 	if equal {
 		return nil
 	}
@@ -194,12 +194,12 @@ func unless(equal bool, a, b reflect.Value) *mismatch {
 
 func (c comparison) compareSameType(a, b reflect.Value) *mismatch {
 	if same, known := equalByType(a, b); known {
-		return unless(same, a, b)
+		return mismatchUnless(same, a, b)
 	}
 	switch a.Kind() {
 	case reflect.Pointer:
 		if a.IsNil() || b.IsNil() {
-			return unless(a.IsNil() == b.IsNil(), a, b)
+			return mismatchUnless(a.IsNil() == b.IsNil(), a, b)
 		}
 		pair := [2]unsafe.Pointer{a.UnsafePointer(), b.UnsafePointer()}
 		if pair[0] == pair[1] || c.seen[pair] {
@@ -209,31 +209,31 @@ func (c comparison) compareSameType(a, b reflect.Value) *mismatch {
 		return c.compare(a.Elem(), b.Elem())
 	case reflect.Interface:
 		if a.IsNil() || b.IsNil() || a.Elem().Type() != b.Elem().Type() {
-			return unless(a.IsNil() && b.IsNil(), a, b)
+			return mismatchUnless(a.IsNil() && b.IsNil(), a, b)
 		}
 		return c.compare(addressable(a.Elem()), addressable(b.Elem()))
 	case reflect.Struct:
-		return c.fields(a, b)
+		return c.compareFields(a, b)
 	case reflect.Slice, reflect.Array:
-		return c.lists(a, b)
+		return c.compareLists(a, b)
 	case reflect.Map:
-		return c.maps(a, b)
+		return c.compareMaps(a, b)
 	case reflect.Float32, reflect.Float64:
-		return unless(a.Float() == b.Float() || (math.IsNaN(a.Float()) && math.IsNaN(b.Float())), a, b)
+		return mismatchUnless(a.Float() == b.Float() || (math.IsNaN(a.Float()) && math.IsNaN(b.Float())), a, b)
 	case reflect.Func:
-		return unless(a.IsNil() && b.IsNil(), a, b)
+		return mismatchUnless(a.IsNil() && b.IsNil(), a, b)
 	}
-	return unless(a.Equal(b), a, b)
+	return mismatchUnless(a.Equal(b), a, b)
 }
 
-func typed(v reflect.Value, s string) string {
+func withTypeName(v reflect.Value, s string) string {
 	if !v.IsValid() {
 		return s
 	}
 	return fmt.Sprintf("%s (%v)", s, v.Type())
 }
 
-func (c comparison) fields(a, b reflect.Value) *mismatch {
+func (c comparison) compareFields(a, b reflect.Value) *mismatch {
 	var ignored []int
 	if c.Ignore != nil {
 		ignored = c.Ignore(a.Type())
@@ -243,13 +243,13 @@ func (c comparison) fields(a, b reflect.Value) *mismatch {
 			continue
 		}
 		if m := c.compare(field(a, i), field(b, i)); m != nil {
-			return m.inside(step{field: a.Type().Field(i)})
+			return m.addStep(step{field: a.Type().Field(i)})
 		}
 	}
 	return nil
 }
 
-func (c comparison) lists(a, b reflect.Value) *mismatch {
+func (c comparison) compareLists(a, b reflect.Value) *mismatch {
 	if a.Kind() == reflect.Slice && a.Type().Elem().Kind() == reflect.Uint8 && bytes.Equal(a.Bytes(), b.Bytes()) {
 		return nil
 	}
@@ -261,35 +261,35 @@ func (c comparison) lists(a, b reflect.Value) *mismatch {
 		if i < b.Len() {
 			y = b.Index(i)
 		}
-		if m := c.entries(x, y); m != nil {
-			return m.inside(step{key: reflect.ValueOf(i)})
+		if m := c.compareEntries(x, y); m != nil {
+			return m.addStep(step{key: reflect.ValueOf(i)})
 		}
 	}
 	return nil
 }
 
-func (c comparison) entries(a, b reflect.Value) *mismatch {
+func (c comparison) compareEntries(a, b reflect.Value) *mismatch {
 	if a.IsValid() != b.IsValid() {
 		return &mismatch{a: addressable(a), b: addressable(b), entry: true}
 	}
 	return c.compare(addressable(a), addressable(b))
 }
 
-// maps returns the mismatch whose key has the first text, so that the result does
+// compareMaps returns the mismatch whose key has the first text, so that the result does
 // not depend on the order of iteration.
-func (c comparison) maps(a, b reflect.Value) (first *mismatch) {
+func (c comparison) compareMaps(a, b reflect.Value) (first *mismatch) {
 	var firstText string
 	note := func(key reflect.Value, m *mismatch) {
 		if m == nil {
 			return
 		}
-		if s := typed(key, text(addressable(key), nil)); first == nil || s < firstText {
-			first, firstText = m.inside(step{key: key}), s
+		if s := withTypeName(key, text(addressable(key), nil)); first == nil || s < firstText {
+			first, firstText = m.addStep(step{key: key}), s
 		}
 	}
 	for key, x := range a.Seq2() {
 		if key.Equal(key) { // NaN cannot be looked up
-			note(key, c.entries(x, b.MapIndex(key)))
+			note(key, c.compareEntries(x, b.MapIndex(key)))
 		}
 	}
 
@@ -298,7 +298,7 @@ func (c comparison) maps(a, b reflect.Value) (first *mismatch) {
 	}
 	for key, y := range b.Seq2() {
 		if key.Equal(key) && !a.MapIndex(key).IsValid() {
-			note(key, c.entries(reflect.Value{}, y))
+			note(key, c.compareEntries(reflect.Value{}, y))
 		}
 	}
 	return first
@@ -316,7 +316,7 @@ func equalByType(a, b reflect.Value) (same, known bool) {
 	}
 	if x, ok := reflect.TypeAssert[json.RawMessage](a); ok {
 		y, _ := reflect.TypeAssert[json.RawMessage](b)
-		return bytes.Equal(plain(x), plain(y)), true
+		return bytes.Equal(normalizeJSON(x), normalizeJSON(y)), true
 	}
 
 	if a.Kind() == reflect.Pointer {
@@ -331,26 +331,26 @@ func equalByType(a, b reflect.Value) (same, known bool) {
 		return errX == nil && errY == nil && bytes.Equal(x, y), true
 	}
 
-	if a.Type().PkgPath() == "" || !opaque(a.Type()) {
+	if a.Type().PkgPath() == "" || !isOpaque(a.Type()) {
 		return false, false
 	}
 	for _, pair := range [][2]reflect.Value{{a, b}, {a.Addr(), b.Addr()}} {
-		if m := pair[0].MethodByName("Equal"); m.IsValid() && compares(m.Type(), pair[1].Type(), reflect.Bool) {
+		if m := pair[0].MethodByName("Equal"); m.IsValid() && isComparisonMethod(m.Type(), pair[1].Type(), reflect.Bool) {
 			return m.Call(pair[1:])[0].Bool(), true
 		}
-		if m := pair[0].MethodByName("Cmp"); m.IsValid() && compares(m.Type(), pair[1].Type(), reflect.Int) {
+		if m := pair[0].MethodByName("Cmp"); m.IsValid() && isComparisonMethod(m.Type(), pair[1].Type(), reflect.Int) {
 			return m.Call(pair[1:])[0].Int() == 0, true
 		}
 	}
 	return false, false
 }
 
-func compares(method, with reflect.Type, result reflect.Kind) bool {
+func isComparisonMethod(method, with reflect.Type, result reflect.Kind) bool {
 	return method.NumIn() == 1 && method.In(0) == with && method.NumOut() == 1 && method.Out(0).Kind() == result
 }
 
-// opaque reports whether a type has no exported fields.
-func opaque(typ reflect.Type) bool {
+// isOpaque reports whether a type has no exported fields.
+func isOpaque(typ reflect.Type) bool {
 	if typ.Kind() != reflect.Struct {
 		return true
 	}
@@ -362,8 +362,8 @@ func opaque(typ reflect.Type) bool {
 	return typ.NumField() > 0
 }
 
-// plain returns a JSON text in the format of encoding/json.
-func plain(raw json.RawMessage) []byte {
+// normalizeJSON returns a JSON text in the format of encoding/json.
+func normalizeJSON(raw json.RawMessage) []byte {
 	if b, err := json.Marshal(raw); err == nil {
 		return b
 	}

@@ -38,16 +38,16 @@ func text(v reflect.Value, at reflect.Type) string {
 	if !v.IsValid() {
 		return "nil"
 	}
-	w := writer{home: home(v.Type())}
-	w.value(v, at, 0)
+	w := writer{home: packageOf(v.Type())}
+	w.writeValue(v, at, 0)
 	if w.Len() <= maxText {
 		return w.String()
 	}
 	return strings.ToValidUTF8(w.String()[:maxText], "") + "…"
 }
 
-// home returns the package of a type, or that of its elements.
-func home(typ reflect.Type) string {
+// packageOf returns the package of a type, or that of its elements.
+func packageOf(typ reflect.Type) string {
 	for typ.PkgPath() == "" {
 		switch typ.Kind() { // all others have no package
 		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
@@ -70,8 +70,8 @@ type writer struct {
 
 func (w *writer) printf(format string, args ...any) { _, _ = fmt.Fprintf(w, format, args...) }
 
-// name returns the name of a type, as written in the package home.
-func (w *writer) name(typ reflect.Type) string {
+// typeName returns the name of a type, as written in the package home.
+func (w *writer) typeName(typ reflect.Type) string {
 	if typ.Name() != "" {
 		if _, name, ok := strings.Cut(typ.String(), "."); ok && typ.PkgPath() == w.home {
 			return name
@@ -81,25 +81,25 @@ func (w *writer) name(typ reflect.Type) string {
 
 	switch typ.Kind() { // all others are written unchanged
 	case reflect.Pointer:
-		return "*" + w.name(typ.Elem())
+		return "*" + w.typeName(typ.Elem())
 	case reflect.Slice:
-		return "[]" + w.name(typ.Elem())
+		return "[]" + w.typeName(typ.Elem())
 	case reflect.Array:
-		return fmt.Sprintf("[%d]%s", typ.Len(), w.name(typ.Elem()))
+		return fmt.Sprintf("[%d]%s", typ.Len(), w.typeName(typ.Elem()))
 	case reflect.Map:
-		return fmt.Sprintf("map[%s]%s", w.name(typ.Key()), w.name(typ.Elem()))
+		return fmt.Sprintf("map[%s]%s", w.typeName(typ.Key()), w.typeName(typ.Elem()))
 	}
 	return strings.NewReplacer("interface {}", "any", "struct {", "struct{").Replace(typ.String())
 }
 
-// value writes v, see text.
-func (w *writer) value(v reflect.Value, at reflect.Type, depth int) {
+// writeValue writes v, see text.
+func (w *writer) writeValue(v reflect.Value, at reflect.Type, depth int) {
 	typ := v.Type()
 	if depth > maxDepth || w.Len() > maxText {
 		w.WriteString("…")
 		return
 	}
-	if w.known(v) {
+	if w.writeWellKnown(v) {
 		return
 	}
 
@@ -109,11 +109,11 @@ func (w *writer) value(v reflect.Value, at reflect.Type, depth int) {
 			w.WriteString("nil")
 			return
 		}
-		w.value(addressable(v.Elem()), nil, depth+1)
+		w.writeValue(addressable(v.Elem()), nil, depth+1)
 	case reflect.Pointer:
-		w.pointer(v, at, depth)
+		w.writePointer(v, at, depth)
 	case reflect.Struct:
-		w.open(typ, at)
+		w.openLiteral(typ, at)
 		first := true
 		for i := range v.NumField() {
 			f := field(v, i)
@@ -125,7 +125,7 @@ func (w *writer) value(v reflect.Value, at reflect.Type, depth int) {
 			}
 			first = false
 			w.WriteString(typ.Field(i).Name + ": ")
-			w.value(f, f.Type(), depth+1)
+			w.writeValue(f, f.Type(), depth+1)
 		}
 		w.WriteString("}")
 	case reflect.Slice, reflect.Array:
@@ -133,12 +133,12 @@ func (w *writer) value(v reflect.Value, at reflect.Type, depth int) {
 			w.WriteString("nil")
 			return
 		}
-		w.open(typ, at)
+		w.openLiteral(typ, at)
 		for i := range v.Len() {
 			if i > 0 {
 				w.WriteString(", ")
 			}
-			w.item(v.Index(i), typ.Elem(), depth)
+			w.writeItem(v.Index(i), typ.Elem(), depth)
 		}
 		w.WriteString("}")
 	case reflect.Map:
@@ -146,40 +146,40 @@ func (w *writer) value(v reflect.Value, at reflect.Type, depth int) {
 			w.WriteString("nil")
 			return
 		}
-		w.open(typ, at)
+		w.openLiteral(typ, at)
 		for i, k := range sortedKeys(v) {
 			if i > 0 {
 				w.WriteString(", ")
 			}
-			w.item(addressable(k), typ.Key(), depth)
+			w.writeItem(addressable(k), typ.Key(), depth)
 			w.WriteString(": ")
-			w.item(addressable(v.MapIndex(k)), typ.Elem(), depth)
+			w.writeItem(addressable(v.MapIndex(k)), typ.Elem(), depth)
 		}
 		w.WriteString("}")
 	case reflect.String:
-		w.basic(typ, at, reflect.TypeFor[string](), quote(v.String()))
+		w.writeConstant(typ, at, reflect.TypeFor[string](), quote(v.String()))
 	case reflect.Bool:
-		w.basic(typ, at, reflect.TypeFor[bool](), strconv.FormatBool(v.Bool()))
+		w.writeConstant(typ, at, reflect.TypeFor[bool](), strconv.FormatBool(v.Bool()))
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		w.basic(typ, at, reflect.TypeFor[int](), strconv.FormatInt(v.Int(), 10))
+		w.writeConstant(typ, at, reflect.TypeFor[int](), strconv.FormatInt(v.Int(), 10))
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Uintptr:
-		w.basic(typ, at, nil, strconv.FormatUint(v.Uint(), 10))
+		w.writeConstant(typ, at, nil, strconv.FormatUint(v.Uint(), 10))
 	case reflect.Float32, reflect.Float64:
 		number := strconv.FormatFloat(v.Float(), 'g', -1, typ.Bits())
 		usual := reflect.TypeFor[float64]()
 		if !strings.ContainsAny(number, ".eNI") { // without a point it would be an int
 			usual = nil
 		}
-		w.basic(typ, at, usual, number)
+		w.writeConstant(typ, at, usual, number)
 	default:
 		w.printf("%#v", v.Interface())
 	}
 }
 
-// open begins a literal. Within a list or a map of its type, it omits the name.
-func (w *writer) open(typ, at reflect.Type) {
+// openLiteral begins a literal. Within a list or a map of its type, it omits the name.
+func (w *writer) openLiteral(typ, at reflect.Type) {
 	if at != elided {
-		w.WriteString(w.name(typ))
+		w.WriteString(w.typeName(typ))
 	}
 	w.WriteString("{")
 }
@@ -187,8 +187,8 @@ func (w *writer) open(typ, at reflect.Type) {
 // elided is the type of an item whose name is omitted, because the list or map around it shows it.
 var elided = reflect.TypeFor[struct{ elided struct{} }]() //nolint:gochecknoglobals // a mark
 
-// item writes an item of a list or a map.
-func (w *writer) item(v reflect.Value, typ reflect.Type, depth int) {
+// writeItem writes an item of a list or a map.
+func (w *writer) writeItem(v reflect.Value, typ reflect.Type, depth int) {
 	at := typ
 	switch typ.Kind() { // the names of all others cannot be omitted
 	case reflect.Struct, reflect.Slice, reflect.Array, reflect.Map:
@@ -198,15 +198,15 @@ func (w *writer) item(v reflect.Value, typ reflect.Type, depth int) {
 			at = elided
 		}
 	}
-	w.value(addressable(v), at, depth+1)
+	w.writeValue(addressable(v), at, depth+1)
 }
 
-func (w *writer) pointer(v reflect.Value, at reflect.Type, depth int) {
+func (w *writer) writePointer(v reflect.Value, at reflect.Type, depth int) {
 	if v.IsNil() {
 		if at == v.Type() {
 			w.WriteString("nil")
 		} else {
-			w.printf("(%s)(nil)", w.name(v.Type()))
+			w.printf("(%s)(nil)", w.typeName(v.Type()))
 		}
 		return
 	}
@@ -216,21 +216,21 @@ func (w *writer) pointer(v reflect.Value, at reflect.Type, depth int) {
 		if at != elided {
 			w.WriteString("&")
 		}
-		w.value(e, at, depth+1)
+		w.writeValue(e, at, depth+1)
 	default:
 		w.WriteString("new(")
-		w.value(e, nil, depth+1)
+		w.writeValue(e, nil, depth+1)
 		w.WriteString(")")
 	}
 }
 
-// basic writes a constant. It adds the type unless the context or the constant shows it.
-func (w *writer) basic(typ, at, usual reflect.Type, constant string) {
+// writeConstant writes a constant. It adds the type unless the context or the constant shows it.
+func (w *writer) writeConstant(typ, at, usual reflect.Type, constant string) {
 	if typ == at || typ == usual {
 		w.WriteString(constant)
 		return
 	}
-	w.printf("%s(%s)", w.name(typ), constant)
+	w.printf("%s(%s)", w.typeName(typ), constant)
 }
 
 // quote returns a string literal, without escapes if possible.
@@ -241,14 +241,14 @@ func quote(s string) string {
 	return strconv.Quote(s)
 }
 
-// known writes values of types with a common text form, and reports whether v is one.
-func (w *writer) known(v reflect.Value) bool {
+// writeWellKnown writes values of types with a common text form, and reports whether v is one.
+func (w *writer) writeWellKnown(v reflect.Value) bool {
 	switch x := v.Interface().(type) {
 	case time.Time:
-		w.WriteString(moment(x))
+		w.WriteString(formatTime(x))
 		return true
 	case time.Duration:
-		w.WriteString(duration(x))
+		w.WriteString(formatDuration(x))
 		return true
 	case json.RawMessage:
 		if x == nil {
@@ -266,31 +266,31 @@ func (w *writer) known(v reflect.Value) bool {
 
 	if v.Kind() == reflect.Pointer && !v.IsNil() {
 		if _, ok, _ := codec.AppendMessage(nil, v.Interface()); ok {
-			w.printf("&%s{%v}", w.name(v.Type().Elem()), v.Interface())
+			w.printf("&%s{%v}", w.typeName(v.Type().Elem()), v.Interface())
 			return true
 		}
 	}
 
-	if v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface || !opaque(v.Type()) {
+	if v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface || !isOpaque(v.Type()) {
 		return false
 	}
 	if m, ok := reflect.TypeAssert[encoding.TextMarshaler](v.Addr()); ok {
 		if b, err := m.MarshalText(); err == nil {
-			w.printf("%s(%s)", w.name(v.Type()), quote(string(b)))
+			w.printf("%s(%s)", w.typeName(v.Type()), quote(string(b)))
 			return true
 		}
 	}
 
 	if m, ok := reflect.TypeAssert[json.Marshaler](v.Addr()); ok {
 		if b, err := m.MarshalJSON(); err == nil {
-			w.printf("%s(%s)", w.name(v.Type()), b)
+			w.printf("%s(%s)", w.typeName(v.Type()), b)
 			return true
 		}
 	}
 	return false
 }
 
-func moment(t time.Time) string {
+func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return "time.Time{}"
 	}
@@ -301,7 +301,7 @@ func moment(t time.Time) string {
 	return fmt.Sprintf("time.Date(%d, %d, %d, %d, %d, %d, %d, %s)", t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), zone)
 }
 
-func duration(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	for _, unit := range []struct {
 		name string
 		d    time.Duration
@@ -317,7 +317,7 @@ func duration(d time.Duration) string {
 func sortedKeys(m reflect.Value) []reflect.Value {
 	byText := map[string]reflect.Value{}
 	for _, k := range m.MapKeys() {
-		byText[typed(k, text(addressable(k), nil))] = k
+		byText[withTypeName(k, text(addressable(k), nil))] = k
 	}
 	var out []reflect.Value
 	for _, name := range slices.Sorted(maps.Keys(byText)) {

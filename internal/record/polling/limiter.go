@@ -58,7 +58,7 @@ type Limiter struct {
 
 // Limiter returns the node's limiter, or nil if store can poll all slices with one request.
 func (ps *Pollers) Limiter(store journal.Journal, log *slog.Logger) *Limiter {
-	if _, ok := innermost(store).(journal.SlicesTailer); ok {
+	if _, ok := innermostStore(store).(journal.SlicesTailer); ok {
 		return nil
 	}
 	ps.limiter.CompareAndSwap(nil, &Limiter{log: log, turn: make(chan struct{}, 1), fastest: timeout, slowness: newSlowness()})
@@ -129,15 +129,15 @@ func (l *Limiter) Measure(ctx context.Context) (_ context.Context, done func(err
 	}
 	began, throttled := time.Now(), new(atomic.Bool)
 	return context.WithValue(ctx, throttledKey{}, throttled), func(err error) {
-		if l.adjust(began, throttled.Load(), err) {
+		if l.adjustGap(began, throttled.Load(), err) {
 			l.log.WarnContext(ctx, "projections poll less often because the store is slow or throttled: events without a notification are delayed, even beyond PollTo if polls are throttled or slow the store down",
 				slog.Bool("throttled", throttled.Load()), slog.Duration("took", time.Since(began)), slog.Duration("poll_interval", l.currentGap()))
 		}
 	}
 }
 
-// adjust changes the gap after a poll, and reports whether a warning is due.
-func (l *Limiter) adjust(began time.Time, throttled bool, err error) (warn bool) {
+// adjustGap changes the gap after a poll, and reports whether a warning is due.
+func (l *Limiter) adjustGap(began time.Time, throttled bool, err error) (warn bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	took := time.Since(began)

@@ -48,7 +48,7 @@ type Pollers struct {
 // For returns the poller for an entity type in a store. Wrappers around the same store share a poller. For returns
 // nil if the store reads each slice separately.
 func (ps *Pollers) For(store journal.Journal, entityType string) *Poller {
-	inner := innermost(store)
+	inner := innermostStore(store)
 	if _, ok := inner.(journal.SlicesTailer); !ok {
 		return nil
 	}
@@ -65,9 +65,9 @@ func (ps *Pollers) For(store journal.Journal, entityType string) *Poller {
 	return p
 }
 
-func innermost(store journal.Journal) journal.Journal {
+func innermostStore(store journal.Journal) journal.Journal {
 	if wrapper, ok := store.(interface{ Unwrap() journal.Journal }); ok {
-		return innermost(wrapper.Unwrap())
+		return innermostStore(wrapper.Unwrap())
 	}
 	return store
 }

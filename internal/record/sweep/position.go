@@ -92,13 +92,13 @@ func (p *position) postpone(c Candidate, why reason, now time.Time) bool {
 	case len(p.Postponed) < 2*maxPostponed && (why == unanswered || len(p.Postponed)-n < maxPostponed):
 		p.Postponed = append(p.Postponed, postponed{c, why})
 	default:
-		p.overflow(c, why, now)
+		p.scheduleRewind(c, why, now)
 	}
 	return true
 }
 
-// overflow arranges for a candidate to be read again.
-func (p *position) overflow(c Candidate, why reason, now time.Time) {
+// scheduleRewind arranges for a candidate to be read again.
+func (p *position) scheduleRewind(c Candidate, why reason, now time.Time) {
 	if p.Rewind == nil {
 		p.Rewind = &rewind{To: p.cursor, Oldest: c.Time, Since: now}
 	}
@@ -110,8 +110,8 @@ func (p *position) overflow(c Candidate, why reason, now time.Time) {
 	}
 }
 
-// resolve removes a candidate and the earlier ones of its entity from the list.
-func (p *position) resolve(c Candidate) {
+// removePostponed removes a candidate and the earlier ones of its entity from the list.
+func (p *position) removePostponed(c Candidate) {
 	p.Postponed = slices.DeleteFunc(p.Postponed, func(o postponed) bool { return o.ID == c.ID && o.Seq <= c.Seq })
 }
 
@@ -144,7 +144,7 @@ func (p *position) advance(page *journal.TailPage, latest time.Time) {
 	}
 }
 
-// rules are the inputs of plan, apart from the position and the events.
+// rules are the inputs of planPage, apart from the position and the events.
 type rules struct {
 	now   time.Time
 	after time.Duration
@@ -173,8 +173,8 @@ func (p *plan) isBackdated(t time.Time, r *rules) bool {
 	return r.emptyAt.Sub(t) > clockTolerance || (!p.floor.After(p.latest) && p.latest.Sub(t) > max(r.after, clockTolerance))
 }
 
-// plan decides how many events of a page can be passed.
-func (p *position) plan(events []journal.Tailed, r *rules) plan {
+// planPage decides how many events of a page can be passed.
+func (p *position) planPage(events []journal.Tailed, r *rules) plan {
 	out, index := plan{latest: p.Latest, floor: p.Floor}, map[string]int{}
 	if out.floor.After(r.now) {
 		out.floor = r.now

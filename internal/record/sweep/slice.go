@@ -125,7 +125,7 @@ func (x *slice) work(ctx context.Context) (more bool, _ *obstacleError) {
 			return false, storeError(err)
 		}
 	}
-	if obstacle := x.retry(ctx); obstacle != nil {
+	if obstacle := x.retryPostponed(ctx); obstacle != nil {
 		return false, obstacle
 	}
 	for range pagesPerVisit {
@@ -147,8 +147,8 @@ func (x *slice) rewindIfDue() bool {
 	return true
 }
 
-// retry tries the postponed candidates that are due.
-func (x *slice) retry(ctx context.Context) *obstacleError {
+// retryPostponed tries the postponed candidates that are due.
+func (x *slice) retryPostponed(ctx context.Context) *obstacleError {
 	now := x.now()
 	if now.Sub(x.retried).Abs() < x.cfg.Retry {
 		return nil
@@ -185,10 +185,10 @@ func (x *slice) step(ctx context.Context) (more bool, _ *obstacleError) {
 		}
 	}
 
-	plan := x.plan(page.Events, &rules{now: now, after: x.cfg.After, imported: x.origin.imported, emptyAt: x.emptyAt, choose: x.cfg.Select})
+	plan := x.planPage(page.Events, &rules{now: now, after: x.cfg.After, imported: x.origin.imported, emptyAt: x.emptyAt, choose: x.cfg.Select})
 	switch {
 	case plan.passed == len(page.Events):
-		return x.pass(ctx, &page, &plan, now)
+		return x.passPage(ctx, &page, &plan, now)
 	case plan.passed > 0: // only the end of a page has an offset
 		x.limit, x.cut = plan.passed, true
 		return true, nil
@@ -202,8 +202,8 @@ func (x *slice) step(ctx context.Context) (more bool, _ *obstacleError) {
 	return false, nil
 }
 
-// pass handles the candidates of a page, and moves the cursor past it.
-func (x *slice) pass(ctx context.Context, page *journal.TailPage, plan *plan, now time.Time) (more bool, _ *obstacleError) {
+// passPage handles the candidates of a page, and moves the cursor past it.
+func (x *slice) passPage(ctx context.Context, page *journal.TailPage, plan *plan, now time.Time) (more bool, _ *obstacleError) {
 	due := slices.DeleteFunc(plan.candidates, func(c Candidate) bool {
 		return !c.Time.Add(x.cfg.After).Before(now) && x.postpone(c, early, now)
 	})
@@ -268,7 +268,7 @@ func (x *slice) deleteGroup(ctx context.Context, group []Candidate, now time.Tim
 		}
 
 		if errs[i] == nil {
-			x.resolve(c)
+			x.removePostponed(c)
 			continue
 		}
 		why := unanswered

@@ -69,13 +69,13 @@ func (s *Sweep) Run(ctx context.Context, l sharding.Local) {
 		return
 	}
 	for delay := s.cfg.First; wait.Sleep(ctx, delay); {
-		s.adopt(l)
-		delay = s.round(ctx)
+		s.updateSlices(l)
+		delay = s.runRound(ctx)
 	}
 }
 
-// adopt updates the set of slices that this node sweeps.
-func (s *Sweep) adopt(l sharding.Local) {
+// updateSlices updates the set of slices that this node sweeps.
+func (s *Sweep) updateSlices(l sharding.Local) {
 	hosted := map[int]sharding.LocalShard{}
 	for shard := range l.Hosted() {
 		if shard.Shard < journal.Slices {
@@ -96,8 +96,8 @@ func (s *Sweep) adopt(l sharding.Local) {
 	}
 }
 
-// round visits each slice that may have work, and returns the delay before the next round.
-func (s *Sweep) round(ctx context.Context) time.Duration {
+// runRound visits each slice that may have work, and returns the delay before the next round.
+func (s *Sweep) runRound(ctx context.Context) time.Duration {
 	delay := s.cfg.Every
 	for _, x := range s.owned {
 		if x == nil || ctx.Err() != nil {

@@ -56,10 +56,10 @@ func (m *memory) Open(ctx context.Context, s sharding.LocalShard) ([]string, sha
 	r := &shardMemory{memory: m, shard: s, record: m.logs.Log(m.store, s.Shard, shardlog.Assignment{Generation: s.Generation, Epoch: s.Epoch})}
 	err := r.load(ctx)
 	if err == nil {
-		err = r.takeOver(ctx)
+		err = r.adoptRemovedShards(ctx)
 	}
 	if err != nil {
-		return nil, nil, r.failed(err)
+		return nil, nil, r.stopIfFenced(err)
 	}
 	return slices.Sorted(maps.Keys(r.set.ids)), r, nil
 }
@@ -81,8 +81,8 @@ func (r *shardMemory) load(ctx context.Context) error {
 	return nil
 }
 
-// takeOver adds the records of shards that the type no longer has. The region starts each entity in its current shard.
-func (r *shardMemory) takeOver(ctx context.Context) error {
+// adoptRemovedShards adds the records of shards that the type no longer has. The region starts each entity in its current shard.
+func (r *shardMemory) adoptRemovedShards(ctx context.Context) error {
 	former, err := r.record.Removed(ctx)
 	if err != nil {
 		return err
@@ -111,8 +111,8 @@ func (r *shardMemory) takeOver(ctx context.Context) error {
 	return nil
 }
 
-// failed stops the shard if the store has fenced it.
-func (r *shardMemory) failed(err error) error {
+// stopIfFenced stops the shard if the store has fenced it.
+func (r *shardMemory) stopIfFenced(err error) error {
 	if fenced, ok := errors.AsType[*journal.FencedError](err); ok {
 		r.shard.Stop(fenced)
 	}
@@ -124,7 +124,7 @@ func (r *shardMemory) Record(ctx context.Context, starts, stops []string) error 
 	if !r.record.IsOpen() {
 		// The result of a write was unknown. With the new token, the journal is final.
 		if err := r.load(ctx); err != nil {
-			return r.failed(err)
+			return r.stopIfFenced(err)
 		}
 	}
 
@@ -149,7 +149,7 @@ func (r *shardMemory) Record(ctx context.Context, starts, stops []string) error 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeio.DefaultTimeout)
 	defer cancel()
 	if err := r.record.Add(ctx, []journal.Event{{Type: eventType, Version: 1, Payload: encodeSet(r.shards, starts, stops)}}); err != nil {
-		return r.failed(err)
+		return r.stopIfFenced(err)
 	}
 
 	r.set.apply(starts, stops)

@@ -46,8 +46,8 @@ func retryAt(now int64, failures int) int64 {
 	return now + retry.After(failures).Milliseconds()
 }
 
-// streak returns the failures of an entity, and starts a series if there is none. mu must be held.
-func (x *Index) streak(id string) *streak {
+// ensureStreak returns the failures of an entity, and starts a series if there is none. mu must be held.
+func (x *Index) ensureStreak(id string) *streak {
 	s := x.failing[id]
 	if s == nil {
 		s = &streak{since: time.Now(), reminders: map[ID]backoff{}}
@@ -83,24 +83,24 @@ func (x *Index) Pick(id string, pending []ID, now int64) (next int, ok bool) {
 
 // Fail postpones one of an entity's pending reminders, so that the others can overtake it.
 func (x *Index) Fail(id string, r ID, pending []ID) {
-	x.fail(id, r, x.scheduler.cfg.Now().UnixMilli())
-	x.scheduler.wakeFor(x.schedule(id, pending))
+	x.recordFailure(id, r, x.scheduler.cfg.Now().UnixMilli())
+	x.scheduler.wakeFor(x.scheduleRetry(id, pending))
 }
 
-// fail starts or extends the backoff of a reminder.
-func (x *Index) fail(id string, r ID, now int64) {
+// recordFailure starts or extends the backoff of a reminder.
+func (x *Index) recordFailure(id string, r ID, now int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.entries[id] != nil {
-		failed := x.streak(id).reminders
+		failed := x.ensureStreak(id).reminders
 		n := failed[r].failures + 1
 		failed[r] = backoff{n, retryAt(now, n)}
 	}
 }
 
-// schedule forgets the failures of reminders that are no longer pending. If others remain, it sets
+// scheduleRetry forgets the failures of reminders that are no longer pending. If others remain, it sets
 // the time of the entity's next call. It returns that time, or Never if no failures remain.
-func (x *Index) schedule(id string, pending []ID) (next int64) {
+func (x *Index) scheduleRetry(id string, pending []ID) (next int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	e, s := x.entries[id], x.failing[id]
@@ -141,7 +141,7 @@ func (x *Index) isFailing(id string) bool {
 // Reschedule updates the backoffs after an entity's due reminders have run. It calls pending only if some have failed.
 func (r *Scheduler) Reschedule(a *sharding.Activation, pending func() []ID) {
 	if x := r.Index(a); x.isFailing(a.ID) {
-		r.wakeFor(x.schedule(a.ID, pending()))
+		r.wakeFor(x.scheduleRetry(a.ID, pending()))
 	}
 }
 
@@ -153,8 +153,8 @@ func (r *Scheduler) Recheck(a *sharding.Activation) {
 	defer x.mu.Unlock()
 	if e, s := x.entries[a.ID], x.failing[a.ID]; e != nil && s != nil && len(s.reminders) > 0 {
 		e.notBefore = min(e.notBefore, retryAt(r.cfg.Now().UnixMilli(), 1))
-		x.next = min(x.next, e.at())
-		r.wakeFor(e.at())
+		x.next = min(x.next, e.callTime())
+		r.wakeFor(e.callTime())
 	}
 }
 

@@ -77,7 +77,7 @@ func TestAnIndexRefusesAnEntityTooMany(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range MaxIndexed {
-		x.entry(string(rune(i + 1000)))
+		x.ensureEntry(string(rune(i + 1000)))
 	}
 	err := x.recordDue(t.Context(), "node", "one more", 1, false)
 	if err == nil || len(x.entries) != MaxIndexed {

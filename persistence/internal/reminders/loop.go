@@ -37,7 +37,7 @@ func (r *Scheduler) Run(ctx context.Context, l sharding.Local) {
 			return
 		case <-rest.C:
 		}
-		timer.Reset(f.round(ctx))
+		timer.Reset(f.runRound(ctx))
 		rest.Reset(roundEvery)
 	}
 }
@@ -81,12 +81,12 @@ type overdue struct {
 	since int64
 }
 
-// round checks the reminders of all shards of the node, and returns when to do so again.
-func (f *firing) round(ctx context.Context) time.Duration {
+// runRound checks the reminders of all shards of the node, and returns when to do so again.
+func (f *firing) runRound(ctx context.Context) time.Duration {
 	f.planned.Store(Never) // a reminder that is recorded during the round wakes it again
 	f.full.Store(false)
 	now := f.cfg.Now()
-	if f.local.Served() != f.served || !within(now, f.polled, f.poll) {
+	if f.local.Served() != f.served || !isWithin(now, f.polled, f.poll) {
 		f.pollHosted(now)
 	}
 
@@ -126,8 +126,8 @@ func (f *firing) checkIndexes(ctx context.Context, now time.Time) (due []overdue
 		loaded, at := x.loaded, x.next
 		idle = idle && loaded && !x.busy && len(x.stale) == 0 && at > now.UnixMilli()
 		// A clock that was set back must not delay the write.
-		keep := !loaded || (len(x.stale) > 0 && !within(now, x.written, flushAfter+flushYields*f.cfg.Timeout.Delay()))
-		keep = keep && !x.busy && !within(now, x.retry, FirstRetry)
+		keep := !loaded || (len(x.stale) > 0 && !isWithin(now, x.written, flushAfter+flushYields*f.cfg.Timeout.Delay()))
+		keep = keep && !x.busy && !isWithin(now, x.retry, FirstRetry)
 		x.mu.Unlock()
 		if loaded && !keep && at > now.UnixMilli() {
 			next = min(next, at)
@@ -155,7 +155,7 @@ func (f *firing) checkIndexes(ctx context.Context, now time.Time) (due []overdue
 func (f *firing) pollHosted(now time.Time) {
 	moved := f.local.Served() != f.served || f.local.Withdrawn() != f.withdrawn
 	sessionLost := len(f.hosted) > 0 && !f.hosted[0].Valid()
-	if f.added.Swap(false) || moved || sessionLost || f.partial || !within(now, f.scanned, rescanEvery) {
+	if f.added.Swap(false) || moved || sessionLost || f.partial || !isWithin(now, f.scanned, rescanEvery) {
 		f.findHosted(now)
 	}
 	switch {
@@ -186,11 +186,11 @@ func (f *firing) findHosted(now time.Time) {
 		}
 		f.hosted = append(f.hosted, hosted{s, x})
 	}
-	f.forget(known)
+	f.dropUnhosted(known)
 }
 
-// within reports whether now is less than d after t.
-func within(now, t time.Time, d time.Duration) bool {
+// isWithin reports whether now is less than d after t.
+func isWithin(now, t time.Time, d time.Duration) bool {
 	since := now.Sub(t)
 	return since >= 0 && since < d
 }
@@ -267,8 +267,8 @@ func (f *firing) fire(ctx context.Context, x *Index, id string) {
 	})
 }
 
-// forget drops the indexes of shards that the node no longer has.
-func (f *firing) forget(hosted map[int]*Index) {
+// dropUnhosted drops the indexes of shards that the node no longer has.
+func (f *firing) dropUnhosted(hosted map[int]*Index) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for shard, x := range f.shards {

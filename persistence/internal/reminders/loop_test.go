@@ -56,7 +56,7 @@ func newLoopRig(t *testing.T) *loopRig {
 func (r *loopRig) polls(n int) {
 	for range n {
 		shardtest.Elapse(remindPoll)
-		r.round(r.t.Context())
+		r.runRound(r.t.Context())
 		synctest.Wait()
 	}
 }

@@ -135,8 +135,8 @@ func (r *Scheduler) index(shard int, a shardlog.Assignment) *Index {
 	return x
 }
 
-// newer reports whether the shard has been reassigned since a was activated.
-func (r *Scheduler) newer(a *sharding.Activation) bool {
+// isReassigned reports whether the shard has been reassigned since a was activated.
+func (r *Scheduler) isReassigned(a *sharding.Activation) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	x := r.shards[a.Shard]
@@ -156,7 +156,7 @@ func (r *Scheduler) RecordDue(ctx context.Context, a *sharding.Activation, due i
 			break
 		}
 		// A newer assignment may have read the index before this write.
-		if r.Index(a) == x || r.newer(a) {
+		if r.Index(a) == x || r.isReassigned(a) {
 			return nil
 		}
 	}

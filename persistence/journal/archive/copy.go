@@ -93,8 +93,8 @@ func newCopier(ctx context.Context, from, to Store, o Options, live bool) (c *co
 	if c.clusters, c.types, err = checkSource(ctx, from, o.Force || live); err != nil {
 		return nil, err
 	}
-	c.running = live || alive("source", c.clusters) != nil
-	if c.omit, err = omitted(ctx, from); err != nil {
+	c.running = live || checkStopped("source", c.clusters) != nil
+	if c.omit, err = omitFilter(ctx, from); err != nil {
 		return nil, err
 	}
 	if c.row, err = to.ReadClaim(ctx, importRow); err != nil {
@@ -108,7 +108,7 @@ func newCopier(ctx context.Context, from, to Store, o Options, live bool) (c *co
 func (c *copier) closeTarget(ctx context.Context, move bool) error {
 	c.fresh = c.state.ID == "" || len(c.row.Voters) == 0
 	if c.fresh {
-		if err := empty(ctx, c.to.s); err != nil {
+		if err := checkEmpty(ctx, c.to.s); err != nil {
 			return err
 		}
 	}
@@ -117,9 +117,9 @@ func (c *copier) closeTarget(ctx context.Context, move bool) error {
 	if err != nil {
 		return err
 	}
-	c.to.clusters(c.clusters, present)
+	c.to.setClusters(c.clusters, present)
 	if c.fresh {
-		if err := alive("target", present); err != nil && !c.opts.Force {
+		if err := checkStopped("target", present); err != nil && !c.opts.Force {
 			return err
 		}
 		c.state, c.row.Generation = copyState{ID: rand.Text()}, c.to.generation
@@ -147,7 +147,7 @@ func (c *copier) closeTarget(ctx context.Context, move bool) error {
 	if move {
 		c.row.Voters = []string{mark.MovingVoter}
 	}
-	if err := c.save(ctx); err != nil {
+	if err := c.saveState(ctx); err != nil {
 		return err
 	}
 	return c.to.setVoters(ctx, c.to.names, []string{absentVoter})
@@ -179,8 +179,8 @@ func (c *copier) checkResumable(present []Cluster, move bool) error {
 	return nil
 }
 
-// save stores the state. It fails if another copy has taken over the target.
-func (c *copier) save(ctx context.Context) error {
+// saveState stores the state. It fails if another copy has taken over the target.
+func (c *copier) saveState(ctx context.Context) error {
 	text, _ := json.Marshal(c.state) // cannot fail
 	c.row.Owner = string(text)
 	row, swapped, err := c.to.s.SwapClaim(ctx, importRow, c.row.Version, c.row)
@@ -235,14 +235,14 @@ func (c *copier) finish(ctx context.Context) error {
 	if err := c.to.storeRows(ctx, append(ownerRows(c.types), carried...)); err != nil {
 		return err
 	}
-	if err := c.save(ctx); err != nil { // confirms that this copy still owns the target
+	if err := c.saveState(ctx); err != nil { // confirms that this copy still owns the target
 		return err
 	}
 	if err := c.to.setVoters(ctx, c.to.names, nil); err != nil {
 		return err
 	}
 	c.row.Voters = nil
-	return c.save(ctx)
+	return c.saveState(ctx)
 }
 
 // lastPass compares every stream at least once since the source has stopped.
@@ -256,11 +256,11 @@ func (c *copier) lastPass(ctx context.Context) error {
 	}
 
 	skips := len(c.state.Cursor) > 0
-	if _, err := c.pass(ctx, stopped); err != nil {
+	if _, err := c.runPass(ctx, stopped); err != nil {
 		return err
 	}
 	if skips && stopped != "" && stopped == c.state.Stopped {
-		for st, err := range streams(ctx, c.from) { // the skipped streams may include positions
+		for st, err := range listStreams(ctx, c.from) { // the skipped streams may include positions
 			if err != nil {
 				return err
 			}
@@ -269,7 +269,7 @@ func (c *copier) lastPass(ctx context.Context) error {
 			}
 		}
 	} else if skips {
-		if _, err := c.pass(ctx, stopped); err != nil {
+		if _, err := c.runPass(ctx, stopped); err != nil {
 			return err
 		}
 	}
@@ -277,7 +277,7 @@ func (c *copier) lastPass(ctx context.Context) error {
 	if !c.running {
 		return nil
 	}
-	again, err := c.pass(ctx, stopped)
+	again, err := c.runPass(ctx, stopped)
 	if err == nil && len(again.advanced) > 0 {
 		return fmt.Errorf("%w: the source has changed during the copy: %w", ErrAlive, &DifferentError{again.advanced})
 	}
@@ -288,8 +288,8 @@ func (c *copier) lastPass(ctx context.Context) error {
 func (c *copier) copyBacklogs(ctx context.Context) error {
 	w := &importer{target: c.to}
 	err := c.positions.Measure(ctx, c.from, func(st journal.Stream, b carry.Backlog) error {
-		w.begin(st, 0, 0)
-		return exportBacklog(&exporter{stream: st, counts: &c.state.Counts, emit: func(b *batch) error { return w.contents(ctx, b) }}, b)
+		w.beginStream(st, 0, 0)
+		return exportBacklog(&exporter{stream: st, counts: &c.state.Counts, emit: func(b *batch) error { return w.writeContents(ctx, b) }}, b)
 	})
 	if err != nil {
 		return fmt.Errorf("archive: %w", err)
@@ -301,7 +301,7 @@ func (c *copier) copyBacklogs(ctx context.Context) error {
 // whose last command record has expired in the source. It searches for the latter only if the counts differ.
 func (c *copier) removeLeftovers(ctx context.Context) error {
 	var kept uint64
-	for page, err := range pages(ctx, c.to.s, "") {
+	for page, err := range listPages(ctx, c.to.s, "") {
 		if err != nil {
 			return err
 		}
@@ -320,7 +320,7 @@ func (c *copier) removeLeftovers(ctx context.Context) error {
 	if kept == c.state.Counts.Streams {
 		return nil
 	}
-	for page, err := range pages(ctx, c.to.s, "") {
+	for page, err := range listPages(ctx, c.to.s, "") {
 		if err != nil {
 			return err
 		}

@@ -37,7 +37,7 @@ func Export(ctx context.Context, s Store, w io.Writer, o Options) (Footer, error
 		return Footer{}, err
 	}
 
-	omit, err := omitted(ctx, s)
+	omit, err := omitFilter(ctx, s)
 	if err != nil {
 		return Footer{}, err
 	}
@@ -62,7 +62,7 @@ func Export(ctx context.Context, s Store, w io.Writer, o Options) (Footer, error
 		if err != nil {
 			return Footer{}, err
 		}
-		x := &exporter{stream: c.stream, counts: &out.footer.Counts, emit: out.batch, forgotten: c.Forgotten, last: c.Forgotten}
+		x := &exporter{stream: c.stream, counts: &out.footer.Counts, emit: out.writeBatch, forgotten: c.Forgotten, last: c.Forgotten}
 		if err := x.export(records, c.Snapshot, c.events(ctx, 0)); err != nil {
 			return Footer{}, err
 		}
@@ -71,7 +71,7 @@ func Export(ctx context.Context, s Store, w io.Writer, o Options) (Footer, error
 
 	// The backlogs come last, so that they cover all exported events even if Options.Force is set.
 	if err := positions.Measure(ctx, s, func(st journal.Stream, b carry.Backlog) error {
-		return exportBacklog(&exporter{stream: st, counts: &out.footer.Counts, emit: out.batch}, b)
+		return exportBacklog(&exporter{stream: st, counts: &out.footer.Counts, emit: out.writeBatch}, b)
 	}); err != nil {
 		return Footer{}, fmt.Errorf("archive: %w", err)
 	}
@@ -100,7 +100,7 @@ func (x *exporter) export(records []journal.Command, snap *journal.Snapshot, eve
 	// upTo writes the records before or at an event.
 	upTo := func(seq uint64) error {
 		for ; len(records) > 0 && records[0].Seq <= seq; records = records[1:] {
-			if err := x.command(records[0]); err != nil {
+			if err := x.addCommand(records[0]); err != nil {
 				return err
 			}
 		}
@@ -116,7 +116,7 @@ func (x *exporter) export(records []journal.Command, snap *journal.Snapshot, eve
 		if err := upTo(x.last); err != nil {
 			return err
 		}
-		if err := x.event(e); err != nil {
+		if err := x.addEvent(e); err != nil {
 			return err
 		}
 	}
@@ -128,22 +128,22 @@ func (x *exporter) export(records []journal.Command, snap *journal.Snapshot, eve
 		c := records[0]
 		return fmt.Errorf("%w: stream %s/%s has the record of command %q at %d, behind its last event %d: see verify", ErrDamaged, st.Type, st.ID, c.ID, c.Seq, x.last)
 	}
-	return x.end(snap)
+	return x.endStream(snap)
 }
 
 // exportBacklog writes a stream that the source does not have.
 func exportBacklog(x *exporter, b carry.Backlog) error {
 	now := time.Now()
 	for _, e := range b.Events() {
-		if err := x.event(&journal.Recorded{Event: e, Seq: x.last + 1, Time: now}); err != nil {
+		if err := x.addEvent(&journal.Recorded{Event: e, Seq: x.last + 1, Time: now}); err != nil {
 			return err
 		}
 	}
 	return x.flush()
 }
 
-// event adds an event to the open batch, or starts a new batch.
-func (x *exporter) event(e *journal.Recorded) error {
+// addEvent adds an event to the open batch, or starts a new batch.
+func (x *exporter) addEvent(e *journal.Recorded) error {
 	token := [3]uint64{e.Token.Generation, e.Token.Epoch, e.Token.Activation}
 	b := x.open
 	if b != nil && (!b.Time.Equal(e.Time) || *b.Token != token || len(b.Events) == journal.MaxEvents || b.size() >= batchBytes) {
@@ -165,8 +165,8 @@ func (x *exporter) event(e *journal.Recorded) error {
 	return nil
 }
 
-// command adds a record to the batch with which it was appended, or writes it in its own batch.
-func (x *exporter) command(c journal.Command) error {
+// addCommand adds a record to the batch with which it was appended, or writes it in its own batch.
+func (x *exporter) addCommand(c journal.Command) error {
 	b := x.open
 	if b == nil || !b.Time.Equal(c.Time) || c.Seq != x.last {
 		if err := x.flush(); err != nil {
@@ -202,8 +202,8 @@ func (x *exporter) flush() error {
 	return x.emit(b)
 }
 
-// end writes the snapshot. If the stream has only its number left, end writes that.
-func (x *exporter) end(snap *journal.Snapshot) error {
+// endStream writes the snapshot. If the stream has only its number left, it writes that.
+func (x *exporter) endStream(snap *journal.Snapshot) error {
 	if err := x.flush(); err != nil {
 		return err
 	}

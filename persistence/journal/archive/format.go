@@ -60,7 +60,7 @@ func (c Counts) String() string {
 	return fmt.Sprintf("%d streams, %d events, %d command records, %d snapshots", c.Streams, c.Events, c.Commands, c.Snapshots)
 }
 
-func (c *Counts) plus(d Counts) {
+func (c *Counts) addCounts(d Counts) {
 	c.Streams += d.Streams
 	c.Events += d.Events
 	c.Commands += d.Commands
@@ -148,7 +148,7 @@ func (w *writer) write(l line) error {
 	return nil
 }
 
-func (w *writer) batch(b *batch) error {
+func (w *writer) writeBatch(b *batch) error {
 	w.footer.Batches++
 	return w.write(line{Batch: b})
 }
@@ -178,21 +178,21 @@ func newReader(r io.Reader) *reader {
 	return &reader{in: bufio.NewReaderSize(utf8, 1<<16), sum: sha256.New()}
 }
 
-func (r *reader) malformed(format string, args ...any) error {
+func (r *reader) malformedError(format string, args ...any) error {
 	return fmt.Errorf("%w: line %d: %w", ErrMalformed, r.line, fmt.Errorf(format, args...))
 }
 
-// header reads the first line.
-func (r *reader) header() (*Header, error) {
+// readHeader reads the first line.
+func (r *reader) readHeader() (*Header, error) {
 	l, err := r.next()
 	if err != nil {
 		return nil, err
 	}
 	switch {
 	case l.Header == nil:
-		return nil, r.malformed("it is not a header: is that an archive of a journal?")
+		return nil, r.malformedError("it is not a header: is that an archive of a journal?")
 	case l.Header.Format != Format:
-		return nil, r.malformed("format %d is not %d, which this program knows: use the program that wrote it", l.Header.Format, Format)
+		return nil, r.malformedError("format %d is not %d, which this program knows: use the program that wrote it", l.Header.Format, Format)
 	}
 	return l.Header, nil
 }
@@ -201,7 +201,7 @@ func (r *reader) header() (*Header, error) {
 func (r *reader) next() (line, error) {
 	r.line++
 	var l line
-	text, err := r.text()
+	text, err := r.readRawLine()
 	if err != nil {
 		return l, err
 	}
@@ -209,10 +209,10 @@ func (r *reader) next() (line, error) {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&l); err != nil {
-		return l, r.malformed("%w", err)
+		return l, r.malformedError("%w", err)
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return l, r.malformed("there is more than one value")
+		return l, r.malformedError("there is more than one value")
 	}
 
 	kinds := 0
@@ -223,14 +223,14 @@ func (r *reader) next() (line, error) {
 	}
 
 	if kinds != 1 || (l.Header != nil) != (r.line == 1) {
-		return l, r.malformed("a header, a batch or a footer was expected")
+		return l, r.malformedError("a header, a batch or a footer was expected")
 	}
 	if l.Footer == nil {
 		_, _ = r.sum.Write(text) // never fails
 		return l, nil
 	}
 	if got := hex.EncodeToString(r.sum.Sum(nil)); got != l.Footer.SHA256 {
-		return l, r.malformed("the lines have SHA-256 %s, the footer says %.64q: the archive was changed", got, l.Footer.SHA256)
+		return l, r.malformedError("the lines have SHA-256 %s, the footer says %.64q: the archive was changed", got, l.Footer.SHA256)
 	}
 
 	for { // editors add empty lines
@@ -238,20 +238,20 @@ func (r *reader) next() (line, error) {
 		case errors.Is(err, io.EOF):
 			return l, nil
 		case err != nil || !strings.ContainsRune(" \t\r\n", rune(b)):
-			return l, r.malformed("something follows the footer")
+			return l, r.malformedError("something follows the footer")
 		}
 	}
 }
 
-// text reads a line, and returns it with LF at the end, however it was saved.
-func (r *reader) text() ([]byte, error) {
+// readRawLine reads a line, and returns it with LF at the end, however it was saved.
+func (r *reader) readRawLine() ([]byte, error) {
 	var text []byte
 	for {
 		part, err := r.in.ReadSlice('\n')
 		text = append(text, part...)
 		switch {
 		case len(text) > maxLine:
-			return nil, r.malformed("it is longer than %d bytes", maxLine)
+			return nil, r.malformedError("it is longer than %d bytes", maxLine)
 		case err == nil && len(bytes.TrimSpace(text)) == 0: // editors and people add empty lines
 			text = text[:0]
 			r.line++
@@ -260,7 +260,7 @@ func (r *reader) text() ([]byte, error) {
 		case errors.Is(err, io.EOF) && json.Valid(text): // some editors drop the last LF
 			return append(text, '\n'), nil
 		case errors.Is(err, io.EOF):
-			return nil, r.malformed("the archive ends without its footer: it was cut short")
+			return nil, r.malformedError("the archive ends without its footer: it was cut short")
 		case !errors.Is(err, bufio.ErrBufferFull):
 			return nil, fmt.Errorf("archive: reading it: %w", err)
 		}

@@ -29,11 +29,11 @@ const placeholder = "forgotten"
 func Import(ctx context.Context, r io.Reader, s Store, o Options) (Footer, error) {
 	ctx = bulk.Patient(ctx)
 	in := newReader(r)
-	h, err := in.header()
+	h, err := in.readHeader()
 	if err != nil {
 		return Footer{}, err
 	}
-	if err := empty(ctx, s); err != nil {
+	if err := checkEmpty(ctx, s); err != nil {
 		return Footer{}, err
 	}
 
@@ -41,18 +41,18 @@ func Import(ctx context.Context, r io.Reader, s Store, o Options) (Footer, error
 	if err != nil {
 		return Footer{}, err
 	}
-	if err := alive("target", rows); err != nil && !o.Force {
+	if err := checkStopped("target", rows); err != nil && !o.Force {
 		return Footer{}, err
 	}
 
 	m := &importer{target: newTarget(s, o)}
-	m.clusters(h.Clusters, rows)
+	m.setClusters(h.Clusters, rows)
 	// Write the row of the import first, and clear it last.
 	if err := m.setVoters(ctx, append([]string{importRow}, m.names...), []string{absentVoter}); err != nil {
 		return Footer{}, err
 	}
 
-	f, err := m.read(ctx, in, newProgress(o))
+	f, err := m.importAll(ctx, in, newProgress(o))
 	if err != nil {
 		return Footer{}, fmt.Errorf("%w (the target holds a part of the archive: empty it before the next import)", err)
 	}
@@ -65,12 +65,12 @@ func Import(ctx context.Context, r io.Reader, s Store, o Options) (Footer, error
 	return f, nil
 }
 
-// empty returns an error if the store has a stream.
-func empty(ctx context.Context, s Store) error {
-	if err := usable(ctx, s); err != nil {
+// checkEmpty returns an error if the store has a stream.
+func checkEmpty(ctx context.Context, s Store) error {
+	if err := checkUsable(ctx, s); err != nil {
 		return err
 	}
-	for st, err := range streams(ctx, s) {
+	for st, err := range listStreams(ctx, s) {
 		if err != nil {
 			return err
 		}
@@ -99,8 +99,8 @@ type importer struct {
 	footer    Footer
 }
 
-// begin starts a stream whose last event in the target is at.
-func (m *importer) begin(st journal.Stream, at, forgotten uint64) {
+// beginStream starts a stream whose last event in the target is at.
+func (m *importer) beginStream(st journal.Stream, at, forgotten uint64) {
 	st.Index = 0
 	if st.Type != m.stream.Type {
 		m.held = journal.Token{}
@@ -108,8 +108,8 @@ func (m *importer) begin(st journal.Stream, at, forgotten uint64) {
 	m.stream, m.began, m.at, m.forgotten, m.padded, m.forgetTo = st, true, at, forgotten, false, 0
 }
 
-// read imports all batches and checks the footer.
-func (m *importer) read(ctx context.Context, in *reader, status *progress) (Footer, error) {
+// importAll imports all batches and checks the footer.
+func (m *importer) importAll(ctx context.Context, in *reader, status *progress) (Footer, error) {
 	for {
 		status.report("imported", m.footer.Counts)
 		l, err := in.next()
@@ -126,50 +126,50 @@ func (m *importer) read(ctx context.Context, in *reader, status *progress) (Foot
 			}
 			m.footer.SHA256 = l.Footer.SHA256
 			if m.footer != *l.Footer {
-				return Footer{}, in.malformed("the footer counts %+v, there were %+v", *l.Footer, m.footer)
+				return Footer{}, in.malformedError("the footer counts %+v, there were %+v", *l.Footer, m.footer)
 			}
 			return m.footer, nil
 		}
 
-		if err := m.batch(ctx, in, l.Batch); err != nil {
+		if err := m.importBatch(ctx, in, l.Batch); err != nil {
 			return Footer{}, err
 		}
 	}
 }
 
-func (m *importer) batch(ctx context.Context, in *reader, b *batch) error {
+func (m *importer) importBatch(ctx context.Context, in *reader, b *batch) error {
 	st := b.stream()
 	if !m.began || st != m.stream {
 		if err := m.endStream(ctx); err != nil {
 			return err
 		}
-		m.begin(st, 0, b.Forgotten)
+		m.beginStream(st, 0, b.Forgotten)
 		m.footer.Streams++
 	} else if b.Forgotten != 0 {
-		return in.malformed("stream %s/%s: only its first batch may specify forgotten events", b.Type, b.ID)
+		return in.malformedError("stream %s/%s: only its first batch may specify forgotten events", b.Type, b.ID)
 	}
 
 	switch {
 	case b.After < m.at, b.After > max(m.at, m.forgotten), len(b.Events) > 0 && b.After < m.forgotten:
-		return in.malformed("stream %s/%s: a batch after event %d follows event %d", b.Type, b.ID, b.After, m.at)
+		return in.malformedError("stream %s/%s: a batch after event %d follows event %d", b.Type, b.ID, b.After, m.at)
 	case (len(b.Events) > 0 || b.Command != nil) && b.Time.IsZero():
-		return in.malformed("stream %s/%s: the batch after event %d has no time", b.Type, b.ID, b.After)
+		return in.malformedError("stream %s/%s: the batch after event %d has no time", b.Type, b.ID, b.After)
 	case b.Command != nil && len(b.Command.Hash) != 16:
-		return in.malformed("stream %s/%s: the hash of command %q has %d bytes, not 16", b.Type, b.ID, b.Command.ID, len(b.Command.Hash))
+		return in.malformedError("stream %s/%s: the hash of command %q has %d bytes, not 16", b.Type, b.ID, b.Command.ID, len(b.Command.Hash))
 	}
 	m.footer.Batches++
-	return m.contents(ctx, b)
+	return m.writeContents(ctx, b)
 }
 
-// pad writes placeholders up to a forgotten event. Each append forgets the placeholders of the previous one.
-func (m *importer) pad(ctx context.Context, to uint64) error {
+// writePlaceholders writes placeholders up to a forgotten event. Each append forgets the placeholders of the previous one.
+func (m *importer) writePlaceholders(ctx context.Context, to uint64) error {
 	for m.at < to {
 		n := min(to-m.at, journal.MaxEvents)
 		a := journal.Append{Time: time.Unix(0, 0)}
 		for range n {
 			a.Events = append(a.Events, journal.Event{Type: placeholder, Version: 1})
 		}
-		if err := m.add(ctx, a); err != nil {
+		if err := m.queueAppend(ctx, a); err != nil {
 			return err
 		}
 		m.padded = true
@@ -177,16 +177,16 @@ func (m *importer) pad(ctx context.Context, to uint64) error {
 	return nil
 }
 
-// contents writes a batch, with as few appends as the store allows.
-func (m *importer) contents(ctx context.Context, b *batch) error {
-	if err := m.pad(ctx, b.After); err != nil {
+// writeContents writes a batch, with as few appends as the store allows.
+func (m *importer) writeContents(ctx context.Context, b *batch) error {
+	if err := m.writePlaceholders(ctx, b.After); err != nil {
 		return err
 	}
 	a := journal.Append{Time: b.Time}
 	size := 0
 	for _, e := range b.Events {
 		if len(a.Events) > 0 && size+len(e.Payload)+len(e.Type)+64 > m.limit/2 {
-			if err := m.add(ctx, a); err != nil {
+			if err := m.queueAppend(ctx, a); err != nil {
 				return err
 			}
 			a, size = journal.Append{Time: b.Time}, 0
@@ -199,7 +199,7 @@ func (m *importer) contents(ctx context.Context, b *batch) error {
 	if c := b.Command; c != nil {
 		m.footer.Commands++
 		if len(a.Events) > 0 && size+len(c.Reply) > m.limit/2 {
-			if err := m.add(ctx, a); err != nil {
+			if err := m.queueAppend(ctx, a); err != nil {
 				return err
 			}
 			a = journal.Append{Time: b.Time}
@@ -208,14 +208,14 @@ func (m *importer) contents(ctx context.Context, b *batch) error {
 	}
 
 	if len(a.Events) > 0 || a.Command != nil {
-		if err := m.add(ctx, a); err != nil {
+		if err := m.queueAppend(ctx, a); err != nil {
 			return err
 		}
 	}
 
 	if p := b.Snapshot; p != nil {
 		m.footer.Snapshots++
-		return m.add(ctx, journal.Append{ForgetTo: m.forgetTo, Snapshot: &journal.Snapshot{Seq: p.Seq, Payload: p.Payload}})
+		return m.queueAppend(ctx, journal.Append{ForgetTo: m.forgetTo, Snapshot: &journal.Snapshot{Seq: p.Seq, Payload: p.Payload}})
 	}
 	return nil
 }
@@ -225,17 +225,17 @@ func (m *importer) endStream(ctx context.Context) error {
 	if !m.began {
 		return nil
 	}
-	if err := m.pad(ctx, m.forgotten); err != nil {
+	if err := m.writePlaceholders(ctx, m.forgotten); err != nil {
 		return err
 	}
 	if !m.padded {
 		return nil
 	}
-	return m.add(ctx, journal.Append{})
+	return m.queueAppend(ctx, journal.Append{})
 }
 
-// add queues an append at the end of the stream.
-func (m *importer) add(ctx context.Context, a journal.Append) (err error) {
+// queueAppend queues an append at the end of the stream.
+func (m *importer) queueAppend(ctx context.Context, a journal.Append) (err error) {
 	if !m.held.Granted() {
 		if m.held, err = m.token(ctx, m.stream); err != nil {
 			return err

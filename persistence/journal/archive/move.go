@@ -66,7 +66,7 @@ func Move(ctx context.Context, from, to Store, o MoveOptions) (MoveResult, error
 			return MoveResult{}, err
 		}
 		if o.Live {
-			t, err := c.pass(ctx, "")
+			t, err := c.runPass(ctx, "")
 			return MoveResult{c.state.Counts, t.changed}, err
 		}
 		moved = mark.Move{ID: c.state.ID, To: o.Target, At: time.Now().UTC()}
@@ -78,7 +78,7 @@ func Move(ctx context.Context, from, to Store, o MoveOptions) (MoveResult, error
 		}
 	}
 	moved.Generation = c.row.Generation
-	return MoveResult{Counts: c.state.Counts}, swap(ctx, from, mark.MoveRow, func(journal.Claim) journal.Claim { return mark.Encode(moved) })
+	return MoveResult{Counts: c.state.Counts}, updateRow(ctx, from, mark.MoveRow, func(journal.Claim) journal.Claim { return mark.Encode(moved) })
 }
 
 // finishMove keeps clusters from forming on the source, and then finishes the copy.
@@ -127,7 +127,7 @@ func Unmove(ctx context.Context, s Store) (wasMoved bool, err error) {
 	if err != nil || moved.ID == "" || moved.Held {
 		return false, err
 	}
-	clusters, types, err := rows(ctx, s)
+	clusters, types, err := readRows(ctx, s)
 	if err != nil {
 		return true, err
 	}
@@ -136,7 +136,7 @@ func Unmove(ctx context.Context, s Store) (wasMoved bool, err error) {
 		if !slices.Contains(cluster.Voters, mark.MovedVoter) {
 			continue
 		}
-		if err := swap(ctx, s, cluster.Name, func(row journal.Claim) journal.Claim {
+		if err := updateRow(ctx, s, cluster.Name, func(row journal.Claim) journal.Claim {
 			// A view with its own database rejects generations that are older than the target's.
 			row.Voters = nil
 			if moved.Generation > 0 {
@@ -154,11 +154,11 @@ func Unmove(ctx context.Context, s Store) (wasMoved bool, err error) {
 	return true, replaceRow(ctx, s, mark.MoveRow, version, mark.Encode(mark.Move{}))
 }
 
-// usable returns ErrUnfinished, ErrMoved or mark.ErrHeld unless nodes can use a store normally.
-func usable(ctx context.Context, s Store) error {
+// checkUsable returns ErrUnfinished, ErrMoved or mark.ErrHeld unless nodes can use a store normally.
+func checkUsable(ctx context.Context, s Store) error {
 	moved, _, err := mark.Read[mark.Move](ctx, s, mark.MoveRow)
 	if err := cmp.Or(err, moved.Err()); err != nil {
 		return fmt.Errorf("archive: %w", err)
 	}
-	return unfinished(ctx, s)
+	return checkImportFinished(ctx, s)
 }

@@ -34,7 +34,7 @@ type tally struct {
 }
 
 func (t *tally) merge(u tally) {
-	t.plus(u.Counts)
+	t.addCounts(u.Counts)
 	t.changed += u.changed
 	t.unswept = t.unswept || u.unswept
 	if len(t.advanced) == 0 {
@@ -52,8 +52,8 @@ type pageCopy struct {
 	done [lanes]chan struct{}
 }
 
-// pass copies the differences of all streams, or finishes an interrupted pass. stopped is the source's revision.
-func (c *copier) pass(ctx context.Context, stopped string) (total tally, err error) {
+// runPass copies the differences of all streams, or finishes an interrupted pass. stopped is the source's revision.
+func (c *copier) runPass(ctx context.Context, stopped string) (total tally, err error) {
 	// An interrupted pass may have written streams without verifying them. One more page allows for new streams.
 	unverified := 0
 	if c.state.InPass {
@@ -63,7 +63,7 @@ func (c *copier) pass(ctx context.Context, stopped string) (total tally, err err
 	if len(c.state.Cursor) == 0 {
 		c.state.InPass, c.state.Counts, c.state.Stopped = true, Counts{}, stopped
 	}
-	if err := c.save(ctx); err != nil {
+	if err := c.saveState(ctx); err != nil {
 		return total, err
 	}
 
@@ -75,7 +75,7 @@ func (c *copier) pass(ctx context.Context, stopped string) (total tally, err err
 			previous.last = &journal.Stream{}
 		}
 
-		for page, err := range pages(ctx, c.from, journal.Cursor(c.state.Cursor)) {
+		for page, err := range listPages(ctx, c.from, journal.Cursor(c.state.Cursor)) {
 			if err != nil {
 				return err
 			}
@@ -104,10 +104,10 @@ func (c *copier) startPage(ctx context.Context, group *errgroup.Group, page jour
 		p.last = &page.Streams[n-1]
 	}
 
-	sweep := sync.OnceValues(func() (summaries, error) { return c.sweep(ctx, previous.last, page) })
+	sweep := sync.OnceValues(func() (summaries, error) { return c.sweepRange(ctx, previous.last, page) })
 	var parts [lanes][]journal.Stream
 	for _, st := range page.Streams {
-		if c.omit(st) || (c.live && overwritten(st)) {
+		if c.omit(st) || (c.live && mayBeOverwritten(st)) {
 			continue
 		}
 		c.positions.Add(st)
@@ -138,10 +138,10 @@ func (c *copier) startPage(ctx context.Context, group *errgroup.Group, page jour
 // summaries describes streams in the target.
 type summaries map[journal.Stream]bulk.Summary
 
-// sweep reads the target's summaries for the range of a page, which starts after a stream. It also removes the
+// sweepRange reads the target's summaries for the range of a page, which starts after a stream. It also removes the
 // streams in that range that the source lacks, which saves a separate listing of the target. It returns nil if
 // the stores cannot compare this range.
-func (c *copier) sweep(ctx context.Context, after *journal.Stream, page journal.StreamPage) (summaries, error) {
+func (c *copier) sweepRange(ctx context.Context, after *journal.Stream, page journal.StreamPage) (summaries, error) {
 	summarizeRange := bulk.Of(c.to.s).Range
 	if summarizeRange == nil || !bulk.Of(c.from).Sorted || c.fresh || after == nil || (page.More && len(page.Streams) == 0) {
 		return nil, nil
@@ -180,11 +180,11 @@ func (c *copier) finishPage(ctx context.Context, p *pageCopy, total *tally) erro
 			return err
 		}
 		total.merge(p.tallies[lane])
-		c.state.Counts.plus(p.tallies[lane].Counts)
+		c.state.Counts.addCounts(p.tallies[lane].Counts)
 	}
 	c.state.Cursor, c.state.InPass = []byte(p.next), p.next != ""
 	c.progress.report("copied or compared", c.state.Counts)
-	return c.save(ctx)
+	return c.saveState(ctx)
 }
 
 func await(ctx context.Context, done <-chan struct{}) error {
@@ -196,9 +196,9 @@ func await(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
-// overwritten reports whether a stream's last event may be replaced in place (see journal.Overwriter), which its
+// mayBeOverwritten reports whether a stream's last event may be replaced in place (see journal.Overwriter), which its
 // summary does not show. The number of such streams does not depend on the number of entities.
-func overwritten(st journal.Stream) bool {
+func mayBeOverwritten(st journal.Stream) bool {
 	kind, _ := record.Of(st.Type)
 	return !slices.Contains([]record.Kind{record.Entity, record.Reminders, record.Remembered, record.Requests}, kind)
 }

@@ -76,7 +76,7 @@ func readUnfit(ctx context.Context, all []contents, errs []error, n int) (larges
 			all[i].Unfit, n = false, n-1
 			reads.Go(func() {
 				if err := all[i].readStart(ctx); err != nil {
-					errs[i] = about(all[i].stream, err)
+					errs[i] = streamError(all[i].stream, err)
 				}
 			})
 		}
@@ -140,7 +140,7 @@ func (c *contents) events(ctx context.Context, after uint64) iter.Seq2[*journal.
 			}
 			var err error
 			if page, err = c.store.Read(ctx, c.stream, last, 0); err != nil {
-				yield(nil, about(c.stream, err))
+				yield(nil, streamError(c.stream, err))
 				return
 			}
 			page.More = page.More && len(page.Events) > 0
@@ -153,7 +153,7 @@ func (c *contents) commands(ctx context.Context) ([]journal.Command, error) {
 	if c.moreCommands {
 		all, err := allCommands(ctx, c.store, c.stream)
 		if err != nil {
-			return nil, about(c.stream, err)
+			return nil, streamError(c.stream, err)
 		}
 		c.Commands, c.moreCommands = all, false
 	}
@@ -194,7 +194,7 @@ func forReading(list []journal.Stream) []journal.Stream {
 // readStore returns the contents of all streams that omit does not reject. The contents are nil if the listing fails.
 func readStore(ctx context.Context, s Store, omit func(journal.Stream) bool) iter.Seq2[*contents, error] {
 	return func(yield func(*contents, error) bool) {
-		for page, err := range pages(ctx, s, "") {
+		for page, err := range listPages(ctx, s, "") {
 			if err != nil {
 				yield(nil, err)
 				return

@@ -56,7 +56,7 @@ func (c *copier) reconcile(ctx context.Context, list []journal.Stream, known sum
 	if err != nil {
 		return t, err
 	}
-	if err := c.apply(ctx, changes); err != nil {
+	if err := c.applyChanges(ctx, changes); err != nil {
 		return t, err
 	}
 
@@ -72,9 +72,9 @@ func (c *copier) reconcile(ctx context.Context, list []journal.Stream, known sum
 	if err := c.to.remove(ctx, removals); err != nil {
 		return t, err
 	}
-	err = c.apply(ctx, again)
+	err = c.applyChanges(ctx, again)
 	for _, ch := range changes {
-		t.plus(ch.counts)
+		t.addCounts(ch.counts)
 	}
 	return t, err
 }
@@ -105,8 +105,8 @@ func (c *copier) findChanges(ctx context.Context, list []journal.Stream, known s
 	for i, st := range list {
 		if have[i] != want[i] || erased[record.ForReading(st.Type, st.ID)] {
 			t.changed++
-		} else if !unverified && !overwritten(st) {
-			t.plus(countsOf(want[i]))
+		} else if !unverified && !mayBeOverwritten(st) {
+			t.addCounts(countsOf(want[i]))
 			continue
 		}
 		if have[i].Last != want[i].Last && len(t.advanced) == 0 {
@@ -155,14 +155,14 @@ func (c *copier) erasedSnapshots(ctx context.Context, list []journal.Stream, wan
 	return erased, nil
 }
 
-// pending returns the changes that are neither postponed nor waiting for a rewrite.
-func pending(changes []*change) []*change {
+// pendingChanges returns the changes that are neither postponed nor waiting for a rewrite.
+func pendingChanges(changes []*change) []*change {
 	return slices.DeleteFunc(slices.Clone(changes), func(ch *change) bool { return ch.rewrite || ch.postponed })
 }
 
-// apply appends the missing data of streams, and verifies them.
-func (c *copier) apply(ctx context.Context, changes []*change) error {
-	changes = pending(changes)
+// applyChanges appends the missing data of streams, and verifies them.
+func (c *copier) applyChanges(ctx context.Context, changes []*change) error {
+	changes = pendingChanges(changes)
 	withRecords := slices.DeleteFunc(slices.Clone(changes), func(ch *change) bool { return ch.have.Commands == 0 })
 	nextOld, stop := iter.Pull2(readAll(ctx, c.to.s, streamsOf(withRecords)))
 	defer stop()
@@ -174,7 +174,7 @@ func (c *copier) apply(ctx context.Context, changes []*change) error {
 			old, err, _ = nextOld()
 		}
 		if err == nil {
-			err = c.extend(ctx, w, ch, source, old)
+			err = c.extendStream(ctx, w, ch, source, old)
 		}
 		// A long stream is read in pages, and its events may be deleted in between.
 		ch.postponed = c.live && source.More && errors.Is(err, ErrDamaged)
@@ -186,12 +186,12 @@ func (c *copier) apply(ctx context.Context, changes []*change) error {
 	if err := w.flush(ctx); err != nil {
 		return err
 	}
-	return c.verify(ctx, pending(changes))
+	return c.verify(ctx, pendingChanges(changes))
 }
 
-// records returns a stream's command records, and the number of the last event to copy with them. If the stream
+// readRecords returns a stream's command records, and the number of the last event to copy with them. If the stream
 // is long and may be growing, it chooses that event first, so that the records of all copied events are included.
-func (c *copier) records(ctx context.Context, source *contents) (_ []journal.Command, last uint64, _ error) {
+func (c *copier) readRecords(ctx context.Context, source *contents) (_ []journal.Command, last uint64, _ error) {
 	last = math.MaxUint64
 	if c.running && source.More {
 		sums, err := summarize(ctx, c.from, []journal.Stream{source.stream})
@@ -204,9 +204,9 @@ func (c *copier) records(ctx context.Context, source *contents) (_ []journal.Com
 	return slices.DeleteFunc(all, func(r journal.Command) bool { return r.Seq > last }), last, err
 }
 
-// extend queues the writes that make a stream equal to its source, or sets ch.rewrite. old has the target's records.
-func (c *copier) extend(ctx context.Context, w *importer, ch *change, source, old *contents) error {
-	records, last, err := c.records(ctx, source)
+// extendStream queues the writes that make a stream equal to its source, or sets ch.rewrite. old has the target's records.
+func (c *copier) extendStream(ctx context.Context, w *importer, ch *change, source, old *contents) error {
+	records, last, err := c.readRecords(ctx, source)
 	if err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ func (c *copier) extend(ctx context.Context, w *importer, ch *change, source, ol
 	for _, id := range surplus {
 		w.removals = append(w.removals, bulk.Removal{Stream: ch.stream, Command: id})
 	}
-	w.begin(ch.stream, ch.have.Last, source.Forgotten)
+	w.beginStream(ch.stream, ch.have.Last, source.Forgotten)
 	w.padded = forgets && !partly && ch.have.Last > 0
 	if partly {
 		w.forgetTo = source.Forgotten
@@ -238,7 +238,7 @@ func (c *copier) extend(ctx context.Context, w *importer, ch *change, source, ol
 	h := newHasher(ch.stream)
 	x := &exporter{
 		stream: ch.stream, counts: &Counts{}, forgotten: source.Forgotten, last: max(source.Forgotten, ch.have.Last),
-		emit: func(b *batch) error { return w.contents(ctx, b) },
+		emit: func(b *batch) error { return w.writeContents(ctx, b) },
 	}
 	err = x.export(missing, source.Snapshot, func(yield func(*journal.Recorded, error) bool) {
 		for e, err := range source.events(ctx, ch.verified) {
@@ -249,7 +249,7 @@ func (c *copier) extend(ctx context.Context, w *importer, ch *change, source, ol
 			if e.Seq > last {
 				return
 			}
-			h.event(e)
+			h.addEvent(e)
 			if e.Seq > ch.have.Last && !yield(e, nil) {
 				return
 			}
@@ -276,7 +276,7 @@ func (c *copier) keepsForgotten(ctx context.Context, source *contents) (bool, er
 	// Other stores may delete only whole appends. Events with different times are in different appends.
 	page, err := c.to.s.Read(ctx, source.stream, source.Forgotten-1, 2)
 	if err != nil {
-		return false, about(source.stream, err)
+		return false, streamError(source.stream, err)
 	}
 	return len(page.Events) < 2 || page.Events[0].Time.Equal(page.Events[1].Time), nil
 }

@@ -16,14 +16,14 @@ import (
 //
 // The error is [ErrNoCluster], [ErrAlive], [ErrUnfinished], [ErrMoved], or an error from the store.
 func RenameCluster(ctx context.Context, s Store, from, to string, o Options) (types []string, err error) {
-	if err := usable(ctx, s); err != nil {
+	if err := checkUsable(ctx, s); err != nil {
 		return nil, err
 	}
-	clusters, owned, err := rows(ctx, s)
+	clusters, owned, err := readRows(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	if err := known(clusters, owned, from); err != nil {
+	if err := checkKnownCluster(clusters, owned, from); err != nil {
 		return nil, err
 	}
 
@@ -32,14 +32,14 @@ func RenameCluster(ctx context.Context, s Store, from, to string, o Options) (ty
 		if c.Name != from && c.Name != to {
 			continue
 		}
-		if err := alive("store", []Cluster{c}); err != nil && !o.Force {
+		if err := checkStopped("store", []Cluster{c}); err != nil && !o.Force {
 			return nil, err
 		}
 		last = max(last, c.Generation)
 	}
 
 	// Write the new cluster's row first, because its generations continue those of the old one.
-	if err := swap(ctx, s, to, func(c journal.Claim) journal.Claim {
+	if err := updateRow(ctx, s, to, func(c journal.Claim) journal.Claim {
 		return journal.Claim{Generation: max(c.Generation, last), Owner: "renamed from " + from}
 	}); err != nil {
 		return nil, err
@@ -59,11 +59,11 @@ func RenameCluster(ctx context.Context, s Store, from, to string, o Options) (ty
 			return nil, fmt.Errorf("archive: %w", err)
 		}
 	}
-	return types, swap(ctx, s, from, func(c journal.Claim) journal.Claim { return c.Renamed(to) })
+	return types, updateRow(ctx, s, from, func(c journal.Claim) journal.Claim { return c.Renamed(to) })
 }
 
-// known returns ErrNoCluster unless the store has data of the cluster.
-func known(clusters []Cluster, owned []ownedType, name string) error {
+// checkKnownCluster returns ErrNoCluster unless the store has data of the cluster.
+func checkKnownCluster(clusters []Cluster, owned []ownedType, name string) error {
 	var names []string
 	for _, c := range clusters {
 		names = append(names, c.Name)
@@ -85,8 +85,8 @@ func known(clusters []Cluster, owned []ownedType, name string) error {
 	return fmt.Errorf("%w %q: it has %s", ErrNoCluster, name, strings.Join(names, ", "))
 }
 
-// swap changes the claim row of a cluster.
-func swap(ctx context.Context, s Store, cluster string, change func(journal.Claim) journal.Claim) error {
+// updateRow changes the claim row of a cluster.
+func updateRow(ctx context.Context, s Store, cluster string, change func(journal.Claim) journal.Claim) error {
 	row, err := s.ReadClaim(ctx, cluster)
 	if err != nil {
 		return fmt.Errorf("archive: claim of cluster %q: %w", cluster, err)

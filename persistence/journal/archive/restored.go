@@ -35,7 +35,7 @@ func Restored(ctx context.Context, s Store) ([]Cluster, error) {
 	}
 
 	if len(clusters) == 0 {
-		if err := empty(ctx, s); !errors.Is(err, ErrNotEmpty) {
+		if err := checkEmpty(ctx, s); !errors.Is(err, ErrNotEmpty) {
 			return nil, err
 		}
 	}
@@ -48,7 +48,7 @@ func Restored(ctx context.Context, s Store) ([]Cluster, error) {
 		if len(c.Voters) == 0 {
 			continue
 		}
-		if err := swap(ctx, s, c.Name, func(row journal.Claim) journal.Claim {
+		if err := updateRow(ctx, s, c.Name, func(row journal.Claim) journal.Claim {
 			row.Voters = nil
 			return row
 		}); err != nil {
@@ -66,7 +66,7 @@ const minWatch, maxWatch, watchEvery = 5 * time.Second, 30 * time.Second, 250 * 
 // checkRestorable returns an error if a store has moved, is incomplete or is in use. A fresh copy of a live store
 // has the same contents as the original, so only a change of a claim row shows that a cluster is running.
 func checkRestorable(ctx context.Context, s Store) error {
-	if err := usable(ctx, s); err != nil && !errors.Is(err, mark.ErrHeld) {
+	if err := checkUsable(ctx, s); err != nil && !errors.Is(err, mark.ErrHeld) {
 		return err
 	}
 	clusters, err := Clusters(ctx, s)
@@ -133,11 +133,11 @@ func Hold(ctx context.Context, s Store) error {
 	if err := checkRestorable(ctx, s); err != nil {
 		return err
 	}
-	_, types, err := rows(ctx, s)
+	_, types, err := readRows(ctx, s)
 	if err != nil {
 		return err
 	}
-	if err := swap(ctx, s, mark.MoveRow, func(journal.Claim) journal.Claim { return mark.Encode(mark.NewHold()) }); err != nil {
+	if err := updateRow(ctx, s, mark.MoveRow, func(journal.Claim) journal.Claim { return mark.Encode(mark.NewHold()) }); err != nil {
 		return err
 	}
 	return setOwners(ctx, s, types, mark.OwnerSuffix)
@@ -150,7 +150,7 @@ func Resume(ctx context.Context, s Store) (wasHeld bool, err error) {
 	if err != nil || !moved.Held {
 		return false, cmp.Or(err, moved.Err())
 	}
-	_, types, err := rows(ctx, s)
+	_, types, err := readRows(ctx, s)
 	if err == nil {
 		err = setOwners(ctx, s, types, "")
 	}

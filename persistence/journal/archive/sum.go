@@ -28,7 +28,7 @@ type Sum struct {
 func (s Sum) String() string { return fmt.Sprintf("%v, hash %x", s.Counts, s.Hash[:6]) }
 
 func (s *Sum) add(other Sum) {
-	s.plus(other.Counts)
+	s.addCounts(other.Counts)
 	for i, b := range other.Hash {
 		s.Hash[i] ^= b
 	}
@@ -38,7 +38,7 @@ func (s *Sum) add(other Sum) {
 // compared. It ignores commands that were recorded before since. It also ignores the saved
 // offsets of the views that [RebuiltViews] returns, because a copy omits them.
 func Sums(ctx context.Context, s Store, since time.Time) (map[journal.Slice]Sum, error) {
-	omit, err := omitted(ctx, s)
+	omit, err := omitFilter(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (h *hasher) write(f fields) {
 	h.buffer = f[:0]
 }
 
-func (h *hasher) event(e *journal.Recorded) {
+func (h *hasher) addEvent(e *journal.Recorded) {
 	h.events++
 	h.write(h.buffer.number(e.Seq).text([]byte(e.Type)).number(uint64(e.Version)).text(e.Payload).number(uint64(e.Time.UnixNano())))
 }
@@ -121,7 +121,7 @@ func sumStream(ctx context.Context, c *contents, after uint64, since time.Time) 
 		if err != nil {
 			return Sum{}, err
 		}
-		h.event(e)
+		h.addEvent(e)
 	}
 	records, err := c.commands(ctx)
 	return h.sum(c, records, since), err

@@ -39,8 +39,8 @@ func newTarget(s Store, o Options) *target {
 	return t
 }
 
-// clusters sets the names, and a generation that is newer than all in the archive and the store.
-func (t *target) clusters(archived, present []Cluster) {
+// setClusters sets the names, and a generation that is newer than all in the archive and the store.
+func (t *target) setClusters(archived, present []Cluster) {
 	for _, c := range slices.Concat(archived, present) {
 		if strings.HasPrefix(c.Name, journal.Reserved) {
 			continue
@@ -55,7 +55,7 @@ func (t *target) clusters(archived, present []Cluster) {
 // setVoters writes claim rows in order.
 func (t *target) setVoters(ctx context.Context, names, voters []string) error {
 	for _, name := range names {
-		if err := swap(ctx, t.s, name, func(journal.Claim) journal.Claim {
+		if err := updateRow(ctx, t.s, name, func(journal.Claim) journal.Claim {
 			return journal.Claim{Generation: t.generation, Owner: t.owner, Voters: voters}
 		}); err != nil {
 			return err
@@ -68,7 +68,7 @@ func (t *target) setVoters(ctx context.Context, names, voters []string) error {
 func (t *target) storeRows(ctx context.Context, rows []Cluster) error {
 	for _, row := range rows {
 		if slices.Contains(mark.Carried(), row.Name) || shapes.IsRow(row.Name) {
-			if err := swap(ctx, t.s, row.Name, func(journal.Claim) journal.Claim { return journal.Claim{Owner: row.Owner} }); err != nil {
+			if err := updateRow(ctx, t.s, row.Name, func(journal.Claim) journal.Claim { return journal.Claim{Owner: row.Owner} }); err != nil {
 				return err
 			}
 		}
@@ -76,7 +76,7 @@ func (t *target) storeRows(ctx context.Context, rows []Cluster) error {
 		if !ok {
 			continue
 		}
-		if err := swap(ctx, t.s, row.Name, func(journal.Claim) journal.Claim {
+		if err := updateRow(ctx, t.s, row.Name, func(journal.Claim) journal.Claim {
 			return journal.ParseOwnership(journal.Claim{Owner: row.Owner}).Claim()
 		}); err != nil {
 			return fmt.Errorf("%w (entity type %q)", err, typ)
@@ -97,7 +97,7 @@ func (t *target) token(ctx context.Context, st journal.Stream) (journal.Token, e
 		return token, fmt.Errorf("%w: %w: its shards were claimed by a newer generation than its rows and the archive name", ErrNotEmpty, fenced)
 	}
 	if err != nil {
-		return token, about(st, err)
+		return token, streamError(st, err)
 	}
 	t.tokens[st.Type] = token
 	return token, nil
@@ -121,7 +121,7 @@ func (t *target) remove(ctx context.Context, removals []bulk.Removal) (err error
 	for part := range slices.Chunk(removals, group) {
 		remove := bulk.Of(t.s).Remove
 		if remove == nil {
-			return about(part[0].Stream, fmt.Errorf("the target cannot delete outdated data, so empty it and copy from a stopped cluster: %w", errors.ErrUnsupported))
+			return streamError(part[0].Stream, fmt.Errorf("the target cannot delete outdated data, so empty it and copy from a stopped cluster: %w", errors.ErrUnsupported))
 		}
 		for i := range part {
 			if part[i].Token, err = t.token(ctx, part[i].Stream); err != nil {

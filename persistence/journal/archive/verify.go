@@ -93,7 +93,7 @@ func Verify(ctx context.Context, s Store) (Report, error) {
 		return Report{}, err
 	}
 
-	err = unfinished(ctx, s)
+	err = checkImportFinished(ctx, s)
 	partial := errors.Is(err, ErrUnfinished)
 	if partial {
 		v.report.Problems = append(v.report.Problems, Problem{Type: "store", Text: err.Error()})
@@ -103,9 +103,9 @@ func Verify(ctx context.Context, s Store) (Report, error) {
 
 	for found, err := range readStore(ctx, s, func(journal.Stream) bool { return false }) {
 		if err == nil {
-			err = v.stream(ctx, found)
+			err = v.checkStream(ctx, found)
 		}
-		if found != nil && v.damaged(err) {
+		if found != nil && v.reportIfCorrupt(err) {
 			c := v.report.Types[found.stream.Type]
 			c.Streams++
 			v.report.Types[found.stream.Type] = c
@@ -117,7 +117,7 @@ func Verify(ctx context.Context, s Store) (Report, error) {
 	for _, typ := range slices.Sorted(maps.Keys(v.report.Types)) {
 		// On DynamoDB, reading a slice fixes its order, and the copy could no longer remove events.
 		for n := 0; n < journal.Slices && !partial; n++ {
-			if err := v.tail(ctx, journal.Slice{Type: typ, Index: n}); err != nil {
+			if err := v.checkTail(ctx, journal.Slice{Type: typ, Index: n}); err != nil {
 				return Report{}, err
 			}
 			v.report.Slices++
@@ -130,16 +130,16 @@ func Verify(ctx context.Context, s Store) (Report, error) {
 	return v.report, nil
 }
 
-// damaged reports a row that cannot be read as a problem, so that the check can continue.
-func (v *verifier) damaged(err error) bool {
+// reportIfCorrupt reports a row that cannot be read as a problem, so that the check can continue.
+func (v *verifier) reportIfCorrupt(err error) bool {
 	e, ok := errors.AsType[*journal.CorruptError](err)
 	if ok {
-		v.problem(e.Stream, e.Seq, "cannot be read, the %s is damaged: %v", e.What, e.Err)
+		v.addProblem(e.Stream, e.Seq, "cannot be read, the %s is damaged: %v", e.What, e.Err)
 	}
 	return ok
 }
 
-func (v *verifier) problem(st journal.Stream, seq uint64, format string, args ...any) {
+func (v *verifier) addProblem(st journal.Stream, seq uint64, format string, args ...any) {
 	if len(v.report.Problems) == maxProblems {
 		v.report.More++
 		return
@@ -147,8 +147,8 @@ func (v *verifier) problem(st journal.Stream, seq uint64, format string, args ..
 	v.report.Problems = append(v.report.Problems, Problem{st.Type, st.ID, seq, fmt.Sprintf(format, args...)})
 }
 
-// stream checks one stream in isolation.
-func (v *verifier) stream(ctx context.Context, found *contents) error {
+// checkStream checks one stream in isolation.
+func (v *verifier) checkStream(ctx context.Context, found *contents) error {
 	st, forgotten, snap, hasSnap := found.stream, found.Forgotten, found.Snapshot, found.Snapshot != nil
 	var count uint64
 	var token journal.Token
@@ -172,11 +172,11 @@ func (v *verifier) stream(ctx context.Context, found *contents) error {
 			last, sp.first = forgotten, forgotten+1
 		}
 		if e.Seq != last+1 {
-			v.problem(st, e.Seq, "follows event %d: %s missing", last, between(last, e.Seq))
+			v.addProblem(st, e.Seq, "follows event %d: %s missing", last, formatGap(last, e.Seq))
 			sp.off = true
 		}
 		if e.Token.Compare(token) < 0 {
-			v.problem(st, e.Seq, "was written with token %s, older than %s of the event before: an owner that had lost its shard wrote it", Token(e.Token), Token(token))
+			v.addProblem(st, e.Seq, "was written with token %s, older than %s of the event before: an owner that had lost its shard wrote it", Token(e.Token), Token(token))
 		}
 		count++
 		last, token, sp.newest = e.Seq, e.Token, e.Time
@@ -187,10 +187,10 @@ func (v *verifier) stream(ctx context.Context, found *contents) error {
 	}
 	sp.last, sp.next = last, sp.first
 	if hasSnap && (snap.Seq == 0 || snap.Seq > last) {
-		v.problem(st, snap.Seq, "a snapshot includes it, the last event is %d", last)
+		v.addProblem(st, snap.Seq, "a snapshot includes it, the last event is %d", last)
 	}
 	if records > 0 && latest.Seq > last {
-		v.problem(st, latest.Seq, "command %q is recorded there, the last event is %d", latest.ID, last)
+		v.addProblem(st, latest.Seq, "command %q is recorded there, the last event is %d", latest.ID, last)
 	}
 	if count == 0 && forgotten == 0 && records == 0 && !hasSnap {
 		return nil
@@ -212,7 +212,7 @@ func (v *verifier) stream(ctx context.Context, found *contents) error {
 	return nil
 }
 
-func between(last, next uint64) string {
+func formatGap(last, next uint64) string {
 	if next == last+2 {
 		return fmt.Sprintf("event %d is", last+1)
 	}
@@ -225,14 +225,14 @@ type Token journal.Token
 // String implements fmt.Stringer.
 func (t Token) String() string { return fmt.Sprintf("%d/%d/%d", t.Generation, t.Epoch, t.Activation) }
 
-// tail reads a slice to its end and compares it with the streams.
-func (v *verifier) tail(ctx context.Context, slice journal.Slice) error {
+// checkTail reads a slice to its end and compares it with the streams.
+func (v *verifier) checkTail(ctx context.Context, slice journal.Slice) error {
 	kept := v.kept[slice]
 	patience := time.Now().Add(tailTimeout)
 	var next journal.Offset
 	for {
 		page, err := v.s.Tail(ctx, slice, next, 0)
-		if v.damaged(err) { // the tail cannot be read beyond this row
+		if v.reportIfCorrupt(err) { // the tail cannot be read beyond this row
 			delete(v.kept, slice)
 			return nil
 		}
@@ -241,13 +241,13 @@ func (v *verifier) tail(ctx context.Context, slice journal.Slice) error {
 		}
 
 		for _, e := range page.Events {
-			v.tailed(slice, kept, e)
+			v.checkTailedEvent(slice, kept, e)
 		}
 		next = page.Next
 		if page.More {
 			continue
 		}
-		if !v.awaited(kept) || time.Now().After(patience) {
+		if !v.mayStillAppear(kept) || time.Now().After(patience) {
 			break
 		}
 		if !wait.Sleep(ctx, tailPause) {
@@ -264,19 +264,19 @@ func (v *verifier) tail(ctx context.Context, slice journal.Slice) error {
 		st := journal.Stream{Shard: journal.Shard{Type: slice.Type}, ID: id}
 		page, err := v.s.Read(ctx, st, sp.next-1, 1)
 		if err != nil {
-			return about(st, err)
+			return streamError(st, err)
 		}
 		if page.Forgotten < sp.last {
-			v.problem(st, max(sp.next, page.Forgotten+1), "is in its stream and not in the tail of slice %d: projections miss it", slice.Index)
+			v.addProblem(st, max(sp.next, page.Forgotten+1), "is in its stream and not in the tail of slice %d: projections miss it", slice.Index)
 		}
 	}
 	delete(v.kept, slice)
 	return nil
 }
 
-// awaited reports whether a missing event may still appear, because it is new or may have been copied just
+// mayStillAppear reports whether a missing event may still appear, because it is new or may have been copied just
 // now.
-func (v *verifier) awaited(kept map[string]span) bool {
+func (v *verifier) mayStillAppear(kept map[string]span) bool {
 	for _, sp := range kept {
 		if !sp.off && sp.next <= sp.last && (time.Since(sp.newest) < tailTimeout || time.Now().Before(v.deadline)) {
 			return true
@@ -285,23 +285,23 @@ func (v *verifier) awaited(kept map[string]span) bool {
 	return false
 }
 
-// tailed checks one event of a tail.
-func (v *verifier) tailed(slice journal.Slice, kept map[string]span, e journal.Tailed) {
+// checkTailedEvent checks one event of a tail.
+func (v *verifier) checkTailedEvent(slice journal.Slice, kept map[string]span, e journal.Tailed) {
 	st := journal.Stream{Shard: journal.Shard{Type: slice.Type}, ID: e.ID}
 	sp, known := kept[e.ID]
 	switch {
 	case st.Slice() != slice:
-		v.problem(st, e.Seq, "is in slice %d of the tails but belongs in %d", slice.Index, st.Slice().Index)
+		v.addProblem(st, e.Seq, "is in slice %d of the tails but belongs in %d", slice.Index, st.Slice().Index)
 		return
 	case !known, sp.off, e.Seq > sp.last: // written meanwhile, or already reported
 		return
 	case e.Seq == sp.next:
 		sp.next++
 	case e.Seq < sp.next:
-		v.problem(st, e.Seq, "comes again or too late in the tail of slice %d, which is at %d", slice.Index, sp.next)
+		v.addProblem(st, e.Seq, "comes again or too late in the tail of slice %d, which is at %d", slice.Index, sp.next)
 		sp.off = true
 	default:
-		v.problem(st, sp.next, "is not in the tail of slice %d, which goes on with event %d: projections miss it", slice.Index, e.Seq)
+		v.addProblem(st, sp.next, "is not in the tail of slice %d, which goes on with event %d: projections miss it", slice.Index, e.Seq)
 		sp.off = true
 	}
 	kept[e.ID] = sp

@@ -38,7 +38,7 @@ func RebuiltViews(ctx context.Context, s Store) ([]string, error) {
 	}
 
 	views, reactions := map[string]bool{}, map[string]bool{}
-	for st, err := range streams(ctx, s) {
+	for st, err := range listStreams(ctx, s) {
 		if err != nil {
 			return nil, err
 		}
@@ -56,9 +56,9 @@ func RebuiltViews(ctx context.Context, s Store) ([]string, error) {
 	return names, nil
 }
 
-// omitted returns a function that reports whether an archive omits a stream. It omits the streams of
+// omitFilter returns a function that reports whether an archive omits a stream. It omits the streams of
 // RebuiltViews, and the backlogs of an earlier import.
-func omitted(ctx context.Context, s Store) (func(journal.Stream) bool, error) {
+func omitFilter(ctx context.Context, s Store) (func(journal.Stream) bool, error) {
 	rebuilt, err := RebuiltViews(ctx, s)
 	return func(st journal.Stream) bool {
 		kind, name := record.Of(st.Type)

@@ -27,8 +27,8 @@ const absentVoter = "import@unfinished.invalid:0"
 // startOver is the remedy for an import that cannot be continued.
 const startOver = "empty the store (remove the file, drop the schema, delete the table) and import again"
 
-// pages lists the streams after a cursor.
-func pages(ctx context.Context, s Store, after journal.Cursor) iter.Seq2[journal.StreamPage, error] {
+// listPages lists the streams after a cursor.
+func listPages(ctx context.Context, s Store, after journal.Cursor) iter.Seq2[journal.StreamPage, error] {
 	return func(yield func(journal.StreamPage, error) bool) {
 		for next := after; ; {
 			page, err := s.ListStreams(ctx, next, 0)
@@ -44,10 +44,10 @@ func pages(ctx context.Context, s Store, after journal.Cursor) iter.Seq2[journal
 	}
 }
 
-// streams lists all streams.
-func streams(ctx context.Context, s Store) iter.Seq2[journal.Stream, error] {
+// listStreams lists all streams.
+func listStreams(ctx context.Context, s Store) iter.Seq2[journal.Stream, error] {
 	return func(yield func(journal.Stream, error) bool) {
-		for page, err := range pages(ctx, s, "") {
+		for page, err := range listPages(ctx, s, "") {
 			if err != nil {
 				yield(journal.Stream{}, err)
 				return
@@ -61,13 +61,13 @@ func streams(ctx context.Context, s Store) iter.Seq2[journal.Stream, error] {
 	}
 }
 
-func about(st journal.Stream, err error) error {
+func streamError(st journal.Stream, err error) error {
 	return fmt.Errorf("archive: stream %s/%s: %w", st.Type, st.ID, err)
 }
 
 // Clusters returns the claim rows of the clusters that a store has, by name.
 func Clusters(ctx context.Context, s Store) ([]Cluster, error) {
-	clusters, _, err := rows(ctx, s)
+	clusters, _, err := readRows(ctx, s)
 	return clusters, err
 }
 
@@ -77,8 +77,8 @@ type ownedType struct {
 	journal.Ownership
 }
 
-// rows returns the claim rows of clusters and types, except for renamed clusters.
-func rows(ctx context.Context, s Store) (clusters []Cluster, types []ownedType, err error) {
+// readRows returns the claim rows of clusters and types, except for renamed clusters.
+func readRows(ctx context.Context, s Store) (clusters []Cluster, types []ownedType, err error) {
 	names, err := journal.ListRows(ctx, s)
 	if err != nil {
 		return nil, nil, fmt.Errorf("archive: list claim rows: %w", err)
@@ -108,8 +108,8 @@ func rows(ctx context.Context, s Store) (clusters []Cluster, types []ownedType, 
 	return clusters, types, nil
 }
 
-// alive returns ErrAlive if a cluster may be running on the store.
-func alive(what string, rows []Cluster) error {
+// checkStopped returns ErrAlive if a cluster may be running on the store.
+func checkStopped(what string, rows []Cluster) error {
 	for _, c := range rows {
 		if len(c.Voters) > 0 && c.Voters[0] != mark.MovedVoter {
 			return fmt.Errorf("%w: the row of %q in the %s names the voters %s of generation %d: stop all its nodes in order, "+
@@ -119,8 +119,8 @@ func alive(what string, rows []Cluster) error {
 	return nil
 }
 
-// unfinished returns ErrUnfinished if an import into the store has not finished.
-func unfinished(ctx context.Context, s Store) error {
+// checkImportFinished returns ErrUnfinished if an import into the store has not finished.
+func checkImportFinished(ctx context.Context, s Store) error {
 	row, err := s.ReadClaim(ctx, importRow)
 	switch {
 	case err != nil:
@@ -135,12 +135,12 @@ func unfinished(ctx context.Context, s Store) error {
 
 // checkSource returns the rows of a store that can be copied. Unless force is set, its clusters must be stopped.
 func checkSource(ctx context.Context, s Store, force bool) ([]Cluster, []ownedType, error) {
-	if err := unfinished(ctx, s); err != nil {
+	if err := checkImportFinished(ctx, s); err != nil {
 		return nil, nil, err
 	}
-	clusters, types, err := rows(ctx, s)
+	clusters, types, err := readRows(ctx, s)
 	if err == nil && !force {
-		err = alive("source", clusters)
+		err = checkStopped("source", clusters)
 	}
 	return clusters, types, err
 }

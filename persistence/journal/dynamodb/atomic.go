@@ -40,7 +40,7 @@ func (s *Store) AppendAtomic(ctx context.Context, batch []journal.Append) error 
 	parts := make([]part, len(batch))
 	for i := range batch {
 		parts[i].writing = newWriting(&batch[i])
-		if err := parts[i].fits(s.cfg.content); err != nil {
+		if err := parts[i].checkSize(s.cfg.content); err != nil {
 			return err
 		}
 	}
@@ -50,7 +50,7 @@ func (s *Store) AppendAtomic(ctx context.Context, batch []journal.Append) error 
 		var wg sync.WaitGroup
 		for i := range parts {
 			p := &parts[i]
-			wg.Go(func() { errs[i] = s.fenceOf(ctx, p.Append)() })
+			wg.Go(func() { errs[i] = s.tokenCheck(ctx, p.Append)() })
 			wg.Go(func() { p.last, errs[len(parts)+i] = s.findLast(ctx, p.writing) })
 		}
 		wg.Wait()
@@ -61,7 +61,7 @@ func (s *Store) AppendAtomic(ctx context.Context, batch []journal.Append) error 
 			return err
 		}
 	}
-	return unavailable(fmt.Errorf("an atomic write conflicted with other writes %d times", maxRounds))
+	return unavailableError(fmt.Errorf("an atomic write conflicted with other writes %d times", maxRounds))
 }
 
 // transact writes the parts. It reports lost if nothing was written because a position was occupied.
@@ -99,25 +99,25 @@ func (s *Store) transact(ctx context.Context, parts []part) (lost bool, err erro
 		case !f.maybeRan && api != nil && api.ErrorCode() == "UnknownOperationException": // an emulator
 			return false, fmt.Errorf("journal/dynamodb: the endpoint has no transactions: %w", errors.ErrUnsupported)
 		case !f.condition:
-			return false, f.write()
+			return false, f.writeError()
 		case !f.maybeRan || put < 0:
 			return true, nil
 		}
-		if lost, err := s.lostTo(ctx, parts[put].pk, parts[put].next.at, parts[put].batch); lost || err != nil {
+		if lost, err := s.hasLostPosition(ctx, parts[put].pk, parts[put].next.at, parts[put].batch); lost || err != nil {
 			return lost && err == nil, err
 		}
 	}
 
 	for _, p := range parts {
 		if !p.Empty() {
-			err = cmp.Or(s.finish(ctx, p.writing, p.last, p.next), err)
+			err = cmp.Or(s.removeReplaced(ctx, p.writing, p.last, p.next), err)
 		}
 	}
 	return false, err
 }
 
-// whyCancelled classifies a TransactionCanceledException.
-func whyCancelled(err error) outcome {
+// classifyCancellation classifies a TransactionCanceledException.
+func classifyCancellation(err error) outcome {
 	c, _ := errors.AsType[*types.TransactionCanceledException](err)
 	has := func(code string) bool {
 		return c != nil && slices.ContainsFunc(c.CancellationReasons, func(r types.CancellationReason) bool { return aws.ToString(r.Code) == code })

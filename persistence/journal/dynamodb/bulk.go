@@ -24,7 +24,7 @@ const (
 // Bulk returns the operations that Holdfast's own tools use on many streams. Applications do not need it.
 func (s *Store) Bulk() bulk.Access {
 	return bulk.Access{
-		Store: s, Summarize: s.summarize, Remove: s.remove, Capacity: s.capacity, NoTail: s.cfg.NoTail,
+		Store: s, Summarize: s.summarize, Remove: s.removeStreams, Capacity: s.capacity, NoTail: s.cfg.NoTail,
 		Scan: func(ctx context.Context, after journal.Cursor) (bulk.Scanned, error) { return s.scan(ctx, after, nil) },
 	}
 }
@@ -38,7 +38,7 @@ func (s *Store) capacity(ctx context.Context) (bulk.Capacity, error) {
 
 	out, f := call(ctx, s, "DescribeTable", &sdk.DescribeTableInput{TableName: aws.String(s.cfg.Table)}, s.client().DescribeTable)
 	if f != nil {
-		return bulk.Capacity{}, f.read()
+		return bulk.Capacity{}, f.readError()
 	}
 	c := bulk.Capacity{Items: uint64(max(aws.ToInt64(out.Table.ItemCount), 0)), Units: onDemandUnits}
 	if t := out.Table.ProvisionedThroughput; t != nil && aws.ToInt64(t.ReadCapacityUnits) > 0 {
@@ -59,7 +59,7 @@ func (s *Store) eachPage(ctx context.Context, pk, projection string, use func(it
 	for {
 		out, f := call(ctx, s, "Query", in, s.client().Query)
 		if f != nil {
-			return f.read()
+			return f.readError()
 		}
 		s.clock.observe(out.ResultMetadata)
 		if err := use(out.Items); err != nil || len(out.LastEvaluatedKey) == 0 {
@@ -77,12 +77,12 @@ func (s *Store) summarize(ctx context.Context, streams []journal.Stream) ([]bulk
 	defer leave()
 
 	out := make([]bulk.Summary, len(streams))
-	return out, s.each(len(streams), func(i int) error {
+	return out, s.forEachParallel(len(streams), func(i int) error {
 		pk := streamKey(streams[i])
 		return s.eachPage(ctx, pk, headProjection+", t, c, h, r, k, s, q", func(items []attributes) error {
 			for _, item := range items {
 				if err := s.addItem(&out[i], item); err != nil {
-					return damaged(pk, err)
+					return corruptItemError(pk, err)
 				}
 			}
 			return nil
@@ -97,7 +97,7 @@ func (s *Store) addItem(sum *bulk.Summary, item attributes) error {
 		return err
 	}
 	r := &reader{m: item}
-	sum.Last, sum.Forgotten = h.last(), h.forgotten
+	sum.Last, sum.Forgotten = h.lastSeq(), h.forgotten
 	if h.count > 0 {
 		sum.LastTime = r.time().UnixNano()
 	} else if sum.Last == sum.Forgotten {
@@ -110,7 +110,7 @@ func (s *Store) addItem(sum *bulk.Summary, item attributes) error {
 		sum.Snapshot, sum.SnapshotBytes = r.uint(attrSnapSeq), uint64(len(r.binary(attrSnapshot)))
 	}
 
-	if r.has(attrCommand) && !s.expired(item) {
+	if r.has(attrCommand) && !s.isRecordExpired(item) {
 		c, err := decodeCommand(item)
 		if err != nil {
 			return err
@@ -120,14 +120,14 @@ func (s *Store) addItem(sum *bulk.Summary, item attributes) error {
 	return r.err
 }
 
-func (s *Store) remove(ctx context.Context, batch []bulk.Removal) error {
+func (s *Store) removeStreams(ctx context.Context, batch []bulk.Removal) error {
 	leave, err := s.enter(ctx)
 	if err != nil {
 		return err
 	}
 	defer leave()
 
-	return s.each(len(batch), func(i int) error {
+	return s.forEachParallel(len(batch), func(i int) error {
 		r, pk := batch[i], streamKey(batch[i].Stream)
 		if err := s.checkFence(ctx, r.Stream.Shard, r.Token); err != nil {
 			return err
@@ -154,12 +154,12 @@ func (s *Store) removeStream(ctx context.Context, pk string, token journal.Token
 
 	drop := func(at position) error {
 		if _, f := call(ctx, s, "DeleteItem", &sdk.DeleteItemInput{TableName: aws.String(s.cfg.Table), Key: key(pk, at)}, s.client().DeleteItem); f != nil {
-			return f.write()
+			return f.writeError()
 		}
 		return nil
 	}
 	err := s.eachPage(ctx, pk, "sk, n, o", func(items []attributes) error {
-		return s.each(len(items), func(i int) error {
+		return s.forEachParallel(len(items), func(i int) error {
 			switch r := (&reader{m: items[i]}); {
 			case r.uintOr0(attrCount) > 0 && !r.has(attrPending) && !s.cfg.NoTail:
 				return fmt.Errorf("journal/dynamodb: key %q cannot be removed, because a reader has added it to its slice's order: copy into a new table", pk)

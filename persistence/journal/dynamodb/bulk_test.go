@@ -41,7 +41,7 @@ func TestUnprocessedKeysBackOff(t *testing.T) {
 
 		for len(requests) < 3 { // the table leaves keys unprocessed at random
 			requests = nil
-			if _, err := s.getAll(t.Context(), refs, "pk, sk"); err != nil {
+			if _, err := s.getItems(t.Context(), refs, "pk, sk"); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -39,16 +39,16 @@ type failure struct {
 	err       error
 }
 
-// write returns the error for a caller that has written.
-func (f *failure) write() error {
+// writeError returns the error for a caller that has written.
+func (f *failure) writeError() error {
 	if f.maybeRan {
-		return unknown(f.err)
+		return unknownResultError(f.err)
 	}
-	return unavailable(f.err)
+	return unavailableError(f.err)
 }
 
-// read returns the error for a caller that has read, or that can repeat its write.
-func (f *failure) read() error { return unavailable(f.err) }
+// readError returns the error for a caller that has read, or that can repeat its write.
+func (f *failure) readError() error { return unavailableError(f.err) }
 
 // call sends a request and retries it until it runs or is refused, or until ctx or Config.Patience ends.
 // Every request of the store can be sent twice. It is a read, or a write whose condition fails after it has
@@ -70,7 +70,7 @@ func call[I, O any](ctx context.Context, s *Store, action string, in I, send fun
 func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in I, send func(context.Context, I, ...func(*sdk.Options)) (O, error)) (O, *failure) {
 	var none O
 	if ctx.Err() != nil {
-		return none, &failure{err: ended(ctx)}
+		return none, &failure{err: contextError(ctx)}
 	}
 	patience, cancel := context.WithTimeout(ctx, s.cfg.Patience)
 	defer cancel()
@@ -83,7 +83,7 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	case <-patience.Done():
-		return none, &failure{throttled: s.throttled.Load() > throttledBefore, err: fmt.Errorf("dynamodb:%s waited for one of %d requests in flight (Config.Concurrency): %w", action, cap(slots), ended(patience))}
+		return none, &failure{throttled: s.throttled.Load() > throttledBefore, err: fmt.Errorf("dynamodb:%s waited for one of %d requests in flight (Config.Concurrency): %w", action, cap(slots), contextError(patience))}
 	}
 
 	f := &failure{}
@@ -105,7 +105,7 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 			f.condition, f.err = true, err
 			return none, f
 		case refused:
-			f.err = explain(action, s.cfg.Table, err)
+			f.err = withRemedy(action, s.cfg.Table, err)
 			if errors.Is(f.err, ErrDenied) {
 				s.refreshClient(ctx)
 			}
@@ -122,7 +122,7 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 
 		if !wait.Sleep(patience, retry.Next()) {
 			f.throttled = s.throttled.Load() > throttledBefore // it may have waited for its slot until now
-			f.err = explain(action, s.cfg.Table, errors.Join(slow, err, ended(patience)))
+			f.err = withRemedy(action, s.cfg.Table, errors.Join(slow, err, contextError(patience)))
 			return none, f
 		}
 	}

@@ -23,8 +23,8 @@ func (s *Store) checkFence(ctx context.Context, sh journal.Shard, held journal.T
 	return nil
 }
 
-// fenced returns the error for a token that is older than one in a stream.
-func (s *Store) fenced(ctx context.Context, sh journal.Shard, held, seen journal.Token) error {
+// fencedError returns the error for a token that is older than one in a stream.
+func (s *Store) fencedError(ctx context.Context, sh journal.Shard, held, seen journal.Token) error {
 	current, err := s.readFence(ctx, sh)
 	if err != nil {
 		return err
@@ -38,16 +38,16 @@ func (s *Store) fenced(ctx context.Context, sh journal.Shard, held, seen journal
 // readFence reads the current token of a shard, zero for none.
 func (s *Store) readFence(ctx context.Context, sh journal.Shard) (journal.Token, error) {
 	pk := fenceKey(sh)
-	item, err := s.get(ctx, pk, position{}, "g, e, a")
+	item, err := s.getItem(ctx, pk, position{}, "g, e, a")
 	if err != nil || item == nil {
 		return journal.Token{}, err
 	}
 	r := &reader{m: item}
 	t := r.token()
 	if r.err != nil {
-		return journal.Token{}, damaged(pk, r.err)
+		return journal.Token{}, corruptItemError(pk, r.err)
 	}
-	s.fences.learn(sh, t, false)
+	s.fences.recordToken(sh, t, false)
 	return t, nil
 }
 
@@ -86,15 +86,15 @@ func (s *Store) Claim(ctx context.Context, sh journal.Shard, generation, epoch u
 		}
 		return journal.Token{}, &journal.FencedError{Shard: sh, Held: held, Current: current}
 	default:
-		return journal.Token{}, f.write()
+		return journal.Token{}, f.writeError()
 	}
 
 	r := &reader{m: out.Attributes}
 	t := r.token()
 	if r.err != nil {
-		return journal.Token{}, damaged(pk, r.err)
+		return journal.Token{}, corruptItemError(pk, r.err)
 	}
-	s.fences.learn(sh, t, true)
+	s.fences.recordToken(sh, t, true)
 	return t, nil
 }
 
@@ -111,7 +111,7 @@ func (s *Store) ReadClaim(ctx context.Context, cluster string) (journal.Claim, e
 
 func (s *Store) readClaim(ctx context.Context, cluster string) (journal.Claim, batchID, error) {
 	pk := claimKey(cluster)
-	item, err := s.get(ctx, pk, position{}, "")
+	item, err := s.getItem(ctx, pk, position{}, "")
 	if err != nil || item == nil {
 		return journal.Claim{}, batchID{}, err
 	}
@@ -135,7 +135,7 @@ func (s *Store) readClaim(ctx context.Context, cluster string) (journal.Claim, b
 	}
 
 	if r.err != nil {
-		return journal.Claim{}, batchID{}, damaged(pk, r.err)
+		return journal.Claim{}, batchID{}, corruptItemError(pk, r.err)
 	}
 	return row, batch, nil
 }
@@ -175,13 +175,13 @@ func (s *Store) SwapClaim(ctx context.Context, cluster string, old uint64, next 
 	case f == nil:
 		return next, true, nil
 	case !f.condition:
-		return journal.Claim{}, false, f.write()
+		return journal.Claim{}, false, f.writeError()
 	}
 
 	row, wrote, err := s.readClaim(ctx, cluster)
 	switch {
 	case err != nil && f.maybeRan:
-		return journal.Claim{}, false, unknown(&without{err, journal.ErrUnavailable})
+		return journal.Claim{}, false, unknownResultError(&without{err, journal.ErrUnavailable})
 	case err != nil:
 		return journal.Claim{}, false, err
 	case f.maybeRan && wrote == batch:

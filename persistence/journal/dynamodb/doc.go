@@ -78,7 +78,7 @@
 //
 // An item with events stays in a sparse index of pending items until it has been added to its
 // slice's order. Tail reads the order, and adds the pending items to it on reaching the end. The
-// comment on the unexported function arrange explains why each item appears only once despite the
+// comment on the unexported function extendOrder explains why each item appears only once despite the
 // delayed index. There is no background work, so items that no projection reads stay pending.
 //
 // DynamoDB limits a partition key to 10 GB in a table with a local index. A slice's order

@@ -124,7 +124,7 @@ func newClient(ctx context.Context, cfg Config) (*sdk.Client, error) {
 		}
 		var err error
 		if base, err = config.LoadDefaultConfig(ctx, options...); err != nil {
-			return nil, unavailable(fmt.Errorf("configuration of the AWS SDK: %w", err))
+			return nil, unavailableError(fmt.Errorf("configuration of the AWS SDK: %w", err))
 		}
 	}
 
@@ -161,7 +161,7 @@ func (s *Store) enter(ctx context.Context) (leave func(), err error) {
 		return nil, journal.ErrClosed
 	}
 	if ctx.Err() != nil {
-		return nil, unavailable(ended(ctx))
+		return nil, unavailableError(contextError(ctx))
 	}
 	s.calls.Add(1)
 	return s.calls.Done, nil

@@ -58,8 +58,8 @@ func (c *clock) now() (_ time.Time, ok bool) {
 	return r.server.Add(time.Since(r.at)), true
 }
 
-// expired reports whether the command record in an item had expired at the time of the last response.
-func (s *Store) expired(item attributes) bool {
+// isRecordExpired reports whether the command record in an item had expired at the time of the last response.
+func (s *Store) isRecordExpired(item attributes) bool {
 	now, r := s.clock.last.Load(), &reader{m: item}
 	c := journal.Command{ID: r.text(attrCommand)}
 	start := r.time().Add(unstampedMargin)
@@ -72,7 +72,7 @@ func (s *Store) expired(item attributes) bool {
 // removeRecord removes the command record from an item.
 func (s *Store) removeRecord(ctx context.Context, pk string, item attributes) error {
 	if f := s.removeContents(ctx, pk, (&reader{m: item}).position(attrSK), "REMOVE c, h, r, k"); f != nil {
-		return f.read()
+		return f.readError()
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func (s *Store) sweepIfDue(ctx context.Context, w *writing) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
-	more, err := s.sweep(ctx, w.pk)
+	more, err := s.sweepReplies(ctx, w.pk)
 	if err != nil {
 		s.cfg.Logger.DebugContext(ctx, "expired replies are left in the table", slog.String("key", w.pk), slog.Any("error", err))
 	}
@@ -94,10 +94,10 @@ func (s *Store) sweepIfDue(ctx context.Context, w *writing) {
 	}
 }
 
-// sweep continues where the last sweep of a stream stopped, and stops at the first large reply that has not
+// sweepReplies continues where the last sweep of a stream stopped, and stops at the first large reply that has not
 // expired. more reports whether it stopped earlier, because of its limit.
-func (s *Store) sweep(ctx context.Context, pk string) (more bool, err error) {
-	cursor, err := s.get(ctx, sweepKey(pk), position{}, "")
+func (s *Store) sweepReplies(ctx context.Context, pk string) (more bool, err error) {
+	cursor, err := s.getItem(ctx, sweepKey(pk), position{}, "")
 	if err != nil {
 		return false, err
 	}
@@ -109,7 +109,7 @@ func (s *Store) sweep(ctx context.Context, pk string) (more bool, err error) {
 		ProjectionExpression:      aws.String(commandProjection), Limit: aws.Int32(sweepItems),
 	}, s.client().Query)
 	if f != nil {
-		return false, f.read()
+		return false, f.readError()
 	}
 
 	var expired []attributes
@@ -117,7 +117,7 @@ func (s *Store) sweep(ctx context.Context, pk string) (more bool, err error) {
 	for _, item := range out.Items {
 		r := &reader{m: item}
 		if r.has(attrCommand) && len(r.binary(attrReply)) >= largeReply {
-			if !s.expired(item) {
+			if !s.isRecordExpired(item) {
 				more = false
 				break
 			}
@@ -129,14 +129,14 @@ func (s *Store) sweep(ctx context.Context, pk string) (more bool, err error) {
 	if len(expired) == 0 && !more {
 		return false, nil
 	}
-	if err := s.each(len(expired), func(i int) error { return s.removeRecord(ctx, pk, expired[i]) }); err != nil {
+	if err := s.forEachParallel(len(expired), func(i int) error { return s.removeRecord(ctx, pk, expired[i]) }); err != nil {
 		return false, err
 	}
 
 	cursor = key(sweepKey(pk), position{})
 	cursor[attrUnstripped] = pos(next)
 	if _, f := call(ctx, s, "PutItem", &sdk.PutItemInput{TableName: aws.String(s.cfg.Table), Item: cursor}, s.client().PutItem); f != nil {
-		return false, f.read()
+		return false, f.readError()
 	}
 	return more, nil
 }

@@ -44,7 +44,7 @@ func (f *frontier) get() (last *piece, own bool) {
 	return f.last, f.own
 }
 
-func (f *frontier) learn(p *piece, own bool) {
+func (f *frontier) recordPiece(p *piece, own bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.last == nil || f.last.at.seq < p.at.seq || (own && f.last.at == p.at) {
@@ -57,21 +57,21 @@ func (f *frontier) lock(ctx context.Context) error {
 	case f.arranging <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return unavailable(ended(ctx))
+		return unavailableError(contextError(ctx))
 	}
 }
 
 func (f *frontier) unlock() { <-f.arranging }
 
-// yields reports whether a reader should give another store time to add the candidates to the order.
-func (f *frontier) yields(from tailPosition, candidates []ref) bool {
+// shouldYield reports whether a reader should give another store time to add the candidates to the order.
+func (f *frontier) shouldYield(from tailPosition, candidates []ref) bool {
 	last, own := f.get()
-	return last != nil && !own && from.piece == last.at.seq+1 && len(candidates) <= yieldItems && !ordered(candidates, last)
+	return last != nil && !own && from.piece == last.at.seq+1 && len(candidates) <= yieldItems && !areAllOrdered(candidates, last)
 }
 
-// ordered reports whether the pieces, which may be nil, contain all pending items. A full batch of candidates
+// areAllOrdered reports whether the pieces, which may be nil, contain all pending items. A full batch of candidates
 // may hide others.
-func ordered(candidates []ref, pieces ...*piece) bool {
+func areAllOrdered(candidates []ref, pieces ...*piece) bool {
 	return len(candidates) < arrangeBatch && !slices.ContainsFunc(candidates, func(c ref) bool {
 		return !slices.ContainsFunc(pieces, func(p *piece) bool {
 			return p != nil && slices.ContainsFunc(p.refs, func(r ref) bool { return r.at == c.at && r.pk == c.pk })

@@ -138,7 +138,7 @@ func (f *fences) get(sh journal.Shard) fence {
 	return f.known[sh]
 }
 
-func (f *fences) learn(sh journal.Shard, t journal.Token, owned bool) {
+func (f *fences) recordToken(sh journal.Shard, t journal.Token, owned bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.known == nil {

@@ -137,25 +137,25 @@ type head struct {
 	writtenBy batchID
 }
 
-// last is the number of the stream's last event.
-func (h *head) last() uint64 {
+// lastSeq is the number of the stream's last event.
+func (h *head) lastSeq() uint64 {
 	if h == nil {
 		return 0
 	}
 	return h.at.seq + h.count - 1
 }
 
-// next is the position for the next item.
-func (h *head) next() position {
+// nextPosition is the position for the next item.
+func (h *head) nextPosition() position {
 	if h == nil {
 		return origin()
 	}
 	return h.at.after(h.count)
 }
 
-// follow returns a head for the next item, without contents.
-func (h *head) follow(token journal.Token) *head {
-	n := &head{at: h.next(), token: token}
+// successor returns a head for the next item, without contents.
+func (h *head) successor(token journal.Token) *head {
+	n := &head{at: h.nextPosition(), token: token}
 	if h != nil {
 		n.forgotten, n.strip, n.erasing, n.snapAt, n.previous = h.forgotten, h.strip, h.erasing, h.snapAt, h.previous
 		if h.count > 0 {
@@ -165,9 +165,9 @@ func (h *head) follow(token journal.Token) *head {
 	return n
 }
 
-// toStrip returns the position from which contents must be removed after events up to forgotten are
+// stripStart returns the position from which contents must be removed after events up to forgotten are
 // forgotten, zero for none. Items that were forgotten earlier are already empty.
-func (h *head) toStrip(forgotten uint64) position {
+func (h *head) stripStart(forgotten uint64) position {
 	switch {
 	case forgotten == 0:
 		return position{}

@@ -60,7 +60,7 @@ func (s *Store) scan(ctx context.Context, after journal.Cursor, limit *int32) (b
 
 	out, f := call(ctx, s, "Scan", in, s.client().Scan)
 	if f != nil {
-		return bulk.Scanned{}, f.read()
+		return bulk.Scanned{}, f.readError()
 	}
 	page := bulk.Scanned{Items: uint64(len(out.Items))}
 	if c := out.ConsumedCapacity; c != nil {
@@ -71,7 +71,7 @@ func (s *Store) scan(ctx context.Context, after journal.Cursor, limit *int32) (b
 		r := &reader{m: item}
 		pk := r.text(attrPK)
 		if r.err != nil {
-			return bulk.Scanned{}, damaged(pk, r.err)
+			return bulk.Scanned{}, corruptItemError(pk, r.err)
 		}
 		if pk == seen {
 			continue
@@ -86,7 +86,7 @@ func (s *Store) scan(ctx context.Context, after journal.Cursor, limit *int32) (b
 		r := &reader{m: out.LastEvaluatedKey}
 		page.More, page.Next = true, journal.Cursor(r.position(attrSK).number()+" "+r.text(attrPK))
 		if r.err != nil {
-			return bulk.Scanned{}, damaged("a page's last key", r.err)
+			return bulk.Scanned{}, corruptItemError("a page's last key", r.err)
 		}
 	}
 	return page, nil
@@ -133,18 +133,18 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 		Limit:                     aws.Int32(int32(limit)),
 	}, s.client().Query)
 	if f != nil {
-		return journal.CommandPage{}, f.read()
+		return journal.CommandPage{}, f.readError()
 	}
 
 	s.clock.observe(out.ResultMetadata)
 	var page journal.CommandPage
 	for _, item := range out.Items {
-		if s.expired(item) {
+		if s.isRecordExpired(item) {
 			continue
 		}
 		c, err := decodeCommand(item)
 		if err != nil {
-			return journal.CommandPage{}, damaged(pk, err)
+			return journal.CommandPage{}, corruptItemError(pk, err)
 		}
 		page.Commands = append(page.Commands, c)
 	}
@@ -153,7 +153,7 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 		r := &reader{m: out.LastEvaluatedKey}
 		last := r.position(attrSK)
 		if r.err != nil {
-			return journal.CommandPage{}, damaged(pk, r.err)
+			return journal.CommandPage{}, corruptItemError(pk, r.err)
 		}
 		page.More, page.Next = true, journal.Cursor(position{last.seq, last.sub + 1}.number())
 	}
@@ -197,13 +197,13 @@ func (s *Store) listNames(ctx context.Context, prefix string, nameOf func(rest s
 	for {
 		out, f := call(ctx, s, "Scan", in, s.client().Scan)
 		if f != nil {
-			return nil, f.read()
+			return nil, f.readError()
 		}
 		for _, item := range out.Items {
 			r := &reader{m: item}
 			pk := r.text(attrPK)
 			if r.err != nil {
-				return nil, damaged(pk, r.err)
+				return nil, corruptItemError(pk, r.err)
 			}
 			names[nameOf(strings.TrimPrefix(pk, prefix))] = true
 		}
@@ -239,7 +239,7 @@ func (s *Store) Probe(ctx context.Context, entityType string, shards int) (bool,
 		}
 	}
 
-	items, err := s.getAll(ctx, refs, "pk, sk")
+	items, err := s.getItems(ctx, refs, "pk, sk")
 	if err != nil {
 		return false, err
 	}
@@ -249,8 +249,8 @@ func (s *Store) Probe(ctx context.Context, entityType string, shards int) (bool,
 		return found.Load(), nil
 	}
 
-	err = s.each(journal.Slices, func(index int) error {
-		refs, err := s.pending(ctx, journal.Slice{Type: entityType, Index: index})
+	err = s.forEachParallel(journal.Slices, func(index int) error {
+		refs, err := s.readPending(ctx, journal.Slice{Type: entityType, Index: index})
 		if len(refs) > 0 {
 			found.Store(true)
 		}

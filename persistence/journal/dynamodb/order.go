@@ -36,7 +36,7 @@ type piece struct {
 	items []attributes
 }
 
-// arrange adds candidates to the order of a slice, and returns the new piece. It returns nil if no candidate
+// extendOrder adds candidates to the order of a slice, and returns the new piece. It returns nil if no candidate
 // is pending. lost is set if another piece was added first. The frontier must be locked.
 //
 // The order is a log of pieces, written with the same condition as a stream, so it has no gap and never
@@ -48,7 +48,7 @@ type piece struct {
 //     shows that an item is pending, it is in no piece.
 //   - If another node writes a piece after that read, this node's put fails.
 //   - An item is added only together with, or after, the previous item with events of its stream.
-func (s *Store) arrange(ctx context.Context, slice journal.Slice, from tailPosition, candidates []ref) (added *piece, lost bool, err error) {
+func (s *Store) extendOrder(ctx context.Context, slice journal.Slice, from tailPosition, candidates []ref) (added *piece, lost bool, err error) {
 	end := s.frontierOf(slice)
 	last, own := end.get()
 	if !own || last.at.seq+1 != from.piece {
@@ -59,7 +59,7 @@ func (s *Store) arrange(ctx context.Context, slice journal.Slice, from tailPosit
 			return nil, false, err
 		}
 		if last != nil {
-			end.learn(last, false)
+			end.recordPiece(last, false)
 		}
 	}
 
@@ -78,7 +78,7 @@ func (s *Store) arrange(ctx context.Context, slice journal.Slice, from tailPosit
 	item[attrTime] = &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().UnixNano())}
 	item[attrPacked] = bin(packRefs(refs))
 	if lost, err = s.putNew(ctx, pk, next.at, item, newBatchID()); err != nil {
-		return nil, false, unavailable(&without{err, journal.ErrUnknown}) // the next Tail continues from the current state
+		return nil, false, unavailableError(&without{err, journal.ErrUnknown}) // the next Tail continues from the current state
 	} else if lost {
 		return nil, true, nil
 	}
@@ -86,13 +86,13 @@ func (s *Store) arrange(ctx context.Context, slice journal.Slice, from tailPosit
 	if err := s.unmarkPending(ctx, slice, next, refs); err != nil {
 		return nil, false, err
 	}
-	end.learn(next, true)
+	end.recordPiece(next, true)
 	return &piece{at: next.at, refs: refs, items: items}, false, nil
 }
 
-// pending reads the index of pending items, oldest first. The index may be delayed, and may show items that
+// readPending reads the index of pending items, oldest first. The index may be delayed, and may show items that
 // are already marked.
-func (s *Store) pending(ctx context.Context, slice journal.Slice) ([]ref, error) {
+func (s *Store) readPending(ctx context.Context, slice journal.Slice) ([]ref, error) {
 	refs, _, err := s.pendingPage(ctx, slice, nil)
 	return refs, err
 }
@@ -107,14 +107,14 @@ func (s *Store) pendingPage(ctx context.Context, slice journal.Slice, start attr
 		ExclusiveStartKey:         start,
 	}, s.client().Query)
 	if f != nil {
-		return nil, nil, f.read()
+		return nil, nil, f.readError()
 	}
 
 	for _, item := range out.Items {
 		r := &reader{m: item}
 		refs = append(refs, ref{pk: r.text(attrPK), at: r.position(attrSK)})
 		if r.err != nil {
-			return nil, nil, damaged(sliceName(slice), r.err)
+			return nil, nil, corruptItemError(sliceName(slice), r.err)
 		}
 	}
 	return refs, out.LastEvaluatedKey, nil
@@ -157,7 +157,7 @@ func (s *Store) partOf(ctx context.Context, slice journal.Slice) (uint64, error)
 	part := uint64(0)
 	for step := uint64(1); step > 0; {
 		next := part + step
-		first, err := s.get(ctx, orderKey(slice, next), position{seq: next*s.cfg.pieces + 1}, attrSK)
+		first, err := s.getItem(ctx, orderKey(slice, next), position{seq: next*s.cfg.pieces + 1}, attrSK)
 		switch {
 		case err != nil:
 			return 0, err
@@ -183,10 +183,10 @@ func decodePiece(pk string, item attributes) (_ *piece, err error) {
 	p := &piece{at: r.position(attrSK), done: r.has(attrDone)}
 	packed := r.binary(attrPacked)
 	if r.err != nil {
-		return nil, damaged(pk, r.err)
+		return nil, corruptItemError(pk, r.err)
 	}
 	if p.refs, err = unpackRefs(packed); err != nil {
-		return nil, damaged(pk, err)
+		return nil, corruptItemError(pk, err)
 	}
 	return p, nil
 }
@@ -196,7 +196,7 @@ func (s *Store) finishPiece(ctx context.Context, slice journal.Slice, p *piece) 
 	if p == nil || p.done {
 		return nil
 	}
-	items, err := s.getAll(ctx, p.refs, "pk, sk, o")
+	items, err := s.getItems(ctx, p.refs, "pk, sk, o")
 	if err != nil {
 		return err
 	}
@@ -211,14 +211,14 @@ func (s *Store) finishPiece(ctx context.Context, slice journal.Slice, p *piece) 
 
 // unmarkPending removes refs, which are all items of p that may still be pending, from the index of pending items.
 func (s *Store) unmarkPending(ctx context.Context, slice journal.Slice, p *piece, refs []ref) error {
-	err := s.each(len(refs), func(i int) error {
+	err := s.forEachParallel(len(refs), func(i int) error {
 		_, f := call(ctx, s, "UpdateItem", &sdk.UpdateItemInput{
 			TableName: aws.String(s.cfg.Table), Key: key(refs[i].pk, refs[i].at),
 			UpdateExpression:    aws.String("REMOVE o"),
 			ConditionExpression: aws.String("attribute_exists(o)"),
 		}, s.client().UpdateItem)
 		if f != nil && !f.condition {
-			return f.read()
+			return f.readError()
 		}
 		return nil
 	})
@@ -233,7 +233,7 @@ func (s *Store) unmarkPending(ctx context.Context, slice journal.Slice, p *piece
 		ExpressionAttributeValues: attributes{":one": num(1)},
 	}, s.client().UpdateItem)
 	if f != nil && !f.condition {
-		return f.read()
+		return f.readError()
 	}
 	return nil
 }
@@ -246,7 +246,7 @@ func (s *Store) confirmPending(ctx context.Context, candidates []ref) (refs []re
 	if len(candidates) == 1 {
 		projection = eventsProjection + ", o, z"
 	}
-	if items, err = s.getAll(ctx, candidates, projection); err != nil {
+	if items, err = s.getItems(ctx, candidates, projection); err != nil {
 		return nil, nil, err
 	}
 	refs, err = s.pendingRefs(ctx, candidates, items)
@@ -264,7 +264,7 @@ func (s *Store) pendingRefs(ctx context.Context, candidates []ref, items []attri
 	for i, item := range items {
 		p, err := decodePending(item)
 		if err != nil {
-			return nil, damaged(candidates[i].pk, err)
+			return nil, corruptItemError(candidates[i].pk, err)
 		}
 		if p == nil || known[candidates[i]] != nil {
 			continue
@@ -281,7 +281,7 @@ func (s *Store) pendingRefs(ctx context.Context, candidates []ref, items []attri
 		list := byStream[pk]
 		slices.SortFunc(list, func(a, b *pendingItem) int { return a.at.compare(b.at) })
 		for _, p := range list {
-			chain, err := s.chain(ctx, p, known)
+			chain, err := s.pendingChain(ctx, p, known)
 			if err != nil {
 				return nil, err
 			}
@@ -309,9 +309,9 @@ func decodePending(item attributes) (*pendingItem, error) {
 	return p, r.err
 }
 
-// chain returns the items of a stream that are added with p. These are p and the pending items before it,
+// pendingChain returns the items of a stream that are added with p. These are p and the pending items before it,
 // which the index may not show yet.
-func (s *Store) chain(ctx context.Context, p *pendingItem, known map[ref]*pendingItem) ([]ref, error) {
+func (s *Store) pendingChain(ctx context.Context, p *pendingItem, known map[ref]*pendingItem) ([]ref, error) {
 	var out []ref
 	for range chainLimit {
 		if p == nil || p.added {
@@ -331,19 +331,19 @@ func (s *Store) chain(ctx context.Context, p *pendingItem, known map[ref]*pendin
 			continue
 		}
 
-		item, err := s.get(ctx, p.pk, p.previous, "pk, sk, n, o, z")
+		item, err := s.getItem(ctx, p.pk, p.previous, "pk, sk, n, o, z")
 		if err != nil {
 			return nil, err
 		}
 		if item == nil {
-			return nil, damaged(p.pk, fmt.Errorf("item %s is missing", p.previous.number()))
+			return nil, corruptItemError(p.pk, fmt.Errorf("item %s is missing", p.previous.number()))
 		}
 		if p, err = decodePending(item); err != nil {
-			return nil, damaged(before.pk, err)
+			return nil, corruptItemError(before.pk, err)
 		}
 		if p != nil {
 			known[before] = p
 		}
 	}
-	return nil, unavailable(errors.New("the index of pending items is far behind: try again later"))
+	return nil, unavailableError(errors.New("the index of pending items is far behind: try again later"))
 }

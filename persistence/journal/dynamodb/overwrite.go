@@ -27,18 +27,18 @@ func (s *Store) Overwrite(ctx context.Context, a journal.Append) (uint64, error)
 
 	w := newWriting(&a)
 	w.open = true
-	if err := w.fits(s.cfg.content); err != nil {
+	if err := w.checkSize(s.cfg.content); err != nil {
 		return 0, err
 	}
 
-	if last := s.hints.get(w.pk); last != nil && last.writtenBy != (batchID{}) && last.token == a.Token && last.last() == a.Expected && last.strip.isZero() {
+	if last := s.hints.get(w.pk); last != nil && last.writtenBy != (batchID{}) && last.token == a.Token && last.lastSeq() == a.Expected && last.strip.isZero() {
 		if done, err := s.overwrite(ctx, w, last); err != nil {
 			return 0, err
 		} else if done {
 			return a.Expected, nil
 		}
 	}
-	return s.appendWriting(ctx, w, s.fenceOf(ctx, &a))
+	return s.appendWriting(ctx, w, s.tokenCheck(ctx, &a))
 }
 
 // overwrite replaces the event in the open item last. It returns false if the item has changed, and nothing
@@ -60,11 +60,11 @@ func (s *Store) overwrite(ctx context.Context, w *writing, last *head) (done boo
 	switch {
 	case f == nil:
 	case !f.condition:
-		return false, tooLarge(f)
+		return false, tooLargeError(f)
 	case !f.maybeRan:
 		return false, nil
 	default:
-		if lost, err := s.lostTo(ctx, w.pk, last.at, w.batch); lost || err != nil {
+		if lost, err := s.hasLostPosition(ctx, w.pk, last.at, w.batch); lost || err != nil {
 			return false, err
 		}
 	}
@@ -81,7 +81,7 @@ func (s *Store) closeItem(ctx context.Context, pk string, last *head) error {
 		return nil
 	}
 	if f := s.removeContents(ctx, pk, last.at, "REMOVE j"); f != nil {
-		return unavailable(fmt.Errorf("closing the last item of a stream: %w", f.err))
+		return unavailableError(fmt.Errorf("closing the last item of a stream: %w", f.err))
 	}
 	return nil
 }

@@ -122,7 +122,7 @@ func TestATableOfAnotherKindIsRefused(t *testing.T) {
 			GlobalSecondaryIndexes: []types.GlobalSecondaryIndexDescription{{IndexName: aws.String(indexPending), KeySchema: want.GlobalSecondaryIndexes[0].KeySchema}},
 		}
 	}
-	if problem := differs(good(), want); problem != "" {
+	if problem := schemaDifference(good(), want); problem != "" {
 		t.Errorf("our own table: %s", problem)
 	}
 
@@ -135,7 +135,7 @@ func TestATableOfAnotherKindIsRefused(t *testing.T) {
 	} {
 		d := good()
 		change(d)
-		if problem := differs(d, want); !strings.Contains(problem, says) {
+		if problem := schemaDifference(d, want); !strings.Contains(problem, says) {
 			t.Errorf("got %q, want it to say %q", problem, says)
 		}
 	}

@@ -38,7 +38,7 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 			return page, err
 		}
 	}
-	return journal.Page{}, damagedAt(pk, after+1, fmt.Errorf("events from there on are missing, in %d readings", maxRounds))
+	return journal.Page{}, corruptEventError(pk, after+1, fmt.Errorf("events from there on are missing, in %d readings", maxRounds))
 }
 
 // readPage reads the events after a number. whole is false if some of them were removed meanwhile.
@@ -47,7 +47,7 @@ func (s *Store) readPage(ctx context.Context, pk string, last *head, cached bool
 	if last != nil && after < last.forgotten {
 		after, page.Forgotten = last.forgotten, last.forgotten
 	}
-	if after >= last.last() {
+	if after >= last.lastSeq() {
 		return page, !cached, nil
 	}
 
@@ -62,7 +62,7 @@ func (s *Store) readPage(ctx context.Context, pk string, last *head, cached bool
 		for _, item := range items {
 			events, err := decodeEvents(item)
 			if err != nil {
-				return true, damagedAt(pk, after+1+uint64(len(page.Events)), err)
+				return true, corruptEventError(pk, after+1+uint64(len(page.Events)), err)
 			}
 			for _, e := range events {
 				if e.Seq <= after {
@@ -81,7 +81,7 @@ func (s *Store) readPage(ctx context.Context, pk string, last *head, cached bool
 	for first := true; ; first = false {
 		out, f := call(ctx, s, "Query", in, s.client().Query)
 		if f != nil {
-			return page, false, f.read()
+			return page, false, f.readError()
 		}
 		items := out.Items
 		if cached && (len(items) == 0 || len(out.LastEvaluatedKey) > 0 || (&reader{m: items[len(items)-1]}).position(attrSK) != last.at) {
@@ -111,7 +111,7 @@ func (s *Store) readPage(ctx context.Context, pk string, last *head, cached bool
 			return page, false, nil
 		}
 	}
-	return page, page.More || after+uint64(len(page.Events)) >= last.last(), nil
+	return page, page.More || after+uint64(len(page.Events)) >= last.lastSeq(), nil
 }
 
 // startsAt reports whether the first item with events starts at seq.
@@ -134,7 +134,7 @@ func (s *Store) itemBefore(ctx context.Context, pk string, at position) ([]attri
 		ScanIndexForward:          aws.Bool(false), Limit: aws.Int32(1),
 	}, s.client().Query)
 	if f != nil {
-		return nil, f.read()
+		return nil, f.readError()
 	}
 	return out.Items, nil
 }
@@ -151,8 +151,8 @@ func (s *Store) prepareRead(ctx context.Context, sh journal.Shard, pk string) (*
 		return nil, err
 	}
 	if !last.strip.isZero() && last.token == fence.token {
-		if err := s.strip(ctx, pk, nil, last); err != nil {
-			return nil, unavailable(err)
+		if err := s.stripForgotten(ctx, pk, nil, last); err != nil {
+			return nil, unavailableError(err)
 		}
 	}
 	return last, nil
@@ -179,19 +179,19 @@ func (s *Store) Snapshot(ctx context.Context, st journal.Stream) (journal.Snapsh
 			return snap, ok, err
 		}
 	}
-	return journal.Snapshot{}, false, unavailable(errors.New("the snapshot was replaced again and again"))
+	return journal.Snapshot{}, false, unavailableError(errors.New("the snapshot was replaced again and again"))
 }
 
 // snapshotAt reads the snapshot in an item. ok is false if it was replaced or forgotten concurrently.
 func (s *Store) snapshotAt(ctx context.Context, pk string, at position) (snap journal.Snapshot, ok bool, err error) {
-	item, err := s.get(ctx, pk, at, "s, q")
+	item, err := s.getItem(ctx, pk, at, "s, q")
 	r := &reader{m: item}
 	if err != nil || !r.has(attrSnapshot) {
 		return snap, false, err
 	}
 	snap = journal.Snapshot{Seq: r.uint(attrSnapSeq), Payload: r.binary(attrSnapshot)}
 	if r.err != nil {
-		return journal.Snapshot{}, false, damaged(pk, r.err)
+		return journal.Snapshot{}, false, corruptItemError(pk, r.err)
 	}
 	return snap, true, nil
 }
@@ -233,7 +233,7 @@ func (s *Store) Load(ctx context.Context, st journal.Stream) (journal.Head, erro
 			return head, nil
 		}
 	}
-	return journal.Head{}, damaged(pk, fmt.Errorf("its snapshot or some events are missing, in %d readings", maxRounds))
+	return journal.Head{}, corruptItemError(pk, fmt.Errorf("its snapshot or some events are missing, in %d readings", maxRounds))
 }
 
 // Command implements journal.Journal.
@@ -256,13 +256,13 @@ func (s *Store) Command(ctx context.Context, st journal.Stream, id string) (jour
 	case item == nil:
 		s.hints.noteUnused(pk, last, id)
 		return journal.Command{}, false, nil
-	case s.expired(item):
+	case s.isRecordExpired(item):
 		return journal.Command{}, false, nil
 	}
 
 	cmd, err := decodeCommand(item)
 	if err != nil {
-		return journal.Command{}, false, damaged(pk, err)
+		return journal.Command{}, false, corruptItemError(pk, err)
 	}
 	return cmd, true, nil
 }
@@ -280,7 +280,7 @@ func (s *Store) findCommand(ctx context.Context, pk, id string) (attributes, err
 		ProjectionExpression:      aws.String("sk"),
 	}, s.client().Query)
 	if f != nil {
-		return nil, f.read()
+		return nil, f.readError()
 	}
 
 	s.clock.observe(out.ResultMetadata)
@@ -290,10 +290,10 @@ func (s *Store) findCommand(ctx context.Context, pk, id string) (attributes, err
 	r := &reader{m: out.Items[0]}
 	at := r.position(attrSK)
 	if r.err != nil {
-		return nil, damaged(pk, r.err)
+		return nil, corruptItemError(pk, r.err)
 	}
 
-	item, err := s.get(ctx, pk, at, commandProjection)
+	item, err := s.getItem(ctx, pk, at, commandProjection)
 	if err != nil || item[attrCommand] == nil { // it has expired, and was removed concurrently
 		return nil, err
 	}

@@ -61,7 +61,7 @@ func CreateTable(ctx context.Context, cfg Config, capacity Capacity) (created bo
 	case f == nil:
 		created = true
 	case !isAPIError(f.err, "ResourceInUseException"):
-		return false, f.read()
+		return false, f.readError()
 	}
 
 	for {
@@ -70,7 +70,7 @@ func CreateTable(ctx context.Context, cfg Config, capacity Capacity) (created bo
 			return created, err
 		}
 		if !wait.Sleep(ctx, tablePause) {
-			return created, unavailable(fmt.Errorf("table %s is not ready yet: %w", s.cfg.Table, ended(ctx)))
+			return created, unavailableError(fmt.Errorf("table %s is not ready yet: %w", s.cfg.Table, contextError(ctx)))
 		}
 	}
 }
@@ -129,7 +129,7 @@ func (s *Store) verifyTable(ctx context.Context) error {
 			return err
 		}
 		if !wait.Sleep(ctx, tablePause) {
-			return unavailable(fmt.Errorf("table %s is not ready yet: %w", s.cfg.Table, ended(ctx)))
+			return unavailableError(fmt.Errorf("table %s is not ready yet: %w", s.cfg.Table, contextError(ctx)))
 		}
 	}
 }
@@ -138,18 +138,18 @@ func (s *Store) verifyTable(ctx context.Context) error {
 func (s *Store) tableReady(ctx context.Context) (bool, error) {
 	out, f := call(ctx, s, "DescribeTable", &sdk.DescribeTableInput{TableName: aws.String(s.cfg.Table)}, s.client().DescribeTable)
 	if f != nil {
-		return false, f.read()
+		return false, f.readError()
 	}
 	t := out.Table
 	want := createInput(s.cfg.Table, Capacity{})
-	if problem := differs(t, want); problem != "" {
+	if problem := schemaDifference(t, want); problem != "" {
 		return false, fmt.Errorf("%w: %s: %s; it was left as it is: choose another name", ErrForeign, s.cfg.Table, problem)
 	}
 	if t.TableStatus == types.TableStatusCreating {
 		return false, nil
 	}
 	if t.TableStatus != types.TableStatusActive && t.TableStatus != types.TableStatusUpdating {
-		return false, unavailable(fmt.Errorf("table %s is %s", s.cfg.Table, t.TableStatus))
+		return false, unavailableError(fmt.Errorf("table %s is %s", s.cfg.Table, t.TableStatus))
 	}
 
 	for _, g := range t.GlobalSecondaryIndexes {
@@ -164,9 +164,9 @@ func (s *Store) tableReady(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// differs describes how a table differs from the required schema, or returns "" if it
+// schemaDifference describes how a table differs from the required schema, or returns "" if it
 // matches.
-func differs(t *types.TableDescription, want *sdk.CreateTableInput) string {
+func schemaDifference(t *types.TableDescription, want *sdk.CreateTableInput) string {
 	if t == nil {
 		return "it has no description"
 	}

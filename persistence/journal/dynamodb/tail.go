@@ -89,21 +89,21 @@ func (s *Store) piecesFrom(ctx context.Context, slice journal.Slice, from tailPo
 		return s.passivePieces(ctx, slice, from)
 	}
 	// The index comes first, because an item is added to the order before it is removed from the index.
-	candidates, err := s.pending(ctx, slice)
+	candidates, err := s.readPending(ctx, slice)
 	if err != nil {
 		return nil, false, err
 	}
 
 	end := s.frontierOf(slice)
-	if end.yields(from, candidates) && !wait.Sleep(ctx, yieldFor) {
-		return nil, false, unavailable(ended(ctx))
+	if end.shouldYield(from, candidates) && !wait.Sleep(ctx, yieldFor) {
+		return nil, false, unavailableError(contextError(ctx))
 	}
 	before, _ := end.get()
 	// An eventually consistent read halves the price of a poll. Like the index, it can only delay events.
 	if pieces, more, err = s.readOrder(ctx, slice, from, before != nil && before.at.seq >= from.piece); err != nil {
 		return nil, false, err
 	}
-	if complete := ordered(candidates, append(slices.Clip(pieces), before)...); complete || len(pieces) > 0 {
+	if complete := areAllOrdered(candidates, append(slices.Clip(pieces), before)...); complete || len(pieces) > 0 {
 		return pieces, more || !complete, nil
 	}
 	if err := end.lock(ctx); err != nil {
@@ -111,10 +111,10 @@ func (s *Store) piecesFrom(ctx context.Context, slice journal.Slice, from tailPo
 	}
 	defer end.unlock()
 	if last, _ := end.get(); last != nil && last.at.seq == from.piece { // added while waiting for the lock
-		return []*piece{last}, !ordered(candidates, last, before), nil
+		return []*piece{last}, !areAllOrdered(candidates, last, before), nil
 	}
 
-	added, lost, err := s.arrange(ctx, slice, from, candidates)
+	added, lost, err := s.extendOrder(ctx, slice, from, candidates)
 	if err != nil {
 		return nil, false, err
 	}
@@ -122,7 +122,7 @@ func (s *Store) piecesFrom(ctx context.Context, slice journal.Slice, from tailPo
 		return []*piece{added}, len(candidates) == arrangeBatch, nil
 	}
 	pieces, more, err = s.readOrder(ctx, slice, from, true)
-	return pieces, more || len(candidates) == arrangeBatch || (lost && !ordered(candidates, pieces...)), err
+	return pieces, more || len(candidates) == arrangeBatch || (lost && !areAllOrdered(candidates, pieces...)), err
 }
 
 // readOrder reads consecutive pieces of a slice's order. more is false if they reach its end.
@@ -136,7 +136,7 @@ func (s *Store) readOrder(ctx context.Context, slice journal.Slice, from tailPos
 		Limit:                     aws.Int32(tailPieces),
 	}, s.client().Query)
 	if f != nil {
-		return nil, false, f.read()
+		return nil, false, f.readError()
 	}
 
 	for _, item := range out.Items {
@@ -157,7 +157,7 @@ func (s *Store) readOrder(ctx context.Context, slice journal.Slice, from tailPos
 	if len(out.LastEvaluatedKey) > 0 || s.pieceKey(slice, last.at.seq+1) != pk {
 		return pieces, true, nil
 	}
-	s.frontierOf(slice).learn(last, false)
+	s.frontierOf(slice).recordPiece(last, false)
 	return pieces, false, nil
 }
 
@@ -186,7 +186,7 @@ func (s *Store) pageOf(ctx context.Context, slice journal.Slice, pieces []*piece
 				total += refs[n].count
 			}
 
-			events, err := s.fetch(ctx, slice, refs[:n], p.items)
+			events, err := s.fetchEvents(ctx, slice, refs[:n], p.items)
 			if err != nil {
 				return journal.TailPage{}, err
 			}
@@ -212,10 +212,10 @@ func (s *Store) pageOf(ctx context.Context, slice journal.Slice, pieces []*piece
 	return page, nil
 }
 
-// fetch returns the events of items, none for forgotten ones. It reads the items if found is nil.
-func (s *Store) fetch(ctx context.Context, slice journal.Slice, refs []ref, found []attributes) (_ [][]journal.Tailed, err error) {
+// fetchEvents returns the events of items, none for forgotten ones. It reads the items if found is nil.
+func (s *Store) fetchEvents(ctx context.Context, slice journal.Slice, refs []ref, found []attributes) (_ [][]journal.Tailed, err error) {
 	if found == nil {
-		if found, err = s.getAll(ctx, refs, eventsProjection); err != nil {
+		if found, err = s.getItems(ctx, refs, eventsProjection); err != nil {
 			return nil, err
 		}
 	}
@@ -224,19 +224,19 @@ func (s *Store) fetch(ctx context.Context, slice journal.Slice, refs []ref, foun
 	for i, r := range refs {
 		item := found[i]
 		if item == nil {
-			return nil, damaged(r.pk, fmt.Errorf("item %s is missing", r.at.number()))
+			return nil, corruptItemError(r.pk, fmt.Errorf("item %s is missing", r.at.number()))
 		}
 		events, err := decodeEvents(item)
 		if err != nil {
-			return nil, damaged(r.pk, err)
+			return nil, corruptItemError(r.pk, err)
 		}
 		if len(events) > 0 && uint64(len(events)) != r.count {
-			return nil, damaged(r.pk, fmt.Errorf("item %s has %d events, the order says %d", r.at.number(), len(events), r.count))
+			return nil, corruptItemError(r.pk, fmt.Errorf("item %s has %d events, the order says %d", r.at.number(), len(events), r.count))
 		}
 
 		id, err := streamID(r.pk, slice.Type)
 		if err != nil {
-			return nil, damaged(r.pk, err)
+			return nil, corruptItemError(r.pk, err)
 		}
 		for _, e := range events {
 			out[i] = append(out[i], journal.Tailed{ID: id, Recorded: e})
@@ -245,8 +245,8 @@ func (s *Store) fetch(ctx context.Context, slice journal.Slice, refs []ref, foun
 	return out, nil
 }
 
-// getAll reads items consistently, in the order of refs, nil for missing ones. refs must not have duplicates.
-func (s *Store) getAll(ctx context.Context, refs []ref, projection string) ([]attributes, error) {
+// getItems reads items consistently, in the order of refs, nil for missing ones. refs must not have duplicates.
+func (s *Store) getItems(ctx context.Context, refs []ref, projection string) ([]attributes, error) {
 	index := map[string]int{}
 	out := make([]attributes, len(refs))
 	for start := 0; start < len(refs); start += fetchBatch {
@@ -265,7 +265,7 @@ func (s *Store) getAll(ctx context.Context, refs []ref, projection string) ([]at
 				}},
 			}, s.client().BatchGetItem)
 			if f != nil {
-				return nil, f.read()
+				return nil, f.readError()
 			}
 
 			for _, item := range got.Responses[s.cfg.Table] {
@@ -278,7 +278,7 @@ func (s *Store) getAll(ctx context.Context, refs []ref, projection string) ([]at
 			// The batch fits into a response, so unprocessed keys mean that DynamoDB is throttling.
 			keys = got.UnprocessedKeys[s.cfg.Table].Keys
 			if len(keys) > 0 && !wait.Sleep(ctx, retry.Next()) {
-				return nil, unavailable(fmt.Errorf("dynamodb:BatchGetItem left %d items unread: %w", len(keys), ended(ctx)))
+				return nil, unavailableError(fmt.Errorf("dynamodb:BatchGetItem left %d items unread: %w", len(keys), contextError(ctx)))
 			}
 		}
 	}

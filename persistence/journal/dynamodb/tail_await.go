@@ -25,7 +25,7 @@ func (s *Store) AwaitTail(ctx context.Context, st journal.Stream) error {
 
 	pk := streamKey(st)
 	h, err := s.loadHead(ctx, pk)
-	if err != nil || h.last() == 0 {
+	if err != nil || h.lastSeq() == 0 {
 		return err
 	}
 
@@ -35,7 +35,7 @@ func (s *Store) AwaitTail(ctx context.Context, st journal.Stream) error {
 	}
 	backoff := wait.Backoff{Min: 10 * time.Millisecond, Max: 250 * time.Millisecond}
 	for {
-		item, err := s.get(ctx, pk, at, "sk, o")
+		item, err := s.getItem(ctx, pk, at, "sk, o")
 		if err != nil {
 			return err
 		}
@@ -43,14 +43,14 @@ func (s *Store) AwaitTail(ctx context.Context, st journal.Stream) error {
 			break
 		}
 		if !wait.Sleep(ctx, backoff.Next()) {
-			return unavailable(ended(ctx))
+			return unavailableError(contextError(ctx))
 		}
 	}
 
 	// The item is in the order now. Tail reads the order consistently up to the frontier.
 	last, err := s.lastPiece(ctx, st.Slice())
 	if last != nil {
-		s.frontierOf(st.Slice()).learn(last, false)
+		s.frontierOf(st.Slice()).recordPiece(last, false)
 	}
 	return err
 }

@@ -73,21 +73,21 @@ func (s *Store) extendPassive(ctx context.Context, t *passiveTail) error {
 			return err
 		}
 		for _, p := range pieces {
-			refs := t.unseen(p.refs)
+			refs := t.takeUnseen(p.refs)
 			if p.at.seq >= t.end {
 				t.add(refs)
 			}
 			t.next = p.at.seq + 1
 		}
 		if !more {
-			t.add(t.unseen(pending))
+			t.add(t.takeUnseen(pending))
 			return nil
 		}
 	}
 }
 
-// unseen returns the references that it has not been called with before.
-func (t *passiveTail) unseen(refs []ref) (out []ref) {
+// takeUnseen returns the references that it has not been called with before.
+func (t *passiveTail) takeUnseen(refs []ref) (out []ref) {
 	for _, r := range refs {
 		if item := (ref{pk: r.pk, at: r.at}); !t.seen[item] {
 			t.seen[item], out = true, append(out, r)

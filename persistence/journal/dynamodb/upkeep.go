@@ -31,26 +31,26 @@ func (s *Store) claimStream(ctx context.Context, pk string, token journal.Token)
 			return nil, err
 		}
 
-		h := last.follow(token)
+		h := last.successor(token)
 		item := h.attributes(pk)
 		item[attrTime] = &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().UnixNano())}
 		lost, err := s.putNew(ctx, pk, h.at, item, newBatchID())
 		switch {
 		case err != nil:
 			// Whether the claim was written matters only to this reader, which can repeat it.
-			return nil, unavailable(fmt.Errorf("claiming a stream: %w", &without{err, journal.ErrUnknown}))
+			return nil, unavailableError(fmt.Errorf("claiming a stream: %w", &without{err, journal.ErrUnknown}))
 		case !lost:
 			s.hints.put(pk, h)
 			return h, nil
 		}
 	}
-	return nil, unavailable(fmt.Errorf("key %q: others wrote to it %d times meanwhile", pk, maxRounds))
+	return nil, unavailableError(fmt.Errorf("key %q: others wrote to it %d times meanwhile", pk, maxRounds))
 }
 
-// strip removes the contents of forgotten items. The items themselves stay, so that no writer can use their
+// stripForgotten removes the contents of forgotten items. The items themselves stay, so that no writer can use their
 // positions again. before is the item before the last one, nil if unknown.
-func (s *Store) strip(ctx context.Context, pk string, before, last *head) error {
-	if last.erasing.isZero() && before != nil && before.count > 0 && before.snapAt.isZero() && before.at.seq == last.strip.seq && before.last() == last.forgotten {
+func (s *Store) stripForgotten(ctx context.Context, pk string, before, last *head) error {
+	if last.erasing.isZero() && before != nil && before.count > 0 && before.snapAt.isZero() && before.at.seq == last.strip.seq && before.lastSeq() == last.forgotten {
 		// For a durable state, only the previous item has contents since the last time.
 		if f := s.removeContents(ctx, pk, before.at, "REMOVE p, s, q"); f != nil {
 			return f.err
@@ -78,7 +78,7 @@ func (s *Store) strip(ctx context.Context, pk string, before, last *head) error 
 		if f != nil {
 			return f.err
 		}
-		err := s.each(len(out.Items), func(i int) error {
+		err := s.forEachParallel(len(out.Items), func(i int) error {
 			r := &reader{m: out.Items[i]}
 			at := r.position(attrSK)
 			remove := "REMOVE p, s, q"
@@ -142,8 +142,8 @@ func (s *Store) dropSnapshot(ctx context.Context, pk string, at position) {
 	}
 }
 
-// each runs do for 0 to n-1, several in parallel, and returns the first error.
-func (s *Store) each(n int, do func(i int) error) error {
+// forEachParallel runs do for 0 to n-1, several in parallel, and returns the first error.
+func (s *Store) forEachParallel(n int, do func(i int) error) error {
 	if n == 1 {
 		return do(0)
 	}

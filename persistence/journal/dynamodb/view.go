@@ -48,7 +48,7 @@ func request[I, O any](ctx context.Context, c *Client, action string, in I, send
 	case f.condition:
 		return out, f.err
 	}
-	return out, f.read()
+	return out, f.readError()
 }
 
 // GetItem reads one item.

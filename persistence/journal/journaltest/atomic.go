@@ -12,7 +12,7 @@ import (
 
 func transactor(t *testing.T, open Open) journal.Journal {
 	t.Helper()
-	j := handle(t, open)
+	j := openHandle(t, open)
 	condition := journal.Append{Stream: journal.Stream{Shard: shard(2), ID: "probe"}, Token: claim(t, j, shard(2), 1, 1)}
 	if err := journal.AppendAtomic(t.Context(), j, []journal.Append{condition}); errors.Is(err, errors.ErrUnsupported) {
 		t.Skip(err) // transactions are optional
@@ -22,7 +22,7 @@ func transactor(t *testing.T, open Open) journal.Journal {
 	return j
 }
 
-func is[E error](err error) bool {
+func isError[E error](err error) bool {
 	_, ok := errors.AsType[E](err)
 	return ok
 }
@@ -31,7 +31,7 @@ func atomicWrite(t *testing.T, open Open) {
 	owner, writer := transactor(t, open), transactor(t, open)
 	here, there := claim(t, owner, shard(0), 1, 1), claim(t, writer, shard(1), 1, 1)
 	other := func(expected uint64, events ...string) journal.Append {
-		a := add(there, "b", expected, events...)
+		a := newAppend(there, "b", expected, events...)
 		a.Stream.Shard = shard(1)
 		return a
 	}
@@ -46,28 +46,28 @@ func atomicWrite(t *testing.T, open Open) {
 		}
 	}
 	stored, one := func(err error) bool { return err == nil }, []string{"1"}
-	first := add(here, "a", 0, "1")
+	first := newAppend(here, "a", 0, "1")
 	first.Command = &journal.Command{ID: "k", Reply: []byte("done")}
 	want("with the token of another node", stored, one, one, first, other(0, "1"))
-	want("the last is misplaced", is[*journal.ConflictError], one, one, add(here, "a", 1, "2"), other(0, "2"))
-	want("the first is misplaced", is[*journal.ConflictError], one, one, add(here, "a", 0, "2"), other(1, "2"))
+	want("the last is misplaced", isError[*journal.ConflictError], one, one, newAppend(here, "a", 1, "2"), other(0, "2"))
+	want("the first is misplaced", isError[*journal.ConflictError], one, one, newAppend(here, "a", 0, "2"), other(1, "2"))
 	first.Expected = 1
-	want("a recorded command", is[*journal.DuplicateError], one, one, first, other(1, "2"))
-	want("a condition that fails", is[*journal.ConflictError], one, one, add(here, "a", 0), other(1, "2"))
-	want("one stream twice", is[*journal.InvalidError], one, one, other(1, "2"), other(2, "3"))
+	want("a recorded command", isError[*journal.DuplicateError], one, one, first, other(1, "2"))
+	want("a condition that fails", isError[*journal.ConflictError], one, one, newAppend(here, "a", 0), other(1, "2"))
+	want("one stream twice", isError[*journal.InvalidError], one, one, other(1, "2"), other(2, "3"))
 	two := []string{"1", "2"}
-	want("a condition that holds", stored, one, two, add(here, "a", 1), other(1, "2"))
-	mustAppend(t, owner, add(here, "a", 1, "2"))
+	want("a condition that holds", stored, one, two, newAppend(here, "a", 1), other(1, "2"))
+	mustAppend(t, owner, newAppend(here, "a", 1, "2"))
 	state := other(2, "3")
 	state.Forget = true
-	want("a state is not replaced alone", is[*journal.ConflictError], two, two, add(here, "a", 1, "3"), state)
+	want("a state is not replaced alone", isError[*journal.ConflictError], two, two, newAppend(here, "a", 1, "3"), state)
 	three := []string{"1", "2", "3"}
-	want("a state is replaced", stored, three, one, add(here, "a", 2, "3"), state)
-	mustAppend(t, owner, add(here, "a", 3, "4")) // the owner continues after the other handle's write
+	want("a state is replaced", stored, three, one, newAppend(here, "a", 2, "3"), state)
+	mustAppend(t, owner, newAppend(here, "a", 3, "4")) // the owner continues after the other handle's write
 	four := []string{"1", "2", "3", "4"}
 	claim(t, owner, shard(0), 1, 1)
-	want("one token is stale", is[*journal.FencedError], four, one, add(here, "a", 4, "5"), other(3, "4"))
-	want("the token of a condition is stale", is[*journal.FencedError], four, one, add(here, "a", 4), other(3, "4"))
+	want("one token is stale", isError[*journal.FencedError], four, one, newAppend(here, "a", 4, "5"), other(3, "4"))
+	want("the token of a condition is stale", isError[*journal.FencedError], four, one, newAppend(here, "a", 4), other(3, "4"))
 }
 
 // atomicCommands writes command records before the events of the same stream.
@@ -75,22 +75,22 @@ func atomicCommands(t *testing.T, open Open) {
 	j := transactor(t, open)
 	token := claim(t, j, shard(0), 1, 1)
 	record := func(id string, expected uint64, events ...string) journal.Append {
-		a := add(token, "a", expected, events...)
+		a := newAppend(token, "a", expected, events...)
 		a.Command = &journal.Command{ID: id, Reply: []byte(id)}
 		return a
 	}
 	write := func(batch ...journal.Append) error { return journal.AppendAtomic(t.Context(), j, batch) }
-	if err := write(add(token, "b", 0, "1"), record("k1", 0), record("k2", 0), record("k3", 0, "1", "2")); err != nil {
+	if err := write(newAppend(token, "b", 0, "1"), record("k1", 0), record("k2", 0), record("k3", 0, "1", "2")); err != nil {
 		t.Fatal(err)
 	}
-	if err := write(record("k4", 2), record("k2", 2), add(token, "a", 2, "3")); !is[*journal.DuplicateError](err) {
+	if err := write(record("k4", 2), record("k2", 2), newAppend(token, "a", 2, "3")); !isError[*journal.DuplicateError](err) {
 		t.Errorf("a recorded command after a new one: got %v, want a DuplicateError", err)
 	}
-	if err := write(record("k4", 2), record("k4", 2, "3")); !is[*journal.InvalidError](err) {
+	if err := write(record("k4", 2), record("k4", 2, "3")); !isError[*journal.InvalidError](err) {
 		t.Errorf("one command twice: got %v, want an InvalidError", err)
 	}
 
-	replacing := add(token, "a", 2, "3")
+	replacing := newAppend(token, "a", 2, "3")
 	replacing.Forget = true
 	if err := write(record("k5", 2), replacing); err != nil {
 		t.Fatal(err)
@@ -117,14 +117,14 @@ func atomicRace(t *testing.T, open Open) {
 		for n := range 3 * pairs {
 			wg.Go(func() {
 				text, j := fmt.Sprint(n), handles[n%2]
-				batch := []journal.Append{add(token, fmt.Sprint("a", n/3), round, text), add(token, fmt.Sprint("b", n/3), round, text)}
+				batch := []journal.Append{newAppend(token, fmt.Sprint("a", n/3), round, text), newAppend(token, fmt.Sprint("b", n/3), round, text)}
 				switch n % 3 {
 				case 1:
 					slices.Reverse(batch)
 				case 2:
 					batch[1].Expected += 7
 				}
-				if err := journal.AppendAtomic(t.Context(), j, batch); err != nil && !is[*journal.ConflictError](err) {
+				if err := journal.AppendAtomic(t.Context(), j, batch); err != nil && !isError[*journal.ConflictError](err) {
 					t.Errorf("writer %d: %v", n, err)
 				}
 			})

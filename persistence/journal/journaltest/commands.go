@@ -35,26 +35,26 @@ func wantCommand(t *testing.T, got, want journal.Command) {
 }
 
 func partialGroup(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	stale := claim(t, j, shard(0), 1, 1)
 	tok := claim(t, j, shard(0), 1, 2)
-	first := add(tok, "dup", 0, "1")
+	first := newAppend(tok, "dup", 0, "1")
 	first.Command = command("c", "r")
 	mustAppend(t, j, first)
-	dup := add(tok, "dup", 1, "no")
+	dup := newAppend(tok, "dup", 1, "no")
 	dup.Command = command("c", "other")
-	large := add(tok, "large", 0)
+	large := newAppend(tok, "large", 0)
 	large.Events = []journal.Event{{Type: "e", Payload: make([]byte, journal.MaxEvent+1)}}
 
 	got := j.Append(t.Context(), []journal.Append{
-		add(tok, "a", 0, "a1", "a2"),
-		add(stale, "fenced", 0, "no"),
-		add(tok, "a", 2, "a3"), // after the first of this batch
-		add(tok, "a", 2, "no"), // the place is taken by the one before
+		newAppend(tok, "a", 0, "a1", "a2"),
+		newAppend(stale, "fenced", 0, "no"),
+		newAppend(tok, "a", 2, "a3"), // after the first of this batch
+		newAppend(tok, "a", 2, "no"), // the place is taken by the one before
 		dup,
 		large,
-		add(tok, "b", 4, "no"),
-		add(tok, "c", 0, "c1"),
+		newAppend(tok, "b", 4, "no"),
+		newAppend(tok, "c", 0, "c1"),
 	})
 	var fenced *journal.FencedError
 	var conflict *journal.ConflictError
@@ -81,11 +81,11 @@ func partialGroup(t *testing.T, open Open) {
 }
 
 func largeBatch(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	var batch []journal.Append
 	for i := range 3000 {
-		batch = append(batch, add(tok, fmt.Sprint("s", i%2), uint64(i/2), fmt.Sprint(i)))
+		batch = append(batch, newAppend(tok, fmt.Sprint("s", i%2), uint64(i/2), fmt.Sprint(i)))
 	}
 	for i, r := range j.Append(t.Context(), batch) {
 		if r.Err != nil || r.Seq != uint64(i/2)+1 {
@@ -98,14 +98,14 @@ func largeBatch(t *testing.T, open Open) {
 }
 
 func commandOnly(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
-	a := add(tok, "a", 0)
+	a := newAppend(tok, "a", 0)
 	a.Command = command("c1", "refused")
 	mustAppend(t, j, a)
 	wantTexts(t, j, "a")
-	mustAppend(t, j, add(tok, "a", 0, "1"))
-	b := add(tok, "a", 1)
+	mustAppend(t, j, newAppend(tok, "a", 0, "1"))
+	b := newAppend(tok, "a", 1)
 	b.Command = command("c2", "refused again")
 	mustAppend(t, j, b)
 	cmd, ok, err := j.Command(t.Context(), stream("a"), "c2")
@@ -119,25 +119,25 @@ func commandOnly(t *testing.T, open Open) {
 }
 
 func duplicate(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
-	a := add(tok, "a", 0, "1", "2")
+	a := newAppend(tok, "a", 0, "1", "2")
 	a.Command = command("c", "reply")
 	mustAppend(t, j, a)
 	want := *a.Command
 	want.Seq = 2
 
-	_, err := one(t.Context(), j, a) // the lost answer, sent again
+	_, err := appendOne(t.Context(), j, a) // the lost answer, sent again
 	wantDuplicate(t, err, want)
-	again := add(tok, "a", 2, "3")
+	again := newAppend(tok, "a", 2, "3")
 	again.Command = &journal.Command{ID: "c", Hash: [16]byte{9}, Reply: []byte("other")}
-	_, err = one(t.Context(), j, again) // another command under the same id
+	_, err = appendOne(t.Context(), j, again) // another command under the same id
 	wantDuplicate(t, err, want)
 	wantTexts(t, j, "a", "1", "2")
 
 	next := claim(t, j, shard(0), 1, 2) // a new owner answers the same
 	again.Token = next
-	_, err = one(t.Context(), j, again)
+	_, err = appendOne(t.Context(), j, again)
 	wantDuplicate(t, err, want)
 	got, ok, err := j.Command(t.Context(), stream("a"), "c")
 	if err != nil || !ok {
@@ -149,9 +149,9 @@ func duplicate(t *testing.T, open Open) {
 		t.Fatalf("Command(other): got %v %v, want none", ok, err)
 	}
 
-	both := add(next, "b", 0, "1")
+	both := newAppend(next, "b", 0, "1")
 	both.Command = command("x", "first")
-	second := add(next, "b", 1, "2")
+	second := newAppend(next, "b", 1, "2")
 	second.Command = command("x", "second")
 	r := j.Append(t.Context(), []journal.Append{both, second})
 	if r[0].Err != nil {
@@ -164,10 +164,10 @@ func duplicate(t *testing.T, open Open) {
 }
 
 func commandsApart(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	for i, id := range []string{"a", "b"} {
-		a := add(tok, id, 0, "1")
+		a := newAppend(tok, id, 0, "1")
 		a.Command = command("same", fmt.Sprint("reply ", i))
 		mustAppend(t, j, a)
 	}
@@ -178,18 +178,18 @@ func commandsApart(t *testing.T, open Open) {
 }
 
 func fenceBeforeDuplicate(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	old := claim(t, j, shard(0), 1, 1)
-	a := add(old, "a", 0, "1")
+	a := newAppend(old, "a", 0, "1")
 	a.Command = command("c", "r")
 	mustAppend(t, j, a)
 	cur := claim(t, j, shard(0), 1, 2)
-	_, err := one(t.Context(), j, a)
+	_, err := appendOne(t.Context(), j, a)
 	wantFenced(t, err, cur)
 }
 
 func snapshots(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	if _, ok, err := j.Snapshot(t.Context(), stream("a")); ok || err != nil {
 		t.Fatalf("got %v %v, want no snapshot", ok, err)
@@ -202,15 +202,15 @@ func snapshots(t *testing.T, open Open) {
 			t.Fatalf("got snapshot %d %q %v %v, want %d %q", got.Seq, got.Payload, ok, err, seq, text)
 		}
 	}
-	a := add(tok, "a", 0, "1", "2")
+	a := newAppend(tok, "a", 0, "1", "2")
 	a.Snapshot = &journal.Snapshot{Seq: 2, Payload: []byte("two")}
 	mustAppend(t, j, a)
 	want(2, "two")
-	a = add(tok, "a", 2, "3")
+	a = newAppend(tok, "a", 2, "3")
 	a.Snapshot = &journal.Snapshot{Seq: 3, Payload: []byte("three")}
 	mustAppend(t, j, a)
 	want(3, "three")
-	only := add(tok, "a", 3)
+	only := newAppend(tok, "a", 3)
 	only.Snapshot = &journal.Snapshot{Seq: 3, Payload: []byte("three again")}
 	mustAppend(t, j, only)
 	want(3, "three again")
@@ -221,12 +221,12 @@ func snapshots(t *testing.T, open Open) {
 }
 
 func refusedWhole(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
-	a := add(tok, "a", 7, "no")
+	a := newAppend(tok, "a", 7, "no")
 	a.Command = command("c", "r")
 	a.Snapshot = &journal.Snapshot{Seq: 8, Payload: []byte("no")}
-	_, err := one(t.Context(), j, a)
+	_, err := appendOne(t.Context(), j, a)
 	wantConflict(t, err, 7, 0)
 	if _, ok, err := j.Snapshot(t.Context(), stream("a")); ok || err != nil {
 		t.Fatalf("snapshot: got %v %v, want none", ok, err)
@@ -236,11 +236,11 @@ func refusedWhole(t *testing.T, open Open) {
 	}
 }
 
-func malformed(t *testing.T, open Open) {
-	j := handle(t, open)
+func malformedAppends(t *testing.T, open Open) {
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	long := func(n int) string { return strings.Repeat("x", n+1) }
-	ok := add(tok, "a", 0, "1")
+	ok := newAppend(tok, "a", 0, "1")
 	var large *journal.TooLargeError
 	var invalid *journal.InvalidError
 	for _, c := range []struct {
@@ -277,7 +277,7 @@ func malformed(t *testing.T, open Open) {
 		a := ok
 		a.Events = append([]journal.Event(nil), ok.Events...)
 		c.mod(&a)
-		if _, err := one(t.Context(), j, a); !errors.As(err, c.want) {
+		if _, err := appendOne(t.Context(), j, a); !errors.As(err, c.want) {
 			t.Errorf("%s: got %v, want a %T", c.name, err, c.want)
 		}
 	}
@@ -289,15 +289,15 @@ func malformed(t *testing.T, open Open) {
 		}
 	}
 
-	longest := add(tok, strings.Repeat("i", journal.MaxStreamID), 0, "1")
+	longest := newAppend(tok, strings.Repeat("i", journal.MaxStreamID), 0, "1")
 	longest.Command = command(strings.Repeat("c", journal.MaxCommandID), "")
 	mustAppend(t, j, longest)
 }
 
 func noAliasing(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
-	a := add(tok, "a", 0, "1")
+	a := newAppend(tok, "a", 0, "1")
 	a.Command = command("c", "reply")
 	a.Snapshot = &journal.Snapshot{Seq: 1, Payload: []byte("snap")}
 	mustAppend(t, j, a)
@@ -325,7 +325,7 @@ func noAliasing(t *testing.T, open Open) {
 }
 
 func endedContext(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -335,7 +335,7 @@ func endedContext(t *testing.T, open Open) {
 			t.Errorf("%s: got %v, want ErrUnavailable because of context.Canceled", what, err)
 		}
 	}
-	_, err := one(ctx, j, add(tok, "a", 0, "no"))
+	_, err := appendOne(ctx, j, newAppend(tok, "a", 0, "no"))
 	check("Append", err)
 	_, err = j.Claim(ctx, shard(0), 1, 2, "n")
 	check("Claim", err)
@@ -344,7 +344,7 @@ func endedContext(t *testing.T, open Open) {
 	_, err = j.Read(ctx, stream("a"), 0, 0)
 	check("Read", err)
 	wantTexts(t, j, "a")
-	mustAppend(t, j, add(tok, "a", 0, "1"))
+	mustAppend(t, j, newAppend(tok, "a", 0, "1"))
 	row, err := j.ReadClaim(t.Context(), "c")
 	if err != nil || row.Version != 0 {
 		t.Fatalf("got row %+v %v, want none", row, err)

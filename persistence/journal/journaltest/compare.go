@@ -40,7 +40,7 @@ func Compare(t *testing.T, store, model journal.Journal, seed uint64) {
 			diff = c.append(t.Context())
 		}
 		if diff == "" && (step%15 == 0 || step == compareSteps-1) {
-			diff = c.data(t.Context())
+			diff = c.compareStreams(t.Context())
 		}
 		if diff != "" {
 			t.Fatalf("step %d: %s", step, diff)
@@ -48,14 +48,14 @@ func Compare(t *testing.T, store, model journal.Journal, seed uint64) {
 	}
 
 	// An event may appear in a tail a little later.
-	want, err := tailed(t.Context(), model)
+	want, err := formatTails(t.Context(), model)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	var got string
 	for deadline := time.Now().Add(tailTimeout); got != want && time.Now().Before(deadline); {
-		if got, err = tailed(t.Context(), store); err != nil {
+		if got, err = formatTails(t.Context(), store); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -79,8 +79,8 @@ func (c *comparison) claim(ctx context.Context) string {
 	generation, epoch := uint64(1+c.rnd.IntN(2)), uint64(1+c.rnd.IntN(5))
 	want, wantErr := c.model.Claim(ctx, sh, generation, epoch, "n")
 	got, gotErr := c.store.Claim(ctx, sh, generation, epoch, "n")
-	if got != want || verdict(gotErr) != verdict(wantErr) {
-		return fmt.Sprintf("claim of %v for %d/%d: got %+v %s, want %+v %s", sh, generation, epoch, got, verdict(gotErr), want, verdict(wantErr))
+	if got != want || formatError(gotErr) != formatError(wantErr) {
+		return fmt.Sprintf("claim of %v for %d/%d: got %+v %s, want %+v %s", sh, generation, epoch, got, formatError(gotErr), want, formatError(wantErr))
 	}
 	if wantErr == nil {
 		c.tokens[sh.Index] = append(c.tokens[sh.Index], want)
@@ -93,9 +93,9 @@ func (c *comparison) stream() journal.Stream {
 	return journal.Stream{Shard: shard(n % compareShards), ID: fmt.Sprint("stream ", n)}
 }
 
-// draw returns a random append, which is usually valid. end has the last number of each stream so far in the
+// randomAppend returns a random append, which is usually valid. end has the last number of each stream so far in the
 // batch.
-func (c *comparison) draw(end map[journal.Stream]uint64) journal.Append {
+func (c *comparison) randomAppend(end map[journal.Stream]uint64) journal.Append {
 	st := c.stream()
 	if _, ok := end[st]; !ok {
 		end[st] = c.lasts[st]
@@ -131,14 +131,14 @@ func (c *comparison) append(ctx context.Context) string {
 	end := map[journal.Stream]uint64{}
 	var batch []journal.Append
 	for range 1 + c.rnd.IntN(12) {
-		batch = append(batch, c.draw(end))
+		batch = append(batch, c.randomAppend(end))
 	}
 
 	want := c.model.Append(ctx, batch)
 	got := c.store.Append(ctx, batch)
 	for i, a := range batch {
-		if got[i].Seq != want[i].Seq || verdict(got[i].Err) != verdict(want[i].Err) {
-			return fmt.Sprintf("append %d of %d: %+v\ngot  %d %s\nwant %d %s", i, len(batch), a, got[i].Seq, verdict(got[i].Err), want[i].Seq, verdict(want[i].Err))
+		if got[i].Seq != want[i].Seq || formatError(got[i].Err) != formatError(want[i].Err) {
+			return fmt.Sprintf("append %d of %d: %+v\ngot  %d %s\nwant %d %s", i, len(batch), a, got[i].Seq, formatError(got[i].Err), want[i].Seq, formatError(want[i].Err))
 		}
 		var conflict *journal.ConflictError
 		switch {
@@ -151,8 +151,8 @@ func (c *comparison) append(ctx context.Context) string {
 	return ""
 }
 
-// verdict returns the kind of an error and its data, without its text.
-func verdict(err error) string {
+// formatError returns the kind of an error and its data, without its text.
+func formatError(err error) string {
 	var fenced *journal.FencedError
 	var conflict *journal.ConflictError
 	var duplicate *journal.DuplicateError
@@ -166,7 +166,7 @@ func verdict(err error) string {
 	case errors.As(err, &conflict):
 		return fmt.Sprintf("conflict of %d at %d", conflict.Expected, conflict.Actual)
 	case errors.As(err, &duplicate):
-		return "duplicate of " + record(duplicate.Recorded)
+		return "duplicate of " + formatCommand(duplicate.Recorded)
 	case errors.As(err, &invalid):
 		return "invalid " + invalid.Field
 	case errors.As(err, &large):
@@ -175,12 +175,12 @@ func verdict(err error) string {
 	return err.Error()
 }
 
-func record(c journal.Command) string {
+func formatCommand(c journal.Command) string {
 	return fmt.Sprintf("%s %x %s at %d, %d", c.ID, c.Hash, c.Reply, c.Seq, c.Time.UnixNano())
 }
 
-// data compares the contents of every stream.
-func (c *comparison) data(ctx context.Context) string {
+// compareStreams compares the contents of every stream.
+func (c *comparison) compareStreams(ctx context.Context) string {
 	for n := range compareIDs {
 		st := journal.Stream{Shard: shard(n % compareShards), ID: fmt.Sprint("stream ", n)}
 		after := uint64(c.rnd.IntN(int(c.lasts[st]) + 1))
@@ -206,7 +206,7 @@ func contents(ctx context.Context, j journal.Journal, st journal.Stream, after u
 		}
 		fmt.Fprintln(&b, "forgotten", page.Forgotten, "more", page.More)
 		for _, e := range page.Events {
-			fmt.Fprintln(&b, shown(e))
+			fmt.Fprintln(&b, formatEvent(e))
 			after = e.Seq
 		}
 		more = page.More
@@ -223,18 +223,18 @@ func contents(ctx context.Context, j journal.Journal, st journal.Stream, after u
 			return "", err
 		}
 		if ok {
-			fmt.Fprintln(&b, record(cmd))
+			fmt.Fprintln(&b, formatCommand(cmd))
 		}
 	}
 	return b.String(), nil
 }
 
-func shown(e journal.Recorded) string {
+func formatEvent(e journal.Recorded) string {
 	return fmt.Sprintf("%d %s %d %s %+v %d", e.Seq, e.Type, e.Version, e.Payload, e.Token, e.Time.UnixNano())
 }
 
-// tailed returns the events of each stream in the tails, as text.
-func tailed(ctx context.Context, j journal.Journal) (string, error) {
+// formatTails returns the events of each stream in the tails, as text.
+func formatTails(ctx context.Context, j journal.Journal) (string, error) {
 	seen := map[string]string{}
 	for n := range journal.Slices {
 		next := journal.Offset("")
@@ -244,7 +244,7 @@ func tailed(ctx context.Context, j journal.Journal) (string, error) {
 				return "", err
 			}
 			for _, e := range page.Events {
-				seen[e.ID] += shown(e.Recorded) + "\n"
+				seen[e.ID] += formatEvent(e.Recorded) + "\n"
 			}
 			next, more = page.Next, page.More
 		}

@@ -51,7 +51,7 @@ const (
 func Crash(t *testing.T, open func(location string) (journal.Journal, error)) {
 	t.Helper()
 	if location := os.Getenv(crashEnv); location != "" {
-		child(t, func() (journal.Journal, error) { return open(location) })
+		runChild(t, func() (journal.Journal, error) { return open(location) })
 		return
 	}
 
@@ -234,8 +234,8 @@ func crashStream(n int) journal.Stream {
 	return journal.Stream{Shard: journal.Shard{Type: "crash", Index: n}, ID: fmt.Sprint("stream-", n)}
 }
 
-// child appends to every shard until it is killed or its parent exits.
-func child(t *testing.T, open func() (journal.Journal, error)) {
+// runChild appends to every shard until it is killed or its parent exits.
+func runChild(t *testing.T, open func() (journal.Journal, error)) {
 	ctx, cancel := context.WithTimeout(t.Context(), childLife)
 	defer cancel()
 	j, err := open()
@@ -294,7 +294,7 @@ func crashOwner(ctx context.Context, j journal.Journal, n int, last *uint64) err
 
 	for range 10 + rand.IntN(40) {
 		text := fmt.Sprintf("%s-%d-%d-%d", owner, n, tok.Epoch, *last+1)
-		_, err := one(ctx, j, journal.Append{
+		_, err := appendOne(ctx, j, journal.Append{
 			Stream: st, Token: tok, Expected: *last, Time: time.Now(),
 			Events:  []journal.Event{{Type: "noted", Payload: []byte(text)}},
 			Command: &journal.Command{ID: text, Reply: []byte("ok")},

@@ -11,10 +11,10 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// settled: after a write with an unknown result, a new claim and a read show its final result. The command is
+// unknownResultSettles: after a write with an unknown result, a new claim and a read show its final result. The command is
 // recorded if and only if the events are there.
-func settled(t *testing.T, open Open) {
-	j := handle(t, open)
+func unknownResultSettles(t *testing.T, open Open) {
+	j := openHandle(t, open)
 	f := NewFaulty(j, 1)
 	var want []string
 	for n, c := range []struct {
@@ -23,10 +23,10 @@ func settled(t *testing.T, open Open) {
 	}{{LoseReply, true}, {LoseRequest, false}, {DoLate, false}} {
 		tok := claim(t, f, shard(0), 1, uint64(n)+1)
 		text := fmt.Sprint("try ", n)
-		a := add(tok, "a", uint64(len(want)), text)
+		a := newAppend(tok, "a", uint64(len(want)), text)
 		a.Command = command(text, "done")
 		f.Script(Rule{Op: OpAppend, Fault: c.fault, Times: 1})
-		if _, err := one(t.Context(), f, a); !errors.Is(err, journal.ErrUnknown) {
+		if _, err := appendOne(t.Context(), f, a); !errors.Is(err, journal.ErrUnknown) {
 			t.Fatalf("fault %d: got %v, want ErrUnknown", c.fault, err)
 		}
 
@@ -51,7 +51,7 @@ func settled(t *testing.T, open Open) {
 		wantTexts(t, j, "a", want...)
 		// The caller repeats the command.
 		a.Token, a.Expected = again, uint64(len(want))
-		_, err := one(t.Context(), f, a)
+		_, err := appendOne(t.Context(), f, a)
 		if c.there {
 			record := *a.Command
 			record.Seq = uint64(len(want))
@@ -69,17 +69,17 @@ func settled(t *testing.T, open Open) {
 // lateCommit: an append that an old owner sent before a takeover, and that the store gets after it, is
 // refused, also on another handle.
 func lateCommit(t *testing.T, open Open) {
-	a, b := NewFaulty(handle(t, open), 1, Rule{Op: OpAppend, Fault: DoLate}), handle(t, open)
+	a, b := NewFaulty(openHandle(t, open), 1, Rule{Op: OpAppend, Fault: DoLate}), openHandle(t, open)
 	old := claim(t, a, shard(0), 1, 1)
-	for _, x := range []journal.Append{add(old, "a", 0, "late"), add(old, "b", 0, "late")} {
-		if _, err := one(t.Context(), a, x); !errors.Is(err, journal.ErrUnknown) {
+	for _, x := range []journal.Append{newAppend(old, "a", 0, "late"), newAppend(old, "b", 0, "late")} {
+		if _, err := appendOne(t.Context(), a, x); !errors.Is(err, journal.ErrUnknown) {
 			t.Fatalf("got %v, want ErrUnknown", err)
 		}
 	}
 
 	cur := claim(t, b, shard(0), 1, 2)
 	wantTexts(t, b, "a")
-	mustAppend(t, b, add(cur, "b", 0, "new"))
+	mustAppend(t, b, newAppend(cur, "b", 0, "new"))
 	late := a.Release(t.Context())
 	if len(late) != 2 {
 		t.Fatalf("got %d late appends, want 2", len(late))
@@ -95,17 +95,17 @@ func lateCommit(t *testing.T, open Open) {
 // deadlines cancels appends at random times. Appends reported as not written must never appear,
 // and acknowledged appends must be stored. The next claim settles any unknown results.
 func deadlines(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	began := time.Now()
-	mustAppend(t, j, add(tok, "a", 0, "first"))
+	mustAppend(t, j, newAppend(tok, "a", 0, "first"))
 	usual := time.Since(began)
 	want := []string{"first"}
 	never := map[string]bool{}
 	for n := range 40 {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(rand.Int64N(int64(3*usual)+1)))
 		text := fmt.Sprint("try ", n)
-		seq, err := one(ctx, j, add(tok, "a", uint64(len(want)), text))
+		seq, err := appendOne(ctx, j, newAppend(tok, "a", uint64(len(want)), text))
 		cancel()
 		switch {
 		case err == nil && seq == uint64(len(want))+1:

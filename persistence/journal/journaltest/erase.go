@@ -8,27 +8,27 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// retains tests stores that support Append.ForgetTo.
-func retains(t *testing.T, open Open) {
-	j := handle(t, open)
+// forgetTo tests stores that support Append.ForgetTo.
+func forgetTo(t *testing.T, open Open) {
+	j := openHandle(t, open)
 	if _, ok := journal.As[journal.Eraser](j); !ok {
 		t.Skip("the store is not a journal.Eraser, so types with KeepEvents do not start on it")
 	}
 	tok := claim(t, j, shard(0), 1, 1)
 	for n := range 4 { // two at a time
-		mustAppend(t, j, add(tok, "a", uint64(2*n), fmt.Sprint(2*n+1), fmt.Sprint(2*n+2)))
+		mustAppend(t, j, newAppend(tok, "a", uint64(2*n), fmt.Sprint(2*n+1), fmt.Sprint(2*n+2)))
 	}
 
-	mustAppend(t, j, add(tok, "b", 0, "b1"))
+	mustAppend(t, j, newAppend(tok, "b", 0, "b1"))
 	for _, tt := range []struct{ expected, to uint64 }{{8, 2}, {9, 6}} {
-		drop := add(tok, "a", tt.expected, fmt.Sprint(tt.expected+1))
+		drop := newAppend(tok, "a", tt.expected, fmt.Sprint(tt.expected+1))
 		drop.Forget, drop.ForgetTo = true, tt.to
 		if r := j.Append(t.Context(), []journal.Append{drop}); r[0].Err == nil {
 			t.Fatal("events were dropped without a snapshot that includes them")
 		}
 		drop.Snapshot = &journal.Snapshot{Seq: tt.expected + 1, Payload: []byte("all")}
 		mustAppend(t, j, drop)
-		other := handle(t, open)
+		other := openHandle(t, open)
 		page, err := other.Read(t.Context(), stream("a"), 0, 0)
 		if err != nil || page.Forgotten != tt.to || len(page.Events) != int(tt.expected+1-tt.to) || page.Events[0].Seq != tt.to+1 {
 			t.Errorf("up to %d: got %+v, %v, want what follows", tt.to, page, err)
@@ -64,15 +64,15 @@ func retains(t *testing.T, open Open) {
 	}
 }
 
-// erases tests stores that support Append.EraseReplies.
-func erases(t *testing.T, open Open) {
-	j := handle(t, open)
+// eraseReplies tests stores that support Append.EraseReplies.
+func eraseReplies(t *testing.T, open Open) {
+	j := openHandle(t, open)
 	if _, ok := journal.As[journal.Eraser](j); !ok {
 		t.Skip("the store is not a journal.Eraser, so types with persistence.Erase do not start on it")
 	}
 	tok := claim(t, j, shard(0), 1, 1)
 	write := func(id string, expected uint64, n string, events ...string) {
-		a := add(tok, id, expected, events...)
+		a := newAppend(tok, id, expected, events...)
 		a.Command = command("c"+n, "secret "+n)
 		mustAppend(t, j, a)
 	}
@@ -82,13 +82,13 @@ func erases(t *testing.T, open Open) {
 	write("b", 0, "1", "b1")
 	write("none", 0, "1")
 
-	erase := add(tok, "a", 3, "gone")
+	erase := newAppend(tok, "a", 3, "gone")
 	erase.Forget, erase.EraseReplies = true, true
 	erase.Command = command("erase", "kept")
 	erase.Snapshot = &journal.Snapshot{Seq: 4, Payload: []byte("new")}
-	nothing := add(tok, "none", 0) // the stream has no event to forget
+	nothing := newAppend(tok, "none", 0) // the stream has no event to forget
 	nothing.EraseReplies, nothing.Command = true, command("erase", "kept")
-	for i, r := range j.Append(t.Context(), []journal.Append{erase, nothing, add(tok, "b", 1, "b2")}) {
+	for i, r := range j.Append(t.Context(), []journal.Append{erase, nothing, newAppend(tok, "b", 1, "b2")}) {
 		if r.Err != nil {
 			t.Fatalf("append %d of the batch: %v", i, r.Err)
 		}
@@ -96,7 +96,7 @@ func erases(t *testing.T, open Open) {
 
 	write("a", 4, "3", "5")
 
-	other := handle(t, open)
+	other := openHandle(t, open)
 	want := func(id, command, reply string) {
 		t.Helper()
 		c, ok, err := other.Command(t.Context(), stream(id), command)
@@ -118,11 +118,11 @@ func erases(t *testing.T, open Open) {
 		t.Errorf("got %+v, %v, want what came since the erasure", page, err)
 	}
 
-	_, err = one(t.Context(), other, add(tok, "a", 0, "as if there were nothing"))
+	_, err = appendOne(t.Context(), other, newAppend(tok, "a", 0, "as if there were nothing"))
 	wantConflict(t, err, 0, 5)
-	again := add(tok, "a", 5, "no")
+	again := newAppend(tok, "a", 5, "no")
 	again.Command = command("c1", "other")
-	_, err = one(t.Context(), j, again)
+	_, err = appendOne(t.Context(), j, again)
 	recorded := *command("c1", journal.ErasedReply)
 	recorded.Seq = 2
 	wantDuplicate(t, err, recorded)

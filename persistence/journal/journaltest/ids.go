@@ -12,7 +12,7 @@ import (
 
 // listsIDs tests journal.ListIDs, which needs an optional interface.
 func listsIDs(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	if _, err := journal.ListIDs(t.Context(), j, "order", "", "", 1); errors.Is(err, errors.ErrUnsupported) {
 		return
 	}
@@ -24,7 +24,7 @@ func listsIDs(t *testing.T, open Open) {
 			if typ != "order" {
 				id += " of " + typ
 			}
-			a := add(tok, id, 0, "1", "2")
+			a := newAppend(tok, id, 0, "1", "2")
 			a.Stream = journal.Stream{Shard: sh, ID: id}
 			mustAppend(t, j, a)
 		}

@@ -13,12 +13,12 @@ import (
 
 // lists tests stores that implement journal.Lister, which is optional.
 func lists(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	l, ok := j.(journal.Lister)
 	if !ok {
 		return
 	}
-	if got := listed(t, l, 1); len(got) != 0 {
+	if got := listStreams(t, l, 1); len(got) != 0 {
 		t.Fatalf("an empty store lists %v", got)
 	}
 
@@ -29,7 +29,7 @@ func lists(t *testing.T, open Open) {
 		for n := range 3 {
 			st := journal.Stream{Shard: sh, ID: fmt.Sprint("a/", n)}
 			want = append(want, typ+" "+st.ID)
-			a := add(tok, st.ID, 0, "1", "2")
+			a := newAppend(tok, st.ID, 0, "1", "2")
 			a.Stream = st
 			mustAppend(t, j, a)
 			mustAppend(t, j, journal.Append{Stream: st, Token: tok, Expected: 2, Forget: true})
@@ -41,14 +41,14 @@ func lists(t *testing.T, open Open) {
 			mustAppend(t, j, journal.Append{Stream: quiet, Token: tok, Command: &journal.Command{ID: id, Hash: [16]byte{1, 15: 2}, Reply: []byte("none " + id)}})
 		}
 
-		a := add(tok, quiet.ID, 0, "1", "2", "3")
+		a := newAppend(tok, quiet.ID, 0, "1", "2", "3")
 		a.Stream, a.Command = quiet, &journal.Command{ID: "c", Reply: []byte("at 3")}
 		mustAppend(t, j, a)
 	}
 
 	slices.Sort(want)
 	for _, limit := range []int{1, 2, 0} {
-		if got := listed(t, l, limit); !slices.Equal(got, want) {
+		if got := listStreams(t, l, limit); !slices.Equal(got, want) {
 			t.Errorf("limit %d: got streams %q, want %q", limit, got, want)
 		}
 		records := map[string]journal.Command{}
@@ -61,8 +61,8 @@ func lists(t *testing.T, open Open) {
 			}
 			for _, c := range page.Commands {
 				kept, ok, err := j.Command(t.Context(), stream("only commands"), c.ID)
-				if err != nil || !ok || record(kept) != record(c) || c.Seq < last {
-					t.Errorf("limit %d: got %s after %d, the store has %s, %v, %v", limit, record(c), last, record(kept), ok, err)
+				if err != nil || !ok || formatCommand(kept) != formatCommand(c) || c.Seq < last {
+					t.Errorf("limit %d: got %s after %d, the store has %s, %v, %v", limit, formatCommand(c), last, formatCommand(kept), ok, err)
 				}
 				if _, again := records[c.ID]; again {
 					t.Errorf("limit %d: command %s is listed twice", limit, c.ID)
@@ -93,7 +93,7 @@ func lists(t *testing.T, open Open) {
 
 func second[T any](_ T, err error) error { return err }
 
-func listed(t *testing.T, l journal.Lister, limit int) (out []string) {
+func listStreams(t *testing.T, l journal.Lister, limit int) (out []string) {
 	t.Helper()
 	next := journal.Cursor("")
 	for more := true; more; {

@@ -13,7 +13,7 @@ import (
 
 // loads checks that a store either implements [journal.Loader] correctly, or reports that it does not.
 func loads(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	for id, tt := range map[string]struct {
 		events   []string
@@ -26,7 +26,7 @@ func loads(t *testing.T, open Open) {
 		"large":    {events: []string{"a", strings.Repeat("x", 10<<10), "c"}},
 	} {
 		for i, text := range tt.events {
-			a := add(tok, id, uint64(i), text)
+			a := newAppend(tok, id, uint64(i), text)
 			if uint64(i+1) == tt.snapshot {
 				a.Snapshot = &journal.Snapshot{Seq: tt.snapshot, Payload: []byte("state")}
 			}

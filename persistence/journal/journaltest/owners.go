@@ -45,7 +45,7 @@ type ownership struct {
 	last  uint64
 }
 
-func (c *contested) violated(format string, args ...any) {
+func (c *contested) recordViolation(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.problems = append(c.problems, fmt.Sprintf(format, args...))
@@ -58,7 +58,7 @@ func ownersRace(t *testing.T, open Open) {
 	var wg sync.WaitGroup
 	handles := make([]journal.Journal, ownersOfEach)
 	for i := range handles {
-		handles[i] = handle(t, open)
+		handles[i] = openHandle(t, open)
 	}
 
 	began := time.Now()
@@ -69,8 +69,8 @@ func ownersRace(t *testing.T, open Open) {
 		for owner, j := range handles {
 			wg.Go(func() {
 				defer c.active.Add(-1)
-				for n := 0; n < ownerEpochs && !c.over(); n++ {
-					if err := c.own(t.Context(), j, owner); err != nil {
+				for n := 0; n < ownerEpochs && !c.isOver(); n++ {
+					if err := c.runOwner(t.Context(), j, owner); err != nil {
 						t.Errorf("%s, owner %d: %v", c.stream.ID, owner, err)
 						return
 					}
@@ -97,11 +97,11 @@ func ownersRace(t *testing.T, open Open) {
 	}
 }
 
-// own claims the entity and appends until it is refused, or until no other owner is left.
-func (c *contested) own(ctx context.Context, j journal.Journal, owner int) error {
+// runOwner claims the entity and appends until it is refused, or until no other owner is left.
+func (c *contested) runOwner(ctx context.Context, j journal.Journal, owner int) error {
 	tok, err := j.Claim(ctx, c.stream.Shard, 1, c.epoch.Add(1), fmt.Sprint("owner-", owner))
 	if _, fenced := errors.AsType[*journal.FencedError](err); fenced {
-		c.refused() // a later claim was faster
+		c.recordRejection() // a later claim was faster
 		return nil
 	}
 	if err != nil {
@@ -110,7 +110,7 @@ func (c *contested) own(ctx context.Context, j journal.Journal, owner int) error
 
 	page, err := j.Read(ctx, c.stream, 0, 0)
 	if _, fenced := errors.AsType[*journal.FencedError](err); fenced {
-		c.refused()
+		c.recordRejection()
 		return nil
 	}
 	if err != nil {
@@ -129,12 +129,12 @@ func (c *contested) own(ctx context.Context, j journal.Journal, owner int) error
 	const most = 20 // for each epoch, so that each stream fits into one page
 	for range most {
 		text := fmt.Sprint(tok.Epoch, "/", last)
-		seq, err := one(ctx, j, journal.Append{Stream: c.stream, Token: tok, Expected: last, Events: []journal.Event{event(text)}})
+		seq, err := appendOne(ctx, j, journal.Append{Stream: c.stream, Token: tok, Expected: last, Events: []journal.Event{event(text)}})
 		_, fenced := errors.AsType[*journal.FencedError](err)
 		_, behind := errors.AsType[*journal.ConflictError](err)
 		switch {
 		case fenced, behind:
-			c.refused()
+			c.recordRejection()
 			return nil
 		case err != nil:
 			return err
@@ -148,7 +148,7 @@ func (c *contested) own(ctx context.Context, j journal.Journal, owner int) error
 
 		c.acked[seq] = text
 		c.mu.Unlock()
-		if c.active.Load() == 1 || c.over() {
+		if c.active.Load() == 1 || c.isOver() {
 			return nil // no other owner is left
 		}
 		runtime.Gosched() // so that owners overlap even on one processor
@@ -156,9 +156,9 @@ func (c *contested) own(ctx context.Context, j journal.Journal, owner int) error
 	return nil
 }
 
-func (c *contested) over() bool { return time.Now().After(c.end) }
+func (c *contested) isOver() bool { return time.Now().After(c.end) }
 
-func (c *contested) refused() {
+func (c *contested) recordRejection() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.refusals++
@@ -169,39 +169,39 @@ func (c *contested) check(t *testing.T, j journal.Journal) {
 	t.Helper()
 	page, err := j.Read(t.Context(), c.stream, 0, 0)
 	if err != nil {
-		c.violated("final read: %v", err)
+		c.recordViolation("final read: %v", err)
 		return
 	}
 
 	var before journal.Token
 	for _, e := range page.Events {
 		if text, ok := c.acked[e.Seq]; !ok || text != string(e.Payload) {
-			c.violated("event %d is %q, acknowledged was %q", e.Seq, e.Payload, text)
+			c.recordViolation("event %d is %q, acknowledged was %q", e.Seq, e.Payload, text)
 		}
 		if e.Token.Compare(before) < 0 {
-			c.violated("event %d has token %v after %v", e.Seq, e.Token, before)
+			c.recordViolation("event %d has token %v after %v", e.Seq, e.Token, before)
 		}
 		before = e.Token
 		for _, o := range c.read {
 			if e.Seq > o.last && e.Token.Compare(o.token) < 0 {
-				c.violated("event %d of %v was written after %v had read up to %d", e.Seq, e.Token, o.token, o.last)
+				c.recordViolation("event %d of %v was written after %v had read up to %d", e.Seq, e.Token, o.token, o.last)
 			}
 		}
 	}
 
 	if len(page.Events) != len(c.acked) {
-		c.violated("%d events, %d were acknowledged", len(page.Events), len(c.acked))
+		c.recordViolation("%d events, %d were acknowledged", len(page.Events), len(c.acked))
 	}
 }
 
 // clockJumps: times are stored but decide nothing, even if a clock jumps.
 func clockJumps(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	now := time.Now().Round(time.Microsecond)
 	times := []time.Time{now, now.Add(-20 * 365 * 24 * time.Hour), now.Add(20 * 365 * 24 * time.Hour), now.Add(-time.Hour)}
 	for n, at := range times {
-		a := add(tok, "a", uint64(n), fmt.Sprint(n))
+		a := newAppend(tok, "a", uint64(n), fmt.Sprint(n))
 		a.Time, a.Command = at, &journal.Command{ID: fmt.Sprint("c", n), Reply: []byte("r")}
 		mustAppend(t, j, a)
 	}

@@ -35,7 +35,7 @@ func own(t *testing.T, j journal.Journal, cluster string, shards map[string]int)
 }
 
 func typesOwned(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	long := strings.Repeat("ä", journal.MaxName/2)
 	if got := own(t, j, "production", map[string]int{"account": 64, "a b/%": 8, long: 1}); got != nil {
 		t.Fatalf("an empty store: got %q refused", got)
@@ -50,17 +50,17 @@ func typesOwned(t *testing.T, open Open) {
 	if got := own(t, j, "staging", map[string]int{"order": 64}); got != nil {
 		t.Errorf("another cluster with a type of its own: got %q refused", got)
 	}
-	if o, err := journal.ReadOwnership(t.Context(), handle(t, open), "account"); err != nil || o.Cluster != "production" || o.Shards != 64 {
+	if o, err := journal.ReadOwnership(t.Context(), openHandle(t, open), "account"); err != nil || o.Cluster != "production" || o.Shards != 64 {
 		t.Errorf("got %+v, %v, want production with the most shards there were, 64", o, err)
 	}
 }
 
 // A store of the first release has events and claims, but no owners of types.
 func typesUnknown(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 3, 1)
-	mustAppend(t, j, add(tok, "a", 0, "1"))
-	if err := newFollower(j, 0).until(t.Context(), 1); err != nil { // an event may appear a little later
+	mustAppend(t, j, newAppend(tok, "a", 0, "1"))
+	if err := newFollower(j, 0).readUntil(t.Context(), 1); err != nil { // an event may appear a little later
 		t.Fatal(err)
 	}
 
@@ -91,11 +91,11 @@ func typesUnknown(t *testing.T, open Open) {
 
 // A program has renamed a type without declaring it.
 func typeRenamed(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	if got := own(t, j, "production", map[string]int{"account": 8, "order": 8}); got != nil {
 		t.Fatalf("an empty store: got %q refused", got)
 	}
-	mustAppend(t, j, add(claim(t, j, shard(0), 3, 1), "a", 0, "1")) // event of an account
+	mustAppend(t, j, newAppend(claim(t, j, shard(0), 3, 1), "a", 0, "1")) // event of an account
 	var fresh, left []string
 	if _, ok := journal.As[journal.Holder](j); ok {
 		fresh, left = []string{"konto", "order"}, []string{"account"}

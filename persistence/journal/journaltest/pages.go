@@ -9,7 +9,7 @@ import (
 )
 
 func pages(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	const total = journal.MaxPage + 5
 	for n := 0; n < total; {
@@ -17,11 +17,11 @@ func pages(t *testing.T, open Open) {
 		for len(events) < 500 && n+len(events) < total {
 			events = append(events, fmt.Sprint(n+len(events)))
 		}
-		mustAppend(t, j, add(tok, "a", uint64(n), events...))
+		mustAppend(t, j, newAppend(tok, "a", uint64(n), events...))
 		n += len(events)
 	}
 
-	mustAppend(t, j, add(tok, "b", 0, "x"))
+	mustAppend(t, j, newAppend(tok, "b", 0, "x"))
 	for _, c := range []struct {
 		after uint64
 		limit int
@@ -60,12 +60,12 @@ func pages(t *testing.T, open Open) {
 }
 
 func largePage(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
-	payload := make([]byte, largest(j))
+	payload := make([]byte, maxEventSize(j))
 	total := 2 * journal.MaxPageBytes / len(payload)
 	for i := range total {
-		a := add(tok, "a", uint64(i))
+		a := newAppend(tok, "a", uint64(i))
 		a.Events = []journal.Event{{Type: "e", Payload: payload}}
 		mustAppend(t, j, a)
 	}
@@ -82,8 +82,8 @@ func largePage(t *testing.T, open Open) {
 	}
 }
 
-// largest returns the size of the largest event that the store must accept.
-func largest(j journal.Journal) int {
+// maxEventSize returns the size of the largest event that the store must accept.
+func maxEventSize(j journal.Journal) int {
 	if b, ok := j.(journal.Bounded); ok {
 		return min(journal.MaxEvent, b.MaxAppend())
 	}
@@ -91,19 +91,19 @@ func largest(j journal.Journal) int {
 }
 
 func eventBound(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
-	a := add(tok, "a", 0)
-	a.Events = []journal.Event{{Type: "e", Payload: make([]byte, largest(j))}}
+	a := newAppend(tok, "a", 0)
+	a.Events = []journal.Event{{Type: "e", Payload: make([]byte, maxEventSize(j))}}
 	mustAppend(t, j, a)
 	a.Expected = 1
 	a.Events = []journal.Event{{Type: "e", Payload: make([]byte, journal.MaxEvent+1)}}
-	_, err := one(t.Context(), j, a)
+	_, err := appendOne(t.Context(), j, a)
 	var large *journal.TooLargeError
 	if !errors.As(err, &large) || large.Size != journal.MaxEvent+1 || large.Limit != journal.MaxEvent {
 		t.Fatalf("got %v, want a TooLargeError with its sizes", err)
 	}
-	if got := texts(t, j, "a"); len(got) != 1 || len(got[0]) != largest(j) {
+	if got := texts(t, j, "a"); len(got) != 1 || len(got[0]) != maxEventSize(j) {
 		t.Fatalf("got %d events, want the one at the bound", len(got))
 	}
 }

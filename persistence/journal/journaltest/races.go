@@ -12,7 +12,7 @@ import (
 // claimRace: after Claim has returned, no append with an older token is accepted, and the new owner reads all
 // acknowledged events.
 func claimRace(t *testing.T, open Open) {
-	a, b := handle(t, open), handle(t, open)
+	a, b := openHandle(t, open), openHandle(t, open)
 	// bound stops the old owner's loop if the store never fences it.
 	const bound = 50_000
 	for round := range 20 {
@@ -28,7 +28,7 @@ func claimRace(t *testing.T, open Open) {
 			defer start()
 			for n := range uint64(bound) {
 				text := fmt.Sprint("old ", n)
-				_, err := one(t.Context(), a, add(old, id, n, text))
+				_, err := appendOne(t.Context(), a, newAppend(old, id, n, text))
 				var fenced *journal.FencedError
 				switch {
 				case errors.As(err, &fenced):
@@ -47,7 +47,7 @@ func claimRace(t *testing.T, open Open) {
 		<-started
 		cur := claim(t, b, shard(0), 1, uint64(2*round+2))
 		seen := texts(t, b, id)
-		mustAppend(t, b, add(cur, id, uint64(len(seen)), "new"))
+		mustAppend(t, b, newAppend(cur, id, uint64(len(seen)), "new"))
 		wg.Wait()
 		if len(acked) != len(seen) {
 			t.Fatalf("round %d: %d appends acknowledged, the new owner saw %d", round, len(acked), len(seen))
@@ -58,7 +58,7 @@ func claimRace(t *testing.T, open Open) {
 
 // appendRace: two activations append to the same position.
 func appendRace(t *testing.T, open Open) {
-	a, b := handle(t, open), handle(t, open)
+	a, b := openHandle(t, open), openHandle(t, open)
 	tok := claim(t, a, shard(0), 1, 1)
 	const writers, places = 4, 25
 	var mu sync.Mutex
@@ -72,7 +72,7 @@ func appendRace(t *testing.T, open Open) {
 		wg.Go(func() {
 			for n := range uint64(places) {
 				text := fmt.Sprint(w, "-", n)
-				_, err := one(t.Context(), j, add(tok, "a", n, text))
+				_, err := appendOne(t.Context(), j, newAppend(tok, "a", n, text))
 				var conflict *journal.ConflictError
 				switch {
 				case err == nil:
@@ -103,7 +103,7 @@ func appendRace(t *testing.T, open Open) {
 }
 
 func arbiter(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	row, err := j.ReadClaim(t.Context(), "bank")
 	if err != nil || row.Version != 0 || row.Generation != 0 {
 		t.Fatalf("got %+v %v, want a zero row", row, err)
@@ -145,7 +145,7 @@ func arbiter(t *testing.T, open Open) {
 }
 
 func arbiterRace(t *testing.T, open Open) {
-	handles := []journal.Journal{handle(t, open), handle(t, open), handle(t, open)}
+	handles := []journal.Journal{openHandle(t, open), openHandle(t, open), openHandle(t, open)}
 	for round := range uint64(10) {
 		before, err := handles[0].ReadClaim(t.Context(), "bank")
 		if err != nil {
@@ -181,14 +181,14 @@ func arbiterRace(t *testing.T, open Open) {
 }
 
 func otherHandle(t *testing.T, open Open) {
-	a, b := handle(t, open), handle(t, open)
+	a, b := openHandle(t, open), openHandle(t, open)
 	tok := claim(t, a, shard(0), 1, 1)
 	for n := range uint64(20) {
 		w, r := a, b
 		if n%2 == 1 {
 			w, r = b, a
 		}
-		x := add(tok, "a", n, fmt.Sprint(n))
+		x := newAppend(tok, "a", n, fmt.Sprint(n))
 		x.Command = command(fmt.Sprint("c", n), "r")
 		mustAppend(t, w, x)
 		if got := texts(t, r, "a"); uint64(len(got)) != n+1 {
@@ -200,11 +200,11 @@ func otherHandle(t *testing.T, open Open) {
 	}
 
 	cur := claim(t, b, shard(0), 1, 2)
-	_, err := one(t.Context(), a, add(tok, "a", 20, "late"))
+	_, err := appendOne(t.Context(), a, newAppend(tok, "a", 20, "late"))
 	wantFenced(t, err, cur)
 }
 
-func closed(t *testing.T, open Open) {
+func closedStore(t *testing.T, open Open) {
 	j := open(t)
 	tok := claim(t, j, shard(0), 1, 1)
 	for range 2 {
@@ -214,7 +214,7 @@ func closed(t *testing.T, open Open) {
 	}
 
 	ctx := t.Context()
-	_, appendErr := one(ctx, j, add(tok, "a", 0, "no"))
+	_, appendErr := appendOne(ctx, j, newAppend(tok, "a", 0, "no"))
 	_, claimErr := j.Claim(ctx, shard(0), 1, 2, "n")
 	_, readErr := j.Read(ctx, stream("a"), 0, 0)
 	_, _, snapErr := j.Snapshot(ctx, stream("a"))
@@ -235,7 +235,7 @@ func closed(t *testing.T, open Open) {
 // closeRace: appends while the store closes are either written and acknowledged, or refused with ErrClosed. A
 // second handle keeps the data readable. If the store returns the same handle again, nothing can be read.
 func closeRace(t *testing.T, open Open) {
-	j, watch := open(t), handle(t, open)
+	j, watch := open(t), openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	const writers = 8
 	acked := make([]int, writers)
@@ -244,7 +244,7 @@ func closeRace(t *testing.T, open Open) {
 	for w := range writers {
 		wg.Go(func() {
 			for {
-				_, err := one(t.Context(), j, add(tok, fmt.Sprint("s", w), uint64(acked[w]), "x"))
+				_, err := appendOne(t.Context(), j, newAppend(tok, fmt.Sprint("s", w), uint64(acked[w]), "x"))
 				if err != nil {
 					if !errors.Is(err, journal.ErrClosed) {
 						t.Errorf("got %v, want ErrClosed", err)

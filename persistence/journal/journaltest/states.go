@@ -10,7 +10,7 @@ import (
 
 // checkStateBatches writes the batches of a durable state, including rejections and repeated commands.
 func checkStateBatches(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	rnd := rand.New(rand.NewPCG(1, 0))
 	recorded := map[string]bool{}
@@ -47,7 +47,7 @@ func drawStates(rnd *rand.Rand, tok journal.Token, seq uint64) []journal.Append 
 	batch := make([]journal.Append, 1+rnd.IntN(8))
 	for i := range batch {
 		id := strconv.Itoa(rnd.IntN(400))
-		batch[i] = add(tok, "a", seq)
+		batch[i] = newAppend(tok, "a", seq)
 		batch[i].Command = &journal.Command{ID: id}
 
 		if seq == 0 || rnd.IntN(4) > 0 {

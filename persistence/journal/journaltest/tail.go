@@ -47,7 +47,7 @@ func (f *follower) round(ctx context.Context) error {
 			if page.More && page.Next == f.next[n] {
 				return fmt.Errorf("slice %d: more after %q, but the next offset is the same", n, page.Next)
 			}
-			if err := f.take(n, page); err != nil {
+			if err := f.checkPage(n, page); err != nil {
 				return err
 			}
 			more = page.More
@@ -80,7 +80,7 @@ func (f *follower) roundTogether(ctx context.Context) error {
 			events += len(page.Events)
 			more = more || page.More
 			moved = moved || page.Next != f.next[n]
-			if err := f.take(n, page); err != nil {
+			if err := f.checkPage(n, page); err != nil {
 				return err
 			}
 		}
@@ -98,7 +98,7 @@ func (f *follower) roundTogether(ctx context.Context) error {
 	}
 }
 
-func (f *follower) take(n int, page journal.TailPage) error {
+func (f *follower) checkPage(n int, page journal.TailPage) error {
 	if len(page.Next) > journal.MaxOffset {
 		return fmt.Errorf("got an offset of %d bytes, want at most %d", len(page.Next), journal.MaxOffset)
 	}
@@ -116,8 +116,8 @@ func (f *follower) take(n int, page journal.TailPage) error {
 	return nil
 }
 
-// until reads until it has seen want events.
-func (f *follower) until(ctx context.Context, want int) error {
+// readUntil reads until it has seen want events.
+func (f *follower) readUntil(ctx context.Context, want int) error {
 	ctx, cancel := context.WithTimeout(ctx, tailTimeout)
 	defer cancel()
 	tick := time.NewTicker(5 * time.Millisecond)
@@ -138,7 +138,7 @@ func (f *follower) until(ctx context.Context, want int) error {
 }
 
 func tails(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	f := newFollower(j, 0)
 	if err := f.round(t.Context()); err != nil || f.count != 0 {
 		t.Fatalf("an empty journal: got %d events, %v", f.count, err)
@@ -150,30 +150,30 @@ func tails(t *testing.T, open Open) {
 	for round := range uint64(3) {
 		for n := range 20 {
 			id := fmt.Sprint("stream ", n)
-			mustAppend(t, j, add(tok, id, round*2, fmt.Sprint(n, "/", round*2), fmt.Sprint(n, "/", round*2+1)))
+			mustAppend(t, j, newAppend(tok, id, round*2, fmt.Sprint(n, "/", round*2), fmt.Sprint(n, "/", round*2+1)))
 			want += 2
 		}
-		a := add(otherTok, "stream 1", round, "of another type")
+		a := newAppend(otherTok, "stream 1", round, "of another type")
 		a.Stream.Shard = other
 		mustAppend(t, j, a)
 	}
 
 	at := time.Unix(1_700_000_000, 987_654_321)
-	last := add(tok, "last", 0, "x")
+	last := newAppend(tok, "last", 0, "x")
 	last.Time = at
 	mustAppend(t, j, last)
 	want++
-	refused := add(tok, "stream 3", 2, "no")
-	if _, err := one(t.Context(), j, refused); err == nil {
+	refused := newAppend(tok, "stream 3", 2, "no")
+	if _, err := appendOne(t.Context(), j, refused); err == nil {
 		t.Fatal("an append at the wrong place was accepted")
 	}
 
 	_, err := journal.TailSlices(t.Context(), j, "account", nil, 0)
 	together := !errors.Is(err, errors.ErrUnsupported)
 	for i, limit := range []int{0, 1, 7, 10 * journal.MaxPage, 0, 1, 7, 10 * journal.MaxPage} {
-		f := newFollower(handle(t, open), limit)
+		f := newFollower(openHandle(t, open), limit)
 		f.together = together && i >= 4
-		if err := f.until(t.Context(), want); err != nil {
+		if err := f.readUntil(t.Context(), want); err != nil {
 			t.Fatalf("limit %d: %v", limit, err)
 		}
 		if f.count != want {
@@ -199,9 +199,9 @@ func tails(t *testing.T, open Open) {
 			}
 		}
 
-		mustAppend(t, j, add(tok, fmt.Sprint("new ", i), 0, "x"))
+		mustAppend(t, j, newAppend(tok, fmt.Sprint("new ", i), 0, "x"))
 		want++
-		if err := f.until(t.Context(), want); err != nil {
+		if err := f.readUntil(t.Context(), want); err != nil {
 			t.Errorf("limit %d: %v", limit, err)
 		}
 	}
@@ -209,7 +209,7 @@ func tails(t *testing.T, open Open) {
 
 // tailRace: several writers on two handles append groups of many sizes, while two followers read.
 func tailRace(t *testing.T, open Open) {
-	a, b := handle(t, open), handle(t, open)
+	a, b := openHandle(t, open), openHandle(t, open)
 	const writers, streams, rounds = 6, 4, 30
 	const total = writers * rounds * streams * 2
 	var wg sync.WaitGroup
@@ -225,7 +225,7 @@ func tailRace(t *testing.T, open Open) {
 			for n := range uint64(rounds) {
 				var batch []journal.Append
 				for s := range streams {
-					x := add(tok, fmt.Sprint("w", w, "-", s), 2*n, "x", "y")
+					x := newAppend(tok, fmt.Sprint("w", w, "-", s), 2*n, "x", "y")
 					x.Stream.Index = w
 					batch = append(batch, x)
 				}
@@ -245,7 +245,7 @@ func tailRace(t *testing.T, open Open) {
 		wg.Go(func() {
 			f := newFollower(j, 3)
 			f.together = together && n == 1
-			if err := f.until(t.Context(), total); err != nil || f.count != total {
+			if err := f.readUntil(t.Context(), total); err != nil || f.count != total {
 				t.Errorf("follower %d: got %d events, want %d: %v", n, f.count, total, err)
 			}
 		})
@@ -253,18 +253,18 @@ func tailRace(t *testing.T, open Open) {
 }
 
 func tailLargePage(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
-	size := largest(j)
+	size := maxEventSize(j)
 	total := 2 * journal.MaxPageBytes / size
 	for i := range total {
-		a := add(tok, "a", uint64(i))
+		a := newAppend(tok, "a", uint64(i))
 		a.Events = []journal.Event{{Type: "e", Payload: make([]byte, size)}}
 		mustAppend(t, j, a)
 	}
 
 	f := newFollower(j, 0)
-	if err := f.until(t.Context(), total); err != nil {
+	if err := f.readUntil(t.Context(), total); err != nil {
 		t.Fatal(err)
 	}
 	page, err := j.Tail(t.Context(), journal.SliceOf("account", "a"), "", 0)
@@ -277,7 +277,7 @@ func tailLargePage(t *testing.T, open Open) {
 }
 
 func tailRefuses(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	var invalid *journal.InvalidError
 	var large *journal.TooLargeError
 	for _, c := range []struct {
@@ -306,19 +306,19 @@ func tailRefuses(t *testing.T, open Open) {
 
 // forgets: a forgotten stream is empty, and its numbers continue.
 func forgets(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
-	first := add(tok, "a", 0, "1", "2", "3")
+	first := newAppend(tok, "a", 0, "1", "2", "3")
 	first.Command = command("c", "r")
 	first.Snapshot = &journal.Snapshot{Seq: 2, Payload: []byte("two")}
 	mustAppend(t, j, first)
-	mustAppend(t, j, add(tok, "b", 0, "b1"))
+	mustAppend(t, j, newAppend(tok, "b", 0, "b1"))
 
-	forget := add(tok, "a", 3)
+	forget := newAppend(tok, "a", 3)
 	forget.Forget = true
 	early := forget
 	early.Expected = 2
-	_, err := one(t.Context(), j, early)
+	_, err := appendOne(t.Context(), j, early)
 	wantConflict(t, err, 2, 3)
 	mustAppend(t, j, forget)
 	wantPage := func(after, forgotten uint64, want ...string) {
@@ -344,22 +344,22 @@ func forgets(t *testing.T, open Open) {
 
 	want := *first.Command
 	want.Seq = 3
-	again := add(tok, "a", 3, "no")
+	again := newAppend(tok, "a", 3, "no")
 	again.Command = command("c", "other")
-	_, err = one(t.Context(), j, again)
+	_, err = appendOne(t.Context(), j, again)
 	wantDuplicate(t, err, want)
 
-	_, err = one(t.Context(), j, add(tok, "a", 0, "no"))
+	_, err = appendOne(t.Context(), j, newAppend(tok, "a", 0, "no"))
 	wantConflict(t, err, 0, 3)
-	mustAppend(t, j, add(tok, "a", 3, "4", "5"))
+	mustAppend(t, j, newAppend(tok, "a", 3, "4", "5"))
 	wantPage(0, 3, "4:4", "5:5")
 	wantPage(4, 0, "5:5")
 
 	// Again, with a snapshot for the new beginning, and after events of the same batch.
-	next := add(tok, "a", 6, "7")
+	next := newAppend(tok, "a", 6, "7")
 	next.Forget = true
 	next.Snapshot = &journal.Snapshot{Seq: 6, Payload: []byte("six")}
-	for i, r := range j.Append(t.Context(), []journal.Append{add(tok, "a", 5, "6"), next, add(tok, "a", 7, "8")}) {
+	for i, r := range j.Append(t.Context(), []journal.Append{newAppend(tok, "a", 5, "6"), next, newAppend(tok, "a", 7, "8")}) {
 		if r.Err != nil || r.Seq != uint64(i)+6 {
 			t.Fatalf("append %d: got %+v", i, r)
 		}
@@ -397,27 +397,27 @@ func forgets(t *testing.T, open Open) {
 	if fmt.Sprint(tail) != "[7 8]" {
 		t.Fatalf("the tail has %v, want what is not forgotten", tail)
 	}
-	forgetNothing := add(tok, "new", 0)
+	forgetNothing := newAppend(tok, "new", 0)
 	forgetNothing.Forget = true
 	mustAppend(t, j, forgetNothing)
-	mustAppend(t, j, add(tok, "new", 0, "1"))
+	mustAppend(t, j, newAppend(tok, "new", 0, "1"))
 	wantTexts(t, j, "new", "1")
 }
 
 // forgetLast: offsets stay valid after the last events of the journal were forgotten.
 func forgetLast(t *testing.T, open Open) {
-	j := handle(t, open)
+	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
-	mustAppend(t, j, add(tok, "a", 0, "1", "2"))
+	mustAppend(t, j, newAppend(tok, "a", 0, "1", "2"))
 	f := newFollower(j, 0)
-	if err := f.until(t.Context(), 2); err != nil {
+	if err := f.readUntil(t.Context(), 2); err != nil {
 		t.Fatal(err)
 	}
-	forget := add(tok, "a", 2)
+	forget := newAppend(tok, "a", 2)
 	forget.Forget = true
 	mustAppend(t, j, forget)
-	mustAppend(t, j, add(tok, "a", 2, "3"))
-	if err := f.until(t.Context(), 3); err != nil {
+	mustAppend(t, j, newAppend(tok, "a", 2, "3"))
+	if err := f.readUntil(t.Context(), 3); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -9,12 +9,12 @@ import (
 )
 
 // Bulk returns the operations that Holdfast's own tools use on many streams. Applications do not need it.
-func (s *Store) Bulk() bulk.Access { return bulk.Access{Store: s, Remove: s.remove} }
+func (s *Store) Bulk() bulk.Access { return bulk.Access{Store: s, Remove: s.removeStreams} }
 
-func (s *Store) remove(ctx context.Context, batch []bulk.Removal) error {
+func (s *Store) removeStreams(ctx context.Context, batch []bulk.Removal) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.usable(ctx); err != nil {
+	if err := s.checkUsable(ctx); err != nil {
 		return err
 	}
 

@@ -41,7 +41,7 @@ func (s sortedIDs) with(id string) sortedIDs {
 func (s *Store) ListIDs(ctx context.Context, entityType, from string, limit int) ([]string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.usable(ctx); err != nil {
+	if err := s.checkUsable(ctx); err != nil {
 		return nil, err
 	}
 	all := s.ids[entityType]

@@ -17,7 +17,7 @@ var _ journal.Lister = (*Store)(nil)
 func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int) (journal.StreamPage, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.usable(ctx); err != nil {
+	if err := s.checkUsable(ctx); err != nil {
 		return journal.StreamPage{}, err
 	}
 
@@ -50,7 +50,7 @@ func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int
 func (s *Store) Holds(ctx context.Context, entityType string) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.usable(ctx); err != nil {
+	if err := s.checkUsable(ctx); err != nil {
 		return false, err
 	}
 	for k, st := range s.streams {
@@ -65,7 +65,7 @@ func (s *Store) Holds(ctx context.Context, entityType string) (bool, error) {
 func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journal.Cursor, limit int) (journal.CommandPage, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.usable(ctx); err != nil {
+	if err := s.checkUsable(ctx); err != nil {
 		return journal.CommandPage{}, err
 	}
 	if err := st.Check(); err != nil {
@@ -115,7 +115,7 @@ func (s *Store) ListClaims(ctx context.Context) ([]string, error) {
 func (s *Store) ListRows(ctx context.Context) ([]string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.usable(ctx); err != nil {
+	if err := s.checkUsable(ctx); err != nil {
 		return nil, err
 	}
 	return slices.Sorted(maps.Keys(s.claims)), nil

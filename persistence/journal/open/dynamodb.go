@@ -20,11 +20,11 @@ func dynamoDBOpener(text string) (opener, error) {
 		cfg := cfg
 		cfg.Retention, cfg.Logger = cmp.Or(cfg.Retention, c.Retention), c.Logger
 		cfg.PassiveTail = c.passive
-		return opened(dynamodb.Open(ctx, cfg))
+		return storeOrNil(dynamodb.Open(ctx, cfg))
 	}, nil
 }
 
-// permanent reports whether a store is unavailable for a reason that retrying does not fix.
-func permanent(err error) bool {
+// isPermanent reports whether a store is unavailable for a reason that retrying does not fix.
+func isPermanent(err error) bool {
 	return errors.Is(err, dynamodb.ErrNoTable) || errors.Is(err, dynamodb.ErrDenied)
 }

@@ -8,4 +8,4 @@ func dynamoDBOpener(string) (opener, error) {
 	return nil, fmt.Errorf("%w: the program was built with the tag holdfast_noaws, which removes DynamoDB", ErrURL)
 }
 
-func permanent(error) bool { return false }
+func isPermanent(error) bool { return false }

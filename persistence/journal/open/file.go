@@ -10,9 +10,9 @@ import (
 
 const schemeSQLite = "sqlite://"
 
-// tidy removes characters that editors and shells add to a line of text: a byte-order mark, spaces and line
+// trimLine removes characters that editors and shells add to a line of text: a byte-order mark, spaces and line
 // ends.
-func tidy(text string) string { return strings.TrimSpace(strings.TrimPrefix(text, "\ufeff")) }
+func trimLine(text string) string { return strings.TrimSpace(strings.TrimPrefix(text, "\ufeff")) }
 
 // FileURL returns the URL of a SQLite file for [Open]. The path may have any characters.
 func FileURL(path string) string {
@@ -29,7 +29,7 @@ func File(text string) (path string, ok bool) {
 	if literal, ok := strings.CutPrefix(text, schemeSQLite); ok && exists(literal) {
 		return filepath.FromSlash(literal), true
 	}
-	literal, ok := strings.CutPrefix(tidy(text), schemeSQLite)
+	literal, ok := strings.CutPrefix(trimLine(text), schemeSQLite)
 	if !ok {
 		return "", false
 	}
@@ -48,7 +48,7 @@ func exists(path string) bool {
 // checkFile returns an error if the URL of a file is not valid.
 func checkFile(text string) error {
 	path, _ := File(text)
-	_, parameters, found := strings.Cut(tidy(text), "?")
+	_, parameters, found := strings.Cut(trimLine(text), "?")
 	switch {
 	case path == "":
 		return fmt.Errorf("%w: it names no file: write sqlite:///path/to/file", ErrURL)

@@ -57,7 +57,7 @@ func parse(text string) (opener, error) {
 		}
 		return sqliteOpener(text)
 	}
-	text = tidy(text)
+	text = trimLine(text)
 	switch scheme(text) {
 	case "postgres", "postgresql":
 		return postgresOpener(text)
@@ -82,7 +82,7 @@ func scheme(text string) string {
 // view. View uses the same authentication as a journal with that URL; see
 // postgres.OpenView. View returns [ErrURL] if the URL is invalid.
 func View(text string) (*sql.DB, error) {
-	text = tidy(text)
+	text = trimLine(text)
 	switch scheme(text) {
 	case "postgres", "postgresql":
 		return postgresView(text)
@@ -134,7 +134,7 @@ func Wait(ctx context.Context, text string, c Config) (Store, error) {
 		if err == nil {
 			return s, nil
 		}
-		if !errors.Is(err, journal.ErrUnavailable) || permanent(err) {
+		if !errors.Is(err, journal.ErrUnavailable) || isPermanent(err) {
 			return nil, err
 		}
 		if c.Logger != nil {
@@ -146,17 +146,17 @@ func Wait(ctx context.Context, text string, c Config) (Store, error) {
 	}
 }
 
-// opened returns a nil Store instead of an interface with a nil pointer.
-func opened[S Store](s S, err error) (Store, error) {
+// storeOrNil returns a nil Store instead of an interface with a nil pointer.
+func storeOrNil[S Store](s S, err error) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-// misplaced reports whether an unescaped character has cut the user name or
+// hasSplitCredentials reports whether an unescaped character has cut the user name or
 // password in two: the rest is then where no password is looked for.
-func misplaced(text string) bool {
+func hasSplitCredentials(text string) bool {
 	_, rest, _ := strings.Cut(text, "://")
 	end := strings.IndexAny(rest, "/?#")
 	if end < 0 {
@@ -167,12 +167,12 @@ func misplaced(text string) bool {
 
 // Name returns a form of the URL that is safe to display and log.
 func Name(text string) string {
-	text = tidy(text)
+	text = trimLine(text)
 	if strings.HasPrefix(text, schemeSQLite) {
 		return text
 	}
 	u, err := url.Parse(text)
-	if err != nil || misplaced(text) {
+	if err != nil || hasSplitCredentials(text) {
 		scheme, _, _ := strings.Cut(text, ":")
 		return fmt.Sprintf("%.20s:…", scheme)
 	}

@@ -20,7 +20,7 @@ func postgresOpener(text string) (opener, error) {
 	return func(ctx context.Context, c Config) (Store, error) {
 		cfg := cfg
 		cfg.Retention, cfg.Logger, cfg.ReadOnly = c.Retention, c.Logger, c.ReadOnly
-		return opened(postgres.Open(ctx, cfg))
+		return storeOrNil(postgres.Open(ctx, cfg))
 	}, nil
 }
 
@@ -34,7 +34,7 @@ func postgresView(text string) (*sql.DB, error) {
 
 // parsePostgres removes the parameters that only the store knows: schema, and auth=iam for the tokens of RDS.
 func parsePostgres(text string) (postgres.Config, error) {
-	if misplaced(text) {
+	if hasSplitCredentials(text) {
 		return postgres.Config{}, fmt.Errorf("%w: the user name or password seems to hold one of / ? # @: write them as %%2F %%3F %%23 %%40, there and elsewhere in the URL", ErrURL)
 	}
 

@@ -22,7 +22,7 @@ func sqliteOpener(text string) (opener, error) {
 		if _, err := os.Stat(path); err != nil && !c.Create {
 			return nil, fmt.Errorf("journal/open: %w: name the file of a journal", err)
 		}
-		return opened(sqlite.Open(ctx, sqlite.Config{Path: path, Retention: c.Retention, Logger: c.Logger}))
+		return storeOrNil(sqlite.Open(ctx, sqlite.Config{Path: path, Retention: c.Retention, Logger: c.Logger}))
 	}, nil
 }
 
@@ -32,7 +32,7 @@ func readFile(ctx context.Context, path string) (Store, error) {
 	if errors.Is(err, errors.ErrUnsupported) {
 		return openCopy(ctx, path)
 	}
-	return opened(s, err)
+	return storeOrNil(s, err)
 }
 
 // temporaryCopy is a SQLite journal in its own directory.

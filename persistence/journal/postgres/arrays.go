@@ -23,20 +23,20 @@ const arrayHead = 20
 type param interface {
 	// reset makes the array empty. It must be called before the first element is added.
 	reset()
-	// encoded returns the array. It is valid until reset.
-	encoded() []byte
+	// encode returns the array. It is valid until reset.
+	encode() []byte
 }
 
 func (a *array) reset() { a.data, a.count = append(a.data[:0], make([]byte, arrayHead)...), 0 }
 
-// element adds the length of an element, whose bytes the caller appends.
-func (a *array) element(size int) []byte {
+// beginElement adds the length of an element, whose bytes the caller appends.
+func (a *array) beginElement(size int) []byte {
 	a.count++
 	return binary.BigEndian.AppendUint32(a.data, uint32(size))
 }
 
-// of returns the array with the head for a type of elements.
-func (a *array) of(oid uint32) []byte {
+// withHeader returns the array with the head for a type of elements.
+func (a *array) withHeader(oid uint32) []byte {
 	for i, v := range [...]uint32{1, 0, oid, a.count, 1} {
 		binary.BigEndian.PutUint32(a.data[4*i:], v)
 	}
@@ -51,14 +51,14 @@ type (
 	int8s  struct{ array }
 )
 
-func (a *texts) add(v string)  { a.data = append(a.element(len(v)), v...) }
-func (a *byteas) add(v []byte) { a.data = append(a.element(len(v)), v...) }
-func (a *int2s) add(v int)     { a.data = binary.BigEndian.AppendUint16(a.element(2), uint16(v)) }
-func (a *int4s) add(v int)     { a.data = binary.BigEndian.AppendUint32(a.element(4), uint32(v)) }
-func (a *int8s) add(v uint64)  { a.data = binary.BigEndian.AppendUint64(a.element(8), v) }
+func (a *texts) add(v string)  { a.data = append(a.beginElement(len(v)), v...) }
+func (a *byteas) add(v []byte) { a.data = append(a.beginElement(len(v)), v...) }
+func (a *int2s) add(v int)     { a.data = binary.BigEndian.AppendUint16(a.beginElement(2), uint16(v)) }
+func (a *int4s) add(v int)     { a.data = binary.BigEndian.AppendUint32(a.beginElement(4), uint32(v)) }
+func (a *int8s) add(v uint64)  { a.data = binary.BigEndian.AppendUint64(a.beginElement(8), v) }
 
-func (a *texts) encoded() []byte  { return a.of(pgtype.TextOID) }
-func (a *byteas) encoded() []byte { return a.of(pgtype.ByteaOID) }
-func (a *int2s) encoded() []byte  { return a.of(pgtype.Int2OID) }
-func (a *int4s) encoded() []byte  { return a.of(pgtype.Int4OID) }
-func (a *int8s) encoded() []byte  { return a.of(pgtype.Int8OID) }
+func (a *texts) encode() []byte  { return a.withHeader(pgtype.TextOID) }
+func (a *byteas) encode() []byte { return a.withHeader(pgtype.ByteaOID) }
+func (a *int2s) encode() []byte  { return a.withHeader(pgtype.Int2OID) }
+func (a *int4s) encode() []byte  { return a.withHeader(pgtype.Int4OID) }
+func (a *int8s) encode() []byte  { return a.withHeader(pgtype.Int8OID) }

@@ -95,7 +95,7 @@ SELECT EXISTS (SELECT FROM held)`
 
 // Bulk returns the operations that Holdfast's own tools use on many streams. Applications do not need it.
 func (s *Store) Bulk() bulk.Access {
-	return bulk.Access{Store: s, Read: s.readStreams, Summarize: s.summarize, Range: s.summarizeRange, Commands: s.commandsByID, Remove: s.remove, Sorted: true, Newest: s.newest}
+	return bulk.Access{Store: s, Read: s.readStreams, Summarize: s.summarize, Range: s.summarizeRange, Commands: s.commandsByID, Remove: s.removeStreams, Sorted: true, Newest: s.newestEventTime}
 }
 
 // eachRow runs a query that contains wantedSQL. It scans each row into targets and calls use.
@@ -104,7 +104,7 @@ func (s *Store) eachRow(ctx context.Context, what, sql string, streams []journal
 	for i, st := range streams {
 		names[i], ids[i] = st.Type, st.ID
 	}
-	return s.reading(ctx, what, func(ctx context.Context, conn *pgxpool.Conn) error {
+	return s.withReadConn(ctx, what, func(ctx context.Context, conn *pgxpool.Conn) error {
 		rows, _ := conn.Query(ctx, inSchema(sql, s.cfg.Schema), append([]any{names, ids}, args...)...) // ForEachRow returns the error
 		_, err := pgx.ForEachRow(rows, targets, func() error {
 			use()
@@ -138,7 +138,7 @@ func (s *Store) summarize(ctx context.Context, streams []journal.Stream) ([]bulk
 func (s *Store) summarizeRange(ctx context.Context, after, last journal.Stream) (map[journal.Stream]bulk.Summary, error) {
 	out := make(map[journal.Stream]bulk.Summary, journal.MaxPage)
 	afterAllIDs := strings.Repeat(string(utf8.MaxRune), journal.MaxStreamID/utf8.UTFMax+1)
-	return out, s.reading(ctx, "summarize streams", func(ctx context.Context, conn *pgxpool.Conn) error {
+	return out, s.withReadConn(ctx, "summarize streams", func(ctx context.Context, conn *pgxpool.Conn) error {
 		for typ, id := after.Type, after.ID; ; id = "" {
 			if typ == last.Type && typ != "" {
 				return s.summarizeIDs(ctx, conn, typ, id, last.ID, out)
@@ -185,7 +185,7 @@ func (s *Store) commandsByID(ctx context.Context, st journal.Stream, after strin
 	return page.Commands, err
 }
 
-func (s *Store) remove(ctx context.Context, batch []bulk.Removal) error {
+func (s *Store) removeStreams(ctx context.Context, batch []bulk.Removal) error {
 	s.history.reset() // a removed event is not a lost one
 	var statements pgx.Batch
 	var fenced error
@@ -207,7 +207,7 @@ func (s *Store) remove(ctx context.Context, batch []bulk.Removal) error {
 
 	return s.withConn(ctx, s.pool, "remove", func(ctx context.Context, conn *pgxpool.Conn) error {
 		if err := conn.SendBatch(ctx, &statements).Close(); err != nil {
-			return writeFailed("remove", err)
+			return writeError("remove", err)
 		}
 		return fenced
 	})

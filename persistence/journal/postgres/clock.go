@@ -42,9 +42,9 @@ func (c *clock) sync(ctx context.Context, conn querier) error {
 	return nil
 }
 
-// stamp returns the time to store for a command with time t. now is the node's time. A command that is not
+// commandTime returns the time to store for a command with time t. now is the node's time. A command that is not
 // new keeps its time.
-func (c *clock) stamp(t, now time.Time) time.Time {
+func (c *clock) commandTime(t, now time.Time) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.at.IsZero() || t.Sub(now).Abs() > importedAge {
@@ -56,8 +56,8 @@ func (c *clock) stamp(t, now time.Time) time.Time {
 	return t
 }
 
-// imported reports whether an append copies a command record from another store. Such a record already has its
+// isImported reports whether an append copies a command record from another store. Such a record already has its
 // time, and keeps it even if the importer's clock is wrong.
-func imported(a *journal.Append) bool {
+func isImported(a *journal.Append) bool {
 	return a.Command != nil && !a.Time.IsZero() && a.Command.Time.Equal(a.Time)
 }

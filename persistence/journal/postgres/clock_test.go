@@ -21,7 +21,7 @@ func TestCommandRecordsHaveTheTimeOfTheServer(t *testing.T) {
 		{"an import of yesterday's", 48 * time.Hour, now.Add(-24 * time.Hour), false},
 	} {
 		c := &clock{server: now.Add(tt.ahead), at: time.Now()}
-		got := c.stamp(tt.at, now)
+		got := c.commandTime(tt.at, now)
 		if !tt.corrected && !got.Equal(tt.at) {
 			t.Errorf("%s: got %v, want the time as it is, %v", tt.name, got, tt.at)
 		}

@@ -40,7 +40,7 @@ func TestConfigReportsEveryProblemAtOnce(t *testing.T) {
 func TestTLSOfTheProgramReplacesThatOfTheURL(t *testing.T) {
 	cc, err := Config{
 		URL: "postgres://a:5432,b:5433/db?sslmode=prefer", TLS: &tls.Config{MinVersion: tls.VersionTLS13},
-	}.WithDefaults().conn()
+	}.WithDefaults().connConfig()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func TestStatementsNameTheirSchema(t *testing.T) {
 }
 
 func TestMigrationsAreNumberedFromOne(t *testing.T) {
-	texts, err := versions()
+	texts, err := readMigrations()
 	if err != nil || len(texts) == 0 {
 		t.Fatalf("got %d migrations, %v", len(texts), err)
 	}

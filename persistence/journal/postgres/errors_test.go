@@ -48,14 +48,14 @@ func TestErrorsAreClassified(t *testing.T) {
 		{"the connection was lost", io.ErrUnexpectedEOF, journal.ErrUnknown, false},
 		{"no answer in time", context.DeadlineExceeded, journal.ErrUnknown, false},
 	} {
-		got := writeFailed("append", c.err)
+		got := writeError("append", c.err)
 		if !errors.Is(got, c.want) || !errors.Is(got, c.err) {
 			t.Errorf("%s: got %v, want %v because of %v", c.name, got, c.want, c.err)
 		}
 		if errors.Is(got, journal.ErrUnavailable) && errors.Is(got, journal.ErrUnknown) {
 			t.Errorf("%s: got both: %v", c.name, got)
 		}
-		if retryable(c.err) != c.again {
+		if isRetryable(c.err) != c.again {
 			t.Errorf("%s: got again %v, want %v", c.name, !c.again, c.again)
 		}
 	}
@@ -68,7 +68,7 @@ func TestAFailureThatMayPassSaysWhereToLook(t *testing.T) {
 		"pg_stat_activity":          &pgconn.PgError{Severity: "ERROR", Code: "57014"},
 		"firewall":                  fmt.Errorf("dial: %w", errors.Join(&pgconn.ConnectError{Config: &pgconn.Config{}}, context.DeadlineExceeded)),
 	} {
-		if got := unavailable("append", err); !strings.Contains(got.Error(), hint) || errors.Is(got, journal.ErrRefused) {
+		if got := unavailableError("append", err); !strings.Contains(got.Error(), hint) || errors.Is(got, journal.ErrRefused) {
 			t.Errorf("got %v, want it to say %q and not to be a refusal", got, hint)
 		}
 	}
@@ -78,13 +78,13 @@ func TestOpeningSaysWhatToDo(t *testing.T) {
 	for code, remedy := range map[string]string{
 		"3D000": "create the database", "28P01": "password", "28000": "pg_hba.conf", "42501": "CREATE",
 	} {
-		err := openFailed(&pgconn.PgError{Severity: "ERROR", Code: code})
+		err := openError(&pgconn.PgError{Severity: "ERROR", Code: code})
 		if errors.Is(err, journal.ErrUnavailable) || !strings.Contains(err.Error(), remedy) {
 			t.Errorf("%s: got %v, want it to say %q and not to be tried again", code, err, remedy)
 		}
 	}
 	for _, code := range []string{"57P03", "53300"} { // starting, too many connections
-		if err := openFailed(&pgconn.PgError{Severity: "FATAL", Code: code}); !errors.Is(err, journal.ErrUnavailable) {
+		if err := openError(&pgconn.PgError{Severity: "FATAL", Code: code}); !errors.Is(err, journal.ErrUnavailable) {
 			t.Errorf("%s: got %v, want ErrUnavailable", code, err)
 		}
 	}

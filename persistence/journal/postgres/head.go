@@ -50,7 +50,7 @@ func (s *Store) Load(ctx context.Context, st journal.Stream) (head journal.Head,
 		return err
 	}
 	err = s.heads.read(ctx, st, 0, func() error {
-		return s.reading(ctx, "load", func(ctx context.Context, conn *pgxpool.Conn) error {
+		return s.withReadConn(ctx, "load", func(ctx context.Context, conn *pgxpool.Conn) error {
 			var rows []recordedRow
 			var row recordedRow
 			found, _ := conn.Query(ctx, s.sql.head, st.Type, st.ID) // ForEachRow returns the error
@@ -58,8 +58,8 @@ func (s *Store) Load(ctx context.Context, st journal.Stream) (head journal.Head,
 				rows, row.payload = append(rows, row), nil
 				return nil
 			})
-			if _, unreadable := errors.AsType[pgx.ScanArgError](err); unreadable || corrupt(err) {
-				return damaged(st, 0, "row", err)
+			if _, unreadable := errors.AsType[pgx.ScanArgError](err); unreadable || isCorrupt(err) {
+				return corruptRowError(st, 0, "row", err)
 			} else if err != nil {
 				return err
 			}
@@ -67,7 +67,7 @@ func (s *Store) Load(ctx context.Context, st journal.Stream) (head journal.Head,
 		})
 	}, use)
 	if err == nil && owned && !head.Page.More {
-		s.learn(st, token, head.Snapshot.Seq, &head.Page)
+		s.cacheStreamEnd(st, token, head.Snapshot.Seq, &head.Page)
 	}
 	return head, err
 }
@@ -76,7 +76,7 @@ func (s *Store) Load(ctx context.Context, st journal.Stream) (head journal.Head,
 func newHead(st journal.Stream, rows []recordedRow) (head journal.Head, err error) {
 	if len(rows) > 0 && rows[0].version == snapshotRow && rows[0].activation == 0 {
 		if rows[0].seq < 1 {
-			return head, damaged(st, 0, "snapshot", errRow)
+			return head, corruptRowError(st, 0, "snapshot", errRow)
 		}
 		head.Snapshot, rows = journal.Snapshot{Seq: uint64(rows[0].seq), Payload: rows[0].payload}, rows[1:]
 	}

@@ -52,8 +52,8 @@ func (h *hints) token(sh journal.Shard) (journal.Token, bool) {
 	return t, ok
 }
 
-// knows reports whether the cache confirms that the append begins at the end of its stream.
-func (h *hints) knows(a *journal.Append) bool {
+// confirmsEnd reports whether the cache confirms that the append begins at the end of its stream.
+func (h *hints) confirmsEnd(a *journal.Append) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	have, ok := h.get(streamKey{a.Stream.Type, a.Stream.ID})
@@ -80,9 +80,9 @@ func (h *hints) set(k streamKey, x hint) {
 	h.new[k] = x
 }
 
-// learn caches the end of a stream that was seen under a token. Calls may come out of order, so the larger
+// recordEnd caches the end of a stream that was seen under a token. Calls may come out of order, so the larger
 // number counts.
-func (h *hints) learn(s journal.Stream, t journal.Token, last uint64) {
+func (h *hints) recordEnd(s journal.Stream, t journal.Token, last uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.claimed[s.Shard] != t {

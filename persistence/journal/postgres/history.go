@@ -63,14 +63,14 @@ const startedSQL = "SELECT pg_postmaster_start_time()::text"
 func (h *history) start(ctx context.Context, conn *pgx.Conn) error {
 	var server string
 	if err := conn.QueryRow(ctx, startedSQL).Scan(&server); err != nil {
-		return openFailed(err)
+		return openError(err)
 	}
 	if err := h.checkMoved(ctx, conn); err != nil {
 		return err
 	}
 	loss, _, err := h.readLoss(ctx, conn)
 	if err != nil {
-		return openFailed(err)
+		return openError(err)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -82,7 +82,7 @@ func (h *history) start(ctx context.Context, conn *pgx.Conn) error {
 func (h *history) checkMoved(ctx context.Context, conn *pgx.Conn) error {
 	var moved bool
 	if err := conn.QueryRow(ctx, h.sql.moved, journal.Slices).Scan(&moved); err != nil {
-		return openFailed(err)
+		return openError(err)
 	}
 	if moved {
 		return fmt.Errorf("%w: they have events of transactions that this server has not reached: see docs/how-to/use-postgresql.md for how to renumber them", ErrMoved)

@@ -23,7 +23,7 @@ WITH RECURSIVE ids(pid, n) AS (
 
 // ListIDs implements journal.IDLister.
 func (s *Store) ListIDs(ctx context.Context, entityType, from string, limit int) (ids []string, err error) {
-	err = s.reading(ctx, "list ids", func(ctx context.Context, conn *pgxpool.Conn) error {
+	err = s.withReadConn(ctx, "list ids", func(ctx context.Context, conn *pgxpool.Conn) error {
 		rows, _ := conn.Query(ctx, inSchema(listIDsSQL, s.cfg.Schema), entityType, from, limit)
 		ids, err = pgx.CollectRows(rows, pgx.RowTo[string])
 		return err

@@ -52,7 +52,7 @@ func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int
 	}
 	limit = pageLimit(limit)
 	var page journal.StreamPage
-	err := s.reading(ctx, "list streams", func(ctx context.Context, conn *pgxpool.Conn) error {
+	err := s.withReadConn(ctx, "list streams", func(ctx context.Context, conn *pgxpool.Conn) error {
 		var st journal.Stream
 		rows, _ := conn.Query(ctx, inSchema(listStreamsSQL, s.cfg.Schema), typ, id, limit+1)
 		_, err := pgx.ForEachRow(rows, []any{&st.Type, &st.ID}, func() error {
@@ -74,7 +74,7 @@ func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int
 
 // Holds implements journal.Holder.
 func (s *Store) Holds(ctx context.Context, entityType string) (held bool, err error) {
-	err = s.reading(ctx, "look for events", func(ctx context.Context, conn *pgxpool.Conn) error {
+	err = s.withReadConn(ctx, "look for events", func(ctx context.Context, conn *pgxpool.Conn) error {
 		return conn.QueryRow(ctx, inSchema(holdsSQL, s.cfg.Schema), entityType).Scan(&held)
 	})
 	return held, err
@@ -102,7 +102,7 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 func (s *Store) commandPage(ctx context.Context, limit int, sql string, args ...any) (journal.CommandPage, error) {
 	var page journal.CommandPage
 	var total, rows int
-	err := s.reading(ctx, "list commands", func(ctx context.Context, conn *pgxpool.Conn) error {
+	err := s.withReadConn(ctx, "list commands", func(ctx context.Context, conn *pgxpool.Conn) error {
 		var id string
 		var hash, reply []byte
 		var seq, ts int64
@@ -135,7 +135,7 @@ func (s *Store) ListClaims(ctx context.Context) ([]string, error) {
 
 // ListRows implements journal.RowLister.
 func (s *Store) ListRows(ctx context.Context) (names []string, err error) {
-	err = s.reading(ctx, "list claim rows", func(ctx context.Context, conn *pgxpool.Conn) error {
+	err = s.withReadConn(ctx, "list claim rows", func(ctx context.Context, conn *pgxpool.Conn) error {
 		rows, _ := conn.Query(ctx, inSchema(listRowsSQL, s.cfg.Schema))
 		names, err = pgx.CollectRows(rows, pgx.RowTo[string])
 		return err

@@ -56,7 +56,7 @@ type loader struct {
 	mu    sync.Mutex
 	busy  int // lanes
 	queue []*load
-	// gathered is closed when the queue reaches the length expected; see gather.
+	// gathered is closed when the queue reaches the length expected; see awaitLargerGroup.
 	gathered chan struct{}
 	expected int
 	// closed prevents new goroutines.
@@ -91,7 +91,7 @@ func (l *loader) read(ctx context.Context, st journal.Stream, after int64, alone
 	case l.busy == 0:
 		l.busy++
 		l.mu.Unlock()
-		defer l.release(ctx)
+		defer l.releaseLane(ctx)
 		return alone()
 	case len(l.queue) >= maxQueuedLoads || l.closed:
 		l.mu.Unlock()
@@ -112,7 +112,7 @@ func (l *loader) read(ctx context.Context, st journal.Stream, after int64, alone
 	select {
 	case <-job.done:
 	case <-waiting.Done():
-		return unavailable(l.what, waiting.Err())
+		return unavailableError(l.what, waiting.Err())
 	}
 
 	switch {
@@ -124,8 +124,8 @@ func (l *loader) read(ctx context.Context, st journal.Stream, after int64, alone
 	return use(job.rows)
 }
 
-// release frees a lane, or passes it to a goroutine that reads the queued loads.
-func (l *loader) release(ctx context.Context) {
+// releaseLane frees a lane, or passes it to a goroutine that reads the queued loads.
+func (l *loader) releaseLane(ctx context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queue) == 0 || l.closed {
@@ -148,18 +148,18 @@ func (l *loader) openLane(ctx context.Context, job *load) {
 // drain reads the queue in the caller's lane, and then frees the lane.
 func (l *loader) drain(ctx context.Context) {
 	l.draining.Go(func() {
-		for group := l.next(); len(group) > 0; group = l.next() {
+		for group := l.takeGroup(); len(group) > 0; group = l.takeGroup() {
 			started := time.Now()
 			l.readGroup(context.WithoutCancel(ctx), group)
-			l.gather(len(group), stagger-time.Since(started))
+			l.awaitLargerGroup(len(group), stagger-time.Since(started))
 		}
 	})
 }
 
-// gather waits up to d for the next group to grow, because a statement costs both sides more than the stream that it
+// awaitLargerGroup waits up to d for the next group to grow, because a statement costs both sides more than the stream that it
 // reads. It waits only until the queue is as long as if the callers that were just served had all returned, so
 // callers that load one entity after another are not delayed.
-func (l *loader) gather(served int, d time.Duration) {
+func (l *loader) awaitLargerGroup(served int, d time.Duration) {
 	l.mu.Lock()
 	n := min(served+len(l.queue), enough)
 	if d <= 0 || n == 1 || len(l.queue) >= n || l.busy > 1 {
@@ -175,8 +175,8 @@ func (l *loader) gather(served int, d time.Duration) {
 	}
 }
 
-// next removes a group from the queue. If there is none, it frees the caller's lane.
-func (l *loader) next() (group []*load) {
+// takeGroup removes a group from the queue. If there is none, it frees the caller's lane.
+func (l *loader) takeGroup() (group []*load) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for len(l.queue) > 0 && len(group) < maxLoads {
@@ -199,7 +199,7 @@ func (l *loader) readGroup(ctx context.Context, group []*load) {
 	for i, job := range group {
 		types[i], ids[i], afters[i] = job.stream.Type, job.stream.ID, job.after
 	}
-	err := l.store.reading(ctx, l.what, func(ctx context.Context, conn *pgxpool.Conn) error {
+	err := l.store.withReadConn(ctx, l.what, func(ctx context.Context, conn *pgxpool.Conn) error {
 		var n int
 		var row recordedRow
 		found, _ := conn.Query(ctx, l.sql, types, ids, afters) // ForEachRow returns the error
@@ -215,7 +215,7 @@ func (l *loader) readGroup(ctx context.Context, group []*load) {
 	// One stream must not fail the others by being damaged or by having an invalid row.
 	_, unreadable := errors.AsType[pgx.ScanArgError](err)
 	for _, job := range group {
-		if corrupt(err) || unreadable {
+		if isCorrupt(err) || unreadable {
 			job.unfit = true
 		} else {
 			job.err = err

@@ -28,7 +28,7 @@ func TestGatherLoads(t *testing.T) {
 				time.AfterFunc(time.Millisecond, func() { _ = l.read(ctx, journal.Stream{}, 0, nil, nil) })
 			}
 			started := time.Now()
-			l.gather(tt.served, stagger)
+			l.awaitLargerGroup(tt.served, stagger)
 			if got := time.Since(started); got != tt.want {
 				t.Errorf("%s: waited %v, want %v", name, got, tt.want)
 			}

@@ -78,7 +78,7 @@ func (h *history) recordLoss(ctx context.Context, conn *pgx.Conn, lost end) erro
 
 	// This is a separate transaction, so that a deadlock with an append cannot roll back the record.
 	for range maxTries {
-		if _, err = conn.Exec(ctx, h.sql.revoke); !retryable(err) {
+		if _, err = conn.Exec(ctx, h.sql.revoke); !isRetryable(err) {
 			break
 		}
 	}
@@ -94,8 +94,8 @@ func (h *history) newestBefore(ctx context.Context, conn querier, before int64) 
 	return time.Unix(0, *nanos).UTC(), nil
 }
 
-func (s *Store) newest(ctx context.Context) (at time.Time, err error) {
-	err = s.reading(ctx, "read the newest event", func(ctx context.Context, conn *pgxpool.Conn) (err error) {
+func (s *Store) newestEventTime(ctx context.Context) (at time.Time, err error) {
+	err = s.withReadConn(ctx, "read the newest event", func(ctx context.Context, conn *pgxpool.Conn) (err error) {
 		at, err = s.history.newestBefore(ctx, conn, time.Now().UnixNano())
 		return err
 	})
@@ -116,7 +116,7 @@ func (s *Store) CheckHistory(ctx context.Context) error {
 			err = cmp.Or(err, s.history.storeTimeline(ctx, conn.Conn()))
 		}
 		if err != nil {
-			return unavailable("check history", err)
+			return unavailableError("check history", err)
 		}
 		return nil
 	})

@@ -19,8 +19,8 @@ var migrations embed.FS
 // migrationLock is the advisory lock for changes of the tables: "Hold".
 const migrationLock = 0x486f6c64
 
-// versions returns the migrations in order. The first one makes version 1.
-func versions() ([]string, error) {
+// readMigrations returns the migrations in order. The first one makes version 1.
+func readMigrations() ([]string, error) {
 	entries, err := fs.ReadDir(migrations, "migrations")
 	if err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func Migrate(ctx context.Context, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	cc, err := cfg.conn()
+	cc, err := cfg.connConfig()
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func Migrate(ctx context.Context, cfg Config) error {
 
 	conn, err := pgx.ConnectConfig(ctx, cc)
 	if err != nil {
-		return openFailed(cfg.explainLogin(err))
+		return openError(cfg.explainLogin(err))
 	}
 	err = migrate(ctx, conn, cfg)
 	return errors.Join(err, conn.Close(ctx))
@@ -71,12 +71,12 @@ func Migrate(ctx context.Context, cfg Config) error {
 // privilege.
 func migrate(ctx context.Context, conn *pgx.Conn, cfg Config) error {
 	schema := cfg.Schema
-	texts, err := versions()
+	texts, err := readMigrations()
 	if err != nil {
 		return err
 	}
 
-	have, err := version(ctx, conn, schema, len(texts))
+	have, err := readSchemaVersion(ctx, conn, schema, len(texts))
 	if err != nil || have == len(texts) {
 		return err
 	}
@@ -86,7 +86,7 @@ func migrate(ctx context.Context, conn *pgx.Conn, cfg Config) error {
 
 	tx, err := conn.Begin(ctx)
 	if err != nil {
-		return openFailed(err)
+		return openError(err)
 	}
 	defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }() // no effect after Commit
 
@@ -94,19 +94,19 @@ func migrate(ctx context.Context, conn *pgx.Conn, cfg Config) error {
 	_, timeoutErr := tx.Exec(ctx, "SET LOCAL statement_timeout = 0")
 	_, lockErr := tx.Exec(ctx, "SELECT pg_advisory_xact_lock($1)", migrationLock)
 	if err := errors.Join(timeoutErr, lockErr); err != nil {
-		return openFailed(err)
+		return openError(err)
 	}
-	if have, err = version(ctx, tx, schema, len(texts)); err != nil { // another node may have been faster
+	if have, err = readSchemaVersion(ctx, tx, schema, len(texts)); err != nil { // another node may have been faster
 		return err
 	}
 	if have == len(texts) {
 		return nil
 	}
-	if err := apply(ctx, tx, schema, have, texts); err != nil {
+	if err := applyMigrations(ctx, tx, schema, have, texts); err != nil {
 		return err
 	}
 	if err := tx.Commit(ctx); err != nil {
-		return openFailed(err)
+		return openError(err)
 	}
 
 	cfg.Logger.InfoContext(ctx, "journal tables were brought up to date",
@@ -114,33 +114,33 @@ func migrate(ctx context.Context, conn *pgx.Conn, cfg Config) error {
 	return nil
 }
 
-func apply(ctx context.Context, tx pgx.Tx, schema string, have int, texts []string) error {
+func applyMigrations(ctx context.Context, tx pgx.Tx, schema string, have int, texts []string) error {
 	if have == 0 {
 		var exists bool
 		if err := tx.QueryRow(ctx, "SELECT EXISTS (SELECT 1 FROM pg_namespace WHERE nspname = $1)", schema).Scan(&exists); err != nil {
-			return openFailed(err)
+			return openError(err)
 		}
 		setup := inSchema("CREATE TABLE holdfast.version (number integer NOT NULL, at timestamptz NOT NULL DEFAULT now())", schema)
 		if !exists {
 			setup = "CREATE SCHEMA " + pgx.Identifier{schema}.Sanitize() + ";" + setup
 		}
 		if _, err := tx.Exec(ctx, setup, pgx.QueryExecModeSimpleProtocol); err != nil {
-			return openFailed(err)
+			return openError(err)
 		}
 	}
 
 	for i, text := range texts[have:] {
 		if _, err := tx.Exec(ctx, inSchema(text, schema), pgx.QueryExecModeSimpleProtocol); err != nil {
-			if code(err) == codeDuplicateTable {
+			if errorCode(err) == codeDuplicateTable {
 				return fmt.Errorf("%w: %s: %w: choose another Schema", ErrForeign, schema, err)
 			}
-			return openFailed(fmt.Errorf("version %d: %w", have+i+1, err))
+			return openError(fmt.Errorf("version %d: %w", have+i+1, err))
 		}
 	}
 
 	_, err := tx.Exec(ctx, inSchema("INSERT INTO holdfast.version (number) SELECT generate_series($1::int, $2::int)", schema), have+1, len(texts))
 	if err != nil {
-		return openFailed(err)
+		return openError(err)
 	}
 	return nil
 }
@@ -149,14 +149,14 @@ type querier interface {
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 }
 
-// version returns the version of the tables, 0 if there are none.
-func version(ctx context.Context, q querier, schema string, newest int) (int, error) {
+// readSchemaVersion returns the version of the tables, 0 if there are none.
+func readSchemaVersion(ctx context.Context, q querier, schema string, newest int) (int, error) {
 	table := pgx.Identifier{schema, "version"}.Sanitize()
 	// Do not use to_regclass: in a transaction it caches that the table did not exist.
 	var exists bool
 	if err := q.QueryRow(ctx, `SELECT EXISTS (SELECT 1 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 		WHERE n.nspname = $1 AND c.relname = 'version')`, schema).Scan(&exists); err != nil {
-		return 0, openFailed(err)
+		return 0, openError(err)
 	}
 	if !exists {
 		return 0, nil
@@ -164,10 +164,10 @@ func version(ctx context.Context, q querier, schema string, newest int) (int, er
 
 	var have int
 	if err := q.QueryRow(ctx, "SELECT coalesce(max(number), 0) FROM "+table).Scan(&have); err != nil {
-		if code(err) == "42703" { // undefined_column
+		if errorCode(err) == "42703" { // undefined_column
 			return 0, fmt.Errorf("%w: %s has a table version of another program: choose another Schema", ErrForeign, schema)
 		}
-		return 0, openFailed(err)
+		return 0, openError(err)
 	}
 
 	if have > newest {

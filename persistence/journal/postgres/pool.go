@@ -35,7 +35,7 @@ type pool struct {
 
 // openPool returns a pool of up to n connections, each of which is configured by setUp.
 func (c Config) openPool(ctx context.Context, n int, setUp func(context.Context, *pgx.Conn) error) (*pool, error) {
-	cc, err := c.conn()
+	cc, err := c.connConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (c Config) openPool(ctx context.Context, n int, setUp func(context.Context,
 	// A firewall or NAT gateway drops all idle connections together. If one does not respond, the pool therefore
 	// closes the others instead of waiting for each.
 	pc.ShouldPing = func(ctx context.Context, params pgxpool.ShouldPingParams) bool {
-		if params.IdleDuration <= idleTrust || answers(ctx, params.Conn) {
+		if params.IdleDuration <= idleTrust || isResponsive(ctx, params.Conn) {
 			return false
 		}
 		if ctx.Err() == nil { // a caller that gave up proves nothing about other connections
@@ -80,7 +80,7 @@ func (p *pool) Acquire(ctx context.Context) (*pgxpool.Conn, error) {
 func (p *pool) acquire(ctx context.Context, rejected func()) (*pgxpool.Conn, error) {
 	for !p.sharing.rejectedWithin(shareFor) {
 		conn, err := p.tryAcquire(ctx, rejected)
-		if code(err) == codeConnections {
+		if errorCode(err) == codeConnections {
 			break
 		}
 
@@ -101,7 +101,7 @@ func (p *pool) tryAcquire(ctx context.Context, rejected func()) (*pgxpool.Conn, 
 		return conn, nil
 	}
 
-	if code(err) == codeConnections {
+	if errorCode(err) == codeConnections {
 		p.sharing.last.Store(&rejection{at: time.Now(), err: err})
 	}
 	if rejected != nil && ctx.Err() == nil && p.countConns() > 0 {
@@ -134,8 +134,8 @@ func (p *pool) countConns() int32 {
 	return s.AcquiredConns() + s.IdleConns()
 }
 
-// answers reports whether the server responds on a connection. If not, the connection is closed.
-func answers(ctx context.Context, conn *pgx.Conn) bool {
+// isResponsive reports whether the server responds on a connection. If not, the connection is closed.
+func isResponsive(ctx context.Context, conn *pgx.Conn) bool {
 	ctx, cancel := context.WithTimeout(ctx, answerMargin)
 	defer cancel()
 	return conn.Ping(ctx) == nil

@@ -50,7 +50,7 @@ func (s *Store) CheckPromotion(ctx context.Context, patience time.Duration) erro
 				err = s.history.storeTimeline(ctx, conn.Conn())
 			}
 			if err != nil {
-				return unavailable("check promotion", err)
+				return unavailableError("check promotion", err)
 			}
 			return nil
 		})
@@ -58,7 +58,7 @@ func (s *Store) CheckPromotion(ctx context.Context, patience time.Duration) erro
 			return err
 		}
 		if !wait.Sleep(ctx, survivorPoll) {
-			return unavailable("check promotion", ctx.Err())
+			return unavailableError("check promotion", ctx.Err())
 		}
 	}
 }
@@ -67,7 +67,7 @@ func (s *Store) CheckPromotion(ctx context.Context, patience time.Duration) erro
 func (h *history) uncheckedClaims(ctx context.Context, conn *pgx.Conn) (versions int64, err error) {
 	row, err := scanClaim(conn.QueryRow(ctx, h.sql.readClaim, timelineRow))
 	system, number, _ := strings.Cut(row.Owner, "/")
-	if err == nil && timelineOf(conn.PgConn()).branches(timeline{system, number}) {
+	if err == nil && timelineOf(conn.PgConn()).divergesFrom(timeline{system, number}) {
 		err = conn.QueryRow(ctx, h.sql.voters).Scan(&versions)
 	}
 	return versions, err

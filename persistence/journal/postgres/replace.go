@@ -29,7 +29,7 @@ func hasStateForm(a *journal.Append) bool {
 
 // canCombineDeletions reports whether one statement can apply the deletions of the unit and of next, if there are any.
 func (u unit) canCombineDeletions(next *journal.Append) bool {
-	if !deletes(next) && !slices.ContainsFunc(u, func(i *item) bool { return deletes(i.a) }) {
+	if !hasDeletion(next) && !slices.ContainsFunc(u, func(i *item) bool { return hasDeletion(i.a) }) {
 		return true
 	}
 

@@ -78,18 +78,18 @@ func (s *schedule) add(j *job) {
 		return // a writer or the timer already looks after the queue
 	}
 
-	if rest := s.rest(); rest > 0 {
+	if rest := s.remainingDelay(); rest > 0 {
 		s.timer.Reset(rest)
 	} else {
 		s.wake.Signal()
 	}
 }
 
-// rest returns how long the queued jobs still have to wait for others. While nothing is being written, they do
+// remainingDelay returns how long the queued jobs still have to wait for others. While nothing is being written, they do
 // not wait if they are as many as the latest group had, because probably all present callers have come back by
 // then. So a single caller never waits. Otherwise they do not wait if they make a large group, and none smaller
 // than the latest. So the server computes while the callers of other groups do.
-func (s *schedule) rest() time.Duration {
+func (s *schedule) remainingDelay() time.Duration {
 	switch {
 	case len(s.busy) == 0 && len(s.queue) >= min(s.last, enough):
 		return 0
@@ -101,9 +101,9 @@ func (s *schedule) rest() time.Duration {
 	return time.Until(s.nextAt)
 }
 
-// next ends the last group of a writer, and waits for the next one. After stop it returns nil once the queue
+// awaitGroup ends the last group of a writer, and waits for the next one. After stop it returns nil once the queue
 // is empty.
-func (s *schedule) next(last []*job) []*job {
+func (s *schedule) awaitGroup(last []*job) []*job {
 	// Yielding once lets the callers of the last group submit their next appends, which makes groups larger.
 	runtime.Gosched()
 	s.mu.Lock()
@@ -119,7 +119,7 @@ func (s *schedule) next(last []*job) []*job {
 	}
 	clear(last)
 	for {
-		if group := s.begin(last[:0]); len(group) > 0 {
+		if group := s.takeGroup(last[:0]); len(group) > 0 {
 			return group
 		}
 		if len(s.queue) == 0 && s.stopped() {
@@ -130,13 +130,13 @@ func (s *schedule) next(last []*job) []*job {
 	}
 }
 
-// begin moves queued jobs into group if it is time for one. It skips jobs with shards that another group is
+// takeGroup moves queued jobs into group if it is time for one. It skips jobs with shards that another group is
 // writing.
-func (s *schedule) begin(group []*job) []*job {
+func (s *schedule) takeGroup(group []*job) []*job {
 	if len(s.queue) == 0 {
 		return group
 	}
-	if rest := s.rest(); rest > 0 {
+	if rest := s.remainingDelay(); rest > 0 {
 		s.timer.Reset(rest)
 		return group
 	}
@@ -173,14 +173,14 @@ func (s *schedule) begin(group []*job) []*job {
 	s.last, s.added = len(group), 0
 	s.nextAt = now.Add(max(stagger+time.Duration(count)*perAppend, min(s.took/2, maxStagger)))
 	if len(left) > 0 {
-		s.timer.Reset(s.rest())
+		s.timer.Reset(s.remainingDelay())
 	}
 	return group
 }
 
-// connectionRefused makes groups follow each other for a while, because the server allows no more
+// onConnectionRefused makes groups follow each other for a while, because the server allows no more
 // connections.
-func (s *schedule) connectionRefused() {
+func (s *schedule) onConnectionRefused() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.serialUntil = time.Now().Add(serialFor)

@@ -33,7 +33,7 @@ func (s *schedule) many(first, count int) (jobs []*job) {
 func (s *schedule) mustNext(t *testing.T, last []*job, wait time.Duration, want ...*job) []*job {
 	t.Helper()
 	start := time.Now()
-	got := s.next(last)
+	got := s.awaitGroup(last)
 	if !slices.Equal(got, want) {
 		t.Fatalf("got a group of %d jobs, want %d, or others", len(got), len(want))
 	}
@@ -85,7 +85,7 @@ func TestAGroupWaitsForTheCallersOfTheLastOne(t *testing.T) {
 		one := s.in(1)
 		time.AfterFunc(time.Millisecond, func() { s.in(2) })
 		start := time.Now()
-		group = s.next(group)
+		group = s.awaitGroup(group)
 		if len(group) != 2 || group[0] != one || time.Since(start) != time.Millisecond {
 			t.Errorf("got %d jobs after %v, want both as soon as the second came", len(group), time.Since(start))
 		}
@@ -108,7 +108,7 @@ func TestALargeGroupBeginsBesideOthersUnlessItIsSmaller(t *testing.T) {
 		s.mustNext(t, nil, beside(2*enough), s.many(200, enough)...)
 		time.AfterFunc(time.Millisecond, func() { s.many(300, enough) })
 		start := time.Now()
-		if group := s.next(nil); len(group) != enough || time.Since(start) != time.Millisecond {
+		if group := s.awaitGroup(nil); len(group) != enough || time.Since(start) != time.Millisecond {
 			t.Errorf("got %d jobs after %v, want %d as soon as they came", len(group), time.Since(start), enough)
 		}
 	})
@@ -144,7 +144,7 @@ func TestAnIdleWriterBeginsAtOnce(t *testing.T) {
 		s := newSchedule()
 		got := make(chan []*job)
 		for range writers {
-			go func() { got <- s.next(nil) }()
+			go func() { got <- s.awaitGroup(nil) }()
 		}
 
 		for n, wait := range []time.Duration{0, beside(1), beside(1)} {
@@ -193,8 +193,8 @@ func TestAllWritersEnd(t *testing.T) {
 		var wg sync.WaitGroup
 		for range writers - 1 {
 			wg.Go(func() {
-				for group := s.next(nil); len(group) > 0; {
-					group = s.next(group)
+				for group := s.awaitGroup(nil); len(group) > 0; {
+					group = s.awaitGroup(group)
 				}
 			})
 		}
@@ -204,7 +204,7 @@ func TestAllWritersEnd(t *testing.T) {
 		s.stop()
 		synctest.Wait()
 		for len(first) > 0 {
-			first = s.next(first)
+			first = s.awaitGroup(first)
 		}
 		wg.Wait()
 	})

@@ -88,7 +88,7 @@ func (s *sharing) awaitConn(ctx context.Context, p *pool, deadline time.Time, re
 				return s.adaptConn(ctx, conn, source, p)
 			case err == nil:
 				return conn, nil
-			case code(err) != codeConnections && (p.countConns() == 0 || !wait.Sleep(ctx, connectionPause)):
+			case errorCode(err) != codeConnections && (p.countConns() == 0 || !wait.Sleep(ctx, connectionPause)):
 				return nil, err
 			}
 		}

@@ -43,7 +43,7 @@ func (s *Store) TailSlices(ctx context.Context, entityType string, after map[int
 	var index, count int
 	var row tailRow
 	var late *time.Time
-	err = s.tailing(ctx, "tail", func(ctx context.Context, conn *pgxpool.Conn) error {
+	err = s.withTailConn(ctx, "tail", func(ctx context.Context, conn *pgxpool.Conn) error {
 		found, _ := conn.Query(ctx, s.sql.slices, append(args, limit+1, journal.MaxPageBytes)...)
 		_, err := pgx.ForEachRow(found, append([]any{&index}, row.targets()...), func() error {
 			if count == limit || late != nil {
@@ -92,7 +92,7 @@ func (s *Store) tailEach(ctx context.Context, entityType string, pages map[int]j
 func (s *Store) CountAfter(ctx context.Context, entityType string, after map[int]journal.Offset) (n uint64, err error) {
 	args, err := sliceArgs(entityType, after)
 	if err == nil {
-		err = s.tailing(ctx, "count events", func(ctx context.Context, conn *pgxpool.Conn) error {
+		err = s.withTailConn(ctx, "count events", func(ctx context.Context, conn *pgxpool.Conn) error {
 			return conn.QueryRow(ctx, s.sql.count, args...).Scan(&n)
 		})
 	}
@@ -119,7 +119,7 @@ func (s *Store) Relocate(ctx context.Context, slice journal.Slice, id string, se
 		return at, false, err
 	}
 	if now.xid, err = strconv.ParseUint(xid, 10, 64); err != nil {
-		return at, false, unavailable("locate an event", err)
+		return at, false, unavailableError("locate an event", err)
 	}
 	if have == seq {
 		return now.offset(), true, nil

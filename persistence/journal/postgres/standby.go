@@ -75,7 +75,7 @@ func awaitStandby(ctx context.Context, conn querier) error {
 	for backoff := time.Millisecond; ; backoff = min(2*backoff, maxStandbyBackoff) {
 		var waiting bool
 		err := conn.QueryRow(ctx, waitingSQL, cutoff).Scan(&waiting, &cutoff)
-		if code(err) == codeNoPrivilege {
+		if errorCode(err) == codeNoPrivilege {
 			return nil // waiting only saves connection slots, so a user who cannot read these columns may still write
 		}
 		if err != nil || !waiting {

@@ -67,7 +67,7 @@ func (s *Store) tail(ctx context.Context, sql string, slice journal.Slice, after
 	limit = pageLimit(limit)
 	page := journal.TailPage{Next: after}
 	var row tailRow
-	err := s.tailing(ctx, "tail", func(ctx context.Context, conn *pgxpool.Conn) error {
+	err := s.withTailConn(ctx, "tail", func(ctx context.Context, conn *pgxpool.Conn) error {
 		found, _ := conn.Query(ctx, sql, slice.Type, slice.Index, strconv.FormatUint(from.xid, 10), from.ord, limit+1, journal.MaxPageBytes)
 		_, err := pgx.ForEachRow(found, row.targets(), func() error {
 			if len(page.Events) == limit || late != nil {
@@ -108,20 +108,20 @@ func (r *tailRow) targets() []any {
 func (r *tailRow) decode(entityType string) (journal.Tailed, journal.Offset, error) {
 	e, err := r.event.decode()
 	if err != nil {
-		return journal.Tailed{}, "", damaged(journal.Stream{Shard: journal.Shard{Type: entityType}, ID: r.id}, uint64(max(r.event.seq, 0)), "event", err)
+		return journal.Tailed{}, "", corruptRowError(journal.Stream{Shard: journal.Shard{Type: entityType}, ID: r.id}, uint64(max(r.event.seq, 0)), "event", err)
 	}
 	return journal.Tailed{ID: r.id, Recorded: e}, journal.Offset(r.xid + "." + strconv.FormatInt(r.ord, 10)), nil
 }
 
-// tailing is like reading, for the statements of projections.
-func (s *Store) tailing(ctx context.Context, what string, do func(ctx context.Context, conn *pgxpool.Conn) error) error {
+// withTailConn is like withReadConn, for the statements of projections.
+func (s *Store) withTailConn(ctx context.Context, what string, do func(ctx context.Context, conn *pgxpool.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout+answerMargin)
 	defer cancel()
 	select {
 	case s.tails <- struct{}{}:
 		defer func() { <-s.tails }()
-		return s.reading(ctx, what, do)
+		return s.withReadConn(ctx, what, do)
 	case <-ctx.Done():
-		return s.usable(ctx, what)
+		return s.checkUsable(ctx, what)
 	}
 }

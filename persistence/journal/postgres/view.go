@@ -48,7 +48,7 @@ func OpenView(cfg Config) (*sql.DB, error) {
 	}
 
 	cfg.guard, cfg.ReadOnly = &timelineGuard{}, false
-	cc, err := cfg.conn()
+	cc, err := cfg.connConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func OpenView(cfg Config) (*sql.DB, error) {
 				_ = p.Conn.PgConn().Conn().Close() // the driver finds it closed
 				return true
 			}
-			if answers(ctx, p.Conn) {
+			if isResponsive(ctx, p.Conn) {
 				return false
 			}
 			now := time.Now()
@@ -130,11 +130,11 @@ func (c *viewConnector) Connect(ctx context.Context) (driver.Conn, error) {
 		if err == nil || errors.Is(err, driver.ErrBadConn) {
 			return conn, err
 		}
-		failed := openFailed(err)
-		if code(err) != codeConnections || time.Since(started) > c.patience {
+		failed := openError(err)
+		if errorCode(err) != codeConnections || time.Since(started) > c.patience {
 			return nil, failed
 		}
-		if retry := errors.Join(failed, driver.ErrBadConn); c.narrow(ctx) {
+		if retry := errors.Join(failed, driver.ErrBadConn); c.lowerLimit(ctx) {
 			return nil, retry // database/sql retries, and then waits
 		}
 		if !wait.Sleep(ctx, connectionPause) {
@@ -143,12 +143,12 @@ func (c *viewConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	}
 }
 
-// narrow temporarily lowers the database's limit to exclude the caller's attempt, so that statements queue for the
+// lowerLimit temporarily lowers the database's limit to exclude the caller's attempt, so that statements queue for the
 // connections that are open. It reports false if there are none. Otherwise the caller must return immediately.
 //
 // database/sql counts attempts as connections, and closes a released connection while it is above its limit. On a full
 // server, another client would take that place. Each rejected attempt therefore excludes only itself.
-func (c *viewConnector) narrow(ctx context.Context) bool {
+func (c *viewConnector) lowerLimit(ctx context.Context) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	stats := c.db.Stats()
@@ -161,14 +161,14 @@ func (c *viewConnector) narrow(ctx context.Context) bool {
 	}
 	if !c.narrowed {
 		c.narrowed = true
-		time.AfterFunc(c.patience, func() { c.widen(context.WithoutCancel(ctx), stats.MaxOpenConnections) })
+		time.AfterFunc(c.patience, func() { c.restoreLimit(context.WithoutCancel(ctx), stats.MaxOpenConnections) })
 	}
 	c.db.SetMaxOpenConns(stats.OpenConnections - 1)
 	return true
 }
 
-// widen restores the database's limit.
-func (c *viewConnector) widen(ctx context.Context, limit int) {
+// restoreLimit restores the database's limit.
+func (c *viewConnector) restoreLimit(ctx context.Context, limit int) {
 	c.mu.Lock()
 	c.db.SetMaxOpenConns(limit)
 	c.db.SetMaxIdleConns(cmp.Or(limit, viewConns))

@@ -51,9 +51,9 @@ func (s *socket) Read(b []byte) (int, error) {
 	return s.Conn.Read(b)
 }
 
-// waitedFor returns how long a connection has been blocked waiting for data. It is 0 if the connection is not
+// blockedTime returns how long a connection has been blocked waiting for data. It is 0 if the connection is not
 // being read.
-func waitedFor(conn *pgx.Conn) time.Duration {
+func blockedTime(conn *pgx.Conn) time.Duration {
 	raw := conn.PgConn().Conn()
 	if encrypted, ok := raw.(*tls.Conn); ok {
 		raw = encrypted.NetConn()
@@ -89,8 +89,8 @@ func (w *watchdog) TraceQueryStart(ctx context.Context, conn *pgx.Conn, _ pgx.Tr
 	s.mu.Lock() // until the timer is set
 	defer s.mu.Unlock()
 	s.timer = time.AfterFunc(pause, func() {
-		waited := waitedFor(conn)
-		lost := waited >= answerMargin && w.lost(context.WithoutCancel(ctx), conn, own)
+		waited := blockedTime(conn)
+		lost := waited >= answerMargin && w.isStatementLost(context.WithoutCancel(ctx), conn, own)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		switch {
@@ -126,9 +126,9 @@ const lostSQL = `SELECT coalesce((
 	FROM pg_stat_activity WHERE pid = %s AND extract(epoch FROM backend_start) = %s
 ), true)`
 
-// lost reports whether the server is not working on the statement of a connection. If the server cannot be
+// isStatementLost reports whether the server is not working on the statement of a connection. If the server cannot be
 // asked, it returns false.
-func (w *watchdog) lost(ctx context.Context, conn *pgx.Conn, own process) bool {
+func (w *watchdog) isStatementLost(ctx context.Context, conn *pgx.Conn, own process) bool {
 	w.checking.Lock()
 	defer w.checking.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, w.ConnectTimeout)

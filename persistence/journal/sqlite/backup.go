@@ -17,7 +17,7 @@ import (
 // Nodes and other processes can keep using the journal during the backup. SQLite's
 // write-ahead log grows until the backup finishes.
 func (s *Store) Backup(ctx context.Context, to string) (err error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return err
 	}
 	to, err = filepath.Abs(to)
@@ -39,7 +39,7 @@ func (s *Store) Backup(ctx context.Context, to string) (err error) {
 		return fmt.Errorf("journal/sqlite: backup: %w", err)
 	}
 	if err := s.vacuumInto(ctx, part); err != nil {
-		return s.failed(ctx, "backup to "+to, err)
+		return s.queryError(ctx, "backup to "+to, err)
 	}
 	if err := s.checkUnchanged(); err != nil {
 		return err

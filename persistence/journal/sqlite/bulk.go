@@ -32,10 +32,10 @@ const (
 
 // Bulk returns the operations that Holdfast's own tools use on many streams. Applications do not need it.
 func (s *Store) Bulk() bulk.Access {
-	return bulk.Access{Store: s, Read: s.readStreams, Summarize: s.summarize, Commands: s.commandsByID, Remove: s.remove, Sorted: true, Newest: s.newest}
+	return bulk.Access{Store: s, Read: s.readStreams, Summarize: s.summarize, Commands: s.commandsByID, Remove: s.removeStreams, Sorted: true, Newest: s.newestEventTime}
 }
 
-func (s *Store) newest(ctx context.Context) (at time.Time, err error) {
+func (s *Store) newestEventTime(ctx context.Context) (at time.Time, err error) {
 	var nanos int64
 	err = s.eachRow(ctx, "read the newest event", `SELECT ts FROM events WHERE event <> '' ORDER BY ord DESC LIMIT 1`, nil, []any{&nanos}, func() {
 		at = time.Unix(0, nanos).UTC()
@@ -45,24 +45,24 @@ func (s *Store) newest(ctx context.Context) (at time.Time, err error) {
 
 // eachRow scans each row of a query into targets and calls use.
 func (s *Store) eachRow(ctx context.Context, what, query string, args, targets []any, use func()) error {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return err
 	}
 	rows, err := s.readers.QueryContext(ctx, query, args...)
 	if err != nil {
-		return s.failed(ctx, what, err)
+		return s.queryError(ctx, what, err)
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
 
 	for rows.Next() {
 		if err := rows.Scan(targets...); err != nil {
-			return s.failed(ctx, what, err)
+			return s.queryError(ctx, what, err)
 		}
 		use()
 	}
 
 	if err := rows.Err(); err != nil {
-		return s.failed(ctx, what, err)
+		return s.queryError(ctx, what, err)
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func (s *Store) commandsByID(ctx context.Context, st journal.Stream, after strin
 	return page.Commands, err
 }
 
-func (s *Store) remove(ctx context.Context, batch []bulk.Removal) error {
+func (s *Store) removeStreams(ctx context.Context, batch []bulk.Removal) error {
 	w := &removeWork{batch: batch}
 	if err := s.writer.submit(ctx, w, len(batch), 0); err != nil {
 		return err
@@ -138,7 +138,7 @@ func (w *removeWork) apply(ctx context.Context, t *txn) error {
 
 	t.dirty, t.erased = true, true
 	for _, r := range w.batch {
-		current, err := t.fence(ctx, r.Stream.Shard)
+		current, err := t.currentToken(ctx, r.Stream.Shard)
 		if err != nil {
 			return err
 		}

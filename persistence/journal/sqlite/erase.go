@@ -60,5 +60,5 @@ func (w *writer) emptyLogAtClose(ctx context.Context) {
 	}
 	w.emptied = time.Time{}
 	w.emptyLog(ctx)
-	w.leave(ctx, nil)
+	w.leaveGate(ctx, nil)
 }

@@ -22,17 +22,17 @@ var ErrDamaged = errors.New("journal/sqlite: file is damaged")
 // library. Update the program.
 var ErrNewerSchema = errors.New("journal/sqlite: file has a newer schema")
 
-// code returns the primary SQLite result code in err, 0 for none.
-func code(err error) int {
+// errorCode returns the primary SQLite result code in err, 0 for none.
+func errorCode(err error) int {
 	if e, ok := errors.AsType[*sqlite.Error](err); ok {
 		return e.Code() & 0xff
 	}
 	return 0
 }
 
-// unavailable is the error for a failure after which certainly nothing was written.
-func unavailable(what string, err error) error {
-	switch code(err) {
+// unavailableError is the error for a failure after which certainly nothing was written.
+func unavailableError(what string, err error) error {
+	switch errorCode(err) {
 	case lib.SQLITE_READONLY, lib.SQLITE_PERM, lib.SQLITE_CANTOPEN:
 		err = fmt.Errorf("%w: %w: correct the permissions of the file and of its directory", journal.ErrRefused, err)
 	}
@@ -42,26 +42,26 @@ func unavailable(what string, err error) error {
 // notWritten reports whether a failed COMMIT has certainly written nothing, because SQLite refused before it
 // wrote the frame that commits the transaction. After an I/O error that frame may be on the disk.
 func notWritten(err error) bool {
-	switch code(err) {
+	switch errorCode(err) {
 	case lib.SQLITE_BUSY, lib.SQLITE_LOCKED, lib.SQLITE_FULL:
 		return true
 	}
 	return false
 }
 
-// corrupt reports whether the cause is a damaged page of the file, not the statement.
-func corrupt(err error) bool {
-	switch code(err) {
+// isCorrupt reports whether the cause is a damaged page of the file, not the statement.
+func isCorrupt(err error) bool {
+	switch errorCode(err) {
 	case lib.SQLITE_CORRUPT, lib.SQLITE_NOTADB:
 		return true
 	}
 	return false
 }
 
-// readFailed is the error for a failed query.
-func readFailed(ctx context.Context, what string, err error) error {
+// readError is the error for a failed query.
+func readError(ctx context.Context, what string, err error) error {
 	if cause := ctx.Err(); cause != nil {
-		return unavailable(what, cause)
+		return unavailableError(what, cause)
 	}
-	return unavailable(what, err)
+	return unavailableError(what, err)
 }

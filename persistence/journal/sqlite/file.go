@@ -40,7 +40,7 @@ type file struct {
 	users int
 }
 
-// enter returns the file with this path. inspect opens and closes the file, so it is called only for a file
+// enter returns the file with this path. inspectFile opens and closes the file, so it is called only for a file
 // that is not open yet. The caller must call leave.
 func (f *files) enter(path string) (*file, error) {
 	f.mu.Lock()
@@ -58,7 +58,7 @@ func (f *files) enter(path string) (*file, error) {
 		}
 	}
 
-	info, err := inspect(path)
+	info, err := inspectFile(path)
 	if err != nil {
 		return nil, err
 	}
@@ -94,8 +94,8 @@ func checkNames(ctx context.Context, path string) error {
 	var tables int
 	err = db.QueryRowContext(ctx, "SELECT count(*) FROM sqlite_schema").Scan(&tables)
 	_ = db.Close() // it has written nothing
-	if code(err) == lib.SQLITE_BUSY {
-		return unavailable("open "+path, errOtherName)
+	if errorCode(err) == lib.SQLITE_BUSY {
+		return unavailableError("open "+path, errOtherName)
 	}
 	return nil // identify reports other problems
 }

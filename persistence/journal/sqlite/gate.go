@@ -37,7 +37,7 @@ func newGate(path string, timeout time.Duration) *gate {
 
 // enter gets the lock, or fails after the timeout.
 func (g *gate) enter() error {
-	a, held, err := g.begin()
+	a, held, err := g.startAttempt()
 	if err != nil {
 		return fmt.Errorf("gate %s: %w", g.file.Path(), err)
 	}
@@ -65,9 +65,9 @@ func (g *gate) enter() error {
 	return nil
 }
 
-// begin acquires the lock immediately (held), or returns an attempt to wait for, which
+// startAttempt acquires the lock immediately (held), or returns an attempt to wait for, which
 // may be an earlier one that is still running.
-func (g *gate) begin() (a *attempt, held bool, err error) {
+func (g *gate) startAttempt() (a *attempt, held bool, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.attempt != nil {

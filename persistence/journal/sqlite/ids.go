@@ -18,12 +18,12 @@ const listIDs = `WITH RECURSIVE ids(pid) AS (
 
 // ListIDs implements journal.IDLister.
 func (s *Store) ListIDs(ctx context.Context, entityType, from string, limit int) ([]string, error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return nil, err
 	}
 	rows, err := s.readers.QueryContext(ctx, listIDs, entityType, from, max(limit, 0))
 	if err != nil {
-		return nil, s.failed(ctx, "list ids", err)
+		return nil, s.queryError(ctx, "list ids", err)
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
 
@@ -31,13 +31,13 @@ func (s *Store) ListIDs(ctx context.Context, entityType, from string, limit int)
 	for rows.Next() {
 		var id string
 		if err := rows.Scan(&id); err != nil {
-			return nil, s.failed(ctx, "list ids", err)
+			return nil, s.queryError(ctx, "list ids", err)
 		}
 		ids = append(ids, id)
 	}
 
 	if err := rows.Err(); err != nil {
-		return nil, s.failed(ctx, "list ids", err)
+		return nil, s.queryError(ctx, "list ids", err)
 	}
 	return ids, nil
 }

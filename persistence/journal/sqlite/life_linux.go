@@ -22,8 +22,8 @@ var lifeLocks = struct { //nolint:gochecknoglobals // the locks belong to the pr
 // lock, which is on the whole file (flock).
 const lifeByte = 0
 
-// attest gets the lock for this process, unless it already has it.
-func attest(path string) string {
+// holdLifeLock gets the lock for this process, unless it already has it.
+func holdLifeLock(path string) string {
 	f, name, ok := lifeFile(path)
 	if !ok {
 		return ""
@@ -37,7 +37,7 @@ func attest(path string) string {
 
 	err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: lifeByte, Len: 1})
 	// Some file systems report success without locking.
-	if err != nil || !locked(path) {
+	if err != nil || !isLocked(path) {
 		_ = f.Close() // it has no lock
 		return ""
 	}
@@ -45,28 +45,28 @@ func attest(path string) string {
 	return name
 }
 
-// ended reports whether the file has the lock of that name, and no process holds it.
-func ended(path, name string) bool {
+// hasProcessExited reports whether the file has the lock of that name, and no process holds it.
+func hasProcessExited(path, name string) bool {
 	f, have, ok := lifeFile(path)
 	if !ok {
 		return false
 	}
 	defer f.Close() //nolint:errcheck // only read
-	return have == name && !lockedIn(f)
+	return have == name && !isLockedByOther(f)
 }
 
-func locked(path string) bool {
+func isLocked(path string) bool {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return false
 	}
 	defer f.Close() //nolint:errcheck // only read
-	return lockedIn(f)
+	return isLockedByOther(f)
 }
 
-// lockedIn reports whether another descriptor, in any process, has the lock. If that is unknown, it returns
+// isLockedByOther reports whether another descriptor, in any process, has the lock. If that is unknown, it returns
 // true.
-func lockedIn(f *os.File) bool {
+func isLockedByOther(f *os.File) bool {
 	l := unix.Flock_t{Type: unix.F_WRLCK, Start: lifeByte, Len: 1}
 	err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &l)
 	return err != nil || l.Type != unix.F_UNLCK

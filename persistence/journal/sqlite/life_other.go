@@ -2,8 +2,8 @@
 
 package sqlite
 
-func attest(string) string { return "" }
+func holdLifeLock(string) string { return "" }
 
-func ended(string, string) bool { return false }
+func hasProcessExited(string, string) bool { return false }
 
 func hasConnections(string) bool { return false }

@@ -33,7 +33,7 @@ const (
 
 // ListStreams implements journal.Lister.
 func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int) (journal.StreamPage, error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return journal.StreamPage{}, err
 	}
 	typ, id, ok := strings.Cut(string(after), "\x00")
@@ -67,7 +67,7 @@ func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int
 
 // ListCommands implements journal.Lister.
 func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journal.Cursor, limit int) (journal.CommandPage, error) {
-	if err := errors.Join(s.usable(), st.Check()); err != nil {
+	if err := errors.Join(s.checkUsable(), st.Check()); err != nil {
 		return journal.CommandPage{}, err
 	}
 	fromSeq, fromOrd := int64(-1), int64(0)
@@ -91,7 +91,7 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 func (s *Store) commandPage(ctx context.Context, limit int, query string, args ...any) (journal.CommandPage, error) {
 	rows, err := s.readers.QueryContext(ctx, query, args...)
 	if err != nil {
-		return journal.CommandPage{}, s.failed(ctx, "list commands", err)
+		return journal.CommandPage{}, s.queryError(ctx, "list commands", err)
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
 
@@ -110,7 +110,7 @@ func (s *Store) commandPage(ctx context.Context, limit int, query string, args .
 			err = fmt.Errorf("command %q has a hash of %d bytes", c.ID, len(hash))
 		}
 		if err != nil {
-			return journal.CommandPage{}, s.failed(ctx, "list commands", err)
+			return journal.CommandPage{}, s.queryError(ctx, "list commands", err)
 		}
 
 		c.Seq, c.Time = uint64(seq), time.Unix(0, ts)
@@ -120,7 +120,7 @@ func (s *Store) commandPage(ctx context.Context, limit int, query string, args .
 	}
 
 	if err := rows.Err(); err != nil {
-		return journal.CommandPage{}, s.failed(ctx, "list commands", err)
+		return journal.CommandPage{}, s.queryError(ctx, "list commands", err)
 	}
 	return page, nil
 }
@@ -133,36 +133,36 @@ func (s *Store) ListClaims(ctx context.Context) ([]string, error) {
 
 // ListRows implements journal.RowLister.
 func (s *Store) ListRows(ctx context.Context) (names []string, err error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return nil, err
 	}
 	rows, err := s.readers.QueryContext(ctx, listRows)
 	if err != nil {
-		return nil, s.failed(ctx, "list claim rows", err)
+		return nil, s.queryError(ctx, "list claim rows", err)
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
 
 	for rows.Next() {
 		var name string
 		if err := rows.Scan(&name); err != nil {
-			return nil, s.failed(ctx, "list claim rows", err)
+			return nil, s.queryError(ctx, "list claim rows", err)
 		}
 		names = append(names, name)
 	}
 
 	if err := rows.Err(); err != nil {
-		return nil, s.failed(ctx, "list claim rows", err)
+		return nil, s.queryError(ctx, "list claim rows", err)
 	}
 	return names, nil
 }
 
 // Holds implements journal.Holder.
 func (s *Store) Holds(ctx context.Context, entityType string) (held bool, err error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return false, err
 	}
 	if err := s.readers.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM events WHERE type=?)", entityType).Scan(&held); err != nil {
-		return false, s.failed(ctx, "look for events", err)
+		return false, s.queryError(ctx, "look for events", err)
 	}
 	return held, nil
 }

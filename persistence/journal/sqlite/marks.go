@@ -38,11 +38,11 @@ const marksKept = 24
 // tick adds a minute. newest is the newest record.
 func (u *usage) tick(retention time.Duration, newest int64) {
 	u.Minutes++
-	u.Marks = u.tickOf(u.Marks, retention, newest)
-	u.Kept = u.tickOf(u.Kept, max(retention, journal.KeepFor), newest)
+	u.Marks = u.advanceMarks(u.Marks, retention, newest)
+	u.Kept = u.advanceMarks(u.Kept, max(retention, journal.KeepFor), newest)
 }
 
-func (u *usage) tickOf(marks []mark, retention time.Duration, newest int64) []mark {
+func (u *usage) advanceMarks(marks []mark, retention time.Duration, newest int64) []mark {
 	keep := minutes(retention)
 	if n := len(marks); n == 0 || u.Minutes-marks[n-1].Minutes >= max(1, keep/marksKept) {
 		marks = append(marks, mark{u.Minutes, newest})
@@ -54,8 +54,8 @@ func (u *usage) tickOf(marks []mark, retention time.Duration, newest int64) []ma
 	return marks
 }
 
-// expired returns the last record that is older than the retention, 0 for none.
-func (u *usage) expired(marks []mark, retention time.Duration) (ord int64) {
+// lastExpired returns the last record that is older than the retention, 0 for none.
+func (u *usage) lastExpired(marks []mark, retention time.Duration) (ord int64) {
 	for _, m := range marks {
 		if u.Minutes-m.Minutes >= minutes(retention) {
 			ord = m.Ord
@@ -112,11 +112,11 @@ func (w *pruneWork) apply(ctx context.Context, t *txn) error {
 
 	w.seen = u.Minutes
 	// The newest record stays, see keepNewest.
-	if err := w.dropExpired(ctx, t, min(u.expired(u.Marks, w.retention), newest-1)); err != nil {
+	if err := w.dropExpired(ctx, t, min(u.lastExpired(u.Marks, w.retention), newest-1)); err != nil {
 		return err
 	}
 
-	kept, err := affected(t.s.dropKept.ExecContext(ctx, u.expired(u.Kept, max(w.retention, journal.KeepFor)), pruneBatch))
+	kept, err := rowsAffected(t.s.dropKept.ExecContext(ctx, u.lastExpired(u.Kept, max(w.retention, journal.KeepFor)), pruneBatch))
 	w.deleted = max(w.deleted, kept)
 	t.dirty = t.dirty || w.deleted > 0
 	return err
@@ -151,7 +151,7 @@ func (w *pruneWork) dropExpired(ctx context.Context, t *txn, old int64) (err err
 	return rows.Err()
 }
 
-func affected(res sql.Result, err error) (int64, error) {
+func rowsAffected(res sql.Result, err error) (int64, error) {
 	if err != nil {
 		return 0, err
 	}

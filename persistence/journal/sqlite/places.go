@@ -69,8 +69,8 @@ func (s *stretches) drop(st *stretch) {
 	s.all = slices.DeleteFunc(s.all, func(other *stretch) bool { return other == st })
 }
 
-// stretch returns a stretch with its places. Callers that need the same one wait for the first.
-func (s *Store) stretch(ctx context.Context, typ string, number int64) (*stretch, error) {
+// loadStretch returns a stretch with its places. Callers that need the same one wait for the first.
+func (s *Store) loadStretch(ctx context.Context, typ string, number int64) (*stretch, error) {
 	st, unread := s.stretches.get(typ, number)
 	if !unread {
 		select {
@@ -108,9 +108,9 @@ func (s *Store) readPlaces(ctx context.Context, st *stretch) error {
 	return rows.Err()
 }
 
-// find returns where up to limit events of a slice after from are, and the end of what it has looked through. It looks
+// findPlaces returns where up to limit events of a slice after from are, and the end of what it has looked through. It looks
 // only at complete stretches: at the end of the file it finds nothing, and returns from.
-func (s *Store) find(ctx context.Context, slice journal.Slice, from, end int64, limit int) (ords []int64, upTo int64) {
+func (s *Store) findPlaces(ctx context.Context, slice journal.Slice, from, end int64, limit int) (ords []int64, upTo int64) {
 	upTo = from
 	size := s.stretches.size
 	for range stretchesAtOnce {
@@ -118,7 +118,7 @@ func (s *Store) find(ctx context.Context, slice journal.Slice, from, end int64, 
 		if (number+1)*size > end {
 			return ords, upTo
 		}
-		st, err := s.stretch(ctx, slice.Type, number)
+		st, err := s.loadStretch(ctx, slice.Type, number)
 		if err != nil { // reading the events themselves says what is wrong
 			return ords, upTo
 		}
@@ -138,8 +138,8 @@ func (s *Store) find(ctx context.Context, slice journal.Slice, from, end int64, 
 	return ords, upTo
 }
 
-// list returns numbers as a JSON array.
-func list(numbers []int64) string {
+// jsonArray returns numbers as a JSON array.
+func jsonArray(numbers []int64) string {
 	b := []byte{'['}
 	for i, n := range numbers {
 		if i > 0 {

@@ -56,8 +56,8 @@ func (r *readStmts) close() error {
 	return errors.Join(errs...)
 }
 
-// usable returns an error after Close.
-func (s *Store) usable() error {
+// checkUsable returns an error after Close.
+func (s *Store) checkUsable() error {
 	select {
 	case <-s.writer.stopping:
 		return journal.ErrClosed
@@ -66,30 +66,30 @@ func (s *Store) usable() error {
 	}
 }
 
-// damaged is failed for a row of a stream. If the file's pages can be read but the row cannot, the row is
+// streamReadError is queryError for a row of a stream. If the file's pages can be read but the row cannot, the row is
 // damaged. seq is 0 unless it is an event.
-func (s *Store) damaged(ctx context.Context, st journal.Stream, seq uint64, what string, err error) error {
-	if closed := s.usable(); closed != nil {
+func (s *Store) streamReadError(ctx context.Context, st journal.Stream, seq uint64, what string, err error) error {
+	if closed := s.checkUsable(); closed != nil {
 		return closed
 	}
 	if cause := ctx.Err(); cause != nil {
-		return unavailable("read "+what, cause)
+		return unavailableError("read "+what, cause)
 	}
 	return &journal.CorruptError{Stream: st, Seq: seq, What: what, Err: err}
 }
 
-// failed returns the error for a failed query, which may have been caused by a
+// queryError returns the error for a failed query, which may have been caused by a
 // concurrent Close.
-func (s *Store) failed(ctx context.Context, what string, err error) error {
-	if closed := s.usable(); closed != nil {
+func (s *Store) queryError(ctx context.Context, what string, err error) error {
+	if closed := s.checkUsable(); closed != nil {
 		return closed
 	}
-	return readFailed(ctx, what, err)
+	return readError(ctx, what, err)
 }
 
 // Read implements journal.Journal.
 func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit int) (journal.Page, error) {
-	if err := errors.Join(s.usable(), st.Check()); err != nil {
+	if err := errors.Join(s.checkUsable(), st.Check()); err != nil {
 		return journal.Page{}, err
 	}
 	if limit <= 0 || limit > journal.MaxPage {
@@ -98,11 +98,11 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 
 	// Two more rows: one shows whether there are more events, and one may be a tombstone.
 	rows, err := s.read.events.QueryContext(ctx, st.Type, st.ID, int64(min(after, math.MaxInt64)), limit+2)
-	if corrupt(err) {
-		return journal.Page{}, s.damaged(ctx, st, after+1, "event", err)
+	if isCorrupt(err) {
+		return journal.Page{}, s.streamReadError(ctx, st, after+1, "event", err)
 	}
 	if err != nil {
-		return journal.Page{}, s.failed(ctx, "read events", err)
+		return journal.Page{}, s.queryError(ctx, "read events", err)
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error that matters
 
@@ -117,12 +117,12 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 			break
 		}
 		if err := rows.Scan(targets...); err != nil {
-			return journal.Page{}, s.damaged(ctx, st, next, "event", err)
+			return journal.Page{}, s.streamReadError(ctx, st, next, "event", err)
 		}
 
-		r, err := row.recorded()
+		r, err := row.decode()
 		if err != nil {
-			return journal.Page{}, s.damaged(ctx, st, next, "event", err)
+			return journal.Page{}, s.streamReadError(ctx, st, next, "event", err)
 		}
 		next = r.Seq + 1
 		if r.Type == tombstone {
@@ -134,10 +134,10 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 	}
 
 	switch err := rows.Err(); {
-	case corrupt(err):
-		return journal.Page{}, s.damaged(ctx, st, next, "event", err)
+	case isCorrupt(err):
+		return journal.Page{}, s.streamReadError(ctx, st, next, "event", err)
 	case err != nil:
-		return journal.Page{}, s.failed(ctx, "read events", err)
+		return journal.Page{}, s.queryError(ctx, "read events", err)
 	}
 	return page, nil
 }
@@ -168,7 +168,7 @@ func (i *integer) Scan(column any) error {
 
 var errToken = errors.New("it has no token")
 
-func (r *eventRow) recorded() (journal.Recorded, error) {
+func (r *eventRow) decode() (journal.Recorded, error) {
 	if r.generation < 0 || r.epoch < 0 || r.activation < 1 {
 		return journal.Recorded{}, errToken
 	}
@@ -185,7 +185,7 @@ func (r *eventRow) recorded() (journal.Recorded, error) {
 
 // Snapshot implements journal.Journal.
 func (s *Store) Snapshot(ctx context.Context, st journal.Stream) (journal.Snapshot, bool, error) {
-	if err := errors.Join(s.usable(), st.Check()); err != nil {
+	if err := errors.Join(s.checkUsable(), st.Check()); err != nil {
 		return journal.Snapshot{}, false, err
 	}
 	var snap journal.Snapshot
@@ -194,10 +194,10 @@ func (s *Store) Snapshot(ctx context.Context, st journal.Stream) (journal.Snapsh
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return journal.Snapshot{}, false, nil
-	case corrupt(err) || unreadable(err):
-		return journal.Snapshot{}, false, s.damaged(ctx, st, 0, "snapshot", err)
+	case isCorrupt(err) || isScanError(err):
+		return journal.Snapshot{}, false, s.streamReadError(ctx, st, 0, "snapshot", err)
 	case err != nil:
-		return journal.Snapshot{}, false, s.failed(ctx, "read snapshot", err)
+		return journal.Snapshot{}, false, s.queryError(ctx, "read snapshot", err)
 	}
 	snap.Seq = uint64(seq)
 	return snap, true, nil
@@ -205,15 +205,15 @@ func (s *Store) Snapshot(ctx context.Context, st journal.Stream) (journal.Snapsh
 
 // Command implements journal.Journal.
 func (s *Store) Command(ctx context.Context, st journal.Stream, id string) (journal.Command, bool, error) {
-	if err := errors.Join(s.usable(), st.Check()); err != nil {
+	if err := errors.Join(s.checkUsable(), st.Check()); err != nil {
 		return journal.Command{}, false, err
 	}
 	cmd, ok, err := scanCommand(s.read.command.QueryRowContext(ctx, st.Type, st.ID, id), id)
 	switch {
-	case corrupt(err) || unreadable(err):
-		return journal.Command{}, false, s.damaged(ctx, st, 0, "command "+strconv.Quote(id), err)
+	case isCorrupt(err) || isScanError(err):
+		return journal.Command{}, false, s.streamReadError(ctx, st, 0, "command "+strconv.Quote(id), err)
 	case err != nil:
-		return journal.Command{}, false, s.failed(ctx, "read command", err)
+		return journal.Command{}, false, s.queryError(ctx, "read command", err)
 	}
 	return cmd, ok, nil
 }
@@ -221,9 +221,9 @@ func (s *Store) Command(ctx context.Context, st journal.Stream, id string) (jour
 // errRow: a row has values that the store does not write.
 var errRow = errors.New("it is not what was written")
 
-// unreadable reports whether a row was read but its columns have other types than the store writes.
+// isScanError reports whether a row was read but its columns have other types than the store writes.
 // database/sql has no error type for that.
-func unreadable(err error) bool {
+func isScanError(err error) bool {
 	return err != nil && (errors.Is(err, errRow) || strings.Contains(err.Error(), "Scan error on column"))
 }
 
@@ -247,7 +247,7 @@ func scanCommand(row *sql.Row, id string) (journal.Command, bool, error) {
 
 // ReadClaim implements journal.Arbiter.
 func (s *Store) ReadClaim(ctx context.Context, cluster string) (journal.Claim, error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return journal.Claim{}, err
 	}
 	if err := s.checkUnchanged(); err != nil {
@@ -255,7 +255,7 @@ func (s *Store) ReadClaim(ctx context.Context, cluster string) (journal.Claim, e
 	}
 	row, err := scanClaim(s.read.claim.QueryRowContext(ctx, cluster))
 	if err != nil {
-		return journal.Claim{}, s.failed(ctx, "read claim", err)
+		return journal.Claim{}, s.queryError(ctx, "read claim", err)
 	}
 	return row, nil
 }

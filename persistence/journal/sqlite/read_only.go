@@ -44,7 +44,7 @@ func OpenReadOnly(ctx context.Context, cfg Config) (*Store, error) {
 			return nil, err
 		}
 		s, err := openReadOnly(ctx, cfg, "")
-		if code(err) != lib.SQLITE_CANTOPEN && code(err) != lib.SQLITE_READONLY {
+		if errorCode(err) != lib.SQLITE_CANTOPEN && errorCode(err) != lib.SQLITE_READONLY {
 			return s, err
 		}
 	}
@@ -61,7 +61,7 @@ func openUnlocked(ctx context.Context, cfg Config) (*Store, error) {
 		return nil, fileError(cfg.Path, err)
 	}
 	if hasConnections(cfg.Path) {
-		return nil, unavailable("open "+cfg.Path, errOtherName)
+		return nil, unavailableError("open "+cfg.Path, errOtherName)
 	}
 	s, err := openReadOnly(ctx, cfg, "&mode=ro&immutable=1")
 	if err == nil {
@@ -81,7 +81,7 @@ func (s *Store) checkUnchanged() error {
 		return fileError(s.cfg.Path, err)
 	}
 	if logErr == nil || hasConnections(s.cfg.Path) || now.Size() != s.unlocked.Size() || !now.ModTime().Equal(s.unlocked.ModTime()) {
-		return unavailable("read "+s.cfg.Path, errChanged)
+		return unavailableError("read "+s.cfg.Path, errChanged)
 	}
 	return nil
 }
@@ -96,10 +96,10 @@ func openReadOnly(ctx context.Context, cfg Config, access string) (*Store, error
 		return nil, fileError(cfg.Path, err)
 	}
 
-	version, err := identify(ctx, db, cfg.Path)
+	version, err := readSchemaVersion(ctx, db, cfg.Path)
 	_ = db.Close() // it has written nothing
 	switch {
-	case code(err) == lib.SQLITE_NOTADB:
+	case errorCode(err) == lib.SQLITE_NOTADB:
 		return nil, fmt.Errorf("%w: %s is not a SQLite database", ErrForeign, cfg.Path)
 	case err != nil:
 		return nil, err

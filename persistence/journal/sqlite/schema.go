@@ -117,8 +117,8 @@ func busyPragma(c Config) string {
 	return "busy_timeout(" + strconv.FormatInt(c.BusyTimeout.Milliseconds(), 10) + ")"
 }
 
-// inspect checks a file before SQLite opens it, and creates an empty one if there is none.
-func inspect(path string) (fs.FileInfo, error) {
+// inspectFile checks a file before SQLite opens it, and creates an empty one if there is none.
+func inspectFile(path string) (fs.FileInfo, error) {
 	dir := filepath.Dir(path)
 	switch info, err := os.Stat(dir); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -171,7 +171,7 @@ func prepareFile(ctx context.Context, c Config) (err error) {
 
 	db.SetMaxOpenConns(1)
 
-	version, err := identify(ctx, db, c.Path)
+	version, err := readSchemaVersion(ctx, db, c.Path)
 	if err != nil {
 		return err
 	}
@@ -251,8 +251,8 @@ func addSlices(ctx context.Context, tx *sql.Tx) error {
 	return err
 }
 
-// identify returns the version of the schema, 0 for an empty database, or an error if the file is no journal.
-func identify(ctx context.Context, db *sql.DB, path string) (version int, err error) {
+// readSchemaVersion returns the version of the schema, 0 for an empty database, or an error if the file is no journal.
+func readSchemaVersion(ctx context.Context, db *sql.DB, path string) (version int, err error) {
 	var app, tables int64
 	if err := db.QueryRowContext(ctx, "PRAGMA application_id").Scan(&app); err != nil {
 		return 0, fileError(path, err)
@@ -284,7 +284,7 @@ func identify(ctx context.Context, db *sql.DB, path string) (version int, err er
 
 // fileError adds the file's name and the remedy.
 func fileError(path string, err error) error {
-	switch code(err) {
+	switch errorCode(err) {
 	case lib.SQLITE_CORRUPT, lib.SQLITE_NOTADB:
 		return fmt.Errorf("%w: %s: %w: restore it from a backup, or recover what is left with the sqlite3 command .recover", ErrDamaged, path, err)
 	case lib.SQLITE_BUSY, lib.SQLITE_LOCKED, lib.SQLITE_FULL:

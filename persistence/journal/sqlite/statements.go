@@ -121,7 +121,7 @@ func (c *viewConn) statement(ctx context.Context, query string, args []driver.Na
 	}
 
 	if len(c.prepared) >= maxStatements {
-		if err := c.forget(); err != nil {
+		if err := c.closeIdleStatements(); err != nil {
 			return nil, err
 		}
 	}
@@ -140,8 +140,8 @@ func (c *viewConn) statement(ctx context.Context, query string, args []driver.Na
 	return st, nil
 }
 
-// forget closes the prepared statements that are free.
-func (c *viewConn) forget() error {
+// closeIdleStatements closes the prepared statements that are free.
+func (c *viewConn) closeIdleStatements() error {
 	var errs []error
 	maps.DeleteFunc(c.prepared, func(_ string, st *prepared) bool {
 		if !st.open {
@@ -153,7 +153,7 @@ func (c *viewConn) forget() error {
 }
 
 // Close implements driver.Conn.
-func (c *viewConn) Close() error { return errors.Join(c.forget(), c.driverConn.Close()) }
+func (c *viewConn) Close() error { return errors.Join(c.closeIdleStatements(), c.driverConn.Close()) }
 
 type driverRows interface {
 	driver.Rows

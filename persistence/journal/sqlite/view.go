@@ -41,7 +41,7 @@ func OpenView(ctx context.Context, path string) (*sql.DB, error) {
 	db.SetMaxOpenConns(viewConns)
 	db.SetMaxIdleConns(viewConns)
 	// This mode is stored in the file.
-	err = whileBusy(ctx, func(ctx context.Context) error {
+	err = retryWhileBusy(ctx, func(ctx context.Context) error {
 		_, err := db.ExecContext(ctx, "PRAGMA journal_mode=WAL")
 		return err
 	})
@@ -52,15 +52,15 @@ func OpenView(ctx context.Context, path string) (*sql.DB, error) {
 	return db, nil
 }
 
-// whileBusy retries an operation that SQLite fails immediately because of another
+// retryWhileBusy retries an operation that SQLite fails immediately because of another
 // process. The busy timeout does not apply while the log of a new file is being
 // created.
-func whileBusy(ctx context.Context, do func(ctx context.Context) error) error {
+func retryWhileBusy(ctx context.Context, do func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, DefaultBusyTimeout)
 	defer cancel()
 	for {
 		err := do(ctx)
-		if code(err) != lib.SQLITE_BUSY {
+		if errorCode(err) != lib.SQLITE_BUSY {
 			return err
 		}
 		if !wait.Sleep(ctx, rand.N(20*time.Millisecond)) {

@@ -33,7 +33,7 @@ func TestWhatSQLiteRefusesAtOnceIsDoneAgain(t *testing.T) {
 	}
 
 	refused := 0
-	err = whileBusy(t.Context(), func(ctx context.Context) error {
+	err = retryWhileBusy(t.Context(), func(ctx context.Context) error {
 		_, err := db.ExecContext(ctx, "PRAGMA journal_mode=WAL")
 		if err != nil {
 			refused++

@@ -401,7 +401,7 @@ func TestArbiterWhileReadersAndQueueAreBusy(t *testing.T) {
 		runtime.Gosched()
 	}
 
-	w.serve(ctx, nil, <-w.queue)
+	w.collectAndCommit(ctx, nil, <-w.queue)
 	if err := <-swapped; err != nil || !swap.swapped {
 		t.Errorf("got %v, %v, want the swap in the first transaction", swap.swapped, err)
 	}

@@ -50,16 +50,16 @@ func Carts(t *testing.T, s Store, last bool) (count int) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newShop(&life{t: t, s: s, rng: rand.New(rand.NewPCG(s.Seed, 0))}, last)
 		const year = 365 * day
-		for began := p.truth(); p.truth().Sub(began) < year+month+3*cartsEvery && !t.Failed(); pass(cartsEvery) {
-			if s.Move != nil && p.truth().Sub(began) > year/2 {
+		for began := p.trueTime(); p.trueTime().Sub(began) < year+month+3*cartsEvery && !t.Failed(); sleep(cartsEvery) {
+			if s.Move != nil && p.trueTime().Sub(began) > year/2 {
 				s.Move(t)
 				s.Move = nil
 			}
-			p.runProcess(p.truth().Sub(began) < year)
+			p.runProcess(p.trueTime().Sub(began) < year)
 		}
 
 		p.open()
-		pass(Retention + 2*time.Hour)
+		sleep(Retention + 2*time.Hour)
 		p.close()
 		count = p.count
 		if len(p.created) > 0 {
@@ -102,7 +102,7 @@ func (p *shop) runProcess(creates bool) {
 		p.createCarts(n)
 	}
 
-	pass(sweepTime)
+	sleep(sweepTime)
 	for id, at := range p.created {
 		if age := time.Since(at); age < month-2*cartsEvery {
 			continue

@@ -36,11 +36,11 @@ type life struct {
 	processes, repeated, late, interest int
 }
 
-// truth is the true time, which callers and the store's server use.
-func (l *life) truth() time.Time { return time.Now().Add(l.ahead) }
+// trueTime is the true time, which callers and the store's server use.
+func (l *life) trueTime() time.Time { return time.Now().Add(l.ahead) }
 
-// between returns a random duration.
-func (l *life) between(from, to time.Duration) time.Duration {
+// randomDuration returns a random duration.
+func (l *life) randomDuration(from, to time.Duration) time.Duration {
 	return from + time.Duration(l.rng.Int64N(int64(to-from)))
 }
 
@@ -48,33 +48,33 @@ func (l *life) between(from, to time.Duration) time.Duration {
 // interrupted call has run, and its workflow waits for an operator.
 const unattended = 15 * day
 
-// live simulates the years.
-func (l *life) live() {
-	began := l.truth()
+// run simulates the years.
+func (l *life) run() {
+	began := l.trueTime()
 	last := began // time at which a node last ended
 	end, next := began.Add(time.Duration(l.s.Days)*day), began.Add(3*month)
-	for l.truth().Before(end) && !l.t.Failed() {
-		if l.truth().After(next) {
-			l.t.Logf("after %d days: %d processes, %d commands", l.truth().Sub(began)/day, l.processes, len(l.model.commands))
+	for l.trueTime().Before(end) && !l.t.Failed() {
+		if l.trueTime().After(next) {
+			l.t.Logf("after %d days: %d processes, %d commands", l.trueTime().Sub(began)/day, l.processes, len(l.model.commands))
 			next = next.Add(3 * month)
 		}
-		if l.s.Move != nil && l.truth().Sub(began) > end.Sub(l.truth()) {
+		if l.s.Move != nil && l.trueTime().Sub(began) > end.Sub(l.trueTime()) {
 			l.close()
 			l.s.Move(l.t)
 			l.s.Move = nil
 		}
 
 		switch n := l.rng.IntN(100); {
-		case n >= 68 || l.truth().Sub(last) > unattended:
-			l.burst()
-			last = l.truth()
-			pass(l.between(0, time.Hour))
+		case n >= 68 || l.trueTime().Sub(last) > unattended:
+			l.runBusyHour()
+			last = l.trueTime()
+			sleep(l.randomDuration(0, time.Hour))
 		case n < 60: // no process runs
 			l.close()
-			pass(l.between(day/4, 5*day))
+			sleep(l.randomDuration(day/4, 5*day))
 		default: // a process runs without calls
 			l.open()
-			pass(l.between(Retention+time.Hour, Retention+12*time.Hour))
+			sleep(l.randomDuration(Retention+time.Hour, Retention+12*time.Hour))
 		}
 
 		if l.rng.IntN(2) == 0 {
@@ -83,17 +83,17 @@ func (l *life) live() {
 	}
 
 	l.open()
-	n := l.start()
-	n.follow()
-	pass(settleTime)
+	n := l.startNode()
+	n.runView()
+	sleep(settleTime)
 	n.recordTime()
 	l.checkAll(n)
 	n.stop(false)
 	l.close()
 }
 
-// pass waits for the given time in the bubble.
-func pass(d time.Duration) { <-time.After(d) }
+// sleep waits for the given time in the bubble.
+func sleep(d time.Duration) { <-time.After(d) }
 
 func (l *life) open() {
 	if l.store != nil {
@@ -102,9 +102,9 @@ func (l *life) open() {
 	l.processes++
 	if l.s.SetClock != nil {
 		if l.rng.IntN(4) == 0 { // the server's clock jumps
-			l.ahead += l.between(0, 3*day)
+			l.ahead += l.randomDuration(0, 3*day)
 		}
-		l.s.SetClock(l.t, l.truth())
+		l.s.SetClock(l.t, l.trueTime())
 		l.ticks = make(chan struct{})
 		go l.tick(l.ticks)
 	}
@@ -116,7 +116,7 @@ func (l *life) tick(done <-chan struct{}) {
 	for {
 		select {
 		case <-time.After(15 * time.Minute):
-			l.s.SetClock(l.t, l.truth())
+			l.s.SetClock(l.t, l.trueTime())
 		case <-done:
 			return
 		}
@@ -137,48 +137,48 @@ func (l *life) close() {
 	}
 }
 
-// burst is an hour with many calls, in which a process may end.
-func (l *life) burst() {
+// runBusyHour is an hour with many calls, in which a process may end.
+func (l *life) runBusyHour() {
 	l.open()
-	n := l.start()
+	n := l.startNode()
 	for range 1 + l.rng.IntN(40) {
 		l.deposit(n)
 	}
 	if l.rng.IntN(3) == 0 {
-		l.begin(n)
+		l.startTransfer(n)
 	}
 
 	if killed := l.rng.IntN(3); killed < 2 {
 		n.stop(killed == 1)
 		l.close()
 		l.open()
-		n = l.start()
+		n = l.startNode()
 	}
 
 	if l.rng.IntN(4) == 0 {
-		n.follow()
+		n.runView()
 	}
-	pass(settleTime)
+	sleep(settleTime)
 	n.recordTime()
 	for range 10 {
-		l.repeat(n)
+		l.repeatCommand(n)
 	}
 
-	pass(polls + settleTime/10) // time for the view to follow
+	sleep(polls + settleTime/10) // time for the view to follow
 	for range 3 {
-		l.check(n, l.model.names[l.rng.IntN(len(l.model.names))])
+		l.checkAccount(n, l.model.names[l.rng.IntN(len(l.model.names))])
 	}
 	n.stop(l.rng.IntN(4) == 0)
 }
 
-// within returns the ctx for one call.
-func within(d time.Duration) (context.Context, context.CancelFunc) {
+// callContext returns the ctx for one call.
+func callContext(d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), d)
 }
 
 // ask posts an amount with a command id.
 func (l *life) ask(n *node, c *command) (int, error) {
-	ctx, cancel := within(time.Minute)
+	ctx, cancel := callContext(time.Minute)
 	defer cancel()
 	return l.bank.post.Ask(sharding.CommandID(ctx, c.id), n, c.account, c.amount)
 }
@@ -186,7 +186,7 @@ func (l *life) ask(n *node, c *command) (int, error) {
 func (l *life) deposit(n *node) {
 	c := &command{
 		id: fmt.Sprint("deposit-", len(l.model.commands)), account: fmt.Sprint("saver-", l.rng.IntN(20)),
-		amount: 1 + l.rng.IntN(100), at: l.truth(),
+		amount: 1 + l.rng.IntN(100), at: l.trueTime(),
 	}
 	var err error
 	if c.reply, err = l.ask(n, c); err != nil {
@@ -198,11 +198,11 @@ func (l *life) deposit(n *node) {
 	l.model.commands = append(l.model.commands, c)
 }
 
-// repeat sends an earlier command again. Usually the store must still have its first reply.
-func (l *life) repeat(n *node) {
+// repeatCommand sends an earlier command again. Usually the store must still have its first reply.
+func (l *life) repeatCommand(n *node) {
 	all := l.model.commands
 	c := all[len(all)-1-l.rng.IntN(min(len(all), 60))]
-	age := l.truth().Sub(c.at)
+	age := l.trueTime().Sub(c.at)
 	got, err := l.ask(n, c)
 	switch {
 	case err != nil:
@@ -213,16 +213,16 @@ func (l *life) repeat(n *node) {
 		l.t.Errorf("%s, repeated after %v: got %d, want the first answer, %d", c.id, age, got, c.reply)
 	default: // the command was forgotten, so it ran as another deposit
 		l.late++
-		c.at, c.reply = l.truth(), got
+		c.at, c.reply = l.trueTime(), got
 		if want := l.model.post(c.account, c.amount, n.now()); got != want {
 			l.t.Errorf("%s, after %v: got sum %d, want %d", c.id, age, got, want)
 		}
 	}
 }
 
-// begin starts a transfer, or starts an earlier one again that was not deleted.
-func (l *life) begin(n *node) {
-	ctx, cancel := within(time.Minute)
+// startTransfer starts a transfer, or starts an earlier one again that was not deleted.
+func (l *life) startTransfer(n *node) {
+	ctx, cancel := callContext(time.Minute)
 	defer cancel()
 	m := l.model
 	if last := len(m.transfers) - 1; last >= 0 && l.rng.IntN(2) == 0 && l.latest.Sub(m.transfers[last].at) < month {
@@ -241,9 +241,9 @@ func (l *life) begin(n *node) {
 	m.transfers = append(m.transfers, tr)
 }
 
-// check compares an account and its row in the view with the model.
-func (l *life) check(n *node, id string) {
-	ctx, cancel := within(time.Minute)
+// checkAccount compares an account and its row in the view with the model.
+func (l *life) checkAccount(n *node, id string) {
+	ctx, cancel := callContext(time.Minute)
 	defer cancel()
 	got, err := l.bank.read.Ask(ctx, n, id, struct{}{})
 	if err != nil {
@@ -273,12 +273,12 @@ func (l *life) check(n *node, id string) {
 // when the next node runs, which may be days later.
 func (l *life) checkAll(n *node) {
 	for _, id := range l.model.names {
-		l.check(n, id)
+		l.checkAccount(n, id)
 		least, _ := l.model.accounts[id].months(l.sure, l.latest)
 		l.interest += least
 	}
 
-	ctx, cancel := within(time.Hour)
+	ctx, cancel := callContext(time.Hour)
 	defer cancel()
 	for _, tr := range l.model.transfers {
 		from, fromErr := l.bank.read.Ask(ctx, n, tr.From, struct{}{})

@@ -57,7 +57,7 @@ func Run(t *testing.T, s Store) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		l := &life{t: t, s: s, rng: rand.New(rand.NewPCG(seed, 0)), bank: newBank(), model: newModel()}
-		l.live()
+		l.run()
 		t.Logf("%d processes, %d commands, %d repeated in time, %d later, %d transfers, %d months of interest",
 			l.processes, len(l.model.commands), l.repeated, l.late, len(l.model.transfers), l.interest)
 		if handled, again := l.bank.handled, l.bank.handledAgain; again > handled/20 {

@@ -80,7 +80,7 @@ const (
 // DefaultKeep is the default of Items.Keep.
 const DefaultKeep = 30 * 24 * time.Hour
 
-func (v Items) seen() string {
+func (v Items) seenName() string {
 	if v.Seen == "" {
 		return DefaultSeen
 	}
@@ -113,15 +113,15 @@ func (v Items) Put(ctx context.Context, seq uint64, item map[string]types.Attrib
 	}
 	item = maps.Clone(item)
 	number := &types.AttributeValueMemberN{Value: strconv.FormatUint(seq, 10)}
-	if _, taken := item[v.seen()]; taken {
-		return fmt.Errorf("dynamoview: the item has the attribute %q, which records the last applied event: set a different Items.Seen", v.seen())
+	if _, taken := item[v.seenName()]; taken {
+		return fmt.Errorf("dynamoview: the item has the attribute %q, which records the last applied event: set a different Items.Seen", v.seenName())
 	}
 
-	item[v.seen()] = number
+	item[v.seenName()] = number
 	condition := "attribute_not_exists(#seen) OR #seen < :seq"
 	_, err := v.Client.PutItem(ctx, &sdk.PutItemInput{
 		TableName: &v.Table, Item: item, ConditionExpression: &condition,
-		ExpressionAttributeNames:  map[string]string{"#seen": v.seen()},
+		ExpressionAttributeNames:  map[string]string{"#seen": v.seenName()},
 		ExpressionAttributeValues: map[string]types.AttributeValue{":seq": number},
 	})
 	return writeError("put", err)
@@ -144,7 +144,7 @@ func (v Items) Update(ctx context.Context, seq uint64, key, attributes map[strin
 	if err := v.check(); err != nil {
 		return err
 	}
-	names := map[string]string{"#seen": v.seen()}
+	names := map[string]string{"#seen": v.seenName()}
 	values := map[string]types.AttributeValue{":seq": &types.AttributeValueMemberN{Value: strconv.FormatUint(seq, 10)}}
 	set := "SET #seen = :seq"
 	for i, name := range slices.Sorted(maps.Keys(attributes)) {

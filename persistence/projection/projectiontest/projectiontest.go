@@ -43,7 +43,7 @@ func Run[Tx any](t *testing.T, open func(t *testing.T) projection.View[Tx]) {
 	}
 }
 
-func within(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
@@ -59,7 +59,7 @@ func must(t *testing.T, err error) {
 
 func claim[Tx any](t *testing.T, v projection.View[Tx], k projection.Key, generation, epoch uint64) projection.Row {
 	t.Helper()
-	row, err := v.Claim(within(t), k, generation, epoch, "node-1")
+	row, err := v.Claim(testContext(t), k, generation, epoch, "node-1")
 	must(t, err)
 	if row.Key != k || row.Owner != "node-1" || !row.Token.Granted() || row.Token.Generation != generation || row.Token.Epoch != epoch {
 		t.Fatalf("got row %+v, want one of %s for %d/%d", row, k, generation, epoch)
@@ -67,7 +67,7 @@ func claim[Tx any](t *testing.T, v projection.View[Tx], k projection.Key, genera
 	return row
 }
 
-func at(n uint64) projection.Position {
+func positionAt(n uint64) projection.Position {
 	return projection.Position{
 		Offset: journal.Offset(fmt.Sprint("o-", n)), Events: n, Skipped: n / 10, CaughtUp: n%2 == 0, EventTime: time.Unix(int64(n), 5).UTC(),
 		Last:     projection.Handled{Entity: fmt.Sprint("e/", n), Seq: n, Token: journal.Token{Generation: n << 40, Epoch: n, Activation: 1}},
@@ -101,99 +101,99 @@ func testClaim[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 		t.Errorf("got %+v, want nothing stuck", row)
 	}
 
-	must(t, v.Update(within(t), k, row.Token, row.Position, at(2), nil))
-	must(t, v.Update(within(t), k, row.Token, at(2), at(21), nil))
+	must(t, v.Update(testContext(t), k, row.Token, row.Position, positionAt(2), nil))
+	must(t, v.Update(testContext(t), k, row.Token, positionAt(2), positionAt(21), nil))
 	again := claim(t, v, k, 1, 7)
 	if again.Token.Compare(row.Token) <= 0 {
 		t.Errorf("got token %+v after %+v, want a newer one", again.Token, row.Token)
 	}
 
-	wantPosition(t, again.Position, at(21))
-	rows, err := v.Rows(within(t), name, 1)
+	wantPosition(t, again.Position, positionAt(21))
+	rows, err := v.Rows(testContext(t), name, 1)
 	must(t, err)
 	if len(rows) != 1 || rows[0].Key != k || rows[0].Updated.IsZero() {
 		t.Fatalf("got rows %+v, want the one", rows)
 	}
-	wantPosition(t, rows[0].Position, at(21))
+	wantPosition(t, rows[0].Position, positionAt(21))
 }
 
 func testSuperseded[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 	k := projection.Key{Name: name, Version: 1}
 	old := claim(t, v, k, 1, 7)
-	must(t, v.Update(within(t), k, old.Token, old.Position, at(1), nil))
+	must(t, v.Update(testContext(t), k, old.Token, old.Position, positionAt(1), nil))
 	now := claim(t, v, k, 1, 8)
 	ran := false
-	wantSuperseded(t, v.Update(within(t), k, old.Token, at(1), at(2), nil))
-	_, err := v.Report(within(t), k, old.Token, projection.Stuck{Entity: "a", Seq: 1, Type: "x", Cause: "c", Since: time.Unix(1, 0), Attempts: 1})
+	wantSuperseded(t, v.Update(testContext(t), k, old.Token, positionAt(1), positionAt(2), nil))
+	_, err := v.Report(testContext(t), k, old.Token, projection.Stuck{Entity: "a", Seq: 1, Type: "x", Cause: "c", Since: time.Unix(1, 0), Attempts: 1})
 	wantSuperseded(t, err)
-	must(t, v.Update(within(t), k, now.Token, at(1), at(3), func(context.Context, Tx) error { ran = true; return nil }))
+	must(t, v.Update(testContext(t), k, now.Token, positionAt(1), positionAt(3), func(context.Context, Tx) error { ran = true; return nil }))
 	if !ran {
 		t.Error("the update's function did not run")
 	}
 
 	for _, older := range [][2]uint64{{1, 7}, {0, 9}} {
-		_, err := v.Claim(within(t), k, older[0], older[1], "node-2")
+		_, err := v.Claim(testContext(t), k, older[0], older[1], "node-2")
 		wantSuperseded(t, err)
 	}
 	next := claim(t, v, k, 2, 1) // a new generation starts its epochs again
-	wantPosition(t, next.Position, at(3))
-	wantSuperseded(t, v.Update(within(t), k, now.Token, at(3), at(4), nil))
+	wantPosition(t, next.Position, positionAt(3))
+	wantSuperseded(t, v.Update(testContext(t), k, now.Token, positionAt(3), positionAt(4), nil))
 }
 
 func testFailedUpdate[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 	k := projection.Key{Name: name, Version: 1}
 	row := claim(t, v, k, 1, 1)
 	cause := errors.New("no")
-	if err := v.Update(within(t), k, row.Token, row.Position, at(1), func(context.Context, Tx) error { return cause }); !errors.Is(err, cause) {
+	if err := v.Update(testContext(t), k, row.Token, row.Position, positionAt(1), func(context.Context, Tx) error { return cause }); !errors.Is(err, cause) {
 		t.Fatalf("got %v, want the function's error", err)
 	}
 	again := claim(t, v, k, 1, 1)
 	wantPosition(t, again.Position, projection.Position{})
-	must(t, v.Update(within(t), k, again.Token, again.Position, at(1), nil))
+	must(t, v.Update(testContext(t), k, again.Token, again.Position, positionAt(1), nil))
 }
 
 func testStuck[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 	k := projection.Key{Name: name, Version: 2, Slice: 63}
 	id := projection.EventID{Entity: "älice", Seq: 5}
-	if err := v.Skip(within(t), k, id); !errors.Is(err, projection.ErrNotStuck) {
+	if err := v.Skip(testContext(t), k, id); !errors.Is(err, projection.ErrNotStuck) {
 		t.Errorf("skip before the slice started: got %v, want ErrNotStuck", err)
 	}
 
 	row := claim(t, v, k, 1, 1)
-	must(t, v.Update(within(t), k, row.Token, row.Position, at(4), nil))
-	if err := v.Skip(within(t), k, id); !errors.Is(err, projection.ErrNotStuck) {
+	must(t, v.Update(testContext(t), k, row.Token, row.Position, positionAt(4), nil))
+	if err := v.Skip(testContext(t), k, id); !errors.Is(err, projection.ErrNotStuck) {
 		t.Errorf("skip of a slice that is not stuck: got %v, want ErrNotStuck", err)
 	}
 
 	want := projection.Stuck{
-		Entity: "älice", Seq: 5, Type: "deposited", After: at(4).Offset, Cause: "it broke\n" + strings.Repeat("x", 1000),
+		Entity: "älice", Seq: 5, Type: "deposited", After: positionAt(4).Offset, Cause: "it broke\n" + strings.Repeat("x", 1000),
 		Since: time.Unix(9, 0).UTC(), Attempts: 3,
 	}
-	got, err := v.Report(within(t), k, row.Token, want)
+	got, err := v.Report(testContext(t), k, row.Token, want)
 	must(t, err)
 	if got.Stuck == nil || !reflect.DeepEqual(*got.Stuck, want) || got.Skip != nil {
 		t.Fatalf("got %+v of row %+v, want %+v and no order", got.Stuck, got, want)
 	}
-	if err := v.Skip(within(t), k, projection.EventID{Entity: "älice", Seq: 6}); !errors.Is(err, projection.ErrNotStuck) {
+	if err := v.Skip(testContext(t), k, projection.EventID{Entity: "älice", Seq: 6}); !errors.Is(err, projection.ErrNotStuck) {
 		t.Errorf("skip of another event: got %v, want ErrNotStuck", err)
 	}
 
-	must(t, v.Skip(within(t), k, id))
-	rows, err := v.Rows(within(t), name, 2)
+	must(t, v.Skip(testContext(t), k, id))
+	rows, err := v.Rows(testContext(t), name, 2)
 	must(t, err)
 	if len(rows) != 1 || rows[0].Stuck == nil || rows[0].Skip == nil || *rows[0].Skip != id {
 		t.Fatalf("got rows %+v, want the order in the one", rows)
 	}
 
 	again := claim(t, v, k, 1, 2) // the order still exists for the next process
-	got, err = v.Report(within(t), k, again.Token, want)
+	got, err = v.Report(testContext(t), k, again.Token, want)
 	must(t, err)
 	if got.Skip == nil || *got.Skip != id {
 		t.Fatalf("got %+v, want the order", got)
 	}
 
-	must(t, v.Update(within(t), k, again.Token, again.Position, at(5), nil))
-	rows, err = v.Rows(within(t), name, 2)
+	must(t, v.Update(testContext(t), k, again.Token, again.Position, positionAt(5), nil))
+	rows, err = v.Rows(testContext(t), name, 2)
 	must(t, err)
 	if rows[0].Stuck != nil || rows[0].Skip != nil {
 		t.Errorf("got %+v, want nothing stuck after progress", rows[0])
@@ -202,7 +202,7 @@ func testStuck[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 
 func testVersions[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 	for version, want := range []int{0, 1} { // 0 only reads
-		got, err := v.Switch(within(t), name, version)
+		got, err := v.Switch(testContext(t), name, version)
 		must(t, err)
 		if got != want {
 			t.Errorf("switch to %d: got %d active, want %d", version, got, want)
@@ -211,10 +211,10 @@ func testVersions[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 
 	one := claim(t, v, projection.Key{Name: name, Version: 1}, 1, 5)
 	two := claim(t, v, projection.Key{Name: name, Version: 2}, 1, 4)
-	must(t, v.Update(within(t), one.Key, one.Token, one.Position, at(1), nil))
-	must(t, v.Update(within(t), two.Key, two.Token, two.Position, at(2), nil))
-	for version, want := range map[int]projection.Position{1: at(1), 2: at(2)} {
-		rows, err := v.Rows(within(t), name, version)
+	must(t, v.Update(testContext(t), one.Key, one.Token, one.Position, positionAt(1), nil))
+	must(t, v.Update(testContext(t), two.Key, two.Token, two.Position, positionAt(2), nil))
+	for version, want := range map[int]projection.Position{1: positionAt(1), 2: positionAt(2)} {
+		rows, err := v.Rows(testContext(t), name, version)
 		must(t, err)
 		if len(rows) != 1 || rows[0].Version != version {
 			t.Fatalf("version %d: got rows %+v, want its own", version, rows)
@@ -223,21 +223,21 @@ func testVersions[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 	}
 
 	for _, s := range []struct{ to, want int }{{3, 3}, {2, 3}, {0, 3}} {
-		got, err := v.Switch(within(t), name, s.to)
+		got, err := v.Switch(testContext(t), name, s.to)
 		must(t, err)
 		if got != s.want {
 			t.Errorf("switch to %d: got %d active, want %d", s.to, got, s.want)
 		}
 	}
 
-	if got, err := v.Switch(within(t), name+"-other", 0); err != nil || got != 0 {
+	if got, err := v.Switch(testContext(t), name+"-other", 0); err != nil || got != 0 {
 		t.Errorf("another projection: got %d active, %v, want none", got, err)
 	}
 }
 
 // testSwitches: several processes catch up at the same time.
 func testSwitches[Tx any](t *testing.T, name string, v projection.View[Tx]) {
-	ctx := within(t)
+	ctx := testContext(t)
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
@@ -254,7 +254,7 @@ func testSwitches[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 func testRace[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 	const owners, steps = 12, 15
 	k := projection.Key{Name: name, Version: 1}
-	ctx := within(t)
+	ctx := testContext(t)
 	var mu sync.Mutex
 	acknowledged, last := uint64(0), uint64(0)
 	var wg sync.WaitGroup
@@ -271,7 +271,7 @@ func testRace[Tx any](t *testing.T, name string, v projection.View[Tx]) {
 
 			now := row.Position
 			for range steps {
-				to := at(now.Events + 1)
+				to := positionAt(now.Events + 1)
 				err := v.Update(ctx, k, row.Token, now, to, nil)
 				if _, ok := errors.AsType[*projection.SupersededError](err); ok {
 					return

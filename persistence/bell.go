@@ -167,9 +167,9 @@ func (b *Bell) Listen(s journal.Slice, ch chan<- struct{}) (stop func()) {
 	if b.slots[s] == nil {
 		b.slots[s] = map[chan<- struct{}]struct{}{}
 	}
-
 	b.slots[s][ch] = struct{}{}
 	b.waiting.Add(1)
+
 	return sync.OnceFunc(func() {
 		leave() // without the lock, because it may wait for Ring
 		b.mu.Lock()

@@ -123,6 +123,7 @@ func (t *Type[S, E]) Erased(ctx context.Context, store journal.Journal, id strin
 	return t.isEntityErased(ctx, &t.Settings, store, id)
 }
 
+// isEntityErased reports whether an entity's earlier events and their recorded replies have been deleted.
 func (k *kind) isEntityErased(ctx context.Context, s *Settings, store journal.Journal, id string) (bool, error) {
 	fail := func(err error) (bool, error) {
 		return false, fmt.Errorf("persistence: %s/%s: %w", k.name, id, err)
@@ -138,6 +139,7 @@ func (k *kind) isEntityErased(ctx context.Context, s *Settings, store journal.Jo
 		return false, err
 	}
 
+	// KeepEvents also deletes events. Only the mark on the snapshot shows that a new history has started.
 	snap, ok, err := store.Snapshot(ctx, st)
 	if err != nil {
 		return fail(err)
@@ -146,6 +148,7 @@ func (k *kind) isEntityErased(ctx context.Context, s *Settings, store journal.Jo
 		return false, nil
 	}
 
+	// Renew starts a new history too, but keeps the replies.
 	next := journal.Cursor("")
 	for more := true; more; {
 		commands, err := l.ListCommands(ctx, st, next, 0)

@@ -89,6 +89,7 @@ func (e *entity) shareSecret(ctx context.Context, c *sharding.Call, cmd *journal
 	if err != nil {
 		return nil, err
 	}
+
 	switch err := e.storeSecret(ctx, cmd); {
 	case isError[*journal.DuplicateError](err): // it may have been erased since, so it must not be shared
 	case err != nil:

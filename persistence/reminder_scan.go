@@ -132,6 +132,7 @@ func (s *scanner) run(ctx context.Context) {
 		case <-tick.C:
 		}
 
+		// Only the node that has the type's first shard scans.
 		if now := s.identity(); now.first == nil || now == settled {
 			continue
 		}
@@ -152,15 +153,18 @@ func (s *scanner) scan(ctx context.Context) (programIdentity, error) {
 		s.hosted.scanProgress.Store(nil)
 		s.indexes, s.cached, s.pace, s.erased = nil, 0, scanPace{}, scannedErased{}
 	}()
+
 	reading, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
 	state, version, err := readScanState(reading, s.arbiter, s.typ)
 	cancel()
+
 	var seen programIdentity
 	for pause := time.Duration(0); err == nil && wait.Sleep(ctx, pause); pause = s.pace.pagePause() {
 		now := s.identity()
 		if now.first == nil {
 			break
 		}
+
 		if now != seen {
 			p, err := s.completeProgram(ctx, now.program)
 			if err != nil {
@@ -175,6 +179,7 @@ func (s *scanner) scan(ctx context.Context) (programIdentity, error) {
 		if !state.Running {
 			return seen, nil
 		}
+		// The progress is stored after each page, so that another node can resume the scan.
 		if err = s.scanPage(ctx, &state); err == nil {
 			version, err = state.write(ctx, s.arbiter, version)
 		}
@@ -223,6 +228,7 @@ func (s *scanner) scanPage(ctx context.Context, state *scanState) error {
 		state.Checked++
 		s.hosted.scanProgress.Store(new(state.ScanProgress))
 	}
+
 	own := slices.DeleteFunc(slices.Clone(page.Streams), func(st journal.Stream) bool { return st.Type != s.typ })
 	if s.pace.isMetered() {
 		s.scanMetered(ctx, &page, own, count)
@@ -346,13 +352,15 @@ func (s *scanner) checkReminders(ctx context.Context, id string, quiet func(*loa
 	if stored, err := s.indexOf(ctx, shard, false); err != nil || stored.Covers(id, due) {
 		return err
 	}
+
 	calling, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
 	defer cancel()
-
 	_, failure := s.hosted.remind.call(calling, s.local.Router(), id)
 	if failure == nil {
 		return nil
 	}
+
+	// The entity may have corrected the index although the call has failed, so bypass the cached copy.
 	stored, err := s.indexOf(ctx, shard, true)
 	switch {
 	case err != nil, stored.Covers(id, due): // if the reminder itself has failed, it is retried like any other
@@ -379,6 +387,7 @@ func (s *scanner) indexOf(ctx context.Context, shard int, reread bool) (reminder
 	if err != nil {
 		return nil, fmt.Errorf("reading the index of shard %d: %w", shard, err)
 	}
+
 	for other := range s.indexes {
 		if s.cached+len(stored) <= scanCached {
 			break

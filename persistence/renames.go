@@ -75,6 +75,7 @@ func sampleShowsRename(ctx context.Context, tail journal.Tailer, entityType stri
 			*t = at
 		}
 	}
+
 	for slice, left := 0, sampled; slice < journal.Slices && left > 0; slice++ {
 		page, err := tail.Tail(ctx, journal.Slice{Type: entityType, Index: slice}, "", left)
 		if err != nil {

@@ -66,10 +66,12 @@ type replays struct {
 	stopped bool
 }
 
-// loadHistory returns the entity as its history has it, or ErrStarting if the caller's time, or that of the
-// attempt, is up.
+// loadHistory loads the entity from the journal. If that would exceed the deadline of the caller or of the
+// attempt, the replay continues in the background, and loadHistory returns ErrStarting.
 func (e *entity) loadHistory(ctx context.Context) (loaded, error) {
 	ht, until := e.typ, attemptDeadline(ctx)
+
+	// An earlier attempt may have left a replay running in the background.
 	if r := ht.replays.find(e.activation.ID, e.fence); r != nil {
 		if err := r.wait(ctx, until); err != nil {
 			return loaded{}, err
@@ -96,6 +98,7 @@ func (e *entity) loadHistory(ctx context.Context) (loaded, error) {
 	}
 	defer leave(false)
 
+	// An event with a newer token shows that the shard has been claimed again.
 	token := e.fence.Token()
 	l, err := ht.beginLoad(ctx, e.stream(), func(t journal.Token) error {
 		leave(true) // an event has arrived, and the time for Apply says nothing about the store
@@ -114,15 +117,19 @@ func (e *entity) loadHistory(ctx context.Context) (loaded, error) {
 		from := time.Now()
 		err := r.step(ctx)
 		leave(storeio.Responded(err))
+		// If the store becomes unavailable after some progress, keep that progress instead of failing.
 		if err != nil && (!errors.Is(err, journal.ErrUnavailable) || l.Seq == began || errors.Is(ctx.Err(), context.Canceled)) {
 			return loaded{}, err
 		}
+
+		// Also detach if another page that takes as long as this one would miss the deadline.
 		now := time.Now()
 		if err != nil || (l.more && !until.IsZero() && now.Add(now.Sub(from)).After(until)) {
 			ht.replays.detach(ctx, r)
 			return loaded{}, r.startingError()
 		}
 	}
+
 	leave(true)
 	return l.finish(ctx)
 }
@@ -217,6 +224,7 @@ func (rs *replays) detach(ctx context.Context, r *replay) {
 
 	r.done, r.taken = make(chan struct{}), make(chan struct{})
 	ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
+
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if rs.stopped {
@@ -237,6 +245,8 @@ func (rs *replays) detach(ctx context.Context, r *replay) {
 		defer r.cancel()
 		r.err = r.readRest(ctx)
 		close(r.done)
+
+		// Keep the result for a while, so that the entity's next attempt to start can use it.
 		kept := time.NewTimer(replayKept)
 		defer kept.Stop()
 		select {

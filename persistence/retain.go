@@ -32,6 +32,7 @@ func (e *entity) applyRetention(ctx context.Context, a *journal.Append) {
 	if len(page.Events) == 0 || !page.Events[0].Time.Before(before) {
 		return
 	}
+
 	expired := before
 	if len(e.typ.bell.unhandledFuncs(e.typ.name)) > 0 {
 		before = e.typ.handled.handledUntil(e.stream().Slice().Index, before, a.Time)
@@ -46,6 +47,7 @@ func (e *entity) applyRetention(ctx context.Context, a *journal.Append) {
 		to = rec.Seq
 	}
 
+	// Expired events that remain can only be deleted with the next snapshot, so it must not be postponed.
 	if remain {
 		e.stopPostponing()
 	}

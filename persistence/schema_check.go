@@ -129,16 +129,18 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 	if rec.Version != et.version {
 		return nil // its upcast handles the difference
 	}
+
 	first := l.checkedKinds&et.bit == 0
 	l.checkedKinds |= et.bit
 	if !first && !l.strict.suspect {
 		return nil
 	}
-
 	recent := l.typ.now().Sub(rec.Time) < jsondiff.RenamedWithin
 	if !first && !recent {
 		return nil
 	}
+
+	// A rename appears as a stored field that the program does not know, together with one that was not stored.
 	_, d, _ := matchesStored(rec.Payload, e, l.typ.codec.encodeUnchecked)
 	fresh := slices.Concat(d.New, d.MaybeNew)
 	if len(d.Unknown) == 0 || len(fresh) == 0 {
@@ -157,6 +159,7 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 		return nil
 	}
 
+	// Only a recent event prevents the load. For an older one, a warning is logged.
 	err := mismatchError(fmt.Sprintf("event %d, a %q,", rec.Seq, rec.Type), d.Unknown, fresh)
 	if recent {
 		return err

@@ -41,6 +41,7 @@ func (t *transaction) addRecord() {
 // dropConditionalID removes a conditional ID from a transaction that changes nothing, unless an earlier run has
 // recorded it. The write then reports that run.
 func (e *entity) dropConditionalID(ctx context.Context, t *transaction, staged *stagedSteps) error {
+	// writers counts the entities that store events. t.Unchanged counts those that only store the same state again.
 	writers := min(len(staged.encoded), 1)
 	for i := range t.Appends {
 		writers += min(len(t.Appends[i].Events), 1)

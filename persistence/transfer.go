@@ -41,6 +41,7 @@ func (e *entity) Resume(ctx context.Context, a *sharding.Activation, b []byte) (
 	if err != nil || t.version != uint64(e.typ.snapshotVer) {
 		return false, nil //nolint:nilerr // it is of no use
 	}
+
 	l := loaded{snapSeq: t.snapSeq, bytes: int(t.bytes), stateBytes: len(t.state)}
 	l.ID, l.Seq = a.ID, t.seq
 	if l.State, err = e.typ.decodeState(e.typ.codec, t.state); err != nil {
@@ -62,7 +63,7 @@ func (e *entity) Resume(ctx context.Context, a *sharding.Activation, b []byte) (
 	}
 
 	if e.typ.replaces {
-		// The event is the state, with what the other program did not know.
+		// The last event is the whole state, and includes the fields that the previous owner's program did not know.
 		if l.State, l.unknown, err = e.typ.decodeDurableState(ctx, e.stream(), *last); err != nil {
 			return false, nil //nolint:nilerr // the same
 		}

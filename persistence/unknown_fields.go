@@ -26,6 +26,7 @@ func (ht *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, re
 	if rec.Version != ht.events.byName[rec.Type].version {
 		return nil, nil // its upcast has read all fields
 	}
+
 	_, d, _ := matchesStored(rec.Payload, state, ht.codec.encodeUnchecked)
 	if d.Rest == nil && len(d.InList) == 0 {
 		return nil, nil
@@ -44,12 +45,14 @@ func (ht *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, re
 		suspect = false
 	}
 
+	// Unknown fields in lists cannot be preserved. They block commands unless an operator has confirmed their removal.
 	if len(d.InList) > 0 && ht.renames.shapes.Get(st.Type).Confirmed.Explains(rec.Type, d.InList, nil) {
 		d.InList = nil
 		if d.Rest == nil {
 			return nil, nil
 		}
 	}
+
 	suspect = (suspect && len(d.New) > 0) || bytes.HasSuffix(rec.Payload, []byte(suspectMark))
 	return &unknownFields{known: d.Rest, inList: jsondiff.Names(d.InList), suspect: suspect}, nil
 }

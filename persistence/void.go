@@ -51,6 +51,7 @@ func (e *entity) handleVoid(ctx context.Context, c *sharding.Call) (any, error) 
 	if isSecret(c) {
 		return e.handleSecret(ctx, c, q)
 	}
+
 	m := e.typ.methods[q.Method]
 	if m == nil || m == voidMethod || m.ReadOnly || c.CommandID == "" {
 		return nil, sharding.Errorf(sharding.Malformed, "method %q has no command to void: pass the command's method and a ctx with its id", q.Method)
@@ -60,6 +61,8 @@ func (e *entity) handleVoid(ctx context.Context, c *sharding.Call) (any, error) 
 	if err != nil && !jsondiff.IsMisfit(err) { // the command will not run, so an unreadable request does not matter
 		return nil, sharding.Errorf(sharding.Malformed, "request of method %q: %w", m.Name, err)
 	}
+
+	// Build the record from the original command, so that its hash matches if that command arrives later.
 	command := *c
 	command.Method, command.Request, command.Raw = m, request, q.Request
 	cmd, err := newCommand(&command)

@@ -73,6 +73,7 @@ func CheckAtomic(batch []Append) error {
 
 // mayPrecede reports whether next may follow a in the same stream and the same atomic write.
 func (a *Append) mayPrecede(next *Append) bool {
+	// a must only record a command, so that both appends expect the same sequence number.
 	return a.Command != nil && a.keepsHistory() && a.Token == next.Token && a.Expected == next.Expected &&
 		!next.Empty() && !next.EraseReplies && (next.Command == nil || next.Command.ID != a.Command.ID)
 }

@@ -324,10 +324,10 @@ func Renamed(ctx context.Context, s Journal, cluster string, types map[string]in
 			left = append(left, name)
 		}
 	}
-
 	if len(left) == 0 {
 		return nil, nil, nil
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(types)) {
 		held, err := h.Holds(ctx, name)
 		if err != nil {
@@ -337,7 +337,6 @@ func Renamed(ctx context.Context, s Journal, cluster string, types map[string]in
 			fresh = append(fresh, name)
 		}
 	}
-
 	if len(fresh) == 0 {
 		return nil, nil, nil
 	}

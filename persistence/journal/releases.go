@@ -89,6 +89,9 @@ func NoteRelease(ctx context.Context, a Arbiter, cluster string, r Release) (oth
 		if err != nil {
 			return nil, err
 		}
+
+		// Nodes of one release may have different entity types, so merge their events. No write is needed if the release
+		// is already the latest one and this node adds nothing.
 		now := r
 		if at := slices.IndexFunc(known, r.mayEqual); at >= 0 {
 			now = Release{r.Version, known[at].Since, maps.Clone(r.Events)}
@@ -99,6 +102,7 @@ func NoteRelease(ctx context.Context, a Arbiter, cluster string, r Release) (oth
 			known = slices.Delete(known, at, at+1)
 		}
 
+		// Drop the oldest releases until the list fits into its row.
 		next := slices.Insert(known, 0, now)
 		next = next[:min(len(next), maxReleases)]
 		text, err := json.Marshal(next)

@@ -110,6 +110,7 @@ func (f *finder) searchStream(ctx context.Context, store journal.Journal, l jour
 	kind, _ := record.Of(st.Type)
 	st = record.ForReading(st.Type, st.ID)
 	f.check([]byte(st.ID), "%s: its id", name)
+
 	for after, more := uint64(0), true; more; {
 		page, err := store.Read(ctx, st, after, 0)
 		if err != nil {
@@ -129,6 +130,7 @@ func (f *finder) searchStream(ctx context.Context, store journal.Journal, l jour
 		return err
 	}
 	f.check(snap.Payload, "%s: snapshot", name)
+
 	for next, more := journal.Cursor(""), true; more; {
 		page, err := l.ListCommands(ctx, st, next, 0)
 		if err != nil {
@@ -138,6 +140,7 @@ func (f *finder) searchStream(ctx context.Context, store journal.Journal, l jour
 			c := &page.Commands[i]
 			f.check([]byte(c.ID), "%s: id of command %s", name, c.ID)
 			f.check(c.Reply, "%s: reply of command %s", name, c.ID)
+			// Recorded responses are encrypted. They count only as long as they can still be decrypted.
 			if box, ok := requestlog.BoxIn(c.Reply); ok && kind == record.Requests {
 				text, err := box.Open(ctx, store, nil)
 				if err != nil && !errors.Is(err, erasure.ErrErased) && !errors.Is(err, erasure.ErrNoKeyring) {

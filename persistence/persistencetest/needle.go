@@ -30,6 +30,7 @@ const (
 // occursIn reports whether b contains the text.
 func (n needle) occursIn(b []byte) bool { return n.occursWithinDepth(b, maxDepth) }
 
+// occursWithinDepth reports whether b contains the text under at most depth layers of encoding or compression.
 func (n needle) occursWithinDepth(b []byte, depth int) bool {
 	if len(b) < len(n.text) {
 		return false

@@ -94,7 +94,8 @@ func newSharedTransaction(ctx context.Context, b *engine, p daemon.Process, slot
 	}
 }
 
-// followShared reports whether the slice was followed together with others, until now.
+// followShared passes the slice to the process's sharedTransaction, and blocks until that releases it. It returns false if
+// the slice cannot join.
 func (f *follower) followShared(ctx context.Context) bool {
 	if f.together == nil || f.stuck != nil {
 		return false
@@ -122,6 +123,7 @@ func (t *sharedTransaction) releaseSlices(set uint64) {
 	})
 }
 
+// run follows the slices that join, until ctx is done. The process has the slices in the range [from, to).
 func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 	for i := from; i < to; i++ {
 		defer t.bell.Listen(journal.Slice{Type: t.cfg.Source.Name(), Index: i}, t.wakeup)()
@@ -136,6 +138,7 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 	bell := t.wakeup  // nil while the next read waits for more events or for transactions
 	var due time.Time // the earliest time of that read
 	full := 0
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -165,6 +168,9 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 		}
 		out, more := t.step(ctx)
 		bell, due = t.wakeup, t.looked.Add(t.gather)
+
+		// After fullLooks consecutive reads that do not reach the end, the slices are behind and return to their
+		// followers. Busy slices leave when their transactions finish.
 		if !more {
 			full = 0
 		} else {
@@ -175,6 +181,7 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 			}
 		}
 
+		// Choose what triggers the next read. If transactions take turns, a started one must deliver its result first.
 		switch {
 		case out == failed:
 			t.releaseSlices(^t.busy)

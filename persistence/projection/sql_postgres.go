@@ -60,10 +60,10 @@ func moveInPostgreSQL(ctx context.Context, tx *sql.Tx, moves []move, idle time.D
 	if err != nil {
 		return nil, err
 	}
+
 	if deadline, ok := ctx.Deadline(); ok && idle == 0 {
 		idle = max(time.Until(deadline), time.Millisecond) // 0 would mean no timeout
 	}
-
 	timeout := strconv.FormatInt(idle.Milliseconds(), 10)
 	rows, err := tx.QueryContext(ctx, moveAllSQL, moves[0].Name, moves[0].Version, string(text), time.Now().UnixNano(), timeout)
 	if err != nil {
@@ -79,10 +79,10 @@ func moveInPostgreSQL(ctx context.Context, tx *sql.Tx, moves []move, idle time.D
 		}
 		moved |= 1 << slice
 	}
-
 	if err := rows.Err(); err != nil {
 		return nil, err
 	}
+
 	for i := range moves {
 		if moved&(1<<moves[i].Slice) == 0 {
 			return &moves[i], nil

@@ -31,6 +31,7 @@ func (v *SQL) emptyLog(ctx context.Context) {
 	if !v.log.dirty.Load() || now-last < int64(emptyEvery) || !v.log.checked.CompareAndSwap(last, now) {
 		return
 	}
+
 	leave, err := v.lockWriter(ctx, Key{})
 	if err != nil {
 		return
@@ -43,6 +44,7 @@ func (v *SQL) emptyLog(ctx context.Context) {
 	}
 	defer func() { _ = conn.Close() }() // returns it to the pool
 
+	// The checkpoint blocks writers while it waits for readers, so use a short timeout for it.
 	var before int64
 	if conn.QueryRowContext(ctx, "PRAGMA busy_timeout").Scan(&before) != nil {
 		return

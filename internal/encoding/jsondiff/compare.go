@@ -64,21 +64,24 @@ func Compare(stored, written []byte, typ reflect.Type) (d Difference, ok bool) {
 	return d, true
 }
 
+// compare adds the differences between a stored value and the program's encoding of it to d. It returns the unknown
+// members that must be written back, or nil. typ is nil if the value's type is not known.
 func (d *Difference) compare(path []string, stored, written *value, typ reflect.Type, inList bool, own *ownDecoding) *Rest {
 	typ = derefType(typ)
 	if own == nil && stored.kind != leaf && typ != nil && jsontype.DecodesItself(typ) {
 		own = &ownDecoding{stored: stored, typ: typ}
 	}
+
 	if stored.kind == list && written.kind == list {
 		for i := range min(len(stored.items), len(written.items)) {
 			d.compare(path, &stored.items[i], &written.items[i], elemType(typ), true, own)
 		}
 		return nil
 	}
-
 	if stored.kind != object || written.kind != object {
 		return nil
 	}
+
 	rest := &Rest{}
 	fields, in := fieldsOf(typ), elemType(typ)
 	typeOf := func(name string) reflect.Type { return cmp.Or(in, fields.typeOf(name)) }
@@ -101,6 +104,7 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 			continue
 		}
 
+		// An empty member is written back, but is not reported as unknown.
 		rest.members = append(rest.members, *m)
 		if empty {
 			continue
@@ -111,6 +115,7 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 		}
 	}
 
+	// The keys of a map are data, so they do not count as new fields.
 	if typ == nil || typ.Kind() != reflect.Map {
 		for _, m := range written.members {
 			if stored.find(m.name) == nil {
@@ -119,6 +124,7 @@ func (d *Difference) compare(path []string, stored, written *value, typ reflect.
 		}
 	}
 
+	// A field that is in neither text was omitted because it is empty, which may be the result of a rename.
 	for i, f := range fields {
 		if stored.find(f.Name) != nil || written.find(f.Name) != nil {
 			continue

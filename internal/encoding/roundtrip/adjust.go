@@ -56,6 +56,7 @@ func (a adjuster) adjustValue(v reflect.Value) (out reflect.Value) {
 		return out
 	}
 
+	// Remember each reference before following it, so that cycles terminate and shared values stay shared.
 	if k := v.Kind(); k == reflect.Pointer || k == reflect.Map || k == reflect.Slice {
 		ref := reference{alias: alias{v.UnsafePointer(), v.Type()}}
 		if k == reflect.Slice {

@@ -72,6 +72,7 @@ func decodesByDefault(typ reflect.Type) (ok bool) {
 	return !missing || (!additional && len(members) > 0)
 }
 
+// isKey reports whether encoding/json can encode and decode typ as the key of a map.
 func isKey(typ reflect.Type) bool {
 	zero := reflect.Zero(typ)
 	return typ.Kind() == reflect.String || zero.CanInt() || zero.CanUint() ||

@@ -92,7 +92,7 @@ func (w *writer) typeName(typ reflect.Type) string {
 	return strings.NewReplacer("interface {}", "any", "struct {", "struct{").Replace(typ.String())
 }
 
-// writeValue writes v, see text.
+// writeValue writes v as Go source. at is the type that the context already shows, or nil.
 func (w *writer) writeValue(v reflect.Value, at reflect.Type, depth int) {
 	typ := v.Type()
 	if depth > maxDepth || w.Len() > maxText {

@@ -53,6 +53,7 @@ func (c *Contents) Add(r *Row) {
 	case r.Version == CommandRow && len(r.Hash) == 16:
 		c.Commands = append(c.Commands, journal.Command{ID: r.Name, Hash: [16]byte(r.Hash), Reply: r.Payload, Seq: uint64(r.Seq), Time: time.Unix(0, r.Time)})
 		c.Unfit = len(c.Commands) == MaxRows
+	// The row is malformed, or is an event after a gap, or is a tombstone (which has no name) that does not come first.
 	case r.Seq < 1 || r.Generation < 0 || r.Epoch < 0 || r.Activation < 1 || r.Version < 0 || r.Version > math.MaxUint16,
 		uint64(r.Seq) != c.Forgotten+uint64(len(c.Events))+1 && r.Name != "",
 		r.Name == "" && (len(c.Events) > 0 || c.Forgotten > 0):

@@ -147,6 +147,8 @@ func (l *Limiter) adjustGap(began time.Time, throttled bool, err error) (warn bo
 
 	l.slowness.observe(began, took, l.gap, throttled)
 	slow := took > slowPoll && (!l.calibrated || took > 2*l.fastest)
+
+	// If polls stay moderately slow even at the longest gap, they show the store's new latency rather than a backlog.
 	switch {
 	case !slow || throttled || err != nil || took > maxLatency || l.gap < maxGap:
 		l.plateau = time.Time{}

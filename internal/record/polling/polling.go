@@ -111,6 +111,7 @@ func (p *Poller) Wait(ctx context.Context, slice int, after journal.Offset, bell
 	p.mu.Lock()
 	p.waiters[w] = struct{}{}
 	p.mu.Unlock()
+
 	// These channels are nil until it is this waiter's turn.
 	var due <-chan time.Time
 	var urgent, soon wait.Signal
@@ -123,6 +124,7 @@ func (p *Poller) Wait(ctx context.Context, slice int, after journal.Offset, bell
 		}
 	}()
 
+	// The poller has no goroutine of its own. The waiter that holds the turn polls for all of them.
 	for {
 		select {
 		case <-ctx.Done():
@@ -167,6 +169,7 @@ func (p *Poller) poll(ctx context.Context) {
 			p.unsupported.Store(true)
 		}
 
+		// A request has one offset per slice, so a waiter with another offset stays for a later request.
 		err = cmp.Or(err, ctx.Err())
 		left = slices.DeleteFunc(left, func(w *waiter) bool {
 			page := pages[w.slice]

@@ -194,6 +194,7 @@ func (x *slice) step(ctx context.Context) (more bool, _ *obstacleError) {
 		return true, nil
 	}
 
+	// Even the first event is not due yet, so the slice waits for it.
 	if !plan.floor.Equal(x.Floor) {
 		x.Floor, x.emptyAt, x.dirty = plan.floor, time.Time{}, true
 	}
@@ -211,6 +212,7 @@ func (x *slice) passPage(ctx context.Context, page *journal.TailPage, plan *plan
 		return false, obstacle
 	}
 
+	// An offset that has moved without events at the end of the slice is saved only once per saveIdleEvery.
 	moved := page.Next != x.Offset
 	x.dirty = x.dirty || len(page.Events) > 0 || (moved && (page.More || time.Since(x.savedAt) >= saveIdleEvery))
 	x.advance(page, plan.latest)

@@ -153,6 +153,8 @@ func (r *shardMemory) Record(ctx context.Context, starts, stops []string) error 
 	}
 
 	r.set.apply(starts, stops)
+
+	// The change is already stored, so a failed compaction does not fail the call.
 	if r.record.Changes() >= compactAfter {
 		if err := r.record.Replace(ctx, encodeSet(r.shards, slices.Sorted(maps.Keys(r.set.ids)), nil)); err != nil {
 			r.log.DebugContext(ctx, "record of remembered entities is not compacted", slog.String("entity_type", r.typ), slog.Int("shard", r.shard.Shard), slog.Any("error", err))

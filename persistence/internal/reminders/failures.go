@@ -71,6 +71,7 @@ func (x *Index) Pick(id string, pending []ID, now int64) (next int, ok bool) {
 	for i, r := range pending {
 		b, hasFailed := failed[r]
 		at := max(r.Due, b.notBefore)
+		// Among the due reminders, prefer one that has not failed, and then the earliest.
 		if at > now || (ok && hasFailed && !nextFailed) {
 			continue
 		}

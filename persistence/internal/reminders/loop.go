@@ -124,6 +124,7 @@ func (f *firing) checkIndexes(ctx context.Context, now time.Time) (due []overdue
 		x := s.index
 		x.mu.Lock()
 		loaded, at := x.loaded, x.next
+		// The type is idle only if no index needs to be read or written, and none has a due entry.
 		idle = idle && loaded && !x.busy && len(x.stale) == 0 && at > now.UnixMilli()
 		// A clock that was set back must not delay the write.
 		keep := !loaded || (len(x.stale) > 0 && !isWithin(now, x.written, flushAfter+flushYields*f.cfg.Timeout.Delay()))

@@ -150,6 +150,8 @@ func (c *copier) closeTarget(ctx context.Context, move bool) error {
 	if err := c.saveState(ctx); err != nil {
 		return err
 	}
+
+	// New nodes wait for a voter that never responds, so no cluster forms on the partial copy.
 	return c.to.setVoters(ctx, c.to.names, []string{absentVoter})
 }
 
@@ -255,6 +257,8 @@ func (c *copier) lastPass(ctx context.Context) error {
 		stopped = ""
 	}
 
+	// A resumed pass skips the streams before its cursor. That is sufficient only if the source has not run since the pass
+	// started. Otherwise a complete pass must follow.
 	skips := len(c.state.Cursor) > 0
 	if _, err := c.runPass(ctx, stopped); err != nil {
 		return err
@@ -274,6 +278,7 @@ func (c *copier) lastPass(ctx context.Context) error {
 		}
 	}
 
+	// If Options.Force has ignored the source's voters, check with another pass that no node is still writing.
 	if !c.running {
 		return nil
 	}
@@ -316,10 +321,10 @@ func (c *copier) removeLeftovers(ctx context.Context) error {
 			return err
 		}
 	}
-
 	if kept == c.state.Counts.Streams {
 		return nil
 	}
+
 	for page, err := range listPages(ctx, c.to.s, "") {
 		if err != nil {
 			return err
@@ -335,7 +340,6 @@ func (c *copier) removeLeftovers(ctx context.Context) error {
 				left = append(left, bulk.Removal{Stream: page.Streams[i]})
 			}
 		}
-
 		if err := c.to.remove(ctx, left); err != nil {
 			return err
 		}

@@ -146,6 +146,7 @@ func exportBacklog(x *exporter, b carry.Backlog) error {
 func (x *exporter) addEvent(e *journal.Recorded) error {
 	token := [3]uint64{e.Token.Generation, e.Token.Epoch, e.Token.Activation}
 	b := x.open
+	// The events of a batch share one time and one token.
 	if b != nil && (!b.Time.Equal(e.Time) || *b.Token != token || len(b.Events) == journal.MaxEvents || b.size() >= batchBytes) {
 		if err := x.flush(); err != nil {
 			return err

@@ -221,14 +221,15 @@ func (r *reader) next() (line, error) {
 			kinds++
 		}
 	}
-
 	if kinds != 1 || (l.Header != nil) != (r.line == 1) {
 		return l, r.malformedError("a header, a batch or a footer was expected")
 	}
+
 	if l.Footer == nil {
 		_, _ = r.sum.Write(text) // never fails
 		return l, nil
 	}
+
 	if got := hex.EncodeToString(r.sum.Sum(nil)); got != l.Footer.SHA256 {
 		return l, r.malformedError("the lines have SHA-256 %s, the footer says %.64q: the archive was changed", got, l.Footer.SHA256)
 	}

@@ -182,6 +182,7 @@ func (m *importer) writeContents(ctx context.Context, b *batch) error {
 	if err := m.writePlaceholders(ctx, b.After); err != nil {
 		return err
 	}
+
 	a := journal.Append{Time: b.Time}
 	size := 0
 	for _, e := range b.Events {
@@ -194,8 +195,8 @@ func (m *importer) writeContents(ctx context.Context, b *batch) error {
 		a.Events = append(a.Events, carry.Stamp(m.stream, journal.Event{Type: e.Type, Version: e.Version, Payload: e.Payload}, m.generation))
 		size += len(e.Payload) + len(e.Type) + 64
 	}
-
 	m.footer.Events += uint64(len(b.Events))
+
 	if c := b.Command; c != nil {
 		m.footer.Commands++
 		if len(a.Events) > 0 && size+len(c.Reply) > m.limit/2 {

@@ -81,6 +81,8 @@ func (c *copier) runPass(ctx context.Context, stopped string) (total tally, err 
 			}
 			previous = c.startPage(ctx, group, page, previous, unverified > 0)
 			unverified--
+			// Up to pagesAhead pages are in progress. They finish in order, so the saved cursor never passes an unfinished
+			// one.
 			for queue = append(queue, previous); len(queue) == pagesAhead || (len(queue) > 0 && !page.More); queue = queue[1:] {
 				if err := c.finishPage(ctx, queue[0], &total); err != nil {
 					return err
@@ -104,6 +106,7 @@ func (c *copier) startPage(ctx context.Context, group *errgroup.Group, page jour
 		p.last = &page.Streams[n-1]
 	}
 
+	// The lanes share one sweep. All streams of a slice use the same lane.
 	sweep := sync.OnceValues(func() (summaries, error) { return c.sweepRange(ctx, previous.last, page) })
 	var parts [lanes][]journal.Stream
 	for _, st := range page.Streams {
@@ -143,6 +146,7 @@ type summaries map[journal.Stream]bulk.Summary
 // the stores cannot compare this range.
 func (c *copier) sweepRange(ctx context.Context, after *journal.Stream, page journal.StreamPage) (summaries, error) {
 	summarizeRange := bulk.Of(c.to.s).Range
+	// A range requires a sorted listing and two known ends. A fresh target has nothing to compare.
 	if summarizeRange == nil || !bulk.Of(c.from).Sorted || c.fresh || after == nil || (page.More && len(page.Streams) == 0) {
 		return nil, nil
 	}

@@ -97,11 +97,11 @@ func (c *copier) findChanges(ctx context.Context, list []journal.Stream, known s
 	if err != nil {
 		return nil, err
 	}
-
 	erased, err := c.erasedSnapshots(ctx, list, want, have)
 	if err != nil {
 		return nil, err
 	}
+
 	for i, st := range list {
 		if have[i] != want[i] || erased[record.ForReading(st.Type, st.ID)] {
 			t.changed++
@@ -112,6 +112,8 @@ func (c *copier) findChanges(ctx context.Context, list []journal.Stream, known s
 		if have[i].Last != want[i].Last && len(t.advanced) == 0 {
 			t.advanced = []Difference{{st.Slice(), Sum{Counts: countsOf(have[i])}, Sum{Counts: countsOf(want[i])}}}
 		}
+
+		// Appends cannot repair a target that has more events than the source, or has deleted more.
 		ch := &change{stream: st, have: have[i], rewrite: have[i].Last > want[i].Last || have[i].Forgotten > want[i].Forgotten}
 		if !unverified && ch.have.Last > 0 {
 			ch.verified = ch.have.Last - 1 // the last event shows whether both stores have the same history
@@ -215,6 +217,8 @@ func (c *copier) extendStream(ctx context.Context, w *importer, ch *change, sour
 		return err
 	}
 
+	// An append records its command at the end of the stream, so a record that is missing earlier requires a rewrite.
+	// partly is set if the target must delete some of its events and keep others.
 	missing, surplus := diffCommands(records, present)
 	forgets := source.Forgotten > ch.have.Forgotten
 	partly := forgets && source.Forgotten < ch.have.Last
@@ -235,6 +239,7 @@ func (c *copier) extendStream(ctx context.Context, w *importer, ch *change, sour
 		w.forgetTo = source.Forgotten
 	}
 
+	// Hash all unverified events for the later comparison, but write only those that the target lacks.
 	h := newHasher(ch.stream)
 	x := &exporter{
 		stream: ch.stream, counts: &Counts{}, forgotten: source.Forgotten, last: max(source.Forgotten, ch.have.Last),

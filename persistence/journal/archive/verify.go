@@ -154,16 +154,17 @@ func (v *verifier) checkStream(ctx context.Context, found *contents) error {
 	var token journal.Token
 	var sp span
 	var last uint64
+
 	// Read the commands first, because events may be appended concurrently.
 	all, err := found.commands(ctx)
 	if err != nil {
 		return err
 	}
-
 	records, latest := uint64(len(all)), journal.Command{}
 	if records > 0 {
 		latest = all[records-1]
 	}
+
 	for e, err := range found.events(ctx, 0) {
 		if err != nil {
 			return err
@@ -203,8 +204,8 @@ func (v *verifier) checkStream(ctx context.Context, found *contents) error {
 	if hasSnap {
 		c.Snapshots++
 	}
-
 	v.report.Types[st.Type] = c
+
 	if v.kept[st.Slice()] == nil {
 		v.kept[st.Slice()] = map[string]span{}
 	}
@@ -247,6 +248,7 @@ func (v *verifier) checkTail(ctx context.Context, slice journal.Slice) error {
 		if page.More {
 			continue
 		}
+		// A tail can lag behind its streams, so wait before reporting a missing event.
 		if !v.mayStillAppear(kept) || time.Now().After(patience) {
 			break
 		}

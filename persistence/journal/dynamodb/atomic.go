@@ -94,6 +94,7 @@ func (s *Store) transact(ctx context.Context, parts []part) (lost bool, err erro
 		for _, p := range parts {
 			s.hints.drop(p.pk)
 		}
+
 		put := slices.IndexFunc(parts, func(p part) bool { return !p.Empty() })
 		switch api, _ := errors.AsType[smithy.APIError](f.err); {
 		case !f.maybeRan && api != nil && api.ErrorCode() == "UnknownOperationException": // an emulator
@@ -103,6 +104,9 @@ func (s *Store) transact(ctx context.Context, parts []part) (lost bool, err erro
 		case !f.maybeRan || put < 0:
 			return true, nil
 		}
+
+		// The failed condition may be caused by an earlier attempt whose response was lost. The write is atomic, so one
+		// item shows whether that attempt has succeeded.
 		if lost, err := s.hasLostPosition(ctx, parts[put].pk, parts[put].next.at, parts[put].batch); lost || err != nil {
 			return lost && err == nil, err
 		}

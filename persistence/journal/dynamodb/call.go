@@ -67,6 +67,7 @@ func call[I, O any](ctx context.Context, s *Store, action string, in I, send fun
 	}
 }
 
+// callWithTimeout waits for a request slot, and then sends a request with retries, all within Config.Patience.
 func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in I, send func(context.Context, I, ...func(*sdk.Options)) (O, error)) (O, *failure) {
 	var none O
 	if ctx.Err() != nil {
@@ -75,6 +76,7 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 	patience, cancel := context.WithTimeout(ctx, s.cfg.Patience)
 	defer cancel()
 
+	// Requests for the claim rows have their own slots, so that they do not queue behind reads and appends.
 	slots, throttledBefore := s.slots, s.throttled.Load()
 	if ctx.Value(forArbiter{}) != nil {
 		slots = s.arbiterSlots
@@ -96,6 +98,7 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 		if err == nil {
 			return out, nil
 		}
+		// An attempt that was cut off by the overall timeout does not show that the throttling has stopped.
 		if patience.Err() == nil {
 			slow = nil
 		}

@@ -178,6 +178,8 @@ func (s *Store) SwapClaim(ctx context.Context, cluster string, old uint64, next 
 		return journal.Claim{}, false, f.writeError()
 	}
 
+	// The condition has failed, possibly because an earlier attempt of this write succeeded without a response. The batch
+	// ID in the row identifies its writer.
 	row, wrote, err := s.readClaim(ctx, cluster)
 	switch {
 	case err != nil && f.maybeRan:

@@ -66,6 +66,7 @@ func (f *frontier) unlock() { <-f.arranging }
 // shouldYield reports whether a reader should give another store time to add the candidates to the order.
 func (f *frontier) shouldYield(from tailPosition, candidates []ref) bool {
 	last, own := f.get()
+	// Yield only if another store wrote the last piece, the reader has reached the end, and few items are waiting.
 	return last != nil && !own && from.piece == last.at.seq+1 && len(candidates) <= yieldItems && !areAllOrdered(candidates, last)
 }
 

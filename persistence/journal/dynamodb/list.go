@@ -67,6 +67,7 @@ func (s *Store) scan(ctx context.Context, after journal.Cursor, limit *int32) (b
 		page.Units = aws.ToFloat64(c.CapacityUnits)
 	}
 
+	// The items of a stream are adjacent, so comparing with the previous key is enough to list each stream once.
 	for _, item := range out.Items {
 		r := &reader{m: item}
 		pk := r.text(attrPK)

@@ -51,6 +51,7 @@ type piece struct {
 func (s *Store) extendOrder(ctx context.Context, slice journal.Slice, from tailPosition, candidates []ref) (added *piece, lost bool, err error) {
 	end := s.frontierOf(slice)
 	last, own := end.get()
+	// Unless this store has written the previous piece, its writer may have stopped before marking all of its items.
 	if !own || last.at.seq+1 != from.piece {
 		if last, err = s.lastPiece(ctx, slice); err != nil {
 			return nil, false, err
@@ -67,6 +68,7 @@ func (s *Store) extendOrder(ctx context.Context, slice journal.Slice, from tailP
 	if err != nil || len(refs) == 0 {
 		return nil, false, err
 	}
+
 	next := &piece{at: origin(), refs: refs}
 	if last != nil {
 		next.at = last.at.after(1)

@@ -31,6 +31,8 @@ func (s *Store) Overwrite(ctx context.Context, a journal.Append) (uint64, error)
 		return 0, err
 	}
 
+	// Update the last item in place only if this store wrote it as an open item with the same token, it ends at the
+	// expected event, and no removal is outstanding.
 	if last := s.hints.get(w.pk); last != nil && last.writtenBy != (batchID{}) && last.token == a.Token && last.lastSeq() == a.Expected && last.strip.isZero() {
 		if done, err := s.overwrite(ctx, w, last); err != nil {
 			return 0, err

@@ -57,6 +57,7 @@ func (s *Store) readPage(ctx context.Context, pk string, last *head, cached bool
 		ExpressionAttributeValues: attributes{":pk": str(pk), ":from": pos(position{seq: after + 1})},
 		Limit:                     aws.Int32(int32(limit) + 1),
 	}
+
 	size := 0
 	add := func(items []attributes) (full bool, err error) {
 		for _, item := range items {
@@ -78,16 +79,19 @@ func (s *Store) readPage(ctx context.Context, pk string, last *head, cached bool
 		}
 		return false, nil
 	}
+
 	for first := true; ; first = false {
 		out, f := call(ctx, s, "Query", in, s.client().Query)
 		if f != nil {
 			return page, false, f.readError()
 		}
 		items := out.Items
+		// A cached head is confirmed only if a single response reaches the end of the stream, and ends with that item.
 		if cached && (len(items) == 0 || len(out.LastEvaluatedKey) > 0 || (&reader{m: items[len(items)-1]}).position(attrSK) != last.at) {
 			return page, false, nil
 		}
 
+		// An item's key is the number of its first event, so the first wanted event may be inside the previous item.
 		if first && !startsAt(items, after+1) {
 			within, err := s.itemBefore(ctx, pk, position{seq: after + 1})
 			if err != nil {
@@ -106,6 +110,7 @@ func (s *Store) readPage(ctx context.Context, pk string, last *head, cached bool
 		in.ExclusiveStartKey = out.LastEvaluatedKey
 	}
 
+	// A gap or an early end means that events were removed during the read.
 	for i, e := range page.Events {
 		if e.Seq != after+1+uint64(i) {
 			return page, false, nil
@@ -213,6 +218,8 @@ func (s *Store) Load(ctx context.Context, st journal.Stream) (journal.Head, erro
 	pk := streamKey(st)
 	for round := range maxRounds {
 		last := s.hints.get(pk)
+		// The first round tries the cached head if prepareRead would have nothing to do: no removal is outstanding, and
+		// the stream is already claimed. readPage then confirms the head, which requires events after the snapshot.
 		cached := round == 0 && last != nil && last.strip.isZero() && last.token.Compare(s.fences.get(st.Shard).token) >= 0 && last.snapAt != last.at
 		if !cached {
 			last, err = s.prepareRead(ctx, st.Shard, pk)

@@ -75,6 +75,7 @@ func CreateTable(ctx context.Context, cfg Config, capacity Capacity) (created bo
 	}
 }
 
+// createInput returns the request that creates a journal table. It also serves as the required schema.
 func createInput(table string, c Capacity) *sdk.CreateTableInput {
 	keys := func(hash, sort string) []types.KeySchemaElement {
 		return []types.KeySchemaElement{
@@ -85,6 +86,7 @@ func createInput(table string, c Capacity) *sdk.CreateTableInput {
 	attribute := func(name string, t types.ScalarAttributeType) types.AttributeDefinition {
 		return types.AttributeDefinition{AttributeName: aws.String(name), AttributeType: t}
 	}
+
 	keysOnly := &types.Projection{ProjectionType: types.ProjectionTypeKeysOnly}
 	in := &sdk.CreateTableInput{
 		TableName: aws.String(table),
@@ -102,6 +104,7 @@ func createInput(table string, c Capacity) *sdk.CreateTableInput {
 		},
 		BillingMode: types.BillingModePayPerRequest,
 	}
+
 	if c.Read > 0 {
 		units := func(read, write int64) *types.ProvisionedThroughput {
 			return &types.ProvisionedThroughput{ReadCapacityUnits: aws.Int64(read), WriteCapacityUnits: aws.Int64(write)}

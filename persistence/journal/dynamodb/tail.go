@@ -88,6 +88,7 @@ func (s *Store) piecesFrom(ctx context.Context, slice journal.Slice, from tailPo
 	if s.cfg.PassiveTail {
 		return s.passivePieces(ctx, slice, from)
 	}
+
 	// The index comes first, because an item is added to the order before it is removed from the index.
 	candidates, err := s.readPending(ctx, slice)
 	if err != nil {
@@ -98,6 +99,7 @@ func (s *Store) piecesFrom(ctx context.Context, slice journal.Slice, from tailPo
 	if end.shouldYield(from, candidates) && !wait.Sleep(ctx, yieldFor) {
 		return nil, false, unavailableError(contextError(ctx))
 	}
+
 	before, _ := end.get()
 	// An eventually consistent read halves the price of a poll. Like the index, it can only delay events.
 	if pieces, more, err = s.readOrder(ctx, slice, from, before != nil && before.at.seq >= from.piece); err != nil {
@@ -106,6 +108,8 @@ func (s *Store) piecesFrom(ctx context.Context, slice journal.Slice, from tailPo
 	if complete := areAllOrdered(candidates, append(slices.Clip(pieces), before)...); complete || len(pieces) > 0 {
 		return pieces, more || !complete, nil
 	}
+
+	// The reader has reached the end of the order and items are pending, so it extends the order itself.
 	if err := end.lock(ctx); err != nil {
 		return nil, false, err
 	}
@@ -121,6 +125,8 @@ func (s *Store) piecesFrom(ctx context.Context, slice journal.Slice, from tailPo
 	if added != nil && added.at.seq == from.piece {
 		return []*piece{added}, len(candidates) == arrangeBatch, nil
 	}
+
+	// Another store may have extended the order first. Only a consistent read is certain to include its pieces.
 	pieces, more, err = s.readOrder(ctx, slice, from, true)
 	return pieces, more || len(candidates) == arrangeBatch || (lost && !areAllOrdered(candidates, pieces...)), err
 }
@@ -190,6 +196,8 @@ func (s *Store) pageOf(ctx context.Context, slice journal.Slice, pieces []*piece
 			if err != nil {
 				return journal.TailPage{}, err
 			}
+
+			// Forgotten items have no events, but still count toward the position, so that offsets stay valid.
 			for i, r := range refs[:n] {
 				for e := range r.count {
 					if now.event+e < skip || len(events[i]) == 0 {

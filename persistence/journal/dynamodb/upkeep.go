@@ -50,8 +50,9 @@ func (s *Store) claimStream(ctx context.Context, pk string, token journal.Token)
 // stripForgotten removes the contents of forgotten items. The items themselves stay, so that no writer can use their
 // positions again. before is the item before the last one, nil if unknown.
 func (s *Store) stripForgotten(ctx context.Context, pk string, before, last *head) error {
+	// No query is needed if the previous item holds all newly forgotten events, and there is no snapshot to remove and no
+	// reply to erase. That is the usual case for a durable state.
 	if last.erasing.isZero() && before != nil && before.count > 0 && before.snapAt.isZero() && before.at.seq == last.strip.seq && before.lastSeq() == last.forgotten {
-		// For a durable state, only the previous item has contents since the last time.
 		if f := s.removeContents(ctx, pk, before.at, "REMOVE p, s, q"); f != nil {
 			return f.err
 		}
@@ -78,6 +79,7 @@ func (s *Store) stripForgotten(ctx context.Context, pk string, before, last *hea
 		if f != nil {
 			return f.err
 		}
+
 		err := s.forEachParallel(len(out.Items), func(i int) error {
 			r := &reader{m: out.Items[i]}
 			at := r.position(attrSK)
@@ -107,6 +109,7 @@ func (s *Store) stripForgotten(ctx context.Context, pk string, before, last *hea
 		}
 		in.ExclusiveStartKey = out.LastEvaluatedKey
 	}
+
 	s.cacheStripped(pk, last)
 	return nil
 }

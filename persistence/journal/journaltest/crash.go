@@ -97,6 +97,7 @@ type crashChild struct {
 	acked  chan struct{} // one value per ack; closed at the end of its output
 }
 
+// start runs the current test again as child process n, and records the appends that the child acknowledges.
 func (p *crashParent) start(t *testing.T, n int, location string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+regexp.QuoteMeta(t.Name())+"$", "-test.v")
@@ -107,7 +108,6 @@ func (p *crashParent) start(t *testing.T, n int, location string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -119,6 +119,7 @@ func (p *crashParent) start(t *testing.T, n int, location string) {
 	c := &crashChild{cmd: cmd, stdin: stdin, stderr: stderr, acked: make(chan struct{}, 1<<16)}
 	p.children[n] = c
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
+
 	go func() {
 		defer close(c.acked)
 		lines := bufio.NewScanner(stdout)

@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// unknownResultSettles: after a write with an unknown result, a new claim and a read show its final result. The command is
-// recorded if and only if the events are there.
+// unknownResultSettles checks that a new claim and a read show the final result of an uncertain write.
+// The command is recorded if and only if the events are stored.
 func unknownResultSettles(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	f := NewFaulty(j, 1)
@@ -49,6 +49,7 @@ func unknownResultSettles(t *testing.T, open Open) {
 			wantFenced(t, err, again)
 		}
 		wantTexts(t, j, "a", want...)
+
 		// The caller repeats the command.
 		a.Token, a.Expected = again, uint64(len(want))
 		_, err := appendOne(t.Context(), f, a)

@@ -18,8 +18,8 @@ func forgetTo(t *testing.T, open Open) {
 	for n := range 4 { // two at a time
 		mustAppend(t, j, newAppend(tok, "a", uint64(2*n), fmt.Sprint(2*n+1), fmt.Sprint(2*n+2)))
 	}
-
 	mustAppend(t, j, newAppend(tok, "b", 0, "b1"))
+
 	for _, tt := range []struct{ expected, to uint64 }{{8, 2}, {9, 6}} {
 		drop := newAppend(tok, "a", tt.expected, fmt.Sprint(tt.expected+1))
 		drop.Forget, drop.ForgetTo = true, tt.to
@@ -107,17 +107,18 @@ func eraseReplies(t *testing.T, open Open) {
 	for n := range 3 {
 		want("a", fmt.Sprint("c", n), journal.ErasedReply)
 	}
-
 	want("none", "c1", journal.ErasedReply)
 	want("a", "erase", "kept")
 	want("none", "erase", "kept")
 	want("a", "c3", "secret 3")
 	want("b", "c1", "secret 1")
+
 	page, err := other.Read(t.Context(), stream("a"), 0, 0)
 	if err != nil || page.Forgotten != 3 || len(page.Events) != 2 || string(page.Events[0].Payload) != "gone" {
 		t.Errorf("got %+v, %v, want what came since the erasure", page, err)
 	}
 
+	// The sequence numbers and the command IDs survive the erasure.
 	_, err = appendOne(t.Context(), other, newAppend(tok, "a", 0, "as if there were nothing"))
 	wantConflict(t, err, 0, 5)
 	again := newAppend(tok, "a", 5, "no")

@@ -22,6 +22,7 @@ func lists(t *testing.T, open Open) {
 		t.Fatalf("an empty store lists %v", got)
 	}
 
+	// The names contain characters that a store may have to escape in its keys.
 	var want []string
 	for _, typ := range []string{"account", "other/%25", "%zzz"} {
 		sh := journal.Shard{Type: typ}
@@ -51,6 +52,7 @@ func lists(t *testing.T, open Open) {
 		if got := listStreams(t, l, limit); !slices.Equal(got, want) {
 			t.Errorf("limit %d: got streams %q, want %q", limit, got, want)
 		}
+
 		records := map[string]journal.Command{}
 		last := uint64(0)
 		next := journal.Cursor("")
@@ -80,6 +82,7 @@ func lists(t *testing.T, open Open) {
 	if page, err := l.ListCommands(t.Context(), stream("nobody"), "", 0); err != nil || len(page.Commands) > 0 || page.More {
 		t.Errorf("commands of a stream that is not there: got %v, %v", page, err)
 	}
+
 	listsClaims(t.Context(), t, j, l)
 	for _, err := range []error{
 		second(l.ListStreams(t.Context(), "nonsense", 0)),

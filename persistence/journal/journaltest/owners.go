@@ -145,9 +145,9 @@ func (c *contested) runOwner(ctx context.Context, j journal.Journal, owner int) 
 		if other, taken := c.acked[seq]; taken {
 			c.problems = append(c.problems, fmt.Sprintf("event %d acknowledged to %s and %s", seq, other, text))
 		}
-
 		c.acked[seq] = text
 		c.mu.Unlock()
+
 		if c.active.Load() == 1 || c.isOver() {
 			return nil // no other owner is left
 		}

@@ -137,6 +137,7 @@ func (f *follower) readUntil(ctx context.Context, want int) error {
 	}
 }
 
+// tails checks that a tail returns every event once and in the order of its stream, for various page sizes.
 func tails(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	f := newFollower(j, 0)
@@ -168,6 +169,7 @@ func tails(t *testing.T, open Open) {
 		t.Fatal("an append at the wrong place was accepted")
 	}
 
+	// Each limit is tested with Tail, and then with TailSlices if the store supports it.
 	_, err := journal.TailSlices(t.Context(), j, "account", nil, 0)
 	together := !errors.Is(err, errors.ErrUnsupported)
 	for i, limit := range []int{0, 1, 7, 10 * journal.MaxPage, 0, 1, 7, 10 * journal.MaxPage} {
@@ -191,6 +193,7 @@ func tails(t *testing.T, open Open) {
 		if got := f.seen["last"]; len(got) != 1 || !got[0].Time.Equal(at) {
 			t.Errorf("got %+v, want one event of %v", got, at)
 		}
+
 		// After its offsets there are no events, on every handle, until new ones are written.
 		for _, h := range []journal.Journal{j, f.j} {
 			f.j = h
@@ -304,7 +307,7 @@ func tailRefuses(t *testing.T, open Open) {
 	}
 }
 
-// forgets: a forgotten stream is empty, and its numbers continue.
+// forgets checks that a forgotten stream is empty, and that its sequence numbers continue.
 func forgets(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
@@ -321,6 +324,7 @@ func forgets(t *testing.T, open Open) {
 	_, err := appendOne(t.Context(), j, early)
 	wantConflict(t, err, 2, 3)
 	mustAppend(t, j, forget)
+
 	wantPage := func(after, forgotten uint64, want ...string) {
 		t.Helper()
 		page, err := j.Read(t.Context(), stream("a"), after, 0)
@@ -342,6 +346,7 @@ func forgets(t *testing.T, open Open) {
 		t.Fatalf("the snapshot: got %v %v, want none", ok, err)
 	}
 
+	// Command records outlive the events.
 	want := *first.Command
 	want.Seq = 3
 	again := newAppend(tok, "a", 3, "no")
@@ -377,6 +382,7 @@ func forgets(t *testing.T, open Open) {
 	if err != nil || len(limited.Events) != 1 || !limited.More || limited.Forgotten != 6 {
 		t.Fatalf("got %d events, more %v, forgotten %d, %v; want 1, true, 6", len(limited.Events), limited.More, limited.Forgotten, err)
 	}
+
 	var tail []string
 	offset := journal.Offset("")
 	slice := journal.SliceOf("account", "a")
@@ -393,10 +399,10 @@ func forgets(t *testing.T, open Open) {
 		}
 		offset = page.Next
 	}
-
 	if fmt.Sprint(tail) != "[7 8]" {
 		t.Fatalf("the tail has %v, want what is not forgotten", tail)
 	}
+
 	forgetNothing := newAppend(tok, "new", 0)
 	forgetNothing.Forget = true
 	mustAppend(t, j, forgetNothing)

@@ -86,6 +86,7 @@ func newLoader(s *Store, what, sql string) *loader {
 
 // read reads the rows of a stream in a group and passes them to use, or else calls alone.
 func (l *loader) read(ctx context.Context, st journal.Stream, after int64, alone func() error, use func(rows []recordedRow) error) error {
+	// Reads are grouped only while others are in progress, so a single caller does not wait.
 	l.mu.Lock()
 	switch {
 	case l.busy == 0:
@@ -107,6 +108,8 @@ func (l *loader) read(ctx context.Context, st journal.Stream, after int64, alone
 		close(l.gathered)
 	}
 	l.mu.Unlock()
+
+	// If the reads ahead of this one are slow, try another lane instead of waiting for them.
 	defer time.AfterFunc(loadTimeout, func() { l.openLane(ctx, job) }).Stop()
 
 	select {

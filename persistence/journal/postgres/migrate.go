@@ -67,8 +67,8 @@ func Migrate(ctx context.Context, cfg Config) error {
 	return errors.Join(err, conn.Close(ctx))
 }
 
-// migrate first checks the version without a lock. Usually the tables are up to date, and then it needs no
-// privilege.
+// migrate creates or updates the tables. It first checks the version without a lock, so that it needs no
+// privilege to change tables that are already up to date.
 func migrate(ctx context.Context, conn *pgx.Conn, cfg Config) error {
 	schema := cfg.Schema
 	texts, err := readMigrations()
@@ -102,6 +102,7 @@ func migrate(ctx context.Context, conn *pgx.Conn, cfg Config) error {
 	if have == len(texts) {
 		return nil
 	}
+
 	if err := applyMigrations(ctx, tx, schema, have, texts); err != nil {
 		return err
 	}

@@ -154,6 +154,7 @@ func (s *schedule) takeGroup(group []*job) []*job {
 			left = append(left, j)
 			continue
 		}
+
 		<-s.slots
 		if j.state.CompareAndSwap(jobQueued, jobStarted) {
 			group = append(group, j)
@@ -161,9 +162,9 @@ func (s *schedule) takeGroup(group []*job) []*job {
 			size += j.size
 		}
 	}
-
 	clear(s.queue[len(left):])
 	s.queue = left
+
 	now := time.Now()
 	for _, j := range group {
 		j.started = now

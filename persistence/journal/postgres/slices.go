@@ -50,6 +50,7 @@ func (s *Store) TailSlices(ctx context.Context, entityType string, after map[int
 				return nil
 			}
 			e, next, err := row.decode(entityType)
+			// Stop at the first unsettled event, because an open transaction may still add events before it.
 			if err == nil && !row.settled {
 				late = &e.Time
 			} else if err == nil {
@@ -63,6 +64,8 @@ func (s *Store) TailSlices(ctx context.Context, entityType string, after map[int
 	if err != nil {
 		return nil, err
 	}
+
+	// An overdue event is probably held back by a transaction that writes no events, which only Tail can pass.
 	if count == 0 && late != nil && time.Since(*late).Abs() > overdue {
 		return pages, s.tailEach(ctx, entityType, pages, limit)
 	}

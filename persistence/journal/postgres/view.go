@@ -57,6 +57,7 @@ func OpenView(cfg Config) (*sql.DB, error) {
 	if schema != "" {
 		settings += "\nSET search_path = " + pgx.Identifier{schema}.Sanitize()
 	}
+
 	s := &sessions{Config: cfg}
 	var silent atomic.Pointer[time.Time] // time of the last ping without an answer; older connections are lost, too
 	connector := &viewConnector{patience: cfg.ConnectTimeout}
@@ -76,6 +77,8 @@ func OpenView(cfg Config) (*sql.DB, error) {
 			return err
 		}),
 		stdlib.OptionShouldPing(func(ctx context.Context, p stdlib.ShouldPingParams) bool {
+			// A firewall may have dropped an idle connection silently. Such a connection is closed here, so that the
+			// driver's own ping fails immediately instead of hanging.
 			if p.IdleDuration <= viewTrust {
 				return false
 			}
@@ -92,12 +95,12 @@ func OpenView(cfg Config) (*sql.DB, error) {
 			return true
 		}),
 	)
+
 	db := sql.OpenDB(connector)
 	connector.db = db
 	if conns == 0 {
 		conns = viewConns
 	}
-
 	db.SetMaxOpenConns(conns)
 	db.SetMaxIdleConns(conns)
 	db.SetConnMaxIdleTime(cfg.IdleTimeout)

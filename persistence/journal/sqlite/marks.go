@@ -80,6 +80,7 @@ type pruneWork struct {
 	err  error
 }
 
+// apply advances the count of minutes in use if that is due, and deletes a batch of expired command records.
 func (w *pruneWork) apply(ctx context.Context, t *txn) error {
 	var u usage
 	var text string
@@ -87,7 +88,6 @@ func (w *pruneWork) apply(ctx context.Context, t *txn) error {
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
-
 	if text != "" {
 		if err := json.Unmarshal([]byte(text), &u); err != nil {
 			return fmt.Errorf("%w: marks: %w", errRow, err)
@@ -98,6 +98,8 @@ func (w *pruneWork) apply(ctx context.Context, t *txn) error {
 	if err := t.s.newest.QueryRowContext(ctx).Scan(&newest); err != nil {
 		return err
 	}
+
+	// If the count has changed since the last call, another process has already advanced it.
 	if w.due && u.Minutes == w.seen {
 		u.tick(w.retention, newest)
 		text, err := json.Marshal(u)
@@ -109,8 +111,8 @@ func (w *pruneWork) apply(ctx context.Context, t *txn) error {
 		}
 		t.dirty = true
 	}
-
 	w.seen = u.Minutes
+
 	// The newest record stays, see keepNewest.
 	if err := w.dropExpired(ctx, t, min(u.lastExpired(u.Marks, w.retention), newest-1)); err != nil {
 		return err

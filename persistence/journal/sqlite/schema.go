@@ -142,6 +142,7 @@ func inspectFile(path string) (fs.FileInfo, error) {
 	if err != nil {
 		return nil, fmt.Errorf("journal/sqlite: cannot read %s: %w", path, err)
 	}
+
 	head := make([]byte, 100)
 	n, err := io.ReadFull(f, head)
 	switch {
@@ -168,13 +169,14 @@ func prepareFile(ctx context.Context, c Config) (err error) {
 		return fmt.Errorf("journal/sqlite: open %s: %w", c.Path, err)
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
-
 	db.SetMaxOpenConns(1)
 
 	version, err := readSchemaVersion(ctx, db, c.Path)
 	if err != nil {
 		return err
 	}
+
+	// Change the journal mode only after the file has been identified, so that an unrelated database stays unchanged.
 	var mode string
 	if err := db.QueryRowContext(ctx, "PRAGMA journal_mode=WAL").Scan(&mode); err != nil {
 		return fileError(c.Path, err)
@@ -212,6 +214,7 @@ func prepareFile(ctx context.Context, c Config) (err error) {
 	if err != nil {
 		return fileError(c.Path, err)
 	}
+
 	if _, err := tx.ExecContext(ctx, "INSERT OR REPLACE INTO meta VALUES ('schema', ?)", strconv.Itoa(schemaVersion)); err != nil {
 		return fileError(c.Path, err)
 	}

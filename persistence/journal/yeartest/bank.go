@@ -75,6 +75,7 @@ type viewed struct {
 
 func newBank() *bank {
 	b := &bank{seen: map[string]viewed{}}
+
 	b.accounts = persistence.NewType("account", account.apply)
 	b.accounts.SnapshotEvery = 5
 	b.post = persistence.HandleResult(b.accounts, "post", func(_ context.Context, r persistence.Result[account], amount int) ([]posted, error) {
@@ -85,6 +86,7 @@ func newBank() *bank {
 		return []posted{p}, nil
 	}, func(r persistence.Result[account]) int { return r.State.Sum })
 	b.read = persistence.Query(b.accounts, "read", func(a account, _ struct{}) (account, error) { return a, nil })
+
 	persistence.Remind(b.accounts, func(a account) []persistence.Reminder {
 		if a.Next.IsZero() {
 			return nil
@@ -96,6 +98,7 @@ func newBank() *bank {
 		}
 		return []posted{{Paid: true}}, nil
 	})
+
 	b.transfers = workflow.New("transfer", func(ctx context.Context, w *workflow.Run, t transfer) (int, error) {
 		if _, err := b.post.Ask(ctx, w, t.From, -t.Amount); err != nil {
 			return 0, err
@@ -105,6 +108,7 @@ func newBank() *bank {
 		}
 		return b.post.Ask(ctx, w, t.To, t.Amount)
 	})
+
 	b.view = projection.New(projection.Config[posted, projection.NoTx]{
 		Name: "sums", Source: b.accounts, View: projection.Idempotent(nil), Processes: 1, PollFrom: polls, PollTo: polls,
 		Handle: func(_ context.Context, _ projection.NoTx, e projection.Envelope[posted]) error {

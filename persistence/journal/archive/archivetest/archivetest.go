@@ -39,6 +39,7 @@ func Fill(t *testing.T, s journal.Journal, cluster string) {
 		}
 		return out
 	}
+
 	for generation := uint64(3); generation < 5; generation++ {
 		for index, typ := range []string{"account", "odd/%25 type"} {
 			sh := journal.Shard{Type: typ, Index: index}
@@ -79,6 +80,7 @@ func Fill(t *testing.T, s journal.Journal, cluster string) {
 					write(journal.Append{Stream: st, Token: tok, Expected: last + journal.MaxEvents + 100, Forget: true, Command: &journal.Command{ID: "end"}})
 				}
 			}
+
 			quiet := journal.Stream{Shard: sh, ID: fmt.Sprint("quiet ", generation)}
 			write(journal.Append{Stream: quiet, Token: tok, Command: &journal.Command{ID: "refused", Reply: []byte("no")}})
 		}

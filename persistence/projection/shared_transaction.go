@@ -31,16 +31,16 @@ const (
 // shared transaction.
 type sharedTransaction struct {
 	*engine
-	p      daemon.Process
-	view   turnsView[any]
-	slots  chan struct{}
-	wakeup wait.Signal
-	joins  chan *follower
-	// looked is the time of the last read.
-	looked time.Time
+	process daemon.Process
+	view    turnsView[any]
+	slots   chan struct{}
+	wakeup  wait.Signal
+	joins   chan *follower
+	// readAt is the time of the last read.
+	readAt time.Time
 	gather time.Duration
-	// in has the followers that have joined.
-	in []*follower
+	// members has the followers that have joined.
+	members []*follower
 
 	// transactions tracks the goroutines that send to results. busy has a bit for each slice without its result.
 	transactions sync.WaitGroup
@@ -89,7 +89,7 @@ func newSharedTransaction(ctx context.Context, b *engine, p daemon.Process, slot
 		gather = min(sharedGather, b.cfg.PollTo)
 	}
 	return &sharedTransaction{
-		engine: b, gather: gather, p: p, view: view, slots: slots, wakeup: wait.NewSignal(), joins: make(chan *follower),
+		engine: b, gather: gather, process: p, view: view, slots: slots, wakeup: wait.NewSignal(), joins: make(chan *follower),
 		results: make(chan sharedResult, journal.Slices), // a slice is in at most one result, so sending never blocks
 	}
 }
@@ -97,11 +97,11 @@ func newSharedTransaction(ctx context.Context, b *engine, p daemon.Process, slot
 // followShared passes the slice to the process's sharedTransaction, and blocks until that releases it. It returns false if
 // the slice cannot join.
 func (f *follower) followShared(ctx context.Context) bool {
-	if f.together == nil || f.stuck != nil {
+	if f.shared == nil || f.stuck != nil {
 		return false
 	}
 	select {
-	case f.together.joins <- f:
+	case f.shared.joins <- f:
 		<-f.left
 		return true
 	case <-ctx.Done():
@@ -114,7 +114,7 @@ func (f *follower) bit() uint64 { return 1 << f.key.Slice }
 
 // releaseSlices returns a set of slices to their followers.
 func (t *sharedTransaction) releaseSlices(set uint64) {
-	t.in = slices.DeleteFunc(t.in, func(f *follower) bool {
+	t.members = slices.DeleteFunc(t.members, func(f *follower) bool {
 		if set&f.bit() == 0 {
 			return false
 		}
@@ -137,14 +137,14 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 	defer next.Stop()
 	bell := t.wakeup  // nil while the next read waits for more events or for transactions
 	var due time.Time // the earliest time of that read
-	full := 0
+	fullReads := 0
 
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case f := <-t.joins:
-			t.in = append(t.in, f)
+			t.members = append(t.members, f)
 			if len(f.wakeup)+len(f.recheck) > 0 { // events may have come after the follower's last read
 				t.wakeup.Notify()
 			}
@@ -167,17 +167,17 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 		default:
 		}
 		out, more := t.step(ctx)
-		bell, due = t.wakeup, t.looked.Add(t.gather)
+		bell, due = t.wakeup, t.readAt.Add(t.gather)
 
 		// After fullLooks consecutive reads that do not reach the end, the slices are behind and return to their
 		// followers. Busy slices leave when their transactions finish.
 		if !more {
-			full = 0
+			fullReads = 0
 		} else {
-			full, due = full+1, t.looked
-			if full == fullLooks {
+			fullReads, due = fullReads+1, t.readAt
+			if fullReads == fullLooks {
 				t.releaseSlices(^t.busy)
-				t.leaving, full = t.busy, 0
+				t.leaving, fullReads = t.busy, 0
 			}
 		}
 
@@ -196,7 +196,7 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 		case more:
 			next.Reset(0)
 		default:
-			if len(t.in) > 0 && t.view.takesTurns() {
+			if len(t.members) > 0 && t.view.takesTurns() {
 				t.view.emptyLog(ctx)
 			}
 			next.Reset(poll.Next())
@@ -207,7 +207,7 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 // step reads the slices that are not busy, and starts the transactions for their events. It returns moved if it has
 // started any, and reports whether there are more events.
 func (t *sharedTransaction) step(ctx context.Context) (out outcome, more bool) {
-	free := slices.DeleteFunc(slices.Clone(t.in), func(f *follower) bool { return t.busy&f.bit() != 0 })
+	free := slices.DeleteFunc(slices.Clone(t.members), func(f *follower) bool { return t.busy&f.bit() != 0 })
 	if len(free) == 0 {
 		return idle, false
 	}
@@ -231,7 +231,7 @@ func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes
 		return nil, false, ctx.Err()
 	}
 
-	if !t.p.Valid() {
+	if !t.process.Valid() {
 		return nil, false, errInvalid
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.Timeout)
@@ -239,10 +239,10 @@ func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes
 
 	after := make(map[int]journal.Offset, len(free))
 	for _, f := range free {
-		after[f.key.Slice] = f.read
+		after[f.key.Slice] = f.readOffset
 	}
-	pages, err := journal.TailSlices(ctx, t.store, t.cfg.Source.Name(), after, t.cfg.sharedReadSize(t.p.Count))
-	t.looked = time.Now()
+	pages, err := journal.TailSlices(ctx, t.store, t.cfg.Source.Name(), after, t.cfg.sharedReadSize(t.process.Count))
+	t.readAt = time.Now()
 	if err != nil {
 		return nil, false, err
 	}
@@ -253,7 +253,7 @@ func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes
 		more = more || page.More
 		if len(page.Events) == 0 {
 			f.clearLag()
-			f.read = page.Next
+			f.readOffset = page.Next
 			keep = keep || f.shouldStoreOffset()
 		}
 	}
@@ -269,8 +269,8 @@ func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes
 				return nil, false, err
 			}
 			f.setLag(page)
-		case keep && f.read != f.stored.Offset: // store the offsets of all slices together
-			c.move.to.Offset = f.read
+		case keep && f.readOffset != f.stored.Offset: // store the offsets of all slices together
+			c.move.to.Offset = f.readOffset
 		default:
 			continue
 		}

@@ -127,17 +127,17 @@ func (f *firing) checkIndexes(ctx context.Context, now time.Time) (due []overdue
 		// The type is idle only if no index needs to be read or written, and none has a due entry.
 		idle = idle && loaded && !x.busy && len(x.stale) == 0 && at > now.UnixMilli()
 		// A clock that was set back must not delay the write.
-		keep := !loaded || (len(x.stale) > 0 && !isWithin(now, x.written, flushAfter+flushYields*f.cfg.Timeout.Delay()))
-		keep = keep && !x.busy && !isWithin(now, x.retry, FirstRetry)
+		needsIO := !loaded || (len(x.stale) > 0 && !isWithin(now, x.written, flushAfter+flushYields*f.cfg.Timeout.Delay()))
+		needsIO = needsIO && !x.busy && !isWithin(now, x.retry, FirstRetry)
 		x.mu.Unlock()
-		if loaded && !keep && at > now.UnixMilli() {
+		if loaded && !needsIO && at > now.UnixMilli() {
 			next = min(next, at)
 			continue
 		}
 		if !s.Valid() {
 			continue
 		}
-		if keep {
+		if needsIO {
 			f.maintain(ctx, s.LocalShard, x)
 		}
 		if loaded {

@@ -91,6 +91,7 @@ func notes() (*persistence.Type[noteState, noted], sharding.Method[string, int])
 		func(s noteState) int { return len(s.Text) })
 }
 
+// A snapshot above the store's limit is omitted, and a warning is logged.
 func TestASnapshotOverTheStoresBoundIsLeftOutWithAWarning(t *testing.T) {
 	typ, note := notes()
 	store := narrow{memory.New(), 300}

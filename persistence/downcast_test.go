@@ -71,6 +71,7 @@ func TestEventUsesOlderVersionIfLossless(t *testing.T) {
 	}
 }
 
+// A codec that encodes one value in multiple ways does not count as losing data.
 func TestACodecThatWritesOneValueInSeveralWaysLosesNothing(t *testing.T) {
 	typ := persistence.NewType("fees", func(s flat, e fee) flat { return flat{s.Balance + e.Cents} })
 	persistence.EventVersion(typ, "fee", 2, func(_ uint16, payload []byte) (f fee, err error) { return f, json.Unmarshal(payload, &f) })

@@ -52,6 +52,7 @@ func newPeople(version int) people {
 
 const secret = "anna.example.erase.me"
 
+// An erased entity starts again, and none of its earlier data remains.
 func TestAnErasedEntityBeginsAnewAndLeavesNothing(t *testing.T) {
 	for _, how := range []string{"with an event", "without one"} {
 		t.Run(how, func(t *testing.T) {
@@ -161,6 +162,7 @@ func TestAnErasedDurableStateIsEmpty(t *testing.T) {
 // old is a store that does not know the field.
 type old struct{ journal.Journal }
 
+// A store that cannot erase replies is rejected at startup.
 func TestAStoreThatCannotEraseRepliesIsRefusedAtTheStart(t *testing.T) {
 	def := newPeople(0).BindStore(old{memory.New()}, persistence.BindOptions{}).Definition()
 	if def.Err == nil || !strings.Contains(def.Err.Error(), "journal.Eraser") {

@@ -143,6 +143,7 @@ func TestOtherEntitiesGoOnWhenTheShardWasClaimedAgain(t *testing.T) {
 	}
 }
 
+// A node that has lost its ownership neither writes nor returns results.
 func TestNothingIsWrittenOrSaidWithoutTheRight(t *testing.T) {
 	b, store, n := bankAtNode(t)
 	b.mustDeposit(t, n, "a", 10, 10)

@@ -51,6 +51,7 @@ func TestMessageUsesOlderFormIfLossless(t *testing.T) {
 	}
 }
 
+// A message is not sent if its receiver would mistake it for the older form.
 func TestAMessageThatWouldBeTakenForAnOlderOneIsNotSent(t *testing.T) {
 	typ := persistence.NewType("echo", Account.Apply)
 	persistence.WriteMessage(typ, "echo", func(c sentCents) ([]byte, error) { return json.Marshal(sentCents{c.Cents / 100}) }, func(b []byte) (sentCents, error) {

@@ -240,6 +240,7 @@ func TestACallWaitsUntilTheStartOfItsEntityIsDurable(t *testing.T) {
 	})
 }
 
+// Calls wait while the record is read again.
 func TestAnUnreadableRecordIsReadAgainWhileCallsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := journaltest.NewFaulty(memory.New(), 1, journaltest.Rule{Op: journaltest.OpClaim, Fault: journaltest.FailBefore, Times: 8})

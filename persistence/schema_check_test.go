@@ -238,6 +238,7 @@ func TestOneLineSaysThatSnapshotsHaveAnotherShape(t *testing.T) {
 	}
 }
 
+// A snapshot whose events were deleted cannot be ignored, so it is either read or rejected.
 func TestASnapshotWhoseEventsAreForgottenIsReadOrRefused(t *testing.T) {
 	b, store, n := bankAtNode(t)
 	b.mustDeposit(t, n, "a", 5, 5)

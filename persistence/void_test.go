@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
+// A voided command never runs, and a command that has already run keeps its outcome.
 func TestAVoidCommandNeverRunsAndOneThatRanKeepsItsOutcome(t *testing.T) {
 	b, _, n := bankAtNode(t)
 	b.mustDeposit(t, n, "a", 100, 100)

@@ -133,6 +133,7 @@ func TestAcknowledgedAppendsSurviveKill(t *testing.T) {
 	})
 }
 
+// The table is created only once, and its schema is checked.
 func TestATableIsCreatedOnceAndCheckedOnTheService(t *testing.T) {
 	ctx := t.Context()
 	cfg := emulated("run" + strconv.FormatUint(rand.Uint64(), 36))

@@ -141,6 +141,7 @@ func TestATableOfAnotherKindIsRefused(t *testing.T) {
 	}
 }
 
+// The error for a damaged item identifies the event.
 func TestADamagedItemFailsItsStreamAndNamesTheEvent(t *testing.T) {
 	f := newFake()
 	s := f.open(t, nil)

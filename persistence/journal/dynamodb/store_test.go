@@ -408,6 +408,7 @@ func TestRequestsInFlightAreBounded(t *testing.T) {
 	}
 }
 
+// The error for an append that does not fit into an item includes the remedy.
 func TestWhatDoesNotFitIntoAnItemIsRefusedWithTheRemedy(t *testing.T) {
 	s := newFake().open(t, nil)
 	tok := claim(t, s, 1)

@@ -65,6 +65,7 @@ func TestListViews(t *testing.T) {
 	}
 }
 
+// A view's throttled requests are retried, and failed conditions are returned to it.
 func TestAViewsRequestsAreTriedAgainAndToldOfConditions(t *testing.T) {
 	f := newFake()
 	s := f.open(t, nil)

@@ -100,6 +100,7 @@ func TestALargeGroupDoesNotWaitForMore(t *testing.T) {
 	})
 }
 
+// A large group does not wait for the groups in flight, unless it is smaller than the previous one.
 func TestALargeGroupBeginsBesideOthersUnlessItIsSmaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()

@@ -178,6 +178,7 @@ func TestRejectedAppendLeavesItsGroupAlone(t *testing.T) {
 	}
 }
 
+// The result of a failed commit is reported as unknown.
 func TestAFailedCommitIsUnknownAndTheConnectionIsReplaced(t *testing.T) {
 	s, tok := idle(t)
 	broken, err := s.writer.conn.PrepareContext(t.Context(), "SELECT abs(-9223372036854775807 - 1)")

@@ -90,9 +90,9 @@ func (r *round) joinThroughOtherSources(ctx context.Context) bool {
 
 	d.Reason += ", in a later discovery source"
 	r.b.last.Store(&d)
-	r.log(ctx, d, time.Now())
+	r.logDecision(ctx, d, time.Now())
 
-	done, err := r.act(ctx, d)
+	done, err := r.executeDecision(ctx, d)
 	if isFinal(err) {
 		r.ignored = own
 		r.b.conf.Logger.WarnContext(ctx, "ignoring the cluster of a later discovery source", slog.Uint64("generation", own), slog.Any("error", err))

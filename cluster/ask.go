@@ -40,7 +40,7 @@ func (c *Cluster) askLeaderRaw(ctx context.Context, s remote.Service, payload []
 // askMember asks one member. When the request fails it forgets the member as leader,
 // and probes it if the connection is gone.
 func (c *Cluster) askMember(ctx context.Context, to member.Node, s remote.Service, payload []byte) ([]byte, error) {
-	raw, err := c.t.Ask(ctx, to, s, payload)
+	raw, err := c.transport.Ask(ctx, to, s, payload)
 	if err != nil {
 		if c.replica.Leader().Node == to {
 			c.replica.ForgetLeader(to) // the next request goes to another member
@@ -50,7 +50,7 @@ func (c *Cluster) askMember(ctx context.Context, to member.Node, s remote.Servic
 		}
 		return nil, fmt.Errorf("cluster: ask %s of %s: %w", s, to, err)
 	}
-	c.heard(to.ID)
+	c.onContact(to.ID)
 	return raw, nil
 }
 
@@ -117,7 +117,7 @@ func (c *Cluster) propose(ctx context.Context, p wire.Propose) error {
 // proposeOnce makes one attempt of propose.
 func (c *Cluster) proposeOnce(ctx context.Context, p wire.Propose) (wire.LeaderReply, error) {
 	if l := c.leading.Load(); l != nil {
-		return l.propose(ctx, p), nil
+		return l.commitProposal(ctx, p), nil
 	}
 	payload, err := wire.EncodePropose(p)
 	if err != nil {

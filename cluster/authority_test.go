@@ -50,7 +50,7 @@ func (r *rig) refusal(from, to *node, p wire.Push) string {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	raw, err := from.t.AskAddr(r.within(testTimeout), to.self.Addr, servicePush, payload)
+	raw, err := from.transport.AskAddr(r.within(testTimeout), to.self.Addr, servicePush, payload)
 	if err != nil {
 		return err.Error()
 	}
@@ -115,7 +115,7 @@ func TestMemberCannotActForAnother(t *testing.T) {
 				service = serviceRenew
 			}
 
-			raw, err := one.t.Ask(r.within(testTimeout), lead.self, service, payload)
+			raw, err := one.transport.Ask(r.within(testTimeout), lead.self, service, payload)
 			if err != nil {
 				t.Fatal(err)
 			}

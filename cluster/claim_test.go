@@ -61,7 +61,7 @@ func TestDeposedLeaderCannotRegisterVoters(t *testing.T) {
 		r.cutOff(old, rest...)
 		r.await(testTimeout, "another leads", func() bool { return leader(rest...) != nil })
 		before, _ := r.arbiter.ReadClaim(t.Context())
-		if closed, err := lead.close(r.within(5 * time.Second)); closed && err == nil {
+		if closed, err := lead.closeGeneration(r.within(5 * time.Second)); closed && err == nil {
 			t.Error("a deposed leader wrote the voters")
 		}
 		if after, _ := r.arbiter.ReadClaim(t.Context()); !slices.Equal(after.Voters, before.Voters) {

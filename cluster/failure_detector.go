@@ -29,8 +29,8 @@ func newFailureDetector(cfg Config) *protocol.FailureDetector {
 // automatically after one to two election timeouts.
 func electionTime(t Timing) time.Duration { return 2 * t.Heartbeat }
 
-// logNews logs what has become known about a member.
-func (c *Cluster) logNews(ctx context.Context, e protocol.Noticed) {
+// logMemberEvidence logs what has become known about a member.
+func (c *Cluster) logMemberEvidence(ctx context.Context, e protocol.Noticed) {
 	switch who := slog.String("member", e.String()); e.News {
 	case protocol.Death:
 		c.log.InfoContext(ctx, "death proved", who, slog.String("proof", e.Proof))
@@ -45,7 +45,7 @@ func (c *Cluster) logNews(ctx context.Context, e protocol.Noticed) {
 
 // askPlatform asks Config.Evidence which nodes have stopped.
 func (c *Cluster) askPlatform(ctx context.Context, e protocol.AskPlatform) protocol.Event {
-	ids := c.stopped(ctx, e.Nodes)
+	ids := c.findStopped(ctx, e.Nodes)
 	return protocol.Stopped{Ref: e.Ref, Nodes: slices.DeleteFunc(e.Nodes, func(n member.Node) bool { return !slices.Contains(ids, n.ID) })}
 }
 
@@ -68,7 +68,7 @@ func evidenceOf(ref protocol.Ref, e remote.Evidence) protocol.Probed {
 func (c *Cluster) probe(ctx context.Context, n member.Node, within time.Duration) remote.Evidence {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	return c.t.Probe(ctx, n)
+	return c.transport.Probe(ctx, n)
 }
 
 // reportSuspect asks a member to probe another one, and reports whether the request arrived.
@@ -79,7 +79,7 @@ func (c *Cluster) reportSuspect(ctx context.Context, e protocol.Tell) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	_, err = c.t.Ask(ctx, e.To, serviceSuspect, payload)
+	_, err = c.transport.Ask(ctx, e.To, serviceSuspect, payload)
 	return err == nil
 }
 
@@ -92,7 +92,7 @@ func (c *Cluster) askWitness(ctx context.Context, e protocol.AskWitness) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*probeTimeout)
 	defer cancel()
-	raw, err := c.t.Ask(ctx, e.To, serviceWitness, payload)
+	raw, err := c.transport.Ask(ctx, e.To, serviceWitness, payload)
 	if err != nil {
 		return false
 	}
@@ -110,14 +110,14 @@ func (c *Cluster) onWitness(m remote.Message) {
 	c.serve(m, func(ctx context.Context) (reply wire.LeaderReply) {
 		if about, ok := c.View().Find(n.ID); ok {
 			p := evidenceOf(0, c.probe(ctx, about.Node, probeTimeout))
-			c.detector.read(func(*protocol.Facts) { reply.OK = c.detector.m.Confirms(n.ID, p.Evidence) })
+			c.detector.read(func(*protocol.Facts) { reply.OK = c.detector.machine.Confirms(n.ID, p.Evidence) })
 		}
 		return reply
 	})
 }
 
-// standFor makes this voter stand for election to replace a dead leader.
-func (c *Cluster) standFor(ctx context.Context, e protocol.Stand) {
+// standForElection makes this voter stand for election to replace a dead leader.
+func (c *Cluster) standForElection(ctx context.Context, e protocol.Stand) {
 	in := c.instance()
 	if in == nil {
 		return
@@ -127,7 +127,7 @@ func (c *Cluster) standFor(ctx context.Context, e protocol.Stand) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, raftnet.Timeout)
 	defer cancel()
-	if err := in.trans.Campaign(ctx, c.self); err != nil {
+	if err := in.transport.Campaign(ctx, c.self); err != nil {
 		c.log.WarnContext(ctx, "standing for election failed", slog.String("error", err.Error()))
 	}
 }
@@ -151,12 +151,12 @@ func (c *Cluster) onSuspect(m remote.Message) {
 // still be running entities, for example if it can connect to the leader but cannot
 // accept connections.
 func (c *Cluster) Unreachable() (out []member.NodeID) {
-	c.detector.read(func(f *protocol.Facts) { out = c.detector.m.Unreachable(f.Leader.ID) })
+	c.detector.read(func(f *protocol.Facts) { out = c.detector.machine.Unreachable(f.Leader.ID) })
 	return out
 }
 
-// heard cancels the belief that a node is dead, because a message from it has arrived.
-func (c *Cluster) heard(id member.NodeID) {
+// onContact cancels the belief that a node is dead, because a message from it has arrived.
+func (c *Cluster) onContact(id member.NodeID) {
 	if c.believedDead.Load().has(id) {
 		c.detector.step(protocol.Heard{ID: id})
 	}
@@ -173,7 +173,7 @@ func (d *deadNodes) has(id member.NodeID) bool {
 
 // publishDead updates c.believedDead after a step of the failure detector.
 func (c *Cluster) publishDead(protocol.Event) (unlocked func()) {
-	c.believedDead.Store(&deadNodes{c.detector.m.Proved(), c.detector.m.Refusing()})
+	c.believedDead.Store(&deadNodes{c.detector.machine.Proved(), c.detector.machine.Refusing()})
 	return nil
 }
 

@@ -13,8 +13,8 @@ import (
 // registerHandlers registers the cluster's services with the transport.
 func (c *Cluster) registerHandlers() {
 	handle := func(s remote.Service, h remote.Handler) {
-		c.t.Handle(s, func(m remote.Message) {
-			c.heard(m.From.ID)
+		c.transport.Handle(s, func(m remote.Message) {
+			c.onContact(m.From.ID)
 			h(m)
 		})
 	}
@@ -85,14 +85,14 @@ func (c *Cluster) onOrder(m remote.Message) {
 	}
 	c.serveAs(m, func(ctx context.Context) ([]byte, error) {
 		if l := c.leading.Load(); l != nil {
-			return wire.EncodeOrderReply(l.order(ctx, o))
+			return wire.EncodeOrderReply(l.executeOrder(ctx, o))
 		}
-		return encodeRefusal(c.redirect())
+		return encodeRefusal(c.redirectReply())
 	}, encodeRefusal)
 }
 
-// redirect returns a reply that identifies the known leader.
-func (c *Cluster) redirect() wire.LeaderReply {
+// redirectReply returns a reply that identifies the known leader.
+func (c *Cluster) redirectReply() wire.LeaderReply {
 	h := c.replica.Leader()
 	return wire.LeaderReply{NotLeader: true, Leader: h.Node, Term: h.Term, Generation: c.generation.Load()}
 }
@@ -117,7 +117,7 @@ func (c *Cluster) onRenew(m remote.Message) {
 			l.renew(req, func(r wire.LeaderReply) { m.Reply(wire.EncodeLeaderReply(r)) })
 			return
 		}
-		m.Reply(wire.EncodeLeaderReply(c.redirect()))
+		m.Reply(wire.EncodeLeaderReply(c.redirectReply()))
 	}
 }
 
@@ -137,8 +137,8 @@ func (c *Cluster) onPropose(m remote.Message) {
 			return wrongSender(m, p.ID)
 		}
 		if l := c.leading.Load(); l != nil {
-			return l.propose(ctx, p)
+			return l.commitProposal(ctx, p)
 		}
-		return c.redirect()
+		return c.redirectReply()
 	})
 }

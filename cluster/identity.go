@@ -29,7 +29,7 @@ func (c *Cluster) adoptClusterID(ctx context.Context, id string) {
 	if id == "" || !c.clusterID.CompareAndSwap(nil, &id) {
 		return
 	}
-	c.t.SetClusterID(id)
+	c.transport.SetClusterID(id)
 	c.log.DebugContext(ctx, "cluster is pinned", slog.String("cluster", c.cfg.Cluster), slog.String("cluster_id", id))
 }
 
@@ -48,7 +48,7 @@ func (c *Cluster) withClusterID(ctx context.Context, req wire.JoinRequest) wire.
 	if c.cfg.Arbiter == nil {
 		return req
 	}
-	row, err := c.row(ctx)
+	row, err := c.readRow(ctx)
 	if err != nil {
 		c.log.WarnContext(ctx, "joining without a cluster id: the claim in the store could not be read", slog.String("error", err.Error()))
 		return req

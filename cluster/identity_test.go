@@ -80,13 +80,13 @@ func TestReplacedStoreIsNotClaimed(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		nodes := r.form(2)
 		r.arbiter.row = otherClusterStore(t, "elsewhere").row
-		_, err := nodes[1].Cluster.row(t.Context())
+		_, err := nodes[1].Cluster.readRow(t.Context())
 		if err == nil || !strings.Contains(err.Error(), "the store was replaced") {
 			t.Errorf("got %v, want an error that says so", err)
 		}
 		before := r.arbiter.row.Version
 		lead := leader(nodes...)
-		if closed, err := lead.leading.Load().close(r.within(5 * time.Second)); (closed && err == nil) || r.arbiter.row.Version != before {
+		if closed, err := lead.leading.Load().closeGeneration(r.within(5 * time.Second)); (closed && err == nil) || r.arbiter.row.Version != before {
 			t.Errorf("got %v and version %d, want an error and the row as it was, version %d", err, r.arbiter.row.Version, before)
 		}
 	})

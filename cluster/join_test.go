@@ -115,7 +115,7 @@ func TestAdmissionRules(t *testing.T) {
 		{"other strategies have no limit", sbr.DownAll{}, three, m(4, "a", member.Joining), "", false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got := admission(tt.strategy, tt.members, tt.joiner)
+			got := strategyRefusal(tt.strategy, tt.members, tt.joiner)
 			if tt.want == "" {
 				if got != nil {
 					t.Errorf("got %v, want it to be admitted", got)

@@ -29,21 +29,21 @@ type part[M protocol.Machine] struct {
 	in   *instance // the raft server that the machine is about, or nil for the present one
 	lead *leadership
 	wake wait.Signal
-	// follows means that run also ticks when the table changes.
-	follows bool
+	// ticksOnChange means that run also ticks when the table changes.
+	ticksOnChange bool
 	// after runs after each step, under the lock. It may return a function to call without it.
 	after  func(e protocol.Event) (unlocked func())
 	rounds atomic.Uint64 // of run
 
 	// The replica's lock guards the rest.
-	m       M
+	machine M
 	pending []protocol.Effect // not carried out yet, in order
 	due     time.Time         // when m wants its next tick
 	timer   time.Time         // when run ticks unless it is woken
 }
 
 func newPart[M protocol.Machine](c *Cluster, m M) *part[M] {
-	return &part[M]{c: c, m: m, wake: wait.NewSignal()}
+	return &part[M]{c: c, machine: m, wake: wait.NewSignal()}
 }
 
 // facts returns the input for the state machines. The caller holds the replica's
@@ -52,13 +52,13 @@ func (c *Cluster) facts(t *table.Table) *protocol.Facts {
 	h := c.replica.Leader()
 	f := &protocol.Facts{
 		Now: time.Now(), Table: t, Leader: h.Node, Leads: c.Leads(), Last: h.Last, Members: c.View().Members, Applied: c.replica.Times().Applied,
-		Awake: c.awake.Now(), Woke: c.awake.Woke(), Left: c.session.left(),
+		Awake: c.awake.Now(), Woke: c.awake.Woke(), Left: c.session.timeLeft(),
 	}
 	if f.Leads {
 		f.Leader = c.self
 	}
 	if l := c.leading.Load(); l != nil {
-		f.Yields = l.m.Yields()
+		f.Yields = l.machine.Yields()
 	}
 	if in := c.instance(); in != nil {
 		f.Raft = in
@@ -91,7 +91,7 @@ func (p *part[M]) advance(e protocol.Event) (wakes bool) {
 	var then func()
 	p.read(func(f *protocol.Facts) {
 		var out []protocol.Effect
-		out, p.due = protocol.Step(p.m, f, e)
+		out, p.due = protocol.Step(p.machine, f, e)
 		p.pending = append(p.pending, out...)
 		wakes = len(out) > 0 || p.due.Before(p.timer)
 		if p.after != nil {
@@ -104,8 +104,8 @@ func (p *part[M]) advance(e protocol.Event) (wakes bool) {
 	return wakes
 }
 
-// take removes and returns the pending effects, and when the next tick is due.
-func (p *part[M]) take() (pending []protocol.Effect, due time.Time) {
+// takeEffects removes and returns the pending effects, and when the next tick is due.
+func (p *part[M]) takeEffects() (pending []protocol.Effect, due time.Time) {
 	p.c.replica.Read(func(*table.Table) { pending, due, p.pending, p.timer = p.pending, p.due, nil, p.due })
 	return pending, due
 }
@@ -117,7 +117,7 @@ func (p *part[M]) run(ctx context.Context) {
 	t := time.NewTimer(0)
 	defer t.Stop()
 	var changed <-chan struct{}
-	if p.follows {
+	if p.ticksOnChange {
 		changed = p.c.replica.Changed()
 	}
 
@@ -135,7 +135,7 @@ func (p *part[M]) run(ctx context.Context) {
 		if ctx.Err() != nil { // an effect of an earlier generation must not reach the next
 			return
 		}
-		pending, due := p.take()
+		pending, due := p.takeEffects()
 		for len(pending) > 0 {
 			for _, e := range pending {
 				answer := p.c.carryOut(ctx, p.in, p.lead, e)
@@ -148,15 +148,15 @@ func (p *part[M]) run(ctx context.Context) {
 					}
 				})
 			}
-			pending, due = p.take()
+			pending, due = p.takeEffects()
 		}
 		p.rounds.Add(1)
 		t.Reset(time.Until(due))
 	}
 }
 
-// tell passes an event to a part of this node.
-func (c *Cluster) tell(to protocol.Part, e protocol.Event) {
+// stepPart passes an event to a part of this node.
+func (c *Cluster) stepPart(to protocol.Part, e protocol.Event) {
 	switch to {
 	case protocol.OfProcess:
 		c.detector.step(e)
@@ -179,7 +179,7 @@ const protocolFault = "protocol error"
 // has them.
 func (c *Cluster) carryOut(ctx context.Context, in *instance, l *leadership, e protocol.Effect) (answer func() protocol.Event) {
 	if to, event := protocol.Passed(e); event != nil {
-		c.tell(to, event)
+		c.stepPart(to, event)
 		return nil
 	}
 	switch e := e.(type) {
@@ -206,17 +206,17 @@ func (c *Cluster) carryOut(ctx context.Context, in *instance, l *leadership, e p
 	case protocol.AskWitness:
 		return func() protocol.Event { return protocol.Testified{Ref: e.Ref, Confirms: c.askWitness(ctx, e)} }
 	case protocol.Buried:
-		c.t.Forget(e.ID)
+		c.transport.Forget(e.ID)
 	case protocol.Noticed:
-		c.logNews(ctx, e)
+		c.logMemberEvidence(ctx, e)
 	case protocol.Stand:
-		return func() protocol.Event { c.standFor(ctx, e); return protocol.Tick{} }
+		return func() protocol.Event { c.standForElection(ctx, e); return protocol.Tick{} }
 
 	// This node without a session
 	case protocol.AskRoll:
 		return func() protocol.Event {
 			a := c.callRoll(ctx, e.To, e.Promise)
-			if l == nil && a.Node.ID == "" && !e.Promise && len(c.stopped(ctx, []member.Node{e.To})) > 0 {
+			if l == nil && a.Node.ID == "" && !e.Promise && len(c.findStopped(ctx, []member.Node{e.To})) > 0 {
 				c.detector.step(protocol.Stopped{Nodes: []member.Node{e.To}})
 			}
 			return protocol.RollAnswered{Ref: e.Ref, Answer: a}
@@ -224,9 +224,12 @@ func (c *Cluster) carryOut(ctx context.Context, in *instance, l *leadership, e p
 	case protocol.ReadClaim:
 		return func() protocol.Event { return c.readClaim(ctx, l, e) }
 	case protocol.Retire:
-		return func() protocol.Event { c.promise(ctx, c.generation.Load()); return protocol.Done{Ref: e.Ref, OK: true} }
+		return func() protocol.Event {
+			c.retireFrom(ctx, c.generation.Load())
+			return protocol.Done{Ref: e.Ref, OK: true}
+		}
 	case protocol.Follow:
-		return func() protocol.Event { return protocol.Done{Ref: e.Ref, OK: c.follow(ctx, e.Step)} }
+		return func() protocol.Event { return protocol.Done{Ref: e.Ref, OK: c.followGeneration(ctx, e.Step)} }
 	case protocol.Form:
 		return func() protocol.Event { return c.formNext(ctx, e) }
 	case protocol.Hint:
@@ -237,7 +240,7 @@ func (c *Cluster) carryOut(ctx context.Context, in *instance, l *leadership, e p
 		c.decisions.record(e.Action.String(), e.Reason)
 		c.log.WarnContext(ctx, "no session", slog.String("decision", e.Action.String()), slog.String("reason", e.Reason), slog.Duration("for", e.For))
 	case protocol.End:
-		c.end(endError(e))
+		c.endMembership(endError(e))
 	case protocol.Removed:
 		c.session.end()
 		c.markRemoved()
@@ -254,11 +257,13 @@ func (l *leadership) carryOut(ctx context.Context, e protocol.Effect) (answer fu
 	// The sessions of the members
 	case protocol.Commit:
 		result := l.submitEntry(e.Cmd)
-		return func() protocol.Event { return protocol.Committed{Ref: e.Ref, Outcome: l.outcome(ctx, e.Cmd, result())} }
+		return func() protocol.Event {
+			return protocol.Committed{Ref: e.Ref, Outcome: l.commitOutcome(ctx, e.Cmd, result())}
+		}
 	case protocol.Answer:
-		l.answer(e)
+		l.replyToRenewal(e)
 	case protocol.Confirm:
-		l.confirm(e)
+		l.confirmRenewals(e)
 	case protocol.AskFloor:
 		return func() protocol.Event { return l.askFloor(ctx, e) }
 	case protocol.Paused:
@@ -268,17 +273,17 @@ func (l *leadership) carryOut(ctx context.Context, e protocol.Effect) (answer fu
 
 	// The members, the voters and the claim
 	case protocol.Advanced:
-		l.advanced(ctx, e)
+		l.onStatusAdvanced(ctx, e)
 	case protocol.Change:
 		return func() protocol.Event { return protocol.Done{Ref: e.Ref, OK: l.changeVoters(ctx, e.Step)} }
 	case protocol.Changed:
-		l.votersChanged(ctx, stepName(e.Step.Kind), e.Step.Node, nil)
+		l.logVoterChange(ctx, stepName(e.Step.Kind), e.Step.Node, nil)
 	case protocol.Transfer:
-		return func() protocol.Event { return protocol.Done{Ref: e.Ref, OK: l.transferFor(ctx, e)} }
+		return func() protocol.Event { return protocol.Done{Ref: e.Ref, OK: l.executeTransfer(ctx, e)} }
 	case protocol.SwapClaim:
 		return func() protocol.Event { return protocol.Done{Ref: e.Ref, OK: l.swapClaim(ctx, e)} }
 	case protocol.Written:
-		l.claimWritten(e)
+		l.onClaimWritten(e)
 	}
 	return nil
 }

@@ -53,9 +53,9 @@ func OrderKinds() []OrderKind {
 	return []OrderKind{CordonNode, UncordonNode, DrainNode, CordonShard, UncordonShard, LeaveNode, DownNode, MoveShard, PinShard, UnpinShard, Rebalance}
 }
 
-// needs reports whether this kind requires a node and a shard, and whether the
+// requiredFields reports whether this kind requires a node and a shard, and whether the
 // kind is known.
-func (k OrderKind) needs() (node, shard, known bool) {
+func (k OrderKind) requiredFields() (node, shard, known bool) {
 	switch k {
 	case CordonNode, UncordonNode, DrainNode, LeaveNode, DownNode:
 		return true, false, true
@@ -82,7 +82,7 @@ type Order struct {
 
 // Validate checks o and returns all problems as one joined error.
 func (o Order) Validate() error {
-	node, shard, known := o.Kind.needs()
+	node, shard, known := o.Kind.requiredFields()
 	if !known {
 		return fmt.Errorf("order %q is unknown: known are %v", string(o.Kind), OrderKinds())
 	}
@@ -171,28 +171,28 @@ func (c *Cluster) Order(ctx context.Context, o Order) (OrderReport, error) {
 		defer cancel()
 	}
 
-	a := orderAttempt{order: o, wait: 10 * time.Millisecond, last: errNotLeader}
+	a := orderAttempt{order: o, wait: 10 * time.Millisecond, lastErr: errNotLeader}
 	for {
 		reply, sent, err := c.orderOnce(ctx, o)
 		a.sent = a.sent || (sent && !o.DryRun)
 		switch {
 		case err != nil:
-			a.last = err
+			a.lastErr = err
 		case reply.OK:
 			c.awaitIndex(ctx, reply.Index, time.Second) // the caller then sees the effect of its order here
 			return OrderReport{Index: reply.Index, Changes: reply.Changes, Ops: reply.Ops, Reasons: reply.Reasons, Members: reply.Members}, nil
 		case reply.Again:
-			a.last, a.wait, a.sent = errors.New(reply.Refusal), 50*time.Millisecond, true
+			a.lastErr, a.wait, a.sent = errors.New(reply.Refusal), 50*time.Millisecond, true
 		case reply.NotLeader:
 			c.learnLeader(reply.LeaderReply)
-			a.last = errNotLeader
+			a.lastErr = errNotLeader
 		case reply.Final:
 			return OrderReport{}, &OrderError{Order: o, Reason: reply.Refusal}
 		default:
-			a.last = errors.New(reply.Refusal)
+			a.lastErr = errors.New(reply.Refusal)
 		}
 
-		if err := a.pause(ctx, c); err != nil {
+		if err := a.awaitRetry(ctx, c); err != nil {
 			return OrderReport{}, err
 		}
 	}
@@ -208,15 +208,15 @@ func (c *Cluster) awaitIndex(ctx context.Context, index uint64, within time.Dura
 
 // orderAttempt is the state of the retries of one order.
 type orderAttempt struct {
-	order Order
-	wait  time.Duration
-	last  error
-	sent  bool // a leader may have carried it out
+	order   Order
+	wait    time.Duration
+	lastErr error
+	sent    bool // a leader may have carried it out
 }
 
-// pause waits before the next attempt. It returns an error if there should be no
+// awaitRetry waits before the next attempt. It returns an error if there should be no
 // more attempts.
-func (a *orderAttempt) pause(ctx context.Context, c *Cluster) error {
+func (a *orderAttempt) awaitRetry(ctx context.Context, c *Cluster) error {
 	select {
 	case <-time.After(a.wait):
 		a.wait = min(2*a.wait, 200*time.Millisecond)
@@ -225,7 +225,7 @@ func (a *orderAttempt) pause(ctx context.Context, c *Cluster) error {
 		return &OrderError{Order: a.order, Reason: "this node's membership ended: ask another node", MayHaveTakenEffect: a.sent, Err: fmt.Errorf("%w: %w", ErrNotRunning, c.endReason)}
 	case <-ctx.Done():
 		return &OrderError{
-			Order: a.order, Reason: fmt.Sprintf("no leader carried it out in time (last answer: %v)", a.last), MayHaveTakenEffect: a.sent, Err: ctx.Err(),
+			Order: a.order, Reason: fmt.Sprintf("no leader carried it out in time (last answer: %v)", a.lastErr), MayHaveTakenEffect: a.sent, Err: ctx.Err(),
 		}
 	}
 }
@@ -241,7 +241,7 @@ func (c *Cluster) orderOnce(ctx context.Context, o Order) (reply wire.OrderReply
 	actx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	if l := c.leading.Load(); l != nil {
-		reply = l.order(actx, req)
+		reply = l.executeOrder(actx, req)
 		return reply, !reply.OK && !reply.Final, nil
 	}
 

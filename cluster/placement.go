@@ -100,9 +100,9 @@ func (c *Cluster) Cordon() (level placement.Cordon) {
 // lock.
 func (c *Cluster) localInput(t *table.Table, now time.Time) placement.Input {
 	if l := c.leading.Load(); l != nil {
-		return l.input(t, now)
+		return l.placementInput(t, now)
 	}
-	return c.input(t)
+	return c.placementInput(t)
 }
 
 // Explain reports whether a shard is being served. The explanation includes the reason,
@@ -114,8 +114,8 @@ func (c *Cluster) localInput(t *table.Table, now time.Time) placement.Input {
 func (c *Cluster) Explain(key placement.Key) (placement.Explanation, error) {
 	now := time.Now()
 	f := placement.Facts{
-		Policy: c.policy(), Now: now, MoveTimeout: c.cfg.MoveTimeout, Leader: c.replica.Leader().Node.ID,
-		SessionEnd: c.cfg.Timing.sessions().ExpireAfter(),
+		Policy: c.placementPolicy(), Now: now, MoveTimeout: c.cfg.MoveTimeout, Leader: c.replica.Leader().Node.ID,
+		SessionEnd: c.cfg.Timing.sessionTiming().ExpireAfter(),
 	}
 	switch {
 	case c.generation.Load() == 0:

@@ -32,9 +32,9 @@ func (c *Cluster) callRoll(ctx context.Context, n member.Node, promise bool) gen
 func (c *Cluster) sendRoll(ctx context.Context, n member.Node, payload []byte) generation.Answer {
 	actx, cancel := context.WithTimeout(ctx, protocol.RollTimeout)
 	defer cancel()
-	raw, err := c.t.AskAddr(actx, n.Addr, serviceRoll, payload)
+	raw, err := c.transport.AskAddr(actx, n.Addr, serviceRoll, payload)
 	if err != nil {
-		c.missed(n, c.t.Probe(actx, n))
+		c.reportMissedRollCall(n, c.transport.Probe(actx, n))
 		return generation.Answer{}
 	}
 
@@ -44,21 +44,21 @@ func (c *Cluster) sendRoll(ctx context.Context, n member.Node, payload []byte) g
 		return generation.Answer{}
 	}
 	if a.Node.ID != n.ID {
-		c.missed(n, remote.Replaced)
+		c.reportMissedRollCall(n, remote.Replaced)
 		return generation.Answer{}
 	}
-	c.heard(n.ID)
+	c.onContact(n.ID)
 	return a
 }
 
-// missed tells the failure detector why a node has missed a roll call.
-func (c *Cluster) missed(n member.Node, e remote.Evidence) {
+// reportMissedRollCall tells the failure detector why a node has missed a roll call.
+func (c *Cluster) reportMissedRollCall(n member.Node, e remote.Evidence) {
 	p := evidenceOf(0, e)
 	c.detector.step(protocol.Missed{Node: n, Evidence: p.Evidence, Proof: p.Proof})
 }
 
-// stopped asks Config.Evidence which silent nodes have stopped.
-func (c *Cluster) stopped(ctx context.Context, silent []member.Node) []member.NodeID {
+// findStopped asks Config.Evidence which silent nodes have stopped.
+func (c *Cluster) findStopped(ctx context.Context, silent []member.Node) []member.NodeID {
 	if c.cfg.Evidence == nil || len(silent) == 0 {
 		return nil
 	}
@@ -79,12 +79,12 @@ func (c *Cluster) stopped(ctx context.Context, silent []member.Node) []member.No
 func (c *Cluster) rollAnswer(t *table.Table, asker member.NodeID) generation.Answer {
 	h, v := c.replica.Leader(), c.View()
 	in, p := c.instance(), c.promised
-	a := generation.Answer{Node: c.self, Generation: v.Generation, Dead: c.detector.m.Proved(), Leaving: c.leaving.Load()}
+	a := generation.Answer{Node: c.self, Generation: v.Generation, Dead: c.detector.machine.Proved(), Leaving: c.leaving.Load()}
 	switch {
 	case in != nil && in.generation == v.Generation:
 		a.Served, a.Leader, a.Term = c.session.valid(), h.Node, h.Term
 		a.Knows = protocol.Knows(v.Members, asker)
-		a.Log = in.log(t.Index)
+		a.Log = in.logPosition(t.Index)
 	case p != nil && p.in.generation == v.Generation:
 		a.Served = c.session.valid()
 		a.Promised, a.Log = true, p.log
@@ -128,7 +128,7 @@ func (c *Cluster) onRoll(m remote.Message) {
 
 	c.serveAs(m, func(ctx context.Context) ([]byte, error) {
 		c.log.InfoContext(ctx, "asked for a promise", slog.String("by", req.Asker.String()), slog.Uint64("generation", req.Generation))
-		c.promise(ctx, req.Generation)
+		c.retireFrom(ctx, req.Generation)
 		c.checkRecovery()
 		return answer()
 	}, func(wire.LeaderReply) ([]byte, error) { return answer() })

@@ -12,7 +12,7 @@ func TestFollowingCurrentGenerationChangesNothing(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		n := r.form(1)[0]
 		before := n.instance()
-		if !n.follow(t.Context(), generation.Step{Action: generation.Follow, Generation: before.generation}) {
+		if !n.followGeneration(t.Context(), generation.Step{Action: generation.Follow, Generation: before.generation}) {
 			t.Error("the node says that it does not follow its own generation")
 		}
 		if n.instance() != before {

@@ -64,7 +64,7 @@ func TestLiveMemberKeepsItsAddress(t *testing.T) {
 			Cluster: "test", Settings: l.settings(),
 		}
 		req.Member.Types = l.types()
-		got := l.leading.Load().join(r.within(5*time.Second), req)
+		got := l.leading.Load().acceptJoin(r.within(5*time.Second), req)
 		if got.OK || !got.Final || !strings.Contains(got.Refusal, "alive") {
 			t.Errorf("got %+v, want a final refusal: the member is alive", got)
 		}

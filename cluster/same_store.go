@@ -37,8 +37,8 @@ func (p claimPosition) follows(other claimPosition) bool {
 	return p.Generation > other.Generation || p.Version > other.Version
 }
 
-// position reads the position of this node's claim.
-func (c *Cluster) position(ctx context.Context, q claimRequest) claimPosition {
+// readClaimPosition reads the position of this node's claim.
+func (c *Cluster) readClaimPosition(ctx context.Context, q claimRequest) claimPosition {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	row, err := c.cfg.Arbiter.ReadClaim(ctx)
@@ -63,7 +63,7 @@ func (c *Cluster) onClaim(m remote.Message) {
 		if c.cfg.Arbiter == nil || c.generation.Load() == 0 {
 			return unknown(wire.LeaderReply{})
 		}
-		return json.Marshal(c.position(ctx, q))
+		return json.Marshal(c.readClaimPosition(ctx, q))
 	}, unknown)
 }
 
@@ -81,17 +81,17 @@ func (c *Cluster) checkSameStore(ctx context.Context, n member.Node) error {
 // storesDiffer compares the claims once. It returns false if either claim cannot be read.
 func (c *Cluster) storesDiffer(ctx context.Context, n member.Node, q claimRequest) bool {
 	var unknown, theirs claimPosition
-	before := c.position(ctx, q)
+	before := c.readClaimPosition(ctx, q)
 	if before == unknown {
 		return false
 	}
 	asking, cancel := context.WithTimeout(ctx, 2*storeTimeout)
 	defer cancel()
 	request, _ := json.Marshal(q) // cannot fail
-	reply, err := c.t.Ask(asking, n, serviceClaim, request)
+	reply, err := c.transport.Ask(asking, n, serviceClaim, request)
 	if err != nil || json.Unmarshal(reply, &theirs) != nil || theirs == unknown {
 		return false
 	}
-	after := c.position(ctx, q)
+	after := c.readClaimPosition(ctx, q)
 	return after != unknown && (before.follows(theirs) || theirs.follows(after))
 }

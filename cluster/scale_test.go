@@ -95,7 +95,7 @@ func TestThousandMembersFollowFiveVoters(t *testing.T) {
 		}
 		at := func(i int) string { return fmt.Sprintf("10.0.%d.%d:25520", i/250, i%250) }
 		lead := r.bootWithLabel("leader", at(0), change(0))
-		lead.t = countingTransport{lead.t, seen}
+		lead.transport = countingTransport{lead.transport, seen}
 		lead.tr.Handle(serviceRenew, func(m remote.Message) {
 			seen.renewals.Add(1)
 			seen.renewed.Add(int64(len(m.Payload)))

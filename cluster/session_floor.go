@@ -28,7 +28,7 @@ func (l *leadership) requestFloor(ctx context.Context, v member.Node) (reply wir
 	if err != nil {
 		return reply
 	}
-	raw, err := l.c.t.Ask(ctx, v, serviceFloor, payload)
+	raw, err := l.c.transport.Ask(ctx, v, serviceFloor, payload)
 	if err != nil {
 		return reply
 	}

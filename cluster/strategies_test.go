@@ -121,7 +121,7 @@ func TestStrategiesDecideWhichSideSurvives(t *testing.T) {
 				voters := generation.IDs(row.Voters)
 				if tt.size == 2 { // so that the expected winner notices the cut in time
 					r.await(testTimeout, "sessions that end together", func() bool {
-						return nodes[0].session.ends().Sub(nodes[1].session.ends()).Abs() < sbr.ForceDelay*3/5
+						return nodes[0].session.expiry().Sub(nodes[1].session.expiry()).Abs() < sbr.ForceDelay*3/5
 					})
 				}
 

@@ -120,7 +120,7 @@ func (r *rig) goOn(survivors ...*node) (took time.Duration) {
 		}
 		return served(survivors...)
 	})
-	if wait := survivors[0].cfg.Timing.sessions().ExpireAfter(); took < wait {
+	if wait := survivors[0].cfg.Timing.sessionTiming().ExpireAfter(); took < wait {
 		r.t.Errorf("got %v, want at least %v: sessions of the old generation may run", took, wait)
 	}
 	r.awaitBalanced(survivors...)
@@ -334,7 +334,7 @@ func TestSecondSuccessorAlsoWaitsForOldSessions(t *testing.T) {
 		first.kill()
 		last := without(survivors, first)[0]
 		r.await(testTimeout, "the last one serves", func() bool { return r.arbiter.nth(last.View().Generation) == 3 && last.keepsRunning() && served(last) })
-		if took, wait := time.Since(start), last.cfg.Timing.sessions().ExpireAfter(); took < wait {
+		if took, wait := time.Since(start), last.cfg.Timing.sessionTiming().ExpireAfter(); took < wait {
 			t.Errorf("got a session after %v, want at least %v: those of the first generation may still run", took, wait)
 		}
 	})

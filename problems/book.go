@@ -34,7 +34,7 @@ func (b *Book) Update(now time.Time, found []Problem) (news bool) {
 		}
 		if i := before.find(&p); i >= 0 {
 			p.Since, before.taken[i] = before.list[i].Since, true
-		} else if i := slices.IndexFunc(ended, func(have Problem) bool { return have.same(&p) }); i >= 0 {
+		} else if i := slices.IndexFunc(ended, func(have Problem) bool { return have.isSame(&p) }); i >= 0 {
 			p.Since = ended[i].Since
 			ended = slices.Delete(ended, i, i+1)
 		} else {
@@ -42,7 +42,7 @@ func (b *Book) Update(now time.Time, found []Problem) (news bool) {
 				p.Since = now
 			}
 			news = true
-			b.begins(&p)
+			b.logStarted(&p)
 		}
 
 		if p.Ended.IsZero() {
@@ -53,19 +53,19 @@ func (b *Book) Update(now time.Time, found []Problem) (news bool) {
 	}
 
 	b.open = open.list
-	for _, p := range append(before.rest(), ended...) {
+	for _, p := range append(before.untaken(), ended...) {
 		if p.Ended.IsZero() {
 			p.Ended, p.Outcome = now, p.Over
 		}
 		p.Until = time.Time{}
 		b.past = slices.Insert(b.past[:min(len(b.past), maxPast-1)], 0, p)
-		b.ends(&p)
+		b.logResolved(&p)
 		news = true
 	}
 	return news
 }
 
-func (b *Book) begins(p *Problem) {
+func (b *Book) logStarted(p *Problem) {
 	if p.Quiet {
 		return
 	}
@@ -78,7 +78,7 @@ func (b *Book) begins(p *Problem) {
 		slog.String("callers", safe.Callers), slog.String("next", safe.Next), slog.String("do", safe.Do))
 }
 
-func (b *Book) ends(p *Problem) {
+func (b *Book) logResolved(p *Problem) {
 	if p.Quiet {
 		return
 	}

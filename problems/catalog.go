@@ -81,15 +81,15 @@ func New(kind Kind, about, format string, args ...any) Problem {
 	i := slices.IndexFunc(catalog, func(e Entry) bool { return e.Kind == kind })
 	e := &catalog[i]
 	first, id, _ := strings.Cut(about, "/")
-	named := strings.NewReplacer("{about}", about, "{type}", first, "{id}", quoted(id))
+	named := strings.NewReplacer("{about}", about, "{type}", first, "{id}", shellQuote(id))
 	return Problem{
 		Kind: kind, Scope: e.Scope, About: about, Level: e.Level, What: fmt.Sprintf(format, args...),
 		Callers: named.Replace(e.Callers), Next: named.Replace(e.Next), Do: named.Replace(e.Do), Over: named.Replace(e.Over),
 	}
 }
 
-// quoted quotes word for a shell, if necessary.
-func quoted(word string) string {
+// shellQuote quotes word for a shell, if necessary.
+func shellQuote(word string) string {
 	if word != "" && strings.Trim(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.,:/@%+") == "" {
 		return word
 	}

@@ -47,7 +47,7 @@ func (x *index) register(i int) {
 }
 
 // find returns the position of the same problem as p, or -1. It skips taken problems.
-func (x *index) find(p *Problem) int { return x.findFunc(p, p.same) }
+func (x *index) find(p *Problem) int { return x.findFunc(p, p.isSame) }
 
 // findFunc is like find, for a condition that implies the same problem. It prefers an equal subject.
 func (x *index) findFunc(p *Problem, matches func(*Problem) bool) int {
@@ -62,8 +62,8 @@ func (x *index) findFunc(p *Problem, matches func(*Problem) bool) int {
 	return -1
 }
 
-// rest returns the problems that are not taken.
-func (x *index) rest() (out []Problem) {
+// untaken returns the problems that are not taken.
+func (x *index) untaken() (out []Problem) {
 	for i, p := range x.list {
 		if !x.taken[i] {
 			out = append(out, p)

@@ -20,7 +20,7 @@ func TestIndexComparesOnlyCandidates(t *testing.T) {
 
 	for want, p := range map[int]Problem{1500: cart, 0: cart.ForStrangers(), 2000: order, -1: unknown} {
 		compared := 0
-		got := x.findFunc(&p, func(have *Problem) bool { compared++; return p.same(have) })
+		got := x.findFunc(&p, func(have *Problem) bool { compared++; return p.isSame(have) })
 		if got != want || compared > 1 {
 			t.Errorf("%s: got position %d after %d comparisons, want %d after at most one", p.About, got, compared, want)
 		}

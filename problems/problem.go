@@ -83,9 +83,9 @@ type Problem struct {
 	Quiet bool `json:"-"`
 }
 
-// same reports whether p and other are the same problem, even if one has its entity ID redacted.
-func (p *Problem) same(other *Problem) bool {
-	if p.hides() != other.hides() {
+// isSame reports whether p and other are the same problem, even if one has its entity ID redacted.
+func (p *Problem) isSame(other *Problem) bool {
+	if p.isRedacted() != other.isRedacted() {
 		return p.Kind == other.Kind && p.redactedAbout() == other.redactedAbout()
 	}
 	return p.Kind == other.Kind && p.About == other.About
@@ -94,8 +94,8 @@ func (p *Problem) same(other *Problem) bool {
 // hidden replaces a redacted entity ID.
 const hidden = "…"
 
-// hides reports whether the problem's entity ID is redacted.
-func (p *Problem) hides() bool { return strings.HasSuffix(p.About, "/"+hidden) }
+// isRedacted reports whether the problem's entity ID is redacted.
+func (p *Problem) isRedacted() bool { return strings.HasSuffix(p.About, "/"+hidden) }
 
 // redactedAbout returns the field About of the result of ForStrangers.
 func (p *Problem) redactedAbout() string {
@@ -119,7 +119,7 @@ func (p Problem) ForStrangers() Problem {
 	for _, text := range []*string{&p.What, &p.Callers, &p.Next, &p.Do, &p.Outcome} {
 		*text = strings.ReplaceAll(*text, p.About, kind+"/"+hidden)
 	}
-	p.Do = strings.ReplaceAll(p.Do, " "+quoted(id), " "+hidden)
+	p.Do = strings.ReplaceAll(p.Do, " "+shellQuote(id), " "+hidden)
 	p.About = kind + "/" + hidden
 	return p
 }
@@ -239,7 +239,7 @@ func (l List) Merge(other List) List {
 	current, past := newIndex(slices.Clone(l.Problems)), newIndex(slices.Clone(l.Past))
 	for _, p := range other.Problems {
 		if i := current.find(&p); i >= 0 {
-			current.replace(i, current.list[i].with(&p))
+			current.replace(i, current.list[i].mergeWith(&p))
 		} else {
 			current.add(p)
 		}
@@ -247,7 +247,7 @@ func (l List) Merge(other List) List {
 
 	for _, p := range other.Past {
 		if i := past.findFunc(&p, p.overlaps); i >= 0 {
-			past.replace(i, past.list[i].withPast(p))
+			past.replace(i, past.list[i].mergePastWith(p))
 		} else {
 			past.add(p)
 		}
@@ -259,9 +259,9 @@ func (l List) Merge(other List) List {
 	return out
 }
 
-// withPast merges two nodes' reports of one past problem. It prefers the report that is not redacted.
-func (p Problem) withPast(other Problem) Problem {
-	if p.hides() && !other.hides() {
+// mergePastWith merges two nodes' reports of one past problem. It prefers the report that is not redacted.
+func (p Problem) mergePastWith(other Problem) Problem {
+	if p.isRedacted() && !other.isRedacted() {
 		p, other = other, p
 	}
 
@@ -270,16 +270,16 @@ func (p Problem) withPast(other Problem) Problem {
 	}
 	if other.Since.Before(p.Since) {
 		p.Since = other.Since
-		if other.hides() == p.hides() { // the first node that saw it knows why
+		if other.isRedacted() == p.isRedacted() { // the first node that saw it knows why
 			p.What = other.What
 		}
 	}
 	return p
 }
 
-// with merges two nodes' reports of one problem. It prefers the text of the node that logs the
+// mergeWith merges two nodes' reports of one problem. It prefers the text of the node that logs the
 // problem, because that node knows more, and then the more severe report.
-func (p Problem) with(other *Problem) Problem {
+func (p Problem) mergeWith(other *Problem) Problem {
 	since, seen := p.Since, slices.Concat(p.SeenBy, other.SeenBy)
 	if other.Since.Before(since) {
 		since = other.Since
@@ -301,5 +301,5 @@ func (p *Problem) overlaps(other *Problem) bool {
 		}
 		return p.Ended.Add(sameWithin)
 	}
-	return p.same(other) && !p.Since.After(end(other)) && !other.Since.After(end(p))
+	return p.isSame(other) && !p.Since.After(end(other)) && !other.Since.After(end(p))
 }

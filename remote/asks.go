@@ -31,8 +31,8 @@ type AskReply struct {
 	done func([]byte, error)
 }
 
-// add opens an entry for an ask and returns the ask's number.
-func (o *Outbox) add(p Post) uint64 {
+// addAsk opens an entry for an ask and returns the ask's number.
+func (o *Outbox) addAsk(p Post) uint64 {
 	i := o.free
 	if i < 0 {
 		i = int32(len(o.entries))
@@ -57,8 +57,8 @@ func (o *Outbox) add(p Post) uint64 {
 	return uint64(s.gen)<<32 | uint64(i+1)
 }
 
-// find returns the entry of a pending ask, or nil if it has completed.
-func (o *Outbox) find(ask uint64) *askEntry {
+// findAsk returns the entry of a pending ask, or nil if it has completed.
+func (o *Outbox) findAsk(ask uint64) *askEntry {
 	i := int64(ask&0xffffffff) - 1
 	if i < 0 || i >= int64(len(o.entries)) {
 		return nil
@@ -69,8 +69,8 @@ func (o *Outbox) find(ask uint64) *askEntry {
 	return nil
 }
 
-// release frees the entry of an open ask.
-func (o *Outbox) release(ask uint64) {
+// releaseAsk frees the entry of an open ask.
+func (o *Outbox) releaseAsk(ask uint64) {
 	i := int32(ask&0xffffffff) - 1
 	s := &o.entries[i]
 	if s.prev >= 0 {
@@ -99,7 +99,7 @@ func (o *Outbox) Expire(now time.Time) int {
 			s := &o.entries[i]
 			next := s.next
 			if s.due <= to {
-				due = append(due, o.fail(i, &Error{Code: CodeTimeout, Text: "no reply before the deadline"}))
+				due = append(due, o.failAsk(i, &Error{Code: CodeTimeout, Text: "no reply before the deadline"}))
 			}
 			i = next
 		}
@@ -107,13 +107,13 @@ func (o *Outbox) Expire(now time.Time) int {
 
 	o.tick = max(o.tick, to)
 	if len(due) > 0 {
-		o.tidy()
+		o.compactIfSparse()
 		o.signalRoom()
 	}
 
 	open := o.asks
 	o.mu.Unlock()
-	finish(due)
+	notifyFailed(due)
 	return open
 }
 
@@ -123,23 +123,23 @@ func (o *Outbox) LoseSent(text string) {
 	var lost []AskReply
 	for i := range o.entries {
 		if s := &o.entries[i]; s.done != nil && s.sent {
-			lost = append(lost, o.fail(int32(i), &Error{Code: CodeLaneLost, Text: text}))
+			lost = append(lost, o.failAsk(int32(i), &Error{Code: CodeLaneLost, Text: text}))
 		}
 	}
 	o.signalRoom()
 	o.mu.Unlock()
-	finish(lost)
+	notifyFailed(lost)
 }
 
-// finish calls the Done functions of failed asks.
-func finish(failed []AskReply) {
+// notifyFailed calls the Done functions of failed asks.
+func notifyFailed(failed []AskReply) {
 	for _, r := range failed {
 		r.done(nil, r.Err)
 	}
 }
 
-// fail releases entry i and returns how its ask ends: with err when it was sent, otherwise with CodeNotSent.
-func (o *Outbox) fail(i int32, err *Error) AskReply {
+// failAsk releases entry i and returns how its ask ends: with err when it was sent, otherwise with CodeNotSent.
+func (o *Outbox) failAsk(i int32, err *Error) AskReply {
 	s := &o.entries[i]
 	r := AskReply{Err: err, done: s.done}
 	if !s.sent {
@@ -149,8 +149,8 @@ func (o *Outbox) fail(i int32, err *Error) AskReply {
 		err.Code = CodeNotSent
 	}
 	if s.size >= 0 { // still in the queue: give its room back
-		o.count(s.size, -1)
+		o.adjustTotals(s.size, -1)
 	}
-	o.release(uint64(s.gen)<<32 | uint64(i+1))
+	o.releaseAsk(uint64(s.gen)<<32 | uint64(i+1))
 	return r
 }

@@ -26,7 +26,7 @@ func (e *Endpoint) AskAddr(ctx context.Context, addr string, s Service, payload 
 	if l := e.popKept(addr); l != nil {
 		reply, err := l.out.Ask(ctx, s, payload)
 		e.keepLane(addr, l, err)
-		if !unsent(err) || ctx.Err() != nil {
+		if !isNotSent(err) || ctx.Err() != nil {
 			return reply, err
 		} // else another node may run there now
 	}
@@ -43,8 +43,8 @@ func (e *Endpoint) AskAddr(ctx context.Context, addr string, s Service, payload 
 	return reply, err
 }
 
-// unsent reports whether an ask failed before it left this node.
-func unsent(err error) bool {
+// isNotSent reports whether an ask failed before it left this node.
+func isNotSent(err error) bool {
 	failed, ok := errors.AsType[*Error](err)
 	return (ok && failed.Code == CodeNotSent) || errors.Is(err, ErrClosed)
 }

@@ -68,8 +68,8 @@ func (d *Deadlines) expire(now time.Time) int {
 	return open
 }
 
-// kick wakes Run if it sleeps.
-func (d *Deadlines) kick() {
+// wakeIfIdle wakes Run if it sleeps.
+func (d *Deadlines) wakeIfIdle() {
 	if d.idle.Load() && d.idle.CompareAndSwap(true, false) {
 		d.wake.Notify()
 	}

@@ -24,7 +24,7 @@ func (e *Endpoint) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil || e.tls == nil {
 		return c, err
 	}
-	cfg, err := e.tls.client(ctx, addr)
+	cfg, err := e.tls.clientConfig(ctx, addr)
 	if err != nil {
 		_ = c.Close()
 		return nil, err
@@ -69,8 +69,8 @@ func (e *Endpoint) dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	return nil, fmt.Errorf("remote: dial %s: %w", addr, err)
 }
 
-// open dials a node and performs the raw handshake.
-func (e *Endpoint) open(ctx context.Context, addr string, h *remotev1.Hello) (net.Conn, *remotev1.Welcome, error) {
+// dialRaw dials a node and performs the raw handshake.
+func (e *Endpoint) dialRaw(ctx context.Context, addr string, h *remotev1.Hello) (net.Conn, *remotev1.Welcome, error) {
 	ctx, cancel := e.handshakeContext(ctx)
 	defer cancel()
 	c, err := e.dial(ctx, addr)
@@ -93,7 +93,7 @@ func (e *Endpoint) open(ctx context.Context, addr string, h *remotev1.Hello) (ne
 
 // Probe implements [Transport].
 func (e *Endpoint) Probe(ctx context.Context, to member.Node) Evidence {
-	c, w, err := e.open(ctx, to.Addr, e.hello(to.ID, purposeProbe))
+	c, w, err := e.dialRaw(ctx, to.Addr, e.hello(to.ID, purposeProbe))
 	if err != nil {
 		if errors.Is(err, errRefused) && e.awaitDisconnected(ctx, to.ID) {
 			return Refused
@@ -131,12 +131,12 @@ func (e *Endpoint) awaitDisconnected(ctx context.Context, id member.NodeID) bool
 // It returns a [*RefusedError] if that node belongs to another cluster or uses another
 // protocol version.
 func (e *Endpoint) Identify(ctx context.Context, addr string) (Identity, error) {
-	c, w, err := e.open(ctx, addr, e.hello("", purposeProbe))
+	c, w, err := e.dialRaw(ctx, addr, e.hello("", purposeProbe))
 	if err != nil {
 		return Identity{}, fmt.Errorf("remote: identify %s: %w", addr, err)
 	}
 	_ = c.Close()
-	if err := accepted(w, ""); err != nil {
+	if err := checkWelcome(w, ""); err != nil {
 		return Identity{}, fmt.Errorf("remote: identify %s: %w", addr, err)
 	}
 	return Identity{

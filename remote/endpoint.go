@@ -231,8 +231,8 @@ func (e *Endpoint) Forget(id member.NodeID) {
 	}
 }
 
-// connected registers an established connection.
-func (e *Endpoint) connected(with member.Node, generation uint64, watched bool, closeConn func()) *link {
+// registerLink registers an established connection.
+func (e *Endpoint) registerLink(with member.Node, generation uint64, watched bool, closeConn func()) *link {
 	l := &link{with: with, generation: generation, watched: watched, close: closeConn}
 	e.mu.Lock()
 	e.links[l] = struct{}{}
@@ -257,9 +257,9 @@ func (e *Endpoint) isConnected(id member.NodeID) bool {
 	return false
 }
 
-// disconnected removes a connection from the register, once. lost means that this side
+// unregisterLink removes a connection from the register, once. lost means that this side
 // did not close it on purpose.
-func (e *Endpoint) disconnected(l *link, lost bool) {
+func (e *Endpoint) unregisterLink(l *link, lost bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if _, ok := e.links[l]; !ok {
@@ -310,9 +310,9 @@ func (e *Endpoint) spawn(f func()) bool {
 	return true
 }
 
-// start runs a lane as soon as Run has started. It returns false if Run has
+// startLane runs a lane as soon as Run has started. It returns false if Run has
 // stopped.
-func (e *Endpoint) start(l *lane) bool {
+func (e *Endpoint) startLane(l *lane) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
@@ -326,8 +326,8 @@ func (e *Endpoint) start(l *lane) bool {
 	return true
 }
 
-// server returns the gRPC server that carries the lanes.
-func (e *Endpoint) server() *grpc.Server {
+// newGRPCServer returns the gRPC server that carries the lanes.
+func (e *Endpoint) newGRPCServer() *grpc.Server {
 	s := grpc.NewServer(e.serverOptions()...)
 	s.RegisterService(&grpc.ServiceDesc{
 		ServiceName: lanesService,

@@ -18,7 +18,7 @@ func TestGatherWaitsOnlyWhilePacketGrows(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			times := 0
-			gather(func() int {
+			yieldWhileGrowing(func() int {
 				times++
 				return tt.sizes[min(times, len(tt.sizes))-1]
 			})
@@ -46,7 +46,7 @@ func TestOnlyMessagesThatMayGetCompanyWait(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := o.crowded(); got != tt.want {
+		if got := o.expectsMore(); got != tt.want {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
 		}
 	}
@@ -64,8 +64,8 @@ func TestOnlyMessagesThatMayGetCompanyWait(t *testing.T) {
 		{"the next ask", 1, 2, true},
 		{"an ask alone again", 1, 1, false},
 	} {
-		q.expect(tt.asks)
-		if got := q.crowded(); got != tt.want {
+		q.expectReplies(tt.asks)
+		if got := q.expectsMore(); got != tt.want {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
 		}
 		q.open.Add(-tt.answered)

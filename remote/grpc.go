@@ -63,9 +63,9 @@ func (e *Endpoint) serverOptions() []grpc.ServerOption {
 	}
 }
 
-// client returns a gRPC connection over c, which it owns. It never dials, because the
+// newGRPCClient returns a gRPC connection over c, which it owns. It never dials, because the
 // lane itself replaces a broken connection.
-func (e *Endpoint) client(c net.Conn) (*grpc.ClientConn, error) {
+func (e *Endpoint) newGRPCClient(c net.Conn) (*grpc.ClientConn, error) {
 	var used atomic.Bool
 	return grpc.NewClient("passthrough:///"+e.cfg.Cluster,
 		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) {
@@ -93,7 +93,7 @@ func (e *Endpoint) client(c net.Conn) (*grpc.ClientConn, error) {
 
 // greetOverGRPC opens the lane as a gRPC stream.
 func (c *laneConn) greetOverGRPC(ctx context.Context, e *Endpoint, h *remotev1.Hello) (*remotev1.Welcome, error) {
-	cc, err := e.client(c.raw)
+	cc, err := e.newGRPCClient(c.raw)
 	if err != nil {
 		return nil, fmt.Errorf("remote: grpc: %w", err)
 	}

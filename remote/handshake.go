@@ -66,9 +66,9 @@ func (e *Endpoint) checkHello(h *remotev1.Hello) *remotev1.Welcome {
 	case h.GetProtocol() != ProtocolVersion:
 		return refuse(RefusedProtocol, "%s speaks protocol version %d, the caller %d: run versions that share one", e.self, ProtocolVersion, h.GetProtocol())
 	case h.GetCluster() != e.cfg.Cluster:
-		return refuse(RefusedCluster, "%s belongs to cluster %q, the caller to %q: set the same cluster name", e.self, e.cfg.Cluster, clip(h.GetCluster()))
+		return refuse(RefusedCluster, "%s belongs to cluster %q, the caller to %q: set the same cluster name", e.self, e.cfg.Cluster, truncateName(h.GetCluster()))
 	case otherCluster(h.GetClusterId(), w.GetClusterId()):
-		return refuse(RefusedClusterID, "%s belongs to the cluster with the id %s, the caller to one of the same name with the id %s: they were formed apart, so keep them apart, by name or by network", e.self, clip(w.GetClusterId()), clip(h.GetClusterId()))
+		return refuse(RefusedClusterID, "%s belongs to the cluster with the id %s, the caller to one of the same name with the id %s: they were formed apart, so keep them apart, by name or by network", e.self, truncateName(w.GetClusterId()), truncateName(h.GetClusterId()))
 	case h.GetPurpose() == purposeProbe:
 		return w
 	case h.GetFromId() == "" || h.GetFromAddr() == "" || len(h.GetFromId()) > maxName || len(h.GetFromAddr()) > maxName:
@@ -76,7 +76,7 @@ func (e *Endpoint) checkHello(h *remotev1.Hello) *remotev1.Welcome {
 	case h.GetToId() == "":
 		return refuse(RefusedMalformed, "the caller does not name the node it means")
 	case h.GetToId() != string(e.self.ID):
-		return refuse(RefusedNode, "%s runs at %s, not %s", e.self.ID, e.self.Addr, clip(h.GetToId()))
+		return refuse(RefusedNode, "%s runs at %s, not %s", e.self.ID, e.self.Addr, truncateName(h.GetToId()))
 	case generation != 0 && w.GetGeneration() != 0 && generation != w.GetGeneration():
 		return refuse(RefusedGeneration, "%s is in generation %d, the caller in %d", e.self, w.GetGeneration(), generation)
 	case e.closing.Load():
@@ -88,11 +88,11 @@ func (e *Endpoint) checkHello(h *remotev1.Hello) *remotev1.Welcome {
 // otherCluster reports whether two ids belong to different clusters.
 func otherCluster(a, b string) bool { return a != "" && b != "" && a != b }
 
-func clip(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxName)], "?") }
+func truncateName(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxName)], "?") }
 
-// accepted returns an error unless the welcome accepts the connection. want is the
+// checkWelcome returns an error unless the welcome accepts the connection. want is the
 // intended node, "" for any.
-func accepted(w *remotev1.Welcome, want member.NodeID) error {
+func checkWelcome(w *remotev1.Welcome, want member.NodeID) error {
 	switch {
 	case w.GetId() == "":
 		return errors.New("remote: the answer to the hello names no node")
@@ -153,8 +153,8 @@ func readBlock(r io.Reader) ([]byte, error) {
 	return body, err
 }
 
-// answer writes a welcome to a raw connection.
-func answer(c net.Conn, w *remotev1.Welcome) error {
+// writeWelcome writes a welcome to a raw connection.
+func writeWelcome(c net.Conn, w *remotev1.Welcome) error {
 	body, err := proto.Marshal(w)
 	if err != nil {
 		return fmt.Errorf("remote: encode welcome: %w", err)
@@ -172,7 +172,7 @@ func (e *Endpoint) serveRaw(c *acceptedConn) {
 		err = proto.Unmarshal(body, h)
 	}
 	if err != nil {
-		e.garbage(c)
+		e.rejectUnknownProtocol(c)
 		return
 	}
 	if p := h.GetPurpose(); p == purposeLane || p == purposeAsk {
@@ -186,22 +186,22 @@ func (e *Endpoint) serveRaw(c *acceptedConn) {
 	if w.GetRefusal() == "" && h.GetPurpose() != purposeProbe {
 		l = e.listenerOf(name)
 		if !isStream || l == nil {
-			w.Refusal, w.Text = string(RefusedPurpose), fmt.Sprintf("%s accepts no streams for %q", e.self, clip(name))
+			w.Refusal, w.Text = string(RefusedPurpose), fmt.Sprintf("%s accepts no streams for %q", e.self, truncateName(name))
 		} else if !l.reserve() {
-			w.Refusal, w.Text = string(RefusedBusy), fmt.Sprintf("%s does not accept its streams for %q fast enough", e.self, clip(name))
+			w.Refusal, w.Text = string(RefusedBusy), fmt.Sprintf("%s does not accept its streams for %q fast enough", e.self, truncateName(name))
 		}
 	}
 
 	if w.GetRefusal() != "" || l == nil {
-		if err := answer(c, w); err == nil && w.GetRefusal() != "" {
-			e.refused(c, Refusal(w.GetRefusal()), w.GetText())
+		if err := writeWelcome(c, w); err == nil && w.GetRefusal() != "" {
+			e.reportRefusal(c, Refusal(w.GetRefusal()), w.GetText())
 		}
 		_ = c.Close()
 		return
 	}
 
 	s := e.newStream(c, member.Node{ID: member.NodeID(h.GetFromId()), Addr: h.GetFromAddr()}, h.GetGeneration())
-	if err := answer(c, w); err != nil || !c.establish() {
+	if err := writeWelcome(c, w); err != nil || !c.establish() {
 		l.release()
 		_ = s.Close()
 		return

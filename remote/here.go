@@ -37,8 +37,8 @@ type Here struct {
 // packet.
 func (h *Here) Alone() bool { return h.alone }
 
-// offered returns the Here for the next message, nil for none.
-func (h *Here) offered() *Here {
+// forNextMessage returns the Here for the next message, nil for none.
+func (h *Here) forNextMessage() *Here {
 	if h.alone || h.wary == 0 {
 		return h
 	}
@@ -78,7 +78,7 @@ func (h *Here) Run(w Work) (took time.Duration) {
 	h.holds = true
 	turn := r.turn.Load() + 1
 	r.turn.Store(turn)
-	r.watch()
+	r.wakeWatcher()
 	returned := false
 	defer func() {
 		h.lost = !r.turn.CompareAndSwap(turn, turn+1)
@@ -86,7 +86,7 @@ func (h *Here) Run(w Work) (took time.Duration) {
 			took = max(took, hereTick)
 		} else if !returned { // runtime.Goexit ends this goroutine
 			h.lost = true
-			go r.goOn()
+			go r.resume()
 		}
 	}()
 
@@ -130,15 +130,15 @@ func (r *reading) run(h *Here) {
 	}
 }
 
-// goOn continues reading in place of a goroutine that is blocked in a handler's
+// resume continues reading in place of a goroutine that is blocked in a handler's
 // work.
-func (r *reading) goOn() { r.run(&Here{r: r, holds: true, wary: waryFor}) }
+func (r *reading) resume() { r.run(&Here{r: r, holds: true, wary: waryFor}) }
 
-// works reports whether the goroutine works for a handler.
-func (r *reading) works() bool { return r.turn.Load()%2 == 1 }
+// isInHandler reports whether the goroutine works for a handler.
+func (r *reading) isInHandler() bool { return r.turn.Load()%2 == 1 }
 
-// watch makes sure that the watcher is awake.
-func (r *reading) watch() {
+// wakeWatcher makes sure that the watcher is awake.
+func (r *reading) wakeWatcher() {
 	if !r.watched {
 		r.watched = true
 		r.s.watcher.Go(r.takeOver)
@@ -171,7 +171,7 @@ func (r *reading) takeOver() {
 			last = turn
 		case turn%2 == 1:
 			if r.turn.CompareAndSwap(turn, turn+1) {
-				go r.goOn()
+				go r.resume()
 			}
 		default:
 			r.asleep.Store(true)

@@ -163,7 +163,7 @@ func (o *Outbox) Post(p Post) (ask uint64, err error) {
 
 	q := queued{service: p.Service, payload: p.Payload, deadline: p.Deadline, order: p.Order}
 	if p.Done != nil {
-		q.ask = o.add(p)
+		q.ask = o.addAsk(p)
 		if o.since.IsZero() {
 			o.since = time.Now()
 		}
@@ -173,7 +173,7 @@ func (o *Outbox) Post(p Post) (ask uint64, err error) {
 		o.compact()
 	}
 	o.queue = append(o.queue, q)
-	o.count(len(p.Payload), 1)
+	o.adjustTotals(len(p.Payload), 1)
 	many := o.live == sendAtOnce
 	wake := many || (o.live == 1 && !o.answering)
 	if wake && p.Flushes && q.ask != 0 && (many || o.asks == 1) {
@@ -185,7 +185,7 @@ func (o *Outbox) Post(p Post) (ask uint64, err error) {
 		o.wake.Notify()
 	}
 	if p.Done != nil {
-		o.deadlines.kick()
+		o.deadlines.wakeIfIdle()
 	}
 	return q.ask, nil
 }
@@ -207,16 +207,16 @@ func (o *Outbox) Unanswered() time.Duration {
 	return time.Since(o.since)
 }
 
-// waiting returns the number of queued messages.
-func (o *Outbox) waiting() int {
+// queueLen returns the number of queued messages.
+func (o *Outbox) queueLen() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.live
 }
 
-// crowded reports whether to wait for more messages. None follows if a single caller waits for the only
+// expectsMore reports whether to wait for more messages. None follows if a single caller waits for the only
 // ask, and to yield may wake a thread.
-func (o *Outbox) crowded() bool {
+func (o *Outbox) expectsMore() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.live < sendAtOnce && (o.asks > 1 || o.live > o.asks)
@@ -284,12 +284,12 @@ func (o *Outbox) Ask(ctx context.Context, s Service, payload []byte) ([]byte, er
 // CodeNotSent.
 func (o *Outbox) Cancel(ask uint64, cause error) {
 	o.mu.Lock()
-	if o.find(ask) == nil {
+	if o.findAsk(ask) == nil {
 		o.mu.Unlock()
 		return
 	}
-	r := o.fail(int32(ask&0xffffffff)-1, &Error{Code: CodeTimeout, Text: "the caller stopped waiting: " + cause.Error(), Err: cause})
-	o.tidy()
+	r := o.failAsk(int32(ask&0xffffffff)-1, &Error{Code: CodeTimeout, Text: "the caller stopped waiting: " + cause.Error(), Err: cause})
+	o.compactIfSparse()
 	o.signalRoom()
 	o.mu.Unlock()
 	r.done(nil, r.Err)
@@ -327,14 +327,14 @@ func (o *Outbox) takePassing(into []Outgoing, maxBytes int, now time.Time, sendi
 	for i := o.head; i < len(o.queue); i++ {
 		q := &o.queue[i]
 		if q.ask != 0 {
-			s := o.find(q.ask)
+			s := o.findAsk(q.ask)
 			if s == nil { // it has left the queue, or failed there
 				o.drop(i)
 				continue
 			}
 			if !q.deadline.After(now) { // Expire reports it
 				s.size = -1
-				o.count(len(q.payload), -1)
+				o.adjustTotals(len(q.payload), -1)
 				o.drop(i)
 				continue
 			}
@@ -361,30 +361,30 @@ func (o *Outbox) takePassing(into []Outgoing, maxBytes int, now time.Time, sendi
 			break
 		}
 		size += cost
-		into = append(into, o.send(i))
+		into = append(into, o.dequeue(i))
 	}
 
 	o.passed = large >= 0 && size > 0
 	if large >= 0 && size == 0 {
-		into = append(into, o.send(large))
+		into = append(into, o.dequeue(large))
 	}
 	if o.head == len(o.queue) {
 		o.queue, o.head = o.queue[:0], 0
 	}
 
-	o.tidy()
+	o.compactIfSparse()
 	o.signalRoom()
 	return into
 }
 
-// send takes a message out of the queue for sending.
-func (o *Outbox) send(i int) Outgoing {
+// dequeue takes a message out of the queue for sending.
+func (o *Outbox) dequeue(i int) Outgoing {
 	q := &o.queue[i]
 	out := Outgoing{Service: q.service, Payload: q.payload, Ask: q.ask, Deadline: q.deadline, order: q.order}
-	if s := o.find(q.ask); s != nil {
+	if s := o.findAsk(q.ask); s != nil {
 		s.sent, s.size = true, -1
 	}
-	o.count(len(q.payload), -1)
+	o.adjustTotals(len(q.payload), -1)
 	o.drop(i)
 	return out
 }
@@ -397,8 +397,8 @@ func (o *Outbox) drop(i int) {
 	}
 }
 
-// count adds n messages with such a payload to the queue's totals.
-func (o *Outbox) count(payload, n int) {
+// adjustTotals adds n messages with such a payload to the queue's totals.
+func (o *Outbox) adjustTotals(payload, n int) {
 	o.live += n
 	if isLarge(payload) {
 		o.large += n * payload
@@ -414,9 +414,9 @@ func (o *Outbox) Complete(replies []AskReply) {
 	for i := range replies {
 		r := &replies[i]
 		r.done = nil
-		if s := o.find(r.Ask); s != nil && s.sent {
+		if s := o.findAsk(r.Ask); s != nil && s.sent {
 			r.done = s.done
-			o.release(r.Ask)
+			o.releaseAsk(r.Ask)
 		}
 	}
 
@@ -469,14 +469,14 @@ func (o *Outbox) Close(text string) (tells int) {
 	var lost []AskReply
 	for i := range o.entries {
 		if o.entries[i].done != nil {
-			lost = append(lost, o.fail(int32(i), &Error{Code: CodeLaneLost, Text: text, Err: ErrClosed}))
+			lost = append(lost, o.failAsk(int32(i), &Error{Code: CodeLaneLost, Text: text, Err: ErrClosed}))
 		}
 	}
 
 	o.queue, o.head, o.live, o.small, o.large = nil, 0, 0, 0, 0
 	o.mu.Unlock()
 	o.deadlines.remove(o)
-	finish(lost)
+	notifyFailed(lost)
 	return tells
 }
 
@@ -509,9 +509,9 @@ func (o *Outbox) signalRoom() {
 	}
 }
 
-// tidy drops the messages of completed asks once they outnumber the others, so
+// compactIfSparse drops the messages of completed asks once they outnumber the others, so
 // that a disconnected lane's queue does not grow as asks time out.
-func (o *Outbox) tidy() {
+func (o *Outbox) compactIfSparse() {
 	if len(o.queue)-o.head > 2*o.live+64 {
 		o.compact()
 	}
@@ -521,7 +521,7 @@ func (o *Outbox) tidy() {
 func (o *Outbox) compact() {
 	n := 0
 	for _, q := range o.queue[o.head:] {
-		if q.ask != 0 && o.find(q.ask) == nil {
+		if q.ask != 0 && o.findAsk(q.ask) == nil {
 			continue
 		}
 		o.queue[n] = q

@@ -21,9 +21,9 @@ func (e *Endpoint) DialStream(ctx context.Context, to member.Node, purpose strin
 	if e.closing.Load() {
 		return nil, ErrNotRunning
 	}
-	c, w, err := e.open(ctx, to.Addr, e.hello(to.ID, purposeStream+purpose))
+	c, w, err := e.dialRaw(ctx, to.Addr, e.hello(to.ID, purposeStream+purpose))
 	if err == nil {
-		if err = accepted(w, to.ID); err != nil {
+		if err = checkWelcome(w, to.ID); err != nil {
 			_ = c.Close()
 		}
 	}
@@ -62,7 +62,7 @@ type stream struct {
 
 func (e *Endpoint) newStream(c net.Conn, with member.Node, generation uint64) *stream {
 	s := &stream{Conn: c, e: e}
-	s.link = e.connected(with, generation, false, func() { _ = c.Close() })
+	s.link = e.registerLink(with, generation, false, func() { _ = c.Close() })
 	return s
 }
 
@@ -70,7 +70,7 @@ func (e *Endpoint) newStream(c net.Conn, with member.Node, generation uint64) *s
 func (s *stream) Read(p []byte) (int, error) {
 	n, err := s.Conn.Read(p)
 	if err != nil {
-		s.failed(err)
+		s.onError(err)
 	}
 	return n, err
 }
@@ -79,7 +79,7 @@ func (s *stream) Read(p []byte) (int, error) {
 func (s *stream) Write(p []byte) (int, error) {
 	n, err := s.Conn.Write(p)
 	if err != nil {
-		s.failed(err)
+		s.onError(err)
 	}
 	return n, err
 }
@@ -87,16 +87,16 @@ func (s *stream) Write(p []byte) (int, error) {
 // Close implements [net.Conn].
 func (s *stream) Close() error {
 	s.closed.Store(true)
-	s.e.disconnected(s.link, false)
+	s.e.unregisterLink(s.link, false)
 	return s.Conn.Close()
 }
 
-// failed reports the other node as lost, unless this side closed the stream.
-func (s *stream) failed(err error) {
+// onError reports the other node as lost, unless this side closed the stream.
+func (s *stream) onError(err error) {
 	if errors.Is(err, os.ErrDeadlineExceeded) || s.closed.Load() {
 		return
 	}
-	s.once.Do(func() { s.e.disconnected(s.link, true) })
+	s.once.Do(func() { s.e.unregisterLink(s.link, true) })
 }
 
 // streamListener implements [net.Listener] for the streams of one purpose.

@@ -17,7 +17,7 @@ func newTestReplies(b Bounds, inParts bool) *replyQueue {
 func drain(t *testing.T, q *replyQueue) (asks []uint64) {
 	t.Helper()
 	in := &packetIn{limit: 32 << 20}
-	for p := q.next(0); p != nil; p = q.next(0) {
+	for p := q.nextPacket(0); p != nil; p = q.nextPacket(0) {
 		if err := in.decode(p.data.Materialize()); err != nil {
 			t.Fatal(err)
 		}

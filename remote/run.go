@@ -33,11 +33,11 @@ func (e *Endpoint) Run(ctx context.Context) error {
 	e.mu.Unlock()
 
 	failed := make(chan error, 1)
-	server := e.server() //nolint:contextcheck // each stream that it serves brings its own
+	server := e.newGRPCServer() //nolint:contextcheck // each stream that it serves brings its own
 	e.spawn(func() { e.deadlines.Run(work) })
 	e.spawn(func() { e.serveHTTP2(server) })
 	for _, l := range waiting {
-		e.start(l)
+		e.startLane(l)
 	}
 
 	var accepting sync.WaitGroup
@@ -80,7 +80,7 @@ func (e *Endpoint) Run(ctx context.Context) error {
 	stop()
 	for _, l := range links {
 		l.close()
-		e.disconnected(l, false)
+		e.unregisterLink(l, false)
 	}
 
 	for _, c := range accepted {
@@ -118,7 +118,7 @@ func (e *Endpoint) admit(c net.Conn) {
 	select {
 	case e.conns <- struct{}{}:
 	default:
-		e.overload(c)
+		e.rejectOverLimit(c)
 		return
 	}
 
@@ -126,7 +126,7 @@ func (e *Endpoint) admit(c net.Conn) {
 	case e.handshakes <- struct{}{}:
 	default:
 		<-e.conns
-		e.overload(c)
+		e.rejectOverLimit(c)
 		return
 	}
 
@@ -140,7 +140,7 @@ func (e *Endpoint) admit(c net.Conn) {
 	}
 }
 
-func (e *Endpoint) overload(c net.Conn) {
+func (e *Endpoint) rejectOverLimit(c net.Conn) {
 	e.log.Warn("connection closed: too many are open or in their handshake", slog.String("remote_addr", c.RemoteAddr().String()))
 	if f := e.cfg.Events.Overload; f != nil {
 		f(c.RemoteAddr().String())
@@ -148,8 +148,8 @@ func (e *Endpoint) overload(c net.Conn) {
 	_ = c.Close()
 }
 
-// garbage closes a connection that uses no known protocol.
-func (e *Endpoint) garbage(c *acceptedConn) {
+// rejectUnknownProtocol closes a connection that uses no known protocol.
+func (e *Endpoint) rejectUnknownProtocol(c *acceptedConn) {
 	if c.closed.Load() && e.closing.Load() {
 		return
 	}
@@ -160,8 +160,8 @@ func (e *Endpoint) garbage(c *acceptedConn) {
 	_ = c.Close()
 }
 
-// refused reports a connection that this node refused.
-func (e *Endpoint) refused(c net.Conn, why Refusal, text string) {
+// reportRefusal reports a connection that this node refused.
+func (e *Endpoint) reportRefusal(c net.Conn, why Refusal, text string) {
 	e.log.Info("connection refused", slog.String("remote_addr", c.RemoteAddr().String()), slog.String("reason", string(why)), slog.String("text", text))
 	if f := e.cfg.Events.HelloRefused; f != nil {
 		f(c.RemoteAddr().String(), why)
@@ -191,14 +191,14 @@ func (c *acceptedConn) serve() {
 		c.e.mu.Unlock()
 		if err := secure.Handshake(); err != nil { //nolint:noctx // its timer and Close end it
 			c.e.log.Debug("tls handshake failed", slog.String("remote_addr", c.raw.RemoteAddr().String()), slog.Any("error", err))
-			c.e.garbage(c)
+			c.e.rejectUnknownProtocol(c)
 			return
 		}
 	}
 
 	head := make([]byte, len(magic))
 	if _, err := io.ReadFull(c.Conn, head); err != nil {
-		c.e.garbage(c)
+		c.e.rejectUnknownProtocol(c)
 		return
 	}
 
@@ -211,7 +211,7 @@ func (c *acceptedConn) serve() {
 			_ = c.Close()
 		}
 	default:
-		c.e.garbage(c)
+		c.e.rejectUnknownProtocol(c)
 	}
 }
 
@@ -241,7 +241,7 @@ func (c *acceptedConn) establish() bool {
 
 func (c *acceptedConn) expire() {
 	if !c.established.Load() {
-		c.e.garbage(c)
+		c.e.rejectUnknownProtocol(c)
 	}
 }
 

@@ -50,7 +50,7 @@ func (e *Endpoint) serveLane(g grpc.ServerStream) error {
 	}
 	in := new(packetIn)
 	if err := in.receive(g); err != nil { // bounded by the handshake's timer
-		e.garbage(conn)
+		e.rejectUnknownProtocol(conn)
 		return err
 	}
 
@@ -61,7 +61,7 @@ func (e *Endpoint) serveLane(g grpc.ServerStream) error {
 	}
 
 	if w.GetRefusal() != "" {
-		e.refused(conn, Refusal(w.GetRefusal()), w.GetText())
+		e.reportRefusal(conn, Refusal(w.GetRefusal()), w.GetText())
 		if err := g.SendMsg(out); err != nil {
 			return err
 		}
@@ -99,13 +99,13 @@ func (e *Endpoint) serveDirect(c *acceptedConn, h *remotev1.Hello) {
 	defer p.stop()
 	s, w := e.greetLane(ctx, p, c, h)
 	if w.GetRefusal() != "" {
-		if answer(c, w) == nil {
-			e.refused(c, Refusal(w.GetRefusal()), w.GetText())
+		if writeWelcome(c, w) == nil {
+			e.reportRefusal(c, Refusal(w.GetRefusal()), w.GetText())
 		}
 		return
 	}
 	defer e.endLane(s)
-	if answer(c, w) == nil && c.establish() {
+	if writeWelcome(c, w) == nil && c.establish() {
 		_ = s.serve(h.GetGeneration()) // it has logged why it ended
 	}
 }
@@ -119,7 +119,7 @@ func (e *Endpoint) greetLane(ctx context.Context, p packetStream, conn *accepted
 		return nil, w
 	}
 	if to := h.GetPurpose(); (to != purposeLane && to != purposeAsk) || h.GetClass() > uint32(Data) {
-		w.Refusal, w.Text = string(RefusedMalformed), fmt.Sprintf("no lane has purpose %q and class %d", clip(to), h.GetClass())
+		w.Refusal, w.Text = string(RefusedMalformed), fmt.Sprintf("no lane has purpose %q and class %d", truncateName(to), h.GetClass())
 		return nil, w
 	}
 
@@ -137,21 +137,21 @@ func (e *Endpoint) greetLane(ctx context.Context, p packetStream, conn *accepted
 	k := laneKey{s.from.ID, s.class}
 	for {
 		e.mu.Lock()
-		before := e.incoming[k]
-		if before == nil {
+		previous := e.incoming[k]
+		if previous == nil {
 			e.incoming[k] = s
 			e.mu.Unlock()
 			return s, w
 		}
 		e.mu.Unlock()
-		if before.attempt >= s.attempt {
+		if previous.attempt >= s.attempt {
 			w.Refusal, w.Text = string(RefusedBusy), "a newer connection of this lane exists"
 			return nil, w
 		}
 
-		_ = before.conn.Close()
+		_ = previous.conn.Close()
 		select {
-		case <-before.ended:
+		case <-previous.ended:
 		case <-ctx.Done():
 			w.Refusal, w.Text = string(RefusedBusy), "the caller went away"
 			return nil, w
@@ -174,21 +174,21 @@ func (e *Endpoint) endLane(s *laneStream) {
 
 // serve passes messages to their handlers until the connection ends.
 func (s *laneStream) serve(generation uint64) error {
-	link := s.e.connected(s.from, generation, true, func() { _ = s.conn.Close() })
+	link := s.e.registerLink(s.from, generation, true, func() { _ = s.conn.Close() })
 	s.ack = time.NewTimer(time.Hour)
 	s.ack.Stop()
 	r := newReading(s)
-	s.replies.sendNow, s.replies.held = s.sendNow, r.works
+	s.replies.sendNow, s.replies.held = s.sendNow, r.isInHandler
 	var late *time.Timer
 	r.finish = func(err error) {
-		s.e.disconnected(link, err != nil)
+		s.e.unregisterLink(link, err != nil)
 		s.replies.close()
 		s.ack.Stop()
 		// The writer may be stuck behind a dialer that does not read.
 		late = time.AfterFunc(closeTimeout, func() { _ = s.conn.Close() })
 	}
 	go r.run(&Here{r: r}) // not this goroutine, because a handler may keep it
-	s.write()
+	s.writeLoop()
 	<-r.ended
 	s.watcher.Wait()
 	late.Stop()
@@ -213,7 +213,7 @@ func (s *laneStream) read(r *reading, h *Here) error {
 			s.e.log.Warn("lane closed, a packet was malformed", slog.String("node", s.from.String()), slog.Any("error", in.malformed))
 			return status.Error(codes.InvalidArgument, in.malformed.Error())
 		}
-		s.replies.expect(in.asks)
+		s.replies.expectReplies(in.asks)
 		r.next, r.repliers = 0, make([]replier, len(in.frames)) // one allocation for the packet
 	}
 }
@@ -228,7 +228,7 @@ func (s *laneStream) handlePacket(r *reading, h *Here) {
 	for r.next < count {
 		f, replier := &r.in.frames[r.next], &r.repliers[r.next]
 		r.next++
-		s.receive(handlers, f, r.in.at, replier, h.offered())
+		s.receive(handlers, f, r.in.at, replier, h.forNextMessage())
 		if h.lost {
 			return
 		}
@@ -264,19 +264,19 @@ func (s *laneStream) receive(handlers map[Service]Handler, f *receivedFrame, now
 	case f.malformed != nil:
 		m.Reply(nil, &Error{Code: CodeMalformed, Text: f.malformed.Error()})
 	case h != nil:
-		s.handle(h, m, f.service)
+		s.callHandler(h, m, f.service)
 	case m.Reply != nil:
-		m.Reply(nil, &Error{Code: CodeNoService, Text: fmt.Sprintf("%s has no service %q", s.e.self, clip(string(f.service)))})
+		m.Reply(nil, &Error{Code: CodeNoService, Text: fmt.Sprintf("%s has no service %q", s.e.self, truncateName(string(f.service)))})
 	default:
-		s.e.log.Debug("tell for an unknown service dropped", slog.String("node", s.from.String()), slog.String("service", clip(string(f.service))))
+		s.e.log.Debug("tell for an unknown service dropped", slog.String("node", s.from.String()), slog.String("service", truncateName(string(f.service))))
 	}
 }
 
 // maxRemaining caps a received deadline so that it fits in a Duration.
 const maxRemaining = uint64(24 * time.Hour / time.Microsecond)
 
-// handle calls a handler. A panic in it fails the message, not the process.
-func (s *laneStream) handle(h Handler, m Message, service []byte) {
+// callHandler calls a handler. A panic in it fails the message, not the process.
+func (s *laneStream) callHandler(h Handler, m Message, service []byte) {
 	defer func() {
 		if r := recover(); r != nil {
 			s.e.log.Error("handler panicked", slog.String("service", string(service)), slog.String("node", s.from.String()),
@@ -323,21 +323,21 @@ func (r *replier) reply(payload []byte, err error) {
 
 func errorFrame(ask uint64, err error) frame {
 	coded := AsError(err)
-	return frame{ask: ask, code: clip(string(coded.Code)), text: strings.ToValidUTF8(coded.Text[:min(len(coded.Text), maxText)], "?")}
+	return frame{ask: ask, code: truncateName(string(coded.Code)), text: strings.ToValidUTF8(coded.Text[:min(len(coded.Text), maxText)], "?")}
 }
 
 // maxText limits the text of an error on the wire.
 const maxText = 4 << 10
 
-// write sends replies until the queue closes.
-func (s *laneStream) write() {
+// writeLoop sends replies until the queue closes.
+func (s *laneStream) writeLoop() {
 	acknowledges := false
 	for {
-		if s.replies.crowded() {
-			gather(s.replies.len) // wait for goroutines that are about to reply: fewer, larger packets
+		if s.replies.expectsMore() {
+			yieldWhileGrowing(s.replies.len) // wait for goroutines that are about to reply: fewer, larger packets
 		}
 		s.sending.Lock()
-		packet := s.next(acknowledges)
+		packet := s.nextPacket(acknowledges)
 		acknowledges = false
 		var err error
 		if packet != nil {
@@ -362,11 +362,11 @@ func (s *laneStream) write() {
 	}
 }
 
-// next returns the next packet with replies, nil when none wait. If acknowledges is set, it may have none. The
+// nextPacket returns the next packet with replies, nil when none wait. If acknowledges is set, it may have none. The
 // caller has locked sending.
-func (s *laneStream) next(acknowledges bool) *packetOut {
+func (s *laneStream) nextPacket(acknowledges bool) *packetOut {
 	handled := s.handled.Load()
-	packet := s.replies.next(handled)
+	packet := s.replies.nextPacket(handled)
 	if packet == nil && acknowledges && handled != s.acked {
 		packet = s.e.buffers.encode(nil, handled)
 	}
@@ -383,10 +383,10 @@ func (s *laneStream) sendNow() bool {
 		return false
 	}
 	defer s.sending.Unlock()
-	if !p.free() {
+	if !p.tryLockSend() {
 		return false
 	}
-	if p.sendNow(s.next(false)) != nil {
+	if p.sendNow(s.nextPacket(false)) != nil {
 		s.replies.close()
 	}
 	return s.replies.len() == 0

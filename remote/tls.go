@@ -45,12 +45,12 @@ func (t TLS) load(log *slog.Logger) (*secured, error) {
 	if s.roots, err = reload.Bundle(log, t.CAFile); err != nil {
 		return nil, fmt.Errorf("remote: TLS.CAFile: %w", err)
 	}
-	s.accepts = s.server()
+	s.accepts = s.serverConfig()
 	return s, nil
 }
 
-// server returns the configuration for accepted connections.
-func (s *secured) server() *tls.Config {
+// serverConfig returns the configuration for accepted connections.
+func (s *secured) serverConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		// Each connection gets its own configuration, because the roots of an existing
@@ -71,8 +71,8 @@ func (s *secured) server() *tls.Config {
 	}
 }
 
-// client returns the configuration for a connection to addr.
-func (s *secured) client(ctx context.Context, addr string) (*tls.Config, error) {
+// clientConfig returns the configuration for a connection to addr.
+func (s *secured) clientConfig(ctx context.Context, addr string) (*tls.Config, error) {
 	cfg := s.dials
 	if cfg == nil {
 		pair := s.pair.Current(ctx)

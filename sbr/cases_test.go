@@ -320,8 +320,8 @@ func TestMemberSetCases(t *testing.T) {
 			}
 			for _, q := range c.Queries {
 				n := counting{possiblyUp: q.Up, certainlyStaying: q.Exiting}
-				here, there := pv.split(n)
-				got := map[string][]Member{"members": pv.counted(n), "reachable": here, "unreachable": there}[q.Query]
+				here, there := pv.splitBySide(n)
+				got := map[string][]Member{"members": pv.countedMembers(n), "reachable": here, "unreachable": there}[q.Query]
 				if !slices.Equal(namesOf(got), sortedNames(q.Result)) {
 					t.Errorf("%s, possibly up %v, without leaving %v: got %v, want %v", q.Query, q.Up, q.Exiting, namesOf(got), q.Result)
 				}
@@ -329,7 +329,7 @@ func TestMemberSetCases(t *testing.T) {
 
 			var young []Member
 			for _, m := range pv.members {
-				if joining(m) {
+				if isJoining(m) {
 					young = append(young, m)
 				}
 			}

@@ -14,11 +14,11 @@ type links struct {
 	seen map[member.NodeID]bool
 }
 
-func (l links) any(id member.NodeID) bool { return l.cycle[id] || l.seen[id] }
-func (l links) found() bool               { return len(l.cycle)+len(l.seen) > 0 }
+func (l links) includes(id member.NodeID) bool { return l.cycle[id] || l.seen[id] }
+func (l links) found() bool                    { return len(l.cycle)+len(l.seen) > 0 }
 
-// indirect returns the indirectly connected members.
-func (pv *preparedView) indirect() links {
+// indirectlyConnected returns the indirectly connected members.
+func (pv *preparedView) indirectlyConnected() links {
 	observers, subjects := make(map[member.NodeID]bool), make(map[member.NodeID]bool)
 	for _, r := range pv.records {
 		observers[r.Observer], subjects[r.Subject] = true, true
@@ -45,7 +45,7 @@ func (pv *preparedView) indirect() links {
 func (pv *preparedView) withoutBrokenLinks(s Strategy, ic links) (down map[member.NodeID]bool, why string, err error) {
 	left := false
 	for id := range pv.unreachable {
-		left = left || !ic.any(id)
+		left = left || !ic.includes(id)
 	}
 	if !left {
 		return nil, "", nil
@@ -63,7 +63,7 @@ func (pv *preparedView) withoutBrokenLinks(s Strategy, ic links) (down map[membe
 		}
 	}
 
-	again := pv.with(records)
+	again := pv.withObservations(records)
 	p := s.propose(again)
 	if p.action == DownIndirect {
 		return nil, "", errDoubleIndirect

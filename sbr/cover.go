@@ -27,7 +27,7 @@ const coverSteps = 1 << 14
 func Cover(v View, keep []member.NodeID) Decision {
 	pv := prepareWith(v, "", compareAddress)
 	g := newPairs(pv, keep)
-	cover, exact := g.smallest()
+	cover, exact := g.smallestCover()
 	down := make(map[member.NodeID]bool, len(cover))
 	for _, id := range cover {
 		down[id] = true
@@ -147,10 +147,10 @@ func (g *pairs) restore(i int, was []int) {
 	}
 }
 
-// smallest returns the smallest cover. If the search would take too long, it returns a
+// smallestCover returns the smallest cover. If the search would take too long, it returns a
 // good one, which greedily takes the node with the most edges.
-func (g *pairs) smallest() (cover []member.NodeID, exact bool) {
-	best := g.greedy()
+func (g *pairs) smallestCover() (cover []member.NodeID, exact bool) {
+	best := g.greedyCover()
 	g.search(nil, &best)
 	for _, i := range append(best, g.forced...) {
 		cover = append(cover, g.nodes[i])
@@ -158,8 +158,8 @@ func (g *pairs) smallest() (cover []member.NodeID, exact bool) {
 	return cover, g.steps < coverSteps
 }
 
-// busiest returns the node with the most edges, the youngest among equals.
-func (g *pairs) busiest() (node, degree int) {
+// busiestNode returns the node with the most edges, the youngest among equals.
+func (g *pairs) busiestNode() (node, degree int) {
 	for i := range g.nodes {
 		if len(g.edges[i]) > degree {
 			node, degree = i, len(g.edges[i])
@@ -168,14 +168,14 @@ func (g *pairs) busiest() (node, degree int) {
 	return node, degree
 }
 
-func (g *pairs) greedy() (cover []int) {
+func (g *pairs) greedyCover() (cover []int) {
 	type removed struct {
 		node int
 		was  []int
 	}
 	var undo []removed
 	for {
-		i, degree := g.busiest()
+		i, degree := g.busiestNode()
 		if degree == 0 {
 			break
 		}
@@ -196,7 +196,7 @@ func (g *pairs) search(taken []int, best *[]int) {
 	if g.steps >= coverSteps {
 		return
 	}
-	i, degree := g.busiest()
+	i, degree := g.busiestNode()
 	if degree == 0 {
 		if len(taken) < len(*best) {
 			*best = slices.Clone(taken)

@@ -141,15 +141,15 @@ const shown = 12
 // String returns a one-line description of both sides, the rule and the strategy.
 func (r Reason) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: here %s, there %s", r.Strategy, listed(r.Here), listed(r.There))
+	fmt.Fprintf(&b, "%s: here %s, there %s", r.Strategy, formatAddresses(r.Here), formatAddresses(r.There))
 	if len(r.Aside) > 0 {
-		fmt.Fprintf(&b, ", not counted %s", listed(r.Aside))
+		fmt.Fprintf(&b, ", not counted %s", formatAddresses(r.Aside))
 	}
 	fmt.Fprintf(&b, "; %s", r.Words)
 	return b.String()
 }
 
-func listed(addresses []string) string {
+func formatAddresses(addresses []string) string {
 	if len(addresses) == 0 {
 		return "none"
 	}
@@ -256,16 +256,16 @@ func (pv *preparedView) nodesToDown(s Strategy, a Action) (down map[member.NodeI
 	case DownSelf:
 		goes = func(id member.NodeID) bool { return id == pv.self }
 	case ReverseDownIndirect:
-		ic := pv.indirect()
-		goes = func(id member.NodeID) bool { return ic.any(id) || !pv.unreachable[id] }
+		ic := pv.indirectlyConnected()
+		goes = func(id member.NodeID) bool { return ic.includes(id) || !pv.unreachable[id] }
 	case DownIndirect:
-		ic := pv.indirect()
+		ic := pv.indirectlyConnected()
 		more, words, err := pv.withoutBrokenLinks(s, ic)
 		if err != nil {
 			return nil, "", err
 		}
 		why = words
-		goes = func(id member.NodeID) bool { return ic.any(id) || more[id] }
+		goes = func(id member.NodeID) bool { return ic.includes(id) || more[id] }
 	}
 
 	down = make(map[member.NodeID]bool)

@@ -15,13 +15,13 @@ func (DownAll) Validate() error { return nil }
 // Parameters implements [Strategy]; there are none.
 func (DownAll) Parameters() map[string]string { return map[string]string{} }
 
-func (DownAll) counts() (role string, order func(a, b Member) int) { return "", compareAddress }
+func (DownAll) countingRule() (role string, order func(a, b Member) int) { return "", compareAddress }
 
 func (DownAll) propose(*preparedView) proposal {
 	return proposal{action: DownEverybody, rule: RuleDownAll, explanation: "a member is unreachable: all members are downed"}
 }
 
-func (s DownAll) onVoters(c *count) preference {
+func (s DownAll) voterPreference(c *count) preference {
 	p := s.propose(c.view)
 	return preference{stop: true, rule: p.rule, explanation: p.explanation}
 }

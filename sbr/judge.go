@@ -146,7 +146,7 @@ func Judge(s Strategy, side Side) Judgement {
 
 	var p preference
 	if len(c.view.unreachable) > 0 {
-		p = s.onVoters(c)
+		p = s.voterPreference(c)
 	}
 	switch {
 	case p.stop:
@@ -156,7 +156,7 @@ func Judge(s Strategy, side Side) Judgement {
 	case side.Quorum:
 		return c.judgement(Continue, RuleVoterQuorum, fmt.Sprintf("this side has the majority of %d voters and keeps running", len(side.Voters)))
 	}
-	return c.withoutQuorum(p)
+	return c.judgeWithoutQuorum(p)
 }
 
 // count is a side prepared for a judgement.
@@ -189,7 +189,7 @@ func newCount(s Strategy, side Side) *count {
 	}
 
 	c.view = prepare(v, s)
-	c.here, c.there = c.view.split(counting{})
+	c.here, c.there = c.view.splitBySide(counting{})
 	return c
 }
 
@@ -205,13 +205,13 @@ func (c *count) judgement(v Verdict, rule Rule, words string) Judgement {
 	return j
 }
 
-// withoutQuorum judges a side without a quorum that the strategy does not stop.
-func (c *count) withoutQuorum(p preference) Judgement {
+// judgeWithoutQuorum judges a side without a quorum that the strategy does not stop.
+func (c *count) judgeWithoutQuorum(p preference) Judgement {
 	if len(c.side.Voters) == 0 {
 		return c.judgement(Stop, RuleRegisteredNone, "no voters are registered, so another side may be running: this side stops")
 	}
 	lossy := false
-	for _, voters := range c.registered() {
+	for _, voters := range c.voterSets() {
 		here, left := c.countVoters(voters)
 		if quorum := len(voters)/2 + 1; left >= quorum && !c.side.Abdicated && !c.side.Lapsed {
 			return c.judgement(Stop, RuleOtherQuorum, fmt.Sprintf(
@@ -232,7 +232,7 @@ func (c *count) withoutQuorum(p preference) Judgement {
 	case lossy && !c.side.AllowLossy:
 		return c.judgement(Stop, RuleLossy, have+", but fewer than half may miss the last commits, which a member does not allow: this side stops")
 	case !c.side.Store:
-		return c.withoutStore(have)
+		return c.judgeWithoutStore(have)
 	}
 
 	j := c.judgement(MayForce, RuleHalf, have+": it keeps running if it wins the next generation")
@@ -240,7 +240,7 @@ func (c *count) withoutQuorum(p preference) Judgement {
 		j.Lossy, j.Reason.Rule = true, RuleLossy
 		j.Reason.Words += ", which may lose the last commits"
 	}
-	if !c.contested() {
+	if !c.isContested() {
 		return j
 	}
 
@@ -254,9 +254,9 @@ func (c *count) withoutQuorum(p preference) Judgement {
 	return j
 }
 
-// contested reports whether voters on other sides may be alive and claim as well.
-func (c *count) contested() bool {
-	for _, voters := range c.registered() {
+// isContested reports whether voters on other sides may be alive and claim as well.
+func (c *count) isContested() bool {
+	for _, voters := range c.voterSets() {
 		if _, left := c.countVoters(voters); left > 0 {
 			return true
 		}
@@ -264,10 +264,10 @@ func (c *count) contested() bool {
 	return false
 }
 
-// withoutStore judges a lossless claim without a claim row. This side must be the
+// judgeWithoutStore judges a lossless claim without a claim row. This side must be the
 // preferred one, and the others must be proved dead.
-func (c *count) withoutStore(have string) Judgement {
-	if c.contested() {
+func (c *count) judgeWithoutStore(have string) Judgement {
+	if c.isContested() {
 		return c.judgement(Stop, RuleNoStore, have+", but without a store to claim a generation in, voters elsewhere must be proved dead: this side stops")
 	}
 	if low, ok := c.lowestVoter(""); !ok || !c.isHere[low.ID] {
@@ -276,10 +276,10 @@ func (c *count) withoutStore(have string) Judgement {
 	return c.judgement(MayForce, RuleHalf, have+", all others are proved dead, and the lowest address is here: it keeps running without a store")
 }
 
-// byVotes prefers the side with more voters. Of two halves it prefers the one with the
+// preferenceByVotes prefers the side with more voters. Of two halves it prefers the one with the
 // lowest address among the voters that have the strategy's role. The others wait for
 // after.
-func (c *count) byVotes(after time.Duration) preference {
+func (c *count) preferenceByVotes(after time.Duration) preference {
 	here, _ := c.countVoters(c.side.Voters)
 	if n := len(c.side.Voters); 2*here != n {
 		if 2*here > n {
@@ -297,8 +297,8 @@ func (c *count) byVotes(after time.Duration) preference {
 	return preference{after: after, why: "the lowest address among the voters is elsewhere: " + low.Addr}
 }
 
-// registered returns the voter sets that may decide: two while a change is pending.
-func (c *count) registered() [][]member.NodeID {
+// voterSets returns the voter sets that may decide: two while a change is pending.
+func (c *count) voterSets() [][]member.NodeID {
 	if len(c.side.NextVoters) == 0 {
 		return [][]member.NodeID{c.side.Voters}
 	}

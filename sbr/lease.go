@@ -43,7 +43,7 @@ type retention struct {
 	until time.Time
 }
 
-func (l *lease) waiting() bool { return l.pending != nil }
+func (l *lease) isWaiting() bool { return l.pending != nil }
 
 func (r *Resolver) leaseMajority() LeaseMajority {
 	s, _ := r.set.Strategy.(LeaseMajority)
@@ -55,16 +55,16 @@ func (r *Resolver) releaseAfter() time.Duration { return r.leaseMajority().Relea
 func (r *Resolver) awaitLease(now time.Time, d Decision) {
 	r.lease.pending = &d
 	r.lease.changes = false
-	r.notice(LeaseWait, d.String())
+	r.emitNotice(LeaseWait, d.String())
 	if d.AcquireAfter > 0 {
 		r.lease.askAt = now.Add(d.AcquireAfter)
 		r.emit(Wait{Until: r.lease.askAt})
 		return
 	}
-	r.ask(now)
+	r.requestLease(now)
 }
 
-func (r *Resolver) ask(now time.Time) {
+func (r *Resolver) requestLease(now time.Time) {
 	r.lease.attempt++
 	r.lease.asked = true
 	r.lease.lateAt = now.Add(r.leaseMajority().AcquireTimeout)
@@ -72,27 +72,27 @@ func (r *Resolver) ask(now time.Time) {
 	r.emit(Wait{Until: r.lease.lateAt})
 }
 
-// leaseTick handles a tick while a decision waits for the lease.
-func (r *Resolver) leaseTick(now time.Time) {
+// onLeaseTick handles a tick while a decision waits for the lease.
+func (r *Resolver) onLeaseTick(now time.Time) {
 	switch {
 	case !r.lease.asked && !now.Before(r.lease.askAt):
-		r.ask(now)
+		r.requestLease(now)
 	case r.lease.asked && !now.Before(r.lease.lateAt):
-		r.settle(now, false, fmt.Sprintf("; no answer came within %v", r.leaseMajority().AcquireTimeout))
+		r.finishLeaseDecision(now, false, fmt.Sprintf("; no answer came within %v", r.leaseMajority().AcquireTimeout))
 	}
 }
 
-func (r *Resolver) leaseResult(now time.Time, e LeaseResult) {
+func (r *Resolver) onLeaseResult(now time.Time, e LeaseResult) {
 	if !r.lease.asked || e.Attempt != r.lease.attempt {
 		if e.Held && !r.lease.held {
 			r.emit(ReleaseLease{}) // it came too late to be used
 		}
 		return
 	}
-	r.settle(now, e.Held, "")
+	r.finishLeaseDecision(now, e.Held, "")
 }
 
-func (r *Resolver) settle(now time.Time, held bool, why string) {
+func (r *Resolver) finishLeaseDecision(now time.Time, held bool, why string) {
 	d := *r.lease.pending
 	r.lease.pending, r.lease.asked, r.lease.held = nil, false, held
 	if !held {
@@ -101,19 +101,19 @@ func (r *Resolver) settle(now time.Time, held bool, why string) {
 		d.Reason.Words += why
 	}
 
-	r.act(now, d)
+	r.emitDecision(now, d)
 	if held {
-		r.keepFor(now, d.Down)
+		r.keepLeaseFor(now, d.Down)
 	}
 	if r.lease.changes {
 		// changes during the wait count from now
-		r.instability.note(now)
+		r.instability.recordChange(now)
 		r.resetIfHealed()
 		r.stableAt = now.Add(max(r.set.StableAfter, 0))
 	}
 }
 
-func (r *Resolver) keepFor(now time.Time, downed []member.NodeID) {
+func (r *Resolver) keepLeaseFor(now time.Time, downed []member.NodeID) {
 	k := &r.lease.keep
 	if k.downed == nil {
 		k.downed = make(map[member.NodeID]bool)
@@ -129,7 +129,7 @@ func (r *Resolver) keepFor(now time.Time, downed []member.NodeID) {
 	}
 }
 
-func (l *lease) memberRemoved(now time.Time, id member.NodeID, after time.Duration) {
+func (l *lease) onMemberRemoved(now time.Time, id member.NodeID, after time.Duration) {
 	if !l.keep.active || !l.keep.downed[id] {
 		return
 	}
@@ -139,13 +139,13 @@ func (l *lease) memberRemoved(now time.Time, id member.NodeID, after time.Durati
 	}
 }
 
-func (r *Resolver) releaseDue(now time.Time) {
+func (r *Resolver) releaseIfDue(now time.Time) {
 	if k := r.lease.keep; k.active && len(k.downed) == 0 && !now.Before(k.until) {
 		r.emit(ReleaseLease{})
 	}
 }
 
-func (r *Resolver) releaseResult(now time.Time, released bool) {
+func (r *Resolver) onReleaseResult(now time.Time, released bool) {
 	if k := r.lease.keep; released && k.active && len(k.downed) == 0 && !now.Before(k.until) {
 		r.lease.keep, r.lease.held = retention{}, false
 	}
@@ -155,9 +155,9 @@ func (r *Resolver) releaseResult(now time.Time, released bool) {
 // that it holds, because only the expiry proves that the node has stopped.
 func (r *Resolver) stopLease() { r.lease = lease{attempt: r.lease.attempt} }
 
-// late handles an event after this node was removed: a lease that arrives now was never
+// stepAfterRemoval handles an event after this node was removed: a lease that arrives now was never
 // used and is released.
-func (r *Resolver) late(e Event) {
+func (r *Resolver) stepAfterRemoval(e Event) {
 	if res, ok := e.(LeaseResult); ok && res.Held {
 		r.emit(ReleaseLease{})
 	}

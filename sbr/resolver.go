@@ -43,7 +43,7 @@ type instability struct {
 	changes       int
 }
 
-func (u *instability) note(now time.Time) {
+func (u *instability) recordChange(now time.Time) {
 	if u.changes == 0 {
 		u.first = now
 	}
@@ -81,19 +81,19 @@ func (r *Resolver) View() View {
 func (r *Resolver) Step(now time.Time, e Event) []Effect {
 	r.effects = nil
 	if r.gone {
-		r.late(e)
+		r.stepAfterRemoval(e)
 		return r.effects
 	}
 
 	switch e := e.(type) {
 	case MemberChanged:
-		r.changed(now, e.Member)
+		r.onMemberChanged(now, e.Member)
 	case MemberRemoved:
-		r.removed(now, e.ID)
+		r.onMemberRemoved(now, e.ID)
 	case BecameUnreachable:
-		r.reachability(now, e.Member, true)
+		r.onReachabilityChanged(now, e.Member, true)
 	case BecameReachable:
-		r.reachability(now, e.Member, false)
+		r.onReachabilityChanged(now, e.Member, false)
 	case ObservationsChanged:
 		r.records = slices.Clone(e.Observations)
 	case SeenChanged:
@@ -101,16 +101,16 @@ func (r *Resolver) Step(now time.Time, e Event) []Effect {
 	case LeaderChanged:
 		r.leader = e.ID
 	case CenterUnreachable:
-		r.notice(OtherCenter, fmt.Sprintf("center %q is unreachable; it decides about its own members", e.Center))
+		r.emitNotice(OtherCenter, fmt.Sprintf("center %q is unreachable; it decides about its own members", e.Center))
 	case ShutOut:
-		r.act(now, r.decision(proposal{action: DownSelf, rule: RuleShutOut, explanation: fmt.Sprintf("%s refuses this node for good: it stops", r.addr(e.By))}))
+		r.emitDecision(now, r.decision(proposal{action: DownSelf, rule: RuleShutOut, explanation: fmt.Sprintf("%s refuses this node for good: it stops", r.addr(e.By))}))
 	case LeaseResult:
-		r.leaseResult(now, e)
+		r.onLeaseResult(now, e)
 	case LeaseLost:
 		r.lease.held = false
 		r.lease.keep = retention{}
 	case ReleaseResult:
-		r.releaseResult(now, e.Released)
+		r.onReleaseResult(now, e.Released)
 	case Tick:
 		r.tick(now)
 	}
@@ -119,7 +119,7 @@ func (r *Resolver) Step(now time.Time, e Event) []Effect {
 
 func (r *Resolver) emit(e Effect) { r.effects = append(r.effects, e) }
 
-func (r *Resolver) notice(k NoticeKind, text string) { r.emit(Notice{Kind: k, Text: text}) }
+func (r *Resolver) emitNotice(k NoticeKind, text string) { r.emit(Notice{Kind: k, Text: text}) }
 
 func (r *Resolver) addr(id member.NodeID) string {
 	if m, ok := r.members[id]; ok {
@@ -128,9 +128,9 @@ func (r *Resolver) addr(id member.NodeID) string {
 	return string(id)
 }
 
-// changed applies a new status. The wait restarts only if the change affects a
+// onMemberChanged applies a new status. The wait restarts only if the change affects a
 // pending decision.
-func (r *Resolver) changed(now time.Time, m Member) {
+func (r *Resolver) onMemberChanged(now time.Time, m Member) {
 	if m.Center != r.center {
 		return
 	}
@@ -141,7 +141,7 @@ func (r *Resolver) changed(now time.Time, m Member) {
 	}
 
 	if m.Status == member.Removed {
-		r.removed(now, m.ID)
+		r.onMemberRemoved(now, m.ID)
 		return
 	}
 	before := len(r.unreachable)
@@ -155,13 +155,13 @@ func (r *Resolver) changed(now time.Time, m Member) {
 	}
 
 	if s, ok := r.set.Strategy.(StaticQuorum); ok && up {
-		if n := len(prepare(r.View(), s).counted(counting{})); s.TooMany(n) {
-			r.notice(TooManyMembers, fmt.Sprintf("%d members are more than the %d that quorum-size %d is safe for; all members are downed when one becomes unreachable", n, 2*s.QuorumSize-1, s.QuorumSize))
+		if n := len(prepare(r.View(), s).countedMembers(counting{})); s.TooMany(n) {
+			r.emitNotice(TooManyMembers, fmt.Sprintf("%d members are more than the %d that quorum-size %d is safe for; all members are downed when one becomes unreachable", n, 2*s.QuorumSize-1, s.QuorumSize))
 		}
 	}
 }
 
-func (r *Resolver) removed(now time.Time, id member.NodeID) {
+func (r *Resolver) onMemberRemoved(now time.Time, id member.NodeID) {
 	if id == r.self {
 		r.gone = true
 		r.stopLease()
@@ -173,10 +173,10 @@ func (r *Resolver) removed(now time.Time, id member.NodeID) {
 	delete(r.members, id)
 	delete(r.unreachable, id)
 	r.resetIfHealed()
-	r.lease.memberRemoved(now, id, r.releaseAfter())
+	r.lease.onMemberRemoved(now, id, r.releaseAfter())
 }
 
-func (r *Resolver) reachability(now time.Time, m Member, unreachable bool) {
+func (r *Resolver) onReachabilityChanged(now time.Time, m Member, unreachable bool) {
 	if m.ID == r.self || m.Center != r.center {
 		return
 	}
@@ -200,7 +200,7 @@ func (r *Resolver) recordReachability(now time.Time, m Member, unreachable bool)
 	} else {
 		delete(r.unreachable, m.ID)
 	}
-	r.instability.note(now)
+	r.instability.recordChange(now)
 	r.resetIfHealed()
 	r.beginWait(now, before)
 }
@@ -219,23 +219,23 @@ func (r *Resolver) resetIfHealed() {
 // members before the change.
 func (r *Resolver) beginWait(now time.Time, before int) {
 	r.stableAt = now.Add(max(r.set.StableAfter, 0))
-	if r.lease.waiting() {
+	if r.lease.isWaiting() {
 		r.lease.changes = true
 	}
-	if !r.responsible() {
+	if !r.isResponsible() {
 		return
 	}
 	switch after := len(r.unreachable); {
 	case before == 0 && after > 0:
-		r.notice(Waiting, fmt.Sprintf("%d members are unreachable; deciding in %v unless that changes", after, max(r.set.StableAfter, 0)))
+		r.emitNotice(Waiting, fmt.Sprintf("%d members are unreachable; deciding in %v unless that changes", after, max(r.set.StableAfter, 0)))
 	case before > 0 && after == 0:
-		r.notice(Healed, "all members are reachable again; nothing to decide")
+		r.emitNotice(Healed, "all members are reachable again; nothing to decide")
 	case after > 0:
-		r.notice(Changed, fmt.Sprintf("the membership changed while %d members are unreachable; deciding in %v unless it changes again", after, max(r.set.StableAfter, 0)))
+		r.emitNotice(Changed, fmt.Sprintf("the membership changed while %d members are unreachable; deciding in %v unless it changes again", after, max(r.set.StableAfter, 0)))
 	}
 }
 
-func (r *Resolver) responsible() bool {
+func (r *Resolver) isResponsible() bool {
 	if !r.joined || r.gone {
 		return false
 	}
@@ -247,8 +247,8 @@ func (r *Resolver) responsible() bool {
 }
 
 func (r *Resolver) tick(now time.Time) {
-	if r.lease.waiting() {
-		r.leaseTick(now)
+	if r.lease.isWaiting() {
+		r.onLeaseTick(now)
 		return
 	}
 	if r.instability.changes > 0 {
@@ -257,30 +257,30 @@ func (r *Resolver) tick(now time.Time) {
 		case !off && now.Sub(r.instability.first) > limit+r.set.DownAllWhenUnstable:
 			// every node does this, not only the responsible one, because the sides may
 			// disagree on which node that is
-			r.act(now, r.decision(proposal{action: DownEverybody, rule: RuleUnstable, explanation: fmt.Sprintf(
+			r.emitDecision(now, r.decision(proposal{action: DownEverybody, rule: RuleUnstable, explanation: fmt.Sprintf(
 				"members have been unreachable for %v, with %d changes, and nothing was decided: the sides may disagree, all members are downed", now.Sub(r.instability.first), r.instability.changes)}))
 		case off && now.Sub(r.instability.latest) > 2*limit:
 			r.instability = instability{}
 		}
 	}
 
-	if len(r.unreachable) > 0 && !now.Before(r.stableAt) && r.responsible() {
+	if len(r.unreachable) > 0 && !now.Before(r.stableAt) && r.isResponsible() {
 		if d := Decide(r.set.Strategy, r.View()); d.Lease && !r.lease.held {
 			r.awaitLease(now, d)
 		} else {
-			r.act(now, d)
+			r.emitDecision(now, d)
 		}
 	}
-	r.releaseDue(now)
+	r.releaseIfDue(now)
 }
 
 func (r *Resolver) decision(p proposal) Decision {
 	return prepare(r.View(), r.set.Strategy).decision(r.set.Strategy, p)
 }
 
-// act emits a decision. A decision that downs no member, because those concerned are
+// emitDecision emits a decision. A decision that downs no member, because those concerned are
 // already Down or Exiting, does not reset the timers.
-func (r *Resolver) act(now time.Time, d Decision) {
+func (r *Resolver) emitDecision(now time.Time, d Decision) {
 	if len(d.Down) == 0 {
 		return
 	}

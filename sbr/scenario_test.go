@@ -298,7 +298,7 @@ func (s *scenario) wait(args []string) ([]string, error) {
 	}
 	s.w.story = nil
 	s.w.run(d)
-	s.w.say("alive: %s", listed(sorted(s.w.alive())))
+	s.w.say("alive: %s", formatAddresses(sorted(s.w.alive())))
 	return s.w.story, nil
 }
 

@@ -24,13 +24,13 @@ type Strategy interface {
 	// must have the same.
 	Parameters() map[string]string
 
-	// counts returns the role to which the count is restricted, and the order in which
+	// countingRule returns the role to which the count is restricted, and the order in which
 	// members are considered.
-	counts() (role string, order func(a, b Member) int)
+	countingRule() (role string, order func(a, b Member) int)
 	// propose decides by members, without voters.
 	propose(*preparedView) proposal
-	// onVoters returns the strategy's preference about a side of a cluster on raft.
-	onVoters(*count) preference
+	// voterPreference returns the strategy's preference about a side of a cluster on raft.
+	voterPreference(*count) preference
 }
 
 // preference is a strategy's addition to what raft allows.
@@ -93,7 +93,7 @@ func Parse(name string, params map[string]string) (Strategy, error) {
 		return nil, fmt.Errorf("strategy %q is unknown: use keep-majority, static-quorum, keep-oldest, down-all or lease-majority", name)
 	}
 
-	if err := errors.Join(p.end(), s.Validate()); err != nil {
+	if err := errors.Join(p.validate(), s.Validate()); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -113,7 +113,7 @@ func (p *parser) text(key string) string {
 	return v
 }
 
-func (p *parser) bad(key, value, want string) {
+func (p *parser) addError(key, value, want string) {
 	p.errs = append(p.errs, fmt.Errorf("%s: %s is %q: write %s", p.name, key, value, want))
 }
 
@@ -124,7 +124,7 @@ func (p *parser) number(key string) int {
 	}
 	n, err := strconv.Atoi(v)
 	if err != nil {
-		p.bad(key, v, "a whole number")
+		p.addError(key, v, "a whole number")
 	}
 	return n
 }
@@ -136,7 +136,7 @@ func (p *parser) boolean(key string, absent bool) bool {
 	}
 	b, err := strconv.ParseBool(v)
 	if err != nil {
-		p.bad(key, v, "true or false")
+		p.addError(key, v, "true or false")
 	}
 	return b
 }
@@ -148,12 +148,12 @@ func (p *parser) duration(key string) time.Duration {
 	}
 	d, err := time.ParseDuration(v)
 	if err != nil {
-		p.bad(key, v, "a duration such as 2s")
+		p.addError(key, v, "a duration such as 2s")
 	}
 	return d
 }
 
-func (p *parser) end() error {
+func (p *parser) validate() error {
 	for _, k := range slices.Sorted(maps.Keys(p.unread)) {
 		p.errs = append(p.errs, fmt.Errorf("%s: parameter %q is unknown", p.name, k))
 	}

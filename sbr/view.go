@@ -94,7 +94,7 @@ func Leader(v View) (member.NodeID, bool) {
 // Oldest returns the oldest counted member on Self's side that has role.
 func Oldest(v View, role string) (member.NodeID, bool) {
 	pv := prepareWith(v, role, compareAge)
-	for _, m := range pv.counted(counting{}) {
+	for _, m := range pv.countedMembers(counting{}) {
 		if m.ID == v.Self || !pv.unreachable[m.ID] {
 			return m.ID, true
 		}
@@ -146,7 +146,7 @@ type preparedView struct {
 }
 
 func prepare(v View, s Strategy) *preparedView {
-	role, order := s.counts()
+	role, order := s.countingRule()
 	return prepareWith(v, role, order)
 }
 
@@ -189,9 +189,9 @@ func prepareWith(v View, role string, order func(a, b Member) int) *preparedView
 	return pv
 }
 
-// with returns the view with other observations. They determine which members are
+// withObservations returns the view with other observations. They determine which members are
 // unreachable.
-func (pv *preparedView) with(records []Observation) *preparedView {
+func (pv *preparedView) withObservations(records []Observation) *preparedView {
 	next := *pv
 	next.records = records
 	next.unreachable = make(map[member.NodeID]bool)
@@ -212,13 +212,13 @@ type counting struct {
 	certainlyStaying bool
 }
 
-func joining(m Member) bool { return m.Status == member.Joining || m.WeaklyUp }
+func isJoining(m Member) bool { return m.Status == member.Joining || m.WeaklyUp }
 
 func (c counting) includes(m Member) bool {
 	switch {
 	case m.Status == member.Down || m.Status == member.Exiting || m.Status == member.Removed:
 		return false
-	case joining(m):
+	case isJoining(m):
 		return c.possiblyUp
 	case m.Status == member.Leaving:
 		return !c.certainlyStaying
@@ -226,8 +226,8 @@ func (c counting) includes(m Member) bool {
 	return true
 }
 
-// counted returns the members that c includes and that have the view's role.
-func (pv *preparedView) counted(c counting) []Member {
+// countedMembers returns the members that c includes and that have the view's role.
+func (pv *preparedView) countedMembers(c counting) []Member {
 	out := make([]Member, 0, len(pv.members))
 	for _, m := range pv.members {
 		if c.includes(m) && m.HasRole(pv.role) {
@@ -237,9 +237,9 @@ func (pv *preparedView) counted(c counting) []Member {
 	return out
 }
 
-// split separates the counted members into those on this side and the others.
-func (pv *preparedView) split(c counting) (here, there []Member) {
-	for _, m := range pv.counted(c) {
+// splitBySide separates the counted members into those on this side and the others.
+func (pv *preparedView) splitBySide(c counting) (here, there []Member) {
+	for _, m := range pv.countedMembers(c) {
 		if pv.unreachable[m.ID] {
 			there = append(there, m)
 		} else {

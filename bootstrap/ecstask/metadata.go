@@ -85,18 +85,18 @@ type task struct {
 
 func read(ctx context.Context, base string) (Task, error) {
 	var own container
-	if err := get(ctx, base, &own); err != nil {
+	if err := getJSON(ctx, base, &own); err != nil {
 		return Task{}, err
 	}
 	var all task
-	if err := get(ctx, base+"/task", &all); err != nil {
+	if err := getJSON(ctx, base+"/task", &all); err != nil {
 		return Task{}, err
 	}
-	return assemble(own, all)
+	return buildTask(own, all)
 }
 
-// get reads a JSON document of the endpoint.
-func get(ctx context.Context, at string, into any) error {
+// getJSON reads a JSON document of the endpoint.
+func getJSON(ctx context.Context, at string, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
@@ -132,9 +132,9 @@ func newClient() *http.Client {
 	return &http.Client{Transport: &http.Transport{Proxy: nil, DisableKeepAlives: true}}
 }
 
-// assemble builds a Task from the container's and the task's metadata. It prefers
+// buildTask builds a Task from the container's and the task's metadata. It prefers
 // the address in the container's document.
-func assemble(own container, all task) (Task, error) {
+func buildTask(own container, all task) (Task, error) {
 	t := Task{
 		ARN: all.TaskARN, Cluster: all.Cluster, Service: all.ServiceName, Family: all.Family, Revision: all.Revision,
 		Zone: all.AvailabilityZone, Container: own.Name,

@@ -100,7 +100,7 @@ func FuzzMetadata(f *testing.F) {
 		if decode(own, &c) != nil || decode(all, &doc) != nil {
 			return
 		}
-		got, err := assemble(c, doc)
+		got, err := buildTask(c, doc)
 		if err != nil {
 			return
 		}

@@ -178,18 +178,18 @@ func (p *Protection) put(ctx context.Context, on bool) error {
 		return err
 	}
 	// The agent reports errors in the body, even with status 200.
-	var said struct {
+	var response struct {
 		Error   *struct{ Code, Message string }  `json:"error"`
 		Failure *struct{ Reason, Detail string } `json:"failure"`
 	}
-	_ = json.Unmarshal(answer, &said) // the status says enough when it is not JSON
+	_ = json.Unmarshal(answer, &response) // the status says enough when it is not JSON
 	switch {
-	case said.Error != nil && strings.Contains(said.Error.Code, "AccessDenied"):
-		return fmt.Errorf("%s: %s (add ecs:UpdateTaskProtection to the policy of the task role)", said.Error.Code, said.Error.Message)
-	case said.Error != nil:
-		return fmt.Errorf("%s: %s", said.Error.Code, said.Error.Message)
-	case said.Failure != nil:
-		return fmt.Errorf("%s: %s", said.Failure.Reason, said.Failure.Detail)
+	case response.Error != nil && strings.Contains(response.Error.Code, "AccessDenied"):
+		return fmt.Errorf("%s: %s (add ecs:UpdateTaskProtection to the policy of the task role)", response.Error.Code, response.Error.Message)
+	case response.Error != nil:
+		return fmt.Errorf("%s: %s", response.Error.Code, response.Error.Message)
+	case response.Failure != nil:
+		return fmt.Errorf("%s: %s", response.Failure.Reason, response.Failure.Detail)
 	case res.StatusCode != http.StatusOK:
 		return fmt.Errorf("PUT %s: %s: %.200s", p.url, res.Status, answer)
 	}

@@ -65,15 +65,15 @@ func (e *Evidence) Stopped(ctx context.Context, nodes []member.Node) ([]member.N
 		if err != nil {
 			return stopped, fmt.Errorf("kubepod: %w", err)
 		}
-		if ok && ended(&pod, id) {
+		if ok && hasTerminated(&pod, id) {
 			stopped = append(stopped, id)
 		}
 	}
 	return stopped, nil
 }
 
-// ended reports whether the container of a node has terminated.
-func ended(pod *kubeapi.Pod, id member.NodeID) bool {
+// hasTerminated reports whether the container of a node has terminated.
+func hasTerminated(pod *kubeapi.Pod, id member.NodeID) bool {
 	for _, c := range pod.Status.ContainerStatuses {
 		for _, s := range []kubeapi.ContainerState{c.State, c.LastState} {
 			if s.Terminated != nil && slices.Contains(strings.Fields(s.Terminated.Message), signature+string(id)) {

@@ -173,14 +173,14 @@ type Step struct {
 
 // Decide returns the next step of a node without a session.
 func Decide(s Situation) Step {
-	if step, ok := s.newer(); ok {
+	if step, ok := s.stepForNewerGeneration(); ok {
 		return step
 	}
 	if len(s.Refusing) > 0 && (s.Quiet || !s.Store || !s.RestsOnRefusals()) {
 		s.Dead = slices.Concat(s.Dead, s.Refusing)
 	}
 
-	here := s.here()
+	here := s.ownGenerationAnswers()
 	ids := idsOf(here)
 	// Linear searches are sufficient, because these functions are called only for voters.
 	isHere := func(id member.NodeID) bool { return slices.Contains(ids, id) }
@@ -222,7 +222,7 @@ func Decide(s Situation) Step {
 		if s.Forcing < j.After {
 			return Step{Action: Wait, Forcing: true, Reason: why}
 		}
-		return s.force(here, j.Lossy, why)
+		return s.stepTowardClaim(here, j.Lossy, why)
 	case sbr.Stop, sbr.Continue:
 		if j.Reason.Rule == sbr.RuleOtherQuorum && s.allowsLossy() && s.Idle {
 			return Step{Action: Wait, Leased: true, Reason: why + ", unless the lease on the claim expires first"}
@@ -242,13 +242,13 @@ func (s Situation) RestsOnRefusals() bool {
 	if len(s.Refusing) == 0 {
 		return false
 	}
-	here := idsOf(s.here())
+	here := idsOf(s.ownGenerationAnswers())
 	out := func(id member.NodeID) bool { return slices.Contains(here, id) || slices.Contains(s.Dead, id) }
 	return !s.Row.Over(out) && s.Row.Over(func(id member.NodeID) bool { return out(id) || slices.Contains(s.Refusing, id) })
 }
 
-// newer returns the step for when a newer generation exists.
-func (s Situation) newer() (Step, bool) {
+// stepForNewerGeneration returns the step for when a newer generation exists.
+func (s Situation) stepForNewerGeneration() (Step, bool) {
 	var best *Answer
 	own := max(s.Own.Generation, s.Joined)
 	for i, a := range s.Answers {
@@ -281,8 +281,8 @@ func (s Situation) newer() (Step, bool) {
 	return Step{}, false
 }
 
-// here returns the replies from this generation, starting with this node's own.
-func (s Situation) here() []Answer {
+// ownGenerationAnswers returns the replies from this generation, starting with this node's own.
+func (s Situation) ownGenerationAnswers() []Answer {
 	here := append(make([]Answer, 0, 1+len(s.Answers)), s.Own)
 	for _, a := range s.Answers {
 		if a.Generation == s.Own.Generation && a.Node.ID != s.Own.Node.ID {
@@ -312,10 +312,10 @@ func (s Situation) side(here []member.NodeID) sbr.Side {
 	return side
 }
 
-// force returns the next step towards a claim. First, all reachable nodes promise. Then the
+// stepTowardClaim returns the next step towards a claim. First, all reachable nodes promise. Then the
 // node with the most up-to-date log claims the row, excluding nodes that are leaving.
-func (s Situation) force(here []Answer, lossy bool, why string) Step {
-	staying := s.staying(here)
+func (s Situation) stepTowardClaim(here []Answer, lossy bool, why string) Step {
+	staying := s.withoutLeaving(here)
 	if len(staying) == 0 {
 		return Step{Action: GiveUp, Reason: "this node is leaving, so it does not claim the next generation: " + why}
 	}
@@ -357,13 +357,13 @@ func (s Situation) force(here []Answer, lossy bool, why string) Step {
 	}
 	step := Step{Action: Form, Lossy: lossy, Forcing: true, Reason: why}
 	if !lossy {
-		step.Confirmed = confirmed(here)
+		step.Confirmed = sessionFloor(here)
 	}
 	return step
 }
 
-// staying returns the replies of the nodes that are not leaving.
-func (s Situation) staying(here []Answer) []Answer {
+// withoutLeaving returns the replies of the nodes that are not leaving.
+func (s Situation) withoutLeaving(here []Answer) []Answer {
 	leaving := map[member.NodeID]bool{s.Own.Node.ID: s.Leaving}
 	for _, m := range s.Members {
 		if m.Status == member.Leaving || m.Status == member.Exiting {
@@ -395,10 +395,10 @@ func freshestOf(answers []Answer) Answer {
 	})
 }
 
-// confirmed returns the session floor of a lossless claim. Every quorum of the old generation
+// sessionFloor returns the session floor of a lossless claim. Every quorum of the old generation
 // included one of the nodes that replied. Each confirmation therefore required one of them to
 // hear from the leader or to be the leader.
-func confirmed(here []Answer) time.Duration {
+func sessionFloor(here []Answer) time.Duration {
 	age := time.Duration(-1)
 	for _, a := range here {
 		if a.Heard && (age < 0 || a.Age < age) {

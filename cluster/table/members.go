@@ -25,8 +25,8 @@ func (ms *members) list() []member.Member {
 	return slices.Clip(ms.ordered)
 }
 
-// at returns the members whose address compares equal to addr.
-func (ms *members) at(addr string) []member.Member {
+// withAddress returns the members whose address compares equal to addr.
+func (ms *members) withAddress(addr string) []member.Member {
 	from, _ := slices.BinarySearchFunc(ms.ordered, addr, func(m member.Member, a string) int { return member.CompareAddr(m.Addr, a) })
 	to := from
 	for to < len(ms.ordered) && member.CompareAddr(ms.ordered[to].Addr, addr) == 0 {
@@ -39,7 +39,7 @@ func (ms *members) at(addr string) []member.Member {
 func (ms *members) put(m member.Member) {
 	old, replaced := ms.byID[m.ID]
 	ms.byID[m.ID] = m
-	ms.own()
+	ms.copyIfShared()
 	if replaced {
 		i, found := slices.BinarySearchFunc(ms.ordered, old, compareMembers)
 		if found && compareMembers(old, m) == 0 {
@@ -55,7 +55,7 @@ func (ms *members) put(m member.Member) {
 func (ms *members) remove(m member.Member) {
 	if old, ok := ms.byID[m.ID]; ok {
 		delete(ms.byID, m.ID)
-		ms.own()
+		ms.copyIfShared()
 		ms.drop(old)
 	}
 }
@@ -66,7 +66,7 @@ func (ms *members) drop(m member.Member) {
 	}
 }
 
-func (ms *members) own() {
+func (ms *members) copyIfShared() {
 	if ms.shared {
 		ms.ordered, ms.shared = slices.Clone(ms.ordered), false
 	}

@@ -35,7 +35,7 @@ func TestMemberListsAreOrderedAndImmutable(t *testing.T) {
 				t.Fatalf("after %d changes: got %v, want %v", i+1, list, want)
 			}
 			for _, m := range want {
-				if !slices.ContainsFunc(ms.at(m.Addr), func(o member.Member) bool { return o.ID == m.ID }) {
+				if !slices.ContainsFunc(ms.withAddress(m.Addr), func(o member.Member) bool { return o.ID == m.ID }) {
 					t.Fatalf("after %d changes: %s is not found at %s", i+1, m.ID, m.Addr)
 				}
 			}

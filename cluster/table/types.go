@@ -8,9 +8,9 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-// meet adds a new member's unknown types to the table. Members that reported no types are
+// addTypes adds a new member's unknown types to the table. Members that reported no types are
 // assumed to have the types registered so far.
-func (t *Table) meet(d *Delta, known []member.Type) error {
+func (t *Table) addTypes(d *Delta, known []member.Type) error {
 	news := slices.DeleteFunc(slices.Clone(known), func(k member.Type) bool { return t.Types[k.Name] > 0 })
 	if len(news) == 0 {
 		return nil

@@ -25,8 +25,8 @@ import (
 
 func (c *cli) socket() string { return filepath.Join(c.Dir, "control.sock") }
 
-// ask sends a request to the lab that runs.
-func (c *cli) ask(ctx context.Context, method, path string, in, out any) error {
+// request sends a request to the lab that runs.
+func (c *cli) request(ctx context.Context, method, path string, in, out any) error {
 	raw, err := json.Marshal(in)
 	if err != nil {
 		return err
@@ -63,8 +63,8 @@ func (c *cli) ask(ctx context.Context, method, path string, in, out any) error {
 	return json.Unmarshal(answer, out)
 }
 
-func (c *cli) do(ctx context.Context, o lab.Order) error {
-	return c.ask(ctx, http.MethodPost, "/do", o, nil)
+func (c *cli) sendOrder(ctx context.Context, o lab.Order) error {
+	return c.request(ctx, http.MethodPost, "/do", o, nil)
 }
 
 type statusCmd struct {
@@ -74,7 +74,7 @@ type statusCmd struct {
 // Run implements the command.
 func (s *statusCmd) Run(ctx context.Context, c *cli) error {
 	var v lab.Status
-	if err := c.ask(ctx, http.MethodGet, "/status", nil, &v); err != nil {
+	if err := c.request(ctx, http.MethodGet, "/status", nil, &v); err != nil {
 		return err
 	}
 	if s.JSON {
@@ -101,7 +101,7 @@ type deployCmd struct {
 
 // Run implements the command.
 func (d *deployCmd) Run(ctx context.Context, c *cli) error {
-	return c.do(ctx, lab.Order{Do: "deploy", Program: d.Program, Env: d.Env, OneByOne: d.OneByOne})
+	return c.sendOrder(ctx, lab.Order{Do: "deploy", Program: d.Program, Env: d.Env, OneByOne: d.OneByOne})
 }
 
 type scaleCmd struct {
@@ -110,7 +110,7 @@ type scaleCmd struct {
 
 // Run implements the command.
 func (s *scaleCmd) Run(ctx context.Context, c *cli) error {
-	return c.do(ctx, lab.Order{Do: "scale", Count: s.Tasks})
+	return c.sendOrder(ctx, lab.Order{Do: "scale", Count: s.Tasks})
 }
 
 type tasksCmd struct {
@@ -120,14 +120,14 @@ type tasksCmd struct {
 // Run implements the commands that do something to tasks: the command's name is
 // the order's.
 func (t *tasksCmd) Run(ctx context.Context, c *cli, name string) error {
-	return c.do(ctx, lab.Order{Do: name, Tasks: t.Tasks})
+	return c.sendOrder(ctx, lab.Order{Do: name, Tasks: t.Tasks})
 }
 
 type flapCmd struct{ tasksCmd }
 
 // Run implements the command.
 func (f *flapCmd) Run(ctx context.Context, c *cli) error {
-	return c.do(ctx, lab.Order{Do: "flap", Tasks: f.Tasks})
+	return c.sendOrder(ctx, lab.Order{Do: "flap", Tasks: f.Tasks})
 }
 
 type partitionCmd struct {
@@ -138,7 +138,7 @@ type partitionCmd struct {
 
 // Run implements the command.
 func (p *partitionCmd) Run(ctx context.Context, c *cli) error {
-	return c.do(ctx, lab.Order{Do: "partition", Tasks: p.Tasks, Zone: p.Zone, OneWay: p.OneWay})
+	return c.sendOrder(ctx, lab.Order{Do: "partition", Tasks: p.Tasks, Zone: p.Zone, OneWay: p.OneWay})
 }
 
 type faultCmd struct {
@@ -147,13 +147,15 @@ type faultCmd struct {
 
 // Run implements the command.
 func (f *faultCmd) Run(ctx context.Context, c *cli) error {
-	return c.do(ctx, lab.Order{Do: f.What})
+	return c.sendOrder(ctx, lab.Order{Do: f.What})
 }
 
 type healCmd struct{}
 
 // Run implements the command.
-func (h *healCmd) Run(ctx context.Context, c *cli) error { return c.do(ctx, lab.Order{Do: "heal"}) }
+func (h *healCmd) Run(ctx context.Context, c *cli) error {
+	return c.sendOrder(ctx, lab.Order{Do: "heal"})
+}
 
 type execCmd struct {
 	Args []string `arg:"" passthrough:"" help:"Program and its arguments, after --."`
@@ -161,7 +163,7 @@ type execCmd struct {
 
 // Run implements the command: in the network of the clients. It needs root.
 func (e *execCmd) Run(_ context.Context, c *cli) error {
-	pid, err := c.peer()
+	pid, err := c.labPID()
 	if err != nil {
 		return err
 	}
@@ -176,8 +178,8 @@ func (e *execCmd) Run(_ context.Context, c *cli) error {
 	return syscall.Exec(nsenter, append([]string{"nsenter", "-t", strconv.Itoa(pid), "-n", "--"}, args...), os.Environ())
 }
 
-// peer is the lab's process as this machine counts processes.
-func (c *cli) peer() (int, error) {
+// labPID is the lab's process as this machine counts processes.
+func (c *cli) labPID() (int, error) {
 	conn, err := net.Dial("unix", c.socket()) //nolint:noctx // it is there or not
 	if err != nil {
 		return 0, fmt.Errorf("%w: does a lab run? start one with 'ecslab up'", err)

@@ -93,7 +93,7 @@ func serve(ctx context.Context, l *lab.Lab, socket string) error {
 	server := &http.Server{Handler: l.Control(), ReadHeaderTimeout: 10 * time.Second}
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = server.Serve(listener) }) // until it is closed
-	wg.Go(func() { announce(ctx, l) })
+	wg.Go(func() { announceReady(ctx, l) })
 	err = l.Run(ctx)
 	cancel()
 	err = errors.Join(err, server.Close())
@@ -101,8 +101,8 @@ func serve(ctx context.Context, l *lab.Lab, socket string) error {
 	return err
 }
 
-// announce says when the service is whole for the first time.
-func announce(ctx context.Context, l *lab.Lab) {
+// announceReady says when the service is whole for the first time.
+func announceReady(ctx context.Context, l *lab.Lab) {
 	began := time.Now()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()

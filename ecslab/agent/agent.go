@@ -33,14 +33,14 @@ func (t Task) ARN() string {
 	return fmt.Sprintf("arn:aws:ecs:%s:%s:task/%s/%s", t.Region, t.Account, t.Cluster, t.ID)
 }
 
-// docker is the container's id.
-func (t Task) docker() string { return t.ID + "-0001" }
+// containerID is the container's id.
+func (t Task) containerID() string { return t.ID + "-0001" }
 
 // Environment is what ECS adds to a container's environment.
 func (t Task) Environment() map[string]string {
 	return map[string]string{
-		"ECS_CONTAINER_METADATA_URI_V4":          "http://" + Address().String() + "/v4/" + t.docker(),
-		"ECS_AGENT_URI":                          "http://" + Address().String() + "/api/" + t.docker(),
+		"ECS_CONTAINER_METADATA_URI_V4":          "http://" + Address().String() + "/v4/" + t.containerID(),
+		"ECS_AGENT_URI":                          "http://" + Address().String() + "/api/" + t.containerID(),
 		"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/v2/credentials/" + t.ID,
 		"AWS_REGION":                             t.Region,
 		"AWS_DEFAULT_REGION":                     t.Region,
@@ -65,24 +65,24 @@ type object = map[string]any
 func Handler(p Platform) http.Handler {
 	a := &agent{p}
 	mux := http.NewServeMux()
-	base := "/v4/" + p.Describe().docker()
-	mux.HandleFunc("GET "+base, func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, a.container()) })
-	mux.HandleFunc("GET "+base+"/task", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, a.task()) })
-	mux.HandleFunc("GET "+base+"/stats", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, a.stats()) })
+	base := "/v4/" + p.Describe().containerID()
+	mux.HandleFunc("GET "+base, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, a.container()) })
+	mux.HandleFunc("GET "+base+"/task", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, a.task()) })
+	mux.HandleFunc("GET "+base+"/stats", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, a.stats()) })
 	mux.HandleFunc("GET "+base+"/task/stats", func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, http.StatusOK, object{p.Describe().docker(): a.stats()})
+		writeJSON(w, http.StatusOK, object{p.Describe().containerID(): a.stats()})
 	})
-	mux.HandleFunc("GET /v2/credentials/"+p.Describe().ID, a.credentials)
-	protection := "/api/" + p.Describe().docker() + "/task-protection/v1/state"
-	mux.HandleFunc("GET "+protection, func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, a.protection()) })
-	mux.HandleFunc("PUT "+protection, a.protect)
-	mux.Handle("POST /api/"+p.Describe().docker()+"/fault/v1/network-packet-loss/{action}", &packetLoss{platform: p, accepted: map[string]time.Time{}})
+	mux.HandleFunc("GET /v2/credentials/"+p.Describe().ID, a.serveCredentials)
+	protection := "/api/" + p.Describe().containerID() + "/task-protection/v1/state"
+	mux.HandleFunc("GET "+protection, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, a.protection()) })
+	mux.HandleFunc("PUT "+protection, a.serveProtectionUpdate)
+	mux.Handle("POST /api/"+p.Describe().containerID()+"/fault/v1/network-packet-loss/{action}", &packetLoss{platform: p, accepted: map[string]time.Time{}})
 	return mux
 }
 
 type agent struct{ Platform }
 
-func answer(w http.ResponseWriter, status int, v any) {
+func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(v) // the task may be gone
@@ -98,7 +98,7 @@ func stamp(t time.Time) any {
 func (a *agent) container() object {
 	t := a.Describe()
 	return object{
-		"DockerId": t.docker(), "Name": t.Container, "DockerName": t.Container, "Image": t.Image, "ImageID": "sha256:" + t.Image,
+		"DockerId": t.containerID(), "Name": t.Container, "DockerName": t.Container, "Image": t.Image, "ImageID": "sha256:" + t.Image,
 		"Labels": map[string]string{
 			"com.amazonaws.ecs.cluster": t.Cluster, "com.amazonaws.ecs.container-name": t.Container, "com.amazonaws.ecs.task-arn": t.ARN(),
 			"com.amazonaws.ecs.task-definition-family": t.Family, "com.amazonaws.ecs.task-definition-version": strconv.Itoa(t.Revision),
@@ -142,15 +142,15 @@ func (a *agent) task() object {
 func (a *agent) stats() object {
 	cpu, memory := a.Usage()
 	return object{
-		"read": stamp(time.Now()), "id": a.Describe().docker(), "cpu_stats": object{"cpu_usage": object{"total_usage": cpu.Nanoseconds()}},
+		"read": stamp(time.Now()), "id": a.Describe().containerID(), "cpu_stats": object{"cpu_usage": object{"total_usage": cpu.Nanoseconds()}},
 		"memory_stats": object{"usage": memory},
 	}
 }
 
-// credentials are as good as any: the lab's APIs check no signature.
-func (a *agent) credentials(w http.ResponseWriter, _ *http.Request) {
+// serveCredentials are as good as any: the lab's APIs check no signature.
+func (a *agent) serveCredentials(w http.ResponseWriter, _ *http.Request) {
 	t := a.Describe()
-	answer(w, http.StatusOK, object{
+	writeJSON(w, http.StatusOK, object{
 		"RoleArn": fmt.Sprintf("arn:aws:iam::%s:role/%s-TaskRole", t.Account, t.Service), "AccessKeyId": "ASIALAB" + strings.ToUpper(t.ID[:9]),
 		"SecretAccessKey": "lab", "Token": "lab", "Expiration": stamp(time.Now().Add(6 * time.Hour)),
 	})
@@ -171,7 +171,7 @@ const (
 	maxProtection     = 2880
 )
 
-func (a *agent) protect(w http.ResponseWriter, r *http.Request) {
+func (a *agent) serveProtectionUpdate(w http.ResponseWriter, r *http.Request) {
 	var in struct {
 		ProtectionEnabled *bool
 		ExpiresInMinutes  *int
@@ -182,7 +182,7 @@ func (a *agent) protect(w http.ResponseWriter, r *http.Request) {
 	}
 
 	invalid := func(message string) {
-		answer(w, http.StatusBadRequest, object{"error": object{"Arn": a.Describe().ARN(), "Code": "InvalidParameterException", "Message": message}})
+		writeJSON(w, http.StatusBadRequest, object{"error": object{"Arn": a.Describe().ARN(), "Code": "InvalidParameterException", "Message": message}})
 	}
 	minutes := defaultProtection
 	if in.ExpiresInMinutes != nil {
@@ -207,8 +207,8 @@ func (a *agent) protect(w http.ResponseWriter, r *http.Request) {
 	}
 	if err := a.Protect(until); err != nil {
 		// As the real agent does: a refusal has status 200.
-		answer(w, http.StatusOK, object{"failure": object{"Arn": a.Describe().ARN(), "Reason": "DEPLOYMENT_BLOCKED", "Detail": err.Error()}})
+		writeJSON(w, http.StatusOK, object{"failure": object{"Arn": a.Describe().ARN(), "Reason": "DEPLOYMENT_BLOCKED", "Detail": err.Error()}})
 		return
 	}
-	answer(w, http.StatusOK, a.protection())
+	writeJSON(w, http.StatusOK, a.protection())
 }

@@ -124,11 +124,11 @@ func TestCredentialsAndStatsAreThere(t *testing.T) {
 	if got := ask(t, http.MethodGet, s.URL+m.Describe().Environment()["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"], "", 200); got["AccessKeyId"] == "" || got["Expiration"] == nil {
 		t.Errorf("got %v", got)
 	}
-	base := s.URL + "/v4/" + m.Describe().docker()
+	base := s.URL + "/v4/" + m.Describe().containerID()
 	if got := ask(t, http.MethodGet, base+"/stats", "", 200); got["cpu_stats"] == nil {
 		t.Errorf("got %v", got)
 	}
-	if got := ask(t, http.MethodGet, base+"/task/stats", "", 200); got[m.Describe().docker()] == nil {
+	if got := ask(t, http.MethodGet, base+"/task/stats", "", 200); got[m.Describe().containerID()] == nil {
 		t.Errorf("got %v", got)
 	}
 }
@@ -136,7 +136,7 @@ func TestCredentialsAndStatsAreThere(t *testing.T) {
 func TestWhatTheAgentRefuses(t *testing.T) {
 	m := &machine{}
 	s := serve(t, m)
-	url := s.URL + "/api/" + m.Describe().docker() + "/task-protection/v1/state"
+	url := s.URL + "/api/" + m.Describe().containerID() + "/task-protection/v1/state"
 	for _, body := range []string{`{}`, `nonsense`, `{"ProtectionEnabled":true,"ExpiresInMinutes":0}`, `{"ProtectionEnabled":true,"ExpiresInMinutes":2881}`} {
 		if got := ask(t, http.MethodPut, url, body, 400); got["error"] == nil {
 			t.Errorf("%s: got %v, want an error", body, got)

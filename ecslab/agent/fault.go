@@ -51,10 +51,10 @@ func (p *packetLoss) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	code, text := p.applyAction(r, action)
 	if code != http.StatusOK {
-		answer(w, code, object{"Error": text})
+		writeJSON(w, code, object{"Error": text})
 		return
 	}
-	answer(w, code, object{"Status": text})
+	writeJSON(w, code, object{"Status": text})
 }
 
 // applyAction returns an HTTP status code, and either the fault's status or an error message.

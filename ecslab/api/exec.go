@@ -14,29 +14,29 @@ func (s *Server) executeCommand(r *request) (any, error) {
 		Cluster, Task, Container, Command string
 		Interactive                       bool
 	}
-	if err := r.into(&in); err != nil {
+	if err := r.decode(&in); err != nil {
 		return nil, err
 	}
-	if err := r.check(in.Cluster); err != nil {
+	if err := r.checkCluster(in.Cluster); err != nil {
 		return nil, err
 	}
 
 	current := s.backend.Snapshot(0)
-	i := slices.IndexFunc(current.Tasks, func(t Task) bool { return named(in.Task, t.ID) })
+	i := slices.IndexFunc(current.Tasks, func(t Task) bool { return matchesName(in.Task, t.ID) })
 	backend, supported := s.backend.(executor)
 	switch {
 	case !in.Interactive || in.Command == "":
-		return nil, refuse("InvalidParameterException", "an interactive command is required")
+		return nil, newAPIError("InvalidParameterException", "an interactive command is required")
 	case i < 0 || (in.Container != "" && in.Container != current.Tasks[i].Container):
-		return nil, refuse("InvalidParameterException", "the task or its container was not found")
+		return nil, newAPIError("InvalidParameterException", "the task or its container was not found")
 	case !supported || current.Tasks[i].ExecAgent != "RUNNING":
-		return nil, refuse("InvalidParameterException", "ECS Exec is disabled, or the execute command agent isn't running")
+		return nil, newAPIError("InvalidParameterException", "ECS Exec is disabled, or the execute command agent isn't running")
 	}
 
 	t := current.Tasks[i]
 	url, err := backend.OpenSession(t.ID, in.Command)
 	if err != nil {
-		return nil, refuse("TargetNotConnectedException", "%v", err)
+		return nil, newAPIError("TargetNotConnectedException", "%v", err)
 	}
 
 	return object{

@@ -12,15 +12,15 @@ func (s *Server) discoverInstances(r *request) (any, error) {
 		NamespaceName, ServiceName, HealthStatus string
 		MaxResults                               int
 	}
-	if err := r.into(&in); err != nil {
+	if err := r.decode(&in); err != nil {
 		return nil, err
 	}
 
 	switch {
 	case in.NamespaceName != Namespace(r.snapshot.Cluster):
-		return nil, refuse("NamespaceNotFound", "the lab has the namespace %s", Namespace(r.snapshot.Cluster))
+		return nil, newAPIError("NamespaceNotFound", "the lab has the namespace %s", Namespace(r.snapshot.Cluster))
 	case in.ServiceName != r.snapshot.Service.Name:
-		return nil, refuse("ServiceNotFound", "the namespace has the service %s", r.snapshot.Service.Name)
+		return nil, newAPIError("ServiceNotFound", "the namespace has the service %s", r.snapshot.Service.Name)
 	}
 
 	most := in.MaxResults
@@ -52,12 +52,12 @@ func Namespace(cluster string) string { return strings.ToLower(cluster) + ".loca
 
 func (s *Server) getParameter(r *request) (any, error) {
 	var in struct{ Name string }
-	if err := r.into(&in); err != nil {
+	if err := r.decode(&in); err != nil {
 		return nil, err
 	}
 	v, ok := r.snapshot.Parameters[in.Name]
 	if !ok {
-		return nil, refuse("ParameterNotFound", "%s", in.Name)
+		return nil, newAPIError("ParameterNotFound", "%s", in.Name)
 	}
 	return object{"Parameter": parameter(in.Name, v)}, nil
 }
@@ -68,7 +68,7 @@ func parameter(name, value string) object {
 
 func (s *Server) getParameters(r *request) (any, error) {
 	var in struct{ Names []string }
-	if err := r.into(&in); err != nil {
+	if err := r.decode(&in); err != nil {
 		return nil, err
 	}
 	found, invalid := []object{}, []string{}

@@ -51,8 +51,8 @@ func New(b Backend) *Server {
 // "ecs:ListTasks". Without it everybody may do everything. Call it before the server serves.
 func (s *Server) Authorize(allowed func(caller netip.Addr, action string) bool) { s.allowed = allowed }
 
-// may reports whether the caller of a request may do what it asks for.
-func (s *Server) may(r *http.Request, action string) bool {
+// isAllowed reports whether the caller of a request may do what it asks for.
+func (s *Server) isAllowed(r *http.Request, action string) bool {
 	if s.allowed == nil {
 		return true
 	}
@@ -93,7 +93,7 @@ type failure struct {
 
 func (f *failure) Error() string { return f.code + ": " + f.message }
 
-func refuse(code, format string, args ...any) error {
+func newAPIError(code, format string, args ...any) error {
 	return &failure{http.StatusBadRequest, code, fmt.Sprintf(format, args...)}
 }
 
@@ -104,10 +104,10 @@ type request struct {
 	snapshot  *Snapshot
 }
 
-// into decodes the body.
-func (r *request) into(v any) error {
+// decode decodes the body.
+func (r *request) decode(v any) error {
 	if err := r.unmarshal(r.body, v); err != nil {
-		return refuse("SerializationException", "%v", err)
+		return newAPIError("SerializationException", "%v", err)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (s *Server) serve(r *http.Request) (any, error) {
 	}
 	s.mu.Unlock()
 	if call == nil {
-		return nil, refuse("UnknownOperationException", "the lab does not serve %q", targetOf(r))
+		return nil, newAPIError("UnknownOperationException", "the lab does not serve %q", targetOf(r))
 	}
 
 	// Only a body that was read lets the server see that the caller is gone.
@@ -151,20 +151,20 @@ func (s *Server) serve(r *http.Request) (any, error) {
 
 	switch {
 	case sw.Throttled:
-		return nil, refuse("ThrottlingException", "Rate exceeded")
-	case slices.Contains(sw.Denied, action), !s.may(r, action):
-		return nil, refuse("AccessDeniedException", "User is not authorized to perform: %s", action)
+		return nil, newAPIError("ThrottlingException", "Rate exceeded")
+	case slices.Contains(sw.Denied, action), !s.isAllowed(r, action):
+		return nil, newAPIError("AccessDeniedException", "User is not authorized to perform: %s", action)
 	}
 
 	if len(body) > maxBody {
-		return nil, refuse("SerializationException", "more than %d bytes", maxBody)
+		return nil, newAPIError("SerializationException", "more than %d bytes", maxBody)
 	}
-	return call(&request{body: body, unmarshal: unmarshalerOf(r), snapshot: s.backend.Snapshot(share(r, sw.Stale))})
+	return call(&request{body: body, unmarshal: unmarshalerOf(r), snapshot: s.backend.Snapshot(callerStaleness(r, sw.Stale))})
 }
 
-// share of the staleness that a caller gets: always the same, so that its own
+// callerStaleness of the staleness that a caller gets: always the same, so that its own
 // answers do not go back in time.
-func share(r *http.Request, d time.Duration) time.Duration {
+func callerStaleness(r *http.Request, d time.Duration) time.Duration {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
 		host = r.RemoteAddr

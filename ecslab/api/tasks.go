@@ -14,8 +14,8 @@ type object = map[string]any
 // pageSize is the most that one page of a list has.
 const pageSize = 100
 
-// named reports whether what a caller calls a thing, by name or ARN, is that one.
-func named(given, name string) bool { return given[strings.LastIndexByte(given, '/')+1:] == name }
+// matchesName reports whether what a caller calls a thing, by name or ARN, is that one.
+func matchesName(given, name string) bool { return given[strings.LastIndexByte(given, '/')+1:] == name }
 
 // seconds is a time as the protocol writes it; nil for none.
 func seconds(t time.Time) any {
@@ -25,10 +25,10 @@ func seconds(t time.Time) any {
 	return float64(t.UnixMilli()) / 1000
 }
 
-// check refuses a request for another cluster.
-func (r *request) check(cluster string) error {
-	if !named(cmp.Or(cluster, "default"), r.snapshot.Cluster) {
-		return refuse("ClusterNotFoundException", "Cluster not found.")
+// checkCluster refuses a request for another cluster.
+func (r *request) checkCluster(cluster string) error {
+	if !matchesName(cmp.Or(cluster, "default"), r.snapshot.Cluster) {
+		return newAPIError("ClusterNotFoundException", "Cluster not found.")
 	}
 	return nil
 }
@@ -38,14 +38,14 @@ func (s *Server) listTasks(r *request) (any, error) {
 		Cluster, ServiceName, Family, DesiredStatus, LaunchType, NextToken string
 		MaxResults                                                         int
 	}
-	if err := r.into(&in); err != nil {
+	if err := r.decode(&in); err != nil {
 		return nil, err
 	}
-	if err := r.check(in.Cluster); err != nil {
+	if err := r.checkCluster(in.Cluster); err != nil {
 		return nil, err
 	}
-	if in.ServiceName != "" && !named(in.ServiceName, r.snapshot.Service.Name) {
-		return nil, refuse("ServiceNotFoundException", "Service not found.")
+	if in.ServiceName != "" && !matchesName(in.ServiceName, r.snapshot.Service.Name) {
+		return nil, newAPIError("ServiceNotFoundException", "Service not found.")
 	}
 
 	wanted := cmp.Or(in.DesiredStatus, "RUNNING")
@@ -87,19 +87,19 @@ func (s *Server) describeTasks(r *request) (any, error) {
 		Cluster string
 		Tasks   []string
 	}
-	if err := r.into(&in); err != nil {
+	if err := r.decode(&in); err != nil {
 		return nil, err
 	}
-	if err := r.check(in.Cluster); err != nil {
+	if err := r.checkCluster(in.Cluster); err != nil {
 		return nil, err
 	}
 	if n := len(in.Tasks); n == 0 || n > pageSize {
-		return nil, refuse("InvalidParameterException", "Tasks cannot be empty or have more than %d elements.", pageSize)
+		return nil, newAPIError("InvalidParameterException", "Tasks cannot be empty or have more than %d elements.", pageSize)
 	}
 
 	tasks, failures := []object{}, []object{}
 	for _, asked := range in.Tasks {
-		i := slices.IndexFunc(r.snapshot.Tasks, func(t Task) bool { return named(asked, t.ID) })
+		i := slices.IndexFunc(r.snapshot.Tasks, func(t Task) bool { return matchesName(asked, t.ID) })
 		if i < 0 {
 			arn := asked
 			if !strings.HasPrefix(arn, "arn:") {
@@ -156,17 +156,17 @@ func (r *request) definitionARN(revision int) string {
 
 func (s *Server) stopTask(r *request) (any, error) {
 	var in struct{ Cluster, Task, Reason string }
-	if err := r.into(&in); err != nil {
+	if err := r.decode(&in); err != nil {
 		return nil, err
 	}
-	if err := r.check(in.Cluster); err != nil {
+	if err := r.checkCluster(in.Cluster); err != nil {
 		return nil, err
 	}
 
 	current := s.backend.Snapshot(0)
-	i := slices.IndexFunc(current.Tasks, func(t Task) bool { return named(in.Task, t.ID) })
+	i := slices.IndexFunc(current.Tasks, func(t Task) bool { return matchesName(in.Task, t.ID) })
 	if i < 0 {
-		return nil, refuse("InvalidParameterException", "The referenced task was not found.")
+		return nil, newAPIError("InvalidParameterException", "The referenced task was not found.")
 	}
 	if err := s.backend.StopTask(current.Tasks[i].ID, in.Reason); err != nil {
 		return nil, err
@@ -181,10 +181,10 @@ func (s *Server) updateTaskProtection(r *request) (any, error) {
 		ProtectionEnabled bool
 		ExpiresInMinutes  int
 	}
-	if err := r.into(&in); err != nil {
+	if err := r.decode(&in); err != nil {
 		return nil, err
 	}
-	if err := r.check(in.Cluster); err != nil {
+	if err := r.checkCluster(in.Cluster); err != nil {
 		return nil, err
 	}
 
@@ -209,16 +209,16 @@ func (s *Server) getTaskProtection(r *request) (any, error) {
 		Cluster string
 		Tasks   []string
 	}
-	if err := r.into(&in); err != nil {
+	if err := r.decode(&in); err != nil {
 		return nil, err
 	}
-	if err := r.check(in.Cluster); err != nil {
+	if err := r.checkCluster(in.Cluster); err != nil {
 		return nil, err
 	}
 
 	out := []object{}
 	for _, t := range r.snapshot.Tasks {
-		if len(in.Tasks) > 0 && !slices.ContainsFunc(in.Tasks, func(asked string) bool { return named(asked, t.ID) }) {
+		if len(in.Tasks) > 0 && !slices.ContainsFunc(in.Tasks, func(asked string) bool { return matchesName(asked, t.ID) }) {
 			continue
 		}
 		on := t.Protected.After(s.now())

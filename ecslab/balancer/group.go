@@ -151,12 +151,12 @@ func (g *Group) Register(now time.Time, id string, addr netip.Addr, zone int) {
 // Deregister begins the draining of a target.
 func (g *Group) Deregister(now time.Time, id string) {
 	if t := g.find(id); t != nil && t.state != Draining && t.state != Unused {
-		g.enter(now, t, Draining)
+		g.setState(now, t, Draining)
 	}
 }
 
-// enter changes a target's state, and what it wants for new flows.
-func (g *Group) enter(now time.Time, t *target, s State) {
+// setState changes a target's state, and what it wants for new flows.
+func (g *Group) setState(now time.Time, t *target, s State) {
 	if t.state == s {
 		return
 	}
@@ -164,27 +164,27 @@ func (g *Group) enter(now time.Time, t *target, s State) {
 	p := g.cfg.Propagation
 	switch s {
 	case Healthy:
-		g.want(now, t, true, p.Healthy)
+		g.scheduleRouting(now, t, true, p.Healthy)
 	case Unhealthy, UnhealthyDraining, Initial:
-		g.want(now, t, false, p.Unhealthy)
+		g.scheduleRouting(now, t, false, p.Unhealthy)
 	case Draining, Unused:
-		g.want(now, t, false, p.Deregistered)
+		g.scheduleRouting(now, t, false, p.Deregistered)
 	}
 }
 
-func (g *Group) want(now time.Time, t *target, routed bool, after time.Duration) {
+func (g *Group) scheduleRouting(now time.Time, t *target, routed bool, after time.Duration) {
 	if t.wants != routed {
 		t.wants, t.turn = routed, now.Add(after)
 	}
 }
 
 // Checks reports whether the node of a zone checks a target.
-func (g *Group) checks(zone int, t *target) bool { return g.cfg.CrossZone || zone == t.zone }
+func (g *Group) isChecker(zone int, t *target) bool { return g.cfg.CrossZone || zone == t.zone }
 
 // Checked notes the result of a check by the node of a zone.
 func (g *Group) Checked(now time.Time, zone int, id string, passed bool) {
 	t := g.find(id)
-	if t == nil || t.state == Draining || t.state == Unused || !g.checks(zone, t) {
+	if t == nil || t.state == Draining || t.state == Unused || !g.isChecker(zone, t) {
 		return
 	}
 	v := &t.checkers[zone-1]
@@ -200,15 +200,15 @@ func (g *Group) Checked(now time.Time, zone int, id string, passed bool) {
 	case v.failed >= g.cfg.UnhealthyThreshold:
 		v.state = Unhealthy
 	}
-	g.judge(now, t)
+	g.updateState(now, t)
 }
 
-// judge gives a target the state that most of its checkers see.
-func (g *Group) judge(now time.Time, t *target) {
+// updateState gives a target the state that most of its checkers see.
+func (g *Group) updateState(now time.Time, t *target) {
 	count := map[State]int{}
 	all := 0
 	for i, v := range t.checkers {
-		if g.checks(i+1, t) {
+		if g.isChecker(i+1, t) {
 			all++
 			count[v.state]++
 		}
@@ -216,12 +216,12 @@ func (g *Group) judge(now time.Time, t *target) {
 
 	switch {
 	case 2*count[Healthy] > all:
-		g.enter(now, t, Healthy)
+		g.setState(now, t, Healthy)
 	case 2*count[Unhealthy] <= all || t.state == Unhealthy || t.state == UnhealthyDraining:
 	case t.state == Healthy && !g.cfg.TerminateUnhealthy && g.cfg.UnhealthyDraining > 0:
-		g.enter(now, t, UnhealthyDraining)
+		g.setState(now, t, UnhealthyDraining)
 	default:
-		g.enter(now, t, Unhealthy)
+		g.setState(now, t, Unhealthy)
 	}
 }
 
@@ -233,7 +233,7 @@ func (g *Group) Advance(now time.Time) {
 		}
 		switch {
 		case t.state == UnhealthyDraining && !now.Before(t.since.Add(g.cfg.UnhealthyDraining)):
-			g.enter(now, t, Unhealthy)
+			g.setState(now, t, Unhealthy)
 		case t.state == Draining && !now.Before(t.since.Add(g.cfg.DeregistrationDelay)):
 			t.state, t.since = Unused, now
 		}
@@ -242,14 +242,14 @@ func (g *Group) Advance(now time.Time) {
 	g.targets = slices.DeleteFunc(g.targets, func(t *target) bool {
 		over := t.state == Unused && !t.routed
 		if over && g.cfg.TerminateDeregistered {
-			g.reset(t.addr)
+			g.resetFlows(t.addr)
 		}
 		return over
 	})
 }
 
-// reset has the flows of an address reset from now on.
-func (g *Group) reset(addr netip.Addr) {
+// resetFlows has the flows of an address reset from now on.
+func (g *Group) resetFlows(addr netip.Addr) {
 	if !slices.Contains(g.gone, addr) {
 		g.gone = append(g.gone, addr)
 		g.gone = g.gone[max(0, len(g.gone)-maxGone):]
@@ -258,7 +258,7 @@ func (g *Group) reset(addr netip.Addr) {
 
 // Ended says that the task of an address is gone for good: what its clients still
 // send to it is answered with a reset once the target is no longer in the group.
-func (g *Group) Ended(addr netip.Addr) { g.reset(addr) }
+func (g *Group) Ended(addr netip.Addr) { g.resetFlows(addr) }
 
 // State of a target: Unused when it is not in the group.
 func (g *Group) State(id string) State {

@@ -27,9 +27,9 @@ const (
 	stopPause  = time.Millisecond
 )
 
-// instead returns the code that runs instead of clock_gettime(edi: clock, rsi: time);
+// replacementCode returns the code that runs instead of clock_gettime(edi: clock, rsi: time);
 // 16 bytes with the offset, in seconds and nanoseconds, follow it.
-func instead() []byte {
+func replacementCode() []byte {
 	return []byte{
 		0xb8, 0xe4, 0x00, 0x00, 0x00, //              mov eax, 228 (clock_gettime)
 		0x0f, 0x05, //                                syscall
@@ -67,11 +67,11 @@ func Set(ctx context.Context, pid int, offset time.Duration) error {
 }
 
 func set(ctx context.Context, pid int, offset time.Duration) (err error) {
-	start, end, err := mapping(pid)
+	start, end, err := vdsoRange(pid)
 	if err != nil {
 		return err
 	}
-	mem, err := os.OpenFile(proc(pid, "mem"), os.O_RDWR, 0)
+	mem, err := os.OpenFile(procPath(pid, "mem"), os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
@@ -81,12 +81,12 @@ func set(ctx context.Context, pid int, offset time.Duration) (err error) {
 	if _, err := mem.ReadAt(image, start); err != nil {
 		return err
 	}
-	code, at := instead(), end-room
+	code, at := replacementCode(), end-room
 	if there := image[len(image)-room:]; !bytes.HasPrefix(there, code) {
 		if len(bytes.Trim(there, "\x00")) > 0 {
 			return errors.New("the kernel's mapping has no room at its end")
 		}
-		f, err := find(image)
+		f, err := findFunction(image)
 		if err != nil {
 			return err
 		}
@@ -108,13 +108,13 @@ func set(ctx context.Context, pid int, offset time.Duration) (err error) {
 	return err
 }
 
-func proc(pid int, name string) string {
+func procPath(pid int, name string) string {
 	return filepath.Join("/proc", strconv.Itoa(pid), name)
 }
 
-// mapping is where the vDSO is.
-func mapping(pid int) (start, end int64, err error) {
-	maps, err := os.ReadFile(proc(pid, "maps"))
+// vdsoRange is where the vDSO is.
+func vdsoRange(pid int) (start, end int64, err error) {
+	maps, err := os.ReadFile(procPath(pid, "maps"))
 	if err != nil {
 		return 0, 0, err
 	}
@@ -127,8 +127,8 @@ func mapping(pid int) (start, end int64, err error) {
 	return 0, 0, errors.New("it has no vDSO: has it ended?")
 }
 
-// find returns where the function is in the mapping.
-func find(image []byte) (int64, error) {
+// findFunction returns where the function is in the mapping.
+func findFunction(image []byte) (int64, error) {
 	f, err := elf.NewFile(bytes.NewReader(image))
 	if err != nil {
 		return 0, err
@@ -148,7 +148,7 @@ func find(image []byte) (int64, error) {
 // redirect makes the function jump to other code, while no thread is in the
 // instructions that the jump replaces. Threads further on end the call as it was.
 func redirect(ctx context.Context, pid int, mem *os.File, function, to int64) (err error) {
-	if stopped, _, err := threads(pid); err != nil {
+	if stopped, _, err := threadPositions(pid); err != nil {
 		return err
 	} else if !stopped {
 		defer func() { err = errors.Join(err, syscall.Kill(pid, syscall.SIGCONT)) }()
@@ -176,7 +176,7 @@ func redirectNow(pid int, mem *os.File, function, to int64) (done bool, err erro
 	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 		return false, err
 	}
-	stopped, at, err := threads(pid)
+	stopped, at, err := threadPositions(pid)
 	if err != nil || !stopped {
 		return false, err
 	}
@@ -187,14 +187,14 @@ func redirectNow(pid int, mem *os.File, function, to int64) (done bool, err erro
 	return err == nil, err
 }
 
-// threads reports whether all threads of a process have stopped, and where each is.
-func threads(pid int) (stopped bool, at []int64, err error) {
-	all, err := os.ReadDir(proc(pid, "task"))
+// threadPositions reports whether all threads of a process have stopped, and where each is.
+func threadPositions(pid int) (stopped bool, at []int64, err error) {
+	all, err := os.ReadDir(procPath(pid, "task"))
 	if err != nil {
 		return false, nil, err
 	}
 	for _, t := range all {
-		dir := filepath.Join(proc(pid, "task"), t.Name())
+		dir := filepath.Join(procPath(pid, "task"), t.Name())
 		stat, err := os.ReadFile(filepath.Join(dir, "stat"))
 		if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESRCH) {
 			continue // it has ended just now

@@ -135,7 +135,7 @@ func TestAStoppedProcessStaysSo(t *testing.T) {
 	if err := Set(t.Context(), pid, time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	if stopped, _, err := threads(pid); err != nil || !stopped {
+	if stopped, _, err := threadPositions(pid); err != nil || !stopped {
 		t.Errorf("got %v, %v, want it stopped", stopped, err)
 	}
 	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {

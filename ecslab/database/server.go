@@ -59,7 +59,7 @@ type place struct {
 	proc *task.Process // nil until it was started
 }
 
-func (p *place) data() string { return filepath.Join(p.dir, "data") }
+func (p *place) dataDir() string { return filepath.Join(p.dir, "data") }
 
 // Start makes an empty database, starts its server in a task of its own, and returns
 // when it answers. Its log goes to postgres.log in the directory logs. A VPC has one at
@@ -67,12 +67,12 @@ func (p *place) data() string { return filepath.Join(p.dir, "data") }
 func Start(ctx context.Context, network *vpc.VPC, logs string) (*Server, error) {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
-	bin, err := binaries()
+	bin, err := binDir()
 	if err != nil {
 		return nil, err
 	}
 
-	as, err := account()
+	as, err := serverCredential()
 	if err != nil {
 		return nil, err
 	}
@@ -90,16 +90,16 @@ func Start(ctx context.Context, network *vpc.VPC, logs string) (*Server, error) 
 	}
 
 	s.secret = rand.Text()
-	if err := s.make(ctx); err != nil {
+	if err := s.initialize(ctx); err != nil {
 		return nil, errors.Join(err, s.Stop())
 	}
 	return s, nil
 }
 
-// make fills the first place, and waits until the store can be opened, which makes its tables.
-func (s *Server) make(ctx context.Context) error {
+// initialize fills the first place, and waits until the store can be opened, which makes its tables.
+func (s *Server) initialize(ctx context.Context) error {
 	p := s.places[0]
-	if err := s.furnish(p); err != nil {
+	if err := s.createDisk(p); err != nil {
 		return err
 	}
 	if err := s.TellPassword(ctx); err != nil {
@@ -110,7 +110,7 @@ func (s *Server) make(ctx context.Context) error {
 	if err := errors.Join(os.WriteFile(first, []byte(s.secret), 0o600), os.Chown(first, int(s.as.Uid), int(s.as.Gid))); err != nil {
 		return fmt.Errorf("database: %w", err)
 	}
-	if err := s.run(ctx, p, "initdb", "-D", p.data(), "-U", user, "--pwfile", first, "--auth-local=trust", "--auth-host=scram-sha-256", "-E", "UTF8", "--no-sync", "--locale=C.UTF-8"); err != nil {
+	if err := s.run(ctx, p, "initdb", "-D", p.dataDir(), "-U", user, "--pwfile", first, "--auth-local=trust", "--auth-host=scram-sha-256", "-E", "UTF8", "--no-sync", "--locale=C.UTF-8"); err != nil {
 		return err
 	}
 
@@ -118,7 +118,7 @@ func (s *Server) make(ctx context.Context) error {
 		"postgresql.conf": "\nmax_connections=300\nmax_wal_size=256MB\n",
 		"pg_hba.conf":     "\nhost replication all 10.77.0.0/16 trust\nhost all all 10.77.0.0/16 scram-sha-256\n",
 	} {
-		f, err := os.OpenFile(filepath.Join(p.data(), name), os.O_APPEND|os.O_WRONLY, 0)
+		f, err := os.OpenFile(filepath.Join(p.dataDir(), name), os.O_APPEND|os.O_WRONLY, 0)
 		if err != nil {
 			return fmt.Errorf("database: %w", err)
 		}
@@ -138,8 +138,8 @@ func (s *Server) make(ctx context.Context) error {
 	return store.Close()
 }
 
-// furnish gives a place a disk for the server's own user.
-func (s *Server) furnish(p *place) (err error) {
+// createDisk gives a place a disk for the server's own user.
+func (s *Server) createDisk(p *place) (err error) {
 	if p.disk, err = vpc.NewDisk(p.dir, 0); err != nil {
 		return err
 	}
@@ -161,18 +161,18 @@ func (s *Server) launch(ctx context.Context, p *place) error {
 	var err error
 	if p.proc, err = task.Launch(task.Config{
 		Name: "postgres", Log: filepath.Join(s.logs, "postgres.log"), Dir: p.dir, User: fmt.Sprintf("%d:%d", s.as.Uid, s.as.Gid),
-		Image: task.Here(filepath.Join(s.bin, "postgres"), "-D", p.data(),
+		Image: task.Here(filepath.Join(s.bin, "postgres"), "-D", p.dataDir(),
 			"-c", "listen_addresses="+p.task.Addr.String(), "-c", "port="+strconv.Itoa(port), "-c", "unix_socket_directories="+p.dir),
 	}, p.task); err != nil {
 		return err
 	}
-	return s.until(ctx, p, "SELECT 1", "1")
+	return s.awaitResult(ctx, p, "SELECT 1", "1")
 }
 
-// until waits until the server of a place gives an answer.
-func (s *Server) until(ctx context.Context, p *place, question, want string) error {
+// awaitResult waits until the server of a place gives an answer.
+func (s *Server) awaitResult(ctx context.Context, p *place, question, want string) error {
 	return wait.Until(ctx, askEvery, func(ctx context.Context) error {
-		got, err := s.tell(ctx, p, question)
+		got, err := s.execSQL(ctx, p, question)
 		switch {
 		case err == nil && got == want:
 			return nil
@@ -183,9 +183,9 @@ func (s *Server) until(ctx context.Context, p *place, question, want string) err
 	})
 }
 
-// tell has the server of a place run statements, by its socket, and returns what they print. They
+// execSQL has the server of a place run statements, by its socket, and returns what they print. They
 // may use variables, NAME=VALUE.
-func (s *Server) tell(ctx context.Context, p *place, statements string, variables ...string) (string, error) {
+func (s *Server) execSQL(ctx context.Context, p *place, statements string, variables ...string) (string, error) {
 	args := []string{"-X", "-q", "-A", "-t", "-h", p.dir, "-p", strconv.Itoa(port), "-U", user, "-v", "ON_ERROR_STOP=1"}
 	for _, v := range variables {
 		args = append(args, "-v", v)
@@ -223,7 +223,7 @@ func (s *Server) Addr() netip.Addr { return s.current().task.Addr }
 
 // Tell has the server run statements, which may use variables, NAME=VALUE.
 func (s *Server) Tell(ctx context.Context, statements string, variables ...string) error {
-	_, err := s.tell(ctx, s.current(), statements, variables...)
+	_, err := s.execSQL(ctx, s.current(), statements, variables...)
 	return err
 }
 
@@ -258,19 +258,19 @@ func (s *Server) AddStandby(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
 	writer, standby := s.current(), s.other()
-	if err := s.furnish(standby); err != nil {
+	if err := s.createDisk(standby); err != nil {
 		return err
 	}
-	if err := s.run(ctx, standby, "pg_basebackup", "-D", standby.data(), "-R", "-c", "fast", "--no-sync", "-h", writer.task.Addr.String(), "-p", strconv.Itoa(port), "-U", user); err != nil {
+	if err := s.run(ctx, standby, "pg_basebackup", "-D", standby.dataDir(), "-R", "-c", "fast", "--no-sync", "-h", writer.task.Addr.String(), "-p", strconv.Itoa(port), "-U", user); err != nil {
 		return err
 	}
 	if err := s.launch(ctx, standby); err != nil {
 		return err
 	}
-	if _, err := s.tell(ctx, writer, "ALTER SYSTEM SET synchronous_standby_names = '*';\nSELECT pg_reload_conf();\n"); err != nil {
+	if _, err := s.execSQL(ctx, writer, "ALTER SYSTEM SET synchronous_standby_names = '*';\nSELECT pg_reload_conf();\n"); err != nil {
 		return err
 	}
-	return s.until(ctx, writer, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'", "1")
+	return s.awaitResult(ctx, writer, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'", "1")
 }
 
 func (s *Server) other() *place {
@@ -285,13 +285,13 @@ func (s *Server) Promote(ctx context.Context) error {
 	if standby.disk == nil {
 		return nil
 	}
-	if err := s.end(old, syscall.SIGKILL); err != nil {
+	if err := s.stopServer(old, syscall.SIGKILL); err != nil {
 		return err
 	}
 	if err := s.net.Return(ctx, old.task); err != nil { // its address refuses from now on
 		return err
 	}
-	if _, err := s.tell(ctx, standby, "SELECT pg_promote();"); err != nil {
+	if _, err := s.execSQL(ctx, standby, "SELECT pg_promote();"); err != nil {
 		return err
 	}
 
@@ -312,7 +312,7 @@ func (s *Server) FreeDisk(ctx context.Context) error {
 	if err := p.disk.Free(); err != nil {
 		return err
 	}
-	err := s.until(ctx, p, "SELECT 1", "1")
+	err := s.awaitResult(ctx, p, "SELECT 1", "1")
 	if p.proc.Ended() {
 		err = s.launch(ctx, p)
 	}
@@ -341,14 +341,14 @@ func (s *Server) Stop() error {
 	var errs []error
 	for _, p := range s.places {
 		if p != nil && p.disk != nil {
-			errs = append(errs, s.end(p, syscall.SIGQUIT)) // this does not wait for clients
+			errs = append(errs, s.stopServer(p, syscall.SIGQUIT)) // this does not wait for clients
 		}
 	}
 	return errors.Join(append(errs, os.RemoveAll(s.dir))...)
 }
 
-// end ends the server of a place, and removes its disk.
-func (s *Server) end(p *place, by syscall.Signal) error {
+// stopServer ends the server of a place, and removes its disk.
+func (s *Server) stopServer(p *place, by syscall.Signal) error {
 	if p.proc != nil {
 		_ = p.proc.Signal(by) // it may have ended just now
 		timer := time.AfterFunc(stopWithin, func() { _ = p.proc.Signal(syscall.SIGKILL) })
@@ -360,8 +360,8 @@ func (s *Server) end(p *place, by syscall.Signal) error {
 	return err
 }
 
-// binaries is the directory of the newest PostgreSQL that is installed.
-func binaries() (string, error) {
+// binDir is the directory of the newest PostgreSQL that is installed.
+func binDir() (string, error) {
 	dirs, err := filepath.Glob("/usr/lib/postgresql/*/bin") // Debian's
 	if err != nil {
 		return "", err
@@ -383,8 +383,8 @@ func binaries() (string, error) {
 	return "", errors.New("database: PostgreSQL's initdb is missing: install the server (Debian: apt-get install postgresql)")
 }
 
-// account is whom the server runs as.
-func account() (*syscall.Credential, error) {
+// serverCredential is whom the server runs as.
+func serverCredential() (*syscall.Credential, error) {
 	names := []string{"postgres", "nobody"}
 	for _, name := range names {
 		u, err := osuser.Lookup(name)

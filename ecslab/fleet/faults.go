@@ -105,15 +105,15 @@ func names(nodes []*Node) []string {
 	return all
 }
 
-// named are the nodes that run of some names.
-func (f *Fleet) named(names []string) []*Node {
+// nodesByName are the nodes that run of some names.
+func (f *Fleet) nodesByName(names []string) []*Node {
 	return slices.DeleteFunc(f.Live(), func(n *Node) bool { return !slices.Contains(names, n.Name) })
 }
 
 // BlockLogs implements [chaos.LogBlocker].
 func (f *Fleet) BlockLogs(ctx context.Context, names ...string) error {
 	var errs []error
-	for _, n := range f.named(names) {
+	for _, n := range f.nodesByName(names) {
 		errs = append(errs, n.BlockLog(ctx))
 	}
 	return errors.Join(errs...)

@@ -139,7 +139,7 @@ func (f *Fleet) Form(ctx context.Context) error {
 // Place makes the addresses of the nodes that Launch starts.
 func (f *Fleet) Place(ctx context.Context) ([]*Node, error) {
 	for i := range f.Config.Nodes {
-		n, err := f.place(ctx, vpc.Zone(i%vpc.Zones+1))
+		n, err := f.createTask(ctx, vpc.Zone(i%vpc.Zones+1))
 		if err != nil {
 			return nil, err
 		}
@@ -196,9 +196,9 @@ func (f *Fleet) tokenFile() string { return filepath.Join(f.journalDir(), "token
 
 func (f *Fleet) discoveryFile() string { return filepath.Join(f.journalDir(), "nodes") }
 
-// tell writes down where the nodes are that run, for those that look for them. f.mu
+// writeDiscoveryFile writes down where the nodes are that run, for those that look for them. f.mu
 // is held.
-func (f *Fleet) tell() error {
+func (f *Fleet) writeDiscoveryFile() error {
 	var b strings.Builder
 	for _, n := range f.nodes {
 		if !n.Ended() {
@@ -213,8 +213,8 @@ func (f *Fleet) tell() error {
 	return os.Rename(next, f.discoveryFile())
 }
 
-// place makes a task for a node.
-func (f *Fleet) place(ctx context.Context, z vpc.Zone) (*Node, error) {
+// createTask makes a task for a node.
+func (f *Fleet) createTask(ctx context.Context, z vpc.Zone) (*Node, error) {
 	at, err := f.net.AddTask(ctx, z)
 	if err != nil {
 		return nil, err
@@ -254,7 +254,7 @@ func (f *Fleet) launch(ctx context.Context, n *Node, program string, env ...stri
 	var err error
 	if n.Process, err = task.Launch(task.Config{
 		Name: n.Name, Image: image, CPU: f.Config.Quota, Memory: f.Config.Memory, Faults: f.Faults, Log: f.LogOf(n),
-		Heard: func(line []byte) { f.note(n, line) },
+		Heard: func(line []byte) { f.onLogLine(n, line) },
 	}, n.Task); err != nil {
 		return fmt.Errorf("%w: build it with 'make build', or name another with -bin", err)
 	}
@@ -264,7 +264,7 @@ func (f *Fleet) launch(ctx context.Context, n *Node, program string, env ...stri
 	}
 	f.mu.Lock()
 	f.nodes = append(f.nodes, n)
-	err = f.tell()
+	err = f.writeDiscoveryFile()
 	f.mu.Unlock()
 
 	go func() {
@@ -272,7 +272,7 @@ func (f *Fleet) launch(ctx context.Context, n *Node, program string, env ...stri
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		// Whoever looks for nodes would wait for this one for ever. With the cluster its file goes, too.
-		if err := f.tell(); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := f.writeDiscoveryFile(); err != nil && !errors.Is(err, os.ErrNotExist) {
 			f.log.WarnContext(ctx, "nodes were not told that one has ended", slog.String("name", n.Name), slog.Any("error", err))
 		}
 	}()
@@ -288,8 +288,8 @@ type Entry struct {
 	Msg, Action string
 }
 
-// note reads a line of a node's log.
-func (f *Fleet) note(n *Node, line []byte) {
+// onLogLine reads a line of a node's log.
+func (f *Fleet) onLogLine(n *Node, line []byte) {
 	var e Entry
 	if json.Unmarshal(line, &e) != nil {
 		return // such as a panic
@@ -325,17 +325,17 @@ func (f *Fleet) Forget(ctx context.Context, keep int) error {
 }
 
 // Live returns the nodes that run.
-func (f *Fleet) Live() []*Node { return f.which(func(*Node) bool { return true }) }
+func (f *Fleet) Live() []*Node { return f.filterNodes(func(*Node) bool { return true }) }
 
 // Serving are the nodes that were not told to stop, and are not just tried.
 func (f *Fleet) Serving() []*Node {
-	return f.which(func(n *Node) bool { return !n.stopping && !n.tried })
+	return f.filterNodes(func(n *Node) bool { return !n.stopping && !n.tried })
 }
 
 // Tried are the nodes that run another program than the fleet, see [Fleet.Try].
-func (f *Fleet) Tried() []*Node { return f.which(func(n *Node) bool { return n.tried }) }
+func (f *Fleet) Tried() []*Node { return f.filterNodes(func(n *Node) bool { return n.tried }) }
 
-func (f *Fleet) which(is func(*Node) bool) []*Node {
+func (f *Fleet) filterNodes(is func(*Node) bool) []*Node {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var found []*Node
@@ -362,7 +362,7 @@ func (f *Fleet) Leaders(since time.Time) int {
 
 // Add starts one more node.
 func (f *Fleet) Add(ctx context.Context, z vpc.Zone) (*Node, error) {
-	n, err := f.place(ctx, z)
+	n, err := f.createTask(ctx, z)
 	if err != nil {
 		return nil, err
 	}
@@ -380,7 +380,7 @@ func (f *Fleet) Again(ctx context.Context, old *Node) (*Node, error) {
 
 // Try starts one node of the next version, which another program runs.
 func (f *Fleet) Try(ctx context.Context, z vpc.Zone, program string, env ...string) (*Node, error) {
-	n, err := f.place(ctx, z)
+	n, err := f.createTask(ctx, z)
 	if err != nil {
 		return nil, err
 	}

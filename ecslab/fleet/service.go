@@ -39,8 +39,8 @@ func (f *Fleet) Run(ctx context.Context) error {
 	return errors.Join(err, f.Destroy(context.WithoutCancel(ctx)))
 }
 
-// wants is how many nodes there are to be.
-func (f *Fleet) wants() int {
+// desiredCount is how many nodes there are to be.
+func (f *Fleet) desiredCount() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.wanted
@@ -50,16 +50,16 @@ func (f *Fleet) wants() int {
 func (f *Fleet) refill(ctx context.Context) error {
 	f.control.Lock()
 	defer f.control.Unlock()
-	for n := len(f.Serving()); n < f.wants(); n++ {
-		if err := f.spread(ctx); err != nil {
+	for n := len(f.Serving()); n < f.desiredCount(); n++ {
+		if err := f.startInSmallestZone(ctx); err != nil {
 			return err
 		}
 	}
 	return f.Forget(ctx, keepEnded)
 }
 
-// spread starts a node in the zone that has the fewest. f.control is held.
-func (f *Fleet) spread(ctx context.Context) error {
+// startInSmallestZone starts a node in the zone that has the fewest. f.control is held.
+func (f *Fleet) startInSmallestZone(ctx context.Context) error {
 	used := make([]int, vpc.Zones)
 	for _, n := range f.Serving() {
 		used[n.Task.Zone-1]++
@@ -70,7 +70,7 @@ func (f *Fleet) spread(ctx context.Context) error {
 
 // Stop implements [chaos.Stopper]: it returns when the nodes have ended.
 func (f *Fleet) Stop(ctx context.Context, names ...string) error {
-	nodes := f.named(names)
+	nodes := f.nodesByName(names)
 	f.mu.Lock()
 	for _, n := range nodes {
 		n.stopping = true
@@ -96,7 +96,7 @@ func (f *Fleet) Deploy(ctx context.Context, how chaos.Rollout) error {
 	f.Version++
 	version := f.Version
 	f.control.Unlock()
-	wanted := f.wants()
+	wanted := f.desiredCount()
 	batch := wanted
 	if how == chaos.OneByOne {
 		batch = 1
@@ -126,7 +126,7 @@ func (f *Fleet) newNodes(ctx context.Context, version, want int) error {
 		of := slices.DeleteFunc(f.Serving(), func(n *Node) bool { return n.Version < version })
 		var err error
 		for n := len(of); n < want && err == nil; n++ {
-			err = f.spread(ctx)
+			err = f.startInSmallestZone(ctx)
 		}
 		f.control.Unlock()
 		if err != nil {

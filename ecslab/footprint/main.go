@@ -70,14 +70,14 @@ func (o *options) measure(ctx context.Context, network *vpc.VPC, cfg fleet.Confi
 	}
 
 	began := time.Now()
-	if err := errors.Join(n.CPU.Set(1), n.fill(ctx, o.accounts, o.within), n.CPU.Set(o.cpu)); err != nil {
+	if err := errors.Join(n.CPU.Set(1), n.fillAccounts(ctx, o.accounts, o.within), n.CPU.Set(o.cpu)); err != nil {
 		return err
 	}
 	fmt.Printf("  made %d accounts in %v\n", o.accounts, time.Since(began).Round(100*time.Millisecond))
 	missed := errors.Join(
 		n.report(ctx, 0, fmt.Sprintf("just made %d accounts", o.accounts), accountsAim),
 		n.report(ctx, min(o.idle, 10*time.Second), fmt.Sprintf("at rest with %d accounts", o.accounts), accountsAim))
-	active, err := n.entities(ctx)
+	active, err := n.entityCount(ctx)
 	if err != nil {
 		return err
 	}

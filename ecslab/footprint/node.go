@@ -31,8 +31,8 @@ type node struct {
 	fleet *fleet.Fleet
 }
 
-// fill puts money into so many accounts.
-func (n node) fill(ctx context.Context, accounts int, within time.Duration) error {
+// fillAccounts puts money into so many accounts.
+func (n node) fillAccounts(ctx context.Context, accounts int, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	clients, err := load.New(load.Config{Target: n.fleet, Timeout: 30 * time.Second, Connections: load.KeepAlive})
@@ -72,7 +72,7 @@ func (n node) report(ctx context.Context, rest time.Duration, what string, most 
 		return fmt.Errorf("the node has ended: %w: %s says more", n.Err(), n.fleet.LogOf(n.Node))
 	}
 
-	status, err := n.status()
+	status, err := n.memoryStatus()
 	if err != nil {
 		return err
 	}
@@ -89,8 +89,8 @@ func (n node) report(ctx context.Context, rest time.Duration, what string, most 
 	return nil
 }
 
-// status of the process, in MB of a million bytes.
-func (n node) status() (map[string]int, error) {
+// memoryStatus of the process, in MB of a million bytes.
+func (n node) memoryStatus() (map[string]int, error) {
 	f, err := os.Open(fmt.Sprintf("/proc/%d/status", n.PID()))
 	if err != nil {
 		return nil, err
@@ -112,8 +112,8 @@ func (n node) status() (map[string]int, error) {
 	return found, lines.Err()
 }
 
-// entities returns how many are in memory.
-func (n node) entities(ctx context.Context) (int, error) {
+// entityCount returns how many are in memory.
+func (n node) entityCount(ctx context.Context) (int, error) {
 	var text []byte
 	if err := n.fleet.Order(ctx, n.Node, http.MethodGet, "/metrics", nil, &text); err != nil {
 		return 0, err

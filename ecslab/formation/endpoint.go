@@ -37,8 +37,8 @@ func (e *endpoint) reset(tasks []string, view findtest.View, seed uint64, until 
 	e.calls = make([]int, len(tasks))
 }
 
-// asked is how often the tasks were listed.
-func (e *endpoint) asked() int {
+// listCount is how often the tasks were listed.
+func (e *endpoint) listCount() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	n := 0

@@ -67,11 +67,11 @@ func (o *options) measure(ctx context.Context, network *vpc.VPC, cfg fleet.Confi
 	if o.withoutClaim {
 		return l.blindToClaims(ctx)
 	}
-	return l.all(ctx)
+	return l.runAll(ctx)
 }
 
-// all runs all starts and prints how long they took.
-func (l *lab) all(ctx context.Context) error {
+// runAll runs all starts and prints how long they took.
+func (l *lab) runAll(ctx context.Context) error {
 	views := findtest.Views()
 	required := []int{2, max(2, l.nodes/3), l.nodes}
 	var took, beyond []time.Duration
@@ -80,7 +80,7 @@ func (l *lab) all(ctx context.Context) error {
 			name: fmt.Sprintf("start%02d", i+1), nodes: l.nodes, required: required[i%len(required)], margin: l.margin, differ: l.differ,
 			view: views[(l.seed+uint64(i))%uint64(len(views))], seed: l.seed + uint64(i),
 		}
-		t, err := l.once(ctx, p)
+		t, err := l.runOnce(ctx, p)
 		if err != nil {
 			return fmt.Errorf("start %d (-seed %d), %d required, each sees %s: %w", i+1, l.seed, p.required, p.view.Name, err)
 		}
@@ -102,7 +102,7 @@ func (l *lab) all(ctx context.Context) error {
 func (l *lab) blindToClaims(ctx context.Context) error {
 	halves := findtest.Views()[0]
 	p := plan{name: "all", nodes: l.nodes, required: l.nodes, margin: l.margin, differ: l.differ, view: halves, seed: l.seed, ownStores: true}
-	took, err := l.once(ctx, p)
+	took, err := l.runOnce(ctx, p)
 	if err != nil {
 		return fmt.Errorf("no claim, all %d nodes required: %w", l.nodes, err)
 	}
@@ -110,7 +110,7 @@ func (l *lab) blindToClaims(ctx context.Context) error {
 	fmt.Printf("no claim, all %d nodes required: one node has formed, and the others, with other stores, were refused after %v\n", l.nodes, took.Round(10*time.Millisecond))
 	// Answers that differ to the end: however slow the machine is, each half is complete.
 	p.name, p.required, p.margin, p.differ = "two", 2, min(l.margin, l.differ/3), l.within
-	_, err = l.once(ctx, p)
+	_, err = l.runOnce(ctx, p)
 	var split *splitError
 	switch {
 	case errors.As(err, &split) && split.clusters >= 2:
@@ -123,11 +123,11 @@ func (l *lab) blindToClaims(ctx context.Context) error {
 	return nil
 }
 
-// once is one start from nothing to its end.
-func (l *lab) once(ctx context.Context, p plan) (took time.Duration, err error) {
+// runOnce is one start from nothing to its end.
+func (l *lab) runOnce(ctx context.Context, p plan) (took time.Duration, err error) {
 	s := &start{plan: p, inside: map[string]time.Time{}}
 	cfg := l.shared
-	cfg.Name, cfg.Nodes, cfg.OwnStores, cfg.Heard = p.name, p.nodes, p.ownStores, s.note
+	cfg.Name, cfg.Nodes, cfg.OwnStores, cfg.Heard = p.name, p.nodes, p.ownStores, s.onLogEntry
 	cfg.Discovery = "ecs:" + ecsCluster + "/" + ecsService
 	cfg.Args = []string{fmt.Sprintf("--required-contact-points=%d", p.required), "--stable-margin=" + p.margin.String()}
 	s.Fleet = fleet.New(l.net, slog.New(slog.DiscardHandler), cfg)
@@ -146,12 +146,12 @@ func (l *lab) once(ctx context.Context, p plan) (took time.Duration, err error) 
 		return 0, err
 	}
 
-	last, err := s.everybody(ctx, l.within)
+	last, err := s.awaitAllJoined(ctx, l.within)
 	if err != nil {
 		return 0, err
 	}
-	if l.endpoint.asked() < p.nodes {
-		return 0, fmt.Errorf("only %d questions reached the endpoint: the nodes did not use it", l.endpoint.asked())
+	if l.endpoint.listCount() < p.nodes {
+		return 0, fmt.Errorf("only %d questions reached the endpoint: the nodes did not use it", l.endpoint.listCount())
 	}
-	return last.Sub(began), s.judged(ctx, l.within)
+	return last.Sub(began), s.awaitOneCluster(ctx, l.within)
 }

@@ -44,8 +44,8 @@ type start struct {
 	inside map[string]time.Time // when a node was in a cluster
 }
 
-// note reads in a node's log whether it is in a cluster, and how.
-func (s *start) note(n *fleet.Node, e fleet.Entry) {
+// onLogEntry reads in a node's log whether it is in a cluster, and how.
+func (s *start) onLogEntry(n *fleet.Node, e fleet.Entry) {
 	if e.Msg != "in the cluster" {
 		return
 	}
@@ -57,9 +57,9 @@ func (s *start) note(n *fleet.Node, e fleet.Entry) {
 	}
 }
 
-// replace starts nodes again that have ended, at most a third of all: a node on a
+// restartExited starts nodes again that have ended, at most a third of all: a node on a
 // machine that is too busy gives up and leaves it to the platform to start another.
-func (s *start) replace(ctx context.Context) error {
+func (s *start) restartExited(ctx context.Context) error {
 	for i, n := range s.nodes {
 		if !n.Ended() {
 			continue
@@ -86,12 +86,12 @@ func (s *start) replace(ctx context.Context) error {
 	return nil
 }
 
-// everybody waits until all nodes are in a cluster, and returns when the last one
+// awaitAllJoined waits until all nodes are in a cluster, and returns when the last one
 // was.
-func (s *start) everybody(ctx context.Context, within time.Duration) (last time.Time, err error) {
+func (s *start) awaitAllJoined(ctx context.Context, within time.Duration) (last time.Time, err error) {
 	err = fleet.Until(ctx, within, func(ctx context.Context) error {
 		if !s.ownStores {
-			if err := s.replace(ctx); err != nil {
+			if err := s.restartExited(ctx); err != nil {
 				return err
 			}
 		}
@@ -114,14 +114,14 @@ func (s *start) everybody(ctx context.Context, within time.Duration) (last time.
 	return last, err
 }
 
-// judged asks every node what it sees until that is one whole cluster; not
+// awaitOneCluster asks every node what it sees until that is one whole cluster; not
 // longer than within, since what differs for so long stays.
-func (s *start) judged(ctx context.Context, within time.Duration) error {
+func (s *start) awaitOneCluster(ctx context.Context, within time.Duration) error {
 	s.mu.Lock()
 	formed := slices.Clone(s.formed)
 	s.mu.Unlock()
 	if len(formed) != 1 {
-		return judge(len(s.nodes), formed, nil)
+		return checkFormation(len(s.nodes), formed, nil)
 	}
 
 	if s.ownStores { // whoever has another store than the one that formed is refused
@@ -146,6 +146,6 @@ func (s *start) judged(ctx context.Context, within time.Duration) error {
 			}
 			seen = append(seen, one)
 		}
-		return judge(len(s.nodes), formed, seen)
+		return checkFormation(len(s.nodes), formed, seen)
 	})
 }

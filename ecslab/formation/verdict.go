@@ -16,9 +16,9 @@ type sight struct {
 	up         []string // ids of members that are up
 }
 
-// judge says what is wrong with the end of a start: formed are the nodes that have
+// checkFormation says what is wrong with the end of a start: formed are the nodes that have
 // formed a cluster, seen what each node sees. Nothing is nil.
-func judge(nodes int, formed []string, seen []sight) error {
+func checkFormation(nodes int, formed []string, seen []sight) error {
 	if len(formed) != 1 {
 		return &splitError{len(formed), strings.Join(slices.Sorted(slices.Values(formed)), ", ")}
 	}

@@ -26,7 +26,7 @@ func TestOnlyOneWholeClusterIsGood(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			err := judge(2, tt.formed, tt.seen)
+			err := checkFormation(2, tt.formed, tt.seen)
 			if tt.want == "" && err == nil {
 				return
 			}

@@ -66,8 +66,8 @@ func (t *instance) path() string {
 	return "/api/v1/namespaces/" + t.pod.Metadata.Namespace + "/pods/" + t.pod.Metadata.Name
 }
 
-// report tells the API server of the pod, unless the machine is cut off.
-func (t *instance) report(ctx context.Context) {
+// reportStatus tells the API server of the pod, unless the machine is cut off.
+func (t *instance) reportStatus(ctx context.Context) {
 	t.kubelet.mu.Lock()
 	silent := t.kubelet.silent[t.pod.Spec.NodeName]
 	t.kubelet.mu.Unlock()
@@ -79,8 +79,8 @@ func (t *instance) report(ctx context.Context) {
 	}
 }
 
-// live is the life of a pod.
-func (t *instance) live(ctx context.Context) {
+// runLifecycle is the life of a pod.
+func (t *instance) runLifecycle(ctx context.Context) {
 	err := t.run(ctx)
 	if err != nil && ctx.Err() == nil {
 		t.kubelet.cfg.Logger.ErrorContext(ctx, "pod does not run", slog.String("pod", t.pod.Metadata.Name), slog.Any("error", err))
@@ -106,12 +106,12 @@ func (t *instance) run(ctx context.Context) error {
 	if strings.HasPrefix(t.spec.Image, "postgres:") {
 		return t.runDatabase(ctx)
 	}
-	if err := t.furnish(ctx); err != nil {
+	if err := t.setUp(ctx); err != nil {
 		return err
 	}
 
 	for {
-		if deleted, err := t.once(ctx); err != nil || deleted || ctx.Err() != nil {
+		if deleted, err := t.runProcess(ctx); err != nil || deleted || ctx.Err() != nil {
 			return err
 		}
 		select {
@@ -125,11 +125,11 @@ func (t *instance) run(ctx context.Context) error {
 	}
 }
 
-// furnish makes the address, the way to the API server, the token and the secrets.
-func (t *instance) furnish(ctx context.Context) error {
+// setUp makes the address, the way to the API server, the token and the secrets.
+func (t *instance) setUp(ctx context.Context) error {
 	var zone vpc.Zone
 	for z := vpc.Zone(1); z <= vpc.Zones; z++ {
-		if machine(z) == t.pod.Spec.NodeName {
+		if machineName(z) == t.pod.Spec.NodeName {
 			zone = z
 		}
 	}
@@ -192,8 +192,8 @@ func forward(l net.Listener) {
 	}
 }
 
-// write puts files into a directory of the pod.
-func (t *instance) write(name string, files map[string][]byte) error {
+// writeFiles puts files into a directory of the pod.
+func (t *instance) writeFiles(name string, files map[string][]byte) error {
 	dir := filepath.Join(t.dir, name)
 	err := os.MkdirAll(dir, 0o755)
 	for file, text := range files {
@@ -218,7 +218,7 @@ func (t *instance) writeToken(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.write("token", map[string][]byte{"token": []byte(token.Status.Token), "ca.crt": authority, "namespace": []byte(t.pod.Metadata.Namespace)})
+	return t.writeFiles("token", map[string][]byte{"token": []byte(token.Status.Token), "ca.crt": authority, "namespace": []byte(t.pod.Metadata.Namespace)})
 }
 
 // writeSecrets writes the secrets that are mounted, as they are now.
@@ -233,7 +233,7 @@ func (t *instance) writeSecrets(ctx context.Context) error {
 		if err := t.kubelet.cfg.Plane.do(ctx, http.MethodGet, "/api/v1/namespaces/"+t.pod.Metadata.Namespace+"/secrets/"+v.Secret.SecretName, nil, &secret); err != nil {
 			return err
 		}
-		if err := t.write("volume-"+v.Name, secret.Data); err != nil {
+		if err := t.writeFiles("volume-"+v.Name, secret.Data); err != nil {
 			return err
 		}
 	}
@@ -267,8 +267,8 @@ func (t *instance) config() (task.Config, error) {
 	}, nil
 }
 
-// once runs the container's process until it ends. deleted: the pod is to end with it.
-func (t *instance) once(ctx context.Context) (deleted bool, err error) {
+// runProcess runs the container's process until it ends. deleted: the pod is to end with it.
+func (t *instance) runProcess(ctx context.Context) (deleted bool, err error) {
 	cfg, err := t.config()
 	if err != nil {
 		return false, err
@@ -281,9 +281,9 @@ func (t *instance) once(ctx context.Context) (deleted bool, err error) {
 	t.kubelet.mu.Lock()
 	t.proc = proc
 	t.kubelet.mu.Unlock()
-	t.status.phase, t.status.state, t.status.started = "Running", running(), t.spec.StartupProbe == nil
-	t.report(ctx)
-	deleted, grace := t.watch(ctx, proc)
+	t.status.phase, t.status.state, t.status.started = "Running", runningState(), t.spec.StartupProbe == nil
+	t.reportStatus(ctx)
+	deleted, grace := t.runProbes(ctx, proc)
 	if err := proc.Stop(ctx, grace); err != nil && ctx.Err() == nil {
 		t.kubelet.cfg.Logger.WarnContext(ctx, "not stopped in time", slog.Any("error", err))
 	}
@@ -292,9 +292,9 @@ func (t *instance) once(ctx context.Context) (deleted bool, err error) {
 	if err != nil {
 		return deleted, err
 	}
-	t.status.state = terminated(proc.ExitCode(), string(message))
+	t.status.state = terminatedState(proc.ExitCode(), string(message))
 	t.status.last = t.status.state
-	t.become(false)
+	t.setReady(false)
 	t.status.started = false
 	if deleted {
 		t.status.phase = "Succeeded"
@@ -302,12 +302,12 @@ func (t *instance) once(ctx context.Context) (deleted bool, err error) {
 			t.status.phase = "Failed"
 		}
 	}
-	t.report(ctx)
+	t.reportStatus(ctx)
 	return deleted, nil
 }
 
-// become notes whether the pod is ready, and reports whether that is news.
-func (t *instance) become(ready bool) bool {
+// setReady notes whether the pod is ready, and reports whether that is news.
+func (t *instance) setReady(ready bool) bool {
 	if t.status.ready == ready {
 		return false
 	}
@@ -318,9 +318,9 @@ func (t *instance) become(ready bool) bool {
 // notAliveGrace is how long a container may take to stop whose liveness probe fails.
 const notAliveGrace = 30 * time.Second
 
-// watch asks the probes until the process has ended, or is to end because the pod is deleted or
+// runProbes asks the probes until the process has ended, or is to end because the pod is deleted or
 // not alive. It returns the grace period.
-func (t *instance) watch(ctx context.Context, proc *task.Process) (deleted bool, grace time.Duration) {
+func (t *instance) runProbes(ctx context.Context, proc *task.Process) (deleted bool, grace time.Duration) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	var startup, alive, ready counter
@@ -337,21 +337,21 @@ func (t *instance) watch(ctx context.Context, proc *task.Process) (deleted bool,
 
 		switch {
 		case !t.status.started:
-			if failed, _ := startup.ask(ctx, t, t.spec.StartupProbe, second); failed {
+			if failed, _ := startup.probeIfDue(ctx, t, t.spec.StartupProbe, second); failed {
 				return false, 0
 			}
 			if startup.passed {
 				t.status.started = true
-				t.report(ctx)
+				t.reportStatus(ctx)
 			}
 		default:
-			if failed, _ := alive.ask(ctx, t, t.spec.LivenessProbe, second); failed {
+			if failed, _ := alive.probeIfDue(ctx, t, t.spec.LivenessProbe, second); failed {
 				t.kubelet.cfg.Logger.WarnContext(ctx, "not alive", slog.String("pod", t.pod.Metadata.Name))
 				return false, notAliveGrace
 			}
-			failed, asked := ready.ask(ctx, t, t.spec.ReadinessProbe, second)
-			if asked && (ready.passed || failed) && t.become(ready.passed) {
-				t.report(ctx)
+			failed, asked := ready.probeIfDue(ctx, t, t.spec.ReadinessProbe, second)
+			if asked && (ready.passed || failed) && t.setReady(ready.passed) {
+				t.reportStatus(ctx)
 			}
 		}
 	}
@@ -363,8 +363,8 @@ type counter struct {
 	bad    int // in a row
 }
 
-// ask asks a probe if it is its turn. failed: it has failed as often as it may.
-func (c *counter) ask(ctx context.Context, t *instance, p *probe, second int) (failed, asked bool) {
+// probeIfDue asks a probe if it is its turn. failed: it has failed as often as it may.
+func (c *counter) probeIfDue(ctx context.Context, t *instance, p *probe, second int) (failed, asked bool) {
 	if p == nil || second%max(1, p.PeriodSeconds) != 0 {
 		c.passed = c.passed || p == nil
 		return false, p == nil
@@ -414,9 +414,9 @@ func (t *instance) runDatabase(ctx context.Context) error {
 		return err
 	}
 
-	t.status.ip, t.status.phase, t.status.state, t.status.started = db.Addr().String(), "Running", running(), true
-	t.become(true)
-	t.report(ctx)
+	t.status.ip, t.status.phase, t.status.state, t.status.started = db.Addr().String(), "Running", runningState(), true
+	t.setReady(true)
+	t.reportStatus(ctx)
 	select {
 	case <-t.stop:
 	case <-ctx.Done():

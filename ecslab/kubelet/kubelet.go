@@ -69,10 +69,10 @@ func New(ctx context.Context, cfg Config) (*Kubelet, error) {
 	}
 
 	for z := vpc.Zone(1); z <= vpc.Zones; z++ {
-		labels := map[string]string{"kubernetes.io/hostname": machine(z), "topology.kubernetes.io/zone": z.Name(), "kubernetes.io/os": "linux"}
+		labels := map[string]string{"kubernetes.io/hostname": machineName(z), "topology.kubernetes.io/zone": z.Name(), "kubernetes.io/os": "linux"}
 		room := map[string]string{"cpu": "16", "memory": "64Gi", "pods": "110"}
 		node := map[string]any{
-			"apiVersion": "v1", "kind": "Node", "metadata": map[string]any{"name": machine(z), "labels": labels},
+			"apiVersion": "v1", "kind": "Node", "metadata": map[string]any{"name": machineName(z), "labels": labels},
 			"status": map[string]any{"capacity": room, "allocatable": room, "conditions": []map[string]string{{"type": "Ready", "status": "True", "reason": "KubeletReady", "lastHeartbeatTime": now(), "lastTransitionTime": now()}}},
 		}
 		if err := cfg.Plane.do(ctx, http.MethodPost, "/api/v1/nodes", node, nil); err != nil {
@@ -82,8 +82,8 @@ func New(ctx context.Context, cfg Config) (*Kubelet, error) {
 	return &Kubelet{Faults: task.NewFaults(cfg.VPC, nil), cfg: cfg, running: map[string]*instance{}, silent: map[string]bool{}}, nil
 }
 
-// machine is the name of the one machine of a zone.
-func machine(z vpc.Zone) string { return "machine-" + z.Name() }
+// machineName is the name of the one machine of a zone.
+func machineName(z vpc.Zone) string { return "machine-" + z.Name() }
 
 // Run runs pods until ctx ends, and then kills them.
 func (k *Kubelet) Run(ctx context.Context) error {
@@ -93,7 +93,7 @@ func (k *Kubelet) Run(ctx context.Context) error {
 	dns := make(chan error, 1)
 	go func() { dns <- resolver.New(k.resolve).Run(ctx, netip.AddrPortFrom(vpc.Resolver(), 53)) }()
 	for {
-		if err := errors.Join(k.follow(ctx), k.look(ctx)); err != nil && ctx.Err() == nil {
+		if err := errors.Join(k.syncPods(ctx), k.syncEndpoints(ctx)); err != nil && ctx.Err() == nil {
 			k.cfg.Logger.WarnContext(ctx, "asking the API server", slog.Any("error", err))
 		}
 		select {
@@ -107,8 +107,8 @@ func (k *Kubelet) Run(ctx context.Context) error {
 	}
 }
 
-// follow starts pods that are new, and stops those that are deleted.
-func (k *Kubelet) follow(ctx context.Context) error {
+// syncPods starts pods that are new, and stops those that are deleted.
+func (k *Kubelet) syncPods(ctx context.Context) error {
 	var list struct {
 		Items []pod `json:"items"`
 	}
@@ -135,7 +135,7 @@ func (k *Kubelet) follow(ctx context.Context) error {
 		if t == nil && p.Metadata.DeletionTimestamp == "" {
 			t = newInstance(k, p)
 			k.running[p.Metadata.UID] = t
-			k.pods.Go(func() { t.live(ctx) })
+			k.pods.Go(func() { t.runLifecycle(ctx) })
 		}
 
 		if t != nil && p.Metadata.DeletionTimestamp != "" {
@@ -159,12 +159,12 @@ func (k *Kubelet) schedule(ctx context.Context, p *pod, all []pod) error {
 	for z := vpc.Zone(1); z <= vpc.Zones; z++ {
 		n := 0
 		for i := range all {
-			if all[i].Spec.NodeName == machine(z) && all[i].Metadata.Labels["pod-template-hash"] == p.Metadata.Labels["pod-template-hash"] {
+			if all[i].Spec.NodeName == machineName(z) && all[i].Metadata.Labels["pod-template-hash"] == p.Metadata.Labels["pod-template-hash"] {
 				n++
 			}
 		}
-		if n < least && !k.silent[machine(z)] {
-			best, least = machine(z), n
+		if n < least && !k.silent[machineName(z)] {
+			best, least = machineName(z), n
 		}
 	}
 
@@ -176,8 +176,8 @@ func (k *Kubelet) schedule(ctx context.Context, p *pod, all []pod) error {
 	return k.cfg.Plane.do(ctx, http.MethodGet, path, nil, p) // with the labels of the machine
 }
 
-// look notes the endpoints of all Services.
-func (k *Kubelet) look(ctx context.Context) error {
+// syncEndpoints notes the endpoints of all Services.
+func (k *Kubelet) syncEndpoints(ctx context.Context) error {
 	var list struct {
 		Items []struct {
 			Metadata struct {

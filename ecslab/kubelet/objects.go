@@ -109,9 +109,9 @@ type state map[string]any
 
 func now() string { return time.Now().UTC().Format(time.RFC3339) }
 
-func running() state { return state{"running": map[string]any{"startedAt": now()}} }
+func runningState() state { return state{"running": map[string]any{"startedAt": now()}} }
 
-func terminated(code int, message string) state {
+func terminatedState(code int, message string) state {
 	reason := "Completed"
 	if code != 0 {
 		reason = "Error"

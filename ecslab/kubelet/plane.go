@@ -46,7 +46,7 @@ func StartPlane(ctx context.Context, bin, logs string) (*Plane, error) {
 		Timeout:   30 * time.Second,
 		Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, MaxIdleConnsPerHost: 16},
 	}}
-	if err := p.furnish(); err != nil {
+	if err := p.writeCredentials(); err != nil {
 		return nil, err
 	}
 
@@ -68,7 +68,7 @@ func StartPlane(ctx context.Context, bin, logs string) (*Plane, error) {
 			return nil, err
 		}
 		if c[0] == "kube-apiserver" {
-			if err := p.ready(ctx); err != nil {
+			if err := p.awaitReady(ctx); err != nil {
 				return nil, err
 			}
 		}
@@ -76,8 +76,8 @@ func StartPlane(ctx context.Context, bin, logs string) (*Plane, error) {
 	return p, nil
 }
 
-// furnish writes the keys and logins.
-func (p *Plane) furnish() error {
+// writeCredentials writes the keys and logins.
+func (p *Plane) writeCredentials() error {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		return err
@@ -111,8 +111,8 @@ func (p *Plane) start(program string, args ...string) error {
 	return nil
 }
 
-// ready waits for the API server.
-func (p *Plane) ready(ctx context.Context) error {
+// awaitReady waits for the API server.
+func (p *Plane) awaitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
 	if err := wait.Until(ctx, 200*time.Millisecond, func(ctx context.Context) error { return p.do(ctx, http.MethodGet, "/readyz", nil, nil) }); err != nil {

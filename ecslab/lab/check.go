@@ -23,7 +23,7 @@ import (
 func (l *Lab) checkContainer(ctx context.Context, t *instance) {
 	h := l.cfg.Stack.Container().HealthCheck
 	if h == nil || len(h.Command) < 2 {
-		l.judge(t, service.Healthy, nil)
+		l.recordHealth(t, service.Healthy, nil)
 		return
 	}
 
@@ -51,19 +51,19 @@ func (l *Lab) checkContainer(ctx context.Context, t *instance) {
 			return
 		case err == nil:
 			failed = 0
-			l.judge(t, service.Healthy, nil)
+			l.recordHealth(t, service.Healthy, nil)
 		case time.Since(t.created) < startPeriod:
 		default:
 			failed++
 			if failed >= retries {
-				l.judge(t, service.Unhealthy, err)
+				l.recordHealth(t, service.Unhealthy, err)
 			}
 		}
 	}
 }
 
-// judge notes what the container's check says.
-func (l *Lab) judge(t *instance, h service.Health, why error) {
+// recordHealth notes what the container's check says.
+func (l *Lab) recordHealth(t *instance, h service.Health, why error) {
 	l.mu.Lock()
 	changed := t.task.Container != h
 	t.task.Container = h
@@ -73,7 +73,7 @@ func (l *Lab) judge(t *instance, h service.Health, why error) {
 		if why != nil {
 			detail += ": " + why.Error()
 		}
-		l.say(event{Event: "container", Task: t.task.ID, Detail: detail})
+		l.logEvent(event{Event: "container", Task: t.task.ID, Detail: detail})
 		l.wake.Notify()
 	}
 }
@@ -96,14 +96,14 @@ func (l *Lab) checkTarget(ctx context.Context, t *instance, n *node) {
 	tick := time.NewTicker(l.cfg.CheckInterval)
 	defer tick.Stop()
 	for {
-		passed := n.ask(ctx, url, timeout)
+		passed := n.checkHealth(ctx, url, timeout)
 		if ctx.Err() != nil {
 			return
 		}
 		l.mu.Lock()
 		before := l.group.Targets()
 		l.group.Checked(time.Now(), zone, t.task.ID, passed)
-		changed := l.sayTargets(before)
+		changed := l.logTargetChanges(before)
 		l.mu.Unlock()
 		if changed {
 			l.wake.Notify()
@@ -117,8 +117,8 @@ func (l *Lab) checkTarget(ctx context.Context, t *instance, n *node) {
 	}
 }
 
-// sayTargets tells which targets are no longer what they were.
-func (l *Lab) sayTargets(before []balancer.Target) bool {
+// logTargetChanges tells which targets are no longer what they were.
+func (l *Lab) logTargetChanges(before []balancer.Target) bool {
 	was := map[string]balancer.Target{}
 	for _, t := range before {
 		was[t.ID] = t
@@ -129,13 +129,13 @@ func (l *Lab) sayTargets(before []balancer.Target) bool {
 		delete(was, t.ID)
 		if old.State != t.State || old.Routed != t.Routed {
 			changed = true
-			l.say(event{Event: "target", Task: t.ID, Detail: fmt.Sprintf("%s, new flows %v", t.State, t.Routed)})
+			l.logEvent(event{Event: "target", Task: t.ID, Detail: fmt.Sprintf("%s, new flows %v", t.State, t.Routed)})
 		}
 	}
 
 	for id := range was {
 		changed = true
-		l.say(event{Event: "target", Task: id, Detail: "gone"})
+		l.logEvent(event{Event: "target", Task: id, Detail: "gone"})
 	}
 	return changed
 }
@@ -154,7 +154,7 @@ func (c Config) sysctls() map[string]string {
 	return map[string]string{
 		"net/ipv4/ip_forward": "1",
 		// An idle flow is forgotten, and its next packet belongs to none.
-		"net/netfilter/nf_conntrack_tcp_timeout_established": strconv.Itoa(max(1, int(c.long(c.IdleTimeout)/time.Second))),
+		"net/netfilter/nf_conntrack_tcp_timeout_established": strconv.Itoa(max(1, int(c.compressedWait(c.IdleTimeout)/time.Second))),
 		"net/netfilter/nf_conntrack_tcp_loose":               "0",
 		"net/ipv4/conf/all/send_redirects":                   "0",
 		"net/ipv4/conf/eth0/send_redirects":                  "0",
@@ -174,14 +174,14 @@ func newNode(ctx context.Context, network *vpc.VPC, z vpc.Zone, cfg Config) (*no
 		},
 	}
 	// The rules load what connection tracking needs, and its settings come with it.
-	if _, err := n.program(ctx, balancer.Node{}); err != nil {
+	if _, err := n.applyRules(ctx, balancer.Node{}); err != nil {
 		return nil, err
 	}
 	return n, place.Do(func() error { return write("/proc/sys", cfg.sysctls()) })
 }
 
-// program replaces the rules if they have changed.
-func (n *node) program(ctx context.Context, wanted balancer.Node) (changed bool, err error) {
+// applyRules replaces the rules if they have changed.
+func (n *node) applyRules(ctx context.Context, wanted balancer.Node) (changed bool, err error) {
 	rules := wanted.Rules(n.place.Addr, n.port, n.targetPort)
 	if rules == n.rules {
 		return false, nil
@@ -193,8 +193,8 @@ func (n *node) program(ctx context.Context, wanted balancer.Node) (changed bool,
 	return true, nil
 }
 
-// ask is one check of a target.
-func (n *node) ask(ctx context.Context, url string, timeout time.Duration) bool {
+// checkHealth is one check of a target.
+func (n *node) checkHealth(ctx context.Context, url string, timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
@@ -211,8 +211,8 @@ func (n *node) ask(ctx context.Context, url string, timeout time.Duration) bool 
 	return res.StatusCode == http.StatusOK
 }
 
-// flows tells where a node sends new flows.
-func flows(n balancer.Node) string {
+// describeFlows tells where a node sends new flows.
+func describeFlows(n balancer.Node) string {
 	text := fmt.Sprintf("new flows to %v", n.Targets)
 	if n.FailOpen {
 		text += ", failing open"

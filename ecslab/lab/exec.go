@@ -43,7 +43,7 @@ func (b backend) OpenSession(id, command string) (string, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	t := l.find(id)
+	t := l.findTask(id)
 	switch {
 	case t == nil || len(t.sessions) >= maxSessions:
 		return "", errors.New("lab: the task accepts no more sessions")
@@ -52,7 +52,7 @@ func (b backend) OpenSession(id, command string) (string, error) {
 	case t.sessions == nil:
 		// A running agent may not have connected yet. Rejecting the first request exposes every client that does not retry.
 		t.sessions = map[string]string{}
-		l.say(event{Event: "exec", Task: id, Detail: "not connected"})
+		l.logEvent(event{Event: "exec", Task: id, Detail: "not connected"})
 		return "", errors.New("lab: the Exec agent has not connected yet")
 	}
 
@@ -65,7 +65,7 @@ func (b backend) OpenSession(id, command string) (string, error) {
 func (l *Lab) serveSession(w http.ResponseWriter, r *http.Request) {
 	id, token, command := r.PathValue("task"), r.PathValue("token"), ""
 	l.mu.Lock()
-	t := l.find(id)
+	t := l.findTask(id)
 	if t != nil {
 		command = t.sessions[token]
 		delete(t.sessions, token)
@@ -76,9 +76,9 @@ func (l *Lab) serveSession(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	l.say(event{Event: "exec", Task: id, Detail: command})
+	l.logEvent(event{Event: "exec", Task: id, Detail: command})
 	if err := t.proc.RunSession(r.Context(), terminal{w}, strings.Fields(command)...); err != nil {
-		l.say(event{Event: "exec", Task: id, Detail: "failed: " + err.Error()})
+		l.logEvent(event{Event: "exec", Task: id, Detail: "failed: " + err.Error()})
 	}
 }
 
@@ -103,7 +103,7 @@ func (l *Lab) watchPauses(ctx context.Context, t *instance) {
 		}
 
 		if state != last {
-			l.say(event{Event: "process", Task: t.task.ID, Detail: state})
+			l.logEvent(event{Event: "process", Task: t.task.ID, Detail: state})
 		}
 		last = state
 	}
@@ -129,6 +129,6 @@ func (p platform) DropPackets(ctx context.Context, percent int, to, exempt []str
 		return err
 	}
 
-	p.lab.say(event{Event: "packet loss", Task: p.task.task.ID, Detail: fmt.Sprintf("%d%% to %v", percent, to)})
+	p.lab.logEvent(event{Event: "packet loss", Task: p.task.task.ID, Detail: fmt.Sprintf("%d%% to %v", percent, to)})
 	return nil
 }

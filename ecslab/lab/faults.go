@@ -21,14 +21,14 @@ import (
 // What the platform does to tasks, and what is wrong with its services; what else can be done
 // to tasks is in [task.Faults].
 
-// fault notes what is done to a task, "" for none.
-func (l *Lab) fault(what, id string) { l.say(event{Event: "fault", Task: id, Detail: what}) }
+// logFault notes what is done to a task, "" for none.
+func (l *Lab) logFault(what, id string) { l.logEvent(event{Event: "fault", Task: id, Detail: what}) }
 
 // Stop stops tasks as the StopTask API does, by sending SIGTERM immediately.
 func (l *Lab) Stop(_ context.Context, ids ...string) error {
 	var errs []error
 	for _, id := range ids {
-		l.fault("stop", id)
+		l.logFault("stop", id)
 		errs = append(errs, backend{l}.StopTask(id, "stopped"))
 	}
 	return errors.Join(errs...)
@@ -40,9 +40,9 @@ func (l *Lab) Reclaim(_ context.Context, ids ...string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, id := range ids {
-		if t := l.find(id); t != nil {
-			l.fault("spot", id)
-			l.order(t, stopOrder{reason: "Your Spot Task was interrupted.", code: "SpotInterruption"})
+		if t := l.findTask(id); t != nil {
+			l.logFault("spot", id)
+			l.requestStop(t, stopOrder{reason: "Your Spot Task was interrupted.", code: "SpotInterruption"})
 		}
 	}
 	return nil
@@ -59,7 +59,7 @@ func (l *Lab) Cut(ctx context.Context, pairs ...[2]string) error {
 
 // CutPrefixes drops packets between networks, such as zones, the platform's services and clients.
 func (l *Lab) CutPrefixes(ctx context.Context, cuts ...vpc.Cut) error {
-	l.fault(fmt.Sprintf("cut %v", cuts), "")
+	l.logFault(fmt.Sprintf("cut %v", cuts), "")
 	return l.net.Cut(ctx, cuts...)
 }
 
@@ -97,7 +97,7 @@ func (l *Lab) Throttle(context.Context) error { return l.throttle("throttle", tr
 func (l *Lab) Unthrottle(context.Context) error { return l.throttle("unthrottle", false) }
 
 func (l *Lab) throttle(what string, on bool) error {
-	l.fault(what, "")
+	l.logFault(what, "")
 	l.api.Switch(func(s *api.Switches) { s.Throttled = on })
 	return nil
 }
@@ -107,34 +107,34 @@ func (l *Lab) API() *api.Server { return l.api }
 
 // HoldDNS freezes the DNS records at their current values.
 func (l *Lab) HoldDNS(context.Context) error {
-	l.fault("hold-dns", "")
+	l.logFault("hold-dns", "")
 	l.dns.Hold(l.cfg.apiName(), "data-"+l.cfg.apiName(), l.cfg.balancerName(), l.cfg.tasksName())
 	return nil
 }
 
 // ReleaseDNS reverts [Lab.HoldDNS] and [Lab.SilenceDNS].
 func (l *Lab) ReleaseDNS(context.Context) error {
-	l.fault("release-dns", "")
+	l.logFault("release-dns", "")
 	l.dns.Release()
 	return nil
 }
 
 // SilenceDNS stops the DNS server from responding.
 func (l *Lab) SilenceDNS(context.Context) error {
-	l.fault("silence-dns", "")
+	l.logFault("silence-dns", "")
 	l.dns.Silence()
 	return nil
 }
 
 // FillDisk fills the disk of the default store.
 func (l *Lab) FillDisk(context.Context) error {
-	l.fault("fill-disk", "")
+	l.logFault("fill-disk", "")
 	return l.disk.Fill()
 }
 
 // FreeDisk reverts [Lab.FillDisk].
 func (l *Lab) FreeDisk(context.Context) error {
-	l.fault("free-disk", "")
+	l.logFault("free-disk", "")
 	return l.disk.Free()
 }
 
@@ -144,16 +144,16 @@ func (l *Lab) FillTask(_ context.Context, ids ...string) error {
 	defer l.mu.Unlock()
 	var errs []error
 	for _, id := range ids {
-		if t := l.find(id); t != nil && t.proc != nil && !t.proc.Ended() {
-			l.fault("fill-task", id)
-			errs = append(errs, fill(filepath.Join(t.proc.Root(), "tmp", ".filler")))
+		if t := l.findTask(id); t != nil && t.proc != nil && !t.proc.Ended() {
+			l.logFault("fill-task", id)
+			errs = append(errs, fillDisk(filepath.Join(t.proc.Root(), "tmp", ".filler")))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// fill writes a file until there is no more space.
-func fill(path string) error {
+// fillDisk writes a file until there is no more space.
+func fillDisk(path string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return err

@@ -75,12 +75,12 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	group, err := balancer.New(cfg.settings())
+	group, err := balancer.New(cfg.balancerSettings())
 	if err != nil {
 		return nil, err
 	}
 
-	ctl, err := service.New(cfg.scheduler())
+	ctl, err := service.New(cfg.schedulerConfig())
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 		cfg: cfg, net: network, disk: disk, group: group, ctl: ctl, log: cfg.Logger, time: newTimeline(cfg.Timeline), wake: wait.NewSignal(),
 		images: map[string]task.Image{cfg.Image.Name: cfg.Image}, parameters: maps.Clone(cfg.Stack.Parameters),
 	}
-	l.Faults = task.NewFaults(network, l.fault)
+	l.Faults = task.NewFaults(network, l.logFault)
 	l.api = api.New(backend{l})
 	l.api.Authorize(l.allows)
 	l.api.Switch(func(s *api.Switches) { s.Stale = cfg.Stale })
@@ -124,10 +124,10 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := l.register(api.Revision{Image: cfg.Image.Name, Environment: env}); err != nil {
+	if _, err := l.registerRevision(api.Revision{Image: cfg.Image.Name, Environment: env}); err != nil {
 		return nil, err
 	}
-	l.say(event{Event: "lab", Detail: cfg.Waits()})
+	l.logEvent(event{Event: "lab", Detail: cfg.Waits()})
 	return l, nil
 }
 
@@ -188,7 +188,7 @@ func (l *Lab) loop(ctx context.Context, errs <-chan error) error {
 	defer t.Stop()
 	for {
 		l.step(ctx)
-		if err := l.program(ctx); err != nil && ctx.Err() == nil {
+		if err := l.applyBalancerRules(ctx); err != nil && ctx.Err() == nil {
 			return err
 		}
 		select {
@@ -209,7 +209,7 @@ func (l *Lab) step(ctx context.Context) {
 	now := time.Now()
 	before := l.group.Targets()
 	l.group.Advance(now)
-	l.sayTargets(before)
+	l.logTargetChanges(before)
 	var tasks []service.Task
 	for _, t := range l.instances {
 		tasks = append(tasks, l.view(now, t))
@@ -220,13 +220,13 @@ func (l *Lab) step(ctx context.Context) {
 			l.launch(ctx, a)
 			continue
 		}
-		if t := l.find(a.Stop); t != nil {
-			l.order(t, stopOrder{drain: true, failed: a.Unhealthy, reason: a.Reason, code: "ServiceSchedulerInitiated"})
+		if t := l.findTask(a.Stop); t != nil {
+			l.requestStop(t, stopOrder{drain: true, failed: a.Unhealthy, reason: a.Reason, code: "ServiceSchedulerInitiated"})
 		}
 	}
 
 	l.noteDeployment(now)
-	l.forget()
+	l.pruneStoppedTasks()
 	l.history.add(now, l.snapshot())
 }
 
@@ -257,7 +257,7 @@ func (l *Lab) noteDeployment(now time.Time) {
 	}
 	if d.State != l.last.State || d.Since != l.last.Since {
 		text := fmt.Sprintf("deployment %d of revision %d: %s (%s)", l.deployed, d.Revision, d.State, d.Reason)
-		l.say(event{Event: "deployment", Detail: text})
+		l.logEvent(event{Event: "deployment", Detail: text})
 		l.event(now, text)
 	}
 	l.last = d
@@ -271,8 +271,8 @@ func (l *Lab) event(now time.Time, text string) {
 	l.events = l.events[:min(len(l.events), maxEvents)]
 }
 
-// forget drops the oldest tasks that have stopped.
-func (l *Lab) forget() {
+// pruneStoppedTasks drops the oldest tasks that have stopped.
+func (l *Lab) pruneStoppedTasks() {
 	stopped := 0
 	for _, t := range l.instances {
 		if t.task.Status == service.Stopped {
@@ -288,15 +288,15 @@ func (l *Lab) forget() {
 	})
 }
 
-func (l *Lab) find(id string) *instance {
+func (l *Lab) findTask(id string) *instance {
 	if i := slices.IndexFunc(l.instances, func(t *instance) bool { return t.task.ID == id }); i >= 0 {
 		return l.instances[i]
 	}
 	return nil
 }
 
-// program gives the nodes of the load balancer their rules.
-func (l *Lab) program(ctx context.Context) error {
+// applyBalancerRules gives the nodes of the load balancer their rules.
+func (l *Lab) applyBalancerRules(ctx context.Context) error {
 	l.mu.Lock()
 	var wanted []balancer.Node
 	for _, n := range l.nodes {
@@ -305,19 +305,19 @@ func (l *Lab) program(ctx context.Context) error {
 	l.mu.Unlock()
 
 	for i, n := range l.nodes {
-		changed, err := n.program(ctx, wanted[i])
+		changed, err := n.applyRules(ctx, wanted[i])
 		if err != nil {
 			return err
 		}
 		if changed {
-			l.say(event{Event: "flows", Zone: n.place.Zone.Name(), Detail: flows(wanted[i])})
+			l.logEvent(event{Event: "flows", Zone: n.place.Zone.Name(), Detail: describeFlows(wanted[i])})
 		}
 	}
 	return nil
 }
 
-// register makes a revision of the task definition.
-func (l *Lab) register(r api.Revision) (int, error) {
+// registerRevision makes a revision of the task definition.
+func (l *Lab) registerRevision(r api.Revision) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.cfg.Stack.Container()

@@ -69,12 +69,12 @@ func (l *Lab) launch(ctx context.Context, a service.Action) {
 		},
 	}
 	l.instances = append(l.instances, t)
-	l.say(event{Event: "task", Task: t.task.ID, Zone: vpc.Zone(a.Zone).Name(), Detail: fmt.Sprintf("%s revision %d: %s", service.Provisioning, a.Revision, a.Reason)})
-	l.tasks.Go(func() { l.live(ctx, t) })
+	l.logEvent(event{Event: "task", Task: t.task.ID, Zone: vpc.Zone(a.Zone).Name(), Detail: fmt.Sprintf("%s revision %d: %s", service.Provisioning, a.Revision, a.Reason)})
+	l.tasks.Go(func() { l.runLifecycle(ctx, t) })
 }
 
-// order tells a task to stop. What was ordered first holds.
-func (l *Lab) order(t *instance, o stopOrder) {
+// requestStop tells a task to stop. What was ordered first holds.
+func (l *Lab) requestStop(t *instance, o stopOrder) {
 	select {
 	case t.stop <- o:
 		t.task.Leaving = true
@@ -84,8 +84,8 @@ func (l *Lab) order(t *instance, o stopOrder) {
 	}
 }
 
-// become changes the status of a task.
-func (l *Lab) become(t *instance, s service.Status, detail string) {
+// setStatus changes the status of a task.
+func (l *Lab) setStatus(t *instance, s service.Status, detail string) {
 	l.mu.Lock()
 	t.task.Status = s
 	if s == service.Running {
@@ -96,12 +96,12 @@ func (l *Lab) become(t *instance, s service.Status, detail string) {
 	if detail != "" {
 		e.Detail += ": " + detail
 	}
-	l.say(e)
+	l.logEvent(e)
 	l.wake.Notify()
 }
 
-// live is the life of a task.
-func (l *Lab) live(ctx context.Context, t *instance) {
+// runLifecycle is the life of a task.
+func (l *Lab) runLifecycle(ctx context.Context, t *instance) {
 	server, err := l.start(ctx, t)
 	if err != nil {
 		l.mu.Lock()
@@ -109,7 +109,7 @@ func (l *Lab) live(ctx context.Context, t *instance) {
 		t.reason, t.code = "CannotStartContainerError: "+err.Error(), "TaskFailedToStart"
 		l.mu.Unlock()
 		l.log.WarnContext(ctx, "task failed to start", slog.Any("err", err))
-		l.bury(ctx, t, server)
+		l.cleanUpTask(ctx, t, server)
 		return
 	}
 
@@ -124,7 +124,7 @@ func (l *Lab) live(ctx context.Context, t *instance) {
 	l.serve(ctx, t)
 	cancel()
 	wg.Wait()
-	l.bury(ctx, t, server)
+	l.cleanUpTask(ctx, t, server)
 }
 
 // start makes what a task needs, and its process.
@@ -146,7 +146,7 @@ func (l *Lab) start(ctx context.Context, t *instance) (*http.Server, error) {
 	}
 	server := &http.Server{Handler: agent.Handler(platform{l, t}), ReadHeaderTimeout: 10 * time.Second}
 	l.tasks.Go(func() { _ = server.Serve(listener) }) // until bury closes it
-	l.become(t, service.Pending, "")
+	l.setStatus(t, service.Pending, "")
 	l.mu.Lock()
 	cfg := l.container(t)
 	l.mu.Unlock()
@@ -160,8 +160,8 @@ func (l *Lab) start(ctx context.Context, t *instance) (*http.Server, error) {
 	l.group.Register(time.Now(), t.task.ID, place.Addr, t.task.Zone)
 	l.mu.Unlock()
 
-	l.become(t, service.Activating, place.Addr.String())
-	l.become(t, service.Running, fmt.Sprintf("process %d", proc.PID()))
+	l.setStatus(t, service.Activating, place.Addr.String())
+	l.setStatus(t, service.Running, fmt.Sprintf("process %d", proc.PID()))
 	return server, nil
 }
 
@@ -193,7 +193,7 @@ func (l *Lab) container(t *instance) task.Config {
 func (l *Lab) serve(ctx context.Context, t *instance) {
 	select {
 	case <-t.proc.Done():
-		l.ended(ctx, t)
+		l.onProcessExit(ctx, t)
 	case o := <-t.stop:
 		l.stop(ctx, t, o)
 	case <-ctx.Done():
@@ -201,9 +201,9 @@ func (l *Lab) serve(ctx context.Context, t *instance) {
 	_ = t.proc.Stop(ctx, 0) // also when ctx has ended
 }
 
-// ended is what follows when a process ends by itself. ECS hears of it late.
-func (l *Lab) ended(ctx context.Context, t *instance) {
-	l.say(event{Event: "exit", Task: t.task.ID, Detail: fmt.Sprintf("code %d, unasked", t.proc.ExitCode())})
+// onProcessExit is what follows when a process ends by itself. ECS hears of it late.
+func (l *Lab) onProcessExit(ctx context.Context, t *instance) {
+	l.logEvent(event{Event: "exit", Task: t.task.ID, Detail: fmt.Sprintf("code %d, unasked", t.proc.ExitCode())})
 	wait.Sleep(ctx, l.cfg.Notice)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -220,8 +220,8 @@ func (l *Lab) stop(ctx context.Context, t *instance, o stopOrder) {
 		l.mu.Lock()
 		l.group.Deregister(time.Now(), t.task.ID)
 		l.mu.Unlock()
-		l.become(t, service.Deactivating, o.reason)
-		draining, cancel := context.WithTimeout(ctx, l.cfg.settings().DeregistrationDelay)
+		l.setStatus(t, service.Deactivating, o.reason)
+		draining, cancel := context.WithTimeout(ctx, l.cfg.balancerSettings().DeregistrationDelay)
 		select {
 		case <-draining.Done():
 		case <-t.proc.Done():
@@ -229,11 +229,11 @@ func (l *Lab) stop(ctx context.Context, t *instance, o stopOrder) {
 		cancel()
 	}
 
-	l.become(t, service.Stopping, o.reason)
+	l.setStatus(t, service.Stopping, o.reason)
 	if err := t.proc.Stop(ctx, l.cfg.Stack.Container().Stop()); err != nil {
-		l.say(event{Event: "SIGKILL", Task: t.task.ID, Detail: err.Error()})
+		l.logEvent(event{Event: "SIGKILL", Task: t.task.ID, Detail: err.Error()})
 	}
-	l.say(event{Event: "exit", Task: t.task.ID, Detail: fmt.Sprintf("code %d", t.proc.ExitCode())})
+	l.logEvent(event{Event: "exit", Task: t.task.ID, Detail: fmt.Sprintf("code %d", t.proc.ExitCode())})
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.group.Deregister(time.Now(), t.task.ID)
@@ -242,12 +242,12 @@ func (l *Lab) stop(ctx context.Context, t *instance, o stopOrder) {
 // buryWithin bounds the cleaning up.
 const buryWithin = 30 * time.Second
 
-// bury takes away what a task had. Its address goes with it: who still sends to it
+// cleanUpTask takes away what a task had. Its address goes with it: who still sends to it
 // hears nothing.
-func (l *Lab) bury(ctx context.Context, t *instance, server *http.Server) {
+func (l *Lab) cleanUpTask(ctx context.Context, t *instance, server *http.Server) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), buryWithin)
 	defer cancel()
-	l.become(t, service.Deprovisioning, "")
+	l.setStatus(t, service.Deprovisioning, "")
 	var errs []error
 	if server != nil {
 		errs = append(errs, server.Close())
@@ -274,5 +274,5 @@ func (l *Lab) bury(ctx context.Context, t *instance, server *http.Server) {
 	reason := t.reason
 	l.event(t.stopped, "task "+t.task.ID+" has stopped: "+reason)
 	l.mu.Unlock()
-	l.become(t, service.Stopped, reason)
+	l.setStatus(t, service.Stopped, reason)
 }

@@ -28,7 +28,7 @@ const (
 
 // Deploy replaces all tasks with a new revision, and returns when the last old task has stopped.
 func (l *Lab) Deploy(ctx context.Context, how Rollout) error {
-	n, err := l.register(api.Revision{})
+	n, err := l.registerRevision(api.Revision{})
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (l *Lab) Deploy(ctx context.Context, how Rollout) error {
 // Register creates a revision of the task definition with another image or environment. Empty arguments
 // keep the previous values.
 func (l *Lab) Register(image string, env map[string]string) (int, error) {
-	return l.register(api.Revision{Image: image, Environment: env})
+	return l.registerRevision(api.Revision{Image: image, Environment: env})
 }
 
 // DeployRevision replaces all tasks with a revision, and returns when the last old task has stopped. It
@@ -64,11 +64,11 @@ func (l *Lab) DeployRevision(ctx context.Context, revision int, how Rollout) err
 	l.mu.Lock()
 	since := l.ctl.Primary().Since
 	l.mu.Unlock()
-	return wait.Until(ctx, beat, func(context.Context) error { return l.replaced(since) })
+	return wait.Until(ctx, beat, func(context.Context) error { return l.checkReplaced(since) })
 }
 
-// replaced returns nil when a deployment is over and no task of an older one left.
-func (l *Lab) replaced(since time.Time) error {
+// checkReplaced returns nil when a deployment is over and no task of an older one left.
+func (l *Lab) checkReplaced(since time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	d := l.ctl.Primary()
@@ -83,7 +83,7 @@ func (l *Lab) replaced(since time.Time) error {
 
 	for _, t := range l.instances {
 		if t.task.Status != service.Stopped && (l.ctl.Old(t.task) || t.task.Leaving) {
-			return fmt.Errorf("lab: task %s is %s", short(t.task.ID), t.task.Status)
+			return fmt.Errorf("lab: task %s is %s", shortID(t.task.ID), t.task.Status)
 		}
 	}
 	return nil
@@ -91,6 +91,6 @@ func (l *Lab) replaced(since time.Time) error {
 
 // Scale sets the desired number of tasks, and returns without waiting for them.
 func (l *Lab) Scale(_ context.Context, tasks int) error {
-	l.say(event{Event: "scale", Detail: fmt.Sprint(tasks)})
+	l.logEvent(event{Event: "scale", Detail: fmt.Sprint(tasks)})
 	return backend{l}.UpdateService(api.Update{Desired: &tasks})
 }

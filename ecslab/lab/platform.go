@@ -82,7 +82,7 @@ func (l *Lab) describe(t *instance) agent.Task {
 		Region: s.Input.Region, Account: s.Input.Account, Cluster: s.Cluster, Service: s.Service.ServiceName, Family: s.Service.ServiceName,
 		ID: t.task.ID, Zone: vpc.Zone(t.task.Zone).Name(), Container: s.Container().Name, Image: t.revision.Image, Revision: t.task.Revision,
 		Addr: t.place.Addr, Gateway: gateway, Resolver: vpc.Resolver(), CPU: s.Task.CPU, Memory: s.Task.Memory,
-		KnownStatus: string(t.task.Status), DesiredStatus: desired, Health: string(t.task.Container), Created: t.created, Started: started, Spot: l.cfg.spot(),
+		KnownStatus: string(t.task.Status), DesiredStatus: desired, Health: string(t.task.Container), Created: t.created, Started: started, Spot: l.cfg.usesSpot(),
 		FaultInjection: bool(s.Task.EnableFaultInjection),
 	}
 }
@@ -107,14 +107,14 @@ func (b backend) Snapshot(age time.Duration) *api.Snapshot {
 func (b backend) StopTask(id, reason string) error {
 	b.lab.mu.Lock()
 	defer b.lab.mu.Unlock()
-	t := b.lab.find(id)
+	t := b.lab.findTask(id)
 	if t == nil {
 		return fmt.Errorf("lab: there is no task %s", id)
 	}
 	if reason == "" {
 		reason = "Task stopped by user"
 	}
-	b.lab.order(t, stopOrder{reason: reason, code: "UserInitiated"})
+	b.lab.requestStop(t, stopOrder{reason: reason, code: "UserInitiated"})
 	b.lab.wake.Notify()
 	return nil
 }
@@ -154,18 +154,18 @@ func (b backend) UpdateService(u api.Update) error {
 }
 
 // Register implements [api.Backend].
-func (b backend) Register(r api.Revision) (int, error) { return b.lab.register(r) }
+func (b backend) Register(r api.Revision) (int, error) { return b.lab.registerRevision(r) }
 
 // Protect implements [api.Backend].
 func (b backend) Protect(id string, until time.Time) error {
 	b.lab.mu.Lock()
 	defer b.lab.mu.Unlock()
-	t := b.lab.find(id)
+	t := b.lab.findTask(id)
 	if t == nil || t.task.Leaving {
 		return fmt.Errorf("lab: task %s is not running", id)
 	}
 	if t.protected.IsZero() != until.IsZero() {
-		b.lab.say(event{Event: "protection", Task: id, Detail: fmt.Sprint(!until.IsZero())})
+		b.lab.logEvent(event{Event: "protection", Task: id, Detail: fmt.Sprint(!until.IsZero())})
 	}
 	t.protected = until
 	return nil
@@ -190,7 +190,7 @@ func (l *Lab) snapshot() *api.Snapshot {
 		v := api.Task{
 			ID: t.task.ID, Zone: vpc.Zone(t.task.Zone).Name(), Container: s.Container().Name, Addr: t.place.Addr, Revision: t.task.Revision,
 			LastStatus: string(t.task.Status), DesiredStatus: "RUNNING", Health: string(t.task.Container), StoppedReason: t.reason, StopCode: t.code,
-			ExitCode: t.exit, Created: t.created, Started: t.task.Since, Stopped: t.stopped, Spot: l.cfg.spot(), Protected: t.protected,
+			ExitCode: t.exit, Created: t.created, Started: t.task.Since, Stopped: t.stopped, Spot: l.cfg.usesSpot(), Protected: t.protected,
 			ExecAgent: l.describeExecAgent(t),
 		}
 		if t.task.Leaving {
@@ -233,5 +233,5 @@ func (l *Lab) deployments() []api.Deployment {
 	return all
 }
 
-// short is a task's id for people.
-func short(id string) string { return strings.ToLower(id[:min(8, len(id))]) }
+// shortID is a task's id for people.
+func shortID(id string) string { return strings.ToLower(id[:min(8, len(id))]) }

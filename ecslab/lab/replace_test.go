@@ -25,7 +25,7 @@ func TestDeploymentReplacesOnlyExitedTasks(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			scheduler, err := service.New(Config{Stack: stack}.scheduler())
+			scheduler, err := service.New(Config{Stack: stack}.schedulerConfig())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -16,9 +16,9 @@ import (
 // Settled returns nil if the deployment is complete, the desired number of tasks is running and
 // receiving connections, and no other task or target remains. Otherwise the error lists the missing
 // conditions.
-func (l *Lab) Settled(context.Context) error { return l.settled() }
+func (l *Lab) Settled(context.Context) error { return l.checkSettled() }
 
-func (l *Lab) settled() error {
+func (l *Lab) checkSettled() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if d := l.ctl.Primary(); d.State != service.Completed || d.Revision == 0 {
@@ -36,21 +36,21 @@ func (l *Lab) settled() error {
 		switch {
 		case t.task.Status == service.Stopped:
 		case t.task.Leaving || t.task.Status != service.Running:
-			errs = append(errs, fmt.Errorf("lab: task %s is %s", short(t.task.ID), t.task.Status))
+			errs = append(errs, fmt.Errorf("lab: task %s is %s", shortID(t.task.ID), t.task.Status))
 		case t.proc.Killed() || t.proc.Ended():
-			errs = append(errs, fmt.Errorf("lab: the process of task %s has exited, but ECS has not noticed yet", short(t.task.ID)))
+			errs = append(errs, fmt.Errorf("lab: the process of task %s has exited, but ECS has not noticed yet", shortID(t.task.ID)))
 		default:
 			running++
 			delete(left, t.task.ID)
 			if x := routed[t.task.ID]; x.State != balancer.Healthy || !x.Routed {
-				errs = append(errs, fmt.Errorf("lab: target %s is %s, new flows %v", short(t.task.ID), x.State, x.Routed))
+				errs = append(errs, fmt.Errorf("lab: target %s is %s, new flows %v", shortID(t.task.ID), x.State, x.Routed))
 			}
 		}
 	}
 
 	// The balancer forgets a task that was killed long after the task is gone.
 	for id := range left {
-		errs = append(errs, fmt.Errorf("lab: target %s is %s, new flows %v, but its task is not in the service", short(id), routed[id].State, routed[id].Routed))
+		errs = append(errs, fmt.Errorf("lab: target %s is %s, new flows %v, but its task is not in the service", shortID(id), routed[id].State, routed[id].Routed))
 	}
 	if want := l.ctl.Config().Desired; running != want {
 		errs = append(errs, fmt.Errorf("lab: %d of %d tasks are running", running, want))
@@ -96,7 +96,7 @@ type TaskStatus struct {
 // Status returns the state of the lab, with its tasks in the order in which they started.
 func (l *Lab) Status() Status {
 	settled := "yes"
-	if err := l.settled(); err != nil {
+	if err := l.checkSettled(); err != nil {
 		settled = err.Error()
 	}
 	s := Status{

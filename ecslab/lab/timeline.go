@@ -35,8 +35,8 @@ func newTimeline(w io.Writer) *timeline {
 	return &timeline{began: time.Now(), out: json.NewEncoder(w)}
 }
 
-// say adds an event to the timeline.
-func (l *Lab) say(e event) {
+// logEvent adds an event to the timeline.
+func (l *Lab) logEvent(e event) {
 	l.time.mu.Lock()
 	defer l.time.mu.Unlock()
 	e.At = time.Now()

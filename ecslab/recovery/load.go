@@ -107,8 +107,8 @@ func (t traffic) since(from time.Time) []load.Record {
 	return slices.DeleteFunc(t.Records(), func(r load.Record) bool { return r.Due < from.Sub(t.Began()) })
 }
 
-// persist repeats a deposit at one node and then the next until it is acknowledged.
-func persist(ctx context.Context, client *load.Load, nodes []*fleet.Node, first, shard int) error {
+// depositUntilAcked repeats a deposit at one node and then the next until it is acknowledged.
+func depositUntilAcked(ctx context.Context, client *load.Load, nodes []*fleet.Node, first, shard int) error {
 	key := ""
 	for i := first; ; i++ {
 		r := client.Deposit(ctx, accountOf()[shard], key, chaos.Endpoint{Addr: nodes[i%len(nodes)].API()})

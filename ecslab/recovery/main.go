@@ -51,7 +51,7 @@ func (o *options) check() error {
 
 func (o *options) measure(ctx context.Context, network *vpc.VPC, cfg fleet.Config) error {
 	l := &lab{options: *o, net: network, nodes: cfg, log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: o.level}))}
-	l.comeFirst(ctx)
+	l.raiseCPUPriority(ctx)
 	if o.starved {
 		return l.starve(ctx)
 	}
@@ -60,7 +60,7 @@ func (o *options) measure(ctx context.Context, network *vpc.VPC, cfg fleet.Confi
 	if err != nil {
 		return err
 	}
-	err = l.all(ctx, wanted)
+	err = l.measureAll(ctx, wanted)
 	text := table(wanted.results)
 	fmt.Print("\n", text)
 	err = errors.Join(err, os.WriteFile(filepath.Join(cfg.Logs, "table.md"), []byte(text), 0o644))
@@ -72,9 +72,9 @@ func (o *options) measure(ctx context.Context, network *vpc.VPC, cfg fleet.Confi
 	return err
 }
 
-// comeFirst takes the CPU before others who use the machine. Without cgroups they
+// raiseCPUPriority takes the CPU before others who use the machine. Without cgroups they
 // disturb the figures.
-func (l *lab) comeFirst(ctx context.Context) {
+func (l *lab) raiseCPUPriority(ctx context.Context) {
 	q, err := task.NewQuota("lab", 0)
 	if err == nil {
 		err = q.Add(os.Getpid()) // and with it all that it starts

@@ -77,9 +77,9 @@ func plans() []plan {
 	}
 }
 
-// all measures all rows that are wanted. What fails on one cluster does not
+// measureAll measures all rows that are wanted. What fails on one cluster does not
 // keep the others from being measured.
-func (l *lab) all(ctx context.Context, s *sheet) error {
+func (l *lab) measureAll(ctx context.Context, s *sheet) error {
 	var errs []error
 	for _, p := range plans() {
 		p.measurements = slices.DeleteFunc(p.measurements, func(m measurement) bool { return !s.wants(m.rows...) })
@@ -87,7 +87,7 @@ func (l *lab) all(ctx context.Context, s *sheet) error {
 			continue
 		}
 		began := time.Now()
-		if err := l.on(ctx, p, s); err != nil {
+		if err := l.measurePlan(ctx, p, s); err != nil {
 			errs = append(errs, fmt.Errorf("on cluster %s: %w", p.cluster, err))
 		}
 		l.log.InfoContext(ctx, "measured", slog.String("cluster", p.cluster), slog.Duration("took", time.Since(began)))
@@ -95,8 +95,8 @@ func (l *lab) all(ctx context.Context, s *sheet) error {
 	return errors.Join(errs...)
 }
 
-// on does the measurements of a plan on its cluster, which is destroyed afterwards.
-func (l *lab) on(ctx context.Context, p plan, s *sheet) (err error) {
+// measurePlan does the measurements of a plan on its cluster, which is destroyed afterwards.
+func (l *lab) measurePlan(ctx context.Context, p plan, s *sheet) (err error) {
 	cfg := l.nodes
 	cfg.Name, cfg.Profile, cfg.Nodes = p.cluster, p.profile, p.nodes
 	if l.postgres { // a store belongs to one cluster
@@ -117,16 +117,16 @@ func (l *lab) on(ctx context.Context, p plan, s *sheet) (err error) {
 		return err
 	}
 
-	atRest, err := c.atRest(ctx)
+	atRest, err := c.measureAtRest(ctx)
 	if err != nil {
 		return err
 	}
-	first := s.of(p.measurements[0].rows[0])
+	first := s.resultOf(p.measurements[0].rows[0])
 	first.notes = append(first.notes, fmt.Sprintf("asking all shards of a node at once takes %v when nothing is wrong", round(atRest)))
 	for _, m := range p.measurements {
 		var rows []*result
 		for _, name := range m.rows {
-			r := s.of(name)
+			r := s.resultOf(name)
 			r.atRest = atRest
 			rows = append(rows, r)
 		}
@@ -137,8 +137,8 @@ func (l *lab) on(ctx context.Context, p plan, s *sheet) (err error) {
 	return nil
 }
 
-// atRest is what served costs when nothing is wrong.
-func (c *cluster) atRest(ctx context.Context) (time.Duration, error) {
+// measureAtRest is what served costs when nothing is wrong.
+func (c *cluster) measureAtRest(ctx context.Context) (time.Duration, error) {
 	nodes := c.Live()
 	shards, err := c.Owned(ctx, nodes[1], nodes[0])
 	if err != nil {
@@ -146,7 +146,7 @@ func (c *cluster) atRest(ctx context.Context) (time.Duration, error) {
 	}
 	var took []time.Duration
 	for range 5 {
-		one, err := c.served(ctx, nodes[1:], shards, time.Now())
+		one, err := c.measureRecovery(ctx, nodes[1:], shards, time.Now())
 		if err != nil {
 			return 0, err
 		}

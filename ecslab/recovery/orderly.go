@@ -22,7 +22,7 @@ const restFor = 3 * time.Second
 // moveOne orders one shard to another node.
 func moveOne(ctx context.Context, c *cluster, rows []*result) error {
 	for range c.repetitions {
-		if err := c.watch(ctx, 1, rows[0], func(watched []int, owners []*fleet.Node) error {
+		if err := c.measureMoves(ctx, 1, rows[0], func(watched []int, owners []*fleet.Node) error {
 			shard := watched[0]
 			others := c.Except(owners[shard])
 			to := others[rand.IntN(len(others))]
@@ -50,19 +50,19 @@ func leaveAndJoin(ctx context.Context, c *cluster, rows []*result) error {
 		if err != nil {
 			return err
 		}
-		if err := c.watch(ctx, 3, rows[0], func([]int, []*fleet.Node) error { return c.Stop(ctx, victim.Name) }); err != nil {
+		if err := c.measureMoves(ctx, 3, rows[0], func([]int, []*fleet.Node) error { return c.Stop(ctx, victim.Name) }); err != nil {
 			return err
 		}
-		if err := c.watch(ctx, 3, rows[1], func([]int, []*fleet.Node) error { return c.Settle(ctx) }); err != nil {
+		if err := c.measureMoves(ctx, 3, rows[1], func([]int, []*fleet.Node) error { return c.Settle(ctx) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// watch puts money into some shards of each node all the time while something happens, and notes
+// measureMoves puts money into some shards of each node all the time while something happens, and notes
 // for each of those that moved the longest that a deposit took.
-func (c *cluster) watch(ctx context.Context, each int, r *result, happens func(watched []int, owners []*fleet.Node) error) error {
+func (c *cluster) measureMoves(ctx context.Context, each int, r *result, happens func(watched []int, owners []*fleet.Node) error) error {
 	owners, err := c.Owners(ctx, c.Live()[0])
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func (c *cluster) watch(ctx context.Context, each int, r *result, happens func(w
 		return err
 	}
 	all := load.since(at)
-	r.fail(failures(all))
+	r.addFailures(failures(all))
 	worst := map[string]time.Duration{}
 	for _, one := range all {
 		worst[one.Account] = max(worst[one.Account], one.Latency())
@@ -133,7 +133,7 @@ func replaceVoters(ctx context.Context, c *cluster, rows []*result) error {
 		all := load.since(at)
 		gap := longestGap(all)
 		r.values = append(r.values, gap)
-		r.fail(failures(all))
+		r.addFailures(failures(all))
 		c.log.InfoContext(ctx, "voter replaced", slog.String("node", victim.Name), slog.Duration("took", time.Since(at)), slog.Int("requests", len(all)), slog.Duration("gap", gap))
 		if err != nil {
 			return err
@@ -178,7 +178,7 @@ func rollAll(ctx context.Context, c *cluster, rows []*result) error {
 
 		err := c.Settle(ctx)
 		all := load.since(began)
-		r.fail(failures(all))
+		r.addFailures(failures(all))
 		took := latencies(all)
 		r.notes = append(r.notes, fmt.Sprintf("%d nodes in %v, %d deposits: median %v, p99 %v, p99.9 %v, worst %v; at rest the median is %v", len(c.Live()), round(time.Since(began)),
 			len(all), round(report.Quantile(took, .5)), round(report.Quantile(took, .99)), round(report.Quantile(took, .999)), round(report.Quantile(took, 1)), round(usual)))

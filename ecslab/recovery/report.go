@@ -23,8 +23,8 @@ type result struct {
 	notes  []string
 }
 
-// fail adds failed requests.
-func (r *result) fail(kinds map[string]int) {
+// addFailures adds failed requests.
+func (r *result) addFailures(kinds map[string]int) {
 	for kind, n := range kinds {
 		if r.failed == nil {
 			r.failed = map[string]int{}
@@ -33,7 +33,7 @@ func (r *result) fail(kinds map[string]int) {
 	}
 }
 
-func (r *result) sorted() []time.Duration { return slices.Sorted(slices.Values(r.values)) }
+func (r *result) sortedValues() []time.Duration { return slices.Sorted(slices.Values(r.values)) }
 
 // problems says why the result makes the program fail: a value over the row's limit,
 // failed requests, too few values.
@@ -43,7 +43,7 @@ func (r *result) problems(factor float64, repetitions int) []string {
 	if n := len(r.values); n < repetitions {
 		found = append(found, fmt.Sprintf("%s: measured %d times only, want %d", r.row.name, n, repetitions))
 	}
-	if worst, limit := report.Quantile(r.sorted(), 1), r.row.limit(factor, r.atRest); worst > limit {
+	if worst, limit := report.Quantile(r.sortedValues(), 1), r.row.limit(factor, r.atRest); worst > limit {
 		found = append(found, fmt.Sprintf("%s: the worst is %v, more than %v", r.row.name, round(worst), round(limit)))
 	}
 	for _, kind := range slices.Sorted(maps.Keys(r.failed)) {
@@ -54,7 +54,7 @@ func (r *result) problems(factor float64, repetitions int) []string {
 
 // verdict compares with the targets themselves.
 func (r *result) verdict() string {
-	all := r.sorted()
+	all := r.sortedValues()
 	switch {
 	case len(all) == 0:
 		return "not measured"
@@ -74,7 +74,7 @@ func table(results []*result) string {
 	line("", "target, median", "target, worst", "median", "p90", "worst", "n", "failed", "target")
 	line("---", "---", "---", "---", "---", "---", "---", "---", "---")
 	for _, r := range results {
-		all, target, failed := r.sorted(), "", 0
+		all, target, failed := r.sortedValues(), "", 0
 		if r.row.target > 0 {
 			target = round(r.row.target).String()
 		}
@@ -133,9 +133,9 @@ func (s *sheet) wants(names ...string) bool {
 	return slices.ContainsFunc(s.results, func(r *result) bool { return slices.Contains(names, r.row.name) })
 }
 
-// of returns the result of a row, one that is shown nowhere for a row that is not
+// resultOf returns the result of a row, one that is shown nowhere for a row that is not
 // wanted.
-func (s *sheet) of(name string) *result {
+func (s *sheet) resultOf(name string) *result {
 	is := func(r *result) bool { return r.row.name == name }
 	if i := slices.IndexFunc(s.results, is); i >= 0 {
 		return s.results[i]

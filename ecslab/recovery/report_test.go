@@ -51,9 +51,9 @@ func TestRowsAreChosenByName(t *testing.T) {
 		t.Errorf("got %d results, want kill and voters", len(s.results))
 	}
 
-	s.of("kill").values = append(s.of("kill").values, ms)
-	s.of("move").values = append(s.of("move").values, ms)
-	if text := table(s.results); !strings.Contains(text, s.of("kill").row.what) || strings.Contains(text, s.of("move").row.what) {
+	s.resultOf("kill").values = append(s.resultOf("kill").values, ms)
+	s.resultOf("move").values = append(s.resultOf("move").values, ms)
+	if text := table(s.results); !strings.Contains(text, s.resultOf("kill").row.what) || strings.Contains(text, s.resultOf("move").row.what) {
 		t.Errorf("got\n%s, want kill in it and move not", text)
 	}
 	if s, err := newSheet(""); err != nil || len(s.results) != len(recoveryRows()) {

@@ -63,7 +63,7 @@ func TestOnlyTheDocumentedRefusalCounts(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got, err := refusal(tt.all, at, 10*ms)
+			got, err := rejectionStart(tt.all, at, 10*ms)
 			if got != tt.want || (tt.err == "" && err != nil) || (tt.err != "" && (err == nil || !strings.Contains(err.Error(), tt.err))) {
 				t.Errorf("got %v, %v, want %v, %q", got, err, tt.want, tt.err)
 			}

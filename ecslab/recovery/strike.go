@@ -66,19 +66,19 @@ func (c *cluster) strike(ctx context.Context, k nemesis.Kind, rows []*result) er
 		}
 		return shards
 	}
-	served := func(at time.Time, by, of []*fleet.Node) error {
-		took, err := c.served(ctx, by, owned(of...), at)
+	measure := func(at time.Time, by, of []*fleet.Node) error {
+		took, err := c.measureRecovery(ctx, by, owned(of...), at)
 		rows[0].values = append(rows[0].values, took)
 		c.log.InfoContext(ctx, "served", slog.String("row", rows[0].row.name), slog.String("fault", string(k)), slog.String("first", of[0].Name), slog.Int("nodes", len(of)), slog.Duration("after", took))
 		return err
 	}
-	all := false
+	hitAll := false
 	err = nemesis.Strike(ctx, c, k, rand.Uint64(), func(ctx context.Context, names []string) error {
 		at := time.Now()
 		isHit := func(n *fleet.Node) bool { return slices.Contains(names, n.Name) }
 		others := slices.DeleteFunc(slices.Clone(nodes), isHit)
-		all = len(others) == 0
-		if all {
+		hitAll = len(others) == 0
+		if hitAll {
 			trait, _ := nemesis.TraitOf(k)
 			wait.Sleep(ctx, trait.Lasts)
 			return nil
@@ -86,11 +86,11 @@ func (c *cluster) strike(ctx context.Context, k nemesis.Kind, rows []*result) er
 		hit := slices.DeleteFunc(slices.Clone(nodes), func(n *fleet.Node) bool { return !isHit(n) })
 		var refusing errgroup.Group
 		if len(rows) > 1 {
-			refusing.Go(func() error { return c.refused(ctx, at, hit, owned, rows[1]) })
+			refusing.Go(func() error { return c.measureRejection(ctx, at, hit, owned, rows[1]) })
 		}
-		return errors.Join(served(at, others, hit), refusing.Wait())
+		return errors.Join(measure(at, others, hit), refusing.Wait())
 	})
-	if err != nil || !all {
+	if err != nil || !hitAll {
 		return err
 	}
 
@@ -99,12 +99,12 @@ func (c *cluster) strike(ctx context.Context, k nemesis.Kind, rows []*result) er
 		if err := c.startOthers(ctx, 2*rows[0].row.worst); err != nil {
 			return err
 		}
-		return errors.Join(served(at, c.Live(), nodes), c.Scale(ctx, c.Config.Nodes))
+		return errors.Join(measure(at, c.Live(), nodes), c.Scale(ctx, c.Config.Nodes))
 	}
 
-	err = served(at, nodes, nodes)
+	err = measure(at, nodes, nodes)
 	if slices.ContainsFunc(nodes, (*fleet.Node).Ended) {
-		rows[0].fail(map[string]int{"a process ended because of the pause": 1})
+		rows[0].addFailures(map[string]int{"a process ended because of the pause": 1})
 	}
 	return err
 }
@@ -120,9 +120,9 @@ func (c *cluster) startOthers(ctx context.Context, within time.Duration) error {
 	return fleet.Until(ctx, within, c.Settled)
 }
 
-// served puts money into one account of each shard, at the given nodes in turn, and
+// measureRecovery puts money into one account of each shard, at the given nodes in turn, and
 // returns how long after a time the last one was acknowledged.
-func (c *cluster) served(ctx context.Context, nodes []*fleet.Node, shards []int, since time.Time) (time.Duration, error) {
+func (c *cluster) measureRecovery(ctx context.Context, nodes []*fleet.Node, shards []int, since time.Time) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, giveUpAfter)
 	defer cancel()
 	var (
@@ -134,7 +134,7 @@ func (c *cluster) served(ctx context.Context, nodes []*fleet.Node, shards []int,
 	)
 	for i, shard := range shards {
 		wg.Go(func() {
-			err := persist(ctx, c.client, nodes, i, shard)
+			err := depositUntilAcked(ctx, c.client, nodes, i, shard)
 			now := time.Now()
 			mu.Lock()
 			defer mu.Unlock()
@@ -155,9 +155,9 @@ func (c *cluster) served(ctx context.Context, nodes []*fleet.Node, shards []int,
 	return took[len(took)-1], nil
 }
 
-// refused puts money into the own shards of nodes that were cut off at a time, inside of their tasks,
+// measureRejection puts money into the own shards of nodes that were cut off at a time, inside of their tasks,
 // and notes when the last of them began to refuse it.
-func (c *cluster) refused(ctx context.Context, at time.Time, nodes []*fleet.Node, owned func(...*fleet.Node) []int, r *result) error {
+func (c *cluster) measureRejection(ctx context.Context, at time.Time, nodes []*fleet.Node, owned func(...*fleet.Node) []int, r *result) error {
 	limit := r.row.worst
 	var mu sync.Mutex
 	var slowest time.Duration
@@ -174,7 +174,7 @@ func (c *cluster) refused(ctx context.Context, at time.Time, nodes []*fleet.Node
 				deposits.Go(func() { client.Deposit(ctx, accountOf()[shards[i%len(shards)]], "", chaos.Endpoint{Addr: n.API()}) })
 			}
 			deposits.Wait()
-			stopped, err := refusal(client.Records(), at.Sub(client.Began()), limit)
+			stopped, err := rejectionStart(client.Records(), at.Sub(client.Began()), limit)
 			mu.Lock()
 			defer mu.Unlock()
 			slowest = max(slowest, stopped)
@@ -190,9 +190,9 @@ func (c *cluster) refused(ctx context.Context, at time.Time, nodes []*fleet.Node
 	return err
 }
 
-// refusal returns when a node that was cut off began to refuse all commands, and
+// rejectionStart returns when a node that was cut off began to refuse all commands, and
 // an error when it did otherwise after the limit. at is the time of the cut.
-func refusal(all []load.Record, at, limit time.Duration) (time.Duration, error) {
+func rejectionStart(all []load.Record, at, limit time.Duration) (time.Duration, error) {
 	var stopped time.Duration
 	counted, wrong := 0, map[string]int{}
 	for _, r := range all {

@@ -80,7 +80,7 @@ func (s *Server) Release() {
 	s.held, s.silent, s.memory = false, false, nil
 }
 
-func (s *Server) look(name string) (a answer, silent bool) {
+func (s *Server) lookUpName(name string) (a answer, silent bool) {
 	s.mu.Lock()
 	held, silent := s.held, s.silent
 	a, known := s.memory[name]
@@ -105,7 +105,7 @@ func (s *Server) Respond(question []byte) []byte {
 		return nil
 	}
 	head := dnsmessage.Header{ID: h.ID, Response: true, OpCode: h.OpCode, RecursionDesired: h.RecursionDesired, RecursionAvailable: true}
-	a, silent := s.look(strings.ToLower(strings.TrimSuffix(q.Name.String(), ".")))
+	a, silent := s.lookUpName(strings.ToLower(strings.TrimSuffix(q.Name.String(), ".")))
 	if silent {
 		return nil
 	}
@@ -113,14 +113,14 @@ func (s *Server) Respond(question []byte) []byte {
 		head.RCode = dnsmessage.RCodeNameError
 	}
 
-	raw, err := build(head, q, a)
+	raw, err := buildResponse(head, q, a)
 	if err != nil {
 		return nil
 	}
 	return raw
 }
 
-func build(head dnsmessage.Header, q dnsmessage.Question, a answer) ([]byte, error) {
+func buildResponse(head dnsmessage.Header, q dnsmessage.Question, a answer) ([]byte, error) {
 	b := dnsmessage.NewBuilder(nil, head)
 	b.EnableCompression()
 	if err := errors.Join(b.StartQuestions(), b.Question(q), b.StartAnswers()); err != nil {

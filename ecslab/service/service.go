@@ -167,8 +167,10 @@ func (c *Controller) Deploy(revision int, now time.Time, reason string) {
 	c.failures, c.retry = 0, time.Time{}
 }
 
-// old reports whether a task is to be replaced by the current deployment.
-func (c *Controller) old(t Task) bool { return t.Revision != c.primary.Revision || t.Order <= c.before }
+// isOutdated reports whether a task is to be replaced by the current deployment.
+func (c *Controller) isOutdated(t Task) bool {
+	return t.Revision != c.primary.Revision || t.Order <= c.before
+}
 
 // Change replaces the configuration.
 func (c *Controller) Change(cfg Config) error {
@@ -180,4 +182,4 @@ func (c *Controller) Change(cfg Config) error {
 }
 
 // Old reports whether a task is to be replaced by the current deployment.
-func (c *Controller) Old(t Task) bool { return c.old(t) }
+func (c *Controller) Old(t Task) bool { return c.isOutdated(t) }

@@ -27,11 +27,11 @@ const (
 
 // Step decides by what tasks there are, those that have stopped lately included.
 func (c *Controller) Step(now time.Time, tasks []Task) []Action {
-	c.count(now, tasks)
-	if c.broken(now) {
+	c.countFailures(now, tasks)
+	if c.checkBreaker(now) {
 		return nil
 	}
-	v := c.look(now, tasks)
+	v := c.buildView(now, tasks)
 	if c.primary.State == InProgress && len(v.old) == 0 && len(v.fresh) == c.cfg.Desired && v.healthyFresh == c.cfg.Desired {
 		c.primary.State = Completed
 		c.primary.Reason = "all tasks are healthy"
@@ -40,7 +40,7 @@ func (c *Controller) Step(now time.Time, tasks []Task) []Action {
 	if v.healthyFresh > 0 && v.healthyFresh == len(v.fresh) {
 		c.failures, c.retry = 0, time.Time{}
 	}
-	return append(c.starts(now, v), c.stops(v)...)
+	return append(c.planStarts(now, v), c.planStops(v)...)
 }
 
 // view is the tasks, sorted out.
@@ -50,7 +50,7 @@ type view struct {
 	least, most            int
 }
 
-func (c *Controller) look(now time.Time, tasks []Task) view {
+func (c *Controller) buildView(now time.Time, tasks []Task) view {
 	var v view
 	v.least, v.most = c.cfg.bounds()
 	for _, t := range tasks {
@@ -58,9 +58,9 @@ func (c *Controller) look(now time.Time, tasks []Task) view {
 			continue
 		}
 		v.live = append(v.live, t)
-		sick := c.sick(now, t)
+		sick := c.isUnhealthy(now, t)
 		switch {
-		case c.old(t):
+		case c.isOutdated(t):
 			v.old = append(v.old, t)
 		default:
 			v.fresh = append(v.fresh, t)
@@ -71,7 +71,7 @@ func (c *Controller) look(now time.Time, tasks []Task) view {
 
 		if t.healthy() {
 			v.healthy++
-			if !c.old(t) {
+			if !c.isOutdated(t) {
 				v.healthyFresh++
 			}
 		}
@@ -79,13 +79,13 @@ func (c *Controller) look(now time.Time, tasks []Task) view {
 	return v
 }
 
-// sick reports whether a task is unhealthy for good.
-func (c *Controller) sick(now time.Time, t Task) bool {
+// isUnhealthy reports whether a task is unhealthy for good.
+func (c *Controller) isUnhealthy(now time.Time, t Task) bool {
 	return t.Status == Running && (t.Container == Unhealthy || t.Target == Unhealthy) && now.Sub(t.Since) >= c.cfg.Grace
 }
 
-// count takes note of tasks that have failed.
-func (c *Controller) count(now time.Time, tasks []Task) {
+// countFailures takes note of tasks that have failed.
+func (c *Controller) countFailures(now time.Time, tasks []Task) {
 	there := map[string]bool{}
 	for _, t := range tasks {
 		there[t.ID] = true
@@ -95,7 +95,7 @@ func (c *Controller) count(now time.Time, tasks []Task) {
 		}
 
 		c.counted[t.ID] = true
-		if c.old(t) {
+		if c.isOutdated(t) {
 			continue
 		}
 		if c.primary.State == InProgress {
@@ -115,9 +115,9 @@ func (c *Controller) count(now time.Time, tasks []Task) {
 	}
 }
 
-// broken gives up a deployment whose tasks fail, and reports whether there is
+// checkBreaker gives up a deployment whose tasks fail, and reports whether there is
 // nothing more to do for it.
-func (c *Controller) broken(now time.Time) bool {
+func (c *Controller) checkBreaker(now time.Time) bool {
 	if c.primary.State == InProgress && c.cfg.Breaker && c.primary.Failed >= c.cfg.threshold() {
 		reason := fmt.Sprintf("%d tasks of revision %d failed", c.primary.Failed, c.primary.Revision)
 		c.primary.State, c.primary.Reason = Failed, reason
@@ -130,9 +130,9 @@ func (c *Controller) broken(now time.Time) bool {
 	return c.primary.Revision == 0 || c.primary.State == Failed
 }
 
-// starts are the tasks that are missing, as far as the maximum allows, and one
+// planStarts are the tasks that are missing, as far as the maximum allows, and one
 // more where zones have drifted apart.
-func (c *Controller) starts(now time.Time, v view) []Action {
+func (c *Controller) planStarts(now time.Time, v view) []Action {
 	if now.Before(c.retry) {
 		return nil
 	}
@@ -146,12 +146,12 @@ func (c *Controller) starts(now time.Time, v view) []Action {
 	}
 
 	per := c.zones(v)
-	if c.cfg.Rebalance && c.settled(v) && slices.Max(per.fresh)-slices.Min(per.fresh) > 1 {
+	if c.cfg.Rebalance && c.isSettled(v) && slices.Max(per.fresh)-slices.Min(per.fresh) > 1 {
 		missing, reason = 1, "(service) rebalances zones"
 	}
 	var actions []Action
 	for range min(missing, v.most-len(v.live)) {
-		z := per.thinnest()
+		z := per.smallestZone()
 		per.fresh[z]++
 		per.live[z]++
 		actions = append(actions, Action{Zone: z + 1, Revision: c.primary.Revision, Reason: reason})
@@ -159,13 +159,13 @@ func (c *Controller) starts(now time.Time, v view) []Action {
 	return actions
 }
 
-// settled reports whether the service is at rest.
-func (c *Controller) settled(v view) bool {
+// isSettled reports whether the service is at rest.
+func (c *Controller) isSettled(v view) bool {
 	return c.primary.State == Completed && len(v.old) == 0 && len(v.fresh) == c.cfg.Desired && v.healthyFresh == c.cfg.Desired
 }
 
-// stops are the tasks that are too many, as far as the minimum allows.
-func (c *Controller) stops(v view) []Action {
+// planStops are the tasks that are too many, as far as the minimum allows.
+func (c *Controller) planStops(v view) []Action {
 	var actions []Action
 	healthy, fresh := v.healthy, len(v.fresh)
 	per := c.zones(v)
@@ -174,7 +174,7 @@ func (c *Controller) stops(v view) []Action {
 			healthy--
 		}
 		per.live[t.Zone-1]--
-		if !c.old(t) {
+		if !c.isOutdated(t) {
 			fresh--
 			per.fresh[t.Zone-1]--
 		}
@@ -188,7 +188,7 @@ func (c *Controller) stops(v view) []Action {
 	}
 
 	may := func(t Task) bool { return !t.Protected && (!t.healthy() || healthy > v.least) }
-	for _, t := range per.order(v.old, func(t Task) int { return per.live[t.Zone-1] }) {
+	for _, t := range per.stopOrder(v.old, func(t Task) int { return per.live[t.Zone-1] }) {
 		if may(t) {
 			stop(t, false, "Scaling activity initiated by deployment")
 		}
@@ -197,8 +197,8 @@ func (c *Controller) stops(v view) []Action {
 	rest := slices.DeleteFunc(slices.Clone(v.fresh), func(t Task) bool {
 		return slices.ContainsFunc(actions, func(a Action) bool { return a.Stop == t.ID })
 	})
-	for len(v.old) == 0 && fresh-(len(v.sick)-stopped(actions)) > c.cfg.Desired && len(rest) > 0 {
-		rest = per.order(rest, func(t Task) int { return per.fresh[t.Zone-1] })
+	for len(v.old) == 0 && fresh-(len(v.sick)-countUnhealthyStops(actions)) > c.cfg.Desired && len(rest) > 0 {
+		rest = per.stopOrder(rest, func(t Task) int { return per.fresh[t.Zone-1] })
 		if !may(rest[0]) {
 			break // a task of a fuller zone waits for the one that was started for it
 		}
@@ -208,8 +208,8 @@ func (c *Controller) stops(v view) []Action {
 	return actions
 }
 
-// stopped is how many actions stop an unhealthy task.
-func stopped(actions []Action) int {
+// countUnhealthyStops is how many actions stop an unhealthy task.
+func countUnhealthyStops(actions []Action) int {
 	n := 0
 	for _, a := range actions {
 		if a.Unhealthy {
@@ -233,9 +233,9 @@ func (c *Controller) zones(v view) spread {
 	return s
 }
 
-// thinnest is the index of the zone with the fewest new tasks, and among those
+// smallestZone is the index of the zone with the fewest new tasks, and among those
 // with the fewest tasks at all.
-func (s spread) thinnest() int {
+func (s spread) smallestZone() int {
 	best := 0
 	for z := range s.fresh {
 		if cmp.Or(cmp.Compare(s.fresh[z], s.fresh[best]), cmp.Compare(s.live[z], s.live[best])) < 0 {
@@ -245,9 +245,9 @@ func (s spread) thinnest() int {
 	return best
 }
 
-// order puts those first that are best stopped: not protected, of the fullest
+// stopOrder puts those first that are best stopped: not protected, of the fullest
 // zone, not healthy, the oldest.
-func (s spread) order(tasks []Task, full func(Task) int) []Task {
+func (s spread) stopOrder(tasks []Task, full func(Task) int) []Task {
 	tasks = slices.Clone(tasks)
 	as := func(b bool) int {
 		if b {

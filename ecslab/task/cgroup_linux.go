@@ -108,8 +108,8 @@ func (g group) write(file, value string) error {
 	return os.WriteFile(filepath.Join(g.dir, file), []byte(value), 0)
 }
 
-// count reads a number that follows a name in a file of the cgroup.
-func (g group) count(file, name string) (int, error) {
+// readCount reads a number that follows a name in a file of the cgroup.
+func (g group) readCount(file, name string) (int, error) {
 	text, err := os.ReadFile(filepath.Join(g.dir, file))
 	if err != nil {
 		return 0, err
@@ -172,9 +172,9 @@ func (q *Quota) Set(cpus float64) error {
 // Periods returns how many periods there were, and in how many of them processes
 // were held back because the share was used up.
 func (q *Quota) Periods() (all, throttled int, err error) {
-	all, err = q.count("cpu.stat", "nr_periods")
+	all, err = q.readCount("cpu.stat", "nr_periods")
 	if err == nil {
-		throttled, err = q.count("cpu.stat", "nr_throttled")
+		throttled, err = q.readCount("cpu.stat", "nr_throttled")
 	}
 	return all, throttled, err
 }
@@ -223,9 +223,9 @@ func (m *Memory) Used() (int64, error) {
 // Kills returns how many processes the kernel has killed for want of memory.
 func (m *Memory) Kills() (int, error) {
 	if m.v2 {
-		return m.count("memory.events", "oom_kill")
+		return m.readCount("memory.events", "oom_kill")
 	}
-	return m.count("memory.oom_control", "oom_kill")
+	return m.readCount("memory.oom_control", "oom_kill")
 }
 
 // NewFreezer makes a cgroup whose processes go on until it is frozen.
@@ -248,10 +248,10 @@ func (f *Freezer) Set(frozen bool) error {
 }
 
 // Sweep removes cgroups that a killed run has left.
-func Sweep() { sweep("*") }
+func Sweep() { removeCgroups("*") }
 
-// sweep removes the cgroups of a name, or of all that a pattern matches.
-func sweep(name string) {
+// removeCgroups removes the cgroups of a name, or of all that a pattern matches.
+func removeCgroups(name string) {
 	for _, controller := range []string{"cpu", "memory", "freezer"} {
 		root, _, err := controllerRoot(controller)
 		if err != nil {

@@ -74,8 +74,8 @@ func (f *Faults) mark(p *Process, a chaos.Ability, suffers bool) {
 	p.suffers[a] = suffers
 }
 
-// suffering are the names of tasks that were marked.
-func (f *Faults) suffering(a chaos.Ability) []string {
+// markedTasks are the names of tasks that were marked.
+func (f *Faults) markedTasks(a chaos.Ability) []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var names []string
@@ -100,20 +100,20 @@ func (f *Faults) find(names ...string) []*Process {
 	return all
 }
 
-// each does something to tasks. What cannot be done to one that ends is not an error.
-func (f *Faults) each(ctx context.Context, what string, names []string, do func(*Process) error) error {
+// forEachTask does something to tasks. What cannot be done to one that ends is not an error.
+func (f *Faults) forEachTask(ctx context.Context, what string, names []string, do func(*Process) error) error {
 	var errs []error
 	for _, p := range f.find(names...) {
 		f.note(what, p.cfg.Name)
-		if err := do(p); err != nil && !p.ends(ctx) {
+		if err := do(p); err != nil && !p.awaitExitBriefly(ctx) {
 			errs = append(errs, err)
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// ends waits a moment for the end of a process: one that was killed is not gone at once.
-func (p *Process) ends(ctx context.Context) bool {
+// awaitExitBriefly waits a moment for the end of a process: one that was killed is not gone at once.
+func (p *Process) awaitExitBriefly(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, endWithin)
 	defer cancel()
 	select {
@@ -143,20 +143,20 @@ func Cannot(a chaos.Ability) error {
 // Heal ends all that was done to tasks, and all that is wrong with the network.
 func (f *Faults) Heal(ctx context.Context) error {
 	f.note("heal", "")
-	return errors.Join(f.net.Heal(ctx), f.Thaw(ctx, f.suffering(chaos.Freezing)...), f.Resume(ctx, f.suffering(chaos.Pausing)...),
-		f.SetClock(ctx, 0, f.suffering(chaos.Clocks)...), f.Feed(ctx, f.suffering(chaos.Starving)...))
+	return errors.Join(f.net.Heal(ctx), f.Thaw(ctx, f.markedTasks(chaos.Freezing)...), f.Resume(ctx, f.markedTasks(chaos.Pausing)...),
+		f.SetClock(ctx, 0, f.markedTasks(chaos.Clocks)...), f.Feed(ctx, f.markedTasks(chaos.Starving)...))
 }
 
 // Kill implements [chaos.Killer].
 func (f *Faults) Kill(ctx context.Context, names ...string) error {
-	return f.each(ctx, "kill", names, func(p *Process) error { return p.Signal(syscall.SIGKILL) })
+	return f.forEachTask(ctx, "kill", names, func(p *Process) error { return p.Signal(syscall.SIGKILL) })
 }
 
 // Pause implements [chaos.Pauser].
 func (f *Faults) Pause(ctx context.Context, names ...string) error {
 	f.holding.Lock()
 	defer f.holding.Unlock()
-	return f.each(ctx, "pause", names, func(p *Process) error {
+	return f.forEachTask(ctx, "pause", names, func(p *Process) error {
 		f.mark(p, chaos.Pausing, true)
 		return p.Signal(syscall.SIGSTOP)
 	})
@@ -166,7 +166,7 @@ func (f *Faults) Pause(ctx context.Context, names ...string) error {
 func (f *Faults) Resume(ctx context.Context, names ...string) error {
 	f.holding.Lock()
 	defer f.holding.Unlock()
-	return f.each(ctx, "resume", names, func(p *Process) error {
+	return f.forEachTask(ctx, "resume", names, func(p *Process) error {
 		f.mark(p, chaos.Pausing, false)
 		return p.Signal(syscall.SIGCONT)
 	})
@@ -174,7 +174,7 @@ func (f *Faults) Resume(ctx context.Context, names ...string) error {
 
 // Freeze implements [chaos.Freezer].
 func (f *Faults) Freeze(ctx context.Context, names ...string) error {
-	return f.each(ctx, "freeze", names, func(p *Process) error {
+	return f.forEachTask(ctx, "freeze", names, func(p *Process) error {
 		f.mark(p, chaos.Freezing, true)
 		g, err := NewFreezer(p.group)
 		if err != nil {
@@ -186,7 +186,7 @@ func (f *Faults) Freeze(ctx context.Context, names ...string) error {
 
 // Thaw implements [chaos.Freezer].
 func (f *Faults) Thaw(ctx context.Context, names ...string) error {
-	return f.each(ctx, "thaw", names, func(p *Process) error {
+	return f.forEachTask(ctx, "thaw", names, func(p *Process) error {
 		f.mark(p, chaos.Freezing, false)
 		g, err := NewFreezer(p.group)
 		if err != nil {
@@ -229,12 +229,12 @@ func (f *Faults) ways(what string, ways []chaos.Way) []vpc.Cut {
 
 // Vanish implements [chaos.Vanisher].
 func (f *Faults) Vanish(ctx context.Context, names ...string) error {
-	return f.each(ctx, "vanish", names, func(p *Process) error { return f.net.Vanish(ctx, p.place) })
+	return f.forEachTask(ctx, "vanish", names, func(p *Process) error { return f.net.Vanish(ctx, p.place) })
 }
 
 // Return implements [chaos.Vanisher].
 func (f *Faults) Return(ctx context.Context, names ...string) error {
-	return f.each(ctx, "return", names, func(p *Process) error { return f.net.Return(ctx, p.place) })
+	return f.forEachTask(ctx, "return", names, func(p *Process) error { return f.net.Return(ctx, p.place) })
 }
 
 // Slow implements [chaos.Slower]. It ends what an earlier call did.
@@ -252,7 +252,7 @@ func (f *Faults) Unslow(ctx context.Context) error {
 func (f *Faults) SetClock(ctx context.Context, offset time.Duration, names ...string) error {
 	f.holding.Lock()
 	defer f.holding.Unlock()
-	return f.each(ctx, "clock "+offset.String(), names, func(p *Process) error {
+	return f.forEachTask(ctx, "clock "+offset.String(), names, func(p *Process) error {
 		f.mark(p, chaos.Clocks, offset != 0)
 		return clock.Set(ctx, p.PID(), offset)
 	})
@@ -260,14 +260,14 @@ func (f *Faults) SetClock(ctx context.Context, offset time.Duration, names ...st
 
 // Starve implements [chaos.Starver].
 func (f *Faults) Starve(ctx context.Context, cpus float64, names ...string) error {
-	return f.each(ctx, "starve", names, func(p *Process) error {
+	return f.forEachTask(ctx, "starve", names, func(p *Process) error {
 		f.mark(p, chaos.Starving, true)
-		return p.share(cpus)
+		return p.limitCPU(cpus)
 	})
 }
 
-// share leaves a task so much of the CPUs, 0 for no bound.
-func (p *Process) share(cpus float64) error {
+// limitCPU leaves a task so much of the CPUs, 0 for no bound.
+func (p *Process) limitCPU(cpus float64) error {
 	q, err := NewQuota(p.group, cpus)
 	if err != nil {
 		return err
@@ -277,7 +277,7 @@ func (p *Process) share(cpus float64) error {
 
 // Squeeze implements [chaos.Starver].
 func (f *Faults) Squeeze(ctx context.Context, names ...string) error {
-	return f.each(ctx, "squeeze", names, func(p *Process) error {
+	return f.forEachTask(ctx, "squeeze", names, func(p *Process) error {
 		if p.memory == nil {
 			return MissingForLimits()
 		}
@@ -292,9 +292,9 @@ func (f *Faults) Squeeze(ctx context.Context, names ...string) error {
 
 // Feed implements [chaos.Starver].
 func (f *Faults) Feed(ctx context.Context, names ...string) error {
-	return f.each(ctx, "feed", names, func(p *Process) error {
+	return f.forEachTask(ctx, "feed", names, func(p *Process) error {
 		f.mark(p, chaos.Starving, false)
-		err := p.share(p.cfg.CPU)
+		err := p.limitCPU(p.cfg.CPU)
 		if p.memory != nil {
 			err = errors.Join(err, p.memory.Set(p.cfg.Memory))
 		}

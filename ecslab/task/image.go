@@ -37,7 +37,7 @@ func Here(program string, args ...string) Image {
 // scratch does: the program is /<its name>, its arguments are command. The image
 // is made below dir. The program must be linked statically: there is no loader.
 func FromBinary(dir, name, program string, command ...string) (Image, error) {
-	if err := static(program); err != nil {
+	if err := checkStatic(program); err != nil {
 		return Image{}, err
 	}
 	root := filepath.Join(dir, strings.NewReplacer("/", "_", ":", "_").Replace(name))
@@ -57,8 +57,8 @@ func FromBinary(dir, name, program string, command ...string) (Image, error) {
 	return Image{Name: name, Root: root, Entrypoint: []string{entry}, Command: command, Env: []string{"HOLDFAST_DATA=/data"}, User: "65532:65532"}, nil
 }
 
-// static reports what is wrong with a program that is to run without a loader.
-func static(program string) error {
+// checkStatic reports what is wrong with a program that is to run without a loader.
+func checkStatic(program string) error {
 	f, err := elf.Open(program)
 	if err != nil {
 		return fmt.Errorf("task: %s: %w: build it with CGO_ENABLED=0 go build", program, err)
@@ -86,8 +86,8 @@ func copyFile(to, from string) error {
 	return errors.Join(err, out.Close())
 }
 
-// user splits "uid:gid".
-func user(s string) (uid, gid int, err error) {
+// parseUser splits "uid:gid".
+func parseUser(s string) (uid, gid int, err error) {
 	if s == "" {
 		return 0, 0, nil
 	}

@@ -56,7 +56,7 @@ func (o order) run() error {
 	if err := unix.Mount("none", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return err
 	}
-	root, err := o.furnish()
+	root, err := o.buildRoot()
 	if err != nil {
 		return err
 	}
@@ -111,8 +111,8 @@ func (o order) superviseProgram() error {
 	}
 }
 
-// furnish makes the root and returns where it is.
-func (o order) furnish() (string, error) {
+// buildRoot makes the root and returns where it is.
+func (o order) buildRoot() (string, error) {
 	if err := os.MkdirAll(o.Work, 0o755); err != nil {
 		return "", err
 	}
@@ -128,7 +128,7 @@ func (o order) furnish() (string, error) {
 	}
 
 	for target, source := range o.Binds {
-		if err := mountPoint(filepath.Join(upper, target), source); err != nil {
+		if err := createMountPoint(filepath.Join(upper, target), source); err != nil {
 			return "", err
 		}
 	}
@@ -173,13 +173,13 @@ func (o order) furnish() (string, error) {
 		}
 	}
 
-	if err := o.devices(root); err != nil {
+	if err := o.createDevices(root); err != nil {
 		return "", err
 	}
 	for target, source := range o.Binds {
 		at := filepath.Join(root, target)
 		if strings.HasPrefix(target, "/dev/") { // which is a file system of its own
-			if err := mountPoint(at, source); err != nil {
+			if err := createMountPoint(at, source); err != nil {
 				return "", err
 			}
 		}
@@ -190,8 +190,8 @@ func (o order) furnish() (string, error) {
 	return root, nil
 }
 
-// mountPoint makes what source can be mounted at.
-func mountPoint(at, source string) error {
+// createMountPoint makes what source can be mounted at.
+func createMountPoint(at, source string) error {
 	info, err := os.Stat(source)
 	if err != nil {
 		return err
@@ -202,8 +202,8 @@ func mountPoint(at, source string) error {
 	return errors.Join(os.MkdirAll(filepath.Dir(at), 0o755), os.WriteFile(at, nil, 0o644))
 }
 
-// devices are the few that every container has.
-func (o order) devices(root string) error {
+// createDevices are the few that every container has.
+func (o order) createDevices(root string) error {
 	dev := filepath.Join(root, "dev")
 	if err := unix.Mount("tmpfs", dev, "tmpfs", unix.MS_NOSUID|unix.MS_NOEXEC, "mode=755,size=64k"); err != nil {
 		return fmt.Errorf("mounting /dev: %w", err)

@@ -220,7 +220,7 @@ func TestImagesThatCannotRunAreRefused(t *testing.T) {
 	if _, err := FromBinary(t.TempDir(), "x", "/bin/sh"); err == nil || !strings.Contains(err.Error(), "CGO_ENABLED=0") {
 		t.Errorf("a program that needs a loader: got %v, want the remedy", err)
 	}
-	if _, _, err := user("nobody"); err == nil {
+	if _, _, err := parseUser("nobody"); err == nil {
 		t.Error("a user by name: got no error")
 	}
 }

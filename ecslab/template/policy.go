@@ -55,8 +55,8 @@ func (r Role) Actions(service string) []string {
 func (r Role) Allows(action, resource string) bool {
 	allowed := false
 	for _, s := range r {
-		if !slices.ContainsFunc(s.Action, func(p string) bool { return like(p, action) }) ||
-			!slices.ContainsFunc(s.Resource, func(p string) bool { return like(p, resource) }) {
+		if !slices.ContainsFunc(s.Action, func(p string) bool { return matchesPattern(p, action) }) ||
+			!slices.ContainsFunc(s.Resource, func(p string) bool { return matchesPattern(p, resource) }) {
 			continue
 		}
 		if s.Effect != "Allow" {
@@ -67,8 +67,8 @@ func (r Role) Allows(action, resource string) bool {
 	return allowed
 }
 
-// like compares a name with a pattern of IAM, whose * goes over any character.
-func like(pattern, name string) bool {
+// matchesPattern compares a name with a pattern of IAM, whose * goes over any character.
+func matchesPattern(pattern, name string) bool {
 	flat := strings.NewReplacer("/", "\x00", "[", `\[`, `\`, `\\`)
 	ok, err := path.Match(flat.Replace(pattern), strings.ReplaceAll(name, "/", "\x00"))
 	return ok && err == nil

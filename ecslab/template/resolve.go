@@ -45,7 +45,7 @@ func entries(n *yaml.Node) map[string]*yaml.Node {
 	return all
 }
 
-func at(n *yaml.Node, format string, args ...any) error {
+func errorAt(n *yaml.Node, format string, args ...any) error {
 	return fmt.Errorf("template: line %d: %s", n.Line, fmt.Sprintf(format, args...))
 }
 
@@ -70,7 +70,7 @@ func function(n *yaml.Node) (name string, argument *yaml.Node) {
 // value resolves a node.
 func (r *resolver) value(n *yaml.Node, depth int) (any, error) {
 	if depth > maxDepth {
-		return nil, at(n, "nested deeper than %d", maxDepth)
+		return nil, errorAt(n, "nested deeper than %d", maxDepth)
 	}
 	if name, argument := function(n); name != "" {
 		return r.call(name, argument, depth)
@@ -80,7 +80,7 @@ func (r *resolver) value(n *yaml.Node, depth int) (any, error) {
 	case yaml.ScalarNode:
 		var v any
 		if err := n.Decode(&v); err != nil {
-			return nil, at(n, "%v", err)
+			return nil, errorAt(n, "%v", err)
 		}
 		return v, nil
 	case yaml.SequenceNode:
@@ -98,9 +98,9 @@ func (r *resolver) value(n *yaml.Node, depth int) (any, error) {
 		}
 		return all, nil
 	case yaml.AliasNode, yaml.DocumentNode:
-		return nil, at(n, "aliases are not part of CloudFormation's YAML")
+		return nil, errorAt(n, "aliases are not part of CloudFormation's YAML")
 	}
-	return nil, at(n, "is nothing that is known")
+	return nil, errorAt(n, "is nothing that is known")
 }
 
 func (r *resolver) list(n *yaml.Node, depth int) ([]any, error) {
@@ -120,7 +120,7 @@ func (r *resolver) list(n *yaml.Node, depth int) ([]any, error) {
 // arguments of a function that takes a list of a known length.
 func arguments(n *yaml.Node, name string, least, most int) ([]*yaml.Node, error) {
 	if n.Kind != yaml.SequenceNode || len(n.Content) < least || len(n.Content) > most {
-		return nil, at(n, "%s takes a list of %d to %d", name, least, most)
+		return nil, errorAt(n, "%s takes a list of %d to %d", name, least, most)
 	}
 	return n.Content, nil
 }
@@ -128,7 +128,7 @@ func arguments(n *yaml.Node, name string, least, most int) ([]*yaml.Node, error)
 func (r *resolver) call(name string, n *yaml.Node, depth int) (any, error) {
 	depth++
 	if depth > maxDepth {
-		return nil, at(n, "nested deeper than %d", maxDepth)
+		return nil, errorAt(n, "nested deeper than %d", maxDepth)
 	}
 	switch name {
 	case "Ref":
@@ -153,13 +153,13 @@ func (r *resolver) call(name string, n *yaml.Node, depth int) (any, error) {
 	case "Join":
 		return r.join(n, depth)
 	case "Equals", "Not", "And", "Or", "Condition":
-		return r.test(name, n, depth)
+		return r.evalBool(name, n, depth)
 	}
-	return nil, at(n, "the function %s is not known to the lab", name)
+	return nil, errorAt(n, "the function %s is not known to the lab", name)
 }
 
-// test evaluates a function that is true or false.
-func (r *resolver) test(name string, n *yaml.Node, depth int) (bool, error) {
+// evalBool evaluates a function that is true or false.
+func (r *resolver) evalBool(name string, n *yaml.Node, depth int) (bool, error) {
 	switch name {
 	case "Condition":
 		return r.condition(n, n.Value, depth)
@@ -193,7 +193,7 @@ func (r *resolver) test(name string, n *yaml.Node, depth int) (bool, error) {
 		}
 		yes, ok := v.(bool)
 		if !ok {
-			return false, at(c, "%s takes conditions", name)
+			return false, errorAt(c, "%s takes conditions", name)
 		}
 
 		switch name {
@@ -211,7 +211,7 @@ func (r *resolver) test(name string, n *yaml.Node, depth int) (bool, error) {
 func (r *resolver) condition(n *yaml.Node, name string, depth int) (bool, error) {
 	c, ok := r.conditions[name]
 	if !ok {
-		return false, at(n, "there is no condition %q", name)
+		return false, errorAt(n, "there is no condition %q", name)
 	}
 	v, err := r.value(c, depth+1)
 	if err != nil {
@@ -219,7 +219,7 @@ func (r *resolver) condition(n *yaml.Node, name string, depth int) (bool, error)
 	}
 	yes, ok := v.(bool)
 	if !ok {
-		return false, at(c, "the condition %s is not true or false", name)
+		return false, errorAt(c, "the condition %s is not true or false", name)
 	}
 	return yes, nil
 }
@@ -236,7 +236,7 @@ func (r *resolver) join(n *yaml.Node, depth int) (any, error) {
 
 	list, ok := v.([]any)
 	if !ok {
-		return nil, at(a[1], "Join takes a list")
+		return nil, errorAt(a[1], "Join takes a list")
 	}
 	var parts []string
 	for _, p := range list {
@@ -268,7 +268,7 @@ func (r *resolver) ref(n *yaml.Node, name string) (any, error) {
 	if res, ok := r.resources[name]; ok {
 		return r.in.identity(name, res.kind), nil
 	}
-	return nil, at(n, "%q is neither a parameter nor a resource", name)
+	return nil, errorAt(n, "%q is neither a parameter nor a resource", name)
 }
 
 func (r *resolver) attribute(n *yaml.Node) (any, error) {
@@ -283,7 +283,7 @@ func (r *resolver) attribute(n *yaml.Node) (any, error) {
 	name, attribute, ok := strings.Cut(text, ".")
 	res, known := r.resources[name]
 	if !ok || !known {
-		return nil, at(n, "%q is no attribute of a resource", text)
+		return nil, errorAt(n, "%q is no attribute of a resource", text)
 	}
 	return r.in.attribute(name, res.kind, attribute), nil
 }
@@ -293,7 +293,7 @@ func placeholder() *regexp.Regexp { return regexp.MustCompile(`\$\{([^}]*)\}`) }
 
 func (r *resolver) substitute(n *yaml.Node) (any, error) {
 	if n.Kind != yaml.ScalarNode {
-		return nil, at(n, "Sub with a list of its own variables is not known to the lab")
+		return nil, errorAt(n, "Sub with a list of its own variables is not known to the lab")
 	}
 	var errs []error
 	text := placeholder().ReplaceAllStringFunc(n.Value, func(found string) string {
@@ -339,7 +339,7 @@ func (r *resolver) takeParameters(n *yaml.Node) error {
 			err = decode(v, &p)
 		}
 		if err != nil {
-			errs = append(errs, at(declared[name], "parameter %s: %v", name, err))
+			errs = append(errs, errorAt(declared[name], "parameter %s: %v", name, err))
 			continue
 		}
 

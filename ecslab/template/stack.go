@@ -13,7 +13,7 @@ type number int
 
 // UnmarshalJSON implements [json.Unmarshaler].
 func (n *number) UnmarshalJSON(raw []byte) error {
-	v, err := strconv.Atoi(unquoted(raw))
+	v, err := strconv.Atoi(unquote(raw))
 	if err != nil {
 		return fmt.Errorf("%s is not a whole number", raw)
 	}
@@ -26,7 +26,7 @@ type truth bool
 
 // UnmarshalJSON implements [json.Unmarshaler].
 func (b *truth) UnmarshalJSON(raw []byte) error {
-	v, err := strconv.ParseBool(unquoted(raw))
+	v, err := strconv.ParseBool(unquote(raw))
 	if err != nil {
 		return fmt.Errorf("%s is neither true nor false", raw)
 	}
@@ -34,7 +34,7 @@ func (b *truth) UnmarshalJSON(raw []byte) error {
 	return nil
 }
 
-func unquoted(raw []byte) string {
+func unquote(raw []byte) string {
 	var s string
 	if json.Unmarshal(raw, &s) == nil {
 		return s
@@ -71,8 +71,8 @@ func (a attributes) seconds(key string, d time.Duration) (time.Duration, error) 
 	return time.Duration(n) * time.Second, nil
 }
 
-// truth of an attribute, or d when it is not set.
-func (a attributes) truth(key string, d bool) bool {
+// boolean of an attribute, or d when it is not set.
+func (a attributes) boolean(key string, d bool) bool {
 	if text, ok := a[key]; ok {
 		return text == "true"
 	}
@@ -185,13 +185,13 @@ func (g TargetGroup) UnhealthyDraining() time.Duration {
 // TerminateDeregistered says whether connections are ended after the
 // deregistration delay, false by default.
 func (g TargetGroup) TerminateDeregistered() bool {
-	return g.TargetGroupAttributes.truth("deregistration_delay.connection_termination.enabled", false)
+	return g.TargetGroupAttributes.boolean("deregistration_delay.connection_termination.enabled", false)
 }
 
 // TerminateUnhealthy says whether connections of an unhealthy target are ended,
 // true by default.
 func (g TargetGroup) TerminateUnhealthy() bool {
-	return g.TargetGroupAttributes.truth("target_health_state.unhealthy.connection_termination.enabled", true)
+	return g.TargetGroupAttributes.boolean("target_health_state.unhealthy.connection_termination.enabled", true)
 }
 
 // validate reports what the lab cannot do.
@@ -207,7 +207,7 @@ func (s *Stack) validate() error {
 	if s.Group.HealthCheckProtocol != "HTTP" {
 		bad("HealthCheckProtocol is %q: the lab checks by HTTP", s.Group.HealthCheckProtocol)
 	}
-	if s.Group.TargetGroupAttributes.truth("preserve_client_ip.enabled", false) {
+	if s.Group.TargetGroupAttributes.boolean("preserve_client_ip.enabled", false) {
 		bad("preserve_client_ip.enabled is true: the lab's balancer does not preserve it, which is the default for targets by address")
 	}
 

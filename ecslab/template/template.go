@@ -103,7 +103,7 @@ func Load(text []byte, in Input) (*Stack, error) {
 	for name, n := range entries(top["Resources"]) {
 		e := entries(n)
 		if e["Type"] == nil {
-			return nil, at(n, "the resource %s has no type", name)
+			return nil, errorAt(n, "the resource %s has no type", name)
 		}
 		res := &resource{kind: e["Type"].Value, properties: e["Properties"]}
 		if e["Condition"] != nil {
@@ -147,7 +147,7 @@ func (r *resolver) stack() (*Stack, error) {
 		}
 
 		found[res.kind]++
-		if err := errors.Join(s.take(name, res.kind, properties), names.take(res.kind, properties), r.takeRole(roles, name, res.kind, properties)); err != nil {
+		if err := errors.Join(s.addResource(name, res.kind, properties), names.addResource(res.kind, properties), r.takeRole(roles, name, res.kind, properties)); err != nil {
 			errs = append(errs, fmt.Errorf("template: resource %s: %w", name, err))
 		}
 	}
@@ -168,8 +168,8 @@ func (r *resolver) stack() (*Stack, error) {
 	return s, s.validate()
 }
 
-// take keeps what the lab needs of a resource.
-func (s *Stack) take(name, kind string, properties any) error {
+// addResource keeps what the lab needs of a resource.
+func (s *Stack) addResource(name, kind string, properties any) error {
 	switch kind {
 	case "AWS::ECS::Cluster":
 		s.Cluster = s.Input.identity(name, kind)
@@ -215,7 +215,7 @@ func (r *resolver) takeRole(roles map[string]Role, name, kind string, properties
 // cloudMap is what a template says of DNS names: one namespace with one service.
 type cloudMap struct{ namespace, service struct{ Name string } }
 
-func (c *cloudMap) take(kind string, properties any) error {
+func (c *cloudMap) addResource(kind string, properties any) error {
 	switch kind {
 	case "AWS::ServiceDiscovery::PrivateDnsNamespace":
 		return decode(properties, &c.namespace)

@@ -41,7 +41,7 @@ func Missing() error {
 // Call it first in main, or in TestMain.
 func Enter() (entered bool, code int, err error) {
 	if os.Getenv(inside) != "" && os.Getpid() == 1 {
-		return true, 0, errors.Join(os.Unsetenv(inside), furnish())
+		return true, 0, errors.Join(os.Unsetenv(inside), setUpMounts())
 	}
 	if err := Missing(); err != nil {
 		return false, 1, err
@@ -92,8 +92,8 @@ func Enter() (entered bool, code int, err error) {
 	}
 }
 
-// furnish gives the new namespaces mounts of their own.
-func furnish() error {
+// setUpMounts gives the new namespaces mounts of their own.
+func setUpMounts() error {
 	for _, m := range []struct {
 		what, target, kind string
 		flags              uintptr

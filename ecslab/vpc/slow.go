@@ -58,7 +58,7 @@ func (v *VPC) Slow(ctx context.Context, name string, link Link, ways ...Cut) err
 		}
 		slow[name] = s
 	}
-	return v.load(ctx, v.cuts, slow)
+	return v.applyRules(ctx, v.cuts, slow)
 }
 
 // line holds packets back. The router sends those with its mark into a TUN device;
@@ -83,7 +83,7 @@ func (v *VPC) line(ctx context.Context, name string) (*line, error) {
 	}
 	l := &line{mark: firstTable + len(v.lines), held: make(chan packet, queued)}
 	dev := fmt.Sprintf("%s%d", slowDevice, l.mark)
-	if err := in(router, func() (err error) {
+	if err := inNamespace(router, func() (err error) {
 		l.device, err = openTUN(dev)
 		return err
 	}); err != nil {
@@ -99,8 +99,8 @@ func (v *VPC) line(ctx context.Context, name string) (*line, error) {
 	}
 
 	v.lines[name] = l
-	go l.take()
-	go l.give()
+	go l.readLoop()
+	go l.writeLoop()
 	return l, nil
 }
 
@@ -120,8 +120,8 @@ func openTUN(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// take reads packets and says when they may go on.
-func (l *line) take() {
+// readLoop reads packets and says when they may go on.
+func (l *line) readLoop() {
 	defer close(l.held)
 	buf := make([]byte, packetSize)
 	var last time.Time
@@ -147,8 +147,8 @@ func (l *line) take() {
 	}
 }
 
-// give lets packets go on.
-func (l *line) give() {
+// writeLoop lets packets go on.
+func (l *line) writeLoop() {
 	timer := time.NewTimer(0)
 	for p := range l.held {
 		timer.Reset(time.Until(p.due))

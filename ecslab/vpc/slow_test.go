@@ -38,7 +38,7 @@ func TestLossyLinkLosesItsShare(t *testing.T) {
 	l := setUp(t)
 	at := netip.AddrPortFrom(l.c.Addr, 10)
 	var server net.PacketConn
-	if err := in(l.c.Name, func() (err error) {
+	if err := inNamespace(l.c.Name, func() (err error) {
 		server, err = new(net.ListenConfig).ListenPacket(t.Context(), "udp", at.String())
 		return err
 	}); err != nil {

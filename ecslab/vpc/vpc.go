@@ -84,7 +84,7 @@ func New(ctx context.Context) (*VPC, error) {
 	if err := ip(ctx, router, lines...); err != nil {
 		return nil, err
 	}
-	if err := in(router, func() error {
+	if err := inNamespace(router, func() error {
 		for name, value := range map[string]string{
 			"ip_forward":                  "1",
 			"conf/all/send_redirects":     "0",
@@ -105,11 +105,11 @@ func New(ctx context.Context) (*VPC, error) {
 	}
 
 	v := &VPC{lines: map[string]*line{}}
-	if err := v.load(ctx, nil, map[string]slowed{}); err != nil {
+	if err := v.applyRules(ctx, nil, map[string]slowed{}); err != nil {
 		return nil, err
 	}
 	own := address(outside, 2)
-	if err := ip(ctx, "", "link set lo up", cable("outside", router, own)); err != nil {
+	if err := ip(ctx, "", "link set lo up", vethCommand("outside", router, own)); err != nil {
 		return nil, err
 	}
 
@@ -117,13 +117,13 @@ func New(ctx context.Context) (*VPC, error) {
 		fmt.Sprintf("link set voutside address %s", linkAddress(address(outside, 1))),
 		fmt.Sprintf("addr add %s/24 dev voutside", address(outside, 1)),
 		"link set voutside up",
-		neighbour(own, "voutside"),
+		neighborCommand(own, "voutside"),
 		fmt.Sprintf("route add %s via %s", Services(), own),
 	); err != nil {
 		return nil, err
 	}
 
-	lines = plug(own, outside)
+	lines = addressCommands(own, outside)
 	for _, a := range []netip.Addr{Resolver(), API()} {
 		lines = append(lines, fmt.Sprintf("addr add %s/32 dev lo", a))
 	}
@@ -159,40 +159,40 @@ func (v *VPC) AddTask(ctx context.Context, z Zone) (*Task, error) {
 		return nil, err
 	}
 	v.tasks = append(v.tasks, t)
-	if err := ip(ctx, t.Name, "link set lo up", cable(t.Name, router, t.Addr)); err != nil {
+	if err := ip(ctx, t.Name, "link set lo up", vethCommand(t.Name, router, t.Addr)); err != nil {
 		return nil, err
 	}
 
 	if err := ip(ctx, router,
 		fmt.Sprintf("link set %s master %s", t.link(), z.bridge()),
 		fmt.Sprintf("link set %s up", t.link()),
-		neighbour(t.Addr, z.bridge()),
+		neighborCommand(t.Addr, z.bridge()),
 	); err != nil {
 		return nil, err
 	}
-	return t, ip(ctx, t.Name, plug(t.Addr, int(z))...)
+	return t, ip(ctx, t.Name, addressCommands(t.Addr, int(z))...)
 }
 
-// cable makes the interface eth0 whose other end is in the router.
-func cable(name, other string, a netip.Addr) string {
+// vethCommand makes the interface eth0 whose other end is in the router.
+func vethCommand(name, other string, a netip.Addr) string {
 	return fmt.Sprintf("link add eth0 address %s type veth peer name v%s netns %s", linkAddress(a), name, other)
 }
 
-// plug gives eth0 its address. All that is not itself it reaches by the router.
-func plug(a netip.Addr, network int) []string {
+// addressCommands gives eth0 its address. All that is not itself it reaches by the router.
+func addressCommands(a netip.Addr, network int) []string {
 	gateway := address(network, 1)
 	return []string{
 		fmt.Sprintf("addr add %s/32 dev eth0", a),
 		"link set eth0 up",
 		fmt.Sprintf("route add %s dev eth0 scope link", gateway),
 		fmt.Sprintf("route add default via %s src %s", gateway, a),
-		neighbour(gateway, "eth0"),
+		neighborCommand(gateway, "eth0"),
 	}
 }
 
-// neighbour makes a namespace know a link address for good: a lookup that nobody
+// neighborCommand makes a namespace know a link address for good: a lookup that nobody
 // answers would end in an ICMP error.
-func neighbour(a netip.Addr, dev string) string {
+func neighborCommand(a netip.Addr, dev string) string {
 	return fmt.Sprintf("neigh replace %s lladdr %s dev %s nud permanent", a, linkAddress(a), dev)
 }
 
@@ -211,13 +211,13 @@ func (v *VPC) RemoveTask(ctx context.Context, t *Task) error {
 }
 
 // Start starts a command as a process of the task.
-func (t *Task) Start(cmd *exec.Cmd) error { return in(t.Name, cmd.Start) }
+func (t *Task) Start(cmd *exec.Cmd) error { return inNamespace(t.Name, cmd.Start) }
 
 // Dial connects from the task, as net.Dialer.DialContext does. The address must be
 // a literal one.
 func (t *Task) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	var conn net.Conn
-	err := in(t.Name, func() (err error) {
+	err := inNamespace(t.Name, func() (err error) {
 		conn, err = new(net.Dialer).DialContext(ctx, network, addr)
 		return err
 	})
@@ -227,7 +227,7 @@ func (t *Task) Dial(ctx context.Context, network, addr string) (net.Conn, error)
 // Listen listens in the task, as net.ListenConfig.Listen does.
 func (t *Task) Listen(ctx context.Context, network, addr string) (net.Listener, error) {
 	var l net.Listener
-	err := in(t.Name, func() (err error) {
+	err := inNamespace(t.Name, func() (err error) {
 		l, err = new(net.ListenConfig).Listen(ctx, network, addr)
 		return err
 	})
@@ -236,7 +236,7 @@ func (t *Task) Listen(ctx context.Context, network, addr string) (net.Listener, 
 
 // Do calls f on a thread that is in the task's network namespace: sockets that it
 // opens, and /proc/sys/net that it writes, are the task's.
-func (t *Task) Do(f func() error) error { return in(t.Name, f) }
+func (t *Task) Do(f func() error) error { return inNamespace(t.Name, f) }
 
 // Run runs a program in the task's network namespace, and waits for it.
 func (t *Task) Run(ctx context.Context, input, name string, args ...string) error {
@@ -254,7 +254,7 @@ func (v *VPC) InRouter(ctx context.Context, input, name string, args ...string) 
 }
 
 // DoInRouter calls f on a thread that is in the router's network namespace.
-func (v *VPC) DoInRouter(f func() error) error { return in(router, f) }
+func (v *VPC) DoInRouter(f func() error) error { return inNamespace(router, f) }
 
 // Return puts the cable of a task back that [VPC.Vanish] took out.
 func (v *VPC) Return(ctx context.Context, t *Task) error {
@@ -271,14 +271,14 @@ func (v *VPC) Return(ctx context.Context, t *Task) error {
 }
 
 func (v *VPC) plugIn(ctx context.Context, t *Task) error {
-	return ip(ctx, router, fmt.Sprintf("link set %s up", t.link()), neighbour(t.Addr, t.Zone.bridge()))
+	return ip(ctx, router, fmt.Sprintf("link set %s up", t.link()), neighborCommand(t.Addr, t.Zone.bridge()))
 }
 
 // Uncut ends all cuts.
 func (v *VPC) Uncut(ctx context.Context) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.load(ctx, nil, v.slow)
+	return v.applyRules(ctx, nil, v.slow)
 }
 
 // Others is the addresses of all zones but one, and of this program.
@@ -296,7 +296,7 @@ func (v *VPC) Others(z Zone) []netip.Prefix {
 func (v *VPC) Cut(ctx context.Context, cuts ...Cut) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.load(ctx, append(slices.Clone(v.cuts), cuts...), v.slow)
+	return v.applyRules(ctx, append(slices.Clone(v.cuts), cuts...), v.slow)
 }
 
 // Vanish takes the cable out of a task. Its processes do not notice.
@@ -316,7 +316,7 @@ func (v *VPC) Vanish(ctx context.Context, t *Task) error {
 func (v *VPC) Heal(ctx context.Context) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if err := errors.Join(v.load(ctx, nil, map[string]slowed{}), v.Refuse(ctx)); err != nil {
+	if err := errors.Join(v.applyRules(ctx, nil, map[string]slowed{}), v.Refuse(ctx)); err != nil {
 		return err
 	}
 	for len(v.vanished) > 0 {
@@ -329,8 +329,8 @@ func (v *VPC) Heal(ctx context.Context) error {
 	return nil
 }
 
-// load replaces all cuts and all that is wrong with links. v.mu is held.
-func (v *VPC) load(ctx context.Context, cuts []Cut, slow map[string]slowed) error {
+// applyRules replaces all cuts and all that is wrong with links. v.mu is held.
+func (v *VPC) applyRules(ctx context.Context, cuts []Cut, slow map[string]slowed) error {
 	if err := run(ctx, router, ruleset(cuts, slow), "nft", "-f", "-"); err != nil {
 		return err
 	}
@@ -350,7 +350,7 @@ func run(ctx context.Context, ns, input, name string, args ...string) error {
 	cmd.Stdout, cmd.Stderr = &out, &out
 	start := cmd.Start
 	if ns != "" {
-		start = func() error { return in(ns, cmd.Start) }
+		start = func() error { return inNamespace(ns, cmd.Start) }
 	}
 
 	err := start()
@@ -363,8 +363,8 @@ func run(ctx context.Context, ns, input, name string, args ...string) error {
 	return nil
 }
 
-// in runs f on a thread that is in a network namespace.
-func in(ns string, f func() error) error {
+// inNamespace runs f on a thread that is in a network namespace.
+func inNamespace(ns string, f func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine

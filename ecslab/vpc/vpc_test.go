@@ -222,7 +222,7 @@ func TestOneWayCutsLetTheOtherWayThrough(t *testing.T) {
 	l := setUp(t)
 	at := netip.AddrPortFrom(l.c.Addr, 9)
 	var server net.PacketConn
-	if err := in(l.c.Name, func() (err error) {
+	if err := inNamespace(l.c.Name, func() (err error) {
 		server, err = new(net.ListenConfig).ListenPacket(t.Context(), "udp", at.String())
 		return err
 	}); err != nil {

@@ -68,57 +68,57 @@ func (d *FailureDetector) Proved() []member.NodeID { return d.dead }
 // are trusted. The caller must not modify the slice.
 func (d *FailureDetector) Refusing() []member.NodeID { return d.refusing }
 
-// weigh updates the belief about a node with the result of a probe. x is nil if the node is not a
+// applyEvidence updates the belief about a node with the result of a probe. x is nil if the node is not a
 // member.
-func (d *FailureDetector) weigh(f *Facts, x *suspicion, id member.NodeID, e Evidence, proof string) {
+func (d *FailureDetector) applyEvidence(f *Facts, x *suspicion, id member.NodeID, e Evidence, proof string) {
 	switch {
 	case id == d.Self:
 	case e == Alive:
-		d.revoke(f, x, id)
+		d.discardEvidence(f, x, id)
 	case d.dead.has(id): // a proof outranks refusals and silence
-		d.believe(f, x, "proved earlier")
+		d.believeDead(f, x, "proved earlier")
 	case e == ProvedDead:
 		d.dead, d.refusing = d.dead.with(id), d.refusing.without(id)
-		d.believe(f, x, proof)
+		d.believeDead(f, x, proof)
 	case e.Weigh(d.TrustRefusals && (x == nil || !x.falselyRefused)) == Refuses:
 		d.refusing = d.refusing.with(id)
 		if x != nil {
-			x.firstRefused = mark(x.firstRefused, true, f.Now)
+			x.firstRefused = trueSince(x.firstRefused, true, f.Now)
 		}
 	default:
-		d.revoke(f, x, id)
+		d.discardEvidence(f, x, id)
 	}
 }
 
-// believe starts to report the death of a member.
-func (d *FailureDetector) believe(f *Facts, x *suspicion, proof string) {
+// believeDead starts to report the death of a member.
+func (d *FailureDetector) believeDead(f *Facts, x *suspicion, proof string) {
 	if x == nil || (x.proof != "" && x.witnesses == 0) {
 		return
 	}
 	if x.proof == "" {
-		d.do(Noticed{x.node, Death, proof})
+		d.emit(Noticed{x.node, Death, proof})
 	}
 	x.proof, x.ref, x.witnesses, x.next = proof, 0, 0, f.Now
 }
 
-// revoke discards all evidence that a node is dead.
-func (d *FailureDetector) revoke(f *Facts, x *suspicion, id member.NodeID) {
+// discardEvidence discards all evidence that a node is dead.
+func (d *FailureDetector) discardEvidence(f *Facts, x *suspicion, id member.NodeID) {
 	d.dead, d.refusing = d.dead.without(id), d.refusing.without(id)
 	if e := d.election; e != nil && e.dead.ID == id {
 		d.election = nil
 	}
 	if x != nil {
-		d.retract(f, x)
+		d.retractBelief(f, x)
 	}
 }
 
-// retract cancels an inquiry and the belief that a member is dead. The member is probed again.
-func (d *FailureDetector) retract(f *Facts, x *suspicion) {
+// retractBelief cancels an inquiry and the belief that a member is dead. The member is probed again.
+func (d *FailureDetector) retractBelief(f *Facts, x *suspicion) {
 	if e := d.election; e != nil && e.dead.ID == x.node.ID {
 		d.election = nil
 	}
 	if x.proof != "" {
-		d.do(Noticed{Node: x.node, News: Revived})
+		d.emit(Noticed{Node: x.node, News: Revived})
 	}
 	if x.proof != "" || x.witnesses > 0 {
 		x.proof, x.ref, x.witnesses, x.next = "", 0, 0, f.Now.Add(x.backoff)
@@ -126,18 +126,18 @@ func (d *FailureDetector) retract(f *Facts, x *suspicion) {
 	x.firstConfirmed = time.Time{}
 }
 
-// heard handles a message from a node. A message that arrives right after a refusal may have been
+// onHeard handles a message from a node. A message that arrives right after a refusal may have been
 // sent before a crash. A later one shows that the node's refusals are false.
-func (d *FailureDetector) heard(f *Facts, id member.NodeID) {
-	x := d.find(id)
+func (d *FailureDetector) onHeard(f *Facts, id member.NodeID) {
+	x := d.findSuspicion(id)
 	if x != nil && since(x.firstRefused, f.Now) > maxBackoff {
 		x.falselyRefused = true
 	}
-	d.revoke(f, x, id)
+	d.discardEvidence(f, x, id)
 }
 
-// reported probes the members that another member lists as dead. The list itself proves nothing.
-func (d *FailureDetector) reported(f *Facts, e Reported) {
+// onReported probes the members that another member lists as dead. The list itself proves nothing.
+func (d *FailureDetector) onReported(f *Facts, e Reported) {
 	if !Knows(f.Members, e.By) {
 		return
 	}

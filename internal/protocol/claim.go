@@ -96,13 +96,13 @@ type (
 
 // claim is the state of the claim in a leader's term.
 type claim struct {
-	wish, shown uint64 // version counters of the desired and the stored content
-	write       *write // in progress
-	retryAt     time.Time
-	written     time.Time // when the last successful write was sent
-	// free means that the stored claim has no lease. New nodes then need proof that the voters are dead, so
+	desired, stored uint64 // version counters of the desired and the stored content
+	write           *write // in progress
+	retryAt         time.Time
+	written         time.Time // when the last successful write was sent
+	// leaseless means that the stored claim has no lease. New nodes then need proof that the voters are dead, so
 	// this leader may confirm sessions without reaching the store.
-	free          bool
+	leaseless     bool
 	yields        uint64 // the value of wish from which the claim lets another side continue the generation, or 0
 	lossy         bool   // the stored value of generation.Row.Lossy
 	waiting       []writer
@@ -112,38 +112,38 @@ type claim struct {
 // A write is an update of the claim in progress. It reads the row, verifies that this node still leads, and
 // then replaces the row.
 type write struct {
-	ref  Ref
-	wish uint64
-	old  uint64
-	next generation.Row
-	sent time.Time
+	ref     Ref
+	desired uint64
+	old     uint64
+	next    generation.Row
+	sent    time.Time
 }
 
 // A writer is a Share or Close that waits for its version of the claim to be stored.
 type writer struct {
-	from   any
-	wish   uint64
-	closes bool
+	from    any
+	desired uint64
+	closes  bool
 }
 
-// wants schedules a write because the desired content of the claim has changed. It returns the new value of
+// scheduleWrite schedules a write because the desired content of the claim has changed. It returns the new value of
 // wish.
-func (c *claim) wants() (wish uint64) {
-	c.wish++
-	return c.wish
+func (c *claim) scheduleWrite() (desired uint64) {
+	c.desired++
+	return c.desired
 }
 
-// keepClaim starts a write if the claim is out of date or its lease must be renewed.
-func (l *Leader) keepClaim(f *Facts) {
+// reconcileClaim starts a write if the claim is out of date or its lease must be renewed.
+func (l *Leader) reconcileClaim(f *Facts) {
 	c := &l.claim
-	if !l.Store || c.write != nil || f.Now.Before(c.retryAt) || (c.shown == c.wish && !l.writeDue(f)) {
+	if !l.Store || c.write != nil || f.Now.Before(c.retryAt) || (c.stored == c.desired && !l.writeDue(f)) {
 		return
 	}
 	if l.closed && f.Table.Held {
 		return // members of the previous generation may have sessions until the table is open
 	}
-	c.write = &write{ref: l.ref()}
-	l.do(ReadClaim{c.write.ref})
+	c.write = &write{ref: l.nextRef()}
+	l.emit(ReadClaim{c.write.ref})
 }
 
 // writeDue reports whether the claim must be written although its content is current: immediately
@@ -156,36 +156,36 @@ func (l *Leader) writeDue(f *Facts) bool {
 	return f.Now.Sub(l.claim.written) >= every && !l.closed && f.Table.Dissolved == ""
 }
 
-func (l *Leader) claimRead(f *Facts, e ClaimRead) {
+func (l *Leader) onClaimRead(f *Facts, e ClaimRead) {
 	w := l.claim.write
 	switch {
 	case w == nil || w.ref != e.Ref:
 	case !e.OK:
-		l.writeFailed(f)
+		l.onWriteFailed(f)
 	case e.Row.Generation != l.Generation.Number:
 		if e.Row.Generation > l.Generation.Number {
 			l.Generation.superseded = true
-			l.do(Suspend{e.Row.Generation})
+			l.emit(Suspend{e.Row.Generation})
 		}
 		l.notifyWriters(func(writer) bool { return true }, Failed)
-		l.writeFailed(f)
+		l.onWriteFailed(f)
 	case f.Table.Dissolved != "" && !l.closed:
 		// The other members are stopping, so nothing more can be committed. No later leader can change the
 		// voters either, so keep the voters that are in the claim.
-		w.wish, w.old, w.next = l.claim.wish, e.Row.Version, e.Row
+		w.desired, w.old, w.next = l.claim.desired, e.Row.Version, e.Row
 		w.next.Abdicated = e.Row.Abdicated || l.claim.yields > 0
 		if l.change != nil && l.change.ref == 0 {
 			l.change = nil
 		}
 		if w.next.Abdicated == e.Row.Abdicated {
-			l.writeSucceeded(f, w)
+			l.onWriteSucceeded(f, w)
 			return
 		}
-		l.replace(f, Applied)
+		l.swapClaim(f, Applied)
 	default:
-		w.wish, w.old, w.next = l.claim.wish, e.Row.Version, l.desiredRow(f, e.Row)
-		if same(e.Row, w.next) && !l.writeDue(f) {
-			l.writeSucceeded(f, w)
+		w.desired, w.old, w.next = l.claim.desired, e.Row.Version, l.desiredRow(f, e.Row)
+		if sameRow(e.Row, w.next) && !l.writeDue(f) {
+			l.onWriteSucceeded(f, w)
 			return
 		}
 		// A deposed leader must not overwrite the voters of a later one. If there is a later
@@ -201,28 +201,28 @@ func (l *Leader) desiredRow(f *Facts, row generation.Row) generation.Row {
 	switch c := l.change; {
 	case l.closed:
 		next = row.Changed(nil, nil)
-	case c != nil && c.wish > 0:
+	case c != nil && c.desired > 0:
 		next = row.Changed(c.from, c.to)
 		next.Since = c.since
 	}
 	next.Abdicated = row.Abdicated || l.claim.yields > 0
-	next.Lease, next.Lossy, next.Lock = l.promisedLease(row, next), l.lossy(f, row.Lossy), ""
+	next.Lease, next.Lossy, next.Lock = l.promisedLease(row, next), l.allAllowLossy(f, row.Lossy), ""
 	if g := l.Generation; !g.shared && !f.Table.Held { // no other process may have a session
 		next.Lock = g.Lock
 	}
 	return next
 }
 
-func same(a, b generation.Row) bool {
+func sameRow(a, b generation.Row) bool {
 	return a.Same(b) && a.Since == b.Since && a.Lease == b.Lease && a.Lossy == b.Lossy && a.Lock == b.Lock
 }
 
-// lossy reports whether all members agree to generation.Row.Lossy. For members that have not renewed yet, it
+// allAllowLossy reports whether all members agree to generation.Row.Lossy. For members that have not renewed yet, it
 // uses the value in the current claim, as promisedLease does.
-func (l *Leader) lossy(f *Facts, says bool) bool {
+func (l *Leader) allAllowLossy(f *Facts, stored bool) bool {
 	for _, m := range f.Table.Members() {
-		agrees := says
-		if last, known := l.last[m.ID]; known {
+		agrees := stored
+		if last, known := l.lastRenewal[m.ID]; known {
 			agrees = last.Lossy
 		}
 		if m.Status != member.Down && !agrees {
@@ -239,7 +239,7 @@ func (l *Leader) promisedLease(row, next generation.Row) time.Duration {
 	lasts := l.Generation.Lasts
 	for _, v := range next.Registered() {
 		keeps := time.Duration(0)
-		if last, known := l.last[v.ID]; known {
+		if last, known := l.lastRenewal[v.ID]; known {
 			keeps = last.Lease
 		} else if slices.ContainsFunc(row.Registered(), func(n member.Node) bool { return n.ID == v.ID }) {
 			keeps = row.Lease
@@ -251,50 +251,50 @@ func (l *Leader) promisedLease(row, next generation.Row) time.Duration {
 	return lasts
 }
 
-// replace writes the prepared row if o is Applied, which proves that the claim was read in this term.
-func (l *Leader) replace(f *Facts, o Outcome) {
+// swapClaim writes the prepared row if o is Applied, which proves that the claim was read in this term.
+func (l *Leader) swapClaim(f *Facts, o Outcome) {
 	w := l.claim.write
 	if o != Applied {
-		l.writeFailed(f)
+		l.onWriteFailed(f)
 		return
 	}
 	w.sent = f.Now
-	if w.next.Lease > 0 && l.claim.free {
+	if w.next.Lease > 0 && l.claim.leaseless {
 		// The write may succeed even if the store reports an error, so the lease applies from now on.
-		l.claim.free = false
+		l.claim.leaseless = false
 		l.Generation.Lease.Touched(w.sent, w.next.Lease)
 	}
-	w.ref = l.ref()
-	l.do(SwapClaim{w.ref, w.old, w.next})
+	w.ref = l.nextRef()
+	l.emit(SwapClaim{w.ref, w.old, w.next})
 }
 
-func (l *Leader) replaced(f *Facts, ok bool) {
+func (l *Leader) onClaimSwapped(f *Facts, ok bool) {
 	w := l.claim.write
 	if !ok {
-		l.writeFailed(f)
+		l.onWriteFailed(f)
 		return
 	}
-	l.claim.written, l.claim.free = w.sent, w.next.Lease == 0
+	l.claim.written, l.claim.leaseless = w.sent, w.next.Lease == 0
 	l.Generation.Lease.Touched(w.sent, w.next.Lease)
-	l.writeSucceeded(f, w)
+	l.onWriteSucceeded(f, w)
 }
 
-// writeSucceeded records that the claim has the content that was desired when w was prepared.
-func (l *Leader) writeSucceeded(f *Facts, w *write) {
-	l.claim.write, l.claim.shown, l.claim.lossy = nil, w.wish, w.next.Lossy
+// onWriteSucceeded records that the claim has the content that was desired when w was prepared.
+func (l *Leader) onWriteSucceeded(f *Facts, w *write) {
+	l.claim.write, l.claim.stored, l.claim.lossy = nil, w.desired, w.next.Lossy
 	l.Generation.unlocked = w.next.Lock == "" && l.Generation.shared
-	l.notifyWriters(func(x writer) bool { return x.wish <= w.wish }, Applied)
-	if c := l.change; c != nil && c.ref == 0 && c.wish <= w.wish {
+	l.notifyWriters(func(x writer) bool { return x.desired <= w.desired }, Applied)
+	if c := l.change; c != nil && c.ref == 0 && c.desired <= w.desired {
 		l.makeChange(f)
 	}
 }
 
-// writeFailed ends a write that has failed or whose outcome is unknown.
-func (l *Leader) writeFailed(f *Facts) {
+// onWriteFailed ends a write that has failed or whose outcome is unknown.
+func (l *Leader) onWriteFailed(f *Facts) {
 	l.claim.write, l.claim.retryAt = nil, f.Now.Add(retryInterval)
 	l.notifyWriters(func(x writer) bool { return !x.closes }, Unknown)
 	if l.change != nil && l.change.ref == 0 {
-		l.abandon()
+		l.abandonChange()
 	}
 	l.transferIfStoreLost(f)
 }
@@ -303,7 +303,7 @@ func (l *Leader) writeFailed(f *Facts) {
 func (l *Leader) notifyWriters(which func(writer) bool, o Outcome) {
 	l.claim.waiting = slices.DeleteFunc(l.claim.waiting, func(w writer) bool {
 		if which(w) {
-			l.do(Written{w.from, o})
+			l.emit(Written{w.from, o})
 			return true
 		}
 		return false
@@ -318,14 +318,14 @@ func (l *Leader) Yields() bool {
 			return true
 		}
 	}
-	return !l.over && l.claim.yields > l.claim.shown
+	return !l.termOver && l.claim.yields > l.claim.stored
 }
 
 // transferIfStoreLost transfers the leadership if this leader has been unable to write the claim for half of
 // its lease, because another node may still be able to reach the store.
 func (l *Leader) transferIfStoreLost(f *Facts) {
 	lasts := l.Generation.Lasts
-	if lasts == 0 || l.claim.free || l.change != nil || l.Generation.Lease.Left(f.Now) >= lasts/2 || f.Now.Sub(l.claim.transferredAt) < lasts/4 {
+	if lasts == 0 || l.claim.leaseless || l.change != nil || l.Generation.Lease.Left(f.Now) >= lasts/2 || f.Now.Sub(l.claim.transferredAt) < lasts/4 {
 		return
 	}
 	l.claim.transferredAt = f.Now
@@ -335,7 +335,7 @@ func (l *Leader) transferIfStoreLost(f *Facts) {
 // mayConfirm reports whether the lease lets this leader confirm sessions, and for how long
 // a successor may do so before it has written the claim itself.
 func (l *Leader) mayConfirm(now time.Time) (left time.Duration, ok bool) {
-	if g := l.Generation; g.Lasts > 0 && !l.claim.free {
+	if g := l.Generation; g.Lasts > 0 && !l.claim.leaseless {
 		left = g.Lease.Left(now)
 		return left, left > 0
 	}
@@ -343,21 +343,21 @@ func (l *Leader) mayConfirm(now time.Time) (left time.Duration, ok bool) {
 	return l.Generation.Lasts, true
 }
 
-// share removes the lock from the claim, which must happen before another node gets a session.
-func (l *Leader) share(e Share) {
+// onShare removes the lock from the claim, which must happen before another node gets a session.
+func (l *Leader) onShare(e Share) {
 	if l.Generation.Lock == "" || l.Generation.unlocked {
-		l.do(Written{e.From, Applied})
+		l.emit(Written{e.From, Applied})
 		return
 	}
 	l.Generation.shared = true
-	l.claim.waiting = append(l.claim.waiting, writer{from: e.From, wish: l.claim.wants()})
+	l.claim.waiting = append(l.claim.waiting, writer{from: e.From, desired: l.claim.scheduleWrite()})
 }
 
-func (l *Leader) close(e Close) {
+func (l *Leader) onClose(e Close) {
 	l.closed = true
 	if !l.Store {
-		l.do(Written{e.From, Applied})
+		l.emit(Written{e.From, Applied})
 		return
 	}
-	l.claim.waiting = append(l.claim.waiting, writer{from: e.From, wish: l.claim.wants(), closes: true})
+	l.claim.waiting = append(l.claim.waiting, writer{from: e.From, desired: l.claim.scheduleWrite(), closes: true})
 }

@@ -203,7 +203,7 @@ func (d *FailureDetector) QuorumLost(f *Facts) bool {
 	n, dead, refusing := 0, 0, 0
 	count := func(id member.NodeID) {
 		n++
-		if x := d.find(id); d.dead.has(id) || (x != nil && x.proof != "") {
+		if x := d.findSuspicion(id); d.dead.has(id) || (x != nil && x.proof != "") {
 			dead++
 		} else if d.refusing.has(id) {
 			refusing++
@@ -254,35 +254,35 @@ func (d *FailureDetector) Next() time.Time {
 
 // Step implements Machine.
 func (d *FailureDetector) Step(f *Facts, e Event) []Effect {
-	d.begin()
+	d.beginStep()
 	switch e := e.(type) {
 	case Suspect:
 		if x := d.suspect(f, e.Node); x != nil && e.Mute && !x.missesRenewals {
 			x.missesRenewals, d.nextPlatformQuery = true, time.Time{}
 		}
 	case Broken:
-		d.broken(f, e.Node)
+		d.onBroken(f, e.Node)
 	case Probed:
-		d.probed(f, e)
+		d.onProbed(f, e)
 	case Testified:
-		d.testified(f, e)
+		d.onTestified(f, e)
 	case Stopped:
 		if e.Ref != 0 && e.Ref == d.platformQuery {
 			d.platformQuery = 0
 		}
 		for _, n := range e.Nodes {
-			d.weigh(f, d.suspect(f, n), n.ID, ProvedDead, "the platform reports that it has stopped")
+			d.applyEvidence(f, d.suspect(f, n), n.ID, ProvedDead, "the platform reports that it has stopped")
 		}
 	case Missed:
-		x := d.find(e.Node.ID)
+		x := d.findSuspicion(e.Node.ID)
 		if w := e.Weigh(d.TrustRefusals); w == ProvedDead || w == Refuses {
 			x = d.suspect(f, e.Node)
 		}
-		d.weigh(f, x, e.Node.ID, e.Evidence, e.Proof)
+		d.applyEvidence(f, x, e.Node.ID, e.Evidence, e.Proof)
 	case Heard:
-		d.heard(f, e.ID)
+		d.onHeard(f, e.ID)
 	case Reported:
-		d.reported(f, e)
+		d.onReported(f, e)
 	case Elected:
 		for _, x := range d.suspicions {
 			if d.IsDead(x.node.ID) { // a refusal is confirmed again in the new term
@@ -290,7 +290,7 @@ func (d *FailureDetector) Step(f *Facts, e Event) []Effect {
 			}
 		}
 	case Done:
-		d.contacted(e)
+		d.onContactResult(e)
 		for _, x := range d.suspicions {
 			if x.ref == e.Ref {
 				x.ref, x.next = 0, f.Now.Add(reportEvery)
@@ -302,7 +302,7 @@ func (d *FailureDetector) Step(f *Facts, e Event) []Effect {
 		d.nextRoutine, d.lastRoutine = f.Now.Add(d.Session), d.nextRoutineTarget(f)
 		d.suspect(f, d.lastRoutine)
 	}
-	d.suspicions = slices.DeleteFunc(d.suspicions, func(x *suspicion) bool { return d.advance(f, x) })
+	d.suspicions = slices.DeleteFunc(d.suspicions, func(x *suspicion) bool { return d.advanceSuspicion(f, x) })
 	d.askPlatform(f)
 	d.runElection(f)
 	d.checkQuorum(f)
@@ -316,21 +316,21 @@ func (d *FailureDetector) checkQuorum(f *Facts) {
 	lost, leader := d.QuorumLost(f), f.Leader.ID
 	cutOff := lost && len(d.refusing) > 0 && (leader == "" || leader == d.Self || d.IsDead(leader))
 	if cutOff && !d.isolated {
-		d.do(Suspend{})
+		d.emit(Suspend{})
 	}
 	if lost && !d.quorumLost {
-		d.do(Trouble{})
+		d.emit(Trouble{})
 	}
 	d.quorumLost, d.isolated = lost, cutOff
 }
 
-func (d *FailureDetector) search(id member.NodeID) (i int, found bool) {
+func (d *FailureDetector) suspicionIndex(id member.NodeID) (i int, found bool) {
 	return slices.BinarySearchFunc(d.suspicions, id, func(x *suspicion, id member.NodeID) int { return cmp.Compare(x.node.ID, id) })
 }
 
-// find returns the suspicion of a member, or nil if it is not suspected.
-func (d *FailureDetector) find(id member.NodeID) *suspicion {
-	if i, found := d.search(id); found {
+// findSuspicion returns the suspicion of a member, or nil if it is not suspected.
+func (d *FailureDetector) findSuspicion(id member.NodeID) *suspicion {
+	if i, found := d.suspicionIndex(id); found {
 		return d.suspicions[i]
 	}
 	return nil
@@ -339,7 +339,7 @@ func (d *FailureDetector) find(id member.NodeID) *suspicion {
 // suspect starts probing a member until it responds or is proved dead. It returns nil if n is this node or not
 // a member, or if too many members are suspected.
 func (d *FailureDetector) suspect(f *Facts, n member.Node) *suspicion {
-	i, found := d.search(n.ID)
+	i, found := d.suspicionIndex(n.ID)
 	if !found {
 		if n.ID == d.Self || !Knows(f.Members, n.ID) || len(d.suspicions) >= maxSuspicions {
 			return nil
@@ -349,18 +349,18 @@ func (d *FailureDetector) suspect(f *Facts, n member.Node) *suspicion {
 	return d.suspicions[i]
 }
 
-// advance probes or reports a suspected member if that is due, and reports whether the suspicion can be
+// advanceSuspicion probes or reports a suspected member if that is due, and reports whether the suspicion can be
 // removed. A member that does not respond is never considered dead; its session has to expire instead.
-func (d *FailureDetector) advance(f *Facts, x *suspicion) (over bool) {
+func (d *FailureDetector) advanceSuspicion(f *Facts, x *suspicion) (over bool) {
 	switch {
 	case !Knows(f.Members, x.node.ID):
 		if x.proof != "" {
-			d.do(Buried{x.node.ID})
+			d.emit(Buried{x.node.ID})
 		}
 		return true
 	case x.ref != 0 || f.Now.Before(x.next):
 	case x.proof != "" && (d.dead.has(x.node.ID) || f.Now.Sub(x.confirmed) < recheckAfter):
-		d.report(f, x)
+		d.reportDeath(f, x)
 	default:
 		d.probe(f, x)
 	}
@@ -373,22 +373,22 @@ func (d *FailureDetector) probe(f *Facts, x *suspicion) {
 		within = firstProbe
 	}
 	x.backoff = min(max(2*x.backoff, minBackoff), maxBackoff)
-	x.ref, x.probeStart, x.probed, x.confirmed = d.ref(), f.Awake, f.Now, time.Time{}
-	d.do(ProbeNode{x.ref, x.node, within})
+	x.ref, x.probeStart, x.probed, x.confirmed = d.nextRef(), f.Awake, f.Now, time.Time{}
+	d.emit(ProbeNode{x.ref, x.node, within})
 }
 
-func (d *FailureDetector) probed(f *Facts, e Probed) {
+func (d *FailureDetector) onProbed(f *Facts, e Probed) {
 	for i, x := range d.suspicions {
 		if x.ref != e.Ref {
 			continue
 		}
 		x.ref, x.next = 0, f.Now.Add(x.backoff)
 		x.lingered = x.lingered || (e.Evidence == Silent && f.Awake.Sub(x.probeStart) >= lingerAfter)
-		d.weigh(f, x, x.node.ID, e.Evidence, e.Proof)
+		d.applyEvidence(f, x, x.node.ID, e.Evidence, e.Proof)
 		switch {
 		case e.Evidence == Alive:
 			if x.unreachable {
-				d.do(Noticed{Node: x.node, News: Reachable})
+				d.emit(Noticed{Node: x.node, News: Reachable})
 			}
 			d.suspicions = slices.Delete(d.suspicions, i, i+1)
 		case d.dead.has(x.node.ID):
@@ -399,30 +399,30 @@ func (d *FailureDetector) probed(f *Facts, e Probed) {
 			}
 			if !x.unreachable && f.Awake.Sub(x.silentSince) >= UnreachableAfter {
 				x.unreachable = true
-				d.do(Noticed{Node: x.node, News: Unreachable})
+				d.emit(Noticed{Node: x.node, News: Unreachable})
 			}
 			if d.refusing.has(x.node.ID) {
-				d.inquire(f, x)
+				d.askWitnesses(f, x)
 			}
 		}
 		return
 	}
 }
 
-// report notifies the leader of a dead member. It is repeated until the table shows the member as down. If the
+// reportDeath notifies the leader of a dead member. It is repeated until the table shows the member as down. If the
 // dead member was the leader, report plans an election instead.
-func (d *FailureDetector) report(f *Facts, x *suspicion) {
+func (d *FailureDetector) reportDeath(f *Facts, x *suspicion) {
 	x.next = f.Now.Add(reportEvery)
 	switch leader := f.Leader.ID; {
 	case leader == d.Self && d.dead.has(x.node.ID):
-		d.do(Certify{Node: x.node, Proof: x.proof})
+		d.emit(Certify{Node: x.node, Proof: x.proof})
 	case leader == d.Self:
-		d.do(Certify{x.node, x.proof, x.probed})
+		d.emit(Certify{x.node, x.proof, x.probed})
 	case leader == "" && f.Last.ID != "" && f.Last.ID != x.node.ID:
 		// The previous leader may still be leading. The next renewal will show whether it is.
 	case leader != "" && leader != x.node.ID:
-		x.ref = d.ref()
-		d.do(Tell{x.ref, f.Leader, x.node})
+		x.ref = d.nextRef()
+		d.emit(Tell{x.ref, f.Leader, x.node})
 	case d.election == nil && !d.QuorumLost(f):
 		d.planElection(f, x.node)
 	}
@@ -464,7 +464,7 @@ func (d *FailureDetector) runElection(f *Facts) {
 	default:
 		// Standing again too soon would abort a slow election.
 		e.stood, e.at = true, f.Now.Add(d.Election)
-		d.do(Stand{e.dead, e.rank})
+		d.emit(Stand{e.dead, e.rank})
 	}
 }
 
@@ -486,8 +486,8 @@ func (d *FailureDetector) askPlatform(f *Facts) {
 	if len(silent) == 0 {
 		return
 	}
-	d.platformQuery, d.nextPlatformQuery = d.ref(), f.Now.Add(platformEvery)
-	d.do(AskPlatform{d.platformQuery, silent})
+	d.platformQuery, d.nextPlatformQuery = d.nextRef(), f.Now.Add(platformEvery)
+	d.emit(AskPlatform{d.platformQuery, silent})
 }
 
 // nextRoutineTarget returns the next member, in address order, to probe without a suspicion. These probes

@@ -40,14 +40,14 @@ func (l *Leader) findFloor(f *Facts) {
 	all := Voting(f.Raft.Servers())
 	l.floor = &floor{*session.NewFloor(len(all)), len(all)}
 	for _, v := range all {
-		l.do(AskFloor{l.ref(), v})
+		l.emit(AskFloor{l.nextRef(), v})
 	}
 	if len(all) == 0 { // the configuration is unknown
 		l.setFloor(f.Now)
 	}
 }
 
-func (l *Leader) floorHeard(f *Facts, e FloorHeard) {
+func (l *Leader) onFloorHeard(f *Facts, e FloorHeard) {
 	if l.floor.missing == 0 {
 		return // the floor is known
 	}

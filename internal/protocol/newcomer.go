@@ -59,7 +59,7 @@ func (n Newcomer) Decide() Forming {
 	switch {
 	case n.Row.OwnedBy(n.Self):
 		return Resume
-	case n.vacant(), n.Leased && n.Left < 0:
+	case n.isVacant(), n.Leased && n.Left < 0:
 		return ClaimNext
 	case n.Voters == nil:
 		return ProbeVoters
@@ -82,12 +82,12 @@ func (n Newcomer) Decide() Forming {
 	return VotersRefuse
 }
 
-// vacant reports whether no node can have a session.
-func (n Newcomer) vacant() bool { return n.Row.Empty() || n.Ended }
+// isVacant reports whether no node can have a session.
+func (n Newcomer) isVacant() bool { return n.Row.Empty() || n.Ended }
 
 // Held reports whether nodes of an earlier generation may still have sessions, so that the new
 // one has to wait before it grants any.
-func (n Newcomer) Held() bool { return n.Row.OwnedBy(n.Self) || !n.vacant() }
+func (n Newcomer) Held() bool { return n.Row.OwnedBy(n.Self) || !n.isVacant() }
 
 // Claimed reports whether self has claimed next, given the result of a compare-and-swap. The claim may have
 // succeeded even if swapped is false, because an earlier attempt whose reply was lost may have written it.

@@ -58,7 +58,7 @@ func (l *Leader) WhyNotDown(f *Facts, m member.Member) string {
 func (l *Leader) downOrdered(f *Facts) {
 	for _, id := range l.book.Revoked(session.Ordered) {
 		if m, ok := f.Table.Member(id); ok && m.Status != member.Down && l.book.Ended(id, f.Now) {
-			l.down(m, "an operator ordered it")
+			l.downMember(m, "an operator ordered it")
 		}
 	}
 }

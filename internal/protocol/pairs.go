@@ -28,12 +28,12 @@ type brokenPairs struct {
 	reported bool
 }
 
-// see records the current reports, and returns the pairs that have been broken for at least stable. It returns
+// observe records the current reports, and returns the pairs that have been broken for at least stable. It returns
 // nil until the situation has settled: either all pairs have been broken for that long, or at least one has
 // been broken for twice as long.
-func (p *brokenPairs) see(now time.Time, said []sbr.Observation, stable time.Duration) []sbr.Observation {
-	current := make(map[pair]sbr.Observation, len(said))
-	for _, o := range said {
+func (p *brokenPairs) observe(now time.Time, reports []sbr.Observation, stable time.Duration) []sbr.Observation {
+	current := make(map[pair]sbr.Observation, len(reports))
+	for _, o := range reports {
 		current[pairOf(o.Observer, o.Subject)] = o
 	}
 	for k := range p.since {
@@ -70,9 +70,9 @@ func (p *brokenPairs) see(now time.Time, said []sbr.Observation, stable time.Dur
 	return ripe
 }
 
-// repaired returns the members that need not be downed any more, because all others reach
+// reachableAgain returns the members that need not be downed any more, because all others reach
 // them again.
-func (p *brokenPairs) repaired() []member.NodeID {
+func (p *brokenPairs) reachableAgain() []member.NodeID {
 	var out []member.NodeID
 	for id := range p.ending {
 		still := false
@@ -92,7 +92,7 @@ func (p *brokenPairs) repaired() []member.NodeID {
 // two owners, it first revokes a member's session, and downs the member only after the session has expired.
 func (l *Leader) downDisconnected(f *Facts, held []session.Held) {
 	p := &l.pairs
-	if len(p.since) == 0 && len(p.ending) == 0 && !l.disconnected() {
+	if len(p.since) == 0 && len(p.ending) == 0 && !l.hasBrokenPairs() {
 		return
 	}
 	hearing := l.book.Hearing(f.Now, held)
@@ -108,24 +108,24 @@ func (l *Leader) downDisconnected(f *Facts, held []session.Held) {
 		}
 	}
 
-	ripe := p.see(f.Now, l.observations(candidates), l.Sessions.StableAfter)
-	for _, id := range p.repaired() {
+	ripe := p.observe(f.Now, l.observations(candidates), l.Sessions.StableAfter)
+	for _, id := range p.reachableAgain() {
 		l.book.Restore(id, session.Disconnected, f.Now)
-		l.decided(Spared, "all others reach it again", session.Verdict{Member: members[id]})
+		l.reportDecision(Spared, "all others reach it again", session.Verdict{Member: members[id]})
 	}
 
 	l.endDisconnected(f.Now, members)
 	if len(ripe) > 0 && len(p.ending) == 0 {
-		l.cover(f, ripe, held, members, hearing)
+		l.chooseMembersToDown(f, ripe, held, members, hearing)
 	}
 }
 
-// disconnected reports whether any member has reported that it cannot reach another.
-func (l *Leader) disconnected() bool {
+// hasBrokenPairs reports whether any member has reported that it cannot reach another.
+func (l *Leader) hasBrokenPairs() bool {
 	if !l.pairs.reported {
 		return false
 	}
-	for _, r := range l.last {
+	for _, r := range l.lastRenewal {
 		if len(r.Unreachable) > 0 {
 			return true
 		}
@@ -143,7 +143,7 @@ func (l *Leader) observations(among []member.NodeID) []sbr.Observation {
 	}
 	var out []sbr.Observation
 	for _, id := range among {
-		for _, to := range l.last[id].Unreachable {
+		for _, to := range l.lastRenewal[id].Unreachable {
 			if in[to] && to != id && to != l.Self {
 				out = append(out, sbr.Observation{Observer: id, Subject: to})
 			}
@@ -152,8 +152,8 @@ func (l *Leader) observations(among []member.NodeID) []sbr.Observation {
 	return out
 }
 
-// cover decides which members to down: a vertex cover of the broken pairs.
-func (l *Leader) cover(f *Facts, ripe []sbr.Observation, held []session.Held, members map[member.NodeID]member.Member, hearing []member.NodeID) {
+// chooseMembersToDown decides which members to down: a vertex cover of the broken pairs.
+func (l *Leader) chooseMembersToDown(f *Facts, ripe []sbr.Observation, held []session.Held, members map[member.NodeID]member.Member, hearing []member.NodeID) {
 	view := sbr.View{Self: l.Self, Observations: ripe}
 	for _, m := range held {
 		if m.Status == member.Down {
@@ -173,7 +173,7 @@ func (l *Leader) cover(f *Facts, ripe []sbr.Observation, held []session.Held, me
 	down, why := limitDowns(d.Down, len(view.Members), votes, hearing)
 	reason, pairs := d.Reason.String(), namePairs(ripe, members)
 	if why != "" && why != l.pairs.held {
-		l.do(Decided{What: Stay, Reason: why + "; " + reason, Pairs: pairs})
+		l.emit(Decided{What: Stay, Reason: why + "; " + reason, Pairs: pairs})
 	}
 
 	l.pairs.held = why
@@ -183,7 +183,7 @@ func (l *Leader) cover(f *Facts, ripe []sbr.Observation, held []session.Held, me
 			l.pairs.ending = make(map[member.NodeID]string)
 		}
 		l.pairs.ending[id] = reason
-		l.do(Decided{What: WillDown, Reason: reason, About: []session.Verdict{{Member: members[id]}}, Pairs: pairs})
+		l.emit(Decided{What: WillDown, Reason: reason, About: []session.Verdict{{Member: members[id]}}, Pairs: pairs})
 	}
 }
 
@@ -222,15 +222,15 @@ func (l *Leader) endDisconnected(now time.Time, members map[member.NodeID]member
 		case !ok || m.Status == member.Down:
 			delete(l.pairs.ending, id)
 		case l.book.Ended(id, now):
-			l.down(m, l.pairs.ending[id])
+			l.downMember(m, l.pairs.ending[id])
 		}
 	}
 }
 
-// down downs a member whose revoked session has expired.
-func (l *Leader) down(m member.Member, reason string) {
-	if l.end(m.ID, table.SetStatus{ID: m.ID, Status: member.Down}) {
-		l.decided(Downed, reason, session.Verdict{Member: m})
+// downMember downs a member whose revoked session has expired.
+func (l *Leader) downMember(m member.Member, reason string) {
+	if l.endSession(m.ID, table.SetStatus{ID: m.ID, Status: member.Down}) {
+		l.reportDecision(Downed, reason, session.Verdict{Member: m})
 	}
 }
 

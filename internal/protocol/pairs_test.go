@@ -29,7 +29,7 @@ func TestOnlyStableBrokenLinksCount(t *testing.T) {
 			var p brokenPairs
 			start := time.Unix(0, 0)
 			for _, l := range looks {
-				got := p.see(start.Add(time.Duration(l.at)*time.Second), l.said, 5*time.Second)
+				got := p.observe(start.Add(time.Duration(l.at)*time.Second), l.said, 5*time.Second)
 				if len(got) != l.want {
 					t.Errorf("at %d s: got %v, want %d pairs", l.at, got, l.want)
 				}

@@ -55,23 +55,23 @@ type Recovery struct {
 	leased        time.Time // when this node last waited for the lease after Timeouts.Lost had passed, by Facts.Awake
 	reported      decision  // the last decision that was reported
 
-	roll          map[member.NodeID]*rollEntry
-	row           *ClaimRead // the claim as read for the next decision
-	watch         generation.Watch
-	silence       generation.Silence // by Facts.Awake
-	extinct       time.Time          // when the living voters in version extinctAt of the claim became too few for a quorum, by Facts.Awake
-	extinctAt     uint64
-	newer         uint64 // the newest generation that this node has seen
-	reading       Ref
-	nextRead      time.Time // when the claim may be read again
-	stoodAt       time.Time // when this node last stood for election
-	promises      *promises // the round of promises in progress
-	claim         *Form     // the claim whose outcome is unknown
-	retryAt       time.Time // when that claim is retried
-	retried       bool      // that claim has been retried
-	unknownReason string    // why its outcome is unknown
-	busy          Ref       // the pending request that changes this node's generation
-	ended         bool
+	roll           map[member.NodeID]*rollEntry
+	row            *ClaimRead // the claim as read for the next decision
+	watch          generation.Watch
+	silence        generation.Silence // by Facts.Awake
+	extinct        time.Time          // when the living voters in version extinctAt of the claim became too few for a quorum, by Facts.Awake
+	extinctVersion uint64
+	newer          uint64 // the newest generation that this node has seen
+	reading        Ref
+	nextRead       time.Time // when the claim may be read again
+	stoodAt        time.Time // when this node last stood for election
+	promises       *promises // the round of promises in progress
+	claim          *Form     // the claim whose outcome is unknown
+	retryAt        time.Time // when that claim is retried
+	retried        bool      // that claim has been retried
+	unknownReason  string    // why its outcome is unknown
+	busy           Ref       // the pending request that changes this node's generation
+	ended          bool
 
 	tick  time.Time
 	nodes []member.Node // a buffer for the method members
@@ -241,18 +241,18 @@ func (r *Recovery) Next() time.Time { return r.tick }
 
 // Step implements Machine.
 func (r *Recovery) Step(f *Facts, e Event) []Effect {
-	r.begin()
+	r.beginStep()
 	r.tick = f.Now.Add(troubleInterval)
 	switch e := e.(type) {
 	case RollAnswered:
-		r.answered(f, e)
+		r.onRollAnswered(f, e)
 	case ClaimRead:
 		if e.Ref == r.reading {
 			r.reading, r.row = 0, &e
-			r.claimRead(f, e)
+			r.onClaimRead(f, e)
 		}
 	case Formed:
-		r.formed(f, e)
+		r.onFormed(f, e)
 	case Done:
 		if e.Ref == r.busy {
 			r.busy = 0
@@ -260,13 +260,13 @@ func (r *Recovery) Step(f *Facts, e Event) []Effect {
 		}
 	}
 
-	if !r.ended && r.busy == 0 && r.troubled(f) {
+	if !r.ended && r.busy == 0 && r.checkTrouble(f) {
 		r.advance(f)
 	}
 	return r.out
 }
 
-func (r *Recovery) claimRead(f *Facts, e ClaimRead) {
+func (r *Recovery) onClaimRead(f *Facts, e ClaimRead) {
 	if !e.OK {
 		r.silence.Failed()
 		return
@@ -280,17 +280,17 @@ func (r *Recovery) claimRead(f *Facts, e ClaimRead) {
 func (r *Recovery) observeGeneration(g uint64) {
 	if g > max(r.joined, r.newer) {
 		r.newer = g
-		r.do(Suspend{g})
+		r.emit(Suspend{g})
 	}
 }
 
-func (r *Recovery) end(why Ending, reason string) {
+func (r *Recovery) endMembership(why Ending, reason string) {
 	r.ended = true
-	r.do(End{why, reason})
+	r.emit(End{why, reason})
 }
 
-// troubled reports whether this node has to attempt recovery.
-func (r *Recovery) troubled(f *Facts) bool {
+// checkTrouble reports whether this node has to attempt recovery.
+func (r *Recovery) checkTrouble(f *Facts) bool {
 	g, leaving := f.Own.Joined()
 	r.leaving = leaving
 	if g == 0 {
@@ -302,9 +302,9 @@ func (r *Recovery) troubled(f *Facts) bool {
 	}
 
 	if reason := f.Own.Dissolved(); reason != "" {
-		r.dissolvedAt = mark(r.dissolvedAt, true, f.Now)
+		r.dissolvedAt = trueSince(r.dissolvedAt, true, f.Now)
 		if !f.Yields || f.Now.Sub(r.dissolvedAt) >= yieldWithin {
-			r.end(WasDissolved, reason)
+			r.endMembership(WasDissolved, reason)
 		}
 		return false
 	}
@@ -324,7 +324,7 @@ func (r *Recovery) troubled(f *Facts) bool {
 		r.postponeCheck(f, f.Left-r.Session/2)
 		return false
 	}
-	r.troubleSince = mark(r.troubleSince, true, f.Now)
+	r.troubleSince = trueSince(r.troubleSince, true, f.Now)
 	return true
 }
 
@@ -348,12 +348,14 @@ func (r *Recovery) postponeCheck(f *Facts, d time.Duration) {
 	r.tick = f.Now.Add(min(max(d, troubleInterval), calmInterval))
 }
 
-// withoutSession returns how long this node has been without a session.
-func (r *Recovery) withoutSession(f *Facts) time.Duration { return max(0, f.Awake.Sub(r.sessionEnd)) }
+// timeWithoutSession returns how long this node has been without a session.
+func (r *Recovery) timeWithoutSession(f *Facts) time.Duration {
+	return max(0, f.Awake.Sub(r.sessionEnd))
+}
 
-// mark returns the time at which cond became true, or the zero time if it is false. since is its previous
+// trueSince returns the time at which cond became true, or the zero time if it is false. since is its previous
 // result.
-func mark(since time.Time, cond bool, now time.Time) time.Time {
+func trueSince(since time.Time, cond bool, now time.Time) time.Time {
 	switch {
 	case !cond:
 		return time.Time{}
@@ -385,7 +387,7 @@ func (r *Recovery) advance(f *Facts) {
 	}
 
 	// To avoid unnecessary reads, the claim is read only after every member has replied or timed out.
-	members := r.members(f)
+	members := r.otherMembers(f)
 	if !r.rollCall(f, members) {
 		return
 	}
@@ -416,8 +418,8 @@ func (r *Recovery) rollCall(f *Facts, nodes []member.Node) (complete bool) {
 			r.roll[n.ID] = x
 		}
 		if x.ref == 0 && (!x.asked || f.Now.Sub(x.at) >= pause) {
-			x.ref = r.ref()
-			r.do(AskRoll{Ref: x.ref, To: n})
+			x.ref = r.nextRef()
+			r.emit(AskRoll{Ref: x.ref, To: n})
 		}
 		complete = complete && x.asked && !x.at.Before(r.troubleSince)
 	}
@@ -433,7 +435,7 @@ func queryInterval(n int, trouble time.Duration) time.Duration {
 	return min(max(troubleInterval, time.Duration(n)*5*time.Millisecond, trouble/8), RollTimeout)
 }
 
-func (r *Recovery) answered(f *Facts, e RollAnswered) {
+func (r *Recovery) onRollAnswered(f *Facts, e RollAnswered) {
 	r.observeGeneration(e.Answer.Generation)
 	if e.Answer.Served && e.Answer.Generation == r.joined {
 		r.disowned = !e.Answer.Knows
@@ -469,8 +471,8 @@ func (r *Recovery) readClaim(f *Facts) {
 		}
 		r.advance(f)
 	case r.reading == 0:
-		r.reading = r.ref()
-		r.do(ReadClaim{r.reading})
+		r.reading = r.nextRef()
+		r.emit(ReadClaim{r.reading})
 	}
 }
 
@@ -484,7 +486,7 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 	}
 	if r.Store && read.OK && r.leaving && row.Generation == r.joined && len(row.Registered()) == 0 {
 		r.ended = true
-		r.do(Removed{})
+		r.emit(Removed{})
 		return
 	}
 
@@ -495,13 +497,13 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 		Quiet: r.silence.Confirmed(row, f.Awake, generation.QuietAfter(r.Session, r.Heartbeat)), Leaving: f.Own.Leaving(),
 		Strategy: r.Strategy, AllowLossy: r.AllowLossy, Patience: r.Timeouts,
 		Idle: r.watch.Idle(row), Lapsed: r.watch.Over(row, f.Now),
-		Alone: min(r.withoutSession(f), f.Awake.Sub(r.leased)), Forcing: since(r.forcingSince, f.Awake), Hopeless: since(r.hopelessSince, f.Awake),
+		Alone: min(r.timeWithoutSession(f), f.Awake.Sub(r.leased)), Forcing: since(r.forcingSince, f.Awake), Hopeless: since(r.hopelessSince, f.Awake),
 	}
 	if f.Left <= 0 || f.Own.QuorumLost() { // one of two voters waits until its session has expired
 		s.Refusing = f.Own.Refusing()
 	}
 
-	others := r.withVoters(r.members(f), row)
+	others := r.withVoters(r.otherMembers(f), row)
 	s.Answers = make([]generation.Answer, 0, len(others))
 	for _, n := range others {
 		if x := r.roll[n.ID]; x != nil && x.answer.Node.ID != "" {
@@ -521,15 +523,15 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 	}
 
 	if !promised {
-		r.forcingSince, r.hopelessSince = mark(r.forcingSince, step.Forcing, f.Awake), mark(r.hopelessSince, step.Hopeless, f.Awake)
-		if said := (decision{step.Action, step.Reason}); said != r.reported && (step.Action != generation.Wait || f.Left <= 0) {
-			r.reported = said
-			r.do(Judged{step, s.Alone})
+		r.forcingSince, r.hopelessSince = trueSince(r.forcingSince, step.Forcing, f.Awake), trueSince(r.hopelessSince, step.Hopeless, f.Awake)
+		if current := (decision{step.Action, step.Reason}); current != r.reported && (step.Action != generation.Wait || f.Left <= 0) {
+			r.reported = current
+			r.emit(Judged{step, s.Alone})
 		}
 	} else if step.Action == generation.Promise {
 		return // some promises are missing; retry after the next roll call
 	}
-	r.act(f, s, step, read)
+	r.executeStep(f, s, step, read)
 }
 
 // recordDeaths records what the dead and refusing voters imply for the current version of the
@@ -538,15 +540,15 @@ func (r *Recovery) recordDeaths(f *Facts, s generation.Situation) {
 	if s.RestsOnRefusals() {
 		r.silence.Accuse()
 	}
-	if s.Row.Version != r.extinctAt {
-		r.extinct, r.extinctAt = time.Time{}, s.Row.Version
+	if s.Row.Version != r.extinctVersion {
+		r.extinct, r.extinctVersion = time.Time{}, s.Row.Version
 	}
 	dead := func(id member.NodeID) bool { return slices.Contains(s.Dead, id) || slices.Contains(s.Refusing, id) }
-	r.extinct = mark(r.extinct, !s.Row.Empty() && s.Row.Over(dead), f.Awake)
+	r.extinct = trueSince(r.extinct, !s.Row.Empty() && s.Row.Over(dead), f.Awake)
 }
 
-// members returns the other members that are not down. The next call overwrites the slice.
-func (r *Recovery) members(f *Facts) []member.Node {
+// otherMembers returns the other members that are not down. The next call overwrites the slice.
+func (r *Recovery) otherMembers(f *Facts) []member.Node {
 	r.nodes = r.nodes[:0]
 	for i := range f.Members {
 		if m := &f.Members[i]; m.Status != member.Down && m.ID != r.Self.ID {
@@ -568,36 +570,36 @@ func (r *Recovery) withVoters(nodes []member.Node, row generation.Row) []member.
 	return nodes
 }
 
-func (r *Recovery) act(f *Facts, s generation.Situation, step generation.Step, read *ClaimRead) {
+func (r *Recovery) executeStep(f *Facts, s generation.Situation, step generation.Step, read *ClaimRead) {
 	switch step.Action {
 	case generation.Wait:
 		for _, x := range s.Answers {
 			if x.Served && x.Generation == r.joined && x.Leader.ID != "" && x.Leader.ID != r.Self.ID {
-				r.do(Hint{x.Leader, x.Term})
+				r.emit(Hint{x.Leader, x.Term})
 			}
 		}
 	case generation.Follow:
-		r.busy = r.ref()
-		r.do(Follow{r.busy, step})
+		r.busy = r.nextRef()
+		r.emit(Follow{r.busy, step})
 	case generation.Promise:
-		r.busy, r.promises = r.ref(), &promises{row: read, ask: step.Ask, refs: map[Ref]bool{}}
-		r.do(Retire{r.busy})
+		r.busy, r.promises = r.nextRef(), &promises{row: read, ask: step.Ask, refs: map[Ref]bool{}}
+		r.emit(Retire{r.busy})
 	case generation.Form:
 		r.claimSuccessor(f, s, step)
 	case generation.Stand:
-		r.stand(f)
+		r.standForElection(f)
 	case generation.GiveUp:
 		if r.disowned && !r.leaving {
-			r.end(WasDowned, "a node with a session no longer lists it as a member")
+			r.endMembership(WasDowned, "a node with a session no longer lists it as a member")
 			return
 		}
 		reason := step.Reason
 		if !read.OK {
 			reason = "nothing can be claimed without the store: " + read.Why + "; " + reason
 		}
-		r.end(LostQuorum, reason)
+		r.endMembership(LostQuorum, reason)
 	case generation.Superseded:
-		r.end(Superseded, step.Reason)
+		r.endMembership(Superseded, step.Reason)
 	}
 }
 
@@ -608,15 +610,15 @@ func (r *Recovery) askPromises() {
 	}
 	for _, n := range r.promises.ask {
 		if n.ID != r.Self.ID {
-			ref := r.ref()
+			ref := r.nextRef()
 			r.promises.refs[ref] = true
-			r.do(AskRoll{ref, n, true})
+			r.emit(AskRoll{ref, n, true})
 		}
 	}
 }
 
-// stand stands for election unless an election is in progress.
-func (r *Recovery) stand(f *Facts) {
+// standForElection stands for election unless an election is in progress.
+func (r *Recovery) standForElection(f *Facts) {
 	if f.Raft == nil || f.Now.Sub(r.stoodAt) < r.Election {
 		return
 	}
@@ -628,7 +630,7 @@ func (r *Recovery) stand(f *Facts) {
 		return
 	}
 	r.stoodAt = f.Now
-	r.do(Stand{})
+	r.emit(Stand{})
 }
 
 // claimSuccessor claims the next generation.
@@ -651,16 +653,16 @@ func (r *Recovery) claimSuccessor(f *Facts, s generation.Situation, step generat
 		}
 	}
 	r.claim, r.retried = c, false
-	r.form()
+	r.emitForm()
 }
 
-func (r *Recovery) form() {
-	r.busy = r.ref()
+func (r *Recovery) emitForm() {
+	r.busy = r.nextRef()
 	r.claim.Ref = r.busy
-	r.do(*r.claim)
+	r.emit(*r.claim)
 }
 
-func (r *Recovery) formed(f *Facts, e Formed) {
+func (r *Recovery) onFormed(f *Facts, e Formed) {
 	if e.Ref != r.busy {
 		return
 	}
@@ -675,10 +677,10 @@ func (r *Recovery) formed(f *Facts, e Formed) {
 // generation that never starts.
 func (r *Recovery) retryClaim(f *Facts) {
 	switch {
-	case r.retried && r.withoutSession(f) >= r.Timeouts.Lost:
-		r.end(LostQuorum, fmt.Sprintf("whether this node has claimed generation %d is not known: %s", r.claim.Next.Generation, r.unknownReason))
+	case r.retried && r.timeWithoutSession(f) >= r.Timeouts.Lost:
+		r.endMembership(LostQuorum, fmt.Sprintf("whether this node has claimed generation %d is not known: %s", r.claim.Next.Generation, r.unknownReason))
 	case !f.Now.Before(r.retryAt):
 		r.retried = true
-		r.form()
+		r.emitForm()
 	}
 }

@@ -24,8 +24,8 @@ type Advanced struct {
 	To            member.Status
 }
 
-// advance proposes the next status for every member that is ready for it.
-func (l *Leader) advance(f *Facts, servers []voters.Server) {
+// advanceStatuses proposes the next status for every member that is ready for it.
+func (l *Leader) advanceStatuses(f *Facts, servers []voters.Server) {
 	advancing := map[member.NodeID]bool{}
 	for _, p := range l.proposed {
 		if p.kind == transition {
@@ -44,7 +44,7 @@ func (l *Leader) nextStatus(f *Facts, servers []voters.Server, m member.Member) 
 	switch m.Status {
 	case member.Joining:
 		// After a recovery, JoinedAt includes the offset Base.
-		if last, ok := l.last[m.ID]; ok && f.Table.Base+last.Applied >= m.JoinedAt {
+		if last, ok := l.lastRenewal[m.ID]; ok && f.Table.Base+last.Applied >= m.JoinedAt {
 			return member.Up
 		}
 	case member.Down, member.Exiting:
@@ -59,20 +59,20 @@ func (l *Leader) nextStatus(f *Facts, servers []voters.Server, m member.Member) 
 	return 0
 }
 
-// advanced completes a status change that has been committed.
-func (l *Leader) advanced(a Advanced) {
+// onStatusCommitted completes a status change that has been committed.
+func (l *Leader) onStatusCommitted(a Advanced) {
 	if a.To == member.Removed {
 		l.book.Forget(a.ID)
-		delete(l.last, a.ID)
+		delete(l.lastRenewal, a.ID)
 		delete(l.dead, a.ID)
 		delete(l.pushed, Membership{a.ID, a.JoinedAt})
 	}
-	l.do(a)
+	l.emit(a)
 }
 
-// announce sends a roll call to the members that have not yet renewed with the leader of a recovered
+// announceGeneration sends a roll call to the members that have not yet renewed with the leader of a recovered
 // generation. That prompts them to look for the new generation.
-func (l *Leader) announce(f *Facts) {
+func (l *Leader) announceGeneration(f *Facts) {
 	if _, recovered := l.Generation.First.(table.Recover); !recovered || f.Now.Sub(l.began) >= l.LostAfter {
 		return
 	}
@@ -81,10 +81,10 @@ func (l *Leader) announce(f *Facts) {
 		called[id] = true
 	}
 	for _, m := range f.Table.Members() {
-		if _, heard := l.last[m.ID]; !heard && !called[m.ID] && m.Status != member.Down {
-			ref := l.ref()
+		if _, heard := l.lastRenewal[m.ID]; !heard && !called[m.ID] && m.Status != member.Down {
+			ref := l.nextRef()
 			l.calling[ref] = m.ID
-			l.do(AskRoll{Ref: ref, To: m.Node})
+			l.emit(AskRoll{Ref: ref, To: m.Node})
 		}
 	}
 }

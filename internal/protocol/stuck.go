@@ -27,7 +27,7 @@ func (l *Leader) endStuckMoves(f *Facts) {
 		return
 	}
 	l.stuckChecked = f.Now
-	overdue := l.overdue(f)
+	overdue := l.overdueReleases(f)
 	if len(ending) == 0 && len(overdue) == 0 {
 		return
 	}
@@ -38,8 +38,8 @@ func (l *Leader) endStuckMoves(f *Facts) {
 		}
 		// If the session was also revoked for another reason, the member is downed instead.
 		m, ok := f.Table.Member(id)
-		if ok && l.book.Causes(id) == session.StuckMove && l.book.Ended(id, f.Now) && l.end(id, table.Expire{ID: id}) {
-			l.decided(Revoked, fmt.Sprintf("the moves of %d shards are stuck", overdue[id]), session.Verdict{Member: m})
+		if ok && l.book.Causes(id) == session.StuckMove && l.book.Ended(id, f.Now) && l.endSession(id, table.Expire{ID: id}) {
+			l.reportDecision(Revoked, fmt.Sprintf("the moves of %d shards are stuck", overdue[id]), session.Verdict{Member: m})
 		}
 	}
 
@@ -57,12 +57,12 @@ func (l *Leader) endStuckMoves(f *Facts) {
 		m, _ := f.Table.Member(id)
 		ending = append(ending, id)
 		l.book.Revoke(id, session.StuckMove)
-		l.decided(MoveStuck, fmt.Sprintf("%d shards were not released within %v", overdue[id], l.MoveTimeout), session.Verdict{Member: m})
+		l.reportDecision(MoveStuck, fmt.Sprintf("%d shards were not released within %v", overdue[id], l.MoveTimeout), session.Verdict{Member: m})
 	}
 }
 
-// overdue counts the shards that each owner should have released by now.
-func (l *Leader) overdue(f *Facts) map[member.NodeID]int {
+// overdueReleases counts the shards that each owner should have released by now.
+func (l *Leader) overdueReleases(f *Facts) map[member.NodeID]int {
 	var by map[member.NodeID]int
 	for _, name := range f.Table.Shards.Types() {
 		if f.Table.Shards.Count(name, placement.Moving) == 0 {

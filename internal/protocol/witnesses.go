@@ -46,46 +46,46 @@ type (
 // Confirms reports whether this node, as a witness, agrees that a member has crashed. e is the
 // result of a probe that started after the request arrived.
 func (d *FailureDetector) Confirms(id member.NodeID, e Evidence) bool {
-	x := d.find(id)
+	x := d.findSuspicion(id)
 	return e == ProvedDead || (e.Weigh(d.TrustRefusals) == Refuses && (x == nil || (!x.falselyRefused && !x.lingered)))
 }
 
-// inquire asks all other members about a member that has just refused a probe. Only a node that
+// askWitnesses asks all other members about a member that has just refused a probe. Only a node that
 // would act on the result asks: the leader, or a voter that would replace the refusing leader.
-func (d *FailureDetector) inquire(f *Facts, x *suspicion) {
+func (d *FailureDetector) askWitnesses(f *Facts, x *suspicion) {
 	if x.lingered || (x.proof == "" && since(x.firstRefused, f.Now) > d.Session) {
 		return // its session expires instead
 	}
 	switch leader := f.Leader.ID; {
 	case leader == d.Self:
 	case leader != "" && leader != x.node.ID:
-		d.do(Tell{d.ref(), f.Leader, x.node})
+		d.emit(Tell{d.nextRef(), f.Leader, x.node})
 		return
 	case !slices.ContainsFunc(servers(f), func(s voters.Server) bool { return s.Voter && s.ID == d.Self }):
 		return
 	}
 
-	witnesses := slices.DeleteFunc(d.others(f), func(n member.Node) bool { return n.ID == x.node.ID })
+	witnesses := slices.DeleteFunc(d.otherLiveMembers(f), func(n member.Node) bool { return n.ID == x.node.ID })
 	if len(witnesses) == 0 {
-		d.retract(f, x)
+		d.retractBelief(f, x)
 		return
 	}
 
-	x.ref, x.witnesses = d.ref(), len(witnesses)
+	x.ref, x.witnesses = d.nextRef(), len(witnesses)
 	for _, n := range witnesses {
-		d.do(AskWitness{x.ref, n, x.node})
+		d.emit(AskWitness{x.ref, n, x.node})
 	}
 }
 
-// testified counts the reply of a witness.
-func (d *FailureDetector) testified(f *Facts, e Testified) {
+// onTestified counts the reply of a witness.
+func (d *FailureDetector) onTestified(f *Facts, e Testified) {
 	i := slices.IndexFunc(d.suspicions, func(x *suspicion) bool { return x.ref == e.Ref })
 	if i < 0 {
 		return // the inquiry has already failed
 	}
 	x := d.suspicions[i]
 	if !e.Confirms {
-		d.retract(f, x)
+		d.retractBelief(f, x)
 		return
 	}
 
@@ -93,17 +93,17 @@ func (d *FailureDetector) testified(f *Facts, e Testified) {
 	if x.witnesses > 0 {
 		return
 	}
-	x.ref, x.firstConfirmed = 0, mark(x.firstConfirmed, true, f.Now)
+	x.ref, x.firstConfirmed = 0, trueSince(x.firstConfirmed, true, f.Now)
 	if second := x.firstConfirmed.Add(Grace); x.probed.Before(second) {
 		x.next = second
 		return
 	}
 	x.confirmed, x.next = f.Now, f.Now
-	d.believe(f, x, "it refuses the connections of all members")
+	d.believeDead(f, x, "it refuses the connections of all members")
 }
 
-// others returns the other members that are neither down nor proved dead, starting after this node.
-func (d *FailureDetector) others(f *Facts) []member.Node {
+// otherLiveMembers returns the other members that are neither down nor proved dead, starting after this node.
+func (d *FailureDetector) otherLiveMembers(f *Facts) []member.Node {
 	at := slices.IndexFunc(f.Members, func(m member.Member) bool { return m.ID == d.Self })
 	var out []member.Node
 	for i := range f.Members {
@@ -114,14 +114,14 @@ func (d *FailureDetector) others(f *Facts) []member.Node {
 	return out
 }
 
-// broken reports a broken connection to a few members, to find out whether this node is isolated. A member that
+// onBroken reports a broken connection to a few members, to find out whether this node is isolated. A member that
 // receives the report has a connection with this node, so it will not confirm that this node refuses
 // connections.
-func (d *FailureDetector) broken(f *Facts, n member.Node) {
+func (d *FailureDetector) onBroken(f *Facts, n member.Node) {
 	if d.suspect(f, n) == nil || !d.TrustRefusals || len(d.contacting) >= maxSuspicions {
 		return
 	}
-	contacts := d.others(f)
+	contacts := d.otherLiveMembers(f)
 	if len(contacts) < 2 {
 		return // without a witness, this node keeps its shards until its session has expired
 	}
@@ -130,16 +130,16 @@ func (d *FailureDetector) broken(f *Facts, n member.Node) {
 	if l := f.Leader; l.ID != "" && l.ID != d.Self && !slices.Contains(contacts, l) {
 		contacts = append(contacts, l)
 	}
-	ref := d.ref()
+	ref := d.nextRef()
 	d.contacting[ref] = len(contacts)
 	for _, to := range contacts {
-		d.do(Tell{ref, to, n})
+		d.emit(Tell{ref, to, n})
 	}
 }
 
-// contacted suspends this node's session if no member has received the report of a broken
+// onContactResult suspends this node's session if no member has received the report of a broken
 // connection. The next confirmed renewal restores the session.
-func (d *FailureDetector) contacted(e Done) {
+func (d *FailureDetector) onContactResult(e Done) {
 	switch left := d.contacting[e.Ref]; {
 	case left == 0:
 	case e.OK:
@@ -148,6 +148,6 @@ func (d *FailureDetector) contacted(e Done) {
 		d.contacting[e.Ref]--
 	default:
 		delete(d.contacting, e.Ref)
-		d.do(Suspend{})
+		d.emit(Suspend{})
 	}
 }

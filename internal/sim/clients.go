@@ -75,30 +75,30 @@ func (c *caller) run(ctx context.Context) {
 		if !rig.Sleep(ctx, time.Duration(5+c.rnd.IntN(60))*time.Millisecond) {
 			return
 		}
-		if via == nil || via.gone() || c.rnd.IntN(10) == 0 {
+		if via == nil || via.isGone() || c.rnd.IntN(10) == 0 {
 			via = c.w.anyProcess(c.rnd)
 			if via == nil {
 				continue
 			}
 		}
 		if c.rnd.IntN(30) == 0 {
-			c.burst(via) //nolint:contextcheck // each call has a ctx of its own
+			c.sendBurst(via) //nolint:contextcheck // each call has a ctx of its own
 			continue
 		}
 		c.step(via) //nolint:contextcheck // each call has a ctx of its own
 	}
 }
 
-// burst sends many tells to one account, followed by an ask.
-func (c *caller) burst(via *process) {
+// sendBurst sends many tells to one account, followed by an ask.
+func (c *caller) sendBurst(via *process) {
 	entity := c.w.entities[c.rnd.IntN(len(c.w.entities))]
-	for n := 10 + c.rnd.IntN(30); n >= 0 && !via.gone(); n-- {
+	for n := 10 + c.rnd.IntN(30); n >= 0 && !via.isGone(); n-- {
 		c.n++
 		p := &op{id: fmt.Sprintf("c%d-%d", c.id, c.n), entity: entity, via: via, kind: tell, amount: 1, timeout: 3 * time.Second}
 		if n == 0 {
 			p.kind = plain
 		}
-		c.place(p)
+		c.assignNumber(p)
 		c.w.do(p)
 		if c.rnd.IntN(3) == 0 {
 			_ = rig.Sleep(context.Background(), time.Duration(c.rnd.IntN(3000))*time.Microsecond)
@@ -106,8 +106,8 @@ func (c *caller) burst(via *process) {
 	}
 }
 
-// place numbers a call in its stream.
-func (c *caller) place(p *op) {
+// assignNumber numbers a call in its stream.
+func (c *caller) assignNumber(p *op) {
 	p.stream = fmt.Sprintf("c%d/%s/%s", c.id, p.via.self.ID, p.entity)
 	c.sent[p.stream]++
 	p.n = c.sent[p.stream]
@@ -138,21 +138,21 @@ func (c *caller) step(via *process) {
 	}
 
 	if p.kind != reading {
-		c.place(p)
+		c.assignNumber(p)
 	}
 	if p.kind == keyed && c.rnd.IntN(8) == 0 {
-		c.twice(p)
+		c.sendTwice(p)
 		return
 	}
 
 	c.w.do(p)
 	if p.kind == keyed && c.rnd.IntN(4) == 0 {
-		c.again(p)
+		c.resend(p)
 	}
 }
 
-// twice sends the same command through two nodes at the same time.
-func (c *caller) twice(p *op) {
+// sendTwice sends the same command through two nodes at the same time.
+func (c *caller) sendTwice(p *op) {
 	other := c.w.anyProcess(c.rnd)
 	if other == nil || other == p.via {
 		c.w.do(p)
@@ -169,17 +169,17 @@ func (c *caller) twice(p *op) {
 	})
 	c.w.do(p)
 	<-ended
-	c.w.sameOutcome(p, &q)
+	c.w.checkSameOutcome(p, &q)
 }
 
-// again repeats a command, through any node.
-func (c *caller) again(p *op) {
+// resend repeats a command, through any node.
+func (c *caller) resend(p *op) {
 	if via := c.w.anyProcess(c.rnd); via != nil {
 		q := *p
 		p.repeated = true
 		q.via, q.repeat, q.timeout = via, true, timeouts[c.rnd.IntN(len(timeouts))]
 		c.w.do(&q)
-		c.w.sameOutcome(p, &q)
+		c.w.checkSameOutcome(p, &q)
 		if p.outcome != done || c.rnd.IntN(3) > 0 {
 			return
 		}
@@ -192,7 +192,7 @@ func (c *caller) again(p *op) {
 			other.Amount++
 			r.payment = &other
 		}
-		c.w.reuse(p, &r)
+		c.w.reuseCommandID(p, &r)
 	}
 }
 
@@ -200,7 +200,7 @@ func (c *caller) again(p *op) {
 func (w *world) do(p *op) {
 	w.oracle.begin(p)
 	reply, err := w.send(p, p.id)
-	w.oracle.end(p, reply, err, p.via.dead())
+	w.oracle.end(p, reply, err, p.via.isDead())
 }
 
 func (w *world) send(p *op, commandID string) (statement, error) {
@@ -231,18 +231,18 @@ func (w *world) send(p *op, commandID string) (statement, error) {
 	return method.Ask(ctx, p.via.Node(), p.entity, q)
 }
 
-// reuse sends another command with the id of p, which has had its reply.
-func (w *world) reuse(p, other *op) {
+// reuseCommandID sends another command with the id of p, which has had its reply.
+func (w *world) reuseCommandID(p, other *op) {
 	w.oracle.begin(other)
 	reply, err := w.send(other, p.id)
-	w.oracle.end(other, reply, err, other.via.dead())
+	w.oracle.end(other, reply, err, other.via.isDead())
 	if other.outcome == done || other.outcome == rejected {
 		w.oracle.report("I9", "%s took the id of %s and got %+v, %v", other, p, reply, err)
 	}
 }
 
-// sameOutcome checks that a repeat got the recorded reply.
-func (w *world) sameOutcome(p, q *op) {
+// checkSameOutcome checks that a repeat got the recorded reply.
+func (w *world) checkSameOutcome(p, q *op) {
 	answered := func(p *op) bool { return p.outcome == done || p.outcome == rejected }
 	if !answered(p) || !answered(q) {
 		return

@@ -39,7 +39,7 @@ func (f *follower) TableReset(s table.Snapshot) {
 	for _, c := range s.Shards {
 		f.rows[c.Key] = c.Row
 	}
-	f.seen()
+	f.reportTable()
 }
 
 // TableChanged implements cluster.Observer.
@@ -74,11 +74,11 @@ func (f *follower) TableChanged(d table.Delta) {
 		}
 		f.rows[c.Key] = c.Row
 	}
-	f.seen()
+	f.reportTable()
 }
 
-// seen reports the hash of the table.
-func (f *follower) seen() {
+// reportTable reports the hash of the table.
+func (f *follower) reportTable() {
 	if f.generation == 0 {
 		return
 	}
@@ -112,11 +112,11 @@ func (f *follower) seen() {
 		num(r.Epoch)
 		num(r.Since)
 	}
-	f.p.w.oracle.tableSeen(f.p, f.generation, f.index, h.Sum64())
+	f.p.w.oracle.checkTable(f.p, f.generation, f.index, h.Sum64())
 }
 
-// owns calls f for each shard that runs on this node in its own table.
-func (f *follower) owns(each func(shard int)) {
+// forEachOwnedShard calls f for each shard that runs on this node in its own table.
+func (f *follower) forEachOwnedShard(each func(shard int)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for k, r := range f.rows {

@@ -76,8 +76,8 @@ func (o *oracle) count(n *int) {
 	o.mu.Unlock()
 }
 
-// broken records a violation. The caller holds the lock.
-func (o *oracle) broken(invariant, format string, args ...any) {
+// reportLocked records a violation. The caller holds the lock.
+func (o *oracle) reportLocked(invariant, format string, args ...any) {
 	if len(o.violations) < maxViolations {
 		o.violations = append(o.violations, Violation{invariant, fmt.Sprintf(format, args...), time.Since(o.began)})
 	}
@@ -87,17 +87,17 @@ func (o *oracle) broken(invariant, format string, args ...any) {
 func (o *oracle) report(invariant, format string, args ...any) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.broken(invariant, format, args...)
+	o.reportLocked(invariant, format, args...)
 }
 
-// failed reports whether there is a violation.
-func (o *oracle) failed() bool {
+// hasViolation reports whether there is a violation.
+func (o *oracle) hasViolation() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.violations) > 0
 }
 
-func (o *oracle) activated(p *process, a *sharding.Activation) *activation {
+func (o *oracle) onActivated(p *process, a *sharding.Activation) *activation {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.activations++
@@ -112,7 +112,7 @@ func (o *oracle) activated(p *process, a *sharding.Activation) *activation {
 	return out
 }
 
-func (o *oracle) passivated(a *activation) {
+func (o *oracle) onPassivated(a *activation) {
 	if a == nil {
 		return
 	}
@@ -121,9 +121,9 @@ func (o *oracle) passivated(a *activation) {
 	delete(o.live[a.shard], a)
 }
 
-// executes is called when an entity begins to run a call.
-func (o *oracle) executes(a *activation) {
-	if a.p.dead() {
+// onCallStart is called when an entity begins to run a call.
+func (o *oracle) onCallStart(a *activation) {
+	if a.p.isDead() {
 		return
 	}
 	o.mu.Lock()
@@ -133,22 +133,22 @@ func (o *oracle) executes(a *activation) {
 	o.live[a.shard][a] = true
 	if !a.valid() {
 		if since := a.invalidFor(); since > 0 {
-			o.broken("I1", "%s executes %s (shard %d, generation %d, epoch %d), whose gate closed %v ago", a.p.self, a.id, a.shard, a.generation, a.epoch, since)
+			o.reportLocked("I1", "%s executes %s (shard %d, generation %d, epoch %d), whose gate closed %v ago", a.p.self, a.id, a.shard, a.generation, a.epoch, since)
 		}
 		return
 	}
 
-	o.exclusive(a.shard)
+	o.checkExclusive(a.shard)
 	at := journal.Token{Generation: a.generation, Epoch: a.epoch}
 	if at.Compare(o.top[a.shard]) < 0 {
-		o.broken("I1", "%s executes %s (shard %d) under generation %d epoch %d after %d/%d was executed",
+		o.reportLocked("I1", "%s executes %s (shard %d) under generation %d epoch %d after %d/%d was executed",
 			a.p.self, a.id, a.shard, a.generation, a.epoch, o.top[a.shard].Generation, o.top[a.shard].Epoch)
 	} else {
 		o.top[a.shard] = at
 	}
 }
 
-func (o *oracle) executed(a *activation) {
+func (o *oracle) onCallEnd(a *activation) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if _, ok := o.live[a.shard][a]; ok {
@@ -156,25 +156,25 @@ func (o *oracle) executed(a *activation) {
 	}
 }
 
-// exclusive checks that at most one node has activations of a shard whose
+// checkExclusive checks that at most one node has activations of a shard whose
 // gates are open.
-func (o *oracle) exclusive(shard int) {
+func (o *oracle) checkExclusive(shard int) {
 	var first *activation
 	for a := range o.live[shard] {
 		switch {
-		case a.p.dead() || !a.valid():
+		case a.p.isDead() || !a.valid():
 		case first == nil || a.p == first.p:
 			first = a
 		default:
-			o.broken("I1", "shard %d may be executed by %s (generation %d, epoch %d) and %s (%d, %d)",
+			o.reportLocked("I1", "shard %d may be executed by %s (generation %d, epoch %d) and %s (%d, %d)",
 				shard, first.p.self, first.generation, first.epoch, a.p.self, a.generation, a.epoch)
 			return
 		}
 	}
 }
 
-// appended is called for each write that reached the store, in its order.
-func (o *oracle) appended(a *activation, w *journal.Append, r journal.Result) {
+// onAppended is called for each write that reached the store, in its order.
+func (o *oracle) onAppended(a *activation, w *journal.Append, r journal.Result) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if r.Err != nil {
@@ -184,40 +184,40 @@ func (o *oracle) appended(a *activation, w *journal.Append, r journal.Result) {
 
 	o.stats.Writes++
 	if last := o.tokens[w.Stream.Shard]; w.Token.Compare(last) < 0 {
-		o.broken("I2", "a write of %s/%s under token %+v was accepted after one under %+v", w.Stream.Type, w.Stream.ID, w.Token, last)
+		o.reportLocked("I2", "a write of %s/%s under token %+v was accepted after one under %+v", w.Stream.Type, w.Stream.ID, w.Token, last)
 	} else {
 		o.tokens[w.Stream.Shard] = w.Token
 	}
 
 	if a == nil {
-		o.broken("I2", "a write of %s/%s belongs to no activation", w.Stream.Type, w.Stream.ID)
+		o.reportLocked("I2", "a write of %s/%s belongs to no activation", w.Stream.Type, w.Stream.ID)
 		return
 	}
-	if reader := o.read[w.Stream]; reader != nil && reader.newer(a) {
-		o.broken("I2", "a write of activation %d of %s/%s was accepted after activation %d had read the history", a.order, w.Stream.Type, w.Stream.ID, reader.order)
+	if reader := o.read[w.Stream]; reader != nil && reader.isNewerThan(a) {
+		o.reportLocked("I2", "a write of activation %d of %s/%s was accepted after activation %d had read the history", a.order, w.Stream.Type, w.Stream.ID, reader.order)
 	}
 }
 
-// loaded is called when an activation reads its history.
-func (o *oracle) loaded(a *activation, st journal.Stream) {
+// onLoaded is called when an activation reads its history.
+func (o *oracle) onLoaded(a *activation, st journal.Stream) {
 	if a == nil {
 		return
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if last := o.read[st]; last == nil || a.newer(last) {
+	if last := o.read[st]; last == nil || a.isNewerThan(last) {
 		o.read[st] = a
 	}
 }
 
-// newer orders activations by their assignment and then by when they began.
-func (a *activation) newer(b *activation) bool {
+// isNewerThan orders activations by their assignment and then by when they began.
+func (a *activation) isNewerThan(b *activation) bool {
 	return cmp.Or(cmp.Compare(a.generation, b.generation), cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.order, b.order)) > 0
 }
 
-// tableSeen compares a table with what other nodes had at the same index.
-func (o *oracle) tableSeen(p *process, generation, index, hash uint64) {
-	if p.dead() {
+// checkTable compares a table with what other nodes had at the same index.
+func (o *oracle) checkTable(p *process, generation, index, hash uint64) {
+	if p.isDead() {
 		return
 	}
 	o.mu.Lock()
@@ -228,12 +228,12 @@ func (o *oracle) tableSeen(p *process, generation, index, hash uint64) {
 	case !ok:
 		o.tables[at] = tableSeen{hash, p.self.ID}
 	case seen.hash != hash:
-		o.broken("table", "generation %d index %d is not the same on %s and %s", generation, index, seen.by, p.self.ID)
+		o.reportLocked("table", "generation %d index %d is not the same on %s and %s", generation, index, seen.by, p.self.ID)
 	}
 }
 
-// watch checks all processes while no goroutine runs.
-func (o *oracle) watch(procs []*process) {
+// checkProcesses checks all processes while no goroutine runs.
+func (o *oracle) checkProcesses(procs []*process) {
 	type held struct {
 		generation uint64
 		id         member.NodeID
@@ -243,7 +243,7 @@ func (o *oracle) watch(procs []*process) {
 	owners := map[int][]member.NodeID{}
 	var leaders []*process
 	for _, p := range procs {
-		if p.dead() || !p.Cluster().SessionValid() {
+		if p.isDead() || !p.Cluster().SessionValid() {
 			continue
 		}
 		// The table of a joining node may have no generation yet.
@@ -251,7 +251,7 @@ func (o *oracle) watch(procs []*process) {
 		if p.Cluster().Leads() {
 			leaders = append(leaders, p)
 		}
-		p.follower.owns(func(shard int) { owners[shard] = append(owners[shard], p.self.ID) })
+		p.follower.forEachOwnedShard(func(shard int) { owners[shard] = append(owners[shard], p.self.ID) })
 	}
 
 	o.mu.Lock()
@@ -266,7 +266,7 @@ func (o *oracle) watch(procs []*process) {
 	for _, s := range sessions {
 		last, known := o.ends[s.id]
 		if s.generation < o.newest && known && s.ends.After(last) {
-			o.broken("I6", "%s has renewed its session of generation %d, and generation %d has sessions", s.id, s.generation, o.newest)
+			o.reportLocked("I6", "%s has renewed its session of generation %d, and generation %d has sessions", s.id, s.generation, o.newest)
 		}
 		o.ends[s.id] = s.ends
 	}
@@ -280,13 +280,13 @@ func (o *oracle) watch(procs []*process) {
 
 	for shard, ids := range owners {
 		if len(ids) > 1 {
-			o.broken("I1", "shard %d belongs to %v, which all have a session", shard, ids)
+			o.reportLocked("I1", "shard %d belongs to %v, which all have a session", shard, ids)
 		}
 	}
 
 	for shard, as := range o.live {
 		if len(as) > 1 {
-			o.exclusive(shard)
+			o.checkExclusive(shard)
 		}
 		for a := range as {
 			a.sample()
@@ -328,6 +328,6 @@ func (o *oracle) end(p *op, reply statement, err error, unheard bool) {
 	}
 
 	if late := p.endedAt - p.beganAt - p.timeout; !unheard && p.kind != tell && late > 10*time.Millisecond {
-		o.broken("I4", "%s ended %v after its deadline: %v", p, late, err)
+		o.reportLocked("I4", "%s ended %v after its deadline: %v", p, late, err)
 	}
 }

@@ -29,7 +29,7 @@ func (s *scene) process(id member.NodeID) *process {
 }
 
 func (s *scene) activate(p *process, generation, epoch uint64, open bool) *activation {
-	return s.o.activated(p, &sharding.Activation{ID: "x", Assignment: &sharding.Assignment{
+	return s.o.onActivated(p, &sharding.Activation{ID: "x", Assignment: &sharding.Assignment{
 		Shard: s.shard().Index, Generation: generation, Epoch: epoch, Valid: func() bool { return open },
 	}})
 }
@@ -53,7 +53,7 @@ func (s *scene) write(a *activation, op, stream string, n int, amount int64) {
 	if r.Err != nil {
 		s.t.Fatal(r.Err)
 	}
-	s.o.appended(a, &w, r)
+	s.o.onAppended(a, &w, r)
 	s.seq = r.Seq
 }
 
@@ -111,7 +111,7 @@ func TestTheOracleSeesWhatIsWrong(t *testing.T) {
 		{"a read of what never was", func(s *scene) { s.call("1", reading, statement{1, 5}, nil) }, "I2"},
 		{"a write of an activation that a later one does not know of", func(s *scene) {
 			later := s.activate(s.via, 1, 1, true)
-			s.o.loaded(later, later.stream())
+			s.o.onLoaded(later, later.stream())
 			s.write(s.a, "1", "", 0, 5)
 		}, "I2"},
 		{"a write under an older token", func(s *scene) {
@@ -119,20 +119,20 @@ func TestTheOracleSeesWhatIsWrong(t *testing.T) {
 			s.write(s.a, "1", "", 0, 5)
 		}, "I2"},
 		{"two nodes with open gates", func(s *scene) {
-			s.o.executes(s.activate(s.process("b"), 1, 2, true))
+			s.o.onCallStart(s.activate(s.process("b"), 1, 2, true))
 		}, "I1"},
 		{"two nodes, one with its gate closed", func(s *scene) {
 			s.activate(s.process("b"), 1, 0, false)
-			s.o.executes(s.a)
+			s.o.onCallStart(s.a)
 		}, ""},
 		{"an execution under an older assignment", func(s *scene) {
-			s.o.executes(s.a)
-			s.o.passivated(s.a)
-			s.o.executes(s.activate(s.process("b"), 0, 9, true))
+			s.o.onCallStart(s.a)
+			s.o.onPassivated(s.a)
+			s.o.onCallStart(s.activate(s.process("b"), 0, 9, true))
 		}, "I1"},
 		{"two tables at one index", func(s *scene) {
-			s.o.tableSeen(s.process("a"), 1, 7, 1)
-			s.o.tableSeen(s.process("b"), 1, 7, 2)
+			s.o.checkTable(s.process("a"), 1, 7, 1)
+			s.o.checkTable(s.process("b"), 1, 7, 2)
 		}, "table"},
 	}
 	for _, tt := range tests {
@@ -167,7 +167,7 @@ func TestARepeatThatGetsAnotherReplyIsSeen(t *testing.T) {
 		{id: "1", via: via, outcome: rejected, err: errors.Join(errInsufficient)},
 	} {
 		before := len(w.oracle.violations)
-		w.sameOutcome(p, q)
+		w.checkSameOutcome(p, q)
 		if len(w.oracle.violations) != before+1 {
 			t.Errorf("got no violation for %+v after %+v", q.reply, p.reply)
 		}

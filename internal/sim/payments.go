@@ -113,14 +113,14 @@ func (b *bank) handlePayments() {
 	}, statementOf)
 }
 
-// paid calls each for the shares that have paid after the payment has ended, in a plain model
+// forEachPaid calls each for the shares that have paid after the payment has ended, in a plain model
 // without faults. It returns false when the payment fails.
-func (q *payment) paid(account string, each func(account, op string)) bool {
+func (q *payment) forEachPaid(account string, each func(account, op string)) bool {
 	if q.Refuses {
 		return false
 	}
 	for _, o := range q.Others {
-		if !o.Payment.Told && !o.Payment.paid(o.Account, each) {
+		if !o.Payment.Told && !o.Payment.forEachPaid(o.Account, each) {
 			return false
 		}
 	}
@@ -128,16 +128,16 @@ func (q *payment) paid(account string, each func(account, op string)) bool {
 	return q.Service != silent
 }
 
-// all calls each for every share, whether it pays or not.
-func (q *payment) all(account string, each func(account string, q *payment)) {
+// forEachShare calls each for every share, whether it pays or not.
+func (q *payment) forEachShare(account string, each func(account string, q *payment)) {
 	for i := range q.Others {
-		q.Others[i].Payment.all(q.Others[i].Account, each)
+		q.Others[i].Payment.forEachShare(q.Others[i].Account, each)
 	}
 	each(account, q)
 }
 
-// pays makes payments until ctx ends.
-func (c *caller) pays(ctx context.Context) {
+// runPayments makes payments until ctx ends.
+func (c *caller) runPayments(ctx context.Context) {
 	for rig.Sleep(ctx, time.Duration(50+c.rnd.IntN(500))*time.Millisecond) {
 		via := c.w.anyProcess(c.rnd)
 		if via == nil {
@@ -145,20 +145,20 @@ func (c *caller) pays(ctx context.Context) {
 		}
 		c.n++
 		p := &op{id: fmt.Sprintf("c%d-%d", c.id, c.n), kind: plain, via: via, timeout: timeouts[1+c.rnd.IntN(len(timeouts)-1)]}
-		p.entity, p.payment = c.draw(p.id)
+		p.entity, p.payment = c.drawPayment(p.id)
 		if c.rnd.IntN(2) == 0 {
 			p.kind = keyed
 		}
 		c.w.do(p) //nolint:contextcheck // each call has a ctx of its own
 		if p.kind == keyed && c.rnd.IntN(4) == 0 {
-			c.again(p) //nolint:contextcheck // as above
+			c.resend(p) //nolint:contextcheck // as above
 		}
 	}
 }
 
-// draw returns a payment of two or three accounts and the first of them. Accounts call only
+// drawPayment returns a payment of two or three accounts and the first of them. Accounts call only
 // those behind them, because payments that wait for each other would end at their deadlines.
-func (c *caller) draw(id string) (string, *payment) {
+func (c *caller) drawPayment(id string) (string, *payment) {
 	at := c.rnd.Perm(len(c.w.entities))[:2+c.rnd.IntN(2)]
 	slices.Sort(at)
 	q := make([]payment, len(at))
@@ -183,32 +183,32 @@ func (c *caller) draw(id string) (string, *payment) {
 	return c.w.entities[at[0]], &q[0]
 }
 
-// settle repeats the payments with an id whose outcome is open, now that everything is well.
-func (w *world) settle(rnd *rand.Rand) {
+// settlePayments repeats the payments with an id whose outcome is open, now that everything is well.
+func (w *world) settlePayments(rnd *rand.Rand) {
 	w.oracle.mu.Lock()
 	ops := slices.Clone(w.oracle.ops)
 	w.oracle.mu.Unlock()
 	for _, p := range ops {
-		if p.payment == nil || p.kind != keyed || p.repeat || p.settled() || w.oracle.failed() {
+		if p.payment == nil || p.kind != keyed || p.repeat || p.isSettled() || w.oracle.hasViolation() {
 			continue
 		}
 		again := *p
 		p.repeated, again.repeat, again.timeout, again.via = true, true, 30*time.Second, w.anyProcess(rnd)
-		ends := p.payment.paid(p.entity, func(string, string) {})
+		ends := p.payment.forEachPaid(p.entity, func(string, string) {})
 		waits := false
-		p.payment.all(p.entity, func(_ string, q *payment) { waits = waits || q.Service == silent })
+		p.payment.forEachShare(p.entity, func(_ string, q *payment) { waits = waits || q.Service == silent })
 		if waits { // it would only end at its deadline again
 			continue
 		}
 		w.do(&again)
-		if !again.settled() || (again.outcome == done) != ends {
+		if !again.isSettled() || (again.outcome == done) != ends {
 			w.oracle.report("I9", "%s does not end although everything is well: %v", &again, again.err)
 		}
 	}
 }
 
-// settled reports whether the outcome of a payment is final.
-func (p *op) settled() bool {
+// isSettled reports whether the outcome of a payment is final.
+func (p *op) isSettled() bool {
 	return p.outcome == done || p.outcome == rejected || (sharding.CodeOf(p.err) == sharding.Failed && errors.Is(p.err, errInsufficient))
 }
 
@@ -222,22 +222,22 @@ func (o *oracle) verifyPayments(where map[string]map[string]written, s *services
 		alone := !p.repeat && !p.repeated
 		nothing := p.outcome == rejected || (p.outcome == notRun && alone)
 		want := map[string]bool{}
-		p.payment.paid(p.entity, func(_, op string) { want[op] = true })
-		p.payment.all(p.entity, func(account string, q *payment) {
+		p.payment.forEachPaid(p.entity, func(_, op string) { want[op] = true })
+		p.payment.forEachShare(p.entity, func(account string, q *payment) {
 			_, paid := where[account][q.Op]
 			keys := s.keys[q.Op]
 			switch {
 			case nothing && (paid || len(keys) > 0):
-				o.broken("I4", "%s has not run, it says (%v), but %s has paid %s: %v, and asked the service %d times", p, p.err, account, q.Op, paid, len(keys))
+				o.reportLocked("I4", "%s has not run, it says (%v), but %s has paid %s: %v, and asked the service %d times", p, p.err, account, q.Op, paid, len(keys))
 			case q.Told:
-			case p.settled() && paid != want[q.Op]:
-				o.broken("I9", "%s ended with %v, and %s has paid %s: %v, want %v", p, p.err, account, q.Op, paid, want[q.Op])
+			case p.isSettled() && paid != want[q.Op]:
+				o.reportLocked("I9", "%s ended with %v, and %s has paid %s: %v, want %v", p, p.err, account, q.Op, paid, want[q.Op])
 			case paid && !want[q.Op]:
-				o.broken("I9", "%s: %s has paid %s, which it refuses or never comes to", p, account, q.Op)
+				o.reportLocked("I9", "%s: %s has paid %s, which it refuses or never comes to", p, account, q.Op)
 			case p.kind == plain && len(keys) > 1:
-				o.broken("I9", "%s has no id, but %s asked the service %d times", p, account, len(keys))
+				o.reportLocked("I9", "%s has no id, but %s asked the service %d times", p, account, len(keys))
 			case p.kind == keyed && len(slices.Compact(slices.Sorted(slices.Values(keys)))) > 1, p.kind == keyed && slices.Contains(keys, ""):
-				o.broken("I9", "%s: %s asked the service with the keys %q, want one", p, account, keys)
+				o.reportLocked("I9", "%s: %s asked the service with the keys %q, want one", p, account, keys)
 			}
 		})
 	}

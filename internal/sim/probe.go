@@ -67,7 +67,7 @@ type probe struct {
 // Start implements sharding.Behavior.
 func (b *probe) Start(ctx context.Context, a *sharding.Activation) error {
 	b.p.AwaitThaw()
-	b.a = b.p.w.oracle.activated(b.p, a)
+	b.a = b.p.w.oracle.onActivated(b.p, a)
 	return b.Behavior.Start(context.WithValue(ctx, activationKey{}, b.a), a)
 }
 
@@ -75,12 +75,12 @@ func (b *probe) Start(ctx context.Context, a *sharding.Activation) error {
 func (b *probe) Resume(ctx context.Context, a *sharding.Activation, state []byte) (used bool, err error) {
 	o := b.p.w.oracle
 	b.p.AwaitThaw()
-	b.a = o.activated(b.p, a)
+	b.a = o.onActivated(b.p, a)
 	used, err = b.Behavior.Resume(context.WithValue(ctx, activationKey{}, b.a), a, state)
 	if used {
 		o.count(&o.stats.Transferred)
 	} else if err == nil { // Stop will not be called
-		o.passivated(b.a)
+		o.onPassivated(b.a)
 	}
 	return used, err
 }
@@ -104,8 +104,8 @@ func (b *probe) WriteBatch(ctx context.Context) []error {
 func (b *probe) Handle(ctx context.Context, c *sharding.Call) (any, error) {
 	o := b.p.w.oracle
 	b.inTransaction = c.Method.Holds
-	o.executes(b.a)
-	defer o.executed(b.a)
+	o.onCallStart(b.a)
+	defer o.onCallEnd(b.a)
 	if b.rnd.IntN(4) == 0 {
 		_ = rig.Sleep(ctx, time.Duration(b.rnd.IntN(5000))*time.Microsecond)
 	}
@@ -117,7 +117,7 @@ func (b *probe) Handle(ctx context.Context, c *sharding.Call) (any, error) {
 
 // Stop implements sharding.Behavior.
 func (b *probe) Stop(ctx context.Context) {
-	b.p.w.oracle.passivated(b.a)
+	b.p.w.oracle.onPassivated(b.a)
 	b.Behavior.Stop(context.WithValue(ctx, activationKey{}, b.a)) // it may write a snapshot
 }
 

@@ -23,14 +23,14 @@ type process struct {
 	follower *follower
 }
 
-// dead reports whether nothing that the process does can have an effect any more.
-func (p *process) dead() bool { return p.Process != nil && p.Dead() }
+// isDead reports whether nothing that the process does can have an effect any more.
+func (p *process) isDead() bool { return p.Process != nil && p.Dead() }
 
-// gone reports whether callers should no longer use this process.
-func (p *process) gone() bool { return p.dead() || p.Node() == nil }
+// isGone reports whether callers should no longer use this process.
+func (p *process) isGone() bool { return p.isDead() || p.Node() == nil }
 
-// attend connects the membership and the entities of a process to the oracle.
-func (w *world) attend(r *rig.Process, e *environment.Dependencies) {
+// attachOracle connects the membership and the entities of a process to the oracle.
+func (w *world) attachOracle(r *rig.Process, e *environment.Dependencies) {
 	p := &process{Process: r, w: w, self: member.Node{ID: r.ID, Addr: r.Place.Host()}}
 	p.follower = &follower{p: p, members: map[member.NodeID]member.Member{}}
 	keep := e.Cluster
@@ -59,7 +59,7 @@ func (s *store) Append(ctx context.Context, batch []journal.Append) []journal.Re
 	defer s.mu.Unlock()
 	out := s.Store.Append(ctx, batch)
 	for i := range batch {
-		s.oracle.appended(activationOf(ctx), &batch[i], out[i])
+		s.oracle.onAppended(activationOf(ctx), &batch[i], out[i])
 	}
 	return out
 }
@@ -68,7 +68,7 @@ func (s *store) Append(ctx context.Context, batch []journal.Append) []journal.Re
 func (s *store) Read(ctx context.Context, st journal.Stream, after uint64, limit int) (journal.Page, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.oracle.loaded(activationOf(ctx), st)
+	s.oracle.onLoaded(activationOf(ctx), st)
 	return s.Store.Read(ctx, st, after, limit)
 }
 

@@ -19,8 +19,8 @@ func (b *bank) handleTransfers() {
 		func(m moved) serial.Entry { return serial.Entry{Op: m.Op, Amount: m.Amount} })
 }
 
-// transfers runs transactions until ctx is done.
-func (c *caller) transfers(ctx context.Context) {
+// runTransfers runs transactions until ctx is done.
+func (c *caller) runTransfers(ctx context.Context) {
 	shared := &lockedRand{rnd: rand.New(rand.NewPCG(c.rnd.Uint64(), 0))}
 	for rig.Sleep(ctx, time.Duration(5+c.rnd.IntN(120))*time.Millisecond) {
 		c.n++
@@ -36,7 +36,7 @@ func (c *caller) transfers(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeouts[shared.IntN(len(timeouts))])
 			defer cancel()
 			send(ctx, via.Node())
-			return !via.dead()
+			return !via.isDead()
 		})
 	}
 }
@@ -58,6 +58,6 @@ func (s *store) AppendAtomic(ctx context.Context, batch []journal.Append) error 
 	defer s.mu.Unlock()
 	err := s.Store.AppendAtomic(ctx, batch)
 	// The last append belongs to the activation that writes.
-	s.oracle.appended(activationOf(ctx), &batch[len(batch)-1], journal.Result{Err: err})
+	s.oracle.onAppended(activationOf(ctx), &batch[len(batch)-1], journal.Result{Err: err})
 	return err
 }

@@ -38,18 +38,18 @@ func (o *oracle) verify(store journal.Streams, entities []string, s *services) {
 		order := map[string]int{}
 		for _, w := range history {
 			if twice, ok := byOp[w.Op]; ok {
-				o.broken("I9", "%s is in the history of %s at %d and at %d", w.Op, id, twice.seq, w.seq)
+				o.reportLocked("I9", "%s is in the history of %s at %d and at %d", w.Op, id, twice.seq, w.seq)
 			}
 			byOp[w.Op] = w
 			balances[id] = append(balances[id], w.balance)
 			if w.balance < 0 {
-				o.broken("I2", "balance of %s is %d at %d", id, w.balance, w.seq)
+				o.reportLocked("I2", "balance of %s is %d at %d", id, w.balance, w.seq)
 			}
 			if w.Stream == "" || unordered[w.Op] {
 				continue
 			}
 			if w.N <= order[w.Stream] {
-				o.broken("I5", "number %d of %s is at %d of %s, behind number %d", w.N, w.Stream, w.seq, id, order[w.Stream])
+				o.reportLocked("I5", "number %d of %s is at %d of %s, behind number %d", w.N, w.Stream, w.seq, id, order[w.Stream])
 			}
 			order[w.Stream] = max(order[w.Stream], w.N)
 		}
@@ -60,23 +60,23 @@ func (o *oracle) verify(store journal.Streams, entities []string, s *services) {
 		w, in := where[p.entity][p.id]
 		switch {
 		case p.outcome == notRun && in && !p.repeat && !p.repeated:
-			o.broken("I4", "%s did not run, it says (%v), but is in the journal at %d", p, p.err, w.seq)
+			o.reportLocked("I4", "%s did not run, it says (%v), but is in the journal at %d", p, p.err, w.seq)
 		case p.outcome == rejected && in:
-			o.broken("I4", "%s was rejected but is in the journal at %d", p, w.seq)
+			o.reportLocked("I4", "%s was rejected but is in the journal at %d", p, w.seq)
 		case p.outcome != done || p.kind == tell:
 		case p.kind == reading:
 			b := balances[p.entity]
 			if p.reply.Seq >= uint64(len(b)) || b[p.reply.Seq] != p.reply.Balance {
-				o.broken("I2", "%s got balance %d at %d, which is not in the history", p, p.reply.Balance, p.reply.Seq)
+				o.reportLocked("I2", "%s got balance %d at %d, which is not in the history", p, p.reply.Balance, p.reply.Seq)
 			}
 		case !in:
-			o.broken("I3", "%s was acknowledged with %+v and is not in the journal", p, p.reply)
+			o.reportLocked("I3", "%s was acknowledged with %+v and is not in the journal", p, p.reply)
 		case p.reply != statement{Seq: w.seq, Balance: w.balance}:
-			o.broken("I9", "%s got %+v, the journal says %d and balance %d", p, p.reply, w.seq, w.balance)
+			o.reportLocked("I9", "%s got %+v, the journal says %d and balance %d", p, p.reply, w.seq, w.balance)
 		}
 	}
 	o.verifyPayments(where, s)
-	o.realTime(entities)
+	o.checkRealTime(entities)
 }
 
 // history reads the journal of one account and checks that it is consistent.
@@ -87,22 +87,22 @@ func (o *oracle) history(store journal.Streams, id string) []written {
 	for {
 		page, err := store.Read(context.Background(), st, uint64(len(out)), 0)
 		if err != nil {
-			o.broken("I2", "history of %s cannot be read: %v", id, err)
+			o.reportLocked("I2", "history of %s cannot be read: %v", id, err)
 			return out
 		}
 
 		for _, e := range page.Events {
 			if e.Seq != uint64(len(out))+1 {
-				o.broken("I2", "history of %s has %d after %d", id, e.Seq, len(out))
+				o.reportLocked("I2", "history of %s has %d after %d", id, e.Seq, len(out))
 			}
 			if e.Token.Compare(token) < 0 {
-				o.broken("I2", "%d of %s has token %+v after %+v", e.Seq, id, e.Token, token)
+				o.reportLocked("I2", "%d of %s has token %+v after %+v", e.Seq, id, e.Token, token)
 			}
 
 			token = e.Token
 			w := written{seq: e.Seq}
 			if err := json.Unmarshal(e.Payload, &w.moved); err != nil {
-				o.broken("I2", "%d of %s cannot be decoded: %v", e.Seq, id, err)
+				o.reportLocked("I2", "%d of %s cannot be decoded: %v", e.Seq, id, err)
 			}
 
 			w.balance = w.Amount
@@ -118,9 +118,9 @@ func (o *oracle) history(store journal.Streams, id string) []written {
 	}
 }
 
-// realTime checks that each reply includes everything that was acknowledged
+// checkRealTime checks that each reply includes everything that was acknowledged
 // before its call began.
-func (o *oracle) realTime(entities []string) {
+func (o *oracle) checkRealTime(entities []string) {
 	type point struct {
 		at    uint64
 		p     *op
@@ -147,7 +147,7 @@ func (o *oracle) realTime(entities []string) {
 				seq-- // a write follows the state that it saw
 			}
 			if seq < since[pt.p] {
-				o.broken("I3", "%s got %+v although %d was acknowledged before it began", pt.p, pt.p.reply, since[pt.p])
+				o.reportLocked("I3", "%s got %+v although %d was acknowledged before it began", pt.p, pt.p.reply, since[pt.p])
 			}
 			newest = max(newest, pt.p.reply.Seq)
 		}

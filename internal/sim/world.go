@@ -118,7 +118,7 @@ func newWorld(o Options) *world {
 	}
 
 	w.rig = rig.New(rig.Config{
-		Seed: o.Seed, Nodes: 3 + rnd.IntN(4), Spares: 2, Store: w.store, Dependencies: w.attend, Note: w.note,
+		Seed: o.Seed, Nodes: 3 + rnd.IntN(4), Spares: 2, Store: w.store, Dependencies: w.attachOracle, Note: w.note,
 		Node: func(p *rig.Process) holdfast.Config {
 			return holdfast.Config{
 				Cluster: "sim", Entities: []sharding.Entity{w.bank.typ}, Timing: timing, Zone: fmt.Sprintf("z%d", p.Place.Index%3),
@@ -137,13 +137,13 @@ func (w *world) note(text string) {
 	w.timeline = append(w.timeline, fmt.Sprintf("%9s  %s", time.Since(w.oracle.began).Round(time.Millisecond), text))
 }
 
-// living returns the processes that have not ended.
-func (w *world) living() []*process {
+// liveProcesses returns the processes that have not ended.
+func (w *world) liveProcesses() []*process {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := make([]*process, 0, len(w.procs))
 	for _, p := range w.procs {
-		if !p.dead() {
+		if !p.isDead() {
 			out = append(out, p)
 		}
 	}
@@ -153,8 +153,8 @@ func (w *world) living() []*process {
 // anyProcess returns a process that accepts calls, or nil.
 func (w *world) anyProcess(rnd interface{ IntN(n int) int }) *process {
 	var out []*process
-	for _, p := range w.living() {
-		if !p.gone() {
+	for _, p := range w.liveProcesses() {
+		if !p.isGone() {
 			out = append(out, p)
 		}
 	}
@@ -178,34 +178,34 @@ func (w *world) run() {
 		callers.Go(func() { w.newCaller(i).run(callCtx) })
 	}
 	for i := range 3 {
-		callers.Go(func() { w.newCaller(200 + i).transfers(callCtx) })
+		callers.Go(func() { w.newCaller(200 + i).runTransfers(callCtx) })
 	}
 
 	payCtx, stopPayers := context.WithCancel(callCtx)
 	defer stopPayers()
 	var payers sync.WaitGroup
 	for i := range 2 {
-		payers.Go(func() { w.newCaller(100 + i).pays(payCtx) })
+		payers.Go(func() { w.newCaller(100 + i).runPayments(payCtx) })
 	}
 
-	if w.live("formed") {
+	if w.awaitLive("formed") {
 		w.rig.Hurt(callCtx, window)
 		w.bank.services.heal()
 		w.rig.Heal()
 		stopPayers()
 		began := time.Now()
-		if w.live("live again") {
+		if w.awaitLive("live again") {
 			w.oracle.stats.SlowestHeal = time.Since(began)
 			payers.Wait()
 			w.checkServed()
-			w.settle(rand.New(rand.NewPCG(w.seed, 1)))
+			w.settlePayments(rand.New(rand.NewPCG(w.seed, 1)))
 		}
 	}
 
 	stopCallers()
 	payers.Wait()
 	callers.Wait()
-	if w.seed%2 == 0 && !w.oracle.failed() {
+	if w.seed%2 == 0 && !w.oracle.hasViolation() {
 		w.stopAll()
 	}
 
@@ -241,13 +241,13 @@ func (w *world) stopAll() {
 func (w *world) watch(ctx context.Context) {
 	for rig.Sleep(ctx, look) {
 		synctest.Wait()
-		w.oracle.watch(w.living())
+		w.oracle.checkProcesses(w.liveProcesses())
 	}
 }
 
-// live waits until one cluster has all the wanted nodes and serves every shard, and
+// awaitLive waits until one cluster has all the wanted nodes and serves every shard, and
 // reports a violation if that takes too long.
-func (w *world) live(what string) bool {
+func (w *world) awaitLive(what string) bool {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), liveWithin)
 	defer cancel()
@@ -256,14 +256,14 @@ func (w *world) live(what string) bool {
 		return false
 	}
 	w.note(fmt.Sprintf("%s after %v", what, time.Since(began).Round(time.Millisecond)))
-	return !w.oracle.failed()
+	return !w.oracle.hasViolation()
 }
 
 // checkServed calls every account through every node.
 func (w *world) checkServed() {
 	var wg sync.WaitGroup
-	for i, p := range w.living() {
-		if p.gone() {
+	for i, p := range w.liveProcesses() {
+		if p.isGone() {
 			continue
 		}
 		for _, id := range w.entities {

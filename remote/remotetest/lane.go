@@ -59,7 +59,7 @@ func (l *lane) Unanswered() time.Duration { return l.out.Unanswered() }
 func (l *lane) Connect() {
 	if l.begun.CompareAndSwap(false, true) && !l.node.start(l) {
 		l.close("the transport was stopped")
-		l.out.Close(l.why())
+		l.out.Close(l.closeReason())
 	}
 }
 
@@ -72,8 +72,8 @@ func (l *lane) close(reason string) {
 	}
 }
 
-// why returns why the lane was closed, or "" while close is still running.
-func (l *lane) why() string {
+// closeReason returns why the lane was closed, or "" while close is still running.
+func (l *lane) closeReason() string {
 	if r := l.reason.Load(); r != nil {
 		return *r
 	}
@@ -82,7 +82,7 @@ func (l *lane) why() string {
 
 // run connects the lane, again and again until it is closed.
 func (l *lane) run(ctx context.Context) {
-	defer func() { l.out.Close(l.why()) }()
+	defer func() { l.out.Close(l.closeReason()) }()
 	dialing, stop := context.WithCancel(ctx)
 	defer stop()
 	l.node.spawn(func() {
@@ -104,7 +104,7 @@ func (l *lane) run(ctx context.Context) {
 		case dialing.Err() != nil:
 			l.close("the transport was stopped")
 			return
-		case errors.Is(err, errRefused) && (l.once || !l.node.net.runs(l.to)):
+		case errors.Is(err, errRefused) && (l.once || !l.node.net.isRunning(l.to)):
 			l.close("connection refused: nothing listens at " + l.to.Addr)
 			return
 		case errors.Is(err, errRefused): // see Network.Refuse
@@ -163,10 +163,10 @@ func (l *lane) serve(ctx context.Context, to *Node) bool {
 	}
 
 	l.node.attach(c.wire)
-	l.node.spawn(c.keep)
+	l.node.spawn(c.monitor)
 	l.node.spawn(func() { c.receiveReplies(l.out) })
 	err := l.send(ctx, c)
-	switch l.node.condition() {
+	switch l.node.currentState() {
 	case running, created:
 		c.sever(false) // a regular end
 	case killed:
@@ -189,7 +189,7 @@ func (l *lane) serve(ctx context.Context, to *Node) bool {
 func (l *lane) send(ctx context.Context, c *laneConn) error {
 	var batch []remote.Outgoing
 	for {
-		ok, changed := l.node.net.sends(l.node)
+		ok, changed := l.node.net.canSend(l.node)
 		var wake <-chan struct{}
 		if ok {
 			batch = l.out.Take(batch[:0], 64<<10, time.Now())
@@ -233,7 +233,7 @@ func (c *laneConn) receiveReplies(out *remote.Outbox) {
 	for {
 		select {
 		case p := <-c.back:
-			if !c.arrive(c.b, c.a, p.at) {
+			if !c.awaitArrival(c.b, c.a, p.at) {
 				return
 			}
 			out.Complete([]remote.AskReply{p.ans})
@@ -268,7 +268,7 @@ func (n *Node) admitLane(c *laneConn, once bool) bool {
 		for {
 			select {
 			case p := <-c.out:
-				if !c.arrive(c.a, c.b, p.at) {
+				if !c.awaitArrival(c.a, c.b, p.at) {
 					return
 				}
 				n.receive(c, p.msg)

@@ -70,12 +70,12 @@ func (n *Network) Latency(d time.Duration) { n.change(func() { n.latency = d }) 
 
 // Drop loses messages and replies of lanes on this path with probability p.
 func (n *Network) Drop(from, to member.Node, p float64) {
-	n.fault(from, to, func(f *fault) { f.drop = p })
+	n.setFault(from, to, func(f *fault) { f.drop = p })
 }
 
 // Delay delays everything sent on this path by d.
 func (n *Network) Delay(from, to member.Node, d time.Duration) {
-	n.fault(from, to, func(f *fault) { f.delay = d })
+	n.setFault(from, to, func(f *fault) { f.delay = d })
 }
 
 // Cut blocks the path between two nodes in both directions.
@@ -86,18 +86,18 @@ func (n *Network) Cut(a, b member.Node) {
 
 // CutOneWay blocks the path from one node to the other.
 func (n *Network) CutOneWay(from, to member.Node) {
-	n.fault(from, to, func(f *fault) { f.cut = true })
+	n.setFault(from, to, func(f *fault) { f.cut = true })
 }
 
 // Refuse makes connections from one node to the other fail as if nothing listened there, as a
 // firewall or a stopped sidecar does. Established connections in that direction break.
 func (n *Network) Refuse(from, to member.Node) {
-	n.fault(from, to, func(f *fault) { f.refuse = true })
+	n.setFault(from, to, func(f *fault) { f.refuse = true })
 }
 
 // Mend ends a cut or the refusals on the path from one node to the other. Delay and loss remain.
 func (n *Network) Mend(from, to member.Node) {
-	n.fault(from, to, func(f *fault) { f.cut, f.refuse = false, false })
+	n.setFault(from, to, func(f *fault) { f.cut, f.refuse = false, false })
 }
 
 // Heal removes all faults of the paths. Killed and hung nodes remain so.
@@ -106,7 +106,7 @@ func (n *Network) Heal() { n.change(func() { clear(n.faults) }) }
 // Kill ends a node like SIGKILL ends a process: nothing that it does has any effect,
 // its address refuses connections, and its connections break.
 func (n *Network) Kill(node member.Node) {
-	t := n.at(node)
+	t := n.findNode(node)
 	if t == nil {
 		return
 	}
@@ -122,12 +122,12 @@ func (n *Network) Hang(node member.Node) { n.setHung(node, true) }
 func (n *Network) Resume(node member.Node) { n.setHung(node, false) }
 
 func (n *Network) setHung(node member.Node, hung bool) {
-	if t := n.at(node); t != nil {
+	if t := n.findNode(node); t != nil {
 		n.change(func() { t.hung = hung })
 	}
 }
 
-func (n *Network) at(node member.Node) *Node {
+func (n *Network) findNode(node member.Node) *Node {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if t := n.nodes[node.Addr]; t != nil && t.self.ID == node.ID {
@@ -136,15 +136,15 @@ func (n *Network) at(node member.Node) *Node {
 	return nil
 }
 
-// runs reports whether a node's process has not ended.
-func (n *Network) runs(node member.Node) bool {
-	t := n.at(node)
+// isRunning reports whether a node's process has not ended.
+func (n *Network) isRunning(node member.Node) bool {
+	t := n.findNode(node)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return t != nil && t.alive()
 }
 
-func (n *Network) fault(from, to member.Node, set func(*fault)) {
+func (n *Network) setFault(from, to member.Node, set func(*fault)) {
 	n.change(func() {
 		f := n.faults[path{from.Addr, to.Addr}]
 		set(&f)
@@ -168,17 +168,17 @@ func (n *Network) isKilled(node *Node) bool {
 	return node.state == killed
 }
 
-// delivers reports whether data sent from one node reaches the other now. The channel
+// canDeliver reports whether data sent from one node reaches the other now. The channel
 // closes when that may have changed.
-func (n *Network) delivers(from, to *Node) (bool, <-chan struct{}) {
+func (n *Network) canDeliver(from, to *Node) (bool, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return !n.faults[path{from.self.Addr, to.self.Addr}].cut && !to.hung && to.alive(), n.changed
 }
 
-// sends reports whether a node can send anything. The channel closes when that may have
+// canSend reports whether a node can send anything. The channel closes when that may have
 // changed.
-func (n *Network) sends(from *Node) (bool, <-chan struct{}) {
+func (n *Network) canSend(from *Node) (bool, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return !from.hung && from.alive(), n.changed
@@ -220,7 +220,7 @@ func (n *Network) dial(ctx context.Context, h hello) (*Node, error) {
 	}
 
 	for {
-		to, changed, err := n.answer(h)
+		to, changed, err := n.dialResult(h)
 		if to != nil || err != nil {
 			return to, err
 		}
@@ -232,9 +232,9 @@ func (n *Network) dial(ctx context.Context, h hello) (*Node, error) {
 	}
 }
 
-// answer returns the present result of a connection attempt. If both node and error are
+// dialResult returns the present result of a connection attempt. If both node and error are
 // nil, there is no answer yet.
-func (n *Network) answer(h hello) (*Node, <-chan struct{}, error) {
+func (n *Network) dialResult(h hello) (*Node, <-chan struct{}, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.faults[path{h.from.self.Addr, h.addr}].refuse {

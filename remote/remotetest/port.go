@@ -99,7 +99,7 @@ func (n *Node) connect(w *wire, l *listener, purpose string) (net.Conn, error) {
 	there, back := newHalf(w, from, n), newHalf(w, n, from)
 	ours := &stream{wire: w, in: there, out: back, local: addr(n.self.Addr), remote: addr(from.self.Addr)}
 	theirs := &stream{wire: w, in: back, out: there, local: addr(from.self.Addr), remote: addr(n.self.Addr)}
-	if !n.spawn(w.keep) {
+	if !n.spawn(w.monitor) {
 		return nil, &remote.RefusedError{Refusal: remote.RefusedClosing, Text: n.self.String() + " is shutting down"}
 	}
 

@@ -107,9 +107,9 @@ func (h *half) wait(changed, network <-chan struct{}, until time.Time) {
 	}
 }
 
-func passed(d time.Time) bool { return !d.IsZero() && !time.Now().Before(d) }
+func hasExpired(d time.Time) bool { return !d.IsZero() && !time.Now().Before(d) }
 
-func (h *half) broken() bool {
+func (h *half) isBroken() bool {
 	select {
 	case <-h.wire.broken:
 		return true
@@ -120,14 +120,14 @@ func (h *half) broken() bool {
 
 func (h *half) read(p []byte) (int, error) {
 	for {
-		open, network := h.wire.net.delivers(h.from, h.to)
+		open, network := h.wire.net.canDeliver(h.from, h.to)
 		h.mu.Lock()
 		until, changed := h.rd, h.changed
 		switch {
 		case h.gone:
 			h.mu.Unlock()
 			return 0, net.ErrClosed
-		case passed(h.rd):
+		case hasExpired(h.rd):
 			h.mu.Unlock()
 			return 0, os.ErrDeadlineExceeded
 		case len(p) == 0:
@@ -145,7 +145,7 @@ func (h *half) read(p []byte) (int, error) {
 		case open && h.eof && len(h.chunks) == 0:
 			h.mu.Unlock()
 			return 0, io.EOF
-		case h.broken():
+		case h.isBroken():
 			h.mu.Unlock()
 			return 0, syscall.ECONNRESET
 		case len(h.chunks) > 0 && (until.IsZero() || h.chunks[0].at.Before(until)) && h.chunks[0].at.After(time.Now()):
@@ -166,10 +166,10 @@ func (h *half) write(p []byte) (int, error) {
 		case h.eof:
 			h.mu.Unlock()
 			return written, net.ErrClosed
-		case h.gone || h.broken() || dead:
+		case h.gone || h.isBroken() || dead:
 			h.mu.Unlock()
 			return written, syscall.EPIPE
-		case passed(h.wd):
+		case hasExpired(h.wd):
 			h.mu.Unlock()
 			return written, os.ErrDeadlineExceeded
 		}

@@ -34,14 +34,14 @@ func (w *wire) sever(lost bool) {
 		w.a.detach(w)
 		w.b.detach(w)
 		if lost && !w.foreign {
-			w.a.lost(w.b.self)
-			w.b.lost(w.a.self)
+			w.a.reportLost(w.b.self)
+			w.b.reportLost(w.a.self)
 		}
 	})
 }
 
-// keep breaks the connection when one end dies or the path stays cut.
-func (w *wire) keep() {
+// monitor breaks the connection when one end dies or the path stays cut.
+func (w *wire) monitor() {
 	var cut *time.Timer
 	var expired <-chan time.Time
 	for {
@@ -82,9 +82,9 @@ func (w *wire) keep() {
 	}
 }
 
-// arrive waits until data sent from one end reaches the other. It returns false when
+// awaitArrival waits until data sent from one end reaches the other. It returns false when
 // the connection broke.
-func (w *wire) arrive(from, to *Node, at time.Time) bool {
+func (w *wire) awaitArrival(from, to *Node, at time.Time) bool {
 	if d := time.Until(at); d > 0 {
 		t := time.NewTimer(d)
 		defer t.Stop()
@@ -96,7 +96,7 @@ func (w *wire) arrive(from, to *Node, at time.Time) bool {
 	}
 
 	for {
-		ok, changed := w.net.delivers(from, to)
+		ok, changed := w.net.canDeliver(from, to)
 		if ok {
 			select {
 			case <-w.broken:

@@ -150,10 +150,10 @@ func Parse(expression string) (Partition, error) {
 			n := parseName(strings.TrimSpace(text))
 			switch {
 			case n.text == "" && n.kind != zoneName && n.kind != restName:
-				wrong.add("side %d has an empty name in %q: put a zone or a member between commas", i+1, short(part))
+				wrong.add("side %d has an empty name in %q: put a zone or a member between commas", i+1, truncate(part))
 				continue
 			case n.kind == anyName && (strings.HasPrefix(n.text, "dead:") || strings.HasPrefix(n.text, "gone:")):
-				wrong.add("%q is not the first name of its side, but dead: and gone: mean a whole one: put a bar before it", short(n.text))
+				wrong.add("%q is not the first name of its side, but dead: and gone: mean a whole one: put a bar before it", truncate(n.text))
 				continue
 			case n.kind == restName:
 				rest++
@@ -189,7 +189,7 @@ func compareAddress(a, b sbr.Member) int {
 // shown is how many items a sentence lists. It gives the number of the remaining ones.
 const shown = 12
 
-func listed(all []string) string {
+func formatList(all []string) string {
 	text := strings.Join(all[:min(len(all), shown)], ", ")
 	if n := len(all); n > shown {
 		text += fmt.Sprintf(" and %d more", n-shown)
@@ -197,8 +197,8 @@ func listed(all []string) string {
 	return text
 }
 
-// short shortens input that an error repeats.
-func short(s string) string {
+// truncate shortens input that an error repeats.
+func truncate(s string) string {
 	const most = 80
 	if len(s) <= most {
 		return s
@@ -234,9 +234,9 @@ type placed struct {
 	members   []sbr.Member
 }
 
-// place looks up the names. Every member is on exactly one side, except those that are
+// assignSides looks up the names. Every member is on exactly one side, except those that are
 // already down, which are on none.
-func (p Partition) place(members []sbr.Member) ([]placed, error) {
+func (p Partition) assignSides(members []sbr.Member) ([]placed, error) {
 	r := newDirectory(members)
 	var wrong problems
 	type spot struct {
@@ -262,7 +262,7 @@ func (p Partition) place(members []sbr.Member) ([]placed, error) {
 				have, ok := where[m.ID]
 				switch {
 				case ok && have.kind == kind && have.side != i:
-					wrong.add("member %s is on side %d by %q and on side %d by %q: name it on one", m, have.side+1, short(have.by.String()), i+1, short(n.String()))
+					wrong.add("member %s is on side %d by %q and on side %d by %q: name it on one", m, have.side+1, truncate(have.by.String()), i+1, truncate(n.String()))
 				case !ok || kind > have.kind:
 					where[m.ID] = spot{i, n, kind}
 				}
@@ -289,14 +289,14 @@ func (p Partition) place(members []sbr.Member) ([]placed, error) {
 		return nil, wrong.err() // further problems may only follow from these
 	}
 	if len(left) > 0 {
-		wrong.add("%s not on any side: name them, or put * on the side of all other members", are(left))
+		wrong.add("%s not on any side: name them, or put * on the side of all other members", listWithVerb(left))
 	}
 
 	living := false
 	for i, s := range p.sides {
 		out[i].name, out[i].condition = s.String(), s.condition
 		if len(out[i].members) == 0 {
-			wrong.add("side %d (%s) has no members: remove it, or name members that are on no other side", i+1, short(s.String()))
+			wrong.add("side %d (%s) has no members: remove it, or name members that are on no other side", i+1, truncate(s.String()))
 		}
 		living = living || s.condition == Alive
 	}
@@ -307,11 +307,11 @@ func (p Partition) place(members []sbr.Member) ([]placed, error) {
 	return out, wrong.err()
 }
 
-func are(list []string) string {
+func listWithVerb(list []string) string {
 	if len(list) == 1 {
 		return list[0] + " is"
 	}
-	return listed(list) + " are"
+	return formatList(list) + " are"
 }
 
 func describeMember(m sbr.Member) string {
@@ -351,7 +351,7 @@ type meaning struct {
 // must be exactly one meaning.
 func (r *directory) find(n name) (who []sbr.Member, kind nameKind, wrong string) {
 	for _, look := range []func([]sbr.Member, name) []meaning{wholeNames, partialNames} {
-		switch found := distinct(look(r.present, n)); {
+		switch found := distinctMeanings(look(r.present, n)); {
 		case len(found) == 1:
 			return found[0].members, found[0].kind, ""
 		case len(found) > 1:
@@ -359,20 +359,20 @@ func (r *directory) find(n name) (who []sbr.Member, kind nameKind, wrong string)
 			for _, m := range found {
 				all = append(all, m.what)
 			}
-			return nil, 0, fmt.Sprintf("%q may mean %s: write more of it, or zone: or member: before it", short(n.String()), listed(all))
+			return nil, 0, fmt.Sprintf("%q may mean %s: write more of it, or zone: or member: before it", truncate(n.String()), formatList(all))
 		}
 	}
 
 	for _, look := range []func([]sbr.Member, name) []meaning{wholeNames, partialNames} {
 		if found := look(r.down, n); len(found) > 0 {
-			return nil, 0, fmt.Sprintf("%q is %s, which is already down and not on any side: leave it out", short(n.String()), found[0].what)
+			return nil, 0, fmt.Sprintf("%q is %s, which is already down and not on any side: leave it out", truncate(n.String()), found[0].what)
 		}
 	}
-	return nil, 0, fmt.Sprintf("%q is neither a member nor a zone; there are %s", short(n.String()), r.everything())
+	return nil, 0, fmt.Sprintf("%q is neither a member nor a zone; there are %s", truncate(n.String()), r.describeNames())
 }
 
-// everything lists all names that exist.
-func (r *directory) everything() string {
+// describeNames lists all names that exist.
+func (r *directory) describeNames() string {
 	var zones, members []string
 	for _, m := range r.present {
 		if m.Zone != "" && !slices.Contains(zones, m.Zone) {
@@ -381,9 +381,9 @@ func (r *directory) everything() string {
 		members = append(members, m.String())
 	}
 	slices.Sort(zones)
-	text := "members " + listed(members)
+	text := "members " + formatList(members)
 	if len(zones) > 0 {
-		text = "zones " + listed(zones) + " and " + text
+		text = "zones " + formatList(zones) + " and " + text
 	}
 	return text
 }
@@ -440,9 +440,9 @@ func appendZone(to []meaning, zone string, members []sbr.Member) []meaning {
 	return append(to, meaning{zoneName, what, members})
 }
 
-// distinct removes meanings with the same members. For a zone and its only member it
+// distinctMeanings removes meanings with the same members. For a zone and its only member it
 // keeps the member.
-func distinct(all []meaning) (out []meaning) {
+func distinctMeanings(all []meaning) (out []meaning) {
 	for _, m := range all {
 		same := func(have meaning) bool {
 			return slices.EqualFunc(have.members, m.members, func(a, b sbr.Member) bool { return a.ID == b.ID })

@@ -162,7 +162,7 @@ func Simulate(s sbr.Strategy, c Cluster, p Partition) (Simulation, error) {
 		return Simulation{}, err
 	}
 
-	sides, err := p.place(c.Members)
+	sides, err := p.assignSides(c.Members)
 	if err != nil {
 		return Simulation{}, err
 	}
@@ -268,16 +268,16 @@ func ids(members []sbr.Member) []member.NodeID {
 // conclude sets the fates, the events and the conclusion.
 func (s *Simulation) conclude(c Cluster) error {
 	var contenders []*Outcome
-	var on *Outcome
+	var survivor *Outcome
 	for i := range s.Outcomes {
 		o := &s.Outcomes[i]
 		o.Fate = Stops
 		switch o.Judgement.Verdict {
 		case sbr.Continue:
-			if on != nil {
+			if survivor != nil {
 				return errMoreThanOne
 			}
-			o.Fate, on = GoesOn, o
+			o.Fate, survivor = GoesOn, o
 		case sbr.MayForce:
 			o.Fate = Contends
 			contenders = append(contenders, o)
@@ -285,10 +285,10 @@ func (s *Simulation) conclude(c Cluster) error {
 		}
 	}
 
-	if (on != nil && len(contenders) > 0) || (!c.Store && len(contenders) > 1) {
+	if (survivor != nil && len(contenders) > 0) || (!c.Store && len(contenders) > 1) {
 		return errMoreThanOne
 	}
-	if on != nil || len(contenders) > 0 {
+	if survivor != nil || len(contenders) > 0 {
 		s.Survivors = 1
 	}
 
@@ -296,15 +296,15 @@ func (s *Simulation) conclude(c Cluster) error {
 		s.Outcomes[i].Events = s.events(c, &s.Outcomes[i])
 	}
 	switch {
-	case on != nil && on.Judgement.Reason.Rule == sbr.RuleReachable:
+	case survivor != nil && survivor.Judgement.Reason.Rule == sbr.RuleReachable:
 		s.Conclusion = "all members reach each other: nothing happens"
-	case on != nil:
-		s.Conclusion = fmt.Sprintf("%s keeps running with %d of %d voters", on.Name, on.Voters, s.Voters)
+	case survivor != nil:
+		s.Conclusion = fmt.Sprintf("%s keeps running with %d of %d voters", survivor.Name, survivor.Voters, s.Voters)
 		if len(s.Outcomes) > 1 {
 			s.Conclusion += "; all others stop, and are replaced if the partition lasts"
 		}
 	case len(contenders) > 0:
-		s.Conclusion = contention(contenders, c.Store)
+		s.Conclusion = describeContention(contenders, c.Store)
 	default:
 		s.Conclusion = "no side keeps running: all nodes stop, and their replacements form a new cluster when the old voters are proved dead"
 		if c.Timing.Patience > 0 {
@@ -314,7 +314,7 @@ func (s *Simulation) conclude(c Cluster) error {
 	return nil
 }
 
-func contention(contenders []*Outcome, store bool) string {
+func describeContention(contenders []*Outcome, store bool) string {
 	if len(contenders) == 1 {
 		how := "claims the next generation and keeps running"
 		if !store {

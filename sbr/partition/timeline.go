@@ -11,17 +11,17 @@ import (
 
 // events returns what happens to a side, and when.
 func (s *Simulation) events(c Cluster, o *Outcome) []Event {
-	l := timeline{Simulation: s, cluster: c, side: o, here: set(o.Members), dead: set(s.Dead)}
+	l := timeline{Simulation: s, cluster: c, side: o, here: idSet(o.Members), dead: idSet(s.Dead)}
 	switch {
 	case o.Judgement.Reason.Rule == sbr.RuleReachable:
 	case o.Fate == GoesOn:
-		l.survives()
+		l.addSurvival()
 	case o.Fate == Contends:
-		l.contends()
+		l.addContention()
 	case o.Quorum:
-		l.toldToStop()
+		l.addStrategyStop()
 	default:
-		l.stops()
+		l.addStop()
 	}
 	slices.SortStableFunc(l.events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 	return l.events
@@ -37,7 +37,7 @@ type timeline struct {
 	here, dead map[member.NodeID]bool
 }
 
-func set(members []sbr.Member) map[member.NodeID]bool {
+func idSet(members []sbr.Member) map[member.NodeID]bool {
 	out := make(map[member.NodeID]bool, len(members))
 	for _, m := range members {
 		out[m.ID] = true
@@ -47,24 +47,24 @@ func set(members []sbr.Member) map[member.NodeID]bool {
 
 func (l *timeline) add(e Event) { l.events = append(l.events, e) }
 
-// later adds an event unless its time is unknown.
-func (l *timeline) later(e Event) {
+// addIfTimed adds an event unless its time is unknown.
+func (l *timeline) addIfTimed(e Event) {
 	if e.At > 0 {
 		l.add(e)
 	}
 }
 
-func members(n int) string {
+func formatMemberCount(n int) string {
 	if n == 1 {
 		return "1 member"
 	}
 	return fmt.Sprintf("%d members", n)
 }
 
-func (l *timeline) survives() {
+func (l *timeline) addSurvival() {
 	t := l.cluster.Timing
 	if lead := l.cluster.Leader; lead != "" && !l.here[lead] {
-		l.later(Event{t.Election, fmt.Sprintf("elects a leader in place of %s, usually sooner", lead)})
+		l.addIfTimed(Event{t.Election, fmt.Sprintf("elects a leader in place of %s, usually sooner", lead)})
 	}
 	dead, silent := len(l.Dead), 0
 	for _, id := range l.side.Judgement.Down {
@@ -74,15 +74,15 @@ func (l *timeline) survives() {
 	}
 
 	if dead > 0 {
-		l.add(Event{0, fmt.Sprintf("downs %s proved dead, and takes the shards over", members(dead))})
+		l.add(Event{0, fmt.Sprintf("downs %s proved dead, and takes the shards over", formatMemberCount(dead))})
 	}
 	if silent > 0 {
-		l.later(Event{t.ShardsMove, fmt.Sprintf("takes over the shards of %s elsewhere; nodes that reconnect in time keep their shards", members(silent))})
-		l.later(Event{t.Downed, fmt.Sprintf("downs %s elsewhere; nodes that reconnect in time stay", members(silent))})
+		l.addIfTimed(Event{t.ShardsMove, fmt.Sprintf("takes over the shards of %s elsewhere; nodes that reconnect in time keep their shards", formatMemberCount(silent))})
+		l.addIfTimed(Event{t.Downed, fmt.Sprintf("downs %s elsewhere; nodes that reconnect in time stay", formatMemberCount(silent))})
 	}
 }
 
-func (l *timeline) contends() {
+func (l *timeline) addContention() {
 	t, j := l.cluster.Timing, l.side.Judgement
 	what := "claims the next generation"
 	if !l.cluster.Store {
@@ -101,12 +101,12 @@ func (l *timeline) contends() {
 	case l.side.AfterLease:
 		at += t.Lease
 		what += ", whose lease no leader has renewed"
-	case l.contested():
+	case l.isContested():
 		at += t.SessionEnds // until then a leader may confirm sessions on this side
 	}
 
 	if at >= t.SessionEnds {
-		l.later(Event{t.SessionEnds, "its sessions expire: commands are refused"})
+		l.addIfTimed(Event{t.SessionEnds, "its sessions expire: commands are refused"})
 	}
 	l.add(Event{at, what + lossy})
 	if j.Lossy && t.ShardsMove > 0 {
@@ -114,8 +114,8 @@ func (l *timeline) contends() {
 	}
 }
 
-// contested reports whether voters on other sides may be alive.
-func (l *timeline) contested() bool {
+// isContested reports whether voters on other sides may be alive.
+func (l *timeline) isContested() bool {
 	for _, v := range l.cluster.Voters {
 		if !l.here[v] && !l.dead[v] {
 			return true
@@ -124,21 +124,21 @@ func (l *timeline) contested() bool {
 	return false
 }
 
-// toldToStop is for a side that the strategy stops although it has the quorum.
-func (l *timeline) toldToStop() {
+// addStrategyStop is for a side that the strategy stops although it has the quorum.
+func (l *timeline) addStrategyStop() {
 	what := "the strategy stops this side although it has the quorum: its nodes stop with exit code 18"
 	if l.side.Judgement.Abdicate {
 		what += ", and it gives up its generation in the store"
 	}
-	l.later(Event{l.cluster.Timing.Downed, what})
+	l.addIfTimed(Event{l.cluster.Timing.Downed, what})
 }
 
-func (l *timeline) stops() {
+func (l *timeline) addStop() {
 	t := l.cluster.Timing
-	l.later(Event{t.SessionEnds, "its sessions expire: commands are refused, and /ready answers 503"})
+	l.addIfTimed(Event{t.SessionEnds, "its sessions expire: commands are refused, and /ready answers 503"})
 	const exit = "stop with exit code 11"
-	if !l.hopeless() || t.Hopeless == 0 {
-		l.later(Event{t.GiveUp, "its nodes " + exit + " and are replaced, unless they reconnect in time"})
+	if !l.isHopeless() || t.Hopeless == 0 {
+		l.addIfTimed(Event{t.GiveUp, "its nodes " + exit + " and are replaced, unless they reconnect in time"})
 		return
 	}
 	n := l.side.Voters
@@ -150,8 +150,8 @@ func (l *timeline) stops() {
 	}
 }
 
-// hopeless reports whether proofs of death alone show that no quorum is left.
-func (l *timeline) hopeless() bool {
+// isHopeless reports whether proofs of death alone show that no quorum is left.
+func (l *timeline) isHopeless() bool {
 	alive := 0
 	for _, v := range l.cluster.Voters {
 		if !l.dead[v] {

@@ -60,7 +60,7 @@ func (d *Discovery) Discover(ctx context.Context) ([]discovery.Target, error) {
 	var missing string
 	var errs []error
 	for i, s := range d.sources {
-		targets, gaps, err := d.try(ctx, s, len(d.sources)-i)
+		targets, gaps, err := d.querySource(ctx, s, len(d.sources)-i)
 		if err == nil && len(targets) > 0 && gaps.Missing == "" && !lookup.WantsAllSources(ctx) {
 			lookup.ReportGaps(ctx, gaps)
 			return targets, nil
@@ -94,9 +94,9 @@ func addTargets(list, targets []discovery.Target) []discovery.Target {
 	return list
 }
 
-// try calls a source with its share of the remaining time. left is the number of
+// querySource calls a source with its share of the remaining time. left is the number of
 // remaining sources, including s.
-func (d *Discovery) try(ctx context.Context, s discovery.Discovery, left int) ([]discovery.Target, lookup.Gaps, error) {
+func (d *Discovery) querySource(ctx context.Context, s discovery.Discovery, left int) ([]discovery.Target, lookup.Gaps, error) {
 	share := d.each
 	if deadline, ok := ctx.Deadline(); ok {
 		share = time.Until(deadline) / time.Duration(left)

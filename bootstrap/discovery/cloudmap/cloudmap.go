@@ -118,7 +118,7 @@ func (d *Discovery) query(ctx context.Context) ([]discovery.Target, error) {
 		HealthStatus: types.HealthStatusFilterHealthyOrElseAll, MaxResults: aws.Int32(maxInstances),
 	})
 	if err != nil {
-		return nil, explain(err)
+		return nil, withRemedy(err)
 	}
 	var targets []discovery.Target
 	for _, i := range out.Instances {
@@ -147,8 +147,8 @@ func (d *Discovery) target(attributes map[string]string) (discovery.Target, bool
 	return discovery.Target{Host: ip.String(), IP: ip.Unmap(), Port: port}, true
 }
 
-// explain adds a remedy to a known error.
-func explain(err error) error {
+// withRemedy adds a remedy to a known error.
+func withRemedy(err error) error {
 	const action = "servicediscovery:DiscoverInstances"
 	if _, ok := errors.AsType[*types.NamespaceNotFound](err); ok {
 		return fmt.Errorf("%s: %w (there is no such namespace in this region)", action, err)

@@ -125,7 +125,7 @@ func (d *Discovery) checkListed(targets int) error {
 
 func (d *Discovery) query(ctx context.Context) ([]discovery.Target, error) {
 	if !d.cfg.SRV {
-		ips, err := d.addresses(ctx, d.cfg.Query)
+		ips, err := d.lookupAddresses(ctx, d.cfg.Query)
 		targets := make([]discovery.Target, 0, len(ips))
 		for _, ip := range ips {
 			targets = append(targets, discovery.Target{Host: ip.String(), IP: ip, Port: d.cfg.Port})
@@ -134,7 +134,7 @@ func (d *Discovery) query(ctx context.Context) ([]discovery.Target, error) {
 	}
 
 	_, records, err := d.cfg.Resolver.LookupSRV(ctx, "", "", d.cfg.Query)
-	if err != nil && !absent(err) {
+	if err != nil && !isNotFound(err) {
 		return nil, err
 	}
 	if len(records) > maxHosts {
@@ -144,7 +144,7 @@ func (d *Discovery) query(ctx context.Context) ([]discovery.Target, error) {
 	var targets []discovery.Target
 	for _, r := range records {
 		host := strings.TrimSuffix(r.Target, ".")
-		ips, err := d.addresses(ctx, host)
+		ips, err := d.lookupAddresses(ctx, host)
 		if err != nil {
 			return nil, fmt.Errorf("target %q: %w", host, err)
 		}
@@ -158,11 +158,11 @@ func (d *Discovery) query(ctx context.Context) ([]discovery.Target, error) {
 	return targets, nil
 }
 
-// addresses returns the addresses of a name, none if it does not exist.
-func (d *Discovery) addresses(ctx context.Context, name string) ([]netip.Addr, error) {
+// lookupAddresses returns the addresses of a name, none if it does not exist.
+func (d *Discovery) lookupAddresses(ctx context.Context, name string) ([]netip.Addr, error) {
 	ips, err := d.cfg.Resolver.LookupNetIP(ctx, "ip", name)
 	if err != nil {
-		if absent(err) {
+		if isNotFound(err) {
 			return nil, nil
 		}
 		return nil, err
@@ -175,8 +175,8 @@ func (d *Discovery) addresses(ctx context.Context, name string) ([]netip.Addr, e
 	return slices.Compact(out), nil
 }
 
-// absent reports whether an error means that there is no such name or record.
-func absent(err error) bool {
+// isNotFound reports whether an error means that there is no such name or record.
+func isNotFound(err error) bool {
 	d, ok := errors.AsType[*net.DNSError](err)
 	return ok && d.IsNotFound
 }

@@ -22,10 +22,10 @@ func openECS(ctx context.Context, logger *slog.Logger, name string, p *parameter
 		Cluster: cluster, Services: strings.Split(services, ","), Tags: p.pairs("tag"), Container: p.text("container"), IPv6: p.flag("ipv6"),
 		Port: p.number("port"), PollingInterval: p.pollingInterval(), Region: p.text("region"), Logger: logger,
 	}
-	if err := p.done(); err != nil {
+	if err := p.validate(); err != nil {
 		return nil, err
 	}
-	return opened(ecs.New(ctx, cfg))
+	return asDiscovery(ecs.New(ctx, cfg))
 }
 
 func openCloudMap(ctx context.Context, name string, p *parameters) (discovery.Discovery, error) {
@@ -37,8 +37,8 @@ func openCloudMap(ctx context.Context, name string, p *parameters) (discovery.Di
 		Namespace: namespace, Service: service, Attributes: p.pairs("attribute"), IPv6: p.flag("ipv6"),
 		Port: p.number("port"), PollingInterval: p.pollingInterval(), Region: p.text("region"),
 	}
-	if err := p.done(); err != nil {
+	if err := p.validate(); err != nil {
 		return nil, err
 	}
-	return opened(cloudmap.New(ctx, cfg))
+	return asDiscovery(cloudmap.New(ctx, cfg))
 }

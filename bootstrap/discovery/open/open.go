@@ -56,7 +56,7 @@ func Open(ctx context.Context, logger *slog.Logger, texts ...string) (discovery.
 	sources := make([]discovery.Discovery, 0, len(texts))
 	var errs []error
 	for _, text := range texts {
-		d, err := one(ctx, logger, text)
+		d, err := openSource(ctx, logger, text)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%q: %w", text, err))
 		}
@@ -72,20 +72,20 @@ func Open(ctx context.Context, logger *slog.Logger, texts ...string) (discovery.
 	return aggregate.New(0, sources...)
 }
 
-func one(ctx context.Context, logger *slog.Logger, text string) (discovery.Discovery, error) {
+func openSource(ctx context.Context, logger *slog.Logger, text string) (discovery.Discovery, error) {
 	scheme, rest, ok := strings.Cut(text, ":")
 	if !ok {
 		return nil, fmt.Errorf("%w: it must have one of %s in front", ErrText, schemes)
 	}
 	switch scheme {
 	case "static":
-		return opened(static.Parse(strings.Split(rest, ",")...))
+		return asDiscovery(static.Parse(strings.Split(rest, ",")...))
 	case "file":
-		return opened(file.New(rest))
+		return asDiscovery(file.New(rest))
 	}
 
 	name, query, _ := strings.Cut(rest, "?")
-	p, err := parse(query)
+	p, err := parseParameters(query)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrText, err)
 	}
@@ -93,10 +93,10 @@ func one(ctx context.Context, logger *slog.Logger, text string) (discovery.Disco
 	switch scheme {
 	case "dns", "srv":
 		cfg := dns.Config{Query: name, SRV: scheme == "srv", Port: p.number("port"), PollingInterval: p.pollingInterval(), Logger: logger}
-		if err := p.done(); err != nil {
+		if err := p.validate(); err != nil {
 			return nil, err
 		}
-		return opened(dns.New(cfg))
+		return asDiscovery(dns.New(cfg))
 	case "ecs":
 		return openECS(ctx, logger, name, p)
 	case "cloudmap":
@@ -106,17 +106,17 @@ func one(ctx context.Context, logger *slog.Logger, text string) (discovery.Disco
 			Selector: name, Namespace: p.text("namespace"), Port: p.text("port"), IPv6: p.flag("ipv6"),
 			PollingInterval: p.pollingInterval(), Logger: logger,
 		}
-		if err := p.done(); err != nil {
+		if err := p.validate(); err != nil {
 			return nil, err
 		}
-		return opened(kubernetes.New(cfg))
+		return asDiscovery(kubernetes.New(cfg))
 	}
 	return nil, fmt.Errorf("%w: it starts with %.20q and must have one of %s in front", ErrText, scheme, schemes)
 }
 
-// opened converts d to a Discovery. On error it returns a nil interface rather
+// asDiscovery converts d to a Discovery. On error it returns a nil interface rather
 // than a typed nil.
-func opened[D discovery.Discovery](d D, err error) (discovery.Discovery, error) {
+func asDiscovery[D discovery.Discovery](d D, err error) (discovery.Discovery, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ type parameters struct {
 	errs   []error
 }
 
-func parse(query string) (*parameters, error) {
+func parseParameters(query string) (*parameters, error) {
 	values, err := url.ParseQuery(query)
 	return &parameters{values: values}, err
 }
@@ -144,7 +144,7 @@ func (p *parameters) all(name string) []string {
 func (p *parameters) text(name string) string {
 	v := p.all(name)
 	if len(v) > 1 {
-		p.bad("%s is given %d times", name, len(v))
+		p.addError("%s is given %d times", name, len(v))
 	}
 	if len(v) == 0 {
 		return ""
@@ -152,7 +152,7 @@ func (p *parameters) text(name string) string {
 	return v[0]
 }
 
-func (p *parameters) bad(format string, args ...any) {
+func (p *parameters) addError(format string, args ...any) {
 	p.errs = append(p.errs, fmt.Errorf("%w: "+format, append([]any{ErrText}, args...)...))
 }
 
@@ -160,7 +160,7 @@ func (p *parameters) number(name string) int {
 	text := p.text(name)
 	n, err := strconv.Atoi(text)
 	if err != nil && text != "" {
-		p.bad("%s=%s is not a number", name, text)
+		p.addError("%s=%s is not a number", name, text)
 	}
 	return n
 }
@@ -170,7 +170,7 @@ func (p *parameters) pollingInterval() time.Duration {
 	text := p.text(name)
 	d, err := time.ParseDuration(text)
 	if err != nil && text != "" {
-		p.bad("%s=%s is not a duration such as 5s", name, text)
+		p.addError("%s=%s is not a duration such as 5s", name, text)
 	}
 	return d
 }
@@ -178,7 +178,7 @@ func (p *parameters) pollingInterval() time.Duration {
 func (p *parameters) flag(name string) bool {
 	text := p.text(name)
 	if text != "" && text != "true" && text != "false" {
-		p.bad("%s=%s is neither true nor false", name, text)
+		p.addError("%s=%s is neither true nor false", name, text)
 	}
 	return text == "true"
 }
@@ -188,7 +188,7 @@ func (p *parameters) pairs(name string) map[string]string {
 	for _, text := range p.all(name) {
 		k, v, ok := strings.Cut(text, "=")
 		if !ok || k == "" {
-			p.bad("%s=%s must be %s=name=value", name, text, name)
+			p.addError("%s=%s must be %s=name=value", name, text, name)
 			continue
 		}
 		if out == nil {
@@ -199,10 +199,10 @@ func (p *parameters) pairs(name string) map[string]string {
 	return out
 }
 
-// done returns all errors, also for parameters that were not read.
-func (p *parameters) done() error {
+// validate returns all errors, also for parameters that were not read.
+func (p *parameters) validate() error {
 	for _, name := range slices.Sorted(maps.Keys(p.values)) {
-		p.bad("there is no parameter %q", name)
+		p.addError("there is no parameter %q", name)
 	}
 	return errors.Join(p.errs...)
 }

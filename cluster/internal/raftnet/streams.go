@@ -137,8 +137,8 @@ func NewSwitch(network Network) *Switch {
 // Close stops listening, which makes Run return.
 func (s *Switch) Close() error { return s.listener.Close() }
 
-// next returns the listener for the next server. The previous listener gets no more streams.
-func (s *Switch) next(generation uint64) net.Listener {
+// replaceListener returns the listener for the next server. The previous listener gets no more streams.
+func (s *Switch) replaceListener(generation uint64) net.Listener {
 	l := &streamListener{generation: generation, addr: s.listener.Addr(), conns: make(chan net.Conn), closed: make(chan struct{})}
 	s.current.Store(l)
 	return l

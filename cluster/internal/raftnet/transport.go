@@ -60,7 +60,7 @@ type Transport struct {
 //
 // It calls received for each RPC, and appended after each AppendEntries of a leader that the server may follow.
 func (s *Switch) NewTransport(ctx context.Context, generation uint64, appended func(), received func(member.NodeID), log *slog.Logger) *Transport {
-	layer := streamLayer{s.next(generation), s.network, ctx, generation, &connections{}}
+	layer := streamLayer{s.replaceListener(generation), s.network, ctx, generation, &connections{}}
 	return &Transport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: layer, MaxPool: 3, Timeout: Timeout, Logger: raftLogger(log),
@@ -133,11 +133,11 @@ func (t *Transport) recordContact(rpc raft.RPC) {
 	defer t.appended()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.hear(req.Term)
+	t.recordLeader(req.Term)
 }
 
-// hear records that the leader of a term is active. The caller holds the lock.
-func (t *Transport) hear(term uint64) {
+// recordLeader records that the leader of a term is active. The caller holds the lock.
+func (t *Transport) recordLeader(term uint64) {
 	t.heard[term] = t.now()
 	for len(t.heard) > 16 { // delete the lowest terms
 		oldest := term
@@ -157,7 +157,7 @@ func (t *Transport) Confirm(term uint64, grant func()) bool {
 	if t.ended || t.server.Load().CurrentTerm() != term {
 		return false
 	}
-	t.hear(term)
+	t.recordLeader(term)
 	grant()
 	return true
 }

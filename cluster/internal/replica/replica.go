@@ -74,7 +74,7 @@ func (r *Replica) Begin(generation uint64) {
 	r.table, r.tail, r.tailPrev = table.New(), nil, 0
 	r.times.reset(0, time.Now())
 	r.leader.Store(&Leader{})
-	r.publish(false)
+	r.publishView(false)
 	r.broadcast()
 }
 
@@ -113,7 +113,7 @@ func (r *Replica) publishChanges() {
 	}
 	r.unpublished = nil
 	if c.reset || len(c.deltas) > 0 {
-		r.publish(c.reset || c.members)
+		r.publishView(c.reset || c.members)
 	}
 
 	for _, o := range r.observers {
@@ -201,7 +201,7 @@ func (r *Replica) restore(generation uint64, s table.Snapshot) error {
 
 	r.table, r.tail, r.tailPrev = t, nil, s.Index
 	r.times.reset(s.Index, time.Now())
-	r.publish(true)
+	r.publishView(true)
 	for _, o := range r.observers {
 		o.TableReset(s)
 	}
@@ -262,8 +262,8 @@ func (r *Replica) Since(index uint64, limit int) (prev uint64, entries []wire.En
 	return index, slices.Clone(r.tail[i:end]), nil
 }
 
-// publish stores a new view. members reports whether the members have changed.
-func (r *Replica) publish(members bool) {
+// publishView stores a new view. members reports whether the members have changed.
+func (r *Replica) publishView(members bool) {
 	old := r.view.Load()
 	v := &member.View{Generation: r.table.Generation, Index: r.table.Index, Leader: r.leader.Load().Node.ID, Members: old.Members}
 	if members {
@@ -288,7 +288,7 @@ func (r *Replica) SetLeader(n member.Node, term uint64) (changed bool) {
 		return false
 	}
 	r.leader.Store(&Leader{Node: n, Term: term})
-	r.publish(false)
+	r.publishView(false)
 	r.broadcast()
 	return true
 }

@@ -16,7 +16,7 @@ import (
 func KeyPair(log *slog.Logger, certFile, keyFile string) (*Files[*tls.Certificate], error) {
 	return Watch(log, func(files [][]byte) (*tls.Certificate, error) {
 		pair, err := tls.X509KeyPair(files[0], files[1])
-		if err != nil && locked(files[1]) {
+		if err != nil && isEncrypted(files[1]) {
 			err = fmt.Errorf("the key has a passphrase: save it without one, with 'openssl pkey -in %s -out %s.pem'", keyFile, keyFile)
 		}
 		if err != nil {
@@ -26,8 +26,8 @@ func KeyPair(log *slog.Logger, certFile, keyFile string) (*Files[*tls.Certificat
 	}, certFile, keyFile)
 }
 
-// locked reports whether a key in PEM form is encrypted.
-func locked(key []byte) bool {
+// isEncrypted reports whether a key in PEM form is encrypted.
+func isEncrypted(key []byte) bool {
 	block, _ := pem.Decode(key)
 	return block != nil && (strings.HasPrefix(block.Type, "ENCRYPTED") || strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED"))
 }

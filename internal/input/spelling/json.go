@@ -19,8 +19,8 @@ func HalfCharacter(json []byte) string {
 			return ""
 		}
 		json = json[at:]
-		first, ok := unit(json)
-		switch second, _ := unit(json[min(escape, len(json)):]); {
+		first, ok := parseEscape(json)
+		switch second, _ := parseEscape(json[min(escape, len(json)):]); {
 		case !ok:
 			json = json[2:] // another escape: \\ for example
 		case !utf16.IsSurrogate(first):
@@ -33,8 +33,8 @@ func HalfCharacter(json []byte) string {
 	}
 }
 
-// unit reads the escape that a text begins with.
-func unit(json []byte) (r rune, ok bool) {
+// parseEscape reads the escape that a text begins with.
+func parseEscape(json []byte) (r rune, ok bool) {
 	if len(json) < escape || json[0] != '\\' || json[1] != 'u' {
 		return 0, false
 	}

@@ -35,7 +35,7 @@ func Unseen(name string) (r rune, found bool) {
 	for i, r := range text {
 		switch {
 		case unicode.IsPrint(r):
-		case (r == joiner || r == nonJoiner) && i > 0 && i+1 < len(text) && joins(r, before(text[:i]), text[i+1]):
+		case (r == joiner || r == nonJoiner) && i > 0 && i+1 < len(text) && isValidJoiner(r, lastBaseRune(text[:i]), text[i+1]):
 		default:
 			return r, true
 		}
@@ -43,8 +43,8 @@ func Unseen(name string) (r rune, found bool) {
 	return 0, false
 }
 
-// before is the last character that is no mark on another one: a tone of skin, for example.
-func before(text []rune) rune {
+// lastBaseRune is the last character that is no mark on another one: a tone of skin, for example.
+func lastBaseRune(text []rune) rune {
 	for _, r := range slices.Backward(text) {
 		if !unicode.IsMark(r) && !unicode.Is(unicode.Sk, r) {
 			return r
@@ -53,7 +53,7 @@ func before(text []rune) rune {
 	return 0
 }
 
-func joins(j, left, right rune) bool {
+func isValidJoiner(j, left, right rune) bool {
 	if j == joiner && unicode.IsSymbol(left) && unicode.IsSymbol(right) {
 		return true
 	}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 )
 
-// notPEM returns an error for a certificate or a key that is not in PEM form, with the
+// checkPEM returns an error for a certificate or a key that is not in PEM form, with the
 // command that brings it there. Windows, Java and many authorities save them so.
-func notPEM(name string, data []byte) error {
+func checkPEM(name string, data []byte) error {
 	if len(data) == 0 || data[0] != 0x30 { // what a SEQUENCE begins with
 		return nil
 	}

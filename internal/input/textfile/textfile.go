@@ -43,7 +43,7 @@ func File(name string, limit int64) ([]byte, error) {
 
 	data, err := readAll(f, limit)
 	if err == nil {
-		if err := notPEM(name, data); err != nil {
+		if err := checkPEM(name, data); err != nil {
 			return nil, err
 		}
 		data, err = Text(data)

@@ -85,14 +85,14 @@ func (b *balancer) step(ctx context.Context) int {
 		_ = b.topic.Publish(ctx, b.PubSub, report{own, b.Self}) // the next step repeats it
 	}
 
-	if !b.planner.interested(own) {
+	if !b.planner.needsOtherLoads(own) {
 		b.unsubscribe()
 	} else if b.reports == nil {
 		b.reports, _ = b.topic.Subscribe(b.PubSub, pubsub.Options{Buffer: maxReports, DropOldest: true}) // the next step tries again
 	}
 
 	shedding := b.planner.budget > 0
-	n := b.planner.step(time.Now(), own, b.others())
+	n := b.planner.step(time.Now(), own, b.otherLoads())
 	if n > 0 && !shedding {
 		b.Logger.InfoContext(ctx, "asking clients to reconnect, because other nodes have more room",
 			slog.Int("sockets", own.Open), slog.Int("capacity", own.Capacity), slog.Int("target", b.planner.target))
@@ -100,8 +100,8 @@ func (b *balancer) step(ctx context.Context) int {
 	return n
 }
 
-// others returns the loads that other nodes have reported during the last two steps.
-func (b *balancer) others() (loads []Load) {
+// otherLoads returns the loads that other nodes have reported during the last two steps.
+func (b *balancer) otherLoads() (loads []Load) {
 	previous := b.latest
 	b.latest = map[member.NodeID]Load{}
 	for b.reports != nil && len(b.reports.C()) > 0 {

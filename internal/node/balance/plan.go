@@ -38,8 +38,8 @@ type planner struct {
 	notBefore      time.Time
 }
 
-// interested reports whether step needs the loads of the other nodes.
-func (p *planner) interested(own Load) bool { return p.budget > 0 || own.nearLimit() }
+// needsOtherLoads reports whether step needs the loads of the other nodes.
+func (p *planner) needsOtherLoads(own Load) bool { return p.budget > 0 || own.nearLimit() }
 
 // step returns the number of clients to ask now.
 func (p *planner) step(now time.Time, own Load, others []Load) int {

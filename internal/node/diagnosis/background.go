@@ -18,8 +18,8 @@ const (
 	failingFor      = 15 * time.Second
 )
 
-// background finds daemons and reminders that keep failing for a reason other than a store outage.
-func (w *Watch) background(_ context.Context, now time.Time) []problems.Problem {
+// checkBackground finds daemons and reminders that keep failing for a reason other than a store outage.
+func (w *Watch) checkBackground(_ context.Context, now time.Time) []problems.Problem {
 	var out []problems.Problem
 	for typ, failures := range w.cfg.Regions.BackgroundFailures() {
 		failures = slices.DeleteFunc(failures, func(f sharding.BackgroundFailure) bool {

@@ -28,8 +28,8 @@ type Certificate struct {
 	CAFile, ClientCAFile string
 }
 
-// certificates finds the certificates in use that expire soon, including their CA certificates.
-func (w *Watch) certificates(ctx context.Context, now time.Time) []problems.Problem {
+// checkCertificates finds the certificates in use that expire soon, including their CA certificates.
+func (w *Watch) checkCertificates(ctx context.Context, now time.Time) []problems.Problem {
 	var out []problems.Problem
 	for _, c := range w.cfg.Certificates {
 		if clients := w.authoritiesIn(ctx, c.ClientCAFile); len(clients) > 0 {
@@ -40,9 +40,9 @@ func (w *Watch) certificates(ctx context.Context, now time.Time) []problems.Prob
 			continue
 		}
 
-		for _, p := range expiring(chain[0], "the certificate", c.CertFile, now) {
+		for _, p := range checkCertificateExpiry(chain[0], "the certificate", c.CertFile, now) {
 			if _, err := reload.KeyPair(w.cfg.Logger, c.CertFile, c.KeyFile); err != nil {
-				p.What, p.Cause = p.What+": it is still in use, because the current files cannot be loaded", abridged(err.Error())
+				p.What, p.Cause = p.What+": it is still in use, because the current files cannot be loaded", abridge(err.Error())
 			}
 			out = append(out, p)
 		}
@@ -52,7 +52,7 @@ func (w *Watch) certificates(ctx context.Context, now time.Time) []problems.Prob
 		case slices.ContainsFunc(roots, first.Equal):
 			out = append(out, expiringAuthority(first, c.CAFile, now)...)
 		default:
-			out = append(out, expiring(first, fmt.Sprintf("the CA certificate %q", first.Subject.CommonName), c.CertFile, now)...)
+			out = append(out, checkCertificateExpiry(first, fmt.Sprintf("the CA certificate %q", first.Subject.CommonName), c.CertFile, now)...)
 		}
 	}
 	slices.SortStableFunc(out, func(a, b problems.Problem) int { return a.Until.Compare(b.Until) }) // the book keeps one per file
@@ -108,15 +108,15 @@ func firstToExpire(cert *x509.Certificate, intermediates, roots []*x509.Certific
 }
 
 func expiringAuthority(cert *x509.Certificate, file string, now time.Time) []problems.Problem {
-	found := expiring(cert, fmt.Sprintf("the CA certificate %q", cert.Subject.CommonName), file, now)
+	found := checkCertificateExpiry(cert, fmt.Sprintf("the CA certificate %q", cert.Subject.CommonName), file, now)
 	for i := range found {
 		found[i].Do = "add a new CA to " + file + " on all nodes, and only then replace the certificates that the old one has signed"
 	}
 	return found
 }
 
-// expiring returns a problem if a certificate has expired or expires soon.
-func expiring(cert *x509.Certificate, what, file string, now time.Time) []problems.Problem {
+// checkCertificateExpiry returns a problem if a certificate has expired or expires soon.
+func checkCertificateExpiry(cert *x509.Certificate, what, file string, now time.Time) []problems.Problem {
 	if cert.NotAfter.Sub(now) > renewBefore {
 		return nil
 	}

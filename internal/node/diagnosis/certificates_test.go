@@ -51,7 +51,7 @@ func TestExpiringChains(t *testing.T) {
 			time.Sleep(seldom)
 			w := &Watch{cfg: Config{Certificates: []Certificate{port}, Logger: log}, authorities: map[string]*reload.Files[[]*x509.Certificate]{}}
 			var got []string
-			for _, p := range w.certificates(t.Context(), time.Now()) {
+			for _, p := range w.checkCertificates(t.Context(), time.Now()) {
 				got = append(got, string(p.Level), p.What)
 			}
 			if !regexp.MustCompile(c.want).MatchString(strings.Join(got, " ")) {

@@ -13,11 +13,11 @@ func countText(kind problems.Kind, entityType string, n int) string {
 	case problems.StepFailing:
 		return plural(n, "workflow") + " of type " + entityType + " cannot continue: a step is failing"
 	case problems.FlowBlocked:
-		return waits(n, "workflow", "of type "+entityType) + " for an operator"
+		return formatWaiting(n, "workflow", "of type "+entityType) + " for an operator"
 	case problems.NotUndone:
 		return plural(n, "step") + " of type " + entityType + " could not be compensated"
 	case problems.CallsWaiting:
-		return waits(n, "call", "to type "+entityType) + " for an owner"
+		return formatWaiting(n, "call", "to type "+entityType) + " for an owner"
 	case problems.TellOutsideTenant:
 		return plural(n, "message") + " to type " + entityType + " failed the tenant check"
 	}

@@ -85,17 +85,17 @@ func (d *deaths) TableReset(s table.Snapshot) {
 			d.recordDeath(now, m)
 		}
 	}
-	d.follow(now, s.Members, s.Shards)
+	d.applyChanges(now, s.Members, s.Shards)
 }
 
 // TableChanged implements cluster.Observer.
 func (d *deaths) TableChanged(c table.Delta) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.follow(time.Now(), c.Members, c.Shards)
+	d.applyChanges(time.Now(), c.Members, c.Shards)
 }
 
-func (d *deaths) follow(now time.Time, members []member.Member, shards []placement.Change) {
+func (d *deaths) applyChanges(now time.Time, members []member.Member, shards []placement.Change) {
 	for _, m := range members {
 		before := d.members[m.ID]
 		d.members[m.ID] = m
@@ -109,7 +109,7 @@ func (d *deaths) follow(now time.Time, members []member.Member, shards []placeme
 			if _, joined := d.members[d.self]; joined { // earlier changes are replayed from the log, without their times
 				d.since[m.ID] = now
 			}
-			d.replace(now, m)
+			d.recordReplacement(now, m)
 		case m.Status == member.Down && m.ID != d.self && !d.hasLeft(before):
 			d.recordDeath(now, m)
 		}
@@ -123,11 +123,11 @@ func (d *deaths) follow(now time.Time, members []member.Member, shards []placeme
 // hasLeft reports whether a member was shutting down gracefully and had no shards left. Nothing is
 // lost if its process exits before the table records that.
 func (d *deaths) hasLeft(m member.Member) bool {
-	return (m.Status == member.Leaving || m.Status == member.Exiting) && !d.owns(m.ID)
+	return (m.Status == member.Leaving || m.Status == member.Exiting) && !d.ownsShard(m.ID)
 }
 
-// owns reports whether a member has a shard.
-func (d *deaths) owns(id member.NodeID) bool {
+// ownsShard reports whether a member has a shard.
+func (d *deaths) ownsShard(id member.NodeID) bool {
 	for _, owners := range d.owners {
 		if slices.Contains(owners, id) {
 			return true
@@ -142,7 +142,7 @@ func (d *deaths) earlyReplacement(now time.Time, m member.Member) string {
 	i := slices.IndexFunc(d.spare, func(id member.NodeID) bool {
 		return d.members[id].Status == member.Up && d.since[id].After(d.since[m.ID].Add(settled)) && now.Sub(d.since[id]) < downedWithin
 	})
-	if i < 0 || len(d.owners) == 0 || d.owns(m.ID) {
+	if i < 0 || len(d.owners) == 0 || d.ownsShard(m.ID) {
 		return ""
 	}
 	name := d.members[d.spare[i]].Name()
@@ -159,7 +159,7 @@ func (d *deaths) recordDeath(now time.Time, m member.Member) {
 	if saw {
 		dead.lived = now.Sub(since)
 	}
-	if !saw && dead.replaced == "" && now.Sub(d.since[d.self]) < downedWithin && len(d.owners) > 0 && !d.owns(m.ID) && d.losses[m.ID] == nil {
+	if !saw && dead.replaced == "" && now.Sub(d.since[d.self]) < downedWithin && len(d.owners) > 0 && !d.ownsShard(m.ID) && d.losses[m.ID] == nil {
 		return // it was already silent when this node joined, and only older nodes know whether it was replaced
 	}
 
@@ -178,9 +178,9 @@ func (d *deaths) recordDeath(now time.Time, m member.Member) {
 	d.wake()
 }
 
-// replace records a new node as the replacement of a dead one, preferring one with the same name or
+// recordReplacement records a new node as the replacement of a dead one, preferring one with the same name or
 // zone.
-func (d *deaths) replace(now time.Time, m member.Member) {
+func (d *deaths) recordReplacement(now time.Time, m member.Member) {
 	var best *death
 	rank := func(dead *death) int {
 		switch {
@@ -261,9 +261,9 @@ func (d *deaths) recordOwner(now time.Time, k placement.Key, row placement.Shard
 	}
 }
 
-// look returns the dead nodes that have not been replaced. A replaced node is returned one last
+// findProblems returns the dead nodes that have not been replaced. A replaced node is returned one last
 // time. up is the current number of nodes.
-func (d *deaths) look(now time.Time, up int) []problems.Problem {
+func (d *deaths) findProblems(now time.Time, up int) []problems.Problem {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	maps.DeleteFunc(d.losses, func(_ member.NodeID, l *loss) bool { return l.open == 0 && now.Sub(l.last) > replacedWithin })
@@ -303,14 +303,14 @@ func (dead *death) problem(l *loss, up int) problems.Problem {
 	var what strings.Builder
 	fmt.Fprintf(&what, "%s died", name)
 	if dead.lived > 0 && dead.lived < time.Minute {
-		fmt.Fprintf(&what, " %s after starting", seconds(dead.lived))
+		fmt.Fprintf(&what, " %s after starting", formatDuration(dead.lived))
 		if dead.node.AppVersion != "" {
 			fmt.Fprintf(&what, ", with version %s", dead.node.AppVersion)
 		}
 	}
 
 	level := problems.Risk
-	switch to := names(slices.Sorted(maps.Keys(l.to))); {
+	switch to := joinNames(slices.Sorted(maps.Keys(l.to))); {
 	case l.shards == 0:
 		what.WriteString("; it had no shards")
 	case l.open > 0:
@@ -319,7 +319,7 @@ func (dead *death) problem(l *loss, up int) problems.Problem {
 	case l.last.Before(dead.at):
 		fmt.Fprintf(&what, "; %s had taken over its %s when it stopped responding", to, plural(l.shards, "shard"))
 	default:
-		fmt.Fprintf(&what, "; %s took over its %s within %s", to, plural(l.shards, "shard"), seconds(l.last.Sub(dead.at)))
+		fmt.Fprintf(&what, "; %s took over its %s within %s", to, plural(l.shards, "shard"), formatDuration(l.last.Sub(dead.at)))
 	}
 
 	p := problems.New(problems.NodeGone, name, "%s", what.String())

@@ -35,7 +35,7 @@ func TestOnlyANodeThatStillHadShardsDiesWhileItStops(t *testing.T) {
 			}
 
 			d.TableChanged(table.Delta{Members: []member.Member{node("b", member.Down)}})
-			if got := d.look(time.Now().Add(time.Minute), 1); len(got) != c.want {
+			if got := d.findProblems(time.Now().Add(time.Minute), 1); len(got) != c.want {
 				t.Errorf("got %v, want %d problems", got, c.want)
 			}
 		})
@@ -62,7 +62,7 @@ func TestADeadNodeHasNotLostWhatItReleasedBefore(t *testing.T) {
 	members[1].Status = member.Down
 	d.TableChanged(table.Delta{Members: members[1:], Shards: shards(6, 10, row(placement.Unassigned, "", ""))})
 	d.TableChanged(table.Delta{Shards: shards(6, 10, row(placement.Running, "a", ""))})
-	got := d.look(time.Now().Add(time.Minute), 1)
+	got := d.findProblems(time.Now().Add(time.Minute), 1)
 	if len(got) != 1 || !strings.Contains(got[0].What, "took over its 4 shards") || !woken {
 		t.Errorf("got %+v, want the death of b with 4 shards", got)
 	}
@@ -98,7 +98,7 @@ func TestADeadNodeHasNotLostWhatItLostBeforeItCameBack(t *testing.T) {
 	h.status(member.Down, "b")
 	h.owner("", 4)
 	h.owner("a", 4)
-	if got := h.look(time.Now(), 2); len(got) != 1 || !strings.Contains(got[0].What, "; a took over its 4 shards") {
+	if got := h.findProblems(time.Now(), 2); len(got) != 1 || !strings.Contains(got[0].What, "; a took over its 4 shards") {
 		t.Errorf("got %+v, want that a took over 4 shards", got)
 	}
 }
@@ -112,7 +112,7 @@ func TestANodeDoesNotKnowHowLongOlderOnesHaveRun(t *testing.T) {
 		h.status(member.Up, "a", "young")
 		time.Sleep(5 * time.Second)
 		h.status(member.Down, "old", "young")
-		got := h.look(time.Now(), 1)
+		got := h.findProblems(time.Now(), 1)
 		if len(got) != 2 || !strings.HasPrefix(got[0].What, "old died;") || !strings.HasPrefix(got[1].What, "young died 5.0 s after starting") {
 			t.Fatalf("got %+v, want the age of the young node only", got)
 		}
@@ -139,7 +139,7 @@ func TestReplacementBeforeDeathEndsProblem(t *testing.T) {
 			}
 			time.Sleep(5 * time.Second)
 			h.status(member.Down, "b")
-			if got := h.look(time.Now(), 2); len(got) != 1 || got[0].Ended.IsZero() == replaced {
+			if got := h.findProblems(time.Now(), 2); len(got) != 1 || got[0].Ended.IsZero() == replaced {
 				t.Errorf("silent %v: got %+v, want one problem with replaced %v", silent, got, replaced)
 			}
 		})
@@ -156,13 +156,13 @@ func TestNewNodeIgnoresEarlierSilence(t *testing.T) {
 		h.status(member.Up, "new2")
 		time.Sleep(7 * time.Second)
 		h.status(member.Down, "dead1", "dead2")
-		for _, p := range h.look(time.Now(), 3) {
+		for _, p := range h.findProblems(time.Now(), 3) {
 			if p.Ended.IsZero() {
 				t.Errorf("got %+v, want no open problem", p)
 			}
 		}
 		h.status(member.Down, "a")
-		if got := h.look(time.Now(), 2); len(got) != 1 || !got[0].Ended.IsZero() {
+		if got := h.findProblems(time.Now(), 2); len(got) != 1 || !got[0].Ended.IsZero() {
 			t.Errorf("got %+v, want an open problem for the node that had shards", got)
 		}
 	})

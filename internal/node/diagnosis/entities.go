@@ -29,8 +29,8 @@ type unreadable struct {
 	cause       string
 }
 
-// failed is called for each entity that failed to start.
-func (d *damaged) failed(entityType, id string, err error) {
+// onStartFailed is called for each entity that failed to start.
+func (d *damaged) onStartFailed(entityType, id string, err error) {
 	if sharding.CodeOf(err) != sharding.Unreadable {
 		return
 	}
@@ -54,8 +54,8 @@ func (d *damaged) failed(entityType, id string, err error) {
 	d.wake()
 }
 
-// started is called for each entity that was loaded.
-func (d *damaged) started(entityType, id string) {
+// onStarted is called for each entity that was loaded.
+func (d *damaged) onStarted(entityType, id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(d.by) > 0 {
@@ -63,7 +63,7 @@ func (d *damaged) started(entityType, id string) {
 	}
 }
 
-func (d *damaged) look(_ context.Context, now time.Time) []problems.Problem {
+func (d *damaged) findProblems(_ context.Context, now time.Time) []problems.Problem {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var out []problems.Problem
@@ -80,14 +80,16 @@ func (d *damaged) look(_ context.Context, now time.Time) []problems.Problem {
 }
 
 // EntityFailed implements the hook of the same name in sharding.Events.
-func (w *Watch) EntityFailed(entityType, id string, err error) { w.damaged.failed(entityType, id, err) }
+func (w *Watch) EntityFailed(entityType, id string, err error) {
+	w.damaged.onStartFailed(entityType, id, err)
+}
 
 // EntityStarted implements the hook of the same name in sharding.Events.
-func (w *Watch) EntityStarted(entityType, id string) { w.damaged.started(entityType, id) }
+func (w *Watch) EntityStarted(entityType, id string) { w.damaged.onStarted(entityType, id) }
 
-// stuck finds entities whose code does not return. It ignores them while the store is unavailable
+// checkStuckEntities finds entities whose code does not return. It ignores them while the store is unavailable
 // or the node lacks CPU, because many are slow then and freeing them would not help.
-func (w *Watch) stuck(_ context.Context, now time.Time) []problems.Problem {
+func (w *Watch) checkStuckEntities(_ context.Context, now time.Time) []problems.Problem {
 	// A node that only reads does not notice an outage until its probe has timed out.
 	if w.cfg.StorePending() > unanswered {
 		return nil
@@ -97,7 +99,7 @@ func (w *Watch) stuck(_ context.Context, now time.Time) []problems.Problem {
 		name := e.Type + "/" + e.ID
 		p := problems.New(problems.EntityStuck, name, "%s is stuck in method %s", name, e.Method)
 		p.Since = now.Add(-e.For)
-		if !w.outage.explains(now, p.Since) && !w.pace.struggles() {
+		if !w.outage.explains(now, p.Since) && !w.pace.isLagging() {
 			out = append(out, p)
 		}
 	}

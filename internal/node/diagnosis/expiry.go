@@ -21,8 +21,8 @@ const (
 	clockCheckTimeout = 5 * time.Second
 )
 
-// delayedExpiries finds the types whose entities cannot expire.
-func (w *Watch) delayedExpiries(_ context.Context, now time.Time) []problems.Problem {
+// checkExpiries finds the types whose entities cannot expire.
+func (w *Watch) checkExpiries(_ context.Context, now time.Time) []problems.Problem {
 	var out []problems.Problem
 	for _, s := range w.cfg.Sweeps.Progress() {
 		if s.Declared && !s.Since.IsZero() && now.Sub(s.Since) >= expiryDelayedAfter {
@@ -71,11 +71,11 @@ func (w *Watch) CheckClocks(ctx context.Context) error {
 	defer cancel()
 	var mu sync.Mutex
 	failure := wrongClockIn(w.book.List().Problems)
-	w.ask(ctx, func(m member.Member, a answer, took time.Duration, err error) {
+	w.queryMembers(ctx, func(m member.Member, a answer, took time.Duration, err error) {
 		if err != nil {
 			err = fmt.Errorf("the clock of %s cannot be read: %w", m.Name(), err)
 		} else if ahead, differs := w.clockOffset(&a, took); differs {
-			err = fmt.Errorf("the clocks of %s and %s differ by %s", w.self, m.Name(), seconds(ahead.Abs()))
+			err = fmt.Errorf("the clocks of %s and %s differ by %s", w.self, m.Name(), formatDuration(ahead.Abs()))
 		}
 		mu.Lock()
 		defer mu.Unlock()

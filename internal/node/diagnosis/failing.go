@@ -21,15 +21,15 @@ type elsewhere struct {
 	list  problems.List
 }
 
-// failing finds calls, loads and socket messages that keep failing, unless another problem explains them.
-func (w *Watch) failing(ctx context.Context, now time.Time) []problems.Problem {
+// checkFailingCalls finds calls, loads and socket messages that keep failing, unless another problem explains them.
+func (w *Watch) checkFailingCalls(ctx context.Context, now time.Time) []problems.Problem {
 	streaks := w.cfg.Failures.Persistent(now)
 	if len(streaks) == 0 {
 		return nil
 	}
-	streaks = w.unexplained(streaks, w.book.List())
+	streaks = w.dropExplained(streaks, w.book.List())
 	if len(streaks) > 0 { // only the owner knows that an entity is stuck, for example
-		streaks = w.unexplained(streaks, w.problemsElsewhere(ctx, now))
+		streaks = w.dropExplained(streaks, w.problemsElsewhere(ctx, now))
 	}
 
 	groups := map[string][]failures.Streak{}
@@ -53,7 +53,7 @@ func (w *Watch) problemsElsewhere(ctx context.Context, now time.Time) problems.L
 	defer cancel()
 	var mu sync.Mutex
 	w.elsewhere = elsewhere{asked: now}
-	w.ask(ctx, func(_ member.Member, a answer, _ time.Duration, _ error) { // a silent member explains nothing
+	w.queryMembers(ctx, func(_ member.Member, a answer, _ time.Duration, _ error) { // a silent member explains nothing
 		mu.Lock()
 		defer mu.Unlock()
 		w.elsewhere.list = w.elsewhere.list.Merge(a.List)
@@ -61,8 +61,8 @@ func (w *Watch) problemsElsewhere(ctx context.Context, now time.Time) problems.L
 	return w.elsewhere.list
 }
 
-// unexplained discards the streaks that have a known cause. If the failures outlast it, they start a new streak.
-func (w *Watch) unexplained(streaks []failures.Streak, known problems.List) []failures.Streak {
+// dropExplained discards the streaks that have a known cause. If the failures outlast it, they start a new streak.
+func (w *Watch) dropExplained(streaks []failures.Streak, known problems.List) []failures.Streak {
 	background := w.cfg.Regions.BackgroundFailures()
 	return slices.DeleteFunc(streaks, func(s failures.Streak) bool {
 		entityType := w.cfg.Regions.TypeName(s.Operation.Type)
@@ -106,7 +106,7 @@ func failingProblem(about string, streaks []failures.Streak) problems.Problem {
 		methods[streaks[i].Latest.Method] = true
 	}
 
-	p := problems.New(problems.CallsFailing, about, "calls of %s to type %s keep failing", names(slices.Sorted(maps.Keys(methods))), about)
+	p := problems.New(problems.CallsFailing, about, "calls of %s to type %s keep failing", joinNames(slices.Sorted(maps.Keys(methods))), about)
 	entity := about + "/" + worst.Latest.ID
 	switch {
 	case worst.Operation.Route != "":
@@ -121,12 +121,12 @@ func failingProblem(about string, streaks []failures.Streak) problems.Problem {
 	if !worst.Severe() {
 		p.Level = problems.Risk
 	}
-	p.Since, p.Cause = streaks[0].Since, entity+": "+abridged(strings.TrimPrefix(worst.Latest.Text, "sharding: "+entity+": "))
+	p.Since, p.Cause = streaks[0].Since, entity+": "+abridge(strings.TrimPrefix(worst.Latest.Text, "sharding: "+entity+": "))
 	return p
 }
 
-// abridged returns a message on one line. It shortens the middle, because the cause of an error comes last.
-func abridged(text string) string {
+// abridge returns a message on one line. It shortens the middle, because the cause of an error comes last.
+func abridge(text string) string {
 	text = strings.Join(strings.Fields(text), " ")
 	if len(text) <= 3*maxText {
 		return text

@@ -48,8 +48,8 @@ type answer struct {
 // maxSteps limits the steps that a node lists.
 const maxSteps = 20
 
-// steps returns this node's steps that have outlived their shard, or nil.
-func (w *Watch) steps() *problems.NodeSteps {
+// handedOverSteps returns this node's steps that have outlived their shard, or nil.
+func (w *Watch) handedOverSteps() *problems.NodeSteps {
 	oldest, count := w.cfg.HandedOver.Oldest(maxSteps)
 	if count == 0 {
 		return nil
@@ -66,13 +66,13 @@ func (w *Watch) steps() *problems.NodeSteps {
 func (w *Watch) receive(m remote.Message) {
 	if m.Reply == nil {
 		if own := []problems.Problem(nil); json.Unmarshal(m.Payload, &own) == nil {
-			w.hear(m.From.ID, own)
+			w.recordReport(m.From.ID, own)
 		}
 		return
 	}
 	list := w.Own()
 	list.Problems = slices.DeleteFunc(list.Problems, func(p problems.Problem) bool { return p.Quiet })
-	m.Reply(json.Marshal(answer{w.cfg.Now(), w.cfg.Management(), list, w.steps(), w.cfg.ReminderScans(), w.expiries(), w.memoryUse(), release()}))
+	m.Reply(json.Marshal(answer{w.cfg.Now(), w.cfg.Management(), list, w.handedOverSteps(), w.cfg.ReminderScans(), w.expiries(), w.memoryUse(), release()}))
 }
 
 // All returns the problems of all members. It needs neither a leader nor a majority.
@@ -87,12 +87,12 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 	out := problems.Report{Releases: map[string]string{string(w.cfg.Transport.Self().ID): release()}}
 	counts := totals{}
 	var mu sync.Mutex
-	w.ask(ctx, func(m member.Member, a answer, _ time.Duration, err error) {
+	w.queryMembers(ctx, func(m member.Member, a answer, _ time.Duration, err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
 			out.Silent = append(out.Silent, m.Name())
-			out.List = out.Merge(problems.List{Problems: w.lastTold(m.ID)})
+			out.List = out.Merge(problems.List{Problems: w.lastReported(m.ID)})
 			return
 		}
 
@@ -109,7 +109,7 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 			out.HandedOver = append(out.HandedOver, *a.Steps)
 		}
 	})
-	if steps := w.steps(); steps != nil {
+	if steps := w.handedOverSteps(); steps != nil {
 		out.HandedOver = append(out.HandedOver, *steps)
 	}
 
@@ -120,7 +120,7 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 	out.Memory = append(out.Memory, *w.memoryUse())
 	slices.SortFunc(out.Memory, func(a, b problems.NodeMemory) int { return strings.Compare(a.Node, b.Node) })
 	own := w.Own()
-	own.Problems = append(own.Problems, w.notJoined()...)
+	own.Problems = append(own.Problems, w.checkNotJoined()...)
 	counts.add(own.Problems)
 	out.List = own.Merge(out.List)
 	counts.apply(out.Problems)
@@ -129,22 +129,22 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 	return out
 }
 
-// tell broadcasts this node's own problems if they have changed, because a node that is short of
+// broadcastProblems broadcasts this node's own problems if they have changed, because a node that is short of
 // resources may not respond to queries in time.
-func (w *Watch) tell() {
+func (w *Watch) broadcastProblems() {
 	own := slices.DeleteFunc(w.book.List().Problems, func(p problems.Problem) bool { return p.Scope != problems.Node || p.About != w.self })
 	text, err := json.Marshal(own)
 	if err != nil || bytes.Equal(text, w.said) || (w.said == nil && len(own) == 0) {
 		return
 	}
 	w.said = text
-	for _, m := range w.others() {
+	for _, m := range w.otherMembers() {
 		_ = w.cfg.Transport.Lane(m.Node, remote.Control).Post(remote.Post{Service: service, Payload: text}) // the node can still be asked
 	}
 }
 
-// hear stores the problems that a node reported about itself.
-func (w *Watch) hear(from member.NodeID, own []problems.Problem) {
+// recordReport stores the problems that a node reported about itself.
+func (w *Watch) recordReport(from member.NodeID, own []problems.Problem) {
 	view := w.cfg.Cluster.View()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -158,25 +158,25 @@ func (w *Watch) hear(from member.NodeID, own []problems.Problem) {
 	w.told[from] = own
 }
 
-func (w *Watch) lastTold(by member.NodeID) []problems.Problem {
+func (w *Watch) lastReported(by member.NodeID) []problems.Problem {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.told[by]
 }
 
-// others are the other members that may be alive.
-func (w *Watch) others() []member.Member {
+// otherMembers are the other members that may be alive.
+func (w *Watch) otherMembers() []member.Member {
 	return slices.DeleteFunc(slices.Clone(w.cfg.Cluster.View().Members), func(m member.Member) bool {
 		return m.ID == w.cfg.Transport.Self().ID || m.Status == member.Down
 	})
 }
 
-// ask queries all other members concurrently, and calls each with every reply and its latency. It skips members
+// queryMembers queries all other members concurrently, and calls each with every reply and its latency. It skips members
 // that lack the service.
-func (w *Watch) ask(ctx context.Context, each func(m member.Member, a answer, took time.Duration, err error)) {
+func (w *Watch) queryMembers(ctx context.Context, each func(m member.Member, a answer, took time.Duration, err error)) {
 	var asked sync.WaitGroup
 	defer asked.Wait()
-	for _, m := range w.others() {
+	for _, m := range w.otherMembers() {
 		asked.Go(func() {
 			var a answer
 			began := time.Now()
@@ -209,7 +209,7 @@ func (w *Watch) compareClocks(ctx context.Context) {
 		if w.cfg.Cluster.Leads() {
 			asking, cancel := context.WithTimeout(ctx, patience)
 			var mu sync.Mutex
-			w.ask(asking, func(m member.Member, a answer, took time.Duration, err error) {
+			w.queryMembers(asking, func(m member.Member, a answer, took time.Duration, err error) {
 				if ahead, differs := w.clockOffset(&a, took); err == nil && differs {
 					mu.Lock()
 					defer mu.Unlock()
@@ -232,9 +232,9 @@ func (w *Watch) clockOffset(a *answer, took time.Duration) (ahead time.Duration,
 	return ahead, !a.At.IsZero() && ahead.Abs() > apart+took
 }
 
-// clocks finds nodes whose clocks differ from the leader's. If most differ, it reports the leader
+// checkClocks finds nodes whose clocks differ from the leader's. If most differ, it reports the leader
 // instead.
-func (w *Watch) clocks(_ context.Context, _ time.Time) []problems.Problem {
+func (w *Watch) checkClocks(_ context.Context, _ time.Time) []problems.Problem {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if others := len(w.cfg.Cluster.View().Members) - 1; others > 1 && 2*len(w.off) > others {
@@ -246,7 +246,7 @@ func (w *Watch) clocks(_ context.Context, _ time.Time) []problems.Problem {
 		if by < 0 {
 			direction, by = "behind", -by
 		}
-		out = append(out, problems.New(problems.ClockWrong, name, "the clock of %s is %s %s", name, seconds(by), direction))
+		out = append(out, problems.New(problems.ClockWrong, name, "the clock of %s is %s %s", name, formatDuration(by), direction))
 	}
 	return out
 }

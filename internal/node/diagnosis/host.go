@@ -19,9 +19,9 @@ const (
 	collecting = 25
 )
 
-// groups returns the candidate directories of a container's cgroup, for cgroup v2 and v1. Each may
+// cgroupDirs returns the candidate directories of a container's cgroup, for cgroup v2 and v1. Each may
 // be at its own path or, inside a container, at the root.
-func groups(root, own, controller string) []string {
+func cgroupDirs(root, own, controller string) []string {
 	dirs := []string{root, filepath.Join(root, controller)}
 	for line := range strings.Lines(own) {
 		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
@@ -36,19 +36,19 @@ func groups(root, own, controller string) []string {
 	return dirs
 }
 
-// ownGroups returns the candidate cgroup directories of this process.
-func (w *Watch) ownGroups(controller string) []string {
+// ownCgroupDirs returns the candidate cgroup directories of this process.
+func (w *Watch) ownCgroupDirs(controller string) []string {
 	if w.cfg.Simulated {
 		return nil
 	}
 	own, _ := os.ReadFile("/proc/self/cgroup")
-	return groups("/sys/fs/cgroup", string(own), controller)
+	return cgroupDirs("/sys/fs/cgroup", string(own), controller)
 }
 
-// ownGroup returns the memory usage and limit of this process's container.
-func (w *Watch) ownGroup() (used float64, limit int64, ok bool) {
-	for _, dir := range w.ownGroups("memory") {
-		used, limit, ok = controlGroup(dir)
+// containerMemory returns the memory usage and limit of this process's container.
+func (w *Watch) containerMemory() (used float64, limit int64, ok bool) {
+	for _, dir := range w.ownCgroupDirs("memory") {
+		used, limit, ok = cgroupMemory(dir)
 		if ok {
 			return used, limit, ok
 		}
@@ -56,8 +56,8 @@ func (w *Watch) ownGroup() (used float64, limit int64, ok bool) {
 	return 0, 0, false
 }
 
-// controlGroup returns a cgroup's memory usage, excluding the inactive file cache, and its limit.
-func controlGroup(dir string) (used float64, limit int64, ok bool) {
+// cgroupMemory returns a cgroup's memory usage, excluding the inactive file cache, and its limit.
+func cgroupMemory(dir string) (used float64, limit int64, ok bool) {
 	number := func(names ...string) (int64, bool) {
 		for _, name := range names {
 			if text, err := os.ReadFile(filepath.Join(dir, name)); err == nil {
@@ -74,15 +74,15 @@ func controlGroup(dir string) (used float64, limit int64, ok bool) {
 	}
 
 	stat, _ := os.ReadFile(filepath.Join(dir, "memory.stat"))
-	cache, all := entry(stat, "total_inactive_file")
+	cache, all := statValue(stat, "total_inactive_file")
 	if !all {
-		cache, _ = entry(stat, "inactive_file")
+		cache, _ = statValue(stat, "inactive_file")
 	}
 	return float64(current - cache), limit, true
 }
 
-// entry returns a number from a file of the kernel that has a name and a number in each line.
-func entry(stat []byte, name string) (n int64, ok bool) {
+// statValue returns a number from a file of the kernel that has a name and a number in each line.
+func statValue(stat []byte, name string) (n int64, ok bool) {
 	for line := range strings.Lines(string(stat)) {
 		if text, found := strings.CutPrefix(line, name+" "); found {
 			n, _ = strconv.ParseInt(strings.TrimSpace(text), 10, 64)
@@ -92,15 +92,15 @@ func entry(stat []byte, name string) (n int64, ok bool) {
 	return 0, false
 }
 
-// throttled returns how long the container has been throttled for exceeding its CPU quota, summed
+// throttledTime returns how long the container has been throttled for exceeding its CPU quota, summed
 // over all CPUs. It returns 0 if there is no quota.
-func throttled(dirs []string) time.Duration {
+func throttledTime(dirs []string) time.Duration {
 	for _, dir := range dirs {
 		stat, _ := os.ReadFile(filepath.Join(dir, "cpu.stat"))
-		if n, ok := entry(stat, "throttled_usec"); ok {
+		if n, ok := statValue(stat, "throttled_usec"); ok {
 			return time.Duration(n) * time.Microsecond
 		}
-		if n, ok := entry(stat, "throttled_time"); ok { // version 1
+		if n, ok := statValue(stat, "throttled_time"); ok { // version 1
 			return time.Duration(n)
 		}
 	}
@@ -110,9 +110,9 @@ func throttled(dirs []string) time.Duration {
 // collector measures garbage collection between two polls.
 type collector struct{ gc, all float64 }
 
-// share returns the fraction of CPU time spent on garbage collection, or 0 if memory is not near
+// cpuShare returns the fraction of CPU time spent on garbage collection, or 0 if memory is not near
 // the limit.
-func (c *collector) share() float64 {
+func (c *collector) cpuShare() float64 {
 	samples := []metrics.Sample{{Name: "/cpu/classes/gc/total:cpu-seconds"}, {Name: "/cpu/classes/total:cpu-seconds"}, {Name: "/cpu/classes/idle:cpu-seconds"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(samples)
 	gc, all := samples[0].Value.Float64(), samples[1].Value.Float64()-samples[2].Value.Float64()

@@ -31,7 +31,7 @@ type waiting struct {
 	since   map[string]time.Time // by type: since when calls have waited at each look
 }
 
-func (l *waiting) look(_ context.Context, now time.Time) []problems.Problem {
+func (l *waiting) findProblems(_ context.Context, now time.Time) []problems.Problem {
 	var out []problems.Problem
 	for name, s := range l.regions.Stats() {
 		calls := 0
@@ -83,7 +83,7 @@ func (w *Watch) MailboxFull(entityType, id string) {
 	}
 }
 
-func (b *busy) look(_ context.Context, now time.Time) []problems.Problem {
+func (b *busy) findProblems(_ context.Context, now time.Time) []problems.Problem {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var out []problems.Problem
@@ -113,19 +113,19 @@ type pace struct {
 	lastStarved time.Time
 }
 
-// woke records how late a poll started.
-func (p *pace) woke(now time.Time, by time.Duration) {
+// recordDelay records how late a poll started.
+func (p *pace) recordDelay(now time.Time, by time.Duration) {
 	left, looks := p.left(), min(1+int(max(by, 0)/often), mostLooks/5) // with some of those that it has missed
-	p.behind, p.nearing = count(p.behind, looks, by > late || p.heldBack(now)), count(p.nearing, looks, left > 0 && left < p.ttl/nearly)
-	p.starved, p.short = since(p.starved, p.behind, now), since(p.short, p.nearing, now)
+	p.behind, p.nearing = adjustCount(p.behind, looks, by > late || p.checkThrottled(now)), adjustCount(p.nearing, looks, left > 0 && left < p.ttl/nearly)
+	p.starved, p.short = conditionStart(p.starved, p.behind, now), conditionStart(p.short, p.nearing, now)
 	if !p.starved.IsZero() {
 		p.lastStarved = now
 	}
 }
 
-// heldBack reports whether the container was throttled for too much of the time since the last
+// checkThrottled reports whether the container was throttled for too much of the time since the last
 // poll.
-func (p *pace) heldBack(now time.Time) bool {
+func (p *pace) checkThrottled(now time.Time) bool {
 	held := p.throttled()
 	of, lately := now.Sub(p.looked)*time.Duration(runtime.GOMAXPROCS(0)), held-p.held
 	first := p.looked.IsZero()
@@ -133,30 +133,30 @@ func (p *pace) heldBack(now time.Time) bool {
 	return !first && 100*lately > denied*of
 }
 
-// struggles reports whether the node has been late often enough to explain apparent hangs.
-func (p *pace) struggles() bool { return p.behind > mostLooks/4 }
+// isLagging reports whether the node has been late often enough to explain apparent hangs.
+func (p *pace) isLagging() bool { return p.behind > mostLooks/4 }
 
-func (p *pace) look(_ context.Context, _ time.Time) []problems.Problem {
+func (p *pace) findProblems(_ context.Context, _ time.Time) []problems.Problem {
 	switch {
 	case !p.starved.IsZero():
-		return []problems.Problem{problems.New(problems.NodeStarved, p.self, "%s has too little CPU: most of its work starts more than %s late", p.self, seconds(late))}
+		return []problems.Problem{problems.New(problems.NodeStarved, p.self, "%s has too little CPU: most of its work starts more than %s late", p.self, formatDuration(late))}
 	case !p.short.IsZero():
 		return []problems.Problem{problems.New(problems.NodeLate, p.self, "%s is repeatedly late in renewing its session", p.self)}
 	}
 	return nil
 }
 
-// count increases n while the condition holds, and decreases it otherwise.
-func count(n, looks int, so bool) int {
+// adjustCount increases n while the condition holds, and decreases it otherwise.
+func adjustCount(n, looks int, so bool) int {
 	if so {
 		return min(n+looks, mostLooks)
 	}
 	return max(n-1, 0)
 }
 
-// since returns when a condition started. It starts when n exceeds half of mostLooks, and clears
+// conditionStart returns when a condition started. It starts when n exceeds half of mostLooks, and clears
 // when n reaches 0.
-func since(began time.Time, n int, now time.Time) time.Time {
+func conditionStart(began time.Time, n int, now time.Time) time.Time {
 	switch {
 	case n == 0:
 		return time.Time{}

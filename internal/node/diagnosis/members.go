@@ -36,9 +36,9 @@ func (w *Watch) lastSession() (time.Duration, *member.View) {
 	return now.Sub(w.valid), w.validIn
 }
 
-// notJoined reports a node that has never had a session. Every start passes through this state, so the problem
+// checkNotJoined reports a node that has never had a session. Every start passes through this state, so the problem
 // appears only in reports, and is neither logged nor counted.
-func (w *Watch) notJoined() []problems.Problem {
+func (w *Watch) checkNotJoined() []problems.Problem {
 	if since, _ := w.lastSession(); since > 0 || w.cfg.Cluster.SessionValid() {
 		return nil
 	}
@@ -54,7 +54,7 @@ func (w *Watch) notJoined() []problems.Problem {
 // waitingProblem chooses the remedy by the reason for waiting. It never suggests 'journal restored', because a
 // waiting node cannot know that the earlier cluster has stopped, or that its store is the current one.
 func waitingProblem(self, why string, joinOnly bool) problems.Problem {
-	p := problems.New(problems.NodeWaiting, self, "%s serves nothing yet: %s", self, abridged(why))
+	p := problems.New(problems.NodeWaiting, self, "%s serves nothing yet: %s", self, abridge(why))
 	retries := self + " keeps trying to join"
 	switch {
 	case containsAny(why, "x509: ", "remote error: tls: "):
@@ -77,10 +77,10 @@ func waitingProblem(self, why string, joinOnly bool) problems.Problem {
 	return p
 }
 
-// membership checks whether this node can reach a majority. It allows time for a node that is
+// checkMembership checks whether this node can reach a majority. It allows time for a node that is
 // starting, is stopping or has just lost its leader. Nodes that joined after it lost its session do
 // not count.
-func (w *Watch) membership(ctx context.Context, _ time.Time) []problems.Problem {
+func (w *Watch) checkMembership(ctx context.Context, _ time.Time) []problems.Problem {
 	since, before := w.lastSession()
 	generation, ended := w.cfg.Cluster.View().Generation, w.cfg.Ended()
 	switch {
@@ -89,7 +89,7 @@ func (w *Watch) membership(ctx context.Context, _ time.Time) []problems.Problem 
 	}
 	dead, all := w.deadMembers(ctx, before), len(before.Members)
 	if lostMajority(len(dead), all, generation != before.Generation) {
-		return []problems.Problem{problems.New(problems.NoMajority, w.cfg.Name, "%s of %d nodes died: the others have no majority", names(dead), all)}
+		return []problems.Problem{problems.New(problems.NoMajority, w.cfg.Name, "%s of %d nodes died: the others have no majority", joinNames(dead), all)}
 	}
 	if w.cfg.Cluster.Leads() {
 		return nil
@@ -136,8 +136,8 @@ func (w *Watch) deadMembers(ctx context.Context, view *member.View) (dead []stri
 	return dead
 }
 
-// silent finds members that do not renew their sessions. Only the leader knows.
-func (w *Watch) silent(_ context.Context, now time.Time) []problems.Problem {
+// checkSilentMembers finds members that do not renew their sessions. Only the leader knows.
+func (w *Watch) checkSilentMembers(_ context.Context, now time.Time) []problems.Problem {
 	silences := w.cfg.Cluster.Silences()
 	if silences == nil {
 		w.leads = time.Time{}
@@ -181,9 +181,9 @@ func (w *Watch) removedWhileSilent(now time.Time, previous []problems.Problem) [
 	return out
 }
 
-// unreachable finds members that this node cannot connect to. They may still renew their sessions,
+// checkUnreachableMembers finds members that this node cannot connect to. They may still renew their sessions,
 // so silent misses them. A node without a session reports itself instead.
-func (w *Watch) unreachable(context.Context, time.Time) []problems.Problem {
+func (w *Watch) checkUnreachableMembers(context.Context, time.Time) []problems.Problem {
 	if !w.cfg.Cluster.SessionValid() {
 		return nil
 	}
@@ -194,7 +194,7 @@ func (w *Watch) unreachable(context.Context, time.Time) []problems.Problem {
 			p := problems.New(problems.NodeSilent, m.Name(), "%s is not responding", m.Name())
 			p.Cause = fmt.Sprintf("%s cannot reach %s: check firewalls and sidecars", w.self, m.Addr)
 			if err := w.tlsError(m.Addr); err != nil {
-				p.What, p.Cause = "TLS connections to "+m.Name()+" fail: a certificate is not accepted", abridged(err.Error())
+				p.What, p.Cause = "TLS connections to "+m.Name()+" fail: a certificate is not accepted", abridge(err.Error())
 				p.Do = "check the certificates and the CA of " + w.self + " and " + m.Name()
 			}
 			out = append(out, p)
@@ -210,9 +210,9 @@ func (w *Watch) tlsError(addr string) error {
 	return nil
 }
 
-// gone finds nodes that died and that no other has replaced yet. All nodes know; the leader
+// checkDeadMembers finds nodes that died and that no other has replaced yet. All nodes know; the leader
 // logs it.
-func (w *Watch) gone(_ context.Context, now time.Time) []problems.Problem {
+func (w *Watch) checkDeadMembers(_ context.Context, now time.Time) []problems.Problem {
 	view := w.cfg.Cluster.View()
 	up := 0
 	for _, m := range view.Members {
@@ -220,15 +220,15 @@ func (w *Watch) gone(_ context.Context, now time.Time) []problems.Problem {
 			up++
 		}
 	}
-	out := w.deaths.look(now, up)
+	out := w.deaths.findProblems(now, up)
 	for i := range out {
 		out[i].Quiet = !w.cfg.Cluster.Leads()
 	}
 	return out
 }
 
-// names joins names as a sentence does.
-func names(list []string) string {
+// joinNames joins names as a sentence does.
+func joinNames(list []string) string {
 	switch n := len(list); n {
 	case 0:
 		return "no node"
@@ -241,8 +241,8 @@ func names(list []string) string {
 	}
 }
 
-// seconds is a duration as people write it.
-func seconds(d time.Duration) string {
+// formatDuration is a duration as people write it.
+func formatDuration(d time.Duration) string {
 	switch {
 	case d < time.Second:
 		return fmt.Sprintf("%d ms", max(d.Milliseconds(), 1))

@@ -23,7 +23,7 @@ func TestLostMajority(t *testing.T) {
 func TestSimulatedNodeIgnoresControlGroups(t *testing.T) {
 	for _, simulated := range []bool{false, true} {
 		w := &Watch{cfg: Config{Simulated: simulated}}
-		if dirs := w.ownGroups("cpu"); (len(dirs) == 0) != simulated {
+		if dirs := w.ownCgroupDirs("cpu"); (len(dirs) == 0) != simulated {
 			t.Errorf("Simulated is %v: got the directories %q", simulated, dirs)
 		}
 	}

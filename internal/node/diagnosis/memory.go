@@ -20,10 +20,10 @@ const (
 	manyReloads, reloadsOver = 10, 30 * time.Second
 )
 
-// memory reports a node that is short of memory, with the entity types that use the most.
-func (w *Watch) memory(_ context.Context, now time.Time) []problems.Problem {
-	used, limit, limited := w.ownGroup()
-	gc, reloads, m := w.collector.share(), w.reloads.rate(now, w.cfg.Regions.Stats()), w.memoryUse()
+// checkMemory reports a node that is short of memory, with the entity types that use the most.
+func (w *Watch) checkMemory(_ context.Context, now time.Time) []problems.Problem {
+	used, limit, limited := w.containerMemory()
+	gc, reloads, m := w.collector.cpuShare(), w.reloads.rate(now, w.cfg.Regions.Stats()), w.memoryUse()
 	var what string
 	switch {
 	case limited && used/float64(limit) > full/100.:

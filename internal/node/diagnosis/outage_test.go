@@ -12,15 +12,15 @@ func TestRejectionDuringOutageIsNoOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &Watch{pace: &pace{}}
 		w.Overloaded("account", sharding.BottleneckStore)
-		w.outage.seen(time.Now())
+		w.outage.record(time.Now())
 		time.Sleep(time.Second)
 		w.Overloaded("account", sharding.BottleneckStore) // a call from the outage's backlog
-		if got := w.overloads(t.Context(), time.Now()); len(got) > 0 {
+		if got := w.checkOverload(t.Context(), time.Now()); len(got) > 0 {
 			t.Errorf("got %+v, want no problem", got)
 		}
 		time.Sleep(explains)
 		w.Overloaded("account", sharding.BottleneckStore)
-		if got := w.overloads(t.Context(), time.Now()); len(got) != 1 {
+		if got := w.checkOverload(t.Context(), time.Now()); len(got) != 1 {
 			t.Errorf("after the outage: got %+v, want one problem", got)
 		}
 	})
@@ -34,8 +34,8 @@ func TestStarvedNodeDoesNotBlameStore(t *testing.T) {
 				w.Overloaded("account", sharding.BottleneckStore)
 			}
 			time.Sleep(often)
-			w.pace.woke(time.Now(), lateBy)
-			return len(w.overloads(t.Context(), time.Now()))
+			w.pace.recordDelay(time.Now(), lateBy)
+			return len(w.checkOverload(t.Context(), time.Now()))
 		}
 		for w.pace.starved.IsZero() {
 			poll(2*late, false)

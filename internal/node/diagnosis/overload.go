@@ -33,15 +33,15 @@ func (w *Watch) Overloaded(entityType string, at sharding.Bottleneck) {
 	r.last[at][entityType] = time.Now()
 }
 
-// after lists the entity types whose calls a bottleneck has rejected after t. It forgets earlier rejections.
-func (r *rejections) after(at sharding.Bottleneck, t time.Time) string {
+// typesRejectedAfter lists the entity types whose calls a bottleneck has rejected after t. It forgets earlier rejections.
+func (r *rejections) typesRejectedAfter(at sharding.Bottleneck, t time.Time) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.last[at], func(_ string, last time.Time) bool { return !last.After(t) })
 	return strings.Join(slices.Sorted(maps.Keys(r.last[at])), ", ")
 }
 
-func (w *Watch) overloads(_ context.Context, now time.Time) []problems.Problem {
+func (w *Watch) checkOverload(_ context.Context, now time.Time) []problems.Problem {
 	var out []problems.Problem
 	recent := now.Add(-hotFor)
 	// Calls that have queued up during an outage may be rejected until their deadline, although the store has
@@ -59,7 +59,7 @@ func (w *Watch) overloads(_ context.Context, now time.Time) []problems.Problem {
 	}
 
 	keys := w.cfg.Gate != nil && w.cfg.Gate.LastKeyRejection().After(working)
-	switch types := w.rejections.after(sharding.BottleneckStore, working); {
+	switch types := w.rejections.typesRejectedAfter(sharding.BottleneckStore, working); {
 	case types != "" && keys:
 		out = append(out, problems.New(problems.StoreOverloaded, "journal", "the store cannot keep up: calls to %s and requests with idempotency keys are rejected", types))
 	case types != "":
@@ -68,9 +68,9 @@ func (w *Watch) overloads(_ context.Context, now time.Time) []problems.Problem {
 		out = append(out, problems.New(problems.StoreOverloaded, "journal", "the store cannot keep up: requests with idempotency keys are rejected"))
 	}
 
-	if types := w.rejections.after(sharding.BottleneckCPU, recent); types != "" {
+	if types := w.rejections.typesRejectedAfter(sharding.BottleneckCPU, recent); types != "" {
 		out = append(out, problems.New(problems.NodeOverloaded, w.self, "%s has too little CPU: calls to %s are rejected", w.self, types))
-	} else if types := w.rejections.after(sharding.BottleneckMemory, recent); types != "" {
+	} else if types := w.rejections.typesRejectedAfter(sharding.BottleneckMemory, recent); types != "" {
 		out = append(out, problems.New(problems.NodeOverloaded, w.self, "%s has too little memory: calls to %s are rejected", w.self, types))
 	}
 	return out

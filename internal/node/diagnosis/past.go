@@ -39,14 +39,14 @@ type past struct {
 // errIncomplete means that some nodes have not reported their problems yet.
 var errIncomplete = errors.New("some nodes did not respond")
 
-// remember writes new and resolved problems to the store, until ctx is done.
-func (w *Watch) remember(ctx context.Context, news <-chan struct{}) {
+// persistLoop writes new and resolved problems to the store, until ctx is done.
+func (w *Watch) persistLoop(ctx context.Context, news <-chan struct{}) {
 	if w.cfg.Journal == nil {
 		return
 	}
 	for {
 		wait := sign
-		if w.write(ctx) != nil {
+		if w.persistProblems(ctx) != nil {
 			wait = again
 		}
 		timer := time.NewTimer(wait)
@@ -62,9 +62,9 @@ func (w *Watch) remember(ctx context.Context, news <-chan struct{}) {
 	}
 }
 
-// write merges this node's problems into the row, and reads those of other nodes. The leader first
+// persistProblems merges this node's problems into the row, and reads those of other nodes. The leader first
 // queries all nodes, so that it can resolve problems that no node still sees.
-func (w *Watch) write(ctx context.Context) error {
+func (w *Watch) persistProblems(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, again)
 	defer cancel()
 	seen, leads := problems.Report{List: w.book.List()}, w.cfg.Cluster.Leads()
@@ -79,7 +79,7 @@ func (w *Watch) write(ctx context.Context) error {
 		}
 		var kept past
 		_ = json.Unmarshal([]byte(claim.Owner), &kept) // an unreadable row is overwritten
-		next := w.merge(kept, seen.Problems, leads, len(seen.Silent) == 0)
+		next := w.mergeStored(kept, seen.Problems, leads, len(seen.Silent) == 0)
 		w.mu.Lock()
 		w.past = next.Past
 		w.mu.Unlock()
@@ -103,12 +103,12 @@ func (w *Watch) write(ctx context.Context) error {
 	return nil
 }
 
-// merge adds this node's problems to the stored ones. The leader also updates the heartbeat.
-func (w *Watch) merge(kept past, seen []problems.Problem, leads, complete bool) past {
+// mergeStored adds this node's problems to the stored ones. The leader also updates the heartbeat.
+func (w *Watch) mergeStored(kept past, seen []problems.Problem, leads, complete bool) past {
 	own := w.book.List()
 	known := slices.Concat(own.Past, own.Problems)
 	for i := range known {
-		known[i] = stored(known[i])
+		known[i] = storedForm(known[i])
 	}
 
 	list := problems.List{Past: kept.Past}.Merge(problems.List{Past: known})
@@ -119,13 +119,13 @@ func (w *Watch) merge(kept past, seen []problems.Problem, leads, complete bool) 
 
 	now := time.Now().UTC().Truncate(time.Millisecond)
 	generation := w.cfg.Cluster.View().Generation
-	if p, ok := w.stopped(kept, generation, now); ok {
+	if p, ok := w.detectFullOutage(kept, generation, now); ok {
 		list = list.Merge(problems.List{Past: []problems.Problem{p}})
 	}
 
 	for i := range list.Past {
 		p := &list.Past[i]
-		open := slices.ContainsFunc(seen, func(o problems.Problem) bool { return o.Kind == p.Kind && stored(o).About == p.About })
+		open := slices.ContainsFunc(seen, func(o problems.Problem) bool { return o.Kind == p.Kind && storedForm(o).About == p.About })
 		switch {
 		case !p.Ended.IsZero() || open || !complete:
 		case p.Kind == problems.NoMajority:
@@ -139,9 +139,9 @@ func (w *Watch) merge(kept past, seen []problems.Problem, leads, complete bool) 
 	return past{Alive: now, Generation: generation, Past: list.Past, Held: w.heldSince(kept.Held, now)}
 }
 
-// stopped checks whether all nodes were down between the last heartbeat and this generation. If a
+// detectFullOutage checks whether all nodes were down between the last heartbeat and this generation. If a
 // minority survived, it has already reported that.
-func (w *Watch) stopped(kept past, generation uint64, now time.Time) (problems.Problem, bool) {
+func (w *Watch) detectFullOutage(kept past, generation uint64, now time.Time) (problems.Problem, bool) {
 	told := slices.ContainsFunc(kept.Past, func(p problems.Problem) bool { return p.Kind == problems.NoMajority && p.Ended.IsZero() })
 	if kept.Alive.IsZero() || told || generation == kept.Generation || !w.began.After(kept.Alive) {
 		return problems.Problem{}, false
@@ -151,8 +151,8 @@ func (w *Watch) stopped(kept past, generation uint64, now time.Time) (problems.P
 	return p, true
 }
 
-// stored returns a problem in its stored form, without user data.
-func stored(p problems.Problem) problems.Problem {
+// storedForm returns a problem in its stored form, without user data.
+func storedForm(p problems.Problem) problems.Problem {
 	p = p.ForStrangers()
 	p.Since, p.Ended, p.Until = p.Since.UTC().Truncate(time.Millisecond), p.Ended.UTC().Truncate(time.Millisecond), time.Time{}
 	p.Callers, p.Next, p.Do, p.SeenBy = "", "", "", nil
@@ -177,8 +177,8 @@ func (w *Watch) heldSince(before map[member.NodeID]time.Time, now time.Time) map
 	return held
 }
 
-// held finds nodes that have been cordoned or drained for too long.
-func (w *Watch) held(_ context.Context, now time.Time) []problems.Problem {
+// checkCordons finds nodes that have been cordoned or drained for too long.
+func (w *Watch) checkCordons(_ context.Context, now time.Time) []problems.Problem {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.cfg.Cluster.Leads() {

@@ -22,9 +22,9 @@ const (
 	toldFor = time.Hour
 )
 
-// views finds failing projections among those with slices on this node. It ignores failures that a
+// checkViews finds failing projections among those with slices on this node. It ignores failures that a
 // store outage explains.
-func (w *Watch) views(_ context.Context, now time.Time) []problems.Problem {
+func (w *Watch) checkViews(_ context.Context, now time.Time) []problems.Problem {
 	var out []problems.Problem
 	for _, v := range w.cfg.Projections {
 		f, ok := v.(localView)
@@ -54,21 +54,21 @@ func (w *Watch) views(_ context.Context, now time.Time) []problems.Problem {
 	return out
 }
 
-// workflows finds this node's retrying and blocked workflows. It only fetches a reason if there are
+// checkWorkflows finds this node's retrying and blocked workflows. It only fetches a reason if there are
 // any.
-func (w *Watch) workflows(ctx context.Context, now time.Time) []problems.Problem {
+func (w *Watch) checkWorkflows(ctx context.Context, now time.Time) []problems.Problem {
 	var out []problems.Problem
 	for i, stats := range w.cfg.Workflows {
 		s := stats()
 		if n := s.Open[workflow.Retrying]; n > 0 {
 			p := withCount(problems.StepFailing, s.Type, n)
-			p.Cause = w.why(ctx, s.Type, workflow.Retrying)
+			p.Cause = w.stageReason(ctx, s.Type, workflow.Retrying)
 			out = append(out, p)
 		}
 
 		if n := s.Open[workflow.Blocked]; n > 0 {
 			p := withCount(problems.FlowBlocked, s.Type, n)
-			p.Cause = w.why(ctx, s.Type, workflow.Blocked)
+			p.Cause = w.stageReason(ctx, s.Type, workflow.Blocked)
 			out = append(out, p)
 		}
 
@@ -89,8 +89,8 @@ type undone struct {
 	at    time.Time
 }
 
-// waits formats a count of waiting items.
-func waits(n int, noun, which string) string {
+// formatWaiting formats a count of waiting items.
+func formatWaiting(n int, noun, which string) string {
 	verb := "are waiting"
 	if n == 1 {
 		verb = "is waiting"
@@ -98,14 +98,14 @@ func waits(n int, noun, which string) string {
 	return plural(n, noun) + " " + which + " " + verb
 }
 
-func (w *Watch) why(ctx context.Context, entityType string, stage workflow.Stage) string {
+func (w *Watch) stageReason(ctx context.Context, entityType string, stage workflow.Stage) string {
 	ctx, cancel := context.WithTimeout(ctx, often)
 	defer cancel()
 	return firstLine(w.cfg.Why(ctx, entityType, stage))
 }
 
-// requests finds out whether most requests to this node fail.
-func (w *Watch) requests(_ context.Context, _ time.Time) []problems.Problem {
+// checkRequests finds out whether most requests to this node fail.
+func (w *Watch) checkRequests(_ context.Context, _ time.Time) []problems.Problem {
 	all, failed := w.cfg.Answers()
 	if all < enough || 100*failed < wrong*all {
 		return nil
@@ -113,8 +113,8 @@ func (w *Watch) requests(_ context.Context, _ time.Time) []problems.Problem {
 	return []problems.Problem{problems.New(problems.RequestsFail, w.self, "%s fails %d %% of its requests with an error", w.self, 100*failed/all)}
 }
 
-// readiness asks the program's own health checks, once the node is a member. A start takes a while.
-func (w *Watch) readiness(ctx context.Context, now time.Time) []problems.Problem {
+// checkReadiness asks the program's own health checks, once the node is a member. A start takes a while.
+func (w *Watch) checkReadiness(ctx context.Context, now time.Time) []problems.Problem {
 	why := ""
 	if w.cfg.Cluster.SessionValid() && !w.cfg.Stopping() {
 		why = w.cfg.NotReady(ctx)

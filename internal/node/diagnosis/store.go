@@ -24,52 +24,52 @@ const (
 	slow, slowFrom = 250 * time.Millisecond, 5
 )
 
-// store checks the journal's health. It uses the node's periodic probe and the results of writes,
+// checkStore checks the journal's health. It uses the node's periodic probe and the results of writes,
 // which show failures sooner.
-func (w *Watch) store(_ context.Context, now time.Time) []problems.Problem {
+func (w *Watch) checkStore(_ context.Context, now time.Time) []problems.Problem {
 	if w.cfg.Journal == nil {
 		return nil
 	}
-	lag, says := w.cfg.Lag(), w.cfg.StoreSays()
-	starved := w.pace.struggles() || now.Sub(w.pace.lastStarved) < lag.Window // lag.Err can be that old
+	lag, probeErr := w.cfg.Lag(), w.cfg.StoreSays()
+	starved := w.pace.isLagging() || now.Sub(w.pace.lastStarved) < lag.Window // lag.Err can be that old
 	var p problems.Problem
-	switch wrote := lag.Err; {
-	case errors.Is(says, journal.ErrRefused):
-		p = refuses(says)
-	case errors.Is(says, journal.ErrSlow):
-		return tooSlow("the store is overloaded: %s", said(says))
-	case says != nil:
-		p = away(says)
-	case errors.Is(wrote, journal.ErrSlow):
-		return tooSlow("the store is overloaded: %s", said(wrote))
-	case timedOut(wrote) && starved && w.cfg.StorePending() < unansweredIfStarved:
+	switch writeErr := lag.Err; {
+	case errors.Is(probeErr, journal.ErrRefused):
+		p = rejectingStoreProblem(probeErr)
+	case errors.Is(probeErr, journal.ErrSlow):
+		return slowStoreProblem("the store is overloaded: %s", errorText(probeErr))
+	case probeErr != nil:
+		p = unavailableStoreProblem(probeErr)
+	case errors.Is(writeErr, journal.ErrSlow):
+		return slowStoreProblem("the store is overloaded: %s", errorText(writeErr))
+	case timedOut(writeErr) && starved && w.cfg.StorePending() < unansweredIfStarved:
 		return nil // a starved node misses deadlines even if the store is healthy
-	case (lag.Oldest > unanswered || unheard(wrote)) && completesWrites(lag):
-		if w.pace.struggles() || w.outage.explains(now, now) {
+	case (lag.Oldest > unanswered || isNoResponse(writeErr)) && completesWrites(lag):
+		if w.pace.isLagging() || w.outage.explains(now, now) {
 			return nil
 		}
-		return tooSlow("writes to the store take up to %s", seconds(max(lag.Oldest, lag.Max)))
-	case lag.Oldest > unanswered && !w.pace.struggles(): // else it may be this node that is slow
-		p = problems.New(problems.StoreAway, "journal", "the store has not responded to a write for %s", seconds(lag.Oldest))
-	case errors.Is(wrote, journal.ErrRefused) || (wrote != nil && !unheard(wrote)):
-		p = refuses(wrote) // reads work but writes fail, for example on a full disk
-	case wrote != nil:
-		p = away(wrote)
-	case lag.Appends >= slowFrom && lag.Mean > slow && !w.pace.struggles() && !w.outage.explains(now, now):
-		return tooSlow("writes to the store take %s on average", seconds(lag.Mean))
+		return slowStoreProblem("writes to the store take up to %s", formatDuration(max(lag.Oldest, lag.Max)))
+	case lag.Oldest > unanswered && !w.pace.isLagging(): // else it may be this node that is slow
+		p = problems.New(problems.StoreAway, "journal", "the store has not responded to a write for %s", formatDuration(lag.Oldest))
+	case errors.Is(writeErr, journal.ErrRefused) || (writeErr != nil && !isNoResponse(writeErr)):
+		p = rejectingStoreProblem(writeErr) // reads work but writes fail, for example on a full disk
+	case writeErr != nil:
+		p = unavailableStoreProblem(writeErr)
+	case lag.Appends >= slowFrom && lag.Mean > slow && !w.pace.isLagging() && !w.outage.explains(now, now):
+		return slowStoreProblem("writes to the store take %s on average", formatDuration(lag.Mean))
 	default:
 		return nil
 	}
 
-	w.outage.seen(now)
+	w.outage.record(now)
 	if limit := w.cfg.StoreLostAfter; limit > 0 {
-		p.Next += fmt.Sprintf("; if this lasts %s, they stop and are replaced", seconds(limit))
+		p.Next += fmt.Sprintf("; if this lasts %s, they stop and are replaced", formatDuration(limit))
 	}
 	return []problems.Problem{p}
 }
 
-// lostCommits reports a loss of commits until an operator has acknowledged it.
-func (w *Watch) lostCommits(context.Context, time.Time) []problems.Problem {
+// checkLostCommits reports a loss of commits until an operator has acknowledged it.
+func (w *Watch) checkLostCommits(context.Context, time.Time) []problems.Problem {
 	loss := w.cfg.StoreLoss()
 	if !loss.Open() {
 		return nil
@@ -86,8 +86,8 @@ func (w *Watch) lostCommits(context.Context, time.Time) []problems.Problem {
 	return []problems.Problem{p}
 }
 
-// heldWork reports a hold for as long as the node runs.
-func (w *Watch) heldWork(context.Context, time.Time) []problems.Problem {
+// checkHold reports a hold for as long as the node runs.
+func (w *Watch) checkHold(context.Context, time.Time) []problems.Problem {
 	if !w.cfg.Held {
 		return nil
 	}
@@ -107,7 +107,7 @@ func completesWrites(lag observe.JournalLag) bool {
 	return lag.Appends > lag.Failed && lag.SinceSuccess < max(unanswered, 2*lag.Mean)
 }
 
-func tooSlow(format string, args ...any) []problems.Problem {
+func slowStoreProblem(format string, args ...any) []problems.Problem {
 	return []problems.Problem{problems.New(problems.StoreSlow, "journal", format, args...)}
 }
 
@@ -117,7 +117,7 @@ const explains = 10 * time.Second
 // outage is the latest period in which the store was unavailable or rejected writes.
 type outage struct{ from, to time.Time }
 
-func (o *outage) seen(now time.Time) {
+func (o *outage) record(now time.Time) {
 	if now.Sub(o.to) > explains {
 		o.from = now
 	}
@@ -129,16 +129,16 @@ func (o *outage) explains(now, since time.Time) bool {
 	return now.Sub(o.to) < explains && since.After(o.from.Add(-explains))
 }
 
-func away(err error) problems.Problem {
-	return problems.New(problems.StoreAway, "journal", "the store is not responding: %s", said(err))
+func unavailableStoreProblem(err error) problems.Problem {
+	return problems.New(problems.StoreAway, "journal", "the store is not responding: %s", errorText(err))
 }
 
-func refuses(err error) problems.Problem {
-	return problems.New(problems.StoreRefuses, "journal", "the store is rejecting writes: %s", said(err))
+func rejectingStoreProblem(err error) problems.Problem {
+	return problems.New(problems.StoreRefuses, "journal", "the store is rejecting writes: %s", errorText(err))
 }
 
-// unheard reports whether a write failed because the store did not respond.
-func unheard(err error) bool {
+// isNoResponse reports whether a write failed because the store did not respond.
+func isNoResponse(err error) bool {
 	if _, ok := errors.AsType[*net.OpError](err); ok {
 		return true
 	}
@@ -150,9 +150,9 @@ func timedOut(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// said returns an error's text without the kind of problem. A long text is truncated at the front,
+// errorText returns an error's text without the kind of problem. A long text is truncated at the front,
 // because the cause and the remedy come last.
-func said(err error) string {
+func errorText(err error) string {
 	text := strings.Join(strings.Fields(err.Error()), " ")
 	for _, kind := range []error{journal.ErrUnavailable, journal.ErrRefused, journal.ErrUnknown, journal.ErrSlow} {
 		text = strings.ReplaceAll(text, kind.Error()+": ", "")

@@ -43,7 +43,7 @@ func TestAStoreThatRefusesIsToldFromOneThatIsAway(t *testing.T) {
 	} {
 		w := &Watch{pace: &pace{}, cfg: Config{Journal: memory.New(), Lag: func() observe.JournalLag { return c.lag }, StoreSays: func() error { return c.says }}}
 		var got problems.Kind
-		if found := w.store(t.Context(), time.Now()); len(found) > 0 {
+		if found := w.checkStore(t.Context(), time.Now()); len(found) > 0 {
 			got = found[0].Kind
 			if strings.Contains(found[0].What, "journal:") {
 				t.Errorf("%s: got %q, want it without the words of the code", name, found[0].What)
@@ -84,7 +84,7 @@ func TestAStarvedNodeDoesNotBlameTheStoreForTimeouts(t *testing.T) {
 		for state, p := range map[string]*pace{"starved": {behind: mostLooks}, "just recovered": {lastStarved: now.Add(-5 * time.Second)}} {
 			w := &Watch{pace: p, cfg: cfg}
 			var got problems.Kind
-			if found := w.store(t.Context(), now); len(found) > 0 {
+			if found := w.checkStore(t.Context(), now); len(found) > 0 {
 				got = found[0].Kind
 			}
 			if got != c.want {
@@ -97,9 +97,9 @@ func TestAStarvedNodeDoesNotBlameTheStoreForTimeouts(t *testing.T) {
 func TestAStoreIsNotSlowForWhatWaitedInAnOutage(t *testing.T) {
 	w := &Watch{pace: &pace{}, cfg: Config{Journal: memory.New(), Lag: func() observe.JournalLag { return observe.JournalLag{Appends: 100, Mean: time.Second} }, StoreSays: func() error { return nil }}}
 	now := time.Now()
-	w.outage.seen(now)
+	w.outage.record(now)
 	for after, want := range map[time.Duration]int{time.Second: 0, time.Minute: 1} {
-		if got := w.store(t.Context(), now.Add(after)); len(got) != want {
+		if got := w.checkStore(t.Context(), now.Add(after)); len(got) != want {
 			t.Errorf("%v after an outage: got %+v, want %d problems", after, got, want)
 		}
 	}
@@ -107,7 +107,7 @@ func TestAStoreIsNotSlowForWhatWaitedInAnOutage(t *testing.T) {
 
 func TestALongErrorIsToldByItsEnd(t *testing.T) {
 	err := fmt.Errorf("%w: an earlier write is in doubt: failed to connect to `user=bank database=bank`:\n\t10.0.0.1:5432 (db1): failed SASL auth: FATAL: password authentication failed for user \"bank\" (SQLSTATE 28P01): correct the user and password of URL, or the server's pg_hba.conf", journal.ErrUnavailable)
-	if got := said(err); !strings.HasSuffix(got, "pg_hba.conf") || !strings.Contains(got, "FATAL: password") || len(got) > maxText {
+	if got := errorText(err); !strings.HasSuffix(got, "pg_hba.conf") || !strings.Contains(got, "FATAL: password") || len(got) > maxText {
 		t.Errorf("got %q, want the cause and the remedy", got)
 	}
 }
@@ -122,7 +122,7 @@ func TestAnOutageOfTheStoreExplainsWhatHangs(t *testing.T) {
 	}
 
 	for s := range 60 {
-		o.seen(at(s))
+		o.record(at(s))
 	}
 	for _, c := range []struct {
 		now, since int

@@ -20,7 +20,7 @@ func newDroppedTells(r *sharding.Regions) *droppedTells {
 	return &droppedTells{r, map[string]uint64{}, map[string]time.Time{}}
 }
 
-func (d *droppedTells) look(_ context.Context, now time.Time) (out []problems.Problem) {
+func (d *droppedTells) findProblems(_ context.Context, now time.Time) (out []problems.Problem) {
 	for typ, stats := range d.regions.Stats() {
 		n := stats.OtherTenantTells
 		if n > d.counts[typ] {

@@ -20,8 +20,8 @@ type localView interface {
 
 var _ localView = (*projection.Bound[int, projection.NoTx])(nil)
 
-// viewHealth finds views that are incomplete or out of date, among those whose slices run on this node.
-func (w *Watch) viewHealth(context.Context, time.Time) []problems.Problem {
+// checkViewHealth finds views that are incomplete or out of date, among those whose slices run on this node.
+func (w *Watch) checkViewHealth(context.Context, time.Time) []problems.Problem {
 	var out []problems.Problem
 	for _, v := range w.cfg.Projections {
 		view, ok := v.(localView)
@@ -40,7 +40,7 @@ func (w *Watch) viewHealth(context.Context, time.Time) []problems.Problem {
 			out = append(out, problems.New(problems.ViewStale, v.Name(), "no node runs version %d of the view %s, which is the active one", h.Abandoned, v.Name()))
 		}
 		if h.Lag > staleAfter && len(view.Failures()) == 0 { // failures are reported as such
-			out = append(out, problems.New(problems.ViewStale, about, "the view %s is %s behind", about, seconds(h.Lag)))
+			out = append(out, problems.New(problems.ViewStale, about, "the view %s is %s behind", about, formatDuration(h.Lag)))
 		}
 
 		if h.IndexError != nil {
@@ -57,7 +57,7 @@ func reactionHealth(r projection.ManagedReaction, about string, h projection.Hea
 		out = append(out, reactionProblem(problems.ViewIncomplete, about, r, h.Defect.Explain()))
 	}
 	if h.Lag > staleAfter && !failing {
-		out = append(out, reactionProblem(problems.ViewStale, about, r, "is "+seconds(h.Lag)+" behind"))
+		out = append(out, reactionProblem(problems.ViewStale, about, r, "is "+formatDuration(h.Lag)+" behind"))
 	}
 	return out
 }

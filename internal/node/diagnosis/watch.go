@@ -107,7 +107,7 @@ type Watch struct {
 	pace       *pace
 	busy       busy
 	rejections rejections
-	ring       wait.Signal // triggers an immediate poll
+	wake       wait.Signal // triggers an immediate poll
 	// The following fields belong to the polling goroutine. leads is when the node became the
 	// leader.
 	leads, unready time.Time
@@ -131,7 +131,7 @@ type Watch struct {
 
 // source finds problems of a few kinds.
 type source struct {
-	look func(ctx context.Context, now time.Time) []problems.Problem
+	find func(ctx context.Context, now time.Time) []problems.Problem
 	// every is the polling interval. Zero means on every poll of the watch.
 	every time.Duration
 
@@ -145,43 +145,43 @@ func New(cfg Config) *Watch {
 		cfg.Now = time.Now
 	}
 	self := cfg.Transport.Self()
-	w := &Watch{cfg: cfg, self: self.Name(), began: time.Now(), book: problems.NewBook(cfg.Logger), ring: wait.NewSignal()}
-	w.deaths = newDeaths(self.ID, w.ring.Notify)
-	w.damaged = &damaged{wake: w.ring.Notify}
-	w.pace = &pace{self: w.self, left: func() time.Duration { return cfg.Cluster.Stats().SessionLeft }, ttl: cfg.Timing.SessionTTL, throttled: func() time.Duration { return throttled(w.ownGroups("cpu")) }}
+	w := &Watch{cfg: cfg, self: self.Name(), began: time.Now(), book: problems.NewBook(cfg.Logger), wake: wait.NewSignal()}
+	w.deaths = newDeaths(self.ID, w.wake.Notify)
+	w.damaged = &damaged{wake: w.wake.Notify}
+	w.pace = &pace{self: w.self, left: func() time.Duration { return cfg.Cluster.Stats().SessionLeft }, ttl: cfg.Timing.SessionTTL, throttled: func() time.Duration { return throttledTime(w.ownCgroupDirs("cpu")) }}
 	w.authorities = map[string]*reload.Files[[]*x509.Certificate]{}
 	w.notUndone = make([]undone, len(cfg.Workflows))
 	cfg.Cluster.Observe(w.deaths)
 	w.sources = []*source{
-		{look: w.membership},
-		{look: w.gone},
-		{look: w.silent},
-		{look: w.unreachable},
-		{look: w.store},
-		{look: w.lostCommits},
-		{look: w.heldWork},
-		{look: w.damaged.look},
-		{look: w.stuck},
-		{look: w.pace.look},
-		{look: (&waiting{regions: cfg.Regions, since: map[string]time.Time{}}).look},
-		{look: w.busy.look},
-		{look: w.overloads},
-		{look: w.views},
-		{look: w.viewHealth},
-		{look: w.workflows, every: seldom},
-		{look: w.background, every: seldom},
-		{look: w.delayedExpiries, every: seldom},
-		{look: newDroppedTells(cfg.Regions).look, every: seldom},
-		{look: w.requests},
-		{look: w.failing},
-		{look: w.readiness, every: seldom / 2},
-		{look: w.memory, every: seldom},
-		{look: w.certificates, every: seldom},
-		{look: w.clocks},
-		{look: w.held, every: seldom},
+		{find: w.checkMembership},
+		{find: w.checkDeadMembers},
+		{find: w.checkSilentMembers},
+		{find: w.checkUnreachableMembers},
+		{find: w.checkStore},
+		{find: w.checkLostCommits},
+		{find: w.checkHold},
+		{find: w.damaged.findProblems},
+		{find: w.checkStuckEntities},
+		{find: w.pace.findProblems},
+		{find: (&waiting{regions: cfg.Regions, since: map[string]time.Time{}}).findProblems},
+		{find: w.busy.findProblems},
+		{find: w.checkOverload},
+		{find: w.checkViews},
+		{find: w.checkViewHealth},
+		{find: w.checkWorkflows, every: seldom},
+		{find: w.checkBackground, every: seldom},
+		{find: w.checkExpiries, every: seldom},
+		{find: newDroppedTells(cfg.Regions).findProblems, every: seldom},
+		{find: w.checkRequests},
+		{find: w.checkFailingCalls},
+		{find: w.checkReadiness, every: seldom / 2},
+		{find: w.checkMemory, every: seldom},
+		{find: w.checkCertificates, every: seldom},
+		{find: w.checkClocks},
+		{find: w.checkCordons, every: seldom},
 	}
 	if cfg.StoreLoss().Open() || cfg.Held {
-		w.ring.Notify() // reports it before the node is ready
+		w.wake.Notify() // reports it before the node is ready
 	}
 	cfg.Transport.Handle(service, w.receive)
 	return w
@@ -191,7 +191,7 @@ func New(cfg Config) *Watch {
 func (w *Watch) Run(ctx context.Context) error {
 	news := wait.NewSignal()
 	var others sync.WaitGroup
-	others.Go(func() { w.remember(ctx, news) }) // in its own goroutine, because the store may hang
+	others.Go(func() { w.persistLoop(ctx, news) }) // in its own goroutine, because the store may hang
 	others.Go(func() { w.compareClocks(ctx) })
 	defer others.Wait()
 
@@ -201,28 +201,28 @@ func (w *Watch) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-timer.C:
-			w.pace.woke(time.Now(), time.Since(slept)-often)
-		case <-w.ring:
+			w.pace.recordDelay(time.Now(), time.Since(slept)-often)
+		case <-w.wake:
 		case <-ctx.Done():
 			return nil
 		}
 		leads := w.cfg.Cluster.Leads()
-		if w.book.Update(time.Now(), w.look(ctx)) || (leads && !led) { //nolint:contextcheck // it waits for nothing
+		if w.book.Update(time.Now(), w.findProblems(ctx)) || (leads && !led) { //nolint:contextcheck // it waits for nothing
 			news.Notify()
-			w.tell()
+			w.broadcastProblems()
 		}
 		led, slept = leads, time.Now()
 		timer.Reset(often)
 	}
 }
 
-// look returns all that is wrong on this node.
-func (w *Watch) look(ctx context.Context) []problems.Problem {
+// findProblems returns all that is wrong on this node.
+func (w *Watch) findProblems(ctx context.Context) []problems.Problem {
 	var out []problems.Problem
 	for _, s := range w.sources {
 		if now := time.Now(); s.at.IsZero() || now.Sub(s.at) >= s.every {
 			previous := s.found
-			s.at, s.found = now, s.look(ctx, now)
+			s.at, s.found = now, s.find(ctx, now)
 			out = append(out, w.removedWhileSilent(now, previous)...)
 		}
 		out = append(out, s.found...)

@@ -19,8 +19,8 @@ import (
 // background implements httpapi.Background.
 type background struct{ *Server }
 
-// those returns the items that implement T.
-func those[T, E any](items []E) (found []T) {
+// filterByType returns the items that implement T.
+func filterByType[T, E any](items []E) (found []T) {
 	for _, item := range items {
 		if t, ok := any(item).(T); ok {
 			found = append(found, t)
@@ -29,8 +29,8 @@ func those[T, E any](items []E) (found []T) {
 	return found
 }
 
-// named returns the reaction or schedule that has, or had, the name in a request.
-func named[T any](all []T, q httpapi.Remedy, names func(T) (name, formerly string)) (found T, _ error) {
+// findByName returns the reaction or schedule that has, or had, the name in a request.
+func findByName[T any](all []T, q httpapi.Remedy, names func(T) (name, formerly string)) (found T, _ error) {
 	var known []string
 	for _, item := range all {
 		name, formerly := names(item)
@@ -49,16 +49,16 @@ func reactionNames(r projection.ManagedReaction) (name, formerly string) {
 	return r.CurrentName(), r.Name()
 }
 
-func unavailable(err error, mayHaveRun bool) error {
+func unavailableError(err error, mayHaveRun bool) error {
 	return &httpapi.Problem{Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: err.Error(), Retryable: true, MayHaveRun: mayHaveRun}
 }
 
 // Reactions implements httpapi.Background.
 func (b background) Reactions(ctx context.Context) (all []httpapi.ReactionStatus, _ error) {
-	for _, r := range those[projection.ManagedReaction](b.cfg.Projections) {
+	for _, r := range filterByType[projection.ManagedReaction](b.cfg.Projections) {
 		status, err := reactionStatus(ctx, r)
 		if err != nil {
-			return nil, unavailable(err, false)
+			return nil, unavailableError(err, false)
 		}
 		all = append(all, status)
 	}
@@ -107,12 +107,12 @@ func reactionStatus(ctx context.Context, r projection.ManagedReaction) (out http
 
 // Schedules implements httpapi.Background.
 func (b background) Schedules(ctx context.Context) (all []httpapi.ScheduleStatus, _ error) {
-	for _, m := range those[scheduled.Managed](b.cfg.Entities) {
+	for _, m := range filterByType[scheduled.Managed](b.cfg.Entities) {
 		s, err := m.Status(ctx)
 		if err != nil {
-			return nil, unavailable(err, false)
+			return nil, unavailableError(err, false)
 		}
-		out := httpapi.ScheduleStatus{Expression: s.Expression, Zone: s.Zone, Next: s.Next, Current: shownRun(s.Current), Last: shownRun(s.Last)}
+		out := httpapi.ScheduleStatus{Expression: s.Expression, Zone: s.Zone, Next: s.Next, Current: apiScheduleRun(s.Current), Last: apiScheduleRun(s.Last)}
 		out.Name, out.Formerly = m.Names()
 		all = append(all, out)
 	}
@@ -120,7 +120,7 @@ func (b background) Schedules(ctx context.Context) (all []httpapi.ScheduleStatus
 	return all, nil
 }
 
-func shownRun(r *scheduled.Run) httpapi.ScheduleRun {
+func apiScheduleRun(r *scheduled.Run) httpapi.ScheduleRun {
 	if r == nil {
 		return httpapi.ScheduleRun{}
 	}
@@ -143,7 +143,7 @@ func (b background) Remedy(ctx context.Context, q httpapi.Remedy) (string, error
 }
 
 func (b background) remedyReaction(ctx context.Context, q httpapi.Remedy) (change string, _ error) {
-	r, err := named(those[projection.ManagedReaction](b.cfg.Projections), q, reactionNames)
+	r, err := findByName(filterByType[projection.ManagedReaction](b.cfg.Projections), q, reactionNames)
 	if err != nil {
 		return "", err
 	}
@@ -155,7 +155,7 @@ func (b background) remedyReaction(ctx context.Context, q httpapi.Remedy) (chang
 		changed, err = r.Rerun(ctx, projection.EventID{Entity: q.Entity, Seq: q.Seq}, q.Force, options)
 	case "skip":
 		change = fmt.Sprintf("%s skips %s, unless its next attempt succeeds", q.Name, event)
-		err = skip(ctx, r, httpapi.ProjectionOrder{Entity: q.Entity, Seq: q.Seq, DryRun: q.DryRun})
+		err = skipStuckEvent(ctx, r, httpapi.ProjectionOrder{Entity: q.Entity, Seq: q.Seq, DryRun: q.DryRun})
 	default:
 		var s projection.Status
 		if s, err = r.Status(ctx); err == nil && s.Defect != "" {
@@ -170,7 +170,7 @@ func (b background) remedyReaction(ctx context.Context, q httpapi.Remedy) (chang
 	case errors.Is(err, projection.ErrRejected), errors.Is(err, projection.ErrNotStuck):
 		return "", problem(http.StatusConflict, "order-refused", "%v", err)
 	case err != nil:
-		return "", unavailable(err, !q.DryRun)
+		return "", unavailableError(err, !q.DryRun)
 	case !changed:
 		return "", nil
 	}
@@ -178,7 +178,7 @@ func (b background) remedyReaction(ctx context.Context, q httpapi.Remedy) (chang
 }
 
 func (b background) remedySchedule(ctx context.Context, q httpapi.Remedy) (change string, _ error) {
-	m, err := named(those[scheduled.Managed](b.cfg.Entities), q, scheduled.Managed.Names)
+	m, err := findByName(filterByType[scheduled.Managed](b.cfg.Entities), q, scheduled.Managed.Names)
 	if err != nil {
 		return "", err
 	}
@@ -190,7 +190,7 @@ func (b background) remedySchedule(ctx context.Context, q httpapi.Remedy) (chang
 	case sharding.CodeOf(err) == sharding.UnknownMethod:
 		return "", problem(http.StatusConflict, "owner-too-old", "the node that runs the schedule has an older release of Holdfast; update that node")
 	case err != nil:
-		return "", unavailable(err, !q.DryRun && sharding.MayHaveRun(err))
+		return "", unavailableError(err, !q.DryRun && sharding.MayHaveRun(err))
 	case !changed:
 		return "", nil
 	case o.Skip:

@@ -16,7 +16,7 @@ import (
 // Call implements httpapi.Entities.
 func (e entities) Call(ctx context.Context, c httpapi.EntityCall, decode func(reflect.Type) (any, error)) (httpapi.EntityReply, error) {
 	out := httpapi.EntityReply{CommandID: c.CommandID}
-	t, err := e.find(c.Type)
+	t, err := e.findType(c.Type)
 	if err != nil {
 		return out, err
 	}

@@ -69,7 +69,7 @@ func (s *Server) orderProjection(ctx context.Context, o httpapi.ProjectionOrder)
 	options := projection.AdminOptions{Router: s.cfg.Regions, DryRun: o.DryRun}
 	switch o.Operation {
 	case "skip":
-		change, err = fmt.Sprintf("%s skips event %d of %q", about, o.Seq, o.Entity), skip(ctx, view, o)
+		change, err = fmt.Sprintf("%s skips event %d of %q", about, o.Seq, o.Entity), skipStuckEvent(ctx, view, o)
 	case "rebuild":
 		change, err = about+" is emptied and built again from the first event", view.Rebuild(ctx, options)
 	default:
@@ -88,8 +88,8 @@ func (s *Server) orderProjection(ctx context.Context, o httpapi.ProjectionOrder)
 	return "", &httpapi.Problem{Status: http.StatusServiceUnavailable, Code: "projections-unknown", Detail: err.Error(), Retryable: true, MayHaveRun: !o.DryRun}
 }
 
-// skip finds the slice that is stuck at an event, and makes it skip the event.
-func skip(ctx context.Context, view projection.Managed, o httpapi.ProjectionOrder) error {
+// skipStuckEvent finds the slice that is stuck at an event, and makes it skip the event.
+func skipStuckEvent(ctx context.Context, view projection.Managed, o httpapi.ProjectionOrder) error {
 	status, err := view.Status(ctx)
 	if err != nil {
 		return err

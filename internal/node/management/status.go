@@ -71,7 +71,7 @@ func (s *Server) status(context.Context) httpapi.NodeStatus {
 		entry := httpapi.TypeStatus{
 			Type: name, Shards: t.Running, Entities: t.Entities, Bytes: t.Bytes, Buffered: t.Buffered, Parked: b.Parked, Queued: b.Queued, Longest: b.Longest,
 			Asks: t.Asks.Succeeded, Overloaded: t.Overloads, Dropped: t.Dropped,
-			Rejected: t.Asks.Failed[sharding.Rejected], Latency: latency(t.Asks),
+			Rejected: t.Asks.Failed[sharding.Rejected], Latency: latencyHistogram(t.Asks),
 		}
 		for _, failed := range t.Asks.Failed {
 			entry.Failed += failed
@@ -82,8 +82,8 @@ func (s *Server) status(context.Context) httpapi.NodeStatus {
 	return out
 }
 
-// latency returns the histogram of asks, which is zero if none were timed.
-func latency(asks sharding.AskStats) (out httpapi.LatencyHistogram) {
+// latencyHistogram returns the histogram of asks, which is zero if none were timed.
+func latencyHistogram(asks sharding.AskStats) (out httpapi.LatencyHistogram) {
 	if asks.Timed() == 0 {
 		return out
 	}

@@ -23,8 +23,8 @@ func (s *Server) stuckEntities() []httpapi.StuckEntity {
 	return out
 }
 
-// free orders the owner of a stuck entity to free it.
-func (s *Server) free(ctx context.Context, entityType, id string, dryRun bool) (httpapi.StuckEntity, error) {
+// freeStuckEntity orders the owner of a stuck entity to free it.
+func (s *Server) freeStuckEntity(ctx context.Context, entityType, id string, dryRun bool) (httpapi.StuckEntity, error) {
 	freed, err := s.cfg.Regions.FreeEntity(ctx, entityType, id, dryRun)
 	if err == nil {
 		return stuckOf(freed), nil

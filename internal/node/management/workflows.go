@@ -34,7 +34,7 @@ func (w workflows) List(ctx context.Context, q httpapi.WorkflowQuery) (httpapi.W
 	types := slices.Clone(w.cfg.Workflows)
 	slices.SortFunc(types, func(a, b workflow.Hosted) int { return cmp.Compare(nameOf(a), nameOf(b)) })
 	if q.Type != "" {
-		only, err := w.find(q.Type)
+		only, err := w.findType(q.Type)
 		if err != nil {
 			return page, err
 		}
@@ -42,21 +42,21 @@ func (w workflows) List(ctx context.Context, q httpapi.WorkflowQuery) (httpapi.W
 	}
 
 	for _, t := range types {
-		ask := workflow.Query{Stage: workflow.Stage(q.Stage), Unchanged: q.Before, Limit: q.Limit - len(page.Workflows)}
+		query := workflow.Query{Stage: workflow.Stage(q.Stage), Unchanged: q.Before, Limit: q.Limit - len(page.Workflows)}
 		if q.Older > 0 {
-			ask.BegunBefore = time.Now().Add(-q.Older)
+			query.BegunBefore = time.Now().Add(-q.Older)
 		}
 		switch {
 		case nameOf(t) == from:
-			ask.After = after
-		case page.Next == "" && ask.Limit == 0:
+			query.After = after
+		case page.Next == "" && query.Limit == 0:
 			page.Next = cursor(nameOf(t), "")
 		}
 
 		if nameOf(t) < from || page.Next != "" {
-			ask.Limit = -1 // only how many there are
+			query.Limit = -1 // only how many there are
 		}
-		found, err := t.List(ctx, w.cfg.Regions.Unmeasured(), w.idOnEachNode(nameOf(t)), ask)
+		found, err := t.List(ctx, w.cfg.Regions.Unmeasured(), w.idOnEachNode(nameOf(t)), query)
 		if err != nil {
 			return page, err
 		}
@@ -67,7 +67,7 @@ func (w workflows) List(ctx context.Context, q httpapi.WorkflowQuery) (httpapi.W
 		})
 		page.Silent = max(page.Silent, found.Silent)
 		for i := range found.Workflows {
-			page.Workflows = append(page.Workflows, shownWorkflow(&found.Workflows[i]))
+			page.Workflows = append(page.Workflows, apiWorkflow(&found.Workflows[i]))
 		}
 		if found.Next != "" {
 			page.Next = cursor(nameOf(t), found.Next)
@@ -121,8 +121,8 @@ func (w workflows) idOnEachNode(entityType string) []string {
 	return ids
 }
 
-// find returns the type of workflows with a name.
-func (w workflows) find(entityType string) (workflow.Hosted, error) {
+// findType returns the type of workflows with a name.
+func (w workflows) findType(entityType string) (workflow.Hosted, error) {
 	var names []string
 	for _, t := range w.cfg.Workflows {
 		if nameOf(t) == w.cfg.Regions.TypeName(entityType) {
@@ -138,7 +138,7 @@ func (w workflows) find(entityType string) (workflow.Hosted, error) {
 
 // Workflow implements httpapi.Workflows.
 func (w workflows) Workflow(ctx context.Context, entityType, id string) (httpapi.Workflow, error) {
-	t, err := w.find(entityType)
+	t, err := w.findType(entityType)
 	if err != nil {
 		return httpapi.Workflow{}, err
 	}
@@ -146,12 +146,12 @@ func (w workflows) Workflow(ctx context.Context, entityType, id string) (httpapi
 	if err != nil {
 		return httpapi.Workflow{}, workflowProblem(err)
 	}
-	return shownWorkflow(&s), nil
+	return apiWorkflow(&s), nil
 }
 
 // History implements httpapi.Workflows.
 func (w workflows) History(ctx context.Context, entityType, id string) ([]byte, error) {
-	t, err := w.find(entityType)
+	t, err := w.findType(entityType)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ var errNotOver = errors.New("the workflow has not ended: cancel it first, or do 
 // Order implements httpapi.Workflows.
 func (w workflows) Order(ctx context.Context, o httpapi.Order, reason string) (httpapi.OrderReport, error) {
 	report := httpapi.OrderReport{Index: w.cfg.Cluster.View().Index}
-	t, err := w.find(o.Shard.Type)
+	t, err := w.findType(o.Shard.Type)
 	if err != nil {
 		return report, err
 	}
@@ -202,7 +202,7 @@ func (w workflows) Order(ctx context.Context, o httpapi.Order, reason string) (h
 	case !s.Ended.IsZero():
 		return report, workflowProblem(workflow.ErrOver)
 	case o.Kind == "cancel-workflow" && s.Cancelled && s.Stage == workflow.Blocked:
-		return report, stillBlocked(name+" was already canceled", s.Why)
+		return report, stillBlockedError(name+" was already canceled", s.Why)
 	case o.Kind == "cancel-workflow" && s.Cancelled, o.Kind == "retry-workflow" && s.Stage != workflow.Blocked && s.Stage != workflow.Retrying:
 		return report, nil
 	case o.Kind == "cancel-workflow":
@@ -224,7 +224,7 @@ func (w workflows) Order(ctx context.Context, o httpapi.Order, reason string) (h
 	}
 	if why, blocked := w.blocksAgain(ctx, t, o.Entity); blocked || err != nil {
 		did := map[string]string{"cancel-workflow": " is canceled", "retry-workflow": " was retried"}[o.Kind]
-		return report, stillBlocked(name+cmp.Or(did, " is marked for erasure"), cmp.Or(why, s.Why))
+		return report, stillBlockedError(name+cmp.Or(did, " is marked for erasure"), cmp.Or(why, s.Why))
 	}
 	return report, nil
 }
@@ -243,7 +243,7 @@ func (w workflows) blocksAgain(ctx context.Context, t workflow.Hosted, id string
 	}
 }
 
-func stillBlocked(did, why string) error {
+func stillBlockedError(did, why string) error {
 	return problem(http.StatusConflict, "order-refused", "%s, but it is blocked: %s. Fix the cause, or stop it without compensation with 'holdfast workflows terminate'", did, why)
 }
 
@@ -255,7 +255,7 @@ type remediable interface {
 
 // remedy terminates a workflow or sends it a signal.
 func (w workflows) remedy(ctx context.Context, q httpapi.Remedy) (change string, err error) {
-	t, err := w.find(q.Name)
+	t, err := w.findType(q.Name)
 	if err != nil {
 		return "", err
 	}
@@ -333,8 +333,8 @@ func workflowProblem(err error) error {
 	return p
 }
 
-// shownWorkflow translates the status of a workflow to the type of the API.
-func shownWorkflow(s *workflow.Status) httpapi.Workflow {
+// apiWorkflow translates the status of a workflow to the type of the API.
+func apiWorkflow(s *workflow.Status) httpapi.Workflow {
 	out := httpapi.Workflow{
 		Type: s.Type, ID: s.ID, Stage: string(s.Stage), Why: s.Why, Began: s.Began, Ended: s.Ended, Rounds: s.Rounds,
 		Cancelled: s.Cancelled, Reason: s.Reason, NotUndone: s.NotUndone, Changes: s.Changes, Signals: s.Signals, Count: s.Count,

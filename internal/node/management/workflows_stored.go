@@ -32,7 +32,7 @@ func (w storedWorkflows) History(ctx context.Context, entityType, id string) ([]
 // mustExist returns a problem if the workflow certainly does not exist. If the store fails, the workflow's
 // owner may still be able to respond.
 func (w storedWorkflows) mustExist(ctx context.Context, entityType, id string) error {
-	t, err := w.find(entityType)
+	t, err := w.findType(entityType)
 	if err != nil || w.cfg.Journal == nil {
 		return err
 	}

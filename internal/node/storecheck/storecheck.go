@@ -73,18 +73,18 @@ func Run(ctx context.Context, cfg Config, report *Report) error {
 	}
 
 	for _, e := range cfg.Entities {
-		if err := c.declare(ctx, e.Definition(), storedNames); err != nil {
+		if err := c.declareType(ctx, e.Definition(), storedNames); err != nil {
 			return err
 		}
 	}
 
-	if err := c.walk(ctx); err != nil {
+	if err := c.walkStreams(ctx); err != nil {
 		return err
 	}
 	return c.reportUndeclared(ctx)
 }
 
-func (c *check) declare(ctx context.Context, d *sharding.Definition, storedNames map[string]string) error {
+func (c *check) declareType(ctx context.Context, d *sharding.Definition, storedNames map[string]string) error {
 	if schedule, ok := strings.CutPrefix(d.Name, scheduled.TypePrefix); ok {
 		c.declared[name{record.Schedule, schedule}] = true
 	}
@@ -143,7 +143,7 @@ func (c *check) predictStartup(entityType string, fields shapes.Record, values [
 	}
 }
 
-func (c *check) walk(ctx context.Context) error {
+func (c *check) walkStreams(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(c.Parallel + 1)
 	g.Go(func() (err error) {
@@ -153,7 +153,7 @@ func (c *check) walk(ctx context.Context) error {
 			}
 			for _, st := range page.Streams {
 				if c.selects(st) {
-					g.Go(func() error { return c.examine(ctx, st) })
+					g.Go(func() error { return c.examineStream(ctx, st) })
 				}
 			}
 		}
@@ -176,7 +176,7 @@ func (c *check) selects(st journal.Stream) bool {
 	return false
 }
 
-func (c *check) examine(ctx context.Context, st journal.Stream) error {
+func (c *check) examineStream(ctx context.Context, st journal.Stream) error {
 	result, err := c.auditors[st.Type].Entity(ctx, st.ID)
 	if err != nil {
 		return fmt.Errorf("reading an entity of type %q: %w", st.Type, err)

@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// permanent reports whether an error means that this process must not use the store again.
-func permanent(err error) bool {
+// isPermanent reports whether an error means that this process must not use the store again.
+func isPermanent(err error) bool {
 	return errors.Is(err, mark.ErrMoved) || errors.Is(err, mark.ErrIncomplete) || errors.Is(err, mark.ErrLoss) ||
 		errors.Is(err, mark.ErrTwoPrimaries)
 }
@@ -74,7 +74,7 @@ func (s *Store) Resumed() bool { return s != nil && s.resumed.Load() }
 
 // Unusable returns the reason why this process must not use the store again, or nil.
 func (s *Store) Unusable() error {
-	if err := s.Answer(); permanent(err) {
+	if err := s.Answer(); isPermanent(err) {
 		return err
 	}
 	return nil

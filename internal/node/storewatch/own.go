@@ -25,7 +25,7 @@ func (s *Store) Own(ctx context.Context, types map[string]int) error {
 	retry := wait.Backoff{Min: retryMin, Max: retryMax}
 	var before error
 	for {
-		err := s.own(ctx, types)
+		err := s.claimTypes(ctx, types)
 		if err == nil {
 			s.warnIfRenamed(ctx, types)
 			s.WarnIfStranded(ctx, types)
@@ -49,8 +49,8 @@ func (s *Store) Own(ctx context.Context, types map[string]int) error {
 	}
 }
 
-// own claims the types once. In a held store, their owners have a suffix.
-func (s *Store) own(ctx context.Context, types map[string]int) error {
+// claimTypes claims the types once. In a held store, their owners have a suffix.
+func (s *Store) claimTypes(ctx context.Context, types map[string]int) error {
 	if !s.held {
 		return journal.Own(ctx, s.Journal, s.cfg.Cluster, types)
 	}
@@ -92,21 +92,21 @@ func (s *Store) warnIfRenamed(ctx context.Context, types map[string]int) {
 func (s *Store) NoteRelease(ctx context.Context, version string, types []sharding.Entity) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer cancel()
-	now := journal.Release{Version: version, Since: time.Now().UTC(), Events: map[string]map[string]uint16{}}
+	current := journal.Release{Version: version, Since: time.Now().UTC(), Events: map[string]map[string]uint16{}}
 	for _, t := range types {
 		d := t.Definition()
 		for event, v := range d.Events {
-			if now.Events[d.Name] == nil {
-				now.Events[d.Name] = map[string]uint16{}
+			if current.Events[d.Name] == nil {
+				current.Events[d.Name] = map[string]uint16{}
 			}
-			now.Events[d.Name][event] = v.Reads
+			current.Events[d.Name][event] = v.Reads
 		}
 	}
 
-	if len(now.Events) == 0 {
+	if len(current.Events) == 0 {
 		return
 	}
-	others, err := journal.NoteRelease(ctx, s.Journal, s.cfg.Cluster, now)
+	others, err := journal.NoteRelease(ctx, s.Journal, s.cfg.Cluster, current)
 	if err != nil {
 		s.cfg.Logger.DebugContext(ctx, "cannot record the release in the store", slog.String("error", err.Error()))
 		return

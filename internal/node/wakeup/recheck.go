@@ -26,8 +26,8 @@ const (
 	lastRead   = 15 * time.Second
 )
 
-// change records a change. A failover has several in quick succession, which share a series.
-func (s *series) change(now time.Time) {
+// recordChange records a change. A failover has several in quick succession, which share a series.
+func (s *series) recordChange(now time.Time) {
 	s.changed = s.changed || now.Sub(s.start) >= secondRead
 }
 
@@ -73,7 +73,7 @@ func (r *Relay) TableChanged(d sharding.TableDelta) {
 	for i := range d.Shards {
 		c := &d.Shards[i]
 		if in := r.inboxes[c.Type]; in != nil && c.Row.State != placement.Moving { // a moving shard still has its owner
-			in.rechecks.change(now)
+			in.rechecks.recordChange(now)
 			r.changed.Notify()
 		}
 	}
@@ -83,7 +83,7 @@ func (r *Relay) changeAll() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, in := range r.inboxes {
-		in.rechecks.change(time.Now())
+		in.rechecks.recordChange(time.Now())
 	}
 	r.changed.Notify()
 }

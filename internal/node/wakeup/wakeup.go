@@ -138,14 +138,14 @@ func (r *Relay) Run(ctx context.Context) error {
 			interval, counted = max(minInterval, time.Duration(r.ps.Stats().Members)*perPeer), time.Now()
 		}
 		later = nil
-		if next := r.send(ctx, interval); !next.IsZero() {
+		if next := r.publishDue(ctx, interval); !next.IsZero() {
 			later = time.After(time.Until(next))
 		}
 	}
 }
 
-// send publishes the outboxes that are due. It returns when the next one will be, or the zero time.
-func (r *Relay) send(ctx context.Context, interval time.Duration) (next time.Time) {
+// publishDue publishes the outboxes that are due. It returns when the next one will be, or the zero time.
+func (r *Relay) publishDue(ctx context.Context, interval time.Duration) (next time.Time) {
 	now := time.Now()
 	for _, v := range r.outboxes.Range {
 		o, ok := v.(*outbox)

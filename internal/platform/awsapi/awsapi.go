@@ -54,13 +54,13 @@ func remedy(code string) string {
 	case "RequestTimeTooSkewed":
 		return "the clock of this machine is too far off"
 	}
-	if throttled(code) {
+	if isThrottled(code) {
 		return "the account asks too often; it is asked again more slowly"
 	}
 	return ""
 }
 
-func throttled(code string) bool {
+func isThrottled(code string) bool {
 	switch code {
 	case "ThrottlingException", "TooManyRequestsException", "RequestLimitExceeded":
 		return true
@@ -77,7 +77,7 @@ func Explain(err error, action string) error {
 	wrap := func(hint string) error { return fmt.Errorf("%s: %w (%s)", action, err, hint) }
 	api, ok := errors.AsType[smithy.APIError](err)
 	switch {
-	case ok && denied(api.ErrorCode()):
+	case ok && isDenied(api.ErrorCode()):
 		return wrap("add " + action + " to the policy of the task role")
 	case ok && remedy(api.ErrorCode()) != "":
 		return wrap(remedy(api.ErrorCode()))
@@ -95,6 +95,6 @@ func Explain(err error, action string) error {
 	return fmt.Errorf("%s: %w", action, err)
 }
 
-func denied(code string) bool {
+func isDenied(code string) bool {
 	return code == "AccessDeniedException" || code == "AccessDenied" || code == "UnauthorizedOperation"
 }

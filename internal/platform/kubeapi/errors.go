@@ -49,14 +49,14 @@ func Final(err error) bool {
 	return ok && s.Code >= 400 && s.Code < 500 && s.Code != http.StatusTooManyRequests
 }
 
-// is reports whether err is a refusal with that code.
-func is(err error, code int) bool {
+// hasStatusCode reports whether err is a refusal with that code.
+func hasStatusCode(err error, code int) bool {
 	s, ok := errors.AsType[*StatusError](err)
 	return ok && s.Code == code
 }
 
-// unreached adds the remedy to an error of the connection.
-func unreached(err error) error {
+// withConnectionRemedy adds the remedy to an error of the connection.
+func withConnectionRemedy(err error) error {
 	_, authority := errors.AsType[x509.UnknownAuthorityError](err)
 	_, name := errors.AsType[x509.HostnameError](err)
 	_, other := errors.AsType[*tls.CertificateVerificationError](err)

@@ -131,7 +131,7 @@ func (o object) String() string {
 
 // get reads one object, or one page of a list.
 func (c *Client) get(ctx context.Context, o object, query url.Values, into any) error {
-	if err := c.wait(); err != nil {
+	if err := c.checkBackoff(); err != nil {
 		return err
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base+o.path()+"?"+query.Encode(), nil)
@@ -143,7 +143,7 @@ func (c *Client) get(ctx context.Context, o object, query url.Values, into any) 
 	req.Header.Set("Accept", "application/json")
 	res, err := c.http.Do(req)
 	if err != nil {
-		return fmt.Errorf("%s: %w", o, unreached(err))
+		return fmt.Errorf("%s: %w", o, withConnectionRemedy(err))
 	}
 
 	raw, err := io.ReadAll(io.LimitReader(res.Body, maxAnswer+1))
@@ -154,7 +154,7 @@ func (c *Client) get(ctx context.Context, o object, query url.Values, into any) 
 		return fmt.Errorf("%s: the answer has more than %d bytes", o, maxAnswer)
 	}
 	if res.StatusCode != http.StatusOK {
-		return c.refused(o, res, raw)
+		return c.onErrorResponse(o, res, raw)
 	}
 	if err := json.Unmarshal(raw, into); err != nil {
 		return fmt.Errorf("%s: %w", o, err)
@@ -162,8 +162,8 @@ func (c *Client) get(ctx context.Context, o object, query url.Values, into any) 
 	return nil
 }
 
-// wait returns the last refusal while the server wants to be left alone.
-func (c *Client) wait() error {
+// checkBackoff returns the last refusal while the server wants to be left alone.
+func (c *Client) checkBackoff() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Now().Before(c.until) {
@@ -172,8 +172,8 @@ func (c *Client) wait() error {
 	return nil
 }
 
-// refused makes an error of an answer, and notes how long the server wants to be left alone.
-func (c *Client) refused(o object, res *http.Response, raw []byte) error {
+// onErrorResponse makes an error of an answer, and notes how long the server wants to be left alone.
+func (c *Client) onErrorResponse(o object, res *http.Response, raw []byte) error {
 	err := &StatusError{Code: res.StatusCode, what: o}
 	if json.Unmarshal(raw, err) != nil || err.Message == "" {
 		err.Message = fmt.Sprintf("%s: %.200s", res.Status, raw)

@@ -63,7 +63,7 @@ type ContainerState struct {
 // Pod reads a pod of this pod's namespace. ok is false when there is none of that name.
 func (c *Client) Pod(ctx context.Context, name string) (pod Pod, ok bool, err error) {
 	err = c.get(ctx, object{"", "pods", c.Namespace, name}, nil, &pod)
-	if is(err, http.StatusNotFound) {
+	if hasStatusCode(err, http.StatusNotFound) {
 		return Pod{}, false, nil
 	}
 	return pod, err == nil, err
@@ -84,7 +84,7 @@ func (c *Client) Pods(ctx context.Context, namespace, selector string, limit int
 			Items []Pod `json:"items"`
 		}
 		err := c.get(ctx, object{"", "pods", namespace, ""}, query, &list)
-		if is(err, http.StatusGone) && again {
+		if hasStatusCode(err, http.StatusGone) && again {
 			// The snapshot that the pages are of has expired. All in one page needs none.
 			again, pods = false, nil
 			query = url.Values{"labelSelector": {selector}}

@@ -13,9 +13,9 @@ import (
 // This file checks what claims and sessions promise, at the step that relies on it. A broken
 // promise does harm only when more goes wrong soon after, so the harm itself is seldom seen.
 
-// registered checks that the row names the voters that l has just committed. Otherwise nodes
+// checkRegistered checks that the row names the voters that l has just committed. Otherwise nodes
 // that judge by the row could form the next generation while these voters have a quorum.
-func (o *oracle) registered(l *leadership, servers []voters.Server) {
+func (o *oracle) checkRegistered(l *leadership, servers []voters.Server) {
 	if o.w.storeless {
 		return
 	}
@@ -32,14 +32,14 @@ func (o *oracle) registered(l *leadership, servers []voters.Server) {
 	}
 }
 
-// writes checks that no other node executes entities when p closes its generation, which leaves the
+// checkRowWrite checks that no other node executes entities when p closes its generation, which leaves the
 // row without voters: the next generation does not wait for their sessions.
-func (o *oracle) writes(p *proc, next generation.Row) {
+func (o *oracle) checkRowWrite(p *proc, next generation.Row) {
 	if !next.Empty() {
 		return
 	}
 	for _, q := range o.w.procs {
-		if q == p || q.gen != p.gen || !q.valid() {
+		if q == p || q.gen != p.gen || !q.mayExecute() {
 			continue
 		}
 		for shard, a := range q.acts {
@@ -51,13 +51,13 @@ func (o *oracle) writes(p *proc, next generation.Row) {
 	}
 }
 
-// succeedsAfter checks the floor of a successor that p forms: the present generation has granted
+// checkFloor checks the floor of a successor that p forms: the present generation has granted
 // no session by a renewal that was sent later.
-func (o *oracle) succeedsAfter(p *proc, floor time.Time) {
+func (o *oracle) checkFloor(p *proc, floor time.Time) {
 	age := p.clock().Sub(floor)
 	latest := o.w.now - (age - age/50) // by the fastest clock
 	for _, q := range o.w.procs {
-		if q.gen != p.gen || !q.valid() {
+		if q.gen != p.gen || !q.mayExecute() {
 			continue
 		}
 		if sent := q.sentAt(q.until.Add(-o.w.timing.TTL)); sent > latest {
@@ -67,22 +67,22 @@ func (o *oracle) succeedsAfter(p *proc, floor time.Time) {
 	}
 }
 
-// counted checks that a session counts from the request that was answered, and not from a later one.
-func (o *oracle) counted(p *proc, sent, before, until time.Time) {
+// checkSessionStart checks that a session counts from the request that was answered, and not from a later one.
+func (o *oracle) checkSessionStart(p *proc, sent, before, until time.Time) {
 	if until.After(before) && until.After(sent.Add(o.w.timing.TTL)) {
 		o.violate("I6", "%s extends its session by %v after a renewal was confirmed that it sent %v ago", p.self.ID, until.Sub(before), p.clock().Sub(sent))
 	}
 }
 
-// ends checks that the session of a member is over when a leader has its shards moved. A former
+// checkSessionEnded checks that the session of a member is over when a leader has its shards moved. A former
 // leader changes nothing.
-func (o *oracle) ends(l *leadership, id member.NodeID) {
+func (o *oracle) checkSessionEnded(l *leadership, id member.NodeID) {
 	p := l.p
 	if id == "" || l.term < o.life(p.gen).term {
 		return
 	}
 	for _, q := range o.w.procs {
-		if q.self.ID == id && q.gen == p.gen && q.valid() {
+		if q.self.ID == id && q.gen == p.gen && q.mayExecute() {
 			o.violate("I6", "%s ends the session of %s, which is valid for %v more", p.self.ID, id, q.until.Sub(q.clock()))
 		}
 	}

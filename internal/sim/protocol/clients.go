@@ -98,7 +98,7 @@ func (a *attempt) run() {
 
 func (a *attemptServed) run() { a.p.serve(a.c.shard, command{a.c.id, a.c.read, (*attempt)(a)}, false) }
 
-func (a *attempt) hear(x answer) {
+func (a *attempt) onReply(x answer) {
 	a.answer = x
 	a.c.w.schedule(a.c.w.between(100*us, ms), nil, (*attemptAnswered)(a))
 }
@@ -123,12 +123,12 @@ func (a *attempt) end(x answer) {
 	}
 
 	c.ended = true
-	w.oracle.returned(c)
+	w.oracle.checkReply(c)
 	c.done()
 }
 
-// returned checks an answer at the moment it arrives.
-func (o *oracle) returned(c *call) {
+// checkReply checks an answer at the moment it arrives.
+func (o *oracle) checkReply(c *call) {
 	if !c.ok {
 		return
 	}

@@ -4,8 +4,8 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// arm starts the election timer again.
-func (r *raft) arm() {
+// resetElectionTimer starts the election timer again.
+func (r *raft) resetElectionTimer() {
 	r.round++
 	round := r.round
 	hb := r.heartbeat()
@@ -18,7 +18,7 @@ func (r *raft) arm() {
 			r.stand(false)
 			return
 		}
-		r.arm()
+		r.resetElectionTimer()
 	})
 }
 
@@ -28,8 +28,8 @@ func (r *raft) stand(told bool) {
 		return
 	}
 	r.role, r.transfer, r.leader = candidate, told, member.Node{}
-	r.arm()
-	r.poll(!told)
+	r.resetElectionTimer()
+	r.requestVotes(!told)
 }
 
 type voteRequest struct {
@@ -44,14 +44,14 @@ type voteReply struct {
 	granted bool
 }
 
-func (r *raft) poll(pre bool) {
+func (r *raft) requestVotes(pre bool) {
 	term := r.term + 1
 	if !pre {
 		r.term, r.votedFor = term, r.p.self.ID
-		r.p.w.happens("stands", string(r.p.self.ID), r.g, term)
+		r.p.w.traceEvent("stands", string(r.p.self.ID), r.g, term)
 	}
 
-	req := voteRequest{pre: pre, told: r.transfer, term: term, from: r.p.self, lastTerm: r.termAt(r.last()), lastIdx: r.last()}
+	req := voteRequest{pre: pre, told: r.transfer, term: term, from: r.p.self, lastTerm: r.termAt(r.lastIndex()), lastIdx: r.lastIndex()}
 	r.votes = map[member.NodeID]bool{r.p.self.ID: true}
 	round := r.round
 	count := func() {
@@ -60,8 +60,8 @@ func (r *raft) poll(pre bool) {
 		}
 		if pre {
 			r.round++
-			r.arm()
-			r.poll(false)
+			r.resetElectionTimer()
+			r.requestVotes(false)
 			return
 		}
 		r.lead()
@@ -78,7 +78,7 @@ func (r *raft) poll(pre bool) {
 			v, ok := a.(voteReply)
 			switch {
 			case err != nil:
-				r.p.hint(n, err)
+				r.p.suspectAfterError(n, err)
 			case !ok || r.stopped || r.p.raft != r:
 			case v.term > r.term && (!pre || !v.granted):
 				r.follow(v.term)
@@ -102,7 +102,7 @@ func (r *raft) onVote(q voteRequest) voteReply {
 		return no
 	}
 
-	fresh := q.lastTerm > r.termAt(r.last()) || (q.lastTerm == r.termAt(r.last()) && q.lastIdx >= r.last())
+	fresh := q.lastTerm > r.termAt(r.lastIndex()) || (q.lastTerm == r.termAt(r.lastIndex()) && q.lastIdx >= r.lastIndex())
 	if q.pre {
 		return voteReply{term: r.term, granted: fresh}
 	}

@@ -8,8 +8,8 @@ import (
 	machine "github.com/holdfast-go/holdfast/internal/protocol"
 )
 
-// hint makes the node look whether another is dead.
-func (p *proc) hint(n member.Node, err error) {
+// suspectAfterError makes the node look whether another is dead.
+func (p *proc) suspectAfterError(n member.Node, err error) {
 	if deathHint(err) {
 		p.suspect(n)
 	}
@@ -18,8 +18,8 @@ func (p *proc) hint(n member.Node, err error) {
 // suspect has a member probed that may have died.
 func (p *proc) suspect(n member.Node) { p.detector.step(machine.Suspect{Node: n}) }
 
-// broken reports that a connection with a node broke.
-func (p *proc) broken(n member.Node) {
+// onBroken reports that a connection with a node broke.
+func (p *proc) onBroken(n member.Node) {
 	if p.w.bug.BreakUnnoticed {
 		p.suspect(n)
 		return
@@ -46,8 +46,8 @@ func deathHint(err error) bool {
 	return err != nil && (errors.Is(err, errRefused) || errors.Is(err, errAnother))
 }
 
-// heard reports a message from a node to the failure detector.
-func (p *proc) heard(id member.NodeID) {
+// onContact reports a message from a node to the failure detector.
+func (p *proc) onContact(id member.NodeID) {
 	if p.detector.m.IsDead(id) {
 		p.detector.step(machine.Heard{ID: id})
 	}

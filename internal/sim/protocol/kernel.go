@@ -149,8 +149,8 @@ func (k *kernel) below(n uint64) uint64 {
 // chance draws true with probability p.
 func (k *kernel) chance(p float64) bool { return p > 0 && k.rng.Float64() < p }
 
-// fold adds to the digest of the history, by which replays are compared.
-func (k *kernel) fold(text string, a, b uint64) {
+// addToDigest adds to the digest of the history, by which replays are compared.
+func (k *kernel) addToDigest(text string, a, b uint64) {
 	h := k.digest
 	for i := range len(text) {
 		h = (h ^ uint64(text[i])) * 1099511628211
@@ -162,9 +162,9 @@ func (k *kernel) fold(text string, a, b uint64) {
 	k.digest = h
 }
 
-// happens folds a frequent event, and tells it when somebody listens.
-func (k *kernel) happens(kind, who string, a, b uint64) {
-	k.fold(kind, a, b)
+// traceEvent folds a frequent event, and tells it when somebody listens.
+func (k *kernel) traceEvent(kind, who string, a, b uint64) {
+	k.addToDigest(kind, a, b)
 	if k.tell != nil {
 		k.tell(fmt.Sprintf("%12.3fms  %-9s %-4s %d %d", float64(k.now)/1e6, kind, who, a, b))
 	}
@@ -172,7 +172,7 @@ func (k *kernel) happens(kind, who string, a, b uint64) {
 
 // note adds a line to the timeline of the history.
 func (k *kernel) note(format string, args ...any) {
-	k.fold("note", uint64(len(format)), 0)
+	k.addToDigest("note", uint64(len(format)), 0)
 	if k.tellNote != nil {
 		k.tellNote(fmt.Sprintf("%12.3fms  ", float64(k.now)/1e6) + fmt.Sprintf(format, args...))
 	}

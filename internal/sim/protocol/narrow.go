@@ -44,7 +44,7 @@ func (w *world) halve() {
 		})
 	})
 	w.grow(2)
-	w.at(15*time.Second, func() { w.back(20 * time.Second) })
+	w.at(15*time.Second, func() { w.awaitRecovery(20 * time.Second) })
 }
 
 // ComesAndGoes is the script in which a voter does not hear that a third one is added, and reads in
@@ -66,7 +66,7 @@ func (w *world) comeAndGo() {
 		}
 	})
 	w.grow(1)
-	w.at(25*time.Second, func() { w.back(20 * time.Second) })
+	w.at(25*time.Second, func() { w.awaitRecovery(20 * time.Second) })
 }
 
 // GrowsUnseen is the script in which a voter reads in the claim that a third one is being added, and
@@ -86,7 +86,7 @@ func (w *world) growUnseen() {
 		}
 	})
 	w.grow(1)
-	w.at(25*time.Second, func() { w.back(20 * time.Second) })
+	w.at(25*time.Second, func() { w.awaitRecovery(20 * time.Second) })
 }
 
 // Restored is the script in which a member releases a shard just before its session is revoked for
@@ -115,7 +115,7 @@ func (w *world) restore() {
 	w.grow(1)
 	w.at(25*time.Second, func() {
 		p.sticks = 0
-		w.back(30 * time.Second)
+		w.awaitRecovery(30 * time.Second)
 	})
 }
 
@@ -134,10 +134,10 @@ func (w *world) yield() {
 		case members[0].ID:
 			w.isolate(p, d, 3, false)
 		case members[1+w.plan.IntN(2)].ID:
-			w.backlog(p)
+			w.delayUpdates(p)
 		}
 	}
-	w.at(d, func() { w.back(liveWithin) })
+	w.at(d, func() { w.awaitRecovery(liveWithin) })
 }
 
 // Replaced is the script in which a leader is replaced, and hears the last answers of the voters
@@ -166,7 +166,7 @@ func (w *world) replaceLeader() {
 	})
 	w.at(15*time.Second, func() {
 		w.net.back[l.h.i] = 0
-		w.back(liveWithin)
+		w.awaitRecovery(liveWithin)
 	})
 }
 
@@ -180,5 +180,5 @@ func (w *world) outwait() {
 	p := w.procs[slices.IndexFunc(w.procs, func(p *proc) bool { return p != l })]
 	w.isolate(p, 4*w.lease, 3, false)
 	w.at(w.draw(0, 2*w.lease), func() { w.cutStore(p, w.draw(w.lease/2, 3*w.lease/2)) })
-	w.at(4*w.lease, func() { w.back(liveWithin) })
+	w.at(4*w.lease, func() { w.awaitRecovery(liveWithin) })
 }

@@ -82,8 +82,8 @@ func (o *oracle) life(g uint64) *lifeSeen {
 	return l
 }
 
-// elected checks that a term has one leader.
-func (o *oracle) elected(r *raft) {
+// onElected checks that a term has one leader.
+func (o *oracle) onElected(r *raft) {
 	o.w.stats.Leaders++
 	l := o.life(r.g)
 	l.term = max(l.term, r.term)
@@ -94,9 +94,9 @@ func (o *oracle) elected(r *raft) {
 	o.leaders[at] = r.p.self.ID
 }
 
-// committed checks that a place of the log is committed once, and that what a
+// onCommitted checks that a place of the log is committed once, and that what a
 // lossless successor went on from has it.
-func (o *oracle) committed(r *raft, index uint64, e *entry) {
+func (o *oracle) onCommitted(r *raft, index uint64, e *entry) {
 	l := r.seen
 	switch n := uint64(len(l.log)); {
 	case index <= n:
@@ -105,13 +105,13 @@ func (o *oracle) committed(r *raft, index uint64, e *entry) {
 		}
 	case index == n+1:
 		l.log = append(l.log, place{e.uid, e.cmd != nil})
-		o.sealed(r.g, l, index)
+		o.checkSealed(r.g, l, index)
 	default:
 		o.violate("I3", "%s commits generation %d index %d after %d", r.p.self.ID, r.g, index, n)
 	}
 }
 
-func (o *oracle) sealed(g uint64, l *lifeSeen, index uint64) {
+func (o *oracle) checkSealed(g uint64, l *lifeSeen, index uint64) {
 	at := l.log[index-1]
 	if !l.isSealed || index <= l.sealedTo || !at.command {
 		return
@@ -121,9 +121,9 @@ func (o *oracle) sealed(g uint64, l *lifeSeen, index uint64) {
 	}
 }
 
-// applied checks that only what is committed is applied, and that the table
+// onApplied checks that only what is committed is applied, and that the table
 // changes as it may.
-func (o *oracle) applied(p *proc, index uint64, e *entry, d table.Delta) {
+func (o *oracle) onApplied(p *proc, index uint64, e *entry, d table.Delta) {
 	g := p.rep.g
 	l := o.life(g)
 	if index > uint64(len(l.log)) || l.log[index-1].uid != e.uid {
@@ -156,8 +156,8 @@ func (o *oracle) applied(p *proc, index uint64, e *entry, d table.Delta) {
 	}
 }
 
-// swapped follows the claim row.
-func (o *oracle) swapped(p *proc, before, now generation.Claim) {
+// onRowSwapped follows the claim row.
+func (o *oracle) onRowSwapped(p *proc, before, now generation.Claim) {
 	w := o.w
 	w.note("%s: the row is generation %d of %s, voters %v", p.self.ID, now.Generation, now.Owner, now.Voters)
 	if now.Generation < before.Generation {
@@ -171,9 +171,9 @@ func (o *oracle) swapped(p *proc, before, now generation.Claim) {
 	}
 }
 
-// superseded checks that nothing said in generation g after its successor was
+// checkNotSuperseded checks that nothing said in generation g after its successor was
 // claimed is confirmed.
-func (o *oracle) superseded(p *proc, g uint64, sent time.Duration, what string) {
+func (o *oracle) checkNotSuperseded(p *proc, g uint64, sent time.Duration, what string) {
 	for i := len(o.claimed) - 1; i >= 0 && o.claimed[i] > g; i-- {
 		if n := o.claimed[i]; sent > o.lives[n].claimed {
 			o.violate("I6", "%s %s a session of generation %d by a renewal sent at %v, after generation %d was claimed at %v", p.self.ID, what, g, sent, n, o.lives[n].claimed)
@@ -182,21 +182,23 @@ func (o *oracle) superseded(p *proc, g uint64, sent time.Duration, what string) 
 	}
 }
 
-func (o *oracle) confirmed(p *proc, sent time.Duration) {
+func (o *oracle) onConfirmed(p *proc, sent time.Duration) {
 	o.w.stats.Grants++
 	if p.newest > p.gen && sent > p.sawNewest {
 		o.violate("superseded", "%s confirms a session of generation %d after it has read generation %d", p.self.ID, p.gen, p.newest)
 	}
-	o.superseded(p, p.gen, sent, "confirms")
+	o.checkNotSuperseded(p, p.gen, sent, "confirms")
 }
 
-func (o *oracle) extended(p *proc, sent time.Duration) { o.superseded(p, p.gen, sent, "extends") }
+func (o *oracle) onSessionExtended(p *proc, sent time.Duration) {
+	o.checkNotSuperseded(p, p.gen, sent, "extends")
+}
 
-func (o *oracle) promised(*proc) { o.w.stats.Promises++ }
+func (o *oracle) onPromised(*proc) { o.w.stats.Promises++ }
 
-// believedDead checks that a node which p takes for dead is dead. A false belief is expected only
+// checkBelievedDead checks that a node which p takes for dead is dead. A false belief is expected only
 // where nodes trust false refusals.
-func (o *oracle) believedDead(p *proc, id member.NodeID) {
+func (o *oracle) checkBelievedDead(p *proc, id member.NodeID) {
 	switch q := o.w.proc(id); {
 	case q == nil || q.isDead:
 	case o.w.refusals == misleading && o.w.stats.Refusals > 0:
@@ -206,10 +208,10 @@ func (o *oracle) believedDead(p *proc, id member.NodeID) {
 	}
 }
 
-// countsAsCrashed checks a death on which p acts. If the node is running, it must have refused all
+// checkCrashed checks a death on which p acts. If the node is running, it must have refused all
 // other members, and these must be at least two.
-func (o *oracle) countsAsCrashed(p *proc, id member.NodeID) {
-	o.believedDead(p, id)
+func (o *oracle) checkCrashed(p *proc, id member.NodeID) {
+	o.checkBelievedDead(p, id)
 	q := o.w.proc(id)
 	if q == nil || q.isDead {
 		return
@@ -231,15 +233,15 @@ func (o *oracle) countsAsCrashed(p *proc, id member.NodeID) {
 	}
 }
 
-// claims checks that p was not leaving when it decided to claim a generation.
-func (o *oracle) claims(p *proc, decided time.Time) {
+// checkClaim checks that p was not leaving when it decided to claim a generation.
+func (o *oracle) checkClaim(p *proc, decided time.Time) {
 	if p.exit.leaving && p.exit.since.Before(decided) {
 		o.violate("leaving", "%s claims a generation although it is leaving", p.self.ID)
 	}
 }
 
-// succeeds is called when a node forms a generation from what it has.
-func (o *oracle) succeeds(p *proc, lossy bool) {
+// onSuccession is called when a node forms a generation from what it has.
+func (o *oracle) onSuccession(p *proc, lossy bool) {
 	if lossy {
 		o.w.stats.Lossy++
 		return
@@ -252,16 +254,16 @@ func (o *oracle) succeeds(p *proc, lossy bool) {
 		}
 	}
 	for i := range l.log {
-		o.sealed(p.gen, l, uint64(i)+1)
+		o.checkSealed(p.gen, l, uint64(i)+1)
 	}
 }
 
-// step is an entity that executes, or may from now on: it has become ready, or its node has got a
+// checkExecution is an entity that executes, or may from now on: it has become ready, or its node has got a
 // session. So two that may at the same time are found, however short that time is.
-func (o *oracle) step(a *activation) {
+func (o *oracle) checkExecution(a *activation) {
 	w, p := o.w, a.p
 	w.stats.Steps++
-	w.fold("", uint64(a.shard), a.epoch)
+	w.addToDigest("", uint64(a.shard), a.epoch)
 	s := &o.perShard[a.shard]
 	now := journal.Token{Generation: a.gen, Epoch: a.epoch}
 	if now != s.top && now.Compare(s.top) < 0 {
@@ -271,26 +273,26 @@ func (o *oracle) step(a *activation) {
 
 	s.top, s.topBy = now, p.self.ID
 	for _, q := range w.procs {
-		if b := q.acts[a.shard]; q != p && b != nil && b.ready && q.valid() {
+		if b := q.acts[a.shard]; q != p && b != nil && b.ready && q.mayExecute() {
 			o.violate("I1", "shard %d is executed by %s (%d/%d) while %s may (%d/%d)", a.shard, p.self.ID, a.gen, a.epoch, q.self.ID, b.gen, b.epoch)
 			return
 		}
 	}
 }
 
-func (a *activation) newer(b *activation) bool {
+func (a *activation) isNewerThan(b *activation) bool {
 	return cmp.Or(cmp.Compare(a.gen, b.gen), cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.order, b.order)) > 0
 }
 
-// read is called when an activation has read its stream.
-func (o *oracle) read(a *activation) {
-	if s := &o.perShard[a.shard]; s.reader == nil || a.newer(s.reader) {
+// onRead is called when an activation has read its stream.
+func (o *oracle) onRead(a *activation) {
+	if s := &o.perShard[a.shard]; s.reader == nil || a.isNewerThan(s.reader) {
 		s.reader = a
 	}
 }
 
-// wrote is called for every write that the store accepted.
-func (o *oracle) wrote(a *activation, t journal.Token, expected, at uint64) {
+// onWrite is called for every write that the store accepted.
+func (o *oracle) onWrite(a *activation, t journal.Token, expected, at uint64) {
 	s := &o.perShard[a.shard]
 	if at != expected+1 {
 		o.violate("I9", "shard %d: an event is written at %d that was decided for %d", a.shard, at, expected+1)
@@ -299,14 +301,14 @@ func (o *oracle) wrote(a *activation, t journal.Token, expected, at uint64) {
 		o.violate("I2", "shard %d: a write under %+v is accepted after one under %+v", a.shard, t, s.wrote)
 	}
 	s.wrote = t
-	if s.reader != nil && s.reader.newer(a) {
+	if s.reader != nil && s.reader.isNewerThan(a) {
 		o.violate("I2", "shard %d: write %d of activation %d on %s is accepted after activation %d on %s has read the history",
 			a.shard, at, a.order, a.p.self.ID, s.reader.order, s.reader.p.self.ID)
 	}
 }
 
-// lookAt checks what must not last.
-func (o *oracle) lookAt(p *proc) {
+// checkProcess checks what must not last.
+func (o *oracle) checkProcess(p *proc) {
 	if p.paused || p.ended != "" || p.gen == 0 || p.hasSession() || p.exit.closed { // the last node that leaves waits for the store
 		return
 	}

@@ -18,7 +18,7 @@ type pushTo struct {
 // pushAll sends every member what its table lacks; idle says to tell those, too,
 // that lack nothing.
 func (l *leadership) pushAll(idle bool) {
-	if l.past() {
+	if l.isOver() {
 		return
 	}
 	if all := l.p.rep.members(); len(all) != len(l.followed) || (len(all) > 0 && &all[0] != &l.followed[0]) {
@@ -44,7 +44,7 @@ func (l *leadership) pushAll(idle bool) {
 }
 
 func (l *leadership) push(q *pushTo) {
-	if q.busy || l.past() {
+	if q.busy || l.isOver() {
 		return
 	}
 	q.busy = true
@@ -55,11 +55,11 @@ func (l *leadership) push(q *pushTo) {
 			return
 		}
 		x.heardOfLeader(m.leader, m.term)
-		reply(x.rep.pushed(m))
+		reply(x.rep.applyPush(m))
 	}, func(a any, err error) {
 		q.busy = false
 		if err != nil {
-			l.p.hint(q.node, err)
+			l.p.suspectAfterError(q.node, err)
 			return
 		}
 		if at, ok := a.(uint64); ok {

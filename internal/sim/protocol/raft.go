@@ -106,14 +106,14 @@ func newRaft(p *proc, g uint64, boot bool) *raft {
 		r.term = bootTerm
 		r.reconfigure()
 	}
-	r.arm()
+	r.resetElectionTimer()
 	return r
 }
 
-func (r *raft) last() uint64 { return uint64(len(r.log)) }
+func (r *raft) lastIndex() uint64 { return uint64(len(r.log)) }
 
 func (r *raft) termAt(i uint64) uint64 {
-	if i == 0 || i > r.last() {
+	if i == 0 || i > r.lastIndex() {
 		return 0
 	}
 	return r.log[i-1].term
@@ -138,7 +138,7 @@ func (r *raft) voterNodes() []member.Node { return machine.Voting(r.cfg) }
 
 // position is what the server says of its log when the roll is called.
 func (r *raft) position() generation.Log {
-	return generation.Log{Term: r.termAt(r.last()), Index: r.last(), Applied: r.p.rep.t.Index}
+	return generation.Log{Term: r.termAt(r.lastIndex()), Index: r.lastIndex(), Applied: r.p.rep.t.Index}
 }
 
 // shutdown is for ever: nothing is answered and nothing is sent any more.
@@ -155,7 +155,7 @@ func (r *raft) heartbeat() time.Duration { return r.p.w.timing.heartbeat }
 func (r *raft) lead() {
 	r.role, r.leader, r.transfer, r.peers = leading, r.p.self, false, nil
 	r.p.w.note("%s is elected in generation %d, term %d, by %d of %d", r.p.self.ID, r.g, r.term, len(r.votes), len(r.voterNodes()))
-	r.p.w.oracle.elected(r)
+	r.p.w.oracle.onElected(r)
 	r.syncPeers()
 	term := r.term
 	r.propose(nil, nil, func(_ *entry, err error) {
@@ -163,7 +163,7 @@ func (r *raft) lead() {
 			r.p.startLeading(r)
 		}
 	})
-	r.beat(term)
+	r.sendHeartbeats(term)
 }
 
 // syncPeers follows the configuration.
@@ -176,7 +176,7 @@ func (r *raft) syncPeers() {
 		i := slices.IndexFunc(r.peers, func(q *peer) bool { return q.node.ID == s.ID })
 		if i < 0 {
 			now := r.p.clock()
-			out = append(out, &peer{node: s.Node, voter: s.Voter, next: r.last() + 1, answered: now})
+			out = append(out, &peer{node: s.Node, voter: s.Voter, next: r.lastIndex() + 1, answered: now})
 			continue
 		}
 		r.peers[i].voter = s.Voter
@@ -185,8 +185,8 @@ func (r *raft) syncPeers() {
 	r.peers = out
 }
 
-// beat sends to everybody and gives up when too few have answered lately.
-func (r *raft) beat(term uint64) {
+// sendHeartbeats sends to everybody and gives up when too few have answered lately.
+func (r *raft) sendHeartbeats(term uint64) {
 	if r.stopped || r.role != leading || r.term != term || r.p.raft != r {
 		return
 	}
@@ -214,14 +214,14 @@ func (r *raft) beat(term uint64) {
 	for _, q := range r.peers {
 		r.send(q, true)
 	}
-	r.p.after(r.p.w.between(r.heartbeat()/10, r.heartbeat()/5), func() { r.beat(term) })
+	r.p.after(r.p.w.between(r.heartbeat()/10, r.heartbeat()/5), func() { r.sendHeartbeats(term) })
 }
 
 func (r *raft) stepDown() {
 	if r.role != leading {
 		return
 	}
-	r.record(r.term)
+	r.recordLeader(r.term)
 	r.role, r.leader = follower, member.Node{}
 	r.contact = r.p.clock()
 	r.p.stopLeading(r)
@@ -230,18 +230,18 @@ func (r *raft) stepDown() {
 		f(true)
 	}
 
-	for i := r.commit; i < r.last(); i++ {
+	for i := r.commit; i < r.lastIndex(); i++ {
 		if e := r.log[i]; e.by == r && e.settled != nil {
 			f := e.settled
 			e.settled = nil
 			f(e, errLost)
 		}
 	}
-	r.arm()
+	r.resetElectionTimer()
 }
 
-// record notes that a leader of a term was heard now.
-func (r *raft) record(term uint64) {
+// recordLeader notes that a leader of a term was heard now.
+func (r *raft) recordLeader(term uint64) {
 	now := r.p.clock()
 	if n := len(r.heard); n > 0 && r.heard[n-1].term == term {
 		r.heard[n-1].at = now
@@ -274,14 +274,14 @@ func (r *raft) propose(cmd table.Command, cfg []voters.Server, settled func(*ent
 	e := &entry{term: r.term, uid: r.p.w.uid(), cmd: cmd, cfg: cfg, by: r, settled: settled}
 	r.log = append(r.log, e)
 	if cfg != nil {
-		r.cfg, r.cfgIndex = cfg, r.last()
+		r.cfg, r.cfgIndex = cfg, r.lastIndex()
 		r.syncPeers()
 	}
 
 	for _, q := range r.peers {
 		r.send(q, false)
 	}
-	r.advance()
+	r.advanceCommit()
 }
 
 type appendRequest struct {
@@ -301,11 +301,11 @@ func (r *raft) send(q *peer, beat bool) {
 	if q.busy && (!beat || now.Sub(q.sent) < 300*ms) {
 		return
 	}
-	if !beat && q.next > r.last() {
+	if !beat && q.next > r.lastIndex() {
 		return
 	}
 	q.busy, q.sent = true, now
-	end := min(r.last(), q.next-1+maxAppend)
+	end := min(r.lastIndex(), q.next-1+maxAppend)
 	a := r.p.w.stock.appendings.get()
 	a.r, a.q = r, q
 	a.sent = appendRequest{term: r.term, prev: q.next - 1, prevTerm: r.termAt(q.next - 1), commit: r.commit, leader: &r.p.self, entries: r.log[q.next-1 : end : end]}
@@ -334,7 +334,7 @@ func (a *appending) done(reply any, err error) {
 	case r.stopped || r.role != leading || r.term != req.term || r.p.raft != r:
 	case err != nil || !ok:
 		q.busy = false
-		r.p.hint(q.node, err)
+		r.p.suspectAfterError(q.node, err)
 	case v.term > r.term:
 		r.follow(v.term)
 	default:
@@ -342,11 +342,11 @@ func (a *appending) done(reply any, err error) {
 		if v.ok {
 			q.match = max(q.match, req.prev+uint64(len(req.entries)))
 			q.next = max(q.next, q.match+1)
-			r.advance()
+			r.advanceCommit()
 		} else {
 			q.next = max(1, min(req.prev, v.last+1))
 		}
-		if r.role == leading && q.next <= r.last() {
+		if r.role == leading && q.next <= r.lastIndex() {
 			r.send(q, false)
 		}
 	}
@@ -354,7 +354,7 @@ func (a *appending) done(reply any, err error) {
 
 func (r *raft) onAppend(q *appendRequest) appendReply {
 	if q.term < r.term {
-		return appendReply{term: r.term, last: r.last()}
+		return appendReply{term: r.term, last: r.lastIndex()}
 	}
 	if q.term > r.term || r.role != follower {
 		r.follow(q.term)
@@ -364,18 +364,18 @@ func (r *raft) onAppend(q *appendRequest) appendReply {
 		r.p.heardOfLeader(r.leader, q.term)
 	}
 
-	r.record(q.term)
+	r.recordLeader(q.term)
 	r.contact = r.p.clock()
-	if q.prev > r.last() || r.termAt(q.prev) != q.prevTerm {
-		return appendReply{term: r.term, last: min(r.last(), q.prev-1)}
+	if q.prev > r.lastIndex() || r.termAt(q.prev) != q.prevTerm {
+		return appendReply{term: r.term, last: min(r.lastIndex(), q.prev-1)}
 	}
 
 	for i, e := range q.entries {
 		at := q.prev + uint64(i) + 1
 		switch {
-		case at <= r.last() && r.log[at-1].term == e.term:
+		case at <= r.lastIndex() && r.log[at-1].term == e.term:
 			continue
-		case at <= r.last():
+		case at <= r.lastIndex():
 			if at <= r.commit {
 				r.p.w.oracle.violate("I3", "%s drops a committed entry: generation %d index %d", r.p.self.ID, r.g, at)
 			}
@@ -391,15 +391,15 @@ func (r *raft) onAppend(q *appendRequest) appendReply {
 		}
 	}
 	r.commitTo(min(q.commit, q.prev+uint64(len(q.entries))))
-	return appendReply{term: r.term, ok: true, last: r.last()}
+	return appendReply{term: r.term, ok: true, last: r.lastIndex()}
 }
 
-// advance commits what a majority has.
-func (r *raft) advance() {
+// advanceCommit commits what a majority has.
+func (r *raft) advanceCommit() {
 	if r.role != leading {
 		return
 	}
-	for n := r.last(); n > r.commit && r.log[n-1].term == r.term; n-- {
+	for n := r.lastIndex(); n > r.commit && r.log[n-1].term == r.term; n-- {
 		all, have := 0, 0
 		if r.votesIn(r.p.self.ID) {
 			all, have = 1, 1
@@ -425,7 +425,7 @@ func (r *raft) commitTo(n uint64) {
 		r.commit++
 		i := r.commit
 		e := r.log[i-1]
-		r.p.w.oracle.committed(r, i, e)
+		r.p.w.oracle.onCommitted(r, i, e)
 		if e.cmd != nil {
 			delta, err := r.p.rep.apply(i, e)
 			if e.by == r {
@@ -433,7 +433,7 @@ func (r *raft) commitTo(n uint64) {
 				if e.places {
 					e.placed = delta.Shards[0].Row.Owner
 				}
-				r.p.w.moment("committed", r.p, "")
+				r.p.w.onMoment("committed", r.p, "")
 			}
 		}
 
@@ -476,7 +476,7 @@ func (r *raft) transferTo(id member.NodeID, done func(ok bool)) {
 		case r.stopped || r.role != leading || r.term != term || r.handing == nil:
 		case i < 0 || !r.p.clock().Before(until):
 			end(false)
-		case r.peers[i].match < r.last():
+		case r.peers[i].match < r.lastIndex():
 			r.p.after(5*ms, look)
 		default:
 			r.p.ask(r.peers[i].node, r.g, kindTimeoutNow, rpcTimeout, func(q *proc, _ func(any)) {

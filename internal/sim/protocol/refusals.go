@@ -78,8 +78,8 @@ func (w *world) refuseFor(d time.Duration, paths [][2]int, idle bool) {
 			a.lanes[c[1]] = false
 		}
 		if a, b := w.hosts[c[0]].p, w.hosts[c[1]].p; a != nil && b != nil && a.gen != 0 && b.gen != 0 && (!idle || a.lead != nil || b.lead != nil) {
-			w.at(w.between(200*us, 10*ms), func() { a.exec(func() { a.broken(b.self) }) })
-			w.at(w.between(200*us, 10*ms), func() { b.exec(func() { b.broken(a.self) }) })
+			w.at(w.between(200*us, 10*ms), func() { a.exec(func() { a.onBroken(b.self) }) })
+			w.at(w.between(200*us, 10*ms), func() { b.exec(func() { b.onBroken(a.self) }) })
 		}
 	}
 
@@ -177,7 +177,7 @@ func (w *world) mustOutlive(d time.Duration, healthy []*proc) {
 				w.oracle.violate("refusal", "%s has ended although it was healthy: %s", p.self.ID, p.ended)
 			}
 		}
-		w.back(20 * time.Second)
+		w.awaitRecovery(20 * time.Second)
 	})
 }
 
@@ -226,7 +226,7 @@ func (w *world) refusePaths() {
 			})
 		}
 	}
-	w.at(spread+d+15*time.Second, func() { w.back(liveWithin) })
+	w.at(spread+d+15*time.Second, func() { w.awaitRecovery(liveWithin) })
 }
 
 func (w *world) refuseLeaver() {

@@ -69,8 +69,8 @@ func (r *replica) apply(index uint64, e *entry) (table.Delta, error) {
 	if len(d.Members) > 0 {
 		r.all, r.named = r.t.Members(), nil
 	}
-	r.p.w.oracle.applied(r.p, index, e, d)
-	r.changed()
+	r.p.w.oracle.onApplied(r.p, index, e, d)
+	r.onChanged()
 	return d, err
 }
 
@@ -85,11 +85,11 @@ func (r *replica) restore(s table.Snapshot) {
 		return
 	}
 	r.t, r.tail, r.tailPrev, r.all, r.named = t, nil, t.Index, t.Members(), nil
-	r.changed()
+	r.onChanged()
 }
 
-// changed lets the node act on what is new.
-func (r *replica) changed() {
+// onChanged lets the node act on what is new.
+func (r *replica) onChanged() {
 	p := r.p
 	r.rows, r.owns = p.w.rows(r.t), 0
 	for s := range p.w.shards {
@@ -118,13 +118,13 @@ func (r *replica) changed() {
 	}
 
 	if p.lead != nil {
-		p.lead.poke()
+		p.lead.decideSoon()
 	}
-	p.exiting()
+	p.advanceExit()
 }
 
-// reach calls f when the table has reached index, unless that takes too long.
-func (r *replica) reach(index uint64, within time.Duration, f func()) {
+// awaitIndex calls f when the table has reached index, unless that takes too long.
+func (r *replica) awaitIndex(index uint64, within time.Duration, f func()) {
 	if r.p.w.bug.ExpireUnseen || r.t.Index >= index {
 		f()
 		return
@@ -156,8 +156,8 @@ func (r *replica) since(applied uint64) push {
 	return push{prev: applied, entries: r.tail[i:len(r.tail):len(r.tail)]}
 }
 
-// pushed applies what the leader sent and returns the index reached.
-func (r *replica) pushed(m push) uint64 {
+// applyPush applies what the leader sent and returns the index reached.
+func (r *replica) applyPush(m push) uint64 {
 	if m.table != nil {
 		r.restore(*m.table)
 	}

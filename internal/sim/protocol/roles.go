@@ -94,7 +94,7 @@ func (p *proc) votersSettled() bool {
 	return p.rule() == voters.Rule{} || votes >= min(backEnds, len(voting)/2+1)
 }
 
-// hosted reports whether any back end is wanted.
-func (w *world) hosted() bool {
+// wantsBackEnd reports whether any back end is wanted.
+func (w *world) wantsBackEnd() bool {
 	return slices.ContainsFunc(w.slots, func(sl *slot) bool { return sl.wanted && !sl.front })
 }

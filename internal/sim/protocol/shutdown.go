@@ -84,6 +84,6 @@ func (w *world) leaveBesideSilent() {
 		if healthy.gen != before || !healthy.hasSession() {
 			w.oracle.violate("I7", "%s has lost its quorum although it was on the side of the majority", healthy.self.ID)
 		}
-		w.back(20 * time.Second)
+		w.awaitRecovery(20 * time.Second)
 	})
 }

@@ -25,8 +25,8 @@ func (w *world) when(at string, hit func(p *proc, id member.NodeID)) {
 	w.snipers = append(w.snipers, &sniper{at: at, hit: hit})
 }
 
-// arm posts a sniper, and sees that its moment comes.
-func (w *world) arm() {
+// armSniper posts a sniper, and sees that its moment comes.
+func (w *world) armSniper() {
 	s := &sniper{at: moments[w.plan.IntN(len(moments))], skip: w.plan.IntN(4)}
 	what, d, ways := w.plan.IntN(9), w.duration(), 1+w.plan.IntN(3)
 	withStore := w.plan.IntN(3) == 0
@@ -56,7 +56,7 @@ func (w *world) arm() {
 		w.grow(1)
 	case "promised", "formed":
 		if w.plan.IntN(2) == 0 {
-			w.behead()
+			w.killVoters()
 		}
 	case "leading":
 		if l := w.leader(); l != nil && w.plan.IntN(2) == 0 {
@@ -73,7 +73,7 @@ func (w *world) arm() {
 		if p := w.victim(); p != nil {
 			w.isolate(p, 2*w.timing.TTL, 3, false)
 		}
-		s.hit = func(_ *proc, subject member.NodeID) { w.blink(subject, d) }
+		s.hit = func(_ *proc, subject member.NodeID) { w.reconnectBriefly(subject, d) }
 		w.snipers = append(w.snipers, s)
 		return
 	}
@@ -99,7 +99,7 @@ func (w *world) arm() {
 			case 5:
 				w.split(d)
 			case 7:
-				w.behead()
+				w.killVoters()
 			case 6, 8:
 				w.isolate(p, d, 3, false)
 				w.cutStore(p, d)
@@ -114,9 +114,9 @@ func (w *world) arm() {
 	w.snipers = append(w.snipers, s)
 }
 
-// blink lets a process that is cut off reach the others for a moment, and then cuts
+// reconnectBriefly lets a process that is cut off reach the others for a moment, and then cuts
 // it off for d.
-func (w *world) blink(id member.NodeID, d time.Duration) {
+func (w *world) reconnectBriefly(id member.NodeID, d time.Duration) {
 	p := w.proc(id)
 	if p == nil {
 		return
@@ -151,8 +151,8 @@ func (w *world) cutStore(but *proc, d time.Duration) {
 	w.cutFor(d, paths)
 }
 
-// moment is a step of the protocol that a sniper may wait for.
-func (w *world) moment(kind string, p *proc, subject member.NodeID) {
+// onMoment is a step of the protocol that a sniper may wait for.
+func (w *world) onMoment(kind string, p *proc, subject member.NodeID) {
 	for i, s := range w.snipers {
 		if s.at != kind {
 			continue

@@ -40,7 +40,7 @@ func (p *proc) formWithoutStore() {
 	}
 	next := p.successor(*p.w.store.row)
 	p.recordGeneration(next)
-	p.formed(machine.Newcomer{Self: p.self, Row: next}, next, time.Time{})
+	p.startNewGeneration(machine.Newcomer{Self: p.self, Row: next}, next, time.Time{})
 }
 
 // succeedWithoutStore forms the next generation, and checks that no other node has done so.
@@ -49,7 +49,7 @@ func (p *proc) succeedWithoutStore(e machine.Form) {
 		p.w.oracle.violate("I6", "%s forms a successor of generation %d, although generation %d exists", p.self.ID, p.gen, latest)
 	}
 	p.recordGeneration(e.Next)
-	p.succeed(e)
+	p.formSuccessor(e)
 	p.recovery.step(machine.Formed{Ref: e.Ref, Outcome: machine.Applied})
 }
 
@@ -57,5 +57,5 @@ func (p *proc) recordGeneration(row generation.Row) {
 	st := &p.w.store
 	before := st.claim
 	st.claim, st.row = row.Claim(), &row
-	p.w.oracle.swapped(p, before, st.claim)
+	p.w.oracle.onRowSwapped(p, before, st.claim)
 }

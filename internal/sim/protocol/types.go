@@ -44,13 +44,13 @@ func (w *world) retype() {
 	}
 }
 
-// has reports whether a version of the service has the type of a shard.
-func (w *world) has(version string, shard int) bool {
+// hasTypeOf reports whether a version of the service has the type of a shard.
+func (w *world) hasTypeOf(version string, shard int) bool {
 	return shard < w.accounts || version != w.lacks
 }
 
-// has reports whether the process can own a shard, and call it.
-func (p *proc) has(shard int) bool { return p.w.has(p.m.AppVersion, shard) }
+// hasTypeOf reports whether the process can own a shard, and call it.
+func (p *proc) hasTypeOf(shard int) bool { return p.w.hasTypeOf(p.m.AppVersion, shard) }
 
 // types returns what a version declares.
 func (w *world) types(version string) []member.Type {

@@ -48,8 +48,8 @@ type faults struct {
 	storeBusyUntil time.Time
 }
 
-// calm gives all paths their usual delay, and connections their patience.
-func (f *faults) calm() {
+// resetPaths gives all paths their usual delay, and connections their patience.
+func (f *faults) resetPaths() {
 	f.base = time.Duration(100+f.rnd.IntN(900)) * time.Microsecond
 	f.rig.Net.BreakAfter([...]time.Duration{time.Second, 3 * time.Second, 8 * time.Second}[f.rnd.IntN(3)])
 	all := f.rig.addresses(nil)
@@ -221,7 +221,7 @@ func (r *Rig) Hurt(ctx context.Context, d time.Duration) {
 		if !Sleep(ctx, p.at-time.Since(began)) {
 			break
 		}
-		wg.Go(func() { r.strike(p) })
+		wg.Go(func() { r.injectFault(p) })
 	}
 	wg.Wait()
 	_ = Sleep(ctx, d-time.Since(began))

@@ -16,7 +16,7 @@ const liveTick = 50 * time.Millisecond
 // returns why that is not so when ctx ends.
 func (r *Rig) Live(ctx context.Context) error {
 	for {
-		why := r.notLive()
+		why := r.whyNotLive()
 		if why == "" {
 			return nil
 		}
@@ -26,8 +26,8 @@ func (r *Rig) Live(ctx context.Context) error {
 	}
 }
 
-// notLive says what keeps the cluster from being whole, "" for nothing.
-func (r *Rig) notLive() string {
+// whyNotLive says what keeps the cluster from being whole, "" for nothing.
+func (r *Rig) whyNotLive() string {
 	members := map[member.NodeID]bool{}
 	var in []*Process
 	for _, at := range r.places {
@@ -41,7 +41,7 @@ func (r *Rig) notLive() string {
 			continue
 		case p == nil:
 			return fmt.Sprintf("node %d has not been started again", at.Index)
-		case !wanted, p.leaving():
+		case !wanted, p.isLeaving():
 			return p.String() + " is still leaving"
 		case p.Node() == nil:
 			return p.String() + " is not in a cluster"
@@ -53,15 +53,15 @@ func (r *Rig) notLive() string {
 	}
 
 	for _, p := range in {
-		if why := p.notWhole(in[0], members); why != "" {
+		if why := p.whyIncomplete(in[0], members); why != "" {
 			return why
 		}
 	}
 	return ""
 }
 
-// notWhole says what a process misses in its view, given another and all members.
-func (p *Process) notWhole(first *Process, members map[member.NodeID]bool) string {
+// whyIncomplete says what a process misses in its view, given another and all members.
+func (p *Process) whyIncomplete(first *Process, members map[member.NodeID]bool) string {
 	v := p.Cluster().View()
 	if g := first.Cluster().View().Generation; v.Generation != g {
 		return fmt.Sprintf("%s is in generation %d, %s in %d", p, v.Generation, first, g)

@@ -103,8 +103,8 @@ func leads(p *Process) int {
 	return 0
 }
 
-// strike begins a fault.
-func (r *Rig) strike(p planned) {
+// injectFault begins a fault.
+func (r *Rig) injectFault(p planned) {
 	procs := r.victims(p)
 	if len(procs) == 0 {
 		return
@@ -132,19 +132,19 @@ func (r *Rig) strike(p planned) {
 			r.note("stop %s", victim)
 			victim.Place.Want(p.again || r.fewWanted(), restart)
 			victim.Leave()
-			r.struck()
+			r.countFault()
 		}
 	case join:
 		for _, at := range r.places {
 			if wanted, _ := at.state(); !wanted {
 				r.note("start node %d", at.Index)
 				at.Want(true, 0)
-				r.struck()
+				r.countFault()
 				break
 			}
 		}
 	default:
-		if f := r.lasting(p, victim, procs); f != nil {
+		if f := r.newLastingFault(p, victim, procs); f != nil {
 			r.For(f, p.lasts)
 		}
 	}
@@ -155,11 +155,11 @@ func (r *Rig) Kill(p *Process, again bool, restart time.Duration) {
 	r.note("kill %s", p)
 	p.Place.Want(again, restart)
 	p.Kill()
-	r.struck()
+	r.countFault()
 }
 
-// struck counts a fault that does not last.
-func (r *Rig) struck() {
+// countFault counts a fault that does not last.
+func (r *Rig) countFault() {
 	r.faults.mu.Lock()
 	r.faults.count++
 	r.faults.mu.Unlock()
@@ -176,8 +176,8 @@ func (r *Rig) fewWanted() bool {
 	return n <= r.cfg.Nodes
 }
 
-// lasting makes a fault of those that last a while.
-func (r *Rig) lasting(p planned, victim *Process, procs []*Process) *Fault {
+// newLastingFault makes a fault of those that last a while.
+func (r *Rig) newLastingFault(p planned, victim *Process, procs []*Process) *Fault {
 	own, others := []string{victim.Place.addr()}, r.addresses(victim.Place)
 	alone := between(own, others)
 	switch p.kind { //nolint:exhaustive // the others are over at once

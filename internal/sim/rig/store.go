@@ -94,7 +94,7 @@ func callWith[T any](ctx context.Context, s *store, f fate, write bool, do func(
 	if f.fault != nil {
 		return zero, f.fault
 	}
-	if s.p.gone() {
+	if s.p.isGone() {
 		return zero, journal.ErrClosed
 	}
 
@@ -102,7 +102,7 @@ func callWith[T any](ctx context.Context, s *store, f fate, write bool, do func(
 		v, err := do(ctx)
 		s.p.AwaitThaw()
 		_ = Sleep(context.WithoutCancel(ctx), f.after)
-		if s.p.gone() {
+		if s.p.isGone() {
 			return zero, fmt.Errorf("%w: the process was killed", journal.ErrUnknown)
 		}
 		return v, err

@@ -56,7 +56,7 @@ func Check(journal map[string][]string, history []Transaction) []string {
 	}
 
 	g.addRealTime(history)
-	if cycle := g.cycle(); cycle != nil {
+	if cycle := g.findCycle(); cycle != nil {
 		cycle = slices.DeleteFunc(cycle, func(node string) bool { return strings.HasPrefix(node, instant) })
 		found = append(found, "no serial order exists for "+strings.Join(cycle, ", "))
 	}
@@ -111,8 +111,8 @@ func (g graph) addRealTime(history []Transaction) {
 	}
 }
 
-// cycle returns the nodes of a cycle, or nil if there is none.
-func (g graph) cycle() []string {
+// findCycle returns the nodes of a cycle, or nil if there is none.
+func (g graph) findCycle() []string {
 	const finished = -1
 	depth := map[string]int{} // the position in path, from 1
 	var path []string

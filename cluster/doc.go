@@ -237,9 +237,9 @@ package cluster
 // decisions.mu is never held with another lock.
 //
 //   - The replica's lock guards the table and all four state machines. It is held inside Replica.Read,
-//     Replica.Until, part.read and part.after. Code there must not block, step a part or call Cluster.end.
+//     Replica.Until, part.read and part.after. Code there must not block, step a part or call Cluster.endMembership.
 //   - Raft needs the replica's lock to apply a command, so never wait for a commit while holding it.
-//   - leadership.confirm sends its replies under the transport's lock, so they must not take the replica's lock.
+//   - leadership.confirmRenewals sends its replies under the transport's lock, so they must not take the replica's lock.
 //   - Run holds generationMu while it waits for the instance's goroutines, so those must never take it.
 //   - View, SessionValid and Replica.Leader take no lock.
 //

@@ -108,12 +108,12 @@ func (m *meter) report(id member.NodeID) *placement.LoadReport {
 		return nil
 	}
 
+	// A report lists at most wire.MaxLoads shards. The others contribute only to their type's average.
 	r := &placement.LoadReport{Node: id, Shards: sorted[:min(len(sorted), wire.MaxLoads)], Rest: map[string]float64{}}
 	for _, s := range sorted[len(r.Shards):] {
 		r.Rest[s.Type] += s.Load
 		unlisted[s.Type]++
 	}
-
 	for name, n := range unlisted {
 		r.Rest[name] /= float64(n)
 	}

@@ -131,10 +131,12 @@ func (p *part[M]) run(ctx context.Context) {
 		case <-p.wake:
 		case <-ctx.Done():
 		}
-
 		if ctx.Err() != nil { // an effect of an earlier generation must not reach the next
 			return
 		}
+
+		// More effects may be queued while these are executed. Slow ones wait in their own goroutines, so that they delay
+		// neither other effects nor ticks.
 		pending, due := p.takeEffects()
 		for len(pending) > 0 {
 			for _, e := range pending {
@@ -150,6 +152,7 @@ func (p *part[M]) run(ctx context.Context) {
 			}
 			pending, due = p.takeEffects()
 		}
+
 		p.rounds.Add(1)
 		t.Reset(time.Until(due))
 	}
@@ -182,6 +185,7 @@ func (c *Cluster) carryOut(ctx context.Context, in *instance, l *leadership, e p
 		c.stepPart(to, event)
 		return nil
 	}
+
 	switch e := e.(type) {
 	case protocol.Fault:
 		c.log.ErrorContext(ctx, protocolFault, slog.String("error", e.Text))

@@ -174,6 +174,7 @@ func (c *Cluster) Order(ctx context.Context, o Order) (OrderReport, error) {
 	a := orderAttempt{order: o, wait: 10 * time.Millisecond, lastErr: errNotLeader}
 	for {
 		reply, sent, err := c.orderOnce(ctx, o)
+		// Once any attempt may have been executed, a later timeout cannot report that nothing has changed.
 		a.sent = a.sent || (sent && !o.DryRun)
 		switch {
 		case err != nil:

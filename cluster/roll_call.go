@@ -107,12 +107,13 @@ func (c *Cluster) onRoll(m remote.Message) {
 		m.Reply(nil, &remote.Error{Code: remote.CodeMalformed, Text: err.Error()})
 		return
 	}
+
 	if req.Generation > c.generation.Load() { // a newer generation exists
 		c.session.step(protocol.Suspend{Newer: req.Generation})
 		c.checkRecovery()
 	}
-
 	c.checkReported(m.From.ID, req.Dead)
+
 	answer := func() (b []byte, err error) {
 		c.replica.Read(func(t *table.Table) { b, err = wire.EncodeRollAnswer(c.rollAnswer(t, req.Asker.ID)) })
 		return b, err
@@ -126,6 +127,7 @@ func (c *Cluster) onRoll(m remote.Message) {
 		return
 	}
 
+	// Retiring takes generationMu and may block, so it must not run on the lane's goroutine.
 	c.serveAs(m, func(ctx context.Context) ([]byte, error) {
 		c.log.InfoContext(ctx, "asked for a promise", slog.String("by", req.Asker.String()), slog.Uint64("generation", req.Generation))
 		c.retireFrom(ctx, req.Generation)

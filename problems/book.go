@@ -26,12 +26,15 @@ func NewBook(log *slog.Logger) *Book { return &Book{log: log} }
 func (b *Book) Update(now time.Time, found []Problem) (news bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	before, open := newIndex(b.open), newIndex(make([]Problem, 0, len(found)))
 	var ended []Problem
 	for _, p := range found {
 		if open.find(&p) >= 0 {
 			continue
 		}
+
+		// A known problem keeps its start time, and is not logged again.
 		if i := before.find(&p); i >= 0 {
 			p.Since, before.taken[i] = before.list[i].Since, true
 		} else if i := slices.IndexFunc(ended, func(have Problem) bool { return have.isSame(&p) }); i >= 0 {
@@ -53,6 +56,7 @@ func (b *Book) Update(now time.Time, found []Problem) (news bool) {
 	}
 
 	b.open = open.list
+	// Problems that were open before and have not been taken above are no longer present.
 	for _, p := range append(before.untaken(), ended...) {
 		if p.Ended.IsZero() {
 			p.Ended, p.Outcome = now, p.Over

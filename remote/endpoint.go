@@ -89,6 +89,7 @@ func New(cfg Config) (*Endpoint, error) {
 	}
 	e.handlers.Store(&map[Service]Handler{})
 	e.generation.Store(cfg.Generation)
+
 	var err error
 	if e.tls, err = cfg.TLS.load(cfg.Logger); err != nil {
 		return nil, err
@@ -105,6 +106,7 @@ func New(cfg Config) (*Endpoint, error) {
 		return nil, fmt.Errorf("remote: listen on %s: %w", cfg.BindAddr, err)
 	}
 
+	// Port 0 lets the system choose. Other nodes need the port that was actually bound.
 	if host, port, _ := net.SplitHostPort(e.self.Addr); port == "0" {
 		_, bound, err := net.SplitHostPort(e.listener.Addr().String())
 		if err != nil {

@@ -175,11 +175,13 @@ func (e *Endpoint) serveRaw(c *acceptedConn) {
 		e.rejectUnknownProtocol(c)
 		return
 	}
+
 	if p := h.GetPurpose(); p == purposeLane || p == purposeAsk {
 		e.serveDirect(c, h)
 		return
 	}
 
+	// Reserve a place in the backlog before replying, so that an accepted stream always fits.
 	w := e.checkHello(h)
 	name, isStream := strings.CutPrefix(h.GetPurpose(), purposeStream)
 	var l *streamListener
@@ -192,6 +194,7 @@ func (e *Endpoint) serveRaw(c *acceptedConn) {
 		}
 	}
 
+	// A rejected connection and a probe both end with the welcome.
 	if w.GetRefusal() != "" || l == nil {
 		if err := writeWelcome(c, w); err == nil && w.GetRefusal() != "" {
 			e.reportRefusal(c, Refusal(w.GetRefusal()), w.GetText())

@@ -169,11 +169,16 @@ func (o *Outbox) Post(p Post) (ask uint64, err error) {
 		}
 	}
 
+	// Reuse the space of sent messages instead of growing the queue.
 	if len(o.queue) == cap(o.queue) && o.head > len(o.queue)/2 {
 		o.compact()
 	}
 	o.queue = append(o.queue, q)
 	o.adjustTotals(len(p.Payload), 1)
+
+	// The first message triggers a send, unless callers are receiving replies and are about to add more. If this is the
+	// only ask or it completes a batch, a caller that flushes sends it itself, which is cheaper than waking the lane's
+	// goroutine.
 	many := o.live == sendAtOnce
 	wake := many || (o.live == 1 && !o.answering)
 	if wake && p.Flushes && q.ask != 0 && (many || o.asks == 1) {
@@ -181,6 +186,7 @@ func (o *Outbox) Post(p Post) (ask uint64, err error) {
 		o.held.Store(true)
 	}
 	o.mu.Unlock()
+
 	if wake {
 		o.wake.Notify()
 	}
@@ -315,6 +321,7 @@ func (o *Outbox) Take(into []Outgoing, maxBytes int, now time.Time) []Outgoing {
 func (o *Outbox) takePassing(into []Outgoing, maxBytes int, now time.Time, sending Order) []Outgoing {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	// Callers that are receiving replies will probably send again, so wait for a larger batch.
 	if o.answering && o.live < sendAtOnce {
 		return into
 	}
@@ -340,6 +347,8 @@ func (o *Outbox) takePassing(into []Outgoing, maxBytes int, now time.Time, sendi
 			}
 		}
 
+		// Skip large messages, and those that must stay behind a skipped one. A message without a group may overtake
+		// nothing, so the batch ends there.
 		if passable := q.order.Group != 0 && isLarge(len(q.payload)); passable || len(o.passing) > 0 {
 			if q.order.Group == 0 {
 				break
@@ -364,6 +373,7 @@ func (o *Outbox) takePassing(into []Outgoing, maxBytes int, now time.Time, sendi
 		into = append(into, o.dequeue(i))
 	}
 
+	// Batches alternate with the large message that they overtake, so that it cannot starve.
 	o.passed = large >= 0 && size > 0
 	if large >= 0 && size == 0 {
 		into = append(into, o.dequeue(large))

@@ -19,14 +19,15 @@ import (
 
 // Run implements [Transport]. It may be called once.
 func (e *Endpoint) Run(ctx context.Context) error {
+	// The goroutines must outlive ctx, so that the shutdown below can stop them in order.
 	work, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
+
 	e.mu.Lock()
 	if e.launch != nil {
 		e.mu.Unlock()
 		return errors.New("remote: Run was called before; make a new Endpoint with a new node id")
 	}
-
 	e.launch = func(l *lane) { e.wg.Go(func() { l.run(work) }) }
 	waiting := e.waiting
 	e.waiting = nil
@@ -65,12 +66,13 @@ func (e *Endpoint) Run(ctx context.Context) error {
 	for _, l := range listeners {
 		_ = l.Close()
 	}
-
 	for _, c := range direct {
 		_ = c.Close()
 	}
 	server.Stop()
 	e.serving.Wait()
+
+	// The handlers have returned. Forbid new goroutines before waiting for the remaining ones.
 	e.mu.Lock()
 	e.stopped = true
 	links := slices.Collect(maps.Keys(e.links))
@@ -82,11 +84,12 @@ func (e *Endpoint) Run(ctx context.Context) error {
 		l.close()
 		e.unregisterLink(l, false)
 	}
-
 	for _, c := range accepted {
 		_ = c.Close()
 	}
 	e.wg.Wait()
+
+	// The listener closes last, because other nodes may take a refused connection as proof that this node is dead.
 	_ = e.listener.Close()
 	accepting.Wait()
 	return err

@@ -128,6 +128,7 @@ func (e *Endpoint) greetLane(ctx context.Context, p packetStream, conn *accepted
 		from:    member.Node{ID: member.NodeID(h.GetFromId()), Addr: h.GetFromAddr()},
 		replies: newReplyQueue(&e.cfg, &e.buffers, h.GetParts()), ended: make(chan struct{}),
 	}
+	// The lanes of AskAddr are not registered, so they do not replace the sender's regular lane.
 	if h.GetPurpose() == purposeAsk {
 		return s, w
 	}
@@ -144,11 +145,13 @@ func (e *Endpoint) greetLane(ctx context.Context, p packetStream, conn *accepted
 			return s, w
 		}
 		e.mu.Unlock()
+
 		if previous.attempt >= s.attempt {
 			w.Refusal, w.Text = string(RefusedBusy), "a newer connection of this lane exists"
 			return nil, w
 		}
 
+		// The sender has abandoned the previous connection. Wait for its reader, so that two handlers never overlap.
 		_ = previous.conn.Close()
 		select {
 		case <-previous.ended:

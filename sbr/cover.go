@@ -49,10 +49,10 @@ func Cover(v View, keep []member.NodeID) Decision {
 			r.Here = append(r.Here, m.Addr)
 		}
 	}
-
 	if down[pv.self] {
 		d.Down = append(d.Down, pv.self)
 	}
+
 	switch {
 	case g.pairs == 0:
 		r.Rule, r.Words = RuleReachable, "all members can reach each other"
@@ -61,7 +61,6 @@ func Cover(v View, keep []member.NodeID) Decision {
 	default:
 		r.Words = fmt.Sprintf("pairs of members that cannot reach each other: %d; members to down: %d, perhaps fewer", g.pairs, len(cover))
 	}
-
 	if g.stuck > 0 {
 		r.Words += fmt.Sprintf("; pairs that remain because neither member may be downed: %d", g.stuck)
 	}
@@ -80,6 +79,7 @@ type pairs struct {
 	steps  int
 }
 
+// newPairs returns the graph of broken links between reachable members, with the youngest member first.
 func newPairs(pv *preparedView, keep []member.NodeID) *pairs {
 	g := &pairs{}
 	index := make(map[member.NodeID]int)
@@ -93,6 +93,7 @@ func newPairs(pv *preparedView, keep []member.NodeID) *pairs {
 		}
 	}
 
+	// If one end of a link must be kept, the other end is forced into the cover, and needs no search.
 	forced := make(map[int]bool)
 	type pair struct{ a, b int }
 	done := make(map[pair]bool)
@@ -109,6 +110,7 @@ func newPairs(pv *preparedView, keep []member.NodeID) *pairs {
 		}
 		done[p] = true
 		g.pairs++
+
 		stayA, stayB := slices.Contains(keep, o.Observer), slices.Contains(keep, o.Subject)
 		switch {
 		case stayA && stayB:
@@ -196,6 +198,7 @@ func (g *pairs) search(taken []int, best *[]int) {
 	if g.steps >= coverSteps {
 		return
 	}
+
 	i, degree := g.busiestNode()
 	if degree == 0 {
 		if len(taken) < len(*best) {
@@ -203,14 +206,16 @@ func (g *pairs) search(taken []int, best *[]int) {
 		}
 		return
 	}
-
 	if len(taken)+1 >= len(*best) {
 		return // at least one more is needed: no improvement
 	}
+
+	// First branch: the cover includes the busiest node.
 	was := g.remove(i)
 	g.search(append(taken, i), best)
 	g.restore(i, was)
 
+	// Second branch: it does not, so each of that node's edges must be covered by its other end.
 	others := slices.Sorted(func(yield func(int) bool) {
 		for j := range g.edges[i] {
 			if !yield(j) {
@@ -221,7 +226,6 @@ func (g *pairs) search(taken []int, best *[]int) {
 	if len(taken)+len(others) >= len(*best) {
 		return
 	}
-
 	undo := make([][]int, len(others))
 	for k, j := range others {
 		undo[k] = g.remove(j)

@@ -210,6 +210,8 @@ func (c *count) judgeWithoutQuorum(p preference) Judgement {
 	if len(c.side.Voters) == 0 {
 		return c.judgement(Stop, RuleRegisteredNone, "no voters are registered, so another side may be running: this side stops")
 	}
+
+	// During a change of voters, either set may be in effect, so the conditions must hold for both.
 	lossy := false
 	for _, voters := range c.voterSets() {
 		here, left := c.countVoters(voters)
@@ -244,6 +246,7 @@ func (c *count) judgeWithoutQuorum(p preference) Judgement {
 		return j
 	}
 
+	// Another side may claim as well. The delay gives the strategy's preferred side a head start.
 	j.After = p.after
 	switch {
 	case j.After > 0:

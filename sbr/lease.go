@@ -92,6 +92,7 @@ func (r *Resolver) onLeaseResult(now time.Time, e LeaseResult) {
 	r.finishLeaseDecision(now, e.Held, "")
 }
 
+// finishLeaseDecision emits the pending decision if the lease is held, and its Denied alternative otherwise.
 func (r *Resolver) finishLeaseDecision(now time.Time, held bool, why string) {
 	d := *r.lease.pending
 	r.lease.pending, r.lease.asked, r.lease.held = nil, false, held
@@ -113,6 +114,7 @@ func (r *Resolver) finishLeaseDecision(now time.Time, held bool, why string) {
 	}
 }
 
+// keepLeaseFor keeps the lease until the downed members are removed, and for ReleaseAfter beyond that.
 func (r *Resolver) keepLeaseFor(now time.Time, downed []member.NodeID) {
 	k := &r.lease.keep
 	if k.downed == nil {

@@ -235,6 +235,7 @@ func (r *Resolver) beginWait(now time.Time, before int) {
 	}
 }
 
+// isResponsible reports whether this node is the one that acts on decisions: the leader, or the oldest member.
 func (r *Resolver) isResponsible() bool {
 	if !r.joined || r.gone {
 		return false

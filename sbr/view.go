@@ -150,6 +150,7 @@ func prepare(v View, s Strategy) *preparedView {
 	return prepareWith(v, role, order)
 }
 
+// prepareWith restricts v to the members of this node's data center, and sorts them by order.
 func prepareWith(v View, role string, order func(a, b Member) int) *preparedView {
 	center := ""
 	for _, m := range v.Members {
@@ -168,9 +169,11 @@ func prepareWith(v View, role string, order func(a, b Member) int) *preparedView
 		}
 	}
 
+	// Sorting by address first makes the result independent of the order of v.Members.
 	slices.SortFunc(pv.byAddress, compareAddress)
 	pv.members = slices.Clone(pv.byAddress)
 	slices.SortStableFunc(pv.members, order)
+
 	for _, id := range v.Unreachable {
 		if known[id] {
 			pv.unreachable[id] = true

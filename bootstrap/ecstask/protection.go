@@ -153,30 +153,31 @@ func (p *Protection) set(ctx context.Context, on bool, reason string) {
 func (p *Protection) put(ctx context.Context, on bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+
 	body := map[string]any{"ProtectionEnabled": on}
 	if on {
 		body["ExpiresInMinutes"] = int(p.cfg.Expires / time.Minute)
 	}
-
 	raw, err := json.Marshal(body)
 	if err != nil {
 		return err
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPut, p.url, bytes.NewReader(raw))
 	if err != nil {
 		return err
 	}
-
 	req.Header.Set("Content-Type", "application/json")
+
 	res, err := p.client.Do(req)
 	if err != nil {
 		return err
 	}
-
 	answer, err := io.ReadAll(io.LimitReader(res.Body, 1<<16))
 	if err = errors.Join(err, res.Body.Close()); err != nil {
 		return err
 	}
+
 	// The agent reports errors in the body, even with status 200.
 	var response struct {
 		Error   *struct{ Code, Message string }  `json:"error"`

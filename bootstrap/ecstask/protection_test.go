@@ -111,6 +111,7 @@ func TestTaskProtectionLifecycle(t *testing.T) {
 	})
 }
 
+// Failed requests are retried, and the protection is released on exit.
 func TestAnAgentThatFailsIsAskedAgainAndReleasedAtTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -143,6 +144,7 @@ func TestAnAgentThatFailsIsAskedAgainAndReleasedAtTheEnd(t *testing.T) {
 	})
 }
 
+// The protection is released eventually even if it is still wanted.
 func TestAProtectionThatIsWantedForEverIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer

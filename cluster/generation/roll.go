@@ -176,6 +176,9 @@ func Decide(s Situation) Step {
 	if step, ok := s.stepForNewerGeneration(); ok {
 		return step
 	}
+
+	// A running node can appear to refuse connections. If the outcome depends on refusals and there is a store, they count
+	// as deaths only after the row has confirmed the silence.
 	if len(s.Refusing) > 0 && (s.Quiet || !s.Store || !s.RestsOnRefusals()) {
 		s.Dead = slices.Concat(s.Dead, s.Refusing)
 	}
@@ -187,6 +190,8 @@ func Decide(s Situation) Step {
 	isDead := func(id member.NodeID) bool { return !isHere(id) && slices.Contains(s.Dead, id) }
 	elsewhere := func(n member.Node) bool { return !isHere(n.ID) && !isDead(n.ID) }
 
+	// An ordinary election is preferred to a new generation. It needs a majority of every registered set of voters, and is
+	// not attempted once a node has promised to leave.
 	quorumHere := true
 	for _, voters := range s.Row.Sets() {
 		n := 0
@@ -197,7 +202,6 @@ func Decide(s Situation) Step {
 		}
 		quorumHere = quorumHere && n >= len(voters)/2+1
 	}
-
 	promised := s.Own.Promised || slices.ContainsFunc(here, func(a Answer) bool { return a.Promised })
 	if quorumHere && !promised && !s.Row.Empty() {
 		step := s.giveUpAfter(s.Patience.Lost, "a quorum of the voters answers: one of them will be elected", false)
@@ -207,6 +211,7 @@ func Decide(s Situation) Step {
 		return step
 	}
 
+	// Voters that this node cannot reach may still have a leader. A session on any reachable node is a sign of that.
 	if contested := slices.ContainsFunc(s.Row.Registered(), elsewhere); contested && !promised {
 		for _, a := range here {
 			if a.Served {
@@ -252,6 +257,7 @@ func (s Situation) stepForNewerGeneration() (Step, bool) {
 	var best *Answer
 	own := max(s.Own.Generation, s.Joined)
 	for i, a := range s.Answers {
+		// Prefer the newest generation and, within it, a reply that lists this node as a member.
 		if a.Generation > own && (best == nil || a.Generation > best.Generation || (a.Generation == best.Generation && !best.Knows)) {
 			best = &s.Answers[i]
 		}
@@ -319,6 +325,7 @@ func (s Situation) stepTowardClaim(here []Answer, lossy bool, why string) Step {
 	if len(staying) == 0 {
 		return Step{Action: GiveUp, Reason: "this node is leaving, so it does not claim the next generation: " + why}
 	}
+
 	var missing []member.Node
 	for _, a := range here {
 		if !a.Promised {
@@ -336,6 +343,7 @@ func (s Situation) stepTowardClaim(here []Answer, lossy bool, why string) Step {
 		return Step{Action: Promise, Ask: missing, Forcing: true, Reason: why}
 	}
 
+	// All reachable nodes have promised, so their logs are final and can be compared.
 	freshest := freshestOf(staying)
 	best := freshestOf(here).Log
 	behind := freshest.Log.Term != best.Term || freshest.Log.Index != best.Index // a leaving node has more entries

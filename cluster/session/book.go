@@ -244,13 +244,18 @@ func (b *Book) Judge(now time.Time, members []Held, late time.Duration) Judgemen
 	if now.Sub(b.judged) > late/2 {
 		b.lateAt = now
 	}
-
 	b.judged = now
+
+	// Without the floor, it is unknown how long the sessions that earlier leaders confirmed may last.
 	if !b.floorSet {
 		return j
 	}
+
+	// After an election or a pause, members get a grace period to renew, unless they are already known to be silent.
 	early := now.Sub(b.since) < b.t.Grace()
 	expire := b.t.ExpireAfter()
+
+	// If this leader was recently delayed, count the members whose silence would now end their sessions.
 	silent := 0
 	if doubt := !b.lateAt.IsZero() && now.Sub(b.lateAt) < expire+b.t.StableAfter; doubt {
 		for _, m := range members {
@@ -259,7 +264,6 @@ func (b *Book) Judge(now time.Time, members []Held, late time.Duration) Judgemen
 			}
 		}
 	}
-
 	if 2*silent > len(members) {
 		if !b.guarded {
 			j.Note = fmt.Sprintf("%d of %d members seem silent, but this node was delayed itself and may be the one that receives nothing: their sessions expire %v later",
@@ -273,9 +277,11 @@ func (b *Book) Judge(now time.Time, members []Held, late time.Duration) Judgemen
 
 	for i := range members {
 		m := &members[i]
+		// Skip members whose sessions are already ending, and those within the grace period.
 		if m.Status == member.Down || b.expiring[m.ID] || b.ending[m.ID] != 0 || (early && !b.absent[m.ID]) {
 			continue
 		}
+
 		seen := b.seen[m.ID]
 		if seen.IsZero() {
 			seen, b.seen[m.ID] = now, now
@@ -284,6 +290,8 @@ func (b *Book) Judge(now time.Time, members []Held, late time.Duration) Judgemen
 		if d <= expire {
 			continue
 		}
+
+		// An expiry only serves to move shards, so a member without shards gets no verdict until it can be downed.
 		if down := min(d, now.Sub(seen)) > expire+b.t.StableAfter; down || m.Owned > 0 {
 			j.Verdicts = append(j.Verdicts, Verdict{Member: m.Member, Silent: d, Owned: m.Owned, Down: down})
 		}

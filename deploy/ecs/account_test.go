@@ -32,6 +32,7 @@ func stacks(t *testing.T) []string {
 	return names
 }
 
+// A dry run prints the cost and creates no resources.
 func TestADryRunTellsTheCostAndMakesNothing(t *testing.T) {
 	for program, cost := range map[string]string{"bank": "about $113 a month", "chat": "about $46 a month"} {
 		out, err := on(t, "deploy/ecs/up", program, "--dry-run")

@@ -147,7 +147,7 @@ func (a *agent) stats() object {
 	}
 }
 
-// serveCredentials are as good as any: the lab's APIs check no signature.
+// serveCredentials returns arbitrary credentials, because the lab's APIs check no signature.
 func (a *agent) serveCredentials(w http.ResponseWriter, _ *http.Request) {
 	t := a.Describe()
 	writeJSON(w, http.StatusOK, object{

@@ -162,7 +162,7 @@ func (s *Server) serve(r *http.Request) (any, error) {
 	return call(&request{body: body, unmarshal: unmarshalerOf(r), snapshot: s.backend.Snapshot(callerStaleness(r, sw.Stale))})
 }
 
-// callerStaleness of the staleness that a caller gets: always the same, so that its own
+// callerStaleness returns the share of the staleness that a caller gets: always the same, so that its own
 // answers do not go back in time.
 func callerStaleness(r *http.Request, d time.Duration) time.Duration {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)

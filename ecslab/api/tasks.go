@@ -33,6 +33,7 @@ func (r *request) checkCluster(cluster string) error {
 	return nil
 }
 
+// listTasks serves the ListTasks operation of ECS.
 func (s *Server) listTasks(r *request) (any, error) {
 	var in struct {
 		Cluster, ServiceName, Family, DesiredStatus, LaunchType, NextToken string

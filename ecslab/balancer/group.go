@@ -172,13 +172,14 @@ func (g *Group) setState(now time.Time, t *target, s State) {
 	}
 }
 
+// scheduleRouting makes the target start or stop receiving new flows after a delay.
 func (g *Group) scheduleRouting(now time.Time, t *target, routed bool, after time.Duration) {
 	if t.wants != routed {
 		t.wants, t.turn = routed, now.Add(after)
 	}
 }
 
-// Checks reports whether the node of a zone checks a target.
+// isChecker reports whether the node of a zone checks a target.
 func (g *Group) isChecker(zone int, t *target) bool { return g.cfg.CrossZone || zone == t.zone }
 
 // Checked notes the result of a check by the node of a zone.

@@ -42,6 +42,7 @@ func connect(t *testing.T, s *Server) *pgx.Conn {
 	return conn
 }
 
+// After a rotation, connections fail until the client is given the new password.
 func TestAReplacedPasswordIsRefusedUntilItIsTold(t *testing.T) {
 	s, err := start()
 	if err != nil {

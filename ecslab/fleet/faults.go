@@ -105,7 +105,7 @@ func names(nodes []*Node) []string {
 	return all
 }
 
-// nodesByName are the nodes that run of some names.
+// nodesByName returns the running nodes with the given names.
 func (f *Fleet) nodesByName(names []string) []*Node {
 	return slices.DeleteFunc(f.Live(), func(n *Node) bool { return !slices.Contains(names, n.Name) })
 }

@@ -251,6 +251,7 @@ func (f *Fleet) launch(ctx context.Context, n *Node, program string, env ...stri
 		"--request-timeout=" + cmp.Or(f.Config.RequestTimeout, defaultRequestTimeout).String(),
 	}, f.Config.Args...)...)
 	image.Env = slices.Concat(image.Env, f.Config.Env, env)
+
 	var err error
 	if n.Process, err = task.Launch(task.Config{
 		Name: n.Name, Image: image, CPU: f.Config.Quota, Memory: f.Config.Memory, Faults: f.Faults, Log: f.LogOf(n),
@@ -258,10 +259,10 @@ func (f *Fleet) launch(ctx context.Context, n *Node, program string, env ...stri
 	}, n.Task); err != nil {
 		return fmt.Errorf("%w: build it with 'make build', or name another with -bin", err)
 	}
-
 	if q := n.Process.CPU; q != nil {
 		n.CPU = &Quota{q}
 	}
+
 	f.mu.Lock()
 	f.nodes = append(f.nodes, n)
 	err = f.writeDiscoveryFile()
@@ -271,7 +272,7 @@ func (f *Fleet) launch(ctx context.Context, n *Node, program string, env ...stri
 		<-n.Done()
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		// Whoever looks for nodes would wait for this one for ever. With the cluster its file goes, too.
+		// Unlist the node, or new nodes would wait for it forever. The file is gone if the cluster was destroyed.
 		if err := f.writeDiscoveryFile(); err != nil && !errors.Is(err, os.ErrNotExist) {
 			f.log.WarnContext(ctx, "nodes were not told that one has ended", slog.String("name", n.Name), slog.Any("error", err))
 		}

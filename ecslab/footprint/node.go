@@ -89,7 +89,7 @@ func (n node) report(ctx context.Context, rest time.Duration, what string, most 
 	return nil
 }
 
-// memoryStatus of the process, in MB of a million bytes.
+// memoryStatus returns the memory usage of the process, in MB of a million bytes.
 func (n node) memoryStatus() (map[string]int, error) {
 	f, err := os.Open(fmt.Sprintf("/proc/%d/status", n.PID()))
 	if err != nil {

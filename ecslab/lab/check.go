@@ -149,7 +149,7 @@ type node struct {
 	rules      string
 }
 
-// settings of the kernel in a node's namespace.
+// sysctls returns the kernel settings for a node's namespace.
 func (c Config) sysctls() map[string]string {
 	return map[string]string{
 		"net/ipv4/ip_forward": "1",

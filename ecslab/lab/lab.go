@@ -75,19 +75,19 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+
 	group, err := balancer.New(cfg.balancerSettings())
 	if err != nil {
 		return nil, err
 	}
-
 	ctl, err := service.New(cfg.schedulerConfig())
 	if err != nil {
 		return nil, err
 	}
+
 	if err := os.MkdirAll(cfg.Logs, 0o755); err != nil {
 		return nil, err
 	}
-
 	disk, err := vpc.NewDisk(storeDir(), cfg.StoreSize)
 	if err != nil {
 		return nil, err
@@ -106,6 +106,7 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 	l.api.Authorize(l.allows)
 	l.api.Switch(func(s *api.Switches) { s.Stale = cfg.Stale })
 	l.dns = resolver.New(l.resolve)
+
 	for z := vpc.Zone(1); z <= vpc.Zones; z++ {
 		n, err := newNode(ctx, network, z, cfg)
 		if err != nil {

@@ -49,11 +49,13 @@ func (l *lab) starve(ctx context.Context) error {
 	return errors.Join(err, f.Destroy(context.WithoutCancel(ctx)))
 }
 
+// starveFleet runs a CPU burner in each node's cgroup under load, and returns an error if the leader changes.
 func (l *lab) starveFleet(ctx context.Context, f *fleet.Fleet) error {
 	burning, stop := context.WithCancel(ctx)
 	var burners sync.WaitGroup
 	defer burners.Wait()
 	defer stop()
+
 	ended := make(chan error, f.Config.Nodes)
 	for _, n := range f.Live() {
 		b := exec.CommandContext(burning, "/proc/self/exe", "-burn")
@@ -104,6 +106,7 @@ func (l *lab) starveFleet(ctx context.Context, f *fleet.Fleet) error {
 	took := latencies(all)
 	fmt.Printf("\n%d nodes with %v CPU each, held back in at least %.0f %% of all periods, %d deposits/s for %v:\n  leader changes          %d (must be 0)\n  longest gap in commits  %v\n  deposits                median %v, p99 %v, worst %v; %d of %d failed: %v\n",
 		len(after), share, 100*least, starvedLoad, starvedFor, changes, round(gap), round(report.Quantile(took, .5)), round(report.Quantile(took, .99)), round(report.Quantile(took, 1)), len(all)-len(took), len(all), failures(all))
+
 	// A node that is not held back gets less than its share: the machine is busy.
 	select {
 	case err := <-ended:

@@ -50,7 +50,7 @@ func strikes(kinds ...nemesis.Kind) func(context.Context, *cluster, []*result) e
 	}
 }
 
-// strike does one fault. When it leaves no node to serve, its end is measured.
+// strike injects one fault and measures the recovery. If the fault hits all nodes, the time counts from its end.
 func (c *cluster) strike(ctx context.Context, k nemesis.Kind, rows []*result) error {
 	nodes := c.Live()
 	owners, err := c.Owners(ctx, nodes[0])
@@ -72,6 +72,7 @@ func (c *cluster) strike(ctx context.Context, k nemesis.Kind, rows []*result) er
 		c.log.InfoContext(ctx, "served", slog.String("row", rows[0].row.name), slog.String("fault", string(k)), slog.String("first", of[0].Name), slog.Int("nodes", len(of)), slog.Duration("after", took))
 		return err
 	}
+
 	hitAll := false
 	err = nemesis.Strike(ctx, c, k, rand.Uint64(), func(ctx context.Context, names []string) error {
 		at := time.Now()
@@ -83,6 +84,7 @@ func (c *cluster) strike(ctx context.Context, k nemesis.Kind, rows []*result) er
 			wait.Sleep(ctx, trait.Lasts)
 			return nil
 		}
+
 		hit := slices.DeleteFunc(slices.Clone(nodes), func(n *fleet.Node) bool { return !isHit(n) })
 		var refusing errgroup.Group
 		if len(rows) > 1 {

@@ -130,7 +130,7 @@ func (c *Controller) checkBreaker(now time.Time) bool {
 	return c.primary.Revision == 0 || c.primary.State == Failed
 }
 
-// planStarts are the tasks that are missing, as far as the maximum allows, and one
+// planStarts returns the tasks that are missing, as far as the maximum allows, and one
 // more where zones have drifted apart.
 func (c *Controller) planStarts(now time.Time, v view) []Action {
 	if now.Before(c.retry) {
@@ -164,7 +164,7 @@ func (c *Controller) isSettled(v view) bool {
 	return c.primary.State == Completed && len(v.old) == 0 && len(v.fresh) == c.cfg.Desired && v.healthyFresh == c.cfg.Desired
 }
 
-// planStops are the tasks that are too many, as far as the minimum allows.
+// planStops returns the tasks that are too many, as far as the minimum allows.
 func (c *Controller) planStops(v view) []Action {
 	var actions []Action
 	healthy, fresh := v.healthy, len(v.fresh)

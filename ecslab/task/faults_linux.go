@@ -74,7 +74,7 @@ func (f *Faults) mark(p *Process, a chaos.Ability, suffers bool) {
 	p.suffers[a] = suffers
 }
 
-// markedTasks are the names of tasks that were marked.
+// markedTasks returns the names of tasks that were marked.
 func (f *Faults) markedTasks(a chaos.Ability) []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -111,7 +111,7 @@ func (o order) superviseProgram() error {
 	}
 }
 
-// buildRoot makes the root and returns where it is.
+// buildRoot mounts the container's root file system and returns its path.
 func (o order) buildRoot() (string, error) {
 	if err := os.MkdirAll(o.Work, 0o755); err != nil {
 		return "", err
@@ -120,19 +120,18 @@ func (o order) buildRoot() (string, error) {
 		return "", fmt.Errorf("mounting the disk: %w", err)
 	}
 
+	// Create the mount points and files in the upper layer first, because the mounted root may be read-only.
 	upper, root := filepath.Join(o.Work, "upper"), filepath.Join(o.Work, "root")
 	for _, d := range slices.Concat([]string{"dev", "etc", "proc"}, o.Mounts, o.Volumes) {
 		if err := os.MkdirAll(filepath.Join(upper, d), 0o755); err != nil {
 			return "", err
 		}
 	}
-
 	for target, source := range o.Binds {
 		if err := createMountPoint(filepath.Join(upper, target), source); err != nil {
 			return "", err
 		}
 	}
-
 	for _, d := range []string{root, filepath.Join(o.Work, "work")} {
 		if err := os.MkdirAll(d, 0o755); err != nil {
 			return "", err
@@ -173,6 +172,7 @@ func (o order) buildRoot() (string, error) {
 		}
 	}
 
+	// The devices come before the binds, because mounting /dev would hide a bind below it.
 	if err := o.createDevices(root); err != nil {
 		return "", err
 	}
@@ -202,7 +202,7 @@ func createMountPoint(at, source string) error {
 	return errors.Join(os.MkdirAll(filepath.Dir(at), 0o755), os.WriteFile(at, nil, 0o644))
 }
 
-// createDevices are the few that every container has.
+// createDevices creates the devices that every container has.
 func (o order) createDevices(root string) error {
 	dev := filepath.Join(root, "dev")
 	if err := unix.Mount("tmpfs", dev, "tmpfs", unix.MS_NOSUID|unix.MS_NOEXEC, "mode=755,size=64k"); err != nil {

@@ -118,8 +118,8 @@ func Load(text []byte, in Input) (*Stack, error) {
 	return r.stack()
 }
 
-// stack resolves every resource, also those that the lab does not make: a mistake
-// in them is one in the template.
+// stack resolves every resource, including those that the lab does not create, so that it finds errors
+// anywhere in the template.
 func (r *resolver) stack() (*Stack, error) {
 	s := &Stack{Parameters: map[string]string{}, Input: r.in}
 	roles := map[string]Role{}
@@ -152,7 +152,9 @@ func (r *resolver) stack() (*Stack, error) {
 		}
 	}
 
+	// Resources are visited in random order, so references between them can be followed only now.
 	s.TaskName, s.Role = names.name(), roles[s.Task.TaskRoleArn]
+
 	for _, kind := range []string{
 		"AWS::ECS::Cluster", "AWS::ECS::TaskDefinition", "AWS::ECS::Service",
 		"AWS::ElasticLoadBalancingV2::LoadBalancer", "AWS::ElasticLoadBalancingV2::TargetGroup", "AWS::ElasticLoadBalancingV2::Listener",

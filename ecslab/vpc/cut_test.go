@@ -38,6 +38,7 @@ func TestTheRulesetDropsEachCutOnce(t *testing.T) {
 	}
 }
 
+// The rules drop and mark packets on degraded links only.
 func TestTheRulesetLosesAndMarksPacketsOfSlowWays(t *testing.T) {
 	way := Cut{netip.MustParsePrefix("10.77.1.2/32"), Zone(3).Prefix()}
 	got := ruleset(nil, map[string]slowed{"both": {loss: .125, mark: 7, ways: []Cut{way}}})

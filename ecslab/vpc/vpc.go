@@ -80,10 +80,10 @@ func New(ctx context.Context) (*VPC, error) {
 			fmt.Sprintf("link set %s up", z.bridge()),
 		)
 	}
-
 	if err := ip(ctx, router, lines...); err != nil {
 		return nil, err
 	}
+
 	if err := inNamespace(router, func() error {
 		for name, value := range map[string]string{
 			"ip_forward":                  "1",
@@ -108,11 +108,12 @@ func New(ctx context.Context) (*VPC, error) {
 	if err := v.applyRules(ctx, nil, map[string]slowed{}); err != nil {
 		return nil, err
 	}
+
+	// Connect this program's namespace, which hosts the resolver and the API, to the router.
 	own := address(outside, 2)
 	if err := ip(ctx, "", "link set lo up", vethCommand("outside", router, own)); err != nil {
 		return nil, err
 	}
-
 	if err := ip(ctx, router,
 		fmt.Sprintf("link set voutside address %s", linkAddress(address(outside, 1))),
 		fmt.Sprintf("addr add %s/24 dev voutside", address(outside, 1)),

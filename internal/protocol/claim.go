@@ -103,7 +103,7 @@ type claim struct {
 	// leaseless means that the stored claim has no lease. New nodes then need proof that the voters are dead, so
 	// this leader may confirm sessions without reaching the store.
 	leaseless     bool
-	yields        uint64 // the value of wish from which the claim lets another side continue the generation, or 0
+	yields        uint64 // the value of desired from which the claim lets another side continue the generation, or 0
 	lossy         bool   // the stored value of generation.Row.Lossy
 	waiting       []writer
 	transferredAt time.Time // when the leadership was last transferred because the store was unreachable
@@ -127,7 +127,7 @@ type writer struct {
 }
 
 // scheduleWrite schedules a write because the desired content of the claim has changed. It returns the new value of
-// wish.
+// desired.
 func (c *claim) scheduleWrite() (desired uint64) {
 	c.desired++
 	return c.desired
@@ -136,6 +136,7 @@ func (c *claim) scheduleWrite() (desired uint64) {
 // reconcileClaim starts a write if the claim is out of date or its lease must be renewed.
 func (l *Leader) reconcileClaim(f *Facts) {
 	c := &l.claim
+	// Only one write runs at a time, and a failed one is retried after a delay.
 	if !l.Store || c.write != nil || f.Now.Before(c.retryAt) || (c.stored == c.desired && !l.writeDue(f)) {
 		return
 	}
@@ -156,6 +157,7 @@ func (l *Leader) writeDue(f *Facts) bool {
 	return f.Now.Sub(l.claim.written) >= every && !l.closed && f.Table.Dissolved == ""
 }
 
+// onClaimRead continues a write of the claim after the current row has been read.
 func (l *Leader) onClaimRead(f *Facts, e ClaimRead) {
 	w := l.claim.write
 	switch {
@@ -188,6 +190,7 @@ func (l *Leader) onClaimRead(f *Facts, e ClaimRead) {
 			l.onWriteSucceeded(f, w)
 			return
 		}
+
 		// A deposed leader must not overwrite the voters of a later one. If there is a later
 		// leader, this commit fails; if it succeeds, the claim was read in this term.
 		l.commit(nil, proposal{kind: writing})
@@ -213,6 +216,7 @@ func (l *Leader) desiredRow(f *Facts, row generation.Row) generation.Row {
 	return next
 }
 
+// sameRow reports whether a and b agree in their voters and in the fields that a leader maintains.
 func sameRow(a, b generation.Row) bool {
 	return a.Same(b) && a.Since == b.Since && a.Lease == b.Lease && a.Lossy == b.Lossy && a.Lock == b.Lock
 }
@@ -268,6 +272,7 @@ func (l *Leader) swapClaim(f *Facts, o Outcome) {
 	l.emit(SwapClaim{w.ref, w.old, w.next})
 }
 
+// onClaimSwapped completes a write of the claim. The lease counts from when the write was sent.
 func (l *Leader) onClaimSwapped(f *Facts, ok bool) {
 	w := l.claim.write
 	if !ok {
@@ -325,6 +330,7 @@ func (l *Leader) Yields() bool {
 // its lease, because another node may still be able to reach the store.
 func (l *Leader) transferIfStoreLost(f *Facts) {
 	lasts := l.Generation.Lasts
+	// Transfer only if less than half of a required lease is left, and at most once per quarter of the lease.
 	if lasts == 0 || l.claim.leaseless || l.change != nil || l.Generation.Lease.Left(f.Now) >= lasts/2 || f.Now.Sub(l.claim.transferredAt) < lasts/4 {
 		return
 	}
@@ -353,6 +359,7 @@ func (l *Leader) onShare(e Share) {
 	l.claim.waiting = append(l.claim.waiting, writer{from: e.From, desired: l.claim.scheduleWrite()})
 }
 
+// onClose schedules the write that closes the generation. Without a store, it succeeds immediately.
 func (l *Leader) onClose(e Close) {
 	l.closed = true
 	if !l.Store {

@@ -159,6 +159,7 @@ func TestLeaseIsRenewedWhileVoterCatchesUp(t *testing.T) {
 	}
 }
 
+// The claim promises a lease only if all voters honor it.
 func TestClaimPromisesLeaseThatAllVotersKeep(t *testing.T) {
 	w := leads(t, "b")
 	w.live(10*time.Second, Renewal{RaftIndex: 9}, "a", "b")

@@ -298,6 +298,7 @@ func (d *FailureDetector) Step(f *Facts, e Event) []Effect {
 		}
 	}
 
+	// The remaining work depends on the time and the table, so it follows every event, including a Tick.
 	if !f.Now.Before(d.nextRoutine) {
 		d.nextRoutine, d.lastRoutine = f.Now.Add(d.Session), d.nextRoutineTarget(f)
 		d.suspect(f, d.lastRoutine)
@@ -410,7 +411,7 @@ func (d *FailureDetector) onProbed(f *Facts, e Probed) {
 }
 
 // reportDeath notifies the leader of a dead member. It is repeated until the table shows the member as down. If the
-// dead member was the leader, report plans an election instead.
+// dead member was the leader, it plans an election instead.
 func (d *FailureDetector) reportDeath(f *Facts, x *suspicion) {
 	x.next = f.Now.Add(reportEvery)
 	switch leader := f.Leader.ID; {
@@ -478,6 +479,7 @@ func (d *FailureDetector) askPlatform(f *Facts) {
 	all := f.Leader.ID == d.Self || f.Left <= d.Session/2
 	var silent []member.Node
 	for _, x := range d.suspicions {
+		// While no leader is known, the last known leader takes its place in that rule.
 		if id := x.node.ID; x.proof == "" && (x.missesRenewals || !x.silentSince.IsZero()) && (all || id == f.Leader.ID || (f.Leader.ID == "" && id == f.Last.ID)) {
 			silent = append(silent, x.node)
 		}

@@ -222,6 +222,7 @@ func TestBeliefInDeathIsRevoked(t *testing.T) {
 	}
 }
 
+// A member that sends messages is not believed dead, even if connections to it are refused.
 func TestMemberThatSendsWhileRefusingStaysAlive(t *testing.T) {
 	b := newBench(t, "a", "b", "c")
 	d := b.detector("a")

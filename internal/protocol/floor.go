@@ -36,6 +36,7 @@ type FloorHeard struct {
 	Age   time.Duration // the time since it last did, by the voter's clock
 }
 
+// findFloor asks all voters when they last heard a leader of an earlier term.
 func (l *Leader) findFloor(f *Facts) {
 	all := Voting(f.Raft.Servers())
 	l.floor = &floor{*session.NewFloor(len(all)), len(all)}
@@ -47,6 +48,7 @@ func (l *Leader) findFloor(f *Facts) {
 	}
 }
 
+// onFloorHeard counts a voter's reply to findFloor.
 func (l *Leader) onFloorHeard(f *Facts, e FloorHeard) {
 	if l.floor.missing == 0 {
 		return // the floor is known

@@ -36,6 +36,8 @@ func (p *brokenPairs) observe(now time.Time, reports []sbr.Observation, stable t
 	for _, o := range reports {
 		current[pairOf(o.Observer, o.Subject)] = o
 	}
+
+	// A pair must be broken without interruption, so its timer restarts if it is missing from the reports.
 	for k := range p.since {
 		if _, ok := current[k]; !ok {
 			delete(p.since, k)
@@ -64,6 +66,8 @@ func (p *brokenPairs) observe(now time.Time, reports []sbr.Observation, stable t
 	if len(ripe) < len(current) && longest < 2*stable {
 		return nil
 	}
+
+	// Map iteration is random, and the state machine must be deterministic.
 	slices.SortFunc(ripe, func(a, b sbr.Observation) int {
 		return cmp.Or(cmp.Compare(a.Observer, b.Observer), cmp.Compare(a.Subject, b.Subject))
 	})

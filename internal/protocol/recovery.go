@@ -59,7 +59,7 @@ type Recovery struct {
 	row            *ClaimRead // the claim as read for the next decision
 	watch          generation.Watch
 	silence        generation.Silence // by Facts.Awake
-	extinct        time.Time          // when the living voters in version extinctAt of the claim became too few for a quorum, by Facts.Awake
+	extinct        time.Time          // when the living voters in version extinctVersion of the claim became too few for a quorum, by Facts.Awake
 	extinctVersion uint64
 	newer          uint64 // the newest generation that this node has seen
 	reading        Ref
@@ -74,7 +74,7 @@ type Recovery struct {
 	ended          bool
 
 	tick  time.Time
-	nodes []member.Node // a buffer for the method members
+	nodes []member.Node // a buffer for the method otherMembers
 	output
 }
 
@@ -289,7 +289,8 @@ func (r *Recovery) endMembership(why Ending, reason string) {
 	r.emit(End{why, reason})
 }
 
-// checkTrouble reports whether this node has to attempt recovery.
+// checkTrouble updates the recovery's timers, and reports whether this node has to attempt recovery. It ends the
+// membership if the generation was dissolved.
 func (r *Recovery) checkTrouble(f *Facts) bool {
 	g, leaving := f.Own.Joined()
 	r.leaving = leaving
@@ -297,12 +298,15 @@ func (r *Recovery) checkTrouble(f *Facts) bool {
 		r.postponeCheck(f, calmInterval)
 		return false
 	}
+
+	// The observations and timers of one generation do not apply to the next.
 	if g != r.joined {
 		*r = Recovery{RecoveryRules: r.RecoveryRules, joined: g, leaving: leaving, joinedAt: f.Awake, sessionEnd: f.Awake, tick: r.tick, output: r.output}
 	}
 
 	if reason := f.Own.Dissolved(); reason != "" {
 		r.dissolvedAt = trueSince(r.dissolvedAt, true, f.Now)
+		// A leader that yields to another side first needs time to record that in the claim.
 		if !f.Yields || f.Now.Sub(r.dissolvedAt) >= yieldWithin {
 			r.endMembership(WasDissolved, reason)
 		}
@@ -313,12 +317,14 @@ func (r *Recovery) checkTrouble(f *Facts) bool {
 		r.sessionEnd, r.hadSession = f.Awake.Add(f.Left), true
 	}
 	r.checkVote(f)
+
 	switch {
 	case f.Raft == nil, !r.formerVoter && f.Own.QuorumLost(): // this node has promised to leave, or no leader can be elected
 	case !r.hadSession && f.Awake.Sub(r.joinedAt) < r.Session: // this node has just joined
 		r.postponeCheck(f, r.Session-f.Awake.Sub(r.joinedAt))
 		return false
 	case f.Left > r.Session/2:
+		// The session is being renewed, so any later trouble starts with new timers.
 		r.troubleSince, r.forcingSince, r.hopelessSince, r.reported, r.row, r.reading = time.Time{}, time.Time{}, time.Time{}, decision{}, nil, 0
 		r.leased, r.extinct, r.watch, r.silence, r.disowned = time.Time{}, time.Time{}, generation.Watch{}, generation.Silence{}, false
 		r.postponeCheck(f, f.Left-r.Session/2)
@@ -484,6 +490,9 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 	if !read.OK {
 		row = generation.Row{Generation: r.joined}
 	}
+
+	// A row without voters means that the last leader has closed the generation. No leader is left to notify a leaving
+	// node of its removal.
 	if r.Store && read.OK && r.leaving && row.Generation == r.joined && len(row.Registered()) == 0 {
 		r.ended = true
 		r.emit(Removed{})
@@ -513,10 +522,12 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 
 	r.recordDeaths(f, s)
 	step := generation.Decide(s)
+
 	r.nextRead = f.Now.Add(troubleInterval / 10)
 	if step.Action == generation.Wait {
 		r.nextRead = f.Now.Add(2 * troubleInterval)
 	}
+	// Waiting for the lease must not exhaust Timeouts.Lost. Setting r.leased restarts the time in s.Alone.
 	if step.Leased && (s.Alone >= r.Timeouts.Lost || !r.leased.IsZero()) {
 		r.leased = f.Awake
 		r.nextRead = f.Now.Add(RollTimeout)
@@ -524,6 +535,7 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 
 	if !promised {
 		r.forcingSince, r.hopelessSince = trueSince(r.forcingSince, step.Forcing, f.Awake), trueSince(r.hopelessSince, step.Hopeless, f.Awake)
+		// Report each decision once. Waiting is not worth reporting while the session is still valid.
 		if current := (decision{step.Action, step.Reason}); current != r.reported && (step.Action != generation.Wait || f.Left <= 0) {
 			r.reported = current
 			r.emit(Judged{step, s.Alone})

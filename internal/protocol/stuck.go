@@ -32,6 +32,8 @@ func (l *Leader) endStuckMoves(f *Facts) {
 		return
 	}
 
+	// Settle earlier revocations first. An owner that has released its shards in the meantime keeps its session, and no
+	// longer counts toward the limit below.
 	for _, id := range ending {
 		if overdue[id] == 0 {
 			l.book.Restore(id, session.StuckMove, f.Now)
@@ -54,6 +56,7 @@ func (l *Leader) endStuckMoves(f *Facts) {
 			}
 			continue
 		}
+
 		m, _ := f.Table.Member(id)
 		ending = append(ending, id)
 		l.book.Revoke(id, session.StuckMove)

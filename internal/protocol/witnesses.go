@@ -47,6 +47,7 @@ type (
 // result of a probe that started after the request arrived.
 func (d *FailureDetector) Confirms(id member.NodeID, e Evidence) bool {
 	x := d.findSuspicion(id)
+	// A refusal does not count if the member has sent messages despite refusals, or if a probe of it has lingered.
 	return e == ProvedDead || (e.Weigh(d.TrustRefusals) == Refuses && (x == nil || (!x.falselyRefused && !x.lingered)))
 }
 

@@ -83,7 +83,7 @@ func (o *oracle) reportLocked(invariant, format string, args ...any) {
 	}
 }
 
-// report is like broken, for callers that do not hold the lock.
+// report is like reportLocked, for callers that do not hold the lock.
 func (o *oracle) report(invariant, format string, args ...any) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -263,6 +263,7 @@ func (o *oracle) checkProcesses(procs []*process) {
 		}
 	}
 
+	// A session of an older generation may run until it expires, but must not be extended.
 	for _, s := range sessions {
 		last, known := o.ends[s.id]
 		if s.generation < o.newest && known && s.ends.After(last) {

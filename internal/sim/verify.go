@@ -22,6 +22,7 @@ type written struct {
 func (o *oracle) verify(store journal.Streams, entities []string, s *services) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	where := map[string]map[string]written{} // by entity and operation
 	balances := map[string][]int64{}         // by entity and sequence number
 	unordered := map[string]bool{}           // sent more than once, so their order is not known
@@ -31,6 +32,7 @@ func (o *oracle) verify(store journal.Streams, entities []string, s *services) {
 		}
 	}
 
+	// Check each history on its own, and index it for the comparison with the replies below.
 	for _, id := range entities {
 		history := o.history(store, id)
 		byOp := map[string]written{}
@@ -75,6 +77,7 @@ func (o *oracle) verify(store journal.Streams, entities []string, s *services) {
 			o.reportLocked("I9", "%s got %+v, the journal says %d and balance %d", p, p.reply, w.seq, w.balance)
 		}
 	}
+
 	o.verifyPayments(where, s)
 	o.checkRealTime(entities)
 }

@@ -181,6 +181,7 @@ func (w *world) run() {
 		callers.Go(func() { w.newCaller(200 + i).runTransfers(callCtx) })
 	}
 
+	// Payers stop before the other callers, so that their open payments can be settled while the cluster still runs.
 	payCtx, stopPayers := context.WithCancel(callCtx)
 	defer stopPayers()
 	var payers sync.WaitGroup
@@ -205,6 +206,8 @@ func (w *world) run() {
 	stopCallers()
 	payers.Wait()
 	callers.Wait()
+
+	// Half of the histories also test a graceful shutdown of all nodes.
 	if w.seed%2 == 0 && !w.oracle.hasViolation() {
 		w.stopAll()
 	}
@@ -214,6 +217,7 @@ func (w *world) run() {
 	w.oracle.stats.Faults = w.rig.Faults()
 	w.rig.Close()
 	w.tasks.Wait()
+
 	w.oracle.verify(w.store.Store, w.entities, &w.bank.services)
 	w.verifyTransfers()
 }

@@ -92,6 +92,7 @@ func (l *lane) run(ctx context.Context) {
 		}
 		stop()
 	})
+
 	pause := backoffMin
 	for {
 		h := hello{from: l.node, to: l.to.ID, addr: l.to.Addr}

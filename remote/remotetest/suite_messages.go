@@ -54,6 +54,7 @@ func testOrder(t *testing.T, r *rig) {
 	}
 }
 
+// testFlush checks that flushed asks arrive in order, and that Flush does not block when the receiver is stuck.
 func testFlush(t *testing.T, r *rig) {
 	entered, release := make(chan struct{}), make(chan struct{})
 	got := make(chan int, 200)
@@ -69,6 +70,7 @@ func testFlush(t *testing.T, r *rig) {
 	})
 	free := sync.OnceFunc(func() { close(release) })
 	t.Cleanup(free)
+
 	l := a.Lane(b.Self(), remote.Data)
 	f, flushes := l.(remote.Flusher) // other lanes send by themselves
 	answers := make(chan error, 200)
@@ -83,6 +85,7 @@ func testFlush(t *testing.T, r *rig) {
 			f.Flush()
 		}
 	}
+
 	for i := range 50 {
 		ask(i)
 		if err := receive(t, answers, "a reply"); err != nil {
@@ -328,6 +331,7 @@ func testBulk(t *testing.T, r *rig) {
 	}
 }
 
+// testQueueFull checks that a stuck receiver fills the sender's queue, and that no accepted message is lost.
 func testQueueFull(t *testing.T, r *rig) {
 	const size = 64 << 10
 	bounds := remote.Bounds{QueueLen: 32, QueueBytes: 32 * size}
@@ -342,6 +346,7 @@ func testQueueFull(t *testing.T, r *rig) {
 	})
 	free := sync.OnceFunc(func() { close(release) })
 	t.Cleanup(free)
+
 	l := a.Lane(b.Self(), remote.Data)
 	posted := 0
 	full := func() bool {
@@ -357,6 +362,7 @@ func testQueueFull(t *testing.T, r *rig) {
 		}
 		return false
 	}
+
 	// The queue drains into the connection until that is full as well.
 	for {
 		if !full() {

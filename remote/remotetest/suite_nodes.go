@@ -268,11 +268,13 @@ func openStream(t *testing.T, r *rig, from, to *node, accepting net.Listener) (d
 	return dialed, accepted
 }
 
+// testStream checks that a stream behaves like a net.Conn for transfers, deadlines and Close.
 func testStream(t *testing.T, r *rig) {
 	var l net.Listener
 	a := r.start("a", "", remote.Bounds{}, nil)
 	b := r.start("b", "", remote.Bounds{}, func(s Subject) { l = s.AcceptStreams("x") })
 	one, two := openStream(t, r, a, b, l)
+
 	const size = 3 << 20
 	for _, way := range []struct{ from, to net.Conn }{{one, two}, {two, one}} {
 		sent := make(chan error, 1)
@@ -294,7 +296,6 @@ func testStream(t *testing.T, r *rig) {
 	if _, err := one.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("Read past the deadline: got %v, want os.ErrDeadlineExceeded", err)
 	}
-
 	var timeout net.Error
 	if _, err := one.Read(make([]byte, 1)); !errors.As(err, &timeout) || !timeout.Timeout() {
 		t.Errorf("Read past the deadline: got %v, want a net.Error that is a timeout", err)
@@ -302,6 +303,7 @@ func testStream(t *testing.T, r *rig) {
 	if err := one.SetReadDeadline(time.Time{}); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := two.Write([]byte("last")); err != nil {
 		t.Fatal(err)
 	}

@@ -141,11 +141,11 @@ func Parse(expression string) (Partition, error) {
 				break
 			}
 		}
-
 		if part == "" {
 			wrong.add("side %d is empty: name a zone or a member on each side of a bar", i+1)
 			continue
 		}
+
 		for text := range strings.SplitSeq(part, ",") {
 			n := parseName(strings.TrimSpace(text))
 			switch {
@@ -239,6 +239,7 @@ type placed struct {
 func (p Partition) assignSides(members []sbr.Member) ([]placed, error) {
 	r := newDirectory(members)
 	var wrong problems
+
 	type spot struct {
 		side int
 		by   name
@@ -264,6 +265,7 @@ func (p Partition) assignSides(members []sbr.Member) ([]placed, error) {
 				case ok && have.kind == kind && have.side != i:
 					wrong.add("member %s is on side %d by %q and on side %d by %q: name it on one", m, have.side+1, truncate(have.by.String()), i+1, truncate(n.String()))
 				case !ok || kind > have.kind:
+					// A member's own name takes precedence over the name of its zone.
 					where[m.ID] = spot{i, n, kind}
 				}
 			}
@@ -300,7 +302,6 @@ func (p Partition) assignSides(members []sbr.Member) ([]placed, error) {
 		}
 		living = living || s.condition == Alive
 	}
-
 	if !living {
 		wrong.add("every side is dead or gone: leave one alive")
 	}
@@ -483,11 +484,11 @@ func Named(members []sbr.Member, names []string) ([]member.NodeID, error) {
 		default:
 			who, _, err = r.find(n)
 		}
-
 		if err != "" {
 			wrong.add("%s", err)
 			continue
 		}
+
 		for _, m := range who {
 			meant[m.ID] = true
 		}

@@ -166,6 +166,7 @@ func Simulate(s sbr.Strategy, c Cluster, p Partition) (Simulation, error) {
 	if err != nil {
 		return Simulation{}, err
 	}
+
 	known := newDirectory(c.Members)
 	sim := Simulation{Strategy: sbr.Describe(s), Voters: len(c.Voters), Down: known.down}
 	var dead []member.NodeID
@@ -200,6 +201,7 @@ func Simulate(s sbr.Strategy, c Cluster, p Partition) (Simulation, error) {
 		in.Quorum = o.Quorum
 		o.Judgement, o.AfterAbdication, o.AfterLease = sbr.Judge(s, in), abdicated, lapsed
 	}
+
 	abdicated := -1
 	for i := range sim.Outcomes {
 		judge(&sim.Outcomes[i], false, false)
@@ -208,6 +210,7 @@ func Simulate(s sbr.Strategy, c Cluster, p Partition) (Simulation, error) {
 		}
 	}
 
+	// An abdication is visible in the claim row, and can change the verdicts of the other sides.
 	if abdicated >= 0 {
 		for i := range sim.Outcomes {
 			if i != abdicated {
@@ -216,6 +219,7 @@ func Simulate(s sbr.Strategy, c Cluster, p Partition) (Simulation, error) {
 		}
 	}
 
+	// If no side survives, no leader renews the lease. Sides that deferred to a possible quorum then judge again.
 	survives := func(o Outcome) bool { return o.Judgement.Verdict != sbr.Stop }
 	if c.Store && c.AllowLossy && c.Timing.Lease > 0 && !slices.ContainsFunc(sim.Outcomes, survives) {
 		for i := range sim.Outcomes {
@@ -285,6 +289,7 @@ func (s *Simulation) conclude(c Cluster) error {
 		}
 	}
 
+	// Multiple contenders are safe only with a store, which lets just one of them win.
 	if (survivor != nil && len(contenders) > 0) || (!c.Store && len(contenders) > 1) {
 		return errMoreThanOne
 	}
@@ -295,6 +300,7 @@ func (s *Simulation) conclude(c Cluster) error {
 	for i := range s.Outcomes {
 		s.Outcomes[i].Events = s.events(c, &s.Outcomes[i])
 	}
+
 	switch {
 	case survivor != nil && survivor.Judgement.Reason.Rule == sbr.RuleReachable:
 		s.Conclusion = "all members reach each other: nothing happens"

@@ -113,6 +113,7 @@ func TestOneLookupPerPollingInterval(t *testing.T) {
 	})
 }
 
+// A failed lookup must not look like an empty result.
 func TestAFailedLookUpIsAnErrorAndNotAnEmptyAnswer(t *testing.T) {
 	for name, err := range map[string]error{
 		"timeout":      &net.DNSError{Err: "i/o timeout", Name: "svc.local", IsTimeout: true},

@@ -72,11 +72,14 @@ func Open(ctx context.Context, logger *slog.Logger, texts ...string) (discovery.
 	return aggregate.New(0, sources...)
 }
 
+// openSource returns the discovery that text describes, in the form "scheme:name?parameters".
 func openSource(ctx context.Context, logger *slog.Logger, text string) (discovery.Discovery, error) {
 	scheme, rest, ok := strings.Cut(text, ":")
 	if !ok {
 		return nil, fmt.Errorf("%w: it must have one of %s in front", ErrText, schemes)
 	}
+
+	// These schemes have no parameters.
 	switch scheme {
 	case "static":
 		return asDiscovery(static.Parse(strings.Split(rest, ",")...))

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
 )
 
+// The error for a binary certificate or key includes the command that converts it.
 func TestCertificatesAndKeysInBinaryFormAreNamedWithTheCommandThatConvertsThem(t *testing.T) {
 	cert, key := certtest.New(t, "ca").Issue(t, "node")
 	der := func(text []byte) []byte {

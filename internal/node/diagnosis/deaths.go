@@ -218,6 +218,7 @@ func (d *deaths) recordOwner(now time.Time, k placement.Key, row placement.Shard
 		return // an orderly move still has its owner
 	}
 	owners[k.Shard] = ""
+
 	// The owner released the shard if it has a destination, or if it moved directly while the owner
 	// was alive.
 	owner, here := d.members[before]
@@ -256,6 +257,7 @@ func (d *deaths) recordOwner(now time.Time, k placement.Key, row placement.Shard
 		}
 		l.last = now
 		if l.open == 0 {
+			// The last lost shard has an owner again, so the problem can be updated immediately.
 			d.wake()
 		}
 	}

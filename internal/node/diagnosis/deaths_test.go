@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
+// A node that exits during its shutdown is reported as dead only if it still had shards.
 func TestOnlyANodeThatStillHadShardsDiesWhileItStops(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -88,6 +89,7 @@ func (h history) owner(id member.NodeID, shards int) {
 	}
 }
 
+// Shards that a node lost before it recovered do not count toward its later death.
 func TestADeadNodeHasNotLostWhatItLostBeforeItCameBack(t *testing.T) {
 	h := history{newDeaths("a", func() {})}
 	h.status(member.Up, "a", "b", "c")

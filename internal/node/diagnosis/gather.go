@@ -91,6 +91,7 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
+			// A node that is short of resources may not respond, so fall back to its last broadcast.
 			out.Silent = append(out.Silent, m.Name())
 			out.List = out.Merge(problems.List{Problems: w.lastReported(m.ID)})
 			return
@@ -109,21 +110,25 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 			out.HandedOver = append(out.HandedOver, *a.Steps)
 		}
 	})
+
+	// The query covers only the other members, so add this node's own part.
 	if steps := w.handedOverSteps(); steps != nil {
 		out.HandedOver = append(out.HandedOver, *steps)
 	}
-
 	slices.SortFunc(out.HandedOver, func(a, b problems.NodeSteps) int { return strings.Compare(a.Node, b.Node) })
 	out.ReminderScans = append(out.ReminderScans, w.cfg.ReminderScans()...)
 	slices.SortFunc(out.ReminderScans, func(a, b problems.ReminderScan) int { return strings.Compare(a.Type, b.Type) })
 	out.Expiries = mergeExpiries(append(out.Expiries, w.expiries()...))
 	out.Memory = append(out.Memory, *w.memoryUse())
 	slices.SortFunc(out.Memory, func(a, b problems.NodeMemory) int { return strings.Compare(a.Node, b.Node) })
+
+	// Merging keeps only one report of each problem, so the nodes' counts are summed separately and applied afterwards.
 	own := w.Own()
 	own.Problems = append(own.Problems, w.checkNotJoined()...)
 	counts.add(own.Problems)
 	out.List = own.Merge(out.List)
 	counts.apply(out.Problems)
+
 	slices.Sort(out.Silent)
 	slices.SortFunc(out.Others, func(a, b problems.Member) int { return strings.Compare(a.Name, b.Name) })
 	return out
@@ -164,7 +169,7 @@ func (w *Watch) lastReported(by member.NodeID) []problems.Problem {
 	return w.told[by]
 }
 
-// otherMembers are the other members that may be alive.
+// otherMembers returns the other members that may be alive.
 func (w *Watch) otherMembers() []member.Member {
 	return slices.DeleteFunc(slices.Clone(w.cfg.Cluster.View().Members), func(m member.Member) bool {
 		return m.ID == w.cfg.Transport.Self().ID || m.Status == member.Down

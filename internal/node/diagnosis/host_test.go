@@ -111,6 +111,7 @@ func TestANodeIsStarvedWhenMostOfItsWorkIsLate(t *testing.T) {
 	}
 }
 
+// A single pause does not count.
 func TestANodeThatHangsIsStarvedUnlessItWasOnce(t *testing.T) {
 	now, held := time.Now(), time.Duration(0)
 	p := &pace{self: "node-1", left: func() time.Duration { return 3 * time.Second }, ttl: 3 * time.Second, throttled: func() time.Duration { return held }}

@@ -182,7 +182,7 @@ func (w *Watch) removedWhileSilent(now time.Time, previous []problems.Problem) [
 }
 
 // checkUnreachableMembers finds members that this node cannot connect to. They may still renew their sessions,
-// so silent misses them. A node without a session reports itself instead.
+// so checkSilentMembers misses them. A node without a session reports itself instead.
 func (w *Watch) checkUnreachableMembers(context.Context, time.Time) []problems.Problem {
 	if !w.cfg.Cluster.SessionValid() {
 		return nil

@@ -72,6 +72,7 @@ func (w *Watch) persistProblems(ctx context.Context) error {
 		seen = w.All(ctx)
 	}
 
+	// All nodes write the same row. A failed swap returns the current row, which the next try merges again.
 	claim, err := w.cfg.Journal.ReadClaim(ctx, row+w.cfg.Name)
 	for range tries {
 		if err != nil {
@@ -92,7 +93,6 @@ func (w *Watch) persistProblems(ctx context.Context) error {
 		if claim, swapped, err = w.cfg.Journal.SwapClaim(ctx, row+w.cfg.Name, claim.Version, journal.Claim{Owner: string(text)}); err != nil {
 			return err
 		}
-
 		if swapped {
 			if len(seen.Silent) > 0 {
 				return errIncomplete

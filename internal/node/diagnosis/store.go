@@ -30,6 +30,8 @@ func (w *Watch) checkStore(_ context.Context, now time.Time) []problems.Problem 
 	if w.cfg.Journal == nil {
 		return nil
 	}
+
+	// The probe's error takes precedence over that of a write. Cases that return early are not outages.
 	lag, probeErr := w.cfg.Lag(), w.cfg.StoreSays()
 	starved := w.pace.isLagging() || now.Sub(w.pace.lastStarved) < lag.Window // lag.Err can be that old
 	var p problems.Problem

@@ -144,6 +144,7 @@ func New(cfg Config) *Watch {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
+
 	self := cfg.Transport.Self()
 	w := &Watch{cfg: cfg, self: self.Name(), began: time.Now(), book: problems.NewBook(cfg.Logger), wake: wait.NewSignal()}
 	w.deaths = newDeaths(self.ID, w.wake.Notify)
@@ -152,6 +153,7 @@ func New(cfg Config) *Watch {
 	w.authorities = map[string]*reload.Files[[]*x509.Certificate]{}
 	w.notUndone = make([]undone, len(cfg.Workflows))
 	cfg.Cluster.Observe(w.deaths)
+
 	w.sources = []*source{
 		{find: w.checkMembership},
 		{find: w.checkDeadMembers},
@@ -180,6 +182,7 @@ func New(cfg Config) *Watch {
 		{find: w.checkClocks},
 		{find: w.checkCordons, every: seldom},
 	}
+
 	if cfg.StoreLoss().Open() || cfg.Held {
 		w.wake.Notify() // reports it before the node is ready
 	}

@@ -66,6 +66,7 @@ func (b background) Reactions(ctx context.Context) (all []httpapi.ReactionStatus
 	return all, nil
 }
 
+// reactionStatus returns a reaction's lag, with its failing, rejected and skipped events.
 func reactionStatus(ctx context.Context, r projection.ManagedReaction) (out httpapi.ReactionStatus, _ error) {
 	s, err := r.Status(ctx)
 	if err != nil {

@@ -41,6 +41,7 @@ func (w workflows) List(ctx context.Context, q httpapi.WorkflowQuery) (httpapi.W
 		types = []workflow.Hosted{only}
 	}
 
+	// Every page has the counts of all types, so types before the cursor or beyond the limit are queried too.
 	for _, t := range types {
 		query := workflow.Query{Stage: workflow.Stage(q.Stage), Unchanged: q.Before, Limit: q.Limit - len(page.Workflows)}
 		if q.Older > 0 {
@@ -52,10 +53,10 @@ func (w workflows) List(ctx context.Context, q httpapi.WorkflowQuery) (httpapi.W
 		case page.Next == "" && query.Limit == 0:
 			page.Next = cursor(nameOf(t), "")
 		}
-
 		if nameOf(t) < from || page.Next != "" {
 			query.Limit = -1 // only how many there are
 		}
+
 		found, err := t.List(ctx, w.cfg.Regions.Unmeasured(), w.idOnEachNode(nameOf(t)), query)
 		if err != nil {
 			return page, err
@@ -181,6 +182,7 @@ func (w workflows) Order(ctx context.Context, o httpapi.Order, reason string) (h
 	if err != nil {
 		return report, workflowProblem(err)
 	}
+
 	name := s.Type + "/" + s.ID
 	const cancels = ": its next step is refused, so that the function can undo what it did and return"
 	switch {
@@ -219,6 +221,8 @@ func (w workflows) Order(ctx context.Context, o httpapi.Order, reason string) (h
 	if err != nil && !errors.Is(err, workflow.ErrBlocked) {
 		return report, workflowProblem(err)
 	}
+
+	// The workflow may block again immediately. Report that instead of a success that has not helped.
 	if o.DryRun || !s.Ended.IsZero() {
 		return report, nil
 	}

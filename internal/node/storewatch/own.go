@@ -92,6 +92,7 @@ func (s *Store) warnIfRenamed(ctx context.Context, types map[string]int) {
 func (s *Store) NoteRelease(ctx context.Context, version string, types []sharding.Entity) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer cancel()
+
 	current := journal.Release{Version: version, Since: time.Now().UTC(), Events: map[string]map[string]uint16{}}
 	for _, t := range types {
 		d := t.Definition()
@@ -102,10 +103,10 @@ func (s *Store) NoteRelease(ctx context.Context, version string, types []shardin
 			current.Events[d.Name][event] = v.Reads
 		}
 	}
-
 	if len(current.Events) == 0 {
 		return
 	}
+
 	others, err := journal.NoteRelease(ctx, s.Journal, s.cfg.Cluster, current)
 	if err != nil {
 		s.cfg.Logger.DebugContext(ctx, "cannot record the release in the store", slog.String("error", err.Error()))
@@ -124,7 +125,6 @@ func (s *Store) NoteRelease(ctx context.Context, version string, types []shardin
 			}
 		}
 	}
-
 	if len(unread) > 0 {
 		slices.Sort(unread)
 		s.cfg.Logger.WarnContext(ctx, "the previous release cannot read some events that this release writes: after a rollback, entities with such events will not load until this release is deployed again",

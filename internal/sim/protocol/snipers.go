@@ -25,7 +25,7 @@ func (w *world) when(at string, hit func(p *proc, id member.NodeID)) {
 	w.snipers = append(w.snipers, &sniper{at: at, hit: hit})
 }
 
-// armSniper posts a sniper, and sees that its moment comes.
+// armSniper schedules a random fault for a random step of the protocol, and often provokes that step.
 func (w *world) armSniper() {
 	s := &sniper{at: moments[w.plan.IntN(len(moments))], skip: w.plan.IntN(4)}
 	what, d, ways := w.plan.IntN(9), w.duration(), 1+w.plan.IntN(3)
@@ -105,7 +105,9 @@ func (w *world) armSniper() {
 				w.cutStore(p, d)
 			}
 		}
-		if delay == 0 && what > 1 { // a death in the middle of a step is none
+
+		// A crash (0 or 1) is always a separate event, because the current step would otherwise continue after it.
+		if delay == 0 && what > 1 {
 			strike()
 			return
 		}

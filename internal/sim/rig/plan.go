@@ -176,7 +176,7 @@ func (r *Rig) fewWanted() bool {
 	return n <= r.cfg.Nodes
 }
 
-// newLastingFault makes a fault of those that last a while.
+// newLastingFault returns a fault that has a duration, or nil if a split would leave one side empty.
 func (r *Rig) newLastingFault(p planned, victim *Process, procs []*Process) *Fault {
 	own, others := []string{victim.Place.addr()}, r.addresses(victim.Place)
 	alone := between(own, others)
@@ -186,11 +186,11 @@ func (r *Rig) newLastingFault(p planned, victim *Process, procs []*Process) *Fau
 	case isolate:
 		return &Fault{Text: "cut off " + victim.String(), Cut: alone}
 	case apart:
-		// It comes back where it finds nobody.
+		// The node restarts, and cannot reach any other.
 		r.Kill(victim, true, 0)
 		return &Fault{Text: fmt.Sprintf("cut off the place of node %d", victim.Place.Index), Cut: alone}
 	case remnant:
-		// All but one die, and those that come back do not find that one.
+		// All nodes but one are killed, and their replacements cannot reach the survivor.
 		for _, v := range procs[1:] {
 			r.Kill(v, true, 0)
 		}

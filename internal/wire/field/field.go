@@ -69,6 +69,8 @@ func Next(b []byte) (tag byte, v uint64, p []byte, n int, err error) {
 	if len(b) == 0 {
 		return 0, 0, nil, 0, io.ErrUnexpectedEOF
 	}
+
+	// Tags and varints of a single byte are decoded here. Longer ones are left to protowire.
 	number, kind, n := protowire.Number(b[0]>>3), protowire.Type(b[0]&7), 1
 	if number == 0 || number > 15 { // the tag is longer or invalid
 		number, kind, n = protowire.ConsumeTag(b)
@@ -76,10 +78,10 @@ func Next(b []byte) (tag byte, v uint64, p []byte, n int, err error) {
 			return 0, 0, nil, 0, protowire.ParseError(n)
 		}
 	}
-
 	if number < 16 {
 		tag = byte(number<<3) | byte(kind)
 	}
+
 	size := 1
 	switch {
 	case kind != protowire.VarintType && kind != protowire.BytesType:
@@ -89,7 +91,6 @@ func Next(b []byte) (tag byte, v uint64, p []byte, n int, err error) {
 	default:
 		v, size = protowire.ConsumeVarint(b[n:])
 	}
-
 	if size < 0 {
 		return 0, 0, nil, 0, protowire.ParseError(size)
 	}
@@ -97,6 +98,8 @@ func Next(b []byte) (tag byte, v uint64, p []byte, n int, err error) {
 	if kind != protowire.BytesType {
 		return tag, v, nil, n, nil
 	}
+
+	// For Bytes, v is the length. The result's capacity is limited, so that an append cannot overwrite the next field.
 	if v > uint64(len(b)-n) {
 		return 0, 0, nil, 0, io.ErrUnexpectedEOF
 	}

@@ -67,6 +67,7 @@ func (rt *route) findBound(m *Mux) {
 			rt.bound = append(rt.bound, b)
 		}
 
+		// VisibleFields omits a field whose Go name is shadowed, although JSON can still set it under another name.
 		for _, f := range encoded {
 			if sourceOf(f.Tag) != "" && !slices.ContainsFunc(rt.bound, func(b boundField) bool { return b.name == f.Name }) {
 				misuse("%s: field %q has the tag %s, but is hidden by another field", rt, f.Name, sourceOf(f.Tag))

@@ -220,7 +220,8 @@ func (m *Mux) idOf(r *http.Request, rt *route) (id string, err error) {
 	}
 
 	c := CallerOf(r.Context())
-	// The sender of a webhook has no tenant, and returns the full ID that the workflow gave it.
+	// A slash would let a caller without a tenant address a tenant's entity. The exception is the sender of a webhook,
+	// which has no tenant and returns the full ID that the workflow gave it.
 	if c.Tenant == "" && m.ID == nil && m.knowsCallers() && strings.Contains(id, "/") && (!rt.webhook || m.Caller != nil) {
 		return "", malformedID("the ID must not contain a slash")
 	}

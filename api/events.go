@@ -226,6 +226,7 @@ func (e *events[S, E]) verify(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, sharding.DefaultTimeout)
 	defer cancel()
 
+	// Only the sequence number of the oldest event is needed. It changes when history is deleted.
 	store := &oldestEvent{Streams: e.journal()}
 	for range e.t.History(ctx, store, e.id, 0) { //nolint:errcheck // store keeps the error and returns no events
 	}
@@ -471,19 +472,23 @@ func (e *events[S, E]) run(ctx context.Context) {
 		defer sub.Close()
 		notifications = sub.C()
 	}
+
 	if e.err = e.verify(ctx); e.err == nil {
 		e.err = e.load(ctx)
 		e.last = e.firstAt
 	}
-
 	close(e.ready)
 	if e.err != nil {
 		return
 	}
+
+	// Read the journal again once the subscription has taken effect, because events since the load may have had no
+	// notification.
 	settle, cancel := context.WithTimeout(ctx, watch.SettleFor) // other nodes publish only after they learn of the subscription
 	_ = e.m.node.PubSub().Settle(settle)
 	cancel()
 	e.catchUp(ctx)
+
 	decode := e.t.Decoder()
 	moved := services.Of(e.m.node).Watches.Departure()
 	poll := time.NewTimer(watch.PollIn(soon))

@@ -128,6 +128,8 @@ func (o others) with(me here, view *member.View) people {
 	return people{total, names[:min(len(names), maxNames)]}
 }
 
+// run exchanges the names of followers with the other nodes, and passes the combined list to this node's clients, until
+// ctx is done.
 func (c *presence) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic[here]) {
 	sub, err := topic.Subscribe(n.PubSub(), pubsub.Options{})
 	if err != nil {
@@ -135,9 +137,11 @@ func (c *presence) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic
 	}
 	defer sub.Close()
 
+	// The replies to the first announcement arrive only if the other nodes know of the subscription.
 	settle, cancel := context.WithTimeout(ctx, watch.SettleFor)
 	_ = n.PubSub().Settle(settle)
 	cancel()
+
 	say := func(ask bool) here {
 		c.mu.Lock()
 		me := here{Node: n.Self().ID, Count: len(c.names), Ask: ask, Names: firstNames(c.names)}
@@ -145,6 +149,7 @@ func (c *presence) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic
 		_ = topic.Publish(context.WithoutCancel(ctx), n.PubSub(), me)
 		return me
 	}
+	// An empty announcement withdraws this node's followers.
 	defer func() { _ = topic.Publish(context.WithoutCancel(ctx), n.PubSub(), here{Node: n.Self().ID}) }()
 
 	me, rest := say(true), others{}
@@ -158,6 +163,7 @@ func (c *presence) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic
 			return
 		}
 
+		// Wait for one change, and then take all buffered announcements, so that they cause a single update.
 		for waiting := true; waiting; waiting = len(sub.C()) > 0 {
 			select {
 			case <-ctx.Done():

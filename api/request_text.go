@@ -34,6 +34,8 @@ func value(t reflect.Type, name string, texts []string) (json.RawMessage, error)
 		}
 		return nil, badField("field-value", name, "field %q is %s, want %s", name, given, want)
 	}
+
+	// A list is written by repeating the field. A []byte, or a slice type that decodes itself, is a single value.
 	t = jsontype.Deref(t)
 	if t.Kind() == reflect.Slice && !isText(t) && t.Elem().Kind() != reflect.Uint8 {
 		if containsItself(t.Elem()) {
@@ -69,6 +71,7 @@ func value(t reflect.Type, name string, texts []string) (json.RawMessage, error)
 			return nil, nil
 		}
 		encoded, _ := json.Marshal(text) //nolint:errchkjson // a string always encodes
+		// Decode the value here, where the error can identify the field.
 		err = json.Unmarshal(encoded, reflect.New(t).Interface())
 		if err != nil && jsontype.Implements[json.Unmarshaler](t) { // big.Int, for example, accepts only a JSON number
 			if number, invalid := json.Marshal(json.Number(trimmed)); invalid == nil && json.Unmarshal(number, reflect.New(t).Interface()) == nil {

@@ -130,6 +130,8 @@ func (m *Mux) stream(w http.ResponseWriter, r *http.Request, f *feed, name strin
 	if rights, ok := r.Context().Deadline(); ok && rights.Before(c.end) {
 		c.end = rights
 	}
+
+	// The stream may outlive the request, so it has its own context. The registration lets the node close it.
 	ctx, cancel := context.WithCancel(context.Background())
 	registered, err := m.connections().Add(connections.Request{Route: routeOf(r), Reserve: connections.KernelReserve, Leave: func() { close(c.leave) }, Cut: cancel})
 	if err != nil {
@@ -139,6 +141,7 @@ func (m *Mux) stream(w http.ResponseWriter, r *http.Request, f *feed, name strin
 		return nil // the registry reports it
 	}
 
+	// Get the first data before the header is sent, so that a failure can still become an error response.
 	c.left = func() { cancel(); registered.Done(); left() }
 	data, err := c.start(r)
 	if err != nil {
@@ -152,6 +155,7 @@ func (m *Mux) stream(w http.ResponseWriter, r *http.Request, f *feed, name strin
 	h.Set("Content-Type", eventTypes)
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Accel-Buffering", "no")
+
 	if r.ProtoMajor == 1 {
 		h.Set("Connection", "close") // a client that was asked to leave must reconnect, possibly to another node
 		h.Set("Transfer-Encoding", "identity")
@@ -161,8 +165,8 @@ func (m *Mux) stream(w http.ResponseWriter, r *http.Request, f *feed, name strin
 			c.left()
 			return nil
 		}
-
 		data = nil
+
 		// Hijacking would bypass a middleware that compresses.
 		if h.Get("Content-Encoding") == "" {
 			if conn, _, err := out.Hijack(); err == nil {
@@ -178,6 +182,8 @@ func (m *Mux) stream(w http.ResponseWriter, r *http.Request, f *feed, name strin
 			}
 		}
 	}
+
+	// The connection was not hijacked, so the stream runs in the handler.
 	defer context.AfterFunc(r.Context(), cancel)()
 	c.run(ctx, requestSink{w, out}, data) //nolint:contextcheck // it is canceled with the request
 	return nil
@@ -255,6 +261,7 @@ func (c *client) run(ctx context.Context, out sink, data []byte) {
 	defer c.enter(c.name)()
 	timer := time.NewTimer(min(rand.N(beatEvery), time.Until(c.end)))
 	defer timer.Stop()
+
 	var here uint64
 	var err error
 	for err == nil {

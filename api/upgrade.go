@@ -104,14 +104,15 @@ func (m *Mux) supervise(next http.Handler) http.Handler {
 			})
 			recheck = nil
 		}
-
 		if recheck == nil {
 			next.ServeHTTP(w, r)
 			return
 		}
+
 		ctx, revoke := context.WithCancelCause(r.Context())
 		defer revoke(nil)
 
+		// The checks continue until the handler returns or, if it has hijacked the connection, until that is closed.
 		open, closed := context.WithCancel(context.WithoutCancel(ctx))
 		out := &supervisedWriter{Writer: httpresponse.NewWriter(w), closed: closed}
 		defer func() {
@@ -130,6 +131,7 @@ func (m *Mux) supervise(next http.Handler) http.Handler {
 				}
 			}
 		}()
+
 		if isHandshake(r) {
 			w = out
 		}

@@ -70,6 +70,7 @@ func (c *checker) checkCall(call *ast.CallExpr, stack []ast.Node, settings encod
 	name := libraryName(c.callee(call))
 	c.checkTypes(call, name, settings)
 	c.checkTimeout(call, stack)
+
 	argument := func(i int) ast.Expr {
 		if i >= len(call.Args) { // the arguments are the results of another call
 			return nil

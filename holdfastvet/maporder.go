@@ -60,6 +60,7 @@ func (p *program) isUnsortedList(e ast.Expr) bool {
 		return false
 	}
 
+	// Give up if any assigned value has an unknown order.
 	filled := false
 	for _, value := range p.values[v] {
 		_, literal := value.(*ast.CompositeLit)
@@ -73,6 +74,7 @@ func (p *program) isUnsortedList(e ast.Expr) bool {
 		}
 	}
 
+	// Any other use, such as passing v to a function, might sort it.
 	unexplained := 0 // the uses of v other than assigning, appending, len and range
 	explain := func(e ast.Expr) {
 		if p.names(e, v) {

@@ -53,6 +53,7 @@ func (r *retryChecker) function(s retryScope) {
 	r.visit(body, s)
 }
 
+// visit checks the calls within root, and tracks whether each is deferred or depends on a replayed reply.
 func (r *retryChecker) visit(root ast.Node, s retryScope) {
 	if root == nil {
 		return
@@ -67,6 +68,7 @@ func (r *retryChecker) visit(root ast.Node, s retryScope) {
 		case *ast.BlockStmt:
 			for _, statement := range n.List {
 				r.visit(statement, inner)
+				// After an early exit that depends on a reply, the rest of the block depends on that reply too.
 				inner.guarded = inner.guarded || (r.branchesOnReply(statement) && leaves(statement))
 			}
 		case *ast.IfStmt:

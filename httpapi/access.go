@@ -168,6 +168,7 @@ func (g *guard) admit(r *http.Request) (name string, p *Problem) {
 	if err := g.cross.Check(r); err != nil {
 		return "", &Problem{Status: http.StatusForbidden, Code: "cross-origin", Detail: "cross-origin requests are not allowed"}
 	}
+
 	tokens := g.tokens(r.Context())
 	certificates := g.tls.ClientCAFile != ""
 	if len(tokens) == 0 && !certificates {
@@ -193,6 +194,7 @@ func (g *guard) admit(r *http.Request) (name string, p *Problem) {
 	if !strings.EqualFold(scheme, "Bearer") {
 		return "", &Problem{Status: http.StatusUnauthorized, Code: "token-missing", Detail: `the Authorization header must be "Bearer <token>"`}
 	}
+
 	// A client that reads its token from an env file may send it with the quotes, which the node has removed.
 	token = strings.TrimSpace(token)
 	given, bare := sha256.Sum256([]byte(token)), sha256.Sum256([]byte(textfile.Unquote(token)))

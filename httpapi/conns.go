@@ -183,6 +183,7 @@ func (c *conn) apply() error {
 	return c.Conn.SetReadDeadline(deadline)
 }
 
+// lookAgain sets a short deadline for one more read, and reports whether that read should be made.
 func (c *conn) lookAgain() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

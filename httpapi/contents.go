@@ -254,11 +254,11 @@ func (s *service) callEntity(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-
 	c.Reason = strings.TrimSpace(c.Reason)
 	if err := c.validate(); err != nil {
 		return err
 	}
+
 	wait, err := preferredWait(r.Header)
 	switch {
 	case err != nil:
@@ -278,6 +278,7 @@ func (s *service) callEntity(w http.ResponseWriter, r *http.Request) error {
 		slog.String("entity_type", c.Type), slog.String("entity_id", c.ID), slog.String("method", c.Method), slog.String("command_id", c.CommandID),
 		slog.String("reason", c.Reason), slog.String("by", callerOf(ctx)), slog.String("from", r.RemoteAddr))
 	log.WarnContext(ctx, "operator call requested")
+
 	reply, err := s.Entities.Call(ctx, c, func(t reflect.Type) (any, error) { return decodeRequest(c.Request, t) })
 	if err != nil {
 		p := ProblemOf(err)

@@ -221,6 +221,7 @@ func (h *Health) Ask(ctx context.Context, kind Kind) Report {
 		}
 	}
 
+	// Start all checks before waiting for any, so that they run concurrently within one timeout.
 	asked := ctx
 	ctx, cancel := context.WithTimeout(ctx, h.timeout)
 	defer cancel()
@@ -243,6 +244,7 @@ func (h *Health) Ask(ctx context.Context, kind Kind) Report {
 		report.Status = "unavailable"
 		slices.SortStableFunc(report.Reasons, func(a, b Reason) int { return cmp.Compare(a.Check, b.Check) })
 	}
+
 	if asked.Err() == nil { // otherwise the caller did not wait for the checks
 		h.note(asked, kind, report)
 	}

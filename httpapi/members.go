@@ -228,6 +228,7 @@ func findMember(members []member.Member, name string) (member.Member, error) {
 		addr = rest
 	}
 
+	// The first rule with any match decides, so an exact ID is never ambiguous with a prefix of another one.
 	var found []member.Member
 	for _, match := range []func(m member.Member) bool{
 		func(m member.Member) bool { return string(m.ID) == name },
@@ -290,6 +291,7 @@ func DecodeMemberList(data []byte) (MemberList, error) {
 	return list, nil
 }
 
+// validate reports the missing, invalid and duplicate fields of the list.
 func (l MemberList) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
@@ -308,8 +310,8 @@ func (l MemberList) validate() error {
 		if first, ok := ids[m.ID]; ok && m.ID != "" {
 			bad("members[%d].id %.100q duplicates that of members[%d]", i, m.ID, first)
 		}
-
 		ids[m.ID] = i
+
 		status, ok := parseStatus(m.Status)
 		if !ok {
 			bad("members[%d].status is %.100q: use joining, up, leaving, exiting, down or removed", i, m.Status)

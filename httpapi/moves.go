@@ -297,6 +297,7 @@ func (m *Moves) step(key placement.Key, before, row placement.Shard, now time.Ti
 	if mv != nil && mv.Phase == "assigned" {
 		mv = nil
 	}
+
 	// A move that was evicted while in progress is not recorded again.
 	lost := before.State == placement.Running && (row.State == placement.Moving || row.Owner != before.Owner || row.Epoch != before.Epoch)
 	if mv == nil && lost {
@@ -327,6 +328,7 @@ func (m *Moves) step(key placement.Key, before, row placement.Shard, now time.Ti
 			mv.Stopped = &now
 		}
 		mv.Phase, mv.To, mv.newEpoch, mv.Assigned = "assigned", m.node(row.Owner), row.Epoch, &now
+		// The new owner's hook may have reported the start before this table update arrived.
 		if e := m.early[key]; e.startedEpoch == row.Epoch {
 			mv.start(e.started)
 			delete(m.early, key)

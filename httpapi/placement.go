@@ -99,6 +99,7 @@ func (s *service) placement(w http.ResponseWriter, r *http.Request) error {
 		Moves      uint64            `json:"moves"`
 		Unsettled  []shardJSON       `json:"unsettled"`
 	}
+
 	p := s.Operator.Placement()
 	out := struct {
 		Generation uint64        `json:"generation"`
@@ -130,6 +131,7 @@ func (s *service) placement(w http.ResponseWriter, r *http.Request) error {
 		}
 		out.Types = append(out.Types, e)
 	}
+
 	WriteJSON(w, http.StatusOK, out)
 	return nil
 }
@@ -256,6 +258,7 @@ func (s *service) why(w http.ResponseWriter, r *http.Request) error {
 	if !ok {
 		return s.unknownType(key.Type) // removed since the lookup
 	}
+
 	self, members := s.Cluster.Self(), s.Cluster.View().Members
 	e.Why, e.Next, e.Notes = named(members, e.Why), named(members, e.Next), slices.Clone(e.Notes)
 	for i, note := range e.Notes {
@@ -299,6 +302,7 @@ func whyOf(e placement.Explanation, here *ShardHere, self member.Node, now time.
 	if !e.Since.IsZero() {
 		out.ForMs = max(0, now.Sub(e.Since).Milliseconds())
 	}
+
 	if here == nil {
 		out.Local = append(out.Local, "this node does not host or call the entity type")
 		return out

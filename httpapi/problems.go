@@ -34,6 +34,7 @@ func (s *service) problems(w http.ResponseWriter, r *http.Request) error {
 		return notOffered("problems")
 	}
 
+	// Empty lists must be encoded as [], not as null.
 	out := ProblemReport{At: inMilliseconds(time.Now()), Level: allWell, Hidden: !s.authenticated(r), Report: s.Problems(r.Context())}
 	out.Silent, out.Others = append([]string{}, out.Silent...), append([]problems.Member{}, out.Others...)
 	shown := func(in []problems.Problem) []problems.Problem {
@@ -48,6 +49,7 @@ func (s *service) problems(w http.ResponseWriter, r *http.Request) error {
 		return list
 	}
 	out.Problems, out.Past = shown(out.Problems), shown(out.Past)
+
 	for _, node := range out.HandedOver {
 		for i := range node.Oldest {
 			step := &node.Oldest[i]
@@ -66,10 +68,10 @@ func (s *service) problems(w http.ResponseWriter, r *http.Request) error {
 	default:
 		out.Summary = fmt.Sprintf("%s; total problems: %d", out.Problems[0].What, n)
 	}
-
 	if len(out.Problems) > 0 {
 		out.Level = out.Problems[0].Level
 	}
+
 	WriteJSON(w, http.StatusOK, out)
 	return nil
 }

@@ -130,6 +130,7 @@ func (s *service) orderProjection(w http.ResponseWriter, r *http.Request) error 
 		return notOffered("operations on projections")
 	}
 
+	// This Order only identifies the operation in the log and the response. The function executes req.
 	logged := Order{Kind: kind, Shard: placement.Key{Type: fmt.Sprintf("projection/%s/v%d", req.Name, req.Version)}, Entity: req.Entity}
 	return s.carryOut(w, r, logged, func(ctx context.Context, o Order) (OrderReport, error) {
 		req.DryRun = o.DryRun

@@ -28,6 +28,8 @@ func (s *service) events(w http.ResponseWriter, r *http.Request) error {
 	if r.Method == http.MethodHead {
 		return nil // do not stream in response to HEAD
 	}
+
+	// Subscribe before the status is sent, so that a failure can still become an error response.
 	me, now, err := s.Events.follow(want)
 	if err != nil {
 		return err

@@ -128,6 +128,7 @@ func NewTransport(caFile, serverName string, log *slog.Logger) (*http.Transport,
 		IdleConnTimeout:        30 * time.Second,
 		MaxResponseHeaderBytes: 16 << 10,
 	}
+
 	// Create a configuration per connection, because the roots of an existing one cannot be
 	// replaced.
 	t.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {

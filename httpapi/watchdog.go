@@ -87,6 +87,7 @@ func (w *Watchdog) Run(ctx context.Context) error {
 	}
 }
 
+// look counts a tick for each loop that has made no progress, and pokes all loops.
 func (w *Watchdog) look() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -42,6 +42,9 @@ func (w *Run) awaitOther(ctx context.Context, other awaited) progress {
 	defer cancel()
 	var result *history.Outcome
 	result, other.child = x.children.pop(other.typ, other.id)
+
+	// Cancel skips the wait, with two exceptions. A child must be canceled and awaited, and a resumed wait must first ask
+	// whether the other workflow has finished in the meantime.
 	switch {
 	case ok || (!other.child && (resumed == nil || result != nil) && x.isCancelled(ctx, &r)):
 	case result != nil:
@@ -136,16 +139,18 @@ func (w *Run) awaitOutcome(user context.Context, r *history.Record, d *activeSte
 		return out
 	}
 
+	// The wait was interrupted. Cancel applies to every child, but a context applies only to a child of Type.Run.
 	interrupted, stops := history.Outcome{}, other.child
 	if canceled {
 		interrupted = refused(context.Cause(x.cancelled))
 	} else {
 		interrupted, stops = contextOutcome(user.Err()), other.scoped
 	}
-
 	if !stops || ok {
 		return interrupted
 	}
+
+	// The child may still succeed, so wait for its outcome. Only the stop of the run interrupts this wait.
 	out, _ = w.poll(x.steps, r, d, func(ctx context.Context) (progress, error) {
 		attempt, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()

@@ -93,6 +93,7 @@ func (w *Run) trackDeadlines(ctx context.Context, place string, replayed bool) (
 	if _, ok := ctx.Deadline(); !ok {
 		return nil
 	}
+
 	chain := x.ancestors(ctx)
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -104,6 +105,8 @@ func (w *Run) trackDeadlines(ctx context.Context, place string, replayed bool) (
 			continue
 		}
 		inherited = own
+
+		// A replay creates its contexts again, possibly with later deadlines, so a recorded deadline takes precedence.
 		d := x.deadlines[c.Done()]
 		if d == nil {
 			d = &deadline{place: place + "@" + strconv.Itoa(depth) + history.SideSuffix, until: own.UnixMilli()}

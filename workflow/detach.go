@@ -105,6 +105,7 @@ func (x *execution) wroteLast(h *history.History) bool {
 // endsWith reports whether q is the latest write in h.
 func endsWith(h *history.History, q *report) bool {
 	from := len(h.Steps) - len(q.Steps)
+	// The number alone could also belong to another run's write, so q must have contents that can be compared.
 	if h.Writes != q.Number || from < 0 || q.Again != nil || (len(q.Steps) == 0 && q.End == nil && q.Block == nil) {
 		return false
 	}

@@ -65,6 +65,8 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 	if !a.shielded {
 		defer context.AfterFunc(x.cancelled, stop)()
 	}
+
+	// A suspended workflow keeps its place in the queue.
 	defer func() {
 		if held || x.asleep.Load() {
 			return
@@ -78,6 +80,7 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 	w.release()
 	status := fmt.Sprintf("waits for a slot of %s/%s", c.limit.Name(), c.key)
 	x.describe(s.active, status)
+
 	retry, backoff := wait.Backoff{Min: callPause, Max: time.Second, Jitter: 0.5}, wait.Backoff{Min: time.Second, Max: lastPause, Jitter: 0.5}
 	began, saved := time.Now(), false
 	for waiting.Err() == nil && ctx.Err() == nil && (a.shielded || x.cancelled.Err() == nil) {
@@ -104,6 +107,8 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 			s.store() // keeps tries.Spent in case of a crash
 		}
 
+		// Ask for a wakeup instead of polling if the queue is full, or if waiting workflows must leave memory. In the
+		// second case, a step that was not suspended before first polls for limit.TakeFor, except in a strict test.
 		var sleeps time.Duration
 		if rule := x.b.suspensionRule(); errors.Is(err, ErrQueueFull) || (err == nil && rule.Tight && (rule.Forced || s.active.resumed || time.Since(began) >= limit.TakeFor)) {
 			sleeps = s.sleep(waiting, c)
@@ -184,6 +189,7 @@ func (s *stepRun) markWaiting() {
 // the cancellation of its context, it keeps the slot until the attempt's timeout has passed too.
 func (c *slotClient) hold(life context.Context, a *attempt, granted time.Time, timeout time.Duration) {
 	defer c.free(life)
+
 	lose := func() {
 		if a.ctx.Err() == nil {
 			a.cancel(errSlotLost)

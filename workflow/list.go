@@ -74,6 +74,7 @@ func (t *Type[I, O]) List(ctx context.Context, r sharding.Router, at []string, q
 	each(len(at), func(i int) {
 		shares[i], _ = t.def.open.Ask(ctx, r, at[i], q) // without a node name after an error
 	})
+
 	page := Page{Open: map[Stage]int{}}
 	nodes := map[string]bool{}
 	var ids []string
@@ -98,6 +99,8 @@ func (t *Type[I, O]) List(ctx context.Context, r sharding.Router, at []string, q
 	if q.Limit == 0 {
 		return page, ctx.Err()
 	}
+
+	// The page must end at last, because a node may have omitted IDs after it.
 	if last != "" {
 		n, _ := slices.BinarySearch(ids, last)
 		ids, page.Next = ids[:n+1], last
@@ -112,6 +115,8 @@ func (t *Type[I, O]) List(ctx context.Context, r sharding.Router, at []string, q
 	each(len(ids), func(i int) {
 		found[i], errs[i] = t.def.stages.Ask(ctx, r, ids[i], detail{})
 	})
+
+	// A workflow may have changed or been deleted since its node listed it, so apply the query again.
 	for i := range found {
 		s := &found[i]
 		if errs[i] != nil {
@@ -235,6 +240,7 @@ func (b *hostedType) countOpen(f func(id string, stage Stage)) map[Stage]int {
 	b.counting.Lock()
 	apart := maps.Clone(b.apart)
 	b.counting.Unlock()
+
 	open := map[Stage]int{}
 	for id, l := range apart {
 		if stage := l.stageOnly(); stage.open() {
@@ -243,6 +249,7 @@ func (b *hostedType) countOpen(f func(id string, stage Stage)) map[Stage]int {
 		}
 	}
 
+	// The other workflows need not be loaded, because their due times in the reminder index encode their stages.
 	waiting, retrying, blocked := 0, 0, 0
 	for id, due := range b.due {
 		switch {

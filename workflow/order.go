@@ -125,6 +125,9 @@ func (o *order) dispatch() {
 	if o.waiting == 0 && len(o.yielded) == 0 {
 		return
 	}
+
+	// Only one goroutine should execute the function's code at a time. One that does not reach a step in time is assumed
+	// to wait for another branch, so the others continue without it.
 	if o.hurried && len(o.running) > 0 {
 		if !o.idleFor(startBlockedAfter) {
 			return
@@ -147,6 +150,8 @@ func (o *order) dispatch() {
 	if len(o.starting) > 0 {
 		return
 	}
+
+	// New and yielding branches continue before the next step returns.
 	if len(o.yielded) > 0 {
 		o.grant(o.yielded[0])
 		o.yielded = o.yielded[1:]
@@ -165,7 +170,6 @@ func (o *order) dispatch() {
 	} else {
 		o.queue = slices.Delete(o.queue, i, i+1)
 	}
-
 	delete(o.turns, place)
 	o.waiting--
 	o.grant(t)

@@ -82,15 +82,17 @@ func (r *runner) heartbeat(ctx context.Context, c *sharding.Call) (any, error) {
 	if !g.gone {
 		g.seen, g.checkpoint = time.Now(), cmp.Or(q.Checkpoint, g.checkpoint)
 		have = p.streams.receive(q.Place, q.Token, q.Output, q.Ending != nil)
+		// Accept the ending only after all output has arrived, because the holder stops sending once the step has
+		// finished.
 		if !have.lacks(q.Output) {
 			g.ending = cmp.Or(g.ending, q.Ending)
 		}
 	}
-
 	reply, e := heartbeatReply{Gone: g.gone, Stop: g.stop || (h.Cancel != nil && !q.Shielded), Have: have}, g.ending
 	checkpoint := cmp.Or(g.checkpoint, t.Checkpoint)
 	p.mu.Unlock()
 	g.wakeup.Notify()
+
 	if e == nil || r.x != nil || reply.Gone || r.expectsPredecessor(&h) {
 		return reply, nil
 	}
@@ -130,6 +132,8 @@ func (s *stepRun) awaitRemote(ctx context.Context) ending {
 		if x.steps.Err() != nil {
 			unwind()
 		}
+
+		// Abandon the attempt under the lock that heartbeats take, so that a late one cannot deliver an ending afterwards.
 		p.mu.Lock()
 		left := remoteTimeout - time.Since(g.seen)
 		g.gone = g.gone || (g.ending == nil && left <= 0)
@@ -155,6 +159,7 @@ func (s *stepRun) awaitRemote(ctx context.Context) ending {
 		if changed {
 			s.store()
 		}
+
 		silence.Reset(left)
 		select {
 		case <-g.wakeup:

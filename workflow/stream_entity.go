@@ -247,6 +247,7 @@ func (s *streams) claim(o *output, name string) bool {
 	if o.owner == nil || previous == o {
 		return true
 	}
+	// Incomplete output without a context is a copy from an attempt on another node, which counts as running.
 	if previous != nil && !previous.complete && previous.streams[name] != nil && (previous.attempt == nil || previous.attempt.Err() == nil) {
 		return false
 	}

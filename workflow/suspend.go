@@ -107,12 +107,13 @@ func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
 	end := time.Now().Add(p.lasts)
 	timer := time.NewTimer(p.lasts)
 	defer timer.Stop()
+
 	due := end
 	if deadline, ok := ctx.Deadline(); ok && deadline.Before(end) {
 		due = deadline
 	}
-
 	p.end, p.due = end, due
+
 	var reconsider <-chan time.Time
 	for x.steps.Err() == nil {
 		_, pressure := x.b.pressure.Watch()
@@ -122,6 +123,7 @@ func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
 		}
 
 		over := (d.woken && !p.backoff) || !time.Now().Before(end)
+		// An operator's Retry ends the wait, and resets the count of failures.
 		if x.retried != p.retried {
 			d.attempts, over = 0, true
 		}
@@ -132,6 +134,8 @@ func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
 			return !interrupted
 		}
 
+		// A change of the memory pressure wakes all waiting runs. Each delays its next check, so that their suspensions
+		// are spread out.
 		x.park(w, waiting{messageCount: messageCount, ctx: ctx, suspendable: p})
 		if reconsider == nil {
 			x.endIfIdle()
@@ -149,6 +153,7 @@ func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
 		}
 		x.unpark(w)
 	}
+
 	unwind()
 	return false
 }
@@ -219,9 +224,13 @@ func (x *execution) beginStop() (q report, ok bool) {
 	if rule.Forced {
 		shortest = 0
 	}
+
+	// The run is due when its first wait expires.
 	q.Due, q.MessageCount = never, math.MaxInt
 	var respites []*suspendableWait
 	for _, p := range x.parked {
+		// One goroutine keeps the whole run in memory if it is about to continue, or if its wait is not worth a
+		// suspension.
 		if p.ctx.Err() != nil || (p.suspendable == nil && p.until-now <= shortest) || (p.suspendable != nil && (p.suspendable.step.woken || !suspends(rule, p.suspendable))) {
 			return q, false
 		}
@@ -242,6 +251,7 @@ func (x *execution) beginStop() (q report, ok bool) {
 	if len(respites) > 0 {
 		q.Steps = []history.Record{x.suspensionRecord(now)}
 	}
+	// A message that a goroutine has not seen yet may finish its wait.
 	if q.Due == never || q.MessageCount != x.messageCount || q.size() > maxSuspension {
 		return q, false
 	}

@@ -96,6 +96,8 @@ func (w *Run) awaitCondition(user context.Context, r *history.Record, d *activeS
 		x.mu.Lock()
 		d.attempts, d.err = 0, ""
 		x.mu.Unlock()
+
+		// After a new subscription, query again immediately, because a change before it has sent no notification.
 		added, missing := s.watcher.Subscribe(x.steps)
 		if !added {
 			s.lasts = w.conditionPoll(missing)

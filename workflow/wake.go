@@ -84,11 +84,15 @@ func (r *runner) wake(ctx context.Context, c *sharding.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// The wakeup is obsolete if the workflow cannot run, if the ticket is from an earlier round or an earlier workflow
+	// with this ID, or if the step has finished.
 	if step := h.Latest(a.Place); h.Begun == nil || h.End != nil || (h.Block != nil && r.x == nil) ||
 		h.Begun.StepKey(a.Place)[:ticketLen] != a.Ticket || (step.Place != "" && step.Open == 0) {
 		return wakeDone, nil
 	}
 
+	// Store the wakeup, because the workflow may have to wait for its turn to run.
 	if r.x == nil && h.Suspended() != nil {
 		q := report{Number: h.Writes + 1, Steps: []history.Record{{Place: history.WokenPlace, Name: history.ChangePrefix + "woken", At: r.b.now().UnixMilli()}}}
 		if _, err := r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.write.Name()], Request: q}); err != nil {

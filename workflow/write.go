@@ -145,7 +145,9 @@ func (x *execution) write(r report) written {
 func (x *execution) tryWrite(r report) (last written, ok bool) {
 	x.mu.Lock()
 	upto := x.queued
+	// A report that stops the run needs a write even if no records are pending.
 	for alone := r.Due != 0 || r.Block != nil || r.End != nil || r.Again != nil; alone || x.stored < upto; {
+		// Only one write is in flight. It may contain this goroutine's records, so check again afterwards.
 		if x.sending != nil {
 			changed := x.changed
 			x.mu.Unlock()
@@ -158,6 +160,7 @@ func (x *execution) tryWrite(r report) (last written, ok bool) {
 			continue
 		}
 
+		// r must follow all pending records. It shares a write with the last of them if both fit.
 		n, size := x.batch()
 		batch := report{Steps: x.pending[:n:n]}
 		if alone && n == len(x.pending) && (n == 0 || r.size() == 0 || size+r.size() <= history.MaxWrite) {
@@ -168,7 +171,9 @@ func (x *execution) tryWrite(r report) (last written, ok bool) {
 		batch.Run, batch.Number = x.name, x.number+1
 		x.pending, x.sending, x.changed = x.pending[n:], &batch, make(chan struct{})
 		x.mu.Unlock()
+
 		answer, ok := x.send(batch)
+
 		x.mu.Lock()
 		x.sending, last = nil, answer
 		if ok {
@@ -177,7 +182,6 @@ func (x *execution) tryWrite(r report) (last written, ok bool) {
 		} else {
 			x.end()
 		}
-
 		close(x.changed)
 		x.wakeup.Notify()
 		if !ok {
@@ -185,6 +189,7 @@ func (x *execution) tryWrite(r report) (last written, ok bool) {
 			return last, false
 		}
 	}
+
 	x.mu.Unlock()
 	return last, true
 }

@@ -85,11 +85,12 @@ func (c *crowd) follow(ctx context.Context, i int) {
 	}
 }
 
-// read follows one connection until it ends. It is small: there are thousands.
+// read follows one connection until it closes. It uses little memory, because there are thousands of clients.
 func (c *crowd) read(ctx context.Context, me *client, addr string, ready func()) error {
 	c.connecting <- struct{}{}
 	through := sync.OnceFunc(func() { <-c.connecting })
 	defer through()
+
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {

@@ -161,6 +161,8 @@ type node struct {
 // goMemory is what Go may take in a container with 1 GiB: the demos keep to nine tenths.
 const goMemory = "GOMEMLIMIT=920MiB"
 
+// startNodes starts n node processes, and waits until they accept connections. The caller must call stop if it is not nil,
+// even after an error.
 func startNodes(ctx context.Context, n int) (nodes []*node, stop func(), err error) {
 	dir, err := os.MkdirTemp("", "followers")
 	if err != nil {
@@ -179,12 +181,14 @@ func startNodes(ctx context.Context, n int) (nodes []*node, stop func(), err err
 		}
 		_ = os.RemoveAll(dir)
 	}
+
 	ports := make([]string, 2*n)
 	for i := range ports {
 		ports[i] = fmt.Sprint("127.0.0.1:", first+i)
 	}
 
 	for i := range n {
+		// Each node gets its own address first.
 		peers := slices.Concat(ports[i:n], ports[:i])
 		self := &node{addr: ports[n+i]}
 		self.cmd = exec.CommandContext(ctx, os.Args[0], "-serve", filepath.Join(dir, "rooms.db"), "-listen", self.addr, "-peers", strings.Join(peers, ","))

@@ -111,6 +111,7 @@ func (s *countedStore) Read(ctx context.Context, st journal.Stream, after uint64
 	return s.Store.Read(ctx, st, after, limit)
 }
 
+// newService returns the entity type of the devices, and a function that creates their routes.
 func newService(store *countedStore) (sharding.Entity, func(*holdfast.Node) http.Handler) {
 	devices := persistence.NewType("device", device.apply)
 	devices.PassivateAfter = 20 * time.Second // shorter than the idle phase, which would reveal reloads
@@ -125,6 +126,7 @@ func newService(store *countedStore) (sharding.Entity, func(*holdfast.Node) http
 		}
 		return out, nil
 	})
+
 	var mu sync.Mutex
 	commits := map[int]time.Time{}
 	persistence.Effect(devices, func(_ context.Context, _ persistence.Result[device], events []event) {
@@ -134,6 +136,7 @@ func newService(store *countedStore) (sharding.Entity, func(*holdfast.Node) http
 			commits[e.Queued] = time.Now()
 		}
 	})
+
 	return devices, func(n *holdfast.Node) http.Handler {
 		m := api.New(n)
 		m.Logger = slog.New(slog.DiscardHandler) // the clients count the failures

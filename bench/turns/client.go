@@ -114,8 +114,7 @@ func (c *Client) Body() string { return string(c.body) }
 
 var errAnswer = errors.New("the answer is not what this client understands")
 
-// exchange sends what is in out and reads the answer into body. Any status but
-// 200 and 202 is an error.
+// exchange sends c.out, and reads the response into c.body. Any status other than 200 and 202 is an error.
 func (c *Client) exchange() error {
 	if err := c.connect(); err != nil {
 		return err
@@ -155,17 +154,16 @@ func (c *Client) exchange() error {
 			learn(&c.Node, value)
 		}
 	}
-
 	if !elsewhere {
 		c.Owner = ""
 	}
+
 	if length < 0 { // in chunks, or until the connection ends
 		return fmt.Errorf("%w: status %s without a length", errAnswer, status)
 	}
 	if cap(c.body) < length {
 		c.body = make([]byte, length)
 	}
-
 	c.body = c.body[:length]
 	if _, err := io.ReadFull(c.in, c.body); err != nil {
 		return err

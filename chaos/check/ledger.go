@@ -161,13 +161,13 @@ func (a *account) order(all []placed) {
 		case m.answer && m.seq > last.seq:
 			last = *m.placed
 		case !m.answer && (m.seq < last.seq || (!m.read && m.seq == last.seq && last.seq > 0)):
+			// A read may share its sequence number with an acknowledged operation, but a write needs a higher one.
 			a.f.report(RealTime, a.name, "%s has sequence %d and was sent at %v, after %s with %d had been acknowledged at %v", m.name, m.seq, m.call, last.name, last.seq, last.ret)
 		}
 	}
 }
 
-// refusals reports those that were wrong at every place that the account can have
-// been in between question and answer.
+// refusals reports the rejections that no state of the account between the request and its response justifies.
 func (a *account) refusals(all []placed) {
 	byRet, byCall := slices.Clone(all), slices.Clone(all)
 	slices.SortFunc(byRet, func(p, q placed) int { return cmp.Compare(p.ret, q.ret) })

@@ -8,13 +8,12 @@ import (
 	"github.com/holdfast-go/holdfast/chaos/load"
 )
 
-// Transfers checks that money which went from one account to another was neither
-// made nor destroyed. The histories must be those after all transfers have ended.
+// Transfers checks that transfers have neither created nor destroyed money. The histories must have been read after all
+// transfers have finished.
 //
-// Of each transfer the histories have: nothing; or what was taken from one and given
-// to the other, once each; or what was taken and given back. One that was
-// acknowledged is there, one that was refused or not run has moved nothing. In the
-// end the accounts hold together what was paid in less what was paid out.
+// Each transfer must have either no postings, or one withdrawal together with one deposit or refund. An acknowledged
+// transfer must be present, and one that was rejected or has not run must have moved nothing. The sum of all balances must
+// equal the net deposits.
 func Transfers(records []load.Record, histories Histories) []Violation {
 	var f findings
 	type posting struct {

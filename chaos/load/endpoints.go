@@ -25,8 +25,8 @@ func (l *Load) Follow(ctx context.Context) {
 	}
 }
 
-// find asks the target for its endpoints and those for their health. When all say
-// that they are not healthy, all get requests; when none answers, the list stays.
+// find updates the list of healthy endpoints. If no endpoint is healthy but some respond, all of them get requests. If
+// none responds, the previous list is kept.
 func (l *Load) find(ctx context.Context) error {
 	all, err := l.cfg.Endpoints(ctx)
 	if err != nil || len(all) == 0 {
@@ -58,8 +58,8 @@ func (l *Load) find(ctx context.Context) error {
 			}
 		})
 	}
-
 	wg.Wait()
+
 	var ready []chaos.Endpoint
 	for i, e := range all {
 		if healthy[i] {

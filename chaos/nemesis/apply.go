@@ -30,7 +30,7 @@ const (
 	scaleBy = 3
 )
 
-// apply starts a fault, waits and stops it. New has made sure that the target can.
+// apply starts a fault, waits for its duration, and stops it. New has checked that the target supports it.
 func (r *Runner) apply(ctx context.Context, f Fault, c choice, tasks []chaos.Task) error {
 	t := r.cfg.Target
 	during := func(start, stop func(context.Context) error) error { return r.pair(ctx, f.Lasts, start, stop) }

@@ -29,7 +29,8 @@ func (c choice) listBystanders(tasks []chaos.Task) (ids []string) {
 	return ids
 }
 
-// choose says what a fault is done to.
+// choose selects the tasks and links that a fault affects. The result depends only on its arguments, and not on the order
+// of tasks.
 func choose(k Kind, draw uint64, tasks []chaos.Task) (choice, error) {
 	random := rand.New(rand.NewPCG(draw, 0))
 	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t chaos.Task) bool { return t.State != chaos.Running })
@@ -52,6 +53,7 @@ func choose(k Kind, draw uint64, tasks []chaos.Task) (choice, error) {
 	one := ids[random.IntN(len(ids))]
 	mixed := slices.Clone(ids)
 	random.Shuffle(len(mixed), func(i, j int) { mixed[i], mixed[j] = mixed[j], mixed[i] })
+
 	switch k {
 	case Kill, Pause, BlockLogs:
 		if others := except(leader); len(others) > 0 {

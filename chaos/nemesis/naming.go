@@ -47,9 +47,10 @@ func Namings() []Naming {
 	const diagnosis = "internal/node/diagnosis."
 	const look, database = `check that .* is running|last log lines and exit code|check the network`, `check that the database is running`
 	const silent = `the store (is not responding|has not responded)`
-	// What follows when nodes are missing, or stop because the store is.
+	// These problems follow when nodes are missing, or have stopped because the store is unavailable.
 	missing := kinds(problems.NodeGone, problems.NodeSilent, problems.NodeCutOff, problems.NoMajority, problems.CallsWaiting, problems.StepFailing)
 	stopped := append(kinds(problems.AllStopped, problems.StoreRefuses, problems.StoreAway, problems.NodeNotReady), missing...)
+
 	return []Naming{
 		{
 			Fault: "a node dies", Causes: []Kind{Kill, KillLeader, KillTwo, DNSStale, ECSThrottled}, Within: soon,
@@ -92,7 +93,7 @@ func Namings() []Naming {
 			Kinds: kinds(problems.NoMajority), Says: `died: the others have no majority`, Do: `make sure that new nodes start`, Ends: ByItself, Brings: stopped,
 		},
 		{
-			// No node is left to say so: the alert does, and afterwards the first nodes that run again.
+			// No node is left to report this. The alert reports it, and later so do the first nodes that start.
 			Fault: "all nodes die", Causes: []Kind{KillAll}, Test: "observe.TestPromtoolFiresOnlyTheAlertsOfWhatHappens", Within: minute,
 			Kinds: kinds(problems.AllStopped), Says: `all nodes of .* were down`, Do: `start the nodes`, Ends: ByItself, Brings: stopped,
 		},

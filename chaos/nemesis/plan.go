@@ -72,22 +72,21 @@ func Compose(c Composition) (Plan, error) {
 	if len(c.Kinds) == 0 {
 		errs = append(errs, errors.New("nemesis: Kinds is required"))
 	}
-
 	for _, k := range c.Kinds {
 		if _, ok := TraitOf(k); !ok {
 			errs = append(errs, fmt.Errorf("nemesis: there is no kind %q", k))
 		}
 	}
-
 	if err := errors.Join(errs...); err != nil {
 		return Plan{}, err
 	}
+
 	random := rand.New(rand.NewPCG(c.Seed, 0x686f6c6466617374))
 	p := Plan{Seed: c.Seed, Length: c.Length}
 	kinds := slices.Clone(c.Kinds)
 	at := between(random, c.Every/2, c.Every)
 	for n := 1; at < c.Length-c.Quiet; n++ {
-		// Every kind comes once before one comes again.
+		// Every kind is used once before any is repeated.
 		i := (n - 1) % len(kinds)
 		if i == 0 {
 			random.Shuffle(len(kinds), func(a, b int) { kinds[a], kinds[b] = kinds[b], kinds[a] })

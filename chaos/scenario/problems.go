@@ -132,7 +132,8 @@ func (o *operator) note(p problems.Problem, at time.Duration, open bool) {
 	}
 }
 
-// remedy types the command that a problem of the present fault advises, once.
+// remedy runs the command that a problem recommends, if the current fault explains the problem. It runs at most one
+// command for each subject.
 func (o *operator) remedy(ctx context.Context, p problems.Problem) {
 	o.mu.Lock()
 	fault := o.fault

@@ -27,8 +27,8 @@ func beTask() { task.Init() }
 
 func plannedLab() chaos.Target { return &labtarget.Target{} }
 
-// onLab starts the program once more in namespaces of its own, and runs on a lab
-// there: clients send to its load balancer.
+// onLab restarts the program in new namespaces, and runs the scenario on a lab there. The clients send their requests to
+// the lab's load balancer.
 func (r *runCmd) onLab(ctx context.Context) error {
 	entered, code, err := lab.Enter()
 	if err != nil {
@@ -56,11 +56,11 @@ func (r *runCmd) onLab(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: build a static one with 'CGO_ENABLED=0 go build -o .bin/demo-bank ./cmd/demo-bank', or name another with --bin", err)
 	}
+
 	logs := filepath.Join(r.Out, r.name()+".logs")
 	if err := errors.Join(os.RemoveAll(logs), os.MkdirAll(logs, 0o755)); err != nil {
 		return err
 	}
-
 	timeline, err := os.Create(filepath.Join(logs, "timeline.jsonl"))
 	if err != nil {
 		return err

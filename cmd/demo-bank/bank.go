@@ -34,11 +34,11 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 	if err != nil {
 		return nil, err
 	}
-
 	operator, err := operators(cfg.Management, logger)
 	if err != nil {
 		return nil, err
 	}
+
 	accounts := bank.NewAccounts()
 	client := accounts.Client(nil) // its Router is set when the node starts
 	ledger := &bank.Ledger{Client: client, Journal: cfg.Journal}
@@ -50,7 +50,6 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 	}
 
 	var node *holdfast.Node // set before the first request
-
 	routes, err := api.New(api.Config{
 		Bank: ledger, Remittances: remittances, Tenant: tenant, Operator: operator, Timeout: c.RequestTimeout,
 		Node: func() string { return string(node.Self().ID) },
@@ -74,6 +73,7 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 			bankMetricsPath: metrics, "/version": line(cfg.AppVersion), "/commit-hash": line(commitHash()),
 		},
 	}
+
 	view, err := statements(ctx, env.Store, accounts)
 	if err != nil {
 		return nil, err

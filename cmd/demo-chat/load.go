@@ -122,6 +122,7 @@ func (c *loadCmd) run(ctx context.Context, stdout io.Writer) error {
 		}
 	}
 
+	// The readers must have exited before their measurements are collected.
 	cancel()
 	wg.Wait()
 	var all []time.Duration
@@ -167,7 +168,6 @@ func enter(ctx context.Context, node, name, room string) (*loadClient, error) {
 	if err != nil {
 		return nil, err
 	}
-
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return nil, err

@@ -52,6 +52,7 @@ func (c *eventsCmd) Run(e *environment) error {
 	lines.Buffer(nil, maxEvent)
 	why := "the node closed the stream"
 	for lines.Scan() {
+		// The node sends the reason as a comment before it closes the stream.
 		if end, ok := strings.CutPrefix(lines.Text(), ": end: "); ok {
 			why = end
 		}

@@ -221,7 +221,7 @@ func (h *history) readSnapshot(e *environment, s open.Store, st journal.Stream, 
 	return nil
 }
 
-// String writes the history for people.
+// String formats the history for a terminal.
 func (h history) String() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -233,6 +233,8 @@ func (h history) String() string {
 		line("events up to %d have been deleted", h.Forgotten)
 	}
 
+	// Each command record is shown below the event that it was stored with. Records that precede all listed events come
+	// first.
 	records := h.Records
 	for ; len(records) > 0 && (len(h.Events) == 0 || records[0].Seq < h.Events[0].Seq); records = records[1:] {
 		b.WriteString("\n" + records[0].String())

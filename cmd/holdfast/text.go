@@ -27,6 +27,7 @@ func simulated(a httpapi.SimulateAnswer) string {
 	line("voters     %d (%s)", a.Voters, a.VotersFrom)
 	line("store      %s", settings(a))
 	line("")
+
 	t := table{{"SIDE", "MEMBERS", "VOTERS", "QUORUM", "VERDICT", "DOWNS", "FATE"}}
 	for _, s := range a.Sides {
 		t = append(t, []string{
@@ -49,8 +50,8 @@ func simulated(a httpapi.SimulateAnswer) string {
 			t = append(t, []string{"-", fmt.Sprint(n), fmt.Sprintf("%d of %d", votes, a.Voters), "-", "-", "-", lost.fate})
 		}
 	}
-
 	b.WriteString(t.String())
+
 	for _, s := range a.Sides {
 		line("")
 		line("%s %s: %s", s.Name, fate(s), s.Words)

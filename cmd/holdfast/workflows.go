@@ -161,8 +161,8 @@ func timeline(w *httpapi.Workflow) string {
 	if w.Rounds > 0 {
 		fmt.Fprintf(&b, ", restarted %s", cli.Count(w.Rounds, "time"))
 	}
-
 	b.WriteString("\n")
+
 	if w.Cancelled {
 		fmt.Fprintf(&b, "cancelled: %s\n", cmp.Or(w.Reason, "no reason was given"))
 	}

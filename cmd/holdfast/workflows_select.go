@@ -49,6 +49,7 @@ func (s workflowSelection) each(e *environment, node *api, do func(e *environmen
 		return err
 	}
 
+	// The operations of a chunk run concurrently. Their output is buffered, so that it appears in the order of the IDs.
 	var errs []error
 	for some := range slices.Chunk(ids, workflowsAtOnce) {
 		output, failed := make([]bytes.Buffer, len(some)), make([]error, len(some))
@@ -62,8 +63,8 @@ func (s workflowSelection) each(e *environment, node *api, do func(e *environmen
 				}
 			})
 		}
-
 		operations.Wait()
+
 		for i := range output {
 			if _, err := output[i].WriteTo(e.stdout); err != nil {
 				return err

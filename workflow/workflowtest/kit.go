@@ -66,6 +66,8 @@ func New(tb testing.TB, types ...sharding.Entity) *Kit {
 	if !ok {
 		tb.Fatal("workflowtest: New needs a *testing.T, or a synctest bubble")
 	}
+
+	// The test is not in a bubble, so the kit runs in its own, and receives its work through k.calls.
 	k.calls = make(chan func())
 	ready, ended := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -73,7 +75,7 @@ func New(tb testing.TB, types ...sharding.Entity) *Kit {
 		synctest.Test(t, func(t *testing.T) {
 			k.start(t)
 			close(ready)
-			// Waiting for the world outside, the bubble's time stands still.
+			// The channel was created outside the bubble, so virtual time does not advance during this wait.
 			for call := range k.calls {
 				call()
 			}

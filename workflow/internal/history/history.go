@@ -177,6 +177,8 @@ func (h History) Apply(e Event) History {
 	if h.applyWatchers(&e) {
 		return h
 	}
+
+	// A start event resets the history. The signals that it carries over are not new messages.
 	messages := len(e.Signals)
 	if e.Begun != nil {
 		h = History{Begun: e.Begun, Due: e.Begun.At, MessageCount: h.MessageCount, Secret: h.secretBefore(e.Begun)}
@@ -206,6 +208,8 @@ func (h History) Apply(e Event) History {
 		return h
 	}
 
+	// An event has either messages to the workflow or a write of its run. Messages must not change Writes, from which the
+	// run derives the number of its next write.
 	h.Asleep = messages == 0 && e.Due != 0
 	h.MessageCount += messages
 	if messages > 0 {

@@ -189,10 +189,14 @@ func (q *Scheduler) Admit(id string, l Lane) (ok, early bool) {
 	defer q.mu.Unlock()
 	e := q.entries[id]
 	early = l == Awaiting && q.hasRoom()
+
+	// A workflow that the scheduler is calling has its turn. The exception is one that has bypassed the backlog in the
+	// lane Awaiting, and turns out to belong to another lane.
 	called := e != nil && e.index < 0 && (e.lane != Awaiting || l == Awaiting || q.starting < maxStarting)
 	if called || (early && !q.rationed()) || (!q.full() && (l != Retrying || !q.pacing())) {
 		return true, early
 	}
+
 	if now := time.Now(); e == nil || e.lane != l || e.at.After(now) {
 		q.add(&resumption{id: id, at: now, lane: l})
 	}
@@ -239,6 +243,8 @@ func (q *Scheduler) next() (*resumption, time.Duration) {
 		return nil, forever
 	}
 
+	// Find the earliest entry of all lanes. During a backlog, only the lane Awaiting is served, because its replays need
+	// no permit.
 	var first *resumption
 	left, backlog := forever, q.starting+q.calls >= maxStarting
 	for _, queue := range q.queues {

@@ -107,6 +107,7 @@ func (q *paging) read(_ http.ResponseWriter, r *http.Request) error {
 		return badQuery()
 	}
 
+	// Sort the names, so that a request with several mistakes always gets the same error.
 	names := make([]string, 0, len(query))
 	for name := range query {
 		names = append(names, name)
@@ -117,6 +118,7 @@ func (q *paging) read(_ http.ResponseWriter, r *http.Request) error {
 		if len(values) > 1 {
 			return unprocessable("field-twice", name, fmt.Sprintf("parameter %.40q is given twice: send it once", name))
 		}
+
 		var bad error
 		switch value := values[0]; name {
 		case "after":

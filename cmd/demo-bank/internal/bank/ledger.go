@@ -124,10 +124,12 @@ func (l *Ledger) history(ctx context.Context, tenant, accountNo string, after ui
 		last = 0 // the whole history has been read
 		return nil
 	}
+
 	if err := read(after); err != nil {
 		return Page{}, err
 	}
 
+	// The read has stopped early. The view has the comments up to its position, and the history has the later ones.
 	if last > 0 {
 		for _, line := range known {
 			comment(line.Sequence, line.Comment)
@@ -136,6 +138,7 @@ func (l *Ledger) history(ctx context.Context, tenant, accountNo string, after ui
 			return Page{}, err
 		}
 	}
+
 	p.Sequence = max(p.Sequence, p.Seen)
 	return p, nil
 }

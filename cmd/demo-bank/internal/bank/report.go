@@ -149,6 +149,8 @@ func (r *Remittances) status(ctx context.Context, entity string) (Remittance, er
 	if err := json.Unmarshal(s.Input, &now.Remit); err != nil {
 		return now, err
 	}
+
+	// The last step determines the stage, unless the workflow has finished.
 	lines := map[Stage]*uint64{Withdrawing: &now.Withdrawal, Depositing: &now.Deposit, Refunding: &now.Refund}
 	for _, step := range s.Steps {
 		now.Stage, now.Sequence = stageOf(step.Name), now.Sequence+1

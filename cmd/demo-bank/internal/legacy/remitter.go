@@ -257,6 +257,7 @@ func (w *remitter) work(ctx context.Context, now Booked) Booked {
 	flying := int64(0)
 	fly := func(n int64) { cfg.Events.InFlight(n - flying); flying = n }
 	defer fly(0)
+
 	// now.Next may come from another node's clock, so the wait is capped at Backoff.
 	var next time.Time
 	for seen := uint64(0); ; {
@@ -264,6 +265,8 @@ func (w *remitter) work(ctx context.Context, now Booked) Booked {
 		if now.Sequence != seen {
 			seen, next = now.Sequence, time.Now().Add(min(time.Until(now.Next), cfg.Backoff))
 		}
+
+		// Wait for the next attempt, but wake at the deadline to record that the remittance is overdue.
 		due := time.Until(next)
 		late := !now.Overdue && time.Now().After(now.Deadline)
 		if due > 0 && !late {
@@ -303,7 +306,6 @@ func (w *remitter) work(ctx context.Context, now Booked) Booked {
 		if !ok {
 			return now
 		}
-
 		now = latest
 		if now.Settled() || now.Stuck {
 			return now

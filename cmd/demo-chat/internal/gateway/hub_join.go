@@ -25,6 +25,8 @@ func (h *hub) join(ctx context.Context, s *socket, after uint64, resume bool) er
 		return context.Cause(ctx)
 	}
 
+	// The lock is released while missing lines are fetched, and the window may move meanwhile. So check again, a limited
+	// number of times.
 	var older []room.Line // the lines immediately before the window
 	for range 4 {
 		h.mu.Lock()
@@ -44,6 +46,7 @@ func (h *hub) join(ctx context.Context, s *socket, after uint64, resume bool) er
 			h.sync(ctx)
 			continue
 		case resume && after+1 < h.first() && (len(older) == 0 || older[len(older)-1].ID+1 < h.first()):
+			// The client needs lines before the window, and older does not reach up to the window.
 			before := h.first()
 			h.mu.Unlock()
 			limit := min(before-after-1, room.MaxPage)
@@ -75,6 +78,7 @@ func (h *hub) admit(s *socket, after uint64, resume bool, older []room.Line) {
 			a.Lines = h.lines[i:]
 		}
 
+		// The journal's lines may overlap with the window, and with the lines that the client has.
 		if len(older) > 0 {
 			k := slices.IndexFunc(older, func(l room.Line) bool { return l.ID > after })
 			j := slices.IndexFunc(older, func(l room.Line) bool { return l.ID >= h.first() })

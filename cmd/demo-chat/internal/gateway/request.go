@@ -79,7 +79,6 @@ func (s *socket) hello(r protocol.Request, now time.Time) {
 		p = &person{}
 		g.people[claims.Name] = p
 	}
-
 	full := p.sockets >= g.cfg.SocketsPerName
 	if !full {
 		p.sockets++

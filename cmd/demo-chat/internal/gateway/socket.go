@@ -254,16 +254,18 @@ func (s *socket) writeAll() {
 		s.queue[0] = nil
 		s.queue = s.queue[1:]
 		s.mu.Unlock()
+
 		ctx, cancel := context.WithTimeout(s.g.ctx, s.g.cfg.WriteTimeout)
 		err := s.ws.Write(ctx, websocket.MessageText, message)
 		late := errors.Is(ctx.Err(), context.DeadlineExceeded)
 		cancel()
+
+		// The queue may have been dropped during the write, together with this message's share of the count.
 		s.mu.Lock()
 		if !s.gone && s.bytes >= len(message) {
 			s.bytes -= len(message)
 			s.g.counters.queued.Add(-int64(len(message)))
 		}
-
 		ending := s.ending != nil // if so, a slow client has already been counted
 		s.mu.Unlock()
 		if err != nil {

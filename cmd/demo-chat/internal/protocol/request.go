@@ -102,6 +102,7 @@ func Decode(data []byte) (Request, error) {
 		return Request{}, malformed("the message is not a JSON object")
 	}
 
+	// Read the object token by token, because json.Unmarshal would accept a repeated field.
 	var r Request
 	var given []string
 	for dec.More() {
@@ -112,11 +113,11 @@ func Decode(data []byte) (Request, error) {
 		if slices.Contains(given, name) {
 			return Request{}, malformed("field %q is given twice", name)
 		}
-
 		given = append(given, name)
 		if len(given) > maxFields {
 			return Request{}, malformed("the message has more than %d fields", maxFields)
 		}
+
 		value, err := dec.Token()
 		if err != nil {
 			return Request{}, malformed("the message is not JSON")

@@ -140,7 +140,7 @@ func (b boundField) value(r *http.Request) (string, error) {
 		value, what = c.Tenant, "tenant"
 	}
 	if value == "" {
-		return "", unauthenticated("the credentials do not identify a " + what)
+		return "", unauthenticatedError("the credentials do not identify a " + what)
 	}
 	return value, nil
 }

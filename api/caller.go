@@ -106,12 +106,12 @@ func BearerToken(r *http.Request) string {
 	return ""
 }
 
-func unauthenticated(detail string) error {
+func unauthenticatedError(detail string) error {
 	return &httpapi.Problem{Status: http.StatusUnauthorized, Code: "unauthenticated", Detail: detail}
 }
 
-// identify calls m.Caller, which must not be nil.
-func (m *Mux) identify(r *http.Request) (Caller, error) {
+// identifyCaller calls m.Caller, which must not be nil.
+func (m *Mux) identifyCaller(r *http.Request) (Caller, error) {
 	c, err := m.Caller(r)
 	if err == nil && c != (Caller{}) {
 		return c, nil
@@ -128,10 +128,10 @@ func (m *Mux) identify(r *http.Request) (Caller, error) {
 	}
 
 	if r.Context().Value(anonymizedKey{}) != nil {
-		return Caller{}, otherSite(r)
+		return Caller{}, crossOriginError(r)
 	}
 	m.Logger.DebugContext(r.Context(), "request not authenticated", slog.String("route", r.Pattern), slog.Any("error", err))
-	return Caller{}, unauthenticated("the request has no valid credentials")
+	return Caller{}, unauthenticatedError("the request has no valid credentials")
 }
 
 // isOutage reports whether an error of Mux.Caller means that it could not check the credentials.
@@ -153,7 +153,7 @@ func (m *Mux) offerCaller(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		identify := sync.OnceValues(func() (Caller, error) { return m.identify(r) })
+		identify := sync.OnceValues(func() (Caller, error) { return m.identifyCaller(r) })
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, identify)))
 	})
 }
@@ -167,7 +167,7 @@ func (m *Mux) authenticate(next http.Handler) http.Handler {
 			return
 		}
 
-		c, err := m.identify(r)
+		c, err := m.identifyCaller(r)
 		if err == nil && r.PathValue("tenant") != "" {
 			err = checkWildcard(r, "tenant", c.Tenant)
 		}

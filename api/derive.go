@@ -106,9 +106,9 @@ func (m *Mux) derive() *Mux {
 	return &n
 }
 
-// attached returns a Mux that has the fields of m, which is a copy, and sees later changes to the
+// attachedCopy returns a Mux that has the fields of m, which is a copy, and sees later changes to the
 // original.
-func (m *Mux) attached() *Mux {
+func (m *Mux) attachedCopy() *Mux {
 	if m.self == nil { // not created by New
 		return m
 	}
@@ -168,7 +168,7 @@ func (m *Mux) guard(handler http.Handler) http.Handler {
 		// ServeHTTP has only applied the Origins of the Mux that it was called on.
 		if m.parent != nil {
 			if own := m.current().Origins; own != m.root().Origins && own.Check(r) != nil {
-				m.WriteError(w, r, otherSite(r))
+				m.WriteError(w, r, crossOriginError(r))
 				return
 			}
 		}

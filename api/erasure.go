@@ -46,9 +46,9 @@ func (s *sources) RouteTell(ctx context.Context, entityType, id string, m *shard
 	return s.node.RouteTell(ctx, entityType, id, m, q)
 }
 
-// record adds a response to a result. If the response may contain erasable data, record returns it as a box
-// instead.
-func (s *sources) record(ctx context.Context, resp *response, result *attemptResult) (*erasure.Box, error) {
+// recordResponse adds a response to a result. If the response may contain erasable data, recordResponse returns it
+// as a box instead.
+func (s *sources) recordResponse(ctx context.Context, resp *response, result *attemptResult) (*erasure.Box, error) {
 	var lock erasure.Lock
 	if len(resp.Body) > 0 || len(resp.Headers) > 0 {
 		var err error
@@ -73,9 +73,9 @@ func (s *sources) record(ctx context.Context, resp *response, result *attemptRes
 	return &box, nil
 }
 
-// unbox returns a response that is stored in a box. It returns nil if this node has not used the keys that the
+// unboxResponse returns a response that is stored in a box. It returns nil if this node has not used the keys that the
 // box needs. The function must then run again.
-func (m *Mux) unbox(ctx context.Context, log *requestlog.Log, name requestlog.Name) (resp *response, err error) {
+func (m *Mux) unboxResponse(ctx context.Context, log *requestlog.Log, name requestlog.Name) (resp *response, err error) {
 	text, err := log.OpenBox(ctx, name, m.keyrings.All())
 	switch {
 	case errors.Is(err, erasure.ErrNoKeyring):

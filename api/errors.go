@@ -67,7 +67,7 @@ func (m *Mux) problem(r *http.Request, err error) httpapi.Problem {
 		}
 	}
 
-	if p.RetryAfter <= 0 && (p.Status == http.StatusTooManyRequests || overloaded(err)) {
+	if p.RetryAfter <= 0 && (p.Status == http.StatusTooManyRequests || isOverloaded(err)) {
 		p.RetryAfter = time.Second
 	}
 
@@ -77,9 +77,9 @@ func (m *Mux) problem(r *http.Request, err error) httpapi.Problem {
 	return p
 }
 
-// overloaded reports whether overload is among the causes of err, even if the request as a whole is
+// isOverloaded reports whether overload is among the causes of err, even if the request as a whole is
 // reported as lost.
-func overloaded(err error) bool {
+func isOverloaded(err error) bool {
 	for {
 		e, ok := errors.AsType[*sharding.Error](err)
 		if !ok || e.Code == sharding.Overloaded {

@@ -100,7 +100,7 @@ func Follow[S, E any](m *Mux, pattern string, s *Stream[S, E]) {
 			return e
 		})
 		if e, ok := f.source.(*events[S, E]); ok && s.allow != nil {
-			f = &feed{source: &authorized[S, E]{events: e, values: retain(r.Context())}, presence: f.presence}
+			f = &feed{source: &authorized[S, E]{events: e, values: retainValues(r.Context())}, presence: f.presence}
 		}
 		return m.stream(w, r, f, name, leave)
 	})
@@ -155,16 +155,16 @@ type events[S, E any] struct {
 	erasures uint64
 	// oldest is the first event that is known to be in the journal, or 0 if there is none.
 	oldest uint64
-	// first is the state after the event firstAt, for new clients. It is nil if it must be read again.
-	first   []byte
-	firstAt uint64
+	// stateFrame is the state after the event stateSeq, for new clients. It is nil if it must be read again.
+	stateFrame []byte
+	stateSeq   uint64
 }
 
 func (e *events[S, E]) journal() journal.Journal { return e.m.node.Journal() }
 
 func (e *events[S, E]) frameOf(rec persistence.Recorded[E]) []byte {
 	id := strconv.FormatUint(rec.Seq, 10)
-	data, err := guarded(func() ([]byte, error) {
+	data, err := callWithRecovery(func() ([]byte, error) {
 		if v := e.each(rec); v != nil {
 			return codec.MarshalForClient(v)
 		}
@@ -190,7 +190,7 @@ func (e *events[S, E]) open(ctx context.Context, at string) (update, error) {
 	if e.err != nil {
 		return update{}, e.err
 	}
-	if err := e.verify(ctx); err != nil {
+	if err := e.checkErasure(ctx); err != nil {
 		return update{}, err
 	}
 
@@ -205,12 +205,12 @@ func (e *events[S, E]) open(ctx context.Context, at string) (update, error) {
 	return e.after(ctx, at+"/"+strconv.FormatUint(erasures, 10))
 }
 
-// verify drops the cached state if history has been deleted since it was read. The notification of an
+// checkErasure drops the cached state if history has been deleted since it was read. The notification of an
 // erasure can be late or lost, so every new client needs a verification that has started after its arrival.
 // Clients that arrive together share one.
-func (e *events[S, E]) verify(ctx context.Context) error {
+func (e *events[S, E]) checkErasure(ctx context.Context) error {
 	arrived := e.verifying.Load()
-	unlock, err := e.lock(ctx)
+	unlock, err := e.lockLoading(ctx)
 	if err != nil {
 		return err
 	}
@@ -241,11 +241,11 @@ func (e *events[S, E]) verify(ctx context.Context) error {
 	defer e.mu.Unlock()
 	switch {
 	case store.seq == 0 && before > 0 && e.oldest > 0:
-		e.erased()
+		e.onErased()
 	case store.seq == 0 && e.last > 0: // either erased earlier, or the first events arrived during the read
-		e.first = nil
+		e.stateFrame = nil
 	case store.seq != e.oldest && store.seq > 0:
-		e.first, e.oldest = nil, store.seq
+		e.stateFrame, e.oldest = nil, store.seq
 	}
 	return nil
 }
@@ -271,14 +271,14 @@ func (o *oldestEvent) Read(ctx context.Context, s journal.Stream, after uint64, 
 	return journal.Page{}, nil
 }
 
-// erased drops the cached data, and makes all clients fetch the state. e.mu must be held.
-func (e *events[S, E]) erased() {
-	e.first, e.frames, e.size, e.oldest = nil, nil, 0, 0
+// onErased drops the cached data, and makes all clients fetch the state. e.mu must be held.
+func (e *events[S, E]) onErased() {
+	e.stateFrame, e.frames, e.size, e.oldest = nil, nil, 0, 0
 	e.erasures++
-	e.wake()
+	e.wakeClients()
 }
 
-func (e *events[S, E]) lock(ctx context.Context) (unlock func(), err error) {
+func (e *events[S, E]) lockLoading(ctx context.Context) (unlock func(), err error) {
 	select {
 	case e.loading <- struct{}{}:
 		return func() { <-e.loading }, nil
@@ -297,7 +297,7 @@ func (e *events[S, E]) after(ctx context.Context, at string) (update, error) {
 		seq = ""
 	}
 
-	u, err := e.next(ctx, seq)
+	u, err := e.nextUpdate(ctx, seq)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if err == nil && e.erasures != erasures { // the update may predate the erasure
@@ -307,24 +307,24 @@ func (e *events[S, E]) after(ctx context.Context, at string) (update, error) {
 	return u, err
 }
 
-// next returns the frames after a sequence number, or the state if at is not a number.
-func (e *events[S, E]) next(ctx context.Context, at string) (update, error) {
+// nextUpdate returns the frames after a sequence number, or the state if at is not a number.
+func (e *events[S, E]) nextUpdate(ctx context.Context, at string) (update, error) {
 	seq, err := strconv.ParseUint(at, 10, 64)
 	e.mu.Lock()
 	last, frames, more, start := e.last, e.frames, e.more, e.start
 	e.mu.Unlock()
 	switch {
 	case err != nil || seq < start:
-		return e.begin(ctx)
+		return e.initialUpdate(ctx)
 	case seq == last:
 		return update{next: at, more: more}, nil
 	case seq > last:
-		return e.ahead(ctx, at, seq, more)
+		return e.onClientAhead(ctx, at, seq, more)
 	}
 
 	missed := last - seq
 	if missed > uint64(len(frames)) {
-		return e.read(ctx, seq)
+		return e.readFrames(ctx, seq)
 	}
 	frames = frames[uint64(len(frames))-missed:]
 	out, n := frames[0], 1 // shared by all clients that are up to date
@@ -341,15 +341,15 @@ func (e *events[S, E]) next(ctx context.Context, at string) (update, error) {
 	return update{data: out, next: strconv.FormatUint(seq+uint64(n), 10), more: more}, nil
 }
 
-// read returns the next frames from the journal.
-func (e *events[S, E]) read(ctx context.Context, seq uint64) (update, error) {
+// readFrames returns the next frames from the journal.
+func (e *events[S, E]) readFrames(ctx context.Context, seq uint64) (update, error) {
 	ctx, cancel := context.WithTimeout(ctx, sharding.DefaultTimeout)
 	defer cancel()
 	var out []byte
 	from := seq
-	for rec, err := range e.since(ctx, seq) {
+	for rec, err := range e.eventsSince(ctx, seq) {
 		if errors.Is(err, persistence.ErrForgotten) {
-			return e.begin(ctx)
+			return e.initialUpdate(ctx)
 		}
 		if err != nil {
 			return update{}, err
@@ -361,78 +361,78 @@ func (e *events[S, E]) read(ctx context.Context, seq uint64) (update, error) {
 	}
 
 	if seq == from { // the missing events have been erased
-		return e.begin(ctx)
+		return e.initialUpdate(ctx)
 	}
 	return update{data: out, next: strconv.FormatUint(seq, 10), more: immediately}, nil
 }
 
-// since is Type.Since with an error for a panic, which can occur in the program's decoding of an event.
-func (e *events[S, E]) since(ctx context.Context, seq uint64) iter.Seq2[persistence.Recorded[E], error] {
+// eventsSince is Type.Since with an error for a panic, which can occur in the program's decoding of an event.
+func (e *events[S, E]) eventsSince(ctx context.Context, seq uint64) iter.Seq2[persistence.Recorded[E], error] {
 	return func(yield func(persistence.Recorded[E], error) bool) {
-		if _, err := guarded(func() (struct{}, error) { e.t.Since(ctx, e.journal(), e.id, seq)(yield); return struct{}{}, nil }); err != nil {
+		if _, err := callWithRecovery(func() (struct{}, error) { e.t.Since(ctx, e.journal(), e.id, seq)(yield); return struct{}{}, nil }); err != nil {
 			yield(persistence.Recorded[E]{}, err)
 		}
 	}
 }
 
-// ahead handles a client with an event that this node has not seen. If the journal does not have the event
+// onClientAhead handles a client with an event that this node has not seen. If the journal does not have the event
 // either, it was restored from a backup, and the client needs the state.
-func (e *events[S, E]) ahead(ctx context.Context, at string, seq uint64, more <-chan struct{}) (update, error) {
+func (e *events[S, E]) onClientAhead(ctx context.Context, at string, seq uint64, more <-chan struct{}) (update, error) {
 	e.nudge.Notify()
-	unlock, err := e.lock(ctx)
+	unlock, err := e.lockLoading(ctx)
 	if err != nil {
 		return update{}, err
 	}
 	defer unlock()
 
 	e.mu.Lock()
-	known := e.firstAt >= seq
+	known := e.stateSeq >= seq
 	e.mu.Unlock()
 	if known {
 		return update{next: at, more: more}, nil
 	}
-	if err := e.load(ctx); err != nil {
+	if err := e.loadState(ctx); err != nil {
 		return update{}, err
 	}
 
-	state := e.loaded()
+	state := e.cachedState()
 	if n, _ := strconv.ParseUint(state.next, 10, 64); n >= seq {
 		return update{next: at, more: more}, nil // more is closed if events have arrived during the load
 	}
 	return state, nil
 }
 
-// begin returns the state. Clients that arrive within a few events of each other share one read.
-func (e *events[S, E]) begin(ctx context.Context) (update, error) {
-	unlock, err := e.lock(ctx)
+// initialUpdate returns the state. Clients that arrive within a few events of each other share one read.
+func (e *events[S, E]) initialUpdate(ctx context.Context) (update, error) {
+	unlock, err := e.lockLoading(ctx)
 	if err != nil {
 		return update{}, err
 	}
 	defer unlock()
 	e.mu.Lock()
-	known := e.first != nil && e.firstAt >= e.start && e.firstAt <= e.last && e.last-e.firstAt <= uint64(min(len(e.frames), keptEvents/10))
+	known := e.stateFrame != nil && e.stateSeq >= e.start && e.stateSeq <= e.last && e.last-e.stateSeq <= uint64(min(len(e.frames), keptEvents/10))
 	e.mu.Unlock()
 	if !known {
-		if err := e.load(ctx); err != nil {
+		if err := e.loadState(ctx); err != nil {
 			return update{}, err
 		}
 	}
-	return e.loaded(), nil
+	return e.cachedState(), nil
 }
 
-// loaded returns the cached state.
-func (e *events[S, E]) loaded() update {
+// cachedState returns the cached state.
+func (e *events[S, E]) cachedState() update {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	more := e.more
-	if e.last > e.firstAt {
+	if e.last > e.stateSeq {
 		more = immediately
 	}
-	return update{data: e.first, next: strconv.FormatUint(e.firstAt, 10), more: more}
+	return update{data: e.stateFrame, next: strconv.FormatUint(e.stateSeq, 10), more: more}
 }
 
-// load reads the state from the journal.
-func (e *events[S, E]) load(ctx context.Context) error {
+// loadState reads the state from the journal.
+func (e *events[S, E]) loadState(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, sharding.DefaultTimeout)
 	defer cancel()
 	e.mu.Lock()
@@ -440,7 +440,7 @@ func (e *events[S, E]) load(ctx context.Context) error {
 	e.mu.Unlock()
 
 	var seq uint64
-	data, err := guarded(func() ([]byte, error) {
+	data, err := callWithRecovery(func() ([]byte, error) {
 		s, err := e.t.Load(ctx, e.journal(), e.id)
 		if err != nil {
 			return nil, err
@@ -451,7 +451,7 @@ func (e *events[S, E]) load(ctx context.Context) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if err == nil && erasures == e.erasures {
-		e.first, e.firstAt = frame("state", strconv.FormatUint(seq, 10), data), seq
+		e.stateFrame, e.stateSeq = frame("state", strconv.FormatUint(seq, 10), data), seq
 	}
 	return err
 }
@@ -473,9 +473,9 @@ func (e *events[S, E]) run(ctx context.Context) {
 		notifications = sub.C()
 	}
 
-	if e.err = e.verify(ctx); e.err == nil {
-		e.err = e.load(ctx)
-		e.last = e.firstAt
+	if e.err = e.checkErasure(ctx); e.err == nil {
+		e.err = e.loadState(ctx)
+		e.last = e.stateSeq
 	}
 	close(e.ready)
 	if e.err != nil {
@@ -503,7 +503,7 @@ func (e *events[S, E]) run(ctx context.Context) {
 			if !ok {
 				return // the node stops
 			}
-			e.take(ctx, a, decode)
+			e.onAppended(ctx, a, decode)
 			continue
 		case <-moved:
 			moved = services.Of(e.m.node).Watches.Departure()
@@ -511,8 +511,8 @@ func (e *events[S, E]) run(ctx context.Context) {
 			continue
 		case <-e.nudge:
 		case <-poll.C:
-			old = e.forget(old)
-			_ = e.verify(ctx) // retried at the next poll
+			old = e.dropFrames(old)
+			_ = e.checkErasure(ctx) // retried at the next poll
 		}
 
 		known := e.last
@@ -522,11 +522,11 @@ func (e *events[S, E]) run(ctx context.Context) {
 	}
 }
 
-// take adds the events of a notification.
-func (e *events[S, E]) take(ctx context.Context, a persistence.Appended, decode func(journal.Recorded) (E, error)) {
+// onAppended adds the events of a notification.
+func (e *events[S, E]) onAppended(ctx context.Context, a persistence.Appended, decode func(journal.Recorded) (E, error)) {
 	if a.Anew && len(a.Events) == 0 {
 		e.mu.Lock()
-		e.erased()
+		e.onErased()
 		e.mu.Unlock()
 	}
 
@@ -540,7 +540,7 @@ func (e *events[S, E]) take(ctx context.Context, a persistence.Appended, decode 
 	fresh := make([][]byte, 0, len(a.Events))
 	for i, ev := range a.Events {
 		rec := journal.Recorded{Event: ev, Seq: a.First + uint64(i)}
-		v, err := guarded(func() (E, error) { return decode(rec) })
+		v, err := callWithRecovery(func() (E, error) { return decode(rec) })
 		if err != nil {
 			break // this program does not know the event
 		}
@@ -551,7 +551,7 @@ func (e *events[S, E]) take(ctx context.Context, a persistence.Appended, decode 
 	if a.Anew {
 		start = a.First + uint64(len(a.Events)) - 1
 	}
-	e.add(fresh, start)
+	e.addFrames(fresh, start)
 }
 
 // catchUp reads the events whose notifications are missing.
@@ -559,11 +559,11 @@ func (e *events[S, E]) catchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, sharding.DefaultTimeout)
 	defer cancel()
 	var fresh [][]byte
-	for rec, err := range e.since(ctx, e.last) {
-		if errors.Is(err, persistence.ErrForgotten) && e.load(ctx) == nil {
+	for rec, err := range e.eventsSince(ctx, e.last) {
+		if errors.Is(err, persistence.ErrForgotten) && e.loadState(ctx) == nil {
 			e.mu.Lock()
-			e.last, e.start, e.frames, e.size, fresh = e.firstAt, e.firstAt, nil, 0, nil
-			e.wake()
+			e.last, e.start, e.frames, e.size, fresh = e.stateSeq, e.stateSeq, nil, 0, nil
+			e.wakeClients()
 			e.mu.Unlock()
 		}
 		if err != nil {
@@ -571,15 +571,15 @@ func (e *events[S, E]) catchUp(ctx context.Context) {
 		}
 		fresh = append(fresh, e.frameOf(rec))
 		if len(fresh) == keptEvents {
-			e.add(fresh, 0)
+			e.addFrames(fresh, 0)
 			fresh = nil
 		}
 	}
-	e.add(fresh, 0)
+	e.addFrames(fresh, 0)
 }
 
-// add adds the frames of the next events. start is the first position of a new history, or 0.
-func (e *events[S, E]) add(fresh [][]byte, start uint64) {
+// addFrames adds the frames of the next events. start is the first position of a new history, or 0.
+func (e *events[S, E]) addFrames(fresh [][]byte, start uint64) {
 	if len(fresh) == 0 {
 		return
 	}
@@ -594,12 +594,12 @@ func (e *events[S, E]) add(fresh [][]byte, start uint64) {
 	for len(e.frames) > 0 && (len(e.frames) > keptEvents || e.size > keptBytes) {
 		e.size, e.frames = e.size-len(e.frames[0]), e.frames[1:]
 	}
-	e.wake()
+	e.wakeClients()
 }
 
-// forget drops the frames up to old, the last event at the previous poll. Clients that keep up have them by
+// dropFrames drops the frames up to old, the last event at the previous poll. Clients that keep up have them by
 // now. It returns the current last event.
-func (e *events[S, E]) forget(old uint64) uint64 {
+func (e *events[S, E]) dropFrames(old uint64) uint64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if drop := len(e.frames) - int(e.last-old); drop > 0 {
@@ -612,8 +612,8 @@ func (e *events[S, E]) forget(old uint64) uint64 {
 	return e.last
 }
 
-// wake notifies the clients. e.mu must be held.
-func (e *events[S, E]) wake() {
+// wakeClients notifies the clients. e.mu must be held.
+func (e *events[S, E]) wakeClients() {
 	close(e.more)
 	e.more = make(chan struct{})
 }

@@ -37,7 +37,7 @@ func TestFeedOvertakesClient(t *testing.T) {
 		return sum
 	}, func(r persistence.Recorded[int]) any { return r.Event })
 
-	u, err := e.next(t.Context(), "1")
+	u, err := e.nextUpdate(t.Context(), "1")
 	if err != nil || u.data != nil || u.next != "1" {
 		t.Fatalf("got %q at %q and %v, want no data at 1", u.data, u.next, err)
 	}

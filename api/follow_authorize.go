@@ -62,7 +62,7 @@ func (a *authorized[S, E]) open(ctx context.Context, at string) (update, error) 
 	arrived := a.checked.started.Load()
 	u, err := a.events.open(ctx, at)
 	if err == nil {
-		err = a.check(ctx, u.next, arrived+1)
+		err = a.authorize(ctx, u.next, arrived+1)
 	}
 	return u, err
 }
@@ -70,21 +70,21 @@ func (a *authorized[S, E]) open(ctx context.Context, at string) (update, error) 
 func (a *authorized[S, E]) after(ctx context.Context, at string) (update, error) {
 	u, err := a.events.after(ctx, at)
 	if err == nil && (u.next != at || len(u.data) > 0) {
-		err = a.check(ctx, u.next, 1)
+		err = a.authorize(ctx, u.next, 1)
 	}
 	return u, err
 }
 
-// check authorizes the follower against a state that includes the position, and that comes from the given
+// authorize authorizes the follower against a state that includes the position, and that comes from the given
 // read or a later one.
-func (a *authorized[S, E]) check(ctx context.Context, position string, read uint64) error {
+func (a *authorized[S, E]) authorize(ctx context.Context, position string, read uint64) error {
 	state, err := a.stateAt(ctx, position, read)
 	if errors.Is(err, journal.ErrUnavailable) {
 		return &sharding.Error{Code: sharding.Unavailable, Type: a.t.Name(), ID: a.id, Err: err}
 	} else if err != nil {
 		return err
 	}
-	allowed, err := guarded(func() (bool, error) { return a.allow(a.values, state), nil })
+	allowed, err := callWithRecovery(func() (bool, error) { return a.allow(a.values, state), nil })
 	if err == nil && !allowed {
 		return &httpapi.Problem{Status: http.StatusForbidden, Code: "forbidden", Detail: "the caller is not allowed to follow this entity"}
 	}
@@ -92,7 +92,7 @@ func (a *authorized[S, E]) check(ctx context.Context, position string, read uint
 }
 
 func (e *events[S, E]) stateAt(ctx context.Context, position string, read uint64) (state S, err error) {
-	unlock, err := e.lock(ctx)
+	unlock, err := e.lockLoading(ctx)
 	if err != nil {
 		return state, err
 	}
@@ -108,7 +108,7 @@ func (e *events[S, E]) stateAt(ctx context.Context, position string, read uint64
 	ctx, cancel := context.WithTimeout(ctx, sharding.DefaultTimeout)
 	defer cancel()
 	number := c.started.Add(1)
-	loaded, err := guarded(func() (persistence.Result[S], error) { return e.t.Load(ctx, e.journal(), e.id) })
+	loaded, err := callWithRecovery(func() (persistence.Result[S], error) { return e.t.Load(ctx, e.journal(), e.id) })
 	if err == nil {
 		c.Result, c.erasures, c.number = loaded, erasures, number
 	}

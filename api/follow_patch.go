@@ -57,11 +57,11 @@ func appendDifference(ops []operation, path string, before, after json.RawMessag
 func appendFields(ops []operation, path string, before, after map[string]json.RawMessage) []operation {
 	for _, name := range slices.Sorted(maps.Keys(before)) {
 		if _, stays := after[name]; !stays {
-			ops = append(ops, operation{Op: "remove", Path: path + "/" + escape(name)})
+			ops = append(ops, operation{Op: "remove", Path: path + "/" + escapePointer(name)})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(after)) {
-		at := path + "/" + escape(name)
+		at := path + "/" + escapePointer(name)
 		if old, was := before[name]; was {
 			ops = appendDifference(ops, at, old, after[name])
 		} else {
@@ -71,7 +71,9 @@ func appendFields(ops []operation, path string, before, after map[string]json.Ra
 	return ops
 }
 
-func escape(name string) string { return strings.NewReplacer("~", "~0", "/", "~1").Replace(name) }
+func escapePointer(name string) string {
+	return strings.NewReplacer("~", "~0", "/", "~1").Replace(name)
+}
 
 // appendElements compares two lists. at is the index in the list after the operations so far.
 func appendElements(ops []operation, path string, before, after []json.RawMessage) []operation {
@@ -113,15 +115,15 @@ func appendElements(ops []operation, path string, before, after []json.RawMessag
 // nextEqual resynchronizes two lists whose first elements differ. It returns the number of elements that
 // were removed from before or inserted into after. If both are zero, the first element was modified.
 func nextEqual(before, after []json.RawMessage) (gone, fresh int) {
-	best := equalFor(before[1:], after[1:])
+	best := commonPrefixLen(before[1:], after[1:])
 	for i := 1; i <= resync && best < resync; i++ {
 		if i < len(before) {
-			if n := equalFor(before[i:], after); n > best {
+			if n := commonPrefixLen(before[i:], after); n > best {
 				best, gone, fresh = n, i, 0
 			}
 		}
 		if i < len(after) {
-			if n := equalFor(before, after[i:]); n > best {
+			if n := commonPrefixLen(before, after[i:]); n > best {
 				best, gone, fresh = n, 0, i
 			}
 		}
@@ -129,8 +131,8 @@ func nextEqual(before, after []json.RawMessage) (gone, fresh int) {
 	return gone, fresh
 }
 
-// equalFor returns the length of the common prefix of two lists, up to resync.
-func equalFor(a, b []json.RawMessage) (n int) {
+// commonPrefixLen returns the length of the common prefix of two lists, up to resync.
+func commonPrefixLen(a, b []json.RawMessage) (n int) {
 	for n < min(len(a), len(b), resync) && bytes.Equal(a[n], b[n]) {
 		n++
 	}

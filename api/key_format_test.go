@@ -9,7 +9,7 @@ func TestGoldenCommandIDs(t *testing.T) {
 	if want := "key/4551119c334a757d3837a7b3"; id != want {
 		t.Errorf("got %q, want %q", id, want)
 	}
-	scoped, err := k.acquire(t.Context(), to, id, false)
+	scoped, err := k.acquireCommandID(t.Context(), to, id, false)
 	if want := id + "§3b2a46bc5673e424478a072a190b56ca"; scoped != want || err != nil {
 		t.Errorf("got %q, %v, want %q", scoped, err, want)
 	}

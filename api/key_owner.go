@@ -46,9 +46,9 @@ func (k *key) scheme(ctx context.Context, entityType string) (scheme, error) {
 	return k.schemes.current(ctx, k.log, entityType, k.wanted)
 }
 
-// acquire returns the ID with which the key's owner sends a command whose unscoped ID is id. repeat
+// acquireCommandID returns the ID with which the key's owner sends a command whose unscoped ID is id. repeat
 // reports whether the request may have been sent before.
-func (k *key) acquire(ctx context.Context, to target, id string, repeat bool) (string, error) {
+func (k *key) acquireCommandID(ctx context.Context, to target, id string, repeat bool) (string, error) {
 	if k.log == nil && k.anonymous {
 		return id, nil
 	}
@@ -83,7 +83,7 @@ func (k *key) ownsForFunction(ctx context.Context, first requestlog.Name, repeat
 	if err != nil {
 		return false, err
 	}
-	return k.accept(ctx, first, record)
+	return k.resolveOwner(ctx, first, record)
 }
 
 // ownsForMethod is like ownsForFunction for a single command, which may always be a retry. It reads the later record
@@ -110,7 +110,7 @@ func (k *key) ownsForMethod(ctx context.Context, first requestlog.Name) (bool, e
 	case err != nil:
 		return false, err
 	}
-	return k.accept(ctx, first, record)
+	return k.resolveOwner(ctx, first, record)
 }
 
 // ownsAlready reports whether an earlier attempt has acquired the unscoped ID. If not, it makes sure that no later
@@ -129,30 +129,30 @@ func (k *key) ownsAlready(ctx context.Context, first requestlog.Name) (bool, err
 			return false, err
 		}
 	}
-	return k.accept(ctx, first, record)
+	return k.resolveOwner(ctx, first, record)
 }
 
 // isLater reports whether the key's owner has a later record.
 func (k *key) isLater(ctx context.Context, first requestlog.Name) (bool, error) {
 	record, found, err := requestlog.Get[ownership](ctx, k.log, first.Child(k.owner))
 	if found {
-		err = k.check(record)
+		err = k.checkRequest(record)
 	}
 	return found, err
 }
 
-// accept reports whether the first record identifies the key's owner. If not, it stores the later record.
-func (k *key) accept(ctx context.Context, first requestlog.Name, record ownership) (owns bool, err error) {
+// resolveOwner reports whether the first record identifies the key's owner. If not, it stores the later record.
+func (k *key) resolveOwner(ctx context.Context, first requestlog.Name, record ownership) (owns bool, err error) {
 	owns = record.Owner == k.owner
 	if !owns {
 		if record, err = requestlog.Put(ctx, k.log, first.Child(k.owner), k.ownership()); err != nil {
 			return false, err
 		}
 	}
-	return owns, k.check(record)
+	return owns, k.checkRequest(record)
 }
 
-func (k *key) check(record ownership) error {
+func (k *key) checkRequest(record ownership) error {
 	if record.Request != k.request {
 		return errKeyReused()
 	}

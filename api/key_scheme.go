@@ -68,7 +68,7 @@ type dailyScheme struct {
 	scheme scheme
 }
 
-func (c *cachedScheme) on(d day) (scheme, bool) {
+func (c *cachedScheme) forDay(d day) (scheme, bool) {
 	if latest := c.latest.Load(); latest != nil && latest.day == d {
 		return latest.scheme, true
 	}
@@ -82,7 +82,7 @@ func (s *schemes) current(ctx context.Context, log *requestlog.Log, entityType s
 		known, _ = s.decisions.LoadOrStore(schemeKey{entityType, wanted}, &cachedScheme{deciding: once.NewLock()})
 	}
 	cached, _ := known.(*cachedScheme)
-	if decided, ok := cached.on(today()); ok {
+	if decided, ok := cached.forDay(today()); ok {
 		return decided, nil
 	}
 	if _, err := log.Admit(ctx); err != nil {
@@ -97,7 +97,7 @@ func (s *schemes) current(ctx context.Context, log *requestlog.Log, entityType s
 	}
 
 	d := today()
-	if decided, ok := cached.on(d); ok {
+	if decided, ok := cached.forDay(d); ok {
 		return decided, nil
 	}
 	decided, err := calendar{log, s.types.TypeName(entityType), d}.decide(ctx, wanted)

@@ -30,7 +30,7 @@ func newKeyNode(t *testing.T, store journal.Streams, wanted scheme) keyNode {
 	log, cache := requestlog.New(store, "bank", &admission.Gate{}), &schemes{types: sameNames{}}
 	return func(owner, text string) string {
 		k := &key{log: log, text: text, owner: owner, schemes: cache, wanted: wanted}
-		id, err := k.acquire(t.Context(), keyTarget, text, true)
+		id, err := k.acquireCommandID(t.Context(), keyTarget, text, true)
 		if err != nil {
 			t.Error(err)
 		}

@@ -33,9 +33,9 @@ func routeOf(r *http.Request) string {
 	return route
 }
 
-// retain returns the values of a request's context for a stream, which can outlive its handler. chi
+// retainValues returns the values of a request's context for a stream, which can outlive its handler. chi
 // reuses its routing context for another request as soon as the handler returns, so that is copied.
-func retain(ctx context.Context) context.Context {
+func retainValues(ctx context.Context) context.Context {
 	ctx = context.WithoutCancel(ctx)
 	pooled := chi.RouteContext(ctx)
 	if pooled == nil {

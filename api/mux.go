@@ -182,7 +182,7 @@ func (m Mux) Handle(pattern string, handler http.Handler) {
 	if f, ok := handler.(http.HandlerFunc); handler == nil || (ok && f == nil) {
 		misuse("%s: the handler must not be nil", pattern)
 	}
-	attached := m.attached()
+	attached := m.attachedCopy()
 	h := attached.guard(attached.supervise(handler))
 	if m.parent == nil && m.Caller == nil {
 		// The program may serve a copy of the Mux and set its Caller later. Hiding the type makes
@@ -231,7 +231,7 @@ func (m Mux) Handler(r *http.Request) (h http.Handler, pattern string) {
 // ServeHTTP implements http.Handler.
 func (m *Mux) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if m.current().Origins.Check(r) != nil {
-		m.WriteError(w, r, otherSite(r))
+		m.WriteError(w, r, crossOriginError(r))
 		return
 	}
 	server := m.serverFor(r)
@@ -242,8 +242,8 @@ func (m *Mux) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	server.ServeHTTP(w, r)
 }
 
-// otherSite returns the error for a request that Mux.Origins has rejected.
-func otherSite(r *http.Request) error {
+// crossOriginError returns the error for a request that Mux.Origins has rejected.
+func crossOriginError(r *http.Request) error {
 	detail := fmt.Sprintf("cross-origin request: Origin %.200q does not match Host %.200q; a reverse proxy must forward the Host header, including the port", r.Header.Get("Origin"), r.Host)
 	if site := r.Header.Get("Sec-Fetch-Site"); site != "" {
 		detail = fmt.Sprintf("cross-origin request: Sec-Fetch-Site is %.20q for Origin %.200q and Host %.200q", site, r.Header.Get("Origin"), r.Host)

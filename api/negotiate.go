@@ -9,9 +9,9 @@ import (
 	"github.com/holdfast-go/holdfast/httpapi"
 )
 
-// patience returns how long the client is willing to wait. As RFC 7240 requires, an invalid preference is
+// preferredTimeout returns how long the client is willing to wait. As RFC 7240 requires, an invalid preference is
 // ignored.
-func patience(r *http.Request, most time.Duration) time.Duration {
+func preferredTimeout(r *http.Request, most time.Duration) time.Duration {
 	for _, header := range r.Header.Values("Prefer") {
 		for one := range strings.SplitSeq(header, ",") {
 			one, _, _ = strings.Cut(one, ";")

@@ -101,20 +101,20 @@ func convertFormField(f jsontype.Field, name string, texts []string) (json.RawMe
 		if strings.TrimSpace(strings.Join(texts, "")) == "" {
 			return nil, nil
 		}
-		return value(f.Type, name, texts)
+		return textToJSON(f.Type, name, texts)
 	case "enum": // by name or by number
 		if strings.ContainsFunc(strings.Join(texts, ""), unicode.IsLetter) {
-			return value(f.Type, name, texts)
+			return textToJSON(f.Type, name, texts)
 		}
 		typ = reflect.TypeFor[int32]()
 	default:
-		return value(f.Type, name, texts)
+		return textToJSON(f.Type, name, texts)
 	}
 
 	if f.Type.Kind() == reflect.Slice {
 		typ = reflect.SliceOf(typ)
 	}
-	return value(typ, name, texts)
+	return textToJSON(typ, name, texts)
 }
 
 // mergeOpaque is like codec.MergeProtoJSON, but returns a problem that identifies the invalid field.

@@ -15,8 +15,8 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// matches reports whether a conditional header lists the tag. It returns absent if there is no header.
-func matches(r *http.Request, header, tag string, absent bool) bool {
+// matchesETag reports whether a conditional header lists the tag. It returns absent if there is no header.
+func matchesETag(r *http.Request, header, tag string, absent bool) bool {
 	list := strings.Join(r.Header.Values(header), ",")
 	for one := range strings.SplitSeq(list, ",") {
 		one = strings.TrimSpace(one)
@@ -46,17 +46,17 @@ func (m *Mux) checkPreconditions(r *http.Request, rt *route) error {
 	if isSafe(r) {
 		return nil
 	}
-	err := rt.unevaluated(r)
+	err := rt.checkUnevaluated(r)
 	// Programs without a Caller may predate this check and evaluate the headers themselves.
-	if err != nil && !m.knowsCallers() && m.programSaw(r) {
+	if err != nil && !m.knowsCallers() && m.passedThroughProgram(r) {
 		m.warnUnevaluated(r.Context(), rt)
 		return nil
 	}
 	return err
 }
 
-// unevaluated returns an error if a write has a condition that may be false, and that the route cannot evaluate.
-func (rt *route) unevaluated(r *http.Request) error {
+// checkUnevaluated returns an error if a write has a condition that may be false, and that the route cannot evaluate.
+func (rt *route) checkUnevaluated(r *http.Request) error {
 	if tag, err := ifMatch(r); (tag != "" || err != nil) && !rt.takesIfMatch() {
 		return preconditionFailed("If-Match", "this route does not support If-Match")
 	}
@@ -64,7 +64,7 @@ func (rt *route) unevaluated(r *http.Request) error {
 	if rt.workflow || r.Header.Get("If-None-Match") == "" {
 		return nil
 	}
-	if matches(r, "If-None-Match", "*", false) || rt.hasTags() {
+	if matchesETag(r, "If-None-Match", "*", false) || rt.hasTags() {
 		return preconditionFailed("If-None-Match", "this route does not support If-None-Match")
 	}
 	return nil
@@ -100,9 +100,9 @@ func checkExists[I, O any](ctx context.Context, m *Mux, r *http.Request, t *work
 	return nil
 }
 
-// programSaw reports whether a conditional request has passed through code of the program that could
+// passedThroughProgram reports whether a conditional request has passed through code of the program that could
 // have rejected it.
-func (m *Mux) programSaw(r *http.Request) bool {
+func (m *Mux) passedThroughProgram(r *http.Request) bool {
 	if len(m.wrap) > 0 || m.ID != nil {
 		return true
 	}

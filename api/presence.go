@@ -27,11 +27,11 @@ type presence struct {
 	begin func()
 	wake  wait.Signal
 
-	mu    sync.Mutex
-	names map[string]int // on this node, with the number of their streams
-	n     uint64
-	frame []byte
-	more  chan struct{}
+	mu      sync.Mutex
+	names   map[string]int // on this node, with the number of their streams
+	version uint64
+	frame   []byte
+	more    chan struct{}
 }
 
 // here is a node's announcement of its followers. Ask requests the other nodes' announcements.
@@ -57,16 +57,16 @@ func newPresence(ctx context.Context, n *holdfast.Node, key string) *presence {
 	return c
 }
 
-func (c *presence) enter(name string) (leave func()) {
+func (c *presence) addFollower(name string) (leave func()) {
 	if name == "" {
 		return func() {}
 	}
 	c.begin()
-	c.count(name, 1)
-	return func() { c.count(name, -1) }
+	c.adjustCount(name, 1)
+	return func() { c.adjustCount(name, -1) }
 }
 
-func (c *presence) count(name string, by int) {
+func (c *presence) adjustCount(name string, by int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.names[name] += by
@@ -76,18 +76,18 @@ func (c *presence) count(name string, by int) {
 	c.wake.Notify()
 }
 
-// now returns the latest event if it is newer than seen, and a channel that is closed when it changes.
-func (c *presence) now(seen *uint64) ([]byte, <-chan struct{}) {
+// latestFrame returns the latest event if it is newer than seen, and a channel that is closed when it changes.
+func (c *presence) latestFrame(seen *uint64) ([]byte, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.n == *seen {
+	if c.version == *seen {
 		return nil, c.more
 	}
-	*seen = c.n
+	*seen = c.version
 	return c.frame, c.more
 }
 
-func (c *presence) tell(p people) {
+func (c *presence) broadcast(p people) {
 	data, err := json.Marshal(p)
 	f := frame("here", "", data)
 	c.mu.Lock()
@@ -95,7 +95,7 @@ func (c *presence) tell(p people) {
 	if err != nil || string(f) == string(c.frame) {
 		return
 	}
-	c.n, c.frame = c.n+1, f
+	c.version, c.frame = c.version+1, f
 	close(c.more)
 	c.more = make(chan struct{})
 }
@@ -109,8 +109,8 @@ type announcement struct {
 	at time.Time
 }
 
-// with returns all followers, on this node and on the others that are still there.
-func (o others) with(me here, view *member.View) people {
+// mergeWith returns all followers, on this node and on the others that are still there.
+func (o others) mergeWith(me here, view *member.View) people {
 	names, total := slices.Clone(me.Names), me.Count
 	for id, s := range o {
 		if _, in := view.Find(id); !in || time.Since(s.at) > 5*sayAgain/2 || s.Count == 0 {
@@ -142,7 +142,7 @@ func (c *presence) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic
 	_ = n.PubSub().Settle(settle)
 	cancel()
 
-	say := func(ask bool) here {
+	announce := func(ask bool) here {
 		c.mu.Lock()
 		me := here{Node: n.Self().ID, Count: len(c.names), Ask: ask, Names: firstNames(c.names)}
 		c.mu.Unlock()
@@ -152,12 +152,12 @@ func (c *presence) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic
 	// An empty announcement withdraws this node's followers.
 	defer func() { _ = topic.Publish(context.WithoutCancel(ctx), n.PubSub(), here{Node: n.Self().ID}) }()
 
-	me, rest := say(true), others{}
+	me, rest := announce(true), others{}
 	again := time.NewTicker(sayAgain)
 	defer again.Stop()
 	for {
-		now := rest.with(me, n.View())
-		c.tell(now)
+		now := rest.mergeWith(me, n.View())
+		c.broadcast(now)
 		// Large crowds are reported less often: 5,000 followers every 5 s.
 		if !wait.Sleep(ctx, 100*time.Millisecond+time.Duration(now.Count)*time.Millisecond) {
 			return
@@ -169,9 +169,9 @@ func (c *presence) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic
 			case <-ctx.Done():
 				return
 			case <-c.wake:
-				me = say(false)
+				me = announce(false)
 			case <-again.C:
-				me = say(false)
+				me = announce(false)
 			case h, ok := <-sub.C():
 				if !ok {
 					return
@@ -181,7 +181,7 @@ func (c *presence) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic
 				}
 				rest[h.Node] = (announcement{h, time.Now()})
 				if h.Ask {
-					me = say(false)
+					me = announce(false)
 				}
 			}
 		}

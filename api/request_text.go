@@ -15,7 +15,7 @@ import (
 
 func isText(t reflect.Type) bool { return jsontype.Implements[encoding.TextUnmarshaler](t) }
 
-// fitsInText reports whether value can produce a t.
+// fitsInText reports whether textToJSON can produce a t.
 func fitsInText(t reflect.Type) bool {
 	t = jsontype.Deref(t)
 	if t.Kind() == reflect.Slice && !isText(t) {
@@ -24,9 +24,9 @@ func fitsInText(t reflect.Type) bool {
 	return isText(t) || t.Kind() == reflect.String || (t.Kind() >= reflect.Bool && t.Kind() <= reflect.Float64)
 }
 
-// value converts the values of a path, query or form field to the JSON for type t. It returns nil for a
+// textToJSON converts the values of a path, query or form field to the JSON for type t. It returns nil for a
 // number or a date that was left empty.
-func value(t reflect.Type, name string, texts []string) (json.RawMessage, error) {
+func textToJSON(t reflect.Type, name string, texts []string) (json.RawMessage, error) {
 	wrong := func(want string) (json.RawMessage, error) {
 		given := fmt.Sprintf("%.100q", texts[0])
 		if len(texts) > 1 {
@@ -43,7 +43,7 @@ func value(t reflect.Type, name string, texts []string) (json.RawMessage, error)
 		}
 		list := []json.RawMessage{}
 		for _, text := range texts {
-			v, err := value(t.Elem(), name, []string{text})
+			v, err := textToJSON(t.Elem(), name, []string{text})
 			if err != nil {
 				return nil, err
 			}
@@ -109,12 +109,12 @@ func value(t reflect.Type, name string, texts []string) (json.RawMessage, error)
 
 	out, jsonErr := json.Marshal(v)
 	if err != nil || jsonErr != nil { // JSON has no NaN
-		return wrong(wantOf(t))
+		return wrong(describeExpected(t))
 	}
 	return out, nil
 }
 
-func wantOf(t reflect.Type) string {
+func describeExpected(t reflect.Type) string {
 	switch t.Kind() {
 	case reflect.Bool:
 		return "true or false"

@@ -68,18 +68,18 @@ type socketConn struct {
 
 // newSocketConn registers a connection with the node. Unless accept succeeds, the caller must call release.
 func newSocketConn(m *Mux, r *http.Request, perSecond int) (c *socketConn, err error) {
-	ctx, cancel := context.WithCancel(retain(r.Context()))
+	ctx, cancel := context.WithCancel(retainValues(r.Context()))
 	c = &socketConn{m: m, request: r.WithContext(ctx), cancel: cancel, turn: make(chan struct{}, 1), allowance: allowance{perSecond: float64(perSecond)}}
 	c.cut, c.forceClose = context.WithCancel(context.Background())
 	c.expires, _ = r.Context().Deadline()
 	c.route, c.writing, c.ponged = routeOf(r), make(chan struct{}, 1), wait.NewSignal()
 	c.turn <- struct{}{}
-	c.registered, err = m.connections().Add(connections.Request{Route: c.route, Reserve: connections.MessageReserve, Leave: c.leave, Cut: c.forceClose})
+	c.registered, err = m.connections().Add(connections.Request{Route: c.route, Reserve: connections.MessageReserve, Leave: c.requestReconnect, Cut: c.forceClose})
 	return c, err
 }
 
-// leave asks the client to reconnect after its current message. It does not block.
-func (c *socketConn) leave() {
+// requestReconnect asks the client to reconnect after its current message. It does not block.
+func (c *socketConn) requestReconnect() {
 	reason := "rebalance: other nodes have more room"
 	if c.m.connections().Draining() {
 		reason = "restart: the node is shutting down"
@@ -130,7 +130,7 @@ func (c *socketConn) read(limit int64, handle func(data []byte) connections.Outc
 	for c.ctx().Err() == nil {
 		kind, message, err := c.ws.Reader(context.Background()) // closing the connection interrupts it
 		if err != nil {
-			c.readFailed(err)
+			c.onReadError(err)
 			return
 		}
 		if !c.awaitMemory() {
@@ -162,19 +162,19 @@ func (c *socketConn) awaitMemory() bool {
 func (c *socketConn) readMessage(kind websocket.MessageType, message io.Reader, limit int64, handle func(data []byte) connections.Outcome) {
 	switch data, err := io.ReadAll(io.LimitReader(message, min(limit, math.MaxInt64-1)+1)); {
 	case err != nil:
-		c.readFailed(err)
+		c.onReadError(err)
 	case int64(len(data)) > limit:
 		c.m.connections().Stats.Message(c.route, connections.Malformed, 0)
 		c.close(websocket.StatusMessageTooBig, fmt.Sprintf("too-large: a message must have at most %d bytes", limit))
 	case kind == websocket.MessageText && !utf8.Valid(data):
 		c.m.connections().Stats.Message(c.route, connections.Malformed, 0)
 		c.close(websocket.StatusInvalidFramePayloadData, "malformed: a text message must be valid UTF-8")
-	case c.admit():
+	case c.admitFrame():
 		c.link.inbox.readAhead()
 		c.inTurn(func() {
 			began, outcome := time.Now(), connections.Failed
 			c.handling.Store(true)
-			c.recovering(func() { outcome = handle(data) })
+			c.runWithRecovery(func() { outcome = handle(data) })
 			c.handling.Store(false)
 			took := time.Since(began)
 			c.m.connections().Stats.Message(c.route, outcome, took)
@@ -197,15 +197,15 @@ func (c *socketConn) inTurn(f func()) {
 	}
 }
 
-// recovering calls f, and closes the socket if it panics.
-func (c *socketConn) recovering(f func()) {
-	if _, err := guarded(func() (any, error) { f(); return struct{}{}, nil }); err != nil {
+// runWithRecovery calls f, and closes the socket if it panics.
+func (c *socketConn) runWithRecovery(f func()) {
+	if _, err := callWithRecovery(func() (any, error) { f(); return struct{}{}, nil }); err != nil {
 		c.fail(failedError{error: err, ran: true})
 	}
 }
 
-// admit counts an incoming frame, and closes the socket if there are too many.
-func (c *socketConn) admit() bool {
+// admitFrame counts an incoming frame, and closes the socket if there are too many.
+func (c *socketConn) admitFrame() bool {
 	c.mu.Lock()
 	ok := c.allowance.take(time.Now())
 	c.mu.Unlock()
@@ -239,12 +239,12 @@ func (c *socketConn) scheduleBeat() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx().Err() == nil {
-		c.heartbeat = time.AfterFunc(next, c.beat)
+		c.heartbeat = time.AfterFunc(next, c.onHeartbeat)
 	}
 }
 
-// beat checks that the client is still authenticated and reading.
-func (c *socketConn) beat() {
+// onHeartbeat checks that the client is still authenticated and reading.
+func (c *socketConn) onHeartbeat() {
 	if !c.expires.IsZero() && !time.Now().Before(c.expires) {
 		c.closeWhenIdle(websocket.StatusGoingAway, "expired: the connection has reached its deadline")
 		return
@@ -296,7 +296,7 @@ func (c *socketConn) fail(err error) {
 		code = websocket.StatusTryAgainLater
 	case outcome == connections.Failed:
 		code = websocket.StatusInternalError
-		c.track(err)
+		c.recordOutcome(err)
 		c.m.Logger.ErrorContext(c.ctx(), "socket failed", slog.String("route", c.request.Pattern), slog.String("error", err.Error()))
 	}
 	c.close(code, closeReason(p))
@@ -352,9 +352,9 @@ func (c *socketConn) abort() {
 	}
 }
 
-// readFailed releases a connection that has failed, or that the client has closed. The client's own code is not
+// onReadError releases a connection that has failed, or that the client has closed. The client's own code is not
 // counted, because clients could then create any number of time series.
-func (c *socketConn) readFailed(err error) {
+func (c *socketConn) onReadError(err error) {
 	if websocket.CloseStatus(err) == -1 {
 		c.abort()
 	} else if c.beginClose(websocket.StatusNormalClosure) {

@@ -7,8 +7,8 @@ import (
 	"github.com/holdfast-go/holdfast/internal/call/services"
 )
 
-// track records a handled message, or the server error that closes the socket, for the node's list of problems.
-func (c *socketConn) track(err error) {
+// recordOutcome records a handled message, or the server error that closes the socket, for the node's list of problems.
+func (c *socketConn) recordOutcome(err error) {
 	tracker, op, path := services.Of(c.m.node).Failures, failures.Operation{Route: c.route}, c.request.URL.Path
 	if err == nil {
 		tracker.Succeeded(op, path)

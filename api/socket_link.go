@@ -55,9 +55,9 @@ func (l *link) Write(p []byte) (written int, err error) {
 	return written, nil
 }
 
-// delivered estimates how many bytes have reached the peer. The kernel may hold megabytes, and unblocks a write only
+// deliveredBytes estimates how many bytes have reached the peer. The kernel may hold megabytes, and unblocks a write only
 // after it has sent a large part of them.
-func (l *link) delivered() int64 { return l.written.Load() - unsentBytes(l.Conn) }
+func (l *link) deliveredBytes() int64 { return l.written.Load() - unsentBytes(l.Conn) }
 
 // stallWatch supervises one write.
 type stallWatch struct {
@@ -65,7 +65,7 @@ type stallWatch struct {
 
 	mu    sync.Mutex
 	timer *time.Timer // nil once the write has returned
-	// delivered is the highest result of link.delivered, first seen at progressed. Reading it takes a system
+	// delivered is the highest result of link.deliveredBytes, first seen at progressed. Reading it takes a system
 	// call, so the first check sets it.
 	delivered  int64
 	checked    bool
@@ -73,18 +73,18 @@ type stallWatch struct {
 }
 
 func (w *stallWatch) check() {
-	if w.stalled() {
+	if w.isStalled() {
 		_ = w.link.Close() // the write reports it
 	}
 }
 
-func (w *stallWatch) stalled() bool {
+func (w *stallWatch) isStalled() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.timer == nil {
 		return false
 	}
-	switch delivered := w.link.delivered(); {
+	switch delivered := w.link.deliveredBytes(); {
 	case !w.checked:
 		w.delivered, w.checked = delivered, true
 	case delivered > w.delivered:

@@ -42,7 +42,7 @@ func (c *socketConn) writeControl(frames []byte) int64 {
 
 // onPing queues a pong. It returns false, so that package websocket does not send one too.
 func (c *socketConn) onPing(_ context.Context, payload []byte) bool {
-	if !c.admit() {
+	if !c.admitFrame() {
 		return false
 	}
 	c.mu.Lock()
@@ -72,7 +72,7 @@ func (c *socketConn) sendPongs() {
 }
 
 func (c *socketConn) onPong(context.Context, []byte) {
-	c.admit()
+	c.admitFrame()
 	c.ponged.Notify()
 }
 
@@ -104,7 +104,7 @@ func (c *socketConn) ping() {
 			return
 		}
 		before := delivered
-		delivered = c.link.delivered()
+		delivered = c.link.deliveredBytes()
 		if before < end && delivered > before {
 			silent = 0
 		} else if !c.handling.Load() {

@@ -31,7 +31,7 @@ const (
 // lets any page open a stream.
 func (m *Mux) checkStream(w http.ResponseWriter, r *http.Request) error {
 	if !m.allowsOrigin(r) {
-		return otherSite(r)
+		return crossOriginError(r)
 	}
 	for {
 		switch outer := w.(type) {
@@ -107,17 +107,17 @@ func send(out sink, data []byte) bool {
 type client struct {
 	*feed
 
-	m    *Mux
-	name string // shown to other followers; may be empty
-	at   string // position
-	more <-chan struct{}
+	m        *Mux
+	name     string // shown to other followers; may be empty
+	position string // position
+	more     <-chan struct{}
 	// end is the time at which the client must reconnect, and leave is closed when the node asks it to do so earlier.
 	end   time.Time
 	leave chan struct{}
 	// recheck authenticates the client again. It is nil without Mux.Caller.
 	recheck func() error
-	// left releases the client's resources.
-	left func()
+	// release releases the client's resources.
+	release func()
 }
 
 // stream sends a feed as server-sent events until the client leaves, stops reading, loses its rights or
@@ -142,14 +142,14 @@ func (m *Mux) stream(w http.ResponseWriter, r *http.Request, f *feed, name strin
 	}
 
 	// Get the first data before the header is sent, so that a failure can still become an error response.
-	c.left = func() { cancel(); registered.Done(); left() }
+	c.release = func() { cancel(); registered.Done(); left() }
 	data, err := c.start(r)
 	if err != nil {
 		return err
 	}
 
 	// Spread the reconnections after a crash of this node: 20,000 clients return within 5 s.
-	data = append(retry(time.Second+time.Duration(m.node.Sockets().Len())*time.Second/5000), data...)
+	data = append(retryField(time.Second+time.Duration(m.node.Sockets().Len())*time.Second/5000), data...)
 	out := http.NewResponseController(w)
 	h := w.Header()
 	h.Set("Content-Type", eventTypes)
@@ -162,7 +162,7 @@ func (m *Mux) stream(w http.ResponseWriter, r *http.Request, f *feed, name strin
 		w.WriteHeader(http.StatusOK)
 		// A middleware may hold back the header until it has seen part of the body, even after Flush.
 		if !send(requestSink{w, out}, data) {
-			c.left()
+			c.release()
 			return nil
 		}
 		data = nil
@@ -194,11 +194,11 @@ func (c *client) start(r *http.Request) ([]byte, error) {
 	started := false
 	defer func() {
 		if !started {
-			c.left()
+			c.release()
 		}
 	}()
 	u, err := c.open(r.Context(), positionOf(r))
-	c.at, c.more = u.next, u.more
+	c.position, c.more = u.next, u.more
 	started = err == nil
 	return u.data, err
 }
@@ -220,13 +220,13 @@ func (m *Mux) rechecker(r *http.Request) func() error {
 		return nil
 	}
 	want := CallerOf(r.Context())
-	r = r.Clone(scope.With(retain(r.Context()), scope.Program())) // as in the first call of Mux.Caller
-	return func() error {                                         //nolint:contextcheck // it outlives the request
+	r = r.Clone(scope.With(retainValues(r.Context()), scope.Program())) // as in the first call of Mux.Caller
+	return func() error {                                               //nolint:contextcheck // it outlives the request
 		ctx, cancel := context.WithTimeout(r.Context(), m.Timeout)
 		defer cancel()
-		c, err := guarded(func() (Caller, error) { return m.identify(r.WithContext(ctx)) })
+		c, err := callWithRecovery(func() (Caller, error) { return m.identifyCaller(r.WithContext(ctx)) })
 		if err == nil && c != want {
-			return unauthenticated("the credentials now identify another caller")
+			return unauthenticatedError("the credentials now identify another caller")
 		}
 		if isTransient(err) {
 			return nil
@@ -244,9 +244,9 @@ func isTransient(err error) bool {
 	return status == http.StatusTooManyRequests || (status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout)
 }
 
-// guarded converts a panic to an error. Feeds run user code outside the server's handlers, where a panic
+// callWithRecovery converts a panic to an error. Feeds run user code outside the server's handlers, where a panic
 // would terminate the process.
-func guarded[T any](f func() (T, error)) (v T, err error) {
+func callWithRecovery[T any](f func() (T, error)) (v T, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("api: panic: %v", p)
@@ -257,8 +257,8 @@ func guarded[T any](f func() (T, error)) (v T, err error) {
 
 // run sends data, and then everything that follows it.
 func (c *client) run(ctx context.Context, out sink, data []byte) {
-	defer c.left()
-	defer c.enter(c.name)()
+	defer c.release()
+	defer c.addFollower(c.name)()
 	timer := time.NewTimer(min(rand.N(beatEvery), time.Until(c.end)))
 	defer timer.Stop()
 
@@ -268,7 +268,7 @@ func (c *client) run(ctx context.Context, out sink, data []byte) {
 		if len(data) > 0 && !send(out, data) {
 			return
 		}
-		people, others := c.now(&here)
+		people, others := c.latestFrame(&here)
 		data = people
 		if data != nil {
 			continue
@@ -277,12 +277,12 @@ func (c *client) run(ctx context.Context, out sink, data []byte) {
 		select {
 		case <-c.more:
 			var u update
-			u, err = c.after(ctx, c.at)
-			data, c.at, c.more = u.data, u.next, u.more
+			u, err = c.after(ctx, c.position)
+			data, c.position, c.more = u.data, u.next, u.more
 		case <-others:
 		case <-timer.C:
 			if !time.Now().Before(c.end) {
-				send(out, retry(minRetry))
+				send(out, retryField(minRetry))
 				return
 			}
 			if c.recheck != nil {
@@ -291,7 +291,7 @@ func (c *client) run(ctx context.Context, out sink, data []byte) {
 			data = []byte(":\n\n")
 			timer.Reset(min(beatEvery, time.Until(c.end)))
 		case <-c.leave:
-			send(out, retry(2*time.Second))
+			send(out, retryField(2*time.Second))
 			return
 		case <-ctx.Done(): // the client has disconnected
 			return
@@ -311,8 +311,8 @@ func (m *Mux) problemFrame(id string, err error) []byte {
 	return frame("problem", id, p.Body)
 }
 
-// retry returns the field that sets a random delay, up to a limit, before the client reconnects.
-func retry(limit time.Duration) []byte {
+// retryField returns the field that sets a random delay, up to a limit, before the client reconnects.
+func retryField(limit time.Duration) []byte {
 	return fmt.Appendf(nil, "retry: %d\n\n", (minRetry + rand.N(limit)).Milliseconds())
 }
 

@@ -58,11 +58,11 @@ func (h History) Check() []Violation {
 		return accounts[name]
 	}
 	for _, d := range h.Deposits {
-		of(d.Account).deposit(d)
+		of(d.Account).addDeposit(d)
 	}
 
 	for _, r := range h.Reads {
-		of(r.Account).read(r.Statement, r.Start, r.End)
+		of(r.Account).addRead(r.Statement, r.Start, r.End)
 	}
 	for name := range h.Final {
 		of(name)
@@ -72,7 +72,7 @@ func (h History) Check() []Violation {
 	for _, name := range slices.Sorted(maps.Keys(accounts)) {
 		a := accounts[name]
 		if final, ok := h.Final[name]; ok {
-			a.end(final)
+			a.checkFinal(final)
 		} else {
 			a.report(Decidable, "its final balance is unknown")
 		}
@@ -100,7 +100,7 @@ func (s *Statement) add(d Deposit) {
 	s.Sequence++
 }
 
-func (a *account) deposit(d Deposit) {
+func (a *account) addDeposit(d Deposit) {
 	if a.keys[d.Key] || d.Amount <= 0 {
 		a.report(Decidable, "deposit %s of %d: the key must be unique, the amount positive", d.Key, d.Amount)
 	}
@@ -123,13 +123,13 @@ func (a *account) deposit(d Deposit) {
 	}
 }
 
-func (a *account) read(s Statement, start, end time.Duration) {
+func (a *account) addRead(s Statement, start, end time.Duration) {
 	a.operations = append(a.operations, explain.Operation{Call: start, Return: end, Seq: s.Sequence, Balance: s.Balance})
 }
 
-// end checks the account as a whole: its final balance, and whether there is an order of
+// checkFinal checks the account as a whole: its final balance, and whether there is an order of
 // all operations that explains every answer.
-func (a *account) end(final Statement) {
+func (a *account) checkFinal(final Statement) {
 	if final.Balance < a.acked.Balance || final.Sequence < a.acked.Sequence {
 		a.report(NothingLost, "it ends with %d after %d deposits, but %d in %d deposits were acknowledged", final.Balance, final.Sequence, a.acked.Balance, a.acked.Sequence)
 	}
@@ -137,7 +137,7 @@ func (a *account) end(final Statement) {
 		a.report(OnceOnly, "it ends with %d after %d deposits, but only %d in %d deposits were sent", final.Balance, final.Sequence, a.sent.Balance, a.sent.Sequence)
 	}
 
-	a.read(final, explain.Never-1, explain.Never-1)
+	a.addRead(final, explain.Never-1, explain.Never-1)
 	switch explain.Search(a.operations, math.MaxInt64, searchFor) {
 	case porcupine.Ok:
 		return

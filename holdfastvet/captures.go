@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// captured returns the variable that id names, if it is declared outside of lit.
-func (c *checker) captured(id *ast.Ident, lit *ast.FuncLit) *types.Var {
+// capturedVar returns the variable that id names, if it is declared outside of lit.
+func (c *checker) capturedVar(id *ast.Ident, lit *ast.FuncLit) *types.Var {
 	if v, ok := c.info.Uses[id].(*types.Var); ok && !v.IsField() && !contains(lit, v.Pos()) {
 		return v
 	}
@@ -20,11 +20,11 @@ func (c *checker) checkCaptures(lit *ast.FuncLit, contextMessage, runMessage str
 	for n := range ast.Preorder(lit.Body) {
 		switch n := n.(type) {
 		case *ast.Ident:
-			if v := c.captured(n, lit); v != nil && isContext(v.Type()) && v.Parent() != v.Pkg().Scope() {
+			if v := c.capturedVar(n, lit); v != nil && isContext(v.Type()) && v.Parent() != v.Pkg().Scope() {
 				c.reportf(n.Pos(), contextMessage, v.Name())
 			}
 		case *ast.CallExpr:
-			if run, ok := c.usesRun(n).(*ast.Ident); ok && c.captured(run, lit) != nil && (!onlyLibrary || libraryName(c.callee(n)) != "") {
+			if run, ok := c.usesRun(n).(*ast.Ident); ok && c.capturedVar(run, lit) != nil && (!onlyLibrary || libraryName(c.callee(n)) != "") {
 				c.reportf(run.Pos(), runMessage, run.Name)
 			}
 		}
@@ -71,7 +71,7 @@ func (c *checker) checkParentKey(source ast.Node, path []ast.Node) {
 				continue
 			}
 			// The Run of a closure that a constructor has returned may be the branch's own.
-			if v := c.captured(run, lit); v != nil && !inside(v.Pos()) && v.Parent().Contains(path[0].Pos()) {
+			if v := c.capturedVar(run, lit); v != nil && !inside(v.Pos()) && v.Parent().Contains(path[0].Pos()) {
 				c.reportf(run.Pos(), "the branch uses the Key of its parent's Run %s, which other branches also get; use sharding.Key with the Step's context", run.Name)
 			}
 		}
@@ -96,16 +96,16 @@ func (c *checker) checkBranch(call *ast.CallExpr, f ast.Expr, stack []ast.Node) 
 			targets = []ast.Expr{n.X}
 		}
 		for _, target := range targets {
-			if v := c.captured(c.modified(target), lit); v != nil && c.isShared(v, call, stack) {
+			if v := c.capturedVar(c.assignedIdent(target), lit); v != nil && c.isShared(v, call, stack) {
 				c.reportf(target.Pos(), "branches share the variable %s, so a replay may differ; return the value from the branch, and get it with Future.Get", v.Name())
 			}
 		}
 	}
 }
 
-// modified returns the variable that an assignment to e changes as a whole. It returns nil for a field
+// assignedIdent returns the variable that an assignment to e changes as a whole. It returns nil for a field
 // or an element of a slice, because each branch may have its own.
-func (c *checker) modified(e ast.Expr) *ast.Ident {
+func (c *checker) assignedIdent(e ast.Expr) *ast.Ident {
 	e = ast.Unparen(e)
 	if index, ok := e.(*ast.IndexExpr); ok {
 		if _, ok := c.info.TypeOf(index.X).Underlying().(*types.Map); ok {
@@ -160,7 +160,7 @@ func (c *checker) checkCalls(source ast.Node, visited map[ast.Node]bool) {
 		return
 	}
 	visited[source] = true
-	_, body := parts(source)
+	_, body := signatureAndBody(source)
 	ast.Inspect(body, func(n ast.Node) bool {
 		if _, ok := n.(*ast.GoStmt); ok { // it is meant to outlive the invocation
 			return false

@@ -75,7 +75,7 @@ func (c *checker) checkReplayed(e ast.Expr, at place) {
 	if f := c.resolve(e); f.source != nil {
 		c.walk(f.source, at == inWorkflow, report)
 	} else if f.named != nil {
-		(&walker{program: c.program, found: report}).external(e.Pos(), f.named, true)
+		(&walker{program: c.program, found: report}).reportExternal(e.Pos(), f.named, true)
 	}
 }
 
@@ -97,11 +97,11 @@ type visit struct {
 // them internally can still be deterministic.
 func (p *program) walk(source ast.Node, inWorkflow bool, found func(pos token.Pos, e effect)) {
 	w := &walker{program: p, found: found, visited: map[visit]bool{}}
-	w.function(visit{source, inWorkflow, true})
+	w.visitFunction(visit{source, inWorkflow, true})
 }
 
-func (w *walker) function(v visit) {
-	signature, body := parts(v.source)
+func (w *walker) visitFunction(v visit) {
+	signature, body := signatureAndBody(v.source)
 	v.concurrent = v.concurrent || slices.ContainsFunc(signature.Params.List, func(f *ast.Field) bool { return isRun(w.info.TypeOf(f.Type)) })
 	if _, declared := v.source.(*ast.FuncDecl); declared && w.dependency && !w.returnsValue(signature) {
 		v.result = false
@@ -114,9 +114,9 @@ func (w *walker) function(v visit) {
 	ast.Inspect(body, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.FuncLit:
-			return false // call visits a literal if it is executed
+			return false // visitCall visits a literal if it is executed
 		case *ast.CallExpr:
-			w.call(n, v)
+			w.visitCall(n, v)
 		case *ast.GoStmt:
 			w.report(n.Pos(), effect{Kind: goroutine}, v)
 		case *ast.SendStmt:
@@ -126,7 +126,7 @@ func (w *walker) function(v visit) {
 				w.report(n.Pos(), effect{Kind: channel}, v)
 			}
 		case *ast.RangeStmt:
-			w.rangeOver(n, v)
+			w.visitRange(n, v)
 		case *ast.Ident:
 			if w.isRandomReader(n) {
 				w.report(n.Pos(), effect{Kind: random, Call: "rand.Reader"}, v)
@@ -155,7 +155,7 @@ func (w *walker) report(pos token.Pos, e effect, v visit) {
 	}
 }
 
-func (w *walker) call(call *ast.CallExpr, v visit) {
+func (w *walker) visitCall(call *ast.CallExpr, v visit) {
 	if w.ignores(call.Pos()) {
 		return
 	}
@@ -177,16 +177,16 @@ func (w *walker) call(call *ast.CallExpr, v visit) {
 			}
 		}
 	default:
-		w.external(call.Pos(), f.named, v.result)
+		w.reportExternal(call.Pos(), f.named, v.result)
 	}
 }
 
 func (w *walker) enter(f function, from visit) {
-	w.function(visit{f.source, from.concurrent && f.named == nil, from.result})
+	w.visitFunction(visit{f.source, from.concurrent && f.named == nil, from.result})
 }
 
-// external reports the effects of a function in another package.
-func (w *walker) external(pos token.Pos, f *types.Func, result bool) {
+// reportExternal reports the effects of a function in another package.
+func (w *walker) reportExternal(pos token.Pos, f *types.Func, result bool) {
 	for _, e := range w.imported(f) {
 		e.Via = displayName(f)
 		w.report(pos, e, visit{concurrent: true, result: result})
@@ -205,7 +205,7 @@ func (w *walker) isRandomReader(id *ast.Ident) bool {
 	}))
 }
 
-func (w *walker) rangeOver(r *ast.RangeStmt, v visit) {
+func (w *walker) visitRange(r *ast.RangeStmt, v visit) {
 	if _, ok := w.info.TypeOf(r.X).Underlying().(*types.Chan); ok {
 		w.report(r.Pos(), effect{Kind: channel}, v)
 	} else if (w.hasMapOrder(r.X) || w.isUnsortedList(r.X)) && w.ordersSteps(r) {

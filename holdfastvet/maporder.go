@@ -69,7 +69,7 @@ func (p *program) isUnsortedList(e ast.Expr) bool {
 			return false
 		case p.hasMapOrder(value):
 			filled = true
-		case !literal && p.builtin(value) != "make" && !p.appendsTo(value, v):
+		case !literal && p.builtinName(value) != "make" && !p.appendsTo(value, v):
 			return false
 		}
 	}
@@ -77,7 +77,7 @@ func (p *program) isUnsortedList(e ast.Expr) bool {
 	// Any other use, such as passing v to a function, might sort it.
 	unexplained := 0 // the uses of v other than assigning, appending, len and range
 	explain := func(e ast.Expr) {
-		if p.names(e, v) {
+		if p.isUseOf(e, v) {
 			unexplained--
 		}
 	}
@@ -85,7 +85,7 @@ func (p *program) isUnsortedList(e ast.Expr) bool {
 	for n := range ast.Preorder(p.files[file]) {
 		switch n := n.(type) {
 		case *ast.Ident:
-			if p.names(n, v) {
+			if p.isUseOf(n, v) {
 				unexplained++
 			}
 		case *ast.AssignStmt:
@@ -93,7 +93,7 @@ func (p *program) isUnsortedList(e ast.Expr) bool {
 				explain(target)
 			}
 		case *ast.CallExpr:
-			if name := p.builtin(n); name == "append" || name == "len" {
+			if name := p.builtinName(n); name == "append" || name == "len" {
 				explain(n.Args[0])
 			}
 		case *ast.RangeStmt:
@@ -106,8 +106,8 @@ func (p *program) isUnsortedList(e ast.Expr) bool {
 	return filled && unexplained == 0
 }
 
-// names reports whether e is a use of v.
-func (p *program) names(e ast.Expr, v *types.Var) bool {
+// isUseOf reports whether e is a use of v.
+func (p *program) isUseOf(e ast.Expr, v *types.Var) bool {
 	id, ok := e.(*ast.Ident)
 	return ok && p.info.Uses[id] == v
 }
@@ -115,11 +115,11 @@ func (p *program) names(e ast.Expr, v *types.Var) bool {
 // appendsTo reports whether e is append(v, …).
 func (p *program) appendsTo(e ast.Expr, v *types.Var) bool {
 	call, ok := e.(*ast.CallExpr)
-	return ok && p.builtin(call) == "append" && p.names(call.Args[0], v)
+	return ok && p.builtinName(call) == "append" && p.isUseOf(call.Args[0], v)
 }
 
-// builtin returns the name of the built-in function that e calls, or "".
-func (p *program) builtin(e ast.Expr) string {
+// builtinName returns the name of the built-in function that e calls, or "".
+func (p *program) builtinName(e ast.Expr) string {
 	if call, ok := e.(*ast.CallExpr); ok {
 		if f, ok := typeutil.Callee(p.info, call).(*types.Builtin); ok {
 			return f.Name()

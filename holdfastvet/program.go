@@ -177,8 +177,8 @@ func (p *program) resolve(e ast.Expr) function {
 	return function{named: f.Origin()}
 }
 
-// parts returns the signature and the body of an *ast.FuncDecl or *ast.FuncLit.
-func parts(source ast.Node) (*ast.FuncType, *ast.BlockStmt) {
+// signatureAndBody returns the signature and the body of an *ast.FuncDecl or *ast.FuncLit.
+func signatureAndBody(source ast.Node) (*ast.FuncType, *ast.BlockStmt) {
 	if decl, ok := source.(*ast.FuncDecl); ok {
 		return decl.Type, decl.Body
 	}

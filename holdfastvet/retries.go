@@ -33,15 +33,15 @@ type retryScope struct {
 // checkRetries checks a function that may run again, and its helpers in this package.
 func (c *checker) checkRetries(f ast.Expr, replays bool) {
 	r := &retryChecker{c, replays, map[types.Object]bool{}, map[retryScope]bool{}, map[types.Object]bool{}}
-	r.function(retryScope{source: c.resolve(f).source, plain: true})
+	r.visitFunction(retryScope{source: c.resolve(f).source, plain: true})
 }
 
-func (r *retryChecker) function(s retryScope) {
+func (r *retryChecker) visitFunction(s retryScope) {
 	if s.source == nil || r.visited[s] {
 		return
 	}
 	r.visited[s] = true
-	signature, body := parts(s.source)
+	signature, body := signatureAndBody(s.source)
 	for _, field := range signature.Params.List {
 		for _, name := range field.Names {
 			r.plain[r.info.Defs[name]] = s.plain
@@ -69,7 +69,7 @@ func (r *retryChecker) visit(root ast.Node, s retryScope) {
 			for _, statement := range n.List {
 				r.visit(statement, inner)
 				// After an early exit that depends on a reply, the rest of the block depends on that reply too.
-				inner.guarded = inner.guarded || (r.branchesOnReply(statement) && leaves(statement))
+				inner.guarded = inner.guarded || (r.branchesOnReply(statement) && exitsEarly(statement))
 			}
 		case *ast.IfStmt:
 			r.visit(n.Init, s)
@@ -85,10 +85,10 @@ func (r *retryChecker) visit(root ast.Node, s retryScope) {
 			inner.guarded = s.guarded || r.usesReply(n.X)
 			r.visit(n.Body, inner)
 		case *ast.AssignStmt:
-			r.assign(n)
+			r.visitAssignment(n)
 			return true
 		case *ast.CallExpr:
-			r.call(n, s)
+			r.visitCall(n, s)
 			return true
 		default:
 			return true
@@ -97,8 +97,8 @@ func (r *retryChecker) visit(root ast.Node, s retryScope) {
 	})
 }
 
-// assign notes a variable that receives a replayed reply, or a value that is computed from one.
-func (r *retryChecker) assign(a *ast.AssignStmt) {
+// visitAssignment notes a variable that receives a replayed reply, or a value that is computed from one.
+func (r *retryChecker) visitAssignment(a *ast.AssignStmt) {
 	id, ok := a.Lhs[0].(*ast.Ident)
 	if !ok || !r.replays || r.info.ObjectOf(id) == nil {
 		return
@@ -144,8 +144,8 @@ func (r *retryChecker) branchesOnReply(s ast.Stmt) bool {
 	return false
 }
 
-// leaves reports whether a branch of a statement ends by skipping the statements that follow it.
-func leaves(s ast.Stmt) bool {
+// exitsEarly reports whether a branch of a statement ends by skipping the statements that follow it.
+func exitsEarly(s ast.Stmt) bool {
 	endsWithJump := func(list []ast.Stmt) bool {
 		if len(list) == 0 {
 			return false
@@ -156,9 +156,9 @@ func leaves(s ast.Stmt) bool {
 	}
 	switch s := s.(type) {
 	case *ast.IfStmt:
-		return leaves(s.Body) || leaves(s.Else)
+		return exitsEarly(s.Body) || exitsEarly(s.Else)
 	case *ast.SwitchStmt:
-		return slices.ContainsFunc(s.Body.List, leaves)
+		return slices.ContainsFunc(s.Body.List, exitsEarly)
 	case *ast.BlockStmt:
 		return endsWithJump(s.List)
 	case *ast.CaseClause:
@@ -167,14 +167,14 @@ func leaves(s ast.Stmt) bool {
 	return false
 }
 
-func (r *retryChecker) call(call *ast.CallExpr, s retryScope) {
+func (r *retryChecker) visitCall(call *ast.CallExpr, s retryScope) {
 	f := r.resolve(call.Fun)
 	switch {
 	case r.ignores(call.Pos()):
 	case f.source != nil:
 		s.source = f.source
 		s.plain = !slices.ContainsFunc(call.Args, func(e ast.Expr) bool { return isContext(r.info.TypeOf(e)) && !r.isPlain(e, nil) })
-		r.function(s)
+		r.visitFunction(s)
 	case slices.Contains([]string{"sharding.Method.Ask", "sharding.Method.Tell", "persistence.Transact"}, libraryName(f.named)):
 		if s.deferred && !r.isQuery(call) && r.isPlain(call.Args[0], nil) {
 			r.reportf(call.Pos(), "a retry repeats neither the deferred command nor the command that it reverses; send both with sharding.Live, or set sharding.CommandID if they must run once")

@@ -29,7 +29,7 @@ func (c *checker) checkState(entityType, f ast.Expr) {
 	params := c.parameters(source, f)
 	i := slices.IndexFunc(params, func(v *types.Var) bool { return !isContext(v.Type()) })
 	if i >= 0 {
-		(&stateChecker{checker: c, paths: map[types.Object]string{params[i]: "state."}, visited: map[ast.Node]bool{}}).function(source, token.NoPos)
+		(&stateChecker{checker: c, paths: map[types.Object]string{params[i]: "state."}, visited: map[ast.Node]bool{}}).visitFunction(source, token.NoPos)
 	}
 }
 
@@ -65,14 +65,14 @@ func (c *checker) parameters(source ast.Node, f ast.Expr) []*types.Var {
 	return params
 }
 
-// function visits the command, or a helper that the command calls at the position caller. Findings are reported
+// visitFunction visits the command, or a helper that the command calls at the position caller. Findings are reported
 // there, because Apply may use the same helper.
-func (s *stateChecker) function(source ast.Node, caller token.Pos) {
+func (s *stateChecker) visitFunction(source ast.Node, caller token.Pos) {
 	if s.visited[source] {
 		return
 	}
 	s.visited[source] = true
-	_, body := parts(source)
+	_, body := signatureAndBody(source)
 	ast.PreorderStack(body, nil, func(n ast.Node, stack []ast.Node) bool {
 		at := caller
 		if !at.IsValid() {
@@ -80,7 +80,7 @@ func (s *stateChecker) function(source ast.Node, caller token.Pos) {
 		}
 		switch n := n.(type) {
 		case *ast.AssignStmt:
-			s.assign(n, at, slices.ContainsFunc(stack, s.testsForNil))
+			s.visitAssignment(n, at, slices.ContainsFunc(stack, s.testsForNil))
 			return false
 		case *ast.IncDecStmt:
 			s.checkTarget(n.X, at)
@@ -89,7 +89,7 @@ func (s *stateChecker) function(source ast.Node, caller token.Pos) {
 				s.paths[s.info.ObjectOf(id)] = s.pathOf(&ast.IndexExpr{X: n.X})
 			}
 		case *ast.CallExpr:
-			s.call(n, at)
+			s.visitCall(n, at)
 		}
 		return true
 	})
@@ -105,11 +105,11 @@ func (s *stateChecker) testsForNil(n ast.Node) bool {
 	return ok && test.Op == token.EQL && s.info.Types[test.Y].IsNil() && s.pathOf(test.X) != ""
 }
 
-// assign visits an assignment. One that only initializes a nil map does not protect an existing one.
-func (s *stateChecker) assign(a *ast.AssignStmt, at token.Pos, initializes bool) {
+// visitAssignment visits an assignment. One that only initializes a nil map does not protect an existing one.
+func (s *stateChecker) visitAssignment(a *ast.AssignStmt, at token.Pos, initializes bool) {
 	for _, value := range a.Rhs {
 		if call, ok := value.(*ast.CallExpr); ok {
-			s.call(call, at)
+			s.visitCall(call, at)
 		}
 	}
 	for i, target := range a.Lhs {
@@ -124,7 +124,7 @@ func (s *stateChecker) assign(a *ast.AssignStmt, at token.Pos, initializes bool)
 	}
 }
 
-func (s *stateChecker) call(call *ast.CallExpr, at token.Pos) {
+func (s *stateChecker) visitCall(call *ast.CallExpr, at token.Pos) {
 	f := s.resolve(call.Fun)
 	name := qualifiedName(f.named)
 	if s.info.Types[call.Fun].IsBuiltin() {
@@ -153,7 +153,7 @@ func (s *stateChecker) call(call *ast.CallExpr, at token.Pos) {
 	}
 
 	if passesState {
-		s.function(f.source, at)
+		s.visitFunction(f.source, at)
 	}
 }
 

@@ -51,7 +51,7 @@ func enclosingBody(stack []ast.Node) *ast.BlockStmt {
 	for _, n := range slices.Backward(stack) {
 		switch n.(type) {
 		case *ast.FuncLit, *ast.FuncDecl:
-			_, body := parts(n)
+			_, body := signatureAndBody(n)
 			return body
 		}
 	}
@@ -92,11 +92,11 @@ func mayPrecede(stack []ast.Node, later ast.Node) bool {
 		case *ast.ReturnStmt:
 			return false
 		case *ast.CaseClause:
-			if leaves(n) || contains(stack[i-1], later.Pos()) {
+			if exitsEarly(n) || contains(stack[i-1], later.Pos()) {
 				return false
 			}
 		case *ast.BlockStmt:
-			if _, isIf := stack[i-1].(*ast.IfStmt); leaves(n) || (isIf && contains(stack[i-1], later.Pos())) {
+			if _, isIf := stack[i-1].(*ast.IfStmt); exitsEarly(n) || (isIf && contains(stack[i-1], later.Pos())) {
 				return false
 			}
 		}

@@ -102,19 +102,19 @@ func parseTokens(contents [][]byte) ([]hashed, error) {
 
 // guard authorizes the requests that need credentials.
 type guard struct {
-	fixed []hashed
-	file  *reload.Files[[]hashed] // nil if there is no token file
-	tls   TLS
-	log   *slog.Logger
-	cross *http.CrossOriginProtection
+	fixed       []hashed
+	file        *reload.Files[[]hashed] // nil if there is no token file
+	tls         TLS
+	log         *slog.Logger
+	crossOrigin *http.CrossOriginProtection
 
-	mu      sync.Mutex
-	refused uint64    // since the last log line
-	told    time.Time // of that line
+	mu       sync.Mutex
+	rejected uint64    // since the last log line
+	loggedAt time.Time // of that line
 }
 
-func (a Access) guard(log *slog.Logger) (*guard, error) {
-	g := &guard{tls: a.TLS, log: log, cross: http.NewCrossOriginProtection()}
+func (a Access) newGuard(log *slog.Logger) (*guard, error) {
+	g := &guard{tls: a.TLS, log: log, crossOrigin: http.NewCrossOriginProtection()}
 	for _, token := range a.Tokens {
 		g.fixed = append(g.fixed, sha256.Sum256([]byte(token)))
 	}
@@ -142,9 +142,9 @@ func callerOf(ctx context.Context) string {
 // protect passes requests with a valid token or certificate to next, and rejects the rest.
 func (g *guard) protect(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		name, problem := g.admit(r)
+		name, problem := g.authenticate(r)
 		if problem != nil {
-			g.tell(r, problem)
+			g.logRejection(r, problem)
 			if problem.Status == http.StatusUnauthorized {
 				w.Header().Set("WWW-Authenticate", challenge(problem))
 			}
@@ -162,10 +162,10 @@ func challenge(p *Problem) string {
 	return `Bearer realm="holdfast"`
 }
 
-// admit returns the caller's name, or the reason for rejecting the request.
-func (g *guard) admit(r *http.Request) (name string, p *Problem) {
+// authenticate returns the caller's name, or the reason for rejecting the request.
+func (g *guard) authenticate(r *http.Request) (name string, p *Problem) {
 	// Browsers also send their client certificate with requests from other sites.
-	if err := g.cross.Check(r); err != nil {
+	if err := g.crossOrigin.Check(r); err != nil {
 		return "", &Problem{Status: http.StatusForbidden, Code: "cross-origin", Detail: "cross-origin requests are not allowed"}
 	}
 
@@ -216,14 +216,14 @@ func (g *guard) tokens(ctx context.Context) []hashed {
 	return slices.Concat(g.fixed, g.file.Current(ctx))
 }
 
-// tell logs rejected requests, at most once a second.
-func (g *guard) tell(r *http.Request, p *Problem) {
+// logRejection logs rejected requests, at most once a second.
+func (g *guard) logRejection(r *http.Request, p *Problem) {
 	g.mu.Lock()
-	g.refused++
-	n := g.refused
-	quiet := time.Since(g.told) < time.Second
+	g.rejected++
+	n := g.rejected
+	quiet := time.Since(g.loggedAt) < time.Second
 	if !quiet {
-		g.refused, g.told = 0, time.Now()
+		g.rejected, g.loggedAt = 0, time.Now()
 	}
 	g.mu.Unlock()
 	if !quiet {

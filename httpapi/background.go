@@ -67,8 +67,8 @@ type ScheduleRun struct {
 	Finished time.Time `json:"finished,omitzero"`
 }
 
-// reactions handles GET /cluster/reactions.
-func (s *service) reactions(w http.ResponseWriter, r *http.Request) error {
+// handleReactions handles GET /cluster/reactions.
+func (s *service) handleReactions(w http.ResponseWriter, r *http.Request) error {
 	return listBackground(s, w, r, "reactions", Background.Reactions, func(status *ReactionStatus) {
 		status.Events = slices.Clone(status.Events)
 		for i := range status.Events {
@@ -78,8 +78,8 @@ func (s *service) reactions(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// schedules handles GET /cluster/schedules.
-func (s *service) schedules(w http.ResponseWriter, r *http.Request) error {
+// handleSchedules handles GET /cluster/schedules.
+func (s *service) handleSchedules(w http.ResponseWriter, r *http.Request) error {
 	return listBackground(s, w, r, "schedules", Background.Schedules, func(status *ScheduleStatus) {
 		status.Current.Cause = redact(status.Current.Cause)
 	})
@@ -102,7 +102,7 @@ func listBackground[T any](s *service, w http.ResponseWriter, r *http.Request, n
 	}
 
 	found = append([]T{}, found...)
-	if !s.authenticated(r) {
+	if !s.isAuthenticated(r) {
 		for i := range found {
 			hide(&found[i])
 		}

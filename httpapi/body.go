@@ -30,7 +30,7 @@ func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, erro
 	if limit <= 0 {
 		limit = DefaultMaxBody
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(innermost(w), r.Body, limit))
+	body, err := io.ReadAll(http.MaxBytesReader(innermostWriter(w), r.Body, limit))
 	var tooLarge *http.MaxBytesError
 	switch {
 	case errors.As(err, &tooLarge):
@@ -41,10 +41,10 @@ func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, erro
 	return body, nil
 }
 
-// innermost returns net/http's own writer, the only one that http.MaxBytesReader can notify of an
+// innermostWriter returns net/http's own writer, the only one that http.MaxBytesReader can notify of an
 // oversized body. The server then lets the client read the response before closing. Otherwise the
 // unread body would reset the connection.
-func innermost(w http.ResponseWriter) http.ResponseWriter {
+func innermostWriter(w http.ResponseWriter) http.ResponseWriter {
 	for {
 		u, ok := w.(interface{ Unwrap() http.ResponseWriter })
 		if !ok {
@@ -176,9 +176,9 @@ func checkJSON(body []byte, t reflect.Type) error {
 func decodeProblem(err error, t reflect.Type) error {
 	if wrongType, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		if wrongType.Field == "" {
-			return unprocessable("field-type", "", fmt.Sprintf("the body is %s, want %s", given(wrongType.Value), kindOf(wrongType.Type)))
+			return unprocessable("field-type", "", fmt.Sprintf("the body is %s, want %s", describeJSONValue(wrongType.Value), kindOf(wrongType.Type)))
 		}
-		return unprocessable("field-type", wrongType.Field, fmt.Sprintf("field %.200q is %s, want %s", wrongType.Field, given(wrongType.Value), kindOf(wrongType.Type)))
+		return unprocessable("field-type", wrongType.Field, fmt.Sprintf("field %.200q is %s, want %s", wrongType.Field, describeJSONValue(wrongType.Value), kindOf(wrongType.Type)))
 	}
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 		name = strings.Trim(name, `"`)
@@ -198,8 +198,8 @@ func fieldNames(t reflect.Type) (names []string) {
 	return names
 }
 
-// given formats encoding/json's description of a value, such as "number 1.5".
-func given(value string) string { return fmt.Sprintf("a JSON %.100s", value) }
+// describeJSONValue formats encoding/json's description of a value, such as "number 1.5".
+func describeJSONValue(value string) string { return fmt.Sprintf("a JSON %.100s", value) }
 
 // kindOf describes a Go type in JSON terms.
 func kindOf(t reflect.Type) string {

@@ -52,7 +52,7 @@ func (s *conns) Accept() (net.Conn, error) {
 		return nil, err
 	}
 
-	c := &conn{Conn: accepted, conns: s, waiting: true, unused: true, last: time.Now()}
+	c := &conn{Conn: accepted, conns: s, waiting: true, unused: true, lastActive: time.Now()}
 	if s.limits != nil {
 		s.limits.AddUnread(1)
 	}
@@ -84,8 +84,8 @@ func (s *conns) stop() (waiting int) {
 	return waiting
 }
 
-// state is the http.Server.ConnState hook.
-func (s *conns) state(nc net.Conn, state http.ConnState) {
+// onStateChange is the http.Server.ConnState hook.
+func (s *conns) onStateChange(nc net.Conn, state http.ConnState) {
 	encrypted, _ := nc.(*tls.Conn)
 	if encrypted != nil {
 		nc = encrypted.NetConn()
@@ -100,12 +100,12 @@ func (s *conns) state(nc net.Conn, state http.ConnState) {
 
 	switch state {
 	case http.StateActive:
-		c.wait(false)
+		c.setWaiting(false)
 	case http.StateIdle:
 		// HTTP/2 shuts down with GOAWAY, and needs no header deadline.
-		c.wait(encrypted == nil || encrypted.ConnectionState().NegotiatedProtocol != "h2")
+		c.setWaiting(encrypted == nil || encrypted.ConnectionState().NegotiatedProtocol != "h2")
 	case http.StateHijacked, http.StateClosed:
-		c.wait(false)
+		c.setWaiting(false)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.open, c)
@@ -120,24 +120,24 @@ type conn struct {
 	conns *conns
 	read  atomic.Bool // the first request has been read, or the connection has closed
 
-	mu       sync.Mutex
-	deadline time.Time // as http.Server set it
-	last     time.Time // time of the accept, the last read or the last response
-	waiting  bool      // for a complete request header
-	unused   bool      // no bytes received yet
-	looking  bool      // the final read is in progress
-	stopping bool
+	mu          sync.Mutex
+	deadline    time.Time // as http.Server set it
+	lastActive  time.Time // time of the accept, the last read or the last response
+	waiting     bool      // for a complete request header
+	unused      bool      // no bytes received yet
+	inFinalRead bool      // the final read is in progress
+	stopping    bool
 }
 
 // Read implements net.Conn. If the wait for the next request times out, it reads once more, because
 // a read that times out does not return data that has just arrived.
 func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if n == 0 && errors.Is(err, os.ErrDeadlineExceeded) && c.lookAgain() {
+	if n == 0 && errors.Is(err, os.ErrDeadlineExceeded) && c.startFinalRead() {
 		n, err = c.Conn.Read(b)
 	}
 	if n > 0 {
-		c.heard()
+		c.onData()
 	}
 	return n, err
 }
@@ -161,7 +161,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.deadline = t
-	return c.apply()
+	return c.applyDeadline()
 }
 
 // SetDeadline implements net.Conn.
@@ -169,56 +169,56 @@ func (c *conn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }
 
-// apply sets the effective read deadline. The caller must hold mu.
-func (c *conn) apply() error {
+// applyDeadline sets the effective read deadline. The caller must hold mu.
+func (c *conn) applyDeadline() error {
 	deadline := c.deadline
 	switch {
-	case c.looking:
+	case c.inFinalRead:
 		return nil
 	case c.waiting && c.stopping:
-		deadline = c.last.Add(lastGrace)
+		deadline = c.lastActive.Add(lastGrace)
 	case c.unused:
-		deadline = c.last.Add(c.conns.idle)
+		deadline = c.lastActive.Add(c.conns.idle)
 	}
 	return c.Conn.SetReadDeadline(deadline)
 }
 
-// lookAgain sets a short deadline for one more read, and reports whether that read should be made.
-func (c *conn) lookAgain() bool {
+// startFinalRead sets a short deadline for one more read, and reports whether that read should be made.
+func (c *conn) startFinalRead() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.waiting || c.looking {
+	if !c.waiting || c.inFinalRead {
 		return false
 	}
-	c.looking = true
+	c.inFinalRead = true
 	return c.Conn.SetReadDeadline(time.Now().Add(lastLook)) == nil
 }
 
-// heard records that data has arrived.
-func (c *conn) heard() {
+// onData records that data has arrived.
+func (c *conn) onData() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.waiting {
 		return
 	}
-	c.last = time.Now()
+	c.lastActive = time.Now()
 	if c.unused {
-		c.unused, c.deadline = false, c.last.Add(c.conns.head)
+		c.unused, c.deadline = false, c.lastActive.Add(c.conns.head)
 	}
-	c.looking = false
-	_ = c.apply() // fails only on a closed connection, which the next read reports
+	c.inFinalRead = false
+	_ = c.applyDeadline() // fails only on a closed connection, which the next read reports
 }
 
-// wait records whether the server is waiting for a request.
-func (c *conn) wait(waiting bool) {
+// setWaiting records whether the server is waiting for a request.
+func (c *conn) setWaiting(waiting bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.waiting = waiting
 	if waiting {
-		c.last = time.Now()
+		c.lastActive = time.Now()
 	}
 	if c.stopping {
-		_ = c.apply() // as in heard
+		_ = c.applyDeadline() // as in onData
 	}
 }
 
@@ -229,7 +229,7 @@ func (c *conn) stop() bool {
 	defer c.mu.Unlock()
 	if !c.stopping {
 		c.stopping = true
-		_ = c.apply() // as in heard
+		_ = c.applyDeadline() // as in onData
 	}
 	return c.waiting
 }

@@ -137,7 +137,7 @@ func (s *service) contentRoutes() []route {
 		{"GET", "/cluster/entities", s.readContents(s.listEntities, "type", "prefix", "after", "limit", "since", "until"), true},
 		{"GET", "/cluster/entity", s.readContents(s.showEntity, "type", "id"), true},
 		{"GET", "/cluster/entity/history", s.readContents(s.entityHistory, "type", "id", "after", "limit"), true},
-		{"POST", "/cluster/entity/calls", s.callEntity, true},
+		{"POST", "/cluster/entity/calls", s.handleEntityCall, true},
 	}
 }
 
@@ -243,10 +243,10 @@ func badParameter(name, detail string) error {
 	return &Problem{Status: http.StatusBadRequest, Code: "parameter-value", Field: name, Detail: detail}
 }
 
-// callEntity handles POST /cluster/entity/calls. The call is logged before it is sent, so that a crash
+// handleEntityCall handles POST /cluster/entity/calls. The call is logged before it is sent, so that a crash
 // cannot hide it, and at Warn, which the default logger does not suppress. Requests, replies and
 // error texts are not logged, because they may contain personal data.
-func (s *service) callEntity(w http.ResponseWriter, r *http.Request) error {
+func (s *service) handleEntityCall(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}

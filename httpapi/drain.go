@@ -96,10 +96,10 @@ func (d *Drain) Middleware(next http.Handler) http.Handler {
 		d.mu.Lock()
 		d.inFlight++
 		d.mu.Unlock()
-		defer d.ended()
+		defer d.finishRequest()
 		lw := &leavingWriter{ResponseWriter: w, drain: d}
 		next.ServeHTTP(lw, r)
-		lw.begin() // in case the handler wrote nothing
+		lw.prepareHeader() // in case the handler wrote nothing
 	})
 }
 
@@ -111,7 +111,7 @@ type leavingWriter struct {
 	begun bool
 }
 
-func (w *leavingWriter) begin() {
+func (w *leavingWriter) prepareHeader() {
 	if !w.begun {
 		w.begun = true
 		if w.drain.Draining() {
@@ -123,26 +123,26 @@ func (w *leavingWriter) begin() {
 // WriteHeader implements http.ResponseWriter.
 func (w *leavingWriter) WriteHeader(status int) {
 	if status >= http.StatusOK { // skip informational responses
-		w.begin()
+		w.prepareHeader()
 	}
 	w.ResponseWriter.WriteHeader(status)
 }
 
 // Write implements http.ResponseWriter.
 func (w *leavingWriter) Write(b []byte) (int, error) {
-	w.begin()
+	w.prepareHeader()
 	return w.ResponseWriter.Write(b)
 }
 
 // ReadFrom implements io.ReaderFrom, for serving files.
 func (w *leavingWriter) ReadFrom(r io.Reader) (int64, error) {
-	w.begin()
+	w.prepareHeader()
 	return io.Copy(w.ResponseWriter, r)
 }
 
 // Flush implements http.Flusher.
 func (w *leavingWriter) Flush() {
-	w.begin()
+	w.prepareHeader()
 	_ = http.NewResponseController(w.ResponseWriter).Flush() // a writer that cannot flush has nothing buffered
 }
 
@@ -159,7 +159,7 @@ func (w *leavingWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // Unwrap is for http.ResponseController.
 func (w *leavingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-func (d *Drain) ended() {
+func (d *Drain) finishRequest() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.inFlight--

@@ -29,8 +29,8 @@ func (e StuckEntity) String() string {
 		e.Type, e.ID, e.Method, (time.Duration(e.ForMs) * time.Millisecond).Round(time.Second), e.Waiting)
 }
 
-// stuck handles GET /cluster/entities/stuck for this node.
-func (s *service) stuck(w http.ResponseWriter, r *http.Request) error {
+// handleStuckEntities handles GET /cluster/entities/stuck for this node.
+func (s *service) handleStuckEntities(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
@@ -45,8 +45,8 @@ func (s *service) stuck(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// orderEntity handles PUT /cluster/entities/{type}/{id}.
-func (s *service) orderEntity(w http.ResponseWriter, r *http.Request) error {
+// handleEntityOrder handles PUT /cluster/entities/{type}/{id}.
+func (s *service) handleEntityOrder(w http.ResponseWriter, r *http.Request) error {
 	req, err := decodeOrder(w, r)
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func (s *service) orderEntity(w http.ResponseWriter, r *http.Request) error {
 		return notOffered("admin operations on entities")
 	}
 
-	return s.carryOut(w, r, o, func(ctx context.Context, o Order) (OrderReport, error) {
+	return s.executeOrder(w, r, o, func(ctx context.Context, o Order) (OrderReport, error) {
 		freed, err := s.Free(ctx, o.Shard.Type, o.Entity, o.DryRun)
 		if err != nil {
 			return OrderReport{}, err

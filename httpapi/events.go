@@ -158,10 +158,10 @@ type Events struct {
 
 // reader is a subscription to some event types.
 type reader struct {
-	want   map[EventType]bool
-	events chan Event
-	gone   chan struct{} // closed by the hub
-	why    error         // set before gone is closed
+	want        map[EventType]bool
+	events      chan Event
+	closed      chan struct{} // closed by the hub
+	closeReason error         // set before the hub closes the reader
 }
 
 // Reasons for closing a stream.
@@ -200,7 +200,7 @@ func (e *Events) Reset(generation, index uint64, members []member.Member) {
 	defer e.mu.Unlock()
 	e.generation, e.index = generation, index
 	if generation > 0 {
-		e.publish(e.event(TableReset))
+		e.publish(e.newEvent(TableReset))
 	}
 
 	now := map[member.NodeID]bool{}
@@ -211,12 +211,12 @@ func (e *Events) Reset(generation, index uint64, members []member.Member) {
 		if !now[id] {
 			gone := e.members[id]
 			gone.Status = member.Removed
-			e.member(gone)
+			e.updateMember(gone)
 		}
 	}
 
 	for _, m := range members {
-		e.member(m)
+		e.updateMember(m)
 	}
 }
 
@@ -226,12 +226,12 @@ func (e *Events) Changed(index uint64, members []member.Member, shards []placeme
 	defer e.mu.Unlock()
 	e.index = index
 	for _, m := range members {
-		e.member(m)
+		e.updateMember(m)
 	}
-	if len(shards) == 0 || !e.wanted(ShardsChanged) {
+	if len(shards) == 0 || !e.hasReaderFor(ShardsChanged) {
 		return
 	}
-	ev := e.event(ShardsChanged)
+	ev := e.newEvent(ShardsChanged)
 	ev.Shards = make([]EventShard, len(shards))
 	for i, c := range shards {
 		ev.Shards[i] = EventShard{c.Type, c.Shard, c.Row.State.String(), c.Row.Owner, c.Row.To, c.Row.Epoch}
@@ -247,7 +247,7 @@ func (e *Events) Leader(id member.NodeID) {
 		return
 	}
 	e.leader = id
-	ev := e.event(LeaderChanged)
+	ev := e.newEvent(LeaderChanged)
 	ev.Leader = id
 	e.publish(ev)
 }
@@ -258,17 +258,17 @@ func (e *Events) Close() {
 	defer e.mu.Unlock()
 	e.closed = true
 	for r := range e.readers {
-		e.end(r, errClosing)
+		e.closeReader(r, errClosing)
 	}
 }
 
 // The following methods, except follow and leave, require e.mu to be held.
 
-func (e *Events) event(t EventType) Event {
+func (e *Events) newEvent(t EventType) Event {
 	return Event{Type: t, Generation: e.generation, Index: e.index, At: time.Now().UTC().Truncate(time.Millisecond)}
 }
 
-func (e *Events) member(m member.Member) {
+func (e *Events) updateMember(m member.Member) {
 	before, had := e.members[m.ID]
 	if m.Status == member.Removed {
 		delete(e.members, m.ID)
@@ -298,12 +298,12 @@ func (e *Events) memberEvent(m member.Member) Event {
 		t = MemberRemoved
 	}
 
-	ev := e.event(t)
+	ev := e.newEvent(t)
 	ev.Member = &EventMember{m.ID, m.Addr, m.Status.String(), m.Zone, append([]string{}, m.Roles...), m.AppVersion}
 	return ev
 }
 
-func (e *Events) wanted(t EventType) bool {
+func (e *Events) hasReaderFor(t EventType) bool {
 	for r := range e.readers {
 		if r.want[t] {
 			return true
@@ -321,19 +321,19 @@ func (e *Events) publish(ev Event) {
 		case r.events <- ev:
 		default:
 			e.dropped++
-			e.end(r, errSlowReader)
+			e.closeReader(r, errSlowReader)
 		}
 	}
 }
 
-func (e *Events) end(r *reader, why error) {
+func (e *Events) closeReader(r *reader, why error) {
 	delete(e.readers, r)
-	r.why = why
-	close(r.gone)
+	r.closeReason = why
+	close(r.closed)
 }
 
-// follow adds a reader, and returns events that describe the current state.
-func (e *Events) follow(want map[EventType]bool) (*reader, []Event, error) {
+// subscribe adds a reader, and returns events that describe the current state.
+func (e *Events) subscribe(want map[EventType]bool) (*reader, []Event, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
@@ -343,7 +343,7 @@ func (e *Events) follow(want map[EventType]bool) (*reader, []Event, error) {
 		return nil, nil, &Problem{Status: 503, Code: "readers-too-many", Detail: fmt.Sprintf("the limit of %d event readers has been reached", e.conf.Readers), Retryable: true}
 	}
 
-	r := &reader{want: want, events: make(chan Event, e.conf.Buffer), gone: make(chan struct{})}
+	r := &reader{want: want, events: make(chan Event, e.conf.Buffer), closed: make(chan struct{})}
 	e.readers[r] = struct{}{}
 	var now []Event
 	for _, id := range slices.SortedFunc(maps.Keys(e.members), func(a, b member.NodeID) int { return member.CompareAge(e.members[a], e.members[b]) }) {
@@ -351,7 +351,7 @@ func (e *Events) follow(want map[EventType]bool) (*reader, []Event, error) {
 	}
 
 	if e.leader != "" {
-		ev := e.event(LeaderChanged)
+		ev := e.newEvent(LeaderChanged)
 		ev.Leader = e.leader
 		now = append(now, ev)
 	}
@@ -363,8 +363,8 @@ func (e *Events) follow(want map[EventType]bool) (*reader, []Event, error) {
 	return r, now, nil
 }
 
-// leave removes a reader whose stream is closed.
-func (e *Events) leave(r *reader) {
+// unsubscribe removes a reader whose stream is closed.
+func (e *Events) unsubscribe(r *reader) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.readers, r)

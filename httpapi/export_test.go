@@ -12,7 +12,7 @@ func Handler(c Config) http.Handler {
 
 func newService(c Config) *service {
 	c.Logger = slog.New(slog.DiscardHandler)
-	g, err := c.Access.guard(c.Logger)
+	g, err := c.Access.newGuard(c.Logger)
 	if err != nil {
 		panic(err)
 	}

@@ -167,9 +167,9 @@ type check struct {
 	name string
 	run  func(ctx context.Context) error
 
-	mu    sync.Mutex
-	now   *result // the run in progress, or nil
-	since time.Time
+	mu      sync.Mutex
+	current *result // the run in progress, or nil
+	since   time.Time
 }
 
 // result of one run; err is set before done is closed.
@@ -222,16 +222,16 @@ func (h *Health) Ask(ctx context.Context, kind Kind) Report {
 	}
 
 	// Start all checks before waiting for any, so that they run concurrently within one timeout.
-	asked := ctx
+	callerCtx := ctx
 	ctx, cancel := context.WithTimeout(ctx, h.timeout)
 	defer cancel()
 	results := make([]*result, len(checks))
 	for i, c := range checks {
-		results[i] = h.start(ctx, c)
+		results[i] = h.startCheck(ctx, c)
 	}
 
 	for i, c := range checks {
-		switch why := c.reason(ctx, results[i]); {
+		switch why := c.awaitReason(ctx, results[i]); {
 		case why == nil:
 		case why.note:
 			report.Notes = append(report.Notes, *why)
@@ -245,30 +245,30 @@ func (h *Health) Ask(ctx context.Context, kind Kind) Report {
 		slices.SortStableFunc(report.Reasons, func(a, b Reason) int { return cmp.Compare(a.Check, b.Check) })
 	}
 
-	if asked.Err() == nil { // otherwise the caller did not wait for the checks
-		h.note(asked, kind, report)
+	if callerCtx.Err() == nil { // otherwise the caller did not wait for the checks
+		h.logStatusChange(callerCtx, kind, report)
 	}
 	return report
 }
 
-// start runs a check, or joins the run in progress. The run outlives the request that started it,
+// startCheck runs a check, or joins the run in progress. The run outlives the request that started it,
 // because other requests may be waiting for it.
-func (h *Health) start(ctx context.Context, c *check) *result {
+func (h *Health) startCheck(ctx context.Context, c *check) *result {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.now != nil {
-		return c.now
+	if c.current != nil {
+		return c.current
 	}
 
 	res := &result{done: make(chan struct{}), started: time.Now()}
-	c.now = res
+	c.current = res
 	h.running.Go(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.timeout)
 		defer cancel()
-		err := call(ctx, c.run)
+		err := runCheck(ctx, c.run)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		res.err, c.now = err, nil
+		res.err, c.current = err, nil
 		switch {
 		case err == nil:
 			c.since = time.Time{}
@@ -280,8 +280,8 @@ func (h *Health) start(ctx context.Context, c *check) *result {
 	return res
 }
 
-// call runs a check and treats a panic as a failure.
-func call(ctx context.Context, run func(context.Context) error) (err error) {
+// runCheck runs a check and treats a panic as a failure.
+func runCheck(ctx context.Context, run func(context.Context) error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("the check panicked: %v", p)
@@ -290,8 +290,8 @@ func call(ctx context.Context, run func(context.Context) error) (err error) {
 	return run(ctx)
 }
 
-// reason waits for a run and returns why it failed, or nil if it passed.
-func (c *check) reason(ctx context.Context, res *result) *Reason {
+// awaitReason waits for a run and returns why it failed, or nil if it passed.
+func (c *check) awaitReason(ctx context.Context, res *result) *Reason {
 	select {
 	case <-res.done:
 	case <-ctx.Done():
@@ -322,8 +322,8 @@ func (c *check) failingSince(fallback time.Time) time.Time {
 	return c.since
 }
 
-// note logs a report if its status has changed.
-func (h *Health) note(ctx context.Context, kind Kind, r Report) {
+// logStatusChange logs a report if its status has changed.
+func (h *Health) logStatusChange(ctx context.Context, kind Kind, r Report) {
 	h.mu.Lock()
 	changed := h.last[kind] != r.Status
 	h.last[kind] = r.Status
@@ -338,8 +338,8 @@ func (h *Health) note(ctx context.Context, kind Kind, r Report) {
 	h.log.InfoContext(ctx, "health changed", slog.String("question", string(kind)), slog.String("status", r.Status), slog.String("reason", strings.Join(reasons, "; ")))
 }
 
-// wait blocks until no check is running or ctx is done.
-func (h *Health) wait(ctx context.Context) {
+// awaitChecks blocks until no check is running or ctx is done.
+func (h *Health) awaitChecks(ctx context.Context) {
 	done := make(chan struct{})
 	go func() {
 		h.running.Wait()

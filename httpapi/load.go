@@ -22,13 +22,13 @@ const (
 	maxHot     = 1000
 )
 
-// hot handles GET /cluster/entities/hot for this node.
-func (s *service) hot(w http.ResponseWriter, r *http.Request) error {
+// handleHotEntities handles GET /cluster/entities/hot for this node.
+func (s *service) handleHotEntities(w http.ResponseWriter, r *http.Request) error {
 	query, err := strictQuery(r, "n")
 	if err != nil {
 		return err
 	}
-	n, err := number(query.Get("n"), "n", defaultHot, 1, maxHot)
+	n, err := intParameter(query.Get("n"), "n", defaultHot, 1, maxHot)
 	if err != nil {
 		return err
 	}

@@ -138,8 +138,8 @@ func (e SplitBrainEntry) SplitBrain() (SplitBrain, error) {
 	return out, errors.Join(errs...)
 }
 
-// list returns the members as this node sees them.
-func (s *service) list() MemberList {
+// memberList returns the members as this node sees them.
+func (s *service) memberList() MemberList {
 	// Read the voters first, so that the later view includes them.
 	voters, derived := s.Cluster.Voters()
 	view, owned := s.Cluster.View(), s.Shards.ShardsOwned()
@@ -169,8 +169,8 @@ func (s *service) list() MemberList {
 	return out
 }
 
-// members handles GET /cluster/members.
-func (s *service) members(w http.ResponseWriter, r *http.Request) error {
+// handleMembers handles GET /cluster/members.
+func (s *service) handleMembers(w http.ResponseWriter, r *http.Request) error {
 	query, err := strictQuery(r, "status")
 	if err != nil {
 		return err
@@ -184,7 +184,7 @@ func (s *service) members(w http.ResponseWriter, r *http.Request) error {
 		want[status.String()] = true
 	}
 
-	out := s.list()
+	out := s.memberList()
 	if len(want) > 0 {
 		out.Members = slices.DeleteFunc(out.Members, func(m MemberEntry) bool { return !want[m.Status] })
 	}
@@ -192,13 +192,13 @@ func (s *service) members(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// member handles GET /cluster/members/{node}.
-func (s *service) member(w http.ResponseWriter, r *http.Request) error {
+// handleMember handles GET /cluster/members/{node}.
+func (s *service) handleMember(w http.ResponseWriter, r *http.Request) error {
 	m, err := findMember(s.Cluster.View().Members, pathParam(r, "node"))
 	if err != nil {
 		return err
 	}
-	for _, entry := range s.list().Members {
+	for _, entry := range s.memberList().Members {
 		if entry.ID == m.ID {
 			WriteJSON(w, http.StatusOK, entry)
 			return nil

@@ -154,16 +154,16 @@ func (m *Moves) Reset(members []member.Member, shards []placement.Change) {
 		return // not in a cluster yet: keep the previous state
 	}
 	clear(m.members)
-	m.note(members)
-	m.change(shards)
+	m.recordMembers(members)
+	m.applyChanges(shards)
 }
 
 // Changed records the changes made by one update of the cluster's table.
 func (m *Moves) Changed(members []member.Member, shards []placement.Change) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.note(members)
-	m.change(shards)
+	m.recordMembers(members)
+	m.applyChanges(shards)
 }
 
 // Cordons records which members an operator has cordoned or is draining. The node polls
@@ -191,7 +191,7 @@ func (m *Moves) Started(key placement.Key, epoch uint64) {
 	defer m.mu.Unlock()
 	now := time.Now()
 	if mv := m.latest[key]; mv != nil && mv.newEpoch == epoch {
-		mv.start(now)
+		mv.markStarted(now)
 		return
 	}
 	if row := m.row(key); row != nil && row.epoch == epoch {
@@ -243,7 +243,7 @@ func (m *Moves) Last(n int) (last []Move, underWay int) {
 			underWay++
 		}
 		if len(last) < n {
-			last = append(last, mv.shown())
+			last = append(last, mv.withDurations())
 		}
 	}
 	return last, underWay
@@ -251,7 +251,7 @@ func (m *Moves) Last(n int) (last []Move, underWay int) {
 
 // The following methods of Moves require m.mu to be held.
 
-func (m *Moves) note(members []member.Member) {
+func (m *Moves) recordMembers(members []member.Member) {
 	for _, mb := range members {
 		m.members[mb.ID] = mb // keep removed members, whose shards may move later
 	}
@@ -260,14 +260,14 @@ func (m *Moves) note(members []member.Member) {
 	}
 }
 
-func (m *Moves) change(shards []placement.Change) {
+func (m *Moves) applyChanges(shards []placement.Change) {
 	now := time.Now()
 	for _, c := range shards {
 		row := m.row(c.Key)
 		if row == nil {
 			continue
 		}
-		m.step(c.Key, placement.Shard{State: row.state, Owner: row.owner, Epoch: row.epoch}, c.Row, now)
+		m.updateMove(c.Key, placement.Shard{State: row.state, Owner: row.owner, Epoch: row.epoch}, c.Row, now)
 		*row = ownership{c.Row.Owner, c.Row.Epoch, c.Row.State}
 		if e, ok := m.early[c.Key]; ok && e.left == nil && e.startedEpoch == c.Row.Epoch {
 			delete(m.early, c.Key)
@@ -291,8 +291,8 @@ func (m *Moves) row(key placement.Key) *ownership {
 	return &rows[key.Shard]
 }
 
-// step updates a shard's move for a change of its row.
-func (m *Moves) step(key placement.Key, before, row placement.Shard, now time.Time) {
+// updateMove updates a shard's move for a change of its row.
+func (m *Moves) updateMove(key placement.Key, before, row placement.Shard, now time.Time) {
 	mv := m.latest[key]
 	if mv != nil && mv.Phase == "assigned" {
 		mv = nil
@@ -301,7 +301,7 @@ func (m *Moves) step(key placement.Key, before, row placement.Shard, now time.Ti
 	// A move that was evicted while in progress is not recorded again.
 	lost := before.State == placement.Running && (row.State == placement.Moving || row.Owner != before.Owner || row.Epoch != before.Epoch)
 	if mv == nil && lost {
-		mv = m.begin(key, before, row)
+		mv = m.beginMove(key, before, row)
 	}
 	if mv == nil {
 		return
@@ -321,7 +321,7 @@ func (m *Moves) step(key placement.Key, before, row placement.Shard, now time.Ti
 		}
 	case placement.Running:
 		if row.Owner == mv.From.ID && row.Epoch == mv.epoch {
-			m.forget(mv) // the move was canceled
+			m.removeMove(mv) // the move was canceled
 			return
 		}
 		if mv.Stopped == nil {
@@ -330,13 +330,13 @@ func (m *Moves) step(key placement.Key, before, row placement.Shard, now time.Ti
 		mv.Phase, mv.To, mv.newEpoch, mv.Assigned = "assigned", m.node(row.Owner), row.Epoch, &now
 		// The new owner's hook may have reported the start before this table update arrived.
 		if e := m.early[key]; e.startedEpoch == row.Epoch {
-			mv.start(e.started)
+			mv.markStarted(e.started)
 			delete(m.early, key)
 		}
 	}
 }
 
-func (m *Moves) begin(key placement.Key, before, row placement.Shard) *Move {
+func (m *Moves) beginMove(key placement.Key, before, row placement.Shard) *Move {
 	mv := &Move{Type: key.Type, Shard: key.Shard, From: *m.node(before.Owner), key: key, epoch: before.Epoch}
 	mv.Reason, mv.undecided = m.reason(before, row)
 	if e := m.early[key]; e.left != nil && e.leftEpoch == before.Epoch {
@@ -344,14 +344,14 @@ func (m *Moves) begin(key placement.Key, before, row placement.Shard) *Move {
 		delete(m.early, key)
 	}
 	if len(m.all) == m.keep {
-		m.forget(m.all[max(0, slices.IndexFunc(m.all, func(o *Move) bool { return o.Phase == "assigned" }))])
+		m.removeMove(m.all[max(0, slices.IndexFunc(m.all, func(o *Move) bool { return o.Phase == "assigned" }))])
 	}
 	m.all = append(m.all, mv)
 	m.latest[key] = mv
 	return mv
 }
 
-func (m *Moves) forget(mv *Move) {
+func (m *Moves) removeMove(mv *Move) {
 	if i := slices.Index(m.all, mv); i >= 0 {
 		m.all = slices.Delete(m.all, i, i+1)
 	}
@@ -399,15 +399,15 @@ func (m *Moves) node(id member.NodeID) *nodeJSON {
 	return &nodeJSON{id, m.members[id].Addr}
 }
 
-func (mv *Move) start(at time.Time) {
+func (mv *Move) markStarted(at time.Time) {
 	if mv.Assigned != nil && at.Before(*mv.Assigned) {
 		at = *mv.Assigned // the hook ran before the table update
 	}
 	mv.Started = &at
 }
 
-// shown returns a copy of the move with its durations filled in.
-func (mv *Move) shown() Move {
+// withDurations returns a copy of the move with its durations filled in.
+func (mv *Move) withDurations() Move {
 	out := *mv
 	between := func(from, to *time.Time) int64 {
 		if from == nil || to == nil {
@@ -435,13 +435,13 @@ func (mv *Move) shown() Move {
 	return out
 }
 
-// moves handles GET /cluster/moves.
-func (s *service) moves(w http.ResponseWriter, r *http.Request) error {
+// handleMoves handles GET /cluster/moves.
+func (s *service) handleMoves(w http.ResponseWriter, r *http.Request) error {
 	query, err := strictQuery(r, "n")
 	if err != nil {
 		return err
 	}
-	n, err := number(query.Get("n"), "n", defaultMoves, 1, maxMoves)
+	n, err := intParameter(query.Get("n"), "n", defaultMoves, 1, maxMoves)
 	if err != nil {
 		return err
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// named replaces member IDs and id@address pairs in text with the members' names.
-func named(members []member.Member, text string) string {
+// withMemberNames replaces member IDs and id@address pairs in text with the members' names.
+func withMemberNames(members []member.Member, text string) string {
 	const shortest = 8 // a shorter ID might match an ordinary word
 	pairs := make([]string, 0, 4*len(members))
 	for _, m := range members {
@@ -20,8 +20,8 @@ func named(members []member.Member, text string) string {
 	return strings.NewReplacer(pairs...).Replace(text)
 }
 
-// counted is a number with its noun.
-func counted(n int, one, many string) string {
+// formatCount returns a number with its noun.
+func formatCount(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}

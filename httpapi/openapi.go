@@ -11,8 +11,8 @@ var openAPIDocument string
 // OpenAPI returns the description of the management API, OpenAPI 3.1 in JSON.
 func OpenAPI() []byte { return []byte(openAPIDocument) }
 
-// openAPI handles GET /openapi.json.
-func (s *service) openAPI(w http.ResponseWriter, _ *http.Request) error {
+// handleOpenAPI handles GET /openapi.json.
+func (s *service) handleOpenAPI(w http.ResponseWriter, _ *http.Request) error {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "max-age=60")
 	w.Header().Set("X-Content-Type-Options", "nosniff")

@@ -107,14 +107,14 @@ func answerOf(o Order, r OrderReport, members []member.Member) OrderAnswer {
 		Steps: []OrderStep{}, Reasons: []OrderReason{}, Members: []OrderMember{},
 	}
 	for _, change := range r.Changes {
-		out.Changes = append(out.Changes, named(members, change))
+		out.Changes = append(out.Changes, withMemberNames(members, change))
 	}
 
 	for _, op := range r.Ops {
 		out.Steps = append(out.Steps, OrderStep{op.Kind.String(), op.Key.Type, op.Key.Shard, op.Node})
 	}
 	for _, reason := range r.Reasons {
-		out.Reasons = append(out.Reasons, OrderReason{reason.Type, string(reason.Action), reason.Shards, named(members, reason.Text)})
+		out.Reasons = append(out.Reasons, OrderReason{reason.Type, string(reason.Action), reason.Shards, withMemberNames(members, reason.Text)})
 	}
 
 	for _, m := range r.Members {
@@ -143,8 +143,8 @@ const (
 	maxOrderBody = 4 << 10
 )
 
-// orderMember handles PUT /cluster/members/{node}.
-func (s *service) orderMember(w http.ResponseWriter, r *http.Request) error {
+// handleMemberOrder handles PUT /cluster/members/{node}.
+func (s *service) handleMemberOrder(w http.ResponseWriter, r *http.Request) error {
 	req, err := decodeOrder(w, r)
 	if err != nil {
 		return err
@@ -152,15 +152,15 @@ func (s *service) orderMember(w http.ResponseWriter, r *http.Request) error {
 	if req.Node != "" {
 		return unprocessable("field-unknown", "node", "the member must be specified in the path only")
 	}
-	return s.memberOrder(w, r, req.Operation)
+	return s.executeMemberOrder(w, r, req.Operation)
 }
 
-// deleteMember handles DELETE /cluster/members/{node}: the member leaves.
-func (s *service) deleteMember(w http.ResponseWriter, r *http.Request) error {
-	return s.memberOrder(w, r, "leave")
+// handleDeleteMember handles DELETE /cluster/members/{node}: the member leaves.
+func (s *service) handleDeleteMember(w http.ResponseWriter, r *http.Request) error {
+	return s.executeMemberOrder(w, r, "leave")
 }
 
-func (s *service) memberOrder(w http.ResponseWriter, r *http.Request, operation string) error {
+func (s *service) executeMemberOrder(w http.ResponseWriter, r *http.Request, operation string) error {
 	kind, err := orderKind(operation, "node", "leave", "down", "cordon", "uncordon", "drain")
 	if err != nil {
 		return err
@@ -169,11 +169,11 @@ func (s *service) memberOrder(w http.ResponseWriter, r *http.Request, operation 
 	if err != nil {
 		return err
 	}
-	return s.order(w, r, Order{Kind: kind, Node: m.ID})
+	return s.executeClusterOrder(w, r, Order{Kind: kind, Node: m.ID})
 }
 
-// orderShard handles PUT /cluster/shards/{type}/{shard}.
-func (s *service) orderShard(w http.ResponseWriter, r *http.Request) error {
+// handleShardOrder handles PUT /cluster/shards/{type}/{shard}.
+func (s *service) handleShardOrder(w http.ResponseWriter, r *http.Request) error {
 	req, err := decodeOrder(w, r)
 	if err != nil {
 		return err
@@ -201,17 +201,17 @@ func (s *service) orderShard(w http.ResponseWriter, r *http.Request) error {
 		}
 		o.Node = m.ID
 	}
-	return s.order(w, r, o)
+	return s.executeClusterOrder(w, r, o)
 }
 
-// rebalance handles POST /cluster/rebalance.
-func (s *service) rebalance(w http.ResponseWriter, r *http.Request) error {
-	return s.order(w, r, Order{Kind: "rebalance"})
+// handleRebalance handles POST /cluster/rebalance.
+func (s *service) handleRebalance(w http.ResponseWriter, r *http.Request) error {
+	return s.executeClusterOrder(w, r, Order{Kind: "rebalance"})
 }
 
-// order executes an admin operation in the cluster.
-func (s *service) order(w http.ResponseWriter, r *http.Request, o Order) error {
-	return s.carryOut(w, r, o, func(ctx context.Context, o Order) (OrderReport, error) {
+// executeClusterOrder executes an admin operation in the cluster.
+func (s *service) executeClusterOrder(w http.ResponseWriter, r *http.Request, o Order) error {
+	return s.executeOrder(w, r, o, func(ctx context.Context, o Order) (OrderReport, error) {
 		if s.Operator == nil {
 			return OrderReport{}, notOffered("admin operations")
 		}
@@ -219,13 +219,13 @@ func (s *service) order(w http.ResponseWriter, r *http.Request, o Order) error {
 	})
 }
 
-// carryOut executes an admin operation, logs it and writes the response.
-func (s *service) carryOut(w http.ResponseWriter, r *http.Request, o Order, give func(context.Context, Order) (OrderReport, error)) error {
+// executeOrder executes an admin operation, logs it and writes the response.
+func (s *service) executeOrder(w http.ResponseWriter, r *http.Request, o Order, give func(context.Context, Order) (OrderReport, error)) error {
 	query, err := strictQuery(r, "dry-run")
 	if err != nil {
 		return err
 	}
-	if o.DryRun, err = flag(query, "dry-run"); err != nil {
+	if o.DryRun, err = boolParameter(query, "dry-run"); err != nil {
 		return err
 	}
 
@@ -313,8 +313,8 @@ func parseForm(body string, fields map[string]*string) error {
 	return nil
 }
 
-// flag reads a parameter that is true, false, or given without a value.
-func flag(query url.Values, name string) (bool, error) {
+// boolParameter reads a parameter that is true, false, or given without a value.
+func boolParameter(query url.Values, name string) (bool, error) {
 	values, ok := query[name]
 	if !ok {
 		return false, nil

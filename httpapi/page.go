@@ -9,13 +9,13 @@ import (
 	"github.com/holdfast-go/holdfast/httpapi/dashboard"
 )
 
-// dashboard handles GET / with the page.
-func (s *service) dashboard(w http.ResponseWriter, r *http.Request) error {
+// handleDashboard handles GET / with the page.
+func (s *service) handleDashboard(w http.ResponseWriter, r *http.Request) error {
 	return servePage(w, r, dashboard.Index)
 }
 
-// dashboardFile handles GET /ui/{file}.
-func (s *service) dashboardFile(w http.ResponseWriter, r *http.Request) error {
+// handleDashboardFile handles GET /ui/{file}.
+func (s *service) handleDashboardFile(w http.ResponseWriter, r *http.Request) error {
 	return servePage(w, r, pathParam(r, "file"))
 }
 

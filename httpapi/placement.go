@@ -62,9 +62,9 @@ type ShardHere struct {
 	Entities int `json:"entities"`
 }
 
-// placement handles GET /cluster/placement. It lists the nodes, and the shards that are not running
+// handlePlacement handles GET /cluster/placement. It lists the nodes, and the shards that are not running
 // or that an operator has pinned, cordoned or moved.
-func (s *service) placement(w http.ResponseWriter, r *http.Request) error {
+func (s *service) handlePlacement(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
@@ -175,8 +175,8 @@ func parseShard(text string, n int) (int, error) {
 	return i, nil
 }
 
-// shard handles GET /cluster/shards/{type}/{shard}.
-func (s *service) shard(w http.ResponseWriter, r *http.Request) error {
+// handleShard handles GET /cluster/shards/{type}/{shard}.
+func (s *service) handleShard(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
@@ -194,12 +194,12 @@ func (s *service) shard(w http.ResponseWriter, r *http.Request) error {
 	}{Type: key.Type, shardJSON: shardOf(key.Shard, row, func(id member.NodeID) member.Member {
 		m, _ := view.Find(id)
 		return m
-	}), Here: s.here(key)}
+	}), Here: s.localShardState(key)}
 	WriteJSON(w, http.StatusOK, out)
 	return nil
 }
 
-func (s *service) here(key placement.Key) *ShardHere {
+func (s *service) localShardState(key placement.Key) *ShardHere {
 	if s.Operator == nil {
 		return nil
 	}
@@ -241,8 +241,8 @@ type WhyAnswer struct {
 	Text string `json:"text"`
 }
 
-// why handles GET /cluster/shards/{type}/{shard}/why.
-func (s *service) why(w http.ResponseWriter, r *http.Request) error {
+// handleExplainShard handles GET /cluster/shards/{type}/{shard}/why.
+func (s *service) handleExplainShard(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
@@ -260,18 +260,18 @@ func (s *service) why(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	self, members := s.Cluster.Self(), s.Cluster.View().Members
-	e.Why, e.Next, e.Notes = named(members, e.Why), named(members, e.Next), slices.Clone(e.Notes)
+	e.Why, e.Next, e.Notes = withMemberNames(members, e.Why), withMemberNames(members, e.Next), slices.Clone(e.Notes)
 	for i, note := range e.Notes {
-		e.Notes[i] = named(members, note)
+		e.Notes[i] = withMemberNames(members, note)
 	}
 
-	out := whyOf(e, s.here(key), self, time.Now())
+	out := explainShard(e, s.localShardState(key), self, time.Now())
 	out.Local = append(out.Local, s.stuckNotes(key)...)
 	if i := slices.IndexFunc(members, func(m member.Member) bool { return m.ID == row.Owner }); i >= 0 && row.Owner != self.ID {
 		out.Local = append(out.Local, fmt.Sprintf("the owner knows more: ask %s", members[i].Name()))
 	}
 
-	out.Text = out.words()
+	out.Text = out.format()
 	accept := r.Header.Get("Accept")
 	if strings.Contains(accept, "text/plain") && !strings.Contains(accept, "json") {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -284,9 +284,9 @@ func (s *service) why(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// whyOf combines the table's explanation with this node's local state. On the owner, the local
+// explainShard combines the table's explanation with this node's local state. On the owner, the local
 // state takes precedence.
-func whyOf(e placement.Explanation, here *ShardHere, self member.Node, now time.Time) WhyAnswer {
+func explainShard(e placement.Explanation, here *ShardHere, self member.Node, now time.Time) WhyAnswer {
 	out := WhyAnswer{
 		Type: e.Key.Type, Shard: e.Key.Shard, State: e.Row.State.String(), Serving: e.Serving, Why: e.Why, AtLeast: e.AtLeast,
 		Next: e.Next, Notes: append([]string{}, e.Notes...), Node: nodeJSON{self.ID, self.Addr}, Local: []string{}, Here: here,
@@ -316,25 +316,25 @@ func whyOf(e placement.Explanation, here *ShardHere, self member.Node, now time.
 		say("this node owns the shard and does not take calls for it yet")
 	case owner:
 		out.Serving = out.Serving && here.Host == "takes calls"
-		say("this node owns the shard and %s; %s in memory", here.Host, counted(here.Entities, "entity", "entities"))
+		say("this node owns the shard and %s; %s in memory", here.Host, formatCount(here.Entities, "entity", "entities"))
 	case here.Entities > 0: // a stopped host's state is irrelevant
-		say("this node owned the shard before and %s; %s in memory", here.Host, counted(here.Entities, "entity", "entities"))
+		say("this node owned the shard before and %s; %s in memory", here.Host, formatCount(here.Entities, "entity", "entities"))
 	}
 
 	if here.Route == "open" {
-		say("calls from here go to the owner; %s in flight", counted(here.InFlight, "call", "calls"))
+		say("calls from here go to the owner; %s in flight", formatCount(here.InFlight, "call", "calls"))
 	} else {
 		say("calls from here %s; %d buffered, %d in flight", strings.Replace(here.Route, "waits for", "wait for", 1), here.Buffered, here.InFlight)
 	}
 
 	if here.Parked > 0 {
-		say("%s from other nodes until this node's table has caught up", counted(here.Parked, "call waits", "calls wait"))
+		say("%s from other nodes until this node's table has caught up", formatCount(here.Parked, "call waits", "calls wait"))
 	}
 	return out
 }
 
-// words formats the explanation as text.
-func (a WhyAnswer) words() string {
+// format formats the explanation as text.
+func (a WhyAnswer) format() string {
 	var b strings.Builder
 	serving := "is being served"
 	if !a.Serving {

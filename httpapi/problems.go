@@ -25,8 +25,8 @@ type ProblemReport struct {
 // allWell is the level without problems.
 const allWell problems.Level = "ok"
 
-// problems handles GET /cluster/problems.
-func (s *service) problems(w http.ResponseWriter, r *http.Request) error {
+// handleProblems handles GET /cluster/problems.
+func (s *service) handleProblems(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (s *service) problems(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	// Empty lists must be encoded as [], not as null.
-	out := ProblemReport{At: inMilliseconds(time.Now()), Level: allWell, Hidden: !s.authenticated(r), Report: s.Problems(r.Context())}
+	out := ProblemReport{At: inMilliseconds(time.Now()), Level: allWell, Hidden: !s.isAuthenticated(r), Report: s.Problems(r.Context())}
 	out.Silent, out.Others = append([]string{}, out.Silent...), append([]problems.Member{}, out.Others...)
 	shown := func(in []problems.Problem) []problems.Problem {
 		list := make([]problems.Problem, 0, len(in))

@@ -17,8 +17,8 @@ import (
 // because importing it registers unauthenticated handlers on every program's default server.
 const maxProfileSeconds = 300
 
-// profiles handles GET /debug/pprof with the names of the profiles.
-func (s *service) profiles(w http.ResponseWriter, _ *http.Request) error {
+// handleProfiles handles GET /debug/pprof with the names of the profiles.
+func (s *service) handleProfiles(w http.ResponseWriter, _ *http.Request) error {
 	type entry struct {
 		Name  string `json:"name"`
 		Count int    `json:"count"`
@@ -33,20 +33,20 @@ func (s *service) profiles(w http.ResponseWriter, _ *http.Request) error {
 	return nil
 }
 
-// profile handles GET /debug/pprof/{profile}: the CPU profile, an execution
+// handleProfile handles GET /debug/pprof/{profile}: the CPU profile, an execution
 // trace, or one of those that the runtime keeps.
-func (s *service) profile(w http.ResponseWriter, r *http.Request) error {
+func (s *service) handleProfile(w http.ResponseWriter, r *http.Request) error {
 	name := pathParam(r, "profile")
 	query, err := strictQuery(r, "seconds", "debug")
 	if err != nil {
 		return err
 	}
 
-	seconds, err := number(query.Get("seconds"), "seconds", 30, 1, maxProfileSeconds)
+	seconds, err := intParameter(query.Get("seconds"), "seconds", 30, 1, maxProfileSeconds)
 	if err != nil {
 		return err
 	}
-	debug, err := number(query.Get("debug"), "debug", 0, 0, 2)
+	debug, err := intParameter(query.Get("debug"), "debug", 0, 0, 2)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (s *service) profile(w http.ResponseWriter, r *http.Request) error {
 		"trace":   func() error { return trace.Start(w) },
 	}[name]
 	if begin != nil {
-		return s.record(w, r, name, begin, time.Duration(seconds)*time.Second)
+		return s.recordProfile(w, r, name, begin, time.Duration(seconds)*time.Second)
 	}
 
 	p := pprof.Lookup(name)
@@ -70,18 +70,18 @@ func (s *service) profile(w http.ResponseWriter, r *http.Request) error {
 		return &Problem{Status: http.StatusNotFound, Code: "profile-unknown", Field: "profile", Detail: fmt.Sprintf("there is no profile %.100q: use one of %s", name, strings.Join(known, ", "))}
 	}
 
-	asProfile(w, name, debug > 0)
+	setProfileHeaders(w, name, debug > 0)
 	_ = p.WriteTo(w, debug) // fails only if the client has disconnected
 	return nil
 }
 
-// record writes a profile that is collected over the duration d.
-func (s *service) record(w http.ResponseWriter, r *http.Request, name string, begin func() error, d time.Duration) error {
+// recordProfile writes a profile that is collected over the duration d.
+func (s *service) recordProfile(w http.ResponseWriter, r *http.Request, name string, begin func() error, d time.Duration) error {
 	control := http.NewResponseController(w)
 	if err := control.SetWriteDeadline(time.Now().Add(d + 30*time.Second)); err != nil {
 		return err
 	}
-	asProfile(w, name, false)
+	setProfileHeaders(w, name, false)
 	if r.Method == http.MethodHead {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (s *service) record(w http.ResponseWriter, r *http.Request, name string, be
 	return nil
 }
 
-func asProfile(w http.ResponseWriter, name string, text bool) {
+func setProfileHeaders(w http.ResponseWriter, name string, text bool) {
 	h := w.Header()
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
@@ -113,8 +113,8 @@ func asProfile(w http.ResponseWriter, name string, text bool) {
 	h.Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", name))
 }
 
-// number parses a query parameter, and returns def if it is absent.
-func number(text, name string, def, least, most int) (int, error) {
+// intParameter parses a query parameter, and returns def if it is absent.
+func intParameter(text, name string, def, least, most int) (int, error) {
 	if text == "" {
 		return def, nil
 	}

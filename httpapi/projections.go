@@ -51,8 +51,8 @@ type ProjectionSlice struct {
 	StuckSeq    uint64 `json:"stuckSeq,omitempty"`
 }
 
-// projections handles GET /cluster/projections.
-func (s *service) projections(w http.ResponseWriter, r *http.Request) error {
+// handleProjections handles GET /cluster/projections.
+func (s *service) handleProjections(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (s *service) projections(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return s.redactError(r, &Problem{Status: http.StatusServiceUnavailable, Code: "projections-unknown", Detail: fmt.Sprintf("the positions of the projections cannot be read: %v", err), Retryable: true})
 		}
-		hidden := !s.authenticated(r)
+		hidden := !s.isAuthenticated(r)
 		for _, p := range found {
 			p.Slices = append([]ProjectionSlice{}, p.Slices...)
 			for i := 0; hidden && i < len(p.Slices); i++ {
@@ -102,8 +102,8 @@ type ProjectionOrder struct {
 	DryRun  bool   `json:"-"`
 }
 
-// orderProjection handles PUT /cluster/projections/{name}/{version}.
-func (s *service) orderProjection(w http.ResponseWriter, r *http.Request) error {
+// handleProjectionOrder handles PUT /cluster/projections/{name}/{version}.
+func (s *service) handleProjectionOrder(w http.ResponseWriter, r *http.Request) error {
 	body, err := ReadBody(w, r, maxOrderBody)
 	if err != nil {
 		return err
@@ -132,7 +132,7 @@ func (s *service) orderProjection(w http.ResponseWriter, r *http.Request) error 
 
 	// This Order only identifies the operation in the log and the response. The function executes req.
 	logged := Order{Kind: kind, Shard: placement.Key{Type: fmt.Sprintf("projection/%s/v%d", req.Name, req.Version)}, Entity: req.Entity}
-	return s.carryOut(w, r, logged, func(ctx context.Context, o Order) (OrderReport, error) {
+	return s.executeOrder(w, r, logged, func(ctx context.Context, o Order) (OrderReport, error) {
 		req.DryRun = o.DryRun
 		change, err := s.OrderProjection(ctx, req)
 		report := OrderReport{Index: s.Cluster.View().Index}

@@ -12,9 +12,9 @@ import (
 // redactedText replaces a message that requires credentials.
 const redactedText = "(details require a management token)"
 
-// authenticated reports whether a request has valid credentials.
-func (s *service) authenticated(r *http.Request) bool {
-	_, rejected := s.guard.admit(r)
+// isAuthenticated reports whether a request has valid credentials.
+func (s *service) isAuthenticated(r *http.Request) bool {
+	_, rejected := s.guard.authenticate(r)
 	return rejected == nil
 }
 
@@ -28,7 +28,7 @@ func redact(text string) string {
 // redactError removes the cause of a server error, which may quote stored data.
 func (s *service) redactError(r *http.Request, err error) error {
 	p, ok := errors.AsType[*Problem](err)
-	if !ok || p.Status < http.StatusInternalServerError || s.authenticated(r) {
+	if !ok || p.Status < http.StatusInternalServerError || s.isAuthenticated(r) {
 		return err
 	}
 	redacted := *p

@@ -100,16 +100,16 @@ func (q *Remedy) validate(kind string) error {
 // backgroundRoutes returns the routes of Config.Background.
 func (s *service) backgroundRoutes() []route {
 	return []route{
-		{"GET", "/cluster/reactions", s.reactions, false},
-		{"POST", "/cluster/reactions/{name}", s.remedy("reaction", "rerun", "skip", "accept"), true},
-		{"GET", "/cluster/schedules", s.schedules, false},
-		{"POST", "/cluster/schedules/{name}", s.remedy("schedule", "run", "skip"), true},
-		{"POST", "/cluster/workflows/{type}/{id}", s.remedy("workflow", "terminate", "signal"), true},
+		{"GET", "/cluster/reactions", s.handleReactions, false},
+		{"POST", "/cluster/reactions/{name}", s.remedyHandler("reaction", "rerun", "skip", "accept"), true},
+		{"GET", "/cluster/schedules", s.handleSchedules, false},
+		{"POST", "/cluster/schedules/{name}", s.remedyHandler("schedule", "run", "skip"), true},
+		{"POST", "/cluster/workflows/{type}/{id}", s.remedyHandler("workflow", "terminate", "signal"), true},
 	}
 }
 
-// remedy returns the handler for the operations on a subject.
-func (s *service) remedy(subject string, operations ...string) func(http.ResponseWriter, *http.Request) error {
+// remedyHandler returns the handler for the operations on a subject.
+func (s *service) remedyHandler(subject string, operations ...string) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		query, err := strictQuery(r, "dry-run")
 		if err != nil {
@@ -126,7 +126,7 @@ func (s *service) remedy(subject string, operations ...string) func(http.Respons
 		}
 		q.Operation, q.Reason = strings.ToLower(q.Operation), strings.TrimSpace(q.Reason)
 		q.Subject, q.Name, q.ID = subject, cmp.Or(pathParam(r, "name"), pathParam(r, "type")), pathParam(r, "id")
-		if q.DryRun, err = flag(query, "dry-run"); err != nil {
+		if q.DryRun, err = boolParameter(query, "dry-run"); err != nil {
 			return err
 		}
 		if err := q.validate(kind); err != nil {
@@ -146,7 +146,7 @@ func (s *service) remedy(subject string, operations ...string) func(http.Respons
 	}
 }
 
-// applyRemedy performs an operation, and logs it as callEntity logs a call.
+// applyRemedy performs an operation, and logs it as handleEntityCall logs a call.
 func (s *service) applyRemedy(r *http.Request, kind string, q Remedy) (string, error) {
 	wait, err := preferredWait(r.Header)
 	if err != nil {

@@ -166,8 +166,8 @@ type JournalStatus struct {
 	PerCommit float64 `json:"perCommit"`
 }
 
-// nodeStatus handles GET /cluster/node.
-func (s *service) nodeStatus(w http.ResponseWriter, r *http.Request) error {
+// handleNodeStatus handles GET /cluster/node.
+func (s *service) handleNodeStatus(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
@@ -190,7 +190,7 @@ func (s *service) nodeStatus(w http.ResponseWriter, r *http.Request) error {
 		NodeStatus
 	}{
 		Node: nodeJSON{self.ID, self.Addr}, Generation: view.Generation, Index: view.Index, Leader: view.Leader,
-		Orders: s.guard.open(r.Context()), Ready: ready.Status == "ok", Reasons: []string{}, NodeStatus: s.Status(r.Context()),
+		Orders: s.guard.hasCredentials(r.Context()), Ready: ready.Status == "ok", Reasons: []string{}, NodeStatus: s.Status(r.Context()),
 	}
 	for _, reason := range ready.Reasons {
 		out.Reasons = append(out.Reasons, reason.Check+": "+reason.Message)
@@ -202,8 +202,8 @@ func (s *service) nodeStatus(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// decisions handles GET /cluster/sbr/decisions.
-func (s *service) decisions(w http.ResponseWriter, r *http.Request) error {
+// handleDecisions handles GET /cluster/sbr/decisions.
+func (s *service) handleDecisions(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
@@ -218,7 +218,7 @@ func (s *service) decisions(w http.ResponseWriter, r *http.Request) error {
 	}{nodeJSON{self.ID, self.Addr}, []Decision{}}
 	for _, d := range slices.Backward(s.Decisions()) { // the latest first
 		d.At, d.First = d.At.UTC().Truncate(time.Millisecond), d.First.UTC().Truncate(time.Millisecond)
-		d.Reason = named(s.Cluster.View().Members, d.Reason)
+		d.Reason = withMemberNames(s.Cluster.View().Members, d.Reason)
 		d.About = append([]DecisionMember{}, d.About...)
 		out.Decisions = append(out.Decisions, d)
 	}
@@ -226,7 +226,7 @@ func (s *service) decisions(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// open reports whether any credentials for writing are configured.
-func (g *guard) open(ctx context.Context) bool {
+// hasCredentials reports whether any credentials for writing are configured.
+func (g *guard) hasCredentials(ctx context.Context) bool {
 	return g.tls.ClientCAFile != "" || len(g.tokens(ctx)) > 0
 }

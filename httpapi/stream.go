@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// events handles GET /cluster/domain-events. It sends the current state, marked as initial, and
+// handleEvents handles GET /cluster/domain-events. It sends the current state, marked as initial, and
 // then streams server-sent events until the client disconnects or falls behind, or the server
 // stops.
-func (s *service) events(w http.ResponseWriter, r *http.Request) error {
+func (s *service) handleEvents(w http.ResponseWriter, r *http.Request) error {
 	query, err := strictQuery(r, "type")
 	if err != nil {
 		return err
@@ -30,11 +30,11 @@ func (s *service) events(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	// Subscribe before the status is sent, so that a failure can still become an error response.
-	me, now, err := s.Events.follow(want)
+	me, now, err := s.Events.subscribe(want)
 	if err != nil {
 		return err
 	}
-	defer s.Events.leave(me)
+	defer s.Events.unsubscribe(me)
 
 	out := &eventWriter{w: w, control: http.NewResponseController(w), timeout: s.Events.conf.WriteTimeout}
 	h := w.Header()
@@ -42,9 +42,9 @@ func (s *service) events(w http.ResponseWriter, r *http.Request) error {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("X-Accel-Buffering", "no")
 	w.WriteHeader(http.StatusOK)
-	out.comment("holdfast")
+	out.writeComment("holdfast")
 	for _, ev := range now {
-		out.event(ev)
+		out.writeEvent(ev)
 	}
 
 	beat := time.NewTicker(s.Events.conf.Heartbeat)
@@ -52,14 +52,14 @@ func (s *service) events(w http.ResponseWriter, r *http.Request) error {
 	for out.flush() {
 		select {
 		case ev := <-me.events:
-			out.event(ev)
+			out.writeEvent(ev)
 		case <-beat.C:
-			out.comment("")
-		case <-me.gone:
+			out.writeComment("")
+		case <-me.closed:
 			for range len(me.events) { // flush buffered events; no more will arrive
-				out.event(<-me.events)
+				out.writeEvent(<-me.events)
 			}
-			out.comment("end: " + me.why.Error())
+			out.writeComment("end: " + me.closeReason.Error())
 			out.flush()
 			return nil
 		case <-r.Context().Done():
@@ -78,7 +78,7 @@ type eventWriter struct {
 	err     error
 }
 
-func (o *eventWriter) event(ev Event) {
+func (o *eventWriter) writeEvent(ev Event) {
 	data, err := json.Marshal(ev)
 	if err != nil {
 		o.err = errors.Join(o.err, err)
@@ -87,7 +87,7 @@ func (o *eventWriter) event(ev Event) {
 	o.write(fmt.Appendf(nil, "id: %d-%d\nevent: %s\ndata: %s\n\n", ev.Generation, ev.Index, ev.Type, data))
 }
 
-func (o *eventWriter) comment(text string) { o.write([]byte(": " + text + "\n\n")) }
+func (o *eventWriter) writeComment(text string) { o.write([]byte(": " + text + "\n\n")) }
 
 func (o *eventWriter) write(data []byte) {
 	if o.err != nil {

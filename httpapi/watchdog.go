@@ -32,7 +32,7 @@ type WatchdogConfig struct {
 // deadlock or a call that never returns. When a loop is stuck, [Watchdog.Check] fails the
 // liveness probe, so that the platform replaces the process.
 type Watchdog struct {
-	bound int // ticks
+	maxIdleTicks int // ticks
 
 	mu    sync.Mutex
 	loops []*watchedLoop
@@ -43,8 +43,8 @@ type watchedLoop struct {
 	poke  func()
 	turns func() uint64
 
-	seen  uint64
-	since int // ticks without an iteration
+	seen      uint64
+	idleTicks int // ticks without an iteration
 }
 
 // NewWatchdog returns a Watchdog, or an error if c is invalid.
@@ -53,7 +53,7 @@ func NewWatchdog(c WatchdogConfig) (*Watchdog, error) {
 	if bound < 5*time.Second || bound%watchdogTick != 0 {
 		return nil, fmt.Errorf("httpapi: WatchdogConfig.Bound is %v: use whole seconds, at least 5s, or 0 for %v", c.Bound, defaultWedged)
 	}
-	return &Watchdog{bound: int(bound / watchdogTick)}, nil
+	return &Watchdog{maxIdleTicks: int(bound / watchdogTick)}, nil
 }
 
 // Watch adds a loop to the watchdog. The watchdog calls poke to make the loop run an
@@ -80,22 +80,22 @@ func (w *Watchdog) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-tick.C:
-			w.look()
+			w.checkProgress()
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-// look counts a tick for each loop that has made no progress, and pokes all loops.
-func (w *Watchdog) look() {
+// checkProgress counts a tick for each loop that has made no progress, and pokes all loops.
+func (w *Watchdog) checkProgress() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, l := range w.loops {
 		if n := l.turns(); n != l.seen {
-			l.seen, l.since = n, 0
+			l.seen, l.idleTicks = n, 0
 		} else {
-			l.since++
+			l.idleTicks++
 		}
 		l.poke()
 	}
@@ -107,8 +107,8 @@ func (w *Watchdog) Check(context.Context) error {
 	defer w.mu.Unlock()
 	var stuck []string
 	for _, l := range w.loops {
-		if l.since >= w.bound && l.turns() == l.seen {
-			stuck = append(stuck, fmt.Sprintf("the %s loop has made no progress for %v, at most %v is normal", l.name, time.Duration(l.since)*watchdogTick, time.Duration(w.bound)*watchdogTick))
+		if l.idleTicks >= w.maxIdleTicks && l.turns() == l.seen {
+			stuck = append(stuck, fmt.Sprintf("the %s loop has made no progress for %v, at most %v is normal", l.name, time.Duration(l.idleTicks)*watchdogTick, time.Duration(w.maxIdleTicks)*watchdogTick))
 		}
 	}
 	if len(stuck) > 0 {

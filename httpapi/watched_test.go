@@ -26,7 +26,7 @@ func admitted(t *testing.T, g *guard, sign func(*http.Request)) string {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPut, "/x", http.NoBody)
 	sign(r)
-	name, p := g.admit(r)
+	name, p := g.authenticate(r)
 	if p != nil {
 		return p.Code
 	}
@@ -38,7 +38,7 @@ func TestTokenFileIsReadAgain(t *testing.T) {
 	one, two := "token-number-one-1", "token-number-two-2"
 	synctest.Test(t, func(t *testing.T) {
 		certtest.Write(t, file, []byte(one))
-		g, err := Access{TokenFile: file}.guard(slog.New(slog.DiscardHandler))
+		g, err := Access{TokenFile: file}.newGuard(slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -164,7 +164,7 @@ func TestCertificatesAreReadAgain(t *testing.T) {
 func TestACertificateNamesWhoMayWrite(t *testing.T) {
 	cert := &x509.Certificate{Subject: pkix.Name{CommonName: "ops"}, DNSNames: []string{"ops.example.com"}}
 	for names, want := range map[string]string{"": "certificate CN=ops", "ops": "certificate CN=ops", "x ops.example.com": "certificate CN=ops", "x": "certificate-not-allowed"} {
-		g, err := Access{}.guard(slog.New(slog.DiscardHandler))
+		g, err := Access{}.newGuard(slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -114,8 +114,8 @@ const (
 	workflowsWait = 5 * time.Second
 )
 
-// workflows handles GET /workflows.
-func (s *service) workflows(w http.ResponseWriter, r *http.Request) error {
+// handleWorkflows handles GET /workflows.
+func (s *service) handleWorkflows(w http.ResponseWriter, r *http.Request) error {
 	query, err := strictQuery(r, "type", "stage", "before", "older", "after", "limit")
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (s *service) workflows(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.redactError(r, err)
 	}
-	if !s.authenticated(r) {
+	if !s.isAuthenticated(r) {
 		page.Workflows = slices.Clone(page.Workflows)
 		for i := range page.Workflows {
 			page.Workflows[i].redact()
@@ -160,9 +160,9 @@ func (s *service) workflows(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// workflow handles GET /workflows/{type}/{id}. It needs no credentials, so it omits the input and
+// handleWorkflow handles GET /workflows/{type}/{id}. It needs no credentials, so it omits the input and
 // the result.
-func (s *service) workflow(w http.ResponseWriter, r *http.Request) error {
+func (s *service) handleWorkflow(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
@@ -173,15 +173,15 @@ func (s *service) workflow(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.redactError(r, err)
 	}
-	if !s.authenticated(r) {
+	if !s.isAuthenticated(r) {
 		found.redact()
 	}
 	WriteJSON(w, http.StatusOK, found)
 	return nil
 }
 
-// workflowHistory handles GET /workflows/{type}/{id}/history.
-func (s *service) workflowHistory(w http.ResponseWriter, r *http.Request) error {
+// handleWorkflowHistory handles GET /workflows/{type}/{id}/history.
+func (s *service) handleWorkflowHistory(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
@@ -207,8 +207,8 @@ type WorkflowOrder struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// orderWorkflow handles PUT /workflows/{type}/{id}.
-func (s *service) orderWorkflow(w http.ResponseWriter, r *http.Request) error {
+// handleWorkflowOrder handles PUT /workflows/{type}/{id}.
+func (s *service) handleWorkflowOrder(w http.ResponseWriter, r *http.Request) error {
 	req, err := decodeWorkflowOrder(w, r)
 	if err != nil {
 		return err
@@ -225,7 +225,7 @@ func (s *service) orderWorkflow(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	o := Order{Kind: kind, Shard: placement.Key{Type: pathParam(r, "type")}, Entity: pathParam(r, "id")}
-	return s.carryOut(w, r, o, func(ctx context.Context, o Order) (OrderReport, error) {
+	return s.executeOrder(w, r, o, func(ctx context.Context, o Order) (OrderReport, error) {
 		return s.Workflows.Order(ctx, o, req.Reason)
 	})
 }

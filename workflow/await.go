@@ -30,13 +30,13 @@ type awaited struct {
 // awaitOther waits for another workflow, as a step.
 func (w *Run) awaitOther(ctx context.Context, other awaited) progress {
 	x := w.x
-	alias := text("wait " + other.firstName + " " + other.id)
+	alias := storableText("wait " + other.firstName + " " + other.id)
 	r, ok, resumed := w.enterAwait("wait "+other.typ+" "+other.id, alias)
 	if other.firstName != other.typ {
 		r.ID = alias
 	}
-	defer w.leave(&r)
-	defer x.withdraw(r.Place)
+	defer w.leaveStep(&r)
+	defer x.removeContender(r.Place)
 
 	ctx, cancel := w.stepContext(ctx, &r, ok)
 	defer cancel()
@@ -46,7 +46,7 @@ func (w *Run) awaitOther(ctx context.Context, other awaited) progress {
 	// Cancel skips the wait, with two exceptions. A child must be canceled and awaited, and a resumed wait must first ask
 	// whether the other workflow has finished in the meantime.
 	switch {
-	case ok || (!other.child && (resumed == nil || result != nil) && x.isCancelled(ctx, &r)):
+	case ok || (!other.child && (resumed == nil || result != nil) && x.recordIfCancelled(ctx, &r)):
 	case result != nil:
 		x.recordOutcome(&r, *result)
 	case x.replay != nil: // the history ends here
@@ -60,7 +60,7 @@ func (w *Run) awaitOther(ctx context.Context, other awaited) progress {
 	return progress{Over: true, Outcome: r.Outcome}
 }
 
-// enterAwait is like enter, for a wait whose outcome only a call can show. If an earlier run has started the wait,
+// enterAwait is like enterStep, for a wait whose outcome only a call can show. If an earlier run has started the wait,
 // resumed is its contender, which the caller must withdraw.
 func (w *Run) enterAwait(name, alias string) (r history.Record, ok bool, resumed *contender) {
 	x := w.x
@@ -70,7 +70,7 @@ func (w *Run) enterAwait(name, alias string) (r history.Record, ok bool, resumed
 	_, suspended := x.resumed[r.Place]
 	x.mu.Unlock()
 	if !ok && (marked || suspended) && x.replay == nil {
-		resumed = x.contend(&contender{place: r.Place, asks: true})
+		resumed = x.addContender(&contender{place: r.Place, asks: true})
 	}
 	w.pause()
 	return r, ok, resumed
@@ -79,7 +79,7 @@ func (w *Run) enterAwait(name, alias string) (r history.Record, ok bool, resumed
 // await records the outcome that f waits for. It holds no permit until then.
 func (w *Run) await(ctx context.Context, r *history.Record, resumed *contender, subject string, f func(*activeStep) history.Outcome) {
 	x := w.x
-	r.At, r.Always = x.b.now().UnixMilli(), compensates(ctx)
+	r.At, r.Always = x.hosted.now().UnixMilli(), isCompensation(ctx)
 	d := x.beginActive(r, "waits for "+subject)
 	d.contender, d.resumed = resumed, d.resumed || resumed != nil
 	if _, marked := x.known[r.Place+history.AwaitsSuffix]; !marked {
@@ -87,16 +87,16 @@ func (w *Run) await(ctx context.Context, r *history.Record, resumed *contender, 
 	}
 
 	x.write(report{})
-	w.release()
+	w.releasePermit()
 	x.recordOutcome(r, f(d))
-	x.withdraw(r.Place)
+	x.removeContender(r.Place)
 	if d.resumed || d.wakeup != nil { // another workflow may wait until the outcome is stored
-		x.keep()
+		x.keepInMemory()
 		x.flushSoon()
 	}
 
 	x.endActive(r.Place)
-	if x.early && x.order == nil && len(x.b.permits) == cap(x.b.permits) && x.b.suspensionRule().OverShare {
+	if x.early && x.order == nil && len(x.hosted.permits) == cap(x.hosted.permits) && x.hosted.suspensionRule().OverShare {
 		x.write(report{}) // the workflow waits for its turn outside of memory
 		x.mu.Lock()
 		x.recall = true
@@ -104,14 +104,14 @@ func (w *Run) await(ctx context.Context, r *history.Record, resumed *contender, 
 		x.end()
 		unwind()
 	}
-	w.acquire()
+	w.acquirePermit()
 }
 
-// unfinished notes that a resumed wait has asked for its outcome and found none.
-func (x *execution) unfinished(d *activeStep) {
+// markUnfinished notes that a resumed wait has asked for its outcome and found none.
+func (x *execution) markUnfinished(d *activeStep) {
 	if d.contender != nil {
 		d.contender = nil
-		x.withdraw(d.Place)
+		x.removeContender(d.Place)
 	}
 }
 
@@ -122,15 +122,15 @@ func (w *Run) awaitOutcome(user context.Context, r *history.Record, d *activeSte
 	ctx, cancel := context.WithCancel(x.steps)
 	defer cancel()
 	defer context.AfterFunc(user, cancel)()
-	if !shielded(user) {
+	if !isShielded(user) {
 		defer context.AfterFunc(x.cancelled, cancel)()
 	}
 
 	result := func(ctx context.Context) (progress, error) {
-		return w.awaitEnd(x.scoped(ctx, user), user, d, other, !shielded(user))
+		return w.awaitEnd(x.withCallScope(ctx, user), user, d, other, !isShielded(user))
 	}
 	out, ok := w.poll(ctx, r, d, result)
-	canceled := x.cancelled.Err() != nil && !shielded(user)
+	canceled := x.cancelled.Err() != nil && !isShielded(user)
 	if ok && (out.Code != codeOf(ErrCancelled) || (!canceled && user.Err() == nil)) { // otherwise an earlier run may have canceled the child
 		if earlier := contextOutcome(context.Canceled); other.scoped && d.resumed &&
 			out.Code == codeOf(ErrCancelled) && strings.HasSuffix(out.Text, x.stopReason(earlier)) {
@@ -142,7 +142,7 @@ func (w *Run) awaitOutcome(user context.Context, r *history.Record, d *activeSte
 	// The wait was interrupted. Cancel applies to every child, but a context applies only to a child of Type.Run.
 	interrupted, stops := history.Outcome{}, other.child
 	if canceled {
-		interrupted = refused(context.Cause(x.cancelled))
+		interrupted = rejectionOutcome(context.Cause(x.cancelled))
 	} else {
 		interrupted, stops = contextOutcome(user.Err()), other.scoped
 	}
@@ -154,10 +154,10 @@ func (w *Run) awaitOutcome(user context.Context, r *history.Record, d *activeSte
 	out, _ = w.poll(x.steps, r, d, func(ctx context.Context) (progress, error) {
 		attempt, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		if err := other.cancel(attempt, x.a.Router, other.id, x.stopReason(interrupted)); err != nil && !errors.Is(err, ErrOver) {
+		if err := other.cancel(attempt, x.activation.Router, other.id, x.stopReason(interrupted)); err != nil && !errors.Is(err, ErrOver) {
 			return progress{}, err
 		}
-		return w.awaitEnd(x.scoped(ctx, user), ctx, d, other, false)
+		return w.awaitEnd(x.withCallScope(ctx, user), ctx, d, other, false)
 	})
 	if out.Code == codeOf(ErrCancelled) {
 		return interrupted
@@ -167,7 +167,7 @@ func (w *Run) awaitOutcome(user context.Context, r *history.Record, d *activeSte
 
 // stopReason returns the reason with which a child is canceled.
 func (x *execution) stopReason(interrupted history.Outcome) string {
-	return fmt.Sprintf("its parent %s/%s stopped waiting: %s", x.b.name, x.a.ID, interrupted.Text)
+	return fmt.Sprintf("its parent %s/%s stopped waiting: %s", x.hosted.name, x.activation.ID, interrupted.Text)
 }
 
 // longestChildPoll is the longest time for which a step relies on a wakeup from another workflow.
@@ -177,10 +177,10 @@ const longestChildPoll = time.Hour
 // ctx must be canceled after user is done, and after Cancel if cancelable is set.
 func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, cancelable bool) (progress, error) {
 	x := w.x
-	for patience, rested := keepFor, d.resumed || x.b.strict() != nil; ; patience = maxWait {
+	for patience, rested := keepFor, d.resumed || x.hosted.strictReporter() != nil; ; patience = maxWait {
 		if !rested {
 			attempt, cancel := context.WithTimeout(ctx, patience)
-			v, err := other.wait(attempt, x.a.Router, other.id)
+			v, err := other.wait(attempt, x.activation.Router, other.id)
 			cancel()
 			if sharding.CodeOf(err) != sharding.Timeout || ctx.Err() != nil {
 				return v, err
@@ -189,10 +189,10 @@ func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, 
 
 		base := ctx
 		if d.contender != nil { // the workflow may have finished before the wait was interrupted
-			base = x.scoped(x.steps, user)
+			base = x.withCallScope(x.steps, user)
 		}
 		attempt, cancel := context.WithTimeout(base, wakeFor)
-		reply, err := other.watch.Ask(attempt, x.a.Router, other.id, x.addressOf(d.Place))
+		reply, err := other.watch.Ask(attempt, x.activation.Router, other.id, x.addressOf(d.Place))
 		cancel()
 		if reply.Outcome != nil {
 			if d.contender != nil {
@@ -201,10 +201,10 @@ func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, 
 			return progress{Over: true, Outcome: *reply.Outcome}, nil
 		}
 
-		x.unfinished(d)
+		x.markUnfinished(d)
 		// After an error, only a call to wait shows whether the workflow has finished.
-		rested = reply.Wakes || (x.b.suspensionRule().Tight && err == nil)
-		if rested && !w.rest(user, &suspendableWait{step: d, lasts: w.pollAfter(longestChildPoll), cancelable: cancelable, retried: x.lastRetried()}) {
+		rested = reply.Wakes || (x.hosted.suspensionRule().Tight && err == nil)
+		if rested && !w.waitOrSuspend(user, &suspendableWait{step: d, lasts: w.pollAfter(longestChildPoll), cancelable: cancelable, retried: x.lastRetried()}) {
 			<-ctx.Done()
 			return progress{}, ctx.Err()
 		}
@@ -215,9 +215,9 @@ func (w *Run) awaitEnd(ctx, user context.Context, d *activeStep, other awaited, 
 func (x *execution) endOf(ctx context.Context, other awaited) int64 {
 	ctx, cancel := context.WithTimeout(ctx, wakeFor)
 	defer cancel()
-	s, err := other.stages.Ask(ctx, x.a.Router, other.id, detail{})
+	s, err := other.stages.Ask(ctx, x.activation.Router, other.id, detail{})
 	if err != nil || s.Ended.IsZero() {
-		return x.b.now().UnixMilli()
+		return x.hosted.now().UnixMilli()
 	}
 	return s.Ended.UnixMilli()
 }
@@ -236,7 +236,7 @@ func (w *Run) poll(ctx context.Context, r *history.Record, d *activeStep, ask fu
 		if ctx.Err() != nil {
 			return history.Outcome{}, false
 		}
-		if out, ok := lasting(err); ok {
+		if out, ok := permanentOutcome(err); ok {
 			return out, true
 		}
 		w.awaitRetry(r, d, err, 0, lastCallPause)

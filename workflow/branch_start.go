@@ -27,7 +27,7 @@ func (o *order) enqueueStart(b *Run, r *history.Record) *turn {
 	switch {
 	case r.ID == startsInOrder:
 		o.yielded = append(o.yielded, t)
-	case o.x.began.Retried != 0: // the order below may be the reason why the workflow was blocked
+	case o.x.initial.Retried != 0: // the order below may be the reason why the workflow was blocked
 		o.grant(t)
 	default:
 		t.rank = o.firstRecord(b.branch)
@@ -43,7 +43,7 @@ func (o *order) enqueueStart(b *Run, r *history.Record) *turn {
 // firstRecord returns the position of a branch's first record in the history, starting at 1. That is the best
 // evidence of the order in which concurrent branches have started. A branch without records comes last.
 func (o *order) firstRecord(branch string) int {
-	steps := o.x.began.Steps
+	steps := o.x.initial.Steps
 	if o.firstRecords == nil {
 		o.firstRecords = map[string]int{}
 		for i := range slices.Backward(steps) {

@@ -91,7 +91,7 @@ func appendCauses(causes []cause, err error) []cause {
 	case *sharding.Refusal:
 		causes = append(causes, cause{Type: typeName(err), Sum: errorSum(err)})
 	default:
-		causes = append(causes, cause{Type: typeName(err), Sum: errorSum(err), Value: restorable(err)})
+		causes = append(causes, cause{Type: typeName(err), Sum: errorSum(err), Value: restorableJSON(err)})
 	}
 
 	switch e := err.(type) { //nolint:errorlint // as above
@@ -105,8 +105,8 @@ func appendCauses(causes []cause, err error) []cause {
 	return causes
 }
 
-// restorable returns err as JSON, or nil if decoding would not reproduce it.
-func restorable(err error) json.RawMessage {
+// restorableJSON returns err as JSON, or nil if decoding would not reproduce it.
+func restorableJSON(err error) json.RawMessage {
 	b, failed := json.Marshal(err)
 	decoded := reflect.New(reflect.TypeOf(err))
 	if failed != nil || len(b) > maxCauseValue || json.Unmarshal(b, decoded.Interface()) != nil || !reflect.DeepEqual(decoded.Elem().Interface(), err) {
@@ -160,7 +160,7 @@ func (e *stepError) As(target any) bool {
 		return true
 	}
 
-	if !e.x.over() {
+	if !e.x.isStopped() {
 		e.x.block(&history.Block{Place: e.step.Place, Code: true, Text: fmt.Sprintf(
 			"errors.As cannot restore the %s returned by %q, because it does not survive a JSON round trip or exceeds %d bytes: inspect the error inside the step and return a rejection (sharding.Reject)",
 			name, e.step.Name, maxCauseValue)})

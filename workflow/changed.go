@@ -51,8 +51,8 @@ func (v *versions) decide(name string, proposal bool) bool {
 // deployment, delete the call to Changed as well.
 func (w *Run) Changed(name string) bool {
 	x := w.x
-	name = history.ChangePrefix + text(name)
-	w.begin(name)
+	name = history.ChangePrefix + storableText(name)
+	w.beginStep(name)
 	defer w.busy.Store(false)
 	for n := w.next; ; n++ {
 		r, ok := x.known[w.branch+strconv.Itoa(n)]

@@ -103,8 +103,8 @@ func (all *children) pop(typ, id string) (result *history.Outcome, started bool)
 	return result, all.started[key]
 }
 
-// keep sets the result of a child. It returns false if the results would exceed maxResults.
-func (all *children) keep(c *child, result history.Outcome) bool {
+// keepResult sets the result of a child. It returns false if the results would exceed maxResults.
+func (all *children) keepResult(c *child, result history.Outcome) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.resultBytes+result.Size() > maxResults {
@@ -125,8 +125,8 @@ func (all *children) shortestKept() time.Duration {
 	return all.halfKept
 }
 
-// open returns the children without a known result.
-func (all *children) open() (out []*child) {
+// withoutResult returns the children without a known result.
+func (all *children) withoutResult() (out []*child) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, c := range all.tracked {
@@ -141,27 +141,27 @@ func (all *children) open() (out []*child) {
 // collectResults asks for the results of children that could be deleted by due, for the next write. It
 // returns when to ask again, at most due.
 func (x *execution) collectResults(due int64) int64 {
-	all := x.children.open()
+	all := x.children.withoutResult()
 	all = slices.DeleteFunc(all, func(c *child) bool { return due-c.at <= c.halfKept.Milliseconds() })
 	verdicts, errs := make([]progress, len(all)), make([]error, len(all))
-	each(len(all), func(i int) {
+	forEachConcurrently(len(all), func(i int) {
 		ctx, cancel := context.WithTimeout(x.steps, callTimeout)
 		defer cancel()
-		verdicts[i], errs[i] = all[i].ask(ctx, x.a.Router)
+		verdicts[i], errs[i] = all[i].ask(ctx, x.activation.Router)
 	})
-	now := x.b.now().UnixMilli()
+	now := x.hosted.now().UnixMilli()
 	for i, c := range all {
 		out, lasts := verdicts[i].Outcome, verdicts[i].Over
 		if errs[i] != nil {
-			out, lasts = lasting(errs[i])
+			out, lasts = permanentOutcome(errs[i])
 		}
 		if !lasts {
 			due = min(due, now+max(c.halfKept.Milliseconds(), 1))
 			continue
 		}
-		if !x.children.keep(c, out) {
-			x.b.log.Warn("results of child workflows are too large to be kept: wait for the children sooner",
-				slog.String("entity_type", x.b.name), slog.String("entity_id", x.a.ID), slog.String("child", c.typ+"/"+c.id), slog.Int("limit", maxResults))
+		if !x.children.keepResult(c, out) {
+			x.hosted.log.Warn("results of child workflows are too large to be kept: wait for the children sooner",
+				slog.String("entity_type", x.hosted.name), slog.String("entity_id", x.activation.ID), slog.String("child", c.typ+"/"+c.id), slog.Int("limit", maxResults))
 			continue
 		}
 		x.enqueue(history.Record{Place: c.place + history.SideSuffix, Name: history.ChangePrefix + "result of " + c.typ + "/" + c.id, At: now, Outcome: out})
@@ -185,7 +185,7 @@ func (x *execution) collectWhileWaiting() (stop func()) {
 				return
 			case <-tick.C:
 			}
-			x.collectResults(x.b.now().Add(every).UnixMilli())
+			x.collectResults(x.hosted.now().Add(every).UnixMilli())
 			x.write(report{})
 		}
 	}()

@@ -25,10 +25,10 @@ func (r *runner) compact(ctx context.Context) error {
 	if err != nil || !h.Asleep || !h.NeedsCompaction() {
 		return err
 	}
-	if events, _ := decideCompact(h, struct{}{}); !r.b.fits(events) {
+	if events, _ := decideCompact(h, struct{}{}); !r.hosted.fitsInOneWrite(events) {
 		return nil
 	}
-	if _, err := r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.compact.Name()], Request: struct{}{}}); errors.Is(err, sharding.ErrStop) {
+	if _, err := r.forwardToEntity(ctx, &sharding.Call{Method: r.hosted.defs[r.hosted.compact.Name()], Request: struct{}{}}); errors.Is(err, sharding.ErrStop) {
 		return err
 	}
 	return nil

@@ -24,8 +24,8 @@ type contender struct {
 	settled chan struct{}
 }
 
-// contend registers a contender. It returns the existing one if the step has already registered.
-func (x *execution) contend(c *contender) *contender {
+// addContender registers a contender. It returns the existing one if the step has already registered.
+func (x *execution) addContender(c *contender) *contender {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if existing := x.contenders[c.place]; existing != nil {
@@ -38,16 +38,16 @@ func (x *execution) contend(c *contender) *contender {
 	return c
 }
 
-// withdraw removes the contender at place, if there is one.
-func (x *execution) withdraw(place string) {
+// removeContender removes the contender at place, if there is one.
+func (x *execution) removeContender(place string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.contenders[place].settle()
+	x.contenders[place].wakeWaiters()
 	delete(x.contenders, place)
 }
 
-// settle wakes the contenders that wait for c, which may be nil.
-func (c *contender) settle() {
+// wakeWaiters wakes the contenders that wait for c, which may be nil.
+func (c *contender) wakeWaiters() {
 	if c != nil && c.settled != nil {
 		close(c.settled)
 		c.settled = nil
@@ -64,7 +64,7 @@ func (x *execution) readyAt(c *contender, now int64) (int64, bool) {
 
 // predecessor returns the last of the contenders that must record their outcomes before c, or nil. x.mu must be held.
 func (x *execution) predecessor(c *contender) (last *contender) {
-	now := x.b.now().UnixMilli()
+	now := x.hosted.now().UnixMilli()
 	own, ready := x.readyAt(c, now)
 	if !ready {
 		return nil
@@ -97,7 +97,7 @@ func (w *Run) awaitPredecessor(c *contender) bool {
 	settled := other.settled
 	x.mu.Unlock()
 	other.wakeup.Notify() // its timer may be late if the clock has jumped
-	w.release()
+	w.releasePermit()
 	select {
 	case <-settled:
 	case <-x.steps.Done():
@@ -138,7 +138,7 @@ func (w *Run) orderResult(c *contender, finishedAt func() int64) {
 	at := finishedAt()
 	x.mu.Lock()
 	c.at = at
-	c.settle()
+	c.wakeWaiters()
 	x.mu.Unlock()
 	for w.awaitPredecessor(c) { // the condition waits
 	}

@@ -36,11 +36,13 @@ func (w *Run) Always(ctx context.Context) context.Context {
 	return context.WithValue(ctx, alwaysKey{}, ctx)
 }
 
-// compensates reports whether ctx is derived from Always.
-func compensates(ctx context.Context) bool { return ctx.Value(alwaysKey{}) != nil }
+// isCompensation reports whether ctx is derived from Always.
+func isCompensation(ctx context.Context) bool { return ctx.Value(alwaysKey{}) != nil }
 
-// shielded reports whether Cancel leaves a step alone. ctx must be the result of stepContext.
-func shielded(ctx context.Context) bool { return compensates(ctx) || ctx.Value(shieldedKey{}) != nil }
+// isShielded reports whether Cancel leaves a step alone. ctx must be the result of stepContext.
+func isShielded(ctx context.Context) bool {
+	return isCompensation(ctx) || ctx.Value(shieldedKey{}) != nil
+}
 
 // deadline is the deadline of one of the function's contexts.
 type deadline struct {
@@ -70,7 +72,7 @@ func (w *Run) stepContext(ctx context.Context, r *history.Record, replayed bool)
 	}
 
 	if outer, ok := ctx.Value(alwaysKey{}).(context.Context); ok {
-		if passed := w.trackDeadlines(outer, r.Place, true); len(passed) > 0 && slices.Min(passed) <= x.b.now().UnixMilli() {
+		if passed := w.trackDeadlines(outer, r.Place, true); len(passed) > 0 && slices.Min(passed) <= x.hosted.now().UnixMilli() {
 			ctx = context.WithoutCancel(ctx)
 			deadlines = slices.DeleteFunc(deadlines, func(until int64) bool { return slices.Contains(passed, until) })
 		}

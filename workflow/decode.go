@@ -36,7 +36,7 @@ func withOmitted(c sharding.Codec, v history.Value, typ reflect.Type) history.Va
 // decode decodes a value that was stored at a time in Unix milliseconds. If a field of a recent value was probably
 // renamed, it returns an error, so that the field does not silently become zero. It logs weaker signs of a rename.
 func (x *execution) decode(name string, v history.Value, into any, at int64) error {
-	b := x.b
+	b := x.hosted
 	if err := b.codec.Unmarshal(v.Data(), into); err != nil {
 		return err
 	}
@@ -58,17 +58,17 @@ func (x *execution) decode(name string, v history.Value, into any, at int64) err
 	change := shape.Change{Type: b.name, Value: name, Lost: shape.WithoutKeys(paths, d.Unknown), Gained: shape.WithoutKeys(paths, lacking)}
 	err := fmt.Errorf("it has %s, which this program does not know, and lacks %s: if a field was renamed, restore its JSON name; otherwise set %s=%s",
 		jsondiff.Names(change.Lost), jsondiff.Names(change.Gained), shape.Variable, change)
-	if !x.old(at) && (len(d.New) > 0 || v.Omitted != nil) {
+	if !x.isOldValue(at) && (len(d.New) > 0 || v.Omitted != nil) {
 		return fmt.Errorf("%w and restart the nodes", err)
 	}
 
 	b.loggedFields.Do(func() {
-		b.log.Warn("a stored value of a workflow lacks fields, which stay empty", slog.String("entity_type", b.name), slog.String("entity_id", x.a.ID), slog.Any("error", err))
+		b.log.Warn("a stored value of a workflow lacks fields, which stay empty", slog.String("entity_type", b.name), slog.String("entity_id", x.activation.ID), slog.Any("error", err))
 	})
 	return nil
 }
 
-// old reports whether a value is so old that missing fields are new, and not renamed.
-func (x *execution) old(at int64) bool {
-	return x.b.now().Sub(time.UnixMilli(at)) >= jsondiff.RenamedWithin
+// isOldValue reports whether a value is so old that missing fields are new, and not renamed.
+func (x *execution) isOldValue(at int64) bool {
+	return x.hosted.now().Sub(time.UnixMilli(at)) >= jsondiff.RenamedWithin
 }

@@ -47,7 +47,7 @@ func delayOf(err error) time.Duration {
 // canceled during a delay that the program has chosen.
 func (s *stepRun) backOff(ctx context.Context, err error) bool {
 	x, first, asked := s.w.x, s.options.firstDelay, delayOf(err)
-	if limit := x.b.settings.Deadline; limit > 0 {
+	if limit := x.hosted.settings.Deadline; limit > 0 {
 		asked = min(asked, limit)
 	}
 	s.failures++
@@ -55,7 +55,7 @@ func (s *stepRun) backOff(ctx context.Context, err error) bool {
 		s.failures = s.tries.N // including those on earlier owners
 	}
 
-	retry := wait.Backoff{Min: cmp.Or(first, firstPause), Max: max(first, cmp.Or(x.b.settings.Backoff, lastPause)), Jitter: 0.5}
+	retry := wait.Backoff{Min: cmp.Or(first, firstPause), Max: max(first, cmp.Or(x.hosted.settings.Backoff, lastPause)), Jitter: 0.5}
 	pause := max(retry.After(s.failures), first, asked)
 	if first > 0 || asked > 0 {
 		s.notBefore = time.Now().Add(pause)
@@ -66,11 +66,11 @@ func (s *stepRun) backOff(ctx context.Context, err error) bool {
 	if x.steps.Err() != nil { // the next owner runs it again
 		unwind()
 	}
-	s.w.release()
+	s.w.releasePermit()
 	cancelable := x.cancelled.Err() == nil
-	retried := x.countFailure(s.r, s.active, err, s.options.attempts, pause)
+	retried := x.countFailure(s.record, s.active, err, s.options.attempts, pause)
 	if s.notBefore.IsZero() {
-		s.rest(x.steps, &suspendableWait{lasts: pause, backoff: true, cancelable: cancelable, retried: retried})
+		s.waitOrSuspend(x.steps, &suspendableWait{lasts: pause, backoff: true, cancelable: cancelable, retried: retried})
 		return true
 	}
 	return s.awaitDelay(ctx, retried)
@@ -80,24 +80,24 @@ func (s *stepRun) backOff(ctx context.Context, err error) bool {
 // returns false if the step was canceled.
 func (s *stepRun) awaitDelay(ctx context.Context, retried int64) bool {
 	x, left := s.w.x, max(time.Until(s.notBefore), 0)
-	s.w.release()
+	s.w.releasePermit()
 	x.mu.Lock()
-	s.active.next = x.b.now().Add(left)
+	s.active.next = x.hosted.now().Add(left)
 	x.mu.Unlock()
-	ready := s.rest(ctx, &suspendableWait{lasts: left, backoff: true, cancelable: !shielded(ctx), retried: retried})
+	ready := s.waitOrSuspend(ctx, &suspendableWait{lasts: left, backoff: true, cancelable: !isShielded(ctx), retried: retried})
 	s.notBefore = time.Time{}
 	return ready
 }
 
-// rest is like Run.rest. Before a suspension, it records that no attempt is running, so that the next run
-// neither waits for this one nor counts a crash.
-func (s *stepRun) rest(ctx context.Context, p *suspendableWait) bool {
+// waitOrSuspend is like Run.waitOrSuspend. Before a suspension, it records that no attempt is running, so that the
+// next run neither waits for this one nor counts a crash.
+func (s *stepRun) waitOrSuspend(ctx context.Context, p *suspendableWait) bool {
 	t := s.tries
 	t.Run, t.Node, t.Queued = "", "", true
-	p.step, p.open, p.stays = s.active, new(openRecord(s.r, 1, t)), s.forced
-	ready := s.w.rest(ctx, p)
+	p.step, p.open, p.stays = s.active, new(openRecord(s.record, 1, t)), s.forced
+	ready := s.w.waitOrSuspend(ctx, p)
 	if p.open == nil { // a message has prevented the suspension, so the next attempt records its start
-		s.r.Open, s.last = 0, nil
+		s.record.Open, s.last = 0, nil
 	}
 	return ready
 }

@@ -53,10 +53,10 @@ func (all *detachedRuns) add(d *detachment) {
 	if all.runs == nil {
 		all.runs = map[string]*detachment{}
 	}
-	if earlier := all.runs[d.x.a.ID]; earlier != nil {
+	if earlier := all.runs[d.x.activation.ID]; earlier != nil {
 		earlier.x.end()
 	}
-	all.runs[d.x.a.ID] = d
+	all.runs[d.x.activation.ID] = d
 }
 
 // attach returns the detached run of a workflow, or nil if there is none that can continue from h.
@@ -70,13 +70,13 @@ func (all *detachedRuns) attach(id string, h *history.History) *execution {
 
 	delete(all.runs, id)
 	x := d.x
-	if x.over() || !x.wroteLast(h) {
+	if x.isStopped() || !x.wroteLast(h) {
 		x.end()
 		return nil
 	}
 
 	x.attempts.renewRemote()
-	x.update(h)
+	x.deliverMessages(h)
 	x.detached.Store(nil)
 	close(d.attached)
 	return x
@@ -86,15 +86,15 @@ func (all *detachedRuns) attach(id string, h *history.History) *execution {
 func (all *detachedRuns) remove(d *detachment) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.runs[d.x.a.ID] == d {
-		delete(all.runs, d.x.a.ID)
+	if all.runs[d.x.activation.ID] == d {
+		delete(all.runs, d.x.activation.ID)
 	}
-	return !closed(d.attached)
+	return !isClosed(d.attached)
 }
 
 // wroteLast reports whether h has all confirmed writes of the run, and no later write of another run.
 func (x *execution) wroteLast(h *history.History) bool {
-	if was := x.began.Begun; h.Begun == nil || h.Begun.Key != was.Key || h.Begun.Round != was.Round || h.Compactions() != x.began.Compactions() {
+	if was := x.initial.Begun; h.Begun == nil || h.Begun.Key != was.Key || h.Begun.Round != was.Round || h.Compactions() != x.initial.Compactions() {
 		return false
 	}
 	x.mu.Lock()
@@ -116,11 +116,11 @@ func endsWith(h *history.History, q *report) bool {
 
 // detach keeps the run alive after its entity has stopped. It returns false if the run must stop.
 func (x *execution) detach() bool {
-	b := x.b
+	b := x.hosted
 	x.mu.Lock()
 	step, hasWork := x.lastStep, (x.lastStep.Attempt > 0 && x.working > 0) || x.stored < x.results
 	x.mu.Unlock()
-	if x.over() || b.life.Err() != nil || (hasWork && !b.held.Add(&step, x.end)) { // a shutdown waits for b.held
+	if x.isStopped() || b.life.Err() != nil || (hasWork && !b.held.Add(&step, x.end)) { // a shutdown waits for b.held
 		return false
 	}
 
@@ -145,7 +145,7 @@ func (x *execution) detach() bool {
 
 // findEntity calls the workflow's entity until it has attached to the run, or the run must stop.
 func (d *detachment) findEntity() {
-	x, b := d.x, d.x.b
+	x, b := d.x, d.x.hosted
 	retry := wait.Backoff{Min: heartbeatPause, Max: heartbeatEvery, Jitter: 0.5}
 	for contact := time.Now(); time.Since(contact) < detachedFor; {
 		select {
@@ -157,20 +157,20 @@ func (d *detachment) findEntity() {
 		}
 
 		ctx, cancel := context.WithTimeout(x.life, heartbeatTimeout)
-		reply, err := b.write.Ask(ctx, x.a.Router, x.a.ID, report{Run: x.name, Number: probeNumber})
+		reply, err := b.write.Ask(ctx, x.activation.Router, x.activation.ID, report{Run: x.name, Number: probeNumber})
 		cancel()
 		if errors.Is(err, errReplaced) {
 			return
 		}
-		if err == nil || awaitsStore(x.life, x.a.Router, b.name, x.a.ID, err) {
+		if err == nil || awaitsStore(x.life, x.activation.Router, b.name, x.activation.ID, err) {
 			contact = time.Now()
 		}
 		if reply.Moved && b.detached.remove(d) && x.mailbox.Err() == nil {
-			x.leave(true, time.Now())
+			x.startLeaving(true, time.Now())
 			close(x.entityGone)
 		}
 	}
-	b.log.Warn("owner of a workflow cannot be reached, so its steps on this node are canceled", slog.String("entity_type", b.name), slog.String("entity_id", x.a.ID))
+	b.log.Warn("owner of a workflow cannot be reached, so its steps on this node are canceled", slog.String("entity_type", b.name), slog.String("entity_id", x.activation.ID))
 }
 
 // awaitAttached blocks while the run is detached, unless ctx is done.
@@ -204,9 +204,9 @@ func awaitsStore(ctx context.Context, r sharding.Router, entityType, id string, 
 	return err == nil && !found.InMemory
 }
 
-// attach connects the entity to the workflow's detached run, if this node has one.
-func (r *runner) attach(h *history.History) {
-	x := r.b.detached.attach(r.a.ID, h)
+// attachRun connects the entity to the workflow's detached run, if this node has one.
+func (r *runner) attachRun(h *history.History) {
+	x := r.hosted.detached.attach(r.activation.ID, h)
 	if x == nil {
 		return
 	}
@@ -214,22 +214,22 @@ func (r *runner) attach(h *history.History) {
 	r.x, r.attempts, r.expectUntil = x, x.attempts, time.Time{}
 	if h.End != nil { // the response to the last write was lost
 		r.live.set(*h, nil)
-		r.b.countEnd(&r.live)
+		r.hosted.countEnd(&r.live)
 	}
 }
 
 // expectsPredecessor reports whether a detached run may still send records, so that nothing else may write.
 func (r *runner) expectsPredecessor(h *history.History) bool {
 	left := time.Until(r.expectUntil)
-	if r.a.Alive != nil && left > 0 {
+	if r.activation.Alive != nil && left > 0 {
 		for _, node := range h.Executors() {
-			if !r.a.Alive(node) {
+			if !r.activation.Alive(node) {
 				continue
 			}
 			if r.expectTimer != nil {
 				r.expectTimer.Stop()
 			}
-			r.expectTimer = r.b.wakeAfter(&r.a, left)
+			r.expectTimer = r.hosted.wakeAfter(&r.activation, left)
 			return true
 		}
 	}
@@ -249,12 +249,12 @@ func (r *runner) writeForPredecessor(ctx context.Context, c *sharding.Call, q re
 
 	var reply any = written{Moved: true}
 	if q.Number != probeNumber {
-		if reply, err = r.store(ctx, c, q); err != nil {
+		if reply, err = r.storeReport(ctx, c, q); err != nil {
 			return nil, err
 		}
 	}
 
 	r.expectUntil = time.Now().Add(predecessorFor)
-	_ = r.sync(ctx) // after an error, the workflow's reminder tries again
+	_ = r.syncExecution(ctx) // after an error, the workflow's reminder tries again
 	return reply, nil
 }

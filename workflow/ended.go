@@ -40,32 +40,34 @@ func decideEnd(h history.History, e history.Event) ([]history.Event, error) {
 	return h.Remainder(), nil
 }
 
-// end stores the last event of a workflow, which c has caused, and deletes what need not remain.
-func (r *runner) end(ctx context.Context, c *sharding.Call, h history.History, e history.Event) (any, error) {
+// storeEnd stores the last event of a workflow, which c has caused, and deletes what need not remain.
+func (r *runner) storeEnd(ctx context.Context, c *sharding.Call, h history.History, e history.Event) (any, error) {
 	h = h.Apply(e)
-	if h.Drops() && r.b.fits(h.Remainder()) {
-		if text, err := export(r.b.name, r.a.ID, h); err == nil && r.b.watcher != nil {
-			r.b.watcher.Ended(r.b.name, r.a.ID, text)
+	if h.Drops() && r.hosted.fitsInOneWrite(h.Remainder()) {
+		if text, err := export(r.hosted.name, r.activation.ID, h); err == nil && r.hosted.watcher != nil {
+			r.hosted.watcher.Ended(r.hosted.name, r.activation.ID, text)
 		}
-		c = &sharding.Call{Method: r.b.defs[r.b.end.Name()], Request: e}
+		c = &sharding.Call{Method: r.hosted.defs[r.hosted.end.Name()], Request: e}
 	}
 
-	reply, err := r.pass(ctx, c)
+	reply, err := r.forwardToEntity(ctx, c)
 	if err != nil {
 		return reply, err
 	}
 	r.live.set(h, nil)
-	r.b.countEnd(&r.live)
-	r.b.reportUnread(ctx, r.a.ID, &h)
+	r.hosted.countEnd(&r.live)
+	r.hosted.reportUnread(ctx, r.activation.ID, &h)
 	if h.Erased() && len(h.Watchers) == 0 { // callers that wait still get the outcome
-		r.answer(&h)
+		r.replyToWaiters(&h)
 		_ = sharding.Passivate(ctx)
 	}
 	return reply, nil
 }
 
-// fits reports whether the store accepts the events of a history in one write.
-func (b *hostedType) fits(events []history.Event) bool { return fitsInto(b.maxRewrite, events) }
+// fitsInOneWrite reports whether the store accepts the events of a history in one write.
+func (b *hostedType) fitsInOneWrite(events []history.Event) bool {
+	return fitsInto(b.maxRewrite, events)
+}
 
 func fitsInto(limit int, events []history.Event) bool {
 	size := 0
@@ -79,10 +81,10 @@ func fitsInto(limit int, events []history.Event) bool {
 	return size+writeOverhead <= limit && len(events) <= journal.MaxEvents
 }
 
-// store has the entity handle c, which has a report of the run.
-func (r *runner) store(ctx context.Context, c *sharding.Call, q report) (any, error) {
+// storeReport has the entity handle c, which has a report of the run.
+func (r *runner) storeReport(ctx context.Context, c *sharding.Call, q report) (any, error) {
 	if q.End == nil {
-		return r.pass(ctx, c)
+		return r.forwardToEntity(ctx, c)
 	}
 	h, err := r.state(ctx)
 	if err != nil {
@@ -90,9 +92,9 @@ func (r *runner) store(ctx context.Context, c *sharding.Call, q report) (any, er
 	}
 	events, err := decideReport(persistence.Result[history.History]{State: h}, q)
 	if err != nil || len(events) == 0 {
-		return r.pass(ctx, c) // it returns the same reply
+		return r.forwardToEntity(ctx, c) // it returns the same reply
 	}
-	return r.end(ctx, c, h, events[0])
+	return r.storeEnd(ctx, c, h, events[0])
 }
 
 // decideErase returns an empty history for a finished workflow.

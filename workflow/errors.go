@@ -92,17 +92,17 @@ type againError struct{ in any }
 
 func (*againError) Error() string { return "workflow: restart with a new input" }
 
-// lasting returns the outcome for an error after which another attempt would make no difference.
-func lasting(err error) (out history.Outcome, ok bool) {
+// permanentOutcome returns the outcome for an error after which another attempt would make no difference.
+func permanentOutcome(err error) (out history.Outcome, ok bool) {
 	if refusal, ok := sharding.AsRefusal(err); ok {
 		message := err.Error() // with the context that the function has added
 		if called, ok := errors.AsType[*sharding.Error](err); ok {
 			message = strings.Replace(message, called.Error(), refusal.Text, 1)
 		}
-		return history.Outcome{Code: refusal.Code, Text: text(message)}, true
+		return history.Outcome{Code: refusal.Code, Text: storableText(message)}, true
 	}
 	if p, ok := errors.AsType[*permanentError](err); ok {
-		return history.Outcome{Code: codeOf(ErrFailed), Text: text(p.Error())}, true
+		return history.Outcome{Code: codeOf(ErrFailed), Text: storableText(p.Error())}, true
 	}
 	return history.Outcome{}, false
 }
@@ -112,14 +112,14 @@ func codeOf(refusal error) string {
 	return r.Code
 }
 
-// refused returns the outcome for a rejection by this package.
-func refused(refusal error) history.Outcome {
+// rejectionOutcome returns the outcome for a rejection by this package.
+func rejectionOutcome(refusal error) history.Outcome {
 	r, _ := sharding.AsRefusal(refusal)
-	return history.Outcome{Code: r.Code, Text: text(r.Text)}
+	return history.Outcome{Code: r.Code, Text: storableText(r.Text)}
 }
 
-// text returns s as it can be stored: valid and not too long.
-func text(s string) string {
+// storableText returns s as it can be stored: valid and not too long.
+func storableText(s string) string {
 	if len(s) > maxText {
 		s = s[:maxText] + "…"
 	}
@@ -160,7 +160,7 @@ func (e *contextError) Unwrap() error { return e.cause }
 // contextOutcome returns the outcome of a wait whose context is done.
 func contextOutcome(cause error) history.Outcome {
 	if errors.Is(cause, context.DeadlineExceeded) {
-		return history.Outcome{Code: codeDeadline, Text: text(cause.Error())}
+		return history.Outcome{Code: codeDeadline, Text: storableText(cause.Error())}
 	}
-	return history.Outcome{Code: codeCanceled, Text: text(cause.Error())}
+	return history.Outcome{Code: codeCanceled, Text: storableText(cause.Error())}
 }

@@ -147,13 +147,13 @@ func (a *attempt) updateExcuse() (added bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	idle := a.isIdle()
-	if d.attempt != a || a.isHanded() || x.mailbox.Err() != nil || idle == d.excused {
+	if d.attempt != a || a.isHandedOver() || x.mailbox.Err() != nil || idle == d.excused {
 		return false
 	}
 	if idle { // as if this node had not started the step
-		a.enqueue(max(d.open-1, 1), history.Tries{Queued: d.open == 1})
+		a.enqueueOpenRecord(max(d.open-1, 1), history.Tries{Queued: d.open == 1})
 	} else {
-		a.enqueue(d.open, history.Tries{})
+		a.enqueueOpenRecord(d.open, history.Tries{})
 	}
 	d.excused = idle
 	return true

@@ -15,9 +15,9 @@ import (
 // environment returns the environment of the attempt's invocation. Like the result of a Step, its records wait for
 // an unavailable store, until ctx is done.
 func (a *attempt) environment(ctx context.Context) once.Environment {
-	b := a.x.b
+	b := a.x.hosted
 	env, vault := b.invocations, b.vault
-	vault.Owner = provenance.Source{Kind: provenance.Workflow, Type: b.name, ID: a.x.a.ID}
+	vault.Owner = provenance.Source{Kind: provenance.Workflow, Type: b.name, ID: a.x.activation.ID}
 	env.Store, env.Vault = b.intents.PatientIntents(ctx.Done()), patientVault{vault, ctx.Done()}
 	env.Function = once.Function{Kind: a.step.Name, Owner: b.name}
 	return env
@@ -51,12 +51,12 @@ func (v patientVault) Keep(ctx context.Context, f func(context.Context) ([]byte,
 // forcingRetry returns f, or in a strict test a function that fails with once.ErrForced when the Step first
 // succeeds. A Step without a remaining attempt is left alone.
 func (s *stepRun) forcingRetry(f func(context.Context) (history.Value, error)) func(context.Context) (history.Value, error) {
-	if p := s.w.x.b.invocations.Policy; p == nil || p.Strict == nil || s.forced || s.exhausted() {
+	if p := s.w.x.hosted.invocations.Policy; p == nil || p.Strict == nil || s.forced || s.isExhausted() {
 		return f
 	}
 	return func(ctx context.Context) (history.Value, error) {
 		v, err := f(ctx)
-		if err != nil || ctx.Err() != nil || attemptOf(ctx).isHanded() {
+		if err != nil || ctx.Err() != nil || attemptOf(ctx).isHandedOver() {
 			return v, err
 		}
 		return history.Value{}, once.ErrForced

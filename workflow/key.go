@@ -29,8 +29,8 @@ func (w *Run) checkKeyCaller(place string) {
 	x := w.x
 	x.mu.Lock()
 	_, parked := x.parked[w]
-	foreign := (parked || w.busy.Load()) && x.open > 0 && x.steps.Err() == nil
-	first, shared := w.lentKey == "", w.lentKey == place && x.open+x.finished > 1
+	foreign := (parked || w.busy.Load()) && x.openBranches > 0 && x.steps.Err() == nil
+	first, shared := w.lentKey == "", w.lentKey == place && x.openBranches+x.finished > 1
 	if foreign {
 		w.lentKey = place
 	}
@@ -39,8 +39,8 @@ func (w *Run) checkKeyCaller(place string) {
 	switch {
 	case !foreign:
 	case first:
-		x.b.log.Error(sharedKeyText, slog.String("entity_type", x.b.name), slog.String("entity_id", x.a.ID), slog.String("step", place))
-	case shared && (x.b.watcher != nil || x.b.invocations.Check != nil):
+		x.hosted.log.Error(sharedKeyText, slog.String("entity_type", x.hosted.name), slog.String("entity_id", x.activation.ID), slog.String("step", place))
+	case shared && (x.hosted.watcher != nil || x.hosted.invocations.Check != nil):
 		x.block(&history.Block{Place: place, Text: sharedKeyText})
 	}
 }

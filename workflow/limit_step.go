@@ -47,16 +47,16 @@ func (c *slotClient) ask(ctx context.Context, m sharding.Method[limit.Request, b
 // awaitSlot blocks until a has a slot, which it keeps until its function has returned. It returns false if
 // ctx is done, the workflow is canceled or the step has an outcome first.
 func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held bool) {
-	w, x, r := s.w, s.w.x, s.r
-	c := &slotClient{s.options.limit.keys, x.a.Router, s.options.key, limit.Request{Ticket: x.stepKey(r.Place)[:ticketLen], Token: a.token}}
-	c.request.Since = x.b.now().UnixMicro()
+	w, x, r := s.w, s.w.x, s.record
+	c := &slotClient{s.options.limit.keys, x.activation.Router, s.options.key, limit.Request{Ticket: x.stepKey(r.Place)[:ticketLen], Token: a.token}}
+	c.request.Since = x.hosted.now().UnixMicro()
 	if s.marked && s.tries.N == 0 { // an earlier run has joined the queue
-		c.request.Since, c.request.Returns = millis(r.At).UnixMicro(), true
+		c.request.Since, c.request.Returns = fromMillis(r.At).UnixMicro(), true
 	}
 
-	life := x.b.life
+	life := x.hosted.life
 	if strings.Contains(c.key, "/") { // any other key is shared by all tenants
-		life = x.scoped(life, ctx)
+		life = x.withCallScope(life, ctx)
 	}
 	waiting, stop := context.WithCancel(life)
 	defer stop()
@@ -71,15 +71,15 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 		if held || x.asleep.Load() {
 			return
 		}
-		if x.leaving() || x.detached.Load() != nil { // the next owner takes over the place in the queue
+		if x.isLeaving() || x.detached.Load() != nil { // the next owner takes over the place in the queue
 			c.request.Ticket = ""
 		}
-		go c.free(life) // a call without a reply may have taken a slot
+		go c.freeSlot(life) // a call without a reply may have taken a slot
 	}()
 
-	w.release()
+	w.releasePermit()
 	status := fmt.Sprintf("waits for a slot of %s/%s", c.limit.Name(), c.key)
-	x.describe(s.active, status)
+	x.setActivity(s.active, status)
 
 	retry, backoff := wait.Backoff{Min: callPause, Max: time.Second, Jitter: 0.5}, wait.Backoff{Min: time.Second, Max: lastPause, Jitter: 0.5}
 	began, saved := time.Now(), false
@@ -90,8 +90,8 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 		switch {
 		case granted:
 			c.request.Ticket = ""
-			go c.hold(life, a, sent, s.options.timeout)
-			x.describe(s.active, "runs "+r.Name)
+			go c.holdSlot(life, a, sent, s.options.timeout)
+			x.setActivity(s.active, "runs "+r.Name)
 			return e, true
 		case waiting.Err() != nil:
 			continue
@@ -104,28 +104,28 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 		s.markWaiting()
 		if !saved && s.last != nil && time.Since(began) >= limit.TakeFor {
 			saved = true
-			s.store() // keeps tries.Spent in case of a crash
+			s.storeTries() // keeps tries.Spent in case of a crash
 		}
 
 		// Ask for a wakeup instead of polling if the queue is full, or if waiting workflows must leave memory. In the
 		// second case, a step that was not suspended before first polls for limit.TakeFor, except in a strict test.
 		var sleeps time.Duration
-		if rule := x.b.suspensionRule(); errors.Is(err, ErrQueueFull) || (err == nil && rule.Tight && (rule.Forced || s.active.resumed || time.Since(began) >= limit.TakeFor)) {
-			sleeps = s.sleep(waiting, c)
+		if rule := x.hosted.suspensionRule(); errors.Is(err, ErrQueueFull) || (err == nil && rule.Tight && (rule.Forced || s.active.resumed || time.Since(began) >= limit.TakeFor)) {
+			sleeps = s.requestWakeup(waiting, c)
 		}
 		switch {
 		case sleeps > 0 && err != nil:
 			s.awaitRoom(ctx, err, &suspendableWait{lasts: sleeps})
 		case sleeps > 0:
-			s.rest(ctx, &suspendableWait{lasts: sleeps, cancelable: !a.shielded, retried: x.lastRetried()})
+			s.waitOrSuspend(ctx, &suspendableWait{lasts: sleeps, cancelable: !a.shielded, retried: x.lastRetried()})
 		case err == nil:
 			c.request.Queued, c.request.Returns = true, true
 			retry.Reset()
-			x.describe(s.active, status)
+			x.setActivity(s.active, status)
 		case code == sharding.Rejected || code == sharding.Failed || code == sharding.Unreadable:
 			s.awaitRoom(ctx, err, &suspendableWait{lasts: backoff.Next(), backoff: true})
 		default:
-			x.describe(s.active, status+": "+text(err.Error()))
+			x.setActivity(s.active, status+": "+storableText(err.Error()))
 			wait.Sleep(waiting, retry.Next())
 		}
 	}
@@ -136,12 +136,13 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 	return e, false
 }
 
-// sleep asks the limit's entity for a wakeup. It returns how long the step may wait for that, or 0 if none will come.
-func (s *stepRun) sleep(ctx context.Context, c *slotClient) time.Duration {
+// requestWakeup asks the limit's entity for a wakeup. It returns how long the step may wait for that, or 0 if none
+// will come.
+func (s *stepRun) requestWakeup(ctx context.Context, c *slotClient) time.Duration {
 	if s.forced { // a suspension would reset it
 		return 0
 	}
-	q := limit.SleepRequest{Step: s.w.x.addressOf(s.r.Place), For: s.w.pollAfter(limit.LongestPoll)}
+	q := limit.SleepRequest{Step: s.w.x.addressOf(s.record.Place), For: s.w.pollAfter(limit.LongestPoll)}
 	ctx, cancel := context.WithTimeout(ctx, slotTimeout)
 	defer cancel()
 	if wakes, _ := c.limit.Sleep.Ask(ctx, c.router, c.key, q); !wakes {
@@ -157,16 +158,16 @@ func (s *stepRun) awaitRoom(ctx context.Context, err error, p *suspendableWait) 
 	attempts, last, next := d.attempts, d.err, d.next
 	d.outside = true
 	x.mu.Unlock()
-	p.retried, p.cancelable = x.countFailure(s.r, d, err, 0, p.lasts), !shielded(ctx)
-	s.rest(ctx, p)
+	p.retried, p.cancelable = x.countFailure(s.record, d, err, 0, p.lasts), !isShielded(ctx)
+	s.waitOrSuspend(ctx, p)
 	x.mu.Lock()
 	d.attempts, d.err, d.next, d.outside = min(attempts, d.attempts), last, next, false
 	x.mu.Unlock()
 }
 
-// named returns the record with which the step starts.
-func (s *stepRun) named() history.Record {
-	r := *s.r
+// startRecord returns the record with which the step starts.
+func (s *stepRun) startRecord() history.Record {
+	r := *s.record
 	if s.options.limit != nil {
 		r.Name, s.marked = r.Name+limitedSuffix, true
 	}
@@ -178,22 +179,22 @@ func (s *stepRun) markWaiting() {
 	if s.marked {
 		return
 	}
-	r, t := s.named(), s.tries
+	r, t := s.startRecord(), s.tries
 	t.Queued = r.Open == 0
 	r.Open, r.Value = max(r.Open, 1), t.Encode()
 	s.w.x.enqueue(r)
 	s.w.x.write(report{})
 }
 
-// hold renews the slot of an attempt, and frees it when the function has returned. If the function ignores
+// holdSlot renews the slot of an attempt, and frees it when the function has returned. If the function ignores
 // the cancellation of its context, it keeps the slot until the attempt's timeout has passed too.
-func (c *slotClient) hold(life context.Context, a *attempt, granted time.Time, timeout time.Duration) {
-	defer c.free(life)
+func (c *slotClient) holdSlot(life context.Context, a *attempt, granted time.Time, timeout time.Duration) {
+	defer c.freeSlot(life)
 
 	lose := func() {
 		if a.ctx.Err() == nil {
 			a.cancel(errSlotLost)
-			a.x.b.log.WarnContext(life, "step of a workflow has lost its slot and is canceled", slog.String("entity_type", a.x.b.name), slog.String("entity_id", a.x.a.ID),
+			a.x.hosted.log.WarnContext(life, "step of a workflow has lost its slot and is canceled", slog.String("entity_type", a.x.hosted.name), slog.String("entity_id", a.x.activation.ID),
 				slog.String("step", a.step.Name), slog.String("limit", c.limit.Name()))
 		}
 	}
@@ -229,8 +230,8 @@ func (c *slotClient) hold(life context.Context, a *attempt, granted time.Time, t
 	}
 }
 
-// free gives up the slot and the place in the queue. It stops trying when they have expired.
-func (c *slotClient) free(life context.Context) {
+// freeSlot gives up the slot and the place in the queue. It stops trying when they have expired.
+func (c *slotClient) freeSlot(life context.Context) {
 	ctx, cancel := context.WithTimeout(life, limit.ExpireAfter)
 	defer cancel()
 	for retry := (wait.Backoff{Min: callPause, Max: time.Second, Jitter: 0.5}); ; {

@@ -71,7 +71,7 @@ type share struct {
 func (t *Type[I, O]) List(ctx context.Context, r sharding.Router, at []string, q Query) (Page, error) {
 	q.Limit = min(max(cmp.Or(q.Limit, DefaultPage), 0), MaxPage)
 	shares := make([]share, len(at))
-	each(len(at), func(i int) {
+	forEachConcurrently(len(at), func(i int) {
 		shares[i], _ = t.def.open.Ask(ctx, r, at[i], q) // without a node name after an error
 	})
 
@@ -112,7 +112,7 @@ func (t *Type[I, O]) List(ctx context.Context, r sharding.Router, at []string, q
 
 	found := make([]Status, len(ids))
 	errs := make([]error, len(ids))
-	each(len(ids), func(i int) {
+	forEachConcurrently(len(ids), func(i int) {
 		found[i], errs[i] = t.def.stages.Ask(ctx, r, ids[i], detail{})
 	})
 
@@ -125,17 +125,17 @@ func (t *Type[I, O]) List(ctx context.Context, r sharding.Router, at []string, q
 			}
 			*s = Status{Type: t.Name(), ID: ids[i], Why: "it does not respond: " + errs[i].Error()}
 		}
-		if errs[i] != nil || q.picks(s) {
+		if errs[i] != nil || q.matches(s) {
 			page.Workflows = append(page.Workflows, *s)
 		}
 	}
 	return page, ctx.Err()
 }
 
-// picks reports whether a workflow with this status matches the query.
-func (q *Query) picks(s *Status) bool {
+// matches reports whether a workflow with this status matches the query.
+func (q *Query) matches(s *Status) bool {
 	switch {
-	case !s.Stage.open(), q.Stage != "" && s.Stage != q.Stage:
+	case !s.Stage.isOpen(), q.Stage != "" && s.Stage != q.Stage:
 		return false
 	case q.Unchanged != "" && slices.Contains(s.Changes, q.Unchanged):
 		return false
@@ -143,14 +143,14 @@ func (q *Query) picks(s *Status) bool {
 	return q.BegunBefore.IsZero() || s.Began.Before(q.BegunBefore)
 }
 
-// open reports whether a workflow in this stage is unfinished.
-func (s Stage) open() bool { return slices.Contains(OpenStages(), s) }
+// isOpen reports whether a workflow in this stage is unfinished.
+func (s Stage) isOpen() bool { return slices.Contains(OpenStages(), s) }
 
 // OpenStages returns the stages of unfinished workflows.
 func OpenStages() []Stage { return []Stage{Running, Waiting, Retrying, Blocked} }
 
-// each calls f for 0 to n-1, at most asksAtOnce at a time.
-func each(n int, f func(i int)) {
+// forEachConcurrently calls f for 0 to n-1, at most asksAtOnce at a time.
+func forEachConcurrently(n int, f func(i int)) {
 	turns := make(chan struct{}, asksAtOnce)
 	var wg sync.WaitGroup
 	for i := range n {
@@ -243,7 +243,7 @@ func (b *hostedType) countOpen(f func(id string, stage Stage)) map[Stage]int {
 
 	open := map[Stage]int{}
 	for id, l := range apart {
-		if stage := l.stageOnly(); stage.open() {
+		if stage := l.stageOnly(); stage.isOpen() {
 			open[stage]++
 			f(id, stage)
 		}
@@ -286,8 +286,8 @@ func (b *hostedType) stats() Stats {
 	return s
 }
 
-// share returns the node's part of a listing.
-func (b *hostedType) share(node string, q Query) share {
+// localListing returns the node's part of a listing.
+func (b *hostedType) localListing(node string, q Query) share {
 	s := share{Node: node}
 	first := firstIDs{limit: q.Limit + 1}
 	s.Open = b.countOpen(func(id string, stage Stage) {

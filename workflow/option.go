@@ -10,7 +10,7 @@ type Option struct {
 	attempts   int
 	timeout    time.Duration
 	firstDelay time.Duration
-	// unlimited is set by merge if the program has set no timeout, Attempts or Deadline for the Step.
+	// unlimited is set by mergeOptions if the program has set no timeout, Attempts or Deadline for the Step.
 	unlimited bool
 	// giveUp is the argument of GiveUpAfter, or -1 if that is invalid.
 	giveUp int
@@ -41,8 +41,8 @@ func GiveUpAfter(n int) Option {
 	return Option{giveUp: n}
 }
 
-// merge combines the options of a Step with the settings of its type.
-func (b *hostedType) merge(options []Option) Option {
+// mergeOptions combines the options of a Step with the settings of its type.
+func (b *hostedType) mergeOptions(options []Option) Option {
 	o := Option{timeout: b.settings.StepTimeout, unlimited: b.unlimited}
 	for _, given := range options {
 		o.attempts, o.timeout, o.giveUp = cmp.Or(given.attempts, o.attempts), cmp.Or(given.timeout, o.timeout), cmp.Or(given.giveUp, o.giveUp)

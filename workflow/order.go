@@ -67,7 +67,7 @@ type turn struct {
 
 // grant lets the goroutine of a turn continue.
 func (o *order) grant(t *turn) {
-	o.wake(t.w)
+	o.markStarting(t.w)
 	if t.starts {
 		o.latestStart = t.w
 	}
@@ -77,8 +77,8 @@ func (o *order) grant(t *turn) {
 // newOrder is called when w starts the first branch. x.mu must be held.
 func newOrder(x *execution, w *Run) *order {
 	o := &order{x: x, turns: map[string]*turn{}, running: map[*Run]struct{}{}, starting: map[*Run]struct{}{}}
-	for i := range x.began.Steps {
-		r := &x.began.Steps[i]
+	for i := range x.initial.Steps {
+		r := &x.initial.Steps[i]
 		if _, queued := o.turns[r.Place]; queued || r.Open > 0 || x.visited[r.Place] {
 			continue
 		}
@@ -89,7 +89,7 @@ func newOrder(x *execution, w *Run) *order {
 	if x.replay != nil {
 		o.shuffle = x.replay.shuffle
 	}
-	o.resume(w)
+	o.markRunning(w)
 	return o
 }
 
@@ -99,19 +99,19 @@ func (o *order) add(place string) {
 	o.turns[place] = nil
 }
 
-// wake notes that w is about to run.
-func (o *order) wake(w *Run) { o.starting[w] = struct{}{} }
+// markStarting notes that w is about to run.
+func (o *order) markStarting(w *Run) { o.starting[w] = struct{}{} }
 
-// resume notes that w runs the function's code.
-func (o *order) resume(w *Run) {
+// markRunning notes that w runs the function's code.
+func (o *order) markRunning(w *Run) {
 	delete(o.starting, w)
 	o.running[w] = struct{}{}
 	o.resumed = time.Now()
 	o.dispatch()
 }
 
-// pause notes that w has entered a step, waits for a branch, or has finished.
-func (o *order) pause(w *Run) {
+// markPaused notes that w has entered a step, waits for a branch, or has finished.
+func (o *order) markPaused(w *Run) {
 	delete(o.starting, w)
 	delete(o.running, w)
 	if o.latestStart == w {
@@ -141,7 +141,7 @@ func (o *order) dispatch() {
 			o.warnOvertaking()
 		}
 		for w := range o.running {
-			w.release() // the branch that it waits for may need the permit
+			w.releasePermit() // the branch that it waits for may need the permit
 		}
 		clear(o.running)
 	}
@@ -180,8 +180,8 @@ func (o *order) dispatch() {
 func (o *order) warnOvertaking() {
 	if r, recorded := o.x.known[o.queue[0]]; recorded && r.Open == 0 && !o.overtaken {
 		o.overtaken = true
-		o.x.b.log.Warn("replay of a workflow continues without a branch that is slow or blocked; if branches share work, name each step after its work item",
-			slog.String("entity_type", o.x.b.name), slog.String("entity_id", o.x.a.ID), slog.String("step", o.queue[0]))
+		o.x.hosted.log.Warn("replay of a workflow continues without a branch that is slow or blocked; if branches share work, name each step after its work item",
+			slog.String("entity_type", o.x.hosted.name), slog.String("entity_id", o.x.activation.ID), slog.String("step", o.queue[0]))
 	}
 }
 
@@ -212,8 +212,8 @@ func (o *order) next() (int, bool) {
 
 	// The code has changed, or its branches have acquired a lock in a different order.
 	o.skipping = true
-	o.x.b.log.Warn("branches of a workflow cannot be replayed in their recorded order, probably because they share a lock or semaphore",
-		slog.String("entity_type", o.x.b.name), slog.String("entity_id", o.x.a.ID), slog.String("step", o.queue[0]))
+	o.x.hosted.log.Warn("branches of a workflow cannot be replayed in their recorded order, probably because they share a lock or semaphore",
+		slog.String("entity_type", o.x.hosted.name), slog.String("entity_id", o.x.activation.ID), slog.String("step", o.queue[0]))
 	return i, true
 }
 
@@ -230,7 +230,7 @@ func (o *order) idleFor(d time.Duration) bool {
 		o.timer = time.AfterFunc(left, func() {
 			o.x.mu.Lock()
 			defer o.x.mu.Unlock()
-			if !o.x.over() {
+			if !o.x.isStopped() {
 				o.dispatch()
 			}
 		})
@@ -243,7 +243,7 @@ func (w *Run) pause() {
 	if o := w.x.order; o != nil {
 		w.x.mu.Lock()
 		defer w.x.mu.Unlock()
-		o.pause(w)
+		o.markPaused(w)
 	}
 }
 
@@ -252,7 +252,7 @@ func (w *Run) resume() {
 	if o := w.x.order; o != nil {
 		w.x.mu.Lock()
 		defer w.x.mu.Unlock()
-		o.resume(w)
+		o.markRunning(w)
 	}
 }
 
@@ -263,7 +263,7 @@ func (w *Run) awaitTurn(place string) {
 	}
 	defer w.resume()
 	if w.takeTurn(place) {
-		w.reacquire()
+		w.reacquirePermit()
 	}
 }
 
@@ -280,11 +280,11 @@ func (w *Run) takeTurn(place string) bool {
 	t := &turn{w: w, granted: make(chan struct{})}
 	o.turns[place] = t
 	o.waiting++
-	o.pause(w)
+	o.markPaused(w)
 	x.mu.Unlock()
 
-	if !closed(t.granted) {
-		w.release()
+	if !isClosed(t.granted) {
+		w.releasePermit()
 		select {
 		case <-t.granted:
 		case <-x.steps.Done():
@@ -312,20 +312,20 @@ func (w *Run) yield() {
 	x, t := w.x, &turn{w: w, granted: make(chan struct{})}
 	x.mu.Lock()
 	x.order.yielded = append(x.order.yielded, t)
-	x.order.pause(w)
+	x.order.markPaused(w)
 	x.mu.Unlock()
 
-	if !closed(t.granted) {
-		w.release()
+	if !isClosed(t.granted) {
+		w.releasePermit()
 		select {
 		case <-t.granted:
 		case <-x.steps.Done():
 		}
 	}
 
-	w.reacquire()
+	w.reacquirePermit()
 	if x.steps.Err() != nil {
-		w.linger()
+		w.awaitOtherSteps()
 		unwind()
 	}
 	w.resume()

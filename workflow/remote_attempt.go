@@ -57,11 +57,11 @@ func (p *attemptState) renewRemote() {
 	}
 }
 
-// heartbeat handles a holder's message. It has no effect unless the history has the holder's token, so a
+// handleHeartbeat handles a holder's message. It has no effect unless the history has the holder's token, so a
 // late heartbeat cannot change a workflow that has moved on, finished or been erased.
-func (r *runner) heartbeat(ctx context.Context, c *sharding.Call) (any, error) {
+func (r *runner) handleHeartbeat(ctx context.Context, c *sharding.Call) (any, error) {
 	q, _ := c.Request.(heartbeat)
-	if err := r.sync(ctx); err != nil {
+	if err := r.syncExecution(ctx); err != nil {
 		return nil, err
 	}
 	h, err := r.state(ctx)
@@ -77,21 +77,21 @@ func (r *runner) heartbeat(ctx context.Context, c *sharding.Call) (any, error) {
 	}
 
 	p.mu.Lock()
-	g := p.remoteAttempt(q.Place, q.Token)
+	remote := p.remoteAttempt(q.Place, q.Token)
 	var have received
-	if !g.gone {
-		g.seen, g.checkpoint = time.Now(), cmp.Or(q.Checkpoint, g.checkpoint)
+	if !remote.gone {
+		remote.seen, remote.checkpoint = time.Now(), cmp.Or(q.Checkpoint, remote.checkpoint)
 		have = p.streams.receive(q.Place, q.Token, q.Output, q.Ending != nil)
 		// Accept the ending only after all output has arrived, because the holder stops sending once the step has
 		// finished.
 		if !have.lacks(q.Output) {
-			g.ending = cmp.Or(g.ending, q.Ending)
+			remote.ending = cmp.Or(remote.ending, q.Ending)
 		}
 	}
-	reply, e := heartbeatReply{Gone: g.gone, Stop: g.stop || (h.Cancel != nil && !q.Shielded), Have: have}, g.ending
-	checkpoint := cmp.Or(g.checkpoint, t.Checkpoint)
+	reply, e := heartbeatReply{Gone: remote.gone, Stop: remote.stop || (h.Cancel != nil && !q.Shielded), Have: have}, remote.ending
+	checkpoint := cmp.Or(remote.checkpoint, t.Checkpoint)
 	p.mu.Unlock()
-	g.wakeup.Notify()
+	remote.wakeup.Notify()
 
 	if e == nil || r.x != nil || reply.Gone || r.expectsPredecessor(&h) {
 		return reply, nil
@@ -101,11 +101,11 @@ func (r *runner) heartbeat(ctx context.Context, c *sharding.Call) (any, error) {
 	step = openRecord(&step, 1, history.Tries{N: t.N, Checkpoint: checkpoint})
 	if e.Outcome != nil {
 		open := h.Places()[q.Place]
-		step = history.Record{Place: q.Place, Name: strings.TrimSuffix(open.Name, limitedSuffix), At: r.b.now().UnixMilli(), ID: q.Token, Always: open.Always, Outcome: *e.Outcome}
+		step = history.Record{Place: q.Place, Name: strings.TrimSuffix(open.Name, limitedSuffix), At: r.hosted.now().UnixMilli(), ID: q.Token, Always: open.Always, Outcome: *e.Outcome}
 	}
 
 	write := report{Number: h.Writes + 1, Steps: []history.Record{step}, Block: h.Block}
-	if _, err := r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.write.Name()], Request: write}); err != nil {
+	if _, err := r.forwardToEntity(ctx, &sharding.Call{Method: r.hosted.defs[r.hosted.write.Name()], Request: write}); err != nil {
 		return nil, err
 	}
 	p.dropRemote(q.Place, q.Token)
@@ -115,14 +115,14 @@ func (r *runner) heartbeat(ctx context.Context, c *sharding.Call) (any, error) {
 // awaitRemote waits for the attempt that s.tries identifies, and removes its token from there. The ending
 // is empty if the attempt was interrupted or its node is silent.
 func (s *stepRun) awaitRemote(ctx context.Context) ending {
-	w, x, r, t := s.w, s.w.x, s.r, &s.tries
+	w, x, r, t := s.w, s.w.x, s.record, &s.tries
 	p := x.attempts
-	w.release()
+	w.releasePermit()
 	x.unmetRemote.Add(-1)
 	s.streamed = t.Token
-	x.describe(s.active, "runs "+r.Name+" on "+t.Node)
+	x.setActivity(s.active, "runs "+r.Name+" on "+t.Node)
 	p.mu.Lock()
-	g := p.remoteAttempt(r.Place, t.Token)
+	remote := p.remoteAttempt(r.Place, t.Token)
 	p.mu.Unlock()
 
 	silence := time.NewTimer(remoteTimeout)
@@ -135,34 +135,34 @@ func (s *stepRun) awaitRemote(ctx context.Context) ending {
 
 		// Abandon the attempt under the lock that heartbeats take, so that a late one cannot deliver an ending afterwards.
 		p.mu.Lock()
-		left := remoteTimeout - time.Since(g.seen)
-		g.gone = g.gone || (g.ending == nil && left <= 0)
-		g.stop = g.stop || (ctx.Err() != nil && x.steps.Err() == nil)
-		e, checkpoint, gone := g.ending, cmp.Or(g.checkpoint, t.Checkpoint), g.gone
+		left := remoteTimeout - time.Since(remote.seen)
+		remote.gone = remote.gone || (remote.ending == nil && left <= 0)
+		remote.stop = remote.stop || (ctx.Err() != nil && x.steps.Err() == nil)
+		e, checkpoint, gone := remote.ending, cmp.Or(remote.checkpoint, t.Checkpoint), remote.gone
 		p.mu.Unlock()
 
 		changed := !sameValue(checkpoint, t.Checkpoint)
 		t.Checkpoint = checkpoint
 		if gone {
-			x.b.log.WarnContext(ctx, "node that runs a step of a workflow is silent", slog.String("entity_type", x.b.name), slog.String("entity_id", x.a.ID),
+			x.hosted.log.WarnContext(ctx, "node that runs a step of a workflow is silent", slog.String("entity_type", x.hosted.name), slog.String("entity_id", x.activation.ID),
 				slog.String("step", r.Name), slog.String("holder", t.Node))
 			e = &ending{}
 		}
 
 		if e != nil {
-			p.streams.abandon(r.Place, t.Token)
+			p.streams.abandonOutput(r.Place, t.Token)
 			t.Token, t.Node = "", ""
-			x.describe(s.active, "runs "+r.Name)
+			x.setActivity(s.active, "runs "+r.Name)
 			return *e
 		}
 
 		if changed {
-			s.store()
+			s.storeTries()
 		}
 
 		silence.Reset(left)
 		select {
-		case <-g.wakeup:
+		case <-remote.wakeup:
 		case <-silence.C:
 		case <-done:
 			done = nil

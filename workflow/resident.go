@@ -17,13 +17,13 @@ func (r *residency) exceeds(p sharding.Passivation) bool {
 	return (p.MaxBytes > 0 && r.bytes.Load() > p.MaxBytes) || (p.MaxEntities > 0 && r.entities.Load() > int64(p.MaxEntities))
 }
 
-// measure updates the workflow's part of hostedType.resident.
-func (r *runner) measure() {
+// updateResidency updates the workflow's part of hostedType.resident.
+func (r *runner) updateResidency() {
 	var size int64
 	if r.x != nil {
-		size = int64(entityBytes + len(r.a.ID) + r.Size())
+		size = int64(entityBytes + len(r.activation.ID) + r.Size())
 	}
-	r.b.resident.entities.Add(min(size, 1) - min(r.counted, 1))
-	r.b.resident.bytes.Add(size - r.counted)
+	r.hosted.resident.entities.Add(min(size, 1) - min(r.counted, 1))
+	r.hosted.resident.bytes.Add(size - r.counted)
 	r.counted = size
 }

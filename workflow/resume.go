@@ -53,23 +53,23 @@ func (l *live) postpone() time.Duration {
 	return min(age/2, longestChildPoll)
 }
 
-// due reports whether a workflow without a run has work to do. It schedules a suspended one that has none.
-func (r *runner) due(h *history.History) bool {
-	now, s := r.b.now().UnixMilli(), h.Suspended()
+// checkDue reports whether a workflow without a run has work to do. It schedules a suspended one that has none.
+func (r *runner) checkDue(h *history.History) bool {
+	now, s := r.hosted.now().UnixMilli(), h.Suspended()
 	if s == nil {
 		return !h.Asleep || now >= h.Due
 	}
 	if now >= s.Until || now < s.At-inMemory.Milliseconds() { // the last means that a clock was ahead
 		return true
 	}
-	r.b.resumer.Schedule(r.a.ID, time.Duration(s.Until-now)*time.Millisecond, laneOf(h))
+	r.hosted.resumer.Schedule(r.activation.ID, time.Duration(s.Until-now)*time.Millisecond, laneOf(h))
 	return false
 }
 
-// admitted reports whether a workflow that is due may run now, and whether its replay needs no permit. One with an
+// admitRun reports whether a workflow that is due may run now, and whether its replay needs no permit. One with an
 // attempt on an earlier owner always may, because that node may be shutting down.
-func (r *runner) admitted(h *history.History) (ok, early bool) {
-	ok, early = r.b.resumer.Admit(r.a.ID, laneOf(h))
+func (r *runner) admitRun(h *history.History) (ok, early bool) {
+	ok, early = r.hosted.resumer.Admit(r.activation.ID, laneOf(h))
 	if ok {
 		return true, early
 	}
@@ -81,9 +81,9 @@ func (r *runner) admitted(h *history.History) (ok, early bool) {
 	return false, false
 }
 
-// suspends reports whether a workflow should leave memory during a suspendable wait. A short delay before a retry is not
-// worth the writes, unless the step keeps failing. execution.mu must be held.
-func suspends(r resume.Rule, p *suspendableWait) bool {
+// shouldSuspend reports whether a workflow should leave memory during a suspendable wait. A short delay before a
+// retry is not worth the writes, unless the step keeps failing. execution.mu must be held.
+func shouldSuspend(r resume.Rule, p *suspendableWait) bool {
 	switch {
 	case p.stays:
 		return false
@@ -94,13 +94,13 @@ func suspends(r resume.Rule, p *suspendableWait) bool {
 }
 
 func (b *hostedType) suspensionRule() resume.Rule {
-	rule := b.resumer.Rule(b.strict() != nil)
+	rule := b.resumer.Rule(b.strictReporter() != nil)
 	rule.Tight = rule.Tight || b.resident.exceeds(b.settings.Passivation)
 	return rule
 }
 
-// resume loads the workflows whose turn has come, until ctx is done.
-func (b *hostedType) resume(ctx context.Context, r sharding.Router) {
+// resumeWorkflows loads the workflows whose turn has come, until ctx is done.
+func (b *hostedType) resumeWorkflows(ctx context.Context, r sharding.Router) {
 	b.resumer.Run(ctx, func(ctx context.Context, id string) error {
 		_, err := b.look.Ask(ctx, r, id, struct{}{})
 		return err

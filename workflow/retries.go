@@ -20,5 +20,5 @@ func (x *execution) countRetry(place string) {
 			return
 		}
 	}
-	x.addPending(history.RetriesRecord(place, x.b.now().UnixMilli(), 1))
+	x.addPending(history.RetriesRecord(place, x.hosted.now().UnixMilli(), 1))
 }

@@ -20,11 +20,11 @@ import (
 // if the workflow type has its own Codec. It returns ErrNotFound and ErrOver like Send.
 func (t *Type[I, O]) CheckSignal(ctx context.Context, r sharding.Router, id, name string, v json.RawMessage) (awaited bool, _ error) {
 	if _, isDefault := t.codec().(sharding.DefaultCodec); !isDefault {
-		return false, notSent(t.Name(), id, errors.New("the workflow type has its own Codec, so its signals cannot be written as JSON"))
+		return false, notSentError(t.Name(), id, errors.New("the workflow type has its own Codec, so its signals cannot be written as JSON"))
 	}
 	encoded, err := encodeMessage(r, nil, fmt.Sprintf("signal %q", name), v)
 	if err != nil {
-		return false, notSent(t.Name(), id, err)
+		return false, notSentError(t.Name(), id, err)
 	}
 
 	stored, err := t.Export(ctx, r, id)
@@ -47,12 +47,12 @@ func (t *Type[I, O]) CheckSignal(ctx context.Context, r sharding.Router, id, nam
 		return false, nil
 	}
 
-	h.Signals = append(h.Signals, history.Signal{Name: text(name), At: h.Begun.At, Value: encoded})
+	h.Signals = append(h.Signals, history.Signal{Name: storableText(name), At: h.Begun.At, Value: encoded})
 	if stored, err = json.Marshal(e); err == nil {
 		err = t.Replay(stored)
 	}
 	if err != nil {
-		return true, notSent(t.Name(), id, fmt.Errorf("the workflow could not continue with this signal: %w", err))
+		return true, notSentError(t.Name(), id, fmt.Errorf("the workflow could not continue with this signal: %w", err))
 	}
 	return true, nil
 }

@@ -8,20 +8,20 @@ import (
 )
 
 func TestTheStackOfARunIsFoundByItsLabel(t *testing.T) {
-	x := &execution{b: &hostedType{}, a: &sharding.Activation{ID: "42"}, name: newKey()}
+	x := &execution{hosted: &hostedType{}, activation: &sharding.Activation{ID: "42"}, name: newKey()}
 	inside, end := make(chan struct{}), make(chan struct{})
 	defer close(end)
-	go x.label(func() { stuckFunction(inside, end) })
+	go x.runWithLabels(func() { stuckFunction(inside, end) })
 	<-inside
 	if got := stackOf(x); !strings.Contains(got, "stuckFunction") {
 		t.Errorf("got stack %q, want one with stuckFunction", got)
 	}
-	if got := stackOf(&execution{b: x.b, name: newKey()}); got != "" {
+	if got := stackOf(&execution{hosted: x.hosted, name: newKey()}); got != "" {
 		t.Errorf("got stack %q for another run, want none", got)
 	}
 
-	x.b.takingStacks.Lock()
-	defer x.b.takingStacks.Unlock()
+	x.hosted.takingStacks.Lock()
+	defer x.hosted.takingStacks.Unlock()
 	if got := stackOf(x); strings.Contains(got, "stuckFunction") {
 		t.Errorf("while other stacks are taken: got stack %q, want none", got)
 	}

@@ -58,11 +58,11 @@ func (s *stopper) end() {
 	}
 }
 
-// over reports whether the run may no longer do anything.
-func (s *stopper) over() bool { return s.life.Err() != nil }
+// isStopped reports whether the run may no longer do anything.
+func (s *stopper) isStopped() bool { return s.life.Err() != nil }
 
-// leaving reports whether the run is being stopped gracefully.
-func (s *stopper) leaving() bool { return s.steps.Err() != nil && !s.over() }
+// isLeaving reports whether the run is being stopped gracefully.
+func (s *stopper) isLeaving() bool { return s.steps.Err() != nil && !s.isStopped() }
 
 // finalWrite is a write for the runner to store while the entity stops.
 type finalWrite struct {
@@ -94,15 +94,15 @@ func (s *stopper) serveFinalWrites(ctx context.Context, store func(report) (writ
 	}
 }
 
-// leave starts a graceful stop. No new step starts, and the run stops when the results of the steps in
+// startLeaving starts a graceful stop. No new step starts, and the run stops when the results of the steps in
 // progress are stored. If moving is set, attempts are handed over by the given time instead.
-func (x *execution) leave(moving bool, by time.Time) {
+func (x *execution) startLeaving(moving bool, by time.Time) {
 	x.finalWrites, x.entityGone = make(chan finalWrite), make(chan struct{})
 	x.resetOwners()
 	x.closeMailbox()
 	go func() {
 		if x.versions.passed.Load() {
-			x.runOn()
+			x.runUntilWait()
 		}
 		x.endSteps()
 		if !moving {
@@ -114,7 +114,7 @@ func (x *execution) leave(moving bool, by time.Time) {
 
 // drain stores records until all Steps have finished or been handed over, and then stops the run.
 func (x *execution) drain(moving bool, by time.Time) {
-	for !x.over() {
+	for !x.isStopped() {
 		var aged <-chan time.Time
 		if moving {
 			if again := x.handOver(by, ""); again > 0 {
@@ -141,12 +141,12 @@ func (x *execution) drain(moving bool, by time.Time) {
 	}
 }
 
-// maxRunOn limits runOn, during which calls to the shard's entities wait.
+// maxRunOn limits runUntilWait, during which calls to the shard's entities wait.
 const maxRunOn = time.Second
 
-// runOn lets a run continue until it returns or waits. After a rollback, the next owner may run an
+// runUntilWait lets a run continue until it returns or waits. After a rollback, the next owner may run an
 // older program that could not resume the workflow.
-func (x *execution) runOn() {
+func (x *execution) runUntilWait() {
 	ctx, cancel := context.WithTimeout(x.life, maxRunOn)
 	defer cancel()
 	for waits := false; !waits && wait.Sleep(ctx, maxRunOn/100); {
@@ -162,7 +162,7 @@ func (x *execution) resetOwners() {
 	defer x.mu.Unlock()
 	for place, d := range x.activeSteps {
 		if d.open > 1 {
-			x.addPending(history.Record{Place: place, At: x.b.now().UnixMilli(), Open: 1, Outcome: history.Outcome{Value: d.tries}})
+			x.addPending(history.Record{Place: place, At: x.hosted.now().UnixMilli(), Open: 1, Outcome: history.Outcome{Value: d.tries}})
 		} else if d.unsaved {
 			x.addPending(history.Record{Place: place, At: d.At, Open: 1, Outcome: history.Outcome{Value: d.tries}})
 		}

@@ -79,7 +79,7 @@ func (s *streams) unlock() {
 	s.readers = slices.DeleteFunc(s.readers, func(w *waitingRead) bool {
 		if s.closed.Load() {
 			replies = append(replies, func() { w.answer(nil, ErrNotFound) })
-		} else if reply := s.next(w); reply.Next != w.At || reply.Done {
+		} else if reply := s.replyFor(w); reply.Next != w.At || reply.Done {
 			replies = append(replies, func() { w.answer(reply, nil) })
 		} else {
 			return false
@@ -94,8 +94,8 @@ func (s *streams) unlock() {
 	}
 }
 
-// next returns the current reply to a read.
-func (s *streams) next(w *waitingRead) readReply {
+// replyFor returns the current reply to a read.
+func (s *streams) replyFor(w *waitingRead) readReply {
 	o, finished := s.current[w.Stream], s.finished.Load()
 	if o == nil {
 		if w.final || (w.elsewhere && !finished) {
@@ -118,8 +118,8 @@ func (s *streams) next(w *waitingRead) readReply {
 	return reply
 }
 
-// read replies when a stream has changed.
-func (r *runner) read(ctx context.Context, c *sharding.Call) (any, error) {
+// handleRead replies when a stream has changed.
+func (r *runner) handleRead(ctx context.Context, c *sharding.Call) (any, error) {
 	h, err := r.state(ctx)
 	if err != nil {
 		return nil, err
@@ -140,14 +140,14 @@ func (r *runner) read(ctx context.Context, c *sharding.Call) (any, error) {
 	}
 	return nil, sharding.Later(func(answer func(any, error)) {
 		w.answer = answer
-		s.await(w, patience)
+		s.addReader(w, patience)
 	})
 }
 
 var errTooManyReaders = errors.New("too many reads are waiting for the output of the workflow")
 
-// await adds a reader, which gets a reply within d.
-func (s *streams) await(w *waitingRead, d time.Duration) {
+// addReader adds a reader, which gets a reply within d.
+func (s *streams) addReader(w *waitingRead, d time.Duration) {
 	s.lock()
 	if len(s.readers) >= maxReaders {
 		s.memory.mu.Unlock()
@@ -219,8 +219,8 @@ func (s *streams) stop() {
 	}
 }
 
-// replace returns an empty output for an attempt. It takes over the streams of the step's previous attempt.
-func (s *streams) replace(place, token string) *output {
+// replaceOutput returns an empty output for an attempt. It takes over the streams of the step's previous attempt.
+func (s *streams) replaceOutput(place, token string) *output {
 	o := &output{place: place, token: token, streams: map[string]*values{}}
 	if s.closed.Load() || s.finished.Load() || s.stopped.Load() {
 		return o
@@ -258,8 +258,8 @@ func (s *streams) claim(o *output, name string) bool {
 	return true
 }
 
-// begin resets the streams of a step whose next attempt starts.
-func (s *streams) begin(a *attempt) {
+// beginAttempt resets the streams of a step whose next attempt starts.
+func (s *streams) beginAttempt(a *attempt) {
 	if !s.used.Load() {
 		return
 	}
@@ -272,7 +272,7 @@ func (s *streams) begin(a *attempt) {
 
 func (s *streams) outputOf(a *attempt) *output {
 	if a.output == nil {
-		a.output = s.replace(a.step.Place, a.token)
+		a.output = s.replaceOutput(a.step.Place, a.token)
 		a.output.attempt = a.ctx
 	}
 	return a.output
@@ -294,8 +294,8 @@ func (s *streams) write(a *attempt, name string, data []byte, failure error) err
 	return o.err
 }
 
-// end is called when this node no longer runs an attempt or delivers its result.
-func (s *streams) end(a *attempt) {
+// endAttempt is called when this node no longer runs an attempt or delivers its result.
+func (s *streams) endAttempt(a *attempt) {
 	a.outputEnded.Store(true)
 	if !s.used.Load() {
 		return
@@ -304,12 +304,12 @@ func (s *streams) end(a *attempt) {
 	defer s.unlock()
 	if o := a.output; o != nil {
 		o.attempt = nil
-		s.finish(o, closed(a.done))
+		s.finishOutput(o, isClosed(a.done))
 	}
 }
 
-// finish marks o as complete, or discards it if values are missing.
-func (s *streams) finish(o *output, returned bool) {
+// finishOutput marks o as complete, or discards it if values are missing.
+func (s *streams) finishOutput(o *output, returned bool) {
 	if o.owner == nil || o.err != nil || !returned {
 		s.memory.withdraw(o)
 	} else if !o.complete {
@@ -340,8 +340,8 @@ func (have received) lacks(c outputCopy) bool {
 	return slices.ContainsFunc(c.Streams, func(s streamCopy) bool { return have[s.Name] < s.From+s.Values.len() })
 }
 
-// unsent returns the next output for an owner, and whether there is more.
-func (s *streams) unsent(a *attempt, have received, returned bool) (c outputCopy, more bool) {
+// unsentOutput returns the next output for an owner, and whether there is more.
+func (s *streams) unsentOutput(a *attempt, have received, returned bool) (c outputCopy, more bool) {
 	s.lock()
 	defer s.memory.mu.Unlock()
 	if a.output == nil {
@@ -368,7 +368,7 @@ func (s *streams) receive(place, token string, c outputCopy, last bool) received
 		return nil
 	}
 	if o == nil || o.token != token {
-		o = s.replace(place, token)
+		o = s.replaceOutput(place, token)
 	}
 
 	have := received{}
@@ -387,13 +387,13 @@ func (s *streams) receive(place, token string, c outputCopy, last bool) received
 	}
 
 	if last && !have.lacks(c) {
-		s.finish(o, c.Whole)
+		s.finishOutput(o, c.Whole)
 	}
 	return have
 }
 
-// abandon discards the incomplete output of an attempt on an earlier owner.
-func (s *streams) abandon(place, token string) {
+// abandonOutput discards the incomplete output of an attempt on an earlier owner.
+func (s *streams) abandonOutput(place, token string) {
 	s.lock()
 	defer s.unlock()
 	if o := s.outputs[place]; o != nil && o.token == token && !o.complete {

@@ -44,7 +44,7 @@ type idler struct {
 	resumedAt time.Time
 	// stopping is set during the write that stops the run, and closed afterwards. No goroutine continues before that.
 	stopping chan struct{}
-	// keptAt is the time of the latest call to keep. keepTimer calls endIfIdle afterwards.
+	// keptAt is the time of the latest call to keepInMemory. keepTimer calls endIfIdle afterwards.
 	keptAt    time.Time
 	keepTimer *time.Timer
 }
@@ -100,9 +100,9 @@ type suspendableWait struct {
 	end, due time.Time
 }
 
-// rest waits until the suspendable wait has expired or the step is woken. It returns false if it was interrupted, and
-// does not return if the workflow is suspended. The caller must not hold a permit.
-func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
+// waitOrSuspend waits until the suspendable wait has expired or the step is woken. It returns false if it was
+// interrupted, and does not return if the workflow is suspended. The caller must not hold a permit.
+func (w *Run) waitOrSuspend(ctx context.Context, p *suspendableWait) bool {
 	x, d := w.x, p.step
 	end := time.Now().Add(p.lasts)
 	timer := time.NewTimer(p.lasts)
@@ -116,7 +116,7 @@ func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
 
 	var reconsider <-chan time.Time
 	for x.steps.Err() == nil {
-		_, pressure := x.b.pressure.Watch()
+		_, pressure := x.hosted.pressure.Watch()
 		x.mu.Lock()
 		if d.wakeup == nil {
 			d.wakeup = wait.NewSignal()
@@ -145,7 +145,7 @@ func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
 		case <-d.wakeup:
 		case <-changes:
 		case <-pressure:
-			reconsider = time.After(x.b.resumer.Spread())
+			reconsider = time.After(x.hosted.resumer.Spread())
 		case <-reconsider:
 			reconsider = nil
 		case <-ctx.Done():
@@ -158,21 +158,21 @@ func (w *Run) rest(ctx context.Context, p *suspendableWait) bool {
 	return false
 }
 
-// keep delays the stop of an idle run.
-func (x *execution) keep() {
+// keepInMemory delays the stop of an idle run.
+func (x *execution) keepInMemory() {
 	x.mu.Lock()
 	x.keptAt = time.Now()
 	x.mu.Unlock()
 }
 
-// kept reports whether an idle run stays in memory because of keep. If so, it schedules another call to
+// isKeptInMemory reports whether an idle run stays in memory because of keepInMemory. If so, it schedules another call to
 // endIfIdle. x.mu must be held.
-func (x *execution) kept() bool {
+func (x *execution) isKeptInMemory() bool {
 	d := keepFor + keepPerStep*time.Duration(len(x.known)+x.newSteps) + keepPerWait*time.Duration(len(x.parked)-1)
-	if x.b.resumer.Short() {
+	if x.hosted.resumer.Short() {
 		d = inMemory
 	}
-	if x.keptAt.IsZero() || x.b.strict() != nil || time.Since(x.keptAt) >= d || x.b.pressure.Pressure() == admission.Rejecting {
+	if x.keptAt.IsZero() || x.hosted.strictReporter() != nil || time.Since(x.keptAt) >= d || x.hosted.pressure.Pressure() == admission.Rejecting {
 		return false
 	}
 	if x.keepTimer != nil {
@@ -216,39 +216,39 @@ func (x *execution) endIfIdle() {
 func (x *execution) beginStop() (q report, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.active > 0 || x.stopping != nil || x.steps.Err() != nil || x.kept() {
+	if x.active > 0 || x.stopping != nil || x.steps.Err() != nil || x.isKeptInMemory() {
 		return q, false
 	}
 
-	now, rule, shortest := x.b.now().UnixMilli(), x.b.suspensionRule(), inMemory.Milliseconds()
+	now, rule, shortest := x.hosted.now().UnixMilli(), x.hosted.suspensionRule(), inMemory.Milliseconds()
 	if rule.Forced {
 		shortest = 0
 	}
 
 	// The run is due when its first wait expires.
 	q.Due, q.MessageCount = never, math.MaxInt
-	var respites []*suspendableWait
+	var suspendable []*suspendableWait
 	for _, p := range x.parked {
 		// One goroutine keeps the whole run in memory if it is about to continue, or if its wait is not worth a
 		// suspension.
-		if p.ctx.Err() != nil || (p.suspendable == nil && p.until-now <= shortest) || (p.suspendable != nil && (p.suspendable.step.woken || !suspends(rule, p.suspendable))) {
+		if p.ctx.Err() != nil || (p.suspendable == nil && p.until-now <= shortest) || (p.suspendable != nil && (p.suspendable.step.woken || !shouldSuspend(rule, p.suspendable))) {
 			return q, false
 		}
 		if r := p.suspendable; r != nil {
-			p.until = untilMillis(x.b.now(), time.Until(r.due))
+			p.until = untilMillis(x.hosted.now(), time.Until(r.due))
 			if r.backoff {
-				r.step.next = x.b.now().Add(time.Until(r.end))
+				r.step.next = x.hosted.now().Add(time.Until(r.end))
 			} else if !r.step.outside {
-				r.step.next = millis(now)
+				r.step.next = fromMillis(now)
 			}
 		}
 		q.Due, q.MessageCount = min(q.Due, p.until), min(q.MessageCount, p.messageCount)
 		if p.suspendable != nil {
-			respites = append(respites, p.suspendable)
+			suspendable = append(suspendable, p.suspendable)
 		}
 	}
 
-	if len(respites) > 0 {
+	if len(suspendable) > 0 {
 		q.Steps = []history.Record{x.suspensionRecord(now)}
 	}
 	// A message that a goroutine has not seen yet may finish its wait.
@@ -256,7 +256,7 @@ func (x *execution) beginStop() (q report, ok bool) {
 		return q, false
 	}
 
-	for _, p := range slices.DeleteFunc(respites, func(p *suspendableWait) bool { return p.open == nil }) {
+	for _, p := range slices.DeleteFunc(suspendable, func(p *suspendableWait) bool { return p.open == nil }) {
 		x.addPending(*p.open)
 		p.open, p.step.open, p.step.unsaved, p.step.excused = nil, 0, false, false
 	}

@@ -28,8 +28,8 @@ func scopeOf(b *history.Begun) tenant.Scope {
 	return tenant.Scope(s)
 }
 
-// scoped returns base with the scope for a call that the function makes with the context user.
-func (x *execution) scoped(base, user context.Context) context.Context {
+// withCallScope returns base with the scope for a call that the function makes with the context user.
+func (x *execution) withCallScope(base, user context.Context) context.Context {
 	access := scope.Tenant(x.tenant)
 	if scope.From(user).Access().Lifted() {
 		access = scope.NoTenant()
@@ -37,9 +37,9 @@ func (x *execution) scoped(base, user context.Context) context.Context {
 	return scope.With(base, scope.New(access, nil, nil, nil))
 }
 
-// enter returns the context for the workflow's function, a branch or a Step. ctx may come from the user, who can
-// turn off the tenant check for all of that code.
-func (x *execution) enter(ctx context.Context, v *once.Invocation) context.Context {
+// withFunctionScope returns the context for the workflow's function, a branch or a Step. ctx may come from the user,
+// who can turn off the tenant check for all of that code.
+func (x *execution) withFunctionScope(ctx context.Context, v *once.Invocation) context.Context {
 	access := scope.From(ctx).Access().Or(scope.Tenant(x.tenant))
 	return scope.With(ctx, scope.New(access, scope.Invoked(v), nil, nil))
 }

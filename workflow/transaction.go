@@ -41,15 +41,15 @@ type runnerKey struct{}
 // inside the transaction.
 func (q opening) Stamp(ctx context.Context, s tenant.Scope, commandID string) any {
 	if r, ok := ctx.Value(runnerKey{}).(*runner); ok {
-		return r.stamp(ctx, q, s, commandID)
+		return r.withCaller(ctx, q, s, commandID)
 	}
 	return q
 }
 
-// stamp adds the caller's trace, tenant and command ID to a request that starts the workflow.
-func (r *runner) stamp(ctx context.Context, q opening, s tenant.Scope, commandID string) opening {
-	r.b.setApart(r.a.ID, &r.live, true) // the index has it before it has started
+// withCaller adds the caller's trace, tenant and command ID to a request that starts the workflow.
+func (r *runner) withCaller(ctx context.Context, q opening, s tenant.Scope, commandID string) opening {
+	r.hosted.setApart(r.activation.ID, &r.live, true) // the index has it before it has started
 	q.Trace, q.Tenant = r.traceOf(ctx), s
-	q.Cause, q.Recovery = commandID, r.b.recovery
+	q.Cause, q.Recovery = commandID, r.hosted.recovery
 	return q
 }

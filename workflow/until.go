@@ -29,14 +29,14 @@ const (
 func (w *Run) until(ctx context.Context, call, entityType, id string, m *sharding.MethodDef, c watch.Condition) (any, error) {
 	x := w.x
 	r, ok, resumed := w.enterAwait("until "+call, "")
-	defer w.leave(&r)
-	defer x.withdraw(r.Place)
+	defer w.leaveStep(&r)
+	defer x.removeContender(r.Place)
 	ctx, cancel := w.stepContext(ctx, &r, ok)
 	defer cancel()
 
 	x.checkCall(&r, ok, m, c.Query)
 	switch {
-	case ok || (resumed == nil && x.isCancelled(ctx, &r)):
+	case ok || (resumed == nil && x.recordIfCancelled(ctx, &r)):
 	case x.replay != nil: // the history ends here
 		x.enqueue(r)
 		x.write(report{})
@@ -45,11 +45,11 @@ func (w *Run) until(ctx context.Context, call, entityType, id string, m *shardin
 		defer x.collectWhileWaiting()()
 		w.await(ctx, &r, resumed, "a condition of "+call, func(d *activeStep) history.Outcome {
 			return w.awaitCondition(ctx, &r, d, m, c.Done, func(ctx context.Context) (any, error) {
-				return x.a.Router.RouteAsk(ctx, entityType, id, m, c.Query)
+				return x.activation.Router.RouteAsk(ctx, entityType, id, m, c.Query)
 			})
 		})
 	}
-	return w.reply(&r, entityType, id, m)
+	return w.recordedReply(&r, entityType, id, m)
 }
 
 // awaitCondition returns the first reply for which done returns true, a rejection, or the reason of an interruption.
@@ -60,12 +60,12 @@ func (w *Run) awaitCondition(user context.Context, r *history.Record, d *activeS
 	var read provenance.Set
 	defer noteSources(r, &read)
 
-	base := x.scoped(x.steps, user)
+	base := x.withCallScope(x.steps, user)
 	base = watch.With(scope.With(base, scope.From(base).WithSources(&read)), s.watcher)
 	for {
 		s.beginQuery()
 		began := time.Now()
-		ctx, cancel := context.WithTimeout(base, min(max(callTimeout, d.timeout), x.b.settings.StepTimeout))
+		ctx, cancel := context.WithTimeout(base, min(max(callTimeout, d.timeout), x.hosted.settings.StepTimeout))
 		reply, err := query(ctx)
 		cancel()
 		if x.steps.Err() != nil {
@@ -73,18 +73,18 @@ func (w *Run) awaitCondition(user context.Context, r *history.Record, d *activeS
 		}
 
 		if refusal, rejected := sharding.AsRefusal(err); rejected {
-			return history.Outcome{Code: refusal.Code, Text: text(refusal.Text)}
+			return history.Outcome{Code: refusal.Code, Text: storableText(refusal.Text)}
 		} else if err == nil && done(reply) {
-			if x.cancelled.Err() != nil && !shielded(user) { // the condition may have become true only after Cancel
-				return refused(context.Cause(x.cancelled))
+			if x.cancelled.Err() != nil && !isShielded(user) { // the condition may have become true only after Cancel
+				return rejectionOutcome(context.Cause(x.cancelled))
 			}
 			if d.contender != nil {
-				w.orderResult(d.contender, func() int64 { return x.b.now().UnixMilli() })
+				w.orderResult(d.contender, func() int64 { return x.hosted.now().UnixMilli() })
 			}
 			return x.replyOutcome(r, m, reply)
 		}
 
-		x.unfinished(d)
+		x.markUnfinished(d)
 		if out, interrupted := x.interruption(user); interrupted {
 			return out
 		}
@@ -101,7 +101,7 @@ func (w *Run) awaitCondition(user context.Context, r *history.Record, d *activeS
 		added, missing := s.watcher.Subscribe(x.steps)
 		if !added {
 			s.lasts = w.conditionPoll(missing)
-			if !w.rest(user, &suspendableWait{step: d, lasts: s.lasts, cancelable: !shielded(user), retried: x.lastRetried()}) {
+			if !w.waitOrSuspend(user, &suspendableWait{step: d, lasts: s.lasts, cancelable: !isShielded(user), retried: x.lastRetried()}) {
 				out, _ := x.interruption(user)
 				return out
 			}
@@ -115,8 +115,8 @@ func (x *execution) interruption(ctx context.Context) (out history.Outcome, inte
 	switch {
 	case x.steps.Err() != nil: // this also cancels ctx
 		unwind()
-	case x.cancelled.Err() != nil && !shielded(ctx):
-		return refused(context.Cause(x.cancelled)), true
+	case x.cancelled.Err() != nil && !isShielded(ctx):
+		return rejectionOutcome(context.Cause(x.cancelled)), true
 	case ctx.Err() != nil:
 		return contextOutcome(ctx.Err()), true
 	}
@@ -131,14 +131,14 @@ func (w *Run) retryCondition(r *history.Record, d *activeStep, err error, took t
 	}
 	x.mu.Lock()
 	if d.attempts == 0 {
-		r.At = x.b.now().UnixMilli()
+		r.At = x.hosted.now().UnixMilli()
 		d.At = r.At
 	}
 	if errors.Is(err, context.DeadlineExceeded) || sharding.CodeOf(err) == sharding.Timeout {
 		d.timeout = 2 * took
 	}
 	x.mu.Unlock()
-	w.awaitRetry(r, d, err, x.b.settings.Attempts, lastCallPause)
+	w.awaitRetry(r, d, err, x.hosted.settings.Attempts, lastCallPause)
 }
 
 // conditionPoll returns the time until the next query: a tenth of the time that the step has waited, within limits.
@@ -148,10 +148,10 @@ func (w *Run) conditionPoll(missing bool) time.Duration {
 	if missing {
 		shortest = time.Second
 	}
-	if w.x.b.suspensionRule().Tight { // each poll costs a replay
+	if w.x.hosted.suspensionRule().Tight { // each poll costs a replay
 		longest = longestConditionPoll
 	}
-	return wait.Jitter(max(min(w.x.b.now().Sub(w.Now())/10, longest), shortest), 0.25)
+	return wait.Jitter(max(min(w.x.hosted.now().Sub(w.Now())/10, longest), shortest), 0.25)
 }
 
 // A subscription wakes a step after changes of the entities that its query has read.
@@ -175,7 +175,7 @@ type subscription struct {
 func (x *execution) subscribe(place string) *subscription {
 	s := &subscription{x: x, place: place}
 	s.watcher = watch.NewNotifying(s.notify)
-	step, life, router := x.addressOf(place), x.b.life, x.a.Router
+	step, life, router := x.addressOf(place), x.hosted.life, x.activation.Router
 	s.wake = func() { sendWakeup(life, step, router, wakeRunning) }
 	return s
 }
@@ -197,7 +197,7 @@ func (s *subscription) notify() {
 	s.changed = true
 	switch {
 	case s.x != nil:
-		if s.x.wake(s.place) == wakeMissed && s.x.b.strict() != nil { // awaitGoTimers may delay the call of leave
+		if s.x.wake(s.place) == wakeMissed && s.x.hosted.strictReporter() != nil { // awaitGoTimers may delay the call of leave
 			go s.wake()
 		}
 	case s.expiry != nil && s.expiry.Stop():

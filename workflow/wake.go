@@ -19,7 +19,7 @@ const (
 )
 
 func (x *execution) addressOf(place string) history.Address {
-	return history.Address{Type: x.b.name, ID: x.a.ID, Place: place, Ticket: x.stepKey(place)[:ticketLen]}
+	return history.Address{Type: x.hosted.name, ID: x.activation.ID, Place: place, Ticket: x.stepKey(place)[:ticketLen]}
 }
 
 // wakeState is the reply to a wakeup. Later values promise more.
@@ -41,7 +41,7 @@ const (
 // pollAfter returns when a step asks again without a wakeup: after about half of the time that it has waited,
 // but between a minute and longest.
 func (w *Run) pollAfter(longest time.Duration) time.Duration {
-	return wait.Jitter(max(min(w.x.b.now().Sub(w.Now())/2, longest), time.Minute), 0.25)
+	return wait.Jitter(max(min(w.x.hosted.now().Sub(w.Now())/2, longest), time.Minute), 0.25)
 }
 
 // methodFinder is a Router that can call a type by its name.
@@ -77,8 +77,8 @@ func sendWakeup(ctx context.Context, a history.Address, r sharding.Router, want 
 	}
 }
 
-// wake handles a wakeup.
-func (r *runner) wake(ctx context.Context, c *sharding.Call) (any, error) {
+// handleWake handles a wakeup.
+func (r *runner) handleWake(ctx context.Context, c *sharding.Call) (any, error) {
 	a, _ := c.Request.(history.Address)
 	h, err := r.state(ctx)
 	if err != nil {
@@ -94,13 +94,13 @@ func (r *runner) wake(ctx context.Context, c *sharding.Call) (any, error) {
 
 	// Store the wakeup, because the workflow may have to wait for its turn to run.
 	if r.x == nil && h.Suspended() != nil {
-		q := report{Number: h.Writes + 1, Steps: []history.Record{{Place: history.WokenPlace, Name: history.ChangePrefix + "woken", At: r.b.now().UnixMilli()}}}
-		if _, err := r.pass(ctx, &sharding.Call{Method: r.b.defs[r.b.write.Name()], Request: q}); err != nil {
+		q := report{Number: h.Writes + 1, Steps: []history.Record{{Place: history.WokenPlace, Name: history.ChangePrefix + "woken", At: r.hosted.now().UnixMilli()}}}
+		if _, err := r.forwardToEntity(ctx, &sharding.Call{Method: r.hosted.defs[r.hosted.write.Name()], Request: q}); err != nil {
 			return nil, err
 		}
 	}
 
-	if err := r.sync(ctx); err != nil {
+	if err := r.syncExecution(ctx); err != nil {
 		return nil, err
 	}
 	if r.x != nil {

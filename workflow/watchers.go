@@ -38,8 +38,8 @@ func decideNotified(r persistence.Result[history.History], _ string) ([]history.
 	return []history.Event{r.State.WatchersEvent(nil)}, nil
 }
 
-// watch adds a watcher if that is necessary and possible.
-func (r *runner) watch(ctx context.Context, c *sharding.Call) (any, error) {
+// handleWatch adds a watcher if that is necessary and possible.
+func (r *runner) handleWatch(ctx context.Context, c *sharding.Call) (any, error) {
 	a, _ := c.Request.(history.Address)
 	h, err := r.state(ctx)
 	size := 0
@@ -56,44 +56,44 @@ func (r *runner) watch(ctx context.Context, c *sharding.Call) (any, error) {
 		return watched{Outcome: &h.End.Outcome}, nil
 	case slices.Contains(h.Watchers, a):
 		return watched{Wakes: true}, nil
-	case size >= maxWatchers || wakeMethodOf(a, r.a.Router) == nil:
+	case size >= maxWatchers || wakeMethodOf(a, r.activation.Router) == nil:
 		return watched{}, nil
 	}
-	return r.pass(ctx, c)
+	return r.forwardToEntity(ctx, c)
 }
 
-// notify starts to wake the watchers of a finished workflow. After a failure, the reminder calls it again.
-func (r *runner) notify(h *history.History) {
+// notifyWatchers starts to wake the watchers of a finished workflow. After a failure, the reminder calls it again.
+func (r *runner) notifyWatchers(h *history.History) {
 	if len(h.Watchers) == 0 || !r.notifying.CompareAndSwap(false, true) {
 		return
 	}
-	b, watchers, key := r.b, h.Watchers, h.Begun.Key
-	overdue := b.now().Sub(millis(h.End.At)) > notifyFor
+	b, watchers, key := r.hosted, h.Watchers, h.Begun.Key
+	overdue := b.now().Sub(fromMillis(h.End.At)) > notifyFor
 	go func() {
 		defer r.notifying.Store(false)
 		var failed atomic.Bool
-		each(len(watchers), func(i int) {
-			if state := sendWakeup(b.life, watchers[i], r.a.Router, wakeDone); state < wakeDone && (state != wakeMissed || !overdue) {
+		forEachConcurrently(len(watchers), func(i int) {
+			if state := sendWakeup(b.life, watchers[i], r.activation.Router, wakeDone); state < wakeDone && (state != wakeMissed || !overdue) {
 				failed.Store(true)
 			}
 		})
 		if !failed.Load() {
-			_, _ = b.notified.Ask(b.life, r.a.Router, r.a.ID, key)
+			_, _ = b.notified.Ask(b.life, r.activation.Router, r.activation.ID, key)
 		}
 	}()
 }
 
-// notified removes the watchers of the finished workflow with the given key, and performs a pending erasure.
-func (r *runner) notified(ctx context.Context, c *sharding.Call) (any, error) {
+// handleNotified removes the watchers of the finished workflow with the given key, and performs a pending erasure.
+func (r *runner) handleNotified(ctx context.Context, c *sharding.Call) (any, error) {
 	h, err := r.state(ctx)
 	if err != nil || h.End == nil || len(h.Watchers) == 0 || c.Request != h.Begun.Key {
 		return struct{}{}, err
 	}
 	if h.Erased() {
-		c = &sharding.Call{Method: r.b.defs[r.b.erase.Name()], Request: struct{}{}}
+		c = &sharding.Call{Method: r.hosted.defs[r.hosted.erase.Name()], Request: struct{}{}}
 		r.live.set(history.History{}, nil)
 	}
-	return r.pass(ctx, c)
+	return r.forwardToEntity(ctx, c)
 }
 
 var errWatched = errors.New("nothing was erased: other workflows have not received the result yet")

@@ -39,7 +39,7 @@ type written struct {
 	Moved bool `json:"moved,omitempty"`
 }
 
-func wrote(r persistence.Result[history.History]) written { return writtenOf(r.State) }
+func reportReply(r persistence.Result[history.History]) written { return writtenOf(r.State) }
 
 func writtenOf(h history.History) written { return written{Writes: h.Writes, Due: h.Due} }
 
@@ -102,8 +102,8 @@ func (w *writer) addPending(r history.Record) {
 	w.queued++
 }
 
-// batch returns the number of pending records that go into the next write, and their approximate size.
-func (w *writer) batch() (n, size int) {
+// nextBatch returns the number of pending records that go into the next write, and their approximate size.
+func (w *writer) nextBatch() (n, size int) {
 	for ; n < len(w.pending); n++ {
 		r := &w.pending[n]
 		next := size + r.Size() + len(r.Omitted) + len(r.Name) + len(r.Text) + 100
@@ -146,7 +146,7 @@ func (x *execution) tryWrite(r report) (last written, ok bool) {
 	x.mu.Lock()
 	upto := x.queued
 	// A report that stops the run needs a write even if no records are pending.
-	for alone := r.Due != 0 || r.Block != nil || r.End != nil || r.Again != nil; alone || x.stored < upto; {
+	for reportPending := r.Due != 0 || r.Block != nil || r.End != nil || r.Again != nil; reportPending || x.stored < upto; {
 		// Only one write is in flight. It may contain this goroutine's records, so check again afterwards.
 		if x.sending != nil {
 			changed := x.changed
@@ -161,10 +161,10 @@ func (x *execution) tryWrite(r report) (last written, ok bool) {
 		}
 
 		// r must follow all pending records. It shares a write with the last of them if both fit.
-		n, size := x.batch()
+		n, size := x.nextBatch()
 		batch := report{Steps: x.pending[:n:n]}
-		if alone && n == len(x.pending) && (n == 0 || r.size() == 0 || size+r.size() <= history.MaxWrite) {
-			batch, alone = r, false
+		if reportPending && n == len(x.pending) && (n == 0 || r.size() == 0 || size+r.size() <= history.MaxWrite) {
+			batch, reportPending = r, false
 			batch.Steps = append(x.pending[:n:n], r.Steps...) //nolint:gocritic // pending must not change
 		}
 
@@ -204,7 +204,7 @@ func (x *execution) send(q report) (written, bool) {
 			ctx = x.life
 		}
 		// The entity forgets a run after storing its last write, so it does not end that run when the node stops.
-		if x.over() || x.b.life.Err() != nil {
+		if x.isStopped() || x.hosted.life.Err() != nil {
 			return written{}, false
 		}
 
@@ -213,7 +213,7 @@ func (x *execution) send(q report) (written, bool) {
 			return answer, err == nil
 		}
 		if code := sharding.CodeOf(err); code == sharding.TooLarge || code == sharding.Failed {
-			x.b.log.Warn("workflow cannot be written", slog.String("entity_type", x.b.name), slog.String("entity_id", x.a.ID), slog.Any("error", err))
+			x.hosted.log.Warn("workflow cannot be written", slog.String("entity_type", x.hosted.name), slog.String("entity_id", x.activation.ID), slog.Any("error", err))
 		}
 		wait.Sleep(ctx, retry.Next())
 	}
@@ -230,13 +230,13 @@ func (x *execution) sendOnce(ctx context.Context, q report) (written, error) {
 		case <-x.entityGone:
 		}
 	}
-	m := x.b.write
+	m := x.hosted.write
 	if q.Again != nil {
-		m = x.b.again
+		m = x.hosted.again
 	}
-	return m.Ask(ctx, x.a.Router, x.a.ID, q) // for sharding.DefaultTimeout
+	return m.Ask(ctx, x.activation.Router, x.activation.ID, q) // for sharding.DefaultTimeout
 }
 
 // stepKey returns the key of a step for other services. It is the same at each attempt, and no other step of
 // any workflow has it.
-func (x *execution) stepKey(place string) string { return x.began.Begun.StepKey(place) }
+func (x *execution) stepKey(place string) string { return x.initial.Begun.StepKey(place) }

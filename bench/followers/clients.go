@@ -132,12 +132,12 @@ func (c *crowd) read(ctx context.Context, me *client, addr string, ready func())
 				ready()
 				continue
 			}
-			c.take(me, value)
+			c.recordLine(me, value)
 		}
 	}
 }
 
-func (c *crowd) take(me *client, data []byte) {
+func (c *crowd) recordLine(me *client, data []byte) {
 	var l line
 	n, err := strconv.ParseUint(me.last, 10, 64)
 	me.next++
@@ -188,7 +188,7 @@ func (c *crowd) result(ctx context.Context) result {
 	return r
 }
 
-func (r *result) at(part float64) time.Duration {
+func (r *result) quantile(part float64) time.Duration {
 	if len(r.took) == 0 {
 		return 0
 	}

@@ -96,12 +96,12 @@ func (p *plan) run(ctx context.Context) error {
 	}
 
 	fmt.Printf("%d clients follow after %.1f s; the node has %d MB\n", p.clients, time.Since(began).Seconds(), nodes[0].memory("VmRSS"))
-	before := nodes[0].computed()
+	before := nodes[0].processorTime()
 	for i := range p.lines {
 		if i == p.lines/2 && p.end != "" {
 			nodes[0].end(p.end)
 		}
-		if err := say(ctx, nodes, i); err != nil {
+		if err := postLine(ctx, nodes, i); err != nil {
 			return err
 		}
 		if !wait.Sleep(ctx, p.every) {
@@ -110,9 +110,9 @@ func (p *plan) run(ctx context.Context) error {
 	}
 
 	r := c.result(ctx)
-	each := float64((nodes[0].computed() - before).Microseconds()) / float64(p.lines*p.room)
+	each := float64((nodes[0].processorTime() - before).Microseconds()) / float64(p.lines*p.room)
 	fmt.Printf("%d lines to %d clients in the room: %d missing, %d doubled or late, %d connected again\n", p.lines, p.room, r.missing, r.wrong, r.again)
-	fmt.Printf("p50 %v, p90 %v, p99 %v, slowest %v; the node had at most %d MB\n", r.at(.5), r.at(.9), r.at(.99), r.at(1), r.peak)
+	fmt.Printf("p50 %v, p90 %v, p99 %v, slowest %v; the node had at most %d MB\n", r.quantile(.5), r.quantile(.9), r.quantile(.99), r.quantile(1), r.peak)
 	if p.end == "" {
 		fmt.Printf("%.0f µs of the node's processor time for each line of a client\n", each)
 	}
@@ -122,8 +122,8 @@ func (p *plan) run(ctx context.Context) error {
 	return nil
 }
 
-// say says a line once, through any node that takes it.
-func say(ctx context.Context, nodes []*node, i int) error {
+// postLine says a line once, through any node that takes it.
+func postLine(ctx context.Context, nodes []*node, i int) error {
 	body := fmt.Sprintf(`{"at":%d}`, time.Now().UnixNano())
 	for n := 0; ; n++ {
 		at := nodes[(i+n)%len(nodes)]
@@ -239,8 +239,8 @@ func (n *node) memory(field string) int {
 	return max(kb>>10, n.peak)
 }
 
-// computed returns the processor time of the process, 0 where Linux does not tell.
-func (n *node) computed() time.Duration {
+// processorTime returns the processor time of the process, 0 where Linux does not tell.
+func (n *node) processorTime() time.Duration {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.cmd.Process.Pid))
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:])) // a name may have spaces
 	if len(fields) < 13 {

@@ -80,7 +80,7 @@ func main() {
 	mux.HandleFunc("DELETE /customers/{id}", serve(erase))
 	mux.HandleFunc("PUT /purchases/{id}", serve(purchase))
 	mux.HandleFunc("GET /purchases/{id}", serve(func(r *http.Request, _ struct{}) (ticket, error) { return result(r.Context(), r.PathValue("id")) }))
-	mux.HandleFunc("POST /payments/{id}", serve(charged))
+	mux.HandleFunc("POST /payments/{id}", serve(onChargeResult))
 	log.Fatal((&http.Server{Addr: *addr, Handler: mux, ReadHeaderTimeout: 5 * time.Second}).ListenAndServe())
 }
 

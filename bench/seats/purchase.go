@@ -147,7 +147,7 @@ func post(ctx context.Context, path string, in any) (state string, err error) {
 	return said.State, err
 }
 
-func charged(r *http.Request, said struct{ State string }) (struct{}, error) {
+func onChargeResult(r *http.Request, said struct{ State string }) (struct{}, error) {
 	_, err := db.Exec(r.Context(), `UPDATE purchase SET stage = $2 WHERE id = $1 AND stage = 'pending'`, r.PathValue("id"), said.State)
 	if err == nil {
 		err = advance(r.Context(), r.PathValue("id"))

@@ -149,9 +149,9 @@ func (c *Client) exchange() error {
 			}
 		} else if value, ok := bytes.CutPrefix(line, []byte("X-Bank-Owner: ")); ok {
 			elsewhere = true
-			learn(&c.Owner, value)
+			setIfChanged(&c.Owner, value)
 		} else if value, ok := bytes.CutPrefix(line, []byte("X-Bank-Node: ")); ok {
-			learn(&c.Node, value)
+			setIfChanged(&c.Node, value)
 		}
 	}
 	if !elsewhere {
@@ -174,8 +174,8 @@ func (c *Client) exchange() error {
 	return nil
 }
 
-// learn takes no memory for what is known.
-func learn(known *string, value []byte) {
+// setIfChanged sets *known to value. It does not allocate if they are equal.
+func setIfChanged(known *string, value []byte) {
 	if *known != string(value) {
 		*known = string(value)
 	}

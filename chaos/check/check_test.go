@@ -169,7 +169,7 @@ func TestTheBeginningOfAHistoryEndsWhereTooMuchIsUnknown(t *testing.T) {
 		all = append(all, explain.Operation{Delta: 1, Call: 10 * i, Return: 10*i + 25, Seq: 7})
 	}
 	all[50].Return, all[200].Return, all[201].Return = explain.Never, explain.Never, explain.Never
-	got := beginning(all)
+	got := searchablePrefix(all)
 	if len(got) != 201 { // with the 202nd there are 3 of 202 without an answer
 		t.Fatalf("got %d operations, want 201", len(got))
 	}

@@ -60,7 +60,7 @@ func (a *account) check() {
 	for i := range a.operations {
 		o := &a.operations[i]
 		sent[o.name] = true
-		if p, ok := a.place(o); ok {
+		if p, ok := a.locateOperation(o); ok {
 			all = append(all, p)
 		}
 	}
@@ -70,8 +70,8 @@ func (a *account) check() {
 			a.f.report(OnceOnly, a.name, "sequence %d has the key %q, which was never sent", e.Seq, e.Key)
 		}
 	}
-	a.order(all)
-	a.refusals(all)
+	a.checkOrder(all)
+	a.checkRejections(all)
 }
 
 // readHistory sums the history up, and reports whether it can be used.
@@ -95,8 +95,8 @@ func (a *account) readHistory() bool {
 	return true
 }
 
-// place finds the operation in the history, and compares.
-func (a *account) place(o *operation) (placed, bool) {
+// locateOperation finds the operation in the history, and compares.
+func (a *account) locateOperation(o *operation) (placed, bool) {
 	p := placed{name: o.name, read: o.kind == load.Read, call: o.call, ret: o.ret}
 	if p.read {
 		p.seq = o.seq
@@ -130,9 +130,9 @@ func (a *account) place(o *operation) (placed, bool) {
 	return p, true
 }
 
-// order reports what took a place before one that had been answered when it was
+// checkOrder reports what took a place before one that had been answered when it was
 // sent.
-func (a *account) order(all []placed) {
+func (a *account) checkOrder(all []placed) {
 	type moment struct {
 		at     time.Duration
 		answer bool
@@ -167,8 +167,8 @@ func (a *account) order(all []placed) {
 	}
 }
 
-// refusals reports the rejections that no state of the account between the request and its response justifies.
-func (a *account) refusals(all []placed) {
+// checkRejections reports the rejections that no state of the account between the request and its response justifies.
+func (a *account) checkRejections(all []placed) {
 	byRet, byCall := slices.Clone(all), slices.Clone(all)
 	slices.SortFunc(byRet, func(p, q placed) int { return cmp.Compare(p.ret, q.ret) })
 	slices.SortFunc(byCall, func(p, q placed) int { return cmp.Compare(p.call, q.call) })

@@ -59,13 +59,13 @@ func operations(records []load.Record, f *findings) map[string][]operation {
 	for _, k := range slices.SortedFunc(maps.Keys(groups), func(a, b keyed) int {
 		return cmp.Or(cmp.Compare(a.account, b.account), cmp.Compare(a.key, b.key))
 	}) {
-		all[k.account] = append(all[k.account], merge(k.key, groups[k], f))
+		all[k.account] = append(all[k.account], mergeAttempts(k.key, groups[k], f))
 	}
 	return all
 }
 
-// merge makes one operation of all attempts under a key.
-func merge(key string, attempts []*load.Record, f *findings) operation {
+// mergeAttempts makes one operation of all attempts under a key.
+func mergeAttempts(key string, attempts []*load.Record, f *findings) operation {
 	first := attempts[0]
 	o := operation{name: key, account: first.Account, kind: first.Kind, delta: first.Amount, call: never, ret: never, notRun: true}
 	if first.Kind == load.Withdraw {

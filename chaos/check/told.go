@@ -54,8 +54,8 @@ func Slowness(k problems.Kind) bool {
 	return slices.Contains([]problems.Kind{problems.NodeStarved, problems.NodeLate, problems.StoreSlow, problems.MemoryShort}, k)
 }
 
-// missed reports whether a problem follows when a node or the store does not get to answer.
-func missed(k problems.Kind) bool {
+// followsFromSilence reports whether a problem follows when a node or the store does not get to answer.
+func followsFromSilence(k problems.Kind) bool {
 	return slices.Contains([]problems.Kind{problems.NodeSilent, problems.NodeCutOff, problems.NodeGone, problems.NoMajority, problems.CallsWaiting, problems.StoreAway}, k)
 }
 
@@ -78,7 +78,7 @@ func Told(heard []Heard, causes ...Cause) (how []Telling, found []Violation) {
 					named = Telling{max(h.From-c.From, time.Millisecond), h.What, h.Do, h.To - c.From, h.Outcome}
 				}
 			case h.Kind == problems.CallsFailing && (len(c.Kinds) > 0 || c.Busy): // any fault or a busy machine can make calls fail
-			case !Slowness(h.Kind) && !slices.Contains(c.Brings, h.Kind) && (!c.Busy || !missed(h.Kind)):
+			case !Slowness(h.Kind) && !slices.Contains(c.Brings, h.Kind) && (!c.Busy || !followsFromSilence(h.Kind)):
 				wrong = append(wrong, text)
 			}
 		}

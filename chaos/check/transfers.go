@@ -66,7 +66,7 @@ func Transfers(records []load.Record, histories Histories) []Violation {
 		if !whole && taken+given+back != 0 {
 			f.report(MoneyConserved, about, "%d was withdrawn %d times, deposited %d times and refunded %d times", r.Amount, taken, given, back)
 		}
-		ended(about, asked[id], given == 1 && back == 0, taken+given+back > 0, &f)
+		checkTransferOutcome(about, asked[id], given == 1 && back == 0, taken+given+back > 0, &f)
 	}
 
 	if held != paid {
@@ -75,8 +75,8 @@ func Transfers(records []load.Record, histories Histories) []Violation {
 	return f.result()
 }
 
-// ended compares how a transfer ended with what its clients were told.
-func ended(about string, attempts []*load.Record, arrived, touched bool, f *findings) {
+// checkTransferOutcome compares how a transfer ended with what its clients were told.
+func checkTransferOutcome(about string, attempts []*load.Record, arrived, touched bool, f *findings) {
 	notRun := true
 	for _, r := range attempts {
 		notRun = notRun && r.Class == load.Failed

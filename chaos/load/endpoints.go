@@ -18,16 +18,16 @@ func (l *Load) Follow(ctx context.Context) {
 	for {
 		select {
 		case <-tick.C:
-			_ = l.find(ctx) // those of before stay
+			_ = l.refreshEndpoints(ctx) // those of before stay
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// find updates the list of healthy endpoints. If no endpoint is healthy but some respond, all of them get requests. If
-// none responds, the previous list is kept.
-func (l *Load) find(ctx context.Context) error {
+// refreshEndpoints updates the list of healthy endpoints. If no endpoint is healthy but some respond, all of them
+// get requests. If none responds, the previous list is kept.
+func (l *Load) refreshEndpoints(ctx context.Context) error {
 	all, err := l.cfg.Endpoints(ctx)
 	if err != nil || len(all) == 0 {
 		return err
@@ -78,8 +78,8 @@ func (l *Load) find(ctx context.Context) error {
 	return nil
 }
 
-// pick returns the endpoint for a turn.
-func (l *Load) pick(turn int) chaos.Endpoint {
+// pickEndpoint returns the endpoint for a turn.
+func (l *Load) pickEndpoint(turn int) chaos.Endpoint {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.ready) == 0 {

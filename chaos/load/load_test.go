@@ -74,10 +74,10 @@ func TestRequestIsClassifiedAsClientSeesIt(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			l := newLoad(t, tt.handler, func(c *Config) { c.Timeout = tt.timeout })
-			if err := l.find(t.Context()); err != nil {
+			if err := l.refreshEndpoints(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			got := l.once(t.Context(), 1, 0, request{kind: Deposit, account: "5", amount: 2, key: "k"}, false, l.pick(0))
+			got := l.sendOnce(t.Context(), 1, 0, request{kind: Deposit, account: "5", amount: 2, key: "k"}, false, l.pickEndpoint(0))
 			if got.Class != tt.want.Class || got.Status != tt.want.Status || got.Error != tt.want.Error || got.Balance != tt.want.Balance || got.Sequence != tt.want.Sequence || got.By != "a" {
 				t.Errorf("got %+v, want %+v", got, tt.want)
 			}
@@ -89,10 +89,10 @@ func TestRequestIsClassifiedAsClientSeesIt(t *testing.T) {
 		addr := strings.TrimPrefix(server.URL, "http://")
 		server.Close()
 		l := newLoad(t, says(200, ""), func(c *Config) { c.Target = one{[]chaos.Endpoint{{Addr: addr}}} })
-		if err := l.find(t.Context()); err != nil {
+		if err := l.refreshEndpoints(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if got := l.once(t.Context(), 1, 0, request{kind: Read, account: "5"}, true, l.pick(0)); got.Class != Failed || got.Error != "connection refused" {
+		if got := l.sendOnce(t.Context(), 1, 0, request{kind: Read, account: "5"}, true, l.pickEndpoint(0)); got.Class != Failed || got.Error != "connection refused" {
 			t.Errorf("got %+v, want a failed record: connection refused", got)
 		}
 	})
@@ -104,7 +104,7 @@ func TestTheListStaysWhenNobodySaysHowItIs(t *testing.T) {
 	l := newLoad(t, http.NotFound, func(c *Config) { c.Target = one{[]chaos.Endpoint{a, b}} })
 	want := func(what string, n int) {
 		t.Helper()
-		if err := l.find(t.Context()); err != nil || len(l.ready) != n {
+		if err := l.refreshEndpoints(t.Context()); err != nil || len(l.ready) != n {
 			t.Errorf("%s: got %d endpoints and %v, want %d", what, len(l.ready), err, n)
 		}
 	}
@@ -128,7 +128,7 @@ func TestNothingIsSentTwiceBehindTheLoadsBack(t *testing.T) {
 			_ = conn.Close()
 		}
 	}, nil)
-	if err := l.find(t.Context()); err != nil {
+	if err := l.refreshEndpoints(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -138,7 +138,7 @@ func TestNothingIsSentTwiceBehindTheLoadsBack(t *testing.T) {
 		if i%4 > 1 {
 			q = request{kind: Withdraw, account: "1", amount: 1, key: "k"}
 		}
-		if r := l.once(t.Context(), i, 0, q, true, l.pick(0)); r.Class != OK {
+		if r := l.sendOnce(t.Context(), i, 0, q, true, l.pickEndpoint(0)); r.Class != OK {
 			failed++
 		}
 	}
@@ -188,14 +188,14 @@ func TestTheSeedSaysWhatIsRequested(t *testing.T) {
 	m.run = l.run
 	kinds := map[Kind]int{}
 	for n := range 1000 {
-		a, b := l.draw(n), m.draw(n)
+		a, b := l.drawRequest(n), m.drawRequest(n)
 		if a != b {
 			t.Fatalf("request %d: got %+v and %+v, want the same", n, a, b)
 		}
 		if a.kind == Transfer && a.to == a.account {
 			t.Fatalf("request %d moves money from an account to itself", n)
 		}
-		if a.kind == Transfer && (apart(a.account) || apart(a.to)) {
+		if a.kind == Transfer && (isExcludedFromTransfers(a.account) || isExcludedFromTransfers(a.to)) {
 			t.Fatalf("request %d moves money from %s to %s: one of them has no part in transfers", n, a.account, a.to)
 		}
 		kinds[a.kind]++

@@ -33,7 +33,7 @@ const (
 // apply starts a fault, waits for its duration, and stops it. New has checked that the target supports it.
 func (r *Runner) apply(ctx context.Context, f Fault, c choice, tasks []chaos.Task) error {
 	t := r.cfg.Target
-	during := func(start, stop func(context.Context) error) error { return r.pair(ctx, f.Lasts, start, stop) }
+	during := func(start, stop func(context.Context) error) error { return r.holdFault(ctx, f.Lasts, start, stop) }
 	switch f.Kind {
 	case Kill, KillLeader, KillTwo, KillHalf, KillMost, KillAll:
 		return as[chaos.Killer](t).Kill(ctx, c.tasks...)
@@ -43,39 +43,39 @@ func (r *Runner) apply(ctx context.Context, f Fault, c choice, tasks []chaos.Tas
 		return as[chaos.Reclaimer](t).Reclaim(ctx, c.tasks...)
 	case Pause, PauseLeader, PauseAll:
 		p := as[chaos.Pauser](t)
-		return during(on(p.Pause, c), on(p.Resume, c))
+		return during(onTasks(p.Pause, c), onTasks(p.Resume, c))
 	case CutZone, CutZones, CutOneWay, CutLeader, Bridge, Ring:
-		return during(func(ctx context.Context) error { return r.cut(ctx, f.N, c) }, func(ctx context.Context) error { return r.uncut(ctx, f.N) })
+		return during(func(ctx context.Context) error { return r.addPartition(ctx, f.N, c) }, func(ctx context.Context) error { return r.healPartition(ctx, f.N) })
 	case Flap:
 		return r.flap(ctx, f, c)
 	case RefuseBriefly, RefuseBoth, RefuseInbound, RefuseOutbound, RefuseJoining, RefuseLeaving, RefuseElection, RefuseInTurn:
 		return r.refuse(ctx, f, c, tasks)
 	case Vanish:
 		v := as[chaos.Vanisher](t)
-		return during(on(v.Vanish, c), on(v.Return, c))
+		return during(onTasks(v.Vanish, c), onTasks(v.Return, c))
 	case LoseHost, LoseAll:
-		return then(on(as[chaos.Vanisher](t).Vanish, c), on(as[chaos.Killer](t).Kill, c))(ctx)
+		return inSequence(onTasks(as[chaos.Vanisher](t).Vanish, c), onTasks(as[chaos.Killer](t).Kill, c))(ctx)
 	case SlowLink:
-		return r.slowly(ctx, f, c, chaos.Link{Delay: 200 * time.Millisecond, Jitter: 50 * time.Millisecond})
+		return r.degradeLinks(ctx, f, c, chaos.Link{Delay: 200 * time.Millisecond, Jitter: 50 * time.Millisecond})
 	case LossyLink:
-		return r.slowly(ctx, f, c, chaos.Link{Loss: .1})
+		return r.degradeLinks(ctx, f, c, chaos.Link{Loss: .1})
 	case ClockJump:
 		by := time.Duration(rand.New(rand.NewPCG(f.Draw, 1)).Int64N(int64(2*maxJump))) - maxJump
 		k := as[chaos.ClockSetter](t)
 		return during(func(ctx context.Context) error { return k.SetClock(ctx, by, c.tasks...) }, func(ctx context.Context) error { return k.SetClock(ctx, 0, c.tasks...) })
 	case ClockDrift:
-		return r.drift(ctx, f, c)
+		return r.driftClocks(ctx, f, c)
 	case Freeze:
 		z := as[chaos.Freezer](t)
-		return during(on(z.Freeze, c), on(z.Thaw, c))
+		return during(onTasks(z.Freeze, c), onTasks(z.Thaw, c))
 	case StoreDown, StoreGone, StoreSlow, StoreMoved, Password, DiskFull:
 		return r.breakStore(ctx, f)
 	case Starve:
 		h := as[chaos.Starver](t)
-		return during(func(ctx context.Context) error { return h.Starve(ctx, starved, c.tasks...) }, on(h.Feed, c))
+		return during(func(ctx context.Context) error { return h.Starve(ctx, starved, c.tasks...) }, onTasks(h.Feed, c))
 	case Squeeze:
 		h := as[chaos.Starver](t)
-		return during(on(h.Squeeze, c), on(h.Feed, c))
+		return during(onTasks(h.Squeeze, c), onTasks(h.Feed, c))
 	case Certificate:
 		k := as[chaos.Certifier](t)
 		return during(func(ctx context.Context) error { return k.Certify(ctx, expiring) }, func(ctx context.Context) error { return k.Certify(ctx, renewed) })
@@ -84,13 +84,13 @@ func (r *Runner) apply(ctx context.Context, f Fault, c choice, tasks []chaos.Tas
 		return during(func(ctx context.Context) error { return s.Spoil(ctx, flaw) }, func(ctx context.Context) error { return s.Repair(ctx, flaw) })
 	case DNSStale:
 		d := as[chaos.DNSHolder](t)
-		return during(then(d.HoldDNS, on(as[chaos.Killer](t).Kill, c)), d.ReleaseDNS)
+		return during(inSequence(d.HoldDNS, onTasks(as[chaos.Killer](t).Kill, c)), d.ReleaseDNS)
 	case ECSThrottled:
 		h := as[chaos.Throttler](t)
-		return during(then(h.Throttle, on(as[chaos.Killer](t).Kill, c)), h.Unthrottle)
+		return during(inSequence(h.Throttle, onTasks(as[chaos.Killer](t).Kill, c)), h.Unthrottle)
 	case BlockLogs: // the leave and the join make the other nodes log
 		b := as[chaos.LogBlocker](t)
-		return during(then(on(b.BlockLogs, choice{tasks: c.listBystanders(tasks)}), on(as[chaos.Stopper](t).Stop, c)), b.UnblockLogs)
+		return during(inSequence(onTasks(b.BlockLogs, choice{tasks: c.listBystanders(tasks)}), onTasks(as[chaos.Stopper](t).Stop, c)), b.UnblockLogs)
 	case RollAll:
 		return as[chaos.Deployer](t).Deploy(ctx, chaos.AllAtOnce)
 	case RollOne:
@@ -108,8 +108,8 @@ func as[T any](t chaos.Target) T {
 	return can
 }
 
-// pair starts, waits and stops; what was started is stopped also when ctx ends.
-func (r *Runner) pair(ctx context.Context, lasts time.Duration, start, stop func(context.Context) error) error {
+// holdFault starts, waits and stops; what was started is stopped also when ctx ends.
+func (r *Runner) holdFault(ctx context.Context, lasts time.Duration, start, stop func(context.Context) error) error {
 	err := start(ctx)
 	if err == nil {
 		r.last(ctx, lasts)
@@ -117,11 +117,11 @@ func (r *Runner) pair(ctx context.Context, lasts time.Duration, start, stop func
 	return errors.Join(err, stop(context.WithoutCancel(ctx)))
 }
 
-func on(f func(context.Context, ...string) error, c choice) func(context.Context) error {
+func onTasks(f func(context.Context, ...string) error, c choice) func(context.Context) error {
 	return func(ctx context.Context) error { return f(ctx, c.tasks...) }
 }
 
-func then(first, second func(context.Context) error) func(context.Context) error {
+func inSequence(first, second func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if err := first(ctx); err != nil {
 			return err
@@ -130,16 +130,16 @@ func then(first, second func(context.Context) error) func(context.Context) error
 	}
 }
 
-// cut adds the cuts of a fault to those of others.
-func (r *Runner) cut(ctx context.Context, n int, c choice) error {
+// addPartition adds the cuts of a fault to those of others.
+func (r *Runner) addPartition(ctx context.Context, n int, c choice) error {
 	r.cuts.Lock()
 	defer r.cuts.Unlock()
 	r.cuts.held[n] = c
 	return as[chaos.Cutter](r.cfg.Target).Cut(ctx, c.ways...)
 }
 
-// uncut ends the cuts of a fault; those of others stay.
-func (r *Runner) uncut(ctx context.Context, n int) error {
+// healPartition ends the cuts of a fault; those of others stay.
+func (r *Runner) healPartition(ctx context.Context, n int) error {
 	r.cuts.Lock()
 	defer r.cuts.Unlock()
 	delete(r.cuts.held, n)
@@ -153,9 +153,9 @@ func (r *Runner) uncut(ctx context.Context, n int) error {
 
 func (r *Runner) flap(ctx context.Context, f Fault, c choice) error {
 	for left := f.Lasts; left > 0 && ctx.Err() == nil; left -= 2 * flapEvery {
-		err := r.pair(ctx, flapEvery,
-			func(ctx context.Context) error { return r.cut(ctx, f.N, c) },
-			func(ctx context.Context) error { return r.uncut(ctx, f.N) })
+		err := r.holdFault(ctx, flapEvery,
+			func(ctx context.Context) error { return r.addPartition(ctx, f.N, c) },
+			func(ctx context.Context) error { return r.healPartition(ctx, f.N) })
 		if err != nil {
 			return err
 		}
@@ -164,12 +164,12 @@ func (r *Runner) flap(ctx context.Context, f Fault, c choice) error {
 	return nil
 }
 
-// slowly makes links slow; a target does one kind of that at a time.
-func (r *Runner) slowly(ctx context.Context, f Fault, c choice, link chaos.Link) error {
+// degradeLinks makes links slow; a target does one kind of that at a time.
+func (r *Runner) degradeLinks(ctx context.Context, f Fault, c choice, link chaos.Link) error {
 	r.slow <- struct{}{} // whoever is there ends with ctx too
 	defer func() { <-r.slow }()
 	s := as[chaos.Slower](r.cfg.Target)
-	return r.pair(ctx, f.Lasts, func(ctx context.Context) error { return s.Slow(ctx, link, c.ways...) }, s.Unslow)
+	return r.holdFault(ctx, f.Lasts, func(ctx context.Context) error { return s.Slow(ctx, link, c.ways...) }, s.Unslow)
 }
 
 // breakStore does one thing to the store at a time.
@@ -180,20 +180,20 @@ func (r *Runner) breakStore(ctx context.Context, f Fault) error {
 	s := as[chaos.StoreBreaker](t)
 	switch f.Kind { //nolint:exhaustive // of the store
 	case StoreSlow:
-		return r.pair(ctx, f.Lasts, func(ctx context.Context) error { return s.StoreSlow(ctx, storeDelay) }, s.StoreUp)
+		return r.holdFault(ctx, f.Lasts, func(ctx context.Context) error { return s.StoreSlow(ctx, storeDelay) }, s.StoreUp)
 	case StoreMoved:
-		return r.pair(ctx, f.Lasts, s.StoreDown, as[chaos.Standby](t).Promote)
+		return r.holdFault(ctx, f.Lasts, s.StoreDown, as[chaos.Standby](t).Promote)
 	case Password:
 		p := as[chaos.PasswordChanger](t)
-		return r.pair(ctx, f.Lasts, p.ReplacePassword, p.TellPassword)
+		return r.holdFault(ctx, f.Lasts, p.ReplacePassword, p.TellPassword)
 	case DiskFull:
 		d := as[chaos.DiskFiller](t)
-		return r.pair(ctx, f.Lasts, d.FillDisk, d.FreeDisk)
+		return r.holdFault(ctx, f.Lasts, d.FillDisk, d.FreeDisk)
 	}
-	return r.pair(ctx, f.Lasts, s.StoreDown, s.StoreUp)
+	return r.holdFault(ctx, f.Lasts, s.StoreDown, s.StoreUp)
 }
 
-func (r *Runner) drift(ctx context.Context, f Fault, c choice) error {
+func (r *Runner) driftClocks(ctx context.Context, f Fault, c choice) error {
 	k := as[chaos.ClockSetter](r.cfg.Target)
 	var err error
 	for gone := driftEvery; gone <= f.Lasts && err == nil && ctx.Err() == nil; gone += driftEvery {

@@ -29,9 +29,9 @@ func (c choice) listBystanders(tasks []chaos.Task) (ids []string) {
 	return ids
 }
 
-// choose selects the tasks and links that a fault affects. The result depends only on its arguments, and not on the order
-// of tasks.
-func choose(k Kind, draw uint64, tasks []chaos.Task) (choice, error) {
+// chooseVictims selects the tasks and links that a fault affects. The result depends only on its arguments, and not
+// on the order of tasks.
+func chooseVictims(k Kind, draw uint64, tasks []chaos.Task) (choice, error) {
 	random := rand.New(rand.NewPCG(draw, 0))
 	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t chaos.Task) bool { return t.State != chaos.Running })
 	slices.SortFunc(tasks, func(a, b chaos.Task) int { return cmp.Compare(a.ID, b.ID) })

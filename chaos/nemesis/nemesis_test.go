@@ -240,14 +240,14 @@ func TestTheTableOfNamedFaultsIsWhole(t *testing.T) {
 
 func TestEveryKindHasATraitAndAChoice(t *testing.T) {
 	for _, trait := range Traits() {
-		c, err := choose(trait.Kind, 7, five())
+		c, err := chooseVictims(trait.Kind, 7, five())
 		if err != nil || trait.About == "" || len(trait.Needs) == 0 {
 			t.Errorf("%s: got %v, %v", trait.Kind, trait, err)
 		}
-		if again, _ := choose(trait.Kind, 7, five()); !slices.Equal(c.tasks, again.tasks) || !slices.Equal(c.ways, again.ways) {
+		if again, _ := chooseVictims(trait.Kind, 7, five()); !slices.Equal(c.tasks, again.tasks) || !slices.Equal(c.ways, again.ways) {
 			t.Errorf("%s: one draw chooses %v and %v", trait.Kind, c, again)
 		}
-		if _, err := choose(trait.Kind, 7, nil); !errors.Is(err, ErrNobody) {
+		if _, err := chooseVictims(trait.Kind, 7, nil); !errors.Is(err, ErrNobody) {
 			t.Errorf("%s without tasks: got %v, want %v", trait.Kind, err, ErrNobody)
 		}
 	}
@@ -257,7 +257,7 @@ func TestEveryKindHasATraitAndAChoice(t *testing.T) {
 func TestFaultsAreDoneToWhomTheyAreMeantFor(t *testing.T) {
 	for draw := range uint64(50) {
 		get := func(k Kind) choice {
-			c, err := choose(k, draw, five())
+			c, err := chooseVictims(k, draw, five())
 			if err != nil {
 				t.Fatalf("%s: %v", k, err)
 			}
@@ -397,7 +397,7 @@ func TestTheEndOfOneCutLeavesTheOthers(t *testing.T) {
 	p := newPaper()
 	r := runner(t, p, Plan{Faults: []Fault{{Kind: CutZone}}})
 	one, other := choice{ways: []chaos.Way{{From: "a", To: "b"}, {From: "b", To: "c"}}}, choice{ways: []chaos.Way{{From: "b", To: "c"}}}
-	if err := errors.Join(r.cut(t.Context(), 1, one), r.cut(t.Context(), 2, other), r.uncut(t.Context(), 1)); err != nil {
+	if err := errors.Join(r.addPartition(t.Context(), 1, one), r.addPartition(t.Context(), 2, other), r.healPartition(t.Context(), 1)); err != nil {
 		t.Fatal(err)
 	}
 	if len(p.cut) != 1 || !p.cut[chaos.Way{From: "b", To: "c"}] {

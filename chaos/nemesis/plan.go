@@ -84,7 +84,7 @@ func Compose(c Composition) (Plan, error) {
 	random := rand.New(rand.NewPCG(c.Seed, 0x686f6c6466617374))
 	p := Plan{Seed: c.Seed, Length: c.Length}
 	kinds := slices.Clone(c.Kinds)
-	at := between(random, c.Every/2, c.Every)
+	at := randomDuration(random, c.Every/2, c.Every)
 	for n := 1; at < c.Length-c.Quiet; n++ {
 		// Every kind is used once before any is repeated.
 		i := (n - 1) % len(kinds)
@@ -93,15 +93,15 @@ func Compose(c Composition) (Plan, error) {
 		}
 		f := Fault{N: n, Kind: kinds[i], At: at, Draw: random.Uint64()}
 		if t, _ := TraitOf(f.Kind); t.Lasts > 0 {
-			f.Lasts = min(between(random, t.Lasts/2, 2*t.Lasts), c.Length-at)
+			f.Lasts = min(randomDuration(random, t.Lasts/2, 2*t.Lasts), c.Length-at)
 		}
 		p.Faults = append(p.Faults, f)
-		at += between(random, c.Every/2, 3*c.Every/2)
+		at += randomDuration(random, c.Every/2, 3*c.Every/2)
 	}
 	return p, nil
 }
 
-func between(r *rand.Rand, from, to time.Duration) time.Duration {
+func randomDuration(r *rand.Rand, from, to time.Duration) time.Duration {
 	return (from + time.Duration(r.Int64N(int64(max(1, to-from))))).Round(time.Millisecond)
 }
 

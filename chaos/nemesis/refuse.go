@@ -25,9 +25,9 @@ func (r *Runner) refuse(ctx context.Context, f Fault, c choice, tasks []chaos.Ta
 	start := func(ctx context.Context) error { return refuser.Refuse(ctx, c.ways...) }
 	switch f.Kind { //nolint:exhaustive // the other kinds only refuse
 	case RefuseLeaving:
-		start = then(start, on(as[chaos.Stopper](t).Stop, c))
+		start = inSequence(start, onTasks(as[chaos.Stopper](t).Stop, c))
 	case RefuseElection:
-		start = then(start, on(as[chaos.Killer](t).Kill, c))
+		start = inSequence(start, onTasks(as[chaos.Killer](t).Kill, c))
 	case RefuseInTurn:
 		start = func(ctx context.Context) error {
 			for n := 2; n < len(c.ways); n += 2 { // two ways for each task
@@ -39,7 +39,7 @@ func (r *Runner) refuse(ctx context.Context, f Fault, c choice, tasks []chaos.Ta
 			return refuser.Refuse(ctx, c.ways...)
 		}
 	case RefuseJoining:
-		start = then(on(as[chaos.Stopper](t).Stop, c), func(ctx context.Context) error {
+		start = inSequence(onTasks(as[chaos.Stopper](t).Stop, c), func(ctx context.Context) error {
 			ways, err := r.awaitReplacement(ctx, tasks)
 			if err != nil {
 				return err
@@ -47,7 +47,7 @@ func (r *Runner) refuse(ctx context.Context, f Fault, c choice, tasks []chaos.Ta
 			return refuser.Refuse(ctx, ways...)
 		})
 	}
-	return r.pair(ctx, f.Lasts, start, func(ctx context.Context) error { return refuser.Refuse(ctx) })
+	return r.holdFault(ctx, f.Lasts, start, func(ctx context.Context) error { return refuser.Refuse(ctx) })
 }
 
 // awaitReplacement waits for a task that is not among before, and returns the ways between it and

@@ -48,7 +48,7 @@ func (t *Target) startSessions(ctx context.Context, faults map[string]string) ([
 		return nil, err
 	}
 	for id, fault := range faults {
-		if err := t.may(ctx, "holdfast fault "+fault, id); err != nil {
+		if err := t.checkDryRun(ctx, "holdfast fault "+fault, id); err != nil {
 			return nil, err
 		}
 	}

@@ -39,7 +39,7 @@ func (t *Target) Problems(ctx context.Context) problems.List {
 
 // Operate types a command line, which asks a task that is ready.
 func (t *Target) Operate(ctx context.Context, line string) error {
-	n := t.ready(ctx)
+	n := t.readyNode(ctx)
 	if n == nil {
 		return errNoneReady
 	}

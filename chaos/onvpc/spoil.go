@@ -108,15 +108,15 @@ func (t *Target) damage(ctx context.Context) error {
 	return t.store.Tell(ctx, damage, "id="+tenant+"/"+damaged)
 }
 
-// clients send requests of the spoiled tenant.
-func (t *Target) clients(c load.Connections, timeout time.Duration) (*load.Load, error) {
+// newSpoiledLoad send requests of the spoiled tenant.
+func (t *Target) newSpoiledLoad(c load.Connections, timeout time.Duration) (*load.Load, error) {
 	return load.New(load.Config{Target: t, Tenant: tenant, Timeout: timeout, Connections: c})
 }
 
 // call sends a request to a task that is ready. Any answer will do, and none to a remittance, which
 // is waited for.
 func (t *Target) call(ctx context.Context, k load.Kind, account, to string) error {
-	client, err := t.clients(load.NewEach, time.Second)
+	client, err := t.newSpoiledLoad(load.NewEach, time.Second)
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (t *Target) call(ctx context.Context, k load.Kind, account, to string) erro
 
 // flood has n clients deposit to the accounts that account returns, until the returned function is called.
 func (t *Target) flood(ctx context.Context, n int, account func() string) (func(context.Context) error, error) {
-	client, err := t.clients(load.KeepAlive, load.DefaultTimeout)
+	client, err := t.newSpoiledLoad(load.KeepAlive, load.DefaultTimeout)
 	if err != nil {
 		return nil, err
 	}

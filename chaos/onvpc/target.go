@@ -66,8 +66,8 @@ func (t *Target) Run(ctx context.Context) error {
 	return t.Fleet.Run(ctx)
 }
 
-// ready is a task that is ready, nil for none.
-func (t *Target) ready(ctx context.Context) *fleet.Node {
+// readyNode is a task that is ready, nil for none.
+func (t *Target) readyNode(ctx context.Context) *fleet.Node {
 	for _, n := range t.Serving() {
 		if t.Ready(ctx, n) {
 			return n
@@ -81,7 +81,7 @@ var errNoneReady = errors.New("onvpc: no task is ready")
 
 // Shards is how many shards each task has, as one of those that are ready knows it.
 func (t *Target) Shards(ctx context.Context) (map[string]int, error) {
-	n := t.ready(ctx)
+	n := t.readyNode(ctx)
 	if n == nil {
 		return nil, errNoneReady
 	}

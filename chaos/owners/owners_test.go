@@ -126,8 +126,12 @@ func TestPausedOwnerIsNoSecondOne(t *testing.T) {
 // it is back, in any order, long after another one has taken its place.
 func TestMessagesThatAreLateProveNoMomentOfNow(t *testing.T) {
 	r := &Registry{}
-	old := func(touch, was uint64) { r.note(message{Entity: "e", Activation: "old", Touch: touch, Was: was}) }
-	next := func(touch, was uint64) { r.note(message{Entity: "e", Activation: "next", Touch: touch, Was: was}) }
+	old := func(touch, was uint64) {
+		r.recordMessage(message{Entity: "e", Activation: "old", Touch: touch, Was: was})
+	}
+	next := func(touch, was uint64) {
+		r.recordMessage(message{Entity: "e", Activation: "next", Touch: touch, Was: was})
+	}
 	old(1, 0)
 	old(3, 0)
 	next(1, 0)

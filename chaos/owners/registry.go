@@ -107,14 +107,14 @@ func (r *Registry) serve(ctx context.Context, conn net.Conn) {
 		if err := json.Unmarshal(lines.Bytes(), &m); err != nil || m.Entity == "" || m.Activation == "" {
 			return // nobody who speaks the protocol
 		}
-		r.note(m)
+		r.recordMessage(m)
 		if _, err := conn.Write([]byte{'\n'}); err != nil {
 			return
 		}
 	}
 }
 
-func (r *Registry) note(m message) {
+func (r *Registry) recordMessage(m message) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.began.IsZero() {

@@ -83,17 +83,17 @@ type behavior struct {
 
 // Start implements sharding.Behavior.
 func (b *behavior) Start(ctx context.Context, a *sharding.Activation) error {
-	b.activated(a)
+	b.onActivation(a)
 	return b.Behavior.Start(ctx, a)
 }
 
 // Resume implements sharding.Carrier.
 func (b *behavior) Resume(ctx context.Context, a *sharding.Activation, state []byte) (used bool, err error) {
-	b.activated(a)
+	b.onActivation(a)
 	return b.Behavior.Resume(ctx, a, state)
 }
 
-func (b *behavior) activated(a *sharding.Activation) {
+func (b *behavior) onActivation(a *sharding.Activation) {
 	kept := *a
 	b.of = &kept
 	b.name = a.Type + "/" + a.ID
@@ -135,7 +135,7 @@ type reporter struct {
 func (r *reporter) ask(ctx context.Context, m message) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	conn := r.take(ctx)
+	conn := r.takeConn(ctx)
 	if conn == nil {
 		return false
 	}
@@ -172,8 +172,8 @@ func exchange(ctx context.Context, conn net.Conn, m message) error {
 	return err
 }
 
-// take returns a connection, nil when there is none to be had.
-func (r *reporter) take(ctx context.Context) net.Conn {
+// takeConn returns a connection, nil when there is none to be had.
+func (r *reporter) takeConn(ctx context.Context) net.Conn {
 	r.mu.Lock()
 	if n := len(r.idle); n > 0 {
 		conn := r.idle[n-1]

@@ -15,8 +15,8 @@ type pace struct {
 	slow float64
 }
 
-// work is some milliseconds of work, so that whoever does it feels what others do.
-func work() time.Duration {
+// timeSampleWork is some milliseconds of work, so that whoever does it feels what others do.
+func timeSampleWork() time.Duration {
 	began := time.Now()
 	block := make([]byte, 1<<20)
 	for range 5 {
@@ -27,18 +27,18 @@ func work() time.Duration {
 
 // best is how long the work takes at best, of some tries.
 var best = sync.OnceValue(func() time.Duration { //nolint:gochecknoglobals // a property of the machine
-	least := work()
+	least := timeSampleWork()
 	for range 20 {
-		least = min(least, work())
+		least = min(least, timeSampleWork())
 	}
 	return least
 })
 
 // slowness measures the machine now.
-func slowness() float64 { return max(1, float64(work())/float64(best())) }
+func slowness() float64 { return max(1, float64(timeSampleWork())/float64(best())) }
 
-// most is the slowest pace between two times.
-func most(paces []pace, from, to time.Duration) float64 {
+// slowestPace is the slowest pace between two times.
+func slowestPace(paces []pace, from, to time.Duration) float64 {
 	slow := 1.
 	for _, p := range paces {
 		if p.at >= from && p.at <= to {
@@ -48,8 +48,8 @@ func most(paces []pace, from, to time.Duration) float64 {
 	return slow
 }
 
-// mean of the paces between two times, and 1 without any.
-func mean(paces []pace, from, to time.Duration) float64 {
+// meanPace of the paces between two times, and 1 without any.
+func meanPace(paces []pace, from, to time.Duration) float64 {
 	sum, n := 0., 0.
 	for _, p := range paces {
 		if p.at >= from && p.at <= to {

@@ -55,8 +55,8 @@ type operator struct {
 	found []check.Violation
 }
 
-// begins tells of a fault.
-func (o *operator) begins(f nemesis.Done) {
+// onFaultStart tells of a fault.
+func (o *operator) onFaultStart(f nemesis.Done) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.fault = f
@@ -74,17 +74,17 @@ func (o *operator) run(ctx context.Context) {
 		list, at := t.Problems(ctx), o.now()
 		var open []string
 		for _, p := range list.Problems {
-			o.note(p, at, true)
-			o.remedy(ctx, p)
+			o.recordProblem(p, at, true)
+			o.applyRemedy(ctx, p)
 			if !check.Slowness(p.Kind) {
 				open = append(open, string(p.Kind)+" ("+p.What+")")
 			}
 		}
 
 		for _, p := range list.Past {
-			o.note(p, at, false)
+			o.recordProblem(p, at, false)
 		}
-		o.undo(ctx, list.Problems)
+		o.undoDrains(ctx, list.Problems)
 		o.mu.Lock()
 		o.open, o.asked, o.paces = open, asked, append(o.paces, measured)
 		o.mu.Unlock()
@@ -94,8 +94,8 @@ func (o *operator) run(ctx context.Context) {
 // overWithin is how long after the end of a fault the service may go on to name problems.
 const overWithin = time.Minute
 
-// calm waits until the service names nothing any more.
-func (o *operator) calm(ctx context.Context) {
+// awaitNoProblems waits until the service names nothing any more.
+func (o *operator) awaitNoProblems(ctx context.Context) {
 	if _, ok := o.target.(telling); !ok {
 		return
 	}
@@ -114,7 +114,7 @@ func (o *operator) calm(ctx context.Context) {
 	}
 }
 
-func (o *operator) note(p problems.Problem, at time.Duration, open bool) {
+func (o *operator) recordProblem(p problems.Problem, at time.Duration, open bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	same := func(h check.Heard) bool { // two nodes do not see it at one time, and only one may tell an id
@@ -132,9 +132,9 @@ func (o *operator) note(p problems.Problem, at time.Duration, open bool) {
 	}
 }
 
-// remedy runs the command that a problem recommends, if the current fault explains the problem. It runs at most one
+// applyRemedy runs the command that a problem recommends, if the current fault explains the problem. It runs at most one
 // command for each subject.
-func (o *operator) remedy(ctx context.Context, p problems.Problem) {
+func (o *operator) applyRemedy(ctx context.Context, p problems.Problem) {
 	o.mu.Lock()
 	fault := o.fault
 	o.mu.Unlock()
@@ -144,16 +144,16 @@ func (o *operator) remedy(ctx context.Context, p problems.Problem) {
 		return
 	}
 	o.typed = append(o.typed, p)
-	if err := o.operate(ctx, p.Do); err != nil && !o.died(ctx, p.About) {
+	if err := o.runCommand(ctx, p.Do); err != nil && !o.hasDied(ctx, p.About) {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.found = append(o.found, check.Violation{Rule: check.Named, About: string(fault.Kind), Text: "the command in the remedy has failed: " + err.Error()})
 	}
 }
 
-// died reports whether the service lists the death of a node. The cluster may down a starved node before the command
+// hasDied reports whether the service lists the death of a node. The cluster may down a starved node before the command
 // that would drain it arrives.
-func (o *operator) died(ctx context.Context, node string) bool {
+func (o *operator) hasDied(ctx context.Context, node string) bool {
 	t, ok := o.target.(telling)
 	if !ok {
 		return false
@@ -164,8 +164,8 @@ func (o *operator) died(ctx context.Context, node string) bool {
 	})
 }
 
-// undo lets nodes work again that were drained for a problem that is over.
-func (o *operator) undo(ctx context.Context, open []problems.Problem) {
+// undoDrains lets nodes work again that were drained for a problem that is over.
+func (o *operator) undoDrains(ctx context.Context, open []problems.Problem) {
 	o.typed = slices.DeleteFunc(o.typed, func(t problems.Problem) bool {
 		if slices.ContainsFunc(open, func(p problems.Problem) bool { return p.Kind == t.Kind && p.About == t.About }) {
 			return false
@@ -173,14 +173,14 @@ func (o *operator) undo(ctx context.Context, open []problems.Problem) {
 		if !strings.HasPrefix(t.Do, "holdfast drain ") {
 			return true
 		}
-		if err := o.operate(ctx, "holdfast uncordon "+t.About); err != nil {
+		if err := o.runCommand(ctx, "holdfast uncordon "+t.About); err != nil {
 			o.log.WarnContext(ctx, "uncordoning a node failed", slog.Any("error", err)) // it may have ended
 		}
 		return true
 	})
 }
 
-func (o *operator) operate(ctx context.Context, command string) error {
+func (o *operator) runCommand(ctx context.Context, command string) error {
 	t, ok := o.target.(operated)
 	if !ok {
 		return fmt.Errorf("target %s does not support admin commands", o.target.Name())
@@ -189,8 +189,8 @@ func (o *operator) operate(ctx context.Context, command string) error {
 	return t.Operate(ctx, command)
 }
 
-// inconclusive reports whether a fault must be repeated to distinguish a wrong report from a side effect of load.
-func (o *operator) inconclusive(f nemesis.Done) bool {
+// shouldRepeat reports whether a fault must be repeated to distinguish a wrong report from a side effect of load.
+func (o *operator) shouldRepeat(f nemesis.Done) bool {
 	if _, ok := o.target.(telling); !ok {
 		return false
 	}
@@ -219,13 +219,13 @@ func (o *operator) causes(faults []report.Fault) []check.Cause {
 	}
 	first := faults[0].From
 	all := make([]check.Cause, len(faults)+1)
-	all[len(faults)] = check.Cause{Name: "nothing", To: first, Busy: most(o.paces, 0, first) > busy}
+	all[len(faults)] = check.Cause{Name: "nothing", To: first, Busy: slowestPace(o.paces, 0, first) > busy}
 	for i, f := range faults {
 		trait, _ := nemesis.TraitOf(f.Kind)
 		n, named := nemesis.NamingOf(f.Kind)
 		all[i] = check.Cause{Name: fmt.Sprintf("fault %d, %s", f.N, f.Kind), From: f.From, To: f.Settled, Kinds: n.Kinds, Says: n.Says, Do: n.Do, Brings: n.Brings}
-		all[i].Within = time.Duration(float64(n.Within) * mean(o.paces, f.From, f.From+n.Within))
-		all[i].Busy, all[i].Repeated = most(o.paces, f.From, f.Settled) > busy, f.Repeated
+		all[i].Within = time.Duration(float64(n.Within) * meanPace(o.paces, f.From, f.From+n.Within))
+		all[i].Busy, all[i].Repeated = slowestPace(o.paces, f.From, f.Settled) > busy, f.Repeated
 		if f.Missed != "" || f.Settled == 0 || (!named && !trait.Planned) {
 			all[i] = check.Cause{Name: all[i].Name, From: math.MaxInt64, To: -1} // nothing is expected
 		}

@@ -61,8 +61,8 @@ func TestFailedRemedyIsViolationUnlessItsNodeHasDied(t *testing.T) {
 		"replaced":          {problems.List{Past: gone("node-1")}, 0},
 	} {
 		o := &operator{target: rejectingTarget{list: tt.list}, log: slog.New(slog.DiscardHandler)}
-		o.begins(nemesis.Done{Fault: nemesis.Fault{Kind: nemesis.Starve}, On: "node-1"})
-		o.remedy(t.Context(), starved)
+		o.onFaultStart(nemesis.Done{Fault: nemesis.Fault{Kind: nemesis.Starve}, On: "node-1"})
+		o.applyRemedy(t.Context(), starved)
 		if len(o.found) != tt.want {
 			t.Errorf("%s: got violations %v, want %d", name, o.found, tt.want)
 		}

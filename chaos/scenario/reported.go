@@ -14,9 +14,9 @@ import (
 // failingSeconds is how long more than a tenth of the calls may fail without a reported problem.
 const failingSeconds = 30
 
-// unreported checks that the service reports some problem in each period in which its calls keep failing. A period
+// findUnreported checks that the service reports some problem in each period in which its calls keep failing. A period
 // counts if more than a tenth of the calls fail in each of its thirds, which excludes short bursts.
-func unreported(records []load.Record, heard []check.Heard) (found []check.Violation) {
+func findUnreported(records []load.Record, heard []check.Heard) (found []check.Violation) {
 	all, failed, last := map[int]int{}, map[int]int{}, 0
 	for i := range records {
 		second := int(records[i].Done / time.Second)
@@ -61,6 +61,6 @@ func (o *operator) falseAlarms(result *report.Result) []check.Violation {
 			end = min(end, f.From)
 		}
 	}
-	_, found := check.Told(o.heard, check.Cause{Name: "no fault", From: result.Formed, To: end, Busy: most(o.paces, 0, end) > busy})
+	_, found := check.Told(o.heard, check.Cause{Name: "no fault", From: result.Formed, To: end, Busy: slowestPace(o.paces, 0, end) > busy})
 	return found
 }

@@ -29,7 +29,7 @@ func TestUnreportedFailures(t *testing.T) {
 				records[i].Class = load.Unknown
 			}
 		}
-		if got := unreported(records, c.heard); len(got) != c.want {
+		if got := findUnreported(records, c.heard); len(got) != c.want {
 			t.Errorf("%s: got %v, want %d violations", name, got, c.want)
 		}
 	}

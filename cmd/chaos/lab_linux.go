@@ -76,5 +76,5 @@ func (r *runCmd) onLab(ctx context.Context) error {
 		return err
 	}
 	fmt.Println(l.Status().Waits)
-	return r.watched(ctx, labtarget.New(l), lab.StoreURL(), log)
+	return r.runWithRegistry(ctx, labtarget.New(l), lab.StoreURL(), log)
 }

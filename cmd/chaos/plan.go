@@ -55,7 +55,7 @@ func (r *runCmd) buildPlan(t chaos.Target) (nemesis.Plan, error) {
 	plan, err := r.plan(t, omitted)
 	if r.Target != "ecs" {
 		// These are removed from the finished plan, so that a seed's other faults do not depend on the number of tasks.
-		listed := kinds(r.Scenario + "," + r.Kinds)
+		listed := parseKinds(r.Scenario + "," + r.Kinds)
 		plan.Faults = slices.DeleteFunc(plan.Faults, func(f nemesis.Fault) bool {
 			return slices.Contains(r.VPC.listIneffectiveKinds(), f.Kind) && !slices.Contains(listed, f.Kind)
 		})
@@ -89,7 +89,7 @@ func (p *planFlags) plan(t chaos.Target, omitted []nemesis.Kind) (nemesis.Plan, 
 	}
 
 	if p.Scenario == randomScenario {
-		c := nemesis.Composition{Seed: p.Seed, Length: time.Duration(p.Minutes * float64(time.Minute)), Every: time.Duration(p.Every * float64(time.Second)), Kinds: kinds(p.Kinds)}
+		c := nemesis.Composition{Seed: p.Seed, Length: time.Duration(p.Minutes * float64(time.Minute)), Every: time.Duration(p.Every * float64(time.Second)), Kinds: parseKinds(p.Kinds)}
 		if len(c.Kinds) == 0 {
 			c.Kinds = possible()
 		}
@@ -101,9 +101,9 @@ func (p *planFlags) plan(t chaos.Target, omitted []nemesis.Kind) (nemesis.Plan, 
 	case p.Scenario == everyScenario:
 		chosen = possible()
 	case p.Scenario == problemsScenario:
-		chosen = named(possible())
+		chosen = reportedKinds(possible())
 	case !known:
-		chosen = kinds(p.Scenario)
+		chosen = parseKinds(p.Scenario)
 	default:
 		chosen = slices.DeleteFunc(chosen, isOmitted)
 	}
@@ -115,9 +115,9 @@ func (p *planFlags) plan(t chaos.Target, omitted []nemesis.Kind) (nemesis.Plan, 
 	return plan, nil
 }
 
-// named are the faults that the service names: of each row of their table those that are possible,
+// reportedKinds are the faults that the service names: of each row of their table those that are possible,
 // in one way each. Last comes what an operator does on any day, of which it must say nothing.
-func named(possible []nemesis.Kind) []nemesis.Kind {
+func reportedKinds(possible []nemesis.Kind) []nemesis.Kind {
 	var all []nemesis.Kind
 	for _, n := range nemesis.Namings() {
 		for _, k := range n.Causes {
@@ -130,7 +130,7 @@ func named(possible []nemesis.Kind) []nemesis.Kind {
 	return append(all, nemesis.StopOne, nemesis.RollOne)
 }
 
-func kinds(list string) []nemesis.Kind {
+func parseKinds(list string) []nemesis.Kind {
 	var all []nemesis.Kind
 	for k := range strings.SplitSeq(list, ",") {
 		k = strings.TrimSpace(k)

@@ -73,7 +73,7 @@ func (r *runCmd) onVPC(ctx context.Context) error {
 		}
 		return nil
 	}
-	return r.inside(ctx)
+	return r.runInNamespaces(ctx)
 }
 
 func (r *runCmd) plannedVPC() chaos.Target {
@@ -84,8 +84,8 @@ func (r *runCmd) plannedVPC() chaos.Target {
 	return onvpc.New(nil, nil, cfg)
 }
 
-// inside is the run in the namespaces.
-func (r *runCmd) inside(ctx context.Context) (err error) {
+// runInNamespaces is the run in the namespaces.
+func (r *runCmd) runInNamespaces(ctx context.Context) (err error) {
 	log := logger(r.LogLevel)
 	logs := filepath.Join(r.Out, r.name()+".logs")
 	if err := errors.Join(os.RemoveAll(logs), os.MkdirAll(logs, 0o755)); err != nil {
@@ -117,7 +117,7 @@ func (r *runCmd) inside(ctx context.Context) (err error) {
 		return err
 	}
 	target := onvpc.New(network, log, cfg)
-	return r.watched(ctx, target, target.StoreURL(), log)
+	return r.runWithRegistry(ctx, target, target.StoreURL(), log)
 }
 
 // Stores that a run has for itself.

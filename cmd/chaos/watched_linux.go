@@ -23,9 +23,9 @@ type running interface {
 	Run(ctx context.Context) error
 }
 
-// watched is the run on a target of this machine, whose entities report to a
+// runWithRegistry is the run on a target of this machine, whose entities report to a
 // registry and whose store can be read.
-func (r *runCmd) watched(ctx context.Context, target running, store string, log *slog.Logger) error {
+func (r *runCmd) runWithRegistry(ctx context.Context, target running, store string, log *slog.Logger) error {
 	plan, err := r.buildPlan(target)
 	if err != nil {
 		return err
@@ -42,9 +42,9 @@ func (r *runCmd) watched(ctx context.Context, target running, store string, log 
 	var served, ran error
 	wg.Go(func() { served = registry.Serve(inside, l) })
 	wg.Go(func() { ran = target.Run(inside) })
-	requests := r.load()
+	requests := r.loadConfig()
 	accounts := bankStore{store, r.Tenant, requests.Prefix}
-	err = r.do(ctx, scenario.Config{
+	err = r.runScenario(ctx, scenario.Config{
 		Target: target, Plan: plan, Load: requests, Registry: registry, Logger: log,
 		Histories: accounts.readHistories, Explain: accounts.explainTransfers,
 	}, open.Name(store))

@@ -30,11 +30,11 @@ type service struct {
 // newBank creates the bank's entities, view and routes.
 func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error) {
 	cfg, logger := env.Config, env.Config.Logger
-	tenant, err := c.tenants(logger)
+	tenant, err := c.newTenantCheck(logger)
 	if err != nil {
 		return nil, err
 	}
-	operator, err := operators(cfg.Management, logger)
+	operator, err := newOperatorCheck(cfg.Management, logger)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 	client := accounts.Client(nil) // its Router is set when the node starts
 	ledger := &bank.Ledger{Client: client, Journal: cfg.Journal}
 	events, metrics := remitMetrics()
-	remitting := c.remitting(logger, events)
+	remitting := c.remitConfig(logger, events)
 	remittances, err := bank.NewRemittances(remitting, ledger, legacy.New(remitting, ledger))
 	if err != nil {
 		return nil, err
@@ -70,11 +70,11 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 			return routes(n)
 		},
 		management: map[string]http.Handler{
-			bankMetricsPath: metrics, "/version": line(cfg.AppVersion), "/commit-hash": line(commitHash()),
+			bankMetricsPath: metrics, "/version": textHandler(cfg.AppVersion), "/commit-hash": textHandler(commitHash()),
 		},
 	}
 
-	view, err := statements(ctx, env.Store, accounts)
+	view, err := openStatements(ctx, env.Store, accounts)
 	if err != nil {
 		return nil, err
 	}
@@ -85,8 +85,8 @@ func (c *serveFlags) newBank(ctx context.Context, env *app.Env) (*service, error
 	return b, nil
 }
 
-// line serves one line of text.
-func line(text string) http.Handler {
+// textHandler serves one line of text.
+func textHandler(text string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		_, _ = io.WriteString(w, text+"\n") // fails only if the client has disconnected

@@ -39,7 +39,7 @@ func (c *serveFlags) check(*holdfast.Config) error {
 	}
 
 	errs = append(errs, peers.Check(c.APIPeers))
-	if err := c.remitting(nil, nil).Validate(); err != nil {
+	if err := c.remitConfig(nil, nil).Validate(); err != nil {
 		report("--remittance-deadline, --remittance-attempts, --remittance-backoff: %v", err)
 	}
 	if c.RequestTimeout <= 0 {
@@ -48,8 +48,8 @@ func (c *serveFlags) check(*holdfast.Config) error {
 	return errors.Join(errs...)
 }
 
-// remitting returns the configuration for remittances.
-func (c *serveFlags) remitting(logger *slog.Logger, events bank.RemitEvents) bank.RemitConfig {
+// remitConfig returns the configuration for remittances.
+func (c *serveFlags) remitConfig(logger *slog.Logger, events bank.RemitEvents) bank.RemitConfig {
 	return bank.RemitConfig{
 		Deadline: c.RemittanceDeadline, Attempts: c.RemittanceAttempts, Backoff: c.RemittanceBackoff, Logger: logger, Events: events,
 	}

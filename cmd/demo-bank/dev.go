@@ -18,7 +18,7 @@ func (c *devFlags) customize(dev *app.Dev) error {
 	dev.Args = []string{"--api-peers=" + strings.Join(dev.URLs, ",")}
 	dev.Hints = [][2]string{{"Deposit", fmt.Sprintf(`curl -X POST -H 'X-Tenant-Id: tenant-a' '%s/accounts/42/deposit?amount=100&transactionId=first'`, dev.URLs[0])}}
 	if c.Traffic {
-		dev.Ready = func(ctx context.Context) { traffic(ctx, dev.URLs[0]) }
+		dev.Ready = func(ctx context.Context) { generateTraffic(ctx, dev.URLs[0]) }
 	}
 	return nil
 }

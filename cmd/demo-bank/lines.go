@@ -40,8 +40,8 @@ func checkTenant(name string) error {
 	return nil
 }
 
-// tenants returns a function that reports whether a tenant is served.
-func (c *serveFlags) tenants(log *slog.Logger) (func(ctx context.Context, name string) bool, error) {
+// newTenantCheck returns a function that reports whether a tenant is served.
+func (c *serveFlags) newTenantCheck(log *slog.Logger) (func(ctx context.Context, name string) bool, error) {
 	if c.TenantsFile == "" {
 		return func(_ context.Context, name string) bool { return slices.Contains(c.Tenants, name) }, nil
 	}
@@ -52,8 +52,8 @@ func (c *serveFlags) tenants(log *slog.Logger) (func(ctx context.Context, name s
 	return func(ctx context.Context, name string) bool { return slices.Contains(file.Current(ctx), name) }, nil
 }
 
-// operators returns a function that reports whether a request has a valid management token.
-func operators(m holdfast.Management, log *slog.Logger) (func(r *http.Request) bool, error) {
+// newOperatorCheck returns a function that reports whether a request has a valid management token.
+func newOperatorCheck(m holdfast.Management, log *slog.Logger) (func(r *http.Request) bool, error) {
 	var file *reload.Files[[]string]
 	if m.TokenFile != "" {
 		var err error

@@ -101,7 +101,7 @@ func TestTenantsOnOneLineOfTheFileAreAllServed(t *testing.T) {
 	if err := os.WriteFile(file, []byte("tenant-a,tenant-b\r\ntenant-c, tenant-d\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	served, err := (&serveFlags{TenantsFile: app.Path(file)}).tenants(slog.New(slog.DiscardHandler))
+	served, err := (&serveFlags{TenantsFile: app.Path(file)}).newTenantCheck(slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 
-// statements opens the statement view in the same kind of store as the journal. It returns nil if the journal
+// openStatements opens the statement view in the same kind of store as the journal. It returns nil if the journal
 // does not support projections (tail=off). Statements are then read from the account histories.
-func statements(ctx context.Context, store string, accounts *bank.Accounts) (*statement.Store, error) {
+func openStatements(ctx context.Context, store string, accounts *bank.Accounts) (*statement.Store, error) {
 	path, inFile := open.File(store)
 	switch {
 	case inFile:

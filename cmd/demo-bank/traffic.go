@@ -23,11 +23,11 @@ const (
 // trafficAccounts lists the accounts to use. The teller's page shows the first one by default.
 var trafficAccounts = []string{"42", "anna", "ben", "carol", "dave"} //nolint:gochecknoglobals // a constant
 
-// traffic moves money between accounts until ctx is done, to make the effect of a node failure visible.
+// generateTraffic moves money between accounts until ctx is done, to make the effect of a node failure visible.
 // Retries use the same ID, so each transfer happens once.
-func traffic(ctx context.Context, bank string) {
+func generateTraffic(ctx context.Context, bank string) {
 	for _, account := range trafficAccounts {
-		untilDone(ctx, http.MethodPost, fmt.Sprintf("%s/accounts/%s/deposit?amount=%d&transactionId=traffic", bank, account, trafficMoney))
+		retryRequest(ctx, http.MethodPost, fmt.Sprintf("%s/accounts/%s/deposit?amount=%d&transactionId=traffic", bank, account, trafficMoney))
 	}
 	for ctx.Err() == nil {
 		other := trafficAccounts[1+rand.IntN(len(trafficAccounts)-1)]
@@ -35,22 +35,22 @@ func traffic(ctx context.Context, bank string) {
 		if rand.IntN(2) == 0 {
 			from, to = to, from
 		}
-		untilDone(ctx, http.MethodPut, fmt.Sprintf("%s/remittance/%s?sourceAccountNo=%s&destinationAccountNo=%s&amount=%d", bank, crand.Text(), from, to, 1+rand.IntN(100)))
+		retryRequest(ctx, http.MethodPut, fmt.Sprintf("%s/remittance/%s?sourceAccountNo=%s&destinationAccountNo=%s&amount=%d", bank, crand.Text(), from, to, 1+rand.IntN(100)))
 		wait.Sleep(ctx, trafficPause)
 	}
 }
 
-// untilDone retries a request until it succeeds or is rejected.
-func untilDone(ctx context.Context, method, url string) {
+// retryRequest retries a request until it succeeds or is rejected.
+func retryRequest(ctx context.Context, method, url string) {
 	for ctx.Err() == nil {
-		if status, err := attempt(ctx, method, url); err == nil && status != http.StatusAccepted && status != http.StatusTooManyRequests && status < http.StatusInternalServerError {
+		if status, err := sendRequest(ctx, method, url); err == nil && status != http.StatusAccepted && status != http.StatusTooManyRequests && status < http.StatusInternalServerError {
 			return
 		}
 		wait.Sleep(ctx, trafficPause)
 	}
 }
 
-func attempt(ctx context.Context, method, url string) (status int, err error) {
+func sendRequest(ctx context.Context, method, url string) (status int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, trafficTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, url, http.NoBody)

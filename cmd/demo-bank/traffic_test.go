@@ -31,7 +31,7 @@ func TestTrafficRepeatsWhatGotNoAnswerUnderItsID(t *testing.T) {
 		}
 		w.WriteHeader(status)
 	}))
-	traffic(ctx, bank.URL)
+	generateTraffic(ctx, bank.URL)
 	bank.Close()
 	var different int
 	for i, url := range urls {

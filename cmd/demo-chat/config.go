@@ -48,7 +48,7 @@ func (c *serveFlags) secrets() ([]string, error) {
 	case c.TokenSecret != "" && c.TokenSecretFile != "":
 		return nil, app.Usagef("--token-secret and --token-secret-file are both given: leave one out")
 	case c.TokenSecret != "":
-		return listed(c.TokenSecret), nil
+		return splitSecrets(c.TokenSecret), nil
 	case c.TokenSecretFile == "":
 		return nil, app.Usagef("there is no secret for tokens: give --token-secret-file, or HOLDFAST_CHAT_TOKEN_SECRET, the same on all nodes; 'openssl rand -hex 32' makes one")
 	}
@@ -59,14 +59,14 @@ func (c *serveFlags) secrets() ([]string, error) {
 	}
 	var secrets []string
 	for _, line := range textfile.Lines(text) {
-		secrets = append(secrets, listed(line)...)
+		secrets = append(secrets, splitSecrets(line)...)
 	}
 	return secrets, nil
 }
 
-// listed splits a line into secrets at spaces. A comma can be part of a secret, so it is a separator only if
+// splitSecrets splits a line into secrets at spaces. A comma can be part of a secret, so it is a separator only if
 // every resulting part is long enough.
-func listed(line string) (secrets []string) {
+func splitSecrets(line string) (secrets []string) {
 	for word := range strings.FieldsSeq(line) {
 		parts := strings.FieldsFunc(word, func(r rune) bool { return r == ',' })
 		if slices.ContainsFunc(parts, func(part string) bool { return len(part) < token.MinSecret }) {
@@ -135,8 +135,8 @@ func (c *serveFlags) check(cfg *holdfast.Config) error {
 // maxRate is the maximum value of --rate.
 const maxRate = 1_000_000
 
-// gateway returns the configuration of the node's part of the chat.
-func (c *serveFlags) gateway(cfg *holdfast.Config) gateway.Config {
+// gatewayConfig returns the configuration of the node's part of the chat.
+func (c *serveFlags) gatewayConfig(cfg *holdfast.Config) gateway.Config {
 	_, port, _ := net.SplitHostPort(cfg.HTTP.Addr) // already validated
 	burst := max(1, int(4*c.Rate))
 	return gateway.Config{
@@ -146,7 +146,7 @@ func (c *serveFlags) gateway(cfg *holdfast.Config) gateway.Config {
 	}
 }
 
-// sockets returns the configuration for draining WebSockets at shutdown.
-func (c *serveFlags) sockets() httpapi.SocketsConfig {
+// socketsConfig returns the configuration for draining WebSockets at shutdown.
+func (c *serveFlags) socketsConfig() httpapi.SocketsConfig {
 	return httpapi.SocketsConfig{Max: c.MaxSockets, Spread: c.DrainSpread}
 }

@@ -93,11 +93,11 @@ func (c *loadCmd) run(ctx context.Context, stdout io.Writer) error {
 		return err
 	}
 
-	tell := func(format string, args ...any) error {
+	printLine := func(format string, args ...any) error {
 		_, err := fmt.Fprintf(stdout, format+"\n", args...)
 		return err
 	}
-	errs := []error{tell("%d sockets in %.1f s", len(clients), time.Since(begun).Seconds()), c.tellMemory(tell, "with all sockets")}
+	errs := []error{printLine("%d sockets in %.1f s", len(clients), time.Since(begun).Seconds()), c.printMemory(printLine, "with all sockets")}
 
 	complete := make(chan error, c.Members)
 	var wg sync.WaitGroup
@@ -105,7 +105,7 @@ func (c *loadCmd) run(ctx context.Context, stdout io.Writer) error {
 		wg.Go(func() { k.read(ctx, c.Lines, complete) })
 	}
 
-	errs = append(errs, c.say(ctx, &wg, clients[0]))
+	errs = append(errs, c.postLines(ctx, &wg, clients[0]))
 	late := time.NewTimer(loadTimeout)
 	defer late.Stop()
 	for range c.Members {
@@ -136,8 +136,8 @@ func (c *loadCmd) run(ctx context.Context, stdout io.Writer) error {
 	slices.Sort(all)
 	at := func(q float64) time.Duration { return all[int(q*float64(len(all)-1))].Round(100 * time.Microsecond) }
 	return errors.Join(
-		tell("%d lines to %d members: %d of %d came; p50 %v, p90 %v, p99 %v, worst %v", c.Lines, c.Members, len(all), c.Lines*c.Members, at(0.5), at(0.9), at(0.99), at(1)),
-		c.tellMemory(tell, "after it"))
+		printLine("%d lines to %d members: %d of %d came; p50 %v, p90 %v, p99 %v, worst %v", c.Lines, c.Members, len(all), c.Lines*c.Members, at(0.5), at(0.9), at(0.99), at(1)),
+		c.printMemory(printLine, "after it"))
 }
 
 // connect makes all clients join.
@@ -152,7 +152,7 @@ func (c *loadCmd) connect(ctx context.Context) ([]*loadClient, error) {
 				if i >= c.Members {
 					room = fmt.Sprintf("small-%d", i/small)
 				}
-				clients[i], errs[w] = enter(ctx, c.Nodes[i%len(c.Nodes)], fmt.Sprintf("load %d", i), room)
+				clients[i], errs[w] = connectAndJoin(ctx, c.Nodes[i%len(c.Nodes)], fmt.Sprintf("load %d", i), room)
 			}
 		})
 	}
@@ -160,8 +160,8 @@ func (c *loadCmd) connect(ctx context.Context) ([]*loadClient, error) {
 	return clients, errors.Join(errs...)
 }
 
-// enter connects one client and joins a room.
-func enter(ctx context.Context, node, name, room string) (*loadClient, error) {
+// connectAndJoin connects one client and joins a room.
+func connectAndJoin(ctx context.Context, node, name, room string) (*loadClient, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+node+"/join", strings.NewReader(fmt.Sprintf(`{"name":%q}`, name)))
@@ -245,16 +245,16 @@ func (k *loadClient) read(ctx context.Context, lines int, complete chan<- error)
 	}
 }
 
-// say posts the lines under multiple names, to stay within the rate limit. These clients keep reading until
+// postLines posts the lines under multiple names, to stay within the rate limit. These clients keep reading until
 // ctx is done.
-func (c *loadCmd) say(ctx context.Context, wg *sync.WaitGroup, first *loadClient) error {
+func (c *loadCmd) postLines(ctx context.Context, wg *sync.WaitGroup, first *loadClient) error {
 	const each = 25 // lines per person
 	k := first
 	tick := time.NewTicker(c.Interval)
 	defer tick.Stop()
 	for i := range c.Lines {
 		if i%each == each-1 {
-			other, err := enter(ctx, c.Nodes[i%len(c.Nodes)], fmt.Sprintf("speaker %d", i), crowd)
+			other, err := connectAndJoin(ctx, c.Nodes[i%len(c.Nodes)], fmt.Sprintf("speaker %d", i), crowd)
 			if err != nil {
 				return err
 			}
@@ -281,8 +281,8 @@ func (c *loadCmd) say(ctx context.Context, wg *sync.WaitGroup, first *loadClient
 	return nil
 }
 
-// tellMemory prints the memory use of the nodes on this machine.
-func (c *loadCmd) tellMemory(tell func(string, ...any) error, when string) error {
+// printMemory prints the memory use of the nodes on this machine.
+func (c *loadCmd) printMemory(tell func(string, ...any) error, when string) error {
 	var errs []error
 	for _, pid := range c.Pids {
 		b, err := os.ReadFile("/proc/" + pid + "/status")

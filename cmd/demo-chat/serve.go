@@ -15,13 +15,13 @@ import (
 // setUp adds the chat to a node's configuration.
 func (c *serveFlags) setUp(ctx context.Context, env *app.Env) error {
 	cfg := env.Config
-	g, err := gateway.New(c.gateway(cfg))
+	g, err := gateway.New(c.gatewayConfig(cfg))
 	if err != nil {
 		return err
 	}
 
 	cfg.Entities = []sharding.Entity{g.Rooms()}
-	cfg.Sockets = c.sockets()
+	cfg.Sockets = c.socketsConfig()
 	cfg.HTTP.Handler = func(n *holdfast.Node) http.Handler {
 		// Close the gateway after the sockets have been drained, and before the rooms are handed off.
 		_, err := n.CoordinatedShutdown().AddTask(coordinatedshutdown.ServiceStop, "end the chat's sockets", 0, g.Close)

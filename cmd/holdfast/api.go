@@ -119,7 +119,7 @@ func (a api) ask(e *environment, q request) ([]byte, error) {
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("the response from %s was interrupted: %w%s", base, err, q.doubt())
+		return nil, fmt.Errorf("the response from %s was interrupted: %w%s", base, err, q.uncertaintyNote())
 	case len(answer) > maxAnswer:
 		return nil, fmt.Errorf("the response from %s is longer than %d bytes", base, maxAnswer)
 	}
@@ -139,7 +139,7 @@ func (a api) ask(e *environment, q request) ([]byte, error) {
 
 // send sends a request. The caller must close the response body.
 func (a api) send(ctx context.Context, q request) (resp *http.Response, base string, err error) {
-	if base, err = a.base(); err != nil {
+	if base, err = a.baseURL(); err != nil {
 		return nil, "", err
 	}
 	client, err := a.client(ctx, base)
@@ -177,13 +177,13 @@ func (a api) send(ctx context.Context, q request) (resp *http.Response, base str
 		return nil, "", fmt.Errorf("%s does not use TLS: use http:// in --url", base)
 	}
 	if err != nil {
-		return nil, "", fmt.Errorf("the node is not responding: %w (--url must be the management address of a node)%s", err, q.doubt())
+		return nil, "", fmt.Errorf("the node is not responding: %w (--url must be the management address of a node)%s", err, q.uncertaintyNote())
 	}
 	return resp, base, nil
 }
 
-// doubt returns the suffix for an error if the request may have taken effect.
-func (q request) doubt() string {
+// uncertaintyNote returns the suffix for an error if the request may have taken effect.
+func (q request) uncertaintyNote() string {
 	if q.order && q.same != "" {
 		return "; the operation may have taken effect, and is safe to repeat with " + q.same
 	}
@@ -229,8 +229,8 @@ func (a api) client(ctx context.Context, base string) (*http.Client, error) {
 	}, nil
 }
 
-// base returns the URL of the management API without a slash at its end.
-func (a api) base() (string, error) {
+// baseURL returns the URL of the management API without a slash at its end.
+func (a api) baseURL() (string, error) {
 	text := strings.TrimSpace(a.URL)
 	if text == "" {
 		return localNode()

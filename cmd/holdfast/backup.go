@@ -21,7 +21,7 @@ type backer interface {
 
 // Run implements the command.
 func (c *backupCmd) Run(e *environment) error {
-	return reading(e, c.Store, func(s open.Store) error {
+	return withReadOnlyStore(e, c.Store, func(s open.Store) error {
 		b, ok := s.(backer)
 		if !ok {
 			return usagef("%s is not a file: use the database's own backups, or stop the cluster and use 'holdfast journal export'", open.Name(c.Store))

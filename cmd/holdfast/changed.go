@@ -36,7 +36,7 @@ func (f periodFlags) addTo(query url.Values) {
 
 // noteUncertain uses standard error, so that a repair loop does not change an entity that may be correct.
 func noteUncertain(e *environment, entityType, id string) error {
-	_, err := fmt.Fprintf(e.stderr, "%s %s may have changed too: its events from that period are deleted or damaged\n", entityType, quoted(id))
+	_, err := fmt.Fprintf(e.stderr, "%s %s may have changed too: its events from that period are deleted or damaged\n", entityType, quoteIfNeeded(id))
 	return err
 }
 

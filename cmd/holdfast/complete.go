@@ -50,7 +50,7 @@ func (c *completeCmd) Run(e *environment) error {
 	if err != nil {
 		return err
 	}
-	for _, word := range candidates(parser.Model.Node, c.Words) {
+	for _, word := range completions(parser.Model.Node, c.Words) {
 		if _, err := fmt.Fprintln(e.stdout, word); err != nil {
 			return err
 		}
@@ -58,8 +58,8 @@ func (c *completeCmd) Run(e *environment) error {
 	return nil
 }
 
-// candidates returns the possible completions of the last word.
-func candidates(at *kong.Node, words []string) []string {
+// completions returns the possible completions of the last word.
+func completions(at *kong.Node, words []string) []string {
 	last := ""
 	if n := len(words); n > 0 {
 		words, last = words[:n-1], words[n-1]

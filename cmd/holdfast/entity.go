@@ -158,7 +158,7 @@ func (c *entityShowCmd) Run(e *environment) error {
 		return printJSON(e.stdout, raw)
 	}
 
-	facts := table{{"Entity", found.Type + " " + quoted(found.ID)}, {"Kind", found.Kind}}
+	facts := table{{"Entity", found.Type + " " + quoteIfNeeded(found.ID)}, {"Kind", found.Kind}}
 	if found.Revision > 0 {
 		facts = append(facts, []string{"Revision", fmt.Sprint(found.Revision)})
 	}
@@ -258,7 +258,7 @@ func (*entityCallCmd) Help() string {
 
 // Run implements the command.
 func (c *entityCallCmd) Run(e *environment) error {
-	call, err := c.call(e)
+	call, err := c.buildCall(e)
 	if err != nil {
 		return err
 	}
@@ -266,7 +266,7 @@ func (c *entityCallCmd) Run(e *environment) error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.API.base(); err != nil {
+	if _, err := c.API.baseURL(); err != nil {
 		return err
 	}
 	if err := c.checkExists(e); err != nil {
@@ -336,8 +336,8 @@ func describeRune(r rune) string {
 	return fmt.Sprintf("%U", r)
 }
 
-// call validates the arguments and returns the request body.
-func (c *entityCallCmd) call(e *environment) (call httpapi.EntityCall, err error) {
+// buildCall validates the arguments and returns the request body.
+func (c *entityCallCmd) buildCall(e *environment) (call httpapi.EntityCall, err error) {
 	body := []byte(c.Request)
 	if c.Request == "-" {
 		if c.API.TokenFile == "-" {

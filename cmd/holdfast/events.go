@@ -42,7 +42,7 @@ func (c *eventsCmd) Run(e *environment) error {
 		return err
 	}
 
-	resp, err := c.first(ctx, cancel, request{method: http.MethodGet, path: path, token: token})
+	resp, err := c.openStream(ctx, cancel, request{method: http.MethodGet, path: path, token: token})
 	if err != nil {
 		return asUsage(err)
 	}
@@ -74,8 +74,8 @@ func (c *eventsCmd) Run(e *environment) error {
 	return fmt.Errorf("the stream was closed: %s", why)
 }
 
-// first requests the stream and waits for it to start.
-func (c *eventsCmd) first(ctx context.Context, cancel context.CancelFunc, q request) (*http.Response, error) {
+// openStream requests the stream and waits for it to start.
+func (c *eventsCmd) openStream(ctx context.Context, cancel context.CancelFunc, q request) (*http.Response, error) {
 	head, arrived := context.WithTimeout(ctx, c.API.Timeout)
 	defer arrived()
 	stop := context.AfterFunc(head, cancel)

@@ -240,7 +240,7 @@ func (h history) String() string {
 		b.WriteString("\n" + records[0].String())
 	}
 	for _, e := range h.Events {
-		line("\n%d  %s  token %s  %s v%d", e.Seq, stamp(e.Time), e.Token, e.Type, e.Version)
+		line("\n%d  %s  token %s  %s v%d", e.Seq, formatTime(e.Time), e.Token, e.Type, e.Version)
 		b.WriteString(indent(e.text()))
 		for ; len(records) > 0 && records[0].Seq <= e.Seq; records = records[1:] {
 			b.WriteString(indent(records[0].String()))
@@ -265,14 +265,14 @@ func (h history) String() string {
 }
 
 func (r shownRecord) String() string {
-	head := fmt.Sprintf("command %s recorded at %s", quoted(r.Command), stamp(r.Time))
+	head := fmt.Sprintf("command %s recorded at %s", quoteIfNeeded(r.Command), formatTime(r.Time))
 	if r.Refusal != "" {
 		return head + ", refused: " + r.Refusal + "\n"
 	}
 	return head + ", reply:\n" + indent(r.text())
 }
 
-func stamp(t time.Time) string { return t.Format("2006-01-02T15:04:05.000000000Z") }
+func formatTime(t time.Time) string { return t.Format("2006-01-02T15:04:05.000000000Z") }
 
 // text returns JSON, on several lines if it is long, text in quotes, and the beginning of
 // anything else in hexadecimal.
@@ -300,8 +300,8 @@ func isText(b []byte) bool {
 	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) })
 }
 
-// quoted puts s in quotes if it has spaces or invisible characters.
-func quoted(s string) string {
+// quoteIfNeeded puts s in quotes if it has spaces or invisible characters.
+func quoteIfNeeded(s string) string {
 	if _, unseen := spelling.Unseen(s); !unseen && !strings.Contains(s, " ") {
 		return s
 	}

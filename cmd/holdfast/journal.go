@@ -42,8 +42,8 @@ type journalCmd struct {
 	Loss     acknowledgeLossCmd `cmd:"" name:"acknowledge-loss" help:"Clear the problem commits-lost. The cluster may be running."`
 }
 
-// use runs do with a store that was just opened, and closes it. openErr is the result of opening it.
-func use(text string, s open.Store, openErr error, do func(s open.Store) error) (err error) {
+// useAndClose runs do with a store that was just opened, and closes it. openErr is the result of opening it.
+func useAndClose(text string, s open.Store, openErr error, do func(s open.Store) error) (err error) {
 	switch {
 	case errors.Is(openErr, open.ErrURL), errors.Is(openErr, fs.ErrNotExist):
 		return usagef("%v", openErr)
@@ -54,17 +54,18 @@ func use(text string, s open.Store, openErr error, do func(s open.Store) error) 
 	return do(s)
 }
 
-// with opens a store for writing, runs do and closes it. Unless create is set, the store must have a journal's tables.
-func with(e *environment, text string, create bool, do func(s open.Store) error) error {
+// withStore opens a store for writing, runs do and closes it. Unless create is set, the store must have a journal's
+// tables.
+func withStore(e *environment, text string, create bool, do func(s open.Store) error) error {
 	if !create && !isNonEmptyFile(text) {
-		if err := reading(e, text, func(open.Store) error { return nil }); err != nil {
+		if err := withReadOnlyStore(e, text, func(open.Store) error { return nil }); err != nil {
 			return err
 		}
 	}
 	ctx, cancel := context.WithTimeout(e.ctx, openTimeout)
 	defer cancel()
 	s, err := open.Open(ctx, text, open.Config{Create: create, Retention: keepRecords})
-	return use(text, s, err, do)
+	return useAndClose(text, s, err, do)
 }
 
 // isNonEmptyFile reports whether a store is a SQLite file with content. Reading such a file may need a temporary copy.
@@ -74,8 +75,9 @@ func isNonEmptyFile(text string) bool {
 	return isFile && err == nil && info.Size() > 0
 }
 
-// reading is like with, but leaves the store unchanged. If no server of the URL accepts writes, it uses a standby.
-func reading(e *environment, text string, do func(s open.Store) error) error {
+// withReadOnlyStore is like withStore, but leaves the store unchanged. If no server of the URL accepts writes, it
+// uses a standby.
+func withReadOnlyStore(e *environment, text string, do func(s open.Store) error) error {
 	ctx, cancel := context.WithTimeout(e.ctx, openTimeout)
 	defer cancel()
 	if _, isFile := open.File(text); isFile {
@@ -85,7 +87,7 @@ func reading(e *environment, text string, do func(s open.Store) error) error {
 	if server, ok := s.(interface{ Standby() bool }); ok && server.Standby() {
 		_, _ = fmt.Fprintln(e.stderr, "Warning: the server only accepts reads. If it is a standby, it may lack the latest commits.")
 	}
-	return use(text, s, err, do)
+	return useAndClose(text, s, err, do)
 }
 
 // writeJSON prints a value as JSON.
@@ -120,7 +122,7 @@ type verifyCmd struct {
 
 // Run implements the command.
 func (c *verifyCmd) Run(e *environment) error {
-	return reading(e, c.Store, func(s open.Store) error {
+	return withReadOnlyStore(e, c.Store, func(s open.Store) error {
 		r, err := archive.Verify(e.ctx, s)
 		if err != nil {
 			return err
@@ -132,7 +134,7 @@ func (c *verifyCmd) Run(e *environment) error {
 		if c.JSON {
 			err = writeJSON(e.stdout, r)
 		} else {
-			_, err = io.WriteString(e.stdout, verified(r))
+			_, err = io.WriteString(e.stdout, verificationText(r))
 		}
 		if err != nil {
 			return err
@@ -144,8 +146,8 @@ func (c *verifyCmd) Run(e *environment) error {
 	})
 }
 
-// verified returns a report as text.
-func verified(r archive.Report) string {
+// verificationText returns a report as text.
+func verificationText(r archive.Report) string {
 	var b strings.Builder
 	if len(r.Clusters) > 0 {
 		b.WriteString(clustersTable(r.Clusters).String() + "\n")
@@ -178,7 +180,7 @@ type exportCmd struct {
 
 // Run implements the command.
 func (c *exportCmd) Run(e *environment) error {
-	return reading(e, c.Store, func(s open.Store) error {
+	return withReadOnlyStore(e, c.Store, func(s open.Store) error {
 		if err := noteViews(e, c.Store, s); err != nil {
 			return err
 		}
@@ -245,7 +247,7 @@ func (c *importCmd) Run(e *environment) error {
 		in = f
 	}
 
-	return with(e, c.Store, true, func(s open.Store) error {
+	return withStore(e, c.Store, true, func(s open.Store) error {
 		f, err := archive.Import(e.ctx, in, s, archive.Options{Progress: e.stderr, Force: c.Force, Owner: "holdfast journal import"})
 		if err != nil {
 			return err
@@ -263,8 +265,8 @@ type copyCmd struct {
 
 // Run implements the command.
 func (c *copyCmd) Run(e *environment) error {
-	return reading(e, c.From, func(from open.Store) error {
-		return with(e, c.To, true, func(to open.Store) error {
+	return withReadOnlyStore(e, c.From, func(from open.Store) error {
+		return withStore(e, c.To, true, func(to open.Store) error {
 			if err := noteViews(e, c.From, from); err != nil {
 				return err
 			}
@@ -308,7 +310,7 @@ func (c *inspectCmd) Run(e *environment) error {
 		return usagef("--since and --until list entities, so they cannot be used with --id; for a history up to a time, use 'holdfast state at'")
 	}
 
-	return reading(e, c.Store, func(s open.Store) error {
+	return withReadOnlyStore(e, c.Store, func(s open.Store) error {
 		if c.Period.isSet() {
 			return c.listChanged(e, s)
 		}
@@ -375,7 +377,7 @@ func overviewOf(e *environment, s open.Store, only string) (o overview, err erro
 				t.Slices = append(t.Slices, slice)
 			}
 		}
-		t.Kinds = kinds.sorted()
+		t.Kinds = kinds.sortedKinds()
 		o.Types = append(o.Types, t)
 	}
 	o.Releases, err = releasesOf(e.ctx, s, o)
@@ -430,7 +432,7 @@ func (o overview) String() string {
 		streams, events := 0, uint64(0)
 		kinds := table{{"EVENT", "VERSION", "EVENTS", "LATEST"}}
 		for _, k := range typ.Kinds {
-			kinds = append(kinds, []string{k.Event, fmt.Sprint(k.Version), fmt.Sprint(k.Events), stamp(k.Latest)})
+			kinds = append(kinds, []string{k.Event, fmt.Sprint(k.Version), fmt.Sprint(k.Events), formatTime(k.Latest)})
 		}
 		t := table{{"SLICE", "STREAMS", "EVENTS"}}
 		for _, s := range typ.Slices {

@@ -43,7 +43,7 @@ func (k kindsSeen) add(e journal.Recorded) {
 	}
 }
 
-func (k kindsSeen) sorted() []eventKind {
+func (k kindsSeen) sortedKinds() []eventKind {
 	out := make([]eventKind, 0, len(k))
 	for _, id := range slices.SortedFunc(maps.Keys(k), func(a, b kindID) int {
 		return cmp.Or(cmp.Compare(a.event, b.event), cmp.Compare(a.version, b.version))

@@ -19,7 +19,7 @@ func TestEachVersionOfAnEventIsCountedWithItsTimes(t *testing.T) {
 		kinds.add(journal.Recorded{Event: journal.Event{Type: e.name, Version: e.version}, Time: at(e.minute)})
 	}
 	want := []eventKind{{"opened", 1, 1, at(1), at(1)}, {"paid", 1, 2, at(2), at(3)}, {"paid", 2, 1, at(5), at(5)}}
-	if got := kinds.sorted(); !slices.Equal(got, want) {
+	if got := kinds.sortedKinds(); !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -13,7 +13,7 @@ type acknowledgeLossCmd struct {
 
 // Run implements the command.
 func (c *acknowledgeLossCmd) Run(e *environment) error {
-	return with(e, c.Store, false, func(s open.Store) error {
+	return withStore(e, c.Store, false, func(s open.Store) error {
 		loss, err := mark.Acknowledge(e.ctx, s)
 		switch {
 		case err != nil:

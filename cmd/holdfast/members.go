@@ -35,7 +35,7 @@ func (c *membersCmd) Run(e *environment) error {
 	if err := printMembers(e, list, c.cordons(e)); err != nil {
 		return err
 	}
-	_, err = io.WriteString(e.stdout, releasesText(list.Members, c.API.report(e).Releases))
+	_, err = io.WriteString(e.stdout, releasesText(list.Members, c.API.fetchProblems(e).Releases))
 	return err
 }
 
@@ -99,7 +99,7 @@ func printMembers(e *environment, list httpapi.MemberList, cordons map[member.No
 
 		t = append(t, []string{
 			names[m.ID], m.Addr, m.Status, orDash(m.Zone), orDash(strings.Join(m.Roles, ",")), orDash(strings.TrimPrefix(m.AppVersion, "0.0.0")), fmt.Sprint(m.Shards),
-			yes(m.Voter), strings.Join(marks, ", "),
+			formatBool(m.Voter), strings.Join(marks, ", "),
 		})
 	}
 
@@ -149,7 +149,7 @@ const derivedNote = "The voters are derived from the members: the node or file d
 
 func orDash(s string) string { return cmp.Or(s, "-") }
 
-func yes(b bool) string {
+func formatBool(b bool) string {
 	if b {
 		return "yes"
 	}

@@ -16,8 +16,8 @@ type journalMoveCmd struct {
 
 // Run implements the command.
 func (c *journalMoveCmd) Run(e *environment) error {
-	return with(e, c.From, false, func(from open.Store) error {
-		return with(e, c.To, true, func(to open.Store) error {
+	return withStore(e, c.From, false, func(from open.Store) error {
+		return withStore(e, c.To, true, func(to open.Store) error {
 			if err := noteViews(e, c.From, from); err != nil {
 				return err
 			}
@@ -45,7 +45,7 @@ type unmoveCmd struct {
 
 // Run implements the command.
 func (c *unmoveCmd) Run(e *environment) error {
-	return with(e, c.Store, false, func(s open.Store) error {
+	return withStore(e, c.Store, false, func(s open.Store) error {
 		moved, err := archive.Unmove(e.ctx, s)
 		switch {
 		case err != nil:

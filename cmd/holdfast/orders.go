@@ -54,7 +54,7 @@ func (o order) print(e *environment, raw []byte) error {
 	if err := json.Unmarshal(raw, &a); err != nil {
 		return fmt.Errorf("the response cannot be read: %w", err)
 	}
-	_, err := io.WriteString(e.stdout, folded(ordered(a)))
+	_, err := io.WriteString(e.stdout, wrapLines(orderResultText(a)))
 	return err
 }
 
@@ -69,8 +69,8 @@ var already = map[string]string{ //nolint:gochecknoglobals // a constant
 // maxSteps is the maximum number of steps that are printed.
 const maxSteps = 20
 
-// ordered formats the result of an admin operation.
-func ordered(a httpapi.OrderAnswer) string {
+// orderResultText formats the result of an admin operation.
+func orderResultText(a httpapi.OrderAnswer) string {
 	var b strings.Builder
 	done := "Done"
 	if a.DryRun {
@@ -120,8 +120,8 @@ func shardPath(text string) (string, error) {
 	return "/cluster/shards/" + url.PathEscape(text[:i]) + "/" + text[i+1:], nil
 }
 
-// about sends an admin operation for a node or a shard. A target with a slash is a shard.
-func (o order) about(e *environment, target, operation string) error {
+// sendForTarget sends an admin operation for a node or a shard. A target with a slash is a shard.
+func (o order) sendForTarget(e *environment, target, operation string) error {
 	path := memberPath(target)
 	if strings.Contains(target, "/") && !strings.Contains(target, "://") {
 		var err error
@@ -139,7 +139,7 @@ type cordonCmd struct {
 }
 
 // Run implements the command.
-func (c *cordonCmd) Run(e *environment) error { return c.about(e, c.Target, "cordon") }
+func (c *cordonCmd) Run(e *environment) error { return c.sendForTarget(e, c.Target, "cordon") }
 
 type uncordonCmd struct {
 	Target string `arg:"" help:"A node by name, id, id prefix or address; or a shard as type/number."`
@@ -148,7 +148,7 @@ type uncordonCmd struct {
 }
 
 // Run implements the command.
-func (c *uncordonCmd) Run(e *environment) error { return c.about(e, c.Target, "uncordon") }
+func (c *uncordonCmd) Run(e *environment) error { return c.sendForTarget(e, c.Target, "uncordon") }
 
 type drainCmd struct {
 	Node string `arg:"" help:"Node by name, id, id prefix or address."`
@@ -165,7 +165,7 @@ func (*drainCmd) Help() string {
 // Run implements the command.
 func (c *drainCmd) Run(e *environment) error {
 	if c.Wait && !c.DryRun {
-		return c.wait(e)
+		return c.drainAndWait(e)
 	}
 	return c.send(e, http.MethodPut, memberPath(c.Node), httpapi.OrderRequest{Operation: "drain"})
 }
@@ -173,10 +173,10 @@ func (c *drainCmd) Run(e *environment) error {
 // drainPause is the time between two requests for the state of a node that is being drained.
 const drainPause = 200 * time.Millisecond
 
-// wait drains the node and returns when it has no shards and has finished their steps.
-func (c *drainCmd) wait(e *environment) error {
+// drainAndWait drains the node and returns when it has no shards and has finished their steps.
+func (c *drainCmd) drainAndWait(e *environment) error {
 	begun := time.Now()
-	before, err := c.member(e, c.Node)
+	before, err := c.fetchMember(e, c.Node)
 	if err != nil {
 		return err
 	}
@@ -188,10 +188,10 @@ func (c *drainCmd) wait(e *environment) error {
 	}
 
 	for {
-		m, err := c.member(e, string(before.ID))
+		m, err := c.fetchMember(e, string(before.ID))
 		left, steps := cli.Count(m.Shards, "shard"), 0
 		if err == nil && m.Shards == 0 {
-			steps = c.steps(e, string(before.ID))
+			steps = c.countSteps(e, string(before.ID))
 			left = cli.Count(steps, "running workflow step")
 		}
 
@@ -211,9 +211,9 @@ func (c *drainCmd) wait(e *environment) error {
 	}
 }
 
-// steps returns how many steps a node runs although their shards have moved. It returns 0 if that is
+// countSteps returns how many steps a node runs although their shards have moved. It returns 0 if that is
 // unknown, as it is for older releases.
-func (c *drainCmd) steps(e *environment, id string) int {
+func (c *drainCmd) countSteps(e *environment, id string) int {
 	var r httpapi.ProblemReport
 	if raw, err := c.API.call(e, "/cluster/problems", nil); err != nil || json.Unmarshal(raw, &r) != nil {
 		return 0
@@ -226,7 +226,7 @@ func (c *drainCmd) steps(e *environment, id string) int {
 	return 0
 }
 
-func (c *drainCmd) member(e *environment, name string) (m httpapi.MemberEntry, err error) {
+func (c *drainCmd) fetchMember(e *environment, name string) (m httpapi.MemberEntry, err error) {
 	raw, err := c.API.call(e, memberPath(name), nil)
 	if err != nil {
 		return m, asUsage(err)
@@ -267,7 +267,7 @@ type moveCmd struct {
 }
 
 // Run implements the command.
-func (c *moveCmd) Run(e *environment) error { return c.shard(e, c.Shard, "move", c.Node) }
+func (c *moveCmd) Run(e *environment) error { return c.sendForShard(e, c.Shard, "move", c.Node) }
 
 type pinCmd struct {
 	Shard string `arg:"" help:"Shard as type/number."`
@@ -277,7 +277,7 @@ type pinCmd struct {
 }
 
 // Run implements the command.
-func (c *pinCmd) Run(e *environment) error { return c.shard(e, c.Shard, "pin", c.Node) }
+func (c *pinCmd) Run(e *environment) error { return c.sendForShard(e, c.Shard, "pin", c.Node) }
 
 type unpinCmd struct {
 	Shard string `arg:"" help:"Shard as type/number."`
@@ -286,9 +286,9 @@ type unpinCmd struct {
 }
 
 // Run implements the command.
-func (c *unpinCmd) Run(e *environment) error { return c.shard(e, c.Shard, "unpin", "") }
+func (c *unpinCmd) Run(e *environment) error { return c.sendForShard(e, c.Shard, "unpin", "") }
 
-func (o order) shard(e *environment, shard, operation, node string) error {
+func (o order) sendForShard(e *environment, shard, operation, node string) error {
 	path, err := shardPath(shard)
 	if err != nil {
 		return err

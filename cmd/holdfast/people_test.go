@@ -34,7 +34,7 @@ func TestAnIdIsShownAsItsTextInOneRow(t *testing.T) {
 		"tenant-a/42": "tenant-a/42", "👩\u200d👩\u200d👧": "👩\u200d👩\u200d👧", "علی\u200cرضا": "علی\u200cرضا", "two words": `"two words"`,
 		"a\u202eb": "\"a\u202eb\"", "a\nb": `"a\nb"`, "<b>\x1b": `"<b>\u001b"`,
 	} {
-		if got := quoted(id); got != want {
+		if got := quoteIfNeeded(id); got != want {
 			t.Errorf("%+q: got %+q, want %+q", id, got, want)
 		}
 	}
@@ -48,7 +48,7 @@ func TestAnIdIsShownAsItsTextInOneRow(t *testing.T) {
 
 func TestALineIsNoWiderThanATerminal(t *testing.T) {
 	text := "  Why    " + strings.Repeat("wörter ", 30) + "\n" + strings.Repeat("x", 100) + "\nshort\n"
-	got := folded(text)
+	got := wrapLines(text)
 	for line := range strings.Lines(got) {
 		if n := utf8.RuneCountInString(line); n > lineWidth+1 && !strings.HasPrefix(line, "xxx") {
 			t.Errorf("a line has %d characters: %s", n, line)

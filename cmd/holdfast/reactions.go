@@ -39,7 +39,7 @@ func (c *reactionsListCmd) Run(e *environment) error {
 	if err := json.Unmarshal(raw, &response); err != nil {
 		return fmt.Errorf("the response cannot be read: %w", err)
 	}
-	held := slices.ContainsFunc(c.API.report(e).Problems, func(p problems.Problem) bool { return p.Kind == problems.WorkHeld })
+	held := slices.ContainsFunc(c.API.fetchProblems(e).Problems, func(p problems.Problem) bool { return p.Kind == problems.WorkHeld })
 	_, err = io.WriteString(e.stdout, reactionListing(response.Reactions, c.All, held))
 	return err
 }
@@ -65,11 +65,11 @@ func reactionListing(reactions []httpapi.ReactionStatus, all, held bool) string 
 		}
 		if r.Defect != "" {
 			state += ", incomplete"
-			fmt.Fprintf(&notes, "\n%s %s. The log of the nodes has the details. When you have dealt with them:\n  holdfast reactions accept --reason TEXT %s\n", r.Name, r.Defect, positional(r.Name))
+			fmt.Fprintf(&notes, "\n%s %s. The log of the nodes has the details. When you have dealt with them:\n  holdfast reactions accept --reason TEXT %s\n", r.Name, r.Defect, quoteArgs(r.Name))
 		}
 
 		lag := (time.Duration(r.LagMs) * time.Millisecond).Round(100 * time.Millisecond)
-		t = append(t, []string{renamed(r.Name, r.Formerly), r.EntityType, behind, lag.String(), timeOrDash(r.LastEvent.UTC()), state})
+		t = append(t, []string{withFormerName(r.Name, r.Formerly), r.EntityType, behind, lag.String(), timeOrDash(r.LastEvent.UTC()), state})
 		notes.WriteString(eventNotes(r, all))
 	}
 	return t.String() + notes.String()
@@ -91,14 +91,14 @@ func eventNotes(r *httpapi.ReactionStatus, all bool) string {
 		}
 		fmt.Fprintln(&b, "\n"+strings.TrimSuffix(fmt.Sprintf("%s: %s %s %s: %s", r.Name, event, verb, timeOrDash(e.Since), strings.Join(strings.Fields(e.Cause), " ")), ": "))
 		if e.Seq > 0 {
-			fmt.Fprintf(&b, "  holdfast reactions %s --reason TEXT %s %d\n", command, positional(r.Name, e.Entity), e.Seq)
+			fmt.Fprintf(&b, "  holdfast reactions %s --reason TEXT %s %d\n", command, quoteArgs(r.Name, e.Entity), e.Seq)
 		}
 	}
 	return b.String()
 }
 
-// positional quotes arguments for a shell, and keeps them from being read as flags.
-func positional(args ...string) string {
+// quoteArgs quotes arguments for a shell, and keeps them from being read as flags.
+func quoteArgs(args ...string) string {
 	prefix, words := "", make([]string, len(args))
 	for i, arg := range args {
 		words[i] = shellWord(arg)
@@ -109,7 +109,7 @@ func positional(args ...string) string {
 	return prefix + strings.Join(words, " ")
 }
 
-func renamed(name, formerly string) string {
+func withFormerName(name, formerly string) string {
 	if formerly == "" {
 		return name
 	}

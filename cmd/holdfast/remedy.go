@@ -35,7 +35,7 @@ func (r remedy) apply(e *environment, path string, q httpapi.Remedy, same string
 	case responded && p.Code == "rerun-failed":
 		return errors.New(p.Detail)
 	case responded && p.MayHaveRun:
-		return fmt.Errorf("%w%s", err, request{order: true, same: same}.doubt())
+		return fmt.Errorf("%w%s", err, request{order: true, same: same}.uncertaintyNote())
 	case err != nil:
 		return asUsage(err)
 	}

@@ -29,7 +29,7 @@ func (c *renameClusterCmd) Run(e *environment) error {
 		return usagef("both the old and the new cluster name are required")
 	}
 
-	return with(e, c.Store, false, func(s open.Store) error {
+	return withStore(e, c.Store, false, func(s open.Store) error {
 		types, err := archive.RenameCluster(e.ctx, s, c.Old, c.New, archive.Options{Force: c.Force})
 		if errors.Is(err, archive.ErrNoCluster) {
 			return usagef("%v", err)

@@ -44,9 +44,9 @@ func (c *restoredCmd) Run(e *environment) error {
 	})
 }
 
-// withJournal is like with, but returns an error if the store is empty.
+// withJournal is like withStore, but returns an error if the store is empty.
 func withJournal(e *environment, text string, do func(s open.Store) error) error {
-	return with(e, text, false, func(s open.Store) error {
+	return withStore(e, text, false, func(s open.Store) error {
 		clusters, err := archive.Clusters(e.ctx, s)
 		if err != nil {
 			return err

@@ -58,13 +58,13 @@ func scheduleListing(schedules []httpapi.ScheduleStatus) string {
 	for i := range schedules {
 		s := &schedules[i]
 		last := strings.TrimSpace(timeOrDash(s.Last.Due) + " " + s.Last.State)
-		t = append(t, []string{renamed(s.Name, s.Formerly), strings.Join(strings.Fields(s.Expression), " ") + " " + s.Zone, last, timeOrDash(s.Next), cmp.Or(s.Current.State, "waiting")})
+		t = append(t, []string{withFormerName(s.Name, s.Formerly), strings.Join(strings.Fields(s.Expression), " ") + " " + s.Zone, last, timeOrDash(s.Next), cmp.Or(s.Current.State, "waiting")})
 		switch run := s.Current; run.State {
 		case "running":
 			fmt.Fprintf(&notes, "\n%s: the run for %s is in progress.\n", s.Name, timeOrDash(run.Due))
 		case "failing":
 			fmt.Fprintf(&notes, "\n%s: the run for %s has failed %s: %s\n  holdfast schedules skip --reason TEXT --due %[2]s %[5]s\n",
-				s.Name, timeOrDash(run.Due), cli.Count(run.Failures, "time"), strings.Join(strings.Fields(run.Cause), " "), positional(s.Name))
+				s.Name, timeOrDash(run.Due), cli.Count(run.Failures, "time"), strings.Join(strings.Fields(run.Cause), " "), quoteArgs(s.Name))
 		}
 	}
 	return t.String() + notes.String()
@@ -116,7 +116,7 @@ type schedulesSkipCmd struct {
 func (c *schedulesSkipCmd) Run(e *environment) error {
 	due, err := parseDue(c.Due)
 	if err == nil && due.IsZero() {
-		due, err = c.unfinished(e)
+		due, err = c.findUnfinishedRun(e)
 	}
 	if err != nil {
 		return err
@@ -124,9 +124,9 @@ func (c *schedulesSkipCmd) Run(e *environment) error {
 	return c.apply(e, schedulePath(c.Schedule), httpapi.Remedy{Operation: "skip", Due: due}, "--due "+timeOrDash(due))
 }
 
-// unfinished returns the time of the unfinished run. It never selects the next run, because the one that the
+// findUnfinishedRun returns the time of the unfinished run. It never selects the next run, because the one that the
 // operator has seen failing may just have succeeded.
-func (c *schedulesSkipCmd) unfinished(e *environment) (time.Time, error) {
+func (c *schedulesSkipCmd) findUnfinishedRun(e *environment) (time.Time, error) {
 	schedules, _, err := listSchedules(e, c.Order.API)
 	if err != nil {
 		return time.Time{}, err

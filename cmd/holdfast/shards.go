@@ -175,7 +175,7 @@ func (c *whyCmd) Run(e *environment) error {
 	if err := json.Unmarshal(raw, &a); err != nil {
 		return fmt.Errorf("the response cannot be read: %w", err)
 	}
-	_, err = io.WriteString(e.stdout, c.entityProblems(e)+folded(a.Text))
+	_, err = io.WriteString(e.stdout, c.entityProblems(e)+wrapLines(a.Text))
 	return err
 }
 
@@ -184,7 +184,7 @@ func (c *whyCmd) entityProblems(e *environment) string {
 	if c.Entity == "" {
 		return ""
 	}
-	r, entity := c.API.report(e), c.Shard+"/"+c.Entity
+	r, entity := c.API.fetchProblems(e), c.Shard+"/"+c.Entity
 	relevant := slices.DeleteFunc(r.Problems, func(p problems.Problem) bool {
 		if p.Scope == problems.Entity {
 			return p.About != entity && (!r.Hidden || !strings.HasPrefix(p.About, c.Shard+"/"))

@@ -25,7 +25,7 @@ func (c *stateAtCmd) Run(e *environment) error {
 	if c.Limit < 1 {
 		return usagef("--limit is %d: it must be positive", c.Limit)
 	}
-	return reading(e, c.Store, func(s open.Store) error {
+	return withReadOnlyStore(e, c.Store, func(s open.Store) error {
 		return showHistory(e, s, historyQuery{typ: c.Type, id: c.ID, after: c.After, limit: c.Limit, until: c.Time}, c.JSON)
 	})
 }

@@ -62,9 +62,9 @@ func (t table) String() string {
 // lineWidth is the width of a terminal.
 const lineWidth = 80
 
-// folded breaks lines that are longer than lineWidth. The rest is indented to the last column of
+// wrapLines breaks lines that are longer than lineWidth. The rest is indented to the last column of
 // the line.
-func folded(text string) string {
+func wrapLines(text string) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
 		line = strings.TrimRight(line, "\n")

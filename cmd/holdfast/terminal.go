@@ -25,7 +25,7 @@ func (t *terminal) Write(p []byte) (int, error) {
 			t.rest = append(t.rest, text...)
 			break
 		}
-		if harmful(r) {
+		if isTerminalControl(r) {
 			out = fmt.Appendf(out, `\u%04x`, r)
 		} else {
 			out = append(out, text[:size]...)
@@ -39,9 +39,9 @@ func (t *terminal) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// harmful reports whether r could control a terminal, for example move the cursor or reverse the
+// isTerminalControl reports whether r could control a terminal, for example move the cursor or reverse the
 // direction of text.
-func harmful(r rune) bool {
+func isTerminalControl(r rune) bool {
 	switch {
 	case r == '\n' || r == '\t':
 		return false

@@ -10,29 +10,29 @@ import (
 	"github.com/holdfast-go/holdfast/sbr/partition"
 )
 
-// fate returns what happens to a side, in words.
-func fate(s httpapi.SideAnswer) string {
+// fateText returns what happens to a side, in words.
+func fateText(s httpapi.SideAnswer) string {
 	if s.Fate == partition.GoesOn.String() {
 		return "survives"
 	}
 	return strings.ReplaceAll(s.Fate, "-", " ")
 }
 
-// simulated returns the result of a simulation as text.
-func simulated(a httpapi.SimulateAnswer) string {
+// simulationText returns the result of a simulation as text.
+func simulationText(a httpapi.SimulateAnswer) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("partition  %s", a.Partition)
 	line("strategy   %s", a.Strategy)
 	line("voters     %d (%s)", a.Voters, a.VotersFrom)
-	line("store      %s", settings(a))
+	line("store      %s", settingsText(a))
 	line("")
 
 	t := table{{"SIDE", "MEMBERS", "VOTERS", "QUORUM", "VERDICT", "DOWNS", "FATE"}}
 	for _, s := range a.Sides {
 		t = append(t, []string{
-			s.Name, fmt.Sprint(len(s.Members)), fmt.Sprintf("%d of %d", s.Voters, a.Voters), yes(s.Quorum), verdict(s), fmt.Sprint(len(s.Downs)),
-			fate(s),
+			s.Name, fmt.Sprint(len(s.Members)), fmt.Sprintf("%d of %d", s.Voters, a.Voters), formatBool(s.Quorum), verdictText(s), fmt.Sprint(len(s.Downs)),
+			fateText(s),
 		})
 	}
 
@@ -54,7 +54,7 @@ func simulated(a httpapi.SimulateAnswer) string {
 
 	for _, s := range a.Sides {
 		line("")
-		line("%s %s: %s", s.Name, fate(s), s.Words)
+		line("%s %s: %s", s.Name, fateText(s), s.Words)
 		b.WriteString(indent(sideMembers(s.Members)))
 		var events table
 		for _, e := range s.Events {
@@ -71,8 +71,8 @@ func simulated(a httpapi.SimulateAnswer) string {
 	return b.String()
 }
 
-// settings returns the settings that decide whether a side may claim a generation.
-func settings(a httpapi.SimulateAnswer) string {
+// settingsText returns the settings that decide whether a side may claim a generation.
+func settingsText(a httpapi.SimulateAnswer) string {
 	switch {
 	case !a.Store:
 		return "none"
@@ -82,7 +82,7 @@ func settings(a httpapi.SimulateAnswer) string {
 	return "yes"
 }
 
-func verdict(s httpapi.SideAnswer) string {
+func verdictText(s httpapi.SideAnswer) string {
 	text := s.Verdict
 	if s.Lossy {
 		text += " with loss"

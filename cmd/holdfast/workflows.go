@@ -76,15 +76,15 @@ func (c *workflowsListCmd) Run(e *environment) error {
 	if err := json.Unmarshal(raw, &page); err != nil {
 		return fmt.Errorf("the response cannot be read: %w", err)
 	}
-	_, err = io.WriteString(e.stdout, listing(page, time.Now()))
+	_, err = io.WriteString(e.stdout, workflowListing(page, time.Now()))
 	return err
 }
 
 // maxWhy is the maximum length of a reason in a table.
 const maxWhy = 100
 
-// listing returns a page of workflows as text.
-func listing(page httpapi.WorkflowPage, now time.Time) string {
+// workflowListing returns a page of workflows as text.
+func workflowListing(page httpapi.WorkflowPage, now time.Time) string {
 	var b strings.Builder
 	if len(page.Types) == 0 {
 		return "This cluster has no workflow types.\n"
@@ -216,7 +216,7 @@ func (*workflowsRetryCmd) Help() string {
 
 // Run implements the command.
 func (c *workflowsRetryCmd) Run(e *environment) error {
-	return workflowSelection{c.Type, c.ID, c.Why}.each(e, &c.API, func(e *environment, w workflowArgs) error {
+	return workflowSelection{c.Type, c.ID, c.Why}.forEach(e, &c.API, func(e *environment, w workflowArgs) error {
 		return c.send(e, http.MethodPut, w.path(), httpapi.WorkflowOrder{Operation: "retry"})
 	})
 }
@@ -239,7 +239,7 @@ func (c *workflowsCancelCmd) Run(e *environment) error {
 	if err := c.requireFilter(); err != nil {
 		return err
 	}
-	return c.each(e, &c.API, func(e *environment, w workflowArgs) error {
+	return c.forEach(e, &c.API, func(e *environment, w workflowArgs) error {
 		return c.send(e, http.MethodPut, w.path(), httpapi.WorkflowOrder{Operation: "cancel", Reason: c.Reason})
 	})
 }

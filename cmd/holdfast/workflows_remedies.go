@@ -28,7 +28,7 @@ func (c *workflowsTerminateCmd) Run(e *environment) error {
 	if err := c.requireReason(); err != nil {
 		return err
 	}
-	return c.each(e, &c.Order.API, func(e *environment, w workflowArgs) error {
+	return c.forEach(e, &c.Order.API, func(e *environment, w workflowArgs) error {
 		return c.apply(e, "/cluster"+w.path(), httpapi.Remedy{Operation: "terminate"}, "")
 	})
 }

@@ -31,8 +31,8 @@ func (s workflowSelection) requireFilter() error {
 	return nil
 }
 
-// each calls do for each selected workflow. A failure does not stop the others.
-func (s workflowSelection) each(e *environment, node *api, do func(e *environment, w workflowArgs) error) error {
+// forEach calls do for each selected workflow. A failure does not stop the others.
+func (s workflowSelection) forEach(e *environment, node *api, do func(e *environment, w workflowArgs) error) error {
 	if s.ID != "" {
 		if s.Why != "" {
 			return usagef("--why selects among all workflows of a type, and cannot be used with an id")

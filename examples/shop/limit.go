@@ -24,8 +24,8 @@ var draw = sharding.Handle(buckets, "draw", func(full *time.Time, _ struct{}) (w
 	return debt - burst*pace, nil
 })
 
-// limited applies the rate limit across all nodes. A request passes if its bucket is unavailable.
-func limited(n *holdfast.Node, next http.Handler) http.Handler {
+// withRateLimit applies the rate limit across all nodes. A request passes if its bucket is unavailable.
+func withRateLimit(n *holdfast.Node, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := api.CallerOf(r.Context())
 		if wait, err := draw.Ask(r.Context(), n, c.Scope(c.User), struct{}{}); err == nil && wait > 0 {

@@ -70,18 +70,18 @@ func (k *Kit) tail(t *testing.T, typ string) (all []journal.Tailed) {
 	return all
 }
 
-func compare(t *testing.T, want, got map[string][]storedEvent) {
+func compareEvents(t *testing.T, want, got map[string][]storedEvent) {
 	t.Helper()
 	names := maps.Clone(want)
 	maps.Copy(names, got)
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if !slices.EqualFunc(want[name], got[name], same) {
-			t.Errorf("%s got %d events:%s\nwant the events of the run without a crash:%s", name, len(got[name]), list(got[name]), list(want[name]))
+		if !slices.EqualFunc(want[name], got[name], sameEvent) {
+			t.Errorf("%s got %d events:%s\nwant the events of the run without a crash:%s", name, len(got[name]), formatEvents(got[name]), formatEvents(want[name]))
 		}
 	}
 }
 
-func list(events []storedEvent) string {
+func formatEvents(events []storedEvent) string {
 	var b strings.Builder
 	for _, e := range events {
 		fmt.Fprintf(&b, "\n\t%v", e)
@@ -93,8 +93,8 @@ func list(events []storedEvent) string {
 // Result.Now, and a crash takes time.
 const aside = time.Hour
 
-// same reports whether two events are, but for times in them.
-func same(a, b storedEvent) bool {
+// sameEvent reports whether two events are, but for times in them.
+func sameEvent(a, b storedEvent) bool {
 	x, y := string(a.rec.Payload), string(b.rec.Payload)
 	if x == y || a.rec.Type != b.rec.Type {
 		return a.rec.Type == b.rec.Type

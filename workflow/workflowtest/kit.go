@@ -189,8 +189,8 @@ func (k *Kit) route(ctx context.Context, entityType, id string, repeats bool, ca
 	}
 }
 
-// do runs f where the kit's time is.
-func (k *Kit) do(f func()) {
+// runInBubble runs f where the kit's time is.
+func (k *Kit) runInBubble(f func()) {
 	if k.calls == nil {
 		f()
 		return
@@ -202,12 +202,12 @@ func (k *Kit) do(f func()) {
 
 // Now returns the kit's virtual time.
 func (k *Kit) Now() (now time.Time) {
-	k.do(func() { now = time.Now() })
+	k.runInBubble(func() { now = time.Now() })
 	return now
 }
 
 // Advance moves the kit's clock forward by d, and runs everything that becomes due.
-func (k *Kit) Advance(d time.Duration) { k.do(func() { <-time.After(d) }) }
+func (k *Kit) Advance(d time.Duration) { k.runInBubble(func() { <-time.After(d) }) }
 
 // Patience is called by package workflow; tests do not need it. A workflow type's Wait
 // method polls for the result, and Patience returns how long each poll may block. The kit
@@ -227,7 +227,7 @@ func (k *Kit) StrictWaits() {
 }
 
 // Crash kills the simulated process that runs the workflows and entities, and starts a new one.
-func (k *Kit) Crash() { k.do(k.restart) }
+func (k *Kit) Crash() { k.runInBubble(k.restart) }
 
 // Journal returns the kit's store.
 func (k *Kit) Journal() journal.Journal { return k.store }
@@ -243,9 +243,9 @@ func (k *Kit) RouteAsk(ctx context.Context, entityType, id string, m *sharding.M
 	}
 
 	left := timeLeft(ctx)
-	ctx = k.identify(ctx, m)
-	k.do(func() {
-		ctx, cancel := k.inside(ctx, left)
+	ctx = k.ensureCommandID(ctx, m)
+	k.runInBubble(func() {
+		ctx, cancel := k.bubbleContext(ctx, left)
 		defer cancel()
 		_, identified := sharding.CommandIDFrom(ctx)
 		err = k.route(ctx, entityType, id, identified || m.ReadOnly, func(ctx context.Context, r sharding.Router) (err error) {
@@ -259,8 +259,8 @@ func (k *Kit) RouteAsk(ctx context.Context, entityType, id string, m *sharding.M
 // RouteTell implements sharding.Router.
 func (k *Kit) RouteTell(ctx context.Context, entityType, id string, m *sharding.MethodDef, request any) (err error) {
 	left := timeLeft(ctx)
-	k.do(func() {
-		ctx, cancel := k.inside(ctx, left)
+	k.runInBubble(func() {
+		ctx, cancel := k.bubbleContext(ctx, left)
 		defer cancel()
 		err = k.route(ctx, entityType, id, false, func(ctx context.Context, r sharding.Router) error {
 			return r.RouteTell(ctx, entityType, id, m, request)
@@ -269,8 +269,8 @@ func (k *Kit) RouteTell(ctx context.Context, entityType, id string, m *sharding.
 	return err
 }
 
-// inside returns a ctx for the kit's bubble: one from outside ends in another time.
-func (k *Kit) inside(ctx context.Context, left time.Duration) (context.Context, context.CancelFunc) {
+// bubbleContext returns a ctx for the kit's bubble: one from outside ends in another time.
+func (k *Kit) bubbleContext(ctx context.Context, left time.Duration) (context.Context, context.CancelFunc) {
 	if k.calls == nil {
 		return ctx, func() {}
 	}

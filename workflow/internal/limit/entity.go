@@ -32,7 +32,7 @@ type limitEntity struct {
 	life   context.Context //nolint:containedctx // the life of the node
 	// sound is set while stored agrees with the journal.
 	sound bool
-	// state has the whole queue. draft is the memory for the result of alive.
+	// state has the whole queue. draft is the memory for the result of liveSlots.
 	stored, state, draft slots
 	// leases has an entry for each token and ticket in state. None was seen before oldest.
 	leases map[string]*lease
@@ -56,15 +56,15 @@ type lease struct {
 // Start implements sharding.Behavior.
 func (k *limitEntity) Start(ctx context.Context, a *sharding.Activation) error {
 	k.id, k.valid, k.router, k.leases, k.waiting = a.ID, a.Valid, a.Router, map[string]*lease{}, map[string]func(){}
-	ctx = accepted(ctx)
+	ctx = withStartedPriority(ctx)
 	if err := k.entity.Start(ctx, a); err != nil {
 		return err
 	}
 	return k.load(ctx)
 }
 
-// accepted returns a context whose writes have the priority of work that has already started.
-func accepted(ctx context.Context) context.Context {
+// withStartedPriority returns a context whose writes have the priority of work that has already started.
+func withStartedPriority(ctx context.Context) context.Context {
 	caller := admission.CallerOf(ctx)
 	caller.Started = true
 	return context.WithValue(ctx, admission.CallerKey{}, caller)
@@ -79,14 +79,14 @@ func (k *limitEntity) load(ctx context.Context) error {
 	}
 	stored, _ := v.(slots)
 	if !stored.equal(k.stored) {
-		k.set(stored)
+		k.setState(stored)
 	}
 	k.stored, k.state.Size = stored, stored.Size
 	return nil
 }
 
-// set changes the state in memory, and adjusts the leases to it.
-func (k *limitEntity) set(next slots) {
+// setState changes the state in memory, and adjusts the leases to it.
+func (k *limitEntity) setState(next slots) {
 	if next.equal(k.state) {
 		return
 	}
@@ -110,8 +110,8 @@ func (k *limitEntity) set(next slots) {
 	}
 }
 
-// pass forwards a call that may change the state to the stored entity.
-func (k *limitEntity) pass(ctx context.Context, c *sharding.Call) (any, error) {
+// forwardToEntity forwards a call that may change the state to the stored entity.
+func (k *limitEntity) forwardToEntity(ctx context.Context, c *sharding.Call) (any, error) {
 	k.sound = false
 	reply, err := k.entity.Handle(ctx, c)
 	if errors.Is(err, sharding.ErrStop) {
@@ -129,19 +129,19 @@ func (k *limitEntity) store(ctx context.Context, next slots, n int) error {
 	head.Queue = next.Queue[:min(n, len(next.Queue))]
 	if !head.equal(k.stored) {
 		head, k.sound = head.copyTo(slots{}), false
-		_, err := k.entity.Handle(accepted(ctx), &sharding.Call{Method: k.defs[k.limit.store.Name()], Request: head})
+		_, err := k.entity.Handle(withStartedPriority(ctx), &sharding.Call{Method: k.defs[k.limit.store.Name()], Request: head})
 		k.sound = !errors.Is(err, sharding.ErrStop)
 		if err != nil {
 			return err
 		}
 		k.stored = head
 	}
-	k.set(next)
+	k.setState(next)
 	return nil
 }
 
-// alive returns a copy of the state without the holders and the waiting steps that have been silent for too long.
-func (k *limitEntity) alive() slots {
+// liveSlots returns a copy of the state without the holders and the waiting steps that have been silent for too long.
+func (k *limitEntity) liveSlots() slots {
 	now := time.Now()
 	k.draft = k.state.copyTo(k.draft)
 	if now.Sub(k.oldest) < ExpireAfter {
@@ -168,7 +168,7 @@ func (k *limitEntity) touch(id string) bool {
 
 // Busy implements sharding.Busy. An eviction would restart the leases and lose the sleepers.
 func (k *limitEntity) Busy() bool {
-	alive := k.alive()
+	alive := k.liveSlots()
 	return len(alive.Held)+len(alive.Queue) > 0 || k.sleepers.any()
 }
 
@@ -186,31 +186,31 @@ func (k *limitEntity) Handle(ctx context.Context, c *sharding.Call) (reply any, 
 	case k.limit.Renew.Name():
 		return k.touch(q.Token), nil
 	case k.limit.Take.Name():
-		reply, err = k.take(ctx, q)
+		reply, err = k.takeSlot(ctx, q)
 	case k.limit.Sleep.Name():
 		step, _ := c.Request.(SleepRequest)
-		reply = k.sleep(step)
+		reply = k.addSleeper(step)
 	case k.limit.Free.Name():
 		k.sleepers.remove(q.Ticket)
-		reply, err = true, k.store(ctx, k.alive().without(func(id string) bool { return id == q.Ticket || id == q.Token }), storedQueue)
+		reply, err = true, k.store(ctx, k.liveSlots().without(func(id string) bool { return id == q.Ticket || id == q.Token }), storedQueue)
 	default:
-		reply, err = k.pass(ctx, c)
+		reply, err = k.forwardToEntity(ctx, c)
 	}
 
 	if k.sound {
-		for _, ticket := range k.state.due(k.size()) {
+		for _, ticket := range k.state.dueTickets(k.size()) {
 			k.wake(ticket)
 		}
-		k.invite()
+		k.inviteSleepers()
 	}
 	return reply, err
 }
 
-// take replies true if the step has a slot. Otherwise it replies false when the step should call again.
-func (k *limitEntity) take(ctx context.Context, q Request) (any, error) {
+// takeSlot replies true if the step has a slot. Otherwise it replies false when the step should call again.
+func (k *limitEntity) takeSlot(ctx context.Context, q Request) (any, error) {
 	known := k.touch(q.Ticket)
 	k.touch(q.Token)
-	alive := k.alive()
+	alive := k.liveSlots()
 	at := len(alive.Queue)
 	for !known && q.Returns && at > 0 && k.leases[alive.Queue[at-1]].since > q.Since {
 		at--
@@ -253,7 +253,7 @@ func (k *limitEntity) wake(ticket string) {
 // Stop implements sharding.Behavior. It removes expired holders, whose time would otherwise start again.
 func (k *limitEntity) Stop(ctx context.Context) {
 	if k.sound && ctx.Err() == nil && k.valid() {
-		_ = k.store(ctx, k.alive(), MaxQueue) // otherwise they expire after the next start
+		_ = k.store(ctx, k.liveSlots(), MaxQueue) // otherwise they expire after the next start
 	}
 	k.stopSleepers()
 	k.entity.Stop(ctx)

@@ -52,8 +52,8 @@ func (s *sleepers) remove(ticket string) {
 	}
 }
 
-// sleep adds a sleeper, and reports whether it will be woken.
-func (k *limitEntity) sleep(q SleepRequest) bool {
+// addSleeper adds a sleeper, and reports whether it will be woken.
+func (k *limitEntity) addSleeper(q SleepRequest) bool {
 	s, ticket, until := &k.sleepers, q.Step.Ticket, time.Now().Add(min(q.For, LongestPoll))
 	if s.queued == nil {
 		s.queued, s.byTicket = map[string]history.Address{}, map[string]*list.Element{}
@@ -92,8 +92,8 @@ func (k *limitEntity) wakeSleeper(ticket string) {
 	}()
 }
 
-// invite wakes as many steps as the queue has room for, and schedules the next tick.
-func (k *limitEntity) invite() {
+// inviteSleepers wakes as many steps as the queue has room for, and schedules the next tick.
+func (k *limitEntity) inviteSleepers() {
 	s := &k.sleepers
 	if !s.any() {
 		return

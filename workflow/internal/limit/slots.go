@@ -29,8 +29,8 @@ func (s slots) without(gone func(id string) bool) slots {
 	return s
 }
 
-// due returns the tickets for which a slot is free.
-func (s slots) due(size int) []string {
+// dueTickets returns the tickets for which a slot is free.
+func (s slots) dueTickets(size int) []string {
 	return s.Queue[:min(max(size-len(s.Held), 0), len(s.Queue))]
 }
 
@@ -46,7 +46,7 @@ func (s slots) take(q Request, size, at int) (next slots, held bool, err error) 
 		}
 		s.Queue = slices.Insert(s.Queue, at, q.Ticket)
 	}
-	i := slices.Index(s.due(size), q.Ticket)
+	i := slices.Index(s.dueTickets(size), q.Ticket)
 	if i >= 0 {
 		s.Held, s.Queue = append(s.Held, q.Token), slices.Delete(s.Queue, i, i+1)
 	}

@@ -76,12 +76,14 @@ func New(cfg Config) *Type {
 func (l *Type) Name() string { return l.entity.Name() }
 
 // Definition implements sharding.Entity.
-func (l *Type) Definition() *sharding.Definition { return l.checked(l.entity.Definition()) }
+func (l *Type) Definition() *sharding.Definition { return l.checkedDefinition(l.entity.Definition()) }
 
 // CallDefinition implements sharding.Caller.
-func (l *Type) CallDefinition() *sharding.Definition { return l.checked(l.entity.CallDefinition()) }
+func (l *Type) CallDefinition() *sharding.Definition {
+	return l.checkedDefinition(l.entity.CallDefinition())
+}
 
-func (l *Type) checked(of *sharding.Definition) *sharding.Definition {
+func (l *Type) checkedDefinition(of *sharding.Definition) *sharding.Definition {
 	d := *of
 	if l.cfg.Size == nil {
 		d.Err = errors.Join(d.Err, errors.New("the size function of a Limit is required"))
@@ -91,7 +93,7 @@ func (l *Type) checked(of *sharding.Definition) *sharding.Definition {
 
 // BindStore implements persistence.Bindable.
 func (l *Type) BindStore(store journal.Journal, o persistence.BindOptions) sharding.Entity {
-	d := l.checked(l.entity.BindStore(store, o).Definition())
+	d := l.checkedDefinition(l.entity.BindStore(store, o).Definition())
 	stored, background := d.New, d.Background
 	life, endLife := context.WithCancel(context.Background())
 	d.Background = func(ctx context.Context, node sharding.Local) {

@@ -27,8 +27,8 @@ func runsInShare() int {
 // exceedsShare reports whether the type has more runs than its share allows. q.mu must be held.
 func (q *Scheduler) exceedsShare() bool { return q.runs > fewRuns && q.runs > runsInShare() }
 
-// crowded reports whether memory does not suffice for more waiting runs. q.mu must be held.
-func (q *Scheduler) crowded() bool { return q.Short() || q.exceedsShare() }
+// isCrowded reports whether memory does not suffice for more waiting runs. q.mu must be held.
+func (q *Scheduler) isCrowded() bool { return q.Short() || q.exceedsShare() }
 
 // holdsLittle reports whether the runs are too few to matter for a node that only evicts. q.mu must be held.
 func (q *Scheduler) holdsLittle() bool {
@@ -50,7 +50,7 @@ func (q *Scheduler) Rule(forced bool) Rule {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return Rule{
-		Forced: forced, Tight: forced || (q.crowded() && !q.holdsLittle()),
-		Paced: q.pacing(), Many: q.runs > fewRuns, OverShare: q.exceedsShare(),
+		Forced: forced, Tight: forced || (q.isCrowded() && !q.holdsLittle()),
+		Paced: q.updatePacing(), Many: q.runs > fewRuns, OverShare: q.exceedsShare(),
 	}
 }

@@ -142,13 +142,13 @@ func (q *Scheduler) Forget(id string) {
 	q.remove(id)
 }
 
-// rationed reports whether rejectingEvery applies. q.mu must be held.
-func (q *Scheduler) rationed() bool {
+// isRationed reports whether rejectingEvery applies. q.mu must be held.
+func (q *Scheduler) isRationed() bool {
 	return q.memory.Pressure() == admission.Rejecting && q.runs+q.calls >= fewRuns
 }
 
-// full reports whether another run has to wait for its turn. q.mu must be held.
-func (q *Scheduler) full() bool { return q.starting+q.calls >= maxStarting || q.rationed() }
+// isFull reports whether another run has to wait for its turn. q.mu must be held.
+func (q *Scheduler) isFull() bool { return q.starting+q.calls >= maxStarting || q.isRationed() }
 
 // hasRoom reports whether another run may replay without a permit. The margin above the share is for runs that
 // only store a result and stop again. q.mu must be held.
@@ -164,11 +164,11 @@ func (q *Scheduler) Spread() time.Duration {
 	return wait.Jitter(time.Duration(q.runs)*spreadPerRun, 1)
 }
 
-// pacing updates and returns q.paced. It outlasts the pressure, which would otherwise return immediately.
+// updatePacing updates and returns q.paced. It outlasts the pressure, which would otherwise return immediately.
 // q.mu must be held.
-func (q *Scheduler) pacing() bool {
+func (q *Scheduler) updatePacing() bool {
 	n := len(q.queues[Retrying])
-	q.paced = (n >= manyRetries && q.crowded()) || (q.paced && n >= manyRetries/2)
+	q.paced = (n >= manyRetries && q.isCrowded()) || (q.paced && n >= manyRetries/2)
 	return q.paced
 }
 
@@ -193,7 +193,7 @@ func (q *Scheduler) Admit(id string, l Lane) (ok, early bool) {
 	// A workflow that the scheduler is calling has its turn. The exception is one that has bypassed the backlog in the
 	// lane Awaiting, and turns out to belong to another lane.
 	called := e != nil && e.index < 0 && (e.lane != Awaiting || l == Awaiting || q.starting < maxStarting)
-	if called || (early && !q.rationed()) || (!q.full() && (l != Retrying || !q.pacing())) {
+	if called || (early && !q.isRationed()) || (!q.isFull() && (l != Retrying || !q.updatePacing())) {
 		return true, early
 	}
 
@@ -208,7 +208,7 @@ func (q *Scheduler) Admit(id string, l Lane) (ok, early bool) {
 func (q *Scheduler) Count(runs, starting int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.full() {
+	if q.isFull() {
 		q.wakeup.Notify()
 	}
 	q.runs += runs
@@ -228,7 +228,7 @@ func (q *Scheduler) Postpone(id string, due int64) time.Duration {
 		return lastPause
 	case e != nil:
 		return max(time.Until(e.at), 0) + lastPause
-	case due == history.RetryingDue || due == history.SuspendedDue || q.full():
+	case due == history.RetryingDue || due == history.SuspendedDue || q.isFull():
 		q.add(&resumption{id: id, at: time.Now(), lane: laneOfDue(due)})
 		return lastPause
 	}
@@ -252,7 +252,7 @@ func (q *Scheduler) next() (*resumption, time.Duration) {
 			continue
 		}
 		d := time.Until(queue[0].at)
-		if retry := queue[0].lane == Retrying; retry && q.pacing() && q.credit == 0 {
+		if retry := queue[0].lane == Retrying; retry && q.updatePacing() && q.credit == 0 {
 			d = max(d, retryEvery-time.Since(q.lastRetry))
 		} else if retry && q.paced {
 			d = max(d, -time.Since(q.lastRetry)) // the backlog must not delay other workflows
@@ -262,7 +262,7 @@ func (q *Scheduler) next() (*resumption, time.Duration) {
 		}
 	}
 
-	if q.rationed() {
+	if q.isRationed() {
 		left = max(left, rejectingEvery-time.Since(q.lastCall))
 	}
 	if left > 0 {
@@ -278,8 +278,8 @@ func (q *Scheduler) next() (*resumption, time.Duration) {
 	return first, 0
 }
 
-// called records the result of a call.
-func (q *Scheduler) called(e *resumption, err error) {
+// finishCall records the result of a call.
+func (q *Scheduler) finishCall(e *resumption, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.calls--
@@ -311,7 +311,7 @@ func (q *Scheduler) Run(ctx context.Context, call func(ctx context.Context, id s
 				if err != nil && e.failures < FewFailures {
 					wait.Sleep(ctx, firstPause) // an outage must not make every entry fail
 				}
-				q.called(e, err)
+				q.finishCall(e, err)
 			})
 			continue
 		}

@@ -32,7 +32,7 @@ type posting struct {
 func (q *posting) read(w http.ResponseWriter, r *http.Request) error {
 	key, err := idempotencyKey(r)
 	if err == nil {
-		err = values(w, r, q, value{"amount", &q.Amount})
+		err = decodeValues(w, r, q, value{"amount", &q.Amount})
 	}
 	q.key = key
 	return err
@@ -58,7 +58,7 @@ type refunding struct {
 func (q *refunding) read(w http.ResponseWriter, r *http.Request) error {
 	key, err := idempotencyKey(r)
 	if err == nil {
-		err = values(w, r, q, value{withdrawalParameter, &q.Withdrawal}, value{"amount", &q.Amount})
+		err = decodeValues(w, r, q, value{withdrawalParameter, &q.Withdrawal}, value{"amount", &q.Amount})
 	}
 	q.key = key
 	return err

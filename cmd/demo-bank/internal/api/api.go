@@ -142,7 +142,7 @@ func New(cfg Config) (func(n *holdfast.Node) http.Handler, error) {
 func (s *server) routes(n *holdfast.Node) http.Handler {
 	m := api.New(n)
 	m.ServeMux = http.NewServeMux() // removes the generated OpenAPI document
-	m.Timeout, m.ID, m.Read, m.Write, m.Error = s.cfg.Timeout, entityID, s.read, write, s.fail
+	m.Timeout, m.ID, m.Read, m.Write, m.Error = s.cfg.Timeout, entityID, s.read, writeResponse, s.writeError
 	m.Origins.AddInsecureBypassPattern("/") // a page of another site cannot send TenantHeader
 	tenants := m.WithOptions(api.Options{}) // a derived Mux, so that the page and /index need no tenant
 	tenants.Caller = s.caller
@@ -157,19 +157,19 @@ func (s *server) routes(n *holdfast.Node) http.Handler {
 	api.HandleFunc(tenants, "DELETE /accounts/{no}/transactions/{tx}/comment", s.deleteComment)
 	api.HandleFunc(tenants, "PUT /remittance/{id}", s.remit)
 	api.HandleFunc(reads, "GET /remittance/{id}", s.remittance)
-	api.HandleFunc(tenants.With(s.operators), "POST /remittance/{id}/resolve", s.resolve)
-	m.HandleFunc("GET /index", text("OK"))
-	m.HandleFunc("GET /version", text(s.cfg.Version))
-	m.HandleFunc("GET /commit-hash", text(s.cfg.Commit))
-	m.HandleFunc("GET /nodes", s.nodes)
+	api.HandleFunc(tenants.With(s.requireOperator), "POST /remittance/{id}/resolve", s.resolve)
+	m.HandleFunc("GET /index", textHandler("OK"))
+	m.HandleFunc("GET /version", textHandler(s.cfg.Version))
+	m.HandleFunc("GET /commit-hash", textHandler(s.cfg.Commit))
+	m.HandleFunc("GET /nodes", s.listNodes)
 	m.HandleFunc("GET /openapi.json", openAPI)
 	page.Routes(m.ServeMux, s.cfg.Peers)
-	return s.common(m)
+	return s.withCommonHeaders(m)
 }
 
-// common sets the headers that all responses share, and allows cross-origin requests from the bank's page on
+// withCommonHeaders sets the headers that all responses share, and allows cross-origin requests from the bank's page on
 // other nodes.
-func (s *server) common(next http.Handler) http.Handler {
+func (s *server) withCommonHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		if node := s.cfg.Node(); node != "" {
@@ -196,7 +196,7 @@ func (s *server) common(next http.Handler) http.Handler {
 	})
 }
 
-func text(line string) http.HandlerFunc {
+func textHandler(line string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		w.Header().Set("Cache-Control", "no-store")
@@ -204,9 +204,9 @@ func text(line string) http.HandlerFunc {
 	}
 }
 
-// nodes lists the addresses of the other nodes.
-func (s *server) nodes(w http.ResponseWriter, r *http.Request) {
-	write(w, r, http.StatusOK, struct {
+// listNodes lists the addresses of the other nodes.
+func (s *server) listNodes(w http.ResponseWriter, r *http.Request) {
+	writeResponse(w, r, http.StatusOK, struct {
 		Node  string   `json:"node"`
 		Peers []string `json:"peers"`
 	}{s.cfg.Node(), append([]string{}, s.cfg.Peers...)})

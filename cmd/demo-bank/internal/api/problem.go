@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// fail writes the error response for err. p is the Mux's default response.
-func (s *server) fail(w http.ResponseWriter, r *http.Request, err error, p httpapi.Problem) {
+// writeError writes the error response for err. p is the Mux's default response.
+func (s *server) writeError(w http.ResponseWriter, r *http.Request, err error, p httpapi.Problem) {
 	if _, ok := errors.AsType[*httpapi.Problem](err); !ok {
 		own := problemOf(err)
 		own.MayHaveRun = own.MayHaveRun && p.MayHaveRun // queries change nothing
@@ -42,7 +42,7 @@ func problemOf(err error) httpapi.Problem {
 	switch code := sharding.CodeOf(err); code {
 	case sharding.Rejected:
 		refusal, _ := sharding.AsRefusal(err)
-		status, field := refused(refusal.Code)
+		status, field := rejectionStatus(refusal.Code)
 		return httpapi.Problem{Status: status, Code: refusal.Code, Field: field, Detail: refusal.Text}
 	case sharding.CommandReused:
 		return httpapi.Problem{Status: http.StatusConflict, Code: "idempotency-key-reused", Field: httpapi.IdempotencyHeader, Detail: "this key came before with another request: draw a new one"}

@@ -57,7 +57,7 @@ type remitting struct {
 }
 
 func (q *remitting) read(w http.ResponseWriter, r *http.Request) error {
-	return values(w, r, q, value{"sourceAccountNo", &q.Source}, value{"destinationAccountNo", &q.Destination}, value{"amount", &q.Amount})
+	return decodeValues(w, r, q, value{"sourceAccountNo", &q.Source}, value{"destinationAccountNo", &q.Destination}, value{"amount", &q.Amount})
 }
 
 // remit starts a remittance unless it already exists. The status is 200 if it has succeeded, 400 if it has
@@ -84,9 +84,9 @@ func (s *server) remittance(ctx context.Context, _ sharding.Router, id string, _
 // maxNote is the maximum length of an operator's note in characters.
 const maxNote = 500
 
-// operators rejects requests without a management token. It passes on requests with an unknown tenant, which
+// requireOperator rejects requests without a management token. It passes on requests with an unknown tenant, which
 // the Mux then rejects.
-func (s *server) operators(next http.Handler) http.Handler {
+func (s *server) requireOperator(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if api.CallerOf(r.Context()).Tenant != "" && !s.cfg.Operator(r) {
 			w.Header().Set("WWW-Authenticate", "Bearer")
@@ -109,7 +109,7 @@ func (q *resolving) read(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if body.Action == nil {
-		return missing("action")
+		return missingFieldError("action")
 	}
 
 	q.Action = bank.Action(*body.Action)
@@ -134,8 +134,8 @@ func (s *server) resolve(ctx context.Context, _ sharding.Router, id string, q re
 	return remittanceOf(id, now), err
 }
 
-// refused returns the HTTP status for a rejection, and the request field that caused it.
-func refused(code string) (status int, field string) {
+// rejectionStatus returns the HTTP status for a rejection, and the request field that caused it.
+func rejectionStatus(code string) (status int, field string) {
 	for _, r := range []struct {
 		refusal error
 		status  int

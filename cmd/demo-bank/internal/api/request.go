@@ -67,8 +67,8 @@ func (s *server) read(w http.ResponseWriter, r *http.Request, q any) error {
 	return nil
 }
 
-// write sends a response as one line of JSON. The status and headers depend on the type of answer.
-func write(w http.ResponseWriter, r *http.Request, status int, answer any) {
+// writeResponse sends a response as one line of JSON. The status and headers depend on the type of answer.
+func writeResponse(w http.ResponseWriter, r *http.Request, status int, answer any) {
 	h := w.Header()
 	switch v := answer.(type) {
 	case struct{}:
@@ -117,8 +117,8 @@ func idempotencyKey(r *http.Request) (string, error) {
 		return "", unprocessable("idempotency-key", p.Field, p.Detail)
 	case err != nil:
 		return "", err
-	case key == "" && misnamed(r, httpapi.IdempotencyQuery) != nil:
-		return "", misnamed(r, httpapi.IdempotencyQuery)
+	case key == "" && checkSpelling(r, httpapi.IdempotencyQuery) != nil:
+		return "", checkSpelling(r, httpapi.IdempotencyQuery)
 	case key == "":
 		return "", unprocessable("idempotency-key", httpapi.IdempotencyHeader,
 			"send a key of your own in header Idempotency-Key or query parameter transactionId, so that the request can be repeated safely")
@@ -132,9 +132,9 @@ type value struct {
 	to   any
 }
 
-// values decodes a command from the JSON body and the query. A field that appears in both must have the same
+// decodeValues decodes a command from the JSON body and the query. A field that appears in both must have the same
 // value.
-func values[T any](w http.ResponseWriter, r *http.Request, q *T, all ...value) error {
+func decodeValues[T any](w http.ResponseWriter, r *http.Request, q *T, all ...value) error {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return badQuery()
@@ -148,7 +148,7 @@ func values[T any](w http.ResponseWriter, r *http.Request, q *T, all ...value) e
 	p, ok := errors.AsType[*httpapi.Problem](err)
 	switch empty := ok && p.Code == "body-empty"; {
 	case empty && !slices.ContainsFunc(names, query.Has):
-		return cmp.Or(misnamed(r, names...), err)
+		return cmp.Or(checkSpelling(r, names...), err)
 	case err != nil && !empty:
 		return err
 	}
@@ -188,9 +188,9 @@ func decodeBody[T any](w http.ResponseWriter, r *http.Request) (T, error) {
 	return decode(bytes.NewReader(text), int64(len(text)))
 }
 
-// misnamed returns an error if a query parameter looks like a misspelling of a missing one. Other unknown
+// checkSpelling returns an error if a query parameter looks like a misspelling of a missing one. Other unknown
 // parameters are allowed.
-func misnamed(r *http.Request, missing ...string) error {
+func checkSpelling(r *http.Request, missing ...string) error {
 	for _, name := range slices.Sorted(maps.Keys(r.URL.Query())) {
 		if meant := spelling.Meant(name, missing); meant != "" {
 			return unprocessable("field-unknown", name, fmt.Sprintf("parameter %.100q is not known here: did you mean %s?", name, meant))
@@ -233,7 +233,7 @@ func (v value) check(r *http.Request) error {
 	amount, _ := v.to.(**int64)
 	switch {
 	case text != nil && *text == nil, amount != nil && *amount == nil:
-		return cmp.Or(misnamed(r, v.name), missing(v.name))
+		return cmp.Or(checkSpelling(r, v.name), missingFieldError(v.name))
 	case amount != nil && (**amount < 1 || **amount > bank.MaxAmount):
 		return outOfRange(v.name, strconv.FormatInt(**amount, 10))
 	case text != nil && v.name == withdrawalParameter:
@@ -244,7 +244,7 @@ func (v value) check(r *http.Request) error {
 	return nil
 }
 
-func missing(name string) error {
+func missingFieldError(name string) error {
 	return unprocessable("field-missing", name, fmt.Sprintf("field %q is missing", name))
 }
 

@@ -176,7 +176,7 @@ func (q *commenting) read(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if body.Comment == nil {
-		return missing("comment")
+		return missingFieldError("comment")
 	}
 	if err := bank.CheckComment(*body.Comment); err != nil {
 		return unprocessable("comment-not-valid", "comment", err.Error())

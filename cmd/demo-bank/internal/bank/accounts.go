@@ -96,11 +96,11 @@ func (c *Client) Withdraw(ctx context.Context, tenant, accountNo, key string, am
 func (c *Client) refund(ctx context.Context, tenant, accountNo, key string, withdrawal Line, amount int64) (Statement, error) {
 	switch {
 	case withdrawal.Kind != Withdrawn:
-		return Statement{}, rejected(ErrNotWithdrawal, "it is a %s", withdrawal.Kind)
+		return Statement{}, rejectionError(ErrNotWithdrawal, "it is a %s", withdrawal.Kind)
 	case withdrawal.Remittance != "":
-		return Statement{}, rejected(ErrNotWithdrawal, "it belongs to remittance %s", withdrawal.Remittance)
+		return Statement{}, rejectionError(ErrNotWithdrawal, "it belongs to remittance %s", withdrawal.Remittance)
 	case amount > -withdrawal.Amount:
-		return Statement{}, rejected(ErrRefundExceeds, "it took %d", -withdrawal.Amount)
+		return Statement{}, rejectionError(ErrRefundExceeds, "it took %d", -withdrawal.Amount)
 	}
 	return c.Accounts.Refund.Ask(sharding.CommandID(ForTenant(ctx, tenant), key), c.Router, EntityID(tenant, accountNo),
 		Refund{Amount: amount, Of: withdrawal.Sequence, Origin: Origin{ID: key}})

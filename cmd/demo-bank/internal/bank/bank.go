@@ -180,7 +180,7 @@ func (a Account) Deposit(d Deposit) ([]Event, error) {
 	case d.Amount > MaxBalance-a.Balance:
 		return nil, fmt.Errorf("%w: the account holds %d and may hold %d", ErrExcessBalance, a.Balance, MaxBalance)
 	}
-	return a.posted(Posted{Amount: d.Amount, Kind: Deposited, Origin: d.Origin})
+	return a.postingEvents(Posted{Amount: d.Amount, Kind: Deposited, Origin: d.Origin})
 }
 
 // Withdraw returns the posting for w, or a rejection.
@@ -191,7 +191,7 @@ func (a Account) Withdraw(w Withdraw) ([]Event, error) {
 	case w.Amount > a.Balance:
 		return nil, fmt.Errorf("%w: the account holds %d", ErrShortBalance, a.Balance)
 	}
-	return a.posted(Posted{Amount: -w.Amount, Kind: Withdrawn, Origin: w.Origin})
+	return a.postingEvents(Posted{Amount: -w.Amount, Kind: Withdrawn, Origin: w.Origin})
 }
 
 // Refund returns the posting for r, or a rejection.
@@ -207,7 +207,7 @@ func (a Account) Refund(r Refund) ([]Event, error) {
 	case len(a.Refunded) >= MaxRefunds:
 		return nil, fmt.Errorf("%w: %d withdrawals of the account were refunded", ErrRefunds, MaxRefunds)
 	}
-	return a.posted(Posted{Amount: r.Amount, Kind: Refunded, Of: r.Of, Origin: r.Origin})
+	return a.postingEvents(Posted{Amount: r.Amount, Kind: Refunded, Of: r.Of, Origin: r.Origin})
 }
 
 // Void returns no events. Its only effect is that the command ID is recorded.
@@ -240,7 +240,7 @@ func CheckComment(text string) error {
 	return nil
 }
 
-func (a Account) posted(p Posted) ([]Event, error) {
+func (a Account) postingEvents(p Posted) ([]Event, error) {
 	p.Balance = a.Balance + p.Amount
 	return []Event{p}, nil
 }

@@ -49,7 +49,7 @@ type Page struct {
 // history.
 func (l *Ledger) Statement(ctx context.Context, tenant, accountNo string, after uint64, limit int, consistent bool) (Page, error) {
 	if consistent || l.View == nil {
-		return l.history(ctx, tenant, accountNo, after, limit)
+		return l.readHistoryPage(ctx, tenant, accountNo, after, limit)
 	}
 	account := EntityID(tenant, accountNo)
 	lines, last, err := l.View.Lines(ctx, account, after, limit+1)
@@ -72,10 +72,10 @@ func (l *Ledger) Statement(ctx context.Context, tenant, accountNo string, after 
 	return p, nil
 }
 
-// history reads a page from the account's history, which includes every acknowledged command. A comment can be
+// readHistoryPage reads a page from the account's history, which includes every acknowledged command. A comment can be
 // written long after its line. To avoid reading the whole history, it takes such comments from the view, and
 // then reads only the events that the view lacks.
-func (l *Ledger) history(ctx context.Context, tenant, accountNo string, after uint64, limit int) (Page, error) {
+func (l *Ledger) readHistoryPage(ctx context.Context, tenant, accountNo string, after uint64, limit int) (Page, error) {
 	// The query orders this read after all earlier commands, because the owner replies only while its session is
 	// valid.
 	s, err := l.Balance(ctx, tenant, accountNo)
@@ -103,7 +103,7 @@ func (l *Ledger) history(ctx context.Context, tenant, accountNo string, after ui
 	read := func(after uint64) error {
 		for rec, err := range l.Accounts.Type.History(ctx, l.Journal, account, after) {
 			if err != nil {
-				return unavailable(err)
+				return unavailableError(err)
 			}
 			switch e := rec.Event.(type) {
 			case Posted:
@@ -159,7 +159,7 @@ func (l *Ledger) Find(ctx context.Context, tenant, accountNo, id string) (Line, 
 
 	for rec, err := range l.Accounts.Type.History(ctx, l.Journal, account, last) {
 		if err != nil {
-			return Line{}, unavailable(err)
+			return Line{}, unavailableError(err)
 		}
 		switch e := rec.Event.(type) {
 		case Posted:
@@ -174,7 +174,7 @@ func (l *Ledger) Find(ctx context.Context, tenant, accountNo, id string) (Line, 
 	}
 
 	if found.Sequence == 0 {
-		return Line{}, rejected(ErrNoTransaction, "the account has no transaction %.256q", id)
+		return Line{}, rejectionError(ErrNoTransaction, "the account has no transaction %.256q", id)
 	}
 	return found, nil
 }
@@ -197,7 +197,7 @@ func (l *Ledger) Comment(ctx context.Context, tenant, accountNo, id, text string
 	}
 	existed = line.Comment != ""
 	if !existed && text == "" {
-		return false, rejected(ErrNoComment, "transaction %.256q has none", id)
+		return false, rejectionError(ErrNoComment, "transaction %.256q has none", id)
 	}
 	if line.Comment == text {
 		return existed, nil
@@ -205,13 +205,13 @@ func (l *Ledger) Comment(ctx context.Context, tenant, accountNo, id, text string
 	return existed, l.comment(ctx, tenant, accountNo, line.Sequence, text)
 }
 
-// rejected returns a rejection in the same form as one from an account.
-func rejected(sentinel error, format string, args ...any) error {
+// rejectionError returns a rejection in the same form as one from an account.
+func rejectionError(sentinel error, format string, args ...any) error {
 	return &sharding.Error{Code: sharding.Rejected, Type: "account", Err: fmt.Errorf("%w: %s", sentinel, fmt.Sprintf(format, args...))}
 }
 
-// unavailable converts a journal error to an error of package sharding.
-func unavailable(err error) error {
+// unavailableError converts a journal error to an error of package sharding.
+func unavailableError(err error) error {
 	if corrupt, ok := errors.AsType[*journal.CorruptError](err); ok {
 		return &sharding.Error{Code: sharding.Unreadable, Type: "account", Err: corrupt}
 	}

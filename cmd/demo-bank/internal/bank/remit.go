@@ -33,11 +33,11 @@ type transfer struct {
 // NewRemittances declares the workflow, and returns an error if cfg is invalid.
 func NewRemittances(cfg RemitConfig, ledger *Ledger, register Register) (*Remittances, error) {
 	r := &Remittances{cfg: cfg.WithDefaults(), ledger: ledger, register: register}
-	t := workflow.New(TransferType, r.reported)
+	t := workflow.New(TransferType, r.transferAndReport)
 	t.Attempts, t.Backoff, t.StepTimeout = r.cfg.Attempts, r.cfg.Backoff, r.cfg.StepTimeout
 	t.Deadline, t.KeepEnded = -1, -1 // only attempts are limited, and IDs never expire
 	t.Shards = 64                    // each shard loads an index of unfinished workflows when it moves
-	t.Events = workflow.Events{Failed: r.tried, Blocked: r.stuck}
+	t.Events = workflow.Events{Failed: r.onAttemptFailed, Blocked: r.onStuck}
 	r.transfers = t
 	return r, cfg.Validate()
 }
@@ -137,7 +137,7 @@ func (r *Remittances) Resolve(ctx context.Context, tenant, id string, q Resolve)
 
 	now, err := r.status(ctx, entity)
 	if err == nil && q.Action == Cancel && now.Stage == Refunding {
-		err = rejected(ErrNoCancel, "use retry")
+		err = rejectionError(ErrNoCancel, "use retry")
 	}
 	if err != nil {
 		return now, err
@@ -147,7 +147,7 @@ func (r *Remittances) Resolve(ctx context.Context, tenant, id string, q Resolve)
 		Retry: r.transfers.Resume, Cancel: r.transfers.Cancel, Close: r.transfers.Terminate,
 	}[q.Action]
 	if err := give(ctx, r.ledger.Router, entity, q.Note); errors.Is(err, workflow.ErrOver) {
-		return now, rejected(ErrSettled, "it has %s", now.Stage)
+		return now, rejectionError(ErrSettled, "it has %s", now.Stage)
 	} else if err != nil {
 		return now, err
 	}

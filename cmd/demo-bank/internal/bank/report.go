@@ -81,8 +81,8 @@ func (NoEvents) Active(int64) {}
 // InFlight implements RemitEvents.
 func (NoEvents) InFlight(int64) {}
 
-// reported wraps the workflow with metrics and logging.
-func (r *Remittances) reported(ctx context.Context, w *workflow.Run, q transfer) (none struct{}, err error) {
+// transferAndReport wraps the workflow with metrics and logging.
+func (r *Remittances) transferAndReport(ctx context.Context, w *workflow.Run, q transfer) (none struct{}, err error) {
 	begun := w.Now()
 	r.cfg.Events.Active(1)
 	defer r.cfg.Events.Active(-1)
@@ -93,7 +93,7 @@ func (r *Remittances) reported(ctx context.Context, w *workflow.Run, q transfer)
 	}
 
 	//holdfastvet:ignore the timer only logs, and starts no step
-	late := time.AfterFunc(left, func() { r.overdue(w.ID()) }) //nolint:contextcheck // a timer has no caller
+	late := time.AfterFunc(left, func() { r.reportOverdue(w.ID()) }) //nolint:contextcheck // a timer has no caller
 	defer late.Stop()
 	err = r.transfer(ctx, w, q)
 	stage := Succeeded
@@ -105,7 +105,7 @@ func (r *Remittances) reported(ctx context.Context, w *workflow.Run, q transfer)
 	return none, err
 }
 
-func (r *Remittances) overdue(entity string) {
+func (r *Remittances) reportOverdue(entity string) {
 	ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
 	defer cancel()
 	if now, err := r.status(ctx, entity); err == nil && !now.Settled() {
@@ -115,12 +115,12 @@ func (r *Remittances) overdue(entity string) {
 	}
 }
 
-func (r *Remittances) tried(entity, step string, err error) {
+func (r *Remittances) onAttemptFailed(entity, step string, err error) {
 	r.cfg.Events.Tried(stageOf(step))
 	r.cfg.Logger.Warn("attempt at a remittance failed", slog.String("remittance", entity), slog.String("stage", string(stageOf(step))), slog.Any("error", err))
 }
 
-func (r *Remittances) stuck(entity, step, why string) {
+func (r *Remittances) onStuck(entity, step, why string) {
 	r.cfg.Events.Stuck(stageOf(step))
 	r.cfg.Logger.Error("remittance is stuck: resolve it", slog.String("remittance", entity), slog.String("stage", string(stageOf(step))), slog.String("reason", why))
 }
@@ -140,7 +140,7 @@ func reasonOf(code string) string {
 func (r *Remittances) status(ctx context.Context, entity string) (Remittance, error) {
 	s, err := r.transfers.Status(ctx, r.ledger.Router, entity)
 	if errors.Is(err, workflow.ErrNotFound) {
-		return Remittance{}, rejected(ErrNoRemittance, "%s", entity)
+		return Remittance{}, rejectionError(ErrNoRemittance, "%s", entity)
 	} else if err != nil {
 		return Remittance{}, err
 	}

@@ -99,8 +99,8 @@ type Booked struct {
 	Barred Turn `json:"barred,omitzero"`
 }
 
-// underWay reports whether there is work left.
-func (r Booked) underWay() bool { return r.Stage != "" && !r.Settled() && !r.Stuck }
+// isInProgress reports whether there is work left.
+func (r Booked) isInProgress() bool { return r.Stage != "" && !r.Settled() && !r.Stuck }
 
 // Apply returns the remittance after e.
 func (r Booked) Apply(e RemitEvent) Booked {
@@ -183,7 +183,7 @@ type bar struct {
 }
 
 func (b bar) decide(_ context.Context, r persistence.Result[Booked]) ([]RemitEvent, error) {
-	if r.State.underWay() || r.State.Settled() || b.Turn.before(r.State.Barred) {
+	if r.State.isInProgress() || r.State.Settled() || b.Turn.before(r.State.Barred) {
 		return nil, nil
 	}
 	return []RemitEvent{Barred(b)}, nil

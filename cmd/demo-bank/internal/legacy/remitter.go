@@ -75,14 +75,14 @@ func (w *remitter) Stop(context.Context) {
 
 // remit starts the remittance unless it exists, and waits up to answerWithin for it to finish.
 func (w *remitter) remit(ctx context.Context, q bank.Remit) (Booked, error) {
-	return w.order(ctx, func(t Turn) (Booked, error) {
+	return w.sendCommand(ctx, func(t Turn) (Booked, error) {
 		return w.r.book.begin.Ask(ctx, w.a.Router, w.a.ID, begin{Remit: q, Key: rand.Text(), Patience: w.r.cfg.Deadline, Turn: t})
 	})
 }
 
 // resolve applies an admin operation, and waits like remit.
 func (w *remitter) resolve(ctx context.Context, q Ordered) (Booked, error) {
-	return w.order(ctx, func(t Turn) (Booked, error) {
+	return w.sendCommand(ctx, func(t Turn) (Booked, error) {
 		q.Turn = t
 		now, err := w.r.book.resolve.Ask(ctx, w.a.Router, w.a.ID, q)
 		if err == nil {
@@ -92,10 +92,10 @@ func (w *remitter) resolve(ctx context.Context, q Ordered) (Booked, error) {
 	})
 }
 
-// order sends a command to the book, wakes run, and waits up to answerWithin for the result.
-func (w *remitter) order(ctx context.Context, ask func(Turn) (Booked, error)) (Booked, error) {
+// sendCommand sends a command to the book, wakes run, and waits up to answerWithin for the result.
+func (w *remitter) sendCommand(ctx context.Context, ask func(Turn) (Booked, error)) (Booked, error) {
 	w.mu.Lock()
-	turn := w.turn()
+	turn := w.nextTurn()
 	w.asking = true
 	w.mu.Unlock()
 	now, err := ask(turn)
@@ -103,8 +103,8 @@ func (w *remitter) order(ctx context.Context, ask func(Turn) (Booked, error)) (B
 		err = sharding.Errorf(sharding.Unavailable, "another node sees to the remittance now")
 	}
 
-	changed := w.asked(ctx, turn, now, err)
-	if err != nil || !now.underWay() {
+	changed := w.onCommandSent(ctx, turn, now, err)
+	if err != nil || !now.isInProgress() {
 		return now, err
 	}
 	wait := time.NewTimer(answerWithin)
@@ -124,14 +124,14 @@ func (w *remitter) order(ctx context.Context, ask func(Turn) (Booked, error)) (B
 	return w.last, nil
 }
 
-// turn returns this node's next turn.
-func (w *remitter) turn() Turn {
+// nextTurn returns this node's next turn.
+func (w *remitter) nextTurn() Turn {
 	return Turn{Generation: w.a.Generation, Epoch: w.a.Epoch, Number: w.r.turns.Add(1)}
 }
 
-// asked makes run reload the book, whether or not the request got a reply, and cancels any pending
+// onCommandSent makes run reload the book, whether or not the request got a reply, and cancels any pending
 // passivation. The returned channel is closed when the remitter becomes idle.
-func (w *remitter) asked(ctx context.Context, turn Turn, now Booked, err error) (changed <-chan struct{}) {
+func (w *remitter) onCommandSent(ctx context.Context, turn Turn, now Booked, err error) (changed <-chan struct{}) {
 	_ = sharding.Stay(ctx) // an earlier call may have requested passivation
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -149,8 +149,8 @@ func (w *remitter) asked(ctx context.Context, turn Turn, now Booked, err error) 
 	return w.changed
 }
 
-// leave passivates the remitter if it is idle, which also removes it from the remembered entities.
-func (w *remitter) leave(ctx context.Context, _ struct{}) (struct{}, error) {
+// passivateIfIdle passivates the remitter if it is idle, which also removes it from the remembered entities.
+func (w *remitter) passivateIfIdle(ctx context.Context, _ struct{}) (struct{}, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.idle {
@@ -163,14 +163,14 @@ func (w *remitter) leave(ctx context.Context, _ struct{}) (struct{}, error) {
 func (w *remitter) run(ctx context.Context) {
 	defer close(w.done)
 	for {
-		now, ok := w.load(ctx)
+		now, ok := w.loadBook(ctx)
 		for ok {
-			now, ok = w.bar(ctx, now)
-			if !ok || !now.underWay() {
+			now, ok = w.fenceEarlierTurns(ctx, now)
+			if !ok || !now.isInProgress() {
 				break
 			}
 			w.r.cfg.Events.Active(1)
-			now = w.work(ctx, now)
+			now = w.executeRemittance(ctx, now)
 			w.r.cfg.Events.Active(-1)
 			ok = ctx.Err() == nil
 		}
@@ -178,7 +178,7 @@ func (w *remitter) run(ctx context.Context) {
 		if !ok {
 			return
 		}
-		w.rest(ctx, now)
+		w.becomeIdle(ctx, now)
 		select {
 		case <-w.wake:
 		case <-ctx.Done():
@@ -187,8 +187,8 @@ func (w *remitter) run(ctx context.Context) {
 	}
 }
 
-// rest marks the remitter as idle and requests passivation.
-func (w *remitter) rest(ctx context.Context, now Booked) {
+// becomeIdle marks the remitter as idle and requests passivation.
+func (w *remitter) becomeIdle(ctx context.Context, now Booked) {
 	w.mu.Lock()
 	if len(w.wake) == 0 {
 		w.idle, w.last = true, now
@@ -200,8 +200,8 @@ func (w *remitter) rest(ctx context.Context, now Booked) {
 	_ = w.r.leave.Tell(ctx, w.a.Router, w.a.ID, struct{}{})
 }
 
-// load reads the book, retrying until it succeeds. It returns false if ctx is done.
-func (w *remitter) load(ctx context.Context) (Booked, bool) {
+// loadBook reads the book, retrying until it succeeds. It returns false if ctx is done.
+func (w *remitter) loadBook(ctx context.Context) (Booked, bool) {
 	for n := 0; ; n++ {
 		ask, cancel := context.WithTimeout(ctx, recordTimeout)
 		now, err := w.r.book.status.Ask(ask, w.a.Router, w.a.ID, struct{}{})
@@ -209,25 +209,25 @@ func (w *remitter) load(ctx context.Context) (Booked, bool) {
 		if err == nil {
 			return now, true
 		}
-		if !pause(ctx, w.r.backoff(n), nil) {
+		if !sleepOrWake(ctx, w.r.backoff(n), nil) {
 			return now, false
 		}
 	}
 }
 
-// bar prevents an earlier remitter or an abandoned request from starting or resuming an idle remittance. It
+// fenceEarlierTurns prevents an earlier remitter or an abandoned request from starting or resuming an idle remittance. It
 // returns the latest state, which may turn out to have work. ok is false if ctx is done.
-func (w *remitter) bar(ctx context.Context, now Booked) (_ Booked, ok bool) {
-	for n := 0; !now.underWay() && !now.Settled(); {
+func (w *remitter) fenceEarlierTurns(ctx context.Context, now Booked) (_ Booked, ok bool) {
+	for n := 0; !now.isInProgress() && !now.Settled(); {
 		w.mu.Lock()
-		asking, lost, turn := w.asking, w.lost, w.turn()
+		asking, lost, turn := w.asking, w.lost, w.nextTurn()
 		w.mu.Unlock()
 		if asking {
 			select {
 			case <-w.wake:
 			case <-ctx.Done():
 			}
-			now, ok = w.load(ctx)
+			now, ok = w.loadBook(ctx)
 			if !ok {
 				return now, false
 			}
@@ -243,7 +243,7 @@ func (w *remitter) bar(ctx context.Context, now Booked) (_ Booked, ok bool) {
 		if err == nil {
 			return next, true
 		}
-		if !pause(ctx, w.r.backoff(n), w.wake) {
+		if !sleepOrWake(ctx, w.r.backoff(n), w.wake) {
 			return now, false
 		}
 		n++
@@ -251,8 +251,8 @@ func (w *remitter) bar(ctx context.Context, now Booked) (_ Booked, ok bool) {
 	return now, true
 }
 
-// work executes the remittance until it is settled or stuck, or ctx is done.
-func (w *remitter) work(ctx context.Context, now Booked) Booked {
+// executeRemittance executes the remittance until it is settled or stuck, or ctx is done.
+func (w *remitter) executeRemittance(ctx context.Context, now Booked) Booked {
 	cfg := &w.r.cfg
 	flying := int64(0)
 	fly := func(n int64) { cfg.Events.InFlight(n - flying); flying = n }
@@ -273,10 +273,10 @@ func (w *remitter) work(ctx context.Context, now Booked) Booked {
 			if !now.Overdue {
 				due = min(due, time.Until(now.Deadline)+time.Millisecond)
 			}
-			if !pause(ctx, due, w.wake) {
+			if !sleepOrWake(ctx, due, w.wake) {
 				return now
 			}
-			if latest, ok := w.load(ctx); ok { // an operator may have intervened
+			if latest, ok := w.loadBook(ctx); ok { // an operator may have intervened
 				now = latest
 			}
 			if now.Settled() || ctx.Err() != nil {
@@ -294,7 +294,7 @@ func (w *remitter) work(ctx context.Context, now Booked) Booked {
 				after = after.Apply(m)
 			}
 			if err != nil && ctx.Err() == nil {
-				rec.Tried = &Tried{Error: clip(err.Error()), Next: time.Now().Add(w.r.backoff(after.Attempts)).UTC().Round(0)}
+				rec.Tried = &Tried{Error: truncateError(err.Error()), Next: time.Now().Add(w.r.backoff(after.Attempts)).UTC().Round(0)}
 				rec.Stuck = after.Attempts+1 >= cfg.Attempts
 			}
 		}
@@ -302,7 +302,7 @@ func (w *remitter) work(ctx context.Context, now Booked) Booked {
 		if ctx.Err() != nil && len(rec.Moved) == 0 {
 			return now
 		}
-		latest, ok := w.record(ctx, rec, now)
+		latest, ok := w.recordAttempt(ctx, rec, now)
 		if !ok {
 			return now
 		}
@@ -313,17 +313,17 @@ func (w *remitter) work(ctx context.Context, now Booked) Booked {
 	}
 }
 
-// record stores the outcome of an attempt, and updates logs and metrics.
-func (w *remitter) record(ctx context.Context, rec record, was Booked) (Booked, bool) {
+// recordAttempt stores the outcome of an attempt, and updates logs and metrics.
+func (w *remitter) recordAttempt(ctx context.Context, rec record, was Booked) (Booked, bool) {
 	cfg := &w.r.cfg
 	ask, cancel := context.WithTimeout(ctx, recordTimeout)
 	now, err := w.r.book.record.Ask(ask, w.a.Router, w.a.ID, rec)
 	cancel()
 	if err != nil { // the write may have succeeded, so reload; if it has not, the steps are safe to repeat
-		if !errors.Is(err, errMoved) && !pause(ctx, w.r.backoff(0), nil) {
+		if !errors.Is(err, errMoved) && !sleepOrWake(ctx, w.r.backoff(0), nil) {
 			return was, false
 		}
-		now, ok := w.load(ctx)
+		now, ok := w.loadBook(ctx)
 		if ok {
 			w.alert(ctx, was, now)
 		}
@@ -332,7 +332,7 @@ func (w *remitter) record(ctx context.Context, rec record, was Booked) (Booked, 
 
 	if rec.Tried != nil {
 		cfg.Events.Tried(now.Stage)
-		w.log(now).WarnContext(ctx, "attempt at a remittance failed", slog.Int("attempt", now.Attempts), slog.String("error", rec.Tried.Error))
+		w.logger(now).WarnContext(ctx, "attempt at a remittance failed", slog.Int("attempt", now.Attempts), slog.String("error", rec.Tried.Error))
 	}
 	w.alert(ctx, was, now)
 	if now.Settled() {
@@ -346,20 +346,20 @@ func (w *remitter) alert(ctx context.Context, was, now Booked) {
 	cfg := &w.r.cfg
 	if now.Overdue && !was.Overdue && !now.Settled() {
 		cfg.Events.Overdue(now.Stage)
-		w.log(now).ErrorContext(ctx, "remittance is overdue", slog.Time("begun", now.Begun), slog.Int64("in_flight", now.InFlight()), slog.String("error", now.Error))
+		w.logger(now).ErrorContext(ctx, "remittance is overdue", slog.Time("begun", now.Begun), slog.Int64("in_flight", now.InFlight()), slog.String("error", now.Error))
 	}
 	if now.Stuck && !was.Stuck {
 		cfg.Events.Stuck(now.Stage)
-		w.log(now).ErrorContext(ctx, "remittance is stuck: resolve it", slog.Int("attempts", now.Attempts), slog.Int64("in_flight", now.InFlight()), slog.String("error", now.Error))
+		w.logger(now).ErrorContext(ctx, "remittance is stuck: resolve it", slog.Int("attempts", now.Attempts), slog.Int64("in_flight", now.InFlight()), slog.String("error", now.Error))
 	}
 }
 
-func (w *remitter) log(now Booked) *slog.Logger {
+func (w *remitter) logger(now Booked) *slog.Logger {
 	return w.r.cfg.Logger.With(slog.String("remittance", w.a.ID), slog.String("stage", string(now.Stage)))
 }
 
-// pause waits for d or for wake. It returns false if ctx is done.
-func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+// sleepOrWake waits for d or for wake. It returns false if ctx is done.
+func sleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -370,4 +370,6 @@ func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
-func clip(text string) string { return strings.ToValidUTF8(text[:min(len(text), maxError)], "") }
+func truncateError(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), maxError)], "")
+}

@@ -38,7 +38,7 @@ func New(cfg bank.RemitConfig, ledger *bank.Ledger) *Saga {
 	}
 	r.ask = remitterMethod(r, "remit", (*remitter).remit)
 	r.order = remitterMethod(r, "resolve", (*remitter).resolve)
-	r.leave = remitterMethod(r, "leave", (*remitter).leave)
+	r.leave = remitterMethod(r, "leave", (*remitter).passivateIfIdle)
 	return r
 }
 
@@ -62,10 +62,10 @@ func remitterMethod[Q, R any](r *Saga, name string, f func(w *remitter, ctx cont
 	return m
 }
 
-// handedOver reports whether the book has only the start of a remittance that a workflow executes. A remitter
+// isHandedOver reports whether the book has only the start of a remittance that a workflow executes. A remitter
 // may execute it too if an earlier release has called one. Both use the same command IDs, so each command
 // still runs once.
-func (b Booked) handedOver() bool {
+func (b Booked) isHandedOver() bool {
 	return strings.HasPrefix(b.Key, journal.KeepPrefix) && b.Stage == bank.Withdrawing && b.Attempts == 0 && !b.Stuck && b.Note == ""
 }
 
@@ -82,7 +82,7 @@ func (r *Saga) Claim(ctx context.Context, entity string, q bank.Remit) (key stri
 			return "", stored, lost // the earlier attempt may have reserved the ID
 		case err != nil:
 			return "", stored, err
-		case now.handedOver():
+		case now.isHandedOver():
 			return now.Key, stored, nil
 		default:
 			return "", r.await(ctx, entity, now), nil
@@ -93,7 +93,7 @@ func (r *Saga) Claim(ctx context.Context, entity string, q bank.Remit) (key stri
 // await waits until a stored remittance is settled or stuck. If its remitter is unreachable or ctx is about
 // to expire, it returns the last known state.
 func (r *Saga) await(ctx context.Context, entity string, last Booked) bank.Remittance {
-	for last.underWay() {
+	for last.isInProgress() {
 		now, err := r.ask.Ask(ctx, r.ledger.Router, entity, last.Remit)
 		if err != nil {
 			break
@@ -112,7 +112,7 @@ func (r *Saga) Status(ctx context.Context, entity string) (bank.Remittance, erro
 	switch {
 	case err == nil && b.Stage == "":
 		err = &sharding.Error{Code: sharding.Rejected, Type: "account", Err: fmt.Errorf("%w: %s", bank.ErrNoRemittance, entity)}
-	case err == nil && b.handedOver():
+	case err == nil && b.isHandedOver():
 		err = bank.ErrWorkflow
 	}
 	return b.Remittance, err

@@ -16,7 +16,7 @@ import (
 func (w *remitter) attempt(ctx context.Context, r Booked) ([]Moved, error) {
 	var moved []Moved
 	for !r.Settled() {
-		m, err := w.step(ctx, r)
+		m, err := w.runStage(ctx, r)
 		if err != nil {
 			return moved, err
 		}
@@ -26,22 +26,22 @@ func (w *remitter) attempt(ctx context.Context, r Booked) ([]Moved, error) {
 	return moved, nil
 }
 
-func (w *remitter) step(ctx context.Context, r Booked) (Moved, error) {
+func (w *remitter) runStage(ctx context.Context, r Booked) (Moved, error) {
 	ctx, cancel := context.WithTimeout(ctx, w.r.cfg.StepTimeout)
 	defer cancel()
 	switch r.Stage {
 	case bank.Withdrawing:
-		line, err := w.once(ctx, r, r.Source, "withdraw", func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error) {
+		line, err := w.postOnce(ctx, r, r.Source, "withdraw", func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error) {
 			return w.r.accounts.Withdraw.Ask(ctx, w.a.Router, id, bank.Withdraw{Amount: r.Amount, Origin: o})
 		})
 		return outcome(line, err, bank.Depositing, bank.Failed)
 	case bank.Depositing:
-		line, err := w.once(ctx, r, r.Destination, "deposit", func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error) {
+		line, err := w.postOnce(ctx, r, r.Destination, "deposit", func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error) {
 			return w.r.accounts.Deposit.Ask(ctx, w.a.Router, id, bank.Deposit{Amount: r.Amount, Origin: o})
 		})
 		return outcome(line, err, bank.Succeeded, bank.Refunding)
 	case bank.Refunding:
-		line, err := w.once(ctx, r, r.Source, "refund", func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error) {
+		line, err := w.postOnce(ctx, r, r.Source, "refund", func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error) {
 			return w.r.accounts.Refund.Ask(ctx, w.a.Router, id, bank.Refund{Amount: r.Amount, Of: r.Withdrawal, Origin: o})
 		})
 		if err != nil { // even a rejected refund is retried
@@ -66,9 +66,9 @@ func outcome(line uint64, err error, done, refused bank.Stage) (Moved, error) {
 
 var errCancelled = sharding.Reject(bank.ReasonCancelled)
 
-// once runs a command on an account at most once, and returns the sequence number of its posting. If the
+// postOnce runs a command on an account at most once, and returns the sequence number of its posting. If the
 // remittance is being canceled and the command has not run, it prevents the command from ever running.
-func (w *remitter) once(ctx context.Context, r Booked, account, step string, run func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error)) (uint64, error) {
+func (w *remitter) postOnce(ctx context.Context, r Booked, account, step string, run func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error)) (uint64, error) {
 	tenant, remittance, _ := strings.Cut(w.a.ID, "/")
 	key := r.Key + "-" + step
 	id := bank.EntityID(tenant, account)

@@ -62,7 +62,7 @@ func key(account string, line uint64) item {
 // Lines implements bank.View.
 func (v *Table) Lines(ctx context.Context, account string, after uint64, limit int) (lines []bank.Line, last uint64, err error) {
 	// Read the position first, so that the lines are at least as recent as the position.
-	last, err = v.seen(ctx, account)
+	last, err = v.lastSequence(ctx, account)
 	if err != nil || last <= after {
 		return nil, last, err
 	}
@@ -96,7 +96,7 @@ func (v *Table) Lines(ctx context.Context, account string, after uint64, limit i
 
 // Find implements bank.View.
 func (v *Table) Find(ctx context.Context, account, id string) (bank.Line, uint64, error) {
-	last, err := v.seen(ctx, account)
+	last, err := v.lastSequence(ctx, account)
 	if err != nil || last == 0 {
 		return bank.Line{}, 0, err
 	}
@@ -112,7 +112,7 @@ func (v *Table) Find(ctx context.Context, account, id string) (bank.Line, uint64
 
 	latest := uint64(0)
 	for _, i := range out.Items {
-		n, err := natural(i, "sk")
+		n, err := uintAttribute(i, "sk")
 		if err != nil {
 			return bank.Line{}, 0, err
 		}
@@ -130,13 +130,13 @@ func (v *Table) Find(ctx context.Context, account, id string) (bank.Line, uint64
 	return line, last, err
 }
 
-// seen returns the sequence number of the account's latest event in the view.
-func (v *Table) seen(ctx context.Context, account string) (uint64, error) {
+// lastSequence returns the sequence number of the account's latest event in the view.
+func (v *Table) lastSequence(ctx context.Context, account string) (uint64, error) {
 	i, err := v.get(ctx, account, 0)
 	if err != nil || len(i) == 0 {
 		return 0, err
 	}
-	return natural(i, dynamoview.DefaultSeen)
+	return uintAttribute(i, dynamoview.DefaultSeen)
 }
 
 func (v *Table) get(ctx context.Context, account string, line uint64) (item, error) {
@@ -147,7 +147,7 @@ func (v *Table) get(ctx context.Context, account string, line uint64) (item, err
 	return out.Item, nil
 }
 
-func natural(i item, attribute string) (uint64, error) {
+func uintAttribute(i item, attribute string) (uint64, error) {
 	n, _ := i[attribute].(*types.AttributeValueMemberN)
 	if n == nil {
 		return 0, fmt.Errorf("statement: an item of the view has no number %q", attribute)
@@ -171,13 +171,13 @@ func decode(i item) (bank.Line, error) {
 	return l, nil
 }
 
-// begun reports whether the projection has started a slice in this table.
-func (v *Table) begun(ctx context.Context, slice int) (bool, error) {
+// hasStartedSlice reports whether the projection has started a slice in this table.
+func (v *Table) hasStartedSlice(ctx context.Context, slice int) (bool, error) {
 	i, err := v.get(ctx, "", uint64(slice))
 	return len(i) > 0, err
 }
 
-func (v *Table) begin(ctx context.Context, slice int) error {
+func (v *Table) startSlice(ctx context.Context, slice int) error {
 	_, err := v.client.PutItem(ctx, &sdk.PutItemInput{TableName: &v.items.Table, Item: key("", uint64(slice))})
 	return err
 }

@@ -88,7 +88,7 @@ func TestEventsThatComeAgainChangeNothingOnTheService(t *testing.T) {
 		return func() error {
 			return pages{table: v}.take(t.Context(), func(ctx context.Context, p *page) error {
 				for _, e := range events[from:to] {
-					if err := v.enter(ctx, p, e); err != nil {
+					if err := v.applyEvent(ctx, p, e); err != nil {
 						return err
 					}
 				}
@@ -120,7 +120,7 @@ func TestEventsThatComeAgainChangeNothingOnTheService(t *testing.T) {
 
 		reached = max(reached, to)
 		for _, e := range events[:reached] {
-			if err := model.enter(t.Context(), projection.NoTx{}, e); err != nil {
+			if err := model.applyEvent(t.Context(), projection.NoTx{}, e); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -20,8 +20,8 @@ type lines struct {
 	seen uint64
 }
 
-// enter applies an event to the view, and ignores duplicates.
-func (v *Memory) enter(_ context.Context, _ projection.NoTx, e projection.Envelope[bank.Event]) error {
+// applyEvent applies an event to the view, and ignores duplicates.
+func (v *Memory) applyEvent(_ context.Context, _ projection.NoTx, e projection.Envelope[bank.Event]) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	a := v.accounts[e.Entity]

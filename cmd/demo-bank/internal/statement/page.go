@@ -32,8 +32,8 @@ type change struct {
 	posted bool
 }
 
-// enter adds an event to a page.
-func (v *Table) enter(_ context.Context, p *page, e projection.Envelope[bank.Event]) error {
+// applyEvent adds an event to a page.
+func (v *Table) applyEvent(_ context.Context, p *page, e projection.Envelope[bank.Event]) error {
 	p.seen[e.Entity] = e.Seq
 	switch event := e.Event.(type) {
 	case bank.Posted:
@@ -102,7 +102,7 @@ func (v pages) Claim(ctx context.Context, k projection.Key, generation, epoch ui
 	if err != nil {
 		return row, err
 	}
-	begun, err := v.table.begun(ctx, k.Slice)
+	begun, err := v.table.hasStartedSlice(ctx, k.Slice)
 	if err != nil || begun {
 		return row, err
 	}
@@ -110,7 +110,7 @@ func (v pages) Claim(ctx context.Context, k projection.Key, generation, epoch ui
 		return row, err
 	}
 	row.Position, row.Stuck = projection.Position{}, nil
-	return row, v.table.begin(ctx, k.Slice)
+	return row, v.table.startSlice(ctx, k.Slice)
 }
 
 // Update implements projection.View.

@@ -39,7 +39,7 @@ const creating = 0x62616e6b
 
 // openSQL opens the view, and creates its tables if necessary.
 func openSQL(ctx context.Context, db *sql.DB, numbered bool) (*SQL, error) {
-	if err := create(ctx, db, numbered); err != nil {
+	if err := createTables(ctx, db, numbered); err != nil {
 		return nil, fmt.Errorf("statement: making the tables of the view: %w", err)
 	}
 	v := &SQL{db: db, numbered: numbered}
@@ -48,14 +48,14 @@ func openSQL(ctx context.Context, db *sql.DB, numbered bool) (*SQL, error) {
 		&v.comment:    `UPDATE bank_line SET comment = ?, touched = ? WHERE account = ? AND seq = ?`,
 	} {
 		var err error
-		if *to, err = db.PrepareContext(ctx, v.query(text)); err != nil {
+		if *to, err = db.PrepareContext(ctx, v.convertPlaceholders(text)); err != nil {
 			return nil, fmt.Errorf("statement: preparing to write to the view: %w", err)
 		}
 	}
 	return v, nil
 }
 
-func create(ctx context.Context, db *sql.DB, postgres bool) error {
+func createTables(ctx context.Context, db *sql.DB, postgres bool) error {
 	if !postgres { // SQLite serializes writes, so no lock is needed
 		for _, t := range tables {
 			if strings.Contains(t, "PRIMARY KEY") { // one tree for each table, not two
@@ -92,8 +92,8 @@ func create(ctx context.Context, db *sql.DB, postgres bool) error {
 // Close closes the database.
 func (v *SQL) Close() error { return v.db.Close() }
 
-// query converts a statement's placeholders to the database's syntax.
-func (v *SQL) query(text string) string {
+// convertPlaceholders converts a statement's placeholders to the database's syntax.
+func (v *SQL) convertPlaceholders(text string) string {
 	if !v.numbered {
 		return text
 	}
@@ -109,8 +109,8 @@ func (v *SQL) query(text string) string {
 	return b.String()
 }
 
-// enter applies an event to the view.
-func (v *SQL) enter(ctx context.Context, tx *sql.Tx, e projection.Envelope[bank.Event]) error {
+// applyEvent applies an event to the view.
+func (v *SQL) applyEvent(ctx context.Context, tx *sql.Tx, e projection.Envelope[bank.Event]) error {
 	var err error
 	switch p := e.Event.(type) {
 	case bank.Posted:
@@ -125,37 +125,37 @@ func (v *SQL) enter(ctx context.Context, tx *sql.Tx, e projection.Envelope[bank.
 func (v *SQL) Lines(ctx context.Context, account string, after uint64, limit int) ([]bank.Line, uint64, error) {
 	after = min(after, 1<<62) // database integers are signed
 	// Read the position first, so that the lines are at least as recent as the position.
-	last, err := v.seen(ctx, account)
+	last, err := v.lastSequence(ctx, account)
 	if err != nil {
 		return nil, 0, err
 	}
-	lines, err := v.read(ctx, `WHERE account = ? AND seq > ? ORDER BY seq LIMIT ?`, account, int64(after), limit)
+	lines, err := v.readLines(ctx, `WHERE account = ? AND seq > ? ORDER BY seq LIMIT ?`, account, int64(after), limit)
 	return lines, last, err
 }
 
 // Find implements bank.View.
 func (v *SQL) Find(ctx context.Context, account, id string) (bank.Line, uint64, error) {
-	last, err := v.seen(ctx, account)
+	last, err := v.lastSequence(ctx, account)
 	if err != nil {
 		return bank.Line{}, 0, err
 	}
-	lines, err := v.read(ctx, `WHERE account = ? AND id = ? ORDER BY seq DESC LIMIT 1`, account, id)
+	lines, err := v.readLines(ctx, `WHERE account = ? AND id = ? ORDER BY seq DESC LIMIT 1`, account, id)
 	if err != nil || len(lines) == 0 {
 		return bank.Line{}, last, err
 	}
 	return lines[0], last, nil
 }
 
-func (v *SQL) seen(ctx context.Context, account string) (uint64, error) {
+func (v *SQL) lastSequence(ctx context.Context, account string) (uint64, error) {
 	var line, touched uint64
-	err := v.db.QueryRowContext(ctx, v.query(`SELECT
+	err := v.db.QueryRowContext(ctx, v.convertPlaceholders(`SELECT
 		COALESCE((SELECT MAX(seq) FROM bank_line WHERE account = ?), 0),
 		COALESCE((SELECT MAX(touched) FROM bank_line WHERE account = ? AND touched > 0), 0)`), account, account).Scan(&line, &touched)
 	return max(line, touched), err
 }
 
-func (v *SQL) read(ctx context.Context, where string, args ...any) (lines []bank.Line, err error) {
-	rows, err := v.db.QueryContext(ctx, v.query(`SELECT seq, id, kind, amount, balance, refunds, remittance, comment, at FROM bank_line `+where), args...)
+func (v *SQL) readLines(ctx context.Context, where string, args ...any) (lines []bank.Line, err error) {
+	rows, err := v.db.QueryContext(ctx, v.convertPlaceholders(`SELECT seq, id, kind, amount, balance, refunds, remittance, comment, at FROM bank_line `+where), args...)
 	if err != nil {
 		return nil, err
 	}

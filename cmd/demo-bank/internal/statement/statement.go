@@ -48,7 +48,7 @@ type Source = projection.Source[bank.Event]
 func InMemory(source Source) *Store {
 	v := &Memory{accounts: map[string]*lines{}}
 	return &Store{View: v, close: v.Close, Entity: projection.New(projection.Config[bank.Event, projection.NoTx]{
-		Name: name, Source: source, View: projection.Idempotent(nil), Handle: v.enter, Processes: 1, PollTo: pollTo,
+		Name: name, Source: source, View: projection.Idempotent(nil), Handle: v.applyEvent, Processes: 1, PollTo: pollTo,
 	})}
 }
 
@@ -78,7 +78,7 @@ func InDynamoDB(ctx context.Context, source Source, cfg dynamodb.Config) (*Store
 	}
 	v := newTable(store)
 	return &Store{View: v, close: v.Close, Entity: projection.New(projection.Config[bank.Event, *page]{
-		Name: name, Source: source, View: pages{projection.Idempotent(store), v}, Handle: v.enter, Processes: processes, Gather: gatherTable,
+		Name: name, Source: source, View: pages{projection.Idempotent(store), v}, Handle: v.applyEvent, Processes: processes, Gather: gatherTable,
 	})}, nil
 }
 
@@ -89,7 +89,7 @@ func inSQL(ctx context.Context, source Source, db *sql.DB, positions *projection
 		return nil, err
 	}
 	return &Store{View: v, close: v.Close, Entity: projection.New(projection.Config[bank.Event, *sql.Tx]{
-		Name: name, Source: source, View: positions, Handle: v.enter, Processes: processes, PollTo: pollTo, Gather: gather,
+		Name: name, Source: source, View: positions, Handle: v.applyEvent, Processes: processes, PollTo: pollTo, Gather: gather,
 		Reset: func(ctx context.Context, tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, "DELETE FROM bank_line")
 			return err

@@ -193,7 +193,7 @@ func New(cfg Config) (*Gateway, error) {
 		hubs: map[string]*hub{}, people: map[string]*person{}, sockets: map[*socket]struct{}{},
 	}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
-	g.rooms = room.NewRooms(g.said)
+	g.rooms = room.NewRooms(g.publishLines)
 	return g, nil
 }
 
@@ -209,8 +209,8 @@ func (g *Gateway) Start(n *holdfast.Node) http.Handler {
 	return g.handler()
 }
 
-// said publishes lines that have become durable in a room of this node.
-func (g *Gateway) said(ctx context.Context, id string, lines []room.Line) {
+// publishLines publishes lines that have become durable in a room of this node.
+func (g *Gateway) publishLines(ctx context.Context, id string, lines []room.Line) {
 	if !g.started.Load() {
 		return // the hubs on other nodes will fetch the lines
 	}
@@ -219,8 +219,8 @@ func (g *Gateway) said(ctx context.Context, id string, lines []room.Line) {
 	}
 }
 
-// history reads old lines, with limited concurrency.
-func (g *Gateway) history(ctx context.Context, id string, before uint64, limit int) ([]room.Line, error) {
+// readHistory reads old lines, with limited concurrency.
+func (g *Gateway) readHistory(ctx context.Context, id string, before uint64, limit int) ([]room.Line, error) {
 	select {
 	case g.reading <- struct{}{}:
 		defer func() { <-g.reading }()
@@ -258,8 +258,8 @@ func (g *Gateway) hub(id string) (*hub, error) {
 	return h, nil
 }
 
-// forget removes a hub that has stopped.
-func (g *Gateway) forget(h *hub) {
+// removeHub removes a hub that has stopped.
+func (g *Gateway) removeHub(h *hub) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.hubs[h.room] == h {
@@ -282,7 +282,7 @@ func (g *Gateway) Close(ctx context.Context) error {
 	g.mu.Lock()
 	g.closed = true
 	for s := range g.sockets {
-		s.cut()
+		s.closeNow()
 	}
 	g.mu.Unlock()
 

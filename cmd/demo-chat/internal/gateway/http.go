@@ -41,7 +41,7 @@ type joinAnswer struct {
 func (g *Gateway) handler() http.Handler {
 	m := api.New(g.node)
 	m.ServeMux = http.NewServeMux() // removes the OpenAPI document; the manual describes the protocol
-	m.Logger, m.Read, m.Error = g.cfg.Logger, g.read, fail
+	m.Logger, m.Read, m.Error = g.cfg.Logger, g.readRequest, writeError
 	m.Origins.AddInsecureBypassPattern("/") // names are not protected, so any site may request a token
 	page.Routes(m.ServeMux, g.cfg.Peers)
 	m.HandleFunc("GET /nodes", func(w http.ResponseWriter, _ *http.Request) {
@@ -50,11 +50,11 @@ func (g *Gateway) handler() http.Handler {
 	api.HandleFunc(m, "POST /join", g.join)
 	api.HandleFunc(m, "POST /renew", g.renew)
 	m.HandleFunc("GET /ws", g.serve)
-	return g.peers(m)
+	return g.allowPeerOrigins(m)
 }
 
-// read decodes the requests of the token routes.
-func (g *Gateway) read(w http.ResponseWriter, r *http.Request, q any) (err error) {
+// readRequest decodes the requests of the token routes.
+func (g *Gateway) readRequest(w http.ResponseWriter, r *http.Request, q any) (err error) {
 	switch q := q.(type) {
 	case *joining:
 		*q, err = httpapi.DecodeJSON[joining](w, r, maxBody)
@@ -71,8 +71,8 @@ func (g *Gateway) read(w http.ResponseWriter, r *http.Request, q any) (err error
 	return err
 }
 
-// fail writes an error response with the codes of the chat's protocol.
-func fail(w http.ResponseWriter, _ *http.Request, _ error, p httpapi.Problem) {
+// writeError writes an error response with the codes of the chat's protocol.
+func writeError(w http.ResponseWriter, _ *http.Request, _ error, p httpapi.Problem) {
 	switch p.Code {
 	case "no-such-path":
 		p.Code, p.Detail = "no-such-route", "There is no such path. The chat is at /, management on another port."
@@ -82,8 +82,8 @@ func fail(w http.ResponseWriter, _ *http.Request, _ error, p httpapi.Problem) {
 	httpapi.WriteProblem(w, p)
 }
 
-// peers allows cross-origin requests from the chat's page on other nodes.
-func (g *Gateway) peers(next http.Handler) http.Handler {
+// allowPeerOrigins allows cross-origin requests from the chat's page on other nodes.
+func (g *Gateway) allowPeerOrigins(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if len(g.cfg.Peers) > 0 {
 			w.Header().Add("Vary", "Origin")
@@ -102,25 +102,25 @@ func (g *Gateway) peers(next http.Handler) http.Handler {
 
 // join issues a token. Anyone can use any name, unless you put authentication in front of this route.
 func (g *Gateway) join(_ context.Context, _ sharding.Router, _ string, q joining) (joinAnswer, error) {
-	name := spelled(q.Name)
+	name := normalizeName(q.Name)
 	if err := room.CheckName(name); err != nil {
 		return joinAnswer{}, &httpapi.Problem{Status: http.StatusUnprocessableEntity, Code: "bad-name", Field: "name", Detail: err.Error()}
 	}
-	return g.answer(name), nil
+	return g.issueToken(name), nil
 }
 
 func (g *Gateway) renew(_ context.Context, _ sharding.Router, _ string, q renewing) (joinAnswer, error) {
-	return g.answer(q.name), nil
+	return g.issueToken(q.name), nil
 }
 
-func (g *Gateway) answer(name string) joinAnswer {
+func (g *Gateway) issueToken(name string) joinAnswer {
 	c := token.Claims{Name: name, Exp: time.Now().Add(g.cfg.TokenTTL).Unix()}
 	return joinAnswer{Name: name, Token: g.cfg.Tokens.Sign(c), Expires: c.Exp}
 }
 
-// spelled normalizes a name for comparison. Keyboards may encode é as one code point or two, and produce
+// normalizeName normalizes a name for comparison. Keyboards may encode é as one code point or two, and produce
 // different kinds of spaces.
-func spelled(name string) string {
+func normalizeName(name string) string {
 	return strings.TrimSpace(norm.NFC.String(strings.Map(func(r rune) rune {
 		if unicode.Is(unicode.Zs, r) {
 			return ' '

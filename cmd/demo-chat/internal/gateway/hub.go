@@ -58,11 +58,11 @@ type hub struct {
 	closed bool
 	empty  time.Time // when the hub became empty; meaningful only while it has no sockets
 	// lines holds the most recent lines up to last, without gaps.
-	lines   []room.Line
-	bytes   int
-	last    uint64
-	sockets map[*socket]struct{}
-	who     *presence
+	lines    []room.Line
+	bytes    int
+	last     uint64
+	sockets  map[*socket]struct{}
+	presence *presence
 	// typing holds the typing hints to publish, and seen those to send to the sockets.
 	typing, seen map[string]struct{}
 	// welcome caches the encoded reply for clients that join without resuming. It is nil if outdated.
@@ -72,7 +72,7 @@ type hub struct {
 func (g *Gateway) newHub(id string) (*hub, error) {
 	h := &hub{
 		g: g, room: id, topic: topicOf(id), wake: wait.NewSignal(), ready: make(chan struct{}), behind: wait.NewSignal(),
-		sockets: map[*socket]struct{}{}, who: newPresence(g.self, uint64(time.Now().UnixNano())), typing: map[string]struct{}{}, seen: map[string]struct{}{}, empty: time.Now(),
+		sockets: map[*socket]struct{}{}, presence: newPresence(g.self, uint64(time.Now().UnixNano())), typing: map[string]struct{}{}, seen: map[string]struct{}{}, empty: time.Now(),
 	}
 	var err error
 	h.sub, err = h.topic.Subscribe(g.node.PubSub(), pubsub.Options{Buffer: hubBuffer})
@@ -82,8 +82,8 @@ func (g *Gateway) newHub(id string) (*hub, error) {
 // run is the hub's goroutine. It returns when the hub retires or ctx is done.
 func (h *hub) run(ctx context.Context) {
 	defer h.sub.Close()
-	if !h.begin(ctx) {
-		h.end(ctx)
+	if !h.loadInitialLines(ctx) {
+		h.shutDown(ctx)
 		return
 	}
 
@@ -96,14 +96,14 @@ func (h *hub) run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
-			h.end(ctx)
+			h.shutDown(ctx)
 			return
 		case f, ok := <-h.sub.C():
 			if !ok {
-				h.end(ctx)
+				h.shutDown(ctx)
 				return
 			}
-			h.hear(ctx, h.batch(f))
+			h.onFrames(ctx, h.collectFrames(f))
 		case <-h.behind:
 			h.sync(ctx)
 		case <-h.wake:
@@ -115,8 +115,8 @@ func (h *hub) run(ctx context.Context) {
 			armed = false
 			h.flush(ctx, time.Now())
 		case now := <-tick.C:
-			if h.retire(now) {
-				h.end(ctx)
+			if h.retireIfEmpty(now) {
+				h.shutDown(ctx)
 				return
 			}
 			h.flush(ctx, now)
@@ -132,10 +132,10 @@ func (h *hub) nextSync(now time.Time) time.Time {
 	return now.Add(syncEvery/2 + rand.N(syncEvery))
 }
 
-// begin loads the initial lines. It returns false if the hub is no longer needed.
-func (h *hub) begin(ctx context.Context) bool {
+// loadInitialLines loads the initial lines. It returns false if the hub is no longer needed.
+func (h *hub) loadInitialLines(ctx context.Context) bool {
 	for first := true; ; first = false {
-		page, err := h.since(ctx, 0)
+		page, err := h.fetchSince(ctx, 0)
 		if err == nil {
 			h.mu.Lock()
 			h.lines, h.last, h.bytes = page.Lines, page.Last, 0
@@ -151,20 +151,20 @@ func (h *hub) begin(ctx context.Context) bool {
 		if first {
 			h.g.cfg.Logger.WarnContext(ctx, "room is not available", slog.String("room", h.room), slog.Any("error", err))
 		}
-		if !wait.Sleep(ctx, 500*time.Millisecond) || h.retire(time.Now()) {
+		if !wait.Sleep(ctx, 500*time.Millisecond) || h.retireIfEmpty(time.Now()) {
 			return false
 		}
 	}
 }
 
-func (h *hub) since(ctx context.Context, after uint64) (room.Page, error) {
+func (h *hub) fetchSince(ctx context.Context, after uint64) (room.Page, error) {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	return h.g.client.Since(ctx, h.room, after)
 }
 
-// retire reports whether the hub has been empty for keepEmpty. If so, the hub accepts no more sockets.
-func (h *hub) retire(now time.Time) bool {
+// retireIfEmpty reports whether the hub has been empty for keepEmpty. If so, the hub accepts no more sockets.
+func (h *hub) retireIfEmpty(now time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.sockets) == 0 && !h.empty.IsZero() && now.Sub(h.empty) >= keepEmpty {
@@ -173,14 +173,14 @@ func (h *hub) retire(now time.Time) bool {
 	return h.closed
 }
 
-// end withdraws this node's presence, and removes the hub from the gateway.
-func (h *hub) end(ctx context.Context) {
+// shutDown withdraws this node's presence, and removes the hub from the gateway.
+func (h *hub) shutDown(ctx context.Context) {
 	h.mu.Lock()
 	h.closed = true
-	bye := h.who.farewell()
+	bye := h.presence.farewell()
 	h.mu.Unlock()
 	h.publish(context.WithoutCancel(ctx), frame{Here: &bye})
-	h.g.forget(h)
+	h.g.removeHub(h)
 }
 
 func (h *hub) publish(ctx context.Context, f frame) {
@@ -189,8 +189,8 @@ func (h *hub) publish(ctx context.Context, f frame) {
 	}
 }
 
-// batch returns f followed by buffered frames, up to maxBatch.
-func (h *hub) batch(f frame) []frame {
+// collectFrames returns f followed by buffered frames, up to maxBatch.
+func (h *hub) collectFrames(f frame) []frame {
 	out := []frame{f}
 	for len(out) < maxBatch {
 		select {
@@ -206,11 +206,11 @@ func (h *hub) batch(f frame) []frame {
 	return out
 }
 
-// hear handles messages from the topic.
-func (h *hub) hear(ctx context.Context, frames []frame) {
+// onFrames handles messages from the topic.
+func (h *hub) onFrames(ctx context.Context, frames []frame) {
 	var lines []room.Line
 	h.mu.Lock()
-	quiet := len(h.seen) == 0 && len(h.who.dirty) == 0
+	quiet := len(h.seen) == 0 && len(h.presence.dirty) == 0
 	for _, f := range frames {
 		lines = append(lines, f.Lines...)
 		for _, name := range f.Typing {
@@ -219,22 +219,22 @@ func (h *hub) hear(ctx context.Context, frames []frame) {
 			}
 		}
 		if f.Here != nil {
-			h.who.hear(f.Here, time.Now())
+			h.presence.onAnnouncement(f.Here, time.Now())
 		}
 	}
 
-	if (quiet && (len(h.seen) > 0 || len(h.who.dirty) > 0)) || h.who.sendFull || len(h.who.ask) > 0 {
+	if (quiet && (len(h.seen) > 0 || len(h.presence.dirty) > 0)) || h.presence.sendFull || len(h.presence.ask) > 0 {
 		h.wake.Notify()
 	}
-	complete := h.take(lines)
+	complete := h.appendLines(lines)
 	h.mu.Unlock()
 	if !complete {
 		h.sync(ctx)
 	}
 }
 
-// take appends lines to the window, and returns false if it finds a gap. h.mu must be held.
-func (h *hub) take(lines []room.Line) (complete bool) {
+// appendLines appends lines to the window, and returns false if it finds a gap. h.mu must be held.
+func (h *hub) appendLines(lines []room.Line) (complete bool) {
 	var fresh []room.Line
 	complete = true
 	for _, l := range lines {
@@ -255,14 +255,14 @@ func (h *hub) take(lines []room.Line) (complete bool) {
 	if len(fresh) == 0 {
 		return complete
 	}
-	h.trim()
+	h.trimWindow()
 	h.welcome = nil
-	h.tell(protocol.Encode(protocol.LinesAnswer{Type: "lines", Room: h.room, Lines: fresh}))
+	h.broadcast(protocol.Encode(protocol.LinesAnswer{Type: "lines", Room: h.room, Lines: fresh}))
 	return complete
 }
 
-// trim keeps the window within its limits. h.mu must be held.
-func (h *hub) trim() {
+// trimWindow keeps the window within its limits. h.mu must be held.
+func (h *hub) trimWindow() {
 	drop := 0
 	for len(h.lines)-drop > room.WindowLines || h.bytes > room.WindowBytes {
 		h.bytes -= h.lines[drop].Size()
@@ -275,8 +275,8 @@ func (h *hub) trim() {
 	h.lines = h.lines[drop:]
 }
 
-// tell sends a message to all sockets. h.mu must be held.
-func (h *hub) tell(message []byte) {
+// broadcast sends a message to all sockets. h.mu must be held.
+func (h *hub) broadcast(message []byte) {
 	for s := range h.sockets {
 		s.send(message)
 	}
@@ -287,7 +287,7 @@ func (h *hub) sync(ctx context.Context) {
 	h.mu.Lock()
 	last := h.last
 	h.mu.Unlock()
-	page, err := h.since(ctx, last)
+	page, err := h.fetchSince(ctx, last)
 	if err != nil {
 		if ctx.Err() == nil {
 			h.g.cfg.Logger.InfoContext(ctx, "room is not available", slog.String("room", h.room), slog.Any("error", err))
@@ -297,29 +297,29 @@ func (h *hub) sync(ctx context.Context) {
 
 	lines := page.Lines
 	if page.First > last+1 && page.Last > last { // more than the room has in memory
-		lines = h.older(ctx, last, page)
+		lines = h.completePage(ctx, last, page)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
 	before := h.last
-	h.take(lines)
+	h.appendLines(lines)
 	if h.last < page.Last {
-		h.jump(page) // the store is unavailable or the gap is too large; clients detect it and fetch the lines
+		h.restartWindow(page) // the store is unavailable or the gap is too large; clients detect it and fetch the lines
 	}
 	if h.last > before {
 		h.g.counters.fetched.Add(h.last - before)
 	}
 }
 
-// older completes a page with lines from the journal.
-func (h *hub) older(ctx context.Context, last uint64, page room.Page) []room.Line {
+// completePage completes a page with lines from the journal.
+func (h *hub) completePage(ctx context.Context, last uint64, page room.Page) []room.Line {
 	if page.First-last-1 > room.MaxPage {
 		return page.Lines
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
-	old, err := h.g.history(ctx, h.room, page.First, room.MaxPage)
+	old, err := h.g.readHistory(ctx, h.room, page.First, room.MaxPage)
 	if err != nil {
 		h.g.cfg.Logger.WarnContext(ctx, "history is not available", slog.String("room", h.room), slog.Any("error", err))
 		return page.Lines
@@ -327,25 +327,25 @@ func (h *hub) older(ctx context.Context, last uint64, page room.Page) []room.Lin
 	return append(old, page.Lines...)
 }
 
-// jump restarts the window after a gap. h.mu must be held.
-func (h *hub) jump(page room.Page) {
+// restartWindow restarts the window after a gap. h.mu must be held.
+func (h *hub) restartWindow(page room.Page) {
 	h.lines, h.bytes, h.last, h.welcome = nil, 0, page.First-1, nil
-	h.take(page.Lines)
+	h.appendLines(page.Lines)
 }
 
 // flush sends the batched updates to other nodes and to the sockets.
 func (h *hub) flush(ctx context.Context, now time.Time) {
 	view := h.g.node.View()
 	h.mu.Lock()
-	h.who.expire(now, func(node string) bool { _, ok := view.Find(member.NodeID(node)); return ok })
-	announcements := h.who.announce(now)
-	changes := h.who.changes(now)
+	h.presence.expire(now, func(node string) bool { _, ok := view.Find(member.NodeID(node)); return ok })
+	announcements := h.presence.announce(now)
+	changes := h.presence.changes(now)
 	if len(changes) > 0 {
 		h.welcome = nil
-		h.tell(protocol.Encode(protocol.PresenceAnswer{Type: "presence", Room: h.room, Changes: changes}))
+		h.broadcast(protocol.Encode(protocol.PresenceAnswer{Type: "presence", Room: h.room, Changes: changes}))
 	}
 	if len(h.seen) > 0 {
-		h.tell(protocol.Encode(protocol.TypingAnswer{Type: "typing", Room: h.room, Names: names(h.seen)}))
+		h.broadcast(protocol.Encode(protocol.TypingAnswer{Type: "typing", Room: h.room, Names: names(h.seen)}))
 		clear(h.seen)
 	}
 

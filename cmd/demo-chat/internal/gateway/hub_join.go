@@ -36,7 +36,7 @@ func (h *hub) join(ctx context.Context, s *socket, after uint64, resume bool) er
 			return errRetired
 		case resume && after > h.last: // the client is ahead of this node
 			h.mu.Unlock()
-			page, err := h.since(ctx, after)
+			page, err := h.fetchSince(ctx, after)
 			if err != nil {
 				return err
 			}
@@ -45,12 +45,12 @@ func (h *hub) join(ctx context.Context, s *socket, after uint64, resume bool) er
 			}
 			h.sync(ctx)
 			continue
-		case resume && after+1 < h.first() && (len(older) == 0 || older[len(older)-1].ID+1 < h.first()):
+		case resume && after+1 < h.firstLineID() && (len(older) == 0 || older[len(older)-1].ID+1 < h.firstLineID()):
 			// The client needs lines before the window, and older does not reach up to the window.
-			before := h.first()
+			before := h.firstLineID()
 			h.mu.Unlock()
 			limit := min(before-after-1, room.MaxPage)
-			lines, err := h.g.history(ctx, h.room, before, int(limit))
+			lines, err := h.g.readHistory(ctx, h.room, before, int(limit))
 			if err != nil {
 				return err
 			}
@@ -66,13 +66,13 @@ func (h *hub) join(ctx context.Context, s *socket, after uint64, resume bool) er
 	return errMoving
 }
 
-// first returns the ID of the window's first line, or last+1 if it is empty. h.mu must be held.
-func (h *hub) first() uint64 { return h.last + 1 - uint64(len(h.lines)) }
+// firstLineID returns the ID of the window's first line, or last+1 if it is empty. h.mu must be held.
+func (h *hub) firstLineID() uint64 { return h.last + 1 - uint64(len(h.lines)) }
 
 // admit replies to a join request and adds the socket. h.mu must be held.
 func (h *hub) admit(s *socket, after uint64, resume bool, older []room.Line) {
 	if resume {
-		a := h.joined()
+		a := h.joinReply()
 		i := slices.IndexFunc(h.lines, func(l room.Line) bool { return l.ID > after })
 		if i >= 0 {
 			a.Lines = h.lines[i:]
@@ -81,7 +81,7 @@ func (h *hub) admit(s *socket, after uint64, resume bool, older []room.Line) {
 		// The journal's lines may overlap with the window, and with the lines that the client has.
 		if len(older) > 0 {
 			k := slices.IndexFunc(older, func(l room.Line) bool { return l.ID > after })
-			j := slices.IndexFunc(older, func(l room.Line) bool { return l.ID >= h.first() })
+			j := slices.IndexFunc(older, func(l room.Line) bool { return l.ID >= h.firstLineID() })
 			if j < 0 {
 				j = len(older)
 			}
@@ -96,7 +96,7 @@ func (h *hub) admit(s *socket, after uint64, resume bool, older []room.Line) {
 		s.send(protocol.Encode(a))
 	} else {
 		if h.welcome == nil {
-			a := h.joined()
+			a := h.joinReply()
 			a.Lines = append(a.Lines, h.lines[max(0, len(h.lines)-backlog):]...) // [] when there are none
 			h.welcome = protocol.Encode(a)
 		}
@@ -106,13 +106,13 @@ func (h *hub) admit(s *socket, after uint64, resume bool, older []room.Line) {
 	if _, there := h.sockets[s]; !there {
 		h.sockets[s] = struct{}{}
 		h.empty = time.Time{}
-		h.who.change(s.name, 1)
+		h.presence.adjustDevices(s.name, 1)
 	}
 }
 
-// joined returns the reply to a join request, without lines. h.mu must be held.
-func (h *hub) joined() protocol.JoinedAnswer {
-	return protocol.JoinedAnswer{Type: "joined", Room: h.room, Last: h.last, Lines: []room.Line{}, Members: members(h.who.shown)}
+// joinReply returns the reply to a join request, without lines. h.mu must be held.
+func (h *hub) joinReply() protocol.JoinedAnswer {
+	return protocol.JoinedAnswer{Type: "joined", Room: h.room, Last: h.last, Lines: []room.Line{}, Members: members(h.presence.shown)}
 }
 
 // leave removes a socket.
@@ -123,15 +123,15 @@ func (h *hub) leave(s *socket) {
 		return
 	}
 	delete(h.sockets, s)
-	h.who.change(s.name, -1)
+	h.presence.adjustDevices(s.name, -1)
 	if len(h.sockets) == 0 {
 		h.empty = time.Now()
 	}
 	h.wake.Notify()
 }
 
-// types records that a person is typing.
-func (h *hub) types(name string) {
+// onTyping records that a person is typing.
+func (h *hub) onTyping(name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.typing) >= maxTyping {
@@ -141,8 +141,8 @@ func (h *hub) types(name string) {
 	h.wake.Notify()
 }
 
-// knows notifies the hub that a line has been stored. The hub fetches it unless pubsub delivers it in time.
-func (h *hub) knows(id uint64) {
+// onLineStored notifies the hub that a line has been stored. The hub fetches it unless pubsub delivers it in time.
+func (h *hub) onLineStored(id uint64) {
 	h.mu.Lock()
 	missing := id > h.last
 	h.mu.Unlock()

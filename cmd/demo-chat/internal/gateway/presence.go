@@ -68,8 +68,8 @@ func newPresence(self string, version uint64) *presence {
 	}
 }
 
-// change adjusts the number of devices that a name has on this node.
-func (p *presence) change(name string, by int) {
+// adjustDevices adjusts the number of devices that a name has on this node.
+func (p *presence) adjustDevices(name string, by int) {
 	add(p.local, name, by)
 	add(p.total, name, by)
 	p.unsent[name] = struct{}{}
@@ -83,8 +83,8 @@ func add(m map[string]int, name string, by int) {
 	}
 }
 
-// hear applies an announcement from another node.
-func (p *presence) hear(h *here, now time.Time) {
+// onAnnouncement applies an announcement from another node.
+func (p *presence) onAnnouncement(h *here, now time.Time) {
 	if h.Node == p.self {
 		return
 	}
@@ -99,7 +99,7 @@ func (p *presence) hear(h *here, now time.Time) {
 		if e != nil && e.version > h.Version {
 			return // outdated
 		}
-		p.forget(h.Node)
+		p.removeNode(h.Node)
 		e = &elsewhere{names: map[string]int{}}
 		p.remote[h.Node] = e
 	case e == nil || e.version < h.From:
@@ -124,8 +124,8 @@ func (p *presence) set(e *elsewhere, name string, devices int) {
 	p.dirty[name] = struct{}{}
 }
 
-// forget removes the members that a node has announced.
-func (p *presence) forget(node string) {
+// removeNode removes the members that a node has announced.
+func (p *presence) removeNode(node string) {
 	e := p.remote[node]
 	if e == nil {
 		return
@@ -140,7 +140,7 @@ func (p *presence) forget(node string) {
 func (p *presence) expire(now time.Time, member func(node string) bool) {
 	for node, e := range p.remote {
 		if now.Sub(e.heard) > silence || !member(node) {
-			p.forget(node)
+			p.removeNode(node)
 		}
 	}
 	for node, at := range p.asked {

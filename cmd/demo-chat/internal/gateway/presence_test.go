@@ -12,7 +12,7 @@ func exchange(now time.Time, all ...*presence) {
 	for _, from := range all {
 		for _, h := range from.announce(now) {
 			for _, to := range all {
-				to.hear(&h, now)
+				to.onAnnouncement(&h, now)
 			}
 		}
 	}
@@ -23,9 +23,9 @@ func everybody(string) bool { return true }
 func TestPresenceOfALostNodeEnds(t *testing.T) {
 	now := time.Unix(1000, 0)
 	a, b := newPresence("a", 100), newPresence("b", 100)
-	a.change("anna", 1)
-	b.change("ben", 1)
-	b.change("anna", 1)
+	a.adjustDevices("anna", 1)
+	b.adjustDevices("ben", 1)
+	b.adjustDevices("anna", 1)
 	for range 3 {
 		exchange(now, a, b)
 	}
@@ -63,18 +63,18 @@ func TestPresenceOfALostNodeEnds(t *testing.T) {
 func TestWhoComesBackInTimeNeverLeft(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p := newPresence("a", 1)
-	p.change("anna", 1)
+	p.adjustDevices("anna", 1)
 	p.changes(now)
-	p.change("anna", -1)
+	p.adjustDevices("anna", -1)
 	if got := p.changes(now.Add(time.Second)); len(got) != 0 {
 		t.Errorf("on leaving: got %v, want nothing yet", got)
 	}
 
-	p.change("anna", 1)
+	p.adjustDevices("anna", 1)
 	if got := p.changes(now.Add(2 * time.Second)); len(got) != 0 {
 		t.Errorf("on coming back: got %v, want nothing", got)
 	}
-	p.change("anna", -1)
+	p.adjustDevices("anna", -1)
 	p.changes(now.Add(10 * time.Second))
 	if got := p.changes(now.Add(10*time.Second + linger)); len(got) != 1 || got[0].Devices != 0 {
 		t.Errorf("after leaving for good: got %v, want anna gone", got)
@@ -93,9 +93,9 @@ func TestPresenceAgreesWhateverIsLost(t *testing.T) {
 			now = now.Add(time.Duration(random.IntN(2000)) * time.Millisecond)
 			p := all[random.IntN(len(all))]
 			if name := names[random.IntN(len(names))]; p.local[name] > 0 && random.IntN(2) == 0 {
-				p.change(name, -1)
+				p.adjustDevices(name, -1)
 			} else {
-				p.change(name, 1)
+				p.adjustDevices(name, 1)
 			}
 
 			if random.IntN(30) == 0 { // the hub restarts
@@ -112,7 +112,7 @@ func TestPresenceAgreesWhateverIsLost(t *testing.T) {
 						late = append(late, h)
 					default:
 						for _, to := range all {
-							to.hear(&h, now)
+							to.onAnnouncement(&h, now)
 						}
 					}
 				}
@@ -120,7 +120,7 @@ func TestPresenceAgreesWhateverIsLost(t *testing.T) {
 
 			if len(late) > 0 && random.IntN(3) == 0 {
 				for _, to := range all {
-					to.hear(&late[random.IntN(len(late))], now)
+					to.onAnnouncement(&late[random.IntN(len(late))], now)
 				}
 			}
 		}

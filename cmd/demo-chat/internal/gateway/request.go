@@ -13,22 +13,22 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// take dispatches a request on the reader goroutine. It handles quick requests immediately, and queues the
+// dispatch dispatches a request on the reader goroutine. It handles quick requests immediately, and queues the
 // others for the worker.
-func (s *socket) take(r protocol.Request, now time.Time) {
+func (s *socket) dispatch(r protocol.Request, now time.Time) {
 	if s.name == "" {
-		s.hello(r, now)
+		s.handleHello(r, now)
 		return
 	}
-	if !s.allowed(now) {
+	if !s.allowRequest(now) {
 		s.g.counters.refused.Add(1)
 		s.refused++
 		if s.refused >= s.g.cfg.Flood {
-			s.end(protocol.CloseFlood, "far more requests than the rate allows")
+			s.closeAfterQueue(protocol.CloseFlood, "far more requests than the rate allows")
 			return
 		}
 		if r.Type != protocol.Typing { // typing hints get no reply
-			s.fail(r, protocol.CodeRate, "more requests than the rate allows: wait a second, and send it again", true)
+			s.sendError(r, protocol.CodeRate, "more requests than the rate allows: wait a second, and send it again", true)
 		}
 		return
 	}
@@ -36,16 +36,16 @@ func (s *socket) take(r protocol.Request, now time.Time) {
 	s.refused = 0
 	switch r.Type {
 	case protocol.Hello:
-		s.end(protocol.ClosePolicy, "hello was said already")
+		s.closeAfterQueue(protocol.ClosePolicy, "hello was said already")
 	case protocol.Renew:
-		s.renew(r, now)
+		s.renewToken(r, now)
 	default:
 		s.queueWork(r)
 	}
 }
 
-// allowed charges a request to the rate limits of the socket and the name, and reports whether both permit it.
-func (s *socket) allowed(now time.Time) bool {
+// allowRequest charges a request to the rate limits of the socket and the name, and reports whether both permit it.
+func (s *socket) allowRequest(now time.Time) bool {
 	if !s.bucket.take(s.g.cfg.SocketRate, now) {
 		return false
 	}
@@ -55,21 +55,21 @@ func (s *socket) allowed(now time.Time) bool {
 	return p == nil || p.bucket.take(s.g.cfg.NameRate, now)
 }
 
-// hello handles the first request, which authenticates the client.
-func (s *socket) hello(r protocol.Request, now time.Time) {
+// handleHello handles the first request, which authenticates the client.
+func (s *socket) handleHello(r protocol.Request, now time.Time) {
 	g := s.g
 	switch {
 	case r.Type != protocol.Hello:
-		s.end(protocol.ClosePolicy, "say hello first")
+		s.closeAfterQueue(protocol.ClosePolicy, "say hello first")
 		return
 	case r.Protocol != protocol.Version:
-		s.end(protocol.CloseOtherProto, "this node speaks protocol 1")
+		s.closeAfterQueue(protocol.CloseOtherProto, "this node speaks protocol 1")
 		return
 	}
 
 	claims, err := g.cfg.Tokens.Verify(r.Token, now)
 	if err != nil {
-		s.end(protocol.CloseToken, err.Error())
+		s.closeAfterQueue(protocol.CloseToken, err.Error())
 		return
 	}
 
@@ -86,7 +86,7 @@ func (s *socket) hello(r protocol.Request, now time.Time) {
 	}
 	g.mu.Unlock()
 	if full {
-		s.end(protocol.CloseTryLater, "as many connections of this name as this node allows")
+		s.closeAfterQueue(protocol.CloseTryLater, "as many connections of this name as this node allows")
 		return
 	}
 
@@ -97,17 +97,17 @@ func (s *socket) hello(r protocol.Request, now time.Time) {
 		Type: "welcome", Name: claims.Name, Node: g.cfg.NodeName, Protocol: protocol.Version, Expires: claims.Exp,
 		Limits: protocol.Limits{Text: room.MaxText, Name: room.MaxName, Rooms: g.cfg.RoomsPerSocket, Page: room.MaxPage},
 	}))
-	s.again()
+	s.scheduleCheck()
 }
 
-// renew replaces the socket's token to extend the session.
-func (s *socket) renew(r protocol.Request, now time.Time) {
+// renewToken replaces the socket's token to extend the session.
+func (s *socket) renewToken(r protocol.Request, now time.Time) {
 	claims, err := s.g.cfg.Tokens.Verify(r.Token, now)
 	if err == nil && claims.Name != s.name {
 		err = token.ErrForged
 	}
 	if err != nil {
-		s.end(protocol.CloseToken, err.Error())
+		s.closeAfterQueue(protocol.CloseToken, err.Error())
 		return
 	}
 	s.mu.Lock()
@@ -119,7 +119,7 @@ func (s *socket) renew(r protocol.Request, now time.Time) {
 	s.send(protocol.Encode(protocol.RenewedAnswer{Type: "renewed", Expires: exp}))
 }
 
-func (s *socket) fail(r protocol.Request, code, text string, retry bool) {
+func (s *socket) sendError(r protocol.Request, code, text string, retry bool) {
 	a := protocol.ErrorAnswer{Type: "error", Re: r.Type, Code: code, Text: text, Retry: retry}
 	if room.CheckRoom(r.Room) == nil {
 		a.Room = r.Room
@@ -135,7 +135,7 @@ func (s *socket) queueWork(r protocol.Request) {
 	s.mu.Lock()
 	if len(s.work) >= s.g.cfg.Work {
 		s.mu.Unlock()
-		s.fail(r, protocol.CodeBusy, "too many requests wait for their answers: wait, and send it again", true)
+		s.sendError(r, protocol.CodeBusy, "too many requests wait for their answers: wait, and send it again", true)
 		return
 	}
 	s.work = append(s.work, r)
@@ -155,7 +155,7 @@ func (s *socket) workAll() {
 			gone := s.gone
 			s.mu.Unlock()
 			if gone {
-				s.depart()
+				s.leaveRooms()
 			}
 			return
 		}
@@ -164,10 +164,10 @@ func (s *socket) workAll() {
 		s.work = s.work[1:]
 		s.mu.Unlock()
 		ctx, cancel := context.WithTimeout(s.g.ctx, s.g.cfg.AskTimeout)
-		err := s.do(ctx, r)
+		err := s.execute(ctx, r)
 		cancel()
 		if err != nil {
-			s.failed(ctx, r, err)
+			s.onRequestError(ctx, r, err)
 		}
 	}
 }
@@ -180,8 +180,8 @@ type refusal struct {
 
 func (e *refusal) Error() string { return e.text }
 
-// do executes one request.
-func (s *socket) do(ctx context.Context, r protocol.Request) error {
+// execute executes one request.
+func (s *socket) execute(ctx context.Context, r protocol.Request) error {
 	if err := room.CheckRoom(r.Room); err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ func (s *socket) do(ctx context.Context, r protocol.Request) error {
 		}
 		s.send(protocol.Encode(protocol.LeftAnswer{Type: "left", Room: r.Room}))
 	case protocol.Typing:
-		h.types(s.name)
+		h.onTyping(s.name)
 	case protocol.Say:
 		if r.Half != "" {
 			return fmt.Errorf("%w: it has half of a character, %s, perhaps of an emoji that was cut in two", room.ErrText, r.Half)
@@ -209,14 +209,14 @@ func (s *socket) do(ctx context.Context, r protocol.Request) error {
 		if err != nil {
 			return err
 		}
-		h.knows(receipt.ID)
+		h.onLineStored(receipt.ID)
 		s.send(protocol.Encode(protocol.SaidAnswer{Type: "said", Room: r.Room, ID: r.ID, Line: receipt.ID, At: receipt.At}))
 	case protocol.History:
 		limit := r.Limit
 		if limit == 0 {
 			limit = backlog
 		}
-		lines, err := s.g.history(ctx, r.Room, r.Before, int(min(limit, room.MaxPage)))
+		lines, err := s.g.readHistory(ctx, r.Room, r.Before, int(min(limit, room.MaxPage)))
 		if err != nil {
 			return err
 		}
@@ -242,31 +242,31 @@ func (s *socket) join(ctx context.Context, r protocol.Request) error {
 			s.hubs[r.Room] = h
 			return nil
 		case errors.Is(err, errRetired) && ctx.Err() == nil:
-			s.g.forget(h)
+			s.g.removeHub(h)
 		default:
 			return err
 		}
 	}
 }
 
-// failed sends the error reply for a request.
-func (s *socket) failed(ctx context.Context, r protocol.Request, err error) {
+// onRequestError sends the error reply for a request.
+func (s *socket) onRequestError(ctx context.Context, r protocol.Request, err error) {
 	if own, ok := errors.AsType[*refusal](err); ok {
-		s.fail(r, own.code, own.text, own.retry)
+		s.sendError(r, own.code, own.text, own.retry)
 		return
 	}
 	if no, ok := sharding.AsRefusal(err); ok {
-		s.fail(r, no.Code, no.Text, false)
+		s.sendError(r, no.Code, no.Text, false)
 		return
 	}
 
 	switch {
 	case sharding.CodeOf(err) == sharding.CommandReused:
-		s.fail(r, protocol.CodeReused, "this id was used for another text: draw a new one", false)
+		s.sendError(r, protocol.CodeReused, "this id was used for another text: draw a new one", false)
 	case errors.Is(err, errTooManyRooms):
-		s.fail(r, protocol.CodeRooms, err.Error(), true)
+		s.sendError(r, protocol.CodeRooms, err.Error(), true)
 	default:
 		s.g.cfg.Logger.InfoContext(ctx, "request failed", slog.String("request", r.Type), slog.String("room", r.Room), slog.Any("error", err))
-		s.fail(r, protocol.CodeUnavailable, "the room is not available now: send it again, with the same id", true)
+		s.sendError(r, protocol.CodeUnavailable, "the room is not available now: send it again, with the same id", true)
 	}
 }

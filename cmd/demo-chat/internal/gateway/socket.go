@@ -59,7 +59,7 @@ type ending struct {
 // serve handles a WebSocket request, and blocks until the connection closes.
 func (g *Gateway) serve(w http.ResponseWriter, r *http.Request) {
 	s := &socket{g: g, hubs: map[string]*hub{}, heard: time.Now()}
-	slot, err := g.node.Sockets().Add(s.leave, s.cut)
+	slot, err := g.node.Sockets().Add(s.requestReconnect, s.closeNow)
 	if err != nil {
 		w.Header().Set("Connection", "close")
 		code, detail := "too-many-sockets", "this node has as many connections as it allows: try again, it may be another one"
@@ -78,7 +78,7 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request) {
 	}
 
 	ws.SetReadLimit(protocol.MaxRequest)
-	if !g.open(s, ws) {
+	if !g.registerSocket(s, ws) {
 		_ = ws.CloseNow() // the gateway is closed
 		return
 	}
@@ -86,8 +86,8 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request) {
 	s.close()
 }
 
-// open registers a socket with the gateway.
-func (g *Gateway) open(s *socket, ws *websocket.Conn) bool {
+// registerSocket registers a socket with the gateway.
+func (g *Gateway) registerSocket(s *socket, ws *websocket.Conn) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed {
@@ -98,8 +98,8 @@ func (g *Gateway) open(s *socket, ws *websocket.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ws = ws
-	s.tender = time.AfterFunc(g.cfg.HelloTimeout, s.tend)
-	s.write() // end may already have been called
+	s.tender = time.AfterFunc(g.cfg.HelloTimeout, s.checkLiveness)
+	s.startWriter() // end may already have been called
 	return true
 }
 
@@ -108,14 +108,14 @@ func (s *socket) close() {
 	s.mu.Lock()
 	s.gone = true
 	s.tender.Stop()
-	s.drop()
+	s.clearQueue()
 	working := s.working
 	s.work = nil
 	s.mu.Unlock()
 
 	_ = s.ws.CloseNow()
 	if !working {
-		s.depart()
+		s.leaveRooms()
 	}
 	g := s.g
 	g.mu.Lock()
@@ -130,8 +130,8 @@ func (s *socket) close() {
 	g.wg.Done()
 }
 
-// depart leaves all rooms. It must be called by the worker, or while no worker is running.
-func (s *socket) depart() {
+// leaveRooms leaves all rooms. It must be called by the worker, or while no worker is running.
+func (s *socket) leaveRooms() {
 	for _, h := range s.hubs {
 		h.leave(s)
 	}
@@ -154,18 +154,18 @@ func (s *socket) read() {
 			continue // the socket is closing
 		}
 		if kind != websocket.MessageText {
-			s.end(protocol.CloseBinary, "send text messages")
+			s.closeAfterQueue(protocol.CloseBinary, "send text messages")
 			continue
 		}
 
 		r, err := protocol.Decode(data)
 		switch {
 		case errors.Is(err, protocol.ErrUTF8):
-			s.end(protocol.CloseUTF8, err.Error())
+			s.closeAfterQueue(protocol.CloseUTF8, err.Error())
 		case err != nil:
-			s.end(protocol.ClosePolicy, err.Error())
+			s.closeAfterQueue(protocol.ClosePolicy, err.Error())
 		default:
-			s.take(r, now)
+			s.dispatch(r, now)
 		}
 	}
 }
@@ -186,48 +186,48 @@ func (s *socket) send(message []byte) {
 
 	if full {
 		s.g.counters.slow.Add(1)
-		s.drop()
+		s.clearQueue()
 		s.ending = &ending{protocol.CloseSlow, "too slow: connect again and resume"}
-		s.write()
+		s.startWriter()
 		return
 	}
 
 	s.queue = append(s.queue, message)
 	s.bytes += len(message)
 	s.g.counters.queued.Add(int64(len(message)))
-	s.write()
+	s.startWriter()
 }
 
-// drop empties the queue. s.mu must be held.
-func (s *socket) drop() {
+// clearQueue empties the queue. s.mu must be held.
+func (s *socket) clearQueue() {
 	s.g.counters.queued.Add(-int64(s.bytes))
 	s.queue, s.bytes = nil, 0
 }
 
-// end closes the connection after the queued messages have been written.
-func (s *socket) end(code int, reason string) {
+// closeAfterQueue closes the connection after the queued messages have been written.
+func (s *socket) closeAfterQueue(code int, reason string) {
 	const longest = 120 // the reason must fit into a close frame
 	if len(reason) > longest {
-		reason = trimmed(reason, longest)
+		reason = truncate(reason, longest)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ending == nil && !s.gone {
 		s.ending = &ending{websocket.StatusCode(code), reason}
-		s.write()
+		s.startWriter()
 	}
 }
 
-// trimmed truncates text to at most n bytes, at a character boundary.
-func trimmed(text string, n int) string {
+// truncate truncates text to at most n bytes, at a character boundary.
+func truncate(text string, n int) string {
 	for n > 0 && !utf8.RuneStart(text[n]) {
 		n--
 	}
 	return text[:n]
 }
 
-// write starts the writer goroutine if it is needed and not running. s.mu must be held.
-func (s *socket) write() {
+// startWriter starts the writer goroutine if it is needed and not running. s.mu must be held.
+func (s *socket) startWriter() {
 	if s.writing || s.ws == nil || (len(s.queue) == 0 && s.ending == nil) {
 		return
 	}
@@ -278,8 +278,8 @@ func (s *socket) writeAll() {
 	}
 }
 
-// tend runs periodically. It pings the client, and closes the socket if it is idle or its token has expired.
-func (s *socket) tend() {
+// checkLiveness runs periodically. It pings the client, and closes the socket if it is idle or its token has expired.
+func (s *socket) checkLiveness() {
 	now := time.Now()
 	c := &s.g.cfg
 	s.mu.Lock()
@@ -292,13 +292,13 @@ func (s *socket) tend() {
 	s.mu.Unlock()
 	switch {
 	case claims.Name == "":
-		s.end(protocol.CloseIdle, "no hello has come in time")
+		s.closeAfterQueue(protocol.CloseIdle, "no hello has come in time")
 		return
 	case !now.Before(claims.Expires()):
-		s.end(protocol.CloseToken, token.ErrExpired.Error())
+		s.closeAfterQueue(protocol.CloseToken, token.ErrExpired.Error())
 		return
 	case idle >= c.IdleTimeout:
-		s.end(protocol.CloseIdle, "nothing has come for too long: connect again")
+		s.closeAfterQueue(protocol.CloseIdle, "nothing has come for too long: connect again")
 		return
 	}
 
@@ -308,11 +308,11 @@ func (s *socket) tend() {
 		_ = s.ws.CloseNow()
 		return
 	}
-	s.again()
+	s.scheduleCheck()
 }
 
-// again schedules the next call of tend.
-func (s *socket) again() {
+// scheduleCheck schedules the next call of checkLiveness.
+func (s *socket) scheduleCheck() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.gone {
@@ -323,14 +323,14 @@ func (s *socket) again() {
 	s.tender.Reset(next)
 }
 
-// leave asks the client to reconnect to another node.
-func (s *socket) leave() {
+// requestReconnect asks the client to reconnect to another node.
+func (s *socket) requestReconnect() {
 	s.send(protocol.Encode(protocol.ByeAnswer{Type: "bye", Reason: "restart", ReconnectWithin: s.g.cfg.ReconnectWithin.Milliseconds()}))
-	s.end(protocol.CloseRestart, "this node stops: connect again, to another one")
+	s.closeAfterQueue(protocol.CloseRestart, "this node stops: connect again, to another one")
 }
 
-// cut closes the connection immediately, without blocking.
-func (s *socket) cut() {
+// closeNow closes the connection immediately, without blocking.
+func (s *socket) closeNow() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ws != nil && !s.gone {

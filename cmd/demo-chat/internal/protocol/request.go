@@ -80,7 +80,7 @@ type MalformedError struct{ Text string }
 // Error implements error.
 func (e *MalformedError) Error() string { return e.Text }
 
-func malformed(format string, args ...any) error {
+func malformedError(format string, args ...any) error {
 	return &MalformedError{fmt.Sprintf(format, args...)}
 }
 
@@ -93,34 +93,34 @@ func Decode(data []byte) (Request, error) {
 		return Request{}, ErrUTF8
 	}
 	if len(data) > MaxRequest {
-		return Request{}, malformed("the message has %d bytes, at most %d are read", len(data), MaxRequest)
+		return Request{}, malformedError("the message has %d bytes, at most %d are read", len(data), MaxRequest)
 	}
 
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.UseNumber()
 	if t, err := dec.Token(); err != nil || t != json.Delim('{') {
-		return Request{}, malformed("the message is not a JSON object")
+		return Request{}, malformedError("the message is not a JSON object")
 	}
 
 	// Read the object token by token, because json.Unmarshal would accept a repeated field.
 	var r Request
 	var given []string
 	for dec.More() {
-		name, err := key(dec)
+		name, err := readKey(dec)
 		if err != nil {
 			return Request{}, err
 		}
 		if slices.Contains(given, name) {
-			return Request{}, malformed("field %q is given twice", name)
+			return Request{}, malformedError("field %q is given twice", name)
 		}
 		given = append(given, name)
 		if len(given) > maxFields {
-			return Request{}, malformed("the message has more than %d fields", maxFields)
+			return Request{}, malformedError("the message has more than %d fields", maxFields)
 		}
 
 		value, err := dec.Token()
 		if err != nil {
-			return Request{}, malformed("the message is not JSON")
+			return Request{}, malformedError("the message is not JSON")
 		}
 		if err := r.set(name, value); err != nil {
 			return Request{}, err
@@ -128,20 +128,20 @@ func Decode(data []byte) (Request, error) {
 	}
 
 	if t, err := dec.Token(); err != nil || t != json.Delim('}') {
-		return Request{}, malformed("the message is not JSON")
+		return Request{}, malformedError("the message is not JSON")
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return Request{}, malformed("there is more after the JSON object")
+		return Request{}, malformedError("there is more after the JSON object")
 	}
 	r.Half = spelling.HalfCharacter(data)
-	return r, r.complete(given)
+	return r, r.checkFields(given)
 }
 
-func key(dec *json.Decoder) (string, error) {
+func readKey(dec *json.Decoder) (string, error) {
 	t, err := dec.Token()
 	name, ok := t.(string)
 	if err != nil || !ok {
-		return "", malformed("the message is not JSON")
+		return "", malformedError("the message is not JSON")
 	}
 	return name, nil
 }
@@ -153,7 +153,7 @@ func (r *Request) set(name string, value json.Token) error {
 	if into := texts[name]; into != nil {
 		s, ok := value.(string)
 		if !ok {
-			return malformed("field %q must be a string", name)
+			return malformedError("field %q must be a string", name)
 		}
 		*into = s
 		return nil
@@ -161,36 +161,36 @@ func (r *Request) set(name string, value json.Token) error {
 
 	into := numbers[name]
 	if into == nil {
-		return malformed("field %.100q is not known%s", name, spelling.Suggestion(name, slices.Concat(slices.Sorted(maps.Keys(texts)), slices.Sorted(maps.Keys(numbers)))))
+		return malformedError("field %.100q is not known%s", name, spelling.Suggestion(name, slices.Concat(slices.Sorted(maps.Keys(texts)), slices.Sorted(maps.Keys(numbers)))))
 	}
 	n, ok := value.(json.Number)
 	if !ok {
-		return malformed("field %q must be a whole number", name)
+		return malformedError("field %q must be a whole number", name)
 	}
 
 	v, err := strconv.ParseUint(n.String(), 10, 53) // the range of exact integers in JavaScript
 	if err != nil {
-		return malformed("field %q must be a whole number from 0 to 2^53-1", name)
+		return malformedError("field %q must be a whole number from 0 to 2^53-1", name)
 	}
 	*into = v
 	return nil
 }
 
-// complete checks the fields against the type.
-func (r *Request) complete(given []string) error {
+// checkFields checks the fields against the type.
+func (r *Request) checkFields(given []string) error {
 	has, needed := fieldsOf(r.Type)
 	if needed == 0 {
-		return malformed("type %.100q is not known: use hello, renew, join, leave, say, typing or history", r.Type)
+		return malformedError("type %.100q is not known: use hello, renew, join, leave, say, typing or history", r.Type)
 	}
 	for _, name := range given {
 		if name != "type" && !slices.Contains(has, name) {
-			return malformed("a message of type %s has no field %q", r.Type, name)
+			return malformedError("a message of type %s has no field %q", r.Type, name)
 		}
 	}
 
 	for _, name := range has[:needed] {
 		if !slices.Contains(given, name) {
-			return malformed("a message of type %s needs field %q", r.Type, name)
+			return malformedError("a message of type %s needs field %q", r.Type, name)
 		}
 	}
 

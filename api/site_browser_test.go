@@ -26,6 +26,7 @@ await attempt('script', () => new Promise((yes, no) => document.head.append(Obje
 done.textContent = worked.join(', ') || 'nothing';
 </script>`
 
+// A page of another site can neither send commands nor read responses.
 func TestAPageOfAnotherSiteCanNeitherSendNorRead(t *testing.T) {
 	m := routes(t)
 	request{"POST", "/tallies/site", asJSON, `{"by":5}`, 200, `{"n":5}`}.send(t, m)

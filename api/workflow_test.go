@@ -62,6 +62,7 @@ func orderRoutes(tb testing.TB) *api.Mux {
 	return m
 }
 
+// PUT starts a workflow, and GET waits for its result.
 func TestAWorkflowIsBegunByPutAndAwaitedByGet(t *testing.T) {
 	m := orderRoutes(t)
 	for _, q := range []request{

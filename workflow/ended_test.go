@@ -299,6 +299,7 @@ type narrow struct{ *memory.Store }
 
 func (narrow) MaxAppend() int { return 500 }
 
+// A workflow finishes even if its history does not fit into one append.
 func TestAWorkflowEndsAlthoughItsHistoryDoesNotFitIntoOneAppend(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newPeople()

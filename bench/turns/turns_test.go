@@ -26,6 +26,7 @@ func TestASideIsComparedWithTheOneItNames(t *testing.T) {
 	}
 }
 
+// Each row is inserted exactly once, in order.
 func TestADirectSideInsertsEachRowOnceAndInOrder(t *testing.T) {
 	var seen [8]uint64
 	d := Drive(t, len(seen), 3, func(rows []Row) error {

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow/workflowtest"
 )
 
+// A remittance moves money exactly once, wherever its node crashes.
 func TestARemittanceMovesMoneyOnceWhereverItsNodeCrashes(t *testing.T) {
 	slowtest.Skip(t)
 	accounts := bank.NewAccounts()

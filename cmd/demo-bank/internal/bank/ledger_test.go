@@ -96,6 +96,7 @@ func (r *rig) balances(t *testing.T, accounts ...string) []int64 {
 	return out
 }
 
+// A refund may exceed the balance limit, and happens only once for each withdrawal.
 func TestARefundMayExceedTheCapAndHappensOncePerWithdrawal(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
@@ -209,6 +210,7 @@ func (r *reads) Read(ctx context.Context, s journal.Stream, after uint64, _ int)
 	return p, err
 }
 
+// A consistent statement reads only its own page and the events that the view lacks.
 func TestAConsistentStatementReadsItsPageAndWhatTheViewDoesNotHave(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()

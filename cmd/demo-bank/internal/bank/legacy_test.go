@@ -254,6 +254,7 @@ func remitter(t *testing.T, r *seeded, epoch uint64, router sharding.Router) sha
 	return b
 }
 
+// The remittance continues without another request.
 func TestARemittanceWhoseBeginningWasNotAnsweredGoesOnWithoutACaller(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()

@@ -153,6 +153,7 @@ func TestThePagesKeepTheContractOnTheService(t *testing.T) {
 	})
 }
 
+// The view does not resume from a position whose lines are missing.
 func TestAPositionWithoutItsLinesIsNotGoneOnFromOnTheService(t *testing.T) {
 	v := openTable(t)
 	k := projection.Key{Name: name, Version: 1, Slice: 7}

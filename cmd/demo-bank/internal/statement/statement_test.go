@@ -207,6 +207,7 @@ func (frozen) Find(context.Context, string, string) (bank.Line, uint64, error) {
 	return bank.Line{}, 0, nil
 }
 
+// A view that is behind reports its lag, and no request waits for it.
 func TestAViewThatIsBehindSaysSoAndNothingWaitsForIt(t *testing.T) {
 	t.Parallel()
 	l := start(t, memory.New(), func(a *bank.Accounts) (*statement.Store, error) { return statement.InMemory(a.Type), nil })

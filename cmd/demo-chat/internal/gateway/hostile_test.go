@@ -217,6 +217,7 @@ func TestOneNameHasARateOverAllItsSockets(t *testing.T) {
 	})
 }
 
+// A socket that never reads is disconnected, and does not delay other clients.
 func TestASocketThatNeverReadsIsDisconnectedAndDelaysNobody(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()

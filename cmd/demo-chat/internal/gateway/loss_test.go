@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 )
 
+// A client that resumes on another node receives every line exactly once.
 func TestAClientThatResumesOnAnotherNodeHasEveryLineOnce(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {

@@ -64,7 +64,7 @@ browser: need-go ## test the pages in a headless Chromium, which it installs or 
 	@.ci/run browser
 
 picture: need-go ## take the README's picture of the dashboard anew, in a headless Chromium
-	go test -count=1 -tags browser -run '^TestTheDashboardTellsOfANodeThatIsKilled$$' ./cmd/demo-bank
+	go test -count=1 -tags browser -run '^TestDashboardReportsKilledNode$$' ./cmd/demo-bank
 	cp .screenshots/dashboard-kill.png docs/dashboard.png
 
 observability: need-go ## check dashboard and alerts with promtool

@@ -42,9 +42,9 @@ func serveAlone(t *testing.T, path string) {
 	select {} // until it is killed
 }
 
-// TestAKilledLoneNodeIsReplacedWithoutWait: the lock of its file proves that nobody else has
+// TestKilledSingleNodeIsReplacedImmediately: the lock of its file proves that nobody else has
 // a session, so the next process does not wait until one would have expired.
-func TestAKilledLoneNodeIsReplacedWithoutWait(t *testing.T) {
+func TestKilledSingleNodeIsReplacedImmediately(t *testing.T) {
 	slowtest.Skip(t)
 	if path := os.Getenv(aloneEnv); path != "" {
 		serveAlone(t, path)

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-func TestWhatBelongsToTheNodesPartsDoesNoHarmWhenAProgramCallsIt(t *testing.T) {
+func TestDeprecatedNodeMethodsAreHarmless(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		counters := sharding.NewType[int]("counter")

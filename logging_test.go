@@ -12,8 +12,8 @@ import (
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 )
 
-// TestANodeAloneSaysOneLineAndStopsAtOnce is the first program that a person writes.
-func TestANodeAloneSaysOneLineAndStopsAtOnce(t *testing.T) {
+// TestSingleNodeLogsOneLine is the first program that a person writes.
+func TestSingleNodeLogsOneLine(t *testing.T) {
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		var out bytes.Buffer
 		cfg := alone()
@@ -36,7 +36,7 @@ func TestANodeAloneSaysOneLineAndStopsAtOnce(t *testing.T) {
 	})
 }
 
-func TestWhatGoesWrongIsNeverLeftOut(t *testing.T) {
+func TestBriefHandlerKeepsWarnings(t *testing.T) {
 	var out bytes.Buffer
 	log := slog.New(brief{slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})}).With(slog.String("node", "a")).WithGroup("g")
 	log.Info("placement settled", slog.Int("x", 1))

@@ -484,7 +484,7 @@ func printTrace(trace []tracetest.SpanStub) string {
 	return b.String()
 }
 
-func TestTheDashboardIsJSON(t *testing.T) {
+func TestDashboardIsValidJSON(t *testing.T) {
 	data, err := os.ReadFile("deploy/observability/grafana-dashboard.json")
 	if err != nil {
 		t.Fatal(err)

@@ -70,7 +70,7 @@ func (c *collector) Export(_ context.Context, m *metricdata.ResourceMetrics) err
 func (*collector) ForceFlush(context.Context) error { return nil }
 func (*collector) Shutdown(context.Context) error   { return nil }
 
-func TestTheLastMetricsOfANodeArePushedWhenItStops(t *testing.T) {
+func TestShutdownPushesFinalMetrics(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := &collector{}
@@ -124,7 +124,7 @@ func (*deaf) Export(ctx context.Context, _ *metricdata.ResourceMetrics) error {
 	return ctx.Err()
 }
 
-func TestANodeStopsWhenNobodyTakesItsMetrics(t *testing.T) {
+func TestShutdownWithUnavailableMetricsCollector(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		cfg := alone()
@@ -140,7 +140,7 @@ func TestANodeStopsWhenNobodyTakesItsMetrics(t *testing.T) {
 	})
 }
 
-func TestAFailedStartEndsTheReader(t *testing.T) {
+func TestFailedStartShutsDownReader(t *testing.T) {
 	t.Parallel()
 	cfg := alone()
 	purses, _ := newPurses()

@@ -40,7 +40,7 @@ func run(ctx context.Context, cfg Config) *running {
 	return r
 }
 
-func TestAProgramRunsUntilItIsToldToStop(t *testing.T) {
+func TestRunBlocksUntilStopRequest(t *testing.T) {
 	tests := []struct {
 		name string
 		stop func(r *running, cancel func())
@@ -73,7 +73,7 @@ func TestAProgramRunsUntilItIsToldToStop(t *testing.T) {
 	}
 }
 
-func TestASecondSignalEndsTheProgramAtOnce(t *testing.T) {
+func TestSecondSignalExitsImmediately(t *testing.T) {
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		r := run(l.On(t.Context()), alone())
 		if _, err := r.node.CoordinatedShutdown().AddTask(cs.ServiceStop, "slow", 0, func(ctx context.Context) error {
@@ -92,7 +92,7 @@ func TestASecondSignalEndsTheProgramAtOnce(t *testing.T) {
 	})
 }
 
-func TestAProgramThatIsToldToStopWhileItStartsHasNotFailed(t *testing.T) {
+func TestStopDuringStartupIsNotFailure(t *testing.T) {
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		cfg := alone()
 		cfg.Bootstrap.RequiredContactPoints = 2 // the second never comes
@@ -106,7 +106,7 @@ func TestAProgramThatIsToldToStopWhileItStartsHasNotFailed(t *testing.T) {
 	})
 }
 
-func TestAProgramEndsWithTheCodeOfWhatFailed(t *testing.T) {
+func TestExitCodeIdentifiesFailure(t *testing.T) {
 	if err := Run(t.Context(), Config{}); ExitCode(err) != cs.Incompatible.ExitCode() {
 		t.Errorf("without a configuration: got %v, want exit code %d", err, cs.Incompatible.ExitCode())
 	}

@@ -69,7 +69,7 @@ func TestNoPartOfANodeOutlivesIt(t *testing.T) {
 	})
 }
 
-func TestWhoIsToldToStopWhileItsHandlerIsMadeDoesNotStart(t *testing.T) {
+func TestStopDuringHandlerCreationFailsStart(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		var server string
@@ -175,7 +175,7 @@ func TestRemovedMemberIsNotAlive(t *testing.T) {
 // The shards of the dead have no other owner, and the node gives up: requests for them
 // would have it stay for as long as they wait, and those that start instead of the dead
 // would take it for a cluster.
-func TestANodeWhoseMembershipEndedHoldsNobodyUp(t *testing.T) {
+func TestLostMembershipStopsNodePromptly(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
@@ -242,7 +242,7 @@ func TestANodeWhoseMembershipEndedHoldsNobodyUp(t *testing.T) {
 	})
 }
 
-func TestTheLastOfThreeNodesGoesOn(t *testing.T) {
+func TestLastOfThreeNodesContinues(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		nodes := startThree(t, l, func(*Config) {})
@@ -279,7 +279,7 @@ func TestContradictionsAreFoundBeforeAnythingStarts(t *testing.T) {
 	}
 }
 
-func TestANodeWithOtherSettingsIsRefused(t *testing.T) {
+func TestNodeWithDifferentSettingsIsRejected(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		store := memory.New()

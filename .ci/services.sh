@@ -49,7 +49,7 @@ stores_disk() {
 	mkdir .bin/stores/disk
 	export HOLDFAST_SMALL_DISK=$PWD/.bin/stores/disk
 	local on_small_disk="unshare $as sh -c 'mount -t tmpfs -o size=8m tmpfs \"\$HOLDFAST_SMALL_DISK\" && exec \"\$@\"' sh"
-	go test -count=1 -v -exec "$on_small_disk" -tags fulldisk -run '^TestARealDisk' ./persistence/journal/sqlite | grep -E 'full disk: ' ||
+	go test -count=1 -v -exec "$on_small_disk" -tags fulldisk -run '^TestRealFullDisk' ./persistence/journal/sqlite | grep -E 'full disk: ' ||
 		die "the test on a full disk failed, or may not mount a file system here"
 }
 

@@ -190,7 +190,7 @@ func TestFullMailboxRefusesWithoutBlocking(t *testing.T) {
 	mustEnd(t, r.Drain)
 }
 
-func TestABehaviorTakesWhatWaitsBehindItsMessage(t *testing.T) {
+func TestNextTakesQueuedMessages(t *testing.T) {
 	s := newSystem(t, Config{})
 	entered, gate := make(chan struct{}), make(chan struct{})
 	var got [][]int // messages that were handled together

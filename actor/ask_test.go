@@ -147,7 +147,7 @@ func TestAskFailsImmediatelyWhenNoReplyCanCome(t *testing.T) {
 	}
 }
 
-func TestAskOfQueuedMessageReportsThatItDidNotRun(t *testing.T) {
+func TestQueuedAskReportsNotRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystem(t, Config{})
 		gate := make(chan struct{})

@@ -54,7 +54,7 @@ func TestPoolReusesGoroutinesAndEndsWithSystem(t *testing.T) {
 	})
 }
 
-func TestAnActorDoesNotInheritTheProfileLabelsOfACaller(t *testing.T) {
+func TestProfileLabelsAreNotInherited(t *testing.T) {
 	s := newSystem(t, Config{})
 	entered, gate := make(chan struct{}), make(chan struct{})
 	behavior := props(fake[int]{receive: func(*Context[int], int) error {

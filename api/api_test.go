@@ -146,7 +146,7 @@ func TestKeyMakesRequestRunOnce(t *testing.T) {
 	request{"POST", "/tallies/keyed", asJSON, `{"by":2}`, 200, `{"n":3}`}.send(t, m, "Idempotency-Key", "k2")
 }
 
-func TestErrorsSayWhatIsWrong(t *testing.T) {
+func TestErrorResponsesIdentifyCause(t *testing.T) {
 	m := routes(t)
 	for _, q := range []request{
 		{"POST", "/tallies/b", asJSON, `{"by":0}`, 409, `"detail":"it must change something","code":"zero","retryable":false,"mayHaveRun":false`},
@@ -159,7 +159,7 @@ func TestErrorsSayWhatIsWrong(t *testing.T) {
 	}
 }
 
-func TestTheDocumentDescribesTheRoutes(t *testing.T) {
+func TestOpenAPIDescribesRoutes(t *testing.T) {
 	var got []string
 	for _, op := range document(t, routes(t)).Operations() {
 		got = append(got, op.String())

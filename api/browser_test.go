@@ -27,7 +27,7 @@ whole.addEventListener('patch', e => {
 })
 </script>`
 
-func TestABrowserFollowsAndGoesOnWhereItWas(t *testing.T) {
+func TestBrowserResumesStream(t *testing.T) {
 	s := newStage(t)
 	s.mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html")

@@ -65,7 +65,7 @@ func (p *chat) talk(ctx context.Context, c *holdfasttest.Cluster, room string, f
 }
 
 // The followers themselves find what is missed, doubled or late.
-func TestEachFollowerGetsEachEventOnceWhateverHappensToTheNodes(t *testing.T) {
+func TestFollowersGetEventsOnceUnderFaults(t *testing.T) {
 	slowtest.Skip(t)
 	p := newChat()
 	p.Runs = 2
@@ -102,7 +102,7 @@ func TestEachFollowerGetsEachEventOnceWhateverHappensToTheNodes(t *testing.T) {
 }
 
 // Other nodes are told of a large write without its events, as if the message had been lost.
-func TestEventsThatANodeWasNotToldOfAreReadAtOnce(t *testing.T) {
+func TestMissedEventsAreReadImmediately(t *testing.T) {
 	p := newChat()
 	holdfasttest.Run(t, p.Config, func(c *holdfasttest.Cluster) {
 		var all []*holdfasttest.Follower
@@ -129,7 +129,7 @@ func TestEventsThatANodeWasNotToldOfAreReadAtOnce(t *testing.T) {
 }
 
 // A node that tells nothing, as those of release 3, writes to the journal what follows the first line.
-func TestEventsThatNobodyTellsOfComeSoonAfterTheFirst(t *testing.T) {
+func TestFeedPollsWithoutNotifications(t *testing.T) {
 	slowtest.Skip(t)
 	p := newChat()
 	holdfasttest.Run(t, p.Config, func(c *holdfasttest.Cluster) {

@@ -89,7 +89,7 @@ func check(t *testing.T, before, after any) (size int) {
 	return len(text)
 }
 
-func TestAPatchMakesOneAnswerTheNext(t *testing.T) {
+func TestPatchReproducesNextReply(t *testing.T) {
 	slowtest.Skip(t)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	var draw func(depth int) any
@@ -117,7 +117,7 @@ func TestAPatchMakesOneAnswerTheNext(t *testing.T) {
 	}
 }
 
-func TestAPatchOfALargeAnswerIsSmall(t *testing.T) {
+func TestPatchOfLargeReplyIsSmall(t *testing.T) {
 	slowtest.Skip(t)
 	type seat struct {
 		Row, Number int

@@ -331,7 +331,7 @@ func TestEventsAreFollowedOnceAndInOrder(t *testing.T) {
 	late.want(`"new"`)
 }
 
-func TestFollowersAreToldWhoElseIsThere(t *testing.T) {
+func TestFollowersReceivePresence(t *testing.T) {
 	slowtest.Skip(t)
 	s := newStage(t)
 	anna := s.follow("/rooms/a/lines?name=anna")
@@ -360,14 +360,14 @@ func TestLargeAnswersAreSentAsPatches(t *testing.T) {
 	}
 }
 
-func TestTheDocumentSaysWhatIsAStream(t *testing.T) {
+func TestOpenAPIMarksStreams(t *testing.T) {
 	doc, err := newStage(t).mux.Document()
 	if err != nil || strings.Count(string(doc), `"text/event-stream"`) != 1 {
 		t.Errorf("got %s, %v, want one stream", doc, err)
 	}
 }
 
-func TestWhatCannotBeFollowedIsRefused(t *testing.T) {
+func TestUnsupportedFollowIsRejected(t *testing.T) {
 	s := newStage(t)
 	for _, tt := range []struct {
 		path, header, value string
@@ -392,7 +392,7 @@ func TestWhatCannotBeFollowedIsRefused(t *testing.T) {
 	}
 }
 
-func TestNothingIsLeftOfStreams(t *testing.T) {
+func TestClosedStreamsReleaseResources(t *testing.T) {
 	slowtest.Skip(t)
 	s := newStage(t)
 	var all []*follower

@@ -32,7 +32,7 @@ func transfer(ctx context.Context, r sharding.Router, id string, q change) (tall
 	return add.Ask(ctx, r, id+"-to", q)
 }
 
-func TestFunctionThatFailsHalfwayMayHaveRun(t *testing.T) {
+func TestPartialFailureSetsMayHaveRun(t *testing.T) {
 	m := newMux(t)
 	m.Status(http.StatusTeapot, errZero)
 	api.HandleFunc(m, "POST /transfers/{id}", transfer)
@@ -56,8 +56,8 @@ func TestFunctionThatFailsHalfwayMayHaveRun(t *testing.T) {
 	request{"POST", "/busy", "", "", 502, `"retryable":true,"mayHaveRun":true`}.send(t, m, "Idempotency-Key", "b")
 }
 
-// TestEachCommandOfAFunctionRunsOnceForAKey: also two that are alike.
-func TestEachCommandOfAFunctionRunsOnceForAKey(t *testing.T) {
+// TestFunctionCommandsRunOncePerKey: also two that are alike.
+func TestFunctionCommandsRunOncePerKey(t *testing.T) {
 	m := newMux(t)
 	api.HandleFunc(m, "POST /transfers/{id}", transfer)
 	api.Handle(m, "GET /tallies/{id}", read)

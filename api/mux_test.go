@@ -52,8 +52,8 @@ func TestRoutesOfWithAreBehindTheMiddleware(t *testing.T) {
 	request{"GET", "/mine", "", "", 200, `"anna"`}.send(t, m, "Authorization", "Basic YW5uYTo=")
 }
 
-// TestAnAPIKeepsTheFormThatItPromised: all answers have it, those without a route, too.
-func TestAnAPIKeepsTheFormThatItPromised(t *testing.T) {
+// TestCustomRequestAndResponseFormats: all answers have it, those without a route, too.
+func TestCustomRequestAndResponseFormats(t *testing.T) {
 	m := newMux(t)
 	m.ID = func(r *http.Request) (string, error) {
 		if r.Header.Get("Tenant") == "" {
@@ -118,7 +118,7 @@ func TestPageOfAnotherSiteCannotSend(t *testing.T) {
 	form.send(t, m)
 }
 
-func TestAClientMayWaitForLess(t *testing.T) {
+func TestPreferWaitShortensTimeout(t *testing.T) {
 	m := newMux(t)
 	synctest.Test(t, func(t *testing.T) {
 		m.Timeout = time.Hour

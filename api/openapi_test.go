@@ -81,7 +81,7 @@ func checkAnswers(t *testing.T, m *api.Mux) {
 	}
 }
 
-func TestTheDocumentHasNoFieldTwice(t *testing.T) {
+func TestOpenAPIHasNoDuplicateFields(t *testing.T) {
 	text, err := routes(t).Document()
 	if err != nil {
 		t.Fatal(err)

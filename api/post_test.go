@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-func TestPostSaysWhatTheServiceSaid(t *testing.T) {
+func TestPostReturnsServiceResponse(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		switch r.URL.Path {

@@ -65,7 +65,7 @@ func TestTypedInputIsAcceptedOrExplained(t *testing.T) {
 	}
 }
 
-func TestTypesThatDecodeThemselves(t *testing.T) {
+func TestRequestWithCustomUnmarshalers(t *testing.T) {
 	type amounts struct {
 		Min   *big.Int `json:"min,omitempty"`
 		Terms []struct {
@@ -90,7 +90,7 @@ func TestTypesThatDecodeThemselves(t *testing.T) {
 	}
 }
 
-func TestABodyThatIsCompressedIsRefused(t *testing.T) {
+func TestCompressedBodyIsRejected(t *testing.T) {
 	m := routes(t)
 	for _, kind := range []string{asForm, asJSON} {
 		request{"POST", "/tallies/c", kind, "\x1f\x8b\x08", 415, `"content-encoding"`}.send(t, m, "Content-Encoding", "gzip")
@@ -128,7 +128,7 @@ func TestKeysAreCheckedAndMayBeQuoted(t *testing.T) {
 	request{"GET", "/tallies/keys", "", "", 200, `{"n":2}`}.send(t, m)
 }
 
-func TestAPatternThatDoesNotFitIsFoundAtTheStart(t *testing.T) {
+func TestInvalidPatternFailsAtStartup(t *testing.T) {
 	n := startNode(t)
 	for want, add := range map[string]func(m *api.Mux){
 		"start with a method":    func(m *api.Mux) { api.Handle(m, "/tallies/{id}", read) },

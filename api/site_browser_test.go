@@ -27,7 +27,7 @@ done.textContent = worked.join(', ') || 'nothing';
 </script>`
 
 // A page of another site can neither send commands nor read responses.
-func TestAPageOfAnotherSiteCanNeitherSendNorRead(t *testing.T) {
+func TestCrossSitePageIsRejected(t *testing.T) {
 	m := routes(t)
 	request{"POST", "/tallies/site", asJSON, `{"by":5}`, 200, `{"n":5}`}.send(t, m)
 	srv := httptest.NewServer(m)

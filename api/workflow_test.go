@@ -63,7 +63,7 @@ func orderRoutes(tb testing.TB) *api.Mux {
 }
 
 // PUT starts a workflow, and GET waits for its result.
-func TestAWorkflowIsBegunByPutAndAwaitedByGet(t *testing.T) {
+func TestWorkflowPutAndGet(t *testing.T) {
 	m := orderRoutes(t)
 	for _, q := range []request{
 		{"GET", "/orders/1", "", "", 404, `"workflow-not-found"`},
@@ -81,7 +81,7 @@ func TestAWorkflowIsBegunByPutAndAwaitedByGet(t *testing.T) {
 	}
 }
 
-func TestAWorkflowThatTakesLongerGoesOn(t *testing.T) {
+func TestSlowWorkflowOutlivesRequest(t *testing.T) {
 	slowtest.Skip(t)
 	m := orderRoutes(t)
 	put := request{"PUT", "/orders/long", asJSON, `{"by":3,"wait":true}`, 202, `{"stage":"`}
@@ -98,7 +98,7 @@ func TestAWorkflowThatTakesLongerGoesOn(t *testing.T) {
 	request{"POST", "/payments/none", asJSON, `{"cents":1}`, 404, `"workflow-not-found"`}.send(t, m)
 }
 
-func TestTheDocumentHasBothEndsOfAWorkflow(t *testing.T) {
+func TestOpenAPIDescribesWorkflowRoutes(t *testing.T) {
 	text, err := orderRoutes(t).Document()
 	if err != nil {
 		t.Fatal(err)

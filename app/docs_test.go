@@ -33,8 +33,8 @@ func TestReferenceListsFlags(t *testing.T) {
 	pagetest.Keep(t, "..", "reference/command-line.md", "commands", pagetest.Table(rows...), *update)
 }
 
-// TestTheReferenceListsEveryExitCode compares the table in the reference with the codes.
-func TestTheReferenceListsEveryExitCode(t *testing.T) {
+// TestReferenceListsExitCodes compares the table in the reference with the codes.
+func TestReferenceListsExitCodes(t *testing.T) {
 	page, err := os.ReadFile("../docs/reference/command-line.md")
 	if err != nil {
 		t.Fatal(err)

@@ -52,7 +52,7 @@ func without(h *History, i int) {
 	h.Final["1"] = Statement{f.Balance - amount, f.Sequence - 1}
 }
 
-func TestCheckFindsWhatIsWrong(t *testing.T) {
+func TestCheckFindsViolations(t *testing.T) {
 	tests := []struct {
 		name  string
 		spoil func(h *History)

@@ -30,7 +30,7 @@ package chaos
 // joining. The test then checks that messages ran in order and at most once, that each shard assignment
 // had one process, and that every reply and error correctly reported whether the message ran. Every
 // missing tell must have been counted as lost, and graceful departures must lose none.
-// TestCheckOrderFindsWhatIsWrong tests the checker.
+// TestCheckOrderFindsViolations tests the checker.
 //
 // A run with HOLDFAST_CHAOS_ORDER=6m on two busy cores (load 30) found no violation in 3,418,476
 // messages and 21,906 moves of 200 shards. In that run, 124 nodes left and 214 were killed (53 idle, 48

@@ -183,7 +183,7 @@ func checkOrder(sent [][]outcomes, logs []io.Reader) (findings, error) {
 	return f, nil
 }
 
-func TestCheckOrderFindsWhatIsWrong(t *testing.T) {
+func TestCheckOrderFindsViolations(t *testing.T) {
 	e := func(seq, epoch uint64) entry {
 		return entry{numbered: numbered{Seq: seq}, Shard: 3, Generation: 1, Epoch: epoch}
 	}

@@ -24,7 +24,7 @@ func (o onlyKills) Cannot(a Ability) error {
 	return nil
 }
 
-func TestATargetSaysWhatItCannotDo(t *testing.T) {
+func TestTargetReportsMissingAbilities(t *testing.T) {
 	if got, want := Abilities(onlyKills{}), []Ability{Killing, Leading}; !slices.Equal(got, want) {
 		t.Errorf("got abilities %q, want %q", got, want)
 	}

@@ -201,7 +201,7 @@ func TestMinorityBehindPartitionStops(t *testing.T) {
 }
 
 // While their lease lasts, all nodes wait for the others, and none has to restart.
-func TestNodesThatLostAllOthersContinueWhenTheyReconnect(t *testing.T) {
+func TestIsolatedNodesResumeAfterReconnect(t *testing.T) {
 	slowtest.Skip(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		nodes := r.form(5)

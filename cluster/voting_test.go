@@ -85,8 +85,8 @@ func (l lineWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestAddedVoterKnowsThatItVotes: from then on the cluster survives the leader's death.
-func TestAddedVoterKnowsThatItVotes(t *testing.T) {
+// TestAddedVoterLearnsOfPromotion: from then on the cluster survives the leader's death.
+func TestAddedVoterLearnsOfPromotion(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		second := r.boot(addr(2))
 		known := make(chan int, 1)

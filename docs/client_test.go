@@ -13,9 +13,9 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
 )
 
-// TestTheClientOfThePageFitsTheService runs the commands of the page with npm, compiles its client
+// TestDocumentedClientMatchesService runs the commands of the page with npm, compiles its client
 // with the types that they make of the seats service, and runs it. The step browser has node.
-func TestTheClientOfThePageFitsTheService(t *testing.T) {
+func TestDocumentedClientMatchesService(t *testing.T) {
 	text, err := os.ReadFile("reference/http.md")
 	if err != nil {
 		t.Fatal(err)

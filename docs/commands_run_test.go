@@ -18,10 +18,10 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
-// TestTheCommandsOfTheManualRun starts a bank as the tutorial does and runs the commands of the
+// TestManualCommandsRun starts a bank as the tutorial does and runs the commands of the
 // pages beside it, each page in one shell, but for addresses, ids and programs, which are built
 // once.
-func TestTheCommandsOfTheManualRun(t *testing.T) {
+func TestManualCommandsRun(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	root, err := filepath.Abs("..")

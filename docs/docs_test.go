@@ -13,8 +13,8 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-// TestTheSeatOfThePageCanBeTaken calls the entity of how-to/write-an-entity.md on a node.
-func TestTheSeatOfThePageCanBeTaken(t *testing.T) {
+// TestDocumentedSeatExample calls the entity of how-to/write-an-entity.md on a node.
+func TestDocumentedSeatExample(t *testing.T) {
 	slowtest.Skip(t)
 	const (
 		calls = `package main

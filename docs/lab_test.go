@@ -22,10 +22,10 @@ func freshClone(t *testing.T) string {
 	return dir
 }
 
-// TestTheLongCommandsOfTheManualRun runs the commands that measure or break things, as root in a fresh clone. Each
+// TestManualLongCommandsRun runs the commands that measure or break things, as root in a fresh clone. Each
 // benchmark runs once, at its smallest size. The steps chaos and lab already run the fault injectors, so only their
 // flags are checked here.
-func TestTheLongCommandsOfTheManualRun(t *testing.T) {
+func TestManualLongCommandsRun(t *testing.T) {
 	clone := freshClone(t)
 	shorter := []string{
 		"make bench", "GOFLAGS=\"$GOFLAGS -short\" make bench BENCHTIME=1x",
@@ -66,9 +66,9 @@ func flagsOnly(text string) string {
 	return text
 }
 
-// TestTheLabOfTheManualRuns does what the page of the lab tells the reader to do, as root in a
+// TestManualLabRuns does what the page of the lab tells the reader to do, as root in a
 // fresh clone.
-func TestTheLabOfTheManualRuns(t *testing.T) {
+func TestManualLabRuns(t *testing.T) {
 	clone := freshClone(t)
 	shell := func(text string) string {
 		t.Helper()
@@ -100,7 +100,7 @@ func TestTheLabOfTheManualRuns(t *testing.T) {
 	for _, c := range commands(t) {
 		text, _, _ := strings.Cut(c.text, "  #")
 		switch {
-		case way(c) != "TestTheLabOfTheManualRuns":
+		case way(c) != "TestManualLabRuns":
 		case strings.HasPrefix(text, "make "):
 			shell(text)
 		case strings.HasPrefix(text, ".bin/ecslab up "):

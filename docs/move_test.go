@@ -21,10 +21,10 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 
-// TestTheReadmeMovesABankToAnotherStore runs the commands of the README's "From
+// TestReadmeStoreMigration runs the commands of the README's "From
 // one machine to many" as they stand, but for ports and the time a node of one
 // machine needs, and sees that the money and the replies have moved along.
-func TestTheReadmeMovesABankToAnotherStore(t *testing.T) {
+func TestReadmeStoreMigration(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	blocks, rest := fences(t, "../README.md", "sh")

@@ -55,9 +55,9 @@ func (c *receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-protobuf")
 }
 
-// TestTheProgramOfThePagePushesItsMetrics runs what the page shows, with a receiver on this
+// TestDocumentedProgramPushesMetrics runs what the page shows, with a receiver on this
 // machine in the place of the page's.
-func TestTheProgramOfThePagePushesItsMetrics(t *testing.T) {
+func TestDocumentedProgramPushesMetrics(t *testing.T) {
 	slowtest.Skip(t)
 	const page = "how-to/observe.md"
 	text, err := os.ReadFile(page)

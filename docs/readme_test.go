@@ -15,9 +15,9 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-// TestTheReadmesProgramAnswersAsItSays builds the README's program in a new module, with only the
+// TestReadmeProgramResponses builds the README's program in a new module, with only the
 // README's go commands, and sends it the README's requests.
-func TestTheReadmesProgramAnswersAsItSays(t *testing.T) {
+func TestReadmeProgramResponses(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	blocks, rest := fences(t, "../README.md", "go")

@@ -36,7 +36,7 @@ func declared(t *testing.T) map[string]bool {
 }
 
 // A page that says what is tested is worth nothing when the tests are gone.
-func TestThePageOfWhatIsTestedNamesTestsThatExist(t *testing.T) {
+func TestDocumentedTestsExist(t *testing.T) {
 	page, err := os.ReadFile("reference/platform-tests.md")
 	if err != nil {
 		t.Fatal(err)

@@ -129,9 +129,9 @@ func (b *bill) model() (paid map[string]bool, succeeds bool) {
 	return paid, true
 }
 
-// TestWhoeverIsCalledByAFunctionPaysOnce compares who has paid for what with a plain model, after
+// TestNestedPaymentsRunOnceUnderFaults compares who has paid for what with a plain model, after
 // purchases by chains of two to four entities under faults.
-func TestWhoeverIsCalledByAFunctionPaysOnce(t *testing.T) {
+func TestNestedPaymentsRunOnceUnderFaults(t *testing.T) {
 	slowtest.Skip(t)
 	p := newPayers()
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 5, Entities: p.entities}, func(c *holdfasttest.Cluster) {

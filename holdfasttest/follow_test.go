@@ -33,7 +33,7 @@ func counts(wrong func(n int) int) func(*holdfast.Node) http.Handler {
 	}
 }
 
-func TestAFollowerFindsMissedAndDoubledEvents(t *testing.T) {
+func TestFollowerDetectsGapsAndDuplicates(t *testing.T) {
 	slowtest.Skip(t)
 	next := func(n int) int { return n + 1 }
 	for _, tt := range []struct {

@@ -21,7 +21,7 @@ func counters() (*persistence.Type[int, int], sharding.Method[int, int]) {
 	return typ, add
 }
 
-func TestAProgramWithoutMistakesPasses(t *testing.T) {
+func TestCorrectProgramPasses(t *testing.T) {
 	slowtest.Skip(t)
 	typ, add := counters()
 	Run(t, Config{Runs: 3, Entities: []sharding.Entity{typ}}, func(c *Cluster) {
@@ -47,7 +47,7 @@ func TestAProgramWithoutMistakesPasses(t *testing.T) {
 	})
 }
 
-func TestARunThatCannotGoOnSaysWhy(t *testing.T) {
+func TestStalledRunReportsCause(t *testing.T) {
 	slowtest.Skip(t)
 	outside := make(chan struct{})
 	t.Cleanup(func() { close(outside) })
@@ -63,15 +63,15 @@ func TestARunThatCannotGoOnSaysWhy(t *testing.T) {
 			}
 			_, _ = l.Accept()
 		}, []string{"operating system", "Accept", "Cluster.Client"}},
-		{"channel from outside", func(*Cluster) { <-outside }, []string{"made outside of the run", "TestARunThatCannotGoOnSaysWhy"}},
-		{"goroutine that waits for ever", func(*Cluster) { go func() { select {} }() }, []string{"still running 40s after", "TestARunThatCannotGoOnSaysWhy"}},
+		{"channel from outside", func(*Cluster) { <-outside }, []string{"made outside of the run", "TestStalledRunReportsCause"}},
+		{"goroutine that waits for ever", func(*Cluster) { go func() { select {} }() }, []string{"still running 40s after", "TestStalledRunReportsCause"}},
 		{"goroutine that works for ever", func(*Cluster) {
 			go func() {
 				for {
 					time.Sleep(time.Second)
 				}
 			}()
-		}, []string{"still running 40s after", "TestARunThatCannotGoOnSaysWhy"}},
+		}, []string{"still running 40s after", "TestStalledRunReportsCause"}},
 		{"panic", func(*Cluster) { panic("a mistake") }, []string{"the test panicked: a mistake"}},
 		{"failure", func(c *Cluster) {
 			c.Log("seats", 5, "sold")

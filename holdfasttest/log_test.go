@@ -48,10 +48,10 @@ func (l *lines) WithAttrs([]slog.Attr) slog.Handler { return l }
 // WithGroup implements slog.Handler.
 func (l *lines) WithGroup(string) slog.Handler { return l }
 
-// TestTheLogOfAHealthyDayFitsOnOneScreen counts what each node logs while a cluster forms, serves,
+// TestHealthyClusterLogsLittle counts what each node logs while a cluster forms, serves,
 // and is updated node by node. Nothing is logged just because time passes, so minutes stand for
 // the day.
-func TestTheLogOfAHealthyDayFitsOnOneScreen(t *testing.T) {
+func TestHealthyClusterLogsLittle(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	accounts := persistence.NewState[int]("account")

@@ -43,7 +43,7 @@ func accountsInCents(written bool) accounts {
 	return accounts{t, persistence.Handle(t, "pay", func(_ cents, n int) ([]cents, error) { return []cents{{n}}, nil }, func(s cents) int { return s.Cents })}
 }
 
-func TestAReleaseThatCannotBeTakenBackIsFound(t *testing.T) {
+func TestUnsafeRollbackIsDetected(t *testing.T) {
 	slowtest.Skip(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(gcPercent)) // as Run does
 	before := accountsInUnits()

@@ -19,9 +19,9 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/daemon"
 )
 
-// TestAWholeProgramRuns has everything that a node offers in one program, and replaces
+// TestCompleteProgramRuns has everything that a node offers in one program, and replaces
 // each node by one with another version of it.
-func TestAWholeProgramRuns(t *testing.T) {
+func TestCompleteProgramRuns(t *testing.T) {
 	slowtest.Skip(t)
 	var mu sync.Mutex
 	seen, beats := map[string]bool{}, 0

@@ -98,7 +98,7 @@ func TestWritesNeedATokenAndReadsDoNot(t *testing.T) {
 	}
 }
 
-func TestWithoutATokenWritesAreRefusedWithTheRemedy(t *testing.T) {
+func TestWriteWithoutTokenSuggestsRemedy(t *testing.T) {
 	base, _ := management(t, nil)
 	status, body, _ := call(t, client(t), http.MethodGet, base+"/debug/pprof", "{}", "Authorization", "Bearer "+tokenA)
 	if status != 403 || !strings.Contains(body, `"code":"writes-disabled"`) || !strings.Contains(body, "Management.TokenFile") {

@@ -123,7 +123,7 @@ func checkOf(t *testing.T, text string) func(context.Context) error {
 	return nil
 }
 
-func TestHealthRoutesAnswerAsTheRowsSay(t *testing.T) {
+func TestHealthRouteResponses(t *testing.T) {
 	var file struct {
 		Rows []struct {
 			Path   string  `json:"path"`

@@ -180,7 +180,7 @@ func serve(t *testing.T) (p *port, stop func(), ended <-chan error) {
 	return p, stop, ended
 }
 
-func TestAConnectionMayWaitForItsFirstRequestAsForTheNext(t *testing.T) {
+func TestFirstRequestUsesIdleTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _, _ := serve(t)
 		for _, wait := range []time.Duration{0, 20 * time.Second, 605 * time.Second} { // Google's load balancers wait 600 s
@@ -203,7 +203,7 @@ func TestAConnectionMayWaitForItsFirstRequestAsForTheNext(t *testing.T) {
 	})
 }
 
-func TestAHeadThatHasBegunHasLittleTime(t *testing.T) {
+func TestPartialHeaderTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _, _ := serve(t)
 		for _, before := range []string{"", posted} {
@@ -222,7 +222,7 @@ func TestAHeadThatHasBegunHasLittleTime(t *testing.T) {
 	})
 }
 
-func TestALargeHeadIsRefused(t *testing.T) {
+func TestLargeHeaderIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPort()
 		run(t, listen(t, httpapi.ServerConfig{Ports: p, MaxHeaderBytes: 1024, Handler: http.NotFoundHandler()}))
@@ -293,7 +293,7 @@ func TestSilentConnectionsEndSoonWhenTheServerStops(t *testing.T) {
 	})
 }
 
-func TestARequestMayTakeLongerThanItsBody(t *testing.T) {
+func TestHandlerOutlivesBodyTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPort()
 		run(t, listen(t, httpapi.ServerConfig{Ports: p, Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

@@ -129,9 +129,9 @@ package httpapi
 //     TestCertificatesAreReadAgain
 //   - Guarantee 7: TestSlowReaderIsDroppedWithoutDelayingOthers
 //   - Guarantee 8: TestStuckLoopIsReportedAfterLimit, TestStarvationIsNotReportedAsHang
-//   - Guarantee 9: TestOrdersMeanWhatTheRequestSays, FuzzOrderForms, FuzzEventFilters, FuzzPaths,
+//   - Guarantee 9: TestRequestsMapToOrders, FuzzOrderForms, FuzzEventFilters, FuzzPaths,
 //     TestRejectedOrderReportsCauseAndOutcome
-//   - Guarantee 10: TestEveryRouteIsInTheOpenAPIDocumentAndViceVersa
+//   - Guarantee 10: TestOpenAPIMatchesRoutes
 //   - Guarantee 11: TestMoveIsReportedWithPhases, TestEachMoveHasItsReason
 //   - Guarantee 12: TestRunEndsWithItsContext, TestSilentConnectionsEndSoonWhenTheServerStops,
 //     TestRequestDuringStopIsServed

@@ -109,7 +109,7 @@ func (s *stream) expect(want ...string) {
 	}
 }
 
-func TestEventsTellWhatIsSoAndWhatChanges(t *testing.T) {
+func TestEventsReportStateAndChanges(t *testing.T) {
 	e := newEvents(t, httpapi.EventsConfig{})
 	e.Reset(3, 10, []member.Member{someone("b", member.Up, 2), someone("a", member.Up, 1)})
 	e.Leader("a")
@@ -181,7 +181,7 @@ func TestReadersAreBoundedAndCounted(t *testing.T) {
 }
 
 // HEAD is answered like GET, which here goes on until the client leaves.
-func TestHEADOfAStreamEndsAtOnce(t *testing.T) {
+func TestStreamHEADReturnsImmediately(t *testing.T) {
 	e := newEvents(t, httpapi.EventsConfig{})
 	base, _ := management(t, func(c *httpapi.Config) { c.Events, c.Access.Tokens = e, []string{tokenA} })
 	for _, path := range []string{"/cluster/domain-events", "/debug/pprof/profile?seconds=300", "/debug/pprof/trace?seconds=300"} {
@@ -254,7 +254,7 @@ func TestSlowReaderIsDroppedWithoutDelayingOthers(t *testing.T) {
 	})
 }
 
-func TestAQuietStreamHasHeartbeats(t *testing.T) {
+func TestIdleStreamSendsHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEvents(t, httpapi.EventsConfig{Heartbeat: 10 * time.Second})
 		open := make(chan struct{})

@@ -53,7 +53,7 @@ func TestReadyWaitsForEveryGate(t *testing.T) {
 	check("unavailable cluster=draining", "ok")
 }
 
-func TestAGateRemembersSinceWhenItIsClosed(t *testing.T) {
+func TestGateKeepsClosingTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := httpapi.NewHealth(httpapi.HealthConfig{})
 		g := h.Gate("cluster", "")
@@ -73,7 +73,7 @@ func TestAGateRemembersSinceWhenItIsClosed(t *testing.T) {
 	})
 }
 
-func TestChecksRunInParallelAndSayWhatIsWrong(t *testing.T) {
+func TestParallelChecksReportReasons(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := httpapi.NewHealth(httpapi.HealthConfig{})
 		for _, name := range []string{"b", "a", "c"} {
@@ -97,7 +97,7 @@ func TestChecksRunInParallelAndSayWhatIsWrong(t *testing.T) {
 	})
 }
 
-func TestACheckRemembersSinceWhenItFails(t *testing.T) {
+func TestCheckKeepsFirstFailureTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := httpapi.NewHealth(httpapi.HealthConfig{})
 		var err error
@@ -167,7 +167,7 @@ func TestChecksRunOnceAtATime(t *testing.T) {
 	})
 }
 
-func TestACheckThatPanicsHasFailed(t *testing.T) {
+func TestPanickingCheckFails(t *testing.T) {
 	h := httpapi.NewHealth(httpapi.HealthConfig{})
 	add(t, h, httpapi.Alive, "bug", func(context.Context) error { panic("boom") })
 	for range 2 {
@@ -177,7 +177,7 @@ func TestACheckThatPanicsHasFailed(t *testing.T) {
 	}
 }
 
-func TestChecksThatDoNotFitAreErrors(t *testing.T) {
+func TestInvalidChecksAreRejected(t *testing.T) {
 	h := httpapi.NewHealth(httpapi.HealthConfig{})
 	ok := func(context.Context) error { return nil }
 	for i := range 64 {

@@ -106,7 +106,7 @@ func TestEachMoveHasItsReason(t *testing.T) {
 }
 
 // The number of recorded moves is limited, and a canceled move is removed.
-func TestMovesAreBoundedAndOneThatIsCalledOffIsForgotten(t *testing.T) {
+func TestMovesLimitAndCancellation(t *testing.T) {
 	if _, err := httpapi.NewMoves(httpapi.MovesConfig{Keep: -1}); err == nil {
 		t.Error("a negative bound is taken")
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-func TestTheOpenAPIDocumentIsValid(t *testing.T) {
+func TestOpenAPIDocumentIsValid(t *testing.T) {
 	slowtest.Skip(t)
 	if _, err := openapicheck.Parse(httpapi.OpenAPI()); err != nil {
 		t.Error(err)
@@ -32,7 +32,7 @@ func TestTheOpenAPIDocumentIsValid(t *testing.T) {
 	}
 }
 
-func TestEveryRouteIsInTheOpenAPIDocumentAndViceVersa(t *testing.T) {
+func TestOpenAPIMatchesRoutes(t *testing.T) {
 	var doc struct {
 		Paths map[string]map[string]struct {
 			Security  []map[string][]string     `json:"security"`

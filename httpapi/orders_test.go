@@ -63,7 +63,7 @@ func (f *fakeOperator) Placement() httpapi.Placement {
 	}
 }
 
-func TestOrdersMeanWhatTheRequestSays(t *testing.T) {
+func TestRequestsMapToOrders(t *testing.T) {
 	slowtest.Skip(t)
 	op := &fakeOperator{}
 	base, _ := management(t, func(c *httpapi.Config) { c.Operator, c.Access = op, httpapi.Access{Tokens: []string{tokenA}} })
@@ -183,7 +183,7 @@ func TestRejectedOrderReportsCauseAndOutcome(t *testing.T) {
 	}
 }
 
-func TestWhyCombinesTheTableWithWhatTheNodeSees(t *testing.T) {
+func TestWhyIncludesLocalState(t *testing.T) {
 	began := time.Now().Add(-2 * time.Second)
 	op := &fakeOperator{}
 	base, _ := management(t, func(c *httpapi.Config) { c.Operator = op })

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/httpapi/dashboard"
 )
 
-func TestTheDashboardIsServedWithItsPolicyAndNotTwice(t *testing.T) {
+func TestDashboardPolicyAndCaching(t *testing.T) {
 	base, _ := management(t, nil)
 	ask := func(method, path, tag string) (status int, h http.Header) {
 		t.Helper()

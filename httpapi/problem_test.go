@@ -68,7 +68,7 @@ func TestProblemsReadAsErrors(t *testing.T) {
 	}
 }
 
-func TestValuesThatAreNoJSONBecomeA500(t *testing.T) {
+func TestUnencodableValueReturns500(t *testing.T) {
 	rec := httptest.NewRecorder()
 	httpapi.WriteJSON(rec, 200, make(chan int))
 	if rec.Code != 500 || !strings.Contains(rec.Body.String(), `"internal"`) {

@@ -107,7 +107,7 @@ func TestBadBodiesAreRefused(t *testing.T) {
 	}
 }
 
-func TestACompressedBodyIsNamedAsSuch(t *testing.T) {
+func TestCompressedBodyIsReported(t *testing.T) {
 	r, w := request(t, "\x1f\x8b\x08", "application/json"), httptest.NewRecorder()
 	r.Header.Set("Content-Encoding", "gzip")
 	_, err := httpapi.DecodeJSON[transfer](w, r, 0)
@@ -122,7 +122,7 @@ type brokenBody struct{}
 func (brokenBody) Read([]byte) (int, error) { return 0, errors.New("connection reset") }
 func (brokenBody) Close() error             { return nil }
 
-func TestABodyThatEndsEarlyIsAProblem(t *testing.T) {
+func TestTruncatedBodyIsRejected(t *testing.T) {
 	r := request(t, "", "")
 	r.Body = brokenBody{}
 	_, err := httpapi.ReadBody(httptest.NewRecorder(), r, 10)
@@ -215,9 +215,9 @@ func TestIdempotencyKeys(t *testing.T) {
 	}
 }
 
-// TestWhoSendsTooMuchReadsWhy sends a long body on a connection that it asks to
+// TestOversizedRequestReceivesError sends a long body on a connection that it asks to
 // close, through a writer of another package as every handler here is given one.
-func TestWhoSendsTooMuchReadsWhy(t *testing.T) {
+func TestOversizedRequestReceivesError(t *testing.T) {
 	slowtest.Skip(t)
 	var drain httpapi.Drain
 	srv := httptest.NewServer(drain.Middleware(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

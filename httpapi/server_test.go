@@ -112,7 +112,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestRunCutsWhatDoesNotEnd(t *testing.T) {
+func TestRunAbortsUnfinishedRequests(t *testing.T) {
 	var log recorder
 	entered, left := make(chan struct{}), make(chan struct{})
 	s := listen(t, httpapi.ServerConfig{ShutdownTimeout: 50 * time.Millisecond, Logger: slog.New(&log), Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -152,7 +152,7 @@ func TestRunCutsWhatDoesNotEnd(t *testing.T) {
 	}
 }
 
-func TestUnbindServesTheConnectionsThatExist(t *testing.T) {
+func TestUnbindServesExistingConnections(t *testing.T) {
 	s := listen(t, httpapi.ServerConfig{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })})
 	stop, ended := run(t, s)
 	c := client(t)
@@ -187,7 +187,7 @@ func TestUnbindServesTheConnectionsThatExist(t *testing.T) {
 	}
 }
 
-func TestAHandlerThatPanicsIsAnsweredWithAProblem(t *testing.T) {
+func TestHandlerPanicReturnsProblem(t *testing.T) {
 	var log recorder
 	s := listen(t, httpapi.ServerConfig{Logger: slog.New(&log), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
@@ -247,7 +247,7 @@ func TestDrainClosesConnectionOfActiveRequest(t *testing.T) {
 	}
 }
 
-func TestDrainingKeepsWhatAWriterCanDo(t *testing.T) {
+func TestDrainPreservesWriterInterfaces(t *testing.T) {
 	s := listen(t, httpapi.ServerConfig{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/flush" {
 			f, ok := w.(http.Flusher)

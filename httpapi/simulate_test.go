@@ -94,7 +94,7 @@ func TestPartitionIsSimulatedOnLiveView(t *testing.T) {
 }
 
 // While a node of release 3 is a member, the others do not do what their own settings say.
-func TestASimulationAsksWhetherTheClusterAllowsLoss(t *testing.T) {
+func TestSimulationUsesClusterAllowLossy(t *testing.T) {
 	allows, failure := false, error(nil)
 	base, _ := management(t, func(c *httpapi.Config) {
 		c.Cluster = &fakeCluster{view: threeZones()}
@@ -115,7 +115,7 @@ func TestASimulationAsksWhetherTheClusterAllowsLoss(t *testing.T) {
 	check(`{"partition":"*"}`, true)
 }
 
-func TestASimulationSaysWhereItsVotersAreFrom(t *testing.T) {
+func TestSimulationReportsVoterSource(t *testing.T) {
 	cluster := &fakeCluster{view: threeZones(), derived: true}
 	base, _ := management(t, func(c *httpapi.Config) { c.Cluster = cluster })
 	if status, body := simulate(t, base, `{"partition":"*"}`); status != 200 || !strings.Contains(body, `"votersFrom":"derived"`) {
@@ -126,7 +126,7 @@ func TestASimulationSaysWhereItsVotersAreFrom(t *testing.T) {
 	}
 }
 
-func TestANodeThatCannotKnowAsksToComeAgain(t *testing.T) {
+func TestSimulationWithoutStableMembersIsRetryable(t *testing.T) {
 	gone := threeZones()
 	gone.Members = gone.Members[1:] // the voter
 	for _, tt := range []struct {
@@ -141,7 +141,7 @@ func TestANodeThatCannotKnowAsksToComeAgain(t *testing.T) {
 	}
 }
 
-func TestAListOfMembersIsReadAsItIsWritten(t *testing.T) {
+func TestMemberListRoundTrip(t *testing.T) {
 	base, _ := management(t, func(c *httpapi.Config) {
 		c.Cluster = &fakeCluster{view: threeZones(), derived: true}
 		c.SplitBrain = httpapi.SplitBrain{Strategy: sbr.LeaseMajority{Role: "r"}, Store: true, AllowLossy: true, Timing: partition.Timing{GiveUp: 13 * time.Second}}

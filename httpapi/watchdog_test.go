@@ -97,7 +97,7 @@ func TestStarvationIsNotReportedAsHang(t *testing.T) {
 	})
 }
 
-func TestABadWatchdogIsRefused(t *testing.T) {
+func TestInvalidWatchdogIsRejected(t *testing.T) {
 	for _, d := range []time.Duration{-1, time.Second, 5500 * time.Millisecond} {
 		if _, err := httpapi.NewWatchdog(httpapi.WatchdogConfig{Bound: d}); err == nil {
 			t.Errorf("bound %v got no error", d)

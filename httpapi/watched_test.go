@@ -161,7 +161,7 @@ func TestCertificatesAreReadAgain(t *testing.T) {
 	})
 }
 
-func TestACertificateNamesWhoMayWrite(t *testing.T) {
+func TestClientCertificateAuthorizesWrites(t *testing.T) {
 	cert := &x509.Certificate{Subject: pkix.Name{CommonName: "ops"}, DNSNames: []string{"ops.example.com"}}
 	for names, want := range map[string]string{"": "certificate CN=ops", "ops": "certificate CN=ops", "x ops.example.com": "certificate CN=ops", "x": "certificate-not-allowed"} {
 		g, err := Access{}.newGuard(slog.New(slog.DiscardHandler))

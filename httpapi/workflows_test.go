@@ -79,7 +79,7 @@ func TestWorkflowsAreShownAndSteered(t *testing.T) {
 	}
 }
 
-func TestAProgramKeepsItsOwnRouteAtWorkflows(t *testing.T) {
+func TestProgramOverridesWorkflowsRoute(t *testing.T) {
 	base, _ := management(t, func(c *httpapi.Config) {
 		c.Workflows = &fakeWorkflows{}
 		c.Routes = map[string]http.Handler{"/workflows": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { httpapi.WriteJSON(w, 200, "mine") })}

@@ -162,7 +162,7 @@ func fires(at, window string, alerts ...string) exprTest {
 	return e
 }
 
-func TestPromtoolFiresOnlyTheAlertsOfWhatHappens(t *testing.T) {
+func TestPromtoolFiresOnlyExpectedAlerts(t *testing.T) {
 	alerts, err := filepath.Abs(filepath.Join(deployed, "alerts.yaml"))
 	if err != nil {
 		t.Fatal(err)

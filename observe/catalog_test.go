@@ -12,7 +12,7 @@ import (
 
 var update = flag.Bool("update", false, "write the table of the manual")
 
-func TestTheReferenceListsTheCatalog(t *testing.T) {
+func TestReferenceListsCatalog(t *testing.T) {
 	rows := [][]string{{"OpenTelemetry", "Prometheus", "attributes", "meaning"}}
 	for _, m := range observe.Catalog() {
 		attributes := slices.Clone(m.Attributes)

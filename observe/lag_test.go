@@ -11,7 +11,7 @@ import (
 )
 
 // The lag reports the age of the oldest pending append, and statistics for a window of finished ones.
-func TestTheLagIsTheAgeOfTheOldestAppendAndAWindowOfThoseBefore(t *testing.T) {
+func TestLagCoversPendingAndRecentAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l lag
 		after := func(d time.Duration) time.Time { time.Sleep(d); return time.Now() }

@@ -115,8 +115,8 @@ func TestRequestsHaveTheRouteOfTheMux(t *testing.T) {
 	}
 }
 
-// TestAStreamCountsUntilItBegins: it lasts as long as its client stays.
-func TestAStreamCountsUntilItBegins(t *testing.T) {
+// TestStreamIsTimedUntilResponseStarts: it lasts as long as its client stays.
+func TestStreamIsTimedUntilResponseStarts(t *testing.T) {
 	m, read := metrics(t)
 	synctest.Test(t, func(t *testing.T) {
 		observe.HTTP(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -129,9 +129,9 @@ func TestAStreamCountsUntilItBegins(t *testing.T) {
 	wantLines(t, read(), `http_server_request_duration_seconds_sum{http_request_method="GET",http_response_status_code="200",url_scheme="http"} 2`)
 }
 
-// TestAnObservedStoreIsAStore runs the conformance suite on a store that is measured
+// TestObservedStoreKeepsStoreContract runs the conformance suite on a store that is measured
 // and traced.
-func TestAnObservedStoreIsAStore(t *testing.T) {
+func TestObservedStoreKeepsStoreContract(t *testing.T) {
 	slowtest.Skip(t)
 	tr, _, _ := tracing(t)
 	m, read := metrics(t)
@@ -147,7 +147,7 @@ func TestAnObservedStoreIsAStore(t *testing.T) {
 		`holdfast_journal_operation_duration_seconds_count{db_operation_name="claim",holdfast_outcome="ok"}`)
 }
 
-func TestStoresThatGroupAreCounted(t *testing.T) {
+func TestGroupCommitsAreCounted(t *testing.T) {
 	m, read := metrics(t)
 	store, err := sqlite.Open(t.Context(), sqlite.Config{Path: filepath.Join(t.TempDir(), "j")})
 	if err != nil {
@@ -230,7 +230,7 @@ func TestLogLinesNameTheirTrace(t *testing.T) {
 	}
 }
 
-func TestWhatHappensToLanesIsCounted(t *testing.T) {
+func TestLaneEventsAreCounted(t *testing.T) {
 	m, read := metrics(t)
 	m.Watch(observe.Sources{})
 	told := 0

@@ -136,7 +136,7 @@ func TestReaderGetsDurationsOfAsks(t *testing.T) {
 	}
 }
 
-func TestAProgramAddsMetricsOfItsOwn(t *testing.T) {
+func TestProgramAddsCustomMetrics(t *testing.T) {
 	reader := sdk.NewManualReader()
 	m := withReader(t, reader, &regions{})
 	deposits, err := m.MeterProvider().Meter("example.com/bank").Int64Counter("bank.deposits")
@@ -151,7 +151,7 @@ func TestAProgramAddsMetricsOfItsOwn(t *testing.T) {
 	wantLines(t, scraped, "bank_deposits_total 7\n")
 }
 
-func TestAReaderBelongsToOneNode(t *testing.T) {
+func TestReaderCannotBeShared(t *testing.T) {
 	reader := sdk.NewManualReader()
 	withReader(t, reader, &regions{})
 	if _, err := observe.NewMetrics(observe.MetricsConfig{Cluster: "bank", Node: "b", Reader: reader}); !errors.Is(err, observe.ErrReaderInUse) {

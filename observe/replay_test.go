@@ -45,7 +45,7 @@ func asked(n uint64) map[string]sharding.TypeStats {
 	return map[string]sharding.TypeStats{"account": s}
 }
 
-func TestAReplayThatRunsOutOfTimeGoesOnLater(t *testing.T) {
+func TestReplayResumesAfterTimeout(t *testing.T) {
 	r, has := newReplay(t)
 	late, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -105,7 +105,7 @@ func (b *bank) together(t *testing.T, store *held, r sharding.Router, entity str
 	return out
 }
 
-func TestWhatWaitsForAnEntityIsWrittenTogether(t *testing.T) {
+func TestQueuedCommandsShareOneWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, store := oneShardBank(), &held{Journal: memory.New()}
 		store.hold()()

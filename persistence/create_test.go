@@ -61,7 +61,7 @@ func newOpened() *opened {
 	return b
 }
 
-func TestACommandThatCreatesDoesNotReadFirst(t *testing.T) {
+func TestCreatesSkipsInitialRead(t *testing.T) {
 	b, store := newOpened(), &reads{Journal: memory.New()}
 	w := shardtest.New(t, 1, b.accounts.BindStore(store, persistence.BindOptions{}))
 	n := w.Nodes[0]
@@ -75,7 +75,7 @@ func TestACommandThatCreatesDoesNotReadFirst(t *testing.T) {
 
 // Whatever the journal has of the entity, the command gets the answer that it would get if the
 // entity had been read first.
-func TestACommandThatCreatesSeesWhatThereIs(t *testing.T) {
+func TestCreatesSeesExistingState(t *testing.T) {
 	slowtest.Skip(t)
 	for name, test := range map[string]struct {
 		before []int
@@ -134,7 +134,7 @@ func TestACommandThatCreatesSeesWhatThereIs(t *testing.T) {
 
 // The reminder of the order that there is stays, whatever the new order says and although the
 // store cannot be read just then.
-func TestACommandThatCreatesLosesNoReminder(t *testing.T) {
+func TestCreatesKeepsReminders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, store := newOrders(), &reads{Journal: memory.New()}
 		place := persistence.HandleResult(o.Type, "place", func(_ context.Context, r persistence.Result[Order], in time.Duration) ([]OrderEvent, error) {

@@ -92,7 +92,7 @@ func notes() (*persistence.Type[noteState, noted], sharding.Method[string, int])
 }
 
 // A snapshot above the store's limit is omitted, and a warning is logged.
-func TestASnapshotOverTheStoresBoundIsLeftOutWithAWarning(t *testing.T) {
+func TestOversizedSnapshotIsSkipped(t *testing.T) {
 	typ, note := notes()
 	store := narrow{memory.New(), 300}
 	var log bytes.Buffer
@@ -177,9 +177,9 @@ func TestCommandRunsOnceAcrossOwnerFailures(t *testing.T) {
 	run("a restart of everything")
 }
 
-// TestARepeatGetsItsReplyThoughTheCommandWouldFailNow: before it comes to the
+// TestRecordedReplyOverridesNewFailure: before it comes to the
 // journal, where records are compared.
-func TestARepeatGetsItsReplyThoughTheCommandWouldFailNow(t *testing.T) {
+func TestRecordedReplyOverridesNewFailure(t *testing.T) {
 	typ := persistence.NewType("account", func(s noteState, e noted) noteState { return noteState{s.Text + e.Text} })
 	note := persistence.Handle(typ, "note", func(s noteState, text string) ([]noted, error) {
 		return []noted{{text + strings.Repeat("x", len(s.Text)*len(s.Text))}}, nil // more each time

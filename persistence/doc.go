@@ -206,15 +206,15 @@ package persistence
 //     TestTransferredStateMustMatchJournal
 //   - Guarantee 9: TestReminderFiresOnTimeAndOnce, TestReminderSurvivesFailoverWithoutCaller
 //   - Guarantee 10: TestIncompatibleSnapshotNeverZeroesState,
-//     TestStateWhoseFieldWasRenamedIsRejected, TestEventWhoseFieldWasRenamedIsRejected,
-//     TestRecordedReplyWhoseFieldWasRenamedIsReported, TestOlderProgramKeepsNewerFields
+//     TestRenamedStateFieldIsRejected, TestRenamedEventFieldIsRejected,
+//     TestRenamedReplyFieldIsReported, TestOlderProgramKeepsNewerFields
 //   - Guarantee 11: TestLongHistoryOutlastsStartTimeout, TestReplayContinuesAtNextOwner
 //   - Guarantee 12: TestBatchEqualsSequentialCommands, TestBatchWithUnknownResultRunsOnce,
 //     TestEffectsOfABatchAreThoseOfOneAfterTheOther, TestStateBatchEqualsSequentialUpdates
 //   - Guarantee 13: TestResultIsStoredAfterCallerGivesUp,
 //     TestCommandRunsOnceDuringMove,
 //     TestUnstoredCommandWithCallsIsNotRepeated
-//   - Guarantee 14: TestRemindersThatWaitDoNotDelayOthers
+//   - Guarantee 14: TestBlockedRemindersDoNotDelayOthers
 //   - Guarantee 15: TestEventUsesOlderVersionIfLossless,
 //     TestMessageUsesOlderFormIfLossless
 //   - Guarantee 16: TestTransactUnderFaults, TestTransactFencesLateWrite, TestTransactRetryAfterUpdate

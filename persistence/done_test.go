@@ -79,7 +79,7 @@ func newShows() (*persistence.Type[Show, Seat], sharding.Method[Reserve, Reserve
 	return shows, reserve
 }
 
-func TestARepeatHearsWhatTheFirstRunDid(t *testing.T) {
+func TestRepeatReportsFirstRunResult(t *testing.T) {
 	shows, reserve := newShows()
 	kit := persistencetest.New(t, shows)
 	first := sharding.CommandID(t.Context(), "first")
@@ -105,7 +105,7 @@ func TestRemindersOfOneNameAndTimeAreToldApartByTheirKeys(t *testing.T) {
 	}
 }
 
-func TestACommandOfAReminderWithoutAKeyHasTheIDThatItAlwaysHad(t *testing.T) {
+func TestUnkeyedReminderCommandIDIsStable(t *testing.T) {
 	rem := persistence.Reminder{Name: "free", Due: time.UnixMilli(1_700_000_000_000)}
 	sum := sha256.Sum256([]byte(`"show" "hamlet" "free" 1700000000000 "tell"`))
 	if got, want := rem.CommandID("show", "hamlet", "tell"), "reminder-"+hex.EncodeToString(sum[:16]); got != want {

@@ -72,7 +72,7 @@ func TestEventUsesOlderVersionIfLossless(t *testing.T) {
 }
 
 // A codec that encodes one value in multiple ways does not count as losing data.
-func TestACodecThatWritesOneValueInSeveralWaysLosesNothing(t *testing.T) {
+func TestDowncastWithNondeterministicCodec(t *testing.T) {
 	typ := persistence.NewType("fees", func(s flat, e fee) flat { return flat{s.Balance + e.Cents} })
 	persistence.EventVersion(typ, "fee", 2, func(_ uint16, payload []byte) (f fee, err error) { return f, json.Unmarshal(payload, &f) })
 	persistence.WriteVersion(typ, "fee", 1, func(f fee) ([]byte, error) { return json.Marshal(f) })
@@ -87,7 +87,7 @@ func TestACodecThatWritesOneValueInSeveralWaysLosesNothing(t *testing.T) {
 	}
 }
 
-func TestOnlyALossThatNobodyMeantFailsATest(t *testing.T) {
+func TestCheckReportsOnlyUnintendedLoss(t *testing.T) {
 	refuse := func(f fee) ([]byte, error) {
 		if f.Cents%100 != 0 {
 			return nil, errors.New("it has cents")
@@ -110,7 +110,7 @@ func TestOnlyALossThatNobodyMeantFailsATest(t *testing.T) {
 	}
 }
 
-func TestAStateToWhichANewerReleaseHasAddedFieldsStaysInItsVersion(t *testing.T) {
+func TestStateWithUnknownFieldsKeepsVersion(t *testing.T) {
 	type noted struct {
 		Cents int64
 		Note  string

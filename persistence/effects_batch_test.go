@@ -141,7 +141,7 @@ func TestEffectsOfABatchAreThoseOfOneAfterTheOther(t *testing.T) {
 	}
 }
 
-func TestAnEffectThatFailsConcernsItsOwnCallerOnly(t *testing.T) {
+func TestFailedEffectAffectsOnlyItsCaller(t *testing.T) {
 	for name, fail := range map[string]func(){"panic": func() { panic("no") }, "Goexit": runtime.Goexit} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -175,7 +175,7 @@ func TestRepeatedFunctionHasNoSecondEffect(t *testing.T) {
 	})
 }
 
-func TestACommandThatCreatesAndCallsOthersRunsItsFunctionOnce(t *testing.T) {
+func TestCreatesWithCallsRunsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPost(t, nil)
 		for i := range 3 {
@@ -244,7 +244,7 @@ func TestCommandRunsOnceDuringMove(t *testing.T) {
 	}
 }
 
-func TestAReminderThatIsUnderWayWhenItsShardMovesIsStored(t *testing.T) {
+func TestReminderIsStoredDuringMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		typ := persistence.NewType("account", Order.Apply)
 		typ.Shards = 1

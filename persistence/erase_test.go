@@ -53,7 +53,7 @@ func newPeople(version int) people {
 const secret = "anna.example.erase.me"
 
 // An erased entity starts again, and none of its earlier data remains.
-func TestAnErasedEntityBeginsAnewAndLeavesNothing(t *testing.T) {
+func TestEraseStartsEmptyHistory(t *testing.T) {
 	for _, how := range []string{"with an event", "without one"} {
 		t.Run(how, func(t *testing.T) {
 			p, store := newPeople(0), memory.New()
@@ -143,7 +143,7 @@ func wantNothing(t *testing.T, store *memory.Store, shard int) {
 	}
 }
 
-func TestAnErasedDurableStateIsEmpty(t *testing.T) {
+func TestErasedDurableStateIsEmpty(t *testing.T) {
 	profiles, rename := newProfiles()
 	erase := persistence.Erase(profiles, "erase", func(Profile, struct{}) ([]Profile, error) { return nil, nil }, func(Profile) struct{} { return struct{}{} })
 	store := memory.New()
@@ -163,7 +163,7 @@ func TestAnErasedDurableStateIsEmpty(t *testing.T) {
 type old struct{ journal.Journal }
 
 // A store that cannot erase replies is rejected at startup.
-func TestAStoreThatCannotEraseRepliesIsRefusedAtTheStart(t *testing.T) {
+func TestEraseRequiresEraserStore(t *testing.T) {
 	def := newPeople(0).BindStore(old{memory.New()}, persistence.BindOptions{}).Definition()
 	if def.Err == nil || !strings.Contains(def.Err.Error(), "journal.Eraser") {
 		t.Errorf("got %v, want the remedy", def.Err)
@@ -178,7 +178,7 @@ func newAccountsOn(store journal.Journal) error {
 }
 
 // The program that erases is older than the one that stored the state.
-func TestErasingADurableStateLeavesNothingThatTheProgramDoesNotKnow(t *testing.T) {
+func TestEraseRemovesUnknownFields(t *testing.T) {
 	store := memory.New()
 	if err := change(t, store, 1, func(p *personV2) { *p = personV2{Name: "anna", Email: secret, Lines: []homeV2{{"Ulm", secret}}} }); err != nil {
 		t.Fatal(err)
@@ -205,7 +205,7 @@ func TestErasingADurableStateLeavesNothingThatTheProgramDoesNotKnow(t *testing.T
 }
 
 // Such a type stores no state with its new history, which is all the same whole.
-func TestAnErasedEntityWithoutSnapshotsIsWhole(t *testing.T) {
+func TestErasedEntityLoadsWithoutSnapshots(t *testing.T) {
 	p, store := newPeople(0), memory.New()
 	p.SnapshotEvery = -1
 	n := newNode(t, "node-1", p, store, 1)

@@ -113,7 +113,7 @@ func TestUncertainWriteIsResolvedByNextActivation(t *testing.T) {
 	}
 }
 
-func TestOtherEntitiesGoOnWhenTheShardWasClaimedAgain(t *testing.T) {
+func TestOtherEntitiesContinueAfterReclaim(t *testing.T) {
 	b := newBank()
 	b.accounts.Shards = 1
 	store := &faulty{Journal: memory.New()}
@@ -144,7 +144,7 @@ func TestOtherEntitiesGoOnWhenTheShardWasClaimedAgain(t *testing.T) {
 }
 
 // A node that has lost its ownership neither writes nor returns results.
-func TestNothingIsWrittenOrSaidWithoutTheRight(t *testing.T) {
+func TestCallsFailWithoutOwnership(t *testing.T) {
 	b, store, n := bankAtNode(t)
 	b.mustDeposit(t, n, "a", 10, 10)
 	key := sharding.CommandID(t.Context(), "key")
@@ -180,7 +180,7 @@ func TestNothingIsWrittenOrSaidWithoutTheRight(t *testing.T) {
 	}
 }
 
-func TestTheCallersDeadlineDoesNotCutAWriteOff(t *testing.T) {
+func TestWriteOutlivesCallerDeadline(t *testing.T) {
 	b, store, n := bankAtNode(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	store.fault = func(appendCtx context.Context, call func() []journal.Result) []journal.Result {
@@ -254,7 +254,7 @@ func TestOneClaimServesAllEntitiesOfAShard(t *testing.T) {
 	})
 }
 
-func TestAnApplyThatChangesMapsInPlaceIsUndoneByLoadingAgain(t *testing.T) {
+func TestReloadRevertsInPlaceApply(t *testing.T) {
 	type state struct{ Counts map[string]int }
 	typ := persistence.NewType("counts", func(s state, key string) state {
 		if s.Counts == nil {
@@ -298,7 +298,7 @@ func TestAnApplyThatChangesMapsInPlaceIsUndoneByLoadingAgain(t *testing.T) {
 	want("a repeat", 1)
 }
 
-func TestAStartThatCannotReadSaysSo(t *testing.T) {
+func TestStartReportsReadFailure(t *testing.T) {
 	b, store := newBank(), memory.New()
 	other := persistence.NewType("account", func(s Account, _ Opened) Account { return s })
 	persistence.Event[Opened](other, "opened")

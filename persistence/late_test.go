@@ -86,7 +86,7 @@ type slowErasing struct{ *slow }
 func (s slowErasing) Unwrap() journal.Journal { return s.Journal }
 
 // A replay's snapshot that arrives late does not restore an erased entity.
-func TestALateSnapshotOfAReplayDoesNotBringAnErasedEntityBack(t *testing.T) {
+func TestLateReplaySnapshotAfterErase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, mem := newPeople(0), memory.New()
 		p.Shards = 1

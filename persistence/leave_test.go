@@ -19,7 +19,7 @@ import (
 // Size implements sharding.Sized.
 func (a Account) Size() int { return a.Balance }
 
-func TestDurableEntitiesLeaveByTheirBoundsAndSayGoodbye(t *testing.T) {
+func TestPassivationLimitsCallOnStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBank()
 		b.accounts.Shards, b.accounts.PassivateAfter = 1, -1
@@ -67,7 +67,7 @@ func TestDurableEntitiesLeaveByTheirBoundsAndSayGoodbye(t *testing.T) {
 	})
 }
 
-func TestATimerOfADurableEntityRunsACommand(t *testing.T) {
+func TestDurableEntityTimerRunsCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBank()
 		b.accounts.Shards, b.accounts.PassivateAfter = 1, time.Minute
@@ -86,7 +86,7 @@ func TestATimerOfADurableEntityRunsACommand(t *testing.T) {
 	})
 }
 
-func TestADurableTypeReportsProblemsOfPassivationToo(t *testing.T) {
+func TestDurableTypeValidatesPassivation(t *testing.T) {
 	b := newBank()
 	b.accounts.Passivation = sharding.Passivation{MaxEntities: -1, MaxBytes: -1}
 	b.accounts.SnapshotVersion = -1

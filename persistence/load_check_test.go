@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-func TestTheEntitiesThatAReleaseRefusesAreListed(t *testing.T) {
+func TestRefusedListsUnreadableEntities(t *testing.T) {
 	store := memory.New()
 	next, charge := newFees(inUnits)
 	n := newNode(t, "node-1", next, store, 1)

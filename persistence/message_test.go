@@ -52,7 +52,7 @@ func TestMessageUsesOlderFormIfLossless(t *testing.T) {
 }
 
 // A message is not sent if its receiver would mistake it for the older form.
-func TestAMessageThatWouldBeTakenForAnOlderOneIsNotSent(t *testing.T) {
+func TestAmbiguousMessageIsNotSent(t *testing.T) {
 	typ := persistence.NewType("echo", Account.Apply)
 	persistence.WriteMessage(typ, "echo", func(c sentCents) ([]byte, error) { return json.Marshal(sentCents{c.Cents / 100}) }, func(b []byte) (sentCents, error) {
 		var old sentCents // its field had the same name
@@ -69,7 +69,7 @@ func TestAMessageThatWouldBeTakenForAnOlderOneIsNotSent(t *testing.T) {
 	}
 }
 
-func TestAMessageThatLosesSomethingIsReportedToTests(t *testing.T) {
+func TestCheckReportsLossyMessage(t *testing.T) {
 	typ, echo := echoes()
 	var found []string
 	n := newNodeWith(t, "node-1", typ, memory.New(), 1, persistence.BindOptions{Check: func(problem error) { found = append(found, problem.Error()) }})
@@ -83,7 +83,7 @@ func TestAMessageThatLosesSomethingIsReportedToTests(t *testing.T) {
 	}
 }
 
-func TestWriteMessageNeedsAMethodThatIsMadeAfterIt(t *testing.T) {
+func TestWriteMessageMustPrecedeMethod(t *testing.T) {
 	typ, _ := echoes()
 	persistence.WriteMessage(typ, "echo", centsAsUnits, unitsAsCents)
 	persistence.WriteMessage(typ, "later", centsAsUnits, unitsAsCents)

@@ -272,7 +272,7 @@ func TestStateEqualsReplayedHistory(t *testing.T) {
 	b.wantBalance(t, n, "b", 0)
 }
 
-func TestARefusalWithoutAnIDLeavesNoTrace(t *testing.T) {
+func TestRejectionWithoutIDStoresNothing(t *testing.T) {
 	b, store, n := bankAtNode(t)
 	_, err := b.withdraw.Ask(t.Context(), n, "a", Withdraw{30})
 	if !errors.Is(err, errShort) || n.live["a"] == nil {
@@ -284,7 +284,7 @@ func TestARefusalWithoutAnIDLeavesNoTrace(t *testing.T) {
 	}
 }
 
-func TestARepeatOfACommandThatNowFailsGetsItsFirstReply(t *testing.T) {
+func TestFailingRepeatGetsFirstReply(t *testing.T) {
 	b, store := newBank(), memory.New()
 	broken := persistence.NewType("account", Account.Apply)
 	m := persistence.Handle(broken, "deposit",

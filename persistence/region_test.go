@@ -104,7 +104,7 @@ func TestRegionRecoversFromPanic(t *testing.T) {
 	})
 }
 
-func TestAFencedShardIsReleasedAndServedAgainAtANewEpoch(t *testing.T) {
+func TestFencedShardRestartsAtNewEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, store := oneShardBank(), memory.New()
 		c, nodes := newCluster(t, b.accounts, store)

@@ -80,7 +80,7 @@ func (s sealed) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, `{"N":%d}`, s.N), nil
 }
 
-func TestTheReplyOfACommandIsEncodedOnceForStoreAndCaller(t *testing.T) {
+func TestCommandReplyIsEncodedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		typ := persistence.NewState[int]("room")
 		typ.Shards = 1
@@ -150,7 +150,7 @@ func TestEntitiesAreRememberedAfterAMoveACrashAndARestartOfEverything(t *testing
 	}
 }
 
-func TestAPassivatedEntityIsForgottenAndACallBringsItBack(t *testing.T) {
+func TestPassivatedEntityIsForgottenUntilCalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()
 		typ, add := rooms(store, func(s *sharding.Settings) { s.PassivateAfter = time.Minute })
@@ -168,7 +168,7 @@ func TestAPassivatedEntityIsForgottenAndACallBringsItBack(t *testing.T) {
 	})
 }
 
-func TestAnEntityThatAskedToLeaveIsForgotten(t *testing.T) {
+func TestSelfPassivatedEntityIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		typ := sharding.NewType[int]("room")
 		typ.Shards, typ.Remember = 4, true
@@ -203,7 +203,7 @@ func TestRememberedEntitiesDoNotGetIdleByDefault(t *testing.T) {
 	})
 }
 
-func TestACallWaitsUntilTheStartOfItsEntityIsDurable(t *testing.T) {
+func TestCallWaitsForRecordedStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := journaltest.NewFaulty(memory.New(), 1)
 		typ, add := rooms(store, nil)
@@ -241,7 +241,7 @@ func TestACallWaitsUntilTheStartOfItsEntityIsDurable(t *testing.T) {
 }
 
 // Calls wait while the record is read again.
-func TestAnUnreadableRecordIsReadAgainWhileCallsWait(t *testing.T) {
+func TestUnreadableShardRecordIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := journaltest.NewFaulty(memory.New(), 1, journaltest.Rule{Op: journaltest.OpClaim, Fault: journaltest.FailBefore, Times: 8})
 		typ, add := rooms(store, nil)
@@ -283,7 +283,7 @@ func TestUncertainRecordIsRewritten(t *testing.T) {
 	}
 }
 
-func TestANodeThatLostTheRecordOfAShardStopsTheShard(t *testing.T) {
+func TestFencedShardRecordStopsShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()
 		typ, add := rooms(store, func(s *sharding.Settings) { s.Shards = 1 })
@@ -306,7 +306,7 @@ func TestANodeThatLostTheRecordOfAShardStopsTheShard(t *testing.T) {
 	})
 }
 
-func TestTheRecordOfAShardStaysSmall(t *testing.T) {
+func TestShardRecordStaysSmall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()
 		typ, add := rooms(store, func(s *sharding.Settings) { s.Shards, s.PassivateAfter = 1, time.Second })
@@ -348,7 +348,7 @@ func TestStartsOfOneShardAreRecordedTogether(t *testing.T) {
 	})
 }
 
-func TestAFullRecordRefusesNewEntitiesOnly(t *testing.T) {
+func TestFullRecordRejectsOnlyNewEntities(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		typ, add := rooms(narrow{memory.New(), 2000}, func(s *sharding.Settings) { s.Shards = 1 })
 		w := worldOf(t, 1, 1, typ)

@@ -224,7 +224,7 @@ func TestRemindersSurviveAnotherNumberOfShards(t *testing.T) {
 	}
 }
 
-func TestAReminderThatFailsIsTriedAgainLessAndLessOften(t *testing.T) {
+func TestFailingReminderRetriesWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, store := newOrders(), memory.New()
 		o.fail = 10
@@ -280,7 +280,7 @@ func TestReminderIsIndexedBeforeItsEvents(t *testing.T) {
 	}
 }
 
-func TestAReminderThatStaysPendingWritesNothing(t *testing.T) {
+func TestStillPendingReminderWritesNothing(t *testing.T) {
 	stubborn := persistence.NewType("stubborn", Order.Apply)
 	set := persistence.Handle(stubborn, "set", func(Order, struct{}) ([]OrderEvent, error) {
 		return []OrderEvent{{Due: time.Unix(1, 0)}}, nil
@@ -355,7 +355,7 @@ func TestManyOverdueRemindersAreWorkedOffInTurn(t *testing.T) {
 	})
 }
 
-func TestRemindersGoOnWhenTheStoreIsBack(t *testing.T) {
+func TestRemindersResumeAfterStoreOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, mem := newOrders(), memory.New()
 		store := journaltest.NewFaulty(mem, 1)
@@ -386,7 +386,7 @@ func (c clocked) BindStore(store journal.Journal, o persistence.BindOptions) sha
 	return c.orders.BindStore(store, o)
 }
 
-func TestAReminderFollowsAClockThatIsSet(t *testing.T) {
+func TestReminderFollowsClockChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, store := clocked{newOrders(), new(atomic.Int64)}, memory.New()
 		c, nodes := newCluster(t, o, store)
@@ -419,7 +419,7 @@ func TestAReminderFollowsAClockThatIsSet(t *testing.T) {
 	})
 }
 
-func TestRemindersThatWaitDoNotDelayOthers(t *testing.T) {
+func TestBlockedRemindersDoNotDelayOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const dead, fine = 300, 30
 		var late []time.Duration

@@ -17,7 +17,7 @@ func newAccount() (*persistence.Type[Account, Deposited], sharding.Method[Deposi
 	return typ, persistence.Handle(typ, "deposit", Account.Deposit, Account.Statement)
 }
 
-func TestARenamedTypeKeepsItsHistoryAndItsShards(t *testing.T) {
+func TestRenamedTypeKeepsHistoryAndShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, mem := oneShardBank(), memory.New()
 		b.mustDeposit(t, newNode(t, "node-0", b.accounts, mem, 0), "a", 5, 5)
@@ -46,7 +46,7 @@ func TestARenamedTypeKeepsItsHistoryAndItsShards(t *testing.T) {
 	})
 }
 
-func TestTheKitRunsARenamedType(t *testing.T) {
+func TestKitRunsRenamedType(t *testing.T) {
 	typ, deposit := newAccount()
 	kit := persistencetest.New(t, typ)
 	if got, err := deposit.Ask(t.Context(), kit, "a", Deposit{3}); err != nil || got.Balance != 3 {

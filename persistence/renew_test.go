@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-func TestARenewedEntityKeepsTheRepliesOfItsCommands(t *testing.T) {
+func TestRenewKeepsRecordedReplies(t *testing.T) {
 	typ := persistence.NewType("tally", func(n, by int) int { return n + by })
 	add := persistence.Handle(typ, "add", func(_, by int) ([]int, error) { return []int{by}, nil }, func(n int) int { return n })
 	renew := persistence.Renew(typ, "renew", func(n int, _ struct{}) ([]int, error) { return []int{n / 2}, nil }, func(n int) int { return n })

@@ -26,7 +26,7 @@ func (p paged) Read(ctx context.Context, s journal.Stream, after uint64, _ int) 
 	return page, err
 }
 
-func TestAReaderNoticesThatAHistoryWasReplaced(t *testing.T) {
+func TestReaderDetectsReplacedHistory(t *testing.T) {
 	lines := persistence.NewType("lines", func(all []string, line string) []string { return append(slices.Clip(all), line) })
 	events := func(texts ...string) []journal.Event {
 		out, err := lines.EncodeEvents(texts...)

@@ -73,7 +73,7 @@ func TestCommandMatchesAfterRequestGainsFields(t *testing.T) {
 	}
 }
 
-func TestACommandOfAnOlderNodeIsTheSameAtANewerOne(t *testing.T) {
+func TestOlderCommandMatchesOnNewerNode(t *testing.T) {
 	store, key := memory.New(), sharding.CommandID(t.Context(), "key")
 	typ, order := release[orderV2](nil)
 	n := newNode(t, "node-1", typ, store, 1)
@@ -89,7 +89,7 @@ func TestACommandOfAnOlderNodeIsTheSameAtANewerOne(t *testing.T) {
 	}
 }
 
-func TestRequestsThatAreNotJSONAreComparedWhole(t *testing.T) {
+func TestNonJSONRequestsAreComparedExactly(t *testing.T) {
 	store, key := memory.New(), sharding.CommandID(t.Context(), "key")
 	before, orderBefore := release[lineV1](gobbed{})
 	shardtest.MustAsk(key, t, orderBefore, newNode(t, "node-1", before, store, 1), "a", lineV1{"pen"})
@@ -108,7 +108,7 @@ func TestRequestsThatAreNotJSONAreComparedWhole(t *testing.T) {
 	wantCode(t, err, sharding.CommandReused)
 }
 
-func TestRecordedReplyWhoseFieldWasRenamedIsReported(t *testing.T) {
+func TestRenamedReplyFieldIsReported(t *testing.T) {
 	type (
 		units struct{ Amount int }
 		cents struct{ Cents int }

@@ -125,7 +125,7 @@ func TestReplayContinuesAtNextOwner(t *testing.T) {
 	})
 }
 
-func TestAReplaySurvivesAStoreThatFailsForAMoment(t *testing.T) {
+func TestReplaySurvivesBriefStoreFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := oneShardBank()
 		store := &slow{Journal: aged(t, 20_000), page: time.Second}
@@ -142,7 +142,7 @@ func TestAReplaySurvivesAStoreThatFailsForAMoment(t *testing.T) {
 	})
 }
 
-func TestAStoreThatHangsEndsTheStart(t *testing.T) {
+func TestHangingStoreFailsStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := oneShardBank()
 		store := &slow{Journal: aged(t, 20_000), page: time.Second}

@@ -18,7 +18,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-func TestEventsThatASnapshotCoversGoAfterTheirTime(t *testing.T) {
+func TestKeepEventsDeletesSnapshottedEvents(t *testing.T) {
 	p, store := newPeople(0), memory.New()
 	p.KeepEvents, p.SnapshotEvery = time.Hour, 10
 	now := time.Now()
@@ -54,7 +54,7 @@ func TestEventsThatASnapshotCoversGoAfterTheirTime(t *testing.T) {
 	}
 }
 
-func TestAnErasedEntityMayDropEventsLater(t *testing.T) {
+func TestKeepEventsAppliesAfterErase(t *testing.T) {
 	p, store := newPeople(0), memory.New()
 	p.KeepEvents, p.SnapshotEvery = time.Hour, 5
 	now := time.Now()
@@ -76,7 +76,7 @@ func TestAnErasedEntityMayDropEventsLater(t *testing.T) {
 	}
 }
 
-func TestEventsThatAProjectionNeedsAreKept(t *testing.T) {
+func TestKeepEventsWaitsForProjections(t *testing.T) {
 	p, store, bell := newPeople(0), memory.New(), persistence.NewBell()
 	p.KeepEvents, p.SnapshotEvery = time.Hour, 10
 	now := time.Now()
@@ -123,7 +123,7 @@ func TestEventsThatAProjectionNeedsAreKept(t *testing.T) {
 	}
 }
 
-func TestWhatThePreviousReleaseNeedsIsKept(t *testing.T) {
+func TestKeepEventsRespectsPreviousRelease(t *testing.T) {
 	now := time.Now()
 	clock := persistence.BindOptions{Now: func() time.Time { return now }}
 	// pay runs payments of 1, four an hour, with a snapshot after each 10.

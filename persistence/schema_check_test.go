@@ -214,7 +214,7 @@ func TestIncompatibleSnapshotNeverZeroesState(t *testing.T) {
 	}
 }
 
-func TestOneLineSaysThatSnapshotsHaveAnotherShape(t *testing.T) {
+func TestSnapshotMismatchIsLoggedOnce(t *testing.T) {
 	store := memory.New()
 	b := newBank()
 	b.accounts.SnapshotEvery = 1
@@ -239,7 +239,7 @@ func TestOneLineSaysThatSnapshotsHaveAnotherShape(t *testing.T) {
 }
 
 // A snapshot whose events were deleted cannot be ignored, so it is either read or rejected.
-func TestASnapshotWhoseEventsAreForgottenIsReadOrRefused(t *testing.T) {
+func TestMismatchedSnapshotWithoutEvents(t *testing.T) {
 	b, store, n := bankAtNode(t)
 	b.mustDeposit(t, n, "a", 5, 5)
 	claimed(t, store, journal.Shard{Type: "account", Index: n.shard("a")}, 2)("a", journal.Append{
@@ -255,7 +255,7 @@ func TestASnapshotWhoseEventsAreForgottenIsReadOrRefused(t *testing.T) {
 	}
 }
 
-func TestEventWhoseFieldWasRenamedIsRejected(t *testing.T) {
+func TestRenamedEventFieldIsRejected(t *testing.T) {
 	store := memory.New()
 	first := release1[flat]{apply: func(s flat, e paid) flat { s.Balance += e.Cents; return s }, total: func(s flat) int64 { return s.Balance }}
 	first.play(t, store, 1, 3)
@@ -288,7 +288,7 @@ func TestEventWhoseFieldWasRenamedIsRejected(t *testing.T) {
 	}
 }
 
-func TestAHandoverOfAnotherShapeIsNotUsed(t *testing.T) {
+func TestMismatchedTransferIsIgnored(t *testing.T) {
 	b, store, n := bankAtNode(t)
 	b.mustDeposit(t, n, "a", 5, 5)
 	state := exportOf(t, n, "a")

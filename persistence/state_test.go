@@ -30,7 +30,7 @@ func newProfiles() (*persistence.Type[Profile, Profile], sharding.Method[string,
 	return profiles, rename
 }
 
-func TestADurableStateKeepsTheLatestRevisionOnly(t *testing.T) {
+func TestDurableStateKeepsOnlyLatestRevision(t *testing.T) {
 	profiles, rename := newProfiles()
 	read := persistence.QueryResult(profiles, "read", func(_ context.Context, r persistence.Result[Profile], _ struct{}) (string, error) {
 		return fmt.Sprint(r.State.Name, " at ", r.Seq), nil
@@ -66,7 +66,7 @@ func TestADurableStateKeepsTheLatestRevisionOnly(t *testing.T) {
 	}
 }
 
-func TestADurableStateOfAnOlderSchemaIsUpcast(t *testing.T) {
+func TestOlderDurableStateIsUpcast(t *testing.T) {
 	profiles, rename := newProfiles()
 	store := memory.New()
 	shardtest.MustAsk(t.Context(), t, rename, newNode(t, "node-1", profiles, store, 1), "a", "x")
@@ -91,7 +91,7 @@ func TestADurableStateOfAnOlderSchemaIsUpcast(t *testing.T) {
 	}
 }
 
-func TestASnapshotIsStoredAfterItsSizeOfEvents(t *testing.T) {
+func TestEventSizeTriggersSnapshot(t *testing.T) {
 	b, store := newBank(), memory.New()
 	b.accounts.SnapshotBytes = 40 // {"Amount":1} has 12 bytes
 	n := newNode(t, "node-1", b.accounts, store, 1)
@@ -108,7 +108,7 @@ func TestASnapshotIsStoredAfterItsSizeOfEvents(t *testing.T) {
 	}
 }
 
-func TestAnEntityThatLeavesMemorySparesItsNextActivationTheReplay(t *testing.T) {
+func TestSnapshotAtStopAvoidsReplay(t *testing.T) {
 	b := newBank()
 	b.accounts.SnapshotAtStop = 5
 	store := &faulty{Journal: memory.New()}
@@ -160,7 +160,7 @@ func TestAnEntityThatLeavesMemorySparesItsNextActivationTheReplay(t *testing.T) 
 	}
 }
 
-func TestAnEffectFollowsTheWriteOnce(t *testing.T) {
+func TestEffectRunsOnceAfterWrite(t *testing.T) {
 	b := newBank()
 	store := &faulty{Journal: memory.New()}
 	var got []string
@@ -191,7 +191,7 @@ func TestAnEffectFollowsTheWriteOnce(t *testing.T) {
 	}
 }
 
-func TestTheTimeOfACommandIsThatOfItsEvents(t *testing.T) {
+func TestCommandTimeMatchesEventTime(t *testing.T) {
 	store := memory.New()
 	type stamped struct{ At time.Time }
 	stamps := persistence.NewType("stamp", func(_, e stamped) stamped { return e })

@@ -156,7 +156,7 @@ func TestTransferredStateMustMatchJournal(t *testing.T) {
 	}
 }
 
-func TestAnEntityInDoubtIsNotHandedOver(t *testing.T) {
+func TestUncertainEntityIsNotTransferred(t *testing.T) {
 	b, store, n := bankAtNode(t)
 	b.mustDeposit(t, n, "a", 10, 10)
 	a := n.live["a"]
@@ -169,7 +169,7 @@ func TestAnEntityInDoubtIsNotHandedOver(t *testing.T) {
 	}
 }
 
-func TestADurableStateIsHandedOverToo(t *testing.T) {
+func TestDurableStateIsTransferred(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		type cart struct{ Items []string }
 		typ := persistence.NewState[cart]("account")
@@ -223,7 +223,7 @@ func TestAtAHandoffAnEntityStoresASnapshot(t *testing.T) {
 	})
 }
 
-func TestAProxyOfADurableTypeNeedsNoStore(t *testing.T) {
+func TestDurableProxyNeedsNoStore(t *testing.T) {
 	b := newBank()
 	def := sharding.Proxy(b.accounts).Definition().WithDefaults()
 	if err := def.Validate(); err != nil || !def.Proxy || def.Methods["deposit"] == nil {

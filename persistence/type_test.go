@@ -109,7 +109,7 @@ func TestEventsOfSeveralTypesKeepTheirWireNames(t *testing.T) {
 	}
 }
 
-func TestAnEventWithoutANameIsNotWritten(t *testing.T) {
+func TestUnnamedEventIsNotWritten(t *testing.T) {
 	store := &faulty{Journal: memory.New()}
 	lists := persistence.NewType("list", List.Apply)
 	persistence.Event[Opened](lists, "opened")
@@ -123,7 +123,7 @@ func TestAnEventWithoutANameIsNotWritten(t *testing.T) {
 	}
 }
 
-func TestATypeReportsEveryProblemAtOnce(t *testing.T) {
+func TestTypeReportsAllProblems(t *testing.T) {
 	lists := persistence.NewType[List, ListEvent]("list", nil)
 	lists.SnapshotVersion = -1
 	lists.AppendTimeout = -1
@@ -157,7 +157,7 @@ func TestATypeReportsEveryProblemAtOnce(t *testing.T) {
 	}
 }
 
-func TestFieldsThatJSONWouldLoseAreAProblem(t *testing.T) {
+func TestFieldsLostByJSONAreReported(t *testing.T) {
 	type inner struct{ secret int }
 	type state struct{ Inner []inner }
 	type event struct{ amount int }
@@ -189,7 +189,7 @@ func TestFieldsThatJSONWouldLoseAreAProblem(t *testing.T) {
 	_, _, _ = inner{}.secret, event{}.amount, request{}.text
 }
 
-func TestATypeWithoutAStoreSaysWhatIsMissing(t *testing.T) {
+func TestTypeReportsMissingStore(t *testing.T) {
 	b := newBank()
 	for name, entity := range map[string]sharding.Entity{
 		"not bound":        b.accounts,
@@ -290,8 +290,8 @@ func TestHistoryReadsEventsFromTheStore(t *testing.T) {
 	}
 }
 
-// TestAnEntityInMemoryIsSmall measures what persistence adds to an idle entity.
-func TestAnEntityInMemoryIsSmall(t *testing.T) {
+// TestEntityMemoryFootprint measures what persistence adds to an idle entity.
+func TestEntityMemoryFootprint(t *testing.T) {
 	n := newNode(t, "node-1", newBank().accounts, memory.New(), 1)
 	const entities = 20_000
 	a := &sharding.Activation{ID: "a", Assignment: &sharding.Assignment{

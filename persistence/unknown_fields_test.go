@@ -76,7 +76,7 @@ func TestOlderProgramKeepsNewerFields(t *testing.T) {
 	}
 }
 
-func TestWhatIsUnknownInAListLeavesCommandsToANewerProgram(t *testing.T) {
+func TestUnknownListFieldBlocksCommands(t *testing.T) {
 	store := memory.New()
 	if err := change(t, store, 1, func(p *personV2) { p.Lines = []homeV2{{"a", "b"}} }); err != nil {
 		t.Fatal(err)
@@ -92,7 +92,7 @@ func TestWhatIsUnknownInAListLeavesCommandsToANewerProgram(t *testing.T) {
 	}
 }
 
-func TestStateWhoseFieldWasRenamedIsRejected(t *testing.T) {
+func TestRenamedStateFieldIsRejected(t *testing.T) {
 	type before struct{ Balance int }
 	type after struct{ Cents int }
 	type afterTag struct {
@@ -123,7 +123,7 @@ func TestStateWhoseFieldWasRenamedIsRejected(t *testing.T) {
 	}
 }
 
-func TestAFieldThatOthersHaveIsNoNewName(t *testing.T) {
+func TestFieldInOtherStatesIsNoRename(t *testing.T) {
 	type before struct {
 		Name string
 		Nick string `json:",omitempty"`
@@ -160,7 +160,7 @@ func TestAFieldThatOthersHaveIsNoNewName(t *testing.T) {
 	}
 }
 
-func TestAValueOfAnotherTypeIsRefusedByItsName(t *testing.T) {
+func TestTypeMismatchErrorIdentifiesField(t *testing.T) {
 	type before struct{ Balance int }
 	type after struct{ Balance struct{ Cents int } }
 	store := memory.New()

@@ -10,7 +10,7 @@ import (
 )
 
 // A voided command never runs, and a command that has already run keeps its outcome.
-func TestAVoidCommandNeverRunsAndOneThatRanKeepsItsOutcome(t *testing.T) {
+func TestVoidBeforeAndAfterCommand(t *testing.T) {
 	b, _, n := bankAtNode(t)
 	b.mustDeposit(t, n, "a", 100, 100)
 	void := func(ctx context.Context) (any, error) {

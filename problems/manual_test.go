@@ -13,9 +13,9 @@ import (
 
 var update = flag.Bool("update", false, "write the page of the manual")
 
-// TestThePageExplainsEveryKind keeps the page "The alarm rang" what the catalog says;
+// TestPageExplainsEveryKind keeps the page "The alarm rang" what the catalog says;
 // go test ./problems -run Page -update writes it.
-func TestThePageExplainsEveryKind(t *testing.T) {
+func TestPageExplainsEveryKind(t *testing.T) {
 	const page = "../" + problems.Manual
 	var b strings.Builder
 	b.WriteString(`# The alarm rang
@@ -78,7 +78,7 @@ Without a token, entity IDs and underlying errors are omitted.
 // sentence begins with a capital letter and ends with a full stop.
 func sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] + "." }
 
-func TestTheCatalogIsWhole(t *testing.T) {
+func TestCatalogIsComplete(t *testing.T) {
 	all := problems.Catalog()
 	seen := map[problems.Kind]bool{}
 	for _, e := range all {

@@ -56,7 +56,7 @@ func TestProblemOfSeveralNodesIsMerged(t *testing.T) {
 	}
 }
 
-func TestAPastProblemThatANodeStillSeesIsNotPast(t *testing.T) {
+func TestStillObservedProblemStaysOpen(t *testing.T) {
 	p := problems.New(problems.ViewFailing, "statements", "it fails")
 	p.Since = at(0)
 	over := p
@@ -70,7 +70,7 @@ func TestAPastProblemThatANodeStillSeesIsNotPast(t *testing.T) {
 }
 
 // The store keeps problems as strangers see them.
-func TestAProblemWithoutItsIDIsTheSame(t *testing.T) {
+func TestRedactedProblemMatchesOriginal(t *testing.T) {
 	open := problems.New(problems.EntityDamaged, "account/zoe", "account/zoe cannot be loaded")
 	open.Since = at(0)
 	over := open
@@ -108,7 +108,7 @@ func TestStrangersSeeNoDataOfUsers(t *testing.T) {
 }
 
 // What stands under "do" is copied into a shell.
-func TestCommandsQuoteWhatUsersNamed(t *testing.T) {
+func TestCommandsQuoteUserSuppliedNames(t *testing.T) {
 	for id, want := range map[string]string{"eve": "holdfast free account eve", "o'neil; rm": `holdfast free account 'o'\''neil; rm'`, "a/b c": "holdfast free account 'a/b c'"} {
 		if got := problems.New(problems.EntityStuck, "account/"+id, "stuck").Do; got != want {
 			t.Errorf("got %s, want %s", got, want)

@@ -130,7 +130,7 @@ func TestLargePacketIsSentInParts(t *testing.T) {
 	}
 }
 
-func TestPartsThatDoNotFitAreMalformed(t *testing.T) {
+func TestInconsistentPartsAreMalformed(t *testing.T) {
 	part := func(size int, left uint64) []byte {
 		return field.AppendUint(field.AppendBytes(nil, packetPart, make([]byte, size)), packetPartLeft, left)
 	}

@@ -105,10 +105,10 @@ package remote
 //
 //   - Model: TestSmallRepliesPassLargeOnes, TestLargeMessagesReachNodesWithoutParts
 //   - Failures: TestSilentProcessIsDetected
-//   - Concurrency: TestLaneGoesOnWhileWorkTakesLong
+//   - Concurrency: TestLaneProgressesDuringSlowWork
 //   - Guarantee 1: "messages of a class arrive in order", TestNewerLaneConnectionReplacesOlderOne,
 //     "small messages pass large ones only as their order allows",
-//     TestMessagesThatPassOthersKeepTheirOrder
+//     TestOvertakingMessagesKeepOrder
 //   - Guarantee 2: TestAskEndsExactlyOnce, TestRunReturnsAfterLastGoroutine
 //   - Guarantee 3: TestAskExpiresWithinTwoTicks
 //   - Guarantee 4: TestInvalidHelloIsRefusedWithReason, "clusters with the same name but other ids

@@ -29,7 +29,7 @@ func TestGatherWaitsOnlyWhilePacketGrows(t *testing.T) {
 	}
 }
 
-func TestOnlyMessagesThatMayGetCompanyWait(t *testing.T) {
+func TestBatchWaitsOnlyIfMoreExpected(t *testing.T) {
 	ask := Post{Service: "echo", Deadline: time.Now().Add(time.Hour), Done: func([]byte, error) {}}
 	for _, tt := range []struct {
 		name  string

@@ -13,7 +13,7 @@ type work func()
 
 func (w work) RunHere() { w() }
 
-func TestLaneGoesOnWhileWorkTakesLong(t *testing.T) {
+func TestLaneProgressesDuringSlowWork(t *testing.T) {
 	release := make(chan struct{})
 	defer close(release)
 	for name, long := range map[string]work{
@@ -59,8 +59,8 @@ func TestLaneGoesOnWhileWorkTakesLong(t *testing.T) {
 	}
 }
 
-// TestAPacketGoesOnWhileItsWorkBlocks: the asks wait for the connection, so they come in one packet.
-func TestAPacketGoesOnWhileItsWorkBlocks(t *testing.T) {
+// TestPacketProgressesDuringBlockedWork: the asks wait for the connection, so they come in one packet.
+func TestPacketProgressesDuringBlockedWork(t *testing.T) {
 	const asks = 200
 	for name, bounds := range map[string]remote.Bounds{"replies have room": {}, "replies have little room": {QueueLen: 4}} {
 		t.Run(name, func(t *testing.T) {

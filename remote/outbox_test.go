@@ -67,7 +67,7 @@ func TestBatchSizeIsLimited(t *testing.T) {
 	}
 }
 
-func TestMessagesThatPassOthersKeepTheirOrder(t *testing.T) {
+func TestOvertakingMessagesKeepOrder(t *testing.T) {
 	together := func(a, b remote.Order) bool {
 		return a.Group == 0 || b.Group == 0 || (a.Group == b.Group && (a.Key == 0 || b.Key == 0 || a.Key == b.Key))
 	}
@@ -173,7 +173,7 @@ func TestLateReplyDoesNotEndNewerAsk(t *testing.T) {
 	}
 }
 
-func TestThoseWhoAskAgainAfterAReplyAreSentTogether(t *testing.T) {
+func TestFollowUpAsksAreBatched(t *testing.T) {
 	o := newOutbox(remote.Bounds{})
 	deadline := time.Now().Add(time.Minute)
 	var replies []remote.AskReply

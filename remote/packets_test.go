@@ -123,7 +123,7 @@ func TestReceivedLengthsAreChecked(t *testing.T) {
 	}
 }
 
-func TestAPacketMayTakeLongToArrive(t *testing.T) {
+func TestSlowPacketIsReceived(t *testing.T) {
 	alive := KeepAlive{Time: 5 * time.Second, Timeout: 3 * time.Second}
 	synctest.Test(t, func(t *testing.T) {
 		here, in := net.Pipe()

@@ -62,8 +62,8 @@ package seal
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestNothingOpensAfterItsKeyIsErased
+//   - Guarantee 1: TestOpenFailsAfterKeyErasure
 //   - Guarantee 2: TestModifiedSealedValueDoesNotOpen
 //   - Guarantee 3: TestRepeatedCommandWithSealedValueRunsOnce
-//   - Guarantee 4: TestOneKeyForEachPersonWhoeverAsksFirst
+//   - Guarantee 4: TestConcurrentCallersShareOneKey
 //   - Guarantee 5: TestOldValuesOpenAfterTheKeyWasRotated

@@ -74,7 +74,7 @@ func newService(keys *seal.Keys) *service {
 }
 
 // The address goes through an event, a snapshot, replies, a workflow and an export.
-func TestNothingOpensAfterItsKeyIsErased(t *testing.T) {
+func TestOpenFailsAfterKeyErasure(t *testing.T) {
 	vault := memory.New()
 	keys := seal.New(seal.InJournal(vault), seal.Config{})
 	elsewhere := seal.New(seal.InJournal(vault), seal.Config{})
@@ -199,7 +199,7 @@ func TestRepeatedCommandWithSealedValueRunsOnce(t *testing.T) {
 	}
 }
 
-func TestOneKeyForEachPersonWhoeverAsksFirst(t *testing.T) {
+func TestConcurrentCallersShareOneKey(t *testing.T) {
 	for name, vault := range map[string]journal.Journal{"memory": memory.New(), "file": openFile(t, filepath.Join(t.TempDir(), "keys.db"))} {
 		t.Run(name, func(t *testing.T) {
 			sealed := make([]seal.Sealed, 8)

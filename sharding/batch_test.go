@@ -65,7 +65,7 @@ func (l *ledger) WriteBatch(context.Context) []error {
 	return errs
 }
 
-func TestABatchEndsEachOfItsCalls(t *testing.T) {
+func TestBatchCompletesEveryCall(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		adds   []string

@@ -128,7 +128,7 @@ func TestCyclicCallDoesNotRun(t *testing.T) {
 	})
 }
 
-func TestALongChainThatIsNoCycleWorks(t *testing.T) {
+func TestLongAcyclicChainSucceeds(t *testing.T) {
 	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		typ, call := callingType(30, nil)
@@ -209,7 +209,7 @@ func TestNoCycleWithoutWaitingCaller(t *testing.T) {
 	}
 }
 
-func TestAnEntityThatStartsOrStopsIsPartOfACycle(t *testing.T) {
+func TestCycleDuringStartOrStop(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		outcomes := make(chan error, 2)
 		typ := &definition{Name: "user", Shards: 2}
@@ -259,9 +259,9 @@ func (h *hooked) Handle(ctx context.Context, c *sharding.Call) (any, error) {
 
 func (h *hooked) Stop(ctx context.Context) { h.callBack(ctx) }
 
-// TestACycleThroughAnOlderNodeEndsAtItsDeadline has the callers lost on the way, as a
+// TestCycleThroughOlderNodeTimesOut has the callers lost on the way, as a
 // node of the release before loses them.
-func TestACycleThroughAnOlderNodeEndsAtItsDeadline(t *testing.T) {
+func TestCycleThroughOlderNodeTimesOut(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, call := callingType(2, nil)
 		w := newWorld(t, 2, nil, typ)

@@ -52,7 +52,7 @@ func bellType(started *int) (*definition, map[string]sharding.Method[string, str
 	return typ, methods
 }
 
-func TestAnAnswerMayComeLater(t *testing.T) {
+func TestLaterDefersReply(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		started := 0
 		typ, m := bellType(&started)
@@ -106,7 +106,7 @@ func TestAnAnswerMayComeLater(t *testing.T) {
 	})
 }
 
-func TestABusyEntityIsNotPassivated(t *testing.T) {
+func TestBusyEntityIsNotPassivated(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		started := 0
 		typ, m := bellType(&started)
@@ -124,7 +124,7 @@ func TestABusyEntityIsNotPassivated(t *testing.T) {
 	})
 }
 
-func TestCallsThatAreToGoThroughAnotherRouterAreRefused(t *testing.T) {
+func TestThroughRejectsOtherRouters(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		counters, add := counterType(1)
 		w := newWorld(t, 1, nil, counters)

@@ -19,7 +19,7 @@ func (m *inlinePolicy) runCalls(calls int, alone bool, took func(n int) time.Dur
 
 func each(took time.Duration) func(int) time.Duration { return func(int) time.Duration { return took } }
 
-func TestMethodsWhoseCallsTakeLongRunElsewhere(t *testing.T) {
+func TestSlowMethodsDoNotRunInline(t *testing.T) {
 	m := &inlinePolicy{}
 	if got := m.runCalls(100, true, each(time.Microsecond)); got != 100 {
 		t.Errorf("got %d of 100 short calls here, want all", got)
@@ -33,7 +33,7 @@ func TestMethodsWhoseCallsTakeLongRunElsewhere(t *testing.T) {
 	}
 }
 
-func TestMethodsWhoseCallsTakeLongNowAndThenRunElsewhere(t *testing.T) {
+func TestOccasionallySlowMethodsDoNotRunInline(t *testing.T) {
 	m := &inlinePolicy{}
 	got := m.runCalls(100_000, false, func(n int) time.Duration {
 		if n%50 == 0 {
@@ -46,7 +46,7 @@ func TestMethodsWhoseCallsTakeLongNowAndThenRunElsewhere(t *testing.T) {
 	}
 }
 
-func TestCallsThatComeTogetherUseManyProcessors(t *testing.T) {
+func TestSimultaneousCallsUseMultipleProcessors(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	for _, c := range []struct {
 		processors int

@@ -22,7 +22,7 @@ type unread struct{}
 
 func (*unread) UnmarshalJSON([]byte) error { return errors.New("nobody wants it") }
 
-func TestATellIsNotLostBecauseOfItsReply(t *testing.T) {
+func TestTellIsUnaffectedByReply(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ := sharding.NewType[struct{}]("echo")
 		typ.Shards = 1
@@ -40,9 +40,9 @@ func TestATellIsNotLostBecauseOfItsReply(t *testing.T) {
 	})
 }
 
-// TestACallLeavesAloneWhatALaneMayStillSend: calls use the buffers of earlier ones again,
+// TestLostCallBufferIsNotReused: calls use the buffers of earlier ones again,
 // but never of one that ended without an answer of the owner.
-func TestACallLeavesAloneWhatALaneMayStillSend(t *testing.T) {
+func TestLostCallBufferIsNotReused(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ := sharding.NewType[struct{}]("echo")
 		typ.Shards = 1

@@ -85,7 +85,7 @@ func TestHandoffDropCountsLostTells(t *testing.T) {
 	})
 }
 
-func TestWithDropCallsStillWaitForAnOwnerAfterACrash(t *testing.T) {
+func TestHandoffDropBuffersAfterCrash(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		typ.Handoff = sharding.HandoffDrop
@@ -104,7 +104,7 @@ func TestWithDropCallsStillWaitForAnOwnerAfterACrash(t *testing.T) {
 }
 
 // With HandoffDrop, calls do not wait if the destination of a move is gone.
-func TestWithDropATargetThatIsGoneDoesNotMakeCallsWait(t *testing.T) {
+func TestHandoffDropWithLostDestination(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		typ.Handoff = sharding.HandoffDrop
@@ -126,7 +126,7 @@ func TestWithDropATargetThatIsGoneDoesNotMakeCallsWait(t *testing.T) {
 	})
 }
 
-func TestAHandoffPolicyThatDoesNotExistIsReported(t *testing.T) {
+func TestUnknownHandoffPolicyIsReported(t *testing.T) {
 	typ, _ := counterType(1)
 	typ.Handoff = "fast"
 	err := typ.Definition().WithDefaults().Validate()

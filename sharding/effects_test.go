@@ -114,7 +114,7 @@ func TestNestedCommandsRunOnceOnRetry(t *testing.T) {
 	})
 }
 
-func TestAFunctionMaySendAnotherCommandEachTimeItRuns(t *testing.T) {
+func TestFreshNestedCommandIDRunsAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newShop(nil)
 		runs := 0

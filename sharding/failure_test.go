@@ -41,7 +41,7 @@ func TestCommandIDSurvivesOwnerCrash(t *testing.T) {
 }
 
 // A read-only method needs no command ID to survive the crash of its owner.
-func TestAMethodThatOnlyReadsSurvivesTheCrashOfTheOwnerWithoutAnID(t *testing.T) {
+func TestQuerySurvivesOwnerCrash(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, look := logType()
 		typ.Definition().Methods[look.Name()].ReadOnly = true
@@ -58,7 +58,7 @@ func TestAMethodThatOnlyReadsSurvivesTheCrashOfTheOwnerWithoutAnID(t *testing.T)
 }
 
 // A call in flight to an owner whose session has expired completes before that owner is marked down.
-func TestACallInFlightToAnExpiredOwnerEndsBeforeTheOwnerIsDown(t *testing.T) {
+func TestOwnerExpiryFailsInFlightCall(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		w := newWorld(t, 3, nil, typ)
@@ -198,7 +198,7 @@ func (f *fencing) Handle(_ context.Context, c *sharding.Call) (any, error) {
 func (f *fencing) Stop(context.Context) { f.j.leave(f.a.ID) }
 
 // A fenced shard is stopped, released and served again.
-func TestAFencedShardIsStoppedReleasedAndServedAgain(t *testing.T) {
+func TestFencedShardRecovers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		j := newJournal()
 		var fenced atomic.Bool
@@ -240,7 +240,7 @@ func TestAFencedShardIsStoppedReleasedAndServedAgain(t *testing.T) {
 	})
 }
 
-func TestANewGenerationStopsWhatRanInTheOldOne(t *testing.T) {
+func TestNewGenerationStopsOldEntities(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		w := newWorld(t, 2, nil, typ)
@@ -284,7 +284,7 @@ func TestFullMailboxIsOverloaded(t *testing.T) {
 	})
 }
 
-func TestACallWhoseTimeIsUpIsNotRun(t *testing.T) {
+func TestExpiredCallDoesNotRun(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		w := newWorld(t, 2, nil, typ)

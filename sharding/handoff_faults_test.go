@@ -225,7 +225,7 @@ func moveWithFault(t *testing.T, step, victim string) {
 	}
 }
 
-func TestSeveralNodesThatLeaveAtOnceLoseNothing(t *testing.T) {
+func TestConcurrentLeavesLoseNothing(t *testing.T) {
 	slowtest.Skip(t)
 	for name, handoff := range map[string]sharding.Handoff{"buffer": sharding.HandoffBuffer, "transfer": sharding.HandoffTransfer} {
 		subtest(t, name, func(t *testing.T) {
@@ -270,7 +270,7 @@ func TestSeveralNodesThatLeaveAtOnceLoseNothing(t *testing.T) {
 }
 
 // During a move, calls that exceed the buffer fail, and the others run in order.
-func TestAFullBufferDuringAMoveIsAnErrorAndTheRestIsInOrder(t *testing.T) {
+func TestFullBufferDuringMoveKeepsOrder(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		w := newWorld(t, 3, func(c *sharding.Config) { c.BufferCalls = 50 }, typ)

@@ -198,7 +198,7 @@ func TestMoveAwaitsBarriersUntilTimeout(t *testing.T) {
 	}
 }
 
-func TestAMemberThatIsGoneDoesNotHoldUpAMove(t *testing.T) {
+func TestDepartedMemberDoesNotDelayMove(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		w := newWorld(t, 3, nil, typ)
@@ -223,7 +223,7 @@ func TestAMemberThatIsGoneDoesNotHoldUpAMove(t *testing.T) {
 	})
 }
 
-func TestANodeThatDoesNotKnowTheTypeDoesNotHoldUpItsMove(t *testing.T) {
+func TestNodeWithoutTypeDoesNotDelayMove(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		counter, _ := counterType(1)
@@ -301,7 +301,7 @@ func TestCallForEarlierEpochIsRefused(t *testing.T) {
 	})
 }
 
-func TestACallForANewerAssignmentWaitsForTheOwnersTable(t *testing.T) {
+func TestCallAwaitsOwnersOutdatedTable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		w := ownerless(t, 2, nil, typ)
@@ -396,7 +396,7 @@ func TestBufferByteAndNodeLimits(t *testing.T) {
 	})
 }
 
-func TestASlowEntityIsCutAndItsQueueRunsAtTheNewOwner(t *testing.T) {
+func TestSlowEntityQueueMovesToNewOwner(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		w := newWorld(t, 2, nil, typ)
@@ -423,7 +423,7 @@ func TestASlowEntityIsCutAndItsQueueRunsAtTheNewOwner(t *testing.T) {
 	})
 }
 
-func TestATimeForWhichTheProcessWasStoppedCutsNoEntity(t *testing.T) {
+func TestProcessPauseInterruptsNoEntity(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		w := newWorld(t, 2, nil, typ)
@@ -472,7 +472,7 @@ func TestHungEntityIsAbandonedInTime(t *testing.T) {
 	})
 }
 
-func TestAMoveToANewcomerDoesNotWaitForItsConnectionsInTurn(t *testing.T) {
+func TestMoveConnectsToNewOwnerEarly(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const way = 10 * time.Millisecond
 		typ, put := logType()

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-func TestTheHottestEntitiesAreFoundBySamples(t *testing.T) {
+func TestSamplingFindsHottestEntities(t *testing.T) {
 	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		typ, add := counterType(20)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestAsksAreCountedExactlyAndTimedBySampleWhenThereAreMany(t *testing.T) {
+func TestFrequentAsksAreCountedAndSampled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &Regions{began: time.Now().Add(-time.Hour)}
 		var a askStats

@@ -29,7 +29,7 @@ func (o overTCP) Lane(to member.Node, c remote.Class) remote.Lane {
 	return o.Endpoint.Lane(to, c)
 }
 
-func TestCallsThatBlockWhereTheyAreReceivedHoldUpNoOthers(t *testing.T) {
+func TestBlockedInlineCallDelaysNoOthers(t *testing.T) {
 	release := make(chan struct{})
 	free := sync.OnceFunc(func() { close(release) })
 	defer free()

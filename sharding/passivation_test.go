@@ -209,7 +209,7 @@ type sack struct{ bytes int }
 
 func (s *sack) Size() int { return s.bytes }
 
-func TestABoundInBytesCountsWhatStatesReport(t *testing.T) {
+func TestMaxBytesCountsReportedSizes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ := sharding.NewType[sack]("sack")
 		typ.Shards, typ.PassivateAfter, typ.Passivation.MaxBytes = 10, -1, 100_000
@@ -246,7 +246,7 @@ func TestABoundInBytesCountsWhatStatesReport(t *testing.T) {
 }
 
 // What entities count for a bound in bytes is at least the memory that they take, and at most twice as much.
-func TestABoundInBytesKnowsTheMemoryOfAnEntity(t *testing.T) {
+func TestSizeEstimateCoversEntityMemory(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const entities = 5_000
 		v := newVisits(sharding.Settings{Shards: 10, PassivateAfter: -1, Passivation: sharding.Passivation{MaxBytes: 1 << 30}})
@@ -310,7 +310,7 @@ func TestPassivationSettingsReportEveryProblemAtOnce(t *testing.T) {
 	}
 }
 
-func TestAnEntityThatAsksLeavesBehindWhatIsQueued(t *testing.T) {
+func TestPassivateAwaitsQueuedCalls(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		v := newVisits(sharding.Settings{Shards: 1, Passivation: sharding.Passivation{None: true}})
 		w := newWorld(t, 1, nil, v.typ)
@@ -338,7 +338,7 @@ func TestAnEntityThatAsksLeavesBehindWhatIsQueued(t *testing.T) {
 	})
 }
 
-func TestAQueuedCallMayTakeBackThatTheEntityLeaves(t *testing.T) {
+func TestQueuedCallCancelsPassivation(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ := sharding.NewType[int]("job")
 		typ.Shards, typ.PassivateAfter = 1, -1
@@ -370,7 +370,7 @@ func TestAQueuedCallMayTakeBackThatTheEntityLeaves(t *testing.T) {
 	})
 }
 
-func TestWhenEntitiesLeaveTheirOnStopIsCalledUnlessTheyFailed(t *testing.T) {
+func TestOnStopRunsUnlessEntityFailed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		type stop struct {
 			id  string
@@ -450,7 +450,7 @@ func TestWhenEntitiesLeaveTheirOnStopIsCalledUnlessTheyFailed(t *testing.T) {
 	})
 }
 
-func TestAnOnStopThatHangsIsCutWithinItsDeadline(t *testing.T) {
+func TestHungOnStopIsLimitedByDeadline(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, add := counterType(1)
 		typ.StopTimeout = 4 * time.Second

@@ -16,7 +16,7 @@ import (
 )
 
 // A proxy can call entities across moves, and hosts none itself.
-func TestAProxyCallsAcrossMovesAndHostsNothing(t *testing.T) {
+func TestProxyCallsAcrossMoves(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		var background atomic.Int64
@@ -47,7 +47,7 @@ func TestAProxyCallsAcrossMovesAndHostsNothing(t *testing.T) {
 	})
 }
 
-func TestAMoveWaitsForTheBarrierOfAProxy(t *testing.T) {
+func TestMoveAwaitsProxyBarrier(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		w := newWorld(t, 2, nil, typ)
@@ -72,7 +72,7 @@ func TestAMoveWaitsForTheBarrierOfAProxy(t *testing.T) {
 	})
 }
 
-func TestEveryNodeKnowsWhoHasAnEntity(t *testing.T) {
+func TestEveryNodeKnowsEntityOwner(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, _ := logType()
 		w := ownerless(t, 2, nil, typ)
@@ -99,7 +99,7 @@ func TestEveryNodeKnowsWhoHasAnEntity(t *testing.T) {
 }
 
 // A shard that is assigned to a proxy is not served, and the reason is reported.
-func TestAShardThatIsGivenToAProxyIsNotServedAndSaysWhy(t *testing.T) {
+func TestShardAssignedToProxyIsNotServed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		w := ownerless(t, 1, nil, typ)

@@ -100,7 +100,7 @@ func TestResidentsAreInMemoryWhereTheirShardIsServed(t *testing.T) {
 	})
 }
 
-func TestResidentsThatCannotBeLookedUpAreLookedUpAgain(t *testing.T) {
+func TestFailedResidentLookupIsRetried(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var l residentLog
 		var at []time.Time
@@ -126,7 +126,7 @@ func TestResidentsThatCannotBeLookedUpAreLookedUpAgain(t *testing.T) {
 	})
 }
 
-func TestAResidentThatLeavesMemoryIsStartedAgain(t *testing.T) {
+func TestEvictedResidentRestarts(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var l residentLog
 		typ, echo := residentType(&l, func(context.Context, sharding.LocalShard) ([]string, error) { return []string{"x"}, nil })
@@ -182,7 +182,7 @@ func TestFailingResidentIsRetriedIndependently(t *testing.T) {
 	})
 }
 
-func TestATypeMayPlaceItsEntities(t *testing.T) {
+func TestCustomShardOfPlacesEntities(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var l residentLog
 		typ, echo := residentType(&l, nil)

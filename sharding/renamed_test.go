@@ -62,7 +62,7 @@ func TestRenamedReplyFieldIsReported(t *testing.T) {
 	})
 }
 
-func TestAFieldThatWasAddedToARequestOrAReplyIsNoMatter(t *testing.T) {
+func TestAddedMessageFieldsAreCompatible(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		less, payLess := purses(func(q units) int { return q.Amount }, func(n int) units { return units{n} })
 		more, payMore := purses(func(q moreUnits) int { return q.Amount }, func(n int) moreUnits { return moreUnits{n, "new"} })

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-func TestAnEntityReachesOthersThroughItsOwnNode(t *testing.T) {
+func TestEntityCallsThroughOwnNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		counters, add := counterType(6)
 		var through []sharding.Router
@@ -31,7 +31,7 @@ func TestAnEntityReachesOthersThroughItsOwnNode(t *testing.T) {
 	})
 }
 
-func TestACtxOfNoNodeHasNoRouter(t *testing.T) {
+func TestForeignContextHasNoRouter(t *testing.T) {
 	_, add := counterType(1)
 	_, err := add.Ask(t.Context(), sharding.RouterOf(t.Context()), "a", 1)
 	wantCode(t, err, sharding.Unavailable)

@@ -48,7 +48,7 @@ func TestEveryNodeReachesEveryEntity(t *testing.T) {
 	})
 }
 
-func TestARefusalCrossesTheWireAsItself(t *testing.T) {
+func TestRejectionKeepsIdentityAcrossNodes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, add := counterType(2)
 		w := newWorld(t, 2, nil, typ)
@@ -72,7 +72,7 @@ func TestARefusalCrossesTheWireAsItself(t *testing.T) {
 	})
 }
 
-func TestCallsThatCannotBeMadeSayWhy(t *testing.T) {
+func TestInvalidCallsReportCause(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, add := counterType(1)
 		text := sharding.NewType[counter]("text")
@@ -125,7 +125,7 @@ func (s stored) Definition() *sharding.Definition {
 	return &d
 }
 
-func TestAnIdThatNoStoreKeepsIsRefusedAtOnce(t *testing.T) {
+func TestUnstorableIDIsRejectedImmediately(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, add := counterType(1)
 		w := newWorld(t, 2, nil, stored{typ})
@@ -150,7 +150,7 @@ func TestAnIdThatNoStoreKeepsIsRefusedAtOnce(t *testing.T) {
 	})
 }
 
-func TestAPanicFailsTheCallAndTheEntityStartsAfresh(t *testing.T) {
+func TestPanicFailsCallAndResetsEntity(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, add := counterType(1)
 		boom := sharding.Handle(typ, "boom", func(s *counter, how string) (int, error) {
@@ -177,7 +177,7 @@ func TestAPanicFailsTheCallAndTheEntityStartsAfresh(t *testing.T) {
 	})
 }
 
-func TestAnAskWithoutDeadlineEndsAfterTheDefault(t *testing.T) {
+func TestAskUsesDefaultTimeout(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, add := counterType(1)
 		w := ownerless(t, 1, nil, typ)
@@ -193,7 +193,7 @@ func TestAnAskWithoutDeadlineEndsAfterTheDefault(t *testing.T) {
 	})
 }
 
-func TestAnAskWithoutDeadlineEndsAlsoWhenItComesLate(t *testing.T) {
+func TestAskAfterSharedDeadlineFails(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, add := counterType(1)
 		w := ownerless(t, 1, nil, typ)

@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-func TestACallIsNotRunWhenTheSessionEndedWhileTheEntityStarted(t *testing.T) {
+func TestSessionLossDuringStartPreventsCall(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, put := logType()
 		typ.starting = func() error { // as with a slow store
@@ -30,7 +30,7 @@ func TestACallIsNotRunWhenTheSessionEndedWhileTheEntityStarted(t *testing.T) {
 }
 
 // A node that stops at once owns shards that it has not started yet.
-func TestANodeThatStopsAtOnceReleasesAllItsShards(t *testing.T) {
+func TestImmediateStopReleasesAllShards(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, _ := logType()
 		typ.Shards = 1000

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-func TestLoadsCountCallsAndEntitiesOfEachShardWhereItIs(t *testing.T) {
+func TestLoadsDescribeHostedShards(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, add := counterType(4)
 		w := newWorld(t, 2, nil, typ)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestAPausedProcessHasNoStuckEntities(t *testing.T) {
+func TestProcessPauseCausesNoStuckEntities(t *testing.T) {
 	began := time.Unix(0, 0)
 	run := &callContext{}
 	l := stuckWatch{runs: map[*callContext]observedRun{run: {since: began}}}

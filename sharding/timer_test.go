@@ -176,7 +176,7 @@ func TestTimersEndWithTheirActivation(t *testing.T) {
 	})
 }
 
-func TestTimersThatCannotBeStartedSayWhy(t *testing.T) {
+func TestInvalidTimersReportCause(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := newAlarms()
 		w := newWorld(t, 1, nil, a.typ)

@@ -61,7 +61,7 @@ func exported(tb testing.TB, commands int) []byte {
 	return b
 }
 
-func TestAPlainEntityIsTheSameAfterItWasHandedOver(t *testing.T) {
+func TestPlainEntityIsUnchangedByTransfer(t *testing.T) {
 	for _, commands := range []int{0, 1, 5, 128, 300} {
 		b := exported(t, commands)
 		p, used := startPlain(t, sumType(), b)

@@ -144,7 +144,7 @@ func (p placed) Definition() *sharding.Definition {
 	return &d
 }
 
-func TestATypeWithItsOwnShardsIsHandedOverToo(t *testing.T) {
+func TestTransferWithCustomShardOf(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, add := tallyType()
 		typ.Shards = 3

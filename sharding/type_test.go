@@ -115,7 +115,7 @@ func tallied[Q any](number func(Q) int) *sharding.Definition {
 	return typ.Definition()
 }
 
-func TestACommandIsTheSameAtANodeWhoseRequestHasMoreFields(t *testing.T) {
+func TestRepeatIsRecognizedDespiteAddedFields(t *testing.T) {
 	type before struct{ N int }
 	type after struct {
 		Note string

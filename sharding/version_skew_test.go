@@ -92,7 +92,7 @@ func TestUnsupportedTellsKeepOrder(t *testing.T) {
 	})
 }
 
-func TestCallsThatWaitForAnotherProgramAreBounded(t *testing.T) {
+func TestUnsupportedCallsAreLimited(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, _ := logType()
 		w, _, caller, _, more := twoReleases(t, typ, func(c *sharding.Config) { c.BufferCalls = 5 })
@@ -120,7 +120,7 @@ func TestCallsThatWaitForAnotherProgramAreBounded(t *testing.T) {
 	})
 }
 
-func TestAnEntityThatTheOwnerCannotReadWaitsForAnotherProgram(t *testing.T) {
+func TestUnreadableEntityAwaitsOtherVersion(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		old, oldPut := logType()
 		var starts atomic.Int32

@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-func TestATypeWhoseValuesAreNotCarriedWholeIsRefused(t *testing.T) {
+func TestTypeWithLossyValuesIsRejected(t *testing.T) {
 	type secret struct{ amount int } //nolint:unused // that is what is wrong with it
 	for what, typ := range map[string]persistence.Bindable{
 		"input":  workflow.New("a", func(context.Context, *workflow.Run, secret) (int, error) { return 0, nil }),
@@ -140,7 +140,7 @@ func TestBadRequestsAreRefused(t *testing.T) {
 }
 
 // A shard has room for 10,000 unfinished workflows.
-func TestAFloodOfStartsIsRefusedBeyondABoundAndHurtsNobodyElse(t *testing.T) {
+func TestStartFloodIsLimitedAndIsolated(t *testing.T) {
 	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		const starts, room = 12_000, 10_000

@@ -15,8 +15,8 @@ import (
 
 var errSick = sharding.Reject("sick")
 
-// TestParentGetsResultOfChildThatIsDeleted whatever it does until it asks.
-func TestParentGetsResultOfChildThatIsDeleted(t *testing.T) {
+// TestParentGetsDeletedChildResult whatever it does until it asks.
+func TestParentGetsDeletedChildResult(t *testing.T) {
 	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		nap := newType("nap", func(ctx context.Context, w *workflow.Run, hours int) (int, error) {

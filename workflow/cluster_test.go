@@ -14,9 +14,9 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// TestNoWorkflowIsLostInAClusterUnderFaults is whole nodes with crashes, partitions,
+// TestWorkflowsSurviveClusterFaults is whole nodes with crashes, partitions,
 // pauses, restarts, and a store that is away or silent about what became of a write.
-func TestNoWorkflowIsLostInAClusterUnderFaults(t *testing.T) {
+func TestWorkflowsSurviveClusterFaults(t *testing.T) {
 	slowtest.Skip(t)
 	const people, n = 6, 60
 	who := func(i int) string { return fmt.Sprint("a", i%people) }
@@ -124,9 +124,9 @@ func TestNoWorkflowIsLostInAClusterUnderFaults(t *testing.T) {
 	})
 }
 
-// TestWorkflowsGoOnSoonAfterTheirHostVanished: a host that stands still says as little as one
+// TestWorkflowsResumeAfterHostLoss: a host that stands still says as little as one
 // that is gone. The times are virtual.
-func TestWorkflowsGoOnSoonAfterTheirHostVanished(t *testing.T) {
+func TestWorkflowsResumeAfterHostLoss(t *testing.T) {
 	slowtest.Skip(t)
 	const n, within = 12, 4500 * time.Millisecond
 	type progress struct {

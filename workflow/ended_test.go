@@ -258,7 +258,7 @@ func TestErasedWorkflowLeavesNothing(t *testing.T) {
 	})
 }
 
-func TestAnswersLeaveAlthoughTheirTypeCouldNotBeErasedAtFirst(t *testing.T) {
+func TestRepliesDroppedOnceTypeIsErasable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		store := memory.New()
 		before := people{Type: persistence.NewState[person]("person")}
@@ -300,7 +300,7 @@ type narrow struct{ *memory.Store }
 func (narrow) MaxAppend() int { return 500 }
 
 // A workflow finishes even if its history does not fit into one append.
-func TestAWorkflowEndsAlthoughItsHistoryDoesNotFitIntoOneAppend(t *testing.T) {
+func TestFinishWithOversizedHistory(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newPeople()
 		f := visit(p)

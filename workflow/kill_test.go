@@ -149,7 +149,7 @@ func TestStepsEndWhenTheirShardMoves(t *testing.T) {
 	})
 }
 
-func TestCodeThatDoesNotFitBlocksUntilItFits(t *testing.T) {
+func TestMismatchedCodeBlocksUntilFixed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		program := func(second sharding.Method[posted, int]) *workflow.Type[transfer, int] {
 			return newType("transfer", func(ctx context.Context, w *workflow.Run, q transfer) (int, error) {

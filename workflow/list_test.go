@@ -128,7 +128,7 @@ func TestWorkflowsAreListedWhereverTheyAre(t *testing.T) {
 	})
 }
 
-func TestAWorkflowThatIsOverStaysOverWhenItIsBegunAgain(t *testing.T) {
+func TestRepeatedStartKeepsWorkflowFinished(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var runs atomic.Int64
 		f := newType("job", func(context.Context, *workflow.Run, int) (int, error) {
@@ -154,7 +154,7 @@ func TestAWorkflowThatIsOverStaysOverWhenItIsBegunAgain(t *testing.T) {
 	})
 }
 
-func TestARefusedBeginningLeavesAWorkflowAsItIs(t *testing.T) {
+func TestRejectedStartChangesNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newType("job", func(ctx context.Context, w *workflow.Run, _ int) (int, error) { return 0, w.Sleep(ctx, 24*time.Hour) })
 		w := newWorld(t, 1, nil, f)
@@ -171,9 +171,9 @@ func TestARefusedBeginningLeavesAWorkflowAsItIs(t *testing.T) {
 	})
 }
 
-// TestTheListAgreesWithTheWorkflows compares what nodes list with what the workflows say, while these begin,
+// TestListMatchesWorkflowStates compares what nodes list with what the workflows say, while these begin,
 // sleep, fail, block and end, and their shards move.
-func TestTheListAgreesWithTheWorkflows(t *testing.T) {
+func TestListMatchesWorkflowStates(t *testing.T) {
 	slowtest.Skip(t)
 	seen := map[workflow.Stage]bool{}
 	for seed := range uint64(2) {

@@ -24,7 +24,7 @@ func vaults(down *atomic.Bool) (*persistence.Type[account, posted], sharding.Met
 	}, account.balance)
 }
 
-func TestCancelPreventsACallThatHasNotRun(t *testing.T) {
+func TestCancelPreventsPendingCall(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var down atomic.Bool
 		down.Store(true)
@@ -60,7 +60,7 @@ func TestCancelPreventsACallThatHasNotRun(t *testing.T) {
 	})
 }
 
-func TestAnOperatorSeesABlockedWorkflowAndResumesOrTerminatesIt(t *testing.T) {
+func TestResumeOrTerminateBlockedWorkflow(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var down atomic.Bool
 		var failed, blocked atomic.Int64
@@ -124,7 +124,7 @@ func TestAnOperatorSeesABlockedWorkflowAndResumesOrTerminatesIt(t *testing.T) {
 	})
 }
 
-func TestTerminateEndsAFunctionThatRuns(t *testing.T) {
+func TestTerminateStopsRunningFunction(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		began, ended := make(chan struct{}), make(chan struct{})
 		f := newType("endless", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {
@@ -150,7 +150,7 @@ func TestTerminateEndsAFunctionThatRuns(t *testing.T) {
 	})
 }
 
-func TestACallKeepsTheCommandIDOfItsContext(t *testing.T) {
+func TestCallKeepsContextCommandID(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newType("payer", func(ctx context.Context, w *workflow.Run, n int) (int, error) {
 			return withdraw.Ask(sharding.CommandID(ctx, "order-7"), w, "alice", posted{n, "order-7"})

@@ -29,7 +29,7 @@ func billing[I, R any](result R, amount func(R) int) *workflow.Type[I, int] {
 	})
 }
 
-func TestARenamedFieldOfAStoredValueBlocksItsWorkflow(t *testing.T) {
+func TestRenamedStoredFieldBlocksWorkflow(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		old := billing[inAmount](inAmount{5}, func(r inAmount) int { return r.Amount })
 		w := newWorld(t, 1, nil, old)

@@ -96,9 +96,9 @@ type (
 	}
 )
 
-// TestAHistoryFitsAsPeopleKeepIt: the command and editors indent it, jq sorts it, and a shell may
+// TestReplayAcceptsReformattedHistory: the command and editors indent it, jq sorts it, and a shell may
 // begin it with a mark.
-func TestAHistoryFitsAsPeopleKeepIt(t *testing.T) {
+func TestReplayAcceptsReformattedHistory(t *testing.T) {
 	made := func(n int) receipt {
 		return receipt{Seat: n, Notes: []string{"a  <b>"}, Raw: json.RawMessage(`{"z":[1,2],"a":{}}`)}
 	}

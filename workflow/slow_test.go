@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-func TestStepsThatWaitDoNotDelayOthers(t *testing.T) {
+func TestWaitingStepsDoNotDelayOthers(t *testing.T) {
 	slowtest.Skip(t)
 	bubble(t, func(t *testing.T) {
 		f := newType("webhook", func(ctx context.Context, w *workflow.Run, answers bool) (int, error) {
@@ -110,7 +110,7 @@ func TestGracefulStopReportsNoStepFailure(t *testing.T) {
 	}
 }
 
-func TestACallMayTakeLongerThanItsFirstAttempt(t *testing.T) {
+func TestSlowCallGetsLongerTimeout(t *testing.T) {
 	for name, heeds := range map[string]bool{"ignores its ctx": false, "heeds its ctx": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

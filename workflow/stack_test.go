@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-func TestTheStackOfARunIsFoundByItsLabel(t *testing.T) {
+func TestRunStackIsFoundByLabel(t *testing.T) {
 	x := &execution{hosted: &hostedType{}, activation: &sharding.Activation{ID: "42"}, name: newKey()}
 	inside, end := make(chan struct{}), make(chan struct{})
 	defer close(end)

@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-func TestAStepIsTriedUntilItLasts(t *testing.T) {
+func TestStepRetriesUntilFinalOutcome(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var tries atomic.Int64
 		var keys []string
@@ -51,7 +51,7 @@ func TestAStepIsTriedUntilItLasts(t *testing.T) {
 	})
 }
 
-func TestStepThatNeverSucceedsBlocksUntilRetry(t *testing.T) {
+func TestFailingStepBlocksUntilRetry(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var down atomic.Bool
 		down.Store(true)
@@ -160,7 +160,7 @@ func TestSignalsArriveInOrderAndOnce(t *testing.T) {
 	})
 }
 
-func TestCancelEndsAWaitAndLetsTheFunctionUndo(t *testing.T) {
+func TestCancelInterruptsWaitForCompensation(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newType("careful", moveAfter(func(ctx context.Context, w *workflow.Run) error { return w.Sleep(ctx, 24*time.Hour) }))
 		w := newWorld(t, 2, nil, accounts, f)
@@ -252,7 +252,7 @@ func TestAgainBeginsAnewAndKeepsSignals(t *testing.T) {
 	})
 }
 
-func TestAPanicHasTheFunctionRunAgain(t *testing.T) {
+func TestPanicReplaysFunction(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var runs atomic.Int64
 		f := newType("panics", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {
@@ -270,7 +270,7 @@ func TestAPanicHasTheFunctionRunAgain(t *testing.T) {
 	})
 }
 
-func TestACallPastTheRunIsRefused(t *testing.T) {
+func TestCallBypassingRunIsRejected(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var w *world
 		f := newType("past", func(ctx context.Context, run *workflow.Run, _ int) (int, error) {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestTheMedianIsTheMiddle(t *testing.T) {
+func TestMedian(t *testing.T) {
 	for _, tt := range []struct {
 		values []float64
 		want   float64
@@ -16,7 +16,7 @@ func TestTheMedianIsTheMiddle(t *testing.T) {
 	}
 }
 
-func TestASideIsComparedWithTheOneItNames(t *testing.T) {
+func TestCompareUsesNamedBaseline(t *testing.T) {
 	rate := func(v float64) func(time.Duration) float64 { return func(time.Duration) float64 { return v } }
 	o := Compare(t, Pace{Rounds: 3, Turn: time.Millisecond}, Side{Name: "a", Run: rate(10)}, Side{Name: "b", Run: rate(5)}, Side{Name: "c", Run: rate(1), Of: 1})
 	for i, want := range []float64{1, 0.5, 0.2} {
@@ -27,7 +27,7 @@ func TestASideIsComparedWithTheOneItNames(t *testing.T) {
 }
 
 // Each row is inserted exactly once, in order.
-func TestADirectSideInsertsEachRowOnceAndInOrder(t *testing.T) {
+func TestDirectInsertsRowsInOrder(t *testing.T) {
 	var seen [8]uint64
 	d := Drive(t, len(seen), 3, func(rows []Row) error {
 		for _, r := range rows {

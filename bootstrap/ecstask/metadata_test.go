@@ -38,7 +38,7 @@ func text(s string) func(w http.ResponseWriter) {
 	return func(w http.ResponseWriter) { _, _ = io.WriteString(w, s) }
 }
 
-func TestTheTaskIsReadFromItsMetadata(t *testing.T) {
+func TestReadTaskFromMetadata(t *testing.T) {
 	agent(t, text(ownDoc), text(taskDoc))
 	got, err := Read(t.Context())
 	want := Task{
@@ -60,7 +60,7 @@ func TestOwnAddressWithSidecars(t *testing.T) {
 	}
 }
 
-func TestAnEndpointThatIsLateIsAskedAgain(t *testing.T) {
+func TestLateMetadataEndpointIsRetried(t *testing.T) {
 	slowtest.Skip(t)
 	tries := 0
 	agent(t, func(w http.ResponseWriter) {
@@ -76,7 +76,7 @@ func TestAnEndpointThatIsLateIsAskedAgain(t *testing.T) {
 	}
 }
 
-func TestWithoutMetadataTheErrorSaysWhy(t *testing.T) {
+func TestMissingMetadataExplainsError(t *testing.T) {
 	t.Setenv("ECS_CONTAINER_METADATA_URI_V4", "")
 	if _, err := Read(t.Context()); !errors.Is(err, ErrNotECS) {
 		t.Errorf("got %v, want ErrNotECS", err)

@@ -112,7 +112,7 @@ func TestTaskProtectionLifecycle(t *testing.T) {
 }
 
 // Failed requests are retried, and the protection is released on exit.
-func TestAnAgentThatFailsIsAskedAgainAndReleasedAtTheEnd(t *testing.T) {
+func TestProtectionRetriesAfterAgentFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		var healthy atomic.Bool
@@ -145,7 +145,7 @@ func TestAnAgentThatFailsIsAskedAgainAndReleasedAtTheEnd(t *testing.T) {
 }
 
 // The protection is released eventually even if it is still wanted.
-func TestAProtectionThatIsWantedForEverIsReleased(t *testing.T) {
+func TestProtectionReleasedAfterTimeLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		a := &ecsAgent{}
@@ -172,7 +172,7 @@ func TestAProtectionThatIsWantedForEverIsReleased(t *testing.T) {
 	})
 }
 
-func TestAProtectionReportsAllProblems(t *testing.T) {
+func TestProtectionReportsAllConfigErrors(t *testing.T) {
 	t.Setenv("ECS_AGENT_URI", "")
 	if _, err := NewProtection(ProtectionConfig{}); !errors.Is(err, ErrNotECS) {
 		t.Errorf("no agent: got %v, want ErrNotECS", err)

@@ -159,7 +159,7 @@ func discover(t *testing.T, cfg ecs.Config) []string {
 	return out
 }
 
-func TestDiscoveryAnswersWhatTheAwsCommandSays(t *testing.T) {
+func TestDiscoveryMatchesAWSCLI(t *testing.T) {
 	s := newService(t, 105)
 	want := s.addresses(t)
 	if got := discover(t, ecs.Config{Cluster: s.cluster, Services: []string{"bank"}}); len(want) != 105 || !slices.Equal(got, want) {
@@ -170,7 +170,7 @@ func TestDiscoveryAnswersWhatTheAwsCommandSays(t *testing.T) {
 	}
 }
 
-func TestAnUnknownClusterIsNamed(t *testing.T) {
+func TestErrorIdentifiesUnknownCluster(t *testing.T) {
 	d, err := ecs.New(t.Context(), ecs.Config{Cluster: "nowhere", Services: []string{"bank"}})
 	if err != nil {
 		t.Fatal(err)
@@ -180,7 +180,7 @@ func TestAnUnknownClusterIsNamed(t *testing.T) {
 	}
 }
 
-func TestATaskThatWasStoppedIsEvidence(t *testing.T) {
+func TestStoppedTaskIsEvidence(t *testing.T) {
 	s := newService(t, 2)
 	e, err := ecstask.NewEvidence(t.Context(), s.cluster, nil)
 	if err != nil {
@@ -212,7 +212,7 @@ func TestATaskThatWasStoppedIsEvidence(t *testing.T) {
 	t.Error("a task that was stopped is no evidence")
 }
 
-func TestCloudMapAnswersWhatWasRegistered(t *testing.T) {
+func TestCloudMapReturnsRegisteredInstances(t *testing.T) {
 	if os.Getenv("AWS_ENDPOINT_URL") == "" {
 		t.Fatal("AWS_ENDPOINT_URL is not set: '.ci/run aws' starts an emulator")
 	}

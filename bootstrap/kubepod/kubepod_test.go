@@ -33,7 +33,7 @@ func files(t *testing.T) http.Handler {
 	})
 }
 
-func TestAPodTellsItsRevisionAddressAndTime(t *testing.T) {
+func TestReadPodRevisionAddressAndTime(t *testing.T) {
 	dir := kubetest.InPod(t, files(t))
 	for _, tt := range []struct{ name, ip, revision, wantIP string }{
 		{"bank-6b9f7c5d8-x2v4q", "", "2", "10.77.1.2"},
@@ -106,7 +106,7 @@ func TestExitEvidenceRequiresOwnContainer(t *testing.T) {
 	}
 }
 
-func TestAPodThatWasRemovedProvesNothing(t *testing.T) {
+func TestRemovedPodIsNotEvidence(t *testing.T) {
 	e, err := NewEvidence(Pod{ServiceAccount: kubetest.InPod(t, files(t))}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -141,7 +141,7 @@ func TestManySilentNodesAreAskedAboutInTurn(t *testing.T) {
 	}
 }
 
-func TestANodeSignsTheTerminationMessage(t *testing.T) {
+func TestTerminationMessageContainsNodeID(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "termination-log")
 	pod := Pod{Name: "bank-0", TerminationLog: log}
 	if err := Sign(pod, pod.NodeID("1")); err == nil {
@@ -162,7 +162,7 @@ func TestANodeSignsTheTerminationMessage(t *testing.T) {
 	}
 }
 
-func TestANodeIDNamesItsPod(t *testing.T) {
+func TestNodeIDIdentifiesPod(t *testing.T) {
 	for _, name := range []string{"bank-0", "bank.v2-6b9f7c5d8-x2v4q"} {
 		if got, ok := platform.PodName(Pod{Name: name}.NodeID("3653f79435335375")); !ok || got != name {
 			t.Errorf("got %q, %v, want %q", got, ok, name)

@@ -10,7 +10,7 @@ import (
 
 const taskID = "158d1c8083dd49d6b527399fd6414f5c"
 
-func TestTheAddressNeedsAwsvpc(t *testing.T) {
+func TestAddressRequiresAwsvpc(t *testing.T) {
 	v4, v6 := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd00::1")
 	tests := []struct {
 		name  string

@@ -29,7 +29,7 @@ func rulesOf(found []Violation) []Rule {
 	return rules
 }
 
-func TestASoundRunHasNoViolation(t *testing.T) {
+func TestCorrectRunHasNoViolations(t *testing.T) {
 	slowtest.Skip(t)
 	for seed := range uint64(20) {
 		r := sound(seed, 4000, 4)
@@ -163,7 +163,7 @@ func TestSearchFindsNonlinearizableHistories(t *testing.T) {
 	})
 }
 
-func TestTheBeginningOfAHistoryEndsWhereTooMuchIsUnknown(t *testing.T) {
+func TestSearchablePrefixLimitsUnknownOutcomes(t *testing.T) {
 	var all []explain.Operation
 	for i := range time.Duration(290) {
 		all = append(all, explain.Operation{Delta: 1, Call: 10 * i, Return: 10*i + 25, Seq: 7})
@@ -274,7 +274,7 @@ func TestFailedRequestIsFoundInItsWindow(t *testing.T) {
 	}
 }
 
-func TestALongListIsCutWithAWord(t *testing.T) {
+func TestLongViolationListIsTruncated(t *testing.T) {
 	r := sound(3, 4000, 4)
 	found := Ledger(r.records, nil)
 	if n := len(found); n > 10*maxEach || !strings.Contains(found[n-1].Text, "more") {

@@ -32,5 +32,5 @@ package check
 
 // Each checker has a test that injects a bug into a correct run: TestLedgerFindsEveryBug,
 // TestSearchFindsNonlinearizableHistories, TestTransfersFindsMoneyMadeAndLost,
-// TestFailedRequestIsFoundInItsWindow, TestToldFindsWhatWasNotNamedAndWhatWasNotSo and
+// TestFailedRequestIsFoundInItsWindow, TestToldFindsMissingAndFalseReports and
 // TestTwoOwnersAreAViolation.

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/problems"
 )
 
-func TestToldFindsWhatWasNotNamedAndWhatWasNotSo(t *testing.T) {
+func TestToldFindsMissingAndFalseReports(t *testing.T) {
 	heard := func(kind problems.Kind, from, to int) check.Heard {
 		began := time.Duration(from) * time.Second
 		return check.Heard{Problem: problems.New(kind, "node-1", "something"), Began: began, From: began, To: time.Duration(to) * time.Second}

@@ -98,7 +98,7 @@ func TestRequestIsClassifiedAsClientSeesIt(t *testing.T) {
 	})
 }
 
-func TestTheListStaysWhenNobodySaysHowItIs(t *testing.T) {
+func TestEndpointsKeptWithoutHealthResponses(t *testing.T) {
 	health := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	a, b := chaos.Endpoint{Addr: "a", Health: health.URL}, chaos.Endpoint{Addr: "b", Health: "http://127.0.0.1:1"} // nobody listens
 	l := newLoad(t, http.NotFound, func(c *Config) { c.Target = one{[]chaos.Endpoint{a, b}} })
@@ -115,7 +115,7 @@ func TestTheListStaysWhenNobodySaysHowItIs(t *testing.T) {
 
 // A transport would send what it may repeat once more by itself when a kept
 // connection ends under it, and nobody would see that a request has failed.
-func TestNothingIsSentTwiceBehindTheLoadsBack(t *testing.T) {
+func TestTransportDoesNotResendRequests(t *testing.T) {
 	var served, dropped atomic.Int64
 	l := newLoad(t, func(w http.ResponseWriter, r *http.Request) {
 		if served.Add(1)%2 == 1 {
@@ -148,7 +148,7 @@ func TestNothingIsSentTwiceBehindTheLoadsBack(t *testing.T) {
 	}
 }
 
-func TestALoadThatStandsStillIsSeen(t *testing.T) {
+func TestLoadContinuesWhileServiceStalls(t *testing.T) {
 	asked, release := make(chan struct{}, 2), make(chan struct{})
 	l := newLoad(t, func(w http.ResponseWriter, r *http.Request) {
 		select {
@@ -182,7 +182,7 @@ func TestALoadThatStandsStillIsSeen(t *testing.T) {
 	}
 }
 
-func TestTheSeedSaysWhatIsRequested(t *testing.T) {
+func TestSeedDeterminesRequests(t *testing.T) {
 	l := newLoad(t, http.NotFound, func(c *Config) { c.Transfers = true })
 	m := newLoad(t, http.NotFound, func(c *Config) { c.Transfers = true })
 	m.run = l.run
@@ -220,7 +220,7 @@ func TestRecordsAreReadAsTheyWereWritten(t *testing.T) {
 	}
 }
 
-func TestAConfigIsCheckedAsAWhole(t *testing.T) {
+func TestConfigReportsAllErrors(t *testing.T) {
 	_, err := New(Config{Rate: -1, Accounts: 1, Timeout: -1, Connections: "some", Retries: -1})
 	for _, want := range []string{"Target", "Rate", "Accounts", "Timeout", "Connections", "Retries"} {
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -94,7 +94,7 @@ func Namings() []Naming {
 		},
 		{
 			// No node is left to report this. The alert reports it, and later so do the first nodes that start.
-			Fault: "all nodes die", Causes: []Kind{KillAll}, Test: "observe.TestPromtoolFiresOnlyTheAlertsOfWhatHappens", Within: minute,
+			Fault: "all nodes die", Causes: []Kind{KillAll}, Test: "observe.TestPromtoolFiresOnlyExpectedAlerts", Within: minute,
 			Kinds: kinds(problems.AllStopped), Says: `all nodes of .* were down`, Do: `start the nodes`, Ends: ByItself, Brings: stopped,
 		},
 		{
@@ -122,7 +122,7 @@ func Namings() []Naming {
 			Kinds: kinds(problems.EntityHot), Says: `receives more calls than it can handle`, Do: `^holdfast hot`, Ends: ByItself,
 		},
 		{
-			Fault: "an entity cannot be read", Causes: []Kind{Damaged}, Test: diagnosis + "TestEntityThatCannotBeLoadedIsReported", Within: soon,
+			Fault: "an entity cannot be read", Causes: []Kind{Damaged}, Test: diagnosis + "TestUnloadableEntityIsReported", Within: soon,
 			Kinds: kinds(problems.EntityDamaged), Says: `cannot be loaded`, Do: `^holdfast journal inspect `, Ends: ByRemedy,
 		},
 		{
@@ -134,15 +134,15 @@ func Namings() []Naming {
 			Kinds: kinds(problems.StepFailing), Says: `a step is failing`, Do: `^holdfast workflows list `, Ends: ByItself, Brings: kinds(problems.EntityDamaged),
 		},
 		{
-			Fault: "a release crashes", Causes: []Kind{Crashing}, Test: diagnosis + "TestAReleaseThatCrashesIsNamed", Within: soon,
+			Fault: "a release crashes", Causes: []Kind{Crashing}, Test: diagnosis + "TestCrashingReleaseIsReported", Within: soon,
 			Kinds: kinds(problems.NodeGone), Says: `died .* after starting`, Do: `last log lines and exit code`, Ends: ByRemedy, Brings: kinds(problems.RequestsFail),
 		},
 		{
-			Fault: "a release is never ready", Causes: []Kind{Unready}, Test: diagnosis + "TestReleaseThatIsNeverReadyIsReported", Within: soon,
+			Fault: "a release is never ready", Causes: []Kind{Unready}, Test: diagnosis + "TestNeverReadyReleaseIsReported", Within: soon,
 			Kinds: kinds(problems.NodeNotReady), Says: `is not ready`, Do: `roll it back`, Ends: ByRemedy,
 		},
 		{
-			Fault: "a release is ready and wrong", Causes: []Kind{Wrong}, Test: diagnosis + "TestAReleaseThatIsReadyButWrongIsNamed", Within: soon,
+			Fault: "a release is ready and wrong", Causes: []Kind{Wrong}, Test: diagnosis + "TestReadyButFailingReleaseIsReported", Within: soon,
 			Kinds: kinds(problems.RequestsFail), Says: `of its requests with an error`, Do: `roll it back`, Ends: ByRemedy,
 		},
 	}

@@ -172,7 +172,7 @@ func TestPlanIsMadeFromSeedAlone(t *testing.T) {
 	}
 }
 
-func TestAPlanThatMakesNoSenseIsRefused(t *testing.T) {
+func TestInvalidPlanIsRejected(t *testing.T) {
 	_, err := Compose(Composition{Length: -1, Kinds: []Kind{"flood"}, Every: -1})
 	for _, want := range []string{"Length", "Every", "flood"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -204,8 +204,8 @@ func TestUnsupportedFaultIsRejectedAtStart(t *testing.T) {
 	}
 }
 
-// TestTheTableOfNamedFaultsIsWhole: its words are those of the catalog, and its tests exist.
-func TestTheTableOfNamedFaultsIsWhole(t *testing.T) {
+// TestNamingsAreComplete: its words are those of the catalog, and its tests exist.
+func TestNamingsAreComplete(t *testing.T) {
 	seen := map[Kind]string{}
 	for _, n := range Namings() {
 		if n.Within <= 0 || n.Ends == "" || n.Says == "" || len(n.Kinds) == 0 || (len(n.Causes) == 0 && n.Test == "") {
@@ -254,7 +254,7 @@ func TestEveryKindHasATraitAndAChoice(t *testing.T) {
 }
 
 // A fault's choice follows from the draw and the tasks.
-func TestFaultsAreDoneToWhomTheyAreMeantFor(t *testing.T) {
+func TestFaultsAffectIntendedTasks(t *testing.T) {
 	for draw := range uint64(50) {
 		get := func(k Kind) choice {
 			c, err := chooseVictims(k, draw, five())
@@ -310,7 +310,7 @@ func runner(t *testing.T, target chaos.Target, plan Plan) *Runner {
 	return r
 }
 
-func TestFaultsInTurnWaitUntilTheTargetHasSettled(t *testing.T) {
+func TestSequentialFaultsAwaitRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		plan, err := Sequence(1, Kill, PauseLeader, CutZone)
 		if err != nil {
@@ -352,7 +352,7 @@ func TestFaultIsRepeatedOnlyOnce(t *testing.T) {
 	})
 }
 
-func TestAStrikeLastsAsLongAsWhatIsMeasured(t *testing.T) {
+func TestStrikeLastsDuringCallback(t *testing.T) {
 	p := newPaper()
 	missed := errors.New("too slow")
 	during := func(want int) func(context.Context, []string) error {
@@ -393,7 +393,7 @@ func TestComposedFaultsOverlapAndAllEnd(t *testing.T) {
 	})
 }
 
-func TestTheEndOfOneCutLeavesTheOthers(t *testing.T) {
+func TestHealingKeepsOtherPartitions(t *testing.T) {
 	p := newPaper()
 	r := runner(t, p, Plan{Faults: []Fault{{Kind: CutZone}}})
 	one, other := choice{ways: []chaos.Way{{From: "a", To: "b"}, {From: "b", To: "c"}}}, choice{ways: []chaos.Way{{From: "b", To: "c"}}}
@@ -405,7 +405,7 @@ func TestTheEndOfOneCutLeavesTheOthers(t *testing.T) {
 	}
 }
 
-func TestWhatFailsOrIsInterruptedIsHealed(t *testing.T) {
+func TestFailedOrInterruptedFaultIsHealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		plan, err := Sequence(1, Kill, Pause)
 		if err != nil {

@@ -37,7 +37,7 @@ func (b *breakable) StoreUp(context.Context) error {
 }
 
 // The end of one fault would be that of the other.
-func TestTheStoreIsBrokenInOneWayAtATime(t *testing.T) {
+func TestStoreFaultsDoNotOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		plan := Plan{Length: time.Minute, Faults: []Fault{
 			{N: 1, Kind: StoreSlow, At: time.Second, Lasts: 10 * time.Second},

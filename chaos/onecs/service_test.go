@@ -21,7 +21,7 @@ import (
 
 // The SDK as it is against an emulator: the tag, a deployment and another number of
 // tasks.
-func TestAServiceOfAnEmulatorIsChangedOnlyWithItsTag(t *testing.T) {
+func TestEmulatedServiceRequiresTag(t *testing.T) {
 	if os.Getenv("AWS_ENDPOINT_URL") == "" {
 		t.Fatal("AWS_ENDPOINT_URL is not set: '.ci/run aws' starts an emulator")
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
 )
 
-func TestWhatCanBeDoneFollowsFromTheStoreAndTheMachine(t *testing.T) {
+func TestAbilitiesDependOnStoreAndMachine(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		target *Target

@@ -26,5 +26,5 @@ package owners
 
 // Tests for the statements in the package comment:
 //
-//   - Accuracy: TestPausedOwnerIsNoSecondOne, TestMessagesThatAreLateProveNoMomentOfNow,
+//   - Accuracy: TestPausedOwnerIsNoSecondOne, TestLateMessagesProveNoOverlap,
 //     TestTwoOwnersAreFound

@@ -124,7 +124,7 @@ func TestPausedOwnerIsNoSecondOne(t *testing.T) {
 
 // What an owner has sent on several connections before it was cut off arrives when
 // it is back, in any order, long after another one has taken its place.
-func TestMessagesThatAreLateProveNoMomentOfNow(t *testing.T) {
+func TestLateMessagesProveNoOverlap(t *testing.T) {
 	r := &Registry{}
 	old := func(touch, was uint64) {
 		r.recordMessage(message{Entity: "e", Activation: "old", Touch: touch, Was: was})
@@ -172,7 +172,7 @@ func TestWithoutARegistryEntitiesRun(t *testing.T) {
 }
 
 // A node finds the workflows that do not go on by what their type is.
-func TestAWatchedWorkflowStaysOne(t *testing.T) {
+func TestWatchedKeepsWorkflowInterfaces(t *testing.T) {
 	payments := workflow.New("payment", func(context.Context, *workflow.Run, int) (int, error) { return 0, nil })
 	e := Watched(payments, "127.0.0.1:1")
 	if _, ok := e.(workflow.Hosted); !ok {

@@ -46,7 +46,7 @@ func example() (*Result, []load.Record) {
 	return r, records
 }
 
-func TestAFaultIsWhatClientsFeltOfIt(t *testing.T) {
+func TestFaultImpactOnRequests(t *testing.T) {
 	r, _ := example()
 	first, second := r.Faults[0], r.Faults[1]
 	if first.Failed != 2 || first.Unknown != 1 || first.Disturbed != 3300*ms+400*ms-3*s || first.Requests != 21 {
@@ -78,7 +78,7 @@ func TestFailuresAfterEarlySettling(t *testing.T) {
 	}
 }
 
-func TestThePageStandsOnItsOwn(t *testing.T) {
+func TestPageIsSelfContained(t *testing.T) {
 	r, _ := example()
 	page, err := Page(r)
 	if err != nil {
@@ -104,7 +104,7 @@ func TestThePageStandsOnItsOwn(t *testing.T) {
 	}
 }
 
-func TestALongRunIsDrawnInBoundedSize(t *testing.T) {
+func TestLongRunHasLimitedChartSize(t *testing.T) {
 	r := &Result{Took: 2 * time.Hour}
 	for i := range 7200 {
 		at := time.Duration(i) * s
@@ -116,7 +116,7 @@ func TestALongRunIsDrawnInBoundedSize(t *testing.T) {
 	}
 }
 
-func TestTheTableIsMadeOfFiles(t *testing.T) {
+func TestTableFromResultFiles(t *testing.T) {
 	dir := t.TempDir()
 	r, records := example()
 	if err := Write(filepath.Join(dir, "example"), r, records); err != nil {
@@ -156,7 +156,7 @@ func TestTheTableIsMadeOfFiles(t *testing.T) {
 	}
 }
 
-func TestQuantilesAreValuesThatWereMeasured(t *testing.T) {
+func TestQuantilesAreMeasuredValues(t *testing.T) {
 	ten := []time.Duration{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
 	tests := []struct {
 		all  []time.Duration

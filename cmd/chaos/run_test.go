@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestThePasswordOfTheStoreIsInNoReport(t *testing.T) {
+func TestReportsOmitStorePassword(t *testing.T) {
 	store := "postgres://bank:hunter2secret@db/bank"
 	args := os.Args
 	t.Cleanup(func() { os.Args = args })

@@ -52,7 +52,7 @@ func statementOf(t *testing.T, base int, account string) (lines []struct {
 }
 
 // The page's node is killed during a transfer. The page retries on another node with the same ID.
-func TestATransferInThePageWhileItsNodeIsKilledEndsOnce(t *testing.T) {
+func TestPageTransfersOnceDespiteCrash(t *testing.T) {
 	d := startDev(t, "node", 3, t.TempDir()+"/data")
 	tab := browsertest.Start(t).Tab(t)
 	tab.Allow(`net::ERR_`) // the node goes
@@ -117,7 +117,7 @@ func TestATransferInThePageWhileItsNodeIsKilledEndsOnce(t *testing.T) {
 }
 
 // The demo shows transfers and a failover without any input.
-func TestTheFirstMinuteShowsMoneyThatMovesWhileANodeIsKilled(t *testing.T) {
+func TestDemoTrafficContinuesDuringCrash(t *testing.T) {
 	d := startDev(t, "node", 3, t.TempDir()+"/data", "--traffic", "--no-replace")
 	tab := browsertest.Start(t).Tab(t)
 	tab.Allow(`net::ERR_`) // the node goes
@@ -137,7 +137,7 @@ func TestTheFirstMinuteShowsMoneyThatMovesWhileANodeIsKilled(t *testing.T) {
 	tab.Screenshot("bank-traffic-killed")
 }
 
-func TestThePageTellsWhoseTransactionsAreShownAndWhichTenantIsNotThere(t *testing.T) {
+func TestPageShowsAccountAndUnknownTenant(t *testing.T) {
 	d := startDev(t, "node", 1, t.TempDir()+"/data")
 	tab := browsertest.Start(t).Tab(t)
 	tab.Allow(`: 400`) // the unknown tenant
@@ -164,7 +164,7 @@ func TestThePageTellsWhoseTransactionsAreShownAndWhichTenantIsNotThere(t *testin
 	tab.Screenshot("bank-no-tenant")
 }
 
-func TestThePageIsUsedByKeyboard(t *testing.T) {
+func TestPageKeyboardNavigation(t *testing.T) {
 	d := startDev(t, "node", 1, t.TempDir()+"/data")
 	tab := browsertest.Start(t).Tab(t)
 	tab.Allow(`/withdraw: 400`) // the refusal
@@ -191,7 +191,7 @@ func TestThePageIsUsedByKeyboard(t *testing.T) {
 }
 
 // This test also takes the screenshot for README.md, which 'make picture' installs.
-func TestTheDashboardTellsOfANodeThatIsKilled(t *testing.T) {
+func TestDashboardReportsKilledNode(t *testing.T) {
 	d := startDev(t, "node", 3, t.TempDir()+"/data", "--traffic", "--no-replace")
 	page := d.Out.Find(t, `Dashboard +(http://\S+)`, 1)[0]
 	tab := browsertest.Start(t).Tab(t)

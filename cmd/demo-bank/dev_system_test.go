@@ -44,7 +44,7 @@ func TestDevStartsNodesBehindAFrontDoor(t *testing.T) {
 	}
 }
 
-func TestDevLeavesADeadNodeDeadWhenTold(t *testing.T) {
+func TestDevWithRestartsDisabled(t *testing.T) {
 	slowtest.Skip(t)
 	d := startDev(t, "fake node", 1, t.TempDir()+"/data", "--no-replace")
 	d.Signal(t, 1, syscall.SIGKILL)
@@ -53,7 +53,7 @@ func TestDevLeavesADeadNodeDeadWhenTold(t *testing.T) {
 	}
 }
 
-func TestDevNamesAPortThatIsTaken(t *testing.T) {
+func TestDevReportsPortInUse(t *testing.T) {
 	base := demotest.FreeBase(t, 2)
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", fmt.Sprintf("127.0.0.1:%d", base+202))
 	if err != nil {
@@ -86,7 +86,7 @@ func TestTwoDevsDoNotShareData(t *testing.T) {
 }
 
 // This test checks the terminal output of dev.
-func TestTheTerminalHasOneLineForEachEvent(t *testing.T) {
+func TestDevPrintsOneLinePerEvent(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	data := t.TempDir() + "/data"
@@ -145,7 +145,7 @@ func TestExitReportsReasonAndCode(t *testing.T) {
 	}
 }
 
-func TestANodeWithOtherSettingsEndsWithItsOwnExitCode(t *testing.T) {
+func TestExitCodeForMismatchedSettings(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	d := startDev(t, "node", 1, t.TempDir()+"/data")

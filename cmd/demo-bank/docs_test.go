@@ -12,11 +12,11 @@ import (
 
 var update = flag.Bool("update", false, "write the tables of the manual")
 
-func TestTheReferenceListsEveryFlag(t *testing.T) {
+func TestReferenceListsEveryFlag(t *testing.T) {
 	pagetest.Keep(t, "../..", "reference/command-line.md", "bank", flagtest.Table(flagtest.Flags(t, &serveFlags{})), *update)
 }
 
-func TestNoVariableOfTheProjectIsTakenForAMistake(t *testing.T) {
+func TestProjectVariablesAreAccepted(t *testing.T) {
 	slowtest.Skip(t)
 	flagtest.CheckVariables(t, "../..", func(args ...string) string {
 		var out strings.Builder

@@ -96,7 +96,7 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-func TestTenantsOnOneLineOfTheFileAreAllServed(t *testing.T) {
+func TestMultipleTenantsOnOneLine(t *testing.T) {
 	file := t.TempDir() + "/tenants"
 	if err := os.WriteFile(file, []byte("tenant-a,tenant-b\r\ntenant-c, tenant-d\r\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -131,7 +131,7 @@ func runUntilReady(t *testing.T, scheme, management string, client *http.Client,
 	}
 }
 
-func TestANodeWithCertificatesOnBothPortsIsHealthy(t *testing.T) {
+func TestHealthWithTLSOnBothPorts(t *testing.T) {
 	slowtest.Skip(t)
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
@@ -175,7 +175,7 @@ func TestANodeWithCertificatesOnBothPortsIsHealthy(t *testing.T) {
 	stop()
 }
 
-func TestATracedDepositIsExported(t *testing.T) {
+func TestDepositTraceIsExported(t *testing.T) {
 	slowtest.Skip(t)
 	seen := &collector{}
 	server := httptest.NewServer(seen)

@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 )
 
-func TestAJournalThatCannotBeFollowedHasNoView(t *testing.T) {
+func TestNoViewWithoutJournalTail(t *testing.T) {
 	// No service listens at this address, so any request would fail.
 	store := "dynamodb://bank?region=local&endpoint=http://127.0.0.1:1&tail=off"
 	if view, err := openStatements(t.Context(), store, bank.NewAccounts()); view != nil || err != nil {

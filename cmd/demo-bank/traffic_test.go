@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-func TestTrafficRepeatsWhatGotNoAnswerUnderItsID(t *testing.T) {
+func TestTrafficRetriesWithSameID(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	ctx, stop := context.WithCancel(t.Context())

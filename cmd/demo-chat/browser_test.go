@@ -35,7 +35,7 @@ func says(tab *browsertest.Tab, text string) {
 }
 
 // This test covers the page's main scenario.
-func TestTabsOnTwoNodesSeeOneChatAndSurviveAKill(t *testing.T) {
+func TestTabsShareChatThroughCrash(t *testing.T) {
 	d := startDev(t, 2)
 	browser := browsertest.Start(t)
 	anna, ben := browser.Tab(t), browser.Tab(t)
@@ -121,7 +121,7 @@ func TestTabsOnTwoNodesSeeOneChatAndSurviveAKill(t *testing.T) {
 }
 
 // This test uses the page without a mouse.
-func TestThePageIsUsedByKeyboardAndSaysWhatHappens(t *testing.T) {
+func TestPageKeyboardAndAnnouncements(t *testing.T) {
 	d := startDev(t, 1)
 	tab := browsertest.Start(t).Tab(t)
 	tab.Open("http://" + d.api(1))
@@ -159,7 +159,7 @@ func TestThePageIsUsedByKeyboardAndSaysWhatHappens(t *testing.T) {
 	tab.Wait(`document.activeElement.id === "name" && document.querySelector("#app").hidden`)
 }
 
-func TestANameThatIsTakenIsSaid(t *testing.T) {
+func TestPageReportsTakenName(t *testing.T) {
 	d := startDev(t, 1)
 	browser := browsertest.Start(t)
 	first, second := browser.Tab(t), browser.Tab(t)
@@ -181,7 +181,7 @@ func TestClickWhileRoomListChanges(t *testing.T) {
 }
 
 // This test opens the page at a node's own port instead of the load balancer.
-func TestThePageOfANodeThatDiesMovesToAnother(t *testing.T) {
+func TestPageReconnectsAfterNodeCrash(t *testing.T) {
 	d := startDev(t, 2)
 	tab := browsertest.Start(t).Tab(t)
 	tab.Allow(`net::ERR_`) // the node goes

@@ -34,7 +34,7 @@ func TestUnclusteredPeopleAreInTwoChats(t *testing.T) {
 }
 
 // With a cluster, the nodes serve one chat.
-func TestClusteredPeopleAreInOneChatThatSurvivesEachNode(t *testing.T) {
+func TestClusteredChatSurvivesNodeLoss(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	d := startDev(t, 2)

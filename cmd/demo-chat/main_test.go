@@ -84,7 +84,7 @@ func TestSecretsAreSeparatedAsPeopleDo(t *testing.T) {
 	}
 }
 
-func TestNoVariableOfTheProjectIsTakenForAMistake(t *testing.T) {
+func TestProjectVariablesAreAccepted(t *testing.T) {
 	slowtest.Skip(t)
 	flagtest.CheckVariables(t, "../..", func(args ...string) string {
 		var out strings.Builder

@@ -17,7 +17,7 @@ import (
 )
 
 // The tasks of the chat know of each other by the name alone that Cloud Map keeps.
-func TestTheChatThatIsDeployedFindsItselfByDNS(t *testing.T) {
+func TestDeployedChatDiscoversPeersByDNS(t *testing.T) {
 	t.Setenv("CGO_ENABLED", "0") // there is no loader in a task
 	program, chat, operator, at := buildtest.Program(t, "cmd/ecslab"), buildtest.Program(t, "cmd/demo-chat"), buildtest.Program(t, "cmd/holdfast"), t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))

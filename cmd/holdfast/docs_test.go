@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/pagetest"
 )
 
-// TestTheReferenceListsEveryCommandAndFlag makes the tables of docs/reference/holdfast.md.
-func TestTheReferenceListsEveryCommandAndFlag(t *testing.T) {
+// TestReferenceListsCommandsAndFlags makes the tables of docs/reference/holdfast.md.
+func TestReferenceListsCommandsAndFlags(t *testing.T) {
 	parser, err := newParser(&commandTree{}, &environment{ctx: context.Background(), stdout: io.Discard, stderr: io.Discard}, func(int) {})
 	if err != nil {
 		t.Fatal(err)

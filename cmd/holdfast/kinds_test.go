@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-func TestEachVersionOfAnEventIsCountedWithItsTimes(t *testing.T) {
+func TestEventVersionCountsAndTimes(t *testing.T) {
 	at := func(minute int) time.Time { return time.Date(2026, 11, 2, 9, minute, 0, 0, time.UTC) }
 	kinds := kindsSeen{}
 	for _, e := range []struct {

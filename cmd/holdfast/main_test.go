@@ -255,7 +255,7 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-func TestANodeAndAFileGiveTheSameAnswer(t *testing.T) {
+func TestNodeAndFileSimulationsAgree(t *testing.T) {
 	slowtest.Skip(t)
 	t.Setenv("HOLDFAST_URL", startNode(t, nil))
 	for _, args := range []string{
@@ -274,7 +274,7 @@ func TestANodeAndAFileGiveTheSameAnswer(t *testing.T) {
 	}
 }
 
-func TestWhatMembersPrintsCanBeSimulated(t *testing.T) {
+func TestSimulateAcceptsMembersOutput(t *testing.T) {
 	node := startNode(t, nil)
 	var members, answer bytes.Buffer
 	if code := run([]string{"members", "--json", "--url", node}, nil, &members, &members); code != 0 {

@@ -160,7 +160,7 @@ func TestEachCommandGivesItsOrder(t *testing.T) {
 	}
 }
 
-func TestOrdersThatFailSayWhatToDo(t *testing.T) {
+func TestFailedOperationsSuggestRemedy(t *testing.T) {
 	slowtest.Skip(t)
 	op := &fakeOperator{}
 	base := startOperated(t, op, nil)
@@ -218,7 +218,7 @@ func TestOrdersThatFailSayWhatToDo(t *testing.T) {
 	}
 }
 
-func TestALostAnswerToAnOrderLeavesDoubt(t *testing.T) {
+func TestLostResponseReportsUnknownOutcome(t *testing.T) {
 	for command, doubt := range map[string]bool{"rebalance": true, "rebalance --dry-run": false, "members": false} {
 		code, _, errOut := play(append(strings.Fields(command), "--url", "127.0.0.1:1", "--timeout", "2s")...)
 		if code != exitFailure || strings.Contains(errOut, "may have taken effect") != doubt {

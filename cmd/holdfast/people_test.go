@@ -26,7 +26,7 @@ func TestNoTerminalObeysAnId(t *testing.T) {
 	}
 }
 
-func TestAnIdIsShownAsItsTextInOneRow(t *testing.T) {
+func TestIDsAreEscapedInTables(t *testing.T) {
 	if got, want := (table{{"ID", "N"}, {"a\nb\tc", "1"}}).String(), "ID               N\na\\u000ab\\u0009c  1\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -46,7 +46,7 @@ func TestAnIdIsShownAsItsTextInOneRow(t *testing.T) {
 	}
 }
 
-func TestALineIsNoWiderThanATerminal(t *testing.T) {
+func TestLinesFitTerminalWidth(t *testing.T) {
 	text := "  Why    " + strings.Repeat("wörter ", 30) + "\n" + strings.Repeat("x", 100) + "\nshort\n"
 	got := wrapLines(text)
 	for line := range strings.Lines(got) {

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
 )
 
-func TestAnOperatorSeesWhetherAReleaseCanComeBack(t *testing.T) {
+func TestReleasesShowRollbackSafety(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "bank.db")
 	fillBank(t, path)
 	s, err := sqlite.Open(t.Context(), sqlite.Config{Path: path, Retention: keepRecords})

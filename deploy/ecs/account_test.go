@@ -33,7 +33,7 @@ func stacks(t *testing.T) []string {
 }
 
 // A dry run prints the cost and creates no resources.
-func TestADryRunTellsTheCostAndMakesNothing(t *testing.T) {
+func TestDryRunOnlyReportsCost(t *testing.T) {
 	for program, cost := range map[string]string{"bank": "about $113 a month", "chat": "about $46 a month"} {
 		out, err := on(t, "deploy/ecs/up", program, "--dry-run")
 		if err != nil || !strings.Contains(out, cost) || strings.Count(out, "\ncreate ") != 5 || !strings.Contains(out, "\nskip    image "+program) {
@@ -81,7 +81,7 @@ func TestWithAnEmulatorNoImageGoesToARegistry(t *testing.T) {
 }
 
 // The image is not built here, which the step deploy does.
-func TestTheWayFromNothingAndBack(t *testing.T) {
+func TestDeployAndRemoveFromScratch(t *testing.T) {
 	for program, address := range map[string]string{"bank": "address      http://bank-", "chat": "address      http://chat-"} {
 		t.Run(program, func(t *testing.T) {
 			image := "123456789012.dkr.ecr.eu-west-1.amazonaws.com/" + program + ":1"
@@ -178,7 +178,7 @@ func given(t *testing.T, stack, parameter string) string {
 		"--query", "Stacks[0].Parameters[?ParameterKey=='"+parameter+"'].ParameterValue"), " ")
 }
 
-func TestWhatIsMistypedIsNamed(t *testing.T) {
+func TestMistypedArgumentsAreReported(t *testing.T) {
 	for want, args := range map[string][]string{
 		"there is no parameter DesiredCont":              {"up", "bank", "DesiredCont=3"},
 		"'dry-run' is neither --dry-run nor NAME=VALUE":  {"up", "bank", "dry-run"},

@@ -142,7 +142,7 @@ func refused(t *testing.T, template []byte) (problems []string) {
 	return problems
 }
 
-func TestAWSTakesTheNamesAndDescriptionsOfTheTemplates(t *testing.T) {
+func TestTemplateNamesAndDescriptionsAreValid(t *testing.T) {
 	slowtest.Skip(t)
 	files, err := filepath.Glob("*.yaml")
 	if err != nil || len(files) < 4 {

@@ -265,7 +265,7 @@ func table(t *testing.T, program string) (name string, store func(endpoint strin
 
 // The first node of a bank on an empty table, then accounts, a remittance, which is a
 // workflow, and a statement, which is a view.
-func TestTheBankNeedsWhatItsRoleAllows(t *testing.T) {
+func TestBankRoleMatchesUsedActions(t *testing.T) {
 	t.Parallel()
 	bank := buildtest.Program(t, "cmd/demo-bank")
 	name, store := table(t, bank)
@@ -306,7 +306,7 @@ func TestTheBankNeedsWhatItsRoleAllows(t *testing.T) {
 	}
 }
 
-func TestTheChatNeedsWhatItsRoleAllows(t *testing.T) {
+func TestChatRoleMatchesUsedActions(t *testing.T) {
 	t.Parallel()
 	chat := buildtest.Program(t, "cmd/demo-chat")
 	name, store := table(t, buildtest.Program(t, "cmd/demo-bank"))
@@ -397,7 +397,7 @@ func TestErasingNeedsNoMoreThanTheRoleAllows(t *testing.T) {
 }
 
 // The policy that dynamodb.yaml makes for other programs is that of the demos.
-func TestTheTemplatesAllowTheSameOfAJournal(t *testing.T) {
+func TestTemplatesShareJournalPolicy(t *testing.T) {
 	want := stack(t, "service.yaml", "bank").Role.Actions("dynamodb")
 	text, err := os.ReadFile("dynamodb.yaml")
 	if err != nil {

@@ -133,7 +133,7 @@ func TestCredentialsAndStatsAreThere(t *testing.T) {
 	}
 }
 
-func TestWhatTheAgentRefuses(t *testing.T) {
+func TestAgentRejectsInvalidRequests(t *testing.T) {
 	m := &machine{}
 	s := serve(t, m)
 	url := s.URL + "/api/" + m.Describe().containerID() + "/task-protection/v1/state"

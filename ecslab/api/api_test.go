@@ -250,7 +250,7 @@ func TestSwitchesRefuseAsAWSDoes(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotThereHasTheErrorOfAWS(t *testing.T) {
+func TestMissingResourcesReturnAWSErrors(t *testing.T) {
 	r := serve(t, newPlatform(3))
 	_, err := r.ecs.ListTasks(t.Context(), &ecs.ListTasksInput{Cluster: aws.String("other")})
 	if _, ok := errors.AsType[*types.ClusterNotFoundException](err); !ok {

@@ -105,7 +105,7 @@ func TestTargetStatesMatchDiagram(t *testing.T) {
 	}
 }
 
-func TestATargetThatWasNeverHealthyDoesNotDrain(t *testing.T) {
+func TestNeverHealthyTargetSkipsDraining(t *testing.T) {
 	r := newRig(t, settings(), "a")
 	r.check("a", false, 3)
 	r.want("a", Unhealthy)
@@ -134,7 +134,7 @@ func TestNewFlowsFollowLate(t *testing.T) {
 	r.flows("a")
 }
 
-func TestAMomentOfIllnessChangesNoFlow(t *testing.T) {
+func TestBriefHealthFailureKeepsFlows(t *testing.T) {
 	r := newRig(t, settings(), "a", "b")
 	r.check("a", true, 2)
 	r.check("b", true, 2)
@@ -150,7 +150,7 @@ func TestAMomentOfIllnessChangesNoFlow(t *testing.T) {
 
 // A delay that is shorter than the propagation is a trap that AWS lets one walk
 // into: the task may stop while it still gets flows.
-func TestATargetThatIsUnusedMayStillGetFlows(t *testing.T) {
+func TestUnusedTargetMayReceiveFlows(t *testing.T) {
 	cfg := settings()
 	cfg.DeregistrationDelay = 5 * time.Second
 	r := newRig(t, cfg, "a", "b")
@@ -214,7 +214,7 @@ func TestFlowsAreResetAsConfigured(t *testing.T) {
 	}
 }
 
-func TestAnAddressThatIsGivenAwayAgainIsNotReset(t *testing.T) {
+func TestReusedAddressIsNotReset(t *testing.T) {
 	r := newRig(t, settings())
 	r.Ended(address("a"))
 	r.Register(r.now, "a", address("a"), 1)
@@ -274,7 +274,7 @@ func TestWithoutCrossZoneEachNodeServesItsOwnZone(t *testing.T) {
 	}
 }
 
-func TestTheRulesSendFlowsToTargets(t *testing.T) {
+func TestRulesRouteFlowsToTargets(t *testing.T) {
 	n := Node{Targets: []netip.Addr{address("a"), address("b")}, Reset: []netip.Addr{address("c")}}
 	got := n.Rules(netip.MustParseAddr("10.77.1.2"), 443, 9001)
 	for _, want := range []string{
@@ -290,7 +290,7 @@ func TestTheRulesSendFlowsToTargets(t *testing.T) {
 	}
 }
 
-func TestSettingsThatCannotBeAreRefused(t *testing.T) {
+func TestInvalidSettingsAreRejected(t *testing.T) {
 	_, err := New(Settings{DeregistrationDelay: -1, Propagation: Propagation{Deregistered: -1}})
 	for _, want := range []string{"HealthyThreshold", "UnhealthyThreshold", "Zones", "DeregistrationDelay", "Propagation.Deregistered"} {
 		if err == nil || !strings.Contains(err.Error(), "Settings."+want) {
@@ -299,7 +299,7 @@ func TestSettingsThatCannotBeAreRefused(t *testing.T) {
 	}
 }
 
-func TestAnAddressIsRememberedWithinBounds(t *testing.T) {
+func TestRememberedAddressesAreLimited(t *testing.T) {
 	r := newRig(t, settings())
 	for i := range maxGone + 10 {
 		r.Ended(netip.MustParseAddr(fmt.Sprintf("10.0.%d.%d", i/250, i%250)))

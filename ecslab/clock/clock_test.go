@@ -93,7 +93,7 @@ func (p *teller) off(t *testing.T) time.Duration {
 
 const tolerance = 10 * time.Second // of a busy machine
 
-func TestTheWallClockOfOneProcessIsWrong(t *testing.T) {
+func TestClockOffsetAffectsOneProcess(t *testing.T) {
 	p, other := start(t), start(t)
 	for _, offset := range []time.Duration{time.Hour, -time.Hour, -90*time.Minute - time.Nanosecond, 0} {
 		if err := Set(t.Context(), p.cmd.Process.Pid, offset); err != nil {
@@ -121,7 +121,7 @@ func TestProcessesSurviveTheChange(t *testing.T) {
 	}
 }
 
-func TestAStoppedProcessStaysSo(t *testing.T) {
+func TestStoppedProcessStaysStopped(t *testing.T) {
 	p := start(t)
 	pid := p.cmd.Process.Pid
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
@@ -146,7 +146,7 @@ func TestAStoppedProcessStaysSo(t *testing.T) {
 	}
 }
 
-func TestAProcessThatHasEndedIsAnError(t *testing.T) {
+func TestExitedProcessReturnsError(t *testing.T) {
 	p := start(t)
 	_ = p.cmd.Process.Kill()
 	_ = p.cmd.Wait()

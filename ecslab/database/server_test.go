@@ -43,7 +43,7 @@ func connect(t *testing.T, s *Server) *pgx.Conn {
 }
 
 // After a rotation, connections fail until the client is given the new password.
-func TestAReplacedPasswordIsRefusedUntilItIsTold(t *testing.T) {
+func TestOldPasswordRejectedAfterRotation(t *testing.T) {
 	s, err := start()
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func TestAReplacedPasswordIsRefusedUntilItIsTold(t *testing.T) {
 	connect(t, s)
 }
 
-func TestADiskIsFullUntilItIsFreed(t *testing.T) {
+func TestFullDiskFailsUntilFreed(t *testing.T) {
 	s, err := start()
 	if err != nil {
 		t.Fatal(err)
@@ -84,7 +84,7 @@ func TestADiskIsFullUntilItIsFreed(t *testing.T) {
 	}
 }
 
-func TestAStandbyTakesOverWithAllThatWasCommitted(t *testing.T) {
+func TestStandbyFailoverKeepsCommits(t *testing.T) {
 	s, err := start()
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func TestAStandbyTakesOverWithAllThatWasCommitted(t *testing.T) {
 	}
 }
 
-func TestTheServerIsSlowAndDownAndBackAsItWas(t *testing.T) {
+func TestServerRecoversFromSlownessAndOutage(t *testing.T) {
 	ctx := t.Context()
 	s, err := start()
 	if err != nil {

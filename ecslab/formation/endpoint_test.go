@@ -34,7 +34,7 @@ func ask(t *testing.T, e *endpoint, cluster, service string) (string, error) {
 	return strings.Join(addrs, " "), err
 }
 
-func TestTheEndpointAnswersTheRealDiscovery(t *testing.T) {
+func TestEndpointServesRealDiscovery(t *testing.T) {
 	e := &endpoint{}
 	halves := findtest.Views()[0]
 	e.reset([]string{"127.0.0.1", "10.0.0.2", "10.0.0.3"}, halves, 1, time.Now().Add(time.Hour))

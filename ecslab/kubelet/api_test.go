@@ -52,7 +52,7 @@ func TestBankFormsFromDeploymentFiles(t *testing.T) {
 	}
 }
 
-func TestTheServerTakesAllManifests(t *testing.T) {
+func TestServerAcceptsAllManifests(t *testing.T) {
 	c := setUp(t)
 	for _, dir := range []string{"../../deploy/kubernetes", "../../deploy/kubernetes/ingress", "../../deploy/kubernetes/monitoring"} {
 		if strings.HasSuffix(dir, "monitoring") { // whose kind the Prometheus operator adds
@@ -146,7 +146,7 @@ func (c *cluster) nodeOf(t *testing.T, p Pod) nodes.NodeID {
 	return ""
 }
 
-func TestOnlyAContainerThatHasTerminatedIsEvidence(t *testing.T) {
+func TestOnlyTerminatedContainerIsEvidence(t *testing.T) {
 	c := setUp(t)
 	c.rolledOut(t, 3)
 	evidence, err := kubepod.NewEvidence(kubepod.Pod{ServiceAccount: c.inPod(t)}, nil)

@@ -133,7 +133,7 @@ func TestUpdatingRollingBackAndScalingFailNoRequest(t *testing.T) {
 	}
 }
 
-func TestContainerThatIsKilledIsStartedAgain(t *testing.T) {
+func TestKilledContainerRestarts(t *testing.T) {
 	c := setUp(t)
 	c.rolledOut(t, 3)
 	before := c.members(t, 3)
@@ -158,7 +158,7 @@ func TestContainerThatIsKilledIsStartedAgain(t *testing.T) {
 	c.rolledOut(t, 3)
 }
 
-func TestAHeadlessServiceIsRefusedUntilItListsPodsThatAreNotReady(t *testing.T) {
+func TestHeadlessServiceMustListUnreadyPods(t *testing.T) {
 	c := setUp(t)
 	c.rolledOut(t, 3)
 	env := func(discovery string) {

@@ -65,7 +65,7 @@ func setGrace(t *testing.T, l *Lab, grace time.Duration) (was time.Duration) {
 }
 
 // Tasks that are waiting for a cluster are replaced only after the grace period.
-func TestTasksThatWaitForAClusterAreReplacedOnlyAfterTheGracePeriod(t *testing.T) {
+func TestWaitingTasksGetGracePeriod(t *testing.T) {
 	l := setUp(t)
 	waittest.Nil(t, "the service", func() error { return l.Settled(t.Context()) })
 	scale(t, l, 0)

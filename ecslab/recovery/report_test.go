@@ -8,7 +8,7 @@ import (
 
 const ms = time.Millisecond
 
-func TestAResultFailsForWhatItsRowForbids(t *testing.T) {
+func TestResultFailsBeyondRowLimits(t *testing.T) {
 	speed := row{name: "speed", target: 20 * ms, worst: 100 * ms}
 	promise := row{name: "promise", worst: 100 * ms, exact: true}
 	tests := []struct {

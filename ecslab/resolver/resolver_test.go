@@ -77,7 +77,7 @@ func TestResponseHasAtMostEightAddresses(t *testing.T) {
 	}
 }
 
-func TestNamesThatAreNotThere(t *testing.T) {
+func TestUnknownNamesHaveNoRecords(t *testing.T) {
 	var tasks atomic.Int32
 	s := New(names(&tasks))
 	for name, want := range map[string]dnsmessage.RCode{"empty.local.": dnsmessage.RCodeSuccess, "other.local.": dnsmessage.RCodeNameError, "BANK.local.": dnsmessage.RCodeSuccess} {
@@ -114,7 +114,7 @@ func answers(t *testing.T, s *Server) int {
 	return len(m.Answers)
 }
 
-func TestAHeldServerGoesOnWithItsAnswers(t *testing.T) {
+func TestHeldServerKeepsStaleRecords(t *testing.T) {
 	var tasks atomic.Int32
 	tasks.Store(3)
 	s := New(names(&tasks))

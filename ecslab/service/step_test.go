@@ -200,7 +200,7 @@ func TestTasksAreSpreadOverZones(t *testing.T) {
 	}
 }
 
-func TestZonesThatDriftedApartAreRebalancedIfWanted(t *testing.T) {
+func TestUnevenZonesRebalanceIfEnabled(t *testing.T) {
 	for _, wanted := range []bool{true, false} {
 		cfg := rolling(6)
 		cfg.Rebalance = wanted
@@ -252,7 +252,7 @@ func TestReplacementStartsBeforeUnhealthyTaskStops(t *testing.T) {
 	}
 }
 
-func TestAnUnhealthyTaskWithoutRoomForAnotherIsStoppedFirst(t *testing.T) {
+func TestUnhealthyTaskStopsFirstAtCapacity(t *testing.T) {
 	cfg := rolling(3)
 	cfg.MinimumPercent, cfg.MaximumPercent = 50, 100
 	w := up(t, cfg)
@@ -267,7 +267,7 @@ func TestAnUnhealthyTaskWithoutRoomForAnotherIsStoppedFirst(t *testing.T) {
 	w.want(3, 1)
 }
 
-func TestTheGracePeriodSparesATask(t *testing.T) {
+func TestGracePeriodProtectsTask(t *testing.T) {
 	cfg := rolling(3)
 	cfg.Grace = time.Hour
 	w := up(t, cfg)
@@ -351,14 +351,14 @@ func TestWithoutABreakerFailingTasksAreTriedEverMoreSlowly(t *testing.T) {
 	}
 }
 
-func TestNothingIsDoneWithoutADeployment(t *testing.T) {
+func TestNoActionsWithoutDeployment(t *testing.T) {
 	w := newWorld(t, rolling(3))
 	if got := w.step(); got != nil {
 		t.Errorf("got %v", got)
 	}
 }
 
-func TestConfigurationsThatCannotWorkAreRefused(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	_, err := New(Config{Desired: -1, MinimumPercent: 101, MaximumPercent: 50, Grace: -1})
 	for _, want := range []string{"Desired", "MinimumPercent", "MaximumPercent", "Grace", "Zones"} {
 		if err == nil || !strings.Contains(err.Error(), "Config."+want) {
@@ -372,7 +372,7 @@ func TestConfigurationsThatCannotWorkAreRefused(t *testing.T) {
 }
 
 // Whatever happens to tasks, a service comes to rest at what is desired.
-func TestAnyHistoryEndsAtWhatIsDesired(t *testing.T) {
+func TestServiceConvergesToDesiredState(t *testing.T) {
 	slowtest.Skip(t)
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))

@@ -34,7 +34,7 @@ package task
 // Tests for the statements in the package comment:
 //
 //   - Guarantee 1: TestTaskSeesItsImageOnly
-//   - Guarantee 2: TestProcessOneIgnoresATermThatItDoesNotHandle,
-//     TestProcessThatDoesNotStopInTimeIsKilled
+//   - Guarantee 2: TestProcessOneIgnoresUnhandledSIGTERM,
+//     TestProcessKilledAfterStopTimeout
 //   - Guarantee 3: TestExitCodesAreThoseOfECS
 //   - Guarantee 4: TestFaultsOfTaskAreUndone

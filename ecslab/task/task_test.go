@@ -142,7 +142,7 @@ func TestVolumeOnReadOnlyRoot(t *testing.T) {
 	}
 }
 
-func TestAWritableRootIsTheTasksOwn(t *testing.T) {
+func TestWritableRootLeavesImageUnchanged(t *testing.T) {
 	p, said := run(t, func(c *Config) { c.ReadOnly, c.User = false, "0" }, "look", "/data/file")
 	ended(t, p)
 	if text := said(); !strings.Contains(text, "writing /data/file: <nil>") || !strings.Contains(text, "uid 0") {
@@ -153,7 +153,7 @@ func TestAWritableRootIsTheTasksOwn(t *testing.T) {
 	}
 }
 
-func TestProcessOneIgnoresATermThatItDoesNotHandle(t *testing.T) {
+func TestProcessOneIgnoresUnhandledSIGTERM(t *testing.T) {
 	p, said := run(t, func(c *Config) { c.Command = []string{"deaf"} })
 	ready(t, said)
 	if err := p.Signal(syscall.SIGTERM); err != nil {
@@ -196,7 +196,7 @@ func TestExitCodesAreThoseOfECS(t *testing.T) {
 	}
 }
 
-func TestAProgramCanRunInATask(t *testing.T) {
+func TestRunProgramInsideTask(t *testing.T) {
 	p, said := run(t, nil, "polite")
 	ready(t, said)
 	if err := p.Exec(t.Context(), "/probe", "alive"); err != nil {
@@ -216,7 +216,7 @@ func TestAProgramCanRunInATask(t *testing.T) {
 	}
 }
 
-func TestImagesThatCannotRunAreRefused(t *testing.T) {
+func TestUnrunnableImagesAreRejected(t *testing.T) {
 	if _, err := FromBinary(t.TempDir(), "x", "/bin/sh"); err == nil || !strings.Contains(err.Error(), "CGO_ENABLED=0") {
 		t.Errorf("a program that needs a loader: got %v, want the remedy", err)
 	}
@@ -225,7 +225,7 @@ func TestImagesThatCannotRunAreRefused(t *testing.T) {
 	}
 }
 
-func TestProcessThatDoesNotStopInTimeIsKilled(t *testing.T) {
+func TestProcessKilledAfterStopTimeout(t *testing.T) {
 	polite, said := run(t, nil, "polite")
 	ready(t, said)
 	if err := polite.Stop(t.Context(), within); err != nil || polite.ExitCode() != 3 {

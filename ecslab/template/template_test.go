@@ -118,7 +118,7 @@ func TestParametersOfTheReleaseWork(t *testing.T) {
 	}
 }
 
-func TestTheTasksOfTheChatHaveANameInDNS(t *testing.T) {
+func TestChatTasksHaveDNSName(t *testing.T) {
 	s, err := Load(deployed(t, "chat.yaml"), Input{Parameters: parameters(nil), Stack: "talk"})
 	if err != nil {
 		t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestCutsSayWhichWay(t *testing.T) {
+func TestCutsAreDirectional(t *testing.T) {
 	a, b, c := netip.MustParsePrefix("10.77.1.2/32"), netip.MustParsePrefix("10.77.1.3/32"), Zone(2).Prefix()
 	tests := []struct {
 		name      string
@@ -27,7 +27,7 @@ func TestCutsSayWhichWay(t *testing.T) {
 	}
 }
 
-func TestTheRulesetDropsEachCutOnce(t *testing.T) {
+func TestRulesetDropsEachCutOnce(t *testing.T) {
 	cut := Cut{netip.MustParsePrefix("10.77.1.2/32"), Zone(3).Prefix()}
 	got := ruleset([]Cut{cut, cut}, nil)
 	if want := "ip saddr 10.77.1.2/32 ip daddr 10.77.3.0/24 counter drop\n"; strings.Count(got, want) != 1 {
@@ -39,7 +39,7 @@ func TestTheRulesetDropsEachCutOnce(t *testing.T) {
 }
 
 // The rules drop and mark packets on degraded links only.
-func TestTheRulesetLosesAndMarksPacketsOfSlowWays(t *testing.T) {
+func TestRulesetForSlowLinks(t *testing.T) {
 	way := Cut{netip.MustParsePrefix("10.77.1.2/32"), Zone(3).Prefix()}
 	got := ruleset(nil, map[string]slowed{"both": {loss: .125, mark: 7, ways: []Cut{way}}})
 	for _, want := range []string{way.String() + " numgen random mod 1000 < 125 counter drop\n", way.String() + " meta mark set 7\n"} {
@@ -52,7 +52,7 @@ func TestTheRulesetLosesAndMarksPacketsOfSlowWays(t *testing.T) {
 	}
 }
 
-func TestLinksThatCannotBeAreRefused(t *testing.T) {
+func TestInvalidLinksAreRejected(t *testing.T) {
 	for _, l := range []Link{{Delay: -1}, {Jitter: 1}, {Delay: 1, Jitter: 2}, {Loss: -.1}, {Loss: 1.1}, {Loss: math.NaN()}} {
 		if l.validate() == nil {
 			t.Errorf("%+v: got nil, want an error", l)

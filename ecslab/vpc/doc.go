@@ -52,4 +52,4 @@ package vpc
 //   - Guarantee 1: TestCutsAreSilent, TestOneWayCutsLetTheOtherWayThrough
 //   - Guarantee 2: TestVanishedTaskIsSilentAndComesBack
 //   - Guarantee 3: TestSlowLinkIsSlowAndOthersAreNot, TestLossyLinkLosesItsShare
-//   - Guarantee 4: TestNothingIsLeftOfAKilledProgram
+//   - Guarantee 4: TestKilledProgramLeavesNoProcesses

@@ -258,7 +258,7 @@ func TestOneWayCutsLetTheOtherWayThrough(t *testing.T) {
 	}
 }
 
-func TestTheMiddleOfABridgeSeesBothSides(t *testing.T) {
+func TestBridgeNodeReachesBothSides(t *testing.T) {
 	l := setUp(t)
 	if err := l.Cut(t.Context(), Between([]netip.Prefix{l.a.Prefix()}, []netip.Prefix{l.c.Prefix()})...); err != nil {
 		t.Fatal(err)
@@ -291,7 +291,7 @@ func TestVanishedTaskIsSilentAndComesBack(t *testing.T) {
 }
 
 // The router has never sent anything to such a task, and so never learnt how.
-func TestATaskThatVanishedBeforeItWasSeenIsSilent(t *testing.T) {
+func TestUncontactedVanishedTaskIsSilent(t *testing.T) {
 	l := setUp(t)
 	fresh, err := l.AddTask(t.Context(), 1)
 	if err != nil {
@@ -353,7 +353,7 @@ func TestTasksComeAndGoWithoutDisturbingOthers(t *testing.T) {
 	}
 }
 
-func TestAProcessThatEndedRefuses(t *testing.T) {
+func TestExitedProcessRefusesConnections(t *testing.T) {
 	l := setUp(t)
 	ctx, cancel := context.WithTimeout(t.Context(), prompt)
 	defer cancel()
@@ -363,7 +363,7 @@ func TestAProcessThatEndedRefuses(t *testing.T) {
 	}
 }
 
-func TestNothingIsLeftOfAKilledProgram(t *testing.T) {
+func TestKilledProgramLeavesNoProcesses(t *testing.T) {
 	self, err := filepath.EvalSymlinks("/proc/self/exe")
 	if err != nil {
 		t.Fatal(err)

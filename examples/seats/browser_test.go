@@ -112,9 +112,9 @@ func (s *service) send(method, path, body string) int {
 	}
 }
 
-// TestThePageShowsEachSeatWhileNodesDie: two people look at a show while others buy seats, and each
+// TestPageShowsSeatsDuringCrashes: two people look at a show while others buy seats, and each
 // node is killed in turn.
-func TestThePageShowsEachSeatWhileNodesDie(t *testing.T) {
+func TestPageShowsSeatsDuringCrashes(t *testing.T) {
 	s := startService(t)
 	if got := s.send("PUT", "/shows/hamlet", `{"name":"Hamlet","price":2500,"seats":60}`); got != http.StatusOK {
 		t.Fatalf("opening a show: got %d, want 200", got)

@@ -81,7 +81,7 @@ func (b *bank) charges(purchase string) (n int) {
 	return n
 }
 
-func TestAHoldEndsByItself(t *testing.T) {
+func TestHoldExpires(t *testing.T) {
 	kit := persistencetest.New(t, shows)
 	kit.Given("s", Change{Opened: Concert{"Hamlet", 100, 500}, Free: 500})
 	for i := range 3 {
@@ -112,7 +112,7 @@ func TestAHoldEndsByItself(t *testing.T) {
 	}
 }
 
-func TestWishesThatCannotBeMetAreRefused(t *testing.T) {
+func TestImpossibleReservationsAreRejected(t *testing.T) {
 	kit := persistencetest.New(t, shows)
 	if _, err := reserveSeat.Ask(t.Context(), kit, "s", Wish{Count: 1}); !errors.Is(err, errNoShow) {
 		t.Errorf("got %v, want errNoShow", err)
@@ -141,7 +141,7 @@ func TestWishesThatCannotBeMetAreRefused(t *testing.T) {
 	}
 }
 
-func TestAPurchaseIsChargedOnceWhereverItCrashes(t *testing.T) {
+func TestPurchaseChargesOnceDespiteCrashes(t *testing.T) {
 	b := &bank{}
 	useBank(t, b)
 	workflowtest.New(t, purchases, shows, customers).CrashEverywhere(func(kit *workflowtest.Kit) {
@@ -227,7 +227,7 @@ func TestPurchaseOverHTTP(t *testing.T) {
 	})
 }
 
-func TestNoSeatIsSoldTwiceOnAClusterThatCrashes(t *testing.T) {
+func TestSeatsSellOnceDespiteCrashes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts several clusters")
 	}

@@ -127,7 +127,7 @@ func TestLeavingNodeIsShownWithMoves(t *testing.T) {
 	tab.Wait(`document.querySelector("#moves-table .phases .drain")`)
 }
 
-func TestANodeThatGoesAndComesBackIsNoticed(t *testing.T) {
+func TestDashboardNoticesNodeLossAndReturn(t *testing.T) {
 	c := newCluster(t, 3, 30)
 	tab := browsertest.Start(t).Tab(t)
 	tab.Allow(`net::ERR_`)
@@ -150,7 +150,7 @@ func TestANodeThatGoesAndComesBackIsNoticed(t *testing.T) {
 	tab.Wait(`document.querySelector("#gone").hidden`)
 }
 
-func TestAPartitionIsJudgedInThePage(t *testing.T) {
+func TestDashboardSimulatesPartition(t *testing.T) {
 	c := newCluster(t, 3, 30)
 	tab := browsertest.Start(t).Tab(t)
 	tab.Open(page(c.nodes[0]))
@@ -171,7 +171,7 @@ func TestAPartitionIsJudgedInThePage(t *testing.T) {
 	tab.Wait(`document.querySelector("#whatif-error").textContent === "" && document.querySelector("#whatif-answer .stops")`)
 }
 
-func TestCordonNeedsATokenAndShowsWhatItWouldDo(t *testing.T) {
+func TestCordonRequiresTokenAndShowsPreview(t *testing.T) {
 	c := newCluster(t, 3, 30)
 	browser := browsertest.Start(t)
 	tab := browser.Tab(t)

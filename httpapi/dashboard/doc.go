@@ -36,7 +36,7 @@ package dashboard
 //   - Guarantee 1: TestPageLoadsNothingFromElsewhere
 //   - Guarantee 2: TestPageIsUsableByKeyboard, TestEachViewOfThePage
 //   - Guarantee 3: TestLeavingNodeIsShownWithMoves
-//   - Guarantee 4: TestCordonNeedsATokenAndShowsWhatItWouldDo
+//   - Guarantee 4: TestCordonRequiresTokenAndShowsPreview
 //   - Guarantee 5: TestEntityPage
 
 // TestCostOfPage prints the page's CPU usage. The tests for 2 to 5 need a browser; see

@@ -23,7 +23,7 @@ var light = map[string][]string{
 	},
 }
 
-func TestAProgramCompilesNoLibraryThatItDoesNotAskFor(t *testing.T) {
+func TestOptionalLibrariesAreNotCompiled(t *testing.T) {
 	for pkg, libraries := range light {
 		found, err := reaches(os.DirFS("../.."), pkg, libraries)
 		if err != nil {
@@ -35,7 +35,7 @@ func TestAProgramCompilesNoLibraryThatItDoesNotAskFor(t *testing.T) {
 	}
 }
 
-func TestAWayToALibraryIsFound(t *testing.T) {
+func TestIndirectLibraryImportIsFound(t *testing.T) {
 	file := func(src string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(src)} }
 	got, err := reaches(fstest.MapFS{
 		"root.go":        file(`package holdfast; import "` + module + `/a"`),

@@ -23,7 +23,7 @@ func TestNumbersOfGuaranteesRise(t *testing.T) {
 	}
 }
 
-func TestANumberThatComesTwiceIsFound(t *testing.T) {
+func TestDuplicateListNumberIsFound(t *testing.T) {
 	problems, err := checkNumbers(fstest.MapFS{
 		"a/doc.go": {Data: []byte("//  1. It holds.\n//     Always.\n//\n//  2. It rises.\n//\n// Another list:\n//\n//  1. Yes.\npackage a")},
 		"b/doc.go": {Data: []byte("//  1. It holds.\n//  2. It rises.\n//  2. It falls.\n//  4. It rests.\npackage b")},

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// TestWhatBreaksProgramsIsFound compares two versions of a package p, which may use a
+// TestBreakingAPIChangesAreDetected compares two versions of a package p, which may use a
 // package q.
-func TestWhatBreaksProgramsIsFound(t *testing.T) {
+func TestBreakingAPIChangesAreDetected(t *testing.T) {
 	const same = "the same"
 	cases := []struct {
 		name, was, now, nowQ string

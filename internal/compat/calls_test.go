@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// TestCommandsThatCallOthersHaveTheirOutcomeAtTheRelease has nodes of the latest release and of
+// TestNestedCommandOutcomesAtTheRelease has nodes of the latest release and of
 // this version take turns. Both know the outcome of each command whose function has called other
 // entities, also when it failed at this version after a change. Neither runs it again.
-func TestCommandsThatCallOthersHaveTheirOutcomeAtTheRelease(t *testing.T) {
+func TestNestedCommandOutcomesAtTheRelease(t *testing.T) {
 	before, now := shopOf(t, latest(t).checkout(t)), shopOf(t, root)
 	s := newService(t, "sqlite://"+filepath.Join(t.TempDir(), "shop.db"))
 	send := func(parcel int, want string) {

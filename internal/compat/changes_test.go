@@ -90,7 +90,7 @@ func (c changing) refuses(node int, m sharding.Method[int, int], id, why string)
 	}
 }
 
-func TestATypeIsRemovedAndBroughtBack(t *testing.T) {
+func TestRemoveAndRestoreType(t *testing.T) {
 	slowtest.Skip(t)
 	kept, gone := newPurses("kept"), newPurses("gone")
 	change(t, []sharding.Entity{kept, gone}, func(c changing) {
@@ -107,7 +107,7 @@ func TestATypeIsRemovedAndBroughtBack(t *testing.T) {
 	})
 }
 
-func TestAnUpdateIsTakenBackAfterNewEventsWereWritten(t *testing.T) {
+func TestRollbackAfterNewEvents(t *testing.T) {
 	slowtest.Skip(t)
 	first, second := newPurses("purse"), newPurses("purse").withRefunds()
 	change(t, []sharding.Entity{first}, func(c changing) {
@@ -142,7 +142,7 @@ func TestThreeReleasesRunSideBySide(t *testing.T) {
 	})
 }
 
-func TestAnEventOrItsFieldThatBecameAnotherIsNamed(t *testing.T) {
+func TestIncompatibleEventChangeIsReported(t *testing.T) {
 	slowtest.Skip(t)
 	type paid struct{ Amount string }
 	first := newPurses("purse")
@@ -187,7 +187,7 @@ func (s *seen) view(of purses, processes int) sharding.Entity {
 	})
 }
 
-func TestAViewIsDroppedBroughtBackAndDividedAnew(t *testing.T) {
+func TestDropRestoreAndResliceView(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	p, s := newPurses("purse"), &seen{last: map[string]uint64{}}
@@ -220,7 +220,7 @@ func TestAViewIsDroppedBroughtBackAndDividedAnew(t *testing.T) {
 	})
 }
 
-func TestASingletonIsRenamed(t *testing.T) {
+func TestRenameSingleton(t *testing.T) {
 	slowtest.Skip(t)
 	var mu sync.Mutex
 	running, most := map[string]int{}, 0

@@ -5,7 +5,7 @@
 // docs/reference/compatibility.md:
 //
 //  1. A program that compiled with a release compiles and works with this version
-//     (TestEverythingThatAReleaseExportedIsThere, TestEverythingThatAReleasesProgramsOfferedIsThere,
+//     (TestReleasedNamesExist, TestReleasedInterfacesExist,
 //     and the tests of program, which is such a program).
 //  2. A store that a release wrote opens whole (TestBankResumesFromStore,
 //     TestBankResumesFromExport, TestChatResumesFromStore; with the build tag compat

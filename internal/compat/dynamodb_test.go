@@ -90,7 +90,7 @@ func TestBankResumesFromDynamoDBTable(t *testing.T) {
 	})
 }
 
-func TestAJournalInDynamoDBIsRestoredRenamedAndMoved(t *testing.T) {
+func TestRestoreRenameAndMoveInDynamoDB(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "emulator")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "emulator")
 	live, store := table(t)
@@ -103,7 +103,7 @@ func TestAJournalInDynamoDBIsRestoredRenamedAndMoved(t *testing.T) {
 	})
 }
 
-func TestTheDemosGoBackToTheReleaseOnDynamoDB(t *testing.T) {
+func TestDemosRollBackOnDynamoDB(t *testing.T) {
 	takeDemosBack(t, map[string]func(t *testing.T, program string) string{
 		"DynamoDB": func(t *testing.T, _ string) string {
 			_, store := table(t)

@@ -226,7 +226,7 @@ func restoredRenamedAndMoved(t *testing.T, url string, backup func() string) {
 	m.stop()
 }
 
-func TestAJournalInAFileIsRestoredRenamedAndMoved(t *testing.T) {
+func TestRestoreRenameAndMoveInFile(t *testing.T) {
 	slowtest.Skip(t)
 	dir := t.TempDir()
 	url, restored := "sqlite://"+filepath.Join(dir, "journal.db"), "sqlite://"+filepath.Join(dir, "restored.db")

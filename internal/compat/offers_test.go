@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-func TestEverythingThatAReleasesProgramsOfferedIsThere(t *testing.T) {
+func TestReleasedInterfacesExist(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	now := offers(t)

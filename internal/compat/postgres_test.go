@@ -35,7 +35,7 @@ func TestCheckStoreWithPostgreSQLReader(t *testing.T) {
 	})
 }
 
-func TestAJournalInPostgreSQLIsRestoredRenamedAndMoved(t *testing.T) {
+func TestRestoreRenameAndMoveInPostgreSQL(t *testing.T) {
 	live, restored := database(t, "live"), database(t, "restored")
 	restoredRenamedAndMoved(t, live, func() string {
 		file := filepath.Join(t.TempDir(), "dump.sql")

@@ -51,7 +51,7 @@ func forEachRelease(t *testing.T, test func(t *testing.T, r release)) {
 	}
 }
 
-func TestEverythingThatAReleaseExportedIsThere(t *testing.T) {
+func TestReleasedNamesExist(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	packages := exportingPackages(t)

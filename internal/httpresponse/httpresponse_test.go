@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestTheStatusIsThatOfTheAnswer(t *testing.T) {
+func TestWriterRecordsResponseStatus(t *testing.T) {
 	tests := []struct {
 		name    string
 		handler func(w http.ResponseWriter)
@@ -52,7 +52,7 @@ func TestTheStatusIsThatOfTheAnswer(t *testing.T) {
 	}
 }
 
-func TestAWriterThatCannotBeTakenSaysSo(t *testing.T) {
+func TestUnsupportedHijackReturnsError(t *testing.T) {
 	w := NewWriter(httptest.NewRecorder())
 	if _, _, err := w.Hijack(); !errors.Is(err, http.ErrNotSupported) || w.Status() != 0 {
 		t.Errorf("got %v and status %d, want ErrNotSupported and no status", err, w.Status())

@@ -29,10 +29,10 @@ type (
 	}
 )
 
-// TestNoFileHasAPersonWhoWasErased has a node with a journal and a view in files. The address of one
+// TestErasedPersonIsInNoFile has a node with a journal and a view in files. The address of one
 // person goes through events, snapshots, replies, workflows that end before and after the person is
 // erased, and the view, between those of others.
-func TestNoFileHasAPersonWhoWasErased(t *testing.T) {
+func TestErasedPersonIsInNoFile(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	const address = "eve.erase.me@example.com"

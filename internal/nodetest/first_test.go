@@ -10,7 +10,7 @@ import (
 )
 
 // A node without a journal or other members serves calls immediately.
-func TestANodeWithoutJournalAndNeighboursServesAtOnce(t *testing.T) {
+func TestStandaloneNodeServesImmediately(t *testing.T) {
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		visits := sharding.NewType[int]("visits")
 		add := sharding.Handle(visits, "add", func(n *int, by int) (int, error) { *n += by; return *n, nil })

@@ -18,7 +18,7 @@ import (
 )
 
 // Each node is told of entities that are on the other one, too.
-func TestANodeIsToldWhatEntitiesAppend(t *testing.T) {
+func TestFollowReceivesAppendedEvents(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {

@@ -14,9 +14,9 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/patienttest"
 )
 
-// TestTheApplicationSpeaksHTTP2WhereTLSIs: with HTTP/1.1 a browser has six connections to a site, and
+// TestApplicationUsesHTTP2WithTLS: with HTTP/1.1 a browser has six connections to a site, and
 // each stream that it follows takes one.
-func TestTheApplicationSpeaksHTTP2WhereTLSIs(t *testing.T) {
+func TestApplicationUsesHTTP2WithTLS(t *testing.T) {
 	authority, dir := certtest.New(t, "test"), t.TempDir()
 	cert, key := authority.Issue(t, "127.0.0.1")
 	certtest.Write(t, filepath.Join(dir, "cert"), cert)

@@ -210,7 +210,7 @@ func saw(t *testing.T, events <-chan httpapi.Event, want httpapi.EventType, id m
 	}
 }
 
-func TestEachOrderHasItsEffectByTheManagementAPI(t *testing.T) {
+func TestAdminOperationsThroughManagementAPI(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {

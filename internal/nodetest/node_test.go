@@ -168,7 +168,7 @@ func TestThreeNodesServeAnAccountFromAnyOfThem(t *testing.T) {
 	})
 }
 
-func TestATopicSpansTheNodesAndEndsWithThem(t *testing.T) {
+func TestTopicSpansNodesUntilShutdown(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
@@ -288,7 +288,7 @@ func TestRollingShutdownLosesNoCommand(t *testing.T) {
 	})
 }
 
-func TestBadConfigurationIsOneErrorThatNamesEveryField(t *testing.T) {
+func TestConfigErrorListsEveryField(t *testing.T) {
 	b := newBank()
 	_, err := holdfast.Start(within(t, 5*time.Second), holdfast.Config{
 		Host: "not-an-address", ClusterPort: 99999, Entities: []sharding.Entity{b.accounts, b.accounts, nil},
@@ -305,7 +305,7 @@ func TestBadConfigurationIsOneErrorThatNamesEveryField(t *testing.T) {
 	}
 }
 
-func TestADurableEntityNeedsAJournal(t *testing.T) {
+func TestDurableEntityRequiresJournal(t *testing.T) {
 	_, err := holdfast.Start(within(t, 5*time.Second), holdfast.Config{
 		Cluster: "test", Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, Entities: []sharding.Entity{newBank().accounts},
 	})
@@ -314,7 +314,7 @@ func TestADurableEntityNeedsAJournal(t *testing.T) {
 	}
 }
 
-func TestATakenPortIsNamed(t *testing.T) {
+func TestStartErrorIdentifiesTakenPort(t *testing.T) {
 	t.Parallel()
 	taken := porttest.Ports(t, 1)[0]
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", fmt.Sprintf("127.0.0.1:%d", taken))

@@ -57,7 +57,7 @@ func TestTypesOfAnotherClusterAreRejected(t *testing.T) {
 	})
 }
 
-func TestATypeThatMayHaveBeenRenamedIsSaid(t *testing.T) {
+func TestPossibleTypeRenameIsLogged(t *testing.T) {
 	slowtest.Skip(t)
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		store := memory.New()

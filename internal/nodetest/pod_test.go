@@ -18,7 +18,7 @@ import (
 )
 
 // A node takes its name from its pod, and signs the pod's termination message.
-func TestANodeOfAPodIsNamedByItAndSignsItsTerminationMessage(t *testing.T) {
+func TestPodNodeNameAndTerminationMessage(t *testing.T) {
 	account := kubetest.InPod(t, http.NotFoundHandler()) // outside of the bubble
 	log := filepath.Join(t.TempDir(), "termination-log")
 	if err := os.WriteFile(log, nil, 0o600); err != nil {
@@ -50,7 +50,7 @@ func TestANodeOfAPodIsNamedByItAndSignsItsTerminationMessage(t *testing.T) {
 	})
 }
 
-func TestAPodThatIsKilledTooSoonIsRefused(t *testing.T) {
+func TestShortPodGracePeriodIsRejected(t *testing.T) {
 	_, err := holdfast.Start(t.Context(), holdfast.Config{Cluster: "bank", Pod: &kubepod.Pod{Name: "bank-0", StopTimeout: 30 * time.Second}})
 	if err == nil || !strings.Contains(err.Error(), "terminationGracePeriodSeconds: 115") || holdfast.ExitCode(err) != coordinatedshutdown.Incompatible.ExitCode() {
 		t.Errorf("got %v, want the time that the pod needs", err)

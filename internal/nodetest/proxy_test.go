@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-func TestANodeWithoutTheRoleOfATypeCallsItAndHostsNothing(t *testing.T) {
+func TestNodeWithoutRoleActsAsProxy(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		b, store := newBank(), memory.New()

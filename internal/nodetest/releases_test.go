@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-func TestAReleaseSaysAtItsStartWhatThePreviousOneCannotRead(t *testing.T) {
+func TestStartReportsDataUnreadableAfterRollback(t *testing.T) {
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		store := memory.New()
 		// start runs a release, and returns its warnings.
@@ -77,7 +77,7 @@ func (s silentStore) ReadClaim(ctx context.Context, name string) (journal.Claim,
 	return s.Journal.ReadClaim(ctx, name)
 }
 
-func TestAStartDoesNotWaitLongForTheNoteOfItsRelease(t *testing.T) {
+func TestSlowReleaseRecordDoesNotBlockStart(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		began := time.Now()

@@ -52,7 +52,7 @@ func newPurses(fired chan<- string) purses {
 }
 
 // A running store is backed up, goes on, is lost and replaced by the backup.
-func TestARestoredBackupServesItsEntitiesViewsRemindersAndRecords(t *testing.T) {
+func TestRestoredBackupServesAllData(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {

@@ -58,10 +58,10 @@ func (id identity) secure(cfg *holdfast.Config) {
 	cfg.Management = holdfast.Management{TLS: httpapi.TLS{CertFile: id.cert, KeyFile: id.key, ClientCAFile: id.ca}}
 }
 
-// TestTheAuthorityIsReplacedUnderLoad goes from one CA to another on a cluster
+// TestCARotationUnderLoad goes from one CA to another on a cluster
 // of three, in the steps that the documentation gives, while calls run. It is not
 // parallel: in real time its nodes need the processor that tests on virtual time use up.
-func TestTheAuthorityIsReplacedUnderLoad(t *testing.T) {
+func TestCARotationUnderLoad(t *testing.T) {
 	slowtest.Skip(t)
 	before, after := certtest.New(t, "before"), certtest.New(t, "after")
 	b, store := newBank(), memory.New()

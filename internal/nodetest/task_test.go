@@ -48,7 +48,7 @@ func (a *ecsAgent) last() string {
 }
 
 // A node takes its name and location from its ECS task, and protects the task while a shard moves.
-func TestANodeOfATaskIsNamedAndPlacedByItAndProtectsItWhileAShardMoves(t *testing.T) {
+func TestTaskIdentityAndProtection(t *testing.T) {
 	agent := &ecsAgent{}
 	server := httptest.NewServer(agent) // outside of the bubble
 	defer server.Close()
@@ -124,7 +124,7 @@ func TestANodeOfATaskIsNamedAndPlacedByItAndProtectsItWhileAShardMoves(t *testin
 	})
 }
 
-func TestATaskWithoutAnAddressOfItsOwnIsRefused(t *testing.T) {
+func TestTaskWithoutAddressIsRejected(t *testing.T) {
 	err := holdfast.Config{Cluster: "bank", Task: &ecstask.Task{NetworkMode: "bridge"}}.Validate()
 	if err == nil || !strings.Contains(err.Error(), "awsvpc") {
 		t.Errorf("got %v, want it to say that awsvpc is needed", err)

@@ -107,7 +107,7 @@ func TestVotersAreRegisteredBeforeTheyChange(t *testing.T) {
 }
 
 // Without the vote of b, which is down and answers, the leader could not remove c.
-func TestDeadVotersAreRemovedBeforeThoseThatAnswer(t *testing.T) {
+func TestDeadVotersAreRemovedFirst(t *testing.T) {
 	w := leads(t, "b", "c")
 	w.live(5*time.Second, Renewal{RaftIndex: 9, Lease: time.Minute}, "a", "b", "c")
 	down := func(id member.NodeID) {
@@ -160,7 +160,7 @@ func TestLeaseIsRenewedWhileVoterCatchesUp(t *testing.T) {
 }
 
 // The claim promises a lease only if all voters honor it.
-func TestClaimPromisesLeaseThatAllVotersKeep(t *testing.T) {
+func TestClaimLeaseRequiresAllVoters(t *testing.T) {
 	w := leads(t, "b")
 	w.live(10*time.Second, Renewal{RaftIndex: 9}, "a", "b")
 	if len(w.votes()) != 2 || w.row.Lease != 0 {

@@ -97,7 +97,7 @@ func TestSurvivorsStandByRank(t *testing.T) {
 	}
 }
 
-func TestNobodyStandsWithoutQuorum(t *testing.T) {
+func TestNoCandidacyWithoutQuorum(t *testing.T) {
 	b := newBench(t, "a", "b", "c")
 	d := b.detector("b")
 	b.step(Missed{b.node("c"), ProvedDead, "replaced"})
@@ -223,7 +223,7 @@ func TestBeliefInDeathIsRevoked(t *testing.T) {
 }
 
 // A member that sends messages is not believed dead, even if connections to it are refused.
-func TestMemberThatSendsWhileRefusingStaysAlive(t *testing.T) {
+func TestMessagesOverrideRefusedConnections(t *testing.T) {
 	b := newBench(t, "a", "b", "c")
 	d := b.detector("a")
 	b.step(Missed{b.node("c"), Refuses, "refused"})

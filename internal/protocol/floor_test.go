@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/table"
 )
 
-func TestFloorIsWhatMajorityHeard(t *testing.T) {
+func TestFloorComesFromMajority(t *testing.T) {
 	lost, never := FloorHeard{Lost: true}, FloorHeard{}
 	heard := func(d time.Duration) FloorHeard { return FloorHeard{Heard: true, Age: d} }
 	for _, tt := range []struct {

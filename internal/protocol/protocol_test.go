@@ -155,7 +155,7 @@ func ends(all []Effect, id member.NodeID) (ref Ref, cmd table.Command) {
 	return 0, nil
 }
 
-func TestMachineThatWantsTicksAllTheTimeIsSlowedDown(t *testing.T) {
+func TestExcessiveTicksAreThrottled(t *testing.T) {
 	now := time.Unix(1000, 0)
 	out, next := Step(busyMachine{now}, &Facts{Now: now}, Tick{})
 	if len(of[Fault](out)) != 1 || !next.Equal(now.Add(faultInterval)) {
@@ -230,7 +230,7 @@ func TestRedirectsDoNotMakeSessionSpin(t *testing.T) {
 	}
 }
 
-func TestNodeThatTheLeaderDoesNotKnowIsToldOnce(t *testing.T) {
+func TestUnknownNodeIsNotifiedOnce(t *testing.T) {
 	b := newBench(t, "a", "b")
 	b.m = NewSession("b", &Generation{Number: 1}, timing, b.facts.Now)
 	ask := of[Ask](b.step(Tick{}))[0]
@@ -325,7 +325,7 @@ func TestSilentMembersWaitForFloor(t *testing.T) {
 	}
 }
 
-func TestTermThatIsOverAnswersEachRenewal(t *testing.T) {
+func TestFinishedTermRepliesToAllRenewals(t *testing.T) {
 	b := newBench(t, "a", "b", "c")
 	b.leader()
 	first := of[Commit](b.step(Requested{Renewal: Renewal{ID: "b", Generation: 1}, From: "b"}))[0]

@@ -192,7 +192,7 @@ func TestSlowClaimIsRepeatedOnce(t *testing.T) {
 	}
 }
 
-func TestNodeThatWasRemovedLeaves(t *testing.T) {
+func TestRemovedNodeLeaves(t *testing.T) {
 	s := newSurvivor(t)
 	s.leaving, s.row.Voters = true, nil
 	s.live(time.Second)

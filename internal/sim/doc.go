@@ -47,5 +47,5 @@
 // replay has the same nodes, faults and callers, but other election timeouts and
 // interleavings, also with GOMAXPROCS=1. So replay a seed several times:
 //
-//	go test ./internal/sim -run TestWhateverHappensThePromisesHold -seed N -count 10
+//	go test ./internal/sim -run TestInvariantsHoldUnderRandomFaults -seed N -count 10
 package sim

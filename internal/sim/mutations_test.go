@@ -179,8 +179,8 @@ func (m mutation) mustBeCaught(t *testing.T) {
 	t.Log(report)
 }
 
-// TestThePlantedBugsFitTheSources fails if a patch no longer fits its file.
-func TestThePlantedBugsFitTheSources(t *testing.T) {
+// TestPlantedBugsMatchSources fails if a patch no longer fits its file.
+func TestPlantedBugsMatchSources(t *testing.T) {
 	for _, m := range mutations {
 		if _, err := mutant.Sources("../..", m.patches); err != nil {
 			t.Errorf("%s: %v", m.name, err)

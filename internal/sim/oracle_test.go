@@ -63,7 +63,7 @@ func (s *scene) call(id string, kind opKind, reply statement, err error) {
 	s.o.end(p, reply, err, false)
 }
 
-func TestTheOracleSeesWhatIsWrong(t *testing.T) {
+func TestOracleDetectsViolations(t *testing.T) {
 	tests := []struct {
 		name string
 		play func(s *scene)
@@ -158,7 +158,7 @@ func TestTheOracleSeesWhatIsWrong(t *testing.T) {
 	}
 }
 
-func TestARepeatThatGetsAnotherReplyIsSeen(t *testing.T) {
+func TestOracleDetectsDifferingRepeatReply(t *testing.T) {
 	w := &world{oracle: newOracle()}
 	via := &process{}
 	p := &op{id: "1", via: via, outcome: done, reply: statement{1, 5}}

@@ -39,7 +39,7 @@ func logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-func TestWhateverHappensThePromisesHold(t *testing.T) {
+func TestInvariantsHoldUnderRandomFaults(t *testing.T) {
 	slowtest.Skip(t)
 	seeds := chosen
 	if *histories != 0 {
@@ -71,7 +71,7 @@ func TestWhateverHappensThePromisesHold(t *testing.T) {
 				t.Error(v)
 			}
 			if t.Failed() {
-				t.Logf("replay: go test ./internal/sim -run TestWhateverHappensThePromisesHold -seed %d", s)
+				t.Logf("replay: go test ./internal/sim -run TestInvariantsHoldUnderRandomFaults -seed %d", s)
 			}
 		})
 	}

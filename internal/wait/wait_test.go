@@ -36,7 +36,7 @@ func TestSleepEndsWithItsTimeOrItsContext(t *testing.T) {
 	}
 }
 
-func TestUntilSaysWhatWasMissing(t *testing.T) {
+func TestUntilReportsUnmetCondition(t *testing.T) {
 	missing, broken := errors.New("no answer"), errors.New("wrong answer")
 	for _, c := range []struct {
 		name  string

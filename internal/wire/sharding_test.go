@@ -92,7 +92,7 @@ func TestCallersTravelWithinABound(t *testing.T) {
 	}
 }
 
-func TestATraceThatIsTooLongIsLeftOut(t *testing.T) {
+func TestOversizedTraceIsOmitted(t *testing.T) {
 	h := CallHeader{Type: "t", Entity: "e", Method: "m", TraceParent: strings.Repeat("x", 65), TraceState: "a=b"}
 	got, err := DecodeShardRequest(AppendCall(nil, &h, nil))
 	if err != nil || len(got.TraceParent) > 0 || len(got.TraceState) > 0 {

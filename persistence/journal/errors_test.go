@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-func TestADamagedRowIsNamed(t *testing.T) {
+func TestCorruptErrorIdentifiesRow(t *testing.T) {
 	stream := journal.Stream{Shard: journal.Shard{Type: "account", Index: 7}, ID: "a"}
 	for _, tt := range []struct {
 		err  journal.CorruptError
@@ -27,7 +27,7 @@ func TestADamagedRowIsNamed(t *testing.T) {
 	}
 }
 
-func TestAPageWithAGapIsDamaged(t *testing.T) {
+func TestPageWithGapIsCorrupt(t *testing.T) {
 	stream := journal.Stream{Shard: journal.Shard{Type: "account"}, ID: "a"}
 	events := func(seqs ...uint64) (out []journal.Recorded) {
 		for _, n := range seqs {

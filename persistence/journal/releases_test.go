@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 )
 
-func TestReleasesAreNotedWithWhatTheyRead(t *testing.T) {
+func TestNoteReleaseRecordsEventVersions(t *testing.T) {
 	j := memory.New()
 	began := time.Date(2026, 11, 2, 9, 0, 0, 0, time.UTC)
 	note := func(minute int, version string, events map[string]map[string]uint16) (others []string) {

@@ -9,7 +9,7 @@ import (
 )
 
 // Offsets that are stored belong to these slices for ever.
-func TestAnEntityStaysInItsSlice(t *testing.T) {
+func TestEntitySliceIsStable(t *testing.T) {
 	for _, id := range []string{"", "a", "account-4711", "zürich", "\x00\xff", strings.Repeat("long", 64)} {
 		h := fnv.New64a()
 		_, _ = h.Write([]byte(id)) // cannot fail

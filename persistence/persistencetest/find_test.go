@@ -23,7 +23,7 @@ import (
 
 const address = `eve+"ö"@example.com`
 
-func TestATextIsFoundHoweverItIsEncoded(t *testing.T) {
+func TestFindDecodesEncodedText(t *testing.T) {
 	quoted, _ := json.Marshal(address)
 	twice, _ := json.Marshal(string(quoted))
 	packed := func(w interface {
@@ -71,7 +71,7 @@ func TestATextIsFoundHoweverItIsEncoded(t *testing.T) {
 
 type resident struct{ Mail string }
 
-func TestFindNamesEachPlaceThatHasTheText(t *testing.T) {
+func TestFindReportsEveryLocation(t *testing.T) {
 	typ := persistence.NewType("resident", func(_, e resident) resident { return e })
 	typ.SnapshotEvery = 1
 	move := persistence.Handle(typ, "move", func(_ resident, mail string) ([]resident, error) { return []resident{{mail}}, nil }, func(r resident) string { return r.Mail })

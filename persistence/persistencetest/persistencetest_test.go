@@ -78,7 +78,7 @@ type recorder struct {
 func (r *recorder) Error(args ...any)            { r.errs = append(r.errs, fmt.Sprint(args...)) }
 func (r *recorder) Errorf(f string, args ...any) { r.errs = append(r.errs, fmt.Sprintf(f, args...)) }
 
-func TestAStateThatIsAnotherWhenItIsLoadedIsFoundOut(t *testing.T) {
+func TestKitDetectsDifferentLoadedState(t *testing.T) {
 	type state struct {
 		At   time.Time
 		Lost int `json:"-"`
@@ -108,7 +108,7 @@ type visit struct {
 	Lost  int `json:"-"`
 }
 
-func TestWhatReadsTheSameAfterItsCodecIsNoFault(t *testing.T) {
+func TestKitAcceptsEquivalentDecodedValues(t *testing.T) {
 	visits := persistence.NewType("visit", func(_, v visit) visit { return v })
 	enter := persistence.Handle(visits, "enter", func(_ visit, lost int) ([]visit, error) {
 		now := time.Now().In(time.FixedZone("CEST", 7200))
@@ -146,7 +146,7 @@ func (s shelf) apply(item string) shelf {
 
 var errFull = sharding.Reject("full")
 
-func TestADecideThatChangesTheStateIsFoundOut(t *testing.T) {
+func TestKitDetectsMutatingDecide(t *testing.T) {
 	for name, tt := range map[string]struct {
 		ahead func(typ *persistence.Type[shelf, string], s shelf, item string) (shelf, error)
 		found bool
@@ -185,7 +185,7 @@ func TestADecideThatChangesTheStateIsFoundOut(t *testing.T) {
 	}
 }
 
-func TestAQueryAndAReplyThatChangeTheStateAreFoundOut(t *testing.T) {
+func TestKitDetectsMutatingQueryAndReply(t *testing.T) {
 	typ := persistence.NewType("shelf", shelf.apply)
 	put := persistence.Handle(typ, "put", func(_ shelf, item string) ([]string, error) { return []string{item}, nil },
 		func(s shelf) int { delete(s.Items, "x"); return len(s.Items) })
@@ -273,7 +273,7 @@ func TestAdvanceFiresReminders(t *testing.T) {
 	}
 }
 
-func TestAnOlderVersionsEventsAreRead(t *testing.T) {
+func TestKitReadsOlderEventVersions(t *testing.T) {
 	accounts := persistence.NewType("account", account.apply)
 	persistence.EventVersion(accounts, "event", 2, func(_ uint16, payload []byte) (deposited, error) {
 		var units int
@@ -289,7 +289,7 @@ func TestAnOlderVersionsEventsAreRead(t *testing.T) {
 }
 
 // A test may also bring a Router of its own with ctx.
-func TestAnEntityCallsOthersThroughTheRouterOfTheTest(t *testing.T) {
+func TestEntityCallsThroughCustomRouter(t *testing.T) {
 	accounts := persistence.NewType("account", account.apply)
 	deposit := persistence.Handle(accounts, "deposit", account.deposit, account.balance)
 	orders := persistence.NewType("order", func(n int, _ struct{}) int { return n + 1 })
@@ -311,7 +311,7 @@ func TestAnEntityCallsOthersThroughTheRouterOfTheTest(t *testing.T) {
 	kit.Then("o1", struct{}{})
 }
 
-func TestAnEntityCallsOthers(t *testing.T) {
+func TestEntityCallsOtherEntities(t *testing.T) {
 	accounts := persistence.NewType("account", account.apply)
 	deposit := persistence.Handle(accounts, "deposit", account.deposit, account.balance)
 	orders := persistence.NewType("order", func(n, by int) int { return n + by })

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/projection"
 )
 
-func TestASliceThatIsBehindHasLargerTransactions(t *testing.T) {
+func TestLaggingSliceUsesLargerTransactions(t *testing.T) {
 	l, db := memoryRig(t)
 	id := inSlice(3)
 	for range 20 {
@@ -85,7 +85,7 @@ func TestEachEventHasItsEffectOnceIfManyAreHandledTogether(t *testing.T) {
 	}, &on, &failures)
 }
 
-func TestAnEventThatFailsAmongManyIsFound(t *testing.T) {
+func TestFailingEventInBatchIsFound(t *testing.T) {
 	l, db := memoryRig(t)
 	id := inSlice(17)
 	l.deposit(id, make([]int, 90)...)

@@ -114,14 +114,14 @@ package projection
 //     TestReadsInFailover, TestPollsOnOverloadedStore
 //   - Guarantee 1: TestViewMatchesJournal, TestVersionWithGapsIsNotActivated,
 //     TestAbsentViewHasGaps
-//   - Guarantee 2: TestEachEventHasItsEffectOnceWhoeverRunsIt,
-//     TestEachEventHasItsEffectOnceWhoeverIsKilled
+//   - Guarantee 2: TestEventsApplyOnceAcrossOwners,
+//     TestEventsApplyOnceDespiteKills
 //   - Guarantee 3: TestSQLiteViewKeepsContract: "an older claim and an older token are refused"
 //   - Guarantee 4: TestFailedEventStopsItsSliceOnly, TestFailedEventIsRetried
 //   - Guarantee 5: TestNewVersionReplacesOldOneWhenBuilt, TestActiveVersionAfterRollback
 //   - Guarantee 6: TestViewAheadOfRestoredJournalMissesNothing, TestViewAfterJournalCopy,
 //     TestViewAfterRenumbering, TestUncertainPositionIsReported
-//   - Guarantee 7: TestHandlersThatWaitDoNotDelayOtherSlices, TestHangingHandlerInSharedTransaction,
+//   - Guarantee 7: TestBlockedHandlersDelayNoOtherSlice, TestHangingHandlerInSharedTransaction,
 //     TestSlowEventsGetOwnTransactions, TestHungHandlerReleasesSQLite
 //   - Guarantee 8: TestReactionUnderFaults, TestReactionAfterRestore, TestReactionAfterJournalCopy,
 //     TestReactionAdminOperations

@@ -71,10 +71,10 @@ func runVictim(v string) error {
 	return b.Run(ctx, process(0, 1, epoch))
 }
 
-// TestEachEventHasItsEffectOnceWhoeverIsKilled: processes of the operating
+// TestEventsApplyOnceDespiteKills: processes of the operating
 // system, two at a time, are killed with SIGKILL at any moment, and their
 // successors go on.
-func TestEachEventHasItsEffectOnceWhoeverIsKilled(t *testing.T) {
+func TestEventsApplyOnceDespiteKills(t *testing.T) {
 	slowtest.Skip(t)
 	dir := t.TempDir()
 	store := openJournal(t, filepath.Join(dir, "journal.db"))

@@ -16,10 +16,10 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// TestANodeRunsTheProjectionsAmongItsEntities: the same value is given to the
+// TestNodeRunsRegisteredProjections: the same value is given to the
 // node as entity types are, and the node says how it is. What the node appends is seen at
 // once: the projection would look again after an hour.
-func TestANodeRunsTheProjectionsAmongItsEntities(t *testing.T) {
+func TestNodeRunsRegisteredProjections(t *testing.T) {
 	db := openSQLite(t)
 	execute(t, db, total)
 	typ := newAccounts()
@@ -71,7 +71,7 @@ func TestANodeRunsTheProjectionsAmongItsEntities(t *testing.T) {
 	}
 }
 
-func TestAProjectionWithoutAStoreKeepsItsNodeFromStarting(t *testing.T) {
+func TestProjectionWithoutStoreFailsStart(t *testing.T) {
 	c := fast(projection.Config[Deposited, *sql.Tx]{View: projection.SQLite(openSQLite(t))})
 	_, err := holdfast.Start(t.Context(), holdfast.Config{Cluster: "projections", Entities: []sharding.Entity{projection.New(c)}})
 	if !errors.Is(err, holdfast.ErrNoJournal) {

@@ -50,10 +50,10 @@ func TestViewMatchesJournal(t *testing.T) {
 	}
 }
 
-// TestEachEventHasItsEffectOnceWhoeverRunsIt: processes with growing epochs
+// TestEventsApplyOnceAcrossOwners: processes with growing epochs
 // overlap, and are stopped at any moment, while a view fails before and after
 // its transactions, and events come.
-func TestEachEventHasItsEffectOnceWhoeverRunsIt(t *testing.T) {
+func TestEventsApplyOnceAcrossOwners(t *testing.T) {
 	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	view := &shaky[*sql.Tx]{View: projection.SQLite(db)}
@@ -301,7 +301,7 @@ type fullDiskError struct{}
 func (fullDiskError) Error() string    { return "could not extend file: No space left on device" }
 func (fullDiskError) SQLState() string { return "53100" }
 
-func TestAFullDiskIsNoFaultOfAnEvent(t *testing.T) {
+func TestFullDiskBlamesNoEvent(t *testing.T) {
 	l, db := memoryRig(t)
 	l.deposit("a", 1, 2)
 	var tries atomic.Int64
@@ -382,7 +382,7 @@ func active(t *testing.T, view *projection.SQL) int {
 	return got
 }
 
-func TestAViewOutOfReachHoldsItUpAndNothingElse(t *testing.T) {
+func TestProjectionWaitsForUnreachableView(t *testing.T) {
 	l, db := memoryRig(t)
 	l.deposit("a", 1)
 	view := &shaky[*sql.Tx]{View: projection.SQLite(db)}
@@ -400,8 +400,8 @@ func TestAViewOutOfReachHoldsItUpAndNothingElse(t *testing.T) {
 	l.wantTotals(db)
 }
 
-// TestANodeWithoutTheRightToRunStops: nothing is written once Valid is false.
-func TestANodeWithoutTheRightToRunStops(t *testing.T) {
+// TestProcessStopsWithoutOwnership: nothing is written once Valid is false.
+func TestProcessStopsWithoutOwnership(t *testing.T) {
 	l, db := memoryRig(t)
 	l.deposit("a", 1)
 	var valid atomic.Bool
@@ -426,7 +426,7 @@ func TestANodeWithoutTheRightToRunStops(t *testing.T) {
 	}
 }
 
-func TestAnIdempotentHandlerSeesEveryEvent(t *testing.T) {
+func TestIdempotentHandlerSeesEveryEvent(t *testing.T) {
 	l := newLedger(t, memory.New())
 	var mu sync.Mutex
 	last := map[string]uint64{}
@@ -463,7 +463,7 @@ func TestAnIdempotentHandlerSeesEveryEvent(t *testing.T) {
 	}
 }
 
-func TestStatusTellsHowFarBehind(t *testing.T) {
+func TestStatusReportsLag(t *testing.T) {
 	began := time.Now()
 	l, db := memoryRig(t)
 	b := bind(t, fast(projection.Config[Deposited, *sql.Tx]{View: projection.SQLite(db)}), l.store, persistence.BindOptions{

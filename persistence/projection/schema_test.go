@@ -35,7 +35,7 @@ const (
 	countIndex = `CREATE INDEX count_n ON count (n)`
 )
 
-func TestTheTablesOfAViewAreMadeOnceWhoeverComesFirst(t *testing.T) {
+func TestViewTablesAreCreatedOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "view.db")
 	var nodes sync.WaitGroup
 	for range 8 {
@@ -52,7 +52,7 @@ func TestTheTablesOfAViewAreMadeOnceWhoeverComesFirst(t *testing.T) {
 	}
 }
 
-func TestAChangedSchemaNeedsANewVersion(t *testing.T) {
+func TestChangedSchemaRequiresNewVersion(t *testing.T) {
 	db := openSQLite(t)
 	if err := prepare(t, db, 1, countTable); err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestAChangedSchemaNeedsANewVersion(t *testing.T) {
 	}
 }
 
-func TestAStatementThatTheDatabaseRefusesChangesNothing(t *testing.T) {
+func TestRejectedSchemaStatementChangesNothing(t *testing.T) {
 	db := openSQLite(t)
 	err := prepare(t, db, 1, countTable, `CREATE TABEL oops`)
 	if _, ok := errors.AsType[*projection.SchemaError](err); !ok || !strings.Contains(err.Error(), "CREATE TABEL oops") {

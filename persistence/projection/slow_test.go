@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/projection"
 )
 
-func TestHandlersThatWaitDoNotDelayOtherSlices(t *testing.T) {
+func TestBlockedHandlersDelayNoOtherSlice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const dead = 10 // slices
 		l := newLedger(t, memory.New())

@@ -63,8 +63,8 @@ func TestSlicesAtTheirEndAreReadInOneLook(t *testing.T) {
 	}
 }
 
-// TestASliceThatFailsLeavesTheOthers, with which it was followed until then.
-func TestASliceThatFailsLeavesTheOthers(t *testing.T) {
+// TestFailingSliceLeavesSharedTransaction, with which it was followed until then.
+func TestFailingSliceLeavesSharedTransaction(t *testing.T) {
 	slowtest.Skip(t)
 	l, db := memoryRig(t)
 	b := bind(t, fast(projection.Config[Deposited, *sql.Tx]{
@@ -141,7 +141,7 @@ func (r *restless) happen(ctx context.Context, slice int) error {
 	return nil
 }
 
-func TestAVersionBecomesActiveWhileEventsKeepComing(t *testing.T) {
+func TestVersionActivatesUnderContinuousWrites(t *testing.T) {
 	l, db := memoryRig(t)
 	view := projection.SQLite(db)
 	store := &restless{Journal: l.store, l: l}

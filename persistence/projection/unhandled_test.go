@@ -10,7 +10,7 @@ import (
 )
 
 // Entities keep events by what a projection says, see persistence.Bell.Need.
-func TestAProjectionSaysSinceWhenItHasNotHandledEvents(t *testing.T) {
+func TestProjectionReportsOldestUnhandledTime(t *testing.T) {
 	l, db := memoryRig(t)
 	b := bind(t, fast(projection.Config[Deposited, *sql.Tx]{View: projection.SQLite(db)}), l.store, persistence.BindOptions{Bell: persistence.NewBell()})
 	want := func(what string, slice int, from, to time.Time) {

@@ -39,13 +39,13 @@ func TestSQLiteViewKeepsContract(t *testing.T) {
 	projectiontest.Run(t, func(t *testing.T) projection.View[*sql.Tx] { return projection.SQLite(openSQLite(t)) })
 }
 
-func TestTheIdempotentViewKeepsTheContract(t *testing.T) {
+func TestIdempotentViewContract(t *testing.T) {
 	projectiontest.Run(t, func(*testing.T) projection.View[projection.NoTx] { return projection.Idempotent(memory.New()) })
 }
 
-// TestPositionsGoOnInAnotherStream has streams that are full after one row and after
+// TestPositionsContinueInNextStream has streams that are full after one row and after
 // three.
-func TestPositionsGoOnInAnotherStream(t *testing.T) {
+func TestPositionsContinueInNextStream(t *testing.T) {
 	for _, rows := range []uint64{1, 3} {
 		projectiontest.Run(t, func(*testing.T) projection.View[projection.NoTx] {
 			return projection.IdempotentInStreams(memory.New(), rows)

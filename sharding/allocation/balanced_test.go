@@ -24,7 +24,7 @@ func pick(b *allocation.Board) member.NodeID {
 	return id
 }
 
-func TestPickTakesTheNodeThatHoldsTheLeast(t *testing.T) {
+func TestPickChoosesLightestNode(t *testing.T) {
 	tests := []struct {
 		name  string
 		nodes []allocation.Node

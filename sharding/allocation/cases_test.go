@@ -193,7 +193,7 @@ func (s *scene) moves(d placement.Decision) (shards []string, counts []int) {
 	return shards, counts
 }
 
-func TestLeastShardDecidesAsTheRowsSay(t *testing.T) {
+func TestLeastShardCases(t *testing.T) {
 	var file struct {
 		Rows []leastShardRow `json:"least_shard_cases"`
 	}
@@ -424,7 +424,7 @@ func ringAddr(t *testing.T, region string) string {
 	return fmt.Sprintf("pekko://myapp@127.0.0.%d:252525", region[0]-'A'+1)
 }
 
-func TestConsistentHashDecidesAsTheRowsSay(t *testing.T) {
+func TestConsistentHashCases(t *testing.T) {
 	var file struct {
 		Rows []hashRow `json:"consistent_hash_cases"`
 	}
@@ -483,7 +483,7 @@ func disturb(t *testing.T, s *scene, words string) {
 	}
 }
 
-func TestExternalDecidesAsTheRowsSay(t *testing.T) {
+func TestExternalCases(t *testing.T) {
 	var file struct {
 		Rows []struct {
 			ID, Op, Lookup, Shard, Requester string

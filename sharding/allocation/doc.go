@@ -42,10 +42,10 @@ package allocation
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestPickTakesTheNodeThatHoldsTheLeast
+//   - Guarantee 1: TestPickChoosesLightestNode
 //   - Guarantee 2: TestPickPrefersTheNewestVersion
 //   - Guarantee 3: TestZonesHoldNoMoreThanTheirShare
 //   - Guarantee 4: TestLoadIsEvenedOutAndNoiseIsNot, TestHotShardIsIsolated
-//   - Guarantee 5: TestLeastShardDecidesAsTheRowsSay, TestExternalDecidesAsTheRowsSay,
+//   - Guarantee 5: TestLeastShardCases, TestExternalCases,
 //     TestRingMatchesRows, TestRingMinimizesMoves
 //   - Guarantee 6: TestAllocationIgnoresNodeOrder

@@ -230,7 +230,7 @@ func TestProcessPausesWithoutSession(t *testing.T) {
 	})
 }
 
-func TestAProcessOfANodeThatOwnsAShardWithoutASessionStartsWhenItHasOne(t *testing.T) {
+func TestProcessStartAwaitsSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecorder()
 		w := shardtest.Empty(t)
@@ -296,7 +296,7 @@ func TestHungProcessIsAbandoned(t *testing.T) {
 }
 
 // A process that keeps running without a session is reported, and is not run a second time.
-func TestAProcessThatWorksOnWithoutASessionIsReportedAndNotRunTwice(t *testing.T) {
+func TestProcessOutlivingSessionIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		var runs, abandoned atomic.Int64
@@ -326,7 +326,7 @@ func TestAProcessThatWorksOnWithoutASessionIsReportedAndNotRunTwice(t *testing.T
 	})
 }
 
-func TestASingletonAnswersAsksFromEveryNode(t *testing.T) {
+func TestSingletonRepliesToEveryNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecorder()
 		d := daemon.Singleton(daemon.Config{Name: "leader", Run: r.run})
@@ -357,7 +357,7 @@ func TestASingletonAnswersAsksFromEveryNode(t *testing.T) {
 	})
 }
 
-func TestACallThatPanicsRestartsTheProcess(t *testing.T) {
+func TestPanickingCallRestartsProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecorder()
 		d := daemon.Singleton(daemon.Config{Name: "leader", Run: r.run})
@@ -401,7 +401,7 @@ func TestProcessesMoveFromLeavingNode(t *testing.T) {
 	})
 }
 
-func TestWhatIsWrongIsReportedAtOnce(t *testing.T) {
+func TestValidationListsAllProblems(t *testing.T) {
 	d := daemon.New(daemon.Config{Count: -1, MinBackoff: -1, MaxBackoff: -1, StopTimeout: -1})
 	_ = daemon.Handle[int, int](d, "nothing", nil)
 	def := d.Definition().WithDefaults()

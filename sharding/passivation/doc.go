@@ -57,7 +57,7 @@ package passivation
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestNothingLeavesBeforeItIsIdle
+//   - Guarantee 1: TestNoEvictionBeforeIdleTime
 //   - Guarantee 2: TestIdleItemsAreFoundAtTheirTime, TestIdleEvictionWithLimit
 //   - Guarantee 3: TestLimitsUnderRandomOperations
 //   - Guarantee 4: TestWorkPerCallIsLimited

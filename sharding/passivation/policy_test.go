@@ -75,7 +75,7 @@ func next(p *passivation.Policy[*item], now passivation.Tick) (*item, passivatio
 	}
 }
 
-func TestNothingLeavesBeforeItIsIdle(t *testing.T) {
+func TestNoEvictionBeforeIdleTime(t *testing.T) {
 	for start := range []passivation.Tick{0, 1<<32 - 20} { // ticks wrap around
 		rng := rand.New(rand.NewPCG(1, 2))
 		p := passivation.New[*item](passivation.Rules{Idle: 8})
@@ -329,7 +329,7 @@ func TestWorkPerCallIsLimited(t *testing.T) {
 	}
 }
 
-func TestItemsThatAreUsedOutliveAScan(t *testing.T) {
+func TestUsedItemsSurviveScan(t *testing.T) {
 	for _, order := range []passivation.Order{passivation.SegmentedLRU, passivation.WTinyLFU} {
 		p := passivation.New[*item](passivation.Rules{MaxItems: 100, Order: order})
 		var often []*item

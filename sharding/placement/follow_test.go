@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-func TestAReleasedShardGoesOnAtOnceToWhereItWasMoving(t *testing.T) {
+func TestFollowAssignsPlannedOwner(t *testing.T) {
 	up := func(id member.NodeID, status member.Status, roles ...string) member.Member {
 		return member.Member{Node: member.Node{ID: id, Addr: string(id) + ":1"}, Status: status, Roles: roles}
 	}

@@ -82,7 +82,7 @@ func TestApplySkipsShardsItDoesNotHave(t *testing.T) {
 	}
 }
 
-func TestOwnedByAllSaysTheSameAsOwned(t *testing.T) {
+func TestOwnedByAllMatchesOwned(t *testing.T) {
 	tab := table(t, "a a>b b>a . .a b c>b")
 	all := tab.OwnedByAll()
 	for id, want := range map[member.NodeID]int{"a": 2, "b": 2, "c": 1, "d": 0} {
@@ -115,7 +115,7 @@ func TestDropTakesEverythingFromANode(t *testing.T) {
 	}
 }
 
-func TestRegisterRefusesWhatDoesNotFit(t *testing.T) {
+func TestRegisterRejectsInvalidTypes(t *testing.T) {
 	tab := placement.NewTable()
 	for _, tt := range []struct {
 		name string

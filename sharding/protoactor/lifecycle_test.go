@@ -30,7 +30,7 @@ func runAlone(t *testing.T, f func(c *holdfasttest.Cluster), typ *protoactor.Typ
 	})
 }
 
-func TestRememberedActorThatStops(t *testing.T) {
+func TestRememberedActorStops(t *testing.T) {
 	slowtest.Skip(t)
 	for _, tt := range []struct {
 		name     string
@@ -87,7 +87,7 @@ func TestPanicAtEveryStart(t *testing.T) {
 	runAlone(t, func(c *holdfasttest.Cluster) { wantCode(background(), c, typ, "hello", sharding.Failed, "no database") }, typ)
 }
 
-func TestGuardianThatEscalates(t *testing.T) {
+func TestEscalatingGuardian(t *testing.T) {
 	typ := protoactor.NewType("echo", onText(func(ctx actor.Context, s string) {
 		if s == "panic" {
 			panic("broken")

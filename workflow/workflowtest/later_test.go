@@ -47,8 +47,8 @@ var slips = map[string]func(w *workflow.Run) string{
 	},
 }
 
-// TestASlip is run by the test below, as a test of a user.
-func TestASlip(t *testing.T) {
+// TestNondeterminismSubprocess is run by the test below, as a test of a user.
+func TestNondeterminismSubprocess(t *testing.T) {
 	slowtest.Skip(t)
 	slip, ok := slips[os.Getenv("HOLDFAST_TEST_SLIP")]
 	if !ok {
@@ -70,10 +70,10 @@ func TestASlip(t *testing.T) {
 	})
 }
 
-func TestCrashEverywhereFindsWhatDependsOnTheRun(t *testing.T) {
+func TestCrashEverywhereFindsNondeterminism(t *testing.T) {
 	slowtest.Skip(t)
 	for _, name := range slices.Sorted(maps.Keys(slips)) {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestASlip$")
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestNondeterminismSubprocess$")
 		cmd.Env = append(os.Environ(), "HOLDFAST_TEST_SLIP="+name, "SHOP_REGION=eu")
 		out, err := cmd.CombinedOutput()
 		found := err != nil && strings.Contains(string(out), `step 1: "notes.write a" ran with another request than "`) && !strings.Contains(string(out), "deploy")

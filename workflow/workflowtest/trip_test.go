@@ -67,7 +67,7 @@ var trips = workflow.New("trip", func(ctx context.Context, w *workflow.Run, t Tr
 	})
 })
 
-func TestATripIsBookedWholeOrNotAtAll(t *testing.T) {
+func TestTripBookingIsAtomic(t *testing.T) {
 	kit := workflowtest.New(t, trips, flights, hotels, guests)
 	kit.CrashEverywhere(func(kit *workflowtest.Kit) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

@@ -60,7 +60,7 @@ func check(t *testing.T, r sharding.Router) {
 	}
 }
 
-func TestAMonthPassesInAMoment(t *testing.T) {
+func TestMonthPassesInVirtualTime(t *testing.T) {
 	k := workflowtest.New(t, slow, accounts)
 	began := k.Now()
 	check(t, k)
@@ -98,7 +98,7 @@ func TestCrashesEverywhereChangeNothing(t *testing.T) {
 	})
 }
 
-func TestCommandsOfATestRunOnceWithoutAnID(t *testing.T) {
+func TestCommandsWithoutIDRunOnce(t *testing.T) {
 	workflowtest.New(t, accounts).CrashEverywhere(func(k *workflowtest.Kit) {
 		for i := range 2 {
 			if got, err := deposit.Ask(context.Background(), k, "alice", 1); err != nil || got != i+1 {

@@ -34,7 +34,7 @@ func render(t *testing.T, c deployfiles.Config) (files []deployfiles.File, text 
 	return files, text
 }
 
-func TestNothingRefersToTheCheckout(t *testing.T) {
+func TestFilesDoNotReferToCheckout(t *testing.T) {
 	files, _ := render(t, shop())
 	leftover := regexp.MustCompile(`(?im)^.*(bank|demo|chat|deploy/|accounts|\./cmd/|\.bin|make image|[^/]docs/).*$`)
 	for _, f := range files {

@@ -314,7 +314,7 @@ func TestSilentConnectionIsClosed(t *testing.T) {
 	}
 }
 
-func TestADirectionKeepsTheOtherAlive(t *testing.T) {
+func TestOneWayTrafficPreventsIdleTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, outer := net.Pipe()
 		target, inner := net.Pipe()

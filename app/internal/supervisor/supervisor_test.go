@@ -249,7 +249,7 @@ func TestRejectedConfigurationEndsRun(t *testing.T) {
 	}
 }
 
-func TestAProgramThatCannotStartEndsTheRun(t *testing.T) {
+func TestStartFailureStopsRun(t *testing.T) {
 	r := start(t, Config{Nodes: []Node{{Name: "one", Path: t.TempDir() + "/missing"}}})
 	if err := r.wait(t); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "starting one") {
 		t.Errorf("Run: got %v, want that the program of one does not exist", err)

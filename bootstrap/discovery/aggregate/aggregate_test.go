@@ -47,7 +47,7 @@ func TestConformance(t *testing.T) {
 	}})
 }
 
-func TestTheFirstSourceWithCandidatesAnswers(t *testing.T) {
+func TestFirstNonEmptySourceWins(t *testing.T) {
 	one, two := discovery.Target{Host: "one"}, discovery.Target{Host: "two"}
 	broken := errors.New("broken")
 	tests := []struct {
@@ -93,7 +93,7 @@ func TestTheFirstSourceWithCandidatesAnswers(t *testing.T) {
 	}
 }
 
-func TestASourceIsNeeded(t *testing.T) {
+func TestSourceIsRequired(t *testing.T) {
 	for _, sources := range [][]discovery.Discovery{nil, {nil}} {
 		if _, err := aggregate.New(0, sources...); err == nil || !strings.Contains(err.Error(), "source") {
 			t.Errorf("%v: got %v, want an error", sources, err)

@@ -97,7 +97,7 @@ func TestWhichAddressIsTaken(t *testing.T) {
 	}
 }
 
-func TestErrorsNameWhatIsMissing(t *testing.T) {
+func TestErrorsIncludeRemedy(t *testing.T) {
 	for want, err := range map[string]error{
 		"no such namespace": &types.NamespaceNotFound{},
 		"no such service":   &types.ServiceNotFound{},
@@ -111,7 +111,7 @@ func TestErrorsNameWhatIsMissing(t *testing.T) {
 	}
 }
 
-func TestAnAnswerStandsForThePollingInterval(t *testing.T) {
+func TestResultCachedForPollingInterval(t *testing.T) {
 	n := &namespace{}
 	d := newDiscovery(t, n)
 	for range 3 {

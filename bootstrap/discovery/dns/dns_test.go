@@ -114,7 +114,7 @@ func TestOneLookupPerPollingInterval(t *testing.T) {
 }
 
 // A failed lookup must not look like an empty result.
-func TestAFailedLookUpIsAnErrorAndNotAnEmptyAnswer(t *testing.T) {
+func TestFailedLookupReturnsError(t *testing.T) {
 	for name, err := range map[string]error{
 		"timeout":      &net.DNSError{Err: "i/o timeout", Name: "svc.local", IsTimeout: true},
 		"server fails": &net.DNSError{Err: "server misbehaving", Name: "svc.local", IsTemporary: true},

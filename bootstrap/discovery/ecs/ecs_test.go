@@ -229,7 +229,7 @@ func TestTaskPaginationAndBatching(t *testing.T) {
 	}
 }
 
-func TestTheNumberOfTasksIsBounded(t *testing.T) {
+func TestTaskCountIsLimited(t *testing.T) {
 	var log bytes.Buffer
 	a := &account{tasks: map[string][]types.Task{}, page: 10}
 	for i := range 500 {
@@ -241,7 +241,7 @@ func TestTheNumberOfTasksIsBounded(t *testing.T) {
 	}
 }
 
-func TestErrorsNameWhatIsMissing(t *testing.T) {
+func TestErrorsIncludeRemedy(t *testing.T) {
 	denied := &smithy.GenericAPIError{Code: "AccessDeniedException", Message: "User is not authorized"}
 	tests := []struct {
 		name string
@@ -267,7 +267,7 @@ func TestErrorsNameWhatIsMissing(t *testing.T) {
 	}
 }
 
-func TestAnAnswerStandsForThePollingInterval(t *testing.T) {
+func TestResultCachedForPollingInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &account{tasks: map[string][]types.Task{"bank": {running(1, "10.0.0.1")}}}
 		d := newDiscovery(t, a, func(c *ecs.Config) { c.PollingInterval = 3 * time.Second })
@@ -283,7 +283,7 @@ func TestAnAnswerStandsForThePollingInterval(t *testing.T) {
 	})
 }
 
-func TestTasksWithoutAnAddressAreToldOnce(t *testing.T) {
+func TestTasksWithoutAddressWarnOnce(t *testing.T) {
 	var log bytes.Buffer
 	a := &account{tasks: map[string][]types.Task{"bank": {running(1, ""), running(2, "10.0.0.2")}}}
 	d := newDiscovery(t, a, func(c *ecs.Config) {

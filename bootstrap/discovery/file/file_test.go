@@ -39,7 +39,7 @@ func TestConformance(t *testing.T) {
 	}})
 }
 
-func TestTheFileIsReadAnewEachTime(t *testing.T) {
+func TestFileRereadOnEachDiscovery(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "nodes")
 	d := at(t, path)
 	if got, err := d.Discover(t.Context()); err == nil || got != nil || !strings.Contains(err.Error(), path) {
@@ -62,7 +62,7 @@ func TestContactPointsMayShareALine(t *testing.T) {
 	}
 }
 
-func TestBadLinesAreNamed(t *testing.T) {
+func TestErrorIdentifiesInvalidLines(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "nodes")
 	write(t, path, "ok:1\nhost:0\n\na b\n")
 	_, err := at(t, path).Discover(t.Context())

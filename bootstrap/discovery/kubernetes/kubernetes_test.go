@@ -122,14 +122,14 @@ func TestWhichPodsAreCandidates(t *testing.T) {
 	}
 }
 
-func TestAPortThatNoPodHasIsNamed(t *testing.T) {
+func TestUnknownPortNameReturnsError(t *testing.T) {
 	d := newDiscovery(t, kubernetes.Config{ServiceAccount: cluster(t, nil), Port: "http"})
 	if got, err := d.Discover(t.Context()); err == nil || got != nil || !strings.Contains(err.Error(), `has a port named "http"`) {
 		t.Errorf("got %v, %v, want the port named", got, err)
 	}
 }
 
-func TestTheNumberOfPodsIsBounded(t *testing.T) {
+func TestPodCountIsLimited(t *testing.T) {
 	var log bytes.Buffer
 	var pods [][]pod
 	for i := range 9 {

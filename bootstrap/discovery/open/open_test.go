@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/open"
 )
 
-func TestTextsThatNameADiscovery(t *testing.T) {
+func TestOpenValidDescriptions(t *testing.T) {
 	t.Setenv("AWS_REGION", "eu-west-1")
 	for _, text := range []string{
 		"static:10.0.0.1:9002,[fd00::1]:9002",
@@ -26,7 +26,7 @@ func TestTextsThatNameADiscovery(t *testing.T) {
 	}
 }
 
-func TestTextsThatNameNoneSayWhy(t *testing.T) {
+func TestInvalidDescriptionsExplainError(t *testing.T) {
 	t.Setenv("AWS_REGION", "eu-west-1")
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")
 	for text, want := range map[string]string{

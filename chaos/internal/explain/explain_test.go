@@ -19,7 +19,7 @@ func history(answered, unanswered int) []Operation {
 	return all
 }
 
-func TestCommandsWithoutAnswerAreTriedOnlyWhereOneIsMissing(t *testing.T) {
+func TestUnansweredCommandsOnlyFillGaps(t *testing.T) {
 	all := history(300, 30) // more than 2^30 orders if each could be anywhere
 	if got := Search(all, 1<<40, 0); got != porcupine.Ok {
 		t.Errorf("none has run: got %v, want %v", got, porcupine.Ok)
@@ -37,7 +37,7 @@ func TestCommandsWithoutAnswerAreTriedOnlyWhereOneIsMissing(t *testing.T) {
 	}
 }
 
-func TestARefusalForMoneyMustBeTrue(t *testing.T) {
+func TestInsufficientFundsMustMatchBalance(t *testing.T) {
 	deposit := Operation{Call: 0, Return: 1, Delta: 5, Seq: 1, Balance: 5}
 	for _, tt := range []struct {
 		delta int64

@@ -8,8 +8,8 @@ import (
 	clusterv1 "github.com/holdfast-go/holdfast/proto/cluster/v1"
 )
 
-// TestMessagesAreComparedByWhatTheySay: a message notes in itself that it was used.
-func TestMessagesAreComparedByWhatTheySay(t *testing.T) {
+// TestMessagesAreComparedByContent: a message notes in itself that it was used.
+func TestMessagesAreComparedByContent(t *testing.T) {
 	type event struct{ Node *clusterv1.Node }
 	sent := &clusterv1.Node{Id: "a"}
 	_ = sent.String()

@@ -31,7 +31,7 @@ func roundTrip[V any](t *testing.T, stored string) (V, []byte) {
 	return v, text(t, v)
 }
 
-func TestWhatAProgramDoesNotKnowIsFoundAndWrittenBack(t *testing.T) {
+func TestUnknownFieldsAreWrittenBack(t *testing.T) {
 	const stored = `{"Name":"anna","Age":12345678901234567890,"Place":{"City":"Ulm","Land":"D","Notes":{"a":{"Name":"x","New":1},"b":{"Name":"y","New":2}}},"Lines":[]}`
 	v, written := roundTrip[personV1](t, stored)
 	d, ok := Compare([]byte(stored), written, reflect.TypeFor[personV1]())
@@ -62,7 +62,7 @@ func TestUnknownMembersInsideAListAreNamed(t *testing.T) {
 	}
 }
 
-func TestFieldsThatWereNotStoredAreNamed(t *testing.T) {
+func TestUnstoredFieldsAreReported(t *testing.T) {
 	const stored = `{"name":"anna","Place":{"City":"","Notes":null,"Town":"Ulm"}}`
 	_, written := roundTrip[personV1](t, stored)
 	d, _ := Compare([]byte(stored), written, reflect.TypeFor[personV1]())
@@ -71,7 +71,7 @@ func TestFieldsThatWereNotStoredAreNamed(t *testing.T) {
 	}
 }
 
-func TestAFieldThatTheProgramLeavesOutIsKnown(t *testing.T) {
+func TestOmittedFieldIsKnown(t *testing.T) {
 	const stored = `{"City":"","Notes":null,"zip":""}`
 	_, written := roundTrip[placeV1](t, stored)
 	if d, ok := Compare([]byte(stored), written, reflect.TypeFor[placeV1]()); !ok || d.Rest != nil || len(d.Unknown) > 0 {

@@ -23,7 +23,7 @@ type (
 )
 
 // The completed text has every field, and decodes to the same value.
-func TestACompleteTextNamesEveryFieldAndReadsTheSame(t *testing.T) {
+func TestCompleteIncludesEveryField(t *testing.T) {
 	v := outer{Items: []inner{{A: 1}, {}}, ByKey: map[string]*inner{"x": {B: "b"}, "y": nil}}
 	const want = `{"Items":[{"a":1,"B":null},{"a":null,"B":null}],"ByKey":{"x":{"B":"b","a":null},"y":null},"next":null}`
 	got := Complete(text(t, v), reflect.TypeOf(v))
@@ -37,7 +37,7 @@ func TestACompleteTextNamesEveryFieldAndReadsTheSame(t *testing.T) {
 }
 
 // A text that omits no field is returned unchanged.
-func TestATextThatLeavesNothingOutIsItself(t *testing.T) {
+func TestCompleteWithoutOmittedFields(t *testing.T) {
 	for _, v := range []any{itemV1{}, []int{1}, "x", nil, map[string]itemV2{"a": {}}} {
 		b := text(t, v)
 		if got := Complete(b, reflect.TypeOf(v)); string(got) != string(b) {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestARenamedFieldIsNamedAndAnAddedOneIsNot(t *testing.T) {
+func TestMisfitReportsOnlyRenamedFields(t *testing.T) {
 	type inside struct{ Cents int }
 	type value struct {
 		Name  string
@@ -42,7 +42,7 @@ func TestARenamedFieldIsNamedAndAnAddedOneIsNot(t *testing.T) {
 	}
 }
 
-func TestWhatATypeKnowsIsNotEncodedAgain(t *testing.T) {
+func TestCheckSkipsEncodingKnownFields(t *testing.T) {
 	type item struct {
 		Name  string `json:"name"`
 		Since time.Time

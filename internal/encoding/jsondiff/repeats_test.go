@@ -63,7 +63,7 @@ func text(t *testing.T, v any) []byte {
 	return b
 }
 
-func TestARequestIsTheSameWithNewFieldsThatAreEmpty(t *testing.T) {
+func TestRequestMatchesWithNewEmptyFields(t *testing.T) {
 	limit, note := 3, ""
 	before := orderV1{
 		Item: itemV1{"pen"}, Lines: []itemV1{{"a"}, {""}}, ByKey: map[string]itemV1{"": {"b"}, "Name": {}}, Limit: &limit,
@@ -100,7 +100,7 @@ func TestARequestIsTheSameWithNewFieldsThatAreEmpty(t *testing.T) {
 	}
 }
 
-func TestARequestIsTheSameWhoeverLeftEmptyFieldsOut(t *testing.T) {
+func TestRequestMatchesWithOmittedEmptyFields(t *testing.T) {
 	empty := struct {
 		A string
 		B struct{ C, D int }
@@ -121,7 +121,7 @@ func TestARequestIsTheSameWhoeverLeftEmptyFieldsOut(t *testing.T) {
 	}
 }
 
-func TestTheSearchForAnEarlierRequestIsBounded(t *testing.T) {
+func TestEarlierRequestSearchIsBounded(t *testing.T) {
 	many := "{"
 	for i := range 2000 {
 		many += fmt.Sprintf(`"%d":0,`, i)
@@ -133,7 +133,7 @@ func TestTheSearchForAnEarlierRequestIsBounded(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoJSONIsNotCompared(t *testing.T) {
+func TestNonJSONIsNotCompared(t *testing.T) {
 	if Repeats([]byte("\x0a\x03pen"), nil, json.Marshal, func([]byte) bool { return true }) {
 		t.Error("a request that is not JSON was compared")
 	}

@@ -63,7 +63,7 @@ func check[T any](t *testing.T, name string, v T, want string) {
 	}
 }
 
-func TestWhatReadsTheSameAfterItsCodecIsTheSame(t *testing.T) {
+func TestEquivalentDecodedValuesAreEqual(t *testing.T) {
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
 		t.Fatal(err)
@@ -98,7 +98,7 @@ func TestWhatReadsTheSameAfterItsCodecIsTheSame(t *testing.T) {
 	}
 }
 
-func TestWhatIsLostIsNamedByItsPlace(t *testing.T) {
+func TestDifferenceReportsPathOfLoss(t *testing.T) {
 	check(t, "a field that is left out", struct {
 		Name string
 		Lost int `json:"-"`

@@ -150,7 +150,7 @@ func TestHalfWrittenBundleLeavesEarlierOne(t *testing.T) {
 	})
 }
 
-func TestAKeyWithAPassphraseIsNamed(t *testing.T) {
+func TestEncryptedKeyErrorIncludesRemedy(t *testing.T) {
 	dir := t.TempDir()
 	certFile, keyFile := filepath.Join(dir, "node.crt"), filepath.Join(dir, "node.key")
 	cert, _ := certtest.New(t, "ca").Issue(t, "node")

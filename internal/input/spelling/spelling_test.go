@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/input/spelling"
 )
 
-func TestWhatAReaderSeesIsPartOfAName(t *testing.T) {
+func TestUnseenAllowsVisibleCharacters(t *testing.T) {
 	for name, want := range map[string]rune{
 		"Anna": 0, "Jörg O'Neill-Weiß": 0, "安娜": 0, "🦊": 0, "1️⃣": 0, "🇫🇷": 0, "👍🏽": 0,
 		"👩\u200d👩\u200d👧": 0, "👩🏽\u200d🚀": 0, "🏳️\u200d🌈": 0, "👁️\u200d🗨️": 0, "❤️\u200d🔥": 0,
@@ -60,7 +60,7 @@ func FuzzHalfCharacter(f *testing.F) {
 	})
 }
 
-func TestAMistypedWordIsRecognized(t *testing.T) {
+func TestMistypedWordIsRecognized(t *testing.T) {
 	known := []string{"amount", "transactionId", "", "to"}
 	for word, want := range map[string]string{
 		"Amount": "amount", "AMOUNT": "amount", "amountt": "amount", "amuont": "amount", "transactionID": "transactionId", "sum": "", "x": "", "": "", "Ot": "to",

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
-func TestALineOfAListMayHaveSeveralItems(t *testing.T) {
+func TestMultipleItemsPerLine(t *testing.T) {
 	long := func(item string) error { // items have 2 letters at least and no space
 		if len(item) < 2 || strings.Contains(item, " ") {
 			return errors.New("bad")

@@ -12,7 +12,7 @@ import (
 )
 
 // The error for a binary certificate or key includes the command that converts it.
-func TestCertificatesAndKeysInBinaryFormAreNamedWithTheCommandThatConvertsThem(t *testing.T) {
+func TestBinaryCertificateErrorSuggestsConversion(t *testing.T) {
 	cert, key := certtest.New(t, "ca").Issue(t, "node")
 	der := func(text []byte) []byte {
 		block, _ := pem.Decode(text)

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
-func TestATextIsTheSameHoweverItWasSaved(t *testing.T) {
+func TestEncodingsYieldSameText(t *testing.T) {
 	for name, data := range map[string]string{
 		"plain":                   "zür\nich\n",
 		"with a byte-order mark":  "\xef\xbb\xbfzür\nich\n",
@@ -38,7 +38,7 @@ func TestATextIsTheSameHoweverItWasSaved(t *testing.T) {
 	}
 }
 
-func TestOnlyLinesThatHoldSomethingCount(t *testing.T) {
+func TestLinesWithoutContentAreSkipped(t *testing.T) {
 	var got []string
 	for n, line := range textfile.Lines([]byte("\n# nodes\n a b \n\t# c\n\u00a0\nd # e")) {
 		got = append(got, fmt.Sprint(n, line))
@@ -68,7 +68,7 @@ func FuzzText(f *testing.F) {
 	})
 }
 
-func TestAFileHasABound(t *testing.T) {
+func TestFileSizeIsLimited(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "nodes")
 	if err := os.WriteFile(name, []byte("\xef\xbb\xbfa\r\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 )
 
 // A node that exits during its shutdown is reported as dead only if it still had shards.
-func TestOnlyANodeThatStillHadShardsDiesWhileItStops(t *testing.T) {
+func TestShutdownDeathRequiresOwnedShards(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		moved bool
@@ -43,7 +43,7 @@ func TestOnlyANodeThatStillHadShardsDiesWhileItStops(t *testing.T) {
 	}
 }
 
-func TestADeadNodeHasNotLostWhatItReleasedBefore(t *testing.T) {
+func TestDeathExcludesReleasedShards(t *testing.T) {
 	woken := false
 	d := newDeaths("a", func() { woken = true })
 	shards := func(from, to int, row placement.Shard) (all []placement.Change) {
@@ -90,7 +90,7 @@ func (h history) owner(id member.NodeID, shards int) {
 }
 
 // Shards that a node lost before it recovered do not count toward its later death.
-func TestADeadNodeHasNotLostWhatItLostBeforeItCameBack(t *testing.T) {
+func TestDeathExcludesEarlierLosses(t *testing.T) {
 	h := history{newDeaths("a", func() {})}
 	h.status(member.Up, "a", "b", "c")
 	h.owner("b", 10)
@@ -106,7 +106,7 @@ func TestADeadNodeHasNotLostWhatItLostBeforeItCameBack(t *testing.T) {
 }
 
 // A node that joins reads in a moment what happened in the days before.
-func TestANodeDoesNotKnowHowLongOlderOnesHaveRun(t *testing.T) {
+func TestOlderNodesUptimeIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := history{newDeaths("a", func() {})}
 		h.status(member.Up, "old")

@@ -13,10 +13,10 @@
 //  1. The failure of a node or the store is reported within about ten seconds. Other kinds of faults
 //     have their own delays. A problem clears automatically or after its remedy
 //     (TestKilledNodeIsReportedWithSuccessors, TestHangingNodeIsReported, TestIsolatedNodeReportsIt,
-//     TestUnreachableStoreIsReported, TestReleaseThatIsNeverReadyIsReported,
+//     TestUnreachableStoreIsReported, TestNeverReadyReleaseIsReported,
 //     TestFailingViewIsReportedUntilItRecovers, TestFailingPartnerIsReportedUntilItRecovers,
 //     TestStuckEntityAndItsRemedyAreReported, TestOverloadedEntityIsReported,
-//     TestEntityThatCannotBeLoadedIsReported).
+//     TestUnloadableEntityIsReported).
 //  2. Graceful stops and updates are not problems (TestOrderlyUpdateIsNoProblem).
 //  3. A report needs no leader, majority or store (TestIsolatedNodeReportsIt).
 //  4. Calls that keep failing are reported whatever the cause, unless a more specific problem explains them

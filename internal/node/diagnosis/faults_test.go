@@ -101,7 +101,7 @@ func TestKilledNodeIsReportedWithSuccessors(t *testing.T) {
 }
 
 // The platform starts it again, and it crashes again.
-func TestAReleaseThatCrashesIsNamed(t *testing.T) {
+func TestCrashingReleaseIsReported(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	run(t, func(c *holdfasttest.Cluster) {
@@ -201,7 +201,7 @@ func TestIsolatedNodeReportsIt(t *testing.T) {
 }
 
 // In two of the three runs the leader is among the dead, so the table does not say so.
-func TestMostNodesThatDieAreNamed(t *testing.T) {
+func TestDeadMajorityIsReported(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	for left := range 3 {
@@ -221,7 +221,7 @@ func TestMostNodesThatDieAreNamed(t *testing.T) {
 
 // New nodes come within 0 to 3 s, while the survivors wait for the sessions of the dead. They do not
 // make up for them.
-func TestSurvivorsThatWaitSayWhyAlsoWhenNewNodesCome(t *testing.T) {
+func TestSurvivorsExplainWaitDespiteNewNodes(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 12, Nodes: 4, Entities: []sharding.Entity{accounts}}, func(c *holdfasttest.Cluster) {
@@ -236,7 +236,7 @@ func TestSurvivorsThatWaitSayWhyAlsoWhenNewNodesCome(t *testing.T) {
 }
 
 // Five of seven nodes vote. Three of them are most voters, but not most nodes.
-func TestMostVotersThatDieAreNamed(t *testing.T) {
+func TestDeadVoterMajorityIsReported(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 7, Entities: []sharding.Entity{accounts}}, func(c *holdfasttest.Cluster) {
@@ -286,7 +286,7 @@ func TestOrderlyUpdateIsNoProblem(t *testing.T) {
 }
 
 // A leader that started after a problem began does not say that the cluster had stopped.
-func TestAProblemThatEndsWithAnUpdateHasNotFormedTheClusterAgain(t *testing.T) {
+func TestUpdateIsNotReportedAsRestart(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	for last := range 3 { // one of them leads
@@ -306,7 +306,7 @@ func TestAProblemThatEndsWithAnUpdateHasNotFormedTheClusterAgain(t *testing.T) {
 	}
 }
 
-func TestReleaseThatIsNeverReadyIsReported(t *testing.T) {
+func TestNeverReadyReleaseIsReported(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	var bad atomic.Bool
@@ -328,7 +328,7 @@ func TestReleaseThatIsNeverReadyIsReported(t *testing.T) {
 	})
 }
 
-func TestAReleaseThatIsReadyButWrongIsNamed(t *testing.T) {
+func TestReadyButFailingReleaseIsReported(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	var bad atomic.Bool

@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-func TestTheMemoryOfAContainerIsReadWithoutItsFileCache(t *testing.T) {
+func TestContainerMemoryExcludesFileCache(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) {
 		t.Helper()
@@ -49,7 +49,7 @@ func TestTheMemoryOfAContainerIsReadWithoutItsFileCache(t *testing.T) {
 	}
 }
 
-func TestTheControlGroupOfAContainerIsFound(t *testing.T) {
+func TestFindContainerCgroup(t *testing.T) {
 	for own, want := range map[string]string{
 		"0::/\n":                                "/cg",
 		"0::/system.slice/bank.service\n":       "/cg/system.slice/bank.service",
@@ -61,7 +61,7 @@ func TestTheControlGroupOfAContainerIsFound(t *testing.T) {
 	}
 }
 
-func TestTheTimeThatAContainerIsHeldBackIsRead(t *testing.T) {
+func TestReadContainerThrottledTime(t *testing.T) {
 	for stat, want := range map[string]time.Duration{
 		"usage_usec 7\nnr_periods 5\nnr_throttled 3\nthrottled_usec 2500000\n": 2500 * time.Millisecond, // version 2
 		"nr_periods 5\nnr_throttled 3\nthrottled_time 2500000000\n":            2500 * time.Millisecond, // version 1
@@ -78,7 +78,7 @@ func TestTheTimeThatAContainerIsHeldBackIsRead(t *testing.T) {
 }
 
 // A busy machine is late now and then. Only a node that is late most of the time is starved.
-func TestANodeIsStarvedWhenMostOfItsWorkIsLate(t *testing.T) {
+func TestMostlyLateNodeIsStarved(t *testing.T) {
 	now, held := time.Now(), time.Duration(0)
 	p := &pace{self: "node-1", left: func() time.Duration { return 3 * time.Second }, ttl: 3 * time.Second, throttled: func() time.Duration { return held }}
 	looks := func(n, lateEvery int) int {
@@ -112,7 +112,7 @@ func TestANodeIsStarvedWhenMostOfItsWorkIsLate(t *testing.T) {
 }
 
 // A single pause does not count.
-func TestANodeThatHangsIsStarvedUnlessItWasOnce(t *testing.T) {
+func TestRepeatedPausesCountAsStarvation(t *testing.T) {
 	now, held := time.Now(), time.Duration(0)
 	p := &pace{self: "node-1", left: func() time.Duration { return 3 * time.Second }, ttl: 3 * time.Second, throttled: func() time.Duration { return held }}
 	p.recordDelay(now, 20*time.Second)
@@ -129,7 +129,7 @@ func TestANodeThatHangsIsStarvedUnlessItWasOnce(t *testing.T) {
 }
 
 // A node that joins gets the table with all that happened since it was saved.
-func TestANodeDoesNotTellOfDeathsBeforeItsTime(t *testing.T) {
+func TestDeathsBeforeJoinAreIgnored(t *testing.T) {
 	d := newDeaths("node-3.a", func() {})
 	with := func(id member.NodeID, s member.Status) table.Delta {
 		return table.Delta{Members: []member.Member{{Node: member.Node{ID: id}, Status: s}}}
@@ -148,7 +148,7 @@ func TestANodeDoesNotTellOfDeathsBeforeItsTime(t *testing.T) {
 
 // A new generation gives shards anew, at first also to nodes of which it does not know yet that
 // they are dead.
-func TestNobodyTakesOverHisOwnShards(t *testing.T) {
+func TestReturnedShardsAreNotTakeovers(t *testing.T) {
 	d := newDeaths("node-1.a", func() {})
 	up := func(id member.NodeID) member.Member {
 		return member.Member{Node: member.Node{ID: id}, Status: member.Up}
@@ -168,7 +168,7 @@ func TestNobodyTakesOverHisOwnShards(t *testing.T) {
 }
 
 // The table tells first that a node is down, and then, one after the other, who has its shards.
-func TestADeathIsToldWithWhatCameOfIt(t *testing.T) {
+func TestDeathReportIncludesOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDeaths("node-1.a", func() {})
 		node := func(id member.NodeID, s member.Status) member.Member {

@@ -176,7 +176,7 @@ func TestOverloadedEntityIsReported(t *testing.T) {
 }
 
 // A release that was taken back cannot read what the newer one has stored.
-func TestEntityThatCannotBeLoadedIsReported(t *testing.T) {
+func TestUnloadableEntityIsReported(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	type written struct{ Text string }

@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/problems"
 )
 
-func TestAStoreThatRefusesIsToldFromOneThatIsAway(t *testing.T) {
+func TestStoreRejectionDiffersFromOutage(t *testing.T) {
 	refused := fmt.Errorf("%w: %w: password authentication failed", journal.ErrUnavailable, journal.ErrRefused)
 	away := fmt.Errorf("%w: connection refused", journal.ErrUnavailable)
 	full := fmt.Errorf("%w: database or disk is full", journal.ErrUnavailable)
@@ -55,7 +55,7 @@ func TestAStoreThatRefusesIsToldFromOneThatIsAway(t *testing.T) {
 	}
 }
 
-func TestAStarvedNodeDoesNotBlameTheStoreForTimeouts(t *testing.T) {
+func TestStarvedNodeIgnoresStoreTimeouts(t *testing.T) {
 	failed := func(cause error) error { return fmt.Errorf("%w: append: %w", journal.ErrUnavailable, cause) }
 	refused := failed(&net.OpError{Op: "dial", Err: errors.New("connection refused")})
 	for name, c := range map[string]struct {
@@ -94,7 +94,7 @@ func TestAStarvedNodeDoesNotBlameTheStoreForTimeouts(t *testing.T) {
 	}
 }
 
-func TestAStoreIsNotSlowForWhatWaitedInAnOutage(t *testing.T) {
+func TestOutageBacklogIsNotSlowStore(t *testing.T) {
 	w := &Watch{pace: &pace{}, cfg: Config{Journal: memory.New(), Lag: func() observe.JournalLag { return observe.JournalLag{Appends: 100, Mean: time.Second} }, StoreSays: func() error { return nil }}}
 	now := time.Now()
 	w.outage.record(now)
@@ -105,7 +105,7 @@ func TestAStoreIsNotSlowForWhatWaitedInAnOutage(t *testing.T) {
 	}
 }
 
-func TestALongErrorIsToldByItsEnd(t *testing.T) {
+func TestLongErrorKeepsItsEnd(t *testing.T) {
 	err := fmt.Errorf("%w: an earlier write is in doubt: failed to connect to `user=bank database=bank`:\n\t10.0.0.1:5432 (db1): failed SASL auth: FATAL: password authentication failed for user \"bank\" (SQLSTATE 28P01): correct the user and password of URL, or the server's pg_hba.conf", journal.ErrUnavailable)
 	if got := errorText(err); !strings.HasSuffix(got, "pg_hba.conf") || !strings.Contains(got, "FATAL: password") || len(got) > maxText {
 		t.Errorf("got %q, want the cause and the remedy", got)
@@ -113,7 +113,7 @@ func TestALongErrorIsToldByItsEnd(t *testing.T) {
 }
 
 // An entity that cannot be loaded while the store is away is not stuck.
-func TestAnOutageOfTheStoreExplainsWhatHangs(t *testing.T) {
+func TestStoreOutageExplainsHangs(t *testing.T) {
 	var o outage
 	noon := time.Now()
 	at := func(seconds int) time.Time { return noon.Add(time.Duration(seconds) * time.Second) }

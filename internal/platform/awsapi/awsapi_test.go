@@ -43,7 +43,7 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 	}
 }
 
-func TestARegionIsNeeded(t *testing.T) {
+func TestRegionIsRequired(t *testing.T) {
 	for _, name := range []string{"AWS_REGION", "AWS_DEFAULT_REGION", "AWS_PROFILE"} {
 		t.Setenv(name, "")
 	}

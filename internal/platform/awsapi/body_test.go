@@ -29,7 +29,7 @@ func (c slowWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-func TestAnAnswerBeforeTheRequestIsDoneKeepsTheConnection(t *testing.T) {
+func TestEarlyResponseKeepsConnection(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		_, _ = io.WriteString(w, `{"taskArns":["a"]}`)

@@ -35,7 +35,7 @@ func inPod(t *testing.T, h http.HandlerFunc) *kubeapi.Client {
 	return c
 }
 
-func TestAListComesInPages(t *testing.T) {
+func TestListFollowsPagination(t *testing.T) {
 	var asked []string
 	c := inPod(t, func(w http.ResponseWriter, r *http.Request) {
 		asked = append(asked, r.URL.Path+" "+r.URL.Query().Get("labelSelector"))
@@ -174,7 +174,7 @@ func TestRotatedTokenIsUsed(t *testing.T) {
 	}
 }
 
-func TestElsewhereItSaysSo(t *testing.T) {
+func TestErrorOutsideKubernetes(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")
 	if _, err := kubeapi.New("", nil); !errors.Is(err, kubeapi.ErrNotKubernetes) {
 		t.Errorf("got %v, want ErrNotKubernetes", err)

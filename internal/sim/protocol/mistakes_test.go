@@ -112,8 +112,8 @@ var mistakes = []mistake{
 
 const repository = "../../.."
 
-// TestTheMistakesFitTheRules fails if a patch no longer fits its file.
-func TestTheMistakesFitTheRules(t *testing.T) {
+// TestMistakePatchesMatchSources fails if a patch no longer fits its file.
+func TestMistakePatchesMatchSources(t *testing.T) {
 	for _, m := range mistakes {
 		if _, err := mutant.Sources(repository, m.patches); err != nil {
 			t.Errorf("%s: %v", m.name, err)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestABrowserThatIsMissingIsAnErrorWithARemedy(t *testing.T) {
+func TestMissingBrowserErrorHasRemedy(t *testing.T) {
 	for _, c := range []struct{ name, env, has, want string }{
 		{"on the path", "", "google-chrome", "/bin/google-chrome"},
 		{"the first of them", "", "chromium google-chrome", "/bin/chromium"},

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-func TestAProgramThatWasBuiltRuns(t *testing.T) {
+func TestBuiltProgramRuns(t *testing.T) {
 	slowtest.Skip(t)
 	out, err := exec.CommandContext(t.Context(), Program(t, "cmd/holdfast"), "--help").CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "Usage: holdfast") {

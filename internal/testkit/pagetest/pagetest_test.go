@@ -18,7 +18,7 @@ type failures struct {
 func (f *failures) Helper()               {}
 func (f *failures) Errorf(string, ...any) { f.n++ }
 
-func TestAStalePartFailsUntilItIsUpdated(t *testing.T) {
+func TestStalePartFailsUntilUpdated(t *testing.T) {
 	root := t.TempDir()
 	file := filepath.Join(root, "docs", "page.md")
 	if err := os.Mkdir(filepath.Dir(file), 0o700); err != nil {

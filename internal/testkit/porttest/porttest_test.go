@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestNobodyGetsAPortThatIsHeld(t *testing.T) {
+func TestHeldPortsAreExclusive(t *testing.T) {
 	var mu sync.Mutex
 	seen := map[int]bool{}
 	var wg sync.WaitGroup
@@ -32,7 +32,7 @@ func TestNobodyGetsAPortThatIsHeld(t *testing.T) {
 	wg.Wait()
 }
 
-func TestPortsThatAreInUseArePassedOver(t *testing.T) {
+func TestPortsInUseAreSkipped(t *testing.T) {
 	port := Row(t, 1)
 	l, err := listen(port)
 	if err != nil {

@@ -53,7 +53,7 @@ func (f *failing) Fatalf(format string, args ...any) {
 	panic(f)
 }
 
-func TestWhatNeverHappensFailsTheTestWithItsError(t *testing.T) {
+func TestUnmetConditionFailsWithItsError(t *testing.T) {
 	slowtest.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		tb, tries := &failing{TB: t}, 0

@@ -34,7 +34,7 @@ func TestClockStandsStillWhileTheProcessIsStopped(t *testing.T) {
 	})
 }
 
-func TestWaitEndsWithWhatItWaitsForOrItsTime(t *testing.T) {
+func TestWaitReturnsOnEventOrTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began, done := time.Now(), make(chan struct{})
 		if Wait(done, 2100*time.Millisecond) || time.Since(began) != 2100*time.Millisecond {
@@ -51,7 +51,7 @@ func TestWaitEndsWithWhatItWaitsForOrItsTime(t *testing.T) {
 	})
 }
 
-func TestClockThatNobodyRunsIsAnOrdinaryOne(t *testing.T) {
+func TestUnstartedClockUsesOrdinaryTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c Clock
 		began := c.Now()
@@ -62,7 +62,7 @@ func TestClockThatNobodyRunsIsAnOrdinaryOne(t *testing.T) {
 	})
 }
 
-func TestAContextEndsWhenTheProcessHasRunForItsTime(t *testing.T) {
+func TestContextExpiresAfterAwakeTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		ctx, cancel := WithTimeout(t.Context(), 3*time.Second)

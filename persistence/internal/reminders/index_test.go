@@ -71,7 +71,7 @@ func TestEachShardHasAnIndexOfItsOwn(t *testing.T) {
 	}
 }
 
-func TestAnIndexRefusesAnEntityTooMany(t *testing.T) {
+func TestFullIndexRejectsNewEntity(t *testing.T) {
 	x := newIndex(remindersOf(memory.New()), 0, shardlog.Assignment{Generation: 1, Epoch: 1})
 	if err := x.load(t.Context(), "node"); err != nil {
 		t.Fatal(err)

@@ -108,7 +108,7 @@ func wantSame(t *testing.T, got, want archive.Store) {
 	}
 }
 
-func TestALiveClusterIsNotCopied(t *testing.T) {
+func TestLiveClusterIsNotCopied(t *testing.T) {
 	slowtest.Skip(t)
 	from := filled(t)
 	row, err := from.ReadClaim(t.Context(), "bank")
@@ -165,7 +165,7 @@ func TestOldWritersAreFencedAfterACopy(t *testing.T) {
 	}
 }
 
-func TestArchiveThatWasChangedIsRejected(t *testing.T) {
+func TestModifiedArchiveIsRejected(t *testing.T) {
 	slowtest.Skip(t)
 	text := exported(t, filled(t))
 	lines := strings.SplitAfter(text, "\n")
@@ -270,7 +270,7 @@ func TestDifferenceIsFound(t *testing.T) {
 	}
 }
 
-func TestAStoreThatFailsEndsTheCopy(t *testing.T) {
+func TestCopyStopsOnStoreFailure(t *testing.T) {
 	to := lossy{memory.New(), func(a *journal.Append) { a.Expected += 7 }}
 	_, err := archive.Copy(t.Context(), filled(t), to, archive.Options{})
 	if _, ok := errors.AsType[*journal.ConflictError](err); !ok {
@@ -355,7 +355,7 @@ func FuzzImport(f *testing.F) {
 	})
 }
 
-func TestAnArchiveIsReadHoweverItWasSaved(t *testing.T) {
+func TestArchiveAcceptsOtherTextEncodings(t *testing.T) {
 	slowtest.Skip(t)
 	from := filled(t)
 	text := exported(t, from)

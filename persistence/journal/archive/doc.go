@@ -92,7 +92,7 @@ package archive
 
 // Tests for the statements in the package comment:
 //
-//   - Guarantee 1: TestArchiveThatWasChangedIsRejected
+//   - Guarantee 1: TestModifiedArchiveIsRejected
 //   - Guarantee 2: TestOnlyAnEmptyStoreIsImportedInto, TestUnfinishedImportIsReported
 //   - Guarantee 3: TestCopyEqualsOriginal, TestDifferenceIsFound
 //   - Guarantee 4: TestOldWritersAreFencedAfterACopy

@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 )
 
-func TestAClusterThatIsRenamedKeepsItsTypes(t *testing.T) {
+func TestRenamedClusterKeepsItsTypes(t *testing.T) {
 	s := filled(t)
 	before, err := s.ReadClaim(t.Context(), "bank")
 	if err != nil {
@@ -49,7 +49,7 @@ func TestAClusterThatIsRenamedKeepsItsTypes(t *testing.T) {
 }
 
 // A store of the first release says of no type whose it is.
-func TestTypesThatNobodyWasNotedForMoveWithTheName(t *testing.T) {
+func TestRenameIncludesTypesWithoutOwner(t *testing.T) {
 	s := filled(t)
 	if _, err := archive.RenameCluster(t.Context(), s, "bank", "house", archive.Options{}); err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestTypesThatNobodyWasNotedForMoveWithTheName(t *testing.T) {
 	}
 }
 
-func TestAClusterThatMayRunIsRenamedByForceOnly(t *testing.T) {
+func TestRenamingLiveClusterRequiresForce(t *testing.T) {
 	s := filled(t)
 	row, err := s.ReadClaim(t.Context(), "bank")
 	if err != nil {
@@ -80,7 +80,7 @@ func TestAClusterThatMayRunIsRenamedByForceOnly(t *testing.T) {
 	}
 }
 
-func TestACopyBelongsToTheSameCluster(t *testing.T) {
+func TestCopyKeepsOwningCluster(t *testing.T) {
 	from, to := filled(t), memory.New()
 	types := map[string]int{"account": 64}
 	if err := journal.Own(t.Context(), from, "bank", types); err != nil {

@@ -35,7 +35,7 @@ func conforms(t *testing.T, change func(f *fake)) {
 	})
 }
 
-func TestTheStoreConforms(t *testing.T) {
+func TestStoreConforms(t *testing.T) {
 	slowtest.Skip(t)
 	conforms(t, nil)
 }

@@ -174,10 +174,10 @@ package dynamodb
 //   - Guarantee 1: TestStoreConformsUnderServiceFaults, TestStoreMatchesModel
 //   - Guarantee 2: TestLostResponseIsRecognized
 //   - Guarantee 3: TestPendingAppendIsReadOrRejected
-//   - Guarantee 4: TestErrorsSayWhetherSomethingWasWritten
+//   - Guarantee 4: TestErrorsReportWriteOutcome
 //   - Guarantee 5: conformance with a late index, TestTailContinuesWhereAnotherStopped
 //   - Guarantee 6: TestAcknowledgedAppendsSurviveKill, on the service
-//   - Guarantee 7: TestWhoseATypeIsIsFoundWithoutAScan
+//   - Guarantee 7: TestTypeOwnershipNeedsNoScan
 
 // By default, the tests run the SDK against an in-memory table. Tests with the build tag dynamodb run
 // against a DynamoDB service ("make dynamodb").

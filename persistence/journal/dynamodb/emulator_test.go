@@ -101,7 +101,7 @@ func hasTransactions(t *testing.T) bool {
 	return err == nil
 }
 
-func TestTheStoreConformsOnTheService(t *testing.T) {
+func TestStoreConformsOnTheService(t *testing.T) {
 	run := journaltest.RunComplete
 	if !hasTransactions(t) {
 		run = journaltest.Run
@@ -134,7 +134,7 @@ func TestAcknowledgedAppendsSurviveKill(t *testing.T) {
 }
 
 // The table is created only once, and its schema is checked.
-func TestATableIsCreatedOnceAndCheckedOnTheService(t *testing.T) {
+func TestCreateTableOnTheService(t *testing.T) {
 	ctx := t.Context()
 	cfg := emulated("run" + strconv.FormatUint(rand.Uint64(), 36))
 	_, err := Open(ctx, cfg)
@@ -175,7 +175,7 @@ func TestATableIsCreatedOnceAndCheckedOnTheService(t *testing.T) {
 	}
 }
 
-func TestACopyToATableAndBackIsTheSameOnTheService(t *testing.T) {
+func TestCopyRoundTripOnTheService(t *testing.T) {
 	there, err := Open(t.Context(), fresh(t))
 	if err != nil {
 		t.Fatal(err)

@@ -89,7 +89,7 @@ func TestConfigReportsEveryProblemAtOnce(t *testing.T) {
 	}
 }
 
-func TestAStoreIsOneLine(t *testing.T) {
+func TestParseURL(t *testing.T) {
 	c, err := ParseURL("dynamodb://my-bank.v1?region=eu-west-1&endpoint=http%3A%2F%2F127.0.0.1:8000&fence=activation&tail=off&retention=720h")
 	want := Config{Table: "my-bank.v1", Region: "eu-west-1", Endpoint: "http://127.0.0.1:8000", FenceAtActivation: true, NoTail: true, Retention: 720 * time.Hour}
 	if err != nil || !reflect.DeepEqual(c, want) {
@@ -110,7 +110,7 @@ func TestAStoreIsOneLine(t *testing.T) {
 	}
 }
 
-func TestATableOfAnotherKindIsRefused(t *testing.T) {
+func TestForeignTableIsRejected(t *testing.T) {
 	want := createInput("t", Capacity{Read: 3, Write: 5, IndexWrite: 7})
 	if got := *want.GlobalSecondaryIndexes[0].ProvisionedThroughput; *got.ReadCapacityUnits != 3 || *got.WriteCapacityUnits != 7 || want.BillingMode != types.BillingModeProvisioned {
 		t.Errorf("got capacity %d/%d, want 3/7", *got.ReadCapacityUnits, *got.WriteCapacityUnits)
@@ -142,7 +142,7 @@ func TestATableOfAnotherKindIsRefused(t *testing.T) {
 }
 
 // The error for a damaged item identifies the event.
-func TestADamagedItemFailsItsStreamAndNamesTheEvent(t *testing.T) {
+func TestDamagedItemFailsItsStream(t *testing.T) {
 	f := newFake()
 	s := f.open(t, nil)
 	tok := claim(t, s, 1)
@@ -187,9 +187,9 @@ func TestADamagedItemFailsItsStreamAndNamesTheEvent(t *testing.T) {
 	}
 }
 
-// TestAStateCostsTwoWritesHoweverOftenItWasReplaced: what was forgotten earlier is
+// TestReplacingStateCostsTwoWrites: what was forgotten earlier is
 // not looked at again.
-func TestAStateCostsTwoWritesHoweverOftenItWasReplaced(t *testing.T) {
+func TestReplacingStateCostsTwoWrites(t *testing.T) {
 	f := newFake()
 	s := f.open(t, nil)
 	tok := claim(t, s, 1)

@@ -20,9 +20,9 @@ func withoutScan(_ context.Context, op string, _ any) error {
 	return nil
 }
 
-// TestWhoseATypeIsIsFoundWithoutAScan starts clusters on tables as releases have left them,
+// TestTypeOwnershipNeedsNoScan starts clusters on tables as releases have left them,
 // those of the first without a row for each type.
-func TestWhoseATypeIsIsFoundWithoutAScan(t *testing.T) {
+func TestTypeOwnershipNeedsNoScan(t *testing.T) {
 	for _, noTail := range []bool{false, true} {
 		t.Run(fmt.Sprintf("NoTail=%v", noTail), func(t *testing.T) {
 			f := newFake()

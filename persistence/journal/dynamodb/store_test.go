@@ -80,7 +80,7 @@ func withEvents(in any) bool {
 	return ok && put.Item[attrPacked] != nil
 }
 
-func TestAnAppendIsOnePutItem(t *testing.T) {
+func TestAppendIsOnePutItem(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		atOnce  bool
@@ -218,7 +218,7 @@ func TestLostResponseIsRecognized(t *testing.T) {
 	})
 }
 
-func TestErrorsSayWhetherSomethingWasWritten(t *testing.T) {
+func TestErrorsReportWriteOutcome(t *testing.T) {
 	api := func(code, message string) error {
 		return &smithy.OperationError{ServiceID: "DynamoDB", OperationName: "PutItem", Err: &smithy.GenericAPIError{Code: code, Message: message}}
 	}
@@ -307,7 +307,7 @@ func TestErrorsSayWhetherSomethingWasWritten(t *testing.T) {
 	}
 }
 
-func TestAnEndedContextDuringAWriteLeavesItsOutcomeOpen(t *testing.T) {
+func TestCanceledWriteHasUnknownOutcome(t *testing.T) {
 	f := newFake()
 	s := f.open(t, nil)
 	tok := claim(t, s, 1)
@@ -325,7 +325,7 @@ func TestAnEndedContextDuringAWriteLeavesItsOutcomeOpen(t *testing.T) {
 	}
 }
 
-func TestAHangingRequestIsTriedAgain(t *testing.T) {
+func TestHangingRequestIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		s := f.open(t, nil)
@@ -409,7 +409,7 @@ func TestRequestsInFlightAreBounded(t *testing.T) {
 }
 
 // The error for an append that does not fit into an item includes the remedy.
-func TestWhatDoesNotFitIntoAnItemIsRefusedWithTheRemedy(t *testing.T) {
+func TestOversizedItemIsRejected(t *testing.T) {
 	s := newFake().open(t, nil)
 	tok := claim(t, s, 1)
 	a := adds(tok, "a", 0, "1")
@@ -426,7 +426,7 @@ func TestWhatDoesNotFitIntoAnItemIsRefusedWithTheRemedy(t *testing.T) {
 	must(t, s, a)
 }
 
-func TestAnOldSnapshotLeavesTheTable(t *testing.T) {
+func TestReplacedSnapshotIsRemoved(t *testing.T) {
 	f := newFake()
 	s := f.open(t, nil)
 	tok := claim(t, s, 1)
@@ -448,9 +448,9 @@ func TestAnOldSnapshotLeavesTheTable(t *testing.T) {
 	}
 }
 
-// TestForgettingGoesOnAfterAFailure loses the updates that remove contents; the
+// TestForgetResumesAfterFailure loses the updates that remove contents; the
 // next owner finishes.
-func TestForgettingGoesOnAfterAFailure(t *testing.T) {
+func TestForgetResumesAfterFailure(t *testing.T) {
 	f := newFake()
 	a, b := f.open(t, nil), f.open(t, nil)
 	tok := claim(t, a, 1)
@@ -494,9 +494,9 @@ func TestForgettingGoesOnAfterAFailure(t *testing.T) {
 	}
 }
 
-// TestAReadThatAForgetOvertakesStartsAnew has the owner forget, and go on, after
+// TestReadRestartsAfterConcurrentForget has the owner forget, and go on, after
 // the reader saw the end of the stream and before it reads the events.
-func TestAReadThatAForgetOvertakesStartsAnew(t *testing.T) {
+func TestReadRestartsAfterConcurrentForget(t *testing.T) {
 	f := newFake()
 	owner, reader := f.open(t, nil), f.open(t, nil)
 	tok := claim(t, owner, 1)
@@ -613,7 +613,7 @@ func TestOrderingContinuesUnderAnotherKey(t *testing.T) {
 	}
 }
 
-func TestAStoreWithoutTailSaysSo(t *testing.T) {
+func TestNoTailIsReported(t *testing.T) {
 	f := newFake()
 	s := f.open(t, func(c *Config) { c.NoTail = true })
 	must(t, s, adds(claim(t, s, 1), "a", 0, "1"))

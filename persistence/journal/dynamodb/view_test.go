@@ -66,7 +66,7 @@ func TestListViews(t *testing.T) {
 }
 
 // A view's throttled requests are retried, and failed conditions are returned to it.
-func TestAViewsRequestsAreTriedAgainAndToldOfConditions(t *testing.T) {
+func TestViewRequestRetriesAndConditions(t *testing.T) {
 	f := newFake()
 	s := f.open(t, nil)
 	put := &sdk.PutItemInput{

@@ -10,9 +10,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/yeartest"
 )
 
-// TestATableLastsForYears makes a connection for each request: virtual time stands still while
+// TestTableLastsForYears makes a connection for each request: virtual time stands still while
 // one waits for the next.
-func TestATableLastsForYears(t *testing.T) {
+func TestTableLastsForYears(t *testing.T) {
 	cfg := fresh(t)
 	yeartest.Run(t, yeartest.Store{Open: func(t *testing.T) journal.Journal {
 		cfg := cfg

@@ -39,7 +39,7 @@ func written(t *testing.T, j journal.Journal, id string) bool {
 	return len(page.Events) > 0
 }
 
-func TestAFaultyStoreWithoutRulesConforms(t *testing.T) {
+func TestFaultyStoreWithoutRulesConforms(t *testing.T) {
 	slowtest.Skip(t)
 	journaltest.Run(t, func(*testing.T) journaltest.Open {
 		f := journaltest.NewFaulty(memory.New(), 1)
@@ -47,7 +47,7 @@ func TestAFaultyStoreWithoutRulesConforms(t *testing.T) {
 	})
 }
 
-func TestEachFaultSaysWhatItDoes(t *testing.T) {
+func TestEffectOfEachFault(t *testing.T) {
 	for _, c := range []struct {
 		fault       journaltest.Fault
 		want, cause error

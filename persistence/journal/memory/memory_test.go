@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 )
 
-func TestTheMemoryStoreConforms(t *testing.T) {
+func TestMemoryStoreConforms(t *testing.T) {
 	slowtest.Skip(t)
 	journaltest.RunComplete(t, func(*testing.T) journaltest.Open {
 		s := memory.New()
@@ -20,8 +20,8 @@ func TestTheMemoryStoreConforms(t *testing.T) {
 	})
 }
 
-// TestRecordsLiveAsLongAsTheirIDsSay whatever the clock says that their times are of.
-func TestRecordsLiveAsLongAsTheirIDsSay(t *testing.T) {
+// TestRecordRetentionDependsOnID whatever the clock says that their times are of.
+func TestRecordRetentionDependsOnID(t *testing.T) {
 	for _, wrong := range []time.Duration{0, -48 * time.Hour, 48 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) { recordsLive(t, wrong) })
 	}

@@ -36,7 +36,7 @@ func made(t *testing.T, dir, text string) string {
 	return strings.Join(names, "|")
 }
 
-func TestAURLNamesTheFileThatItMeans(t *testing.T) {
+func TestFileURLResolvesToPath(t *testing.T) {
 	slowtest.Skip(t)
 	for text, want := range map[string]string{
 		"bank.db":            "bank.db",
@@ -64,7 +64,7 @@ func TestAURLNamesTheFileThatItMeans(t *testing.T) {
 }
 
 // The first releases took the text as it was for the path.
-func TestAFileWhoseNameLooksEscapedIsFoundAsBefore(t *testing.T) {
+func TestFileNameResemblingEscapeIsFound(t *testing.T) {
 	for _, name := range []string{"a%20b.db", "bank.db?mode=rwc", "bank.db\r"} {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
@@ -93,7 +93,7 @@ func TestTheURLOfAFileNamesIt(t *testing.T) {
 	}
 }
 
-func TestAFileTakesNoParameters(t *testing.T) {
+func TestFileURLRejectsParameters(t *testing.T) {
 	dir := t.TempDir()
 	for _, text := range []string{"sqlite://" + dir + "/bank.db?mode=rwc", "sqlite://" + dir + "/%00"} {
 		if _, err := open.Open(t.Context(), text, open.Config{Create: true}); !errors.Is(err, open.ErrURL) {

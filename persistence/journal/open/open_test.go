@@ -18,7 +18,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
 )
 
-func TestAFileIsOpenedAndOnlyMadeWhenThatIsAsked(t *testing.T) {
+func TestFileIsCreatedOnlyOnRequest(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "a b.db")
 	if _, err := open.Open(t.Context(), "sqlite://"+file, open.Config{}); !errors.Is(err, os.ErrNotExist) {
 		t.Fatalf("got %v, want that the file does not exist", err)
@@ -34,7 +34,7 @@ func TestAFileIsOpenedAndOnlyMadeWhenThatIsAsked(t *testing.T) {
 	}
 }
 
-func TestWhatNamesNoStoreIsRefusedWithoutItsPassword(t *testing.T) {
+func TestInvalidURLErrorOmitsPassword(t *testing.T) {
 	for _, text := range []string{
 		"", "journal.db", "sqlite://", "mysql://u:secret@h/d", "postgres://u:secret@h:x y/d?schema=a",
 		"postgres://u:1#secret@h/d", "postgres://u:1/secret@h/d", "postgres://u:1?secret@h/d", "postgres://h/:secret@h", "postgres://u:1@secret@h/d",
@@ -52,7 +52,7 @@ func TestWhatNamesNoStoreIsRefusedWithoutItsPassword(t *testing.T) {
 	}
 }
 
-func TestANameHasNoPassword(t *testing.T) {
+func TestNameMasksPassword(t *testing.T) {
 	for text, want := range map[string]string{
 		"sqlite:///a/b.db":                          "sqlite:///a/b.db",
 		"postgres://u:secret@h/d?schema=x":          "postgres://u:xxxxx@h/d?schema=x",
@@ -83,7 +83,7 @@ func TestCheckOpensNothing(t *testing.T) {
 	}
 }
 
-func TestAViewIsOpenedByTheURLOfAJournal(t *testing.T) {
+func TestViewOpensFromJournalURL(t *testing.T) {
 	db, err := open.View("postgres://u@127.0.0.1:1/d?sslmode=disable&auth=iam&schema=x") // connects when it is needed
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func TestIAMIsAskedForByTheURL(t *testing.T) {
 	}
 }
 
-func TestWaitTriesAgainOnlyWhatMayPass(t *testing.T) {
+func TestWaitRetriesOnlyTemporaryErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -127,7 +127,7 @@ func TestWaitTriesAgainOnlyWhatMayPass(t *testing.T) {
 	})
 }
 
-func TestWaitGivesUpWithWhatIsWrong(t *testing.T) {
+func TestWaitTimeoutReportsCause(t *testing.T) {
 	slowtest.Skip(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
@@ -137,7 +137,7 @@ func TestWaitGivesUpWithWhatIsWrong(t *testing.T) {
 	}
 }
 
-func TestWaitOpensAFileThatAnotherProcessLetsGo(t *testing.T) {
+func TestWaitOpensReleasedFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "journal.db")
 	gate := flock.New(file + ".gate")
 	if err := gate.Lock(); err != nil {

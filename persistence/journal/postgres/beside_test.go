@@ -55,7 +55,7 @@ func other(t *testing.T, s *postgres.Store) journal.Append {
 	return a
 }
 
-func TestASlowAppendHoldsUpNoOtherShard(t *testing.T) {
+func TestSlowAppendDelaysNoOtherShard(t *testing.T) {
 	schema := freshSchema(t)
 	s := closing(t, open(t, postgres.Config{Schema: schema}))
 	free := stuck(t, s, schema)

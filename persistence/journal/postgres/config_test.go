@@ -37,7 +37,7 @@ func TestConfigReportsEveryProblemAtOnce(t *testing.T) {
 	}
 }
 
-func TestTLSOfTheProgramReplacesThatOfTheURL(t *testing.T) {
+func TestConfigTLSOverridesURL(t *testing.T) {
 	cc, err := Config{
 		URL: "postgres://a:5432,b:5433/db?sslmode=prefer", TLS: &tls.Config{MinVersion: tls.VersionTLS13},
 	}.WithDefaults().connConfig()

@@ -22,7 +22,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
 )
 
-func TestACopyToPostgreSQLAndBackIsTheSame(t *testing.T) {
+func TestCopyRoundTripThroughPostgreSQL(t *testing.T) {
 	from, back := memory.New(), memory.New()
 	archivetest.Fill(t, from, "bank")
 	there := closing(t, open(t, postgres.Config{Schema: freshSchema(t)}))

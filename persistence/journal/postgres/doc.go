@@ -107,22 +107,22 @@ package postgres
 
 // Tests for the statements in the package comment:
 //
-//   - Model: TestGroupedLoadsMatchSingleOnes, TestTailPassesTransactionsThatWriteNoEvents
-//   - Failures: TestPasswordIsReadAgain, TestConnectionsThatAFirewallForgotCostOneQuestion,
+//   - Model: TestGroupedLoadsMatchSingleOnes, TestTailPassesTransactionsWithoutEvents
+//   - Failures: TestPasswordIsReadAgain, TestDroppedConnectionsCostOnePing,
 //     TestStatementWithLostResponseFailsEarly, TestViewRowsReadSlowly, TestUnconfirmedAppendStaysHidden,
 //     TestFailoverToSynchronousStandby, TestSynchronousStandbyReturns
-//   - Guarantee 1: TestAcknowledgedAppendsSurviveKill, TestServerThatCrashesLosesNothingAcknowledged
+//   - Guarantee 1: TestAcknowledgedAppendsSurviveKill, TestServerCrashKeepsAcknowledgedWrites
 //   - Guarantee 2: TestClaimWaitsForAppendsInFlight
 //   - Guarantee 3: TestInterruptedNodeHoldsNoLock
-//   - Guarantee 4: TestTailWaitsForTransactionsThatCommitLate
-//   - Guarantee 5: TestWhateverTheConnectionDoesErrorsTellTheTruth, TestErrorsAreClassified
+//   - Guarantee 4: TestTailWaitsForLateCommits
+//   - Guarantee 5: TestErrorsAreAccurateUnderConnectionFaults, TestErrorsAreClassified
 //   - Guarantee 6: TestWrongHintIsDetected, TestHintRequiresTokenOfThisStore
-//   - Guarantee 7: TestOpenRefusesTablesThatAreNotItsOwn
+//   - Guarantee 7: TestOpenRejectsForeignTables
 //   - Guarantee 8: TestStoreLeavesReadOnlyServer, TestReadOnlyServerIsRejected,
 //     TestStoreAcceptsOnlyItsOwnHistory
-//   - Guarantee 9: TestNothingIsAcknowledgedWithoutItsStandby, TestLocalCommitsWithSynchronousStandby
+//   - Guarantee 9: TestAcknowledgmentWaitsForStandby, TestLocalCommitsWithSynchronousStandby
 //   - Guarantee 10: TestBankRunsWithEachLoginOfGuides, TestPasswordIsReadAgain, TestClientCertificate
-//   - Guarantee 11: TestPoolerThatSharesSessionsIsRejected
+//   - Guarantee 11: TestSessionSharingPoolerIsRejected
 //   - Guarantee 12: TestArbiterWhileOtherConnectionsAreBusy
 //   - Guarantee 13: TestIdleConnectionsAreClosed, TestCallsWhenServerIsFull, TestCallsWithTwoConnections,
 //     TestSpareArbiterConnectionIsShared

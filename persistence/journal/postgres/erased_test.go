@@ -20,10 +20,10 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// TestAPersonWhoWasErasedIsInNoTable has a workflow that ends before the person is erased, and one that
+// TestErasedDataLeavesAllTables has a workflow that ends before the person is erased, and one that
 // ends afterwards. Once the tables are rewritten as the page about erasing says, no file of them has the
 // address either.
-func TestAPersonWhoWasErasedIsInNoTable(t *testing.T) {
+func TestErasedDataLeavesAllTables(t *testing.T) {
 	const address = "eve.erase.me@example.com"
 	schema := freshSchema(t)
 	store, db := closing(t, open(t, postgres.Config{Schema: schema})), viewDB(t)

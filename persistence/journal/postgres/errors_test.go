@@ -61,7 +61,7 @@ func TestErrorsAreClassified(t *testing.T) {
 	}
 }
 
-func TestAFailureThatMayPassSaysWhereToLook(t *testing.T) {
+func TestTemporaryErrorIncludesAdvice(t *testing.T) {
 	for hint, err := range map[string]error{
 		"room on the server's disk": &pgconn.PgError{Severity: "ERROR", Code: "53100"},
 		"lower Connections":         &pgconn.PgError{Severity: "FATAL", Code: "53300"},
@@ -74,7 +74,7 @@ func TestAFailureThatMayPassSaysWhereToLook(t *testing.T) {
 	}
 }
 
-func TestOpeningSaysWhatToDo(t *testing.T) {
+func TestOpenErrorIncludesRemedy(t *testing.T) {
 	for code, remedy := range map[string]string{
 		"3D000": "create the database", "28P01": "password", "28000": "pg_hba.conf", "42501": "CREATE",
 	} {

@@ -71,8 +71,8 @@ func pool(t *testing.T, mode string) string {
 	return fmt.Sprintf("postgres://holdfast@/postgres?host=%s&port=6432&sslmode=disable", dir)
 }
 
-// TestPoolerThatSharesSessionsIsRejected before anything is set in a session that others get.
-func TestPoolerThatSharesSessionsIsRejected(t *testing.T) {
+// TestSessionSharingPoolerIsRejected before anything is set in a session that others get.
+func TestSessionSharingPoolerIsRejected(t *testing.T) {
 	for _, mode := range []string{"transaction", "statement"} {
 		url := pool(t, mode)
 		for _, parameter := range []string{"", "&default_query_exec_mode=exec"} {
@@ -91,7 +91,7 @@ func TestPoolerThatSharesSessionsIsRejected(t *testing.T) {
 	}
 }
 
-func TestAPoolerInSessionModeServes(t *testing.T) {
+func TestSessionModePoolerIsAccepted(t *testing.T) {
 	url := pool(t, "session")
 	s := open(t, postgres.Config{URL: url, Schema: freshSchema(t)})
 	mustAppend(t, s, adding(claimed(t, s, 1), "a", 0, "1"))

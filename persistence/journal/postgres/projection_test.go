@@ -44,15 +44,15 @@ func viewDB(tb testing.TB) *sql.DB {
 	return db
 }
 
-func TestThePostgreSQLViewKeepsTheContract(t *testing.T) {
+func TestPostgreSQLViewContract(t *testing.T) {
 	projectiontest.Run(t, func(t *testing.T) projection.View[*sql.Tx] { return projection.PostgreSQL(viewDB(t)) })
 }
 
 type credited struct{ Amount int }
 
-// TestAProjectionInPostgreSQLHasEachEffectOnce: owners overlap and supersede one
+// TestPostgreSQLProjectionAppliesEventsOnce: owners overlap and supersede one
 // another while events come; journal and view are in PostgreSQL.
-func TestAProjectionInPostgreSQLHasEachEffectOnce(t *testing.T) {
+func TestPostgreSQLProjectionAppliesEventsOnce(t *testing.T) {
 	s := closing(t, open(t, postgres.Config{Schema: freshSchema(t)}))
 	typ := persistence.NewType("account", func(sum int, e credited) int { return sum + e.Amount })
 	db := viewDB(t)

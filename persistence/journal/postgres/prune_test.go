@@ -12,7 +12,7 @@ import (
 )
 
 // A store drops old records soon after its start.
-func TestRecordsLiveAsLongAsTheirIDsSay(t *testing.T) {
+func TestRecordRetentionDependsOnID(t *testing.T) {
 	cfg := postgres.Config{Schema: freshSchema(t)}
 	s := closing(t, open(t, cfg))
 	token := claimed(t, s, 1)

@@ -57,7 +57,7 @@ func TestShardIsReleasedAfterBatchReuse(t *testing.T) {
 	})
 }
 
-func TestAGroupBeginsBesideASlowOne(t *testing.T) {
+func TestGroupStartsAlongsideSlowGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()
 		first := s.mustNext(t, nil, 0, s.in(1), s.in(2))
@@ -68,7 +68,7 @@ func TestAGroupBeginsBesideASlowOne(t *testing.T) {
 	})
 }
 
-func TestTheNextGroupBeginsWhenNothingIsUnderWay(t *testing.T) {
+func TestNextGroupStartsWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()
 		first := s.mustNext(t, nil, 0, s.in(1))
@@ -76,7 +76,7 @@ func TestTheNextGroupBeginsWhenNothingIsUnderWay(t *testing.T) {
 	})
 }
 
-func TestAGroupWaitsForTheCallersOfTheLastOne(t *testing.T) {
+func TestGroupWaitsForPreviousCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()
 		group := s.mustNext(t, nil, 0, s.in(1), s.in(2), s.in(3))
@@ -92,7 +92,7 @@ func TestAGroupWaitsForTheCallersOfTheLastOne(t *testing.T) {
 	})
 }
 
-func TestALargeGroupDoesNotWaitForMore(t *testing.T) {
+func TestLargeGroupStartsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()
 		group := s.mustNext(t, nil, 0, s.many(0, 2*enough)...)
@@ -101,7 +101,7 @@ func TestALargeGroupDoesNotWaitForMore(t *testing.T) {
 }
 
 // A large group does not wait for the groups in flight, unless it is smaller than the previous one.
-func TestALargeGroupBeginsBesideOthersUnlessItIsSmaller(t *testing.T) {
+func TestLargeGroupStartsAlongsideOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()
 		s.mustNext(t, nil, 0, s.in(0))
@@ -115,8 +115,8 @@ func TestALargeGroupBeginsBesideOthersUnlessItIsSmaller(t *testing.T) {
 	})
 }
 
-// TestJobsThatWaitForTheirShardsMakeNoLargeGroup: otherwise the writer would try again without a pause.
-func TestJobsThatWaitForTheirShardsMakeNoLargeGroup(t *testing.T) {
+// TestBlockedJobsFormNoLargeGroup: otherwise the writer would try again without a pause.
+func TestBlockedJobsFormNoLargeGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()
 		s.mustNext(t, nil, 0, s.many(0, enough)...)
@@ -140,7 +140,7 @@ func TestGroupsOfASlowServerBeginLater(t *testing.T) {
 	})
 }
 
-func TestAnIdleWriterBeginsAtOnce(t *testing.T) {
+func TestIdleWriterStartsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()
 		got := make(chan []*job)
@@ -163,7 +163,7 @@ func TestAnIdleWriterBeginsAtOnce(t *testing.T) {
 	})
 }
 
-func TestAShardIsInOneGroupAtATime(t *testing.T) {
+func TestConcurrentGroupsShareNoShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()
 		first := s.mustNext(t, nil, 0, s.in(1))
@@ -174,7 +174,7 @@ func TestAShardIsInOneGroupAtATime(t *testing.T) {
 	})
 }
 
-func TestWhatIsHeldIsWrittenBeforeTheEnd(t *testing.T) {
+func TestStopDrainsQueuedJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()
 		first := s.mustNext(t, nil, 0, s.in(1))
@@ -211,7 +211,7 @@ func TestAllWritersEnd(t *testing.T) {
 	})
 }
 
-func TestWhoGaveUpIsLeftOut(t *testing.T) {
+func TestAbandonedJobIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSchedule()
 		s.in(1).state.Store(jobAbandoned)

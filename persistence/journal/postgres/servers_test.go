@@ -86,7 +86,7 @@ func readable(s *postgres.Store) bool {
 	return err == nil
 }
 
-func TestOfSeveralHostsTheOneThatWritesIsTaken(t *testing.T) {
+func TestWritableHostIsChosen(t *testing.T) {
 	standby := another(t, copied("-R"))
 	url := fmt.Sprintf("postgres://holdfast@%s,%s/postgres?sslmode=disable", standby.Addr(), server.Addr())
 	s := closing(t, open(t, postgres.Config{URL: url, Schema: freshSchema(t)}))
@@ -288,7 +288,7 @@ func TestPasswordIsReadAgain(t *testing.T) {
 	}
 }
 
-func TestAMissingPrivilegeIsARefusalUntilItIsGranted(t *testing.T) {
+func TestMissingPrivilegeRejectsUntilGranted(t *testing.T) {
 	schema := freshSchema(t)
 	execSQL(t, "CREATE ROLE lesser LOGIN")
 	t.Cleanup(func() { execSQL(t, "DROP OWNED BY lesser", "DROP ROLE lesser") })
@@ -327,9 +327,9 @@ func TestAMissingPrivilegeIsARefusalUntilItIsGranted(t *testing.T) {
 	}
 }
 
-// TestNothingIsAcknowledgedWithoutItsStandby: the server shows a commit as soon as its client has stopped
+// TestAcknowledgmentWaitsForStandby: the server shows a commit as soon as its client has stopped
 // waiting for the standby.
-func TestNothingIsAcknowledgedWithoutItsStandby(t *testing.T) {
+func TestAcknowledgmentWaitsForStandby(t *testing.T) {
 	s := closing(t, open(t, postgres.Config{Schema: freshSchema(t), Timeout: 300 * time.Millisecond}))
 	tok := claimed(t, s, 1)
 	st := journal.Stream{Shard: account, ID: "a"}

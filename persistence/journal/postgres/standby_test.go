@@ -120,7 +120,7 @@ func TestUnconfirmedAppendStaysHidden(t *testing.T) {
 	mustAppend(t, restarted, adding(token, "a", 1, "2"))
 }
 
-func TestUserWhoCannotSeeWaitingCommits(t *testing.T) {
+func TestWaitingCommitsHiddenFromUser(t *testing.T) {
 	own := another(t, nil)
 	admin := connect(t, own.URL())
 	execOn(t, admin, "CREATE ROLE bank LOGIN", "ALTER DATABASE postgres OWNER TO bank", "REVOKE ALL ON pg_stat_activity FROM public")

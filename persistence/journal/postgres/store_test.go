@@ -15,14 +15,14 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 )
 
-func TestThePostgreSQLStoreConforms(t *testing.T) {
+func TestPostgreSQLStoreConforms(t *testing.T) {
 	journaltest.RunComplete(t, func(t *testing.T) journaltest.Open {
 		schema := freshSchema(t)
 		return func(t *testing.T) journal.Journal { return open(t, postgres.Config{Schema: schema}) }
 	})
 }
 
-func TestThePostgreSQLStoreAnswersAsTheMemoryStoreDoes(t *testing.T) {
+func TestPostgreSQLStoreMatchesMemoryStore(t *testing.T) {
 	for seed := range uint64(10) {
 		s := open(t, postgres.Config{Schema: freshSchema(t)})
 		journaltest.Compare(t, s, memory.New(), seed)

@@ -24,9 +24,9 @@ import (
 // endless is a Timeout that never expires in a test.
 const endless = 10 * patience
 
-// TestConnectionsThatAFirewallForgotCostOneQuestion: waiting for the timeout of each connection would take
+// TestDroppedConnectionsCostOnePing: waiting for the timeout of each connection would take
 // too long.
-func TestConnectionsThatAFirewallForgotCostOneQuestion(t *testing.T) {
+func TestDroppedConnectionsCostOnePing(t *testing.T) {
 	p := startProxy(t)
 	s := closing(t, open(t, postgres.Config{URL: p.url(), Schema: freshSchema(t), Timeout: endless}))
 	tok := claimed(t, s, 1)
@@ -88,9 +88,9 @@ func TestStatementWithLostResponseFailsEarly(t *testing.T) {
 	}
 }
 
-// TestAViewGoesOnWhenItsConnectionFallsSilent in the middle of a transaction, which the
+// TestViewRecoversFromSilentConnection in the middle of a transaction, which the
 // server would keep open, and the slice locked with it; or while it is idle.
-func TestAViewGoesOnWhenItsConnectionFallsSilent(t *testing.T) {
+func TestViewRecoversFromSilentConnection(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		open    func(t *testing.T, cfg postgres.Config) *sql.DB
@@ -221,8 +221,8 @@ func openView(t *testing.T, cfg postgres.Config) *sql.DB {
 	return db
 }
 
-// TestTailPassesTransactionsThatWriteNoEvents, wherever they are left open.
-func TestTailPassesTransactionsThatWriteNoEvents(t *testing.T) {
+// TestTailPassesTransactionsWithoutEvents, wherever they are left open.
+func TestTailPassesTransactionsWithoutEvents(t *testing.T) {
 	schema := freshSchema(t)
 	s := closing(t, open(t, postgres.Config{Schema: schema}))
 	tok := claimed(t, s, 1)

@@ -20,9 +20,9 @@ import (
 
 type purse struct{ Coins int }
 
-// TestWorkflowsGoOnWithTheNextNode: they are begun on one node, which stops while they
+// TestWorkflowsResumeOnNextNode: they are begun on one node, which stops while they
 // sleep between two calls.
-func TestWorkflowsGoOnWithTheNextNode(t *testing.T) {
+func TestWorkflowsResumeOnNextNode(t *testing.T) {
 	store := closing(t, open(t, postgres.Config{Schema: freshSchema(t)}))
 	purses := persistence.NewType("purse", func(p purse, coins int) purse { return purse{p.Coins + coins} })
 	add := persistence.Handle(purses, "add", func(_ purse, coins int) ([]int, error) { return []int{coins}, nil }, func(p purse) int { return p.Coins })

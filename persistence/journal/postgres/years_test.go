@@ -18,7 +18,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/yeartest"
 )
 
-func TestADatabaseLastsForYears(t *testing.T) {
+func TestDatabaseLastsForYears(t *testing.T) {
 	store, _ := yearsStore(t)
 	yeartest.Run(t, store)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-func TestABackupHasAllThatWasAcknowledgedBeforeIt(t *testing.T) {
+func TestBackupIncludesAcknowledgedWrites(t *testing.T) {
 	s := openStore(t, Config{})
 	tok := claim(t, s)
 	// One who appends all the time must not hold it up.

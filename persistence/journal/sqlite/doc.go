@@ -105,12 +105,12 @@ package sqlite
 //   - Failures: TestStuckProcessMakesStoreUnavailableNotStuck
 //   - Guarantee 1: TestAcknowledgedAppendsSurviveKill
 //   - Guarantee 2: journaltest, TestRejectedAppendLeavesItsGroupAlone
-//   - Guarantee 3: TestOpenRefusesWhatIsNotAJournal
+//   - Guarantee 3: TestOpenRejectsNonJournalFiles
 //   - Guarantee 4: TestDamagedRowFailsItsStreamAndNoOther,
 //     TestDamagedPageAffectsOnlyItsRows
-//   - Guarantee 5: TestNothingAcknowledgedIsLostWhoeverOpensTheFile, on Linux,
+//   - Guarantee 5: TestOtherOpenersLoseNoWrites, on Linux,
 //     TestAllNamesOfAFileAreOneJournal, TestFileOpenUnderAnotherNameIsRejected
 //   - Guarantee 6: TestTailsLeaveTheConnectionsOfEntitiesAlone
-//   - Guarantee 7: TestOldCommandRecordsArePruned, TestRecordsThatLiveLongerArePrunedLater,
+//   - Guarantee 7: TestOldCommandRecordsArePruned, TestLongLivedRecordsArePrunedLater,
 //     TestRecordsAfterAQuietDayLiveForTheRetention
 //   - Guarantee 8: TestOnlyTheDeathOfAProcessFreesItsLock

@@ -31,7 +31,7 @@ func filesWith(t *testing.T, path, text string) (names []string) {
 
 // Entities are written in turns, with payloads that share pages and such that need
 // their own, and half of them are erased while others read and write.
-func TestNoFileHasWhatWasErased(t *testing.T) {
+func TestErasedDataLeavesAllFiles(t *testing.T) {
 	slowtest.Skip(t)
 	const secret = "anna.example.erase.me"
 	path := filepath.Join(t.TempDir(), "journal.db")

@@ -13,10 +13,10 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// TestARealDiskThatIsFullLosesNothingAcknowledged fills the file system at
+// TestRealFullDiskKeepsCommits fills the file system at
 // HOLDFAST_SMALL_DISK, which .ci/run mounts with a few megabytes, and frees some
 // of it again.
-func TestARealDiskThatIsFullLosesNothingAcknowledged(t *testing.T) {
+func TestRealFullDiskKeepsCommits(t *testing.T) {
 	dir := os.Getenv("HOLDFAST_SMALL_DISK")
 	if dir == "" {
 		t.Fatal("set HOLDFAST_SMALL_DISK to a directory on an empty file system of 8 MB; '.ci/run stores' does")

@@ -92,9 +92,9 @@ func TestOnlyTheDeathOfAProcessFreesItsLock(t *testing.T) {
 	}
 }
 
-// TestTheLockOfAFileThatWasMadeAnewIsAnother: who cleans up beside the journal does not free
+// TestRecreatedFileHasNewLock: who cleans up beside the journal does not free
 // the lock of a process that lives.
-func TestTheLockOfAFileThatWasMadeAnewIsAnother(t *testing.T) {
+func TestRecreatedFileHasNewLock(t *testing.T) {
 	path := filepath.Join(memoryDir(t), "journal.db")
 	s := openStore(t, Config{Path: path})
 	lock := s.Attest()

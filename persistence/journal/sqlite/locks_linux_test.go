@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// TestNothingAcknowledgedIsLostWhoeverOpensTheFile kills a node after its program opened
+// TestOtherOpenersLoseNoWrites kills a node after its program opened
 // the journal by other names and copied the file, and after another process had it open.
-func TestNothingAcknowledgedIsLostWhoeverOpensTheFile(t *testing.T) {
+func TestOtherOpenersLoseNoWrites(t *testing.T) {
 	if path := os.Getenv(nodeEnv); path != "" {
 		s := openStore(t, Config{Path: path})
 		dir := t.TempDir()

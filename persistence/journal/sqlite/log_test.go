@@ -11,7 +11,7 @@ import (
 
 // The log of a journal and of a view grows while another program reads, and is small again
 // after the next writes, of which a journal without calls has one a minute.
-func TestTheLogIsSmallAgainAfterALongRead(t *testing.T) {
+func TestLogShrinksAfterLongRead(t *testing.T) {
 	slowtest.Skip(t)
 	text := make([]byte, 1<<20)
 	t.Run("journal", func(t *testing.T) {

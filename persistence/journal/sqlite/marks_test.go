@@ -62,7 +62,7 @@ func TestRecordsAfterAQuietDayLiveForTheRetention(t *testing.T) {
 
 // A program of an earlier release has given numbers again, and the marks say that new
 // records are old. It may also go on to use the file.
-func TestAFileWhoseRecordsWereNumberedAnewIsMended(t *testing.T) {
+func TestRenumberedRecordsAreRepaired(t *testing.T) {
 	s := openStore(t, Config{})
 	tok := claim(t, s)
 	add := func(s *Store, id string) {
@@ -136,7 +136,7 @@ func TestOldCommandRecordsArePruned(t *testing.T) {
 	}
 }
 
-func TestRecordsThatLiveLongerArePrunedLater(t *testing.T) {
+func TestLongLivedRecordsArePrunedLater(t *testing.T) {
 	s, tok := idle(t)
 	w := s.writer
 	skip := func(d time.Duration) { // as if the file had been open for so long

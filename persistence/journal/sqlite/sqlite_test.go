@@ -47,7 +47,7 @@ func TestAcknowledgedAppendsSurviveKill(t *testing.T) {
 	})
 }
 
-func TestOpenRefusesWhatIsNotAJournal(t *testing.T) {
+func TestOpenRejectsNonJournalFiles(t *testing.T) {
 	type step func(t *testing.T, path string)
 	write := func(text string) step {
 		return func(t *testing.T, path string) {

@@ -9,7 +9,7 @@ import (
 )
 
 // A view keeps its statements prepared, which nobody may notice.
-func TestAViewExecutesStatementsAsTheDriverDoes(t *testing.T) {
+func TestViewStatementsMatchDriver(t *testing.T) {
 	db, err := OpenView(t.Context(), filepath.Join(t.TempDir(), "view.db"))
 	if err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ func follow(t *testing.T, s *Store, typ string) map[string]string {
 	return got
 }
 
-func TestAFileWithoutSlicesGetsThem(t *testing.T) {
+func TestMigrationAddsSlices(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "journal.db")
 	s := openStore(t, Config{Path: path})
 	tok := claim(t, s)
@@ -61,7 +61,7 @@ func TestAFileWithoutSlicesGetsThem(t *testing.T) {
 	}
 }
 
-func TestATailPassesWhatIsNotInItsSlice(t *testing.T) {
+func TestTailSkipsOtherSlices(t *testing.T) {
 	slowtest.Skip(t)
 	t.Run("whose place is not known", func(t *testing.T) { passesOthers(t, defaultStretch) })
 	t.Run("whose place is known", func(t *testing.T) { passesOthers(t, 8) })

@@ -11,9 +11,9 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-// TestWhatSQLiteRefusesAtOnceIsDoneAgain begins the log of a file that another reads,
+// TestImmediateBusyErrorIsRetried begins the log of a file that another reads,
 // who ends when it was refused. Without a busy timeout that is always so.
-func TestWhatSQLiteRefusesAtOnceIsDoneAgain(t *testing.T) {
+func TestImmediateBusyErrorIsRetried(t *testing.T) {
 	db, err := sql.Open("sqlite", dsn(filepath.Join(t.TempDir(), "view.db"), "busy_timeout(0)"))
 	if err != nil {
 		t.Fatal(err)
@@ -46,8 +46,8 @@ func TestWhatSQLiteRefusesAtOnceIsDoneAgain(t *testing.T) {
 	}
 }
 
-// TestAViewIsOpenedByAllAtOnce: so do the nodes of a machine when they start.
-func TestAViewIsOpenedByAllAtOnce(t *testing.T) {
+// TestViewOpensConcurrently: so do the nodes of a machine when they start.
+func TestViewOpensConcurrently(t *testing.T) {
 	slowtest.Skip(t)
 	dir := t.TempDir()
 	for round := range 20 {

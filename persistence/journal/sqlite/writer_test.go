@@ -179,7 +179,7 @@ func TestRejectedAppendLeavesItsGroupAlone(t *testing.T) {
 }
 
 // The result of a failed commit is reported as unknown.
-func TestAFailedCommitIsUnknownAndTheConnectionIsReplaced(t *testing.T) {
+func TestFailedCommitReplacesConnection(t *testing.T) {
 	s, tok := idle(t)
 	broken, err := s.writer.conn.PrepareContext(t.Context(), "SELECT abs(-9223372036854775807 - 1)")
 	if err != nil {
@@ -200,7 +200,7 @@ func TestAFailedCommitIsUnknownAndTheConnectionIsReplaced(t *testing.T) {
 	}
 }
 
-func TestAFileThatTakesNoMoreIsUnavailableUntilItDoes(t *testing.T) {
+func TestFullFileIsTemporarilyUnavailable(t *testing.T) {
 	for _, tt := range []struct {
 		name, pragma string
 		undo         string // empty: the failure replaces the connection, for which the pragma holds
@@ -284,7 +284,7 @@ func awaitAtGate(w *writer) {
 	}
 }
 
-func TestAContextThatEndsTellsWhetherTheWriteHadBegun(t *testing.T) {
+func TestCancellationReportsWhetherWriteStarted(t *testing.T) {
 	s := openStore(t, Config{})
 	tok := claim(t, s)
 	release := lock(t, s)
@@ -313,7 +313,7 @@ func TestAContextThatEndsTellsWhetherTheWriteHadBegun(t *testing.T) {
 	}
 }
 
-func TestWhatComesWhileAnotherProcessWritesIsOneGroup(t *testing.T) {
+func TestAppendsGroupDuringForeignWrite(t *testing.T) {
 	s := openStore(t, Config{})
 	tok := claim(t, s)
 	release := block(t, s)

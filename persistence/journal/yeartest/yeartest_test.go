@@ -23,13 +23,13 @@ func (lasting) Close() error { return nil }
 // the stores that have a server.
 const seed = 1
 
-func TestAStoreInMemoryLastsForYears(t *testing.T) {
+func TestMemoryStoreLastsForYears(t *testing.T) {
 	slowtest.Skip(t)
 	s := lasting{memory.New()}
 	yeartest.Run(t, yeartest.Store{Seed: seed, Open: func(*testing.T) journal.Journal { return s }})
 }
 
-func TestAFileLastsForYears(t *testing.T) {
+func TestFileLastsForYears(t *testing.T) {
 	slowtest.Skip(t)
 	dir, err := os.MkdirTemp("/dev/shm", "holdfast") //nolint:usetesting // it writes once a minute, for years
 	if err != nil {

@@ -89,7 +89,7 @@ func put(id, value string) types.TransactWriteItem {
 	return types.TransactWriteItem{Put: &types.Put{TableName: aws.String("view"), Item: item(id, value)}}
 }
 
-func TestAnItemHasSeenEachEventOnceAndNoneBackwards(t *testing.T) {
+func TestItemIgnoresRepeatedAndOlderEvents(t *testing.T) {
 	db := &table{items: map[string]map[string]types.AttributeValue{}}
 	v := dynamoview.Items{Client: db, Table: "view"}
 	for _, step := range []struct {
@@ -105,7 +105,7 @@ func TestAnItemHasSeenEachEventOnceAndNoneBackwards(t *testing.T) {
 	}
 }
 
-func TestAnUpdateNeverReplacesALaterOne(t *testing.T) {
+func TestUpdateKeepsLaterValue(t *testing.T) {
 	db := &table{items: map[string]map[string]types.AttributeValue{}}
 	v := dynamoview.Items{Client: db, Table: "view"}
 	key := map[string]types.AttributeValue{"id": &types.AttributeValueMemberS{Value: "alice"}}
@@ -134,7 +134,7 @@ func TestAnUpdateNeverReplacesALaterOne(t *testing.T) {
 	}
 }
 
-func TestTheEffectOfAnEventOnSeveralItemsIsThereOnce(t *testing.T) {
+func TestMultiItemEventAppliesOnce(t *testing.T) {
 	db := &table{items: map[string]map[string]types.AttributeValue{}}
 	v := dynamoview.Items{Client: db, Table: "view", Key: "id"}
 	for _, value := range []string{"first", "second"} {
@@ -167,7 +167,7 @@ func TestOtherFailuresAreErrors(t *testing.T) {
 	}
 }
 
-func TestWhatIsMissingIsNamed(t *testing.T) {
+func TestInvalidArgumentsAreReported(t *testing.T) {
 	db := &table{items: map[string]map[string]types.AttributeValue{}}
 	err := dynamoview.Items{Keep: -1}.Put(t.Context(), 1, item("a", "b"))
 	for _, want := range []string{"Client", "Table", "Keep"} {

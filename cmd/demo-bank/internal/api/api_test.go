@@ -386,7 +386,7 @@ func TestBadRequestsAreRefused(t *testing.T) {
 }
 
 // Libraries and editors may encode a valid request in different ways.
-func TestWhatClientsWriteInAnotherWayIsTheSame(t *testing.T) {
+func TestEquivalentRequestFormats(t *testing.T) {
 	h := newAPI(t, newFake())
 	for _, s := range []struct {
 		name, method, path, body string
@@ -413,7 +413,7 @@ func TestWhatClientsWriteInAnotherWayIsTheSame(t *testing.T) {
 	}
 }
 
-func TestWhoAsksTheWrongPortIsToldTheRightOne(t *testing.T) {
+func TestWrongPortSuggestsCorrectPort(t *testing.T) {
 	f := newFake()
 	routes, err := New(Config{Bank: f, Remittances: f, Tenant: func(context.Context, string) bool { return true }, Management: "9102"})
 	if err != nil {
@@ -456,7 +456,7 @@ func TestRefusalsOfTheBank(t *testing.T) {
 	}
 }
 
-func TestFailuresSayWhatAClientMayDo(t *testing.T) {
+func TestErrorsIncludeRetryAdvice(t *testing.T) {
 	tests := []struct {
 		code sharding.Code
 		want problem
@@ -500,7 +500,7 @@ func TestFailuresSayWhatAClientMayDo(t *testing.T) {
 	})
 }
 
-func TestARequestEndsWithinItsTimeout(t *testing.T) {
+func TestRequestFinishesWithinTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.hang = true

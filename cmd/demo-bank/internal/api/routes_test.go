@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
 )
 
-func TestTheOpenAPIDocumentIsValidAndHasEveryRoute(t *testing.T) {
+func TestOpenAPIIsValidAndComplete(t *testing.T) {
 	doc, err := openapicheck.Parse(OpenAPI())
 	if err != nil {
 		t.Fatal(err)
@@ -99,7 +99,7 @@ func TestMoneyMovesAndIsShownWithItsComments(t *testing.T) {
 	}
 }
 
-func TestAnAnswerNamesTheNodeThatHasTheAccount(t *testing.T) {
+func TestResponseIdentifiesAccountOwner(t *testing.T) {
 	h := newAPI(t, newFake())
 	for _, request := range []string{"GET /accounts/%s", "POST /accounts/%s/deposit?amount=1&transactionId=k", "POST /accounts/%s/withdraw?amount=1&transactionId=w"} {
 		for account, want := range map[string]string{"1": "", "42": "node-2", "nobodys": ""} { // 1 is at the node that answers
@@ -112,7 +112,7 @@ func TestAnAnswerNamesTheNodeThatHasTheAccount(t *testing.T) {
 	}
 }
 
-func TestOnlyPagesOfTheBankMayReadItsAnswers(t *testing.T) {
+func TestCORSAllowsOnlyBankPages(t *testing.T) {
 	h := newAPI(t, newFake())
 	for origin, want := range map[string]string{"http://127.0.0.1:9201": "http://127.0.0.1:9201", "http://evil.example": "", "null": ""} {
 		resp, _ := send(t, h, "GET", "/accounts/1", "", tenantA, "Origin: "+origin)

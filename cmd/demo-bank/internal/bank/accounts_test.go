@@ -16,7 +16,7 @@ func deposited(id string, amount, balance int64) bank.Event {
 	return bank.Posted{Amount: amount, Kind: bank.Deposited, Balance: balance, Origin: bank.Origin{ID: id}}
 }
 
-func TestAnAccountIsItsPostings(t *testing.T) {
+func TestAccountStateFollowsPostings(t *testing.T) {
 	accounts := bank.NewAccounts()
 	kit := persistencetest.New(t, accounts.Type)
 	client := accounts.Client(kit)
@@ -39,7 +39,7 @@ func TestAnAccountIsItsPostings(t *testing.T) {
 	}
 }
 
-func TestAKeyWorksOnce(t *testing.T) {
+func TestRepeatedKeyPostsOnce(t *testing.T) {
 	accounts := bank.NewAccounts()
 	kit := persistencetest.New(t, accounts.Type)
 	client := accounts.Client(kit)

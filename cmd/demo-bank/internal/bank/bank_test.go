@@ -83,7 +83,7 @@ func TestDecisions(t *testing.T) {
 	}
 }
 
-func TestTheBalanceStaysWithinItsBounds(t *testing.T) {
+func TestBalanceStaysWithinLimits(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var a Account
 	for range 10_000 {
@@ -105,7 +105,7 @@ func TestTheBalanceStaysWithinItsBounds(t *testing.T) {
 	}
 }
 
-func TestAnAccountRefundsSoManyWithdrawalsAndNoMore(t *testing.T) {
+func TestRefundCountIsLimited(t *testing.T) {
 	a := Account{Sequence: MaxRefunds + 1}
 	for i := range uint64(MaxRefunds) {
 		a.Refunded = append(a.Refunded, i+1)

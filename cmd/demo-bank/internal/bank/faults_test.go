@@ -17,7 +17,7 @@ import (
 )
 
 // A remittance moves money exactly once, wherever its node crashes.
-func TestARemittanceMovesMoneyOnceWhereverItsNodeCrashes(t *testing.T) {
+func TestRemittanceWithCrashAtEveryWrite(t *testing.T) {
 	slowtest.Skip(t)
 	accounts := bank.NewAccounts()
 	cfg, ledger := bank.RemitConfig{Deadline: time.Hour, Logger: slog.New(slog.DiscardHandler)}, &bank.Ledger{Client: accounts.Client(nil)}
@@ -58,7 +58,7 @@ func TestARemittanceMovesMoneyOnceWhereverItsNodeCrashes(t *testing.T) {
 }
 
 // Faults are injected while remittances alternate between sagas and workflows.
-func TestNoMoneyIsLostInAClusterUnderFaults(t *testing.T) {
+func TestMoneyIsConservedUnderFaults(t *testing.T) {
 	slowtest.Skip(t)
 	const people, n = 6, 60
 	who := func(i int) string { return fmt.Sprint("a", i%people) }

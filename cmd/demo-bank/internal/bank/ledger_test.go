@@ -97,7 +97,7 @@ func (r *rig) balances(t *testing.T, accounts ...string) []int64 {
 }
 
 // A refund may exceed the balance limit, and happens only once for each withdrawal.
-func TestARefundMayExceedTheCapAndHappensOncePerWithdrawal(t *testing.T) {
+func TestRefundOncePerWithdrawal(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	r := newRig(t, memory.New(), bank.RemitConfig{})
@@ -136,7 +136,7 @@ func TestARefundMayExceedTheCapAndHappensOncePerWithdrawal(t *testing.T) {
 	}
 }
 
-func TestAStatementIsInOneOrderAndReadPageByPage(t *testing.T) {
+func TestStatementOrderAndPaging(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	r := newRig(t, memory.New(), bank.RemitConfig{})
@@ -211,7 +211,7 @@ func (r *reads) Read(ctx context.Context, s journal.Stream, after uint64, _ int)
 }
 
 // A consistent statement reads only its own page and the events that the view lacks.
-func TestAConsistentStatementReadsItsPageAndWhatTheViewDoesNotHave(t *testing.T) {
+func TestConsistentStatementLimitsHistoryReads(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	r := newRig(t, memory.New(), bank.RemitConfig{})

@@ -59,7 +59,7 @@ func (s *silent) Append(ctx context.Context, batch []journal.Append) []journal.R
 	return out
 }
 
-func TestARemittanceIsReportedStuckAlthoughTheAnswerOfItsBookWasLost(t *testing.T) {
+func TestStuckReportSurvivesLostReply(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	store := &silent{broken: &broken{Journal: memory.New(), down: map[string]bool{}}}
@@ -99,7 +99,7 @@ func (f *fails) RouteAsk(context.Context, string, string, *sharding.MethodDef, a
 }
 
 // The first reply is lost, and the retry cannot reach the owner. The first attempt may still have run.
-func TestARemittanceThatMayHaveBegunIsNotSaidNotToHaveRun(t *testing.T) {
+func TestUncertainStartReportsMayHaveRun(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	r := newRig(t, memory.New(), bank.RemitConfig{})
@@ -143,7 +143,7 @@ func (l *late) Append(ctx context.Context, batch []journal.Append) []journal.Res
 
 // A request that leaves the remitter idle requests passivation. An admin operation that is queued next must
 // keep the remitter alive, even after the operation has returned.
-func TestAnOrderBehindARequestThatEndedGoesOnWithoutACaller(t *testing.T) {
+func TestQueuedResolveKeepsRemitterAlive(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	store := &late{broken: &broken{Journal: memory.New(), down: map[string]bool{}}, over: make(chan struct{})}
@@ -255,7 +255,7 @@ func remitter(t *testing.T, r *seeded, epoch uint64, router sharding.Router) sha
 }
 
 // The remittance continues without another request.
-func TestARemittanceWhoseBeginningWasNotAnsweredGoesOnWithoutACaller(t *testing.T) {
+func TestRemittanceContinuesAfterLostStartReply(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	r := newSagaRig(t, memory.New(), bank.RemitConfig{})
@@ -270,7 +270,7 @@ func TestARemittanceWhoseBeginningWasNotAnsweredGoesOnWithoutACaller(t *testing.
 	router.movesSoon(t)
 }
 
-func TestTheNextAttemptIsNotPutOffByTheClockOfAnotherNode(t *testing.T) {
+func TestClockSkewDoesNotDelayRetry(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	r := newRig(t, memory.New(), bank.RemitConfig{Backoff: time.Millisecond})
@@ -306,7 +306,7 @@ func (s *slow) RouteAsk(ctx context.Context, typ, id string, m *sharding.MethodD
 
 // A remitter's node is partitioned, and its successor finds no work and is forgotten. The first remitter's
 // delayed request must be rejected, because no remitter would execute it.
-func TestWhatARemitterAskedForDoesNotHappenAfterTheNextOneIsForgotten(t *testing.T) {
+func TestStaleRemitterRequestIsRejected(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	for _, tt := range []struct {
@@ -354,7 +354,7 @@ func TestWhatARemitterAskedForDoesNotHappenAfterTheNextOneIsForgotten(t *testing
 }
 
 // A client repeats its requests, which alternately reach the saga and the workflow.
-func TestARemittanceMovesMoneyOnceWhicheverWayItIsCarriedOut(t *testing.T) {
+func TestSagaAndWorkflowMoveMoneyOnce(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	for name, first := range map[string]bool{"begun before the update": false, "begun after it": true} {

@@ -42,7 +42,7 @@ func both(t *testing.T, test func(t *testing.T, start rigFunc)) {
 	}
 }
 
-func TestARemittanceMovesMoneyOnce(t *testing.T) { both(t, movesMoneyOnce) }
+func TestRemittanceMovesMoneyOnce(t *testing.T) { both(t, movesMoneyOnce) }
 
 func movesMoneyOnce(t *testing.T, start rigFunc) {
 	t.Helper()
@@ -68,7 +68,7 @@ func movesMoneyOnce(t *testing.T, start rigFunc) {
 	}
 }
 
-func TestARemittanceThatIsRefusedLeavesTheMoneyWhereItWas(t *testing.T) {
+func TestRejectedRemittanceKeepsBalances(t *testing.T) {
 	slowtest.Skip(t)
 	both(t, refusedLeavesMoney)
 }
@@ -216,7 +216,7 @@ func resolved(t *testing.T, start rigFunc) {
 }
 
 // The operator cancels while the deposit's outcome is unknown.
-func TestACancelledRemittanceWhoseDepositRanHasSucceeded(t *testing.T) {
+func TestRemittanceCanceledAfterDepositSucceeds(t *testing.T) {
 	slowtest.Skip(t)
 	both(t, cancelledTooLate)
 }
@@ -246,7 +246,7 @@ func cancelledTooLate(t *testing.T, start rigFunc) {
 }
 
 // The operator has refunded the withdrawal by hand before.
-func TestARefundThatIsRefusedWaitsForAnOperator(t *testing.T) {
+func TestRejectedRefundAwaitsOperator(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	store := &broken{Journal: memory.New(), down: map[string]bool{}}

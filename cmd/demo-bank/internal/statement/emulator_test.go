@@ -78,7 +78,7 @@ func happened(random *rand.Rand, n int) []projection.Envelope[bank.Event] {
 
 // The test repeats pages as after a restart, writes partial pages as in a crash, and mixes old pages with new
 // ones as a superseded process would.
-func TestEventsThatComeAgainChangeNothingOnTheService(t *testing.T) {
+func TestDuplicateEventsAreIgnoredOnTheService(t *testing.T) {
 	v := openTable(t)
 	accounts := []string{"t/0", "t/1"}
 	random := rand.New(rand.NewPCG(1, 2))
@@ -145,7 +145,7 @@ func TestEventsThatComeAgainChangeNothingOnTheService(t *testing.T) {
 	}
 }
 
-func TestThePagesKeepTheContractOnTheService(t *testing.T) {
+func TestPagesContractOnTheService(t *testing.T) {
 	projectiontest.Run(t, func(t *testing.T) projection.View[*page] {
 		t.Helper()
 		v := openTable(t)
@@ -154,7 +154,7 @@ func TestThePagesKeepTheContractOnTheService(t *testing.T) {
 }
 
 // The view does not resume from a position whose lines are missing.
-func TestAPositionWithoutItsLinesIsNotGoneOnFromOnTheService(t *testing.T) {
+func TestPositionWithoutLinesOnTheService(t *testing.T) {
 	v := openTable(t)
 	k := projection.Key{Name: name, Version: 1, Slice: 7}
 	copied := projection.Idempotent(v.store)

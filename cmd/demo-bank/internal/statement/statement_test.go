@@ -115,7 +115,7 @@ func follow(t *testing.T, l *bank.Ledger, account string) {
 	}
 }
 
-func TestTheViewHasWhatTheHistoryHas(t *testing.T) {
+func TestViewMatchesHistory(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	for name, v := range views(t) {
@@ -208,7 +208,7 @@ func (frozen) Find(context.Context, string, string) (bank.Line, uint64, error) {
 }
 
 // A view that is behind reports its lag, and no request waits for it.
-func TestAViewThatIsBehindSaysSoAndNothingWaitsForIt(t *testing.T) {
+func TestLaggingViewDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	l := start(t, memory.New(), func(a *bank.Accounts) (*statement.Store, error) { return statement.InMemory(a.Type), nil })
 	l.View = frozen{}
@@ -228,7 +228,7 @@ func TestAViewThatIsBehindSaysSoAndNothingWaitsForIt(t *testing.T) {
 	}
 }
 
-func TestTheFileOfTheViewIsBesideTheJournals(t *testing.T) {
+func TestFileBeside(t *testing.T) {
 	t.Parallel()
 	got := []string{statement.FileBeside("/d/bank.sqlite"), statement.FileBeside("bank.db"), statement.FileBeside("/d/bank")}
 	if want := []string{"/d/bank-statements.sqlite", "bank-statements.db", "/d/bank-statements"}; !slices.Equal(got, want) {

@@ -50,7 +50,7 @@ func TestPeopleOnTwoNodesSeeOneChat(t *testing.T) {
 	})
 }
 
-func TestALineIsPostedOnceHoweverOftenItIsSent(t *testing.T) {
+func TestRepeatedLineIsPostedOnce(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 2, nil)
@@ -99,7 +99,7 @@ func TestPresenceCountsDevices(t *testing.T) {
 	})
 }
 
-func TestTypingIsTold(t *testing.T) {
+func TestTypingIsBroadcast(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 2, nil)
@@ -114,7 +114,7 @@ func TestTypingIsTold(t *testing.T) {
 	})
 }
 
-func TestOldLinesComeInPagesAndAHoleIsNamed(t *testing.T) {
+func TestHistoryPagesAndGaps(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {

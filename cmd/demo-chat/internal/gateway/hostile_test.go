@@ -27,7 +27,7 @@ func hello(t *testing.T, name string, valid time.Duration) string {
 	return fmt.Sprintf(`{"type":"hello","token":%q}`, signer(t).Sign(token.Claims{Name: name, Exp: time.Now().Add(valid).Unix()}))
 }
 
-func TestWhatHostileClientsSendEndsWithAClearCode(t *testing.T) {
+func TestCloseCodesForInvalidInput(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	c := start(t, nil, 1, nil)
@@ -106,7 +106,7 @@ func TestWhatHostileClientsSendEndsWithAClearCode(t *testing.T) {
 	witness.await("said")
 }
 
-func TestWhatMaySucceedAnotherTimeIsAnErrorAndNotTheEnd(t *testing.T) {
+func TestTransientErrorKeepsSocketOpen(t *testing.T) {
 	t.Parallel()
 	c := start(t, nil, 1, nil)
 	k := c.enter(t, 0, "mallory")
@@ -144,7 +144,7 @@ func TestWhatMaySucceedAnotherTimeIsAnErrorAndNotTheEnd(t *testing.T) {
 	}
 }
 
-func TestAFloodIsRefusedAndThenCut(t *testing.T) {
+func TestFloodIsRejectedThenDisconnected(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, func(cfg *gateway.Config) {
@@ -185,7 +185,7 @@ func TestAFloodIsRefusedAndThenCut(t *testing.T) {
 	})
 }
 
-func TestOneNameHasARateOverAllItsSockets(t *testing.T) {
+func TestNameRateLimitSpansSockets(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, func(cfg *gateway.Config) {
@@ -218,7 +218,7 @@ func TestOneNameHasARateOverAllItsSockets(t *testing.T) {
 }
 
 // A socket that never reads is disconnected, and does not delay other clients.
-func TestASocketThatNeverReadsIsDisconnectedAndDelaysNobody(t *testing.T) {
+func TestStalledReaderIsDisconnected(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	fast := gateway.Rate{PerSecond: 1e6, Burst: 1e6}
@@ -254,7 +254,7 @@ func TestASocketThatNeverReadsIsDisconnectedAndDelaysNobody(t *testing.T) {
 	}
 }
 
-func TestWhoDoesNotSayHelloIsDisconnected(t *testing.T) {
+func TestDisconnectWithoutHello(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, func(cfg *gateway.Config) { cfg.HelloTimeout = 200 * time.Millisecond })
@@ -264,7 +264,7 @@ func TestWhoDoesNotSayHelloIsDisconnected(t *testing.T) {
 	})
 }
 
-func TestWhoIsSilentIsDisconnected(t *testing.T) {
+func TestIdleSocketIsDisconnected(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, func(cfg *gateway.Config) { cfg.IdleTimeout = 500 * time.Millisecond })
@@ -278,7 +278,7 @@ func TestWhoIsSilentIsDisconnected(t *testing.T) {
 	})
 }
 
-func TestWhoDoesNotAnswerPingsIsCut(t *testing.T) {
+func TestDisconnectWithoutPong(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, func(cfg *gateway.Config) {
@@ -293,7 +293,7 @@ func TestWhoDoesNotAnswerPingsIsCut(t *testing.T) {
 	})
 }
 
-func TestRequestsThatAreNoWebSockets(t *testing.T) {
+func TestNonWebSocketRequests(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	c := startWith(t, nil, 1, nil, func(cfg *holdfast.Config) { cfg.Sockets.Max = 1 })

@@ -11,7 +11,7 @@ import (
 )
 
 // A client that resumes on another node receives every line exactly once.
-func TestAClientThatResumesOnAnotherNodeHasEveryLineOnce(t *testing.T) {
+func TestResumeOnAnotherNode(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 2, nil)
@@ -53,8 +53,8 @@ func TestAClientThatResumesOnAnotherNodeHasEveryLineOnce(t *testing.T) {
 	})
 }
 
-// TestLinesThatPubsubLostAreFetched hosts rooms that publish nothing.
-func TestLinesThatPubsubLostAreFetched(t *testing.T) {
+// TestFetchAfterPubsubLoss hosts rooms that publish nothing.
+func TestFetchAfterPubsubLoss(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := startWith(t, l, 2, nil, func(*holdfast.Config) {}, gateway.Quiet)
@@ -79,7 +79,7 @@ func TestLinesThatPubsubLostAreFetched(t *testing.T) {
 	})
 }
 
-func TestADrainingNodeTellsItsSocketsToReconnect(t *testing.T) {
+func TestDrainAsksSocketsToReconnect(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 2, nil)

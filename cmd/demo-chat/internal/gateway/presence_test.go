@@ -60,7 +60,7 @@ func TestPresenceOfALostNodeEnds(t *testing.T) {
 	}
 }
 
-func TestWhoComesBackInTimeNeverLeft(t *testing.T) {
+func TestQuickReturnHidesDeparture(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p := newPresence("a", 1)
 	p.adjustDevices("anna", 1)
@@ -151,7 +151,7 @@ func TestPresenceAgreesWhateverIsLost(t *testing.T) {
 	}
 }
 
-func TestARateIsKept(t *testing.T) {
+func TestBucketLimitsRate(t *testing.T) {
 	now := time.Unix(1000, 0)
 	var b bucket
 	r := Rate{PerSecond: 2, Burst: 3}

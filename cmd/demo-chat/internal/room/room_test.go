@@ -24,7 +24,7 @@ func say(t *testing.T, r room.Room, i int, text string) room.Room {
 	return r.Apply(events[0])
 }
 
-func TestTheWindowIsBoundInLinesAndBytes(t *testing.T) {
+func TestWindowLimitsLinesAndBytes(t *testing.T) {
 	for name, text := range map[string]string{"short": "x", "long": strings.Repeat("x", room.MaxText)} {
 		t.Run(name, func(t *testing.T) {
 			var r room.Room
@@ -49,7 +49,7 @@ func TestTheWindowIsBoundInLinesAndBytes(t *testing.T) {
 	}
 }
 
-func TestAnEarlierStateIsNotChangedByALaterLine(t *testing.T) {
+func TestNewLinePreservesEarlierState(t *testing.T) {
 	var r room.Room
 	for i := range 150 {
 		before := r
@@ -63,7 +63,7 @@ func TestAnEarlierStateIsNotChangedByALaterLine(t *testing.T) {
 	}
 }
 
-func TestOneWhoIsTooFastIsRefusedAndOthersAreNot(t *testing.T) {
+func TestRateLimitIsPerSender(t *testing.T) {
 	var r room.Room
 	now := time.Unix(1000, 0)
 	line := func(name string) error {
@@ -96,7 +96,7 @@ func TestOneWhoIsTooFastIsRefusedAndOthersAreNot(t *testing.T) {
 	}
 }
 
-func TestARoomIsItsHistoryAndAKeyWorksOnce(t *testing.T) {
+func TestRoomReplayAndDeduplication(t *testing.T) {
 	var published []room.Line
 	rooms := room.NewRooms(func(_ context.Context, id string, lines []room.Line) {
 		if id == "lobby" {

@@ -18,7 +18,7 @@ func signer(t *testing.T, secrets ...string) *Signer {
 	return s
 }
 
-func TestATokenIsWhatItWasSignedAs(t *testing.T) {
+func TestTokenRoundTrip(t *testing.T) {
 	now := time.Unix(1000, 0)
 	c := Claims{Name: "änna \"x\"", Exp: 2000}
 	tok := signer(t, one).Sign(c)

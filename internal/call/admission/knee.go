@@ -108,8 +108,8 @@ func (k *knee) floor() int {
 // if the store has room. The full headroom would move their backlog into a saturated store when a flood starts.
 func (k *knee) sharedFloor() int { return min(k.floor(), k.active+k.active/8) }
 
-// observe updates the knee of f with a completed operation.
-func (g *Gate) observe(f *Flow, t Ticket, took time.Duration) evidence {
+// updateKnee updates the knee of f with a completed operation.
+func (g *Gate) updateKnee(f *Flow, t Ticket, took time.Duration) evidence {
 	k, active := &f.knee, g.concurrency.end(t.sample)
 	// A new knee would start from a latency that includes the queue. A flow therefore keeps its old one during a
 	// backlog, even if another flow has found the store slower. Only a timeout discards it immediately.

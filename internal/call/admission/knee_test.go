@@ -182,7 +182,7 @@ func TestKneeDuringBacklog(t *testing.T) {
 	g := &Gate{}
 	f, other := g.NewFlow(), g.NewFlow()
 	complete := func(f *Flow, took time.Duration) evidence {
-		return g.observe(f, Ticket{active: 100, sample: sample{99, g.concurrency.completed}}, took)
+		return g.updateKnee(f, Ticket{active: 100, sample: sample{99, g.concurrency.completed}}, took)
 	}
 	complete(f, time.Second)
 	complete(other, 300*time.Millisecond)
@@ -242,7 +242,7 @@ func TestQueuedFlowIsLimitedToHalf(t *testing.T) {
 		writes.setQueued(true)
 		g.floor, g.saturated = 4*others, true
 		for g.hasRoom(writes, time.Now()) {
-			g.issue(writes, time.Now())
+			g.issueTicket(writes, time.Now())
 		}
 		if writes.active != others {
 			t.Errorf("got %d writes alongside %d reads, want as many as reads", writes.active, others)
@@ -264,12 +264,12 @@ func TestQueuedFlowStaysNearKneeOfOthers(t *testing.T) {
 		reads, writes := g.NewFlow(), g.NewFlow()
 		const others = 2 * initialLimit
 		reads.addActive(others)
-		ticket := g.issue(reads, time.Now())
+		ticket := g.issueTicket(reads, time.Now())
 		time.Sleep(baseTarget)
 		reads.Leave(ticket, true, func() Caller { return Caller{} })
 		writes.setQueued(true)
 		for g.hasRoom(writes, time.Now()) {
-			g.issue(writes, time.Now())
+			g.issueTicket(writes, time.Now())
 		}
 		if writes.active < others/16 || writes.active > others/4 {
 			t.Errorf("got %d writes alongside %d reads, want %d to %d", writes.active, others, others/16, others/4)

@@ -97,7 +97,7 @@ func (p *Policy) Lost(now time.Time, c Call) {
 		p.began, p.served, p.failed, p.timeout = now, 0, 0, 0
 	}
 	p.timeout = max(p.timeout, c.timeout())
-	p.fail(now)
+	p.recordFailure(now)
 }
 
 // Idle records that the queue is empty.
@@ -133,11 +133,11 @@ func (p *Policy) reject(now time.Time, c Call, delayed bool) bool {
 		p.reset()
 		return false
 	}
-	p.fail(now)
+	p.recordFailure(now)
 	return true
 }
 
-func (p *Policy) fail(now time.Time) {
+func (p *Policy) recordFailure(now time.Time) {
 	p.failed++
 	if now.Sub(p.began) < interval {
 		return

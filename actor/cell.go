@@ -41,8 +41,8 @@ const (
 )
 
 const (
-	flagsClosed  = flagDraining | flagStopping | flagEnded
-	flagsSpecial = flagUnstarted | flagStopping | flagRestarting
+	flagsClosed    = flagDraining | flagStopping | flagEnded
+	flagsLifecycle = flagUnstarted | flagStopping | flagRestarting
 	// yieldEvery is the number of messages after which a busy actor yields to other
 	// goroutines.
 	yieldEvery = 300
@@ -219,7 +219,7 @@ func isNil[M any](m M) bool {
 func (c *cell[M]) put(m M, ask *pending) error {
 	idle, err := c.offer(m, ask)
 	if idle {
-		c.system.pool.run(c)
+		c.system.pool.schedule(c)
 	}
 	return err
 }
@@ -305,7 +305,7 @@ func (c *cell[M]) wake() {
 	}
 	c.mu.Unlock()
 	if idle {
-		c.system.pool.run(c)
+		c.system.pool.schedule(c)
 	}
 }
 
@@ -319,8 +319,8 @@ func (c *cell[M]) process() {
 
 // processOne handles one message and leaves any remaining work to the pool.
 func (c *cell[M]) processOne() {
-	if c.flags.Load()&flagsSpecial != 0 || !c.run(1) {
-		c.system.pool.run(c)
+	if c.flags.Load()&flagsLifecycle != 0 || !c.run(1) {
+		c.system.pool.schedule(c)
 	}
 }
 
@@ -337,11 +337,11 @@ func (c *cell[M]) run(limit int) (idle bool) {
 		}
 		// runtime.Goexit ends this goroutine in any case, so another one takes over.
 		c.onFailure(ErrGoexit)
-		c.system.pool.run(c)
+		c.system.pool.schedule(c)
 	}()
 
 	for n := 1; ; n++ {
-		if n > limit && (c.queued.Load() > 0 || c.flags.Load()&flagsSpecial != 0) {
+		if n > limit && (c.queued.Load() > 0 || c.flags.Load()&flagsLifecycle != 0) {
 			returned = true
 			return false
 		}
@@ -349,7 +349,7 @@ func (c *cell[M]) run(limit int) (idle bool) {
 			runtime.Gosched()
 		}
 
-		if c.flags.Load()&flagsSpecial != 0 {
+		if c.flags.Load()&flagsLifecycle != 0 {
 			if c.advanceLifecycle() {
 				returned = true
 				return true
@@ -396,7 +396,7 @@ func (c *cell[M]) take() (e entry[M], took, idle bool) {
 	defer c.mu.Unlock()
 
 	f := c.flags.Load()
-	if f&flagsSpecial != 0 {
+	if f&flagsLifecycle != 0 {
 		return e, false, false
 	}
 	e, took = c.takeOldest()
@@ -421,7 +421,7 @@ func (c *cell[M]) take() (e entry[M], took, idle bool) {
 func (c *cell[M]) takeNext() (m M, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.flags.Load()&flagsSpecial != 0 || c.isAskNext() {
+	if c.flags.Load()&flagsLifecycle != 0 || c.isAskNext() {
 		return m, false
 	}
 	e, ok := c.takeOldest()

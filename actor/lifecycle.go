@@ -195,13 +195,13 @@ func (c *cell[M]) Start() {
 		c.system.callHook(func() { fn(c.name()) })
 	}
 	c.mu.Lock()
-	busy := c.flags.Load()&(flagsSpecial|flagDraining) != 0 || c.queued.Load() > 0
+	busy := c.flags.Load()&(flagsLifecycle|flagDraining) != 0 || c.queued.Load() > 0
 	if !busy {
 		c.clearFlags(flagScheduled)
 	}
 	c.mu.Unlock()
 	if busy {
-		c.system.pool.run(c)
+		c.system.pool.schedule(c)
 	}
 }
 

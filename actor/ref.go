@@ -47,7 +47,7 @@ func (r Ref[M]) RunHere() { r.c.processOne() }
 
 // Wake schedules the actor on the system's goroutines. Call it instead of RunHere after Offer has
 // returned true.
-func (r Ref[M]) Wake() { r.c.system.pool.run(r.c) }
+func (r Ref[M]) Wake() { r.c.system.pool.schedule(r.c) }
 
 // Stop stops the actor after its current message, stopping its children first. Queued
 // messages become dead letters. Stop does not block; see Wait.

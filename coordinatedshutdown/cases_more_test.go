@@ -256,8 +256,8 @@ func TestHookCases(t *testing.T) {
 				return nil
 			})
 			cancel()
-			if err := s.Run(t.Context(), Requested); err != nil || s.count != 0 {
-				t.Errorf("got %v and %d tasks, want none", err, s.count)
+			if err := s.Run(t.Context(), Requested); err != nil || s.taskCount != 0 {
+				t.Errorf("got %v and %d tasks, want none", err, s.taskCount)
 			}
 		})
 	}

@@ -24,7 +24,7 @@ type Shutdown struct {
 
 	mu             sync.Mutex
 	tasks          [][]*task // by index in plan
-	count          int       // of all tasks
+	taskCount      int       // of all tasks
 	firstOpenPhase int       // phases with a lower index accept no more tasks
 	startedAt      time.Time // when the run started
 	// report is the current report of the run, except for Spent.
@@ -105,11 +105,11 @@ func (s *Shutdown) AddTask(phase, name string, timeout time.Duration, run func(c
 	if at < s.firstOpenPhase {
 		return nil, fmt.Errorf("%w: %s in phase %s", ErrPhaseBegun, name, phase)
 	}
-	if s.count == MaxTasks {
+	if s.taskCount == MaxTasks {
 		return nil, fmt.Errorf("%w: %s in phase %s is one more than %d", ErrTaskInvalid, name, phase, MaxTasks)
 	}
 
-	s.count++
+	s.taskCount++
 	s.tasks[at] = append(s.tasks[at], t)
 	return func() { s.removeTask(at, t) }, nil
 }
@@ -119,7 +119,7 @@ func (s *Shutdown) removeTask(at int, t *task) {
 	defer s.mu.Unlock()
 	if i := slices.Index(s.tasks[at], t); i >= 0 {
 		s.tasks[at] = slices.Delete(s.tasks[at], i, i+1)
-		s.count--
+		s.taskCount--
 	}
 }
 

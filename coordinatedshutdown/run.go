@@ -185,7 +185,7 @@ func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *Ph
 	left := len(tasks)
 	firstFailed = -1
 	ended := make([]bool, len(tasks))
-	add := func(r result) {
+	recordResult := func(r result) {
 		left--
 		ended[r.at] = true
 		rep.Tasks[r.at] = r.rep
@@ -206,14 +206,14 @@ func (s *Shutdown) runTasks(ctx context.Context, p Phase, tasks []*task, rep *Ph
 	for left > 0 && phase.Err() == nil {
 		select {
 		case r := <-results:
-			add(r)
+			recordResult(r)
 		case <-phase.Done():
 		}
 	}
 
 	// A task that has returned just as the phase expired must not be reported as hung.
 	for left > 0 && len(results) > 0 {
-		add(<-results)
+		recordResult(<-results)
 	}
 
 	rep.Spent = time.Since(began)

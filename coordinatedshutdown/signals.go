@@ -27,7 +27,7 @@ func (s *Shutdown) Signals(ctx context.Context, exit func(code int)) error {
 }
 
 // handleSignals implements Signals with the signals from a channel.
-func (s *Shutdown) handleSignals(ctx context.Context, got <-chan os.Signal, exit func(code int)) error {
+func (s *Shutdown) handleSignals(ctx context.Context, signals <-chan os.Signal, exit func(code int)) error {
 	var (
 		detached   = context.WithoutCancel(ctx)
 		quit       = ctx.Done()
@@ -46,7 +46,7 @@ func (s *Shutdown) handleSignals(ctx context.Context, got <-chan os.Signal, exit
 
 	for {
 		select {
-		case sig := <-got:
+		case sig := <-signals:
 			reason := Terminated
 			if sig == os.Interrupt {
 				reason = Interrupted

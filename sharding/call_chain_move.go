@@ -41,7 +41,7 @@ func (s *slot) askAboutCycle(c *call) bool {
 		Service:  service,
 		Payload:  wire.AppendCycleCheck(nil, s.region.def.Name, s.shard, s.generation, s.row.Epoch, c.id, chain),
 		Deadline: time.Now().Add(probeTimeout),
-		Order:    s.order(),
+		Order:    s.laneOrder(),
 		Done: func(b []byte, _ error) {
 			reply, _ := wire.DecodeShardReply(b) // without a valid reply, the call is treated like any other
 			s.mu.Lock()

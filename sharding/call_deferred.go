@@ -155,12 +155,12 @@ func (e *entity) isBusy() (busy bool) {
 	s := e.host.slot
 	s.mu.Lock()
 	x := e.host.extras[e]
-	answers := x != nil && len(x.deferredReplies) > 0
+	hasDeferredReplies := x != nil && len(x.deferredReplies) > 0
 	s.unlock()
 
 	b, ok := e.behavior.(Busy)
-	if answers || !ok {
-		return answers
+	if hasDeferredReplies || !ok {
+		return hasDeferredReplies
 	}
 	done := false
 	defer func() {

@@ -31,8 +31,8 @@ type inlinePolicy struct {
 	penalty atomic.Int32
 }
 
-// admitCall reports whether the next call may run inline. If not, that call counts toward the penalty.
-func (m *inlinePolicy) admitCall() bool {
+// claimInlineRun reports whether the next call may run inline. If not, that call counts toward the penalty.
+func (m *inlinePolicy) claimInlineRun() bool {
 	if m.penalty.Load() > 0 {
 		m.penalty.Add(-1)
 		return false
@@ -69,12 +69,12 @@ func (r *Regions) runInline(here *remote.Here, e *entity, m *MethodDef) {
 // enqueue adds a call to the entity's mailbox. The caller must hold the slot's lock.
 func (e *entity) enqueue(c *call) error {
 	s := c.slot
-	if !s.offers {
+	if !s.wantsInline {
 		return e.ref.Tell(c)
 	}
 	idle, err := e.ref.Offer(c)
 	if idle {
-		s.offered = e
+		s.inlineEntity = e
 	}
 	return err
 }

@@ -9,7 +9,7 @@ import (
 // runCalls returns how many calls run here, if each of these is measured.
 func (m *inlinePolicy) runCalls(calls int, alone bool, took func(n int) time.Duration) (here int) {
 	for n := range calls {
-		if m.admitCall() {
+		if m.claimInlineRun() {
 			here++
 			m.record(took(n), alone)
 		}

@@ -17,8 +17,8 @@ const (
 	hotWindow = 10 * time.Second
 	// hotCounters bounds the entities of a type that are counted in a window.
 	hotCounters = 256
-	// hotLeast is the least number of samples for an entity to be reported.
-	hotLeast = 2
+	// minHotSamples is the least number of samples for an entity to be reported.
+	minHotSamples = 2
 )
 
 // HotEntity is an entity that is called often.
@@ -118,7 +118,7 @@ func (r *Regions) Hot(n int) HotEntities {
 		all += total
 		var list []HotEntity
 		for id, count := range byID {
-			if count >= hotLeast {
+			if count >= minHotSamples {
 				list = append(list, HotEntity{
 					Type: name, ID: id, PerSecond: float64(count*sampleEvery) / over.Seconds(), Share: float64(count) / float64(total),
 				})

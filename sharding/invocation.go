@@ -80,10 +80,10 @@ func (r *Regions) askOnce(ctx context.Context, v *once.Invocation, s *slot, m *M
 		to := s.target(id, m)
 		send := func() *once.Reply {
 			tracked := from
-			tracked.reader = new(provenance.Set)
+			tracked.callerSources = new(provenance.Set)
 			failure := ask(tracked)
-			if sources := tracked.reader.Sources(); len(sources) > 0 { // an intent cannot be erased
-				from.reader.Add(sources...)
+			if sources := tracked.callerSources.Sources(); len(sources) > 0 { // an intent cannot be erased
+				from.callerSources.Add(sources...)
 				return nil
 			}
 			return replyOf(m, failure, &reply)
@@ -171,10 +171,10 @@ func failureOf(to once.Target, err error) *Error {
 
 // encodedRequest returns the bytes that identify a request, or nil if it is invalid. If essence is set,
 // they stay the same when the request's type gains a field.
-func encodedRequest(m *MethodDef, request any, essence bool) []byte {
+func encodedRequest(m *MethodDef, request any, omitEmpty bool) []byte {
 	c := call{callInput: callInput{def: m}}
 	raw, err := c.encodeWith(m.EncodeRequest, request)
-	if err != nil || !essence || m.Transaction != nil {
+	if err != nil || !omitEmpty || m.Transaction != nil {
 		return raw
 	}
 	return jsondiff.WithoutEmptyFields(raw, request, m.EncodeRequest)

@@ -31,7 +31,9 @@ type nodeMemory struct {
 	collect wait.Signal
 }
 
-func (m *nodeMemory) rejecting() bool { return m.Memory != nil && m.Pressure() == admission.Rejecting }
+func (m *nodeMemory) isRejecting() bool {
+	return m.Memory != nil && m.Pressure() == admission.Rejecting
+}
 
 // holdsLittle reports whether the type's entities are too few and too small to matter.
 func (r *region) holdsLittle() bool {
@@ -43,7 +45,7 @@ func (r *region) holdsLittle() bool {
 // always restart.
 func (c *callContext) AwaitMemory(by admission.Caller) error {
 	r := c.entity.host.slot.region
-	if !r.regions.memory.rejecting() || r.def.Residents != nil || c.call.def == r.regions.wakeMethod {
+	if !r.regions.memory.isRejecting() || r.def.Residents != nil || c.call.def == r.regions.wakeMethod {
 		return nil
 	}
 	by.Deadline = c.call.runDeadline()
@@ -67,7 +69,7 @@ func (r *region) awaitRoom(c admission.Caller) bool {
 	}
 	defer m.waiting.Add(-1)
 
-	for end := time.Now().Add(timeout); m.rejecting() && !r.holdsLittle(); {
+	for end := time.Now().Add(timeout); m.isRejecting() && !r.holdsLittle(); {
 		left := time.Until(end)
 		if left <= 0 {
 			return false
@@ -86,7 +88,7 @@ func (r *region) awaitRoom(c admission.Caller) bool {
 func (e *entity) admitStart(ctx *callContext) error {
 	s := e.host.slot
 	region := s.region
-	if !region.regions.memory.rejecting() || region.def.Stored {
+	if !region.regions.memory.isRejecting() || region.def.Stored {
 		return nil
 	}
 	s.mu.Lock()

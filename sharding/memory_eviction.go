@@ -14,8 +14,8 @@ func (p *passivator) isEvictable() bool {
 	return d.Stored && !d.Proxy && !d.Remember && d.Residents == nil && (p.rules.Idle > 0 || p.rules.Bounded())
 }
 
-// shed starts evicting a share of the entities, least recently used first.
-func (p *passivator) shed(share float64) {
+// startShedding starts evicting a share of the entities, least recently used first.
+func (p *passivator) startShedding(share float64) {
 	p.mu.Lock()
 	p.toShed = int(math.Ceil(share * float64(p.policy.Len())))
 	p.mu.Unlock()

@@ -33,17 +33,17 @@ type memoryWatch struct {
 	evictor     admission.Evictor
 
 	// cycles is the number of completed collections, which last changed at collected.
-	cycles    uint64
-	collected time.Time
-	// started is the start of the round whose effect has not been measured yet, or zero.
-	started time.Time
+	cycles      uint64
+	collectedAt time.Time
+	// roundStartedAt is the start of the round whose effect has not been measured yet, or zero.
+	roundStartedAt time.Time
 	// evicting is set until that round has finished. Its effect is visible from the collection measuredBy.
 	evicting   bool
 	measuredBy uint64
-	// released is set if the latest round has only released spare copies of states.
-	released bool
-	// recalled is when busy entities were last returned to their policies.
-	recalled time.Time
+	// releasedSpares is set if the latest round has only released spare copies of states.
+	releasedSpares bool
+	// recalledAt is when busy entities were last returned to their policies.
+	recalledAt time.Time
 }
 
 // watchMemory runs a memoryWatch until ctx is done.
@@ -86,7 +86,7 @@ func (w *memoryWatch) step(now time.Time) time.Duration {
 
 	live, cycles := admission.LiveMemory()
 	if cycles != w.cycles {
-		w.cycles, w.collected = cycles, now
+		w.cycles, w.collectedAt = cycles, now
 	}
 
 	used := float64(live) / float64(limit)
@@ -96,18 +96,18 @@ func (w *memoryWatch) step(now time.Time) time.Duration {
 	// Live memory changes only with a collection, so the next round waits for one that shows the effect of the last.
 	switch {
 	case w.evicting:
-		w.evicting = now.Sub(w.started) < maxRound && slices.ContainsFunc(w.passivators, (*passivator).isShedding)
+		w.evicting = now.Sub(w.roundStartedAt) < maxRound && slices.ContainsFunc(w.passivators, (*passivator).isShedding)
 		w.measuredBy = cycles + 2 // a collection in progress may still count the evicted entities
 	case cycles >= w.measuredBy:
 		w.planRound(now, used, float64(limit))
-	case !w.started.IsZero() && now.Sub(w.collected) >= collectAfter:
+	case !w.roundStartedAt.IsZero() && now.Sub(w.collectedAt) >= collectAfter:
 		w.memory.collect.Notify()
 	}
 
 	if level == admission.Rejecting {
 		// Activations may be waiting, so there is no time to measure each round.
 		w.evict(now, 0.5, func(p *passivator) bool { return !p.region.holdsLittle() })
-		if w.memory.waiting.Load() > 0 || now.Sub(w.collected) >= recheckEvery {
+		if w.memory.waiting.Load() > 0 || now.Sub(w.collectedAt) >= recheckEvery {
 			w.memory.collect.Notify()
 		}
 	}
@@ -117,9 +117,9 @@ func (w *memoryWatch) step(now time.Time) time.Duration {
 // planRound starts a round if one is needed.
 func (w *memoryWatch) planRound(now time.Time, used, limit float64) {
 	// Spare copies go first. They may return immediately, so they do not replace two rounds in a row.
-	w.released = admission.PressureAt(used) > admission.NoPressure && w.memory.ReleaseSpares() && !w.released
-	if w.released {
-		w.started, w.evicting = now, true
+	w.releasedSpares = admission.PressureAt(used) > admission.NoPressure && w.memory.ReleaseSpares() && !w.releasedSpares
+	if w.releasedSpares {
+		w.roundStartedAt, w.evicting = now, true
 		return
 	}
 
@@ -131,25 +131,25 @@ func (w *memoryWatch) planRound(now time.Time, used, limit float64) {
 
 	round := w.evictor.Next(used, float64(evicted)/limit, float64(held)/limit)
 	if round.Share == 0 {
-		w.started, w.measuredBy = time.Time{}, w.cycles+1
+		w.roundStartedAt, w.measuredBy = time.Time{}, w.cycles+1
 		return
 	}
-	w.started, w.evicting = now, true
+	w.roundStartedAt, w.evicting = now, true
 	w.evict(now, round.Share, func(p *passivator) bool { return round.AllTypes || p.bytes.Load() >= largest/smallShare })
 }
 
 // evict starts evicting a share of the entities of the selected types.
 func (w *memoryWatch) evict(now time.Time, share float64, selected func(*passivator) bool) {
-	recall := now.Sub(w.recalled) >= time.Second
+	recall := now.Sub(w.recalledAt) >= time.Second
 	if recall {
-		w.recalled = now
+		w.recalledAt = now
 	}
 	for _, p := range w.passivators {
 		if recall {
 			p.recallPostponed()
 		}
 		if selected(p) {
-			p.shed(share)
+			p.startShedding(share)
 		}
 	}
 }

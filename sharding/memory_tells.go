@@ -150,7 +150,7 @@ func (c *call) releaseTell() {
 func (c *call) compact() int64 {
 	size := c.requestSize
 	switch {
-	case len(c.raw) >= minCounted:
+	case len(c.raw) >= minCountedBytes:
 		c.request, c.isolated, c.decoded, c.scratch = nil, false, false, nil
 		size = len(c.raw)
 	case c.encoded:
@@ -161,7 +161,7 @@ func (c *call) compact() int64 {
 
 // sharePacket replaces the request of a compacted tell with its copy in the packet.
 func (c *call) sharePacket(packet []byte) {
-	if len(c.raw) < minCounted {
+	if len(c.raw) < minCountedBytes {
 		return
 	}
 	if i := bytes.Index(packet, c.raw); i >= 0 {

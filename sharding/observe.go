@@ -111,8 +111,8 @@ const (
 type askStats struct {
 	// mask selects the asks to time: those for which a random number has none of its bits
 	// set. turned is the end of the last window, relative to the start of the regions.
-	mask   atomic.Uint32
-	turned atomic.Int64
+	mask        atomic.Uint32
+	windowStart atomic.Int64
 
 	_       [64]byte
 	ok      atomic.Uint64
@@ -144,7 +144,7 @@ func (r *Regions) endAsk(a *askStats, t timed, failure *Error) {
 	} else if a.ok.Add(1)%window == 0 {
 		now := time.Since(r.began)
 		mask := uint32(0)
-		if now-time.Duration(a.turned.Swap(int64(now))) < window*time.Second/busyRate {
+		if now-time.Duration(a.windowStart.Swap(int64(now))) < window*time.Second/busyRate {
 			mask = timedEvery - 1
 		}
 		a.mask.Store(mask)

@@ -32,10 +32,10 @@ func TestFrequentAsksAreCountedAndSampled(t *testing.T) {
 		}
 
 		// A slow window has every ask timed again.
-		a.turned.Store(0)
+		a.windowStart.Store(0)
 		for a.mask.Load() != 0 {
 			r.endAsk(&a, timed{}, nil)
-			a.turned.Store(0)
+			a.windowStart.Store(0)
 		}
 
 		before := a.snapshot()

@@ -154,30 +154,30 @@ func (p *passivator) recallPostponed() {
 // recordUse records a call of an entity in memory for the policy. Uses are reported in batches. A batch is
 // dropped if the passivator's lock is taken.
 func (s *slot) recordUse(e *entity) {
-	if s.uses == nil {
-		s.uses = make([]*entity, 0, usesBatch)
+	if s.unreportedUses == nil {
+		s.unreportedUses = make([]*entity, 0, usesBatch)
 	}
-	s.uses = append(s.uses, e)
-	if len(s.uses) == cap(s.uses) && s.region.passivator.mu.TryLock() {
+	s.unreportedUses = append(s.unreportedUses, e)
+	if len(s.unreportedUses) == cap(s.unreportedUses) && s.region.passivator.mu.TryLock() {
 		s.reportUses()
 		s.region.passivator.mu.Unlock()
 	}
-	if len(s.uses) == cap(s.uses) {
+	if len(s.unreportedUses) == cap(s.unreportedUses) {
 		s.forgetUses()
 	}
 }
 
 // reportUses reports the uses to the policy. The locks of the passivator and the slot are held.
 func (s *slot) reportUses() {
-	for _, e := range s.uses {
+	for _, e := range s.unreportedUses {
 		s.region.passivator.policy.Used(e)
 	}
 	s.forgetUses()
 }
 
 func (s *slot) forgetUses() {
-	clear(s.uses)
-	s.uses = s.uses[:0]
+	clear(s.unreportedUses)
+	s.unreportedUses = s.unreportedUses[:0]
 }
 
 // run passivates entities until ctx is done.
@@ -212,7 +212,7 @@ func (p *passivator) run(ctx context.Context) {
 func (s *slot) onPassivatorTick() {
 	s.mu.Lock()
 	defer s.unlock()
-	if len(s.uses) > 0 {
+	if len(s.unreportedUses) > 0 {
 		s.region.passivator.mu.Lock()
 		s.reportUses()
 		s.region.passivator.mu.Unlock()
@@ -235,7 +235,7 @@ func (p *passivator) sweep() (busy bool) {
 			continue
 		case passivation.Idle, passivation.TooMany, passivation.TooLarge, passivation.Pressure:
 		}
-		if e.dismiss(why) || why == passivation.Pressure { // toShed limits those attempts
+		if e.requestPassivation(why) || why == passivation.Pressure { // toShed limits those attempts
 			continue
 		}
 		tries++
@@ -246,8 +246,8 @@ func (p *passivator) sweep() (busy bool) {
 	return false
 }
 
-// dismiss asks an entity to passivate. It returns false if the entity is busy.
-func (e *entity) dismiss(why passivation.Verdict) bool {
+// requestPassivation asks an entity to passivate. It returns false if the entity is busy.
+func (e *entity) requestPassivation(why passivation.Verdict) bool {
 	h := e.host
 	s := h.slot
 	s.mu.Lock()
@@ -258,7 +258,7 @@ func (e *entity) dismiss(why passivation.Verdict) bool {
 		return true // it has left, or is about to
 	}
 
-	if why != passivation.Idle && slices.Contains(s.uses, e) {
+	if why != passivation.Idle && slices.Contains(s.unreportedUses, e) {
 		// The policy has chosen the entity without knowing of its latest use.
 		p.mu.Lock()
 		p.policy.Keep(e, p.now()) // first, so that its uses are in order with others'

@@ -108,11 +108,11 @@ func (rs *residents) recordStart(id string) *startWaiter {
 
 	r := &rs.record
 	p, pending := r.pending[id]
-	under, busy := r.writing[id]
+	inFlight, isWriting := r.writing[id]
 	switch {
-	case busy && under.start:
+	case isWriting && inFlight.start:
 		delete(r.pending, id) // the stop that was to follow
-	case pending && !p.start && !p.inDoubt && !busy:
+	case pending && !p.start && !p.inDoubt && !isWriting:
 		// Its stop has not been written, and need not be.
 		delete(r.pending, id)
 		rs.ids[id] = struct{}{}
@@ -206,10 +206,10 @@ func (rs *residents) onRecorded(err error) (started []string) {
 	// A failed write may still have been stored. Its changes are marked as in doubt, so that a later opposite change is
 	// written instead of canceling them.
 	for id, p := range writing {
-		_, again := r.pending[id]
+		_, hasNewerChange := r.pending[id]
 		switch {
 		case err == nil && p.start:
-			if !again { // else its stop is pending
+			if !hasNewerChange { // else its stop is pending
 				rs.ids[id] = struct{}{}
 				started = append(started, id)
 			}
@@ -217,7 +217,7 @@ func (rs *residents) onRecorded(err error) (started []string) {
 		case err == nil:
 		case refused && p.start:
 			r.notifyWaiter(id, refusal)
-		case again:
+		case hasNewerChange:
 			r.pending[id] = recordChange{start: r.pending[id].start, inDoubt: true}
 		default:
 			r.pending[id] = recordChange{start: p.start, inDoubt: true}

@@ -39,8 +39,8 @@ const (
 // Guarded by the slot's lock.
 type residents struct {
 	ids map[string]struct{}
-	// left are the residents that left memory since the loop has checked.
-	left []string
+	// evicted are the residents that left memory since the loop has checked.
+	evicted []string
 	// running: a residentLoop runs, or is about to.
 	running bool
 	wakeup  wait.Signal
@@ -74,8 +74,8 @@ func (l *residentQueue) drain() []*host {
 // only starts the entities whose states have been transferred.
 func (d *Definition) hasResidents() bool { return d.Residents != nil || d.Memory != nil }
 
-// expectResidents queues a residentLoop for a newly started shard, if it has entities to start without a call.
-func (h *host) expectResidents() {
+// scheduleResidents queues a residentLoop for a newly started shard, if it has entities to start without a call.
+func (h *host) scheduleResidents() {
 	if !h.slot.region.def.hasResidents() && !h.startsReceived() {
 		return
 	}
@@ -92,7 +92,7 @@ func (h *host) onEntityRemoved(id string) {
 	if _, ok := rs.ids[id]; !ok {
 		return
 	}
-	rs.left = append(rs.left, id)
+	rs.evicted = append(rs.evicted, id)
 	h.wakeResidentLoop()
 }
 
@@ -344,7 +344,7 @@ func (t *residentLoop) tryFinish() bool {
 	s.mu.Lock()
 	defer s.unlock()
 	rs := t.host.residents
-	for _, id := range rs.left {
+	for _, id := range rs.evicted {
 		_, known := t.failed[id] // it left because it did not start
 		if _, ok := t.starting[id]; ok {
 			t.starting[id] = true
@@ -353,7 +353,7 @@ func (t *residentLoop) tryFinish() bool {
 		}
 	}
 
-	rs.left = nil
+	rs.evicted = nil
 	if len(t.queue)+len(t.failed)+len(t.starting)+len(rs.record.pending) > 0 || t.writer.busy {
 		return false
 	}

@@ -17,7 +17,7 @@ func (c *call) respond(reply any, failure *Error) {
 	s := c.slot
 	c.releaseReservation()
 	reply, failure = c.captureReply(reply, failure)
-	sources := c.read.Sources()
+	sources := c.replySources.Sources()
 
 	if c.replyToPeer == nil {
 		switch {
@@ -26,7 +26,7 @@ func (c *call) respond(reply any, failure *Error) {
 		case failure != nil:
 			s.finishInFlight(c, result{err: c.asRemote(failure), sources: sources})
 		default:
-			s.finishInFlight(c, result{value: reply, payload: c.user.Reply, remote: c.user.Reply != nil, sources: sources})
+			s.finishInFlight(c, result{value: reply, payload: c.user.Reply, hasPayload: c.user.Reply != nil, sources: sources})
 		}
 		return
 	}
@@ -55,10 +55,10 @@ func (c *call) respond(reply any, failure *Error) {
 // calls may modify. It either returns a copy, or stores the encoding in
 // c.user.Reply. Only the first call has an effect.
 func (c *call) captureReply(reply any, failure *Error) (any, *Error) {
-	if failure != nil || c.captured || c.later != nil || c.isTell() {
+	if failure != nil || c.replyCaptured || c.later != nil || c.isTell() {
 		return reply, failure
 	}
-	c.captured = true
+	c.replyCaptured = true
 	if c.replyToPeer == nil {
 		if copied, _, ok := c.def.copyValue(c.def.replies, reply); ok {
 			c.user.Reply = nil

@@ -291,7 +291,7 @@ func (s *slot) sendProbe(now time.Time) {
 		Service:  service,
 		Payload:  wire.AppendShardRequest(nil, wire.RequestProbe, s.region.def.Name, s.shard, generation, epoch),
 		Deadline: now.Add(probeTimeout),
-		Order:    s.order(),
+		Order:    s.laneOrder(),
 		Done: func(b []byte, err error) {
 			r, derr := wire.DecodeShardReply(b)
 			s.mu.Lock()

@@ -30,12 +30,12 @@ func RouterOf(ctx context.Context) Router {
 	}
 
 	s := scope.From(ctx)
-	v, free := s.Invocation(), s.Access() == scope.NoTenant() || s.Access().Lifted()
+	v, unconfined := s.Invocation(), s.Access() == scope.NoTenant() || s.Access().Lifted()
 	run, _ := ctx.Value(runKey{}).(*callContext)
 	tracksSources := run != nil && run.sources.InEntity && !run.sources.FromState && run.entity.host.slot.region.regions.hasErasable
 
 	// A wrapper is needed only to carry an invocation, a tenant or the reply's sources. A workflow has its own Router.
-	if (v == nil && free && !tracksSources) || (v != nil && v.Place() == once.Workflow) {
+	if (v == nil && unconfined && !tracksSources) || (v != nil && v.Place() == once.Workflow) {
 		return r
 	}
 	if c, ok := r.(scopedRouter); ok {

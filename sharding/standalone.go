@@ -63,7 +63,7 @@ func (a *standalone) run(ctx context.Context, s *slot, m *MethodDef, id string, 
 	h.assignment.Type, h.assignment.Shard, h.assignment.Router = s.region.def.Name, s.shard, a
 	h.assignment.Valid = func() bool { return true }
 	reply, err := a.activate(&entity{host: h, id: id, behavior: s.region.def.New()}, c) //nolint:contextcheck // the host has the context
-	from.reader.Add(c.read.Sources()...)
+	from.callerSources.Add(c.replySources.Sources()...)
 	if withoutStop(err) != nil {
 		return nil, c.toError(err)
 	}

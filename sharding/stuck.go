@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// lookEvery is the longest time between two checks for stuck entities.
-	lookEvery = time.Second
+	// stuckCheckInterval is the longest time between two checks for stuck entities.
+	stuckCheckInterval = time.Second
 	// maxStuckLines bounds the entities that one check logs.
 	maxStuckLines = 100
 )
@@ -41,13 +41,13 @@ type stuckWatch struct {
 // skipPause does not count the time for which this process was stopped, because no entity could run
 // then.
 func (l *stuckWatch) skipPause(now time.Time) {
-	if paused := now.Sub(l.due); !l.due.IsZero() && paused > lookEvery {
+	if paused := now.Sub(l.due); !l.due.IsZero() && paused > stuckCheckInterval {
 		for c, seen := range l.runs {
 			seen.since = seen.since.Add(paused)
 			l.runs[c] = seen
 		}
 	}
-	l.due = now.Add(lookEvery)
+	l.due = now.Add(stuckCheckInterval)
 }
 
 type observedRun struct {
@@ -95,7 +95,7 @@ func (r *Regions) StuckEntities() []StuckEntity {
 
 // watchStuck reports stuck entities until ctx is done.
 func (r *Regions) watchStuck(ctx context.Context) {
-	every, wanted := lookEvery, false
+	every, wanted := stuckCheckInterval, false
 	for _, region := range r.byType {
 		if limit := region.def.StuckAfter; limit > 0 {
 			every, wanted = min(every, max(limit/4, 10*time.Millisecond)), true

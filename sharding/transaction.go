@@ -65,7 +65,7 @@ type Transaction struct {
 
 // askTransaction checks the steps of a transaction and sends the call that starts it.
 func (r *Regions) askTransaction(ctx context.Context, t *Transaction, from origin, span CallTrace) (any, *Error) {
-	from.identified = from.commandID != "" // an invocation may have replaced the ID
+	from.hasCommandID = from.commandID != "" // an invocation may have replaced the ID
 	slots := make([]*slot, len(t.Steps))
 	for i, step := range t.Steps {
 		var failure *Error

@@ -35,9 +35,9 @@ type Carrier interface {
 const (
 	// transferChunk is the size of a batch, in bytes, at which it is sent.
 	transferChunk = 64 << 10
-	// transferFlight bounds the states in flight from a node, in bytes. It is well below what a
+	// maxTransferInFlight bounds the states in flight from a node, in bytes. It is well below what a
 	// lane's queue holds, because calls need the queue, too.
-	transferFlight = 8 << 20
+	maxTransferInFlight = 8 << 20
 	// transferKeep is how long received states are kept until this node becomes the owner.
 	transferKeep = 30 * time.Second
 	// transferSilence is how long in-memory states wait for any reply from the next owner.
@@ -81,7 +81,7 @@ func (k *transferQuota) reserve(n int, required bool) bool {
 
 // reserveInFlight counts n bytes as in flight if they fit.
 func (k *transferQuota) reserveInFlight(n int) bool {
-	if k.inFlight.Add(int64(n)) <= transferFlight || n >= transferFlight {
+	if k.inFlight.Add(int64(n)) <= maxTransferInFlight || n >= maxTransferInFlight {
 		return true
 	}
 	k.inFlight.Add(-int64(n))
@@ -123,7 +123,7 @@ func (r *Regions) transferPeer(id member.NodeID) *transferPeer {
 		}
 	}
 	p, _ := v.(*transferPeer) // the map holds nothing else
-	p.window.Store(max(transferChunk, min(k.max, transferFlight)/int64(max(2, len(r.members)-1))))
+	p.window.Store(max(transferChunk, min(k.max, maxTransferInFlight)/int64(max(2, len(r.members)-1))))
 	return p
 }
 
@@ -249,7 +249,7 @@ func (s *slot) storeStates(states map[string][]byte, generation, epoch uint64) e
 	for id, state := range states {
 		cost += transferCost(id, state)
 	}
-	if !regions.transferQuota.reserve(cost, s.region.def.inMemory && !regions.memory.rejecting()) {
+	if !regions.transferQuota.reserve(cost, s.region.def.inMemory && !regions.memory.isRejecting()) {
 		return errTransferRoom
 	}
 	if s.transfers == nil {

@@ -33,8 +33,8 @@ type fetch struct {
 	source member.NodeID
 	peer   *transferPeer
 	began  time.Time
-	// asked is set while a request is in flight.
-	asked bool
+	// inFlight is set while a request is in flight.
+	inFlight bool
 }
 
 func (r *Regions) newFetch(source member.NodeID) *fetch {
@@ -71,7 +71,7 @@ func (s *slot) advanceFetch(now time.Time) bool {
 	}
 
 	// The size of the reply is unknown, so room is reserved for a full payload.
-	if f.asked || !regions.transferQuota.reserveInFlight(MaxPayload) {
+	if f.inFlight || !regions.transferQuota.reserveInFlight(MaxPayload) {
 		return false
 	}
 
@@ -81,9 +81,9 @@ func (s *slot) advanceFetch(now time.Time) bool {
 		Payload:  wire.AppendTransfer(nil, s.region.def.Name, s.shard, generation, epoch, nil),
 		Deadline: time.Now().Add(fetchTimeout),
 		Done:     func(b []byte, err error) { s.onFetchReply(f, generation, epoch, b, err) },
-		Order:    s.order(),
+		Order:    s.laneOrder(),
 	})
-	f.asked = err == nil
+	f.inFlight = err == nil
 	if err != nil {
 		regions.transferQuota.inFlight.Add(-MaxPayload)
 	}
@@ -109,7 +109,7 @@ func (s *slot) onFetchReply(f *fetch, generation, epoch uint64, b []byte, err er
 
 	s.mu.Lock()
 	defer s.unlock()
-	f.asked = false
+	f.inFlight = false
 	switch {
 	case s.fetch != f:
 		s.loseStates(len(states), anyID(states), lossUntransferred, errTransferLate)

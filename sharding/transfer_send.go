@@ -243,7 +243,7 @@ func (h *host) forwardReceived() {
 	}
 }
 
-// sendQueued sends the queued chunks, as far as transferFlight allows.
+// sendQueued sends the queued chunks, as far as maxTransferInFlight allows.
 func (h *host) sendQueued() {
 	s := h.slot
 	regions := s.region.regions
@@ -271,7 +271,7 @@ func (h *host) sendQueued() {
 			Payload:  wire.AppendTransfer(make([]byte, 0, len(chunk.entities)+256), s.region.def.Name, s.shard, h.generation, h.epoch, chunk.entities),
 			Deadline: time.Now().Add(max(regions.cfg.TransferTimeout, transferSilence)),
 			Done:     func(b []byte, err error) { h.onChunkReply(chunk, b, err) },
-			Order:    s.order(),
+			Order:    s.laneOrder(),
 		})
 		if err != nil {
 			regions.transferQuota.inFlight.Add(-int64(len(chunk.entities)))

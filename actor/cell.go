@@ -41,7 +41,8 @@ const (
 )
 
 const (
-	flagsClosed    = flagDraining | flagStopping | flagEnded
+	flagsClosed = flagDraining | flagStopping | flagEnded
+	// flagsLifecycle has the flags that advanceLifecycle must handle before the next message.
 	flagsLifecycle = flagUnstarted | flagStopping | flagRestarting
 	// yieldEvery is the number of messages after which a busy actor yields to other
 	// goroutines.
@@ -54,8 +55,8 @@ const (
 // Protoactor provides identity, registration and lifecycle. The queue, supervision and
 // the tree are our own, for the reasons in the package documentation.
 //
-// Most messages find an idle actor, which is no longer in the processor's cache. So what
-// they need comes first and close together, and a message alone needs no queue.
+// Most messages arrive at an idle actor, which is no longer in the processor's cache. The fields that they need are
+// therefore adjacent, and a single message needs no queue.
 type cell[M any] struct {
 	mu    sync.Mutex
 	flags atomic.Uint32
@@ -371,7 +372,7 @@ func (c *cell[M]) run(limit int) (idle bool) {
 func (c *cell[M]) handle(e entry[M]) {
 	if e.ask != nil {
 		e.ask.begun.Store(true)
-		c.rare.currentAsk = e.ask // put has made rare
+		c.rare.currentAsk = e.ask // offer has created rare
 	}
 	if err := c.behavior.Receive(c.context(), e.m); err != nil {
 		c.onFailure(err)
@@ -409,15 +410,17 @@ func (c *cell[M]) take() (e entry[M], took, idle bool) {
 		return e, false, false
 	}
 
-	// The actor becomes idle under the same lock that found the queue empty, so the next sender wakes it.
+	// An idle actor must not keep the memory of a burst.
 	if q := c.queue.Load(); q != nil && cap(q.in)+cap(q.out) > 2*keepEntries {
 		c.queue.Store(nil)
 	}
+
+	// The actor becomes idle under the same lock that found the queue empty, so the next sender wakes it.
 	c.clearFlags(flagScheduled)
 	return e, false, true
 }
 
-// takeNext removes the oldest queued message for the behavior that handles another.
+// takeNext implements Context.Next.
 func (c *cell[M]) takeNext() (m M, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -428,8 +431,7 @@ func (c *cell[M]) takeNext() (m M, ok bool) {
 	return e.m, ok
 }
 
-// isAskNext reports whether the oldest queued message came from Ask. The actor's goroutine
-// calls it, with the lock.
+// isAskNext reports whether the oldest queued message came from Ask. The actor's goroutine calls it, with the lock.
 func (c *cell[M]) isAskNext() bool {
 	q := c.queue.Load()
 	switch {

@@ -17,7 +17,7 @@ type node struct {
 type owner interface {
 	stop()
 	wake()
-	// rejectsChildren reports whether new children are rejected.
+	// rejectsChildren reports whether the actor is stopping, is restarting or has stopped.
 	rejectsChildren() bool
 }
 

@@ -38,6 +38,7 @@ func (s *Shutdown) RunFrom(ctx context.Context, reason Reason, from string) erro
 	return s.runAt(ctx, reason, at)
 }
 
+// runAt runs the phases from the given index. If the run has already started, it waits for that run instead.
 func (s *Shutdown) runAt(ctx context.Context, reason Reason, from int) error {
 	if first, err := s.beginRun(ctx, reason, from); err != nil {
 		return err
@@ -49,6 +50,7 @@ func (s *Shutdown) runAt(ctx context.Context, reason Reason, from int) error {
 	if fn := s.events.Started; fn != nil {
 		s.callHook(func() { fn(reason) })
 	}
+
 	timed, stop := context.WithTimeoutCause(ctx, s.deadline, ErrDeadline)
 	defer stop()
 
@@ -248,6 +250,8 @@ func runTask(ctx context.Context, at int, t *task, results chan<- result) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeoutCause(ctx, t.limit, ErrTimeout)
 	defer cancel()
+
+	// err keeps this value if the task calls runtime.Goexit.
 	err := ErrTaskExited
 	defer func() {
 		if v := recover(); v != nil {

@@ -109,8 +109,7 @@ func (c *Cluster) pickReadyNode(ctx context.Context) *rig.Process {
 	}
 }
 
-// callThrough sends a call through a node. The reply is lost if the node is killed,
-// and delayed while it is paused.
+// callThrough sends a call through a node. The reply is lost if the node is killed, and delayed while it is paused.
 func callThrough(ctx context.Context, p *rig.Process, s *seen, call func(ctx context.Context) (any, error)) (any, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -89,7 +89,7 @@ func (s *services) RoundTrip(r *http.Request) (*http.Response, error) {
 func recordResponse(handler http.Handler, r *http.Request) *http.Response {
 	defer func() {
 		if v := recover(); v != nil && v != http.ErrAbortHandler { //nolint:errorlint // net/http compares it in the same way
-			panic(v) // Cluster.guard reports it
+			panic(v) // Cluster.runRecovering reports it
 		}
 	}()
 	w := httptest.NewRecorder()

@@ -86,8 +86,7 @@ func describeStall(bubble string) string {
 // endWithin is how long the program's goroutines may outlive their node.
 const endWithin = 40 * time.Second
 
-// awaitGoroutines waits for the other goroutines in the bubble to exit. It describes one
-// that did not, or returns "".
+// awaitGoroutines waits for the other goroutines in the bubble to exit. It describes one that did not, or returns "".
 func awaitGoroutines(bubble string) string {
 	for began := time.Now(); ; time.Sleep(time.Second) {
 		synctest.Wait()

@@ -69,6 +69,7 @@ func (l *lag) begin(now time.Time) (end func(now time.Time, err error)) {
 			return
 		}
 
+		// The slots form a ring with one entry per second, so a slot may still hold an expired second.
 		second := at.Unix()
 		slot := &l.slots[uint64(second)%lagWindow]
 		if slot.second != second {

@@ -129,8 +129,7 @@ func TestStreamIsTimedUntilResponseStarts(t *testing.T) {
 	wantLines(t, read(), `http_server_request_duration_seconds_sum{http_request_method="GET",http_response_status_code="200",url_scheme="http"} 2`)
 }
 
-// TestObservedStoreKeepsStoreContract runs the conformance suite on a store that is measured
-// and traced.
+// TestObservedStoreKeepsStoreContract runs the conformance suite on a store that is measured and traced.
 func TestObservedStoreKeepsStoreContract(t *testing.T) {
 	slowtest.Skip(t)
 	tr, _, _ := tracing(t)

@@ -110,8 +110,7 @@ func (ps *PubSub) removePeer(id member.NodeID) {
 	ps.wakeSettled()
 }
 
-// recordInterest records that this node subscribed to a topic (on) or unsubscribed from it.
-// ps.mu must be held.
+// recordInterest records that this node subscribed to a topic (on) or unsubscribed from it. ps.mu must be held.
 func (ps *PubSub) recordInterest(name string, on bool) {
 	h := hashOf(name)
 	before := ps.hashes[h]
@@ -174,6 +173,7 @@ func (ps *PubSub) announce(now time.Time) (next time.Time) {
 			}
 		}
 
+		// The pending changes need not be kept, because a failure schedules a full announcement.
 		p.sentVersion++
 		p.all, p.pending, p.sending = false, nil, true
 		err := p.control.Post(remote.Post{
@@ -204,8 +204,7 @@ func (ps *PubSub) onAnnounceReply(p *peer, ok bool) {
 	ps.wakeup.Notify()
 }
 
-// scheduleFullAnnouncement schedules a full announcement, because the peer may or may not have applied
-// the last one.
+// scheduleFullAnnouncement schedules a full announcement, because the peer may or may not have applied the last one.
 func (p *peer) scheduleFullAnnouncement(now time.Time) {
 	p.sending, p.all, p.pending = false, true, nil
 	p.retryAt = now.Add(p.retry.Next())

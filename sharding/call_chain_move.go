@@ -12,8 +12,7 @@ import (
 // running handlers. If such a handler waits for the call, the call must fail as a cycle, although
 // it never reaches the entity. The caller of each method in this file holds the slot's lock.
 
-// checkCycle returns an error if the current run of the entity with the ID is among the callers. h and
-// by may be nil.
+// checkCycle returns an error if the current run of the entity with the ID is among the callers. h and by may be nil.
 func (h *host) checkCycle(id string, by *callers) *Error {
 	if h == nil || by == nil || h.entities[id] == nil {
 		return nil

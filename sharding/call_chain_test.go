@@ -259,8 +259,7 @@ func (h *hooked) Handle(ctx context.Context, c *sharding.Call) (any, error) {
 
 func (h *hooked) Stop(ctx context.Context) { h.callBack(ctx) }
 
-// TestCycleThroughOlderNodeTimesOut has the callers lost on the way, as a
-// node of the release before loses them.
+// TestCycleThroughOlderNodeTimesOut has the callers lost on the way, as a node of the release before loses them.
 func TestCycleThroughOlderNodeTimesOut(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, call := callingType(2, nil)

@@ -90,6 +90,8 @@ func (r *Regions) sharedDeadline() time.Time {
 	if have != nil && have.since-now >= DefaultTimeout {
 		return have.at
 	}
+
+	// The extra step lets the calls that start during that time share the new deadline.
 	d := DefaultTimeout + b.step
 	next := &sharedDeadline{at: time.Now().Add(d), since: now + d}
 	if !b.latest.CompareAndSwap(have, next) {

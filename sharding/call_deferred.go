@@ -52,6 +52,7 @@ func (e *entity) deferReply(c *call) {
 	if !c.deadline.IsZero() {
 		wait = time.Until(c.deadline)
 	}
+
 	a, begin := &deferredReply{entity: e, call: c}, c.later.begin
 	c.later = nil
 	s := e.host.slot
@@ -97,8 +98,7 @@ func (a *deferredReply) reply(reply any, err error) {
 	a.complete(reply, failure)
 }
 
-// newError creates an error that identifies the entity. It avoids using the call, which may
-// already be complete.
+// newError creates an error that identifies the entity. It avoids using the call, which may already be complete.
 func (a *deferredReply) newError(code Code, cause error) *Error {
 	return &Error{Code: code, Type: a.entity.host.slot.region.def.Name, ID: a.entity.id, Err: cause}
 }

@@ -134,7 +134,7 @@ func (r *Regions) Hot(n int) HotEntities {
 		}
 
 		for _, e := range list {
-			e.Share *= float64(total) // for now; of all types below
+			e.Share *= float64(total) // a count until it is divided by the total of all types below
 			out.All = append(out.All, e)
 		}
 	}

@@ -169,7 +169,7 @@ func failureOf(to once.Target, err error) *Error {
 	return &Error{Code: Failed, Type: to.Type, ID: to.ID, Err: err}
 }
 
-// encodedRequest returns the bytes that identify a request, or nil if it is invalid. If essence is set,
+// encodedRequest returns the bytes that identify a request, or nil if it is invalid. If omitEmpty is set,
 // they stay the same when the request's type gains a field.
 func encodedRequest(m *MethodDef, request any, omitEmpty bool) []byte {
 	c := call{callInput: callInput{def: m}}

@@ -49,6 +49,8 @@ func (c *callContext) AwaitMemory(by admission.Caller) error {
 		return nil
 	}
 	by.Deadline = c.call.runDeadline()
+
+	// Work that has already started neither waits nor fails. A patient caller, such as a tell, waits but never fails.
 	if (by.Started && !by.Patient) || r.awaitRoom(by) || by.Patient {
 		return nil
 	}

@@ -32,7 +32,7 @@ type memoryWatch struct {
 	passivators []*passivator
 	evictor     admission.Evictor
 
-	// cycles is the number of completed collections, which last changed at collected.
+	// cycles is the number of completed collections, which last changed at collectedAt.
 	cycles      uint64
 	collectedAt time.Time
 	// roundStartedAt is the start of the round whose effect has not been measured yet, or zero.

@@ -110,7 +110,7 @@ const (
 // own.
 type askStats struct {
 	// mask selects the asks to time: those for which a random number has none of its bits
-	// set. turned is the end of the last window, relative to the start of the regions.
+	// set. windowStart is the end of the last window, relative to the start of the regions.
 	mask        atomic.Uint32
 	windowStart atomic.Int64
 

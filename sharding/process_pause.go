@@ -9,14 +9,13 @@ import (
 // busy machine it is less late.
 const minPause = time.Second
 
-// awakeClock is a clock that stands still while this process is stopped. So entities are not cut
-// off for a time in which they could not run.
+// awakeClock excludes the time for which this process was paused, so that a pause does not use up the time that
+// entities have to stop.
 type awakeClock struct{ pausedNanos atomic.Int64 }
 
 func (c *awakeClock) now() time.Time { return time.Now().Add(-time.Duration(c.pausedNanos.Load())) }
 
-// skipPause leaves out the time for which the process was stopped. slotLoop was due at a time and runs
-// only now.
+// skipPause records a pause if slotLoop, which should have run at due, is more than minPause late.
 func (c *awakeClock) skipPause(due, now time.Time) {
 	if late := now.Sub(due); late > minPause {
 		c.pausedNanos.Add(int64(late))

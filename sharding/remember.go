@@ -66,7 +66,7 @@ type record struct {
 // recordChange is a start or a stop of an entity that has to be recorded.
 type recordChange struct {
 	start bool
-	// inDoubt: a write of the opposite failed, and may have succeeded all the same.
+	// inDoubt is set if an earlier write for the entity has failed, but may still have been stored.
 	inDoubt bool
 }
 
@@ -310,7 +310,7 @@ func (t *residentLoop) onWriteResult(ctx context.Context, err error) {
 		w.retryAt = time.Now().Add(pause)
 		level := slog.LevelDebug
 		if w.failures == 1 {
-			level = slog.LevelWarn // once for each trouble
+			level = slog.LevelWarn // once per series of failures
 		}
 		s.region.regions.cfg.Logger.Log(ctx, level, "recording starts and stops of entities failed, retrying", slog.String("shard", s.key().String()),
 			slog.Uint64("epoch", h.epoch), slog.Int("entities", n), slog.Any("error", err), slog.Duration("wait", pause))

@@ -39,9 +39,9 @@ const (
 // Guarded by the slot's lock.
 type residents struct {
 	ids map[string]struct{}
-	// evicted are the residents that left memory since the loop has checked.
+	// evicted lists the residents that have left memory since the loop last checked.
 	evicted []string
-	// running: a residentLoop runs, or is about to.
+	// running is set while a residentLoop is running or queued.
 	running bool
 	wakeup  wait.Signal
 	record  record
@@ -164,7 +164,7 @@ type startResult struct {
 	otherShard bool
 }
 
-// errNotNow: the node may not start entities of the shard at the moment.
+// errNotNow means that the node may not start the shard's entities at the moment.
 var errNotNow = errors.New("the node has no session, or no longer serves the shard")
 
 // run starts residents and writes their record until no work is left or ctx is done.
@@ -329,7 +329,8 @@ func (h *host) loadResidents(ctx context.Context) (ids []string, m ShardMemory, 
 	}
 
 	for _, id := range ids {
-		// A Memory may list entities from a time with another number of shards. Those are started in their current shards.
+		// A Memory may list entities from a time with another number of shards. Those are started in their current
+		// shards.
 		if shard, e := region.shardOf(id); e != nil || (shard != h.slot.shard && region.def.Memory == nil) {
 			return nil, nil, fmt.Errorf("entity %q does not belong to shard %d", id, h.slot.shard)
 		}

@@ -88,6 +88,7 @@ func (s *slot) expireStale(now time.Time) (left bool) {
 	for c := s.inFlight.head; c != nil; {
 		next := c.next
 		if s.isStale(c.epoch, c.generation) {
+			// A local host completes or returns its calls when it stops, so they need no timeout until then.
 			if now.Before(s.settleBy) || (c.host != nil && c.host.state != hostStopped) {
 				left = true
 			} else {

@@ -56,9 +56,8 @@ func (s *slot) ensureScheduled() {
 	}
 }
 
-// schedule has slotLoop advance the slot now, also if it is watched: an event has come that the
-// slot may wait for. It is for events that are as rare as moves, not for each call, because
-// advancing a slot goes over all its waiting calls.
+// schedule makes slotLoop advance the slot now, instead of at the next tick. Use it only for rare events such as moves,
+// because advancing a slot visits all its waiting calls.
 func (s *slot) schedule() {
 	s.scheduled = true
 	s.region.regions.slotQueue.add(s)

@@ -190,6 +190,8 @@ func (s *slot) receiveTransfer(q *wire.ShardRequest, m *remote.Message) {
 
 	s.mu.Lock()
 	defer s.unlock()
+
+	// An empty transfer is a request for the states that this node holds; see transfer_fetch.go.
 	if len(states) == 0 {
 		s.reply(m, s.serveFetch(q))
 		return
@@ -293,8 +295,10 @@ func (s *slot) checkTransfers() {
 	case row.Epoch < t.epoch: // the table is late
 		return
 	case row.Epoch == t.epoch && (s.mayBecomeOwner() || s.region.def.inMemory):
+		// The next owner has not been assigned yet. It may be this node, or may fetch the states from it.
 		return
 	case row.Epoch > t.epoch && s.prevEpoch == t.epoch && row.State == placement.Running && s.ownedLocally():
+		// This node is the next owner, and startHost takes the states.
 		return
 	case row.Epoch > t.epoch && s.prevEpoch == t.epoch && row.State != placement.Unassigned && s.region.def.inMemory:
 		if !s.ownedLocally() { // the owner fetches them

@@ -388,6 +388,8 @@ func (h *host) advanceTransfer(now time.Time) bool {
 			h.closeBatch()
 		}
 		h.sendQueued()
+
+		// Delay the release, so that the leader does not assign the shard to the unreachable node; see failedOwnerWait.
 		if _, planned := h.slot.nextOwner(); planned && h.unreachable && now.Sub(h.stoppedAt) < failedOwnerWait {
 			return false
 		}

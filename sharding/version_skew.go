@@ -41,7 +41,7 @@ func isElsewhere(e *Error) bool {
 //
 //	sent ──"not by this program"──> waits ──new assignment──> buffer, in their old order
 //
-// It also has what the present owner cannot run, so that such calls are not sent in vain.
+// It also records which methods and entities the current owner cannot run, so that such calls are not sent to it.
 type unsupportedCalls struct {
 	calls callList
 	// methods that the owner does not know, or whose requests it cannot read, and entities that it cannot read.

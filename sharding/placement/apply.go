@@ -173,8 +173,7 @@ func (t *Table) Forget(id member.NodeID) []Change {
 	})
 }
 
-// updateRowsOf calls change for the rows that name a node, in order, and returns those
-// for which it returned true.
+// updateRowsOf calls change for the rows that name a node, in order, and returns those for which it returned true.
 func (t *Table) updateRowsOf(id member.NodeID, change func(tr *typeRows, row *Shard) bool) []Change {
 	if id == "" {
 		return nil

@@ -80,7 +80,8 @@ func growStack(i int) byte { // the result keeps the frame from being optimized 
 	return frame[i]
 }
 
-// reportDropped reports a message that the top-level actor will not handle. The caller of a delivery gets an error instead.
+// reportDropped reports a message that the top-level actor will not handle. The caller of a delivery gets an error
+// instead.
 func (m *mailbox) reportDropped(message any) {
 	if d := m.tree.current.Load(); !m.top || (d != nil && message == any(d.envelope)) {
 		return

@@ -140,7 +140,8 @@ func (v Vault) Open(ctx context.Context, stored []byte) ([]byte, error) {
 	return lock.open(box.Data)
 }
 
-// addToOuterCollector adds the sources of a result to the Collector of the calling function, whose own result may contain it.
+// addToOuterCollector adds the sources of a result to the Collector of the calling function, whose own result may
+// contain it.
 func addToOuterCollector(ctx context.Context, lock Lock, failure error) {
 	if outer, ok := ObserverOf(ctx).(*Collector); ok {
 		outer.add(Source{}, nil, failure)

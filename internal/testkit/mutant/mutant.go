@@ -52,6 +52,7 @@ func Run(t *testing.T, root, pkg string, patches []Patch, args ...string) string
 		t.Fatal(err)
 	}
 
+	// The patched files go into a build overlay, so that the checkout stays unchanged.
 	replace := map[string]string{}
 	for file, text := range sources {
 		to := filepath.Join(dir, strings.ReplaceAll(file, "/", "_"))

@@ -45,6 +45,7 @@ func Parse(data []byte) (*Document, error) {
 	return d, d.check()
 }
 
+// check reports all problems with the document's version, info, references, schemas and operations.
 func (d *Document) check() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("openapicheck: "+format, args...)) }
@@ -82,6 +83,7 @@ func (d *Document) check() error {
 			}
 		}
 	}
+
 	visit(nil, d.root)
 	for _, op := range d.Operations() {
 		errs = append(errs, d.checkOperation(op))

@@ -39,6 +39,8 @@ func rarely[T any](r source, usual T, odd ...T) T {
 	return usual
 }
 
+// fill sets v to a random value, but leaves one value in five unchanged. depth limits the nesting of pointers, slices
+// and maps.
 func fill(r source, v reflect.Value, depth int) {
 	if r.IntN(5) == 0 || fillSpecial(r, v) {
 		return

@@ -34,8 +34,8 @@ func (n *node) publish(k link.Kind, topic string, batch *cluster.PubSubBatch, co
 	return reply, nil
 }
 
-// splitMessages divides messages into at least one part. If a message is too large for any call, they stay together, so that
-// none is published.
+// splitMessages divides messages into at least one part. If a message is too large for any call, they stay together, so
+// that none is published.
 func splitMessages(messages []proto.Message) (parts [][]proto.Message) {
 	start, total := 0, 0
 	for i, m := range messages {

@@ -39,9 +39,8 @@
 //
 // If multiple commands declared with [Handle] are queued, the entity stores them in a
 // single write and then replies to all their callers. An entity's throughput can therefore
-// exceed the store's rate of sequential writes. Two kinds of types store each command
-// separately: durable states, which are the types created by [NewState], and types whose
-// [Effect] takes longer than 2 ms.
+// exceed the store's rate of sequential writes. A type whose [Effect] takes longer than 2
+// ms stores each command separately. For durable states, see [NewState].
 //
 // The command function (decide) and Apply must depend only on their arguments. Package persistencetest detects
 // most violations of this rule. Apply may change maps and slices of the state in place, because the entity is

@@ -34,7 +34,7 @@ func HandleDone[S, E, Q, R any](
 	m := method{
 		decide: decideAs(decide), seesEvents: true,
 		reply: func(r Result[any], q any, events eventList) any {
-			request, _ := requestAs[Q](q) // decide has had it
+			request, _ := requestAs[Q](q) // decide has already checked its type
 			return reply(Done[S, E, Q]{Result: typedResult[S](r), Request: request, Events: typed[list[E]](events)})
 		},
 	}

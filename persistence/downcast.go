@@ -49,11 +49,11 @@ func WriteVersion[V, S, E any](t *Type[S, E], name string, version uint16, downc
 	}
 }
 
-// errLoses: an event would lose something in the version of WriteVersion.
+// errLossy reports that an event or a message would lose data in its older version.
 var errLoses = errors.New("the older version loses something")
 
-// downcastAll changes encoded events to the versions of WriteVersion. Events that would lose something stay as they
-// are; err is the reason for one of them.
+// downcastAll converts encoded events to the versions of WriteVersion. Events that cannot be converted without loss are
+// left unchanged, and err is the reason for one of them.
 func (r registry) downcastAll(c typeCodec, events eventList, encoded []journal.Event) (err error) {
 	if !r.writesOlder {
 		return nil
@@ -73,7 +73,8 @@ func (r registry) downcastAll(c typeCodec, events eventList, encoded []journal.E
 	return err
 }
 
-// encodeOlder returns an event in the older version, if that reads like the present one.
+// encodeOlder encodes e in the older version. It fails unless the result decodes to the same value as present, the
+// encoding in the current version.
 func (et *eventType) encodeOlder(c typeCodec, e any, present []byte) ([]byte, error) {
 	payload, err := et.downcast(e)
 	if err != nil {
@@ -100,8 +101,8 @@ func (et *eventType) encodeOlder(c typeCodec, e any, present []byte) ([]byte, er
 	return nil, errLoses
 }
 
-// errAdded: a state stays in the present version because a newer release has added fields, which belong to
-// that version.
+// errNewerFields reports that a state must keep its current version, because a newer release has added fields that
+// belong to that version.
 var errAdded = errors.New("a newer release has added fields to it")
 
 // downcast converts encoded events to the versions of WriteVersion. newHistory is set if

@@ -35,7 +35,7 @@ func Erase[S, E, Q, R any](t *Type[S, E], name string, decide func(S, Q) ([]E, e
 	made := Handle(t, name, decide, reply)
 	def := t.methods[name]
 	if def == nil {
-		return made // the type says what is wrong
+		return made // Handle has recorded the problem
 	}
 	if m, ok := def.Invoke.(method); ok {
 		m.begins = erasedHistory

@@ -58,7 +58,7 @@ type messageOf struct {
 type olderMessage struct {
 	write func(v any) ([]byte, error)
 	read  func(payload []byte) (any, error)
-	// used: the method has such a message.
+	// used is set once a method with such a request or reply has been declared.
 	used bool
 }
 
@@ -115,7 +115,8 @@ func (c olderCodec) Marshal(v any) ([]byte, error) {
 	if err == nil {
 		return payload, nil
 	}
-	// Unless it reads like the older form, as when a field has kept its name and changed its meaning.
+	// Fall back to the current form, unless a receiver would misread it as the older one. That happens if a field has
+	// kept its name and changed its meaning.
 	if back := reflect.New(reflect.TypeOf(v)); c.Unmarshal(present, back.Interface()) == nil && valuediff.Compare(v, back.Elem().Interface()) == nil {
 		return present, nil
 	}
@@ -130,6 +131,7 @@ func (c olderCodec) Unmarshal(b []byte, into any) error {
 		return c.Codec.Unmarshal(b, into)
 	}
 
+	// Try the older form first. Encoding the value again reveals fields that the upcast has ignored.
 	v, err := m.read(b)
 	if err == nil {
 		var own []byte

@@ -19,7 +19,7 @@ const (
 	// firingPeriod is how long start records share a numbering. The numbers of the current and the previous
 	// period have no gaps, because none of their records has expired.
 	firingPeriod = journal.KeepFor / 2
-	// retriedAfter is how overdue a reminder is at least when it is retried.
+	// retriedAfter is the minimum time by which a reminder is overdue when it is retried.
 	retriedAfter = 500 * time.Millisecond
 )
 

@@ -191,7 +191,7 @@ func (s *scanner) scan(ctx context.Context) (programIdentity, error) {
 	return programIdentity{}, err
 }
 
-// completeProgram completes the description of the program.
+// completeProgram adds the hash of the executable, the version of the list of releases and the shard count to p.
 func (s *scanner) completeProgram(ctx context.Context, p program) (program, error) {
 	if p.Versions != "" {
 		p.Binary = s.binary()

@@ -96,6 +96,7 @@ func (s *scanState) scheduleIfChanged(now program) bool {
 		s.Unversioned = true
 	}
 
+	// If the version is reliable, a change of nodes alone needs no scan, unless the last scan has finished incomplete.
 	if now.Versions != "" && !s.Unversioned && (s.Running || !s.Incomplete) {
 		was.Nodes = now.Nodes
 	}

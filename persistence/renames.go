@@ -64,8 +64,8 @@ func (r *renames) mayBeRenamed(ctx context.Context, store journal.Streams, entit
 	return false, nil
 }
 
-// sampleShowsRename returns false if each fresh field occurs in some event together with all unknown fields, or
-// before them.
+// sampleShowsRename searches a sample of the type's events. It returns false if every fresh field occurs together with
+// all unknown fields, or earlier than any of them, because it then cannot be their new name.
 func sampleShowsRename(ctx context.Context, tail journal.Tailer, entityType string, unknown, fresh []string) (bool, error) {
 	var began time.Time // time of the first state with one of the unknown fields
 	first := make([]time.Time, len(fresh))

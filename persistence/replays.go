@@ -43,7 +43,7 @@ type replay struct {
 	valid func() bool
 	// patience is how long the store may return nothing.
 	patience time.Duration
-	// saved is the time of the last snapshot, and end the last event of the stream as far as it is known.
+	// savedAt is the time of the last snapshot, and end is the last event of the stream as far as it is known.
 	saved time.Time
 	end   uint64
 
@@ -58,7 +58,7 @@ type replay struct {
 
 // replays are the background replays of a type on a node, by entity.
 type replays struct {
-	n  atomic.Int32 // spares all others the lock
+	n  atomic.Int32 // len(byID), so that find usually needs no lock
 	wg sync.WaitGroup
 
 	mu      sync.Mutex
@@ -177,8 +177,8 @@ func (r *replay) step(ctx context.Context) error {
 	return nil
 }
 
-// saveSnapshot stores a snapshot of the events replayed so far. A store requires the number of the stream's last
-// event, which its first refusal contains.
+// saveSnapshot stores a snapshot of the events replayed so far. An append must specify the stream's last sequence
+// number, which the replay has not reached, so it takes that number from the conflict of its first attempt.
 func (r *replay) saveSnapshot(ctx context.Context) error {
 	ht := r.typ
 	if ht.replaces || ht.snapshotEvery < 0 || r.newer {
@@ -234,7 +234,7 @@ func (rs *replays) detach(ctx context.Context, r *replay) {
 	if rs.byID == nil {
 		rs.byID = map[string]*replay{}
 	}
-	if old := rs.byID[r.ID]; old != nil { // of an assignment before
+	if old := rs.byID[r.ID]; old != nil { // from an earlier assignment
 		old.cancel()
 	}
 

@@ -12,10 +12,9 @@ import (
 // not postponed, so a long history is deleted gradually.
 const retainPage = 500
 
-// applyRetention makes an append with a snapshot delete events that are older than KeepEvents and that no projection
-// of the node needs. With WriteVersion the previous release may need them, too, because it may have another
-// state and replay them. If the events cannot be read, or it is not known yet whether they are needed, the
-// next snapshot tries again.
+// applyRetention extends an append with a snapshot to delete the events that are older than KeepEvents and that the
+// node's projections have handled. Any other expired events are left for the next snapshot. With WriteVersion it
+// deletes nothing, because the previous release may have another state type and need to replay the events.
 func (e *entity) applyRetention(ctx context.Context, a *journal.Append) {
 	if e.typ.events.writesOlder || ctx.Err() != nil || !e.activation.Valid() {
 		return

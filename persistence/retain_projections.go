@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// handledAgain is the least time between two questions about a slice whose projections are behind.
+	// askAgainAfter is the minimum interval between queries about a slice whose projections are behind.
 	handledAgain = 10 * time.Second
 	// clocksApart is how much the times of events may differ from their order in a slice.
 	clocksApart = time.Hour
@@ -60,6 +60,8 @@ func (h *handled) run(ctx context.Context, entityType string, follow []Unhandled
 	}
 }
 
+// askProjections returns the time before which all projections have handled the events of a slice, with a margin for
+// clock skew. ok is false if one of them fails to respond.
 func askProjections(ctx context.Context, entityType string, follow []Unhandled, slice int, timeout time.Duration, log *slog.Logger) (until time.Time, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -38,8 +38,8 @@ func (c typeCodec) encodeComplete(v any) ([]byte, error) {
 	return jsondiff.Complete(b, reflect.TypeOf(v)), nil
 }
 
-// matchesStored reports whether write returns a value as it was stored. If not, d is the difference, as far as it can
-// be seen in JSON; compared is false for other codecs.
+// matchesStored reports whether encoding v with write reproduces stored. If not, d is the difference. compared is false
+// if the difference cannot be computed, for example because the encoding is not JSON.
 func matchesStored(stored []byte, v any, write func(any) ([]byte, error)) (fits bool, d jsondiff.Difference, compared bool) {
 	back, err := write(v)
 	if err != nil {

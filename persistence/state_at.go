@@ -54,7 +54,7 @@ func (k *kind) replayTo(ctx context.Context, s *Settings, store journal.Streams,
 		}
 	}
 
-	// A snapshot is usable if its last event, or a later one, existed at that time.
+	// A snapshot is usable only if its last event, or a later one, already existed at the requested time.
 	for after, more := forgotten, true; more; {
 		page, err := store.Read(ctx, st, after, 0)
 		if err != nil {

@@ -63,7 +63,8 @@ func (e *entity) Resume(ctx context.Context, a *sharding.Activation, b []byte) (
 	}
 
 	if e.typ.replaces {
-		// The last event is the whole state, and includes the fields that the previous owner's program did not know.
+		// The last event is the whole state. Decode it as a load would, to find the fields that this program does not
+		// know.
 		if l.State, l.unknown, err = e.typ.decodeDurableState(ctx, e.stream(), *last); err != nil {
 			return false, nil //nolint:nilerr // the same
 		}
@@ -84,7 +85,7 @@ func (e *entity) lastEvent(ctx context.Context, seq uint64) (*journal.Recorded, 
 // transfer is an entity that is sent to another node.
 type transfer struct {
 	version, seq, snapSeq, bytes uint64
-	// complete: the state has all fields of its type, including empty ones.
+	// complete is set if the state has all fields of its type, including empty ones.
 	complete bool
 	state    []byte
 }

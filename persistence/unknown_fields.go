@@ -14,6 +14,7 @@ import (
 // because a newer one has written them. They are written back with each new state. That is impossible for
 // fields within a list: then only a newer program can change the state.
 type unknownFields struct {
+	// preserved holds the fields that are written back, and inList names those that cannot be.
 	known  *jsondiff.Rest
 	inList string
 	// suspect is set if an unknown field may be the old name of a known one; see suspectMark.

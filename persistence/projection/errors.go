@@ -77,8 +77,8 @@ type panicked struct {
 
 func (p *panicked) Error() string { return fmt.Sprintf("the handler panicked: %v", p.value) }
 
-// isOutage reports whether a database of SQL refuses all statements: it has no connection, disk or memory left,
-// is being stopped, or is read-only. Then no event is at fault, and there is none to correct or to skip.
+// isOutage reports whether a SQL database rejects all statements, because it is out of connections, disk or memory, is
+// shutting down, or is read-only. No event is at fault in that case.
 func isOutage(err error) bool {
 	state := sqlState(err)
 	for _, class := range []string{"08", "25006", "53", "57P", "58"} {

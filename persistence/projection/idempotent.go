@@ -37,7 +37,7 @@ const streamRows = 10_000_000
 // InJournal stores the positions of a projection in a journal.
 type InJournal struct {
 	store journal.Streams
-	// rows in one stream.
+	// rowsPerStream is streamRows, except in tests.
 	rows uint64
 	// source is the entity type of the events, if they are known to be in the same store.
 	source string
@@ -55,7 +55,7 @@ type heldRow struct {
 
 var _ View[NoTx] = (*InJournal)(nil)
 
-// idempotent: an event may come again.
+// idempotent marks a view whose handler tolerates repeated events.
 func (*InJournal) idempotent() {}
 
 // withStore is called by Bind.
@@ -93,8 +93,8 @@ type storedRow struct {
 	outcomes
 }
 
-// rowStream returns the stream of a slice's rows, which is fenced by slice and version. The stream of orders
-// has a fence of its own, because the sender of an order does not own the slice.
+// rowStream returns the stream of a slice's rows, which is fenced by slice and version. Skip requests have a stream
+// with a separate fence, because their sender does not own the slice.
 func rowStream(k Key, part uint64) journal.Stream {
 	st := journal.Stream{Shard: journal.Shard{Type: k.Name + record.PositionsSuffix + strconv.Itoa(k.Version), Index: k.Slice}, ID: strconv.Itoa(k.Slice)}
 	if part > 0 {
@@ -279,7 +279,7 @@ func (v *InJournal) fullRow(ctx context.Context, k Key) (row Row, found bool, er
 	return row, true, err
 }
 
-// readSkipRequest returns the order to skip the event at which a slice is stuck, if any.
+// readSkipRequest returns the request to skip the event at which a slice is stuck, if any.
 func (v *InJournal) readSkipRequest(ctx context.Context, k Key, s *Stuck) (*EventID, error) {
 	if s == nil {
 		return nil, nil

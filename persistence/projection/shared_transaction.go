@@ -23,7 +23,7 @@ const (
 // sharedTransaction follows the slices of a process that have caught up. It reads them all with one request, and handles
 // the new events in as few transactions as the load allows (see shared.go).
 //
-//	follower: ... --> its slice has caught up --> together --> claim --> ...
+//	follower: ... --> its slice has caught up --> followShared --> claim --> ...
 //	                                                 | an error, or the slices are behind
 //	                                                 +--> the affected slices, each by its follower
 //
@@ -169,7 +169,7 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 		out, more := t.step(ctx)
 		bell, due = t.wakeup, t.readAt.Add(t.gather)
 
-		// After fullLooks consecutive reads that do not reach the end, the slices are behind and return to their
+		// After maxFullReads consecutive reads that do not reach the end, the slices are behind and return to their
 		// followers. Busy slices leave when their transactions finish.
 		if !more {
 			fullReads = 0

@@ -31,11 +31,11 @@ type config struct {
 
 	// decoder returns the function that decodes the source's events.
 	decoder func(journal.Streams) func(context.Context, journal.Recorded) (any, error)
-	// releaseSlow: slow handlers do not count for Parallel.
+	// releaseSlow is set if slow handlers stop counting toward Parallel.
 	releaseSlow bool
 	// single is set if one process replaces the default number.
 	single bool
-	// growBatch: a slice that is behind may have more than Batch events in a transaction.
+	// growBatch is set if a slice that is behind may have more than Batch events in a transaction.
 	growBatch bool
 	// defaultPoll is set if the program has chosen no polling interval.
 	defaultPoll bool

@@ -18,7 +18,7 @@ const (
 // walState says whether SQLite's write-ahead log may still have data that handlers have deleted, such as that
 // of an erased person.
 type walState struct {
-	// dirty: the log may have deleted data.
+	// dirty is set if the log may contain deleted data.
 	dirty atomic.Bool
 	// checked is the time of the last attempt to empty it, in Unix nanoseconds.
 	checked atomic.Int64

@@ -168,9 +168,9 @@ func (p *Poller) poll(ctx context.Context) {
 		if errors.Is(err, errors.ErrUnsupported) {
 			p.unsupported.Store(true)
 		}
+		err = cmp.Or(err, ctx.Err())
 
 		// A request has one offset per slice, so a waiter with another offset stays for a later request.
-		err = cmp.Or(err, ctx.Err())
 		left = slices.DeleteFunc(left, func(w *waiter) bool {
 			page := pages[w.slice]
 			switch {

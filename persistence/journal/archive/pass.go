@@ -106,7 +106,7 @@ func (c *copier) startPage(ctx context.Context, group *errgroup.Group, page jour
 		p.last = &page.Streams[n-1]
 	}
 
-	// The lanes share one sweep. All streams of a slice use the same lane.
+	// The first lane that needs the target's summaries reads them for the whole page.
 	sweep := sync.OnceValues(func() (summaries, error) { return c.sweepRange(ctx, previous.last, page) })
 	var parts [lanes][]journal.Stream
 	for _, st := range page.Streams {

@@ -110,7 +110,7 @@ func (s *Store) readPage(ctx context.Context, pk string, last *head, cached bool
 		in.ExclusiveStartKey = out.LastEvaluatedKey
 	}
 
-	// A gap or an early end means that events were removed during the read.
+	// After a gap or an early end, the caller reads again, because events may have been removed during this read.
 	for i, e := range page.Events {
 		if e.Seq != after+1+uint64(i) {
 			return page, false, nil

@@ -236,6 +236,7 @@ func refusedWhole(t *testing.T, open Open) {
 	}
 }
 
+// checkMalformedAppends checks that invalid appends are rejected before they are written.
 func malformedAppends(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)

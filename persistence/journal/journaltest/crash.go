@@ -188,6 +188,7 @@ func (p *crashParent) kill(n int) {
 	_ = c.stdin.Close()
 }
 
+// verify compares the stored streams with the appends that the children have acknowledged.
 func (p *crashParent) verify(t *testing.T, j journal.Journal) {
 	t.Helper()
 	kept := 0

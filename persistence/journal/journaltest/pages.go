@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
+// checkPagination checks that the pages of a stream follow each other without a gap.
 func pages(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)

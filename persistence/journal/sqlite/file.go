@@ -97,5 +97,5 @@ func checkNames(ctx context.Context, path string) error {
 	if errorCode(err) == lib.SQLITE_BUSY {
 		return unavailableError("open "+path, errOtherName)
 	}
-	return nil // identify reports other problems
+	return nil // readSchemaVersion reports other problems
 }

@@ -73,6 +73,7 @@ type viewed struct {
 	sum int
 }
 
+// newBank declares accounts with an interest reminder, a transfer workflow and a view of the balances.
 func newBank() *bank {
 	b := &bank{seen: map[string]viewed{}}
 

@@ -44,13 +44,13 @@ func WriteVersion[V, S, E any](t *Type[S, E], name string, version uint16, downc
 	case et.downcast != nil:
 		t.addProblem("WriteVersion of event %q is called twice: only one version can be written", name)
 	default:
-		et.written, et.downcast = version, func(e any) ([]byte, error) { return downcast(typed[V](e)) }
+		et.writeVersion, et.downcast = version, func(e any) ([]byte, error) { return downcast(typed[V](e)) }
 		t.events.writesOlder = true
 	}
 }
 
 // errLossy reports that an event or a message would lose data in its older version.
-var errLoses = errors.New("the older version loses something")
+var errLossy = errors.New("the older version loses something")
 
 // downcastAll converts encoded events to the versions of WriteVersion. Events that cannot be converted without loss are
 // left unchanged, and err is the reason for one of them.
@@ -65,9 +65,9 @@ func (r registry) downcastAll(c typeCodec, events eventList, encoded []journal.E
 		}
 		payload, why := et.encodeOlder(c, events.at(i), encoded[i].Payload)
 		if why == nil {
-			encoded[i].Version, encoded[i].Payload = et.written, payload
-		} else if err == nil || errors.Is(why, errLoses) {
-			err = fmt.Errorf("event %q cannot be stored as version %d: %w", et.name, et.written, why)
+			encoded[i].Version, encoded[i].Payload = et.writeVersion, payload
+		} else if err == nil || errors.Is(why, errLossy) {
+			err = fmt.Errorf("event %q cannot be stored as version %d: %w", et.name, et.writeVersion, why)
 		}
 	}
 	return err
@@ -80,7 +80,7 @@ func (et *eventType) encodeOlder(c typeCodec, e any, present []byte) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	back, err := et.decode(c, et.written, payload)
+	back, err := et.decode(c, et.writeVersion, payload)
 	if err != nil {
 		return nil, fmt.Errorf("it cannot be read again: %w", err)
 	}
@@ -95,15 +95,15 @@ func (et *eventType) encodeOlder(c typeCodec, e any, present []byte) ([]byte, er
 	// This error is logged, so it has no values and no keys of maps, which may be personal data.
 	if d := valuediff.Compare(want, back); err == nil && d != nil {
 		if field, _, _ := strings.Cut(d.Path, "["); field != "" {
-			return nil, fmt.Errorf("%w: %s changes when it is read back", errLoses, field)
+			return nil, fmt.Errorf("%w: %s changes when it is read back", errLossy, field)
 		}
 	}
-	return nil, errLoses
+	return nil, errLossy
 }
 
 // errNewerFields reports that a state must keep its current version, because a newer release has added fields that
 // belong to that version.
-var errAdded = errors.New("a newer release has added fields to it")
+var errNewerFields = errors.New("a newer release has added fields to it")
 
 // downcast converts encoded events to the versions of WriteVersion. newHistory is set if
 // they start a new history.
@@ -111,11 +111,11 @@ func (e *entity) downcast(ctx context.Context, events eventList, encoded []journ
 	if !e.typ.events.writesOlder || len(encoded) == 0 {
 		return
 	}
-	why := errAdded
+	why := errNewerFields
 	if e.unknown == nil || newHistory {
 		why = e.typ.events.downcastAll(e.typ.codec, events, encoded)
 	}
-	if e.typ.check != nil && errors.Is(why, errLoses) {
+	if e.typ.check != nil && errors.Is(why, errLossy) {
 		e.typ.check(why)
 	}
 

@@ -44,13 +44,13 @@ type sharedSecret struct {
 	until time.Time
 }
 
-// isSecret reports whether a call asks for a secret.
-func isSecret(c *sharding.Call) bool {
+// isSecretRequest reports whether a call asks for a secret.
+func isSecretRequest(c *sharding.Call) bool {
 	q, _ := c.Request.(voided)
 	return c.Method == voidMethod && c.CommandID != "" && (q.Method == erasure.SecretMethod.Name || q.Method == erasure.SharedSecretMethod.Name)
 }
 
-// handleSecret handles a call for which isSecret is true.
+// handleSecret handles a call for which isSecretRequest is true.
 func (e *entity) handleSecret(ctx context.Context, c *sharding.Call, q voided) (any, error) {
 	cmd, err := newCommand(c)
 	if err != nil {

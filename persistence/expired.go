@@ -41,10 +41,10 @@ func (t *Type[S, E]) Retention() time.Duration {
 // created by [NewState]. In those cases a view misses nothing, because the remaining events
 // still describe the entity completely.
 func (t *Type[S, E]) Expired(ctx context.Context, store journal.Streams, s journal.Stream, seq uint64) (bool, error) {
-	return t.isEntityExpired(ctx, store, s, seq)
+	return t.isEventExpired(ctx, store, s, seq)
 }
 
-func (k *kind) isEntityExpired(ctx context.Context, store journal.Streams, s journal.Stream, seq uint64) (bool, error) {
+func (k *kind) isEventExpired(ctx context.Context, store journal.Streams, s journal.Stream, seq uint64) (bool, error) {
 	if k.replaces || seq == 0 {
 		return false, nil
 	}

@@ -92,7 +92,7 @@ func (m *olderMessage) encodeOlder(c sharding.Codec, v any, present []byte) ([]b
 	}
 	if d := valuediff.Compare(v, back); d != nil {
 		field, _, _ := strings.Cut(d.Path, "[") // this may be logged, and keys of maps may be personal data
-		return nil, fmt.Errorf("%w: field %q of %T changes when it is read back", errLoses, field, v)
+		return nil, fmt.Errorf("%w: field %q of %T changes when it is read back", errLossy, field, v)
 	}
 	return payload, nil // some codecs encode a value in several ways
 }
@@ -161,7 +161,7 @@ func (ht *hostedType) checkMessages(method string, messages ...any) {
 		if err == nil {
 			_, err = m.encodeOlder(ht.codec, v, present)
 		}
-		if errors.Is(err, errLoses) {
+		if errors.Is(err, errLossy) {
 			ht.check(fmt.Errorf("message of method %q: %w", method, err))
 		}
 	}

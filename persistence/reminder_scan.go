@@ -57,7 +57,7 @@ func (e boundEntity) addReminderWork(store journal.Journal, o BindOptions) {
 		s := &scanner{scheduler: ht.reminders, typ: ht.name, log: ht.invocationLog, steady: o.Steady, hosted: ht, local: l, arbiter: store, cluster: o.Cluster, hosts: o.Hosts, binary: sync.OnceValue(hashExecutable)}
 		s.lister, _ = journal.As[journal.Lister](store)
 		s.ids, _ = journal.As[journal.IDLister](store)
-		s.metered, s.indexing = bulk.Of(store), make(chan struct{}, 1)
+		s.bulkAccess, s.indexing = bulk.Of(store), make(chan struct{}, 1)
 		var scan sync.WaitGroup
 		defer scan.Wait()
 		scan.Go(func() { s.run(ctx) })
@@ -72,15 +72,15 @@ type scanner struct {
 	log       *slog.Logger
 	steady    bool
 
-	hosted  *hostedType
-	local   sharding.Local
-	arbiter journal.Arbiter
-	lister  journal.Lister
-	ids     journal.IDLister // nil without an index of IDs
-	metered bulk.Access
-	cluster string
-	hosts   func(entityType string) map[string]string
-	binary  func() string
+	hosted     *hostedType
+	local      sharding.Local
+	arbiter    journal.Arbiter
+	lister     journal.Lister
+	ids        journal.IDLister // nil without an index of IDs
+	bulkAccess bulk.Access
+	cluster    string
+	hosts      func(entityType string) map[string]string
+	binary     func() string
 
 	pace   scanPace
 	erased scannedErased
@@ -281,8 +281,8 @@ func (s *scanner) listStreams(ctx context.Context, after journal.Cursor) (page b
 	switch {
 	case s.ids != nil:
 		page.StreamPage, err = s.listIDs(ctx, after)
-	case s.metered.Scan != nil:
-		page, err = s.pace.scan(ctx, s.metered, after)
+	case s.bulkAccess.Scan != nil:
+		page, err = s.pace.scan(ctx, s.bulkAccess, after)
 	default:
 		page.StreamPage, err = s.lister.ListStreams(ctx, after, scanPage)
 	}

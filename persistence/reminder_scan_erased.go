@@ -32,13 +32,13 @@ type remnant struct {
 // readRemnants returns the remnants among the streams, by ID. It returns fewer of them if the store has no bulk
 // reads or fails, so that the entities are loaded separately.
 func (s *scanner) readRemnants(ctx context.Context, streams []journal.Stream) map[string]remnant {
-	if s.metered.Read == nil || s.metered.Summarize == nil {
+	if s.bulkAccess.Read == nil || s.bulkAccess.Summarize == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, reminders.CallTimeout)
 	defer cancel()
 
-	summaries, err := s.metered.Summarize(ctx, streams)
+	summaries, err := s.bulkAccess.Summarize(ctx, streams)
 	if err != nil {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (s *scanner) readRemnants(ctx context.Context, streams []journal.Stream) ma
 
 	out := map[string]remnant{}
 	for batch := range slices.Chunk(short, remnantBatch) {
-		contents, err := s.metered.Read(ctx, batch)
+		contents, err := s.bulkAccess.Read(ctx, batch)
 		if err != nil {
 			break
 		}
@@ -93,7 +93,7 @@ func (m *scannedErased) recordQuiet(ht *hostedType, l *loaded, r remnant) bool {
 		m.quiet[r.hash] = true
 	}
 	if !ht.replaces {
-		return l.erased && l.Seq == l.snapped
+		return l.erased && l.Seq == l.markerSeq
 	}
 	// A durable state has no mark of its erasure.
 	repeated := reflect.DeepEqual(l.State, ht.zero) || reflect.DeepEqual(l.State, m.previous)

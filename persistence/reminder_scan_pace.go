@@ -22,8 +22,8 @@ type scanPace struct {
 	// pause follows the current page if the pauses are fixed.
 	pause    time.Duration
 	capacity bulk.Capacity
-	// described is when capacity was read.
-	described time.Time
+	// capacityAt is when capacity was read.
+	capacityAt time.Time
 	// paid is the time at which the consumed capacity is within the limit again.
 	paid time.Time
 	// items is the number of items that this node has scanned since started.
@@ -36,11 +36,11 @@ func (p *scanPace) scan(ctx context.Context, store bulk.Access, after journal.Cu
 	if p.started.IsZero() {
 		p.started = time.Now()
 	}
-	if time.Since(p.described) >= capacityEvery {
+	if time.Since(p.capacityAt) >= capacityEvery {
 		if p.capacity, err = store.Capacity(ctx); err != nil {
 			return page, err
 		}
-		p.described = time.Now()
+		p.capacityAt = time.Now()
 	}
 	page, err = store.Scan(ctx, after)
 	p.items += page.Items

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// sampled is the number of events that are searched for a field.
-	sampled = 1000
+	// sampleSize is the number of events that are searched for a field.
+	sampleSize = 1000
 	// suspectMark follows the JSON text of a state that has an unknown field and its possible new name only because
 	// the unknown one was written back. Such a state does not prove that the fields are unrelated.
 	suspectMark = "\t"
@@ -33,8 +33,9 @@ type renames struct {
 	unrelated map[string]bool
 }
 
-// mayBeRenamed reports whether one of the fields that an event lacks (fresh) may be the new name of an unknown one. It returns
-// false if an operator has confirmed the change, or if other events show that the fields are unrelated.
+// mayBeRenamed reports whether one of the fields that an event lacks (fresh) may be the new name of an unknown
+// one. It returns false if an operator has confirmed the change, or if other events show that the fields are
+// unrelated.
 func (r *renames) mayBeRenamed(ctx context.Context, store journal.Streams, entityType, event string, unknown, fresh []string) (bool, error) {
 	key := strings.Join(unknown, "\x00") + "\x00\x00" + strings.Join(fresh, "\x00")
 	r.mu.Lock()
@@ -76,7 +77,7 @@ func sampleShowsRename(ctx context.Context, tail journal.Tailer, entityType stri
 		}
 	}
 
-	for slice, left := 0, sampled; slice < journal.Slices && left > 0; slice++ {
+	for slice, left := 0, sampleSize; slice < journal.Slices && left > 0; slice++ {
 		page, err := tail.Tail(ctx, journal.Slice{Type: entityType, Index: slice}, "", left)
 		if err != nil {
 			return false, err
@@ -113,7 +114,7 @@ func sampleShowsRename(ctx context.Context, tail journal.Tailer, entityType stri
 // returns only the first page of each slice, and is not safe for concurrent use.
 type listedTail struct {
 	store audit.Reader
-	// ids has at most sampled entities of each slice.
+	// ids has at most sampleSize entities of each slice.
 	ids   map[int][]string
 	pages map[int][]journal.Tailed
 }
@@ -152,7 +153,7 @@ func (t *listedTail) list(ctx context.Context, entityType string) (err error) {
 			return err
 		}
 		for _, st := range page.Streams {
-			if slice := st.Slice().Index; st.Type == entityType && len(ids[slice]) < sampled {
+			if slice := st.Slice().Index; st.Type == entityType && len(ids[slice]) < sampleSize {
 				ids[slice] = append(ids[slice], st.ID)
 			}
 		}

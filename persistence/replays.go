@@ -44,8 +44,8 @@ type replay struct {
 	// patience is how long the store may return nothing.
 	patience time.Duration
 	// savedAt is the time of the last snapshot, and end is the last event of the stream as far as it is known.
-	saved time.Time
-	end   uint64
+	savedAt time.Time
+	end     uint64
 
 	// The other fields are for a replay in the background.
 	cancel context.CancelFunc
@@ -111,7 +111,7 @@ func (e *entity) loadHistory(ctx context.Context) (loaded, error) {
 		return loaded{}, err
 	}
 
-	r := &replay{loading: l, fence: e.fence, valid: e.activation.Valid, saved: time.Now()}
+	r := &replay{loading: l, fence: e.fence, valid: e.activation.Valid, savedAt: time.Now()}
 	began := l.Seq
 	for l.more {
 		from := time.Now()
@@ -170,8 +170,8 @@ func (r *replay) step(ctx context.Context) error {
 		return err
 	}
 	r.reached.Store(r.Seq)
-	if r.more && time.Since(r.saved) >= replaySnapshot {
-		r.saved = time.Now()
+	if r.more && time.Since(r.savedAt) >= replaySnapshot {
+		r.savedAt = time.Now()
 		return r.saveSnapshot(ctx)
 	}
 	return nil
@@ -181,7 +181,7 @@ func (r *replay) step(ctx context.Context) error {
 // number, which the replay has not reached, so it takes that number from the conflict of its first attempt.
 func (r *replay) saveSnapshot(ctx context.Context) error {
 	ht := r.typ
-	if ht.replaces || ht.snapshotEvery < 0 || r.newer {
+	if ht.replaces || ht.snapshotEvery < 0 || r.newerSnapshot {
 		return nil
 	}
 	snap := ht.encodeSnapshot(r.ID, r.Seq, r.State, r.erased)

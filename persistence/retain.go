@@ -27,19 +27,19 @@ func (e *entity) applyRetention(ctx context.Context, a *journal.Append) {
 		return
 	}
 
-	before := a.Time.Add(-e.typ.keepEvents)
-	if len(page.Events) == 0 || !page.Events[0].Time.Before(before) {
+	cutoff := a.Time.Add(-e.typ.keepEvents)
+	if len(page.Events) == 0 || !page.Events[0].Time.Before(cutoff) {
 		return
 	}
 
-	expired := before
+	expired := cutoff
 	if len(e.typ.bell.unhandledFuncs(e.typ.name)) > 0 {
-		before = e.typ.handled.handledUntil(e.stream().Slice().Index, before, a.Time)
+		cutoff = e.typ.handled.handledUntil(e.stream().Slice().Index, cutoff, a.Time)
 	}
 
 	to, remain := uint64(0), page.More
 	for _, rec := range page.Events {
-		if !rec.Time.Before(before) {
+		if !rec.Time.Before(cutoff) {
 			remain = rec.Time.Before(expired)
 			break
 		}
@@ -60,8 +60,8 @@ func (e *entity) applyRetention(ctx context.Context, a *journal.Append) {
 	}
 }
 
-// logNewer logs, once for each type, that snapshots of a newer program are kept.
-func (ht *hostedType) logNewer(ctx context.Context, st journal.Stream, d jsondiff.Difference) {
+// logNewerSnapshot logs, once for each type, that snapshots of a newer program are kept.
+func (ht *hostedType) logNewerSnapshot(ctx context.Context, st journal.Stream, d jsondiff.Difference) {
 	ht.loggedShape.Do(func() {
 		ht.log.WarnContext(ctx, "snapshots of a newer program stay as they are, and no events are deleted, until a program knows their fields",
 			slog.String("entity_type", ht.name), slog.String("entity_id", st.ID), slog.String("unknown_fields", jsondiff.Names(d.Unknown)))

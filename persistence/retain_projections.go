@@ -11,9 +11,9 @@ import (
 
 const (
 	// askAgainAfter is the minimum interval between queries about a slice whose projections are behind.
-	handledAgain = 10 * time.Second
-	// clocksApart is how much the times of events may differ from their order in a slice.
-	clocksApart = time.Hour
+	askAgainAfter = 10 * time.Second
+	// maxClockSkew is how much the times of events may differ from their order in a slice.
+	maxClockSkew = time.Hour
 )
 
 // handled caches which events of a type the node's projections have handled and no longer need. Entities
@@ -34,7 +34,7 @@ func (h *handled) handledUntil(slice int, t, now time.Time) time.Time {
 	if !s.until.Before(t) {
 		return t
 	}
-	if s.asked.IsZero() || now.Sub(s.asked) >= handledAgain {
+	if s.asked.IsZero() || now.Sub(s.asked) >= askAgainAfter {
 		select {
 		case h.wanted <- slice:
 			s.asked = now
@@ -72,7 +72,7 @@ func askProjections(ctx context.Context, entityType string, follow []Unhandled, 
 				slog.String("entity_type", entityType), slog.Int("slice", slice), slog.Any("error", err))
 			return until, false
 		}
-		since = since.Add(-clocksApart)
+		since = since.Add(-maxClockSkew)
 		if until.IsZero() || since.Before(until) {
 			until = since
 		}

@@ -26,7 +26,7 @@ func (e *entity) Export(context.Context) ([]byte, error) {
 		return nil, err
 	}
 	if e.unknown != nil {
-		state = e.unknown.known.Into(state)
+		state = e.unknown.preserved.Into(state)
 	}
 	return appendTransfer(nil, transfer{
 		version: uint64(e.typ.snapshotVer), seq: e.seq, snapSeq: e.snapSeq, bytes: uint64(e.bytes), state: state,

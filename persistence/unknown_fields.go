@@ -15,8 +15,8 @@ import (
 // fields within a list: then only a newer program can change the state.
 type unknownFields struct {
 	// preserved holds the fields that are written back, and inList names those that cannot be.
-	known  *jsondiff.Rest
-	inList string
+	preserved *jsondiff.Rest
+	inList    string
 	// suspect is set if an unknown field may be the old name of a known one; see suspectMark.
 	suspect bool
 }
@@ -55,37 +55,37 @@ func (ht *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, re
 	}
 
 	suspect = (suspect && len(d.New) > 0) || bytes.HasSuffix(rec.Payload, []byte(suspectMark))
-	return &unknownFields{known: d.Rest, inList: jsondiff.Names(d.InList), suspect: suspect}, nil
+	return &unknownFields{preserved: d.Rest, inList: jsondiff.Names(d.InList), suspect: suspect}, nil
 }
 
 // decodeDurableState returns the durable state in an event, and its unknown fields.
-func (ht *hostedType) decodeDurableState(ctx context.Context, st journal.Stream, rec journal.Recorded) (state any, r *unknownFields, err error) {
+func (ht *hostedType) decodeDurableState(ctx context.Context, st journal.Stream, rec journal.Recorded) (state any, u *unknownFields, err error) {
 	e, err := ht.events.decode(ht.codec, rec)
 	if err != nil {
 		return state, nil, err
 	}
 	state = ht.applyEvent(ht.zero, e)
-	r, err = ht.unknownFieldsOf(ctx, st, rec, state)
-	return state, r, err
+	u, err = ht.unknownFieldsOf(ctx, st, rec, state)
+	return state, u, err
 }
 
 // addTo adds the unknown fields to encoded states.
-func (r *unknownFields) addTo(events []journal.Event) {
-	if r == nil {
+func (u *unknownFields) addTo(events []journal.Event) {
+	if u == nil {
 		return
 	}
 	for i := range events {
-		events[i].Payload = r.known.Into(events[i].Payload)
-		if r.suspect {
+		events[i].Payload = u.preserved.Into(events[i].Payload)
+		if u.suspect {
 			events[i].Payload = append(slices.Clip(events[i].Payload), suspectMark...)
 		}
 	}
 }
 
 // checkWritable returns the error for a command that cannot keep the unknown fields, nil if it can.
-func (r *unknownFields) checkWritable() error {
-	if r == nil || r.inList == "" {
+func (u *unknownFields) checkWritable() error {
+	if u == nil || u.inList == "" {
 		return nil
 	}
-	return sharding.Errorf(sharding.Unreadable, "nothing was written: the state has %s, which this program does not know and cannot keep in a list: update the program", r.inList)
+	return sharding.Errorf(sharding.Unreadable, "nothing was written: the state has %s, which this program does not know and cannot keep in a list: update the program", u.inList)
 }

@@ -48,7 +48,7 @@ func Void(ctx context.Context, r sharding.Router, entityType, id string, m *shar
 // handleVoid records a refusal as the outcome of a command without one.
 func (e *entity) handleVoid(ctx context.Context, c *sharding.Call) (any, error) {
 	q, _ := c.Request.(voided)
-	if isSecret(c) {
+	if isSecretRequest(c) {
 		return e.handleSecret(ctx, c, q)
 	}
 

@@ -17,30 +17,30 @@ var (
 
 // delayExpiry makes persistence.Expire wait for the projection. It returns an error if the projection cannot work
 // with the expiry of its source.
-func (b *engine) delayExpiry(sweeps *sweep.Node, name string) error {
-	p := sweep.Projection{Name: fmt.Sprintf("reaction %q", name), Backlog: b.backlog}
-	if b.reaction == nil {
-		p.Name, p.NeedsHistory = fmt.Sprintf("view %q (version %d)", name, b.cfg.Version), !b.cfg.AllowGaps
+func (eng *engine) delayExpiry(sweeps *sweep.Node, name string) error {
+	p := sweep.Projection{Name: fmt.Sprintf("reaction %q", name), Backlog: eng.backlog}
+	if eng.reaction == nil {
+		p.Name, p.NeedsHistory = fmt.Sprintf("view %q (version %d)", name, eng.cfg.Version), !eng.cfg.AllowGaps
 	}
-	return sweeps.Add(b.cfg.Source.Name(), p)
+	return sweeps.Add(eng.cfg.Source.Name(), p)
 }
 
 // backlog lists the unhandled events of a slice. Unlike a comparison of times, it is exact even if clocks were
 // wrong or an import has reordered the events.
-func (b *engine) backlog(ctx context.Context, index int) (carry.Backlog, error) {
-	slice := journal.Slice{Type: b.cfg.Source.Name(), Index: index}
-	row, err := b.rowOf(ctx, Key{b.cfg.Name, b.cfg.Version, index})
+func (eng *engine) backlog(ctx context.Context, index int) (carry.Backlog, error) {
+	slice := journal.Slice{Type: eng.cfg.Source.Name(), Index: index}
+	row, err := eng.rowOf(ctx, Key{eng.cfg.Name, eng.cfg.Version, index})
 	if err != nil {
 		return nil, err
 	}
 
-	at, err := b.verifiedOffset(ctx, slice, &row)
+	at, err := eng.verifiedOffset(ctx, slice, &row)
 	if err != nil {
 		return nil, err
 	}
 	backlog := carry.Backlog{}
 	for left := journal.MaxPage; left > 0; {
-		page, err := journal.Backlog(ctx, b.store, slice, at, left)
+		page, err := journal.Backlog(ctx, eng.store, slice, at, left)
 		if err != nil {
 			return nil, err
 		}
@@ -59,7 +59,7 @@ func (b *engine) backlog(ctx context.Context, index int) (carry.Backlog, error) 
 
 // verifiedOffset returns an offset in the current journal before which all events were handled. The stored one
 // may be outdated until the slice's follower has resumed.
-func (b *engine) verifiedOffset(ctx context.Context, slice journal.Slice, row *Row) (journal.Offset, error) {
+func (eng *engine) verifiedOffset(ctx context.Context, slice journal.Slice, row *Row) (journal.Offset, error) {
 	if row.Offset == "" {
 		return "", nil
 	}
@@ -67,7 +67,7 @@ func (b *engine) verifiedOffset(ctx context.Context, slice journal.Slice, row *R
 		return "", errNotResumed
 	}
 
-	imported, err := b.store.ReadClaim(ctx, journal.ImportRow)
+	imported, err := eng.store.ReadClaim(ctx, journal.ImportRow)
 	last := row.Last
 	switch {
 	case err != nil, last.Seq == 0 && imported.Generation > 0 && row.Token.Generation <= imported.Generation:
@@ -76,7 +76,7 @@ func (b *engine) verifiedOffset(ctx context.Context, slice journal.Slice, row *R
 		return "", errNotResumed
 	}
 
-	r, ok := journal.As[journal.Relocator](b.store)
+	r, ok := journal.As[journal.Relocator](eng.store)
 	if !ok {
 		return row.Offset, nil
 	}

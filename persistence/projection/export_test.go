@@ -11,7 +11,7 @@ import (
 // IdempotentInStreams is Idempotent with another number of rows in a stream.
 func IdempotentInStreams(store journal.Streams, rows uint64) *InJournal {
 	v := Idempotent(store)
-	v.rows = rows
+	v.rowsPerStream = rows
 	return v
 }
 

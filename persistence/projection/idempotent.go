@@ -26,7 +26,7 @@ type NoTx struct{}
 // store is nil, the view uses the node's journal. A process cannot record progress for a
 // slice that another process has taken over.
 func Idempotent(store journal.Streams) *InJournal {
-	return &InJournal{store: store, rows: streamRows, held: map[Key]*heldRow{}}
+	return &InJournal{store: store, rowsPerStream: streamRows, held: map[Key]*heldRow{}}
 }
 
 // streamRows is the number of rows of a slice that are written to one stream before the next stream begins.
@@ -38,7 +38,7 @@ const streamRows = 10_000_000
 type InJournal struct {
 	store journal.Streams
 	// rowsPerStream is streamRows, except in tests.
-	rows uint64
+	rowsPerStream uint64
 	// source is the entity type of the events, if they are known to be in the same store.
 	source string
 
@@ -103,7 +103,7 @@ func rowStream(k Key, part uint64) journal.Stream {
 	return st
 }
 
-func orderStream(k Key) journal.Stream {
+func skipStream(k Key) journal.Stream {
 	return journal.Stream{Shard: journal.Shard{Type: k.Name + record.OperationsSuffix, Index: k.Slice}, ID: fmt.Sprintf("v%d/%d", k.Version, k.Slice)}
 }
 
@@ -128,9 +128,9 @@ func (v *InJournal) readRow(ctx context.Context, k Key) (row storedRow, written 
 			return row, 0, token, err
 		}
 		if seq > 0 {
-			row, written, token = last, part*v.rows+seq, t
+			row, written, token = last, part*v.rowsPerStream+seq, t
 		}
-		if seq < v.rows {
+		if seq < v.rowsPerStream {
 			return row, written, token, nil
 		}
 	}
@@ -233,15 +233,15 @@ func (v *InJournal) heldBy(k Key, t journal.Token) (heldRow, error) {
 
 func (v *InJournal) write(ctx context.Context, h heldRow, next Row) error {
 	next.Updated = time.Now().Round(0).UTC()
-	part := h.written / v.rows
-	seq, err := record.Overwrite(ctx, v.store, rowStream(h.Key, part), h.Token, h.written%v.rows, rowEvent, storedRow{next.Position, next.Owner, next.Updated, next.Stuck, v.source, h.outcomes})
+	part := h.written / v.rowsPerStream
+	seq, err := record.Overwrite(ctx, v.store, rowStream(h.Key, part), h.Token, h.written%v.rowsPerStream, rowEvent, storedRow{next.Position, next.Owner, next.Updated, next.Stuck, v.source, h.outcomes})
 	if err != nil {
 		return asSuperseded(h.Key, err)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if now := v.held[h.Key]; now != nil && now.Token == h.Token {
-		v.held[h.Key] = &heldRow{next, h.outcomes, part*v.rows + seq}
+		v.held[h.Key] = &heldRow{next, h.outcomes, part*v.rowsPerStream + seq}
 	}
 	return nil
 }
@@ -285,7 +285,7 @@ func (v *InJournal) readSkipRequest(ctx context.Context, k Key, s *Stuck) (*Even
 		return nil, nil
 	}
 	var order EventID
-	if _, _, err := v.readValue(ctx, orderStream(k), &order); err != nil || order != s.ID() {
+	if _, _, err := v.readValue(ctx, skipStream(k), &order); err != nil || order != s.ID() {
 		return nil, err
 	}
 	return &order, nil
@@ -300,7 +300,7 @@ func (v *InJournal) Skip(ctx context.Context, k Key, id EventID) error {
 	if stored.Stuck == nil || stored.Stuck.ID() != id {
 		return fmt.Errorf("%w: %s, event %d of %q", ErrNotStuck, k, id.Seq, id.Entity)
 	}
-	return v.writeShared(ctx, orderStream(k), skipEvent, id)
+	return v.writeShared(ctx, skipStream(k), skipEvent, id)
 }
 
 // writeShared writes to a stream without an owner. The last process that claims it may write.

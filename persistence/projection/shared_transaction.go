@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// fullLooks is the number of reads in a row without reaching the end after which the slices of a process
+	// maxFullReads is the number of reads in a row without reaching the end after which the slices of a process
 	// count as behind.
-	fullLooks = 10
+	maxFullReads = 10
 	// sharedGather is the default of Config.Gather for a view whose transactions run concurrently, as in PostgreSQL.
 	sharedGather = 50 * time.Millisecond
 )
@@ -24,8 +24,8 @@ const (
 // the new events in as few transactions as the load allows (see shared.go).
 //
 //	follower: ... --> its slice has caught up --> followShared --> claim --> ...
-//	                                                 | an error, or the slices are behind
-//	                                                 +--> the affected slices, each by its follower
+//	                                                   | an error, or the slices are behind
+//	                                                   +--> the affected slices, each by its follower
 //
 // A slice rejoins when its follower has caught up. A stuck follower does not, so a failing event affects only one
 // shared transaction.
@@ -76,33 +76,33 @@ type move struct {
 }
 
 // newSharedTransaction returns nil if each slice should be followed separately.
-func newSharedTransaction(ctx context.Context, b *engine, p daemon.Process, slots chan struct{}) *sharedTransaction {
-	view := b.cfg.turns
+func newSharedTransaction(ctx context.Context, eng *engine, p daemon.Process, slots chan struct{}) *sharedTransaction {
+	view := eng.cfg.turns
 	if view == nil {
 		return nil
 	}
-	if _, err := journal.TailSlices(context.WithoutCancel(ctx), b.store, b.cfg.Source.Name(), nil, 0); errors.Is(err, errors.ErrUnsupported) {
+	if _, err := journal.TailSlices(context.WithoutCancel(ctx), eng.store, eng.cfg.Source.Name(), nil, 0); errors.Is(err, errors.ErrUnsupported) {
 		return nil
 	}
-	gather := b.cfg.Gather
+	gather := eng.cfg.Gather
 	if gather == 0 && !view.takesTurns() {
-		gather = min(sharedGather, b.cfg.PollTo)
+		gather = min(sharedGather, eng.cfg.PollTo)
 	}
 	return &sharedTransaction{
-		engine: b, gather: gather, process: p, view: view, slots: slots, wakeup: wait.NewSignal(), joins: make(chan *follower),
+		engine: eng, gather: gather, process: p, view: view, slots: slots, wakeup: wait.NewSignal(), joins: make(chan *follower),
 		results: make(chan sharedResult, journal.Slices), // a slice is in at most one result, so sending never blocks
 	}
 }
 
-// followShared passes the slice to the process's sharedTransaction, and blocks until that releases it. It returns false if
-// the slice cannot join.
+// followShared passes the slice to the process's sharedTransaction, and blocks until that releases it. It returns
+// false if the slice cannot join.
 func (f *follower) followShared(ctx context.Context) bool {
 	if f.shared == nil || f.stuck != nil {
 		return false
 	}
 	select {
 	case f.shared.joins <- f:
-		<-f.left
+		<-f.leftShared
 		return true
 	case <-ctx.Done():
 		return false
@@ -118,7 +118,7 @@ func (t *sharedTransaction) releaseSlices(set uint64) {
 		if set&f.bit() == 0 {
 			return false
 		}
-		f.left <- struct{}{}
+		f.leftShared <- struct{}{}
 		return true
 	})
 }
@@ -175,7 +175,7 @@ func (t *sharedTransaction) run(ctx context.Context, from, to int) {
 			fullReads = 0
 		} else {
 			fullReads, due = fullReads+1, t.readAt
-			if fullReads == fullLooks {
+			if fullReads == maxFullReads {
 				t.releaseSlices(^t.busy)
 				t.leaving, fullReads = t.busy, 0
 			}
@@ -232,7 +232,7 @@ func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes
 	}
 
 	if !t.process.Valid() {
-		return nil, false, errInvalid
+		return nil, false, errNotOwner
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.Timeout)
 	defer cancel()
@@ -247,14 +247,14 @@ func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes
 		return nil, false, err
 	}
 
-	keep := false
+	storeOffsets := false
 	for _, f := range free {
 		page := pages[f.key.Slice]
 		more = more || page.More
 		if len(page.Events) == 0 {
 			f.clearLag()
 			f.readOffset = page.Next
-			keep = keep || f.shouldStoreOffset()
+			storeOffsets = storeOffsets || f.shouldStoreOffset()
 		}
 	}
 
@@ -269,7 +269,7 @@ func (t *sharedTransaction) read(ctx context.Context, free []*follower) (changes
 				return nil, false, err
 			}
 			f.setLag(page)
-		case keep && f.readOffset != f.stored.Offset: // store the offsets of all slices together
+		case storeOffsets && f.readOffset != f.stored.Offset: // store the offsets of all slices together
 			c.move.to.Offset = f.readOffset
 		default:
 			continue

@@ -81,7 +81,8 @@ func (r *shardMemory) load(ctx context.Context) error {
 	return nil
 }
 
-// adoptRemovedShards adds the records of shards that the type no longer has. The region starts each entity in its current shard.
+// adoptRemovedShards adds the records of shards that the type no longer has. The region starts each entity in its
+// current shard.
 func (r *shardMemory) adoptRemovedShards(ctx context.Context) error {
 	former, err := r.record.Removed(ctx)
 	if err != nil {

@@ -161,7 +161,8 @@ func (m *importer) importBatch(ctx context.Context, in *reader, b *batch) error 
 	return m.writeContents(ctx, b)
 }
 
-// writePlaceholders writes placeholders up to a forgotten event. Each append forgets the placeholders of the previous one.
+// writePlaceholders writes placeholders up to a forgotten event. Each append forgets the placeholders of the
+// previous one.
 func (m *importer) writePlaceholders(ctx context.Context, to uint64) error {
 	for m.at < to {
 		n := min(to-m.at, journal.MaxEvents)

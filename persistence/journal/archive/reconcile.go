@@ -206,7 +206,8 @@ func (c *copier) readRecords(ctx context.Context, source *contents) (_ []journal
 	return slices.DeleteFunc(all, func(r journal.Command) bool { return r.Seq > last }), last, err
 }
 
-// extendStream queues the writes that make a stream equal to its source, or sets ch.rewrite. old has the target's records.
+// extendStream queues the writes that make a stream equal to its source, or sets ch.rewrite. old has the target's
+// records.
 func (c *copier) extendStream(ctx context.Context, w *importer, ch *change, source, old *contents) error {
 	records, last, err := c.readRecords(ctx, source)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-func transactor(t *testing.T, open Open) journal.Journal {
+func openTransactor(t *testing.T, open Open) journal.Journal {
 	t.Helper()
 	j := openHandle(t, open)
 	condition := journal.Append{Stream: journal.Stream{Shard: shard(2), ID: "probe"}, Token: claim(t, j, shard(2), 1, 1)}
@@ -27,8 +27,8 @@ func isError[E error](err error) bool {
 	return ok
 }
 
-func atomicWrite(t *testing.T, open Open) {
-	owner, writer := transactor(t, open), transactor(t, open)
+func checkAtomicWrite(t *testing.T, open Open) {
+	owner, writer := openTransactor(t, open), openTransactor(t, open)
 	here, there := claim(t, owner, shard(0), 1, 1), claim(t, writer, shard(1), 1, 1)
 	other := func(expected uint64, events ...string) journal.Append {
 		a := newAppend(there, "b", expected, events...)
@@ -41,7 +41,7 @@ func atomicWrite(t *testing.T, open Open) {
 			t.Fatalf("%s: got %v", what, err)
 		}
 		page, err := writer.Read(t.Context(), other(0).Stream, 0, 0)
-		if got := texts(t, owner, "a"); err != nil || !slices.Equal(got, a) || len(page.Events) != len(b) {
+		if got := readTexts(t, owner, "a"); err != nil || !slices.Equal(got, a) || len(page.Events) != len(b) {
 			t.Fatalf("%s: got %q and %d events (%v), want %q and %q", what, got, len(page.Events), err, a, b)
 		}
 	}
@@ -70,9 +70,9 @@ func atomicWrite(t *testing.T, open Open) {
 	want("the token of a condition is stale", isError[*journal.FencedError], four, one, newAppend(here, "a", 4), other(3, "4"))
 }
 
-// atomicCommands writes command records before the events of the same stream.
-func atomicCommands(t *testing.T, open Open) {
-	j := transactor(t, open)
+// checkAtomicCommands writes command records before the events of the same stream.
+func checkAtomicCommands(t *testing.T, open Open) {
+	j := openTransactor(t, open)
 	token := claim(t, j, shard(0), 1, 1)
 	record := func(id string, expected uint64, events ...string) journal.Append {
 		a := newAppend(token, "a", expected, events...)
@@ -107,9 +107,10 @@ func atomicCommands(t *testing.T, open Open) {
 	}
 }
 
-// atomicRace lets two writers compete for each pair of streams, in opposite orders. The writes of a third always fail.
-func atomicRace(t *testing.T, open Open) {
-	handles := []journal.Journal{transactor(t, open), transactor(t, open)}
+// checkAtomicRace lets two writers compete for each pair of streams, in opposite orders. The writes of a third
+// always fail.
+func checkAtomicRace(t *testing.T, open Open) {
+	handles := []journal.Journal{openTransactor(t, open), openTransactor(t, open)}
 	token := claim(t, handles[0], shard(0), 1, 1)
 	const pairs, rounds = 4, 5
 	for round := range uint64(rounds) {
@@ -133,7 +134,7 @@ func atomicRace(t *testing.T, open Open) {
 	}
 
 	for n := range pairs {
-		if a, b := texts(t, handles[0], fmt.Sprint("a", n)), texts(t, handles[0], fmt.Sprint("b", n)); len(a) != rounds || !slices.Equal(a, b) {
+		if a, b := readTexts(t, handles[0], fmt.Sprint("a", n)), readTexts(t, handles[0], fmt.Sprint("b", n)); len(a) != rounds || !slices.Equal(a, b) {
 			t.Errorf("pair %d: got %q and %q, want %d equal events", n, a, b, rounds)
 		}
 	}

@@ -34,7 +34,7 @@ func wantCommand(t *testing.T, got, want journal.Command) {
 	}
 }
 
-func partialGroup(t *testing.T, open Open) {
+func checkPartialGroup(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	stale := claim(t, j, shard(0), 1, 1)
 	tok := claim(t, j, shard(0), 1, 2)
@@ -80,7 +80,7 @@ func partialGroup(t *testing.T, open Open) {
 	wantTexts(t, j, "c", "c1")
 }
 
-func largeBatch(t *testing.T, open Open) {
+func checkLargeBatch(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	var batch []journal.Append
@@ -92,12 +92,12 @@ func largeBatch(t *testing.T, open Open) {
 			t.Fatalf("result %d: got %+v", i, r)
 		}
 	}
-	if got := texts(t, j, "s1"); len(got) != 1500 || got[1499] != "2999" {
+	if got := readTexts(t, j, "s1"); len(got) != 1500 || got[1499] != "2999" {
 		t.Fatalf("got %d events, want 1500 that end with 2999", len(got))
 	}
 }
 
-func commandOnly(t *testing.T, open Open) {
+func checkCommandOnly(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	a := newAppend(tok, "a", 0)
@@ -118,7 +118,7 @@ func commandOnly(t *testing.T, open Open) {
 	wantCommand(t, cmd, want)
 }
 
-func duplicate(t *testing.T, open Open) {
+func checkDuplicateCommand(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	a := newAppend(tok, "a", 0, "1", "2")
@@ -163,7 +163,7 @@ func duplicate(t *testing.T, open Open) {
 	wantDuplicate(t, r[1].Err, want)
 }
 
-func commandsApart(t *testing.T, open Open) {
+func checkCommandIDsPerStream(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	for i, id := range []string{"a", "b"} {
@@ -177,7 +177,7 @@ func commandsApart(t *testing.T, open Open) {
 	}
 }
 
-func fenceBeforeDuplicate(t *testing.T, open Open) {
+func checkFenceBeforeDuplicate(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	old := claim(t, j, shard(0), 1, 1)
 	a := newAppend(old, "a", 0, "1")
@@ -188,7 +188,7 @@ func fenceBeforeDuplicate(t *testing.T, open Open) {
 	wantFenced(t, err, cur)
 }
 
-func snapshots(t *testing.T, open Open) {
+func checkSnapshots(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	if _, ok, err := j.Snapshot(t.Context(), stream("a")); ok || err != nil {
@@ -220,7 +220,7 @@ func snapshots(t *testing.T, open Open) {
 	}
 }
 
-func refusedWhole(t *testing.T, open Open) {
+func checkRejectionStoresNothing(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	a := newAppend(tok, "a", 7, "no")
@@ -237,7 +237,7 @@ func refusedWhole(t *testing.T, open Open) {
 }
 
 // checkMalformedAppends checks that invalid appends are rejected before they are written.
-func malformedAppends(t *testing.T, open Open) {
+func checkMalformedAppends(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	long := func(n int) string { return strings.Repeat("x", n+1) }
@@ -295,7 +295,7 @@ func malformedAppends(t *testing.T, open Open) {
 	mustAppend(t, j, longest)
 }
 
-func noAliasing(t *testing.T, open Open) {
+func checkNoAliasing(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	a := newAppend(tok, "a", 0, "1")
@@ -325,7 +325,7 @@ func noAliasing(t *testing.T, open Open) {
 	}
 }
 
-func endedContext(t *testing.T, open Open) {
+func checkCanceledContext(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -11,9 +11,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// unknownResultSettles checks that a new claim and a read show the final result of an uncertain write.
+// checkUnknownResult checks that a new claim and a read show the final result of an uncertain write.
 // The command is recorded if and only if the events are stored.
-func unknownResultSettles(t *testing.T, open Open) {
+func checkUnknownResult(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	f := NewFaulty(j, 1)
 	var want []string
@@ -67,9 +67,9 @@ func unknownResultSettles(t *testing.T, open Open) {
 	}
 }
 
-// lateCommit: an append that an old owner sent before a takeover, and that the store gets after it, is
+// checkLateCommit checks that an append that an old owner sent before a takeover, and that the store gets after it, is
 // refused, also on another handle.
-func lateCommit(t *testing.T, open Open) {
+func checkLateCommit(t *testing.T, open Open) {
 	a, b := NewFaulty(openHandle(t, open), 1, Rule{Op: OpAppend, Fault: DoLate}), openHandle(t, open)
 	old := claim(t, a, shard(0), 1, 1)
 	for _, x := range []journal.Append{newAppend(old, "a", 0, "late"), newAppend(old, "b", 0, "late")} {
@@ -93,9 +93,9 @@ func lateCommit(t *testing.T, open Open) {
 	wantTexts(t, b, "b", "new")
 }
 
-// deadlines cancels appends at random times. Appends reported as not written must never appear,
+// checkDeadlines cancels appends at random times. Appends reported as not written must never appear,
 // and acknowledged appends must be stored. The next claim settles any unknown results.
-func deadlines(t *testing.T, open Open) {
+func checkDeadlines(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	began := time.Now()
@@ -115,7 +115,7 @@ func deadlines(t *testing.T, open Open) {
 			never[text] = true
 		case errors.Is(err, journal.ErrUnknown):
 			tok = claim(t, j, shard(0), 1, uint64(n)+2)
-			got := texts(t, j, "a")
+			got := readTexts(t, j, "a")
 			if len(got) > len(want)+1 || fmt.Sprint(got[:len(want)]) != fmt.Sprint(want) {
 				t.Fatalf("try %d: got %v after %v", n, got, want)
 			}

@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// forgetTo tests stores that support Append.ForgetTo.
-func forgetTo(t *testing.T, open Open) {
+// checkForgetTo tests stores that support Append.ForgetTo.
+func checkForgetTo(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	if _, ok := journal.As[journal.Eraser](j); !ok {
 		t.Skip("the store is not a journal.Eraser, so types with KeepEvents do not start on it")
@@ -64,8 +64,8 @@ func forgetTo(t *testing.T, open Open) {
 	}
 }
 
-// eraseReplies tests stores that support Append.EraseReplies.
-func eraseReplies(t *testing.T, open Open) {
+// checkEraseReplies tests stores that support Append.EraseReplies.
+func checkEraseReplies(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	if _, ok := journal.As[journal.Eraser](j); !ok {
 		t.Skip("the store is not a journal.Eraser, so types with persistence.Erase do not start on it")

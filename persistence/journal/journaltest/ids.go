@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// listsIDs tests journal.ListIDs, which needs an optional interface.
-func listsIDs(t *testing.T, open Open) {
+// checkListIDs tests journal.ListIDs, which needs an optional interface.
+func checkListIDs(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	if _, err := journal.ListIDs(t.Context(), j, "order", "", "", 1); errors.Is(err, errors.ErrUnsupported) {
 		return

@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// lists tests stores that implement journal.Lister, which is optional.
-func lists(t *testing.T, open Open) {
+// checkLister tests stores that implement journal.Lister, which is optional.
+func checkLister(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	l, ok := j.(journal.Lister)
 	if !ok {
@@ -83,7 +83,7 @@ func lists(t *testing.T, open Open) {
 		t.Errorf("commands of a stream that is not there: got %v, %v", page, err)
 	}
 
-	listsClaims(t.Context(), t, j, l)
+	checkListClaims(t.Context(), t, j, l)
 	for _, err := range []error{
 		second(l.ListStreams(t.Context(), "nonsense", 0)),
 		second(l.ListCommands(t.Context(), stream("x"), "nonsense", 0)),
@@ -113,7 +113,7 @@ func listStreams(t *testing.T, l journal.Lister, limit int) (out []string) {
 	return out
 }
 
-func listsClaims(ctx context.Context, t *testing.T, j journal.Journal, l journal.Lister) {
+func checkListClaims(ctx context.Context, t *testing.T, j journal.Journal, l journal.Lister) {
 	t.Helper()
 	for _, name := range []string{"b", "a"} {
 		if _, swapped, err := j.SwapClaim(ctx, name, 0, journal.Claim{Generation: 1, Owner: "n"}); err != nil || !swapped {

@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// loads checks that a store either implements [journal.Loader] correctly, or reports that it does not.
-func loads(t *testing.T, open Open) {
+// checkLoad checks that a store either implements [journal.Loader] correctly, or reports that it does not.
+func checkLoad(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	for id, tt := range map[string]struct {

@@ -51,9 +51,9 @@ func (c *contested) recordViolation(format string, args ...any) {
 	c.problems = append(c.problems, fmt.Sprintf(format, args...))
 }
 
-// ownersRace: however owners overlap, acknowledged events are at their positions, and no owner writes after a
-// newer one has read.
-func ownersRace(t *testing.T, open Open) {
+// checkOwnersRace checks that with overlapping owners, acknowledged events are at their positions, and no owner
+// writes after a newer one has read.
+func checkOwnersRace(t *testing.T, open Open) {
 	var entities []*contested
 	var wg sync.WaitGroup
 	handles := make([]journal.Journal, ownersOfEach)
@@ -194,8 +194,8 @@ func (c *contested) check(t *testing.T, j journal.Journal) {
 	}
 }
 
-// clockJumps: times are stored but decide nothing, even if a clock jumps.
-func clockJumps(t *testing.T, open Open) {
+// checkClockJumps checks that times are stored but decide nothing, even if a clock jumps.
+func checkClockJumps(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	now := time.Now().Round(time.Microsecond)

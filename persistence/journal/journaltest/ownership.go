@@ -9,8 +9,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// own calls journal.Own and returns the types that were refused.
-func own(t *testing.T, j journal.Journal, cluster string, shards map[string]int) (refused []string) {
+// ownTypes calls journal.Own and returns the types that were refused.
+func ownTypes(t *testing.T, j journal.Journal, cluster string, shards map[string]int) (refused []string) {
 	t.Helper()
 	err := journal.Own(t.Context(), j, cluster, shards)
 	if err == nil {
@@ -34,20 +34,20 @@ func own(t *testing.T, j journal.Journal, cluster string, shards map[string]int)
 	return refused
 }
 
-func typesOwned(t *testing.T, open Open) {
+func checkTypeOwnership(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	long := strings.Repeat("ä", journal.MaxName/2)
-	if got := own(t, j, "production", map[string]int{"account": 64, "a b/%": 8, long: 1}); got != nil {
+	if got := ownTypes(t, j, "production", map[string]int{"account": 64, "a b/%": 8, long: 1}); got != nil {
 		t.Fatalf("an empty store: got %q refused", got)
 	}
-	if got := own(t, j, "staging", map[string]int{"account": 64, "new": 8, long: 1}); !slices.Equal(got, []string{"account", long}) {
+	if got := ownTypes(t, j, "staging", map[string]int{"account": 64, "new": 8, long: 1}); !slices.Equal(got, []string{"account", long}) {
 		t.Errorf("another cluster: got %q refused, want account and the long one", got)
 	}
 	// The refused cluster has written nothing.
-	if got := own(t, j, "production", map[string]int{"account": 16, "new": 8}); got != nil {
+	if got := ownTypes(t, j, "production", map[string]int{"account": 16, "new": 8}); got != nil {
 		t.Errorf("the first cluster with a new type: got %q refused", got)
 	}
-	if got := own(t, j, "staging", map[string]int{"order": 64}); got != nil {
+	if got := ownTypes(t, j, "staging", map[string]int{"order": 64}); got != nil {
 		t.Errorf("another cluster with a type of its own: got %q refused", got)
 	}
 	if o, err := journal.ReadOwnership(t.Context(), openHandle(t, open), "account"); err != nil || o.Cluster != "production" || o.Shards != 64 {
@@ -56,7 +56,7 @@ func typesOwned(t *testing.T, open Open) {
 }
 
 // A store of the first release has events and claims, but no owners of types.
-func typesUnknown(t *testing.T, open Open) {
+func checkTypesWithoutOwner(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 3, 1)
 	mustAppend(t, j, newAppend(tok, "a", 0, "1"))
@@ -68,12 +68,12 @@ func typesUnknown(t *testing.T, open Open) {
 		if _, swapped, err := j.SwapClaim(t.Context(), "production", 0, journal.Claim{Generation: 3, Owner: "a@a:1"}); err != nil || !swapped {
 			t.Fatalf("claim: %v", err)
 		}
-		if got := own(t, j, "staging", map[string]int{"account": 64, "order": 64}); !slices.Equal(got, []string{"account"}) {
+		if got := ownTypes(t, j, "staging", map[string]int{"account": 64, "order": 64}); !slices.Equal(got, []string{"account"}) {
 			t.Errorf("a cluster that never formed here: got %q refused, want account", got)
 		}
 	}
 
-	if got := own(t, j, "production", map[string]int{"account": 64}); got != nil {
+	if got := ownTypes(t, j, "production", map[string]int{"account": 64}); got != nil {
 		t.Errorf("the cluster that formed here: got %q refused", got)
 	}
 	// A tool from the first release mistakes the row for a cluster's row.
@@ -84,15 +84,15 @@ func typesUnknown(t *testing.T, open Open) {
 	if _, swapped, err := j.SwapClaim(t.Context(), journal.TypeRow("account"), o.Version, journal.Claim{Generation: 4, Owner: "holdfast journal copy"}); err != nil || !swapped {
 		t.Fatal(err)
 	}
-	if got := own(t, j, "production", map[string]int{"account": 64}); got != nil {
+	if got := ownTypes(t, j, "production", map[string]int{"account": 64}); got != nil {
 		t.Errorf("after a copy by an old tool: got %q refused", got)
 	}
 }
 
 // A program has renamed a type without declaring it.
-func typeRenamed(t *testing.T, open Open) {
+func checkRenamedType(t *testing.T, open Open) {
 	j := openHandle(t, open)
-	if got := own(t, j, "production", map[string]int{"account": 8, "order": 8}); got != nil {
+	if got := ownTypes(t, j, "production", map[string]int{"account": 8, "order": 8}); got != nil {
 		t.Fatalf("an empty store: got %q refused", got)
 	}
 	mustAppend(t, j, newAppend(claim(t, j, shard(0), 3, 1), "a", 0, "1")) // event of an account

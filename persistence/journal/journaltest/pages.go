@@ -9,7 +9,7 @@ import (
 )
 
 // checkPagination checks that the pages of a stream follow each other without a gap.
-func pages(t *testing.T, open Open) {
+func checkPagination(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	const total = journal.MaxPage + 5
@@ -55,12 +55,12 @@ func pages(t *testing.T, open Open) {
 		}
 	}
 
-	if got := texts(t, j, "a"); len(got) != total {
+	if got := readTexts(t, j, "a"); len(got) != total {
 		t.Fatalf("got %d events, want %d", len(got), total)
 	}
 }
 
-func largePage(t *testing.T, open Open) {
+func checkLargePage(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	payload := make([]byte, maxEventSize(j))
@@ -78,7 +78,7 @@ func largePage(t *testing.T, open Open) {
 	if n, full := len(page.Events), journal.MaxPageBytes/len(payload); n < full || n > full+1 || !page.More {
 		t.Fatalf("got a page of %d events of %d bytes and More %v, want %d or one more and true", n, len(payload), page.More, full)
 	}
-	if got := texts(t, j, "a"); len(got) != total {
+	if got := readTexts(t, j, "a"); len(got) != total {
 		t.Fatalf("got %d events, want %d", len(got), total)
 	}
 }
@@ -91,7 +91,7 @@ func maxEventSize(j journal.Journal) int {
 	return journal.MaxEvent
 }
 
-func eventBound(t *testing.T, open Open) {
+func checkEventSizeLimit(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	a := newAppend(tok, "a", 0)
@@ -104,7 +104,7 @@ func eventBound(t *testing.T, open Open) {
 	if !errors.As(err, &large) || large.Size != journal.MaxEvent+1 || large.Limit != journal.MaxEvent {
 		t.Fatalf("got %v, want a TooLargeError with its sizes", err)
 	}
-	if got := texts(t, j, "a"); len(got) != 1 || len(got[0]) != maxEventSize(j) {
+	if got := readTexts(t, j, "a"); len(got) != 1 || len(got[0]) != maxEventSize(j) {
 		t.Fatalf("got %d events, want the one at the bound", len(got))
 	}
 }

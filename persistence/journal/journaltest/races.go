@@ -9,9 +9,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// claimRace: after Claim has returned, no append with an older token is accepted, and the new owner reads all
-// acknowledged events.
-func claimRace(t *testing.T, open Open) {
+// checkClaimRace checks that after Claim has returned, no append with an older token is accepted, and the new
+// owner reads all acknowledged events.
+func checkClaimRace(t *testing.T, open Open) {
 	a, b := openHandle(t, open), openHandle(t, open)
 	// bound stops the old owner's loop if the store never fences it.
 	const bound = 50_000
@@ -46,7 +46,7 @@ func claimRace(t *testing.T, open Open) {
 		})
 		<-started
 		cur := claim(t, b, shard(0), 1, uint64(2*round+2))
-		seen := texts(t, b, id)
+		seen := readTexts(t, b, id)
 		mustAppend(t, b, newAppend(cur, id, uint64(len(seen)), "new"))
 		wg.Wait()
 		if len(acked) != len(seen) {
@@ -56,8 +56,8 @@ func claimRace(t *testing.T, open Open) {
 	}
 }
 
-// appendRace: two activations append to the same position.
-func appendRace(t *testing.T, open Open) {
+// checkAppendRace lets two activations append to the same position.
+func checkAppendRace(t *testing.T, open Open) {
 	a, b := openHandle(t, open), openHandle(t, open)
 	tok := claim(t, a, shard(0), 1, 1)
 	const writers, places = 4, 25
@@ -90,7 +90,7 @@ func appendRace(t *testing.T, open Open) {
 	}
 
 	wg.Wait()
-	got := texts(t, a, "a")
+	got := readTexts(t, a, "a")
 	if len(got) != len(won) || len(got) == 0 {
 		t.Fatalf("got %d events, %d were acknowledged", len(got), len(won))
 	}
@@ -102,7 +102,7 @@ func appendRace(t *testing.T, open Open) {
 	}
 }
 
-func arbiter(t *testing.T, open Open) {
+func checkArbiter(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	row, err := j.ReadClaim(t.Context(), "bank")
 	if err != nil || row.Version != 0 || row.Generation != 0 {
@@ -144,7 +144,7 @@ func arbiter(t *testing.T, open Open) {
 	}
 }
 
-func arbiterRace(t *testing.T, open Open) {
+func checkArbiterRace(t *testing.T, open Open) {
 	handles := []journal.Journal{openHandle(t, open), openHandle(t, open), openHandle(t, open)}
 	for round := range uint64(10) {
 		before, err := handles[0].ReadClaim(t.Context(), "bank")
@@ -180,7 +180,7 @@ func arbiterRace(t *testing.T, open Open) {
 	}
 }
 
-func otherHandle(t *testing.T, open Open) {
+func checkOtherHandle(t *testing.T, open Open) {
 	a, b := openHandle(t, open), openHandle(t, open)
 	tok := claim(t, a, shard(0), 1, 1)
 	for n := range uint64(20) {
@@ -191,7 +191,7 @@ func otherHandle(t *testing.T, open Open) {
 		x := newAppend(tok, "a", n, fmt.Sprint(n))
 		x.Command = command(fmt.Sprint("c", n), "r")
 		mustAppend(t, w, x)
-		if got := texts(t, r, "a"); uint64(len(got)) != n+1 {
+		if got := readTexts(t, r, "a"); uint64(len(got)) != n+1 {
 			t.Fatalf("the other handle sees %d events, want %d", len(got), n+1)
 		}
 		if _, ok, err := r.Command(t.Context(), stream("a"), fmt.Sprint("c", n)); !ok || err != nil {
@@ -204,7 +204,7 @@ func otherHandle(t *testing.T, open Open) {
 	wantFenced(t, err, cur)
 }
 
-func closedStore(t *testing.T, open Open) {
+func checkClosedStore(t *testing.T, open Open) {
 	j := open(t)
 	tok := claim(t, j, shard(0), 1, 1)
 	for range 2 {
@@ -232,9 +232,10 @@ func closedStore(t *testing.T, open Open) {
 	}
 }
 
-// closeRace: appends while the store closes are either written and acknowledged, or refused with ErrClosed. A
-// second handle keeps the data readable. If the store returns the same handle again, nothing can be read.
-func closeRace(t *testing.T, open Open) {
+// checkCloseRace checks that appends while the store closes are either written and acknowledged, or refused with
+// ErrClosed. A second handle keeps the data readable. If the store returns the same handle again, nothing can be
+// read.
+func checkCloseRace(t *testing.T, open Open) {
 	j, watch := open(t), openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	const writers = 8
@@ -271,7 +272,7 @@ func closeRace(t *testing.T, open Open) {
 		return
 	}
 	for w, n := range acked {
-		if got := len(texts(t, watch, fmt.Sprint("s", w))); got != n {
+		if got := len(readTexts(t, watch, fmt.Sprint("s", w))); got != n {
 			t.Errorf("stream %d: got %d events, %d were acknowledged", w, got, n)
 		}
 	}

@@ -18,7 +18,7 @@ func checkStateBatches(t *testing.T, open Open) {
 	var state string
 
 	for range 30 {
-		batch := drawStates(rnd, tok, last)
+		batch := randomStates(rnd, tok, last)
 		for i, r := range j.Append(t.Context(), batch) {
 			a := &batch[i]
 			fits := a.Expected == last && !recorded[a.Command.ID]
@@ -42,8 +42,8 @@ func checkStateBatches(t *testing.T, open Open) {
 	}
 }
 
-// drawStates returns a batch that continues from revision seq. Each state equals the ID of its command.
-func drawStates(rnd *rand.Rand, tok journal.Token, seq uint64) []journal.Append {
+// randomStates returns a batch that continues from revision seq. Each state equals the ID of its command.
+func randomStates(rnd *rand.Rand, tok journal.Token, seq uint64) []journal.Append {
 	batch := make([]journal.Append, 1+rnd.IntN(8))
 	for i := range batch {
 		id := strconv.Itoa(rnd.IntN(400))

@@ -137,8 +137,8 @@ func (f *follower) readUntil(ctx context.Context, want int) error {
 	}
 }
 
-// tails checks that a tail returns every event once and in the order of its stream, for various page sizes.
-func tails(t *testing.T, open Open) {
+// checkTail checks that a tail returns every event once and in the order of its stream, for various page sizes.
+func checkTail(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	f := newFollower(j, 0)
 	if err := f.round(t.Context()); err != nil || f.count != 0 {
@@ -210,8 +210,8 @@ func tails(t *testing.T, open Open) {
 	}
 }
 
-// tailRace: several writers on two handles append groups of many sizes, while two followers read.
-func tailRace(t *testing.T, open Open) {
+// checkTailRace lets several writers on two handles append groups of many sizes, while two followers read.
+func checkTailRace(t *testing.T, open Open) {
 	a, b := openHandle(t, open), openHandle(t, open)
 	const writers, streams, rounds = 6, 4, 30
 	const total = writers * rounds * streams * 2
@@ -255,7 +255,7 @@ func tailRace(t *testing.T, open Open) {
 	}
 }
 
-func tailLargePage(t *testing.T, open Open) {
+func checkTailLargePage(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	size := maxEventSize(j)
@@ -279,7 +279,7 @@ func tailLargePage(t *testing.T, open Open) {
 	}
 }
 
-func tailRefuses(t *testing.T, open Open) {
+func checkInvalidTail(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	var invalid *journal.InvalidError
 	var large *journal.TooLargeError
@@ -307,8 +307,8 @@ func tailRefuses(t *testing.T, open Open) {
 	}
 }
 
-// forgets checks that a forgotten stream is empty, and that its sequence numbers continue.
-func forgets(t *testing.T, open Open) {
+// checkForget checks that a forgotten stream is empty, and that its sequence numbers continue.
+func checkForget(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	first := newAppend(tok, "a", 0, "1", "2", "3")
@@ -410,8 +410,8 @@ func forgets(t *testing.T, open Open) {
 	wantTexts(t, j, "new", "1")
 }
 
-// forgetLast: offsets stay valid after the last events of the journal were forgotten.
-func forgetLast(t *testing.T, open Open) {
+// checkForgetLast checks that offsets stay valid after the last events of the journal were forgotten.
+func checkForgetLast(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 1, 1)
 	mustAppend(t, j, newAppend(tok, "a", 0, "1", "2"))

@@ -159,9 +159,9 @@ func (l *loader) drain(ctx context.Context) {
 	})
 }
 
-// awaitLargerGroup waits up to d for the next group to grow, because a statement costs both sides more than the stream that it
-// reads. It waits only until the queue is as long as if the callers that were just served had all returned, so
-// callers that load one entity after another are not delayed.
+// awaitLargerGroup waits up to d for the next group to grow, because a statement costs both sides more than the
+// stream that it reads. It waits only until the queue is as long as if the callers that were just served had all
+// returned, so callers that load one entity after another are not delayed.
 func (l *loader) awaitLargerGroup(served int, d time.Duration) {
 	l.mu.Lock()
 	n := min(served+len(l.queue), enough)

@@ -85,10 +85,10 @@ func (s *schedule) add(j *job) {
 	}
 }
 
-// remainingDelay returns how long the queued jobs still have to wait for others. While nothing is being written, they do
-// not wait if they are as many as the latest group had, because probably all present callers have come back by
-// then. So a single caller never waits. Otherwise they do not wait if they make a large group, and none smaller
-// than the latest. So the server computes while the callers of other groups do.
+// remainingDelay returns how long the queued jobs still have to wait for others. While nothing is being written,
+// they do not wait if they are as many as the latest group had, because probably all present callers have come
+// back by then. So a single caller never waits. Otherwise they do not wait if they make a large group, and none
+// smaller than the latest. So the server computes while the callers of other groups do.
 func (s *schedule) remainingDelay() time.Duration {
 	switch {
 	case len(s.busy) == 0 && len(s.queue) >= min(s.last, enough):

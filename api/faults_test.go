@@ -128,7 +128,7 @@ func TestMissedEventsAreReadImmediately(t *testing.T) {
 	})
 }
 
-// A node that tells nothing, as those of release 3, writes to the journal what follows the first line.
+// The lines after the first are written to the journal without a notification, as by a node of release 3.
 func TestFeedPollsWithoutNotifications(t *testing.T) {
 	slowtest.Skip(t)
 	p := newChat()

@@ -155,6 +155,7 @@ func (g *guard) protect(next http.Handler) http.Handler {
 	})
 }
 
+// challenge returns the WWW-Authenticate header for a rejection.
 func challenge(p *Problem) string {
 	if p.Code == "token-wrong" {
 		return `Bearer realm="holdfast", error="invalid_token"`

@@ -32,7 +32,8 @@ type conns struct {
 	net.Listener
 
 	idle, head time.Duration // ServerConfig.IdleTimeout and ReadHeaderTimeout
-	// limits delays Accept until accepting is canceled. It may be nil.
+	// limits delays Accept while the process has no room for a connection. Canceling accepting interrupts that wait.
+	// limits may be nil.
 	limits        *connections.Registry
 	accepting     context.Context //nolint:containedctx // the lifetime of the listener
 	stopAccepting context.CancelFunc
@@ -202,6 +203,7 @@ func (c *conn) onData() {
 		return
 	}
 	c.lastActive = time.Now()
+	// The header timeout starts with the first byte. Until then, the idle timeout applies.
 	if c.unused {
 		c.unused, c.deadline = false, c.lastActive.Add(c.conns.head)
 	}

@@ -212,7 +212,6 @@ func (d *Drain) WaitRequests(ctx context.Context) error {
 	if d.idle == nil {
 		d.idle = make(chan struct{})
 	}
-
 	idle := d.idle
 	d.mu.Unlock()
 	select {

@@ -160,8 +160,8 @@ type Events struct {
 type reader struct {
 	want        map[EventType]bool
 	events      chan Event
-	closed      chan struct{} // closed by the hub
-	closeReason error         // set before the hub closes the reader
+	closed      chan struct{} // closed by Events.closeReader
+	closeReason error         // set before the channel is closed
 }
 
 // Reasons for closing a stream.
@@ -262,12 +262,13 @@ func (e *Events) Close() {
 	}
 }
 
-// The following methods, except follow and leave, require e.mu to be held.
+// The following methods, except subscribe and unsubscribe, require e.mu to be held.
 
 func (e *Events) newEvent(t EventType) Event {
 	return Event{Type: t, Generation: e.generation, Index: e.index, At: time.Now().UTC().Truncate(time.Millisecond)}
 }
 
+// updateMember records m, and publishes an event if its status has changed.
 func (e *Events) updateMember(m member.Member) {
 	before, had := e.members[m.ID]
 	if m.Status == member.Removed {

@@ -35,6 +35,7 @@ func IdempotencyKey(r *http.Request) (string, error) {
 		key, from = value, source
 		return nil
 	}
+
 	for _, v := range r.Header.Values(IdempotencyHeader) {
 		if n := len(v); n >= 2 && v[0] == '"' && v[n-1] == '"' { // an RFC 9651 string
 			v = v[1 : n-1]

@@ -64,7 +64,7 @@ type Move struct {
 	Waited *MoveWaited `json:"waited"`
 
 	key      placement.Key
-	epoch    uint64 // of the old owner, and of the new one when there is one
+	epoch    uint64 // of the old owner
 	newEpoch uint64
 	// undecided is set if a cordon may still change the reason.
 	undecided bool
@@ -336,6 +336,7 @@ func (m *Moves) updateMove(key placement.Key, before, row placement.Shard, now t
 	}
 }
 
+// beginMove records a new move for a shard whose row has changed from before to row.
 func (m *Moves) beginMove(key placement.Key, before, row placement.Shard) *Move {
 	mv := &Move{Type: key.Type, Shard: key.Shard, From: *m.node(before.Owner), key: key, epoch: before.Epoch}
 	mv.Reason, mv.undecided = m.reason(before, row)
@@ -343,6 +344,7 @@ func (m *Moves) beginMove(key placement.Key, before, row placement.Shard) *Move 
 		mv.Left = e.left
 		delete(m.early, key)
 	}
+	// Evict the oldest finished move, or the oldest move if none has finished.
 	if len(m.all) == m.keep {
 		m.removeMove(m.all[max(0, slices.IndexFunc(m.all, func(o *Move) bool { return o.Phase == "assigned" }))])
 	}
@@ -417,6 +419,7 @@ func (mv *Move) withDurations() Move {
 	}
 	out.DrainMs, out.GapMs, out.StartMs = between(mv.Asked, mv.Stopped), between(mv.Stopped, mv.Assigned), between(mv.Assigned, mv.Started)
 	out.TotalMs = out.DrainMs + out.GapMs + out.StartMs
+
 	for _, t := range []**time.Time{&out.Asked, &out.Stopped, &out.Assigned, &out.Started} {
 		if *t != nil {
 			at := (*t).UTC().Truncate(time.Millisecond)

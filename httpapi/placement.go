@@ -333,7 +333,7 @@ func explainShard(e placement.Explanation, here *ShardHere, self member.Node, no
 	return out
 }
 
-// format formats the explanation as text.
+// format returns the explanation as text.
 func (a WhyAnswer) format() string {
 	var b strings.Builder
 	serving := "is being served"

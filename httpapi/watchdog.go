@@ -32,7 +32,7 @@ type WatchdogConfig struct {
 // deadlock or a call that never returns. When a loop is stuck, [Watchdog.Check] fails the
 // liveness probe, so that the platform replaces the process.
 type Watchdog struct {
-	maxIdleTicks int // ticks
+	maxIdleTicks int
 
 	mu    sync.Mutex
 	loops []*watchedLoop

@@ -108,7 +108,7 @@ func (s *stepRun) awaitSlot(ctx context.Context, a *attempt) (e ending, held boo
 		}
 
 		// Ask for a wakeup instead of polling if the queue is full, or if waiting workflows must leave memory. In the
-		// second case, a step that was not suspended before first polls for limit.TakeFor, except in a strict test.
+		// second case, the step first polls for limit.TakeFor, unless it has been resumed or the test is strict.
 		var sleeps time.Duration
 		if rule := x.hosted.suspensionRule(); errors.Is(err, ErrQueueFull) || (err == nil && rule.Tight && (rule.Forced || s.active.resumed || time.Since(began) >= limit.TakeFor)) {
 			sleeps = s.requestWakeup(waiting, c)

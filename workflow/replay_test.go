@@ -96,8 +96,7 @@ type (
 	}
 )
 
-// TestReplayAcceptsReformattedHistory: the command and editors indent it, jq sorts it, and a shell may
-// begin it with a mark.
+// A saved history may be indented by an editor, sorted by jq, or given a byte order mark by a shell.
 func TestReplayAcceptsReformattedHistory(t *testing.T) {
 	made := func(n int) receipt {
 		return receipt{Seat: n, Notes: []string{"a  <b>"}, Raw: json.RawMessage(`{"z":[1,2],"a":{}}`)}

@@ -134,8 +134,6 @@ func (w *Run) waitOrSuspend(ctx context.Context, p *suspendableWait) bool {
 			return !interrupted
 		}
 
-		// A change of the memory pressure wakes all waiting runs. Each delays its next check, so that their suspensions
-		// are spread out.
 		x.park(w, waiting{messageCount: messageCount, ctx: ctx, suspendable: p})
 		if reconsider == nil {
 			x.endIfIdle()
@@ -145,6 +143,7 @@ func (w *Run) waitOrSuspend(ctx context.Context, p *suspendableWait) bool {
 		case <-d.wakeup:
 		case <-changes:
 		case <-pressure:
+			// This wakes all waiting runs. Each delays its next check, so that their suspensions are spread out.
 			reconsider = time.After(x.hosted.resumer.Spread())
 		case <-reconsider:
 			reconsider = nil

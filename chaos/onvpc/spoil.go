@@ -108,7 +108,7 @@ func (t *Target) damage(ctx context.Context) error {
 	return t.store.Tell(ctx, damage, "id="+tenant+"/"+damaged)
 }
 
-// newSpoiledLoad send requests of the spoiled tenant.
+// newSpoiledLoad returns a load that sends the requests of the spoiled tenant.
 func (t *Target) newSpoiledLoad(c load.Connections, timeout time.Duration) (*load.Load, error) {
 	return load.New(load.Config{Target: t, Tenant: tenant, Timeout: timeout, Connections: c})
 }

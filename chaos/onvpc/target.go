@@ -66,7 +66,7 @@ func (t *Target) Run(ctx context.Context) error {
 	return t.Fleet.Run(ctx)
 }
 
-// readyNode is a task that is ready, nil for none.
+// readyNode returns a task that is ready, or nil.
 func (t *Target) readyNode(ctx context.Context) *fleet.Node {
 	for _, n := range t.Serving() {
 		if t.Ready(ctx, n) {

@@ -15,7 +15,7 @@ type pace struct {
 	slow float64
 }
 
-// timeSampleWork is some milliseconds of work, so that whoever does it feels what others do.
+// timeSampleWork times a few milliseconds of work, which takes longer on a busy machine.
 func timeSampleWork() time.Duration {
 	began := time.Now()
 	block := make([]byte, 1<<20)
@@ -48,7 +48,7 @@ func slowestPace(paces []pace, from, to time.Duration) float64 {
 	return slow
 }
 
-// meanPace of the paces between two times, and 1 without any.
+// meanPace returns the mean of the paces between two times, or 1 if there are none.
 func meanPace(paces []pace, from, to time.Duration) float64 {
 	sum, n := 0., 0.
 	for _, p := range paces {

@@ -55,7 +55,7 @@ type operator struct {
 	found []check.Violation
 }
 
-// onFaultStart tells of a fault.
+// onFaultStart records that a fault has started.
 func (o *operator) onFaultStart(f nemesis.Done) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -94,7 +94,7 @@ func (o *operator) run(ctx context.Context) {
 // overWithin is how long after the end of a fault the service may go on to name problems.
 const overWithin = time.Minute
 
-// awaitNoProblems waits until the service names nothing any more.
+// awaitNoProblems waits until the service reports no problems.
 func (o *operator) awaitNoProblems(ctx context.Context) {
 	if _, ok := o.target.(telling); !ok {
 		return

@@ -84,7 +84,7 @@ func (r *runCmd) plannedVPC() chaos.Target {
 	return onvpc.New(nil, nil, cfg)
 }
 
-// runInNamespaces is the run in the namespaces.
+// runInNamespaces performs the part of the run that is inside the namespaces.
 func (r *runCmd) runInNamespaces(ctx context.Context) (err error) {
 	log := logger(r.LogLevel)
 	logs := filepath.Join(r.Out, r.name()+".logs")

@@ -93,7 +93,7 @@ func formatEvents(events []storedEvent) string {
 // Result.Now, and a crash takes time.
 const aside = time.Hour
 
-// sameEvent reports whether two events are, but for times in them.
+// sameEvent reports whether two events are equal, ignoring the times in them.
 func sameEvent(a, b storedEvent) bool {
 	x, y := string(a.rec.Payload), string(b.rec.Payload)
 	if x == y || a.rec.Type != b.rec.Type {

@@ -189,7 +189,7 @@ func (k *Kit) route(ctx context.Context, entityType, id string, repeats bool, ca
 	}
 }
 
-// runInBubble runs f where the kit's time is.
+// runInBubble runs f in the kit's synctest bubble.
 func (k *Kit) runInBubble(f func()) {
 	if k.calls == nil {
 		f()
@@ -269,7 +269,7 @@ func (k *Kit) RouteTell(ctx context.Context, entityType, id string, m *sharding.
 	return err
 }
 
-// bubbleContext returns a ctx for the kit's bubble: one from outside ends in another time.
+// bubbleContext returns a context for the kit's bubble, because one from outside does not use virtual time.
 func (k *Kit) bubbleContext(ctx context.Context, left time.Duration) (context.Context, context.CancelFunc) {
 	if k.calls == nil {
 		return ctx, func() {}

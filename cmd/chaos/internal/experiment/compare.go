@@ -70,6 +70,7 @@ func compareValues(want, got any, how comparison) bool {
 		object, ok := got.(map[string]any)
 		for name, field := range want {
 			other, has := object[name]
+			// A field may be missing only if the comparison is limited to common fields.
 			ok = ok && ((has && compareValues(field, other, how)) || (!has && how == commonFields))
 		}
 		return ok && (how != allFields || len(want) == len(object))

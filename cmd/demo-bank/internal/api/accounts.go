@@ -40,6 +40,7 @@ func (q *posting) read(w http.ResponseWriter, r *http.Request) error {
 
 type commandFunc func(ctx context.Context, tenant, accountNo, key string, amount int64) (bank.Statement, error)
 
+// command returns the handler for a deposit or a withdrawal.
 func command(run commandFunc) api.Func[posting, answer] {
 	return func(ctx context.Context, _ sharding.Router, id string, q posting) (answer, error) {
 		tenant, no := api.SplitID(id)

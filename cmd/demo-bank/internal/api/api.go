@@ -147,6 +147,7 @@ func (s *server) routes(n *holdfast.Node) http.Handler {
 	tenants := m.WithOptions(api.Options{}) // a derived Mux, so that the page and /index need no tenant
 	tenants.Caller = s.caller
 	reads := tenants.WithOptions(api.Options{WriteHidesNothing: true})
+
 	api.HandleFunc(reads, "GET /accounts/{no}", s.balance)
 	api.HandleFunc(tenants, "POST /accounts/{no}/deposit", command(s.cfg.Bank.Deposit))
 	api.HandleFunc(tenants, "POST /accounts/{no}/withdraw", command(s.cfg.Bank.Withdraw))
@@ -158,6 +159,7 @@ func (s *server) routes(n *holdfast.Node) http.Handler {
 	api.HandleFunc(tenants, "PUT /remittance/{id}", s.remit)
 	api.HandleFunc(reads, "GET /remittance/{id}", s.remittance)
 	api.HandleFunc(tenants.With(s.requireOperator), "POST /remittance/{id}/resolve", s.resolve)
+
 	m.HandleFunc("GET /index", textHandler("OK"))
 	m.HandleFunc("GET /version", textHandler(s.cfg.Version))
 	m.HandleFunc("GET /commit-hash", textHandler(s.cfg.Commit))

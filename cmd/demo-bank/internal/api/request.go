@@ -44,6 +44,7 @@ func entityID(r *http.Request) (string, error) {
 	case id == "" && !identifier.MatchString(no):
 		return "", unprocessable("account-number", "", badAccountNo)
 	}
+	// A route has only one of the two wildcards.
 	return no + id, nil
 }
 
@@ -144,6 +145,7 @@ func decodeValues[T any](w http.ResponseWriter, r *http.Request, q *T, all ...va
 		names = append(names, v.name)
 	}
 
+	// The body may be empty if the query has at least one of the fields.
 	body, err := decodeBody[T](w, r)
 	p, ok := errors.AsType[*httpapi.Problem](err)
 	switch empty := ok && p.Code == "body-empty"; {

@@ -43,6 +43,7 @@ func NewAccounts() *Accounts {
 	}
 }
 
+// upcastPosted decodes version 1 of Posted. The sign of the amount determines the kind, and the balance is unknown.
 func upcastPosted(_ uint16, payload []byte) (Posted, error) {
 	p := Posted{Kind: Deposited, Balance: -1}
 	err := json.Unmarshal(payload, &p)

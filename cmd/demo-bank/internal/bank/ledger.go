@@ -129,7 +129,8 @@ func (l *Ledger) readHistoryPage(ctx context.Context, tenant, accountNo string, 
 		return Page{}, err
 	}
 
-	// The read has stopped early. The view has the comments up to its position, and the history has the later ones.
+	// If the read has stopped early, comments may be missing. The view has those up to its position, and the history
+	// has the later ones.
 	if last > 0 {
 		for _, line := range known {
 			comment(line.Sequence, line.Comment)

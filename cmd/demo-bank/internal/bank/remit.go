@@ -108,6 +108,7 @@ func (r *Remittances) Remit(ctx context.Context, tenant, id string, q Remit) (Re
 // answerWithin is how long a request waits for the workflow to finish before checking its status.
 const answerWithin = time.Second
 
+// await waits up to answerWithin for the workflow to finish, and returns the remittance's state.
 func (r *Remittances) await(ctx context.Context, entity string) (Remittance, error) {
 	wait, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()

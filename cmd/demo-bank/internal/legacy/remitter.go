@@ -190,6 +190,7 @@ func (w *remitter) run(ctx context.Context) {
 // becomeIdle marks the remitter as idle and requests passivation.
 func (w *remitter) becomeIdle(ctx context.Context, now Booked) {
 	w.mu.Lock()
+	// A pending wakeup means that a command has been sent, so the state may be outdated.
 	if len(w.wake) == 0 {
 		w.idle, w.last = true, now
 		close(w.changed)
@@ -222,6 +223,7 @@ func (w *remitter) fenceEarlierTurns(ctx context.Context, now Booked) (_ Booked,
 		w.mu.Lock()
 		asking, lost, turn := w.asking, w.lost, w.nextTurn()
 		w.mu.Unlock()
+		// A fence could reject this remitter's own request, so wait until that has returned.
 		if asking {
 			select {
 			case <-w.wake:

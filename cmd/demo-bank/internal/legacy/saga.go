@@ -71,6 +71,7 @@ func (b Booked) isHandedOver() bool {
 
 // Claim implements [bank.Register].
 func (r *Saga) Claim(ctx context.Context, entity string, q bank.Remit) (key string, stored bank.Remittance, err error) {
+	// The highest generation passes every Barred, because a workflow needs no remitter.
 	b := begin{Remit: q, Key: journal.KeepPrefix + rand.Text(), Patience: r.cfg.Deadline, Turn: Turn{Generation: math.MaxUint64}}
 	var lost error
 	for {

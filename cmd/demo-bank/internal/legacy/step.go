@@ -26,6 +26,7 @@ func (w *remitter) attempt(ctx context.Context, r Booked) ([]Moved, error) {
 	return moved, nil
 }
 
+// runStage sends the command of the current stage, and returns the transition to the next stage.
 func (w *remitter) runStage(ctx context.Context, r Booked) (Moved, error) {
 	ctx, cancel := context.WithTimeout(ctx, w.r.cfg.StepTimeout)
 	defer cancel()
@@ -72,6 +73,7 @@ func (w *remitter) postOnce(ctx context.Context, r Booked, account, step string,
 	tenant, remittance, _ := strings.Cut(w.a.ID, "/")
 	key := r.Key + "-" + step
 	id := bank.EntityID(tenant, account)
+	// The account may no longer remember the command ID, so look for the posting in its history.
 	if time.Since(r.Begun) > doubtAfter {
 		line, err := w.r.ledger.Find(ctx, tenant, account, key)
 		if err == nil {

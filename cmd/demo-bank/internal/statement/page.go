@@ -74,10 +74,10 @@ func (v *Table) write(ctx context.Context, p *page) error {
 			return v.items.Update(linesCtx, c.seq, key(at.account, at.line), c.attributes)
 		})
 	}
-
 	if err := lines.Wait(); err != nil {
 		return err
 	}
+
 	accounts, accountsCtx := errgroup.WithContext(ctx)
 	accounts.SetLimit(width)
 	for account, seq := range p.seen {
@@ -121,6 +121,7 @@ func (v pages) Update(ctx context.Context, k projection.Key, held journal.Token,
 	return v.InJournal.Update(ctx, k, held, from, to, func(ctx context.Context, _ projection.NoTx) error { return v.take(ctx, f) })
 }
 
+// take lets f fill a new page, and writes that page to the table.
 func (v pages) take(ctx context.Context, f func(ctx context.Context, p *page) error) error {
 	p := &page{lines: map[place]*change{}, seen: map[string]uint64{}}
 	if err := f(ctx, p); err != nil {

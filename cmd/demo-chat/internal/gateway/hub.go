@@ -223,6 +223,7 @@ func (h *hub) onFrames(ctx context.Context, frames []frame) {
 		}
 	}
 
+	// Only the first pending change of typing or presence causes a wakeup. Pending announcements always do.
 	if (quiet && (len(h.seen) > 0 || len(h.presence.dirty) > 0)) || h.presence.sendFull || len(h.presence.ask) > 0 {
 		h.wake.Notify()
 	}

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// lastGrace is how long a connection may be idle during shutdown, between requests or within a
+	// shutdownIdleTimeout is how long a connection may be idle during shutdown, between requests or within a
 	// request header.
-	lastGrace = 250 * time.Millisecond
-	// lastLook is the deadline for reading data that arrived just as a connection timed out. The
+	shutdownIdleTimeout = 250 * time.Millisecond
+	// finalReadTimeout is the deadline for reading data that arrived just as a connection timed out. The
 	// data is already buffered, so the read only waits to be scheduled.
-	lastLook = 10 * time.Millisecond
+	finalReadTimeout = 10 * time.Millisecond
 )
 
 // conns tracks a server's connections, so that none is closed while it may hold an unread request.
@@ -31,7 +31,7 @@ const (
 type conns struct {
 	net.Listener
 
-	idle, head time.Duration // ServerConfig.IdleTimeout and ReadHeaderTimeout
+	idleTimeout, headerTimeout time.Duration // ServerConfig.IdleTimeout and ReadHeaderTimeout
 	// limits delays Accept while the process has no room for a connection. Canceling accepting interrupts that wait.
 	// limits may be nil.
 	limits        *connections.Registry
@@ -71,7 +71,7 @@ func (s *conns) Close() error {
 	return s.Listener.Close()
 }
 
-// stop makes each connection close if it is idle for lastGrace before it has sent a complete
+// stop makes each connection close if it is idle for shutdownIdleTimeout before it has sent a complete
 // header. It returns the number of connections still waiting for a request.
 func (s *conns) stop() (waiting int) {
 	s.mu.Lock()
@@ -177,9 +177,9 @@ func (c *conn) applyDeadline() error {
 	case c.inFinalRead:
 		return nil
 	case c.waiting && c.stopping:
-		deadline = c.lastActive.Add(lastGrace)
+		deadline = c.lastActive.Add(shutdownIdleTimeout)
 	case c.unused:
-		deadline = c.lastActive.Add(c.conns.idle)
+		deadline = c.lastActive.Add(c.conns.idleTimeout)
 	}
 	return c.Conn.SetReadDeadline(deadline)
 }
@@ -192,7 +192,7 @@ func (c *conn) startFinalRead() bool {
 		return false
 	}
 	c.inFinalRead = true
-	return c.Conn.SetReadDeadline(time.Now().Add(lastLook)) == nil
+	return c.Conn.SetReadDeadline(time.Now().Add(finalReadTimeout)) == nil
 }
 
 // onData records that data has arrived.
@@ -205,7 +205,7 @@ func (c *conn) onData() {
 	c.lastActive = time.Now()
 	// The header timeout starts with the first byte. Until then, the idle timeout applies.
 	if c.unused {
-		c.unused, c.deadline = false, c.lastActive.Add(c.conns.head)
+		c.unused, c.deadline = false, c.lastActive.Add(c.conns.headerTimeout)
 	}
 	c.inFinalRead = false
 	_ = c.applyDeadline() // fails only on a closed connection, which the next read reports

@@ -203,12 +203,12 @@ func (e *Events) Reset(generation, index uint64, members []member.Member) {
 		e.publish(e.newEvent(TableReset))
 	}
 
-	now := map[member.NodeID]bool{}
+	present := map[member.NodeID]bool{}
 	for _, m := range members {
-		now[m.ID] = true
+		present[m.ID] = true
 	}
 	for _, id := range slices.Sorted(maps.Keys(e.members)) {
-		if !now[id] {
+		if !present[id] {
 			gone := e.members[id]
 			gone.Status = member.Removed
 			e.updateMember(gone)
@@ -346,22 +346,22 @@ func (e *Events) subscribe(want map[EventType]bool) (*reader, []Event, error) {
 
 	r := &reader{want: want, events: make(chan Event, e.conf.Buffer), closed: make(chan struct{})}
 	e.readers[r] = struct{}{}
-	var now []Event
+	var initial []Event
 	for _, id := range slices.SortedFunc(maps.Keys(e.members), func(a, b member.NodeID) int { return member.CompareAge(e.members[a], e.members[b]) }) {
-		now = append(now, e.memberEvent(e.members[id]))
+		initial = append(initial, e.memberEvent(e.members[id]))
 	}
 
 	if e.leader != "" {
 		ev := e.newEvent(LeaderChanged)
 		ev.Leader = e.leader
-		now = append(now, ev)
+		initial = append(initial, ev)
 	}
 
-	now = slices.DeleteFunc(now, func(ev Event) bool { return !want[ev.Type] })
-	for i := range now {
-		now[i].Initial = true
+	initial = slices.DeleteFunc(initial, func(ev Event) bool { return !want[ev.Type] })
+	for i := range initial {
+		initial[i].Initial = true
 	}
-	return r, now, nil
+	return r, initial, nil
 }
 
 // unsubscribe removes a reader whose stream is closed.

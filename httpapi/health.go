@@ -40,8 +40,8 @@ type Reason struct {
 	// Since is when the failure was first observed.
 	Since time.Time `json:"since"`
 
-	// plain is set if the check returned [ErrNotHealthy], and late if it timed out.
-	plain, late bool
+	// plain is set if the check returned [ErrNotHealthy], and timedOut if it timed out.
+	plain, timedOut bool
 	// note is set if the check passed with a [Note].
 	note bool
 }
@@ -82,10 +82,10 @@ type HealthConfig struct {
 // two kinds of conditions. A gate is a flag that a component opens and closes (see
 // [Health.Gate]). A check is a function that runs on each probe (see [Health.AddCheck]).
 type Health struct {
-	timeout time.Duration
-	failure int
-	log     *slog.Logger
-	running sync.WaitGroup
+	timeout       time.Duration
+	failureStatus int
+	log           *slog.Logger
+	running       sync.WaitGroup
 
 	mu     sync.Mutex
 	gates  []*Gate
@@ -95,9 +95,9 @@ type Health struct {
 
 // NewHealth returns a Health without gates or checks, which reports ok.
 func NewHealth(c HealthConfig) *Health {
-	h := &Health{timeout: c.CheckTimeout, failure: http.StatusServiceUnavailable, log: c.Logger, checks: map[Kind][]*check{}, last: map[Kind]string{}}
+	h := &Health{timeout: c.CheckTimeout, failureStatus: http.StatusServiceUnavailable, log: c.Logger, checks: map[Kind][]*check{}, last: map[Kind]string{}}
 	if c.FailureStatus == http.StatusInternalServerError {
-		h.failure = c.FailureStatus
+		h.failureStatus = c.FailureStatus
 	}
 	if h.timeout <= 0 {
 		h.timeout = time.Second
@@ -112,17 +112,17 @@ func NewHealth(c HealthConfig) *Health {
 type Gate struct {
 	name string
 	mu   sync.Mutex
-	// closed is the reason, or "" if the gate is open.
-	closed string
-	since  time.Time
-	opened bool // at least once
+	// closedReason is the reason, or "" if the gate is open.
+	closedReason string
+	since        time.Time
+	opened       bool // at least once
 }
 
 // Gate adds a gate, which is initially closed with the given reason. The [Ready] probe fails
 // while any gate is closed. The [Startup] probe fails until every gate has been open at least
 // once.
 func (h *Health) Gate(name, reason string) *Gate {
-	g := &Gate{name: name, closed: cmp.Or(reason, "closed"), since: time.Now()}
+	g := &Gate{name: name, closedReason: cmp.Or(reason, "closed"), since: time.Now()}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.gates = append(h.gates, g)
@@ -133,17 +133,17 @@ func (h *Health) Gate(name, reason string) *Gate {
 func (g *Gate) Open() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.closed, g.opened = "", true
+	g.closedReason, g.opened = "", true
 }
 
 // Close closes the gate, or updates the reason if it is already closed.
 func (g *Gate) Close(reason string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.closed == "" {
+	if g.closedReason == "" {
 		g.since = time.Now()
 	}
-	g.closed = cmp.Or(reason, "closed")
+	g.closedReason = cmp.Or(reason, "closed")
 }
 
 // Set opens the gate when reason is "", and closes it with reason otherwise.
@@ -159,7 +159,7 @@ func (g *Gate) Set(reason string) {
 func (g *Gate) state() (r Reason, closed, opened bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return Reason{Check: g.name, Message: g.closed, Since: g.since}, g.closed != "", g.opened
+	return Reason{Check: g.name, Message: g.closedReason, Since: g.since}, g.closedReason != "", g.opened
 }
 
 // check is a health check and its current state.
@@ -298,7 +298,7 @@ func (c *check) awaitReason(ctx context.Context, res *result) *Reason {
 		select {
 		case <-res.done: // both were ready
 		default:
-			return &Reason{Check: c.name, Message: fmt.Sprintf("no response after %v", time.Since(res.started).Round(time.Millisecond)), Since: c.failingSince(res.started), late: true}
+			return &Reason{Check: c.name, Message: fmt.Sprintf("no response after %v", time.Since(res.started).Round(time.Millisecond)), Since: c.failingSince(res.started), timedOut: true}
 		}
 	}
 
@@ -306,7 +306,7 @@ func (c *check) awaitReason(ctx context.Context, res *result) *Reason {
 	case res.err == nil:
 		return nil
 	case errors.Is(res.err, context.DeadlineExceeded):
-		return &Reason{Check: c.name, Message: "no response in time: " + res.err.Error(), Since: c.failingSince(res.started), late: true}
+		return &Reason{Check: c.name, Message: "no response in time: " + res.err.Error(), Since: c.failingSince(res.started), timedOut: true}
 	}
 	_, isNote := errors.AsType[note](res.err)
 	return &Reason{Check: c.name, Message: res.err.Error(), Since: c.failingSince(res.started), plain: res.err == ErrNotHealthy, note: isNote} //nolint:errorlint // a wrapping error has its own message
@@ -364,7 +364,7 @@ func (r Report) Line() string {
 		switch {
 		case why.plain:
 			names = append(names, why.Check)
-		case why.late:
+		case why.timedOut:
 			messages = append(messages, why.Check+": "+why.Message)
 		default:
 			messages = append(messages, why.Message)
@@ -384,7 +384,7 @@ func (h *Health) handler(kind Kind) http.HandlerFunc {
 		report := h.Ask(r.Context(), kind)
 		status := http.StatusOK
 		if report.Status != "ok" {
-			status = h.failure
+			status = h.failureStatus
 			w.Header().Set("Retry-After", "1")
 		}
 

@@ -20,8 +20,8 @@ const (
 	maxMoves     = 10_000
 	// knownMembers is the number of members above which removed ones are forgotten.
 	knownMembers = 4096
-	// waitCounts is how long after a move buffered calls are still attributed to it.
-	waitCounts = time.Minute
+	// waitAttributionPeriod is how long after a move buffered calls are still attributed to it.
+	waitAttributionPeriod = time.Minute
 )
 
 // Move describes the transfer of a shard from one owner to the next, as observed by one
@@ -64,7 +64,7 @@ type Move struct {
 	Waited *MoveWaited `json:"waited"`
 
 	key      placement.Key
-	epoch    uint64 // of the old owner
+	oldEpoch uint64 // of the old owner
 	newEpoch uint64
 	// undecided is set if a cordon may still change the reason.
 	undecided bool
@@ -206,7 +206,7 @@ func (m *Moves) Started(key placement.Key, epoch uint64) {
 func (m *Moves) Left(key placement.Key, epoch uint64, left MoveLeft) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if mv := m.latest[key]; mv != nil && mv.epoch == epoch {
+	if mv := m.latest[key]; mv != nil && mv.oldEpoch == epoch {
 		mv.Left = &left
 		return
 	}
@@ -222,7 +222,7 @@ func (m *Moves) Waited(key placement.Key, calls int, waited time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	mv := m.latest[key]
-	if mv == nil || (mv.Assigned != nil && time.Since(*mv.Assigned) > waitCounts) {
+	if mv == nil || (mv.Assigned != nil && time.Since(*mv.Assigned) > waitAttributionPeriod) {
 		return
 	}
 	if mv.Waited == nil {
@@ -320,7 +320,7 @@ func (m *Moves) updateMove(key placement.Key, before, row placement.Shard, now t
 			mv.Stopped = &now
 		}
 	case placement.Running:
-		if row.Owner == mv.From.ID && row.Epoch == mv.epoch {
+		if row.Owner == mv.From.ID && row.Epoch == mv.oldEpoch {
 			m.removeMove(mv) // the move was canceled
 			return
 		}
@@ -338,7 +338,7 @@ func (m *Moves) updateMove(key placement.Key, before, row placement.Shard, now t
 
 // beginMove records a new move for a shard whose row has changed from before to row.
 func (m *Moves) beginMove(key placement.Key, before, row placement.Shard) *Move {
-	mv := &Move{Type: key.Type, Shard: key.Shard, From: *m.node(before.Owner), key: key, epoch: before.Epoch}
+	mv := &Move{Type: key.Type, Shard: key.Shard, From: *m.node(before.Owner), key: key, oldEpoch: before.Epoch}
 	mv.Reason, mv.undecided = m.reason(before, row)
 	if e := m.early[key]; e.left != nil && e.leftEpoch == before.Epoch {
 		mv.Left = e.left

@@ -184,18 +184,18 @@ func (s *service) handleShardOrder(w http.ResponseWriter, r *http.Request) error
 		return err
 	}
 
-	key, _, err := s.shardOf(r)
+	key, _, err := s.shardFromPath(r)
 	if err != nil {
 		return err
 	}
 	o := Order{Kind: kind, Shard: key}
-	needs := kind == "move-shard" || kind == "pin-shard"
+	needsNode := kind == "move-shard" || kind == "pin-shard"
 	switch {
-	case needs && req.Node == "":
+	case needsNode && req.Node == "":
 		return unprocessable("field-missing", "node", req.Operation+" needs a node: set it to the destination member")
-	case !needs && req.Node != "":
+	case !needsNode && req.Node != "":
 		return unprocessable("field-unknown", "node", req.Operation+" takes no node")
-	case needs:
+	case needsNode:
 		m, err := findMember(s.Cluster.View().Members, req.Node)
 		if err != nil {
 			return err
@@ -221,7 +221,7 @@ func (s *service) executeClusterOrder(w http.ResponseWriter, r *http.Request, o 
 }
 
 // executeOrder executes an admin operation, logs it and writes the response.
-func (s *service) executeOrder(w http.ResponseWriter, r *http.Request, o Order, give func(context.Context, Order) (OrderReport, error)) error {
+func (s *service) executeOrder(w http.ResponseWriter, r *http.Request, o Order, execute func(context.Context, Order) (OrderReport, error)) error {
 	query, err := strictQuery(r, "dry-run")
 	if err != nil {
 		return err
@@ -237,7 +237,7 @@ func (s *service) executeOrder(w http.ResponseWriter, r *http.Request, o Order, 
 	ctx, cancel := context.WithTimeout(r.Context(), wait)
 	defer cancel()
 
-	report, err := give(ctx, o)
+	report, err := execute(ctx, o)
 	outcome := "done"
 	if err != nil {
 		outcome = err.Error()

@@ -149,8 +149,8 @@ func shardOf(i int, row placement.Shard, find func(member.NodeID) member.Member)
 	}
 }
 
-// shardOf looks up the shard in the request's path.
-func (s *service) shardOf(r *http.Request) (placement.Key, placement.Shard, error) {
+// shardFromPath looks up the shard in the request's path.
+func (s *service) shardFromPath(r *http.Request) (placement.Key, placement.Shard, error) {
 	name, text := pathParam(r, "type"), pathParam(r, "shard")
 	rows, ok := s.Shards.ShardRows(name)
 	if !ok {
@@ -180,7 +180,7 @@ func (s *service) handleShard(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
-	key, row, err := s.shardOf(r)
+	key, row, err := s.shardFromPath(r)
 	if err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (s *service) handleExplainShard(w http.ResponseWriter, r *http.Request) err
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
-	key, row, err := s.shardOf(r)
+	key, row, err := s.shardFromPath(r)
 	if err != nil {
 		return err
 	}

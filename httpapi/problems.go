@@ -35,7 +35,7 @@ func (s *service) handleProblems(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	// Empty lists must be encoded as [], not as null.
-	out := ProblemReport{At: inMilliseconds(time.Now()), Level: allWell, Hidden: !s.isAuthenticated(r), Report: s.Problems(r.Context())}
+	out := ProblemReport{At: truncateToMillis(time.Now()), Level: allWell, Hidden: !s.isAuthenticated(r), Report: s.Problems(r.Context())}
 	out.Silent, out.Others = append([]string{}, out.Silent...), append([]problems.Member{}, out.Others...)
 	shown := func(in []problems.Problem) []problems.Problem {
 		list := make([]problems.Problem, 0, len(in))
@@ -43,7 +43,7 @@ func (s *service) handleProblems(w http.ResponseWriter, r *http.Request) error {
 			if out.Hidden {
 				p = p.ForStrangers()
 			}
-			p.Since, p.Ended, p.Until = inMilliseconds(p.Since), inMilliseconds(p.Ended), inMilliseconds(p.Until)
+			p.Since, p.Ended, p.Until = truncateToMillis(p.Since), truncateToMillis(p.Ended), truncateToMillis(p.Until)
 			list = append(list, p)
 		}
 		return list
@@ -53,7 +53,7 @@ func (s *service) handleProblems(w http.ResponseWriter, r *http.Request) error {
 	for _, node := range out.HandedOver {
 		for i := range node.Oldest {
 			step := &node.Oldest[i]
-			step.Started = inMilliseconds(step.Started)
+			step.Started = truncateToMillis(step.Started)
 			if out.Hidden {
 				step.ID, step.Name = "", "" // a step may be named after its data
 			}
@@ -76,4 +76,4 @@ func (s *service) handleProblems(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func inMilliseconds(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
+func truncateToMillis(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }

@@ -190,7 +190,7 @@ func (s *service) handleNodeStatus(w http.ResponseWriter, r *http.Request) error
 		NodeStatus
 	}{
 		Node: nodeJSON{self.ID, self.Addr}, Generation: view.Generation, Index: view.Index, Leader: view.Leader,
-		Orders: s.guard.hasCredentials(r.Context()), Ready: ready.Status == "ok", Reasons: []string{}, NodeStatus: s.Status(r.Context()),
+		Orders: s.guard.acceptsCredentials(r.Context()), Ready: ready.Status == "ok", Reasons: []string{}, NodeStatus: s.Status(r.Context()),
 	}
 	for _, reason := range ready.Reasons {
 		out.Reasons = append(out.Reasons, reason.Check+": "+reason.Message)
@@ -226,7 +226,7 @@ func (s *service) handleDecisions(w http.ResponseWriter, r *http.Request) error 
 	return nil
 }
 
-// hasCredentials reports whether any credentials for writing are configured.
-func (g *guard) hasCredentials(ctx context.Context) bool {
+// acceptsCredentials reports whether any credentials for writing are configured.
+func (g *guard) acceptsCredentials(ctx context.Context) bool {
 	return g.tls.ClientCAFile != "" || len(g.tokens(ctx)) > 0
 }

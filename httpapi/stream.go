@@ -30,11 +30,11 @@ func (s *service) handleEvents(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	// Subscribe before the status is sent, so that a failure can still become an error response.
-	me, now, err := s.Events.subscribe(want)
+	subscription, initial, err := s.Events.subscribe(want)
 	if err != nil {
 		return err
 	}
-	defer s.Events.unsubscribe(me)
+	defer s.Events.unsubscribe(subscription)
 
 	out := &eventWriter{w: w, control: http.NewResponseController(w), timeout: s.Events.conf.WriteTimeout}
 	h := w.Header()
@@ -43,7 +43,7 @@ func (s *service) handleEvents(w http.ResponseWriter, r *http.Request) error {
 	h.Set("X-Accel-Buffering", "no")
 	w.WriteHeader(http.StatusOK)
 	out.writeComment("holdfast")
-	for _, ev := range now {
+	for _, ev := range initial {
 		out.writeEvent(ev)
 	}
 
@@ -51,15 +51,15 @@ func (s *service) handleEvents(w http.ResponseWriter, r *http.Request) error {
 	defer beat.Stop()
 	for out.flush() {
 		select {
-		case ev := <-me.events:
+		case ev := <-subscription.events:
 			out.writeEvent(ev)
 		case <-beat.C:
 			out.writeComment("")
-		case <-me.closed:
-			for range len(me.events) { // flush buffered events; no more will arrive
-				out.writeEvent(<-me.events)
+		case <-subscription.closed:
+			for range len(subscription.events) { // flush buffered events; no more will arrive
+				out.writeEvent(<-subscription.events)
 			}
-			out.writeComment("end: " + me.closeReason.Error())
+			out.writeComment("end: " + subscription.closeReason.Error())
 			out.flush()
 			return nil
 		case <-r.Context().Done():

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	watchdogTick    = time.Second
-	defaultWedged   = time.Minute
-	maxWatchedLoops = 64
+	watchdogTick         = time.Second
+	defaultWatchdogBound = time.Minute
+	maxWatchedLoops      = 64
 )
 
 // WatchdogConfig configures a [Watchdog].
@@ -49,9 +49,9 @@ type watchedLoop struct {
 
 // NewWatchdog returns a Watchdog, or an error if c is invalid.
 func NewWatchdog(c WatchdogConfig) (*Watchdog, error) {
-	bound := cmp.Or(c.Bound, defaultWedged)
+	bound := cmp.Or(c.Bound, defaultWatchdogBound)
 	if bound < 5*time.Second || bound%watchdogTick != 0 {
-		return nil, fmt.Errorf("httpapi: WatchdogConfig.Bound is %v: use whole seconds, at least 5s, or 0 for %v", c.Bound, defaultWedged)
+		return nil, fmt.Errorf("httpapi: WatchdogConfig.Bound is %v: use whole seconds, at least 5s, or 0 for %v", c.Bound, defaultWatchdogBound)
 	}
 	return &Watchdog{maxIdleTicks: int(bound / watchdogTick)}, nil
 }

@@ -103,7 +103,7 @@ func (l *Ledger) readHistoryPage(ctx context.Context, tenant, accountNo string, 
 	read := func(after uint64) error {
 		for rec, err := range l.Accounts.Type.History(ctx, l.Journal, account, after) {
 			if err != nil {
-				return unavailableError(err)
+				return journalError(err)
 			}
 			switch e := rec.Event.(type) {
 			case Posted:
@@ -160,7 +160,7 @@ func (l *Ledger) Find(ctx context.Context, tenant, accountNo, id string) (Line, 
 
 	for rec, err := range l.Accounts.Type.History(ctx, l.Journal, account, last) {
 		if err != nil {
-			return Line{}, unavailableError(err)
+			return Line{}, journalError(err)
 		}
 		switch e := rec.Event.(type) {
 		case Posted:
@@ -211,8 +211,8 @@ func rejectionError(sentinel error, format string, args ...any) error {
 	return &sharding.Error{Code: sharding.Rejected, Type: "account", Err: fmt.Errorf("%w: %s", sentinel, fmt.Sprintf(format, args...))}
 }
 
-// unavailableError converts a journal error to an error of package sharding.
-func unavailableError(err error) error {
+// journalError converts a journal error to an error of package sharding.
+func journalError(err error) error {
 	if corrupt, ok := errors.AsType[*journal.CorruptError](err); ok {
 		return &sharding.Error{Code: sharding.Unreadable, Type: "account", Err: corrupt}
 	}

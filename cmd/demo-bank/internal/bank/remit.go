@@ -144,10 +144,10 @@ func (r *Remittances) Resolve(ctx context.Context, tenant, id string, q Resolve)
 		return now, err
 	}
 
-	give := map[Action]func(context.Context, sharding.Router, string, string) error{
+	apply := map[Action]func(context.Context, sharding.Router, string, string) error{
 		Retry: r.transfers.Resume, Cancel: r.transfers.Cancel, Close: r.transfers.Terminate,
 	}[q.Action]
-	if err := give(ctx, r.ledger.Router, entity, q.Note); errors.Is(err, workflow.ErrOver) {
+	if err := apply(ctx, r.ledger.Router, entity, q.Note); errors.Is(err, workflow.ErrOver) {
 		return now, rejectionError(ErrSettled, "it has %s", now.Stage)
 	} else if err != nil {
 		return now, err

@@ -18,9 +18,9 @@ const (
 	answerWithin = time.Second
 	// recordTimeout limits the duration of a call to the book.
 	recordTimeout = 5 * time.Second
-	// doubtAfter is the age after which a step first searches the account's history for its posting. It is much
+	// searchHistoryAfter is the age after which a step first searches the account's history for its posting. It is much
 	// shorter than the retention of command IDs.
-	doubtAfter = time.Hour
+	searchHistoryAfter = time.Hour
 	// maxError is the maximum length of a stored error in bytes.
 	maxError = 300
 )
@@ -29,10 +29,10 @@ const (
 //
 //	looks ──under way, remit, resolve──> works ──settled or stuck──> bars ──> idle ──> leaves
 type remitter struct {
-	r      *Saga
-	a      *sharding.Activation
-	cancel context.CancelFunc
-	done   chan struct{}
+	saga       *Saga
+	activation *sharding.Activation
+	cancel     context.CancelFunc
+	done       chan struct{}
 	// wake has a capacity of one.
 	wake chan struct{}
 
@@ -50,7 +50,7 @@ type remitter struct {
 
 // Start implements sharding.Behavior.
 func (w *remitter) Start(_ context.Context, a *sharding.Activation) error {
-	w.a, w.wake, w.done, w.changed = a, make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
+	w.activation, w.wake, w.done, w.changed = a, make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
 	ctx, cancel := context.WithCancel(context.Background()) // canceled by Stop
 	w.cancel = cancel
 	go w.run(ctx) //nolint:contextcheck // see above
@@ -63,7 +63,7 @@ func (w *remitter) Handle(ctx context.Context, c *sharding.Call) (any, error) {
 	if !ok {
 		return nil, sharding.Errorf(sharding.UnknownMethod, "method %q was made for another entity type", c.Method.Name)
 	}
-	tenant, _, _ := strings.Cut(w.a.ID, "/")
+	tenant, _, _ := strings.Cut(w.activation.ID, "/")
 	return invoke(w, bank.ForTenant(ctx, tenant), c.Request)
 }
 
@@ -76,7 +76,7 @@ func (w *remitter) Stop(context.Context) {
 // remit starts the remittance unless it exists, and waits up to answerWithin for it to finish.
 func (w *remitter) remit(ctx context.Context, q bank.Remit) (Booked, error) {
 	return w.sendCommand(ctx, func(t Turn) (Booked, error) {
-		return w.r.book.begin.Ask(ctx, w.a.Router, w.a.ID, begin{Remit: q, Key: rand.Text(), Patience: w.r.cfg.Deadline, Turn: t})
+		return w.saga.book.begin.Ask(ctx, w.activation.Router, w.activation.ID, begin{Remit: q, Key: rand.Text(), Patience: w.saga.cfg.Deadline, Turn: t})
 	})
 }
 
@@ -84,9 +84,9 @@ func (w *remitter) remit(ctx context.Context, q bank.Remit) (Booked, error) {
 func (w *remitter) resolve(ctx context.Context, q Ordered) (Booked, error) {
 	return w.sendCommand(ctx, func(t Turn) (Booked, error) {
 		q.Turn = t
-		now, err := w.r.book.resolve.Ask(ctx, w.a.Router, w.a.ID, q)
+		now, err := w.saga.book.resolve.Ask(ctx, w.activation.Router, w.activation.ID, q)
 		if err == nil {
-			w.r.cfg.Logger.WarnContext(ctx, "operator resolves a remittance", slog.String("remittance", w.a.ID), slog.String("action", string(q.Action)))
+			w.saga.cfg.Logger.WarnContext(ctx, "operator resolves a remittance", slog.String("remittance", w.activation.ID), slog.String("action", string(q.Action)))
 		}
 		return now, err
 	})
@@ -126,7 +126,7 @@ func (w *remitter) sendCommand(ctx context.Context, ask func(Turn) (Booked, erro
 
 // nextTurn returns this node's next turn.
 func (w *remitter) nextTurn() Turn {
-	return Turn{Generation: w.a.Generation, Epoch: w.a.Epoch, Number: w.r.turns.Add(1)}
+	return Turn{Generation: w.activation.Generation, Epoch: w.activation.Epoch, Number: w.saga.turns.Add(1)}
 }
 
 // onCommandSent makes run reload the book, whether or not the request got a reply, and cancels any pending
@@ -169,9 +169,9 @@ func (w *remitter) run(ctx context.Context) {
 			if !ok || !now.isInProgress() {
 				break
 			}
-			w.r.cfg.Events.Active(1)
+			w.saga.cfg.Events.Active(1)
 			now = w.executeRemittance(ctx, now)
-			w.r.cfg.Events.Active(-1)
+			w.saga.cfg.Events.Active(-1)
 			ok = ctx.Err() == nil
 		}
 
@@ -198,19 +198,19 @@ func (w *remitter) becomeIdle(ctx context.Context, now Booked) {
 	}
 	w.mu.Unlock()
 	// If this message is lost, the remitter stays in memory until it moves or receives another call.
-	_ = w.r.leave.Tell(ctx, w.a.Router, w.a.ID, struct{}{})
+	_ = w.saga.leave.Tell(ctx, w.activation.Router, w.activation.ID, struct{}{})
 }
 
 // loadBook reads the book, retrying until it succeeds. It returns false if ctx is done.
 func (w *remitter) loadBook(ctx context.Context) (Booked, bool) {
 	for n := 0; ; n++ {
 		ask, cancel := context.WithTimeout(ctx, recordTimeout)
-		now, err := w.r.book.status.Ask(ask, w.a.Router, w.a.ID, struct{}{})
+		now, err := w.saga.book.status.Ask(ask, w.activation.Router, w.activation.ID, struct{}{})
 		cancel()
 		if err == nil {
 			return now, true
 		}
-		if !sleepOrWake(ctx, w.r.backoff(n), nil) {
+		if !sleepOrWake(ctx, w.saga.backoff(n), nil) {
 			return now, false
 		}
 	}
@@ -240,12 +240,12 @@ func (w *remitter) fenceEarlierTurns(ctx context.Context, now Booked) (_ Booked,
 			break // every request since the last bar has had a reply
 		}
 		ask, cancel := context.WithTimeout(ctx, recordTimeout)
-		next, err := w.r.book.bar.Ask(ask, w.a.Router, w.a.ID, bar{Turn: turn})
+		next, err := w.saga.book.bar.Ask(ask, w.activation.Router, w.activation.ID, bar{Turn: turn})
 		cancel()
 		if err == nil {
 			return next, true
 		}
-		if !sleepOrWake(ctx, w.r.backoff(n), w.wake) {
+		if !sleepOrWake(ctx, w.saga.backoff(n), w.wake) {
 			return now, false
 		}
 		n++
@@ -255,15 +255,15 @@ func (w *remitter) fenceEarlierTurns(ctx context.Context, now Booked) (_ Booked,
 
 // executeRemittance executes the remittance until it is settled or stuck, or ctx is done.
 func (w *remitter) executeRemittance(ctx context.Context, now Booked) Booked {
-	cfg := &w.r.cfg
-	flying := int64(0)
-	fly := func(n int64) { cfg.Events.InFlight(n - flying); flying = n }
-	defer fly(0)
+	cfg := &w.saga.cfg
+	inFlight := int64(0)
+	setInFlight := func(n int64) { cfg.Events.InFlight(n - inFlight); inFlight = n }
+	defer setInFlight(0)
 
 	// now.Next may come from another node's clock, so the wait is capped at Backoff.
 	var next time.Time
 	for seen := uint64(0); ; {
-		fly(now.InFlight())
+		setInFlight(now.InFlight())
 		if now.Sequence != seen {
 			seen, next = now.Sequence, time.Now().Add(min(time.Until(now.Next), cfg.Backoff))
 		}
@@ -296,7 +296,7 @@ func (w *remitter) executeRemittance(ctx context.Context, now Booked) Booked {
 				after = after.Apply(m)
 			}
 			if err != nil && ctx.Err() == nil {
-				rec.Tried = &Tried{Error: truncateError(err.Error()), Next: time.Now().Add(w.r.backoff(after.Attempts)).UTC().Round(0)}
+				rec.Tried = &Tried{Error: truncateError(err.Error()), Next: time.Now().Add(w.saga.backoff(after.Attempts)).UTC().Round(0)}
 				rec.Stuck = after.Attempts+1 >= cfg.Attempts
 			}
 		}
@@ -317,12 +317,12 @@ func (w *remitter) executeRemittance(ctx context.Context, now Booked) Booked {
 
 // recordAttempt stores the outcome of an attempt, and updates logs and metrics.
 func (w *remitter) recordAttempt(ctx context.Context, rec record, was Booked) (Booked, bool) {
-	cfg := &w.r.cfg
+	cfg := &w.saga.cfg
 	ask, cancel := context.WithTimeout(ctx, recordTimeout)
-	now, err := w.r.book.record.Ask(ask, w.a.Router, w.a.ID, rec)
+	now, err := w.saga.book.record.Ask(ask, w.activation.Router, w.activation.ID, rec)
 	cancel()
 	if err != nil { // the write may have succeeded, so reload; if it has not, the steps are safe to repeat
-		if !errors.Is(err, errMoved) && !sleepOrWake(ctx, w.r.backoff(0), nil) {
+		if !errors.Is(err, errMoved) && !sleepOrWake(ctx, w.saga.backoff(0), nil) {
 			return was, false
 		}
 		now, ok := w.loadBook(ctx)
@@ -345,7 +345,7 @@ func (w *remitter) recordAttempt(ctx context.Context, rec record, was Booked) (B
 
 // alert reports a remittance that has become overdue or stuck.
 func (w *remitter) alert(ctx context.Context, was, now Booked) {
-	cfg := &w.r.cfg
+	cfg := &w.saga.cfg
 	if now.Overdue && !was.Overdue && !now.Settled() {
 		cfg.Events.Overdue(now.Stage)
 		w.logger(now).ErrorContext(ctx, "remittance is overdue", slog.Time("begun", now.Begun), slog.Int64("in_flight", now.InFlight()), slog.String("error", now.Error))
@@ -357,7 +357,7 @@ func (w *remitter) alert(ctx context.Context, was, now Booked) {
 }
 
 func (w *remitter) logger(now Booked) *slog.Logger {
-	return w.r.cfg.Logger.With(slog.String("remittance", w.a.ID), slog.String("stage", string(now.Stage)))
+	return w.saga.cfg.Logger.With(slog.String("remittance", w.activation.ID), slog.String("stage", string(now.Stage)))
 }
 
 // sleepOrWake waits for d or for wake. It returns false if ctx is done.

@@ -34,7 +34,7 @@ func New(cfg bank.RemitConfig, ledger *bank.Ledger) *Saga {
 	r := &Saga{cfg: cfg.WithDefaults(), accounts: ledger.Accounts, ledger: ledger, book: newBook()}
 	r.def = &sharding.Definition{
 		Name: "remitter", Shards: remitterShards, Remember: true, Methods: map[string]*sharding.MethodDef{},
-		New: func() sharding.Behavior { return &remitter{r: r} },
+		New: func() sharding.Behavior { return &remitter{saga: r} },
 	}
 	r.ask = remitterMethod(r, "remit", (*remitter).remit)
 	r.order = remitterMethod(r, "resolve", (*remitter).resolve)

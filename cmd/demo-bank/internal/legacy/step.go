@@ -28,22 +28,22 @@ func (w *remitter) attempt(ctx context.Context, r Booked) ([]Moved, error) {
 
 // runStage sends the command of the current stage, and returns the transition to the next stage.
 func (w *remitter) runStage(ctx context.Context, r Booked) (Moved, error) {
-	ctx, cancel := context.WithTimeout(ctx, w.r.cfg.StepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, w.saga.cfg.StepTimeout)
 	defer cancel()
 	switch r.Stage {
 	case bank.Withdrawing:
 		line, err := w.postOnce(ctx, r, r.Source, "withdraw", func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error) {
-			return w.r.accounts.Withdraw.Ask(ctx, w.a.Router, id, bank.Withdraw{Amount: r.Amount, Origin: o})
+			return w.saga.accounts.Withdraw.Ask(ctx, w.activation.Router, id, bank.Withdraw{Amount: r.Amount, Origin: o})
 		})
 		return outcome(line, err, bank.Depositing, bank.Failed)
 	case bank.Depositing:
 		line, err := w.postOnce(ctx, r, r.Destination, "deposit", func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error) {
-			return w.r.accounts.Deposit.Ask(ctx, w.a.Router, id, bank.Deposit{Amount: r.Amount, Origin: o})
+			return w.saga.accounts.Deposit.Ask(ctx, w.activation.Router, id, bank.Deposit{Amount: r.Amount, Origin: o})
 		})
 		return outcome(line, err, bank.Succeeded, bank.Refunding)
 	case bank.Refunding:
 		line, err := w.postOnce(ctx, r, r.Source, "refund", func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error) {
-			return w.r.accounts.Refund.Ask(ctx, w.a.Router, id, bank.Refund{Amount: r.Amount, Of: r.Withdrawal, Origin: o})
+			return w.saga.accounts.Refund.Ask(ctx, w.activation.Router, id, bank.Refund{Amount: r.Amount, Of: r.Withdrawal, Origin: o})
 		})
 		if err != nil { // even a rejected refund is retried
 			return Moved{}, err
@@ -70,12 +70,12 @@ var errCancelled = sharding.Reject(bank.ReasonCancelled)
 // postOnce runs a command on an account at most once, and returns the sequence number of its posting. If the
 // remittance is being canceled and the command has not run, it prevents the command from ever running.
 func (w *remitter) postOnce(ctx context.Context, r Booked, account, step string, run func(ctx context.Context, id string, o bank.Origin) (bank.Statement, error)) (uint64, error) {
-	tenant, remittance, _ := strings.Cut(w.a.ID, "/")
+	tenant, remittance, _ := strings.Cut(w.activation.ID, "/")
 	key := r.Key + "-" + step
 	id := bank.EntityID(tenant, account)
 	// The account may no longer remember the command ID, so look for the posting in its history.
-	if time.Since(r.Begun) > doubtAfter {
-		line, err := w.r.ledger.Find(ctx, tenant, account, key)
+	if time.Since(r.Begun) > searchHistoryAfter {
+		line, err := w.saga.ledger.Find(ctx, tenant, account, key)
 		if err == nil {
 			return line.Sequence, nil
 		}
@@ -86,7 +86,7 @@ func (w *remitter) postOnce(ctx context.Context, r Booked, account, step string,
 
 	ctx = sharding.CommandID(ctx, key)
 	if r.Cancelling && r.Stage != bank.Refunding {
-		_, err := w.r.accounts.Void.Ask(ctx, w.a.Router, id, bank.Void{})
+		_, err := w.saga.accounts.Void.Ask(ctx, w.activation.Router, id, bank.Void{})
 		if err == nil {
 			return 0, errCancelled
 		}

@@ -86,7 +86,7 @@ func TestDuplicateEventsAreIgnoredOnTheService(t *testing.T) {
 	model := &Memory{accounts: map[string]*lines{}}
 	some := func(from, to int, whole bool) func() error {
 		return func() error {
-			return pages{table: v}.take(t.Context(), func(ctx context.Context, p *page) error {
+			return pages{table: v}.fillAndWrite(t.Context(), func(ctx context.Context, p *page) error {
 				for _, e := range events[from:to] {
 					if err := v.applyEvent(ctx, p, e); err != nil {
 						return err

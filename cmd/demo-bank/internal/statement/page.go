@@ -59,13 +59,13 @@ func (v *Table) applyEvent(_ context.Context, p *page, e projection.Envelope[ban
 	return nil
 }
 
-// width limits the number of concurrent writes for a page.
-const width = 8
+// maxConcurrentWrites limits the number of concurrent writes for a page.
+const maxConcurrentWrites = 8
 
 // write stores the lines before the accounts' positions, so that a position never covers a missing line.
 func (v *Table) write(ctx context.Context, p *page) error {
 	lines, linesCtx := errgroup.WithContext(ctx)
-	lines.SetLimit(width)
+	lines.SetLimit(maxConcurrentWrites)
 	for at, c := range p.lines {
 		lines.Go(func() error {
 			if c.posted {
@@ -79,7 +79,7 @@ func (v *Table) write(ctx context.Context, p *page) error {
 	}
 
 	accounts, accountsCtx := errgroup.WithContext(ctx)
-	accounts.SetLimit(width)
+	accounts.SetLimit(maxConcurrentWrites)
 	for account, seq := range p.seen {
 		accounts.Go(func() error { return v.items.Put(accountsCtx, seq, key(account, 0)) })
 	}
@@ -118,11 +118,11 @@ func (v pages) Update(ctx context.Context, k projection.Key, held journal.Token,
 	if f == nil {
 		return v.InJournal.Update(ctx, k, held, from, to, nil)
 	}
-	return v.InJournal.Update(ctx, k, held, from, to, func(ctx context.Context, _ projection.NoTx) error { return v.take(ctx, f) })
+	return v.InJournal.Update(ctx, k, held, from, to, func(ctx context.Context, _ projection.NoTx) error { return v.fillAndWrite(ctx, f) })
 }
 
-// take lets f fill a new page, and writes that page to the table.
-func (v pages) take(ctx context.Context, f func(ctx context.Context, p *page) error) error {
+// fillAndWrite lets f fill a new page, and writes that page to the table.
+func (v pages) fillAndWrite(ctx context.Context, f func(ctx context.Context, p *page) error) error {
 	p := &page{lines: map[place]*change{}, seen: map[string]uint64{}}
 	if err := f(ctx, p); err != nil {
 		return err

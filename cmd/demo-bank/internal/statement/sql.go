@@ -33,9 +33,9 @@ type SQL struct {
 	insertLine, comment *sql.Stmt
 }
 
-// creating is the PostgreSQL advisory lock ("bank" in ASCII) that serializes table creation. Concurrent CREATE
+// createTablesLock is the PostgreSQL advisory lock ("bank" in ASCII) that serializes table creation. Concurrent CREATE
 // statements can conflict despite IF NOT EXISTS.
-const creating = 0x62616e6b
+const createTablesLock = 0x62616e6b
 
 // openSQL opens the view, and creates its tables if necessary.
 func openSQL(ctx context.Context, db *sql.DB, numbered bool) (*SQL, error) {
@@ -77,7 +77,7 @@ func createTables(ctx context.Context, db *sql.DB, postgres bool) error {
 		return err
 	}
 	defer tx.Rollback() //nolint:errcheck // after Commit there is nothing to roll back
-	if _, err := tx.ExecContext(ctx, `SELECT pg_advisory_xact_lock($1)`, creating); err != nil {
+	if _, err := tx.ExecContext(ctx, `SELECT pg_advisory_xact_lock($1)`, createTablesLock); err != nil {
 		return err
 	}
 

@@ -55,8 +55,8 @@ func (l *link) Write(p []byte) (written int, err error) {
 	return written, nil
 }
 
-// deliveredBytes estimates how many bytes have reached the peer. The kernel may hold megabytes, and unblocks a write only
-// after it has sent a large part of them.
+// deliveredBytes estimates how many bytes have reached the peer. The kernel may hold megabytes, and unblocks a write
+// only after it has sent a large part of them.
 func (l *link) deliveredBytes() int64 { return l.written.Load() - unsentBytes(l.Conn) }
 
 // stallWatch supervises one write.

@@ -164,8 +164,8 @@ func (x *execution) keepInMemory() {
 	x.mu.Unlock()
 }
 
-// isKeptInMemory reports whether an idle run stays in memory because of keepInMemory. If so, it schedules another call to
-// endIfIdle. x.mu must be held.
+// isKeptInMemory reports whether an idle run stays in memory because of keepInMemory. If so, it schedules another
+// call to endIfIdle. x.mu must be held.
 func (x *execution) isKeptInMemory() bool {
 	d := keepFor + keepPerStep*time.Duration(len(x.known)+x.newSteps) + keepPerWait*time.Duration(len(x.parked)-1)
 	if x.hosted.resumer.Short() {

@@ -79,6 +79,8 @@ func (p *plan) check() error {
 	return nil
 }
 
+// run starts the nodes and clients, posts the lines, and prints the measurements. It fails unless every client in the
+// room receives each line once and in order.
 func (p *plan) run(ctx context.Context) error {
 	if err := p.check(); err != nil {
 		return err

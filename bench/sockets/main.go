@@ -71,6 +71,8 @@ func main() {
 	}
 }
 
+// run measures a plain server as the baseline, and then the cluster: idle, under load, and optionally during
+// restarts.
 func (p plan) run(ctx context.Context) error {
 	if p.sockets < nodeCount || p.rate < 1 || p.load < time.Second {
 		return errors.New("-sockets must be at least 3, -rate at least 1, and -load at least 1s")

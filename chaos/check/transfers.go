@@ -12,8 +12,8 @@ import (
 // transfers have finished.
 //
 // Each transfer must have either no postings, or one withdrawal together with one deposit or refund. An acknowledged
-// transfer must be present, and one that was rejected or has not run must have moved nothing. The sum of all balances must
-// equal the net deposits.
+// transfer must be present, and one that was rejected or has not run must have moved nothing. The sum of all balances
+// must equal the net deposits.
 func Transfers(records []load.Record, histories Histories) []Violation {
 	var f findings
 	type posting struct {

@@ -132,8 +132,8 @@ func (o *operator) recordProblem(p problems.Problem, at time.Duration, open bool
 	}
 }
 
-// applyRemedy runs the command that a problem recommends, if the current fault explains the problem. It runs at most one
-// command for each subject.
+// applyRemedy runs the command that a problem recommends, if the current fault explains the problem. It runs at most
+// one command for each subject.
 func (o *operator) applyRemedy(ctx context.Context, p problems.Problem) {
 	o.mu.Lock()
 	fault := o.fault

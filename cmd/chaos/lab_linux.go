@@ -27,8 +27,8 @@ func beTask() { task.Init() }
 
 func plannedLab() chaos.Target { return &labtarget.Target{} }
 
-// onLab restarts the program in new namespaces, and runs the scenario on a lab there. The clients send their requests to
-// the lab's load balancer.
+// onLab restarts the program in new namespaces, and runs the scenario on a lab there. The clients send their requests
+// to the lab's load balancer.
 func (r *runCmd) onLab(ctx context.Context) error {
 	entered, code, err := lab.Enter()
 	if err != nil {

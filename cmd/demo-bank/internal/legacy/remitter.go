@@ -216,8 +216,8 @@ func (w *remitter) loadBook(ctx context.Context) (Booked, bool) {
 	}
 }
 
-// fenceEarlierTurns prevents an earlier remitter or an abandoned request from starting or resuming an idle remittance. It
-// returns the latest state, which may turn out to have work. ok is false if ctx is done.
+// fenceEarlierTurns prevents an earlier remitter or an abandoned request from starting or resuming an idle
+// remittance. It returns the latest state, which may turn out to have work. ok is false if ctx is done.
 func (w *remitter) fenceEarlierTurns(ctx context.Context, now Booked) (_ Booked, ok bool) {
 	for n := 0; !now.isInProgress() && !now.Settled(); {
 		w.mu.Lock()

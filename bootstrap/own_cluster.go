@@ -71,7 +71,7 @@ func (r *round) deferRejection() bool {
 // whether this node is now a member. Those sources have no effect on forming a cluster, and cannot make Run fail.
 func (r *round) joinThroughOtherSources(ctx context.Context) bool {
 	own, renewed := r.store.ClaimedGeneration()
-	if !renewed || own == r.ignored || r.hasFound(own) {
+	if !renewed || own == r.ignoredGeneration || r.hasFound(own) {
 		return false
 	}
 
@@ -94,7 +94,7 @@ func (r *round) joinThroughOtherSources(ctx context.Context) bool {
 
 	done, err := r.executeDecision(ctx, d)
 	if isFinal(err) {
-		r.ignored = own
+		r.ignoredGeneration = own
 		r.b.conf.Logger.WarnContext(ctx, "ignoring the cluster of a later discovery source", slog.Uint64("generation", own), slog.Any("error", err))
 	}
 	return done

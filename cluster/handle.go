@@ -55,19 +55,19 @@ func (c *Cluster) serveAs(m remote.Message, f func(ctx context.Context) ([]byte,
 		return
 	}
 	select {
-	case c.requests <- struct{}{}:
+	case c.requestSlots <- struct{}{}:
 	default:
 		m.Reply(encodeRefusal(wire.LeaderReply{Refusal: "too many requests at a time"}))
 		return
 	}
 
 	if !c.spawn(func(ctx context.Context) {
-		defer func() { <-c.requests }()
+		defer func() { <-c.requestSlots }()
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		m.Reply(f(ctx))
 	}) {
-		<-c.requests
+		<-c.requestSlots
 		m.Reply(encodeRefusal(wire.LeaderReply{Refusal: "this node is stopping", NotLeader: true}))
 	}
 }

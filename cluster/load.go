@@ -59,7 +59,7 @@ type metered struct {
 func (m *meter) sample(now time.Time, counts iter.Seq2[placement.Key, Counted]) {
 	d := now.Sub(m.last)
 	seconds := d.Seconds()
-	keep := math.Exp(-seconds / loadMean.Seconds())
+	decay := math.Exp(-seconds / loadMean.Seconds())
 	old, next := m.shards, m.spare[:0]
 	for k, c := range counts {
 		for len(old) > 0 && old[0].key != k && placement.CompareKeys(old[0].key, k) < 0 {
@@ -69,8 +69,8 @@ func (m *meter) sample(now time.Time, counts iter.Seq2[placement.Key, Counted]) 
 		if len(old) > 0 && old[0].key == k && old[0].epoch == c.Epoch && old[0].calls <= c.Calls {
 			load := float64(c.Calls-old[0].calls)/seconds + float64(c.Entities)/loadEntities
 			s.age = old[0].age + d
-			s.sum = old[0].sum*keep + load*(1-keep)
-			s.weight = old[0].weight*keep + (1 - keep)
+			s.sum = old[0].sum*decay + load*(1-decay)
+			s.weight = old[0].weight*decay + (1 - decay)
 			old = old[1:]
 		}
 		next = append(next, s)
@@ -168,7 +168,7 @@ func (p *planner) applyLoadReports(now time.Time) {
 		return
 	}
 
-	p.loadsAt, p.last.done = now, false
+	p.loadsAt, p.last.valid = now, false
 	p.c.replica.Read(func(t *table.Table) {
 		for _, m := range t.Members() {
 			if r, ok := reports[m.ID]; ok {

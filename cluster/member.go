@@ -39,7 +39,7 @@ type part[M protocol.Machine] struct {
 	machine M
 	pending []protocol.Effect // not carried out yet, in order
 	due     time.Time         // when m wants its next tick
-	timer   time.Time         // when run ticks unless it is woken
+	timerAt time.Time         // when run ticks unless it is woken
 }
 
 func newPart[M protocol.Machine](c *Cluster, m M) *part[M] {
@@ -93,7 +93,7 @@ func (p *part[M]) advance(e protocol.Event) (wakes bool) {
 		var out []protocol.Effect
 		out, p.due = protocol.Step(p.machine, f, e)
 		p.pending = append(p.pending, out...)
-		wakes = len(out) > 0 || p.due.Before(p.timer)
+		wakes = len(out) > 0 || p.due.Before(p.timerAt)
 		if p.after != nil {
 			then = p.after(e)
 		}
@@ -106,7 +106,7 @@ func (p *part[M]) advance(e protocol.Event) (wakes bool) {
 
 // takeEffects removes and returns the pending effects, and when the next tick is due.
 func (p *part[M]) takeEffects() (pending []protocol.Effect, due time.Time) {
-	p.c.replica.Read(func(*table.Table) { pending, due, p.pending, p.timer = p.pending, p.due, nil, p.due })
+	p.c.replica.Read(func(*table.Table) { pending, due, p.pending, p.timerAt = p.pending, p.due, nil, p.due })
 	return pending, due
 }
 

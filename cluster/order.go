@@ -171,29 +171,29 @@ func (c *Cluster) Order(ctx context.Context, o Order) (OrderReport, error) {
 		defer cancel()
 	}
 
-	a := orderAttempt{order: o, wait: 10 * time.Millisecond, lastErr: errNotLeader}
+	attempt := orderAttempt{order: o, wait: 10 * time.Millisecond, lastErr: errNotLeader}
 	for {
 		reply, sent, err := c.orderOnce(ctx, o)
 		// Once any attempt may have been executed, a later timeout cannot report that nothing has changed.
-		a.sent = a.sent || (sent && !o.DryRun)
+		attempt.sent = attempt.sent || (sent && !o.DryRun)
 		switch {
 		case err != nil:
-			a.lastErr = err
+			attempt.lastErr = err
 		case reply.OK:
 			c.awaitIndex(ctx, reply.Index, time.Second) // the caller then sees the effect of its order here
 			return OrderReport{Index: reply.Index, Changes: reply.Changes, Ops: reply.Ops, Reasons: reply.Reasons, Members: reply.Members}, nil
 		case reply.Again:
-			a.lastErr, a.wait, a.sent = errors.New(reply.Refusal), 50*time.Millisecond, true
+			attempt.lastErr, attempt.wait, attempt.sent = errors.New(reply.Refusal), 50*time.Millisecond, true
 		case reply.NotLeader:
 			c.learnLeader(reply.LeaderReply)
-			a.lastErr = errNotLeader
+			attempt.lastErr = errNotLeader
 		case reply.Final:
 			return OrderReport{}, &OrderError{Order: o, Reason: reply.Refusal}
 		default:
-			a.lastErr = errors.New(reply.Refusal)
+			attempt.lastErr = errors.New(reply.Refusal)
 		}
 
-		if err := a.awaitRetry(ctx, c); err != nil {
+		if err := attempt.awaitRetry(ctx, c); err != nil {
 			return OrderReport{}, err
 		}
 	}

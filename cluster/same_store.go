@@ -33,7 +33,7 @@ type claimPosition struct {
 	Version    uint64 `json:"version"`
 }
 
-func (p claimPosition) follows(other claimPosition) bool {
+func (p claimPosition) isAfter(other claimPosition) bool {
 	return p.Generation > other.Generation || p.Version > other.Version
 }
 
@@ -93,5 +93,5 @@ func (c *Cluster) storesDiffer(ctx context.Context, n member.Node, q claimReques
 		return false
 	}
 	after := c.readClaimPosition(ctx, q)
-	return after != unknown && (before.follows(theirs) || theirs.follows(after))
+	return after != unknown && (before.isAfter(theirs) || theirs.isAfter(after))
 }

@@ -134,8 +134,8 @@ func (r *reading) run(h *Here) {
 // work.
 func (r *reading) resume() { r.run(&Here{r: r, holds: true, wary: waryFor}) }
 
-// isInHandler reports whether the goroutine works for a handler.
-func (r *reading) isInHandler() bool { return r.turn.Load()%2 == 1 }
+// isRunningWork reports whether the goroutine works for a handler.
+func (r *reading) isRunningWork() bool { return r.turn.Load()%2 == 1 }
 
 // wakeWatcher makes sure that the watcher is awake.
 func (r *reading) wakeWatcher() {

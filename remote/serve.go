@@ -181,7 +181,7 @@ func (s *laneStream) serve(generation uint64) error {
 	s.ack = time.NewTimer(time.Hour)
 	s.ack.Stop()
 	r := newReading(s)
-	s.replies.sendNow, s.replies.held = s.sendNow, r.isInHandler
+	s.replies.sendNow, s.replies.held = s.sendNow, r.isRunningWork
 	var late *time.Timer
 	r.finish = func(err error) {
 		s.e.unregisterLink(link, err != nil)

@@ -20,7 +20,7 @@ func (l links) found() bool                    { return len(l.cycle)+len(l.seen)
 // indirectlyConnected returns the indirectly connected members.
 func (pv *preparedView) indirectlyConnected() links {
 	observers, subjects := make(map[member.NodeID]bool), make(map[member.NodeID]bool)
-	for _, r := range pv.records {
+	for _, r := range pv.observations {
 		observers[r.Observer], subjects[r.Subject] = true, true
 	}
 	l := links{cycle: make(map[member.NodeID]bool), seen: make(map[member.NodeID]bool)}
@@ -30,7 +30,7 @@ func (pv *preparedView) indirectlyConnected() links {
 		}
 	}
 
-	for _, r := range pv.records {
+	for _, r := range pv.observations {
 		if pv.seen[r.Subject] {
 			l.seen[r.Observer], l.seen[r.Subject] = true, true
 		}
@@ -43,11 +43,11 @@ func (pv *preparedView) indirectlyConnected() links {
 // returns the members that this second decision downs, and why. It fails when there are
 // still broken links.
 func (pv *preparedView) withoutBrokenLinks(s Strategy, ic links) (down map[member.NodeID]bool, why string, err error) {
-	left := false
+	othersUnreachable := false
 	for id := range pv.unreachable {
-		left = left || !ic.includes(id)
+		othersUnreachable = othersUnreachable || !ic.includes(id)
 	}
-	if !left {
+	if !othersUnreachable {
 		return nil, "", nil
 	}
 
@@ -56,7 +56,7 @@ func (pv *preparedView) withoutBrokenLinks(s Strategy, ic links) (down map[membe
 		downable[m.ID] = true
 	}
 	var records []Observation
-	for _, r := range pv.records {
+	for _, r := range pv.observations {
 		broken := (ic.cycle[r.Observer] && ic.cycle[r.Subject]) || (ic.seen[r.Observer] && ic.seen[r.Subject])
 		if downable[r.Observer] && downable[r.Subject] && !broken {
 			records = append(records, r)

@@ -97,7 +97,7 @@ func newPairs(pv *preparedView, keep []member.NodeID) *pairs {
 	forced := make(map[int]bool)
 	type pair struct{ a, b int }
 	done := make(map[pair]bool)
-	for _, o := range pv.records {
+	for _, o := range pv.observations {
 		a, okA := index[o.Observer]
 		b, okB := index[o.Subject]
 		if !okA || !okB || a == b {

@@ -243,21 +243,21 @@ var errDoubleIndirect = errors.New("some links are broken, and more are broken b
 // nodesToDown returns the members that an action downs, and an explanation to add to
 // the reason.
 func (pv *preparedView) nodesToDown(s Strategy, a Action) (down map[member.NodeID]bool, why string, err error) {
-	var goes func(id member.NodeID) bool
+	var isDowned func(id member.NodeID) bool
 	switch a {
 	case DownNobody:
-		goes = func(member.NodeID) bool { return false }
+		isDowned = func(member.NodeID) bool { return false }
 	case DownUnreachable:
-		goes = func(id member.NodeID) bool { return pv.unreachable[id] }
+		isDowned = func(id member.NodeID) bool { return pv.unreachable[id] }
 	case DownReachable:
-		goes = func(id member.NodeID) bool { return !pv.unreachable[id] }
+		isDowned = func(id member.NodeID) bool { return !pv.unreachable[id] }
 	case DownEverybody:
-		goes = func(member.NodeID) bool { return true }
+		isDowned = func(member.NodeID) bool { return true }
 	case DownSelf:
-		goes = func(id member.NodeID) bool { return id == pv.self }
+		isDowned = func(id member.NodeID) bool { return id == pv.self }
 	case ReverseDownIndirect:
 		ic := pv.indirectlyConnected()
-		goes = func(id member.NodeID) bool { return ic.includes(id) || !pv.unreachable[id] }
+		isDowned = func(id member.NodeID) bool { return ic.includes(id) || !pv.unreachable[id] }
 	case DownIndirect:
 		ic := pv.indirectlyConnected()
 		more, words, err := pv.withoutBrokenLinks(s, ic)
@@ -265,12 +265,12 @@ func (pv *preparedView) nodesToDown(s Strategy, a Action) (down map[member.NodeI
 			return nil, "", err
 		}
 		why = words
-		goes = func(id member.NodeID) bool { return ic.includes(id) || more[id] }
+		isDowned = func(id member.NodeID) bool { return ic.includes(id) || more[id] }
 	}
 
 	down = make(map[member.NodeID]bool)
 	for _, m := range pv.downable() {
-		if goes(m.ID) {
+		if isDowned(m.ID) {
 			down[m.ID] = true
 		}
 	}

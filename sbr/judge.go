@@ -214,30 +214,30 @@ func (c *count) judgeWithoutQuorum(p preference) Judgement {
 	// During a change of voters, either set may be in effect, so the conditions must hold for both.
 	lossy := false
 	for _, voters := range c.voterSets() {
-		here, left := c.countVoters(voters)
-		if quorum := len(voters)/2 + 1; left >= quorum && !c.side.Abdicated && !c.side.Lapsed {
+		here, elsewhere := c.countVoters(voters)
+		if quorum := len(voters)/2 + 1; elsewhere >= quorum && !c.side.Abdicated && !c.side.Lapsed {
 			return c.judgement(Stop, RuleOtherQuorum, fmt.Sprintf(
-				"%d of %d voters are here; the other %d may be running and have the majority: this side stops", here, len(voters), left))
+				"%d of %d voters are here; the other %d may be running and have the majority: this side stops", here, len(voters), elsewhere))
 		}
 		lossy = lossy || 2*here < len(voters)
 	}
 
 	here, _ := c.countVoters(c.side.Voters)
-	have := fmt.Sprintf("%d of %d voters are here and no other side can have the majority", here, len(c.side.Voters))
+	summary := fmt.Sprintf("%d of %d voters are here and no other side can have the majority", here, len(c.side.Voters))
 	if c.side.Lapsed {
-		have = fmt.Sprintf("%d of %d voters are here and no leader has renewed the lease on the claim", here, len(c.side.Voters))
+		summary = fmt.Sprintf("%d of %d voters are here and no leader has renewed the lease on the claim", here, len(c.side.Voters))
 	}
 
 	switch {
 	case !c.side.Store && lossy:
-		return c.judgement(Stop, RuleNoStore, have+", but fewer than half cannot continue without a store to claim a generation in: this side stops")
+		return c.judgement(Stop, RuleNoStore, summary+", but fewer than half cannot continue without a store to claim a generation in: this side stops")
 	case lossy && !c.side.AllowLossy:
-		return c.judgement(Stop, RuleLossy, have+", but fewer than half may miss the last commits, which a member does not allow: this side stops")
+		return c.judgement(Stop, RuleLossy, summary+", but fewer than half may miss the last commits, which a member does not allow: this side stops")
 	case !c.side.Store:
-		return c.judgeWithoutStore(have)
+		return c.judgeWithoutStore(summary)
 	}
 
-	j := c.judgement(MayForce, RuleHalf, have+": it keeps running if it wins the next generation")
+	j := c.judgement(MayForce, RuleHalf, summary+": it keeps running if it wins the next generation")
 	if lossy {
 		j.Lossy, j.Reason.Rule = true, RuleLossy
 		j.Reason.Words += ", which may lose the last commits"
@@ -260,7 +260,7 @@ func (c *count) judgeWithoutQuorum(p preference) Judgement {
 // isContested reports whether voters on other sides may be alive and claim as well.
 func (c *count) isContested() bool {
 	for _, voters := range c.voterSets() {
-		if _, left := c.countVoters(voters); left > 0 {
+		if _, elsewhere := c.countVoters(voters); elsewhere > 0 {
 			return true
 		}
 	}
@@ -269,14 +269,14 @@ func (c *count) isContested() bool {
 
 // judgeWithoutStore judges a lossless claim without a claim row. This side must be the
 // preferred one, and the others must be proved dead.
-func (c *count) judgeWithoutStore(have string) Judgement {
+func (c *count) judgeWithoutStore(summary string) Judgement {
 	if c.isContested() {
-		return c.judgement(Stop, RuleNoStore, have+", but without a store to claim a generation in, voters elsewhere must be proved dead: this side stops")
+		return c.judgement(Stop, RuleNoStore, summary+", but without a store to claim a generation in, voters elsewhere must be proved dead: this side stops")
 	}
 	if low, ok := c.lowestVoter(""); !ok || !c.isHere[low.ID] {
-		return c.judgement(Stop, RuleNoStore, have+", but without a store to claim a generation in, only the side with the lowest address keeps running: this side stops")
+		return c.judgement(Stop, RuleNoStore, summary+", but without a store to claim a generation in, only the side with the lowest address keeps running: this side stops")
 	}
-	return c.judgement(MayForce, RuleHalf, have+", all others are proved dead, and the lowest address is here: it keeps running without a store")
+	return c.judgement(MayForce, RuleHalf, summary+", all others are proved dead, and the lowest address is here: it keeps running without a store")
 }
 
 // preferenceByVotes prefers the side with more voters. Of two halves it prefers the one with the
@@ -310,16 +310,16 @@ func (c *count) voterSets() [][]member.NodeID {
 
 // countVoters returns how many of the voters are here, and how many are neither here
 // nor dead.
-func (c *count) countVoters(voters []member.NodeID) (here, left int) {
+func (c *count) countVoters(voters []member.NodeID) (here, elsewhere int) {
 	for _, id := range voters {
 		switch {
 		case c.isHere[id]:
 			here++
 		case !c.isDead[id]:
-			left++
+			elsewhere++
 		}
 	}
-	return here, left
+	return here, elsewhere
 }
 
 // lowestVoter returns the voter with the lowest address among those that have role.

@@ -24,11 +24,11 @@ type lease struct {
 	askAt time.Time
 	// attempt counts the requests. asked is set while an answer is pending, which must
 	// arrive by lateAt.
-	attempt uint64
-	asked   bool
-	lateAt  time.Time
-	// changes means that the view changed while the decision waited.
-	changes bool
+	attempt  uint64
+	asked    bool
+	deadline time.Time
+	// viewChanged means that the view changed while the decision waited.
+	viewChanged bool
 
 	held bool
 	keep retention
@@ -46,7 +46,7 @@ type retention struct {
 func (l *lease) isWaiting() bool { return l.pending != nil }
 
 func (r *Resolver) leaseMajority() LeaseMajority {
-	s, _ := r.set.Strategy.(LeaseMajority)
+	s, _ := r.settings.Strategy.(LeaseMajority)
 	return s.withDefaults()
 }
 
@@ -54,7 +54,7 @@ func (r *Resolver) releaseAfter() time.Duration { return r.leaseMajority().Relea
 
 func (r *Resolver) awaitLease(now time.Time, d Decision) {
 	r.lease.pending = &d
-	r.lease.changes = false
+	r.lease.viewChanged = false
 	r.emitNotice(LeaseWait, d.String())
 	if d.AcquireAfter > 0 {
 		r.lease.askAt = now.Add(d.AcquireAfter)
@@ -67,9 +67,9 @@ func (r *Resolver) awaitLease(now time.Time, d Decision) {
 func (r *Resolver) requestLease(now time.Time) {
 	r.lease.attempt++
 	r.lease.asked = true
-	r.lease.lateAt = now.Add(r.leaseMajority().AcquireTimeout)
+	r.lease.deadline = now.Add(r.leaseMajority().AcquireTimeout)
 	r.emit(AcquireLease{Attempt: r.lease.attempt})
-	r.emit(Wait{Until: r.lease.lateAt})
+	r.emit(Wait{Until: r.lease.deadline})
 }
 
 // onLeaseTick handles a tick while a decision waits for the lease.
@@ -77,7 +77,7 @@ func (r *Resolver) onLeaseTick(now time.Time) {
 	switch {
 	case !r.lease.asked && !now.Before(r.lease.askAt):
 		r.requestLease(now)
-	case r.lease.asked && !now.Before(r.lease.lateAt):
+	case r.lease.asked && !now.Before(r.lease.deadline):
 		r.finishLeaseDecision(now, false, fmt.Sprintf("; no answer came within %v", r.leaseMajority().AcquireTimeout))
 	}
 }
@@ -106,11 +106,11 @@ func (r *Resolver) finishLeaseDecision(now time.Time, held bool, why string) {
 	if held {
 		r.keepLeaseFor(now, d.Down)
 	}
-	if r.lease.changes {
+	if r.lease.viewChanged {
 		// changes during the wait count from now
 		r.instability.recordChange(now)
 		r.resetIfHealed()
-		r.stableAt = now.Add(max(r.set.StableAfter, 0))
+		r.stableAt = now.Add(max(r.settings.StableAfter, 0))
 	}
 }
 

@@ -14,15 +14,15 @@ import (
 // effects that Step returns. A Resolver reads no clock and starts no goroutines. It is
 // not safe for concurrent use.
 type Resolver struct {
-	set    Settings
-	self   member.NodeID
-	center string
+	settings Settings
+	self     member.NodeID
+	center   string
 
-	members     map[member.NodeID]Member
-	unreachable map[member.NodeID]bool
-	records     []Observation
-	seen        []member.NodeID
-	leader      member.NodeID
+	members      map[member.NodeID]Member
+	unreachable  map[member.NodeID]bool
+	observations []Observation
+	seen         []member.NodeID
+	leader       member.NodeID
 	// joined means that self was Up or weakly up at some time. Before that, it decides
 	// nothing.
 	joined bool
@@ -58,7 +58,7 @@ func NewResolver(s Settings, self member.NodeID, center string) (*Resolver, erro
 		return nil, err
 	}
 	return &Resolver{
-		set: s.WithDefaults(), self: self, center: center,
+		settings: s.WithDefaults(), self: self, center: center,
 		members: make(map[member.NodeID]Member), unreachable: make(map[member.NodeID]bool),
 	}, nil
 }
@@ -66,7 +66,7 @@ func NewResolver(s Settings, self member.NodeID, center string) (*Resolver, erro
 // View returns the view on which a decision would be based now.
 func (r *Resolver) View() View {
 	members := byAddress(slices.Collect(maps.Values(r.members)))
-	v := View{Self: r.self, Members: members, Observations: slices.Clone(r.records), Seen: slices.Clone(r.seen)}
+	v := View{Self: r.self, Members: members, Observations: slices.Clone(r.observations), Seen: slices.Clone(r.seen)}
 	for _, m := range members {
 		if r.unreachable[m.ID] {
 			v.Unreachable = append(v.Unreachable, m.ID)
@@ -95,7 +95,7 @@ func (r *Resolver) Step(now time.Time, e Event) []Effect {
 	case BecameReachable:
 		r.onReachabilityChanged(now, e.Member, false)
 	case ObservationsChanged:
-		r.records = slices.Clone(e.Observations)
+		r.observations = slices.Clone(e.Observations)
 	case SeenChanged:
 		r.seen = slices.Clone(e.Seen)
 	case LeaderChanged:
@@ -154,7 +154,7 @@ func (r *Resolver) onMemberChanged(now time.Time, m Member) {
 		r.beginWait(now, before)
 	}
 
-	if s, ok := r.set.Strategy.(StaticQuorum); ok && up {
+	if s, ok := r.settings.Strategy.(StaticQuorum); ok && up {
 		if n := len(prepare(r.View(), s).countedMembers(counting{})); s.TooMany(n) {
 			r.emitNotice(TooManyMembers, fmt.Sprintf("%d members are more than the %d that quorum-size %d is safe for; all members are downed when one becomes unreachable", n, 2*s.QuorumSize-1, s.QuorumSize))
 		}
@@ -218,20 +218,20 @@ func (r *Resolver) resetIfHealed() {
 // beginWait restarts the wait for a stable view. before is the number of unreachable
 // members before the change.
 func (r *Resolver) beginWait(now time.Time, before int) {
-	r.stableAt = now.Add(max(r.set.StableAfter, 0))
+	r.stableAt = now.Add(max(r.settings.StableAfter, 0))
 	if r.lease.isWaiting() {
-		r.lease.changes = true
+		r.lease.viewChanged = true
 	}
 	if !r.isResponsible() {
 		return
 	}
 	switch after := len(r.unreachable); {
 	case before == 0 && after > 0:
-		r.emitNotice(Waiting, fmt.Sprintf("%d members are unreachable; deciding in %v unless that changes", after, max(r.set.StableAfter, 0)))
+		r.emitNotice(Waiting, fmt.Sprintf("%d members are unreachable; deciding in %v unless that changes", after, max(r.settings.StableAfter, 0)))
 	case before > 0 && after == 0:
 		r.emitNotice(Healed, "all members are reachable again; nothing to decide")
 	case after > 0:
-		r.emitNotice(Changed, fmt.Sprintf("the membership changed while %d members are unreachable; deciding in %v unless it changes again", after, max(r.set.StableAfter, 0)))
+		r.emitNotice(Changed, fmt.Sprintf("the membership changed while %d members are unreachable; deciding in %v unless it changes again", after, max(r.settings.StableAfter, 0)))
 	}
 }
 
@@ -240,7 +240,7 @@ func (r *Resolver) isResponsible() bool {
 	if !r.joined || r.gone {
 		return false
 	}
-	if r.set.Responsible == OldestActs {
+	if r.settings.Responsible == OldestActs {
 		id, ok := Oldest(r.View(), "")
 		return ok && id == r.self
 	}
@@ -253,9 +253,9 @@ func (r *Resolver) tick(now time.Time) {
 		return
 	}
 	if r.instability.changes > 0 {
-		limit := max(r.set.StableAfter, 0)
-		switch off := r.set.DownAllWhenUnstable == Off; {
-		case !off && now.Sub(r.instability.first) > limit+r.set.DownAllWhenUnstable:
+		limit := max(r.settings.StableAfter, 0)
+		switch off := r.settings.DownAllWhenUnstable == Off; {
+		case !off && now.Sub(r.instability.first) > limit+r.settings.DownAllWhenUnstable:
 			// every node does this, not only the responsible one, because the sides may
 			// disagree on which node that is
 			r.emitDecision(now, r.decision(proposal{action: DownEverybody, rule: RuleUnstable, explanation: fmt.Sprintf(
@@ -266,7 +266,7 @@ func (r *Resolver) tick(now time.Time) {
 	}
 
 	if len(r.unreachable) > 0 && !now.Before(r.stableAt) && r.isResponsible() {
-		if d := Decide(r.set.Strategy, r.View()); d.Lease && !r.lease.held {
+		if d := Decide(r.settings.Strategy, r.View()); d.Lease && !r.lease.held {
 			r.awaitLease(now, d)
 		} else {
 			r.emitDecision(now, d)
@@ -276,7 +276,7 @@ func (r *Resolver) tick(now time.Time) {
 }
 
 func (r *Resolver) decision(p proposal) Decision {
-	return prepare(r.View(), r.set.Strategy).decision(r.set.Strategy, p)
+	return prepare(r.View(), r.settings.Strategy).decision(r.settings.Strategy, p)
 }
 
 // emitDecision emits a decision. A decision that downs no member, because those concerned are
@@ -287,5 +287,5 @@ func (r *Resolver) emitDecision(now time.Time, d Decision) {
 	}
 	r.emit(Down{Decision: d})
 	r.instability = instability{}
-	r.stableAt = now.Add(max(r.set.StableAfter, 0))
+	r.stableAt = now.Add(max(r.settings.StableAfter, 0))
 }

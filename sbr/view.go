@@ -136,13 +136,13 @@ func byAddress(members []Member) []Member {
 // preparedView is a view prepared for a decision: it is restricted to Self's data
 // centre, has its members in the strategy's order, and sets for lookups.
 type preparedView struct {
-	self        member.NodeID
-	role        string
-	members     []Member
-	byAddress   []Member
-	unreachable map[member.NodeID]bool
-	records     []Observation
-	seen        map[member.NodeID]bool
+	self         member.NodeID
+	role         string
+	members      []Member
+	byAddress    []Member
+	unreachable  map[member.NodeID]bool
+	observations []Observation
+	seen         map[member.NodeID]bool
 }
 
 func prepare(v View, s Strategy) *preparedView {
@@ -182,7 +182,7 @@ func prepareWith(v View, role string, order func(a, b Member) int) *preparedView
 
 	for _, o := range v.Observations {
 		if known[o.Observer] && known[o.Subject] {
-			pv.records = append(pv.records, o)
+			pv.observations = append(pv.observations, o)
 		}
 	}
 
@@ -196,7 +196,7 @@ func prepareWith(v View, role string, order func(a, b Member) int) *preparedView
 // unreachable.
 func (pv *preparedView) withObservations(records []Observation) *preparedView {
 	next := *pv
-	next.records = records
+	next.observations = records
 	next.unreachable = make(map[member.NodeID]bool)
 	for _, r := range records {
 		next.unreachable[r.Subject] = true

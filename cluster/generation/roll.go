@@ -365,7 +365,7 @@ func (s Situation) stepTowardClaim(here []Answer, lossy bool, why string) Step {
 	}
 	step := Step{Action: Form, Lossy: lossy, Forcing: true, Reason: why}
 	if !lossy {
-		step.Confirmed = sessionFloor(here)
+		step.Confirmed = sessionFloorAge(here)
 	}
 	return step
 }
@@ -403,10 +403,10 @@ func freshestOf(answers []Answer) Answer {
 	})
 }
 
-// sessionFloor returns the session floor of a lossless claim. Every quorum of the old generation
+// sessionFloorAge returns the session floor of a lossless claim. Every quorum of the old generation
 // included one of the nodes that replied. Each confirmation therefore required one of them to
 // hear from the leader or to be the leader.
-func sessionFloor(here []Answer) time.Duration {
+func sessionFloorAge(here []Answer) time.Duration {
 	age := time.Duration(-1)
 	for _, a := range here {
 		if a.Heard && (age < 0 || a.Age < age) {

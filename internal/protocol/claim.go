@@ -17,8 +17,8 @@ import (
 // leader is alive, even to nodes whose connections to it are refused; see generation.Silence.
 
 const (
-	// renewLease is the minimum number of times that the leader writes the claim during one lease.
-	renewLease = 12
+	// writesPerLease is the minimum number of times that the leader writes the claim during one lease.
+	writesPerLease = 12
 	// retryInterval is the delay before a leader retries a failed operation, and the time between two checks
 	// of the voters if nothing has changed.
 	retryInterval = 200 * time.Millisecond
@@ -152,7 +152,7 @@ func (l *Leader) reconcileClaim(f *Facts) {
 func (l *Leader) writeDue(f *Facts) bool {
 	every := generation.WriteEvery(l.Sessions.TTL)
 	if lasts := l.Generation.Lasts; lasts > 0 {
-		every = min(every, lasts/renewLease)
+		every = min(every, lasts/writesPerLease)
 	}
 	return f.Now.Sub(l.claim.written) >= every && !l.closed && f.Table.Dissolved == ""
 }
@@ -199,8 +199,8 @@ func (l *Leader) onClaimRead(f *Facts, e ClaimRead) {
 
 // desiredRow returns the row that should replace row.
 func (l *Leader) desiredRow(f *Facts, row generation.Row) generation.Row {
-	now := Voting(f.Raft.Servers())
-	next := row.Changed(now, now)
+	current := Voting(f.Raft.Servers())
+	next := row.Changed(current, current)
 	switch c := l.change; {
 	case l.closed:
 		next = row.Changed(nil, nil)

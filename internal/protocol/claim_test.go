@@ -132,7 +132,7 @@ func TestDeadVotersAreRemovedFirst(t *testing.T) {
 
 func TestDeposedLeaderDoesNotWriteClaim(t *testing.T) {
 	w := leads(t)
-	read := of[ReadClaim](w.pass(time.Minute / renewLease))
+	read := of[ReadClaim](w.pass(time.Minute / writesPerLease))
 	if len(read) != 1 {
 		t.Fatalf("got %v, want the claim read when its lease is due", read)
 	}

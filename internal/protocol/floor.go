@@ -75,5 +75,5 @@ func (l *Leader) setFloor(at time.Time) {
 	}
 	l.floor.missing = 0
 	l.book.SetFloor(at)
-	l.checked = time.Time{} // check immediately, because expiries may have been waiting for the floor
+	l.checkedAt = time.Time{} // check immediately, because expiries may have been waiting for the floor
 }

@@ -21,9 +21,9 @@ func pairOf(a, b member.NodeID) pair { return pair{min(a, b), max(a, b)} }
 
 // brokenPairs tracks members that hold sessions but cannot reach each other.
 type brokenPairs struct {
-	since  map[pair]time.Time       // when each pair's current outage started
-	ending map[member.NodeID]string // why their sessions are being revoked
-	held   string                   // why no member is downed, as last logged
+	since      map[pair]time.Time       // when each pair's current outage started
+	ending     map[member.NodeID]string // why their sessions are being revoked
+	keepReason string                   // why no member is downed, as last logged
 	// reported is false if no member's last renewal lists another one as unreachable.
 	reported bool
 }
@@ -176,11 +176,11 @@ func (l *Leader) chooseMembersToDown(f *Facts, ripe []sbr.Observation, held []se
 	d := sbr.Cover(view, []member.NodeID{l.Self})
 	down, why := limitDowns(d.Down, len(view.Members), votes, hearing)
 	reason, pairs := d.Reason.String(), namePairs(ripe, members)
-	if why != "" && why != l.pairs.held {
+	if why != "" && why != l.pairs.keepReason {
 		l.emit(Decided{What: Stay, Reason: why + "; " + reason, Pairs: pairs})
 	}
 
-	l.pairs.held = why
+	l.pairs.keepReason = why
 	for _, id := range down {
 		l.book.Revoke(id, session.Disconnected)
 		if l.pairs.ending == nil {

@@ -52,29 +52,29 @@ type Recovery struct {
 	dissolvedAt   time.Time // when this node saw that the generation was dissolved
 	forcingSince  time.Time // when the strategy started to allow this side to claim, by Facts.Awake
 	hopelessSince time.Time // when recovery became impossible, by Facts.Awake
-	leased        time.Time // when this node last waited for the lease after Timeouts.Lost had passed, by Facts.Awake
+	leaseWaitAt   time.Time // when this node last waited for the lease after Timeouts.Lost had passed, by Facts.Awake
 	reported      decision  // the last decision that was reported
 
-	roll           map[member.NodeID]*rollEntry
-	row            *ClaimRead // the claim as read for the next decision
-	watch          generation.Watch
-	silence        generation.Silence // by Facts.Awake
-	extinct        time.Time          // when the living voters in version extinctVersion of the claim became too few for a quorum, by Facts.Awake
-	extinctVersion uint64
-	newer          uint64 // the newest generation that this node has seen
-	reading        Ref
-	nextRead       time.Time // when the claim may be read again
-	stoodAt        time.Time // when this node last stood for election
-	promises       *promises // the round of promises in progress
-	claim          *Form     // the claim whose outcome is unknown
-	retryAt        time.Time // when that claim is retried
-	retried        bool      // that claim has been retried
-	unknownReason  string    // why its outcome is unknown
-	busy           Ref       // the pending request that changes this node's generation
-	ended          bool
+	roll              map[member.NodeID]*rollEntry
+	row               *ClaimRead // the claim as read for the next decision
+	watch             generation.Watch
+	silence           generation.Silence // by Facts.Awake
+	quorumDeadSince   time.Time          // when the living voters in version extinctVersion of the claim became too few for a quorum, by Facts.Awake
+	quorumDeadVersion uint64
+	newer             uint64 // the newest generation that this node has seen
+	pendingRead       Ref
+	nextRead          time.Time // when the claim may be read again
+	stoodAt           time.Time // when this node last stood for election
+	promises          *promises // the round of promises in progress
+	claim             *Form     // the claim whose outcome is unknown
+	retryAt           time.Time // when that claim is retried
+	retried           bool      // that claim has been retried
+	unknownReason     string    // why its outcome is unknown
+	pendingChange     Ref       // the pending request that changes this node's generation
+	ended             bool
 
-	tick  time.Time
-	nodes []member.Node // a buffer for the method otherMembers
+	nextTick time.Time
+	nodes    []member.Node // a buffer for the method otherMembers
 	output
 }
 
@@ -237,30 +237,30 @@ func (r *Recovery) Silent(g uint64, now time.Time) (out []member.NodeID) {
 }
 
 // Next implements Machine.
-func (r *Recovery) Next() time.Time { return r.tick }
+func (r *Recovery) Next() time.Time { return r.nextTick }
 
 // Step implements Machine.
 func (r *Recovery) Step(f *Facts, e Event) []Effect {
 	r.beginStep()
-	r.tick = f.Now.Add(troubleInterval)
+	r.nextTick = f.Now.Add(troubleInterval)
 	switch e := e.(type) {
 	case RollAnswered:
 		r.onRollAnswered(f, e)
 	case ClaimRead:
-		if e.Ref == r.reading {
-			r.reading, r.row = 0, &e
+		if e.Ref == r.pendingRead {
+			r.pendingRead, r.row = 0, &e
 			r.onClaimRead(f, e)
 		}
 	case Formed:
 		r.onFormed(f, e)
 	case Done:
-		if e.Ref == r.busy {
-			r.busy = 0
+		if e.Ref == r.pendingChange {
+			r.pendingChange = 0
 			r.askPromises()
 		}
 	}
 
-	if !r.ended && r.busy == 0 && r.checkTrouble(f) {
+	if !r.ended && r.pendingChange == 0 && r.checkTrouble(f) {
 		r.advance(f)
 	}
 	return r.out
@@ -301,7 +301,7 @@ func (r *Recovery) checkTrouble(f *Facts) bool {
 
 	// The observations and timers of one generation do not apply to the next.
 	if g != r.joined {
-		*r = Recovery{RecoveryRules: r.RecoveryRules, joined: g, leaving: leaving, joinedAt: f.Awake, sessionEnd: f.Awake, tick: r.tick, output: r.output}
+		*r = Recovery{RecoveryRules: r.RecoveryRules, joined: g, leaving: leaving, joinedAt: f.Awake, sessionEnd: f.Awake, nextTick: r.nextTick, output: r.output}
 	}
 
 	if reason := f.Own.Dissolved(); reason != "" {
@@ -325,8 +325,8 @@ func (r *Recovery) checkTrouble(f *Facts) bool {
 		return false
 	case f.Left > r.Session/2:
 		// The session is being renewed, so any later trouble starts with new timers.
-		r.troubleSince, r.forcingSince, r.hopelessSince, r.reported, r.row, r.reading = time.Time{}, time.Time{}, time.Time{}, decision{}, nil, 0
-		r.leased, r.extinct, r.watch, r.silence, r.disowned = time.Time{}, time.Time{}, generation.Watch{}, generation.Silence{}, false
+		r.troubleSince, r.forcingSince, r.hopelessSince, r.reported, r.row, r.pendingRead = time.Time{}, time.Time{}, time.Time{}, decision{}, nil, 0
+		r.leaseWaitAt, r.quorumDeadSince, r.watch, r.silence, r.disowned = time.Time{}, time.Time{}, generation.Watch{}, generation.Silence{}, false
 		r.postponeCheck(f, f.Left-r.Session/2)
 		return false
 	}
@@ -351,7 +351,7 @@ func (r *Recovery) checkVote(f *Facts) {
 
 // postponeCheck delays the next check by about d, because only an event can cause trouble before then.
 func (r *Recovery) postponeCheck(f *Facts, d time.Duration) {
-	r.tick = f.Now.Add(min(max(d, troubleInterval), calmInterval))
+	r.nextTick = f.Now.Add(min(max(d, troubleInterval), calmInterval))
 }
 
 // timeWithoutSession returns how long this node has been without a session.
@@ -467,8 +467,8 @@ func (r *Recovery) onRollAnswered(f *Facts, e RollAnswered) {
 func (r *Recovery) readClaim(f *Facts) {
 	switch {
 	case r.nextRead.After(f.Now):
-		if r.nextRead.Before(r.tick) {
-			r.tick = r.nextRead
+		if r.nextRead.Before(r.nextTick) {
+			r.nextTick = r.nextRead
 		}
 	case !r.Store:
 		r.row = &ClaimRead{Row: generation.Row{Generation: r.joined}, OK: true}
@@ -476,9 +476,9 @@ func (r *Recovery) readClaim(f *Facts) {
 			r.row.Row.Voters = f.Own.Voters()
 		}
 		r.advance(f)
-	case r.reading == 0:
-		r.reading = r.nextRef()
-		r.emit(ReadClaim{r.reading})
+	case r.pendingRead == 0:
+		r.pendingRead = r.nextRef()
+		r.emit(ReadClaim{r.pendingRead})
 	}
 }
 
@@ -500,13 +500,13 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 	}
 
 	row = row.Settled(f.Own.CommittedVoters())
-	here := f.Own.Answer()
+	own := f.Own.Answer()
 	s := generation.Situation{
-		Own: here, Joined: r.joined, Members: f.Members, Row: row, Store: r.Store, Dead: here.Dead,
+		Own: own, Joined: r.joined, Members: f.Members, Row: row, Store: r.Store, Dead: own.Dead,
 		Quiet: r.silence.Confirmed(row, f.Awake, generation.QuietAfter(r.Session, r.Heartbeat)), Leaving: f.Own.Leaving(),
 		Strategy: r.Strategy, AllowLossy: r.AllowLossy, Patience: r.Timeouts,
 		Idle: r.watch.Idle(row), Lapsed: r.watch.Over(row, f.Now),
-		Alone: min(r.timeWithoutSession(f), f.Awake.Sub(r.leased)), Forcing: since(r.forcingSince, f.Awake), Hopeless: since(r.hopelessSince, f.Awake),
+		Alone: min(r.timeWithoutSession(f), f.Awake.Sub(r.leaseWaitAt)), Forcing: since(r.forcingSince, f.Awake), Hopeless: since(r.hopelessSince, f.Awake),
 	}
 	if f.Left <= 0 || f.Own.QuorumLost() { // one of two voters waits until its session has expired
 		s.Refusing = f.Own.Refusing()
@@ -528,8 +528,8 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 		r.nextRead = f.Now.Add(2 * troubleInterval)
 	}
 	// Waiting for the lease must not exhaust Timeouts.Lost. Setting r.leased restarts the time in s.Alone.
-	if step.Leased && (s.Alone >= r.Timeouts.Lost || !r.leased.IsZero()) {
-		r.leased = f.Awake
+	if step.Leased && (s.Alone >= r.Timeouts.Lost || !r.leaseWaitAt.IsZero()) {
+		r.leaseWaitAt = f.Awake
 		r.nextRead = f.Now.Add(RollTimeout)
 	}
 
@@ -552,11 +552,11 @@ func (r *Recovery) recordDeaths(f *Facts, s generation.Situation) {
 	if s.RestsOnRefusals() {
 		r.silence.Accuse()
 	}
-	if s.Row.Version != r.extinctVersion {
-		r.extinct, r.extinctVersion = time.Time{}, s.Row.Version
+	if s.Row.Version != r.quorumDeadVersion {
+		r.quorumDeadSince, r.quorumDeadVersion = time.Time{}, s.Row.Version
 	}
 	dead := func(id member.NodeID) bool { return slices.Contains(s.Dead, id) || slices.Contains(s.Refusing, id) }
-	r.extinct = trueSince(r.extinct, !s.Row.Empty() && s.Row.Over(dead), f.Awake)
+	r.quorumDeadSince = trueSince(r.quorumDeadSince, !s.Row.Empty() && s.Row.Over(dead), f.Awake)
 }
 
 // otherMembers returns the other members that are not down. The next call overwrites the slice.
@@ -591,11 +591,11 @@ func (r *Recovery) executeStep(f *Facts, s generation.Situation, step generation
 			}
 		}
 	case generation.Follow:
-		r.busy = r.nextRef()
-		r.emit(Follow{r.busy, step})
+		r.pendingChange = r.nextRef()
+		r.emit(Follow{r.pendingChange, step})
 	case generation.Promise:
-		r.busy, r.promises = r.nextRef(), &promises{row: read, ask: step.Ask, refs: map[Ref]bool{}}
-		r.emit(Retire{r.busy})
+		r.pendingChange, r.promises = r.nextRef(), &promises{row: read, ask: step.Ask, refs: map[Ref]bool{}}
+		r.emit(Retire{r.pendingChange})
 	case generation.Form:
 		r.claimSuccessor(f, s, step)
 	case generation.Stand:
@@ -651,7 +651,7 @@ func (r *Recovery) claimSuccessor(f *Facts, s generation.Situation, step generat
 	c.Next.Lease = r.Lease
 	// Dead voters cannot confirm sessions, so the time spent waiting for the store counts towards the wait for
 	// the old sessions to expire.
-	switch extinct := since(r.extinct, f.Awake); {
+	switch extinct := since(r.quorumDeadSince, f.Awake); {
 	case step.Lossy && extinct >= session.Outlast(r.Session):
 		c.Floor = f.Now.Add(-extinct)
 	case step.Confirmed >= 0:
@@ -669,16 +669,16 @@ func (r *Recovery) claimSuccessor(f *Facts, s generation.Situation, step generat
 }
 
 func (r *Recovery) emitForm() {
-	r.busy = r.nextRef()
-	r.claim.Ref = r.busy
+	r.pendingChange = r.nextRef()
+	r.claim.Ref = r.pendingChange
 	r.emit(*r.claim)
 }
 
 func (r *Recovery) onFormed(f *Facts, e Formed) {
-	if e.Ref != r.busy {
+	if e.Ref != r.pendingChange {
 		return
 	}
-	r.busy, r.retryAt, r.unknownReason = 0, f.Now.Add(claimBackoff), e.Why
+	r.pendingChange, r.retryAt, r.unknownReason = 0, f.Now.Add(claimBackoff), e.Why
 	if e.Outcome != Unknown {
 		r.claim = nil
 	}

@@ -77,13 +77,13 @@ func (l *Leader) announceGeneration(f *Facts) {
 		return
 	}
 	called := map[member.NodeID]bool{l.Self: true}
-	for _, id := range l.calling {
+	for _, id := range l.announcements {
 		called[id] = true
 	}
 	for _, m := range f.Table.Members() {
 		if _, heard := l.lastRenewal[m.ID]; !heard && !called[m.ID] && m.Status != member.Down {
 			ref := l.nextRef()
-			l.calling[ref] = m.ID
+			l.announcements[ref] = m.ID
 			l.emit(AskRoll{Ref: ref, To: m.Node})
 		}
 	}

@@ -66,7 +66,7 @@ func (l *Leader) endStuckMoves(f *Facts) {
 
 // overdueReleases counts the shards that each owner should have released by now.
 func (l *Leader) overdueReleases(f *Facts) map[member.NodeID]int {
-	var by map[member.NodeID]int
+	var byOwner map[member.NodeID]int
 	for _, name := range f.Table.Shards.Types() {
 		if f.Table.Shards.Count(name, placement.Moving) == 0 {
 			continue
@@ -80,12 +80,12 @@ func (l *Leader) overdueReleases(f *Facts) map[member.NodeID]int {
 			at := f.Applied(row.Since)
 			m, ok := f.Table.Member(row.Owner)
 			if ok && m.Status != member.Down && !at.IsZero() && min(f.Now.Sub(at), f.Now.Sub(f.Woke)) > l.MoveTimeout {
-				if by == nil {
-					by = map[member.NodeID]int{}
+				if byOwner == nil {
+					byOwner = map[member.NodeID]int{}
 				}
-				by[row.Owner]++
+				byOwner[row.Owner]++
 			}
 		}
 	}
-	return by
+	return byOwner
 }

@@ -92,7 +92,7 @@ func (b *balancer) step(ctx context.Context) int {
 	}
 
 	shedding := b.planner.budget > 0
-	n := b.planner.step(time.Now(), own, b.otherLoads())
+	n := b.planner.step(time.Now(), own, b.takeOtherLoads())
 	if n > 0 && !shedding {
 		b.Logger.InfoContext(ctx, "asking clients to reconnect, because other nodes have more room",
 			slog.Int("sockets", own.Open), slog.Int("capacity", own.Capacity), slog.Int("target", b.planner.target))
@@ -100,8 +100,8 @@ func (b *balancer) step(ctx context.Context) int {
 	return n
 }
 
-// otherLoads returns the loads that other nodes have reported during the last two steps.
-func (b *balancer) otherLoads() (loads []Load) {
+// takeOtherLoads returns the loads that other nodes have reported during the last two steps.
+func (b *balancer) takeOtherLoads() (loads []Load) {
 	previous := b.latest
 	b.latest = map[member.NodeID]Load{}
 	for b.reports != nil && len(b.reports.C()) > 0 {

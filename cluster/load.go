@@ -61,6 +61,9 @@ func (m *meter) sample(now time.Time, counts iter.Seq2[placement.Key, Counted]) 
 	seconds := d.Seconds()
 	decay := math.Exp(-seconds / loadMean.Seconds())
 	old, next := m.shards, m.spare[:0]
+
+	// Both lists are sorted, so one pass matches each shard with its previous sample. A shard's average restarts if it
+	// has been reassigned or its counter has been reset.
 	for k, c := range counts {
 		for len(old) > 0 && old[0].key != k && placement.CompareKeys(old[0].key, k) < 0 {
 			old = old[1:]

@@ -33,12 +33,12 @@ type part[M protocol.Machine] struct {
 	ticksOnChange bool
 	// after runs after each step, under the lock. It may return a function to call without it.
 	after  func(e protocol.Event) (unlocked func())
-	rounds atomic.Uint64 // of run
+	rounds atomic.Uint64 // the iterations of run; see Cluster.Turns
 
 	// The replica's lock guards the rest.
 	machine M
 	pending []protocol.Effect // not carried out yet, in order
-	due     time.Time         // when m wants its next tick
+	due     time.Time         // when machine wants its next tick
 	timerAt time.Time         // when run ticks unless it is woken
 }
 
@@ -85,8 +85,8 @@ func (p *part[M]) step(e protocol.Event) {
 	}
 }
 
-// advance passes an event to the state machine, and reports whether run has something to do sooner
-// than it knows.
+// advance passes an event to the state machine. It reports whether run must be woken, because there are new effects or
+// the next tick is due before run's timer fires.
 func (p *part[M]) advance(e protocol.Event) (wakes bool) {
 	var then func()
 	p.read(func(f *protocol.Facts) {

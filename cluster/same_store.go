@@ -33,6 +33,7 @@ type claimPosition struct {
 	Version    uint64 `json:"version"`
 }
 
+// isAfter reports whether p has a higher generation or version than other.
 func (p claimPosition) isAfter(other claimPosition) bool {
 	return p.Generation > other.Generation || p.Version > other.Version
 }

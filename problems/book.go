@@ -56,7 +56,7 @@ func (b *Book) Update(now time.Time, found []Problem) (news bool) {
 	}
 
 	b.open = open.list
-	// Problems that were open before and have not been taken above are no longer present.
+	// Resolve the problems that found no longer contains, and those that it marks as resolved.
 	for _, p := range append(before.untaken(), ended...) {
 		if p.Ended.IsZero() {
 			p.Ended, p.Outcome = now, p.Over

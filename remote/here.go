@@ -134,7 +134,7 @@ func (r *reading) run(h *Here) {
 // work.
 func (r *reading) resume() { r.run(&Here{r: r, holds: true, wary: waryFor}) }
 
-// isRunningWork reports whether the goroutine works for a handler.
+// isRunningWork reports whether the reading goroutine is running work that a handler has passed to a Here.
 func (r *reading) isRunningWork() bool { return r.turn.Load()%2 == 1 }
 
 // wakeWatcher makes sure that the watcher is awake.

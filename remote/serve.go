@@ -151,7 +151,8 @@ func (e *Endpoint) greetLane(ctx context.Context, p packetStream, conn *accepted
 			return nil, w
 		}
 
-		// The sender has abandoned the previous connection. Wait for its reader, so that two handlers never overlap.
+		// The sender has abandoned the previous connection. Wait until it has been served, so that messages stay in
+		// order.
 		_ = previous.conn.Close()
 		select {
 		case <-previous.ended:

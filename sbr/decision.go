@@ -199,6 +199,7 @@ func Decide(s Strategy, v View) Decision {
 	return d
 }
 
+// decision applies a proposal to the members. If broken links make the sides indistinguishable, it downs all members.
 func (pv *preparedView) decision(s Strategy, p proposal) Decision {
 	down, why, err := pv.nodesToDown(s, p.action)
 	if err != nil {

@@ -23,7 +23,7 @@ type lease struct {
 	// askAt is when the lease is requested for a delayed decision.
 	askAt time.Time
 	// attempt counts the requests. asked is set while an answer is pending, which must
-	// arrive by lateAt.
+	// arrive by deadline.
 	attempt  uint64
 	asked    bool
 	deadline time.Time

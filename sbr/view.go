@@ -169,7 +169,6 @@ func prepareWith(v View, role string, order func(a, b Member) int) *preparedView
 		}
 	}
 
-	// Sorting by address first makes the result independent of the order of v.Members.
 	slices.SortFunc(pv.byAddress, compareAddress)
 	pv.members = slices.Clone(pv.byAddress)
 	slices.SortStableFunc(pv.members, order)

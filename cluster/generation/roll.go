@@ -403,9 +403,9 @@ func freshestOf(answers []Answer) Answer {
 	})
 }
 
-// sessionFloorAge returns the session floor of a lossless claim. Every quorum of the old generation
-// included one of the nodes that replied. Each confirmation therefore required one of them to
-// hear from the leader or to be the leader.
+// sessionFloorAge returns the age of the session floor of a lossless claim. Every quorum of the old generation included
+// one of the nodes that replied. Each confirmation therefore required one of them to hear from the leader or to be the
+// leader.
 func sessionFloorAge(here []Answer) time.Duration {
 	age := time.Duration(-1)
 	for _, a := range here {

@@ -255,7 +255,7 @@ func (b *Book) Judge(now time.Time, members []Held, late time.Duration) Judgemen
 	early := now.Sub(b.since) < b.t.Grace()
 	expire := b.t.ExpireAfter()
 
-	// If this leader was recently delayed, count the members whose silence would now end their sessions.
+	// If most members seem silent after this leader was delayed, the fault may be its own, so they get more time.
 	silent := 0
 	if doubt := !b.lateAt.IsZero() && now.Sub(b.lateAt) < expire+b.t.StableAfter; doubt {
 		for _, m := range members {
@@ -277,7 +277,6 @@ func (b *Book) Judge(now time.Time, members []Held, late time.Duration) Judgemen
 
 	for i := range members {
 		m := &members[i]
-		// Skip members whose sessions are already ending, and those within the grace period.
 		if m.Status == member.Down || b.expiring[m.ID] || b.ending[m.ID] != 0 || (early && !b.absent[m.ID]) {
 			continue
 		}

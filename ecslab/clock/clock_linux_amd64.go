@@ -66,6 +66,7 @@ func Set(ctx context.Context, pid int, offset time.Duration) error {
 	return nil
 }
 
+// set writes the offset into the process's vDSO. The first call also redirects clock_gettime to replacementCode.
 func set(ctx context.Context, pid int, offset time.Duration) (err error) {
 	start, end, err := vdsoRange(pid)
 	if err != nil {

@@ -51,6 +51,7 @@ const (
 	accountsAim = 250
 )
 
+// measure starts one node, and checks its memory usage when it is idle and after creating the accounts.
 func (o *options) measure(ctx context.Context, network *vpc.VPC, cfg fleet.Config) (err error) {
 	data, err := filepath.Abs(filepath.Join(cfg.Logs, "data"))
 	if err := errors.Join(err, os.RemoveAll(data), os.MkdirAll(data, 0o755)); err != nil {

@@ -137,7 +137,7 @@ func (l *lab) measurePlan(ctx context.Context, p plan, s *sheet) (err error) {
 	return nil
 }
 
-// measureAtRest returns the result of measureRecovery without a fault.
+// measureAtRest measures the baseline by running measureRecovery multiple times without a fault.
 func (c *cluster) measureAtRest(ctx context.Context) (time.Duration, error) {
 	nodes := c.Live()
 	shards, err := c.Owned(ctx, nodes[1], nodes[0])

@@ -378,6 +378,7 @@ func (d *FailureDetector) probe(f *Facts, x *suspicion) {
 	d.emit(ProbeNode{x.ref, x.node, within})
 }
 
+// onProbed handles the result of a probe. A response clears the suspicion, and a trusted refusal may start an inquiry.
 func (d *FailureDetector) onProbed(f *Facts, e Probed) {
 	for i, x := range d.suspicions {
 		if x.ref != e.Ref {

@@ -59,9 +59,9 @@ type Recovery struct {
 	row               *ClaimRead // the claim as read for the next decision
 	watch             generation.Watch
 	silence           generation.Silence // by Facts.Awake
-	quorumDeadSince   time.Time          // when the living voters in version extinctVersion of the claim became too few for a quorum, by Facts.Awake
-	quorumDeadVersion uint64
-	newer             uint64 // the newest generation that this node has seen
+	quorumDeadSince   time.Time          // when too few living voters were left for a quorum, by Facts.Awake
+	quorumDeadVersion uint64             // the version of the claim that lists those voters
+	newer             uint64             // the newest generation that this node has seen
 	pendingRead       Ref
 	nextRead          time.Time // when the claim may be read again
 	stoodAt           time.Time // when this node last stood for election
@@ -371,6 +371,7 @@ func trueSince(since time.Time, cond bool, now time.Time) time.Time {
 	return since
 }
 
+// since returns the time from t to now, or 0 if t is zero.
 func since(t, now time.Time) time.Duration {
 	if t.IsZero() {
 		return 0
@@ -402,6 +403,7 @@ func (r *Recovery) advance(f *Facts) {
 		return
 	}
 
+	// The claim may list voters that are not among these members. The decision waits for their replies too.
 	if r.rollCall(f, r.withVoters(members, r.row.Row)[len(members):]) {
 		row := r.row
 		r.row = nil
@@ -527,7 +529,7 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 	if step.Action == generation.Wait {
 		r.nextRead = f.Now.Add(2 * troubleInterval)
 	}
-	// Waiting for the lease must not exhaust Timeouts.Lost. Setting r.leased restarts the time in s.Alone.
+	// Waiting for the lease must not exhaust Timeouts.Lost. s.Alone restarts at r.leaseWaitAt.
 	if step.Leased && (s.Alone >= r.Timeouts.Lost || !r.leaseWaitAt.IsZero()) {
 		r.leaseWaitAt = f.Awake
 		r.nextRead = f.Now.Add(RollTimeout)
@@ -535,7 +537,7 @@ func (r *Recovery) decide(f *Facts, read *ClaimRead, promised bool) {
 
 	if !promised {
 		r.forcingSince, r.hopelessSince = trueSince(r.forcingSince, step.Forcing, f.Awake), trueSince(r.hopelessSince, step.Hopeless, f.Awake)
-		// Report each decision once. Waiting is not worth reporting while the session is still valid.
+		// Report a decision only if it differs from the last one, and a wait only after the session has expired.
 		if current := (decision{step.Action, step.Reason}); current != r.reported && (step.Action != generation.Wait || f.Left <= 0) {
 			r.reported = current
 			r.emit(Judged{step, s.Alone})

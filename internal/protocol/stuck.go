@@ -32,8 +32,8 @@ func (l *Leader) endStuckMoves(f *Facts) {
 		return
 	}
 
-	// Settle earlier revocations first. An owner that has released its shards in the meantime keeps its session, and no
-	// longer counts toward the limit below.
+	// Settle earlier revocations first. If an owner has released its shards in the meantime, this revocation is lifted,
+	// and no longer counts toward the limit below.
 	for _, id := range ending {
 		if overdue[id] == 0 {
 			l.book.Restore(id, session.StuckMove, f.Now)

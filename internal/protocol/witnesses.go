@@ -47,7 +47,8 @@ type (
 // result of a probe that started after the request arrived.
 func (d *FailureDetector) Confirms(id member.NodeID, e Evidence) bool {
 	x := d.findSuspicion(id)
-	// A refusal does not count if the member has sent messages despite refusals, or if a probe of it has lingered.
+	// A refusal does not count if the member has sent messages despite refusals, or if an earlier probe went
+	// unanswered, which suggests a firewall; see lingerAfter.
 	return e == ProvedDead || (e.Weigh(d.TrustRefusals) == Refuses && (x == nil || (!x.falselyRefused && !x.lingered)))
 }
 
@@ -95,6 +96,8 @@ func (d *FailureDetector) onTestified(f *Facts, e Testified) {
 		return
 	}
 	x.ref, x.firstConfirmed = 0, trueSince(x.firstConfirmed, true, f.Now)
+
+	// The member counts as dead only after an inquiry whose probe started at least Grace after the first success.
 	if second := x.firstConfirmed.Add(Grace); x.probed.Before(second) {
 		x.next = second
 		return

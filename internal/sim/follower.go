@@ -115,7 +115,7 @@ func (f *follower) reportTable() {
 	f.p.w.oracle.checkTable(f.p, f.generation, f.index, h.Sum64())
 }
 
-// forEachOwnedShard calls f for each shard that runs on this node in its own table.
+// forEachOwnedShard calls each for every shard that runs on this node in its own table.
 func (f *follower) forEachOwnedShard(each func(shard int)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -187,6 +187,8 @@ func (l *lane) serve(ctx context.Context, to *Node) bool {
 	return true
 }
 
+// send passes queued messages to c. It returns nil if the connection breaks, and an error if the lane or the transport
+// is closed.
 func (l *lane) send(ctx context.Context, c *laneConn) error {
 	var batch []remote.Outgoing
 	for {

@@ -100,7 +100,8 @@ func (b *balancer) step(ctx context.Context) int {
 	return n
 }
 
-// takeOtherLoads returns the loads that other nodes have reported during the last two steps.
+// takeOtherLoads consumes the queued reports, and returns the loads that other nodes have reported during the last two
+// steps.
 func (b *balancer) takeOtherLoads() (loads []Load) {
 	previous := b.latest
 	b.latest = map[member.NodeID]Load{}

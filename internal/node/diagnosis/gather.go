@@ -176,8 +176,8 @@ func (w *Watch) otherMembers() []member.Member {
 	})
 }
 
-// queryMembers queries all other members concurrently, and calls each with every reply and its latency. It skips members
-// that lack the service.
+// queryMembers queries all other members concurrently, and calls each with every reply and its latency. It skips
+// members that lack the service.
 func (w *Watch) queryMembers(ctx context.Context, each func(m member.Member, a answer, took time.Duration, err error)) {
 	var asked sync.WaitGroup
 	defer asked.Wait()

@@ -33,7 +33,8 @@ func (w *Watch) Overloaded(entityType string, at sharding.Bottleneck) {
 	r.last[at][entityType] = time.Now()
 }
 
-// typesRejectedAfter lists the entity types whose calls a bottleneck has rejected after t. It forgets earlier rejections.
+// typesRejectedAfter lists the entity types whose calls a bottleneck has rejected after t. It forgets earlier
+// rejections.
 func (r *rejections) typesRejectedAfter(at sharding.Bottleneck, t time.Time) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

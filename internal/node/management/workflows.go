@@ -222,10 +222,11 @@ func (w workflows) Order(ctx context.Context, o httpapi.Order, reason string) (h
 		return report, workflowProblem(err)
 	}
 
-	// The workflow may block again immediately. Report that instead of a success that has not helped.
 	if o.DryRun || !s.Ended.IsZero() {
 		return report, nil
 	}
+
+	// The workflow may block again immediately, which must not be reported as a success.
 	if why, blocked := w.blocksAgain(ctx, t, o.Entity); blocked || err != nil {
 		did := map[string]string{"cancel-workflow": " is canceled", "retry-workflow": " was retried"}[o.Kind]
 		return report, stillBlockedError(name+cmp.Or(did, " is marked for erasure"), cmp.Or(why, s.Why))

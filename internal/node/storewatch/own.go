@@ -116,6 +116,7 @@ func (s *Store) NoteRelease(ctx context.Context, version string, types []shardin
 		return
 	}
 
+	// others[0] is the latest other release, which a rollback would return to.
 	var unread []string
 	for _, t := range types {
 		d := t.Definition()

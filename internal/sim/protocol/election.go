@@ -44,6 +44,8 @@ type voteReply struct {
 	granted bool
 }
 
+// requestVotes asks the other voters for their votes. If pre is set, it holds a pre-vote, which leaves the term
+// unchanged and starts the real election if it succeeds.
 func (r *raft) requestVotes(pre bool) {
 	term := r.term + 1
 	if !pre {

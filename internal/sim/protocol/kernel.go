@@ -162,7 +162,7 @@ func (k *kernel) addToDigest(text string, a, b uint64) {
 	k.digest = h
 }
 
-// traceEvent folds a frequent event, and tells it when somebody listens.
+// traceEvent adds a frequent event to the digest, and to the trace if there is one.
 func (k *kernel) traceEvent(kind, who string, a, b uint64) {
 	k.addToDigest(kind, a, b)
 	if k.tell != nil {

@@ -258,8 +258,8 @@ func (o *oracle) onSuccession(p *proc, lossy bool) {
 	}
 }
 
-// checkExecution is an entity that executes, or may from now on: it has become ready, or its node has got a
-// session. So two that may at the same time are found, however short that time is.
+// checkExecution is called when an entity executes or becomes able to, because it is ready or its node has got a
+// session. It therefore detects even the briefest overlap of two activations.
 func (o *oracle) checkExecution(a *activation) {
 	w, p := o.w, a.p
 	w.stats.Steps++

@@ -153,7 +153,7 @@ func (w *world) cutStore(but *proc, d time.Duration) {
 	w.cutFor(d, paths)
 }
 
-// onMoment is a step of the protocol that a sniper may wait for.
+// onMoment reports a step of the protocol to the snipers that wait for it.
 func (w *world) onMoment(kind string, p *proc, subject member.NodeID) {
 	for i, s := range w.snipers {
 		if s.at != kind {

@@ -175,7 +175,7 @@ func TestRemovedMemberIsNotAlive(t *testing.T) {
 // The shards of the dead have no other owner, and the node gives up: requests for them
 // would have it stay for as long as they wait, and those that start instead of the dead
 // would take it for a cluster.
-func TestLostMembershipStopsNodePromptly(t *testing.T) {
+func TestLostMembershipReleasesCallersAndJoiners(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {

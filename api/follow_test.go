@@ -367,7 +367,7 @@ func TestOpenAPIMarksStreams(t *testing.T) {
 	}
 }
 
-func TestUnsupportedFollowIsRejected(t *testing.T) {
+func TestStreamRequestErrorStatuses(t *testing.T) {
 	s := newStage(t)
 	for _, tt := range []struct {
 		path, header, value string

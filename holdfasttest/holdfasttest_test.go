@@ -47,7 +47,7 @@ func TestCorrectProgramPasses(t *testing.T) {
 	})
 }
 
-func TestStalledRunReportsCause(t *testing.T) {
+func TestFailedRunReportsCause(t *testing.T) {
 	slowtest.Skip(t)
 	outside := make(chan struct{})
 	t.Cleanup(func() { close(outside) })
@@ -63,15 +63,15 @@ func TestStalledRunReportsCause(t *testing.T) {
 			}
 			_, _ = l.Accept()
 		}, []string{"operating system", "Accept", "Cluster.Client"}},
-		{"channel from outside", func(*Cluster) { <-outside }, []string{"made outside of the run", "TestStalledRunReportsCause"}},
-		{"goroutine that waits for ever", func(*Cluster) { go func() { select {} }() }, []string{"still running 40s after", "TestStalledRunReportsCause"}},
+		{"channel from outside", func(*Cluster) { <-outside }, []string{"made outside of the run", "TestFailedRunReportsCause"}},
+		{"goroutine that waits for ever", func(*Cluster) { go func() { select {} }() }, []string{"still running 40s after", "TestFailedRunReportsCause"}},
 		{"goroutine that works for ever", func(*Cluster) {
 			go func() {
 				for {
 					time.Sleep(time.Second)
 				}
 			}()
-		}, []string{"still running 40s after", "TestStalledRunReportsCause"}},
+		}, []string{"still running 40s after", "TestFailedRunReportsCause"}},
 		{"panic", func(*Cluster) { panic("a mistake") }, []string{"the test panicked: a mistake"}},
 		{"failure", func(c *Cluster) {
 			c.Log("seats", 5, "sold")

@@ -33,7 +33,7 @@ func files(t *testing.T) http.Handler {
 	})
 }
 
-func TestReadPodRevisionAddressAndTime(t *testing.T) {
+func TestReadPodMetadata(t *testing.T) {
 	dir := kubetest.InPod(t, files(t))
 	for _, tt := range []struct{ name, ip, revision, wantIP string }{
 		{"bank-6b9f7c5d8-x2v4q", "", "2", "10.77.1.2"},

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/input/spelling"
 )
 
-func TestUnseenAllowsVisibleCharacters(t *testing.T) {
+func TestUnseenFindsOnlyInvisibleCharacters(t *testing.T) {
 	for name, want := range map[string]rune{
 		"Anna": 0, "Jörg O'Neill-Weiß": 0, "安娜": 0, "🦊": 0, "1️⃣": 0, "🇫🇷": 0, "👍🏽": 0,
 		"👩\u200d👩\u200d👧": 0, "👩🏽\u200d🚀": 0, "🏳️\u200d🌈": 0, "👁️\u200d🗨️": 0, "❤️\u200d🔥": 0,

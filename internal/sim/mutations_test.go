@@ -34,7 +34,7 @@ var mutations = []mutation{
 		{"sharding/entity.go", "if !regions.cfg.Cluster.SessionValid() {", "if false && !regions.cfg.Cluster.SessionValid() {"},
 	}},
 	{name: "renewals confirmed without a quorum", patches: []mutant.Patch{
-		{"cluster/renewals.go", "return l.r.Barrier(raftnet.Timeout).Error", "return func() error { _ = raftnet.Timeout; return nil }"},
+		{"cluster/renewals.go", "return l.raft.Barrier(raftnet.Timeout).Error", "return func() error { _ = raftnet.Timeout; return nil }"},
 	}},
 	{name: "a new leader does not wait for old sessions", patches: []mutant.Patch{
 		{"internal/protocol/floor.go", "l.book.SetFloor(at)", "l.book.SetFloor(time.Time{})"},
@@ -43,7 +43,7 @@ var mutations = []mutation{
 		{"cluster/session/timing.go", "return d * 1041 / 1000", "return d / 2"},
 	}},
 	{name: "session counted from the answer", patches: []mutant.Patch{
-		{"internal/protocol/session.go", "session.Extend(s.until, sent, s.t.TTL)", "session.Extend(s.until, f.Now, s.t.TTL)"},
+		{"internal/protocol/session.go", "session.Extend(s.until, sent, s.timing.TTL)", "session.Extend(s.until, f.Now, s.timing.TTL)"},
 	}, pkg: "./internal/protocol", test: "TestSessionCountsFromRequest"},
 	{name: "expiry not awaited by the expired", patches: []mutant.Patch{
 		{"cluster/session/timing.go", "return applied >= expired", "return true"},
@@ -76,27 +76,27 @@ var mutations = []mutation{
 		{"internal/protocol/newcomer.go", "return ProbeVoters", "return ClaimNext"},
 	}, pkg: "./internal/protocol", test: "TestNewcomerFormsOnlyWhenNoOtherClusterMayContinue"},
 	{name: "a new generation does not wait for old sessions", patches: []mutant.Patch{
-		{"internal/protocol/newcomer.go", "return n.Row.OwnedBy(n.Self) || !n.vacant()", "return false"},
+		{"internal/protocol/newcomer.go", "return n.Row.OwnedBy(n.Self) || !n.isVacant()", "return false"},
 	}, pkg: "./cluster", test: "TestNewGenerationWaitsForOldSessions"},
 	{name: "generation claimed without compare-and-set", patches: []mutant.Patch{
 		{"persistence/journal/memory/memory.go", "if row.Version != old {", "if row.Version != old && false {"},
 		{"internal/protocol/newcomer.go", "return ProbeVoters", "return ClaimNext"},
 	}},
 	{name: "voter changes are not registered", patches: []mutant.Patch{
-		{"internal/protocol/voters.go", "c.wish = l.claim.wants()", "c.wish = 0"},
+		{"internal/protocol/voters.go", "c.desired = l.claim.scheduleWrite()", "c.desired = 0"},
 	}, pkg: "./internal/protocol", test: "TestVotersAreRegisteredBeforeTheyChange"},
 	{name: "no target incarnation on the wire", patches: []mutant.Patch{
 		{"remote/remotetest/node.go", "case h.to != n.self.ID:", "case false:"},
 	}, pkg: "./remote/remotetest", test: "TestInMemoryTransportSuite"},
 	{name: "calls of any epoch are taken", patches: []mutant.Patch{
-		{"sharding/inbound.go", "h.epoch == q.Epoch && h.generation == q.Generation && !h.cut.Load()", "!h.cut.Load()"},
+		{"sharding/inbound.go", "h.epoch == q.Epoch && h.generation == q.Generation && !h.returnQueued.Load()", "!h.returnQueued.Load()"},
 	}, pkg: "./sharding", test: "TestCallForEarlierEpochIsRefused"},
 	{name: "refused calls may be overtaken", patches: []mutant.Patch{
-		{"sharding/host.go", "round := h.round.Load()\n\treturn round != 0 && h.passed[id] != round", "return false"},
+		{"sharding/host.go", "round := h.sessionLosses.Load()\n\treturn round != 0 && h.probedInRound[id] != round", "return false"},
 		{"sharding/host.go", "if _, ok := h.slot.suspects[id]; ok {", "if _, ok := h.slot.suspects[id]; ok && false {"},
 	}, pkg: "./sharding", test: "TestReturnedCallIsNotOvertaken"},
 	{name: "a call runs although its entity started too late", patches: []mutant.Patch{
-		{"sharding/entity.go", "may be gone meanwhile.\n\t\tif !e.host.Valid() {", "may be gone meanwhile.\n\t\tif false {"},
+		{"sharding/entity.go", "during the start.\n\t\tif !e.host.Valid() {", "during the start.\n\t\tif false {"},
 	}},
 	{name: "a generation is over without proof", patches: []mutant.Patch{
 		{"cluster/generation/row.go", "left >= len(set)/2+1 {", "left > len(set) {"},
@@ -108,10 +108,10 @@ var mutations = []mutation{
 		{"cluster/failure_detector.go", "case remote.Unknown:", "case remote.Unknown:\n\t\tp.Evidence = protocol.ProvedDead"},
 	}},
 	{name: "the error of a call that a function makes is that of its command", patches: []mutant.Patch{
-		{"sharding/effects.go", "case called == nil:\n\t\treturn err", "case true:\n\t\treturn err"},
+		{"sharding/effects.go", "case nested == nil:\n\t\treturn err", "case true:\n\t\treturn err"},
 	}},
 	{name: "a refusal after a change is passed on", patches: []mutant.Patch{
-		{"sharding/effects.go", "case called.Code == Rejected && !changed:", "case called.Code == Rejected:"},
+		{"sharding/effects.go", "case nested.Code == Rejected && !changed:", "case nested.Code == Rejected:"},
 	}},
 	{name: "what a function sends gets no id", patches: []mutant.Patch{
 		{"sharding/invocation.go", "case v == nil || m.Holds:", "case true:"},
@@ -129,13 +129,13 @@ var mutations = []mutation{
 		{"persistence/batch.go", "errs[i] = results[at]\n\t\tif errs[i] != nil {", "errs[i] = nil\nif results[at] != nil {"},
 	}},
 	{name: "transaction: a write in doubt is not fenced", patches: []mutant.Patch{
-		{"persistence/transact_run.go", "if n.uncertain || n.Fenced != nil", "if n.Fenced != nil"},
+		{"persistence/transact_run.go", "if local.uncertain || ", "if "},
 	}},
 	{name: "transaction: the store writes each append as it checks it", patches: []mutant.Patch{
-		{"persistence/journal/memory/memory.go", "\t\t\treturn err\n\t\t}\n\t}\n\tfor i := range batch {\n\t\tif !batch[i].Empty() {", "\t\t\treturn err\n\t\t}\n\t\tif !batch[i].Empty() {"},
+		{"persistence/journal/memory/memory.go", "\t\t\treturn err\n\t\t}\n\t}\n\n\tfor i := range batch {\n\t\tif !batch[i].Empty() {", "\t\t\treturn err\n\t\t}\n\t\tif !batch[i].Empty() {"},
 	}},
 	{name: "transaction: a failed retry ignores the earlier run", patches: []mutant.Patch{
-		{"persistence/transact_run.go", `if t.CommandID != "" && isFinal(n.err) {`, "if false {"},
+		{"persistence/transact_run.go", `if t.CommandID != "" && isFinal(local.err) {`, "if false {"},
 	}},
 }
 

@@ -28,7 +28,7 @@ var mistakes = []mistake{
 		{"internal/protocol/orders.go", " && l.book.Ended(id, f.Now)", ""},
 	}, ""},
 	{"a stuck owner loses its shards at once", []mutant.Patch{
-		{"internal/protocol/stuck.go", " && l.book.Ended(id, f.Now) && l.end(", " && l.end("},
+		{"internal/protocol/stuck.go", " && l.book.Ended(id, f.Now) && l.endSession(", " && l.endSession("},
 	}, ""},
 	{"the wait of a lossy recovery counts from the floor", []mutant.Patch{
 		{"cluster/session/book.go", "now.Sub(b.began) >=", "now.Sub(b.floor) >="},
@@ -40,16 +40,16 @@ var mistakes = []mistake{
 		{"sbr/judge.go", "2*here < len(voters)", "here < len(voters)/2"},
 	}, ""},
 	{"a bare majority elsewhere counts as none", []mutant.Patch{
-		{"sbr/judge.go", "left >= quorum &&", "left > quorum &&"},
+		{"sbr/judge.go", "elsewhere >= quorum &&", "elsewhere > quorum &&"},
 	}, ""},
 	{"long silence counts as death", []mutant.Patch{
-		{"internal/protocol/failure_detector.go", "d.do(Noticed{Node: x.node, News: Unreachable})", `d.weigh(f, x, x.node.ID, ProvedDead, "it does not answer")`},
+		{"internal/protocol/failure_detector.go", "d.emit(Noticed{Node: x.node, News: Unreachable})", `d.applyEvidence(f, x, x.node.ID, ProvedDead, "it does not answer")`},
 	}, ""},
 	{"a failed read of the claim is awaited for ever", []mutant.Patch{
-		{"internal/protocol/recovery.go", "if e.Ref == r.reading {", "if e.Ref == r.reading && e.OK {"},
+		{"internal/protocol/recovery.go", "if e.Ref == r.pendingRead {", "if e.Ref == r.pendingRead && e.OK {"},
 	}, ""},
 	{"voters change after any write of the claim", []mutant.Patch{
-		{"internal/protocol/claim.go", "c.ref == 0 && c.wish <= w.wish", "c.ref == 0"},
+		{"internal/protocol/claim.go", "c.ref == 0 && c.desired <= w.desired", "c.ref == 0"},
 	}, ""},
 	{"a confirmation counts for the request after it", []mutant.Patch{
 		{"internal/protocol/session.go", "sent, ok := s.sent[e.Ref]", "sent, ok := s.sent[max(e.Ref, s.asking)]"},
@@ -94,10 +94,10 @@ var mistakes = []mistake{
 		{"internal/protocol/witnesses.go", "if !e.Confirms {", "if false {"},
 	}, protocol.RefusedInTurn},
 	{"one witness of a refusal is enough", []mutant.Patch{
-		{"internal/protocol/witnesses.go", "d.ref(), len(witnesses)", "d.ref(), 1"},
+		{"internal/protocol/witnesses.go", "d.nextRef(), len(witnesses)", "d.nextRef(), 1"},
 	}, protocol.RefusedPaths},
 	{"a refusal counts if there is no witness", []mutant.Patch{
-		{"internal/protocol/witnesses.go", "== 0 {\n\t\td.retract(f, x)", "== 0 {\n\t\tx.confirmed = f.Now\n\t\td.believe(f, x, \"refused\")"},
+		{"internal/protocol/witnesses.go", "== 0 {\n\t\td.retractBelief(f, x)", "== 0 {\n\t\tx.confirmed = f.Now\n\t\td.believeDead(f, x, \"refused\")"},
 	}, protocol.RefusedPaths},
 	{"an isolated node gets no time to suspend itself", []mutant.Patch{
 		{"internal/protocol/witnesses.go", "x.probed.Before(second)", "false"},

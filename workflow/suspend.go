@@ -44,7 +44,7 @@ type idler struct {
 	resumedAt time.Time
 	// stopping is set during the write that stops the run, and closed afterwards. No goroutine continues before that.
 	stopping chan struct{}
-	// keptAt is the time of the latest call to keepInMemory. keepTimer calls endIfIdle afterwards.
+	// keptAt is when keepInMemory or waitOutcome last delayed the stop of the run. keepTimer calls endIfIdle afterwards.
 	keptAt    time.Time
 	keepTimer *time.Timer
 }

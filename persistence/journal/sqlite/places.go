@@ -69,7 +69,8 @@ func (s *stretches) drop(st *stretch) {
 	s.all = slices.DeleteFunc(s.all, func(other *stretch) bool { return other == st })
 }
 
-// loadStretch returns a stretch with its places. Callers that need the same one wait for the first.
+// loadStretch returns the positions, by slice, of the events of typ within a fixed-size range of the file's events.
+// The result is cached, and concurrent callers share one read.
 func (s *Store) loadStretch(ctx context.Context, typ string, number int64) (*stretch, error) {
 	st, unread := s.stretches.get(typ, number)
 	if !unread {

@@ -101,6 +101,7 @@ func (k *limitEntity) inviteSleepers() {
 	if now := time.Now(); !now.Before(s.nextTick) {
 		s.invited, s.nextTick = 0, now.Add(TakeFor)
 		s.tick = time.AfterFunc(TakeFor, func() {
+			// An empty request makes the entity check for expired slots and a new size, which sleeping steps cannot notice.
 			_ = k.limit.Free.Tell(context.Background(), k.router, k.id, Request{}) // otherwise the next poll replaces it
 		})
 	}

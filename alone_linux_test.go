@@ -42,8 +42,8 @@ func serveAlone(t *testing.T, path string) {
 	select {} // until it is killed
 }
 
-// TestKilledSingleNodeIsReplacedImmediately: the lock of its file proves that nobody else has
-// a session, so the next process does not wait until one would have expired.
+// TestKilledSingleNodeIsReplacedImmediately checks that the next process does not wait for a session to expire, because
+// the file lock proves that no other process has one.
 func TestKilledSingleNodeIsReplacedImmediately(t *testing.T) {
 	slowtest.Skip(t)
 	if path := os.Getenv(aloneEnv); path != "" {

@@ -52,7 +52,7 @@ func TestRoutesOfWithAreBehindTheMiddleware(t *testing.T) {
 	request{"GET", "/mine", "", "", 200, `"anna"`}.send(t, m, "Authorization", "Basic YW5uYTo=")
 }
 
-// TestCustomRequestAndResponseFormats: all answers have it, those without a route, too.
+// TestCustomRequestAndResponseFormats checks that custom formats apply to all responses, even if no route matches.
 func TestCustomRequestAndResponseFormats(t *testing.T) {
 	m := newMux(t)
 	m.ID = func(r *http.Request) (string, error) {

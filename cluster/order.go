@@ -212,7 +212,7 @@ type orderAttempt struct {
 	order   Order
 	wait    time.Duration
 	lastErr error
-	sent    bool // a leader may have carried it out
+	sent    bool // a leader may have executed it
 }
 
 // awaitRetry waits before the next attempt. It returns an error if there should be no

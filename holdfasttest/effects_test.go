@@ -129,8 +129,8 @@ func (b *bill) model() (paid map[string]bool, succeeds bool) {
 	return paid, true
 }
 
-// TestNestedPaymentsRunOnceUnderFaults compares who has paid for what with a plain model, after
-// purchases by chains of two to four entities under faults.
+// TestNestedPaymentsRunOnceUnderFaults runs purchases through chains of two to four entities under faults, and then
+// compares the payers of each purchase with a simple model.
 func TestNestedPaymentsRunOnceUnderFaults(t *testing.T) {
 	slowtest.Skip(t)
 	p := newPayers()

@@ -48,9 +48,8 @@ func (l *lines) WithAttrs([]slog.Attr) slog.Handler { return l }
 // WithGroup implements slog.Handler.
 func (l *lines) WithGroup(string) slog.Handler { return l }
 
-// TestHealthyClusterLogsLittle counts what each node logs while a cluster forms, serves,
-// and is updated node by node. Nothing is logged just because time passes, so minutes stand for
-// the day.
+// TestHealthyClusterLogsLittle counts each node's log lines during cluster formation, normal operation and a rolling
+// update. Nothing is logged periodically, so a few minutes are representative of a day.
 func TestHealthyClusterLogsLittle(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()

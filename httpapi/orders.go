@@ -101,7 +101,7 @@ type OrderMember struct {
 	Status string        `json:"status"`
 }
 
-// answerOf converts a report to a response. In its texts, the IDs of members are replaced by their names.
+// answerOf converts a report to a response, replacing member IDs in its messages with member names.
 func answerOf(o Order, r OrderReport, members []member.Member) OrderAnswer {
 	out := OrderAnswer{
 		Order: o.Kind, DryRun: o.DryRun, Index: r.Index, Changes: []string{},

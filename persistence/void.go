@@ -45,7 +45,7 @@ func Void(ctx context.Context, r sharding.Router, entityType, id string, m *shar
 	return m.DecodeReply(payload)
 }
 
-// handleVoid records a refusal as the outcome of a command without one.
+// handleVoid records a rejection as the outcome of a command that has no outcome yet.
 func (e *entity) handleVoid(ctx context.Context, c *sharding.Call) (any, error) {
 	q, _ := c.Request.(voided)
 	if isSecretRequest(c) {

@@ -43,7 +43,7 @@ type HotEntities struct {
 // hot samples the calls of the entities of one type.
 type hot struct {
 	mu sync.Mutex
-	// current has the samples since began, and previous those of the window before.
+	// current holds the samples taken since began, and previous holds the samples of the preceding window.
 	current, previous *frequent.Summary
 	began             time.Duration
 	// first is the time of the earliest sample that still counts.

@@ -13,7 +13,8 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-// advanceRoute opens the route if possible, in the steps that are listed at [route]. The results are those of advance.
+// advanceRoute opens the route if possible, following the steps listed at [route]. Its results have the same meaning as
+// in advance.
 func (s *slot) advanceRoute(now time.Time) (keep, soon bool) {
 	if s.barrierDue {
 		s.postBarrier()

@@ -171,8 +171,8 @@ func TestRejectedStartChangesNothing(t *testing.T) {
 	})
 }
 
-// TestListMatchesWorkflowStates compares what nodes list with what the workflows say, while these begin,
-// sleep, fail, block and end, and their shards move.
+// TestListMatchesWorkflowStates compares the nodes' listings with the states that the workflows report, while workflows
+// start, sleep, fail, block and finish, and their shards move.
 func TestListMatchesWorkflowStates(t *testing.T) {
 	slowtest.Skip(t)
 	seen := map[workflow.Stage]bool{}

@@ -130,8 +130,7 @@ func (a *account) locateOperation(o *operation) (placed, bool) {
 	return p, true
 }
 
-// checkOrder reports what took a place before one that had been answered when it was
-// sent.
+// checkOrder reports operations that are sequenced before an operation that had already returned when they were sent.
 func (a *account) checkOrder(all []placed) {
 	type moment struct {
 		at     time.Duration

@@ -54,7 +54,7 @@ func Slowness(k problems.Kind) bool {
 	return slices.Contains([]problems.Kind{problems.NodeStarved, problems.NodeLate, problems.StoreSlow, problems.MemoryShort}, k)
 }
 
-// followsFromSilence reports whether a problem follows when a node or the store does not get to answer.
+// followsFromSilence reports whether an unresponsive node or store can cause this kind of problem.
 func followsFromSilence(k problems.Kind) bool {
 	return slices.Contains([]problems.Kind{problems.NodeSilent, problems.NodeCutOff, problems.NodeGone, problems.NoMajority, problems.CallsWaiting, problems.StoreAway}, k)
 }

@@ -75,7 +75,7 @@ func Transfers(records []load.Record, histories Histories) []Violation {
 	return f.result()
 }
 
-// checkTransferOutcome compares how a transfer ended with what its clients were told.
+// checkTransferOutcome compares the outcome of a transfer with the responses that its clients received.
 func checkTransferOutcome(about string, attempts []*load.Record, arrived, touched bool, f *findings) {
 	notRun := true
 	for _, r := range attempts {

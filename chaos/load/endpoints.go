@@ -18,7 +18,7 @@ func (l *Load) Follow(ctx context.Context) {
 	for {
 		select {
 		case <-tick.C:
-			_ = l.refreshEndpoints(ctx) // those of before stay
+			_ = l.refreshEndpoints(ctx) // on failure, the previous endpoints are kept
 		case <-ctx.Done():
 			return
 		}

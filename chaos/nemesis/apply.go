@@ -108,7 +108,7 @@ func as[T any](t chaos.Target) T {
 	return can
 }
 
-// holdFault starts, waits and stops; what was started is stopped also when ctx ends.
+// holdFault starts a fault, waits for its duration and stops it. It calls stop even if ctx is canceled.
 func (r *Runner) holdFault(ctx context.Context, lasts time.Duration, start, stop func(context.Context) error) error {
 	err := start(ctx)
 	if err == nil {
@@ -130,7 +130,7 @@ func inSequence(first, second func(context.Context) error) func(context.Context)
 	}
 }
 
-// addPartition adds the cuts of a fault to those of others.
+// addPartition applies the partitions of fault n in addition to any existing partitions.
 func (r *Runner) addPartition(ctx context.Context, n int, c choice) error {
 	r.cuts.Lock()
 	defer r.cuts.Unlock()
@@ -138,7 +138,7 @@ func (r *Runner) addPartition(ctx context.Context, n int, c choice) error {
 	return as[chaos.Cutter](r.cfg.Target).Cut(ctx, c.ways...)
 }
 
-// healPartition ends the cuts of a fault; those of others stay.
+// healPartition removes the partitions of fault n. Partitions of other faults remain.
 func (r *Runner) healPartition(ctx context.Context, n int) error {
 	r.cuts.Lock()
 	defer r.cuts.Unlock()

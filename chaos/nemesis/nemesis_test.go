@@ -204,7 +204,7 @@ func TestUnsupportedFaultIsRejectedAtStart(t *testing.T) {
 	}
 }
 
-// TestNamingsAreComplete: its words are those of the catalog, and its tests exist.
+// TestNamingsAreComplete checks that each naming matches the catalog's wording and that the tests it refers to exist.
 func TestNamingsAreComplete(t *testing.T) {
 	seen := map[Kind]string{}
 	for _, n := range Namings() {

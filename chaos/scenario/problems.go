@@ -164,7 +164,7 @@ func (o *operator) hasDied(ctx context.Context, node string) bool {
 	})
 }
 
-// undoDrains lets nodes work again that were drained for a problem that is over.
+// undoDrains uncordons nodes that were drained because of a problem that is now resolved.
 func (o *operator) undoDrains(ctx context.Context, open []problems.Problem) {
 	o.typed = slices.DeleteFunc(o.typed, func(t problems.Problem) bool {
 		if slices.ContainsFunc(open, func(p problems.Problem) bool { return p.Kind == t.Kind && p.About == t.About }) {

@@ -115,8 +115,8 @@ func (p *planFlags) plan(t chaos.Target, omitted []nemesis.Kind) (nemesis.Plan, 
 	return plan, nil
 }
 
-// reportedKinds are the faults that the service names: of each row of their table those that are possible,
-// in one way each. Last comes what an operator does on any day, of which it must say nothing.
+// reportedKinds returns the faults that the service must report: the first possible cause in each row of
+// nemesis.Namings. It appends routine admin operations, which the service must not report.
 func reportedKinds(possible []nemesis.Kind) []nemesis.Kind {
 	var all []nemesis.Kind
 	for _, n := range nemesis.Namings() {

@@ -101,7 +101,7 @@ func serve(ctx context.Context, l *lab.Lab, socket string) error {
 	return err
 }
 
-// announceReady says when the service is whole for the first time.
+// announceReady prints a message when the service first settles.
 func announceReady(ctx context.Context, l *lab.Lab) {
 	began := time.Now()
 	tick := time.NewTicker(100 * time.Millisecond)

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/pagetest"
 )
 
-// TestReferenceListsCommandsAndFlags makes the tables of docs/reference/holdfast.md.
+// TestReferenceListsCommandsAndFlags generates the tables of docs/reference/holdfast.md.
 func TestReferenceListsCommandsAndFlags(t *testing.T) {
 	parser, err := newParser(&commandTree{}, &environment{ctx: context.Background(), stdout: io.Discard, stderr: io.Discard}, func(int) {})
 	if err != nil {

@@ -155,7 +155,7 @@ func (g *Group) Deregister(now time.Time, id string) {
 	}
 }
 
-// setState changes a target's state, and what it wants for new flows.
+// setState changes a target's state and schedules the corresponding routing change for new flows.
 func (g *Group) setState(now time.Time, t *target, s State) {
 	if t.state == s {
 		return
@@ -204,7 +204,7 @@ func (g *Group) Checked(now time.Time, zone int, id string, passed bool) {
 	g.updateState(now, t)
 }
 
-// updateState gives a target the state that most of its checkers see.
+// updateState sets a target's state to the one that a majority of its checkers observe.
 func (g *Group) updateState(now time.Time, t *target) {
 	count := map[State]int{}
 	all := 0

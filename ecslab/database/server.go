@@ -138,7 +138,7 @@ func (s *Server) initialize(ctx context.Context) error {
 	return store.Close()
 }
 
-// createDisk gives a place a disk for the server's own user.
+// createDisk creates a disk for p that is owned by the server's user.
 func (s *Server) createDisk(p *place) (err error) {
 	if p.disk, err = vpc.NewDisk(p.dir, 0); err != nil {
 		return err
@@ -169,7 +169,7 @@ func (s *Server) launch(ctx context.Context, p *place) error {
 	return s.awaitResult(ctx, p, "SELECT 1", "1")
 }
 
-// awaitResult waits until the server of a place gives an answer.
+// awaitResult polls the server at p until the query returns want.
 func (s *Server) awaitResult(ctx context.Context, p *place, question, want string) error {
 	return wait.Until(ctx, askEvery, func(ctx context.Context) error {
 		got, err := s.execSQL(ctx, p, question)
@@ -183,8 +183,8 @@ func (s *Server) awaitResult(ctx context.Context, p *place, question, want strin
 	})
 }
 
-// execSQL has the server of a place run statements, by its socket, and returns what they print. They
-// may use variables, NAME=VALUE.
+// execSQL runs statements on the server at p via its socket and returns their output. The statements may use variables,
+// which are passed as NAME=VALUE.
 func (s *Server) execSQL(ctx context.Context, p *place, statements string, variables ...string) (string, error) {
 	args := []string{"-X", "-q", "-A", "-t", "-h", p.dir, "-p", strconv.Itoa(port), "-U", user, "-v", "ON_ERROR_STOP=1"}
 	for _, v := range variables {
@@ -347,7 +347,7 @@ func (s *Server) Stop() error {
 	return errors.Join(append(errs, os.RemoveAll(s.dir))...)
 }
 
-// stopServer ends the server of a place, and removes its disk.
+// stopServer stops the server at p and removes its disk.
 func (s *Server) stopServer(p *place, by syscall.Signal) error {
 	if p.proc != nil {
 		_ = p.proc.Signal(by) // it may have ended just now

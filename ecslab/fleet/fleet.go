@@ -196,8 +196,7 @@ func (f *Fleet) tokenFile() string { return filepath.Join(f.journalDir(), "token
 
 func (f *Fleet) discoveryFile() string { return filepath.Join(f.journalDir(), "nodes") }
 
-// writeDiscoveryFile writes down where the nodes are that run, for those that look for them. f.mu
-// is held.
+// writeDiscoveryFile writes the addresses of the running nodes to the discovery file. The caller must hold f.mu.
 func (f *Fleet) writeDiscoveryFile() error {
 	var b strings.Builder
 	for _, n := range f.nodes {
@@ -213,7 +212,7 @@ func (f *Fleet) writeDiscoveryFile() error {
 	return os.Rename(next, f.discoveryFile())
 }
 
-// createTask makes a task for a node.
+// createTask creates a task for a node.
 func (f *Fleet) createTask(ctx context.Context, z vpc.Zone) (*Node, error) {
 	at, err := f.net.AddTask(ctx, z)
 	if err != nil {

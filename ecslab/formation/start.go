@@ -57,8 +57,8 @@ func (s *start) onLogEntry(n *fleet.Node, e fleet.Entry) {
 	}
 }
 
-// restartExited starts nodes again that have ended, at most a third of all: a node on a
-// machine that is too busy gives up and leaves it to the platform to start another.
+// restartExited restarts nodes that have exited, up to a third of all nodes. A node on an overloaded machine exits and
+// relies on the platform to replace it.
 func (s *start) restartExited(ctx context.Context) error {
 	for i, n := range s.nodes {
 		if !n.Ended() {

@@ -16,8 +16,8 @@ type sight struct {
 	up         []string // ids of members that are up
 }
 
-// checkFormation says what is wrong with the end of a start: formed are the nodes that have
-// formed a cluster, seen what each node sees. Nothing is nil.
+// checkFormation returns an error if the result of a cluster start is incorrect, and nil otherwise. formed lists the
+// nodes that formed a cluster, and seen holds each node's view.
 func checkFormation(nodes int, formed []string, seen []sight) error {
 	if len(formed) != 1 {
 		return &splitError{len(formed), strings.Join(slices.Sorted(slices.Values(formed)), ", ")}

@@ -125,7 +125,7 @@ func (t *instance) run(ctx context.Context) error {
 	}
 }
 
-// setUp makes the address, the way to the API server, the token and the secrets.
+// setUp creates the pod's address, its route to the API server, its token and its secrets.
 func (t *instance) setUp(ctx context.Context) error {
 	var zone vpc.Zone
 	for z := vpc.Zone(1); z <= vpc.Zones; z++ {
@@ -318,8 +318,8 @@ func (t *instance) setReady(ready bool) bool {
 // notAliveGrace is how long a container may take to stop whose liveness probe fails.
 const notAliveGrace = 30 * time.Second
 
-// runProbes asks the probes until the process has ended, or is to end because the pod is deleted or
-// not alive. It returns the grace period.
+// runProbes runs the probes until the process exits, or must be stopped because the pod was deleted or is not alive. It
+// returns the grace period.
 func (t *instance) runProbes(ctx context.Context, proc *task.Process) (deleted bool, grace time.Duration) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()

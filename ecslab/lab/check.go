@@ -117,7 +117,7 @@ func (l *Lab) checkTarget(ctx context.Context, t *instance, n *node) {
 	}
 }
 
-// logTargetChanges tells which targets are no longer what they were.
+// logTargetChanges logs the targets that have changed and reports whether there were any.
 func (l *Lab) logTargetChanges(before []balancer.Target) bool {
 	was := map[string]balancer.Target{}
 	for _, t := range before {

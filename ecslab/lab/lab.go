@@ -296,7 +296,7 @@ func (l *Lab) findTask(id string) *instance {
 	return nil
 }
 
-// applyBalancerRules gives the nodes of the load balancer their rules.
+// applyBalancerRules applies the current rules to each load balancer node.
 func (l *Lab) applyBalancerRules(ctx context.Context) error {
 	l.mu.Lock()
 	var wanted []balancer.Node
@@ -317,7 +317,7 @@ func (l *Lab) applyBalancerRules(ctx context.Context) error {
 	return nil
 }
 
-// registerRevision makes a revision of the task definition.
+// registerRevision creates a revision of the task definition.
 func (l *Lab) registerRevision(r api.Revision) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -201,7 +201,7 @@ func (l *Lab) serve(ctx context.Context, t *instance) {
 	_ = t.proc.Stop(ctx, 0) // also when ctx has ended
 }
 
-// onProcessExit is what follows when a process ends by itself. ECS hears of it late.
+// onProcessExit handles a process that exits without being asked to. ECS notices the exit after a delay.
 func (l *Lab) onProcessExit(ctx context.Context, t *instance) {
 	l.logEvent(event{Event: "exit", Task: t.task.ID, Detail: fmt.Sprintf("code %d, unasked", t.proc.ExitCode())})
 	wait.Sleep(ctx, l.cfg.Notice)

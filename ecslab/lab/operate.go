@@ -67,7 +67,7 @@ func (l *Lab) DeployRevision(ctx context.Context, revision int, how Rollout) err
 	return wait.Until(ctx, beat, func(context.Context) error { return l.checkReplaced(since) })
 }
 
-// checkReplaced returns nil when a deployment is over and no task of an older one left.
+// checkReplaced returns nil once the deployment has completed and no task of an older deployment remains.
 func (l *Lab) checkReplaced(since time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

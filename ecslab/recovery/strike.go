@@ -192,8 +192,8 @@ func (c *cluster) measureRejection(ctx context.Context, at time.Time, nodes []*f
 	return err
 }
 
-// rejectionStart returns when a node that was cut off began to refuse all commands, and
-// an error when it did otherwise after the limit. at is the time of the cut.
+// rejectionStart returns when a partitioned node started rejecting all commands. It returns an error if the node did
+// not reject them after limit. at is the time of the partition.
 func rejectionStart(all []load.Record, at, limit time.Duration) (time.Duration, error) {
 	var stopped time.Duration
 	counted, wrong := 0, map[string]int{}

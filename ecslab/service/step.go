@@ -79,7 +79,7 @@ func (c *Controller) buildView(now time.Time, tasks []Task) view {
 	return v
 }
 
-// isUnhealthy reports whether a task is unhealthy for good.
+// isUnhealthy reports whether a task is considered permanently unhealthy.
 func (c *Controller) isUnhealthy(now time.Time, t Task) bool {
 	return t.Status == Running && (t.Container == Unhealthy || t.Target == Unhealthy) && now.Sub(t.Since) >= c.cfg.Grace
 }

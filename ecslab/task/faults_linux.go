@@ -112,7 +112,7 @@ func (f *Faults) forEachTask(ctx context.Context, what string, names []string, d
 	return errors.Join(errs...)
 }
 
-// awaitExitBriefly waits a moment for the end of a process: one that was killed is not gone at once.
+// awaitExitBriefly waits briefly for the process to exit, because a killed process does not exit immediately.
 func (p *Process) awaitExitBriefly(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, endWithin)
 	defer cancel()

@@ -170,7 +170,7 @@ func (r *resolver) stack() (*Stack, error) {
 	return s, s.validate()
 }
 
-// addResource keeps what the lab needs of a resource.
+// addResource stores the resource properties that the lab needs.
 func (s *Stack) addResource(name, kind string, properties any) error {
 	switch kind {
 	case "AWS::ECS::Cluster":

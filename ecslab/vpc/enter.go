@@ -92,7 +92,7 @@ func Enter() (entered bool, code int, err error) {
 	}
 }
 
-// setUpMounts gives the new namespaces mounts of their own.
+// setUpMounts creates private mounts for the new namespaces.
 func setUpMounts() error {
 	for _, m := range []struct {
 		what, target, kind string

@@ -120,7 +120,7 @@ func openTUN(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// readLoop reads packets and says when they may go on.
+// readLoop reads packets and queues each with its delivery time.
 func (l *line) readLoop() {
 	defer close(l.held)
 	buf := make([]byte, packetSize)
@@ -147,7 +147,7 @@ func (l *line) readLoop() {
 	}
 }
 
-// writeLoop lets packets go on.
+// writeLoop forwards each queued packet when it is due.
 func (l *line) writeLoop() {
 	timer := time.NewTimer(0)
 	for p := range l.held {

@@ -174,12 +174,13 @@ func (v *VPC) AddTask(ctx context.Context, z Zone) (*Task, error) {
 	return t, ip(ctx, t.Name, addressCommands(t.Addr, int(z))...)
 }
 
-// vethCommand makes the interface eth0 whose other end is in the router.
+// vethCommand returns the command that creates the interface eth0, whose peer is in the router.
 func vethCommand(name, other string, a netip.Addr) string {
 	return fmt.Sprintf("link add eth0 address %s type veth peer name v%s netns %s", linkAddress(a), name, other)
 }
 
-// addressCommands gives eth0 its address. All that is not itself it reaches by the router.
+// addressCommands returns the commands that assign eth0 its address and send traffic for all other addresses via the
+// router.
 func addressCommands(a netip.Addr, network int) []string {
 	gateway := address(network, 1)
 	return []string{
@@ -191,8 +192,8 @@ func addressCommands(a netip.Addr, network int) []string {
 	}
 }
 
-// neighborCommand makes a namespace know a link address for good: a lookup that nobody
-// answers would end in an ICMP error.
+// neighborCommand returns the command that adds a permanent link address entry to a namespace. Without it, an
+// unanswered lookup would cause an ICMP error.
 func neighborCommand(a netip.Addr, dev string) string {
 	return fmt.Sprintf("neigh replace %s lladdr %s dev %s nud permanent", a, linkAddress(a), dev)
 }

@@ -126,8 +126,8 @@ func (d *FailureDetector) retractBelief(f *Facts, x *suspicion) {
 	x.firstConfirmed = time.Time{}
 }
 
-// onHeard handles a message from a node. A message that arrives right after a refusal may have been
-// sent before a crash. A later one shows that the node's refusals are false.
+// onHeard handles a message from a node. A message that arrives right after a refused connection may have been sent
+// before a crash. A later one shows that refused connections are false evidence for this node.
 func (d *FailureDetector) onHeard(f *Facts, id member.NodeID) {
 	x := d.findSuspicion(id)
 	if x != nil && since(x.firstRefused, f.Now) > maxBackoff {

@@ -294,7 +294,7 @@ func (l *Leader) onWriteSucceeded(f *Facts, w *write) {
 	}
 }
 
-// onWriteFailed ends a write that has failed or whose outcome is unknown.
+// onWriteFailed cleans up after a write that failed or whose outcome is unknown.
 func (l *Leader) onWriteFailed(f *Facts) {
 	l.claim.write, l.claim.retryAt = nil, f.Now.Add(retryInterval)
 	l.notifyWriters(func(x writer) bool { return !x.closes }, Unknown)

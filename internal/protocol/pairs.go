@@ -74,8 +74,7 @@ func (p *brokenPairs) observe(now time.Time, reports []sbr.Observation, stable t
 	return ripe
 }
 
-// reachableAgain returns the members that need not be downed any more, because all others reach
-// them again.
+// reachableAgain returns the members that no longer need to be downed, because all other members can reach them again.
 func (p *brokenPairs) reachableAgain() []member.NodeID {
 	var out []member.NodeID
 	for id := range p.ending {

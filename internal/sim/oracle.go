@@ -121,7 +121,7 @@ func (o *oracle) onPassivated(a *activation) {
 	delete(o.live[a.shard], a)
 }
 
-// onCallStart is called when an entity begins to run a call.
+// onCallStart is called when an entity starts executing a call.
 func (o *oracle) onCallStart(a *activation) {
 	if a.p.isDead() {
 		return
@@ -210,12 +210,12 @@ func (o *oracle) onLoaded(a *activation, st journal.Stream) {
 	}
 }
 
-// isNewerThan orders activations by their assignment and then by when they began.
+// isNewerThan orders activations by assignment and then by start order.
 func (a *activation) isNewerThan(b *activation) bool {
 	return cmp.Or(cmp.Compare(a.generation, b.generation), cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.order, b.order)) > 0
 }
 
-// checkTable compares a table with what other nodes had at the same index.
+// checkTable compares a table with the tables that other nodes had at the same index.
 func (o *oracle) checkTable(p *process, generation, index, hash uint64) {
 	if p.isDead() {
 		return

@@ -113,8 +113,8 @@ func (b *bank) handlePayments() {
 	}, statementOf)
 }
 
-// forEachPaid calls each for the shares that have paid after the payment has ended, in a plain model
-// without faults. It returns false when the payment fails.
+// forEachPaid calls each for every share that is paid once the payment has finished, according to a simple model
+// without faults. It returns false if the payment fails.
 func (q *payment) forEachPaid(account string, each func(account, op string)) bool {
 	if q.Refuses {
 		return false
@@ -136,7 +136,7 @@ func (q *payment) forEachShare(account string, each func(account string, q *paym
 	each(account, q)
 }
 
-// runPayments makes payments until ctx ends.
+// runPayments sends payments until ctx is done.
 func (c *caller) runPayments(ctx context.Context) {
 	for rig.Sleep(ctx, time.Duration(50+c.rnd.IntN(500))*time.Millisecond) {
 		via := c.w.anyProcess(c.rnd)

@@ -23,7 +23,7 @@ type process struct {
 	follower *follower
 }
 
-// isDead reports whether nothing that the process does can have an effect any more.
+// isDead reports whether the process can no longer have any effect.
 func (p *process) isDead() bool { return p.Process != nil && p.Dead() }
 
 // isGone reports whether callers should no longer use this process.

@@ -137,7 +137,7 @@ func (w *world) note(text string) {
 	w.timeline = append(w.timeline, fmt.Sprintf("%9s  %s", time.Since(w.oracle.began).Round(time.Millisecond), text))
 }
 
-// liveProcesses returns the processes that have not ended.
+// liveProcesses returns the processes that are still running.
 func (w *world) liveProcesses() []*process {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -86,7 +86,7 @@ func lower(b []byte) []byte {
 	return out
 }
 
-// unescape decodes the escapes of JSON, or those of URLs. It returns nil if there are none.
+// unescape decodes JSON or URL escape sequences. It returns nil if there are none.
 func unescape(b []byte, mark byte) []byte {
 	if bytes.IndexByte(b, mark) < 0 {
 		return nil

@@ -136,7 +136,7 @@ func (n *Network) findNode(node member.Node) *Node {
 	return nil
 }
 
-// isRunning reports whether a node's process has not ended.
+// isRunning reports whether a node's process is still running.
 func (n *Network) isRunning(node member.Node) bool {
 	t := n.findNode(node)
 	n.mu.Lock()
@@ -232,8 +232,8 @@ func (n *Network) dial(ctx context.Context, h hello) (*Node, error) {
 	}
 }
 
-// dialResult returns the present result of a connection attempt. If both node and error are
-// nil, there is no answer yet.
+// dialResult returns the current result of a connection attempt. If both the node and the error are nil, the attempt is
+// still pending.
 func (n *Network) dialResult(h hello) (*Node, <-chan struct{}, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

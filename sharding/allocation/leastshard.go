@@ -182,8 +182,8 @@ func (o ownedShards) oldest(n int) []Shard {
 	return list[:min(n, len(list))]
 }
 
-// chooseAboveOptimum chooses the shards above an even share, or else those that even out the last
-// differences. Nodes are in the order of suitability.
+// chooseAboveOptimum selects the shards that exceed a node's even share. If there are none, it selects shards that even
+// out the remaining differences. nodes is sorted by suitability.
 func (s LeastShard) chooseAboveOptimum(nodes []ownedShards) []Shard {
 	total := 0
 	for _, n := range nodes {

@@ -203,7 +203,7 @@ func formatTimes(n int) string {
 	return fmt.Sprintf("%d times", n)
 }
 
-// plannedOp returns what the next plan does with a shard, or else why its type waits.
+// plannedOp returns the next plan's operation for a shard or, if there is none, the reason why its type is waiting.
 func (f *Facts) plannedOp(key Key) (op Op, wait string, found bool) {
 	d := Plan(f.Input, f.Policy)
 	for _, op := range d.Ops {

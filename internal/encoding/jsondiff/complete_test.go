@@ -36,7 +36,7 @@ func TestCompleteIncludesEveryField(t *testing.T) {
 	}
 }
 
-// A text that omits no field is returned unchanged.
+// A JSON document that omits no field is returned unchanged.
 func TestCompleteWithoutOmittedFields(t *testing.T) {
 	for _, v := range []any{itemV1{}, []int{1}, "x", nil, map[string]itemV2{"a": {}}} {
 		b := text(t, v)

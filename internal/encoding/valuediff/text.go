@@ -176,7 +176,7 @@ func (w *writer) writeValue(v reflect.Value, at reflect.Type, depth int) {
 	}
 }
 
-// openLiteral begins a literal. Within a list or a map of its type, it omits the name.
+// openLiteral writes the start of a literal. It omits the type name inside a list or map of that type.
 func (w *writer) openLiteral(typ, at reflect.Type) {
 	if at != elided {
 		w.WriteString(w.typeName(typ))

@@ -33,7 +33,7 @@ func HalfCharacter(json []byte) string {
 	}
 }
 
-// parseEscape reads the escape that a text begins with.
+// parseEscape parses the Unicode escape sequence at the start of json.
 func parseEscape(json []byte) (r rune, ok bool) {
 	if len(json) < escape || json[0] != '\\' || json[1] != 'u' {
 		return 0, false

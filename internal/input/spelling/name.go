@@ -43,7 +43,7 @@ func Unseen(name string) (r rune, found bool) {
 	return 0, false
 }
 
-// lastBaseRune is the last character that is no mark on another one: a tone of skin, for example.
+// lastBaseRune returns the last rune that is not a combining mark or a modifier, such as a skin tone.
 func lastBaseRune(text []rune) rune {
 	for _, r := range slices.Backward(text) {
 		if !unicode.IsMark(r) && !unicode.Is(unicode.Sk, r) {

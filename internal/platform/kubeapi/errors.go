@@ -49,7 +49,7 @@ func Final(err error) bool {
 	return ok && s.Code >= 400 && s.Code < 500 && s.Code != http.StatusTooManyRequests
 }
 
-// hasStatusCode reports whether err is a refusal with that code.
+// hasStatusCode reports whether err is a StatusError with the given code.
 func hasStatusCode(err error, code int) bool {
 	s, ok := errors.AsType[*StatusError](err)
 	return ok && s.Code == code

@@ -162,7 +162,7 @@ func (c *Client) get(ctx context.Context, o object, query url.Values, into any) 
 	return nil
 }
 
-// checkBackoff returns the last refusal while the server wants to be left alone.
+// checkBackoff returns the last rejection until the backoff that the server requested has expired.
 func (c *Client) checkBackoff() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -172,7 +172,7 @@ func (c *Client) checkBackoff() error {
 	return nil
 }
 
-// onErrorResponse makes an error of an answer, and notes how long the server wants to be left alone.
+// onErrorResponse converts a response to an error and records the backoff that the server requests.
 func (c *Client) onErrorResponse(o object, res *http.Response, raw []byte) error {
 	err := &StatusError{Code: res.StatusCode, what: o}
 	if json.Unmarshal(raw, err) != nil || err.Message == "" {

@@ -13,8 +13,8 @@ import (
 // This file checks what claims and sessions promise, at the step that relies on it. A broken
 // promise does harm only when more goes wrong soon after, so the harm itself is seldom seen.
 
-// checkRegistered checks that the row names the voters that l has just committed. Otherwise nodes
-// that judge by the row could form the next generation while these voters have a quorum.
+// checkRegistered checks that the row lists the voters that l has just committed. Otherwise, nodes that rely on the row
+// could form the next generation while these voters have a quorum.
 func (o *oracle) checkRegistered(l *leadership, servers []voters.Server) {
 	if o.w.storeless {
 		return
@@ -51,8 +51,8 @@ func (o *oracle) checkRowWrite(p *proc, next generation.Row) {
 	}
 }
 
-// checkFloor checks the floor of a successor that p forms: the present generation has granted
-// no session by a renewal that was sent later.
+// checkFloor checks the floor of a successor generation that p forms. The current generation must not have granted a
+// session for a renewal sent after the floor.
 func (o *oracle) checkFloor(p *proc, floor time.Time) {
 	age := p.clock().Sub(floor)
 	latest := o.w.now - (age - age/50) // by the fastest clock
@@ -67,15 +67,15 @@ func (o *oracle) checkFloor(p *proc, floor time.Time) {
 	}
 }
 
-// checkSessionStart checks that a session counts from the request that was answered, and not from a later one.
+// checkSessionStart checks that a session is measured from the request that was confirmed, not from a later one.
 func (o *oracle) checkSessionStart(p *proc, sent, before, until time.Time) {
 	if until.After(before) && until.After(sent.Add(o.w.timing.TTL)) {
 		o.violate("I6", "%s extends its session by %v after a renewal was confirmed that it sent %v ago", p.self.ID, until.Sub(before), p.clock().Sub(sent))
 	}
 }
 
-// checkSessionEnded checks that the session of a member is over when a leader has its shards moved. A former
-// leader changes nothing.
+// checkSessionEnded checks that a member's session has expired when a leader moves its shards. Former leaders are
+// ignored because they cannot change anything.
 func (o *oracle) checkSessionEnded(l *leadership, id member.NodeID) {
 	p := l.p
 	if id == "" || l.term < o.life(p.gen).term {

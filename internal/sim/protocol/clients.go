@@ -127,7 +127,7 @@ func (a *attempt) end(x answer) {
 	c.done()
 }
 
-// checkReply checks an answer at the moment it arrives.
+// checkReply checks a reply when it arrives.
 func (o *oracle) checkReply(c *call) {
 	if !c.ok {
 		return

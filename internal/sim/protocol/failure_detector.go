@@ -8,7 +8,7 @@ import (
 	machine "github.com/holdfast-go/holdfast/internal/protocol"
 )
 
-// suspectAfterError makes the node look whether another is dead.
+// suspectAfterError starts checking whether n is dead, if err suggests that it is.
 func (p *proc) suspectAfterError(n member.Node, err error) {
 	if deathHint(err) {
 		p.suspect(n)

@@ -240,7 +240,7 @@ func (o *oracle) checkClaim(p *proc, decided time.Time) {
 	}
 }
 
-// onSuccession is called when a node forms a generation from what it has.
+// onSuccession is called when a node forms a generation from its local state.
 func (o *oracle) onSuccession(p *proc, lossy bool) {
 	if lossy {
 		o.w.stats.Lossy++

@@ -185,7 +185,8 @@ func (r *raft) syncPeers() {
 	r.peers = out
 }
 
-// sendHeartbeats sends to everybody and gives up when too few have answered lately.
+// sendHeartbeats sends a heartbeat to every peer. The leader steps down instead if too few voters have replied
+// recently.
 func (r *raft) sendHeartbeats(term uint64) {
 	if r.stopped || r.role != leading || r.term != term || r.p.raft != r {
 		return

@@ -48,7 +48,7 @@ type faults struct {
 	storeBusyUntil time.Time
 }
 
-// resetPaths gives all paths their usual delay, and connections their patience.
+// resetPaths resets the base delay of all paths and the timeout after which connections break.
 func (f *faults) resetPaths() {
 	f.base = time.Duration(100+f.rnd.IntN(900)) * time.Microsecond
 	f.rig.Net.BreakAfter([...]time.Duration{time.Second, 3 * time.Second, 8 * time.Second}[f.rnd.IntN(3)])

@@ -26,7 +26,7 @@ func (r *Rig) Live(ctx context.Context) error {
 	}
 }
 
-// whyNotLive says what keeps the cluster from being whole, "" for nothing.
+// whyNotLive returns the reason why the cluster is not fully live, or "" if it is.
 func (r *Rig) whyNotLive() string {
 	members := map[member.NodeID]bool{}
 	var in []*Process
@@ -60,7 +60,7 @@ func (r *Rig) whyNotLive() string {
 	return ""
 }
 
-// whyIncomplete says what a process misses in its view, given another and all members.
+// whyIncomplete describes how the view of p is incomplete, compared with the process first and the full set of members.
 func (p *Process) whyIncomplete(first *Process, members map[member.NodeID]bool) string {
 	v := p.Cluster().View()
 	if g := first.Cluster().View().Generation; v.Generation != g {

@@ -103,7 +103,7 @@ func leads(p *Process) int {
 	return 0
 }
 
-// injectFault begins a fault.
+// injectFault starts a planned fault.
 func (r *Rig) injectFault(p planned) {
 	procs := r.victims(p)
 	if len(procs) == 0 {

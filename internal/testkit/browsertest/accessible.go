@@ -10,8 +10,8 @@ import (
 const violations = `axe.run(document, {resultTypes: ["violations"]}).then(({violations}) =>
 	violations.map((v) => v.id + ": " + v.help + ": " + v.nodes.map((n) => n.target.join(" ")).join(", ")))`
 
-// checkAccessibility fails the test for what people with a screen reader, a keyboard or weak eyes
-// would miss in what the page shows now, as far as axe-core can tell.
+// checkAccessibility fails the test if axe-core finds content on the current page that is inaccessible to people who
+// use a screen reader or a keyboard, or who have low vision.
 func (t *Tab) checkAccessibility(name string) {
 	t.tb.Helper()
 	axe, err := findAxe()

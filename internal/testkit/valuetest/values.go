@@ -124,7 +124,7 @@ func addressable(v reflect.Value) reflect.Value {
 // them, apart from the differences that package roundtrip permits.
 func Dump(v any) string { return dump(reflect.ValueOf(&v).Elem()) }
 
-// dump returns a text for comparing values. v must be addressable.
+// dump returns a string for comparing values. v must be addressable.
 func dump(v reflect.Value) string {
 	switch x := v.Addr().Interface().(type) {
 	case *time.Time:

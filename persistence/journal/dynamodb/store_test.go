@@ -494,8 +494,8 @@ func TestForgetResumesAfterFailure(t *testing.T) {
 	}
 }
 
-// TestReadRestartsAfterConcurrentForget has the owner forget, and go on, after
-// the reader saw the end of the stream and before it reads the events.
+// TestReadRestartsAfterConcurrentForget lets the owner forget events and append new ones after the reader has found the
+// end of the stream, but before it reads the events.
 func TestReadRestartsAfterConcurrentForget(t *testing.T) {
 	f := newFake()
 	owner, reader := f.open(t, nil), f.open(t, nil)

@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/yeartest"
 )
 
-// TestTableLastsForYears makes a connection for each request: virtual time stands still while
-// one waits for the next.
+// TestTableLastsForYears opens a new connection for each request, because virtual time does not advance while an idle
+// connection is open.
 func TestTableLastsForYears(t *testing.T) {
 	cfg := fresh(t)
 	yeartest.Run(t, yeartest.Store{Open: func(t *testing.T) journal.Journal {

@@ -127,7 +127,7 @@ func checkDuplicateCommand(t *testing.T, open Open) {
 	want := *a.Command
 	want.Seq = 2
 
-	_, err := appendOne(t.Context(), j, a) // the lost answer, sent again
+	_, err := appendOne(t.Context(), j, a) // retry as if the reply was lost
 	wantDuplicate(t, err, want)
 	again := newAppend(tok, "a", 2, "3")
 	again.Command = &journal.Command{ID: "c", Hash: [16]byte{9}, Reply: []byte("other")}

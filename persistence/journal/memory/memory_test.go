@@ -20,7 +20,8 @@ func TestMemoryStoreConforms(t *testing.T) {
 	})
 }
 
-// TestRecordRetentionDependsOnID whatever the clock says that their times are of.
+// TestRecordRetentionDependsOnID checks that retention is correct even if the records' timestamps come from a skewed
+// clock.
 func TestRecordRetentionDependsOnID(t *testing.T) {
 	for _, wrong := range []time.Duration{0, -48 * time.Hour, 48 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) { recordsLive(t, wrong) })

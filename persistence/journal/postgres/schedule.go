@@ -101,7 +101,7 @@ func (s *schedule) remainingDelay() time.Duration {
 	return time.Until(s.nextAt)
 }
 
-// awaitGroup ends the last group of a writer, and waits for the next one. After stop it returns nil once the queue
+// awaitGroup releases a writer's previous group and waits for the next one. After stop, it returns nil once the queue
 // is empty.
 func (s *schedule) awaitGroup(last []*job) []*job {
 	// Yielding once lets the callers of the last group submit their next appends, which makes groups larger.

@@ -20,8 +20,7 @@ import (
 
 type purse struct{ Coins int }
 
-// TestWorkflowsResumeOnNextNode: they are begun on one node, which stops while they
-// sleep between two calls.
+// TestWorkflowsResumeOnNextNode starts workflows on one node, and stops that node while they sleep between two calls.
 func TestWorkflowsResumeOnNextNode(t *testing.T) {
 	store := closing(t, open(t, postgres.Config{Schema: freshSchema(t)}))
 	purses := persistence.NewType("purse", func(p purse, coins int) purse { return purse{p.Coins + coins} })

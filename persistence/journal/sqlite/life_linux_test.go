@@ -92,8 +92,8 @@ func TestOnlyTheDeathOfAProcessFreesItsLock(t *testing.T) {
 	}
 }
 
-// TestRecreatedFileHasNewLock: who cleans up beside the journal does not free
-// the lock of a process that lives.
+// TestRecreatedFileHasNewLock checks that deleting the lock file next to the journal does not release the lock of a
+// running process.
 func TestRecreatedFileHasNewLock(t *testing.T) {
 	path := filepath.Join(memoryDir(t), "journal.db")
 	s := openStore(t, Config{Path: path})

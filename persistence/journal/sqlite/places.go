@@ -109,8 +109,8 @@ func (s *Store) readPlaces(ctx context.Context, st *stretch) error {
 	return rows.Err()
 }
 
-// findPlaces returns where up to limit events of a slice after from are, and the end of what it has looked
-// through. It looks only at complete stretches: at the end of the file it finds nothing, and returns from.
+// findPlaces returns the positions of up to limit events of a slice after from, and the end of the range it searched.
+// It searches only complete stretches, so at the end of the file it finds nothing and returns from.
 func (s *Store) findPlaces(ctx context.Context, slice journal.Slice, from, end int64, limit int) (ords []int64, upTo int64) {
 	upTo = from
 	size := s.stretches.size

@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-// TestImmediateBusyErrorIsRetried begins the log of a file that another reads,
-// who ends when it was refused. Without a busy timeout that is always so.
+// TestImmediateBusyErrorIsRetried enables the write-ahead log while a reader holds the file. Without a busy timeout,
+// the first attempt is always rejected. The reader then finishes.
 func TestImmediateBusyErrorIsRetried(t *testing.T) {
 	db, err := sql.Open("sqlite", dsn(filepath.Join(t.TempDir(), "view.db"), "busy_timeout(0)"))
 	if err != nil {

@@ -30,6 +30,9 @@ type client struct {
 	// entities is the number of entities, which all clients share. If it is zero, each call has a new one.
 	entities int
 	timeout  time.Duration // zero for the default of 10 s
+	// disturbs marks a client whose calls may fail. It cancels each one after cancelAfter, unless that is zero.
+	disturbs    bool
+	cancelAfter time.Duration
 }
 
 type workload struct {

@@ -66,6 +66,15 @@ func TestUnpredictableWorkloads(t *testing.T) {
 		"burst on a slow store": {shards: 1, store: storeSpec{latency: 700 * ms}, clients: []client{
 			{kind: command, calls: 900, timeout: 1850 * ms},
 		}},
+		"burst after a canceled call": {nodes: 1, shards: 1, store: storeSpec{latency: 700 * ms}, clients: []client{
+			{kind: command, calls: 50, gap: 300 * ms},
+			{kind: command, calls: 1, start: 10 * time.Second, disturbs: true, cancelAfter: 500 * ms},
+			{kind: command, calls: 300, start: 12 * time.Second, timeout: 5 * time.Second},
+		}},
+		"burst after a flood": {nodes: 1, shards: 1, store: storeSpec{slots: 2, latency: 20 * ms}, clients: []client{
+			{kind: command, calls: 1500, gap: 7 * ms, timeout: 2 * time.Second, disturbs: true},
+			{kind: command, calls: 60, start: 12500 * ms, timeout: 2 * time.Second},
+		}},
 		"import with fixed workers": {nodes: 3, shards: 16, store: storeSpec{slots: 1, latency: 5 * ms}, clients: []client{
 			{kind: command, calls: 2000, workers: 450},
 		}},
@@ -110,8 +119,14 @@ func (w workload) run(t *testing.T) {
 				ctx, cancel = context.WithTimeout(ctx, cl.timeout)
 				defer cancel()
 			}
-			_, err := methods[cl.kind].Ask(ctx, c.Node(n%nodes), id, cl.takes)
-			failures.add(err)
+			if cl.cancelAfter > 0 {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithCancel(ctx)
+				time.AfterFunc(cl.cancelAfter, cancel)
+			}
+			if _, err := methods[cl.kind].Ask(ctx, c.Node(n%nodes), id, cl.takes); !cl.disturbs {
+				failures.add(err)
+			}
 		})
 	})
 	if n := failures.count.Load(); n > 0 {

@@ -59,6 +59,7 @@ func listBystanderCells() []cell {
 	fast, slow := pool(2, 20*ms), pool(30, 300*ms)
 	return []cell{
 		{store: fast, work: commands, nodes: 1, load: 2, timeout: 3 * s, otherBurst: 90},
+		{store: fast, work: cold, nodes: 1, load: 3, timeout: 2 * s, otherBurst: 125},
 		{store: fast, work: nested, nodes: 3, load: 2, timeout: 3 * s, otherBurst: 60, otherNested: true},
 		{store: slow, work: cold, nodes: 3, load: 2, timeout: 3 * s, otherBurst: 40},
 		{store: slow, work: commands, nodes: 1, load: 2, timeout: 3 * s, otherBurst: 80, otherNested: true},

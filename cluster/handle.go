@@ -19,7 +19,7 @@ func (c *Cluster) registerHandlers() {
 		})
 	}
 	handle(serviceRenew, c.onRenew)
-	handle(serviceJoin, c.onJoin)
+	handle(serviceJoin, requireReply(c.onJoin))
 	handle(serviceClaim, requireReply(c.onClaim))
 	handle(servicePush, requireReply(c.onPush))
 	handle(servicePropose, c.onPropose)

@@ -80,7 +80,7 @@ func TestReplacedStoreIsNotClaimed(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		nodes := r.form(2)
 		r.arbiter.row = otherClusterStore(t, "elsewhere").row
-		_, err := nodes[1].Cluster.readRow(t.Context())
+		_, err := nodes[1].readRow(t.Context())
 		if err == nil || !strings.Contains(err.Error(), "the store was replaced") {
 			t.Errorf("got %v, want an error that says so", err)
 		}

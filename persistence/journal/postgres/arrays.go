@@ -54,8 +54,9 @@ type (
 func (a *texts) add(v string)  { a.data = append(a.beginElement(len(v)), v...) }
 func (a *byteas) add(v []byte) { a.data = append(a.beginElement(len(v)), v...) }
 func (a *int2s) add(v int)     { a.data = binary.BigEndian.AppendUint16(a.beginElement(2), uint16(v)) }
-func (a *int4s) add(v int)     { a.data = binary.BigEndian.AppendUint32(a.beginElement(4), uint32(v)) }
-func (a *int8s) add(v uint64)  { a.data = binary.BigEndian.AppendUint64(a.beginElement(8), v) }
+
+func (a *int4s) add(v int)    { a.data = binary.BigEndian.AppendUint32(a.beginElement(4), uint32(v)) }
+func (a *int8s) add(v uint64) { a.data = binary.BigEndian.AppendUint64(a.beginElement(8), v) }
 
 func (a *texts) encode() []byte  { return a.withHeader(pgtype.TextOID) }
 func (a *byteas) encode() []byte { return a.withHeader(pgtype.ByteaOID) }

@@ -67,7 +67,8 @@ func TestUnpredictableWorkloads(t *testing.T) {
 			{kind: command, calls: 900, timeout: 1850 * ms},
 		}},
 		"burst after a canceled call": {nodes: 1, shards: 1, store: storeSpec{latency: 700 * ms}, clients: []client{
-			{kind: command, calls: 50, gap: 300 * ms},
+			{kind: command, calls: 1}, // shows that the latency is not due to a queue
+			{kind: command, calls: 50, start: 2 * time.Second, gap: 300 * ms},
 			{kind: command, calls: 1, start: 10 * time.Second, disturbs: true, cancelAfter: 500 * ms},
 			{kind: command, calls: 300, start: 12 * time.Second, timeout: 5 * time.Second},
 		}},

@@ -29,7 +29,7 @@ const (
 )
 
 // BenchmarkFlood sends deposits to three processes at three times the capacity of their server, which has a CPU quota.
-// The capacity is the rate of a fixed number of clients, before and after the flood. The target is to complete 85% of
+// The capacity is the higher rate of a fixed number of clients, before or after the flood. The target is to complete 85% of
 // it. The benchmark needs root.
 //
 // If there is a baseline (see baselineEnv), the rows "mixed-N" run it in the first N processes. The log shows how the
@@ -78,7 +78,7 @@ func measureFlood(b *testing.B, binaries []string, flags ...string) {
 
 		b.Logf("capacity: %.0f per second before the flood, and %.0f after it", before, after)
 		b.ReportMetric(rate, "calls/s")
-		b.ReportMetric(100*rate/((before+after)/2), "%-of-capacity")
+		b.ReportMetric(100*rate/max(before, after), "%-of-capacity")
 	}
 	b.ReportMetric(0, "ns/op") // meaningless: an iteration is a whole flood
 }

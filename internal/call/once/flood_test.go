@@ -27,7 +27,7 @@ type flood struct {
 	results map[int]error
 }
 
-// defineFront returns the type whose handler makes the nested calls. It alternates between two methods that add a number.
+// defineFront returns the type whose handler sends the nested calls. It alternates between two methods that add a number.
 func (f *flood) defineFront(even, odd sharding.Method[int, int]) sharding.Entity {
 	f.results = map[int]error{}
 	fronts := sharding.NewType[struct{}]("front")

@@ -17,19 +17,21 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
-var floodDuration = flag.Duration("flood.duration", 3*time.Minute, "length of a flood in BenchmarkFlood")
+var (
+	floodDuration = flag.Duration("flood.duration", 3*time.Minute, "length of a flood in BenchmarkFlood")
+	// The default leaves the nodes enough time to reject calls.
+	floodShare = flag.Float64("flood.share", 0.05, "share of a processor that the server gets in BenchmarkFlood")
+)
 
 const (
-	// floodShare is the share of a processor that the server gets. It leaves the nodes enough time to reject calls.
-	floodShare = 0.05
 	// floodTimeout is the timeout of a deposit.
 	floodTimeout = 3 * time.Second
-	// capacityClients is the number of clients that measure the capacity. They keep the server busy with large batches.
-	capacityClients = 192
+	// The capacity is measured with fewClients and with manyClients, because larger groups cost the server less per append.
+	fewClients, manyClients = 192, 768
 )
 
 // BenchmarkFlood sends deposits to three processes at three times the capacity of their server, which has a CPU quota.
-// The capacity is the higher rate of a fixed number of clients, before or after the flood. The target is to complete 85% of
+// The capacity is the highest rate of a fixed number of clients, before or after the flood. The target is to complete 85% of
 // it. The benchmark needs root.
 //
 // If there is a baseline (see baselineEnv), the rows "mixed-N" run it in the first N processes. The log shows how the
@@ -64,7 +66,7 @@ func measureFlood(b *testing.B, binaries []string, flags ...string) {
 
 	// Maintenance would use up the quota for many seconds, and so change the capacity.
 	execSQL(b, "ALTER SYSTEM SET autovacuum = off", "SELECT pg_reload_conf()", "CHECKPOINT")
-	if err := quota.Set(floodShare); err != nil {
+	if err := quota.Set(*floodShare); err != nil {
 		b.Fatal(err)
 	}
 	defer quota.Set(0) //nolint:errcheck // it only shortens the cleanup
@@ -127,14 +129,19 @@ func (f *flooder) deposit(account int) bool {
 	return err == nil && time.Since(started) <= floodTimeout
 }
 
-// measureCapacity returns the rate of successful deposits if each client waits for its previous one.
+// measureCapacity returns the highest rate that a fixed number of clients reaches.
 func (f *flooder) measureCapacity() float64 {
+	return max(f.measureRate(fewClients), f.measureRate(manyClients))
+}
+
+// measureRate returns the rate of successful deposits if each client waits for its previous one.
+func (f *flooder) measureRate(clients int) float64 {
 	var succeeded atomic.Int64
 	var wg sync.WaitGroup
 	started := time.Now()
-	for range capacityClients {
+	for range clients {
 		wg.Go(func() {
-			for time.Since(started) < *floodDuration/12 {
+			for time.Since(started) < *floodDuration/18 {
 				if f.deposit(rand.IntN(bankAccounts)) {
 					succeeded.Add(1)
 				}

@@ -63,6 +63,11 @@
 // receives no data for 2 s, another connection asks the server whether it is still working on
 // it. Reading rows slowly does not trigger this check.
 //
+// New connections would use up a server that is short of CPU time. While pings take at least 50 ms
+// longer than usual, the store therefore adds ten times that delay, at most 8 s, to these limits and
+// to ConnectTimeout. If a caller leaves during a claim or the read of a stream, its call returns
+// immediately, but the statement may continue for that additional time.
+//
 // # Concurrency
 //
 // Open starts a few goroutines that write appends, and one that deletes old command
@@ -71,7 +76,7 @@
 //
 // If several callers are appending, an append may wait up to 3 ms so that others can join its
 // group, or up to 50 ms while the server is slow. This reduces the load on the server. A single
-// caller never waits.
+// caller never waits. While both pings and appends are slow, the store writes one group at a time.
 //
 // # Guarantees
 //
@@ -110,7 +115,8 @@ package postgres
 //   - Model: TestGroupedLoadsMatchSingleOnes, TestTailPassesTransactionsWithoutEvents
 //   - Failures: TestPasswordIsReadAgain, TestDroppedConnectionsCostOnePing,
 //     TestStatementWithLostResponseFailsEarly, TestViewRowsReadSlowly, TestUnconfirmedAppendStaysHidden,
-//     TestFailoverToSynchronousStandby, TestSynchronousStandbyReturns
+//     TestFailoverToSynchronousStandby, TestSynchronousStandbyReturns, TestStarvedServerKeepsSilentConnections,
+//     TestStarvedServerKeepsAbandonedConnections
 //   - Guarantee 1: TestAcknowledgedAppendsSurviveKill, TestServerCrashKeepsAcknowledgedWrites
 //   - Guarantee 2: TestClaimWaitsForAppendsInFlight
 //   - Guarantee 3: TestInterruptedNodeHoldsNoLock

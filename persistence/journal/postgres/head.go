@@ -40,17 +40,19 @@ LATERAL (
 func (s *Store) Self() journal.Streams { return s }
 
 // Load implements journal.Loader with one statement.
-func (s *Store) Load(ctx context.Context, st journal.Stream) (head journal.Head, err error) {
+func (s *Store) Load(ctx context.Context, st journal.Stream) (journal.Head, error) {
 	if err := st.Check(); err != nil {
-		return head, err
+		return journal.Head{}, err
 	}
+
+	var head journal.Head
 	token, owned := s.hints.token(st.Shard)
 	use := func(rows []recordedRow) (err error) {
 		head, err = newHead(st, rows)
 		return err
 	}
-	err = s.heads.read(ctx, st, 0, func() error {
-		return s.withReadConn(ctx, "load", func(ctx context.Context, conn *pgxpool.Conn) error {
+	err := s.heads.read(ctx, st, 0, func() error {
+		return s.withDetachableConn(ctx, "load", func(ctx context.Context, conn *pgxpool.Conn) error {
 			var rows []recordedRow
 			var row recordedRow
 			found, _ := conn.Query(ctx, s.sql.head, st.Type, st.ID) // ForEachRow returns the error
@@ -66,10 +68,14 @@ func (s *Store) Load(ctx context.Context, st journal.Stream) (head journal.Head,
 			return use(rows)
 		})
 	}, use)
-	if err == nil && owned && !head.Page.More {
+	if err != nil {
+		return journal.Head{}, err
+	}
+
+	if owned && !head.Page.More {
 		s.cacheStreamEnd(st, token, head.Snapshot.Seq, &head.Page)
 	}
-	return head, err
+	return head, nil
 }
 
 // newHead decodes the rows of a stream, up to the first large event.

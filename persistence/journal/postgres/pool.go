@@ -52,7 +52,7 @@ func (c Config) openPool(ctx context.Context, n int, setUp func(context.Context,
 	// A firewall or NAT gateway drops all idle connections together. If one does not respond, the pool therefore
 	// closes the others instead of waiting for each.
 	pc.ShouldPing = func(ctx context.Context, params pgxpool.ShouldPingParams) bool {
-		if params.IdleDuration <= idleTrust || isResponsive(ctx, params.Conn) {
+		if params.IdleDuration <= idleTrust || c.isResponsive(ctx, params.Conn) {
 			return false
 		}
 		if ctx.Err() == nil { // a caller that gave up proves nothing about other connections
@@ -132,13 +132,6 @@ func (f rowFunc) Scan(dest ...any) error { return f(dest...) }
 func (p *pool) countConns() int32 {
 	s := p.Stat()
 	return s.AcquiredConns() + s.IdleConns()
-}
-
-// isResponsive reports whether the server responds on a connection. If not, the connection is closed.
-func isResponsive(ctx context.Context, conn *pgx.Conn) bool {
-	ctx, cancel := context.WithTimeout(ctx, answerMargin)
-	defer cancel()
-	return conn.Ping(ctx) == nil
 }
 
 // closeSocket closes the socket of a connection that the driver has closed. Otherwise the driver waits 15 s

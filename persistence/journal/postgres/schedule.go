@@ -26,6 +26,8 @@ const (
 	enough = 16
 	// serialFor is how long only one group at a time is written after a connection was refused.
 	serialFor = time.Minute
+	// slowFor is how long a server counts as slow after a slow group. Even a starved server writes some groups quickly.
+	slowFor = time.Second
 )
 
 // schedule decides which appends are written next.
@@ -35,6 +37,7 @@ const (
 type schedule struct {
 	stopping chan struct{}
 	slots    chan struct{} // has an element for each queued job
+	lag      *lagMeter
 
 	mu     sync.Mutex
 	queue  []*job                 // in order
@@ -47,13 +50,19 @@ type schedule struct {
 	added int
 	// serialUntil is when groups may overlap again.
 	serialUntil time.Time
+	// slowAt is the end of the latest group that took longer than maxStagger.
+	slowAt time.Time
+	// While a group that has started on a slow server is being written, latest is its first job. No other group starts
+	// alongside it before aloneUntil, a limit that keeps a blocked shard from stopping the others.
+	latest     *job
+	aloneUntil time.Time
 	// wake wakes an idle writer, and so does timer.
 	wake  sync.Cond
 	timer *time.Timer
 }
 
-func newSchedule() *schedule {
-	s := &schedule{stopping: make(chan struct{}), slots: make(chan struct{}, queueLen), busy: map[journal.Shard]bool{}}
+func newSchedule(lag *lagMeter) *schedule {
+	s := &schedule{stopping: make(chan struct{}), slots: make(chan struct{}, queueLen), lag: lag, busy: map[journal.Shard]bool{}}
 	s.wake.L = &s.mu
 	s.timer = time.AfterFunc(time.Hour, func() {
 		s.mu.Lock()
@@ -95,6 +104,8 @@ func (s *schedule) remainingDelay() time.Duration {
 		return 0
 	case len(s.busy) > 0 && s.nextAt.Before(s.serialUntil):
 		return time.Until(s.serialUntil)
+	case s.latest != nil && time.Now().Before(s.aloneUntil):
+		return time.Until(s.aloneUntil)
 	case s.added >= max(s.last, enough):
 		return 0
 	}
@@ -116,6 +127,12 @@ func (s *schedule) awaitGroup(last []*job) []*job {
 
 	if len(last) > 0 {
 		s.took = time.Since(last[0].started)
+		if s.took > maxStagger {
+			s.slowAt = time.Now()
+		}
+		if s.latest == last[0] {
+			s.latest = nil
+		}
 	}
 	clear(last)
 	for {
@@ -173,6 +190,13 @@ func (s *schedule) takeGroup(group []*job) []*job {
 
 	s.last, s.added = len(group), 0
 	s.nextAt = now.Add(max(stagger+time.Duration(count)*perAppend, min(s.took/2, maxStagger)))
+
+	// Concurrent groups would divide the time of a starved server. Small ones would waste most of it on their commits, and
+	// delay a large one until its callers give up.
+	if len(group) > 0 && now.Sub(s.slowAt) < slowFor {
+		s.latest, s.aloneUntil = group[0], now.Add(s.lag.slack(now))
+	}
+
 	if len(left) > 0 {
 		s.timer.Reset(s.remainingDelay())
 	}

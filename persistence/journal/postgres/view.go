@@ -47,7 +47,7 @@ func OpenView(cfg Config) (*sql.DB, error) {
 		return nil, err
 	}
 
-	cfg.guard, cfg.ReadOnly = &timelineGuard{}, false
+	cfg.guard, cfg.lag, cfg.ReadOnly = &timelineGuard{}, new(lagMeter), false
 	cc, err := cfg.connConfig()
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func OpenView(cfg Config) (*sql.DB, error) {
 			return cfg.refreshLogin(ctx, cc)
 		}),
 		stdlib.OptionAfterConnect(func(ctx context.Context, conn *pgx.Conn) error {
-			ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout)
+			ctx, cancel := context.WithTimeout(ctx, cfg.connectLimit())
 			defer cancel()
 			conn.PgConn().CustomData()[opened] = time.Now()
 			err := s.configure(ctx, conn, settings)
@@ -87,7 +87,7 @@ func OpenView(cfg Config) (*sql.DB, error) {
 				_ = p.Conn.PgConn().Conn().Close() // the driver finds it closed
 				return true
 			}
-			if isResponsive(ctx, p.Conn) {
+			if cfg.isResponsive(ctx, p.Conn) {
 				return false
 			}
 			now := time.Now()

@@ -15,8 +15,8 @@ import (
 
 // watchdog detects early that a statement will get no answer. A firewall may drop a connection while a
 // statement runs. Then the server never gets the statement, or the answer is lost, and the caller would wait
-// for the whole timeout. So when the client has waited for data for answerMargin, another connection asks the
-// server what the first one is doing. Time in which the program does not read the rows does not count. This costs
+// for the whole timeout. So when the client has waited for data for Config.silenceLimit, another connection asks
+// the server what the first one is doing. Time in which the program does not read the rows does not count. This costs
 // a timer for each statement.
 type watchdog struct {
 	Config
@@ -75,6 +75,13 @@ type statement struct {
 	ended bool
 }
 
+// isSilentFor reports whether the statement is in progress, and has been waiting for data for at least d.
+func (s *statement) isSilentFor(d time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.ended && blockedTime(s.conn) >= d
+}
+
 type statementKey struct{}
 
 // TraceQueryStart implements pgx.QueryTracer.
@@ -89,14 +96,14 @@ func (w *watchdog) TraceQueryStart(ctx context.Context, conn *pgx.Conn, _ pgx.Tr
 	s.mu.Lock() // until the timer is set
 	defer s.mu.Unlock()
 	s.timer = time.AfterFunc(pause, func() {
-		waited := blockedTime(conn)
-		lost := waited >= answerMargin && w.isStatementLost(context.WithoutCancel(ctx), conn, own)
+		waited, limit := blockedTime(conn), w.silenceLimit()
+		lost := waited >= limit && w.isStatementLost(context.WithoutCancel(ctx), s, own)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		switch {
 		case s.ended:
-		case waited < answerMargin:
-			s.timer.Reset(answerMargin - waited)
+		case waited < limit:
+			s.timer.Reset(min(limit-waited, answerMargin)) // the limit may shrink
 		case lost:
 			_ = conn.PgConn().Conn().Close() // makes the statement fail
 		default:
@@ -119,21 +126,27 @@ func (w *watchdog) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, _ pgx.Trac
 	s.ended = true
 }
 
-// lostSQL returns true if the process of a connection has ended, or has been idle for a while. An idle
-// process is terminated, because it may have an open transaction with locks.
-const lostSQL = `SELECT coalesce((
-	SELECT CASE WHEN state LIKE 'idle%%' AND state_change < clock_timestamp() - interval '1 second' THEN pg_terminate_backend(pid) ELSE false END
-	FROM pg_stat_activity WHERE pid = %s AND extract(epoch FROM backend_start) = %s
-), true)`
+// lostSQL returns true if the process of a connection has ended, or has been idle for a while. terminateSQL
+// terminates such an idle process, because it may have an open transaction with locks.
+const (
+	idleSQL      = `state LIKE 'idle%%' AND state_change < clock_timestamp() - interval '1 second'`
+	activitySQL  = ` FROM pg_stat_activity WHERE pid = %s AND extract(epoch FROM backend_start) = %s`
+	lostSQL      = `SELECT coalesce((SELECT coalesce(` + idleSQL + `, false)` + activitySQL + `), true)`
+	terminateSQL = `SELECT coalesce((SELECT CASE WHEN ` + idleSQL + ` THEN pg_terminate_backend(pid) ELSE false END` + activitySQL + `), true)`
+)
 
-// isStatementLost reports whether the server is not working on the statement of a connection. If the server cannot be
-// asked, it returns false.
-func (w *watchdog) isStatementLost(ctx context.Context, conn *pgx.Conn, own process) bool {
+// isStatementLost reports whether the server is not working on a statement. If the server cannot be asked, it returns
+// false.
+func (w *watchdog) isStatementLost(ctx context.Context, s *statement, own process) bool {
 	w.checking.Lock()
 	defer w.checking.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, w.ConnectTimeout)
+	if !s.isSilentFor(w.silenceLimit()) { // the earlier checks may have taken long
+		return false
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, w.connectLimit())
 	defer cancel()
-	cc := conn.Config()
+	cc := s.conn.Config()
 	if err := w.refreshLogin(ctx, cc); err != nil {
 		return false
 	}
@@ -142,6 +155,16 @@ func (w *watchdog) isStatementLost(ctx context.Context, conn *pgx.Conn, own proc
 		return false
 	}
 	defer other.Close(ctx) //nolint:errcheck // the result is complete
-	row, err := querySimple(ctx, other, fmt.Sprintf(lostSQL, own.pid, own.start))
-	return err == nil && row[0] == "t"
+
+	// On a slow server, the statement may finish during any of these steps. Its process is then idle but healthy.
+	for _, sql := range []string{lostSQL, terminateSQL} {
+		if !s.isSilentFor(answerMargin) {
+			return false
+		}
+		row, err := querySimple(ctx, other, fmt.Sprintf(sql, own.pid, own.start))
+		if err != nil || row[0] != "t" {
+			return false
+		}
+	}
+	return true
 }

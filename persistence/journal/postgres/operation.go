@@ -1,0 +1,151 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/holdfast-go/holdfast/persistence/journal"
+)
+
+// An operation is any use of a connection other than an append.
+type operation struct {
+	pool *pool
+	// what describes the operation in errors.
+	what string
+	// do sends the statements. If writes is set, it returns errors of package journal. Otherwise any error
+	// other than journal.ErrCorrupt becomes journal.ErrUnavailable.
+	do     func(ctx context.Context, conn *pgxpool.Conn) error
+	writes bool
+	// detachable lets do continue after its caller has left, if the server lags. Interrupting a statement would close
+	// its connection. After an error, the caller must not access any variable that do changes.
+	detachable bool
+
+	// started is set before do is called.
+	started atomic.Bool
+}
+
+// withConn runs an operation that may write.
+func (s *Store) withConn(ctx context.Context, p *pool, what string, do func(ctx context.Context, conn *pgxpool.Conn) error) error {
+	return s.run(ctx, &operation{pool: p, what: what, do: do, writes: true})
+}
+
+// withReadConn runs an operation that writes nothing.
+func (s *Store) withReadConn(ctx context.Context, what string, do func(ctx context.Context, conn *pgxpool.Conn) error) error {
+	return s.run(ctx, &operation{pool: s.pool, what: what, do: do})
+}
+
+// withDetachableConn is like withReadConn, but see operation.detachable. It is for the reads that entities wait for.
+func (s *Store) withDetachableConn(ctx context.Context, what string, do func(ctx context.Context, conn *pgxpool.Conn) error) error {
+	return s.run(ctx, &operation{pool: s.pool, what: what, do: do, detachable: true})
+}
+
+// checkUsable returns an error after Close or if ctx is done.
+func (s *Store) checkUsable(ctx context.Context, what string) error {
+	if s.committer.stopped() {
+		return journal.ErrClosed
+	}
+	if err := ctx.Err(); err != nil {
+		return unavailableError(what, err)
+	}
+	return nil
+}
+
+// run acquires a connection and executes op. It limits the time, because a server that cannot be reached does not
+// report its own timeout.
+func (s *Store) run(ctx context.Context, op *operation) error {
+	if err := s.checkUsable(ctx, op.what); err != nil {
+		return err
+	}
+
+	// After a write with an unknown result, even a read could see a commit that a failover would lose; see confirm.go.
+	if op.pool != s.arbiter {
+		if err := s.committer.awaitResolved(ctx, op.what); err != nil {
+			return err
+		}
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout+answerMargin)
+	defer cancel()
+	conn, err := op.pool.acquire(ctx, nil)
+	if err != nil {
+		if closed := s.checkUsable(ctx, op.what); closed != nil {
+			return closed
+		}
+		return unavailableError(op.what, err)
+	}
+
+	if slack := s.cfg.lag.slack(time.Now()); op.detachable && slack > 0 {
+		return s.executeDetached(ctx, op, conn, slack)
+	}
+	return s.execute(ctx, op, conn, ctx.Err)
+}
+
+// executeDetached is like execute, but lets the statements continue for slack after ctx is done.
+func (s *Store) executeDetached(ctx context.Context, op *operation, conn *pgxpool.Conn, slack time.Duration) error {
+	detached, interrupt := context.WithCancel(context.WithoutCancel(ctx))
+	result := make(chan error, 1)
+	go func() {
+		defer interrupt()
+		result <- s.execute(detached, op, conn, ctx.Err)
+	}()
+
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+	}
+
+	go func() {
+		defer interrupt()
+		select {
+		case <-result:
+		case <-time.After(slack):
+		case <-s.committer.stopping: // Close waits for the connection
+		}
+	}()
+
+	if !op.writes || !op.started.Load() {
+		return unavailableError(op.what, ctx.Err())
+	}
+	s.committer.unresolved.Add(1)
+	return fmt.Errorf("%w: %s: %w", journal.ErrUnknown, op.what, ctx.Err())
+}
+
+// execute runs op on conn, and releases conn. callerErr returns an error once the caller has left.
+func (s *Store) execute(ctx context.Context, op *operation, conn *pgxpool.Conn, callerErr func() error) error {
+	defer conn.Release()
+
+	if op.pool == s.arbiter { // uses its own connection, because awaitResolved queues behind appends
+		if err := s.committer.confirmOn(ctx, conn.Conn()); err != nil {
+			return unavailableError("an earlier write is in doubt", err)
+		}
+	}
+
+	// In this order, a caller that leaves and finds started unset knows that nothing will be sent.
+	op.started.Store(true)
+	if err := callerErr(); err != nil {
+		return unavailableError(op.what, err)
+	}
+
+	err := op.do(ctx, conn)
+	if err == nil {
+		if lone := checkConfirmed(conn.Conn()); lone != nil {
+			err = fmt.Errorf("%w: %s: %w", journal.ErrUnknown, op.what, lone)
+		}
+	} else if !op.writes && !errors.Is(err, journal.ErrCorrupt) {
+		err = unavailableError(op.what, err)
+	}
+
+	switch {
+	case errors.Is(err, journal.ErrUnknown):
+		s.committer.unresolved.Add(1)
+	case errorCode(err) == codeReadOnly:
+		op.pool.Reset() // the next connection finds the server that accepts writes
+	}
+	return err
+}

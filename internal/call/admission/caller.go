@@ -21,7 +21,7 @@ type Caller struct {
 	Waited time.Duration
 	// Started is set for work that is part of a call that has already had effects,
 	// or has been accepted and cannot be retried.
-	// It runs before other work, and an overloaded flow drops it only after half of its timeout.
+	// It runs before other work, and an overloaded flow drops it only if it would not finish in half of its timeout.
 	Started bool
 	// Invested is set for work whose rejection would waste earlier operations of its call.
 	// It runs before new work, but is rejected if too much work of its own priority is waiting.

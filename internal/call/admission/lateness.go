@@ -21,7 +21,7 @@ type lateness struct {
 // addFast records an operation that has not waited in the store.
 func (l *lateness) addFast() { l.timely++ }
 
-// addSlow records a slow operation of c that started at began. It reports whether a period has ended in which at least
+// addSlow records a slow operation of c with its start time. It reports whether a period has finished in which at least
 // three quarters of the calls were late, and no caller had much more time. The store may be slow without being saturated,
 // and a lower limit would harm such a caller.
 func (l *lateness) addSlow(now, began time.Time, c Call) bool {

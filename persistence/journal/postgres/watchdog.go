@@ -126,7 +126,7 @@ func (w *watchdog) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, _ pgx.Trac
 	s.ended = true
 }
 
-// lostSQL returns true if the process of a connection has ended, or has been idle for a while. terminateSQL
+// lostSQL returns true if the process of a connection has exited, or has been idle for a while. terminateSQL
 // terminates such an idle process, because it may have an open transaction with locks.
 const (
 	idleSQL      = `state LIKE 'idle%%' AND state_change < clock_timestamp() - interval '1 second'`

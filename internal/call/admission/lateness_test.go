@@ -43,7 +43,7 @@ func TestFloodAtConstantConcurrency(t *testing.T) {
 			}
 		}
 
-		got, _ := runClients(new(Gate).NewFlow(), clients, timeout, seconds*time.Second, work)
+		got, _ := runClients(new(Gate).NewStoreFlow(func() bool { return true }), clients, timeout, seconds*time.Second, work)
 		if want := int64(capacity * seconds * 6 / 10); got < want {
 			t.Errorf("got %d operations in time, want at least %d", got, want)
 		}
@@ -52,20 +52,36 @@ func TestFloodAtConstantConcurrency(t *testing.T) {
 
 // If a store is slow but has spare capacity, callers that it is too slow for must not cause others to be rejected.
 func TestLateCallersOnSlowStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := new(Gate).NewFlow()
-		runClients(f, 100, time.Second, time.Second, func() { time.Sleep(50 * time.Millisecond) })
+	for _, tt := range []struct {
+		name                string
+		impatient           int
+		lagging, sharesFlow bool
+	}{
+		{"store reports no lag", 200, false, false},
+		{"few late callers", 20, true, false},
+		{"patient callers of the same type", 200, true, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g, lagging := new(Gate), func() bool { return tt.lagging }
+			late, other := g.NewStoreFlow(lagging), g.NewStoreFlow(lagging)
+			if tt.sharesFlow {
+				other = late
+			}
+			for _, f := range []*Flow{late, other} {
+				runClients(f, 250, time.Second, time.Second, func() { time.Sleep(50 * time.Millisecond) })
+			}
 
-		slow := func() { time.Sleep(2 * time.Second) }
-		var impatient sync.WaitGroup
-		impatient.Go(func() { runClients(f, 90, time.Second, time.Minute, slow) })
-		succeeded, failed := runClients(f, 10, 3*time.Second, time.Minute, slow)
-		impatient.Wait()
+			slow := func() { time.Sleep(2 * time.Second) }
+			var impatient sync.WaitGroup
+			impatient.Go(func() { runClients(late, tt.impatient, time.Second, time.Minute, slow) })
+			succeeded, failed := runClients(other, 30, 3*time.Second, time.Minute, slow)
+			impatient.Wait()
 
-		if failed > 0 || succeeded != 10*30 {
-			t.Errorf("got %d successes and %d failures, want 300 and none", succeeded, failed)
-		}
-	})
+			if failed > 0 || succeeded != 30*30 {
+				t.Errorf("%s: got %d successes and %d failures, want 900 and none", tt.name, succeeded, failed)
+			}
+		})
+	}
 }
 
 // Started work cannot be rejected on arrival, so it waits until it is stale. It must then still have time for the store.

@@ -63,10 +63,10 @@
 // receives no data for 2 s, another connection asks the server whether it is still working on
 // it. Reading rows slowly does not trigger this check.
 //
-// New connections would use up a server that is short of CPU time. While pings take at least 50 ms
-// longer than usual, the store therefore adds ten times that delay, at most 8 s, to these limits and
-// to ConnectTimeout. If a caller leaves during a claim or the read of a stream, its call returns
-// immediately, but the statement may continue for that additional time.
+// New connections would use up a server that is short of CPU time. While the delay of pings varies by
+// 50 ms or more, the store therefore waits longer before it suspects a connection: up to 4 s for a ping, and
+// ten times the delay, at most 8 s, for a statement. ConnectTimeout grows by the latter. If a caller leaves
+// during a claim or the read of a stream, its call returns immediately, but the statement may continue for that long.
 //
 // # Concurrency
 //
@@ -76,7 +76,7 @@
 //
 // If several callers are appending, an append may wait up to 3 ms so that others can join its
 // group, or up to 50 ms while the server is slow. This reduces the load on the server. A single
-// caller never waits. While both pings and appends are slow, the store writes one group at a time.
+// caller never waits. While both pings and large groups are slow, the store writes one group at a time.
 //
 // # Guarantees
 //
@@ -115,7 +115,7 @@ package postgres
 //   - Model: TestGroupedLoadsMatchSingleOnes, TestTailPassesTransactionsWithoutEvents
 //   - Failures: TestPasswordIsReadAgain, TestDroppedConnectionsCostOnePing,
 //     TestStatementWithLostResponseFailsEarly, TestViewRowsReadSlowly, TestUnconfirmedAppendStaysHidden,
-//     TestFailoverToSynchronousStandby, TestSynchronousStandbyReturns, TestStarvedServerKeepsSilentConnections,
+//     TestFailoverToSynchronousStandby, TestSynchronousStandbyReturns, TestStarvedServerGetsNoEarlyCheck,
 //     TestStarvedServerKeepsAbandonedConnections
 //   - Guarantee 1: TestAcknowledgedAppendsSurviveKill, TestServerCrashKeepsAcknowledgedWrites
 //   - Guarantee 2: TestClaimWaitsForAppendsInFlight

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -9,18 +10,20 @@ import (
 )
 
 const (
-	// minLag is the lag below which a server counts as having CPU time to spare.
+	// minLag is the delay below which a ping counts as prompt.
 	minLag = 50 * time.Millisecond
-	// The slack is lagFactor times the lag, because statements and logins need many more time slices than a ping.
-	lagFactor = 10
-	// maxSlack limits the slack, so that a lost connection is still detected within the default Timeout.
-	maxSlack = 8 * time.Second
-	// lagMemory is the minimum time for which a slow ping counts. The maximum is twice as long.
-	lagMemory = 10 * time.Second
+	// The lag is derived from the latest lagSamples pings, unless they are older than lagMemory.
+	lagSamples, lagMemory = 6, 20 * time.Second
+	// The slack is slackFactor times the lag, because statements and logins need many more time slices than a ping.
+	// maxSlack ensures that a lost connection is still detected within the default Timeout.
+	slackFactor, maxSlack = 10, 8 * time.Second
+	// A ping may take pingFactor times the lag, but at most maxPing.
+	pingFactor, maxPing = 3, 2 * answerMargin
 )
 
-// A lagMeter measures a server's lag, which is how much longer a ping has recently taken than the fastest one. A ping
-// needs no lock and no disk, so the lag shows how long the server's processes wait for CPU time.
+// A lagMeter measures a server's lag, which is the difference between its slowest and its fastest recent ping. A ping
+// needs no lock and no disk, so the lag shows how long the server's processes wait for CPU time. An unsteady
+// network looks the same.
 //
 // The usual remedy for a silent connection is a new one, but a login costs the server as much as hundreds of appends.
 // On a starved server, each login therefore silences more connections, until it does nothing else. To prevent that,
@@ -28,11 +31,16 @@ const (
 //
 // A nil lagMeter reports no lag.
 type lagMeter struct {
-	mu      sync.Mutex
-	fastest time.Duration
-	// current is the slowest ping in the period that started at since, and previous is the slowest in the one before.
-	current, previous time.Duration
-	since             time.Time
+	mu    sync.Mutex
+	pings [lagSamples]ping
+	// next is the index of the oldest ping.
+	next int
+}
+
+// ping records when a ping finished, and how long it took.
+type ping struct {
+	at   time.Time
+	took time.Duration
 }
 
 // record adds the duration of a successful ping.
@@ -43,51 +51,54 @@ func (m *lagMeter) record(now time.Time, took time.Duration) {
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.advance(now)
-	m.current = max(m.current, took)
-	if m.fastest == 0 || took < m.fastest {
-		m.fastest = took
-	}
+	m.pings[m.next] = ping{now, took}
+	m.next = (m.next + 1) % lagSamples
 }
 
-// slack returns the time to add to a limit that would close a connection. It is zero unless the server lags.
-func (m *lagMeter) slack(now time.Time) time.Duration {
+// current returns the lag. It is zero unless at least two pings were slow, because one may be due to a lost packet or
+// a pause of this process.
+func (m *lagMeter) current(now time.Time) time.Duration {
 	if m == nil {
 		return 0
 	}
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.advance(now)
-	lag := max(m.current, m.previous) - m.fastest
-	if lag < minLag {
-		return 0
+	recent := make([]time.Duration, 0, lagSamples)
+	for _, p := range m.pings {
+		if now.Sub(p.at) < lagMemory {
+			recent = append(recent, p.took)
+		}
 	}
-	return min(lagFactor*lag, maxSlack)
+
+	slices.Sort(recent)
+	if n := len(recent); n > 2 && recent[n-2]-recent[0] >= minLag {
+		return recent[n-1] - recent[0]
+	}
+	return 0
 }
 
-// advance starts a new period if the current one has expired.
-func (m *lagMeter) advance(now time.Time) {
-	switch age := now.Sub(m.since); {
-	case age >= 2*lagMemory:
-		m.previous, m.current, m.since = 0, 0, now
-	case age >= lagMemory:
-		m.previous, m.current, m.since = m.current, 0, m.since.Add(lagMemory)
-	}
+// slack returns the additional time for work whose interruption would close a connection.
+func (m *lagMeter) slack(now time.Time) time.Duration {
+	return min(slackFactor*m.current(now), maxSlack)
 }
 
-// silenceLimit returns how long a connection may be silent before it may have been lost.
-func (c Config) silenceLimit() time.Duration { return answerMargin + c.lag.slack(time.Now()) }
+// Lagging reports whether the server has recently been slow to respond to empty statements, as it is when it is short of CPU time.
+// Nodes use it to distinguish an overloaded store from a slow one.
+func (s *Store) Lagging() bool { return s.cfg.lag.current(time.Now()) > 0 }
+
+// silenceLimit returns how long a statement may be silent before its connection may have been lost.
+func (c Config) silenceLimit() time.Duration { return max(answerMargin, c.lag.slack(time.Now())) }
 
 // connectLimit returns the time limit for each stage of opening a connection.
 func (c Config) connectLimit() time.Duration { return c.ConnectTimeout + c.lag.slack(time.Now()) }
 
 // isResponsive reports whether the server responds on a connection. If not, the connection is closed.
 func (c Config) isResponsive(ctx context.Context, conn *pgx.Conn) bool {
-	ctx, cancel := context.WithTimeout(ctx, c.silenceLimit())
+	started := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, min(max(answerMargin, pingFactor*c.lag.current(started)), maxPing))
 	defer cancel()
 
-	started := time.Now()
 	if conn.Ping(ctx) != nil {
 		return false
 	}

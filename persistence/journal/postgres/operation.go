@@ -24,8 +24,11 @@ type operation struct {
 	// detachable lets do continue after its caller has left, if the server lags. Interrupting a statement would close
 	// its connection. After an error, the caller must not access any variable that do changes.
 	detachable bool
+	// statement is the write of a detachable operation. It is prepared before do is called, because the driver would
+	// otherwise prepare it first and might then send it after the caller has left.
+	statement string
 
-	// started is set before do is called.
+	// started is set before a detached operation calls do.
 	started atomic.Bool
 }
 
@@ -82,7 +85,7 @@ func (s *Store) run(ctx context.Context, op *operation) error {
 	if slack := s.cfg.lag.slack(time.Now()); op.detachable && slack > 0 {
 		return s.executeDetached(ctx, op, conn, slack)
 	}
-	return s.execute(ctx, op, conn, ctx.Err)
+	return s.execute(ctx, op, conn, nil)
 }
 
 // executeDetached is like execute, but lets the statements continue for slack after ctx is done.
@@ -102,6 +105,11 @@ func (s *Store) executeDetached(ctx context.Context, op *operation, conn *pgxpoo
 
 	go func() {
 		defer interrupt()
+		defer op.pool.abandoned.Add(-1)
+		if op.pool.abandoned.Add(1) > 1 && op.pool == s.arbiter { // the lease needs the other connection
+			return
+		}
+
 		select {
 		case <-result:
 		case <-time.After(slack):
@@ -116,7 +124,21 @@ func (s *Store) executeDetached(ctx context.Context, op *operation, conn *pgxpoo
 	return fmt.Errorf("%w: %s: %w", journal.ErrUnknown, op.what, ctx.Err())
 }
 
-// execute runs op on conn, and releases conn. callerErr returns an error once the caller has left.
+// startDetached prepares the operation's statement, and returns an error if do must not be called.
+func (op *operation) startDetached(ctx context.Context, conn *pgxpool.Conn, callerErr func() error) error {
+	if op.statement != "" {
+		if _, err := conn.Conn().Prepare(ctx, op.statement, op.statement); err != nil {
+			return err
+		}
+	}
+
+	// In this order, a caller that leaves and finds started unset knows that nothing will be written.
+	op.started.Store(true)
+	return callerErr()
+}
+
+// execute runs op on conn, and releases conn. If op is detached, callerErr is the Err method of its
+// caller's context. Otherwise it is nil.
 func (s *Store) execute(ctx context.Context, op *operation, conn *pgxpool.Conn, callerErr func() error) error {
 	defer conn.Release()
 
@@ -126,10 +148,10 @@ func (s *Store) execute(ctx context.Context, op *operation, conn *pgxpool.Conn, 
 		}
 	}
 
-	// In this order, a caller that leaves and finds started unset knows that nothing will be sent.
-	op.started.Store(true)
-	if err := callerErr(); err != nil {
-		return unavailableError(op.what, err)
+	if callerErr != nil {
+		if err := op.startDetached(ctx, conn, callerErr); err != nil {
+			return unavailableError(op.what, err)
+		}
 	}
 
 	err := op.do(ctx, conn)

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -31,6 +32,8 @@ type pool struct {
 	sharing *sharing
 	// explain adds details to the error of a failed login.
 	explain func(error) error
+	// abandoned counts the detached operations whose callers have left.
+	abandoned atomic.Int32
 }
 
 // openPool returns a pool of up to n connections, each of which is configured by setUp.
@@ -52,10 +55,15 @@ func (c Config) openPool(ctx context.Context, n int, setUp func(context.Context,
 	// A firewall or NAT gateway drops all idle connections together. If one does not respond, the pool therefore
 	// closes the others instead of waiting for each.
 	pc.ShouldPing = func(ctx context.Context, params pgxpool.ShouldPingParams) bool {
-		if params.IdleDuration <= idleTrust || c.isResponsive(ctx, params.Conn) {
+		if params.IdleDuration <= idleTrust {
 			return false
 		}
-		if ctx.Err() == nil { // a caller that gave up proves nothing about other connections
+
+		started := time.Now()
+		if c.isResponsive(ctx, params.Conn) {
+			return false
+		}
+		if ctx.Err() == nil || time.Since(started) >= answerMargin { // a caller that gave up early proves nothing about other connections
 			p.Reset()
 		}
 		return true // the pool finds it closed, and uses another one

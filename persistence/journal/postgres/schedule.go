@@ -26,8 +26,11 @@ const (
 	enough = 16
 	// serialFor is how long only one group at a time is written after a connection was refused.
 	serialFor = time.Minute
-	// slowFor is how long a server counts as slow after a slow group. Even a starved server writes some groups quickly.
-	slowFor = time.Second
+	// slowFor is how long a server counts as slow after a large group that took longer than maxStagger. Even a starved
+	// server writes some groups quickly.
+	slowFor = 5 * time.Second
+	// A group on such a server appears to be blocked once it has taken blockedFactor times as long as the slow one.
+	blockedFactor = 8
 )
 
 // schedule decides which appends are written next.
@@ -50,8 +53,9 @@ type schedule struct {
 	added int
 	// serialUntil is when groups may overlap again.
 	serialUntil time.Time
-	// slowAt is the end of the latest group that took longer than maxStagger.
-	slowAt time.Time
+	// slowTook is the duration of the slowest recent large group, and slowAt is when it finished.
+	slowTook time.Duration
+	slowAt   time.Time
 	// While a group that has started on a slow server is being written, latest is its first job. No other group starts
 	// alongside it before aloneUntil, a limit that keeps a blocked shard from stopping the others.
 	latest     *job
@@ -126,13 +130,7 @@ func (s *schedule) awaitGroup(last []*job) []*job {
 	}
 
 	if len(last) > 0 {
-		s.took = time.Since(last[0].started)
-		if s.took > maxStagger {
-			s.slowAt = time.Now()
-		}
-		if s.latest == last[0] {
-			s.latest = nil
-		}
+		s.recordGroup(last)
 	}
 	clear(last)
 	for {
@@ -144,6 +142,19 @@ func (s *schedule) awaitGroup(last []*job) []*job {
 			return nil
 		}
 		s.wake.Wait()
+	}
+}
+
+// recordGroup records the duration of a group that has been written.
+func (s *schedule) recordGroup(group []*job) {
+	now := time.Now()
+	s.took = now.Sub(group[0].started)
+	if s.latest == group[0] {
+		s.latest = nil
+	}
+
+	if len(group) >= enough && s.took > maxStagger && (s.took > s.slowTook || now.Sub(s.slowAt) > slowFor/2) {
+		s.slowTook, s.slowAt = s.took, now
 	}
 }
 
@@ -194,7 +205,7 @@ func (s *schedule) takeGroup(group []*job) []*job {
 	// Concurrent groups would divide the time of a starved server. Small ones would waste most of it on their commits, and
 	// delay a large one until its callers give up.
 	if len(group) > 0 && now.Sub(s.slowAt) < slowFor {
-		s.latest, s.aloneUntil = group[0], now.Add(s.lag.slack(now))
+		s.latest, s.aloneUntil = group[0], now.Add(min(s.lag.slack(now), blockedFactor*s.slowTook))
 	}
 
 	if len(left) > 0 {

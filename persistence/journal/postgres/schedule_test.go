@@ -222,37 +222,41 @@ func TestAbandonedJobIsSkipped(t *testing.T) {
 	})
 }
 
-// laggingSchedule returns a schedule with a slack of one second.
-func laggingSchedule() *schedule {
-	lag := new(lagMeter)
-	lag.record(time.Now(), time.Millisecond)
-	lag.record(time.Now(), time.Millisecond+time.Second/lagFactor)
-	return newSchedule(lag)
+// newLag returns a meter that reports a lag of d.
+func newLag(d time.Duration) *lagMeter {
+	m := new(lagMeter)
+	for _, took := range []time.Duration{0, d, d} {
+		m.record(time.Now(), took)
+	}
+	return m
 }
 
-func TestStarvedServerGetsOneGroupAtATime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := laggingSchedule()
-		group := s.mustNext(t, nil, 0, s.in(1))
-		time.Sleep(4 * maxStagger)
-		group = s.mustNext(t, group, 0, s.in(1))
-		group = s.mustNext(t, group, 0, s.in(1)) // one fast group is no recovery
+func TestGroupsOnLaggingServer(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tt := range []struct {
+		name string
+		// An earlier group had this many jobs, and has taken took. want is how long a large group waits for a running one.
+		jobs            int
+		lag, took, want time.Duration
+	}{
+		{"starved server", enough, 100 * ms, 200 * ms, time.Second},
+		{"blocked shard", enough, time.Second, 60 * ms, 480 * ms},
+		{"slow commits", enough, 0, 200 * ms, 0},
+		{"fast groups", enough, 100 * ms, 20 * ms, 0},
+		{"light load on an unsteady network", 2, 100 * ms, 200 * ms, 0},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newSchedule(newLag(tt.lag))
+				group := s.mustNext(t, nil, 0, s.many(0, tt.jobs)...)
+				time.Sleep(tt.took)
+				group = s.mustNext(t, group, 0, s.many(0, enough)...)
+				s.mustNext(t, group, 0, s.many(0, enough)...) // one fast group is no recovery
 
-		// Another writer takes even a large group only if this one appears to be blocked.
-		other := s.mustNext(t, nil, time.Second, s.many(100, enough)...)
-		time.Sleep(2 * maxStagger)
-		s.mustNext(t, other, 0, s.many(100, enough)...)
-		s.mustNext(t, group, time.Second, s.in(1))
-	})
-}
-
-// A slow ping can also be caused by the network or by a pause of the node.
-func TestFastGroupsOverlapDespiteLag(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := laggingSchedule()
-		group := s.mustNext(t, nil, 0, s.in(1))
-		time.Sleep(20 * time.Millisecond)
-		s.mustNext(t, group, 0, s.in(1))
-		s.mustNext(t, nil, 10*time.Millisecond, s.in(2))
-	})
+				// The first group that overtakes a blocked one does not delay its successor.
+				group = s.mustNext(t, nil, tt.want, s.many(100, enough)...)
+				s.mustNext(t, group, 0, s.many(100, enough)...)
+			})
+		})
+	}
 }

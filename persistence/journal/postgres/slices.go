@@ -111,7 +111,7 @@ func (s *Store) Relocate(ctx context.Context, slice journal.Slice, id string, se
 	xid := strconv.FormatUint(from.xid, 10)
 	if seq == 0 {
 		_, err := s.queryRow(ctx, "check an offset", s.sql.plausible, []any{slice.Type, slice.Index, xid, from.ord}, &found)
-		return at, found, err
+		return at, err == nil && found, err
 	}
 
 	var have uint64

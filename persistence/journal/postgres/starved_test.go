@@ -74,25 +74,35 @@ func whileSuspended(pids []int, d time.Duration, f func()) {
 	resuming.Wait()
 }
 
-func TestSlowPingAddsSlack(t *testing.T) {
+func TestSlowPingsShowLag(t *testing.T) {
 	s, _ := openQuiet(t, postgres.Config{Schema: freshSchema(t)})
 	watch := session(t)
-	waittest.Until(t, "the store has slack", func() bool {
+	waittest.Until(t, "the store reports the lag", func() bool {
 		_, _ = s.ReadClaim(t.Context(), "bank") // may be a fast ping
 		whileSuspended(backends(t, watch), 300*time.Millisecond, func() { _, _ = s.ReadClaim(t.Context(), "bank") })
-		return s.Slack() > 0
+		return s.Lagging()
 	})
 }
 
-func TestStarvedServerKeepsSilentConnections(t *testing.T) {
-	s, token := openQuiet(t, postgres.Config{Schema: freshSchema(t)})
-	watch := session(t)
-	before := settledBackends(t, s, watch)
-	s.FixLag(time.Second)
+func TestStarvedServerGetsNoEarlyCheck(t *testing.T) {
+	var checked atomic.Pointer[time.Time]
+	login := loginFunc(func(context.Context, *pgx.ConnConfig) error {
+		checked.CompareAndSwap(nil, new(time.Now()))
+		return nil
+	})
+	schema := freshSchema(t)
+	s, token := openQuiet(t, postgres.Config{Schema: schema, Login: login})
+	release := hold(t, schema, "a")
+	s.FixLag(400 * time.Millisecond)
+	checked.Store(nil)
 
-	whileSuspended(before, postgres.AnswerMargin+time.Second, func() { mustAppend(t, s, adding(token, "a", 0, "1")) })
-	if after := backends(t, watch); !slices.Equal(after, before) {
-		t.Errorf("got the server processes %v, want %v", after, before)
+	started, appended := time.Now(), make(chan error)
+	go func() { appended <- appendOne(t.Context(), s, adding(token, "a", 0, "1")) }()
+	waittest.Until(t, "the watchdog connects", func() bool { return checked.Load() != nil })
+	release(false)
+
+	if err, got := <-appended, checked.Load().Sub(started); err != nil || got < 4*time.Second {
+		t.Errorf("got %v and a check after %v, want success and at least ten times the lag", err, got)
 	}
 }
 
@@ -114,7 +124,6 @@ func TestStarvedServerKeepsAbandonedConnections(t *testing.T) {
 	s, token := openQuiet(t, postgres.Config{Schema: schema})
 	mustAppend(t, s, adding(token, "a", 0, "1"))
 	before := settledBackends(t, s, watch)
-	s.FixLag(time.Second)
 
 	st := journal.Stream{Shard: account, ID: "a"}
 	for _, tt := range []struct {
@@ -133,6 +142,10 @@ func TestStarvedServerKeepsAbandonedConnections(t *testing.T) {
 			return err
 		}, journal.ErrUnknown},
 	} {
+		s.FixLag(time.Second)
+		_ = tt.call(t.Context()) // prepares its statement, and resolves the previous write
+
+		s.FixLag(time.Second)
 		execOn(t, locker, "BEGIN; LOCK "+quoted(schema, tt.table))
 		if err := abandon(t, watch, tt.call); !errors.Is(err, tt.want) || !errors.Is(err, context.Canceled) {
 			t.Errorf("%s: got %v, want %v because of the cancellation", tt.name, err, tt.want)
@@ -144,6 +157,24 @@ func TestStarvedServerKeepsAbandonedConnections(t *testing.T) {
 			t.Fatalf("%s: got the server processes %v, want %v", tt.name, after, before)
 		}
 	}
+}
+
+// A late claim would fence the token that its caller has obtained in the meantime.
+func TestAbandonedClaimIsNotSentLater(t *testing.T) {
+	schema, locker, watch := freshSchema(t), session(t), session(t)
+	s, token := openQuiet(t, postgres.Config{Schema: schema})
+	s.CloseWorkConns() // a new connection must prepare the statement, which needs the lock
+	s.FixLag(time.Second)
+
+	execOn(t, locker, "BEGIN; LOCK "+quoted(schema, "fence"))
+	err := abandon(t, watch, func(ctx context.Context) error { _, err := s.Claim(ctx, account, 1, 1, "n"); return err })
+	if !errors.Is(err, journal.ErrUnavailable) {
+		t.Errorf("got %v, want ErrUnavailable", err)
+	}
+	execOn(t, locker, "ROLLBACK")
+	waittest.Until(t, "the operation has finished", func() bool { return s.BusyConns() == 0 })
+
+	mustAppend(t, s, adding(token, "a", 0, "1"))
 }
 
 // An abandoned statement must not occupy its connection until Timeout, whether or not the server lags.

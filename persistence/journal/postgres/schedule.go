@@ -26,9 +26,9 @@ const (
 	enough = 16
 	// serialFor is how long only one group at a time is written after a connection was refused.
 	serialFor = time.Minute
-	// slowFor is how long a server counts as slow after a large group that took longer than maxStagger. Even a starved
-	// server writes some groups quickly.
-	slowFor = 5 * time.Second
+	// slowFor is how long a server counts as slow after a large group that took longer than maxStagger. The nodes' overload
+	// protection may keep the following groups small.
+	slowFor = time.Minute
 	// A group on such a server appears to be blocked once it has taken blockedFactor times as long as the slow one.
 	blockedFactor = 8
 )
@@ -153,7 +153,7 @@ func (s *schedule) recordGroup(group []*job) {
 		s.latest = nil
 	}
 
-	if len(group) >= enough && s.took > maxStagger && (s.took > s.slowTook || now.Sub(s.slowAt) > slowFor/2) {
+	if len(group) >= enough && s.took > maxStagger && (s.took > s.slowTook || now.Sub(s.slowAt) > lagMemory) {
 		s.slowTook, s.slowAt = s.took, now
 	}
 }

@@ -43,7 +43,7 @@ func TestFloodAtConstantConcurrency(t *testing.T) {
 			}
 		}
 
-		got, _ := runClients(new(Gate).NewStoreFlow(func() bool { return true }), clients, timeout, seconds*time.Second, work)
+		got, _ := runClients(new(Gate).NewStoreFlow(func() time.Duration { return 300 * time.Millisecond }), clients, timeout, seconds*time.Second, work)
 		if want := int64(capacity * seconds * 6 / 10); got < want {
 			t.Errorf("got %d operations in time, want at least %d", got, want)
 		}
@@ -53,17 +53,19 @@ func TestFloodAtConstantConcurrency(t *testing.T) {
 // If a store is slow but has spare capacity, callers that it is too slow for must not cause others to be rejected.
 func TestLateCallersOnSlowStore(t *testing.T) {
 	for _, tt := range []struct {
-		name                string
-		impatient           int
-		lagging, sharesFlow bool
+		name       string
+		impatient  int
+		lag        time.Duration
+		sharesFlow bool
 	}{
-		{"store reports no lag", 200, false, false},
-		{"few late callers", 20, true, false},
-		{"patient callers of the same type", 200, true, true},
+		{"store reports no lag", 200, 0, false},
+		{"lag explains the latency", 200, time.Second, false},
+		{"few late callers", 20, 300 * time.Millisecond, false},
+		{"patient callers of the same type", 200, 300 * time.Millisecond, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			g, lagging := new(Gate), func() bool { return tt.lagging }
-			late, other := g.NewStoreFlow(lagging), g.NewStoreFlow(lagging)
+			g, lag := new(Gate), func() time.Duration { return tt.lag }
+			late, other := g.NewStoreFlow(lag), g.NewStoreFlow(lag)
 			if tt.sharesFlow {
 				other = late
 			}

@@ -55,11 +55,11 @@ func (m *lagMeter) record(now time.Time, took time.Duration) {
 	m.next = (m.next + 1) % lagSamples
 }
 
-// current returns the lag. It is zero unless at least two pings were slow, because one may be due to a lost packet or
-// a pause of this process.
-func (m *lagMeter) current(now time.Time) time.Duration {
+// measure returns the lag and the fastest recent ping. Both are zero unless at least two pings were slow, because one may be
+// due to a lost packet or a pause of this process.
+func (m *lagMeter) measure(now time.Time) (lag, fastest time.Duration) {
 	if m == nil {
-		return 0
+		return 0, 0
 	}
 
 	m.mu.Lock()
@@ -73,19 +73,27 @@ func (m *lagMeter) current(now time.Time) time.Duration {
 
 	slices.Sort(recent)
 	if n := len(recent); n > 2 && recent[n-2]-recent[0] >= minLag {
-		return recent[n-1] - recent[0]
+		return recent[n-1] - recent[0], recent[0]
 	}
-	return 0
+	return 0, 0
 }
 
 // slack returns the additional time for work whose interruption would close a connection.
 func (m *lagMeter) slack(now time.Time) time.Duration {
-	return min(slackFactor*m.current(now), maxSlack)
+	lag, _ := m.measure(now)
+	return min(slackFactor*lag, maxSlack)
 }
 
-// Lagging reports whether the server has recently been slow to respond to empty statements, as it is when it is short of CPU time.
-// Nodes use it to distinguish an overloaded store from a slow one.
-func (s *Store) Lagging() bool { return s.cfg.lag.current(time.Now()) > 0 }
+// Lag returns how long the server has recently taken to respond to some empty statements, if it has responded to others
+// promptly. That indicates a lack of CPU time. Otherwise it returns zero. Nodes use it to distinguish an overloaded store from
+// a slow one.
+func (s *Store) Lag() time.Duration {
+	lag, fastest := s.cfg.lag.measure(time.Now())
+	if fastest >= minLag { // the network may be the cause
+		return 0
+	}
+	return lag
+}
 
 // silenceLimit returns how long a statement may be silent before its connection may have been lost.
 func (c Config) silenceLimit() time.Duration { return max(answerMargin, c.lag.slack(time.Now())) }
@@ -96,7 +104,8 @@ func (c Config) connectLimit() time.Duration { return c.ConnectTimeout + c.lag.s
 // isResponsive reports whether the server responds on a connection. If not, the connection is closed.
 func (c Config) isResponsive(ctx context.Context, conn *pgx.Conn) bool {
 	started := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, min(max(answerMargin, pingFactor*c.lag.current(started)), maxPing))
+	lag, _ := c.lag.measure(started)
+	ctx, cancel := context.WithTimeout(ctx, min(max(answerMargin, pingFactor*lag), maxPing))
 	defer cancel()
 
 	if conn.Ping(ctx) != nil {

@@ -33,3 +33,16 @@ func TestSlack(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowNetworkIsNotReportedAsLag(t *testing.T) {
+	for fastest, want := range map[time.Duration]time.Duration{0: 300 * time.Millisecond, time.Second: 0} {
+		s := &Store{cfg: Config{lag: new(lagMeter)}}
+		for _, delay := range []time.Duration{0, 100 * time.Millisecond, 300 * time.Millisecond} {
+			s.cfg.lag.record(time.Now().Add(time.Hour), fastest+delay)
+		}
+
+		if got := s.Lag(); got != want {
+			t.Errorf("with a fastest ping of %v: got %v, want %v", fastest, got, want)
+		}
+	}
+}

@@ -80,7 +80,7 @@ func TestSlowPingsShowLag(t *testing.T) {
 	waittest.Until(t, "the store reports the lag", func() bool {
 		_, _ = s.ReadClaim(t.Context(), "bank") // may be a fast ping
 		whileSuspended(backends(t, watch), 300*time.Millisecond, func() { _, _ = s.ReadClaim(t.Context(), "bank") })
-		return s.Lagging()
+		return s.Lag() > 0
 	})
 }
 

@@ -111,7 +111,7 @@ func (s *Store) executeDetached(ctx context.Context, op *operation, conn *pgxpoo
 		}
 
 		select {
-		case <-result:
+		case <-detached.Done(): // the operation has finished
 		case <-time.After(slack):
 		case <-s.committer.stopping: // Close waits for the connection
 		}

@@ -103,15 +103,16 @@ func (s *Store) CountAfter(ctx context.Context, entityType string, after map[int
 }
 
 // Relocate implements journal.Relocator. Every offset in this store is the position of an event.
-func (s *Store) Relocate(ctx context.Context, slice journal.Slice, id string, seq uint64, at journal.Offset) (_ journal.Offset, found bool, _ error) {
+func (s *Store) Relocate(ctx context.Context, slice journal.Slice, id string, seq uint64, at journal.Offset) (journal.Offset, bool, error) {
 	from, err := parseOffset(at)
 	if err := errors.Join(slice.Check(), err); err != nil {
 		return at, false, err
 	}
 	xid := strconv.FormatUint(from.xid, 10)
 	if seq == 0 {
-		_, err := s.queryRow(ctx, "check an offset", s.sql.plausible, []any{slice.Type, slice.Index, xid, from.ord}, &found)
-		return at, err == nil && found, err
+		var plausible bool // not a named result, because a detached statement may set it after the return
+		_, err := s.queryRow(ctx, "check an offset", s.sql.plausible, []any{slice.Type, slice.Index, xid, from.ord}, &plausible)
+		return at, err == nil && plausible, err
 	}
 
 	var have uint64

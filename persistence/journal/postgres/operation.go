@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +31,46 @@ type operation struct {
 
 	// started is set before a detached operation calls do.
 	started atomic.Bool
+	// finished is closed when a detached operation has finished or has been interrupted. It is nil for other operations.
+	finished <-chan struct{}
+}
+
+// abandonedClaims holds the latest detached claim of each shard that has failed for its caller. A retry must not overtake
+// that claim, whose late commit would fence the retry's token.
+type abandonedClaims struct {
+	mu       sync.Mutex
+	finished map[journal.Shard]<-chan struct{}
+}
+
+// add records a failed claim, if it was detached.
+func (a *abandonedClaims) add(sh journal.Shard, op *operation) {
+	if op.finished == nil {
+		return
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.finished == nil {
+		a.finished = map[journal.Shard]<-chan struct{}{}
+	}
+	a.finished[sh] = op.finished
+}
+
+// await waits until the shard's abandoned claim has finished or has been interrupted, which takes at most maxSlack.
+func (a *abandonedClaims) await(ctx context.Context, sh journal.Shard) error {
+	a.mu.Lock()
+	finished := a.finished[sh]
+	a.mu.Unlock()
+	if finished == nil {
+		return nil
+	}
+
+	select {
+	case <-finished:
+		return nil
+	case <-ctx.Done():
+		return unavailableError("an earlier claim is in doubt", ctx.Err())
+	}
 }
 
 // withConn runs an operation that may write.
@@ -91,6 +132,7 @@ func (s *Store) run(ctx context.Context, op *operation) error {
 // executeDetached is like execute, but lets the statements continue for slack after ctx is done.
 func (s *Store) executeDetached(ctx context.Context, op *operation, conn *pgxpool.Conn, slack time.Duration) error {
 	detached, interrupt := context.WithCancel(context.WithoutCancel(ctx))
+	op.finished = detached.Done()
 	result := make(chan error, 1)
 	go func() {
 		defer interrupt()

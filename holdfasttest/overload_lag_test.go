@@ -40,7 +40,7 @@ type starvingStore struct {
 
 func (s starvingStore) Unwrap() journal.Journal { return s.Journal }
 
-func (s starvingStore) Lag() time.Duration {
+func (s starvingStore) CPULag() time.Duration {
 	if s.starved.Load() {
 		return 300 * time.Millisecond
 	}

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -43,6 +44,9 @@ type ping struct {
 	took time.Duration
 }
 
+// precedes reports whether p had finished when other started.
+func (p ping) precedes(other ping) bool { return !p.at.After(other.at.Add(-other.took)) }
+
 // record adds the duration of a successful ping.
 func (m *lagMeter) record(now time.Time, took time.Duration) {
 	if m == nil {
@@ -55,25 +59,28 @@ func (m *lagMeter) record(now time.Time, took time.Duration) {
 	m.next = (m.next + 1) % lagSamples
 }
 
-// measure returns the lag and the fastest recent ping. Both are zero unless at least two pings were slow, because one may be
-// due to a lost packet or a pause of this process.
+// measure returns the lag and the fastest recent ping. Both are zero unless two slow pings have followed each other.
+// One ping, or several concurrent ones, may be slow because of a lost packet or a single pause.
 func (m *lagMeter) measure(now time.Time) (lag, fastest time.Duration) {
 	if m == nil {
 		return 0, 0
 	}
 
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	recent := make([]time.Duration, 0, lagSamples)
-	for _, p := range m.pings {
-		if now.Sub(p.at) < lagMemory {
-			recent = append(recent, p.took)
-		}
+	pings := m.pings
+	m.mu.Unlock()
+	recent := slices.DeleteFunc(pings[:], func(p ping) bool { return now.Sub(p.at) >= lagMemory })
+	if len(recent) == 0 {
+		return 0, 0
 	}
 
-	slices.Sort(recent)
-	if n := len(recent); n > 2 && recent[n-2]-recent[0] >= minLag {
-		return recent[n-1] - recent[0], recent[0]
+	slices.SortFunc(recent, func(a, b ping) int { return cmp.Compare(a.took, b.took) })
+	fastest = recent[0].took
+	slow := slices.DeleteFunc(recent, func(p ping) bool { return p.took-fastest < minLag })
+	for _, earlier := range slow {
+		if slices.ContainsFunc(slow, earlier.precedes) {
+			return slow[len(slow)-1].took - fastest, fastest
+		}
 	}
 	return 0, 0
 }
@@ -84,16 +91,19 @@ func (m *lagMeter) slack(now time.Time) time.Duration {
 	return min(slackFactor*lag, maxSlack)
 }
 
-// Lag returns how long the server has recently taken to respond to some empty statements, if it has responded to others
-// promptly. That indicates a lack of CPU time. Otherwise it returns zero. Nodes use it to distinguish an overloaded store from
-// a slow one.
-func (s *Store) Lag() time.Duration {
-	lag, fastest := s.cfg.lag.measure(time.Now())
-	if fastest >= minLag { // the network may be the cause
+// cpuLag returns the lag, or zero if no recent ping was prompt, because a slow network may then be the cause.
+func (m *lagMeter) cpuLag(now time.Time) time.Duration {
+	lag, fastest := m.measure(now)
+	if fastest >= minLag {
 		return 0
 	}
 	return lag
 }
+
+// CPULag returns how long the server has recently taken to respond to some empty statements, if it has responded to others
+// promptly. That indicates a lack of CPU time. Otherwise it returns zero. Nodes use it to distinguish an overloaded store from
+// a slow one.
+func (s *Store) CPULag() time.Duration { return s.cfg.lag.cpuLag(time.Now()) }
 
 // silenceLimit returns how long a statement may be silent before its connection may have been lost.
 func (c Config) silenceLimit() time.Duration { return max(answerMargin, c.lag.slack(time.Now())) }

@@ -5,6 +5,17 @@ import (
 	"time"
 )
 
+// recordInTurn records pings that follow each other, and finish at end.
+func (m *lagMeter) recordInTurn(end time.Time, pings ...time.Duration) {
+	for _, took := range pings {
+		end = end.Add(-took)
+	}
+	for _, took := range pings {
+		end = end.Add(took)
+		m.record(end, took)
+	}
+}
+
 func TestSlack(t *testing.T) {
 	const ms = time.Millisecond
 	for _, tt := range []struct {
@@ -24,9 +35,7 @@ func TestSlack(t *testing.T) {
 	} {
 		var m lagMeter
 		now := time.Now()
-		for _, took := range tt.pings {
-			m.record(now, took)
-		}
+		m.recordInTurn(now, tt.pings...)
 
 		if got := m.slack(now.Add(tt.later)); got != tt.want {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
@@ -34,14 +43,31 @@ func TestSlack(t *testing.T) {
 	}
 }
 
+// A pause delays the pings of all connections that are used during it.
+func TestSinglePauseIsNoLag(t *testing.T) {
+	var m lagMeter
+	resumed := time.Now()
+	m.record(resumed.Add(-2*time.Second), time.Millisecond)
+	for i, took := range []time.Duration{time.Second, 900 * time.Millisecond, 100 * time.Millisecond} {
+		m.record(resumed.Add(time.Duration(i)*time.Millisecond), took)
+	}
+	if got := m.slack(resumed); got != 0 {
+		t.Errorf("after one pause: got a slack of %v, want none", got)
+	}
+
+	later := resumed.Add(time.Second)
+	m.record(later, 100*time.Millisecond)
+	if got := m.slack(later); got != maxSlack {
+		t.Errorf("after a second pause: got a slack of %v, want %v", got, maxSlack)
+	}
+}
+
 func TestSlowNetworkIsNotReportedAsLag(t *testing.T) {
 	for fastest, want := range map[time.Duration]time.Duration{0: 300 * time.Millisecond, time.Second: 0} {
 		s := &Store{cfg: Config{lag: new(lagMeter)}}
-		for _, delay := range []time.Duration{0, 100 * time.Millisecond, 300 * time.Millisecond} {
-			s.cfg.lag.record(time.Now().Add(time.Hour), fastest+delay)
-		}
+		s.cfg.lag.recordInTurn(time.Now().Add(time.Hour), fastest, fastest+100*time.Millisecond, fastest+300*time.Millisecond)
 
-		if got := s.Lag(); got != want {
+		if got := s.CPULag(); got != want {
 			t.Errorf("with a fastest ping of %v: got %v, want %v", fastest, got, want)
 		}
 	}

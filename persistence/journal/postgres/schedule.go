@@ -203,8 +203,8 @@ func (s *schedule) takeGroup(group []*job) []*job {
 	s.nextAt = now.Add(max(stagger+time.Duration(count)*perAppend, min(s.took/2, maxStagger)))
 
 	// Concurrent groups would divide the time of a starved server. Small ones would waste most of it on their commits, and
-	// delay a large one until its callers give up.
-	if len(group) > 0 && now.Sub(s.slowAt) < slowFor {
+	// delay a large one until its callers give up. On a slow network, however, waiting would add a round trip to each append.
+	if len(group) > 0 && now.Sub(s.slowAt) < slowFor && s.lag.cpuLag(now) > 0 {
 		s.latest, s.aloneUntil = group[0], now.Add(min(s.lag.slack(now), blockedFactor*s.slowTook))
 	}
 

@@ -222,12 +222,10 @@ func TestAbandonedJobIsSkipped(t *testing.T) {
 	})
 }
 
-// newLag returns a meter that reports a lag of d.
-func newLag(d time.Duration) *lagMeter {
+// newLag returns a meter that reports a lag of d on a network with the given round-trip time.
+func newLag(roundTrip, d time.Duration) *lagMeter {
 	m := new(lagMeter)
-	for _, took := range []time.Duration{0, d, d} {
-		m.record(time.Now(), took)
-	}
+	m.recordInTurn(time.Now(), roundTrip, roundTrip+d, roundTrip+d)
 	return m
 }
 
@@ -236,18 +234,19 @@ func TestGroupsOnLaggingServer(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		// An earlier group had this many jobs, and has taken took. want is how long a large group waits for a running one.
-		jobs            int
-		lag, took, want time.Duration
+		jobs                       int
+		roundTrip, lag, took, want time.Duration
 	}{
-		{"starved server", enough, 100 * ms, 200 * ms, time.Second},
-		{"blocked shard", enough, time.Second, 60 * ms, 480 * ms},
-		{"slow commits", enough, 0, 200 * ms, 0},
-		{"fast groups", enough, 100 * ms, 20 * ms, 0},
-		{"light load on an unsteady network", 2, 100 * ms, 200 * ms, 0},
+		{"starved server", enough, 0, 100 * ms, 200 * ms, time.Second},
+		{"blocked shard", enough, 0, time.Second, 60 * ms, 480 * ms},
+		{"slow commits", enough, 0, 0, 200 * ms, 0},
+		{"fast groups", enough, 0, 100 * ms, 20 * ms, 0},
+		{"light load on an unsteady network", 2, 0, 100 * ms, 200 * ms, 0},
+		{"heavy load on a slow and unsteady network", enough, 250 * ms, 150 * ms, 400 * ms, 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newSchedule(newLag(tt.lag))
+				s := newSchedule(newLag(tt.roundTrip, tt.lag))
 				group := s.mustNext(t, nil, 0, s.many(0, tt.jobs)...)
 				time.Sleep(tt.took)
 				group = s.mustNext(t, group, 0, s.many(0, enough)...)

@@ -80,7 +80,7 @@ func TestSlowPingsShowLag(t *testing.T) {
 	waittest.Until(t, "the store reports the lag", func() bool {
 		_, _ = s.ReadClaim(t.Context(), "bank") // may be a fast ping
 		whileSuspended(backends(t, watch), 300*time.Millisecond, func() { _, _ = s.ReadClaim(t.Context(), "bank") })
-		return s.Lag() > 0
+		return s.CPULag() > 0
 	})
 }
 
@@ -175,6 +175,31 @@ func TestAbandonedClaimIsNotSentLater(t *testing.T) {
 	waittest.Until(t, "the operation has finished", func() bool { return s.BusyConns() == 0 })
 
 	mustAppend(t, s, adding(token, "a", 0, "1"))
+}
+
+// If both claims waited for the row, the abandoned one might commit last.
+func TestClaimWaitsForAbandonedClaim(t *testing.T) {
+	schema, locker, watch := freshSchema(t), session(t), session(t)
+	s := closing(t, open(t, postgres.Config{Schema: schema, Timeout: endless}))
+	claimed(t, s, 1)
+	claim := func(ctx context.Context) error { _, err := s.Claim(ctx, account, 1, 1, "n"); return err }
+	s.FixLag(time.Second)
+
+	execOn(t, locker, "BEGIN; SELECT FROM "+quoted(schema, "fence")+" FOR SHARE")
+	if err := abandon(t, watch, claim); !errors.Is(err, journal.ErrUnknown) {
+		t.Errorf("first claim: got %v, want ErrUnknown", err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	defer cancel()
+	if err := claim(ctx); !errors.Is(err, journal.ErrUnavailable) {
+		t.Errorf("retry: got %v, want ErrUnavailable, because it must not be sent", err)
+	}
+	if _, err := s.Claim(t.Context(), journal.Shard{Type: "other"}, 1, 1, "n"); err != nil {
+		t.Errorf("claim of another shard: %v", err)
+	}
+
+	execOn(t, locker, "ROLLBACK")
+	mustAppend(t, s, adding(claimed(t, s, 1), "a", 0, "1"))
 }
 
 // An abandoned statement must not occupy its connection until Timeout, whether or not the server lags.

@@ -41,6 +41,8 @@ type Pay struct {
 
 type Withdraw struct{ Amount int }
 
+var ErrClosed = sharding.Reject("order-closed")
+
 func newOrders() *persistence.Type[Order, Event] {
 	orders := persistence.NewType("order", func(o Order, e Event) Order {
 		e.applyTo(&o)
@@ -83,7 +85,7 @@ func TestEntityGuideReminder(t *testing.T) {
 	kit.Then("draft")
 }
 
-// A repeated payment withdraws once, and the account's rejection reaches the caller.
+// A repeated payment withdraws once, a second payment is rejected, and the account's rejection reaches the caller.
 func TestEntityGuidePayment(t *testing.T) {
 	errOverdrawn := sharding.Reject("overdrawn")
 	accounts := persistence.NewState[int]("account")
@@ -96,7 +98,10 @@ func TestEntityGuidePayment(t *testing.T) {
 	}, func(spent int) int { return spent })
 
 	orders := newOrders()
-	pay := persistence.HandleResult(orders, "pay", func(ctx context.Context, _ persistence.Result[Order], p Pay) ([]Event, error) {
+	pay := persistence.HandleResult(orders, "pay", func(ctx context.Context, r persistence.Result[Order], p Pay) ([]Event, error) {
+		if r.State.Paid || r.State.Canceled {
+			return nil, ErrClosed
+		}
 		if _, err := withdraw.Ask(ctx, sharding.RouterOf(ctx), p.Account, Withdraw{p.Amount}); err != nil {
 			return nil, err
 		}
@@ -111,6 +116,9 @@ func TestEntityGuidePayment(t *testing.T) {
 			}
 		}
 
+		if _, err := pay.Ask(c.Context(), c, "1", Pay{"anna", 10}); !errors.Is(err, ErrClosed) {
+			c.Errorf("got %v, want %v", err, ErrClosed)
+		}
 		if _, err := pay.Ask(c.Context(), c, "2", Pay{"anna", 60}); !errors.Is(err, errOverdrawn) {
 			c.Errorf("got %v, want %v", err, errOverdrawn)
 		}

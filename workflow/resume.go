@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow/internal/history"
 	"github.com/holdfast-go/holdfast/workflow/internal/resume"
@@ -99,9 +100,26 @@ func (b *hostedType) suspensionRule() resume.Rule {
 	return rule
 }
 
+// ownerFinder is a Router that knows the owners of entities.
+type ownerFinder interface {
+	Owner(entityType, id string) member.NodeID
+}
+
+var _ ownerFinder = (*sharding.Regions)(nil)
+
 // resumeWorkflows loads the workflows whose turn has come, until ctx is done.
-func (b *hostedType) resumeWorkflows(ctx context.Context, r sharding.Router) {
-	b.resumer.Run(ctx, func(ctx context.Context, id string) error {
+func (b *hostedType) resumeWorkflows(ctx context.Context, l sharding.Local) {
+	r := l.Router()
+	hasMoved := func(id string) bool {
+		node, ok := r.(ownerFinder)
+		if !ok {
+			return false
+		}
+		owner := node.Owner(b.name, id)
+		return owner != "" && string(owner) != l.Node()
+	}
+
+	b.resumer.Run(ctx, hasMoved, func(ctx context.Context, id string) error {
 		_, err := b.look.Ask(ctx, r, id, struct{}{})
 		return err
 	})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -353,6 +354,46 @@ func TestRetryPacing(t *testing.T) {
 		up.Store(true)
 		pause(t.Context(), 12*time.Second)
 		r.wantOpen(w, "", 0)
+	})
+}
+
+// The former owner of moved workflows must not spend its limited retries on them.
+func TestRetryPacingAfterMove(t *testing.T) {
+	slowtest.Skip(t)
+	bubble(t, func(t *testing.T) {
+		const n = 2400
+		var succeeded atomic.Int64
+		var up atomic.Bool
+		r := stepResidents(func(context.Context) (int, error) {
+			if up.Load() {
+				succeeded.Add(1)
+				return 0, nil
+			}
+			return 0, workflow.RetryAfter(errPlanned, 10*time.Second)
+		})
+		r.Shards = 8
+		w := r.world(t)
+		moveShards := func(from int, to *shardtest.Node) {
+			for shard := from; shard < r.Shards; shard++ {
+				if k := (placement.Key{Type: "long", Shard: shard}); w.Owner(k) != to {
+					w.MoveNow(k, to)
+				}
+			}
+		}
+		moveShards(0, w.Nodes[1])
+		r.startAll(w, n)
+
+		r.press(admission.Evicting)
+		pause(t.Context(), 5*time.Second)
+		r.wantInMemory(t, 0)
+		r.press(admission.NoPressure)
+		moveShards(1, w.Nodes[0])
+
+		up.Store(true)
+		pause(t.Context(), 12*time.Second)
+		if got := succeeded.Load(); got != n {
+			t.Errorf("got %d successful steps after the longest backoff, want %d", got, n)
+		}
 	})
 }
 

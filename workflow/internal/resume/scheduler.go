@@ -296,15 +296,36 @@ func (q *Scheduler) finishCall(e *resumption, err error) {
 	}
 }
 
+// dropIfMoved cancels the call of a paced retry whose workflow now belongs to another node, and reports whether it has done
+// so. That node has its own entry. The call would use up a turn and earn no credit, so that the workflows of a moved shard
+// would delay the recovery of the others by minutes.
+func (q *Scheduler) dropIfMoved(e *resumption, hasMoved func(id string) bool) bool {
+	q.mu.Lock()
+	paced := q.paced && e.lane == Retrying
+	q.mu.Unlock()
+	if !paced || !hasMoved(e.id) {
+		return false
+	}
+
+	q.finishCall(e, nil)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.credit = min(q.credit+1, maxStarting)
+	return true
+}
+
 // Run invokes call with the ID of each workflow that is due, until ctx is done. Calls run concurrently, and failed
-// calls are retried with backoff. Run waits for them before it returns.
-func (q *Scheduler) Run(ctx context.Context, call func(ctx context.Context, id string) error) {
+// calls are retried with backoff. Run waits for them before it returns. hasMoved reports whether another node owns a workflow.
+func (q *Scheduler) Run(ctx context.Context, hasMoved func(id string) bool, call func(ctx context.Context, id string) error) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	timer := time.NewTimer(forever)
 	defer timer.Stop()
 	for ctx.Err() == nil {
 		e, left := q.next()
+		if e != nil && q.dropIfMoved(e, hasMoved) {
+			continue
+		}
 		if e != nil {
 			calls.Go(func() {
 				err := call(ctx, e.id)

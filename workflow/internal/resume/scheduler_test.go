@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -19,7 +20,7 @@ func run(t *testing.T, q *Scheduler, result func() error) (calls func() []string
 	var mu sync.Mutex
 	var list []string
 	began := time.Now()
-	go q.Run(t.Context(), func(_ context.Context, id string) error {
+	go q.Run(t.Context(), func(id string) bool { return strings.HasPrefix(id, "moved") }, func(_ context.Context, id string) error {
 		mu.Lock()
 		defer mu.Unlock()
 		list = append(list, fmt.Sprint(id, " after ", time.Since(began)))
@@ -42,6 +43,18 @@ func TestCallsWhenDue(t *testing.T) {
 		q.Schedule("forgotten", time.Second, Retrying)
 		q.Forget("forgotten")
 		if got, want := calls(), []string{"early after 1s", "late after 1m0s"}; !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
+// Without pacing, a call to the next owner delays nothing.
+func TestCallsMovedWorkflowUnlessPaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := New(new(admission.Memory))
+		calls := run(t, q, func() error { return nil })
+		q.Schedule("moved", time.Second, Retrying)
+		if got, want := calls(), []string{"moved after 1s"}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow/internal/history"
 	"github.com/holdfast-go/holdfast/workflow/internal/resume"
@@ -100,18 +99,11 @@ func (b *hostedType) suspensionRule() resume.Rule {
 	return rule
 }
 
-// ownerFinder is a Router that knows the owners of entities.
-type ownerFinder interface {
-	Owner(entityType, id string) member.NodeID
-}
-
-var _ ownerFinder = (*sharding.Regions)(nil)
-
 // resumeWorkflows loads the workflows whose turn has come, until ctx is done.
 func (b *hostedType) resumeWorkflows(ctx context.Context, l sharding.Local) {
 	r := l.Router()
 	hasMoved := func(id string) bool {
-		node, ok := r.(ownerFinder)
+		node, ok := r.(*sharding.Regions)
 		if !ok {
 			return false
 		}

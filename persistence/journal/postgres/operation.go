@@ -50,9 +50,6 @@ func (a *abandonedClaims) add(sh journal.Shard, op *operation) {
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.finished == nil {
-		a.finished = map[journal.Shard]<-chan struct{}{}
-	}
 	a.finished[sh] = op.finished
 }
 

@@ -48,14 +48,15 @@ func checkReadOnly(t *testing.T, url string, connect func() journal.Journal, dum
 		}
 	}
 	ctx, quiet := t.Context(), slog.New(slog.DiscardHandler)
-	first, stop := start(t, connect(), quiet, people, letters, view)
+	stores := []journal.Journal{connect(), connect()}
+	first, stop := start(t, stores[0], quiet, people, letters, view)
 	must(register.Ask(ctx, first, eve, person{Email: secret}))
 	must(letters.Run(ctx, first, eve, 0))
 	waitUntilActive(t, first)
 	stop()
 
 	// This node has claimed the person's shard, but has not loaded the person.
-	n, stop := start(t, connect(), quiet, people, letters, view)
+	n, stop := start(t, stores[1], quiet, people, letters, view)
 	must(register.Ask(ctx, n, "acme/other", person{}))
 	// The workflow routes query running entities. Like any first call, the first query claims the entity.
 	base := "http://" + n.ManagementAddr()
@@ -63,8 +64,8 @@ func checkReadOnly(t *testing.T, url string, connect func() journal.Journal, dum
 		managementRequest{method: "GET", url: base + path}.asOperator(t)
 	}
 
-	// The node writes these rows in the background.
-	background := []string{record.RemindersSuffix, record.PositionsSuffix, "%claim/", "claim:", "lease"}
+	// The node and its store write these rows in the background.
+	background := []string{record.RemindersSuffix, record.PositionsSuffix, "%claim/", "claim:", "lease", "meta: marks"}
 	rows := func() []string {
 		return slices.Sorted(slices.Values(slices.DeleteFunc(dump(), func(row string) bool {
 			return slices.ContainsFunc(background, func(name string) bool { return strings.Contains(row, name) })
@@ -107,6 +108,11 @@ func checkReadOnly(t *testing.T, url string, connect func() journal.Journal, dum
 
 	if url == "" {
 		return
+	}
+
+	// An open store would continue to write its marks every minute.
+	for _, store := range stores {
+		must(nil, store.Close())
 	}
 	// The other read-only commands use the management routes.
 	background = nil

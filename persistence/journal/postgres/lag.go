@@ -36,6 +36,8 @@ type lagMeter struct {
 	pings [lagSamples]ping
 	// next is the index of the oldest ping.
 	next int
+	// promptAt is when a ping was last prompt in spite of a lag. A network that has become slow allows no such ping.
+	promptAt time.Time
 }
 
 // ping records when a ping finished, and how long it took.
@@ -53,8 +55,12 @@ func (m *lagMeter) record(now time.Time, took time.Duration) {
 		return
 	}
 
+	lag, _ := m.measure(now)
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if lag > 0 && took < minLag {
+		m.promptAt = now
+	}
 	m.pings[m.next] = ping{now, took}
 	m.next = (m.next + 1) % lagSamples
 }
@@ -94,10 +100,17 @@ func (m *lagMeter) slack(now time.Time) time.Duration {
 // cpuLag returns the lag, or zero if no recent ping was prompt, because a slow network may then be the cause.
 func (m *lagMeter) cpuLag(now time.Time) time.Duration {
 	lag, fastest := m.measure(now)
-	if fastest >= minLag {
-		return 0
+	if fastest < minLag {
+		return lag
 	}
-	return lag
+
+	// A starved server can delay all of the samples for a while.
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if now.Sub(m.promptAt) < lagMemory {
+		return lag
+	}
+	return 0
 }
 
 // CPULag returns how long the server has recently taken to respond to some empty statements, if it has responded to others

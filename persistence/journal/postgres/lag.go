@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -20,6 +21,8 @@ const (
 	slackFactor, maxSlack = 10, 8 * time.Second
 	// A ping may take pingFactor times the lag, but at most maxPing.
 	pingFactor, maxPing = 3, 2 * answerMargin
+	// lagWarningInterval is the minimum time between two warnings about the lag.
+	lagWarningInterval = 10 * time.Minute
 )
 
 // A lagMeter measures a server's lag, which is the difference between its slowest and its fastest recent ping. A ping
@@ -38,6 +41,8 @@ type lagMeter struct {
 	next int
 	// promptAt is when a ping was last prompt in spite of a lag. A network that has become slow allows no such ping.
 	promptAt time.Time
+	// warnedAt is the time of the latest warning.
+	warnedAt time.Time
 }
 
 // ping records when a ping finished, and how long it took.
@@ -113,6 +118,25 @@ func (m *lagMeter) cpuLag(now time.Time) time.Duration {
 	return 0
 }
 
+// warn logs the lag if it is large enough to delay the detection of a lost connection.
+func (m *lagMeter) warn(ctx context.Context, log *slog.Logger, now time.Time) {
+	slack := m.slack(now)
+	if slack <= answerMargin {
+		return
+	}
+
+	m.mu.Lock()
+	due := now.Sub(m.warnedAt) >= lagWarningInterval
+	if due {
+		m.warnedAt = now
+	}
+	m.mu.Unlock()
+	if due {
+		log.WarnContext(ctx, "journal round trips are unsteady, so calls can take longer to fail: check the server's CPU and the network",
+			slog.Duration("wait", slack))
+	}
+}
+
 // CPULag returns how long the server has recently taken to respond to some empty statements, if it has responded to others
 // promptly. That indicates a lack of CPU time. Otherwise it returns zero. Nodes use it to distinguish an overloaded store from
 // a slow one.
@@ -134,6 +158,9 @@ func (c Config) isResponsive(ctx context.Context, conn *pgx.Conn) bool {
 	if conn.Ping(ctx) != nil {
 		return false
 	}
-	c.lag.record(time.Now(), time.Since(started))
+
+	now := time.Now()
+	c.lag.record(now, now.Sub(started))
+	c.lag.warn(ctx, c.Logger, now)
 	return true
 }

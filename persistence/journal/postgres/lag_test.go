@@ -1,6 +1,8 @@
 package postgres
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 )
@@ -91,6 +93,36 @@ func TestCPULagWhileAllPingsAreSlow(t *testing.T) {
 
 		if got := m.cpuLag(now); got != tt.want {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestLagWarning(t *testing.T) {
+	const ms = time.Millisecond
+	var out strings.Builder
+	var m lagMeter
+	log, now := slog.New(slog.NewTextHandler(&out, nil)), time.Now()
+
+	for _, step := range []struct {
+		name  string
+		later time.Duration
+		pings []time.Duration
+		want  int // the total number of warnings
+	}{
+		{"healthy server", time.Minute, []time.Duration{ms, 40 * ms, 30 * ms}, 0},
+		{"distant server", time.Minute, []time.Duration{300 * ms, 330 * ms, 320 * ms}, 0},
+		{"lost packet", time.Minute, []time.Duration{ms, time.Second, ms}, 0},
+		{"small lag", time.Minute, []time.Duration{ms, 100 * ms, 100 * ms}, 0},
+		{"large lag", time.Minute, []time.Duration{ms, 300 * ms, 300 * ms}, 1},
+		{"soon after the warning", time.Minute, []time.Duration{ms, 300 * ms, 300 * ms}, 1},
+		{"long after the warning", lagWarningInterval, []time.Duration{ms, 300 * ms, 300 * ms}, 2},
+	} {
+		now = now.Add(step.later)
+		m.recordInTurn(now, step.pings...)
+		m.warn(t.Context(), log, now)
+
+		if got := strings.Count(out.String(), "level=WARN"); got != step.want {
+			t.Errorf("%s: got %d warnings, want %d:\n%s", step.name, got, step.want, out.String())
 		}
 	}
 }

@@ -5,8 +5,10 @@ package postgres_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -75,12 +77,13 @@ func whileSuspended(pids []int, d time.Duration, f func()) {
 }
 
 func TestSlowPingsShowLag(t *testing.T) {
-	s, _ := openQuiet(t, postgres.Config{Schema: freshSchema(t)})
+	var log strings.Builder
+	s, _ := openQuiet(t, postgres.Config{Schema: freshSchema(t), Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	watch := session(t)
-	waittest.Until(t, "the store reports the lag", func() bool {
+	waittest.Until(t, "the store reports and logs the lag", func() bool {
 		_, _ = s.ReadClaim(t.Context(), "bank") // may be a fast ping
 		whileSuspended(backends(t, watch), 300*time.Millisecond, func() { _, _ = s.ReadClaim(t.Context(), "bank") })
-		return s.CPULag() > 0
+		return s.CPULag() > 0 && strings.Contains(log.String(), "round trips are unsteady")
 	})
 }
 

@@ -203,6 +203,15 @@ func TestClaimWaitsForAbandonedClaim(t *testing.T) {
 
 	execOn(t, locker, "ROLLBACK")
 	mustAppend(t, s, adding(claimed(t, s, 1), "a", 0, "1"))
+
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for range 20 { // a select between the finished claim and ctx would be random
+		if err := claim(ctx); !errors.Is(err, journal.ErrClosed) {
+			t.Fatalf("after Close: got %v, want ErrClosed", err)
+		}
+	}
 }
 
 // An abandoned statement must not occupy its connection until Timeout, whether or not the server lags.

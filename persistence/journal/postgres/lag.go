@@ -51,8 +51,19 @@ type ping struct {
 	took time.Duration
 }
 
-// precedes reports whether p had finished when other started.
-func (p ping) precedes(other ping) bool { return !p.at.After(other.at.Add(-other.took)) }
+// isSeparateFrom reports whether one of the pings had finished when the other started.
+func (p ping) isSeparateFrom(other ping) bool {
+	return other.at.Sub(p.at) >= other.took || p.at.Sub(other.at) >= p.took
+}
+
+// A lagReading summarizes the recent pings. It is zero unless two slow pings have followed each other. One ping, or
+// several concurrent ones, may be slow because of a lost packet or a single pause.
+type lagReading struct {
+	// fastest is the duration of the fastest ping, and lag is how much longer the slowest one took.
+	fastest, lag time.Duration
+	// repeated is the largest lag that a second ping has confirmed.
+	repeated time.Duration
+}
 
 // record adds the duration of a successful ping.
 func (m *lagMeter) record(now time.Time, took time.Duration) {
@@ -60,7 +71,7 @@ func (m *lagMeter) record(now time.Time, took time.Duration) {
 		return
 	}
 
-	lag, _ := m.measure(now)
+	lag := m.measure(now).lag
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if lag > 0 && took < minLag {
@@ -70,11 +81,10 @@ func (m *lagMeter) record(now time.Time, took time.Duration) {
 	m.next = (m.next + 1) % lagSamples
 }
 
-// measure returns the lag and the fastest recent ping. Both are zero unless two slow pings have followed each other.
-// One ping, or several concurrent ones, may be slow because of a lost packet or a single pause.
-func (m *lagMeter) measure(now time.Time) (lag, fastest time.Duration) {
+// measure summarizes the pings that are recent at now.
+func (m *lagMeter) measure(now time.Time) lagReading {
 	if m == nil {
-		return 0, 0
+		return lagReading{}
 	}
 
 	m.mu.Lock()
@@ -82,40 +92,38 @@ func (m *lagMeter) measure(now time.Time) (lag, fastest time.Duration) {
 	m.mu.Unlock()
 	recent := slices.DeleteFunc(pings[:], func(p ping) bool { return now.Sub(p.at) >= lagMemory })
 	if len(recent) == 0 {
-		return 0, 0
+		return lagReading{}
 	}
 
-	slices.SortFunc(recent, func(a, b ping) int { return cmp.Compare(a.took, b.took) })
-	fastest = recent[0].took
-	slow := slices.DeleteFunc(recent, func(p ping) bool { return p.took-fastest < minLag })
-	for _, earlier := range slow {
-		if slices.ContainsFunc(slow, earlier.precedes) {
-			return slow[len(slow)-1].took - fastest, fastest
+	slices.SortFunc(recent, func(a, b ping) int { return cmp.Compare(b.took, a.took) })
+	slowest, fastest := recent[0].took, recent[len(recent)-1].took
+	for i, p := range recent {
+		if p.took-fastest >= minLag && slices.ContainsFunc(recent[:i], p.isSeparateFrom) {
+			return lagReading{fastest: fastest, lag: slowest - fastest, repeated: p.took - fastest}
 		}
 	}
-	return 0, 0
+	return lagReading{}
 }
 
 // slack returns the additional time for work whose interruption would close a connection.
 func (m *lagMeter) slack(now time.Time) time.Duration {
-	lag, _ := m.measure(now)
-	return min(slackFactor*lag, maxSlack)
+	return min(slackFactor*m.measure(now).lag, maxSlack)
 }
 
-// cpuLag returns the lag, or zero if no recent ping was prompt, because a slow network may then be the cause.
-func (m *lagMeter) cpuLag(now time.Time) time.Duration {
-	lag, fastest := m.measure(now)
-	if fastest < minLag {
-		return lag
+// measureCPU is like measure, but reports no lag if no recent ping was prompt, because a slow network may then be the cause.
+func (m *lagMeter) measureCPU(now time.Time) lagReading {
+	r := m.measure(now)
+	if r.fastest < minLag {
+		return r
 	}
 
 	// A starved server can delay all of the samples for a while.
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now.Sub(m.promptAt) < lagMemory {
-		return lag
+		return r
 	}
-	return 0
+	return lagReading{}
 }
 
 // warn logs the lag if it is large enough to delay the detection of a lost connection.
@@ -140,7 +148,7 @@ func (m *lagMeter) warn(ctx context.Context, log *slog.Logger, now time.Time) {
 // CPULag returns how long the server has recently taken to respond to some empty statements, if it has responded to others
 // promptly. That indicates a lack of CPU time. Otherwise it returns zero. Nodes use it to distinguish an overloaded store from
 // a slow one.
-func (s *Store) CPULag() time.Duration { return s.cfg.lag.cpuLag(time.Now()) }
+func (s *Store) CPULag() time.Duration { return s.cfg.lag.measureCPU(time.Now()).lag }
 
 // silenceLimit returns how long a statement may be silent before its connection may have been lost.
 func (c Config) silenceLimit() time.Duration { return max(answerMargin, c.lag.slack(time.Now())) }
@@ -151,7 +159,7 @@ func (c Config) connectLimit() time.Duration { return c.ConnectTimeout + c.lag.s
 // isResponsive reports whether the server responds on a connection. If not, the connection is closed.
 func (c Config) isResponsive(ctx context.Context, conn *pgx.Conn) bool {
 	started := time.Now()
-	lag, _ := c.lag.measure(started)
+	lag := c.lag.measure(started).lag
 	ctx, cancel := context.WithTimeout(ctx, min(max(answerMargin, pingFactor*lag), maxPing))
 	defer cancel()
 

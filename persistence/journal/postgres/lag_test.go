@@ -91,7 +91,7 @@ func TestCPULagWhileAllPingsAreSlow(t *testing.T) {
 		m.recordInTurn(now.Add(-tt.ago), tt.earlier...)
 		m.recordInTurn(now, 100*ms, 200*ms, 300*ms, 100*ms, 200*ms, 300*ms)
 
-		if got := m.cpuLag(now); got != tt.want {
+		if got := m.measureCPU(now).lag; got != tt.want {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
 		}
 	}

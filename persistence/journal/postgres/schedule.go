@@ -204,8 +204,11 @@ func (s *schedule) takeGroup(group []*job) []*job {
 
 	// Concurrent groups would divide the time of a starved server. Small ones would waste most of it on their commits, and
 	// delay a large one until its callers give up. On a slow network, however, waiting would add a round trip to each append.
-	if len(group) > 0 && now.Sub(s.slowAt) < slowFor && s.lag.cpuLag(now) > 0 {
-		s.latest, s.aloneUntil = group[0], now.Add(min(s.lag.slack(now), blockedFactor*s.slowTook))
+	// The limit uses the repeated lag, so that one long pause does not let a blocked shard stop the others for seconds.
+	if len(group) > 0 && now.Sub(s.slowAt) < slowFor {
+		if lag := s.lag.measureCPU(now).repeated; lag > 0 {
+			s.latest, s.aloneUntil = group[0], now.Add(min(slackFactor*lag, maxSlack, blockedFactor*s.slowTook))
+		}
 	}
 
 	if len(left) > 0 {

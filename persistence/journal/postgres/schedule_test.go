@@ -259,3 +259,16 @@ func TestGroupsOnLaggingServer(t *testing.T) {
 		})
 	}
 }
+
+func TestLongPauseDoesNotExtendWaitForBlockedShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lag := new(lagMeter)
+		s := newSchedule(lag)
+		group := s.mustNext(t, nil, 0, s.many(0, enough)...)
+		time.Sleep(2 * time.Second)
+		lag.recordInTurn(time.Now(), 0, time.Second, minLag)
+
+		s.mustNext(t, group, 0, s.many(0, enough)...)
+		s.mustNext(t, nil, slackFactor*minLag, s.many(100, enough)...)
+	})
+}

@@ -39,8 +39,6 @@ type lagMeter struct {
 	pings [lagSamples]ping
 	// next is the index of the oldest ping.
 	next int
-	// promptAt is when a ping was last prompt in spite of a lag. A network that has become slow allows no such ping.
-	promptAt time.Time
 	// warnedAt is the time of the latest warning.
 	warnedAt time.Time
 }
@@ -71,12 +69,8 @@ func (m *lagMeter) record(now time.Time, took time.Duration) {
 		return
 	}
 
-	lag := m.measure(now).lag
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if lag > 0 && took < minLag {
-		m.promptAt = now
-	}
 	m.pings[m.next] = ping{now, took}
 	m.next = (m.next + 1) % lagSamples
 }
@@ -112,15 +106,7 @@ func (m *lagMeter) slack(now time.Time) time.Duration {
 
 // measureCPU is like measure, but reports no lag if no recent ping was prompt, because a slow network may then be the cause.
 func (m *lagMeter) measureCPU(now time.Time) lagReading {
-	r := m.measure(now)
-	if r.fastest < minLag {
-		return r
-	}
-
-	// A starved server can delay all of the samples for a while.
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if now.Sub(m.promptAt) < lagMemory {
+	if r := m.measure(now); r.fastest < minLag {
 		return r
 	}
 	return lagReading{}

@@ -75,28 +75,6 @@ func TestSlowNetworkIsNotReportedAsLag(t *testing.T) {
 	}
 }
 
-func TestCPULagWhileAllPingsAreSlow(t *testing.T) {
-	const ms = time.Millisecond
-	for _, tt := range []struct {
-		name      string
-		earlier   []time.Duration
-		ago, want time.Duration
-	}{
-		{"starved server", []time.Duration{ms, 200 * ms, 200 * ms, ms}, 5 * time.Second, 200 * ms},
-		{"server that was starved long ago", []time.Duration{ms, 200 * ms, 200 * ms, ms}, lagMemory, 0},
-		{"network that has become slow", []time.Duration{ms, ms, 200 * ms, 200 * ms}, 5 * time.Second, 0},
-	} {
-		var m lagMeter
-		now := time.Now()
-		m.recordInTurn(now.Add(-tt.ago), tt.earlier...)
-		m.recordInTurn(now, 100*ms, 200*ms, 300*ms, 100*ms, 200*ms, 300*ms)
-
-		if got := m.measureCPU(now).lag; got != tt.want {
-			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
-		}
-	}
-}
-
 func TestLagWarning(t *testing.T) {
 	const ms = time.Millisecond
 	var out strings.Builder

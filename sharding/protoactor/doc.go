@@ -23,7 +23,7 @@
 //  1. At most one actor of an entity receives new messages at a time. If a node loses its session, its
 //     actors and their children receive no more. They pause if the cause is an election, and are
 //     stopped otherwise. A Receive that is already running, and Stopping and Stopped, can overlap with
-//     the next actor.
+//     the next actor. With Remember, stopped actors start again when the session returns.
 //  2. When a shard moves or an entity is passivated, the actor first handles its queued
 //     messages and gets time to send outstanding replies. The actor and its children stop
 //     before the entity's next actor starts. An actor that fails to stop is reported as

@@ -20,6 +20,8 @@ import (
 
 func TestLongSimulation(t *testing.T) { simulate(t, 60) }
 
+func TestLongSimulationOfTwoNodes(t *testing.T) { simulatePair(t, 20) }
+
 func liveHeap() int64 {
 	runtime.GC()
 	var m runtime.MemStats

@@ -25,6 +25,7 @@ func TestIdiomsAreRightAsAtTheRelease(t *testing.T) {
 		{"release7", "replay", []string{"release8_test.go"}},
 		{"release8", "replay", nil},
 		{"release9", "replay", nil},
+		{"release10", "replay", nil},
 	} {
 		t.Run(string(tt.release), func(t *testing.T) {
 			checkout := tt.release.checkout(t)

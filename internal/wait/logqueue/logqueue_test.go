@@ -33,13 +33,13 @@ func TestBlockedOutput(t *testing.T) {
 		for i := range 1 + capacity + 7 {
 			log.Info("record", slog.Int("n", i))
 		}
-		q.Flush(time.Second)
+		q.Flush(time.Second, start.Add(time.Hour), nil)
 		if got, want := time.Since(start), maxWait+time.Second; got != want {
 			t.Errorf("got a wait of %v, want %v", got, want)
 		}
 
 		close(open)
-		q.Flush(time.Second)
+		q.Flush(time.Second, start.Add(time.Hour), nil)
 		for i, line := range out.lines[:1+capacity] {
 			if !strings.HasSuffix(line, " node=1 g.n="+strconv.Itoa(i)+"\n") {
 				t.Fatalf("got %q, want record %d", line, i)

@@ -119,7 +119,8 @@
 //  11. An entity starts however long its history is. An interrupted replay continues from its last
 //     snapshot.
 //  12. Commands that are stored with one write have the same outcomes as if they were stored
-//     separately, and the same effects.
+//     separately, and the same effects. The exception is an [Effect] that waits for earlier ones
+//     beyond the deadline of its ask or of a move.
 //  13. The result of a command function that takes a context is stored, even if its caller has timed
 //     out or the shard moves gracefully. A move waits 7 s for the function by default. If it cannot be
 //     stored, and the function may have had side effects, the error reports that the command may have

@@ -2,6 +2,7 @@ package persistence
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
@@ -31,6 +32,8 @@ type effects struct {
 	state  any
 	// started is set once an effect has received the copy.
 	started bool
+	// storedAt is when the write of the batch finished.
+	storedAt time.Time
 }
 
 // effect holds the arguments of the effect function, which is not called if there are no events.
@@ -62,6 +65,8 @@ func (f effects) ofStored(errs []error) *effects {
 	if len(stored) == 0 {
 		return nil
 	}
+
+	f.storedAt = time.Now()
 	return &f
 }
 
@@ -103,6 +108,13 @@ func (e *entity) Finish(ctx context.Context) {
 		}
 		next.State, f.started = f.state, true
 	}
+
+	// The effect still runs, because it may not need its context. A deadline that passed during the write is not due to the batch.
+	if next.isDue() && ctx.Err() != nil && e.activation.Valid() {
+		if deadline, ok := ctx.Deadline(); !ok || deadline.After(f.storedAt) {
+			e.reportMissedEffect(ctx, next.Seq, "its context was done before its turn in a batch")
+		}
+	}
 	e.runEffect(e.withEffectKey(ctx, next.commandID), next.Result, next.events)
 }
 
@@ -120,10 +132,22 @@ func (ht *hostedType) replayEvents(state any, f effect) any {
 
 // runEffect calls the type's function, if there is one and there are events.
 func (e *entity) runEffect(ctx context.Context, r Result[any], events eventList) {
-	if e.typ.effect == nil || events == nil || events.count() == 0 || !e.activation.Valid() {
+	if e.typ.effect == nil || events == nil || events.count() == 0 {
 		return
 	}
+	if !e.activation.Valid() {
+		e.reportMissedEffect(ctx, r.Seq, "it was skipped, because the node has lost its session or the shard")
+		return
+	}
+
 	began := time.Now()
 	e.typ.effect(ctx, r, events)
 	e.typ.effectTook.Store(int64(max(1, time.Since(began))))
+}
+
+// reportMissedEffect counts and logs the effect of the stored command whose last event is seq.
+func (e *entity) reportMissedEffect(ctx context.Context, seq uint64, reason string) {
+	e.typ.missedEffects.Add(e.typ.name, 1)
+	e.typ.invocationLog.WarnContext(ctx, "the effect of a stored command did not start in time",
+		slog.String("entity_id", e.activation.ID), slog.Uint64("seq", seq), slog.String("reason", reason))
 }

@@ -35,6 +35,8 @@ type Services struct {
 	Sweeps *sweep.Node
 	// Shapes holds the recorded fields and the confirmed changes of the entity types.
 	Shapes *shapes.Cache
+	// MissedEffects counts the effects of stored commands that did not start in time.
+	MissedEffects *Counts
 	// Recovery holds the settings that keep entities safe after a restore.
 	Recovery recovery.Settings
 	// Outbound carries the requests of api.Post. Nil selects http.DefaultTransport.
@@ -43,7 +45,10 @@ type Services struct {
 
 // New returns services with default settings.
 func New() *Services {
-	return &Services{Gate: new(admission.Gate), Retries: new(once.Policy), Pollers: new(polling.Pollers), Watches: new(watch.Hub), Failures: new(failures.Tracker), Sweeps: new(sweep.Node), Shapes: new(shapes.Cache)}
+	return &Services{
+		Gate: new(admission.Gate), Retries: new(once.Policy), Pollers: new(polling.Pollers), Watches: new(watch.Hub), Failures: new(failures.Tracker),
+		Sweeps: new(sweep.Node), Shapes: new(shapes.Cache), MissedEffects: new(Counts),
+	}
 }
 
 // FromEnvironment is like New, but reads the retry policy from [once.Variable]. It is for test kits that have no node.

@@ -1,0 +1,135 @@
+//go:build compat
+
+package compat
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"testing"
+)
+
+const (
+	generatedPackage  = "internal/compat/generated"
+	generatedPrograms = 300
+	// confirmations is the number of further runs on each version in which a program must be worse.
+	confirmations = 8
+)
+
+// No program of package generated is reproducibly worse on this version than on the latest release.
+func TestGeneratedProgramsRunAsAtTheRelease(t *testing.T) {
+	before, now := latest(t).buildGenerator(t), buildGenerator(t, root)
+	seeds := fmt.Sprint("1-", generatedPrograms)
+	was, is := before.run(t, seeds), now.run(t, seeds)
+	if len(was) != generatedPrograms || len(is) != generatedPrograms {
+		t.Fatalf("got %d outcomes on the release and %d on this version, want %d", len(was), len(is), generatedPrograms)
+	}
+
+	for i, o := range is {
+		if worse := findRegressions(t, before, now, was[i], o); len(worse) > 0 {
+			t.Errorf("seed %d (%s) is worse than on the release: %v", o.Seed, o.Program, worse)
+		}
+	}
+
+	t.Logf("of %d programs, %d are unaffected on the release and %d on this version", generatedPrograms, countUnaffected(was), countUnaffected(is))
+	if countUnaffected(was) < generatedPrograms/3 {
+		t.Error("too few programs are unaffected on the release for a meaningful comparison")
+	}
+}
+
+// The comparison finds a known regression: release 10 cancels the later effects of a durable state's batch.
+func TestGeneratorFindsLostEffectsAtTheRelease(t *testing.T) {
+	const seed = "18"
+	before, now := release("release9").buildGenerator(t), release("release10").buildGenerator(t)
+	got := findRegressions(t, before, now, before.run(t, seed)[0], now.run(t, seed)[0])
+	if !slices.Contains(got, "lost-effect/steady") {
+		t.Errorf("got the regressions %v, want lost effects", got)
+	}
+}
+
+// A programOutcome counts the differences between one run of a generated program and a perfect run, by kind.
+type programOutcome struct {
+	Seed        int
+	Program     string
+	Differences map[string]int
+}
+
+func countUnaffected(outcomes []programOutcome) (n int) {
+	for _, o := range outcomes {
+		if len(o.Differences) == 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// findRegressions returns the kinds of difference that are more frequent in every run of a program on the newer
+// version than in any run on the older one. was and is are the outcomes of the first runs.
+func findRegressions(t *testing.T, before, now generator, was, is programOutcome) []string {
+	t.Helper()
+	most, least := maps.Clone(was.Differences), maps.Clone(is.Differences)
+	for run := 0; ; run++ {
+		maps.DeleteFunc(least, func(kind string, n int) bool { return n <= most[kind] })
+		if len(least) == 0 || run == confirmations {
+			return slices.Sorted(maps.Keys(least))
+		}
+
+		was = before.run(t, strconv.Itoa(is.Seed))[0]
+		is = now.run(t, strconv.Itoa(is.Seed))[0]
+		for kind := range least {
+			most[kind] = max(most[kind], was.Differences[kind])
+			least[kind] = min(least[kind], is.Differences[kind])
+		}
+	}
+}
+
+// A generator is the path of the compiled tests of package generated.
+type generator string
+
+// buildGenerator compiles this version's programs against the release.
+func (r release) buildGenerator(t *testing.T) generator {
+	t.Helper()
+	checkout := r.checkout(t)
+	there := filepath.Join(checkout, generatedPackage)
+	if err := errors.Join(os.RemoveAll(there), os.CopyFS(there, os.DirFS(filepath.Join(root, generatedPackage)))); err != nil {
+		t.Fatal(err)
+	}
+	return buildGenerator(t, checkout)
+}
+
+func buildGenerator(t *testing.T, checkout string) generator {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "generated.test")
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags=system", "-o", path, "./"+generatedPackage)
+	cmd.Dir = checkout
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s in %s: %v\n%s", cmd, checkout, err, out)
+	}
+	return generator(path)
+}
+
+// run returns the outcome of each seed. The programs have few shards, so that their entities often share one.
+func (g generator) run(t *testing.T, seeds string) (outcomes []programOutcome) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), string(g), "-test.cpu=1", "-report", "-shards=0", "-seeds="+seeds)
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output() // a failed run is reported as a difference
+
+	for line := range bytes.Lines(out) {
+		var o programOutcome
+		if json.Unmarshal(line, &o) == nil {
+			outcomes = append(outcomes, o)
+		}
+	}
+	if len(outcomes) == 0 {
+		t.Fatalf("%s has run no program: %v\n%s", cmd, err, out)
+	}
+	return outcomes
+}

@@ -1524,9 +1524,12 @@ type Renew struct {
 	LeaseNanos uint64 `protobuf:"varint,8,opt,name=lease_nanos,json=leaseNanos,proto3" json:"lease_nanos,omitempty"`
 	// lossy means that the member agrees that survivors with fewer than half of the voters
 	// claim the next generation.
-	Lossy         bool `protobuf:"varint,9,opt,name=lossy,proto3" json:"lossy,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Lossy bool `protobuf:"varint,9,opt,name=lossy,proto3" json:"lossy,omitempty"`
+	// move_timeout_nanos is how long the member may take to release a moving shard.
+	// Release 10 does not send it.
+	MoveTimeoutNanos uint64 `protobuf:"varint,10,opt,name=move_timeout_nanos,json=moveTimeoutNanos,proto3" json:"move_timeout_nanos,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Renew) Reset() {
@@ -1620,6 +1623,13 @@ func (x *Renew) GetLossy() bool {
 		return x.Lossy
 	}
 	return false
+}
+
+func (x *Renew) GetMoveTimeoutNanos() uint64 {
+	if x != nil {
+		return x.MoveTimeoutNanos
+	}
+	return 0
 }
 
 // TypeLoad is the measured load of a node's shards of one type.
@@ -1840,10 +1850,12 @@ type JoinRequest struct {
 	Settings map[string]string      `protobuf:"bytes,3,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// store: the node has a store. cluster_id is the one in its claim, empty if there is
 	// no claim.
-	Store         bool   `protobuf:"varint,4,opt,name=store,proto3" json:"store,omitempty"`
-	ClusterId     string `protobuf:"bytes,5,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Store     bool   `protobuf:"varint,4,opt,name=store,proto3" json:"store,omitempty"`
+	ClusterId string `protobuf:"bytes,5,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// mixed_move_timeouts means that the node can lead members with other move timeouts.
+	MixedMoveTimeouts bool `protobuf:"varint,6,opt,name=mixed_move_timeouts,json=mixedMoveTimeouts,proto3" json:"mixed_move_timeouts,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *JoinRequest) Reset() {
@@ -1909,6 +1921,13 @@ func (x *JoinRequest) GetClusterId() string {
 		return x.ClusterId
 	}
 	return ""
+}
+
+func (x *JoinRequest) GetMixedMoveTimeouts() bool {
+	if x != nil {
+		return x.MixedMoveTimeouts
+	}
+	return false
 }
 
 type Propose struct {
@@ -2787,7 +2806,7 @@ const file_proto_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05table\x18\x06 \x01(\v2\x1a.holdfast.cluster.v1.TableR\x05table\"?\n" +
 	"\tPushReply\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x18\n" +
-	"\arefusal\x18\x02 \x01(\tR\arefusal\"\x92\x02\n" +
+	"\arefusal\x18\x02 \x01(\tR\arefusal\"\xc0\x02\n" +
 	"\x05Renew\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -2801,7 +2820,9 @@ const file_proto_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05reads\x18\a \x01(\rR\x05reads\x12\x1f\n" +
 	"\vlease_nanos\x18\b \x01(\x04R\n" +
 	"leaseNanos\x12\x14\n" +
-	"\x05lossy\x18\t \x01(\bR\x05lossy\"{\n" +
+	"\x05lossy\x18\t \x01(\bR\x05lossy\x12,\n" +
+	"\x12move_timeout_nanos\x18\n" +
+	" \x01(\x04R\x10moveTimeoutNanos\"{\n" +
 	"\bTypeLoad\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x16\n" +
 	"\x06shards\x18\x02 \x03(\rR\x06shards\x12\x14\n" +
@@ -2824,14 +2845,15 @@ const file_proto_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\n" +
 	" \x01(\tR\tclusterId\x12(\n" +
-	"\x10lease_left_nanos\x18\f \x01(\x04R\x0eleaseLeftNanos\"\x9a\x02\n" +
+	"\x10lease_left_nanos\x18\f \x01(\x04R\x0eleaseLeftNanos\"\xca\x02\n" +
 	"\vJoinRequest\x123\n" +
 	"\x06member\x18\x01 \x01(\v2\x1b.holdfast.cluster.v1.MemberR\x06member\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12J\n" +
 	"\bsettings\x18\x03 \x03(\v2..holdfast.cluster.v1.JoinRequest.SettingsEntryR\bsettings\x12\x14\n" +
 	"\x05store\x18\x04 \x01(\bR\x05store\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x05 \x01(\tR\tclusterId\x1a;\n" +
+	"cluster_id\x18\x05 \x01(\tR\tclusterId\x12.\n" +
+	"\x13mixed_move_timeouts\x18\x06 \x01(\bR\x11mixedMoveTimeouts\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"|\n" +

@@ -37,6 +37,8 @@ const (
 	// Transfer sends the states of entities to the next owner of their shard. The
 	// payload is a Transfer.
 	Request_TRANSFER Request_Kind = 3
+	// Notice asks the owner of a moving shard to reply when it wants the barrier.
+	Request_NOTICE Request_Kind = 4
 )
 
 // Enum value maps for Request_Kind.
@@ -46,12 +48,14 @@ var (
 		1: "BARRIER",
 		2: "PROBE",
 		3: "TRANSFER",
+		4: "NOTICE",
 	}
 	Request_Kind_value = map[string]int32{
 		"CALL":     0,
 		"BARRIER":  1,
 		"PROBE":    2,
 		"TRANSFER": 3,
+		"NOTICE":   4,
 	}
 )
 
@@ -168,8 +172,10 @@ type Request struct {
 	// Set with optional_command_id if the sender expects an update that leaves the state equal to run again.
 	// Otherwise the receiver records such an update as a change.
 	RepeatsUnchanged bool `protobuf:"varint,16,opt,name=repeats_unchanged,json=repeatsUnchanged,proto3" json:"repeats_unchanged,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Set if the call has waited for a move. It may then exceed the limit of its entity's mailbox.
+	Delayed       bool `protobuf:"varint,17,opt,name=delayed,proto3" json:"delayed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Request) Reset() {
@@ -310,6 +316,13 @@ func (x *Request) GetOptionalCommandId() string {
 func (x *Request) GetRepeatsUnchanged() bool {
 	if x != nil {
 		return x.RepeatsUnchanged
+	}
+	return false
+}
+
+func (x *Request) GetDelayed() bool {
+	if x != nil {
+		return x.Delayed
 	}
 	return false
 }
@@ -650,7 +663,7 @@ var File_proto_sharding_v1_sharding_proto protoreflect.FileDescriptor
 
 const file_proto_sharding_v1_sharding_proto_rawDesc = "" +
 	"\n" +
-	" proto/sharding/v1/sharding.proto\x12\x14holdfast.sharding.v1\"\xd5\x04\n" +
+	" proto/sharding/v1/sharding.proto\x12\x14holdfast.sharding.v1\"\xfb\x04\n" +
 	"\aRequest\x126\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\".holdfast.sharding.v1.Request.KindR\x04kind\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +
@@ -673,12 +686,15 @@ const file_proto_sharding_v1_sharding_proto_rawDesc = "" +
 	"tellMillis\x12\x16\n" +
 	"\x06tenant\x18\x0e \x01(\fR\x06tenant\x12.\n" +
 	"\x13optional_command_id\x18\x0f \x01(\tR\x11optionalCommandId\x12+\n" +
-	"\x11repeats_unchanged\x18\x10 \x01(\bR\x10repeatsUnchanged\"6\n" +
+	"\x11repeats_unchanged\x18\x10 \x01(\bR\x10repeatsUnchanged\x12\x18\n" +
+	"\adelayed\x18\x11 \x01(\bR\adelayed\"B\n" +
 	"\x04Kind\x12\b\n" +
 	"\x04CALL\x10\x00\x12\v\n" +
 	"\aBARRIER\x10\x01\x12\t\n" +
 	"\x05PROBE\x10\x02\x12\f\n" +
-	"\bTRANSFER\x10\x03\"y\n" +
+	"\bTRANSFER\x10\x03\x12\n" +
+	"\n" +
+	"\x06NOTICE\x10\x04\"y\n" +
 	"\aCallers\x12>\n" +
 	"\acallers\x18\x01 \x03(\v2$.holdfast.sharding.v1.Callers.CallerR\acallers\x1a.\n" +
 	"\x06Caller\x12\x10\n" +

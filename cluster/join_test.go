@@ -36,7 +36,6 @@ func TestJoinRefusalNamesDifferingSetting(t *testing.T) {
 			{"allocation with parameters", func(c *Config) {
 				c.Allocation = map[string]allocation.Strategy{"account": allocation.ConsistentHash{}}
 			}, "allocation of account is consistent-hash limit=0 virtual-nodes=10 here and balanced tolerance=0.25 in the cluster"},
-			{"move timeout", func(c *Config) { c.MoveTimeout = time.Minute }, "move timeout is 1m0s here and 15s in the cluster"},
 			{"setting of the caller", func(c *Config) { c.Settings = map[string]string{"protocol": "2"} }, "protocol is 2 here and 1 in the cluster"},
 			{"strategy", with(sbr.DownAll{}), "sbr.strategy is down-all here and keep-majority in the cluster"},
 			{"role", with(sbr.KeepMajority{Role: "core"}), "sbr.role is core here and not set in the cluster"},

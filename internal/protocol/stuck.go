@@ -16,7 +16,7 @@ import (
 const stuckEvery = 500 * time.Millisecond
 
 // endStuckMoves revokes the session of an owner that has not released a shard within
-// MoveTimeout. Such an owner is faulty, because its own timeouts are shorter. Its
+// longestMoveTimeout. Such an owner is faulty, because its own timeouts are shorter. Its
 // shards are reassigned only after its session has expired by any clock, so no shard
 // has two owners; afterwards it may get a session again. When many owners seem stuck,
 // at most half of the members are revoked at a time, because then it is more likely
@@ -60,12 +60,13 @@ func (l *Leader) endStuckMoves(f *Facts) {
 		m, _ := f.Table.Member(id)
 		ending = append(ending, id)
 		l.book.Revoke(id, session.StuckMove)
-		l.reportDecision(MoveStuck, fmt.Sprintf("%d shards were not released within %v", overdue[id], l.MoveTimeout), session.Verdict{Member: m})
+		l.reportDecision(MoveStuck, fmt.Sprintf("%d shards were not released within %v", overdue[id], l.longestMoveTimeout()), session.Verdict{Member: m})
 	}
 }
 
 // overdueReleases counts the shards that each owner should have released by now.
 func (l *Leader) overdueReleases(f *Facts) map[member.NodeID]int {
+	timeout := l.longestMoveTimeout()
 	var byOwner map[member.NodeID]int
 	for _, name := range f.Table.Shards.Types() {
 		if f.Table.Shards.Count(name, placement.Moving) == 0 {
@@ -75,11 +76,16 @@ func (l *Leader) overdueReleases(f *Facts) map[member.NodeID]int {
 			if row.State != placement.Moving {
 				continue
 			}
+			// The owner's timeout is unknown until it renews with this leader. If it never does, its session expires.
+			if _, known := l.lastRenewal[row.Owner]; !known {
+				continue
+			}
+
 			// Do not count the time before this process last resumed, because the owners may have been paused
 			// too.
 			at := f.Applied(row.Since)
 			m, ok := f.Table.Member(row.Owner)
-			if ok && m.Status != member.Down && !at.IsZero() && min(f.Now.Sub(at), f.Now.Sub(f.Woke)) > l.MoveTimeout {
+			if ok && m.Status != member.Down && !at.IsZero() && min(f.Now.Sub(at), f.Now.Sub(f.Woke)) > timeout {
 				if byOwner == nil {
 					byOwner = map[member.NodeID]int{}
 				}
@@ -88,4 +94,19 @@ func (l *Leader) overdueReleases(f *Facts) map[member.NodeID]int {
 		}
 	}
 	return byOwner
+}
+
+// longestMoveTimeout returns the largest move timeout of any member.
+func (l *Leader) longestMoveTimeout() time.Duration {
+	longest := l.MoveTimeout
+	for _, r := range l.lastRenewal {
+		longest = max(longest, r.MoveTimeout)
+	}
+	return longest
+}
+
+// MoveTimeoutOf returns a member's Renewal.MoveTimeout, and whether the member has renewed with this leader.
+func (l *Leader) MoveTimeoutOf(id member.NodeID) (timeout time.Duration, known bool) {
+	r, known := l.lastRenewal[id]
+	return r.MoveTimeout, known
 }

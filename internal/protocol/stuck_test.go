@@ -25,6 +25,7 @@ func TestStuckMovesRevokeAtMostHalfOfMembers(t *testing.T) {
 	moved := b.facts.Now
 	b.facts.Applied = func(uint64) time.Time { return moved }
 	b.leader()
+	b.renew("a", "b", "c", "d", "e")
 	revoked := map[member.NodeID]bool{}
 	for _, d := range of[Decided](b.pass(2 * time.Second)) {
 		if d.What == MoveStuck {

@@ -96,7 +96,7 @@ func TestMessagesSurviveTheWire(t *testing.T) {
 	same(t, tb, EncodeTable, DecodeTable)
 	same(t, Push{Generation: 1, Term: 2, Leader: n, Prev: 3, Entries: []Entry{{Index: 4, Command: []byte("x")}}, Table: &tb}, EncodePush, DecodePush)
 	same(t, PushReply{Applied: 3, Refusal: "no"}, EncodePushReply, DecodePushReply)
-	same(t, Renew{Lease: time.Minute, ID: "a", Generation: 1, Applied: 2, RaftIndex: 3, Reads: 1, Lossy: true, Unreachable: []member.NodeID{"b"}}, EncodeRenew, DecodeRenew)
+	same(t, Renew{Lease: time.Minute, MoveTimeout: time.Second, ID: "a", Generation: 1, Applied: 2, RaftIndex: 3, Reads: 1, Lossy: true, Unreachable: []member.NodeID{"b"}}, EncodeRenew, DecodeRenew)
 	same(t, Renew{Lease: time.Minute, ID: "a", Load: &placement.LoadReport{
 		Node: "a", Shards: []placement.ShardLoad{{Key: placement.Key{Type: "t", Shard: 3}, Load: 1.5}}, Rest: map[string]float64{"t": 0.25, "u": 2},
 	}}, EncodeRenew, DecodeRenew)

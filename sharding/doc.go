@@ -55,9 +55,11 @@
 //
 // A shard moves from node A to node B in these steps:
 //
-//	Moving{A→B}    every node buffers its calls and sends A a barrier behind the earlier ones
+//	Moving{A→B}    A serves all calls until the shard is idle (3 s), and then notifies every node
+//	               every node buffers its calls and sends A a barrier behind the earlier ones
 //	               A waits for all barriers (3 s), and takes no more calls
 //	               A's entities finish their queued calls (5 s), or only their current call (2 s)
+//	               A cancels the remaining calls, at most 10 s into the move, and waits for them (2 s)
 //	               with HandoffTransfer A sends their state to B (0.5 s, and any unused time)
 //	               A notifies the leader that the shard has stopped
 //	Unassigned     calls that A returned are back at their old place in the buffers
@@ -201,7 +203,7 @@ package sharding
 //	cycles of calls      call_chain*.go, detached.go                          call_chain
 //	transactions         transaction.go                                       persistence/transact
 //	moves                table.go, slot*.go, host.go, handoff.go,             handoff*, drop, slot_loop, chaos
-//	                     process_pause.go
+//	                     move*.go, process_pause.go                           internal/nodetest/moves
 //	state transfer       transfer*.go                                         transfer*
 //	lost states          state_loss.go, lifetime.go                           state_loss; internal/nodetest/inmemory
 //	mixed versions       version_skew.go                                      version_skew, renamed

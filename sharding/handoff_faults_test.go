@@ -294,6 +294,7 @@ func TestFullBufferDuringMoveKeepsOrder(t *testing.T) {
 
 		synctest.Wait()
 		w.Move(shard0, w.Nodes[1])
+		elapse(pastIdleWait)
 		for range 50 {
 			tell("")
 		}

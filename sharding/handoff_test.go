@@ -164,6 +164,9 @@ func TestManySendersKeepTheirOrderAcrossHandoffs(t *testing.T) {
 	})
 }
 
+// pastIdleWait is a time after the start of a move at which even a busy shard has closed.
+const pastIdleWait = sharding.DefaultBarrierTimeout + 20*time.Millisecond
+
 func TestMoveAwaitsBarriersUntilTimeout(t *testing.T) {
 	for name, c := range map[string]struct {
 		deaf    bool
@@ -185,6 +188,7 @@ func TestMoveAwaitsBarriersUntilTimeout(t *testing.T) {
 
 			began := time.Now()
 			w.Move(shard0, w.Nodes[1])
+			synctest.Wait() // until the idle shard has closed
 			shardtest.MustAsk(ctx, t, put, w.Nodes[1], "e", note{Sender: "s", N: 1})
 			if took := time.Since(began); took < c.atLeast || took > c.atMost {
 				t.Errorf("got a move of %s, want %s to %s", took, c.atLeast, c.atMost)
@@ -409,7 +413,7 @@ func TestSlowEntityQueueMovesToNewOwner(t *testing.T) {
 
 		synctest.Wait()
 		w.Move(shard0, b)
-		elapse(6 * time.Second) // past the drain, within the time to stop
+		elapse(pastIdleWait + 6*time.Second) // past the drain, within the time to stop
 		close(typ.gate)
 		if err := <-blocked; err != nil {
 			t.Errorf("got %v, want the reply of a call that ended before the shard was given away", err)
@@ -452,8 +456,9 @@ func TestHungEntityIsAbandonedInTime(t *testing.T) {
 		ctx := within(t, time.Minute)
 		blocked := asking(ctx, put, a, "e", note{Sender: "blocked", Hold: true})
 		waits := asking(ctx, put, b, "e", note{Sender: "blocked", Hold: true})
-		began := time.Now()
+		began := time.Now().Add(sharding.DefaultBarrierTimeout) // when the busy shard closes
 		w.Move(shard0, b)
+		elapse(pastIdleWait)
 		if _, err := put.Ask(ctx, b, "f", note{Sender: "s"}); err != nil {
 			t.Errorf("got %v, want the shard served by its new owner", err)
 		}
@@ -491,10 +496,10 @@ func TestMoveConnectsToNewOwnerEarly(t *testing.T) {
 		began := time.Now()
 		w.Move(shard0, w.Nodes[2])
 		shardtest.MustAsk(ctx, t, put, w.Nodes[1], "e", note{})
-		// Barriers go to the old owner while the caller connects with the new one, which
-		// takes a round trip; then the call goes there and back.
-		if took := time.Since(began); took > 4*way+time.Millisecond {
-			t.Errorf("got a call that waited %s for the move, want %s", took, 4*way)
+		// The caller connects to the new owner while the notices, their replies and the barriers
+		// are in flight; then the call goes there and back.
+		if took := time.Since(began); took > 5*way+time.Millisecond {
+			t.Errorf("got a call that waited %s for the move, want %s", took, 5*way)
 		}
 	})
 }

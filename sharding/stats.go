@@ -13,7 +13,7 @@ type counters struct {
 	running, entities, buffered                                 atomic.Int64
 	refusals, resent, lostTells, overloads, started, passivated atomic.Uint64
 	dropped, transferred, adopted, untransferred, evicted       atomic.Uint64
-	otherTenant, shed, reloaded                                 atomic.Uint64
+	otherTenant, shed, reloaded, timersCanceled                 atomic.Uint64
 	// served counts shards, not entities.
 	served atomic.Uint64
 	// withdrawn increases when a shard stops taking calls or is revoked.
@@ -77,6 +77,9 @@ type TypeStats struct {
 	//   - "unreadable": this version of the program could not decode the received state.
 	//   - "revoked": the node lost the shard without a move, for example in a partition.
 	StatesLost map[string]uint64
+	// TimersCanceled counts the timers that were pending when their entity moved to another node. It includes those
+	// that [OnStart] restarts there.
+	TimersCanceled uint64
 	// Asks describes the Ask calls made on this node. It requires Config.Measure.
 	Asks AskStats
 }
@@ -93,7 +96,7 @@ func (r *Regions) Stats() map[string]TypeStats {
 			Bytes: region.passivator.bytes.Load(), Refused: c.refusals.Load(), Resent: c.resent.Load(),
 			LostTells: c.lostTells.Load(), OtherTenantTells: c.otherTenant.Load(), Overloads: c.overloads.Load(), Dropped: c.dropped.Load(),
 			Transferred: c.transferred.Load(), Untransferred: c.untransferred.Load(), Adopted: c.adopted.Load(),
-			StatesLost: region.statesLost(), Asks: region.asks.snapshot(),
+			StatesLost: region.statesLost(), TimersCanceled: c.timersCanceled.Load(), Asks: region.asks.snapshot(),
 		}
 	}
 	return out

@@ -31,18 +31,18 @@ func generated(t *testing.T, b []byte, want proto.Message) []byte {
 }
 
 func TestHandWrittenCallsReadLikeGeneratedOnes(t *testing.T) {
-	h := CallHeader{Type: "account", Shard: 999, Generation: 3, Epoch: 1 << 40, Entity: "tenant-a/42", Method: "deposit", CommandID: "k", TraceParent: "00-parent-01", TraceState: "a=b"}
+	h := CallHeader{Type: "account", Shard: 999, Generation: 3, Epoch: 1 << 40, Entity: "tenant-a/42", Method: "deposit", CommandID: "k", TraceParent: "00-parent-01", TraceState: "a=b", Delayed: true}
 	payload := []byte(`{"Amount":100}`)
 	got, err := DecodeShardRequest(generated(t, AppendCall(nil, &h, payload), &shardingv1.Request{
 		Type: "account", Shard: 999, Generation: 3, Epoch: 1 << 40, Entity: "tenant-a/42",
-		Method: "deposit", CommandId: "k", Payload: payload, TraceParent: "00-parent-01", TraceState: "a=b",
+		Method: "deposit", CommandId: "k", Payload: payload, TraceParent: "00-parent-01", TraceState: "a=b", Delayed: true,
 	}))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if string(got.Type) != h.Type || got.Shard != h.Shard || got.Generation != h.Generation || got.Epoch != h.Epoch ||
 		string(got.Entity) != h.Entity || string(got.Method) != h.Method || string(got.CommandID) != h.CommandID || !bytes.Equal(got.Payload, payload) ||
-		string(got.TraceParent) != h.TraceParent || string(got.TraceState) != h.TraceState {
+		string(got.TraceParent) != h.TraceParent || string(got.TraceState) != h.TraceState || !got.Delayed {
 		t.Errorf("got %+v, want %+v", got, h)
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"testing"
 )
 
@@ -26,29 +25,31 @@ const (
 // No program of package generated is reproducibly worse on this version than on the latest release.
 func TestGeneratedProgramsRunAsAtTheRelease(t *testing.T) {
 	before, now := latest(t).buildGenerator(t), buildGenerator(t, root)
-	seeds := fmt.Sprint("1-", generatedPrograms)
-	was, is := before.run(t, seeds), now.run(t, seeds)
-	if len(was) != generatedPrograms || len(is) != generatedPrograms {
-		t.Fatalf("got %d outcomes on the release and %d on this version, want %d", len(was), len(is), generatedPrograms)
-	}
-
-	for i, o := range is {
-		if worse := findRegressions(t, before, now, was[i], o); len(worse) > 0 {
-			t.Errorf("seed %d (%s) is worse than on the release: %v", o.Seed, o.Program, worse)
+	var unaffectedBefore, unaffectedNow int
+	for seed := 1; seed <= generatedPrograms; seed++ {
+		was, is := before.run(t, seed), now.run(t, seed)
+		if len(was.Differences) == 0 {
+			unaffectedBefore++
+		}
+		if len(is.Differences) == 0 {
+			unaffectedNow++
+		}
+		if worse := findRegressions(t, before, now, was, is); len(worse) > 0 {
+			t.Errorf("seed %d (%s) is worse than on the release: %v", seed, is.Program, worse)
 		}
 	}
 
-	t.Logf("of %d programs, %d are unaffected on the release and %d on this version", generatedPrograms, countUnaffected(was), countUnaffected(is))
-	if countUnaffected(was) < generatedPrograms/3 {
+	t.Logf("of %d programs, %d are unaffected on the release and %d on this version", generatedPrograms, unaffectedBefore, unaffectedNow)
+	if unaffectedBefore < generatedPrograms/3 {
 		t.Error("too few programs are unaffected on the release for a meaningful comparison")
 	}
 }
 
 // The comparison finds a known regression: release 10 cancels the later effects of a durable state's batch.
 func TestGeneratorFindsLostEffectsAtTheRelease(t *testing.T) {
-	const seed = "18"
+	const seed = 18
 	before, now := release("release9").buildGenerator(t), release("release10").buildGenerator(t)
-	got := findRegressions(t, before, now, before.run(t, seed)[0], now.run(t, seed)[0])
+	got := findRegressions(t, before, now, before.run(t, seed), now.run(t, seed))
 	if !slices.Contains(got, "lost-effect/steady") {
 		t.Errorf("got the regressions %v, want lost effects", got)
 	}
@@ -59,15 +60,6 @@ type programOutcome struct {
 	Seed        int
 	Program     string
 	Differences map[string]int
-}
-
-func countUnaffected(outcomes []programOutcome) (n int) {
-	for _, o := range outcomes {
-		if len(o.Differences) == 0 {
-			n++
-		}
-	}
-	return n
 }
 
 // findRegressions returns the kinds of difference that are more frequent in every run of a program on the newer
@@ -81,8 +73,8 @@ func findRegressions(t *testing.T, before, now generator, was, is programOutcome
 			return slices.Sorted(maps.Keys(least))
 		}
 
-		was = before.run(t, strconv.Itoa(is.Seed))[0]
-		is = now.run(t, strconv.Itoa(is.Seed))[0]
+		was = before.run(t, is.Seed)
+		is = now.run(t, is.Seed)
 		for kind := range least {
 			most[kind] = max(most[kind], was.Differences[kind])
 			least[kind] = min(least[kind], is.Differences[kind])
@@ -115,21 +107,17 @@ func buildGenerator(t *testing.T, checkout string) generator {
 	return generator(path)
 }
 
-// run returns the outcome of each seed. The programs have few shards, so that their entities often share one.
-func (g generator) run(t *testing.T, seeds string) (outcomes []programOutcome) {
+// run runs one program. It has few shards, so that its entities often share one.
+func (g generator) run(t *testing.T, seed int) (o programOutcome) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), string(g), "-test.cpu=1", "-report", "-shards=0", "-seeds="+seeds)
-	cmd.Stderr = t.Output()
-	out, err := cmd.Output() // a failed run is reported as a difference
-
+	cmd := exec.CommandContext(t.Context(), string(g), "-test.cpu=1", "-report", "-shards=0", fmt.Sprint("-seeds=", seed))
+	out, err := cmd.CombinedOutput() // a failed run is reported as a difference
 	for line := range bytes.Lines(out) {
-		var o programOutcome
 		if json.Unmarshal(line, &o) == nil {
-			outcomes = append(outcomes, o)
+			return o
 		}
 	}
-	if len(outcomes) == 0 {
-		t.Fatalf("%s has run no program: %v\n%s", cmd, err, out)
-	}
-	return outcomes
+
+	t.Fatalf("%s has reported no outcome: %v\n%s", cmd, err, out)
+	return o
 }

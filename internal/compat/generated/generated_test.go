@@ -23,7 +23,7 @@ var (
 
 // A planned change affects a program only in the documented ways.
 func TestPlannedChanges(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(800))
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	for part := range strings.SplitSeq(*seeds, ",") {
 		var first, last uint64
 		if n, _ := fmt.Sscanf(part, "%d-%d", &first, &last); n == 0 || first == 0 {

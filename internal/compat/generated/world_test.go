@@ -38,7 +38,7 @@ type world struct {
 	traces     []trace
 	sends      int
 	lastActive time.Duration
-	// applied lists the messages that have changed an entity, and final those that its state has at the end.
+	// applied lists the messages that have changed an entity, and final the messages that its state has at the end.
 	applied, final map[address][]int
 	saved          map[address]state
 	remembered     map[address]context.Context

@@ -77,7 +77,7 @@ type TypeStats struct {
 	//   - "unreadable": this version of the program could not decode the received state.
 	//   - "revoked": the node lost the shard without a move, for example in a partition.
 	StatesLost map[string]uint64
-	// TimersCanceled counts the timers that were pending when their entity moved to another node. It includes those
+	// TimersCanceled counts the timers that were pending when their entity moved to another node. It includes the timers
 	// that [OnStart] restarts there.
 	TimersCanceled uint64
 	// Asks describes the Ask calls made on this node. It requires Config.Measure.

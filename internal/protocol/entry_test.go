@@ -126,3 +126,36 @@ func TestLaterTermIsNewsOfLeader(t *testing.T) {
 		}
 	}
 }
+
+func TestVoteNeeded(t *testing.T) {
+	// The members are voters that are up (u), leaving (l) or silent (s), and non-voters (n).
+	for _, tt := range []struct {
+		members      string
+		served, want bool
+	}{
+		{"luu", true, false},
+		{"lluuu", true, false},
+		{"lu", true, true},
+		{"llluunnn", true, true},
+		{"lus", false, true},
+		{"lss", true, true},
+		{"lss", false, false},
+	} {
+		var members []member.Member
+		probed := map[member.NodeID]Evidence{}
+		for i, kind := range tt.members {
+			m := node(member.NodeID(rune('a'+i)), "", member.Up)
+			if kind == 'l' {
+				m.Status = member.Leaving
+			}
+			if e, votes := map[rune]Evidence{'u': Alive, 'l': Alive, 's': Silent}[kind]; votes {
+				probed[m.ID] = e
+			}
+			members = append(members, m)
+		}
+
+		if got := VoteNeeded(members, probed, tt.served); got != tt.want {
+			t.Errorf("got %v, want %+v", got, tt)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package unhealthy
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -44,7 +45,7 @@ func TestShutdownWithSilentVoter(t *testing.T) {
 	}
 }
 
-// A node waits only if another voter is silent and the deadline allows it. The program's tasks run in any case.
+// One of three voters waits only if another is silent and the deadline allows it. The program's tasks run in any case.
 func TestLimitsOfVoteHandover(t *testing.T) {
 	silent := func(h hotel) { h.isolateNode(2) }
 	storeDown := func(h hotel) { h.StoreDown(30 * time.Second) }
@@ -100,6 +101,80 @@ func TestLimitsOfVoteHandover(t *testing.T) {
 
 				if waited := waits.Load() > 0; err != nil || !flushed.Load() || waited != tt.waits {
 					h.Errorf("got %v, flushed: %v, waited: %v, want nil, true, %v", err, flushed.Load(), waited, tt.waits)
+				}
+			})
+		})
+	}
+}
+
+// stopVotersInOutage shuts down voters while the store is down for 30 s. The other nodes must keep running with all states.
+func (h hotel) stopVotersInOutage(nodes, count int, interval time.Duration) {
+	claim, err := h.Journal().ReadClaim(h.Context(), h.Node(0).ClusterName())
+	if err != nil {
+		h.Fatal(err)
+	}
+	var leaving, staying []*holdfast.Node
+	for i := range nodes {
+		if node := h.Node(i); len(leaving) < count && strings.Contains(fmt.Sprint(claim.Voters), string(node.Self().ID)) {
+			leaving = append(leaving, node)
+		} else {
+			staying = append(staying, node)
+		}
+	}
+
+	h.StoreDown(30 * time.Second)
+	var stopped atomic.Int32
+	for i, node := range leaving {
+		h.Go(func(ctx context.Context) {
+			time.Sleep(time.Duration(i) * interval)
+			_ = node.Shutdown(ctx) // a voter that is not needed exits without being removed
+			stopped.Add(1)
+		})
+	}
+	time.Sleep(40 * time.Second)
+
+	for _, node := range staying {
+		if got := node.View().Generation; got != claim.Generation || node.Err() != nil {
+			h.Fatalf("got generation %d and %v, want generation %d", got, node.Err(), claim.Generation)
+		}
+	}
+	if got := h.addGuests(staying[0], 0); got != rooms || int(stopped.Load()) != count {
+		h.Errorf("got %d states and %d stopped nodes, want %d and %d", got, stopped.Load(), rooms, count)
+	}
+}
+
+func TestOneOfTwoLeavesDuringStoreOutage(t *testing.T) {
+	runHotel(t, holdfasttest.Config{Nodes: 2}, func(h hotel) { h.stopVotersInOutage(2, 1, 0) })
+}
+
+// Voters stop promptly if the store is available, or if no member stays.
+func TestVotersStopPromptly(t *testing.T) {
+	for name, tt := range map[string]struct {
+		leaving   int
+		storeDown bool
+		limit     time.Duration
+	}{
+		"most":                  {leaving: 2, limit: 500 * time.Millisecond},
+		"all":                   {leaving: 3, limit: 1500 * time.Millisecond},
+		"all without the store": {leaving: 3, storeDown: true, limit: 7 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runHotel(t, holdfasttest.Config{}, func(h hotel) {
+				if tt.storeDown {
+					h.StoreDown(tt.limit + time.Second)
+				}
+				var stopped atomic.Int32
+				for i := range tt.leaving {
+					node := h.Node(i)
+					h.Go(func(ctx context.Context) {
+						_ = node.Shutdown(ctx) // the removal needs the store
+						stopped.Add(1)
+					})
+				}
+
+				time.Sleep(tt.limit)
+				if got := int(stopped.Load()); got != tt.leaving {
+					h.Errorf("got %d stopped nodes after %v, want %d", got, tt.limit, tt.leaving)
 				}
 			})
 		})

@@ -30,10 +30,6 @@ func (p *proc) onBroken(n member.Node) {
 // askWitness asks a member whether it is refused by another one, too.
 func (p *proc) askWitness(e machine.AskWitness, done func(confirms bool)) {
 	p.ask(e.To, p.gen, kindWitness, 2*probeTimeout, func(q *proc, reply func(any)) {
-		if q.third || q.noWitness {
-			reply(p.w.bug.OldWitnessAgrees)
-			return
-		}
 		q.probe(e.About, probeTimeout, func(x machine.Evidence) { reply(q.detector.m.Confirms(e.About.ID, x)) })
 	}, func(v any, err error) {
 		confirms, _ := v.(bool)

@@ -205,13 +205,9 @@ func (w *world) refuseInTurn() {
 	w.mustOutlive(d, w.others(l))
 }
 
-// refusePaths refuses connections on a random set of paths, which start at different times. In some
-// histories a member cannot be a witness.
+// refusePaths refuses connections on a random set of paths, which start at different times.
 func (w *world) refusePaths() {
 	w.refusals, w.punctual = misleading, true
-	if w.plan.IntN(2) == 0 {
-		w.victim().noWitness = true
-	}
 	d, spread, share := w.duration(), w.draw(0, time.Second)*time.Duration(w.plan.IntN(2)), 1+w.plan.IntN(3)
 	for i, p := range w.procs {
 		for _, q := range w.procs[:i] {

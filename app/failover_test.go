@@ -84,6 +84,7 @@ func TestSettingsReachNode(t *testing.T) {
 		{"Timing.Lease", time.Hour, "--profile=fast", fast.Lease},
 		{"Timing.Patience", time.Hour, "--patience=0s", time.Duration(0)},
 		{"SplitBrain.Strategy", sbr.KeepOldest{Strict: true}, "--split-brain=down-all", sbr.DownAll{}},
+		{"SplitBrain.MaxVoters", 9, "--max-voters=0", 0},
 		{"SplitBrain.RequireHalf", true, "--require-half=false", false},
 		{"SplitBrain.AllowLossy", true, "--allow-lossy=false", false},
 		{"SplitBrain.KnownRoles", []string{"core"}, "--known-roles=web", []string{"web"}},

@@ -201,6 +201,8 @@ func TestValidateReportsAllConflictingSettings(t *testing.T) {
 			"AllowLossy needs a store", `role 0 is "front end"`, "StableAfter 1s is not above SessionTTL 3s", "SessionTTL 3s is below 5 x Renew (1s)",
 			"LeaderLease 2s is longer than Heartbeat 1s", "Patience is -1ns",
 		}},
+		{"even number of voters", Config{MaxVoters: 8}, []string{"MaxVoters must be"}},
+		{"too few voters", Config{MaxVoters: 3}, []string{"MaxVoters must be"}},
 		{"half required and not", Config{Arbiter: &memArbiter{}, AllowLossy: true, RequireHalf: true}, []string{"AllowLossy and RequireHalf contradict each other"}},
 		{"strict without a store", Config{Strategy: sbr.KeepOldest{Strict: true}}, []string{"strict keep-oldest needs a store"}},
 		{"a lease without a store", Config{Strategy: sbr.LeaseMajority{MinorityDelay: -1}}, []string{"lease-majority needs a store", "minority-delay is -1ns"}},

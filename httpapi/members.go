@@ -75,6 +75,9 @@ type SplitBrain struct {
 	// when each step, such as an election or a shard move, would happen. The predicted
 	// timeline omits any step whose timeout is 0.
 	Timing partition.Timing
+	// MaxVoters is the node's holdfast.SplitBrain.MaxVoters. It applies when the voters have to be
+	// derived from the members.
+	MaxVoters int
 }
 
 func (s SplitBrain) strategy() sbr.Strategy {
@@ -91,6 +94,7 @@ type SplitBrainEntry struct {
 	Store      bool              `json:"store"`
 	AllowLossy bool              `json:"allowLossy"`
 	TimingMs   TimingEntry       `json:"timingMs"`
+	MaxVoters  int               `json:"maxVoters,omitempty"`
 }
 
 // TimingEntry is partition.Timing in milliseconds.
@@ -113,6 +117,7 @@ func (s SplitBrain) entry() *SplitBrainEntry {
 			t.Election.Milliseconds(), t.SessionEnds.Milliseconds(), t.ShardsMove.Milliseconds(), t.Downed.Milliseconds(),
 			t.Hopeless.Milliseconds(), t.GiveUp.Milliseconds(), t.Patience.Milliseconds(), t.Lease.Milliseconds(),
 		},
+		s.MaxVoters,
 	}
 }
 
@@ -130,7 +135,7 @@ func (e SplitBrainEntry) SplitBrain() (SplitBrain, error) {
 		return time.Duration(ms) * time.Millisecond
 	}
 	t := e.TimingMs
-	out := SplitBrain{Strategy: strategy, Store: e.Store, AllowLossy: e.AllowLossy, Timing: partition.Timing{
+	out := SplitBrain{Strategy: strategy, Store: e.Store, AllowLossy: e.AllowLossy, MaxVoters: e.MaxVoters, Timing: partition.Timing{
 		Election: read("election", t.Election), SessionEnds: read("sessionEnds", t.SessionEnds), ShardsMove: read("shardsMove", t.ShardsMove),
 		Downed: read("downed", t.Downed), Hopeless: read("hopeless", t.Hopeless), GiveUp: read("giveUp", t.GiveUp), Patience: read("patience", t.Patience),
 		Lease: read("lease", t.Lease),

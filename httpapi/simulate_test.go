@@ -144,7 +144,7 @@ func TestSimulationWithoutStableMembersIsRetryable(t *testing.T) {
 func TestMemberListRoundTrip(t *testing.T) {
 	base, _ := management(t, func(c *httpapi.Config) {
 		c.Cluster = &fakeCluster{view: threeZones(), derived: true}
-		c.SplitBrain = httpapi.SplitBrain{Strategy: sbr.LeaseMajority{Role: "r"}, Store: true, AllowLossy: true, Timing: partition.Timing{GiveUp: 13 * time.Second}}
+		c.SplitBrain = httpapi.SplitBrain{Strategy: sbr.LeaseMajority{Role: "r"}, Store: true, AllowLossy: true, MaxVoters: 9, Timing: partition.Timing{GiveUp: 13 * time.Second}}
 	})
 	_, body, _ := get(t, client(t), base+"/cluster/members")
 	list, err := httpapi.DecodeMemberList([]byte(body))
@@ -157,7 +157,7 @@ func TestMemberListRoundTrip(t *testing.T) {
 		t.Errorf("got %+v and voters %v, want what was served", list, voters)
 	}
 	sb, err := list.SplitBrain.SplitBrain()
-	if err != nil || !sb.Store || !sb.AllowLossy || sb.Timing.GiveUp != 13*time.Second || sbr.Describe(sb.Strategy) != sbr.Describe(sbr.LeaseMajority{Role: "r"}) {
+	if err != nil || !sb.Store || !sb.AllowLossy || sb.MaxVoters != 9 || sb.Timing.GiveUp != 13*time.Second || sbr.Describe(sb.Strategy) != sbr.Describe(sbr.LeaseMajority{Role: "r"}) {
 		t.Errorf("got %+v and %v, want what was configured", sb, err)
 	}
 }

@@ -13,6 +13,9 @@
 // The other seats are spread over all zones. Ties go to the higher rank, then to a current
 // voter, so that a join changes as little as possible, and then to the oldest member.
 //
+// With Rule.Max, all seats go to the highest rank if it has enough members, and their number
+// grows with that rank.
+//
 // A change adds a non-voter, promotes one that has caught up, or removes a server. Dead
 // voters are removed first, because they count against the quorum and never respond. Other
 // voters are removed only when their replacements vote.

@@ -16,6 +16,7 @@ type fleet struct {
 	members []member.Member
 	voters  []member.NodeID
 	joins   uint64
+	limit   int // voters.Rule.Max
 }
 
 func (f *fleet) addMember(zone string) {
@@ -31,7 +32,9 @@ func (f *fleet) removeMember(id member.NodeID) {
 }
 
 func (f *fleet) settleVoters() {
-	f.voters = voters.For(sbr.KeepMajority{}).Choose(f.members, func(id member.NodeID) bool { return slices.Contains(f.voters, id) })
+	rule := voters.For(sbr.KeepMajority{})
+	rule.Max = f.limit
+	f.voters = rule.Choose(f.members, func(id member.NodeID) bool { return slices.Contains(f.voters, id) })
 }
 
 // checkPartition checks that the members that are cut off stop, and that the others continue.
@@ -84,6 +87,52 @@ func TestCommonPartitionsKeepMostMembers(t *testing.T) {
 					}
 				}
 			}
+		}
+	}
+}
+
+// If at most one member does not vote, any side with more than half of the members continues.
+func TestMaxKeepsMostMembers(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(1, 1))
+	for size := 3; size <= 30; size++ {
+		for zones := 1; zones <= 4; zones++ {
+			f := fleet{limit: max(7, size-1+size%2)}
+			for range size {
+				f.addMember(fmt.Sprint(rnd.IntN(zones)))
+			}
+			f.replaceMembers(rnd, rnd.IntN(size))
+
+			before := slices.Sorted(slices.Values(f.voters))
+			f.settleVoters()
+			if after := slices.Sorted(slices.Values(f.voters)); !slices.Equal(after, before) || len(after) != size-1+size%2 {
+				t.Fatalf("%d members: got the voters %v and then %v, want a stable odd set", size, before, after)
+			}
+
+			for range 20 {
+				cutOff := map[member.NodeID]bool{}
+				for _, i := range rnd.Perm(size)[:(size-1)/2] {
+					cutOff[f.members[i].ID] = true
+				}
+				f.checkPartition(t, func(m member.Member) bool { return cutOff[m.ID] })
+			}
+		}
+	}
+}
+
+func TestMaxWithRoles(t *testing.T) {
+	for _, tt := range []struct{ backEnds, voters, frontEnds int }{{3, 5, 2}, {5, 5, 0}, {8, 7, 0}, {12, 9, 0}} {
+		var f fleet
+		for i := range 15 {
+			f.addMember("")
+			if i >= 15-tt.backEnds {
+				f.members[i].Roles = []string{"back"}
+			}
+		}
+
+		chosen := voters.Rule{Role: "back", Max: 9}.Choose(f.members, func(member.NodeID) bool { return false })
+		front := slices.DeleteFunc(f.members, func(m member.Member) bool { return m.HasRole("back") || !slices.Contains(chosen, m.ID) })
+		if len(chosen) != tt.voters || len(front) != tt.frontEnds {
+			t.Errorf("got %d voters with %d front ends, want %+v", len(chosen), len(front), tt)
 		}
 	}
 }

@@ -104,12 +104,12 @@ func TestParametersOfTheReleaseWork(t *testing.T) {
 		"service.yaml": {
 			"Image": "bank:1", "DesiredCount": "100", "Size": "large", "CpuArchitecture": "ARM64", "Spot": "true", "Vpc": "vpc-1", "Subnets": "subnet-1",
 			"ClientCidr": "10.1.0.0/16", "AssignPublicIp": "ENABLED", "Table": "money", "Store": "postgres://bank:secret@db/bank", "NewClusterEnabled": "false",
-			"ManagementToken": "arn:aws:secretsmanager:eu-west-1:123456789012:secret:token", "HttpApi": "true", "LogRetentionDays": "365",
+			"ManagementToken": "arn:aws:secretsmanager:eu-west-1:123456789012:secret:token", "HttpApi": "true", "LogRetentionDays": "365", "MaxVoters": "15",
 		},
 		"chat.yaml": {
 			"Image": "chat:1", "DesiredCount": "8", "Size": "small", "CpuArchitecture": "ARM64", "Spot": "false", "Vpc": "vpc-1", "Subnets": "subnet-1,subnet-2",
 			"Scheme": "internet-facing", "Certificate": "arn:aws:acm:eu-west-1:123456789012:certificate/1", "Origins": "example.com", "Namespace": "prod.example.local",
-			"ClientCidr": "0.0.0.0/0", "AssignPublicIp": "ENABLED", "Table": "talk", "NewClusterEnabled": "false", "LogRetentionDays": "1",
+			"ClientCidr": "0.0.0.0/0", "AssignPublicIp": "ENABLED", "Table": "talk", "NewClusterEnabled": "false", "LogRetentionDays": "1", "MaxVoters": "7",
 		},
 	} {
 		if _, err := Load(deployed(t, file), Input{Parameters: given}); err != nil {

@@ -31,6 +31,7 @@ type fleet struct {
 	// common arguments of all nodes, and those of one.
 	common []string
 	own    func(port int, contacts string) []string
+	env    []string // additional variables
 	ports  []int
 	client http.Client
 	turn   atomic.Int64
@@ -68,7 +69,7 @@ func (f *fleet) start(program string, args ...string) {
 	}
 
 	n.cmd = exec.CommandContext(f.t.Context(), program, slices.Concat(args, f.own(n.port, f.contacts(n)), f.common)...)
-	n.cmd.Env, n.cmd.Stdout, n.cmd.Stderr = environment(), n.log, n.log
+	n.cmd.Env, n.cmd.Stdout, n.cmd.Stderr = append(environment(), f.env...), n.log, n.log
 	if err := n.cmd.Start(); err != nil {
 		f.t.Fatal(err)
 	}

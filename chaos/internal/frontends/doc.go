@@ -1,3 +1,3 @@
-// Package frontends tests that three back ends keep serving when all four front ends of their cluster fail. The test
-// needs root and the build tag ecslab.
+// Package frontends tests the choice of voters with real processes. Three back ends keep serving when all four front ends
+// fail, and with MaxVoters, five of nine nodes outvote the oldest four. The tests need root and the build tag ecslab.
 package frontends

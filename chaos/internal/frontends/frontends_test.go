@@ -30,6 +30,9 @@ const (
 
 func TestMain(m *testing.M) { task.Main(m.Run) }
 
+// sharedNetwork returns the network of all tests, because a process can create only one.
+var sharedNetwork = sync.OnceValues(func() (*vpc.VPC, error) { return vpc.New(context.Background()) })
+
 func check(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -40,7 +43,7 @@ func check(t *testing.T, err error) {
 // The front ends are the oldest members and include the leader, which is the worst case.
 func TestAllFrontEndsFail(t *testing.T) {
 	program := buildtest.Program(t, "internal/compat/tiers")
-	network, err := vpc.New(t.Context())
+	network, err := sharedNetwork()
 	check(t, err)
 	for _, fault := range []string{"frozen", "partitioned"} {
 		t.Run(fault, func(t *testing.T) {

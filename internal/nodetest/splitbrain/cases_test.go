@@ -17,15 +17,16 @@ import (
 
 // scenario is a cluster and a network fault, built from one or more rows of sbr.json.
 type scenario struct {
-	id       string
-	rows     int
-	skip     string // why nodes cannot run it
-	strategy sbr.Strategy
-	nodes    []node // in address order
-	changing bool   // some node is not Up
-	phases   []phase
-	noLease  []string        // the nodes that cannot reach the store
-	akka     map[string]bool // whether a node survives in Akka, if the rows specify it
+	id        string
+	rows      int
+	skip      string // why nodes cannot run it
+	strategy  sbr.Strategy
+	maxVoters int
+	nodes     []node // in address order
+	changing  bool   // some node is not Up
+	phases    []phase
+	noLease   []string        // the nodes that cannot reach the store
+	akka      map[string]bool // whether a node survives in Akka, if the rows specify it
 }
 
 type node struct {

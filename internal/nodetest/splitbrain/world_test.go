@@ -82,7 +82,7 @@ func newWorld(t *testing.T, s *scenario, store bool) *world {
 		Node: func(p *rig.Process) holdfast.Config {
 			n := s.nodes[p.Place.Index]
 			c := holdfast.Config{Cluster: "test", Entities: []sharding.Entity{counters}, Roles: n.roles, Zone: n.zone, Logger: slog.New(slog.DiscardHandler)}
-			c.SplitBrain = holdfast.SplitBrain{Strategy: s.strategy, KnownRoles: []string{"role1", "role2", "role3"}}
+			c.SplitBrain = holdfast.SplitBrain{Strategy: s.strategy, MaxVoters: s.maxVoters, KnownRoles: []string{"role1", "role2", "role3"}}
 			c.Bootstrap.RequiredContactPoints, c.Bootstrap.JoinOnly = 1, n.name != founder
 			return c
 		},

@@ -44,6 +44,26 @@ func TestCommonPartitionsOnNodes(t *testing.T) {
 	}
 }
 
+// The minority is as large as possible and consists of the oldest nodes, which have most votes by default.
+func TestMaxVotersOnNodes(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(800))
+
+	for _, nodes := range []int{3, 4, 7, 8, 9, 16, 30} {
+		t.Run(fmt.Sprint("nodes=", nodes), func(t *testing.T) {
+			s := &scenario{strategy: sbr.KeepMajority{}, maxVoters: 29}
+			s.addNumbered(nodes)
+			runWorld(t, s, true, func(w *world) {
+				w.start()
+				var minority []string
+				for _, n := range s.byAge()[:(nodes-1)/2] {
+					minority = append(minority, n.name)
+				}
+				w.checkLossOf(minority)
+			})
+		})
+	}
+}
+
 // replaceNodes performs a rolling update.
 func (w *world) replaceNodes() {
 	ctx, cancel := context.WithTimeout(w.t.Context(), 10*time.Minute)
@@ -71,6 +91,11 @@ func (w *world) checkLossOfLeader() {
 		}
 	}
 
+	w.checkLossOf(minority)
+}
+
+// checkLossOf cuts off a minority, and checks that exactly the others survive.
+func (w *world) checkLossOf(minority []string) {
 	majority := w.except(minority...)
 
 	w.phases = []phase{{cut: between(minority, majority)}}

@@ -44,6 +44,7 @@
 //	I8  No process waits without a session for longer than it may; recovery and
 //	    leaving end in time.
 //	I9  A command is in the journal once.
+//	I24 An in-memory state that is kept in a new generation has not run elsewhere.
 //
 // The simulation also checks that no running process is proved dead, that a leaving node claims
 // no generation, and that a leader confirms no session after reading a newer generation.
@@ -63,6 +64,8 @@
 // With [Options.Roles], a cluster has four to seven nodes, some of which only call entities. In half of these
 // histories, one version ignores roles when it chooses voters, so leaders with different rules alternate. A third
 // have no store. I7 then also requires that the back ends get their votes. TestInvariantsWithRoles runs them.
+//
+// TestInvariantsWithMaxVoters runs larger clusters in which most members vote; see [Options.MaxVoters].
 //
 // # Replay
 //

@@ -49,6 +49,22 @@ func (w *world) drawRoles() {
 	}
 }
 
+// drawMaxVoters creates six to ten slots, of which up to seven or nine vote.
+func (w *world) drawMaxVoters() {
+	r := rand.New(rand.NewPCG(w.seed, 5))
+	w.maxVoters = 7 + 2*r.IntN(2)
+	w.blind = r.IntN(2) == 0
+
+	w.slots = nil
+	for i := range 6 + r.IntN(5) {
+		sl := &slot{w: w, i: i, h: w.hosts[i], version: "1.0.0"}
+		if w.blind && r.IntN(2) == 0 {
+			sl.version = "1.1.0"
+		}
+		w.slots = append(w.slots, sl)
+	}
+}
+
 // takeRole declares the process as a front end or a back end.
 func (p *proc) takeRole() {
 	if p.w.roles && !p.slot.front {
@@ -64,7 +80,9 @@ func (p *proc) rule() voters.Rule {
 	if p.w.blind && p.m.AppVersion == "1.0.0" {
 		return voters.Rule{}
 	}
-	return voters.For(p.w.strategy)
+	rule := voters.For(p.w.strategy)
+	rule.Max = p.w.maxVoters
+	return rule
 }
 
 // countRuleChange records that p has become the leader.

@@ -27,7 +27,7 @@ var protocolWorld = []string{"bugs.go", "claims.go", "faults.go", "narrow.go", "
 
 // TestSimulationHasNoRuleOfItsOwn checks that simulated histories test the rules of production:
 // the simulated node decides nothing itself, and every rule that it asks is one that package
-// cluster asks, too.
+// cluster or the root package asks, too.
 func TestSimulationHasNoRuleOfItsOwn(t *testing.T) {
 	problems, err := ownRules(os.DirFS("../.."))
 	if err != nil {
@@ -67,7 +67,7 @@ func TestSecondRuleIsFound(t *testing.T) {
 // have.
 func ownRules(tree fs.FS) ([]string, error) {
 	production := map[string]bool{}
-	for _, pkg := range []string{protocolProduction, protocolProduction + "/internal/*"} {
+	for _, pkg := range []string{".", protocolProduction, protocolProduction + "/internal/*"} {
 		err := eachFile(tree, pkg, func(_ string, f *ast.File, _ *token.FileSet) {
 			for _, s := range uses(f, protocolRules) {
 				production[s.Sel.Name] = true

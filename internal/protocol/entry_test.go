@@ -135,6 +135,7 @@ func TestVoteNeeded(t *testing.T) {
 	}{
 		{"luu", true, false},
 		{"lluuu", true, false},
+		{"lll", true, false},
 		{"lu", true, true},
 		{"llluunnn", true, true},
 		{"lus", false, true},

@@ -8,7 +8,7 @@ import (
 )
 
 // predecessorSetting is the key in Table.Settings that records a lossless change of generation. The value contains both
-// generations, because later generations inherit the settings, including those that an earlier release forms.
+// generations, because later generations inherit the settings, even if an earlier release forms them.
 const predecessorSetting = "lossless change"
 
 // MarkPredecessor returns the table from which the claimed generation starts. That is old, with a mark for
@@ -27,7 +27,7 @@ func MarkPredecessor(old table.Snapshot, claim Form, store bool) table.Snapshot 
 }
 
 // Predecessor returns the generation that generation g continues without a gap, or 0 if commits may be missing.
-// settings are those of g's table.
+// settings must come from g's table.
 func Predecessor(g uint64, settings map[string]string) uint64 {
 	var from, to uint64
 	if _, err := fmt.Sscan(settings[predecessorSetting], &from, &to); err != nil || to != g {

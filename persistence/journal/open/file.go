@@ -26,6 +26,12 @@ func FileURL(path string) string {
 // as written, File returns that path without decoding it. This rule keeps URLs from early
 // releases working, because those releases did not decode paths.
 func File(text string) (path string, ok bool) {
+	text, _ = cutRetention(text)
+	return decodePath(text)
+}
+
+// decodePath is like File, but treats parameters as part of the path.
+func decodePath(text string) (path string, ok bool) {
 	if literal, ok := strings.CutPrefix(text, schemeSQLite); ok && exists(literal) {
 		return filepath.FromSlash(literal), true
 	}
@@ -47,7 +53,8 @@ func exists(path string) bool {
 
 // checkFile returns an error if the URL of a file is not valid.
 func checkFile(text string) error {
-	path, _ := File(text)
+	text, _ = cutRetention(text)
+	path, _ := decodePath(text)
 	_, parameters, found := strings.Cut(trimLine(text), "?")
 	switch {
 	case path == "":
@@ -55,7 +62,7 @@ func checkFile(text string) error {
 	case strings.Contains(path, "\x00"):
 		return fmt.Errorf("%w: the name of a file cannot have %%00", ErrURL)
 	case found && !exists(path):
-		return fmt.Errorf("%w: sqlite:// takes no parameters: leave out ?%s, or write %%3F if the name of the file has a question mark", ErrURL, parameters)
+		return fmt.Errorf("%w: sqlite:// takes only the parameter retention: leave out ?%s, or write %%3F if the name of the file has a question mark", ErrURL, parameters)
 	}
 	return nil
 }

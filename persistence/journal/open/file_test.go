@@ -47,6 +47,7 @@ func TestFileURLResolvesToPath(t *testing.T) {
 		"a%23b%3Fc%25d.db":   "a#b?c%d.db",
 		"case#01.db":         "case#01.db",
 		"100%.db":            "100%.db",
+		"a.db?retention=72h": "a.db",
 		"a+b.db":             "a+b.db",
 		"from-a-file.db\r\n": "from-a-file.db",
 	} {

@@ -32,7 +32,7 @@ type Config struct {
 	// tables; see postgres.Config. It does not affect other stores.
 	ReadOnly bool
 	// Retention is how long the store keeps a command's record in order to recognize
-	// retries. Zero selects the store's default. The parameter retention of a DynamoDB URL
+	// retries. Zero selects the store's default. The parameter retention of the URL
 	// takes precedence.
 	Retention time.Duration
 	// Logger receives log records. By default they are discarded.
@@ -55,12 +55,12 @@ func parse(text string) (opener, error) {
 		if err := checkFile(text); err != nil {
 			return nil, err
 		}
-		return sqliteOpener(text)
+		return withRetention(text, sqliteOpener)
 	}
 	text = trimLine(text)
 	switch scheme(text) {
 	case "postgres", "postgresql":
-		return postgresOpener(text)
+		return withRetention(text, postgresOpener)
 	case schemeDynamoDB:
 		return dynamoDBOpener(text)
 	}
@@ -85,6 +85,7 @@ func View(text string) (*sql.DB, error) {
 	text = trimLine(text)
 	switch scheme(text) {
 	case "postgres", "postgresql":
+		text, _ = cutRetention(text)
 		return postgresView(text)
 	}
 	return nil, fmt.Errorf("%w of a view: it must start with postgres://; for a file there is sqlite.OpenView, for DynamoDB the package dynamoview", ErrURL)

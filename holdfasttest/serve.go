@@ -2,6 +2,7 @@ package holdfasttest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -23,39 +24,71 @@ const serviceLatency = time.Millisecond
 // with [http.ErrAbortHandler]. Any other panic fails the test.
 //
 // Serve applies if api.Post receives the context of a Step, an entity or another function for which
-// holdfast.NodeOf returns a node. Other requests use [http.DefaultTransport].
+// holdfast.NodeOf returns a node. Other requests use [http.DefaultTransport], and the test's log lists
+// the hosts that such functions contact in that way.
+//
+// The nodes are already running when the test function is called. If they resume the work in a stored
+// journal, use [Env.Serve] instead.
 func (c *Cluster) Serve(host string, handler http.Handler) {
 	c.Helper()
+	if err := c.services.register(host, handler); err != nil {
+		c.Fatalf("holdfasttest: %v", err)
+	}
+}
+
+// Serve is like [Cluster.Serve], but registers the service before the nodes start. Call it in
+// [Config.Setup]. Invalid arguments fail the test when Setup returns.
+func (e *Env) Serve(host string, handler http.Handler) {
+	e.serveErr = errors.Join(e.serveErr, e.ensureServices().register(host, handler))
+}
+
+func (e *Env) ensureServices() *services {
+	if e.services == nil {
+		e.services = &services{handlers: map[string]http.Handler{}}
+	}
+	return e.services
+}
+
+// services is the transport with which the nodes of a run call external services.
+type services struct {
+	// guard calls a handler, and fails the run if it panics.
+	guard func(who string, f func())
+	// log writes a line to the test's log and to the run's history.
+	log     func(text string)
+	running sync.WaitGroup
+	// outside has the hosts without a handler that have been logged.
+	outside sync.Map
+
+	mu       sync.Mutex
+	handlers map[string]http.Handler // by host name
+}
+
+func (s *services) register(host string, handler http.Handler) error {
 	address := host
 	if !strings.Contains(address, "://") {
 		address = "//" + address
 	}
 	u, err := url.Parse(address)
 	if err != nil || u.Hostname() == "" || handler == nil {
-		c.Fatalf("holdfasttest: Serve requires a host name and a handler; got %q and %T", host, handler)
-		return
+		return fmt.Errorf("Serve requires a host name and a handler; got %q and %T", host, handler)
 	}
-	c.services.mu.Lock()
-	defer c.services.mu.Unlock()
-	c.services.handlers[strings.ToLower(u.Hostname())] = handler
-}
 
-// services is the transport with which the nodes of a run call external services.
-type services struct {
-	// guard calls a handler, and fails the run if it panics.
-	guard   func(who string, f func())
-	running sync.WaitGroup
-
-	mu       sync.Mutex
-	handlers map[string]http.Handler // by host name
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.handlers[strings.ToLower(u.Hostname())] = handler
+	return nil
 }
 
 // RoundTrip implements http.RoundTripper.
 func (s *services) RoundTrip(r *http.Request) (*http.Response, error) {
+	host := strings.ToLower(r.URL.Hostname())
 	s.mu.Lock()
-	handler := s.handlers[strings.ToLower(r.URL.Hostname())]
+	handler := s.handlers[host]
 	s.mu.Unlock()
 	if handler == nil {
+		if _, logged := s.outside.LoadOrStore(host, true); !logged && host != "" {
+			s.log("a node contacts " + host + " outside the simulation; to simulate that service, call Env.Serve in Config.Setup")
+		}
 		return http.DefaultTransport.RoundTrip(r)
 	}
 

@@ -22,6 +22,8 @@ type Env struct {
 
 	deferred []func() error
 	viewFile string
+	services *services
+	serveErr error
 }
 
 // Defer registers a function that is called after the run's nodes have stopped. The functions run in reverse
@@ -54,7 +56,7 @@ func (e *Env) setUp(ctx context.Context) error {
 	e.Config.Entities = slices.Clone(e.Config.Entities)
 	err := e.Config.Setup(ctx, e)
 	if err == nil {
-		err = e.Config.Validate()
+		err = errors.Join(e.serveErr, e.Config.Validate())
 	}
 	if err != nil {
 		return fmt.Errorf("holdfasttest: Config.Setup: %w", errors.Join(err, e.close()))

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/invariant"
 	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
@@ -38,7 +39,8 @@ type Kit[S, E any] struct {
 	store *memory.Store
 	def   sharding.Definition
 	// router runs the calls. It may be used only while mu is held.
-	router sharding.Router
+	router   sharding.Router
+	mistakes invariant.Mistakes
 
 	mu sync.Mutex
 	// others is the router for calls to other types.
@@ -85,7 +87,11 @@ func (k *Kit[S, E]) bind() {
 	k.def = k.typ.BindStore(k.store, persistence.BindOptions{
 		Services: shared,
 		Now:      func() time.Time { return k.now },
-		Check:    func(problem error) { k.t.Errorf("entity type %q: %v", k.typ.Definition().Name, problem) },
+		Check: func(problem error) {
+			if k.mistakes.Add(problem) {
+				k.t.Errorf("entity type %q: %v", k.typ.Definition().Name, problem)
+			}
+		},
 	}).Definition().WithDefaults()
 }
 

@@ -331,3 +331,26 @@ func TestEntityCallsOtherEntities(t *testing.T) {
 	kit.Then("o1", 5)
 	shop.Then("shop", deposited{5})
 }
+
+func TestChangeInPlaceIsReportedOnce(t *testing.T) {
+	typ := persistence.NewState[map[int]bool]("set")
+	add := persistence.HandlePure(typ, "add", func(r persistence.Result[map[int]bool], n int) ([]map[int]bool, error) {
+		if r.State == nil {
+			r.State = map[int]bool{}
+		}
+		r.State[n] = true
+		return []map[int]bool{r.State}, nil
+	}, func(r persistence.Result[map[int]bool]) int { return len(r.State) })
+
+	r := &recorder{TB: t}
+	kit := persistencetest.New(r, typ)
+	for n := range 5 {
+		if _, err := add.Ask(t.Context(), kit, "a", n); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	if len(r.errs) != 1 || !strings.Contains(r.errs[0], "maps.Clone") {
+		t.Errorf("got the failures %q, want one that recommends a copy", r.errs)
+	}
+}

@@ -129,7 +129,8 @@
 //  15. If [WriteVersion] stores an event in an older version, reading it back yields the same event in the
 //     current version. The same holds for a message that is encoded through [WriteMessage].
 //  16. Transactions are atomic and serializable, and take effect once for each command ID, as in
-//     guarantee 2.
+//     guarantee 2. Only the entity that sorts first by type name and ID records the command ID, so a
+//     transaction that reuses the ID with another first entity is not detected, and runs.
 //
 // [Ways to declare a method]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/entity-types.md#ways-to-declare-a-method
 // [Check a release]: https://github.com/holdfast-go/holdfast/blob/main/docs/how-to/evolve-events.md#check-a-release

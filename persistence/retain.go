@@ -3,8 +3,11 @@ package persistence
 import (
 	"context"
 	"log/slog"
+	"sync"
+	"sync/atomic"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
+	"github.com/holdfast-go/holdfast/internal/record/shapes"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -50,7 +53,7 @@ func (e *entity) applyRetention(ctx context.Context, a *journal.Append) {
 	if remain {
 		e.stopPostponing()
 	}
-	if to == 0 {
+	if to == 0 || !e.requireSnapshot(ctx) {
 		return
 	}
 
@@ -58,6 +61,41 @@ func (e *entity) applyRetention(ctx context.Context, a *journal.Append) {
 	if e.erased { // from now on the history begins with the snapshot
 		a.Snapshot.Payload[0] = snapshotFormat
 	}
+}
+
+// requiredSnapshot is the state of requireSnapshot for one type.
+type requiredSnapshot struct {
+	recorded atomic.Bool
+	logged   sync.Once
+}
+
+// requireSnapshot records in the store that entities depend on this release's snapshots. It reports whether events may
+// be deleted, which is not the case if other entities depend on snapshots that this release cannot read.
+func (e *entity) requireSnapshot(ctx context.Context) bool {
+	ht := e.typ
+	rows, ok := journal.As[journal.Arbiter](ht.store)
+	if !ok || ht.required.recorded.Load() {
+		return true
+	}
+
+	var obstacle string
+	err := shapes.Update(ctx, rows, ht.name, func(r *shapes.Record) (changed bool) {
+		changed, obstacle = r.RequireSnapshot(ht.name, ht.describeSnapshot(ht.codec, ht.snapshotVer))
+		return changed
+	})
+	if err != nil {
+		e.stopPostponing()
+		obstacle = "cannot record the snapshots' version: " + err.Error()
+	}
+
+	if obstacle != "" {
+		ht.required.logged.Do(func() {
+			ht.log.WarnContext(ctx, "expired events are kept", slog.String("entity_type", ht.name), slog.String("reason", obstacle))
+		})
+		return false
+	}
+	ht.required.recorded.Store(true)
+	return true
 }
 
 // logNewerSnapshot logs, once for each type, that snapshots of a newer program are kept.

@@ -49,7 +49,7 @@ func TestKeepEventsDeletesSnapshottedEvents(t *testing.T) {
 	}
 
 	_, err := newPeople(1).Load(t.Context(), store, "a")
-	if err == nil || !strings.Contains(err.Error(), "forgotten") {
+	if err == nil || !strings.Contains(err.Error(), "has another SnapshotVersion") {
 		t.Errorf("another SnapshotVersion: got %v, want that it is refused", err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
+	"github.com/holdfast-go/holdfast/internal/encoding/shape"
 	"github.com/holdfast-go/holdfast/persistence/internal/storeio"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -160,22 +161,36 @@ func (l *loading) checkFields(ctx context.Context, rec journal.Recorded, e any) 
 	}
 
 	// Only a recent event prevents the load. For an older one, a warning is logged.
-	err := mismatchError(fmt.Sprintf("event %d, a %q,", rec.Seq, rec.Type), d.Unknown, fresh)
+	mismatch := func() error {
+		return mismatchError(fmt.Sprintf("event %d, a %q,", rec.Seq, rec.Type), l.typ.events.changeOf(l.stream.Type, rec.Type, d.Unknown, fresh))
+	}
 	if recent {
-		return err
+		return mismatch()
 	}
 	l.typ.loggedEvents.Do(func() {
 		l.typ.log.WarnContext(ctx, "stored events lack fields of the event type, which stay empty",
-			slog.String("entity_type", l.typ.name), slog.String("entity_id", l.ID), slog.Any("error", err))
+			slog.String("entity_type", l.typ.name), slog.String("entity_id", l.ID), slog.Any("error", mismatch()))
 	})
 	return nil
 }
 
-// mismatchError is the error for a stored value that cannot be read without a loss.
-func mismatchError(what string, unknown, fresh []string) error {
-	text := fmt.Sprintf("%s has %s, which this program does not know", what, jsondiff.Names(unknown))
-	if len(fresh) > 0 {
-		text += fmt.Sprintf(", and lacks %s: if a field was renamed, read the older ones with EventVersion; if it is gone, keep it in the type for another week; else update the program", jsondiff.Names(fresh))
+// changeOf returns the change that accounts for a stored event or durable state that has unknown fields.
+func (r registry) changeOf(entityType, event string, unknown, fresh []string) shape.Change {
+	return shape.ChangeOf(entityType, event, shape.Paths(r.byName[event].typ), unknown, fresh)
+}
+
+// mismatchError is the error for an event or durable state in which a field was probably renamed.
+func mismatchError(what string, c shape.Change) error {
+	return storeio.Unreadablef("%s has %s, which this program does not know, and lacks %s: if a field was renamed, read the older ones with EventVersion; "+
+		"if a newer release has stored it, update the program; to ignore the unknown values and read the missing ones as zero, restart the nodes with %s=%s",
+		what, jsondiff.Names(c.Lost), jsondiff.Names(c.Gained), shape.Variable, c)
+}
+
+// snapshotMismatchError is the error for a snapshot that can neither be read without a loss nor be replaced by a replay.
+func snapshotMismatchError(d jsondiff.Difference) error {
+	text := fmt.Sprintf("the snapshot, whose events were deleted, has %s, which this program does not know", jsondiff.Names(d.Unknown))
+	if len(d.New) > 0 {
+		text += fmt.Sprintf(", and lacks %s: restore the field's JSON name", jsondiff.Names(d.New))
 	}
 	return storeio.Unreadablef("%s", text)
 }

@@ -123,7 +123,7 @@ func (k *kind) snapshotAfter(ctx context.Context, s *Settings, store journal.Str
 
 	_, complete, n := cutVersion(snap.Payload[1:])
 	if _, d, _ := codecOf(s).matchesSnapshot(snap.Payload[1+n:], complete, state); len(d.Unknown) > 0 {
-		return r, mismatchError("the snapshot, whose events are forgotten,", d.Unknown, d.New)
+		return r, snapshotMismatchError(d)
 	}
 	r.State, r.Seq = state, snap.Seq
 	return r, nil

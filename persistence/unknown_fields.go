@@ -3,9 +3,11 @@ package persistence
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
+	"github.com/holdfast-go/holdfast/internal/encoding/shape"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -14,9 +16,10 @@ import (
 // because a newer one has written them. They are written back with each new state. That is impossible for
 // fields within a list: then only a newer program can change the state.
 type unknownFields struct {
-	// preserved holds the fields that are written back, and inList names those that cannot be.
+	// preserved holds the fields that are written back.
 	preserved *jsondiff.Rest
-	inList    string
+	// inList is the change that would remove the fields that cannot be written back, or nil if there are none.
+	inList *shape.Change
 	// suspect is set if an unknown field may be the old name of a known one; see suspectMark.
 	suspect bool
 }
@@ -41,7 +44,7 @@ func (ht *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, re
 			return nil, err
 		}
 		if renamed {
-			return nil, mismatchError("the state", d.Unknown, fresh)
+			return nil, mismatchError("the state", ht.events.changeOf(st.Type, rec.Type, d.Unknown, fresh))
 		}
 		suspect = false
 	}
@@ -55,7 +58,11 @@ func (ht *hostedType) unknownFieldsOf(ctx context.Context, st journal.Stream, re
 	}
 
 	suspect = (suspect && len(d.New) > 0) || bytes.HasSuffix(rec.Payload, []byte(suspectMark))
-	return &unknownFields{preserved: d.Rest, inList: jsondiff.Names(d.InList), suspect: suspect}, nil
+	u := &unknownFields{preserved: d.Rest, suspect: suspect}
+	if len(d.InList) > 0 {
+		u.inList = new(ht.events.changeOf(st.Type, rec.Type, d.InList, nil))
+	}
+	return u, nil
 }
 
 // decodeDurableState returns the durable state in an event, and its unknown fields.
@@ -84,8 +91,14 @@ func (u *unknownFields) addTo(events []journal.Event) {
 
 // checkWritable returns the error for a command that cannot keep the unknown fields, nil if it can.
 func (u *unknownFields) checkWritable() error {
-	if u == nil || u.inList == "" {
+	if u == nil || u.inList == nil {
 		return nil
 	}
-	return sharding.Errorf(sharding.Unreadable, "nothing was written: the state has %s, which this program does not know and cannot keep in a list: update the program", u.inList)
+	return sharding.Errorf(sharding.Unreadable, "nothing was written: the state has %s, which this program does not know and cannot keep in a list: update the program, or %s",
+		jsondiff.Names(u.inList.Lost), describeRemoval(*u.inList))
+}
+
+// describeRemoval explains how to confirm the removal of fields in a list.
+func describeRemoval(c shape.Change) string {
+	return fmt.Sprintf("let each entity's next write discard those values permanently, by restarting the nodes with %s=%s", shape.Variable, c)
 }

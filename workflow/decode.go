@@ -19,6 +19,9 @@ const (
 	signalValue = "signal"
 )
 
+// inputVersion is the version of every input in the recorded fields.
+const inputVersion = 1
+
 func isDefault(c sharding.Codec) bool {
 	_, ok := c.(sharding.DefaultCodec)
 	return ok || c == nil
@@ -40,6 +43,8 @@ func (x *execution) decode(name string, v history.Value, into any, at int64) err
 	if err := b.codec.Unmarshal(v.Data(), into); err != nil {
 		return err
 	}
+	b.shapes.Unused.Observe(b.name, name, inputVersion, v.Data()) // only inputs have recorded fields
+
 	decoded := reflect.ValueOf(into).Elem()
 	d := jsondiff.CompareValue(v.Data(), decoded.Interface(), b.codec.Marshal)
 	if len(d.Unknown) == 0 {
@@ -54,8 +59,7 @@ func (x *execution) decode(name string, v history.Value, into any, at int64) err
 		return nil
 	}
 
-	paths := shape.Paths(decoded.Type())
-	change := shape.Change{Type: b.name, Value: name, Lost: shape.WithoutKeys(paths, d.Unknown), Gained: shape.WithoutKeys(paths, lacking)}
+	change := shape.ChangeOf(b.name, name, shape.Paths(decoded.Type()), d.Unknown, lacking)
 	err := fmt.Errorf("it has %s, which this program does not know, and lacks %s: if a field was renamed, restore its JSON name; otherwise set %s=%s",
 		jsondiff.Names(change.Lost), jsondiff.Names(change.Gained), shape.Variable, change)
 	if !x.isOldValue(at) && (len(d.New) > 0 || v.Omitted != nil) {

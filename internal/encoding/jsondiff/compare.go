@@ -179,6 +179,34 @@ func Has(text []byte, path string) bool {
 	return ok && v.has(strings.Split(path, "."))
 }
 
+// HasValue reports whether compact JSON has a member at any depth whose value is not empty. key is the member's quoted
+// name, followed by a colon. Unlike [Has], it parses only the matching members, so it can be called for every write.
+func HasValue(text, key []byte) bool {
+	for {
+		_, rest, found := bytes.Cut(text, key)
+		if !found {
+			return false
+		}
+		text = rest
+
+		if !startsWithEmptyValue(text) {
+			return true
+		}
+	}
+}
+
+func startsWithEmptyValue(text []byte) bool {
+	if !bytes.HasPrefix(text, []byte("{")) {
+		end := bytes.IndexAny(text, ",}")
+		return end > 0 && (&value{text: text[:end]}).isEmpty(true)
+	}
+
+	var object json.RawMessage
+	_ = json.NewDecoder(bytes.NewReader(text)).Decode(&object) // after an error, parse fails too
+	v, ok := parse(object)
+	return ok && v.isEmpty(true)
+}
+
 func (v *value) has(path []string) bool {
 	if len(path) == 0 {
 		return true

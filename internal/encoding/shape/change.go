@@ -22,6 +22,15 @@ type Change struct {
 	Gained []string `json:"gained"`
 }
 
+// ChangeOf returns the change that accounts for a stored value that has unknown members and lacks others. paths are
+// the value's known fields. If it lacks none, Gained has a placeholder, because ParseChanges requires both sides.
+func ChangeOf(entityType, value string, paths, unknown, lacking []string) Change {
+	if len(lacking) == 0 {
+		return Change{entityType, value, WithoutKeys(paths, unknown), []string{"-"}}
+	}
+	return Change{entityType, value, WithoutKeys(paths, unknown), WithoutKeys(paths, lacking)}
+}
+
 // String returns the text that confirms the change, such as "account/deposited:memo+note=channel".
 func (c Change) String() string {
 	return fmt.Sprintf("%s/%s:%s=%s", join(c.Type), join(c.Value), join(c.Lost...), join(c.Gained...))

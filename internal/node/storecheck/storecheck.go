@@ -10,6 +10,7 @@ import (
 	"hash/crc32"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -111,6 +112,10 @@ func (c *check) declareType(ctx context.Context, d *sharding.Definition, storedN
 	fields.Confirm(d.Name, c.Confirmed)
 	c.auditors[d.Name] = source.Auditor(c.reader, fields, storedNames)
 	c.predictStartup(d.Name, fields, source.Values())
+	c.predictRollback(d.Name, fields, source.Values())
+	if conflict := fields.CompareSnapshot(d.Name, shape.SnapshotOf(source)); conflict != nil && conflict.Rejects {
+		c.report.addSummary(d.Name, 1, audit.Finding{Kind: audit.Startup, Subject: conflict.Change.Value, Text: "nodes would not start: " + conflict.Describe()})
+	}
 	return nil
 }
 
@@ -131,7 +136,7 @@ func (c *check) readRecord(ctx context.Context, entityType string) (shapes.Recor
 func (c *check) predictStartup(entityType string, fields shapes.Record, values []shape.Value) {
 	var changes []shape.Change
 	for _, service := range slices.Backward(fields.Services) {
-		changes = fields.Changes(entityType, service, values)
+		changes = fields.Changes(entityType, service, values, time.Now())
 		if len(changes) == 0 {
 			return
 		}
@@ -140,6 +145,18 @@ func (c *check) predictStartup(entityType string, fields shapes.Record, values [
 		c.report.addSummary(entityType, 1, audit.Finding{Kind: audit.Startup, Subject: change.Value, Text: fmt.Sprintf(
 			"nodes would not start, because the value has lost %s and gained %s: if these fields are unrelated, set %s=%s",
 			jsondiff.Names(change.Lost), jsondiff.Names(change.Gained), shape.Variable, change)})
+	}
+}
+
+// predictRollback reports the new fields that the previous release of some service cannot preserve.
+func (c *check) predictRollback(entityType string, fields shapes.Record, values []shape.Value) {
+	const text = "this new field is inside a slice: leave it empty in this release, or commands and reminders will fail after a rollback"
+	for _, service := range fields.Services {
+		for _, v := range values {
+			for _, field := range service.NewListFields(v) {
+				c.report.addSummary(entityType, 1, audit.Finding{Kind: audit.Rollback, Subject: v.Name + "." + field, Text: text})
+			}
+		}
 	}
 }
 

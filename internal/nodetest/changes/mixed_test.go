@@ -18,6 +18,15 @@ import (
 
 // join starts node i of a cluster, which node 0 forms. The node runs until stop is called.
 func (w *world) join(i int, cfg holdfast.Config) (stop func(), err error) {
+	n, err := w.startMember(i, cfg)
+	if err != nil {
+		return func() {}, err
+	}
+	return func() { check(n.Shutdown(w.Context())) }, nil
+}
+
+// startMember is like join, but returns the node.
+func (w *world) startMember(i int, cfg holdfast.Config) (*holdfast.Node, error) {
 	const firstPort = 7000
 	cfg.Journal, cfg.Logger = w.store, slog.New(slog.DiscardHandler)
 	cfg.Host, cfg.ManagementPort, cfg.ClusterPort = "127.0.0.1", firstPort+2*i, firstPort+2*i+1
@@ -25,11 +34,7 @@ func (w *world) join(i int, cfg holdfast.Config) (stop func(), err error) {
 		cfg.Discovery = must(static.Parse(fmt.Sprint("127.0.0.1:", firstPort), fmt.Sprint("127.0.0.1:", cfg.ManagementPort)))
 	}
 
-	n, err := holdfast.Start(w.lan.On(w.Context()), cfg)
-	if err != nil {
-		return func() {}, err
-	}
-	return func() { check(n.Shutdown(w.Context())) }, nil
+	return holdfast.Start(w.lan.On(w.Context()), cfg)
 }
 
 // A release is compared with the serving one, although another one has joined later and left again.

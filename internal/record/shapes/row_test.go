@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/shape"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -13,7 +14,9 @@ import (
 func TestConcurrentUpdates(t *testing.T) {
 	store := memory.New()
 	add := func(roles, field string) error {
-		return Update(t.Context(), store, "account", func(r *Record) bool { return r.Add(roles, []shape.Value{{Name: "event", Paths: []string{field}}}) })
+		return Update(t.Context(), store, "account", func(r *Record) bool {
+			return r.Add(roles, []shape.Value{{Name: "event", Paths: []string{field}}}, time.Now())
+		})
 	}
 	var nodes sync.WaitGroup
 	for i := range 30 {

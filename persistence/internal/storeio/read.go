@@ -42,7 +42,7 @@ func ReadPage(ctx context.Context, store journal.Streams, st journal.Stream, aft
 func CheckPage(page journal.Page, after uint64, skipForgotten bool) (journal.Page, error) {
 	if page.Forgotten > after {
 		if !skipForgotten {
-			return journal.Page{}, Unreadablef("events up to %d are forgotten and there is no snapshot of use: restore it or the program that reads it", page.Forgotten)
+			return journal.Page{}, Unreadablef("events up to %d were deleted, and the snapshot is missing or has another SnapshotVersion", page.Forgotten)
 		}
 		after = page.Forgotten
 	}

@@ -80,7 +80,7 @@ func TestSameAsProtoActorCluster(t *testing.T) {
 		return append(played, followed...), errors.Join(playErr, followErr, ctx.Err())
 	}
 
-	members, client := grain.New(kinds, spectators), grain.New().Remote("Wallet", "Raffle", "spectator")
+	members, client := grain.New(kinds, spectators), grain.New().Remote("Player", "Raffle", "spectator")
 	members.ActivationPIDs = true
 	if got, want := playOnHoldfast(t, members, client, run), playOnProtoActor(t, run); !slices.Equal(got, want) {
 		t.Errorf("got %q on Holdfast, and %q on Proto.Actor's cluster", got, want)

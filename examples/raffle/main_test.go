@@ -30,7 +30,7 @@ func TestCommands(t *testing.T) {
 	}
 
 	out, err := exec.CommandContext(ctx, program, "-client", "-first", first, "-port", strconv.Itoa(ports[1])).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "ben now has 45 coins") {
+	if err != nil || !strings.Contains(string(out), "ben now has 55 points") {
 		t.Errorf("client: got %v and the output %s, want a complete raffle", err, out)
 	}
 

@@ -21,14 +21,14 @@ func play(ctx context.Context, c *cluster.Cluster) ([]string, error) {
 		case *pb.Countdown:
 			news <- "news: the countdown has started"
 		case *pb.Winner:
-			news <- fmt.Sprintf("news: %s wins %d coins", m.GetPlayer(), m.GetPrize())
+			news <- fmt.Sprintf("news: %s wins %d points", m.GetPlayer(), m.GetPrize())
 		}
 	}); err != nil {
 		return nil, err
 	}
 
 	for _, player := range []string{"ada", "ben"} {
-		if _, err := pb.GetWalletGrainClient(c, player).Add(&pb.Coins{Amount: 25}); err != nil {
+		if _, err := pb.GetPlayerGrainClient(c, player).Add(&pb.Points{Amount: 25}); err != nil {
 			return nil, err
 		}
 	}
@@ -42,7 +42,7 @@ func play(ctx context.Context, c *cluster.Cluster) ([]string, error) {
 	})
 	report := []string{next(ctx, news)}
 	for _, player := range []string{"ada", "eve", "ben", "ada"} {
-		ticket, err := friday.Buy(&pb.Ticket{Player: player})
+		ticket, err := friday.Enter(&pb.Ticket{Player: player})
 		if rejection, ok := errors.AsType[*cluster.GrainErrorResponse](err); ok {
 			report = append(report, rejection.GetMessage())
 			continue
@@ -50,14 +50,14 @@ func play(ctx context.Context, c *cluster.Cluster) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		report = append(report, fmt.Sprintf("%s buys ticket %d", player, ticket.GetNumber()))
+		report = append(report, fmt.Sprintf("%s gets ticket %d", player, ticket.GetNumber()))
 	}
 
 	if err := draw.Wait(); err != nil {
 		return nil, err
 	}
-	balance, err := pb.GetWalletGrainClient(c, winner.GetPlayer()).Add(&pb.Coins{})
-	return append(report, next(ctx, news), fmt.Sprintf("%s now has %d coins", winner.GetPlayer(), balance.GetAmount())), err
+	score, err := pb.GetPlayerGrainClient(c, winner.GetPlayer()).Add(&pb.Points{})
+	return append(report, next(ctx, news), fmt.Sprintf("%s now has %d points", winner.GetPlayer(), score.GetAmount())), err
 }
 
 func next(ctx context.Context, news <-chan string) string {

@@ -46,14 +46,14 @@ func playOnHoldfast(t *testing.T, members, client *grain.Grains, run script) (re
 func TestPlay(t *testing.T) {
 	want := []string{
 		"news: the countdown has started",
-		"ada buys ticket 1",
-		"eve has only 0 coins",
-		"ben buys ticket 2",
-		"ada buys ticket 3",
-		"news: ben wins 30 coins",
-		"ben now has 45 coins",
+		"ada gets ticket 1",
+		"eve has only 0 points",
+		"ben gets ticket 2",
+		"ada gets ticket 3",
+		"news: ben wins 30 points",
+		"ben now has 55 points",
 	}
-	if got := playOnHoldfast(t, grain.New(kinds), grain.New().Remote("Wallet", "Raffle"), play); !slices.Equal(got, want) {
+	if got := playOnHoldfast(t, grain.New(kinds), grain.New().Remote("Player", "Raffle"), play); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

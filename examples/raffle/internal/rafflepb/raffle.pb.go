@@ -22,27 +22,27 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-type Coins struct {
+type Points struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Amount        int64                  `protobuf:"varint,1,opt,name=amount,proto3" json:"amount,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Coins) Reset() {
-	*x = Coins{}
+func (x *Points) Reset() {
+	*x = Points{}
 	mi := &file_examples_raffle_internal_rafflepb_raffle_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Coins) String() string {
+func (x *Points) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Coins) ProtoMessage() {}
+func (*Points) ProtoMessage() {}
 
-func (x *Coins) ProtoReflect() protoreflect.Message {
+func (x *Points) ProtoReflect() protoreflect.Message {
 	mi := &file_examples_raffle_internal_rafflepb_raffle_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -54,12 +54,12 @@ func (x *Coins) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Coins.ProtoReflect.Descriptor instead.
-func (*Coins) Descriptor() ([]byte, []int) {
+// Deprecated: Use Points.ProtoReflect.Descriptor instead.
+func (*Points) Descriptor() ([]byte, []int) {
 	return file_examples_raffle_internal_rafflepb_raffle_proto_rawDescGZIP(), []int{0}
 }
 
-func (x *Coins) GetAmount() int64 {
+func (x *Points) GetAmount() int64 {
 	if x != nil {
 		return x.Amount
 	}
@@ -227,8 +227,8 @@ var File_examples_raffle_internal_rafflepb_raffle_proto protoreflect.FileDescrip
 
 const file_examples_raffle_internal_rafflepb_raffle_proto_rawDesc = "" +
 	"\n" +
-	".examples/raffle/internal/rafflepb/raffle.proto\x12\x18holdfast.examples.raffle\x1a2protobuf/protoc-gen-go-grain/options/options.proto\"\x1f\n" +
-	"\x05Coins\x12\x16\n" +
+	".examples/raffle/internal/rafflepb/raffle.proto\x12\x18holdfast.examples.raffle\x1a2protobuf/protoc-gen-go-grain/options/options.proto\" \n" +
+	"\x06Points\x12\x16\n" +
 	"\x06amount\x18\x01 \x01(\x03R\x06amount\"8\n" +
 	"\x06Ticket\x12\x16\n" +
 	"\x06player\x18\x01 \x01(\tR\x06player\x12\x16\n" +
@@ -238,11 +238,11 @@ const file_examples_raffle_internal_rafflepb_raffle_proto_rawDesc = "" +
 	"\flucky_number\x18\x02 \x01(\x04R\vluckyNumber\"6\n" +
 	"\x06Winner\x12\x16\n" +
 	"\x06player\x18\x01 \x01(\tR\x06player\x12\x14\n" +
-	"\x05prize\x18\x02 \x01(\x03R\x05prize2Q\n" +
-	"\x06Wallet\x12G\n" +
-	"\x03Add\x12\x1f.holdfast.examples.raffle.Coins\x1a\x1f.holdfast.examples.raffle.Coins2\xaa\x01\n" +
-	"\x06Raffle\x12I\n" +
-	"\x03Buy\x12 .holdfast.examples.raffle.Ticket\x1a .holdfast.examples.raffle.Ticket\x12U\n" +
+	"\x05prize\x18\x02 \x01(\x03R\x05prize2S\n" +
+	"\x06Player\x12I\n" +
+	"\x03Add\x12 .holdfast.examples.raffle.Points\x1a .holdfast.examples.raffle.Points2\xac\x01\n" +
+	"\x06Raffle\x12K\n" +
+	"\x05Enter\x12 .holdfast.examples.raffle.Ticket\x1a .holdfast.examples.raffle.Ticket\x12U\n" +
 	"\x04Draw\x12#.holdfast.examples.raffle.Countdown\x1a .holdfast.examples.raffle.Winner\"\x06\x82\xb5\x18\x02\b\x01BCZAgithub.com/holdfast-go/holdfast/examples/raffle/internal/rafflepbb\x06proto3"
 
 var (
@@ -259,17 +259,17 @@ func file_examples_raffle_internal_rafflepb_raffle_proto_rawDescGZIP() []byte {
 
 var file_examples_raffle_internal_rafflepb_raffle_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_examples_raffle_internal_rafflepb_raffle_proto_goTypes = []any{
-	(*Coins)(nil),     // 0: holdfast.examples.raffle.Coins
+	(*Points)(nil),    // 0: holdfast.examples.raffle.Points
 	(*Ticket)(nil),    // 1: holdfast.examples.raffle.Ticket
 	(*Countdown)(nil), // 2: holdfast.examples.raffle.Countdown
 	(*Winner)(nil),    // 3: holdfast.examples.raffle.Winner
 }
 var file_examples_raffle_internal_rafflepb_raffle_proto_depIdxs = []int32{
-	0, // 0: holdfast.examples.raffle.Wallet.Add:input_type -> holdfast.examples.raffle.Coins
-	1, // 1: holdfast.examples.raffle.Raffle.Buy:input_type -> holdfast.examples.raffle.Ticket
+	0, // 0: holdfast.examples.raffle.Player.Add:input_type -> holdfast.examples.raffle.Points
+	1, // 1: holdfast.examples.raffle.Raffle.Enter:input_type -> holdfast.examples.raffle.Ticket
 	2, // 2: holdfast.examples.raffle.Raffle.Draw:input_type -> holdfast.examples.raffle.Countdown
-	0, // 3: holdfast.examples.raffle.Wallet.Add:output_type -> holdfast.examples.raffle.Coins
-	1, // 4: holdfast.examples.raffle.Raffle.Buy:output_type -> holdfast.examples.raffle.Ticket
+	0, // 3: holdfast.examples.raffle.Player.Add:output_type -> holdfast.examples.raffle.Points
+	1, // 4: holdfast.examples.raffle.Raffle.Enter:output_type -> holdfast.examples.raffle.Ticket
 	3, // 5: holdfast.examples.raffle.Raffle.Draw:output_type -> holdfast.examples.raffle.Winner
 	3, // [3:6] is the sub-list for method output_type
 	0, // [0:3] is the sub-list for method input_type

@@ -15,77 +15,77 @@ import (
 	time "time"
 )
 
-var xWalletFactory func() Wallet
+var xPlayerFactory func() Player
 
-// WalletFactory produces a Wallet
-func WalletFactory(factory func() Wallet) {
-	xWalletFactory = factory
+// PlayerFactory produces a Player
+func PlayerFactory(factory func() Player) {
+	xPlayerFactory = factory
 }
 
-// GetWalletGrainClient instantiates a new WalletGrainClient with given Identity
-func GetWalletGrainClient(c *cluster.Cluster, id string) *WalletGrainClient {
+// GetPlayerGrainClient instantiates a new PlayerGrainClient with given Identity
+func GetPlayerGrainClient(c *cluster.Cluster, id string) *PlayerGrainClient {
 	if c == nil {
 		panic(fmt.Errorf("nil cluster instance"))
 	}
 	if id == "" {
 		panic(fmt.Errorf("empty id"))
 	}
-	return &WalletGrainClient{Identity: id, cluster: c}
+	return &PlayerGrainClient{Identity: id, cluster: c}
 }
 
-// GetWalletKind instantiates a new cluster.Kind for Wallet
-func GetWalletKind(opts ...actor.PropsOption) *cluster.Kind {
+// GetPlayerKind instantiates a new cluster.Kind for Player
+func GetPlayerKind(opts ...actor.PropsOption) *cluster.Kind {
 	props := actor.PropsFromProducer(func() actor.Actor {
-		return &WalletActor{
+		return &PlayerActor{
 			Timeout: 60 * time.Second,
 		}
 	}, opts...)
-	kind := cluster.NewKind("Wallet", props)
+	kind := cluster.NewKind("Player", props)
 	return kind
 }
 
-// GetWalletKind instantiates a new cluster.Kind for Wallet
-func NewWalletKind(factory func() Wallet, timeout time.Duration, opts ...actor.PropsOption) *cluster.Kind {
-	xWalletFactory = factory
+// GetPlayerKind instantiates a new cluster.Kind for Player
+func NewPlayerKind(factory func() Player, timeout time.Duration, opts ...actor.PropsOption) *cluster.Kind {
+	xPlayerFactory = factory
 	props := actor.PropsFromProducer(func() actor.Actor {
-		return &WalletActor{
+		return &PlayerActor{
 			Timeout: timeout,
 		}
 	}, opts...)
-	kind := cluster.NewKind("Wallet", props)
+	kind := cluster.NewKind("Player", props)
 	return kind
 }
 
-// Wallet interfaces the services available to the Wallet
-type Wallet interface {
+// Player interfaces the services available to the Player
+type Player interface {
 	Init(ctx cluster.GrainContext)
 	Terminate(ctx cluster.GrainContext)
 	ReceiveDefault(ctx cluster.GrainContext)
-	Add(req *Coins, ctx cluster.GrainContext) (*Coins, error)
+	Add(req *Points, ctx cluster.GrainContext) (*Points, error)
 }
 
-// WalletGrainClient holds the base data for the WalletGrain
-type WalletGrainClient struct {
+// PlayerGrainClient holds the base data for the PlayerGrain
+type PlayerGrainClient struct {
 	Identity string
 	cluster  *cluster.Cluster
 }
 
 // Add requests the execution on to the cluster with CallOptions
-func (g *WalletGrainClient) Add(r *Coins, opts ...cluster.GrainCallOption) (*Coins, error) {
+func (g *PlayerGrainClient) Add(r *Points, opts ...cluster.GrainCallOption) (*Points, error) {
 	if g.cluster.Config.RequestLog {
-		g.cluster.Logger().Info("Requesting", slog.String("identity", g.Identity), slog.String("kind", "Wallet"), slog.String("method", "Add"), slog.Any("request", r))
+		g.cluster.Logger().Info("Requesting", slog.String("identity", g.Identity), slog.String("kind", "Player"), slog.String("method", "Add"), slog.Any("request", r))
 	}
 	bytes, err := proto.Marshal(r)
 	if err != nil {
 		return nil, err
 	}
 	reqMsg := &cluster.GrainRequest{MethodIndex: 0, MessageData: bytes}
-	resp, err := g.cluster.Request(g.Identity, "Wallet", reqMsg, opts...)
+	resp, err := g.cluster.Request(g.Identity, "Player", reqMsg, opts...)
 	if err != nil {
 		return nil, fmt.Errorf("error request: %w", err)
 	}
 	switch msg := resp.(type) {
-	case *Coins:
+	case *Points:
 		return msg, nil
 	case *cluster.GrainErrorResponse:
 		if msg == nil {
@@ -97,20 +97,20 @@ func (g *WalletGrainClient) Add(r *Coins, opts ...cluster.GrainCallOption) (*Coi
 	}
 }
 
-// WalletActor represents the actor structure
-type WalletActor struct {
+// PlayerActor represents the actor structure
+type PlayerActor struct {
 	ctx     cluster.GrainContext
-	inner   Wallet
+	inner   Player
 	Timeout time.Duration
 }
 
 // Receive ensures the lifecycle of the actor for the received message
-func (a *WalletActor) Receive(ctx actor.Context) {
+func (a *PlayerActor) Receive(ctx actor.Context) {
 	switch msg := ctx.Message().(type) {
 	case *actor.Started: //pass
 	case *cluster.ClusterInit:
 		a.ctx = cluster.NewGrainContext(ctx, msg.Identity, msg.Cluster)
-		a.inner = xWalletFactory()
+		a.inner = xPlayerFactory()
 		a.inner.Init(a.ctx)
 
 		if a.Timeout > 0 {
@@ -126,10 +126,10 @@ func (a *WalletActor) Receive(ctx actor.Context) {
 	case *cluster.GrainRequest:
 		switch msg.MethodIndex {
 		case 0:
-			req := &Coins{}
+			req := &Points{}
 			err := proto.Unmarshal(msg.MessageData, req)
 			if err != nil {
-				ctx.Logger().Error("[Grain] Add(Coins) proto.Unmarshal failed.", slog.Any("error", err))
+				ctx.Logger().Error("[Grain] Add(Points) proto.Unmarshal failed.", slog.Any("error", err))
 				resp := cluster.NewGrainErrorResponse(cluster.ErrorReason_INVALID_ARGUMENT, err.Error()).
 					WithMetadata(map[string]string{
 						"argument": req.String(),
@@ -153,7 +153,7 @@ func (a *WalletActor) Receive(ctx actor.Context) {
 
 // onError should be used in ctx.ReenterAfter
 // you can just return error in reenterable method for other errors
-func (a *WalletActor) onError(err error) {
+func (a *PlayerActor) onError(err error) {
 	resp := cluster.FromError(err)
 	a.ctx.Respond(resp)
 }
@@ -204,7 +204,7 @@ type Raffle interface {
 	Init(ctx cluster.GrainContext)
 	Terminate(ctx cluster.GrainContext)
 	ReceiveDefault(ctx cluster.GrainContext)
-	Buy(req *Ticket, ctx cluster.GrainContext) (*Ticket, error)
+	Enter(req *Ticket, ctx cluster.GrainContext) (*Ticket, error)
 	Draw(req *Countdown, respond func(*Winner), onError func(error), ctx cluster.GrainContext) error
 }
 
@@ -214,10 +214,10 @@ type RaffleGrainClient struct {
 	cluster  *cluster.Cluster
 }
 
-// Buy requests the execution on to the cluster with CallOptions
-func (g *RaffleGrainClient) Buy(r *Ticket, opts ...cluster.GrainCallOption) (*Ticket, error) {
+// Enter requests the execution on to the cluster with CallOptions
+func (g *RaffleGrainClient) Enter(r *Ticket, opts ...cluster.GrainCallOption) (*Ticket, error) {
 	if g.cluster.Config.RequestLog {
-		g.cluster.Logger().Info("Requesting", slog.String("identity", g.Identity), slog.String("kind", "Raffle"), slog.String("method", "Buy"), slog.Any("request", r))
+		g.cluster.Logger().Info("Requesting", slog.String("identity", g.Identity), slog.String("kind", "Raffle"), slog.String("method", "Enter"), slog.Any("request", r))
 	}
 	bytes, err := proto.Marshal(r)
 	if err != nil {
@@ -300,7 +300,7 @@ func (a *RaffleActor) Receive(ctx actor.Context) {
 			req := &Ticket{}
 			err := proto.Unmarshal(msg.MessageData, req)
 			if err != nil {
-				ctx.Logger().Error("[Grain] Buy(Ticket) proto.Unmarshal failed.", slog.Any("error", err))
+				ctx.Logger().Error("[Grain] Enter(Ticket) proto.Unmarshal failed.", slog.Any("error", err))
 				resp := cluster.NewGrainErrorResponse(cluster.ErrorReason_INVALID_ARGUMENT, err.Error()).
 					WithMetadata(map[string]string{
 						"argument": req.String(),
@@ -309,7 +309,7 @@ func (a *RaffleActor) Receive(ctx actor.Context) {
 				return
 			}
 
-			r0, err := a.inner.Buy(req, a.ctx)
+			r0, err := a.inner.Enter(req, a.ctx)
 			if err != nil {
 				resp := cluster.FromError(err)
 				ctx.Respond(resp)

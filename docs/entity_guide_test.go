@@ -3,19 +3,27 @@ package docs_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/faulttest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/persistencetest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/passivation"
+	"github.com/holdfast-go/holdfast/workflow/workflowtest"
 )
 
-// This file has the orders and accounts that how-to/write-an-entity.md quotes.
+// This file has the orders and accounts that how-to/write-an-entity.md and how-to/separate-tenants.md quote.
 
 type Order struct {
+	Price          int
 	PayBy          time.Time
 	Paid, Canceled bool
 }
@@ -23,14 +31,17 @@ type Order struct {
 type Event interface{ applyTo(o *Order) }
 
 type (
-	Drafted  struct{}
-	Placed   struct{ PayBy time.Time }
+	Drafted struct{}
+	Placed  struct {
+		Price int
+		PayBy time.Time
+	}
 	Paid     struct{}
 	Canceled struct{}
 )
 
 func (Drafted) applyTo(*Order)    {}
-func (e Placed) applyTo(o *Order) { o.PayBy = e.PayBy }
+func (e Placed) applyTo(o *Order) { *o = Order{Price: e.Price, PayBy: e.PayBy} }
 func (Paid) applyTo(o *Order)     { o.Paid = true }
 func (Canceled) applyTo(o *Order) { o.Canceled = true }
 
@@ -41,7 +52,77 @@ type Pay struct {
 
 type Withdraw struct{ Amount int }
 
-var ErrClosed = sharding.Reject("order-closed")
+var (
+	ErrPlaced = sharding.Reject("already-placed")
+	ErrClosed = sharding.Reject("order-closed")
+	ErrPrice  = sharding.Reject("wrong-price")
+
+	orders   = newOrders()
+	markPaid = persistence.Handle(orders, "mark-paid", func(o Order, amount int) ([]Event, error) {
+		switch {
+		case o.PayBy.IsZero() || o.Paid || o.Canceled:
+			return nil, ErrClosed
+		case amount != o.Price:
+			return nil, ErrPrice
+		}
+		return []Event{Paid{}}, nil
+	}, func(o Order) bool { return o.Paid })
+	cancelOrder = persistence.Handle(orders, "cancel", func(o Order, _ struct{}) ([]Event, error) {
+		if o.Paid {
+			return nil, ErrClosed
+		}
+		return []Event{Canceled{}}, nil
+	}, func(o Order) bool { return o.Canceled })
+
+	prices = persistence.NewState[int]("price")
+	quote  = persistence.Query(prices, "quote", func(int, struct{}) (int, error) { return listPrice, nil })
+
+	budgets  = newBudgets()
+	withdraw = persistence.Update(budgets, "withdraw", func(spent int, w Withdraw) (int, error) {
+		if spent+w.Amount > budget {
+			return spent, ErrShort
+		}
+		return spent + w.Amount, nil
+	}, func(spent int) int { return budget - spent })
+)
+
+const listPrice, budget = 10, 1000
+
+// newBudgets returns a type of accounts whose state is the amount that has been spent.
+func newBudgets() *persistence.Type[int, int] {
+	accounts := persistence.NewState[int]("account")
+	accounts.Passivation = sharding.Passivation{MaxEntities: 200_000, MaxBytes: 1 << 30, Order: passivation.WTinyLFU}
+	return accounts
+}
+
+var place = persistence.HandleResult(orders, "place", func(ctx context.Context, r persistence.Result[Order], item string) ([]Event, error) {
+	if !r.State.PayBy.IsZero() {
+		return nil, ErrPlaced
+	}
+	price, err := quote.Ask(ctx, sharding.RouterOf(ctx), item, struct{}{})
+	if err != nil {
+		return nil, err
+	}
+	return []Event{Placed{Price: price, PayBy: r.Now.Add(24 * time.Hour)}}, nil
+}, func(r persistence.Result[Order]) int { return r.State.Price })
+
+func payOrder(ctx context.Context, r sharding.Router, order string, p Pay) (left int, err error) {
+	err = persistence.Transact(ctx, r,
+		markPaid.On(order, p.Amount, nil), // rejects a closed order or a wrong amount
+		withdraw.On(p.Account, Withdraw{p.Amount}, &left))
+	return left, err
+}
+
+func payWithFee(ctx context.Context, r sharding.Router, order string, p Pay) (left int, err error) {
+	fee, err := quote.Ask(api.AnyTenant(ctx), r, "fee", struct{}{})
+	if err != nil {
+		return 0, err
+	}
+	err = persistence.Transact(ctx, r,
+		markPaid.On(order, p.Amount, nil), // the ID from the path already has the tenant
+		withdraw.On(api.CallerOf(ctx).Scope(p.Account), Withdraw{p.Amount + fee}, &left))
+	return left, err
+}
 
 func newOrders() *persistence.Type[Order, Event] {
 	orders := persistence.NewType("order", func(o Order, e Event) Order {
@@ -69,7 +150,6 @@ func newOrders() *persistence.Type[Order, Event] {
 
 // The reminder cancels only an order that was placed and is still unpaid after a day.
 func TestEntityGuideReminder(t *testing.T) {
-	orders := newOrders()
 	kit := persistencetest.New(t, orders)
 	placed := Placed{PayBy: kit.Now().Add(24 * time.Hour)}
 	kit.Given("draft", Drafted{})
@@ -85,42 +165,62 @@ func TestEntityGuideReminder(t *testing.T) {
 	kit.Then("draft")
 }
 
-// A repeated payment withdraws once, a second payment is rejected, and the account's rejection reaches the caller.
-func TestEntityGuidePayment(t *testing.T) {
-	errOverdrawn := sharding.Reject("overdrawn")
-	accounts := persistence.NewState[int]("account")
-	accounts.Passivation = sharding.Passivation{MaxEntities: 200_000, MaxBytes: 1 << 30, Order: passivation.WTinyLFU}
-	withdraw := persistence.Update(accounts, "withdraw", func(spent int, w Withdraw) (int, error) {
-		if spent+w.Amount > 100 {
-			return spent, errOverdrawn
-		}
-		return spent + w.Amount, nil
-	}, func(spent int) int { return spent })
+// Exactly the paid orders are charged, although clients cancel an order if its payment fails or is slow.
+func TestOrderPaymentKeepsTotal(t *testing.T) {
+	cfg := holdfasttest.Config{
+		Runs: 1, Entities: []sharding.Entity{orders, prices, budgets},
+		Configure: func(_ int, c *holdfast.Config) { c.StrictTenants = true },
+		Handler: func(n *holdfast.Node) http.Handler {
+			m := api.New(n)
+			m.Caller = func(*http.Request) (api.Caller, error) { return api.Caller{Tenant: "acme"}, nil }
+			api.HandleFunc(m, "POST /plain/{id}", payOrder)
+			api.HandleFunc(m, "POST /fee/{id}", payWithFee)
+			return m
+		},
+	}
 
-	orders := newOrders()
-	pay := persistence.HandleResult(orders, "pay", func(ctx context.Context, r persistence.Result[Order], p Pay) ([]Event, error) {
-		if r.State.Paid || r.State.Canceled {
-			return nil, ErrClosed
-		}
-		if _, err := withdraw.Ask(ctx, sharding.RouterOf(ctx), p.Account, Withdraw{p.Amount}); err != nil {
-			return nil, err
-		}
-		return []Event{Paid{}}, nil
-	}, func(r persistence.Result[Order]) bool { return r.State.Paid })
+	for _, tt := range []struct {
+		route, account string
+		cost           int
+	}{{"plain", "acme/anna", listPrice}, {"fee", "anna", 2 * listPrice}} {
+		holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+			const count = 20
+			canceled := faulttest.Send(c, count, func(ctx context.Context, id string) error {
+				price, err := place.Ask(sharding.CommandID(ctx, "place"), c, "acme/"+id, "acme/tea")
+				if err != nil {
+					return err
+				}
 
-	cfg := holdfasttest.Config{Nodes: 1, Runs: 1, Entities: []sharding.Entity{accounts, orders}}
-	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
-		for range 2 {
-			if paid, err := pay.Ask(sharding.CommandID(c.Context(), "payment"), c, "1", Pay{"anna", 60}); err != nil || !paid {
-				c.Errorf("got %v, %v, want a paid order", paid, err)
+				paying, stop := context.WithTimeout(ctx, 5*time.Second)
+				defer stop()
+				body := strings.NewReader(fmt.Sprintf(`{"Account":%q,"Amount":%d}`, tt.account, price))
+				if resp, err := c.Client().Do(faulttest.Must(http.NewRequestWithContext(paying, http.MethodPost, "http://localhost/"+tt.route+"/"+id, body))); err == nil {
+					_ = resp.Body.Close()
+				}
+
+				_, err = cancelOrder.Ask(ctx, c, "acme/"+id, struct{}{}) // rejected if the order is paid
+				return err
+			})
+
+			left := faulttest.Must(withdraw.Ask(c.Context(), c, "acme/anna", Withdraw{}))
+			if want := budget - (count-canceled)*tt.cost; left != want || canceled == count {
+				c.Errorf("%s: got %d with %d canceled orders, want %d and some paid orders", tt.route, left, canceled, want)
 			}
-		}
+		})
+	}
+}
 
-		if _, err := pay.Ask(c.Context(), c, "1", Pay{"anna", 10}); !errors.Is(err, ErrClosed) {
-			c.Errorf("got %v, want %v", err, ErrClosed)
+func TestRejectedOrderPayment(t *testing.T) {
+	kit := workflowtest.New(t, orders, prices, budgets)
+	faulttest.Must(place.Ask(t.Context(), kit, "1", "tea"))
+	faulttest.Must(withdraw.Ask(t.Context(), kit, "ben", Withdraw{budget}))
+
+	for _, tt := range []struct {
+		pay  Pay
+		want error
+	}{{Pay{"ben", listPrice}, ErrShort}, {Pay{"anna", 1}, ErrPrice}, {Pay{"anna", listPrice}, nil}, {Pay{"anna", listPrice}, ErrClosed}} {
+		if _, err := payOrder(t.Context(), kit, "1", tt.pay); !errors.Is(err, tt.want) {
+			t.Errorf("%v: got %v, want %v", tt.pay, err, tt.want)
 		}
-		if _, err := pay.Ask(c.Context(), c, "2", Pay{"anna", 60}); !errors.Is(err, errOverdrawn) {
-			c.Errorf("got %v, want %v", err, errOverdrawn)
-		}
-	})
+	}
 }

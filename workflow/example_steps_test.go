@@ -56,7 +56,8 @@ func ExampleGiveUpAfter() {
 		if _, err := pay.Ask(ctx, w, buyer, -3); err != nil {
 			return "", err
 		}
-		parcel, err := workflow.Step(ctx, w, "ship", func(context.Context) (string, error) {
+		// The parcel may be shipped although the request is canceled, so wait for the result.
+		parcel, err := workflow.Step(context.WithoutCancel(ctx), w, "ship", func(context.Context) (string, error) {
 			return "", errors.New("the carrier is unavailable")
 		}, workflow.GiveUpAfter(2))
 		if err != nil {

@@ -42,7 +42,7 @@ var transfers = workflow.New("transfer", func(ctx context.Context, w *workflow.R
 	if _, err := pay.Ask(ctx, w, t.From, -t.Coins); err != nil {
 		return 0, err // refused: nothing was taken
 	}
-	return pay.Ask(ctx, w, t.To, t.Coins)
+	return pay.Ask(context.WithoutCancel(ctx), w, t.To, t.Coins) // a cancellation here would lose the coins
 })
 
 func Example() {

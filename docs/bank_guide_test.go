@@ -1,0 +1,156 @@
+package docs_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/faulttest"
+	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow"
+)
+
+// This file has the bank of the tutorial, and the workflow that how-to/write-a-workflow.md adds to it.
+
+// Account is the state of an account: the sum of its events.
+type Account struct{ Balance int64 }
+
+// Posted is the event that changes an account.
+type Posted struct{ Amount int64 }
+
+// Move is a command: put money in, or take it out if the amount is negative.
+type Move struct {
+	Amount int64 `json:"amount"`
+}
+
+// Statement is the reply to commands and queries.
+type Statement struct {
+	Balance int64 `json:"balance"`
+}
+
+// ErrShort rejects a command. errors.Is recognizes it on other nodes, too.
+var ErrShort = sharding.Reject("short-balance")
+
+// Apply returns the account after an event.
+func (a Account) Apply(e Posted) Account { return Account{a.Balance + e.Amount} }
+
+// Move decides which events a command causes.
+func (a Account) Move(m Move) ([]Posted, error) {
+	if a.Balance+m.Amount < 0 {
+		return nil, fmt.Errorf("%w: there is %d", ErrShort, a.Balance)
+	}
+	return []Posted{{m.Amount}}, nil
+}
+
+// Statement returns the reply.
+func (a Account) Statement() Statement { return Statement{a.Balance} }
+
+var (
+	accounts = persistence.NewType("account", Account.Apply)
+	move     = persistence.Handle(accounts, "move", Account.Move, Account.Statement)
+	read     = persistence.Query(accounts, "read", func(a Account, _ struct{}) (Statement, error) { return a.Statement(), nil })
+)
+
+// Transfer moves money from one account to another.
+type Transfer struct {
+	From   string `json:"from"`
+	To     string `json:"to"`
+	Amount int64  `json:"amount"`
+}
+
+// ErrAmount rejects a transfer that would take money from its recipient.
+var ErrAmount = sharding.Reject("amount-not-positive")
+
+func transfer(ctx context.Context, r sharding.Router, _ string, t Transfer) (left Statement, err error) {
+	if t.Amount <= 0 {
+		return left, ErrAmount
+	}
+	err = persistence.Transact(ctx, r, move.On(t.From, Move{-t.Amount}, &left), move.On(t.To, Move{t.Amount}, nil))
+	return left, err
+}
+
+type Payout struct {
+	Account string `json:"account"`
+	Amount  int64  `json:"amount"`
+}
+
+var ErrDeclined = sharding.Reject("declined")
+
+var payouts = workflow.New("payout", func(ctx context.Context, w *workflow.Run, p Payout) (string, error) {
+	if p.Amount <= 0 {
+		return "", ErrAmount
+	}
+	if _, err := move.Ask(ctx, w, p.Account, Move{-p.Amount}); err != nil {
+		return "", err // nothing was withdrawn
+	}
+	// A canceled request may still be paid, so always wait for the provider's decision.
+	status, err := workflow.Step(context.WithoutCancel(ctx), w, "send", func(ctx context.Context) (string, error) {
+		return send(ctx, sharding.Key(ctx), p)
+	})
+	if err != nil { // declined; other errors are retried
+		_, failed := move.Ask(w.Always(ctx), w, p.Account, Move{p.Amount})
+		return "", errors.Join(err, failed)
+	}
+	return status, nil
+})
+
+// sent has the provider's payments by idempotency key.
+var sent sync.Map
+
+// send pays immediately, responds later, and loses the first response.
+func send(ctx context.Context, idempotencyKey string, p Payout) (string, error) {
+	if p.Amount > 50 {
+		return "", ErrDeclined
+	}
+
+	_, repeated := sent.Swap(idempotencyKey, p.Amount)
+	time.Sleep(30 * time.Millisecond)
+	if !repeated {
+		return "", errors.New("the response was lost")
+	}
+	return "sent", ctx.Err()
+}
+
+func TestPayoutKeepsTotal(t *testing.T) {
+	for _, amount := range []int64{10, 60} {
+		cfg := holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{accounts, payouts}}
+		holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+			sent.Clear()
+			faulttest.Must(move.Ask(c.Context(), c, "alice", Move{10_000}))
+			faulttest.CancelAtEachStep(c, payouts, func(ctx context.Context, id string) (string, error) {
+				return id, payouts.Start(ctx, c, id, Payout{"alice", amount})
+			})
+
+			var paidOut int64
+			for range sent.Range {
+				paidOut += amount
+			}
+			left := faulttest.Must(read.Ask(c.Context(), c, "alice", struct{}{})).Balance
+			if left+paidOut != 10_000 || (paidOut > 0) != (amount == 10) {
+				c.Errorf("payouts of %d: got %d left and %d paid, want a total of 10000", amount, left, paidOut)
+			}
+		})
+	}
+}
+
+func TestTransferKeepsTotal(t *testing.T) {
+	cfg := holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{accounts}}
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+		faulttest.Must(move.Ask(c.Context(), c, "alice", Move{155}))
+		succeeded := faulttest.Send(c, 20, func(ctx context.Context, id string) error {
+			_, err := transfer(sharding.CommandID(ctx, id), c, "", Transfer{"alice", "bob", 10})
+			return err
+		})
+
+		for id, want := range map[string]int64{"alice": 5, "bob": 150} {
+			if got := faulttest.Must(read.Ask(c.Context(), c, id, struct{}{})).Balance; got != want || succeeded != 15 {
+				c.Errorf("%s: got %d after %d transfers, want %d after 15", id, got, succeeded, want)
+			}
+		}
+	})
+}

@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// This file has the account of the README. Its names would collide with those of the tutorial in package docs_test.
+// This file has the account of the README. Its names would collide with the tutorial's names in package docs_test.
 
 type Account struct {
 	Balance int `json:"balance"`

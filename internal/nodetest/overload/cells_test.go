@@ -49,6 +49,8 @@ func cells() (floods, healthy []cell) {
 		{store: unlimited(400, 1000*ms, 30*s), work: cold, nodes: 1, load: 0.7, timeout: 4 * s},
 		{store: unlimited(200, 800*ms, ms), work: transactions, nodes: 3, load: 0.7, timeout: 6 * s, burst: 200},
 		{store: unlimited(500, 300*ms, 0), work: reminders, nodes: 1, load: 0.7, timeout: 4 * s},
+		{store: uneven(64, 10*ms, 0.2, 1500*ms), work: commands, nodes: 1, load: 0.6, timeout: 4 * s, seconds: 60},
+		{store: fast, work: commands, nodes: 1, load: 0.6, timeout: 500 * ms, seconds: 60},
 	}
 	return floods, healthy
 }
@@ -63,5 +65,30 @@ func listBystanderCells() []cell {
 		{store: fast, work: nested, nodes: 3, load: 2, timeout: 3 * s, otherBurst: 60, otherNested: true},
 		{store: slow, work: cold, nodes: 3, load: 2, timeout: 3 * s, otherBurst: 40},
 		{store: slow, work: commands, nodes: 1, load: 2, timeout: 3 * s, otherBurst: 80, otherNested: true},
+	}
+}
+
+// listShortAndUnevenCells returns floods with timeouts below a second, or on stores with uneven latency.
+func listShortAndUnevenCells() []cell {
+	const s = time.Second
+	fast := pool(2, 20*ms)
+	return []cell{
+		{store: fast, work: commands, nodes: 1, load: 2, timeout: 250 * ms, seconds: 60},
+		{store: fast, work: cold, nodes: 1, load: 2, timeout: 500 * ms, seconds: 60},
+		{store: pool(4, 20*ms), work: commands, nodes: 3, load: 2, timeout: 250 * ms, seconds: 60},
+		{store: batching(100, 5*ms), work: cold, nodes: 3, load: 3, timeout: 800 * ms, seconds: 60},
+		{store: uneven(14, 10*ms, 0.05, 2500*ms), work: commands, nodes: 1, load: 3, timeout: 4 * s, otherTimeout: 4 * s, seconds: 90},
+		{store: uneven(32, 10*ms, 0.2, 1500*ms), work: cold, nodes: 3, load: 2, timeout: 6 * s, seconds: 90},
+	}
+}
+
+// listSpikeCells returns brief floods on stores with uneven latency.
+func listSpikeCells() []cell {
+	const s = time.Second
+	return []cell{
+		{store: uneven(28, 10*ms, 0.05, 2500*ms), work: commands, nodes: 1, load: 3, timeout: 4 * s, otherTimeout: 4 * s, seconds: 8},
+		{store: uneven(64, 10*ms, 0.2, 1500*ms), work: commands, nodes: 1, load: 3, timeout: 4 * s, seconds: 8},
+		{store: uneven(36, 80*ms, 0.15, 2000*ms), work: commands, nodes: 1, load: 3, timeout: 4 * s, seconds: 10},
+		{store: uneven(32, 30*ms, 0.1, 1500*ms), work: cold, nodes: 3, load: 3, timeout: 5 * s, seconds: 12},
 	}
 }

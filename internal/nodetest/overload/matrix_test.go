@@ -5,6 +5,7 @@ package overload_test
 import (
 	"fmt"
 	"testing"
+	"time"
 )
 
 // During three minutes of overload, most of the store's capacity goes to calls that succeed, and bystanders are served.
@@ -51,6 +52,40 @@ func TestBystanders(t *testing.T) {
 				t.Errorf("got %v; want type at most 5", r)
 			}
 		})
+	}
+}
+
+func TestShortAndUnevenFloods(t *testing.T) {
+	for _, c := range listShortAndUnevenCells() {
+		t.Run(c.String(), func(t *testing.T) {
+			want := 80.0
+			if c.timeout > time.Second { // the onset is longer, and slow operations can miss their deadline
+				want = 70
+			}
+
+			if r := c.report(t); r.goodput < want || r.recovery > 15 {
+				t.Errorf("got %v; want goodput at least %v, and recovery at most 15", r, want)
+			}
+		})
+	}
+}
+
+// Operations that are slow at any load do not prolong an overload.
+func TestRecoveryAfterSpike(t *testing.T) {
+	for _, c := range listSpikeCells() {
+		t.Run(c.String(), func(t *testing.T) {
+			if r := c.report(t); r.failed == 0 || r.recovery > 15 {
+				t.Errorf("got %v; want failures during the spike, and recovery at most 15", r)
+			}
+		})
+	}
+}
+
+// A store's lag does not raise the latency of another type. Its calls fail only at the onset of the flood.
+func TestShortCallsOnLaggingStore(t *testing.T) {
+	c := cell{store: batching(100, 5*ms), work: commands, nodes: 2, load: 2.5, timeout: 3 * time.Second, otherTimeout: 400 * ms, lag: 60 * ms}
+	if r := c.report(t); r.otherType > 10 {
+		t.Errorf("got %v; want type at most 10", r)
 	}
 }
 

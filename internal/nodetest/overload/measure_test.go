@@ -24,7 +24,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// A cell runs at half of the capacity for lead, at its load for 180 s, and at half again for tail. The first
+// A cell runs at half of the capacity for lead, at its load for its seconds, and at half again for tail. The first
 // seconds of the load are its onset.
 const lead, onset, tail = 10, 40, 40
 
@@ -61,6 +61,12 @@ type cell struct {
 	otherNested bool
 	// quiet is the rate of the small tenant's calls as a share of the capacity. It defaults to 0.03.
 	quiet float64
+	// seconds is the duration of the load. It defaults to 180.
+	seconds int
+	// otherTimeout is the timeout of the other type. It defaults to timeout, but at most 3 s.
+	otherTimeout time.Duration
+	// lag is the lack of CPU time that the store reports.
+	lag time.Duration
 }
 
 func (c cell) String() string {
@@ -70,6 +76,9 @@ func (c cell) String() string {
 	}
 	if c.otherBurst > 0 {
 		s += fmt.Sprint(",other", c.otherBurst)
+	}
+	if c.lag > 0 {
+		s += fmt.Sprint(",lag", c.lag)
 	}
 	return s
 }
@@ -187,7 +196,7 @@ type source struct {
 func (s *source) failureRate() float64 { return 100 * float64(s.failed) / float64(max(s.sent, 1)) }
 
 func (c cell) measure(t *testing.T, seed uint64) (res result) {
-	const seconds = 180
+	seconds := cmp.Or(c.seconds, 180)
 	var (
 		mu        sync.Mutex
 		begins    atomic.Pointer[time.Time]
@@ -219,7 +228,7 @@ func (c cell) measure(t *testing.T, seed uint64) (res result) {
 		large.operations = 0
 	}
 	small := &source{call: do, tenant: "small/", timeout: c.timeout, operations: large.operations}
-	other := &source{call: ask(addToOther, 1, 100), tenant: "large/", timeout: min(c.timeout, 3*time.Second), operations: 1}
+	other := &source{call: ask(addToOther, 1, 100), tenant: "large/", timeout: cmp.Or(c.otherTimeout, min(c.timeout, 3*time.Second)), operations: 1}
 	switch c.store.scope { // operations that are not throttled use no capacity
 	case "partition":
 		small.operations, other.operations = 0, 0
@@ -231,7 +240,7 @@ func (c cell) measure(t *testing.T, seed uint64) (res result) {
 	holdfasttest.Run(t, holdfasttest.Config{
 		Runs: 1, Seed: seed, Nodes: c.nodes, Entities: append(entities, others),
 		Setup: func(context.Context, *holdfasttest.Env) error {
-			connection = modeled{Journal: memory.New(), begins: &begins, model: c.store.open(&dice{r: rand.New(rand.NewPCG(seed, 0))})}
+			connection = modeled{Journal: memory.New(), begins: &begins, lag: c.lag, model: c.store.open(&dice{r: rand.New(rand.NewPCG(seed, 0))})}
 			return nil
 		},
 		Configure: func(node int, cfg *holdfast.Config) {
@@ -328,7 +337,10 @@ func (c cell) measure(t *testing.T, seed uint64) (res result) {
 	for i := range seconds - 4 {
 		windows = append(windows, mean(useful[i:i+5]))
 	}
-	res.goodput, res.first, res.worst = mean(useful), slices.Min(windows[:onset]), slices.Min(windows[onset:])
+	split := min(onset, len(windows)-1)
+	res.goodput = mean(useful)
+	res.first = slices.Min(windows[:split])
+	res.worst = slices.Min(windows[split:])
 	res.otherType, res.smallTenant = other.failureRate(), small.failureRate()
 	slices.Sort(durations)
 	if len(durations) > 0 {

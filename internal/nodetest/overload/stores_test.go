@@ -92,6 +92,27 @@ func degraded(connections int, before, after time.Duration) backend {
 	}}
 }
 
+// uneven is a pool in which a share of the operations is slow at any load.
+func uneven(connections int, fast time.Duration, share float64, slow time.Duration) backend {
+	capacity := float64(connections) / ((1-share)*fast.Seconds() + share*slow.Seconds())
+	return backend{fmt.Sprintf("uneven-%v-%vx%v", fast, share, slow), capacity, "", func(d *dice) model {
+		slots := make(chan struct{}, connections)
+		return func(ctx context.Context, _ request) error {
+			if err := acquire(ctx, slots); err != nil {
+				return err
+			}
+
+			latency := fast
+			if d.float() < share {
+				latency = slow
+			}
+			time.Sleep(d.around(latency))
+			<-slots
+			return nil
+		}
+	}}
+}
+
 // unlimited never queues. Its latency rises from 5 ms during ramp. nominal only scales the load.
 func unlimited(nominal float64, latency, ramp time.Duration) backend {
 	return backend{fmt.Sprintf("unlimited-%v-in-%v", latency, ramp), nominal, "", func(d *dice) model {
@@ -226,6 +247,7 @@ type modeled struct {
 	journal.Journal
 	node  int
 	model model
+	lag   time.Duration
 	// begins is when the load starts. It is nil during the setup, which is not delayed.
 	begins *atomic.Pointer[time.Time]
 }
@@ -240,6 +262,7 @@ func (s *modeled) wait(ctx context.Context, stream journal.Stream, write bool, c
 
 func (s *modeled) Unwrap() journal.Journal { return s.Journal }
 func (s *modeled) Self() journal.Streams   { return s }
+func (s *modeled) CPULag() time.Duration   { return s.lag }
 func (s *modeled) Close() error            { return nil }
 
 func (s *modeled) Append(ctx context.Context, batch []journal.Append) []journal.Result {

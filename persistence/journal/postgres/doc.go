@@ -76,7 +76,7 @@
 //
 // If several callers are appending, an append may wait up to 3 ms so that others can join its
 // group, or up to 50 ms while the server is slow. This reduces the load on the server. A single
-// caller never waits. While both pings and large groups are slow, the store writes one group at a time.
+// caller never waits.
 //
 // # Guarantees
 //

@@ -59,8 +59,6 @@ func (p ping) isSeparateFrom(other ping) bool {
 type lagReading struct {
 	// fastest is the duration of the fastest ping, and lag is how much longer the slowest one took.
 	fastest, lag time.Duration
-	// repeated is the largest lag that a second ping has confirmed.
-	repeated time.Duration
 }
 
 // record adds the duration of a successful ping.
@@ -93,7 +91,7 @@ func (m *lagMeter) measure(now time.Time) lagReading {
 	slowest, fastest := recent[0].took, recent[len(recent)-1].took
 	for i, p := range recent {
 		if p.took-fastest >= minLag && slices.ContainsFunc(recent[:i], p.isSeparateFrom) {
-			return lagReading{fastest: fastest, lag: slowest - fastest, repeated: p.took - fastest}
+			return lagReading{fastest: fastest, lag: slowest - fastest}
 		}
 	}
 	return lagReading{}
@@ -102,14 +100,6 @@ func (m *lagMeter) measure(now time.Time) lagReading {
 // slack returns the additional time for work whose interruption would close a connection.
 func (m *lagMeter) slack(now time.Time) time.Duration {
 	return min(slackFactor*m.measure(now).lag, maxSlack)
-}
-
-// measureCPU is like measure, but reports no lag if no recent ping was prompt, because a slow network may then be the cause.
-func (m *lagMeter) measureCPU(now time.Time) lagReading {
-	if r := m.measure(now); r.fastest < minLag {
-		return r
-	}
-	return lagReading{}
 }
 
 // warn logs the lag if it is large enough to delay the detection of a lost connection.
@@ -134,7 +124,12 @@ func (m *lagMeter) warn(ctx context.Context, log *slog.Logger, now time.Time) {
 // CPULag returns how long the server has recently taken to respond to some empty statements, if it has responded to others
 // promptly. That indicates a lack of CPU time. Otherwise it returns zero. Nodes use it to distinguish an overloaded store from
 // a slow one.
-func (s *Store) CPULag() time.Duration { return s.cfg.lag.measureCPU(time.Now()).lag }
+func (s *Store) CPULag() time.Duration {
+	if r := s.cfg.lag.measure(time.Now()); r.fastest < minLag { // otherwise a slow network may be the cause
+		return r.lag
+	}
+	return 0
+}
 
 // silenceLimit returns how long a statement may be silent before its connection may have been lost.
 func (c Config) silenceLimit() time.Duration { return max(answerMargin, c.lag.slack(time.Now())) }

@@ -26,11 +26,6 @@ const (
 	enough = 16
 	// serialFor is how long only one group at a time is written after a connection was refused.
 	serialFor = time.Minute
-	// slowFor is how long a server counts as slow after a large group that took longer than maxStagger. The nodes' overload
-	// protection may keep the following groups small.
-	slowFor = time.Minute
-	// A group on such a server appears to be blocked once it has taken blockedFactor times as long as the slow one.
-	blockedFactor = 8
 )
 
 // schedule decides which appends are written next.
@@ -40,7 +35,6 @@ const (
 type schedule struct {
 	stopping chan struct{}
 	slots    chan struct{} // has an element for each queued job
-	lag      *lagMeter
 
 	mu     sync.Mutex
 	queue  []*job                 // in order
@@ -53,20 +47,13 @@ type schedule struct {
 	added int
 	// serialUntil is when groups may overlap again.
 	serialUntil time.Time
-	// slowTook is the duration of the slowest recent large group, and slowAt is when it finished.
-	slowTook time.Duration
-	slowAt   time.Time
-	// While a group that has started on a slow server is being written, latest is its first job. No other group starts
-	// alongside it before aloneUntil, a limit that keeps a blocked shard from stopping the others.
-	latest     *job
-	aloneUntil time.Time
 	// wake wakes an idle writer, and so does timer.
 	wake  sync.Cond
 	timer *time.Timer
 }
 
-func newSchedule(lag *lagMeter) *schedule {
-	s := &schedule{stopping: make(chan struct{}), slots: make(chan struct{}, queueLen), lag: lag, busy: map[journal.Shard]bool{}}
+func newSchedule() *schedule {
+	s := &schedule{stopping: make(chan struct{}), slots: make(chan struct{}, queueLen), busy: map[journal.Shard]bool{}}
 	s.wake.L = &s.mu
 	s.timer = time.AfterFunc(time.Hour, func() {
 		s.mu.Lock()
@@ -108,8 +95,6 @@ func (s *schedule) remainingDelay() time.Duration {
 		return 0
 	case len(s.busy) > 0 && s.nextAt.Before(s.serialUntil):
 		return time.Until(s.serialUntil)
-	case s.latest != nil && time.Now().Before(s.aloneUntil):
-		return time.Until(s.aloneUntil)
 	case s.added >= max(s.last, enough):
 		return 0
 	}
@@ -130,7 +115,7 @@ func (s *schedule) awaitGroup(last []*job) []*job {
 	}
 
 	if len(last) > 0 {
-		s.recordGroup(last)
+		s.took = time.Since(last[0].started)
 	}
 	clear(last)
 	for {
@@ -142,19 +127,6 @@ func (s *schedule) awaitGroup(last []*job) []*job {
 			return nil
 		}
 		s.wake.Wait()
-	}
-}
-
-// recordGroup records the duration of a group that has been written.
-func (s *schedule) recordGroup(group []*job) {
-	now := time.Now()
-	s.took = now.Sub(group[0].started)
-	if s.latest == group[0] {
-		s.latest = nil
-	}
-
-	if len(group) >= enough && s.took > maxStagger && (s.took > s.slowTook || now.Sub(s.slowAt) > lagMemory) {
-		s.slowTook, s.slowAt = s.took, now
 	}
 }
 
@@ -201,15 +173,6 @@ func (s *schedule) takeGroup(group []*job) []*job {
 
 	s.last, s.added = len(group), 0
 	s.nextAt = now.Add(max(stagger+time.Duration(count)*perAppend, min(s.took/2, maxStagger)))
-
-	// Concurrent groups would divide the time of a starved server. Small ones would waste most of it on their commits, and
-	// delay a large one until its callers give up. On a slow network, however, waiting would add a round trip to each append.
-	// The limit uses the repeated lag, so that one long pause does not let a blocked shard stop the others for seconds.
-	if len(group) > 0 && now.Sub(s.slowAt) < slowFor {
-		if lag := s.lag.measureCPU(now).repeated; lag > 0 {
-			s.latest, s.aloneUntil = group[0], now.Add(min(slackFactor*lag, maxSlack, blockedFactor*s.slowTook))
-		}
-	}
 
 	if len(left) > 0 {
 		s.timer.Reset(s.remainingDelay())

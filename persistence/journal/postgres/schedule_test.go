@@ -49,7 +49,7 @@ func beside(appends int) time.Duration { return stagger + time.Duration(appends)
 // A caller may reuse its batch before the writer has released the shards.
 func TestShardIsReleasedAfterBatchReuse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule(nil)
+		s := newSchedule()
 		first := s.in(1)
 		group := s.mustNext(t, nil, 0, first)
 		clear(first.batch)
@@ -59,7 +59,7 @@ func TestShardIsReleasedAfterBatchReuse(t *testing.T) {
 
 func TestGroupStartsAlongsideSlowGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule(nil)
+		s := newSchedule()
 		first := s.mustNext(t, nil, 0, s.in(1), s.in(2))
 		s.mustNext(t, nil, beside(2), s.in(3))
 		time.Sleep(2 * stagger)
@@ -70,7 +70,7 @@ func TestGroupStartsAlongsideSlowGroup(t *testing.T) {
 
 func TestNextGroupStartsWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule(nil)
+		s := newSchedule()
 		first := s.mustNext(t, nil, 0, s.in(1))
 		s.mustNext(t, first, 0, s.in(1), s.in(2))
 	})
@@ -78,7 +78,7 @@ func TestNextGroupStartsWhenIdle(t *testing.T) {
 
 func TestGroupWaitsForPreviousCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule(nil)
+		s := newSchedule()
 		group := s.mustNext(t, nil, 0, s.in(1), s.in(2), s.in(3))
 		time.Sleep(time.Millisecond)
 		group = s.mustNext(t, group, beside(3)-time.Millisecond, s.in(1), s.in(2)) // the third does not come back
@@ -94,7 +94,7 @@ func TestGroupWaitsForPreviousCallers(t *testing.T) {
 
 func TestLargeGroupStartsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule(nil)
+		s := newSchedule()
 		group := s.mustNext(t, nil, 0, s.many(0, 2*enough)...)
 		s.mustNext(t, group, 0, s.many(0, enough)...)
 	})
@@ -103,7 +103,7 @@ func TestLargeGroupStartsImmediately(t *testing.T) {
 // A large group does not wait for the groups in flight, unless it is smaller than the previous one.
 func TestLargeGroupStartsAlongsideOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule(nil)
+		s := newSchedule()
 		s.mustNext(t, nil, 0, s.in(0))
 		s.mustNext(t, nil, 0, s.many(100, 2*enough)...)
 		s.mustNext(t, nil, beside(2*enough), s.many(200, enough)...)
@@ -118,7 +118,7 @@ func TestLargeGroupStartsAlongsideOthers(t *testing.T) {
 // TestBlockedJobsFormNoLargeGroup: otherwise the writer would try again without a pause.
 func TestBlockedJobsFormNoLargeGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule(nil)
+		s := newSchedule()
 		s.mustNext(t, nil, 0, s.many(0, enough)...)
 		s.many(0, enough)
 		s.mustNext(t, nil, 0, s.in(100))
@@ -131,7 +131,7 @@ func TestGroupsOfASlowServerBeginLater(t *testing.T) {
 		for _, c := range []struct{ took, wait time.Duration }{
 			{time.Millisecond, beside(1)}, {20 * time.Millisecond, 10 * time.Millisecond}, {time.Minute, maxStagger},
 		} {
-			s := newSchedule(nil)
+			s := newSchedule()
 			slow := s.mustNext(t, nil, 0, s.in(1))
 			time.Sleep(c.took)
 			s.mustNext(t, slow, 0, s.in(1))
@@ -142,7 +142,7 @@ func TestGroupsOfASlowServerBeginLater(t *testing.T) {
 
 func TestIdleWriterStartsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule(nil)
+		s := newSchedule()
 		got := make(chan []*job)
 		for range writers {
 			go func() { got <- s.awaitGroup(nil) }()
@@ -165,7 +165,7 @@ func TestIdleWriterStartsImmediately(t *testing.T) {
 
 func TestConcurrentGroupsShareNoShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule(nil)
+		s := newSchedule()
 		first := s.mustNext(t, nil, 0, s.in(1))
 		both, behind, other := s.in(1, 2), s.in(2), s.in(3)
 		second := s.mustNext(t, nil, beside(1), other)
@@ -176,7 +176,7 @@ func TestConcurrentGroupsShareNoShard(t *testing.T) {
 
 func TestStopDrainsQueuedJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule(nil)
+		s := newSchedule()
 		first := s.mustNext(t, nil, 0, s.in(1))
 		same, other := s.in(1), s.in(2)
 		s.stop()
@@ -189,7 +189,7 @@ func TestStopDrainsQueuedJobs(t *testing.T) {
 
 func TestAllWritersEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule(nil)
+		s := newSchedule()
 		first := s.mustNext(t, nil, 0, s.in(1))
 		var wg sync.WaitGroup
 		for range writers - 1 {
@@ -213,62 +213,11 @@ func TestAllWritersEnd(t *testing.T) {
 
 func TestAbandonedJobIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule(nil)
+		s := newSchedule()
 		s.in(1).state.Store(jobAbandoned)
 		s.mustNext(t, nil, 0, s.in(1))
 		if len(s.slots) > 0 {
 			t.Errorf("%d places are taken for nothing", len(s.slots))
 		}
-	})
-}
-
-// newLag returns a meter that reports a lag of d on a network with the given round-trip time.
-func newLag(roundTrip, d time.Duration) *lagMeter {
-	m := new(lagMeter)
-	m.recordInTurn(time.Now(), roundTrip, roundTrip+d, roundTrip+d)
-	return m
-}
-
-func TestGroupsOnLaggingServer(t *testing.T) {
-	const ms = time.Millisecond
-	for _, tt := range []struct {
-		name string
-		// An earlier group had this many jobs, and has taken took. want is how long a large group waits for a running one.
-		jobs                       int
-		roundTrip, lag, took, want time.Duration
-	}{
-		{"starved server", enough, 0, 100 * ms, 200 * ms, time.Second},
-		{"blocked shard", enough, 0, time.Second, 60 * ms, 480 * ms},
-		{"slow commits", enough, 0, 0, 200 * ms, 0},
-		{"fast groups", enough, 0, 100 * ms, 20 * ms, 0},
-		{"light load on an unsteady network", 2, 0, 100 * ms, 200 * ms, 0},
-		{"heavy load on a slow and unsteady network", enough, 250 * ms, 150 * ms, 400 * ms, 0},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := newSchedule(newLag(tt.roundTrip, tt.lag))
-				group := s.mustNext(t, nil, 0, s.many(0, tt.jobs)...)
-				time.Sleep(tt.took)
-				group = s.mustNext(t, group, 0, s.many(0, enough)...)
-				s.mustNext(t, group, 0, s.many(0, enough)...) // one fast group is no recovery
-
-				// The first group that overtakes a blocked one does not delay its successor.
-				group = s.mustNext(t, nil, tt.want, s.many(100, enough)...)
-				s.mustNext(t, group, 0, s.many(100, enough)...)
-			})
-		})
-	}
-}
-
-func TestLongPauseDoesNotExtendWaitForBlockedShard(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		lag := new(lagMeter)
-		s := newSchedule(lag)
-		group := s.mustNext(t, nil, 0, s.many(0, enough)...)
-		time.Sleep(2 * time.Second)
-		lag.recordInTurn(time.Now(), 0, time.Second, minLag)
-
-		s.mustNext(t, group, 0, s.many(0, enough)...)
-		s.mustNext(t, nil, slackFactor*minLag, s.many(100, enough)...)
 	})
 }

@@ -80,7 +80,8 @@ func scheme(text string) string {
 
 // View opens the database of a postgres:// URL for your own tables, such as those of a
 // view. View uses the same authentication as a journal with that URL; see
-// postgres.OpenView. View returns [ErrURL] if the URL is invalid.
+// postgres.OpenView. View returns [ErrURL] if the URL is invalid. It reports ignored
+// parameters to [slog.Default].
 func View(text string) (*sql.DB, error) {
 	text = trimLine(text)
 	switch scheme(text) {

@@ -6,8 +6,10 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"strings"
+	"sync"
 
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 )
@@ -17,7 +19,11 @@ func postgresOpener(text string) (opener, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	var warn sync.Once // the opener is called again while the server is unavailable
 	return func(ctx context.Context, c Config) (Store, error) {
+		warn.Do(func() { warnAboutDropped(ctx, c.Logger, text) })
+
 		cfg := cfg
 		cfg.Retention, cfg.Logger, cfg.ReadOnly = c.Retention, c.Logger, c.ReadOnly
 		return storeOrNil(postgres.Open(ctx, cfg))
@@ -29,6 +35,8 @@ func postgresView(text string) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	warnAboutDropped(context.Background(), slog.Default(), text)
 	return postgres.OpenView(cfg)
 }
 
@@ -71,12 +79,7 @@ func parsePostgres(text string) (postgres.Config, error) {
 func buildDriverQuery(query string) string {
 	kept := url.Values{}
 	for pair := range strings.SplitSeq(query, "&") {
-		rawName, rawValue, _ := strings.Cut(pair, "=")
-		name, nameErr := url.PathUnescape(strings.Trim(rawName, " "))
-		value, valueErr := url.PathUnescape(strings.Trim(rawValue, " "))
-
-		malformed := pair == "" || nameErr != nil || valueErr != nil || hasSemicolonSeparator(rawName, rawValue)
-		if !malformed && name != "schema" && name != "auth" {
+		if name, value, ok := parseParameter(pair); ok && name != "schema" && name != "auth" {
 			kept.Add(name, value)
 		}
 	}
@@ -85,6 +88,59 @@ func buildDriverQuery(query string) string {
 		return ""
 	}
 	return "?" + strings.ReplaceAll(kept.Encode(), "+", "%20")
+}
+
+// parseParameter decodes name=value, and reports whether it is well-formed.
+func parseParameter(pair string) (name, value string, ok bool) {
+	rawName, rawValue, _ := strings.Cut(pair, "=")
+	name, nameErr := url.PathUnescape(strings.Trim(rawName, " "))
+	value, valueErr := url.PathUnescape(strings.Trim(rawValue, " "))
+	return name, value, pair != "" && nameErr == nil && valueErr == nil && !hasSemicolonSeparator(rawName, rawValue)
+}
+
+// warnAboutDropped logs the name of each parameter that parsePostgres ignores. log may be nil.
+func warnAboutDropped(ctx context.Context, log *slog.Logger, text string) {
+	_, query, _ := strings.Cut(text, "?")
+	q, _ := url.ParseQuery(query) // as in parsePostgres
+	if log == nil || (!q.Has("schema") && !q.Has("auth")) {
+		return
+	}
+
+	for pair := range strings.SplitSeq(query, "&") {
+		name, _, used := parseParameter(pair)
+		if name == "schema" || name == "auth" { // only the first valid value counts
+			own, _ := url.ParseQuery(pair)
+			used = own.Has(name) && own.Get(name) == q.Get(name)
+		}
+		if used || pair == "" {
+			continue
+		}
+
+		for _, dropped := range listParameterNames(pair) {
+			log.WarnContext(ctx, "a parameter of the store's URL is ignored", slog.String("parameter", dropped),
+				slog.String("remedy", "set each parameter once, and separate them with &; in a value, write ; as %3B and % as %25"))
+		}
+	}
+}
+
+// listParameterNames returns the names in a malformed parameter such as a=1;b=2. It omits text that may be part of a password.
+func listParameterNames(pair string) (names []string) {
+	for part := range strings.SplitSeq(pair, ";") {
+		name, _, hasValue := strings.Cut(strings.TrimSpace(part), "=")
+		if !hasValue || name == "" || strings.Trim(strings.ToLower(name), "abcdefghijklmnopqrstuvwxyz_.") != "" {
+			break
+		}
+
+		names = append(names, name)
+		if strings.HasSuffix(strings.ToLower(name), "password") {
+			break
+		}
+	}
+
+	if len(names) == 0 {
+		return []string{"(malformed)"}
+	}
+	return names
 }
 
 // hasSemicolonSeparator reports whether a parameter uses a semicolon as punctuation, as in a=1;b=2 or a=1;, rather

@@ -2,7 +2,13 @@
 
 package open
 
-import "testing"
+import (
+	"context"
+	"log/slog"
+	"regexp"
+	"strings"
+	"testing"
+)
 
 func TestPostgresURLKeepsItsMeaning(t *testing.T) {
 	for _, c := range []struct{ text, url, schema string }{
@@ -25,6 +31,42 @@ func TestPostgresURLKeepsItsMeaning(t *testing.T) {
 		got, err := parsePostgres("postgres://" + c.text)
 		if err != nil || got.URL != "postgres://"+c.url || got.Schema != c.schema {
 			t.Errorf("%s: got %q with schema %q, %v, want %q with %q", c.text, got.URL, got.Schema, err, c.url, c.schema)
+		}
+	}
+}
+
+func TestDroppedParametersAreLogged(t *testing.T) {
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	parameter := regexp.MustCompile(`parameter=(\S+)`)
+
+	for query, want := range map[string]string{
+		"schema=x&sslmode=verify-full;connect_timeout=5": "sslmode connect_timeout",
+		"schema=x&application_name=secret%&auth=iam;":    "application_name auth",
+		"schema=x&password=secret;secret=secret":         "password",
+		"schema=x&password=a&secret%":                    "(malformed)",
+		"schema=x&schema=secret":                         "schema",
+		"schema=x&&sslmode=disable&password=secret;":     "",
+		"application_name=a;":                            "",
+	} {
+		open, err := postgresOpener("postgres://u@127.0.0.1:1/d?" + query)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		var log strings.Builder
+		for range 2 {
+			if _, err := open(canceled, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}); err == nil {
+				t.Fatal("got a store, want an error")
+			}
+		}
+
+		var names []string
+		for _, match := range parameter.FindAllStringSubmatch(log.String(), -1) {
+			names = append(names, match[1])
+		}
+		if strings.Join(names, " ") != want || strings.Contains(log.String(), "secret") {
+			t.Errorf("%s: got %q, want warnings for %q without values", query, log.String(), want)
 		}
 	}
 }

@@ -94,6 +94,13 @@ func (p *proxy) forget() {
 	p.table = new(struct{ cleared atomic.Bool })
 }
 
+// freeze drops the packets of all connections, including new ones, until forget is called.
+func (p *proxy) freeze() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.table.cleared.Store(true)
+}
+
 func (p *proxy) target() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -48,6 +48,7 @@ func OpenView(cfg Config) (*sql.DB, error) {
 	}
 
 	cfg.guard, cfg.lag, cfg.ReadOnly = &timelineGuard{}, new(lagMeter), false
+	cfg.lastHost = newLastHost(cfg.URL)
 	cc, err := cfg.connConfig()
 	if err != nil {
 		return nil, err

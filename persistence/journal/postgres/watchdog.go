@@ -20,6 +20,9 @@ import (
 // a timer for each statement.
 type watchdog struct {
 	Config
+	// host and port are the first of the URL. The settings of a connection may have another order; see lastHost.
+	host string
+	port uint16
 	// checking allows one check at a time, because the server may just be slow.
 	checking sync.Mutex
 }
@@ -147,6 +150,8 @@ func (w *watchdog) isStatementLost(ctx context.Context, s *statement, own proces
 	ctx, cancel := context.WithTimeout(ctx, w.connectLimit())
 	defer cancel()
 	cc := s.conn.Config()
+	cc.Host = w.host
+	cc.Port = w.port
 	if err := w.refreshLogin(ctx, cc); err != nil {
 		return false
 	}

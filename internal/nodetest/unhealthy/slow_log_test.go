@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// Shutdown waits for a log that makes progress, but not beyond its own deadline or that of its context.
+// Shutdown waits for a log that makes progress, but not beyond the deadline of the node or the context.
 func TestShutdownWithSlowLog(t *testing.T) {
 	const s = time.Second
 	for name, tt := range map[string]struct {

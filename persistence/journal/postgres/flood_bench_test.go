@@ -31,8 +31,7 @@ const (
 )
 
 // BenchmarkFlood sends deposits to three processes at three times the capacity of their server, which has a CPU quota.
-// The capacity is the highest rate of a fixed number of clients, before or after the flood. The target is to complete 85% of
-// it. The benchmark needs root.
+// The capacity is the highest rate of a fixed number of clients, before or after the flood. The benchmark needs root.
 //
 // If there is a baseline (see baselineEnv), the rows "mixed-N" run it in the first N processes. The log shows how the
 // successful deposits are divided among their owners.

@@ -296,13 +296,12 @@ func (w *world) collect() {
 			w.c.Fatal("the program does not become idle")
 		}
 	}
-	w.locked(func() {
-		for a, life := range w.remembered {
-			if life.Err() != nil {
-				w.forgotten = append(w.forgotten, a)
-			}
-		}
-	})
+
+	// With many shards and a slow store, reading the records of remembered entities takes a while.
+	for deadline := w.now() + 30*time.Second; len(w.findForgotten()) > 0 && w.now() < deadline; {
+		time.Sleep(time.Second)
+	}
+	w.forgotten = w.findForgotten()
 
 	for _, m := range w.messages {
 		if _, done := w.final[m.to]; !done {
@@ -314,6 +313,18 @@ func (w *world) collect() {
 			}
 		}
 	}
+}
+
+// findForgotten returns the remembered entities that are not running.
+func (w *world) findForgotten() (stopped []address) {
+	w.locked(func() {
+		for a, life := range w.remembered {
+			if life.Err() != nil {
+				stopped = append(stopped, a)
+			}
+		}
+	})
+	return stopped
 }
 
 // warningLog collects the warnings that the nodes log while the program runs.

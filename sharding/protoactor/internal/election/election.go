@@ -23,7 +23,7 @@ const (
 	maxGrace = time.Second
 	// pollsPerResult is the number of polls during the time for which one result is valid.
 	pollsPerResult = 5
-	// maxWitnesses is the number of members to poll if the voters are unknown.
+	// maxWitnesses is the number of members to poll if the voters are unknown, unless more members may vote.
 	maxWitnesses = 9
 )
 
@@ -34,6 +34,7 @@ type membership interface {
 	SessionValid() bool
 	SessionEnds() time.Time
 	RenewEvery() time.Duration
+	MaxVoters() int
 	View() *member.View
 	Voters() ([]member.NodeID, bool)
 }
@@ -93,7 +94,7 @@ func (d *Detector) Poll() {
 		return
 	}
 	voters, _ := d.cluster.Voters()
-	witnesses, needed := selectWitnesses(d.cluster.View().Members, voters)
+	witnesses, needed := selectWitnesses(d.cluster.View().Members, voters, d.cluster.MaxVoters())
 	others := slices.DeleteFunc(witnesses, func(m member.Member) bool { return m.ID == d.transport.Self().ID })
 	needed -= len(witnesses) - len(others)
 
@@ -119,14 +120,14 @@ func (d *Detector) Poll() {
 
 // selectWitnesses returns the members to poll, and how many of them must respond to rule out a leader behind a
 // partition. If the voters are unknown, a majority of the members proves too little, so only one may be missing.
-func selectWitnesses(members []member.Member, voters []member.NodeID) (witnesses []member.Member, needed int) {
+func selectWitnesses(members []member.Member, voters []member.NodeID, maxVoters int) (witnesses []member.Member, needed int) {
 	witnesses = slices.Clone(members)
 	if len(voters) > 0 {
 		return slices.DeleteFunc(witnesses, func(m member.Member) bool { return !slices.Contains(voters, m.ID) }), len(voters)/2 + 1
 	}
 	witnesses = slices.DeleteFunc(witnesses, func(m member.Member) bool { return m.Status != member.Up && m.Status != member.Leaving })
 	slices.SortFunc(witnesses, func(a, b member.Member) int { return cmp.Compare(a.JoinedAt, b.JoinedAt) })
-	witnesses = witnesses[:min(len(witnesses), maxWitnesses)]
+	witnesses = witnesses[:min(len(witnesses), max(maxWitnesses, maxVoters))]
 	return witnesses, max(len(witnesses)/2+1, len(witnesses)-1)
 }
 

@@ -10,10 +10,10 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-// Seven nodes in one zone either all vote, or log one hint.
+// Seven nodes in one zone log one hint, unless MaxVoters is set.
 func TestMaxVotersOrHint(t *testing.T) {
 	slowtest.Skip(t)
-	for _, tt := range []struct{ limit, voters, hints int }{{0, 5, 1}, {9, 7, 0}} {
+	for _, tt := range []struct{ limit, voters, hints int }{{0, 5, 1}, {5, 5, 0}, {9, 7, 0}} {
 		inBubble(t, func(t *testing.T, r *rig) {
 			var hints atomic.Int32
 			r.change = func(c *Config) {

@@ -119,6 +119,16 @@ func TestMaxKeepsMostMembers(t *testing.T) {
 	}
 }
 
+func TestMaxOfFiveInFourZones(t *testing.T) {
+	f := fleet{limit: 5}
+	for _, zone := range "abcdabcd" {
+		f.addMember(string(zone))
+	}
+	if len(f.voters) != 5 {
+		t.Errorf("got the voters %v, want five", f.voters)
+	}
+}
+
 func TestMaxWithRoles(t *testing.T) {
 	for _, tt := range []struct{ backEnds, voters, frontEnds int }{{3, 5, 2}, {5, 5, 0}, {8, 7, 0}, {12, 9, 0}} {
 		var f fleet

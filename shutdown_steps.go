@@ -51,10 +51,12 @@ func (w *stepWait) limit(d time.Duration) {
 	}
 }
 
-func (w *stepWait) expired() bool {
+func (w *stepWait) expired() bool { return w.expiresWithin(0) }
+
+func (w *stepWait) expiresWithin(d time.Duration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return !w.until.IsZero() && !time.Now().Before(w.until)
+	return !w.until.IsZero() && time.Until(w.until) <= d
 }
 
 // claimLog reports whether the wait should be logged now.

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/call/leaving"
 )
 
 // Run runs all phases in order. Only the first call to Run starts the shutdown. Calling
@@ -53,6 +55,8 @@ func (s *Shutdown) runAt(ctx context.Context, reason Reason, from int) error {
 
 	timed, stop := context.WithTimeoutCause(ctx, s.deadline, ErrDeadline)
 	defer stop()
+	deadline, _ := timed.Deadline()
+	timed = leaving.WithPlan(timed, leaving.Plan{Deadline: deadline, PendingTasks: s.listPendingTasks})
 
 	var err error
 	for at := from; at < len(s.plan) && err == nil; at++ {
@@ -60,6 +64,23 @@ func (s *Shutdown) runAt(ctx context.Context, reason Reason, from int) error {
 	}
 	s.finishRun(ctx, err)
 	return err
+}
+
+// listPendingTasks implements leaving.Plan.PendingTasks.
+func (s *Shutdown) listPendingTasks() map[string][]time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	limits := map[string][]time.Duration{}
+	for at, p := range s.plan {
+		if at < s.firstOpenPhase || p.Disabled {
+			continue
+		}
+		for _, t := range s.tasks[at] {
+			limits[p.Name] = append(limits[p.Name], t.limit)
+		}
+	}
+	return limits
 }
 
 // beginRun starts the run, unless it has been started.

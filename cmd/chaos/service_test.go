@@ -2,8 +2,11 @@ package main
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 
 func TestServiceCommandOmitsCredentials(t *testing.T) {
@@ -47,5 +50,28 @@ func TestEnvironmentIsSecretBeforeFirstRequest(t *testing.T) {
 	}
 	if got := cfg.Secrets.Remove("bad hunter2"); got != "bad [redacted]" {
 		t.Errorf("got %q, want the text without the credential", got)
+	}
+}
+
+func TestRelativeStoreKeepsParameters(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	for _, name := range []string{"chaos.http", "b.db?x=1"} {
+		if err := os.WriteFile(name, []byte("POST /a"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for _, tt := range []struct{ store, file, query string }{
+		{"sqlite://a.db", "a.db", ""},
+		{"sqlite://a.db?retention=72h", "a.db", "?retention=72h"},
+		{"sqlite://a%3F.db?retention=72h", "a?.db", "?retention=72h"},
+		{"sqlite://b.db?x=1", "b.db?x=1", ""},
+	} {
+		c := testCmd{File: "chaos.http", Faults: "kill", Store: tt.store}
+		cfg, err := c.buildConfig()
+		if want := open.FileURL(filepath.Join(dir, tt.file)) + tt.query; err != nil || cfg.Store != want {
+			t.Errorf("%s: got %q, %v; want %q", tt.store, cfg.Store, err, want)
+		}
 	}
 }

@@ -123,6 +123,28 @@ func TestImportSkipsRejectedRow(t *testing.T) {
 	}
 }
 
+func TestDepositRetriedAcrossMove(t *testing.T) {
+	ctx, s, _ := newService(t, 1)
+	command := sharding.CommandID(ctx, "deposit")
+	for attempt := range 3 {
+		if attempt == 2 {
+			if err := s.Move(ctx, "w1"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, err := s.Deposit(command, "w1", 100); got != 101 || err != nil {
+			t.Errorf("attempt %d: got %d, %v; want 101", attempt, got, err)
+		}
+	}
+
+	if _, err := s.Deposit(command, "w1", 5); sharding.CodeOf(err) != sharding.CommandReused {
+		t.Errorf("another amount: got %v, want a reused command ID", err)
+	}
+	if got, err := s.Deposit(ctx, "w1", 1); got != 102 || err != nil {
+		t.Errorf("got %d, %v; want 102", got, err)
+	}
+}
+
 func TestAdoptKeepsLaterChanges(t *testing.T) {
 	w := Wallet{Imported: true, Balance: 12}
 	if got, err := w.Adopt(5); got != w || err != nil {

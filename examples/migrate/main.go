@@ -66,6 +66,10 @@ func openTable(ctx context.Context, path string, rows int) (*sql.DB, error) {
 	db.SetMaxOpenConns(1) // SQLite has a single writer
 	_, err = db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS wallets (id TEXT PRIMARY KEY, balance BIGINT NOT NULL, moved SMALLINT NOT NULL DEFAULT 0)`)
 	if err == nil {
+		_, err = db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS deposits (wallet TEXT, command TEXT, amount BIGINT NOT NULL, balance BIGINT NOT NULL,
+			PRIMARY KEY (wallet, command))`)
+	}
+	if err == nil {
 		_, err = db.ExecContext(ctx, `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < $1)
 			INSERT OR IGNORE INTO wallets (id, balance) SELECT 'w' || i, i FROM n`, rows)
 	}

@@ -58,10 +58,10 @@ type Service struct {
 	Node sharding.Router
 }
 
-// Deposit adds to a wallet, wherever it lives, and returns the new balance.
+// Deposit adds to a wallet, wherever it lives, and returns the new balance. It takes effect once
+// for the command ID in ctx, even if the wallet moves between two attempts.
 func (s Service) Deposit(ctx context.Context, id string, amount int64) (balance int64, err error) {
-	err = s.DB.QueryRowContext(ctx,
-		`UPDATE wallets SET balance = balance + $1 WHERE id = $2 AND moved = 0 RETURNING balance`, amount, id).Scan(&balance)
+	balance, err = s.depositInTable(ctx, id, amount)
 	if !errors.Is(err, sql.ErrNoRows) {
 		return balance, err
 	}
@@ -69,6 +69,47 @@ func (s Service) Deposit(ctx context.Context, id string, amount int64) (balance 
 		return 0, err
 	}
 	return deposit.Ask(ctx, s.Node, id, amount)
+}
+
+// depositInTable adds to a row, and records the command ID in the same transaction. It returns
+// sql.ErrNoRows if the deposit is new and the row is frozen or missing.
+func (s Service) depositInTable(ctx context.Context, id string, amount int64) (balance int64, err error) {
+	tx, err := s.DB.BeginTx(ctx, nil)
+	if err != nil {
+		return 0, err
+	}
+	defer tx.Rollback() //nolint:errcheck // it fails after a commit
+
+	// The update comes first, because its lock makes a retry wait for an attempt that is in progress.
+	err = tx.QueryRowContext(ctx,
+		`UPDATE wallets SET balance = balance + $1 WHERE id = $2 AND moved = 0 RETURNING balance`, amount, id).Scan(&balance)
+	frozen := errors.Is(err, sql.ErrNoRows)
+	if err != nil && !frozen {
+		return 0, err
+	}
+
+	command, _ := sharding.CommandIDFrom(ctx)
+	if recorded, err := findDeposit(ctx, tx, id, command, amount); frozen || !errors.Is(err, sql.ErrNoRows) {
+		return recorded, err // the update is rolled back
+	}
+
+	if command != "" {
+		_, err := tx.ExecContext(ctx, `INSERT INTO deposits (wallet, command, amount, balance) VALUES ($1, $2, $3, $4)`, id, command, amount, balance)
+		if err != nil {
+			return 0, err
+		}
+	}
+	return balance, tx.Commit()
+}
+
+// findDeposit returns the balance after an earlier attempt of a deposit, or sql.ErrNoRows.
+func findDeposit(ctx context.Context, tx *sql.Tx, id, command string, amount int64) (balance int64, err error) {
+	var recorded int64
+	err = tx.QueryRowContext(ctx, `SELECT amount, balance FROM deposits WHERE wallet = $1 AND command = $2`, id, command).Scan(&recorded, &balance)
+	if err == nil && recorded != amount {
+		return 0, sharding.Errorf(sharding.CommandReused, "nothing was deposited: the command ID belongs to another amount")
+	}
+	return balance, err
 }
 
 // Move moves a row into its entity. It is safe to call concurrently, and to repeat after any failure.

@@ -80,7 +80,7 @@ func (s Service) depositInTable(ctx context.Context, id string, amount int64) (b
 	}
 	defer tx.Rollback() //nolint:errcheck // it fails after a commit
 
-	// The update comes first, because its lock makes a retry wait for an attempt that is in progress.
+	// The update comes first, so that a retry waits for the row lock of an attempt in progress.
 	err = tx.QueryRowContext(ctx,
 		`UPDATE wallets SET balance = balance + $1 WHERE id = $2 AND moved = 0 RETURNING balance`, amount, id).Scan(&balance)
 	frozen := errors.Is(err, sql.ErrNoRows)

@@ -207,6 +207,52 @@ func startsWithEmptyValue(text []byte) bool {
 	return ok && v.isEmpty(true)
 }
 
+// Sample returns a constant of the same JSON type as the first value at a path that is not empty, or "" if there is none.
+// The path may lead through any item of a list, and its element "*" matches any member.
+func Sample(text []byte, path string) string {
+	v, ok := parse(text)
+	if !ok {
+		return ""
+	}
+
+	switch found := v.findValue(strings.Split(path, ".")); {
+	case found == nil:
+		return ""
+	case found.kind == object:
+		return "{}"
+	case found.kind == list:
+		return "[]"
+	case found.text[0] == '"':
+		return `"1234"` // also valid for []byte and json.Number
+	case found.text[0] == 't':
+		return "true"
+	}
+	return "1"
+}
+
+func (v *value) findValue(path []string) *value {
+	if len(path) == 0 {
+		if v.isEmpty(true) {
+			return nil
+		}
+		return v
+	}
+
+	for i := range v.items {
+		if found := v.items[i].findValue(path); found != nil {
+			return found
+		}
+	}
+	for i := range v.members {
+		if m := &v.members[i]; path[0] == "*" || path[0] == m.name {
+			if found := m.value.findValue(path[1:]); found != nil {
+				return found
+			}
+		}
+	}
+	return nil
+}
+
 func (v *value) has(path []string) bool {
 	if len(path) == 0 {
 		return true

@@ -26,8 +26,10 @@ type Value struct {
 	Name    string
 	Version uint16
 	Paths   []string
-	// State is the Go type of a durable state, and nil for other values.
-	State reflect.Type
+	// Type is the Go type that has the paths.
+	Type reflect.Type
+	// IsState is set for a durable state.
+	IsState bool
 }
 
 // A Snapshot describes the snapshots that a release writes for an event-sourced type.
@@ -86,25 +88,6 @@ func appendPaths(paths []string, prefix string, typ reflect.Type, outer []reflec
 		}
 	}
 	return paths
-}
-
-// IsInList reports whether a field of a type belongs to the items of a slice or an array.
-func IsInList(typ reflect.Type, path string) bool {
-	switch typ.Kind() {
-	case reflect.Slice, reflect.Array:
-		return true
-	case reflect.Pointer:
-		return IsInList(typ.Elem(), path)
-	case reflect.Map:
-		rest, ok := strings.CutPrefix(path, anyKey+".")
-		return ok && IsInList(typ.Elem(), rest)
-	case reflect.Struct:
-		return slices.ContainsFunc(jsontype.Fields(typ), func(f jsontype.Field) bool {
-			rest, ok := strings.CutPrefix(path, f.Name+".")
-			return ok && IsInList(f.Type, rest)
-		})
-	}
-	return false
 }
 
 // Missing returns the fields in a that a type with the paths b lacks. It omits the fields within a missing one.

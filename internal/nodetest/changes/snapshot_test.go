@@ -142,3 +142,36 @@ func TestDeletionWaitsForRecord(t *testing.T) {
 		})
 	})
 }
+
+// A version that has run before starts again, although a lower one has deleted events since. It deletes none itself.
+func TestRollbackToHigherSnapshotVersion(t *testing.T) {
+	old, next := newLedgers[money](1), newLedgers[money](0)
+	inWorld(t, func(w *world) {
+		w.deploy(old.cfg, nil)
+		w.deploy(next.cfg, next.expire(w, "a", true))
+
+		w.deploy(old.cfg, old.expire(w, "b", false))
+		w.wantLog("ledger/SnapshotVersion:0=1")
+		w.deploy(next.cfg, next.expire(w, "b", true))
+	})
+}
+
+// A node of the new release can restart after an old node has joined during the update and deleted events.
+func TestRestartDuringSnapshotVersionUpdate(t *testing.T) {
+	old, next := newLedgers[money](0), newLedgers[money](1)
+	inWorld(t, func(w *world) {
+		n := must(w.startMember(0, old.cfg))
+		defer func() { check(n.Shutdown(w.Context())) }()
+		stop := must(w.join(1, next.cfg))
+		defer must(w.join(2, old.cfg))()
+
+		stop()
+		old.expire(w, "a", true)(w.Context(), n)
+
+		stop, err := w.join(1, next.cfg)
+		if err != nil {
+			w.Fatalf("the restart has failed: %v", err)
+		}
+		stop()
+	})
+}

@@ -12,8 +12,8 @@ import (
 // cannot load those values, because the two changes together look like a rename.
 type AddedField struct {
 	Path string `json:"path"`
-	// Stored is set once a node has stored a value in the field.
-	Stored bool `json:"stored,omitempty"`
+	// Sample is set once a node has stored a value in the field; see [jsondiff.Sample].
+	Sample string `json:"sample,omitempty"`
 	// Withdrawn is the time of the rollback, or zero while the current release has the field.
 	Withdrawn time.Time `json:"withdrawn,omitzero"`
 }
@@ -53,13 +53,17 @@ func (h *History) ensureAdded(path string) *AddedField {
 }
 
 // withdrawnFields returns the fields that a release has stored before it was rolled back, if they can still prevent a
-// release with v from loading an entity.
-func (r *Record) withdrawnFields(h History, v shape.Value, now time.Time) []string {
+// release with v from loading an entity. gained lists that release's new fields.
+func (r *Record) withdrawnFields(h History, v shape.Value, gained []string, now time.Time) []string {
 	var paths []string
 	for _, f := range h.Added {
 		// Each command writes the unknown fields of a durable state back, so they remain recent.
-		recent := !f.Withdrawn.IsZero() && (v.State != nil || now.Sub(f.Withdrawn) < jsondiff.RenamedWithin)
-		if f.Stored && recent && !r.Confirmed.Explains(v.Name, []string{f.Path}, v.Paths) {
+		recent := !f.Withdrawn.IsZero() && (v.IsState || now.Sub(f.Withdrawn) < jsondiff.RenamedWithin)
+		if f.Sample == "" || !recent || r.Confirmed.Explains(v.Name, []string{f.Path}, v.Paths) {
+			continue
+		}
+
+		if slices.ContainsFunc(gained, func(path string) bool { return shape.MayReplace(v.Type, path, f.Path, f.Sample) }) {
 			paths = append(paths, f.Path)
 		}
 	}
@@ -73,6 +77,8 @@ type Field struct {
 	Type, Roles, Value string
 	Version            uint16
 	Path               string
+	// Sample is set by a [Watch].
+	Sample string
 }
 
 // UnusedFields returns the added fields of a service's current release in which no node has stored a value.
@@ -80,8 +86,8 @@ func (r *Record) UnusedFields(entityType, roles string) (fields []Field) {
 	s, _ := r.Service(roles)
 	for _, h := range s.Values {
 		for _, f := range h.Added {
-			if !f.Stored && f.Withdrawn.IsZero() {
-				fields = append(fields, Field{entityType, roles, h.Name, h.Version, f.Path})
+			if f.Sample == "" && f.Withdrawn.IsZero() {
+				fields = append(fields, Field{Type: entityType, Roles: roles, Value: h.Name, Version: h.Version, Path: f.Path})
 			}
 		}
 	}
@@ -98,10 +104,10 @@ func (r *Record) MarkStored(f Field, now time.Time) (changed bool) {
 	}
 
 	added := s.Values[i].ensureAdded(f.Path)
-	if added.Stored {
+	if added.Sample != "" {
 		return false
 	}
-	added.Stored = true
+	added.Sample = f.Sample
 	if lacks(s.Values[i].Paths, f.Path) {
 		added.Withdrawn = now
 	}

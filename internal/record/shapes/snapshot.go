@@ -22,7 +22,7 @@ const (
 type SnapshotConflict struct {
 	// Change confirms the conflict.
 	Change shape.Change
-	// Rejects is set if the release raises the version, and is therefore neither a restart nor a rollback.
+	// Rejects is set if the version is higher than any that has run, so that the release is neither a restart nor a rollback.
 	Rejects bool
 }
 
@@ -53,7 +53,7 @@ func (r *Record) CompareSnapshot(entityType string, s *shape.Snapshot) *Snapshot
 	if len(c.Lost) == 0 || len(c.Gained) == 0 || r.Confirmed.Includes(c) || r.Confirmed.Includes(reverse) {
 		return nil
 	}
-	return &SnapshotConflict{Change: c, Rejects: s.Version > max(r.Required.Version, r.SnapshotVersion)}
+	return &SnapshotConflict{Change: c, Rejects: s.Version > max(r.Required.Version, r.MaxSnapshotVersion)}
 }
 
 // RequireSnapshot records that a release is about to delete events, and reports whether the record has changed. If the

@@ -43,8 +43,14 @@ func (w *Watch) Observe(entityType, value string, version uint16, payload []byte
 
 	for _, f := range w.byType[entityType] {
 		wanted := !f.seen.Load() && f.Value == value && f.Version == version
-		if wanted && jsondiff.HasValue(payload, f.key) && !f.seen.Swap(true) {
-			w.stored <- f.Field
+		if !wanted || !jsondiff.HasValue(payload, f.key) {
+			continue
+		}
+
+		found := f.Field
+		found.Sample = jsondiff.Sample(payload, f.Path) // the key may belong to another object
+		if found.Sample != "" && !f.seen.Swap(true) {
+			w.stored <- found
 		}
 	}
 }

@@ -8,8 +8,11 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-// seriesGap separates two series of moves. Within a series, the leader starts a move as soon as another has finished.
-const seriesGap = time.Second
+// seriesGap separates two series of moves. A rebalancing can pause for 5 s, until the next report of the load.
+const seriesGap = 6 * time.Second
+
+// seriesSlack lets the first moves of a series use their full wait, although they start shortly after it.
+const seriesSlack = time.Second
 
 // moveDeadlines limits the waits of all moves of a node.
 type moveDeadlines struct {
@@ -17,6 +20,8 @@ type moveDeadlines struct {
 	shutdown atomic.Pointer[time.Time]
 	// seriesStart is when the current series of moves has started, as the time since Regions.began on the awake clock.
 	seriesStart atomic.Int64
+	// sawBusyShard is set once a shard of this node has used up its whole wait in the current series.
+	sawBusyShard atomic.Bool
 	// lastChange is when any shard's row has last changed. Only the goroutine that updates the table uses it.
 	lastChange time.Time
 }
@@ -41,6 +46,7 @@ func (r *Regions) trackSeries(members int, shards []placement.Change) {
 	isMove := func(c placement.Change) bool { return c.Row.State == placement.Moving }
 	if members > 0 || (now.Sub(r.moves.lastChange) > seriesGap && slices.ContainsFunc(shards, isMove)) {
 		r.moves.seriesStart.Store(int64(now.Sub(r.began)))
+		r.moves.sawBusyShard.Store(false)
 	}
 	if len(shards) > 0 {
 		r.moves.lastChange = now
@@ -54,9 +60,14 @@ func (r *Regions) mayAwaitIdle(waited time.Duration) bool {
 		return waited < limit && time.Until(*deadline) > r.cfg.moveTime()
 	}
 
-	// Outside a shutdown, only a few shards move at a time. The moves of a series share one deadline, because their waits
-	// would otherwise add up, and keep a new node from relieving an overloaded cluster.
-	return waited < limit && r.awake.now().Sub(r.began) < time.Duration(r.moves.seriesStart.Load())+limit+seriesGap
+	if waited >= limit {
+		r.moves.sawBusyShard.Store(true)
+		return false
+	}
+
+	// Outside a shutdown, only a few shards move at a time. If they do not become idle, their waits would add up, and keep
+	// a new node from relieving an overloaded cluster. The moves of the series then share one deadline.
+	return !r.moves.sawBusyShard.Load() || r.awake.now().Sub(r.began) < time.Duration(r.moves.seriesStart.Load())+limit+seriesSlack
 }
 
 // recordCallStart must be called before a call starts.
@@ -73,11 +84,18 @@ func (h *host) hasRecentCall(now time.Time) bool {
 	return ends != nil && now.Before(earlier(*ends, h.moveLimit()))
 }
 
+// minRecordWait lets a working store write a record even if a shutdown is short of time.
+const minRecordWait = 100 * time.Millisecond
+
 // mayAwaitRecord reports whether a stopping shard has time to write its record of remembered entities. A store outage must
-// not make a move miss the deadline of a shutdown. The slot's lock is held.
+// leave most of a shutdown's time to its later phases. The slot's lock is held.
 func (h *host) mayAwaitRecord(now time.Time) bool {
-	regions := h.slot.region.regions
-	if deadline := regions.moves.shutdown.Load(); deadline != nil && h.slot.moving && time.Until(*deadline) < regions.cfg.StopTimeout {
+	if h.recordAwaitedAt.IsZero() {
+		h.recordAwaitedAt = now
+	}
+
+	deadline := h.slot.region.regions.moves.shutdown.Load()
+	if deadline != nil && now.Sub(h.recordAwaitedAt) >= max(minRecordWait, time.Until(*deadline)/10) {
 		return false
 	}
 	return h.ctx.Err() == nil && (now.Before(h.deadline) || h.hasRecentCall(now))

@@ -71,7 +71,8 @@ func (p Passivation) validate(idle time.Duration) []error {
 // see the current state. To evict the entity before those calls run, return [ErrStop]
 // instead.
 //
-// In [OnStart], the request also applies if the start fails, so the entity is no longer remembered.
+// In [OnStart], the request also applies if the start fails with an error from [Reject], so the entity is no longer
+// remembered.
 //
 // Passivate returns an error if ctx does not belong to a running call.
 func Passivate(ctx context.Context) error {

@@ -89,3 +89,43 @@ func TestCallExpiresDuringStart(t *testing.T) {
 		}
 	})
 }
+
+// A job that runs in OnStart and always calls Passivate is still retried after a temporary error.
+func TestPassivateInFailedStart(t *testing.T) {
+	var starts atomic.Int32
+	j := newJobs()
+	j.Remember = true
+	sharding.OnStart(j.Type, func(ctx context.Context, _ string, _ *int) (err error) {
+		if starts.Add(1) == 1 {
+			err = errors.New("the service is down")
+		}
+		return errors.Join(err, sharding.Passivate(ctx))
+	})
+
+	j.test(t, func(c *cluster) {
+		c.enqueue("a", 1, job{})
+		time.Sleep(5 * time.Second)
+		if got := starts.Swap(0); got != 2 {
+			c.Errorf("got %d starts, want 2", got)
+		}
+	})
+}
+
+// A record that cannot be written leaves most of a short shutdown to its later phases.
+func TestShortShutdownInStoreOutage(t *testing.T) {
+	j := newJobs()
+	j.Remember = true
+	finish := sharding.HandleContext(j.Type, "finish", func(ctx context.Context, _ string, _ *int, _ job) (int, error) {
+		return 0, sharding.Passivate(ctx)
+	})
+
+	j.test(t, func(c *cluster) {
+		c.wantCount("a", 0)
+		c.StoreDown(6 * time.Second)
+		c.check(finish.Tell(c.Context(), c.via, "a", job{}))
+
+		ctx, cancel := context.WithTimeout(c.Context(), 5*time.Second)
+		defer cancel()
+		c.stopOwner(ctx)
+	})
+}

@@ -2,74 +2,109 @@ package holdfasttest
 
 import (
 	"fmt"
-	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing/synctest"
 	"time"
 )
 
-// ownStack returns the stack of the goroutine that calls it.
-func ownStack() string {
-	b := make([]byte, 4<<10)
-	return string(b[:runtime.Stack(b, false)])
+// watch detects a stalled run. It runs outside the bubble, because virtual time
+// stalls with the run.
+type watch struct {
+	bubble  string
+	began   atomic.Bool
+	beats   atomic.Uint64
+	history atomic.Pointer[history]
+	left    string // describes leaked goroutines; read after the bubble exits
+
+	// The bubble requests a list of its goroutines on wantsDump, and receives it on dumped.
+	wantsDump chan struct{}
+	dumped    chan []goroutine
 }
 
-// bubbleOf returns the bubble's label in a stack trace, such as "synctest bubble
-// 7]".
-func bubbleOf(stack string) string {
-	head, _, _ := strings.Cut(stack, "\n")
-	if at := strings.Index(head, "synctest bubble "); at >= 0 {
-		return strings.TrimSuffix(head[at:], ":")
-	}
-	return "no bubble"
-}
+// beatEvery is virtual time, lookEvery real time.
+const (
+	beatEvery = 100 * time.Millisecond
+	lookEvery = 500 * time.Millisecond
+	// looks is the number of consecutive checks after which a run counts as stalled.
+	looks = 4
+)
 
-// goroutine is one of a bubble.
-type goroutine struct {
-	// state is a scheduler state such as "running", "select (durable)" or "IO wait".
-	state, stack string
-}
-
-// goroutines returns the goroutines in a bubble.
-func goroutines(bubble string) (out []goroutine) {
-	b := make([]byte, 1<<20)
+func (w *watch) beat(done <-chan struct{}) {
+	tick := time.NewTicker(beatEvery)
+	defer tick.Stop()
 	for {
-		n := runtime.Stack(b, true)
-		if n < len(b) || n >= maxStacks {
-			b = b[:n]
-			break
+		select {
+		case <-tick.C:
+			w.beats.Add(1)
+		case <-done:
+			return
 		}
-		b = make([]byte, 2*len(b))
 	}
-
-	for stack := range strings.SplitSeq(string(b), "\n\n") {
-		head, rest, _ := strings.Cut(stack, "\n")
-		if !strings.Contains(head, bubble) || strings.HasPrefix(rest, "testing/synctest.") || strings.HasPrefix(rest, "internal/synctest.") {
-			continue // the latter two are the bubble itself
-		}
-		_, state, _ := strings.Cut(head, "[")
-		state, _, _ = strings.Cut(state, ",")
-		out = append(out, goroutine{state, rest})
-	}
-	return out
 }
 
-// maxStacks bounds the text of all stacks.
-const maxStacks = 64 << 20
+// await returns the result of the run, or the reason why it is stalled. A slow
+// machine cannot cause a false alarm: a run is stalled only if none of its
+// goroutines is runnable and one is waiting for something outside the bubble.
+func (w *watch) await(ended <-chan string) string {
+	processDumper.working.Add(1)
+	defer processDumper.working.Add(-1)
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+
+	var last uint64
+	still := 0
+	looked := time.Now() // an earlier dump is outdated, or has already been counted
+	for {
+		select {
+		case failure := <-ended:
+			return failure
+		case <-w.wantsDump:
+			w.dumped <- processDumper.awaitDump().bubbles[w.bubble]
+			w.beats.Add(1) // waiting for the watch is not a stall
+			continue
+		case <-tick.C:
+		}
+
+		beats := w.beats.Load()
+		if beats != last || !w.began.Load() {
+			last = beats
+			still = 0
+			looked = time.Now()
+			continue
+		}
+
+		all, ok := processDumper.tryDump(looked)
+		if !ok {
+			continue
+		}
+		looked = time.Now()
+
+		why := describeStall(all.bubbles[w.bubble])
+		still++
+		if why == "" {
+			still = 0
+		}
+		if still >= looks {
+			return why + "\n" + w.history.Load().String()
+		}
+	}
+}
 
 // describeStall describes the goroutine that keeps virtual time from advancing. It
-// returns "" if there is none, or if any goroutine is runnable, because the run
+// returns "" if there is none, or if any goroutine can continue, because the run
 // may then just be slow.
-func describeStall(bubble string) string {
+func describeStall(bubble []goroutine) string {
 	var waits *goroutine
-	for _, g := range goroutines(bubble) {
+	for _, g := range bubble {
 		switch {
-		case strings.HasPrefix(g.state, "run"), g.state == "copystack", g.state == "preempted":
-			return ""
-		case strings.Contains(g.state, "(durable)"), g.state == "sync.Mutex.Lock", g.state == "sync.RWMutex.Lock", g.state == "sync.RWMutex.RLock":
+		case strings.Contains(g.state, "(durable)"), strings.Contains(g.state, "Mutex."):
 			// It waits for another one of the bubble.
-		default:
+		case g.waitsForSystem(), strings.HasPrefix(g.state, "chan "), strings.HasPrefix(g.state, "select"), strings.HasPrefix(g.state, "sync."):
 			waits = &g
+		default:
+			// It is runnable, or waits inside the runtime, for example for the garbage collector or a stack dump.
+			return ""
 		}
 	}
 
@@ -77,22 +112,29 @@ func describeStall(bubble string) string {
 		return ""
 	}
 	cause := fmt.Sprintf("waits for something that was made outside of the run (%s): make channels, timers and wait groups inside the function that Run calls, or when the node starts", waits.state)
-	if waits.state == "IO wait" || waits.state == "syscall" {
+	if waits.waitsForSystem() {
 		cause = "waits for the operating system, for example for a socket: reach the application through Cluster.Client, and replace other servers by functions in memory"
 	}
 	return fmt.Sprintf("The run stands still. A goroutine %s. It is here:\n\n%s\n", cause, waits.stack)
+}
+
+// waitsForSystem reports whether g waits for the operating system, or for a descriptor that another goroutine is using.
+func (g goroutine) waitsForSystem() bool {
+	return g.state == "IO wait" || g.state == "syscall" || (g.state == "semacquire" && strings.Contains(g.stack, "internal/poll."))
 }
 
 // endWithin is how long the program's goroutines may outlive their node.
 const endWithin = 40 * time.Second
 
 // awaitGoroutines waits for the other goroutines in the bubble to exit. It describes one that did not, or returns "".
-func awaitGoroutines(bubble string) string {
+func (w *watch) awaitGoroutines() string {
 	for began := time.Now(); ; time.Sleep(time.Second) {
 		synctest.Wait()
+		w.wantsDump <- struct{}{}
+
 		var left *goroutine
-		for _, g := range goroutines(bubble) {
-			if g.state != "running" {
+		for _, g := range <-w.dumped {
+			if strings.Contains(g.state, "(durable)") { // after Wait, this excludes only the caller
 				left = &g
 			}
 		}

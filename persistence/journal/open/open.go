@@ -86,7 +86,10 @@ func View(text string) (*sql.DB, error) {
 	text = trimLine(text)
 	switch scheme(text) {
 	case "postgres", "postgresql":
-		text, _ = cutRetention(text)
+		// A semicolon may hide other parameters in the value, which must not be dropped silently.
+		if rest, values := cutRetention(text); !strings.Contains(strings.Join(values, ""), ";") {
+			text = rest
+		}
 		return postgresView(text)
 	}
 	return nil, fmt.Errorf("%w of a view: it must start with postgres://; for a file there is sqlite.OpenView, for DynamoDB the package dynamoview", ErrURL)

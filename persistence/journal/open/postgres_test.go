@@ -70,3 +70,25 @@ func TestDroppedParametersAreLogged(t *testing.T) {
 		}
 	}
 }
+
+func TestViewLogsParametersAfterRetention(t *testing.T) {
+	var log strings.Builder
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+
+	for query, want := range map[string]int{
+		"retention=720h&sslmode=require": 0,
+		"retention=720h;sslmode=require": 2,
+		"sslmode=require;retention=720h": 2,
+	} {
+		log.Reset()
+		db, err := View("postgres://u@127.0.0.1:1/d?schema=x&" + query)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if err := db.Close(); err != nil || strings.Count(log.String(), "parameter=") != want {
+			t.Errorf("%s: got %q and %v, want %d warnings", query, log.String(), err, want)
+		}
+	}
+}

@@ -7,14 +7,25 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// lastHost remembers the host of the URL that has accepted the latest connection. If an earlier host is frozen, each new
-// connection would otherwise wait for it for ConnectTimeout.
+// slowConnect is the duration of a connection attempt from which later ones skip the hosts that it has waited for.
+const slowConnect = time.Second
+
+// lastHost remembers the host that works while an earlier host of the URL is frozen. Each new connection would otherwise
+// wait for that one for ConnectTimeout.
+//
+// Hosts that respond keep their order, because the timelineGuard must see them to mark a former primary or find a newer one.
 type lastHost struct {
 	host atomic.Pointer[pgconn.FallbackConfig]
+
+	mu          sync.Mutex
+	cancelProbe context.CancelFunc // nil unless a probe is running
+	closed      bool
+	probes      sync.WaitGroup
 }
 
 // newLastHost returns nil unless target_session_attrs asks for the writable server. In other URLs, the order of the hosts
@@ -34,17 +45,23 @@ func newLastHost(url string) *lastHost {
 	return nil
 }
 
-// reorderHosts makes cc try the remembered host first, and remember the host that it connects to. It does nothing if l is nil.
-func (l *lastHost) reorderHosts(cc *pgconn.Config) {
+// reorderHosts makes cc try the remembered host first, if there is one. It does nothing if l is nil.
+func (l *lastHost) reorderHosts(ctx context.Context, cc *pgconn.Config) {
 	if l == nil {
 		return
 	}
 
+	last := l.host.Load()
+	if last == nil {
+		l.watchConnection(cc)
+		return
+	}
+	l.startProbe(ctx, *cc)
+
 	// A host can have two entries, with and without TLS, which must keep their order.
 	var first, others []*pgconn.FallbackConfig
-	last := l.host.Load()
 	for _, h := range listHosts(cc) {
-		if last != nil && h.Host == last.Host && h.Port == last.Port {
+		if h.Host == last.Host && h.Port == last.Port {
 			first = append(first, h)
 		} else {
 			others = append(others, h)
@@ -56,10 +73,49 @@ func (l *lastHost) reorderHosts(cc *pgconn.Config) {
 	cc.Port = hosts[0].Port
 	cc.TLSConfig = hosts[0].TLSConfig
 	cc.Fallbacks = hosts[1:]
-	l.watchConnection(cc)
 }
 
-// watchConnection makes cc remember its host. The driver reports only the address, so the lookups are recorded too.
+// startProbe connects in the URL's order in the background, which updates the remembered host. At most one probe runs
+// at a time, and it waits at most cc.ConnectTimeout for each address.
+func (l *lastHost) startProbe(ctx context.Context, cc pgconn.Config) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed || l.cancelProbe != nil {
+		return
+	}
+
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	l.cancelProbe = cancel
+	l.watchConnection(&cc)
+	l.probes.Go(func() {
+		defer cancel()
+		if conn, err := pgconn.ConnectConfig(ctx, &cc); err == nil { // other connections report errors
+			_ = conn.Close(ctx) // it was not used
+		}
+
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.cancelProbe = nil
+	})
+}
+
+// close stops probing. It does nothing if l is nil.
+func (l *lastHost) close() {
+	if l == nil {
+		return
+	}
+
+	l.mu.Lock()
+	l.closed = true
+	if l.cancelProbe != nil {
+		l.cancelProbe()
+	}
+	l.mu.Unlock()
+	l.probes.Wait()
+}
+
+// watchConnection makes cc remember its host if earlier hosts have delayed it, and otherwise forget the remembered one.
+// The driver reports only the address, so the lookups are recorded too.
 func (l *lastHost) watchConnection(cc *pgconn.Config) {
 	type resolution struct{ host, ip string }
 	var resolved sync.Map
@@ -87,9 +143,15 @@ func (l *lastHost) watchConnection(cc *pgconn.Config) {
 		return nil
 	}
 
+	slowAt := time.Now().Add(min(slowConnect, cc.ConnectTimeout))
 	next := cc.AfterConnect // a Login may have set it
 	cc.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
-		l.host.Store(findHost(conn.Conn()))
+		host := findHost(conn.Conn())
+		if host == hosts[0] || time.Now().Before(slowAt) {
+			host = nil
+		}
+		l.host.Store(host)
+
 		if next == nil {
 			return nil
 		}

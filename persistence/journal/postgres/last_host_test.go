@@ -51,6 +51,28 @@ func TestFrozenHostIsTriedLast(t *testing.T) {
 	}
 }
 
+// Skipping a frozen primary must not keep a node from marking it when it returns.
+func TestSkippedFormerPrimaryIsMarked(t *testing.T) {
+	db1 := another(t, nil)
+	succeed(t, open(t, postgres.Config{URL: urlOf(db1)}).Close())
+	db2 := standbyOf(t, db1)
+	succeed(t, promote(db2))
+
+	first := startProxy(t)
+	first.lead(db1.Addr())
+	first.freeze()
+	url := fmt.Sprintf("postgres://holdfast@%s,%s/postgres?sslmode=disable&target_session_attrs=read-write", first.l.Addr(), db2.Addr())
+	s := closing(t, open(t, postgres.Config{URL: url}))
+	succeed(t, s.CheckPromotion(t.Context(), 0))
+
+	first.forget()
+	former := closing(t, open(t, postgres.Config{URL: urlOf(db1)}))
+	waittest.Until(t, "a possible loss on the former primary", func() bool {
+		s.CloseWorkConns()
+		return readable(s) && lossOf(t, former).Possible
+	})
+}
+
 // Without target_session_attrs, the first host may be the preferred route to the same server.
 func TestHostOrderIsKeptByDefault(t *testing.T) {
 	first := startProxy(t)

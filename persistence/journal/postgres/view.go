@@ -61,7 +61,7 @@ func OpenView(cfg Config) (*sql.DB, error) {
 
 	s := &sessions{Config: cfg}
 	var silent atomic.Pointer[time.Time] // time of the last ping without an answer; older connections are lost, too
-	connector := &viewConnector{patience: cfg.ConnectTimeout}
+	connector := &viewConnector{patience: cfg.ConnectTimeout, lastHost: cfg.lastHost}
 	connector.Connector = stdlib.GetConnector(*cc,
 		stdlib.OptionBeforeConnect(func(ctx context.Context, cc *pgx.ConnConfig) error {
 			*cc = *cc.Copy() // because a Login may change it
@@ -115,7 +115,8 @@ const opened = "holdfast.opened"
 type viewConnector struct {
 	driver.Connector
 
-	db *sql.DB
+	db       *sql.DB
+	lastHost *lastHost
 	// patience is how long Connect waits for a full server, and how long the database's limit stays lowered.
 	patience time.Duration
 	// connecting counts the calls of Connect in progress, which db counts as open connections.
@@ -145,6 +146,12 @@ func (c *viewConnector) Connect(ctx context.Context) (driver.Conn, error) {
 			return nil, failed
 		}
 	}
+}
+
+// Close implements io.Closer. The database calls it when it is closed.
+func (c *viewConnector) Close() error {
+	c.lastHost.close()
+	return nil
 }
 
 // lowerLimit temporarily lowers the database's limit to exclude the caller's attempt, so that statements queue for the

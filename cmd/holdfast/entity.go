@@ -226,7 +226,7 @@ func (c *entityHistoryCmd) Run(e *environment) error {
 		fmt.Fprintf(&b, "Events up to %d are no longer stored.\n", page.Deleted)
 	}
 	for _, event := range page.Events {
-		fmt.Fprintf(&b, "%d  %s  %s v%d\n%s", event.Seq, event.Time.Format("2006-01-02T15:04:05.000Z"), event.Name, event.Version, indent(valueText(event.Data)))
+		fmt.Fprintf(&b, "%d  %s  %s v%d\n%s", event.Seq, event.Time.UTC().Format("2006-01-02T15:04:05.000Z"), event.Name, event.Version, indent(valueText(event.Data)))
 	}
 
 	if n := len(page.Events); n == 0 {

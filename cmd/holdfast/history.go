@@ -272,7 +272,7 @@ func (r shownRecord) String() string {
 	return head + ", reply:\n" + indent(r.text())
 }
 
-func formatTime(t time.Time) string { return t.Format("2006-01-02T15:04:05.000000000Z") }
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000000000Z") }
 
 // text returns JSON, on several lines if it is long, text in quotes, and the beginning of
 // anything else in hexadecimal.

@@ -1,4 +1,4 @@
-# Needs Go; each target says what else is missing.
+# Needs Go; each target reports any other missing tool.
 .DEFAULT_GOAL := help
 # The same settings as in .ci/run, so that both share the build cache.
 export CGO_ENABLED := 0
@@ -35,22 +35,19 @@ race: need-go ## run the tests with the race detector
 	@command -v gcc >/dev/null || { echo "make race: gcc is missing (Debian: apt-get install gcc libc6-dev)" >&2; exit 1; }
 	.ci/run race-all
 
-stores: need-go ## run the tests that need a PostgreSQL server of their own
-	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null || { echo "make stores: PostgreSQL's server is missing (Debian: apt-get install postgresql)" >&2; exit 1; }
-	go test -tags postgres -timeout 15m ./persistence/journal/postgres
+stores: need-go ## test the stores on PostgreSQL and on two emulators of DynamoDB
+	@.ci/run stores
 
 dynamodb: need-go ## run the tests that need a DynamoDB, at HOLDFAST_DYNAMODB_ENDPOINT
 	@test -n "$$HOLDFAST_DYNAMODB_ENDPOINT" || { echo "make dynamodb: set HOLDFAST_DYNAMODB_ENDPOINT to an emulator, as http://127.0.0.1:8000; '.ci/run stores' starts two of its own" >&2; exit 1; }
 	go test -count 1 -tags dynamodb -timeout 20m -run 'OnTheService|SurviveKill' ./persistence/journal/dynamodb
 	go test -count 1 -tags dynamodb ./cmd/demo-bank/internal/statement
 
-aws: need-go ## run the tests that need an emulator of AWS, at AWS_ENDPOINT_URL
-	@test -n "$$AWS_ENDPOINT_URL" || { echo "make aws: set AWS_ENDPOINT_URL to an emulator, as http://127.0.0.1:5000; '.ci/run aws' starts one of its own" >&2; exit 1; }
-	@command -v aws >/dev/null || { echo "make aws: the aws command is missing (Debian: apt-get install awscli)" >&2; exit 1; }
-	go test -count 1 -p 1 -tags aws -timeout 30m ./bootstrap/ecstask ./chaos/onecs ./deploy/ecs
+aws: need-go ## test discovery and deployment on an emulator of AWS
+	@.ci/run aws
 
 IMAGE ?= demo-bank:latest
-image: need-go ## build the container image $(IMAGE) of the bank; says what is missing
+image: need-go ## build the container image $(IMAGE) of the bank
 	deploy/ecs/image $(IMAGE)
 
 push: ## push $(IMAGE) to a registry that the container engine is logged in to, such as ECR
@@ -63,33 +60,32 @@ deploy: ## deploy the bank on AWS, as deploy/ecs/up does: make deploy PARAMETERS
 browser: need-go ## test the pages in a headless Chromium, which it installs or asks for; screenshots into .screenshots
 	@.ci/run browser
 
-picture: need-go ## take the README's picture of the dashboard anew, in a headless Chromium
+picture: need-go ## update the README's screenshot
 	go test -count=1 -tags browser -run '^TestDashboardReportsKilledNode$$' ./cmd/demo-bank
 	cp .screenshots/dashboard-kill.png docs/dashboard.png
 
 observability: need-go ## check dashboard and alerts with promtool
-	@command -v promtool >/dev/null || test -x .bin/prometheus/usr/bin/promtool || { echo "make observability: promtool is missing; '.ci/run observability' gets it (Debian: package prometheus)" >&2; exit 1; }
-	PATH="$$PATH:$(CURDIR)/.bin/prometheus/usr/bin" go test -count 1 -tags observability -run Promtool ./observe
+	@.ci/run observability
 
 BENCHTIME ?= 1s
-bench: need-go ## compare with what it is built on: about 15 minutes
+bench: need-go ## run the benchmarks (15 minutes)
 	go test -run '^$$' -bench . -benchtime $(BENCHTIME) -timeout 30m ./bench
 
-weight: need-go ## how heavy is the smallest program, as it is and with the build tags that drop what it does not need
+weight: need-go ## print the size of a minimal program
 	@for tags in '' grpcnotrace,nethttpomithttp2; do \
 		go build -trimpath -tags "$$tags" -ldflags='-s -w' -o .bin/smallest ./bench/smallest; \
 		echo "$$(wc -c <.bin/smallest) bytes, $$(go version -m .bin/smallest | grep -c '^	dep') modules, $$(go list -tags "$$tags" -deps ./bench/smallest | wc -l) packages$${tags:+ with -tags $$tags}"; \
 	done
 
-recovery: build ## measure recovery times on Linux, as root: about 15 minutes; says what is missing
+recovery: build ## measure recovery times on Linux, as root: about 15 minutes
 	go build -o .bin/recovery ./ecslab/recovery
 	.bin/recovery
 	.bin/recovery -starved
 
-ecslab: need-go ## build cmd/ecslab, and bank and chat for it; then 'sudo .bin/ecslab up' says what is missing
+ecslab: need-go ## build the programs for 'sudo .bin/ecslab up'
 	go build -trimpath -o .bin/ ./cmd/demo-bank ./cmd/demo-chat ./cmd/ecslab
 
-formation: build ## start thirty nodes at once, twenty times, on Linux, as root: four minutes; says what is missing
+formation: build ## start thirty nodes at once, twenty times, on Linux, as root: four minutes
 	go build -o .bin/formation ./ecslab/formation
 	.bin/formation
 	.bin/formation -without-claim
@@ -107,7 +103,7 @@ chaos: build ## break a bank for MINUTES with faults that overlap, chosen by SEE
 	go build -o .bin/chaos ./cmd/chaos
 	.bin/chaos run --scenario random --seed $(SEED) --minutes $(MINUTES) --rate $(RATE) --transfers $(CHAOS)
 
-chaos-report: need-go ## make the table in docs/reference/chaos-results.md from the JSON files beside it
+chaos-report: need-go ## generate the table of chaos results from the stored reports
 	go run ./cmd/chaos report docs/reference/chaos --into docs/reference/chaos-results.md
 
 demo: need-go ## start the bank on three nodes of this machine

@@ -23,9 +23,13 @@ step_generated() {
 	[ -z "$new" ] || die "generated but not committed: $new"
 }
 
-# Runs go vet without build tags. The step lint runs the same analyzers with all tags.
+# Runs go vet without build tags, on the packages that have files which a tag excludes. The step lint runs the same
+# analyzers on all packages, with the tags.
 step_vet() {
-	with_shop go vet ./... ./examples/shop/...
+	local tags packages
+	tags=$(sed -n 's/^ *build-tags: \[\(.*\)\]/\1/p' .golangci.yml | sed 's/, /|/g')
+	mapfile -t packages < <(git grep -lE "^//go:build .*!(${tags:?})\\b" -- '*.go' | xargs dirname | sort -u | sed 's|^|./|')
+	go vet . "${packages[@]}"
 }
 
 # Type-checks the module for macOS and Windows, and package app with its build tags. The step platforms also generates the code.
@@ -39,9 +43,12 @@ step_lint() {
 	with_shop .bin/golangci-lint run --allow-parallel-runners ./... ./examples/shop/...
 }
 
-# Runs the README's test command, which includes a test that kills a node of the bank.
+# Runs the README's test command, which includes a test that kills a node of the bank. The time zone and the number of
+# threads differ from those of the other steps, as they do on users' machines.
 step_test() {
-	with_rerun go test ./...
+	debian /usr/share/zoneinfo/America/St_Johns tzdata
+	GOFLAGS+=" -p=$(nproc)"
+	TZ=America/St_Johns GOMAXPROCS=8 with_rerun go test ./...
 }
 
 # Runs the race detector on the short tests of the packages with the most concurrency. The step race-all runs the rest.

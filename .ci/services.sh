@@ -1,10 +1,8 @@
 # Steps that start a store or an emulator for their tests. Sourced by .ci/run.
 
-# Runs the bank with each PostgreSQL login that the guides describe, and both demos on DynamoDB with only the
-# permissions of their task role. It also tests the request log and erasure on both stores.
+# Tests the request log and erasure on PostgreSQL and DynamoDB, and runs both demos with only the permissions of their
+# task role.
 step_journals() {
-	need_postgresql
-	go test -count=1 -tags postgres -timeout 30m -run '^TestBankRunsWithEachLogin|^TestCopyOfRecent|^TestLostCommits' ./persistence/journal/postgres
 	with_postgresql go test -count=1 -tags postgres -run 'OnPostgreSQL$' ./internal/call/requestlog ./internal/nodetest/privacy
 	on_dynalite dynamodb_roles
 }
@@ -23,6 +21,7 @@ step_stores() {
 	need_pgbouncer
 	need_dynalite
 	need_moto
+	step_journals
 	stores_disk
 	local -A jobs=()
 	for job in stores_postgres stores_dynalite stores_moto; do

@@ -1,6 +1,6 @@
 name: release
 
-# Runs the release gate on one commit, with one job for the required checks and one for each long step.
+# Runs the release check on one commit, with one job for the required checks and one for each long step.
 on: workflow_dispatch
 
 permissions:

@@ -1,12 +1,10 @@
 // Longsteps selects and describes CI steps according to .ci/long-steps.yaml. Run it from the module's root.
 //
 //	longsteps all              prints every step
-//	longsteps release          prints the steps of the release gate
+//	longsteps release          prints the steps of the release check
 //	longsteps on 2026-12-26    prints the steps that are scheduled for that day of the week
-//	longsteps affected BASE    prints the steps that the changes since a commit need
-//	longsteps changed BASE     prints the files that have changed since a commit
+//	longsteps affected BASE    prints the steps that the changes since a commit need, except the weekly ones
 //	longsteps budget STEP      prints the processor time that a step may take, in seconds
-//	longsteps inputs STEP      prints a hash of the files and functions on which the result of a step depends
 //
 // Lists have one step per line, followed by a description. Changes include uncommitted and untracked files, but not Go
 // files in which only comments differ.
@@ -19,7 +17,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -42,7 +39,7 @@ func run(ctx context.Context, root string, args []string, out io.Writer) error {
 	case len(args) == 1 && args[0] == "all":
 		steps = t.Steps
 	case len(args) == 1 && args[0] == "release":
-		steps = slices.DeleteFunc(t.Steps, func(s step) bool { return s.Weekly })
+		steps = slices.DeleteFunc(t.Steps, func(s step) bool { return !s.Release })
 	case len(args) == 2 && args[0] == "on":
 		date, err := time.Parse(time.DateOnly, args[1])
 		if err != nil {
@@ -57,26 +54,14 @@ func run(ctx context.Context, root string, args []string, out io.Writer) error {
 		if steps, err = t.affectedSteps(os.DirFS(root), files); err != nil {
 			return err
 		}
-	case len(args) == 2 && args[0] == "changed":
-		files, err := changedFiles(ctx, root, args[1])
-		if err == nil {
-			_, err = fmt.Fprintln(out, strings.Join(files, "\n"))
-		}
-		return err
 	case len(args) == 2 && args[0] == "budget":
 		s, err := t.find(args[1])
 		if err == nil {
 			_, err = fmt.Fprintln(out, int(s.Budget.Seconds()))
 		}
 		return err
-	case len(args) == 2 && args[0] == "inputs":
-		s, err := t.find(args[1])
-		if err != nil {
-			return err
-		}
-		return printInputs(ctx, root, s, out)
 	default:
-		return errors.New("usage: longsteps all | release | on DATE | affected BASE | changed BASE | budget STEP | inputs STEP")
+		return errors.New("usage: longsteps all | release | on DATE | affected BASE | budget STEP")
 	}
 
 	for _, s := range steps {

@@ -12,26 +12,32 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-// A recorded pass must apply only to the inputs and settings that were tested, in any clone.
-func TestPassesDependOnContent(t *testing.T) {
+// A recorded pass must apply only to the commit and seed that were tested, in any clone.
+func TestPassesDependOnCommit(t *testing.T) {
 	slowtest.Skip(t)
 	const setup = `
-		set -euo pipefail; . ./passes.sh; HOLDFAST_CI_CACHE=$PWD/cache; echo one | tee tools test chaos >lab
-		longsteps() { cat "$2"; }
+		set -euo pipefail; . ./passes.sh; HOLDFAST_CI_CACHE=$PWD/cache
+		commit() { git add .; git -c user.name=test -c user.email=test@example.com commit -qm change; }
+		git init -q work; cd work; echo one >test; commit
 		for step in tools test chaos; do record_pass $step "$(pass_file $step)" test; done
 	`
 	const list = `; for step in tools test chaos lab; do [ ! -f "$(pass_file $step)" ] || echo $step; done`
 	for change, want := range map[string]string{
-		`mkdir clone; cp test chaos lab clone; cd clone; GOFLAGS="${GOFLAGS:-} -toolexec=$PWD/tool"`: "test chaos",
+		`git clone -q . ../clone; cd ../clone; GOFLAGS=-toolexec=$PWD/tool`: "test chaos",
 
-		"echo two >test":        "chaos",
-		"SEED=12345":            "",
-		"export FUZZTIME=123ms": "",
-		`pass=$(pass_file lab); echo two >lab; record_pass lab "$pass" test; echo one >lab`: "test chaos",
-		`longsteps() { false; }; record_pass lab "$(pass_file lab)" test`:                   "",
+		"echo two >test":         "",
+		"echo two >test; commit": "",
+		"echo new >untracked":    "",
+		"SEED=12345":             "",
+		"export FUZZTIME=123ms":  "",
+		"GOFLAGS=-short":         "",
+
+		`pass=$(pass_file lab); echo two >test; record_pass lab "$pass" test; echo one >test`: "test chaos",
+		`mv .git ../moved; record_pass lab "$(pass_file lab)" test`:                           "",
 	} {
 		cmd := exec.CommandContext(t.Context(), "bash", "-c", setup+change+list)
 		cmd.Dir = t.TempDir()
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "GIT_CONFIG_NOSYSTEM=1", "GIT_CEILING_DIRECTORIES=" + cmd.Dir}
 		if err := os.WriteFile(filepath.Join(cmd.Dir, "passes.sh"), []byte(read(t, ".ci/passes.sh")), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -2,16 +2,14 @@ package main
 
 import (
 	"io/fs"
-	"maps"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"testing/fstest"
 )
 
-// Every test must run in a required step, or in a long step of the release gate.
+// Every test must run in a required or long step.
 func TestEveryTestRunsInSomeStep(t *testing.T) {
 	exempt := map[string]string{
 		"TestRecord": "it writes the records of a release; see CONTRIBUTING.md",
@@ -28,13 +26,13 @@ func TestEveryTestRunsInSomeStep(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !s.Weekly {
+		if s.Name != "dependencies" { // it runs only the short tests, in another module graph
 			runs = append(runs, own.testRuns()...)
 		}
 	}
 
 	declaration := regexp.MustCompile(`(?m)^func (Test\w*)\(\w+ \*testing\.T\)`)
-	for _, file := range slices.DeleteFunc(goFiles(t), func(file string) bool { return !isTest(file) }) {
+	for _, file := range slices.DeleteFunc(goFiles(t), func(file string) bool { return !strings.HasSuffix(file, "_test.go") }) {
 		text := read(t, file)
 		f, err := parseTestFile(file, []byte(text))
 		if err != nil {
@@ -67,90 +65,26 @@ func moduleOf(dir string) string {
 	return ""
 }
 
-// A step that seems to compute its packages is repeated after every change to a test. That also happens by
-// accident, if one of its messages contains the name of such a function.
-func TestStepsWithComputedPackages(t *testing.T) {
+// The release check consists of these steps, and runs every step that they include.
+func TestReleaseCheck(t *testing.T) {
 	all, err := loadScript(module)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var got []string
-	for f := range all {
-		if step, ok := strings.CutPrefix(f, "step_"); ok {
-			own, _ := all.functionsOf(step) // it exists
-			if slices.ContainsFunc(own.testRuns(), testRun.computesPackages) {
-				got = append(got, step)
+	for _, s := range mustLoad(t).Steps {
+		if s.Release {
+			got = append(got, s.Name)
+		}
+		for _, part := range s.Includes {
+			if !strings.Contains(all["step_"+s.Name], "step_"+part) && !strings.Contains(all["step_"+part], "step_"+s.Name) {
+				t.Errorf("%s is neither a part of %s nor another name for it", part, s.Name)
 			}
 		}
 	}
 
-	slices.Sort(got)
-	if !slices.Equal(got, []string{"fuzz", "race", "race-all", "race-full", "repeat"}) {
-		t.Errorf("these steps depend on all tests: %v", got)
-	}
-}
-
-// A change repeats exactly the steps that depend on it.
-func TestInputsOfSteps(t *testing.T) {
-	const functions = `
-step_test() {
-	go test ./...
-}
-
-step_lab() {
-	# A comment is not an input.
-	helper
-	go test -tags lab -run 'A|B' ./lab | filter
-}
-
-helper() { echo one; }
-
-step_browser() {
-	tagged browser
-}
-
-step_chaos() (
-	go run ./chaos
-)
-`
-	steps := []step{{Name: "test"}, {Name: "lab"}, {Name: "browser"}, {Name: "chaos", CodeOnly: true}}
-	before := map[string]string{
-		".ci/steps.sh": functions, "README.md": "", "core/a.go": "", "core/a_test.go": "",
-		"lab/a_test.go": "//go:build lab\n", "lab/helper_test.go": "", "lab/sub/a_test.go": "", "page/a_test.go": "//go:build browser\n",
-	}
-	hash := func(files map[string]string, s step) string {
-		tree := fstest.MapFS{}
-		for file, text := range files {
-			tree[file] = &fstest.MapFile{Data: []byte(text)}
-		}
-		sum, err := hashInputs(tree, slices.Sorted(maps.Keys(files)), s)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return sum
-	}
-	for _, tt := range []struct{ file, text, want string }{
-		{"core/a.go", "changed", "test lab browser chaos"},
-		{"core/new.go", "", "test lab browser chaos"},
-		{"core/testdata/a_test.go", "", "test lab browser chaos"},
-		{"README.md", "changed", "test lab browser"},
-		{"core/a_test.go", "changed", "test"},
-		{"lab/helper_test.go", "changed", "test lab"},
-		{"lab/sub/a_test.go", "changed", "test lab"},
-		{"page/a_test.go", "//go:build browser\nchanged", "test browser"},
-		{".ci/steps.sh", strings.Replace(functions, "echo one", "echo two", 1), "test lab"},
-		{".ci/steps.sh", strings.Replace(functions, "A comment", "This comment", 1), "test"},
-	} {
-		after := maps.Clone(before)
-		after[tt.file] = tt.text
-		var got []string
-		for _, s := range steps {
-			if hash(before, s) != hash(after, s) {
-				got = append(got, s.Name)
-			}
-		}
-		if !slices.Equal(got, strings.Fields(tt.want)) {
-			t.Errorf("a change to %s repeats %v, want %s", tt.file, got, tt.want)
-		}
+	if want := "system compat histories race-all stores deploy ecs ecs-chaos memory chaos"; strings.Join(got, " ") != want {
+		t.Errorf("got the steps %v, want %s", got, want)
 	}
 }

@@ -24,10 +24,9 @@ type table struct {
 
 type step struct {
 	Name, Day, Covers string
-	Weekly            bool
+	Release, Weekly   bool
 	Budget            time.Duration
-	AllTests          bool `yaml:"allTests"`
-	CodeOnly          bool `yaml:"codeOnly"`
+	Includes          []string
 }
 
 type rule struct {
@@ -60,18 +59,18 @@ func loadTable(tree fs.FS) (*table, error) {
 			return nil, fmt.Errorf("%s: the rule for %v must have either steps or exempt", tableFile, r.Paths)
 		}
 		for _, name := range r.Steps {
-			if !slices.ContainsFunc(t.Steps, func(s step) bool { return s.Name == name }) {
-				return nil, fmt.Errorf("%s: the rule for %v has the unknown step %q", tableFile, r.Paths, name)
+			if !slices.ContainsFunc(t.Steps, func(s step) bool { return s.Name == name && !s.Weekly }) {
+				return nil, fmt.Errorf("%s: the rule for %v has the unknown or weekly step %q", tableFile, r.Paths, name)
 			}
 		}
 	}
 	return &t, nil
 }
 
-// find returns a required or long step.
+// find returns the required or long step that has or includes a name.
 func (t *table) find(name string) (step, error) {
 	for _, s := range slices.Concat(t.Required, t.Steps) {
-		if s.Name == name {
+		if s.Name == name || slices.Contains(s.Includes, name) {
 			return s, nil
 		}
 	}

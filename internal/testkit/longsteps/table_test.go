@@ -98,7 +98,7 @@ func names(steps []step) (all []string) {
 	return all
 }
 
-// Each step of .ci/run is either required, or scheduled and named by a rule.
+// Each step of .ci/run is either required or scheduled. Unless it is weekly, a scheduled step also needs a rule.
 func TestEveryStepHasTrigger(t *testing.T) {
 	long := mustLoad(t)
 	quick := regexp.MustCompile(`(?m)^quick=\((.*)\)$`).FindStringSubmatch(read(t, ".ci/run"))
@@ -113,7 +113,8 @@ func TestEveryStepHasTrigger(t *testing.T) {
 	for day := time.Sunday; day <= time.Saturday; day++ {
 		for _, s := range long.stepsOn(day) {
 			triggered = append(triggered, s.Name)
-			if !slices.ContainsFunc(long.Rules, func(r rule) bool { return slices.Contains(r.Steps, s.Name) }) {
+			triggered = append(triggered, s.Includes...)
+			if !s.Weekly && !slices.ContainsFunc(long.Rules, func(r rule) bool { return slices.Contains(r.Steps, s.Name) }) {
 				t.Errorf("no rule has the step %s", s.Name)
 			}
 		}
@@ -163,10 +164,10 @@ func TestAffectedSteps(t *testing.T) {
 		"CHANGELOG.md":                      "",
 		"README.md":                         "system",
 		"docs/how-to/write-an-entity.md":    "system",
-		"docs/how-to/deploy-on-ecs.md":      "system aws",
-		"go.mod":                            "build platforms protoactor dependencies deploy",
-		"node.go":                           "system compat repeat race-all ecs lab",
-		"internal/wire/sharding.go":         "compat fuzz histories planted scale lab chaos",
+		"docs/how-to/deploy-on-ecs.md":      "system deploy",
+		"go.mod":                            "protoactor system deploy",
+		"node.go":                           "system compat race-all ecs",
+		"internal/wire/sharding.go":         "compat histories chaos",
 		"internal/platform/kubeapi/gone.md": "kubernetes",
 		"deploy/kubernetes/new/file.yaml":   "deploy ecs kubernetes",
 	} {
@@ -197,21 +198,21 @@ func TestAffectedIncludesUncommittedFiles(t *testing.T) {
 	write(tableFile, read(t, tableFile))
 	write("observe/alerts.yaml", "moved")
 	write("remote/a.go", "package remote\n")
-	write("bootstrap/ecstask/a.go", "package ecstask\n")
+	write("persistence/journal/a.go", "package journal\n")
 	git("init")
 	git("add", ".")
 	git("commit", "-m", "base")
 	git("mv", "observe/alerts.yaml", "alerts.yaml")
 	write("bootstrap/kubepod/new file.txt", "untracked")
 	write("remote/a.go", "// Package remote needs no step for this comment.\npackage remote // or this one\n")
-	write("bootstrap/ecstask/a.go", "//go:build linux\n\npackage ecstask\n")
+	write("persistence/journal/a.go", "//go:build linux\n\npackage journal\n")
 
 	var out strings.Builder
 	if err := run(t.Context(), root, []string{"affected", "HEAD"}, &out); err != nil {
 		t.Fatal(err)
 	}
-	if !regexp.MustCompile(`^system .*\nobservability .*\naws .*\nkubernetes .*\n$`).MatchString(out.String()) {
-		t.Errorf("got %q, want system, observability, aws and kubernetes", out.String())
+	if !regexp.MustCompile(`^system .*\ncompat .*\nstores .*\ndeploy .*\nkubernetes .*\n$`).MatchString(out.String()) {
+		t.Errorf("got %q, want system, compat, stores, deploy and kubernetes", out.String())
 	}
 	if err := run(t.Context(), root, []string{"affected", "mian"}, &out); err == nil || !strings.Contains(err.Error(), "mian") {
 		t.Errorf("got %v, want an error that names the unknown commit", err)

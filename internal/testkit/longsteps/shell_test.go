@@ -72,9 +72,6 @@ type testRun struct {
 	onlyTagged bool
 }
 
-// computesPackages reports whether the command may run the tests of any package.
-func (r testRun) computesPackages() bool { return len(r.packages) == 0 && !r.onlyTagged }
-
 // testRuns returns the commands of s that run tests.
 func (s script) testRuns() (runs []testRun) {
 	for f, text := range s {

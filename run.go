@@ -95,7 +95,7 @@ func runUntil(ctx context.Context, cfg Config, signals <-chan os.Signal, exit fu
 	err = node.stop(context.WithoutCancel(ctx), reason) // only waits if the node is already stopping
 	switch code := node.ExitCode(); {
 	case code != 0:
-		return &StopError{Code: code, Err: cmp.Or(node.Err(), err, errors.New("the log says why"))}
+		return &StopError{Code: code, Err: cmp.Or(node.Err(), err, errors.New("see the log for the cause"))}
 	case err != nil:
 		return &StopError{Code: 1, Err: err}
 	}

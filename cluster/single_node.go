@@ -38,7 +38,7 @@ func (l *leadership) removeLock(ctx context.Context) error {
 	done := make(chan protocol.Outcome, 1)
 	l.step(protocol.Share{From: done})
 	if awaitWritten(ctx, done) != protocol.Applied {
-		return errors.New("the claim still says that one node is alone, and could not be written")
+		return errors.New("cannot update the claim of a single-node cluster")
 	}
 	return nil
 }

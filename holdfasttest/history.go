@@ -113,7 +113,7 @@ func (h *history) recordCall(s seen) {
 	h.total++
 }
 
-// String returns all events and the last calls in their order, one a line.
+// String returns all events and the last calls in their order, one per line.
 func (h *history) String() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -116,7 +116,7 @@ func (c *laneConn) greetOverGRPC(ctx context.Context, e *Endpoint, h *remotev1.H
 		return nil, fmt.Errorf("remote: read welcome: %w", err)
 	}
 	if in.welcome == nil {
-		return nil, errors.New("remote: the answer to the hello is no welcome")
+		return nil, errors.New("remote: unexpected handshake response")
 	}
 	return in.welcome, nil
 }

@@ -95,7 +95,7 @@ func truncateName(s string) string { return strings.ToValidUTF8(s[:min(len(s), m
 func checkWelcome(w *remotev1.Welcome, want member.NodeID) error {
 	switch {
 	case w.GetId() == "":
-		return errors.New("remote: the answer to the hello names no node")
+		return errors.New("remote: handshake response has no node ID")
 	case want != "" && w.GetId() != string(want):
 		return &RefusedError{Refusal: RefusedNode, Text: fmt.Sprintf("%s runs at %s, not %s", w.GetId(), w.GetAddr(), want)}
 	case w.GetRefusal() != "":

@@ -78,7 +78,7 @@ func (r *Record) Latency() time.Duration { return r.Done - r.Due }
 // a refusal.
 func (r *Record) Good() bool { return r.Class == OK || r.Class == Refused }
 
-// Write writes records as JSON, one a line.
+// Write writes records as JSON, one per line.
 func Write(w io.Writer, records []Record) error {
 	b := bufio.NewWriterSize(w, 1<<20)
 	out := json.NewEncoder(b)

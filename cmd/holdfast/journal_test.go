@@ -136,7 +136,7 @@ func TestVerifyNamesTheDamage(t *testing.T) {
 		{"a record of the future", "UPDATE command SET seq=12 WHERE pid='bob' AND id='c1'", `account/bob event 12: command "c1" is recorded there, the last event is 4`},
 		{"the end is gone", "DELETE FROM events WHERE pid='alice' AND seq>1", `account/alice event 3: command "c2" is recorded there, the last event is 1`},
 		{"another slice", "UPDATE events SET slice=(slice+1)%64 WHERE pid='carol' AND seq=2", "account/carol event 2: is in slice"},
-		{"missing in the tail", "UPDATE events SET slice=(slice+1)%64 WHERE pid='carol' AND seq=2", "goes on with event 3: projections miss it"},
+		{"missing in the tail", "UPDATE events SET slice=(slice+1)%64 WHERE pid='carol' AND seq=2", "continues with event 3: projections miss it"},
 		{"the last one missing in the tail", "UPDATE events SET slice=(slice+1)%64 WHERE pid='carol' AND seq=4", "is in its stream and not in the tail of slice"},
 		{"the order of the tail", "UPDATE events SET ord=1000 WHERE pid='carol' AND seq=2", "account/carol event 2: is not in the tail of slice"},
 		{"a number is gone", "DELETE FROM events WHERE pid='7' AND event=''", "order/7 event 3: follows event 0: events 1 to 2 are missing"},

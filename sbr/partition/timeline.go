@@ -143,7 +143,7 @@ func (l *timeline) addStop() {
 	}
 	n := l.side.Voters
 	if n > 0 {
-		l.add(Event{t.Hopeless, fmt.Sprintf("its voters (%d) %s and are replaced: so many are proved dead that none can be elected", n, exit)})
+		l.add(Event{t.Hopeless, fmt.Sprintf("its voters (%d) %s and are replaced: too few voters remain to elect a leader", n, exit)})
 	}
 	if n < len(l.side.Members) {
 		l.add(Event{t.SessionEnds/2 + t.Hopeless, fmt.Sprintf("its other nodes (%d) %s and are replaced", len(l.side.Members)-n, exit)})

@@ -62,7 +62,7 @@ func (d *Discovery) Discover(ctx context.Context) ([]discovery.Target, error) {
 
 func parse(raw []byte) ([]discovery.Target, error) {
 	if len(raw) > MaxBytes {
-		return nil, fmt.Errorf("more than %d bytes: list contact points, one a line", MaxBytes)
+		return nil, fmt.Errorf("more than %d bytes: list contact points, one per line", MaxBytes)
 	}
 	raw, err := textfile.Text(raw)
 	if err != nil {

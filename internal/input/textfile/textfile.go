@@ -21,8 +21,8 @@ import (
 var (
 	// ErrUTF16 is a file of UTF-16 without a byte-order mark, whose byte order is unknown.
 	ErrUTF16 = errors.New("the file looks like UTF-16: save it as UTF-8")
-	// ErrBinary is a file that is no text.
-	ErrBinary = errors.New("the file is no text, or not in UTF-8: save it as UTF-8")
+	// ErrBinary is returned for a file that does not contain text.
+	ErrBinary = errors.New("the file is not UTF-8 text: save it as UTF-8")
 )
 
 // Byte-order marks.

@@ -46,9 +46,9 @@ func Load(ctx context.Context, region string) (aws.Config, error) {
 func remedy(code string) string {
 	switch code {
 	case "ExpiredTokenException":
-		return "the credentials have expired: if this goes on, look at the task role"
+		return "the credentials have expired: if this persists, check the task role"
 	case "UnrecognizedClientException":
-		return "the credentials are not valid in this region: look at the task role and AWS_REGION"
+		return "the credentials are not valid in this region: check the task role and AWS_REGION"
 	case "InvalidSignatureException":
 		return "the signature was refused: is the clock of this machine right?"
 	case "RequestTimeTooSkewed":

@@ -36,7 +36,7 @@ func (e *StatusError) remedy() string {
 		return fmt.Sprintf("add this rule to a Role in namespace %s that is bound to the pod's service account: {apiGroups: [%q], resources: [%q], verbs: [%q]}",
 			e.what.namespace, e.what.group, e.what.resource, e.what.verb())
 	case http.StatusUnauthorized:
-		return "the token of the pod is not accepted: was its service account deleted, or made anew? Then replace the pod"
+		return "the pod's token was rejected: if its service account was recreated, replace the pod"
 	case http.StatusTooManyRequests:
 		return "the server is busy; it is asked again more slowly"
 	}

@@ -303,7 +303,7 @@ func (v *verifier) checkTailedEvent(slice journal.Slice, kept map[string]span, e
 		v.addProblem(st, e.Seq, "comes again or too late in the tail of slice %d, which is at %d", slice.Index, sp.next)
 		sp.off = true
 	default:
-		v.addProblem(st, sp.next, "is not in the tail of slice %d, which goes on with event %d: projections miss it", slice.Index, e.Seq)
+		v.addProblem(st, sp.next, "is not in the tail of slice %d, which continues with event %d: projections miss it", slice.Index, e.Seq)
 		sp.off = true
 	}
 	kept[e.ID] = sp

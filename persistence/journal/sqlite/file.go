@@ -78,7 +78,7 @@ func (f *files) leave(x *file) {
 }
 
 // errOtherName: with two names, one file would have two logs.
-var errOtherName = errors.New("another process has the file open under another name: give all processes the same name, no hard link, and a container the directory, not the file alone")
+var errOtherName = errors.New("another process has the file open under another name: use the same path in all processes, without hard links, and mount the directory instead of the file")
 
 // checkNames refuses a file that another process has open under another name. The file is locked then, and
 // there is no log beside this name. A process that uses this name has a log here. If a process only reads the

@@ -10,7 +10,7 @@ import (
 )
 
 // errGateTimeout: another process held the gate for the whole BusyTimeout.
-var errGateTimeout = errors.New("another process holds the write gate: is one of them stopped or stuck?")
+var errGateTimeout = errors.New("another process holds the write lock, and may be paused")
 
 // gate is a lock between processes around each write transaction. SQLite's own busy handler sleeps and polls,
 // so the process that writes most would starve the others; the kernel's queue for flock is fair enough. The

@@ -98,7 +98,7 @@ func (r *Remittances) Remit(ctx context.Context, tenant, id string, q Remit) (Re
 		now, err := r.await(ctx, entity)
 		deadline, ok := ctx.Deadline()
 		if err != nil {
-			return now, sharding.Errorf(sharding.Lost, "the remittance has begun, and does not say how far it is: %w", err)
+			return now, sharding.Errorf(sharding.Lost, "the remittance has started, but its status is unavailable: %w", err)
 		} else if now.Settled() || now.Stuck || (ok && time.Until(deadline) < 2*answerWithin) {
 			return now, nil
 		}

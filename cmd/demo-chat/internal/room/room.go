@@ -196,7 +196,7 @@ func CheckName(name string) error {
 		return fmt.Errorf("%w: %.80q: a name is 1 to %d bytes of text without spaces at its ends", ErrName, name, MaxName)
 	}
 	if r, found := spelling.Unseen(name); found {
-		return fmt.Errorf("%w: %.80q has the character %U, which nobody sees: leave it out", ErrName, name, r)
+		return fmt.Errorf("%w: %.80q contains the invisible character %U", ErrName, name, r)
 	}
 	return nil
 }

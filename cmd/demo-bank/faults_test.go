@@ -114,7 +114,7 @@ func (o *office) move(what, account, key string, amount int64) reply {
 	return o.send("POST", fmt.Sprintf("/accounts/%s/%s?transactionId=%s&amount=%d", account, what, key, amount), "")
 }
 
-func TestFault1ARetryAfterManyNewerTransactionsDoesNotRunTwice(t *testing.T) {
+func TestRetryAfterManyTransactions(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
@@ -128,7 +128,7 @@ func TestFault1ARetryAfterManyNewerTransactionsDoesNotRunTwice(t *testing.T) {
 	}
 }
 
-func TestFault2AReplayIsAnsweredWithTheOriginalResult(t *testing.T) {
+func TestRetryReturnsOriginalResult(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
@@ -139,7 +139,7 @@ func TestFault2AReplayIsAnsweredWithTheOriginalResult(t *testing.T) {
 	}
 }
 
-func TestFault3TheSameIDWithAnotherAmountIsRefused(t *testing.T) {
+func TestSameIDWithOtherAmount(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
@@ -153,7 +153,7 @@ func TestFault3TheSameIDWithAnotherAmountIsRefused(t *testing.T) {
 	}
 }
 
-func TestFault4TheSameIDForAnotherCommandIsRefusedAtOnce(t *testing.T) {
+func TestSameIDWithOtherCommand(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
@@ -169,7 +169,7 @@ func TestFault4TheSameIDForAnotherCommandIsRefusedAtOnce(t *testing.T) {
 	}
 }
 
-func TestFault5AmountsArePositiveAndDoNotOverflow(t *testing.T) {
+func TestAmountLimits(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
@@ -191,7 +191,7 @@ func TestFault5AmountsArePositiveAndDoNotOverflow(t *testing.T) {
 	}
 }
 
-func TestFault6ATransactionIDOfAnotherAccountOverwritesNothing(t *testing.T) {
+func TestSameIDInOtherAccount(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
@@ -226,7 +226,7 @@ func (o *office) statement(account, consistent string, lines int) reply {
 	}
 }
 
-func TestFault7ACommentIsBoundToItsAccountAndNeedsNoView(t *testing.T) {
+func TestCommentBelongsToAccount(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
@@ -249,7 +249,7 @@ func TestFault7ACommentIsBoundToItsAccountAndNeedsNoView(t *testing.T) {
 	}
 }
 
-func TestFault8StatementsHaveOneOrderWhateverComesInBetween(t *testing.T) {
+func TestStatementOrderIsStable(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t)
@@ -284,7 +284,7 @@ func TestFault8StatementsHaveOneOrderWhateverComesInBetween(t *testing.T) {
 	}
 }
 
-func TestFault10ARemittanceHasAStatusAndDoesNotSitUnnoticed(t *testing.T) {
+func TestStuckRemittanceIsReported(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	o := newOffice(t, "--remittance-deadline=1ns", "--management-token=0123456789abcdef")

@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
-func TestNoTerminalObeysAnId(t *testing.T) {
+func TestControlCharactersInIDs(t *testing.T) {
 	var out bytes.Buffer
 	w := &terminal{w: &out}
 	for _, part := range []string{"tenant-a/\x1b[2J", "é", "\xc2", "\x9b31m\u202e\r\n\tok\x7f"} { // one character comes in two parts

@@ -59,7 +59,7 @@ func await(t *testing.T, port int, path string, want int) {
 	}
 }
 
-func TestFault9TheAPIIsBoundAfterJoiningAndClosesAfterTurningUnready(t *testing.T) {
+func TestAPIFollowsNodeLifecycle(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	base := demotest.FreeBase(t, 1)

@@ -7,9 +7,7 @@
 // A [Target] is the environment that runs the service: local processes in network namespaces (package
 // onvpc), the same behind a load balancer (ecslab/labtarget), or a service on AWS (package onecs).
 //
-// The chaos command tests the demo bank. To test your own service, run it with
-// [github.com/holdfast-go/holdfast/ecslab/lab] and inject faults with
-// [github.com/holdfast-go/holdfast/chaos/nemesis].
+// The command "chaos run" tests the demo bank, and "chaos test" tests your own service.
 package chaos
 
 // TestBankSurvivesFaults runs "demo-bank dev", which is three processes behind a proxy. It does not need
@@ -31,10 +29,6 @@ package chaos
 // had one process, and that every reply and error correctly reported whether the message ran. Every
 // missing tell must have been counted as lost, and graceful departures must lose none.
 // TestCheckOrderFindsViolations tests the checker.
-//
-// A run with HOLDFAST_CHAOS_ORDER=6m on two busy cores (load 30) found no violation in 3,418,476
-// messages and 21,906 moves of 200 shards. In that run, 124 nodes left and 214 were killed (53 idle, 48
-// handing off, 61 receiving, 52 just joined); 3,090 tells did not run, and 3,146 were counted as lost.
 //
 // TestTransactionsStaySerializable runs the same five nodes on one SQLite file. Eight callers send
 // transfers and audits across six accounts while processes are killed, paused and replaced. Package

@@ -1,7 +1,6 @@
-// Command followers has many clients follow a chat on some nodes, which it starts as processes of
-// its own. It says lines in one room, and tells how long each took to reach each client there,
-// whether one was missed, doubled or late, and what memory the first node took. All clients are with
-// that node; with -end it is killed or drained when half of the lines are said.
+// Command followers measures how a chat's messages reach many clients. It starts the nodes as child processes, connects
+// all clients to the first one, and posts messages to one room. It reports the delivery latency, missing, repeated and
+// late messages, and that node's memory. With -end, the node is killed or drained after half of the messages.
 //
 //	go run ./bench/followers -clients 5000 -room 1000
 package main

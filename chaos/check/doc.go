@@ -26,7 +26,7 @@
 //   - [Told] finds faults that the service reported late, incorrectly or not at all, and reported
 //     problems that did not exist.
 //
-// Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or
+// Deprecated: Internal to Holdfast. Use the command "chaos test" or
 // [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package check
 

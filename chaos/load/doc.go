@@ -17,7 +17,7 @@
 //	failed    did not run: the connection failed, or the response reports this
 //	unknown   may have run: there was no response, or the response reports this
 //
-// Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or
+// Deprecated: Internal to Holdfast. Use the command "chaos test" or
 // [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package load
 

@@ -5,6 +5,6 @@
 // nodes that exit, as ECS does. Clients connect directly to ready nodes, without a load balancer, ECS
 // API or DNS. This package adds faults in the database server, the certificate and the application.
 //
-// Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or
+// Deprecated: Internal to Holdfast. Use the command "chaos test" or
 // [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package onvpc

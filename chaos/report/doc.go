@@ -5,7 +5,7 @@
 // directory holds the requests, one per line, and the statistics as JSON. [Table] builds the published
 // [Chaos results] from the JSON files.
 //
-// Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or
+// Deprecated: Internal to Holdfast. Use the command "chaos test" or
 // [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 //
 // [Chaos results]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/chaos-results.md

@@ -5,6 +5,6 @@
 // server runs as the user postgres or nobody. It must be installed (on Debian: apt-get install
 // postgresql).
 //
-// Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or
+// Deprecated: Internal to Holdfast. Use the command "chaos test" or
 // [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package database

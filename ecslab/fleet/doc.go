@@ -10,6 +10,6 @@
 //
 // It has the same requirements as package vpc. Any remaining nodes are killed when the program exits.
 //
-// Deprecated: Internal to Holdfast. Use the chaos command to test the demo bank, or
+// Deprecated: Internal to Holdfast. Use the command "chaos test" or
 // [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package fleet

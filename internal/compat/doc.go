@@ -1,25 +1,19 @@
-// Package compat holds today's code against what each release offered and stored.
+// Package compat tests the two compatibility promises against earlier releases.
 //
-// testdata has a folder for each release: what its packages exported, what its programs
-// offered, and stores that it wrote. The tests are the promises of
-// docs/reference/compatibility.md:
+// The directory testdata has a record of each release: its exported API, the flags, routes and metrics of its programs,
+// and stores that it has written. Records are never changed. CONTRIBUTING.md describes how to add one.
 //
-//  1. A program that compiled with a release compiles and works with this version
-//     (TestReleasedNamesExist, TestReleasedInterfacesExist,
-//     and the tests of program, which is such a program).
-//  2. A store that a release wrote opens whole (TestBankResumesFromStore,
-//     TestBankResumesFromExport, TestChatResumesFromStore; with the build tag compat
-//     TestBankResumesFromPostgreSQLDatabase, and with dynamodb, too,
-//     TestBankResumesFromDynamoDBTable).
-//  3. Nodes of the latest release and of this version serve side by side, whoever comes
-//     or goes (TestNodesOfTheReleaseAndOfThisVersionServeSideBySide and, under load,
-//     TestDemosRollBackSideBySide and, on to a program with more in it,
-//     TestServiceGrowsWhileReleasesServeSideBySide; with the build tag compat: they build
-//     the release from the history of the repository).
+//  1. A program that was written for a release compiles and works with this version (TestReleasedNamesExist,
+//     TestReleasedInterfacesExist, and the tests in the directory program).
+//  2. The stores of each release open completely (TestBankResumesFromStore, TestBankResumesFromExport,
+//     TestChatResumesFromStore, TestBankResumesFromPostgreSQLDatabase, TestBankResumesFromDynamoDBTable).
+//     Nodes of the latest release share a cluster with this version during an update and a rollback
+//     (TestNodesOfTheReleaseAndOfThisVersionServeSideBySide, TestDemosRollBackSideBySide,
+//     TestServiceGrowsWhileReleasesServeSideBySide).
 //
-// Other tests change a user's own program and store, as teams do between releases, and take
-// the change back (TestRolloutAndRollbackUnderLoad, and together with Holdfast
-// TestServiceRollsBackSideBySide).
+// Other tests deploy and roll back a change of a user's program, alone (TestRolloutAndRollbackUnderLoad) and together
+// with an upgrade of Holdfast (TestServiceRollsBackSideBySide).
 //
-// Records are added and never changed: the page says how to make those of a release.
+// Tests that build a release from the Git history or use a database server need the build tag compat. The DynamoDB
+// tests also need the tag dynamodb.
 package compat

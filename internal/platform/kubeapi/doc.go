@@ -1,6 +1,5 @@
-// Package kubeapi asks the API server of the Kubernetes cluster that this process runs
-// in, with the token of its pod. It reads the few fields that Holdfast needs, and says
-// what to do when the server refuses.
+// Package kubeapi is a minimal client of the Kubernetes API that authenticates with the pod's token. It decodes only
+// the fields that Holdfast needs, and its errors include a remedy.
 //
 // client-go would do this too, but it adds 46 modules and 20 MB to a program that sends
 // two kinds of GET.
@@ -9,8 +8,8 @@
 //
 //   - The token and the certificate of the server are read again when their files change,
 //     because Kubernetes replaces both (TestRotatedTokenIsUsed).
-//   - A refusal for lack of rights names the missing RBAC rule (TestRefusalsNameTheRemedy).
-//   - After 429 the server is left alone for as long as it asks (TestBusyServerIsNotAbandoned).
+//   - A permission error identifies the missing RBAC rule (TestRefusalsNameTheRemedy).
+//   - After status 429, the client waits for the requested time (TestBusyServerIsNotAbandoned).
 //   - A list whose snapshot has expired between two pages is read again
 //     (TestExpiredListIsReadAgain).
 package kubeapi

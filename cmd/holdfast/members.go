@@ -44,7 +44,6 @@ func releasesText(members []httpapi.MemberEntry, releases map[string]string) str
 	names, byVersion := namesOf(members), map[string][]string{}
 	for _, m := range members {
 		if version, responded := releases[string(m.ID)]; responded {
-			version = cmp.Or(version, "release 8 or earlier")
 			byVersion[version] = append(byVersion[version], names[m.ID])
 		}
 	}

@@ -2,7 +2,6 @@ package protoactor
 
 import (
 	"context"
-	"log/slog"
 	"maps"
 	"strings"
 	"sync/atomic"
@@ -38,12 +37,9 @@ type watch struct {
 	grain *actor.PID
 	// tree is nil until the grain has been located.
 	tree atomic.Pointer[actor.PID]
-	// unsupported is set once the grain has been found on a node that runs release 9.
-	unsupported atomic.Bool
 }
 
-// location is the reply of the method leave. Watches use that method, because a call of a new one would block the
-// outbox until the shard has left release 9. Nodes of that release reply with the zero value.
+// location is the reply of the method leave. Watches call that method to find a grain without starting it.
 type location struct {
 	// Address and Tree are the PID of the entity's tree.
 	Address string `json:"address,omitempty"`
@@ -124,13 +120,7 @@ func (w *watch) locateTree(ctx context.Context) error {
 	case err != nil:
 		return err
 
-	case at == location{}:
-		if !w.unsupported.Swap(true) {
-			n.system.Logger().WarnContext(ctx, "a watched grain runs on release 9, so Terminated is sent only after it has moved to an updated node",
-				slog.String("entity_type", n.typ.name), slog.String("entity_id", w.id))
-		}
-		w.retryLookup()
-	case at.Stopped || w.unsupported.Load():
+	case at.Stopped:
 		w.end(&actor.Terminated{Why: actor.TerminatedReason_NotFound})
 	default:
 		w.watchTree(actor.NewPID(at.Address, at.Tree))

@@ -119,17 +119,14 @@ step_templates() {
 step_site() {
 	need_site
 	go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yml
-	local dir=$PWD/.bin/site section title nav='"README.md", "invariants.md"' code=https://github.com/holdfast-go/holdfast/blob/main/
+	local dir=$PWD/.bin/site nav code=https://github.com/holdfast-go/holdfast/blob/main/
 	rm -rf "$dir"
 	mkdir -p "$dir"
 	cp -r docs "$dir/docs"
 	find "$dir/docs" -name '*.go' -delete
 	sed -i "s|](\.\./|]($code|g" "$dir"/docs/*.md
 	sed -i "s|](\.\./\.\./|]($code|g" "$dir"/docs/*/*.md
-	for section in tutorial how-to explanation reference adr; do
-		title=${section/adr/decisions}
-		nav+=", {\"$(tr - ' ' <<<"${title^}")\" = [$(cd "$dir/docs" && printf '"%s", ' "$section"/*.md)]}"
-	done
+	nav=$(python3 .ci/menu.py docs)
 	sed "s|^nav = .*|nav = [$nav]|" .ci/site.toml >"$dir/zensical.toml"
 	NO_COLOR=1 .bin/emulators/site/bin/zensical build --strict --config-file "$dir/zensical.toml"
 	[ -s "$dir/site/search.json" ] || die "the site has no search"

@@ -16,7 +16,7 @@ type source struct {
 
 // recovery returns the source of the median or the worst time in a row of the recovery table.
 func recovery(row, column, unit string) source {
-	skip := map[string]string{"median": "1", "worst": "2"}[column]
+	skip := map[string]string{"median": "0", "worst": "1"}[column]
 	return source{"recovery-times.md", "\\| `" + row + "` \\|(?:[^|]*\\|){" + skip + `} ([\d.]+)` + unit + ` \|`}
 }
 
@@ -38,17 +38,11 @@ func compared(row string, ratios ...int) []source {
 // readmeSources lists, for each row of the README's performance table, the sources of its numbers in order.
 // A row is identified by its first two columns.
 var readmeSources = map[string][]source{
-	"Calls to another process | two":                                 compared("Remote calls (classic sharding with protobuf)", 0),
-	"Deposits into ten busy accounts over HTTP | three":              compared("Deposits into 10 accounts", 0, 2),
-	"The same with a durable state, as in the program above | three": compared("`NewState`: deposits into 10 accounts", 0, 2),
-	"Deposits into one busy account over HTTP | three":               compared("`NewState`: deposits into one account", 0, 2),
-	"A typical mix over HTTP, with loads and a view | three":         compared("**Typical mix**", 0, 2),
-	"Memory per idle durable entity | one":                           {{"benchmarks.md", `\| Durable \| (\d+) \|`}},
-	"Failover after a process crash | three":                         failover("trio", "ms"),
-	"Failover after a process crash | five":                          failover("kill", "ms"),
-	"Failover after a process crash | two":                           failover("pair", "s"),
-	"Failover after losing a host | five":                            failover("cut", "s"),
-	"Failover after losing a host | two":                             failover("pair-cut", "s"),
+	"Calls to another process | two":                         compared("Remote calls (classic sharding with protobuf)", 0),
+	"Deposits into one busy account over HTTP | three":       compared("`NewState`: deposits into one account", 0, 2),
+	"A typical mix over HTTP, with loads and a view | three": compared("**Typical mix**", 0, 2),
+	"Failover after a process crash | three":                 failover("trio", "ms"),
+	"Failover after losing a host | five":                    failover("cut", "s"),
 }
 
 // Each number in the README's performance table equals the measurement that its row quotes.

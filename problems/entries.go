@@ -1,6 +1,6 @@
 package problems
 
-// catalog is sorted by level and scope, like a [List]. The page "The alarm rang" is generated from
+// catalog is sorted by level and scope, like a [List]. The page "Troubleshooting" is generated from
 // it, so write whole sentences, and omit Signs that only repeat Callers.
 var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 	{

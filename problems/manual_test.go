@@ -13,12 +13,12 @@ import (
 
 var update = flag.Bool("update", false, "write the page of the manual")
 
-// TestPageExplainsEveryKind keeps the page "The alarm rang" what the catalog says;
+// TestPageExplainsEveryKind keeps the page "Troubleshooting" what the catalog says;
 // go test ./problems -run Page -update writes it.
 func TestPageExplainsEveryKind(t *testing.T) {
 	const page = "../" + problems.Manual
 	var b strings.Builder
-	b.WriteString(`# The alarm rang
+	b.WriteString(`# Troubleshooting
 
 To see the current problems and their remedies, query any node:
 
